@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { launch } from './browser.js'
+import { connect } from './mqtt.js'
 import { freePort, Program, until } from './program.js'
 
 test('the nodes of a cluster', { timeout: 300_000 }, async (t) => {
@@ -33,7 +34,8 @@ test('the nodes of a cluster', { timeout: 300_000 }, async (t) => {
     })
 
   await page.goto(String((await nodes[0].ctl('open')).match(/http\S+/)?.[0]))
-  await page.locator('.rail a[href="#/cluster"]').click()
+  await page.locator('.rail a[href="#/settings"]').click()
+  await page.locator('.tabs a[href="#/cluster"]').click()
   await shows(
     'All 3 nodes are ready',
     'n0 (this one) ready',
@@ -43,6 +45,16 @@ test('the nodes of a cluster', { timeout: 300_000 }, async (t) => {
   await page.setViewport({ width: 360, height: 900 })
   const fits = await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth)
   assert.ok(fits, 'the table widens the page on a phone')
+
+  const lamp = await connect(nodes[1].mqtt, 'lamp', { keep: 3600 })
+  t.after(() => lamp.socket.destroy())
+  await lamp.subscribe('lamp/set')
+  await page.evaluate(() => void (location.hash = '#/devices'))
+  await shows('lamp Online')
+  await page.evaluate(() => void (location.hash = '#/device?id=lamp'))
+  await shows('Online for', 'Node n1', 'It subscribes to lamp/set')
+  await page.evaluate(() => void (location.hash = '#/cluster'))
+
   await until('a drain begins', () => nodes[0].ctl('cluster', 'drain', 'n2').then(() => true)) // not during an election
   await shows('2 of 3 nodes are ready', 'n2 drained')
   await nodes[2].stop()

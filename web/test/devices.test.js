@@ -1,11 +1,11 @@
 // The list of devices and the page of one, with each kind of device.
 import assert from 'node:assert/strict'
-import { readdir, readFile } from 'node:fs/promises'
+import { readdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { asker, click, looksRight, newPage, notified, openView, showsAll, textOf, visit } from './browser.js'
 import { connect } from './mqtt.js'
-import { Program, until } from './program.js'
+import { myelin, Program, until } from './program.js'
 
 /** @import { Page } from 'puppeteer-core' */
 
@@ -152,6 +152,7 @@ test('devices with stored users', async (t) => {
   await t.test('messages wait for a device that has never connected', async () => {
     await click(page, 'button', 'Add a topic…')
     await page.locator('[name=filter]').fill('devices/garage/open')
+    await page.locator('[name=client]').fill('garage')
     await confirm(page, 'Add')
     await showsAll(page, 'It subscribes to devices/garage/open')
     await click(page, 'button', 'Send a message…')
@@ -244,7 +245,8 @@ test('devices with stored users', async (t) => {
     await click(page, '#alert')
     await confirm(page, 'Add a receiver')
     await page.waitForSelector('main.receivers')
-    assert.match((await ask('/monitor/stored-probes')).items[0].subscribe, /^zigbee2mqtt\/attic/)
+    const [probe] = (await ask('/monitor/stored-probes')).items
+    assert.deepEqual([probe.subscribe, probe.silent_ms], ['zigbee2mqtt/attic', 25 * 3_600_000])
   })
 
   await t.test('More works by keyboard', async () => {
@@ -276,6 +278,41 @@ test('devices with stored users', async (t) => {
       await textOf(reader),
       /What it may do|Its settings|<i>now|Alert me|Add a topic|Send a message/,
     )
+  })
+
+  await t.test('a device that is refused for its last will is allowed', async () => {
+    await page.bringToFront()
+    await open('garage')
+    const file = join(program.folder, 'ca.pem')
+    await writeFile(file, ca)
+    const publish = () =>
+      myelin(
+        'pub',
+        '-L',
+        `mqtts://127.0.0.1:${program.mqtt}/devices/garage/state`,
+        '-m',
+        'open',
+        '--cafile',
+        file,
+        ...['-u', 'garage', '-P', passwords.garage, '-i', 'garage', '--will-topic', 'shelly-1/online'],
+      )
+    for (let i = 0; i < 3; i++) await assert.rejects(publish())
+    await showsAll(page, 'Cannot connect', 'Refused 3 times', 'of its last will is not allowed')
+    await looksRight(page, 'device-refused')
+    await click(page, '.caution.top button', 'Allow…')
+    await showsAll(page, 'shelly-1/online as its last will')
+    await confirm(page, 'Allow')
+    await publish()
+    await page.waitForSelector('.caution', { hidden: true })
+  })
+
+  await t.test('a restart keeps who was there, and what was sent', async () => {
+    await program.stop()
+    await program.run()
+    await until('it answers', () => program.ctl('device', 'greenhouse'))
+    await page.reload()
+    await open('greenhouse')
+    await showsAll(page, 'Offline for', 'Last seen', 'temperature 6.8', 'Went offline: connection lost')
   })
 })
 
@@ -313,6 +350,21 @@ test('devices without stored users', async (t) => {
     await looksRight(page, 'devices-outage')
     await click(page, 'button', 'End old sessions…')
     await showsAll(page, 'There are none.')
+    await confirm(page, 'Cancel')
+  })
+
+  await t.test('names, topics and payloads stay text', async (t) => {
+    const name = '<img src=x>&a=%2F#?'
+    const client = await connect(program.mqtt, name)
+    const timer = setInterval(() => client.publish('<img src=t>', '{"<img src=f>":"<img src=v>"}'), 200)
+    t.after(() => {
+      clearInterval(timer)
+      return client.end()
+    })
+    await openView(page, 'devices')
+    await click(page, 'a', name)
+    await showsAll(page, `${name} Send a message…`, '<img src=f> <img src=v>', '<img src=t>')
+    assert.equal(await page.$('main img'), null)
   })
 })
 

@@ -8,7 +8,7 @@ const program = await Program.start(undefined, ['--identity-enabled'])
 const browser = await launch()
 try {
   const page = await newPage(browser)
-  await page.setViewport({ width: 1100, height: 580 })
+  await page.setViewport({ width: 1100, height: 960 })
   await logIn(page, program)
   await openView(page, 'add')
   await click(page, 'label', 'Tasmota')

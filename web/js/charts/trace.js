@@ -25,21 +25,21 @@ class Trace extends Pointed {
   /** @param {TraceData} data @param {Surface} surface */
   draw({ from, to, points, low, high, changes, gaps, cursor }, surface) {
     const { pen, width, height, color } = surface
-    const x = (/** @type {number} */ at) => ((at - from) / (to - from)) * (width - 3)
+    const x = (/** @type {number} */ at) => ((at - from) / (to - from)) * width
     const y = (/** @type {number} */ value) =>
       3 + (high > low ? (high - value) / (high - low) : 0.5) * (height - 8)
     for (const run of runs(points, gaps)) {
       const line = run.map(([at, value]) => [x(at), y(value)])
       tintedLine(surface, 'data', line)
       const [left, top] = line[line.length - 1]
-      if (left - line[0][0] < 3) pen.fillRect(left - 1.5, top - 1.5, 3, 3) // too short to be seen as a line
+      if (left - line[0][0] < 3) pen.fillRect(Math.min(left - 1.5, width - 3), top - 1.5, 3, 3) // too short to be seen as a line
     }
     if (changes) {
       pen.fillStyle = color('line')
       pen.fillRect(0, Math.round(height / 2), width, 1)
       for (const gap of gaps) pen.clearRect(x(gap.from), 0, x(gap.to) - x(gap.from), height)
       pen.fillStyle = color('data')
-      for (const at of changes) pen.fillRect(x(at), height / 2 - 7, 1.5, 14)
+      for (const at of changes) pen.fillRect(Math.min(x(at), width - 1.5), height / 2 - 7, 1.5, 14)
     }
     if (cursor === undefined) return
     pen.fillStyle = color('ink')

@@ -1,6 +1,6 @@
 // A device in words and shapes, as its row and its page show it.
 import { h, svg } from '../dom.js'
-import { age, count, percent } from '../format.js'
+import { age, count, name, percent } from '../format.js'
 import { state } from './state.js'
 
 /** @import { Answer } from '../api.js' */
@@ -51,6 +51,9 @@ export function longState(it, now) {
   const time = it.state === 'refused' ? '' : lasts(it, now)
   return state(shapeOf(it), [wordOf(it), time].filter(Boolean).join(it.state === 'heard' ? ' ' : ' for '))
 }
+
+/** A text of the API as a sentence. @param {string} text */
+export const sentence = (text) => name(text, 400).replace(/(?<![.…])$/, '.')
 
 /** An address without its port, which says nothing. @param {string} [address] */
 export const host = (address = '') => address.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1')

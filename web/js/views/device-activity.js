@@ -3,7 +3,7 @@ import { address, explain } from '../api.js'
 import { h, svg } from '../dom.js'
 import { bytes, name, plural, span } from '../format.js'
 import { field, linkButton, select } from '../parts/controls.js'
-import { host } from '../parts/device.js'
+import { host, sentence } from '../parts/device.js'
 import { dialog } from '../parts/dialog.js'
 import { download } from '../parts/download.js'
 import { options } from '../parts/head.js'
@@ -153,7 +153,7 @@ function line(it, device, page) {
       h('b', 'Refused', (it.count ?? 1) > 1 && ` ${plural(it.count ?? 0, 'time')}`),
       from,
       '. ',
-      h('span.name', name(it.text ?? '', 300)),
+      it.text && h('span.name', sentence(it.text)),
       ' ',
       h('small.soft', it.reason),
     ),

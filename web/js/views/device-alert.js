@@ -37,7 +37,8 @@ export function alert(it, receivers, page) {
   const stored = it.alert && (it.alert.silent ?? 0)
   if (wish && (wish.on ? wish.silent === stored : !it.alert)) delete page.memory.wish
   const on = wish ? wish.on : Boolean(it.alert)
-  const usual = limits.find((limit) => limit >= Math.max(15 * 60, 3 * (it.usual_period ?? 0)))
+  const quiet = it.usual_period ?? (it.type === 'zigbee' ? Infinity : 0) // a battery may report once a day
+  const usual = limits.find((limit) => limit >= Math.max(15 * 60, 3 * quiet))
   const silent = wish?.silent ?? stored ?? page.memory.limit ?? usual ?? limits[limits.length - 1]
   const all = [...new Set([...limits, silent])].sort((a, b) => a - b)
   const told = receivers.items.filter((one) => !one.unused)

@@ -4,7 +4,7 @@ import { address, explain } from '../api.js'
 import { number } from '../charts/lines.js'
 import { times } from '../charts/scale.js'
 import { h } from '../dom.js'
-import { moment, name, percent } from '../format.js'
+import { moment, name } from '../format.js'
 import { fibre, gapsOf, isOnline } from '../parts/device.js'
 import { options } from '../parts/head.js'
 import { ask, every } from '../parts/question.js'
@@ -70,7 +70,10 @@ function charts(it, timeline, page) {
           cursor && numeric ? number(points.findLast(([at]) => at <= cursor)?.[1]) || '–' : name(value, 40),
         ),
       ),
-      h('p.range.soft', numeric && max > min && [h('span', short(max)), h('span', short(min))]),
+      h(
+        'p.range.soft',
+        numeric && max > min && [h('span', short(max, max - min)), h('span', short(min, max - min))],
+      ),
       history &&
         h('m-trace', {
           ariaLabel: `${name(label, 40)} over time${numeric ? '. The arrow keys read the values.' : ''}`,
@@ -82,7 +85,7 @@ function charts(it, timeline, page) {
       h(
         'div.value',
         { key: 'online' },
-        h('p', h('small.soft', 'Time online'), h('b', percent(line.online_percent ?? 0))),
+        h('p', h('small.soft', 'Time online'), h('b', `${Math.floor(line.online_percent)} %`)),
         h('p.range'),
         fibre({ ...line, from: new Date(from).toISOString() }, it.attention === 'alert'),
       ),
@@ -112,5 +115,8 @@ function beginning({ from, to, line, values }) {
   return Math.max(Date.parse(from), Math.min(first.to, Date.parse(to) - shortest, ...earliest))
 }
 
-/** An end of a scale. @param {number} value */
-const short = (value) => String(+value.toPrecision(3))
+/** An end of a scale, with enough digits to tell it from the other. @param {number} value @param {number} range */
+function short(value, range) {
+  const digits = Math.ceil(Math.log10(Math.abs(value) / range)) + 2
+  return String(+value.toPrecision(Math.min(8, Math.max(3, digits))))
+}

@@ -81,8 +81,8 @@ function addTopic(it, page) {
       ),
       !client &&
         field(
-          'The client ID that it will use',
-          h('input.mono', { ...text, name: 'client', defaultValue: it.client_id ?? it.name }),
+          'Its client ID, as it is set on the device',
+          h('input.mono', { ...text, name: 'client', defaultValue: it.client_id ?? '' }),
         ),
     ],
     run(form) {

@@ -4,7 +4,7 @@ import { h } from '../dom.js'
 import { count, name, plural } from '../format.js'
 import { allowButton, deniedTopics } from '../parts/allow.js'
 import { arrival, arrivalNeeds } from '../parts/arrival.js'
-import { host, longState, shortState } from '../parts/device.js'
+import { host, longState, sentence, shortState } from '../parts/device.js'
 import { head } from '../parts/head.js'
 import { deviceAddress, deviceLink } from '../parts/links.js'
 import { deviceSettings } from '../parts/secret.js'
@@ -196,7 +196,7 @@ function problem(it, page) {
       titles[attention ?? 'refused'],
       since && [' since ', time(since, page.now)],
     ),
-    h('p', h('span.name', name(text, 400)), last && h('span.soft', ' Last time: ', ago(last, page.now), '.')),
+    h('p', h('span.name', sentence(text)), last && h('span.soft', ' Last time: ', ago(last, page.now), '.')),
     attention === 'refused' && it.denied?.topics?.some(({ will }) => will) && allowButton(it, page),
   )
 }

@@ -336,7 +336,7 @@ const rest = (parent, more, colSpan, page) =>
   h(
     'tr.child',
     { key: `more ${parent}` },
-    h('td.more', { colSpan }, h('a', { href: page.link('devices', { parent }) }, `Show ${count(more)} more`)),
+    h('td', { colSpan }, h('a', { href: page.link('devices', { parent }) }, `Show ${count(more)} more`)),
   )
 
 /** @param {List} list @param {Page} page */
