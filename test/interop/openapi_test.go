@@ -129,6 +129,9 @@ func TestOpenAPI(t *testing.T) {
 		ask("GET", "/access/"+list, "", 200)
 	}
 	ask("GET", "/clients?sort=bytes&limit=1&state=connected&away_for=0s", "", 200)
+	for _, path := range []string{"?values=true", "/user:lamp", "/lamp/timeline", "/lamp/activity"} {
+		ask("GET", "/devices"+path, "", 200)
+	}
 	ask("GET", "/clients/nobody", "", 404)
 	ask("POST", "/clients/nobody/disconnect", `{"code":152}`, 404)
 	ask("DELETE", "/retained?filter=a/%23&dry_run=true", "", 200)

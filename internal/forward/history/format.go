@@ -218,6 +218,7 @@ func (s *scanner) details(r *Record) {
 type decoder struct {
 	z      *zstd.Decoder
 	packed []byte
+	only   map[uint64]bool // if set, an index has the runs of only these blocks
 }
 
 func newDecoder() *decoder {
@@ -272,19 +273,23 @@ func (d *decoder) index(f io.ReaderAt, size int64) (index, error) {
 	if _, _, err := cutSummary(d.packed); err != nil {
 		return index{}, err
 	}
-	return parseIndex(plain, b.offset)
+	return parseIndex(plain, b.offset, d.only)
 }
 
-// parseIndex reads the index of blocks that have so many bytes together.
-func parseIndex(plain []byte, size int64) (x index, _ error) {
+// parseIndex reads the index of blocks that have so many bytes together. only is decoder.only.
+func parseIndex(plain []byte, size int64, only map[uint64]bool) (x index, _ error) {
 	s := scanner{rest: plain}
 	x.progress = progress{string(s.text()), forward.Mark{Position: s.unsigned(), Millis: s.signed()}}
 	offset, messages := int64(0), int64(0)
 	for n := s.upTo(fileMessages); n > 0 && !s.bad; n-- {
 		b := block{offset: offset, packed: s.upTo(min(size-offset, 2*maxBlock)), plain: s.upTo(maxBlock)}
+		wanted := only == nil || only[uint64(len(x.blocks))]
 		for n := s.upTo(fileMessages); n > 0 && !s.bad; n-- {
-			r := run{string(s.text()), uint64(s.upTo(fileMessages - messages))}
-			b.runs, messages = append(b.runs, r), messages+int64(r.count)
+			topic, count := s.text(), s.upTo(fileMessages-messages)
+			messages += count
+			if wanted {
+				b.runs = append(b.runs, run{string(topic), uint64(count)})
+			}
 		}
 		x.blocks, offset = append(x.blocks, b), offset+b.packed
 	}

@@ -129,7 +129,7 @@ func FuzzFile(f *testing.F) {
 			plain, _ := d.unpack(bytes.NewReader(b), block)
 			_, _ = parseBlock(nil, plain, block.runs, &q)
 		}
-		x, _ = parseIndex(b, int64(n))
+		x, _ = parseIndex(b, int64(n), nil)
 		if slices.ContainsFunc(x.blocks, func(k block) bool { return k.offset+k.packed > int64(n) }) {
 			t.Error("a block ends behind the file")
 		}

@@ -96,8 +96,12 @@ func (s *Store) readSenders(f *file, d *decoder, q *Query) (found []Record, _ er
 		blocks, summarized = d.blocksWith(content, f.size, hashes)
 		_ = content.Close() // it was only read
 	}
-	if summarized && len(blocks) == 0 && !otherTopics {
-		return nil, nil
+	d.only = nil
+	if summarized && !otherTopics {
+		if len(blocks) == 0 {
+			return nil, nil
+		}
+		d.only = blocks
 	}
 	err := s.open(f, d, func(content *os.File, x *index) {
 		for i, b := range x.blocks {

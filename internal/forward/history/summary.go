@@ -42,8 +42,13 @@ func (s *summary) add(r *Record, block uint64) {
 	}
 }
 
-// userOf returns the user in a presence message, or "".
+// userOf returns the user in a presence message, or "". It decodes only messages that have escapes.
 func userOf(r *Record) string {
+	if bytes.IndexByte(r.Payload, '\\') < 0 {
+		_, rest, _ := bytes.Cut(r.Payload, []byte(`,"user":"`))
+		name, _, _ := bytes.Cut(rest, []byte(`"`))
+		return string(name)
+	}
 	p, _ := store.ReadPresence(r.Payload)
 	return p.User
 }

@@ -77,13 +77,45 @@ func (a *API) find(ctx context.Context, s *api.Server, text string) (*roster, *e
 			return nil, nil, err
 		}
 		if e := r.find(text, isAdmin(ctx)); e != nil {
-			return r, e, nil
+			return r, a.update(s.Broker(), r, e), nil
 		}
 		if !a.isNew(s.Broker(), r, text) {
 			break
 		}
 	}
 	return nil, nil, errNoDevice(text)
+}
+
+// update returns a device of a large roster, which may be old, with the connection and the queue that it has now.
+func (a *API) update(b *broker.Broker, r *roster, e *entry) *entry {
+	if len(r.all) < smallRoster || e.group || e.source != fromUser && e.source != fromClient {
+		return e
+	}
+	now := *e
+	if e.source == fromUser && a.users != nil {
+		if v := a.users.Accounts.LastVisit(e.name); v.At.After(r.at) {
+			now.ID, now.User, now.Address = v.ClientID, e.name, v.Address
+		}
+	}
+	i, exists := b.Session(now.ID)
+	if i.Connected && e.source == fromUser && i.Username != e.name { // another user has taken the identifier
+		return e
+	}
+	now.session, now.Connected, now.Waiting = exists, i.Connected, i.Queued+i.Inflight
+	switch {
+	case i.Connected && !e.Connected:
+		now.state, now.Since, now.began, now.Address, now.cause = online, i.Since.Unix(), i.Since.Unix(), i.Address, ""
+		now.attention, now.rare = 0, nil
+		if e.rare != nil {
+			now.rare = &rare{children: e.rare.children, gateway: e.rare.gateway}
+		}
+	case !i.Connected && (e.Connected || now.ID != e.ID):
+		now.state, now.Since, now.lastSeen, now.began = offline, r.at.Unix(), r.at.Unix(), 0
+		if v := a.visits.last(now.ID, now.User); v != nil {
+			now.Since, now.lastSeen, now.cause = v.Ended/1000, v.Ended/1000, v.Cause
+		}
+	}
+	return &now
 }
 
 // isNew reports whether there is a user or a session that a roster lacks.

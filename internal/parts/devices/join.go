@@ -67,7 +67,8 @@ type entry struct {
 	rare     *rare          // see more
 	lastSeen int64          // in Unix seconds
 	began    int64          // its connection, if it has one
-	parent   int32          // its index, plus 1
+	text     textSpan
+	parent   int32 // its index, plus 1
 
 	source    source
 	state     state
@@ -108,19 +109,22 @@ func (e *entry) visibleTo(admin bool) bool {
 	return e.source != dropped && (admin || e.source != fromUser || e.group || e.ID != "" || e.probe != nil)
 }
 
-// roster has all devices at one moment. It does not change after join has returned it.
+// roster has all devices at one moment. They do not change after join has returned it.
 type roster struct {
 	at         time.Time
 	all        []entry
+	texts      []byte           // see addText
 	users      map[string]int32 // indices, by name
 	others     map[string]int32 // of the devices behind zigbee2mqtt, and of those that only probes know, by id
 	clients    map[string]int32 // by client identifier; nil until client needs it
 	incomplete string           // why it may lack something
 
 	summaries [2]func() summary // for others, and for administrators
+	pages     pages
 }
 
 func (r *roster) add(e entry) int32 {
+	e.text = r.addText(&e)
 	r.all = append(r.all, e)
 	return int32(len(r.all) - 1)
 }
@@ -275,6 +279,7 @@ func (a *API) addClients(r *roster, s *api.Server) (gateway string) {
 		users = a.table.CountUsers()
 	}
 	r.all, r.users = make([]entry, 0, max(size, users)+size/64+64), make(map[string]int32, users)
+	r.texts = make([]byte, 0, cap(r.all)*usualText)
 	j := clientJoin{roster: r, table: a.table, several: map[string][]int32{}, visits: map[int32]*visit{}}
 	hidden.Get(s.Broker()).EachClient(func(c *snapshot.Client) {
 		if v := left[c.ID]; v != nil {

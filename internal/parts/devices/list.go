@@ -7,8 +7,8 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"time"
-	"unicode/utf8"
 
 	"github.com/myelin-mqtt/myelin/internal/monitor/alert"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
@@ -123,16 +123,15 @@ func sortKey(order string, nested bool) func(*entry) int64 {
 // selection is what the parameters of a list select, apart from show.
 type selection struct {
 	*listIn
-	admin    bool
-	match    string // in lower case
-	parent   int32  // as in entry
+	search   search
+	parent   int32 // as in entry
 	from, to int64
 }
 
 func (in *listIn) selection(r *roster, admin bool) (selection, error) {
 	from, err1 := api.ReadTime("from", in.From, time.Unix(0, 0))
 	to, err2 := api.ReadTime("to", in.To, time.Unix(math.MaxInt32<<4, 0))
-	s := selection{listIn: in, admin: admin, match: strings.ToLower(in.Match), from: from.Unix(), to: to.Unix()}
+	s := selection{listIn: in, search: r.search(in.Match, admin), from: from.Unix(), to: to.Unix()}
 	if in.Role != "" && !admin {
 		return s, api.Problem{Status: http.StatusForbidden, Detail: "role: only administrators see the roles of devices"}
 	}
@@ -157,46 +156,11 @@ func (s *selection) has(e *entry) bool {
 		(s.From == "" && s.To == "" || e.hasLeft() && s.from <= e.Since && e.Since <= s.to) &&
 		(s.Role == "" || e.user != nil && slices.Contains(e.user.Roles, s.Role)) &&
 		(s.Probe == "" || e.probe != nil && alert.Like(s.Probe, e.probe.Probe)) &&
-		(s.match == "" || s.matches(e))
+		(s.Match == "" || s.search.finds(e))
 }
 
 // hasLeft reports whether Since is when the device went offline or silent.
 func (e *entry) hasLeft() bool { return (e.state == offline || e.state == silent) && e.Since != 0 }
-
-func (s *selection) matches(e *entry) bool {
-	has := func(text string) bool { return containsLower(text, s.match) }
-	if has(e.name) || e.source == fromUser && has(e.ID) || e.source == fromClient && has(e.User) || has(e.Address) {
-		return true
-	}
-	if e.user == nil || !s.admin {
-		return false
-	}
-	name, value, isPair := strings.Cut(s.match, "=")
-	for _, x := range e.user.Attributes {
-		if isPair && strings.EqualFold(x.Name, name) && strings.EqualFold(x.Value, value) || !isPair && has(x.Value) {
-			return true
-		}
-	}
-	return slices.ContainsFunc(e.user.Roles, has)
-}
-
-// containsLower reports whether a text in lower case contains part. It copies only texts beyond ASCII.
-func containsLower(text, part string) bool {
-	var lower [64]byte
-	if len(text) > len(lower) {
-		return strings.Contains(strings.ToLower(text), part)
-	}
-	for i := range len(text) {
-		c := text[i]
-		if c >= utf8.RuneSelf {
-			return strings.Contains(strings.ToLower(text), part)
-		} else if 'A' <= c && c <= 'Z' {
-			c += 'a' - 'A'
-		}
-		lower[i] = c
-	}
-	return strings.Contains(string(lower[:len(text)]), part)
-}
 
 func (in *listIn) shows(e *entry) bool {
 	switch in.Show {
@@ -219,7 +183,7 @@ func (a *API) list(ctx context.Context, s *api.Server, in *listIn) (DeviceList, 
 		return DeviceList{}, err
 	}
 	admin := isAdmin(ctx)
-	list, entries, err := r.list(in, admin)
+	list, entries, err := r.sharedList(in, admin)
 	if err != nil {
 		return list, err
 	}
@@ -236,6 +200,43 @@ func (a *API) list(ctx context.Context, s *api.Server, in *listIn) (DeviceList, 
 		list.Incomplete = cmp.Or(list.Incomplete, why)
 	}
 	return list, err
+}
+
+// pages are the last answers from a roster. A stream asks for the same one each second.
+type pages struct {
+	mu  sync.Mutex
+	all map[question]page
+}
+
+type question struct {
+	listIn
+	admin bool
+}
+
+type page struct {
+	list    DeviceList
+	entries []*entry
+}
+
+const maxPages = 16
+
+// sharedList is list, but makes each page only once. The caller may change its rows.
+func (r *roster) sharedList(in *listIn, admin bool) (_ DeviceList, _ []*entry, err error) {
+	r.pages.mu.Lock()
+	defer r.pages.mu.Unlock()
+	p, known := r.pages.all[question{*in, admin}]
+	if !known {
+		p.list, p.entries, err = r.list(in, admin)
+		if err != nil {
+			return p.list, nil, err
+		}
+		if r.pages.all == nil || len(r.pages.all) == maxPages {
+			r.pages.all = map[question]page{}
+		}
+		r.pages.all[question{*in, admin}] = p
+	}
+	p.list.Items = slices.Clone(p.list.Items)
+	return p.list, p.entries, nil
 }
 
 // list returns a page, and the entries of its rows.
@@ -269,14 +270,14 @@ func (r *roster) list(in *listIn, admin bool) (list DeviceList, entries []*entry
 			list.Offset++
 		}
 	}
-	page := top.Sorted()
-	skip = min(skip, len(page))
-	page, list.Offset = page[skip:], list.Offset+skip
-	if list.Offset+len(page) < list.Total {
-		list.Next = api.FormatCursor(page[len(page)-1])
+	places := top.Sorted()
+	skip = min(skip, len(places))
+	places, list.Offset = places[skip:], list.Offset+skip
+	if list.Offset+len(places) < list.Total {
+		list.Next = api.FormatCursor(places[len(places)-1])
 	}
 	add := func(e *entry) { entries, list.Items = append(entries, e), append(list.Items, r.row(e, admin)) }
-	for _, p := range page {
+	for _, p := range places {
 		add(&r.all[p.index])
 		if children := r.all[p.index].children(); nested && children != nil {
 			for _, c := range r.first(children, shownChildren, key) {

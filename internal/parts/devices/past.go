@@ -77,7 +77,7 @@ func (x *subject) addPresence(to *recorder.Senders) (key string) {
 	switch x.source {
 	case fromUser:
 		to.Users[x.name] = true
-		return "\x00" + x.name
+		return keyOfUser(x.name)
 	case fromClient:
 		key = store.PresenceTopic(x.name)
 	case fromZigbee:
@@ -128,7 +128,7 @@ func (a *API) trace(ctx context.Context, some []*subject, from time.Time) error 
 		err := h.ReadBack(ctx, recorder.Period{From: from, To: time.Now()}, of, func(m *recorder.Record) bool {
 			if p, ok := store.ReadPresence(m.Payload); ok {
 				byKey[m.Topic].addConnection(&p)
-				byKey["\x00"+p.User].addConnection(&p)
+				byKey[keyOfUser(p.User)].addConnection(&p)
 			}
 			return true
 		})

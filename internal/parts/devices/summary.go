@@ -17,7 +17,7 @@ type summary struct {
 	Roles  []DeviceRole  `json:"roles,omitempty" doc:"The 20 most frequent first roles. Only for administrators."`
 	Causes []DeviceCause `json:"causes,omitempty" doc:"Why devices need attention, the worst first; at most 20."`
 	Common *DevicesAlike `json:"common,omitempty" doc:"What the devices that need attention have in common, if there are at least 3."`
-	Outage *DevicesAlike `json:"outage,omitempty" doc:"The most devices that went offline together in the last 24 hours, and still are."`
+	Outage *DevicesAlike `json:"outage,omitempty" doc:"The most devices that went offline together in the last 24 hours, and still are. Those whose connections broke count first."`
 }
 
 // DeviceRole counts the devices of a role.
@@ -109,14 +109,24 @@ func (r *roster) summarize(admin bool) (s summary) {
 	if len(troubled) >= fewestAlike {
 		s.Common = r.compare(troubled, devices, admin)
 	}
-	outage := r.together(left)
-	if len(outage) >= smallOutage || len(outage) >= fewestAlike && 2*len(outage) >= len(devices) {
+	outage := r.outage(left, len(devices))
+	if outage != nil {
 		s.Outage = r.compare(outage, devices, admin)
-	} else {
-		outage = nil
 	}
 	s.Causes = r.causes(troubled, outage, devices, admin)
 	return s
+}
+
+// outage returns those of some devices that left together, if they are many of all. Devices that were cut off count
+// before any number that said goodbye, or that a stop of the broker has sent away.
+func (r *roster) outage(left []int32, all int) []int32 {
+	cutOff := slices.DeleteFunc(slices.Clone(left), func(i int32) bool { return r.all[i].cause != "" && !isBroken(r.all[i].cause) })
+	for _, candidates := range [][]int32{cutOff, left} {
+		if some := r.together(candidates); len(some) >= smallOutage || len(some) >= fewestAlike && 2*len(some) >= all {
+			return some
+		}
+	}
+	return nil
 }
 
 // together returns those of some devices that left in the busiest minute, and in the busy ones around it.
@@ -193,12 +203,12 @@ func (r *roster) ofMost(some []int32, value func(*entry) string) string {
 	return ""
 }
 
-// sample returns the traits of some of the devices. The choice depends on their names, so that all nodes make the same.
+// sample returns the traits of some of the devices. The choice depends on their texts, so that all nodes make the same.
 func (r *roster) sample(some []int32, admin bool) (all []map[string][]string) {
 	step := uint32(len(some)/maxCompared + 1)
 	for _, i := range some {
 		e := &r.all[i]
-		if step > 1 && hashOf(e.name)%step != 0 {
+		if step > 1 && hashOf(r.texts[e.text.from:e.text.stored])%step != 0 {
 			continue
 		}
 		of := map[string][]string{}
@@ -223,7 +233,7 @@ func (r *roster) sample(some []int32, admin bool) (all []map[string][]string) {
 }
 
 // hashOf is FNV-1a, without the low bits, which follow the last digit of a name.
-func hashOf(name string) uint32 {
+func hashOf(name []byte) uint32 {
 	h := uint32(2166136261)
 	for i := range len(name) {
 		h = (h ^ uint32(name[i])) * 16777619

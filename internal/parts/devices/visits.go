@@ -35,10 +35,13 @@ type visit struct {
 	noted int64 // when this node has learned of it; 0: from another node
 }
 
-// key returns the place of the visit. No client identifier has a NUL.
+// keyOfUser returns a key that no client identifier and no topic can be.
+func keyOfUser(name string) string { return "\x00" + name }
+
+// key returns the place of the visit.
 func (v *visit) key() string {
 	if v.Passing {
-		return "\x00" + v.User
+		return keyOfUser(v.User)
 	}
 	return v.Client
 }
@@ -174,6 +177,19 @@ func (s *visits) readPresence(b *broker.Broker) {
 	}
 }
 
+// last returns the last visit of a client, if it has ended. s may be nil.
+func (s *visits) last(client, user string) *visit {
+	if s == nil {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if v := cmp.Or(s.all[client], s.all[keyOfUser(user)]); v != nil && v.Ended != 0 {
+		return v
+	}
+	return nil
+}
+
 // copy returns all visits by their keys.
 func (s *visits) copy() map[string]*visit {
 	s.mu.Lock()
@@ -213,6 +229,9 @@ func (s *visits) takeUnsaved(now time.Time) (some []*visit) {
 			some = append(some, &steady)
 			if !v.Gateway {
 				delete(s.all, key)
+			}
+			if last := s.all[keyOfUser(v.User)]; last != nil && last.Ended != 0 && v.follows(last) {
+				delete(s.all, last.key())
 			}
 		}
 	}

@@ -1,0 +1,102 @@
+package devices
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+func TestSuggestions(t *testing.T) {
+	for topics, want := range map[string]string{
+		"garden/valve/state garden/valve/litres": "garden/valve/#",
+		"home/lamp/a/b":                          "home/lamp/#",
+		"lamp":                                   "lamp/#",
+		"home/other/a":                           "",
+		"a/x b/x":                                "",
+		"/a /b":                                  "",
+		"+/lamp/set":                             "",
+		"#":                                      "",
+		"a/+/x a/+/y":                            "a/#",
+		"$SYS/a $SYS/b":                          "",
+		"%u/a %u/b":                              "",
+	} {
+		if got := branchOf(strings.Fields(topics), func(level string) bool { return level == "lamp" }); got != want {
+			t.Errorf("%s: got %q, want %q", topics, got, want)
+		}
+	}
+}
+
+func TestValues(t *testing.T) {
+	for want, messages := range map[string][]string{
+		"POWER=ON Power=74": {
+			`stat/a/POWER ON`, `tele/a/STATE {"Time":"12:00","Heap":25,"POWER":"OFF","Wifi":{"RSSI":80}}`,
+			`tele/a/SENSOR {"ENERGY":{"Power":74}}`, "tele/a/LWT Online",
+		},
+		"temperature=6.8 door=closed": {
+			"b/sensor/temperature/state 6.8", "b/door closed", "b/debug text", `homeassistant/sensor/b/t/config {"a":1}`,
+			"b/picture \xff\xd8",
+		},
+		"battery=91 contact=true": {`zigbee2mqtt/c {"contact":true,"battery":91,"linkquality":80,"none":null}`},
+		"status=online":           {"d/status online"},
+	} {
+		var c chart
+		for i, m := range messages {
+			topic, payload, _ := strings.Cut(m, " ")
+			c.add(&recorder.Record{Message: packet.Message{Topic: topic, Payload: []byte(payload)}, Millis: int64(100 - i)})
+		}
+		if got := strings.Join(each(c.best(6), func(s DeviceSeries) string { return s.Name + "=" + s.Value }), " "); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
+func TestAChartKeepsItsExtremes(t *testing.T) {
+	c := chart{step: 10}
+	for at := int64(3000); at > 0; at-- {
+		c.add(&recorder.Record{Message: packet.Message{Topic: "t", Payload: fmt.Append(nil, at%1001)}, Millis: at})
+	}
+	s := c.best(1)[0]
+	if len(s.Points) > 330 || s.Points[0][0] > 10 || *s.Min != 0 || *s.Max != 1000 || s.Value != "998" {
+		t.Errorf("%d points from %v, between %v and %v, the last is %s", len(s.Points), s.Points[0], *s.Min, *s.Max, s.Value)
+	}
+}
+
+func TestLine(t *testing.T) {
+	x := subject{entry: new(entry), traced: true, known: 200}
+	x.stays = []stay{{900, 5000, ""}, {300, 500, "taken over"}, {450, 700, "connection lost"}}
+	l := x.line(time.UnixMilli(0), time.UnixMilli(1000))
+	got := each(l.Gaps, func(g DeviceGap) string { return fmt.Sprint(g.From.UnixMilli(), g.To.UnixMilli(), g.Unknown, g.Broken) })
+	if want := "0 200 true false, 200 300 false false, 700 900 false true"; strings.Join(got, ", ") != want || l.Online != 62.5 {
+		t.Errorf("%v %% online, with the gaps %q", l.Online, got)
+	}
+	x.stays, x.known = nil, 0
+	for at := int64(0); at < 1e6; at += 1000 {
+		x.stays = append(x.stays, stay{at, at + 100, "disconnected"})
+	}
+	if l := x.line(time.UnixMilli(0), time.UnixMilli(1e6)); len(l.Gaps) > maxGaps || l.Online != 10 {
+		t.Errorf("a device that sleeps has %d gaps, and is %v %% online", len(l.Gaps), l.Online)
+	}
+}
+
+func TestPagesOfActivity(t *testing.T) {
+	var got []string
+	for cursor := "start"; cursor != ""; {
+		from, _ := api.ParseCursor[activityCursor](strings.TrimPrefix(cursor, "start"))
+		var recorded []DeviceEvent
+		for n := uint64(4); n > 0; n-- {
+			if from.Number == 0 || n < from.Number {
+				recorded = append(recorded, DeviceEvent{At: time.Unix(int64(n/2*10), 0), Text: fmt.Sprint(n), number: n})
+			}
+		}
+		page := mergeEvents(recorded, []DeviceEvent{{At: time.Unix(5, 0), Text: "b"}, {At: time.Unix(30, 0), Text: "a"}}, from, 1)
+		got, cursor = append(got, page.Items[0].Text), page.Next
+	}
+	if strings.Join(got, "") != "a432b1" {
+		t.Error(got)
+	}
+}

@@ -1,0 +1,150 @@
+package devices
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/access/identity"
+	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
+)
+
+// fleet returns devices of which every tenth is in the north, and went offline an hour ago. Some others left before.
+func fleet(n int) *roster {
+	r, profile := &roster{at: time.Now()}, &identity.Profile{Roles: []string{"meter"}}
+	for i := range int64(n) {
+		name, site := fmt.Sprintf("Meter-%04d", i), identity.Attribute{Name: "site", Value: fmt.Sprint(i % 7)}
+		e := entry{Client: snapshot.Client{ID: name, Waiting: int(i % 5)}, name: name, state: online}
+		if i%10 == 0 {
+			site.Value, e.state, e.Since, e.cause = "north", offline, r.at.Unix()-3600+i%90, "keep alive timeout"
+		} else if i%99 == 0 {
+			e.state, e.Since = offline, r.at.Unix()-7200-i*20
+		}
+		e.user = &identity.User{Name: name, Profile: profile, Attributes: []identity.Attribute{site}}
+		r.add(e)
+	}
+	for i := range r.summaries {
+		r.summaries[i] = sync.OnceValue(func() summary { return r.summarize(i == 1) })
+	}
+	return r
+}
+
+func (r *roster) mustList(t *testing.T, in listIn, admin bool) DeviceList {
+	t.Helper()
+	if in.Show == "" {
+		in.Show = "all"
+	}
+	list, _, err := r.sharedList(&in, admin)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return list
+}
+
+func TestAnOutageIsFoundWithoutAnAlert(t *testing.T) {
+	r := fleet(3000)
+	for match, want := range map[string]int{"site=north": 300, "site=nor": 0, "NOR": 300, "meter": 3000} {
+		if got := r.mustList(t, listIn{Limit: 1, Match: match}, true).Total; got != want {
+			t.Errorf("%d devices match %s, want %d", got, match, want)
+		}
+	}
+	list := r.mustList(t, listIn{Limit: 50}, true)
+	x := list.Outage
+	if x == nil || fmt.Sprint(x.Count, x.Cause, x.Role, x.Traits) != "300keep alive timeoutmeter[{attribute site=north 100 0}]" {
+		t.Fatalf("the outage is %+v", x)
+	}
+	those := r.mustList(t, listIn{Limit: 1, From: x.From.Format(time.RFC3339), To: x.To.Format(time.RFC3339)}, true)
+	if those.Total != 300 || list.Counts != (DeviceCounts{3000, 0, 2673, 327}) {
+		t.Errorf("%d devices left at that time; the counts are %v", those.Total, list.Counts)
+	}
+	if x := r.mustList(t, listIn{Limit: 1}, false).Outage; x.Role != "" || x.Traits != nil {
+		t.Errorf("a reader gets %+v", x)
+	}
+}
+
+func TestBrokenConnectionsCountFirst(t *testing.T) {
+	r := fleet(300)
+	for i := range r.all {
+		if e := &r.all[i]; e.state == online {
+			e.state, e.Since, e.cause = offline, r.at.Unix()-3600, "disconnected"
+		}
+	}
+	if x := r.summary(true).Outage; x == nil || x.Count != 30 {
+		t.Errorf("%+v", x)
+	}
+}
+
+func TestDevicesThatSleepAreNoOutage(t *testing.T) {
+	r := fleet(600)
+	for i := range r.all {
+		r.all[i].state, r.all[i].Since = offline, r.at.Unix()-int64(3*i)
+	}
+	if x := r.summary(true).Outage; x != nil {
+		t.Errorf("%+v", x)
+	}
+}
+
+func TestPagesHaveEachDeviceOnce(t *testing.T) {
+	r := fleet(120)
+	ids := func(l DeviceList) []string { return each(l.Items, func(x DeviceRow) string { return x.ID }) }
+	for _, order := range []string{"problems", "name", "last_seen", "waiting", "messages"} {
+		want := ids(r.mustList(t, listIn{Sort: order, Limit: 1000}, true))
+		var got []string
+		for in := (listIn{Sort: order, Limit: 50}); len(got) == 0 || in.Cursor != ""; {
+			page := r.mustList(t, in, true)
+			same := r.mustList(t, listIn{Sort: order, Limit: 50, Offset: len(got)}, true)
+			if page.Offset != len(got) || !slices.Equal(ids(page), ids(same)) || page.Next != same.Next {
+				t.Fatalf("%s: the pages at %d differ", order, len(got))
+			}
+			got, in.Cursor = append(got, ids(page)...), page.Next
+		}
+		if len(got) != 120 || !slices.Equal(got, want) {
+			t.Errorf("%s: %v", order, got)
+		}
+	}
+	if list := r.mustList(t, listIn{Limit: 50, Offset: 1 << 30}, true); len(list.Items) > 0 || list.Next != "" {
+		t.Errorf("beyond the end: %+v", list)
+	}
+	if list := r.mustList(t, listIn{Limit: 50, Match: "mETER-011"}, true); list.Total != 10 {
+		t.Errorf("%d devices match", list.Total)
+	}
+}
+
+func TestClientsOfAUser(t *testing.T) {
+	type client struct {
+		id          string
+		began, left time.Duration // ago; left is 0 if it is connected
+	}
+	const m = time.Minute
+	for want, clients := range map[string][]client{
+		"user:u new":                     {{"new", m, 0}, {"old", day, 2 * m}, {"older", 2 * day, day}},
+		"user:u retry":                   {{"retry", 3 * m, 0}, {"timed out", day, m}},
+		"user:u last":                    {{"first", 2 * day, day}, {"last", day, m}},
+		"client:a a, client:b b, user:u": {{"a", day, 0}, {"b", day, m}},
+		"client:c c, client:d d, user:u": {{"c", day, 2 * m}, {"d", day, m}},
+	} {
+		r := &roster{at: time.Now(), users: map[string]int32{}}
+		j := clientJoin{roster: r, table: tableOf(t, "u"), several: map[string][]int32{}, visits: map[int32]*visit{}}
+		for _, c := range clients {
+			began := r.at.Add(-c.began)
+			if c.left == 0 {
+				j.addSession(&snapshot.Client{ID: c.id, User: "u", Connected: true, Since: began.Unix()}, nil)
+			} else {
+				j.addVisit(&visit{Client: c.id, User: "u", Began: began.UnixMilli(), Ended: r.at.Add(-c.left).UnixMilli(), Steady: true})
+			}
+		}
+		j.settle("u", j.several["u"])
+		var got []string
+		for _, e := range r.all {
+			if e.source != dropped {
+				got = append(got, strings.TrimSpace(e.id()+" "+e.ID))
+			}
+		}
+		if strings.Join(got, ", ") != want {
+			t.Errorf("got %q, want %s", got, want)
+		}
+	}
+}

@@ -1,0 +1,20 @@
+package devices
+
+import (
+	"testing"
+
+	"github.com/myelin-mqtt/myelin/test/apitest"
+)
+
+func TestADeviceIsNewerThanItsRoster(t *testing.T) {
+	w, r, a := apitest.New(t), fleet(smallRoster), new(API)
+	back, gone := &r.all[0], &r.all[1]
+	back.source, gone.Connected = fromClient, true
+	w.Connect(back.ID)
+	if got := a.update(w.Broker, r, back); got.state != online || got.cause != "" || back.state != offline {
+		t.Errorf("a device that has connected is %+v", got)
+	}
+	if got := a.update(w.Broker, r, gone); got.state != offline || got.Connected {
+		t.Errorf("a device that has left is %+v", got)
+	}
+}
