@@ -1,5 +1,6 @@
 // The frame: it reads the address, shows the view that the address names, and keeps its data current.
 import { address, explain, now, problem, send, token } from './api.js'
+import { concernQueries, concerns } from './concerns.js'
 import { destinations, viewAt } from './destinations.js'
 import { draw, h } from './dom.js'
 import { age, clock } from './format.js'
@@ -16,7 +17,6 @@ import { rail, tabs } from './rail.js'
 /** @import { Page, View } from './view.js' */
 
 const roles = ['open', 'read', 'operate', 'admin']
-const problemsPath = '/monitor/problems'
 /** Characters of a path. A device may choose a name of 64 KB, and the server would refuse the whole stream. */
 const longestPath = 2000
 
@@ -96,7 +96,7 @@ function follow(retry = false) {
   shown.queries = shown.view.needs(at, memory)
   for (const name of Object.keys(shown.last)) if (!(name in shown.queries)) delete shown.last[name]
   const paths = new Set(Object.values(shown.queries).map((query) => query.path))
-  if (visitor.monitor) paths.add(problemsPath)
+  for (const { path } of Object.values(concernQueries)) paths.add(path)
   for (const path of answers.keys()) if (!paths.has(path)) answers.delete(path)
   for (const path of paths) if (path.length > longestPath) answers.set(path, tooLong(path))
   watch(
@@ -142,7 +142,7 @@ function render() {
     return draw(document.body, h('main.login', { key: 'login' }, logIn(visitor)))
   }
   if (!shown) return
-  const problems = answers.get(problemsPath)?.body?.items?.length ?? 0
+  const problems = countConcerns()
   document.title = `${problems ? `(${problems}) ` : ''}${shown.view.title} · Myelin`
   const entries = destinations(visitor, shown.name)
   draw(
@@ -157,6 +157,13 @@ function render() {
     ),
   )
   showNotice()
+}
+
+/** The number of cards on Now. */
+function countConcerns() {
+  const known = Object.entries(concernQueries).filter(([, { path }]) => answers.get(path)?.status === 200)
+  const bodies = known.map(([name, { path }]) => [name, answers.get(path)?.body])
+  return concerns(Object.fromEntries(bodies), now()).shown.length
 }
 
 const notices = Object.assign(document.createElement('div'), { className: 'notices', role: 'status' })

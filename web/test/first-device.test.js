@@ -13,7 +13,7 @@ test('the first device', async (t) => {
   await (
     await page.createCDPSession()
   ).send('Browser.setDownloadBehavior', { behavior: 'allow', downloadPath: program.folder })
-  await showsAll(page, 'Everything works.')
+  await showsAll(page, 'Your broker is ready.')
   await looksRight(page, 'first')
 
   await openView(page, 'devices')

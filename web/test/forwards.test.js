@@ -33,7 +33,7 @@ test('the view Forwards', async (t) => {
 
   await t.test('shows a destination that refuses the forward', async () => {
     await program.ctl('publish', 'home/<b>door', 'open')
-    await showsAll(page, 'hook cannot pass messages on', '401', 'Messages that wait: 1.')
+    await showsAll(page, 'hook cannot reach its webhook', '401', 'Messages that wait: 1.')
     await openView(page, 'forwards')
     await showsAll(page, 'hook cannot reach its webhook', '401', 'set in myelin.yaml')
     assert.doesNotMatch(await textOf(page), /Edit|Remove/)

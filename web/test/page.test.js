@@ -429,7 +429,7 @@ test('the page', async (t) => {
     await program.run()
     await page.waitForFunction(() => !document.querySelector('.lost'))
     restarting = false
-    await shows('Everything works.')
+    await shows('Probes All 3 passing')
     assert.deepEqual(faults, [])
   })
 })

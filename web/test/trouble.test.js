@@ -26,11 +26,11 @@ test('a broker without a monitor', async (t) => {
   await configure(port)
   const program = await Program.start(undefined, ['--config', config])
   const page = await visit(t, program)
-  await showsAll(page, 'The broker works.')
+  await showsAll(page, 'Your broker is ready.')
 
   await t.test('shows the first device with a wrong password', async () => {
     await assert.rejects(connect(port, 'plug', { user: '<b>lamp', password: 'wrong' }))
-    await showsAll(page, '1 client needs attention.', 'plug cannot connect as <b>lamp')
+    await showsAll(page, 'plug was refused at', 'Wrong user name or password.')
     await openView(page, 'devices')
     await showsAll(page, 'No device has connected yet.', `tcp://127.0.0.1:${port}`)
     await openView(page, 'device', 'id=plug')

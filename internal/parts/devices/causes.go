@@ -18,7 +18,7 @@ type DeviceCause struct {
 	Since     time.Time     `json:"since,omitzero" doc:"When it began for the first of them."`
 	First     DeviceRow     `json:"first" doc:"That device, or their gateway."`
 	Names     []string      `json:"names" doc:"Of the first three."`
-	Probes    []string      `json:"probes,omitempty" doc:"The probes that miss them, at most 20."`
+	Probes    []string      `json:"probes,omitempty" doc:"The probes that miss them."`
 	Common    *DevicesAlike `json:"common,omitempty" doc:"What they have in common, if they are at least 3."`
 }
 
@@ -28,6 +28,7 @@ type cause struct {
 	reason    string // of the problem, or the name of the probe
 	gateway   int32  // as entry.parent
 	outage    bool
+	will      bool // the topic of their last will is not allowed
 }
 
 // causeOf returns that of a device that needs attention. outage is in ascending order.
@@ -36,7 +37,8 @@ func (r *roster) causeOf(i int32, outage []int32) cause {
 	_, inOutage := slices.BinarySearch(outage, i)
 	switch {
 	case e.attention != alerted:
-		return cause{attention: e.attention, reason: e.rare.problem.Reason}
+		p := e.rare.problem
+		return cause{attention: e.attention, reason: p.Reason, will: e.attention == cannotConnect && p.Topic != ""}
 	case e.rare != nil && e.rare.gateway:
 		return cause{attention: alerted, gateway: i + 1}
 	case e.rare != nil && e.rare.cutOff && e.parent != 0:
@@ -56,7 +58,7 @@ func (r *roster) causes(troubled, outage, all []int32, admin bool) (found []Devi
 	}
 	worst := slices.SortedFunc(maps.Keys(groups), func(a, b cause) int {
 		return cmp.Or(cmp.Compare(b.attention, a.attention), len(groups[b])-len(groups[a]), cmp.Compare(a.reason, b.reason),
-			cmp.Compare(b.gateway, a.gateway))
+			cmp.Compare(b.gateway, a.gateway), cmp.Compare(groups[a][0], groups[b][0]))
 	})
 	for _, c := range worst[:min(len(worst), maxCounted)] {
 		x := r.describeCause(c, groups[c], admin)
@@ -92,6 +94,6 @@ func (r *roster) describeCause(c cause, some []int32, admin bool) DeviceCause {
 	for _, i := range some {
 		probes[r.all[i].probe.Probe] = true
 	}
-	x.Probes = slices.Sorted(maps.Keys(probes))[:min(len(probes), maxCounted)]
+	x.Probes = slices.Sorted(maps.Keys(probes))
 	return x
 }

@@ -118,6 +118,7 @@ type roster struct {
 	others     map[string]int32 // of the devices behind zigbee2mqtt, and of those that only probes know, by id
 	clients    map[string]int32 // by client identifier; nil until client needs it
 	incomplete string           // why it may lack something
+	strangers  []api.Trouble    // refusals of clients that are no devices, the latest first
 
 	summaries [2]func() summary // for others, and for administrators
 	pages     pages

@@ -83,15 +83,27 @@ func (r *roster) countRefusal(all map[int32]*DeviceProblem, t api.Trouble, clien
 	if !stored || r.all[i].group {
 		i = client
 	}
-	if i < 0 || r.all[i].Connected || r.at.Sub(t.Last) > refusalCounts || t.Last.Unix() < r.all[i].lastSeen {
-		return // a stranger, or it has connected since
+	if i < 0 || r.all[i].Connected && t.Last.Unix() > r.all[i].Since { // another client uses the name of a device
+		r.strangers = append(r.strangers, t)
+		return
 	}
-	p := all[i]
-	if p == nil {
-		p = &DeviceProblem{Reason: t.Reason, Since: t.Since, Last: t.Last}
-		p.Text, p.Topic = refusalText(t.Reason, t.Text)
-		all[i] = p
+	if r.all[i].Connected || r.at.Sub(t.Last) > refusalCounts || t.Last.Unix() < r.all[i].lastSeen {
+		return // it has given up, or has connected since
 	}
+	if all[i] == nil {
+		all[i] = refusalOf(t)
+	}
+	all[i].addRefusals(t)
+}
+
+// refusalOf returns the problem of a client that is refused, without a count.
+func refusalOf(t api.Trouble) *DeviceProblem {
+	p := &DeviceProblem{Reason: t.Reason, Since: t.Since, Last: t.Last}
+	p.Text, p.Topic = refusalText(t.Reason, t.Text)
+	return p
+}
+
+func (p *DeviceProblem) addRefusals(t api.Trouble) {
 	p.Count += t.Count
 	if t.Since.Before(p.Since) {
 		p.Since = t.Since

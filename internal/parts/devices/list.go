@@ -193,6 +193,12 @@ func (a *API) list(ctx context.Context, s *api.Server, in *listIn) (DeviceList, 
 			watched = append(watched, &list.Items[i])
 		}
 	}
+	list.Causes = slices.Clone(list.Causes) // other requests share them
+	for i := range list.Causes {
+		if first := &list.Causes[i].First; first.State == stateNames[silent] && list.Causes[i].Count == 1 {
+			watched = append(watched, first)
+		}
+	}
 	a.describeWatched(watched)
 	if in.Values {
 		var why string

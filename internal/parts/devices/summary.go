@@ -18,6 +18,8 @@ type summary struct {
 	Causes []DeviceCause `json:"causes,omitempty" doc:"Why devices need attention, the worst first; at most 20."`
 	Common *DevicesAlike `json:"common,omitempty" doc:"What the devices that need attention have in common, if there are at least 3."`
 	Outage *DevicesAlike `json:"outage,omitempty" doc:"The most devices that went offline together in the last 24 hours, and still are. Those whose connections broke count first."`
+
+	Strangers []Stranger `json:"strangers,omitempty" doc:"Clients that were refused in the last hour, and are no devices; at most 100."`
 }
 
 // DeviceRole counts the devices of a role.
@@ -113,7 +115,7 @@ func (r *roster) summarize(admin bool) (s summary) {
 	if outage != nil {
 		s.Outage = r.compare(outage, devices, admin)
 	}
-	s.Causes = r.causes(troubled, outage, devices, admin)
+	s.Causes, s.Strangers = r.causes(troubled, outage, devices, admin), strangersOf(r.strangers, r.at)
 	return s
 }
 

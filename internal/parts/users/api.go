@@ -25,6 +25,9 @@ type API struct {
 func (a *API) Extend(o *api.Options) {
 	o.Operations = append(o.Operations, a.operations()...)
 	o.StoredToken, o.StoredUsers, o.Downloaded = a.storedToken, a.storedUsers, a.downloaded
+	o.Introduce = append(o.Introduce, func(ctx context.Context, v *api.Visitor) {
+		v.StoredUsers = a.Accounts != nil && api.SenderOf(ctx).Role > api.Open
+	})
 }
 
 func (a *API) operations() []api.Operation {

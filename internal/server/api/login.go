@@ -184,7 +184,8 @@ type Visitor struct {
 	Monitor bool   `json:"monitor" doc:"This program or its cluster has a monitor."`
 	Version string `json:"version,omitempty" doc:"Only after a login."`
 
-	StatusPage bool `json:"status_page,omitempty" doc:"The sender can open /status without a token."`
+	StoredUsers bool `json:"stored_users,omitempty" doc:"The broker stores users. Only after a login."`
+	StatusPage  bool `json:"status_page,omitempty" doc:"The sender can open /status without a token."`
 }
 
 func whoami(ctx context.Context, s *Server, _ *None) (Visitor, error) {

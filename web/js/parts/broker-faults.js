@@ -1,12 +1,12 @@
 // What is wrong with the broker itself. No probe is needed to know it.
 import { h } from '../dom.js'
 import { count, name } from '../format.js'
-import { shape } from './state.js'
+import { forwardTrouble } from './forward.js'
 import { time } from './time.js'
 
 /** @import { Answer } from '../api.js' */
 /** @import { Content } from '../dom.js' */
-/** @typedef {{ title: string, critical: boolean, causes?: string[], advice: Content }} Fault */
+/** @typedef {{ title: string, critical: boolean, causes?: string[], advice: Content, probe?: string }} Fault probe: the one that alerts for it */
 
 const mostCauses = 5
 
@@ -59,23 +59,21 @@ export function brokerFaults(state, listeners, now) {
  * The bridges and sinks whose destinations do not take their messages.
  *
  * @param {Answer<'/forwards'>['items']} all
- * @param {string} link to their view
  * @returns {Fault[]}
  */
-export const forwardFaults = (all, link) =>
+export const forwardFaults = (all) =>
   all
     .filter((it) => it.problem || it.rejected > 0)
     .map((it) => ({
-      title: it.problem
-        ? `${name(it.name)} cannot pass messages on`
-        : `${name(it.name)} has set messages aside`,
+      title: it.problem ? forwardTrouble(it) : `${name(it.name)} has set messages aside`,
+      probe: `forward ${it.name}`,
       critical: Boolean(it.problem && it.drops?.queue_full),
       causes: [it.problem ?? it.last_error ?? ''].filter(Boolean),
       advice: [
         it.problem
           ? `Messages that wait: ${count(it.backlog)}. `
           : `Messages that are set aside: ${count(it.rejected)}. `,
-        h('a', { href: link }, 'Show the forwards'),
+        h('a', { href: '#/forwards' }, 'Show the forwards'),
       ],
     }))
 
@@ -89,16 +87,9 @@ export const openListeners = ({ items }) =>
       ]
     : 'No listener is open.'
 
-/** A fault in the form of a probe's problem. @param {Fault} it */
-export const brokerFault = ({ title, critical, causes = [], advice }) =>
-  h(
-    'article.problem.own',
-    { key: `broker ${title}`, class: critical ? 'critical' : 'warning' },
-    h('header', shape(critical ? 'failing' : 'warning'), h('h2', title)),
-    h(
-      'div',
-      causes.slice(0, mostCauses).map((text) => h('p.cause.name', name(text, 400))),
-      causes.length > mostCauses && h('p', `The log has ${causes.length - mostCauses} more.`),
-      h('p', advice),
-    ),
-  )
+/** What stands below the title of a fault. @param {Fault} it */
+export const faultText = ({ causes = [], advice }) => [
+  causes.slice(0, mostCauses).map((text) => h('p.cause.name', name(text, 400))),
+  causes.length > mostCauses && h('p', `The log has ${causes.length - mostCauses} more.`),
+  h('p', advice),
+]

@@ -68,11 +68,7 @@ function probeTable(all, page) {
       'h2',
       'Probes',
       page.may('operate') &&
-        h(
-          'small',
-          page.may('admin') && [h('a', { href: page.link('add-probe') }, 'Add a probe'), ' · '],
-          h('a', { href: page.link('test') }, 'Test an address'),
-        ),
+        h('small', addProbe(page), h('a', { href: page.link('test') }, 'Test an address')),
     ),
     h(
       'table.rows',
@@ -185,17 +181,15 @@ function cells(probes, label) {
   ]
 }
 
+/** Only a broker can store probes. @param {Page} page */
+const addProbe = (page) =>
+  page.has('broker') && page.may('admin') && [h('a', { href: page.link('add-probe') }, 'Add a probe'), ' · ']
+
 /** @param {Page} page */
 const empty = (page) =>
   h(
     'section.empty',
     h('h2', 'Nothing checks this service yet'),
     h('p', 'A probe connects like your clients do, sends a message, and tells you when it does not arrive.'),
-    page.may('operate') &&
-      h(
-        'p',
-        page.has('broker') &&
-          page.may('admin') && [h('a', { href: page.link('add-probe') }, 'Add a probe'), ' · '],
-        h('a', { href: page.link('test') }, 'Test an address now'),
-      ),
+    page.may('operate') && h('p', addProbe(page), h('a', { href: page.link('test') }, 'Test an address now')),
   )

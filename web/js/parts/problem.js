@@ -1,5 +1,6 @@
 import '../charts/marks.js'
 import { slotsOf } from '../charts/timeline.js'
+import { urgencyOf } from '../concerns.js'
 import { h } from '../dom.js'
 import { age, name } from '../format.js'
 import { button } from './controls.js'
@@ -19,14 +20,8 @@ const verbs = { failing: 'fails', stale: 'is not measured', alert: 'has an alert
 
 const most = 5 // locations of a kind
 
-/** How urgent a problem is. @param {Problem} it */
-function urgency(it) {
-  if (it.quiet) return 'quiet'
-  if (it.state === 'stale') return 'unknown'
-  return it.severity === 'critical' || !it.severity ? 'critical' : 'warning'
-}
-
-const shapes = /** @type {const} */ ({
+/** The shape for each urgency. */
+export const shapes = /** @type {const} */ ({
   critical: 'failing',
   warning: 'warning',
   unknown: 'silent',
@@ -41,7 +36,7 @@ const shapes = /** @type {const} */ ({
  * @param {Answer<'/monitor/timeline'>} [hour] the last hour by location
  */
 export function problem(it, page, hour) {
-  const kind = urgency(it)
+  const kind = urgencyOf(it)
   return h(
     'article.problem',
     { key: it.probe, class: kind },
@@ -109,8 +104,8 @@ const places = (all, which, hour) => [
   all.length > most && h('li', h('span', mark(which), `${all.length - most} more`)),
 ]
 
-/** @param {Problem} it @param {Page} page */
-function told(it, page) {
+/** Who was notified. @param {Problem} it @param {Page} page */
+export function told(it, page) {
   if (it.undelivered?.length) {
     const reached = it.notified?.filter((way) => !it.undelivered?.includes(way)) ?? []
     return [

@@ -1,8 +1,9 @@
 import { address } from '../api.js'
 import { h } from '../dom.js'
-import { name } from '../format.js'
+import { name, plural } from '../format.js'
 import { field, select } from './controls.js'
 import { dialog } from './dialog.js'
+import { probeTitle } from './probe-name.js'
 
 /** @import { Page } from '../view.js' */
 
@@ -13,10 +14,20 @@ const times = { '1h': '1 hour', '8h': '8 hours', '24h': '1 day', '7d': '7 days' 
  *
  * @param {Page} page
  * @param {{ probe?: string, alert?: string }} [about]
+ * @param {string[]} [others] further probes with the same problem
  */
-export const silence = (page, about) =>
+export const silence = (page, about, others = []) =>
   dialog({
-    title: about ? `Silence ${name([about.alert, about.probe].filter(Boolean).join(' of '))}` : 'Silence',
+    title: others.length
+      ? `Silence ${plural(others.length + 1, 'probe')}`
+      : [
+          'Silence',
+          about?.alert && name(about.alert),
+          about?.alert && about.probe && 'of',
+          probeTitle(about?.probe ?? ''),
+        ]
+          .filter(Boolean)
+          .join(' '),
     action: 'Silence',
     content: () => [
       h(
@@ -35,9 +46,12 @@ export const silence = (page, about) =>
       /** @param {string} field */
       const text = (field) => String(form.get(field) ?? '')
       const chosen = about ?? { probe: text('probe'), alert: text('alert') }
-      const path = address('/monitor/silences', { ...chosen, for: text('for'), why: text('why') })
-      const done = await page.act('POST', path)
-      if (done) page.say('Silenced.')
-      return done !== undefined
+      for (const probe of [chosen.probe, ...others]) {
+        const path = address('/monitor/silences', { ...chosen, probe, for: text('for'), why: text('why') })
+        const done = await page.act('POST', path)
+        if (!done) return false
+      }
+      page.say('Silenced.')
+      return true
     },
   })

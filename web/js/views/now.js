@@ -1,14 +1,17 @@
-import { get, maybe } from '../api.js'
+import { get, later, maybe } from '../api.js'
+import { concernQueries, concerns, showDismissed } from '../concerns.js'
 import { h } from '../dom.js'
 import { count, plural } from '../format.js'
-import { brokerFault, brokerFaults, forwardFaults } from '../parts/broker-faults.js'
-import { join, probeList, probeQueries } from '../parts/probe-list.js'
-import { problem } from '../parts/problem.js'
-import { attention, needAttention } from '../parts/trouble.js'
+import { button, linkButton } from '../parts/controls.js'
+import { join, listed, probeList, probeQueries } from '../parts/probe-list.js'
 import { view } from '../view.js'
+import { brokerColumn, connectTo, lastAttempt, mostNames, whoIsOnline } from './now-broker.js'
+import { card } from './now-cards.js'
 
-/** @import { Probe, ProbeState, Timeline } from '../parts/probe-list.js' */
-/** @import { Problem } from '../parts/problem.js' */
+/** @import { Concern, Problem } from '../concerns.js' */
+/** @import { Content } from '../dom.js' */
+/** @import { Probe, ProbeState } from '../parts/probe-list.js' */
+/** @import { Page } from '../view.js' */
 
 const largest = 5 // problems that show their last hour
 
@@ -16,50 +19,138 @@ export default view({
   title: 'Now',
   style: ['now', 'probes'],
   needs: (_, memory) => ({
-    forwards: maybe(get('/forwards')),
-    problems: maybe(get('/monitor/problems')),
-    ...probeQueries(),
-    state: maybe(get('/store')),
-    listeners: maybe(get('/listeners')),
-    troubles: maybe(get('/trouble')),
-    ...lastHours(memory.problems ?? []),
+    ...concernQueries,
+    probes: probeQueries().probes,
+    history: later(get('/history', { back: '24h' })),
+    ...(memory.alone === true && probeQueries()),
+    ...(memory.many !== true && { named: maybe(get('/devices', { flat: true, limit: mostNames })) }),
+    ...lastHours(memory.charted ?? []),
   }),
   draw(answers, page) {
-    const { probes, day, figures } = answers
-    const problems = answers.problems?.items ?? []
-    const shown = problems.slice(0, largest).map((it) => it.probe)
-    if (String(shown) !== String(page.memory.problems ?? [])) page.remember({ problems: shown })
-    const hours = /** @type {Record<string, Timeline | undefined>} */ (answers)
-    const all = join(probes?.items ?? [], day, figures)
-    const faults = [
-      ...brokerFaults(answers.state, answers.listeners, page.now),
-      ...forwardFaults(answers.forwards?.items ?? [], page.link('forwards')),
-    ]
-    const troubles = answers.troubles?.items ?? []
-    const other = faults.length
-      ? 'The broker needs attention'
-      : troubles.length
-        ? needAttention(troubles)
-        : ''
-    return [
-      h(
-        'header.verdict',
-        h('h1', verdict(all, problems, page.has('broker'), other)),
-        h('p.lead', rest(all, problems)),
-      ),
-      problems.length + faults.length > 0 &&
+    const { devices, named, listeners } = answers
+    const { shown, dismissed } = concerns(answers, page.now)
+    const ofProbes = shown.filter(isOfProbe).map((it) => it.problems[0])
+    const charted = ofProbes.slice(0, largest).map((it) => it.probe)
+    const wanted = { charted, alone: !page.has('broker'), many: (devices?.counts.all ?? 0) > mostNames }
+    if (Object.entries(wanted).some(([key, value]) => String(value) !== String(page.memory[key])))
+      page.remember(wanted)
+
+    const hours = /** @type {Record<string, any>} */ (answers)
+    const cards = [
+      shown.length > 0 &&
         h(
           'section.problems',
-          { ariaLabel: 'Problems' },
-          faults.filter((it) => it.critical).map(brokerFault),
-          problems.map((it) => problem(it, page, hours[hourOf(it.probe)])),
-          faults.filter((it) => !it.critical).map(brokerFault),
+          { key: 'problems', ariaLabel: 'Problems' },
+          shown.map((it) => card(it, page, hours[hourOf(it.problems[0]?.probe)])),
         ),
-      attention(troubles, page),
-      !page.has('broker') && probeList(all, page),
+      dismissed > 0 && aboutDismissed(dismissed, page),
+    ]
+    const all = join(answers.probes?.items ?? [], answers.day, answers.figures)
+    if (!page.has('broker')) {
+      const problems = answers.problems?.items ?? []
+      return [heading(verdict(all, problems, false), rest(all, problems)), cards, probeList(all, page)]
+    }
+    const [title, lead] = ofBroker(shown, listed(all, page), all)
+    const add = page.may('admin') && page.has('stored_users')
+    if (devices?.counts.all === 0)
+      return h(
+        'div.first',
+        shown.length ? heading(title, lead) : heading('Your broker is ready.', firstStep(add, page)),
+        cards,
+        add &&
+          h(
+            'div.go',
+            addDevice(page, 'main'),
+            h('a', { href: page.link('add', { import: 1 }) }, 'Import a list'),
+          ),
+        connectTo(listeners, page),
+        !shown.some((it) => it.strangers) && lastAttempt(devices.strangers?.[0], page),
+      )
+    return [
+      heading(title, lead, add && addDevice(page)),
+      cards,
+      h(
+        'div.columns',
+        { key: 'columns' },
+        devices
+          ? whoIsOnline(devices, named?.items, page)
+          : h('p.soft', 'The list of devices is not available.'),
+        brokerColumn(answers, listed(all, page), page),
+      ),
     ]
   },
 })
+
+/** @param {Concern} it */
+const isOfProbe = (it) => !(it.fault ?? it.cause ?? it.strangers ?? it.outage)
+
+/** @param {string} title @param {Content} lead @param {Content} [action] */
+const heading = (title, lead, action) =>
+  h('header.verdict', { key: 'verdict' }, h('h1', title), action, h('p.lead', lead))
+
+/** @param {Page} page @param {string} [kind] its class */
+const addDevice = (page, kind) =>
+  button('Add a device', () => (location.hash = page.link('add')), { class: kind })
+
+/** @param {boolean} add whether the visitor can add a device @param {Page} page */
+function firstStep(add, page) {
+  if (add) return 'Add your first device. It gets its own password, and settings to paste.'
+  return page.has('stored_users')
+    ? 'An administrator can add the first device.'
+    : 'A device appears here when it connects.'
+}
+
+/** @param {number} n @param {Page} page */
+const aboutDismissed = (n, page) =>
+  h(
+    'p.dismissed.soft',
+    { key: 'dismissed' },
+    `${plural(n, 'problem is', 'problems are')} dismissed in this browser. `,
+    linkButton('Show again', () => {
+      showDismissed()
+      page.draw()
+    }),
+  )
+
+/**
+ * The verdict of a broker, and the line below it.
+ *
+ * @param {Concern[]} shown
+ * @param {Probe[]} probes those of the list
+ * @param {Probe[]} all with the bells of devices
+ * @returns {[string, Content]}
+ */
+function ofBroker(shown, probes, all) {
+  const problems = shown.filter(isOfProbe).map((it) => it.problems[0])
+  const explained = new Set(
+    shown.flatMap((it) => (isOfProbe(it) ? [] : it.problems.map(({ probe }) => probe))),
+  )
+  const noted = new Set(problems.map(({ probe }) => probe))
+  const counted = all.filter((it) => noted.has(it.name) || (probes.includes(it) && !explained.has(it.name)))
+  const fault = shown.some((it) => it.fault) ? 'The broker needs attention' : ''
+  const clients = ofClients(shown)
+  if (fault)
+    return [`${fault}.`, problems.length ? verdict(counted, problems, true) : clients && `${clients}.`]
+  if (problems.length)
+    return [verdict(counted, problems, true), clients ? `${clients}.` : rest(counted, problems)]
+  if (clients) return [`${clients}.`, 'The broker itself is working.']
+  return [
+    verdict(probes, [], true),
+    probes.length ? 'No device needs attention.' : 'No probe checks the service.',
+  ]
+}
+
+/** "2 devices need attention". @param {Concern[]} shown */
+function ofClients(shown) {
+  /** @param {(it: Concern) => number | undefined} part */
+  const sum = (part) => shown.reduce((all, it) => all + (part(it) ?? 0), 0)
+  const devices = sum((it) => it.cause?.count)
+  const strangers = sum((it) => it.strangers?.length)
+  const outage = sum((it) => it.outage?.count)
+  if (strangers) return `${plural(devices + strangers, 'client needs', 'clients need')} attention`
+  if (devices) return `${plural(devices, 'device needs', 'devices need')} attention`
+  return outage ? `${count(outage)} devices went offline together` : ''
+}
 
 /** @param {string} probe */
 const hourOf = (probe) => `hour ${probe}`
@@ -79,9 +170,8 @@ const lastHours = (names) =>
  * @param {Pick<Probe, 'state' | 'places'>[]} probes
  * @param {Pick<Problem, 'state' | 'quiet'>[]} problems
  * @param {unknown} broker
- * @param {string} [other] trouble that no probe shows
  */
-export function verdict(probes, problems, broker, other) {
+export function verdict(probes, problems, broker) {
   const failing = probes.filter(({ state }) => state === 'failing').length
   const locations = silentLocations(probes.flatMap(({ places }) => places))
   const silent = probes.filter(
@@ -96,7 +186,6 @@ export function verdict(probes, problems, broker, other) {
     warned > 0 && `${plural(warned, 'probe has', 'probes have')} an alert`,
   ].filter(Boolean)
   if (parts.length) return `${parts.join(', ')}.`
-  if (other) return `${other}.`
   if (!probes.length) return broker ? 'The broker works.' : 'Nothing is measured yet.'
   return probes.every(({ state }) => state === 'ok') ? 'Everything works.' : 'No probe fails.'
 }

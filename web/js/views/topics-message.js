@@ -49,7 +49,7 @@ export function message(topic, answers, page) {
           : '…',
     ),
     h(
-      'div.tabs',
+      'div.tools',
       format && options('Show as', format.chosen, format.names, (as) => page.choose({ as })),
       page.may('operate') &&
         !topic.startsWith('$SYS') && [

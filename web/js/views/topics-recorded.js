@@ -35,13 +35,13 @@ export function recorded(topic, usual, page) {
     { key: 'recorded' },
     h('h2', 'History'),
     h(
-      'div.tabs',
+      'div.tools',
       options('Period', period, Object.keys(periods), (period) => page.choose({ period })),
     ),
     answer && chart(answer, usual, asked, page),
     answer && missing(answer, page),
     h(
-      'div.tabs',
+      'div.tools',
       h('span.soft', problem ?? (answer ? `${plural(count, 'message')} in the last ${period}` : '…')),
       count > 0 && [
         button('Export CSV', () => save('csv'), { class: 'small' }),

@@ -1,5 +1,5 @@
 import { draw } from '../../js/dom.js'
-import { brokerFault, brokerFaults } from '../../js/parts/broker-faults.js'
+import { concerns } from '../../js/concerns.js'
 import { withCode } from '../../js/parts/why.js'
 import { join } from '../../js/parts/probe-list.js'
 import { verdict } from '../../js/views/now.js'
@@ -10,9 +10,8 @@ import { equal } from './equal.js'
 
 export default {
   'a broker without an open listener says so'() {
-    const place = document.createElement('div')
-    draw(place, brokerFaults(undefined, { items: [] }, new Date()).map(brokerFault))
-    equal(place.querySelector('.critical h2')?.textContent, 'No listener is open')
+    const [{ urgency, fault }] = concerns({ listeners: { items: [] } }, new Date()).shown
+    equal([urgency, fault?.title], ['critical', 'No listener is open'])
   },
 
   'the names and commands of a cause keep all their characters'() {

@@ -1,0 +1,181 @@
+// What needs attention, with one entry for each cause. Now has a card for each, and the rail counts them.
+import { get, maybe } from './api.js'
+import { parseJSON, secondsSince } from './format.js'
+import { brokerFaults, forwardFaults } from './parts/broker-faults.js'
+
+/** @import { Answer } from './api.js' */
+/** @import { Fault } from './parts/broker-faults.js' */
+/** @import { Answers } from './view.js' */
+/** @typedef {Answer<'/monitor/problems'>['items'][number]} Problem */
+/** @typedef {NonNullable<Answer<'/devices'>['strangers']>[number]} Stranger */
+/** @typedef {NonNullable<Answer<'/devices'>['causes']>[number]} Cause */
+/** @typedef {NonNullable<Answer<'/devices'>['outage']>} Outage */
+/** @typedef {'critical' | 'warning' | 'unknown' | 'quiet'} Urgency */
+
+/**
+ * Without a fault, a cause, strangers and an outage, it is the problem of one probe.
+ *
+ * @typedef {object} Concern
+ * @property {string} key
+ * @property {Urgency} urgency
+ * @property {Problem[]} problems of the probes that have noticed it
+ * @property {Fault} [fault] of the broker, or of a forward
+ * @property {Cause} [cause] of some devices
+ * @property {Stranger[]} [strangers] clients that cannot connect, and are no devices
+ * @property {Outage} [outage] devices went offline together
+ * @property {string} [dismissal] what the browser remembers if it is dismissed; absent: it cannot be
+ */
+
+const urgencies = ['critical', 'warning', 'unknown', 'quiet']
+const fewNames = 3
+
+/** The frame watches these on every view. */
+export const concernQueries = {
+  problems: maybe(get('/monitor/problems')),
+  devices: maybe(get('/devices', { show: 'attention', flat: true, limit: 1 })),
+  forwards: maybe(get('/forwards')),
+  state: maybe(get('/store')),
+  listeners: maybe(get('/listeners')),
+}
+
+/**
+ * All concerns, the worst first. Those that this browser has dismissed are only counted.
+ *
+ * @param {Partial<Answers<typeof concernQueries>>} answers
+ * @param {Date} now
+ */
+export function concerns({ problems, devices, forwards, state, listeners }, now) {
+  const unexplained = new Set(problems?.items)
+  /** @param {(it: Problem) => unknown} which */
+  function explain(which) {
+    const found = problems?.items.filter(which) ?? []
+    for (const it of found) unexplained.delete(it)
+    return found
+  }
+  const causes = devices?.causes ?? []
+  const faults = [...brokerFaults(state, listeners, now), ...forwardFaults(forwards?.items ?? [])]
+  /** @type {Concern[]} */
+  const all = [
+    ...faults.map((fault) =>
+      ofFault(
+        fault,
+        explain((it) => it.probe === fault.probe),
+      ),
+    ),
+    ...causes
+      .filter((it) => it.attention === 'alert')
+      .map((cause) =>
+        ofAlert(
+          cause,
+          explain((it) => cause.probes?.includes(it.probe) && missesDevices(it)),
+        ),
+      ),
+    ...[...unexplained].map((it) => ({ key: `probe ${it.probe}`, urgency: urgencyOf(it), problems: [it] })),
+    ...ofRefusals(causes, devices?.strangers ?? []),
+    ...causes.filter((it) => it.attention !== 'alert' && it.attention !== 'refused').map(ofTrouble),
+  ]
+  const outage = devices?.outage
+  const alerted = outage && all.find((it) => covers(it.cause?.common, outage))
+  if (alerted) alerted.outage = outage
+  else if (outage && outage.cause !== 'disconnected') all.push(ofOutage(outage)) // those may just sleep
+  all.sort((a, b) => urgencies.indexOf(a.urgency) - urgencies.indexOf(b.urgency))
+  const hidden = dismissals(now)
+  const shown = all.filter((it) => !hidden.has(it.dismissal ?? ''))
+  return { shown, dismissed: all.length - shown.length }
+}
+
+/** @param {Problem} it @returns {Urgency} */
+export function urgencyOf(it) {
+  if (it.quiet) return 'quiet'
+  if (it.state === 'stale') return 'unknown'
+  return it.severity === 'critical' || !it.severity ? 'critical' : 'warning'
+}
+
+/** A probe that cannot even listen has a problem of its own. @param {Problem} it */
+const missesDevices = (it) => it.state !== 'stale' && (!it.phase || it.phase === 'response')
+
+/** Whether some devices are most of an outage. @param {Outage | undefined} some @param {Outage} outage */
+const covers = (some, outage) =>
+  some &&
+  2 * some.count >= outage.count &&
+  Date.parse(some.from ?? '') <= Date.parse(outage.to ?? '') &&
+  Date.parse(some.to ?? '') >= Date.parse(outage.from ?? '')
+
+/** @param {Fault} fault @param {Problem[]} problems @returns {Concern} */
+const ofFault = (fault, problems) => ({
+  key: `fault ${fault.title}`,
+  urgency: fault.critical ? 'critical' : 'warning',
+  problems,
+  fault,
+})
+
+/** @param {Cause} cause @param {Problem[]} problems @returns {Concern} */
+const ofAlert = (cause, problems) => ({
+  key: `alert ${cause.first.id}`,
+  urgency: problems.length && problems.every((it) => it.quiet) ? 'quiet' : 'critical',
+  problems,
+  cause,
+})
+
+/** @param {Cause} cause @returns {Concern} */
+function ofTrouble(cause) {
+  const key = `${cause.attention} ${cause.first.problem?.reason}`
+  return {
+    key,
+    urgency: 'warning',
+    problems: [],
+    cause,
+    dismissal: dismissalOf(key, cause.names, cause.count),
+  }
+}
+
+/** Nobody has asked for an alert, so it is grey. @param {Outage} outage @returns {Concern} */
+const ofOutage = (outage) => ({
+  key: 'outage',
+  urgency: 'unknown',
+  problems: [],
+  outage,
+  dismissal: `outage ${outage.from}`,
+})
+
+/** Numbers in the text of a refusal may be ports. @param {{ text: string } | undefined} problem */
+const reasonOf = (problem) => problem?.text.replace(/\d+/g, '') ?? ''
+
+/** One concern for each reason to refuse clients. @param {Cause[]} causes @param {Stranger[]} all @returns {Concern[]} */
+function ofRefusals(causes, all) {
+  const refused = causes.filter((it) => it.attention === 'refused')
+  const ofDevices = new Map(refused.map((it) => [reasonOf(it.first.problem), it]))
+  const persistent = all.filter((it) => it.attention)
+  const ofStrangers = Map.groupBy(persistent, (it) => reasonOf(it.problem))
+  return [...new Set([...ofDevices.keys(), ...ofStrangers.keys()])].map((reason) => {
+    const [key, cause, strangers] = [`refused ${reason}`, ofDevices.get(reason), ofStrangers.get(reason)]
+    const names = (strangers ?? []).map((it) => `${it.user ?? ''} at ${it.host}`)
+    const dismissal = dismissalOf(
+      key,
+      [...(cause?.names ?? []), ...names],
+      (cause?.count ?? 0) + names.length,
+    )
+    return { key, urgency: 'warning', problems: [], cause, strangers, dismissal }
+  })
+}
+
+/** A card returns when another client joins it, unless there are many. @param {string} key @param {string[]} names @param {number} count */
+const dismissalOf = (key, names, count) =>
+  JSON.stringify([key, ...(count <= fewNames ? names.map((it) => it.slice(0, 200)).sort() : [])])
+
+const storageKey = 'myelin-dismissed'
+const dismissalLasts = 7 * 86_400 // seconds
+
+/** When each card was dismissed. @param {Date} now @returns {Map<string, number>} */
+function dismissals(now) {
+  const all = Object.entries(parseJSON(localStorage.getItem(storageKey)) ?? {})
+  return new Map(all.filter(([, at]) => secondsSince(at, now) < dismissalLasts))
+}
+
+/** Hides a card in this browser. @param {Concern} it @param {Date} now */
+export function dismiss(it, now) {
+  const all = dismissals(now).set(it.dismissal ?? '', now.getTime())
+  localStorage.setItem(storageKey, JSON.stringify(Object.fromEntries(all)))
+}
+
+export const showDismissed = () => localStorage.removeItem(storageKey)

@@ -1,0 +1,220 @@
+// The lower half of a broker's Now: where devices connect, who is online, and the broker's own figures.
+import '../charts/spark.js'
+import { h } from '../dom.js'
+import { count, name, plural, rate } from '../format.js'
+import { linkButton } from '../parts/controls.js'
+import { isOnline } from '../parts/device.js'
+import { save } from '../parts/download.js'
+import { deviceAddress, deviceLink } from '../parts/links.js'
+import { copyButton } from '../parts/secret.js'
+import { shape, state } from '../parts/state.js'
+import { column, table, tableRow } from '../parts/table.js'
+import { time } from '../parts/time.js'
+import { sentence, whoIs } from './now-cards.js'
+
+/** @import { Answer } from '../api.js' */
+/** @import { Stranger } from '../concerns.js' */
+/** @import { Content } from '../dom.js' */
+/** @import { Probe } from '../parts/probe-list.js' */
+/** @import { Page } from '../view.js' */
+/** @typedef {Answer<'/devices'>} Devices */
+/** @typedef {Answer<'/listeners'>} Listeners */
+
+/** Up to so many devices are listed by name. */
+export const mostNames = 60
+
+/** @param {string} label @param {Content} value @param {Content} [end] */
+const row = (label, value, end) => h('div', { key: label }, h('dt', label), h('dd', value), h('dd', end))
+
+/** @param {string} label @param {string} text @param {Page} page @param {string} [note] */
+const copyable = (label, text, page, note) =>
+  row(
+    label,
+    [h('code.name', name(text)), note && [' ', h('span.soft', note)]],
+    copyButton(text, page, 'Copy', { ariaLabel: `Copy: ${label}` }),
+  )
+
+/** @param {Content} title @param {Content} aside */
+const titled = (title, aside) => h('header', h('h2', title), aside)
+
+/** What the first device needs to know. @param {Listeners | undefined} listeners @param {Page} page */
+export function connectTo(listeners, page) {
+  if (!listeners?.items.length) return null
+  const { hosts = [], tls_port: tls, plain_port: plain, authority } = listeners.reach ?? {}
+  const download = async () => {
+    const answer = await page.act('GET', '/access/authority')
+    if (answer) save(new Blob([answer.ca]), 'myelin-ca.pem')
+  }
+  const plainNote = tls ? 'for devices that cannot use TLS' : 'without TLS'
+  return h(
+    'section.connect',
+    { key: 'connect' },
+    titled('Devices connect to', null),
+    h(
+      'dl.lines',
+      copyable('Address', hosts[0] ?? listeners.items[0].url, page),
+      tls && copyable('Port', String(tls), page, 'with TLS'),
+      plain && copyable(tls ? 'Other port' : 'Port', String(plain), page, plainNote),
+      authority &&
+        row(
+          'Certificate',
+          h('code', 'myelin-ca.pem'),
+          linkButton('Download', download, { ariaLabel: 'Download the certificate' }),
+        ),
+    ),
+  )
+}
+
+/** Whether a first device has tried. Its first refusal is worth a line here. @param {Stranger | undefined} last @param {Page} page */
+export function lastAttempt(last, page) {
+  return h(
+    'p.attempt.soft',
+    { key: 'attempt' },
+    shape('offline'),
+    last
+      ? h(
+          'span',
+          whoIs(last),
+          ' was refused at ',
+          time(last.problem.last ?? page.now, page.now),
+          '. ',
+          sentence(last.problem),
+        )
+      : 'No device has tried to connect yet.',
+  )
+}
+
+/** @param {Devices} all @param {Devices['items'] | undefined} named all of them, if they are few @param {Page} page */
+export function whoIsOnline({ counts, roles }, named, page) {
+  const title =
+    counts.all === 1
+      ? `The device is ${counts.online ? 'online' : 'offline'}`
+      : counts.online === counts.all
+        ? `All ${count(counts.all)} devices are online`
+        : `${count(counts.online)} of ${count(counts.all)} devices ${counts.online === 1 ? 'is' : 'are'} online`
+  return h(
+    'section.online',
+    titled(title, h('a', { href: page.link('devices') }, 'Show list')),
+    counts.all <= mostNames ? names(named ?? [], page) : byRole(roles ?? [{ ...counts, role: '' }], page),
+  )
+}
+
+/** @param {Devices['items']} all @param {Page} page */
+const names = (all, page) =>
+  h(
+    'ul.names',
+    all.map((it) => {
+      const worry = it.attention && (it.attention === 'alert' ? 'failing' : 'warning')
+      const look = worry || (isOnline(it) ? 'ok' : 'offline')
+      return h(
+        'li',
+        { key: it.id },
+        h(
+          'a',
+          { href: deviceAddress(page, it.id), class: `is-${look}` },
+          shape(look),
+          h('span.name', name(it.name, 60)),
+          h('span.unseen', `, ${it.state}${worry ? ', needs attention' : ''}`),
+        ),
+      )
+    }),
+  )
+
+/** Only an administrator sees roles. @param {NonNullable<Devices['roles']>} all @param {Page} page */
+const byRole = (all, page) =>
+  table('', ['Role', 'Need attention', column('Offline', 'number'), column('Online', 'number')], all, (it) =>
+    tableRow(
+      { key: it.role ?? '' },
+      it.role
+        ? h('a.name', { href: page.link('devices', { role: it.role }) }, h('b', name(it.role, 60)))
+        : all.length > 1
+          ? 'No role'
+          : 'All devices',
+      h(
+        'td',
+        it.attention
+          ? h(
+              'a',
+              { href: page.link('devices', { role: it.role, show: 'attention' }) },
+              state('warning', count(it.attention)),
+            )
+          : state('ok', 'None'),
+      ),
+      h('td.number', count(it.offline ?? 0)),
+      h('td.number', count(it.online ?? 0)),
+    ),
+  )
+
+/**
+ * @param {object} answers
+ * @param {Listeners} [answers.listeners]
+ * @param {Answer<'/history'>} [answers.history]
+ * @param {Answer<'/store'>} [answers.state]
+ * @param {Answer<'/forwards'>} [answers.forwards]
+ * @param {Devices} [answers.named]
+ * @param {Probe[]} probes
+ * @param {Page} page
+ */
+export function brokerColumn({ listeners, history, state, forwards, named }, probes, page) {
+  const { hosts: [host] = [], tls_port, plain_port } = listeners?.reach ?? {}
+  const address = host
+    ? `${host.includes(':') ? `[${host}]` : host}:${tls_port ?? plain_port}`
+    : listeners?.items[0]?.url
+  const passing = probes.filter((it) => it.state === 'ok').length
+  const outward = forwards?.items.filter((it) => it.kind !== 'history') ?? []
+  const current = outward.filter((it) => !it.problem && ['up', 'idle', 'elsewhere'].includes(it.state)).length
+  /** @param {string} view @param {string} text */
+  const link = (view, text) => h('a', { href: page.link(view) }, text)
+  return h(
+    'section.own',
+    titled('Broker', link('settings', 'Settings')),
+    h(
+      'dl.lines',
+      address && copyable('Address', address, page),
+      history && row('Messages', messages(history.received), h('small.soft', '24 h')),
+      state && row('Waiting', waiting(state.queued, named?.items ?? [], page)),
+      history && row('Dropped', dropped(history, page)),
+      row('Forwards', link('forwards', share(current, outward.length, 'up to date'))),
+      row('Probes', link('probes', share(passing, probes.length, 'passing'))),
+    ),
+  )
+}
+
+/** "Both passing", "1 of 3 passing". @param {number} good @param {number} all @param {string} word */
+function share(good, all, word) {
+  if (!all) return 'None'
+  if (good < all) return `${count(good)} of ${count(all)} ${word}`
+  if (all === 1) return word[0].toUpperCase() + word.slice(1)
+  return `${all === 2 ? 'Both' : `All ${count(all)}`} ${word}`
+}
+
+/** A home has no message in most seconds. Then the rate is that of the last step. @param {Answer<'/history'>['received']} line */
+const messages = ({ now, past }) =>
+  h(
+    'span.rate',
+    h('b', rate(now > 0 ? now : (past.at(-1) ?? 0))),
+    h('m-spark', {
+      data: { values: past.map((n) => (n < 0 ? NaN : n)) },
+      ariaLabel: 'Messages in the last 24 hours',
+    }),
+  )
+
+/** @param {number} queued @param {Devices['items']} devices @param {Page} page */
+function waiting(queued, devices, page) {
+  const holders = devices.filter((it) => it.waiting)
+  return [
+    queued ? plural(queued, 'message') : 'None',
+    queued > 0 && holders.length === 1 && [', for ', deviceLink(page, holders[0])],
+  ]
+}
+
+/** @param {Answer<'/history'>} history @param {Page} page */
+function dropped({ dropped, dropped_by, from, step_ms }, page) {
+  const midnight = new Date(page.now).setHours(0, 0, 0, 0)
+  const today = dropped.past.filter((n, i) => n > 0 && Date.parse(from) + (i + 1) * step_ms > midnight)
+  const sum = today.reduce((all, n) => all + n, 0)
+  if (!sum) return 'None today'
+  const reasons = Object.keys(dropped_by ?? {})
+  const text = `${count(sum)} today${reasons.length === 1 ? `, all ${reasons[0].replaceAll('_', ' ')}` : ''}`
+  return h('a', { href: page.link('settings') }, text)
+}

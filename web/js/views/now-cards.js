@@ -1,0 +1,249 @@
+// The card of a concern: what is wrong, why, who was notified, and what can be done.
+import { dismiss } from '../concerns.js'
+import { h } from '../dom.js'
+import { age, count, name, plural, secondsSince, span } from '../format.js'
+import { faultText } from '../parts/broker-faults.js'
+import { button } from '../parts/controls.js'
+import { deviceAddress, deviceLink, probeLink } from '../parts/links.js'
+import { problem, shapes, told } from '../parts/problem.js'
+import { silence } from '../parts/silence.js'
+import { shape } from '../parts/state.js'
+import { time } from '../parts/time.js'
+
+/** @import { Answer, Params } from '../api.js' */
+/** @import { Cause, Concern, Outage, Stranger } from '../concerns.js' */
+/** @import { Content } from '../dom.js' */
+/** @import { Page } from '../view.js' */
+/** @typedef {{ title: Content, text: Content, actions?: Content }} Words */
+
+/** @param {Concern} it @param {Page} page @param {Answer<'/monitor/timeline'>} [hour] of its probe, by location */
+export function card(it, page, hour) {
+  const words = wordsOf(it, page)
+  if (!words) return problem(it.problems[0], page, hour)
+  const [first, ...others] = it.problems.filter(({ quiet }) => !quiet).map(({ probe }) => probe)
+  const hide = () => {
+    dismiss(it, page.now)
+    document.getElementById('main')?.focus({ preventScroll: true }) // the button disappears
+    page.draw()
+  }
+  return h(
+    'article.problem.brief',
+    { key: it.key, class: it.urgency },
+    shape(it.urgency === 'unknown' ? 'offline' : shapes[it.urgency]),
+    h('div', h('h2', words.title), words.text, it.problems.length > 0 && noticed(it, page)),
+    h(
+      'div.buttons',
+      words.actions,
+      first && page.may('operate') && button('Silence alert…', () => silence(page, { probe: first }, others)),
+      it.dismissal && button('Dismiss', hide),
+    ),
+  )
+}
+
+/** @param {Concern} it @param {Page} page @returns {Words | undefined} */
+function wordsOf({ fault, cause, strangers, outage }, page) {
+  if (fault) return { title: fault.title, text: faultText(fault) }
+  if (cause?.attention === 'alert')
+    return cause.count === 1 || cause.first.children ? missingOne(cause, page) : missing(cause, outage, page)
+  if (strangers) return refused(strangers, cause, page)
+  if (cause) return troubled(cause, page)
+  return outage && wentOffline(outage, page)
+}
+
+/** Who was notified, and by which probe unless it is a device's bell. @param {Concern} it @param {Page} page */
+function noticed({ problems, cause }, page) {
+  const worst =
+    problems.find((it) => it.undelivered?.length) ?? problems.find((it) => !it.quiet) ?? problems[0]
+  const named = cause && !(page.has('broker') && worst.probe.startsWith('device '))
+  return h('p.small', named && ['Noticed by ', probeLink(page, worst.probe, 60), '. '], told(worst, page))
+}
+
+/** @param {string} text @param {string} href */
+const go = (text, href, main = false) =>
+  button(text, () => (location.hash = href), { class: main ? 'main' : '' })
+
+/** @param {Page} page @param {Params} params */
+const showDevices = (page, params, main = false) => go('Show devices', page.link('devices', params), main)
+
+/** @param {string} text */
+const named = (text) => h('span.name', name(text, 60))
+
+/** "a, b and 3 more". @param {string[]} names @param {number} all */
+function some(names, all) {
+  const shown = names.slice(0, 3).map((it) => name(it, 40))
+  const rest = all > shown.length ? [`${count(all - shown.length)} more`] : []
+  return h('span.name', new Intl.ListFormat('en-GB').format([...shown, ...rest]))
+}
+
+/** @param {string | undefined} since @param {Page} page */
+const lasting = (since, page) => (since ? ` for ${age(since, page.now)}` : '')
+
+/** How a connection has ended, and what to do. @type {Record<string, [string, string?]>} */
+const endings = {
+  'keep alive timeout': ['stopped answering', 'Check its power and network.'],
+  'connection lost': ['lost its connection', 'Check its power and network.'],
+  disconnected: ['disconnected'],
+}
+
+/** One device that is offline or silent, with those behind it if it is a gateway. @param {Cause} cause @param {Page} page @returns {Words} */
+function missingOne({ first }, page) {
+  const { since, usual_period: period, children } = first
+  const silent = first.state === 'silent'
+  const [verb, advice = ''] = endings[first.cause ?? ''] ?? ['went offline']
+  const last = first.state === 'refused' ? first.last_seen : since
+  return {
+    title: [
+      named(first.name),
+      first.state === 'never'
+        ? ' has never been online'
+        : ` has been ${silent ? 'silent' : 'offline'}${lasting(last, page)}`,
+    ],
+    text: h(
+      'p',
+      silent
+        ? [
+            period && `It usually sends every ${span(period)}. `,
+            last && ['It was last heard at ', time(last, page.now), '. '],
+          ]
+        : last && [`It ${verb} at `, time(last, page.now), `. ${advice} `],
+      first.state === 'refused' && ['It cannot connect. ', sentence(first.problem), ' '],
+      !silent && children && `The state of its ${plural(children, 'device')} is unknown until it returns.`,
+    ),
+    actions: [
+      go('Open device', deviceAddress(page, first.id), true),
+      first.state === 'refused' && allowButton(first, page),
+    ],
+  }
+}
+
+/** "1,204 meters", if the role is such a noun. @param {number} n @param {string} [role] that they have */
+const devicesOf = (n, role) =>
+  role && n >= 10 && /^[a-z]+(er|or)$/.test(role) ? `${count(n)} ${name(role, 40)}s` : plural(n, 'device')
+
+/** Several devices that are offline or silent. @param {Cause} cause @param {Outage | undefined} outage @param {Page} page @returns {Words} */
+const missing = ({ count: n, names, first, since, common, probes = [] }, outage, page) => ({
+  title: `${devicesOf(n, common?.role)} have been ${first.state === 'silent' ? 'silent' : 'offline'}${lasting(since, page)}`,
+  text: h('p', inCommon(common, page) ?? [some(names, n), '.']),
+  actions: showDevices(
+    page,
+    outage
+      ? { from: outage.from, to: outage.to }
+      : { show: 'attention', probe: probes.length === 1 ? probes[0] : undefined },
+    true,
+  ),
+})
+
+/** @param {Outage} outage @param {Page} page @returns {Words} */
+const wentOffline = (outage, page) => ({
+  title: `${devicesOf(outage.count, outage.role)} went offline together`,
+  text: h('p', inCommon(outage, page)),
+  actions: showDevices(page, { from: outage.from, to: outage.to }),
+})
+
+/** What devices share, to follow "all" or "most". @type {Record<string, string>} */
+const traits = {
+  attribute: 'have',
+  network: 'are in the network',
+  user: 'log in as',
+  topic: 'send below',
+  location: 'are heard at',
+  broker: 'use',
+}
+
+/** "All have site=north. All went offline within one minute, at 19:15." @param {Outage | undefined} common @param {Page} page */
+function inCommon(common, page) {
+  const trait = common?.traits?.find((it) => it.kind in traits)
+  const { from, to } = common ?? {}
+  if (!trait && !from) return undefined
+  return [
+    trait && [
+      `${trait.percent === 100 ? 'All' : 'Most'} ${traits[trait.kind]} `,
+      h('code.name', name(trait.value, 80)),
+      '. ',
+    ],
+    from &&
+      to && [
+        `They went offline within ${span(Math.max(1, secondsSince(from, new Date(to))))}, at `,
+        time(from, page.now),
+        '.',
+      ],
+  ]
+}
+
+/** What one device does, and what several do. @type {Record<string, [string, string]>} */
+const troubles = {
+  refused: ['cannot connect', 'cannot connect'],
+  unstable: ['is disconnected often', 'are disconnected often'],
+  lost: ['has lost messages', 'have lost messages'],
+  denied: ['sends messages that are denied', 'send messages that are denied'],
+}
+
+/** @param {Cause} cause @param {Page} page @returns {Words} */
+function troubled({ attention, count: n, names, first }, page) {
+  const [one, many] = troubles[attention] ?? ['needs attention', 'need attention']
+  const why = sentence(first.problem)
+  if (n > 1)
+    return {
+      title: `${plural(n, 'device')} ${many}`,
+      text: h(
+        'p',
+        some(names, n),
+        '. ',
+        attention === 'refused' ? why : ['For example, ', named(first.name), ': ', why],
+      ),
+      actions: showDevices(page, { show: 'attention' }),
+    }
+  return {
+    title: [deviceLink(page, first), ` ${one}`],
+    text: h('p', why),
+    actions:
+      (attention !== 'lost' && allowButton(first, page)) || go('Open device', deviceAddress(page, first.id)),
+  }
+}
+
+/** For a device with a denied topic. @param {Cause['first']} device @param {Page} page */
+const allowButton = ({ id, problem }, page) =>
+  problem?.topic && page.may('admin') && page.has('stored_users') && button('Allow…', () => allow(page, id))
+
+/** The dialog is not a part of the first view. @param {Page} page @param {string} id */
+async function allow(page, id) {
+  const module = await import('../parts/allow.js').catch(() => page.say('Myelin does not answer.'))
+  await module?.allowDenied(page, id)
+}
+
+/**
+ * Clients that cannot connect and are no devices, with the devices that are refused for the same reason.
+ *
+ * @param {Stranger[]} all
+ * @param {Cause | undefined} devices
+ * @param {Page} page
+ * @returns {Words}
+ */
+function refused(all, devices, page) {
+  const [first] = all
+  const n = all.length + (devices?.count ?? 0)
+  const names = [...(devices?.names ?? []), ...all.map((it) => it.user ?? it.client_id ?? it.host)]
+  if (n > 1)
+    return {
+      title: `${count(n)} clients cannot connect`,
+      text: h('p', some(names, n), '. ', sentence(first.problem)),
+      actions: devices && showDevices(page, { show: 'attention' }),
+    }
+  return {
+    title: [whoIs(first), ' cannot connect', first.user && [' as ', named(first.user)]],
+    text: h(
+      'p',
+      sentence(first.problem),
+      ` It has tried ${plural(first.problem.count ?? 0, 'time')} since `,
+      time(first.problem.since ?? page.now, page.now),
+      first.client_id && first.host && [', from ', named(first.host)],
+      '.',
+    ),
+  }
+}
+
+/** @param {Stranger} it */
+export const whoIs = (it) => (it.client_id ? named(it.client_id) : ['A client at ', named(it.host)])
+
+/** @param {{ text: string } | undefined} problem */
+export const sentence = (problem) => problem && h('span.name', name(problem.text.replace(/\.?$/, '.'), 300))

@@ -1,0 +1,83 @@
+import { concerns, dismiss, showDismissed } from '../../js/concerns.js'
+import { probeTitle } from '../../js/parts/probe-name.js'
+import { equal } from './equal.js'
+
+const now = new Date('2026-12-20T12:00:00Z')
+/** @param {number} seconds */
+const ago = (seconds) => new Date(now.getTime() - seconds * 1000).toISOString()
+
+/** @param {string} user @param {string} text */
+const stranger = (user, text = 'Wrong user name or password', attention = true) => ({
+  user,
+  host: '192.0.2.1',
+  attention,
+  problem: { text },
+})
+
+/** The keys of the cards. @param {any} answers */
+const cards = (answers) => concerns(answers, now).shown.map((it) => it.key)
+/** @param {object[]} strangers */
+const refusals = (...strangers) => cards({ devices: { strangers } }).length
+
+export default {
+  'refusals share a card if they have one reason, also those of devices'() {
+    equal(refusals(stranger('lamp', 'Banned', false)), 0)
+    equal(refusals(stranger('lamp'), stranger('heater')), 1)
+    equal(refusals(stranger('lamp'), stranger('heater', 'Banned')), 2)
+    const causes = [{ attention: 'refused', count: 1, names: ['pump'], first: stranger('pump') }]
+    equal(cards({ devices: { causes, strangers: [stranger('lamp')] } }).length, 1)
+  },
+  'devices that said goodbye together may just sleep'() {
+    equal(cards({ devices: { outage: { count: 20, cause: 'disconnected' } } }), [])
+    equal(cards({ devices: { outage: { count: 20, cause: 'keep alive timeout' } } }), ['outage'])
+  },
+  'a dismissed card returns with another client, and after a week'() {
+    /** @type {any} */
+    const answers = { devices: { strangers: [stranger('lamp')] } }
+    try {
+      dismiss(concerns(answers, now).shown[0], now)
+      equal(cards(answers), [])
+      equal(refusals(stranger('lamp'), stranger('heater')), 1)
+      showDismissed()
+      dismiss(concerns(answers, now).shown[0], new Date(ago(8 * 86_400)))
+      equal(cards(answers).length, 1)
+    } finally {
+      showDismissed()
+    }
+  },
+  'a probe shares the card of its device, unless it cannot listen'() {
+    const devices = {
+      causes: [{ attention: 'alert', count: 1, probes: ['pumps'], first: { id: 'user:pump' } }],
+    }
+    /** @param {string} phase */
+    const failingIn = (phase) =>
+      cards({ devices, problems: { items: [{ probe: 'pumps', state: 'failing', phase }] } })
+    equal(failingIn('response'), ['alert user:pump'])
+    equal(failingIn('connect'), ['alert user:pump', 'probe pumps'])
+  },
+  'a forward shares a card with its probe'() {
+    /** @type {any} */
+    const graphs = {
+      name: 'graphs',
+      kind: 'influxdb',
+      state: 'waiting',
+      destination: 'db:8086',
+      problem: 'refused',
+      backlog: 1,
+    }
+    const problems = { items: [{ probe: 'forward graphs', state: 'failing' }] }
+    equal(cards({ forwards: { items: [graphs] }, problems }), ['fault graphs cannot reach InfluxDB'])
+  },
+  'the probe of a listener is called by its port'() {
+    const listeners = ['tcp://[::]:1883', 'tls://:8883', 'wss://10.0.0.1:443/mqtt', 'unix:///run/mqtt']
+    equal(
+      listeners.map((it) => probeTitle(`round trip by ${it}`)),
+      [
+        'Port 1883',
+        'Port 8883, TLS',
+        'Port 443 on 10.0.0.1, WebSocket with TLS',
+        'round trip by unix:///run/mqtt',
+      ],
+    )
+  },
+}
