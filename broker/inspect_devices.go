@@ -90,6 +90,19 @@ func (d clusterSessions) eachClient(f func(*snapshot.Client)) {
 	})
 }
 
+// NeverConnected reports whether an operator has created the session of a user, and no client has used it yet. It may
+// read from the disk.
+func (p forProgram) NeverConnected(clientID string) bool {
+	var last store.Connection
+	if p.b.cluster != nil {
+		s, _ := p.b.cluster.Session(clientID)
+		last = s.LastConnection
+	} else if keeper, ok := p.b.store.(store.ClientKeeper); ok {
+		_, last, _ = keeper.LastClient(clientID)
+	}
+	return last.Username != "" && last.Listener == ""
+}
+
 // LastStart is recent.Memory.LastStart.
 func (p forProgram) LastStart(clientID string) (at time.Time, clean bool) {
 	return p.b.recent.LastStart(clientID)

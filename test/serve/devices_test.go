@@ -87,6 +87,7 @@ func (s *site) leave(c *client.Client) {
 func aLampComesAndGoes(t *testing.T, s *site) {
 	s.ctl("user-add", values{"user": "lamp", "password": "secret"})
 	s.ctl("user-add", values{"user": "home", "password": "secret", "kind": "app"})
+	s.ctl("subscribe", values{"client_id": "home", "filter": "a", "create": true, "user": "home"})
 	s.lists(nil, "user:home never, user:lamp never")
 
 	first := s.dial(0, "lamp", client.Options{ClientID: "first"})

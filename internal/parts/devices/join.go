@@ -293,6 +293,11 @@ func (a *API) addClients(r *roster, s *api.Server) (gateway string) {
 	for _, v := range left {
 		j.addVisit(v)
 	}
+	for _, i := range j.unvisited {
+		if e := &r.all[i]; hidden.Get(s.Broker()).NeverConnected(e.ID) {
+			e.state, e.Since, e.lastSeen = never, 0, 0
+		}
+	}
 	for name, some := range j.several {
 		j.settle(name, some)
 	}
@@ -312,7 +317,12 @@ type clientJoin struct {
 	table   *identity.Table
 	several map[string][]int32 // the clients of the users that have more than one
 	visits  map[int32]*visit   // of the entries that have no session
+
+	unvisited []int32 // some absent sessions of stored users of which no connection is known
 }
+
+// maxUnvisited limits those, because each is looked up on the disk.
+const maxUnvisited = 500
 
 // addSession adds a session. last may be nil.
 func (j *clientJoin) addSession(c *snapshot.Client, last *visit) {
@@ -326,7 +336,10 @@ func (j *clientJoin) addSession(c *snapshot.Client, last *visit) {
 	if !c.Connected {
 		e.lastSeen = e.Since
 	}
-	j.addClient(e, storedUser(j.table, e.User))
+	i := j.addClient(e, storedUser(j.table, e.User))
+	if !c.Connected && last == nil && j.all[i].user != nil && len(j.unvisited) < maxUnvisited {
+		j.unvisited = append(j.unvisited, i)
+	}
 }
 
 // addVisit adds a client that has no session.
@@ -408,6 +421,9 @@ func (j *clientJoin) settle(user string, some []int32) {
 		return true
 	})
 	if len(some) == 1 {
+		if e, last := &j.all[some[0]], &j.all[latest]; e.state == never { // its session is newer than its last connection
+			e.state, e.Since, e.lastSeen, e.cause, e.Address = last.state, last.Since, last.lastSeen, last.cause, last.Address
+		}
 		j.users[user] = some[0]
 		return
 	}
