@@ -20,6 +20,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/loglimit"
 	"github.com/myelin-mqtt/myelin/internal/core/event"
 	"github.com/myelin-mqtt/myelin/internal/core/overload"
+	"github.com/myelin-mqtt/myelin/internal/core/ownclient"
 	"github.com/myelin-mqtt/myelin/internal/core/qos"
 	"github.com/myelin-mqtt/myelin/internal/core/recent"
 	"github.com/myelin-mqtt/myelin/internal/core/reconnect"
@@ -140,7 +141,9 @@ func New(o Options) (*Broker, error) {
 	b.recent = b.newMemory()
 	o.Events.listenTo(&b.events)
 	b.forwardListener = sync.OnceValue(func() *transport.Listener { return b.net.PrivateListener(store.ForwardListener, &listenerState{}) })
-	b.ctlListener = sync.OnceValue(func() *transport.Listener { return b.net.PrivateListener(ctlListenerURL, &listenerState{}) })
+	b.ctlListener = sync.OnceValue(func() *transport.Listener {
+		return b.net.PrivateListener(ownclient.CtlListener, &listenerState{})
+	})
 	b.registry.init()
 	b.memoryQueues.init(&o)
 	b.pacing.noteQueueLimit(o.Queue.MaxMessages)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/core/event"
+	"github.com/myelin-mqtt/myelin/internal/core/ownclient"
 	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
 	"github.com/myelin-mqtt/myelin/internal/core/transport"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -134,7 +135,7 @@ func (c *conn) onConnect(w *worker, b []byte, hdr int) error {
 // identify determines the client identifier and the user name, from the client's certificate if the listener says so.
 func (c *conn) identify(w *worker, u *pendingConnect) (packet.Reason, string) {
 	u.id = u.ClientID
-	if (u.HasUsername || u.HasAuthMethod) && c.io.Listener().URL() == ctlListenerURL { // nothing would check them
+	if (u.HasUsername || u.HasAuthMethod) && c.io.Listener().URL() == ownclient.CtlListener { // nothing would check them
 		return packet.NotAuthorized, "a client of the API has no user name and no login"
 	}
 	if err := c.checkTrust(); err != nil { // the TLS handshake may be some time ago

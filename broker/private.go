@@ -3,17 +3,15 @@ package broker
 import (
 	"net"
 
+	"github.com/myelin-mqtt/myelin/internal/core/ownclient"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/transport"
 )
 
-// ctlListenerURL takes the place of a listener's URL for the clients of DialCtl.
-const ctlListenerURL = "ctl"
-
 // isPrivate reports whether only this process can connect to a listener. Authentication and access rules do not apply
 // to its clients.
 func isPrivate(listener string) bool {
-	return listener == store.ForwardListener || listener == ctlListenerURL
+	return listener == store.ForwardListener || listener == ownclient.CtlListener
 }
 
 // DialCtl returns a connection for a client that the API has admitted. It has no user name, and may use all topics.

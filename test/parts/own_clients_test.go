@@ -8,6 +8,7 @@ import (
 	mqtt "github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/internal/base/probeid"
+	"github.com/myelin-mqtt/myelin/internal/core/ownclient"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/parts/diagnosis"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
@@ -29,7 +30,8 @@ func TestOwnClientsCountNowhere(t *testing.T) {
 	must[diagnosis.Flows](w, "flows", nil) // the traffic is collected from now on
 
 	probeID := probeid.New("abcdefgh2345", 1)
-	probe, lamp := w.Connect(probeID, "home/#", "myelin-probe/#"), w.Connect("lamp")
+	probe := w.ConnectWith(mqtt.Options{ClientID: probeID, Username: ownclient.MonitorUser}, "home/#", "myelin-probe/#")
+	lamp := w.Connect("lamp")
 	for topic, from := range map[string]*mqtt.Client{"myelin-probe/abcdefgh2345": probe, "home/lamp": lamp} {
 		_, err := from.Publish(t.Context(), &mqtt.Message{Topic: topic, QoS: 1})
 		check(err)
@@ -68,4 +70,14 @@ func TestOwnClientsCountNowhere(t *testing.T) {
 	check(probe.Disconnect(t.Context()))
 	apitest.Eventually(t, func() bool { return w.Broker.Stats().Connected == 1 })
 	apitest.Eventually(t, onlyLamp)
+}
+
+func TestAnIdentifierHidesNoClientFromTheList(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.Connect(probeid.New("abcdefgh2345", 1), "#")
+	w.ConnectWith(mqtt.Options{ClientID: ownclient.NewCtl(), Username: ownclient.MonitorUser}, "#")
+	if got := ids(must[api.Page[api.Client]](w, "clients", nil)); len(got) != 2 {
+		t.Errorf("got the clients %q, want both", got)
+	}
 }

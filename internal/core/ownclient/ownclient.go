@@ -1,7 +1,8 @@
 // Package ownclient recognizes Myelin's own clients: the history, sinks, bridges, probes, and `myelin ctl pub` and
 // `sub`. The figures and lists for people leave them out. Start with Is.
 //
-// Any client can choose the identifier of a probe or of ctl, so the answer must never grant a right.
+// Any client can choose the identifier of a probe or of ctl, so the answer of Is must never grant a right, nor keep a
+// client from the list that an operator searches for intruders. IsProven is for that.
 package ownclient
 
 import (
@@ -17,6 +18,18 @@ const (
 	ctlPrefix = "ctl-"
 	ctlRandom = 16
 )
+
+const (
+	// CtlListener takes the place of a listener's URL for the commands of ctl.
+	CtlListener = "ctl"
+	// MonitorUser is the user of the probes that the broker directs at itself. No stored user can have this name.
+	MonitorUser = "(monitor)"
+)
+
+// IsProven reports whether a client is one of these by more than its identifier.
+func IsProven(clientID, user, listener string) bool {
+	return strings.HasPrefix(clientID, store.ForwardPrefix) || listener == CtlListener || user == MonitorUser && probeid.Is(clientID)
+}
 
 // Is reports whether a client identifier is one that Myelin chooses for its own clients.
 func Is(clientID string) bool {

@@ -6,16 +6,14 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/access/acl"
 	"github.com/myelin-mqtt/myelin/internal/access/auth"
+	"github.com/myelin-mqtt/myelin/internal/core/ownclient"
 	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/parts/forwards"
 )
 
-// The login of the probes that the broker directs at itself. No stored user can have this name.
-const (
-	selfUser     = "(monitor)"
-	selfPassword = "MYELIN_SELF_PASSWORD" // a variable that only the probes of monitor.self see
-)
+// selfPassword is the variable with the password of the probes that the broker directs at itself. Only they see it.
+const selfPassword = "MYELIN_SELF_PASSWORD"
 
 // admitMonitor lets these probes log in, use their own topics, and listen to devices. The password exists only in the
 // memory of this process.
@@ -25,7 +23,7 @@ func (s *service) admitMonitor() (auth.Own, error) {
 	if err != nil {
 		return auth.Own{}, err
 	}
-	own := auth.Own{User: selfUser, Password: rand.Text(), Grant: grant}
+	own := auth.Own{User: ownclient.MonitorUser, Password: rand.Text(), Grant: grant}
 	s.Authenticator.Admit(own)
 	return own, nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/access/auth"
 	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/core/ownclient"
 	"github.com/myelin-mqtt/myelin/internal/core/transport"
 	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
@@ -151,7 +152,7 @@ func (s *service) runMonitor(ctx context.Context, what *monitor.Config, password
 		login := ""
 		if c.StoredUsers {
 			m.Env = slices.Concat(s.Env, []string{selfPassword + "=" + password})
-			login = ", username: " + selfUser + ", password_env: " + selfPassword
+			login = ", username: " + ownclient.MonitorUser + ", password_env: " + selfPassword
 		}
 		if what, err = m.parse(selfProbes(open, names, s.settings.SelfInterval, login)); err != nil {
 			return err

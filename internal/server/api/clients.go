@@ -90,7 +90,7 @@ func clients(ctx context.Context, s *Server, in *clientsIn) (page Page[Client], 
 	rates := s.rates.look(s.o.Broker, now)
 	searched := in.Match != "" || in.User != ""
 	meant := func(i *broker.SessionInfo) bool {
-		if !searched && ownclient.Is(i.ClientID) {
+		if !searched && ownclient.IsProven(i.ClientID, i.Username, i.Listener) {
 			return false
 		}
 		return (in.State == "all" || i.Connected == (in.State == "connected")) && in.selects(i, now)
