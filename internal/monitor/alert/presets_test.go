@@ -63,6 +63,34 @@ func TestTelegramText(t *testing.T) {
 	}
 }
 
+func TestTelegramTopic(t *testing.T) {
+	address, got := jsonServer(t, http.StatusOK, `{"ok":true}`)
+	for chat, want := range map[string]string{"-100/7": "-100 7", "@house/12": "@house 12", "-100": "-100 <nil>"} {
+		err := SendTest(t.Context(), open(t, Telegram{URL: address, Token: secret.Value{Text: "12:a"}, Chat: chat}))
+		if x := <-got; err != nil || fmt.Sprint(x.body["chat_id"], " ", x.body["message_thread_id"]) != want {
+			t.Errorf("%s: %v: %v", chat, err, x.body)
+		}
+	}
+}
+
+// A group gets a new number when Telegram makes it a supergroup.
+func TestTelegramFollowsAGroup(t *testing.T) {
+	const moved = `{"ok":false,"error_code":400,"parameters":{"migrate_to_chat_id":-1001557912345}}`
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if body, _ := io.ReadAll(r.Body); !strings.Contains(string(body), `"chat_id":"-1001557912345"`) {
+			http.Error(w, moved, http.StatusBadRequest)
+		}
+	}))
+	defer s.Close()
+	if err := bot(t, s.URL).Send(t.Context(), outage(1)); err != nil {
+		t.Error(err)
+	}
+	address, got := jsonServer(t, http.StatusBadRequest, moved)
+	if err := bot(t, address).Send(t.Context(), outage(1)); err == nil || len(got) != 2 {
+		t.Errorf("a group that always moves: %d requests, %v", len(got), err)
+	}
+}
+
 func TestTelegramErrors(t *testing.T) {
 	for _, x := range []struct {
 		status       int

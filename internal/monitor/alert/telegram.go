@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/http"
 	"regexp"
+	"strconv"
 	"strings"
 	"time"
 	"unicode/utf16"
@@ -21,13 +22,13 @@ const maxTelegram = 4096
 
 var (
 	botToken = regexp.MustCompile(`^\d+:[\w-]+$`)
-	chatID   = regexp.MustCompile(`^(-?\d+|@\w+)$`)
+	chatID   = regexp.MustCompile(`^(-?\d+|@\w+)(/[1-9]\d{0,9})?$`)
 )
 
 // Telegram sends messages to a chat, as a bot.
 type Telegram struct {
 	Token secret.Value `key:"token"` // of the bot
-	Chat  string       `key:"chat"`  // its number, or the @name of a channel
+	Chat  string       `key:"chat"`  // its number, or the @name of a channel; /NUMBER adds a topic
 	URL   string       `key:"url"`   // default: Telegram's Bot API
 }
 
@@ -41,7 +42,7 @@ func (t Telegram) Open(p secret.Place) (Notifier, error) {
 	case !botToken.MatchString(t.Token.Text):
 		return nil, errors.New("token: use the token that @BotFather gave you, such as 123456:ABC-def")
 	case !chatID.MatchString(t.Chat):
-		return nil, errors.New("chat: use the number of the chat, such as -1001234567, or the @name of a channel")
+		return nil, errors.New("chat: use the number of the chat, such as -1001234567, or the @name of a channel; add /7 for its topic 7")
 	}
 	return &t, resolveURL(p, &secret.Value{Text: t.URL})
 }
@@ -53,33 +54,50 @@ func (t *Telegram) Send(ctx context.Context, ms []Message) error {
 	if len(latest(ms)) > 1 { // the text of one alert begins with its title
 		title = shorten(Title(ms), 250) + "\n\n"
 	}
-	to := strings.TrimSuffix(t.URL, "/") + "/bot" + t.Token.Text + "/sendMessage"
-	err := postJSON(context.WithValue(ctx, discreetKey{}, true), to, map[string]any{ // an answer may repeat the path
-		"chat_id":              t.Chat,
+	chat, thread, _ := strings.Cut(t.Chat, "/")
+	body := map[string]any{
+		"chat_id":              chat,
 		"text":                 title + bodyWithin(ms, maxTelegram-size(title), size),
 		"link_preview_options": map[string]bool{"is_disabled": true},
-	}, nil)
-	if answer, ok := errors.AsType[rejection](err); ok {
-		return explainTelegram(err, answer)
 	}
-	return err
+	if thread != "" {
+		body["message_thread_id"] = json.Number(thread)
+	}
+	to := strings.TrimSuffix(t.URL, "/") + "/bot" + t.Token.Text + "/sendMessage"
+	ctx = context.WithValue(ctx, discreetKey{}, true) // an answer may repeat the path
+	err := postJSON(ctx, to, body, nil)
+	if moved := adviceOf(err).Chat; moved != 0 {
+		body["chat_id"] = strconv.FormatInt(moved, 10)
+		err = postJSON(ctx, to, body, nil)
+	}
+	return explainTelegram(err)
+}
+
+// telegramAdvice says how a message that Telegram has rejected can be sent.
+type telegramAdvice struct {
+	Seconds int32 `json:"retry_after"`
+	Chat    int64 `json:"migrate_to_chat_id"` // of a group that has become a supergroup
+}
+
+func adviceOf(err error) telegramAdvice {
+	var body struct {
+		Parameters telegramAdvice `json:"parameters"`
+	}
+	answer, _ := errors.AsType[rejection](err)
+	_ = json.Unmarshal(answer.body, &body) // other answers have no advice
+	return body.Parameters
 }
 
 // explainTelegram adds to an error what the status means at Telegram, or the pause that the answer asks for.
-func explainTelegram(err error, answer rejection) error {
+func explainTelegram(err error) error {
+	answer, _ := errors.AsType[rejection](err)
 	switch answer.code {
 	case http.StatusUnauthorized, http.StatusNotFound:
 		return fmt.Errorf("%w: check the token of the bot", err)
 	case http.StatusBadRequest, http.StatusForbidden:
 		return fmt.Errorf("%w: check the chat, and start the bot or add it to the group", err)
 	}
-	var body struct {
-		Parameters struct {
-			Seconds int32 `json:"retry_after"`
-		} `json:"parameters"`
-	}
-	_ = json.Unmarshal(answer.body, &body) // other answers ask for no pause
-	if wait := time.Duration(body.Parameters.Seconds) * time.Second; wait > 0 {
+	if wait := time.Duration(adviceOf(err).Seconds) * time.Second; wait > 0 {
 		return retry.After(err, min(wait, giveUp))
 	}
 	return err
