@@ -338,7 +338,12 @@ func call(ctx context.Context, caller *api.Caller, o api.Operation, params map[s
 		if err := caller.Call(ctx, o, params, answer.Interface()); err != nil {
 			return err
 		}
-		return print.one(answer.Elem())
+		err := print.one(answer.Elem())
+		printNote(notes, answer.Interface(), "")
+		if v, ok := answer.Interface().(api.Verdict); ok && err == nil && o.Method != http.MethodGet && v.Fails() {
+			return Exit(exitFailure) // the answer says why
+		}
+		return err
 	}
 	paged := slices.ContainsFunc(o.Params, func(a api.Param) bool { return a.Name == "cursor" })
 	left := int64(100)
@@ -358,10 +363,7 @@ func call(ctx context.Context, caller *api.Caller, o api.Operation, params map[s
 			return err
 		}
 		left -= int64(items.Len())
-		if n, ok := answer.Elem().Interface().(interface{ Note() string }); ok && n.Note() != "" && n.Note() != noted {
-			noted = n.Note()
-			fmt.Fprintln(notes, "myelin: note: "+show.Clean(noted))
-		}
+		noted = printNote(notes, answer.Interface(), noted)
 		if next == "" || left <= 0 {
 			if next != "" {
 				fmt.Fprintln(notes, "myelin: note: there are more; --limit 0 lists all")
@@ -370,6 +372,16 @@ func call(ctx context.Context, caller *api.Caller, o api.Operation, params map[s
 		}
 		params["cursor"] = next
 	}
+}
+
+// printNote prints the note of an answer, unless it is the last one again. It returns the note that is now the last.
+func printNote(to io.Writer, answer any, last string) string {
+	n, ok := answer.(interface{ Note() string })
+	if !ok || n.Note() == "" || n.Note() == last {
+		return last
+	}
+	fmt.Fprintln(to, "myelin: note: "+show.Clean(n.Note()))
+	return n.Note()
 }
 
 // CtlFailed adds the exit code and a hint to an error of the API.

@@ -46,6 +46,8 @@ type Spec struct {
 
 	// Embedded says that a Go program runs it, so `myelin ctl` does not know it.
 	Embedded bool
+	// Stored says that it comes from the catalog. It is removed only on purpose, so that causes no warning.
+	Stored bool
 
 	// SessionID and NotePrefix keep the names of an earlier release. Both are normally empty.
 	SessionID, NotePrefix string

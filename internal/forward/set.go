@@ -191,8 +191,12 @@ func (s *Set) start(spec Spec, old *runner, ran bool) error {
 	r, task := &runner{Queue: q}, q.Run
 	if spec.Work == nil {
 		q.enter(Removed)
-		q.Log.Warn("forward is not in the configuration; its messages stay", "queued", q.Status().Backlog,
-			"hint", "configure it again, or run `myelin ctl forward delete "+spec.Name+"`")
+		if old != nil && old.spec.Stored {
+			q.Log.Info("stored forward is removed", "queued", q.Status().Backlog)
+		} else {
+			q.Log.Warn("forward is not in the configuration; its messages stay", "queued", q.Status().Backlog,
+				"hint", "configure it again, or run `myelin ctl forward delete "+spec.Name+"`")
+		}
 		task = q.retireWhenLeft
 		if (ran || s.o.Node == "") && q.collects() {
 			err = q.retire(ctx)

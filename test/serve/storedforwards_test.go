@@ -215,7 +215,9 @@ func aSinkKeepsItsQueue(t *testing.T, s *forwardingSite) {
 	s.stop()
 	s.start()
 	s.allShow("forwards", `"state":"waiting"`)
-	s.ctl("forward-add", s.graphs(values{"replace": true, "org": "", "bucket": "", "password": "", "database": "second"}))
+	s.has("forward-add", s.graphs(values{"replace": true}), `{"done":true}`)
+	s.has("forward-add", s.graphs(values{"replace": true, "org": "", "bucket": "", "password": "", "database": "second"}),
+		`"removed_secrets":["password"]`)
 	s.allShow("forwards", `/second"`)
 	s.away.Store(false)
 	s.requests.await(t, `(/write\?db=second \[\] .*room=b)`)
@@ -261,6 +263,9 @@ func aSinkIsRemoved(t *testing.T, s *forwardingSite) {
 			list, _ := s.at(i).ctl("forwards", nil)
 			return strings.Contains(list, "filed") && !strings.Contains(list, "graphs")
 		})
+		if strings.Contains(s.nodes[i].log.String(), `messages stay" forward=graphs`) {
+			t.Errorf("node %d warns of a forward that was removed on purpose", i)
+		}
 	}
 }
 

@@ -327,6 +327,11 @@ func (p ForwardPreviews) Text() string {
 	return cmp.Or(b.String(), "no forward has a filter for this topic\n")
 }
 
+// Fails implements api.Verdict.
+func (p ForwardPreviews) Fails() bool {
+	return slices.ContainsFunc(p.Forwards, func(f ForwardPreview) bool { return f.Error != "" })
+}
+
 // indented returns what a forward would send, or why it would reject the message, for a terminal.
 func indented(sends, rejection string) string {
 	text := cmp.Or(sends, "nothing: its conditions leave the message out")

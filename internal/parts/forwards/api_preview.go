@@ -68,6 +68,9 @@ func (p PreviewedMessages) Text() string {
 	return phrase.Printable(m.Topic+" "+payload) + "\nwould become\n" + indented(m.Sends, m.Error)
 }
 
+// Fails implements api.Verdict, for the message that Text shows.
+func (p PreviewedMessages) Fails() bool { return len(p.Messages) > 0 && p.Messages[0].Error != "" }
+
 func (s *Service) preview(ctx context.Context, in *previewIn) (PreviewedMessages, error) {
 	answer := PreviewedMessages{[]PreviewedMessage{}}
 	c, err := s.compile(forPreview(Entry{Settings: in.Settings, Secrets: Secrets{Webhook: in.Webhook}}))

@@ -73,7 +73,7 @@ func (s *Service) listStored(context.Context, *api.None) (page api.Page[StoredFo
 	records, states := s.shelf.ByName(), s.storedStates()
 	for _, name := range slices.Sorted(maps.Keys(records)) {
 		r := records[name]
-		x := StoredForward{Name: name, Settings: r.Settings, Secrets: slices.Sorted(maps.Keys(fieldsOf(r.Secrets)))}
+		x := StoredForward{Name: name, Settings: r.Settings, Secrets: r.Secrets.names()}
 		if err := states[name]; err != nil {
 			x.Unused = strings.TrimPrefix(err.Error(), "name: ")
 		}
@@ -104,6 +104,9 @@ func (t Trial) Text() string {
 	return strings.Join(lines, "")
 }
 
+// Fails implements api.Verdict.
+func (t Trial) Fails() bool { return t.Problem != "" }
+
 // trialTime limits a test of the connection.
 const trialTime = 20 * time.Second
 
@@ -127,15 +130,16 @@ type addIn struct {
 	Replace bool `json:"replace,omitempty" doc:"Replace a stored one of this name. Its queue stays, but none of its settings and secrets."`
 }
 
-func (s *Service) addEntry(ctx context.Context, in *addIn) (api.Done, error) {
+func (s *Service) addEntry(ctx context.Context, in *addIn) (api.Stored, error) {
 	if _, err := s.check(&in.Entry); err != nil {
-		return api.Done{}, unfit(err)
+		return api.Stored{}, unfit(err)
 	}
+	replaced := api.Replacing(s.shelf.ByName()[in.Name].Secrets.names(), in.Secrets.names())
 	if err := s.shelf.Put(ctx, actorOf(ctx), in.Name, record{Entry: in.Entry}, in.Replace); err != nil {
-		return api.Done{}, err
+		return api.Stored{}, err
 	}
 	s.applyShelf()
-	return api.Done{Done: true}, nil
+	return api.Stored{Done: true, Replaced: replaced}, nil
 }
 
 type removeIn struct {

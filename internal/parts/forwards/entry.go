@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/myelin-mqtt/myelin/internal/server/api"
@@ -67,6 +69,9 @@ type Secrets struct {
 	Headers       api.SecretParam `json:"headers,omitempty" doc:"For http: further headers, as lines of NAME: VALUE."`
 	Key           api.SecretParam `json:"key,omitempty" doc:"The key of the client certificate, as PEM without a password."`
 }
+
+// names returns the sorted names of those that are set.
+func (s Secrets) names() []string { return slices.Sorted(maps.Keys(fieldsOf(s))) }
 
 // address is a URL. One that is refused may have a password.
 type address string

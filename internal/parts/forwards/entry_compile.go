@@ -74,7 +74,7 @@ func (s *Service) compile(e *Entry) (c compiled, _ error) {
 	if err != nil {
 		return c, byField(fault.Of(err)[0], keys)
 	}
-	c.spec.Settings = *e
+	c.spec.Settings, c.spec.Stored = *e, true
 	return c, nil
 }
 

@@ -151,7 +151,7 @@ func collecting(name string, r record, cause error) forward.Spec {
 	}
 	err := fault.New("its stored settings are not valid: "+cause.Error(), "edit it, or remove it")
 	return forward.Spec{
-		Name: name, Kind: r.Kind, Filters: forward.Patient(filters), Settings: [2]any{r.Entry, err.Error()},
+		Name: name, Kind: r.Kind, Filters: forward.Patient(filters), Settings: [2]any{r.Entry, err.Error()}, Stored: true,
 		Work:    func(context.Context, *forward.Queue) error { return err },
 		Preview: func(*forward.Message) (string, error) { return "", err },
 	}

@@ -41,6 +41,9 @@ type RunInfo struct {
 	Trace     []PacketInfo       `json:"trace,omitempty" wide:"1" show:"json" doc:"The same as objects."`
 }
 
+// Fails implements api.Verdict.
+func (r RunInfo) Fails() bool { return r.Class != probe.OK.String() }
+
 // PacketInfo is a packet of a run, or the end of a connection.
 type PacketInfo struct {
 	At         float64 `json:"at_ms" doc:"Time from the start of the run."`

@@ -179,19 +179,26 @@ type addProbeIn struct {
 	replaceIn
 }
 
-func addProbe(ctx context.Context, w watcher, in *addProbeIn) (StoredProbe, error) {
+// AddedProbe is a probe that has just been stored.
+type AddedProbe struct {
+	StoredProbe
+	api.Replaced
+}
+
+func addProbe(ctx context.Context, w watcher, in *addProbeIn) (AddedProbe, error) {
 	p, err := in.probe()
 	if err != nil {
-		return StoredProbe{}, err
+		return AddedProbe{}, err
 	}
 	return w.putProbe(ctx, p, in.Replace)
 }
 
-func (w watcher) putProbe(ctx context.Context, p monitor.StoredProbe, replace bool) (StoredProbe, error) {
+func (w watcher) putProbe(ctx context.Context, p monitor.StoredProbe, replace bool) (AddedProbe, error) {
 	if _, err := w.monitor.CheckProbe(p); err != nil {
-		return StoredProbe{}, unfit(err)
+		return AddedProbe{}, unfit(err)
 	}
-	return storedProbeOf(p, nil), w.Probes.Put(ctx, w.by, p.Name, p, replace)
+	before, after := storedProbeOf(w.Probes.ByName()[p.Name], nil), storedProbeOf(p, nil)
+	return AddedProbe{after, api.Replacing(before.Secrets, after.Secrets)}, w.Probes.Put(ctx, w.by, p.Name, p, replace)
 }
 
 type watchIn struct {
@@ -201,15 +208,15 @@ type watchIn struct {
 	replaceIn
 }
 
-func watchDevice(ctx context.Context, w watcher, in *watchIn) (StoredProbe, error) {
+func watchDevice(ctx context.Context, w watcher, in *watchIn) (AddedProbe, error) {
 	if w.part.Accounts == nil {
-		return StoredProbe{}, api.NotFound("this broker stores no users",
+		return AddedProbe{}, api.NotFound("this broker stores no users",
 			"add a probe of the kind online or silence for the device's topic")
 	}
 	p, err := deviceProbe(w.part.Accounts.Table(), in.User)
 	times, err2 := (&newProbeIn{Interval: in.Interval, Silent: in.Silent}).probe()
 	if err := cmp.Or(err, err2); err != nil {
-		return StoredProbe{}, err
+		return AddedProbe{}, err
 	}
 	p.Interval, p.Silent = times.Interval, cmp.Or(times.Silent, p.Silent)
 	return w.putProbe(ctx, p, in.Replace)
@@ -234,13 +241,16 @@ type Receiver struct {
 	Unused   string   `json:"unused,omitempty" doc:"Why it is not in effect. Absent: it is."`
 }
 
+func secretsOf(x monitor.Receiver) []string {
+	return namesOf(map[string]bool{"url": x.URL != x.Server(), "secret": x.Secret != ""})
+}
+
 func receivers(_ context.Context, w watcher, _ *api.None) (page api.Page[Receiver], _ error) {
 	unused, rules := w.monitor.Refresh().Receivers, w.monitor.Monitor.Notifiers()
 	for _, x := range w.Receivers.All() {
 		r := Receiver{
 			Receiver: x.Name, Stored: true, Kind: x.Kind, Server: x.Server(), Username: x.Username, From: x.From, To: x.To, Chat: x.Chat,
-			Secrets: namesOf(map[string]bool{"url": x.URL != x.Server(), "secret": x.Secret != ""}),
-			Unused:  api.ProblemOf(unused[x.Name]).Detail,
+			Secrets: secretsOf(x), Unused: api.ProblemOf(unused[x.Name]).Detail,
 		}
 		if r.Unused == "" {
 			r.Rules = rules[x.Name]
@@ -263,7 +273,7 @@ type newReceiverIn struct {
 	Username string          `json:"username,omitempty" doc:"User name, for email and mqtt."`
 	From     string          `json:"from,omitempty" doc:"Sender, for email."`
 	To       []string        `json:"to,omitempty" doc:"Recipient, for email."`
-	Chat     string          `json:"chat,omitempty" doc:"Number of the chat, or @name of the channel, for telegram."`
+	Chat     string          `json:"chat,omitempty" doc:"Number of the chat, or @name of the channel, for telegram. CHAT/7 is its topic 7."`
 }
 
 func (in *newReceiverIn) receiver() monitor.Receiver {
@@ -292,12 +302,13 @@ type addReceiverIn struct {
 	replaceIn
 }
 
-func addReceiver(ctx context.Context, w watcher, in *addReceiverIn) (api.Done, error) {
+func addReceiver(ctx context.Context, w watcher, in *addReceiverIn) (api.Stored, error) {
 	x := in.receiver()
 	if _, err := w.monitor.CheckReceiver(x); err != nil {
-		return api.Done{}, unfit(err)
+		return api.Stored{}, unfit(err)
 	}
-	return api.Done{Done: true}, w.Receivers.Put(ctx, w.by, x.Name, x, in.Replace)
+	replaced := api.Replacing(secretsOf(w.Receivers.ByName()[x.Name]), secretsOf(x))
+	return api.Stored{Done: true, Replaced: replaced}, w.Receivers.Put(ctx, w.by, x.Name, x, in.Replace)
 }
 
 type receiverIn struct {

@@ -36,6 +36,9 @@ type Operation struct {
 	run func(ctx context.Context, s *Server, in any) (any, error)
 }
 
+// Verdict is the answer of a test. If it fails, so does the command that has started the test. A GET starts none.
+type Verdict interface{ Fails() bool }
+
 // Trait is a set of ways in which an operation differs from most.
 type Trait uint8
 
