@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
 	"github.com/myelin-mqtt/myelin/internal/core/store/replicated"
 )
@@ -17,8 +18,12 @@ import (
 // Backup writes the data directory of a single broker to dir, which must be empty or not exist. It has everything that
 // the cluster has acknowledged before the call, and the history of this node.
 func (n *Node) Backup(ctx context.Context, dir string) error {
-	d := n.o.Data // a backup on the node's disk must fail before the node does
-	err := disk.WriteBackup(ctx, dir, d.dir, d.minFree+d.minFree/2, func(_ string, yield func(any) error) error {
+	d := n.o.Data
+	keepFree := d.minFree + d.minFree/2 // a backup on the node's disk must fail before the node does
+	if err := n.checkRoomForBackup(dir, keepFree); err != nil {
+		return fmt.Errorf("back up: %w", err)
+	}
+	err := disk.WriteBackup(ctx, dir, d.dir, keepFree, func(_ string, yield func(any) error) error {
 		return n.engine.Dump(ctx, yield)
 	})
 	if err != nil {
@@ -29,6 +34,40 @@ func (n *Node) Backup(ctx context.Context, dir string) error {
 	}
 	n.o.Logger.Info("backup written", "dir", dir)
 	return nil
+}
+
+// backupWorkspace is for the logs and the compactions of the copy while it is written.
+const backupWorkspace = 64 << 20
+
+// checkRoomForBackup refuses a backup that would leave less than keepFree bytes on the disk of dir. The copy checks that,
+// too, but only when it has taken the room.
+func (n *Node) checkRoomForBackup(dir string, keepFree int64) error {
+	size, err := folderSize(n.o.Data.stateDir())
+	if err != nil {
+		return err
+	}
+	u, err := n.o.Data.fs.GetDiskUsage(dir)
+	for errors.Is(err, fs.ErrNotExist) && dir != filepath.Dir(dir) {
+		dir = filepath.Dir(dir)
+		u, err = n.o.Data.fs.GetDiskUsage(dir)
+	}
+	free, needed := int64(u.AvailBytes), size+backupWorkspace
+	if err == nil && free < needed+keepFree { // some file systems do not tell
+		return fmt.Errorf("%w: %s has %d MiB left, the copy needs about %d MiB, and %d MiB must stay free",
+			store.ErrFull, dir, free>>20, needed>>20, keepFree>>20)
+	}
+	return nil
+}
+
+// folderSize returns the size of the files in a folder of a running database.
+func folderSize(dir string) (size int64, _ error) {
+	files, err := os.ReadDir(dir)
+	for _, f := range files {
+		if info, err := f.Info(); err == nil { // otherwise it has just been removed
+			size += info.Size()
+		}
+	}
+	return size, err
 }
 
 // LogReader reads the Data.LogDir of a stopped node.

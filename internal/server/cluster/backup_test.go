@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
@@ -14,6 +16,30 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/test/simulated"
 )
+
+// freeSpace is a file system on which each folder that exists has so many bytes left.
+type freeSpace struct {
+	vfs.FS
+	bytes uint64
+}
+
+func (f freeSpace) GetDiskUsage(dir string) (vfs.DiskUsage, error) {
+	_, err := f.FS.GetDiskUsage(dir)
+	return vfs.DiskUsage{AvailBytes: f.bytes}, err
+}
+
+func TestABackupWithoutRoomWritesNothing(t *testing.T) {
+	n, _ := twoNodes(t)
+	parent := t.TempDir()
+	dir := filepath.Join(parent, "new", "backup")
+	n.o.Data.fs = freeSpace{vfs.Default, 64 << 20}
+	err := n.Backup(t.Context(), dir)
+	if left, _ := os.ReadDir(parent); !errors.Is(err, store.ErrFull) || len(left) > 0 {
+		t.Fatalf("got %v, and the files %v", err, left)
+	}
+	n.o.Data.fs = freeSpace{vfs.Default, 100 << 20}
+	check(t, n.Backup(t.Context(), dir))
+}
 
 func TestABackupStartsABrokerOrACluster(t *testing.T) {
 	const queued = 300 // several pages

@@ -25,6 +25,7 @@ const defaultMinFree = 256 << 20
 type Data struct {
 	io.Closer // releases the directory
 
+	fs        vfs.FS // tells the free space
 	dir       string
 	minFree   int64
 	hasImport bool
@@ -36,7 +37,7 @@ type Data struct {
 // OpenData locks a data directory. The node refuses messages if its disk has fewer than minFree bytes left; 0 is the
 // default.
 func OpenData(ctx context.Context, dir string, minFree int64) (*Data, error) {
-	d := &Data{dir: dir, minFree: cmp.Or(minFree, defaultMinFree)}
+	d := &Data{fs: vfs.Default, dir: dir, minFree: cmp.Or(minFree, defaultMinFree)}
 	if err := d.checkRoom(); err != nil {
 		return nil, err
 	}
@@ -65,7 +66,7 @@ func (d *Data) importDir() string { return filepath.Join(d.dir, "cluster", "impo
 
 func (d *Data) checkRoom() error {
 	least := replicated.LeastFree(d.minFree)
-	if u, err := vfs.Default.GetDiskUsage(d.dir); err == nil && int64(u.AvailBytes) < least {
+	if u, err := d.fs.GetDiskUsage(d.dir); err == nil && int64(u.AvailBytes) < least {
 		return fmt.Errorf("the disk of %s has %d MiB left, and a node needs %d MiB, an eighth of disk.min_free",
 			d.dir, u.AvailBytes>>20, least>>20)
 	}
