@@ -10,6 +10,7 @@ import (
 	"unicode"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/core/ownclient"
 )
@@ -103,7 +104,7 @@ func lossesOf(b *broker.Broker, id string, from time.Time) []Trouble {
 // since its last refusal has no trouble.
 func failuresOf(b *broker.Broker, id string, from time.Time) (all []Trouble) {
 	type key struct{ client, address, cause string }
-	at := map[key]int{}
+	at, breaks := map[key]int{}, map[string][]time.Time{}
 	for _, f := range b.RecentFailures(id) { // the latest first
 		if f.At.Before(from) {
 			break
@@ -139,6 +140,45 @@ func failuresOf(b *broker.Broker, id string, from time.Time) (all []Trouble) {
 			all[n].Count++
 			all[n].Since = f.At
 		}
+		if !f.Refused {
+			breaks[f.ClientID] = append(breaks[f.ClientID], f.At)
+		}
 	}
-	return slices.DeleteFunc(all, func(x Trouble) bool { return x.Kind == "unstable" && x.Count <= fewBreaks })
+	return slices.DeleteFunc(all, func(x Trouble) bool {
+		if x.Kind != "unstable" {
+			return false
+		}
+		began, _ := hidden.Get(b).LastStart(x.ClientID)
+		return x.Count <= fewBreaks || sleeps(breaks[x.ClientID], began, time.Now())
+	})
+}
+
+// Many devices on batteries wake by a timer, publish, and switch themselves off without a DISCONNECT.
+const (
+	shortestSleep = 30 * time.Second
+	longestWake   = 3 * time.Minute // with the time that the broker needs to notice its end
+)
+
+// sleeps reports whether the broken connections of a client are those of such a device: they end in a steady rhythm,
+// and the last one, which began at began, was short and followed a pause. breaks has the latest first.
+func sleeps(breaks []time.Time, began, now time.Time) bool {
+	before := slices.IndexFunc(breaks, began.After)
+	if before < 0 || len(breaks) < 3 {
+		return false
+	}
+	ended := now
+	if before > 0 {
+		ended = breaks[before-1]
+	}
+	var periods []time.Duration
+	for i := range len(breaks) - 1 {
+		periods = append(periods, breaks[i].Sub(breaks[i+1]))
+	}
+	period := slices.Min(periods)
+	for _, p := range periods { // it may miss a turn
+		if (p - p.Round(period)).Abs() > period/10 {
+			return false
+		}
+	}
+	return began.Sub(breaks[before]) >= shortestSleep && period >= shortestSleep && ended.Sub(began) <= longestWake
 }
