@@ -22,7 +22,7 @@ type listIn struct {
 	Role   string `query:"role" doc:"Only those with this role. It needs the role admin."`
 	Probe  string `query:"probe" doc:"Only those that this probe watches; * matches any part of a name."`
 	From   string `query:"from" doc:"Only those that have gone offline or silent at this time or later, such as 2026-12-20T08:00:00Z."`
-	To     string `query:"to" doc:"Only those that have done so at this time or earlier."`
+	To     string `query:"to" doc:"Only those that have done so at this time or earlier. Within an outage of broken connections, those that disconnected are left out."`
 	Flat   bool   `query:"flat" doc:"List each device by itself. Otherwise, unless devices are selected, up to three children follow their parent."`
 	Values bool   `query:"values" doc:"Add the latest values and the last 24 hours of each device. This reads the history."`
 	Limit  int    `query:"limit" def:"50" doc:"Maximum number, 1 to 1000."`
@@ -126,12 +126,16 @@ type selection struct {
 	search   search
 	parent   int32 // as in entry
 	from, to int64
+	cutOff   bool // the times are those of an outage, so devices that merely went to sleep then are left out
 }
 
 func (in *listIn) selection(r *roster, admin bool) (selection, error) {
 	from, err1 := api.ReadTime("from", in.From, time.Unix(0, 0))
 	to, err2 := api.ReadTime("to", in.To, time.Unix(math.MaxInt32<<4, 0))
 	s := selection{listIn: in, search: r.search(in.Match, admin), from: from.Unix(), to: to.Unix()}
+	if x := r.summary(admin).Outage; x != nil {
+		s.cutOff = x.cutOff && !from.Before(x.From) && !to.After(x.To)
+	}
 	if in.Role != "" && !admin {
 		return s, api.Problem{Status: http.StatusForbidden, Detail: "role: only administrators see the roles of devices"}
 	}
@@ -154,6 +158,7 @@ func (in *listIn) selectsAll() bool { return in.Match+in.Parent+in.Role+in.Probe
 func (s *selection) has(e *entry) bool {
 	return (s.parent == 0 || e.parent == s.parent) &&
 		(s.From == "" && s.To == "" || e.hasLeft() && s.from <= e.Since && e.Since <= s.to) &&
+		!(s.cutOff && e.leftInOrder()) &&
 		(s.Role == "" || e.user != nil && slices.Contains(e.user.Roles, s.Role)) &&
 		(s.Probe == "" || e.probe != nil && alert.Like(s.Probe, e.probe.Probe)) &&
 		(s.Match == "" || s.search.finds(e))

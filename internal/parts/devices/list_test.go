@@ -77,6 +77,23 @@ func TestBrokenConnectionsCountFirst(t *testing.T) {
 	}
 }
 
+func TestTheTimesOfAnOutageLeaveOutThoseThatSaidGoodbye(t *testing.T) {
+	x := fleet(300).summary(true).Outage
+	r := fleet(300)
+	for i := range r.all {
+		if e := &r.all[i]; e.state == online {
+			e.state, e.Since, e.cause = offline, x.From.Unix()+1, "disconnected"
+		}
+	}
+	x = r.summary(true).Outage
+	total := func(from time.Time) int {
+		return r.mustList(t, listIn{Limit: 1, From: from.Format(time.RFC3339), To: x.To.Format(time.RFC3339)}, true).Total
+	}
+	if exact, wider := total(x.From), total(x.From.Add(-time.Second)); exact != x.Count || wider <= x.Count {
+		t.Errorf("the outage has %d devices, its times list %d, and a longer period %d", x.Count, exact, wider)
+	}
+}
+
 func TestDevicesThatSleepAreNoOutage(t *testing.T) {
 	r := fleet(600)
 	for i := range r.all {

@@ -36,6 +36,7 @@ type DevicesAlike struct {
 	Cause  string        `json:"cause,omitempty" doc:"Why most of them went offline."`
 	Role   string        `json:"role,omitempty" doc:"The role of most of them. Only for administrators."`
 	Traits []DeviceTrait `json:"traits,omitempty" doc:"What most of them have, and few of the others."`
+	cutOff bool          // an outage of devices that were cut off
 }
 
 // DeviceTrait is something that sets some devices apart.
@@ -114,15 +115,19 @@ func (r *roster) summarize(admin bool) (s summary) {
 	outage := r.outage(left, len(devices))
 	if outage != nil {
 		s.Outage = r.compare(outage, devices, admin)
+		s.Outage.cutOff = !slices.ContainsFunc(outage, func(i int32) bool { return r.all[i].leftInOrder() })
 	}
 	s.Causes, s.Strangers = r.causes(troubled, outage, devices, admin), strangersOf(r.strangers, r.at)
 	return s
 }
 
+// leftInOrder reports whether the device said goodbye, or the broker sent it away.
+func (e *entry) leftInOrder() bool { return e.cause != "" && !isBroken(e.cause) }
+
 // outage returns those of some devices that left together, if they are many of all. Devices that were cut off count
 // before any number that said goodbye, or that a stop of the broker has sent away.
 func (r *roster) outage(left []int32, all int) []int32 {
-	cutOff := slices.DeleteFunc(slices.Clone(left), func(i int32) bool { return r.all[i].cause != "" && !isBroken(r.all[i].cause) })
+	cutOff := slices.DeleteFunc(slices.Clone(left), func(i int32) bool { return r.all[i].leftInOrder() })
 	for _, candidates := range [][]int32{cutOff, left} {
 		if some := r.together(candidates); len(some) >= smallOutage || len(some) >= fewestAlike && 2*len(some) >= all {
 			return some
