@@ -64,7 +64,7 @@ func (p *printer) rows(items reflect.Value) error {
 	for _, row := range items.Seq2() {
 		p.table.add(row, columns)
 		for _, f := range reflect.VisibleFields(row.Type()) {
-			if f.Tag.Get("below") == "" {
+			if f.Tag.Get("below") == "" || row.FieldByIndex(f.Index).Len() == 0 {
 				continue
 			}
 			inner := columnsOf(f.Type.Elem(), true, "")

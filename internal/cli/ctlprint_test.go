@@ -73,6 +73,12 @@ func TestNestedLists(t *testing.T) {
 	if !strings.HasSuffix(b.String(), want) || strings.Contains(b.String(), "RUNS") {
 		t.Errorf("it is\n%s", b.String())
 	}
+	b.Reset()
+	p = printer{out: &b}
+	err := p.rows(answerOf(t, "agents", `{"items": [{"location": "attic"}]}`).FieldByName("Items"))
+	if err != nil || p.flush() != nil || strings.Count(b.String(), "\n") != 2 {
+		t.Errorf("without inner rows it is\n%s%v", b.String(), err)
+	}
 }
 
 // answerOf decodes an answer to the operation of a part.
