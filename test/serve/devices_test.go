@@ -34,6 +34,7 @@ func TestDevices(t *testing.T) {
 		clientsShareAUser(t, s)
 		aDeviceIsDenied(t, s)
 		zigbeeHasDevices(t, s)
+		zigbeeHasAnotherBase(t, s)
 		aProbeMissesADevice(t, s)
 		aReaderSeesLess(t, s)
 		aRestartForgetsNothing(t, s)
@@ -199,6 +200,29 @@ func zigbeeHasDevices(_ *testing.T, s *site) {
 	})
 	s.leave(gateway)
 	s.lists(values{"parent": "zigbee"}, "zigbee:attic/sensor unknown, zigbee:lamp unknown, zigbee:leak unknown")
+}
+
+// zigbeeHasAnotherBase runs a second zigbee2mqtt. It no longer updates the availability of some of its devices.
+func zigbeeHasAnotherBase(_ *testing.T, s *site) {
+	s.ctl("user-add", values{"user": "upstairs", "password": "secret", "kind": "app"})
+	will := &packet.Will{Message: packet.Message{Topic: "z2m/1/bridge/state", Payload: []byte("offline")}}
+	gateway := s.dial(1, "upstairs", client.Options{ClientID: "mqttjs_1", Will: will})
+	s.send(gateway, "z2m/1/bridge/devices", `[{"friendly_name": "lamp"}, {"friendly_name": "remote", "ieee_address": "0x2"},
+		{"friendly_name": "spare", "disabled": true}]`, true)
+	s.send(gateway, "z2m/1/lamp/availability", "online", true)
+	s.send(gateway, "z2m/1/remote/availability", "offline", true)
+	s.send(gateway, "z2m/1/spare/availability", "online", true)
+	s.send(gateway, "z2m/1/remote", `{"action": "on"}`, false)
+	of := values{"parent": "upstairs"}
+	s.lists(of, "zigbee:z2m/1/remote offline, zigbee:z2m/1/spare unknown, zigbee:z2m/1/lamp online")
+	s.send(gateway, "z2m/1/bridge/info", `{"config": {"availability": true, "devices": {"0x2": {"availability": false}}}}`, true)
+	s.lists(of, "zigbee:z2m/1/spare unknown, zigbee:z2m/1/lamp online, zigbee:z2m/1/remote heard")
+	s.send(gateway, "z2m/1/bridge/info", `{"config": {"availability": {"enabled": false}, "devices": {"0x2": {"availability": {}}}}}`, true)
+	s.lists(of, "zigbee:z2m/1/lamp unknown, zigbee:z2m/1/remote offline, zigbee:z2m/1/spare unknown")
+	s.lists(values{"parent": "zigbee"}, "zigbee:attic/sensor unknown, zigbee:lamp unknown, zigbee:leak unknown")
+	s.send(gateway, "z2m/1/bridge/devices", "", true)
+	s.leave(gateway)
+	s.ctl("user-remove", values{"user": "upstairs"})
 }
 
 func aProbeMissesADevice(_ *testing.T, s *site) {

@@ -39,7 +39,7 @@ func (r *roster) causeOf(i int32, outage []int32) cause {
 	case e.attention != alerted:
 		p := e.rare.problem
 		return cause{attention: e.attention, reason: p.Reason, will: e.attention == cannotConnect && p.Topic != ""}
-	case e.rare != nil && e.rare.gateway:
+	case e.rare != nil && e.rare.gateway != "":
 		return cause{attention: alerted, gateway: i + 1}
 	case e.rare != nil && e.rare.cutOff && e.parent != 0:
 		return cause{attention: alerted, gateway: e.parent}

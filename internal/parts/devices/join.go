@@ -82,8 +82,8 @@ type rare struct {
 	problem  *DeviceProblem
 	topic    string
 	children []int32
-	gateway  bool
-	cutOff   bool // its gateway is offline
+	gateway  string // the base topic of zigbee2mqtt, if it is that
+	cutOff   bool   // its gateway is offline
 }
 
 func (e *entry) more() *rare {
@@ -186,8 +186,8 @@ type joined struct {
 	mu     sync.Mutex // held while a roster is made; guards the fields below
 	roster *roster
 	until  time.Time
-	timer  *time.Timer // frees the memory
-	zigbee zigbeeMemory
+	timer  *time.Timer              // frees the memory
+	zigbee map[string]*zigbeeMemory // by base topic
 	nodes  map[string]*otherNode
 }
 
@@ -202,7 +202,7 @@ const (
 func (j *joined) forget() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.roster, j.zigbee = nil, zigbeeMemory{}
+	j.roster, j.zigbee = nil, nil
 	if j.timer != nil {
 		j.timer.Stop()
 	}
@@ -239,9 +239,9 @@ func (a *API) roster(ctx context.Context, s *api.Server, fresh bool) (*roster, e
 func (a *API) join(ctx context.Context, s *api.Server, reports []nodeReport) *roster {
 	r := &roster{at: time.Now(), others: map[string]int32{}}
 	if s.Broker() != nil {
-		gateway := a.addClients(r, s)
+		gateways := a.addClients(r, s)
 		addReports(r, reports)
-		a.addZigbee(ctx, r, s.Broker(), gateway)
+		a.addZigbee(ctx, r, s.Broker(), gateways)
 	}
 	a.addProbes(r, s.Broker())
 	for i := range r.all {
@@ -258,18 +258,18 @@ func (a *API) join(ctx context.Context, s *api.Server, reports []nodeReport) *ro
 	return r
 }
 
-// addClients adds the sessions, the clients that have left, and the stored users. It returns the client identifier of
-// zigbee2mqtt, if that is known.
-func (a *API) addClients(r *roster, s *api.Server) (gateway string) {
+// addClients adds the sessions, the clients that have left, and the stored users. It returns the last visit of
+// zigbee2mqtt for each base topic.
+func (a *API) addClients(r *roster, s *api.Server) (gateways map[string]*visit) {
 	var left map[string]*visit
 	if a.visits != nil {
 		left = a.visits.copy()
 	}
-	var lastGateway *visit
+	gateways = map[string]*visit{}
 	size := hidden.Get(s.Broker()).CountSessions()
 	for _, v := range left {
-		if v.Gateway && v.follows(lastGateway) {
-			lastGateway, gateway = v, v.Client
+		if v.Gateway != "" && v.follows(gateways[v.Gateway]) {
+			gateways[v.Gateway] = v
 		}
 		if v.Ended != 0 {
 			size++
@@ -308,7 +308,7 @@ func (a *API) addClients(r *roster, s *api.Server) (gateway string) {
 			}
 		}
 	}
-	return gateway
+	return gateways
 }
 
 // clientJoin gives clients to their users.
@@ -348,7 +348,7 @@ func (j *clientJoin) addVisit(v *visit) {
 	switch {
 	case v.Ended == 0, v.UserID != 0 && (u == nil || u.ID != v.UserID):
 		return
-	case u == nil && !v.Gateway && !j.staysListed(v):
+	case u == nil && v.Gateway == "" && !j.staysListed(v):
 		return
 	}
 	c := snapshot.Client{ID: v.Client, User: v.User, Address: v.Address, Since: v.Ended / 1000}

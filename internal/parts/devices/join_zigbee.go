@@ -3,53 +3,63 @@ package devices
 import (
 	"context"
 	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
-	"github.com/myelin-mqtt/myelin/topic"
 )
 
 // The topics of zigbee2mqtt.
 const (
-	zigbeeBase   = "zigbee2mqtt/"
-	gatewayState = zigbeeBase + "bridge/state"
-	gatewayList  = zigbeeBase + "bridge/devices"
+	zigbeeBase   = "zigbee2mqtt/" // the default
+	gatewayState = "bridge/state"
 	availability = "/availability"
 )
 
+// Any client that may publish a list can make up gateways and devices.
 const (
-	maxZigbee = 5000 // devices; any client that may publish the list can make them up
-	// zigbeePast is how far back the history is asked when a device was last heard.
-	zigbeePast = 31 * 24 * time.Hour
+	maxGateways = 20
+	maxZigbee   = 5000 // devices of one
 )
+
+// zigbeePast is how far back the history is asked when a device was last heard.
+const zigbeePast = 31 * 24 * time.Hour
 
 // zigbeeMemory spares each roster the parsing of a long list, and the reading of old messages.
 type zigbeeMemory struct {
-	published time.Time // of the list
-	size      int
-	names     []string
-	heard     map[string]int64 // Unix seconds, by topic
-	after     uint64           // heard has the history up to this number
+	list, info edition
+	devices    []zigbeeDevice
+	heard      map[string]int64 // Unix seconds, by topic
+	after      uint64           // heard has the history up to this number
+}
+
+// edition tells the retained messages of a topic apart.
+type edition struct {
+	since int64
+	size  int
+}
+
+// editionOf returns the edition of a message, which may be nil. Its time has whole seconds, so a young one may change.
+func editionOf(m *broker.RetainedInfo, now time.Time) (e edition, young bool) {
+	if m == nil {
+		return e, false
+	}
+	return edition{m.Since.Unix(), m.Size}, now.Sub(m.Since) < 2*time.Second
 }
 
 func retained(b *broker.Broker, name string) *broker.RetainedInfo {
 	return b.RetainedLevel(name).Message
 }
 
-// readList returns the names in the list of zigbee2mqtt.
-func readList(payload []byte) (names []string) {
-	var all []struct {
-		Name string `json:"friendly_name"`
-		Type string `json:"type"`
+// baseOf returns the base topic of the zigbee2mqtt that has a will with this topic, or "".
+func baseOf(will string) string {
+	if !strings.HasSuffix(will, "/"+gatewayState) || len(will) > maxText {
+		return ""
 	}
-	_ = json.Unmarshal(payload, &all) // what is no such list has no devices
-	for _, d := range all {
-		if d.Type != "Coordinator" && len(d.Name) <= maxText && topic.CheckName(d.Name) == nil && len(names) < maxZigbee {
-			names = append(names, d.Name)
-		}
-	}
-	return names
+	return strings.Clone(strings.TrimSuffix(will, gatewayState))
 }
 
 // saysOnline reads a state of zigbee2mqtt, which is a word or an object.
@@ -58,33 +68,50 @@ func saysOnline(payload []byte) bool {
 	return string(payload) == "online" || json.Unmarshal(payload, &x) == nil && x.State == "online"
 }
 
-// addZigbee adds the devices behind zigbee2mqtt. client is the identifier of that, if it is known.
-func (a *API) addZigbee(ctx context.Context, r *roster, b *broker.Broker, client string) {
-	list, z := retained(b, gatewayList), &a.joined.zigbee
-	if list == nil {
-		return
+// addZigbee adds the devices behind each zigbee2mqtt. gateways has their last visits, by base topic.
+func (a *API) addZigbee(ctx context.Context, r *roster, b *broker.Broker, gateways map[string]*visit) {
+	others := slices.DeleteFunc(slices.Sorted(maps.Keys(gateways)), func(base string) bool { return base == zigbeeBase })
+	before := a.joined.zigbee
+	a.joined.zigbee = map[string]*zigbeeMemory{}
+	for _, base := range append(others, zigbeeBase) { // the last one takes a user that no other has taken
+		list, info := retained(b, base+"bridge/devices"), retained(b, base+"bridge/info")
+		if list == nil || len(a.joined.zigbee) >= maxGateways && base != zigbeeBase {
+			continue
+		}
+		z := before[base]
+		ofList, youngList := editionOf(list, r.at)
+		ofInfo, youngInfo := editionOf(info, r.at)
+		if z == nil || z.list != ofList || z.info != ofInfo || youngList || youngInfo {
+			z = &zigbeeMemory{list: ofList, info: ofInfo, devices: readList(list, info), heard: map[string]int64{}}
+		}
+		a.joined.zigbee[base] = z
+		a.hearZigbee(ctx, b, base, z)
+		r.addNetwork(b, base, z, r.gateway(base, gateways[base]))
 	}
-	if !list.Since.Equal(z.published) || list.Size != z.size || r.at.Sub(list.Since) < 2*time.Second { // Since has whole seconds
-		*z = zigbeeMemory{published: list.Since, size: list.Size, names: readList(list.Message().Payload), heard: map[string]int64{}}
-	}
-	gateway, reachable := r.gateway(client), true
+}
+
+// addNetwork adds the devices behind one zigbee2mqtt. gateway is the index of that, or -1.
+func (r *roster) addNetwork(b *broker.Broker, base string, z *zigbeeMemory, gateway int32) {
+	reachable := true
 	if gateway >= 0 {
-		r.all[gateway].more().gateway, reachable = true, r.all[gateway].Connected
-	} else if m := retained(b, gatewayState); m != nil {
+		r.all[gateway].more().gateway, reachable = base, r.all[gateway].Connected
+	} else if m := retained(b, base+gatewayState); m != nil {
 		reachable = saysOnline(m.Message().Payload)
 	}
-	a.hearZigbee(ctx, b, z)
-	for _, name := range z.names {
-		e := entry{name: name, source: fromZigbee, state: unknown, rare: &rare{topic: zigbeeBase + name, cutOff: !reachable}}
+	for _, d := range z.devices {
+		e := entry{name: d.Name, source: fromZigbee, state: unknown, rare: &rare{topic: base + d.Name, cutOff: !reachable}}
+		if base != zigbeeBase { // two networks may have the same names
+			e.name = e.rare.topic
+		}
 		if _, twice := r.others[e.id()]; twice {
 			continue
 		}
 		e.lastSeen = z.heard[e.rare.topic]
 		switch m := retained(b, e.rare.topic+availability); {
-		case !reachable:
-		case m != nil && saysOnline(m.Message().Payload):
+		case !reachable || d.Disabled:
+		case m != nil && !d.untracked && saysOnline(m.Message().Payload):
 			e.state, e.Since = online, m.Since.Unix()
-		case m != nil:
+		case m != nil && !d.untracked:
 			e.state, e.Since = offline, m.Since.Unix()
 		case e.lastSeen != 0:
 			e.state, e.Since = heard, e.lastSeen
@@ -97,15 +124,16 @@ func (a *API) addZigbee(ctx context.Context, r *roster, b *broker.Broker, client
 	}
 }
 
-// gateway returns the index of zigbee2mqtt, or -1. It is the client with its last will, or else a user of its kind.
-func (r *roster) gateway(client string) int32 {
+// gateway returns the index of the zigbee2mqtt with a base topic, or -1. It is the client of its last visit, which may
+// be nil, or else a user of its kind.
+func (r *roster) gateway(base string, last *visit) int32 {
 	found := int32(-1)
 	for i := range r.all {
 		switch e := &r.all[i]; {
-		case e.source == dropped || e.group || e.parent != 0:
-		case client != "" && e.ID == client:
+		case e.source == dropped || e.group || e.parent != 0 || e.rare != nil && e.rare.gateway != "":
+		case last != nil && e.ID == last.Client:
 			return int32(i)
-		case e.user != nil && e.user.Kind == "zigbee2mqtt" && (found < 0 || e.Connected):
+		case base == zigbeeBase && e.user != nil && e.user.Kind == "zigbee2mqtt" && (found < 0 || e.Connected):
 			found = int32(i)
 		}
 	}
@@ -113,17 +141,17 @@ func (r *roster) gateway(client string) int32 {
 }
 
 // hearZigbee finds the last message of each device.
-func (a *API) hearZigbee(ctx context.Context, b *broker.Broker, z *zigbeeMemory) {
+func (a *API) hearZigbee(ctx context.Context, b *broker.Broker, base string, z *zigbeeMemory) {
 	hear := func(name string, at time.Time) { z.heard[name] = max(z.heard[name], at.Unix()) }
 	of := recorder.Senders{Topics: map[string]bool{}}
-	for _, name := range z.names {
-		of.Topics[zigbeeBase+name] = true
-		if m := retained(b, zigbeeBase+name); m != nil {
+	for _, d := range z.devices {
+		of.Topics[base+d.Name] = true
+		if m := retained(b, base+d.Name); m != nil {
 			hear(m.Topic, m.Since)
 		}
 	}
 	h := a.recorded()
-	if h == nil || !a.history.Keeps(zigbeeBase+"device") {
+	if h == nil || !a.history.Keeps(base+"device") {
 		for _, x := range b.RecentActivity().Activities {
 			if x.Kind == broker.MessagePublished && of.Topics[x.Topic] {
 				hear(x.Topic, x.At)

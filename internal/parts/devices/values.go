@@ -190,8 +190,8 @@ func (c *chart) best(n int) []DeviceSeries {
 // valueSubject is roster.subject for values. Those of zigbee2mqtt's devices are not its own.
 func (r *roster) valueSubject(e *entry, topic string) *subject {
 	x := r.subject(e)
-	if e.rare != nil && e.rare.gateway {
-		x.topic = gatewayState
+	if e.rare != nil && e.rare.gateway != "" {
+		x.topic = e.rare.gateway + gatewayState
 	} else if e.source == fromProbe && e.probe.local {
 		x.topic = topic
 	}

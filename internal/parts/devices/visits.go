@@ -30,7 +30,8 @@ type visit struct {
 	Steady bool `json:"s,omitempty"`
 	// Passing means that only its stored user is worth remembering, because the identifier may never return.
 	Passing bool `json:"p,omitempty"`
-	Gateway bool `json:"g,omitempty"` // it is zigbee2mqtt
+	// Gateway is the base topic of zigbee2mqtt with a final slash, if the client is that.
+	Gateway string `json:"z,omitempty"`
 
 	noted int64 // when this node has learned of it; 0: from another node
 }
@@ -91,15 +92,18 @@ func (s *visits) note(x snapshot.Visit) {
 	defer s.mu.Unlock()
 	old := s.all[v.Client]
 	if old != nil && old.UserID == v.UserID {
-		v.Steady, v.Gateway = v.Steady || old.Steady, v.Gateway || old.Gateway && v.Ended != 0
+		v.Steady = v.Steady || old.Steady
+		if v.Ended != 0 { // only the beginning has the will
+			v.Gateway = old.Gateway
+		}
 		v.User = cmp.Or(v.User, old.User) // the broker keeps no name that nothing has checked
 	}
-	if v.Ended != 0 && !v.Steady && !x.Durable && !v.Gateway {
+	if v.Ended != 0 && !v.Steady && !x.Durable && v.Gateway == "" {
 		delete(s.all, v.Client)
 		delete(s.unsaved, v.Client)
 		v.Passing = true
 	}
-	if isAssigned(x.ClientID) && !v.Gateway || len(x.ClientID) > maxText {
+	if isAssigned(x.ClientID) && v.Gateway == "" || len(x.ClientID) > maxText {
 		v.Passing = true
 	}
 	if !v.Passing || v.UserID != 0 {
@@ -110,7 +114,7 @@ func (s *visits) note(x snapshot.Visit) {
 func (s *visits) visitOf(x snapshot.Visit) *visit {
 	v := &visit{
 		Client: strings.Clone(phrase.Cut(x.ClientID, maxText)), User: strings.Clone(phrase.Cut(x.User, maxText)), Address: x.Address,
-		Began: x.Began.UnixMilli(), Cause: phrase.Cut(x.Reason, maxText), Gateway: x.Will == gatewayState,
+		Began: x.Began.UnixMilli(), Cause: phrase.Cut(x.Reason, maxText), Gateway: baseOf(x.Will),
 	}
 	if !x.Ended.IsZero() {
 		v.Ended, v.Steady = x.Ended.UnixMilli(), !isAssigned(x.ClientID) && x.Ended.Sub(x.Began) >= store.ShortVisit
@@ -202,7 +206,7 @@ func (s *visits) copy() map[string]*visit {
 func (s *visits) endedAfter(noted int64, limit int) (some []*visit) {
 	s.mu.Lock()
 	for _, v := range s.all {
-		if v.noted > noted && (v.Ended != 0 || v.Gateway) {
+		if v.noted > noted && (v.Ended != 0 || v.Gateway != "") {
 			some = append(some, v)
 		}
 	}
@@ -227,7 +231,7 @@ func (s *visits) takeUnsaved(now time.Time) (some []*visit) {
 			steady := *v
 			steady.Steady = !v.Passing
 			some = append(some, &steady)
-			if !v.Gateway {
+			if v.Gateway == "" {
 				delete(s.all, key)
 			}
 			if last := s.all[keyOfUser(v.User)]; last != nil && last.Ended != 0 && v.follows(last) {
