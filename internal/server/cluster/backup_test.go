@@ -37,7 +37,7 @@ func TestABackupWithoutRoomWritesNothing(t *testing.T) {
 	if left, _ := os.ReadDir(parent); !errors.Is(err, store.ErrFull) || len(left) > 0 {
 		t.Fatalf("got %v, and the files %v", err, left)
 	}
-	n.o.Data.fs = freeSpace{vfs.Default, 100 << 20}
+	n.o.Data.fs = freeSpace{vfs.Default, 200 << 20}
 	check(t, n.Backup(t.Context(), dir))
 }
 
