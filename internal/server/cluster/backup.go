@@ -39,8 +39,8 @@ func (n *Node) Backup(ctx context.Context, dir string) error {
 // backupWorkspace is for the logs and the compactions of the copy while it is written.
 const backupWorkspace = 96 << 20
 
-// checkRoomForBackup refuses a backup that would leave less than keepFree bytes on the disk of dir. The copy checks that,
-// too, but only when it has taken the room.
+// checkRoomForBackup refuses a backup that would leave less than keepFree bytes on the disk of dir. The copy checks
+// that, too, but only when it has taken the room.
 func (n *Node) checkRoomForBackup(dir string, keepFree int64) error {
 	size, err := folderSize(n.o.Data.stateDir())
 	if err != nil {
