@@ -164,4 +164,4 @@ async function lastLine(answer, grows) {
 export const problem = (status, detail, hint) => ({ status, detail, hint })
 
 /** A problem with its hint, as one text. @param {Problem} it */
-export const explain = ({ detail, hint }) => (hint ? `${detail} ${hint}` : detail)
+export const explain = ({ detail, hint }) => (hint ? `${detail.replace(/[^.?]$/, '$&;')} ${hint}` : detail)

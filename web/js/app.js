@@ -3,7 +3,7 @@ import { address, explain, now, problem, send, token } from './api.js'
 import { concernQueries, concerns } from './concerns.js'
 import { destinations, viewAt } from './destinations.js'
 import { draw, h } from './dom.js'
-import { age, clock } from './format.js'
+import { age, asSentence, clock } from './format.js'
 import { connect } from './live.js'
 import { button, linkButton, onSubmit } from './parts/controls.js'
 import { formInUse, showAtField } from './parts/field-error.js'
@@ -255,7 +255,7 @@ const waitingFor = (text) => h('div.waiting', { role: 'status' }, logo(), h('p',
 /** @param {Problem} wrong */
 const failed = ({ detail, hint }) => [
   h('header.head', h('h1', 'This cannot be shown.')),
-  h('p.reason', { role: 'alert' }, h('b', detail), hint && ` ${hint}`),
+  h('p.reason', { role: 'alert' }, h('b', asSentence(detail)), hint && ` ${asSentence(hint)}`),
 ]
 
 /** @param {Date} since */

@@ -110,3 +110,7 @@ export function parseJSON(text) {
     return undefined
   }
 }
+
+/** A text of the API with a capital letter and a full stop. @param {string} text */
+export const asSentence = (text) =>
+  text.replace(/^[a-z](?=[a-z]* )/, (first) => first.toUpperCase()).replace(/[^.?…]$/, '$&.')

@@ -48,7 +48,7 @@ class Marks extends Chart {
  * @param {number[]} slots
  * @param {number} every
  */
-export function pieces(slots, every) {
+function pieces(slots, every) {
   /** @type {{ from: number, to: number, value: number }[]} */
   const all = []
   slots.forEach((value, i) => {
@@ -66,7 +66,7 @@ export function pieces(slots, every) {
  * @param {number} most
  * @returns {MarksData}
  */
-export function fit({ slots, every }, most) {
+function fit({ slots, every }, most) {
   const size = Math.ceil(slots.length / most)
   if (size <= 1) return { slots, every }
   const joined = []

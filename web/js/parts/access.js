@@ -9,7 +9,10 @@ export const unavailable = (page) =>
   page.may('admin')
     ? h(
         'div.empty',
-        h('p', 'This broker stores no users, so it has no roles, tokens or audit trail to manage here.'),
+        h(
+          'p',
+          'This broker stores no users, so the page cannot add devices, roles or tokens, and has no audit trail.',
+        ),
         h(
           'p',
           'To store them, restart it with the setting ',

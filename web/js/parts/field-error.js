@@ -1,5 +1,7 @@
 // Shows the error of a wrong field under that field. page.act does this for each form and dialog.
 
+import { asSentence } from '../format.js'
+
 /** @import { Problem } from '../api.js' */
 
 /** @type {HTMLFormElement | null} */
@@ -36,7 +38,7 @@ export function showAtField(form, { field, detail, hint }) {
     id: 'field-error',
     className: 'field-error',
     role: 'alert',
-    textContent: [what, hint].flatMap((text) => (text ? sentence(text) : [])).join(' '),
+    textContent: [what, hint].flatMap((text) => (text ? asSentence(text) : [])).join(' '),
   })
   const place = control.closest('label') ?? control.parentElement
   place?.append(error)
@@ -50,7 +52,3 @@ export function showAtField(form, { field, detail, hint }) {
   }
   return true
 }
-
-/** @param {string} text */
-const sentence = (text) =>
-  text.replace(/^[a-z](?=[a-z]* )/, (first) => first.toUpperCase()).replace(/[^.?]$/, '$&.')

@@ -5,6 +5,7 @@ import { slotsOf, worst } from '../charts/timeline.js'
 import { h } from '../dom.js'
 import { clock, ms, name, percent, plural } from '../format.js'
 import { button } from './controls.js'
+import { tabHead } from './head.js'
 import { probeLink } from './links.js'
 import { isBell, probeTitle } from './probe-name.js'
 import { mark, stateOf } from './state.js'
@@ -61,15 +62,20 @@ function probeTable(all, page) {
   const groups = [...Map.groupBy(all, (probe) => probe.places[0].labels?.group ?? '')]
   const folds = all.length >= foldFrom && groups.length > 1
   const bad = all.filter(fails)
+  const links =
+    page.may('operate') && h('span', addProbe(page), h('a', { href: page.link('test') }, 'Test an address'))
+  const certified = all.some((it) => it.places.some((place) => place.certificate_days !== undefined))
   groups.sort((a, b) => b[1].filter(fails).length - a[1].filter(fails).length || a[0].localeCompare(b[0]))
   return h(
     'section.probes',
-    h(
-      'h2',
-      'Probes',
-      page.may('operate') &&
-        h('small', addProbe(page), h('a', { href: page.link('test') }, 'Test an address')),
-    ),
+    page.has('broker')
+      ? tabHead(
+          bad.length
+            ? `${bad.length} of ${plural(all.length, 'probe')} ${bad.length === 1 ? 'has' : 'have'} a problem`
+            : plural(all.length, 'probe'),
+          { actions: links },
+        )
+      : h('h2', 'Probes', h('small', links)),
     h(
       'table.rows',
       tableHead([
@@ -77,7 +83,7 @@ function probeTable(all, page) {
         column([h('span.unseen', 'Last 24 hours'), times(page.now)], 'day'),
         column('24 h', 'number'),
         h('th.number', { scope: 'col', title: '95 of 100 runs took no longer' }, 'p95'),
-        column('Certificate', 'number days'),
+        column(certified ? 'Certificate' : h('span.unseen', 'Certificate'), 'number days'),
       ]),
       folds &&
         h(

@@ -61,7 +61,7 @@ export function problem(it, page, hour) {
       'footer',
       page.may('operate') && [
         button('Run now', () => run(it, page), { class: 'main' }),
-        !it.quiet && button('Silence…', () => silence(page, { probe: it.probe })),
+        !it.quiet && button('Silence alert…', () => silence(page, { probe: it.probe })),
       ],
       h('p', told(it, page)),
     ),
@@ -106,20 +106,18 @@ const places = (all, which, hour) => [
 
 /** Who was notified. @param {Problem} it @param {Page} page */
 export function told(it, page) {
-  if (it.undelivered?.length) {
-    const reached = it.notified?.filter((way) => !it.undelivered?.includes(way)) ?? []
+  const reached = it.notified?.length && [
+    'Notified: ',
+    h('span.name', name(it.notified.join(', '))),
+    it.notified_at && [' at ', time(it.notified_at, page.now)],
+  ]
+  if (it.undelivered?.length)
     return [
-      reached.length > 0 && ['Notified: ', h('span.name', name(reached.join(', '))), '. '],
+      reached ? [reached, '. '] : '',
       'Not delivered so far: ',
       h('span.name', name(it.undelivered.join(', '))),
     ]
-  }
-  if (it.notified?.length)
-    return [
-      'Notified: ',
-      h('span.name', name(it.notified.join(', '))),
-      it.notified_at && [' at ', time(it.notified_at, page.now)],
-    ]
+  if (reached) return reached
   return it.quiet
     ? 'Silenced, in maintenance, or explained by another problem.'
     : 'No notification was sent yet.'

@@ -204,7 +204,7 @@ const firstDay = () => {
  * @param {Alert[]} alerts those that are not over
  * @param {number} begin of the first day
  */
-export function lanes(events, alerts, begin) {
+function lanes(events, alerts, begin) {
   /** @type {Map<string, { rule: string, probe: string, periods: Period[] }>} */
   const all = new Map()
   /** @param {string} rule @param {string} probe */

@@ -104,6 +104,12 @@ const sent = svg(
   svg('path', { d: 'M8 13V3M4.5 6.5L8 3l3.5 3.5' }),
 )
 
+/** A long topic wraps between its levels. @param {string} topic */
+const levels = (topic) =>
+  name(topic, 120)
+    .split(/(?<=\/)/)
+    .map((level) => [level, h('wbr')])
+
 /** The start of a payload in one line. @param {{ payload?: string, payload_base64?: string, size?: number }} it */
 export const payloadLine = ({ payload, payload_base64: binary, size = 0 }) =>
   payload
@@ -117,7 +123,7 @@ function line(it, device, page) {
       sent,
       h(
         'p.sent',
-        h('a.mono.soft.name', { href: page.link('topics', { topic: it.topic }) }, name(it.topic ?? '', 120)),
+        h('a.mono.soft.name', { href: page.link('topics', { topic: it.topic }) }, levels(it.topic ?? '')),
         ' ',
         payloadLine(it),
       ),

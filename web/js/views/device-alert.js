@@ -40,16 +40,18 @@ export function alert(it, receivers, page) {
   const quiet = it.usual_period ?? (it.type === 'zigbee' ? Infinity : 0) // a battery may report once a day
   const usual = limits.find((limit) => limit >= Math.max(15 * 60, 3 * quiet))
   const silent = wish?.silent ?? stored ?? page.memory.limit ?? usual ?? limits[limits.length - 1]
-  const all = [...new Set([...limits, silent])].sort((a, b) => a - b)
+  const atOnce = it.alert?.kind === 'online' ? [0] : [] // such a device says when it is gone
+  const all = [...new Set([...atOnce, ...limits, silent])].sort((a, b) => a - b)
   const told = receivers.items.filter((one) => !one.unused)
 
   /** @param {boolean} wanted @param {number} seconds */
   async function set(wanted, seconds) {
     if (!wanted && !on) return page.remember({ limit: seconds })
     page.remember({ wish: { id: it.id, silent: seconds, on: wanted } })
+    const here = location.hash // the visitor may have left when the answer comes
     const done = await (wanted ? watch(it, seconds, page) : unwatch(it, page))
     if (!done) page.remember({ wish: undefined })
-    else if (wanted && !on && !told.length) askForReceiver(it, page)
+    else if (wanted && !on && !told.length && location.hash === here) askForReceiver(it, page)
   }
   return block(
     'alert',
@@ -92,7 +94,9 @@ const period = (seconds) => (seconds % 3600 ? span(seconds) : `${seconds / 3600}
 
 /** @param {Device} it @param {number} seconds @param {Page} page */
 function watch(it, seconds, page) {
-  const body = { silent: seconds ? `${seconds}s` : undefined, replace: true }
+  // The alert needs two failed runs. At the usual interval they would take longer than a short limit.
+  const interval = seconds <= 60 ? '10s' : undefined
+  const body = { silent: seconds ? `${seconds}s` : undefined, interval, replace: true }
   return it.watch
     ? change(page, 'The alert is on.', 'POST', '/monitor/stored-probes', { ...it.watch, ...body })
     : change(page, 'The alert is on.', 'POST', '/monitor/stored-probes/device', { user: it.user, ...body })
@@ -140,7 +144,11 @@ function heard(it, page) {
   const facts = {
     Probe: probeLink(page, it.probe, 60),
     Location: name(it.location),
-    'Last heard': [lastHeard(it, page), ' ', forgetButton(it, page)],
+    [['online', 'offline'].includes(it.state) ? 'State' : 'Last heard']: [
+      lastHeard(it, page),
+      ' ',
+      forgetButton(it, page),
+    ],
     'Usually every': it.usual_period && span(it.usual_period),
     'May be silent for': it.limit && span(it.limit),
     Topic: it.topic && h('code.name', name(it.topic, 120)),

@@ -230,14 +230,11 @@ function withValues({ items, total }, page) {
 /** @param {List} list @param {Page} page */
 function deviceTable(list, page) {
   if (!page.has('broker')) {
-    const columns = [
-      'Device',
-      'State',
-      'Topic',
-      column('Usually every', 'number'),
-      column('May be silent for', 'number'),
-    ]
-    return table('listing heard', columns, list.items, (it) => row(it, page, heardCells(it, page)))
+    const timed = list.items.some((it) => it.usual_period || it.limit)
+    const times = timed ? [column('Usually every', 'number'), column('May be silent for', 'number')] : []
+    return table('listing heard', ['Device', 'State', 'Topic', ...times], list.items, (it) =>
+      row(it, page, [h('td.latest', topicLink(it, page)), timed && timeCells(it)]),
+    )
   }
   const values = withValues(list, page)
   const days = [...values.values()].some((it) => it.day)
@@ -324,9 +321,8 @@ const topicLink = ({ topic }, page) =>
     ? h('a.name.mono', { href: page.link('topics', { topic }) }, name(topic, 60))
     : h('span.name.mono', name(topic, 60)))
 
-/** @param {Row} it @param {Page} page */
-const heardCells = (it, page) => [
-  h('td.latest', topicLink(it, page)),
+/** @param {Row} it */
+const timeCells = (it) => [
   h('td.number', it.usual_period ? span(it.usual_period) : ''),
   h('td.number', it.limit ? span(it.limit) : ''),
 ]

@@ -39,7 +39,7 @@ export default view({
         'Probes by location',
         h(
           'table.rows.matrix',
-          tableHead(['Probe', ...columns.map((it) => column(name(place(it), 60), 'name'))]),
+          tableHead(['Location', ...columns.map((it) => column(name(place(it), 60), 'name'))]),
           h('tbody.about', facts(columns, page)),
           h(
             'tbody',
@@ -87,15 +87,16 @@ function facts(columns, page) {
         ? h('span.soft', 'not measured')
         : h('span', { class: it.run_rate < 99 ? 'warn' : '' }, percent(it.run_rate)),
     ),
-    row('Clock', (it) => {
-      if (it.state === 'here') return ''
-      if (!it.uncertainty_ms) return h('span.soft', 'not measured')
-      // offset_ms says how far the clock of the hub is ahead.
-      const text = it.offset_ms > 0 ? `${ms(it.offset_ms)} behind` : `${ms(-it.offset_ms)} ahead`
-      const title = `within ${ms(it.uncertainty_ms)}`
-      if (Math.abs(it.offset_ms) <= it.uncertainty_ms) return h('span', { title }, 'right')
-      return h('span', { class: Math.abs(it.offset_ms) > 1000 ? 'warn' : '', title }, text)
-    }),
+    columns.some((it) => it.state !== 'here') &&
+      row('Clock', (it) => {
+        if (it.state === 'here') return ''
+        if (!it.uncertainty_ms) return h('span.soft', 'not measured')
+        // offset_ms says how far the clock of the hub is ahead.
+        const text = it.offset_ms > 0 ? `${ms(it.offset_ms)} behind` : `${ms(-it.offset_ms)} ahead`
+        const title = `within ${ms(it.uncertainty_ms)}`
+        if (Math.abs(it.offset_ms) <= it.uncertainty_ms) return h('span', { title }, 'right')
+        return h('span', { class: Math.abs(it.offset_ms) > 1000 ? 'warn' : '', title }, text)
+      }),
     columns.some((it) => it.waiting > 0) &&
       row('Results that wait there', (it) => (it.waiting ? count(it.waiting) : '')),
   ]

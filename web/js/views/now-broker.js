@@ -161,6 +161,7 @@ export function brokerColumn({ listeners, history, state, forwards, named }, pro
     ? `${host.includes(':') ? `[${host}]` : host}:${tls_port ?? plain_port}`
     : listeners?.items[0]?.url
   const passing = probes.filter((it) => it.state === 'ok').length
+  const ran = probes.filter((it) => it.state !== 'new').length
   const outward = forwards?.items.filter((it) => it.kind !== 'history') ?? []
   const current = outward.filter((it) => !it.problem && ['up', 'idle', 'elsewhere'].includes(it.state)).length
   /** @param {string} view @param {string} text */
@@ -175,7 +176,7 @@ export function brokerColumn({ listeners, history, state, forwards, named }, pro
       state && row('Waiting', waiting(state.queued, named?.items ?? [], page)),
       history && row('Dropped', dropped(history, page)),
       row('Forwards', link('forwards', share(current, outward.length, 'up to date'))),
-      row('Probes', link('probes', share(passing, probes.length, 'passing'))),
+      row('Probes', link('probes', ran || !probes.length ? share(passing, ran, 'passing') : 'Not run yet')),
     ),
   )
 }

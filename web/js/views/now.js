@@ -134,8 +134,9 @@ function ofBroker(shown, probes, all) {
   if (problems.length)
     return [verdict(counted, problems, true), clients ? `${clients}.` : rest(counted, problems)]
   if (clients) return [`${clients}.`, 'The broker itself is working.']
+  const ran = probes.filter((it) => it.state !== 'new') // a new sink brings a probe, which runs within a minute
   return [
-    verdict(probes, [], true),
+    verdict(ran.length ? ran : probes, [], true),
     probes.length ? 'No device needs attention.' : 'No probe checks the service.',
   ]
 }

@@ -130,14 +130,14 @@ function lead(it, page) {
     .map((place) => Date.parse(place.since ?? ''))
     .sort((a, b) => a - b)[0]
   const words = {
-    failing: 'fails',
-    ok: 'works',
-    stale: 'was last measured',
-    new: 'has not run yet',
-    paused: 'is paused',
+    failing: 'Failing',
+    ok: 'Passing',
+    stale: 'Last measured',
+    new: 'Not run yet',
+    paused: 'Paused',
   }
   const word = it.maintained
-    ? 'is in maintenance'
+    ? 'In maintenance'
     : (words[/** @type {keyof typeof words} */ (it.state)] ?? it.state)
   const long = since && age(since, page.now)
   const text =

@@ -117,7 +117,8 @@ function fields(kind, page) {
       ],
       ['email', 'mqtt'].includes(kind) && input('username', 'User name'),
       secret && secretInput('secret', secret, { required: service }),
-      kind === 'telegram' && input('chat', 'Chat', { required: true, placeholder: '123456789, or @channel' }),
+      kind === 'telegram' &&
+        input('chat', 'Chat', { required: true, placeholder: '123456789, @channel or CHAT/TOPIC' }),
       service && input('url', 'URL, if it is not the usual one', { placeholder: example }),
       advice[kind] && h('p.wide.soft', advice[kind]),
     ),

@@ -21,7 +21,7 @@ const mostOpen = 12 // levels, since each is watched
 const longest = 1500 // characters of a topic that can be asked for; a device may choose one of 64 KB
 
 /** The levels above a topic: a/ and a/b/ for a/b/c. @param {string} topic */
-export const above = (topic) =>
+const above = (topic) =>
   [...topic.matchAll(/\//g)].map(({ index }) => topic.slice(0, /** @type {number} */ (index) + 1))
 
 /** Whether the API can be asked for a topic. @param {string} topic */
@@ -164,7 +164,7 @@ const advice = (hasTopics) =>
  * @param {string} [place] the levels above the list; undefined: it has whole topics
  * @returns {List & { items: Topic[] }}
  */
-export function withRecorded(list, recorded, place) {
+function withRecorded(list, recorded, place) {
   /** @param {string} topic */
   const rowOf = (topic) => (place === undefined ? topic : place + topic.slice(place.length).split('/', 1)[0])
   const names = (recorded?.items ?? []).map((it) => it.topic).filter((it) => it.startsWith(place ?? ''))
