@@ -146,7 +146,7 @@ interop-zigbee2mqtt: build ## run zigbee2mqtt, without a radio, with the setting
 web-deps: ## install Node.js, Chromium and the packages that check and test the page
 	web/deps.sh
 
-test-web: build ## test the page in Chromium, against the real program
+test-web: build ## test the page in Chromium, against the real program (FLEET=100000 for a fleet of full size)
 	npm --prefix web test
 
 load-web: build ## measure how long the page keeps a browser busy with 100,000 sessions (SESSIONS=2000 PERIOD=1 for less)

@@ -132,6 +132,44 @@ export async function accessibility(tab) {
 }
 
 /**
+ * Presses Tab through the view. Returns what a mouse can use but the key has not reached, and what showed no focus.
+ *
+ * @param {Page} page
+ */
+export async function beyondKeyboard(page) {
+  const walk = await page.evaluateHandle(() => {
+    const main = /** @type {HTMLElement} */ (document.querySelector('main'))
+    const usable = [...main.querySelectorAll('*')].filter(
+      (it) =>
+        it.matches('a[href], button, input, select, textarea') || getComputedStyle(it).cursor === 'pointer',
+    )
+    main.focus()
+    return { main, usable, reached: new Set(), unmarked: /** @type {Element[]} */ ([]) }
+  })
+  for (let inside = true, presses = 0; inside && presses < 500; presses++) {
+    await page.keyboard.press('Tab')
+    inside = await walk.evaluate(({ main, reached, unmarked }) => {
+      const it = document.activeElement
+      if (!it || !main.contains(it)) return false
+      reached.add(it)
+      const around = [it, it.closest('label'), it.parentElement]
+      if (!around.some((one) => one && getComputedStyle(one).outlineStyle !== 'none')) unmarked.push(it)
+      return true
+    })
+  }
+  return walk.evaluate(({ usable, reached, unmarked }) => {
+    // The arrow keys move within a group of options, and a row does what its link does.
+    const isReached = (/** @type {Element} */ it) => {
+      const whole = it.closest('fieldset:has([type=radio])') ?? it.closest('label, tr, li') ?? it
+      const own = it.matches('a[href], button, select, textarea, input:not([type=radio])')
+      return own ? reached.has(it) : [...reached].some((one) => one.contains(it) || whole.contains(one))
+    }
+    const missed = usable.filter((it) => it.checkVisibility() && !it.closest(':disabled') && !isReached(it))
+    return [...missed, ...unmarked].map((it) => it.outerHTML.slice(0, 200))
+  })
+}
+
+/**
  * Starts a browser for one test, and logs in as an administrator. An error in the page fails the test.
  *
  * @param {import('node:test').TestContext} t
@@ -174,8 +212,8 @@ export async function looksRight(page, name) {
   for (const [width, theme] of /** @type {const} */ ([
     [390, 'light'],
     [390, 'dark'],
-    [1280, 'dark'],
-    [1280, 'light'],
+    [1366, 'dark'],
+    [1366, 'light'],
   ])) {
     await page.setViewport({ width, height: 900 })
     await page.emulateMediaFeatures([{ name: 'prefers-color-scheme', value: theme }])
@@ -184,6 +222,6 @@ export async function looksRight(page, name) {
     )
     if ((width === 390) === (theme === 'dark')) assert.deepEqual(await accessibility(page), [], name)
     const folder = process.env.SCREENSHOTS
-    if (folder) await page.screenshot({ path: join(folder, `${name}-${width}-${theme}.png`) })
+    if (folder) await page.screenshot({ path: join(folder, `${name}-${width}-${theme}.png`), fullPage: true })
   }
 }

@@ -1,30 +1,19 @@
-// From an empty folder, through the page, to a device that is connected with TLS.
+// The broker of `serve --init`, whose certificate neither the browser nor the device trusts at first.
 import assert from 'node:assert/strict'
-import { readFile } from 'node:fs/promises'
-import { join } from 'node:path'
 import { test } from 'node:test'
-import { click, looksRight, newPage, openView, showsAll, textOf, visit } from './browser.js'
+import { asker, click, looksRight, newPage, openView, showsAll, textOf, visit } from './browser.js'
 import { connect } from './mqtt.js'
-import { myelin, Program, until } from './program.js'
+import { myelin, Program } from './program.js'
 
-test('the first device', async (t) => {
+test('a new device that does not trust the certificate', async (t) => {
   const program = await Program.init()
   const page = await visit(t, program)
-  await (
-    await page.createCDPSession()
-  ).send('Browser.setDownloadBehavior', { behavior: 'allow', downloadPath: program.folder })
-  await showsAll(page, 'Your broker is ready.')
-  await looksRight(page, 'first')
-
-  await openView(page, 'devices')
-  await click(page, 'button', 'Add a device')
+  await openView(page, 'add')
   await click(page, 'label', 'ESPHome')
   await page.locator('[name=user]').fill('porch')
   await click(page, 'button', 'Add')
-  await click(page, 'button', 'Download')
-  const ca = await until('the certificate is saved', () =>
-    readFile(join(program.folder, 'myelin-ca.pem'), 'utf8'),
-  )
+  await showsAll(page, 'password:')
+  const { ca } = await asker(page)('/access/authority')
   const password = (await textOf(page)).match(/password: "(\w+)"/)?.[1]
 
   await assert.rejects(

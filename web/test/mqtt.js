@@ -26,9 +26,10 @@ function packet(type, ...parts) {
  *
  * @param {number} port
  * @param {string} id
- * @param {{ keep?: number, user?: string, password?: string, ca?: string }} [more] ca: use TLS, and trust this certificate
+ * @param {{ keep?: number, user?: string, password?: string, ca?: string, will?: { topic: string, payload: string } }} [more]
+ *   ca: use TLS, and trust this certificate; the will is retained
  */
-export async function connect(port, id, { keep = 0, user, password = '', ca } = {}) {
+export async function connect(port, id, { keep = 0, user, password = '', ca, will } = {}) {
   const to = { port, host: '127.0.0.1', noDelay: true }
   const socket = ca ? connectWithTLS({ ...to, ca }) : createConnection(to)
   const expiry = Buffer.from([17, 0, 0, 0, 0])
@@ -39,12 +40,13 @@ export async function connect(port, id, { keep = 0, user, password = '', ca } = 
       0x10,
       string('MQTT'),
       5,
-      login.length ? 0xc0 : 0,
+      (login.length ? 0xc0 : 0) | (will ? 0x24 : 0),
       0,
       0,
       expiry.length,
       expiry,
       string(id),
+      ...(will ? [0, string(will.topic), string(will.payload)] : []),
       ...login,
     ),
   )

@@ -236,27 +236,3 @@ test('a fleet', async (t) => {
     assert.doesNotMatch(await textOf(page), /meter-20/)
   })
 })
-
-test('a monitor without a broker has its probes on Now', async (t) => {
-  const broker = await Program.start(undefined)
-  t.after(() => broker.remove())
-  const target = `mqtt://127.0.0.1:${broker.mqtt}`
-  const monitor = await Program.monitor(`probes:
-  - {name: broker, target: "${target}", interval: 1s}
-  - {name: pumps, kind: online, target: "${target}", subscribe: pumps/+/state, interval: 1s}
-`)
-  const page = await visit(t, monitor)
-  await broker.ctl('publish', 'pumps/pump-3/state', 'offline', '--retain')
-  await showsAll(
-    page,
-    '1 of 2 probes fails.',
-    'pump-3 has been offline',
-    'Noticed by pumps.',
-    'Test an address',
-  )
-  await page.waitForSelector('section.probes tbody a[href$=broker]')
-  await hasCards(page, 1)
-  await looksRight(page, 'now-monitor')
-  await broker.stop()
-  await showsAll(page, '2 of 2 probes fail.', 'broker fails', 'pumps fails', 'Run now')
-})

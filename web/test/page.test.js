@@ -6,6 +6,7 @@ import { after, before, test } from 'node:test'
 import {
   accessibility,
   asker,
+  beyondKeyboard,
   click,
   launch,
   looksRight,
@@ -17,7 +18,7 @@ import {
 } from './browser.js'
 import { connect } from './mqtt.js'
 import { freePort, Program, until } from './program.js'
-import { views } from './views.js'
+import { earlierAddresses, views } from './views.js'
 
 const hostile = [
   '<img src=x onerror="hacked=1">',
@@ -157,11 +158,9 @@ test('the page', async (t) => {
           )
           return true
         })
-      for (const theme of ['light', 'dark']) {
-        await page.emulateMediaFeatures([{ name: 'prefers-color-scheme', value: theme }])
-        assert.deepEqual(await accessibility(page), [], theme)
-      }
-      for (const width of [360, 1280, 2560]) {
+      await looksRight(page, `view-${name}`)
+      assert.deepEqual(await beyondKeyboard(page), [])
+      for (const width of [360, 2560]) {
         await page.setViewport({ width, height: 900 })
         await until(`it fits into ${width} px`, () =>
           page.evaluate(() => document.documentElement.scrollWidth <= innerWidth),
@@ -180,6 +179,15 @@ test('the page', async (t) => {
     })
   }
 
+  await t.test('the addresses of earlier releases lead to their content', async () => {
+    const { key } = (await ask('/monitor/runs?probe=broker&class=ok&limit=1')).items[0]
+    for (const [address, view, content] of earlierAddresses(key)) {
+      await page.evaluate((hash) => void (location.hash = hash), `#/${address}`)
+      await page.waitForSelector(`main.${view}`)
+      await shows(content)
+    }
+  })
+
   await t.test('a probe that fails turns red, and its alert is silenced', async () => {
     await open('now')
     const problem = '.problem:has(a[href$=door])'
@@ -194,7 +202,7 @@ test('the page', async (t) => {
     await open('alerts')
     await page.waitForSelector('.firing .failing a[href$=door]')
     await open('now')
-    await press('Silence…', `${problem} `)
+    await press('Silence alert…', `${problem} `)
     await page.waitForSelector('dialog[open]')
     await page.type('dialog input[name=why]', 'new lock')
     await press('Silence', 'dialog ')

@@ -66,15 +66,21 @@ export class Program {
     return it
   }
 
-  /** Starts a broker in an empty folder, as `myelin serve --init` does. Its MQTT port and its page have TLS. */
-  static async init() {
+  /**
+   * Starts a broker in an empty folder, as `myelin serve --init` does. Its page has TLS.
+   *
+   * @param {'tls' | 'tcp'} scheme of its MQTT port
+   * @param {string[]} flags
+   */
+  static async init(scheme = 'tls', flags = []) {
     const it = await Program.#prepare()
     it.flags = [
       '--init',
       '--config',
       join(it.folder, 'myelin.yaml'),
       '--listen',
-      `tls://127.0.0.1:${it.mqtt}`,
+      `${scheme}://127.0.0.1:${it.mqtt}`,
+      ...flags,
     ]
     await it.run()
     return it

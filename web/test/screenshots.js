@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process'
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { launch } from './browser.js'
+import { launch, showsAll } from './browser.js'
 import { connect } from './mqtt.js'
 import { binary, freePort, Program, until } from './program.js'
 
@@ -55,7 +55,7 @@ try {
   const page = await browser.newPage()
   await page.setViewport({ width: 1280, height: 860 })
   await page.goto((await program.ctl('open')).match(/http\S+/)?.[0] ?? '')
-  await page.waitForFunction(() => document.body.innerText.includes('home assistant'))
+  await showsAll(page, `${broken} fails`, 'climate-bath')
   const pictures = {
     probe: `#/probe?probe=${encodeURIComponent(broken)}`,
     now: '#/now',

@@ -71,3 +71,35 @@ export const views = readdirSync(folder)
   .filter((file) => readFileSync(new URL(file, folder), 'utf8').includes('export default view('))
   .map((file) => file.replace(/\.js$/, ''))
   .map((name) => ({ name, ...expected[name] }))
+
+/**
+ * An address of each view from before the five destinations, the view that it opens, and a text that belongs there.
+ *
+ * @param {string} run the key of one
+ */
+export const earlierAddresses = (run) => [
+  ['now', 'now', 'devices are online'],
+  ['alerts', 'alerts', 'it works'],
+  ['devices?probe=sensors', 'devices', 'Only those of the probe sensors'],
+  ['locations', 'locations', 'cellar'],
+  ['clients?match=recorder&state=connected', 'devices', 'Online 1 '],
+  ['topics?topic=sensors/heater/state', 'topics', 'temperature'],
+  ['topology', 'topology', 'recorder'],
+  ['wire?topic=sensors/%23', 'wire', 'Topic'],
+  ['forwards', 'forwards', 'No bridges or sinks'],
+  ['access?topic=secret/key&client=heater', 'access', 'Decided by'],
+  ['cluster', 'cluster', 'This broker is not in a cluster.'],
+  ['probe?probe=door', 'probe', 'What happened'],
+  [`run?key=${run}`, 'run', 'Phases and packets'],
+  ['test?target=mqtt://127.0.0.1', 'test', 'What to test'],
+  ['add-probe', 'add-probe', 'You can save it after a test.'],
+  ['receivers', 'receivers', 'Add a receiver'],
+  ['compare', 'compare', 'File with the results'],
+  ['client?id=recorder', 'device', 'sensors/#'],
+  ['add', 'add', 'identity.enabled'],
+  ['users?match=ada', 'devices', 'ada operator'],
+  ['user?name=ada', 'device', 'Roles operator'],
+  ['roles', 'access', 'Roles This broker stores no users'],
+  ['tokens', 'tokens', 'identity.enabled'],
+  ['audit', 'audit', 'identity.enabled'],
+]
