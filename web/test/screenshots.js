@@ -53,7 +53,6 @@ try {
   await startAgent('cellar')
   await mkdir(images, { recursive: true })
   const page = await browser.newPage()
-  await page.setViewport({ width: 1280, height: 860 })
   await page.goto((await program.ctl('open')).match(/http\S+/)?.[0] ?? '')
   await showsAll(page, `${broken} fails`, 'climate-bath')
   const pictures = {
@@ -61,6 +60,7 @@ try {
     now: '#/now',
   }
   for (const [name, hash] of Object.entries(pictures)) {
+    await page.setViewport({ width: 1280, height: name === 'now' ? 660 : 860 })
     await page.evaluate((hash) => void (location.hash = hash), hash)
     await page.waitForSelector('main .view > :not(.waiting)')
     await new Promise((resolve) => setTimeout(resolve, 5000)) // some points for each chart
@@ -86,14 +86,19 @@ async function home() {
     ends.push(() => client.socket.destroy())
     return client
   }
-  const rooms = ['bath', 'bedroom', 'hall', 'kitchen', 'living-room', 'office']
+  const rooms = ['bath', 'bedroom', 'hall', 'kitchen', 'lounge', 'office']
   const sensors = await Promise.all(rooms.map((room) => device(`climate-${room}`)))
   const zigbee = await device('zigbee2mqtt')
   const assistant = await device('homeassistant')
   for (const filter of ['climate/+/state', 'zigbee2mqtt/#', 'heater/#']) await assistant.subscribe(filter)
   assistant.publish('homeassistant/status', 'online', true)
-  for (const name of ['door', 'lamp', 'remote', 'window'])
-    zigbee.publish(`zigbee2mqtt/${name}/availability`, '{"state":"online"}', true)
+  const behind = ['door', 'lamp', 'remote', 'window']
+  zigbee.publish(
+    'zigbee2mqtt/bridge/devices',
+    JSON.stringify(behind.map((it) => ({ friendly_name: it }))),
+    true,
+  )
+  for (const name of behind) zigbee.publish(`zigbee2mqtt/${name}/availability`, '{"state":"online"}', true)
   run('rr', '-h', '127.0.0.1', '-p', String(program.mqtt), '-i', 'heater', '-t', 'heater/get', '--echo')
   let n = 0
   const timer = setInterval(() => {
