@@ -33,7 +33,7 @@ const kinds = {
 
 export default view({
   title: 'Add a probe',
-  style: ['run', 'test'],
+  style: ['access', 'run', 'test'],
   needs: () => ({ probes: ifStored(get('/monitor/stored-probes')) }),
   draw({ probes }, page) {
     const wanted = page.at.get('edit')

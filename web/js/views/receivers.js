@@ -50,7 +50,7 @@ const advice = {
 
 export default view({
   title: 'Receivers',
-  style: ['test'],
+  style: ['access', 'test'],
   needs: () => ({ receivers: ifStored(get('/monitor/receivers')) }),
   draw({ receivers }, page) {
     if (!receivers) return notStored(page)
