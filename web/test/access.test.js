@@ -36,7 +36,7 @@ test('stored users', async (t) => {
     await fill('user', 'no lamp')
     await click(page, '[name=plain]')
     await click(page, 'button', 'Add')
-    await page.waitForSelector('.notices .bad')
+    await page.waitForSelector('label:has([name=user]) .field-error')
     await fill('user', 'lamp')
     await looksRight(page, 'add')
     await click(page, 'button', 'Add')
