@@ -10,6 +10,8 @@ const (
 	prefix = "mp"
 	// Mark is the first level of the topics that probes choose, and the name of the user property of their packets.
 	Mark = "myelin-probe"
+	// AgentPrefix begins the identifiers of the agents at other locations, and of the hub that they report to.
+	AgentPrefix = "myelin-monitor-"
 	// NonceLength is the length of a run's nonce, which is lower-case base32.
 	NonceLength = 12
 )

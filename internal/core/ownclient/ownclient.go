@@ -1,5 +1,5 @@
-// Package ownclient recognizes Myelin's own clients: the history, sinks, bridges, probes, and `myelin ctl pub` and
-// `sub`. The figures and lists for people leave them out. Start with Is.
+// Package ownclient recognizes Myelin's own clients: the history, sinks, bridges, probes, agents, and
+// `myelin ctl pub` and `sub`. The figures and lists for people leave them out. Start with Is.
 //
 // Any client can choose the identifier of a probe or of ctl, so the answer of Is must never grant a right, nor keep a
 // client from the list that an operator searches for intruders. IsProven is for that.
@@ -33,8 +33,11 @@ func IsProven(clientID, user, listener string) bool {
 
 // Is reports whether a client identifier is one that Myelin chooses for its own clients.
 func Is(clientID string) bool {
-	return strings.HasPrefix(clientID, store.ForwardPrefix) || probeid.Is(clientID) || isCtl(clientID)
+	return strings.HasPrefix(clientID, store.ForwardPrefix) || probeid.Is(clientID) || isCtl(clientID) || IsAgent(clientID)
 }
+
+// IsAgent reports whether a client identifier is that of a monitor's agent or hub.
+func IsAgent(clientID string) bool { return strings.HasPrefix(clientID, probeid.AgentPrefix) }
 
 // IsTopic reports whether a topic, or a level of topics, is one that these clients use among themselves.
 func IsTopic(topic string) bool {

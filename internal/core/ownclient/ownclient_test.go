@@ -9,7 +9,7 @@ import (
 
 func TestIs(t *testing.T) {
 	for id, want := range map[string]bool{
-		store.HistoryID: true, probeid.New("abcdefgh2345", 1): true, NewCtl(): true,
+		store.HistoryID: true, probeid.New("abcdefgh2345", 1): true, NewCtl(): true, "myelin-monitor-hub": true,
 		"": false, "lamp": false, "ctl-panel": false, "ctl-boiler-room-left": false, "forward/a": false, "mpd": false,
 	} {
 		if got := Is(id); got != want {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/base/probeid"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -88,7 +89,7 @@ func (a *Agent) open() error {
 		return fmt.Errorf("open the stored results for the hub: %w", err)
 	}
 	o := a.o
-	o.ClientID, o.SessionExpiry, o.Store = "myelin-monitor-"+a.beat.Location, -1, f
+	o.ClientID, o.SessionExpiry, o.Store = probeid.AgentPrefix+a.beat.Location, -1, f
 	o.QueueMessages, o.QueueBytes, o.QueueFull = maxWaiting, maxWaitingBytes, client.DropOldest
 	o.OnState = func(e client.StateEvent) {
 		if e.State == client.Connected {
@@ -331,7 +332,7 @@ const checkEvery = 2 * time.Second
 // and discard them. Afterwards it queues them for the hub.
 func (a *Agent) await(ctx context.Context) error {
 	o := a.o
-	o.ClientID, o.CleanStart = "myelin-monitor-"+a.beat.Location+"-look", true
+	o.ClientID, o.CleanStart = probeid.AgentPrefix+a.beat.Location+"-look", true
 	c, err := client.New(o)
 	if err != nil {
 		return err

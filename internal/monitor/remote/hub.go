@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/base/probeid"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -50,7 +51,7 @@ func NewHub(o client.Options, locations []string, keep Keeper, log *slog.Logger)
 		logged: map[string]bool{},
 		asked:  map[requestKey]chan runAnswer{},
 	}
-	h.o.ClientID, h.o.SessionExpiry, h.o.ManualAck, h.o.Log = "myelin-monitor-hub", -1, true, log
+	h.o.ClientID, h.o.SessionExpiry, h.o.ManualAck, h.o.Log = probeid.AgentPrefix+"hub", -1, true, log
 	return h
 }
 

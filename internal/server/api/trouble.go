@@ -59,8 +59,8 @@ func (s *Server) Trouble() []Trouble { return troubleOf(s.o.Broker, "", troubleP
 func troubleOf(b *broker.Broker, id string, period time.Duration) []Trouble {
 	from := time.Now().Add(-period)
 	all := append(lossesOf(b, id, from), failuresOf(b, id, from)...)
-	if id == "" { // probes and forwards report their own trouble
-		all = slices.DeleteFunc(all, func(x Trouble) bool { return ownclient.Is(x.ClientID) })
+	if id == "" { // probes and forwards report their own trouble; an agent that is refused cannot
+		all = slices.DeleteFunc(all, func(x Trouble) bool { return ownclient.Is(x.ClientID) && !ownclient.IsAgent(x.ClientID) })
 	}
 	order := []string{"lost", "refused", "unstable", "rejected"}
 	slices.SortStableFunc(all, func(a, b Trouble) int {
