@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // untilPing returns the packets that come before the answer to a ping, or before the end of the connection.
@@ -148,6 +149,7 @@ func TestRunIsWithinReceiveMaximum(t *testing.T) {
 
 // TestLargeReadsMakeNoSubscriberSlow checks that one read does not fill a small send queue before anything is written.
 func TestLargeReadsMakeNoSubscriberSlow(t *testing.T) {
+	need.NoRace(t) // the test plays the loop, and an attempt that is paused wakes the real one
 	const n, attempts = 500, 10
 	read := slices.Repeat(message("a", strings.Repeat("x", 256), 0, 0).Append(nil, packet.V5), n)
 	for range attempts {
