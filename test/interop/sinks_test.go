@@ -282,7 +282,7 @@ sinks:
 	db.sql("ALTER SYSTEM SET ssl = on")
 	db.sql("SELECT pg_reload_conf()")
 	b.file("password", "hunter2\n")
-	expect("CREATE DATABASE", "the right to create myelin_marks", "`ca` names")
+	expect("CREATE DATABASE", "the right to create myelin_marks", "authority as `ca`")
 
 	influxQL(influx, "CREATE DATABASE new")
 	db.sql("GRANT CREATE ON SCHEMA public TO myelin")
