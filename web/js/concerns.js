@@ -129,7 +129,7 @@ function ofTrouble(cause) {
   }
 }
 
-/** Nobody has asked for an alert, so it is grey. @param {Outage} outage @returns {Concern} */
+/** These devices have no alert, so the card is grey. @param {Outage} outage @returns {Concern} */
 const ofOutage = (outage) => ({
   key: 'outage',
   urgency: 'unknown',

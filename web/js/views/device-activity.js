@@ -87,7 +87,7 @@ function exportMessages(it, shown, page) {
         'Topics',
         h('input.mono', { name: 'filter', defaultValue: filter, required: true, spellcheck: false }),
       ),
-      h('p.soft', 'The file has all messages of these topics, whoever sent them.'),
+      h('p.soft', 'The file has all messages of these topics, also those from other clients.'),
       field('Of the last', select({ '24h': 'day', '7d': 'week', '31d': 'month' }, { name: 'since' })),
       field('As', select({ csv: 'CSV', jsonl: 'JSON lines' }, { name: 'format' })),
     ],

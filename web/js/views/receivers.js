@@ -57,7 +57,7 @@ export default view({
     const all = receivers.items
     const edited = all.find((it) => it.stored && it.receiver === page.at.get('edit'))
     return [
-      tabHead(all.length ? plural(all.length, 'receiver') : 'Nobody is told of alerts', {
+      tabHead(all.length ? plural(all.length, 'receiver') : 'No receiver gets the alerts', {
         lead: all.length
           ? 'A receiver is told when an alert begins and ends.'
           : 'There is no receiver yet, so alerts appear only on this page.',
