@@ -68,7 +68,7 @@ func (x *sender) arrived(m *Message, stamp string, now time.Time) {
 	}
 }
 
-// lost records that a message was given up, and when the receiver is to be offered it again; mu is held.
+// lost records that a message has not arrived, and when to send it again. The caller holds mu.
 func (x *sender) lost(m Message, again time.Time) {
 	r := x.receipt(&m.Alert)
 	r.Owed = again

@@ -1,6 +1,6 @@
 // Package devices is the part that gives each device one row and one page. It joins what the broker, the stored users,
-// zigbee2mqtt, the monitor and the history know, and does so only while somebody looks. All that it keeps itself is
-// when clients have left.
+// zigbee2mqtt, the monitor and the history know, when a request asks for it. It stores only when each client was last
+// connected.
 //
 // Start reading at API.join, then at API.list.
 package devices
