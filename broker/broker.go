@@ -84,15 +84,16 @@ type Broker struct {
 	takeovers reconnect.Takeovers
 
 	// Single values that any goroutine may read and change.
-	opts          atomic.Pointer[Options]
-	redirection   atomic.Pointer[Redirection]
-	redirected    atomic.Uint64
-	identity      atomic.Pointer[string] // see forProgram.Identity
-	tokens        atomic.Uint64          // see newInbound
-	serial        atomic.Uint64          // numbers the in-process subscriptions
-	revalidations atomic.Uint32          // the number of calls of RevalidateClients
-	bridges       atomic.Int32           // the number of bridge states in sys
-	testNow       atomic.Int64           // set by tests that stop the clock; 0: it runs
+	opts            atomic.Pointer[Options]
+	nodeCertificate func() (end time.Time, faulty bool) // see programOptions
+	redirection     atomic.Pointer[Redirection]
+	redirected      atomic.Uint64
+	identity        atomic.Pointer[string] // see forProgram.Identity
+	tokens          atomic.Uint64          // see newInbound
+	serial          atomic.Uint64          // numbers the in-process subscriptions
+	revalidations   atomic.Uint32          // the number of calls of RevalidateClients
+	bridges         atomic.Int32           // the number of bridge states in sys
+	testNow         atomic.Int64           // set by tests that stop the clock; 0: it runs
 
 	// The start and the shutdown, in their order. Each step happens once.
 	served   atomic.Bool
@@ -130,6 +131,7 @@ func New(o Options) (*Broker, error) {
 	b := &Broker{
 		log: o.Logger, closeLog: closeLog, table: route.NewTable[*session](), sys: new(route.Retained[*packet.Publish]),
 		closed: make(chan struct{}), drained: make(chan struct{}), checkUsers: make(chan struct{}, 1), clock: clock.New(),
+		nodeCertificate: hidden.Get(&o).NodeCertificate,
 	}
 	if o.wallClock != nil {
 		b.clock = clock.NewWith(o.wallClock)

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/internal/core/recent"
@@ -24,6 +25,8 @@ type (
 type programOptions struct {
 	// OpenCluster makes the broker a node of a cluster. It returns the store.
 	OpenCluster func(store.Node) (store.Cluster, error)
+	// NodeCertificate describes the certificate for the other nodes, for Stats and $SYS. It may be nil.
+	NodeCertificate func() (end time.Time, faulty bool)
 	// UseCatalog is called once by New with the catalog of the store, or with nil if there is none, before it recovers
 	// sessions or asks the Authenticator or the Authorizer. An error makes New fail.
 	UseCatalog func(store.Catalog) error

@@ -93,8 +93,9 @@ func (f *Forward) Closed() <-chan struct{} { return f.b.closed }
 func (f *Forward) Logger() *slog.Logger { return f.b.log }
 
 // Welcome returns an error while this broker should run no forward: it is a node that is cut off or drained.
+// A drained node keeps its history running, so that the other nodes can still copy from it.
 func (f *Forward) Welcome() error {
-	if f.b.cluster != nil && f.b.redirection.Load() != nil {
+	if f.b.cluster != nil && f.b.redirection.Load() != nil && !store.IsHistoryOfNode(f.id) {
 		return errRedirecting
 	}
 	return f.b.shape.available()

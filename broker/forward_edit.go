@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -79,8 +80,19 @@ func (f *Forward) Subscribe(ctx context.Context, filters []ForwardFilter) error 
 // QueueRetained queues each retained message that one of the filters matches.
 func (f *Forward) QueueRetained(ctx context.Context, filters []string) error {
 	return f.edit(ctx, func(e *editing) error {
-		for i, filter := range filters {
-			f.queueRetained(e, filter, filters[:i])
+		// Filters without wildcards come last and are not compared with each other, because there can be very many.
+		var wildcards, names []string
+		for _, filter := range filters {
+			if !strings.ContainsAny(filter, "+#") {
+				names = append(names, filter)
+				continue
+			}
+			f.queueRetained(e, filter, wildcards)
+			wildcards = append(wildcards, filter)
+		}
+		slices.Sort(names)
+		for _, name := range slices.Compact(names) {
+			f.queueRetained(e, name, wildcards)
 		}
 		return awaitStore(ctx, func(c store.Completer) bool { return e.Unsubscribe(nil, c, 0) }) // it waits for the calls before
 	})

@@ -125,5 +125,9 @@ func (b *Broker) Stats() Stats {
 	var closed []Traffic
 	r.Listeners, closed = b.listenerStats()
 	snapshot.Total(&r, closed)
+	if b.nodeCertificate != nil {
+		end, faulty := b.nodeCertificate()
+		snapshot.AddCertificate(&r, end, faulty)
+	}
 	return r
 }

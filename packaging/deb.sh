@@ -30,7 +30,7 @@ Copyright: the authors of Myelin
 License: Apache-2.0
  The full text is in /usr/share/common-licenses/Apache-2.0.
 END
-	printf '%s (%s) unstable; urgency=medium\n\n  * See CHANGELOG.md.\n\n -- The authors of Myelin <myelin@localhost>  %s\n' \
+	printf '%s (%s) unstable; urgency=medium\n\n  * See CHANGELOG.md.\n\n -- The authors of Myelin <myelin-mqtt@users.noreply.github.com>  %s\n' \
 		"$2" "$version" "$(date -u -R -d "@$SOURCE_DATE_EPOCH")" | gzip -9n >"$doc/changelog.gz"
 }
 
@@ -74,7 +74,7 @@ cat >"$root/DEBIAN/control" <<END
 Package: myelin
 Version: $version
 Architecture: $arch
-Maintainer: The authors of Myelin <myelin@localhost>
+Maintainer: The authors of Myelin <myelin-mqtt@users.noreply.github.com>
 Installed-Size: $(size "$root")
 Depends: adduser, init-system-helpers (>= 1.54~)
 Section: net
@@ -106,7 +106,7 @@ cat >"$links/DEBIAN/control" <<END
 Package: myelin-mosquitto-clients
 Version: $version
 Architecture: all
-Maintainer: The authors of Myelin <myelin@localhost>
+Maintainer: The authors of Myelin <myelin-mqtt@users.noreply.github.com>
 Installed-Size: $(size "$links")
 Depends: myelin (>= $version)
 Provides: mosquitto-clients (= 2.0.11)

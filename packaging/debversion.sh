@@ -8,7 +8,8 @@ set -eu
 described=${1:-}
 case $described in
 v[0-9]*.* | [0-9]*.*)
-	echo "$described" | sed -E -e 's/^v//' -e 's/-(alpha|beta|pre|rc)/~\1/' -e 's/-/+/' -e 's/-/./g'
+	# What git has appended follows a +. Any other suffix of the tag marks a pre-release, as in semantic versioning.
+	echo "$described" | sed -E -e 's/^v//' -e 's/-([0-9]+-g[0-9a-f]+(-dirty)?|dirty)$/+\1/' -e 's/^([0-9.]+)-/\1~/' -e 's/-/./g'
 	;;
 *)
 	if [ "$(git rev-parse --is-shallow-repository 2>/dev/null)" = true ]; then

@@ -70,6 +70,9 @@ func (p Process) run(ctx context.Context) int {
 
 // words returns the arguments in the form that the flags of the command read.
 func words(root *cobra.Command, args []string) []string {
+	if len(args) > 0 && args[0] == "ctl" {
+		args = protectNegativeNumbers(root, args)
+	}
 	for _, c := range root.Commands() {
 		if len(args) > 0 && c.Name() == args[0] {
 			return append([]string{args[0]}, foldProperties(c, args[1:])...)

@@ -26,6 +26,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/control"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
+	secretfile "github.com/myelin-mqtt/myelin/internal/base/secret"
 	"github.com/myelin-mqtt/myelin/internal/base/setting"
 	"github.com/myelin-mqtt/myelin/internal/server/accounts"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
@@ -266,7 +267,10 @@ func ParamFlag(c *cobra.Command, a api.Param, params map[string]any) {
 		name, doc = name+"-file", "`file` that holds the "+a.Name
 		add("file", "", "", func(s string) (any, error) {
 			text, err := readSecret(s)
-			if err == nil && (!utf8.ValidString(text) || text == "" && c.Parent().Name() == "user") { // JSON would change it
+			if c.Parent().Name() != "user" { // the password of a user is read as the client commands read it
+				text = secretfile.TrimBlankLines(text)
+			}
+			if err == nil && (text == "" || !utf8.ValidString(text)) { // JSON would change invalid UTF-8
 				err = errors.New("the file is empty, or is not saved as UTF-8")
 			}
 			return text, err

@@ -118,7 +118,7 @@ func changeCommand(p Process, c *cobra.Command, change func(a *encryption.Author
 		}
 		if err := publishKeys(ctx, f, a); err != nil {
 			return withHint(fmt.Errorf("the keys were changed, but not published: %w", err),
-				"run `myelin key publish` as soon as the broker answers")
+				"run `myelin key publish`; it takes a server and a login as `myelin pub` does, and needs the right to myelin/keys/#")
 		}
 		return nil
 	})

@@ -253,7 +253,10 @@ func hold(x *store.Fetched, now time.Time) held {
 	m.Retain, m.Expiry = x.Retain, x.Expiry
 	if strings.HasPrefix(m.Topic, store.ForwardPrefix) {
 		if r, ok := restore(m.Payload); ok {
-			m.Message, m.Time, m.Client = r.Message, r.Time, r.Client
+			m.Message = r.Message
+			m.Time = r.Time
+			m.Client = r.Client
+			m.firstPosition = r.position
 		}
 	}
 	return held{Message: m, id: x.ID, lsn: x.LSN, arrived: now, size: len(x.Msg.Bytes()), queued: store.MessageSize(x.Msg)}

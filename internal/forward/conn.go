@@ -37,6 +37,8 @@ type Packet struct {
 	packet.Packet
 	// Stamp belongs to a PUBLISH that has waited in the queue, which has QoS 1 or 2. It is zero otherwise.
 	Stamp stampframe.Stamp
+
+	firstPosition uint64 // see Message
 }
 
 // readSize is the least room for a read.
@@ -117,7 +119,7 @@ func (c *Conn) read() (all []Packet, _ error) {
 		if d, ok := p.(*packet.Disconnect); ok {
 			return all, fmt.Errorf("the broker has ended the connection: %v", d.Code)
 		}
-		all, c.stamp = append(all, Packet{p, c.stamp}), stampframe.Stamp{}
+		all, c.stamp = append(all, Packet{Packet: p, Stamp: c.stamp}), stampframe.Stamp{}
 	}
 }
 
@@ -153,6 +155,7 @@ func (c *Conn) Close() {
 // Message returns the message of a PUBLISH. Its payload shares the memory of the packet.
 func (p Packet) Message() Message {
 	m := newMessage(p.Packet.(*packet.Publish), p.Stamp.Stamp)
+	m.firstPosition = p.firstPosition
 	if p.Stamp.Millis != 0 {
 		m.QoS = p.Stamp.QoS
 	}
@@ -163,14 +166,14 @@ func (p Packet) Message() Message {
 func unwrap(p *packet.Publish, stamp stampframe.Stamp) Packet {
 	r, ok := restore(p.Payload())
 	if !ok {
-		return Packet{p, stamp}
+		return Packet{Packet: p, Stamp: stamp}
 	}
 	stamp.QoS, stamp.Publisher = r.Message.QoS, r.Client
 	o := packet.PublishOpts{QoS: p.QoS(), Retain: r.Message.Retain, Dup: p.Dup(), ID: p.ID}
 	b := packet.AppendMessage(nil, &r.Message, packet.V5, o)
 	inner, _, err := packet.Parse(b, 0, packet.V5)
 	if err != nil {
-		return Packet{p, stamp}
+		return Packet{Packet: p, Stamp: stamp}
 	}
-	return Packet{inner, stamp}
+	return Packet{Packet: inner, Stamp: stamp, firstPosition: r.position}
 }

@@ -6,6 +6,7 @@
 package forward
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,6 +42,9 @@ type Spec struct {
 
 	// Work passes messages on until ctx ends, or until it fails. Then it is called again after a pause.
 	Work func(ctx context.Context, q *Queue) error
+	// Adapt compares the worker's notes with the settings before the session gets its filters. It returns the new
+	// notes, and the topics whose retained messages an edit requires to be queued again. It may be nil.
+	Adapt func(notes []string) (updated, topics []string)
 	// Reach tests the way from this node to the destination, and returns how many steps of it have worked. It changes
 	// nothing there, and may run beside Work. A cluster moves a forward that waits to a node that gets further. nil: it
 	// stays.
@@ -95,7 +99,12 @@ type Message struct {
 	Client string
 	// Mark is its place in the queue.
 	Mark Mark
+
+	firstPosition uint64 // 0 unless Retry has queued the message again
 }
+
+// FirstPosition returns the position at which a message first entered the queue. A retry does not change it.
+func FirstPosition(m *Message) uint64 { return cmp.Or(m.firstPosition, m.Mark.Position) }
 
 // newMessage returns a message whose payload shares the memory of p. The stamp may be zero.
 func newMessage(p *packet.Publish, s store.Stamp) (m Message) {

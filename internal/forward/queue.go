@@ -136,7 +136,17 @@ func (q *Queue) take(ctx context.Context) error {
 			return err
 		}
 	}
-	return q.store(ctx, q.Notes(), q.paused())
+	notes := q.Notes()
+	var topics []string
+	if q.spec.Adapt != nil {
+		notes, topics = q.spec.Adapt(notes)
+	}
+	if len(topics) > 0 { // before the notes change, so that a crash cannot leave these messages out
+		if err := q.session.QueueRetained(ctx, topics); err != nil {
+			return err
+		}
+	}
+	return q.store(ctx, notes, q.paused())
 }
 
 // SessionOf returns the client identifier of a forward. node is "" unless each node has a session of its own.

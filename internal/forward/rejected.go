@@ -41,7 +41,19 @@ type Rejected struct {
 	Client  string         `json:"client,omitempty"`
 	Reason  string         `json:"reason"`
 	At      time.Time      `json:"at"` // of the rejection
+
+	position uint64 // see FirstPosition
 }
+
+// storedRejected adds what only the stored JSON has.
+type storedRejected struct {
+	Rejected
+	Position uint64 `json:"position,omitempty"`
+}
+
+// ErrUnmatched is the reason to set aside a message that has waited through an edit of the filters.
+var ErrUnmatched = fault.WithHint(errors.New("the filters of the forward no longer match the topic of this message"),
+	"to deliver such messages, add a filter for them, and use `myelin ctl forward retry`")
 
 func (q *Queue) base() string {
 	if q.spec.SessionID != "" {
@@ -57,6 +69,9 @@ func (q *Queue) retryTopic() string { return q.base() + "/retry" }
 // Reject sets a message aside. After that the worker acknowledges it. If Reject fails, the worker treats that as a
 // fault of the destination, and sends the message again later. So a wrong setting loses nothing.
 func (q *Queue) Reject(ctx context.Context, m *Message, why error) error {
+	if errors.Is(why, ErrUnmatched) { // however many these are, the messages behind them must get their turn
+		q.EndStreak()
+	}
 	var streak int
 	q.update(func(*Status) { streak = q.streak })
 	if streak >= maxStreak {
@@ -84,25 +99,28 @@ func (q *Queue) command(verb string) string {
 }
 
 func rejected(m *Message, reason string) Rejected {
-	return Rejected{m.Message, m.Time, m.Client, reason, time.Now()}
+	return Rejected{m.Message, m.Time, m.Client, reason, time.Now(), FirstPosition(m)}
 }
 
 // encode returns the record of a message: a line of JSON, and then the payload as it is. Before data directory 6 and
 // cluster 7, which came with the notes, the payload was in the JSON.
 func (q *Queue) encode(r Rejected) ([]byte, error) {
 	if hidden.Get(q.Broker).ForwardNotes(q.id) == "" {
-		return json.Marshal(r)
+		return json.Marshal(storedRejected{r, r.position})
 	}
 	payload := r.Message.Payload
 	r.Message.Payload = nil
-	line, err := json.Marshal(r)
+	line, err := json.Marshal(storedRejected{r, r.position})
 	return slices.Concat(line, []byte("\n"), payload), err
 }
 
 // decode reads both forms of a record. The payload may share its memory.
 func decode(record []byte) (r Rejected, _ error) {
 	line, payload, follows := bytes.Cut(record, []byte("\n"))
-	err := json.Unmarshal(line, &r)
+	var stored storedRejected
+	err := json.Unmarshal(line, &stored)
+	r = stored.Rejected
+	r.position = stored.Position
 	if follows {
 		r.Message.Payload = payload
 	}

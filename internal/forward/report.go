@@ -48,6 +48,7 @@ type Status struct {
 	Drops                   map[string]uint64 // by reason
 	DroppedAt               time.Time         // of the last drop that was not on purpose
 	Warning                 fault.Fault       // what does not work although it is up
+	Remark                  string            // what may be intended, but may also be a mistake
 }
 
 // Limited reports whether MaxQueued applies. A leaf has no limit of its own.
@@ -57,12 +58,13 @@ func (s *Status) Limited() bool { return s.MaxQueued < math.MaxInt64 && s.State 
 type report struct {
 	log *slog.Logger
 
-	mu     sync.Mutex
-	status Status
-	streak int                  // rejections since the destination has last taken a message
-	moved  time.Time            // when the destination last took a message
-	lost   uint64               // messages that the broker had dropped at the last Status
-	logged map[string]time.Time // by what a line of the log is about
+	mu        sync.Mutex
+	status    Status
+	streak    int       // rejections since the destination has last taken a message
+	moved     time.Time // when the destination last took a message
+	lost      uint64    // messages that the broker had dropped at the last Status
+	unwritten unwritten
+	logged    map[string]time.Time // by what a line of the log is about
 }
 
 func (r *report) update(change func(*Status)) {
@@ -169,6 +171,7 @@ func (q *Queue) Status() (s Status) {
 	q.update(func(now *Status) {
 		s, moved = *now, q.moved
 		s.Drops = maps.Clone(now.Drops)
+		q.unwritten.describe(&s)
 	})
 	if s.Backlog = main.Queued + main.Inflight; s.Backlog > 0 {
 		s.Oldest = q.session.Oldest()

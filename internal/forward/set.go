@@ -188,6 +188,7 @@ func (s *Set) start(spec Spec, old *runner, ran bool) error {
 			q.status.Forwarded, q.status.Received, q.status.Retries = was.Forwarded, was.Received, was.Retries
 			maps.Copy(q.status.Drops, was.Drops)
 			q.status.DroppedAt = was.DroppedAt
+			q.status.UnsetClocks = was.UnsetClocks
 		})
 	}
 	ctx, cancel := context.WithTimeout(s.life, editTime)

@@ -107,7 +107,8 @@ func TestDebianVersion(t *testing.T) {
 		commit()
 	}
 	for _, described := range []string{
-		"0000000", "v0.9.0", "v1.0.0-rc1", "v1.0.0-rc1-2-gfff", "v1.0.0-rc2", "v1.0.0", "v1.0.0-9-gfff", "v1.0.0-10-gaaa", "v1.0.1",
+		"0000000", "v0.9.0", "v0.9.0-dirty", "v1.0.0-RC1", "v1.0.0-dev",
+		"v1.0.0-rc1", "v1.0.0-rc1-2-gfff", "v1.0.0-rc2", "v1.0.0", "v1.0.0-9-gfff", "v1.0.0-10-gaaa", "v1.0.1",
 	} {
 		add(described)
 	}

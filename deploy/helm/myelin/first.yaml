@@ -21,7 +21,7 @@ sys: {clients: true}    # a retained message on $SYS/clients/ID says whether a c
 # Clients need a password, and may use only the topics of their roles. Add them on the page, or with `myelin ctl user add`.
 identity:
   enabled: true
-  plain: marked         # only users that are marked `plain` may log in without TLS
+  plain: marked         # stored users need the mark `plain` to log in without TLS; users of a password file or a service do not
 
 # Keep a month of messages and connections, for the charts on the page and `myelin ctl messages`.
 history:

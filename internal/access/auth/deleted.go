@@ -103,6 +103,9 @@ func (auth *Authenticator) UserState(name, id string) broker.UserState {
 		return broker.UserExists
 	}
 	if h := d.users.now.Load().byName[name]; h != nil && h.userID() == u.id {
+		if stored := auth.stored.user(name); stored != nil && stored.Disabled {
+			return broker.UserDisabled
+		}
 		return broker.UserExists
 	}
 	state, news := auth.departures.state(u, auth.node == "" || auth.node == id[n:], time.Duration(auth.keepMissing.Load()), time.Now())

@@ -30,6 +30,10 @@ func (s *Stored) user(name string) *identity.User {
 	return s.Table.User(name)
 }
 
+// IsOfFile reports whether a stored user only adds roles and settings to a user of the password file. That file still
+// has the password, and decides whose the sessions are.
+func IsOfFile(u *identity.User) bool { return u.Password == "" }
+
 // storedUsers is the method Identity.
 type storedUsers struct{ auth *Authenticator }
 
@@ -135,10 +139,11 @@ func (s *Stored) vouch(name, method string, proof any) any {
 		return proof
 	}
 	version := s.Table.Version() // first, so that a removal in between counts
-	if u := s.user(name); u != nil {
+	byFile := method == PasswordFile || method == SCRAM
+	if u := s.user(name); u != nil && !(byFile && IsOfFile(u)) {
 		return vouched{proof, storedIDOf(u)}
 	}
-	if method == PasswordFile || method == SCRAM { // the file tells its users apart
+	if byFile { // the file tells its users apart
 		return proof
 	}
 	return vouched{proof, unstoredID + strconv.FormatUint(version, 10)}
@@ -169,11 +174,11 @@ func (s *Stored) userID(c *broker.Client) string {
 	case byOldStored:
 		u = by.User
 	case store.NamedUser:
-		if u = s.user(c.Username); u == nil {
+		if u = s.user(c.Username); u == nil || IsOfFile(u) {
 			return ""
 		}
 	default:
-		if u = s.user(c.Username); u == nil || len(u.Methods) == 0 {
+		if u = s.user(c.Username); u == nil || len(u.Methods) == 0 || IsOfFile(u) {
 			return ""
 		}
 	}

@@ -13,8 +13,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
-
-	"github.com/myelin-mqtt/myelin/internal/base/fault"
 )
 
 // Records keeps the keys and certificates of an Authority. The nodes of a cluster share them.
@@ -205,8 +203,11 @@ func (a *Authority) keys(ctx context.Context, r Records, now time.Time) (*author
 	return parseKeys(text)
 }
 
+// KeysKey is the key of the record with the private keys of the authority.
+const KeysKey = RecordPrefix + keysRecord
+
 // JoinAuthority gives a cluster the keys of a single broker that joins it, unless devices rely on the cluster's. An
-// empty node may have created those a moment ago. It fails if devices rely on both.
+// empty node may have created those a moment ago.
 func JoinAuthority(ctx context.Context, broker, cluster Records) error {
 	ours, version, err := broker.Get(keysRecord)
 	if version == 0 {
@@ -241,11 +242,8 @@ func displaces(broker, cluster Records, ours, theirs []byte) (bool, error) {
 	switch err := errors.Join(errOurs, errTheirs, errA, errB); {
 	case err != nil:
 		return false, err
-	case oursUsed && theirsUsed:
-		return false, fault.New("the devices of this broker trust another authority than those of the cluster",
-			"export and remove the stored users of one of them, join again, import the users, and give their devices the new certificate")
 	case oursUsed || theirsUsed:
-		return oursUsed, nil
+		return !theirsUsed, nil
 	}
 	return a.root.NotAfter.Before(b.root.NotAfter), nil
 }

@@ -234,7 +234,7 @@ func TestJoinAuthority(t *testing.T) {
 			t.Fatal(err)
 		}
 		err = JoinAuthority(t.Context(), broker, cluster)
-		if (err != nil) != (x.brokerUsed && x.clusterUsed) || slices.Equal(broker.values["keys"], cluster.values["keys"]) == x.theirs {
+		if err != nil || slices.Equal(broker.values["keys"], cluster.values["keys"]) == x.theirs {
 			t.Errorf("%s: error %v, and the cluster should have kept its keys: %t", x.what, err, x.theirs)
 		}
 		// After an interruption the cluster may have the broker's users already.

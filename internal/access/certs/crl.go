@@ -2,6 +2,7 @@ package certs
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
@@ -9,13 +10,13 @@ import (
 	"fmt"
 	"hash"
 	"slices"
-	"strings"
+	"sync"
 	"time"
 )
 
 // lists are the revocation lists of a set by issuer. nil: there are none.
 type lists struct {
-	by      map[issuer][]*list
+	by      map[issuer][]*list // without a key if the issuer is an intermediate authority that only clients send
 	lenient bool
 }
 
@@ -32,6 +33,27 @@ type list struct {
 	next    time.Time
 	urls    []string        // it covers only certificates with one of them; none: all
 	revoked map[string]bool // by the bytes of the serial number
+
+	// signed is nil if the signature has been checked. Otherwise signers remembers the result for each issuer.
+	signed  *x509.RevocationList
+	signers sync.Map
+}
+
+// issuedBy returns the lists of an authority, which must be part of a verified chain.
+func (ls *lists) issuedBy(authority *x509.Certificate) []*list {
+	id := issuerOf(authority)
+	all := slices.Clip(ls.by[id])
+	for _, x := range ls.by[issuer{name: id.name}] {
+		valid, known := x.signers.Load(id)
+		if !known {
+			valid = x.signed.CheckSignatureFrom(authority) == nil
+			x.signers.Store(id, valid)
+		}
+		if valid == true {
+			all = append(all, x)
+		}
+	}
+	return all
 }
 
 // lists reads the lists and adds them to the digest.
@@ -72,26 +94,13 @@ func (l *loader) listsIn(file string, text []byte) (all [][]byte) {
 
 // list parses one list and checks its signature.
 func (l *loader) list(ls *lists, file string, der []byte, authorities []*x509.Certificate) {
-	r, err := x509.ParseRevocationList(der)
+	r, err := parseList(der)
 	if err != nil {
-		what, hint := err.Error(), ""
-		if strings.Contains(what, "unsupported crl version") {
-			what, hint = "it must have version 2", "with OpenSSL, set `crlnumber` in the configuration, and create the list again"
-		}
-		l.fault(file, "revocation list: "+what, hint)
+		l.fault(file, "revocation list: "+err.Error(), "")
 		return
 	}
-	var signer *x509.Certificate
-	err = errors.New("its issuer, " + r.Issuer.String() + ", is not in " + l.o.ClientCA)
-	for _, a := range authorities {
-		if !bytes.Equal(a.RawSubject, r.RawIssuer) {
-			continue
-		}
-		if err = r.CheckSignatureFrom(a); err == nil {
-			signer = a
-			break
-		}
-	}
+	signer, err := signerOf(r, authorities)
+	signerName := cmp.Or(r.Issuer.CommonName, r.Issuer.String())
 	urls, partial := scope(r.Extensions)
 	if slices.ContainsFunc(r.RevokedCertificateEntries, hasCritical) {
 		partial = errPartial
@@ -100,16 +109,16 @@ func (l *loader) list(ls *lists, file string, der []byte, authorities []*x509.Ce
 	switch {
 	case authorities == nil:
 		return // already reported
-	case signer == nil:
-		l.fault(file, "revocation list: "+err.Error(), "the file of authorities must contain the issuer of each list")
+	case err != nil:
+		l.fault(file, "revocation list: "+err.Error(), "an authority with that name has another key, or may not sign lists")
 		return
 	case partial != nil:
 		l.fault(file, "revocation list: "+partial.Error(),
 			"use a complete list: delta lists, indirect lists and lists for some kinds of certificates are not supported")
 		return
 	}
-	if i := slices.IndexFunc(ls.by[issuerOf(signer)], x.overlaps); i >= 0 {
-		l.fault(file, "revocation list: there are two lists of "+name(signer), "the first is in "+ls.by[issuerOf(signer)][i].file)
+	if i := slices.IndexFunc(ls.by[signer], x.overlaps); i >= 0 {
+		l.fault(file, "revocation list: there are two lists of "+signerName, "the first is in "+ls.by[signer][i].file)
 		return
 	}
 	if r.NextUpdate.IsZero() && !l.o.Lenient {
@@ -123,7 +132,7 @@ func (l *loader) list(ls *lists, file string, der []byte, authorities []*x509.Ce
 		}
 		l.terms = append(l.terms, expiry{
 			file:        file,
-			what:        "the revocation list of " + name(signer),
+			what:        "the revocation list of " + signerName,
 			end:         r.NextUpdate,
 			warnBefore:  min(warnBefore, r.NextUpdate.Sub(r.ThisUpdate)/4),
 			consequence: then,
@@ -132,7 +141,14 @@ func (l *loader) list(ls *lists, file string, der []byte, authorities []*x509.Ce
 	for _, e := range r.RevokedCertificateEntries {
 		x.revoked[string(e.SerialNumber.Bytes())] = true
 	}
-	ls.by[issuerOf(signer)] = append(ls.by[issuerOf(signer)], x)
+	if signer.key == "" {
+		x.signed = &x509.RevocationList{
+			RawTBSRevocationList: r.RawTBSRevocationList, Signature: r.Signature, SignatureAlgorithm: r.SignatureAlgorithm,
+		}
+		l.warnings = append(l.warnings, fmt.Sprintf("%s: the issuer of a revocation list, %s, is not in %s; "+
+			"the list applies only to clients that send that authority along", file, signerName, l.o.ClientCA))
+	}
+	ls.by[signer] = append(ls.by[signer], x)
 }
 
 // hasCritical reports whether an entry has critical extensions, which are not supported. They can narrow what the list
@@ -174,7 +190,7 @@ func (ls *lists) chain(chain []*x509.Certificate, now time.Time) error {
 	}
 	for i := range chain[:len(chain)-1] {
 		switch x, _ := ls.of(chain[i+1], chain[i]); {
-		case x == nil && len(ls.by[issuerOf(chain[i+1])]) > 0:
+		case x == nil && len(ls.issuedBy(chain[i+1])) > 0:
 			return fmt.Errorf("client certificate: the revocation lists of %s are for certificates with other distribution points",
 				name(chain[i+1]))
 		case x == nil:

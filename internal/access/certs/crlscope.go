@@ -67,7 +67,7 @@ func (x *list) overlaps(y *list) bool {
 // of returns what an issuer's lists say about one of its certificates: whether a list covers it, when the last of
 // these expires, and whether the certificate is revoked.
 func (ls *lists) of(by *x509.Certificate, c *x509.Certificate) (newest *list, revoked bool) {
-	for _, x := range ls.by[issuerOf(by)] {
+	for _, x := range ls.issuedBy(by) {
 		if !x.covers(c) {
 			continue
 		}

@@ -2,6 +2,7 @@ package identity
 
 import (
 	"strings"
+	"sync/atomic"
 
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
@@ -36,14 +37,8 @@ func IDIn(c store.Catalog, name string) (uint64, error) {
 	return u.ID, nil
 }
 
-// SharePassword reports whether two records are users with the same hash of a password. Hashes contain random data, so
-// one record is then a copy of the other.
-func SharePassword(a, b store.Record) bool {
-	hash := passwordOf(a)
-	return hash != "" && hash == passwordOf(b)
-}
-
-func passwordOf(r store.Record) string {
+// PasswordOf returns the hash of the password in the record of a user, or "".
+func PasswordOf(r store.Record) string {
 	name, isUser := strings.CutPrefix(r.Key, UserKey(""))
 	if !isUser {
 		return ""
@@ -60,4 +55,11 @@ func IsNote(key string) bool {
 	rest, isOurs := strings.CutPrefix(key, Prefix)
 	kind, _, _ := strings.Cut(rest, "/")
 	return isOurs && (kind == goneKind || kind == removedKind || kind == unshownKind)
+}
+
+// HasUsers reports whether a catalog has a stored user.
+func HasUsers(c store.Catalog) (bool, error) {
+	var found atomic.Bool // later changes reach the function, too
+	err := c.Follow(UserKey(""), func([]store.Record) { found.Store(true) })
+	return found.Load(), err
 }

@@ -3,7 +3,6 @@ package phrase
 import (
 	"fmt"
 	"io"
-	"strings"
 	"unicode"
 	"unicode/utf8"
 )
@@ -49,12 +48,4 @@ func (e *escaping) Write(b []byte) (int, error) {
 		return 0, err
 	}
 	return len(b), nil
-}
-
-// Cell prevents spreadsheets from interpreting a text in a CSV file as a formula.
-func Cell(s string) string {
-	if s != "" && strings.Contains("=+-@\t\r", s[:1]) {
-		return "'" + s
-	}
-	return s
 }

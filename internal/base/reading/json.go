@@ -215,6 +215,9 @@ func (r *jsonReader) literal(depth int) any {
 	}
 	word := r.rest[:n]
 	r.rest = r.rest[n:]
+	if depth > 0 {
+		word = withoutLeadingZeros(word)
+	}
 	switch {
 	case string(word) == "true", string(word) == "false":
 		r.numeric = true
@@ -230,6 +233,22 @@ func (r *jsonReader) literal(depth int) any {
 		return jsonNumber(word)
 	}
 	return nil
+}
+
+// withoutLeadingZeros turns 00.5 into 0.5. JSON forbids these zeros, but meters print them.
+func withoutLeadingZeros(word []byte) []byte {
+	digits, negative := bytes.CutPrefix(word, []byte("-"))
+	rest := digits
+	for len(rest) > 1 && rest[0] == '0' && '0' <= rest[1] && rest[1] <= '9' {
+		rest = rest[1:]
+	}
+	switch {
+	case len(rest) == len(digits):
+		return word
+	case negative:
+		return append([]byte("-"), rest...)
+	}
+	return rest
 }
 
 func isNotFinite(word []byte) bool {

@@ -50,8 +50,9 @@ const maxNumberText = 64
 
 var (
 	decimal = regexp.MustCompile(`^[-+]?(?:\d+\.?\d*|\.\d+)(?:[eE][-+]?\d+)?$`)
-	// identifier matches leading zeros, more digits than a float keeps, and hexadecimal digits such as 12E4.
-	identifier = regexp.MustCompile(`^[-+]?(?:0\d|\d{16,}$|\d+[eE]\d)`)
+	// identifier matches whole numbers with leading zeros or with more digits than a float keeps, and hexadecimal
+	// digits such as 12E4.
+	identifier = regexp.MustCompile(`^[-+]?(?:0\d+$|\d{16,}$|\d+[eE]\d)`)
 )
 
 // numberInText has the rule for texts. The page repeats it in web/js/parts/payload.js, to offer their charts.

@@ -68,7 +68,11 @@ func (p Place) Find(s Value) (string, error) {
 		if err != nil {
 			return "", fmt.Errorf("read a secret: %w", err)
 		}
-		return strings.TrimRight(text, "\r\n"), nil
+		text = TrimBlankLines(text)
+		if strings.TrimSpace(text) == "" {
+			return "", fmt.Errorf("read a secret: %s is empty", p.Path(s.File))
+		}
+		return text, nil
 	case s.Env != "":
 		v := ""
 		if p.Getenv != nil {
@@ -86,4 +90,13 @@ func (p Place) Find(s Value) (string, error) {
 func ReadFile(name string) (string, error) {
 	file, err := readable.File(name, MaxBytes)
 	return readable.Secret(file), err
+}
+
+// TrimBlankLines removes the line break and the blank lines at the end of a secret. Spaces on its last line stay.
+func TrimBlankLines(text string) string {
+	end := len(strings.TrimRight(text, " \t\r\n"))
+	if i := strings.IndexAny(text[end:], "\r\n"); i >= 0 {
+		return text[:end+i]
+	}
+	return text
 }

@@ -64,6 +64,8 @@ func (d *decoder) countText(n int) bool {
 
 func (d *decoder) message(payload []byte) (Message, error) {
 	at := timeOr(d.number(payload, keyTimestamp), time.Time{})
+	payload = d.uncompressed(payload)
+	at = timeOr(d.number(payload, keyTimestamp), at)
 	d.members(payload, Metric{Time: at}, 0)
 	if d.err != nil {
 		return Message{}, d.err
@@ -94,7 +96,7 @@ func (d *decoder) members(b []byte, parent Metric, depth int) {
 
 func (d *decoder) metric(b []byte, parent Metric, depth int) {
 	d.count(1)
-	m := Metric{Time: parent.Time, Skipped: parent.Skipped}
+	m := Metric{Time: parent.Time, Skipped: parent.Skipped, Historical: parent.Historical, bad: parent.bad}
 	var name []byte
 	var typ dataType
 	var value field
@@ -109,6 +111,10 @@ func (d *decoder) metric(b []byte, parent Metric, depth int) {
 			m.Time = timeOr(f.number, parent.Time)
 		case keyType:
 			typ = dataType(f.number)
+		case keyHistorical:
+			m.Historical = m.Historical || f.number != 0
+		case keyProperties:
+			m.bad = m.bad || d.hasBadQuality(f.bytes)
 		case keyNull:
 			null = f.number != 0
 		case keyInt, keyLong, keyFloat, keyDouble, keyBoolean, keyString, keyBytes, keyDataSet, keyTemplate:
@@ -131,12 +137,49 @@ func (d *decoder) metric(b []byte, parent Metric, depth int) {
 	case value.key == keyTemplate:
 		d.members(value.bytes, m, depth+1)
 		return
+	case m.bad:
 	default:
 		var why Reason
 		m.Value, why = d.value(value, typ)
 		m.skip(why)
 	}
 	d.metrics = append(d.metrics, m)
+}
+
+// hasBadQuality reports whether a set of properties has a Quality other than good. Sparkplug has 192 for good, 0 for
+// bad and 500 for stale. OPC, from which gateways pass codes on, has variants of good up to 255.
+func (d *decoder) hasBadQuality(properties []byte) bool {
+	const leastGood, mostGood = 192, 255
+	for f := range d.fields(d.property(properties, "Quality")) {
+		if f.key == keyPropertyInt {
+			return f.number < leastGood || f.number > mostGood
+		}
+	}
+	return false
+}
+
+// property returns the encoded value of a property, or nil. A set has a list of names and a list of values.
+func (d *decoder) property(properties []byte, name string) []byte {
+	preceding := 0
+	for f := range d.fields(properties) {
+		if f.key != keyPropertyName {
+			continue
+		}
+		if string(f.bytes) == name {
+			break
+		}
+		preceding++
+	}
+	for f := range d.fields(properties) {
+		if f.key != keyPropertyValue {
+			continue
+		}
+		if preceding == 0 {
+			return f.bytes
+		}
+		preceding--
+	}
+	return nil
 }
 
 // name gives a metric its full name. Members of templates are found by name, since their aliases need not be unique.

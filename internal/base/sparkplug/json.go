@@ -2,11 +2,13 @@ package sparkplug
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
+	"fmt"
 )
 
 // JSON returns the metrics that are not skipped as {"NAME": value}, in the order of the payload. Of several with one
-// name it has the newest.
+// name it has the newest, and prefers a present value to a historical one.
 func (m Message) JSON() []byte {
 	var kept []Metric
 	places := map[string]int{}
@@ -17,7 +19,7 @@ func (m Message) JSON() []byte {
 		case !seen:
 			places[metric.Name] = len(kept)
 			kept = append(kept, metric)
-		case !metric.Time.Before(kept[i].Time):
+		case cmp.Or(historicalFirst(metric, kept[i]), metric.Time.Compare(kept[i].Time)) >= 0:
 			kept[i] = metric
 		}
 	}
@@ -49,8 +51,13 @@ func (t *Table) Readable(topic string, payload []byte) []byte {
 	}
 	for i := range m.Metrics {
 		metric := &m.Metrics[i]
-		if metric.Skipped != "" && metric.Value == nil {
+		switch {
+		case metric.bad:
+			metric.Value = "(its quality is bad)"
+		case metric.Skipped != "" && metric.Value == nil:
 			metric.Value = "(" + string(metric.Skipped) + ")"
+		case metric.Historical && metric.Value != nil: // as a text, so that no live chart draws it
+			metric.Value = fmt.Sprintf("(historical: %v)", metric.Value)
 		}
 		metric.Skipped = ""
 	}

@@ -2,10 +2,12 @@
 // their metrics, so a [Table] learns them from the births.
 //
 // Scalars and arrays have values. An instance of a template gives a metric for each member, named INSTANCE/MEMBER, and
-// the definition of a template gives none. Data sets, bytes and files are skipped. Properties and metadata are ignored.
+// the definition of a template gives none. Data sets, bytes and files are skipped. Metadata is ignored, and so are
+// all properties but Quality.
 package sparkplug
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -34,16 +36,41 @@ type Message struct {
 	Metrics []Metric  // in the order of the payload; a name can occur several times
 }
 
-// Moments returns a message for each time that its metrics have, the oldest first.
+// Moments returns a message for each time that the metrics have, the oldest first. Historical metrics get messages of
+// their own, so the metrics of a moment are either all historical or all present.
 func (m Message) Moments() (all []Message) {
-	for _, x := range slices.SortedStableFunc(slices.Values(m.Metrics), func(a, b Metric) int { return a.Time.Compare(b.Time) }) {
-		if len(all) == 0 || !all[len(all)-1].Time.Equal(x.Time) {
+	sorted := slices.SortedStableFunc(slices.Values(m.Metrics), compareMoments)
+	for i, x := range sorted {
+		if i == 0 || compareMoments(sorted[i-1], x) != 0 {
 			all = append(all, Message{Time: x.Time})
 		}
 		last := &all[len(all)-1]
 		last.Metrics = append(last.Metrics, x)
 	}
 	return all
+}
+
+func compareMoments(a, b Metric) int { return cmp.Or(a.Time.Compare(b.Time), historicalFirst(a, b)) }
+
+func historicalFirst(a, b Metric) int {
+	switch {
+	case a.Historical == b.Historical:
+		return 0
+	case a.Historical:
+		return -1
+	}
+	return 1
+}
+
+// bdSeq returns the number that pairs an NDEATH with its NBIRTH, or "". It is a text, because the two messages may
+// give the number different types.
+func (m Message) bdSeq() string {
+	for _, x := range m.Metrics {
+		if x.Name == "bdSeq" && x.Value != nil {
+			return fmt.Sprint(x.Value)
+		}
+	}
+	return ""
 }
 
 // Metric is one value of a message.
@@ -53,9 +80,14 @@ type Metric struct {
 	HasAlias bool
 	Time     time.Time // its own, or else that of its template or message
 	// Value is nil, an int64, a uint64, a float64, a bool, a string, or a []any of these. NaN and the infinities are
-	// nil. A DateTime is an int64 of milliseconds since 1970.
+	// nil, and so is a value of bad quality. A DateTime is an int64 of milliseconds since 1970.
 	Value   any
 	Skipped Reason // why it is no reading; "" if it is one
+	// Historical says that the value is not the present one: the sender has marked it so, or it is in the NDEATH of a
+	// connection that a newer NBIRTH has replaced.
+	Historical bool
+
+	bad bool // the metric or its template has a bad quality
 }
 
 // Reason says why a metric is no reading.

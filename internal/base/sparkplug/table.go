@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+	"time"
 )
 
 // MaxTable is about how many bytes a Table takes at most. That is enough for 200,000 metrics with names of 40 bytes.
@@ -32,6 +33,7 @@ type birth struct {
 	topic string
 	names map[uint64]string // by alias
 	types map[string]dataType
+	bdSeq string // see Message.bdSeq
 	size  int
 }
 
@@ -59,7 +61,44 @@ func (t *Table) Decode(topic string, payload []byte) (Message, error) {
 		t.recent.MoveToBack(e)
 		d.birth = e.Value.(*birth)
 	}
-	return d.message(payload)
+	m, err := d.message(payload)
+	if parsed.Type == "NDEATH" && d.birth.outlives(m) {
+		for i := range m.Metrics {
+			m.Metrics[i].Historical = true
+		}
+	}
+	return m, err
+}
+
+// outlives reports whether an NDEATH belongs to another connection of the node than the birth.
+func (b *birth) outlives(death Message) bool {
+	bdSeq := death.bdSeq()
+	return bdSeq != "" && b.bdSeq != "" && bdSeq != b.bdSeq
+}
+
+// Arrival is a payload, with the time at which the broker got it.
+type Arrival struct {
+	Payload []byte
+	At      time.Time
+}
+
+// LearnCopy learns the birth that the broker retains for the sender of a message, if that birth came before the
+// message. It reports whether it has learned the birth.
+func (t *Table) LearnCopy(topic Topic, birth, message Arrival) bool {
+	if birth.At.Sub(message.At) > time.Second {
+		return false
+	}
+	// The broker knows only the second of a retained message. The timestamps in the payloads are finer.
+	born, err := new(Table).Decode(topic.Birth(), birth.Payload)
+	if err != nil {
+		return false
+	}
+	sent, _ := new(Table).Decode(topic.Data(), message.Payload) // an invalid message has no time
+	if !sent.Time.IsZero() && born.Time.After(sent.Time) {
+		return false
+	}
+	_, err = t.Decode(topic.Birth(), birth.Payload)
+	return err == nil
 }
 
 // Knows reports whether the table has the birth with a topic.
@@ -117,6 +156,8 @@ func (t *Table) learn(topic string, payload []byte) (Message, error) {
 	b := newBirth(topic)
 	m, err := (&decoder{birth: b, learning: true}).message(payload)
 	if err == nil {
+		b.bdSeq = m.bdSeq()
+		b.size += len(b.bdSeq)
 		t.add(b)
 	}
 	return m, err

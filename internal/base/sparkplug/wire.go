@@ -10,27 +10,35 @@ const (
 	fixed32 = 5
 )
 
-// The keys in a payload, in a metric and in a template.
+// The keys in a payload, in a metric, in a template and in a set of properties.
 const (
 	keyTimestamp = 1<<3 | varint
 	keyMetric    = 2<<3 | sized // also in a template
+	keyUUID      = 4<<3 | sized
+	keyBody      = 5<<3 | sized
 
-	keyName     = 1<<3 | sized
-	keyAlias    = 2<<3 | varint
-	keyTime     = 3<<3 | varint
-	keyType     = 4<<3 | varint
-	keyNull     = 7<<3 | varint
-	keyInt      = 10<<3 | varint
-	keyLong     = 11<<3 | varint
-	keyFloat    = 12<<3 | fixed32
-	keyDouble   = 13<<3 | fixed64
-	keyBoolean  = 14<<3 | varint
-	keyString   = 15<<3 | sized
-	keyBytes    = 16<<3 | sized
-	keyDataSet  = 17<<3 | sized
-	keyTemplate = 18<<3 | sized
+	keyName       = 1<<3 | sized
+	keyAlias      = 2<<3 | varint
+	keyTime       = 3<<3 | varint
+	keyType       = 4<<3 | varint
+	keyHistorical = 5<<3 | varint
+	keyNull       = 7<<3 | varint
+	keyProperties = 9<<3 | sized
+	keyInt        = 10<<3 | varint
+	keyLong       = 11<<3 | varint
+	keyFloat      = 12<<3 | fixed32
+	keyDouble     = 13<<3 | fixed64
+	keyBoolean    = 14<<3 | varint
+	keyString     = 15<<3 | sized
+	keyBytes      = 16<<3 | sized
+	keyDataSet    = 17<<3 | sized
+	keyTemplate   = 18<<3 | sized
 
 	keyDefinition = 5<<3 | varint
+
+	keyPropertyName  = 1<<3 | sized
+	keyPropertyValue = 2<<3 | sized
+	keyPropertyInt   = 3<<3 | varint
 )
 
 // field is a field of Protocol Buffers.

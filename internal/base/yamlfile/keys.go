@@ -31,6 +31,8 @@ func Walk(name string, m *yaml.Node, keys []setting.Key, section string, each fu
 		case section == "" && isSection(keys, key.Value):
 			inner = append(inner, Walk(name, val, keys, key.Value, each)...)
 		case inner.Enough():
+		case gluedValue.MatchString(key.Value):
+			inner = append(inner, at(name, key, "unknown key "+quoteWithoutValue(key.Value), gluedHint)...)
 		case section == "":
 			inner = append(inner, at(name, key, "unknown key "+fault.Quote(key.Value), likely(key.Value, keys, ""))...)
 		default:

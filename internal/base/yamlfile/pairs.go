@@ -2,6 +2,7 @@ package yamlfile
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -27,7 +28,7 @@ func Pairs(name string, m *yaml.Node, what string, each func(key, val *yaml.Node
 			continue
 		}
 		if line, twice := seen[key.Value]; twice {
-			faults = append(faults, at(name, key, fault.Quote(key.Value)+" appears twice", fmt.Sprintf("first given at line %d", line))...)
+			faults = append(faults, at(name, key, quoteWithoutValue(key.Value)+" appears twice", fmt.Sprintf("first given at line %d", line))...)
 		} else {
 			seen[key.Value] = key.Line
 		}
@@ -53,12 +54,22 @@ func Describe(n *yaml.Node) string {
 	case "!!null":
 		return "nothing"
 	case "!!str":
-		return "the text " + fault.Quote(n.Value)
+		return "the text " + quoteWithoutValue(n.Value)
 	case "!!merge":
 		return "a merge, <<"
 	default:
 		return n.Value
 	}
+}
+
+// gluedValue matches a key and a value that YAML has read as one text, such as password:abc or password = abc.
+var gluedValue = regexp.MustCompile(`(?is)^([a-z_-]+ *[:=]|[a-z_]*(?:password|token|secret) ) *(?:[^/]|/[^/]).*`)
+
+const gluedHint = "write a colon and a space between a key and its value"
+
+// quoteWithoutValue quotes a text for an error. It hides a value that is glued to its key, which may be a secret.
+func quoteWithoutValue(text string) string {
+	return fault.Quote(gluedValue.ReplaceAllString(text, "$1..."))
 }
 
 // hasOwnTag reports whether a value has a tag that YAML does not define, such as !secret.

@@ -105,12 +105,17 @@ func Total(s *Stats, closed []Traffic) {
 	}
 	for _, l := range s.Listeners {
 		s.add(l.Traffic)
-		if l.CertificateFault {
-			s.CertificateFaults++
-		}
-		if end := l.CertificateEnd; !end.IsZero() && (s.CertificateEnd.IsZero() || end.Before(s.CertificateEnd)) {
-			s.CertificateEnd = end
-		}
+		AddCertificate(s, l.CertificateEnd, l.CertificateFault)
+	}
+}
+
+// AddCertificate includes a certificate in the totals. Its end may be zero.
+func AddCertificate(s *Stats, end time.Time, faulty bool) {
+	if faulty {
+		s.CertificateFaults++
+	}
+	if !end.IsZero() && (s.CertificateEnd.IsZero() || end.Before(s.CertificateEnd)) {
+		s.CertificateEnd = end
 	}
 }
 

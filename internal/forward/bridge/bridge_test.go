@@ -313,7 +313,7 @@ func TestARefusedMessageIsSetAsideAndCanBeRetried(t *testing.T) {
 	edge.publish("a/b", 2, "good")
 	there.expect("good")
 	l.drained()
-	if all := l.rejected(); len(all) != 2 || !strings.Contains(all[0].Reason, "no rule") || all[1].Message.Topic != "a/secret" {
+	if all := l.rejected(); len(all) != 2 || !strings.Contains(all[0].Reason, "no longer match") || all[1].Message.Topic != "a/secret" {
 		t.Fatalf("got %+v", all)
 	}
 	l.set.Close()

@@ -44,14 +44,17 @@ func filtersOf(all []refusal) (filters []string) {
 	return filters
 }
 
-// subscribe sends a SUBSCRIBE.
-func (p *peer) subscribe(id uint16, some []packet.Subscription) {
+// subscribe sends a SUBSCRIBE. It asks for the retained messages of new filters, and of those in edited.
+func (p *peer) subscribe(id uint16, some []packet.Subscription, edited []string) {
 	const retainedIfNew = 1 << packet.RetainHandlingShift
 	request := &packet.Subscribe{ID: id}
 	for _, s := range some {
 		s.Options = min(s.Options, packet.SubOptions(p.maxQoS))
 		if p.version == packet.V5 {
-			s.Options |= packet.NoLocal | packet.RetainAsPublished | retainedIfNew
+			s.Options |= packet.NoLocal | packet.RetainAsPublished
+			if !slices.Contains(edited, s.Filter) {
+				s.Options |= retainedIfNew
+			}
 		}
 		request.Filters = append(request.Filters, s)
 	}
@@ -112,7 +115,7 @@ func (f *flow) askAgain(out *flow) error {
 		r.asked = append(r.asked, x.Subscription)
 	}
 	r.answer, out.lent = awaited{pings: f.from.pings}, out.unusedID()
-	f.from.subscribe(out.lent, r.asked)
+	f.from.subscribe(out.lent, r.asked, nil)
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"encoding/base64"
 	"reflect"
 	"slices"
 	"strings"
@@ -308,7 +309,13 @@ func TestNotesOfVersion1(t *testing.T) {
 	run(t, edge.open(Leaf{Prefix: "p/"}, newSite(t, broker.Options{}).url))
 	got := strings.Split(hidden.Get(edge.Broker).ForwardNotes(store.LeafID), "\x00")
 	got = got[:len(got)-1] // without the incarnation
-	if !slices.Equal(got, []string{"$SYS/leaf/v1/in/p/down/#", "$SYS/leaf/v1/joined/oslo"}) {
-		t.Errorf("got %q", got)
+	encoded := func(text string) string { return base64.RawURLEncoding.EncodeToString([]byte(text)) }
+	want := []string{
+		"$SYS/leaf/v1/in/p/down/#", "$SYS/leaf/v1/joined/oslo",
+		"$SYS/leaf/v1/mapping/in/" + encoded(`{"filters":[["down/#","p/down/#"]],"retain":true}`),
+		"$SYS/leaf/v1/mapping/out/" + encoded(`{"filters":[["up/#","p/up/#"]],"retain":true}`),
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

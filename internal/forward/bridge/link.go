@@ -63,11 +63,13 @@ type Link struct {
 	attempt int
 	state   string // as the local broker has it
 	doubt   doubt
-	contest *contest // nil: none
+	contest *retainedBurst // see newContest
+	recopy  recopy
 	echoes  echoes
 
-	mu     sync.Mutex
-	status Status
+	mu           sync.Mutex
+	status       Status
+	loginRefused time.Time // when the far end last refused the login of this node; zero after a success
 }
 
 // New returns the Link for settings that have passed their Check.
@@ -88,7 +90,7 @@ func New(s Settings, env Environment) *Link {
 func (l *Link) Spec() forward.Spec {
 	s := forward.Spec{
 		Name: l.Name, Kind: "bridge", MaxQueued: l.MaxQueued, MaxAge: l.MaxAge, Settings: l.Settings, Work: l.work, Preview: l.preview,
-		Except: l.Except, Reach: l.reach,
+		Except: l.Except, Reach: l.reach, Adapt: l.adapt,
 	}
 	if l.leaf != nil {
 		s.Kind, s.SessionID, s.NotePrefix = leafName, leafID, leafNotes
@@ -145,6 +147,7 @@ func (l *Link) serve(ctx context.Context, server dial.Target) (useful bool, err 
 	id := cmp.Or(l.ClientID, noted(notes, clientNote), l.Host+"."+l.Name)
 	l.setState(ctx, id, false)
 	remote, err := l.connectRemote(ctx, server, id, notes)
+	l.noteLogin(err)
 	if err != nil {
 		return false, err
 	}
@@ -158,6 +161,10 @@ func (l *Link) serve(ctx context.Context, server dial.Target) (useful bool, err 
 		return false, err
 	}
 	l.contest = l.newContest(paired.fresh, time.Since(began))
+	l.recopy = recopy{}
+	if paired.before != nil {
+		l.recopy = recopy{newRetainedBurst(paired.fresh, time.Since(began)), paired.before}
+	}
 	local, err := l.connectLocal(ctx, id)
 	if err != nil {
 		return false, err
@@ -230,7 +237,7 @@ func (l *Link) setState(ctx context.Context, clientID string, up bool) {
 		!up && s.Connected && s.Node != l.q.Node { // another node has taken over
 		return
 	}
-	if !up && l.retainsState(state) { // each attempt to connect comes here
+	if !up && l.retainsPayload(l.StateTopic, []byte(state)) { // each attempt to connect comes here
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
@@ -244,14 +251,6 @@ func (l *Link) setState(ctx context.Context, clientID string, up bool) {
 	if err != nil && !errors.Is(err, broker.ErrClosed) {
 		l.q.Log.Warn("cannot publish the state of the bridge", "err", err)
 	}
-}
-
-func (l *Link) retainsState(state string) (yes bool) {
-	_ = l.Broker.Retained(l.StateTopic, "", func(r broker.RetainedInfo) bool { // Check has seen that the topic is valid
-		yes = string(r.Message().Payload) == state
-		return false
-	})
-	return yes
 }
 
 // exchange passes packets on in both directions. It never waits for one broker, which might itself wait to be read.
@@ -287,7 +286,10 @@ func exchange(ctx context.Context, out, in *flow) error {
 		case <-nextTurn.C:
 			nextTurn.armed = false
 		case <-tick.C:
-			if c := out.link.contest; c != nil && time.Now().After(c.end) {
+			if out.link.recopy.hasEnded() {
+				out.link.recopy = recopy{}
+			}
+			if out.link.contest.hasEnded() {
 				out.link.contest = nil
 			}
 			out.link.echoes.expire(time.Now())

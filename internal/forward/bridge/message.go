@@ -47,8 +47,10 @@ func (f *flow) send(t *transfer) {
 	l, m := f.link, t.message()
 	r, name, excepted := l.route(f.direction, m.Topic)
 	switch {
-	case excepted, m.Retain && f.direction == In && l.contest.contested(m.Topic) && r != nil && l.retains(name):
+	case excepted, m.Retain && f.direction == In && r != nil && l.isNeedlessCopy(&m, name):
 		t.done = true
+	case r == nil && !slices.ContainsFunc(l.rules[Out], func(r Rule) bool { return topic.Match(r.Local, m.Topic) }):
+		f.refuse(t, NoFilter, forward.ErrUnmatched)
 	case r == nil:
 		f.refuse(t, NoFilter, errors.New("no rule of the bridge gives it a topic on the other side; `except` discards such messages"))
 	case f.direction == Out && l.doubt.verdict(t, f.now) != nil:

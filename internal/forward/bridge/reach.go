@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/dial"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -27,7 +28,28 @@ func (l *Link) reach(ctx context.Context) (int, error) {
 	}
 	knocking.Wait()
 	best := slices.Index(steps, slices.Max(steps))
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if steps[best] == answered && time.Since(l.loginRefused) < refusalMemory {
+		return connected, errors.New("the far end refuses the login of this node")
+	}
 	return steps[best], faults[best]
+}
+
+// refusalMemory is how long a refused login counts against a node. Since reach does not log in, a bridge finds the
+// node with the right password by moving to each node once in this time.
+const refusalMemory = 10 * time.Minute
+
+// noteLogin records the result of an attempt to connect.
+func (l *Link) noteLogin(err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch g, _ := errors.AsType[goodbye](err); {
+	case err == nil:
+		l.loginRefused = time.Time{}
+	case g.code == packet.NotAuthorized, g.code == packet.BadUserNameOrPassword:
+		l.loginRefused = time.Now()
+	}
 }
 
 // knock sends a CONNECT with a protocol level that does not exist, which a broker answers with a refusal

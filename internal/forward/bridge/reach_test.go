@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/packet"
 )
 
 func TestReachTellsABrokerFromAProxyThatLeadsNowhere(t *testing.T) {
@@ -34,5 +35,19 @@ func TestReachTellsABrokerFromAProxyThatLeadsNowhere(t *testing.T) {
 	}
 	if _, exists := hub.Session("knock"); exists {
 		t.Error("the test has logged in")
+	}
+}
+
+func TestANodeWhoseLoginIsRefusedGetsLessFar(t *testing.T) {
+	t.Parallel()
+	hub := newSite(t, broker.Options{})
+	l := New(Settings{URLs: []string{hub.url}}, hub.environment())
+	l.noteLogin(withHint(goodbye{code: packet.BadUserNameOrPassword}))
+	if got, err := l.reach(t.Context()); got != connected || err == nil {
+		t.Errorf("after a refusal: got %d steps and %v, want %d and an error", got, err, connected)
+	}
+	l.noteLogin(nil)
+	if got, _ := l.reach(t.Context()); got != answered {
+		t.Errorf("after a login: got %d steps, want %d", got, answered)
 	}
 }

@@ -8,9 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/packet"
-	"github.com/myelin-mqtt/myelin/topic"
 )
 
 // The notes of a bridge; see forward.Queue.Notes. They are stored, so later releases must understand them.
@@ -60,6 +58,7 @@ func (l *Link) save(ctx context.Context, notes []string) error {
 type pairing struct {
 	refused []refusal
 	fresh   []string // filters whose retained messages it now sends
+	before  *mapping // of incoming topics; nil unless an edit has changed the mapping of a session that both sides have
 }
 
 // pair brings the two sessions into agreement. old are the notes from before the connection.
@@ -68,7 +67,17 @@ func (l *Link) pair(ctx context.Context, remote *line, old []string) (p pairing,
 	if err := l.resume(ctx, remote, joined, present); err != nil {
 		return p, err
 	}
-	notes := []string{joinedNote + remote.clientID}
+	if !present && noted(old, joinedNote) != "" { // the far end has lost its data, or is another broker
+		if err := l.queueAllRetained(ctx); err != nil {
+			return p, err
+		}
+	}
+	incoming := l.mapping(In)
+	if joined && present {
+		p.before = l.mappingBeforeEdit(In, old)
+	}
+	var edited []string
+	notes := []string{joinedNote + remote.clientID, l.mapping(Out).note()}
 	if l.ClientID == "" {
 		notes = append(notes, clientNote+remote.clientID)
 	}
@@ -79,10 +88,15 @@ func (l *Link) pair(ctx context.Context, remote *line, old []string) (p pairing,
 	var wanted []packet.Subscription
 	for _, s := range subscriptions(l.rules[In], remote.usualQoS) {
 		notes = append(notes, filterNote+s.Filter)
-		if !joined || !present || !slices.Contains(old, filterNote+s.Filter) {
+		changed := p.before != nil && incoming.mayAddOrRename(p.before, s.Filter)
+		if changed {
+			edited = append(edited, s.Filter)
+		}
+		kept := joined && present && !changed
+		if !kept || !slices.Contains(old, filterNote+s.Filter) {
 			p.fresh = append(p.fresh, s.Filter)
 		}
-		if joined && present && remote.version < packet.V5 && slices.Contains(old, has(s)) {
+		if kept && remote.version < packet.V5 && slices.Contains(old, has(s)) {
 			notes = append(notes, has(s)) // to subscribe again would repeat its retained messages
 		} else {
 			wanted = append(wanted, s)
@@ -92,7 +106,7 @@ func (l *Link) pair(ctx context.Context, remote *line, old []string) (p pairing,
 		return p, err
 	}
 	for some := range slices.Chunk(wanted, maxFilters) {
-		refused, err := l.subscribe(ctx, remote.peer, some)
+		refused, err := l.subscribe(ctx, remote.peer, some, edited)
 		if err != nil {
 			return p, err
 		}
@@ -112,7 +126,7 @@ func (l *Link) pair(ctx context.Context, remote *line, old []string) (p pairing,
 			}
 		}
 	}
-	return p, l.save(ctx, notes)
+	return p, l.save(ctx, append(notes, incoming.note()))
 }
 
 // resume makes up for a session that one side has lost.
@@ -128,18 +142,22 @@ func (l *Link) resume(ctx context.Context, remote *line, joined, present bool) (
 	if !joined || !present {
 		err = l.q.ReleaseIDs(ctx)
 	}
-	switch {
-	case err != nil:
-	case !joined && present && remote.maxQoS == 2:
+	if err == nil && !joined && present && remote.maxQoS == 2 {
 		err = releaseAll(ctx, remote.peer)
-	case joined && !present && l.Retain && l.leaf == nil:
-		var filters []string
-		for _, r := range l.rules[Out] {
-			filters = append(filters, r.Local)
-		}
-		err = l.q.QueueRetained(ctx, filters)
 	}
 	return err
+}
+
+// queueAllRetained queues the retained messages of all outgoing rules. A leaf copies them only once.
+func (l *Link) queueAllRetained(ctx context.Context) error {
+	if !l.Retain || l.leaf != nil {
+		return nil
+	}
+	var filters []string
+	for _, r := range l.rules[Out] {
+		filters = append(filters, r.Local)
+	}
+	return l.q.QueueRetained(ctx, filters)
 }
 
 // releaseAll frees every packet identifier. Clean Start would do that too, but would discard the queued messages.
@@ -158,56 +176,12 @@ func releaseAll(ctx context.Context, p *peer) error {
 	return nil
 }
 
-func (l *Link) subscribe(ctx context.Context, remote *peer, some []packet.Subscription) ([]refusal, error) {
-	remote.subscribe(1, some)
+func (l *Link) subscribe(ctx context.Context, remote *peer, some []packet.Subscription, edited []string) ([]refusal, error) {
+	remote.subscribe(1, some, edited)
 	answer, err := remote.await(ctx, packet.SUBACK)
 	if err != nil {
 		return nil, err
 	}
 	_, refused, err := readSuback(answer.(*packet.Suback), some)
 	return refused, err
-}
-
-// contest lets the local message win if both sides retain a topic of a rule for both directions. No packet marks the
-// end of the retained messages that follow a SUBSCRIBE, so it lasts until they pause. The local ones leave after that,
-// and replace all that it has held back.
-type contest struct {
-	filters []string // of the far end
-	seen    map[string]bool
-	pause   time.Duration
-	end     time.Time
-}
-
-// newContest returns nil if no topic can be contested. handshake is how long the far end has taken to pair. One that
-// the end of a connection has interrupted begins again.
-func (l *Link) newContest(fresh []string, handshake time.Duration) *contest {
-	c := &contest{seen: map[string]bool{}, pause: min(time.Second+handshake, 10*time.Second)}
-	if l.contest != nil {
-		fresh = slices.Concat(fresh, l.contest.filters)
-	}
-	for _, r := range l.Both {
-		covers := func(f string) bool { return topic.Covers(f, r.Remote) }
-		if l.Retain && slices.ContainsFunc(fresh, covers) && l.retains(r.Local) {
-			c.filters, c.end = append(c.filters, r.Remote), time.Now().Add(c.pause)
-		}
-	}
-	if c.filters == nil {
-		return nil
-	}
-	return c
-}
-
-// contested notes a retained message of the far end, and reports whether it is the first of a contested topic.
-func (c *contest) contested(name string) bool {
-	if c == nil || c.seen[name] || !matchesAny(c.filters, name) {
-		return false
-	}
-	c.seen[name], c.end = true, time.Now().Add(c.pause)
-	return true
-}
-
-// retains reports whether the local broker has a retained message for a filter.
-func (l *Link) retains(filter string) (yes bool) {
-	_ = l.Broker.Retained(filter, "", func(broker.RetainedInfo) bool { yes = true; return false }) // the filter is valid
-	return yes
 }

@@ -39,7 +39,7 @@ func Try(ctx context.Context, s Settings, env Environment) (passed []string, err
 		return passed, errItself
 	}
 	for some := range slices.Chunk(subscriptions(l.rules[In], 0), maxFilters) {
-		refused, err := l.subscribe(ctx, remote.peer, some)
+		refused, err := l.subscribe(ctx, remote.peer, some, nil)
 		if err != nil {
 			return passed, err
 		}

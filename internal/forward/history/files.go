@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/atomicfile"
@@ -218,8 +219,11 @@ func (s *Store) write(incarnation string, batch []forward.Message, now time.Time
 	f.size, f.count = int64(len(content)), uint64(len(all))
 	if err := s.create(&f, content); err != nil {
 		_ = os.Remove(s.path(&f)) // the file exists if only the sync of its folder failed, and the next attempt has another name
-		return fault.WithHint(fmt.Errorf("write the history: %w", err),
-			"make room on the disk of the data directory, or lower history.max_size; the messages wait meanwhile")
+		hint := "make room on the disk of the data directory, or lower history.max_size"
+		if errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS) {
+			hint = "let the broker's user write to the folder of the history, and to the folders in it"
+		}
+		return fault.WithHint(fmt.Errorf("write the history: %w", err), hint+"; the messages wait meanwhile")
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -3,6 +3,7 @@ package history
 import (
 	"cmp"
 	"context"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -157,4 +158,29 @@ func join(sorted []Gap) []Gap {
 		}
 	}
 	return all
+}
+
+// Periods returns the periods of which the history lacks messages, and those of which it has all, in Unix
+// milliseconds. The latter leave out what settle leaves of the gaps of another node, so no gap of that node touches
+// them after it has copied from this one.
+func (s *Store) Periods() (gaps, covered [][2]int64) {
+	all := s.unjoinedGaps()
+	s.mu.Lock()
+	all = append(all, s.gapsOfFiles()...)
+	s.mu.Unlock()
+	for _, g := range all {
+		gaps = append(gaps, [2]int64{g.From, g.To})
+	}
+	extent := s.offer(Question{Bytes: math.MaxInt64})
+	from := extent.Begin
+	for _, g := range s.Gaps(Query{To: math.MaxInt64}) {
+		if to := min(g.From-clockSlack-1, extent.Last); from <= to {
+			covered = append(covered, [2]int64{from, to})
+		}
+		from = max(from, g.To+clockSlack+1)
+	}
+	if from <= extent.Last {
+		covered = append(covered, [2]int64{from, extent.Last})
+	}
+	return gaps, covered
 }

@@ -13,13 +13,14 @@ import (
 // Query selects messages.
 type Query struct {
 	Filter   string
-	From, To int64  // in Unix milliseconds; both belong to the period
-	After    uint64 // only messages with a higher Number
+	From, To int64           // in Unix milliseconds; both belong to the period
+	After    uint64          // only messages with a higher Number
+	Also     map[string]bool // topics that are selected beside those of Filter
 
 	senders *Senders // if set, it selects in place of Filter
 }
 
-func (q *Query) matches(name string) bool { return topic.Match(q.Filter, name) }
+func (q *Query) matches(name string) bool { return q.Also[name] || topic.Match(q.Filter, name) }
 
 func (q *Query) covers(r *Record) bool {
 	return r.Number > q.After && q.From <= r.Millis && r.Millis <= q.To

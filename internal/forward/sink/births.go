@@ -115,16 +115,9 @@ func (b *births) recall(table *sparkplug.Table, m *forward.Message, after time.T
 		return false
 	}
 	_ = from.Retained(sparkplug.Certificates+t.Birth(), "", func(info broker.RetainedInfo) bool { // a name is a valid filter
-		if !info.Since.After(after) || info.Since.Sub(m.Time) > time.Second {
-			return false
-		}
-		// The timestamps in the payloads are finer than the second that the broker knows of the birth.
-		payload := info.Message().Payload
-		birth, err := new(sparkplug.Table).Decode(t.Birth(), payload)
-		sent, _ := new(sparkplug.Table).Decode(m.Topic, m.Payload) // the caller reports its error
-		found = err == nil && (sent.Time.IsZero() || !birth.Time.After(sent.Time))
-		if found {
-			_, _ = table.Decode(t.Birth(), payload) // it has just been decoded
+		if info.Since.After(after) {
+			birth := sparkplug.Arrival{Payload: info.Message().Payload, At: info.Since}
+			found = table.LearnCopy(t, birth, sparkplug.Arrival{Payload: m.Payload, At: m.Time})
 		}
 		return false
 	})

@@ -44,6 +44,9 @@ type settings struct {
 	// Time is an expression for the time of a message. Without it, or for null, the time is when the first broker
 	// accepted the message.
 	Time string `key:"time"`
+	// TimeZone is the zone of times that state none, such as `Europe/Berlin` or `"+01:00"`. The default is the zone of
+	// the machine, which in a container is usually UTC.
+	TimeZone string `key:"time_zone,digits" json:",omitempty"`
 	// Each is an expression for a list. Each element gives a point, a row, a request or a copy of its own. All other
 	// expressions, also `where` and `time`, know it as `item`.
 	Each string `key:"each"`

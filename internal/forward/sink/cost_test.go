@@ -12,21 +12,26 @@ import (
 
 const postgresKeys = "postgres: {url: 'postgres://h/d'}"
 
+type uncounted struct{}
+
+func (uncounted) Discarded(string)       {}
+func (uncounted) LackedValue(string)     {}
+func (uncounted) FailedCondition(string) {}
+
 // encoder returns a function that does with a message what its sink does, short of sending it.
 func encoder(t testing.TB, keys string) func(m forward.Message) error {
 	s := one(t, "topics: ['a/{x}', 'spBv1.0/#'], "+keys)
-	s.discard = func(string) {}
 	lines, table := lineWriter{measurement: "mqtt", tags: []string{"topic", "x"}}, newTable(s)
 	types := []columnType{{}, {}, {oid: jsonbType}, {oid: byteaType}}
 	return func(m forward.Message) error {
-		if !s.wants(&m) {
+		if !s.wants(uncounted{}, &m) {
 			return nil
 		}
 		all, err := s.records(&m)
 		for i := 0; i < len(all) && err == nil; i++ {
 			switch s.Kind {
 			case "influxdb":
-				_, err = lines.append(nil, all[i])
+				_, err = lines.append(nil, all[i], all[i].point.nanos)
 			case "postgres":
 				var row [][]byte
 				row, err = table.row(all[i], types, false)

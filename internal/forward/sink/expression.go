@@ -60,7 +60,7 @@ func (s *sink) compileExpression(path, source string) (*formula, error) {
 	program, err := expression.Compile(source, s.environment(), expr.Patch(&needs), expr.Patch(new(tolerance)),
 		expr.Function(memberFunction, member), expr.Function(operatorFunction, operate), expr.Function(openFunction, open),
 		expr.Function(decodableFunction, decodable), expr.Function(encodableFunction, encodable),
-		expr.Function(numberFunction, toNumber), expr.Function(completeFunction, complete))
+		expr.Function(numberFunction, toNumber), expr.Function(completeFunction, complete), expr.Function(sortedFunction, sortedByKey))
 	if err != nil {
 		return nil, errors.New(plainly(err))
 	}
@@ -68,14 +68,20 @@ func (s *sink) compileExpression(path, source string) (*formula, error) {
 	return &formula{path: path, source: source, needs: needs, program: program}, nil
 }
 
-// uses finds out in which forms an expression needs the payload.
-type uses struct{ payload, text bool }
+// uses finds out what an expression uses: the payload in its two forms, the time, and functions or ranges.
+type uses struct{ payload, text, time, functions bool }
 
 // Visit implements ast.Visitor.
 func (u *uses) Visit(node *ast.Node) {
-	if name, ok := (*node).(*ast.IdentifierNode); ok {
-		u.payload = u.payload || name.Value == "payload" || name.Value == "$env"
-		u.text = u.text || name.Value == "text" || name.Value == "$env"
+	switch n := (*node).(type) {
+	case *ast.IdentifierNode:
+		u.payload = u.payload || n.Value == "payload" || n.Value == "$env"
+		u.text = u.text || n.Value == "text" || n.Value == "$env"
+		u.time = u.time || n.Value == "time"
+	case *ast.BuiltinNode:
+		u.functions = true
+	case *ast.BinaryNode:
+		u.functions = u.functions || n.Operator == ".."
 	}
 }
 
@@ -97,6 +103,9 @@ func (e *formula) of(r *record) (any, error) {
 	if err != nil {
 		return nil, reject("%s: `%s` fails: %s", e.path, phrase.Shorten(e.source, 200), plainly(err))
 	}
+	if e.needs.functions {
+		v = withJSONTypes(v)
+	}
 	return v, nil
 }
 
@@ -116,6 +125,16 @@ func (s *sink) mapping(path string, sources map[string]string) (m mapping) {
 		m.values = append(m.values, s.expression(path+"."+name, sources[name]))
 	}
 	return m
+}
+
+// usesTime reports whether the expression for one of the names uses the variable time.
+func (m mapping) usesTime(names []string) bool {
+	for i, e := range m.values {
+		if e != nil && e.needs.time && slices.Contains(names, m.names[i]) {
+			return true
+		}
+	}
+	return false
 }
 
 // of returns the values in the order of the names.

@@ -1,6 +1,9 @@
 package sink
 
 import (
+	"encoding/json"
+	"fmt"
+	"net/http"
 	"os"
 	"regexp"
 	"slices"
@@ -87,14 +90,30 @@ func TestErrorsNameTheExpression(t *testing.T) {
 	}
 }
 
-// TestFunctionsOfTheGuide runs the examples, and checks that each function has one.
+// TestFunctionsOfTheGuide runs the examples through a sink, and checks that each function has one.
 func TestFunctionsOfTheGuide(t *testing.T) {
 	guide, err := os.ReadFile("../../../docs/reference/sinks.md")
 	must(t, err)
 	_, section, _ := strings.Cut(string(guide), "## Functions")
-	for _, m := range regexp.MustCompile("`([^`]+)` is `([^`]+)`").FindAllStringSubmatch(section, -1) {
-		got := evaluate(t, m[1], "{}")
-		if got != m[2] {
+	examples := regexp.MustCompile("`([^`]+)` is `([^`]+)`").FindAllStringSubmatch(section, -1)
+	var fields []string
+	for _, m := range examples {
+		fields = append(fields, fmt.Sprintf("%q: %[1]q", m[1]))
+	}
+	posted := make(chan string, 1)
+	web := serve(t, func(_ http.ResponseWriter, _ *http.Request, body string) bool {
+		posted <- body
+		return false
+	})
+	s := start(t, fmt.Sprintf("- {name: s, topics: [a], http: {url: '%s', json: {%s}}}", web.URL, strings.Join(fields, ", ")))
+	s.publish("a", "{}")
+	if status := s.drained(); status.Forwarded != 1 {
+		t.Fatalf("got %+v, want one request", status)
+	}
+	var results map[string]json.RawMessage
+	must(t, json.Unmarshal([]byte(<-posted), &results))
+	for _, m := range examples {
+		if got := string(results[m[1]]); got != m[2] {
 			t.Errorf("%s: got %s, want %s", m[1], got, m[2])
 		}
 	}

@@ -39,7 +39,7 @@ var measurementName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]*$`)
 func newInflux(s *sink) destination {
 	c, none := s.InfluxDB, secret.Value{}
 	const versions = "version 1 and VictoriaMetrics need database, and perhaps username and password; version 2 needs org, bucket and token"
-	lines := lineWriter{measurement: cmp.Or(c.Measurement, "mqtt"), own: s.tags.names, texts: s.texts.names, several: s.each != nil}
+	lines := lineWriter{measurement: cmp.Or(c.Measurement, "mqtt"), own: s.tags.names, texts: s.texts.names}
 	lines.tags = slices.Compact(slices.Sorted(slices.Values(slices.Concat([]string{"topic"}, s.names, s.tags.names))))
 	for _, name := range s.texts.names {
 		if name == "" || name == "time" || slices.Contains(lines.tags, name) {
@@ -80,7 +80,9 @@ func newInflux(s *sink) destination {
 		}
 	}
 	to.RawQuery = query.Encode()
+	recent := new(recentPoints) // it outlasts the writers, of which only one writes at a time
 	return destination{
+		arrange: func(all []*record) { placePoints(all, s.each != nil) },
 		name:    u.JoinPath(cmp.Or(c.Database, c.Bucket)).String(),
 		numeric: true,
 		// A message that a crash takes back comes again with another time, and would be a second point.
@@ -100,10 +102,10 @@ func newInflux(s *sink) destination {
 				header["Authorization"] = "Basic " + base64.StdEncoding.EncodeToString([]byte(c.Username+":"+password))
 			}
 			web, err := newWebClient(p, c.webTLS, header, hints, password)
-			return &influx{web, to.String(), lines}, err
+			return &influx{web, to.String(), lines, recent}, err
 		},
 		preview: func(r *record) (string, error) {
-			line, err := lines.append(nil, r)
+			line, err := lines.append(nil, r, r.point.nanos)
 			return strings.TrimSuffix(string(line), "\n"), err
 		},
 	}
@@ -111,8 +113,9 @@ func newInflux(s *sink) destination {
 
 type influx struct {
 	*webClient
-	url   string
-	lines lineWriter
+	url    string
+	lines  lineWriter
+	recent *recentPoints
 }
 
 // maxBody is the size from which a request gets no further lines. Lines can be far longer than their payloads.
@@ -120,18 +123,28 @@ const maxBody = 4 << 20
 
 func (x *influx) write(ctx context.Context, _ *forward.Queue, all []*record) (err error) {
 	var body []byte
-	for i := 0; i < len(all) && err == nil; i++ {
-		if body, err = x.lines.append(body, all[i]); err == nil && (len(body) >= maxBody || len(body) > 0 && i == len(all)-1) {
-			err, body = x.post(ctx, x.url, "text/plain; charset=utf-8", "", body), nil
+	for i, r := range all {
+		body, err = x.lines.append(body, r, x.recent.claim(r.point))
+		if err != nil {
+			return err
 		}
+		moreFit := len(body) < maxBody && i < len(all)-1
+		if moreFit || len(body) == 0 {
+			continue
+		}
+		err = x.post(ctx, x.url, "text/plain; charset=utf-8", "", body)
+		if err != nil {
+			return err
+		}
+		body = nil
 	}
-	return err
+	return nil
 }
 
 // rehearse writes the points of a message, which overwrite themselves when they come again.
 func (x *influx) rehearse(ctx context.Context, all []*record) error {
 	for _, r := range all {
-		if line, _ := x.lines.append(nil, r); len(line) > 0 {
+		if line, _ := x.lines.append(nil, r, r.point.nanos); len(line) > 0 {
 			return x.write(ctx, nil, all)
 		}
 	}
@@ -143,11 +156,10 @@ type lineWriter struct {
 	measurement string
 	tags        []string // sorted
 	own, texts  []string // the names in the settings tags and texts
-	several     bool     // the sink has each
 }
 
 // append appends the line for a record, unless it has no field.
-func (w lineWriter) append(b []byte, r *record) ([]byte, error) {
+func (w lineWriter) append(b []byte, r *record, nanos int64) ([]byte, error) {
 	all, _, err := fields(r.Payload)
 	if err != nil || len(all) == 0 && strings.Join(r.texts, "") == "" {
 		return b, err
@@ -182,20 +194,8 @@ func (w lineWriter) append(b []byte, r *record) ([]byte, error) {
 		b = strconv.AppendFloat(append(appendName(append(b, separator), f.Name), '='), f.Number, 'g', -1, 64)
 		separator = ','
 	}
-	ns := r.at.UnixNano()
-	if ns%1e6 == 0 { // so that the points of one millisecond do not overwrite each other
-		place := r.Mark.Position
-		if w.several || r.unsetClock {
-			place = place*placeStep + uint64(r.index)
-		}
-		ns += int64(place % 1e6)
-	}
-	return append(strconv.AppendInt(append(b, ' '), ns, 10), '\n'), nil
+	return append(strconv.AppendInt(append(b, ' '), nanos, 10), '\n'), nil
 }
-
-// placeStep spreads the messages of a sink with each over a millisecond. It is above maxRecords, and prime, so that its
-// multiples do not repeat.
-const placeStep = 10_007
 
 // unwritable are the characters, besides line breaks, on whose escapes InfluxDB and VictoriaMetrics do not agree.
 const unwritable = `\"`

@@ -63,6 +63,7 @@ func newPostgres(s *sink) destination {
 	}
 	return destination{
 		name: "postgres://" + u.Host + u.Path + " " + t.name, batch: forward.BatchOptions{Committed: true}, preview: t.preview,
+		latestOnly: len(c.Unique) > 0 && !t.mapping.usesTime(c.Unique),
 		rehearse: func(ctx context.Context, w writer, q *forward.Queue, all []*record) error {
 			if len(all) == 0 {
 				return reject("the message has no row")
@@ -72,10 +73,10 @@ func newPostgres(s *sink) destination {
 		open: func(p secret.Place) (writer, error) {
 			if s.stored {
 				config, err := c.storedConfig(u, query.Get("sslmode"))
-				return &postgres{table: t, config: config}, err
+				return &postgres{table: t, config: config, zone: s.TimeZone}, err
 			}
 			config, err := c.config(p, *u, query.Encode())
-			return &postgres{table: t, config: config}, err
+			return &postgres{table: t, config: config, zone: s.TimeZone}, err
 		},
 	}
 }
@@ -109,6 +110,7 @@ func (c postgresSettings) config(p secret.Place, u url.URL, query string) (*pgco
 type postgres struct {
 	table
 	config *pgconn.Config
+	zone   string // the setting time_zone
 
 	conn   *pgconn.PgConn
 	types  []columnType
@@ -263,6 +265,9 @@ func (p *postgres) insert(ctx context.Context, all []*record, raw, rehearsal boo
 	if err := p.conn.Exec(ctx, begin).Close(); err != nil {
 		return err
 	}
+	if err := p.setZone(ctx); err != nil {
+		return err
+	}
 	if err := p.moveMark(ctx, mark); err != nil {
 		return err
 	}
@@ -286,6 +291,20 @@ func (p *postgres) insert(ctx context.Context, all []*record, raw, rehearsal boo
 		err = fmt.Errorf("%w; %s", err, phrase.Shorten(cmp.Or(e.Detail, e.Where), 200))
 	}
 	return forward.Refusal(err)
+}
+
+// setZone makes the server read a text for a column of type timestamptz in the sink's zone, during this transaction.
+func (p *postgres) setZone(ctx context.Context) error {
+	zone := p.zone
+	switch {
+	case zone == "":
+		return nil
+	case zone[0] == '+': // the server counts hours west of Greenwich, as POSIX does
+		zone = "UTC-" + zone[1:]
+	case zone[0] == '-':
+		zone = "UTC+" + zone[1:]
+	}
+	return p.exec(ctx, "SELECT set_config('TimeZone', $1, true)", zone).Err
 }
 
 func (p *postgres) moveMark(ctx context.Context, to forward.Mark) error {

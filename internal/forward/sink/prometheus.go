@@ -108,7 +108,7 @@ func (v *Values) remove(topic string, gone func(sample) bool) {
 
 func newPrometheus(s *sink) destination {
 	return destination{
-		name: ValuesPath, numeric: true, withdraws: true, local: true,
+		name: ValuesPath, numeric: true, withdraws: true, latestOnly: true, local: true,
 		begin: func(q *forward.Queue) func() {
 			g := &gauges{Values: s.values, tags: s.tags.names}
 			g.restore(s, q)

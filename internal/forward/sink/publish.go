@@ -74,13 +74,19 @@ func (p *publisher) write(ctx context.Context, q *forward.Queue, all []*record) 
 			return err
 		}
 	}
+	if len(copies) > 0 {
+		q.WroteValue()
+	} else if len(all) > 0 {
+		q.LackedValue(all[0].Topic)
+	}
 	return nil
 }
 
 // copyOf returns the message to publish, or nil if its payload is null. An empty one would delete a retained message.
 func (p *publisher) copyOf(r *record) (_ *packet.Message, err error) {
 	m := r.Message.Message // with its properties, so that bridges still see their marks against loops
-	m.QoS, m.Retain = packet.QoS(p.QoS), p.Retain
+	m.QoS = packet.QoS(p.QoS)
+	m.Retain = p.Retain && !r.historical
 	if p.payload != nil {
 		v, err := p.payload.of(r)
 		if v == nil {

@@ -1,19 +1,13 @@
 package sink
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/json"
 	"errors"
-	"math"
 	"reflect"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
 
-	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/topic"
@@ -24,6 +18,10 @@ type record struct {
 	*forward.Message // its payload is the result of data, or the item
 	*source
 	at          time.Time // Message.Time, or the result of the setting time
+	ownTime     bool      // the device has stated the time
+	zoneless    bool      // that time has no zone
+	historical  bool      // see sparkplug.Metric
+	point       point     // only for InfluxDB
 	unsetClock  bool      // the time in the payload is from a clock that is not set, so at is Message.Time
 	item        any       // the element of each
 	index       int       // among the records of its message
@@ -35,7 +33,7 @@ type source struct {
 	original  *forward.Message
 	sparkplug bool           // it is decoded as Sparkplug B
 	names     []string       // of all named levels of the sink
-	places    map[string]int // of those in the first filter that matches; after a reload there may be none
+	places    map[string]int // of those in the first filter that matches
 	vars      map[string]any // see facts
 }
 
@@ -52,8 +50,12 @@ var errUnwanted = reject("the message does not fulfil where")
 
 // records returns the records of a message. Its errors are rejections.
 func (s *sink) records(m *forward.Message) (all []*record, _ error) {
+	matching := slices.IndexFunc(s.filters, func(f filter) bool { return topic.Match(f.plain, m.Topic) })
+	if matching < 0 {
+		return nil, forward.Rejection(forward.ErrUnmatched)
+	}
 	decodes := s.isSparkplug(m)
-	if s.withdraws && (len(m.Payload) == 0 || decodes && isDeath(m.Topic)) { // no setting can tell which series it ends
+	if s.withdraws && s.endsSeries(m) { // no setting can tell which series it ends
 		m = new(*m)
 		m.Payload = nil
 		return []*record{{Message: m, source: &source{original: m, sparkplug: decodes}, at: m.Time}}, nil
@@ -62,15 +64,17 @@ func (s *sink) records(m *forward.Message) (all []*record, _ error) {
 	if err != nil {
 		return nil, err
 	}
-	var places map[string]int
-	if i := slices.IndexFunc(s.filters, func(f filter) bool { return topic.Match(f.plain, m.Topic) }); i >= 0 {
-		places = s.filters[i].places
-	}
-	size, unwanted := 0, false
+	size := 0
+	unwanted := false
 	for _, part := range parts {
-		from := &source{original: part.Message, sparkplug: decodes, names: s.names, places: places}
-		whole := record{Message: part.Message, source: from}
-		whole.setTime(part.at, !part.at.Equal(m.Time) && isClockUnset(part.at))
+		if part.historical && s.latestOnly {
+			continue
+		}
+		from := &source{original: part.Message, sparkplug: decodes, names: s.names, places: s.filters[matching].places}
+		whole := record{Message: part.Message, source: from, at: m.Time, historical: part.historical}
+		if !part.sampled.IsZero() {
+			whole.setOwnTime(part.sampled, reading.IsClockUnset(part.sampled))
+		}
 		items := []any{nil}
 		if s.each != nil {
 			items, err = s.items(&whole)
@@ -98,6 +102,9 @@ func (s *sink) records(m *forward.Message) (all []*record, _ error) {
 	}
 	if len(all) == 0 && unwanted {
 		return nil, errUnwanted
+	}
+	if s.arrange != nil {
+		s.arrange(all)
 	}
 	return all, nil
 }
@@ -175,7 +182,7 @@ func (s *sink) complete(r *record) (err error) {
 	if s.when != nil {
 		v, err := s.when.of(r)
 		if err == nil && v != nil {
-			err = r.readTime(v)
+			err = r.readTime(v, s.zone)
 		}
 		if err != nil {
 			return err
@@ -262,109 +269,4 @@ func number(v any) (float64, bool) {
 		return v, true
 	}
 	return 0, false
-}
-
-// readTime gives a record the time that a value stands for.
-func (r *record) readTime(v any) error {
-	text, _ := asText(v)
-	at, err := moment(text)
-	count, notNumber := strconv.ParseFloat(text, 64)
-	r.setTime(at, isClockUnset(at) || notNumber == nil && count < leastTimestamp)
-	return err
-}
-
-// setTime gives a record a time, or that of its message in place of one from a clock that is not set.
-func (r *record) setTime(at time.Time, unsetClock bool) {
-	r.at, r.unsetClock = at, unsetClock
-	if unsetClock {
-		r.at = r.Time
-	}
-}
-
-// leastTimestamp is in September 2001. A smaller number counts from the start of a device, or from 2000.
-const leastTimestamp = 1e9
-
-// isClockUnset reports whether a time is in 1970, or in the hours before it that a time zone can account for.
-func isClockUnset(at time.Time) bool {
-	return at.UTC().Year() == 1970 || at.UTC().Add(14*time.Hour).Year() == 1970
-}
-
-// moment returns the time that a text stands for. A number counts seconds, or a thousandth, millionth or billionth of
-// them, whichever gives a year before 2262. A text without a time zone has that of this machine, as Tasmota sends it.
-func moment(text string) (at time.Time, _ error) {
-	if x, err := strconv.ParseFloat(text, 64); err == nil && x >= 0 {
-		for unit := int64(1e9); unit >= 1 && at.IsZero(); unit /= 1000 {
-			if x*float64(unit) >= math.MaxInt64 {
-				continue
-			}
-			if n, err := strconv.ParseInt(text, 10, 64); err == nil {
-				at = time.Unix(0, n*unit)
-			} else {
-				at = time.UnixMicro(int64(math.Round(x * float64(unit) / 1000)))
-			}
-		}
-	}
-	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05Z0700", "2006-01-02T15:04:05"} {
-		if t, err := time.ParseInLocation(layout, strings.Replace(text, " ", "T", 1), time.Local); err == nil {
-			at = t
-		}
-	}
-	if at.Year() < 1900 || at.Year() > 2261 {
-		return at, reject("time: %s is neither a time in RFC 3339 nor one since 1970 in s, ms, µs or ns", fault.Quote(text))
-	}
-	return at, nil
-}
-
-// asText returns a text as it is, a time in RFC 3339, nothing for null, and other values as JSON.
-func asText(v any) (string, error) {
-	switch v := v.(type) {
-	case nil:
-		return "", nil
-	case string:
-		return v, nil
-	case time.Time:
-		return v.Format(time.RFC3339Nano), nil
-	}
-	b, err := asJSON(v)
-	return string(b), err
-}
-
-// asJSON encodes a value. Its error is a rejection.
-func asJSON(v any) ([]byte, error) {
-	if hasBinary(v) {
-		return nil, forward.Rejection(errBinary)
-	}
-	return shownAsJSON(v)
-}
-
-var errBinary = fault.New("a value is not UTF-8, so JSON cannot hold it", "use toBase64(text)")
-
-// hasBinary reports whether a value has a string whose bytes JSON would replace.
-func hasBinary(v any) bool {
-	switch v := v.(type) {
-	case string:
-		return !utf8.ValidString(v)
-	case []string:
-		return slices.ContainsFunc(v, func(s string) bool { return hasBinary(s) })
-	case []any:
-		return slices.ContainsFunc(v, hasBinary)
-	case map[string]any:
-		for key, element := range v {
-			if hasBinary(key) || hasBinary(element) {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// shownAsJSON is asJSON for people. It replaces bytes that are not UTF-8.
-func shownAsJSON(v any) ([]byte, error) {
-	var b bytes.Buffer
-	e := json.NewEncoder(&b)
-	e.SetEscapeHTML(false)
-	if e.Encode(v) != nil {
-		return nil, reject("a value cannot be written as JSON, such as the result of a division by 0")
-	}
-	return bytes.TrimSuffix(b.Bytes(), []byte("\n")), nil
 }

@@ -37,10 +37,13 @@ type destination struct {
 	// open reads the secrets and certificates. It does not connect.
 	open func(secret.Place) (writer, error)
 	// preview describes what a writer would send.
-	preview   func(*record) (string, error)
-	numeric   bool // it takes only the numbers of a payload
-	local     bool // it is in this process, so all nodes reach it alike
-	withdraws bool // a message without numbers still changes it
+	preview    func(*record) (string, error)
+	numeric    bool // it takes only the numbers of a payload
+	local      bool // it is in this process, so all nodes reach it alike
+	withdraws  bool // a message without numbers still changes it
+	latestOnly bool // it keeps only present values, so it gets no historical samples
+	// arrange completes the records of one message. It may be nil.
+	arrange func([]*record)
 	// begin runs before the worker takes its first message, and end after the worker. It may be nil.
 	begin func(*forward.Queue) (end func())
 	// rehearse is forward.BatchOptions.Rehearse for a writer from open. It may be nil.
@@ -67,10 +70,10 @@ type sink struct {
 	where, when  *formula
 	each, data   *formula
 	tags, texts  mapping
-	readsPayload bool // an expression does
+	readsPayload bool           // an expression does
+	zone         *time.Location // of times that state none
 	births       births
 	faults       fault.Faults
-	discard      func(reason string) // counts a message for the worker that runs
 }
 
 // filter is an entry of topics.
@@ -104,6 +107,7 @@ func compile(c Config, values *Values) *sink {
 	if s.where != nil && !s.where.mayBeCondition() {
 		s.wrong("where", "it is neither true nor false", "write a condition, such as payload.leak == true")
 	}
+	s.compileZone()
 	s.compileShape()
 	if c.Kind == "" {
 		s.wrong("", "the destination is missing", "add one of "+strings.Join(slices.Sorted(maps.Keys(kinds())), ", "))
@@ -210,9 +214,16 @@ func Specs(all []Config, getenv func(string) string, values *Values) (specs []fo
 // noValue is the reason to discard a message in which a numeric destination finds no number.
 const noValue = "no_value"
 
+// counter counts the messages that a sink leaves out. A forward.Queue is one.
+type counter interface {
+	Discarded(reason string)
+	LackedValue(topic string)
+	FailedCondition(topic string)
+}
+
 // wants reports whether the writer gets a message. It counts those without a value, because each passes here once. It
 // wants a message for which a setting fails, so that the write rejects it with the reason.
-func (s *sink) wants(m *forward.Message) bool {
+func (s *sink) wants(q counter, m *forward.Message) bool {
 	s.resolveAliases(m)
 	if s.excepts(m) {
 		return false
@@ -222,12 +233,14 @@ func (s *sink) wants(m *forward.Message) bool {
 	}
 	all, err := s.records(m)
 	switch {
-	case err != nil:
-		return !errors.Is(err, errUnwanted)
-	case slices.ContainsFunc(all, s.hasValue):
+	case errors.Is(err, errUnwanted):
+		q.FailedCondition(m.Topic)
+		return false
+	case err != nil, slices.ContainsFunc(all, s.hasValue):
 		return true
 	}
-	s.discard(noValue)
+	q.Discarded(noValue)
+	q.LackedValue(m.Topic)
 	return s.withdraws
 }
 
@@ -271,6 +284,9 @@ func (s *sink) describe(m *forward.Message) (string, error) {
 	}
 	if len(lines) > 0 && slices.ContainsFunc(all, func(r *record) bool { return r.unsetClock }) {
 		lines = append(lines, "# takes the time of arrival, because the clock of the device is not set")
+	}
+	if len(lines) > 0 && all[0].zoneless && all[0].ownTime {
+		lines = append(lines, s.describeZone(all[0]))
 	}
 	if len(lines) == 0 && (s.numeric || len(all) == 0) {
 		lines = append(lines, "# sends nothing, and counts the message as "+noValue)

@@ -117,7 +117,7 @@ func TestBatchesWaitThroughAReload(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 	web := serve(t, nil)
-	s.apply("- {name: s, topics: [b], http: {url: '" + web.URL + "', batch: true}}")
+	s.apply("- {name: s, topics: [a, b], http: {url: '" + web.URL + "', batch: true}}")
 	s.drained()
 	if got := strings.ReplaceAll(strings.Join(web.got, ""), "]/ application/json [", ","); got != `/ application/json [1,"text",{"a":2}]` {
 		t.Error(got)

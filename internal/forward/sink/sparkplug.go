@@ -19,14 +19,16 @@ const momentsType = "application/vnd.myelin.sparkplug+json"
 
 // sampled has the metrics of one moment.
 type sampled struct {
-	Millis  int64           `json:"time"` // 0: unknown
-	Metrics json.RawMessage `json:"metrics"`
+	Millis     int64           `json:"time"` // 0: unknown
+	Metrics    json.RawMessage `json:"metrics"`
+	Historical bool            `json:"historical,omitempty"`
 }
 
 // part is a message, or a moment of one.
 type part struct {
 	*forward.Message
-	at time.Time
+	sampled    time.Time // zero unless the payload has a timestamp
+	historical bool      // see sparkplug.Metric
 }
 
 // isSparkplug reports whether the sink decodes a message as Sparkplug B. One that only passes payloads on does not.
@@ -38,9 +40,18 @@ func (s *sink) isSparkplug(m *forward.Message) bool {
 	return ok && (m.ContentType == momentsType || !json.Valid(m.Payload))
 }
 
-func isDeath(name string) bool {
-	t, _ := sparkplug.ParseTopic(name)
-	return t.IsDeath()
+// endsSeries reports whether a message says that its topic has no values any more: it is empty, or it is the death of
+// a Sparkplug node or device that no newer birth has overtaken.
+func (s *sink) endsSeries(m *forward.Message) bool {
+	if len(m.Payload) == 0 {
+		return true
+	}
+	t, _ := sparkplug.ParseTopic(m.Topic)
+	if !t.IsDeath() || !s.isSparkplug(m) {
+		return false
+	}
+	parts, _ := s.parts(m) // a death counts even if its payload is invalid
+	return len(parts) == 0 || !parts[0].historical
 }
 
 // seriesTopic returns the topic that tells series apart. The birth and the data of a metric are one series.
@@ -81,7 +92,7 @@ func (s *sink) resolveAliases(m *forward.Message) {
 // parts returns a message as it is, or the moments of a Sparkplug message with their metrics as JSON.
 func (s *sink) parts(m *forward.Message) (all []part, err error) {
 	if !s.isSparkplug(m) {
-		return []part{{m, m.Time}}, nil
+		return []part{{Message: m}}, nil
 	}
 	var moments []sampled
 	if m.ContentType == momentsType {
@@ -93,10 +104,10 @@ func (s *sink) parts(m *forward.Message) (all []part, err error) {
 		return nil, forward.Rejection(err)
 	}
 	for _, x := range moments {
-		p := part{new(*m), m.Time}
+		p := part{Message: new(*m), historical: x.Historical}
 		p.Payload, p.ContentType = x.Metrics, ""
 		if at := time.UnixMilli(x.Millis); x.Millis > 0 && at.Year() <= 2261 {
-			p.at = at
+			p.sampled = at
 		}
 		all = append(all, p)
 	}
@@ -120,7 +131,7 @@ func (b *births) decode(table *sparkplug.Table, m *forward.Message) (all []sampl
 				"`myelin ctl forward retry` reads the message with the latest birth that the sink has seen")
 	}
 	for _, x := range decoded.Moments() {
-		all = append(all, sampled{max(x.Time.UnixMilli(), 0), x.JSON()})
+		all = append(all, sampled{max(x.Time.UnixMilli(), 0), x.JSON(), x.Metrics[0].Historical})
 	}
 	return all, nil
 }

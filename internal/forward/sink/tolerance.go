@@ -23,6 +23,7 @@ const (
 	encodableFunction = "(encodable)"
 	numberFunction    = "(number)"
 	completeFunction  = "(complete)"
+	sortedFunction    = "(sorted)"
 )
 
 // tolerance rewrites the operations that would fail for null.
@@ -72,6 +73,12 @@ func (t *tolerance) builtin(node *ast.Node, n *ast.BuiltinNode) {
 	switch n.Name {
 	case "toJSON":
 		call(subject, encodableFunction, *subject)
+		return
+	case "keys", "values", "toPairs":
+		wanted := &ast.StringNode{Value: n.Name}
+		n.Name = "toPairs"
+		t.passNull(node, subject)
+		call(node, sortedFunction, wanted, *node)
 		return
 	case "fromJSON":
 		call(subject, decodableFunction, *subject)
@@ -151,12 +158,35 @@ func decodable(a ...any) (any, error) {
 	return a[0], err
 }
 
-// encodable returns its argument, and fails if JSON cannot hold it.
+// encodable returns its argument with the types of JSON, and fails if JSON cannot hold it.
 func encodable(a ...any) (any, error) {
-	if hasBinary(a[0]) {
+	v := withJSONTypes(a[0])
+	if hasBinary(v) {
 		return nil, errBinary
 	}
-	return a[0], nil
+	return v, nil
+}
+
+// sortedByKey sorts the result of toPairs, a[1], and returns what the function with the name a[0] would return. The
+// library's order is random, but a second attempt to write a message must give the same elements in the same order.
+func sortedByKey(a ...any) (any, error) {
+	pairs, ok := a[1].([][2]any)
+	if !ok {
+		return nil, nil
+	}
+	slices.SortFunc(pairs, func(x, y [2]any) int { return strings.Compare(keyText(x[0]), keyText(y[0])) })
+	list := make([]any, len(pairs))
+	for i, pair := range pairs {
+		switch a[0] {
+		case "keys":
+			list[i] = pair[0]
+		case "values":
+			list[i] = pair[1]
+		default:
+			list[i] = pairs[i][:]
+		}
+	}
+	return list, nil
 }
 
 // toNumber is asNumber for an expression.
@@ -203,7 +233,7 @@ func member(a ...any) (any, error) {
 	return nil, nil
 }
 
-// isList reports whether a value is a list. The pairs of toPairs are arrays.
+// isList reports whether a value is a list.
 func isList(v reflect.Value) bool { return v.Kind() == reflect.Slice || v.Kind() == reflect.Array }
 
 // operate applies the operator a[0]. A calculation with null gives null. A comparison is false for null, and between a

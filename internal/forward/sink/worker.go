@@ -25,7 +25,6 @@ type worker struct {
 
 // work is forward.Spec.Work.
 func (s *sink) work(ctx context.Context, q *forward.Queue, place secret.Place) error {
-	s.discard = q.Discarded
 	s.births.begin(ctx, q)
 	if s.begin != nil {
 		end := s.begin(q)
@@ -34,7 +33,8 @@ func (s *sink) work(ctx context.Context, q *forward.Queue, place secret.Place) e
 	w := &worker{sink: s, place: place}
 	defer w.release()
 	o := s.batch
-	o.Wants, o.LookAhead = s.wants, true
+	o.LookAhead = true
+	o.Wants = func(m *forward.Message) bool { return s.wants(q, m) }
 	o.Yields = func(m *forward.Message) bool {
 		all, err := s.records(m)
 		return !s.excepts(m) && err == nil && slices.ContainsFunc(all, s.hasValue)
@@ -59,6 +59,10 @@ func (w *worker) write(ctx context.Context, q *forward.Queue, all []*record) err
 	err := w.writer.write(ctx, q, all)
 	if err != nil {
 		return err
+	}
+	// Only the destination publish learns in its write whether a record gives anything, so it reports by itself.
+	if w.Kind != "publish" && slices.ContainsFunc(all, w.hasValue) {
+		q.WroteValue()
 	}
 	for _, r := range all {
 		if r.unsetClock {

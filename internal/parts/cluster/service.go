@@ -168,6 +168,9 @@ func (s *Service) newMesh(data *cluster.Data) (*mesh.Mesh, error) {
 	o.Dir, o.Aside, o.Damage, o.Logger = data.LogDir(), data.AsideDir(), data.LogDamage(), s.Log
 	o.Rescue = fmt.Sprintf("bring its data into the other cluster: stop this node, run `myelin store backup NEW --data %s`, "+
 		"and start it with `--data NEW` and the other cluster's --join", s.Started.Data)
+	o.Admit = func(ctx context.Context, m *mesh.Mesh, peers []string) error {
+		return data.AskToJoin(ctx, network{m}, peers, s.Log)
+	}
 	return mesh.New(o)
 }
 

@@ -167,7 +167,7 @@ func ownDeviceReport(ctx context.Context, s *api.Server, question url.Values) de
 	if isAdmin(ctx) && user != "" {
 		x.Denied = slices.DeleteFunc(s.Denied(ctx, user), func(d api.Denied) bool { return client != "" && d.ClientID != client })
 	}
-	x.Refusals = slices.DeleteFunc(s.Ends(client), func(e api.End) bool { return !e.Refused || client == "" && e.User != user })
+	x.Refusals = slices.DeleteFunc(s.Ends(ctx, client), func(e api.End) bool { return !e.Refused || client == "" && e.User != user })
 	return x
 }
 

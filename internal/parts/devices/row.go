@@ -17,7 +17,7 @@ type DeviceRow struct {
 
 	Since     time.Time      `json:"since,omitzero" doc:"When that state began. For heard and silent: its last message."`
 	LastSeen  time.Time      `json:"last_seen,omitzero" wide:"1" doc:"When it was last connected or heard. Absent while it is online."`
-	Attention string         `json:"attention,omitempty" doc:"Why it needs attention: alert (a probe misses it), judge.Refused, judge.Lost, judge.Unstable or judge.Denied."`
+	Attention string         `json:"attention,omitempty" doc:"Why it needs attention: alert (a probe misses it), refused, lost, unstable or denied."`
 	Problem   *DeviceProblem `json:"problem,omitempty" show:"json"`
 	Cause     string         `json:"cause,omitempty" doc:"Why it went offline, as in a presence message."`
 
@@ -73,7 +73,8 @@ func (r *roster) row(e *entry, admin bool) DeviceRow {
 		x.LastSeen = timeOf(e.lastSeen)
 	}
 	if e.rare != nil {
-		x.Problem, x.Topic = e.rare.problem, e.rare.topic
+		x.Problem = e.rare.problem.shownTo(admin)
+		x.Topic = e.rare.topic
 	}
 	if e.parent != 0 {
 		x.Parent, x.ParentName = r.all[e.parent-1].id(), r.all[e.parent-1].name

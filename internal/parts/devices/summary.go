@@ -115,7 +115,11 @@ func (r *roster) summarize(admin bool) (s summary) {
 		s.Outage = r.compare(outage, devices, admin)
 		s.Outage.cutOff = !slices.ContainsFunc(outage, func(i int32) bool { return r.all[i].leftInOrder() })
 	}
-	s.Causes, s.Strangers = r.causes(troubled, outage, devices, admin), strangersOf(r.strangers, r.at)
+	s.Causes = r.causes(troubled, outage, devices, admin)
+	s.Strangers = strangersOf(r.strangers, r.at)
+	for i := range s.Strangers {
+		s.Strangers[i].Problem = *s.Strangers[i].Problem.shownTo(admin)
+	}
 	return s
 }
 

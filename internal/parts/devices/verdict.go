@@ -19,6 +19,18 @@ type DeviceProblem struct {
 	Last    time.Time `json:"last,omitzero"`
 	Reason  string    `json:"reason,omitempty" doc:"The name of the MQTT 5 reason code, or why messages were dropped."`
 	Topic   string    `json:"topic,omitempty" doc:"Of the denied will, or of the last message."`
+
+	isDenied bool // the access rules have denied Topic
+}
+
+// shownTo leaves out a denied topic, unless the caller is an administrator. p may be nil.
+func (p *DeviceProblem) shownTo(admin bool) *DeviceProblem {
+	if p == nil || admin || !p.isDenied {
+		return p
+	}
+	shown := *p
+	shown.Topic = ""
+	return &shown
 }
 
 // facts returns what the steps of join have collected.
@@ -67,7 +79,7 @@ func problemOf(f *judge.Finding) *DeviceProblem {
 	words := f.Words()
 	p := &DeviceProblem{
 		Text: capitalize(words.Seen), Usually: words.Usually, Count: f.Count, AtLeast: f.AtLeast, Since: f.Since, Last: f.Last,
-		Reason: f.Reason(), Topic: f.Cause.Topic,
+		Reason: f.Reason(), Topic: f.Cause.Topic, isDenied: f.IsDenial() || f.Cause.Topic != "",
 	}
 	if f.IsAboutMessages() {
 		p.Topic = f.Topic

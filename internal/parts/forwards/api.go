@@ -116,6 +116,8 @@ func describeForward(s *forward.Status) Forward {
 		f.Problem, f.Hint = s.Warning.What, s.Warning.Hint
 	case s.Rejected > 0:
 		f.Hint = "`myelin ctl forward rejected " + s.Name + "` says why messages were rejected"
+	default:
+		f.Hint = s.Remark
 	}
 	return f
 }

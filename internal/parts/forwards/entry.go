@@ -40,18 +40,19 @@ type Settings struct {
 	Database    string   `json:"database,omitempty" wide:"1" doc:"Database, for InfluxDB 1 and VictoriaMetrics."`
 	Measurement string   `json:"measurement,omitempty" wide:"1" doc:"For influxdb. Empty: mqtt."`
 	Table       string   `json:"table,omitempty" wide:"1" doc:"For postgres. Empty: mqtt_messages."`
-	Columns     []string `json:"columns,omitempty" wide:"1" doc:"For postgres: NAME=EXPRESSION for a column."`
+	Columns     []string `json:"columns,omitempty" wide:"1" log:"hidden" doc:"For postgres: NAME=EXPRESSION for a column."`
 	UpdateBy    []string `json:"update_by,omitempty" wide:"1" doc:"For postgres: a column of the key by which a message replaces a row."`
-	Fields      []string `json:"fields,omitempty" wide:"1" doc:"For http: NAME=EXPRESSION for a field of the object that it posts."`
+	Fields      []string `json:"fields,omitempty" wide:"1" log:"hidden" doc:"For http: NAME=EXPRESSION for a field of the object that it posts."`
 	Batch       bool     `json:"batch,omitempty" wide:"1" doc:"For http: post arrays of messages."`
 	NewTopic    string   `json:"new_topic,omitempty" wide:"1" doc:"For publish: the topic of the copies, with placeholders such as {room}."`
 
-	Where   string   `json:"where,omitempty" wide:"1" doc:"For sinks: a condition that a message must fulfil."`
-	Time    string   `json:"time,omitempty" wide:"1" doc:"For sinks: an expression for the time of a message."`
-	Each    string   `json:"each,omitempty" wide:"1" doc:"For sinks: an expression for a list, whose elements are sent one by one."`
-	Content string   `json:"content,omitempty" wide:"1" doc:"For sinks: an expression for what is sent in place of the payload."`
-	Tags    []string `json:"tags,omitempty" wide:"1" doc:"For influxdb and prometheus: NAME=EXPRESSION for a tag."`
-	Texts   []string `json:"texts,omitempty" wide:"1" doc:"For influxdb: NAME=EXPRESSION for a text field."`
+	Where    string   `json:"where,omitempty" wide:"1" log:"hidden" doc:"For sinks: a condition that a message must fulfil."`
+	Time     string   `json:"time,omitempty" wide:"1" doc:"For sinks: an expression for the time of a message."`
+	TimeZone string   `json:"time_zone,omitempty" wide:"1" doc:"For sinks: the zone of times that state none, such as Europe/Berlin."`
+	Each     string   `json:"each,omitempty" wide:"1" doc:"For sinks: an expression for a list, whose elements are sent one by one."`
+	Content  string   `json:"content,omitempty" wide:"1" log:"hidden" doc:"For sinks: an expression for what is sent in place of the payload."`
+	Tags     []string `json:"tags,omitempty" wide:"1" log:"hidden" doc:"For influxdb and prometheus: NAME=EXPRESSION for a tag."`
+	Texts    []string `json:"texts,omitempty" wide:"1" log:"hidden" doc:"For influxdb: NAME=EXPRESSION for a text field."`
 
 	MaxAge     string          `json:"max_age,omitempty" wide:"1" doc:"Age from which a waiting message is dropped, such as 1h."`
 	MaxQueued  string          `json:"max_queued,omitempty" wide:"1" doc:"Size of the queue, such as 100MiB."`

@@ -31,7 +31,7 @@ type compiled struct {
 func keysOf(e *Entry) map[string]string {
 	const (
 		all     = "name=name kind except=except max_age=max_age max_queued=max_queued "
-		sinks   = "topics=topics where=where time=time each=each content=data "
+		sinks   = "topics=topics where=where time=time time_zone=time_zone each=each content=data "
 		withTLS = "ca cert key server_name insecure "
 	)
 	own := map[string]string{

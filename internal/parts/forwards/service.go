@@ -13,6 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/base/budget"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
 	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/internal/forward/sink"
 	"github.com/myelin-mqtt/myelin/internal/server/accounts"
@@ -39,7 +40,7 @@ type Service struct {
 }
 
 // idFile is the file with the identity of a single broker, in the data directory.
-const idFile = "broker-id"
+const idFile = disk.IDFile
 
 func newService(h *part.Host) part.Service {
 	s := &Service{Host: h, shelved: make(chan struct{}, 1)}

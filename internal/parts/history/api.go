@@ -174,14 +174,14 @@ type exportMessagesIn struct {
 	Format string `query:"format" def:"csv" enum:"csv,jsonl" doc:"A table, or one object per line with the properties, too."`
 }
 
-func (a *API) exportMessages(ctx context.Context, _ *api.Server, in *exportMessagesIn) (api.Stream, error) {
+func (a *API) exportMessages(ctx context.Context, s *api.Server, in *exportMessagesIn) (api.Stream, error) {
 	h, q, err := in.open(a)
 	if err != nil {
 		return api.Stream{}, err
 	}
 	var columns *table
 	if in.Format == "csv" {
-		columns, err = survey(ctx, h, q)
+		columns, err = survey(ctx, s.Broker(), h, q)
 		if err != nil {
 			return api.Stream{}, err
 		}
@@ -190,14 +190,15 @@ func (a *API) exportMessages(ctx context.Context, _ *api.Server, in *exportMessa
 		w := bufio.NewWriterSize(to, 32<<10)
 		lines, rows := json.NewEncoder(phrase.Escaping(w)), csv.NewWriter(w)
 		lines.SetEscapeHTML(false)
-		if !asJSON {
-			failed = rows.Write(columns.header())
-		}
-		err := h.Read(ctx, q, func(r *recorder.Record) bool {
-			if asJSON {
+		if asJSON {
+			err := h.Read(ctx, q, func(r *recorder.Record) bool {
 				failed = lines.Encode(recordedOf(r))
 				return failed == nil
-			}
+			})
+			return cmp.Or(failed, err, w.Flush())
+		}
+		failed = rows.Write(columns.header())
+		err := columns.read(ctx, h, q, func(r *recorder.Record) bool {
 			for row := range columns.rows(r) {
 				failed = rows.Write(row)
 				if failed != nil {

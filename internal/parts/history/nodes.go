@@ -69,7 +69,7 @@ func (s *service) routeForNodes(server *api.Server) {
 }
 
 // describe tells the cluster whether this node can be spared.
-func (s *service) describe() cluster.History {
+func (s *service) describe(withPeriods bool) cluster.History {
 	h := s.active()
 	lacks := ""
 	if h != nil {
@@ -78,5 +78,9 @@ func (s *service) describe() cluster.History {
 	if lacks == "" || !h.ExpectsCopy() {
 		s.others.started.Store(true)
 	}
-	return cluster.History{Off: h == nil, Whole: h != nil && lacks == "", Lacks: lacks, Awaited: !s.others.started.Load()}
+	report := cluster.History{Off: h == nil, Whole: h != nil && lacks == "", Lacks: lacks, Awaited: !s.others.started.Load()}
+	if h != nil && withPeriods {
+		report.Gaps, report.Covers = h.Periods()
+	}
+	return report
 }

@@ -5,11 +5,13 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"iter"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
 	"unicode"
 
+	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	"github.com/myelin-mqtt/myelin/internal/base/sparkplug"
@@ -26,18 +28,26 @@ const (
 type table struct {
 	titles []string       // of the values, in the order in which they first appear
 	places map[string]int // in titles
-	births *sparkplug.Table
+
+	births      *sparkplug.Table
+	birthTopics map[string]bool // see neededBirths
+	broker      *broker.Broker
 }
 
 // survey reads the first messages of an export to find its columns.
-func survey(ctx context.Context, h *recorder.Store, q recorder.Query) (*table, error) {
-	t, read := newTable(), 0
-	err := h.Read(ctx, q, func(r *recorder.Record) bool {
+func survey(ctx context.Context, b *broker.Broker, h *recorder.Store, q recorder.Query) (t *table, err error) {
+	t = newTable()
+	t.broker = b
+	t.birthTopics, err = neededBirths(ctx, h, q)
+	if err != nil {
+		return nil, err
+	}
+	read := 0
+	err = t.read(ctx, h, q, func(r *recorder.Record) bool {
 		t.addColumns(r)
 		read++
 		return read < maxSurveyed && len(t.titles) < maxColumns
 	})
-	t.births = new(sparkplug.Table) // a later birth must not name earlier data
 	return t, err
 }
 
@@ -63,30 +73,16 @@ type sample struct {
 	at      time.Time // zero: that of the message
 }
 
-// samples returns one sample, or one for each timestamp of a Sparkplug message that has a metric several times.
+// samples returns one sample, or one for each timestamp of a Sparkplug message.
 func (t *table) samples(r *recorder.Record) (all []sample) {
 	m, err := t.births.Decode(r.Topic, r.Payload)
 	if err != nil || len(m.Metrics) == 0 {
 		return []sample{{payload: r.Payload}}
 	}
-	if !repeatsAMetric(m) {
-		return []sample{{payload: m.JSON()}}
-	}
 	for _, x := range m.Moments() {
 		all = append(all, sample{x.JSON(), x.Time})
 	}
 	return all
-}
-
-func repeatsAMetric(m sparkplug.Message) bool {
-	seen := map[string]bool{}
-	for _, x := range m.Metrics {
-		if seen[x.Name] && x.Skipped == "" {
-			return true
-		}
-		seen[x.Name] = true
-	}
-	return false
 }
 
 // values yields the numbers in a payload with the titles of their columns.
@@ -109,7 +105,7 @@ func titleOf(f reading.Field) string {
 	if f.Depth == 0 {
 		return "value"
 	}
-	return "value." + phrase.Printable(f.Path)
+	return phrase.Cell("value." + phrase.Printable(f.Path))
 }
 
 func (t *table) header() []string {
@@ -126,7 +122,7 @@ func (t *table) rows(r *recorder.Record) iter.Seq[[]string] {
 		shown := *r
 		for _, s := range t.samples(r) {
 			row := messageCells(&shown)
-			if !s.at.IsZero() {
+			if !s.at.IsZero() && !reading.IsClockUnset(s.at) {
 				row[0] = s.at.In(r.Time().Location()).Format(recorder.TimeLayout)
 			}
 			if !yield(append(row, t.valueCells(s.payload)...)) {
@@ -148,19 +144,31 @@ func (t *table) valueCells(payload []byte) []string {
 	return cells
 }
 
-// messageCells returns the cells of a message. A payload that could control a terminal is in base64.
+// signedNumber matches a number with a sign that fills a part of a text, such as the last part of 21.5;-3.
+var signedNumber = regexp.MustCompile(`[-+][\d.,]+([;\t\n]|$)`)
+
+// payloadCells returns a payload as a text, or else in base64: if it could control a terminal, or if a spreadsheet
+// that splits at other signs than commas would find a formula in it.
+func payloadCells(payload []byte) (text, encoded string) {
+	text = string(payload)
+	isUnsafe := func(c rune) bool {
+		isControl := c != '\n' && c != '\t' && unicode.In(c, unicode.Cc, unicode.Bidi_Control)
+		return isControl || c == unicode.ReplacementChar
+	}
+	hasFormula := phrase.HasInnerFormula(text) && phrase.HasInnerFormula(signedNumber.ReplaceAllString(text, "0$1"))
+	switch {
+	case hasFormula, strings.ContainsFunc(text, isUnsafe):
+		return "", base64.StdEncoding.EncodeToString(payload)
+	case strings.HasPrefix(text, "-") && json.Valid(payload):
+		return text, ""
+	case strings.HasPrefix(text, "'"), phrase.BeginsLikeFormula(text): // a reader can remove the first ' from each payload
+		return "'" + text, ""
+	}
+	return text, ""
+}
+
 func messageCells(r *recorder.Record) []string {
-	text, encoded := string(r.Payload), ""
-	if strings.ContainsFunc(text, func(c rune) bool {
-		return c == unicode.ReplacementChar || c != '\n' && c != '\t' && unicode.In(c, unicode.Cc, unicode.Bidi_Control)
-	}) {
-		text, encoded = "", base64.StdEncoding.EncodeToString(r.Payload)
-	}
-	if isNumber := strings.HasPrefix(text, "-") && json.Valid(r.Payload); strings.HasPrefix(text, "'") {
-		text = "'" + text // so that a reader can remove the first one from each payload
-	} else if !isNumber {
-		text = phrase.Cell(text)
-	}
+	text, encoded := payloadCells(r.Payload)
 	return []string{
 		r.Time().Format(recorder.TimeLayout), phrase.Cell(phrase.Printable(r.Topic)), phrase.Cell(phrase.Printable(r.Client)),
 		strconv.Itoa(int(r.QoS)), strconv.FormatBool(r.Retain), text, phrase.Cell(encoded),

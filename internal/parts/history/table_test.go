@@ -43,16 +43,16 @@ func TestAColumnForEachValue(t *testing.T) {
 
 func TestARowForEachSampleOfSparkplug(t *testing.T) {
 	metric := func(name, millis, value string) string {
-		return "\x12\x09\x0a\x01" + name + "\x18" + millis + "\x20\x05\x50" + value
+		return "\x12\x0e\x0a\x01" + name + "\x18" + millis + "\xd0\x95\xff\xbc\x31\x20\x05\x50" + value
 	}
 	r, columns := new(recorder.Record), newTable()
-	r.Topic, r.Payload = "spBv1.0/g/NDATA/n", []byte(metric("t", "\x09", "\x02")+metric("t", "\x07", "\x01")+metric("u", "\x09", "\x03"))
+	r.Topic, r.Payload = "spBv1.0/g/NDATA/n", []byte(metric("t", "\x89", "\x02")+metric("t", "\x87", "\x01")+metric("u", "\x89", "\x03"))
 	columns.addColumns(r)
 	var got []string
 	for row := range columns.rows(r) {
 		got = append(got, fmt.Sprint(row[0], " ", row[6] != "", " ", row[7:]))
 	}
-	if want := "1970-01-01T00:00:00.007Z true [1 ], 1970-01-01T00:00:00.009Z false [2 3]"; strings.Join(got, ", ") != want {
+	if want := "2023-11-14T22:13:20.007Z true [1 ], 2023-11-14T22:13:20.009Z false [2 3]"; strings.Join(got, ", ") != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
@@ -76,6 +76,18 @@ func TestFileName(t *testing.T) {
 	} {
 		if got := attachment(filter, "csv"); got != "attachment; filename"+want {
 			t.Errorf("%q: got %s", filter, got)
+		}
+	}
+}
+
+func TestNoFormulaAfterASemicolon(t *testing.T) {
+	for payload, want := range map[string]string{"21.5;-3.2;+1": "21.5;-3.2;+1,", "a;=1": ",YTs9MQ==", "a;-1+b": ",YTstMSti"} {
+		r := new(recorder.Record)
+		r.Topic = "a;=1;b"
+		r.Payload = []byte(payload)
+		cells := messageCells(r)
+		if got := strings.Join(cells[5:], ","); got != want || cells[1] != "a;'=1;b" {
+			t.Errorf("%q: got %q, want a guarded topic and the payload %q", payload, cells, want)
 		}
 	}
 }

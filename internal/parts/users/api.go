@@ -54,7 +54,7 @@ func (a *API) operations() []api.Operation {
 		editorOp(a, "user-kinds", get, "/access/kinds", "List the kinds of devices that have ready settings and rules.", kinds),
 		editorOp(a, "role-list", get, "/access/roles", "List the stored roles with their rules.", roles),
 		editorOp(a, "role-set", post, "/access/roles/{role}",
-			"Add a role, or replace its rules. The answer lists the subscriptions of connected clients that end.", setRole),
+			"Add a role, or replace its rules. The answer lists the subscriptions that end.", setRole),
 		editorOp(a, "role-remove", del, "/access/roles/{role}", "Remove a role that no user has.", removeRole),
 		editorOp(a, "token-list", get, "/access/tokens", "List the tokens of the API.", listTokens),
 		editorOp(a, "token-add", post, "/access/tokens", "Create a token of the API, and show it once.", addToken),

@@ -37,6 +37,8 @@ type Import struct {
 	Changed   int            `json:"changed"`
 	Unchanged int            `json:"unchanged"`
 	Removed   int            `json:"removed"`
+	Ending    int            `json:"ending,omitempty" doc:"After a dry run: the subscriptions that would end, also those of absent clients."`
+	Waiting   int            `json:"waiting,omitempty" doc:"After a dry run: the messages in the queues of their sessions."`
 	Passwords []UserPassword `json:"passwords" doc:"Generated for the new users that had none in the file. They cannot be shown again."`
 	Reopened  []string       `json:"reopened,omitempty" doc:"Users that were removed or disabled and can connect again, or get another password or method. An old file undoes a revocation."`
 	LeftOut   []string       `json:"left_out,omitempty" doc:"Users of the file that were removed, and stay so. Add one again to import it."`
@@ -58,6 +60,11 @@ func importUsers(ctx context.Context, e editor, in *importIn) (Import, error) {
 		Stored: !in.DryRun, Added: r.Added, Changed: r.Changed, Unchanged: r.Unchanged, Removed: r.Removed,
 		Passwords: make([]UserPassword, len(r.Passwords)), Reopened: r.Reopened, LeftOut: r.LeftOut, Warnings: r.Warnings,
 		batch: r.Batch, by: e,
+	}
+	if in.DryRun && err == nil {
+		lost := lossesOf(e.server.Broker(), r.After)
+		answer.Ending = lost.subscriptions
+		answer.Waiting = lost.waiting
 	}
 	for i, p := range r.Passwords {
 		answer.Passwords[i] = UserPassword{p[0], p[1]}

@@ -2,10 +2,7 @@ package users
 
 import (
 	"context"
-	"slices"
 
-	"github.com/myelin-mqtt/myelin/broker"
-	"github.com/myelin-mqtt/myelin/internal/access/acl"
 	"github.com/myelin-mqtt/myelin/internal/server/accounts"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
@@ -49,7 +46,8 @@ type setRoleIn struct {
 type RoleChange struct {
 	Role     string              `json:"role"`
 	Stored   bool                `json:"stored" doc:"False after a dry run."`
-	Ending   int                 `json:"ending" doc:"The number of subscriptions of this node's connected clients that end."`
+	Ending   int                 `json:"ending" doc:"The number of subscriptions that end, also those of absent clients."`
+	Waiting  int                 `json:"waiting" doc:"The messages in the queues of their sessions. Those of a subscription that ends are not delivered."`
 	Some     []EndedSubscription `json:"subscriptions" doc:"The first 100 of them."`
 	Warnings []string            `json:"warnings,omitempty" doc:"Denials that probably match nothing."`
 }
@@ -68,27 +66,10 @@ func setRole(ctx context.Context, e editor, in *setRoleIn) (RoleChange, error) {
 		return c, err
 	}
 	c.Warnings = accounts.Warnings(after.LintRole(in.Role))
-	b := e.server.Broker()
-	b.Subscriptions(0, "", func(x broker.SubscriptionInfo) bool {
-		who, connected := b.ConnectedClient(x.ClientID)
-		if u := e.Table().User(who.Username); !connected || u == nil || !slices.Contains(u.Roles, in.Role) {
-			return true
-		}
-		q := acl.Query{
-			User: who.Username, Client: who.ID, Topic: x.Filter,
-			Address: who.Address, Listener: who.Listener, TLS: acl.Encrypted(who.Listener),
-		}
-		if q.CheckTopic() != nil {
-			return true
-		}
-		if d, _ := after.Explain(&q, who.Grant); !d.Allow {
-			c.Ending++
-			if len(c.Some) < 100 {
-				c.Some = append(c.Some, EndedSubscription{x.ClientID, who.Username, x.Filter})
-			}
-		}
-		return true
-	})
+	lost := lossesOf(e.server.Broker(), after)
+	c.Ending = lost.subscriptions
+	c.Waiting = lost.waiting
+	c.Some = append(c.Some, lost.first...)
 	if !in.DryRun {
 		_, err = e.SetRole(ctx, e.by, in.Role, []byte(in.Rules), uint64(in.Version), false)
 	}

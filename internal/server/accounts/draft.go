@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"slices"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/access/auth"
@@ -87,7 +86,10 @@ func (d *draft) putUser(old, u *identity.User) {
 // putRemoval records that a user is removed. Its certificate or token outlives it, and would otherwise connect as a
 // name that the store does not know, with the roles of its listener or issuer.
 func (d *draft) putRemoval(u *identity.User) {
-	r := identity.Removal{Barred: names(slices.Concat([]string{auth.Certificate, auth.JWT, auth.Service}, u.Methods))}
+	r := identity.Removal{Barred: []string{auth.Certificate, auth.JWT, auth.Service}}
+	if !auth.IsOfFile(u) {
+		r.Barred = names(append(r.Barred, u.Methods...))
+	}
 	e := store.Edit{Key: identity.RemovalKey(u.Name), Value: r.Value()}
 	if earlier := d.s.o.Table.Removal(u.Name); earlier != nil {
 		e.Expect = earlier.Version

@@ -85,6 +85,7 @@ type Imported struct {
 	Reopened                           []string    // users that can connect in a way in which they could not
 	LeftOut                            []string    // users of the file that were removed, and stay so
 	Warnings                           []string    // about the roles, and about LeftOut
+	After                              Outlook     // only of a dry run
 }
 
 // importer is one attempt of an import.
@@ -126,7 +127,9 @@ func (s *Service) Import(ctx context.Context, by Actor, text []byte, prune, dry 
 		}
 		result = m.Imported
 		if dry {
-			result.Passwords, result.Batch = nil, ""
+			result.Passwords = nil
+			result.Batch = ""
+			result.After = d.outlook()
 		}
 		return nil
 	})
@@ -257,6 +260,8 @@ func (m *importer) setPassword(u *identity.User, x *item) (err error) {
 			_, u.Password, err = password(x.chosen)
 			u.OldPassword = ""
 		}
+	case u.Password == "" && slices.Contains(u.Methods, auth.PasswordFile) && m.s.o.InPasswordFile(u.Name) != "":
+		// The password stays in the file.
 	case u.Password == "" || m.s.o.Table.Unshown(identity.BatchOf(u.Password)) != 0:
 		m.generatePassword(u)
 	}

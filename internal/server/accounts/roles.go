@@ -42,14 +42,14 @@ func (d *draft) saveRole(name string, rules []acl.Rule) error {
 
 // SetRole adds a role, or replaces its rules, which are a list in YAML or JSON. version is the one that the caller has
 // seen, or 0. The result decides as the broker does afterwards; with dry nothing is stored.
-func (s *Service) SetRole(ctx context.Context, by Actor, name string, text []byte, version uint64, dry bool) (*acl.Authorizer, error) {
+func (s *Service) SetRole(ctx context.Context, by Actor, name string, text []byte, version uint64, dry bool) (Outlook, error) {
 	rules, err := acl.ParseRole("rules", text)
 	if err != nil {
-		return nil, invalid(err)
+		return Outlook{}, invalid(err)
 	}
-	var after *acl.Authorizer
+	var after Outlook
 	err = s.change(ctx, by, dry, func(d *draft) error {
-		after = s.o.Rules.With(d)
+		after = d.outlook()
 		return cmp.Or(expect("role", name, cmp.Or(d.Role(name), new(identity.Role)).Version, version), d.saveRole(name, rules))
 	})
 	return after, err

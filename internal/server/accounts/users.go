@@ -61,8 +61,9 @@ func (d *draft) saveUser(old, u *identity.User) error {
 	if err := cmp.Or(invalid(u.Check()), d.inScope(u.Name, u)); err != nil {
 		return err
 	}
-	if file := d.s.fileOfUser(u.Name); file != "" && old == nil {
-		return refuse(ErrConflict, "change it there, or remove it there first", "the user %q belongs to %s", u.Name, file)
+	if file := d.s.fileOfUser(u.Name); file != "" && old == nil && !auth.IsOfFile(u) {
+		return refuse(ErrConflict, "remove it there first; `myelin ctl user set` gives stored roles to a user of a password file",
+			"the user %q belongs to %s", u.Name, file)
 	}
 	for _, m := range u.Methods {
 		if m == auth.Identity || m == auth.Anonymous || !slices.Contains(auth.Names(), m) {
@@ -98,11 +99,17 @@ func (s *Service) fileOfUser(name string) string {
 	return cmp.Or(s.o.Rules.Policy().PlaceOfUser(name), s.o.InPasswordFile(name))
 }
 
-// existing returns a stored user. version is as for expect.
+// existing returns a stored user. For a user that only the password file has, it returns one that changes nothing
+// about its login. version is as for expect.
 func (d *draft) existing(name string, version uint64) (*identity.User, error) {
 	u := d.User(name)
 	if err := d.inScope(name, u); err != nil {
 		return nil, err
+	}
+	if u == nil && d.by.Scope == nil && d.s.o.InPasswordFile(name) != "" {
+		u = &identity.User{Name: name, Profile: new(identity.Profile)}
+		u.Methods = []string{auth.PasswordFile, auth.SCRAM}
+		u.Plain = true
 	}
 	if file := d.s.fileOfUser(name); u == nil && file != "" {
 		return nil, refuse(ErrConflict, "change it there", "the user %s belongs to %s", fault.Quote(name), file)
@@ -111,6 +118,14 @@ func (d *draft) existing(name string, version uint64) (*identity.User, error) {
 		return nil, refuse(ErrNotFound, "`myelin ctl users` lists them", "there is no user %s", fault.Quote(name))
 	}
 	return u, expect("user", name, u.Version, version)
+}
+
+// checkOwnPassword refuses a change that only the password file can make.
+func (d *draft) checkOwnPassword(u *identity.User) error {
+	if file := d.s.o.InPasswordFile(u.Name); file != "" && auth.IsOfFile(u) {
+		return refuse(ErrConflict, "change it there, with `myelin passwd`", "the user %s belongs to %s", fault.Quote(u.Name), file)
+	}
+	return nil
 }
 
 // password returns a generated password with its hash, or only the hash of one that was chosen.
@@ -166,6 +181,9 @@ func (s *Service) NewPassword(ctx context.Context, by Actor, name, chosen string
 		return "", err
 	}
 	return generated, s.changeUser(ctx, by, name, 0, func(d *draft, u *identity.User) error {
+		if err := d.checkOwnPassword(u); err != nil {
+			return err
+		}
 		u.Password, u.OldPassword = hash, cmp.Or(u.OldPassword, u.Password)
 		if revoke {
 			d.revokes, u.OldPassword = true, ""
@@ -195,6 +213,9 @@ func (s *Service) RemoveUser(ctx context.Context, by Actor, name string) error {
 	return s.change(ctx, by, false, func(d *draft) error {
 		old, err := d.existing(name, 0)
 		if err != nil {
+			return err
+		}
+		if err := d.checkOwnPassword(old); err != nil {
 			return err
 		}
 		d.revokes = true

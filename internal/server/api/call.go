@@ -61,7 +61,11 @@ func (c *Caller) Copy(ctx context.Context, o Operation, values map[string]any, t
 		return err
 	}
 	defer body.Close() //nolint:errcheck // it was only read
-	if _, err := io.Copy(to, body); err != nil {
+	_, err = io.Copy(to, body)
+	if errors.Is(err, io.ErrUnexpectedEOF) {
+		return fmt.Errorf("the answer is incomplete; the log of the broker says why: %w", err)
+	}
+	if err != nil {
 		return fmt.Errorf("copy the answer: %w", err)
 	}
 	return nil

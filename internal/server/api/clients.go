@@ -159,15 +159,21 @@ type End struct {
 }
 
 // Ends returns the last refused and broken connections of a client, or of all if id is empty, newest first.
-func (s *Server) Ends(id string) []End { return endsOf(s.o.Broker, id, math.MaxInt) }
+func (s *Server) Ends(ctx context.Context, id string) []End {
+	return endsOf(ctx, s.o.Broker, id, math.MaxInt)
+}
 
-func endsOf(b *broker.Broker, id string, most int) []End {
+func endsOf(ctx context.Context, b *broker.Broker, id string, most int) []End {
 	all := []End{}
 	for _, e := range hidden.Get(b).Endings(id).All {
 		if len(all) == most {
 			break
 		}
 		words := e.Cause.Words()
+		if e.Cause.Topic != "" && !seesDenials(ctx) {
+			e.Cause.Topic = ""
+			e.Text = words.Seen
+		}
 		all = append(all, End{
 			Diagnosis: Diagnosis{words.Seen, words.Usually, e.Cause.Topic},
 			At:        e.At,
@@ -183,13 +189,13 @@ func endsOf(b *broker.Broker, id string, most int) []End {
 	return all
 }
 
-func client(_ context.Context, s *Server, in *clientIn) (ClientDetail, error) {
+func client(ctx context.Context, s *Server, in *clientIn) (ClientDetail, error) {
 	i, ok := s.o.Broker.Session(in.ID)
 	d := ClientDetail{
 		Client:  clientOf(i, s.rates.look(s.o.Broker, time.Now())),
 		Limits:  []ClientLimit{},
-		Trouble: troubleOf(s.o.Broker, in.ID, TroublePeriod),
-		Ends:    endsOf(s.o.Broker, in.ID, 20),
+		Trouble: troubleOf(s.o.Broker, in.ID, TroublePeriod, seesDenials(ctx)),
+		Ends:    endsOf(ctx, s.o.Broker, in.ID, 20),
 	}
 	for _, l := range append(s.o.Broker.QueueLimits(), s.o.Broker.LimitsOf(in.ID)...) {
 		d.Limits = append(d.Limits, ClientLimit{l.Name, l.Limit})
@@ -214,8 +220,8 @@ type endsIn struct {
 	Limit  int    `query:"limit" def:"100" doc:"Maximum number."`
 }
 
-func ends(_ context.Context, s *Server, in *endsIn) (Page[End], error) {
-	return Page[End]{Items: endsOf(s.o.Broker, in.Client, in.Limit)}, nil
+func ends(ctx context.Context, s *Server, in *endsIn) (Page[End], error) {
+	return Page[End]{Items: endsOf(ctx, s.o.Broker, in.Client, in.Limit)}, nil
 }
 
 type disconnectIn struct {

@@ -112,7 +112,7 @@ func (s *Server) serveDownload(w http.ResponseWriter, r *http.Request) {
 			s.logAudit(ProblemOf(err), "who", who.Name, "address", who.Address, "operation", "download", "file", x.file())
 			return err
 		},
-	}.serve(ctx, w)
+	}.serve(ctx, w, s.o.Logger)
 }
 
 // recordDownload adds a download to the audit trail. If the store cannot take that, a backup is needed all the more.

@@ -170,11 +170,11 @@ func (s *Server) requireRole(need Role, h http.Handler) http.Handler {
 		}
 		if wrong != "" {
 			w.Header().Set("WWW-Authenticate", "Bearer")
-			Refuse(w, Problem{
-				Status: http.StatusUnauthorized,
-				Detail: wrong,
-				Hint:   "create one with `myelin ctl token add`, and send it as `Authorization: Bearer TOKEN`",
-			})
+			hint := "create one with `myelin ctl token add`, and send it as `Authorization: Bearer TOKEN`"
+			if isHealth(r.URL.Path) {
+				hint += "; for a load balancer, add `health` to the setting http.open"
+			}
+			Refuse(w, Problem{Status: http.StatusUnauthorized, Detail: wrong, Hint: hint})
 			return
 		}
 		ctx := context.WithValue(r.Context(), callerKey{}, who)

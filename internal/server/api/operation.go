@@ -74,7 +74,8 @@ type Param struct {
 	Secret    bool // a command reads it from a file
 	File      bool // it is the text of a file
 
-	index []int
+	index    []int
+	unlogged bool // the log must not have its value
 }
 
 // Op makes an operation of a function. In is a struct whose fields have the tags
@@ -83,6 +84,7 @@ type Param struct {
 //	doc                  what it does
 //	def, enum            its default, and the words it may be
 //	use                  required; arg: an argument of the command; argreq: both
+//	log                  hidden: the value may contain a secret, such as a token in an expression
 //
 // If In has a method Check, as Paging has, f is called only with parameters that pass it.
 func Op[In, Out any](
@@ -120,6 +122,7 @@ func Op[In, Out any](
 		if v := x.Tag.Get("enum"); v != "" {
 			p.Values = strings.Split(v, ",")
 		}
+		p.unlogged = x.Tag.Get("log") == "hidden"
 		use := x.Tag.Get("use")
 		p.Required = p.In == "path" || strings.HasSuffix(use, "req")
 		p.Arg = p.In == "path" || strings.HasPrefix(use, "arg")

@@ -140,7 +140,7 @@ func (s *Server) relay(node string, w http.ResponseWriter, r *http.Request, body
 	w.WriteHeader(head.Status)
 	if _, inMemory := w.(*captured); inMemory || whole != nil {
 		_, _ = w.Write(whole) // fails only if the client is gone
-	} else if _, err := io.Copy(streamWriter{r.Context(), w, kind == JSONLines}, answer); err != nil {
+	} else if _, err := io.Copy(&streamWriter{request: r.Context(), to: w, live: kind == JSONLines}, answer); err != nil {
 		return errIncomplete
 	}
 	return nil

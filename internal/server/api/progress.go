@@ -28,7 +28,7 @@ type linesKey struct{}
 
 // withLines returns the context for an operation, which showProgress uses.
 func withLines(w http.ResponseWriter, r *http.Request) (context.Context, *answerLines) {
-	l := &answerLines{out: streamWriter{r.Context(), w, true}}
+	l := &answerLines{out: streamWriter{request: r.Context(), to: w, live: true}}
 	if !strings.Contains(r.Header.Get("Accept"), JSONLines) {
 		return r.Context(), l
 	}

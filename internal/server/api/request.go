@@ -59,7 +59,7 @@ func (s *Server) serveOperation(o Operation) http.Handler {
 			return
 		}
 		if x, ok := out.(Stream); ok {
-			x.serve(ctx, w)
+			x.serve(ctx, w, s.o.Logger)
 			return
 		}
 		SendJSON(w, r, out)
@@ -124,7 +124,11 @@ func (s *Server) audit(r *http.Request, o Operation, in reflect.Value, p Problem
 		about = append(about, "via", node)
 	}
 	for _, x := range o.Params {
-		if v := in.FieldByIndex(x.index); !v.IsZero() && x.Name != "payload" && x.Name != "payload_base64" {
+		switch v := in.FieldByIndex(x.index); {
+		case v.IsZero(), x.Name == "payload", x.Name == "payload_base64":
+		case x.unlogged:
+			about = append(about, x.Name, "...")
+		default:
 			about = append(about, x.Name, fmt.Sprint(reflect.Indirect(v)))
 		}
 	}

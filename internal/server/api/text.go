@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/base64"
 	"io"
+	"log/slog"
 	"net/http"
 	"time"
 	"unicode/utf8"
@@ -20,14 +21,26 @@ type Stream struct {
 
 // serve sends the text. An error in the middle breaks the connection, so that the client notices that the text is
 // incomplete.
-func (x Stream) serve(ctx context.Context, w http.ResponseWriter) {
+func (x Stream) serve(ctx context.Context, w http.ResponseWriter, log *slog.Logger) {
 	w.Header().Set("Content-Type", x.Type)
 	for name, value := range x.Header {
 		w.Header().Set(name, value)
 	}
-	if x.Write(streamWriter{ctx, w, x.Live}) != nil {
-		panic(http.ErrAbortHandler)
+	out := &streamWriter{request: ctx, to: w, live: x.Live}
+	err := x.Write(out)
+	switch {
+	case err == nil:
+		return
+	case !out.begun:
+		for name := range x.Header {
+			w.Header().Del(name)
+		}
+		Refuse(w, ProblemOf(err))
+		return
+	case ctx.Err() == nil && !x.Live:
+		log.Warn("an answer of the API breaks off", "who", SenderOf(ctx).Name, "err", err)
 	}
+	panic(http.ErrAbortHandler)
 }
 
 // streamWriter gives each piece of an answer the time that other answers have as a whole. It sends nothing after the
@@ -36,9 +49,11 @@ type streamWriter struct {
 	request context.Context
 	to      http.ResponseWriter
 	live    bool // each piece is sent at once
+	begun   bool
 }
 
-func (p streamWriter) Write(b []byte) (int, error) {
+func (p *streamWriter) Write(b []byte) (int, error) {
+	p.begun = true
 	if err := checkCredential(p.request); err != nil {
 		return 0, err
 	}

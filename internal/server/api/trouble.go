@@ -80,16 +80,19 @@ const MaxListed = 1000
 // Shorten returns the beginning of a long text, cut between two characters.
 func Shorten(text string) string { return phrase.Cut(text, MaxListed) }
 
-func trouble(_ context.Context, s *Server, in *troubleIn) (Page[Trouble], error) {
-	all := troubleOf(s.o.Broker, "", in.Period)
+func trouble(ctx context.Context, s *Server, in *troubleIn) (Page[Trouble], error) {
+	all := troubleOf(s.o.Broker, "", in.Period, seesDenials(ctx))
 	return Page[Trouble]{Items: all[:min(len(all), max(0, in.Limit))]}, nil
 }
 
+// seesDenials reports whether the caller may see denied topics, which tell what the access rules are.
+func seesDenials(ctx context.Context) bool { return SenderOf(ctx).Role == Admin }
+
 // Trouble returns what needs attention about the clients of this node, the worst first.
-func (s *Server) Trouble() []Trouble { return troubleOf(s.o.Broker, "", TroublePeriod) }
+func (s *Server) Trouble() []Trouble { return troubleOf(s.o.Broker, "", TroublePeriod, true) }
 
 // troubleOf returns the trouble of a client, or of all if id is empty, the worst first.
-func troubleOf(b *broker.Broker, id string, period time.Duration) []Trouble {
+func troubleOf(b *broker.Broker, id string, period time.Duration, withDenials bool) []Trouble {
 	from := time.Now().Add(-period)
 	findings := append(LossesOf(b, id, from), hidden.Get(b).JudgeConnections(hidden.Get(b).Endings(id), from)...)
 	if id == "" {
@@ -105,7 +108,12 @@ func troubleOf(b *broker.Broker, id string, period time.Duration) []Trouble {
 	slices.SortStableFunc(findings, func(a, b judge.Finding) int { return cmp.Or(rank(a)-rank(b), b.Last.Compare(a.Last)) })
 	all := []Trouble{}
 	for _, f := range findings {
-		all = append(all, describeFinding(&f))
+		t := describeFinding(&f)
+		if !withDenials && (f.IsDenial() || t.Will != "") {
+			t.Text = ""
+			t.Will = ""
+		}
+		all = append(all, t)
 	}
 	return all
 }

@@ -22,6 +22,7 @@ func (n *Node) Backup(ctx context.Context, dir string) error {
 	if err := n.checkRoomForBackup(dir, keepFree); err != nil {
 		return fmt.Errorf("back up: %w", err)
 	}
+	n.markAsOwn(ctx)
 	err := disk.WriteBackup(ctx, dir, d.dir, keepFree, func(_ string, yield func(any) error) error {
 		return n.engine.Dump(ctx, yield)
 	})

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -106,7 +107,7 @@ func TestABackupStartsABrokerOrACluster(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			found = ""
 			restored := start(t)
-			if found != "user=ada@1" {
+			if !strings.HasPrefix(found, originPrefix+"log=") || !strings.HasSuffix(found, " user=ada@1") {
 				t.Errorf("the catalog has %q", found)
 			}
 			publisher := connect(t, restored, "p")

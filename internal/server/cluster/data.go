@@ -13,7 +13,6 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/base/atomicfile"
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
-	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
 	"github.com/myelin-mqtt/myelin/internal/core/store/replicated"
@@ -78,13 +77,9 @@ func (d *Data) checkRoom() error {
 }
 
 // handOver gives the cluster what a single broker has left in the directory, and marks that as outdated.
-func (d *Data) handOver(ctx context.Context, to *replicated.Engine, o Options) error {
-	if d.hasImport && to.WasMember() { // an old backup would bring back what the cluster has deleted since
-		return fault.New(d.dir+" has the data of a single broker or a backup, but the cluster has had a node of this name before",
-			"to replace that node, start it with an empty data directory; to add this data, take a new name and a fresh copy")
-	}
+func (d *Data) handOver(ctx context.Context, node string, to *replicated.Engine, o Options) error {
 	if d.hasImport {
-		if err := d.importTo(ctx, to, o); err != nil {
+		if err := d.importTo(ctx, node, to, o); err != nil {
 			return fmt.Errorf("bring the contents of %s into the cluster: %w", d.dir, err)
 		}
 	}
@@ -95,14 +90,18 @@ func (d *Data) handOver(ctx context.Context, to *replicated.Engine, o Options) e
 	return errors.Join(err, os.RemoveAll(d.importDir()), os.RemoveAll(d.importMark()))
 }
 
-func (d *Data) importTo(ctx context.Context, to *replicated.Engine, o Options) error {
+func (d *Data) importTo(ctx context.Context, node string, to *replicated.Engine, o Options) error {
 	time, log := clock.New(), o.Logger
 	from, err := disk.Open(disk.Options{Dir: d.importDir(), Durability: disk.Async, Clock: time, Logger: log})
 	if err != nil {
 		return err
 	}
 	had := from.Stats()
-	if err := d.importCatalog(ctx, from.Catalog(), to, o); err != nil {
+	request, err := d.describe(node, from, from.Catalog())
+	if err == nil {
+		err = d.importCatalog(ctx, &request, from.Catalog(), to, o)
+	}
+	if err != nil {
 		return errors.Join(err, from.Close(ctx))
 	}
 	skipped, err := to.Import(ctx, movingSessions{from, from.Catalog(), to.Catalog()}, time.Now()/1e9)
@@ -122,28 +121,31 @@ func (d *Data) importTo(ctx context.Context, to *replicated.Engine, o Options) e
 	return nil
 }
 
-func (d *Data) importCatalog(ctx context.Context, from store.Catalog, to *replicated.Engine, o Options) error {
-	both, err := compareCatalogs(from, to.Catalog())
+func (d *Data) importCatalog(ctx context.Context, r *joinRequest, from store.Catalog, to *replicated.Engine, o Options) error {
+	// After an interrupted import the cluster has a part of this data, which would then seem to be a copy.
+	if !exists(d.importMark()) || to.WasMember(r.Name) {
+		if err := r.check(to); err != nil {
+			return err
+		}
+	}
+	different, err := leftOut(from, to.Catalog())
 	if err != nil {
 		return err
 	}
-	// A new cluster has removed nothing, and an interrupted import has made the cluster related to this data.
-	if to.IsOpen() && !exists(d.importMark()) {
-		if err := both.checkRevival(); err != nil {
-			return err
-		}
+	if err := atomicfile.Replace(d.importMark(), func(*os.File) error { return nil }); err != nil {
+		return err
 	}
 	if o.BeforeImport != nil {
 		if err := o.BeforeImport(ctx, from, to.Catalog()); err != nil {
 			return err
 		}
 	}
-	if err := atomicfile.Replace(d.importMark(), func(*os.File) error { return nil }); err != nil {
+	if different.count > 0 {
+		o.Logger.Warn("some stored users, roles or other records were left out, because the cluster has others with these names",
+			"records", different.count, "first", different.first)
+	}
+	if err := to.ImportCatalog(ctx, movingCatalog{from}); err != nil {
 		return err
 	}
-	if both.different.count > 0 {
-		o.Logger.Warn("some stored users, roles or other records were left out, because the cluster has others with these names",
-			"records", both.different.count, "first", both.different.first)
-	}
-	return to.ImportCatalog(ctx, movingCatalog{from})
+	return recordOrigins(ctx, to.Catalog(), r.Origins...)
 }

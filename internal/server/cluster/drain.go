@@ -59,7 +59,7 @@ func (n *Node) remaining(ctx context.Context, without string) (ready []Member, e
 		return nil, fmt.Errorf("without %s, the cluster would lack a majority of %d ready nodes: %s",
 			without, needed, cmp.Or(strings.Join(missing, ", "), "it has no further node"))
 	}
-	return ready, checkHistory(members, without)
+	return ready, cmp.Or(checkHistory(members, without), checkGaps(members, without))
 }
 
 // Resume makes a drained node take clients again.

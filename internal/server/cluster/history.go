@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
@@ -16,21 +17,38 @@ type History struct {
 	Lacks string // otherwise why
 	// Awaited says that the node is not ready before it has its copy. So a rolling replacement waits for that.
 	Awaited bool
+	// Gaps are the periods of which the node lacks messages, and Covers are those of which it has all.
+	Gaps, Covers []Period `json:",omitempty"`
+}
+
+// Period has its first and its last Unix millisecond.
+type Period = [2]int64
+
+// intersect returns the times that are in both lists.
+func intersect(a, b []Period) (both []Period) {
+	for _, x := range a {
+		for _, y := range b {
+			if common := (Period{max(x[0], y[0]), min(x[1], y[1])}); common[0] <= common[1] {
+				both = append(both, common)
+			}
+		}
+	}
+	return both
 }
 
 // ReportHistory sets the function that describes the history of this node.
-func (n *Node) ReportHistory(describe func() History) { n.history.Store(&describe) }
+func (n *Node) ReportHistory(describe func(withPeriods bool) History) { n.history.Store(&describe) }
 
-func (n *Node) describeHistory() History {
+func (n *Node) describeHistory(withPeriods bool) History {
 	if describe := n.history.Load(); describe != nil {
-		return (*describe)()
+		return (*describe)(withPeriods)
 	}
 	return History{}
 }
 
 // awaitHistory returns an error while the node waits for its copy.
 func (n *Node) awaitHistory() error {
-	if h := n.describeHistory(); h.Awaited {
+	if h := n.describeHistory(false); h.Awaited {
 		return errors.New(h.Lacks)
 	}
 	return nil
@@ -48,6 +66,27 @@ func checkHistory(members []Member, without string) error {
 	}
 	return fmt.Errorf("%s is the last node that has the whole history of messages; %s says: %s",
 		without, members[waiting].Name, members[waiting].History.Lacks)
+}
+
+// checkGaps returns an error if a node has a period of the history that none of the remaining nodes is known to have.
+func checkGaps(members []Member, without string) error {
+	leaving := slices.IndexFunc(members, func(m Member) bool { return m.Name == without })
+	onlyCopy := members[leaving].History.Covers
+	hasGap := false
+	for _, m := range members {
+		remains := m.Name != without && m.State == Ready && !m.History.Off
+		copiesAll := m.History.Lacks != "" && len(m.History.Gaps) == 0 // it cannot tell yet what it lacks
+		if remains && !copiesAll {
+			onlyCopy = intersect(onlyCopy, m.History.Gaps)
+			hasGap = true
+		}
+	}
+	if !hasGap || len(onlyCopy) == 0 {
+		return nil
+	}
+	when := func(millis int64) string { return time.UnixMilli(millis).UTC().Format(time.RFC3339) }
+	return fmt.Errorf("%s is the last node that has the history of messages from %s to %s; the others copy that part if they have room",
+		without, when(onlyCopy[0][0]), when(onlyCopy[0][1]))
 }
 
 // endHistoryOf deletes the queue of a removed node's history, which would fill on all nodes and never be read.

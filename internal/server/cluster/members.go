@@ -74,7 +74,7 @@ func (n *Node) serveReport([]byte) ([]byte, error) {
 	case !n.net.Current():
 		r.State, r.Problem = NotReady, "its copy of the log is catching up, or the log has no leader"
 	}
-	r.History = n.describeHistory()
+	r.History = n.describeHistory(true)
 	r.Problem = cmp.Or(r.Problem, r.History.Lacks)
 	return json.Marshal(r)
 }

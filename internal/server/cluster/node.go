@@ -13,6 +13,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/hidden"
@@ -69,7 +70,7 @@ type Node struct {
 	aboutToDrain atomic.Bool // it checks whether it may
 	recovering   atomic.Bool // it has set damaged files aside
 	recoveries   atomic.Uint64
-	history      atomic.Pointer[func() History]
+	history      atomic.Pointer[func(withPeriods bool) History]
 
 	mu       sync.Mutex // guards endDrain
 	endDrain func()
@@ -90,15 +91,20 @@ func Open(ctx context.Context, net Network, o Options) (_ *Node, err error) {
 		n.engine, err = replicated.Open(ctx, net, replicated.Options{
 			Node: node, Dir: o.Data.stateDir(), MinFree: o.Data.minFree, Logger: o.Logger, Awaits: o.Awaits,
 			Members: func() []string { return slices.Sorted(maps.Keys(net.Roles())) },
-			Import:  func(ctx context.Context, to *replicated.Engine) error { return o.Data.handOver(ctx, to, o) },
+			Import:  func(ctx context.Context, to *replicated.Engine) error { return o.Data.handOver(ctx, net.Name(), to, o) },
 		})
 		return n.engine, err
+	}
+	hidden.Get(&o.Broker).NodeCertificate = func() (end time.Time, faulty bool) {
+		c := certificateFrom(o.Certificate)
+		return c.End, c.Fault
 	}
 	n.Broker, err = broker.New(o.Broker)
 	if err != nil {
 		return nil, o.Data.noteDamage(err)
 	}
-	if err := errors.Join(net.Handle("report", n.serveReport), net.Handle("drain", n.serveDrain)); err != nil {
+	err = errors.Join(net.Handle("report", n.serveReport), net.Handle("drain", n.serveDrain), net.Handle(admitKind, n.serveAdmit))
+	if err != nil {
 		n.Broker.Close()
 		return nil, err
 	}

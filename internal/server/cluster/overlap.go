@@ -1,23 +1,13 @@
 package cluster
 
 import (
-	"fmt"
+	"cmp"
 	"slices"
 	"strings"
 
-	"github.com/myelin-mqtt/myelin/internal/access/certs"
 	"github.com/myelin-mqtt/myelin/internal/access/identity"
-	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
-
-// overlap compares the catalog of a single broker with that of the cluster that it joins.
-type overlap struct {
-	// related means that both have the same private key or the same hash of a password, so one descends from the other.
-	related bool
-	// These name what the cluster lacks, and what it has with other values.
-	missing, different names
-}
 
 // names counts names, and keeps the first ones.
 type names struct {
@@ -33,7 +23,8 @@ func (n *names) add(name string) {
 	}
 }
 
-func compareCatalogs(broker, cluster store.Catalog) (o overlap, failed error) {
+// leftOut names the records of a single broker that the cluster has with other values.
+func leftOut(broker, cluster store.Catalog) (different names, failed error) {
 	err := movingCatalog{broker}.Follow("", func(records []store.Record) {
 		for _, ours := range records {
 			theirs, err := cluster.Get(ours.Key)
@@ -41,27 +32,14 @@ func compareCatalogs(broker, cluster store.Catalog) (o overlap, failed error) {
 				failed = err
 				return
 			}
-			o.add(ours, theirs)
+			theirs.Key = ours.Key
+			name := label(ours.Key)
+			if name != "" && theirs.Version != 0 && !slices.Equal(ours.Value, identity.MovedValue(theirs)) {
+				different.add(name)
+			}
 		}
 	})
-	if err != nil {
-		return o, err
-	}
-	return o, failed
-}
-
-func (o *overlap) add(ours, theirs store.Record) {
-	theirs.Key = ours.Key
-	equal := slices.Equal(ours.Value, identity.MovedValue(theirs))
-	sharesKey := equal && strings.HasPrefix(ours.Key, certs.RecordPrefix)
-	o.related = o.related || sharesKey || identity.SharePassword(ours, theirs)
-	switch name := label(ours.Key); {
-	case name == "" || equal:
-	case theirs.Version == 0:
-		o.missing.add(name)
-	default:
-		o.different.add(name)
-	}
+	return different, cmp.Or(err, failed)
 }
 
 // label returns the kind and the name of what an administrator has stored, such as "user ada": an identity, or an item
@@ -72,15 +50,4 @@ func label(key string) string {
 		return ""
 	}
 	return strings.Replace(rest, "/", " ", 1)
-}
-
-// checkRevival refuses an old copy of the cluster's data, if it would bring back what the cluster has removed since.
-func (o *overlap) checkRevival() error {
-	if !o.related || o.missing.count == 0 {
-		return nil
-	}
-	return fault.New(
-		fmt.Sprintf("it is a copy of the cluster's own data, and would bring back what the cluster has removed (%d in all): %q",
-			o.missing.count, o.missing.first),
-		"start the node with an empty data directory; if the cluster should have these, add them to it first")
 }

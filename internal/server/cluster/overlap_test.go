@@ -1,9 +1,11 @@
 package cluster
 
 import (
-	"context"
-	"errors"
+	"cmp"
+	"fmt"
 	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -12,6 +14,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/access/identity"
 	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
 	"github.com/myelin-mqtt/myelin/test/simulated"
 )
 
@@ -38,70 +41,64 @@ func brokerWith(t *testing.T, records ...store.Edit) string {
 	return o.DataDir
 }
 
-func TestAnOldCopyRevivesNoUser(t *testing.T) {
-	removed := user("removed", "hash 2")
+func TestWhichDataMayJoin(t *testing.T) {
+	type records = []store.Edit
+	ada := user("ada", "hash")
+	origin := store.Edit{Key: originPrefix + "x", Value: []byte("1")}
+	removal := store.Edit{Key: identity.RemovalKey("ada"), Value: new(identity.Removal).Value()}
+	brought := store.Edit{Key: identity.RoleKey("brought"), Value: []byte("[]")}
 	for name, x := range map[string]struct {
-		cluster, broker store.Edit
-		interrupted     bool
-		refused         bool
+		cluster, broker records
+		file            string // has the text x
+		refusal         string
 	}{
-		"the same authority":    {cluster: authority("a"), broker: authority("a"), refused: true},
-		"the same password":     {cluster: user("ada", "hash"), broker: user("ada", "hash"), refused: true},
-		"another authority":     {cluster: authority("a"), broker: authority("b")},
-		"another password":      {cluster: user("ada", "hash"), broker: user("ada", "other")},
-		"no password":           {cluster: user("ada", ""), broker: user("ada", "")},
-		"an interrupted import": {cluster: user("ada", "hash"), broker: user("ada", "hash"), interrupted: true},
+		"a backup of the cluster":       {records{origin}, records{origin}, "", "is a copy"},
+		"a backup of its first broker":  {records{origin}, nil, disk.CopyOfFile, "is a copy"},
+		"a copy of that broker's files": {records{origin}, nil, disk.IDFile, "is a copy"},
+		"the same authority":            {records{authority("a")}, records{authority("a")}, "", "is a copy"},
+		"an interrupted import":         {records{origin}, records{origin}, "cluster/importing", ""},
+		"the same users":                {records{ada}, records{ada, user("bob", "other")}, disk.IDFile, ""},
+		"a removed user":                {records{removal}, records{ada}, "", `has removed: ["ada"]`},
+		"another authority, unused":     {records{authority("a")}, records{authority("b"), ada}, "", ""},
+		"another authority, in use":     {records{authority("a"), user("ada", "x")}, records{authority("b"), ada}, "", "another authority"},
+		"users that were imported":      {records{authority("a"), ada}, records{authority("b"), ada}, "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			net := simulated.New("log")
-			a := startNode(t, net.Join("a"), brokerWith(t, x.cluster), "auto")
-			data, err := OpenData(t.Context(), brokerWith(t, x.broker, removed), 1)
+			a := startNode(t, net.Join("a"), brokerWith(t, x.cluster...), "auto")
+			data, err := OpenData(t.Context(), brokerWith(t, append(x.broker, brought)...), 1)
 			check(t, err)
 			defer data.Close()
-			if x.interrupted {
-				check(t, os.WriteFile(data.importMark(), nil, 0o600))
+			if x.file != "" {
+				check(t, os.WriteFile(filepath.Join(data.dir, x.file), []byte("x"), 0o600))
 			}
 			o := brokerOptions("auto")
 			b, refusal := Open(t.Context(), net.Join("b"), Options{Broker: o, Data: data, Logger: o.Logger})
 			if refusal == nil {
 				defer b.Broker.Close()
 			}
-			if x.refused != (refusal != nil) || x.refused && !strings.Contains(refusal.Error(), `"user removed"`) {
-				t.Errorf("the node starts with the error %v", refusal)
+			if !strings.Contains(fmt.Sprint(refusal), cmp.Or(x.refusal, "<nil>")) {
+				t.Errorf("got the error %v, want %q", refusal, x.refusal)
 			}
-			r, err := a.engine.Catalog().Get(removed.Key)
+			r, err := a.engine.Catalog().Get(brought.Key)
 			check(t, err)
-			if x.refused != (r.Version == 0) {
-				t.Errorf("the cluster has the record %+v", r)
+			if got, want := r.Version != 0, x.refusal == ""; got != want {
+				t.Errorf("the cluster has the broker's role: got %t, want %t", got, want)
 			}
-			if _, err := os.Stat(data.importMark()); !errors.Is(err, os.ErrNotExist) {
-				t.Errorf("the mark of the import remains: %v", err)
+			if exists(data.importMark()) {
+				t.Error("the mark of the import remains, and would let the directory pass the checks later")
 			}
 		})
 	}
 }
 
 func TestOnlyWhatAnAdministratorHasStoredIsLeftOut(t *testing.T) {
-	record := func(e store.Edit) store.Record { return store.Record{Key: e.Key, Value: e.Value, Version: 1} }
-	var o overlap
-	o.add(record(authority("a")), record(authority("b")))
-	o.add(record(user("ada", "hash")), record(user("ada", "other")))
-	if o.different.count != 1 || o.different.first[0] != "user ada" {
-		t.Errorf("these are left out: %+v", o.different)
+	catalogWith := func(value string) store.Catalog {
+		dir := brokerWith(t, authority(value), user("ada", value))
+		return startNode(t, simulated.New("log").Join("a"), dir, "auto").engine.Catalog()
 	}
-}
-
-// A mark without an import would let the same directory pass the check for old copies later.
-func TestARefusedBrokerKeepsNoMarkOfAnImport(t *testing.T) {
-	net := simulated.New("log")
-	startNode(t, net.Join("a"), t.TempDir(), "auto")
-	data, err := OpenData(t.Context(), brokerWith(t, user("ada", "hash")), 1)
-	check(t, err)
-	defer data.Close()
-	o, refusal := brokerOptions("auto"), errors.New("another authority")
-	refuse := func(context.Context, store.Catalog, store.Catalog) error { return refusal }
-	_, err = Open(t.Context(), net.Join("b"), Options{Broker: o, Data: data, Logger: o.Logger, BeforeImport: refuse})
-	if !errors.Is(err, refusal) || exists(data.importMark()) {
-		t.Errorf("got %v, and the mark exists: %v", err, exists(data.importMark()))
+	got, err := leftOut(catalogWith("a"), catalogWith("b"))
+	if err != nil || !slices.Equal(got.first, []string{"user ada"}) {
+		t.Errorf("got %+v and %v, want the user ada", got, err)
 	}
 }

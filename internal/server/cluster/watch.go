@@ -53,6 +53,7 @@ func (n *Node) Watch(ctx context.Context, c *Comparison) error {
 	for logged := map[string]string{}; ; {
 		n.checkRecovery()
 		if now := time.Now(); c.due(now) {
+			n.markAsOwn(ctx)
 			members := n.Members(ctx)
 			c.set(now, members)
 			for _, m := range members {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"sync/atomic"
 
 	"github.com/myelin-mqtt/myelin/internal/access/certs"
 	"github.com/myelin-mqtt/myelin/internal/access/identity"
@@ -113,8 +112,4 @@ func (r authorityRecords) Put(ctx context.Context, name string, value []byte, ve
 	return err
 }
 
-func (r authorityRecords) HasUsers() (bool, error) {
-	var found atomic.Bool // later changes reach the function, too
-	err := r.catalog.Follow(identity.UserKey(""), func([]store.Record) { found.Store(true) })
-	return found.Load(), err
-}
+func (r authorityRecords) HasUsers() (bool, error) { return identity.HasUsers(r.catalog) }

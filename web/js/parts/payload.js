@@ -78,7 +78,7 @@ function drawable(value) {
   if (typeof value !== 'string') return typeof value === 'boolean'
   const text = value.trim()
   if (/^(true|false|on|off|online|offline|open|closed)$/i.test(text)) return true
-  if (text.length > 64 || /^[-+]?(0\d|\d{16,}$|\d+e\d)/i.test(text)) return false
+  if (text.length > 64 || /^[-+]?(0\d+$|\d{16,}$|\d+e\d)/i.test(text)) return false
   return /^[-+]?(\d+\.?\d*|\.\d+)(e[-+]?\d+)?$/i.test(text)
 }
 

@@ -60,8 +60,22 @@ func copyBeside(ctx context.Context, dir, copied string) error {
 	if err := copyHistory(ctx, dir, copied); err != nil {
 		return err
 	}
-	return copyFiles(ctx, dir, copied, besidePatterns()...)
+	if err := copyFiles(ctx, dir, copied, append(besidePatterns(), IDFile)...); err != nil {
+		return err
+	}
+	err := os.Rename(filepath.Join(copied, IDFile), filepath.Join(copied, CopyOfFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
 }
+
+// IDFile has the identity of a single broker. A backup has that identity in CopyOfFile instead: a broker that starts
+// from the backup is another one for bridges, but a cluster can still tell where the data comes from.
+const (
+	IDFile     = "broker-id"
+	CopyOfFile = "copy-of"
+)
 
 // copyFiles copies the regular files that match some patterns from one data directory to another.
 func copyFiles(ctx context.Context, dir, copied string, patterns ...string) error {

@@ -98,9 +98,11 @@ type Engine struct {
 }
 
 var (
-	errClosed     = errors.New("the node has stopped")
-	errCatchingUp = errors.New("this node is catching up with the cluster")
-	errNoMajority = errors.New("this node cannot reach a majority of the cluster")
+	errClosed       = errors.New("the node has stopped")
+	errCatchingUp   = errors.New("this node is catching up with the cluster")
+	errNoMajority   = errors.New("this node cannot reach a majority of the cluster")
+	errSlowMajority = fmt.Errorf("%w in time: enough nodes are connected, but the log confirms no write, as with slow or stalled disks",
+		errNoMajority)
 )
 
 const (
@@ -127,7 +129,7 @@ func Open(ctx context.Context, net Network, o Options) (*Engine, error) {
 	if err == nil {
 		err = errors.Join(net.Handle("copy", e.serveCopy), net.Handle("forward", e.receive), net.Handle("full", e.serveFull),
 			net.Handle("barrier", e.serveBarrier), net.Handle("disconnect", e.serveDisconnect), net.Handle("format", serveFormat),
-			net.Handle(hashKind, e.serveHash))
+			net.Handle(hashKind, e.serveHash), net.Handle("tight", e.serveTight))
 	}
 	if err != nil {
 		return nil, errors.Join(err, e.Close(ctx))
@@ -212,6 +214,9 @@ func (e *Engine) Available() error {
 	case !e.joined.Load():
 		return errCatchingUp
 	case e.now()-e.confirmedAt.Load() > lease:
+		if 1+len(e.net.Peers()) >= e.net.Majority() {
+			return errSlowMajority
+		}
 		return errNoMajority
 	}
 	return nil

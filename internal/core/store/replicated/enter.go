@@ -19,7 +19,8 @@ const reportPeriod = 5 * time.Second
 // enter does what is left between catching up and taking clients.
 func (e *Engine) enter(ctx context.Context) error {
 	err := e.awaitNodes(ctx, func() []string {
-		if behind := e.tryUpgrade(ctx); e.writes(format) || e.IsOpen() {
+		// Founders of an older release give the cluster their own format, and then wait for the rules of this node.
+		if behind := e.tryUpgrade(ctx); e.writes(rulesFormat) || e.IsOpen() {
 			return nil
 		} else if behind != "" {
 			return []string{behind}
@@ -83,11 +84,11 @@ func (e *Engine) IsOpen() bool {
 	return e.state.Load().isOpen()
 }
 
-// WasMember reports whether a node of this name has finished its import before.
-func (e *Engine) WasMember() bool {
+// WasMember reports whether a node with a name has finished its import before.
+func (e *Engine) WasMember(name string) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	n := e.state.Load().node(e.net.Name())
+	n := e.state.Load().node(name)
 	return n != nil && n.wants != nil
 }
 

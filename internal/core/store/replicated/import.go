@@ -23,14 +23,8 @@ func (e *Engine) Import(ctx context.Context, from store.Engine, now int64) (skip
 			return nil, err
 		}
 	}
-	rules, _ := e.Rules()
-	if s := from.Stats(); s.Queued > 0 && rules.Queue.Over(int64(s.Queued-1), s.QueuedBytes, 0) {
-		return nil, fmt.Errorf("its queues have %d messages of %d bytes: raise queue.total_messages or queue.total_bytes on all nodes",
-			s.Queued, s.QueuedBytes)
-	}
-	if s := from.Stats(); rules.TooManyRetained(s) {
-		return nil, fmt.Errorf("it has %d retained messages of %d bytes: raise limits.memory or the limits in section retain on all nodes",
-			s.Retained, s.RetainedBytes)
+	if err := e.CheckImportSize(from.Stats()); err != nil {
+		return nil, err
 	}
 	var sessions []store.StoredSession
 	err = from.Recover(func(s *store.StoredSession) bool {
@@ -40,11 +34,9 @@ func (e *Engine) Import(ctx context.Context, from store.Engine, now int64) (skip
 	if err != nil {
 		return nil, err
 	}
-	// A node cannot be a leaf.
-	if i := slices.IndexFunc(sessions, func(s store.StoredSession) bool { return s.ClientID == store.LeafID && isForward(s) }); i >= 0 {
-		if sessions[i].Messages() > 0 {
-			return nil, errors.New("it has messages from its time as a leaf: " +
-				"start it as a leaf to forward them, or end the session " + store.LeafID)
+	if i := slices.IndexFunc(sessions, isLeaf); i >= 0 {
+		if err := CheckImportOf(&sessions[i]); err != nil {
+			return nil, err
 		}
 		sessions = slices.Delete(sessions, i, i+1)
 	}
@@ -98,6 +90,30 @@ func (e *Engine) Import(ctx context.Context, from store.Engine, now int64) (skip
 	x.add(record{kind: kindRelayed}, true) // it changes nothing, and follows the others
 	return slices.DeleteFunc(existing, func(id string) bool { return id == "" }), x.err
 }
+
+// CheckImportSize returns an error if the rules of the cluster have no room for the messages of a single broker.
+func (e *Engine) CheckImportSize(s store.Stats) error {
+	rules, _ := e.Rules()
+	if s.Queued > 0 && rules.Queue.Over(int64(s.Queued-1), s.QueuedBytes, 0) {
+		return fmt.Errorf("its queues have %d messages of %d bytes: raise queue.total_messages or queue.total_bytes on all nodes",
+			s.Queued, s.QueuedBytes)
+	}
+	if rules.TooManyRetained(s) {
+		return fmt.Errorf("it has %d retained messages of %d bytes: raise limits.memory or the limits in section retain on all nodes",
+			s.Retained, s.RetainedBytes)
+	}
+	return nil
+}
+
+// CheckImportOf returns an error for the session of a leaf that still has messages, because a node cannot be a leaf.
+func CheckImportOf(s *store.StoredSession) error {
+	if isLeaf(*s) && s.Messages() > 0 {
+		return errors.New("it has messages from its time as a leaf: start it as a leaf to forward them, or end the session " + store.LeafID)
+	}
+	return nil
+}
+
+func isLeaf(s store.StoredSession) bool { return s.ClientID == store.LeafID && isForward(s) }
 
 func isForward(s store.StoredSession) bool { return s.Connection.MaxQueued > 0 }
 

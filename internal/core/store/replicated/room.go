@@ -38,13 +38,15 @@ var errNoMemory = fmt.Errorf("the queues fill half of a node's limits.memory: %w
 type room struct {
 	memory budget.Memory // of which the burst room is a share; it never changes
 
-	refusal atomic.Pointer[error] // nil: it can
-	free    atomic.Int64          // on the disk of this node; -1: unknown
-	growth  atomic.Int64          // see retainedGrowth
-	tight   atomic.Bool           // this node is nearly short of room, so the histories get no messages from it
+	refusal    atomic.Pointer[error] // nil: it can
+	free       atomic.Int64          // on the disk of this node; -1: unknown
+	growth     atomic.Int64          // see retainedGrowth
+	noMajority atomic.Bool           // too many other nodes are short of room
+	tight      atomic.Bool           // this node is nearly short of room, see skipsHistory
 
-	mu    sync.Mutex
-	heard map[string]notice // by node
+	mu      sync.Mutex
+	heard   map[string]notice // by node
+	tightAt map[string]int64  // when a node last said that it is nearly short of room, by the identifier of its history
 }
 
 type notice struct {
@@ -65,6 +67,26 @@ func (e *Engine) serveFull(data []byte) ([]byte, error) {
 	return nil, nil
 }
 
+func (e *Engine) serveTight(node []byte) ([]byte, error) {
+	e.room.mu.Lock()
+	defer e.room.mu.Unlock()
+	put(&e.room.tightAt, store.HistoryOf(string(node)), e.now())
+	return nil, nil
+}
+
+// skipsHistory reports whether a node that is nearly short of room keeps its messages out of the queue of a history.
+// It does that if the history's own node is down or nearly short of room, because such a queue only grows. Other
+// histories empty their queues, and later give a copy to those with the gap. The caller holds Engine.mu.
+func (e *Engine) skipsHistory(s *session) bool {
+	if s.clientID == store.HistoryOf(e.net.Name()) {
+		return e.room.tight.Load()
+	}
+	e.room.mu.Lock()
+	defer e.room.mu.Unlock()
+	at, said := e.room.tightAt[s.clientID]
+	return s.node == nil || said && e.now()-at < noticeTime
+}
+
 // watchRoom measures the room until the engine ends.
 func (e *Engine) watchRoom() {
 	var own error
@@ -74,7 +96,13 @@ func (e *Engine) watchRoom() {
 				_ = e.net.Send(node, "full", append([]byte{byte(slices.Index(shortages, own))}, e.net.Name()...)) // it is repeated
 			}
 		}
+		if e.room.tight.Load() {
+			for _, node := range e.net.Peers() {
+				_ = e.net.Send(node, "tight", []byte(e.net.Name())) // it is repeated
+			}
+		}
 		full, why := e.shortageOfOthers()
+		e.room.noMajority.Store(why != nil)
 		if own != nil {
 			why, full = own, []string{e.net.Name()}
 		}
@@ -158,8 +186,8 @@ func (e *Engine) shortageOfOthers() (full []string, why error) {
 	return full, why
 }
 
-// withoutRoom returns an error if a message is refused for lack of room. One with QoS 0 only skips the queues, and each
-// skips those of the histories.
+// withoutRoom returns an error if a message is refused for lack of room. One with QoS 0 only skips the queues. No
+// message is refused for the queue of a history.
 func (e *Engine) withoutRoom(r *record) error {
 	why := e.room.refusal.Load()
 	if why == nil && !e.room.tight.Load() {
@@ -182,8 +210,8 @@ func (e *Engine) withoutRoom(r *record) error {
 	e.mu.Lock()
 	lasting := slices.DeleteFunc(st.candidates(m), func(s *session) bool {
 		switch {
-		case s.isHistory():
-			return false
+		case s.isHistory(): // without a majority that has room, a further message would endanger the cluster
+			return !e.room.noMajority.Load() && !e.skipsHistory(s)
 		case why == nil || s.expiry == 0 || s.isIn(r.forbidden):
 			return true
 		case m.QoS() == 0:

@@ -89,11 +89,18 @@ func (n *testNode) history() *testClient {
 
 func TestFullDisksServeSubscribersThatKeepUp(t *testing.T) {
 	withNodes(t, func(t *testing.T, a, b, c *testNode) {
-		history, lamp := c.history(), b.subscriber("lamp")
+		own := a.history()
+		healthy := c.history()
+		lamp := b.subscriber("lamp")
 		a.leave(200)
 		a.must(a.try(packet.Message{QoS: 2, Retain: true, Payload: []byte("on")}))
 		lamp.expect("on")
-		history.expect()
+		own.expect()
+		healthy.expect("on")
+		c.leave(200)
+		a.must(a.try(text("off")))
+		lamp.expect("off")
+		healthy.expect()
 	})
 }
 

@@ -3,6 +3,7 @@ package replicated
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -25,9 +26,9 @@ func (e *Engine) watchClients() {
 			c.propose(claimByForce)
 		}
 		switch err := e.Available(); {
-		case err == errNoMajority && !cutOff:
+		case errors.Is(err, errNoMajority) && !cutOff:
 			cutOff = true
-			e.o.Logger.Error("this node cannot reach a majority of the cluster, and disconnects its clients")
+			e.o.Logger.Error("this node cannot reach a majority of the cluster, and disconnects its clients", "err", err)
 			e.cutOffClients()
 		case err == nil && cutOff:
 			cutOff = false

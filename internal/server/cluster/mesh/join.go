@@ -46,7 +46,8 @@ func (m *Mesh) Obstacle() (reason string, connected []string, absent map[string]
 	reason = *m.obstacle.Load()
 	var handshake error
 	for _, p := range m.probes {
-		if p.err != nil {
+		// Once the members are known, any other address is another way to write one of theirs, or is outdated.
+		if p.err != nil && (names[p.address] != "" || len(names) < minNodes) {
 			absent[cmp.Or(names[p.address], p.address)] = p.err.Error()
 		}
 		if errors.Is(p.err, errHandshake) && v.outlived == nil {
@@ -150,7 +151,7 @@ func (m *Mesh) findLog(ctx context.Context) (string, error) {
 		}
 		return "", errNoCluster
 	case !v.admitted:
-		return "", errors.New("this node is not admitted yet: a majority must run, and the name must not be that of a removed node")
+		return "", errors.New("this node is not admitted yet: a majority must run")
 	case v.connecting || len(v.members) < minNodes:
 		return "", errors.New("the connections to some nodes are incomplete")
 	}
@@ -234,5 +235,5 @@ func probe(ctx context.Context, address string, config *tls.Config) (string, err
 	if json.Unmarshal(bytes.TrimPrefix(line, []byte("INFO ")), &info) != nil {
 		return "", errors.New("not a cluster port")
 	}
-	return info.Name, nil
+	return nodeName(info.Name), nil
 }

@@ -54,7 +54,7 @@ func (m *Mesh) StepDown(ctx context.Context) error {
 }
 
 // Remove takes a stopped node out of the cluster, and waits until the log no longer depends on it. A majority must be
-// running, and at least three nodes. The name cannot be used again.
+// running, and at least three nodes. Only a node with an empty directory can take the name again.
 func (m *Mesh) Remove(ctx context.Context, name string) error {
 	id, err := m.view.Load().removable(name)
 	if err != nil {

@@ -49,6 +49,9 @@ type Options struct {
 	TLS       *tls.Config  // from TLSFromSecret or TLSFromFiles; nil only on loopback
 	Rescue    string       // tells the operator how to bring the data of this node into another cluster
 	Logger    *slog.Logger // nil discards the output
+	// Admit, if not nil, is called before the node takes part in elections, which makes it a member. It can send
+	// requests to the peers. Its error ends Join.
+	Admit func(ctx context.Context, m *Mesh, peers []string) error
 }
 
 // Mesh is a node's connection to its cluster. Its methods are safe for concurrent use.

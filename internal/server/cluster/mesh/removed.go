@@ -3,25 +3,44 @@ package mesh
 import (
 	"context"
 	"fmt"
-	"maps"
-	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
 
 // NATS admits a removed node again after five minutes, or after a restart. So the nodes keep the removed names in their
 // rosters, and pass them on in heartbeats.
+//
+// NATS derives the ID of a server from its name. So an empty node that takes the name of a removed one gives its server
+// another name, and is a new member for Raft.
+
+// generationMark is a no-break space, which NATS allows in a name, and Options.Check does not.
+const generationMark = "\u00a0"
+
+func (m *Mesh) serverName() string {
+	if generation := m.roster.get().Generation; generation > 0 {
+		return m.Name() + generationMark + strconv.Itoa(generation)
+	}
+	return m.Name()
+}
+
+// nodeName returns the name of the node that has a server.
+func nodeName(serverName string) string {
+	name, _, _ := strings.Cut(serverName, generationMark)
+	return name
+}
 
 // checkRemoved returns an error if this node knows that it was removed.
 func (m *Mesh) checkRemoved(context.Context) error {
-	if slices.Contains(slices.Collect(maps.Values(m.roster.get().Removed)), m.Name()) {
+	if state := m.roster.get(); state.removedNamesakes() > state.Generation {
 		return m.removedError()
 	}
 	return nil
 }
 
 func (m *Mesh) removedError() error {
-	return fmt.Errorf("node %s was removed from the cluster: to add it again, give it a new name and an empty data directory", m.Name())
+	return fmt.Errorf("node %s was removed from the cluster: to add it again, start it with an empty data directory", m.Name())
 }
 
 // learnRemovals takes the removed names from a heartbeat, unless it comes from another cluster.
@@ -31,6 +50,9 @@ func (m *Mesh) learnRemovals(b beat) {
 		return
 	}
 	m.roster.addRemoved(b.Removed)
+	if m.roster.isNew && m.empty.Load() {
+		m.roster.succeedNamesakes()
+	}
 	if err := m.checkRemoved(m.ctx); err != nil {
 		if id != "" {
 			_ = m.roster.save() // otherwise the next start learns it again

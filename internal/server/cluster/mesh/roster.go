@@ -21,6 +21,7 @@ import (
 type roster struct {
 	path   string
 	damage error // why the file was not used
+	isNew  bool  // the file did not show that the node has joined before
 
 	saving sync.Mutex
 	saved  []byte // the content of the file
@@ -34,6 +35,8 @@ type rosterState struct {
 	LogID   string            `json:"log_id"`
 	Nodes   map[string]node   `json:"nodes"`             // by ID; replaced, never changed
 	Removed map[string]string `json:"removed,omitempty"` // names by ID; replaced, never changed
+	// Generation is the number of nodes with this name that were removed before this one joined.
+	Generation int `json:"generation,omitempty"`
 }
 
 type node struct {
@@ -49,6 +52,7 @@ func loadRoster(dir, name string) (*roster, error) {
 	if err != nil {
 		return nil, err
 	}
+	r.isNew = r.state.LogID == ""
 	if r.state.Name = cmp.Or(r.state.Name, name); r.state.Name != name {
 		return nil, fmt.Errorf("%s belongs to node %q, but this node is named %q", dir, r.state.Name, name)
 	}
@@ -90,6 +94,23 @@ func (r *roster) addRemoved(names map[string]string) {
 		maps.Copy(all, r.state.Removed)
 		r.state.Removed = all
 	}
+}
+
+// removedNamesakes returns how many nodes with the name of this node were removed.
+func (s rosterState) removedNamesakes() (n int) {
+	for _, name := range s.Removed {
+		if name == s.Name {
+			n++
+		}
+	}
+	return n
+}
+
+// succeedNamesakes makes this node the successor of the removed nodes with its name.
+func (r *roster) succeedNamesakes() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.state.Generation = r.state.removedNamesakes()
 }
 
 func (r *roster) setLogID(id string) {

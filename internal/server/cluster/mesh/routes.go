@@ -51,14 +51,18 @@ func (m *Mesh) keepRoutes() {
 
 // knownNodes returns the other nodes whose address this node or one of its peers knows. It may repeat a node.
 func (m *Mesh) knownNodes() []node {
-	v, removed := m.view.Load(), slices.Collect(maps.Values(m.roster.get().Removed))
+	v := m.view.Load()
+	removed := m.roster.get().Removed
 	var nodes []node
 	for _, b := range append(slices.Collect(maps.Values(v.peers)), v.own) {
-		nodes = append(slices.AppendSeq(nodes, maps.Values(b.Nodes)), b.Joining...)
+		for id, n := range b.Nodes {
+			if removed[id] == "" {
+				nodes = append(nodes, n)
+			}
+		}
+		nodes = append(nodes, b.Joining...)
 	}
-	return slices.DeleteFunc(nodes, func(n node) bool {
-		return n.Address == "" || n.Name == m.Name() || slices.Contains(removed, n.Name)
-	})
+	return slices.DeleteFunc(nodes, func(n node) bool { return n.Address == "" || n.Name == m.Name() })
 }
 
 // missingRoutes returns the accounts that have no route, for each node that lacks some.
@@ -71,7 +75,7 @@ func missingRoutes(s *server.Server, nodes []node) map[node][]string {
 	for _, n := range nodes {
 		accounts := slices.DeleteFunc(routeAccounts(), func(account string) bool {
 			return slices.ContainsFunc(status.Routes, func(r *server.RouteInfo) bool {
-				return r.RemoteName == n.Name && r.Account == account
+				return nodeName(r.RemoteName) == n.Name && r.Account == account
 			})
 		})
 		if len(accounts) > 0 {

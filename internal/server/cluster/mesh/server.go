@@ -140,7 +140,7 @@ func (m *Mesh) runServer(ctx context.Context) error {
 func (m *Mesh) serverOptions(password string) (*server.Options, error) {
 	host, port := splitAddress(m.options.Listen)
 	o := &server.Options{
-		ServerName: m.options.Name,
+		ServerName: m.serverName(),
 		NoSigs:     true,
 		// Without a client port NATS does not open the cluster port. Only this process knows the password.
 		Host:          "127.0.0.1",

@@ -110,6 +110,12 @@ func (m *Mesh) startJetStream(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if m.options.Admit != nil {
+		_, peers, _ := m.Obstacle()
+		if err := m.options.Admit(ctx, m, peers); err != nil {
+			return err
+		}
+	}
 	m.chooseCluster(v)
 	if err := m.prepareFiles(a.needed); err != nil {
 		return fmt.Errorf("prepare this node's copy of the log: %w", err)

@@ -188,8 +188,9 @@ func (m *Mesh) reachable() (peers map[string]beat, connecting bool) {
 	routes, hosts := map[string]int{}, map[string]string{}
 	if status, err := m.server.Routez(nil); err == nil {
 		for _, r := range status.Routes {
-			routes[r.RemoteName]++
-			hosts[r.RemoteName] = max(hosts[r.RemoteName], r.IP) // the same choice each time
+			name := nodeName(r.RemoteName)
+			routes[name]++
+			hosts[name] = max(hosts[name], r.IP) // the same choice each time
 		}
 	}
 	strangers := m.strangers()

@@ -1,0 +1,48 @@
+package certs
+
+import (
+	"bytes"
+	"crypto/x509"
+	"encoding/asn1"
+)
+
+// parseList is x509.ParseRevocationList, and also reads version 1, which OpenSSL writes without `crlnumber`. Such a
+// list is one of version 2 without the field for the version.
+func parseList(der []byte) (*x509.RevocationList, error) {
+	r, refusal := x509.ParseRevocationList(der)
+	if refusal == nil {
+		return r, nil
+	}
+	var parts struct{ Content, Algorithm, Signature asn1.RawValue }
+	_, err := asn1.Unmarshal(der, &parts)
+	if err != nil || bytes.HasPrefix(parts.Content.Bytes, []byte{asn1.TagInteger}) {
+		return nil, refusal
+	}
+	signed := parts.Content.FullBytes
+	version2 := []byte{asn1.TagInteger, 1, 1}
+	parts.Content.FullBytes = nil
+	parts.Content.Bytes = append(version2, parts.Content.Bytes...)
+	der, err = asn1.Marshal(parts)
+	if err == nil {
+		r, err = x509.ParseRevocationList(der)
+	}
+	if err != nil {
+		return nil, err
+	}
+	r.RawTBSRevocationList = signed
+	return r, nil
+}
+
+// signerOf returns the authority that has signed a list. The result has no key if no authority has the issuer's name.
+func signerOf(r *x509.RevocationList, authorities []*x509.Certificate) (_ issuer, err error) {
+	for _, a := range authorities {
+		if !bytes.Equal(a.RawSubject, r.RawIssuer) {
+			continue
+		}
+		err = r.CheckSignatureFrom(a)
+		if err == nil {
+			return issuerOf(a), nil
+		}
+	}
+	return issuer{name: string(r.RawIssuer)}, err
+}

@@ -1,0 +1,131 @@
+package bridge
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"slices"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/forward"
+	"github.com/myelin-mqtt/myelin/topic"
+)
+
+// After an edit, a bridge copies the retained messages of the topics that the edit adds or renames. To know these
+// topics, it keeps a note for each direction with the mapping under which it last copied. A bridge without such a note
+// is new or comes from an earlier release, and copies only for new filters.
+
+// mapping has the settings that decide which retained messages cross in one direction, and under which topics.
+type mapping struct {
+	Filters [][2]string `json:"filters"` // the local and the remote filter of each rule
+	Except  []string    `json:"except,omitempty"`
+	Retain  bool        `json:"retain"`
+
+	direction Direction
+	rules     []Rule
+}
+
+func mappingNote(d Direction) string {
+	if d == Out {
+		return "mapping/out/"
+	}
+	return "mapping/in/"
+}
+
+// mapping returns the mapping of the present settings.
+func (l *Link) mapping(d Direction) *mapping {
+	m := &mapping{Except: l.Except, Retain: l.Retain || d == In, direction: d, rules: l.rules[d]}
+	for _, r := range m.rules {
+		m.Filters = append(m.Filters, [2]string{r.Local, r.Remote})
+	}
+	return m
+}
+
+// note encodes a mapping. A note must not have wildcards.
+func (m *mapping) note() string {
+	text, _ := json.Marshal(m) // it has only texts
+	return mappingNote(m.direction) + base64.RawURLEncoding.EncodeToString(text)
+}
+
+// mappingBeforeEdit returns the mapping in the notes, or nil if they have none or the present one.
+func (l *Link) mappingBeforeEdit(d Direction, notes []string) *mapping {
+	if slices.Contains(notes, l.mapping(d).note()) {
+		return nil
+	}
+	m := &mapping{direction: d}
+	text, err := base64.RawURLEncoding.DecodeString(noted(notes, mappingNote(d)))
+	if err != nil || json.Unmarshal(text, m) != nil {
+		return nil
+	}
+	for _, pair := range m.Filters {
+		m.rules = append(m.rules, Rule{Local: pair[0], Remote: pair[1]})
+	}
+	return m
+}
+
+// target returns the topic under which the other side retains a message, or "".
+func (m *mapping) target(name string) string {
+	_, other := route(m.rules, m.direction, name)
+	local := name
+	if m.direction == In {
+		local = other
+	}
+	if !m.Retain || other == "" || matchesAny(m.Except, local) {
+		return ""
+	}
+	return other
+}
+
+// adapt is forward.Spec.Adapt, and covers the outgoing direction. It looks only at the topics of the earlier filters,
+// because the session itself queues the retained messages that a new filter adds.
+func (l *Link) adapt(notes []string) (updated, topics []string) {
+	now := l.mapping(Out)
+	updated = append(without(notes, mappingNote(Out)), now.note())
+	before := l.mappingBeforeEdit(Out, notes)
+	if before == nil {
+		return updated, nil
+	}
+	for _, r := range before.rules {
+		_ = l.Broker.Retained(r.Local, "", func(info broker.RetainedInfo) bool { // the filter is valid
+			target := now.target(info.Topic)
+			if target != "" && target != before.target(info.Topic) {
+				topics = append(topics, info.Topic)
+			}
+			return true
+		})
+	}
+	return updated, topics
+}
+
+// mayAddOrRename reports whether an edit may have added or renamed incoming topics that match a remote filter.
+func (m *mapping) mayAddOrRename(before *mapping, filter string) bool {
+	unrelated := func(pair [2]string) bool { return !topic.Overlap(pair[1], filter) }
+	related := slices.DeleteFunc(slices.Clone(m.Filters), unrelated)
+	if !slices.Equal(related, slices.DeleteFunc(slices.Clone(before.Filters), unrelated)) {
+		return true
+	}
+	for _, except := range before.Except {
+		concerns := func(pair [2]string) bool { return topic.Overlap(pair[0], except) }
+		if !slices.Contains(m.Except, except) && slices.ContainsFunc(related, concerns) {
+			return true
+		}
+	}
+	return false
+}
+
+// recopy is the time after an edit in which the far end sends the retained messages of whole filters. These include
+// topics that the edit has not changed.
+type recopy struct {
+	*retainedBurst
+	before *mapping
+}
+
+// isNeedlessCopy reports whether the bridge leaves out a retained message from the far end. local is its topic here.
+func (l *Link) isNeedlessCopy(m *forward.Message, local string) bool {
+	contested := l.contest.isFirst(m.Topic)
+	recopied := l.recopy.isFirst(m.Topic)
+	if recopied && l.recopy.before.target(m.Topic) == local {
+		// Nothing tells a copy from a message that has waited at the far end, so another payload has to cross.
+		return l.retainsPayload(local, m.Payload)
+	}
+	return contested && l.retains(local)
+}

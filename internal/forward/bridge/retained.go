@@ -1,0 +1,75 @@
+package bridge
+
+import (
+	"bytes"
+	"slices"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/topic"
+)
+
+// retainedBurst follows the retained messages that the far end sends after a SUBSCRIBE. No packet marks their end, so
+// the burst lasts until they pause. A nil burst has no messages.
+type retainedBurst struct {
+	filters []string // of the far end
+	seen    map[string]bool
+	pause   time.Duration
+	end     time.Time
+}
+
+// newRetainedBurst returns nil without filters. handshake is how long the far end has taken to pair.
+func newRetainedBurst(filters []string, handshake time.Duration) *retainedBurst {
+	if len(filters) == 0 {
+		return nil
+	}
+	pause := min(time.Second+handshake, 10*time.Second)
+	return &retainedBurst{filters: filters, seen: map[string]bool{}, pause: pause, end: time.Now().Add(pause)}
+}
+
+// isFirst notes a retained message of the far end, and reports whether it is the first of its topic in the burst.
+func (b *retainedBurst) isFirst(name string) bool {
+	if b == nil || b.seen[name] || !matchesAny(b.filters, name) {
+		return false
+	}
+	b.seen[name] = true
+	b.end = time.Now().Add(b.pause)
+	return true
+}
+
+func (b *retainedBurst) hasEnded() bool { return b == nil || time.Now().After(b.end) }
+
+// newContest returns the burst for the rules of both directions whose topics both sides may retain, or nil. The local
+// message wins such a contest: the bridge drops the message of the far end, and sends the local ones after the burst.
+// A contest that the end of a connection has interrupted begins again.
+func (l *Link) newContest(fresh []string, handshake time.Duration) *retainedBurst {
+	if l.contest != nil {
+		fresh = slices.Concat(fresh, l.contest.filters)
+	}
+	var contested []string
+	for _, r := range l.Both {
+		covers := func(f string) bool { return topic.Covers(f, r.Remote) }
+		if l.Retain && slices.ContainsFunc(fresh, covers) && l.retains(r.Local) {
+			contested = append(contested, r.Remote)
+		}
+	}
+	return newRetainedBurst(contested, handshake)
+}
+
+// retains reports whether the local broker has a retained message for a filter.
+func (l *Link) retains(filter string) (yes bool) {
+	_ = l.Broker.Retained(filter, "", func(broker.RetainedInfo) bool { // the filter is valid
+		yes = true
+		return false
+	})
+	return yes
+}
+
+// retainsPayload reports whether the retained message of a local topic has a payload.
+func (l *Link) retainsPayload(name string, payload []byte) (yes bool) {
+	_ = l.Broker.Retained(name, "", func(r broker.RetainedInfo) bool { // an invalid topic has no message
+		yes = bytes.Equal(r.Message().Payload, payload)
+		return false
+	})
+	return yes
+}

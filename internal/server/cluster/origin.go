@@ -1,0 +1,56 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"strings"
+
+	"github.com/myelin-mqtt/myelin/internal/base/readable"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
+)
+
+// The catalog has a record for the identity of the cluster, and for that of each broker whose data the cluster has
+// taken. Backups carry these records along. So data that has one of the identities is a copy of the cluster's own.
+const originPrefix = "cluster/origin/"
+
+// recordOrigins adds the identities that a catalog lacks.
+func recordOrigins(ctx context.Context, catalog store.Catalog, identities ...string) error {
+	for _, id := range identities {
+		known, err := catalog.Get(originPrefix + id)
+		if err == nil && known.Version == 0 {
+			edit := store.Edit{Key: originPrefix + id, Value: []byte("1")}
+			_, err = catalog.Change(ctx, store.Change{Edits: []store.Edit{edit}, Revokes: true}) // also on a full disk
+		}
+		if err != nil && !errors.Is(err, store.ErrStale) { // another node may have been faster
+			return fmt.Errorf("record where the data comes from: %w", err)
+		}
+	}
+	return nil
+}
+
+// markAsOwn records the identity of the cluster. That fails without a majority, and while a node is too old for the
+// catalog, so Watch repeats it.
+func (n *Node) markAsOwn(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, answerTime)
+	defer cancel()
+	if err := recordOrigins(ctx, n.engine.Catalog(), n.engine.ID()); err != nil {
+		n.o.Logger.Debug("the cluster cannot mark its data yet", "err", err)
+	}
+}
+
+// brokerIdentities returns the identity of the single broker in the directory, and that of the broker whose backup
+// the directory is. Either may be missing.
+func (d *Data) brokerIdentities() (all []string, _ error) {
+	for _, name := range []string{disk.IDFile, disk.CopyOfFile} {
+		text, err := readable.File(filepath.Join(d.dir, name), 256)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, err
+		}
+		all = append(all, strings.Fields(string(text))...)
+	}
+	return all, nil
+}

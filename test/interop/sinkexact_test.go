@@ -1,0 +1,117 @@
+package interop
+
+import (
+	"flag"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+)
+
+var sinkSeed = flag.Uint64("sink-seed", 1, "seed for the payloads and the faults of TestRetriesGiveTheRowsOfOneCleanPass")
+
+// randomReadings returns a list whose readings have no time, a whole second or a fine time. Times and values repeat.
+func randomReadings(random *rand.Rand) (payload string, count int) {
+	var all []string
+	for range 1 + random.IntN(4) {
+		at := []string{"null", "170000000%d", "170000000012345678%d", `"2023-11-14 12:00:0%d"`}[random.IntN(4)]
+		at = strings.ReplaceAll(at, "%d", fmt.Sprint(random.IntN(3)))
+		all = append(all, fmt.Sprintf(`{"at":%s,"v":0%d.5}`, at, random.IntN(8)))
+	}
+	return "[" + strings.Join(all, ",") + "]", len(all)
+}
+
+// partialWrites returns the URL of a proxy for InfluxDB. While picky is set, it leaves out the points with the value
+// 7.5, and reports a partial write as the server does for a point beyond its retention.
+func partialWrites(t *testing.T, influx *service, picky *atomic.Bool) string {
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, err := io.ReadAll(r.Body)
+		if err != nil {
+			return // the broker was killed
+		}
+		lines := slices.DeleteFunc(strings.SplitAfter(string(body), "\n"), func(line string) bool {
+			return picky.Load() && strings.Contains(line, "value=7.5")
+		})
+		kept := strings.Join(lines, "")
+		answer, err := http.Post("http://"+influx.tcp+"/write?db=home&u=myelin&p=hunter2", "text/plain", strings.NewReader(kept))
+		if err != nil {
+			w.WriteHeader(http.StatusBadGateway)
+			return
+		}
+		answer.Body.Close()
+		if len(kept) < len(body) {
+			answer.StatusCode = http.StatusBadRequest
+		}
+		w.WriteHeader(answer.StatusCode)
+	}))
+	t.Cleanup(proxy.Close)
+	return proxy.URL
+}
+
+// TestRetriesGiveTheRowsOfOneCleanPass sends generated payloads to two pairs of sinks. The rough pair writes through
+// partial failures, retries and kills. The clean pair is paused until all that is over.
+func TestRetriesGiveTheRowsOfOneCleanPass(t *testing.T) {
+	t.Parallel()
+	db := startPostgres(t)
+	influx := startInfluxDB(t)
+	var picky atomic.Bool
+	picky.Store(true)
+	db.sql(`CREATE TABLE clean (at timestamptz, topic text, v float); CREATE TABLE rough (LIKE clean, CONSTRAINT picky CHECK (v < 7));
+		GRANT INSERT ON clean, rough TO myelin;` + marksOfTheGuide(t))
+	pair := strings.ReplaceAll(fmt.Sprintf(`
+  - {name: NAME-points, SHAPE, influxdb: {url: %q, database: home, measurement: NAME}}
+  - {name: NAME-rows, SHAPE, postgres: {url: 'postgres://myelin@%s/postgres', password: hunter2, table: NAME,
+      columns: {at: time, topic: topic, v: item.v}}}`, partialWrites(t, influx, &picky), db.tcp),
+		"SHAPE", "topics: [meter/+], each: payload, time: item.at, time_zone: '+01:00', data: item.v")
+	b := newSinkBroker(t, noWeb+"sinks:"+strings.ReplaceAll(pair, "NAME", "clean")+strings.ReplaceAll(pair, "NAME", "rough"))
+	command := func(verb, name string) {
+		for _, kind := range []string{"-points", "-rows"} {
+			awaitText(t, "{", func() string { return b.ctl("forward", verb, name+kind, "--json") })
+		}
+	}
+	b.start()
+	command("pause", "clean")
+	m := connectMeter(t, b)
+	random := rand.New(rand.NewPCG(*sinkSeed, 0))
+	readings := 0
+	for i := range 120 {
+		payload, count := randomReadings(random)
+		repeats := 1 + random.IntN(2)
+		readings += repeats * count
+		m.send(fmt.Sprint("meter/", i), slices.Repeat([]string{payload}, repeats)...)
+		switch random.IntN(30) {
+		case 0:
+			b.kill()
+			b.start()
+		case 1, 2:
+			command("retry", "rough")
+		}
+	}
+	for _, name := range []string{"rough-points", "rough-rows"} {
+		awaitText(t, "meter/", func() string { return b.ctl("forward", "rejected", name) })
+	}
+	picky.Store(false)
+	db.sql("ALTER TABLE rough DROP CONSTRAINT picky")
+	command("resume", "clean")
+	awaitText(t, "4 are done", func() string {
+		command("retry", "rough")
+		return fmt.Sprint(strings.Count(b.ctl("forwards", "--json"), `"backlog":0,"rejected":0,"dropped":0`), " are done")
+	})
+
+	points := func(name string) string {
+		return strings.ReplaceAll(influxQL(influx, "SELECT * FROM "+name+" GROUP BY *"), name, "")
+	}
+	if got, want := points("rough"), points("clean"); got != want || !strings.Contains(want, "7.5") {
+		t.Errorf("InfluxDB has the points\n%s\nwant\n%s", got, want)
+	}
+	extra := db.sql("TABLE rough EXCEPT ALL TABLE clean")
+	missing := db.sql("TABLE clean EXCEPT ALL TABLE rough")
+	if got := db.sql("SELECT count(*) FROM rough"); got != fmt.Sprint(readings) || extra+missing != "" {
+		t.Errorf("PostgreSQL has %s rows, want %d; extra:\n%s\nmissing:\n%s", got, readings, extra, missing)
+	}
+}
