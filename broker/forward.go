@@ -58,7 +58,7 @@ func (f *Forward) Reserve(maxQueued int64) error {
 		if s.Subscriptions+s.Queued+s.Inflight > 0 {
 			return fault.WithHint(errors.New("a client has the session "+f.id+", which the broker needs for itself"),
 				"give the client another identifier, and delete the session with its queued messages if you do not need them: "+
-					"myelin ctl end-session '"+f.id+"'")
+					"myelin ctl client remove '"+f.id+"'")
 		}
 		if err := f.b.EndSession(f.id); err != nil {
 			return err

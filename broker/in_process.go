@@ -15,7 +15,15 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// Message is an application message. See package packet for its fields.
+// Message is an application message. Its main fields are:
+//
+//	Topic   string
+//	Payload []byte
+//	QoS     packet.QoS
+//	Retain  bool
+//
+// [packet.Message] describes these, and the properties of MQTT 5: PayloadFormat, Expiry, HasExpiry, ContentType,
+// ResponseTopic, Correlation and User.
 type Message = packet.Message
 
 // Publish publishes a message like a client. The access rules do not apply. It returns when the message is as durable

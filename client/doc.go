@@ -3,7 +3,7 @@
 //
 //	c, err := client.Dial(ctx, "mqtt://localhost:1883", client.Options{})
 //	if err != nil { ... }
-//	defer c.Close()
+//	defer c.Disconnect(ctx) // after Close alone, the server would publish the will
 //	_, err = c.Subscribe(ctx, func(m *client.Received) { fmt.Println(m.Topic, string(m.Payload)) },
 //		client.Filter("sensors/#", 1))
 //	_, err = c.Publish(ctx, &client.Message{Topic: "sensors/7", Payload: []byte("21.5"), QoS: 1})

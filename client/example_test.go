@@ -64,7 +64,7 @@ func ExampleClient_Request() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer device.Close()
+	defer device.Disconnect(ctx)
 	err = device.Respond(ctx, client.Filter("heater/ask", 1), func(m *client.Received) *client.Message {
 		return &client.Message{Payload: []byte("21.5"), QoS: 1}
 	})
@@ -76,7 +76,7 @@ func ExampleClient_Request() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer c.Close()
+	defer c.Disconnect(ctx)
 	answer, err := c.Request(ctx, &client.Message{Topic: "heater/ask", QoS: 1})
 	if err != nil {
 		log.Fatal(err)

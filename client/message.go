@@ -6,7 +6,15 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Message is an application message.
+// Message is an application message. Its main fields are:
+//
+//	Topic   string
+//	Payload []byte
+//	QoS     packet.QoS
+//	Retain  bool
+//
+// [packet.Message] describes these, and the properties of MQTT 5: PayloadFormat, Expiry, HasExpiry, ContentType,
+// ResponseTopic, Correlation and User.
 type Message = packet.Message
 
 // Received is a message received for a subscription. Handlers may keep it unless Options.Lend is set.

@@ -16,7 +16,8 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// Message is a message from the queue. It has the fields of packet.Message, and these:
+// Message is a message from the queue. It has the fields of [github.com/myelin-mqtt/myelin/packet.Message],
+// and these:
 //
 //	Time   time.Time // when the first broker accepted it
 //	Client string    // the client identifier of its publisher, or ""

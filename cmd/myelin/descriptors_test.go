@@ -182,7 +182,7 @@ func (b *broker) ask(dir string) (stop func()) {
 			return err
 		})
 	}
-	repeat("ctl clients", func() error {
+	repeat("ctl client list", func() error {
 		out, err := exec.Command("myelin", "ctl", "clients", "--data", filepath.Join(dir, "data")).CombinedOutput()
 		if err != nil {
 			return fmt.Errorf("%w: %s", err, out)

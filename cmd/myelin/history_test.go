@@ -107,7 +107,7 @@ func TestHistoryGuide(t *testing.T) {
 		return string(out), err
 	}
 	wait.Until(t, "the message", func() bool {
-		_, err := run("myelin ctl publish zigbee2mqtt/attic 21.5 --qos 1; myelin ctl messages '#' | grep attic")
+		_, err := run("myelin ctl publish zigbee2mqtt/attic 21.5 --qos 1; myelin ctl message list '#' | grep attic")
 		return err == nil
 	})
 	out, err := run(strings.TrimPrefix(blocks[1], "sh") + "cat attic.csv")

@@ -20,7 +20,7 @@ groups:
         annotations:
           summary: "{{ $labels.probe }} fails at {{ $labels.location }}"
           description: "All runs of the last five minutes have failed."
-          action: "`myelin ctl runs --failed --limit 1 --json` shows the cause, the phase and the packets. myelin_probe_failures_total has the classes."
+          action: "`myelin ctl run list --failed --limit 1 --json` shows the cause, the phase and the packets. myelin_probe_failures_total has the classes."
 
       - alert: MyelinProbeUnreliable
         expr: |
@@ -34,7 +34,7 @@ groups:
         annotations:
           summary: "{{ $labels.probe }} fails repeatedly at {{ $labels.location }}"
           description: "{{ $value | humanize }} runs of the last hour have failed, more than 5 %."
-          action: "`myelin ctl runs --failed` lists them. Do they have a phase, a time of day or a location in common?"
+          action: "`myelin ctl run list --failed` lists them. Do they have a phase, a time of day or a location in common?"
 
       - alert: MyelinProbesMissed
         expr: |
@@ -77,4 +77,4 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot send notifications by {{ $labels.way }}"
           description: "Deliveries of the monitor's own alerts have failed for ten minutes, or were given up."
-          action: "`myelin ctl deliveries` has the errors."
+          action: "`myelin ctl alert deliveries` has the errors."

@@ -55,7 +55,7 @@ groups:
         annotations:
           summary: "Messages wait for {{ $labels.forward }} on {{ $labels.instance }}"
           description: "The oldest has waited for {{ $value | humanizeDuration }}. They are safe until the queue is full."
-          action: "`myelin ctl forwards` shows the last error, and what to do."
+          action: "`myelin ctl forward list` shows the last error, and what to do."
 
       - alert: MyelinForwardDrops
         expr: increase(myelin_forward_messages_dropped_total{reason=~"queue_full|too_old|rejected|disk_full"}[10m]) > 0
@@ -63,7 +63,7 @@ groups:
         annotations:
           summary: "{{ $labels.forward }} on {{ $labels.instance }} loses messages"
           description: "It has dropped {{ $value | humanize }} in ten minutes: {{ $labels.reason }}."
-          action: "`myelin ctl forwards` shows why they wait. Repair the destination, or raise max_queued or max_age."
+          action: "`myelin ctl forward list` shows why they wait. Repair the destination, or raise max_queued or max_age."
 
       - alert: MyelinForwardRejections
         expr: myelin_forward_rejected_messages > 0
@@ -207,7 +207,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} runs with an outdated configuration"
           description: "The last reload found an error and changed nothing. Later changes of the file, such as new users, are not in effect."
-          action: "`myelin ctl config` and the log show the errors. Correct them, run `myelin config check`, and reload."
+          action: "`myelin ctl broker config` and the log show the errors. Correct them, run `myelin config check`, and reload."
 
       - alert: MyelinFewDescriptorsLeft
         expr: sum by (instance) (myelin_connections) / on (instance) myelin_connections_max > 0.9
@@ -216,4 +216,4 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} will soon refuse new clients"
           description: "It has {{ $value | humanizePercentage }} of the clients that fit."
-          action: "`myelin ctl limits` shows which limit it is. descriptors.clients: raise LimitNOFILE in the systemd unit, or ulimit -n. Else raise limits.max_connections."
+          action: "`myelin ctl broker limits` shows which limit it is. descriptors.clients: raise LimitNOFILE in the systemd unit, or ulimit -n. Else raise limits.max_connections."

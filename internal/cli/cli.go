@@ -15,6 +15,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -151,20 +152,16 @@ func rootCommand(p Process) *cobra.Command {
 		Use:   "myelin",
 		Short: "An MQTT broker, and clients",
 		Long:  "Myelin is an MQTT broker with clients and a monitor. The broker speaks MQTT 3.1, 3.1.1 and 5.0.",
-		Example: "  myelin serve --init\n" +
-			"  myelin serve\n" +
-			"  myelin pub -t home/kitchen -m 21.5\n" +
-			"  myelin sub -t 'home/#' -v\n" +
-			"  myelin serve --listen tcp://:1883 --listen ws://:8083/mqtt\n" +
-			"  myelin config check --config myelin.yaml\n" +
-			"  myelin store backup /backup/monday",
+		Example: "  myelin serve --init          # a broker for your network, and a link to its page\n" +
+			"  myelin ctl user add lamp     # the settings for a device\n" +
+			"  myelin ctl sub -t '#' -v     # its messages",
 		SilenceErrors: true,
 		SilenceUsage:  true,
 	}
 	root.SetFlagErrorFunc(flagError)
 	root.Version = p.Build.withDefaults().Version
 	root.SetVersionTemplate("myelin {{.Version}}\n")
-	return Parent(root, commands(p)...)
+	return groupCommands(Parent(root, commands(p)...))
 }
 
 // builders returns the functions that build the commands of this package, by name. It lacks docs, which needs all.
@@ -228,6 +225,9 @@ func group(c *cobra.Command, args []string) error {
 		}
 	}
 	hint := fmt.Sprintf("`%s --help` lists the commands", c.CommandPath())
+	if c.HasParent() && len(c.Groups()) == 0 {
+		hint += ": " + strings.Join(names, ", ")
+	}
 	if n := fault.Nearest(args[0], names); n != "" {
 		hint = fmt.Sprintf("did you mean `%s %s`?", c.CommandPath(), n)
 	}
@@ -260,6 +260,8 @@ func WantArgs(least, most int) cobra.PositionalArgs {
 		switch {
 		case len(args) >= least && len(args) <= most:
 			return nil
+		case c.HasSubCommands() && len(args) == 0:
+			return Usage(c.CommandPath()+" needs a command, such as list", fmt.Sprintf("`%s --help` lists them", c.CommandPath()))
 		case c.HasSubCommands():
 			return group(c, args)
 		case len(args) > most && most > least:
@@ -270,7 +272,8 @@ func WantArgs(least, most int) cobra.PositionalArgs {
 }
 
 func flagError(c *cobra.Command, err error) error {
-	if c.HasSubCommands() && c.Flags().NArg() > 0 {
+	takesThem := c.Flags().Lookup("json") != nil && c.ValidateArgs(c.Flags().Args()) == nil // as `client ID` does
+	if c.HasSubCommands() && c.Flags().NArg() > 0 && !takesThem {
 		return group(c, c.Flags().Args()) // the flags belong to a command whose name is misspelt
 	}
 	hint := fmt.Sprintf("`%s --help` lists the flags", c.CommandPath())

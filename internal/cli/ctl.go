@@ -35,62 +35,6 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/tools/show"
 )
 
-func ctlCommand(p Process) *cobra.Command {
-	c := &cobra.Command{
-		Use:   "ctl",
-		Short: "Inspect and control a running broker",
-		Long: "Inspect and control a running broker, with everything that its HTTP API offers.\n\n" +
-			"By default this is the broker of this machine's configuration. It is reached through the socket in its " +
-			"data directory, without a token.\n" +
-			"If there is none, it is the broker or monitor that you have started elsewhere on this machine. " +
-			"--data chooses one by its folder, and --config by its file.\n" +
-			"For another machine use --url, and a token in a file or in MYELIN_CTL_TOKEN.",
-		Example: "  myelin ctl sub -t 'home/#' -v\n" +
-			"  myelin ctl clients --sort bytes --limit 10\n" +
-			"  myelin ctl clients --sort publish_in --watch\n" +
-			"  myelin ctl client sensor-7 --json\n" +
-			"  myelin ctl clear-retained 'old/#' --dry-run",
-		PersistentPreRunE: func(c *cobra.Command, _ []string) error { return findRunning(c, p) },
-	}
-	parents := map[string]*cobra.Command{}
-	for _, x := range p.Parts {
-		for name, short := range x.CtlGroups {
-			parents[name] = Parent(&cobra.Command{Use: name, Short: short})
-			c.AddCommand(parents[name])
-		}
-	}
-	operations := neededOperations(p)
-	for _, o := range operations {
-		switch first, _, below := strings.Cut(o.Command(), " "); {
-		case o.Need == api.Open, first == "token": // for the web page; see tokenCommand
-		case below:
-			parents[first].AddCommand(operationCommand(p, o))
-		default:
-			parents[first] = operationCommand(p, o)
-			c.AddCommand(parents[first])
-		}
-	}
-	return groupByTask(Parent(c, append(ctlClients(p), tokenCommand(p))...), tasks(p.Parts), operations)
-}
-
-// neededOperations returns the operations of the command of ctl with which the arguments begin, or else all.
-func neededOperations(p Process) []api.Operation {
-	all := part.Operations(p.Parts)
-	if len(p.Args) < 2 || p.Args[0] != "ctl" {
-		return all
-	}
-	var named []api.Operation
-	for _, o := range all {
-		if first, _, _ := strings.Cut(o.Command(), " "); first == p.Args[1] && o.Need != api.Open {
-			named = append(named, o)
-		}
-	}
-	if named == nil {
-		return all
-	}
-	return named
-}
-
 // reach contains the flags that locate the broker.
 type reach struct {
 	dataDir
@@ -98,11 +42,12 @@ type reach struct {
 }
 
 func (x *reach) with(c *cobra.Command, p Process) {
+	useCommonFlagNames(c)
 	x.withData(c, p)
 	c.Flags().StringVar(&x.url, "url", x.variable("MYELIN_CTL_URL"),
 		"`URL` of the HTTP server of a broker elsewhere (environment: MYELIN_CTL_URL)")
 	c.Flags().StringVar(&x.tokenFile, "token-file", "", "`file` with the token for it (or set MYELIN_CTL_TOKEN to the token)")
-	c.Flags().StringVar(&x.ca, "ca", "", "PEM `file` with the authorities to trust for its certificate, instead of the system's")
+	c.Flags().StringVar(&x.ca, "url-cafile", "", "PEM `file` with the authorities to trust for its certificate, instead of the system's")
 }
 
 func (x *reach) variable(name string) string { return config.Getenv(x.env)(name) }
@@ -167,14 +112,17 @@ func (x *reach) caller(ctx context.Context, o api.Operation) (*api.Caller, error
 
 // operationCommand returns the command for an operation of the API. Parameters in the path become arguments, all others
 // flags.
-func operationCommand(p Process, o api.Operation) *cobra.Command {
+func operationCommand(p Process, o api.Operation, name string) *cobra.Command {
 	var x reach
 	var asJSON, again bool
 	every := 2 * time.Second
 	var args []api.Param
 	least := 0
 	c := &cobra.Command{Short: strings.TrimSuffix(strings.SplitN(o.Doc, ". ", 2)[0], "."), Long: o.Doc}
-	c.Use = o.Command()[strings.IndexByte(o.Command(), ' ')+1:]
+	c.Use = name
+	if strings.HasPrefix(o.Path, "/monitor/") {
+		c.Annotations = map[string]string{annotStandalone: "true"}
+	}
 	params := map[string]any{}
 	for _, a := range o.Params {
 		if !a.Arg {
@@ -246,9 +194,18 @@ func operationCommand(p Process, o api.Operation) *cobra.Command {
 
 func flagName(name string) string { return strings.ReplaceAll(name, "_", "-") }
 
+// ParamFlags is ParamFlag for several parameters of a command outside ctl, with the names that the flags have in ctl.
+func ParamFlags(c *cobra.Command, all []api.Param, params map[string]any) {
+	useCommonFlagNames(c)
+	for _, a := range all {
+		ParamFlag(c, a, params)
+	}
+}
+
 // ParamFlag adds the flag for a parameter to a command. If the flag is given, it puts its value into params.
 func ParamFlag(c *cobra.Command, a api.Param, params map[string]any) {
-	name, doc := flagName(a.Name), strings.TrimSuffix(strings.ReplaceAll(a.Doc, "`", ""), ".")
+	name := flagName(a.Name)
+	doc := withCommonFlagNames(strings.TrimSuffix(strings.ReplaceAll(a.Doc, "`", ""), "."))
 	if a.Values != nil {
 		doc += ": " + strings.Join(a.Values, ", ")
 		defer complete(c, name, a.Values...)

@@ -14,7 +14,6 @@ import (
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/internal/core/ownclient"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
-	"github.com/myelin-mqtt/myelin/internal/server/part"
 )
 
 // ctlClients returns `myelin ctl pub` and `sub`.
@@ -28,7 +27,8 @@ func ctlClients(p Process) []*cobra.Command {
 // throughCtl makes a client command one of ctl. The flags that locate the broker replace those of the connection.
 func throughCtl(f *clientFlags, example string) *cobra.Command {
 	c := f.command
-	c.GroupID, c.Example = part.MessageTask, example
+	c.GroupID = everydayGroup
+	c.Example = example
 	c.Short += ", without a user or password"
 	c.Long = fmt.Sprintf("This is `myelin %s` for the broker that ctl reaches. It needs no user, password or certificate, and may use "+
 		"all topics.\nWith --url, the token needs the role operate.", c.Name())

@@ -31,7 +31,7 @@ func findRunning(c *cobra.Command, p Process) error {
 	}
 	all := control.RegisterOf(getenv).Running(c.Context())
 	// A monitor without a broker is preferred for the monitor's commands, and a broker for all others.
-	other := func(x control.Program) bool { return x.Monitor != isStandalone(c, p.Parts) }
+	other := func(x control.Program) bool { return x.Monitor != (c.Annotations[annotStandalone] != "") }
 	if preferred := slices.DeleteFunc(slices.Clone(all), other); len(preferred) > 0 {
 		all = preferred
 	}

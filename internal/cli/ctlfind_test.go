@@ -13,7 +13,6 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/base/control"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
-	"github.com/myelin-mqtt/myelin/internal/server/part"
 )
 
 // TestCtlFindsWhatRuns checks which of the user's programs answers a command that names none.
@@ -86,10 +85,8 @@ func TestCtlGroups(t *testing.T) {
 	var out bytes.Buffer
 	Run(t.Context(), Process{Parts: AllParts(), Args: []string{"ctl", "--help"}, Stdout: &out, Stderr: &out})
 	for command, title := range map[string]string{
-		"open": part.AccessTask, "token": part.AccessTask, "users": part.AccessTask, "role": part.AccessTask,
-		"cluster": part.BrokerTask, "explain": part.TroubleTask, "why": part.TroubleTask, "purge": part.ClientTask,
-		"messages": part.MessageTask, "forwards": "Watch bridges and sinks:",
-		"probes": "Monitor services and devices:", "silence": "Handle alerts:",
+		"open": everydayGroup, "pub": everydayGroup, "token": accessGroup, "user": accessGroup, "client": devicesGroup,
+		"silence": monitorGroup, "forward": brokerGroup,
 	} {
 		if !regexp.MustCompile(`\n` + title + `(\n  .*)*\n  ` + command + ` `).Match(out.Bytes()) {
 			t.Errorf("%s is not under %q", command, title)

@@ -24,8 +24,7 @@ import (
 // tokenCommand changes the stored tokens of a running broker that has such, and otherwise the file of tokens.
 func tokenCommand(p Process) *cobra.Command {
 	c := &cobra.Command{
-		Use:   "token",
-		Short: "Manage tokens for the HTTP API",
+		Use: "token",
 		Long: "Manage tokens for the HTTP API. A running broker with identity.enabled keeps them in its store, for all nodes. " +
 			"Otherwise add writes to a file, which a running broker reads when it changes. Both have only hashes. " +
 			"list and remove also find the stored tokens of a stopped broker.\n\n" +

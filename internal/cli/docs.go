@@ -54,7 +54,7 @@ func documented(c *cobra.Command) []*cobra.Command {
 
 // synopsis returns the usage line of a command. A command without own flags only groups others.
 func synopsis(c *cobra.Command) string {
-	if c.HasAvailableSubCommands() && !c.Flags().HasFlags() {
+	if c.HasAvailableSubCommands() && !c.Flags().HasAvailableFlags() {
 		return c.CommandPath() + " COMMAND"
 	}
 	return c.UseLine()
@@ -118,9 +118,11 @@ func markdown(parts []part.Part) string {
 }
 
 // isCtl reports whether a command calls a running broker, and so has the flags of ctlFlags.
-func isCtl(c *cobra.Command) bool { return c.Flags().Lookup("token-file") != nil }
+func isCtl(c *cobra.Command) bool {
+	return c.Flags().Lookup("token-file") != nil && !c.HasSubCommands()
+}
 
-func ctlFlags() []string { return []string{"config", "data", "url", "token-file", "ca"} }
+func ctlFlags() []string { return []string{"config", "data", "url", "token-file", "url-cafile"} }
 
 func markdownFlags(b *strings.Builder, c *cobra.Command, want func(*pflag.Flag) bool) {
 	titles, of := groups(c)

@@ -2,10 +2,43 @@ package cli
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
+
+// groupCommands sorts the commands of the program into the groups of its help. A newcomer needs only the first.
+func groupCommands(root *cobra.Command) *cobra.Command {
+	for _, g := range []struct{ title, names string }{
+		{"Run a broker:", "serve ctl init"},
+		{"Use any broker:", "pub sub rr key"},
+		{"Test and watch any broker:", "probe monitor check bench inspect compare"},
+		{"Work on the files of a broker:", "config acl passwd store cluster"},
+	} {
+		root.AddGroup(&cobra.Group{ID: g.title, Title: g.title})
+		for _, c := range root.Commands() {
+			if slices.Contains(strings.Fields(g.names), c.Name()) {
+				c.GroupID = g.title
+			}
+		}
+	}
+	return root
+}
+
+// serveUsage prints the help of serve. It has only the common flags, because each setting is a flag.
+func serveUsage(c *cobra.Command) error {
+	common := pflag.NewFlagSet("", pflag.ContinueOnError)
+	common.SortFlags = false
+	for name := range strings.FieldsSeq("init name tls-only key login-link config data listen http-listen limits-memory log-level") {
+		common.AddFlag(c.Flags().Lookup(name))
+	}
+	_, err := fmt.Fprintf(c.OutOrStderr(), "Usage:\n  %s\n\nExamples:\n%s\n\nCommon flags:\n%s\n"+
+		"Each setting is a flag, too. `myelin config check --help` lists them, and docs/reference/configuration.md explains them.\n",
+		c.UseLine(), c.Example, common.FlagUsagesWrapped(120))
+	return err
+}
 
 // clientUsage prints the help of a client command. The flags are grouped, because there are many.
 func clientUsage(c *cobra.Command) error {

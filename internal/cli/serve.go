@@ -41,15 +41,16 @@ func serveCommand(p Process) *cobra.Command {
 			}
 			build := p.Build.withDefaults()
 			process := daemon.Process{
-				Env:     p.Env,
-				Stderr:  p.Stderr,
-				Signals: signals,
-				Version: build.Version,
-				Commit:  build.Commit,
-				Parts:   p.Parts,
-				Welcome: initial,
-				First:   wrote,
-				Unread:  unread,
+				Env:        p.Env,
+				Stderr:     p.Stderr,
+				Signals:    signals,
+				Version:    build.Version,
+				Commit:     build.Commit,
+				Parts:      p.Parts,
+				Welcome:    initial,
+				QuietStart: initial && screenOf(p.Stderr, p.Env) != nil,
+				First:      wrote,
+				Unread:     unread,
 			}
 			if link || initial {
 				process.LoginLink = p.Stderr
@@ -64,5 +65,6 @@ func serveCommand(p Process) *cobra.Command {
 	c.Flags().BoolVar(&initial, "init", false,
 		"use "+firstFile+" or the file of --config, write it if there is none, and print the addresses and a login link")
 	first.with(c)
+	c.SetUsageFunc(serveUsage)
 	return c
 }

@@ -10,7 +10,7 @@ import (
 
 // TestStartIsCheap checks that a command does not take long to begin. Help and completion build all commands.
 func TestStartIsCheap(t *testing.T) {
-	for args, limit := range map[string]float64{"help": 50_000, "pub": 3_000, "serve": 10_000, "ctl clients": 10_000} {
+	for args, limit := range map[string]float64{"help": 50_000, "pub": 3_000, "serve": 10_000, "ctl client list": 10_000} {
 		p := Process{Parts: AllParts(), Args: strings.Fields(args), Env: []string{"MYELIN_HOST=x"}}
 		if n := testing.AllocsPerRun(1, func() { rootCommand(p) }); n > limit {
 			t.Errorf("%s: the commands take %.0f allocations, want at most %.0f", args, n, limit)

@@ -160,7 +160,7 @@ func storeHint(err error, dir string) error {
 	case errors.Is(err, fs.ErrPermission):
 		hint = "run this as the user that the broker runs as"
 	case errors.Is(err, syscall.EROFS):
-		hint = "name a folder on a writable disk; from a container, download a backup with `myelin ctl backup-link`"
+		hint = "name a folder on a writable disk; from a container, download a backup with `myelin ctl broker backup-link`"
 	}
 	if hint == "" {
 		return err

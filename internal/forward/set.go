@@ -200,7 +200,7 @@ func (s *Set) start(spec Spec, old *runner, ran bool) error {
 			q.Log.Info("stored forward is removed", "queued", q.Status().Backlog)
 		} else {
 			q.Log.Warn("forward is not in the configuration; its messages stay", "queued", q.Status().Backlog,
-				"hint", "configure it again, or run `myelin ctl forward delete "+spec.Name+"`")
+				"hint", "configure it again, or run `myelin ctl forward prune "+spec.Name+"`")
 		}
 		task = q.retireWhenLeft
 		if (ran || s.o.Node == "") && q.collects() {

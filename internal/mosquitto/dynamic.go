@@ -60,7 +60,7 @@ func importThem(file string) string {
 	if file == "" {
 		file = "FILE"
 	}
-	return "When the broker runs, `myelin ctl access import " + phrase.Printable(file) + "` adds the users and roles"
+	return "When the broker runs, `myelin ctl user import " + phrase.Printable(file) + "` adds the users and roles"
 }
 
 func dynamicNotes(file string, d dynsec.Result, order int) (all []Note) {

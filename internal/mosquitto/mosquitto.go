@@ -58,7 +58,7 @@ func (n Note) Place() string {
 // Result is a translated configuration.
 type Result struct {
 	YAML  []byte // with the notes at its end; nil if no listener is left
-	Users []byte // in place of YAML, for a file of dynamic security: lines for `myelin ctl access import`
+	Users []byte // in place of YAML, for a file of dynamic security: lines for `myelin ctl user import`
 	Files []File
 	Lines int    // number of lines with an option, in all files
 	Notes []Note // in the order of the lines

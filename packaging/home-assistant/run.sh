@@ -70,7 +70,7 @@ myelin serve --init &
 broker=$!
 trap 'kill "$broker" 2>/dev/null || true; status=0; wait "$broker" || status=$?; exit "$status"' TERM INT
 
-until myelin ctl stats >/dev/null 2>&1; do
+until myelin ctl broker stats >/dev/null 2>&1; do
 	kill -0 "$broker" 2>/dev/null || { wait "$broker"; exit; }
 	sleep 0.2
 done

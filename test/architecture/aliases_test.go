@@ -38,6 +38,21 @@ func TestAliasesListTheirFields(t *testing.T) {
 	}
 }
 
+// TestMessagesNameTheirFields checks the aliases of a public type, whose comments link to the explanations.
+func TestMessagesNameTheirFields(t *testing.T) {
+	all := packages(t)
+	for _, name := range []string{"broker", "client"} {
+		comment := declaredTypes(all[name])["Message"].Doc.Text()
+		for _, f := range declaredTypes(all["packet"])["Message"].Type.(*ast.StructType).Fields.List {
+			for _, field := range f.Names {
+				if !strings.Contains(comment, field.Name) {
+					t.Errorf("the comment of %s.Message lacks the field %s", name, field.Name)
+				}
+			}
+		}
+	}
+}
+
 // declaredTypes returns the types of a package by name, each with its comment.
 func declaredTypes(p pkg) map[string]ast.TypeSpec {
 	types := map[string]ast.TypeSpec{}

@@ -171,7 +171,7 @@ func TestProblems(t *testing.T) {
 			connected(v, device, "dev").Send(server, publish("big", make([]byte, 900), 0)).Reset(client)
 		}
 	})
-	for _, want := range []string{"one client or several, as TLS hides their identifiers: 192.0.2.7, 3 times", "myelin ctl trouble"} {
+	for _, want := range []string{"one client or several, as TLS hides their identifiers: 192.0.2.7, 3 times", "ctl client trouble"} {
 		f("encrypted encrypted encrypted", want, func(v *invented) {
 			for range 3 {
 				secured(v, gcm).Close(client)

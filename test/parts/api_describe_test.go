@@ -187,7 +187,7 @@ func schemaOf(t reflect.Type, named object) object {
 func reference() string {
 	var b strings.Builder
 	for _, o := range parts.Operations() {
-		fmt.Fprintf(&b, "\n### %s\n\n`%s %s%s`, role %s\n\n%s\n", o.Command(), o.Method, api.Prefix, o.Path, o.Need, o.Doc)
+		fmt.Fprintf(&b, "\n### %s\n\n`%s %s%s`, role %s\n\n%s\n", o.Name, o.Method, api.Prefix, o.Path, o.Need, o.Doc)
 		if len(o.Params) == 0 {
 			continue
 		}

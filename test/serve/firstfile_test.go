@@ -8,10 +8,12 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 	"github.com/myelin-mqtt/myelin/internal/server/daemon"
@@ -123,4 +125,26 @@ func TestFirstFileServesWebSocket(t *testing.T) {
 		}
 		c.Close()
 	}
+}
+
+func TestAQuietStartEndsWithTheLink(t *testing.T) {
+	t.Parallel()
+	n := &testNode{t: t, dir: t.TempDir()}
+	file := writeFirstFile(t)
+	p := process(&n.log, nil, nil)
+	p.LoginLink = &n.log
+	p.Welcome = true
+	p.QuietStart = true
+	defer background.Start(t.Context(), func(ctx context.Context) {
+		if err := runAs(ctx, p, "--config", file, "--data", n.dir); err != nil {
+			t.Error(err)
+		}
+	})()
+	n.log.await(t, "(#code=)")
+	n.shows("probes", nil, "roundtrip")
+	if got := n.log.String(); strings.Contains(got, "level=INFO") {
+		t.Errorf("got %s, want no routine line", got)
+	}
+	n.shows("reload", nil, "{")
+	n.log.await(t, "(level=INFO)")
 }

@@ -45,7 +45,7 @@ func TestStoredUsers(t *testing.T) {
 	})
 }
 
-// ctl runs an operation at the last node, which may not have a majority yet. It returns the password in the answer.
+// ctl run list an operation at the last node, which may not have a majority yet. It returns the password in the answer.
 func (s *site) ctl(name string, v values) (password string) {
 	s.t.Helper()
 	o := operation(name)

@@ -65,8 +65,9 @@ func (s *site) queueFor(user string) {
 
 func (s *site) hasOneMessageFor(users ...string) {
 	s.t.Helper()
+	describe := func(c api.ClientDetail) string { return fmt.Sprint(c.User, " ", c.Queued) }
 	for _, user := range users {
-		answers(s, "client", values{"client_id": user}, user+" 1", func(c api.ClientDetail) string { return fmt.Sprint(c.User, " ", c.Queued) })
+		answers(s, "client", values{"client_id": user}, user+" 1", describe)
 		if s.login(user, "secret") == nil {
 			s.t.Errorf("%s cannot log in with its password", user)
 		}

@@ -42,7 +42,7 @@ func TestAWaitingNodeAnswers(t *testing.T) {
 	n.shows("cluster", nil, `{"name":"alone","here":true,"role":"","state":"not ready"`)
 	_, err := n.ctl("clients", nil)
 	if p, _ := errors.AsType[api.Problem](err); p.Status != http.StatusServiceUnavailable || !strings.Contains(p.Detail, join[1]) {
-		t.Errorf("ctl clients: got %v, want 503 and the missing node", err)
+		t.Errorf("ctl client list: got %v, want 503 and the missing node", err)
 	}
 
 	page := n.log.await(t, `url=(https://\S+)`)

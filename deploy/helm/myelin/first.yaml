@@ -23,7 +23,7 @@ identity:
   enabled: true
   plain: marked         # stored users need the mark `plain` to log in without TLS; users of a password file or a service do not
 
-# Keep a month of messages and connections, for the charts on the page and `myelin ctl messages`.
+# Keep a month of messages and connections, for the charts on the page and `myelin ctl message list`.
 history:
   topics: ["#", "$SYS/clients/#"]
   except:

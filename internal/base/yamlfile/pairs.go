@@ -28,7 +28,8 @@ func Pairs(name string, m *yaml.Node, what string, each func(key, val *yaml.Node
 			continue
 		}
 		if line, twice := seen[key.Value]; twice {
-			faults = append(faults, at(name, key, quoteWithoutValue(key.Value)+" appears twice", fmt.Sprintf("first given at line %d", line))...)
+			first := fmt.Sprintf("first given at line %d", line)
+			faults = append(faults, at(name, key, quoteWithoutValue(key.Value)+" appears twice", first)...)
 		} else {
 			seen[key.Value] = key.Line
 		}

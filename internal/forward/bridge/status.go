@@ -33,7 +33,7 @@ func (r Reason) String() string {
 	return [...]string{"denied", "too_large", "invalid", "expired", "slow", "no_filter", "too_old", "loop"}[r]
 }
 
-// Status describes a Link in the terms of `myelin ctl leaf`. Its counters begin with the Link.
+// Status describes a Link in the terms of `myelin ctl forward leaf`. Its counters begin with the Link.
 type Status struct {
 	Name          string
 	Up            bool

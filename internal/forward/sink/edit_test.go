@@ -55,7 +55,8 @@ func TestAnEditAppliesToTheBacklog(t *testing.T) {
 func TestASinkThatWritesNothingSaysSo(t *testing.T) {
 	t.Parallel()
 	for _, keys := range []string{
-		"prometheus: {}", "data: payload.v, prometheus: {}", "publish: {topic: b, payload: payload.v}", "where: payload.v > 0, prometheus: {}",
+		"prometheus: {}", "data: payload.v, prometheus: {}", "publish: {topic: b, payload: payload.v}",
+		"where: payload.v > 0, prometheus: {}",
 	} {
 		s := start(t, "- {name: s, topics: [a], "+keys+"}")
 		s.publish("a", `{"w":"high"}`)

@@ -65,7 +65,7 @@ var (
 func (r *Rule) hint(m *Message) string {
 	switch {
 	case m.State == Unmeasured || namesSilence.MatchString(r.When):
-		return "is the monitor or agent at this location running, and does it reach the hub? `myelin ctl agents` on " +
+		return "is the monitor or agent at this location running, and does it reach the hub? `myelin ctl probe agents` on " +
 			"the hub lists the agents"
 	case m.Last != nil && len(m.Last.Silent) > 0 && m.Last.Hint == "":
 		return "do these devices have power and network, and does the server accept them? check the server's log"

@@ -287,7 +287,7 @@ func (t *deviceTable) news(r *Run, devices int, again string) (back string, err 
 		err = &failure{
 			FailLimit,
 			fmt.Sprintf("more than %d devices: new ones are not watched", maxDevices),
-			"divide them among several probes, or remove those that no longer exist with `forget_after` or `myelin ctl forget-device`",
+			"divide them among several probes, or remove those that no longer exist with `forget_after` or `myelin ctl probe forget`",
 		}
 	}
 	joined, gone, returned := t.joined, t.removed, t.returned

@@ -42,7 +42,7 @@ type Note struct {
 
 // Result is a converted file.
 type Result struct {
-	Users     []byte // and roles, for `myelin ctl access import`
+	Users     []byte // and roles, for `myelin ctl user import`
 	Anonymous []byte // a file of access rules for clients without a user name; nil: they may do nothing
 	NoShared  bool   // not every client may have shared subscriptions, so the broker must refuse them
 	Lines     int

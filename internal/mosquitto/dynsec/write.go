@@ -35,7 +35,7 @@ func digest(rules ...rule) string {
 	return fmt.Sprintf("%.8x", h.Sum(nil))
 }
 
-// line is a role or a user, as `myelin ctl access import` reads it.
+// line is a role or a user, as `myelin ctl user import` reads it.
 type line struct {
 	Role     string          `json:"role,omitempty"`
 	Rules    json.RawMessage `json:"rules,omitempty"`

@@ -135,7 +135,7 @@ func (x *inquiry) noSession() DeliveryReason {
 		r.Hint, r.Last = "a client gets messages only while it is online, or has a persistent session", end.At
 	} else if !x.has("connection refused") {
 		r.Text += "; " + x.neverSeen(x.Client)
-		r.Hint = "check the address of the broker in the client; `myelin ctl clients` lists the identifiers"
+		r.Hint = "check the address of the broker in the client; `myelin ctl client list` lists the identifiers"
 	}
 	return r
 }
@@ -318,5 +318,5 @@ func (x *inquiry) connectionState() {
 }
 
 func (x *inquiry) rulesHint(filter string) string {
-	return "`myelin ctl explain subscribe " + phrase.ShellWord(filter) + x.subscriber.flags() + "` shows the rules"
+	return "`myelin ctl user explain subscribe " + phrase.ShellWord(filter) + x.subscriber.flags() + "` shows the rules"
 }

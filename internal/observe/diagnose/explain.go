@@ -135,7 +135,7 @@ func (x *inquiry) silentNodes() {
 		return
 	}
 	r := DeliveryReason{
-		Reason: "node silent", Hint: "`myelin ctl cluster` shows the state of the nodes",
+		Reason: "node silent", Hint: "`myelin ctl cluster list` shows the state of the nodes",
 		Text: "this answer lacks what has happened at " + strings.Join(x.Silent, ", ") + ", which did not answer",
 	}
 	absence := func(r DeliveryReason) bool {

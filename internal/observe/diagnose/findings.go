@@ -152,7 +152,7 @@ func (x *inquiry) namelessFailures() string {
 		texts = append(texts, fmt.Sprintf("from %s at %s: %s", host(f.Address), clock(f.Last), f.Words()))
 	}
 	if len(all) > shown {
-		texts = append(texts, "`myelin ctl trouble` lists more")
+		texts = append(texts, "`myelin ctl client trouble` lists more")
 	}
 	return strings.Join(texts, "; ")
 }

@@ -138,7 +138,7 @@ func (h *clientPast) sessionEnd(existed time.Time) (last, next *broker.Activity)
 	return last, nil
 }
 
-// flags returns the flags of `myelin ctl explain` for the client, which may have left.
+// flags returns the flags of `myelin ctl user explain` for the client, which may have left.
 func (h *clientPast) flags() string {
 	text := " --client " + phrase.ShellWord(h.id)
 	if begin := h.last().begin; begin != nil && begin.Username != "" {

@@ -44,7 +44,7 @@ func (f *Facts) Refusals(publisher string) (all []DeliveryReason) {
 		if last.Why == broker.DropRefused {
 			r.Hint = lossHint(last.Why)
 		} else if last.Why == broker.DropDenied {
-			r.Hint = "an MQTT 3 client is not told; `myelin ctl explain publish " + phrase.ShellWord(last.Topic) +
+			r.Hint = "an MQTT 3 client is not told; `myelin ctl user explain publish " + phrase.ShellWord(last.Topic) +
 				pastOf(last.ClientID, f).flags() + "` shows the access rules"
 		}
 		all = append(all, r)
@@ -99,7 +99,7 @@ func (x *inquiry) publisher() {
 	if len(h.connections) == 0 && !session.Connected && !published {
 		x.Add(No, DeliveryReason{
 			Reason: "publisher absent", Text: "the publisher " + id + " is offline; " + x.neverSeen(id),
-			Hint: "check the address and the port of the broker in the publisher; `myelin ctl clients` lists the identifiers",
+			Hint: "check the address and the port of the broker in the publisher; `myelin ctl client list` lists the identifiers",
 		})
 	}
 }

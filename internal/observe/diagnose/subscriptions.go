@@ -153,7 +153,7 @@ func (x *inquiry) unsubscribed(a *broker.Activity) DeliveryReason {
 	if a.Code == packet.AdministrativeAction {
 		return DeliveryReason{
 			Reason: "unsubscribed", Text: "an operator has removed its subscription to " + quote(a.Topic), Last: a.At,
-			Hint: "`myelin ctl subscribe` adds it again",
+			Hint: "`myelin ctl subscription add` adds it again",
 		}
 	}
 	return DeliveryReason{

@@ -41,13 +41,13 @@ func (a *API) operations() []api.Operation {
 			"List the nodes of the cluster, with their roles, states and lag.", a.nodes).With(api.Early),
 		api.Op("cluster-drain", post, "/cluster/nodes/{node}/drain", api.Admin,
 			"Move the clients of a node to the others. It takes no clients until it is resumed or restarted.",
-			a.drainNode).With(api.Grouped),
+			a.drainNode),
 		api.Op("cluster-resume", del, "/cluster/nodes/{node}/drain", api.Admin,
-			"Let a drained node take clients again.", a.resumeNode).With(api.Grouped),
+			"Let a drained node take clients again.", a.resumeNode),
 		api.Op("cluster-remove", del, "/cluster/nodes/{node}", api.Admin,
-			"Remove a stopped node for good. A majority must run, and at least three nodes.", a.removeNode).With(api.Grouped),
+			"Remove a stopped node for good. A majority must run, and at least three nodes.", a.removeNode),
 		api.Op("cluster-verify", post, "/cluster/verify", api.Admin,
-			"Check that all nodes have the same sessions, queues and retained messages.", a.verifyNodes).With(api.Grouped),
+			"Check that all nodes have the same sessions, queues and retained messages.", a.verifyNodes),
 	}
 }
 
@@ -99,7 +99,7 @@ func (a *API) inCluster(ctx context.Context, f func(context.Context, *cluster.No
 	if err == nil {
 		return nil
 	}
-	p := api.Problem{Status: http.StatusConflict, Detail: err.Error(), Hint: "`myelin ctl cluster` lists the nodes"}
+	p := api.Problem{Status: http.StatusConflict, Detail: err.Error(), Hint: "`myelin ctl cluster list` lists the nodes"}
 	switch {
 	case errors.Is(err, cluster.ErrNoNode):
 		p.Status = http.StatusNotFound

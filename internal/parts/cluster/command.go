@@ -21,7 +21,7 @@ func clusterCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "cluster",
 		Short: "Prepare a cluster of brokers",
-		Long:  "Prepare a cluster of brokers. `myelin ctl cluster` inspects and controls one that runs.",
+		Long:  "Prepare a cluster of brokers. `myelin ctl cluster list` inspects and controls one that runs.",
 	}
 	return cli.Parent(c, &cobra.Command{
 		Use:   "secret FILE",

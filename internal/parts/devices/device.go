@@ -67,7 +67,7 @@ const (
 )
 
 func errNoDevice(name string) error {
-	return api.NotFound("there is no device "+fault.Quote(name), "`myelin ctl device-list` lists them")
+	return api.NotFound("there is no device "+fault.Quote(name), "`myelin ctl device list` lists them")
 }
 
 // find returns a device, and the roster that has it.

@@ -22,8 +22,7 @@ import (
 func Part() part.Part {
 	return part.Part{
 		Name: "devices", New: newService, Operations: func(o *api.Options) { new(API).Extend(o) },
-		CtlTasks: []part.Task{{Title: part.ClientTask, Paths: "/devices"}},
-		Ctl:      map[string]part.Ctl{"device-list": listCommand},
+		Ctl: map[string]part.Ctl{"device-list": listCommand},
 	}
 }
 

@@ -39,7 +39,7 @@ func (a *API) sight(ctx context.Context, s *api.Server, id string, limit time.Du
 	f.Overdue = true // the watch uses the words only then
 	words := judge.Device(&f, r.at).Words(&f)
 	x := probe.Sighting{Present: f.Told == judge.Online, BrokerStart: a.started, Seen: words.Seen}
-	x.Hint = cmp.Or(words.Guess(), "`myelin ctl device "+phrase.ShellWord(id)+"` has the details")
+	x.Hint = cmp.Or(words.Guess(), "`myelin ctl device show "+phrase.ShellWord(id)+"` has the details")
 	if since, alive := f.Absence(); since != 0 {
 		x.Since = timeOf(since + 1) // it was rounded down
 		x.Alive = alive

@@ -35,7 +35,7 @@ func (a *API) why(ctx context.Context, s *api.Server, in *whyIn) (diagnose.Deliv
 	case !isForward:
 		return diagnose.Explain(s.Broker(), q, &facts, time.Now()), nil
 	case q.Topic == "":
-		return diagnose.Delivery{}, api.BadRequest("name a topic for a bridge or sink", "`myelin ctl forwards` shows its state")
+		return diagnose.Delivery{}, api.BadRequest("name a topic for a bridge or sink", "`myelin ctl forward list` shows its state")
 	}
 	return d, nil
 }

@@ -20,10 +20,6 @@ func Part() part.Part {
 		Name:     "diagnosis",
 		Settings: config.Part{Section: "tracing", Settings: Settings{}, Restart: true, Documentation: documentation},
 		New:      newService, Operations: new(API).Extend, Metrics: new(API).Metrics,
-		CtlTasks: []part.Task{
-			{Title: part.MessageTask, Paths: "/topics /publishers /flows"},
-			{Title: part.TroubleTask, Paths: "/why /tap /trace"},
-		},
 	}
 }
 

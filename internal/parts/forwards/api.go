@@ -56,7 +56,7 @@ func (a *API) operations() []api.Operation {
 	}
 	all = append(all, a.storedOperations()...)
 	for i := range all {
-		all[i].Traits, all[i].Node = all[i].Traits|api.Grouped, a.nodeOf
+		all[i].Node = a.nodeOf
 	}
 	return append(all, api.Op("leaf", get, "/leaf", api.Read,
 		"Show the line from this leaf to its cluster, and how many messages wait.", a.leafStatus))
@@ -109,7 +109,7 @@ func describeForward(s *forward.Status) Forward {
 	case s.State == forward.Waiting:
 		f.Problem, f.Hint = s.Error, s.Hint
 	case s.State == forward.Removed:
-		f.Hint = "configure it again, or run `myelin ctl forward delete " + phrase.ShellWord(s.Name) + "`"
+		f.Hint = "configure it again, or run `myelin ctl forward prune " + phrase.ShellWord(s.Name) + "`"
 	case s.State == forward.Paused:
 		f.Hint = "`myelin ctl forward resume " + s.Name + "` lets it go on"
 	case s.Warning.What != "":
@@ -189,7 +189,7 @@ func forwardOp[Out any](
 			q, _ = a.Set.Queue(in.Forward)
 		}
 		if q == nil {
-			return out, api.NotFound("there is no forward "+fault.Quote(in.Forward), "`myelin ctl forwards` lists them")
+			return out, api.NotFound("there is no forward "+fault.Quote(in.Forward), "`myelin ctl forward list` lists them")
 		}
 		switch out, err = f(ctx, a.Set, q); {
 		case errors.Is(err, forward.ErrRefused):

@@ -36,10 +36,10 @@ func Check(ctx context.Context, s *api.Server, set *forward.Set, name string) er
 func (f *Forward) Trouble(now time.Time) error {
 	age := func(t time.Time) time.Duration { return now.Sub(t).Round(time.Second) }
 	if f.State == string(forward.Elsewhere) {
-		return fault.New("the node that runs it does not answer", "`myelin ctl cluster` shows the nodes")
+		return fault.New("the node that runs it does not answer", "`myelin ctl cluster list` shows the nodes")
 	}
 	var found []string
-	hint := "`myelin ctl forwards` shows its backlog and its last error"
+	hint := "`myelin ctl forward list` shows its backlog and its last error"
 	if !f.LastDropAt.IsZero() && age(f.LastDropAt) < recentDrop {
 		var counts []string
 		for _, why := range slices.Sorted(maps.Keys(f.Drops)) {

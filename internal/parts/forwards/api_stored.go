@@ -158,7 +158,7 @@ func (r RemovedEntry) Text() string {
 	text := "removed " + phrase.Printable(r.Removed)
 	switch {
 	case r.Kept > 0:
-		return fmt.Sprintf("%s; messages that stay: %d\nadd it again to pass them on, or run `myelin ctl forward delete %s`\n",
+		return fmt.Sprintf("%s; messages that stay: %d\nadd it again to pass them on, or run `myelin ctl forward prune %s`\n",
 			text, r.Kept, phrase.ShellWord(r.Removed))
 	case r.Deleted > 0:
 		return fmt.Sprintf("%s; messages that were deleted: %d\n", text, r.Deleted)

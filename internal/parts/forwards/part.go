@@ -26,8 +26,6 @@ func Part() part.Part {
 			},
 		},
 		Check: check, Warnings: warnings, New: newService, Operations: new(API).Extend, Metrics: declareMetrics,
-		CtlTasks:  []part.Task{{Title: "Watch bridges and sinks:", Paths: "/forwards /stored-forwards /leaf"}},
-		CtlGroups: map[string]string{"forward": "Add, pause, test and repair bridges and sinks"},
 	}
 }
 

@@ -43,7 +43,7 @@ func (a *API) gaps(h *recorder.Store, q recorder.Query) (all []RecordedGap, inco
 	if a.Forwards != nil {
 		if f, err := a.Forwards.Queue(recorder.Name); err == nil {
 			if now := f.Status(); now.State != forward.Up && now.Backlog > 0 {
-				why = append(why, fmt.Sprintf("the history is %s, so up to %s in its queue may be missing; see `myelin ctl forwards`",
+				why = append(why, fmt.Sprintf("the history is %s, so up to %s in its queue may be missing; see `myelin ctl forward list`",
 					now.State, phrase.Count(now.Backlog, "message")))
 			}
 		}

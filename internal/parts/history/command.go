@@ -13,11 +13,14 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/tools/show"
 )
 
-// messagesCommand gives `ctl messages` the flags with which it exports or replays what it would list.
+// messagesCommand gives `ctl message list` the flags with which it exports or replays what it would list.
 func messagesCommand(c *cobra.Command, list api.Operation, params map[string]any) part.Around {
 	cli.ParamFlag(c, api.Param{Name: "format", Doc: "export all messages of the period", Values: []string{"csv", "jsonl"}}, params)
 	cli.ParamFlag(c, api.Param{Name: "replay", Doc: "publish all messages of the period again below this prefix"}, params)
 	c.Flags().Bool("dry-run", false, "with --replay: only count the messages")
+	for _, name := range []string{"format", "replay", "dry-run"} { // the help shows the verbs export and replay instead
+		c.Flags().Lookup(name).Hidden = true
+	}
 	return func(caller *api.Caller, call part.Call) error {
 		o, err := messageOperation(c, list, params)
 		switch {
@@ -40,7 +43,7 @@ func exportCommand(c *cobra.Command, export api.Operation, params map[string]any
 	}
 }
 
-// messageOperation returns the operation that the flags of `ctl messages` choose.
+// messageOperation returns the operation that the flags of `ctl message list` choose.
 func messageOperation(c *cobra.Command, list api.Operation, params map[string]any) (api.Operation, error) {
 	flag, name, others := "format", "export-messages", []string{"limit", "watch", "json"}
 	params["prefix"] = params["replay"]

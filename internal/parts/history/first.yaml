@@ -1,4 +1,4 @@
-# Keep a month of messages and connections, for the charts on the page and `myelin ctl messages`.
+# Keep a month of messages and connections, for the charts on the page and `myelin ctl message list`.
 history:
   topics: ["#", "$SYS/clients/#"]
   except:

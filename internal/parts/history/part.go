@@ -24,8 +24,7 @@ func Part() part.Part {
 			Checks: map[string]func(string) (what, hint string){"filter": checkFilter},
 		},
 		Check: check, Warnings: warnings, New: newService, Operations: new(API).Extend, CheckData: checkFiles,
-		CtlTasks: []part.Task{{Title: part.MessageTask, Paths: "/messages"}},
-		Ctl:      map[string]part.Ctl{"messages": messagesCommand, "export-messages": exportCommand},
+		Ctl: map[string]part.Ctl{"messages": messagesCommand, "export-messages": exportCommand},
 	}
 }
 
@@ -58,7 +57,7 @@ func checkFilter(v string) (what, hint string) {
 	case err != nil || f.Share != "":
 		return fault.Quote(v) + " is not a topic filter", `write one such as "home/+/temperature" or "home/#"`
 	case strings.HasPrefix(v, "$SYS") && !strings.HasPrefix(v, store.PresencePrefix) || strings.HasPrefix(v, "$forward"):
-		return fault.Quote(v) + " has the broker's own topics", "`myelin ctl history` shows the figures of the broker over time"
+		return fault.Quote(v) + " has the broker's own topics", "`myelin ctl broker chart` shows the figures of the broker over time"
 	}
 	return "", ""
 }

@@ -102,7 +102,7 @@ type Monitoring struct {
 var errNoRunner = api.Problem{
 	Status: http.StatusServiceUnavailable,
 	Detail: "the monitor is starting, or moving to another node",
-	Hint:   "try again in some seconds; `myelin ctl cluster` shows where it runs",
+	Hint:   "try again in some seconds; `myelin ctl cluster list` shows where it runs",
 }
 
 // monitoring returns the monitor, or a Problem if there is none.

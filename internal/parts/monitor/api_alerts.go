@@ -175,7 +175,7 @@ func silence(ctx context.Context, m Monitoring, in *silenceIn) (_ SilenceInfo, e
 	}
 	x, err = m.Alerts.Silence(x)
 	if x.ID == 0 && err != nil && !errors.Is(err, alert.ErrManySilences) {
-		return SilenceInfo{}, api.BadRequest(err.Error(), "`myelin ctl probes` lists probes")
+		return SilenceInfo{}, api.BadRequest(err.Error(), "`myelin ctl probe list` lists probes")
 	}
 	return silenceInfo(x), err
 }

@@ -83,7 +83,8 @@ type ForgottenDevice struct {
 
 func forgetDevice(_ context.Context, m Monitoring, in *forgetDeviceIn) (ForgottenDevice, error) {
 	if in.Device == "" {
-		return ForgottenDevice{}, api.BadRequest("device: its name is required", "`myelin ctl devices --silent` lists the missing ones")
+		return ForgottenDevice{}, api.BadRequest("device: its name is required",
+			"`myelin ctl probe devices --silent` lists the missing ones")
 	}
 	return ForgottenDevice{in.Device, in.Probe}, m.Monitor.ForgetDevice(in.Probe, in.Device)
 }

@@ -78,17 +78,17 @@ func monitorOp[In, Out any](
 
 func knownErrors() []api.KnownError {
 	return []api.KnownError{
-		{Err: monitor.ErrNoProbe, Status: http.StatusNotFound, Hint: "`myelin ctl probes` lists them"},
-		{Err: remote.ErrNoProbe, Status: http.StatusNotFound, Hint: "`myelin ctl agents` lists what runs where"},
-		{Err: remote.ErrNoAgent, Status: http.StatusNotFound, Hint: "`myelin ctl agents` lists what runs where"},
-		{Err: alert.ErrManySilences, Status: http.StatusInsufficientStorage, Hint: "`myelin ctl silences` lists them"},
+		{Err: monitor.ErrNoProbe, Status: http.StatusNotFound, Hint: "`myelin ctl probe list` lists them"},
+		{Err: remote.ErrNoProbe, Status: http.StatusNotFound, Hint: "`myelin ctl probe agents` lists what runs where"},
+		{Err: remote.ErrNoAgent, Status: http.StatusNotFound, Hint: "`myelin ctl probe agents` lists what runs where"},
+		{Err: alert.ErrManySilences, Status: http.StatusInsufficientStorage, Hint: "`myelin ctl silence list` lists them"},
 		{
 			Err: alert.ErrNoSilence, Status: http.StatusNotFound,
-			Hint: "`myelin ctl silences` lists them; silences in the configuration can only be removed there",
+			Hint: "`myelin ctl silence list` lists them; silences in the configuration can only be removed there",
 		},
 		{
 			Err: probe.ErrNoDevice, Status: http.StatusNotFound,
-			Hint: "`myelin ctl devices` lists them; for a device at another location, run this command at its agent",
+			Hint: "`myelin ctl probe devices` lists them; for a device at another location, run this command at its agent",
 		},
 		{Err: probe.ErrListedDevice, Status: http.StatusConflict, Hint: "remove it from `devices` in the monitor's file, and reload"},
 		{Err: series.ErrCursor, Status: http.StatusBadRequest, Hint: "use next of the previous page"},

@@ -34,7 +34,7 @@ func readRunKey(text string) (k runKey, err error) {
 	parts := strings.SplitN(string(b), separator, 3)
 	at, errTime := strconv.ParseInt(parts[0], 36, 64)
 	if err != nil || errTime != nil || len(parts) != 3 {
-		return k, api.BadRequest(fmt.Sprintf("%.100q is not the key of a run", text), "`myelin ctl runs --json` shows the keys")
+		return k, api.BadRequest(fmt.Sprintf("%.100q is not the key of a run", text), "`myelin ctl run list --json` shows the keys")
 	}
 	return runKey{series.Series{Probe: parts[2], Location: parts[1]}, at}, nil
 }

@@ -58,12 +58,12 @@ func runNow(ctx context.Context, m Monitoring, in *runNowIn) (RunInfo, error) {
 	}
 	switch {
 	case errors.Is(err, remote.ErrAway): // it may wrap any other error
-		err = api.Problem{Status: http.StatusServiceUnavailable, Detail: err.Error(), Hint: "`myelin ctl agents` shows since when"}
+		err = api.Problem{Status: http.StatusServiceUnavailable, Detail: err.Error(), Hint: "`myelin ctl probe agents` shows since when"}
 	case errors.Is(err, context.DeadlineExceeded):
 		err = api.Problem{
 			Status: http.StatusGatewayTimeout,
 			Detail: err.Error(),
-			Hint:   "give it more time with timeout; `myelin ctl agents` shows whether it is connected",
+			Hint:   "give it more time with timeout; `myelin ctl probe agents` shows whether it is connected",
 		}
 	}
 	return infoOf(&r), err

@@ -21,19 +21,19 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/daemon"
 )
 
-// exportCommand is like `myelin ctl export`, but the monitor need not run.
+// exportCommand is like `myelin ctl run export`, but the monitor need not run.
 func exportCommand() *cobra.Command {
 	return resultsCommand(&cobra.Command{
 		Use:   "export",
 		Short: "Export the runs of a period as CSV or JSON lines",
 		Long: "Export the runs of a period as CSV or JSON lines, oldest first, from a running or stopped monitor.\n" +
-			"For a broker that monitors, use `myelin ctl export`.",
-		Example: "  myelin monitor export --back 168h >week.csv\n" +
+			"For a broker that monitors, use `myelin ctl run export`.",
+		Example: "  myelin monitor export --since 168h >week.csv\n" +
 			"  myelin monitor export --probe heater --failed --format jsonl",
 	})
 }
 
-// exportEventsCommand is like `myelin ctl export-events`, but the monitor need not run.
+// exportEventsCommand is like `myelin ctl alert export`, but the monitor need not run.
 func exportEventsCommand() *cobra.Command {
 	return resultsCommand(&cobra.Command{
 		Use:   "export-events",
@@ -51,9 +51,7 @@ func resultsCommand(c *cobra.Command) *cobra.Command {
 	o, _ := api.Find(api.Table(new(API).Extend), c.Use) // a test checks that it exists
 	dir, params := monitor.DataIn(""), map[string]any{}
 	c.Args = cli.NoArgs
-	for _, a := range o.Params {
-		cli.ParamFlag(c, a, params)
-	}
+	cli.ParamFlags(c, o.Params, params)
 	c.Flags().StringVar(&dir, "data", dir, "`folder` of the history: data in the monitor's file")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		caller, done, err := openResults(c.Context(), dir, daemon.NewLogger(c.ErrOrStderr(), "text", slog.LevelWarn))
@@ -76,7 +74,7 @@ func openResults(ctx context.Context, dir string, log *slog.Logger) (caller *api
 	}
 	h, err := series.Open(series.Options{Dir: dir, Logger: log})
 	if errors.Is(err, series.ErrInUse) {
-		err = fault.WithHint(err, "for a broker, use `myelin ctl export`")
+		err = fault.WithHint(err, "for a broker, use `myelin ctl run export`")
 	}
 	if err != nil {
 		return nil, nil, err

@@ -102,7 +102,8 @@ func addAlerts(s *metrics.Scrape, all []alert.Alert, sent map[string]alert.Sent)
 		}
 		counts[[2]string{a.Severity, state}]++
 	}
-	alerts := s.Metric("monitor_alerts", "Pending and firing alerts of the monitor. `myelin ctl alerts` lists them.", "severity", "state")
+	alerts := s.Metric("monitor_alerts", "Pending and firing alerts of the monitor. `myelin ctl alert list` lists them.",
+		"severity", "state")
 	for labels, n := range counts {
 		alerts.Add(float64(n), labels[:]...)
 	}

@@ -22,13 +22,6 @@ func Part() part.Part {
 		Settings: config.Part{Section: "monitor", Settings: Settings{}, Restart: true, Documentation: documentation, First: first},
 		Check:    checkFile, CheckChange: checkChange, New: newService, Operations: new(API).Extend, Commands: commands,
 		Standalone: monitor.DataIn, Metrics: func(s *metrics.Scrape) { AddMetrics(s, Readings{}) },
-		CtlTasks: []part.Task{
-			{Title: "Monitor services and devices:", Paths: "/monitor"},
-			{
-				Title: "Handle alerts:",
-				Paths: "/monitor/problems /monitor/alerts /monitor/silences /monitor/maintenance /monitor/deliveries /monitor/receivers",
-			},
-		},
 	}
 }
 

@@ -21,6 +21,8 @@ import (
 type runner struct {
 	options
 	log *slog.Logger
+	// quietStart says that the broker has not logged its start. The monitor starts after the welcome, and does the same.
+	quietStart bool
 	// startHTTP starts the monitor's own HTTP server. It is nil beside a broker.
 	startHTTP func(context.Context, *monitor.Config) (stop func(), err error)
 	web       any // the section http with which that server was started
@@ -116,7 +118,9 @@ func (x *runner) onUpdate(apply func(*monitor.Config)) (stop func()) {
 }
 
 func (x *runner) run(ctx context.Context, s *monitor.Service, c *monitor.Config) error {
-	x.log.Info("monitoring", "probes", len(s.Monitor.States()), "location", c.Location, "history", c.Data)
+	if !x.quietStart {
+		x.log.Info("monitoring", "probes", len(s.Monitor.States()), "location", c.Location, "history", c.Data)
+	}
 	return s.Monitor.Run(ctx)
 }
 

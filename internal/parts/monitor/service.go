@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"context"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -103,6 +104,7 @@ func (s *service) start(ctx context.Context) (stop func(), err error) {
 	}
 	m.store = monitorStore{s, own}
 	m.standIn = standInFor(c)
+	m.quietStart = !s.Log.Enabled(ctx, slog.LevelInfo)
 	var what *monitor.Config
 	if m.File != "" {
 		if what, err = m.read(); err != nil {

@@ -86,7 +86,7 @@ func (a *API) Watches() map[string]string {
 func deviceProbe(users *identity.Table, user string) (monitor.StoredProbe, error) {
 	u := users.User(user)
 	if u == nil {
-		return monitor.StoredProbe{}, api.NotFound("there is no stored user "+fault.Quote(user), "`myelin ctl users` lists them")
+		return monitor.StoredProbe{}, api.NotFound("there is no stored user "+fault.Quote(user), "`myelin ctl user list` lists them")
 	}
 	p := monitor.StoredProbe{Name: monitor.WatchPrefix + user, Kind: "online", Device: user}
 	if u.Kind == "" || u.Kind == "other" || u.Kind == "app" {

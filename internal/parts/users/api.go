@@ -90,7 +90,7 @@ func editorOp[In, Out any](a *API, name, method, path, doc string, f func(contex
 		}
 		out, err = f(ctx, editor{a.Accounts, s, a.Reach, ActorOf(api.SenderOf(ctx))}, in)
 		return out, ProblemOf(err)
-	}).With(api.Grouped)
+	})
 }
 
 // ActorOf returns the sender of a request as the audit trail names it.

@@ -20,12 +20,6 @@ func Part() part.Part {
 		},
 		Check: check, CheckChange: checkChange, New: newService, Operations: new(API).Extend,
 		Tokens: storedTokens, RemoveToken: removeStoredToken,
-		CtlTasks: []part.Task{{Title: part.AccessTask, Paths: "/users /roles /identity"}},
-		CtlGroups: map[string]string{
-			"user":   "Add, change and remove stored users and devices",
-			"role":   "List, set and remove stored roles",
-			"access": "Export and import stored users and roles",
-		},
 	}
 }
 

@@ -71,7 +71,7 @@ func parseExported(text []byte) (item, error) {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&l); err != nil {
-		return item{}, fmt.Errorf("expected one user or role in each line, as `myelin ctl access export` writes them: %w", err)
+		return item{}, fmt.Errorf("expected one user or role in each line, as `myelin ctl user export` writes them: %w", err)
 	}
 	switch {
 	case d.InputOffset() < int64(len(text)):

@@ -84,7 +84,8 @@ func (d *draft) removeRole(name string) error {
 		return refuse(ErrNotFound, "`myelin ctl role list` lists them", "there is no role %s", fault.Quote(name))
 	}
 	if user := d.holder(name); user != "" {
-		return refuse(ErrConflict, "`myelin ctl users --match "+name+"` lists all who have it", "the user %q has the role %q", user, name)
+		return refuse(ErrConflict, "`myelin ctl user list --search "+name+"` lists all who have it",
+			"the user %q has the role %q", user, name)
 	}
 	d.putRole(old, name, "")
 	return nil

@@ -115,7 +115,7 @@ func (d *draft) existing(name string, version uint64) (*identity.User, error) {
 		return nil, refuse(ErrConflict, "change it there", "the user %s belongs to %s", fault.Quote(name), file)
 	}
 	if u == nil {
-		return nil, refuse(ErrNotFound, "`myelin ctl users` lists them", "there is no user %s", fault.Quote(name))
+		return nil, refuse(ErrNotFound, "`myelin ctl user list` lists them", "there is no user %s", fault.Quote(name))
 	}
 	return u, expect("user", name, u.Version, version)
 }

@@ -54,7 +54,7 @@ func logOut(ctx context.Context, s *Server, _ *None) (Logout, error) {
 		return Logout{}, Problem{
 			Status: http.StatusInternalServerError,
 			Detail: "the session has ended, but would be valid on other nodes or after a restart: " + err.Error(),
-			Hint:   "run `myelin ctl end-logins` when the disk and the cluster work again",
+			Hint:   "run `myelin ctl token end-logins` when the disk and the cluster work again",
 		}
 	}
 	return Logout{x.Name, true}, nil

@@ -17,7 +17,7 @@ const Prefix = "/api/v1"
 // Operation is one thing that the API can do. The server, openapi.json and the commands of `myelin ctl` are all
 // created from the table of operations: Operations, and those of the parts.
 type Operation struct {
-	Name         string // of the command, and the operationId
+	Name         string // the operationId
 	Method, Path string // below Prefix
 	Need         Role
 	Doc          string // one or more sentences
@@ -48,7 +48,6 @@ const (
 	Early                        // it works before the broker is there; see Hooks.Waiting
 	Slow                         // it may take an hour
 	Tapping                      // it shows what clients send, while they do, until the caller has seen enough
-	Grouped                      // its name up to the first dash is a command of `myelin ctl` with others below it
 	Unlogged                     // it only reads, although its method is not GET
 )
 
@@ -163,14 +162,6 @@ func (o Operation) Items() reflect.Type {
 		return f.Type.Elem()
 	}
 	return nil
-}
-
-// Command returns the words of the operation's command after `myelin ctl`.
-func (o Operation) Command() string {
-	if group, rest, ok := strings.Cut(o.Name, "-"); ok && o.Is(Grouped) {
-		return group + " " + rest
-	}
-	return o.Name
 }
 
 // SecretParam is a parameter that is not logged. A command reads it from a file.

@@ -81,7 +81,7 @@ func (s *Server) offers(o Operation) error {
 	case s.o.Waiting != nil && !o.Is(Early):
 		return Problem{
 			Status: http.StatusServiceUnavailable, Detail: "this node has not joined its cluster: " + s.o.Waiting().Error(),
-			Hint: "`myelin ctl cluster` lists the nodes",
+			Hint: "`myelin ctl cluster list` lists the nodes",
 		}
 	case s.o.Waiting == nil && s.o.Broker == nil && !o.Is(Standalone):
 		return NotFound("this program runs a monitor, not a broker", "use the HTTP server of the broker")

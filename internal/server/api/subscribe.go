@@ -51,7 +51,7 @@ func subscriptionProblem(err error) error {
 	case packet.TopicFilterInvalid, packet.ClientIdentifierNotValid:
 		p.Status = http.StatusBadRequest
 	case packet.NoSubscriptionExisted:
-		p.Status, p.Hint = http.StatusNotFound, "`myelin ctl subscriptions` lists them"
+		p.Status, p.Hint = http.StatusNotFound, "`myelin ctl subscription list` lists them"
 	case packet.NotAuthorized:
 		p.Hint = "the rights of the session's user apply; --user names that of a new session"
 	case packet.ServerBusy:

@@ -207,7 +207,7 @@ func (r *joinRequest) checkUsers(cluster store.Catalog, otherAuthority bool) err
 		return err
 	}
 	return fault.New("the devices of this broker trust another authority than those of the cluster",
-		"start this broker alone, and run `myelin ctl access export --secrets >users.jsonl`; on a node, run "+
-			"`myelin ctl access import users.jsonl`, which replaces users of the same names; join again, and give these devices "+
-			"the certificate that `myelin ctl authority` prints on a node. They keep their passwords and queues")
+		"start this broker alone, and run `myelin ctl user export --secrets >users.jsonl`; on a node, run "+
+			"`myelin ctl user import users.jsonl`, which replaces users of the same names; join again, and give these devices "+
+			"the certificate that `myelin ctl broker authority` prints on a node. They keep their passwords and queues")
 }

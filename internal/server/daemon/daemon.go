@@ -45,6 +45,8 @@ type Process struct {
 	LoginLink io.Writer
 	// Welcome puts the addresses and the fingerprint of the certificate before that link.
 	Welcome bool
+	// QuietStart leaves the routine lines of the start out of a log on Stderr, so that a person finds the welcome.
+	QuietStart bool
 	// First says that this start has written the configuration file.
 	First bool
 	// Unread is a configuration file that the user may have meant, but has not named.
@@ -83,6 +85,10 @@ func serve(ctx context.Context, p Process, c config.Config, load func() (config.
 	}
 	defer file.close()
 	defer out.Close()
+	// A node may wait for its cluster, and its log says for what.
+	if p.QuietStart && file == nil && level.Level() == slog.LevelInfo && c.Node == "" {
+		level.Set(slog.LevelWarn)
+	}
 	log := out.Logger
 	stops.log.Store(log)
 	log.Info("starting", "version", p.Version, "commit", p.Commit)
@@ -171,6 +177,7 @@ func (d *daemon) openBroker(ctx context.Context) (stop func(), err error) {
 	o.Events.Started = func() {
 		d.notify("READY=1", d.status())
 		d.printLoginLink()
+		d.level.Set(Levels()[c.Log.Level]) // ends a quiet start
 		d.following = d.followReloads(ctx)
 	}
 	closed, err := d.newBroker(ctx, o)

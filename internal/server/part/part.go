@@ -39,10 +39,6 @@ type Part struct {
 	Operations func(*api.Options)
 	// Metrics declares each metric that Service.Metrics can add, for the reference and the shipped dashboards.
 	Metrics func(*metrics.Scrape)
-	// CtlGroups describes the commands of `myelin ctl` that only group operations, by their names.
-	CtlGroups map[string]string
-	// CtlTasks sorts its commands into the groups in the help of `myelin ctl`. The default is BrokerTask.
-	CtlTasks []Task
 	// Ctl adapts commands of `myelin ctl`, by the names of their operations.
 	Ctl map[string]Ctl
 	// Standalone is for a part that also runs without a broker. It returns the data folder that a configuration file of
@@ -71,21 +67,6 @@ type Program struct {
 	Version string
 	Parts   []Part
 }
-
-// Task is a group of commands in the help of `myelin ctl`.
-type Task struct {
-	Title string
-	Paths string // of the API, separated by spaces; the longest one that an operation's path is below decides
-}
-
-// The titles of the tasks that the program has without any part. A part may use them, or bring its own.
-const (
-	AccessTask  = "Log in, and manage who may do what:"
-	ClientTask  = "Look after clients and sessions:"
-	MessageTask = "See and send messages:"
-	TroubleTask = "Find out what goes wrong:"
-	BrokerTask  = "Run the broker:"
-)
 
 // Ctl adds flags to the command of an operation. The command collects the parameters in params.
 type Ctl func(c *cobra.Command, o api.Operation, params map[string]any) Around

@@ -167,7 +167,8 @@ func (r *Reconnects) add(key clientKey, c *Conversation) int {
 // compare finds what a conversation has in common with the earlier ones.
 func (x *Reconnecting) compare(c *Conversation) {
 	if c.encrypted() && c.Failed() == nil {
-		x.Encrypted, x.Advice = true, "`myelin ctl trouble` names the clients that connect to a Myelin broker again and again, and why"
+		x.Encrypted = true
+		x.Advice = "`myelin ctl client trouble` names the clients that connect to a Myelin broker again and again, and why"
 	}
 	if c.lastLarge.size == 0 || !c.EndedByClient || c.left {
 		return

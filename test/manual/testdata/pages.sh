@@ -51,7 +51,7 @@ page_alerts() {
 		"$PROGRAM" ctl pub -t 'zigbee2mqtt/front door' -m '{"battery": 12}' -r -q 1
 		echo 'defaults: {interval: 1s}' >>battery.yaml
 		serve serve --init --monitor-config battery.yaml
-		eventually sh -c "$PROGRAM ctl problems | grep 'payload.battery is 12'"
+		eventually sh -c "$PROGRAM ctl alert problems | grep 'payload.battery is 12'"
 	}
 }
 
@@ -136,11 +136,11 @@ page_monitoring() {
 		case "$*" in
 		"serve "*)
 			start rr -u monitor --password-file password -t heater/get --serve 'echo "{\"temperature\": 21}"'
-			eventually "$PROGRAM" ctl run-probe heater
-			eventually "$PROGRAM" ctl run-probe broker
+			eventually "$PROGRAM" ctl probe run heater
+			eventually "$PROGRAM" ctl probe run broker
 			;;
 		"monitor --config cellar.yaml")
-			eventually "$PROGRAM" ctl run-probe broker --data cellar-data
+			eventually "$PROGRAM" ctl probe run broker --data cellar-data
 			kill "${endless[-1]}" && wait "${endless[-1]}" && unset 'endless[-1]' # the agent needs its port
 			;;
 		esac

@@ -148,7 +148,7 @@ secrets() {
 # device adds a user, and a durable session with a client identifier of the same name.
 device() {
 	"$PROGRAM" ctl user add "$1" --kind app >/dev/null
-	"$PROGRAM" ctl subscribe "$1" 'home/#' --create --user "$1" >/dev/null
+	"$PROGRAM" ctl subscription add "$1" 'home/#' --create --user "$1" >/dev/null
 }
 
 # eventually repeats a command until it succeeds.

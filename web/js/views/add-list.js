@@ -1,4 +1,4 @@
-// Adds many devices from a list, as `myelin ctl access import` does. It says first what would change.
+// Adds many devices from a list, as `myelin ctl user import` does. It says first what would change.
 import { explain, send } from '../api.js'
 import { h } from '../dom.js'
 import { count, name, plural } from '../format.js'

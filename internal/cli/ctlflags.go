@@ -1,0 +1,59 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// useCommonFlagNames gives the flags of a command one name for each idea, although the parameters of the API differ.
+// The former names keep working.
+func useCommonFlagNames(c *cobra.Command) {
+	names := map[string]string{"back": "since", "period": "since", "match": "search", "ca-file": "cafile", "ca": "url-cafile"}
+	if c.Name() == "tap" || c.Name() == "trace" { // their period lies ahead
+		names["period"] = "for"
+	}
+	c.Flags().SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
+		return pflag.NormalizedName(cmp.Or(names[name], name))
+	})
+}
+
+// withCommonFlagNames adapts the description of a parameter that mentions another one.
+func withCommonFlagNames(doc string) string {
+	return strings.NewReplacer("instead of back", "instead of since", "back counts", "since counts").Replace(doc)
+}
+
+// warnOfIdleFlags warns of each flag on the command line that has no effect.
+func warnOfIdleFlags(c *cobra.Command) {
+	flags := c.Flags()
+	warn := func(name, why string) {
+		if flags.Changed(name) {
+			fmt.Fprintf(c.ErrOrStderr(), "myelin: warning: --%s has no effect %s\n", name, why)
+		}
+	}
+	if url := flags.Lookup("url"); url != nil && url.Value.String() == "" {
+		why := "without --url"
+		warn("token-file", why)
+		if flags.Lookup("cafile") != nil {
+			why += "; the CA of the destination is --cafile"
+		}
+		warn("url-cafile", why)
+	}
+	if flags.Changed("url") && flags.Lookup("url").Value.String() != "" {
+		warn("data", "with --url")
+		warn("config", "with --url")
+	}
+	if flags.Lookup("watch") != nil && !flags.Changed("watch") {
+		warn("interval", "without --watch")
+	}
+	if flags.Changed("from") {
+		warn("since", "with --from")
+	}
+	if flags.Changed("to") {
+		warn("until", "with --to")
+		warn("ahead", "with --to")
+	}
+}

@@ -1,0 +1,124 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"github.com/myelin-mqtt/myelin/internal/server/api"
+	"github.com/myelin-mqtt/myelin/internal/server/part"
+)
+
+func TestCtlIsRegular(t *testing.T) {
+	named := map[string]bool{"token-list": true, "token-add": true, "token-remove": true} // see tokenCommand
+	synonyms := strings.Fields("ls get create new edit update delete rm clear purge end drop")
+	for _, n := range nouns() {
+		if strings.HasSuffix(n.name, "s") || strings.Contains(n.name, "-") {
+			t.Errorf("got the noun %s, want one word in the singular", n.name)
+		}
+		if first := n.verbs[0].name; first != "list" && first != "show" && n.name != "token" {
+			t.Errorf("the first verb of %s is %s, want list or show", n.name, first)
+		}
+		for _, v := range n.verbs {
+			named[v.operation] = true
+			o, exists := api.Find(part.Operations(AllParts()), v.operation)
+			want := map[string]string{"list": "GET", "show": "GET", "add": "POST", "set": "POST", "remove": "DELETE"}[v.name]
+			if !exists || want != "" && o.Method != want || slices.Contains(synonyms, v.name) {
+				t.Errorf("%s %s has the operation %q with %s, want a usual verb that fits it", n.name, v.name, o.Name, o.Method)
+			}
+		}
+	}
+	for _, o := range part.Operations(AllParts()) {
+		if !named[o.Name] && plainVerbs()[o.Name] == "" && o.Need != api.Open {
+			t.Errorf("the operation %s has no command", o.Name)
+		}
+	}
+	shown := slices.DeleteFunc(ctlCommand(Process{Parts: AllParts()}).Commands(), func(c *cobra.Command) bool { return c.Hidden })
+	if len(shown) > 22 {
+		t.Errorf("the help has %d entries, want at most 22", len(shown))
+	}
+}
+
+func TestCtlFindsTheOperation(t *testing.T) {
+	var asked atomic.Value
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		asked.Store(r.Method + " " + strings.TrimPrefix(r.URL.String(), api.Prefix))
+		fmt.Fprintln(w, "{}")
+	}))
+	defer server.Close()
+	for _, x := range []struct{ line, request, warning string }{
+		{"client list --search a", "GET /clients?limit=100&match=a", ""},
+		{"clients --match a", "GET /clients?limit=100&match=a", ""},
+		{"client show list", "GET /clients/list", ""},
+		{"client lamp", "GET /clients/lamp", ""},
+		{"client trouble --since 2h", "GET /trouble?period=2h0m0s", ""},
+		{"user show lamp", "GET /access/users?name=lamp", ""},
+		{"cluster", "GET /cluster", ""},
+		{"forward delete a", "DELETE /forwards/a", ""},
+		{"broker stats --interval 1s", "GET /stats", "myelin: warning: --interval has no effect without --watch\n"},
+	} {
+		var notes strings.Builder
+		args := strings.Fields("ctl " + x.line + " --json --url " + server.URL)
+		code := Run(t.Context(), Process{Args: args, Parts: AllParts(), Stdout: io.Discard, Stderr: &notes})
+		if code != 0 || asked.Load() != x.request || notes.String() != x.warning {
+			t.Errorf("%s: got %d, %v and %q; want 0, %s and %q", x.line, code, asked.Load(), &notes, x.request, x.warning)
+		}
+	}
+}
+
+// TestTextsUseThePresentNames reads the hints, the page and the manual.
+func TestTextsUseThePresentNames(t *testing.T) {
+	ctl := ctlCommand(Process{Parts: AllParts()})
+	mention := regexp.MustCompile("(?:myelin |`)ctl ((?:[a-z][a-z-]* ?){1,2})([^`|\"\n;#]*)")
+	flag := regexp.MustCompile(`--([a-z-]+)`)
+	checked := 0
+	for name, text := range productTexts(t) {
+		for _, m := range mention.FindAllStringSubmatch(text, -1) {
+			checked++
+			c, _, _ := ctl.Find(strings.Fields(m[1]))
+			isGroup := c != ctl && !c.Flags().HasFlags() && len(strings.Fields(m[1])) == 1
+			if c.Hidden || c.HasSubCommands() && !isGroup {
+				t.Errorf("%s: the help has no `ctl %s`", name, m[1])
+				continue
+			}
+			for _, given := range flag.FindAllStringSubmatch(m[2], -1) {
+				if f := c.Flags().Lookup(given[1]); f != nil && (f.Hidden || f.Name != given[1]) {
+					t.Errorf("%s: the help of `ctl %s` has no %s", name, m[1], given[0])
+				}
+			}
+		}
+	}
+	if checked < 100 {
+		t.Errorf("found %d commands in the texts, want hundreds", checked)
+	}
+}
+
+// productTexts returns the files that users read, or whose texts the program shows.
+func productTexts(t *testing.T) map[string]string {
+	all := map[string]string{}
+	root := os.DirFS("../..")
+	for top := range strings.FieldsSeq("README.md ARCHITECTURE.md broker deploy docs examples internal packaging web/js") {
+		err := fs.WalkDir(root, top, func(name string, entry fs.DirEntry, err error) error {
+			if err != nil || entry.IsDir() || strings.HasSuffix(name, "_test.go") || name == "docs/reference/cli.md" {
+				return err
+			}
+			text, err := fs.ReadFile(root, name)
+			all[name] = string(text)
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	return all
+}

@@ -1,0 +1,135 @@
+package cli
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/myelin-mqtt/myelin/internal/server/api"
+	"github.com/myelin-mqtt/myelin/internal/server/part"
+)
+
+// annotStandalone marks the command of an operation that a monitor without a broker has, too.
+const annotStandalone = "standalone"
+
+func ctlCommand(p Process) *cobra.Command {
+	c := Parent(&cobra.Command{
+		Use:   "ctl",
+		Short: "Inspect and control a running broker",
+		Long: "Inspect and control a running broker: myelin ctl NOUN list, show, add, set or remove.\n" +
+			"It finds the broker of this machine. --data or --config choose one, and --url with a token reaches another machine.",
+		PersistentPreRunE: func(c *cobra.Command, _ []string) error {
+			warnOfIdleFlags(c)
+			return findRunning(c, p)
+		},
+	})
+	for _, title := range []string{everydayGroup, devicesGroup, accessGroup, monitorGroup, brokerGroup} {
+		c.AddGroup(&cobra.Group{ID: title, Title: title})
+	}
+	tree := ctlTree{p, c, part.Operations(p.Parts)}
+	for name, short := range plainVerbs() {
+		if x := tree.command(verb{operation: name}, name); x != nil {
+			x.Short = short
+			x.GroupID = everydayGroup
+			c.AddCommand(x)
+		}
+	}
+	c.AddCommand(ctlClients(p)...)
+	for _, n := range neededNouns(p.Args) {
+		tree.addNoun(n)
+	}
+	return c
+}
+
+// neededNouns returns the noun with which the arguments begin, or else all. That shortens the start of a command.
+func neededNouns(args []string) []noun {
+	all := nouns()
+	for _, n := range all {
+		if len(args) > 1 && args[0] == "ctl" && args[1] == n.name {
+			return []noun{n}
+		}
+	}
+	return all
+}
+
+// ctlTree builds the commands below ctl.
+type ctlTree struct {
+	Process
+	root       *cobra.Command
+	operations []api.Operation
+}
+
+// command returns the command for a verb under a name, or nil if this program lacks the operation.
+func (t ctlTree) command(v verb, name string) *cobra.Command {
+	o, ok := api.Find(t.operations, v.operation)
+	if !ok {
+		return nil
+	}
+	if v.argument != "" {
+		p := o.Params[slices.IndexFunc(o.Params, func(p api.Param) bool { return p.Name == v.argument })]
+		p.Arg = true
+		p.Required = true
+		o.Params = []api.Param{p}
+		o.Doc = "Show one entry of the list, by its " + p.Name + "."
+	}
+	return operationCommand(t.Process, o, name)
+}
+
+func (t ctlTree) addNoun(n noun) {
+	c := t.nounCommand(n)
+	c.Short = n.short
+	c.GroupID = n.group
+	t.root.AddCommand(c)
+	for _, v := range n.verbs {
+		if x := t.command(v, v.name); x != nil && v.name != "" {
+			c.AddCommand(x)
+		}
+		if v.former != "" && v.former != n.name {
+			t.addFormerName(v)
+		}
+	}
+	if !c.HasSubCommands() {
+		t.root.RemoveCommand(c)
+	}
+}
+
+// nounCommand returns the command for a noun alone. Some nouns were commands of their own, such as `client ID`, and
+// still act as these when no verb follows.
+func (t ctlTree) nounCommand(n noun) *cobra.Command {
+	if n.name == "token" {
+		return tokenCommand(t.Process)
+	}
+	var c *cobra.Command
+	if i := slices.IndexFunc(n.verbs, func(v verb) bool { return v.former == n.name }); i >= 0 {
+		c = t.command(n.verbs[i], n.name)
+	}
+	if c == nil {
+		return Parent(&cobra.Command{Use: n.name})
+	}
+	c.Use = n.name
+	c.Long = ""
+	c.Flags().VisitAll(func(f *pflag.Flag) { f.Hidden = true })
+	return c
+}
+
+func (t ctlTree) addFormerName(v verb) {
+	words := strings.Fields(v.former)
+	c := t.command(v, words[len(words)-1])
+	if c == nil {
+		return
+	}
+	c.Hidden = true
+	if len(words) == 1 {
+		t.root.AddCommand(c)
+		return
+	}
+	for _, parent := range t.root.Commands() {
+		if parent.Name() == words[0] {
+			parent.AddCommand(c)
+			return
+		}
+	}
+	t.root.AddCommand(Parent(&cobra.Command{Use: words[0], Hidden: true}, c))
+}
