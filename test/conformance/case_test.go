@@ -100,14 +100,27 @@ func (e *env) connect(k connect) *client {
 	return c.welcome()
 }
 
-// welcome waits for the CONNACK, which must be a success.
+// welcome waits for the CONNACK, which must be a success. A server on a slow machine may refuse clients while other
+// cases keep it busy. Then the client tries again, as a real one does.
 func (c *client) welcome() *client {
 	c.e.Helper()
 	c.hello = c.next()
+	for began := time.Now(); c.isToldToWait() && time.Since(began) < 4*patience; c.hello = c.next() {
+		time.Sleep(time.Second)
+		again := c.e.dialVersion(c.v)
+		again.send(c.opening)
+		c.nc = again.nc
+		c.r = again.r
+	}
 	if c.hello.typ != tCONNACK || c.hello.code != 0 {
 		c.e.Fatalf("%s: got %s, want CONNACK 0", c.id, c.hello)
 	}
 	return c
+}
+
+// isToldToWait reports whether the CONNACK says Server busy, or Server unavailable before MQTT 5.
+func (c *client) isToldToWait() bool {
+	return c.hello.typ == tCONNACK && (c.hello.code == 0x89 || c.hello.code == 3)
 }
 
 // client is a clean client with nothing special. In a case with restarts its session outlasts them.

@@ -18,14 +18,15 @@ const patience = 30 * time.Second
 
 // client is one raw connection. Its expectations end the case when they are not met.
 type client struct {
-	e      *env
-	v      byte
-	nc     net.Conn
-	r      *bufio.Reader
-	id     string
-	limit  int // the maximum packet size it announced, 0 for none
-	nextID uint16
-	hello  *packet // the CONNACK
+	e       *env
+	v       byte
+	nc      net.Conn
+	r       *bufio.Reader
+	id      string
+	limit   int // the maximum packet size it announced, 0 for none
+	nextID  uint16
+	hello   *packet // the CONNACK
+	opening []byte  // what it has sent before the CONNACK
 
 	inbox   []*packet         // PUBLISH packets that arrived while something else was awaited
 	aliases map[uint16]string // of the server
@@ -47,6 +48,9 @@ func (c *client) send(parts ...[]byte) {
 func (c *client) write(parts ...[]byte) error {
 	if r := c.e.restarter; r != nil {
 		r.unused = false
+	}
+	if c.hello == nil {
+		c.opening = append(c.opening, cat(parts...)...)
 	}
 	c.nc.SetWriteDeadline(time.Now().Add(patience))
 	_, err := c.nc.Write(cat(parts...))
