@@ -58,14 +58,15 @@ func TestListenHints(t *testing.T) {
 
 // TestEveryKeyHasAFlag: `myelin serve --help` shows each setting.
 func TestEveryKeyHasAFlag(t *testing.T) {
+	serve := serveCommand(Process{Parts: AllParts()})
 	var out bytes.Buffer
 	if code := Run(context.Background(), Process{
-		Parts: AllParts(), Args: []string{"serve", "--help"}, Stdout: &out, Stderr: &out,
+		Parts: AllParts(), Args: []string{"config", "check", "--help"}, Stdout: &out, Stderr: &out,
 	}); code != 0 {
 		t.Fatalf("exit code %d", code)
 	}
 	for _, k := range config.Keys(part.Settings(AllParts())...) {
-		if !strings.Contains(out.String(), "--"+k.Flag+" ") {
+		if serve.Flag(k.Flag) == nil || !strings.Contains(out.String(), "--"+k.Flag+" ") {
 			t.Errorf("no flag --%s in:\n%s", k.Flag, out.String())
 		}
 	}

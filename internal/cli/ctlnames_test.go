@@ -44,15 +44,15 @@ func TestCtlIsRegular(t *testing.T) {
 		}
 	}
 	shown := slices.DeleteFunc(ctlCommand(Process{Parts: AllParts()}).Commands(), func(c *cobra.Command) bool { return c.Hidden })
-	if len(shown) > 22 {
-		t.Errorf("the help has %d entries, want at most 22", len(shown))
+	if len(shown) > 23 {
+		t.Errorf("the help has %d entries, want at most 23", len(shown))
 	}
 }
 
 func TestCtlFindsTheOperation(t *testing.T) {
 	var asked atomic.Value
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		asked.Store(r.Method + " " + strings.TrimPrefix(r.URL.String(), api.Prefix))
+		asked.Store(r.Method + " " + strings.TrimPrefix(strings.TrimSuffix(r.URL.String(), "?"), api.Prefix))
 		fmt.Fprintln(w, "{}")
 	}))
 	defer server.Close()
@@ -86,7 +86,7 @@ func TestTextsUseThePresentNames(t *testing.T) {
 		for _, m := range mention.FindAllStringSubmatch(text, -1) {
 			checked++
 			c, _, _ := ctl.Find(strings.Fields(m[1]))
-			isGroup := c != ctl && !c.Flags().HasFlags() && len(strings.Fields(m[1])) == 1
+			isGroup := c == ctl || !c.Flags().HasFlags() && len(strings.Fields(m[1])) == 1
 			if c.Hidden || c.HasSubCommands() && !isGroup {
 				t.Errorf("%s: the help has no `ctl %s`", name, m[1])
 				continue

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/myelin-mqtt/myelin/internal/base/background"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/test/need"
 	"github.com/myelin-mqtt/myelin/test/port"
 )
@@ -55,4 +56,38 @@ func TestANodeWithAnotherNameGetsTheHistory(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "no session") {
 		t.Errorf("the queue of the removed node: got %v, want that it is gone", err)
 	}
+}
+
+// TestDeletingTheHistoryOfACluster follows the steps in docs/reference/history.md.
+func TestDeletingTheHistoryOfACluster(t *testing.T) {
+	need.Long(t)
+	s := newSite(t, 3)
+	defer s.stop()
+	s.passwd(password("ada"))
+	record := func(payload string) {
+		for _, n := range s.nodes {
+			n.set("history-topics", "d/#")
+		}
+		s.start()
+		for i := range s.nodes {
+			s.at(i).shows("forwards", nil, `"up"`)
+		}
+		s.ctl("publish", values{"topic": "d/1", "payload": payload, "qos": 1})
+		answers(s, "messages", values{"filter": "d/#"}, "[{"+payload+"}]", func(page api.Page[struct{ Payload string }]) string {
+			return fmt.Sprint(page.Items)
+		})
+	}
+	record("before")
+	for _, n := range s.nodes {
+		n.set("history-topics", "")
+	}
+	s.reload()
+	for i := range s.nodes {
+		s.at(i).shows("forward-delete", values{"forward": "history"}, "{")
+	}
+	s.stop()
+	for i := range s.nodes {
+		must(os.RemoveAll(filepath.Join(s.dataOf(i), "history")))
+	}
+	record("after")
 }

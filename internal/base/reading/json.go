@@ -215,7 +215,7 @@ func (r *jsonReader) literal(depth int) any {
 	}
 	word := r.rest[:n]
 	r.rest = r.rest[n:]
-	if depth > 0 {
+	if depth > 0 || r.brief { // for an expression, a whole payload such as 007 stays a text
 		word = withoutLeadingZeros(word)
 	}
 	switch {

@@ -13,14 +13,20 @@ import (
 // Query selects messages.
 type Query struct {
 	Filter   string
-	From, To int64           // in Unix milliseconds; both belong to the period
-	After    uint64          // only messages with a higher Number
-	Also     map[string]bool // topics that are selected beside those of Filter
+	From, To int64     // in Unix milliseconds; both belong to the period
+	After    uint64    // only messages with a higher Number
+	Also     *TopicSet // topics that are selected beside those of Filter
 
 	senders *Senders // if set, it selects in place of Filter
 }
 
-func (q *Query) matches(name string) bool { return q.Also[name] || topic.Match(q.Filter, name) }
+// TopicSet has names of topics.
+type TopicSet map[string]bool
+
+// Has reports whether the set has a topic. s may be nil.
+func (s *TopicSet) Has(name string) bool { return s != nil && (*s)[name] }
+
+func (q *Query) matches(name string) bool { return q.Also.Has(name) || topic.Match(q.Filter, name) }
 
 func (q *Query) covers(r *Record) bool {
 	return r.Number > q.After && q.From <= r.Millis && r.Millis <= q.To

@@ -64,7 +64,8 @@ func TestManyMessagesOfOneSecondAllStay(t *testing.T) {
 
 func TestPaddedNumbers(t *testing.T) {
 	for payload, want := range map[string]string{
-		`00.155`: "value=0.155", `{"a":"09.800","id":"007"}`: "a=9.8", `{"a":00.0,"b":-05.5,"c":012}`: "a=0,b=-5.5,c=12",
+		`00.155`: "value=0.155", `-05`: "value=-5", `098`: "value=98",
+		`{"a":"09.800","id":"007"}`: "a=9.8", `{"a":00.0,"b":-05.5,"c":012}`: "a=0,b=-5.5,c=12",
 	} {
 		expect(t, influxKeys, "a/1", payload, "mqtt,topic=a/1,x=1 "+want+" 1767225600000000007")
 	}

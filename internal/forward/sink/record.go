@@ -67,7 +67,7 @@ func (s *sink) records(m *forward.Message) (all []*record, _ error) {
 	size := 0
 	unwanted := false
 	for _, part := range parts {
-		if part.historical && s.latestOnly {
+		if part.historical && (s.latestOnly || s.numeric && isDeath(m.Topic)) {
 			continue
 		}
 		from := &source{original: part.Message, sparkplug: decodes, names: s.names, places: s.filters[matching].places}

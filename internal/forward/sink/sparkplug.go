@@ -40,14 +40,18 @@ func (s *sink) isSparkplug(m *forward.Message) bool {
 	return ok && (m.ContentType == momentsType || !json.Valid(m.Payload))
 }
 
+func isDeath(name string) bool {
+	t, _ := sparkplug.ParseTopic(name)
+	return t.IsDeath()
+}
+
 // endsSeries reports whether a message says that its topic has no values any more: it is empty, or it is the death of
 // a Sparkplug node or device that no newer birth has overtaken.
 func (s *sink) endsSeries(m *forward.Message) bool {
 	if len(m.Payload) == 0 {
 		return true
 	}
-	t, _ := sparkplug.ParseTopic(m.Topic)
-	if !t.IsDeath() || !s.isSparkplug(m) {
+	if !isDeath(m.Topic) || !s.isSparkplug(m) {
 		return false
 	}
 	parts, _ := s.parts(m) // a death counts even if its payload is invalid

@@ -14,8 +14,8 @@ import (
 const maxBirths = 100_000
 
 // neededBirths returns the topics of the Sparkplug births that name the aliases in the selected messages.
-func neededBirths(ctx context.Context, h *recorder.Store, q recorder.Query) (map[string]bool, error) {
-	births := map[string]bool{}
+func neededBirths(ctx context.Context, h *recorder.Store, q recorder.Query) (recorder.TopicSet, error) {
+	births := recorder.TopicSet{}
 	if !topic.Overlap(q.Filter, "spBv1.0/#") {
 		return births, nil
 	}
@@ -36,14 +36,14 @@ func (t *table) read(ctx context.Context, h *recorder.Store, q recorder.Query, y
 		return true
 	}
 	if len(t.birthTopics) > 0 {
-		err := h.Read(ctx, recorder.Query{Also: t.birthTopics, To: q.From - 1}, learn)
+		err := h.Read(ctx, recorder.Query{Also: &t.birthTopics, To: q.From - 1}, learn)
 		if err != nil {
 			return err
 		}
 	}
-	q.Also = t.birthTopics
+	q.Also = &t.birthTopics
 	return h.Read(ctx, q, func(r *recorder.Record) bool {
-		if q.Also[r.Topic] && !topic.Match(q.Filter, r.Topic) {
+		if q.Also.Has(r.Topic) && !topic.Match(q.Filter, r.Topic) {
 			return learn(r)
 		}
 		t.learnRetainedBirth(r)

@@ -30,7 +30,7 @@ type table struct {
 	places map[string]int // in titles
 
 	births      *sparkplug.Table
-	birthTopics map[string]bool // see neededBirths
+	birthTopics recorder.TopicSet // see neededBirths
 	broker      *broker.Broker
 }
 

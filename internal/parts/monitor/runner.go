@@ -21,7 +21,7 @@ import (
 type runner struct {
 	options
 	log *slog.Logger
-	// quietStart says that the broker has not logged its start. The monitor starts after the welcome, and does the same.
+	// quietStart says that the broker has not logged its start. Then the monitor does not log its own.
 	quietStart bool
 	// startHTTP starts the monitor's own HTTP server. It is nil beside a broker.
 	startHTTP func(context.Context, *monitor.Config) (stop func(), err error)

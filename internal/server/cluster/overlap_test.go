@@ -102,3 +102,22 @@ func TestOnlyWhatAnAdministratorHasStoredIsLeftOut(t *testing.T) {
 		t.Errorf("got %+v and %v, want the user ada", got, err)
 	}
 }
+
+// TestASurvivorJoinsAnotherCluster follows "When the majority is lost" in docs/tasks/cluster.md.
+func TestASurvivorJoinsAnotherCluster(t *testing.T) {
+	ada := user("ada", "hash")
+	survivor := startNode(t, simulated.New("lost").Join("a"), brokerWith(t, ada), "auto")
+	connect(t, survivor.Broker, "valve").subscribe(1, "t").Abort()
+	connect(t, survivor.Broker, "app").publish(1, false, "open")
+	copied := filepath.Join(t.TempDir(), "copy")
+	check(t, survivor.Backup(t.Context(), copied))
+
+	net := simulated.New("new")
+	founder := startNode(t, net.Join("b"), t.TempDir(), "auto")
+	founder.markAsOwn(t.Context())
+	startNode(t, net.Join("a"), copied, "auto")
+	connect(t, founder.Broker, "valve").expect("open")
+	if got, err := founder.engine.Catalog().Get(ada.Key); got.Version == 0 {
+		t.Errorf("got %+v and %v, want the user ada", got, err)
+	}
+}

@@ -108,7 +108,8 @@ func (e *Engine) CheckImportSize(s store.Stats) error {
 // CheckImportOf returns an error for the session of a leaf that still has messages, because a node cannot be a leaf.
 func CheckImportOf(s *store.StoredSession) error {
 	if isLeaf(*s) && s.Messages() > 0 {
-		return errors.New("it has messages from its time as a leaf: start it as a leaf to forward them, or end the session " + store.LeafID)
+		return errors.New("it has messages from its time as a leaf: start it as a leaf to forward them, " +
+			"or start it alone and run `myelin ctl client remove '" + store.LeafID + "'`")
 	}
 	return nil
 }
