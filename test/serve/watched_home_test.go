@@ -140,7 +140,7 @@ func (h *home) injectFaults() map[string]string {
 		}
 	}
 	return map[string]string{
-		"plug0": "is offline: ", "garage": "is offline: ", "zigbee:leak": "gateway says that it is offline",
+		"plug0": "connection", "garage": "connection", "zigbee:leak": "gateway says that it is offline",
 		"plug1": "user name or password", "relay1": "client identifier belongs to the user", "lamp1": "its last will is not allowed",
 	}
 }
@@ -194,7 +194,7 @@ func (h *home) agreesOn(name, cause string) {
 	answers(h.site, "run-probe", values{"probe": "device " + name}, cause, func(r monitor.RunInfo) string {
 		return partOf(r.Message, cause)
 	})
-	h.posted.await(h.t, "((?:offline|silent): "+regexp.QuoteMeta(device.Name)+")")
+	h.posted.await(h.t, "("+regexp.QuoteMeta(device.Name)+" has been (?:offline|silent))")
 	if device.State == "refused" {
 		h.at(0).shows("trouble", nil, cause)
 		h.whySays(name, cause)

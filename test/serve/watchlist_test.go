@@ -123,7 +123,7 @@ func aDeviceGoesOffline(t *testing.T, s *watchedSite) {
 	s.ctl("watch-device", values{"user": "lamp", "interval": "1s"})
 	s.ctl("probe", values{"probe": "device lamp"}) // at once
 	s.refuses("watch-device", values{"user": "lamp"}, http.StatusConflict, "already exists")
-	s.posted.await(t, `(?s)(/`+hidden+` .*offline: lamp)`)
+	s.posted.await(t, `(?s)(/`+hidden+` .*lamp has been offline)`)
 
 	if len(s.nodes) == 1 {
 		s.stop()
@@ -139,7 +139,7 @@ func aDeviceGoesOffline(t *testing.T, s *watchedSite) {
 		first := slices.IndexFunc(s.nodes, func(n *siteNode) bool { return strings.Contains(n.log.String(), runs) })
 		s.at(0).shows("cluster-drain", values{"node": fmt.Sprint("n", first)}, "true")
 		s.await(runs, slices.Delete(slices.Clone(s.nodes), first, first+1)...)
-		s.at((first+1)%len(s.nodes)).shows("run-probe", values{"probe": "device lamp"}, "offline: lamp")
+		s.at((first+1)%len(s.nodes)).shows("run-probe", values{"probe": "device lamp"}, "lamp has been offline")
 	}
 	s.ctl("remove-probe", values{"probe": "device lamp"})
 	s.refuses("probe", values{"probe": "device lamp"}, http.StatusNotFound, "")

@@ -127,27 +127,40 @@ func (f *Facts) refusal(now time.Time) (all *Finding) {
 
 // Words says why a device with these facts needs attention, or is not there.
 func (v Verdict) Words(f *Facts) cause.Words {
+	state, words := v.describe(f)
+	words.Seen = state + words.Seen
+	return words
+}
+
+// Detail returns what the broker saw beyond the fact that the device is offline or silent, or "".
+func (v Verdict) Detail(f *Facts) string {
+	_, words := v.describe(f)
+	return words.Seen
+}
+
+// describe returns the beginning of a sentence that only names the state, and the rest.
+func (v Verdict) describe(f *Facts) (state string, rest cause.Words) {
 	switch {
 	case v.Finding != nil:
-		return v.Finding.Words()
+		return "", v.Finding.Words()
 	case f.CutOff:
-		return cause.Words{Seen: "its gateway is offline"}
+		return "", cause.Words{Seen: "its gateway is offline"}
 	case v.State == Never:
-		return cause.Words{Seen: "it has never connected", Usually: "it has a wrong address of the broker, or no network"}
+		return "", cause.Words{Seen: "it has never connected", Usually: "it has a wrong address of the broker, or no network"}
 	case v.State != Offline:
-		return cause.Words{Seen: "it is silent"}
+		return "it is silent", rest
 	case f.BehindGateway:
-		return cause.Words{Seen: "its gateway says that it is offline", Usually: "it has no power, or is out of the range of the gateway"}
+		rest.Seen = "its gateway says that it is offline"
+		rest.Usually = "it has no power, or is out of the range of the gateway"
+		return "", rest
 	case f.AtItsHost != nil:
-		words := f.AtItsHost.Words()
-		words.Seen = "it is offline, and a client at its last address cannot connect: " + words.Seen
-		return words
+		rest = f.AtItsHost.Words()
+		rest.Seen = "a client at its last address cannot connect: " + rest.Seen
+		return "it is offline, and ", rest
 	case f.End == cause.Cause{}:
-		return cause.Words{Seen: "it is offline"}
+		return "it is offline", rest
 	}
-	words := f.End.Words()
-	words.Seen = "it is offline: " + words.Seen
-	return words
+	return "it is offline: ", f.End.Words()
 }
 
 // Absence says since when a device that is not Online has been gone. alive means that the device was there until then.

@@ -13,6 +13,7 @@ import (
 // cause describes the values that a condition has used.
 type cause struct {
 	words  []string
+	counts []string // those of the words that count failed runs
 	places []string // locations that it is about
 	absent bool     // the condition used a value that no run has, although runs succeed
 	err    error    // from reading the history
@@ -33,7 +34,9 @@ func (c *cause) failed(k, n int, location string) {
 		c.note(lastFailed+"%s", c.at(location))
 		return
 	}
-	c.note("%d of the last %d runs failed%s", k, n, c.at(location))
+	count := fmt.Sprintf("%d of the last %d runs failed%s", k, n, c.at(location))
+	c.counts = append(c.counts, count)
+	c.note("%s", count)
 }
 
 // at records a location and returns it for use in a text.
@@ -104,6 +107,9 @@ func (r *Rule) cause(now time.Time, s *subject, noted *cause) string {
 	}
 	if failure != "" {
 		noted.words = slices.DeleteFunc(noted.words, func(w string) bool { return strings.HasPrefix(w, lastFailed) }) // redundant
+	}
+	if failure != "" && len(x.Silent) > 0 && len(s.recent) == 1 { // the failure says for how long the devices are missing
+		noted.words = slices.DeleteFunc(noted.words, func(w string) bool { return slices.Contains(noted.counts, w) })
 	}
 	return because(failure, strings.Join(noted.words, "; "))
 }

@@ -238,3 +238,18 @@ func TestHowLongItLasted(t *testing.T) {
 				"\nit lasted 2m0s, from "+at(0)+" to "+at(2)+"\n", "\nit was: connection refused (2 of")
 		})
 }
+
+func TestAlertOfADeviceCountsNoRuns(t *testing.T) {
+	startWithRule(t, &Rule{Name: "down", When: "failed(3) >= 2"}, time.Hour, func(t *testing.T, w *world, x *inbox) {
+		const sentence = "hass has been offline for 3 minutes"
+		for range 2 {
+			w.observeRun(func(r *probe.Result) {
+				r.Class = probe.FailAssertion
+				r.Message = sentence
+				r.Silent = []string{"hass"}
+			})
+			time.Sleep(time.Minute)
+		}
+		wants(t, "the alert", x.take(), "\ncause: "+sentence+"\n")
+	})
+}

@@ -186,6 +186,8 @@ func (r *Run) rollStates(t *deviceTable, now time.Time) error {
 			"no device publishes its state under " + r.filter(),
 			"is the topic correct, and are the messages retained? `myelin sub --retained-only` lists retained messages",
 		}
+	case len(offline) == 1 && there == 1:
+		return r.fail(FailAssertion, "%s%s", t.all[offline[0]].absenceSentence(offline[0], "offline", now), back)
 	case len(offline) > 0:
 		names := List(offline, maxNamed, func(name string) string { return t.all[name].absence(name, now) })
 		return r.fail(FailAssertion, "%d of %d devices offline: %s%s", len(offline), there, names, back)
@@ -212,18 +214,4 @@ func (p *Probe) timeAway(t *deviceTable, d *device, now time.Time) time.Duration
 		return away
 	}
 	return away - t.maintained(since, now)
-}
-
-// absence describes how long a device has been offline, as far as known.
-func (d *device) absence(name string, now time.Time) string {
-	away := time.Duration(max(0, now.UnixMilli()-d.Away)/1000) * time.Second
-	switch {
-	case d.Unheard:
-		return name + " (never heard)"
-	case d.Longer && away == 0:
-		return name
-	case d.Longer:
-		return fmt.Sprintf("%s for more than %v", name, away)
-	}
-	return fmt.Sprintf("%s for %v", name, away)
 }

@@ -135,11 +135,11 @@ func TestOnline(t *testing.T) {
 	for r.Class == OK && t.Context().Err() == nil {
 		r = p.Run(t.Context(), Occasion{})
 	}
-	if r.Class != FailAssertion || !strings.HasPrefix(r.Message, "1 of 1 devices offline: heater for ") ||
+	if r.Class != FailAssertion || !strings.HasPrefix(r.Message, "heater has been offline for ") ||
 		!slices.Equal(r.Silent, []string{"heater"}) {
 		t.Errorf("offline: %+v", r)
 	}
-	if r := once(t, c); r.Class != FailAssertion || !strings.HasPrefix(r.Message, "1 of 1 devices offline: heater") {
+	if r := once(t, c); r.Class != FailAssertion || !strings.HasPrefix(r.Message, "heater has been offline") {
 		t.Errorf("offline, for a probe that begins now: %+v", r)
 	}
 	say("Online")
@@ -228,7 +228,7 @@ func TestAskedDevices(t *testing.T) {
 	p, now := restart(t, p, c), time.Now()
 	p.listener.table.begin(now, c.Subscribe, nil)
 	if err := p.start(Occasion{}).rollStates(&p.listener.table, now.Add(2*backWithin)); err == nil ||
-		!strings.HasPrefix(err.Error(), "1 of 1 devices offline: plug") {
+		!strings.HasPrefix(err.Error(), "plug has been offline") {
 		t.Errorf("without an answer: %v", err)
 	}
 }

@@ -3,7 +3,6 @@ package probe
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"time"
 )
 
@@ -106,7 +105,11 @@ func (r *Run) reportWatch(t *deviceTable, d *device, x *Sighting) error {
 	if _, err := t.news(r, 1, again); err != nil || !d.Reported {
 		return err
 	}
-	return &failure{class, fmt.Sprintf("%s: %s; %s", word, d.absence(r.oneDevice, time.Now()), x.Seen), x.Hint}
+	text := d.absenceSentence(r.oneDevice, word, time.Now())
+	if x.Seen != "" {
+		text += ": " + x.Seen
+	}
+	return &failure{class, text, x.Hint}
 }
 
 // watchState is stateOf for a watch. Its device is not missing before the limit.

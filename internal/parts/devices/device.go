@@ -172,9 +172,8 @@ func (a *API) device(ctx context.Context, s *api.Server, in *deviceIn) (DeviceDe
 			d.addClient(s.Broker(), m.ID, report.Starts[m.ID].Clean, role >= api.Operate)
 		}
 	}
-	past := a.glance(ctx, r, e)
 	if d.Usual == 0 {
-		d.Usual = api.Seconds(past.usual.Round(time.Second))
+		d.Usual = api.Seconds(a.usualPeriod(ctx, r.subject(e)).Round(time.Second))
 	}
 	if role != api.Admin {
 		return d, nil

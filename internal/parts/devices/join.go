@@ -62,7 +62,8 @@ type rare struct {
 	gateway  string // the base topic of zigbee2mqtt, if it is that
 	cutOff   bool   // its gateway is offline
 
-	kind cause.Kind // of the problem
+	kind       cause.Kind // of the problem
+	definition *zigbeeDefinition
 
 	// See judge.Facts.
 	end             *cause.Cause // nil if the broker has forgotten it

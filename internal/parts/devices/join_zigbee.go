@@ -102,7 +102,7 @@ func (r *roster) addNetwork(b *broker.Broker, base string, z *zigbeeMemory, gate
 		reachable = saysOnline(m.Message().Payload)
 		lostAt = m.Since.Unix()
 	}
-	for _, d := range z.devices {
+	for n, d := range z.devices {
 		e := entry{name: d.Name, source: fromZigbee, told: judge.Unknown, rare: &rare{topic: base + d.Name, cutOff: !reachable}}
 		if base != zigbeeBase { // two networks may have the same names
 			e.name = e.rare.topic
@@ -110,6 +110,7 @@ func (r *roster) addNetwork(b *broker.Broker, base string, z *zigbeeMemory, gate
 		if _, twice := r.others[e.id()]; twice {
 			continue
 		}
+		e.rare.definition = &z.devices[n].Definition
 		e.lastSeen = z.heard[e.rare.topic]
 		switch m := retained(b, e.rare.topic+availability); {
 		case !reachable:

@@ -124,7 +124,7 @@ func (a *API) addRetained(b *broker.Broker, x *subject, c *chart, recent func() 
 		filters = []string{x.topic}
 	} else if x.source == fromUser && a.users != nil && len(x.clients) > 0 {
 		filters = slices.DeleteFunc(a.users.Accounts.TopicsOf(x.user).Publish, func(f string) bool {
-			return !slices.Contains(strings.Split(f, "/"), x.name) || strings.HasPrefix(f, "cmnd/")
+			return !slices.Contains(strings.Split(f, "/"), x.name) || isCommand(f)
 		})
 	}
 	for id := range x.clients {
@@ -135,7 +135,7 @@ func (a *API) addRetained(b *broker.Broker, x *subject, c *chart, recent func() 
 	seen := map[string]bool{}
 	for _, filter := range filters {
 		_ = b.Retained(filter, "", func(m broker.RetainedInfo) bool { // a topic that was cut is no filter
-			if !seen[m.Topic] && !strings.HasSuffix(m.Topic, "/set") && !strings.HasSuffix(m.Topic, "/command") {
+			if !seen[m.Topic] {
 				c.add(&recorder.Record{Message: *m.Message(), Millis: m.Since.UnixMilli()})
 			}
 			seen[m.Topic] = true

@@ -5,6 +5,8 @@ import (
 	"math"
 	"math/rand/v2"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
@@ -22,7 +24,23 @@ func (p place) compare(o place) int {
 	if p.Key != o.Key {
 		return cmp.Compare(o.Key, p.Key)
 	}
-	return cmp.Or(strings.Compare(p.Name, o.Name), cmp.Compare(p.Source, o.Source))
+	return cmp.Or(compareNames(p.Name, o.Name), cmp.Compare(p.Source, o.Source))
+}
+
+// compareNames orders names without regard to case, unless they differ only in that.
+func compareNames(a, b string) int {
+	restA := a
+	restB := b
+	for restA != "" && restB != "" {
+		x, sizeA := utf8.DecodeRuneInString(restA)
+		y, sizeB := utf8.DecodeRuneInString(restB)
+		if x != y && unicode.ToLower(x) != unicode.ToLower(y) {
+			return cmp.Compare(unicode.ToLower(x), unicode.ToLower(y))
+		}
+		restA = restA[sizeA:]
+		restB = restB[sizeB:]
+	}
+	return cmp.Or(cmp.Compare(len(restA), len(restB)), strings.Compare(a, b))
 }
 
 // sortKey returns the function for place.Key. In a nested list a parent has the problems of its children.

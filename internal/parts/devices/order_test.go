@@ -22,3 +22,16 @@ func TestWithoutFirstLeavesWhatSortingWould(t *testing.T) {
 		}
 	}
 }
+
+func TestNamesSortWithoutRegardToCase(t *testing.T) {
+	want := []string{"attic", "Bath", "bath", "BATH 2", "cellar", "Zoo", "ärmel", "Öl"}
+	for i, a := range want {
+		for _, b := range want[i+1:] {
+			first := place{Name: a}
+			second := place{Name: b}
+			if first.compare(second) >= 0 || second.compare(first) <= 0 {
+				t.Errorf("%s does not come before %s", a, b)
+			}
+		}
+	}
+}

@@ -258,39 +258,3 @@ func joinGaps(all []DeviceGap, near time.Duration) []DeviceGap {
 	}
 	return kept
 }
-
-// habit is what the latest messages of a device say about it.
-type habit struct {
-	topic string        // where it sends most often
-	usual time.Duration // between two messages there
-}
-
-// glance reads a few of the latest messages of a device.
-func (a *API) glance(ctx context.Context, r *roster, e *entry) (found habit) {
-	const messages, fewest = 100, 4
-	h, of, now := a.recorded(), newSenders(), time.Now()
-	r.subject(e).addMessages(of)
-	if h == nil || len(of.Clients)+len(of.Topics) == 0 {
-		return found
-	}
-	ctx, cancel := context.WithTimeout(ctx, shortRead/4)
-	defer cancel()
-	times, n := map[string][]int64{}, 0
-	_ = h.ReadBack(ctx, recorder.Period{From: now.Add(-7 * day), To: now}, of, func(m *recorder.Record) bool { // it uses what it gets
-		times[m.Topic] = append(times[m.Topic], m.Millis)
-		if len(times[m.Topic]) > len(times[found.topic]) {
-			found.topic = m.Topic
-		}
-		n++
-		return n < messages
-	})
-	if all := times[found.topic]; len(all) >= fewest {
-		for i := range all[1:] {
-			all[i] -= all[i+1]
-		}
-		all = all[:len(all)-1]
-		slices.Sort(all)
-		found.usual = time.Duration(all[len(all)/2]) * time.Millisecond
-	}
-	return found
-}

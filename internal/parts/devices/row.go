@@ -23,6 +23,7 @@ type DeviceRow struct {
 
 	Kind      string `json:"kind,omitempty" wide:"1"`
 	KindTitle string `json:"kind_title,omitempty" show:"json"`
+	Model     string `json:"model,omitempty" show:"json" doc:"Its vendor and model, if the list of zigbee2mqtt has them."`
 	Role      string `json:"role,omitempty" doc:"The first role of its user."`
 	User      string `json:"user,omitempty" wide:"1"`
 	ClientID  string `json:"client_id,omitempty" wide:"1" doc:"Of its last connection."`
@@ -74,6 +75,9 @@ func (r *roster) row(e *entry, admin bool) DeviceRow {
 	}
 	if e.rare != nil {
 		x.Problem, x.Topic = e.rare.problem, e.rare.topic
+	}
+	if d := e.definition(); d != nil {
+		x.Model = d.title()
 	}
 	if e.parent != 0 {
 		x.Parent, x.ParentName = r.all[e.parent-1].id(), r.all[e.parent-1].name

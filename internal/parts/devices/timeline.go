@@ -63,7 +63,7 @@ func (a *API) timeline(request context.Context, s *api.Server, in *timelineIn) (
 		c.step = 0
 		a.addRetained(s.Broker(), x, c, a.recentTopics(s.Broker()))
 	}
-	t.Values = c.best(maxValues)
+	t.Values = c.best(maxValues, e.definition())
 	return t, err
 }
 

@@ -24,6 +24,10 @@ type DeviceValue struct {
 	Value string    `json:"value"`
 	Topic string    `json:"topic"`
 	At    time.Time `json:"at"`
+
+	Unit    string `json:"unit,omitempty" show:"json" doc:"Only if the payload or the list of zigbee2mqtt states it."`
+	Meaning string `json:"meaning,omitempty" show:"json" doc:"What true or false stands for, such as closed."`
+	Low     bool   `json:"low,omitempty" show:"json" doc:"The value says that the battery is low."`
 }
 
 // DeviceSeries is such a field over time.
@@ -37,6 +41,7 @@ type DeviceSeries struct {
 
 	field string // the path in the payload
 	count int
+	rank  int    // the lowest matters most
 	older string // the text of the oldest message so far
 	last  int64  // the time of that
 }
@@ -60,18 +65,17 @@ func isAnnouncement(topic string) bool {
 		strings.Contains(topic, "/discover") || strings.HasSuffix(topic, "/announce")
 }
 
-// isHousekeeping reports whether a value is about the device itself, and not about what it measures.
-func isHousekeeping(s *DeviceSeries) bool {
-	const names = " time timestamp ts last_seen uptime uptimesec heap sleep sleepmode loadavg mqttcount linkquality lwt status online " +
-		"availability id totalstarttime tempunit update_available "
-	first, _, _ := strings.Cut(strings.ToLower(s.field), ".")
-	return strings.Contains(names, " "+strings.ToLower(s.Name)+" ") ||
-		slices.Contains([]string{"wifi", "berry", "update", "info1", "info2", "info3"}, first)
+// isCommand reports whether a topic has commands for a device, which are no values of their sender.
+func isCommand(topic string) bool {
+	levels := strings.Split(topic, "/")
+	isVerb := func(level string) bool { return level == "set" || level == "get" || level == "command" }
+	isCall := strings.HasSuffix(topic, "/rpc") && !strings.HasSuffix(topic, "/events/rpc")
+	return isCall || slices.Contains(levels, "cmnd") || slices.ContainsFunc(levels[max(1, len(levels)-2):], isVerb)
 }
 
 func (c *chart) add(m *recorder.Record) {
 	c.messages++
-	if len(m.Payload) == 0 || len(m.Payload) > traffic.MaxJSON || isAnnouncement(m.Topic) {
+	if len(m.Payload) == 0 || len(m.Payload) > traffic.MaxJSON || isAnnouncement(m.Topic) || isCommand(m.Topic) {
 		return
 	}
 	fields, err := reading.Values(m.Payload)
@@ -85,7 +89,7 @@ func (c *chart) add(m *recorder.Record) {
 		}
 		s := c.series[[2]string{m.Topic, f.Path}]
 		if s == nil && len(c.series) < maxSeries {
-			latest := DeviceValue{nameOf(m.Topic, f.Path), text, m.Topic, m.Time()}
+			latest := DeviceValue{Name: nameOf(m.Topic, f.Path), Value: text, Topic: m.Topic, At: m.Time(), Unit: statedUnit(fields, f.Path)}
 			s = &DeviceSeries{DeviceValue: latest, Numeric: numeric, field: f.Path, older: text}
 			if c.series == nil {
 				c.series = map[[2]string]*DeviceSeries{}
@@ -135,6 +139,9 @@ func nameOf(topic, path string) string {
 	if last > 1 && (levels[last] == "state" || levels[last] == "value") {
 		last--
 	}
+	if _, err := strconv.Atoi(levels[last]); err == nil && last > 0 { // a channel, as in relay/0
+		return phrase.Shorten(levels[last-1]+"/"+levels[last], maxValueBytes)
+	}
 	return phrase.Shorten(cmp.Or(levels[last], topic), maxValueBytes)
 }
 
@@ -153,39 +160,6 @@ func (s *DeviceSeries) add(at, step int64, text string, number float64) {
 			s.Points = append(s.Points, []float64{float64(at), number})
 		}
 	}
-}
-
-// best returns the n fields that say the most, each name once.
-func (c *chart) best(n int) []DeviceSeries {
-	all := []DeviceSeries{}
-	for _, s := range c.series {
-		slices.Reverse(s.Points)
-		slices.Reverse(s.Changes)
-		all = append(all, *s)
-	}
-	rank := func(s *DeviceSeries) (rank int) {
-		if isHousekeeping(s) {
-			rank += 2
-		}
-		if !s.Numeric && !strings.EqualFold(s.Name, "state") && !strings.EqualFold(s.Name, "power") {
-			rank++
-		}
-		return rank
-	}
-	slices.SortFunc(all, func(a, b DeviceSeries) int { return cmp.Or(b.At.Compare(a.At), cmp.Compare(a.Topic, b.Topic)) })
-	seen := map[[2]string]bool{}
-	all = slices.DeleteFunc(all, func(s DeviceSeries) bool { // Tasmota sends POWER on three topics
-		twice := seen[[2]string{s.Name, strings.TrimSuffix(s.field, s.Name)}] && !s.Numeric
-		seen[[2]string{s.Name, strings.TrimSuffix(s.field, s.Name)}] = true
-		return twice
-	})
-	slices.SortFunc(all, func(a, b DeviceSeries) int {
-		return cmp.Or(rank(&a)-rank(&b), min(b.count, 3)-min(a.count, 3), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.field, b.field))
-	})
-	if i := slices.IndexFunc(all, func(s DeviceSeries) bool { return isHousekeeping(&s) }); i > 0 {
-		all = all[:i]
-	}
-	return all[:min(len(all), n)]
 }
 
 // valueSubject is roster.subject for values. Those of zigbee2mqtt's devices are not its own.
@@ -267,9 +241,7 @@ func (a *API) addValues(request context.Context, s *api.Server, r *roster, entri
 		if len(charts[x].series) == 0 {
 			a.addRetained(s.Broker(), x, charts[x], recent)
 		}
-		for _, v := range charts[x].best(3) {
-			rows[i].Latest = append(rows[i].Latest, v.DeviceValue)
-		}
+		rows[i].Latest = charts[x].brief(x.definition())
 		rows[i].Day = x.line(now.Add(-day), now)
 	}
 	return incomplete, err

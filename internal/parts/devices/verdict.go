@@ -12,6 +12,7 @@ import (
 // DeviceProblem says why a device needs attention.
 type DeviceProblem struct {
 	Text    string    `json:"text" doc:"What the broker saw."`
+	Detail  string    `json:"detail,omitempty" doc:"For an alert: the text, without saying that the device is offline or silent."`
 	Usually string    `json:"usually,omitempty" doc:"What usually causes that. It is a guess."`
 	Count   uint64    `json:"count,omitempty" doc:"Connections, or messages."`
 	AtLeast bool      `json:"at_least,omitempty" doc:"The broker may have forgotten earlier ones."`
@@ -60,6 +61,9 @@ func (e *entry) applyVerdict(now time.Time) {
 	case v.Attention != judge.Fine:
 		words := v.Words(&f)
 		e.rare.problem = &DeviceProblem{Text: capitalize(words.Seen), Usually: words.Usually, Since: timeOf(v.Since)}
+	}
+	if v.Attention == judge.Alerted {
+		e.rare.problem.Detail = capitalize(v.Detail(&f))
 	}
 }
 

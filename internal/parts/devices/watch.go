@@ -37,8 +37,9 @@ func (a *API) sight(ctx context.Context, s *api.Server, id string, limit time.Du
 	}
 	f := e.facts()
 	f.Overdue = true // the watch uses the words only then
-	words := judge.Device(&f, r.at).Words(&f)
-	x := probe.Sighting{Present: f.Told == judge.Online, BrokerStart: a.started, Seen: words.Seen}
+	verdict := judge.Device(&f, r.at)
+	words := verdict.Words(&f)
+	x := probe.Sighting{Present: f.Told == judge.Online, BrokerStart: a.started, Seen: verdict.Detail(&f)}
 	x.Hint = cmp.Or(words.Guess(), "`myelin ctl device "+phrase.ShellWord(id)+"` has the details")
 	if since, alive := f.Absence(); since != 0 {
 		x.Since = timeOf(since + 1) // it was rounded down

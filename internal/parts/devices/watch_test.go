@@ -182,7 +182,7 @@ func TestWatchesThroughADay(t *testing.T) {
 		h.live(24 * 60)
 
 		faults := map[*virtualDevice]string{
-			lamp: "within its keep alive", secondGateway: "within its keep alive", sleeper: "it is offline: disconnected",
+			lamp: "within its keep alive", secondGateway: "within its keep alive", sleeper: ": disconnected",
 			bulb: "its gateway says that it is offline", gate: "its gateway is offline", door: "it is silent",
 		}
 		for d := range faults {

@@ -15,6 +15,8 @@ type zigbeeDevice struct {
 	Address  string `json:"ieee_address"`
 	Disabled bool   `json:"disabled"`
 
+	Definition zigbeeDefinition `json:"definition"`
+
 	untracked bool // zigbee2mqtt does not check its availability, so a retained one is out of date
 }
 

@@ -69,12 +69,15 @@ type Recorded struct {
 	Properties []diagnosis.MessageProperty `json:"properties,omitempty" show:"json" doc:"Its MQTT 5 properties, except the expiry."`
 }
 
-func recordedOf(r *recorder.Record) Recorded {
+func recordedOf(r *recorder.Record) Recorded { return recordedUpTo(r, len(r.Payload)) }
+
+// recordedUpTo describes a message with at most so many bytes of its payload.
+func recordedUpTo(r *recorder.Record, limit int) Recorded {
 	x := Recorded{
 		At: r.Time(), Topic: r.Topic, Client: r.Client, QoS: int(r.QoS), Retain: r.Retain, Size: len(r.Payload),
 		Properties: diagnosis.PropertiesOf(&r.Message),
 	}
-	x.Payload, x.Base64 = api.TextOrBase64(r.Payload, x.Size)
+	x.Payload, x.Base64 = api.TextOrBase64(r.Payload[:min(x.Size, limit)], x.Size)
 	return x
 }
 
@@ -302,12 +305,15 @@ func (a *API) recordedTopics(ctx context.Context, _ *api.Server, in *recordedTop
 type RecordedNumbers struct {
 	Count      int                    `json:"count" doc:"The number of messages in the period."`
 	Fields     []diagnosis.TopicField `json:"fields"`
+	Last       *Recorded              `json:"last,omitempty" show:"json" doc:"The last message of the period, with at most 64 KiB of its payload."`
 	Incomplete string                 `json:"incomplete,omitempty" doc:"Why messages of the period may be missing."`
 	Gaps       []RecordedGap          `json:"gaps,omitempty" doc:"The gaps that touch the period."`
 }
 
 // After exactNumbers messages, a chart takes at most sampledNumbers more, at equal distances.
 const exactNumbers, sampledNumbers = 20_000, 30_000
+
+const maxLastPayload = 64 << 10
 
 func (a *API) recordedNumbers(ctx context.Context, _ *api.Server, in *selection) (RecordedNumbers, error) {
 	all := RecordedNumbers{Fields: []diagnosis.TopicField{}}
@@ -319,7 +325,8 @@ func (a *API) recordedNumbers(ctx context.Context, _ *api.Server, in *selection)
 		return all, api.BadRequest("filter: a chart shows one topic", "write a topic name, such as home/kitchen")
 	}
 	var chart traffic.Chart
-	var last recorder.Record // the latest message, if the chart lacks it
+	var last recorder.Record
+	charted := true // the chart has the last message
 	next, step := int64(0), int64(0)
 	err = h.Read(ctx, q, func(r *recorder.Record) bool {
 		all.Count++
@@ -327,13 +334,19 @@ func (a *API) recordedNumbers(ctx context.Context, _ *api.Server, in *selection)
 			step = (q.To - r.Millis) / sampledNumbers
 		}
 		last = *r
-		if step == 0 || r.Millis >= next {
+		charted = step == 0 || r.Millis >= next
+		if charted {
 			chart.Add(r.Time(), r.Topic, r.Payload)
-			last.Payload, next = nil, r.Millis+step
+			next = r.Millis + step
 		}
 		return true
 	})
-	chart.Add(last.Time(), last.Topic, last.Payload)
+	if !charted {
+		chart.Add(last.Time(), last.Topic, last.Payload)
+	}
+	if all.Count > 0 {
+		all.Last = new(recordedUpTo(&last, maxLastPayload))
+	}
 	for _, l := range chart {
 		all.Fields = append(all.Fields, diagnosis.FieldOf(l, time.Time{}))
 	}

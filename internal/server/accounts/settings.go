@@ -94,13 +94,13 @@ func (l *Login) address() string { return net.JoinHostPort(l.host(), strconv.Ito
 // ownCA reports whether the device needs the certificate of the broker's authority.
 func (l *Login) ownCA() bool { return !l.Plain && l.CA != "" }
 
-const saveCA = "Save the certificate of the authority as myelin-ca.pem."
+const saveCA = "Save the CA certificate as myelin-ca.pem."
 
 func tasmota(l *Login) (text string, notes []string) {
 	client := cmp.Or(l.ClientID, tasmotaClient+l.User)
 	notes = []string{
 		"Paste this line into the console of the device's web page.",
-		"If the device's MqttClient was " + l.User + " until now, Tasmota refuses the Topic. Paste the line again after its restart.",
+		"If the device does not connect, paste the line again.",
 	}
 	// Tasmota splits a Backlog at semicolons, and replaces %06X and the like in the client identifier. It restores its
 	// default topic in place of one that equals the identifier with which it has started.
@@ -124,7 +124,7 @@ func tasmota(l *Login) (text string, notes []string) {
 	} else if l.ownCA() {
 		notes = append(notes, "Tasmota can only trust this broker if its key is RSA.")
 	}
-	return text + "\n", append(notes, "Tasmota's usual builds for the ESP8266 have no TLS. Add such a device as plain.")
+	return text + "\n", append(notes, "Most Tasmota plugs lack TLS. Add those with --plain.")
 }
 
 // tasmotaFingerprint hashes ssh-rsa, the exponent and the modulus, each after its length.
@@ -160,7 +160,7 @@ func esphome(l *Login) (text string, notes []string) {
 		notes = append(notes, "Add the root certificate of the broker's issuer as certificate_authority.")
 	}
 	if !l.Plain {
-		notes = append(notes, "TLS needs an ESP32 with the framework esp-idf. Add other devices as plain.")
+		notes = append(notes, "TLS needs an ESP32 with the framework esp-idf. Add other devices with --plain.")
 	}
 	return text, notes
 }
@@ -175,7 +175,7 @@ func shelly(l *Login) (text string, notes []string) {
 	switch {
 	case l.Plain:
 		text += "Custom MQTT prefix (Gen1): " + l.User + "\n"
-		notes = append(notes, "Gen1 has them under Internet & Security, Advanced - Developer Settings.")
+		notes = append(notes, "Gen1 has these settings under Internet & Security, Advanced - Developer Settings.")
 		if len(l.User) > maxShellyPrefix {
 			notes = append(notes, fmt.Sprintf("Gen1 cuts its topics if the prefix is this long. For such a device, "+
 				"add a user whose name has at most %d characters.", maxShellyPrefix))
@@ -187,12 +187,12 @@ func shelly(l *Login) (text string, notes []string) {
 		text += "TLS: with the built-in authorities (ca.pem)\n"
 	}
 	if !l.Plain {
-		notes = append(notes, "Gen1 has no TLS. Add such a device as plain.")
+		notes = append(notes, "Gen1 devices lack TLS. Add those with --plain.")
 	}
 	if l.ClientID != "" {
 		text += "Client ID: " + l.ClientID + "\n"
 	}
-	return text, append(notes, "Gen2 answers an RPC on the topic SRC/rpc. Send shellies/"+l.User+"/reply as src, or allow that topic.")
+	return text, append(notes, "If a Shelly's answer is denied, press Allow on its page in Myelin.")
 }
 
 func zigbee2mqtt(l *Login) (text string, notes []string) {
@@ -200,7 +200,7 @@ func zigbee2mqtt(l *Login) (text string, notes []string) {
 	notes = []string{"Put this into configuration.yaml."}
 	if l.ownCA() {
 		text += "  ca: /app/data/myelin-ca.pem\n"
-		notes = append(notes, saveCA+" The path above is that of the data folder in zigbee2mqtt's container.")
+		notes = append(notes, saveCA+" Put the file beside configuration.yaml, and set ca to its path.")
 	}
 	return text, append(notes, "A second zigbee2mqtt needs a base_topic of its own. To allow one: myelin ctl user allow "+
 		shellWord(l.User)+" publish 'BASE_TOPIC/#', and the same with subscribe.")

@@ -231,6 +231,7 @@ type Setting struct {
 	Key     string `json:"key"`
 	Value   string `json:"value" doc:"Secrets are hidden."`
 	Default string `json:"default,omitempty" wide:"1" doc:"Its value if nothing sets it. Absent: that is empty."`
+	Initial string `json:"initial,omitempty" show:"json" doc:"Its value in the file that myelin init writes. Absent: that is the default."`
 }
 
 // JoinSettings returns settings as one line of text.

@@ -26,6 +26,16 @@ func (c Config) Defaults() Config {
 	return l.cfg
 }
 
+// Initial returns what c would be if its file were as `myelin init` writes it, and nothing else set a value.
+func (c Config) Initial() Config {
+	l := newLoader(c.Source.File, c.Source.Parts...)
+	l.cfg = c.Defaults()
+	text, _ := First{Key: l.cfg.TLS.AuthorityKey}.Text(c.Source.Parts...) // the default key is valid
+	root, _ := yamlfile.Parse(l.file, []byte(text), maxFile)
+	l.readDocument(root, Getenv(nil))
+	return l.cfg
+}
+
 // placeDefaults puts the default files and directories beside the configuration file.
 func (l *loader) placeDefaults() {
 	for _, k := range l.keys {
@@ -44,6 +54,10 @@ func (l *loader) readFile(getenv func(string) string) {
 		l.cfg.Source.EmptyFile = l.file
 		return
 	}
+	l.readDocument(root, getenv)
+}
+
+func (l *loader) readDocument(root *yaml.Node, getenv func(string) string) {
 	keys := slices.Concat(l.keys, []setting.Key{{Name: "quotas.users"}, {Name: "quotas.roles"}})
 	lists := map[string]List{}
 	for _, list := range l.cfg.Lists() {

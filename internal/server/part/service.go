@@ -98,6 +98,9 @@ type Host struct {
 	listKeys sync.Once
 	allKeys  []config.Key
 	defaults config.Config // see keys
+
+	readInitial sync.Once
+	initial     config.Config
 }
 
 // Find returns the State of another part. If the program lacks that part, it returns a zero value.
@@ -112,9 +115,14 @@ func Find[T any](h *Host) *T {
 
 // Settings returns the settings of this broker. Those that need a restart have their values from the start.
 func (h *Host) Settings() []api.Setting {
+	h.readInitial.Do(func() { h.initial = h.Started.Initial() })
 	all := []api.Setting{}
 	for _, k := range h.keys() {
-		all = append(all, api.Setting{Key: k.Name, Value: h.shown(k), Default: k.Shown(h.defaults)})
+		s := api.Setting{Key: k.Name, Value: h.shown(k), Default: k.Shown(h.defaults)}
+		if initial := k.Shown(h.initial); initial != s.Default {
+			s.Initial = initial
+		}
+		all = append(all, s)
 	}
 	return all
 }

@@ -1,0 +1,24 @@
+package probe
+
+import (
+	"testing"
+	"time"
+)
+
+func TestAbsenceOfOneDeviceIsASentence(t *testing.T) {
+	var d device
+	check := func(away time.Duration, want string) {
+		t.Helper()
+		if got := d.absenceSentence("hass", "offline", time.UnixMilli(d.Away).Add(away)); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+	check(time.Second, "hass has been offline for 1 second")
+	check(200*time.Second, "hass has been offline for 3 minutes")
+	check(25*time.Hour, "hass has been offline for 25 hours")
+	d.Longer = true
+	check(0, "hass has been offline for an unknown time")
+	check(80*time.Hour, "hass has been offline for more than 3 days")
+	d.Unheard = true
+	check(time.Hour, "hass has never been heard")
+}

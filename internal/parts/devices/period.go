@@ -1,0 +1,74 @@
+package devices
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
+)
+
+// usualPeriod returns how often a device sends on its busiest topic, or 0 if that is not known.
+func (a *API) usualPeriod(ctx context.Context, x *subject) time.Duration {
+	const messages = 100
+	h := a.recorded()
+	of := newSenders()
+	x.addMessages(of)
+	if h == nil || len(of.Clients)+len(of.Topics) == 0 {
+		return 0
+	}
+	ctx, cancel := context.WithTimeout(ctx, shortRead/4)
+	defer cancel()
+	now := time.Now()
+	ages := map[string][]time.Duration{}
+	busiest := ""
+	n := 0
+	_ = h.ReadBack(ctx, recorder.Period{From: now.Add(-7 * day), To: now}, of, func(m *recorder.Record) bool { // it uses what it gets
+		ages[m.Topic] = append(ages[m.Topic], now.Sub(m.Time()))
+		if len(ages[m.Topic]) > len(ages[busiest]) {
+			busiest = m.Topic
+		}
+		n++
+		return n < messages
+	})
+	return periodOf(ages[busiest])
+}
+
+// periodOf returns the period of messages with these ages, the newest first, or 0 if they show none. The messages that
+// a sleeping device sends at one waking count as one.
+func periodOf(ages []time.Duration) time.Duration {
+	const fewest = 4 // wakings
+	if len(ages) < fewest {
+		return 0
+	}
+	observed := ages[len(ages)-1] - ages[0]
+	if observed < ages[0] { // all may be from one waking
+		return 0
+	}
+	var pause, passed time.Duration // half of the time passes in pauses of at least this length
+	for _, pause = range sortedDistances(ages) {
+		passed += pause
+		if 2*passed >= observed {
+			break
+		}
+	}
+	wakings := []time.Duration{ages[0]}
+	for i := 1; i < len(ages); i++ {
+		if ages[i]-ages[i-1] > pause/2 {
+			wakings = append(wakings, ages[i])
+		}
+	}
+	if len(wakings) < fewest {
+		return 0
+	}
+	periods := sortedDistances(wakings)
+	return periods[len(periods)/2]
+}
+
+func sortedDistances(ages []time.Duration) (distances []time.Duration) {
+	for i := 1; i < len(ages); i++ {
+		distances = append(distances, ages[i]-ages[i-1])
+	}
+	slices.Sort(distances)
+	return distances
+}
