@@ -140,7 +140,7 @@ func (h *home) injectFaults() map[string]string {
 		}
 	}
 	return map[string]string{
-		"plug0": "connection", "garage": "connection", "zigbee:leak": "gateway says that it is offline",
+		"plug0": "is offline: ", "garage": "is offline: ", "zigbee:leak": "gateway says that it is offline",
 		"plug1": "user name or password", "relay1": "client identifier belongs to the user", "lamp1": "its last will is not allowed",
 	}
 }
@@ -191,8 +191,9 @@ func (h *home) agreesOn(name, cause string) {
 		}
 		return "no card"
 	})
-	answers(h.site, "run-probe", values{"probe": "device " + name}, cause, func(r monitor.RunInfo) string {
-		return partOf(r.Message, cause)
+	ofAlert := strings.Replace(cause, "is offline: ", name+" has been ", 1)
+	answers(h.site, "run-probe", values{"probe": "device " + name}, ofAlert, func(r monitor.RunInfo) string {
+		return partOf(r.Message, ofAlert)
 	})
 	h.posted.await(h.t, "("+regexp.QuoteMeta(device.Name)+" has been (?:offline|silent))")
 	if device.State == "refused" {

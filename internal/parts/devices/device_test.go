@@ -49,7 +49,7 @@ func TestValues(t *testing.T) {
 			topic, payload, _ := strings.Cut(m, " ")
 			c.add(&recorder.Record{Message: packet.Message{Topic: topic, Payload: []byte(payload)}, Millis: int64(100 - i)})
 		}
-		if got := strings.Join(each(c.best(6), func(s DeviceSeries) string { return s.Name + "=" + s.Value }), " "); got != want {
+		if got := strings.Join(each(c.best(6, nil), func(s DeviceSeries) string { return s.Name + "=" + s.Value }), " "); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
@@ -60,7 +60,7 @@ func TestAChartKeepsItsExtremes(t *testing.T) {
 	for at := int64(3000); at > 0; at-- {
 		c.add(&recorder.Record{Message: packet.Message{Topic: "t", Payload: fmt.Append(nil, at%1001)}, Millis: at})
 	}
-	s := c.best(1)[0]
+	s := c.best(1, nil)[0]
 	if len(s.Points) > 330 || s.Points[0][0] > 10 || *s.Min != 0 || *s.Max != 1000 || s.Value != "998" {
 		t.Errorf("%d points from %v, between %v and %v, the last is %s", len(s.Points), s.Points[0], *s.Min, *s.Max, s.Value)
 	}

@@ -89,7 +89,8 @@ func (c *chart) add(m *recorder.Record) {
 		}
 		s := c.series[[2]string{m.Topic, f.Path}]
 		if s == nil && len(c.series) < maxSeries {
-			latest := DeviceValue{Name: nameOf(m.Topic, f.Path), Value: text, Topic: m.Topic, At: m.Time(), Unit: statedUnit(fields, f.Path)}
+			latest := DeviceValue{Name: nameOf(m.Topic, f.Path), Value: text, Topic: m.Topic, At: m.Time()}
+			latest.Unit = statedUnit(fields, f.Path)
 			s = &DeviceSeries{DeviceValue: latest, Numeric: numeric, field: f.Path, older: text}
 			if c.series == nil {
 				c.series = map[[2]string]*DeviceSeries{}

@@ -10,14 +10,14 @@ import (
 var (
 	// mainNames say what a device is for, the most important first.
 	mainNames = strings.Fields(`contact water_leak smoke gas occupancy presence motion state output power apower position brightness
-		energy today total temperature local_temperature tc current_heating_setpoint humidity rh co2 pressure illuminance action battery`)
+		temperature local_temperature current_heating_setpoint humidity energy today total tc rh co2 pressure illuminance action battery`)
 	// minorNames are measured on the side.
 	minorNames = strings.Fields(`voltage current apparentpower reactivepower factor yesterday period tf device_temperature
 		power_outage_count battery_low`)
 	// housekeepingNames, and all fields in housekeepingObjects, are about the device itself.
 	housekeepingNames = strings.Fields(`time timestamp ts minute_ts last_seen uptime uptimesec heap sleep sleepmode loadavg mqttcount
 		linkquality rssi lwt status online availability id totalstarttime tempunit pressureunit unit units update_available`)
-	housekeepingObjects = strings.Fields("wifi berry update info1 info2 info3")
+	housekeepingObjects = strings.Fields("wifi berry update info1 info2 info3 by_minute")
 
 	switchStates = strings.Fields("on off open close closed")
 )
@@ -26,18 +26,19 @@ var (
 const (
 	rankNumber = 100 + iota
 	rankText
-	rankMinor
-	rankHousekeeping
+	rankMinor        // plus the index in minorNames
+	rankHousekeeping = 200
 )
 
 func rankOf(s *DeviceSeries) int {
 	name := strings.ToLower(s.Name)
-	object, _, _ := strings.Cut(strings.ToLower(s.field), ".")
+	path := strings.Split(strings.ToLower(s.field), ".")
+	isInPath := func(object string) bool { return slices.Contains(path, object) }
 	switch {
-	case slices.Contains(housekeepingNames, name) || slices.Contains(housekeepingObjects, object):
+	case slices.Contains(housekeepingNames, name) || slices.ContainsFunc(housekeepingObjects, isInPath):
 		return rankHousekeeping
 	case slices.Contains(minorNames, name):
-		return rankMinor
+		return rankMinor + slices.Index(minorNames, name)
 	case s.field == "" && slices.Contains(switchStates, strings.ToLower(s.Value)):
 		name = "state"
 	case s.field == "": // ESPHome has names such as porch_temperature
