@@ -183,7 +183,7 @@ load-web: build ## measure how long the page keeps a browser busy with 100,000 s
 
 screenshots: build ## write the pictures in docs/images
 	$(STATIC_GO) build -o bin/home ./examples/home
-	cd web && node test/screenshots.js && node test/screenshot-home.js && node test/screenshot-device.js
+	cd web && node test/screenshots.js && node test/screenshot-now.js && node test/screenshot-home.js && node test/screenshot-device.js
 
 torture: build ## kill the program a hundred times under load and other trouble, and account for every message (TORTURE="-kills 5", -users or -mosquitto)
 	$(STATIC_GO) build -tags clockjump -o bin/myelin-clockjump ./cmd/myelin

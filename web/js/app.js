@@ -1,7 +1,7 @@
 // The frame: it reads the address, shows the view that the address names, and keeps its data current.
 import { address, explain, now, problem, send, token } from './api.js'
 import { concernQueries, concerns } from './concerns.js'
-import { destinations, viewAt } from './destinations.js'
+import { destinations, leadsToLocations, viewAt } from './destinations.js'
 import { draw, h } from './dom.js'
 import { age, asSentence, clock } from './format.js'
 import { connect } from './live.js'
@@ -19,6 +19,7 @@ import { rail, tabs } from './rail.js'
 const roles = ['open', 'read', 'operate', 'admin']
 /** Characters of a path. A device may choose a name of 64 KB, and the server would refuse the whole stream. */
 const longestPath = 2000
+const agentsPath = '/monitor/agents'
 
 /** @type {Answer<'/session'> | undefined} */
 let visitor
@@ -97,6 +98,7 @@ function follow(retry = false) {
   for (const name of Object.keys(shown.last)) if (!(name in shown.queries)) delete shown.last[name]
   const paths = new Set(Object.values(shown.queries).map((query) => query.path))
   for (const { path } of Object.values(concernQueries)) paths.add(path)
+  if (leadsToLocations(visitor, shown.name)) paths.add(agentsPath)
   for (const path of answers.keys()) if (!paths.has(path)) answers.delete(path)
   for (const path of paths) if (path.length > longestPath) answers.set(path, tooLong(path))
   watch(
@@ -144,7 +146,7 @@ function render() {
   if (!shown) return
   const problems = countConcerns()
   document.title = `${problems ? `(${problems}) ` : ''}${shown.view.title} · Myelin`
-  const entries = destinations(visitor, shown.name)
+  const entries = destinations({ ...visitor, agents: hasAgents() }, shown.name)
   draw(
     document.body,
     rail(entries, problems, foot(visitor)),
@@ -159,7 +161,13 @@ function render() {
   showNotice()
 }
 
-/** The number of cards on Now. */
+function hasAgents() {
+  /** @type {Answer<'/monitor/agents'>['items']} */
+  const locations = answers.get(agentsPath)?.body?.items ?? []
+  return locations.some((it) => it.state !== 'here')
+}
+
+/** The number of problems on Now. */
 function countConcerns() {
   const known = Object.entries(concernQueries).filter(([, { path }]) => answers.get(path)?.status === 200)
   const bodies = known.map(([name, { path }]) => [name, answers.get(path)?.body])

@@ -1,4 +1,4 @@
-// What needs attention, with one entry for each cause. Now has a card for each, and the rail counts them.
+// What needs attention, with one entry for each cause. Now has a row for each, and the rail counts them.
 import { get, maybe } from './api.js'
 import { parseJSON, secondsSince } from './format.js'
 import { brokerFaults, faultQueries, forwardFaults } from './parts/broker-faults.js'
@@ -130,7 +130,7 @@ function ofTrouble(cause) {
   }
 }
 
-/** These devices have no alert, so the card is grey. @param {Outage} outage @returns {Concern} */
+/** These devices have no alert, so the row is grey. @param {Outage} outage @returns {Concern} */
 const ofOutage = (outage) => ({
   key: 'outage',
   urgency: 'unknown',
@@ -160,20 +160,20 @@ function ofRefusals(causes, all) {
   })
 }
 
-/** A card returns when another client joins it, unless there are many. @param {string} key @param {string[]} names @param {number} count */
+/** A row returns when another client joins it, unless there are many. @param {string} key @param {string[]} names @param {number} count */
 const dismissalOf = (key, names, count) =>
   JSON.stringify([key, ...(count <= fewNames ? names.map((it) => it.slice(0, 200)).sort() : [])])
 
 const storageKey = 'myelin-dismissed'
 const dismissalLasts = 7 * 86_400 // seconds
 
-/** When each card was dismissed. @param {Date} now @returns {Map<string, number>} */
+/** When each row was dismissed. @param {Date} now @returns {Map<string, number>} */
 function dismissals(now) {
   const all = Object.entries(parseJSON(localStorage.getItem(storageKey)) ?? {})
   return new Map(all.filter(([, at]) => secondsSince(at, now) < dismissalLasts))
 }
 
-/** Hides a card in this browser. @param {Concern} it @param {Date} now */
+/** Hides a row in this browser. @param {Concern} it @param {Date} now */
 export function dismiss(it, now) {
   const all = dismissals(now).set(it.dismissal ?? '', now.getTime())
   localStorage.setItem(storageKey, JSON.stringify(Object.fromEntries(all)))

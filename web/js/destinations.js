@@ -1,7 +1,7 @@
 // Where each view is: the destinations in the rail, their tabs, and the addresses that have moved.
 
 /** @import { Answer } from './api.js' */
-/** @typedef {Answer<'/session'>} Visitor */
+/** @typedef {Answer<'/session'> & { agents?: boolean }} Visitor agents: probes also run at other locations */
 
 /**
  * An entry of the rail.
@@ -84,7 +84,7 @@ const shownTo = {
   wire: isAdmin,
   alerts: (it) => it.monitor,
   receivers: (it) => it.monitor && it.broker && isAdmin(it),
-  locations: (it) => it.monitor,
+  locations: (it) => it.agents,
   access: isAdmin,
   tokens: isAdmin,
   audit: isAdmin,
@@ -99,6 +99,10 @@ const viewsOf = ({ view, tabs = {}, below = [] }) => [...(view ? [view] : []), .
 
 const allViews = new Set(ofBroker.flatMap(viewsOf))
 
+/** Whether the way to Locations belongs beside a view. @param {Visitor} visitor @param {string} open */
+export const leadsToLocations = (visitor, open) =>
+  visitor.monitor && (!visitor.broker || ofBroker.some(({ tabs }) => tabs?.locations && open in tabs))
+
 /** The view that an address names. @param {string} path */
 export function viewAt(path) {
   if (Object.hasOwn(moved, path)) return moved[path]
@@ -112,9 +116,10 @@ export function viewAt(path) {
  * @param {string} open
  */
 export const destinations = (visitor, open) =>
-  (visitor.broker ? ofBroker : ofMonitor).map((it) => {
+  (visitor.broker ? ofBroker : ofMonitor).flatMap((it) => {
     const tabs = Object.entries(it.tabs ?? {})
     const usable = tabs.filter(([view]) => !shownTo[view] || shownTo[view](visitor))
+    if (!it.view && !usable.length && !viewsOf(it).includes(open)) return []
     return {
       label: it.label,
       icon: it.icon,

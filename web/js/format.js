@@ -102,6 +102,13 @@ export function name(text, most = 200) {
   return letters.length > most ? `${letters.slice(0, most).join('')}…` : visible
 }
 
+/** A text without the colour codes of a terminal, which ESPHome puts into its log. @param {string} text */
+// eslint-disable-next-line no-control-regex
+export const withoutColors = (text) => text.replace(/\x1b\[[\d;]*m/g, '')
+
+/** A payload as one line. @param {string} text @param {number} most characters */
+export const oneLine = (text, most) => name(withoutColors(text).replace(/\s+/g, ' '), most)
+
 /** The value of a text, or undefined if it is not JSON. @param {string | null} text */
 export function parseJSON(text) {
   try {

@@ -53,7 +53,7 @@ test('stored users', async (t) => {
     await assert.rejects(connect(program.mqtt, 'plug', { user: 'lmap', password }))
     await showsAll(page, 'Is this the device? A client with the user name lmap was refused')
     await assert.rejects(lamp('wrong'))
-    await showsAll(page, 'It was refused', 'password is wrong')
+    await showsAll(page, 'It was refused', 'wrong user name or password')
   })
 
   await t.test('it connects, and a denied topic is allowed', async (t) => {

@@ -113,6 +113,8 @@ test('devices with stored users', async (t) => {
       ' attic',
       ' back-door',
       ' bath',
+      ' cellar',
+      ' hall',
     )
     await showsAll(
       page,
@@ -125,7 +127,7 @@ test('devices with stored users', async (t) => {
     )
     await page.waitForSelector('.listing .fibre .online')
     await looksRight(page, 'devices')
-    await click(page, 'a', 'Show 2 more')
+    await openView(page, 'devices', 'parent=zigbee')
     await lists(page, ...behind)
     await click(page, 'button', 'Show all')
     await click(page, '[name=show][value=offline]')
@@ -139,7 +141,7 @@ test('devices with stored users', async (t) => {
     await lists(page, 'tablet-hall', 'tablet-kitchen')
     assert.equal(await page.$eval('.search select', (it) => it.value), 'name')
     await go('#/clients?sort=subscriptions')
-    await showsAll(page, 'Subscriptions esp-01 Online')
+    await showsAll(page, 'Subscriptions greenhouse Online')
     await go('#/users?match=esphome')
     await lists(page, 'greenhouse')
     await go('#/client?id=esp-01')
@@ -154,7 +156,7 @@ test('devices with stored users', async (t) => {
     await page.locator('[name=filter]').fill('devices/garage/open')
     await page.locator('[name=client]').fill('garage')
     await confirm(page, 'Add')
-    await showsAll(page, 'It subscribes to devices/garage/open')
+    await showsAll(page, 'It subscribes to devices/garage/open. Messages wait ')
     await click(page, 'button', 'Send a message…')
     await page.locator('dialog [name=payload]').fill('<i>now')
     await confirm(page, 'Publish')
@@ -171,7 +173,7 @@ test('devices with stored users', async (t) => {
       'greenhouse/door <b>closed',
       'Connected as esp-01',
     )
-    await showsAll(page, 'greenhouse/#', `${program.mqtt} with TLS`, 'Shown only once', 'Copy for ESPHome')
+    await showsAll(page, 'greenhouse/#', `${program.mqtt} with TLS`, 'Shown only once', 'Certificate')
     await click(page, 'label', 'Connections')
     await until('the messages are gone', async () => !(await textOf(page)).includes('greenhouse/door'))
     await click(page, 'label', 'All')
@@ -341,7 +343,9 @@ test('devices without stored users', async (t) => {
     const timer = setInterval(() => meters[7].publish('meters/7', '{"kwh":1840}'), 200)
     t.after(() => clearInterval(timer))
     await click(page, 'a', 'meter-07')
-    await showsAll(page, 'Online for', 'kwh 1840', 'only live values appear', 'Messages wait up to 1 h')
+    await showsAll(page, 'Online for', 'kwh 1840', 'only live values appear', 'Messages are not kept')
+    await meters[7].subscribe('tariff')
+    await showsAll(page, 'Messages are not kept while it is offline. Its subscriptions have QoS 0.')
     await looksRight(page, 'device-anonymous')
   })
 
@@ -355,6 +359,21 @@ test('devices without stored users', async (t) => {
     await click(page, 'button', 'End old sessions…')
     await showsAll(page, 'There are none.')
     await confirm(page, 'Cancel')
+  })
+
+  await t.test('in a long list a gateway has three of its devices, and a link to all', async (t) => {
+    const will = { topic: 'zigbee2mqtt/bridge/state', payload: 'offline' }
+    const gateway = await connect(program.mqtt, 'gateway', { will })
+    t.after(() => gateway.end())
+    const behind = ['a', 'b', 'c', 'd', 'e']
+    gateway.publish(
+      'zigbee2mqtt/bridge/devices',
+      JSON.stringify(behind.map((it) => ({ friendly_name: it }))),
+      true,
+    )
+    await openView(page, 'devices')
+    await click(page, 'a', 'Show 2 more')
+    await lists(page, ...behind)
   })
 
   await t.test('names, topics and payloads stay text', async (t) => {

@@ -71,6 +71,7 @@ test('encrypted payloads', async (t) => {
     await page.waitForSelector('main.now .view h1')
     await page.evaluate(() => void (location.hash = '#/topics?topic=home/kitchen'))
     await shows('It is encrypted. Add keys…')
+    await shows('Keys… Publish…')
     await press('Add keys…')
     await shows('the server of this page could change the page to read your messages')
     const input = await page.waitForSelector('dialog input[type=file]')

@@ -25,7 +25,14 @@ const answers = {
 const places = Array.from({ length: 8 }, (_, i) => `location-${i}`)
 answers['/monitor/agents'] = [
   200,
-  { items: places.map((location) => ({ location, state: 'here', seen: '2026-12-22T12:00:00Z' })) },
+  {
+    items: places.map((location) => ({
+      location,
+      state: 'connected',
+      offset_ms: 0,
+      seen: '2026-12-22T12:00:00Z',
+    })),
+  },
 ]
 answers['/monitor/probes'] = [
   200,
@@ -46,7 +53,7 @@ const server = createServer(async (request, answer) => {
   const url = new URL(request.url ?? '/', 'http://localhost')
   if (url.pathname === '/api/v1/session') {
     answer.writeHead(200, { 'content-type': 'application/json' })
-    return answer.end(JSON.stringify({ role, healthy: true, broker: true, monitor: false }))
+    return answer.end(JSON.stringify({ role, healthy: true, broker: true, monitor: true }))
   }
   if (request.method === 'DELETE') {
     answer.writeHead(200, { 'content-type': 'application/json' })
@@ -114,6 +121,7 @@ test('many locations scroll within the view, and one without runs is not measure
   await page.setViewport({ width: 360, height: 800 })
   await page.goto(`${address}#/locations`)
   await shows('not measured')
+  await page.waitForSelector('.tabs a[href$=locations]')
   await page.waitForFunction(() => {
     const table = document.querySelector('.scroll')
     return table && table.scrollWidth > innerWidth && document.documentElement.scrollWidth <= innerWidth

@@ -9,15 +9,15 @@ import { myelin, Program, until } from './program.js'
 
 /** @import { Page } from 'puppeteer-core' */
 
-/** Waits until there are so many cards, and the rail and the title agree. @param {Page} page @param {number} wanted */
-const hasCards = (page, wanted) =>
-  until(`Now has ${wanted} cards`, async () => {
-    const [cards, rail, title] = await page.evaluate(() => [
+/** Waits until there are so many rows, and the rail and the title agree. @param {Page} page @param {number} wanted */
+const hasRows = (page, wanted) =>
+  until(`Now has ${wanted} rows`, async () => {
+    const [rows, rail, title] = await page.evaluate(() => [
       document.querySelectorAll('.problem').length,
       parseInt(document.querySelector('.rail .count')?.textContent ?? '0'),
       Number(/^\((\d+)\)/.exec(document.title)?.[1] ?? 0),
     ])
-    assert.deepEqual([cards, rail, title], [wanted, wanted, wanted], await textOf(page))
+    assert.deepEqual([rows, rail, title], [wanted, wanted, wanted], await textOf(page))
     return true
   })
 
@@ -54,7 +54,7 @@ test('an empty broker', async (t) => {
         await ask('/stats')
       return connected + connects + sessions + subscriptions + queued + publish_in + publish_out === 0
     })
-    await hasCards(page, 0)
+    await hasRows(page, 0)
   })
 
   await t.test('gives its certificate, and says why the first device is refused', async () => {
@@ -64,7 +64,7 @@ test('an empty broker', async (t) => {
     const ca = await until('it is saved', () => readFile(join(program.folder, 'myelin-ca.pem'), 'utf8'))
     await assert.rejects(connect(program.mqtt, '<b>plug', { user: 'lamp', password: 'wrong', ca }), /refused/)
     await showsAll(page, '<b>plug was refused at', 'Wrong user name or password.')
-    await hasCards(page, 0)
+    await hasRows(page, 0)
     for (const id of ['plug-2', 'plug-3'])
       await assert.rejects(connect(program.mqtt, id, { user: 'lamp', password: 'wrong', ca }), /refused/)
     await showsAll(
@@ -73,7 +73,7 @@ test('an empty broker', async (t) => {
       'It has tried 3 times',
       'Add a device',
     )
-    await hasCards(page, 1)
+    await hasRows(page, 1)
   })
 })
 
@@ -114,12 +114,12 @@ test('a home', async (t) => {
     await heardBy('device greenhouse', () => device.publish('greenhouse/status', 'online', true))
     await showsAll(page, 'Everything works.', '1 of 3 devices is online')
     await page.waitForSelector('.names .is-offline[href$=garage-door]')
-    await hasCards(page, 0)
+    await hasRows(page, 0)
     device.publish('greenhouse/status', 'offline', true)
     await device.end()
-    await showsAll(page, '1 device needs attention.', 'greenhouse has been offline for', 'Silence alert…')
+    await showsAll(page, 'greenhouse needs attention.', 'greenhouse has been offline for', 'Silence alert…')
     await page.waitForSelector('.problem.critical')
-    await hasCards(page, 1)
+    await hasRows(page, 1)
   })
 
   const withWill = () =>
@@ -130,9 +130,9 @@ test('a home', async (t) => {
 
   await t.test('a refusal needs attention from its third attempt, on every view', async () => {
     for (let attempt = 0; attempt < 3; attempt++) await assert.rejects(withWill())
-    await showsAll(page, '2 devices need attention.', 'The broker itself is working.')
+    await showsAll(page, 'greenhouse and 1 more need attention.', 'The broker itself is working.')
     await showsAll(page, 'garage-door cannot connect The topic of its last will is not allowed.')
-    await hasCards(page, 2)
+    await hasRows(page, 2)
     await looksRight(page, 'now-home')
     await openView(page, 'topics')
     await page.reload()
@@ -142,16 +142,16 @@ test('a home', async (t) => {
 
   await t.test('Dismiss hides it in this browser only, and a reader cannot act', async () => {
     await click(page, 'button', 'Dismiss')
-    await hasCards(page, 1)
+    await hasRows(page, 1)
     await page.reload()
     await showsAll(page, '1 problem is dismissed in this browser.')
     const reader = await asReader(page, program)
-    await until('the reader has a card', () => reader.$('.problem.critical'))
+    await until('the reader has a row', () => reader.$('.problem.critical'))
     assert.doesNotMatch(await textOf(reader), /Allow…|Silence alert|Add a device|dismissed/)
     await reader.browserContext().close()
     await page.bringToFront()
     await click(page, 'button', 'Show again')
-    await hasCards(page, 2)
+    await hasRows(page, 2)
   })
 
   await t.test('Allow lets the device in, and an alert is silenced', async () => {
@@ -159,16 +159,16 @@ test('a home', async (t) => {
     await click(page, 'dialog button', 'Allow')
     await notified(page, 'It is allowed now.')
     await withWill()
-    await hasCards(page, 1)
+    await hasRows(page, 1)
     await until('the alert fires', async () => (await ask('/monitor/problems')).items[0].alerts)
     await click(page, 'button', 'Silence alert…')
     await click(page, 'dialog button', 'Silence')
     await page.waitForSelector('.problem.quiet')
     await program.ctl('remove-probe', 'device greenhouse')
-    await hasCards(page, 0)
+    await hasRows(page, 0)
   })
 
-  await t.test('a gateway shares a card with the devices behind it', async () => {
+  await t.test('a gateway shares a row with the devices behind it', async () => {
     const gateway = await connect(program.mqtt, 'zigbee', zigbee)
     const names = ['bath-leak', 'smoke-alarm']
     gateway.publish(
@@ -184,8 +184,8 @@ test('a home', async (t) => {
     await gateway.end()
     await until('both probes fail', async () => (await ask('/monitor/problems')).items.length === 2)
     await showsAll(page, 'zigbee has been offline', 'The state of its 2 devices is unknown')
-    await hasCards(page, 1)
-    await click(page, 'button', 'Open device')
+    await hasRows(page, 1)
+    await click(page, '.problem a', 'zigbee')
     await page.waitForSelector('main.device')
   })
 })
@@ -207,7 +207,7 @@ test('a fleet', async (t) => {
   const north = meters.filter((_, i) => Number(logins[i].user.slice('meter-'.length)) < 20)
   await showsAll(page, 'All 70 devices are online', 'meter None 0 70')
 
-  await t.test('has one grey card for the devices that went offline together', async () => {
+  await t.test('has one grey row for the devices that went offline together', async () => {
     const settings = ['--kind', 'online', '--subscribe', 'meters/+/online', '--interval', '1s']
     await program.ctl('add-probe', 'meters', ...settings)
     await until('the probe has heard all', async () => {
@@ -217,21 +217,21 @@ test('a fleet', async (t) => {
     for (const it of north) it.socket.destroy()
     await showsAll(page, '20 meters went offline together', 'All have site=north.')
     await page.waitForSelector('.problem.unknown')
-    await hasCards(page, 1)
+    await hasRows(page, 1)
   })
 
   await t.test('which turns red when a probe misses them', async () => {
     for (let i = 0; i < 20; i++) meters.at(-1)?.publish(`meters/meter-${i}/online`, 'offline', true)
     await showsAll(
       page,
-      '20 devices need attention.',
+      ' and 19 more need attention.',
       '20 meters have been offline for',
       'Noticed by meters.',
     )
     await showsAll(page, '50 of 70 devices are online')
-    await hasCards(page, 1)
+    await hasRows(page, 1)
     await looksRight(page, 'now-fleet')
-    await click(page, 'button', 'Show devices')
+    await click(page, 'a', 'Show devices')
     await showsAll(page, 'meter-19')
     assert.doesNotMatch(await textOf(page), /meter-20/)
   })

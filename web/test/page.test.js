@@ -193,7 +193,7 @@ test('the page', async (t) => {
     await open('now')
     const problem = '.problem:has(a[href$=door])'
     door.close()
-    await shows('1 of 3 probes fails.', 'door fails')
+    await shows('The probe door needs attention.', 'door fails')
     await page.waitForSelector(`${problem}.critical`)
     await until('the alert fires', async () =>
       (await ask('/monitor/alerts')).items.some(

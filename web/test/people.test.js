@@ -128,11 +128,11 @@ async function owner(t, width) {
   await she.pauses('5-well')
   clearInterval(timer)
   device.socket.destroy()
-  await she.sees('1 device needs attention.', 'greenhouse has been offline')
+  await she.sees('greenhouse needs attention.', 'greenhouse has been offline')
   await ntfy.gets(/greenhouse[^]*offline/)
   await she.sees('Notified: phone')
   await she.pauses('6-alert')
-  await she.clicks('Open device')
+  await click(she.page, '.problem a', 'greenhouse')
   await she.sees('Offline for', 'Went offline: connection lost')
   await she.pauses('7-offline')
   assert.equal(await configuration(), original)
@@ -228,7 +228,7 @@ notify:
       'pump-3 has been offline',
       'Noticed by pumps. Notified: on-call',
     )
-    assert.doesNotMatch(await textOf(she.page), /Messages|Settings|Add a device/)
+    assert.doesNotMatch(await textOf(she.page), /Messages|Settings|Locations|Add a device/)
     assert.deepEqual(await accessibility(she.page), [])
     await she.pauses('1-now')
     await she.clicks('Run now')
@@ -255,9 +255,6 @@ notify:
     await she.clicks('pump-3')
     await she.sees('Probe pumps', 'Topic pumps/pump-3', 'Forget')
     await she.pauses('6-device')
-    await she.goes('Locations')
-    await she.sees('plant', 'backup')
-    await she.pauses('7-locations')
 
     await she.goes('Now')
     await she.clicks('Test an address')
@@ -266,7 +263,7 @@ notify:
     await she.sees('succeeded in')
     await she.pauses('8-test')
     if (width === widths.at(-1)) {
-      await plant.stop() // a probe that cannot listen has a card of its own
+      await plant.stop() // a probe that cannot listen has a row of its own
       await she.goes('Now')
       await she.sees('3 of 3 probes fail.', 'broker fails', 'pumps fails')
     }

@@ -39,7 +39,7 @@ test('the probes of a broker', async (t) => {
       return (await asker(page)('/monitor/devices?probe=valves')).items.length
     })
     await openView(page, 'probe', 'probe=valves')
-    await showsAll(page, '1 of 1 device is silent', '<b>valve')
+    await showsAll(page, 'The device is silent', '<b>valve')
     await page.waitForSelector('m-late canvas')
     await looksRight(page, 'probe-late')
     await click(page, 'button', 'Forget')

@@ -1,10 +1,10 @@
-// Writes the pictures of the README and the documents: a house with a broker, devices, and a monitor at two locations.
+// Writes the picture of a probe: a house with a broker, devices, and a monitor at two locations.
 // The traffic is real. The last day of the probes repeats runs that an agent has just made.
 import { spawn } from 'node:child_process'
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { launch, showsAll } from './browser.js'
+import { launch, openView, showsAll } from './browser.js'
 import { connect } from './mqtt.js'
 import { binary, freePort, Program, until } from './program.js'
 
@@ -55,19 +55,10 @@ try {
   const page = await browser.newPage()
   await page.goto((await program.ctl('open')).match(/http\S+/)?.[0] ?? '')
   await showsAll(page, `${broken} fails`, 'climate-bath')
-  const pictures = {
-    probe: `#/probe?probe=${encodeURIComponent(broken)}`,
-    now: '#/now',
-  }
-  for (const [name, hash] of Object.entries(pictures)) {
-    await page.setViewport({ width: 1280, height: name === 'now' ? 660 : 860 })
-    await page.evaluate((hash) => void (location.hash = hash), hash)
-    await page.waitForSelector('main .view > :not(.waiting)')
-    await new Promise((resolve) => setTimeout(resolve, 5000)) // some points for each chart
-    const picture = await page.screenshot({ type: 'webp', quality: 80 })
-    await writeFile(join(images, `${name}.webp`), picture)
-    console.log(`docs/images/${name}.webp: ${Math.round(picture.length / 1000)} KB`)
-  }
+  await page.setViewport({ width: 1280, height: 860 })
+  await openView(page, 'probe', `probe=${encodeURIComponent(broken)}`)
+  await new Promise((resolve) => setTimeout(resolve, 5000)) // some points for each chart
+  await writeFile(join(images, 'probe.webp'), await page.screenshot({ type: 'webp', quality: 80 }))
 } finally {
   await browser.close()
   end()

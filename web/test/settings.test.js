@@ -63,13 +63,14 @@ test('the settings of a new broker, whose certificate is only accepted', async (
   const file = join(program.folder, 'myelin.yaml')
   const first = await readFile(file, 'utf8')
 
-  await t.test('it shows what differs from the defaults, and all on request', async () => {
+  await t.test('it shows what differs from the file of init, and all on request', async () => {
     await openView(page, 'settings')
-    await showsAll(page, 'identity.enabled true default: false', `tls://127.0.0.1:${program.mqtt}`, file)
+    await showsAll(page, `listeners tls://127.0.0.1:${program.mqtt}`, file)
     await showsAll(page, 'Its certificate is valid until', 'On the disk before they are acknowledged')
-    assert.doesNotMatch(await textOf(page), /log\.level|acme\.cache/)
+    assert.doesNotMatch(await textOf(page), /log\.level|acme\.cache|identity\.enabled|history\.topics/)
     await looksRight(page, 'settings')
     await click(page, 'label', 'All')
+    await showsAll(page, 'identity.enabled true default: false')
     await page.locator('[type=search]').fill('log.')
     await until('only the log is left', async () => !(await textOf(page)).includes('identity.enabled'))
     await showsAll(page, 'log.level info')

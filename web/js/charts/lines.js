@@ -1,4 +1,5 @@
 import { Pointed } from './pointed.js'
+import { isBinary } from './scale.js'
 
 /** @import { Surface } from './canvas.js' */
 /** @typedef {{ at: number, low: number, high: number, value: number }} LinePoint */
@@ -52,12 +53,13 @@ class Lines extends Pointed {
       pen.lineWidth = 1.75
       pen.lineJoin = 'round'
       const line = new Path2D()
+      const stepped = hasTwoStates(points)
       const band = new Path2D()
       points.forEach((point, i) => {
         const left = x(point.at)
         const right = i + 1 < points.length ? x(points[i + 1].at) : Math.max(x(until), left + 2)
         line.lineTo(left, y(point.value))
-        if (i === points.length - 1) line.lineTo(right, y(point.value))
+        if (stepped || i === points.length - 1) line.lineTo(right, y(point.value))
         if (point.high > point.low)
           band.rect(left, y(point.high), Math.max(1, right - left), y(point.low) - y(point.high))
       })
@@ -74,8 +76,12 @@ class Lines extends Pointed {
   }
 }
 
+/** @param {LinePoint[]} points */
+const hasTwoStates = (points) => isBinary(points.flatMap(({ low, high }) => [low, high]))
+
 /** The ends of a scale, and round numbers on it. @param {LinePoint[]} points */
 export function scale(points) {
+  if (hasTwoStates(points)) return { low: -0.1, high: 1.1, ticks: [0, 1] }
   let low = Math.min(...points.map((point) => point.low))
   let high = Math.max(...points.map((point) => point.high))
   if (!points.length) [low, high] = [0, 1]

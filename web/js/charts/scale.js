@@ -17,6 +17,9 @@ export function ticks(top, about) {
   return all
 }
 
+/** Whether values are the two states of a door or a switch. Those are drawn as steps. @param {number[]} values */
+export const isBinary = (values) => values.length > 0 && values.every((it) => it === 0 || it === 1)
+
 const minute = 60e3
 const hour = 60 * minute
 const lengths = [1, 2, 5, 10, 15, 30, 60, 120, 180, 360, 720, 1440, 2880, 10_080].map((n) => n * minute)

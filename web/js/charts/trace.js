@@ -1,5 +1,6 @@
 import { tintedLine } from './canvas.js'
 import { Pointed } from './pointed.js'
+import { isBinary } from './scale.js'
 
 /** @import { Surface } from './canvas.js' */
 /** @typedef {{ from: number, to: number }} Gap */
@@ -28,8 +29,9 @@ class Trace extends Pointed {
     const x = (/** @type {number} */ at) => ((at - from) / (to - from)) * width
     const y = (/** @type {number} */ value) =>
       3 + (high > low ? (high - value) / (high - low) : 0.5) * (height - 8)
+    const stepped = isBinary(points.map(([, value]) => value))
     for (const run of runs(points, gaps)) {
-      const line = run.map(([at, value]) => [x(at), y(value)])
+      const line = (stepped ? asSteps(run) : run).map(([at, value]) => [x(at), y(value)])
       tintedLine(surface, 'data', line)
       const [left, top] = line[line.length - 1]
       if (left - line[0][0] < 3) pen.fillRect(Math.min(left - 1.5, width - 3), top - 1.5, 3, 3) // too short to be seen as a line
@@ -46,6 +48,10 @@ class Trace extends Pointed {
     pen.fillRect(Math.round(x(cursor)), 0, 1, height)
   }
 }
+
+/** Holds each value until the next point. @param {number[][]} points */
+const asSteps = (points) =>
+  points.flatMap((point, i) => (i ? [[point[0], points[i - 1][1]], point] : [point]))
 
 /** Cuts points where a gap lies between two of them. @param {number[][]} points @param {Gap[]} gaps in order */
 export function runs(points, gaps) {

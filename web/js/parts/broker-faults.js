@@ -167,7 +167,7 @@ export const forwardFaults = (all) =>
       causes: [it.problem ?? it.last_error ?? ''].filter(Boolean),
       advice: [
         it.problem
-          ? `Messages that wait: ${count(it.backlog)}. `
+          ? it.backlog > 0 && `Messages that wait: ${count(it.backlog)}. `
           : `Messages that are set aside: ${count(it.rejected)}. `,
         h('a', { href: '#/forwards' }, 'Show the forwards'),
       ],

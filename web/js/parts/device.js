@@ -52,6 +52,10 @@ export function longState(it, now) {
   return state(shapeOf(it), [wordOf(it), time].filter(Boolean).join(it.state === 'heard' ? ' ' : ' for '))
 }
 
+/** A value with its unit, or the word that it stands for. @param {NonNullable<Row['latest']>[number]} it */
+export const valueText = ({ value = '', meaning, unit }) =>
+  name(meaning ?? (unit ? `${value} ${unit}` : value), 40)
+
 /** A text of the API as a sentence. @param {string} text */
 export const sentence = (text) => name(text, 400).replace(/(?<![.…])$/, '.')
 

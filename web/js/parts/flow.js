@@ -17,6 +17,7 @@ import { shape } from './state.js'
  * @property {string | undefined} traced the row under the pointer
  * @property {(row: string | undefined) => void} trace
  * @property {(column: Column, row: Row) => { href: string, title: string } | undefined} open where a row leads
+ * @property {(column: Column, row: Row) => string} label what a row is called
  */
 
 /** @type {Column[]} */
@@ -166,7 +167,7 @@ function node(box, options) {
       focus: () => options.trace(id),
       blur: () => options.trace(undefined),
     },
-    h('code.name', box.name ? name(box.name, 80) : 'others'),
+    h('code.name', name(options.label(box.column, box), 80)),
     h('small', about(box.column, box, options)),
     loss(box.column, box),
   )
@@ -218,7 +219,7 @@ function list(flows, options) {
             to ? 'a.mono.name' : 'span.mono.name',
             { key: row.name, href: to?.href, class: row.lost > 0 ? 'fail' : '' },
             row.lost > 0 && shape('failing'),
-            row.name ? name(row.name, 40) : 'others',
+            name(options.label(column, row), 80),
           )
         }),
         found.length > 4 && h('small.soft', `and ${found.length - 4} more`),
@@ -238,7 +239,7 @@ function list(flows, options) {
           h(
             to ? 'a.mono.name' : 'span.mono.name',
             { href: to?.href },
-            row.name ? name(row.name, 80) : 'others',
+            name(options.label('topics', row), 80),
           ),
           h('small.soft', about('topics', row, options)),
         ),

@@ -15,8 +15,11 @@ export const toProbes = (page) =>
 /** @param {Page} page @param {string} id of a device, as the API has it */
 export const deviceAddress = (page, id) => page.link('device', { name: id })
 
+/** Names often differ only at their ends, so the longest name of a user is shown whole. @param {{ name: string }} it */
+export const deviceName = (it) => name(it.name, 256)
+
 /** @param {Page} page @param {{ id: string, name: string }} it */
-export const deviceLink = (page, it) => h('a.name', { href: deviceAddress(page, it.id) }, name(it.name, 60))
+export const deviceLink = (page, it) => h('a.name', { href: deviceAddress(page, it.id) }, deviceName(it))
 
 /** Leads to the device that has this client ID. @param {Page} page @param {string} id */
-export const clientLink = (page, id) => deviceLink(page, { id: `client:${id}`, name: id })
+export const clientLink = (page, id, text = id) => deviceLink(page, { id: `client:${id}`, name: text })

@@ -1,7 +1,7 @@
 // A payload as JSON, text, CBOR, Sparkplug B or bytes.
 import { Literal, decode, hex } from '../cbor.js'
 import { h } from '../dom.js'
-import { name } from '../format.js'
+import { name, withoutColors } from '../format.js'
 import { button } from './controls.js'
 
 /** @import { Content } from '../dom.js' */
@@ -59,7 +59,7 @@ function parse(text) {
  */
 export function payload(format, value, fields) {
   if (format === 'hex') return h('pre.payload', { tabIndex: 0 }, dump(/** @type {Uint8Array} */ (value)))
-  if (format === 'text') return h('pre.payload.name', { tabIndex: 0 }, visible(String(value)))
+  if (format === 'text') return h('pre.payload.name', { tabIndex: 0 }, visible(withoutColors(String(value))))
   const left = { parts: mostParts }
   return h('pre.payload', { tabIndex: 0 }, tree(value, '', '', left, fields), left.parts <= 0 && '\n…')
 }
@@ -122,13 +122,13 @@ function tree(value, indent, path, left, fields) {
   ]
 }
 
-/** Sixteen bytes a line, with their letters. @param {Uint8Array} bytes */
+/** Eight bytes a line, with their letters. More would not fit on a phone. @param {Uint8Array} bytes */
 function dump(bytes) {
   const lines = []
-  for (let at = 0; at < Math.min(bytes.length, longest / 8); at += 16) {
-    const part = bytes.subarray(at, at + 16)
+  for (let at = 0; at < Math.min(bytes.length, longest / 8); at += 8) {
+    const part = bytes.subarray(at, at + 8)
     const letters = Array.from(part, (byte) => (byte >= 32 && byte < 127 ? String.fromCharCode(byte) : '·'))
-    lines.push(`${at.toString(16).padStart(4, '0')}  ${hex(part).padEnd(47)}  ${letters.join('')}`)
+    lines.push(`${at.toString(16).padStart(4, '0')}  ${hex(part).padEnd(23)}  ${letters.join('')}`)
   }
   return lines.join('\n')
 }

@@ -7,7 +7,7 @@ import { clock, ms, name, percent, plural } from '../format.js'
 import { button } from './controls.js'
 import { tabHead } from './head.js'
 import { probeLink } from './links.js'
-import { isBell, probeTitle } from './probe-name.js'
+import { isBell, isBuiltIn, probeTitle } from './probe-name.js'
 import { mark, stateOf } from './state.js'
 import { column, tableHead, tableRow } from './table.js'
 
@@ -157,7 +157,7 @@ const row = (probe, page) =>
     [
       mark(probe.places.every((place) => place.maintained) ? 'maintenance' : stateOf(probe.state)),
       probeLink(page, probe.name),
-      h('small', probe.places[0].kind),
+      !isBuiltIn(probe.name) && h('small', probe.places[0].kind),
     ],
     cells([probe], probeTitle(probe.name)),
   )

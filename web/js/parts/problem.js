@@ -1,108 +1,73 @@
-import '../charts/marks.js'
-import { slotsOf } from '../charts/timeline.js'
 import { urgencyOf } from '../concerns.js'
 import { h } from '../dom.js'
-import { age, name } from '../format.js'
-import { button } from './controls.js'
+import { age, asSentence, name } from '../format.js'
+import { linkButton } from './controls.js'
 import { probeLink } from './links.js'
 import { probeTitle } from './probe-name.js'
 import { runNow, works } from './run-now.js'
 import { silence } from './silence.js'
-import { mark, shape, stateOf } from './state.js'
+import { mark } from './state.js'
 import { time } from './time.js'
 
 /** @import { Answer } from '../api.js' */
+/** @import { Urgency } from '../concerns.js' */
+/** @import { Content } from '../dom.js' */
 /** @import { Page } from '../view.js' */
 /** @import { Outcome } from './run-now.js' */
 /** @typedef {Answer<'/monitor/problems'>['items'][number]} Problem */
+/** @typedef {{ title: Content, text: Content, actions?: Content }} Words */
 
 const verbs = { failing: 'fails', stale: 'is not measured', alert: 'has an alert' }
 
 const most = 5 // locations of a kind
 
 /** The shape for each urgency. */
-export const shapes = /** @type {const} */ ({
+const shapes = /** @type {const} */ ({
   critical: 'failing',
   warning: 'warning',
   unknown: 'silent',
   quiet: 'maintenance',
 })
 
-/**
- * What is broken, since when, seen from where, and why.
- *
- * @param {Problem} it
- * @param {Page} page
- * @param {Answer<'/monitor/timeline'>} [hour] the last hour by location
- */
-export function problem(it, page, hour) {
-  const kind = urgencyOf(it)
-  return h(
+/** A row of Now. @param {string} key @param {Urgency} urgency @param {Words} words */
+export const problemRow = (key, urgency, { title, text, actions }) =>
+  h(
     'article.problem',
-    { key: it.probe, class: kind },
-    h(
-      'header',
-      shape(shapes[kind]),
-      h(
-        'h2',
-        probeLink(page, it.probe),
-        ` ${verbs[/** @type {keyof typeof verbs} */ (it.state)] ?? it.state}`,
-      ),
-      h('p.since', h('b', age(it.since, page.now)), ' since ', time(it.since, page.now)),
-    ),
-    h('div.why', why(it, page)),
-    h(
-      'ul.places',
-      hour && h('li.soft', { key: '' }, h('small', 'Seen from'), h('small', 'the last hour')),
-      places(it.locations, stateOf(it.state, it.severity), hour),
-      places(it.works_at ?? [], 'ok', hour),
-    ),
-    h(
-      'footer',
-      page.may('operate') && [
-        button('Run now', () => run(it, page), { class: 'main' }),
-        !it.quiet && button('Silence alert…', () => silence(page, { probe: it.probe })),
-      ],
-      h('p', told(it, page)),
-    ),
+    { key, class: urgency },
+    mark(shapes[urgency]),
+    h('div.words', h('h2', title), text),
+    h('div.buttons', actions),
   )
-}
+
+/** The row of a probe: what is broken, since when, seen from where, and why. @param {Problem} it @param {Page} page */
+export const problem = (it, page) =>
+  problemRow(it.probe, urgencyOf(it), {
+    title: [probeLink(page, it.probe), ` ${verbs[/** @type {keyof typeof verbs} */ (it.state)] ?? it.state}`],
+    text: [why(it, page), h('p.small', told(it, page))],
+    actions: page.may('operate') && [
+      linkButton('Run now', () => run(it, page)),
+      !it.quiet && linkButton('Silence alert…', () => silence(page, { probe: it.probe })),
+    ],
+  })
 
 /** The cause, and what to do. @param {Problem} it @param {Page} page */
-const why = (it, page) =>
-  it.state === 'stale'
-    ? [
-        h('p.cause.name', `No result from ${whereOf(it.locations)} since `, time(it.since, page.now)),
-        h('p', 'Does the monitor run there, and can it send its results?'),
-      ]
-    : [h('p.cause.name', name(it.cause, 400)), it.hint && h('p', it.hint)]
-
-/**
- * @param {string[]} all
- * @param {import('./state.js').State} which
- * @param {Answer<'/monitor/timeline'>} [hour]
- */
-const places = (all, which, hour) => [
-  all.slice(0, most).map((place) =>
+function why({ state, since, cause, hint, locations, works_at: good = [] }, page) {
+  if (state === 'stale')
+    return [
+      h('p.name', `No result from ${whereOf(locations)} since `, time(since, page.now), '.'),
+      h('p.soft', 'Does the monitor run there, and can it send its results?'),
+    ]
+  return [
     h(
-      'li',
-      { key: `${which} ${place}` },
-      h('span', mark(which), h('span.name', name(place || 'here'))),
-      hour &&
-        h('m-marks', {
-          data: {
-            slots: slotsOf(
-              hour.groups.find((group) => group.of === place),
-              hour.steps,
-            ),
-            every: 10,
-          },
-          ariaLabel: `${place || 'here'} in the last hour`,
-        }),
+      'p.name',
+      `For ${age(since, page.now)}`,
+      locations.length + good.length > 1 && `, at ${whereOf(locations)}`,
+      good.length > 0 && ` but not at ${whereOf(good)}`,
+      `: ${name(cause, 400)}.`,
     ),
-  ),
-  all.length > most && h('li', h('span', mark(which), `${all.length - most} more`)),
-]
+    hint && h('p.soft.name', asSentence(hint)),
+  ]
+}
 
 /** Who was notified. @param {Problem} it @param {Page} page */
 export function told(it, page) {
@@ -118,9 +83,7 @@ export function told(it, page) {
       h('span.name', name(it.undelivered.join(', '))),
     ]
   if (reached) return reached
-  return it.quiet
-    ? 'Silenced, in maintenance, or explained by another problem.'
-    : 'No notification was sent yet.'
+  return it.quiet ? 'Silenced, in maintenance, or explained by another problem.' : 'Nobody notified yet.'
 }
 
 /** Runs the probe where it has the problem. @param {Problem} it @param {Page} page */

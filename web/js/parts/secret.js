@@ -42,7 +42,7 @@ export const deviceSettings = (it, page) => [
   notes(it),
 ]
 
-/** The text for the device, where its password is not known. @param {Login} it */
+/** The text for the device, with its notes. @param {Login} it */
 export const pasteText = (it) => [h('div.secret', h('pre', { tabIndex: 0 }, it.settings)), notes(it)]
 
 /** @param {Login} it */
@@ -72,7 +72,8 @@ export function loginFields({ host, port, tls, user, password, ca }, page, repla
     password
       ? copyable('Password', password)
       : replace && row('Password', h('span.soft', 'Shown only once'), replace),
-    ca &&
+    tls &&
+      ca &&
       row(
         'Certificate',
         h('code', 'myelin-ca.pem'),

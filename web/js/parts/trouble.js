@@ -43,9 +43,8 @@ export const why = (it) =>
       ? (reasons[it.reason] ?? `Reason: ${it.reason}.`)
       : cause(it)
 
-/** Why a connection was refused or has ended. @param {{ reason: string, text?: string }} it */
-export const cause = ({ reason, text }) =>
-  text && /^unspecified/i.test(reason) ? text : [reason, text].filter(Boolean).join(': ')
+/** Why a connection was refused or has ended. @param {{ reason: string, text?: string, seen?: string }} it */
+export const cause = ({ reason, text, seen }) => seen || text || reason
 
 /** How much, and since when. @param {Trouble} it @param {Date} now */
 export const extent = (it, now) => [

@@ -114,7 +114,7 @@ function question(page) {
       { required: true },
     ),
     addressField(page, 'client', 'Client ID', 'any'),
-    addressField(page, 'user', 'User', 'that of the client'),
+    addressField(page, 'user', 'User', 'the client’s user'),
     field('QoS', select(['0', '1', '2'], { name: 'qos', value: page.at.get('qos') ?? '0' }), 'qos'),
     action === 'publish' &&
       checkbox('retained', { name: 'retain', checked: page.at.get('retain') === 'true' }, 'retain'),

@@ -112,7 +112,7 @@ const form = (kinds, page) =>
           title: 'A topic without + and #, which begins with neither $ nor /',
         }),
       ),
-    checkbox('It cannot use TLS, like Tasmota on an ESP8266 or a Shelly Gen1', { name: 'plain' }),
+    checkbox('The device lacks TLS, like most Tasmota plugs and Shelly Gen1 (--plain)', { name: 'plain' }),
     h('button.main', { disabled: Boolean(page.memory.adding) }, 'Add'),
   )
 

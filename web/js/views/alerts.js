@@ -52,9 +52,9 @@ export default view({
       week(past.items, alerts.items, page),
       h(
         'div.beside',
-        log('Notifications', deliveries.items, delivery, page, 'None was sent yet.'),
-        log('Silences', silences.items, silenced, page, 'Nothing is silenced.'),
-        maintenance.items.length > 0 && log('Maintenance', next(maintenance.items), planned, page),
+        log('Notifications', deliveries.items, delivery, page),
+        log('Silences', silences.items, silenced, page),
+        log('Maintenance', next(maintenance.items), planned, page),
       ),
     ]
   },
@@ -91,7 +91,7 @@ function alertTable(all, page) {
   const sorted = all.toSorted((a, b) => rank(a) - rank(b))
   return h(
     'table.rows.firing',
-    tableHead(['Alert', 'Probe', 'For', 'Notified', actions]),
+    tableHead(['Alert', 'About', 'For', 'Notified', actions]),
     h('tbody', some('alerts', sorted, 50, page, row)),
   )
 }
@@ -300,17 +300,16 @@ function week(events, alerts, page) {
 }
 
 /**
- * A section with the first entries of a list.
+ * A section with the first entries of a list, unless that is empty.
  *
  * @template T
  * @param {string} title
  * @param {T[]} all
  * @param {(item: T, page: Page) => Content} entry
  * @param {Page} page
- * @param {string} [empty] what to say if there are none
  */
-const log = (title, all, entry, page, empty) =>
-  section(title, all.length === 0 && h('p.soft', empty), h('ul.log', some(title, all, 6, page, entry)))
+const log = (title, all, entry, page) =>
+  all.length > 0 && section(title, h('ul.log', some(title, all, 6, page, entry)))
 
 /** @param {Delivery} it @param {Page} page */
 const delivery = (it, page) =>

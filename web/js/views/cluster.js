@@ -19,7 +19,7 @@ export default view({
   draw: ({ nodes: { items } }) => [
     tabHead(title(items), {
       lead: hasLeader(items)
-        ? 'Sessions, queues and retained messages belong to the cluster. Traffic in other views is that of this node.'
+        ? 'Sessions, queues and retained messages belong to the cluster. Other views show only this node’s traffic.'
         : withoutLeader,
     }),
     table('nodes', columns, items, row),

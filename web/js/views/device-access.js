@@ -67,14 +67,22 @@ export function userFacts(it, page) {
   )
 }
 
-/** @param {Device} it @param {User | undefined} user @param {Page} page */
-export const settings = ({ settings: login, kind_title: kind }, user, page) =>
-  login &&
-  block(
+/** The broker keeps no password, so the settings can be copied only with a new one. @param {Device} it @param {User | undefined} user @param {Page} page */
+export function settings({ settings: login, kind_title: kind }, user, page) {
+  if (!login) return null
+  const renewed = page.memory.renewed?.user === login.user ? page.memory.renewed : undefined
+  return block(
     'login-settings',
     'Its settings',
-    login.settings &&
-      copyButton(login.settings, page, kind && kind !== 'Other' ? `Copy for ${kind}` : 'Copy all'),
+    renewed?.settings && copyButton(renewed.settings, page, kind ? `Copy for ${kind}` : 'Copy all'),
     loginFields(login, page, user?.stored && linkButton('Replace…', () => renewPassword(user, page))),
-    login.settings && h('details', h('summary', 'As text to paste'), pasteText(login)),
+    login.settings &&
+      h(
+        'details',
+        h('summary', 'As text to paste'),
+        !renewed &&
+          h('p.note', 'Put the device’s password in place of PASSWORD, or press Replace… for a new one.'),
+        pasteText(renewed ?? login),
+      ),
   )
+}

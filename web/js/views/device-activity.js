@@ -1,7 +1,7 @@
 // The messages and the connections of a device, the newest first.
 import { address, explain } from '../api.js'
 import { h, svg } from '../dom.js'
-import { asSentence, bytes, name, plural, span } from '../format.js'
+import { asSentence, bytes, name, oneLine, plural, span } from '../format.js'
 import { field, linkButton, select } from '../parts/controls.js'
 import { host, sentence } from '../parts/device.js'
 import { dialog } from '../parts/dialog.js'
@@ -19,6 +19,7 @@ import { block } from './device-block.js'
 /** @typedef {Activity['items'][number]} Entry */
 
 const kinds = ['All', 'Messages', 'Connections']
+const longestPayload = 1024 // bytes that the API gives
 const few = 10
 const most = 200 // entries on the page
 
@@ -110,10 +111,10 @@ const levels = (topic) =>
     .split(/(?<=\/)/)
     .map((level) => [level, h('wbr')])
 
-/** The start of a payload in one line. @param {{ payload?: string, payload_base64?: string, size?: number }} it */
+/** A payload without its line breaks. @param {{ payload?: string, payload_base64?: string, size?: number }} it */
 export const payloadLine = ({ payload, payload_base64: binary, size = 0 }) =>
   payload
-    ? h('code.name', name(payload.replace(/\s+/g, ' '), 200))
+    ? h('code.name', oneLine(payload, longestPayload), size > longestPayload && '…')
     : h('span.soft', binary ? `${bytes(size)}, not text` : 'empty')
 
 /** @param {Entry} it @param {Device} device @param {Page} page */
@@ -159,9 +160,7 @@ function line(it, device, page) {
       h('b', 'Refused', (it.count ?? 1) > 1 && ` ${plural(it.count ?? 0, 'time')}`),
       from,
       '. ',
-      it.text && h('span.name', sentence(it.text)),
-      ' ',
-      h('small.soft', it.reason),
+      h('span.name', { title: it.reason }, sentence(it.text ?? it.reason ?? '')),
     ),
   ]
 }

@@ -10,7 +10,7 @@ import { section } from '../parts/head.js'
 import { mark } from '../parts/state.js'
 import { plainTable, tableRow } from '../parts/table.js'
 import { ago, time } from '../parts/time.js'
-import { extent, troubleState, verb, why } from '../parts/trouble.js'
+import { cause, extent, troubleState, verb, why } from '../parts/trouble.js'
 import { block } from './device-block.js'
 import { howLong } from './device-waiting.js'
 
@@ -63,7 +63,10 @@ const about = (it) => [
   it.address && h('code.name', name(it.address)),
   it.node && h('span', 'Node ', h('span.name', name(it.node))),
   it.version && h('span', `MQTT ${it.version}`),
-  h('span', howLong(it.session_expiry)),
+  h(
+    'span',
+    it.session_expiry ? `Session kept ${howLong(it.session_expiry)}` : 'Session ends with the connection',
+  ),
 ]
 
 /** @param {Client['trouble'][number]} it @param {Page} page */
@@ -218,13 +221,9 @@ const ending = (all, page) =>
             'li',
             { key: `${it.at} ${i}` },
             mark(wanted.includes(it.code) ? 'maintenance' : 'warning'),
-            h(
-              'div',
-              h('p', it.refused ? `Refused: ${it.reason}` : it.reason),
-              it.text && it.text !== it.reason && h('p.small.soft.name', name(it.text, 300)),
-            ),
+            h('p.name', { title: it.reason }, it.refused && 'Refused: ', name(cause(it), 300)),
             h('p.small.soft', ago(it.at, page.now), h('br'), h('span.mono', host(it.address))),
           ),
         ),
       )
-    : h('p.soft', 'None was refused or broke lately.')
+    : h('p.soft', 'No connection was refused or broke lately.')

@@ -5,9 +5,10 @@ import { number } from '../charts/lines.js'
 import { times } from '../charts/scale.js'
 import { h } from '../dom.js'
 import { asSentence, moment, name } from '../format.js'
-import { fibre, gapsOf, isOnline } from '../parts/device.js'
+import { fibre, gapsOf, isOnline, valueText } from '../parts/device.js'
 import { options } from '../parts/head.js'
 import { ask, every } from '../parts/question.js'
+import { state } from '../parts/state.js'
 import { time } from '../parts/time.js'
 import { block } from './device-block.js'
 
@@ -56,9 +57,11 @@ function charts(it, timeline, page) {
     cursor,
     read: (/** @type {number | undefined} */ at) => page.remember({ cursor: at }),
   }
-  /** @param {Timeline['values'][number]} value */
-  const row = ({ name: label, topic, value = '', numeric, min = 0, max = 0, points = [], changes = [] }) =>
-    h(
+  /** @param {Timeline['values'][number]} series */
+  function row(series) {
+    const { name: label, topic, numeric, min = 0, max = 0, points = [], changes = [] } = series
+    const value = valueText(series)
+    return h(
       'div.value',
       { key: JSON.stringify([topic, label]) },
       h(
@@ -66,9 +69,10 @@ function charts(it, timeline, page) {
         h('a.small.soft.name', { href: page.link('topics', { topic }) }, name(label, 40)),
         h(
           'b.name',
-          { class: `${isOnline(it) ? '' : 'soft'} ${value.length > 7 ? 'long' : ''}` },
-          cursor && numeric ? number(points.findLast(([at]) => at <= cursor)?.[1]) || '–' : name(value, 40),
+          { class: `${isOnline(it) ? '' : 'soft'} ${value.length > 8 ? 'long' : ''}` },
+          cursor && numeric ? number(points.findLast(([at]) => at <= cursor)?.[1]) || '–' : value,
         ),
+        series.low && state('warning', 'low'),
       ),
       h(
         'p.range.soft',
@@ -80,6 +84,7 @@ function charts(it, timeline, page) {
           data: { ...axis, points, low: min, high: max, changes: numeric ? undefined : changes },
         }),
     )
+  }
   return [
     line &&
       h(

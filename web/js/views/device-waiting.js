@@ -5,23 +5,35 @@ import { count, name, plural, span } from '../format.js'
 import { change } from '../parts/access.js'
 import { field, linkButton } from '../parts/controls.js'
 import { dialog } from '../parts/dialog.js'
+import { ask } from '../parts/question.js'
 import { time } from '../parts/time.js'
 import { payloadLine } from './device-activity.js'
 import { block } from './device-block.js'
 
+/** @import { Answer } from '../api.js' */
 /** @import { Page } from '../view.js' */
 /** @import { Device } from './device.js' */
 
 const forever = 4294967295
 const fewFilters = 3
+const notKept = 'Messages are not kept while it is offline.'
 
-/** How long messages wait for a client that is offline. @param {number} expiry of its session, in seconds */
-export const howLong = (expiry) =>
-  expiry === 0
-    ? 'Messages do not wait for it'
-    : expiry === forever
-      ? 'Messages wait without an end'
-      : `Messages wait up to ${span(expiry)}`
+/** How long a session outlasts its connection. @param {number} expiry in seconds */
+export const howLong = (expiry) => (expiry === forever ? 'without a time limit' : `for up to ${span(expiry)}`)
+
+/** Which messages wait while the device is offline. @param {Device} it @param {Page} page */
+function whatWaits({ clients: [client], subscriptions, discards }, page) {
+  if (!client?.session_expiry || !subscriptions.length) return notKept
+  if (discards) return 'It discards its queue when it connects.'
+  /** @type {Answer<'/config'>['items'] | undefined} */
+  const settings = ask(page, '/config', undefined, 'config').answer?.items
+  if (!settings) return ''
+  const time = howLong(client.session_expiry)
+  if (settings.some(({ key, value }) => key === 'queue.qos0' && value === 'true'))
+    return `Messages wait ${time}.`
+  if (subscriptions.every(({ qos }) => !qos)) return `${notKept} Its subscriptions have QoS 0.`
+  return `Messages wait ${time}, if both the message and the subscription have QoS 1 or 2.`
+}
 
 /** @param {Device} it @param {Page} page */
 export function waiting(it, page) {
@@ -53,11 +65,8 @@ export function waiting(it, page) {
         '. ',
       ],
       client && !filters.length && 'It subscribes to nothing. ',
-      !client
-        ? 'It has no session. '
-        : it.discards && expiry > 0
-          ? 'It discards its queue when it connects. '
-          : `${howLong(expiry)}. `,
+      whatWaits(it, page),
+      ' ',
       durable && page.may('operate') && linkButton('Add a topic…', () => addTopic(it, page)),
     ),
   )

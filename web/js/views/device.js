@@ -7,7 +7,7 @@ import { arrival, arrivalNeeds } from '../parts/arrival.js'
 import { faultNotes, faultQueries } from '../parts/broker-faults.js'
 import { host, longState, sentence, shortState } from '../parts/device.js'
 import { head } from '../parts/head.js'
-import { deviceAddress, deviceLink } from '../parts/links.js'
+import { deviceAddress, deviceLink, deviceName } from '../parts/links.js'
 import { deviceSettings } from '../parts/secret.js'
 import { shape, state } from '../parts/state.js'
 import { ago, time } from '../parts/time.js'
@@ -83,7 +83,7 @@ function find(it, page) {
       it.type === 'user' &&
       (it.state === 'never' ||
         page.memory.renewed?.user === it.name ||
-        (it.state !== 'online' && showsDetails(page.at))),
+        (it.state !== 'online' && it.state !== 'refused' && showsDetails(page.at))),
   }
 }
 
@@ -111,7 +111,7 @@ function listed(it, user, found, answers, page) {
   const { renewed } = page.memory
   const filters = it.subscriptions.map(({ filter }) => filter)
   const probes = heardBy(it, answers.late?.latest ?? [], page)
-  const top = head(name(it.name), {
+  const top = head(deviceName(it), {
     path: [
       toList(page),
       ...(it.parent
@@ -169,6 +169,7 @@ const lead = (it, page) => [
   it.last_seen && it.state !== 'heard' && h('span', 'Last seen ', time(it.last_seen, page.now)),
   it.state === 'unknown' && h('span', 'Its gateway is offline'),
   h('span', it.type === 'zigbee' ? 'Zigbee' : it.kind_title),
+  it.model && h('span.name', name(it.model)),
   it.type === 'client' && !it.parent && it.user && h('span', 'User ', h('span.name', name(it.user, 60))),
   it.type === 'user' &&
     it.client_id &&
@@ -182,14 +183,12 @@ function problem(it, page) {
   const { attention, problem } = it
   if (!problem || (attention === 'denied' && it.denied?.topics?.length)) return null
   const { count: times = 0, since, last, text, usually } = problem
-  /** @param {string} noun */
-  const counted = (noun) => (problem.at_least ? 'at least ' : '') + plural(times, noun)
   /** @type {Record<string, string>} */
   const titles = {
-    refused: `Refused ${counted('time')}`,
-    unstable: `Its connection ended ${counted('time')}`,
-    lost: `It lost ${counted('message')}`,
-    denied: `Denied: ${counted('message')}`,
+    refused: `Refused ${problem.at_least ? 'at least ' : ''}${plural(times, 'time')}`,
+    unstable: 'Unstable connection',
+    lost: 'Lost messages',
+    denied: 'Missing permission',
     alert: 'Missing',
   }
   return h(

@@ -23,7 +23,7 @@ const verbs = {
 /** @param {Answer<'/devices'>} list @param {Page} page @param {(params: Record<string, string>) => void} show */
 export function inCommon({ common, outage }, page, show) {
   const shared = common
-    ? [...traits(common), ...(common.from ? [['they went offline ', when(common, page)]] : [])]
+    ? [...traits(common), ...(common.from ? [['most went offline ', when(common, page)]] : [])]
     : []
   const { from, to } = outage ?? {}
   const told = shared.length > 0 && common?.from && common.count === outage?.count

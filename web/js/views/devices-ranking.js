@@ -4,7 +4,7 @@ import { h } from '../dom.js'
 import { age, bytes, count, name, rate } from '../format.js'
 import { button } from '../parts/controls.js'
 import { host, shortState } from '../parts/device.js'
-import { clientLink } from '../parts/links.js'
+import { namedClientLink } from '../parts/client-name.js'
 import { column, table, tableRow } from '../parts/table.js'
 
 /** @import { Answer } from '../api.js' */
@@ -42,14 +42,19 @@ export function ranking({ items, next }, page) {
   const row = (it) =>
     tableRow(
       { key: it.client_id },
-      clientLink(page, it.client_id),
+      namedClientLink(page, it.client_id),
       h('td.how', shortState({ state: it.connected ? 'online' : 'offline', since: it.since }, page.now)),
-      h('td.latest.soft.name', name([it.user, host(it.address)].filter(Boolean).join(' · '), 100)),
+      h('td.latest.soft.name', name([it.client_id, host(it.address)].filter(Boolean).join(' · '), 100)),
       h('td.number', number(it, page.now)),
     )
   return [
     h('p.only.soft', 'This order lists each client that is connected or has a session.'),
-    table('listing ranking', ['Client ID', 'State', 'User and address', column(title, 'number')], items, row),
+    table(
+      'listing ranking',
+      ['Device', 'State', 'Client ID and address', column(title, 'number')],
+      items,
+      row,
+    ),
     h(
       'p.pages',
       { key: 'pages' },

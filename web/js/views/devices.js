@@ -1,15 +1,16 @@
 // The list of all devices: stored users, clients, those behind a gateway, and those that only a probe hears.
-import { address, get } from '../api.js'
+import { address, get, later } from '../api.js'
 import { h, svg } from '../dom.js'
 import { asSentence, count, name, plural, span } from '../format.js'
 import { faultNotes, faultQueries, openListeners } from '../parts/broker-faults.js'
 import { button, linkButton, onSubmit, select } from '../parts/controls.js'
-import { fibre, host, isOnline, shortState } from '../parts/device.js'
+import { fibre, host, isOnline, shortState, valueText } from '../parts/device.js'
 import { forgetButton } from '../parts/heard.js'
 import { head } from '../parts/head.js'
 import { deviceAddress, deviceLink, probeLink } from '../parts/links.js'
 import { ask, every } from '../parts/question.js'
 import { searchField } from '../parts/search.js'
+import { state } from '../parts/state.js'
 import { column, table, tableRow } from '../parts/table.js'
 import { whyAnyClient } from '../parts/why.js'
 import { view } from '../view.js'
@@ -25,12 +26,11 @@ import { endOldSessions } from './devices-sessions.js'
 
 const perPage = 50
 const shows = { all: 'All', attention: 'Attention', online: 'Online', offline: 'Offline' }
+const commonOrders = { problems: 'Problems first', name: 'Name', last_seen: 'Last seen' }
 const orders = {
-  problems: 'Problems first',
-  name: 'Name',
-  last_seen: 'Last seen',
-  waiting: 'Most waiting',
+  ...commonOrders,
   messages: 'Most messages',
+  waiting: 'Most waiting',
 }
 
 /** Values in the addresses of earlier releases. @type {Record<string, string>} */
@@ -80,13 +80,15 @@ const narrow = (page, params) => page.choose({ ...firstPage(page), ...params })
 export default view({
   title: 'Devices',
   style: ['devices', 'fibre'],
-  needs: (at) => ({
+  needs: (at, memory) => ({
     list: get('/devices', selection(at)),
+    ...(memory.unfolded === true && { flat: later(get('/devices', { ...selection(at), flat: true })) }),
     ...(isRanking(at) && { clients: rankingQuery(selection(at), at) }),
     ...faultQueries,
   }),
   draw(answers, page) {
-    const { list, clients, stats, listeners } = answers
+    const { clients, stats, listeners } = answers
+    const list = unfold(answers.list, answers.flat, page)
     const filtered = Object.keys(unfiltered).some((key) => page.at.has(key))
     const title = head('Devices', {
       actions: page.has('broker') && [
@@ -121,6 +123,20 @@ export default view({
   },
 })
 
+/**
+ * The API lists only a few children of each parent. If all devices fit on one page, this adds the others.
+ *
+ * @param {List} list @param {List | undefined} flat @param {Page} page @returns {List}
+ */
+function unfold(list, flat, page) {
+  const unfolded = list.counts.all <= perPage && !list.offset && list.items.some((it) => it.more)
+  if (unfolded !== page.memory.unfolded) page.remember({ unfolded })
+  if (!unfolded || !flat) return list
+  const children = Map.groupBy(flat.items, (it) => it.parent)
+  const parents = list.items.filter((it) => !it.parent)
+  return { ...list, items: parents.flatMap((it) => [it, ...(children.get(it.id) ?? [])]) }
+}
+
 /** @param {Answer<'/listeners'> | undefined} listeners @param {Page} page */
 const first = (listeners, page) =>
   page.has('broker')
@@ -136,7 +152,7 @@ const first = (listeners, page) =>
 
 /** @param {List} list @param {Page} page */
 function search({ counts }, page) {
-  const { show, sort } = selection(page.at)
+  const { show } = selection(page.at)
   /** @param {keyof typeof shows} value */
   const option = (value) =>
     h(
@@ -157,7 +173,6 @@ function search({ counts }, page) {
       `${shows[value]} `,
       h('small', count(counts[value])),
     )
-  const { problems, name, last_seen } = orders
   return h(
     'form.search',
     { role: 'search', key: 'search', submit: onSubmit() },
@@ -173,15 +188,23 @@ function search({ counts }, page) {
       h('legend.unseen', 'Show'),
       /** @type {(keyof typeof shows)[]} */ (Object.keys(shows)).map(option),
     ),
-    select(
-      page.has('broker') ? { ...orders, ...rankingNames } : { problems, name, last_seen },
-      { value: isRanking(page.at) ? page.at.get('sort') : sort, ariaLabel: 'Sort by' },
-      (order) =>
-        narrow(page, {
-          sort: order === 'problems' ? '' : order,
-          ...(order in rankingNames && show === 'attention' && { show: '' }),
-        }),
-    ),
+    orderChoice(page),
+  )
+}
+
+/** The orders that compare traffic and queues appear on request. @param {Page} page */
+function orderChoice(page) {
+  const { show, sort } = selection(page.at)
+  const value = isRanking(page.at) ? String(page.at.get('sort')) : sort
+  const all =
+    value in commonOrders
+      ? { ...commonOrders, messages: 'Traffic and queues…' }
+      : { ...orders, ...rankingNames }
+  return select(page.has('broker') ? all : commonOrders, { value, ariaLabel: 'Sort by' }, (order) =>
+    narrow(page, {
+      sort: order === 'problems' ? '' : order,
+      ...(order in rankingNames && show === 'attention' && { show: '' }),
+    }),
   )
 }
 
@@ -222,7 +245,12 @@ function withValues({ items, total }, page) {
     total <= perPage
       ? JSON.stringify([every(10, page), items.map((it) => [it.id, it.state, Boolean(it.messages)])])
       : every(30, page)
-  const path = address('/devices', { ...selection(page.at), limit: perPage, values: true })
+  const path = address('/devices', {
+    ...selection(page.at),
+    limit: perPage,
+    flat: page.memory.unfolded,
+    values: true,
+  })
   /** @type {Row[]} */
   const rows = ask(page, path, basis, 'values').answer?.items ?? []
   return new Map(rows.map((it) => [it.id, it]))
@@ -240,20 +268,23 @@ function deviceTable(list, page) {
   const values = withValues(list, page)
   const days = [...values.values()].some((it) => it.day)
   const messages = selection(page.at).sort === 'messages'
+  /** @param {Row} it */
+  const numberOf = (it) => (messages ? it.messages : it.waiting)
+  const counted = list.items.some(numberOf)
   const columns = [
     'Device',
     'State',
     'Latest',
     days && column('Last 24 hours', 'day'),
-    column(messages ? 'Messages' : 'Waiting', 'number'),
+    counted && column(messages ? 'Messages' : 'Waiting', 'number'),
   ]
   return table('listing', columns, list.items, (it) => {
     const more = values.get(it.id)
-    const number = messages ? it.messages : it.waiting
+    const number = numberOf(it)
     const cells = [
       h('td.latest', { class: isOnline(it) ? '' : 'soft' }, latest(it, more, page)),
       days && h('td.day', more?.day && fibre(more.day, it.attention === 'alert')),
-      h('td.number', number ? count(number) : ''),
+      counted && h('td.number', number ? count(number) : ''),
     ]
     return [
       row(it, page, cells),
@@ -293,6 +324,7 @@ const bell = svg(
 function about(it, nested, page) {
   if (it.group) return `shared by ${plural(it.children ?? 0, 'client')}`
   if (it.children) return [it.kind_title, plural(it.children, 'device')].filter(Boolean).join(', ')
+  if (it.model) return name(it.model, 60)
   if (it.parent_name) return nested ? '' : name(it.parent_name, 40)
   if (it.type === 'heard') return it.probe && ['heard by ', probeLink(page, it.probe, 40)]
   return name(it.kind_title ?? it.role ?? (it.user !== it.name && it.user ? it.user : host(it.address)), 40)
@@ -307,12 +339,13 @@ function latest(it, more, page) {
   const none =
     it.state === 'never' || (!it.messages && (more.day ? it.state !== 'offline' : it.state === 'refused'))
   if (!more.latest) return none && h('span.soft', 'No message yet')
-  return more.latest.map((value, i) => [
-    i > 0 && ' · ',
-    h('span.soft.name', name(value.name, 40)),
-    ' ',
-    h('span.name', name(value.value ?? '', 40)),
-  ])
+  return more.latest.map((value, i) => [i > 0 && ' · ', labelled(value)])
+}
+
+/** @param {NonNullable<Row['latest']>[number]} it */
+function labelled(it) {
+  if (it.low) return state('warning', it.value === 'true' ? 'battery low' : `battery low: ${valueText(it)}`)
+  return h('span.reading', h('span.soft.name', name(it.name, 40)), ' ', h('span.name', valueText(it)))
 }
 
 /** @param {Row} it @param {Page} page */

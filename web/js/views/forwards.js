@@ -35,20 +35,23 @@ export default view({
       ...(forward ? { rejected: maybe(get('/forwards/{forward}/rejected', { forward })) } : {}),
     }
   },
-  draw: ({ all: { items }, stored, rejected }, page) => [
-    tabHead(title(items, page.now), {
-      lead: items.some(isBridgeOrSink)
-        ? 'A message waits on this broker until its destination has it.'
-        : 'A bridge exchanges messages with another broker. A sink writes them to a database or a web service.',
-      actions: stored && button('Add a bridge or sink', () => openForm(page), { class: 'main' }),
-    }),
-    items.length > 0 &&
-      table('stacked', ['Forward', 'State', 'Queue size', 'Messages', 'Notes', h('td')], items, (it) =>
-        row(it, page),
-      ),
-    stored && overruled(stored.items, items, page),
-    rejected && rejections(page.at.get('rejected') ?? '', rejected, page),
-  ],
+  draw({ all, stored, rejected }, page) {
+    const items = all.items.filter((it) => isBridgeOrSink(it) || hasTrouble(it, page.now))
+    return [
+      tabHead(title(items, page.now), {
+        lead: items.some(isBridgeOrSink)
+          ? 'A message waits on this broker until its destination has it.'
+          : 'A bridge exchanges messages with another broker. A sink writes them to a database or a web service.',
+        actions: stored && button('Add a bridge or sink', () => openForm(page), { class: 'main' }),
+      }),
+      items.length > 0 &&
+        table('stacked', ['Forward', 'State', 'Queue size', 'Messages', 'Notes', h('td')], items, (it) =>
+          row(it, page),
+        ),
+      stored && overruled(stored.items, items, page),
+      rejected && rejections(page.at.get('rejected') ?? '', rejected, page),
+    ]
+  },
 })
 
 /** @param {Page} page @param {string} [edit] name of a stored forward */
@@ -60,6 +63,13 @@ const isBridgeOrSink = (it) => it.kind !== 'history'
 /** @param {Forward} it @param {Date} now */
 const isBehind = (it, now) => !it.holds && it.oldest && now.getTime() - Date.parse(it.oldest) > lateAfter
 
+/** @param {Forward} it @param {Date} now */
+const isCurrent = (it, now) => ['up', 'idle'].includes(it.state) && !isBehind(it, now)
+
+/** @param {Forward} it @param {Date} now */
+const hasTrouble = (it, now) =>
+  !isCurrent(it, now) || it.problem || it.rejected > 0 || Object.keys(it.drops ?? {}).length > 0
+
 /** @param {Forward[]} all @param {Date} now */
 function title(all, now) {
   const troubled = all.filter((it) => it.problem)
@@ -67,7 +77,7 @@ function title(all, now) {
   if (more > 0)
     return `${forwardTrouble(troubled[0])}, and ${count(more)} more ${more === 1 ? 'has a problem' : 'have problems'}`
   if (troubled.length) return forwardTrouble(troubled[0])
-  const other = all.find((it) => !['up', 'idle'].includes(it.state) || isBehind(it, now))
+  const other = all.find((it) => !isCurrent(it, now))
   if (other) return `${name(other.name)} is ${stateOf(other, now)[1].toLowerCase()}`
   return all.some(isBridgeOrSink) ? 'Up to date' : 'No bridges or sinks'
 }

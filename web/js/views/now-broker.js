@@ -5,12 +5,13 @@ import { count, name, plural, rate } from '../format.js'
 import { linkButton } from '../parts/controls.js'
 import { isOnline } from '../parts/device.js'
 import { save } from '../parts/download.js'
-import { deviceAddress, deviceLink } from '../parts/links.js'
+import { deviceAddress, deviceLink, deviceName } from '../parts/links.js'
+import { isBuiltIn } from '../parts/probe-name.js'
 import { copyButton } from '../parts/secret.js'
 import { shape, state } from '../parts/state.js'
 import { column, table, tableRow } from '../parts/table.js'
 import { time } from '../parts/time.js'
-import { sentence, whoIs } from './now-cards.js'
+import { sentence, whoIs } from './now-concerns.js'
 
 /** @import { Answer } from '../api.js' */
 /** @import { Stranger } from '../concerns.js' */
@@ -56,6 +57,7 @@ export function connectTo(listeners, page) {
       tls && copyable('Port', String(tls), page, 'with TLS'),
       plain && copyable(tls ? 'Other port' : 'Port', String(plain), page, plainNote),
       authority &&
+        tls &&
         row(
           'Certificate',
           h('code', 'myelin-ca.pem'),
@@ -113,7 +115,7 @@ const names = (all, page) =>
           'a',
           { href: deviceAddress(page, it.id), class: `is-${look}` },
           shape(look),
-          h('span.name', name(it.name, 60)),
+          h('span.name', deviceName(it)),
           h('span.unseen', `, ${it.state}${worry ? ', needs attention' : ''}`),
         ),
       )
@@ -161,10 +163,10 @@ export function brokerColumn({ listeners, history, state, forwards, nodes, named
   const address = host
     ? `${host.includes(':') ? `[${host}]` : host}:${tls_port ?? plain_port}`
     : listeners?.items[0]?.url
-  const passing = probes.filter((it) => it.state === 'ok').length
-  const ran = probes.filter((it) => it.state !== 'new').length
+  const { builtIn, custom } = Object.groupBy(probes, (it) => (isBuiltIn(it.name) ? 'builtIn' : 'custom'))
   const outward = forwards?.items.filter((it) => it.kind !== 'history') ?? []
   const current = outward.filter((it) => !it.problem && ['up', 'idle', 'elsewhere'].includes(it.state)).length
+  const lost = history && dropped(history, page)
   const ready = nodes?.items.filter((it) => it.state === 'ready').length ?? 0
   /** @param {string} view @param {string} text */
   const link = (view, text) => h('a', { href: page.link(view) }, text)
@@ -176,17 +178,25 @@ export function brokerColumn({ listeners, history, state, forwards, nodes, named
       address && copyable('Address', address, page),
       nodes && row('Nodes', link('cluster', share(ready, nodes.items.length, 'ready'))),
       history && row('Messages', messages(history.received), h('small.soft', nodes ? 'this node' : '24 h')),
-      state && row('Waiting', waiting(state.queued, named?.items ?? [], page)),
-      history && row('Dropped', dropped(history, page), nodes && h('small.soft', 'this node')),
-      row('Forwards', link('forwards', share(current, outward.length, 'up to date'))),
-      row('Probes', link('probes', ran || !probes.length ? share(passing, ran, 'passing') : 'Not run yet')),
+      state && state.queued > 0 && row('Waiting', waiting(state.queued, named?.items ?? [], page)),
+      lost && row('Dropped', lost, nodes && h('small.soft', 'this node')),
+      outward.length > 0 && row('Forwards', link('forwards', share(current, outward.length, 'up to date'))),
+      builtIn && row('Self-test', link('probes', passing(builtIn))),
+      custom && row('Probes', link('probes', passing(custom))),
     ),
   )
 }
 
+/** @param {Probe[]} probes */
+function passing(probes) {
+  const ran = probes.filter((it) => it.state !== 'new')
+  return ran.length
+    ? share(ran.filter((it) => it.state === 'ok').length, ran.length, 'passing')
+    : 'Not run yet'
+}
+
 /** "Both passing", "1 of 3 passing". @param {number} good @param {number} all @param {string} word */
 function share(good, all, word) {
-  if (!all) return 'None'
   if (good < all) return `${count(good)} of ${count(all)} ${word}`
   if (all === 1) return word[0].toUpperCase() + word.slice(1)
   return `${all === 2 ? 'Both' : `All ${count(all)}`} ${word}`
@@ -206,10 +216,7 @@ const messages = ({ now, past }) =>
 /** @param {number} queued @param {Devices['items']} devices @param {Page} page */
 function waiting(queued, devices, page) {
   const holders = devices.filter((it) => it.waiting)
-  return [
-    queued ? plural(queued, 'message') : 'None',
-    queued > 0 && holders.length === 1 && [', for ', deviceLink(page, holders[0])],
-  ]
+  return [plural(queued, 'message'), holders.length === 1 && [', for ', deviceLink(page, holders[0])]]
 }
 
 /** @param {Answer<'/history'>} history @param {Page} page */
@@ -217,7 +224,7 @@ function dropped({ dropped, dropped_by, from, step_ms }, page) {
   const midnight = new Date(page.now).setHours(0, 0, 0, 0)
   const today = dropped.past.filter((n, i) => n > 0 && Date.parse(from) + (i + 1) * step_ms > midnight)
   const sum = today.reduce((all, n) => all + n, 0)
-  if (!sum) return 'None today'
+  if (!sum) return undefined
   const reasons = Object.keys(dropped_by ?? {})
   const text = `${count(sum)} today${reasons.length === 1 ? `, all ${reasons[0].replaceAll('_', ' ')}` : ''}`
   return h('a', { href: page.link('settings') }, text)

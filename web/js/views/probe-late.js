@@ -55,6 +55,7 @@ export function lateDevices(late, page) {
 function title(devices, silent) {
   if (!silent)
     return devices === 1 ? 'The device is in contact' : `All ${count(devices)} devices are in contact`
+  if (devices === 1) return 'The device is silent'
   return `${count(silent)} of ${plural(devices, 'device')} ${silent === 1 ? 'is' : 'are'} silent`
 }
 

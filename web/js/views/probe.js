@@ -111,9 +111,9 @@ export default view({
       recorder(it, all, places, past, page),
       h(
         'div.beside',
-        lastRuns(runs?.items ?? [], page),
+        lastRuns(runs?.items ?? [], it.places.length > 1, page),
         failures(summary?.items ?? []),
-        eventList(events?.items ?? [], page),
+        eventList(events?.items ?? [], it.places.length > 1, page),
       ),
     ]
   },
@@ -362,7 +362,7 @@ async function openRun(probe, location, from, long, page) {
 /** Each run as a mark. @param {Probe} it @param {Timeline['groups'][number]} group @param {Timeline} line @returns {Row} */
 function runsRow(it, group, line) {
   const place = it.places.find(({ location }) => location === group.of)
-  const text = name(group.of || 'here')
+  const text = line.groups.length > 1 || it.places.length > 1 ? name(group.of || 'here') : 'Runs'
   const slots = slotsOf(group, line.steps)
   return {
     name: text,
@@ -506,8 +506,8 @@ const key = (entries) =>
     entries.map(([color, text]) => h('span.name', { key: text }, h('i', { class: color }), text)),
   )
 
-/** @param {Answer<'/monitor/runs'>['items']} items @param {Page} page */
-const lastRuns = (items, page) =>
+/** @param {Answer<'/monitor/runs'>['items']} items @param {boolean} located whether to name the locations @param {Page} page */
+const lastRuns = (items, located, page) =>
   section(
     'Last runs',
     items.length === 0 && h('p.soft', 'It has not run yet.'),
@@ -518,7 +518,7 @@ const lastRuns = (items, page) =>
           mark(it.class === 'ok' ? 'ok' : it.class === 'missed' ? 'silent' : 'failing'),
           h('a', { href: page.link('run', { key: it.key }) }, exact(it.scheduled)),
         ],
-        h('td.name', name(it.location, 30)),
+        located && h('td.name', name(it.location, 30)),
         h(
           'td.number',
           it.class === 'ok' ? ms(it.total_ms) : it.class === 'missed' ? 'missed' : failureOf(it),
@@ -557,8 +557,8 @@ const eventStates = {
   'given up': 'warning',
 }
 
-/** @param {Answer<'/monitor/events'>['items']} items @param {Page} page */
-const eventList = (items, page) =>
+/** @param {Answer<'/monitor/events'>['items']} items @param {boolean} located whether to name the locations @param {Page} page */
+const eventList = (items, located, page) =>
   section(
     'Events',
     items.length === 0 && h('p.soft', 'Nothing has changed yet.'),
@@ -570,7 +570,7 @@ const eventList = (items, page) =>
           { key: `${it.time} ${it.kind} ${it.state} ${it.location} ${it.text}` },
           time(it.time, page.now),
           mark(it.state === 'firing' ? stateOf('alert', it.severity) : (eventStates[it.state] ?? 'silent')),
-          h('span.name', it.location && h('b', `${name(it.location, 40)}: `), name(it.text, 160)),
+          h('span.name', located && it.location && h('b', `${name(it.location, 40)}: `), name(it.text, 160)),
         ),
       ),
     ),

@@ -47,7 +47,7 @@ const offer = ({ url, expires, qr }, fingerprint) =>
       'p.soft',
       `Scan or open it before ${clock(new Date(expires))}. `,
       token.get().startsWith('session_')
-        ? 'Both browsers then share this login: logging out in one logs out both.'
+        ? 'Logging out in one browser logs out both.'
         : 'That login ends when your token is removed.',
     ),
     url.startsWith('http:')

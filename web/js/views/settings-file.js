@@ -17,11 +17,18 @@ import { time } from '../parts/time.js'
 /** @param {Setting} it */
 const isChanged = (it) => it.value !== (it.default ?? '')
 
+/** The settings that the owner has chosen. A file with most of the values of `myelin init` comes from there. @param {Setting[]} all */
+function chosenByOwner(all) {
+  const preset = all.filter((it) => it.initial)
+  const isFromInit = 2 * preset.filter((it) => it.value === it.initial).length > preset.length
+  return all.filter((it) => (isFromInit && it.initial ? it.value !== it.initial : isChanged(it)))
+}
+
 /** @param {Config} config @param {Page} page */
 export function inEffect(config, page) {
   const all = page.at.get('show') === 'all'
   const match = (page.at.get('match') ?? '').toLowerCase()
-  const shown = config.items.filter((it) => (all ? it.key.includes(match) : isChanged(it)))
+  const shown = all ? config.items.filter((it) => it.key.includes(match)) : chosenByOwner(config.items)
   return h(
     'section',
     h(
@@ -38,7 +45,7 @@ export function inEffect(config, page) {
           'div.in-effect',
           plainTable(shown, (it) => row(it, config)),
         )
-      : h('p.soft', all ? 'No setting has such a name.' : 'All settings have their defaults.'),
+      : h('p.soft', all ? 'No setting has such a name.' : 'You have not changed any setting.'),
   )
 }
 

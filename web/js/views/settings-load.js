@@ -37,8 +37,9 @@ export function load(history, page) {
       figure('Clients', history.clients, count),
       figure('Messages received', history.received, rate),
       figure('Messages sent', history.sent, rate),
-      figure('Waiting messages', history.waiting, brief),
-      figure('Dropped messages', { ...history.dropped, now: lost }, brief, lost > 0),
+      [history.waiting.now, ...history.waiting.past].some((n) => n > 0) &&
+        figure('Waiting messages', history.waiting, brief),
+      lost > 0 && figure('Dropped messages', { ...history.dropped, now: lost }, brief, true),
       figure('Disk, 95th percentile', history.storage_ms, ms),
     ),
     reasons.length > 0 &&

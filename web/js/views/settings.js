@@ -80,7 +80,7 @@ const about = (it, page) =>
       it.durability !== 'memory' && fact('Folder', h('code', name(it.data, 1000))),
       it.durability !== 'memory' && fact('Disk', disk(it)),
       fact('Retained', `${plural(it.retained, 'message')}, ${bytes(it.retained_bytes)}`),
-      fact('Waiting', `${plural(it.queued, 'message')}, ${bytes(it.queued_bytes)}`),
+      it.queued > 0 && fact('Waiting', `${plural(it.queued, 'message')}, ${bytes(it.queued_bytes)}`),
     ),
   )
 
@@ -112,8 +112,8 @@ const ports = (all, authority, page) =>
     authority &&
       h(
         'p.soft',
-        'The broker issues and renews its own certificate. Devices need that of its authority. ',
-        linkButton('Download it', () => save(new Blob([authority.ca]), 'myelin-ca.pem')),
+        'The broker issues and renews its own certificate. Devices need this CA certificate: ',
+        linkButton('myelin-ca.pem', () => save(new Blob([authority.ca]), 'myelin-ca.pem')),
       ),
   )
 
@@ -136,7 +136,7 @@ function backup(store, page) {
     'Backup',
     h(
       'p.soft',
-      'It has the devices, keys, messages and history, but not the configuration file. Keep it as safe as a password.',
+      'A backup has the devices, keys, messages and history, but not the configuration file. Keep it as safe as a password.',
     ),
     button(preparing ? 'Preparing the backup…' : 'Download a backup', () => preparing || download(page), {
       ariaDisabled: preparing ? 'true' : undefined,

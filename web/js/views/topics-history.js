@@ -1,15 +1,15 @@
 // The last messages of the chosen topic, each with what it has changed.
 import { difference } from '../difference.js'
 import { h } from '../dom.js'
-import { bytes, count, name } from '../format.js'
+import { bytes, count, name, oneLine, withoutColors } from '../format.js'
 import { clear } from '../parts/keys.js'
-import { clientLink } from '../parts/links.js'
+import { namedClientLink } from '../parts/client-name.js'
 import { bytesOf, formats, payload } from '../parts/payload.js'
 import { exact } from '../parts/time.js'
 
 /** @import { Answer } from '../api.js' */
 /** @import { Change } from '../difference.js' */
-/** @import { Format } from '../parts/payload.js' */
+/** @import { Format, Sent } from '../parts/payload.js' */
 /** @import { Page } from '../view.js' */
 /** @typedef {Answer<'/topics/messages'>['items'][number]} Message */
 
@@ -44,7 +44,7 @@ export function lastMessages(topic, latest, page) {
       'p.soft',
       open
         ? 'The list is paused until you close the message.'
-        : 'They are collected while the topic is open.',
+        : 'Messages are collected while the topic is open.',
     ),
     h(
       'ol',
@@ -66,13 +66,13 @@ export function lastMessages(topic, latest, page) {
   )
 }
 
-/** Whether only the beginning of the payload is known. @param {Message} it */
-const isCut = (it) => bytesOf(it).length < it.size
+/** Whether only the beginning of the payload is known. @param {Sent} it */
+export const isCut = (it) => bytesOf(it).length < it.size
 
 /** @param {Message | undefined} before @param {Message} it */
 function changes(before, it) {
   const text = it.sparkplug ?? it.payload
-  if (!before || isCut(before) || isCut(it)) return h('code.name', text ? name(text, 80) : bytes(it.size))
+  if (!before || isCut(before) || isCut(it)) return h('code.name', text ? oneLine(text, 80) : bytes(it.size))
   const all = difference(before, it)
   if (!all.length) return h('span.soft', 'unchanged')
   return [
@@ -86,9 +86,9 @@ const change = ({ field, before, after }) =>
   h(
     'code',
     field && [h('span.soft.name', name(field, 60)), ' '],
-    before === undefined ? 'added ' : h('del.name', name(before, 60) || 'empty'),
+    before === undefined ? 'added ' : h('del.name', name(withoutColors(before), 60) || 'empty'),
     before !== undefined && (after === undefined ? ' removed' : ' → '),
-    after !== undefined && h('ins.name', name(after, 60) || 'empty'),
+    after !== undefined && h('ins.name', name(withoutColors(after), 60) || 'empty'),
   )
 
 /** @param {string} topic @param {Message} it @param {Page} page */
@@ -100,7 +100,7 @@ function details(topic, it, page) {
     h(
       'p.soft',
       `${bytes(it.size)}, QoS ${it.qos}`,
-      it.client_id && [', from ', clientLink(page, it.client_id)],
+      it.client_id && [', from ', namedClientLink(page, it.client_id)],
       isCut(it) && '. This is its beginning.',
     ),
     note && h('p.soft', note),

@@ -6,15 +6,17 @@ import { button, linkButton } from '../parts/controls.js'
 import { dialog } from '../parts/dialog.js'
 import { options, section } from '../parts/head.js'
 import { clear } from '../parts/keys.js'
-import { clientLink } from '../parts/links.js'
+import { namedClientLink } from '../parts/client-name.js'
 import { bytesOf, formats, payload } from '../parts/payload.js'
-import { lastMessages, properties } from './topics-history.js'
-import { recorded } from './topics-recorded.js'
+import { isCut, lastMessages, properties } from './topics-history.js'
+import { lastOf } from './topics-last.js'
+import { lastRecorded, recorded } from './topics-recorded.js'
 import { charts } from './topics.js'
 
 /** @import { Answer } from '../api.js' */
 /** @import { Page } from '../view.js' */
 /** @import { Format, Sent } from '../parts/payload.js' */
+/** @import { Message } from './topics-last.js' */
 /** @typedef {Answer<'/topics/history'>['items'][number]} History */
 /** @typedef {{ of: string, field: string }} Of */
 
@@ -23,12 +25,13 @@ const colors = ['data', 'warn', 'ink', 'tls'] // the chosen topic has the first
 /** @param {string} topic @param {Record<string, any>} answers @param {Page} page */
 export function message(topic, answers, page) {
   /** @type {Answer<'/topics'>['items'][number] | undefined} */
-  const last = answers[`chosen ${topic}`]?.items[0]
+  const live = answers[`chosen ${topic}`]?.items[0]
   /** @type {Answer<'/retained'>['items'][number] | undefined} */
   const retained = answers[`retained ${topic}`]?.items[0]
-  // The retained message is complete, but a later one may not be retained.
-  const complete = retained && (!last || completes(retained, last)) ? retained : last
-  const { sent: whole, note } = complete ? clear(topic, complete, page) : { sent: undefined }
+  const past = answers.recorded && lastRecorded(topic, page)
+  const { last, isRetained } = lastOf(live, past, retained)
+  const { sent: whole, note } = last ? clear(topic, last, page) : { sent: undefined }
+  const liveChart = chart(topic, answers, page)
   /** @type {Answer<'/topics/messages'>['items']} */
   const messages = answers[`messages ${topic}`]?.items ?? []
   // Only the last messages have Sparkplug B decoded.
@@ -43,7 +46,7 @@ export function message(topic, answers, page) {
     h(
       'p.soft',
       last
-        ? about(last, page)
+        ? [about(last, page), isRetained && ', retained', live && live.rate > 0 && `, ${rate(live.rate)}`]
         : answers[`chosen ${topic}`]
           ? 'No message is retained here, and none has come since this page was opened.'
           : '…',
@@ -68,20 +71,27 @@ export function message(topic, answers, page) {
     last &&
       whole === last &&
       !decoded &&
-      last.size > 1024 &&
-      h('p.soft', `The first kilobyte of ${bytes(last.size)}.`),
-    last && properties(messages[0]),
-    answers.recorded && recorded(topic, fieldOf(topic, answers, page), page),
-    chart(topic, answers, page),
+      isCut(last) &&
+      h('p.soft', `The first ${bytes(bytesOf(last).length)} of ${bytes(last.size)}.`),
+    last && properties(last === past ? past : messages[0]),
+    retained && !isRetained && stillRetained(topic, retained, page),
+    answers.recorded ? recorded(topic, fieldOf(topic, answers, page), liveChart, page) : liveChart,
     lastMessages(topic, messages, page),
     last && h('div.beside', readers(answers[`readers ${topic}`], page)),
   )
 }
 
-/** Whether a payload has the size and the beginning of one that may be cut. @param {Sent} whole @param {Sent} cut */
-function completes(whole, cut) {
-  const all = bytesOf(whole)
-  return whole.size === cut.size && bytesOf(cut).every((byte, i) => byte === all[i])
+/** A retained message that a later one has not replaced. @param {string} topic @param {Message} it @param {Page} page */
+function stillRetained(topic, it, page) {
+  const { sent, note } = clear(topic, it, page, 'retained')
+  const { chosen, value } = formatOf(sent, page)
+  return h(
+    'section.retained',
+    { key: 'retained' },
+    h('h2', 'Retained message'),
+    h('p.soft', about(it, page), '. Each new subscriber gets this message. ', note),
+    payload(chosen, value),
+  )
 }
 
 /** The levels above are quieter than the last one. @param {string} topic */
@@ -90,14 +100,12 @@ function title(topic) {
   return [cut > 0 && h('span.soft', name(topic.slice(0, cut), 300)), name(topic.slice(cut), 300)]
 }
 
-/** @param {Answer<'/topics'>['items'][number]} it @param {Page} page */
+/** @param {Message} it @param {Page} page */
 const about = (it, page) => [
   `${bytes(it.size)}, `,
   it.since && `${age(it.since, page.now)} ago, `,
   `QoS ${it.qos}`,
-  it.client_id && [', from ', clientLink(page, it.client_id)],
-  it.retained && ', retained',
-  it.rate > 0 && `, ${rate(it.rate)}`,
+  it.client_id && [', from ', namedClientLink(page, it.client_id)],
 ]
 
 /** @param {Sent} sent @param {Page} page */
@@ -159,7 +167,6 @@ function chart(topic, answers, page) {
   return h(
     'section.chart',
     { key: 'chart' },
-    answers.recorded && h('h2', 'Live'),
     h(
       'ul.legend',
       lines.map((line) =>
@@ -200,7 +207,7 @@ const readers = (list, page) =>
         h(
           'li',
           { key: `${it.client_id} ${it.filter}` },
-          clientLink(page, it.client_id),
+          namedClientLink(page, it.client_id),
           h('code.soft.name', name(it.filter, 80)),
           h('small.soft', `QoS ${it.qos}`),
         ),

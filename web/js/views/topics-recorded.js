@@ -10,6 +10,7 @@ import { options } from '../parts/head.js'
 
 /** @import { Answer } from '../api.js' */
 /** @import { Line, LinePoint } from '../charts/lines.js' */
+/** @import { Content } from '../dom.js' */
 /** @import { Page } from '../view.js' */
 /** @typedef {Answer<'/messages/numbers'>} Numbers */
 /** @typedef {{ from: number, to: number }} Gap a period of which the history lacks messages */
@@ -21,11 +22,31 @@ const periods = { hour: '1h', day: '24h', week: '7d', month: '30d', year: '365d'
 const freshFor = 60_000 // milliseconds
 const listedGaps = 3
 
-/** @param {string} topic @param {string | undefined} usual the number to show unless one is chosen @param {Page} page */
-export function recorded(topic, usual, page) {
+/** @param {string} topic @param {Page} page */
+function chosen(topic, page) {
   const period = Object.keys(periods).find((it) => it === page.at.get('period')) ?? 'month'
-  const selection = { filter: topic, since: periods[period] }
+  return { period, selection: { filter: topic, since: periods[period] } }
+}
+
+/** The last message of a topic in the history. It stays if a shorter period is chosen. @param {string} topic @param {Page} page */
+export function lastRecorded(topic, page) {
+  const last = load(chosen(topic, page).selection, page).answer?.last
+  if (last) page.memory.lastRecorded = { ...last, since: last.at }
+  return page.memory.lastRecorded?.topic === topic ? page.memory.lastRecorded : undefined
+}
+
+/**
+ * @param {string} topic
+ * @param {string | undefined} usual the number to show unless one is chosen
+ * @param {Content} liveChart it replaces that of the history on request, for a comparison, or if the history has no number
+ * @param {Page} page
+ */
+export function recorded(topic, usual, liveChart, page) {
+  const { period, selection } = chosen(topic, page)
   const { answer, problem, asked } = load(selection, page)
+  const prefersLive = page.at.has('with') || problem || answer?.fields.length === 0
+  const isLive = liveChart && (page.at.has('period') ? page.at.get('period') === 'live' : prefersLive)
+  const choices = [...(liveChart ? ['live'] : []), ...Object.keys(periods)]
   const count = answer?.count ?? 0
   /** @param {string} format */
   const save = (format) =>
@@ -36,9 +57,9 @@ export function recorded(topic, usual, page) {
     h('h2', 'History'),
     h(
       'div.tools',
-      options('Period', period, Object.keys(periods), (period) => page.choose({ period })),
+      options('Period', isLive ? 'live' : period, choices, (period) => page.choose({ period })),
     ),
-    answer && chart(answer, usual, asked, page),
+    isLive ? liveChart : answer && chart(answer, usual, asked, page),
     answer && missing(answer, page),
     h(
       'div.tools',

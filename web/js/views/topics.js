@@ -1,7 +1,7 @@
 import { get, later } from '../api.js'
 import { h } from '../dom.js'
 import { devices, fromBase64, possible, update } from '../encryption.js'
-import { bytes, count, name, parseJSON, plural, rate, secondsSince, span } from '../format.js'
+import { bytes, count, name, oneLine, parseJSON, plural, rate, secondsSince, span } from '../format.js'
 import { button, linkButton } from '../parts/controls.js'
 import { tabHead } from '../parts/head.js'
 import { encrypted, keys } from '../parts/keys.js'
@@ -49,6 +49,7 @@ export default view({
     const all = { top: get('/topics', { limit: limit('') }) }
     for (const { name } of devices())
       all[`keys ${name}`] = later(get('/retained', { filter: `myelin/keys/${name}`, payload: 65536 }))
+    all.grants = later(get('/retained', { filter: 'myelin/keys/+', payload: 0, limit: 1 }))
     const among = isFilter(filter) ? { filter } : { filter: '#', search: filter }
     all.recorded = later(get('/messages/topics', { ...among, since: filter ? '30d' : '24h', limit: 1000 }))
     if (filter)
@@ -78,7 +79,7 @@ export default view({
     const tree = withRecorded(top, answers.recorded, '')
     const topic = page.at.get('topic') ?? ''
     return [
-      heading(filter ? top : tree, page),
+      heading(filter ? top : tree, devices().length > 0 || answers.grants?.items.length > 0, page),
       h(
         'div.explorer',
         h(
@@ -91,7 +92,7 @@ export default view({
             mono: true,
           }),
           filter ? results(answers.found, answers.recorded, page) : level('', top, 0, answers, page),
-          answers.recorded?.items.length > 0 && aboutGrey(answers.recorded, page),
+          answers.recorded?.items.length > 0 && aboutGrey(answers.recorded),
         ),
         topic ? message(topic, answers, page) : advice(filter || tree.items.some(ofDevices)),
       ),
@@ -109,8 +110,8 @@ export function charts(at) {
 /** The broker's own figures do not count as topics. @param {Topic} it */
 const ofDevices = (it) => it.topic !== '$SYS'
 
-/** @param {List} top @param {Page} page */
-const heading = (top, page) =>
+/** @param {List} top @param {boolean} encrypts whether any device has keys @param {Page} page */
+const heading = (top, encrypts, page) =>
   tabHead('', {
     lead: [
       h(
@@ -128,7 +129,7 @@ const heading = (top, page) =>
       top.sampled > 1 && h('span', `estimated from one of ${count(top.sampled)} messages`),
     ],
     actions: [
-      possible && button('Keys…', () => keys(page)),
+      possible && encrypts && button('Keys…', () => keys(page)),
       page.may('operate') && button('Publish…', () => publish(page, page.at.get('topic') ?? '')),
     ],
   })
@@ -184,13 +185,12 @@ function withRecorded(list, recorded, place) {
   return { ...list, items }
 }
 
-/** @param {Recorded} recorded @param {Page} page */
-const aboutGrey = ({ next }, page) =>
+/** @param {Recorded} recorded */
+const aboutGrey = ({ next }) =>
   h(
     'p.soft.none.small',
-    'Grey topics are only in the history',
-    page.at.get('filter') ? ' of the last month.' : ' of the last day. A search covers a month.',
-    next && ' It has more than are shown.',
+    'Grey: nothing new since you opened this page.',
+    next && ' Search to find further topics.',
   )
 
 /** @param {List | undefined} live @param {Recorded | undefined} recorded @param {Page} page */
@@ -279,7 +279,7 @@ function row(it, label, depth, branch, page) {
       },
       title: short(it.topic) ? undefined : 'The name is too long to open.',
     },
-    h('span.label.name', label === '' ? h('i', 'empty') : name(label, 80)),
+    h('span.label.name', label === '' ? h('i', 'empty') : name(label)),
     age === undefined
       ? h('span.last.soft', it.past && !branch ? 'in the history' : plural(it.topics, 'topic'))
       : h('code.last.name', { class: age > 3600 ? 'soft' : '' }, glimpse(it)),
@@ -299,7 +299,7 @@ const glimpse = (it) =>
     ? 'empty'
     : it.payload === undefined
       ? `${bytes(it.size)}${encrypted(it) ? ', encrypted' : ' of binary data'}`
-      : name(it.payload.replace(/\s+/g, ' '), 120)
+      : oneLine(it.payload, 120)
 
 /** @param {string} below @param {Page} page */
 function toggle(below, page) {

@@ -1,6 +1,7 @@
 import { get } from '../api.js'
 import { h } from '../dom.js'
 import { bytes, count, name, rate, secondsSince } from '../format.js'
+import { clientName } from '../parts/client-name.js'
 import { checkbox, choice } from '../parts/controls.js'
 import { flow } from '../parts/flow.js'
 import { tabHead } from '../parts/head.js'
@@ -47,6 +48,7 @@ export default view({
                 traced: page.memory.traced,
                 trace: (traced) => page.remember({ traced }),
                 open: (column, it) => target(column, it, page),
+                label: (column, it) => label(column, it, page),
               }),
       ),
       several(flows) &&
@@ -86,6 +88,12 @@ function lead({ publishers, subscribers, sampled }, by) {
 /** @param {Flows} flows */
 const several = ({ publishers, topics, subscribers }) =>
   [...publishers, ...topics, ...subscribers].some((it) => it.name && it.members > 1)
+
+/** @param {Column} column @param {Row} row @param {Page} page */
+function label(column, row, page) {
+  if (!row.name) return 'others'
+  return column !== 'topics' && row.members === 1 ? clientName(page, row.name) : row.name
+}
 
 /** A single client or topic has its own view, and several are shown in this one. @param {Column} column @param {Row} row @param {Page} page */
 function target(column, row, page) {

@@ -1,6 +1,7 @@
 import { address, explain, request } from '../api.js'
 import { h } from '../dom.js'
 import { clock, count, name, plural } from '../format.js'
+import { clientName } from '../parts/client-name.js'
 import { addressField, button, checkbox, linkButton, onSubmit } from '../parts/controls.js'
 import { save } from '../parts/download.js'
 import { tabHead } from '../parts/head.js'
@@ -51,7 +52,7 @@ export default view({
         ? h(
             'div.packets',
             { class: watch.chosen ? 'split' : '' },
-            list(watch),
+            list(watch, page),
             watch.chosen && detail(watch.chosen, watch),
           )
         : h(
@@ -180,8 +181,8 @@ function question(page, watch) {
   )
 }
 
-/** @param {Watch} watch */
-function list(watch) {
+/** @param {Watch} watch @param {Page} page */
+function list(watch, page) {
   const { shown } = watch
   const waiting = watch.paused ? watch.count - (watch.paused.at(-1)?.number ?? 0) : 0
   return h(
@@ -218,7 +219,7 @@ function list(watch) {
               { title: it.from === 'client' ? 'from the client' : 'to the client' },
               it.from === 'client' ? '→' : '←',
             ),
-            h('span.who.name', name(it.client || 'unknown', 40)),
+            h('span.who.name', it.client ? name(clientName(page, it.client), 40) : 'unknown'),
             h('span.what.name', told(it)),
           ),
         ),

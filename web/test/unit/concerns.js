@@ -14,20 +14,20 @@ const stranger = (user, text = 'Wrong user name or password', attention = true) 
   problem: { text },
 })
 
-/** The keys of the cards. @param {any} answers */
-const cards = (answers) => concerns(answers, now).shown.map((it) => it.key)
+/** The keys of the rows. @param {any} answers */
+const rows = (answers) => concerns(answers, now).shown.map((it) => it.key)
 /** @param {object[]} strangers */
-const refusals = (...strangers) => cards({ devices: { strangers } }).length
+const refusals = (...strangers) => rows({ devices: { strangers } }).length
 
 export default {
-  'refusals share a card if they have one reason, also those of devices'() {
+  'refusals share a row if they have one reason, also those of devices'() {
     equal(refusals(stranger('lamp', 'Banned', false)), 0)
     equal(refusals(stranger('lamp'), stranger('heater')), 1)
     equal(refusals(stranger('lamp'), stranger('heater', 'Banned')), 2)
     const causes = [{ attention: 'refused', count: 1, names: ['pump'], first: stranger('pump') }]
-    equal(cards({ devices: { causes, strangers: [stranger('lamp')] } }).length, 1)
+    equal(rows({ devices: { causes, strangers: [stranger('lamp')] } }).length, 1)
   },
-  'a node that is down has a card, which is red without a leader'() {
+  'a node that is down has a row, which is red without a leader'() {
     /** @param {string[]} states of the leader, and of the others */
     const urgencies = (...states) => {
       const items = states.map((state, i) => ({ name: `n${i}`, state, role: i ? 'follower' : 'leader' }))
@@ -39,34 +39,34 @@ export default {
     equal(urgencies('ready', 'not ready', 'unreachable'), ['critical'])
   },
   'devices that said goodbye together may just sleep'() {
-    equal(cards({ devices: { outage: { count: 20, cause: 'disconnected' } } }), [])
-    equal(cards({ devices: { outage: { count: 20, cause: 'keep alive timeout' } } }), ['outage'])
+    equal(rows({ devices: { outage: { count: 20, cause: 'disconnected' } } }), [])
+    equal(rows({ devices: { outage: { count: 20, cause: 'keep alive timeout' } } }), ['outage'])
   },
-  'a dismissed card returns with another client, and after a week'() {
+  'a dismissed row returns with another client, and after a week'() {
     /** @type {any} */
     const answers = { devices: { strangers: [stranger('lamp')] } }
     try {
       dismiss(concerns(answers, now).shown[0], now)
-      equal(cards(answers), [])
+      equal(rows(answers), [])
       equal(refusals(stranger('lamp'), stranger('heater')), 1)
       showDismissed()
       dismiss(concerns(answers, now).shown[0], new Date(ago(8 * 86_400)))
-      equal(cards(answers).length, 1)
+      equal(rows(answers).length, 1)
     } finally {
       showDismissed()
     }
   },
-  'a probe shares the card of its device, unless it cannot listen'() {
+  'a probe shares the row of its device, unless it cannot listen'() {
     const devices = {
       causes: [{ attention: 'alert', count: 1, probes: ['pumps'], first: { id: 'user:pump' } }],
     }
     /** @param {string} phase */
     const failingIn = (phase) =>
-      cards({ devices, problems: { items: [{ probe: 'pumps', state: 'failing', phase }] } })
+      rows({ devices, problems: { items: [{ probe: 'pumps', state: 'failing', phase }] } })
     equal(failingIn('response'), ['alert user:pump'])
     equal(failingIn('connect'), ['alert user:pump', 'probe pumps'])
   },
-  'a forward shares a card with its probe'() {
+  'a forward shares a row with its probe'() {
     /** @type {any} */
     const graphs = {
       name: 'graphs',
@@ -77,7 +77,7 @@ export default {
       backlog: 1,
     }
     const problems = { items: [{ probe: 'forward graphs', state: 'failing' }] }
-    equal(cards({ forwards: { items: [graphs] }, problems }), ['fault graphs cannot reach InfluxDB'])
+    equal(rows({ forwards: { items: [graphs] }, problems }), ['fault graphs cannot reach InfluxDB'])
   },
   'the probe of a listener is called by its port'() {
     const listeners = ['tcp://[::]:1883', 'tls://:8883', 'wss://10.0.0.1:443/mqtt', 'unix:///run/mqtt']

@@ -53,11 +53,11 @@ export default {
     const parent = document.createElement('div')
     draw(parent, problem(stale, page))
     equal(
-      [...parent.querySelectorAll('.why p')].map((it) => it.textContent),
-      ['No result from barn since 17:50', 'Does the monitor run there, and can it send its results?'],
+      [...parent.querySelectorAll('p:not(.small)')].map((it) => it.textContent),
+      ['No result from barn since 17:50.', 'Does the monitor run there, and can it send its results?'],
     )
   },
-  'the card of a critical alert does not say "warning"'() {
+  'the row of a critical alert does not say "warning"'() {
     /** @type {any} */
     const page = { now: new Date(), link: () => '', may: () => false }
     for (const severity of ['warning', 'critical']) {

@@ -1,9 +1,11 @@
+import { scale } from '../../js/charts/lines.js'
 import { draw } from '../../js/dom.js'
 import { concerns } from '../../js/concerns.js'
 import { withCode } from '../../js/parts/why.js'
 import { join } from '../../js/parts/probe-list.js'
-import { verdict } from '../../js/views/now.js'
+import { brokerVerdict, verdict } from '../../js/views/now-verdict.js'
 import { placesRow } from '../../js/views/probe.js'
+import { lastOf } from '../../js/views/topics-last.js'
 import { message } from '../../js/views/topics-message.js'
 import wire from '../../js/views/wire.js'
 import { equal } from './equal.js'
@@ -14,7 +16,7 @@ export default {
     equal([urgency, fault?.title], ['critical', 'No listener is open'])
   },
 
-  'a changed address gets a card that says what to do'() {
+  'a changed address gets a row that says what to do'() {
     const reach = { hosts: ['192.0.2.2'], authority: true, problem: 'It has changed.', hint: 'Set it back.' }
     const listeners = { items: [{ url: 'tls://:8883', connections: 0 }], reach }
     const [{ urgency, fault }] = concerns({ listeners }, new Date()).shown
@@ -30,6 +32,27 @@ export default {
     )
   },
 
+  'a broker says "probe" only of one that the user has made'() {
+    /** @param {string} probe */
+    function title(probe) {
+      /** @type {any} */
+      const problems = { items: [{ probe, state: 'alert' }] }
+      return brokerVerdict(concerns({ problems }, new Date()).shown, [], new Set(['device zigbee:leak']))[0]
+    }
+    equal(title('device zigbee:leak'), 'leak needs attention.')
+    equal(title('round trip by tcp://:1883'), 'The broker needs attention.')
+    equal(title('device count'), 'The probe device count needs attention.')
+  },
+  'a later message with the payload of the retained one is not retained'() {
+    const retained = { payload: 'ON', size: 2, qos: 0, since: '2026-12-20T08:00:00Z' }
+    const later = { ...retained, since: '2026-12-20T09:00:00Z' }
+    equal(lastOf(retained, retained, retained).isRetained, true)
+    equal(lastOf(later, undefined, retained), { last: later, isRetained: false })
+    equal(lastOf(retained, later, retained), { last: later, isRetained: false })
+  },
+  'the axis of a door has two values'() {
+    equal(scale([0, 1].map((value) => ({ at: value, value, low: value, high: value }))).ticks, [0, 1])
+  },
   'the verdict counts a silent location once, and not each of its probes'() {
     /** @param {string[]} places probe, location and state */
     const of = (...places) => {
@@ -37,7 +60,7 @@ export default {
       const items = places
         .map((it) => it.split(' '))
         .map(([probe, location, state]) => ({ probe, location, state }))
-      return verdict(join(items), [], undefined)
+      return verdict(join(items), [])
     }
     equal(
       of('a attic failing', 'b attic ok', 'a barn stale', 'b barn stale'),

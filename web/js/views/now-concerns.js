@@ -1,43 +1,55 @@
-// The card of a concern: what is wrong, why, who was notified, and what can be done.
+// The row of a concern: what is wrong, why, who was notified, and what can be done.
 import { dismiss } from '../concerns.js'
 import { h } from '../dom.js'
 import { age, count, name, plural, secondsSince, span } from '../format.js'
 import { faultText } from '../parts/broker-faults.js'
-import { button } from '../parts/controls.js'
-import { deviceAddress, deviceLink, probeLink } from '../parts/links.js'
-import { problem, shapes, told } from '../parts/problem.js'
+import { linkButton } from '../parts/controls.js'
+import { deviceLink, probeLink } from '../parts/links.js'
+import { watchedBy } from '../parts/probe-name.js'
+import { problem, problemRow, told } from '../parts/problem.js'
 import { silence } from '../parts/silence.js'
-import { shape } from '../parts/state.js'
 import { time } from '../parts/time.js'
 
-/** @import { Answer, Params } from '../api.js' */
+/** @import { Params } from '../api.js' */
 /** @import { Cause, Concern, Outage, Stranger } from '../concerns.js' */
-/** @import { Content } from '../dom.js' */
 /** @import { Page } from '../view.js' */
-/** @typedef {{ title: Content, text: Content, actions?: Content }} Words */
+/** @import { Words } from '../parts/problem.js' */
 
-/** @param {Concern} it @param {Page} page @param {Answer<'/monitor/timeline'>} [hour] of its probe, by location */
-export function card(it, page, hour) {
-  const words = wordsOf(it, page)
-  if (!words) return problem(it.problems[0], page, hour)
+/** @param {Concern} it @param {Set<string>} bells the probes that "Alert me" has stored @param {Page} page */
+export function concernRow(it, bells, page) {
+  const words = wordsOf(it, page) ?? ofBell(it, bells, page)
+  if (!words) return problem(it.problems[0], page)
   const [first, ...others] = it.problems.filter(({ quiet }) => !quiet).map(({ probe }) => probe)
   const hide = () => {
     dismiss(it, page.now)
     document.getElementById('main')?.focus({ preventScroll: true }) // the button disappears
     page.draw()
   }
-  return h(
-    'article.problem.brief',
-    { key: it.key, class: it.urgency },
-    shape(it.urgency === 'unknown' ? 'offline' : shapes[it.urgency]),
-    h('div', h('h2', words.title), words.text, it.problems.length > 0 && noticed(it, page)),
-    h(
-      'div.buttons',
+  return problemRow(it.key, it.urgency, {
+    title: words.title,
+    text: [words.text, it.problems.length > 0 && noticed(it, bells, page)],
+    actions: [
       words.actions,
-      first && page.may('operate') && button('Silence alert…', () => silence(page, { probe: first }, others)),
-      it.dismissal && button('Dismiss', hide),
-    ),
-  )
+      first &&
+        page.may('operate') &&
+        linkButton('Silence alert…', () => silence(page, { probe: first }, others)),
+      it.dismissal && linkButton('Dismiss', hide),
+    ],
+  })
+}
+
+/**
+ * An alert lasts for a while after its device has returned.
+ *
+ * @param {Concern} it @param {Set<string>} bells @param {Page} page @returns {Words | undefined}
+ */
+function ofBell({ problems: [{ probe, state, cause }] }, bells, page) {
+  const device = bells.has(probe) && watchedBy(probe)
+  if (!device) return undefined
+  return {
+    title: [deviceLink(page, device), state === 'alert' ? ' still has an alert' : ' needs attention'],
+    text: h('p', state === 'alert' && 'The alert said: ', sentence({ text: cause })),
+  }
 }
 
 /** @param {Concern} it @param {Page} page @returns {Words | undefined} */
@@ -50,20 +62,16 @@ function wordsOf({ fault, cause, strangers, outage }, page) {
   return outage && wentOffline(outage, page)
 }
 
-/** Who was notified, and by which probe unless it is a device's bell. @param {Concern} it @param {Page} page */
-function noticed({ problems, cause }, page) {
+/** Who was notified, and by which probe unless it is a device's bell. @param {Concern} it @param {Set<string>} bells @param {Page} page */
+function noticed({ problems, cause }, bells, page) {
   const worst =
     problems.find((it) => it.undelivered?.length) ?? problems.find((it) => !it.quiet) ?? problems[0]
-  const named = cause && !(page.has('broker') && worst.probe.startsWith('device '))
+  const named = cause && !bells.has(worst.probe)
   return h('p.small', named && ['Noticed by ', probeLink(page, worst.probe, 60), '. '], told(worst, page))
 }
 
-/** @param {string} text @param {string} href */
-const go = (text, href, main = false) =>
-  button(text, () => (location.hash = href), { class: main ? 'main' : '' })
-
 /** @param {Page} page @param {Params} params */
-const showDevices = (page, params, main = false) => go('Show devices', page.link('devices', params), main)
+const showDevices = (page, params) => h('a', { href: page.link('devices', params) }, 'Show devices')
 
 /** @param {string} text */
 const named = (text) => h('span.name', name(text, 60))
@@ -85,27 +93,19 @@ function missingOne({ first }, page) {
   const last = first.state === 'refused' ? first.last_seen : since
   return {
     title: [
-      named(first.name),
+      deviceLink(page, first),
       first.state === 'never'
         ? ' has never been online'
         : ` has been ${silent ? 'silent' : 'offline'}${lasting(last, page)}`,
     ],
     text: h(
       'p',
-      silent
-        ? [
-            period && `It usually sends every ${span(period)}. `,
-            last && ['It was last heard at ', time(last, page.now), '. '],
-          ]
-        : last && ['It was last online at ', time(last, page.now), '. '],
+      silent && period && `It usually sends every ${span(period)}. `,
       first.state === 'refused' && 'It cannot connect. ',
-      !silent && [sentence(first.problem), ' '],
+      first.problem?.detail && [sentence({ ...first.problem, text: first.problem.detail }), ' '],
       !silent && children && `The state of its ${plural(children, 'device')} is unknown until it returns.`,
     ),
-    actions: [
-      go('Open device', deviceAddress(page, first.id), true),
-      first.state === 'refused' && allowButton(first, page),
-    ],
+    actions: first.state === 'refused' && allowButton(first, page),
   }
 }
 
@@ -122,7 +122,6 @@ const missing = ({ count: n, names, first, since, common, probes = [] }, outage,
     outage
       ? { from: outage.from, to: outage.to }
       : { show: 'attention', probe: probes.length === 1 ? probes[0] : undefined },
-    true,
   ),
 })
 
@@ -189,14 +188,16 @@ function troubled({ attention, count: n, names, first }, page) {
   return {
     title: [deviceLink(page, first), ` ${one}`],
     text: h('p', why),
-    actions:
-      (attention !== 'lost' && allowButton(first, page)) || go('Open device', deviceAddress(page, first.id)),
+    actions: attention !== 'lost' && allowButton(first, page),
   }
 }
 
 /** For a device with a denied topic. @param {Cause['first']} device @param {Page} page */
 const allowButton = ({ id, problem }, page) =>
-  problem?.topic && page.may('admin') && page.has('stored_users') && button('Allow…', () => allow(page, id))
+  problem?.topic &&
+  page.may('admin') &&
+  page.has('stored_users') &&
+  linkButton('Allow…', () => allow(page, id))
 
 /** The dialog is not a part of the first view. @param {Page} page @param {string} id */
 async function allow(page, id) {
@@ -248,5 +249,5 @@ export const whoIs = (it) => (it.client_id ? named(it.client_id) : ['A client at
 export const sentence = (problem) =>
   problem && [
     h('span.name', name(problem.text.replace(/\.?$/, '.'), 300)),
-    problem.usually && ` Usual cause: ${problem.usually}.`,
+    problem.usually && h('span.soft', ` Usual cause: ${problem.usually}.`),
   ]

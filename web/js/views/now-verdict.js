@@ -1,0 +1,99 @@
+// The sentence with which Now begins, and the line below it.
+import { count, name, plural } from '../format.js'
+import { isBuiltIn, watchedBy } from '../parts/probe-name.js'
+
+/** @import { Concern, Problem } from '../concerns.js' */
+/** @import { Probe, ProbeState } from '../parts/probe-list.js' */
+
+/**
+ * The broker's own trouble comes first, then that of the devices, and then that of the user's probes.
+ *
+ * @param {Concern[]} shown
+ * @param {Pick<Probe, 'state'>[]} probes without the bells of devices
+ * @param {Set<string>} bells the names of those
+ * @returns {[string, string]}
+ */
+export function brokerVerdict(shown, probes, bells) {
+  const troubled = shown.flatMap((it) => probeOf(it) ?? []).filter((probe) => !bells.has(probe))
+  const custom = troubled.filter((probe) => !isBuiltIn(probe))
+  const faulty = shown.some((it) => it.fault) || custom.length < troubled.length
+  const [title, ...others] = [
+    faulty ? 'The broker needs attention.' : '',
+    ofDevices(shown, bells),
+    custom.length ? `The probe ${needAttention(custom[0], custom.length)}` : '',
+  ].filter(Boolean)
+  if (title) return [title, faulty || custom.length ? others.join(' ') : 'The broker itself is working.']
+  const ran = probes.filter((it) => it.state !== 'new') // a new sink brings a probe, which runs within a minute
+  const tested = ran.length > 0 && ran.every((it) => it.state === 'ok')
+  return [tested ? 'Everything works.' : 'The broker works.', 'No device needs attention.']
+}
+
+/** The probe of a concern that is about nothing else. @param {Concern} it */
+const probeOf = (it) => ((it.fault ?? it.cause) ? undefined : it.problems.at(0)?.probe)
+
+/** "freezer and 3 more need attention." @param {string} first @param {number} all */
+const needAttention = (first, all) =>
+  `${name(first, 60)} ${all > 1 ? `and ${count(all - 1)} more need` : 'needs'} attention.`
+
+/** @param {Concern[]} shown @param {Set<string>} bells */
+function ofDevices(shown, bells) {
+  const causes = shown.flatMap((it) => it.cause ?? [])
+  const strangers = shown.flatMap((it) => it.strangers ?? [])
+  const alerted = shown
+    .flatMap((it) => probeOf(it) ?? [])
+    .filter((probe) => bells.has(probe))
+    .flatMap((probe) => watchedBy(probe)?.name ?? [])
+    .filter((device) => !causes.some((it) => it.names.includes(device)))
+  const [first] = [
+    ...causes.map((it) => (it.first.attention ? it.first.name : it.names[0])),
+    ...alerted,
+    ...strangers.map((it) => it.client_id ?? `A client at ${it.host}`),
+  ]
+  const all = causes.reduce((sum, it) => sum + it.count, alerted.length + strangers.length)
+  if (all) return needAttention(first, all)
+  const outage = shown.find((it) => it.outage)?.outage
+  return outage ? `${count(outage.count)} devices went offline together.` : ''
+}
+
+/**
+ * How the probes of a monitor without a broker are, in one sentence.
+ *
+ * @param {Pick<Probe, 'state' | 'places'>[]} probes
+ * @param {Pick<Problem, 'state' | 'quiet'>[]} problems
+ */
+export function verdict(probes, problems) {
+  const failing = probes.filter(({ state }) => state === 'failing').length
+  const locations = silentLocations(probes.flatMap(({ places }) => places))
+  const silent = probes.filter(
+    ({ state, places }) =>
+      state === 'stale' && places.some((it) => it.state === 'stale' && !locations.has(it.location)),
+  ).length
+  const warned = problems.filter(({ state }) => state === 'alert').length
+  const parts = [
+    failing > 0 && `${failing} of ${plural(probes.length, 'probe')} ${failing === 1 ? 'fails' : 'fail'}`,
+    locations.size > 0 && `${plural(locations.size, 'location is', 'locations are')} silent`,
+    silent > 0 && `${plural(silent, 'probe is', 'probes are')} not measured`,
+    warned > 0 && `${plural(warned, 'probe has', 'probes have')} an alert`,
+  ].filter(Boolean)
+  if (parts.length) return `${parts.join(', ')}.`
+  if (!probes.length) return 'Nothing is measured yet.'
+  return probes.every(({ state }) => state === 'ok') ? 'Everything works.' : 'No probe fails.'
+}
+
+/** Locations where no probe is measured any more. @param {ProbeState[]} places */
+function silentLocations(places) {
+  const silent = new Set(places.filter((it) => it.state === 'stale').map((it) => it.location))
+  for (const it of places) if (it.state === 'ok' || it.state === 'failing') silent.delete(it.location)
+  return silent
+}
+
+/** @param {Probe[]} probes @param {Problem[]} problems */
+export function otherProbes(probes, problems) {
+  const ok = probes.filter(({ state }) => state === 'ok').length
+  if (!probes.length) return 'No probe checks the service.'
+  if (problems.length && ok < probes.length)
+    return ok > 0 && `The other ${ok === 1 ? 'probe works' : `${count(ok)} probes work`}.`
+  const shaky = probes.filter(({ slots }) => slots.some((share) => share > 0)).length
+  const past = shaky ? `${plural(shaky, 'probe')} had failed runs` : 'No run failed'
+  return `${plural(ok, 'probe')} ${ok === 1 ? 'works' : 'work'}. ${past} in the last 24 hours.`
+}

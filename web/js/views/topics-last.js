@@ -1,0 +1,30 @@
+// Which message of a topic is the last one, and whether that is the retained one.
+import { bytesOf } from '../parts/payload.js'
+
+/** @import { Sent } from '../parts/payload.js' */
+/** @typedef {Sent & { since?: string, qos: number, client_id?: string }} Message */
+
+const precision = 2000 // milliseconds by which the times of one message can differ
+
+/** @param {Message} it @param {Message} other */
+const isLater = (it, other) => Date.parse(it.since ?? '') - Date.parse(other.since ?? '') > precision
+
+/** Whether two payloads, which may be cut, have the same size and beginning. @param {Sent} one @param {Sent} other */
+function isAlike(one, other) {
+  const known = bytesOf(other)
+  return one.size === other.size && bytesOf(one).every((byte, i) => i >= known.length || byte === known[i])
+}
+
+/**
+ * @param {Message | undefined} live as the list of topics has it
+ * @param {Message | undefined} recorded the last one in the history
+ * @param {Message | undefined} retained
+ * @returns {{ last?: Message, isRetained: boolean }}
+ */
+export function lastOf(live, recorded, retained) {
+  const last = live && !(recorded && isLater(recorded, live)) ? live : recorded
+  if (!retained) return { last, isRetained: false }
+  if (!last || isLater(retained, last)) return { last: retained, isRetained: true }
+  if (isLater(last, retained) || !isAlike(last, retained)) return { last, isRetained: false }
+  return { last: { ...retained, client_id: last.client_id }, isRetained: true } // the live one may be cut
+}
