@@ -37,11 +37,11 @@ func TestValues(t *testing.T) {
 			`stat/a/POWER ON`, `tele/a/STATE {"Time":"12:00","Heap":25,"POWER":"OFF","Wifi":{"RSSI":80}}`,
 			`tele/a/SENSOR {"ENERGY":{"Power":74}}`, "tele/a/LWT Online",
 		},
-		"temperature=6.8 door=closed": {
+		"door=closed temperature=6.8": {
 			"b/sensor/temperature/state 6.8", "b/door closed", "b/debug text", `homeassistant/sensor/b/t/config {"a":1}`,
 			"b/picture \xff\xd8",
 		},
-		"battery=91 contact=true": {`zigbee2mqtt/c {"contact":true,"battery":91,"linkquality":80,"none":null}`},
+		"contact=true battery=91": {`zigbee2mqtt/c {"contact":true,"battery":91,"linkquality":80,"none":null}`},
 		"status=online":           {"d/status online"},
 	} {
 		var c chart
