@@ -53,7 +53,7 @@ test('a home of 32 devices', async (t) => {
   await t.test('a topic has its last payload from the history, and one chart', async () => {
     await openView(page, 'topics', 'topic=zigbee2mqtt/bath')
     await showsAll(page, 'temperature: 23.5', 'from zigbee', 'Who gets it hass')
-    await lacks(/, retained|Keys…/)
+    await lacks(/, retained|Keys…|\$forward/)
     home.report()
     await click(page, 'label', 'live')
     await showsAll(page, 'compare')

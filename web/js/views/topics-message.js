@@ -197,13 +197,14 @@ function chart(topic, answers, page) {
 const keep = (all, page) => page.choose({ with: all.length ? JSON.stringify(all.slice(0, 3)) : '' })
 
 /** @param {Answer<'/subscriptions'> | undefined} list @param {Page} page */
-const readers = (list, page) =>
-  section(
+function readers(list, page) {
+  const all = list?.items.filter((it) => it.client_id !== '$forward/history')
+  return section(
     'Who gets it',
-    list && !list.items.length && h('p.soft', 'No client subscribes to it.'),
+    all?.length === 0 && h('p.soft', 'No client subscribes to it.'),
     h(
       'ul.events',
-      list?.items.map((it) =>
+      all?.map((it) =>
         h(
           'li',
           { key: `${it.client_id} ${it.filter}` },
@@ -215,6 +216,7 @@ const readers = (list, page) =>
     ),
     list?.next && h('p.soft', 'And more.'),
   )
+}
 
 /** Shows what would be deleted, and asks. @param {string} filter @param {Page} page */
 async function remove(filter, page) {
