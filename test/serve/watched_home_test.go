@@ -191,10 +191,11 @@ func (h *home) agreesOn(name, cause string) {
 		}
 		return "no card"
 	})
-	answers(h.site, "run-probe", values{"probe": "device " + name}, cause, func(r monitor.RunInfo) string {
-		return partOf(r.Message, cause)
+	ofAlert := strings.Replace(cause, "is offline: ", name+" has been ", 1)
+	answers(h.site, "run-probe", values{"probe": "device " + name}, ofAlert, func(r monitor.RunInfo) string {
+		return partOf(r.Message, ofAlert)
 	})
-	h.posted.await(h.t, "((?:offline|silent): "+regexp.QuoteMeta(device.Name)+")")
+	h.posted.await(h.t, "("+regexp.QuoteMeta(device.Name)+" has been (?:offline|silent))")
 	if device.State == "refused" {
 		h.at(0).shows("trouble", nil, cause)
 		h.whySays(name, cause)

@@ -37,11 +37,11 @@ func TestValues(t *testing.T) {
 			`stat/a/POWER ON`, `tele/a/STATE {"Time":"12:00","Heap":25,"POWER":"OFF","Wifi":{"RSSI":80}}`,
 			`tele/a/SENSOR {"ENERGY":{"Power":74}}`, "tele/a/LWT Online",
 		},
-		"temperature=6.8 door=closed": {
+		"door=closed temperature=6.8": {
 			"b/sensor/temperature/state 6.8", "b/door closed", "b/debug text", `homeassistant/sensor/b/t/config {"a":1}`,
 			"b/picture \xff\xd8",
 		},
-		"battery=91 contact=true": {`zigbee2mqtt/c {"contact":true,"battery":91,"linkquality":80,"none":null}`},
+		"contact=true battery=91": {`zigbee2mqtt/c {"contact":true,"battery":91,"linkquality":80,"none":null}`},
 		"status=online":           {"d/status online"},
 	} {
 		var c chart
@@ -49,7 +49,7 @@ func TestValues(t *testing.T) {
 			topic, payload, _ := strings.Cut(m, " ")
 			c.add(&recorder.Record{Message: packet.Message{Topic: topic, Payload: []byte(payload)}, Millis: int64(100 - i)})
 		}
-		if got := strings.Join(each(c.best(6), func(s DeviceSeries) string { return s.Name + "=" + s.Value }), " "); got != want {
+		if got := strings.Join(each(c.best(6, nil), func(s DeviceSeries) string { return s.Name + "=" + s.Value }), " "); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
@@ -60,7 +60,7 @@ func TestAChartKeepsItsExtremes(t *testing.T) {
 	for at := int64(3000); at > 0; at-- {
 		c.add(&recorder.Record{Message: packet.Message{Topic: "t", Payload: fmt.Append(nil, at%1001)}, Millis: at})
 	}
-	s := c.best(1)[0]
+	s := c.best(1, nil)[0]
 	if len(s.Points) > 330 || s.Points[0][0] > 10 || *s.Min != 0 || *s.Max != 1000 || s.Value != "998" {
 		t.Errorf("%d points from %v, between %v and %v, the last is %s", len(s.Points), s.Points[0], *s.Min, *s.Max, s.Value)
 	}
