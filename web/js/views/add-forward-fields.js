@@ -135,7 +135,9 @@ export const moreFields = (kind) => [
     text('where', 'Only if', { full: true, placeholder: 'payload.temperature != nil' }),
     text('content', 'Instead of the payload', { placeholder: 'payload.values' }),
     text('time', 'Time of a message', { placeholder: 'when it arrived' }),
-    text('time_zone', 'Zone of a time that states none', { placeholder: 'that of the broker, or Europe/Berlin' }),
+    text('time_zone', 'Zone of a time that states none', {
+      placeholder: 'that of the broker, or Europe/Berlin',
+    }),
     text('each', 'Send each element of this list', { full: true, placeholder: 'payload.readings' }),
   ],
   optionsOf(kind),

@@ -128,7 +128,11 @@ function row(it, page) {
     h(
       'td',
       it.problem && [h('p.name', name(it.problem, 400)), it.hint && h('p.soft.name', name(it.hint, 400))],
-      !it.problem && !it.rejected && ['idle', 'up'].includes(it.state) && it.hint && h('p.soft.name', name(it.hint, 400)),
+      !it.problem &&
+        !it.rejected &&
+        ['idle', 'up'].includes(it.state) &&
+        it.hint &&
+        h('p.soft.name', name(it.hint, 400)),
       it.state === 'removed' && h('p', 'It collects nothing. A new forward of this name gets its messages.'),
       it.rejected > 0 &&
         h(
