@@ -105,16 +105,13 @@ const sent = svg(
   svg('path', { d: 'M8 13V3M4.5 6.5L8 3l3.5 3.5' }),
 )
 
-/** A long topic wraps between its levels. @param {string} topic */
-const levels = (topic) =>
-  name(topic, 120)
-    .split(/(?<=\/)/)
-    .map((level) => [level, h('wbr')])
+/** A long topic wraps between its levels, and JSON between its fields. @param {string} text */
+const wrapping = (text) => text.split(/(?<=[/,])/).map((part) => [part, h('wbr')])
 
 /** A payload without its line breaks. @param {{ payload?: string, payload_base64?: string, size?: number }} it */
 export const payloadLine = ({ payload, payload_base64: binary, size = 0 }) =>
   payload
-    ? h('code.name', oneLine(payload, longestPayload), size > longestPayload && '…')
+    ? h('code.name', wrapping(oneLine(payload, longestPayload)), size > longestPayload && '…')
     : h('span.soft', binary ? `${bytes(size)}, not text` : 'empty')
 
 /** @param {Entry} it @param {Device} device @param {Page} page */
@@ -124,7 +121,11 @@ function line(it, device, page) {
       sent,
       h(
         'p.sent',
-        h('a.mono.soft.name', { href: page.link('topics', { topic: it.topic }) }, levels(it.topic ?? '')),
+        h(
+          'a.mono.soft.name',
+          { href: page.link('topics', { topic: it.topic }) },
+          wrapping(name(it.topic ?? '', 120)),
+        ),
         ' ',
         payloadLine(it),
       ),

@@ -69,7 +69,7 @@ function charts(it, timeline, page) {
         h('a.small.soft.name', { href: page.link('topics', { topic }) }, name(label, 40)),
         h(
           'b.name',
-          { class: `${isOnline(it) ? '' : 'soft'} ${value.length > 8 ? 'long' : ''}` },
+          { class: `${isOnline(it) ? '' : 'soft'} ${value.length > 7 ? 'long' : ''}` },
           cursor && numeric ? number(points.findLast(([at]) => at <= cursor)?.[1]) || '–' : value,
         ),
         series.low && state('warning', 'low'),
