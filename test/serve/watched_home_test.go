@@ -191,7 +191,7 @@ func (h *home) agreesOn(name, cause string) {
 		}
 		return "no card"
 	})
-	ofAlert := strings.Replace(cause, "is offline: ", name+" has been ", 1)
+	ofAlert := strings.Replace(cause, "is offline: ", name+" has been offline", 1)
 	answers(h.site, "run-probe", values{"probe": "device " + name}, ofAlert, func(r monitor.RunInfo) string {
 		return partOf(r.Message, ofAlert)
 	})

@@ -22,6 +22,7 @@ type Sighting struct {
 	Alive       bool      // it was there until Since
 	BrokerStart time.Time // no device could connect shortly before
 	Covered     bool      // the watch of its gateway reports the same fault
+	OnlySilent  bool      // neither a connection nor a gateway says that it is offline
 	Seen, Hint  string
 }
 
@@ -105,7 +106,11 @@ func (r *Run) reportWatch(t *deviceTable, d *device, x *Sighting) error {
 	if _, err := t.news(r, 1, again); err != nil || !d.Reported {
 		return err
 	}
-	text := d.absenceSentence(r.oneDevice, word, time.Now())
+	state := "offline"
+	if x.OnlySilent {
+		state = "silent"
+	}
+	text := d.absenceSentence(r.oneDevice, state, time.Now())
 	if x.Seen != "" {
 		text += ": " + x.Seen
 	}

@@ -36,7 +36,7 @@ func TestListShowsWhatADeviceIsFor(t *testing.T) {
 		`s/status/switch:0 {"aenergy":{"by_minute":[1,2,3],"total":12.5},"apower":60,"output":true}`)
 	showsInList(t, nil, "relay/0 on, power 7", "shellies/a/relay/0 on", "shellies/a/relay/0/power 7", "shellies/a/online true")
 	showsInList(t, nil, "pool_temperature 21, ph 7", "pool/sensor/ph/state 7", "pool/sensor/pool_temperature/state 21")
-	showsInList(t, nil, "current 2, voltage 12", `meter {"voltage":12,"current":2}`)
+	showsInList(t, nil, "voltage 12, current 2", `meter {"voltage":12,"current":2}`)
 }
 
 func TestCommandsAreNoValues(t *testing.T) {

@@ -40,6 +40,7 @@ func (a *API) sight(ctx context.Context, s *api.Server, id string, limit time.Du
 	verdict := judge.Device(&f, r.at)
 	words := verdict.Words(&f)
 	x := probe.Sighting{Present: f.Told == judge.Online, BrokerStart: a.started, Seen: verdict.Detail(&f)}
+	x.OnlySilent = f.Told == judge.Unknown
 	x.Hint = cmp.Or(words.Guess(), "`myelin ctl device "+phrase.ShellWord(id)+"` has the details")
 	if since, alive := f.Absence(); since != 0 {
 		x.Since = timeOf(since + 1) // it was rounded down

@@ -183,7 +183,7 @@ func TestWatchesThroughADay(t *testing.T) {
 
 		faults := map[*virtualDevice]string{
 			lamp: "within its keep alive", secondGateway: "within its keep alive", sleeper: ": disconnected",
-			bulb: "its gateway says that it is offline", gate: "its gateway is offline", door: "it is silent",
+			bulb: "its gateway says that it is offline", gate: "its gateway is offline", door: "has been silent",
 		}
 		for d := range faults {
 			d.dead = true
