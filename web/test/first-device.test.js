@@ -19,7 +19,7 @@ test('a new device that does not trust the certificate', async (t) => {
   await assert.rejects(
     myelin('pub', '-L', `mqtts://127.0.0.1:${program.mqtt}/a`, '-m', 'without the certificate'),
   )
-  await showsAll(page, 'Is this the device?', 'bad certificate')
+  await showsAll(page, 'Is this the device?', "rejected the broker's certificate")
   await looksRight(page, 'untrusting')
 
   const device = await connect(program.mqtt, 'porch', { user: 'porch', password, ca })

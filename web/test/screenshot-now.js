@@ -9,7 +9,7 @@ const browser = await launch()
 const page = await newPage(browser)
 const home = new Home(program.mqtt, asker(page))
 try {
-  await page.setViewport({ width: 1280, height: 560 })
+  await page.setViewport({ width: 1280, height: 640 })
   await logIn(page, program)
   await home.start()
   await home.breakThree()
@@ -17,7 +17,7 @@ try {
   await page.screenshot({ path: `${images}now.webp`, quality: 80 })
   await openView(page, 'devices', 'parent=zigbee')
   await showsAll(page, 'battery low')
-  await page.screenshot({ path: `${images}devices.webp`, quality: 80, fullPage: true })
+  await page.screenshot({ path: `${images}devices.webp`, quality: 80 })
 } finally {
   home.stop()
   await browser.close()
