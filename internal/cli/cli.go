@@ -257,6 +257,9 @@ func OneArgument(what, hint string) cobra.PositionalArgs {
 func WantArgs(least, most int) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
 		hint := fmt.Sprintf("write `%s %s`", c.Parent().CommandPath(), c.Use)
+		if c.Annotations[annotPresentName] != "" {
+			hint = fmt.Sprintf("this is a former name of `%s`; `myelin ctl --help` lists the commands", presentPath(c))
+		}
 		switch {
 		case len(args) >= least && len(args) <= most:
 			return nil
@@ -276,7 +279,7 @@ func flagError(c *cobra.Command, err error) error {
 	if c.HasSubCommands() && c.Flags().NArg() > 0 && !takesThem {
 		return group(c, c.Flags().Args()) // the flags belong to a command whose name is misspelt
 	}
-	hint := fmt.Sprintf("`%s --help` lists the flags", c.CommandPath())
+	hint := fmt.Sprintf("`%s --help` lists the flags", presentPath(c))
 	if without, ok := errors.AsType[*pflag.ValueRequiredError](err); ok && without.GetFlag().Name == "host" {
 		hint = "-h is the host; " + hint
 	}

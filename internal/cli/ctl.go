@@ -120,8 +120,9 @@ func operationCommand(p Process, o api.Operation, name string) *cobra.Command {
 	least := 0
 	c := &cobra.Command{Short: strings.TrimSuffix(strings.SplitN(o.Doc, ". ", 2)[0], "."), Long: o.Doc}
 	c.Use = name
+	c.Annotations = map[string]string{}
 	if strings.HasPrefix(o.Path, "/monitor/") {
-		c.Annotations = map[string]string{annotStandalone: "true"}
+		c.Annotations[annotStandalone] = "true"
 	}
 	params := map[string]any{}
 	for _, a := range o.Params {

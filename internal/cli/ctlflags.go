@@ -45,6 +45,8 @@ func warnOfIdleFlags(c *cobra.Command) {
 	if flags.Changed("url") && flags.Lookup("url").Value.String() != "" {
 		warn("data", "with --url")
 		warn("config", "with --url")
+	} else if flags.Changed("data") && c.Parent().Name() != "token" { // the file names the file of tokens
+		warn("config", "with --data")
 	}
 	if flags.Lookup("watch") != nil && !flags.Changed("watch") {
 		warn("interval", "without --watch")

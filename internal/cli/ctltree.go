@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -9,10 +10,30 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/server/part"
+	"github.com/myelin-mqtt/myelin/internal/tools/show"
 )
 
 // annotStandalone marks the command of an operation that a monitor without a broker has, too.
 const annotStandalone = "standalone"
+
+// annotPresentName has the noun and the verb that have replaced a former name.
+const annotPresentName = "present name"
+
+// notePresentName tells a person what a former name runs. `retained clear`, for example, lists the filter clear.
+func notePresentName(c *cobra.Command, args []string) {
+	if name := c.Annotations[annotPresentName]; name != "" {
+		line := strings.Join(append([]string{"myelin ctl", name}, args...), " ")
+		fmt.Fprintf(c.ErrOrStderr(), "myelin: note: this runs `%s`\n", show.Clean(line))
+	}
+}
+
+// presentPath returns the words of a command for a hint.
+func presentPath(c *cobra.Command) string {
+	if name := c.Annotations[annotPresentName]; name != "" {
+		return "myelin ctl " + name
+	}
+	return c.CommandPath()
+}
 
 func ctlCommand(p Process) *cobra.Command {
 	c := Parent(&cobra.Command{
@@ -20,7 +41,10 @@ func ctlCommand(p Process) *cobra.Command {
 		Short: "Inspect and control a running broker",
 		Long: "Inspect and control a running broker: myelin ctl NOUN list, show, add, set or remove.\n" +
 			"It finds the broker of this machine. --data or --config choose one, and --url with a token reaches another machine.",
-		PersistentPreRunE: func(c *cobra.Command, _ []string) error {
+		PersistentPreRunE: func(c *cobra.Command, args []string) error {
+			if screenOf(c.ErrOrStderr(), p.Env) != nil { // scripts stay quiet
+				notePresentName(c, args)
+			}
 			warnOfIdleFlags(c)
 			return findRunning(c, p)
 		},
@@ -77,6 +101,15 @@ func (t ctlTree) command(v verb, name string) *cobra.Command {
 	return operationCommand(t.Process, o, name)
 }
 
+// formerCommand is command for the former name of a verb.
+func (t ctlTree) formerCommand(n noun, v verb, name string) *cobra.Command {
+	c := t.command(v, name)
+	if c != nil && v.name != "" {
+		c.Annotations[annotPresentName] = n.name + " " + v.name
+	}
+	return c
+}
+
 func (t ctlTree) addNoun(n noun) {
 	c := t.nounCommand(n)
 	c.Short = n.short
@@ -87,7 +120,7 @@ func (t ctlTree) addNoun(n noun) {
 			c.AddCommand(x)
 		}
 		if v.former != "" && v.former != n.name {
-			t.addFormerName(v)
+			t.addFormerName(n, v)
 		}
 	}
 	if !c.HasSubCommands() {
@@ -103,7 +136,7 @@ func (t ctlTree) nounCommand(n noun) *cobra.Command {
 	}
 	var c *cobra.Command
 	if i := slices.IndexFunc(n.verbs, func(v verb) bool { return v.former == n.name }); i >= 0 {
-		c = t.command(n.verbs[i], n.name)
+		c = t.formerCommand(n, n.verbs[i], n.name)
 	}
 	if c == nil {
 		return Parent(&cobra.Command{Use: n.name})
@@ -114,9 +147,9 @@ func (t ctlTree) nounCommand(n noun) *cobra.Command {
 	return c
 }
 
-func (t ctlTree) addFormerName(v verb) {
+func (t ctlTree) addFormerName(n noun, v verb) {
 	words := strings.Fields(v.former)
-	c := t.command(v, words[len(words)-1])
+	c := t.formerCommand(n, v, words[len(words)-1])
 	if c == nil {
 		return
 	}

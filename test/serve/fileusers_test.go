@@ -47,6 +47,20 @@ func TestAUserOfThePasswordFileHasStoredRoles(t *testing.T) {
 	}
 }
 
+func TestARightPasswordIsNotCalledWrong(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 1)
+	defer s.stop()
+	s.nodes[0].set("identity-enabled", "true")
+	s.passwd(password("other"))
+	s.start()
+	s.ctl("user-add", values{"user": "lamp", "password": "secret", "client_id": "only-this"})
+	if s.login("lamp", "secret") != nil {
+		t.Fatal("the user can connect with another client identifier")
+	}
+	s.at(0).shows("device", values{"device": "lamp"}, "credentials are valid")
+}
+
 func TestReadersSeeNoDeniedTopics(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 1)

@@ -97,6 +97,8 @@ const (
 	textWrong = cause.WrongLogin
 	textNone  = "authentication is required"
 	textLater = "cannot authenticate now"
+	// textBarred goes only to a client whose credentials are valid.
+	textBarred = "the credentials are valid, but the settings of the user do not allow this connection"
 )
 
 // end answers the client, logs the result and counts it.
@@ -105,10 +107,12 @@ func (a *attempt) end(by string, x answer) {
 	if c := a.r.Client.Username; x.verdict == yes && a.r.Reauthenticate && user != c {
 		x = answer{verdict: no, code: packet.NotAuthorized, why: "the user differs from that of the connection"}
 	}
+	refusal := textWrong
 	if x.verdict == yes {
 		x.proof = a.auth.stored.vouch(user, by, x.proof) // before the objections, so that a removal in between counts
 		if why := a.auth.objects(user, by, a.r.Client); why != "" {
 			x = answer{verdict: no, code: packet.NotAuthorized, why: why}
+			refusal = textBarred
 		}
 	}
 	log := func(level slog.Level, what string, more ...any) {
@@ -136,7 +140,7 @@ func (a *attempt) end(by string, x answer) {
 			a.done(broker.AuthAnswer{Code: code, Reason: textNone, Detail: x.why})
 			return
 		}
-		a.auth.slow.refuse(a.r.from, user, func() { a.done(broker.AuthAnswer{Code: code, Reason: textWrong, Detail: x.why}) })
+		a.auth.slow.refuse(a.r.from, user, func() { a.done(broker.AuthAnswer{Code: code, Reason: refusal, Detail: x.why}) })
 	}
 }
 

@@ -30,6 +30,23 @@ type DeviceValue struct {
 	Low     bool   `json:"low,omitempty" show:"json" doc:"The value says that the battery is low."`
 }
 
+// InWords returns the row that a terminal shows.
+func (v DeviceValue) InWords() any { return v.spelledOut() }
+
+// InWords returns the row that a terminal shows.
+func (s DeviceSeries) InWords() any {
+	s.DeviceValue = s.spelledOut()
+	return s
+}
+
+func (v DeviceValue) spelledOut() DeviceValue {
+	v.Value = strings.TrimSpace(cmp.Or(v.Meaning, v.Value) + " " + v.Unit)
+	if v.Low {
+		v.Value += " (low)"
+	}
+	return v
+}
+
 // DeviceSeries is such a field over time.
 type DeviceSeries struct {
 	DeviceValue

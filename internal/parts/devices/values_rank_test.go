@@ -69,3 +69,13 @@ func TestDoorsAndBatteries(t *testing.T) {
 	showsInList(t, nil, "temperature 20, humidity 50, battery 12", climate) // these may be volts
 	showsInList(t, nil, "battery 9% low", `s/status/devicepower:0 {"battery":{"percent":9}}`)
 }
+
+func TestATerminalShowsUnitsAndMeanings(t *testing.T) {
+	for want, v := range map[string]DeviceValue{
+		"5 % (low)": {Value: "5", Unit: "%", Low: true}, "open": {Value: "false", Meaning: "open"},
+	} {
+		if got := v.InWords().(DeviceValue).Value; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
