@@ -56,18 +56,12 @@ func TestListenHints(t *testing.T) {
 	}
 }
 
-// TestEveryKeyHasAFlag: `myelin serve --help` shows each setting.
+// The help of serve points to the man page, which lists each flag that is not hidden.
 func TestEveryKeyHasAFlag(t *testing.T) {
 	serve := serveCommand(Process{Parts: AllParts()})
-	var out bytes.Buffer
-	if code := Run(context.Background(), Process{
-		Parts: AllParts(), Args: []string{"config", "check", "--help"}, Stdout: &out, Stderr: &out,
-	}); code != 0 {
-		t.Fatalf("exit code %d", code)
-	}
 	for _, k := range config.Keys(part.Settings(AllParts())...) {
-		if serve.Flag(k.Flag) == nil || !strings.Contains(out.String(), "--"+k.Flag+" ") {
-			t.Errorf("no flag --%s in:\n%s", k.Flag, out.String())
+		if flag := serve.Flag(k.Flag); flag == nil || flag.Hidden {
+			t.Errorf("serve has no visible flag --%s", k.Flag)
 		}
 	}
 }

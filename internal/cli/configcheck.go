@@ -70,7 +70,7 @@ func checkCommand(p Process) *cobra.Command {
 		},
 	}
 	s.withKeys(c, p)
-	c.Flags().VisitAll(func(f *pflag.Flag) { f.Hidden = true }) // the help of serve lists them
+	c.Flags().VisitAll(func(f *pflag.Flag) { f.Hidden = true }) // the man page of serve lists these flags
 	s.withFile(c, p)
 	c.Flags().StringVar(&name, "user", "", "check as the user with this `name` or number; needs root")
 	return c

@@ -35,7 +35,7 @@ func serveUsage(c *cobra.Command) error {
 		common.AddFlag(c.Flags().Lookup(name))
 	}
 	_, err := fmt.Fprintf(c.OutOrStderr(), "Usage:\n  %s\n\nExamples:\n%s\n\nCommon flags:\n%s\n"+
-		"Each setting is a flag, too. `myelin config check --help` lists them, and docs/reference/configuration.md explains them.\n",
+		"Each setting is a flag, too. `man myelin-serve` and docs/reference/configuration.md list the settings.\n",
 		c.UseLine(), c.Example, common.FlagUsagesWrapped(120))
 	return err
 }
