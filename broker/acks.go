@@ -29,7 +29,8 @@ func (c *conn) onAck(w *worker, typ packet.Type, b []byte, hdr int) error {
 
 // takeAcks handles the acknowledgements of the batch, and sends the messages that have waited for them.
 func (c *conn) takeAcks(w *worker) {
-	s, done := c.s, false
+	s := c.s
+	done := false
 	s.mu.Lock()
 	for _, a := range w.acks {
 		r := s.out.Acked(a.Type, a.ID, a.Code)
@@ -52,9 +53,10 @@ func (c *conn) takeAcks(w *worker) {
 	if len(w.finished) > 0 {
 		w.finishStored(s.store)
 	}
-	w.acks, w.finished = w.acks[:0], w.finished[:0]
+	w.acks = w.acks[:0]
+	w.finished = w.finished[:0]
 	waits := done && (s.out.Send.Queued() > 0 || s.out.Send.Pending() || s.held != nil ||
-		s.store != nil && (s.storeHasMore || s.storeReady.Load()))
+		(s.store != nil && (s.storeHasMore || s.storeReady.Load())))
 	if done && s.member {
 		s.updateLoad()
 	}
@@ -158,7 +160,8 @@ func (s *session) recordUnacknowledged() {
 	}
 	overtaken, last := false, uint64(0) // retained messages and those of shared subscriptions may go first
 	for x := range s.storedInFlight {
-		overtaken, last = overtaken || x.LSN < last, x.LSN
+		overtaken = overtaken || x.LSN < last
+		last = x.LSN
 	}
 	var rank uint16
 	for x := range s.storedInFlight {
@@ -174,7 +177,7 @@ func (s *session) recordUnacknowledged() {
 // storedInFlight yields the messages from the store that are in the window. The caller holds s.mu.
 func (s *session) storedInFlight(yield func(*qos.Slot) bool) {
 	for id, x := range s.out.Send.Unacked {
-		if id == 0 || x.Flags&qos.Durable != 0 && !yield(x) {
+		if id == 0 || (x.Flags&qos.Durable != 0 && !yield(x)) {
 			return
 		}
 	}
@@ -197,7 +200,8 @@ func (o *qos2Recorder) Done(tok uint64, err error) {
 	}
 	w := o.b.borrow()
 	defer o.b.giveBack(w)
-	s, id := o.s, uint16(tok)
+	s := o.s
+	id := uint16(tok)
 	s.mu.Lock()
 	if err != nil { // the next connection will repeat the call
 		if s.connection() != nil && s.io == o.io {

@@ -97,7 +97,8 @@ func newFlow(tb testing.TB, x pattern) *flow {
 	f.pub = r.online("pub")
 	m := packet.Message{Topic: "bench/topic", Payload: make([]byte, cmp.Or(x.size, 256)), QoS: x.q}
 	if x.props {
-		m.ContentType, m.User = "text/plain", []packet.UserProperty{{Key: "a", Value: "b"}, {Key: "c", Value: "d"}}
+		m.ContentType = "text/plain"
+		m.User = []packet.UserProperty{{Key: "a", Value: "b"}, {Key: "c", Value: "d"}}
 	}
 	k, err := packet.NewPublish(&m, 0)
 	if err != nil {

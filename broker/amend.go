@@ -157,7 +157,8 @@ func (c *conn) beginAmendment(w *worker, a amendment) (codes []packet.Reason, re
 	if s.bridge {
 		asBridge(p.Filters)
 	}
-	f, rules := &p.Filters[0], w.rulesEpoch()
+	f := &p.Filters[0]
+	rules := w.rulesEpoch()
 	code, wait := c.maySubscribe(w, f, nil)
 	switch {
 	case wait:

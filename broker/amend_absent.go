@@ -98,7 +98,8 @@ func (b *Broker) decideAmendment(a amendment, x *absentClient) (store.Amendment,
 		return change, nil
 	}
 	who := b.storedClient(a.clientID, &x.last)
-	who.Username, who.authorizerDone = cmp.Or(who.Username, x.owner), func() {}
+	who.Username = cmp.Or(who.Username, x.owner)
+	who.authorizerDone = func() {}
 	if err := a.checkUser(who); err != nil {
 		return change, err
 	}
@@ -110,7 +111,8 @@ func (b *Broker) decideAmendment(a amendment, x *absentClient) (store.Amendment,
 	}
 	w := b.borrow()
 	defer b.giveBack(w)
-	limits, f := &w.opts.quotaFor(who).Bounds, packet.Subscription{Filter: a.filter, Options: change.Sub.Options}
+	limits := &w.opts.quotaFor(who).Bounds
+	f := packet.Subscription{Filter: a.filter, Options: change.Sub.Options}
 	full := limits.MaxSubscriptions > 0 && x.subs >= limits.MaxSubscriptions && x.old == nil
 	switch code, wait := w.decideFilter(&f, limits, full, func() *Client { return who }); {
 	case wait:
@@ -213,7 +215,8 @@ func (b *Broker) amendInCluster(a amendment) (err error) {
 	subs := b.cluster.Subscriptions(a.clientID)
 	x := absentClient{owner: s.Owner, last: s.LastConnection, subs: len(subs)}
 	if i := slices.IndexFunc(subs, func(sub store.Sub) bool { return sub.Filter == a.filter }); i >= 0 {
-		x.old, x.pending = new(sess.NewSubscription(a.filter, subs[i].ID, subs[i].Options)), subs[i].RetainedPending
+		x.old = new(sess.NewSubscription(a.filter, subs[i].ID, subs[i].Options))
+		x.pending = subs[i].RetainedPending
 	}
 	switch {
 	case s.Node != "":

@@ -27,7 +27,10 @@ func (byUserName) Access(q *AccessRequest, _ func()) Decision {
 
 func amendSites(t *testing.T, f func(t *testing.T, x *site)) {
 	eachSite(t, []int{0, 1, 3}, func(t *testing.T, x *site) {
-		x.o.Authenticator, x.o.Authorizer, x.o.MaxSubscriptions, x.o.MaxSessionExpiry = byUserName{}, byUserName{}, 2, 3600
+		x.o.Authenticator = byUserName{}
+		x.o.Authorizer = byUserName{}
+		x.o.MaxSubscriptions = 2
+		x.o.MaxSessionExpiry = 3600
 		x.start()
 		defer x.stop()
 		f(t, x)
@@ -37,9 +40,10 @@ func amendSites(t *testing.T, f func(t *testing.T, x *site)) {
 // amend changes the session of the client lamp at the first node, and expects a reason code.
 func (x *site) amend(a amendment, want packet.Reason) {
 	x.t.Helper()
-	a.clientID, a.qos = "lamp", 2
+	a.clientID = "lamp"
+	a.qos = 2
 	err := x.nodes[0].amend(x.t.Context(), a)
-	if refusal, ok := errors.AsType[*packet.Error](err); ok && refusal.Code != want || !ok && (err != nil || want != packet.Success) {
+	if refusal, ok := errors.AsType[*packet.Error](err); (ok && refusal.Code != want) || (!ok && (err != nil || want != packet.Success)) {
 		x.t.Fatalf("%+v: got %v, want %v", a, err, want)
 	}
 	x.settle()
@@ -132,12 +136,15 @@ func TestAmendments(t *testing.T) {
 func TestAnAmendmentMovesNoDeadline(t *testing.T) {
 	amendSites(t, func(t *testing.T, x *site) {
 		c := lampConnect()
-		c.SessionExpiry, c.Will = 0, &packet.Will{Message: Message{Topic: "will", Payload: []byte("x"), QoS: 1, Retain: true}}
+		c.SessionExpiry = 0
+		c.Will = &packet.Will{Message: Message{Topic: "will", Payload: []byte("x"), QoS: 1, Retain: true}}
 		p := x.connect(0, c)
 		x.amend(amendment{filter: "ann/a"}, packet.ImplementationSpecificError) // not durable
 		x.drop(p)
 
-		c.SessionExpiry, c.Will.Delay, c.Will.Topic = 40, 30, "late"
+		c.SessionExpiry = 40
+		c.Will.Delay = 30
+		c.Will.Topic = "late"
 		p = x.connect(0, c)
 		left := time.Now()
 		x.drop(p)
@@ -159,7 +166,8 @@ func TestAnAmendmentMovesNoDeadline(t *testing.T) {
 
 func TestAFullQueueRefusesDuringAnAmendment(t *testing.T) {
 	eachSite(t, []int{0, 1, 3}, func(t *testing.T, x *site) {
-		x.o.Queue.MaxMessages, x.o.Queue.Policy = 1, Refuse
+		x.o.Queue.MaxMessages = 1
+		x.o.Queue.Policy = Refuse
 		x.start()
 		defer x.stop()
 		x.amend(amendment{filter: "a", create: true}, packet.Success)

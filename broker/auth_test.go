@@ -189,7 +189,8 @@ func TestAuthorizer(t *testing.T) {
 	each(t, func(t *testing.T, io string) {
 		a := &rules{deny: map[string]bool{"no": true}, late: map[string]bool{"late": true, "late/#": true}}
 		r := start(t, Options{IO: io, SysInterval: -1, Authorizer: a})
-		s, p := r.client("s"), r.client("p")
+		s := r.client("s")
+		p := r.client("p")
 		s.send(&packet.Subscribe{ID: 9, Filters: []packet.Subscription{{Filter: "late/#"}, {Filter: "no"}, {Filter: "#", Options: 2}}})
 		if x := expect[*packet.Suback](s); x.Codes[0] != 0 || x.Codes[1] != packet.NotAuthorized || x.Codes[2] != packet.GrantedQoS2 {
 			t.Fatalf("got %v", x)

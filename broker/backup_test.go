@@ -30,7 +30,8 @@ func TestBackup(t *testing.T) {
 			for i := range before / 2 {
 				p.publishAcked(message(fmt.Sprint("q/", i), fmt.Sprint(i), 1, 1))
 			}
-			stop, gone := make(chan struct{}), make(chan struct{})
+			stop := make(chan struct{})
+			gone := make(chan struct{})
 			go func() { // the load
 				defer close(gone)
 				for i := 0; ; i++ {

@@ -64,17 +64,18 @@ func (c *conn) collect(w *worker, p *packet.Publish, e *route.Entry[*session], v
 			return err
 		}
 	}
-	if !runs || len(w.run) == 0 && !w.publishFollows {
+	if !runs || (len(w.run) == 0 && !w.publishFollows) {
 		return c.publishAndAck(w, &publication{msg: p, entry: e}, v)
 	}
 	if w.run == nil {
 		w.run = make([]received, 0, maxRun)
 	}
 	n := len(w.run) + 1
-	w.run, w.entry = w.run[:n], e
+	w.run = w.run[:n]
+	w.entry = e
 	x := &w.run[n-1]
 	x.Publish, x.copies, x.verdict = *p, copies{topic: e.Name()}, v
-	if n == maxRun || w.work+n*len(e.Subs)/deliveriesPerWork > maxWorkPerFeed || v.Ack != 0 && c.s.in.Recv.Full() {
+	if n == maxRun || w.work+n*len(e.Subs)/deliveriesPerWork > maxWorkPerFeed || (v.Ack != 0 && c.s.in.Recv.Full()) {
 		return c.publishRun(w)
 	}
 	return nil
@@ -90,7 +91,7 @@ func (c *conn) mayRun(w *worker, p *packet.Publish, e *route.Entry[*session]) bo
 // apart.
 func (w *worker) continuesRun(p *packet.Publish, e *route.Entry[*session]) bool {
 	return p.QoS() == w.run[0].QoS() &&
-		(e == w.entry || e.SameList(&w.entry.Result) && !w.b.filters() && !(e.Forward && w.b.forwards.History.Load()))
+		(e == w.entry || (e.SameList(&w.entry.Result) && !w.b.filters() && !(e.Forward && w.b.forwards.History.Load())))
 }
 
 // endRunBefore ends the run because of a message that does not belong to it.
@@ -119,10 +120,12 @@ func (c *conn) publishRun(w *worker) (err error) {
 		}
 	}
 	for i := range all { // they refer to the input
-		all[i].Publish, all[i].copies = packet.Publish{}, copies{}
+		all[i].Publish = packet.Publish{}
+		all[i].copies = copies{}
 		all[i].enc.Reset(nil, 0)
 	}
-	w.enc, w.entry = &w.ownEnc, nil
+	w.enc = &w.ownEnc
+	w.entry = nil
 	return err
 }
 
@@ -155,6 +158,7 @@ func (w *worker) storeRun(m *publication) (done, bypass bool, err error) {
 	n, done, err := e.PublishRun(all, w.targets, m.completer, m.token)
 	clear(all)
 	clear(w.targets)
-	m.run, m.storedRun = m.run[:n], true
+	m.run = m.run[:n]
+	m.storedRun = true
 	return done, false, err
 }

@@ -66,7 +66,8 @@ func playBurst(t *testing.T, packets [][]byte, v packet.Version, together bool) 
 		answers := 0
 		for rest := b; len(rest) > 0; {
 			x, n, _ := packet.Parse(rest, 0, v)
-			answers, rest = answers+min(1, int(x.(*packet.Publish).QoS())), rest[n:]
+			answers += min(1, int(x.(*packet.Publish).QoS()))
+			rest = rest[n:]
 		}
 		for range answers {
 			if x, err := p.read(); err == nil && v == packet.V5 { // an earlier version loses the last answers with its connection
@@ -154,7 +155,8 @@ func TestLargeReadsMakeNoSubscriberSlow(t *testing.T) {
 	read := slices.Repeat(message("a", strings.Repeat("x", 256), 0, 0).Append(nil, packet.V5), n)
 	for range attempts {
 		r := start(t, Options{IO: "goroutine", SysInterval: -1, MaxOutboundBytes: 96 << 10})
-		s, p := r.client("s"), r.client("p")
+		s := r.client("s")
+		p := r.client("p")
 		s.subscribe("a", 0)
 		r.waitUntilLoopIdle(s)
 		r.waitUntilLoopIdle(p)

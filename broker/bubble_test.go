@@ -70,7 +70,8 @@ func (x *site) startNode(i int) {
 	switch len(x.disks) {
 	case 0:
 	case 1:
-		o.DataDir, o.dataFS = "data", x.disks[i]
+		o.DataDir = "data"
+		o.dataFS = x.disks[i]
 	default:
 		hidden.Get(&o).OpenCluster = func(n store.Node) (store.Cluster, error) {
 			return replicated.Open(x.t.Context(), x.networks[i],

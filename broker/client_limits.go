@@ -26,7 +26,7 @@ type Bounds struct {
 // effectiveBounds returns the lower of each limit in o and own.
 func (o *Options) effectiveBounds(own Bounds) Bounds {
 	for f, v := range reflect.ValueOf(&own).Elem().Fields() {
-		if all := reflect.ValueOf(o).Elem().FieldByName(f.Name); v.IsZero() || !all.IsZero() && numberIn(all) < numberIn(v) {
+		if all := reflect.ValueOf(o).Elem().FieldByName(f.Name); v.IsZero() || (!all.IsZero() && numberIn(all) < numberIn(v)) {
 			v.Set(all)
 		}
 	}
@@ -63,7 +63,8 @@ func (c *conn) grantLimits(w *worker, u *pendingConnect) (packet.Reason, string)
 			return code, text
 		}
 	}
-	u.agreedExpiry, u.agreedKeepAlive = u.SessionExpiry, u.KeepAlive
+	u.agreedExpiry = u.SessionExpiry
+	u.agreedKeepAlive = u.KeepAlive
 	if u.Version < packet.V5 {
 		u.agreedExpiry = 0
 		if !u.CleanStart {
@@ -76,11 +77,13 @@ func (c *conn) grantLimits(w *worker, u *pendingConnect) (packet.Reason, string)
 	}
 	c.maxPacket = uint32(own.MaxPacketSize)
 	if u.Version >= packet.V5 {
-		c.receiveMax, c.aliasMax = own.ReceiveMaximum, uint16(own.TopicAliasMaximum)
+		c.receiveMax = own.ReceiveMaximum
+		c.aliasMax = uint16(own.TopicAliasMaximum)
 	}
 	u.window, u.windowBytes = min(own.MaxInflight, u.ReceiveMax), int32(min(own.MaxInflightBytes, 1<<30)) // [MQTT-3.3.4-9]
 	if c.isForward() {                                                                                    // its worker decides
-		u.agreedExpiry, u.agreedKeepAlive = neverExpires, u.KeepAlive
+		u.agreedExpiry = neverExpires
+		u.agreedKeepAlive = u.KeepAlive
 		u.window, u.windowBytes = u.ReceiveMax, max(u.windowBytes, int32(c.b.options().budget().Share(forwardWindow)))
 	}
 	return packet.Success, ""

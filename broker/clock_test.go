@@ -90,7 +90,8 @@ func TestClockIsSet(t *testing.T) {
 // TestRestartAfterAJump checks that stored times also count elapsed time only.
 func TestRestartAfterAJump(t *testing.T) {
 	t.Parallel()
-	fs, m := vfs.NewMem(), new(machine)
+	fs := vfs.NewMem()
+	m := new(machine)
 	o := Options{SysInterval: -1, wallClock: m.wall, DataDir: "data", dataFS: fs}
 	r := start(t, o)
 	r.leaveSession("lamp", "#")

@@ -104,7 +104,8 @@ func (s *session) inCluster() store.ClusterSession { return s.store.(store.Clust
 
 // leave gives a session back to the cluster.
 func (x node) leave(w *worker, s *session, reason string, waiter store.Completer) (done, gone bool) {
-	b, expiry := x.b, s.expiry.Load()
+	b := x.b
+	expiry := s.expiry.Load()
 	s.inCluster().SetReason(reason)
 	if s.will != nil && sess.WillAt(0, 1, s.will.Delay, expiry) == 0 {
 		b.publishWill(w, s, true)
@@ -130,7 +131,8 @@ func (b *Broker) forgetSession(s *session) {
 	s.mu.Lock()
 	s.load.Store(route.Never)
 	if s.liveState != nil {
-		s.out, s.held = sess.Out{}, nil
+		s.out = sess.Out{}
+		s.held = nil
 		b.memoryQueues.update(s)
 	}
 	s.mu.Unlock()
@@ -171,7 +173,8 @@ func (w *worker) distributeInCluster(m *publication) (outcome, error) {
 	}
 	a := store.Arrival{Msg: m.msg}
 	if m.from != nil {
-		a.Publisher, m.inbound.From = m.from.ClientID(), m.from.store
+		a.Publisher = m.from.ClientID()
+		m.inbound.From = m.from.store
 	}
 	if m.willOf == nil {
 		var relayed bool

@@ -73,7 +73,8 @@ func (d clusterSessions) limitedExpiry(s *store.SessionInfo) uint32 {
 
 // reviewWill removes the will of a session if the rules deny it. It returns false if that has to be repeated.
 func (b *Broker) reviewWill(s *store.SessionInfo) (done bool) {
-	w, will := b.borrow(), b.willIn(s)
+	w := b.borrow()
+	will := b.willIn(s)
 	decision := w.reauthorizeWill(will, will.client, func() {})
 	b.giveBack(w)
 	if decision != Deny {

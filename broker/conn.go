@@ -128,7 +128,8 @@ func (h *handler) Open(_ *transport.Turn, io *transport.Conn) {
 
 // Feed implements transport.Handler. It handles the complete packets at the front of in.
 func (h *handler) Feed(tt *transport.Turn, tc *transport.Conn, in []byte) (used int, err error) {
-	c, w := tc.Data.(*conn), tt.Local.(*worker)
+	c := tc.Data.(*conn)
+	w := tt.Local.(*worker)
 	w.begin(tt)
 	used, err = c.handleInput(w, in)
 	err = cmp.Or(c.endBatch(w), err)
@@ -351,7 +352,8 @@ func (w *worker) sendPingresp() {
 // failMalformed ends the connection because of a packet that cannot be parsed, with the reason code that the error
 // carries.
 func (c *conn) failMalformed(w *worker, b []byte, err error) error {
-	code, text := packet.MalformedPacket, err.Error()
+	code := packet.MalformedPacket
+	text := err.Error()
 	if e, ok := errors.AsType[*packet.Error](err); ok {
 		code, text = e.Code, e.Text // without the code, which is reported separately
 	}
@@ -413,7 +415,8 @@ func (c *conn) disconnect(w *worker, code packet.Reason, text string) error {
 
 // close ends the connection without a packet.
 func (c *conn) close(code packet.Reason, text string) error {
-	c.state, c.code = stClosed, code
+	c.state = stClosed
+	c.code = code
 	return &closeError{code: code, text: text}
 }
 
@@ -425,7 +428,8 @@ func (c *conn) pause() error {
 
 // Timeout implements transport.Handler.
 func (h *handler) Timeout(tt *transport.Turn, tc *transport.Conn) error {
-	c, w := tc.Data.(*conn), tt.Local.(*worker)
+	c := tc.Data.(*conn)
+	w := tt.Local.(*worker)
 	w.begin(tt)
 	defer w.finish(c)
 	switch c.state {
@@ -445,7 +449,8 @@ func (h *handler) Timeout(tt *transport.Turn, tc *transport.Conn) error {
 
 // Gone implements transport.Handler. It is called once for each connection, as the last thing.
 func (h *handler) Gone(tt *transport.Turn, tc *transport.Conn, err error) {
-	c, w := tc.Data.(*conn), tt.Local.(*worker)
+	c := tc.Data.(*conn)
+	w := tt.Local.(*worker)
 	w.begin(tt)
 	defer w.finish(c)
 	c.onGone(w, err)
@@ -496,7 +501,10 @@ func (c *conn) describe() *Client {
 		i.ID = c.s.ClientID()
 	}
 	if u := c.connect; u != nil {
-		i.ID, i.Username, i.Grant, i.Proof = u.id, u.Username, u.grant, u.proof
+		i.ID = u.id
+		i.Username = u.Username
+		i.Grant = u.grant
+		i.Proof = u.proof
 	}
 	return i
 }

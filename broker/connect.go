@@ -112,7 +112,8 @@ func (c *conn) onConnect(w *worker, b []byte, hdr int) error {
 	if !u.RequestProblemInfo {
 		c.flags |= flagNoProblemInfo
 	}
-	u.revalidations, u.ruleChanges = c.b.revalidations.Load(), w.opts.ruleChanges
+	u.revalidations = c.b.revalidations.Load()
+	u.ruleChanges = w.opts.ruleChanges
 	code, text := c.identify(w, u)
 	if code == packet.Success {
 		code, text = c.checkConnect(w, u)
@@ -167,7 +168,7 @@ func (c *conn) identify(w *worker, u *pendingConnect) (packet.Reason, string) {
 // mayOmitID reports whether the standard allows the client to send an empty client identifier. [MQTT-3.1.3-6],
 // [MQTT3-3.1.3-7]
 func (u *pendingConnect) mayOmitID() bool {
-	return u.Version >= packet.V5 || u.Version == packet.V311 && u.CleanStart
+	return u.Version >= packet.V5 || (u.Version == packet.V311 && u.CleanStart)
 }
 
 func (c *conn) identifyByCertificate(u *pendingConnect,
@@ -180,11 +181,13 @@ func (c *conn) identifyByCertificate(u *pendingConnect,
 		return packet.ClientIdentifierNotValid, "the client's certificate is for client identifier " + strconv.Quote(id)
 	}
 	if user != "" {
-		u.Username, u.HasUsername = user, true
+		u.Username = user
+		u.HasUsername = true
 		c.flags |= flagUserFromCertificate
 	}
 	if id != "" && u.ClientID == "" && u.mayOmitID() {
-		u.id, u.assigned = id, true
+		u.id = id
+		u.assigned = true
 	}
 	return packet.Success, ""
 }
@@ -259,9 +262,11 @@ func (c *conn) advanceConnect(w *worker) error {
 				c.requestSession()
 			}
 		case stWaitingForOwner:
-			next, err = stOpeningSession, c.openSession(w)
+			next = stOpeningSession
+			err = c.openSession(w)
 		case stOpeningSession:
-			next, err = stOnline, c.goOnline(w)
+			next = stOnline
+			err = c.goOnline(w)
 		}
 		if err != nil {
 			return err
@@ -313,7 +318,10 @@ func (c *conn) authenticated(w *worker) (next state, err error) {
 		c.client.Store(nil)
 		c.flags &^= flagUserFromCertificate
 	}
-	u.authData, u.grant, u.proof, u.credentialsEnd = a.Data, a.Grant, a.Proof, a.Expires
+	u.authData = a.Data
+	u.grant = a.Grant
+	u.proof = a.Proof
+	u.credentialsEnd = a.Expires
 	if code, text := c.grantLimits(w, u); code != packet.Success {
 		return 0, c.refuseConnect(w, code, text)
 	}

@@ -45,7 +45,8 @@ func (c *conn) requestSession() {
 	if s := c.b.registry.acquire(u.id, c); s != nil {
 		u.session.Store(s)
 	} else {
-		u.waitsForOwner, u.shared = true, true
+		u.waitsForOwner = true
+		u.shared = true
 	}
 }
 
@@ -86,7 +87,7 @@ func (c *conn) settleOldSession(w *worker, s *session) (_ *session, userStored b
 	case willDue:
 		c.b.publishWill(w, s, true)
 	}
-	if s.store == nil || !u.CleanStart && !expired && !deleted {
+	if s.store == nil || (!u.CleanStart && !expired && !deleted) {
 		return s, userStored, nil
 	}
 	u.replaced = !expired && !deleted && len(s.subs.All()) > 0
@@ -169,7 +170,8 @@ func (c *conn) goOnline(w *worker) error {
 		}
 		return c.refuseConnectFor(w, code, "the session cannot be stored", "open session: "+a.err.Error())
 	}
-	s, resumed := u.session.Load(), a.st != nil
+	s := u.session.Load()
+	resumed := a.st != nil
 	if s.store == nil { // else it is the same store.Session, which others may be reading
 		s.setStore(a.s)
 		if resumed { // only in a cluster: a single broker has all stored sessions
@@ -217,7 +219,8 @@ func (c *conn) successConnack(w *worker) *packet.Connack {
 	if u.agreedExpiry != u.SessionExpiry {
 		a.SessionExpiry = &u.agreedExpiry
 	}
-	a.ReceiveMax, a.AliasMax = &c.receiveMax, &c.aliasMax
+	a.ReceiveMax = &c.receiveMax
+	a.AliasMax = &c.aliasMax
 	a.User = c.limitsForLeaf(w)
 	if c.maxPacket < MaxPacketSize {
 		a.MaxPacket = &c.maxPacket
@@ -238,7 +241,8 @@ func (c *conn) successConnack(w *worker) *packet.Connack {
 		a.ResponseInfo = w.opts.ResponseInformation
 	}
 	if u.HasAuthMethod { // [MQTT-4.12.0-5]
-		a.AuthMethod, a.AuthData = u.AuthMethod, u.authData
+		a.AuthMethod = u.AuthMethod
+		a.AuthData = u.authData
 	}
 	return a
 }
@@ -267,13 +271,16 @@ func (c *conn) attach(w *worker, s *session) {
 	}
 
 	s.mu.Lock()
-	s.ver, s.maxPacket, s.bridge = c.ver, u.MaxPacket, u.Bridge
+	s.ver = c.ver
+	s.maxPacket = u.MaxPacket
+	s.bridge = u.Bridge
 	s.stamps = s.forward && slices.ContainsFunc(u.User, func(p packet.UserProperty) bool { return p.Key == stampframe.Property })
 	s.loggedDrops.Store(0)
 	if n := min(int(u.AliasMax), w.opts.TopicAliasOutbound); n > 0 {
 		s.aliases = &sess.Aliases{Max: uint16(n)}
 	}
-	s.out.Send.MaxBytes, s.out.Send.Pool = u.windowBytes, &c.b.windows
+	s.out.Send.MaxBytes = u.windowBytes
+	s.out.Send.Pool = &c.b.windows
 	s.out.Send.Resume(u.window, func(id uint16) { // [MQTT-4.4.0-1]
 		w.answerAck(packet.PUBREL, c.ver, id, packet.Success)
 	})
@@ -281,13 +288,17 @@ func (c *conn) attach(w *worker, s *session) {
 	if len(u.resends) > 0 {
 		s.permission = &readPermission{resends: u.resends}
 	}
-	s.io, s.since, s.messages, s.payload = c.io, w.now, 0, 0
+	s.io = c.io
+	s.since = w.now
+	s.messages = 0
+	s.payload = 0
 	w.recordUnanswered(s)
 	w.flush(c)
 	s.storeHasMore = s.store != nil
 	s.recheckFilters = w.opts.Authorizer != nil && !c.isForward()
 	s.member = s.member || slices.ContainsFunc(s.subs.All(), func(x sess.Subscription) bool { return isShared(x.Filter()) })
-	s.out.Burst, s.sentStoredQoS0 = 0, false
+	s.out.Burst = 0
+	s.sentStoredQoS0 = false
 	s.updateLoad()
 	c.retainedJobs, s.retainedJobs = s.retainedJobs, nil
 	if c.retainedJobs != nil {

@@ -57,7 +57,8 @@ func TestAssignedIdentifiersAreUnpredictable(t *testing.T) {
 		if len(id) < 20 || seen[id[:12]] || seen[id[12:]] {
 			t.Fatalf("%q after %v", id, seen)
 		}
-		seen[id[:12]], seen[id[12:]] = true, true
+		seen[id[:12]] = true
+		seen[id[12:]] = true
 	}
 }
 

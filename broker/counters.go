@@ -51,7 +51,8 @@ func (w *worker) findCounts(c *transport.Conn) {
 	default:
 		f.To = &stateOf(ln).traffic
 	}
-	w.counts.listener, w.counts.ofListener = ln, f
+	w.counts.listener = ln
+	w.counts.ofListener = f
 }
 
 // countPublish counts a message from the client whose input is handled. It is small enough to be inlined.

@@ -125,9 +125,11 @@ func TestSilentConnectionsAreCounted(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {
 		for _, o := range []Options{{ConnectTimeout: time.Second / 2}, {ConnectTimeout: 2 * time.Second, MaxConnecting: 2}} {
-			o.IO, o.SysInterval = io, -1
+			o.IO = io
+			o.SysInterval = -1
 			r := start(t, o)
-			nothing, half := r.dial(packet.V5), r.dial(packet.V5)
+			nothing := r.dial(packet.V5)
+			half := r.dial(packet.V5)
 			half.raw([]byte{0x10})
 			nothing.closed()
 			half.closed()

@@ -164,7 +164,7 @@ func (c *client) connect(conn net.Conn, p packet.Connect) *link {
 	if c.transient && !c.be { // its session has ended with the connection
 		c.fresh()
 	}
-	p.CleanStart = p.CleanStart || c.be && c.notBe || c.lost
+	p.CleanStart = p.CleanStart || (c.be && c.notBe) || c.lost
 	c.lost = p.CleanStart
 	k := &link{c: c, conn: conn, life: l.life, clean: p.CleanStart, expiry: p.SessionExpiry, prior: [2]bool{c.be, c.notBe},
 		asks: map[uint16]ask{}, seen: map[string]bool{}}
@@ -174,7 +174,8 @@ func (c *client) connect(conn net.Conn, p packet.Connect) *link {
 			k.expiry = 0
 		}
 	}
-	p.ClientID, p.Version = c.id, c.v
+	p.ClientID = c.id
+	p.Version = c.v
 	if w := p.Will; w != nil {
 		k.will = &msg{name: string(w.Payload), from: "will", topic: w.Topic, qos: w.QoS, will: &will{delay: w.Delay, expiry: k.expiry}}
 		l.msgs[k.will.name] = k.will
@@ -281,7 +282,8 @@ func (k *link) end() {
 				k.will.will.never = true
 			}
 			if k.ends {
-				c.be, c.notBe = false, true
+				c.be = false
+				c.notBe = true
 			}
 		}
 	case !c.l.faulty:
@@ -290,7 +292,8 @@ func (k *link) end() {
 }
 
 func (k *link) receive(x packet.Packet) {
-	c, l := k.c, k.c.l
+	c := k.c
+	l := k.c.l
 	if _, ok := x.(*packet.Connack); !ok && !k.online {
 		l.fault("%s gets %v before its CONNACK", c.id, x)
 		return
@@ -345,7 +348,8 @@ func (c *client) expect(filter string, granted packet.Reason) {
 
 // connected handles the CONNACK.
 func (k *link) connected(a *packet.Connack) {
-	c, l := k.c, k.c.l
+	c := k.c
+	l := k.c.l
 	if a.Code.Failed() {
 		if !l.faulty {
 			l.fault("%s: %v", c.id, a)
@@ -365,8 +369,10 @@ func (k *link) connected(a *packet.Connack) {
 		c.fresh()
 	}
 	c.transient = k.expiry == 0
-	c.be, c.notBe = !c.transient, c.transient
-	k.online, c.lost = true, false
+	c.be = !c.transient
+	c.notBe = c.transient
+	k.online = true
+	c.lost = false
 	for _, m := range c.wills {
 		w := m.will
 		if a.SessionPresent && w.delay > 0 && w.expiry > 0 && !w.ended && !l.last {
@@ -414,7 +420,7 @@ func (c *client) decides(about string) bool {
 func (k *link) answer(typ packet.Type, id uint16, name, done string) {
 	h := reply{&packet.Ack{Kind: typ, ID: id}, done}
 	// in the order of the messages [MQTT-4.6.0-2]
-	if len(k.held) > 0 && typ == k.held[len(k.held)-1].p.Type() || !k.c.decides(typ.String()+name) {
+	if (len(k.held) > 0 && typ == k.held[len(k.held)-1].p.Type()) || !k.c.decides(typ.String()+name) {
 		k.held = append(k.held, h)
 		return
 	}
@@ -430,7 +436,8 @@ func (k *link) give(h reply) {
 }
 
 func (k *link) onPublish(p *packet.Publish) {
-	c, l := k.c, k.c.l
+	c := k.c
+	l := k.c.l
 	name, _, _ := strings.Cut(string(p.Payload()), "|")
 	m := l.msgs[name]
 	if m == nil && name != "" {
@@ -499,7 +506,7 @@ func (c *client) delivered(k *link, m *msg, p *packet.Publish) {
 			l.fault("%s gets %s twice at QoS 0", c.id, m.name)
 		}
 	case 1:
-		if c.got2[key] > 0 || k.seen[key] && m.lo == m.hi {
+		if c.got2[key] > 0 || (k.seen[key] && m.lo == m.hi) {
 			l.fault("%s gets %s twice", c.id, m.name)
 		}
 	case 2:
@@ -523,7 +530,8 @@ func (c *client) delivered(k *link, m *msg, p *packet.Publish) {
 }
 
 func (k *link) onAck(a *packet.Ack) {
-	c, l := k.c, k.c.l
+	c := k.c
+	l := k.c.l
 	if a.Kind == packet.PUBREL {
 		name := c.inbound[a.ID]
 		delete(c.inbound, a.ID)
@@ -567,7 +575,8 @@ func (k *link) onAck(a *packet.Ack) {
 
 // publish sends a new message.
 func (k *link) publish(name string, q packet.QoS, retain, empty bool, size int) {
-	c, l := k.c, k.c.l
+	c := k.c
+	l := k.c.l
 	m := l.publish(c.id, name, q, retain, empty)
 	f := &flight{m: m}
 	if q > 0 {
@@ -580,7 +589,8 @@ func (k *link) publish(name string, q packet.QoS, retain, empty bool, size int) 
 }
 
 func (k *link) sendPublish(f *flight, dup bool) {
-	c, m := k.c, f.m
+	c := k.c
+	m := f.m
 	c.seq[m.topic]++
 	m.hi = c.seq[m.topic]
 	if m.lo == 0 {
@@ -641,9 +651,11 @@ func (k *link) disconnect(code packet.Reason, expiry int) {
 	c := k.c
 	d := &packet.Disconnect{Code: code}
 	if expiry >= 0 && k.expiry > 0 && c.v >= packet.V5 {
-		d.SessionExpiry, d.HasSessionExpiry = uint32(expiry), true
+		d.SessionExpiry = uint32(expiry)
+		d.HasSessionExpiry = true
 	}
-	k.left, k.ends = true, k.expiry == 0 || d.HasSessionExpiry && expiry == 0
+	k.left = true
+	k.ends = k.expiry == 0 || (d.HasSessionExpiry && expiry == 0)
 	k.send(d)
 	if k.will != nil && (code == packet.Success || c.v < packet.V5) {
 		k.will.will.away = true

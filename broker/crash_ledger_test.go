@@ -153,7 +153,8 @@ func (l *ledger) acked(m *msg) {
 	if m.acked != 0 {
 		return
 	}
-	m.acked, m.until = l.clock, l.clock
+	m.acked = l.clock
+	m.until = l.clock
 	l.owe(m)
 }
 
@@ -266,7 +267,7 @@ func (l *ledger) trace(n int) string {
 		text := describeEvent(e.what)
 		named := e.who == "CRASH" || e.who == "BROKER" || e.who == "DISK" || e.who == "FAULT" ||
 			slices.ContainsFunc(l.faults, func(f string) bool {
-				return mentions(f, text) || strings.HasPrefix(f, e.who) && strings.Contains(text, "onn") // its connections
+				return mentions(f, text) || (strings.HasPrefix(f, e.who) && strings.Contains(text, "onn")) // its connections
 			})
 		if i >= skip || named {
 			fmt.Fprintf(&b, "%6d.%d %-7s %s\n", e.clock, e.life, e.who, text)

@@ -47,8 +47,13 @@ var shapes = []struct {
 }{
 	{"Shipped", func(w *world) {}},
 	{"Small", func(w *world) { // writes tables, deletes segments and reads messages back all the time
-		w.steps, w.large = 90, 4000
-		w.o.tuneDisk = func(o *disk.Options) { o.MemTableBytes, o.SegmentMessages, o.CacheBytes = 64<<10, 5, 2000 }
+		w.steps = 90
+		w.large = 4000
+		w.o.tuneDisk = func(o *disk.Options) {
+			o.MemTableBytes = 64 << 10
+			o.SegmentMessages = 5
+			o.CacheBytes = 2000
+		}
 	}},
 }
 

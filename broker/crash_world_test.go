@@ -74,7 +74,8 @@ func (w *world) live(at int64, percent int) (n int64, cut bool) {
 func (w *world) boot(percent int, hit func(n int64, op errorfs.Op) error) bool {
 	w.mu.Lock()
 	w.life++
-	w.cut, w.faulty = false, false
+	w.cut = false
+	w.faulty = false
 	w.note("BROKER", "starts")
 	w.mu.Unlock()
 	under := w.under(w.disk)
@@ -167,7 +168,8 @@ func (w *world) burst(k *link) {
 
 // leave ends a connection in one of several ways.
 func (w *world) leave(c *client, k *link) bool {
-	code, expiry := packet.Success, -1
+	code := packet.Success
+	expiry := -1
 	switch w.r.IntN(6) {
 	case 0, 1:
 		k.drop()
@@ -196,14 +198,16 @@ func (w *world) connect(c *client) bool {
 		CleanStart:    w.r.IntN(5) == 0, RequestProblemInfo: true}
 	switch {
 	case c.keen || w.last:
-		p.SessionExpiry, p.CleanStart = 100_000, false
+		p.SessionExpiry = 100_000
+		p.CleanStart = false
 	case w.r.IntN(2) == 0:
 		p.Will = &packet.Will{Message: packet.Message{Topic: "w/" + c.id,
 			Payload: fmt.Appendf(nil, "will.%d", len(w.msgs)), QoS: packet.QoS(1 + w.r.IntN(2))},
 			Delay: uint32([]int{0, 0, 500, 1000}[w.r.IntN(4)])}
 	}
 	if c.v < packet.V5 {
-		p.ReceiveMax, p.SessionExpiry = 0, 0
+		p.ReceiveMax = 0
+		p.SessionExpiry = 0
 		if p.Will != nil {
 			p.Will.Delay = 0
 		}
@@ -372,27 +376,33 @@ func (w *world) probe() bool {
 
 // compareProbe checks that a client got the message if it is certainly subscribed, and not if it certainly is not.
 func (w *world) compareProbe(c *client, m *msg) {
-	maybe, certain, most := false, false, packet.QoS(0)
+	maybe := false
+	certain := false
+	most := packet.QoS(0)
 	for f, s := range c.subs {
 		if !topic.Match(f, m.topic) {
 			continue
 		}
-		on, all := false, true
+		on := false
+		all := true
 		for _, v := range s.vals {
-			on, all = on || v.on, all && v.on
+			on = on || v.on
+			all = all && v.on
 			if v.on {
 				most = max(most, v.qos)
 			}
 		}
-		maybe, certain = maybe || on, certain || all
+		maybe = maybe || on
+		certain = certain || all
 	}
-	n, two := c.got[m.name], c.got2[m.name]
+	n := c.got[m.name]
+	two := c.got2[m.name]
 	switch {
 	case n == 0 && certain:
 		w.fault("%s does not get %s on %s: its subscription is gone: %v", c.id, m.name, m.topic, c.describeSubs())
 	case n > 0 && !maybe:
 		w.fault("%s gets %s on %s: it is not subscribed: %v", c.id, m.name, m.topic, c.describeSubs())
-	case n > 1 || two > 0 && most < 2:
+	case n > 1 || (two > 0 && most < 2):
 		w.fault("%s gets %s on %s %d times, %d of QoS 2: %v", c.id, m.name, m.topic, n, two, c.describeSubs())
 	}
 }

@@ -41,7 +41,8 @@ func (w *worker) deliver(sub *route.Sub[*session], ids []uint32, m *publication,
 	}
 	for i := range m.run {
 		x := &m.run[i]
-		w.enc, f.copies = &x.enc, x.copies
+		w.enc = &x.enc
+		f.copies = x.copies
 		w.expiry, _ = x.Expiry()
 		ok = w.deliverLocked(s, &x.Publish, &f, math.MaxUint64) || ok
 		x.kept = f.kept
@@ -59,11 +60,11 @@ func (w *worker) deliverWith(s *session, p *packet.Publish, f *sendOptions, tail
 
 // deliverLocked is deliverWith for a caller that holds s.mu.
 func (w *worker) deliverLocked(s *session, p *packet.Publish, f *sendOptions, tail uint64) bool {
-	if !s.reachable() || w.readCheck.on && !w.mayReadLocked(s, p.Topic()) || s.revoking > 0 && !w.matchesSubscription(s, p) {
+	if !s.reachable() || (w.readCheck.on && !w.mayReadLocked(s, p.Topic())) || (s.revoking > 0 && !w.matchesSubscription(s, p)) {
 		return false
 	}
 	before := w.counts.Out[packet.PUBLISH]
-	mayWait := s.io != nil && (s.held != nil || f.qos == 0 && s.store != nil)
+	mayWait := s.io != nil && (s.held != nil || (f.qos == 0 && s.store != nil))
 	held := mayWait && w.hold(s, p, f, tail)
 	switch {
 	case held:
@@ -157,7 +158,8 @@ type lostMessage struct {
 
 // lose notes a message for unlock.
 func (w *worker) lose(m *packet.Publish, why DropReason) {
-	w.lost, w.unsettled = append(w.lost, lostMessage{m, why}), true
+	w.lost = append(w.lost, lostMessage{m, why})
+	w.unsettled = true
 }
 
 // drop ends the handshake of a message that is not sent. id is 0 if it has none. The caller holds s.mu.
@@ -178,7 +180,9 @@ func (w *worker) unlock(s *session) {
 }
 
 func (w *worker) afterUnlock(s *session) {
-	w.unsettled, w.waitingFilters, w.waitingGroups = false, nil, nil
+	w.unsettled = false
+	w.waitingFilters = nil
+	w.waitingGroups = nil
 	if w.declined != nil {
 		other := w.b.borrow() // w may be in the middle of a message
 		w.b.shape.decline(other, s, w.declined)
@@ -202,7 +206,7 @@ func (w *worker) afterUnlock(s *session) {
 // cannot overtake each other.
 func (w *worker) send(s *session, p *packet.Publish, f *sendOptions) bool {
 	payload := p.Payload()
-	if s.ver < packet.V5 || f.subID == 0 && f.subIDs == nil && s.aliases == nil {
+	if s.ver < packet.V5 || (f.subID == 0 && f.subIDs == nil && s.aliases == nil) {
 		head, at := w.enc.Head(packet.FormOf(s.ver, f.qos))
 		if s.maxPacket != 0 && len(head)+len(payload) > int(s.maxPacket) {
 			return false
@@ -269,7 +273,8 @@ func (w *worker) encodeHead(s *session, p *packet.Publish, f *sendOptions) bool 
 		if o.Alias == 0 || !fresh {
 			return false
 		}
-		o.Alias, fresh = 0, false
+		o.Alias = 0
+		fresh = false
 		if packet.SizePublish(p, s.ver, o) > int(s.maxPacket) {
 			return false
 		}

@@ -29,7 +29,9 @@ func TestSlowConsumer(t *testing.T) {
 				}
 				dropped.Add(1)
 			}}})
-		slow, good, p := r.client("slow"), r.client("good"), r.client("p")
+		slow := r.client("slow")
+		good := r.client("good")
+		p := r.client("p")
 		if err := slow.c.(*net.TCPConn).SetReadBuffer(4096); err != nil { // so that few messages fill it
 			t.Fatal(err)
 		}
@@ -84,7 +86,9 @@ func TestLargePayloadsToASlowReader(t *testing.T) {
 	each(t, func(t *testing.T, io string) {
 		for _, q := range []packet.QoS{0, 1, 2} {
 			r := start(t, Options{IO: io, SysInterval: -1, MaxOutboundBytes: 64 << 20, MaxInflightBytes: 64 << 20})
-			s, u, p := r.client("s"), r.client("u"), r.client("p")
+			s := r.client("s")
+			u := r.client("u")
+			p := r.client("p")
 			s.subscribe("t", packet.SubOptions(q))
 			u.subscribe("t", packet.SubOptions(q)) // with two subscribers they are queued by reference at QoS 0 too
 			u.drain()

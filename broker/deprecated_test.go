@@ -27,7 +27,8 @@ func TestFormerNames(t *testing.T) {
 		p, _ := r.connect(packet.Connect{ClientID: user, CleanStart: true, HasUsername: true, Username: user})
 		return p
 	}
-	ada, eve := login("ada"), login("eve")
+	ada := login("ada")
+	eve := login("eve")
 	ada.subscribe("a", 1)
 	g.strike("eve")
 	r.Review()

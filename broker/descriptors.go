@@ -71,7 +71,8 @@ func (c *conn) reserveSlot(w *worker, u *pendingConnect) error {
 	p := &c.b.slots
 	limit, full := c.b.maxClients()
 	if c.b.net.Scarce() {
-		limit, full = 0, errNoDescriptors
+		limit = 0
+		full = errNoDescriptors
 	}
 	for {
 		n := p.taken.Load()
@@ -103,12 +104,13 @@ func (c *conn) releaseSlot() {
 func (b *Broker) logFull(now time.Time) {
 	p := &b.slots
 	n := p.refusedBySetting.Load() + p.refusedByDescriptors.Load()
-	if n == p.reported || !p.logged.IsZero() && now.Sub(p.logged) < time.Minute {
+	if n == p.reported || (!p.logged.IsZero() && now.Sub(p.logged) < time.Minute) {
 		return
 	}
 	_, full := b.maxClients()
 	b.log.Warn("broker is full: refusing new clients", "why", full, "clients", p.taken.Load(), "refused", n-p.reported)
-	p.reported, p.logged = n, now
+	p.reported = n
+	p.logged = now
 }
 
 // full returns an error if there are too many clients for one more.

@@ -20,7 +20,7 @@ func TestDivide(t *testing.T) {
 			if n := 10 + d.sockets + d.store + o.ReservedFiles; limit >= 256 && n > limit {
 				t.Errorf("%s, %d: %d descriptors are given away", durability, limit, n)
 			}
-			if limit >= 1024 && d.clients < limit*7/10 || limit >= 65536 && d.clients < limit*95/100 {
+			if (limit >= 1024 && d.clients < limit*7/10) || (limit >= 65536 && d.clients < limit*95/100) {
 				t.Errorf("%s, %d: room for %d clients only", durability, limit, d.clients)
 			}
 		}
@@ -40,7 +40,8 @@ func TestFull(t *testing.T) {
 		t.Run(x.reason, func(t *testing.T) {
 			each(t, func(t *testing.T, io string) {
 				o := x.o
-				o.IO, o.SysInterval = io, -1
+				o.IO = io
+				o.SysInterval = -1
 				r := start(t, o)
 				var in []*peer
 				for i := range r.Stats().MostClients {

@@ -105,7 +105,9 @@ func (d clusterSessions) info(s store.SessionInfo) SessionInfo {
 	if i, _ := d.local.session(s.ClientID); i.Connected {
 		i.Node = s.Node
 		if s.Forward && i.Queued+i.Inflight == 0 { // its connection may have lost the session to an edit
-			i.Queued, i.Inflight, i.Bytes = s.Queued, s.Inflight, s.Bytes
+			i.Queued = s.Queued
+			i.Inflight = s.Inflight
+			i.Bytes = s.Bytes
 		}
 		return i
 	}

@@ -25,11 +25,13 @@ func (c *conn) onDisconnect(w *worker, b []byte, hdr int) error {
 	if d.Code == packet.Success { // [MQTT-3.14.4-3]
 		if will := s.lastWill(); will != nil && will.stored != nil { // a crash would publish it
 			will.stored.Discard((*detachWaiter)(c))
-			will.stored, waitsForWill = nil, true
+			will.stored = nil
+			waitsForWill = true
 		}
 		s.setWill(nil)
 	}
-	c.state, c.code = stDisconnecting, d.Code
+	c.state = stDisconnecting
+	c.code = d.Code
 	if c.detach(w, errDisconnected, (*detachWaiter)(c)) && !waitsForWill {
 		c.state = stClosed
 		return errDisconnected
@@ -54,7 +56,8 @@ func (x *detachWaiter) Done(_ uint64, err error) {
 func (c *conn) detach(w *worker, err error, waiter store.Completer) bool {
 	s := c.s
 	s.mu.Lock()
-	s.io, s.aliases = nil, nil
+	s.io = nil
+	s.aliases = nil
 	sent := s.messages
 	if s.store != nil {
 		s.retainedJobs = c.retainedJobs
@@ -78,7 +81,8 @@ func (c *conn) detach(w *worker, err error, waiter store.Completer) bool {
 		reason = c.endReason(err)
 	}
 	done, ended := c.b.shape.leave(w, s, reason, waiter)
-	c.s, c.retainedJobs = nil, nil
+	c.s = nil
+	c.retainedJobs = nil
 	c.b.registry.release(s, ended)
 	c.countDisconnected(w, sent)
 	return done

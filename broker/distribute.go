@@ -69,7 +69,8 @@ func (w *worker) distribute(m *publication) (outcome, error) {
 	if w.wants(event.Routed) {
 		w.emit(w.routedEvent(m))
 	}
-	done, outdated := true, false
+	done := true
+	outdated := false
 	m.bypass = false
 	if p.Retain() || len(w.targets) > 0 || m.inbound.From != nil || m.inbound.WillOf != nil {
 		var err error
@@ -86,7 +87,8 @@ func (w *worker) distribute(m *publication) (outcome, error) {
 			return 0, err
 		}
 		if err != nil { // the refused message is handled on its own next
-			m.run, done = m.run[:len(m.run)-1], false
+			m.run = m.run[:len(m.run)-1]
+			done = false
 		}
 		w.stored += m.count() * int(store.MessageSize(p))
 		outdated = p.Retain() && !m.oversized && w.b.table.Epoch() != w.epoch
@@ -135,7 +137,8 @@ func (w *worker) beginMessage(p *packet.Publish, expiry uint32) {
 // findTargets chooses the members of shared subscriptions, and puts the sessions that get the message from the store
 // into w.targets.
 func (w *worker) findTargets(m *publication) {
-	w.targets, w.picked = w.targets[:0], w.picked[:0]
+	w.targets = w.targets[:0]
+	w.picked = w.picked[:0]
 	for _, g := range m.entry.Groups {
 		w.pickMember(g, m)
 	}
@@ -174,7 +177,9 @@ func (w *worker) deliverToNewcomers(m *publication, direct bool) {
 		served[sub.To] = true
 	}
 	bypass := m.bypass
-	m.entry, m.bypass, w.targets = w.find(m.msg.Topic()), false, w.targets[:0]
+	m.entry = w.find(m.msg.Topic())
+	m.bypass = false
+	w.targets = w.targets[:0]
 	for i := range m.entry.Subs {
 		sub := &m.entry.Subs[i]
 		if served[sub.To] {

@@ -118,7 +118,8 @@ func (s *session) firstOnConnection(bit uint32) bool {
 }
 
 func (b *Broker) logDropHourly(m *packet.Publish, why DropReason) {
-	last, now := b.stats.lastLogged[why].Load(), b.now()
+	last := b.stats.lastLogged[why].Load()
+	now := b.now()
 	if last != 0 && now-last <= int64(time.Hour) {
 		return
 	}

@@ -40,7 +40,8 @@ func (c *conn) topicEvent(k event.Kind, name string) event.Event {
 // deniedEvent returns the event for a message or a will that the access rules forbid.
 func (c *conn) deniedEvent(name string, q packet.QoS, retain bool) event.Event {
 	e := c.topicEvent(event.PublishDenied, name)
-	e.QoS, e.Retain = q, retain
+	e.QoS = q
+	e.Retain = retain
 	return e
 }
 
@@ -114,7 +115,8 @@ func (w *worker) checkedEvent(from *session, p *packet.Publish, to *route.Entry[
 		to.Mark = w.now
 	}
 	e := messageEvent(event.Checked, from, p)
-	e.Sampled, e.Incomplete = w.notes >= exactNotes, w.notes == maxNotes
+	e.Sampled = w.notes >= exactNotes
+	e.Incomplete = w.notes == maxNotes
 	return e
 }
 
@@ -127,7 +129,8 @@ func (w *worker) routedEvent(m *publication) event.Event {
 		e.Conn = m.from.connection()
 		m.from.mu.Unlock()
 	}
-	r, name := &w.route, m.msg.Topic()
+	r := &w.route
+	name := m.msg.Topic()
 	*r = event.Route{To: r.To[:0], Will: m.willOf != nil}
 	for i := range m.entry.Subs {
 		switch sub, _ := m.entry.For(&m.entry.Subs[i], m.isFrom(m.entry.Subs[i].To)); {
@@ -157,7 +160,8 @@ func (w *worker) routedEvent(m *publication) event.Event {
 			r.To = append(r.To, Recipient{ClientID: k.member.To.ClientID(), Shared: true, Stored: k.stored})
 		}
 	}
-	e.Token, e.Route = m.token, r
+	e.Token = m.token
+	e.Route = r
 	return e
 }
 
@@ -186,6 +190,7 @@ func sentEvent(s *session, p *packet.Publish, head []byte) event.Event {
 // storedEvent is about the store's answer for a message of the client.
 func (c *conn) storedEvent(r storeResult) event.Event {
 	e := c.event(event.Stored)
-	e.Token, e.Err = r.token, r.err
+	e.Token = r.token
+	e.Err = r.err
 	return e
 }

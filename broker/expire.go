@@ -119,7 +119,8 @@ func (b *Broker) scanDeadlines() {
 }
 
 func (b *Broker) runExpirer(ctx context.Context) {
-	e, timer := &b.expirer, time.NewTimer(time.Hour)
+	e := &b.expirer
+	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for {
 		b.scanDeadlines()

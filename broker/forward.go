@@ -150,7 +150,8 @@ func (w *worker) prepareStamp(from *session) {
 func (w *worker) keepWithStamp(p *packet.Publish, c *copies) *packet.Publish {
 	at, nano := w.now, w.nowFraction()
 	if c.kept != nil {
-		at, nano = c.kept.At, c.kept.Nano
+		at = c.kept.At
+		nano = c.kept.Nano
 	}
 	c.kept = p.KeepWithNote(at, w.head)
 	c.kept.Nano = nano
@@ -245,5 +246,5 @@ func (o *Options) isClosedTopic(name []byte) bool {
 
 func (o *Options) ownsTopic(name []byte) bool {
 	return bytes.HasPrefix(name, sysPrefix) || bytes.HasPrefix(name, []byte(ForwardPrefix)) ||
-		o.Sparkplug && bytes.HasPrefix(name, []byte(sparkplugPrefix))
+		(o.Sparkplug && bytes.HasPrefix(name, []byte(sparkplugPrefix)))
 }

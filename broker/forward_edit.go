@@ -31,7 +31,8 @@ func (f *Forward) Subscribe(ctx context.Context, filters []ForwardFilter) error 
 		var covered []string
 		unwanted := map[string]packet.SubOptions{}
 		for _, x := range e.Subs {
-			covered, unwanted[x.Filter] = append(covered, x.Filter), x.Options
+			covered = append(covered, x.Filter)
+			unwanted[x.Filter] = x.Options
 		}
 		for _, x := range filters {
 			sub := store.Sub{Filter: x.Filter, Options: packet.SubOptions(x.QoS) | store.ForwardOptions}
@@ -44,7 +45,7 @@ func (f *Forward) Subscribe(ctx context.Context, filters []ForwardFilter) error 
 			}
 			old, had := unwanted[x.Filter]
 			delete(unwanted, x.Filter)
-			if had && old == sub.Options || !had && slices.Contains(covered, x.Filter) {
+			if (had && old == sub.Options) || (!had && slices.Contains(covered, x.Filter)) {
 				continue
 			}
 			if !had && x.Retained {
@@ -229,7 +230,8 @@ var errForwardEnded = errors.New("the session has been ended")
 func (f *Forward) acquire(ctx context.Context) (*session, error) {
 	b := f.b
 	for ; ctx.Err() == nil; time.Sleep(time.Millisecond) { // the last connection may be about to end
-		s, owned := b.registry.lookup(f.id), false
+		s := b.registry.lookup(f.id)
+		owned := false
 		switch {
 		case b.cluster != nil:
 			s = newSession(f.id)

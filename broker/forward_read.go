@@ -32,7 +32,8 @@ const readerTime = 10 * time.Second
 func (p forProgram) ReadForward(ctx context.Context, id string, messages uint16, bytes int) (store.ForwardReader, error) {
 	ctx, cancel := context.WithTimeout(ctx, readerTime)
 	defer cancel()
-	f, r := p.Forward(id), &forwardReader{b: p.b, maxBytes: bytes, traced: new(transport.Conn)}
+	f := p.Forward(id)
+	r := &forwardReader{b: p.b, maxBytes: bytes, traced: new(transport.Conn)}
 	err := r.open(ctx, f)
 	if err == nil {
 		err = r.use(func(w *worker) { r.resume(w, messages) })
@@ -82,7 +83,8 @@ func (r *forwardReader) use(f func(*worker)) error {
 
 // resume prepares the window to be fetched again. A bridge with the same name may have left QoS 2 handshakes in it.
 func (r *forwardReader) resume(w *worker, messages uint16) {
-	s, send := r.s, &r.s.out.Send
+	s := r.s
+	send := &r.s.out.Send
 	var received []uint16
 	for id, x := range send.Unacked {
 		if x.Msg == nil {
@@ -92,9 +94,11 @@ func (r *forwardReader) resume(w *worker, messages uint16) {
 		}
 	}
 	r.finish(w, received)
-	send.MaxBytes, send.Pool = 0, &r.b.windows
+	send.MaxBytes = 0
+	send.Pool = &r.b.windows
 	send.Resume(messages, nil)
-	s.permission, s.since = &readPermission{local: r}, w.now
+	s.permission = &readPermission{local: r}
+	s.since = w.now
 	s.loggedDrops.Store(0)
 }
 
@@ -103,7 +107,8 @@ func (r *forwardReader) Fetch(ctx context.Context) (all []store.Fetched, err err
 	for !r.claim.evicted.Load() {
 		err = r.use(func(w *worker) {
 			r.fill(w)
-			all, r.inbox = r.inbox, nil
+			all = r.inbox
+			r.inbox = nil
 			r.lastSize = cmp.Or(len(all), r.lastSize)
 		})
 		if err != nil || len(all) > 0 {
@@ -121,7 +126,8 @@ func (r *forwardReader) Fetch(ctx context.Context) (all []store.Fetched, err err
 
 // fill moves messages to the inbox while the window has room. The caller holds s.mu, as for the next ones.
 func (r *forwardReader) fill(w *worker) {
-	s, send := r.s, &r.s.out.Send
+	s := r.s
+	send := &r.s.out.Send
 	for id, x, ok := send.Next(); ok; id, x, ok = send.Next() {
 		r.hand(w, id, &x)
 	}
@@ -247,7 +253,8 @@ func (r *forwardReader) Close() {
 	ctx, cancel := context.WithTimeout(context.Background(), readerTime)
 	defer cancel()
 	_ = awaitStore(ctx, func(c store.Completer) bool { // after an error the messages come again
-		done, gone := true, true
+		done := true
+		gone := true
 		_ = r.b.withWorker(func(w *worker) {
 			if r.s.store != nil {
 				done, gone = r.b.shape.leave(w, r.s, "", c)

@@ -11,7 +11,8 @@ import (
 // A full disk keeps messages with QoS 0 out of the queue. A reader gets those that its window has room for, in order.
 func TestAReaderOnAFullDisk(t *testing.T) {
 	r, fs := startSmallDisk(t, Options{})
-	ctx, door := t.Context(), hidden.Get(r.Broker)
+	ctx := t.Context()
+	door := hidden.Get(r.Broker)
 	f := door.Forward("$forward/f")
 	check := func(err error) {
 		t.Helper()

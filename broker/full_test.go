@@ -18,7 +18,9 @@ import (
 func startSmallDisk(t *testing.T, o Options) (*running, *limitfs.FS) {
 	t.Helper()
 	fs := limitfs.New(vfs.NewMem(), 64<<20)
-	o.DataDir, o.dataFS, o.ShutdownGrace = "data", fs, 3*time.Second
+	o.DataDir = "data"
+	o.dataFS = fs
+	o.ShutdownGrace = 3 * time.Second
 	o.tuneDisk = func(d *disk.Options) { d.ReserveBytes = 256 << 10 } // a large file is slow with the race detector
 	if o.SysInterval == 0 {
 		o.SysInterval = -1
@@ -65,7 +67,8 @@ func TestDiskIsFull(t *testing.T) {
 	each(t, func(t *testing.T, io string) {
 		r, fs := startSmallDisk(t, Options{IO: io, SysInterval: time.Second})
 		r.leaveSession("s", "a")
-		p, live := r.client("p"), r.client("live")
+		p := r.client("p")
+		live := r.client("live")
 		live.subscribe("a", 0)
 		live.subscribe("r", 0)
 		p.publishAcked(message("a", "one", 1, 1))
@@ -171,7 +174,9 @@ func stuck(t *testing.T, io string, v packet.Version) {
 		p, _ := r.connect(packet.Connect{Version: v, ClientID: id, SessionExpiry: 100})
 		return p
 	}
-	one, two, sub := join("one"), join("two"), join("sub")
+	one := join("one")
+	two := join("two")
+	sub := join("sub")
 	fs.FailAfter(1)
 	two.publishRaw(message("a", "stuck", 2, 1), packet.PublishOpts{})
 	wait.Until(t, "the disk is full", func() bool { return r.Stats().Store == "full" })
@@ -218,7 +223,8 @@ func TestDiskIsStuckQoS1(t *testing.T) {
 	t.Parallel()
 	r, fs := startSmallDisk(t, Options{})
 	r.leaveSession("s", "a")
-	p, old := r.client("p"), r.connectOld("old")
+	p := r.client("p")
+	old := r.connectOld("old")
 	fs.FailAfter(1)
 	p.send(message("a", "x", 1, 1))
 	old.publishRaw(message("a", "y", 1, 1), packet.PublishOpts{})

@@ -62,7 +62,7 @@ func (x *handover) groupOf(w *worker, d *store.Delivery) *route.Group[*session] 
 		return nil
 	}
 	for _, g := range x.groups {
-		if g.Tag() == d.Group || d.Group == 0 && topic.Match(g.Filter().Filter, string(d.Msg.Topic())) {
+		if g.Tag() == d.Group || (d.Group == 0 && topic.Match(g.Filter().Filter, string(d.Msg.Topic()))) {
 			return g
 		}
 	}
@@ -85,7 +85,7 @@ func (x *handover) takes(w *worker, g *route.Group[*session]) bool {
 			r = groupRoom{true, !w.lacksRoom(&choice{Choice: route.Choice{Offered: true}, group: g}, &members[i], 0)}
 		}
 	}
-	x.room[g], x.blocked = r, x.blocked || r.connected && !r.spare
+	x.room[g], x.blocked = r, x.blocked || (r.connected && !r.spare)
 	return r.spare
 }
 
@@ -104,7 +104,8 @@ func (x *handover) step(w *worker) {
 		x.finished = true
 	case !x.begun:
 		x.moveSlots(w)
-		x.begun, x.finished = true, x.stored == nil
+		x.begun = true
+		x.finished = x.stored == nil
 	default:
 		some, next := x.stored.SharedDeliveries(func(group uint32) bool { return x.moves(group, 0, false) }, x.next)
 		p := w.b.newPlan()
@@ -112,14 +113,15 @@ func (x *handover) step(w *worker) {
 			x.add(w, &p, d, false, x.fate(d.Group, 0, false))
 		}
 		x.carryOut(w, &p)
-		x.next, x.finished = next, next == 0
+		x.next = next
+		x.finished = next == 0
 	}
 }
 
 // moves reports whether a member is looked for. See fate for the parameters.
 func (x *handover) moves(group uint32, q packet.QoS, sent bool) bool {
 	fate := x.fate(group, q, sent)
-	return fate == sess.Leaves || fate == sess.Offered && x.offers[group]
+	return fate == sess.Leaves || (fate == sess.Offered && x.offers[group])
 }
 
 // moveSlots moves messages that are in flight or queued in memory. It chooses the members without the lock, and then
@@ -204,12 +206,14 @@ func (p *plan) keep(f func(*store.Move) bool) {
 			n++
 		}
 	}
-	p.moves, p.members = p.moves[:n], p.members[:n]
+	p.moves = p.moves[:n]
+	p.members = p.members[:n]
 }
 
 // add chooses a member for a message. It leaves out one that is Offered and finds none.
 func (x *handover) add(w *worker, p *plan, d store.Delivery, taken bool, fate sess.Fate) {
-	move, k := store.Move{Delivery: d, Taken: taken}, picked{}
+	move := store.Move{Delivery: d, Taken: taken}
+	k := picked{}
 	if _, expired := d.Msg.Left(w.now); !expired && !w.b.shape.routesInStore() {
 		if k.group = x.groupOf(w, &d); k.group != nil {
 			w.beginReadCheck(d.Msg.Topic())
@@ -234,7 +238,8 @@ func (x *handover) add(w *worker, p *plan, d store.Delivery, taken bool, fate se
 			move.To = targetOf(sub, nil, d.Msg, k.group.Tag())
 		}
 	}
-	p.moves, p.members = append(p.moves, move), append(p.members, k)
+	p.moves = append(p.moves, move)
+	p.members = append(p.members, k)
 }
 
 // maxChoices is how often a member is chosen for a message, if each disconnects at that very moment.
@@ -249,7 +254,8 @@ func (x *handover) carryOut(w *worker, p *plan) {
 		}
 		again := w.b.newPlan()
 		for i := range p.moves {
-			move, k := &p.moves[i], &p.members[i]
+			move := &p.moves[i]
+			k := &p.members[i]
 			left, expired := move.Msg.Left(w.now)
 			if move.Done {
 				x.moved = true
@@ -296,7 +302,8 @@ func (w *worker) deliverHandedOn(k *picked, m *packet.Publish, expiry uint32) bo
 
 // handOnTaken gives messages that a session will not send to other members. s is nil if they are in no queue.
 func (w *worker) handOnTaken(s *session, taken []store.Delivery) {
-	x, p := &handover{from: s}, w.b.newPlan()
+	x := &handover{from: s}
+	p := w.b.newPlan()
 	if s != nil {
 		x.readHolder(w.b)
 	}

@@ -229,7 +229,8 @@ func (m *churnMember) connect(clean bool) {
 	if old := m.peer; old != nil {
 		defer old.c.Close()
 	}
-	m.peer, m.ignores = &peer{t: m.t, c: c, v: packet.V5}, false
+	m.peer = &peer{t: m.t, c: c, v: packet.V5}
+	m.ignores = false
 	hello := packet.Connect{Version: packet.V5, ClientID: m.id, CleanStart: clean, ReceiveMax: uint16(4 << m.rand.IntN(5))}
 	if m.durable {
 		hello.SessionExpiry = 3600
@@ -294,7 +295,8 @@ func TestAHolderThatReturnsKeepsItsMessages(t *testing.T) {
 	for range 600 {
 		p.publishAcked(message("x", "m", 1, 1))
 	}
-	s, w := r.registry.lookup("a"), r.borrow()
+	s := r.registry.lookup("a")
+	w := r.borrow()
 	defer r.giveBack(w)
 	x := &handover{from: s, room: map[*route.Group[*session]]groupRoom{}}
 	x.step(w)

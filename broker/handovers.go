@@ -115,7 +115,8 @@ func (b *Broker) runHandovers(ctx context.Context) {
 		b.continueRemainder(ctx)
 		h.waiting.Store(true)
 		h.takeWork(holders)
-		moved, room := false, map[*route.Group[*session]]groupRoom{}
+		moved := false
+		room := map[*route.Group[*session]]groupRoom{}
 		for s, fresh := range holders {
 			x := handover{from: s, room: room, onlyOffers: !fresh}
 			b.handOn(ctx, &x)

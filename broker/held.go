@@ -91,7 +91,7 @@ func (w *worker) hold(s *session, p *packet.Publish, f *sendOptions, tail uint64
 		return true
 	}
 	size := int(store.MessageSize(p))
-	if h, l := s.held, w.opts.limits(); h != nil && (w.holdsTooMuch(s) || f.qos > 0 && l.Full(h.reliable, h.reliableBytes, size)) {
+	if h, l := s.held, w.opts.limits(); h != nil && (w.holdsTooMuch(s) || (f.qos > 0 && l.Full(h.reliable, h.reliableBytes, size))) {
 		expiry := w.expiry
 		w.stopWaiting(s)
 		w.beginMessage(p, expiry)
@@ -102,7 +102,7 @@ func (w *worker) hold(s *session, p *packet.Publish, f *sendOptions, tail uint64
 		tail = min(tail, s.store.Tail())
 	}
 	send := &s.out.Send
-	followsStore := tail != 0 && (f.bypass || send.Room() > 0 && send.Queued() == 0)
+	followsStore := tail != 0 && (f.bypass || (send.Room() > 0 && send.Queued() == 0))
 	if s.held == nil && !followsStore && !send.AwaitsStore() {
 		return false
 	}
@@ -111,10 +111,11 @@ func (w *worker) hold(s *session, p *packet.Publish, f *sendOptions, tail uint64
 	}
 	h := s.ensureHeld()
 	w.keep(p, &f.copies)
-	x := heldDirect{*f, max(tail, h.reached), f.qos == 0 && (f.bypass || h.forRetained && p.Retain())}
+	x := heldDirect{*f, max(tail, h.reached), f.qos == 0 && (f.bypass || (h.forRetained && p.Retain()))}
 	x.burst = true
 	if f.qos > 0 {
-		h.reliable, h.reliableBytes = h.reliable+1, h.reliableBytes+size
+		h.reliable++
+		h.reliableBytes += size
 	}
 	h.direct = append(h.direct, x)
 	h.add(x.kept)
@@ -132,7 +133,8 @@ func (w *worker) holdsTooMuch(s *session) bool {
 // stopWaiting sends the held messages, because there are too many. They stay behind what the store can return at once.
 // The caller holds s.mu.
 func (w *worker) stopWaiting(s *session) {
-	s.held.forRetained, s.held.updates = false, nil
+	s.held.forRetained = false
+	s.held.updates = nil
 	if s.store != nil {
 		s.storeHasMore = true
 		w.pumpStore(s)
@@ -165,7 +167,7 @@ func (w *worker) holdStored(s *session, d *store.Delivery) bool {
 			return false
 		}
 	}
-	if d.QoS > 0 && d.Flags&qos.Shared != 0 || !forRetained && len(h.stored) == 0 && (d.QoS > 0 || !s.hasUnsent()) {
+	if (d.QoS > 0 && d.Flags&qos.Shared != 0) || (!forRetained && len(h.stored) == 0 && (d.QoS > 0 || !s.hasUnsent())) {
 		return false
 	}
 	h.stored = append(h.stored, *d)
@@ -181,19 +183,21 @@ func (w *worker) holdStored(s *session, d *store.Delivery) bool {
 func (w *worker) releaseHeld(s *session, idle bool) {
 	h := s.held
 	if idle && h.forRetained && !h.asking && (!h.brought || s.replaysSent()) {
-		h.forRetained, h.updates = false, nil
+		h.forRetained = false
+		h.updates = nil
 	}
 	for {
-		older, patient := h.reached, len(h.direct) > 0 && h.direct[0].patient
+		older := h.reached
+		patient := len(h.direct) > 0 && h.direct[0].patient
 		windowFull := s.out.Send.Room() == 0 || s.out.Send.Queued() > 0
 		if len(h.stored) > 0 {
 			older = h.stored[0].LSN
-		} else if idle && (s.store == nil || s.store.Tail() == 0 || windowFull && !patient) {
+		} else if idle && (s.store == nil || s.store.Tail() == 0 || (windowFull && !patient)) {
 			older = math.MaxUint64
 		}
 		switch {
 		case len(h.direct) > 0 && h.direct[0].tail <= older && !h.directWaits():
-			if s.out.Send.AwaitsStore() || patient && s.hasUnsent() {
+			if s.out.Send.AwaitsStore() || (patient && s.hasUnsent()) {
 				return
 			}
 			w.sendFirstDirect(s)
@@ -211,7 +215,7 @@ func (w *worker) releaseHeld(s *session, idle bool) {
 // flushHeld sends all held messages now. The caller holds s.mu.
 func (w *worker) flushHeld(s *session) {
 	for h := s.held; len(h.direct)+len(h.stored) > 0; {
-		if len(h.stored) == 0 || len(h.direct) > 0 && h.direct[0].tail <= h.stored[0].LSN {
+		if len(h.stored) == 0 || (len(h.direct) > 0 && h.direct[0].tail <= h.stored[0].LSN) {
 			w.sendFirstDirect(s)
 		} else {
 			w.sendFirstStored(s)
@@ -261,7 +265,9 @@ func (w *worker) endHolding(s *session) {
 	if h == nil {
 		return
 	}
-	h.forRetained, h.asking, h.updates = false, false, nil
+	h.forRetained = false
+	h.asking = false
+	h.updates = nil
 	h.direct = slices.DeleteFunc(h.direct, func(x heldDirect) bool {
 		switch {
 		case x.qos == 0:

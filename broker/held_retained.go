@@ -16,7 +16,10 @@ func (s *session) holdForRetained() mark {
 	}
 	h.asking = true
 	if !h.forRetained {
-		h.forRetained, h.brought, h.replays, h.since = true, false, 0, now
+		h.forRetained = true
+		h.brought = false
+		h.replays = 0
+		h.since = now
 	}
 	return now
 }
@@ -35,7 +38,7 @@ func (w *worker) olderSent(s *session, subscribe mark) bool {
 		h.since = subscribe
 		w.releaseHeld(s, true)
 	}
-	if s.out.Send.Queued() > 0 || h.blocked() || len(h.direct) > 0 && !h.directWaits() {
+	if s.out.Send.Queued() > 0 || h.blocked() || (len(h.direct) > 0 && !h.directWaits()) {
 		return false
 	}
 	if h.reached >= h.since.lsn {
@@ -88,7 +91,9 @@ func (h *heldMessages) sendsFirst(m *packet.Publish, q packet.QoS, lsn uint64, n
 
 // arrivedBefore reports whether a is known to be older than b. A message is retained before it is delivered, so b may
 // not be held yet.
-func arrivedBefore(a, b *packet.Publish) bool { return a.At < b.At || a.At == b.At && a.Nano < b.Nano }
+func arrivedBefore(a, b *packet.Publish) bool {
+	return a.At < b.At || (a.At == b.At && a.Nano < b.Nano)
+}
 
 // replaysSent reports whether the retained messages that were queued have been sent. The caller holds s.mu.
 func (s *session) replaysSent() bool {

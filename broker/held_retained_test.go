@@ -60,7 +60,8 @@ func checkStateOrder(t *testing.T, subscribesTwice bool) {
 						continue
 					}
 					value, _ := strconv.Atoi(string(m.Payload()))
-					values, retained = append(values, value), retained || m.Retain()
+					values = append(values, value)
+					retained = retained || m.Retain()
 					if value < last && last != 9 { // 9 is not a state
 						t.Fatalf("the values are %v", values)
 					}

@@ -13,7 +13,7 @@ import (
 // collectHooked is collect for a broker with one of these options.
 func (c *conn) collectHooked(w *worker, p *packet.Publish, v sess.Verdict) error {
 	m, code, why := w.hook(c.sharedClient(), p)
-	if code.Failed() || w.opts.Sparkplug && sparkplug.IsBirth(m.Topic()) {
+	if code.Failed() || (w.opts.Sparkplug && sparkplug.IsBirth(m.Topic())) {
 		if err := c.endRunBefore(w, p, v); err != nil {
 			return err
 		}

@@ -18,7 +18,9 @@ func obey(c *Client, m *Message) packet.Reason {
 	case "ban":
 		return packet.Banned
 	case "move":
-		m.Topic, m.Payload, m.QoS = rest, []byte("from "+c.ID), 0
+		m.Topic = rest
+		m.Payload = []byte("from " + c.ID)
+		m.QoS = 0
 	}
 	return packet.Success
 }

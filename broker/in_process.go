@@ -30,7 +30,7 @@ type Message = packet.Message
 // as one that was acknowledged to a client, or with an error if the message was refused. It waits for subscribers only
 // with QueueOptions.MinRate. If ctx ends earlier, the message may have been published.
 func (b *Broker) Publish(ctx context.Context, m Message) error {
-	if strings.HasPrefix(m.Topic, ForwardPrefix) || strings.HasPrefix(m.Topic, store.PresencePrefix) && b.options().SysClients {
+	if strings.HasPrefix(m.Topic, ForwardPrefix) || (strings.HasPrefix(m.Topic, store.PresencePrefix) && b.options().SysClients) {
 		return fmt.Errorf("publish to %q: the topic belongs to the broker", m.Topic)
 	}
 	p, err := packet.NewPublish(&m, uint32(b.now()/1e9))
@@ -204,7 +204,8 @@ func (l *Subscription) lasts() bool {
 
 // next takes the first message from the queue that has not expired. It returns nil if there is none.
 func (l *Subscription) next() *Message {
-	b, s := l.b, l.s
+	b := l.b
+	s := l.s
 	for {
 		s.mu.Lock()
 		x, ok := s.out.Send.DropOldest()
@@ -280,7 +281,8 @@ func (l *Subscription) leave() {
 
 // end deals with the messages that f will not get.
 func (l *Subscription) end() {
-	b, s := l.b, l.s
+	b := l.b
+	s := l.s
 	l.leave()
 	l.handOn()
 	s.mu.Lock()

@@ -76,7 +76,8 @@ func TestSlowInProcessSubscriber(t *testing.T) {
 			dropped.Add(1)
 		}
 	}}})
-	block, taken := make(chan struct{}), make(chan struct{}, 100)
+	block := make(chan struct{})
+	taken := make(chan struct{}, 100)
 	s, err := r.Subscribe("t", SubscribeOptions{Queue: 2}, func(*Message) { taken <- struct{}{}; <-block })
 	if err != nil {
 		t.Fatal(err)
@@ -103,7 +104,8 @@ func TestInProcessSubscriptionEnds(t *testing.T) {
 	t.Parallel()
 	for filter, lost := range map[string]uint64{"t": 2, "$share/g/t": 0} {
 		r := start(t, Options{SysInterval: -1})
-		block, taken := make(chan struct{}), make(chan struct{}, 3)
+		block := make(chan struct{})
+		taken := make(chan struct{}, 3)
 		s, err := r.Subscribe(filter, SubscribeOptions{}, func(*Message) { taken <- struct{}{}; <-block })
 		if err != nil {
 			t.Fatal(err)

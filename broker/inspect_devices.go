@@ -52,14 +52,16 @@ func (d localSessions) eachClient(f func(*snapshot.Client)) {
 func (b *Broker) outline(x *snapshot.Client, s *session, c *conn) bool {
 	since := s.awaySince.Load()
 	s.mu.Lock()
-	io, stored := s.connection(), s.store != nil
+	io := s.connection()
+	stored := s.store != nil
 	x.Connected = s.reachable()
 	if x.Connected {
 		since = s.since
 	}
 	queued, inflight, _ := s.backlog()
 	s.mu.Unlock()
-	x.Since, x.Waiting = b.wallSecond(since).Unix(), queued+inflight
+	x.Since = b.wallSecond(since).Unix()
+	x.Waiting = queued + inflight
 	if since == 0 {
 		x.Since = 0
 	}
@@ -71,7 +73,8 @@ func (b *Broker) outline(x *snapshot.Client, s *session, c *conn) bool {
 	}
 	x.Messages = c.messages.Load()
 	if who := c.client.Load(); who != nil {
-		x.User, x.Address = who.Username, who.Address
+		x.User = who.Username
+		x.Address = who.Address
 	} else {
 		x.Address = io.RemoteAddr()
 	}
@@ -113,7 +116,8 @@ func (p forProgram) LastStart(clientID string) (at time.Time, clean bool) {
 func (p forProgram) WatchVisits(f func(snapshot.Visit)) (stop func()) {
 	b := p.b
 	return b.events.Read(func(e event.Event) {
-		c, now := e.Conn.Data.(*conn), b.wall(b.now())
+		c := e.Conn.Data.(*conn)
+		now := b.wall(b.now())
 		if isPrivate(c.io.Listener().URL()) {
 			return
 		}

@@ -16,7 +16,9 @@ type LimitInfo struct {
 
 // Limits returns the limits for all clients together.
 func (b *Broker) Limits() []LimitInfo {
-	o, r, st := b.options(), b.storeRules(), b.store.Stats()
+	o := b.options()
+	r := b.storeRules()
+	st := b.store.Stats()
 	all := []LimitInfo{
 		{"limits.max_connections", int64(o.MaxConnections), b.slots.taken.Load()},
 		{"queue.total_messages", r.Queue.TotalMessages, int64(st.Queued)},

@@ -122,7 +122,7 @@ func (b *Broker) UnacknowledgedMessages(clientID string, f func(UnacknowledgedMe
 	}
 	s.out.Send.Unacked(func(id uint16, x *qos.Slot) bool {
 		name, at := x.Summary()
-		return name == "" || id != 0 && f(UnacknowledgedMessage{name, b.wallSecond(at)})
+		return name == "" || (id != 0 && f(UnacknowledgedMessage{name, b.wallSecond(at)}))
 	})
 	return nil
 }

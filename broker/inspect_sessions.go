@@ -73,7 +73,10 @@ func (b *Broker) info(s *session, c *conn) SessionInfo {
 	i.Expiry = b.limitedExpiry(s, s.store != nil && s.forward)
 	i.Connected = s.reachable()
 	if i.Connected {
-		since, i.Version, i.PublishOut, i.PayloadOut = s.since, s.ver, s.messages, s.payload
+		since = s.since
+		i.Version = s.ver
+		i.PublishOut = s.messages
+		i.PayloadOut = s.payload
 	}
 	i.Subscriptions = len(s.subs.All())
 	i.Queued, i.Inflight, i.Bytes = s.backlog()
@@ -86,7 +89,8 @@ func (b *Broker) info(s *session, c *conn) SessionInfo {
 	i.Outbound = io.Queued()
 	i.Address, i.Listener = io.RemoteAddr(), io.Listener().URL()
 	if c != nil && c.io == io {
-		i.PublishIn, i.PayloadIn = c.messages.Load(), c.payload.Load()
+		i.PublishIn = c.messages.Load()
+		i.PayloadIn = c.payload.Load()
 		if who := c.client.Load(); who != nil {
 			i.Username = who.Username
 		}
@@ -104,13 +108,15 @@ func (b *Broker) info(s *session, c *conn) SessionInfo {
 func (s *session) backlog() (queued, inflight int, bytes int64) {
 	if s.store != nil {
 		n, size := s.store.Queued()
-		queued, bytes = n, int64(size)
+		queued = n
+		bytes = int64(size)
 	}
 	if s.liveState == nil {
 		return queued, 0, bytes
 	}
 	for _, m := range s.held.messages() {
-		queued, bytes = queued+1, bytes+store.MessageSize(m)
+		queued++
+		bytes += store.MessageSize(m)
 	}
 	send := &s.out.Send
 	return queued + send.Queued(), send.Live(), bytes + int64(send.Bytes+send.QueueBytes)

@@ -34,7 +34,8 @@ func TestSessionsAreListedOnce(t *testing.T) {
 				added++
 			}
 		}
-		seen, other := map[string]int{}, 0
+		seen := map[string]int{}
+		other := 0
 		var from SessionCursor
 		for {
 			page := 0
@@ -156,8 +157,8 @@ func TestRecentFailures(t *testing.T) {
 	expect[*packet.Disconnect](c)
 	c.closed()
 	wait.Until(t, "three ends", func() bool { return len(r.RecentFailures("")) == 3 })
-	if e := r.RecentFailures("bad"); len(e) != 2 || e[0].Code != packet.ProtocolError &&
-		e[0].Code != packet.MalformedPacket || e[0].Text == "" {
+	if e := r.RecentFailures("bad"); len(e) != 2 || (e[0].Code != packet.ProtocolError &&
+		e[0].Code != packet.MalformedPacket) || e[0].Text == "" {
 		t.Errorf("%+v", e)
 	}
 	if e := r.RecentFailures(""); e[0].ClientID != "kicked" || e[0].Code != packet.AdministrativeAction {
@@ -189,7 +190,8 @@ func TestRetainedPages(t *testing.T) {
 					more = true
 					return false
 				}
-				topics, after = append(topics, m.Topic), m.Topic
+				topics = append(topics, m.Topic)
+				after = m.Topic
 				return true
 			}); err != nil {
 				t.Fatal(err)

@@ -103,10 +103,18 @@ type (
 
 // Stats returns the broker's figures.
 func (b *Broker) Stats() Stats {
-	r, st, tab := b.stats.Stats(b.net.Stats()), b.store.Stats(), b.table.Stats()
-	r.Sessions, r.Subscriptions, r.Shared = b.directory.count(), tab.Subscriptions, tab.Shared
-	r.Retained, r.RetainedBytes, r.Queued, r.QueuedBytes = st.Retained, st.RetainedBytes, st.Queued, st.QueuedBytes
-	r.Store, r.DiskFree = st.State.String(), st.Free
+	r := b.stats.Stats(b.net.Stats())
+	st := b.store.Stats()
+	tab := b.table.Stats()
+	r.Sessions = b.directory.count()
+	r.Subscriptions = tab.Subscriptions
+	r.Shared = tab.Shared
+	r.Retained = st.Retained
+	r.RetainedBytes = st.RetainedBytes
+	r.Queued = st.Queued
+	r.QueuedBytes = st.QueuedBytes
+	r.Store = st.State.String()
+	r.DiskFree = st.Free
 	r.RefusedFor["connection limit"] += b.slots.refusedBySetting.Load()
 	r.RefusedFor["descriptor limit"] = b.slots.refusedByDescriptors.Load()
 	r.Load, r.LoadReason = b.load.Level(), b.load.Reason()
@@ -114,7 +122,8 @@ func (b *Broker) Stats() Stats {
 	r.MostClients, _ = b.maxClients()
 	if c, ok := b.store.(store.CommitReporter); ok {
 		x := c.Commits()
-		r.Commits, r.Committed = x.Took, x.Messages
+		r.Commits = x.Took
+		r.Committed = x.Messages
 	}
 	r.Dropped = map[string]uint64{}
 	for d := range b.stats.drops {

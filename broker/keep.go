@@ -44,7 +44,8 @@ func (w *worker) windowSlot(s *session, p *packet.Publish, f *sendOptions) (x qo
 	if f.topic == "" {
 		f.topic = w.keepTopic(p.Topic())
 	}
-	x.QoS, x.Flags = f.qos, f.flags
+	x.QoS = f.qos
+	x.Flags = f.flags
 	x.Summarize(f.topic, len(p.Payload()), w.now)
 	return x
 }

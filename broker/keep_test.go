@@ -19,7 +19,8 @@ func TestUnacknowledgedMessagesAreKnown(t *testing.T) {
 	r := start(t, Options{SysInterval: -1, Events: Events{Dropped: func(client, topic string, why DropReason) {
 		dropped <- fmt.Sprint(client, " ", topic, " ", why)
 	}}})
-	s, p := r.client("s"), r.client("p")
+	s := r.client("s")
+	p := r.client("p")
 	s.subscribe("#", 2)
 	// The cache of routes gets a topic at its second use, and never a very long one.
 	topics := []string{"once", "often", "often", "often", "often", strings.Repeat("long", 500), "last"}
@@ -63,7 +64,7 @@ func TestUnacknowledgedMessagesAreKnown(t *testing.T) {
 			t.Errorf("dropped %.30q, want %.10q", got, name)
 		}
 		m := <-lost
-		if string(m.Topic()) != name || r.wallSecond(m.At).Before(began.Add(-time.Second)) || name == "observed" && len(m.Payload()) == 0 {
+		if string(m.Topic()) != name || r.wallSecond(m.At).Before(began.Add(-time.Second)) || (name == "observed" && len(m.Payload()) == 0) {
 			t.Errorf("an observer got %.40v from %v, want %.10q", m, r.wallSecond(m.At), name)
 		}
 	}

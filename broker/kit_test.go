@@ -137,7 +137,8 @@ func tryStartOn(t testing.TB, o Options, l Listener) (*running, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.Broker, b.load.IgnoreLag = b, true
+	r.Broker = b
+	b.load.IgnoreLag = true
 	url, err := b.Listen(l)
 	if err != nil {
 		t.Fatalf("listen: %v", err)

@@ -111,7 +111,8 @@ func (r *largeMessages) release(c *conn, results []storeResult) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	sizes, freed := r.sizes[c], int64(0)
+	sizes := r.sizes[c]
+	freed := int64(0)
 	for _, x := range results {
 		freed += sizes[x.token]
 		delete(sizes, x.token)

@@ -30,7 +30,8 @@ func TestPublisherWaitsForSlowDisk(t *testing.T) {
 					}
 					return nil
 				}))
-				x.o.Queue.QoS0, x.o.MaxPartialBytes = true, storeShare<<20
+				x.o.Queue.QoS0 = true
+				x.o.MaxPartialBytes = storeShare << 20
 				x.start()
 				if !m.Retain {
 					sub := x.connect(0, packet.Connect{ClientID: "away", SessionExpiry: 3600})

@@ -132,7 +132,8 @@ func (r *largePackets) slowest(now int64) (c *conn) {
 		}
 		past := now - a.since
 		if rate := float64(a.have) / float64(past); past >= int64(slowPacketTimeout) && (c == nil || rate < least) {
-			c, least = a.c, rate
+			c = a.c
+			least = rate
 		}
 	}
 	return c

@@ -109,7 +109,9 @@ func TestPartialPacketsShareMemory(t *testing.T) {
 		const size = 300_000
 		r := start(t, Options{IO: io, SysInterval: -1, MaxPartialBytes: 1000})
 		b := bytesOf(large("t", 1, size), 1, packet.V5)
-		first, second, small := r.client("first"), r.client("second"), r.client("small")
+		first := r.client("first")
+		second := r.client("second")
+		small := r.client("small")
 		first.raw(b[:size/2])
 		wait.Until(t, "the first to have room", func() bool { holders, _ := r.partial(); return holders == 1 })
 		second.raw(b[:size/2])
@@ -136,7 +138,8 @@ func TestLargestMessage(t *testing.T) {
 		away.subscribe("t", 2)
 		away.c.Close()
 		wait.Until(t, "it to be away", func() bool { return r.Stats().Connected == 0 })
-		s, p := r.client("s"), r.client("p")
+		s := r.client("s")
+		p := r.client("p")
 		s.subscribe("t", 2)
 		const size = DefaultMaxPacketSize - 100
 		for _, q := range []packet.QoS{1, 0, 2}[:need.Sample(3)] {
@@ -163,7 +166,8 @@ func TestSlowPacketMakesRoom(t *testing.T) {
 	t.Parallel()
 	r := start(t, Options{SysInterval: -1, MaxPartialBytes: 1000})
 	b := bytesOf(large("t", 1, 300_000), 1, packet.V5)
-	slow, next := r.client("slow"), r.client("next")
+	slow := r.client("slow")
+	next := r.client("next")
 	slow.raw(b[:100])
 	wait.Until(t, "the first to have room", func() bool { holders, _ := r.partial(); return holders == 1 })
 	go next.c.Write(b)
@@ -193,7 +197,10 @@ func TestLargeMessagesWaitForTheStore(t *testing.T) {
 		r, x := startScripted(t, Options{IO: io, MaxPartialBytes: 4 * size})
 		r.leaveSession("away", "t")
 		b := bytesOf(large("t", 1, size), 1, packet.V5)
-		first, second, third, small := r.client("first"), r.client("second"), r.client("third"), r.client("small")
+		first := r.client("first")
+		second := r.client("second")
+		third := r.client("third")
+		small := r.client("small")
 		inStore := func() (end func(error)) {
 			end = x.await(t, "publish")[0]
 			wait.Until(t, "the message to be counted", func() bool { return r.largeMessages.bytes.Load() == size })

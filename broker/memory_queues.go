@@ -68,7 +68,8 @@ func (h *memoryQueues) setRoom(o *Options) { h.room.Store(max(o.MaxMemory/4, 0))
 
 // share returns the memory that a session may hold, or 0 if there is no limit. The caller holds s.mu.
 func (h *memoryQueues) share(s *session) int {
-	room, own := h.room.Load(), int64(0)
+	room := h.room.Load()
+	own := int64(0)
 	if room == 0 {
 		return 0
 	}
@@ -81,7 +82,8 @@ func (h *memoryQueues) share(s *session) int {
 // fit returns the limits within which a session's queue in memory leaves room for the others. The payloads may have
 // half of its share. The caller holds s.mu.
 func (h *memoryQueues) fit(o *Options, s *session) sess.Limits {
-	l, share := s.queueLimits(o), h.share(s)
+	l := s.queueLimits(o)
+	share := h.share(s)
 	if o.Queue.TotalBytes == 0 {
 		l.TotalBytes = DefaultTotalBytes
 	}
@@ -142,7 +144,7 @@ func (s *session) queueLimits(o *Options) sess.Limits {
 // hoards reports whether a session is limited to its share, because no publisher waits for it.
 // The caller holds s.mu.
 func (s *session) hoards(o *Options) bool {
-	return !o.paces() || s.holder != nil && s.holder.hoards
+	return !o.paces() || (s.holder != nil && s.holder.hoards)
 }
 
 // outboundLimit returns the bytes in the out-queue above which a client loses QoS 0 messages. The caller holds s.mu.
@@ -168,14 +170,16 @@ func (s *session) memory() int64 {
 
 // update counts what waits for s now, and fits its window to its share. The caller holds s.mu.
 func (h *memoryQueues) update(s *session) {
-	n, bytes := int32(s.out.Send.Queued()), int32(min(s.out.Send.QueueBytes, math.MaxInt32))
+	n := int32(s.out.Send.Queued())
+	bytes := int32(min(s.out.Send.QueueBytes, math.MaxInt32))
 	if n != s.countedMessages {
 		h.messages.Add(int64(n - s.countedMessages))
 	}
 	if bytes != s.countedBytes {
 		h.bytes.Add(int64(bytes) - int64(s.countedBytes))
 	}
-	s.countedMessages, s.countedBytes = n, bytes
+	s.countedMessages = n
+	s.countedBytes = bytes
 	if n > 0 && s.holder == nil {
 		h.add(s)
 	}
@@ -202,10 +206,12 @@ func (h *memoryQueues) recount(s *session) {
 		}
 	}
 	if x.io != s.io {
-		x.io, x.window = s.io, s.out.Send.MaxBytes
+		x.io = s.io
+		x.window = s.out.Send.MaxBytes
 	}
 	if share := h.share(s); s.io != nil && share > 0 {
-		s.out.Send.MaxBytes, x.outbound = int32(min(share/4, int(cmp.Or(x.window, math.MaxInt32)))), share/2
+		s.out.Send.MaxBytes = int32(min(share/4, int(cmp.Or(x.window, math.MaxInt32))))
+		x.outbound = share / 2
 	}
 }
 
@@ -297,10 +303,11 @@ func (b *Broker) reviewHolders(inUse int64) {
 
 // review shortens the queue of a hoarder to its share. It returns the memory of a connection that takes nothing, or 0.
 func (w *worker) review(x *holder) (stuck int64) {
-	h, s := &w.b.memoryQueues, x.s
+	h := &w.b.memoryQueues
+	s := x.s
 	s.mu.Lock()
 	defer w.unlock(s)
-	if s.liveState == nil || s.holder != x || s.out.Send.Queued() == 0 && s.memory() < smallHolding {
+	if s.liveState == nil || s.holder != x || (s.out.Send.Queued() == 0 && s.memory() < smallHolding) {
 		h.remove(x)
 		return 0
 	}
@@ -313,7 +320,7 @@ func (w *worker) review(x *holder) (stuck int64) {
 		x.moved.Store(w.nowNano)
 	}
 	idle := time.Duration(x.idleFor(w.nowNano))
-	x.hoards = idle >= 2*paceLimit || w.b.pacing.lags(s.ClientID()) || s.member && w.groupLags(s)
+	x.hoards = idle >= 2*paceLimit || w.b.pacing.lags(s.ClientID()) || (s.member && w.groupLags(s))
 	h.update(s)
 	for s.hoards(w.opts) && w.mustShrink(x) {
 		lost, _ := s.out.Send.DropOldest()
@@ -339,13 +346,13 @@ func (w *worker) mustShrink(x *holder) bool {
 	own := x.s.queueLimits(w.opts)
 	fit := h.fit(w.opts, x.s)
 	room := h.room.Load()
-	exhausted := room > 0 && h.held.Load() > room || fit.Over(h.messages.Load()-1, h.bytes.Load(), 0)
+	exhausted := (room > 0 && h.held.Load() > room) || fit.Over(h.messages.Load()-1, h.bytes.Load(), 0)
 	if !x.overflowed && !exhausted {
 		return false
 	}
 	n := x.s.out.Send.Queued()
 	bytes := x.s.out.Send.QueueBytes
-	return n > 1 && (fit.Messages != own.Messages && n > fit.Messages || fit.Bytes != own.Bytes && bytes > fit.Bytes)
+	return n > 1 && ((fit.Messages != own.Messages && n > fit.Messages) || (fit.Bytes != own.Bytes && bytes > fit.Bytes))
 }
 
 // fullReason returns why a message is dropped that does not fit into the queue. The caller holds s.mu.

@@ -58,7 +58,8 @@ const testRoom = 2 << 20
 
 // startWithRoom starts a broker whose clients may hold testRoom. The memory of the test process does not count.
 func startWithRoom(t *testing.T, o Options) *running {
-	o.MaxMemory, o.SysInterval = 4*testRoom, -1
+	o.MaxMemory = 4 * testRoom
+	o.SysInterval = -1
 	o.memoryInUse = func() int64 { return 0 }
 	return startStill(t, o)
 }
@@ -104,7 +105,7 @@ func TestStalledClientsShareTheMemory(t *testing.T) {
 			for i := range stalled {
 				held += r.memoryOf(strconv.Itoa(i))
 			}
-			if limit := int64(testRoom * 3 / 2); held > limit || !x.disk && r.store.Stats().QueuedBytes > testRoom {
+			if limit := int64(testRoom * 3 / 2); held > limit || (!x.disk && r.store.Stats().QueuedBytes > testRoom) {
 				t.Errorf("the clients hold %d bytes and the store %d, want at most %d", held, r.store.Stats().QueuedBytes, limit)
 			}
 			// A client that reads gets a burst that is larger than the memory.
@@ -119,7 +120,8 @@ func TestStalledClientsShareTheMemory(t *testing.T) {
 func TestHeldMessagesFollowTheMemory(t *testing.T) {
 	t.Parallel()
 	r := startWithRoom(t, Options{MaxOutboundBytes: 16 * testRoom, Queue: QueueOptions{MinRate: -1}})
-	script, payload := r.client("script"), string(make([]byte, 20_000))
+	script := r.client("script")
+	payload := string(make([]byte, 20_000))
 	for i := range 100 {
 		script.publish(packet.Message{Topic: "old/" + strconv.Itoa(i), Payload: []byte(payload), QoS: 1, Retain: true})
 	}
@@ -153,7 +155,8 @@ func (r *running) passTimeUntilAck(p *peer) {
 func TestLargestHoarderLosesFirst(t *testing.T) {
 	t.Parallel()
 	r := startWithRoom(t, Options{Queue: QueueOptions{MinRate: -1}})
-	script, payload := r.client("script"), string(make([]byte, 20_000))
+	script := r.client("script")
+	payload := string(make([]byte, 20_000))
 	for _, x := range []struct {
 		id string
 		n  int
@@ -173,7 +176,8 @@ func TestLargestHoarderLosesFirst(t *testing.T) {
 func TestLargestHoarderIsDisconnected(t *testing.T) {
 	t.Parallel()
 	r := startWithRoom(t, Options{})
-	script, stalled := r.client("script"), map[string]*peer{}
+	script := r.client("script")
+	stalled := map[string]*peer{}
 	for id, size := range map[string]int{"large": testRoom, "small": testRoom / 4} {
 		stalled[id] = r.subscriber(id, id, 1, 0)
 		script.publishAcked(message(id, string(make([]byte, size)), 1, 1))

@@ -62,7 +62,8 @@ func model(t *testing.T, rt *rapid.T, io string) {
 		clients = append(clients, &modelClient{id: fmt.Sprint("c", i)})
 	}
 	filters := []string{"a/b", "a/+", "#", "a/c"}
-	n, id := 0, uint16(0)
+	n := 0
+	id := uint16(0)
 	for range rapid.IntRange(5, 40).Draw(rt, "steps") {
 		c := clients[rapid.IntRange(0, 2).Draw(rt, "client")]
 		switch what := rapid.SampledFrom([]string{"connect", "drop", "subscribe", "unsubscribe", "publish", "publish",
@@ -73,7 +74,8 @@ func model(t *testing.T, rt *rapid.T, io string) {
 			c.drop(r)
 		case "subscribe":
 			if c.p != nil {
-				f, q := rapid.SampledFrom(filters).Draw(rt, "filter"), packet.QoS(rapid.IntRange(0, 2).Draw(rt, "qos"))
+				f := rapid.SampledFrom(filters).Draw(rt, "filter")
+				q := packet.QoS(rapid.IntRange(0, 2).Draw(rt, "qos"))
 				c.p.send(&packet.Subscribe{ID: 1, Filters: []packet.Subscription{{Filter: f, Options: packet.SubOptions(q)}}})
 				c.until(rt, packet.SUBACK)
 				c.subs[f] = q
@@ -161,7 +163,8 @@ func (c *modelClient) connect(rt *rapid.T, r *running, clean, durable bool) {
 	if old != nil {
 		old.c.Close()
 	}
-	c.p, c.held = p, nil
+	c.p = p
+	c.held = nil
 	if want := !clean && c.durable; a.SessionPresent != want {
 		rt.Fatalf("%s: session present %v, want %v", c.id, a.SessionPresent, want)
 	}
@@ -177,7 +180,8 @@ func (c *modelClient) drop(r *running) {
 		return
 	}
 	c.p.c.Close()
-	c.p, c.held = nil, nil
+	c.p = nil
+	c.held = nil
 	wait.Until(c.pt(r), "gone", func() bool { return r.registry.connected(c.id) == nil })
 	if !c.durable {
 		c.subs = nil
@@ -247,7 +251,7 @@ func (c *modelClient) finish(rt *rapid.T, r *running, late *storetest.Engine) {
 		wait.Until(r.t, "quiet", r.quiet)
 		before := len(c.seen)
 		c.until(rt, packet.PINGRESP)
-		if len(c.held) > 0 || len(c.seen) > before || late != nil && !late.Idle() {
+		if len(c.held) > 0 || len(c.seen) > before || (late != nil && !late.Idle()) {
 			calm = -1
 		}
 		c.ack()

@@ -25,7 +25,8 @@ func TestOldStore(t *testing.T) {
 			comes := func(id, user string) (*peer, packet.Reason) {
 				p := r.dial(packet.V5)
 				c := durable(id)
-				c.HasUsername, c.Username = true, user
+				c.HasUsername = true
+				c.Username = user
 				p.send(&c)
 				return p, expect[*packet.Connack](p).Code
 			}
@@ -41,7 +42,7 @@ func TestOldStore(t *testing.T) {
 			for released := 0; len(got[1])+len(got[2]) < 9 || released < 5; { // five with QoS 2, and one that only waits for its PUBCOMP
 				switch x := p.next().(type) {
 				case *packet.Ack:
-					if x.Kind != packet.PUBREL || released == 0 && len(got[2]) > 0 { // that of home/two/recorded comes first
+					if x.Kind != packet.PUBREL || (released == 0 && len(got[2]) > 0) { // that of home/two/recorded comes first
 						t.Fatalf("got %v after %v", x, got)
 					}
 					released++

@@ -74,11 +74,14 @@ func (s *session) sentMessages() uint64 {
 // StatsOfDevices is Stats without Myelin's own clients in the numbers of clients, sessions, subscriptions and messages.
 // Bytes on the network, packets and losses still include them.
 func (p forProgram) StatsOfDevices() Stats {
-	b, o := p.b, &p.b.own
+	b := p.b
+	o := &p.b.own
 	st := b.Stats()
 	o.mu.Lock()
-	share, connected := o.ended, maps.Clone(o.connected)
-	st.Connected, st.ConnectedMax = b.stats.Connected.Load()-int64(len(connected)), o.othersMax
+	share := o.ended
+	connected := maps.Clone(o.connected)
+	st.Connected = b.stats.Connected.Load() - int64(len(connected))
+	st.ConnectedMax = o.othersMax
 	o.mu.Unlock()
 	for c, s := range connected {
 		share.add(c, c.messages.Load(), s.sentMessages())

@@ -22,7 +22,9 @@ func TestStatsOfDevicesLeaveOutForwardsOfAllNodes(t *testing.T) {
 			}
 		}
 		nodes := inprocess.PipedCluster(t, broker.Options{})
-		first, running, resting := hidden.Get(nodes[0].Broker), store.HistoryOf("node1"), store.ForwardPrefix+"sink"
+		first := hidden.Get(nodes[0].Broker)
+		running := store.HistoryOf("node1")
+		resting := store.ForwardPrefix + "sink"
 		for _, id := range []string{running, resting} {
 			f := first.Forward(id)
 			must(errors.Join(f.Reserve(1<<20), f.Subscribe(t.Context(), []broker.ForwardFilter{{Filter: "#", QoS: 1}})))

@@ -50,7 +50,8 @@ type publisher struct {
 // answering its messages, and others may wait for it. So it keeps its acknowledgements, may use the reserve of a
 // cluster, and gives way in a deadlock.
 func (p publisher) brakeAt(f *store.Fill, idle time.Duration) brake {
-	answers, level := p.own >= holdAcksFrom, f.Expected
+	answers := p.own >= holdAcksFrom
+	level := f.Expected
 	if !answers {
 		level = max(level, f.WithReserve)
 	}
@@ -128,8 +129,8 @@ func (w *worker) mustSample(p *packet.Publish, e *route.Entry[*session]) bool {
 	}
 	w.unseen += w.weight(p)
 	alert := w.b.pacing.alert.Load()
-	return w.unseen >= sampleEvery || alert != 0 && e.CalmAt != alert ||
-		w.b.cluster != nil && w.b.cluster.Underway() >= holdInputFrom
+	return w.unseen >= sampleEvery || (alert != 0 && e.CalmAt != alert) ||
+		(w.b.cluster != nil && w.b.cluster.Underway() >= holdInputFrom)
 }
 
 // sample measures the queues of a message, and reports whether one is above the first mark.
@@ -166,7 +167,8 @@ type pacedConn struct {
 func (c *conn) pacedConn() *pacedConn {
 	pc, ok := c.b.pacing.publishers.Load(c)
 	if !ok {
-		pc, c.paced = new(pacedConn), true
+		pc = new(pacedConn)
+		c.paced = true
 		c.b.pacing.publishers.Store(c, pc)
 	}
 	return pc.(*pacedConn)
@@ -230,7 +232,7 @@ func (c *conn) poll(w *worker, pc *pacedConn) {
 // A client whose messages wait gets them, so that it sees progress.
 func (c *conn) releaseAcks(w *worker, sig uint32) error {
 	draining := c.b.draining.Load()
-	if !c.paced || sig&sigPoll == 0 && !draining {
+	if !c.paced || (sig&sigPoll == 0 && !draining) {
 		return nil
 	}
 	pc := c.pacedConn()

@@ -17,7 +17,8 @@ func (w *worker) measureQueues(o *store.Offer, e *route.Entry[*session]) {
 
 // measureOwnQueues is measureQueues without what a cluster has.
 func (w *worker) measureOwnQueues(o *store.Offer, e *route.Entry[*session]) {
-	w.fills, w.hasTotals = w.fills[:0], false
+	w.fills = w.fills[:0]
+	w.hasTotals = false
 	w.beginReadCheck(o.Topic)
 	o.Groups = len(e.Groups)
 	for i := range e.Subs {
@@ -51,7 +52,7 @@ func (w *worker) fillOf(sub *route.Sub[*session], o *store.Offer) (f store.Fill,
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case !s.reachable() || w.readCheck.on && !w.mayReadLocked(s, o.Topic):
+	case !s.reachable() || (w.readCheck.on && !w.mayReadLocked(s, o.Topic)):
 		return f, false
 	case s.io == nil:
 		return w.queueFill(s, o.Size), true
@@ -63,9 +64,11 @@ func (w *worker) fillOf(sub *route.Sub[*session], o *store.Offer) (f store.Fill,
 
 // queueFill returns how full the queue of a session is with a message of this size. The caller holds s.mu.
 func (w *worker) queueFill(s *session, size int) store.Fill {
-	n, bytes := s.out.Send.Queued(), s.out.Send.QueueBytes
+	n := s.out.Send.Queued()
+	bytes := s.out.Send.QueueBytes
 	if h := s.held; h != nil {
-		n, bytes = n+h.reliable+len(h.stored), bytes+h.bytes
+		n = n + h.reliable + len(h.stored)
+		bytes += h.bytes
 	}
 	limits := w.b.memoryQueues.fit(w.opts, s)
 	if s.store != nil {
@@ -73,10 +76,12 @@ func (w *worker) queueFill(s *session, size int) store.Fill {
 		if storedMessages > 0 {
 			limits = w.opts.limits().Within(w.storedTotals(), storedMessages, storedBytes)
 		}
-		n, bytes = n+storedMessages, bytes+storedBytes
+		n += storedMessages
+		bytes += storedBytes
 	}
 	if w.b.cluster != nil && s.io != nil { // it counts a message until its acknowledgement
-		n, bytes = n+s.out.Send.Live(), bytes+s.out.Send.Bytes
+		n += s.out.Send.Live()
+		bytes += s.out.Send.Bytes
 	}
 	percent := limits.Percent(n, bytes, size)
 	return store.Fill{Of: s.ClientID(), Percent: percent, Expected: percent, Taken: s.taken, InProcess: s.io == nil}

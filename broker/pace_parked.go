@@ -24,7 +24,7 @@ const parkedBlock = 64 << 10
 
 // passesParked reports whether a packet may be handled before messages that are parked.
 func passesParked(typ packet.Type) bool {
-	return typ >= packet.PUBACK && typ <= packet.PUBCOMP || typ == packet.PINGREQ
+	return (typ >= packet.PUBACK && typ <= packet.PUBCOMP) || typ == packet.PINGREQ
 }
 
 // postpone parks a packet that has to wait, or else stops reading until the connection is woken.
@@ -39,7 +39,8 @@ func (c *conn) postpone(w *worker, b []byte) error {
 	}
 	last := len(x.blocks) - 1
 	if last < 0 || cap(x.blocks[last])-len(x.blocks[last]) < len(b) {
-		x.blocks, last = append(x.blocks, make([]byte, 0, max(len(b), int(min(x.bytes, parkedBlock))))), last+1
+		x.blocks = append(x.blocks, make([]byte, 0, max(len(b), int(min(x.bytes, parkedBlock)))))
+		last++
 	}
 	x.blocks[last] = append(x.blocks[last], b...)
 	c.countParked(x, len(b))
@@ -48,7 +49,8 @@ func (c *conn) postpone(w *worker, b []byte) error {
 
 // mayPark reports whether a packet can wait in memory, and whether the broker expects acknowledgements behind it.
 func (c *conn) mayPark(w *worker, x *parkedInput, b []byte) bool {
-	room, size := w.opts.budget().Share(maxParked), int64(len(b))
+	room := w.opts.budget().Share(maxParked)
+	size := int64(len(b))
 	switch {
 	case packet.FrameType(b) != packet.PUBLISH, w.oversize > 0, w.overQuotaName != "":
 		return false
@@ -88,7 +90,8 @@ func (c *conn) removeParked(x *parkedInput, size int) {
 // unpark handles parked messages until one has to wait again. What it waits for wakes the connection.
 func (c *conn) unpark(w *worker) error {
 	x := &c.pacedConn().parked
-	x.replaying, w.publishFollows = true, false
+	x.replaying = true
+	w.publishFollows = false
 	defer func() { x.replaying = false }()
 	for handled := 0; x.bytes > 0 && c.flags&flagAwaitsAuthorizer == 0; {
 		if handled >= parkedBlock || w.work > maxWorkPerFeed { // let others have their turn

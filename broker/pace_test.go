@@ -157,7 +157,8 @@ func TestBurstWaitsForSubscriber(t *testing.T) {
 			t.Run(name+"/"+shape, func(t *testing.T) {
 				t.Parallel()
 				o := options()
-				o.Queue, o.MaxOutboundBytes = QueueOptions{MaxMessages: 100, MaxBytes: 1 << 20}, 1<<20
+				o.Queue = QueueOptions{MaxMessages: 100, MaxBytes: 1 << 20}
+				o.MaxOutboundBytes = 1 << 20
 				if x.options != nil {
 					x.options(&o)
 				}
@@ -197,7 +198,8 @@ func TestBurstWithDefaultLimits(t *testing.T) {
 // A publisher whose acknowledgements wait is still read.
 func TestPublisherIsReadWhileItsAcksWait(t *testing.T) {
 	r := startPacing(t, Options{Queue: QueueOptions{MaxMessages: 100}})
-	sub, script := r.subscriber("sub", "a", 1, 0), r.client("script")
+	sub := r.subscriber("sub", "a", 1, 0)
+	script := r.client("script")
 	for i := range 70 {
 		script.send(message("a", strconv.Itoa(i), 1, uint16(i+1)))
 	}
@@ -249,7 +251,8 @@ func TestPublisherGivesUpOnSlowSubscriber(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			each(t, func(t *testing.T, io string) {
 				r := startPacing(t, Options{IO: io, Queue: QueueOptions{MaxMessages: 100}})
-				slow, script := r.subscriber("slow", "a", 1, 0), r.client("script")
+				slow := r.subscriber("slow", "a", 1, 0)
+				script := r.client("script")
 				script.flood("a", 1, 0, 300, 0)
 				r.awaitBrake(holdInputFrom)
 				for second := range int(paceLimit / time.Second) {
@@ -415,7 +418,8 @@ func TestParkedMessagesEndWithTheirConnection(t *testing.T) {
 
 func TestProgramWaitsForSubscriber(t *testing.T) {
 	r := startPacing(t, Options{Queue: QueueOptions{MaxMessages: 100}})
-	sub, done := r.subscriber("sub", "a", 1, 0), make(chan error, 1)
+	sub := r.subscriber("sub", "a", 1, 0)
+	done := make(chan error, 1)
 	go func() {
 		var err error
 		for i := 0; i < 400 && err == nil; i++ {

@@ -57,13 +57,18 @@ func (q *fillingQueue) brakes() bool { return !q.lags && q.Percent >= holdAcksFr
 // update takes a measurement.
 func (q *fillingQueue) update(f *store.Fill, minRate int, now int64) {
 	if step := int32(f.Taken - q.Taken); step > 0 { // a new connection may count from elsewhere
-		q.progress, q.moved = q.progress+int64(step), now
+		q.progress += int64(step)
+		q.moved = now
 	}
 	q.Fill = *f
 	q.seen = now
 	quick := q.progress >= int64(minRate)*sess.ProgressUnit*int64(paceLimit/time.Second-1) // a second is for jitter
 	if quick || q.caughtUp(now) {
-		q.since, q.progress, q.excused, q.lags, q.loggedLag = now, 0, false, false, false
+		q.since = now
+		q.progress = 0
+		q.excused = false
+		q.lags = false
+		q.loggedLag = false
 	}
 }
 
@@ -80,7 +85,10 @@ func (q *fillingQueue) checkRate(now int64) {
 		period *= 2
 	}
 	if now-q.since >= period {
-		q.since, q.progress, q.excused, q.lags = now, 0, false, true
+		q.since = now
+		q.progress = 0
+		q.excused = false
+		q.lags = true
 	}
 }
 
@@ -105,7 +113,8 @@ func (w *worker) watchQueues(o *store.Offer) bool {
 			q = x.add(&f, w.nowNano-w.b.memoryQueues.idleFor(f.Of, w.nowNano))
 		}
 		if q.offer.Topic == nil || q.missed {
-			q.offer, q.missed = store.Offer{Topic: bytes.Clone(o.Topic), QoS: o.QoS}, false
+			q.offer = store.Offer{Topic: bytes.Clone(o.Topic), QoS: o.QoS}
+			q.missed = false
 		}
 		w.record(q, &f)
 		return q.lags || f.Expected < holdAcksFrom
@@ -115,7 +124,8 @@ func (w *worker) watchQueues(o *store.Offer) bool {
 
 // record takes a measurement of a watched queue. The caller holds the lock of the queueWatch.
 func (w *worker) record(q *fillingQueue, f *store.Fill) {
-	x, braked := &w.b.pacing, q.brakes()
+	x := &w.b.pacing
+	braked := q.brakes()
 	q.update(f, w.opts.Queue.MinRate, w.nowNano)
 	q.round = x.round
 	if q.brakes() && !braked {
@@ -146,7 +156,8 @@ func (x *queueWatch) raiseAlert() {
 
 // brakeFor returns the strongest brake that the queues in w.fills put on a publisher. own is how full its own queue is.
 func (w *worker) brakeFor(bursts bool, own int, clientID string) (how brake) {
-	x, now := &w.b.pacing, w.nowNano
+	x := &w.b.pacing
+	now := w.nowNano
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	ownQueue := x.filling[clientID]
@@ -154,7 +165,8 @@ func (w *worker) brakeFor(bursts bool, own int, clientID string) (how brake) {
 		own = 0
 	}
 	for i := range w.fills {
-		q, idle := x.filling[w.fills[i].Of], int64(0)
+		q := x.filling[w.fills[i].Of]
+		idle := int64(0)
 		if q != nil {
 			idle = now - q.moved
 		}
@@ -163,7 +175,8 @@ func (w *worker) brakeFor(bursts bool, own int, clientID string) (how brake) {
 		if one == noBrake || q == nil {
 			continue
 		}
-		q.waited, q.slowsSince = now, cmp.Or(q.slowsSince, now)
+		q.waited = now
+		q.slowsSince = cmp.Or(q.slowsSince, now)
 		if ownQueue != nil && ownQueue != q {
 			ownQueue.excused = true
 		}
@@ -246,12 +259,14 @@ func (x *queueWatch) classify(now int64) (news []queueNews) {
 	x.inProcess = nil
 	for name, q := range x.filling {
 		absent := q.round != x.round
-		if !absent && q.caughtUp(now) || now-q.seen > int64(paceLimit) {
+		if (!absent && q.caughtUp(now)) || now-q.seen > int64(paceLimit) {
 			delete(x.filling, name)
 			continue
 		}
 		if absent { // it is remembered for a while, so that reconnecting does not make a client seem quick
-			q.Percent, q.since, q.missed = 0, min(q.since+int64(loadPeriod), now), true
+			q.Percent = 0
+			q.since = min(q.since+int64(loadPeriod), now)
+			q.missed = true
 			continue
 		}
 		q.checkRate(now)

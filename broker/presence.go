@@ -40,7 +40,8 @@ func (c *conn) endReason(err error) string {
 func (node) sayOnline(_ *worker, c *conn) { c.s.inCluster().Announce() }
 
 func (x single) sayOnline(w *worker, c *conn) {
-	who, name := c.describe(), store.PresenceTopic(c.s.ClientID())
+	who := c.describe()
+	name := store.PresenceTopic(c.s.ClientID())
 	w.publishPresence(store.Online(name, x.b.store.RetainedMessage(name), who.ID, who.Username, who.Address, x.b.wall(w.nowNano)))
 }
 

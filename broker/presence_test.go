@@ -88,7 +88,9 @@ func expectSaid(t *testing.T, got []said, want ...string) {
 func TestPresenceFollowsConnections(t *testing.T) {
 	t.Parallel()
 	eachSite(t, []int{0, 1, 3}, func(t *testing.T, x *site) {
-		x.o.SysClients, x.o.Retain.Disabled, x.o.SysInterval = true, true, time.Hour
+		x.o.SysClients = true
+		x.o.Retain.Disabled = true
+		x.o.SysInterval = time.Hour
 		x.start()
 		x.leaveWatcher(unseen(1, ""))
 		lamp := packet.Connect{ClientID: "a/b", Username: "ada", HasUsername: true}
@@ -125,7 +127,8 @@ func TestPresenceFollowsConnections(t *testing.T) {
 func TestPresenceKeepsToAccessRules(t *testing.T) {
 	t.Parallel()
 	eachSite(t, []int{0, 1, 3}, func(t *testing.T, x *site) {
-		x.o.SysClients, x.o.Authorizer = true, &ownTopics{}
+		x.o.SysClients = true
+		x.o.Authorizer = &ownTopics{}
 		x.start()
 		reader := unseen(1, "$SYS/clients/lamp")
 		x.leaveWatcher(reader)
@@ -152,7 +155,8 @@ func TestPresenceKeepsToAccessRules(t *testing.T) {
 func TestPresenceAfterRestarts(t *testing.T) {
 	t.Parallel()
 	eachSite(t, []int{1, 3}, func(t *testing.T, x *site) {
-		x.o.SysClients, x.o.Retain.MaxMessages = true, 1
+		x.o.SysClients = true
+		x.o.Retain.MaxMessages = 1
 		x.start()
 		x.leaveWatcher(unseen(1, ""))
 		lamp := x.connect(0, packet.Connect{ClientID: "lamp"})
@@ -173,7 +177,8 @@ func TestPresenceAfterCrash(t *testing.T) {
 	t.Parallel()
 	eachSite(t, []int{1}, func(t *testing.T, x *site) {
 		fs := vfs.NewCrashableMem()
-		x.o.SysClients, x.disks[0] = true, fs
+		x.o.SysClients = true
+		x.disks[0] = fs
 		x.start()
 		x.leaveWatcher(unseen(1, ""))
 		x.connect(0, packet.Connect{ClientID: "lamp"})
@@ -199,7 +204,8 @@ func TestPresenceWaitsForItsCommit(t *testing.T) {
 				}
 				return nil
 			}))
-			x.o.SysClients, x.o.Queue.QoS0 = true, queueQoS0
+			x.o.SysClients = true
+			x.o.Queue.QoS0 = queueQoS0
 			x.start()
 			finish := sync.OnceFunc(func() { close(synced) })
 			defer finish()
@@ -354,7 +360,7 @@ func TestPresenceUnderTakeoversAndKills(t *testing.T) {
 				}
 				for _, s := range kept {
 					before, known := last[s.Client]
-					if s.State == before.State || !known && s.State != "online" || s.Counter <= before.Counter {
+					if s.State == before.State || (!known && s.State != "online") || s.Counter <= before.Counter {
 						t.Fatalf("%#v follows %#v", s, before)
 					}
 					last[s.Client] = s

@@ -62,7 +62,8 @@ func (x *withheldMessage) Done(uint64, error) {
 
 // advanceWithheld records steps of a message, and delivers those of its topic that are due, in their order.
 func (w *worker) advanceWithheld(x *withheldMessage, steps int) {
-	all, t := &w.b.withheld, x.topic
+	all := &w.b.withheld
+	t := x.topic
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	x.steps -= steps

@@ -49,7 +49,8 @@ func (c *conn) onPublish(w *worker, b []byte, hdr int) error {
 	// handled again. A denial is applied further below, because the packet is acknowledged all the same.
 	access := Allow
 	if !bridgeState && w.opts.isClosedTopic(p.Topic()) {
-		access, w.access.Rule = Deny, closedTopics
+		access = Deny
+		w.access.Rule = closedTopics
 	} else if w.opts.Authorizer != nil {
 		access = c.mayPublish(w, p, e)
 	}
@@ -150,7 +151,9 @@ func (c *conn) mayPublish(w *worker, p *packet.Publish, e *route.Entry[*session]
 
 // publishAndAck publishes a client's message or run, and acknowledges it as soon as the store allows.
 func (c *conn) publishAndAck(w *worker, m *publication, v sess.Verdict) error {
-	m.from, m.completer, m.inbound.Unawaited = c.s, ignoreResult{}, v.Ack == 0
+	m.from = c.s
+	m.completer = ignoreResult{}
+	m.inbound.Unawaited = v.Ack == 0
 	if v.Ack != 0 {
 		m.completer, m.token = c.s, c.s.in.NextToken() // nothing calls Wait before answerPublish
 		if v.Ack == packet.PUBREC && c.s.durable() {
@@ -162,7 +165,8 @@ func (c *conn) publishAndAck(w *worker, m *publication, v sess.Verdict) error {
 		return c.answerPublish(w, m.msg, v, out, err)
 	}
 	for i := range m.run {
-		x, out := &m.run[i], out
+		x := &m.run[i]
+		out := out
 		if m.storedRun && i < len(m.run)-1 {
 			out = pending
 		}

@@ -78,7 +78,8 @@ func TestGiantTopics(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {
 		r := start(t, Options{IO: io, SysInterval: -1})
-		s, p := r.client("s"), r.client("p")
+		s := r.client("s")
+		p := r.client("p")
 		deep := strings.Repeat("/", 65_535)
 		long := strings.Repeat("x", 65_535)
 		for _, name := range []string{deep, long} {

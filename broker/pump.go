@@ -80,7 +80,8 @@ func (w *worker) deny(s *session, id uint16, x *qos.Slot) {
 		return
 	}
 	s.out.Send.Drop(id)
-	w.declined, w.unsettled = append(w.declined, deliveryOf(x)), true
+	w.declined = append(w.declined, deliveryOf(x))
+	w.unsettled = true
 }
 
 // deliveryOf returns a message in memory as the store has it. Its LSN is noLSN unless it is from there.
@@ -123,7 +124,7 @@ func (w *worker) pumpStore(s *session) {
 			w.releaseHeld(s, false)
 		}
 		room := min(s.out.Send.Room(), len(w.next))
-		if room == 0 || s.out.Send.Queued() > 0 || s.held != nil && s.held.blocked() {
+		if room == 0 || s.out.Send.Queued() > 0 || (s.held != nil && s.held.blocked()) {
 			return
 		}
 		if s.sentStoredQoS0 && s.io.Queued() > burstRoom { // no window limits messages with QoS 0
@@ -149,7 +150,7 @@ func (w *worker) pumpStore(s *session) {
 
 // mustWait reports whether a stored message has to wait its turn behind others in memory. The caller holds s.mu.
 func (s *session) mustWait(d *store.Delivery) bool {
-	return s.held != nil || d.QoS == 0 && s.hasUnsent()
+	return s.held != nil || (d.QoS == 0 && s.hasUnsent())
 }
 
 // hasUnsent reports whether a message with QoS 1 or 2 waits in memory. The caller holds s.mu.

@@ -110,7 +110,9 @@ func (o *Options) compileQuota(q *Quota) *compiledQuota {
 
 // compileQuotas derives the fields that the message path uses. If no quota has rates, messages are not metered.
 func (o *Options) compileQuotas() {
-	o.compiledQuotas, o.metered, o.roles = nil, false, nil
+	o.compiledQuotas = nil
+	o.metered = false
+	o.roles = nil
 	o.readFilter, _ = o.Authorizer.(ReadFilter)
 	for i := range o.Quotas {
 		t := o.compileQuota(&o.Quotas[i])
@@ -205,7 +207,8 @@ func (m *meter) debt(in bool, now int64) (debt time.Duration, name string) {
 	for i, a := range m.accounts {
 		for k := kind; a != nil && k < kind+2; k++ {
 			if d := a[k].Debt(m.rates[i][k], now); d > debt {
-				debt, name = d, quotaNames[i][k]
+				debt = d
+				name = quotaNames[i][k]
 			}
 		}
 	}
@@ -249,7 +252,8 @@ func (x *accounts) get(scope int, name string) *account {
 
 // meter returns the connection's meter.
 func (c *conn) meter(w *worker) *meter {
-	who, rules := c.sharedClient(), w.opts.rolesEpoch()
+	who := c.sharedClient()
+	rules := w.opts.rolesEpoch()
 	if m := who.meter; m != nil && m.opts == w.opts && m.user == who.Username && m.rolesEpoch == rules {
 		return m
 	}
@@ -257,7 +261,7 @@ func (c *conn) meter(w *worker) *meter {
 	if m.hasRates {
 		for i, name := range [scopes]string{who.ID, who.Username, who.Listener} {
 			switch {
-			case !m.uses[i] || i == ofUser && name == "":
+			case !m.uses[i] || (i == ofUser && name == ""):
 			case i == ofClient:
 				m.accounts[i] = new(account)
 			default:
@@ -280,7 +284,8 @@ func (c *conn) handleMetered(w *worker, b []byte, hdr int) error {
 	if !m.hasRates || c.dropsRest() {
 		return c.handlePacket(w, b, hdr)
 	}
-	messages, typ := 0, packet.FrameType(b)
+	messages := 0
+	typ := packet.FrameType(b)
 	if typ == packet.PUBLISH {
 		messages = 1
 		if m.over != Slow {
@@ -302,8 +307,8 @@ func (c *conn) handleMetered(w *worker, b []byte, hdr int) error {
 		return err
 	}
 	debt := m.charge(messages, max(len(b), w.oversize), true, w.nowNano)
-	refusesNext := m.over == Disconnect || m.over == RefuseMessages && c.ver >= packet.V5
-	if debt == 0 || refusesNext && typ >= packet.PUBLISH && typ <= packet.PUBCOMP {
+	refusesNext := m.over == Disconnect || (m.over == RefuseMessages && c.ver >= packet.V5)
+	if debt == 0 || (refusesNext && typ >= packet.PUBLISH && typ <= packet.PUBCOMP) {
 		return nil
 	}
 	if c.evicted() {
@@ -355,7 +360,8 @@ func (c *conn) resumeWithinQuota(w *worker) {
 	c.s.mu.Lock()
 	closed := m.window != 0
 	if closed && out == 0 {
-		c.s.out.Send.Max, m.window = m.window, 0
+		c.s.out.Send.Max = m.window
+		m.window = 0
 	}
 	c.s.mu.Unlock()
 	switch {
@@ -392,6 +398,7 @@ func (w *worker) chargeOut(s *session, bytes int) {
 	if m == nil || m.charge(1, bytes, false, w.nowNano) == 0 || m.window != 0 {
 		return
 	}
-	m.window, s.out.Send.Max = s.out.Send.Max, 0
+	m.window = s.out.Send.Max
+	s.out.Send.Max = 0
 	s.io.Wake()
 }

@@ -32,7 +32,7 @@ func (q *quotaExpiries) of(s *session) uint32 {
 func (b *Broker) reviewQuotaExpiries(ctx context.Context) {
 	q, o := &b.quotaExpiries, b.options()
 	clients, ok := b.store.(store.ClientKeeper)
-	if !ok || q.opts == o && q.rolesEpoch == o.rolesEpoch() {
+	if !ok || (q.opts == o && q.rolesEpoch == o.rolesEpoch()) {
 		return
 	}
 	q.opts, q.rolesEpoch = o, o.rolesEpoch()
@@ -63,7 +63,7 @@ func (b *Broker) reviewQuotaExpiries(ctx context.Context) {
 func (o *Options) lowestExpiryLimit() uint32 {
 	lowest := o.MaxSessionExpiry
 	for _, q := range o.compiledQuotas {
-		if lowest == 0 || q.MaxSessionExpiry != 0 && q.MaxSessionExpiry < lowest {
+		if lowest == 0 || (q.MaxSessionExpiry != 0 && q.MaxSessionExpiry < lowest) {
 			lowest = q.MaxSessionExpiry
 		}
 	}
@@ -88,7 +88,8 @@ func (o *Options) expiryLimitFor(c *Client) uint32 {
 	_, unknownRoles := c.Grant.(UnknownGrant)
 	unknownListener := c.Listener == ""
 	unknownUser := unknownListener && c.Username == ""
-	roles, own := o.clientRoles(c), o.quotaFor(c)
+	roles := o.clientRoles(c)
+	own := o.quotaFor(c)
 	longest := own.MaxSessionExpiry
 	for i, compiled := range o.compiledQuotas {
 		if compiled == own || longest == 0 {

@@ -16,7 +16,8 @@ func TestQuotaSlows(t *testing.T) {
 		r := start(t, Options{IO: io, SysInterval: -1, Quotas: []Quota{{Client: Rates{MessagesIn: 20}}}})
 		sub := r.client("sub")
 		sub.subscribe("a", 1)
-		fast, calm := r.client("fast"), r.client("calm")
+		fast := r.client("fast")
+		calm := r.client("calm")
 		begin := time.Now()
 		const n = 45
 		for i := range n {
@@ -150,7 +151,9 @@ func TestQuotaOfUsers(t *testing.T) {
 		p, _ := r.connect(packet.Connect{ClientID: id, CleanStart: true, Username: user, HasUsername: true})
 		return p
 	}
-	a, b, c := connect("a", "one"), connect("b", "one"), connect("c", "two")
+	a := connect("a", "one")
+	b := connect("b", "one")
+	c := connect("c", "two")
 	if _, _, err := r.Reload(Options{SysInterval: -1, Quotas: []Quota{{User: Rates{BytesIn: 1000}, Over: Disconnect}}}); err != nil {
 		t.Fatal(err)
 	}

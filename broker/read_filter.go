@@ -78,7 +78,8 @@ func (w *worker) mayReadLocked(s *session, topic []byte) bool {
 	r := s.permission
 	if r.rules != w.readCheck.rules {
 		clear(r.decisions)
-		r.rules, r.last = w.readCheck.rules, 0
+		r.rules = w.readCheck.rules
+		r.last = 0
 	}
 	if r.last&^1 == w.readCheck.topic {
 		return r.last&1 != 0
@@ -149,7 +150,7 @@ func (r *readPermission) remember(topic uint64, allowed bool) {
 // newReadPermission returns nil unless the Authorizer filters messages, or mayResend may have to ask it. The caller
 // holds c.s.mu.
 func (c *conn) newReadPermission(w *worker) *readPermission {
-	if f := w.opts.readFilter; f == nil || !f.Filters() && !c.s.out.Send.Pending() {
+	if f := w.opts.readFilter; f == nil || (!f.Filters() && !c.s.out.Send.Pending()) {
 		return nil
 	}
 	return &readPermission{who: c.sharedClient().withoutConnection()}

@@ -23,7 +23,7 @@ func (f *ownTopics) Access(q *AccessRequest, _ func()) Decision {
 		return Allow
 	}
 	f.asked.Add(1)
-	if strings.HasPrefix(q.Topic, q.Client.Username) || f.open.Load() && strings.HasPrefix(q.Topic, "all") {
+	if strings.HasPrefix(q.Topic, q.Client.Username) || (f.open.Load() && strings.HasPrefix(q.Topic, "all")) {
 		return Allow
 	}
 	return Deny
@@ -66,7 +66,8 @@ func TestReadFilter(t *testing.T) {
 				pub.quiet()
 			}
 		}
-		ada, bob := r.login("ada", "ada"), r.login("bob", "bob")
+		ada := r.login("ada", "ada")
+		bob := r.login("bob", "bob")
 		ada.subscribe("#", 1)
 		bob.subscribe("#", 1)
 		for _, q := range []packet.QoS{0, 1} {
@@ -119,7 +120,8 @@ func TestReadFilter(t *testing.T) {
 func TestReadFilterShared(t *testing.T) {
 	t.Parallel()
 	r := start(t, Options{SysInterval: -1, Authorizer: &ownTopics{}})
-	ada, bob := r.login("ada", "ada"), r.login("bob", "bob")
+	ada := r.login("ada", "ada")
+	bob := r.login("bob", "bob")
 	ada.subscribe("$share/g/#", 1)
 	bob.subscribe("$share/g/#", 1)
 	for i := range 10 {

@@ -20,7 +20,7 @@ type authState struct {
 // accessEnd returns when the connection has to end: when the client's credentials expire, or its certificate if that
 // is earlier. The zero time means never.
 func (c *conn) accessEnd(credentials time.Time) time.Time {
-	if end := certificateEnd(c.io.TLS()); credentials.IsZero() || !end.IsZero() && end.Before(credentials) {
+	if end := certificateEnd(c.io.TLS()); credentials.IsZero() || (!end.IsZero() && end.Before(credentials)) {
 		return end
 	}
 	return credentials
@@ -45,7 +45,8 @@ func certificateEnd(cs *tls.ConnectionState) (last time.Time) {
 func (c *conn) endsAt(w *worker, at time.Time) {
 	if c.auth != nil && c.auth.timer != nil {
 		c.auth.timer.Stop()
-		c.auth.timer, c.auth.ends = nil, time.Time{}
+		c.auth.timer = nil
+		c.auth.ends = time.Time{}
 	}
 	if at.IsZero() {
 		return
@@ -136,7 +137,8 @@ func (c *conn) reauthenticated(w *worker) error {
 	if !slices.Equal(rolesOf(who.Grant), rolesOf(a.Grant)) {
 		who.meter = nil // another quota may apply
 	}
-	who.Grant, who.Proof = a.Grant, a.Proof
+	who.Grant = a.Grant
+	who.Proof = a.Proof
 	if a.Username != "" {
 		who.Username, who.FromCertificate = a.Username, who.FromCertificate && a.Username == who.Username
 	}

@@ -193,7 +193,8 @@ func (w *worker) matchesSubscription(s *session, m *packet.Publish) bool {
 		return false
 	}
 	if w.waitingFilters == nil {
-		w.waitingFilters, w.unsettled = new(topic.Tree[struct{}]), true
+		w.waitingFilters = new(topic.Tree[struct{}])
+		w.unsettled = true
 		for i := range subs {
 			if f, err := topic.ParseFilter(subs[i].Filter()); err == nil {
 				w.waitingFilters.Set(f.Filter, struct{}{})
@@ -209,7 +210,8 @@ func (w *worker) matchesSubscription(s *session, m *packet.Publish) bool {
 // isMember is matchesSubscription for the message of a shared subscription with this tag.
 func (w *worker) isMember(s *session, group uint32) bool {
 	if w.waitingGroups == nil {
-		w.waitingGroups, w.unsettled = map[uint32]bool{}, true
+		w.waitingGroups = map[uint32]bool{}
+		w.unsettled = true
 		for _, x := range s.subs.All() {
 			if f, err := topic.ParseFilter(x.Filter()); err == nil && f.Shared() {
 				w.waitingGroups[route.Tag(f)] = true

@@ -90,7 +90,8 @@ func TestAuthorizerLowersQoS(t *testing.T) {
 		return Allow
 	}
 	r := start(t, Options{SysInterval: -1, Authorizer: accessFunc(low)})
-	s, p := r.client("s"), r.client("p")
+	s := r.client("s")
+	p := r.client("p")
 	s.send(&packet.Subscribe{ID: 1, Filters: []packet.Subscription{{Filter: "a", Options: 2}}})
 	if x := expect[*packet.Suback](s); x.Codes[0] != packet.GrantedQoS0 {
 		t.Fatalf("got %v", x)

@@ -51,7 +51,8 @@ func (c *conn) countReconnect(w *worker) (wait time.Duration) {
 
 // logTakeovers logs the addresses of two connections that replace each other, always in the same order.
 func (c *conn) logTakeovers(other *conn, n int) {
-	a, b := c.io, other.io
+	a := c.io
+	b := other.io
 	if b.Peer().Addr().Less(a.Peer().Addr()) {
 		a, b = b, a
 	}

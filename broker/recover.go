@@ -84,7 +84,8 @@ func offerCatalog(o *Options, e store.Engine) error {
 
 // recover loads the sessions that the store has kept.
 func (b *Broker) recover() error {
-	n, started := 0, time.Now()
+	n := 0
+	started := time.Now()
 	b.registry.reserve(b.store.Stats().Sessions)
 	var faults []error
 	err := b.store.Recover(func(st *store.StoredSession) bool {
@@ -157,8 +158,13 @@ func (b *Broker) restore(s *session, st *store.State) error {
 		o := &st.Out[i]
 		x := qos.Slot{LSN: o.LSN, QoS: 2, Flags: qos.Durable, State: qos.Released}
 		if d := &o.Delivery; !o.PubrecSeen {
-			x.Msg, x.SubIDs, x.SubID, x.QoS, x.State = d.Msg, d.SubIDs, d.SubID, cmp.Or(d.QoS, 2), qos.Sent
-			x.Flags, x.Group = x.Flags|d.Flags, d.Group
+			x.Msg = d.Msg
+			x.SubIDs = d.SubIDs
+			x.SubID = d.SubID
+			x.QoS = cmp.Or(d.QoS, 2)
+			x.State = qos.Sent
+			x.Flags |= d.Flags
+			x.Group = d.Group
 		}
 		if !s.out.Send.Restore(o.ID, x) {
 			return errors.New("duplicate packet identifier in the session of " + s.ClientID())

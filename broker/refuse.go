@@ -59,7 +59,7 @@ func (c *conn) connectFailed(err error) error {
 // giveBackSession releases the session of a CONNECT that has failed, however far it has got.
 func (c *conn) giveBackSession() {
 	u := c.connect
-	if u == nil || u.waitsForOwner && c.b.registry.stopWaiting(u.id, c) {
+	if u == nil || (u.waitsForOwner && c.b.registry.stopWaiting(u.id, c)) {
 		return
 	}
 	s := u.session.Swap(nil)

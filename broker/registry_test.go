@@ -18,7 +18,9 @@ func TestSessionsBelongToUsers(t *testing.T) {
 		r := start(t, o)
 		as := func(user string, clean bool) packet.Connect {
 			c := durable("device")
-			c.CleanStart, c.HasUsername, c.Username = clean, user != "", user
+			c.CleanStart = clean
+			c.HasUsername = user != ""
+			c.Username = user
 			return c
 		}
 		comes := func(user string, clean, present bool) *peer {

@@ -23,7 +23,7 @@ func (b *Broker) Reload(o Options) (applied, needRestart []string, err error) {
 		before := reflect.ValueOf(old).Elem().FieldByIndex(f.Index)
 		switch tag := f.Tag.Get("reload"); {
 		case !f.IsExported() || tag == "-":
-		case tag == "restart" || f.Name == "Shared" && b.shape.routesInStore(): // a node announces its strategy only when it starts
+		case tag == "restart" || (f.Name == "Shared" && b.shape.routesInStore()): // a node announces its strategy only when it starts
 			if !sameOption(before, v) {
 				needRestart = append(needRestart, optionName(f.Name))
 			}
@@ -59,16 +59,24 @@ func sameOption(a, b reflect.Value) bool {
 // keepProgramOptions copies the options that a program sets in code and a configuration file cannot contain. The
 // Authenticator and the Authorizer can be replaced but not removed.
 func keepProgramOptions(from, to *Options) {
-	to.NoListeners, to.Events, to.Logger, to.LimitLog = from.NoListeners, from.Events, from.Logger, from.LimitLog
+	to.NoListeners = from.NoListeners
+	to.Events = from.Events
+	to.Logger = from.Logger
+	to.LimitLog = from.LimitLog
 	if to.Authenticator == nil {
 		to.Authenticator = from.Authenticator
 	}
 	if to.Authorizer == nil {
 		to.Authorizer = from.Authorizer
 	}
-	to.ReservedFiles, to.ruleChanges, to.OnPublish = from.ReservedFiles, from.ruleChanges, from.OnPublish
-	to.wrapStore, to.optionsDoor = from.wrapStore, from.optionsDoor
-	to.dataFS, to.tuneDisk, to.memoryStoreBytes = from.dataFS, from.tuneDisk, from.memoryStoreBytes
+	to.ReservedFiles = from.ReservedFiles
+	to.ruleChanges = from.ruleChanges
+	to.OnPublish = from.OnPublish
+	to.wrapStore = from.wrapStore
+	to.optionsDoor = from.optionsDoor
+	to.dataFS = from.dataFS
+	to.tuneDisk = from.tuneDisk
+	to.memoryStoreBytes = from.memoryStoreBytes
 }
 
 // accessFinder returns a function that finds the new Access for a listener's URL, or returns the current one. If

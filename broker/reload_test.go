@@ -13,7 +13,9 @@ func TestReload(t *testing.T) {
 	r := start(t, Options{SysInterval: -1})
 	o := *r.options()
 	o.Queue = QueueOptions{} // a limit that is set differs from the same default
-	o.MaxPacketSize, o.Loops, o.MaxConnectSize = 4000, 7, 500
+	o.MaxPacketSize = 4000
+	o.Loops = 7
+	o.MaxConnectSize = 500
 	applied, restart, err := r.Reload(o)
 	if err != nil {
 		t.Fatal(err)

@@ -23,7 +23,8 @@ func (c *conn) reportAdmitted(w *worker, resumed bool) {
 	e.Expiry = u.agreedExpiry
 	e.Connect = event.Connect{KeepAlive: u.agreedKeepAlive, CleanStart: u.CleanStart, Resumed: resumed, Replaced: u.replaced}
 	if u.Will != nil {
-		e.Topic, e.Connect.WillDelay = u.Will.Topic, u.Will.Delay
+		e.Topic = u.Will.Topic
+		e.Connect.WillDelay = u.Will.Delay
 	}
 	w.emit(e)
 }
@@ -69,10 +70,12 @@ func (c *conn) countDisconnected(w *worker, sent uint64) {
 // reportRefused reports a connection that ends without a successful CONNACK.
 func (c *conn) reportRefused(err error) {
 	c.b.stats.Refused.Add(1)
-	code, text := packet.UnspecifiedError, err.Error()
+	code := packet.UnspecifiedError
+	text := err.Error()
 	o, closed := errors.AsType[*closeError](err)
 	if closed {
-		code, text = o.code, o.text
+		code = o.code
+		text = o.text
 	}
 	switch {
 	case errors.Is(err, transport.ErrCrowded): // transport has counted it
@@ -86,7 +89,9 @@ func (c *conn) reportRefused(err error) {
 	e := event.Event{Kind: event.ConnectRefused, Address: c.io.RemoteAddr(), Code: code, Err: err, Text: text}
 	e.Cause = c.refusalCause(err, code)
 	if u := c.connect; u != nil {
-		e.ClientID, e.Username, e.Detail = u.id, u.Username, u.refusal
+		e.ClientID = u.id
+		e.Username = u.Username
+		e.Detail = u.refusal
 	}
 	c.b.log.Warn("connection refused", "client", e.ClientID, "address", e.Address, "code", code.String(), "err", text)
 	c.b.emit(e)
@@ -153,13 +158,15 @@ func (c *conn) reportSubscribed(w *worker, filter string, granted packet.QoS, fr
 // reportFilter reports a filter that was refused or has been removed. rule is the access rule that has decided, if any.
 func (c *conn) reportFilter(w *worker, k event.Kind, filter string, code packet.Reason, rule string) {
 	e := c.topicEvent(k, filter)
-	e.Code, e.Text = code, rule
+	e.Code = code
+	e.Text = rule
 	w.emit(e)
 }
 
 // reportRefusedFilters records and logs the refused filters of a SUBSCRIBE, except those that the access rules forbid.
 func (c *conn) reportRefusedFilters(w *worker, p *packet.Subscribe, codes []packet.Reason) {
-	refused, first := 0, 0
+	refused := 0
+	first := 0
 	for i, code := range codes {
 		if code.Failed() && code != packet.NotAuthorized {
 			c.reportFilter(w, event.FilterRefused, p.Filters[i].Filter, code, "")

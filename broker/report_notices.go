@@ -39,7 +39,8 @@ const maxUnacknowledged = 16
 
 // reportUnacknowledged reports the oldest messages with QoS 1 that the client will get again if it resumes its session.
 func (c *conn) reportUnacknowledged(w *worker) {
-	s, n := c.s, 0
+	s := c.s
+	n := 0
 	if s.expiry.Load() == 0 || c.isForward() {
 		return
 	}

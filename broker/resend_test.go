@@ -17,7 +17,7 @@ type secrets struct {
 func (a *secrets) Epoch() uint32 { return a.closed.Load() }
 func (a *secrets) Filters() bool { return a.filters }
 func (a *secrets) Access(q *AccessRequest, _ func()) Decision {
-	checked := q.Action == Receive || q.Action == Subscribe && !a.filters
+	checked := q.Action == Receive || (q.Action == Subscribe && !a.filters)
 	if checked && a.closed.Load() != 0 && strings.HasPrefix(q.Topic, "secret") {
 		return Deny
 	}
@@ -91,7 +91,8 @@ func TestResendWithPlainAuthorizer(t *testing.T) {
 		a := new(rules)
 		x.o.Authorizer = a
 		x.start()
-		s, p := x.connect(0, durable("s")), x.connect(1, durable("p"))
+		s := x.connect(0, durable("s"))
+		p := x.connect(1, durable("p"))
 		for i, filter := range []string{"revoked/#", "left and denied", "left/#"} {
 			s.subscribe(filter, 1)
 			name := strings.TrimSuffix(filter, "/#")

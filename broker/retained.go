@@ -54,9 +54,11 @@ const (
 // room reports whether another message may be sent now.
 func (l *retainedLimiter) room(now int64) bool {
 	if n := (now - l.at) / retainedPeriod; n >= retainedBurst/retainedRate || n < 0 { // n < 0: the clock was set back
-		l.at, l.left = now, retainedBurst
+		l.at = now
+		l.left = retainedBurst
 	} else if n > 0 {
-		l.at, l.left = l.at+n*retainedPeriod, min(l.left+int(n)*retainedRate, retainedBurst)
+		l.at = l.at + n*retainedPeriod
+		l.left = min(l.left+int(n)*retainedRate, retainedBurst)
 	}
 	return l.left > 0
 }
@@ -75,7 +77,8 @@ func (c *conn) mayContinueRetained(w *worker, j *retainedJob) bool {
 	if j.wakePending == nil {
 		j.wakePending = new(atomic.Bool)
 	}
-	asleep, io := j.wakePending, c.io
+	asleep := j.wakePending
+	io := c.io
 	wasAsleep := asleep.Swap(true)
 	if !wasAsleep {
 		time.AfterFunc(time.Duration(retainedPeriod), func() {
@@ -125,7 +128,8 @@ func (j *retainedJob) without(gone *retainedJob) *retainedJob {
 		return j
 	}
 	if j.next != nil {
-		j.next.last, j.next.byFilter = j.last, j.byFilter
+		j.next.last = j.last
+		j.next.byFilter = j.byFilter
 	}
 	return j.next
 }
@@ -166,7 +170,8 @@ func (j *retainedJob) find(filter string) *retainedJob {
 // stop ends the job for a filter that the client has unsubscribed from, if it is j or a later one [MQTT-3.10.4-2].
 func (j *retainedJob) stop(filter string) {
 	if j = j.find(filter); j != nil {
-		j.done, j.topics = true, nil
+		j.done = true
+		j.topics = nil
 	}
 }
 
@@ -295,7 +300,7 @@ func (w *worker) retainedFor(s *session, j *retainedJob, name string) (m *packet
 	m, stored := w.b.currentRetained(name)
 	visible, withheld := w.b.withheld.visible(m)
 	// A subscriber that gets all new messages from the store would miss one that is withheld.
-	if m != nil && stored && s.durable() && (min(j.qos, m.QoS()) > 0 || withheld && w.opts.Queue.QoS0) {
+	if m != nil && stored && s.durable() && (min(j.qos, m.QoS()) > 0 || (withheld && w.opts.Queue.QoS0)) {
 		return m, true
 	}
 	return visible, false

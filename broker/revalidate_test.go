@@ -68,8 +68,10 @@ func TestRevalidateClients(t *testing.T) {
 			}
 			return p
 		}
-		ada, nobody := welcome(in(packet.V5, "a", "ada")), welcome(in(packet.V5, "n", ""))
-		eve, old := welcome(in(packet.V5, "e", "eve")), welcome(in(packet.V311, "o", "eve"))
+		ada := welcome(in(packet.V5, "a", "ada"))
+		nobody := welcome(in(packet.V5, "n", ""))
+		eve := welcome(in(packet.V5, "e", "eve"))
+		old := welcome(in(packet.V311, "o", "eve"))
 		late := in(packet.V5, "l", "late")
 		<-g.asked
 

@@ -49,7 +49,8 @@ func (s *script) startInBubble() {
 		if err != nil {
 			s.fatalf("%v", err)
 		}
-		s.nodes, s.pipes.listeners = append(s.nodes, b), append(s.pipes.listeners, l)
+		s.nodes = append(s.nodes, b)
+		s.pipes.listeners = append(s.pipes.listeners, l)
 	}
 	synctest.Wait() // until all are served
 }

@@ -119,7 +119,9 @@ func readScript(t *testing.T, file string) (steps []scriptStep) {
 func checkScript(t *testing.T, file string, on setup) {
 	s := newScript(t, on)
 	for _, step := range readScript(t, file) {
-		got, want, anyOrder := s.run(file, step), step.want, on.seed != 0
+		got := s.run(file, step)
+		want := step.want
+		anyOrder := on.seed != 0
 		switch {
 		case on.nodes <= 1 || step.inCluster == nil:
 		case strings.HasPrefix(step.inCluster[0], anyOrderInCluster):
@@ -140,7 +142,8 @@ func checkScript(t *testing.T, file string, on setup) {
 }
 
 func rewriteScript(t *testing.T, file string) {
-	s, text := newScript(t, setup{io: "goroutine"}), ""
+	s := newScript(t, setup{io: "goroutine"})
+	text := ""
 	for _, step := range readScript(t, file) {
 		text += step.text + "\n" + indented(s.run(file, step)) + indented(step.inCluster)
 	}
@@ -309,7 +312,8 @@ func (s *script) do(f []string) {
 	case "disconnect":
 		d := &packet.Disconnect{Code: code}
 		if _, ok := w.named["expiry"]; ok {
-			d.SessionExpiry, d.HasSessionExpiry = uint32(w.num("expiry", 0)), true
+			d.SessionExpiry = uint32(w.num("expiry", 0))
+			d.HasSessionExpiry = true
 		}
 		p.send(d)
 	case "drop":
@@ -367,7 +371,8 @@ func (s *script) connect(name string, w *words) {
 		c.ClientID = id
 	}
 	if m, ok := w.named["method"]; ok {
-		c.AuthMethod, c.HasAuthMethod = m, true
+		c.AuthMethod = m
+		c.HasAuthMethod = true
 	}
 	if topic, ok := w.named["will"]; ok {
 		c.Will = &packet.Will{Message: packet.Message{Topic: topic, Payload: []byte(w.named["p"]),
@@ -394,7 +399,8 @@ func (s *script) publish(p *peer, w *words) {
 	q := packet.QoS(w.num("q", 0))
 	m := packet.Message{Topic: w.plain[0], QoS: q, Retain: w.has("retain"), Payload: []byte(w.named["p"])}
 	if _, ok := w.named["expiry"]; ok {
-		m.Expiry, m.HasExpiry = uint32(w.num("expiry", 0)), true
+		m.Expiry = uint32(w.num("expiry", 0))
+		m.HasExpiry = true
 	}
 	if v, ok := w.named["user"]; ok {
 		for _, kv := range strings.Split(v, ",") {
@@ -446,7 +452,7 @@ func (s *script) settle(got map[string][]string) {
 
 // quiet reports whether nothing is in progress in the broker.
 func (s *script) quiet() bool {
-	return s.nodes == nil || (s.late == nil || s.late.Idle()) && s.nodes[0].quiet()
+	return s.nodes == nil || ((s.late == nil || s.late.Idle()) && s.nodes[0].quiet())
 }
 
 // made returns the number of late answers of the store.

@@ -74,7 +74,8 @@ func (x *scriptedStore) await(t testing.TB, names ...string) (ends []func(err er
 		if len(x.kept) < len(names) {
 			return false
 		}
-		all, x.kept = x.kept, nil
+		all = x.kept
+		x.kept = nil
 		return true
 	})
 	for i, k := range all {

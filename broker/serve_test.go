@@ -155,7 +155,8 @@ func TestStopWithADeadDisk(t *testing.T) {
 func TestStopWithAStuckAuthorizer(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {
-		asked, answer := make(chan struct{}), make(chan struct{})
+		asked := make(chan struct{})
+		answer := make(chan struct{})
 		r := start(t, Options{IO: io, SysInterval: -1, ShutdownGrace: 100 * time.Millisecond,
 			Authorizer: accessFunc(func(*AccessRequest, func()) Decision {
 				close(asked)

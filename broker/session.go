@@ -258,7 +258,7 @@ func (s *session) updateLoad() {
 func (b *Broker) discardSession(w *worker, s *session, c store.Completer) (done bool) {
 	s.mu.Lock()
 	s.load.Store(route.Never)
-	member := s.store != nil || s.liveState != nil && s.member
+	member := s.store != nil || (s.liveState != nil && s.member)
 	s.mu.Unlock()
 	b.forgetSubscriptions(s)
 	b.publishWill(w, s, true) // before the store deletes it
@@ -284,7 +284,9 @@ func (b *Broker) discardSession(w *worker, s *session, c store.Completer) (done 
 		for _, m := range s.held.messages() {
 			w.lose(m, DropSessionEnded)
 		}
-		s.out, s.held, s.suspended = sess.Out{}, nil, nil
+		s.out = sess.Out{}
+		s.held = nil
+		s.suspended = nil
 		b.memoryQueues.update(s)
 	}
 	w.unlock(s)

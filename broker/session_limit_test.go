@@ -105,8 +105,10 @@ func TestQuotaReachesAbsentSessions(t *testing.T) {
 // another client's.
 func TestQuotaOfAnUnknownClient(t *testing.T) {
 	t.Parallel()
-	hour, day := Bounds{MaxSessionExpiry: 3600}, Bounds{MaxSessionExpiry: 86400}
-	ada, lan := []string{"ada"}, []string{"tcp://lan:1883"}
+	hour := Bounds{MaxSessionExpiry: 3600}
+	day := Bounds{MaxSessionExpiry: 86400}
+	ada := []string{"ada"}
+	lan := []string{"tcp://lan:1883"}
 	for _, tt := range []struct {
 		name   string
 		who    Client

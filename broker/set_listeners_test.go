@@ -56,7 +56,8 @@ func TestSetListenersMixesNoRules(t *testing.T) {
 		g := &doorman{slow: make(chan func(AuthAnswer), 1)}
 		r := start(t, Options{IO: io, SysInterval: -1, Authenticator: g})
 		wait.Until(t, "the broker is served", func() bool { return r.Ready() == nil })
-		early, during := r.dial(packet.V5), r.dial(packet.V5)
+		early := r.dial(packet.V5)
+		during := r.dial(packet.V5)
 		if err := r.SetListeners([]Listener{{URL: "tcp://127.0.0.1:0"}}, func() {
 			g.open.Store(true)
 			during.send(&packet.Connect{Version: packet.V5, ClientID: "during"})

@@ -71,7 +71,8 @@ func (single) answerPing(w *worker, _ *conn) error {
 func (single) decline(w *worker, s *session, taken []store.Delivery) { w.handOnTaken(s, taken) }
 
 func (x single) leave(w *worker, s *session, reason string, waiter store.Completer) (done, gone bool) {
-	b, expiry := x.b, s.expiry.Load()
+	b := x.b
+	expiry := s.expiry.Load()
 	if reason != "" { // last, so that a session that ends does not lose its own message
 		defer w.sayOffline(b.store.RetainedMessage(store.PresenceTopic(s.ClientID())), reason)
 	}

@@ -36,7 +36,7 @@ func (w *worker) pick(c *choice) *route.Sub[*session] {
 // rank returns the rank of a member for route.Pick. Without checkRoom, its queue counts as not full.
 func (w *worker) rank(c *choice, sub *route.Sub[*session], checkRoom bool) int {
 	load := int(sub.To.load.Load())
-	if load == route.Never || load < 0 && (c.Offered || c.msg.QoS() == 0) { // spares the access rules
+	if load == route.Never || (load < 0 && (c.Offered || c.msg.QoS() == 0)) { // spares the access rules
 		return route.Never
 	}
 	m := route.Member{
@@ -70,7 +70,7 @@ func (w *worker) grows(c *choice, sub *route.Sub[*session]) bool {
 // isFull reports whether the queue of a member has no room for a message.
 func (w *worker) isFull(c *choice, sub *route.Sub[*session]) bool {
 	s, stored := sub.To, storesFor(c.group, sub)
-	if !c.Offered && (c.msg.QoS() == 0 || sub.QoS == 0 || !stored && c.planned == nil && s.load.Load() < waitingLoad) {
+	if !c.Offered && (c.msg.QoS() == 0 || sub.QoS == 0 || (!stored && c.planned == nil && s.load.Load() < waitingLoad)) {
 		return false
 	}
 	return w.lacksRoom(c, sub, int(store.MessageSize(c.msg)))
@@ -79,10 +79,12 @@ func (w *worker) isFull(c *choice, sub *route.Sub[*session]) bool {
 // lacksRoom is isFull without its shortcuts, for a message of this size.
 func (w *worker) lacksRoom(c *choice, sub *route.Sub[*session], size int) bool {
 	s := sub.To
-	b, limits := c.planned[s], w.opts.limits()
+	b := c.planned[s]
+	limits := w.opts.limits()
 	if storesFor(c.group, sub) {
 		n, bytes := s.store.Queued()
-		b.messages, b.bytes = b.messages+n, b.bytes+bytes
+		b.messages += n
+		b.bytes += bytes
 	} else if !w.addBacklog(s, &b, &limits, sub.QoS == 0) {
 		return true
 	}
@@ -103,7 +105,8 @@ func (w *worker) addBacklog(s *session, b *backlog, limits *sess.Limits, qos0 bo
 		s.io.NotifyDrained()
 		return false
 	default:
-		b.messages, b.bytes = b.messages+s.out.Send.Queued(), b.bytes+s.out.Send.QueueBytes
+		b.messages += s.out.Send.Queued()
+		b.bytes += s.out.Send.QueueBytes
 		*limits = w.b.memoryQueues.fit(w.opts, s)
 	}
 	return true
@@ -112,7 +115,7 @@ func (w *worker) addBacklog(s *session, b *backlog, limits *sess.Limits, qos0 bo
 // storesFor reports whether a member gets the messages of a group from the store. While one member is durable, all do:
 // a crash must not take a message that it could have got.
 func storesFor(g *route.Group[*session], sub *route.Sub[*session]) bool {
-	return sub.Opts&route.Durable != 0 || sub.Opts&route.Spooled != 0 && g.Durable()
+	return sub.Opts&route.Durable != 0 || (sub.Opts&route.Spooled != 0 && g.Durable())
 }
 
 // spool gives a session that ends with its connection a queue in the store, for storesFor.
@@ -136,7 +139,8 @@ func (c *conn) spool() {
 		will.stored = nil
 	}
 	s.mu.Lock()
-	s.store, s.spooled = q, true
+	s.store = q
+	s.spooled = true
 	s.mu.Unlock()
 }
 

@@ -101,9 +101,11 @@ func TestRetainedMessagesFollowTheLimit(t *testing.T) {
 	const memory = 3 << 20
 	for name, size := range map[string]int{"large": 4000, "small": 1} {
 		eachSite(t, []int{0, 1, 3}, func(t *testing.T, x *site) {
-			x.o.MaxMemory, x.o.memoryInUse = memory, func() int64 { return 0 }
+			x.o.MaxMemory = memory
+			x.o.memoryInUse = func() int64 { return 0 }
 			x.start()
-			r, all := x.nodes[0], memory/2/(size+budget.RetainedCost)
+			r := x.nodes[0]
+			all := memory / 2 / (size + budget.RetainedCost)
 			for i := range all {
 				m := Message{Topic: fmt.Sprint("r/", i), Payload: make([]byte, size), QoS: 1, Retain: true}
 				if err := r.Publish(t.Context(), m); err != nil {
@@ -111,7 +113,8 @@ func TestRetainedMessagesFollowTheLimit(t *testing.T) {
 				}
 			}
 			x.settle()
-			s, counted := r.store.Stats(), r.stats.drops[DropRetainFull].Load()
+			s := r.store.Stats()
+			counted := r.stats.drops[DropRetainFull].Load()
 			if used := s.RetainedBytes + int64(s.Retained)*budget.RetainedCost; used > memory/3 || s.Retained+int(counted) != all {
 				t.Errorf("of %d %s messages %d are retained in %d bytes, and %d are counted", all, name, s.Retained, used, counted)
 			}
@@ -144,7 +147,9 @@ func (x *site) expectRetained(when string, want int, counted uint64) {
 func TestRetainedLimitThatIsSetWins(t *testing.T) {
 	const memory, size = 3 << 20, 50_000 // there is room for seven
 	eachSite(t, []int{1, 3}, func(t *testing.T, x *site) {
-		x.o.MaxMemory, x.o.Retain.MaxBytes, x.o.memoryInUse = memory, 1<<30, func() int64 { return 0 }
+		x.o.MaxMemory = memory
+		x.o.Retain.MaxBytes = 1 << 30
+		x.o.memoryInUse = func() int64 { return 0 }
 		x.start()
 		for i := range 10 {
 			x.retain(fmt.Sprint(i), size)

@@ -13,7 +13,8 @@ const sparkplugPrefix = "$sparkplug/"
 // retainBirth publishes a retained copy of a birth. It goes first, so the store has it when the birth is acknowledged.
 func (w *worker) retainBirth(birth *packet.Publish) {
 	m := birth.Message()
-	m.Topic, m.Retain = sparkplug.Certificates+m.Topic, true
+	m.Topic = sparkplug.Certificates + m.Topic
+	m.Retain = true
 	p, err := packet.NewPublish(m, w.now)
 	if err != nil {
 		w.b.recordDrop(nil, birth, DropTooLarge) // the topic has become too long

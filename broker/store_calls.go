@@ -77,7 +77,8 @@ func (c *conn) finishStoreCalls(w *worker) error {
 	a.mu.Unlock()
 	for _, r := range results {
 		if i := slices.IndexFunc(a.pending, func(p pendingCall) bool { return p.token == r.token }); i >= 0 {
-			a.pending[i].done, a.pending[i].err = true, r.err
+			a.pending[i].done = true
+			a.pending[i].err = r.err
 		}
 	}
 	for len(a.pending) > 0 && a.pending[0].done {

@@ -278,7 +278,7 @@ func (c *conn) expectRetained(p *packet.Subscribe, codes []packet.Reason) mark {
 // bringsRetained reports whether the client gets retained messages for a subscription. fresh means that it had none
 // with this filter. [MQTT-3.3.1-9], [MQTT-3.3.1-10], [MQTT-3.3.1-11]
 func bringsRetained(f *packet.Subscription, fresh bool) bool {
-	return !isShared(f.Filter) && (f.Options.RetainHandling() == 0 || f.Options.RetainHandling() == 1 && fresh)
+	return !isShared(f.Filter) && (f.Options.RetainHandling() == 0 || (f.Options.RetainHandling() == 1 && fresh))
 }
 
 // keepSubscription adds a subscription to the session, or replaces the one with the same filter. fresh means that there
@@ -355,7 +355,8 @@ func (c *conn) unsubscribe(w *worker, p *packet.Unsubscribe) error {
 }
 
 func (c *conn) unsubscribed(w *worker, p *packet.Unsubscribe) {
-	s, cause := c.s, packet.Success
+	s := c.s
+	cause := packet.Success
 	if p.ID == 0 { // an amendment
 		cause = packet.AdministrativeAction
 	}

@@ -30,7 +30,8 @@ func TestLimitOfSubscriptions(t *testing.T) {
 		p.send(sub)
 		want := []packet.Reason{1, 1, packet.QuotaExceeded, 1, packet.NotAuthorized}
 		if v < packet.V5 {
-			want[2], want[4] = 0x80, 0x80
+			want[2] = 0x80
+			want[4] = 0x80
 		}
 		if a := expect[*packet.Suback](p); !slices.Equal(a.Codes, want) {
 			t.Errorf("%v: got %v, want %v", v, a.Codes, want)
@@ -47,7 +48,8 @@ func TestManyFiltersInAPacket(t *testing.T) {
 	t.Parallel()
 	r := start(t, Options{SysInterval: -1, MaxPacketSize: 4 << 20})
 	p := r.client("p")
-	sub, un := &packet.Subscribe{ID: 1}, &packet.Unsubscribe{ID: 2}
+	sub := &packet.Subscribe{ID: 1}
+	un := &packet.Unsubscribe{ID: 2}
 	n := 100_000 // quadratic time would be a minute
 	if !need.AllCases() {
 		n = 10_000

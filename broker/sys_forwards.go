@@ -19,7 +19,8 @@ func (w *worker) queueSys(p *packet.Publish, e *route.Entry[*session]) bool {
 	var to []*session
 	for i := range e.Subs {
 		if sub := &e.Subs[i]; sub.Opts&route.Patient != 0 && !sub.To.ended() {
-			targets, to = append(targets, store.Target{To: sub.To.store, Flags: qos.Retain}), append(to, sub.To)
+			targets = append(targets, store.Target{To: sub.To.store, Flags: qos.Retain})
+			to = append(to, sub.To)
 		}
 	}
 	if len(targets) == 0 {

@@ -44,7 +44,8 @@ func TestGuideListsAllSysTopics(t *testing.T) {
 func TestSysCountsMessagesInFlight(t *testing.T) {
 	t.Parallel()
 	r := start(t, Options{SysInterval: -1})
-	s, p := r.client("s"), r.client("p")
+	s := r.client("s")
+	p := r.client("p")
 	s.subscribe("a", 1)
 	p.publishAcked(message("a", "1", 1, 1))
 	p.publishAcked(message("a", "2", 1, 2))

@@ -55,7 +55,7 @@ func (c *conn) continueTakeover(w *worker) error {
 		limit = min(limit, clusterTakeoverTime)
 	}
 	waited := time.Since(t.began)
-	if t.lost || c.b.shape.cutOff(c.s) || !c.hasInput(t) || t.drops && waited >= limit {
+	if t.lost || c.b.shape.cutOff(c.s) || !c.hasInput(t) || (t.drops && waited >= limit) {
 		return c.yieldSession(w)
 	}
 	if waited >= limit/4*3 {

@@ -110,12 +110,15 @@ func newTapEvent(e *event.Event) *TapEvent {
 	case event.Sent:
 		x.Payload = e.Message.Payload()
 	case event.Routed:
-		p, r := e.Message, e.Route
+		p := e.Message
+		r := e.Route
 		x.Payload, x.QoS, x.Retain, x.Will = p.Payload(), p.QoS(), p.Retain(), r.Will
 		x.To, x.Recipients = r.To[:min(len(r.To), maxRecipients)], len(r.To)
-		x.Absent, x.Elsewhere = r.Absent, r.Elsewhere
+		x.Absent = r.Absent
+		x.Elsewhere = r.Elsewhere
 	case event.SetAside, event.Abandoned:
-		x.Topic, x.Payload = []byte(e.Topic), e.Payload
+		x.Topic = []byte(e.Topic)
+		x.Payload = e.Payload
 	}
 	return x
 }

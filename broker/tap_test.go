@@ -54,7 +54,8 @@ func TestTap(t *testing.T) {
 			seen = append(seen, tapped(e))
 		})
 		aliased := func(o packet.PublishOpts) []byte {
-			o.QoS, o.Alias = 1, 1
+			o.QoS = 1
+			o.Alias = 1
 			return packet.AppendPublish(nil, message("a/b", "x", 1, 1), packet.V5, o)
 		}
 		p.raw(aliased(packet.PublishOpts{ID: 1}))
@@ -147,7 +148,8 @@ func TestTapOrder(t *testing.T) {
 	p.subscribe("a", 0)
 	sub := r.client("sub")
 	sub.subscribe("a", 0)
-	routed, ended := make(chan TapEvent, 10), make(chan struct{})
+	routed := make(chan TapEvent, 10)
+	ended := make(chan struct{})
 	defer r.Tap(func(e *TapEvent) {
 		switch {
 		case e.Kind == MessageRouted:

@@ -69,7 +69,8 @@ func (b *Broker) stateOfUser(u user) UserState {
 // userIsGone reports whether the user of an ending connection no longer exists. In that case the caller releases the
 // session, and then calls requestReview.
 func (c *conn) userIsGone(w *worker) bool {
-	s, b := c.s, c.b
+	s := c.s
+	b := c.b
 	if _, ok := w.opts.Authenticator.(UserKeeper); !ok || s.expiry.Load() == 0 {
 		return false
 	}

@@ -66,7 +66,9 @@ func TestAUserIsDeletedWhileTheDiskIsFull(t *testing.T) {
 	r.Close()
 	g.now.Add(-1) // the broker must not depend on a second search
 	fs.SetFree(32 << 20)
-	o.DataDir, o.dataFS, o.SysInterval = "data", fs, -1
+	o.DataDir = "data"
+	o.dataFS = fs
+	o.SysInterval = -1
 	if _, a := start(t, o).connect(ada); a.SessionPresent {
 		t.Error("the session has returned")
 	}

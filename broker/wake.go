@@ -53,7 +53,8 @@ func (c *conn) granted(s *session) {
 
 // Woken implements transport.Handler.
 func (h *handler) Woken(tt *transport.Turn, tc *transport.Conn) error {
-	c, w := tc.Data.(*conn), tt.Local.(*worker)
+	c := tc.Data.(*conn)
+	w := tt.Local.(*worker)
 	w.begin(tt)
 	defer w.finish(c)
 	return c.onWake(w)

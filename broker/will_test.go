@@ -29,7 +29,8 @@ func TestDelayedWillIsAuthorizedWhenDue(t *testing.T) {
 		}
 		wait.Until(t, "the clients to be away", func() bool { return r.Stats().Connected == 1 })
 		a.mu.Lock()
-		a.deny["w/lost"], a.late["w/late"] = true, true
+		a.deny["w/lost"] = true
+		a.late["w/late"] = true
 		a.mu.Unlock()
 		a.epoch.Add(1)
 		r.Reauthorize()
@@ -204,7 +205,8 @@ func TestWillsThatWaitPassTheHookAndTheRules(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			eachSite(t, []int{1, 3}, func(t *testing.T, x *site) {
 				a := &rules{deny: map[string]bool{}}
-				x.o.Authorizer, x.o.OnPublish = a, obey
+				x.o.Authorizer = a
+				x.o.OnPublish = obey
 				x.start()
 				s := x.connect(1, packet.Connect{ClientID: "s", SessionExpiry: 3600})
 				s.subscribe("#", 1)

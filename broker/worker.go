@@ -100,7 +100,8 @@ func (w *worker) begin(tt *transport.Turn) {
 	w.turn, w.opts, w.readers = tt, w.b.options(), w.b.events.Readers()
 	w.work = 0
 	if w.beganAt != tt.Now {
-		w.beganAt, w.revalidationWork = tt.Now, 0
+		w.beganAt = tt.Now
+		w.revalidationWork = 0
 	}
 	w.dropQoS0 = w.b.load.Level() == Shedding
 	w.nowNano = tt.Now
@@ -108,7 +109,8 @@ func (w *worker) begin(tt *transport.Turn) {
 		w.nowNano = at
 	}
 	if now := uint32(w.nowNano / 1e9); now != w.now {
-		w.now, w.notes = now, 0
+		w.now = now
+		w.notes = 0
 		w.routes.Sweep(1024) // unused entries would keep ended sessions in memory
 	}
 }
@@ -122,7 +124,8 @@ func (w *worker) finish(c *conn) {
 	if n := &w.counts; n.messages > 0 {
 		c.messages.Add(n.messages)
 		c.payload.Add(n.payload)
-		n.messages, n.payload = 0, 0
+		n.messages = 0
+		n.payload = 0
 	}
 	if len(w.pub.Bytes()) > keptInput { // it refers to the input
 		w.pub = packet.Publish{}

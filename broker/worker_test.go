@@ -85,7 +85,8 @@ func TestExpensiveDecisionsTakeTurns(t *testing.T) {
 			d := &expensiveRules{began: make(chan struct{}), goOn: make(chan struct{})}
 			d.before.Store(-1)
 			r := start(t, Options{IO: "reactor", Loops: 1, SysInterval: -1, Authorizer: d})
-			busy, other := r.client("busy"), r.client("other")
+			busy := r.client("busy")
+			other := r.client("other")
 			busy.send(packets...)
 			<-d.began
 			other.send(message("a", "", 0, 0))

@@ -124,7 +124,8 @@ func (c *Client) awaitRoom(conn *connection) {
 			continue
 		}
 		if since.IsZero() || c.unhandled != unhandled {
-			since, unhandled = time.Now(), c.unhandled
+			since = time.Now()
+			unhandled = c.unhandled
 		}
 		if time.Since(since) >= stallTime {
 			c.endStall()
@@ -135,10 +136,12 @@ func (c *Client) awaitRoom(conn *connection) {
 		cancel()
 	}
 	if c.unhandled < c.o.Inbox {
-		b.shedding, b.warned = false, false
+		b.shedding = false
+		b.warned = false
 	}
 	if b.jammed {
-		b.jammed, b.jam = false, make(chan struct{})
+		b.jammed = false
+		b.jam = make(chan struct{})
 	}
 	if c.paused.Load() {
 		c.lastRead.Store(c.since())
@@ -203,9 +206,10 @@ func (c *Client) windowIsStuck(w *windowWatch) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.conn == nil || !c.handling || c.firstToAck != w.firstToAck {
-		w.firstToAck, w.since = c.firstToAck, time.Now()
+		w.firstToAck = c.firstToAck
+		w.since = time.Now()
 		return false
 	}
 	full := c.conn.version >= packet.V5 && c.toAck.n >= int(c.o.ReceiveMaximum)
-	return full || c.toAck.n > 1 && time.Since(w.since) >= c.o.AckTimeout
+	return full || (c.toAck.n > 1 && time.Since(w.since) >= c.o.AckTimeout)
 }

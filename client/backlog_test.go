@@ -192,14 +192,16 @@ func TestRequestInHandler(t *testing.T) {
 			t.Run(fmt.Sprint(v, " ", filter), func(t *testing.T) {
 				const n = 20
 				_, url := serve(t, broker.Options{})
-				other, c := connect(t, url, client.Options{Version: v}), connect(t, url, client.Options{Version: v, Inbox: inbox})
+				other := connect(t, url, client.Options{Version: v})
+				c := connect(t, url, client.Options{Version: v, Inbox: inbox})
 				err := other.Respond(ctx(t), client.Filter("ask", 1), func(m *client.Received) *client.Message {
 					return &client.Message{Payload: m.Payload, QoS: 1}
 				})
 				if err != nil {
 					t.Fatal(err)
 				}
-				published, results := make(chan struct{}), make(chan error, n)
+				published := make(chan struct{})
+				results := make(chan error, n)
 				subscribe(t, c, func(m *client.Received) {
 					if m.Topic != "jobs" {
 						return
@@ -230,13 +232,15 @@ func TestRequestBehindFullWindow(t *testing.T) {
 	for _, v := range []packet.Version{packet.V311, packet.V5} {
 		t.Run(v.String(), func(t *testing.T) {
 			_, url := serve(t, broker.Options{MaxInflight: 2})
-			other, c := connect(t, url, client.Options{Version: v}), connect(t, url, client.Options{Version: v})
+			other := connect(t, url, client.Options{Version: v})
+			c := connect(t, url, client.Options{Version: v})
 			err := other.Respond(ctx(t), client.Filter("ask", 1), func(*client.Received) *client.Message { return &client.Message{QoS: 1} })
 			if err != nil {
 				t.Fatal(err)
 			}
 			const n = 5
-			published, results := make(chan struct{}), make(chan error, n)
+			published := make(chan struct{})
+			results := make(chan error, n)
 			subscribe(t, c, func(*client.Received) {
 				<-published
 				_, err := c.Request(ctx(t), &client.Message{Topic: "ask", QoS: 1})
@@ -274,7 +278,8 @@ func TestResponseThatCannotPass(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			_, c, p := connectToFake(t, client.Options{Version: x.version, ReceiveMaximum: 4, KeepAlive: -1}, packet.Connack{})
 			go p.answer()
-			arrived, result := make(chan struct{}), make(chan error, 1)
+			arrived := make(chan struct{})
+			result := make(chan error, 1)
 			request := sync.OnceFunc(func() {
 				<-arrived
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

@@ -45,7 +45,9 @@ func TestChaosDeaths(t *testing.T) {
 		{Name: "3.1.1", Version: packet.V311, QoS: 2},
 		{Name: "at least once", Version: packet.V5, QoS: 1},
 	} {
-		l.Mix, l.Faults, l.Graves = chaos.Cuts(), 60, 60
+		l.Mix = chaos.Cuts()
+		l.Faults = 60
+		l.Graves = 60
 		t.Run(l.Name, func(t *testing.T) { l.Test(t, inMemory) })
 	}
 }
@@ -70,7 +72,9 @@ func TestChaosStalls(t *testing.T) {
 		{Name: "3.1.1", Version: packet.V311, QoS: 2},
 	} {
 		l.Mix = fault.Mix{Kinds: []fault.Kind{fault.Stall, fault.Cut}, Every: 10_000}
-		l.Faults, l.Most, l.KeepAlive = 6, 60, time.Second
+		l.Faults = 6
+		l.Most = 60
+		l.KeepAlive = time.Second
 		t.Run(l.Name, func(t *testing.T) {
 			t.Parallel() // they mostly wait
 			l.Test(t, inMemory)
@@ -86,7 +90,9 @@ func TestChaosDamage(t *testing.T) {
 		{Name: "3.1.1", Version: packet.V311, QoS: 1},
 	} {
 		l.Mix = fault.Mix{Kinds: []fault.Kind{fault.Corrupt, fault.Corrupt, fault.Corrupt, fault.Cut}, Every: 1500}
-		l.Faults, l.KeepAlive, l.Damaged = 40, time.Second, true
+		l.Faults = 40
+		l.KeepAlive = time.Second
+		l.Damaged = true
 		t.Run(l.Name, func(t *testing.T) {
 			t.Parallel() // they wait now and then
 			l.Test(t, inMemory)

@@ -211,7 +211,8 @@ func (c *Client) endWith(err error, lingers bool) {
 	c.mu.Lock()
 	c.lingers = lingers
 	if !c.ended {
-		c.ended, c.err = true, err
+		c.ended = true
+		c.err = err
 		c.cancel()
 		if c.conn != nil {
 			c.conn.Close()
@@ -314,7 +315,8 @@ func (c *Client) unlock() {
 		c.mu.Unlock()
 		return
 	}
-	c.finished, c.spareFinished = c.spareFinished, nil
+	c.finished = c.spareFinished
+	c.spareFinished = nil
 	c.mu.Unlock()
 	for i := range f {
 		f[i].done(f[i].r, f[i].err)
@@ -384,7 +386,8 @@ func (q *deque[T]) push(x T) {
 		b := make([]T, max(4, 2*len(q.b)))
 		k := copy(b, q.b[q.head:])
 		copy(b[k:], q.b[:q.head])
-		q.b, q.head = b, 0
+		q.b = b
+		q.head = 0
 	}
 	q.n++
 	*q.at(q.n - 1) = x

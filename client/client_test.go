@@ -85,7 +85,8 @@ func TestReconnect(t *testing.T) {
 		for _, expiry := range []time.Duration{0, time.Hour} {
 			t.Run(fmt.Sprint(v, expiry), func(t *testing.T) {
 				b, url := serve(t, broker.Options{})
-				states, back := make(chan client.StateEvent, 1000), make(chan bool, 1000)
+				states := make(chan client.StateEvent, 1000)
+				back := make(chan bool, 1000)
 				c := connect(t, url, client.Options{
 					Version: v, ClientID: "dev", SessionExpiry: expiry, OnState: func(e client.StateEvent) {
 						states <- e
@@ -112,7 +113,8 @@ func TestReconnect(t *testing.T) {
 				<-back
 				c.Close()
 				var lost *client.ReasonError
-				connects, waits := 0, 0
+				connects := 0
+				waits := 0
 				for len(states) > 0 {
 					e := <-states
 					switch e.State {

@@ -20,7 +20,8 @@ func TestCloseWaitsForHandler(t *testing.T) {
 	}
 	defer store.Close()
 	synctest.Test(t, func(t *testing.T) {
-		handling, hold := make(chan bool, 2), make(chan bool)
+		handling := make(chan bool, 2)
+		hold := make(chan bool)
 		_, c, p := connectToFake(t, client.Options{
 			ClientID: "c", SessionExpiry: time.Hour, Store: store, OnMessage: func(*client.Received) { handling <- true; <-hold },
 		}, packet.Connack{})
@@ -113,7 +114,8 @@ func TestDisconnectAfterContext(t *testing.T) {
 			_, c, p := connectToFake(t, client.Options{}, packet.Connack{})
 			ended, cancel := context.WithCancel(t.Context())
 			cancel()
-			begin, result := time.Now(), make(chan error)
+			begin := time.Now()
+			result := make(chan error)
 			go func() { result <- c.Disconnect(ended) }()
 			synctest.Wait()
 			if reads {

@@ -41,7 +41,8 @@ func (c *Client) Flush(ctx context.Context) error {
 // Without a connection it only closes the client.
 func (c *Client) DisconnectWith(ctx context.Context, d *packet.Disconnect) error {
 	c.mu.Lock()
-	conn, ended := c.conn, c.ended
+	conn := c.conn
+	ended := c.ended
 	waits := !ended && (conn != nil || c.leaving) // another call may be disconnecting
 	if waits && conn != nil {
 		c.leaving = true

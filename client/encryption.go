@@ -122,7 +122,8 @@ func (c *Client) processed(m *Received) {
 func withPayload(m *Message, payload []byte) *Message {
 	x := *m
 	if len(payload) > 0 && (len(m.Payload) != len(payload) || &payload[0] != &m.Payload[0]) {
-		x.Payload, x.PayloadFormat = payload, 0
+		x.Payload = payload
+		x.PayloadFormat = 0
 	}
 	return &x
 }
@@ -143,7 +144,8 @@ func (c *Client) will() (*packet.Will, error) {
 
 // open replaces the payload of a received message by the decrypted one.
 func (m *Received) open() error {
-	c, sealed := m.c, m.Payload
+	c := m.c
+	sealed := m.Payload
 	payload, err := c.o.Encryption.Open(m.Topic, sealed, m.Retain)
 	if err != nil {
 		return err
@@ -172,11 +174,13 @@ func (m *Received) decrypt() bool {
 	if err == nil {
 		return true
 	}
-	c, sealed := m.c, m.Payload
+	c := m.c
+	sealed := m.Payload
 	c.mu.Lock()
 	if first := c.decrypted[sha256.Sum256(sealed)]; first != nil && first.conn != m.conn && first.Topic == m.Topic {
 		// The server repeats a message whose handler has not acknowledged it yet. Its Ack is for the new copy.
-		first.conn, first.place = m.conn, m.place
+		first.conn = m.conn
+		first.place = m.place
 		c.mu.Unlock()
 		return false
 	}

@@ -180,7 +180,10 @@ func (f *File) Close() error {
 		err = errors.Join(err, f.log.Close())
 	}
 	err = errors.Join(err, f.folder.close())
-	f.folder, f.log, f.buf, f.state = nil, nil, nil, index{}
+	f.folder = nil
+	f.log = nil
+	f.buf = nil
+	f.state = index{}
 	return err
 }
 

@@ -57,7 +57,8 @@ func (d *memFolder) put(name string, b []byte) {
 		d.names[name] = &memFile{in: d}
 		d.durable[name] = d.names[name]
 	}
-	d.names[name].data, d.names[name].durable = bytes.Clone(b), bytes.Clone(b)
+	d.names[name].data = bytes.Clone(b)
+	d.names[name].durable = bytes.Clone(b)
 }
 
 // op counts an operation that changes something, and returns an error if it must fail.
@@ -115,7 +116,8 @@ func (d *memFolder) sync() error {
 	if err := d.op(); err != nil {
 		return err
 	}
-	d.durable, d.pending = maps.Clone(d.names), nil
+	d.durable = maps.Clone(d.names)
+	d.pending = nil
 	return nil
 }
 
@@ -364,7 +366,7 @@ func TestFileNewLogFails(t *testing.T) {
 		}
 		_ = f.Close()
 		s := mustLoad(t, mustOpenLog(t, d))
-		if err == nil && len(s.In) != 1 || len(s.Out) != 0 {
+		if (err == nil && len(s.In) != 1) || len(s.Out) != 0 {
 			t.Errorf("step %d: %+v", step, s)
 		}
 	}
@@ -378,7 +380,8 @@ func TestFileOpenFails(t *testing.T) {
 	mustOpenLog(t, probe)
 	for at := 1; at <= probe.ops; at++ {
 		c := d.killed()
-		c.failAt, c.last = at, at
+		c.failAt = at
+		c.last = at
 		if _, err := openLog(c, FileOptions{}); !errors.Is(err, errDisk) {
 			t.Fatalf("operation %d: %v", at, err)
 		}
@@ -438,7 +441,8 @@ func TestFileCloseFails(t *testing.T) {
 		mustClose(t, f)
 		for at := before + 1; at <= whole.ops; at++ {
 			d := newMemFolder()
-			d.failAt, d.last = at, at
+			d.failAt = at
+			d.last = at
 			if err := prepare(d).Close(); !errors.Is(err, errDisk) || !d.closed {
 				t.Fatalf("%+v, operation %d: %v", o, at, err)
 			}

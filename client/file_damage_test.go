@@ -42,7 +42,8 @@ func writeLog(t testing.TB, closed bool) (log []byte, states []State, ends []int
 // discarded tail must be reported.
 func TestFileTorn(t *testing.T) {
 	log, states, ends := writeLog(t, true)
-	states, ends = append(states, states[len(states)-1]), append(ends, len(log))
+	states = append(states, states[len(states)-1])
+	ends = append(ends, len(log))
 	garbage := bytes.Repeat([]byte{0xA5, 0x5A, 0x00}, 50)
 	for at := ends[0]; at <= len(log); at++ {
 		for _, tail := range [][]byte{nil, {0}, make([]byte, 3), make([]byte, 200), garbage} {
@@ -71,7 +72,8 @@ func TestFileTorn(t *testing.T) {
 			mustClose(t, f)
 			f = mustOpenLog(t, d)
 			m := newModel()
-			m.client, m.next = states[whole].ClientID, states[whole].Next
+			m.client = states[whole].ClientID
+			m.next = states[whole].Next
 			for _, k := range states[whole].Out {
 				m.out[k.Seq] = k
 			}
@@ -102,7 +104,7 @@ func TestFileDamage(t *testing.T) {
 			t.Fatalf("%s: %v", what, err)
 		case damage.File != "mem/session":
 			t.Fatalf("%s: %v names another file", what, err)
-		case at < logHeader && damage.Offset != 0 || damage.Offset > int64(at):
+		case (at < logHeader && damage.Offset != 0) || damage.Offset > int64(at):
 			t.Fatalf("%s: %v", what, err)
 		}
 		if !bytes.Equal(d.bytes(logName), b) {

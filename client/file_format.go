@@ -167,7 +167,8 @@ func (p *recordReader) uvarint(limit uint64) uint64 {
 }
 
 func (p *recordReader) fail(err error) {
-	p.b, p.err = nil, cmp.Or(p.err, err)
+	p.b = nil
+	p.err = cmp.Or(p.err, err)
 }
 
 // checksum continues the CRC-32C before with b.

@@ -43,7 +43,10 @@ func (x *index) apply(r *Record, off int64) {
 		}
 	case RecordReleased:
 		if found {
-			x.change(at, func(e *entry) { e.released, e.size = true, 0 })
+			x.change(at, func(e *entry) {
+				e.released = true
+				e.size = 0
+			})
 		}
 	case RecordDone:
 		if found {
@@ -55,7 +58,9 @@ func (x *index) apply(r *Record, off int64) {
 	case RecordForgotten:
 		x.in = deleteID(x.in, r.ID)
 	case RecordSession:
-		x.client, x.in, x.bytes = r.ClientID, nil, 0
+		x.client = r.ClientID
+		x.in = nil
+		x.bytes = 0
 		x.out = slices.DeleteFunc(x.out, func(e entry) bool { return e.released })
 		for i := range x.out {
 			x.out[i].id = 0

@@ -53,7 +53,12 @@ func (f *File) rewrite() error {
 	if err != nil {
 		return err
 	}
-	f.log, f.key, f.size, f.state.out, f.rewriteAfter, f.clean = log, n.key, n.off, n.out, 0, false
+	f.log = log
+	f.key = n.key
+	f.size = n.off
+	f.state.out = n.out
+	f.rewriteAfter = 0
+	f.clean = false
 	return nil
 }
 

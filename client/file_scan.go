@@ -27,7 +27,9 @@ func (f *File) recover() error {
 	if err := s.run(); err != nil {
 		return f.named(err)
 	}
-	f.key, f.size, f.state = s.key, s.off, s.state
+	f.key = s.key
+	f.size = s.off
+	f.state = s.state
 	f.cut = size - s.off
 	f.clean = s.closed && f.cut == 0
 	return nil
@@ -146,11 +148,12 @@ func (w *window) bytes(off int64, n int) ([]byte, error) {
 		return w.b[i : i+int64(n)], nil
 	}
 	want := max(n, windowSize)
-	if cap(w.b) < want || want == windowSize && cap(w.b) > keepBuffer {
+	if cap(w.b) < want || (want == windowSize && cap(w.b) > keepBuffer) {
 		w.b = make([]byte, want)
 	}
 	got, err := w.f.ReadAt(w.b[:want], off)
-	w.b, w.off = w.b[:got], off
+	w.b = w.b[:got]
+	w.off = off
 	if got >= n {
 		return w.b[:n], nil
 	}

@@ -332,7 +332,8 @@ func TestFileCommitIsOneWrite(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		writes, syncs := d.writes, d.syncs
+		writes := d.writes
+		syncs := d.syncs
 		for i := range uint64(10) {
 			mustCommit(t, f, Record{Kind: RecordMessage, Seq: i, Packet: []byte("a")}, Record{Kind: RecordSent, Seq: i, ID: 1})
 		}

@@ -264,7 +264,8 @@ func TestLend(t *testing.T) {
 	subscribe(t, c, func(m *client.Received) {
 		got <- fmt.Sprintf("%s %s %d", m.Topic, m.Payload, m.PacketID)
 		_ = append(m.Payload, "this would be in the next message"...)
-		m.Topic, m.Payload = "gone", nil
+		m.Topic = "gone"
+		m.Payload = nil
 	}, client.Filter("#", 1))
 	var block []byte
 	for i := range 30 {

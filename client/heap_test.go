@@ -107,7 +107,8 @@ func TestIdleMemoryAfterBurst(t *testing.T) {
 		for i := range all {
 			got := make(chan bool, messages)
 			c, e := connectEcho(t, client.Options{Inline: i%2 == 0})
-			all[i], echoes[i] = c, e
+			all[i] = c
+			echoes[i] = e
 			subscribe(t, c, func(*client.Received) { got <- true }, client.Filter("#", 1))
 			e.send(publishes(t, packet.V5, 0, messages))
 			for range messages {
@@ -126,7 +127,8 @@ func TestIdleMemoryAfterBurst(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		for _, e := range echoes {
 			e.mu.Lock()
-			e.buf, e.spare = nil, nil
+			e.buf = nil
+			e.spare = nil
 			e.mu.Unlock()
 		}
 		after, _ := heapNow()
@@ -194,7 +196,8 @@ func TestAllocationsReceived(t *testing.T) {
 	need.NoRace(t)
 	const n = 20_000
 	for i := range 2 * len(versions) {
-		v, lend := versions[i/2], i%2 == 1
+		v := versions[i/2]
+		lend := i%2 == 1
 		c, e := connectEcho(t, client.Options{Version: v, Inline: lend, Lend: lend})
 		got := make(chan bool)
 		left := 0

@@ -61,7 +61,8 @@ func serve(t testing.TB, o broker.Options) (b *broker.Broker, url string) {
 func connect(t testing.TB, url string, o client.Options) *client.Client {
 	t.Helper()
 	if o.MaxBackoff == 0 {
-		o.MinBackoff, o.MaxBackoff = time.Millisecond, 20*time.Millisecond
+		o.MinBackoff = time.Millisecond
+		o.MaxBackoff = 20 * time.Millisecond
 	}
 	c, err := client.Dial(ctx(t), url, o)
 	if err != nil {

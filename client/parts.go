@@ -18,7 +18,9 @@ func (c *Client) parts(x *call) []*call {
 	for i := 0; i < len(x.subs); i += limit {
 		end := min(i+limit, len(x.subs))
 		part := *x
-		part.subs, part.filters, part.done = x.subs[i:end:end], x.filters[i:end:end], make(chan struct{})
+		part.subs = x.subs[i:end:end]
+		part.filters = x.filters[i:end:end]
+		part.done = make(chan struct{})
 		all = append(all, &part)
 	}
 	return all

@@ -47,7 +47,7 @@ func TestMaxFilters(t *testing.T) {
 						codes[i] = packet.NotAuthorized
 					}
 				}
-				if len(s.Filters) != n || id != 0 && s.SubID != id {
+				if len(s.Filters) != n || (id != 0 && s.SubID != id) {
 					t.Errorf("%d filters with identifier %d, want %d with %d", len(s.Filters), s.SubID, n, id)
 				}
 				id = s.SubID

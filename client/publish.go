@@ -109,7 +109,8 @@ func (c *Client) copyMessage(m *Message) *packet.Publish {
 	}
 	p := new(packet.Publish)
 	if n := len(c.sparePublishes); n > 0 {
-		p, c.sparePublishes = c.sparePublishes[n-1], c.sparePublishes[:n-1]
+		p = c.sparePublishes[n-1]
+		c.sparePublishes = c.sparePublishes[:n-1]
 	}
 	p.Renew(m, now)
 	return p

@@ -43,7 +43,8 @@ func (c *Client) read(conn *connection) error {
 			buf = append(buf, make([]byte, len(buf))...)
 		case n < readFirst && len(buf) > readFirst && now-before > int64(readIdle): // little traffic: use a small buffer again
 			buf = append(make([]byte, 0, readFirst), buf[:n]...)[:readFirst]
-			conn.inline, conn.lent = nil, nil
+			conn.inline = nil
+			conn.lent = nil
 		}
 		if err != nil && k == 0 {
 			if cause := conn.cause.Load(); cause != nil {
@@ -206,7 +207,8 @@ func (c *Client) onPublish(conn *connection, b []byte, hdr int, at time.Time) er
 				c.ready(conn, place)
 			case x.gen != conn.gen: // its handler is still running; on the same connection, one PUBREC acknowledges both
 				c.toAck.push(toAck{id: p.ID, qos: 2})
-				x.place, x.gen = place, conn.gen
+				x.place = place
+				x.gen = conn.gen
 			}
 			return nil
 		}

@@ -304,7 +304,8 @@ func (c *Client) Respond(ctx context.Context, filter Subscription, f func(*Recei
 			return
 		}
 		a := *answer
-		a.Topic, a.Correlation = m.ResponseTopic, m.Correlation
+		a.Topic = m.ResponseTopic
+		a.Correlation = m.Correlation
 		if s, _ := c.Session(); s.Version < packet.V5 {
 			a.Topic = ResponseTopicV3(m.Topic)
 		}

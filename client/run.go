@@ -149,7 +149,7 @@ func (c *Client) open(s dial.Target) (*connection, error) {
 			return nil, fmt.Errorf("end the previous session: %w", err)
 		}
 	}
-	conn, err := c.dial(ctx, s, c.o.SessionExpiry == 0 || c.o.CleanStart && !c.connectedBefore && c.version >= packet.V5)
+	conn, err := c.dial(ctx, s, c.o.SessionExpiry == 0 || (c.o.CleanStart && !c.connectedBefore && c.version >= packet.V5))
 	var r *ReasonError
 	if c.o.Version == 0 && c.version == packet.V5 && errors.As(err, &r) && r.Code == packet.UnsupportedProtocolVersion {
 		c.version = packet.V311
@@ -298,13 +298,15 @@ func (c *Client) connectPacket(ctx context.Context, clean bool) (*packet.Connect
 	}
 	p.HasPassword = p.Password != nil
 	// Before MQTT 5.0 a password requires a user name. [MQTT3-3.1.2-22]
-	p.HasUsername = p.Username != "" || p.HasPassword && p.Version < packet.V5
+	p.HasUsername = p.Username != "" || (p.HasPassword && p.Version < packet.V5)
 	if a := c.o.Auth; a != nil && p.Version >= packet.V5 {
 		data, err := a.Start(ctx)
 		if err != nil {
 			return nil, fmt.Errorf("begin authentication: %w", err)
 		}
-		p.AuthMethod, p.HasAuthMethod, p.AuthData = a.Method(), true, data
+		p.AuthMethod = a.Method()
+		p.HasAuthMethod = true
+		p.AuthData = data
 	}
 	return p, nil
 }
@@ -377,7 +379,8 @@ func (c *Client) establish(conn *connection, attempt int) {
 
 // applyConnack sets the limits from the server's CONNACK.
 func (conn *connection) applyConnack(o *Options) {
-	conn.maxQoS, conn.keepAlive = packet.QoS(2), max(o.KeepAlive, 0)
+	conn.maxQoS = packet.QoS(2)
+	conn.keepAlive = max(o.KeepAlive, 0)
 	a := &conn.ack
 	if a.MaxQoS != nil {
 		conn.maxQoS = *a.MaxQoS
@@ -399,7 +402,8 @@ func (c *Client) disconnected(conn *connection, err error) {
 	c.mu.Lock()
 	c.conn = nil
 	c.snd.Max = 0 // queue all messages
-	c.out, c.answers = c.out[:0], 0
+	c.out = c.out[:0]
+	c.answers = 0
 	for _, done := range c.onWritten {
 		c.stats.Dropped++
 		c.notify(done, Receipt{}, fmt.Errorf("publish at QoS 0: %w", err))

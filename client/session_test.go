@@ -228,13 +228,15 @@ func TestServers(t *testing.T) {
 			t.Errorf("states %q", states)
 		}
 		// Without RetryConnect each server is tried once.
-		o.RetryConnect, tried = false, nil
+		o.RetryConnect = false
+		tried = nil
 		_, done = dialInBackground(t, o)
 		if err := <-done; err == nil || len(tried) != 2 {
 			t.Errorf("%v after %d attempts", err, len(tried))
 		}
 		// The attempts end with the context of Connect.
-		o.RetryConnect, tried = true, nil
+		o.RetryConnect = true
+		tried = nil
 		o.Dial = func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("nobody is there") }
 		c, err := client.New(o)
 		if err != nil {

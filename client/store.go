@@ -94,7 +94,8 @@ func (s *State) Apply(r Record) {
 		}
 	case RecordReleased:
 		if found {
-			s.Out[at].Released, s.Out[at].Packet = true, nil
+			s.Out[at].Released = true
+			s.Out[at].Packet = nil
 		}
 	case RecordDone:
 		if found {
@@ -105,7 +106,8 @@ func (s *State) Apply(r Record) {
 	case RecordForgotten:
 		s.In = deleteID(s.In, r.ID)
 	case RecordSession:
-		s.ClientID, s.In = r.ClientID, nil
+		s.ClientID = r.ClientID
+		s.In = nil
 		s.Out = slices.DeleteFunc(s.Out, func(k Kept) bool { return k.Released })
 		for i := range s.Out {
 			s.Out[i].ID = 0

@@ -20,7 +20,8 @@ type memStore struct {
 
 func (m *memStore) Load() (State, error) {
 	s := m.s
-	s.In, s.Out = slices.Clone(s.In), slices.Clone(s.Out)
+	s.In = slices.Clone(s.In)
+	s.Out = slices.Clone(s.Out)
 	for i, k := range s.Out {
 		s.Out[i].Packet = bytes.Clone(k.Packet)
 	}
@@ -64,7 +65,8 @@ func (m *stateModel) apply(rs ...Record) {
 				m.out[r.Seq] = k
 			}
 		case RecordReleased:
-			k.Released, k.Packet = true, nil
+			k.Released = true
+			k.Packet = nil
 			if found {
 				m.out[r.Seq] = k
 			}

@@ -73,7 +73,7 @@ func (c *Client) subscribeGroup(ctx context.Context, g *group, subs ...Subscript
 		if err != nil {
 			return nil, fmt.Errorf("subscribe to %q: %w", s.Filter, err)
 		}
-		if s.QoS > 2 || s.RetainHandling > 2 || f.Shared() && s.NoLocal || s.ID > maxSubID || s.ID != subs[0].ID { // [MQTT-3.8.3-4]
+		if s.QoS > 2 || s.RetainHandling > 2 || (f.Shared() && s.NoLocal) || s.ID > maxSubID || s.ID != subs[0].ID { // [MQTT-3.8.3-4]
 			return nil, fmt.Errorf("subscribe to %q: invalid subscription options", s.Filter)
 		}
 		x.group.names = append(x.group.names, f.Filter)
@@ -161,7 +161,7 @@ func (c *Client) sendCall(conn *connection, x *call) {
 	var p packet.Packet
 	if err == nil {
 		p = x.packet(conn, &c.o)
-		if n := p.Length(conn.version); n > packet.MaxSize || conn.maxPacket > 0 && n > int(conn.maxPacket) {
+		if n := p.Length(conn.version); n > packet.MaxSize || (conn.maxPacket > 0 && n > int(conn.maxPacket)) {
 			err = ErrTooLong
 		}
 	}
@@ -211,7 +211,7 @@ func (x *call) allowed(conn *connection) error {
 	no := func(p *bool) bool { return p != nil && !*p }
 	for _, f := range x.filters {
 		p, _ := topic.ParseFilter(f)
-		if x.kind == packet.SUBSCRIBE && (p.Shared() && no(conn.ack.SharedAvailable) || p.Wildcard() && no(conn.ack.WildcardAvailable)) {
+		if x.kind == packet.SUBSCRIBE && ((p.Shared() && no(conn.ack.SharedAvailable)) || (p.Wildcard() && no(conn.ack.WildcardAvailable))) {
 			return fmt.Errorf("%q: %w", f, ErrUnsupported)
 		}
 	}

@@ -29,7 +29,8 @@ type unclaimed struct {
 
 // awaitsClaim reports whether a message has no handler and must wait for one; mu is held.
 func (c *Client) awaitsClaim(a arrival) bool {
-	u, name := &c.unclaimed, a.m.Topic
+	u := &c.unclaimed
+	name := a.m.Topic
 	if !u.inherited || !a.promised || len(a.to.handlers) > 0 || a.to.respond != nil {
 		return false
 	}
@@ -83,7 +84,8 @@ func (c *Client) reviewUnclaimed() {
 func (c *Client) claim(conn *connection) {
 	u := &c.unclaimed
 	all := u.messages
-	u.messages, u.review = nil, false
+	u.messages = nil
+	u.review = false
 	for _, a := range all {
 		a.to = c.routeFor([]byte(a.m.Topic), a.m.SubscriptionIDs)
 		if c.awaitsClaim(a) {

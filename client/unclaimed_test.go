@@ -22,7 +22,8 @@ func TestQueueWaitsForSubscribe(t *testing.T) {
 		for _, q := range []packet.QoS{1, 2} {
 			t.Run(fmt.Sprint(name, " ", q), func(t *testing.T) {
 				b, url := serve(t, broker.Options{})
-				o.ClientID, o.SessionExpiry = "worker", time.Hour
+				o.ClientID = "worker"
+				o.SessionExpiry = time.Hour
 				got := make(chan string, n)
 				handle := func(m *client.Received) { got <- string(m.Payload) }
 				leave := func(c *client.Client) {

@@ -71,7 +71,8 @@ func (c *Client) write() {
 			continue // the timer may fire early, and is then set again
 		}
 		next := c.checkKeepAlive()
-		conn, set = b.link, c.since()
+		conn = b.link
+		set = c.since()
 		if slim {
 			conn = nil
 		} else {
@@ -99,7 +100,8 @@ func (c *Client) releaseBuffers() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.out) == 0 {
-		c.out, c.onWritten = nil, nil
+		c.out = nil
+		c.onWritten = nil
 	}
 	if len(c.inbox) == 0 {
 		c.inbox = nil
@@ -107,7 +109,9 @@ func (c *Client) releaseBuffers() {
 	if len(c.finished) == 0 {
 		c.finished = nil
 	}
-	c.spareFinished, c.spareRecords, c.sparePublishes = nil, nil, nil
+	c.spareFinished = nil
+	c.spareRecords = nil
+	c.sparePublishes = nil
 	c.routes = routes{}
 	c.pending.release()
 	c.queuedQoS0.release()
@@ -134,7 +138,8 @@ func (c *Client) flush(b *batch) bool {
 	}
 	b.out, c.out, c.answers = c.out, b.out[:0], 0
 	b.onWritten, c.onWritten = c.onWritten, b.onWritten[:0]
-	n, rest := c.recordBatch, len(c.records)
+	n := c.recordBatch
+	rest := len(c.records)
 	c.unlock()
 	if len(b.out)+rest == 0 {
 		return false
@@ -156,7 +161,8 @@ func (c *Client) flush(b *batch) bool {
 	c.wrote(b, err)
 	more := len(b.out) >= outFull
 	if cap(b.out) > spareBytes && len(b.out) < cap(b.out)/4 {
-		b.out, b.onWritten = nil, nil
+		b.out = nil
+		b.onWritten = nil
 	}
 	return more
 }
@@ -237,13 +243,16 @@ func (c *Client) commit(n uint64) error {
 		defer c.mu.Unlock()
 		return c.storeErr
 	}
-	records, upTo := c.records, c.recordBatch
-	c.records, c.committing = c.spareRecords[:0], true
+	records := c.records
+	upTo := c.recordBatch
+	c.records = c.spareRecords[:0]
+	c.committing = true
 	c.mu.Unlock()
 	err := c.o.Store.Commit(records)
 	c.mu.Lock()
 	clear(records)
-	c.spareRecords, c.committing = records, false
+	c.spareRecords = records
+	c.committing = false
 	if cap(records) > 1024 {
 		c.spareRecords = nil
 	}
@@ -273,8 +282,9 @@ func (c *Client) checkKeepAlive() time.Duration {
 	}
 	// Ping 10 % early, but at most 5 s. [MQTT-3.1.2-20]
 	every := int64(conn.keepAlive - min(conn.keepAlive/10, 5*time.Second))
-	now, heard := c.since(), c.lastRead.Load()
-	if conn.pingAt != 0 && heard >= conn.pingAt || c.paused.Load() {
+	now := c.since()
+	heard := c.lastRead.Load()
+	if (conn.pingAt != 0 && heard >= conn.pingAt) || c.paused.Load() {
 		conn.pingAt = 0
 	}
 	if conn.pingAt != 0 && now-max(conn.pingAt, conn.slowAt) >= int64(c.o.AckTimeout) {
@@ -282,7 +292,7 @@ func (c *Client) checkKeepAlive() time.Duration {
 		return math.MaxInt64
 	}
 	quiet := now-conn.sentAt >= every
-	if quiet || conn.pingAt == 0 && now-heard >= every && !c.paused.Load() {
+	if quiet || (conn.pingAt == 0 && now-heard >= every && !c.paused.Load()) {
 		b := (&packet.Pingreq{}).Append(nil, conn.version)
 		if c.writeOut(conn, b) != nil {
 			return math.MaxInt64

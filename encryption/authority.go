@@ -102,7 +102,8 @@ func (f *authorityFile) add(filter string, algorithm Algorithm, from time.Time) 
 	if len(f.Keys) >= maxKeys {
 		return fmt.Errorf("an authority cannot have more than %d keys", maxKeys)
 	}
-	secret, id := make([]byte, secretBytes), uint16(0)
+	secret := make([]byte, secretBytes)
+	id := uint16(0)
 	_, _ = rand.Read(secret) // never fails
 	for id == 0 || slices.ContainsFunc(f.Keys, func(k Key) bool { return k.ID == id }) {
 		id = uint16(randomNumber())
@@ -146,7 +147,8 @@ func (f *authorityFile) rotate(filter string, begin, end time.Duration) error {
 	if err := f.add(filter, f.Keys[first].Algorithm, now.Add(begin)); err != nil {
 		return err
 	}
-	old, until := &f.Keys[first], now.Add(end).UTC().Truncate(time.Second)
+	old := &f.Keys[first]
+	until := now.Add(end).UTC().Truncate(time.Second)
 	for i := first + 1; i < len(f.Keys); i++ {
 		k := &f.Keys[i]
 		if k.Topics != filter {
@@ -201,7 +203,8 @@ func (a *Authority) Grant(device, publicKey, filter string) error {
 			if _, err := kem.NewPublicKey(public); err != nil {
 				return fmt.Errorf("the device's public key is damaged: %w", err)
 			}
-			g.KEM, g.PublicKey = kem.ID(), public
+			g.KEM = kem.ID()
+			g.PublicKey = public
 		}
 		if !slices.Contains(g.Topics, filter) {
 			g.Topics = append(g.Topics, filter)

@@ -9,7 +9,8 @@ import (
 func BenchmarkSeal(b *testing.B) {
 	for _, a := range []Algorithm{AES128GCM, ChaCha20Poly1305} {
 		b.Run(a.String(), func(b *testing.B) {
-			d, payload := member(b, a), make([]byte, 100)
+			d := member(b, a)
+			payload := make([]byte, 100)
 			for b.Loop() {
 				if _, err := d.Seal("home/kitchen", payload); err != nil {
 					b.Fatal(err)

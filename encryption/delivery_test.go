@@ -19,11 +19,13 @@ func BenchmarkDelivery(b *testing.B) {
 		for _, encrypted := range []bool{false, true} {
 			b.Run(fmt.Sprintf("size=%d/encrypted=%t", size, encrypted), func(b *testing.B) {
 				h := newHome(b)
-				from, to := client.Options{}, client.Options{}
+				from := client.Options{}
+				to := client.Options{}
 				if encrypted {
 					from.Encryption, to.Encryption = h.heater, h.grant("reader")
 				}
-				reader, writer := h.dial(to), h.dial(from)
+				reader := h.dial(to)
+				writer := h.dial(from)
 				underway := make(chan struct{}, 500) // the broker would drop messages for a slow reader
 				h.subscribe(reader, func(*client.Received) { <-underway })
 				_ = h.raw.Close() // it would get all messages, too

@@ -162,7 +162,8 @@ func (d *Device) Encrypts(topic string) bool {
 // SetBridge sets how a bridge between two brokers changes topics: it replaces the prefix original, which may be empty,
 // by prefix. Payloads belong to the original topic. Call it before the Device is used.
 func (d *Device) SetBridge(prefix, original string) {
-	d.bridge.prefix, d.bridge.original = prefix, original
+	d.bridge.prefix = prefix
+	d.bridge.original = original
 }
 
 // original returns the topic to which a message was published before a bridge changed it.
@@ -261,7 +262,7 @@ func (d *Device) current(filter string, now time.Time) *Key {
 	var last, begun *Key
 	for i := range d.state.Keys {
 		if k := &d.state.Keys[i]; k.Topics == filter {
-			if !k.From.After(now) || last != nil && k.revokes(last) {
+			if !k.From.After(now) || (last != nil && k.revokes(last)) {
 				begun = k
 			}
 			last = k
@@ -377,7 +378,8 @@ func (f *deviceFile) replaceKeys(keys []Key) {
 			f.Revoked = append(f.Revoked, k.Topics)
 		}
 	}
-	f.Keys, f.Revoked = keys, slices.DeleteFunc(f.Revoked, has)
+	f.Keys = keys
+	f.Revoked = slices.DeleteFunc(f.Revoked, has)
 }
 
 // Follow subscribes to the key messages of this device, and returns when it has the keys of the retained one. Later

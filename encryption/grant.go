@@ -73,7 +73,8 @@ func sealKeys(device string, number uint64, keys []Key, to hpke.PublicKey, signe
 
 // openKeys opens a key message that is newer than a number.
 func openKeys(device string, message []byte, after uint64, own hpke.PrivateKey, signer ed25519.PublicKey) (uint64, []Key, error) {
-	topic, end := TopicOf(device), len(message)-ed25519.SignatureSize
+	topic := TopicOf(device)
+	end := len(message) - ed25519.SignatureSize
 	if end < grantHead || message[0] != grantFormat || !ed25519.Verify(signer, signed(topic, message[:end]), message[end:]) {
 		return 0, nil, ErrSigner
 	}

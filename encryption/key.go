@@ -142,7 +142,8 @@ func parseKeys(b []byte) (all []Key, err error) {
 		if b = b[keyHead:]; len(b) < n {
 			return nil, errors.New("the topics of a key are incomplete")
 		}
-		k.Topics, b = string(b[:n]), b[n:]
+		k.Topics = string(b[:n])
+		b = b[n:]
 		if err := k.check(); err != nil {
 			return nil, err
 		}

@@ -120,12 +120,15 @@ func TestRotationOrRevocation(t *testing.T) {
 	})
 	rapid.Check(t, func(t *rapid.T) {
 		rapid.SyncTest(t, func(t *rapid.T) {
-			f, want := authorityFile{Keys: []Key{{Topics: "a"}}}, []time.Time{{}}
+			f := authorityFile{Keys: []Key{{Topics: "a"}}}
+			want := []time.Time{{}}
 			for range 20 {
 				time.Sleep(times.Draw(t, "pause"))
-				begin, end := lead, max(times.Draw(t, "overlap"), 2*lead)
+				begin := lead
+				end := max(times.Draw(t, "overlap"), 2*lead)
 				if rapid.IntRange(0, 3).Draw(t, "kind") == 3 {
-					begin, end = 0, grace
+					begin = 0
+					end = grace
 					for i := range want {
 						want[i] = cmp.Or(want[i], time.Now().UTC().Truncate(time.Second))
 					}

@@ -141,7 +141,9 @@ func (m *memory) compact() error {
 	if m.file != nil {
 		_ = m.file.Close() // it was replaced
 	}
-	m.file, m.size, m.summary = f, int64(len(b)), int64(len(b))
+	m.file = f
+	m.size = int64(len(b))
+	m.summary = int64(len(b))
 	return nil
 }
 

@@ -61,7 +61,8 @@ func TestMemory(t *testing.T) {
 
 // TestSummaryKeepsTimes refuses a retained message that another sender has replaced, also after several restarts.
 func TestSummaryKeepsTimes(t *testing.T) {
-	one, two := header{sender: 1, counter: 2}, header{sender: 2, counter: 1}
+	one := header{sender: 1, counter: 2}
+	two := header{sender: 2, counter: 1}
 	begin := time.Unix(1000, 0)
 	later := begin.Add(time.Hour)
 	before := newReplayGuard()

@@ -124,9 +124,11 @@ func parse(b []byte) (h header, ciphertext []byte, err error) {
 	if len(rest) < 8+3+1+tagBytes {
 		return h, nil, ErrChanged
 	}
-	h.key, h.sender, h.topic = binary.BigEndian.Uint16(rest), binary.BigEndian.Uint32(rest[2:]), binary.BigEndian.Uint16(rest[6:])
+	h.key = binary.BigEndian.Uint16(rest)
+	h.sender = binary.BigEndian.Uint32(rest[2:])
+	h.topic = binary.BigEndian.Uint16(rest[6:])
 	n := int(rest[9]) - 0x40
-	if rest = rest[8:]; rest[0] != 0x06 || n < 1 || n > 6 || n > 1 && rest[2] == 0 {
+	if rest = rest[8:]; rest[0] != 0x06 || n < 1 || n > 6 || (n > 1 && rest[2] == 0) {
 		return h, nil, ErrChanged
 	}
 	for _, x := range rest[2 : 2+n] {

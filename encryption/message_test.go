@@ -131,7 +131,8 @@ func seal(t *testing.T, d *Device, topic, text string) []byte {
 // TestErrors gives each message that must not be opened its own error.
 func TestErrors(t *testing.T) {
 	_, all := group(t, "heater", "display", "stranger")
-	heater, display := all[0], all[1]
+	heater := all[0]
+	display := all[1]
 	m := seal(t, heater, "home/kitchen", "21.5")
 	if bytes.Contains(m, []byte("21.5")) || len(m) > 4+Overhead {
 		t.Errorf("%x", m)
@@ -165,7 +166,7 @@ func TestErrors(t *testing.T) {
 		{"a replay", "home/kitchen", m, ErrReplay},
 	} {
 		if got, err := display.Open(x.topic, x.payload, false); !errors.Is(err, x.want) ||
-			err != nil && got != nil || err == nil && string(got) != "21.5" {
+			(err != nil && got != nil) || (err == nil && string(got) != "21.5") {
 			t.Errorf("%s: %q, %v", x.name, got, err)
 		}
 	}
@@ -179,7 +180,8 @@ func TestErrors(t *testing.T) {
 // TestRetained accepts a retained message again, but not an older one than the last.
 func TestRetained(t *testing.T) {
 	_, all := group(t, "heater", "display")
-	old, current := seal(t, all[0], "home/kitchen", "20"), seal(t, all[0], "home/kitchen", "21")
+	old := seal(t, all[0], "home/kitchen", "20")
+	current := seal(t, all[0], "home/kitchen", "21")
 	for range 2 {
 		if got, err := all[1].Open("home/kitchen", current, true); err != nil || string(got) != "21" {
 			t.Errorf("%q, %v", got, err)
@@ -293,7 +295,8 @@ func TestWrongClock(t *testing.T) {
 		t.Fatal(err)
 	}
 	deliver(t, a, all[0])
-	first, second := all[0].state.Keys[0].ID, all[0].state.Keys[1].ID
+	first := all[0].state.Keys[0].ID
+	second := all[0].state.Keys[1].ID
 	for at, want := range map[time.Time]uint16{time.Unix(1000, 0): second, time.Now(): first, time.Now().Add(2 * lead): second} {
 		if k := all[0].current("home/#", at); k == nil || k.ID != want {
 			t.Errorf("at %s: %+v, not key %d", at, k, want)

@@ -24,7 +24,8 @@ func inMemory(t *testing.T) string {
 // run at the same time, or after the machine has started again.
 func TestSharedSeries(t *testing.T) {
 	_, all := group(t, "heater")
-	file, used := inMemory(t), nonces{}
+	file := inMemory(t)
+	used := nonces{}
 	start := func() *Device {
 		d := reopen(t, all[0])
 		d.seriesFile = file
@@ -32,7 +33,8 @@ func TestSharedSeries(t *testing.T) {
 	}
 	for range 2 {
 		before := used.take(t, start(), 1)
-		first, second := start(), start()
+		first := start()
+		second := start()
 		if h := used.take(t, first, 1); h.sender != before.sender || h.counter <= before.counter {
 			t.Errorf("%+v follows %+v, want the same sender and a higher number", h, before)
 		}

@@ -45,7 +45,8 @@ func TestSameFileAtEachStart(t *testing.T) {
 	for _, shared := range []string{sharedSeriesFile(), ""} {
 		synctest.Test(t, func(t *testing.T) {
 			_, all := group(t, "heater")
-			image, used := all[0].state, nonces{}
+			image := all[0].state
+			used := nonces{}
 			for range 2 {
 				if err := write(all[0].file, image); err != nil {
 					t.Fatal(err)
@@ -61,7 +62,8 @@ func TestSameFileAtEachStart(t *testing.T) {
 // TestEndOfSeries changes to another series when the numbers of one are used up.
 func TestEndOfSeries(t *testing.T) {
 	_, all := group(t, "heater")
-	all[0].seriesFile, all[0].series = "", series{next: maxCounter, end: maxCounter + 1}
+	all[0].seriesFile = ""
+	all[0].series = series{next: maxCounter, end: maxCounter + 1}
 	if h := (nonces{}).take(t, all[0], 1); h.counter > maxCounter>>1 || h.counter == 0 {
 		t.Errorf("got the number %d, want a random first one", h.counter)
 	}

@@ -116,7 +116,9 @@ func (x *replayGuard) setLast(m arrived, ahead bool) {
 		case l.sender != m.sender:
 			continue
 		case m.counter > l.counter:
-			l.counter, l.at, l.ahead = m.counter, m.at, ahead
+			l.counter = m.counter
+			l.at = m.at
+			l.ahead = ahead
 		case m.counter == l.counter:
 			l.at = m.at
 		case l.ahead:

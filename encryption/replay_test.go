@@ -11,7 +11,8 @@ import (
 // TestHistory compares the history with a set of all numbers. New messages are accepted in any order, and none twice.
 func TestHistory(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		x, received := newReplayGuard(), map[uint64]bool{}
+		x := newReplayGuard()
+		received := map[uint64]bool{}
 		for _, n := range rapid.SliceOfN(rapid.Uint64Max(5000), 1, 300).Draw(t, "numbers") {
 			if got := x.accept(header{key: 1, sender: 2, counter: n}, "t", false, time.Now()); got == received[n] {
 				t.Fatalf("%d: %t", n, got)
@@ -46,8 +47,10 @@ func TestHistoryIsBounded(t *testing.T) {
 // TestRetainedOfSeveral refuses a retained message that another sender replaced, but not one that came at the same
 // time.
 func TestRetainedOfSeveral(t *testing.T) {
-	x, now := newReplayGuard(), time.Now()
-	one, two := header{sender: 1, counter: 10}, header{sender: 2, counter: 5}
+	x := newReplayGuard()
+	now := time.Now()
+	one := header{sender: 1, counter: 10}
+	two := header{sender: 2, counter: 5}
 	later := now.Add(2 * replaced * time.Second)
 	for _, m := range []struct {
 		name     string
@@ -73,7 +76,8 @@ func TestRetainedOfSeveral(t *testing.T) {
 // TestRetainedOfForgottenWriter refuses a replaced retained message although so many senders have followed that its own
 // is no longer among those of the topic. A sender that keeps writing stays among them.
 func TestRetainedOfForgottenWriter(t *testing.T) {
-	x, now := newReplayGuard(), time.Now()
+	x := newReplayGuard()
+	now := time.Now()
 	for i := range uint32(2 * maxWriters) {
 		now = now.Add(time.Second)
 		steady := header{sender: 100, counter: uint64(i)}
@@ -89,7 +93,8 @@ func TestRetainedOfForgottenWriter(t *testing.T) {
 // TestLiveAfterRetained refuses a retained message that comes again as a live one, also after a restart.
 func TestLiveAfterRetained(t *testing.T) {
 	_, all := group(t, "heater", "display")
-	m, file := seal(t, all[0], "home/door", "open"), t.TempDir()+"/received"
+	m := seal(t, all[0], "home/door", "open")
+	file := t.TempDir() + "/received"
 	for _, first := range []bool{true, false} {
 		d := reopen(t, all[1])
 		memory, err := d.Remember(file)

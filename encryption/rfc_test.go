@@ -31,7 +31,8 @@ func TestHKDF(t *testing.T) {
 // TestCOSE decrypts the messages of RFC 9052, appendix C.4, with the additional data and the nonces of this package.
 // They use AES-CCM-16-64-128.
 func TestCOSE(t *testing.T) {
-	key, protected := unhex(t, "849b5786457c1491be3a76dcea6c4271"), unhex(t, "a1010a")
+	key := unhex(t, "849b5786457c1491be3a76dcea6c4271")
+	protected := unhex(t, "a1010a")
 	partial := unhex(t, "89f52f65a1c580930000000000") // the Base IV, to which 61a7 is added
 	addPartialIV(partial, 0x61a7)
 	for _, x := range []struct {

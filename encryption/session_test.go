@@ -98,7 +98,8 @@ func (h *home) dial(o client.Options) *client.Client {
 	h.t.Helper()
 	ctx, cancel := context.WithTimeout(h.t.Context(), 30*time.Second)
 	defer cancel()
-	o.MinBackoff, o.MaxBackoff = time.Millisecond, 20*time.Millisecond
+	o.MinBackoff = time.Millisecond
+	o.MaxBackoff = 20 * time.Millisecond
 	c, err := client.Dial(ctx, h.url, o)
 	if err != nil {
 		h.t.Fatal(err)
@@ -150,7 +151,10 @@ func (h *home) display(o client.Options) *display {
 	if x.store, err = client.OpenFile(filepath.Join(h.dir, "session"), client.FileOptions{NoSync: true}); err != nil {
 		h.t.Fatal(err)
 	}
-	o.ClientID, o.SessionExpiry, o.Store, o.Encryption = "display", time.Hour, x.store, device
+	o.ClientID = "display"
+	o.SessionExpiry = time.Hour
+	o.Store = x.store
+	o.Encryption = device
 	o.OnMessage = func(m *client.Received) { x.got <- m }
 	o.OnUndecryptable = func(_ *client.Received, err error) { x.refused <- err }
 	x.Client = h.dial(o)

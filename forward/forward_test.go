@@ -29,9 +29,11 @@ func newBroker(t *testing.T, dir string) (b *broker.Broker, stop func()) {
 }
 
 func TestRunKeepsMessagesThroughOutageAndRestart(t *testing.T) {
-	dir, filters := t.TempDir(), []string{"a/#"}
+	dir := t.TempDir()
+	filters := []string{"a/#"}
 	b, stop := newBroker(t, dir)
-	ended, tried := make(chan error, 1), make(chan bool, 100)
+	ended := make(chan error, 1)
+	tried := make(chan bool, 100)
 	go func() {
 		ended <- forward.Run(t.Context(), b, "out", filters, func([]forward.Message) error { tried <- true; return errors.New("away") })
 	}()
@@ -63,7 +65,8 @@ func TestRunKeepsMessagesThroughOutageAndRestart(t *testing.T) {
 			return forward.Reject(nil)
 		})
 	}()
-	first, second := wait.Receive(t, "a message", got), wait.Receive(t, "a message", got)
+	first := wait.Receive(t, "a message", got)
+	second := wait.Receive(t, "a message", got)
 	if first != "a/1" || second != "a/2" {
 		t.Errorf("got %s and %s", first, second)
 	}
@@ -95,11 +98,13 @@ func TestRejectedMessagesCanBeRetriedAndDeleted(t *testing.T) {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
-	ended, got, seen := make(chan error, 1), make(chan string, 10), map[string]bool{}
+	ended := make(chan error, 1)
+	got := make(chan string, 10)
+	seen := map[string]bool{}
 	go func() {
 		ended <- q.Run(ctx, func(all []forward.Message) error {
 			name := all[0].Topic
-			if len(all) > 1 || name == "a/worse" || name == "a/bad" && !seen["a/good"] {
+			if len(all) > 1 || name == "a/worse" || (name == "a/bad" && !seen["a/good"]) {
 				return forward.Reject(errors.New("not " + name))
 			}
 			seen[name] = true

@@ -80,7 +80,7 @@ func (a *Ack) Length(v Version) int { return lengthOf(a, v) }
 func (a *Ack) body(w *writer, v Version) {
 	w.u16(a.ID)
 	bare := a.ReasonString == "" && len(a.User) == 0
-	if v < V5 || a.Code == Success && bare {
+	if v < V5 || (a.Code == Success && bare) {
 		return
 	}
 	w.u8(byte(a.Code))

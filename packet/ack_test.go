@@ -16,7 +16,8 @@ func TestAppendAck(t *testing.T) {
 			for _, code := range standardReasons[kind] {
 				for _, id := range []uint16{1, 0xFF, 0x100, 0xFFFF} {
 					a := Ack{Kind: kind, ID: id, Code: code}
-					got, want := AppendAck([]byte("front"), kind, v, id, code), a.Append([]byte("front"), v)
+					got := AppendAck([]byte("front"), kind, v, id, code)
+					want := a.Append([]byte("front"), v)
 					if !bytes.Equal(got, want) {
 						t.Fatalf("%v in %v: %x, want %x", &a, v, got, want)
 					}

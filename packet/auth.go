@@ -28,7 +28,8 @@ func (a *Auth) Parse(b []byte, hdr int, v Version) error {
 	for ps.next() {
 		switch ps.id {
 		case PropAuthMethod:
-			a.Method, method = string(ps.val), true
+			a.Method = string(ps.val)
+			method = true
 		case PropAuthData:
 			a.Data = clone(ps.val)
 		default:

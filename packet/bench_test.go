@@ -10,7 +10,8 @@ import (
 func benchBodies(tb testing.TB) []benchBody {
 	m := &Message{Topic: "plant/7/line/3/speed", Payload: bytes.Repeat([]byte("x"), 64), QoS: 1}
 	with := *m
-	with.Expiry, with.HasExpiry = 3600, true
+	with.Expiry = 3600
+	with.HasExpiry = true
 	with.ContentType = "application/json"
 	with.User = []UserProperty{{"trace", "0123456789abcdef"}}
 	bodies := []benchBody{{"v311", V311, nil}, {"v5", V5, nil}, {"v5props", V5, nil}}

@@ -30,7 +30,8 @@ type Connack struct {
 func (c *Connack) Parse(b []byte, hdr int, v Version) error {
 	*c = Connack{}
 	r := reader{b: b[hdr:]}
-	flags, code := r.u8(), r.u8()
+	flags := r.u8()
+	code := r.u8()
 	if r.err != nil {
 		return r.err
 	}

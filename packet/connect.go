@@ -105,7 +105,8 @@ const levelBridge = 0x80
 
 // protocol reads the protocol name and level. [MQTT-3.1.2-1] [MQTT-3.1.2-2]
 func (c *Connect) protocol(r *reader) error {
-	name, level := r.text(), Version(r.u8())
+	name := r.text()
+	level := Version(r.u8())
 	if r.err != nil {
 		return r.err
 	}
@@ -118,7 +119,8 @@ func (c *Connect) protocol(r *reader) error {
 		c.Version = level
 		return nil
 	case old && level == V31|levelBridge, !old && level == V311|levelBridge:
-		c.Version, c.Bridge = level&^levelBridge, true
+		c.Version = level &^ levelBridge
+		c.Bridge = true
 		return nil
 	case !old && level&0x7F >= V5:
 		c.Version = V5
@@ -161,7 +163,8 @@ func (c *Connect) parseProps(r *reader) error {
 		case PropRequestProblemInfo:
 			c.RequestProblemInfo = ps.num == 1
 		case PropAuthMethod:
-			c.AuthMethod, c.HasAuthMethod = string(ps.val), true
+			c.AuthMethod = string(ps.val)
+			c.HasAuthMethod = true
 		case PropAuthData:
 			c.AuthData = clone(ps.val)
 		case PropUser:

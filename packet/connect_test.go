@@ -36,7 +36,7 @@ func TestConnectVersion(t *testing.T) {
 		var p Connect
 		err := p.Parse(connectBytes(c.name, c.level), 2, 0)
 		var e *Error
-		if c.ok != (err == nil) || !c.ok && (!errors.As(err, &e) || e.Code != UnsupportedProtocolVersion) {
+		if c.ok != (err == nil) || (!c.ok && (!errors.As(err, &e) || e.Code != UnsupportedProtocolVersion)) {
 			t.Errorf("%s level %d: %v", c.name, c.level, err)
 		}
 		if p.Version != c.want {
@@ -56,7 +56,8 @@ func TestConnectVersion(t *testing.T) {
 func TestConnectFlags(t *testing.T) {
 	for _, v := range versions {
 		for f := range 256 {
-			name, props := `"MQTT"`, ""
+			name := `"MQTT"`
+			props := ""
 			if v == V31 {
 				name = `"MQIsdp"`
 			}
@@ -64,8 +65,11 @@ func TestConnectFlags(t *testing.T) {
 				props = "{}"
 			}
 			s := fmt.Sprintf(`10 {%s %02x %02x 003c %s "id"`, name, uint8(v), f, props)
-			will, qos, retain := f&4 != 0, f>>3&3, f&0x20 != 0
-			user, pass := f&0x80 != 0, f&0x40 != 0
+			will := f&4 != 0
+			qos := f >> 3 & 3
+			retain := f&0x20 != 0
+			user := f&0x80 != 0
+			pass := f&0x40 != 0
 			if will {
 				s += props + ` "gone" "now"`
 			}
@@ -81,7 +85,7 @@ func TestConnectFlags(t *testing.T) {
 			}
 			want := f&1 == 0 && qos != 3
 			if v > V31 {
-				want = want && (will || qos == 0 && !retain)
+				want = want && (will || (qos == 0 && !retain))
 			}
 			if v < V5 {
 				want = want && (user || !pass)

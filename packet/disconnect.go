@@ -33,7 +33,8 @@ func (d *Disconnect) Parse(b []byte, hdr int, v Version) error {
 	for ps.next() {
 		switch ps.id {
 		case PropSessionExpiry:
-			d.SessionExpiry, d.HasSessionExpiry = ps.num, true
+			d.SessionExpiry = ps.num
+			d.HasSessionExpiry = true
 		case PropServerReference:
 			d.ServerReference = string(ps.val)
 		default:
@@ -59,7 +60,7 @@ func (d *Disconnect) Length(v Version) int { return lengthOf(d, v) }
 
 func (d *Disconnect) body(w *writer, v Version) {
 	bare := !d.HasSessionExpiry && d.ReasonString == "" && d.ServerReference == "" && len(d.User) == 0
-	if v < V5 || d.Code == NormalDisconnection && bare {
+	if v < V5 || (d.Code == NormalDisconnection && bare) {
 		return
 	}
 	w.u8(byte(d.Code))

@@ -47,12 +47,16 @@ type Encoder struct {
 // Reset starts encoding another message. expiry is the remaining Message Expiry Interval in seconds; it is ignored if p
 // has none. Slices returned earlier become invalid. p must not change until the next Reset.
 func (e *Encoder) Reset(p *Publish, expiry uint32) {
-	e.p, e.expiry, e.heads, e.whole = p, expiry, 0, 0
+	e.p = p
+	e.expiry = expiry
+	e.heads = 0
+	e.whole = 0
 	if p == nil || e.large {
 		e.frame = [forms][]byte{} // it may refer to the last packet
 	}
 	if e.large {
-		e.buf, e.large = [forms][]byte{}, false
+		e.buf = [forms][]byte{}
+		e.large = false
 	}
 }
 
@@ -93,7 +97,8 @@ func (e *Encoder) encode(f Form) {
 		e.large = e.large || len(p.b) > maxIdle // so that Reset releases it
 		return
 	}
-	o, v := PublishOpts{Expiry: e.expiry, NoPayload: true}, V311
+	o := PublishOpts{Expiry: e.expiry, NoPayload: true}
+	v := V311
 	if f&FormID != 0 {
 		o.QoS = max(p.QoS(), AtLeastOnce)
 	}

@@ -33,9 +33,11 @@ func sources(tb testing.TB) []*Publish {
 // asSent returns what a receiver of this version must read of p.
 func asSent(p *Publish, v Version, o PublishOpts) plainPub {
 	m := plainPub{Message: *p.Message(), dup: o.Dup, id: o.ID}
-	m.QoS, m.Retain = o.QoS, o.Retain
+	m.QoS = o.QoS
+	m.Retain = o.Retain
 	if o.QoS == 0 {
-		m.id, m.dup = 0, false
+		m.id = 0
+		m.dup = false
 	}
 	if v < V5 {
 		m.Message = Message{Topic: m.Topic, Payload: m.Payload, QoS: m.QoS, Retain: m.Retain}
@@ -44,7 +46,8 @@ func asSent(p *Publish, v Version, o PublishOpts) plainPub {
 	if m.HasExpiry {
 		m.Expiry = o.Expiry
 	}
-	m.alias, m.subIDs = o.Alias, o.SubIDs
+	m.alias = o.Alias
+	m.subIDs = o.SubIDs
 	if o.OmitTopic && o.Alias != 0 {
 		m.Topic = ""
 	}
@@ -77,12 +80,15 @@ func TestForms(t *testing.T) {
 
 func checkForm(t *testing.T, e *Encoder, p *Publish, f Form, expiry uint32, headFirst bool) {
 	t.Helper()
-	v, o := V311, PublishOpts{Expiry: expiry, Retain: true}
+	v := V311
+	o := PublishOpts{Expiry: expiry, Retain: true}
 	if f&FormProps != 0 {
 		v = V5
 	}
 	if f&FormID != 0 {
-		o.QoS, o.ID, o.Dup = AtLeastOnce, 0x1234, true
+		o.QoS = AtLeastOnce
+		o.ID = 0x1234
+		o.Dup = true
 	}
 	var head []byte
 	if headFirst {
@@ -90,7 +96,7 @@ func checkForm(t *testing.T, e *Encoder, p *Publish, f Form, expiry uint32, head
 		head = bytes.Clone(h)
 	}
 	b, at := e.Frame(f)
-	if h, _ := e.Head(f); headFirst && !bytes.Equal(h, head) || !bytes.Equal(b, append(bytes.Clone(h), p.Payload()...)) {
+	if h, _ := e.Head(f); (headFirst && !bytes.Equal(h, head)) || !bytes.Equal(b, append(bytes.Clone(h), p.Payload()...)) {
 		t.Fatalf("%v form %d: head %x, before the frame %x, frame %x", p, f, h, head, b)
 	}
 	if (at > 0) != (f&FormID != 0) {

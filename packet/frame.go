@@ -33,7 +33,8 @@ func Frame(b []byte, max int) (n, hdr int, err error) {
 		return 0, 0, nil
 	}
 	if b[1] < 0x80 { // the common case: a length of one byte
-		n, hdr = 2+int(b[1]), 2
+		n = 2 + int(b[1])
+		hdr = 2
 	} else {
 		size, used, err := varint(b[1:])
 		if used == 0 {
@@ -42,7 +43,8 @@ func Frame(b []byte, max int) (n, hdr int, err error) {
 			}
 			return 0, 0, err
 		}
-		n, hdr = 1+used+size, 1+used
+		n = 1 + used + size
+		hdr = 1 + used
 	}
 	if max > 0 && n > max {
 		return 0, 0, errTooLarge // [MQTT-3.1.2-24] [MQTT-3.2.2-15]
@@ -76,7 +78,8 @@ func FrameLenient(b []byte, max int) (skip, n, hdr int, err error) {
 	if n, hdr, err = Frame(b, max); err != errMinimal {
 		return 0, n, hdr, err
 	}
-	last, size := 1, int(b[1]&0x7F)
+	last := 1
+	size := int(b[1] & 0x7F)
 	for b[last] >= 0x80 {
 		last++
 		size |= int(b[last]&0x7F) << (7 * (last - 1))

@@ -27,7 +27,7 @@ func FuzzFrame(f *testing.F) {
 			t.Fatalf("%d, %d, %v", n, hdr, err)
 		}
 		if n > 0 {
-			if n > len(b) || hdr < 2 || hdr > 5 || hdr > n || limit > 0 && n > int(limit) {
+			if n > len(b) || hdr < 2 || hdr > 5 || hdr > n || (limit > 0 && n > int(limit)) {
 				t.Fatalf("n %d, hdr %d of %d bytes with limit %d", n, hdr, len(b), limit)
 			}
 			again := append(appendVarint([]byte{b[0]}, n-hdr), b[hdr:n]...)
@@ -36,7 +36,7 @@ func FuzzFrame(f *testing.F) {
 			}
 		}
 		for i := range min(len(b), 8) {
-			if in, _, ierr := Frame(b[:i], int(limit)); ierr != nil && ierr != err || in != 0 && in != n {
+			if in, _, ierr := Frame(b[:i], int(limit)); (ierr != nil && ierr != err) || (in != 0 && in != n) {
 				t.Fatalf("first %d bytes: %d, %v; all: %d, %v", i, in, ierr, n, err)
 			}
 		}

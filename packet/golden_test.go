@@ -42,7 +42,9 @@ func goldens(tb testing.TB) (all []golden, lines []string) {
 		g := golden{line: i}
 		for _, arrow := range []string{"=>", "~>", "!>"} {
 			if left, want, ok := strings.Cut(l, arrow); ok {
-				g.left, g.arrow, g.want = strings.TrimSpace(left), arrow, strings.TrimSpace(want)
+				g.left = strings.TrimSpace(left)
+				g.arrow = arrow
+				g.want = strings.TrimSpace(want)
 				break
 			}
 		}
@@ -112,7 +114,8 @@ func TestPackets(t *testing.T) {
 	all, lines := goldens(t)
 	for _, g := range all {
 		p, n, err := Parse(g.b, 0, g.v)
-		got, arrow := "", "!>"
+		got := ""
+		arrow := "!>"
 		switch {
 		case err != nil:
 			got = err.Error()
@@ -127,7 +130,8 @@ func TestPackets(t *testing.T) {
 			t.Errorf("line %d: Parse took %d of %d bytes", g.line+1, n, len(g.b))
 			continue
 		default:
-			got, arrow = p.String(), "=>"
+			got = p.String()
+			arrow = "=>"
 			again := p.Append(nil, g.v)
 			if len(again) != p.Length(g.v) {
 				t.Errorf("line %d: Length %d, Append %d bytes", g.line+1, p.Length(g.v), len(again))
@@ -187,7 +191,7 @@ func TestTrailing(t *testing.T) {
 			continue
 		}
 		_, hdr, err := Frame(g.b, 0)
-		if g.arrow == "!>" || err != nil || g.v == V5 && len(g.b) < hdr+4 {
+		if g.arrow == "!>" || err != nil || (g.v == V5 && len(g.b) < hdr+4) {
 			continue // optional fields are omitted, so the extra byte is the next field
 		}
 		if g.v == V31 && FrameType(g.b) == CONNECT && g.arrow == "~>" {
@@ -244,8 +248,16 @@ func plain(p Packet) any {
 			numbers string
 		}
 		y := values{Connack: *x, numbers: x.String()}
-		y.SessionExpiry, y.ReceiveMax, y.MaxQoS, y.MaxPacket, y.AliasMax, y.ServerKeepAlive = nil, nil, nil, nil, nil, nil
-		y.RetainAvailable, y.WildcardAvailable, y.SubIDAvailable, y.SharedAvailable = nil, nil, nil, nil
+		y.SessionExpiry = nil
+		y.ReceiveMax = nil
+		y.MaxQoS = nil
+		y.MaxPacket = nil
+		y.AliasMax = nil
+		y.ServerKeepAlive = nil
+		y.RetainAvailable = nil
+		y.WildcardAvailable = nil
+		y.SubIDAvailable = nil
+		y.SharedAvailable = nil
 		return y
 	case *Connect:
 		type values struct {
@@ -254,7 +266,8 @@ func plain(p Packet) any {
 		}
 		y := values{Connect: *x}
 		if x.Will != nil {
-			y.will, y.Will = *x.Will, nil
+			y.will = *x.Will
+			y.Will = nil
 		}
 		return y
 	}

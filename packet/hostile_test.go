@@ -146,7 +146,7 @@ func TestLongTopics(t *testing.T) {
 				body.u8(0)
 			}
 			b := append(appendVarint([]byte{0x30}, body.n), body.b...)
-			if p, _, err := Parse(b, 0, v); (err == nil) != good || good && string(p.(*Publish).Topic()) != topic {
+			if p, _, err := Parse(b, 0, v); (err == nil) != good || (good && string(p.(*Publish).Topic()) != topic) {
 				t.Errorf("PUBLISH to %d of %q in %v: %v", maxField, c, v, err)
 			}
 			checkPacket(t, (&Subscribe{ID: 1, Filters: []Subscription{{Filter: topic}}}).Append(nil, v), v)

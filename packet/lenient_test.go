@@ -31,7 +31,8 @@ func TestFrameLenient(t *testing.T) {
 		}
 		for more := 1; hdr+more <= 5; more++ {
 			tried++
-			b, whole := []byte(nil), padded(g.b, hdr, more)
+			b := []byte(nil)
+			whole := padded(g.b, hdr, more)
 			for i, x := range whole {
 				b = append(b, x)
 				skip, gn, ghdr, err := FrameLenient(b, 0)

@@ -150,7 +150,8 @@ func (m *Message) set(p *propReader) {
 	case PropPayloadFormat:
 		m.PayloadFormat = byte(p.num)
 	case PropMessageExpiry:
-		m.Expiry, m.HasExpiry = p.num, true
+		m.Expiry = p.num
+		m.HasExpiry = true
 	case PropContentType:
 		m.ContentType = string(p.val)
 	case PropResponseTopic:

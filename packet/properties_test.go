@@ -118,7 +118,7 @@ func TestPropertyTwice(t *testing.T) {
 	for _, p := range standardProps {
 		for _, place := range strings.Fields(p.packets) {
 			want := ProtocolError
-			if p.id == 38 || p.id == 11 && place == "PUBLISH" {
+			if p.id == 38 || (p.id == 11 && place == "PUBLISH") {
 				want = Success
 			}
 			one := fmt.Sprintf("%02x %s", p.id, p.value)

@@ -90,7 +90,8 @@ func (p *Publish) parseProps(b []byte, i int) (int, error) {
 	if i >= len(b) {
 		return 0, errShort
 	}
-	size, used := int(b[i]), 1
+	size := int(b[i])
+	used := 1
 	if size >= 0x80 {
 		var err error
 		if size, used, err = varint(b[i:]); err != nil {
@@ -162,7 +163,8 @@ func (p *Publish) parseProp(b []byte, i int, id PropID) (int, error) {
 		if i+4 > len(b) {
 			return 0, errShort
 		}
-		p.expiry, p.expiryAt = binary.BigEndian.Uint32(b[i:]), uint32(i-1)
+		p.expiry = binary.BigEndian.Uint32(b[i:])
+		p.expiryAt = uint32(i - 1)
 		return i + 4, nil
 	case PropPayloadFormat:
 		if i >= len(b) {
@@ -176,7 +178,8 @@ func (p *Publish) parseProp(b []byte, i int, id PropID) (int, error) {
 		if i+2 > len(b) {
 			return 0, errShort
 		}
-		p.Alias, p.aliasAt = binary.BigEndian.Uint16(b[i:]), uint32(i-1)
+		p.Alias = binary.BigEndian.Uint16(b[i:])
+		p.aliasAt = uint32(i - 1)
 		if p.Alias == 0 {
 			return 0, errAlias // [MQTT-3.3.2-8]
 		}
@@ -308,12 +311,13 @@ func (p *Publish) Keep(now uint32) *Publish { return p.KeepWithNote(now, nil) }
 // KeepWithNote is Keep for a copy that also has a note: bytes for its keeper, which are never sent.
 func (p *Publish) KeepWithNote(now uint32, note []byte) *Publish {
 	k := new(Publish)
-	if p.Alias == 0 && p.name == "" || !p.keepResolved(k, len(note)) {
+	if (p.Alias == 0 && p.name == "") || !p.keepResolved(k, len(note)) {
 		*k = *p
 		k.b = append(make([]byte, 0, len(p.b)+len(note)), p.b...)
 	}
 	copy(k.b[len(k.b):cap(k.b)], note)
-	k.At, k.noted = now, len(note) > 0
+	k.At = now
+	k.noted = len(note) > 0
 	return k
 }
 
@@ -353,11 +357,13 @@ func (p *Publish) locate(b []byte, v Version) {
 		i += used
 		end = i + size
 	}
-	p.propsAt, p.payloadAt = uint32(i), uint32(end)
+	p.propsAt = uint32(i)
+	p.payloadAt = uint32(end)
 	for i < end {
 		switch PropID(b[i]) {
 		case PropMessageExpiry:
-			p.expiry, p.expiryAt = binary.BigEndian.Uint32(b[i+1:]), uint32(i)
+			p.expiry = binary.BigEndian.Uint32(b[i+1:])
+			p.expiryAt = uint32(i)
 		case PropSubscriptionID:
 			p.subID = true
 		}
@@ -422,7 +428,8 @@ func (p *Publish) Property(id PropID) (value []byte, ok bool) {
 func (p *Publish) Properties() iter.Seq2[PropID, []byte] {
 	return func(yield func(PropID, []byte) bool) {
 		for b := p.Props(); len(b) > 0; {
-			id, n := PropID(b[0]), propSize(b)
+			id := PropID(b[0])
+			n := propSize(b)
 			v := b[1:n]
 			switch propTable[id].kind {
 			case kindText, kindTopic, kindBinary:

@@ -83,7 +83,7 @@ func TestReturnCode(t *testing.T) {
 			t.Errorf("%v: %d, %t; want %d, %t", r, got, ok, w, known)
 		}
 		b := (&Connack{Code: r}).Append(nil, V311)
-		if known && int(b[3]) != w || !known && b[3] != 3 {
+		if (known && int(b[3]) != w) || (!known && b[3] != 3) {
 			t.Errorf("%v: CONNACK %x", r, b)
 		}
 	}

@@ -12,7 +12,8 @@ import (
 // agree with it on every input, including the reason code.
 func parseReference(b []byte, hdr int, v Version) (*plainPub, error) {
 	p := &plainPub{dup: b[0]&8 != 0}
-	p.QoS, p.Retain = QoS(b[0]>>1&3), b[0]&1 != 0
+	p.QoS = QoS(b[0] >> 1 & 3)
+	p.Retain = b[0]&1 != 0
 	r := reader{b: b[hdr:]}
 	topic := r.binary()
 	if r.err == nil {

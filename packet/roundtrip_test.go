@@ -140,7 +140,8 @@ func genConnack(t *rapid.T, v Version) Packet {
 	if v < V5 {
 		return c
 	}
-	u32, u16 := rapid.Uint32(), rapid.Uint16()
+	u32 := rapid.Uint32()
+	u16 := rapid.Uint16()
 	c.SessionExpiry = pointer(t, u32, "expiry")
 	c.ReceiveMax = pointer(t, rapid.Uint16Min(1), "receive")
 	c.MaxQoS = pointer(t, rapid.SampledFrom([]QoS{0, 1}), "qos")

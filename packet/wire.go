@@ -113,7 +113,8 @@ type reader struct {
 
 func (r *reader) fail(err error) {
 	if r.err == nil {
-		r.err, r.b = err, nil
+		r.err = err
+		r.b = nil
 	}
 }
 

@@ -82,7 +82,8 @@ func Match(filter, name string) bool {
 		if !fmore {
 			return false
 		}
-		filter, name = frest, nrest
+		filter = frest
+		name = nrest
 	}
 }
 

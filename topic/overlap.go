@@ -17,7 +17,8 @@ func Covers(a, b string) bool {
 		case !moreA:
 			return false
 		}
-		a, b = restA, restB
+		a = restA
+		b = restB
 	}
 }
 
@@ -38,6 +39,7 @@ func Overlap(a, b string) bool {
 		case !moreB:
 			return restA == "#"
 		}
-		a, b = restA, restB
+		a = restA
+		b = restB
 	}
 }

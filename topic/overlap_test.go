@@ -27,11 +27,15 @@ func TestCoversAndOverlap(t *testing.T) {
 		return strings.Join(levels, "/")
 	})
 	rapid.Check(t, func(t *rapid.T) {
-		a, b := filters.Draw(t, "a"), filters.Draw(t, "b")
-		all, some := true, false
+		a := filters.Draw(t, "a")
+		b := filters.Draw(t, "b")
+		all := true
+		some := false
 		for _, name := range names {
-			inA, inB := Match(a, name), Match(b, name)
-			all, some = all && (inA || !inB), some || inA && inB
+			inA := Match(a, name)
+			inB := Match(b, name)
+			all = all && (inA || !inB)
+			some = some || (inA && inB)
 		}
 		if Covers(a, b) != all {
 			t.Errorf("%s covers %s: %t", a, b, !all)

@@ -15,12 +15,13 @@ func bySplit(filter, name string) bool {
 	if strings.HasPrefix(name, "$") && (strings.HasPrefix(filter, "+") || strings.HasPrefix(filter, "#")) {
 		return false
 	}
-	f, n := strings.Split(filter, "/"), strings.Split(name, "/")
+	f := strings.Split(filter, "/")
+	n := strings.Split(name, "/")
 	for i, want := range f {
 		if want == "#" {
 			return true
 		}
-		if i >= len(n) || want != "+" && want != n[i] {
+		if i >= len(n) || (want != "+" && want != n[i]) {
 			return false
 		}
 		if i == len(n)-1 && len(f) == len(n)+1 && f[i+1] == "#" {
@@ -252,7 +253,8 @@ func genText(levels []string, last string, wild bool) *rapid.Generator[string] {
 
 func TestMatchAgainstOthers(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		filter, name := genFilter.Draw(t, "filter"), genName.Draw(t, "name")
+		filter := genFilter.Draw(t, "filter")
+		name := genName.Draw(t, "name")
 		if _, err := ParseFilter(filter); err != nil {
 			t.Fatalf("%q: %v", filter, err)
 		}
@@ -276,7 +278,8 @@ func TestLevels(t *testing.T) {
 }
 
 func TestNoAllocations(t *testing.T) {
-	name, filter := "building/4/floor/2/room/17", "building/+/floor/+/room/#"
+	name := "building/4/floor/2/room/17"
+	filter := "building/+/floor/+/room/#"
 	b := []byte(name)
 	if n := testing.AllocsPerRun(100, func() {
 		if !Match(filter, name) || !ValidName(b) || CheckName(name) != nil {

@@ -49,11 +49,14 @@ func (t *Tree[V]) Set(key string, v V) (old V, had bool) {
 		}
 		b = next
 	}
-	old, had = b.value, b.has
+	old = b.value
+	had = b.has
 	if !had {
 		t.n++
 	}
-	b.key, b.value, b.has = key, v, true
+	b.key = key
+	b.value = v
+	b.has = true
 	return old, had
 }
 
@@ -66,7 +69,8 @@ func (t *Tree[V]) Delete(key string) (old V, had bool) {
 		if b == nil {
 			return old, false
 		}
-		path, levels = append(path, b), append(levels, level)
+		path = append(path, b)
+		levels = append(levels, level)
 	}
 	b := path[len(path)-1]
 	if !b.has {
@@ -74,7 +78,9 @@ func (t *Tree[V]) Delete(key string) (old V, had bool) {
 	}
 	old = b.value
 	var none V
-	b.key, b.value, b.has = "", none, false
+	b.key = ""
+	b.value = none
+	b.has = false
 	t.n--
 	for i := len(levels) - 1; i >= 0 && len(path[i+1].kids) == 0 && !path[i+1].has; i-- {
 		delete(path[i].kids, levels[i])
@@ -141,7 +147,8 @@ func (t *Tree[V]) Within(filter string) iter.Seq2[string, V] {
 				continue
 			}
 			if level == "#" {
-				rest, more = w.rest, true
+				rest = w.rest
+				more = true
 			}
 			for l, b := range w.b.kids {
 				if w.b == &t.root && len(l) > 0 && l[0] == '$' { // [MQTT-4.7.2-1]

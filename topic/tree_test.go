@@ -26,10 +26,12 @@ func collect(t interface{ Fatalf(string, ...any) }, seq iter.Seq2[string, int], 
 func TestTreeAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var filters, names Tree[int]
-		mf, mn := map[string]int{}, map[string]int{}
+		mf := map[string]int{}
+		mn := map[string]int{}
 		change := func(tree *Tree[int], m map[string]int, gen *rapid.Generator[string]) func(*rapid.T) {
 			return func(t *rapid.T) {
-				k, v := gen.Draw(t, "key"), rapid.Int().Draw(t, "value")
+				k := gen.Draw(t, "key")
+				v := rapid.Int().Draw(t, "value")
 				want, ok := m[k]
 				if got, had := tree.Get(k); got != want || had != ok {
 					t.Fatalf("get %q: %d %v, want %d %v", k, got, had, want, ok)

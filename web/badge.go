@@ -14,8 +14,10 @@ func Badge(label, value, state string) []byte {
 	if !ok {
 		color = "#4f5b5d"
 	}
-	label, value = badgeText(label), badgeText(value)
-	left, right := badgeWidth(label), badgeWidth(value)
+	label = badgeText(label)
+	value = badgeText(value)
+	left := badgeWidth(label)
+	right := badgeWidth(value)
 	return fmt.Appendf(nil, `<svg xmlns="http://www.w3.org/2000/svg" width="%[1]d" height="20" role="img" aria-label="%[4]s: %[5]s">`+
 		`<clipPath id="c"><rect width="%[1]d" height="20" rx="4"/></clipPath><g clip-path="url(#c)">`+
 		`<path fill="#333d3f" d="M0 0h%[2]dv20H0z"/><path fill="%[6]s" d="M%[2]d 0h%[3]dv20H%[2]dz"/></g>`+

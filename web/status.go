@@ -182,11 +182,20 @@ func bars(s StatusService, now time.Time) (all []bar) {
 		case p < 0:
 			continue
 		case today && s.State == StatusFails:
-			x.Y, x.Height, x.Width, x.Class = 0, 26, dayWidth-2, "now"
+			x.Y = 0
+			x.Height = 26
+			x.Width = dayWidth - 2
+			x.Class = "now"
 		case p < 99:
-			x.Y, x.Height, x.Width, x.Class = 3, 20, dayWidth-2, "bad"
+			x.Y = 3
+			x.Height = 20
+			x.Width = dayWidth - 2
+			x.Class = "bad"
 		case p < 100:
-			x.Y, x.Height, x.Width, x.Class = 6, 14, dayWidth-2, "bad"
+			x.Y = 6
+			x.Height = 14
+			x.Width = dayWidth - 2
+			x.Class = "bad"
 		}
 		if x.Class != "calm" {
 			x.Text = now.AddDate(0, 0, i+1-len(s.Days)).UTC().Format("2 Jan") + ": " + percent(p) + " available"

@@ -158,10 +158,12 @@ func (s *supervisor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	body := json.NewDecoder(r.Body)
 	body.DisallowUnknownFields()
-	data, ok := "{}", false
+	data := "{}"
+	ok := false
 	switch r.Method + " " + r.URL.Path {
 	case "GET /addons/self/info":
-		data, ok = `{"hostname": "local-myelin"}`, true
+		data = `{"hostname": "local-myelin"}`
+		ok = true
 	case "POST /auth": // it takes the header Authorization for a user's login
 		var in mqttLogin
 		ok = r.Header.Get("Authorization") == "" && r.Header.Get("Content-Type") == "application/json" && body.Decode(&in) == nil
@@ -179,7 +181,8 @@ func (s *supervisor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "POST /services/mqtt":
 		ok = s.service == mqttLogin{} && body.Decode(&s.service) == nil
 	case "DELETE /services/mqtt":
-		ok, s.service = s.service != mqttLogin{}, mqttLogin{}
+		ok = s.service != mqttLogin{}
+		s.service = mqttLogin{}
 	}
 	if !ok {
 		http.Error(w, `{"result": "error"}`, http.StatusBadRequest)

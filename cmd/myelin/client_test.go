@@ -106,7 +106,8 @@ func unread(ts *testscript.TestScript, neg bool, args []string) {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, name, args[2:]...)
-	cmd.Stdout, cmd.Stderr = w, &said
+	cmd.Stdout = w
+	cmd.Stderr = &said
 	cmd.Dir = ts.MkAbs(".")
 	cmd.Env = []string{"MYELIN_HOST=127.0.0.1", "MYELIN_PORT=" + ts.Getenv("MYELIN_PORT")}
 	err = cmd.Run()

@@ -112,7 +112,8 @@ func startWithFileLimit(t *testing.T, dir, io string, limit int) *broker {
 	url := regexp.MustCompile(`(?s)url=tcp://(\S+).*url=http://(\S+)|url=http://(\S+).*url=tcp://(\S+)`)
 	wait.Until(t, "the program listens", func() bool { return url.Match(b.log()) })
 	m := url.FindSubmatch(b.log())
-	b.mqtt, b.web = string(m[1])+string(m[4]), "http://"+string(m[2])+string(m[3])
+	b.mqtt = string(m[1]) + string(m[4])
+	b.web = "http://" + string(m[2]) + string(m[3])
 	return b
 }
 

@@ -34,7 +34,8 @@ func TestBrokerHasNoClearText(t *testing.T) {
 	dir := t.TempDir()
 	b := startWithFileLimit(t, dir, "auto", 1024)
 	device := member(t)
-	secret, open := "secret"+rand.Text(), "open"+rand.Text()
+	secret := "secret" + rand.Text()
+	open := "open" + rand.Text()
 
 	filters := []mqtt.Subscription{mqtt.Filter("home/#", 1), mqtt.Filter("garden/#", 1)}
 	absent := b.dial(mqtt.Options{ClientID: "absent", SessionExpiry: time.Hour})

@@ -53,7 +53,7 @@ func TestHistoryKilled(t *testing.T) {
 			m := &mqtt.Message{Topic: "t/" + strconv.FormatInt(n%7, 10), QoS: 2, Payload: []byte(strconv.FormatInt(n, 10) + padding)}
 			if err := c.PublishAsync(t.Context(), m, func(r mqtt.Receipt, err error) {
 				acknowledged.Add(1)
-				if err != nil || r.Code.Failed() && r.Code != packet.PacketIdentifierNotFound { // a PUBREL came twice
+				if err != nil || (r.Code.Failed() && r.Code != packet.PacketIdentifierNotFound) { // a PUBREL came twice
 					t.Errorf("message %d: %v, %v", n, r.Code, err)
 				}
 			}); err != nil {
@@ -94,7 +94,8 @@ func TestHistoryGuide(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	blocks, dir := strings.Split(string(guide), "```"), t.TempDir()
+	blocks := strings.Split(string(guide), "```")
+	dir := t.TempDir()
 	file := filepath.Join(dir, "myelin.yaml")
 	if err := os.WriteFile(file, []byte(strings.TrimPrefix(blocks[3], "yaml")), 0o600); err != nil {
 		t.Fatal(err)

@@ -31,7 +31,10 @@ func killable(t *testing.T, args ...string) (url string, restart func()) {
 			t.Fatal(err)
 		}
 	}
-	kill := func() { _, _ = cmd.Process.Kill(), cmd.Wait() }
+	kill := func() {
+		_ = cmd.Process.Kill()
+		_ = cmd.Wait()
+	}
 	start()
 	t.Cleanup(kill)
 	return url, func() { kill(); start() }

@@ -174,7 +174,8 @@ func start(ts *testscript.TestScript, neg bool, args []string) {
 	}
 	d.done = make(chan struct{})
 	ts.Check(d.cmd.Start())
-	cmd, done := d.cmd, d.done
+	cmd := d.cmd
+	done := d.done
 	go func() {
 		_ = cmd.Wait() // its state is checked below
 		_ = log.Close()
@@ -269,7 +270,8 @@ func connected(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 2 {
 		ts.Fatalf("usage: connected NETWORK ADDRESS")
 	}
-	network, address := args[0], args[1]
+	network := args[0]
+	address := args[1]
 	if network == "unix" {
 		address = ts.MkAbs(address)
 	}
@@ -409,7 +411,8 @@ func same(ts *testscript.TestScript, neg bool, args []string) {
 		}
 		return all
 	}
-	a, b := contents(args[0]), contents(args[1])
+	a := contents(args[0])
+	b := contents(args[1])
 	for name := range a {
 		if text, there := b[name]; !there || text != a[name] {
 			ts.Fatalf("%s differs", name)

@@ -136,7 +136,8 @@ func TestKeysCoverConfig(t *testing.T) {
 func leaves(v reflect.Value) map[string]any {
 	all := map[string]any{}
 	for i := range v.NumField() {
-		f, name := v.Field(i), v.Type().Field(i).Name
+		f := v.Field(i)
+		name := v.Type().Field(i).Name
 		if name == "Broker" { // it also has fields for Go programs
 			continue
 		}
@@ -178,7 +179,8 @@ func TestEachKeyFromEachSource(t *testing.T) {
 	need.NoRace(t)
 	t.Chdir(t.TempDir())
 	const file = "myelin.yaml"
-	sources, defaults := []string{"file", "environment", "flag"}, config.Default(sections()...)
+	sources := []string{"file", "environment", "flag"}
+	defaults := config.Default(sections()...)
 	for i, k := range config.Keys(sections()...) {
 		v := otherValue(k)
 		want := config.Default(sections()...)

@@ -39,7 +39,8 @@ func TestSockets(t *testing.T) {
 			}
 			c := start(t, at, "myelin", "serve", "--config", conf)
 			var log bytes.Buffer
-			c.Stdout, c.Stderr = &log, &log
+			c.Stdout = &log
+			c.Stderr = &log
 			if err := c.Start(); err != nil {
 				t.Fatal(err)
 			}

@@ -38,7 +38,7 @@ func explainCommand() *cobra.Command {
 			"Exit code 0: allowed; 1: denied; 2: the question or the file is invalid.",
 		Example: "  myelin acl explain --policy rules.yaml -u ada -i c1 subscribe 'sensors/#'",
 		RunE: func(c *cobra.Command, args []string) error {
-			if len(args) != 2 || args[0] != "publish" && args[0] != "subscribe" || policy == "" || qos < 0 || qos > 2 {
+			if len(args) != 2 || (args[0] != "publish" && args[0] != "subscribe") || policy == "" || qos < 0 || qos > 2 {
 				return Usage("acl explain needs --policy FILE, publish or subscribe, and a topic; --qos is 0, 1 or 2",
 					"see `myelin acl explain --help`")
 			}
@@ -46,7 +46,9 @@ func explainCommand() *cobra.Command {
 			if len(faults) > 0 {
 				return withCode(exitUsage, faults, "")
 			}
-			q.QoS, q.Publish, q.Topic = packet.QoS(qos), args[0] == "publish", args[1]
+			q.QoS = packet.QoS(qos)
+			q.Publish = args[0] == "publish"
+			q.Topic = args[1]
 			q.TLS = acl.Encrypted(q.Listener)
 			if err := q.CheckTopic(); err != nil {
 				return Usage(err.Error(), "")

@@ -103,9 +103,11 @@ func report(w io.Writer, env []string, err error) int {
 	if code == exitPipe || errors.Is(err, errSilent) {
 		return code // the error was printed already, or its reader is gone
 	}
-	red, off := "", ""
+	red := ""
+	off := ""
 	if colour(w, env) {
-		red, off = "\x1b[1;31m", "\x1b[0m"
+		red = "\x1b[1;31m"
+		off = "\x1b[0m"
 	}
 	for _, f := range fault.Of(err) {
 		fmt.Fprintf(w, "myelin: %serror:%s %s\n", red, off, show.AppendCleanLines(nil, []byte(f.String())))
@@ -208,7 +210,8 @@ func partCommands(p Process) (all []*cobra.Command) {
 
 // Parent makes c a command that only groups its subcommands.
 func Parent(c *cobra.Command, subcommands ...*cobra.Command) *cobra.Command {
-	c.RunE, c.Args = group, cobra.ArbitraryArgs
+	c.RunE = group
+	c.Args = cobra.ArbitraryArgs
 	c.AddCommand(subcommands...)
 	return c
 }

@@ -89,7 +89,8 @@ func (f *clientFlags) register(c *cobra.Command) {
 	Number(g, &o.ReceiveMaximum, 0, math.MaxUint16, "receive-maximum", "", "unacknowledged QoS 1 and 2 messages from the server; 0: 256")
 	Number(g, &o.MaxInflight, 0, math.MaxUint16, "max-inflight", "M", "unacknowledged QoS 1 and 2 messages from this client; 0: 1024")
 	Number(g, &o.MaxPacket, 0, packet.MaxSize, "maximum-packet-size", "", "largest accepted packet in bytes; 0: 16 MiB")
-	o.TopicAliasMaximum, o.SendAliases = 16, 16
+	o.TopicAliasMaximum = 16
+	o.SendAliases = 16
 	Number(g, &o.TopicAliasMaximum, 0, math.MaxUint16, "topic-alias-maximum", "", "topic aliases that the server may use")
 	Number(g, &o.SendAliases, 0, math.MaxUint16, "topic-aliases", "",
 		"topic aliases that this client uses, of those that the server allows")
@@ -220,7 +221,7 @@ func parseTLSVersion(s string) (string, error) {
 
 // parseSessionExpiry reads seconds. The largest number means that the session never expires, as do -1 and ∞.
 func parseSessionExpiry(s string) (time.Duration, error) {
-	if n, err := strconv.ParseInt(s, 10, 64); s == "∞" || err == nil && (n == -1 || n == math.MaxUint32) {
+	if n, err := strconv.ParseInt(s, 10, 64); s == "∞" || (err == nil && (n == -1 || n == math.MaxUint32)) {
 		return -1, nil
 	}
 	d, err := wholeSeconds(math.MaxUint32 - 1)(s)

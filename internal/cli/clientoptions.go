@@ -25,7 +25,8 @@ import (
 // options translates the flags into the options of the client. An invalid flag is a usage error.
 func (f *clientFlags) options() (client.Options, error) {
 	o := f.direct
-	o.CleanStart, o.NoReconnect = !f.keepSession, !f.reconnect
+	o.CleanStart = !f.keepSession
+	o.NoReconnect = !f.reconnect
 	if f.idPrefix != "" {
 		o.ClientID = f.idPrefix + strconv.Itoa(os.Getpid())
 	}
@@ -84,13 +85,15 @@ func (f *clientFlags) checkKey(topic string) error {
 // setServers reads -L, or makes a URL of host and port. A user name in a URL goes into the options, so that nothing
 // that prints the URL shows a password.
 func (f *clientFlags) setServers(o *client.Options) error {
-	urls, flag := f.urls, "--url"
+	urls := f.urls
+	flag := "--url"
 	if len(urls) == 0 {
 		u, err := f.address()
 		if err != nil {
 			return err
 		}
-		urls, flag = []string{u}, "--host"
+		urls = []string{u}
+		flag = "--host"
 	}
 	for _, u := range urls {
 		server, _ := splitTopic(u)
@@ -104,7 +107,9 @@ func (f *clientFlags) setServers(o *client.Options) error {
 				o.Password = []byte(t.Password)
 			}
 		}
-		t.User, t.Password, t.HasPassword = "", "", false
+		t.User = ""
+		t.Password = ""
+		t.HasPassword = false
 		if f.tls.wanted() && t.Scheme == "tcp" {
 			t.Scheme = "tls"
 		} else if f.tls.wanted() && t.Scheme == "ws" {
@@ -129,11 +134,14 @@ func (f *clientFlags) address() (string, error) {
 		if port != "" && port != p {
 			return "", misuse("leave one of them out", "--host %s and --port %s name different ports", f.host, port)
 		}
-		host, port = h, p
+		host = h
+		port = p
 	}
-	scheme, path := "mqtt", ""
+	scheme := "mqtt"
+	path := ""
 	if f.ws != "" {
-		scheme, path = "ws", "/"+strings.TrimPrefix(f.ws, "/")
+		scheme = "ws"
+		path = "/" + strings.TrimPrefix(f.ws, "/")
 	}
 	if f.tls.wanted() || port == "8883" {
 		scheme += "s"
@@ -219,7 +227,9 @@ func useSCRAM(o *client.Options) error {
 	case o.Username == "" || len(o.Password) == 0:
 		return Usage("--scram needs a user name and a password", "give -u, and --password-file or MYELIN_PASSWORD")
 	}
-	o.Auth, o.Version, o.Password = client.SCRAM(o.Username, o.Password), packet.V5, nil
+	o.Auth = client.SCRAM(o.Username, o.Password)
+	o.Version = packet.V5
+	o.Password = nil
 	return nil
 }
 

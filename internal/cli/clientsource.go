@@ -304,6 +304,6 @@ func serverEnv(p Process) []string {
 	}
 	return slices.DeleteFunc(slices.Clone(p.Env), func(e string) bool {
 		n, _, _ := strings.Cut(e, "=")
-		return names[n] && !isBrokerSetting(n) || slices.ContainsFunc(prefixes, func(x string) bool { return strings.HasPrefix(n, x) })
+		return (names[n] && !isBrokerSetting(n)) || slices.ContainsFunc(prefixes, func(x string) bool { return strings.HasPrefix(n, x) })
 	})
 }

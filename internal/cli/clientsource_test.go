@@ -22,7 +22,8 @@ func filled(env []string, args ...string) (*publisher, error) {
 	p := Process{Env: env, Parts: AllParts()}
 	x := newPublisher(p)
 	c := x.command
-	c.SilenceErrors, c.SilenceUsage = true, true
+	c.SilenceErrors = true
+	c.SilenceUsage = true
 	c.SetFlagErrorFunc(flagError)
 	c.RunE = func(c *cobra.Command, _ []string) error { return fill(c, p) }
 	c.SetArgs(foldProperties(c, args))
@@ -112,7 +113,8 @@ func TestClientFile(t *testing.T) {
 	put("b.yaml", "b")
 	put("c.yaml", "c")
 	xdg := "XDG_CONFIG_HOME=" + home + "/xdg"
-	a, b := "MYELIN_CLIENT_CONFIG="+home+"/a.yaml", "MYELIN_PUB_CONFIG="+home+"/b.yaml"
+	a := "MYELIN_CLIENT_CONFIG=" + home + "/a.yaml"
+	b := "MYELIN_PUB_CONFIG=" + home + "/b.yaml"
 	f("home", nil)
 	f("xdg", []string{xdg})
 	f("a", []string{xdg, a})

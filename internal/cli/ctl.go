@@ -222,7 +222,8 @@ func ParamFlag(c *cobra.Command, a api.Param, params map[string]any) {
 	switch {
 	case a.Name == "cursor": // call sets it
 	case a.Secret: // other users of the machine see arguments
-		name, doc = name+"-file", "`file` that holds the "+a.Name
+		name += "-file"
+		doc = "`file` that holds the " + a.Name
 		add("file", "", "", func(s string) (any, error) {
 			text, err := readSecret(s)
 			if c.Parent().Name() != "user" { // the password of a user is read as the client commands read it
@@ -234,7 +235,8 @@ func ParamFlag(c *cobra.Command, a api.Param, params map[string]any) {
 			return text, err
 		})
 	case a.File:
-		name, doc = "file", "`file` with "+strings.ToLower(doc[:1])+doc[1:]
+		name = "file"
+		doc = "`file` with " + strings.ToLower(doc[:1]) + doc[1:]
 		add("file", "", "", func(s string) (any, error) { return readText(s) })
 	case a.Kind == reflect.TypeFor[[]string]():
 		doc += " (repeat the flag for several)"
@@ -320,7 +322,8 @@ func call(ctx context.Context, caller *api.Caller, o api.Operation, params map[s
 		if err := caller.Call(ctx, o, params, answer.Interface()); err != nil {
 			return errors.Join(err, print.flush())
 		}
-		items, next := answer.Elem().FieldByName("Items"), answer.Elem().FieldByName("Next").String()
+		items := answer.Elem().FieldByName("Items")
+		next := answer.Elem().FieldByName("Next").String()
 		if err := print.rows(items); err != nil {
 			return err
 		}

@@ -22,7 +22,7 @@ func findRunning(c *cobra.Command, p Process) error {
 		return nil
 	}
 	here, editsFile := exists(config.Default().Data), c.Parent().Name() == "token" // which the configuration may name
-	if here && editsFile || standaloneHere(c.Context(), p.Parts) != "" {
+	if (here && editsFile) || standaloneHere(c.Context(), p.Parts) != "" {
 		return nil
 	}
 	usual := dataDir{settings: settings{parts: p.Parts}, service: serviceFile}

@@ -40,7 +40,10 @@ func TestCtlFindsWhatRuns(t *testing.T) {
 			_, _ = io.WriteString(w, `{"status": 409, "detail": `+strconv.Quote("this is "+p.Data)+`}`)
 		})}
 		go s.Serve(ln) //nolint:errcheck // it ends with Close
-		kill = func() { _, _ = ln.Close(), s.Close() }
+		kill = func() {
+			_ = ln.Close()
+			_ = s.Close()
+		}
 		t.Cleanup(kill)
 		return kill
 	}

@@ -33,7 +33,7 @@ func TestCtlIsRegular(t *testing.T) {
 			named[v.operation] = true
 			o, exists := api.Find(part.Operations(AllParts()), v.operation)
 			want := map[string]string{"list": "GET", "show": "GET", "add": "POST", "set": "POST", "remove": "DELETE"}[v.name]
-			if !exists || want != "" && o.Method != want || slices.Contains(synonyms, v.name) {
+			if !exists || (want != "" && o.Method != want) || slices.Contains(synonyms, v.name) {
 				t.Errorf("%s %s has the operation %q with %s, want a usual verb that fits it", n.name, v.name, o.Name, o.Method)
 			}
 		}
@@ -86,8 +86,8 @@ func TestTextsUseThePresentNames(t *testing.T) {
 		for _, m := range mention.FindAllStringSubmatch(text, -1) {
 			checked++
 			c, _, _ := ctl.Find(strings.Fields(m[1]))
-			isGroup := c == ctl || !c.Flags().HasFlags() && len(strings.Fields(m[1])) == 1
-			if c.Hidden || c.HasSubCommands() && !isGroup {
+			isGroup := c == ctl || (!c.Flags().HasFlags() && len(strings.Fields(m[1])) == 1)
+			if c.Hidden || (c.HasSubCommands() && !isGroup) {
 				t.Errorf("%s: the help has no `ctl %s`", name, m[1])
 				continue
 			}

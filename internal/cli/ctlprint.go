@@ -160,7 +160,7 @@ func columnsOf(t reflect.Type, table bool, but string) (all []column) {
 	for _, f := range reflect.VisibleFields(t) {
 		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
 		hidden := f.Anonymous || !f.IsExported() || f.Tag.Get("show") == "json"
-		if hidden || table && (f.Tag.Get("below") != "" || f.Tag.Get("wide") != "" && name != but) {
+		if hidden || (table && (f.Tag.Get("below") != "" || (f.Tag.Get("wide") != "" && name != but))) {
 			continue
 		}
 		all = append(all, column{name, f.Tag.Get("unit"), options != "", f.Index})
@@ -181,7 +181,7 @@ func (c column) cell(row reflect.Value) string {
 		n = int64(v.Uint())
 	}
 	switch {
-	case n < 0 || n == 0 && c.omitted:
+	case n < 0 || (n == 0 && c.omitted):
 		return "-"
 	case c.unit == "bytes":
 		return sizeText(n)
@@ -196,7 +196,8 @@ func sizeText(n int64) string {
 	if n < 1<<10 {
 		return strconv.FormatInt(n, 10)
 	}
-	v, unit := float64(n)/(1<<10), 0
+	v := float64(n) / (1 << 10)
+	unit := 0
 	for ; v >= 1<<10 && unit < 4; unit++ {
 		v /= 1 << 10
 	}

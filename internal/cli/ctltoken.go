@@ -31,7 +31,9 @@ func tokenCommand(p Process) *cobra.Command {
 			"Roles: read may look; operate may also disconnect clients, end sessions, remove retained messages and " +
 			"publish; admin may do everything; provision manages the stored users that --users and --grants select.",
 	}
-	role, names, grants := "read", []string(nil), []string(nil)
+	role := "read"
+	names := []string(nil)
+	grants := []string(nil)
 	add := tokenEdit(p, "add NAME", "Create a token and print it", 1, func(t tokenPlace, args []string) error {
 		r, err := api.ParseRole(role)
 		switch provisions := role == api.Provision.String(); {
@@ -173,14 +175,18 @@ func tokenEdit(p Process, use, short string, args int, do func(t tokenPlace, arg
 // tokens finds the tokens of the broker. Only --url on the command line names a broker elsewhere: the environment may
 // be meant for other commands, which need the token that is about to be made.
 func (x *reach) tokens(c *cobra.Command) (t tokenPlace, err error) {
-	t.c, t.parts = c, x.parts
-	stores, data := c.Flags().Changed("url"), ""
+	t.c = c
+	t.parts = x.parts
+	stores := c.Flags().Changed("url")
+	data := ""
 	if !stores {
 		cfg, err := x.config()
 		if err != nil {
 			return t, err
 		}
-		t.file, x.url, stores = daemon.TokenFile(cfg), "", cfg.StoredUsers
+		t.file = daemon.TokenFile(cfg)
+		x.url = ""
+		stores = cfg.StoredUsers
 		if t.file == "" {
 			return t, withHint(errors.New("the broker stores nothing on disk, so it has no token file"), "set one with `http.tokens`")
 		}
@@ -201,8 +207,9 @@ func (x *reach) tokens(c *cobra.Command) (t tokenPlace, err error) {
 	var page api.Page[api.ListedToken]
 	switch err := caller.Call(c.Context(), o, nil, &page); {
 	case err == nil:
-		t.store, t.listed = caller, page.Items
-	case x.url != "" || stores && !errors.Is(err, control.ErrNotRunning):
+		t.store = caller
+		t.listed = page.Items
+	case x.url != "" || (stores && !errors.Is(err, control.ErrNotRunning)):
 		return t, CtlFailed(err)
 	case errors.Is(err, control.ErrNotRunning):
 		t.data = data

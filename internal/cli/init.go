@@ -75,7 +75,8 @@ func initFolder(c *cobra.Command, s *settings, first *firstStart) error {
 	case err != nil:
 		return err
 	}
-	wrote, start := s.file, "myelin serve --init"
+	wrote := s.file
+	start := "myelin serve --init"
 	if data := createKeys(c, s); data != "" {
 		wrote += ", and the keys in " + data
 	}

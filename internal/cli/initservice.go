@@ -208,7 +208,8 @@ func (s serviceSetup) configure(ctx context.Context, text string, prepare func()
 	}
 	defer os.Remove(pendingFile) //nolint:errcheck // it has been renamed if all went well
 	check := s.p
-	check.Args, check.Stdout = []string{"config", "check", "--config", pendingFile, "--user", s.user}, io.Discard
+	check.Args = []string{"config", "check", "--config", pendingFile, "--user", s.user}
+	check.Stdout = io.Discard
 	if code := check.run(ctx); code != 0 {
 		return withHint(errors.New("the service cannot use this configuration, so nothing was changed"),
 			"copy the files that it names to "+filepath.Dir(serviceFile)+", let the user "+s.user+" read them, and repeat the command")

@@ -11,7 +11,8 @@ import (
 )
 
 func TestAdoptCache(t *testing.T) {
-	dir, outside := t.TempDir(), t.TempDir()
+	dir := t.TempDir()
+	outside := t.TempDir()
 	if err := errors.Join(os.Mkdir(filepath.Join(dir, "certs"), 0o700), os.Symlink(outside, filepath.Join(dir, "link"))); err != nil {
 		t.Skip("no links:", err)
 	}
@@ -26,7 +27,9 @@ func TestAdoptCache(t *testing.T) {
 		{"../elsewhere", "", false},
 	} {
 		cfg := config.Default()
-		cfg.Source.File, cfg.Data, cfg.ACME.Cache = filepath.Join(dir, firstFile), filepath.Join(dir, "data"), filepath.Join(dir, x.cache)
+		cfg.Source.File = filepath.Join(dir, firstFile)
+		cfg.Data = filepath.Join(dir, "data")
+		cfg.ACME.Cache = filepath.Join(dir, x.cache)
 		text, cache, err := adoptCache("acme:\n  domains: a.test\n", cfg)
 		if cache != nil {
 			_ = cache.Close()

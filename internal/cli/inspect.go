@@ -413,7 +413,7 @@ func (i *inspection) follows(c *wire.Conversation) bool {
 // packets that the user looks for may be missing for that reason.
 func (i *inspection) warnOfHidden(c *wire.Conversation) {
 	filtered := i.matches != nil && !i.summary && !i.stats
-	if i.follows(c) && !filtered || !i.follows(c) && c.ID != "" {
+	if (i.follows(c) && !filtered) || (!i.follows(c) && c.ID != "") {
 		return
 	}
 	for _, p := range c.Problems {
@@ -451,7 +451,7 @@ func (i *inspection) end(c *wire.Conversation) {
 	}
 	i.followed = true
 	i.counts.End(c, i.matches == nil)
-	if i.stats || i.matches != nil && !i.summary || !c.Client.IsValid() {
+	if i.stats || (i.matches != nil && !i.summary) || !c.Client.IsValid() {
 		return
 	}
 	i.again.End(s)
@@ -471,7 +471,7 @@ func (i *inspection) finish() {
 		i.fail(i.json.Stats(&i.counts))
 	case i.stats:
 		text = i.counts.Text()
-	case i.matches != nil && !i.summary || i.decoder.Frames == 0: // no summary has the numbers
+	case (i.matches != nil && !i.summary) || i.decoder.Frames == 0: // no summary has the numbers
 		for _, line := range i.counts.Missing() {
 			i.warn("%s", line)
 		}

@@ -71,7 +71,7 @@ func TestInspectProblems(t *testing.T) {
 			want []string
 		}{{stdout, wantOut}, {stderr, wantErr}} {
 			lacks := slices.ContainsFunc(x.want, func(s string) bool { return !strings.Contains(x.got, s) })
-			if code != 0 || lacks || x.want == nil && x.got != "" || strings.Contains(x.got, "--port adds") {
+			if code != 0 || lacks || (x.want == nil && x.got != "") || strings.Contains(x.got, "--port adds") {
 				t.Errorf("inspect %s: exit code %d, want %q in\n%s", args, code, x.want, x.got)
 			}
 		}

@@ -243,7 +243,8 @@ func listKeys(out io.Writer, a *encryption.Authority) error {
 	fmt.Fprintf(w, "authority key\t%s\n\n", base64.RawURLEncoding.EncodeToString(a.PublicKey()))
 	fmt.Fprintln(w, "TOPICS\tKEY\tALGORITHM\tFROM\tUNTIL\tDEVICES")
 	for _, k := range a.Keys() {
-		until, devices := "", []string{}
+		until := ""
+		devices := []string{}
 		if !k.Until.IsZero() {
 			until = k.Until.Format(time.RFC3339)
 		}
@@ -252,7 +253,8 @@ func listKeys(out io.Writer, a *encryption.Authority) error {
 				devices = append(devices, d.Name)
 			}
 		}
-		from, all := k.From.Format(time.RFC3339), strings.Join(devices, ", ")
+		from := k.From.Format(time.RFC3339)
+		all := strings.Join(devices, ", ")
 		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%s\n", k.Topics, k.ID, k.Algorithm, from, until, all)
 	}
 	return w.Flush()

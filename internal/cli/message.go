@@ -18,7 +18,8 @@ func (g FlagGroup) messageProperties(m *packet.Message, prefix string) {
 	}}, prefix+"correlation", "", "correlation data for answers")
 	g.add(&value{kind: "seconds", set: func(s string) error {
 		d, err := wholeSeconds(math.MaxUint32)(s)
-		m.Expiry, m.HasExpiry = uint32(d/time.Second), true
+		m.Expiry = uint32(d / time.Second)
+		m.HasExpiry = true
 		return err
 	}}, prefix+"message-expiry", "", "how long the server keeps the message for offline clients")
 	g.add(wordValue(&m.PayloadFormat, parsePayloadFormat, "text", "bytes"), prefix+"payload-format", "", "text: the payload is UTF-8")

@@ -95,7 +95,8 @@ func parseProperty(s string) (property, error) {
 		if !ok {
 			return property{}, Expected("a name and a value after user-property", p.value)
 		}
-		p.key, p.value = key, v
+		p.key = key
+		p.value = v
 	}
 	return p, nil
 }

@@ -111,7 +111,7 @@ func (s *sourceFlags) start(next func() ([]byte, error)) (_ <-chan payload, stop
 		var p payload
 		for delay := time.Duration(0); p.err == nil; delay = s.delay {
 			p.bytes, p.err = next()
-			if errors.Is(p.err, io.EOF) || p.err == nil && pause(ctx, delay) != nil {
+			if errors.Is(p.err, io.EOF) || (p.err == nil && pause(ctx, delay) != nil) {
 				return
 			}
 			select {

@@ -58,7 +58,7 @@ type selection struct {
 }
 
 func (s *selection) wants(m *client.Received) bool {
-	if s.fresh && m.Retain || s.retainedOnly && !m.Retain {
+	if (s.fresh && m.Retain) || (s.retainedOnly && !m.Retain) {
 		return false
 	}
 	return !s.leavesOut(m.Topic) && (s.share == 0 || s.share >= 100*rand.Float64())
@@ -208,7 +208,8 @@ func (r *receiver) append(ctx context.Context, b []byte, m *client.Received) ([]
 
 // flush writes the collected output, and acknowledges the messages that were written completely.
 func (r *receiver) flush() error {
-	n, err := len(r.buf), error(nil)
+	n := len(r.buf)
+	err := error(nil)
 	if n > 0 {
 		n, err = r.out.Write(r.buf)
 	}

@@ -119,7 +119,10 @@ func TestReceiver(t *testing.T) {
 	nothing := func(*recordingReceiver) {}
 	f("all", nothing, "time is up", "1\n2\n", "a b", msg("a", "1"), msg("b", "2"))
 	f("count", func(e *recordingReceiver) { e.limit = 2 }, "<nil>", "1\n2\n", "a b", msg("a", "1"), msg("b", "2"), msg("c", "3"))
-	f("fresh", func(e *recordingReceiver) { e.sel.fresh, e.limit = true, 1 }, "<nil>", "2\n", "a b",
+	f("fresh", func(e *recordingReceiver) {
+		e.sel.fresh = true
+		e.limit = 1
+	}, "<nil>", "2\n", "a b",
 		retained("a", "1"), msg("b", "2"), msg("c", "3"))
 	f("without", func(e *recordingReceiver) { e.sel.without = []string{"a/#", "+/x"}; e.limit = 1 }, "<nil>", "3\n", "a/b c/x c",
 		msg("a/b", "1"), msg("c/x", "2"), msg("c", "3"))
@@ -127,11 +130,14 @@ func TestReceiver(t *testing.T) {
 		"a", retained("a", "1"), msg("b", "2"), msg("c", "3"))
 	f("verbose", func(e *recordingReceiver) { e.show.Style = show.Verbose }, "time is up", "a 1\n", "a", msg("a", "1"))
 	f("filter", func(e *recordingReceiver) {
-		e.filter, e.limit = filter(t, "select(.payload.t > 20).payload | .t, .s"), 1
+		e.filter = filter(t, "select(.payload.t > 20).payload | .t, .s")
+		e.limit = 1
 	}, "<nil>", "21\nx\n", "a b",
 		msg("a", `{"t":19}`), msg("b", `{"t":21,"s":"x"}`), msg("c", `{"t":22}`))
 	f("filter verbose", func(e *recordingReceiver) {
-		e.filter, e.show.Style, e.show.Clean = filter(t, ".payload"), show.Verbose, true
+		e.filter = filter(t, ".payload")
+		e.show.Style = show.Verbose
+		e.show.Clean = true
 	}, "time is up", "a x\\x1b\n", "a", msg("a", "x\x1b"))
 	f("batch", func(e *recordingReceiver) { e.limit = 1 }, "<nil>", strings.Repeat("x", flushAt)+"\n",
 		"a", msg("a", strings.Repeat("x", flushAt)), msg("b", "2"))
@@ -155,7 +161,9 @@ func TestReceiverPipe(t *testing.T) {
 	for room, acks := range map[int]string{0: "", 1: "", 2: "a", 3: "a", 4: "a b", 5: "a b"} {
 		for _, fault := range []error{errPipe, syscall.ENOSPC} {
 			e := newEars()
-			e.removed, e.out.room, e.out.err = map[string]bool{}, room, fault
+			e.removed = map[string]bool{}
+			e.out.room = room
+			e.out.err = fault
 			for _, m := range []*client.Received{msg("a", "1"), msg("b", "2"), msg("c", "3")} {
 				if done, err := e.take(t.Context(), m); done || err != nil {
 					t.Fatal(done, err)
@@ -310,7 +318,8 @@ func TestWatchPlain(t *testing.T) {
 func TestWatchTerminal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder
-		acks, width := 0, 60
+		acks := 0
+		width := 60
 		w := newWatcher(&out, &acks)
 		w.size = func() (int, int) { width -= 10; return width, 5 }
 		err := watched(t, w, 2500*time.Millisecond, msg("a", "1"))

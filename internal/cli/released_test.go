@@ -23,7 +23,7 @@ func TestReleased(t *testing.T) {
 		for _, f := range strings.Fields(flags) {
 			long, short, _ := strings.Cut(f, "/-")
 			x := c.Flag(strings.TrimPrefix(long, "--"))
-			if x == nil || short != "" && x.Shorthand != short {
+			if x == nil || (short != "" && x.Shorthand != short) {
 				t.Errorf("%s: the flag %s is gone", path, f)
 			}
 		}

@@ -306,7 +306,7 @@ func (a *asker) exchange(ctx context.Context, m *client.Message, answer func(*cl
 	for n < a.answers {
 		select {
 		case r := <-a.in:
-			if a.v5 && string(r.Correlation) != string(request.Correlation) || (!a.v5 || a.fresh) && r.Retain {
+			if (a.v5 && string(r.Correlation) != string(request.Correlation)) || ((!a.v5 || a.fresh) && r.Retain) {
 				continue // an answer to another client, or to an earlier request
 			}
 			if err := answer(r); err != nil {

@@ -88,7 +88,7 @@ func TestRunCommand(t *testing.T) {
 		flags := &clientFlags{messages: &output{to: &said}, process: Process{Env: []string{"PATH=/usr/bin:/bin"}}}
 		x := &rr{command: command, wait: wait}
 		got, err := x.runCommand(t.Context(), flags, msg("a/b", payload))
-		if string(got) != want || (err == nil) != (wantErr == "") || err != nil && !strings.Contains(err.Error(), wantErr) {
+		if string(got) != want || (err == nil) != (wantErr == "") || (err != nil && !strings.Contains(err.Error(), wantErr)) {
 			t.Errorf("%s: %q, %v, want %q, %s", command, got, err, want, wantErr)
 		}
 	}

@@ -76,9 +76,12 @@ func newLatencies() *latencies {
 func (l *latencies) add(d time.Duration) {
 	d = max(d, 0)
 	if l.h.TotalCount() == 0 {
-		l.min, l.max = d, d
+		l.min = d
+		l.max = d
 	}
-	l.min, l.max, l.sum = min(l.min, d), max(l.max, d), l.sum+d
+	l.min = min(l.min, d)
+	l.max = max(l.max, d)
+	l.sum += d
 	_ = l.h.RecordValue(int64(min(d, time.Minute))) // it is in range
 }
 

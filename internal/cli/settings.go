@@ -20,7 +20,8 @@ type settings struct {
 
 // withFile adds the flag --config, which can also be set in the environment.
 func (s *settings) withFile(c *cobra.Command, p Process) {
-	s.env, s.parts = p.Env, p.Parts
+	s.env = p.Env
+	s.parts = p.Parts
 	s.file = config.Getenv(p.Env)("MYELIN_CONFIG")
 	c.Flags().StringVar(&s.file, "config", s.file, "configuration `file`, YAML (environment: MYELIN_CONFIG)")
 }

@@ -129,7 +129,9 @@ func storeDumpCommand(p Process) *cobra.Command {
 	}
 	onData(c, p, func(dir string, _ []string) error {
 		if !parts.Sessions && !parts.Queues && !parts.Retained {
-			parts.Sessions, parts.Queues, parts.Retained = true, true, parts.ClientID == ""
+			parts.Sessions = true
+			parts.Queues = true
+			parts.Retained = parts.ClientID == ""
 			parts.Catalog = parts.ClientID == ""
 		}
 		parts.Catalog = parts.Catalog || secrets
@@ -153,7 +155,8 @@ func dump(ctx context.Context, dir string, parts disk.Parts, secrets bool, out, 
 		return err
 	}
 	w := bufio.NewWriter(phrase.Escaping(out))
-	faults, leftOut := 0, 0
+	faults := 0
+	leftOut := 0
 	frame := func(kind string) {
 		if parts.Sessions && parts.Queues && parts.Retained && parts.ClientID == "" {
 			_ = WriteJSON(w, disk.FrameLine{Type: kind}) // Flush returns the error
@@ -211,7 +214,8 @@ func missing(v *disk.View) error {
 
 func storeQueuesCommand(p Process) *cobra.Command {
 	var asJSON bool
-	limit, sort := 20, "bytes"
+	limit := 20
+	sort := "bytes"
 	c := &cobra.Command{
 		Use:   "queues [DIR]",
 		Short: "Show the sessions with the largest queues",

@@ -72,7 +72,8 @@ func TestStoreReadOnlyDirectory(t *testing.T) {
 	}
 	run := asNobody(t)
 	for _, locked := range []bool{true, false} {
-		dir, to := filepath.Join(open(t), "data"), filepath.Join(open(t), "copy")
+		dir := filepath.Join(open(t), "data")
+		to := filepath.Join(open(t), "copy")
 		if _, err := disk.Restore(t.Context(), dir, strings.NewReader(smallDump)); err != nil {
 			t.Fatal(err)
 		}
@@ -108,7 +109,8 @@ func TestStoreAsRoot(t *testing.T) {
 	if err := os.Chown(at, nobody, nobody); err != nil {
 		t.Fatal(err)
 	}
-	dir, copied := filepath.Join(at, "data"), filepath.Join(at, "backups", "monday")
+	dir := filepath.Join(at, "data")
+	copied := filepath.Join(at, "backups", "monday")
 	for _, args := range [][]string{
 		{"restore", dump, "--data", dir}, {"check", dir}, {"dump", dir}, {"queues", dir},
 		{"backup", copied, "--data", dir}, {"check", copied},

@@ -122,7 +122,9 @@ func (s *sub) register(c *cobra.Command) {
 
 	g = NewGroup(c, "Table")
 	g.Toggle(&s.watch, "watch", "", "show a table of topics with their last value, age, number and rate, drawn in place on a terminal")
-	s.sort, s.interval, s.rows = "topic", time.Second, 1000
+	s.sort = "topic"
+	s.interval = time.Second
+	s.rows = 1000
 	g.Choice(&s.sort, []string{"topic", "rate"}, "sort", "", "how the table is sorted")
 	g.Seconds(&s.interval, "interval", "", "time between two tables")
 	Number(g, &s.rows, 1, 100_000, "topics", "", "maximum number of topics in the table; others are counted together")
@@ -195,7 +197,8 @@ func (s *sub) run(ctx context.Context, f *clientFlags) error {
 	defer letGo()
 	in := newIntake()
 	o.ManualAck = true
-	o.SubscribeUser, o.UnsubscribeUser = s.user, s.dropUser
+	o.SubscribeUser = s.user
+	o.UnsubscribeUser = s.dropUser
 	o.OnMessage = in.handler(handlers) // queued messages of the session
 	work, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -231,7 +234,8 @@ func (s *sub) run(ctx context.Context, f *clientFlags) error {
 // reportReconnects reports when the connection breaks and when it is back, and calls stop if the server refuses the
 // client when it reconnects.
 func reportReconnects(o *client.Options, w io.Writer, stop context.CancelCauseFunc) {
-	next, broken := o.OnState, false
+	next := o.OnState
+	broken := false
 	o.OnState = func(e client.StateEvent) {
 		if next != nil {
 			next(e)

@@ -210,7 +210,8 @@ func TestOwnDial(t *testing.T) {
 		to := parse(t, startEcho(t, a, scheme))
 		asked := to
 		if scheme != "unix" {
-			asked.Host, asked.Port = "far.invalid", "7"
+			asked.Host = "far.invalid"
+			asked.Port = "7"
 		}
 		var phases []Phase
 		o := Options{
@@ -250,14 +251,14 @@ func TestRefused(t *testing.T) {
 	ln := listen(t, "tcp", "127.0.0.1:0")
 	_ = ln.Close()
 	_, err := parse(t, ln.Addr().String()).Dial(testContext(t), Options{})
-	if want := "connect to " + ln.Addr().String() + ": connection refused"; err == nil || err.Error() != want && runtime.GOOS != "windows" {
+	if want := "connect to " + ln.Addr().String() + ": connection refused"; err == nil || (err.Error() != want && runtime.GOOS != "windows") {
 		t.Errorf("error %v, want %s", err, want)
 	}
 	if !neterror.Is(err, syscall.ECONNREFUSED) || !strings.Contains(Hint(err), "nothing listens on this port") {
 		t.Errorf("hint %q", Hint(err))
 	}
 	_, err = parse(t, "unix:///no/such/socket").Dial(testContext(t), Options{})
-	if want := "connect to /no/such/socket: no such file or directory"; err == nil || err.Error() != want && runtime.GOOS != "windows" {
+	if want := "connect to /no/such/socket: no such file or directory"; err == nil || (err.Error() != want && runtime.GOOS != "windows") {
 		t.Errorf("error %v, want %s", err, want)
 	}
 	if h := Hint(err); !strings.Contains(h, "socket does not exist") {

@@ -13,7 +13,10 @@ func TestFirstToExpire(t *testing.T) {
 		return &x509.Certificate{Raw: []byte(name), Subject: pkix.Name{CommonName: name}, NotAfter: time.Unix(end, 0)}
 	}
 	type chain = []*x509.Certificate
-	leaf, old, soon, root := cert("leaf", 5), cert("old", 1), cert("soon", 3), cert("root", 9)
+	leaf := cert("leaf", 5)
+	old := cert("old", 1)
+	soon := cert("soon", 3)
+	root := cert("root", 9)
 	for what, x := range map[string]struct {
 		sent     chain
 		verified []chain

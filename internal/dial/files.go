@@ -349,11 +349,14 @@ func loadPKCS12(name, password string) (tls.Certificate, error) {
 		e := &fileError{what: what, name: name, err: errors.New(strings.TrimPrefix(err.Error(), "pkcs12: "))}
 		switch {
 		case errors.Is(err, pkcs12.ErrIncorrectPassword) && password == "":
-			e.err, e.hint = ErrNoPassword, givePassword
+			e.err = ErrNoPassword
+			e.hint = givePassword
 		case errors.Is(err, pkcs12.ErrIncorrectPassword):
-			e.err, e.hint = ErrPassword, givePassword
+			e.err = ErrPassword
+			e.hint = givePassword
 		case bytes.HasPrefix(b, []byte("-----BEGIN ")):
-			e.err, e.hint = errors.New("the file is in PEM format"), "use the options for PEM files"
+			e.err = errors.New("the file is in PEM format")
+			e.hint = "use the options for PEM files"
 		default:
 			e.hint = "the file must contain one private key and its certificate: `openssl pkcs12 -info -in " + name + "` shows the content"
 		}

@@ -63,7 +63,9 @@ func TestClientCertificate(t *testing.T) {
 	address := secure(t, server)
 	f := func(name string, files TLSFiles) {
 		t.Helper()
-		files.CAs, files.ALPN, files.ServerName = []string{s.ca}, []string{"mqtt"}, "localhost"
+		files.CAs = []string{s.ca}
+		files.ALPN = []string{"mqtt"}
+		files.ServerName = "localhost"
 		c, err := LoadTLS(files)
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
@@ -236,7 +238,8 @@ func TestVersions(t *testing.T) {
 
 // TestAnyName: another name is accepted, another authority is not.
 func TestAnyName(t *testing.T) {
-	known, unknown := newAuthority(t, "known"), newAuthority(t, "unknown")
+	known := newAuthority(t, "known")
+	unknown := newAuthority(t, "unknown")
 	c, err := LoadTLS(TLSFiles{AnyName: true, CAs: []string{write(t, t.TempDir(), "ca.pem", certPEM(known.cert))}})
 	if err != nil {
 		t.Fatal(err)

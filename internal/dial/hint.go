@@ -67,7 +67,8 @@ func (t Target) otherProtocol() string {
 	to := Target{Host: t.Host, Port: t.Port, Path: "/mqtt"}
 	switch t.Scheme + ":" + t.Port {
 	case "tcp:8883":
-		to.Scheme, to.Path = "tls", ""
+		to.Scheme = "tls"
+		to.Path = ""
 		return fmt.Sprintf("port %s is usually for TLS: try %s", t.Port, to)
 	case "tcp:80", "tcp:8080", "tcp:8083", "tcp:9001":
 		to.Scheme = "ws"

@@ -75,7 +75,8 @@ func Parse(s string) (Target, error) {
 	if end < 0 {
 		end = len(rest)
 	}
-	authority, path := rest[:end], rest[end:]
+	authority := rest[:end]
+	path := rest[end:]
 	if strings.Contains(path, "@") && !strings.Contains(authority, "@") && transport[0] != 'w' {
 		return Target{}, errors.New("the user name or password contains /, ? or #: write %2F, %3F or %23")
 	}
@@ -159,14 +160,16 @@ func (t *Target) userInfo(s string) error {
 
 // hostPort parses host, host:port, [IPv6] or [IPv6]:port. Without a port it keeps the default.
 func (t *Target) hostPort(s string) error {
-	host, port := s, ""
+	host := s
+	port := ""
 	switch {
 	case strings.HasPrefix(s, "["):
 		end := strings.IndexByte(s, ']')
 		if end < 0 {
 			return fmt.Errorf("host %q has a [ without a ]", shorten(s))
 		}
-		host, port = s[1:end], s[end+1:]
+		host = s[1:end]
+		port = s[end+1:]
 		if port != "" && port[0] != ':' {
 			return fmt.Errorf("host %q: only a colon and the port may follow ]", shorten(s))
 		}

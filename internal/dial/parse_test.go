@@ -150,7 +150,9 @@ func FuzzParse(f *testing.F) {
 			t.Errorf("Parse(%q) = %+v: %v", in, got, err)
 		}
 		again, err := Parse(got.String())
-		got.User, got.Password, got.HasPassword = "", "", false
+		got.User = ""
+		got.Password = ""
+		got.HasPassword = false
 		if err != nil || again != got {
 			t.Errorf("Parse(%q) is %+v, and again %+v, %v", in, got, again, err)
 		}

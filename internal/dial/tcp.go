@@ -23,7 +23,8 @@ var ErrSlower = errors.New("another address answered first")
 
 // connect establishes the connection below TLS and WebSocket.
 func (t Target) connect(ctx context.Context, o Options) (_ net.Conn, err error) {
-	network, addresses := cmp.Or(o.Network, "tcp"), []string{t.Address()}
+	network := cmp.Or(o.Network, "tcp")
+	addresses := []string{t.Address()}
 	if t.Scheme == "unix" {
 		network = "unix"
 	} else if len(o.Addresses) > 0 {
@@ -129,10 +130,12 @@ func race(ctx context.Context, network string, addresses []string, dial dialFunc
 	attempts, stop := context.WithCancel(ctx)
 	defer stop()
 	results := make(chan result)
-	begun, running := 0, 0
+	begun := 0
+	running := 0
 	next := func() {
 		a := addresses[begun]
-		begun, running = begun+1, running+1
+		begun++
+		running++
 		go func() {
 			begin := time.Now()
 			conn, err := dial(attempts, network, a)

@@ -118,7 +118,8 @@ func TestRace(t *testing.T) {
 }
 
 func TestRaceErrors(t *testing.T) {
-	refused, other := errors.New("refused"), errors.New("other")
+	refused := errors.New("refused")
+	other := errors.New("other")
 	n := &fakeNet{errs: map[string]error{"a": refused, "b": other}}
 	_, err := race(t.Context(), "tcp", []string{"a", "b"}, n.dial, nil)
 	e, ok := errors.AsType[*Error](err)

@@ -28,7 +28,7 @@ func expectDialError(t *testing.T, address string, o Options, phase Phase, text,
 	if !ok || e.Phase != phase || !strings.Contains(err.Error(), text) || strings.Contains(err.Error(), "\n") {
 		t.Errorf("%s: error %q, want %q of phase %v", address, err, text, phase)
 	}
-	if h := Hint(err); hint == "-" && h != "" || hint != "-" && (h == "" || !strings.Contains(h, hint)) {
+	if h := Hint(err); (hint == "-" && h != "") || (hint != "-" && (h == "" || !strings.Contains(h, hint))) {
 		t.Errorf("%s: hint %q, want %q", address, h, hint)
 	}
 	if last.Phase != phase || last.Err == nil {
@@ -43,7 +43,8 @@ func secure(t *testing.T, c *tls.Config) string {
 }
 
 func TestCertificates(t *testing.T) {
-	a, other := newAuthority(t, "test authority"), newAuthority(t, "another")
+	a := newAuthority(t, "test authority")
+	other := newAuthority(t, "another")
 	trust := Options{TLS: &tls.Config{RootCAs: a.pool()}}
 	f := func(name string, own tls.Certificate, text, hint string) {
 		t.Helper()
@@ -155,7 +156,7 @@ func TestServerName(t *testing.T) {
 		if got.ServerName != want || got == c {
 			t.Errorf("%s, %s: %s, want %s", host, own, got.ServerName, want)
 		}
-		if min := got.MinVersion; min != tls.VersionTLS12 && own == "" || min != tls.VersionTLS13 && own != "" {
+		if min := got.MinVersion; (min != tls.VersionTLS12 && own == "") || (min != tls.VersionTLS13 && own != "") {
 			t.Errorf("%s, %s: version %x", host, own, min)
 		}
 	}

@@ -240,7 +240,7 @@ func (c *wsConn) send(p []byte) error {
 		case len(p) == 0:
 			kind = ws.End
 		}
-		if need := len(part) + 14; need > cap(c.buf) || cap(c.buf) > keptBuf && need <= keptBuf {
+		if need := len(part) + 14; need > cap(c.buf) || (cap(c.buf) > keptBuf && need <= keptBuf) {
 			c.buf = make([]byte, 0, 1<<bits.Len(uint(need-1)))
 		}
 		c.buf = ws.AppendMasked(c.buf[:0], kind, part)

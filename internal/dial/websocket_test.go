@@ -26,7 +26,8 @@ func wsAddress(url string) string { return "ws" + strings.TrimPrefix(url, "http"
 // pair returns a connection and the server's end of it, which stays open until the test ends.
 func pair(t testing.TB) (net.Conn, *websocket.Conn) {
 	t.Helper()
-	ends, over := make(chan *websocket.Conn, 1), make(chan bool)
+	ends := make(chan *websocket.Conn, 1)
+	over := make(chan bool)
 	s := web(t, nil, func(_ context.Context, c *websocket.Conn) {
 		ends <- c
 		<-over

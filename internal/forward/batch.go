@@ -59,7 +59,8 @@ var ErrNoRoom = errors.New("the disk has no room for the messages")
 func (q *Queue) Batches(ctx context.Context, o BatchOptions, write func(context.Context, []Message) error) error {
 	// The policy of a full queue cannot reach the window, so most of the queue is outside.
 	bytes := int(max(min(budget.OfProgram().Share(windowBytes), q.spec.MaxQueued/4), 2))
-	o.Messages, o.Bytes = cmp.Or(o.Messages, 1000), min(cmp.Or(o.Bytes, 1<<20), bytes/2)
+	o.Messages = cmp.Or(o.Messages, 1000)
+	o.Bytes = min(cmp.Or(o.Bytes, 1<<20), bytes/2)
 	window := min(max(2*o.Messages, 256), 60_000)
 	if o.LookAhead {
 		window = max(window, int(budget.OfProgram().Share(lookAhead)))
@@ -195,7 +196,7 @@ func (b *batcher) collect(ctx context.Context) error {
 	var due <-chan time.Time
 	for size := 0; ; {
 		full, err := b.take(&size)
-		if err != nil || full || len(b.batch) > 0 && b.Wait == 0 {
+		if err != nil || full || (len(b.batch) > 0 && b.Wait == 0) {
 			return err
 		}
 		if len(b.batch) > 0 && due == nil {
@@ -221,7 +222,8 @@ func (b *batcher) take(size *int) (full bool, err error) {
 	some := b.inbox
 	b.inboxMu.Unlock()
 	var unwanted []uint16
-	now, taken := time.Now(), 0
+	now := time.Now()
+	taken := 0
 	for ; taken < len(some) && !full; taken++ {
 		x := &some[taken]
 		if full = len(b.batch) > 0 && *size+len(x.Msg.Bytes()) > b.Bytes; full {
@@ -250,7 +252,8 @@ func (b *batcher) take(size *int) (full bool, err error) {
 // hold returns what was fetched, or the message in it if it is a record that Retry has published.
 func hold(x *store.Fetched, now time.Time) held {
 	m := newMessage(x.Msg, x.Stamp)
-	m.Retain, m.Expiry = x.Retain, x.Expiry
+	m.Retain = x.Retain
+	m.Expiry = x.Expiry
 	if strings.HasPrefix(m.Topic, store.ForwardPrefix) {
 		if r, ok := restore(m.Payload); ok {
 			m.Message = r.Message
@@ -310,7 +313,8 @@ func (b *batcher) step(ctx context.Context, x *round) error {
 
 // run returns the messages for one write that begins at an index of the batch. It ends before a refused one.
 func (b *batcher) run(from, limit int) []held {
-	end, bytes := from+1, b.batch[from].size
+	end := from + 1
+	bytes := b.batch[from].size
 	for ; end < len(b.batch) && end-from < min(limit, b.Messages) && b.batch[end].refusals == 0; end++ {
 		bytes += b.batch[end].size
 		if bytes > b.Bytes {
@@ -342,7 +346,7 @@ func (b *batcher) attempt(ctx context.Context, x *round, some []held) error {
 		return nil
 	case ctx.Err() != nil:
 		return err
-	case len(some) > 1 && (IsRejection(err) || refused && (x.pauses > 0 || b.wary())):
+	case len(some) > 1 && (IsRejection(err) || (refused && (x.pauses > 0 || b.wary()))):
 		x.size = len(some) / 2 // the first refusal is repeated as it is, because the destination may know the request
 		return nil
 	case IsRejection(err):

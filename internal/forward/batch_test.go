@@ -65,7 +65,8 @@ func TestASinkTakesOverTheHandshakesOfABridge(t *testing.T) {
 
 func TestASinkGoesOnAfterItsSessionWasEnded(t *testing.T) {
 	eachShape(t, func(t *testing.T, s *site, d *destination) {
-		b, id := s.o.Broker, SessionOf("sink", "")
+		b := s.o.Broker
+		id := SessionOf("sink", "")
 		if err := b.EndSession(id); err != broker.ErrConnected {
 			t.Fatalf("a session that is read ends with %v", err)
 		}

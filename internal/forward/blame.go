@@ -85,12 +85,16 @@ func (b *batcher) newRound(size int) *round {
 
 func (x *round) next(attempts uint64) {
 	x.pauses++
-	x.began, x.first, x.vain, x.peeks, x.flowing = time.Now(), attempts, 0, 0, false
+	x.began = time.Now()
+	x.first = attempts
+	x.vain = 0
+	x.peeks = 0
+	x.flowing = false
 }
 
 // wary reports whether the destination is known to refuse some messages while it takes others.
 func (b *batcher) wary() bool {
-	return time.Since(b.struck) < waryFor && b.relented.Before(b.struck) || b.selective()
+	return (time.Since(b.struck) < waryFor && b.relented.Before(b.struck)) || b.selective()
 }
 
 // selective reports whether others have got through since the destination first asked the first message to wait.
@@ -135,7 +139,7 @@ func (b *batcher) inquire(ctx context.Context, x *round) error {
 	if i := b.due(x); i >= 0 {
 		return b.attempt(ctx, x, b.batch[i:i+1])
 	}
-	if x.vain >= b.allowedInVain(x) || x.vain > 0 && time.Since(x.began) > witnessTime {
+	if x.vain >= b.allowedInVain(x) || (x.vain > 0 && time.Since(x.began) > witnessTime) {
 		return b.endRound(ctx, x)
 	}
 	switch i := b.witness(x); {
@@ -194,7 +198,7 @@ func (b *batcher) due(x *round) int {
 	last := b.mayEnd(x)
 	for i := range b.batch {
 		h := &b.batch[i]
-		if (h.refusals > 0 && h.passes < b.passes || last && h.tried <= x.first && h.overdue()) && !b.postponed(x, h) {
+		if ((h.refusals > 0 && h.passes < b.passes) || (last && h.tried <= x.first && h.overdue())) && !b.postponed(x, h) {
 			return i
 		}
 	}
@@ -220,7 +224,8 @@ func (b *batcher) allStruck() bool {
 // in order, it prefers a topic that has not failed, and then the order of the queue. The second half of a long round
 // goes to those that have waited longest, so that each gets its turn.
 func (b *batcher) witness(x *round) int {
-	best, failed := -1, map[string]bool{}
+	best := -1
+	failed := map[string]bool{}
 	for i := range b.batch {
 		h := &b.batch[i]
 		switch {
@@ -232,7 +237,7 @@ func (b *batcher) witness(x *round) int {
 		if i == 0 || h.tried > x.first || b.postponed(x, h) {
 			continue
 		}
-		if best < 0 || x.vain >= maxWitnesses/2 && h.tried < b.batch[best].tried {
+		if best < 0 || (x.vain >= maxWitnesses/2 && h.tried < b.batch[best].tried) {
 			best = i
 		}
 	}
@@ -250,13 +255,15 @@ func (b *batcher) rehearse(ctx context.Context, x *round, m *Message) {
 	}
 	b.EndStreak()
 	b.passes++
-	b.control, x.vain, x.began = new(*m), 0, time.Now()
+	b.control = new(*m)
+	x.vain = 0
+	x.began = time.Now()
 }
 
 // passed notes messages that the destination has taken.
 func (b *batcher) passed(x *round, some []held) {
 	if h := &some[0]; h.refusals > 0 {
-		overtaken := h.strikes > 0 || h.repeats > 0 || !b.relented.After(h.refused) && h.passes < b.passes
+		overtaken := h.strikes > 0 || h.repeats > 0 || (!b.relented.After(h.refused) && h.passes < b.passes)
 		again := !b.relented.After(h.refused) && time.Since(b.relented) < unsteadyFor
 		if overtaken || again {
 			b.wavered = time.Now()
@@ -269,14 +276,21 @@ func (b *batcher) passed(x *round, some []held) {
 	}
 	b.control = nil
 	x.size = min(2*x.size, b.Messages)
-	x.backoff, x.pauses, x.vain, x.began, x.flowing, x.failure = backoff{}, 0, 0, time.Now(), true, nil
+	x.backoff = backoff{}
+	x.pauses = 0
+	x.vain = 0
+	x.began = time.Now()
+	x.flowing = true
+	x.failure = nil
 }
 
 // refused notes that a message has failed alone, and sets it aside if the evidence is enough.
 func (b *batcher) refused(ctx context.Context, x *round, h *held, err error) {
 	b.attempts++
 	h.refusals++
-	h.tried, h.until, x.failure = b.attempts, time.Time{}, err
+	h.tried = b.attempts
+	h.until = time.Time{}
+	x.failure = err
 	wish := min(retry.Requested(err), longestWish)
 	if wish > 0 {
 		h.until = time.Now().Add(wish)
@@ -284,7 +298,8 @@ func (b *batcher) refused(ctx context.Context, x *round, h *held, err error) {
 	precedent := b.guilty[h.Topic] >= precedents && !b.unsteady()
 	switch {
 	case h.refusals == 1:
-		h.passes, h.refused = b.passes, time.Now()
+		h.passes = b.passes
+		h.refused = time.Now()
 		fallthrough
 	case h.passes == b.passes:
 		if h != &b.batch[0] {
@@ -295,7 +310,10 @@ func (b *batcher) refused(ctx context.Context, x *round, h *held, err error) {
 		h.repeats++
 		return
 	default:
-		h.passes, h.repeats, h.strikes, b.struck = b.passes, 0, h.strikes+1, time.Now()
+		h.passes = b.passes
+		h.repeats = 0
+		h.strikes++
+		b.struck = time.Now()
 		if h.strikes == 1 {
 			h.since = b.struck
 		}
@@ -306,7 +324,7 @@ func (b *batcher) refused(ctx context.Context, x *round, h *held, err error) {
 	} else if b.unsteady() {
 		enough = unsteadyStrikes
 	}
-	if h.strikes >= enough || h.overdue() && b.mayEnd(x) {
+	if h.strikes >= enough || (h.overdue() && b.mayEnd(x)) {
 		b.convict(ctx, x, h, err)
 	}
 }
@@ -314,7 +332,8 @@ func (b *batcher) refused(ctx context.Context, x *round, h *held, err error) {
 // convict sets a message aside. If that fails, as after a long streak, it takes a new witness.
 func (b *batcher) convict(ctx context.Context, x *round, h *held, why error) {
 	if err := b.Reject(ctx, &h.Message, why); err != nil {
-		b.control, x.failure = nil, err
+		b.control = nil
+		x.failure = err
 		return
 	}
 	if b.guilty == nil || len(b.guilty) >= maxGuilty {
@@ -327,7 +346,7 @@ func (b *batcher) convict(ctx context.Context, x *round, h *held, why error) {
 
 // endRound pauses because nothing more can be learned now.
 func (b *batcher) endRound(ctx context.Context, x *round) error {
-	failure, flows := x.failure, b.allStruck() || b.selective() && x.vain == 0
+	failure, flows := x.failure, b.allStruck() || (b.selective() && x.vain == 0)
 	switch {
 	case failure == nil: // the messages have been refused before the last success, and were not since
 	case flows:
@@ -344,14 +363,15 @@ func (b *batcher) endRound(ctx context.Context, x *round) error {
 	} else if rest := time.Until(b.batch[0].until); rest > 0 {
 		pause = min(pause, rest)
 	}
-	early := (flows || len(b.batch) < fewHeld) && (retry.Requested(failure) == 0 || b.selective() && !b.asksForPause(x))
+	early := (flows || len(b.batch) < fewHeld) && (retry.Requested(failure) == 0 || (b.selective() && !b.asksForPause(x)))
 	if err := b.awaitWitness(ctx, pause, early); err != nil {
 		return err
 	}
 	x.next(b.attempts)
 	waiting := b.Status().Backlog
 	err := b.takeAll(ctx)
-	x.crowded, x.failure = waiting > len(b.batch), nil
+	x.crowded = waiting > len(b.batch)
+	x.failure = nil
 	return err
 }
 

@@ -45,7 +45,7 @@ func (d *moody) request(all []Message, keep bool) error {
 	defer d.mu.Unlock()
 	d.requests++
 	bad := slices.ContainsFunc(all, func(m Message) bool { return strings.HasPrefix(string(m.Payload), "bad") })
-	if d.fails != nil && d.fails() || bad {
+	if (d.fails != nil && d.fails()) || bad {
 		return Refusal(retry.After(errors.New("no"), d.wish))
 	}
 	for _, m := range all {
@@ -179,7 +179,8 @@ func TestManyRefusedMessagesStopNothing(t *testing.T) {
 
 func TestLargeRefusedMessagesStopNothing(t *testing.T) {
 	eachMood(t, func(t *testing.T, d *moody) {
-		s, large := start(t, broker.Options{}, d.spec()), "bad"+strings.Repeat(".", 4<<20)
+		s := start(t, broker.Options{}, d.spec())
+		large := "bad" + strings.Repeat(".", 4<<20)
 		s.send("a/camera", large, large+".")
 		s.send("a/door", "1")
 		d.await(t, 2*time.Minute, "1")
@@ -214,8 +215,10 @@ func TestEveryGoodMessageArrives(t *testing.T) {
 }
 
 func playFaults(t *testing.T, seed uint64) {
-	r, luck := rand.New(rand.NewPCG(seed, 1)), rand.New(rand.NewPCG(seed, 2))
-	d, o := &moody{batch: []int{1, 20, 20}[seed%3], rehearses: seed%3 == 2}, broker.Options{DataDir: t.TempDir()}
+	r := rand.New(rand.NewPCG(seed, 1))
+	luck := rand.New(rand.NewPCG(seed, 2))
+	d := &moody{batch: []int{1, 20, 20}[seed%3], rehearses: seed%3 == 2}
+	o := broker.Options{DataDir: t.TempDir()}
 	s := start(t, o, d.spec())
 	var good []string
 	bad := map[string]bool{}
@@ -232,7 +235,8 @@ func playFaults(t *testing.T, seed uint64) {
 			s = start(t, o, d.spec())
 		}
 		for i := range r.IntN(8) {
-			payload, device := fmt.Sprint(step, "-", i), r.IntN(4)
+			payload := fmt.Sprint(step, "-", i)
+			device := r.IntN(4)
 			if device == 0 || r.IntN(10) == 0 {
 				payload = "bad" + payload
 				bad[payload] = true
@@ -265,7 +269,8 @@ func playFaults(t *testing.T, seed uint64) {
 
 func TestAForwardWithoutProgressSaysSo(t *testing.T) {
 	inprocess.Bubble(t, func(t *testing.T) {
-		d, answer := &moody{batch: 1}, make(chan struct{})
+		d := &moody{batch: 1}
+		answer := make(chan struct{})
 		spec := d.spec()
 		spec.Work = func(ctx context.Context, q *Queue) error {
 			return q.Batches(ctx, BatchOptions{}, func(ctx context.Context, _ []Message) error {
@@ -315,7 +320,8 @@ func (d *moody) count() int {
 
 func TestRetryAfterHoldsUpOnlyItsMessage(t *testing.T) {
 	eachMood(t, func(t *testing.T, d *moody) {
-		d.wish, d.rehearses = 6*time.Minute, false
+		d.wish = 6 * time.Minute
+		d.rehearses = false
 		s := start(t, broker.Options{}, d.spec())
 		for i := range 3 {
 			s.send("a/limited", "bad")
@@ -371,7 +377,8 @@ func TestARefusedWindowStopsNothing(t *testing.T) {
 		t.Run(fmt.Sprint(rehearses), func(t *testing.T) {
 			eachShape(t, func(t *testing.T, s *site, _ *destination) {
 				d := &moody{batch: 50, rehearses: rehearses}
-				spec, bad := d.spec(), "bad"+strings.Repeat(".", 3000)
+				spec := d.spec()
+				bad := "bad" + strings.Repeat(".", 3000)
 				spec.MaxQueued = 256 << 10
 				must(t, s.Apply([]Spec{spec}))
 				for range 30 {
@@ -403,7 +410,8 @@ func TestTheEvidenceOnThreeNodes(t *testing.T) {
 }
 
 func loseTheNodeOfASink(t *testing.T, seed uint64) {
-	r, d := rand.New(rand.NewPCG(seed, 3)), &moody{batch: []int{20, 20, 1}[seed%3], rehearses: seed%3 == 0}
+	r := rand.New(rand.NewPCG(seed, 3))
+	d := &moody{batch: []int{20, 20, 1}[seed%3], rehearses: seed%3 == 0}
 	nodes := inprocess.PipedCluster(t, broker.Options{})
 	var sites []*site
 	for _, n := range nodes {

@@ -84,7 +84,8 @@ func connect(ctx context.Context, f session, id string, window uint16) (*Conn, e
 
 // Read returns the packets of one read, which may be none. A DISCONNECT is an error.
 func (c *Conn) Read() (all []Packet, err error) {
-	all, c.early = c.early, nil
+	all = c.early
+	c.early = nil
 	if len(all) == 0 {
 		all, err = c.read()
 	}
@@ -119,7 +120,8 @@ func (c *Conn) read() (all []Packet, _ error) {
 		if d, ok := p.(*packet.Disconnect); ok {
 			return all, fmt.Errorf("the broker has ended the connection: %v", d.Code)
 		}
-		all, c.stamp = append(all, Packet{Packet: p, Stamp: c.stamp}), stampframe.Stamp{}
+		all = append(all, Packet{Packet: p, Stamp: c.stamp})
+		c.stamp = stampframe.Stamp{}
 	}
 }
 
@@ -168,7 +170,8 @@ func unwrap(p *packet.Publish, stamp stampframe.Stamp) Packet {
 	if !ok {
 		return Packet{Packet: p, Stamp: stamp}
 	}
-	stamp.QoS, stamp.Publisher = r.Message.QoS, r.Client
+	stamp.QoS = r.Message.QoS
+	stamp.Publisher = r.Client
 	o := packet.PublishOpts{QoS: p.QoS(), Retain: r.Message.Retain, Dup: p.Dup(), ID: p.ID}
 	b := packet.AppendMessage(nil, &r.Message, packet.V5, o)
 	inner, _, err := packet.Parse(b, 0, packet.V5)

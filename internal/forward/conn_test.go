@@ -25,7 +25,8 @@ func TestAStoppedWorkerAwaitsItsConnack(t *testing.T) {
 			worker, broker := net.Pipe()
 			defer broker.Close()
 			ctx, stop := context.WithCancel(t.Context())
-			result, began := make(chan error, 1), time.Now()
+			result := make(chan error, 1)
+			began := time.Now()
 			go func() {
 				_, err := connect(ctx, pipedSession{conn: worker}, "$forward/x", 1)
 				result <- err

@@ -74,7 +74,7 @@ func Patient(filters []string) []store.ForwardFilter {
 func CheckName(name string) error {
 	valid := name != "" && len(name) <= 64 && name != "." && name != ".."
 	for _, r := range name {
-		valid = valid && ('a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' || r == '.' || r == '_' || r == '-')
+		valid = valid && (('a' <= r && r <= 'z') || ('A' <= r && r <= 'Z') || ('0' <= r && r <= '9') || r == '.' || r == '_' || r == '-')
 	}
 	if !valid {
 		return fault.WithHint(fmt.Errorf("%s is no name for a forward", fault.Quote(name)), "use up to 64 letters, digits and ._-")
@@ -113,7 +113,8 @@ func newMessage(p *packet.Publish, s store.Stamp) (m Message) {
 	if s.Millis == 0 {
 		m.Time = time.Now()
 	}
-	m.Client, m.Mark = s.Publisher, Mark{s.Position, s.Millis}
+	m.Client = s.Publisher
+	m.Mark = Mark{s.Position, s.Millis}
 	for _, u := range m.User {
 		if u.Key != TimeProperty {
 			continue

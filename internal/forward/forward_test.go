@@ -60,7 +60,8 @@ func (d *destination) expect(t *testing.T, payloads string) (all []Message) {
 	wait.Until(t, "messages "+payloads, func() bool {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		all, d.got = append(all, d.got...), nil
+		all = append(all, d.got...)
+		d.got = nil
 		return len(all) >= len(strings.Fields(payloads))
 	})
 	var got []string
@@ -146,10 +147,12 @@ func (s *site) status() Status { return s.Statuses()[0] }
 
 func TestMessagesWaitThroughARestart(t *testing.T) {
 	inprocess.Bubble(t, func(t *testing.T) {
-		o, d := broker.Options{DataDir: t.TempDir()}, new(destination)
+		o := broker.Options{DataDir: t.TempDir()}
+		d := new(destination)
 		o.Queue.MaxMessages = 2
 		d.away.Store(true)
-		s, began := start(t, o, d.spec("a/#")), time.Now().Truncate(time.Millisecond)
+		s := start(t, o, d.spec("a/#"))
+		began := time.Now().Truncate(time.Millisecond)
 		s.publish(0, "1 2")
 		s.publish(2, "3")
 		s.publish(1, "4")
@@ -157,7 +160,8 @@ func TestMessagesWaitThroughARestart(t *testing.T) {
 		if n := s.o.Broker.Stats().Connected; n != 1 {
 			t.Errorf("%d clients", n)
 		}
-		incarnation, ended := s.runners()[0].Incarnation(), time.Now()
+		incarnation := s.runners()[0].Incarnation()
+		ended := time.Now()
 		if x := s.status(); x.Backlog != 4 || x.Error != "away" || x.Oldest.Before(began.Add(-2*time.Second)) {
 			t.Errorf("%+v", x)
 		}
@@ -246,7 +250,8 @@ func TestOldestNeedsNoWorker(t *testing.T) {
 	eachShape(t, func(t *testing.T, s *site, d *destination) {
 		must(t, s.Pause(t.Context(), "sink", true))
 		s.publish(1, "1 2")
-		first, other := s.status().Oldest, d.spec("a/+")
+		first := s.status().Oldest
+		other := d.spec("a/+")
 		must(t, s.Apply([]Spec{other}))
 		if later := s.status().Oldest; first.IsZero() || first.Nanosecond() != 0 || later.Sub(first).Abs() > time.Second {
 			t.Errorf("%v, and after a reload %v", first, later)
@@ -329,7 +334,8 @@ func TestAWrongSettingLosesNothing(t *testing.T) {
 
 func TestAnotherNodeTakesOver(t *testing.T) {
 	inprocess.Bubble(t, func(t *testing.T) {
-		d, nodes := new(destination), inprocess.PipedCluster(t, broker.Options{})
+		d := new(destination)
+		nodes := inprocess.PipedCluster(t, broker.Options{})
 		var sites []*site
 		for _, n := range nodes {
 			sites = append(sites, attach(t, n, d.spec("a/#")))
@@ -371,7 +377,9 @@ func (publishOnly) Access(q *broker.AccessRequest, _ func()) broker.Decision {
 
 func TestAccessRulesHideNothingFromAForward(t *testing.T) {
 	inprocess.Bubble(t, func(t *testing.T) {
-		o, single, clustered := broker.Options{Authorizer: publishOnly{}}, new(destination), new(destination)
+		o := broker.Options{Authorizer: publishOnly{}}
+		single := new(destination)
+		clustered := new(destination)
 		nodes := inprocess.PipedCluster(t, o)
 		attach(t, nodes[0], clustered.spec("a/#"))
 		attach(t, nodes[1], clustered.spec("a/#")).publish(0, "1")

@@ -137,7 +137,8 @@ func (q *Queue) consider(ctx context.Context, offer store.ForwardNotice) {
 		return
 	}
 	h.mu.Lock()
-	h.volunteer, h.offered = offer.From, time.Now()
+	h.volunteer = offer.From
+	h.offered = time.Now()
 	h.mu.Unlock()
 	q.nudge()
 }
@@ -156,7 +157,8 @@ func (q *Queue) Down(err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.stopWorker != nil && h.offered.After(since) && time.Since(h.offered) < offerTime {
-		h.heir, h.offered = h.volunteer, time.Time{}
+		h.heir = h.volunteer
+		h.offered = time.Time{}
 		h.stopWorker()
 	}
 }
@@ -187,7 +189,8 @@ func (h *handover) setWorker(stop func()) {
 func (h *handover) takeHeir() (node string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	node, h.heir = h.heir, ""
+	node = h.heir
+	h.heir = ""
 	return node
 }
 

@@ -30,7 +30,8 @@ func (w *way) pass() error {
 // startWays runs a forward on the first of three nodes. adjust may change it for each node.
 func startWays(t *testing.T, d *destination, adjust func(*way, *Spec)) (ways []*way) {
 	for _, n := range inprocess.PipedCluster(t, broker.Options{}) {
-		w, spec := new(way), d.spec("a/#")
+		w := new(way)
+		spec := d.spec("a/#")
 		spec.Work = func(ctx context.Context, q *Queue) error {
 			w.starts.Add(1)
 			return q.Batches(ctx, BatchOptions{}, func(_ context.Context, all []Message) error {

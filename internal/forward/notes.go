@@ -81,12 +81,14 @@ func (q *Queue) store(ctx context.Context, ofWorker []string, paused bool) error
 	subscribe := func(notes []string) error {
 		return q.session.Subscribe(ctx, slices.Concat(q.spec.Filters, Patient([]string{q.retryTopic()}), asFilters(notes)))
 	}
-	door, subscribed := hidden.Get(q.Broker), subscribedNotes(q.Broker, q.id)
+	door := hidden.Get(q.Broker)
+	subscribed := subscribedNotes(q.Broker, q.id)
 	if err := subscribe(subscribed); err != nil {
 		return err
 	}
 	var err error
-	old, record := door.ForwardNotes(q.id), strings.Join(notes, noteSeparator)
+	old := door.ForwardNotes(q.id)
+	record := strings.Join(notes, noteSeparator)
 	if record != old {
 		err = door.SetForwardNotes(ctx, q.id, record)
 	}

@@ -33,7 +33,8 @@ func (s *site) expectOldNotes(subscribed int) {
 
 func TestNotesMoveToTheRecord(t *testing.T) {
 	inprocess.Bubble(t, func(t *testing.T) {
-		o, d := broker.Options{DataDir: t.TempDir()}, new(destination)
+		o := broker.Options{DataDir: t.TempDir()}
+		d := new(destination)
 		s := start(t, o)
 		leaveOldNotes(t, s.o.Broker)
 		s.publish(1, "1")
@@ -57,7 +58,8 @@ func TestNotesMoveToTheRecord(t *testing.T) {
 
 func TestNotesFollowAForwardToAnotherNode(t *testing.T) {
 	inprocess.Bubble(t, func(t *testing.T) {
-		nodes, d := inprocess.PipedCluster(t, broker.Options{}), new(destination)
+		nodes := inprocess.PipedCluster(t, broker.Options{})
+		d := new(destination)
 		leaveOldNotes(t, nodes[0].Broker)
 		attach(t, nodes[0], d.spec("a/#")).expectOldNotes(0)
 		s := attach(t, nodes[1], d.spec("a/#"))
@@ -81,7 +83,8 @@ func (c mixedCluster) KeepsNotes() bool { return c.upgraded.Load() }
 // An older node would not find the record, and would begin a new incarnation.
 func TestNotesStaySubscriptionsDuringAnUpgrade(t *testing.T) {
 	inprocess.Bubble(t, func(t *testing.T) {
-		upgraded, d := new(atomic.Bool), new(destination)
+		upgraded := new(atomic.Bool)
+		d := new(destination)
 		nodes := inprocess.WrappedCluster(t, broker.Options{}, func(c store.Cluster) store.Cluster { return mixedCluster{c, upgraded} })
 		leaveOldNotes(t, nodes[0].Broker)
 		s := attach(t, nodes[0], d.spec("a/#"))

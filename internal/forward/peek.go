@@ -39,7 +39,7 @@ func (b *batcher) peek(ctx context.Context, x *round) error {
 	}
 	some := []held{hold(&found, time.Now())}
 	h := &some[0]
-	if b.ahead[h.Mark] || b.Outdated(&h.Message, h.arrived) != "" || b.Yields != nil && !b.Yields(&h.Message) {
+	if b.ahead[h.Mark] || b.Outdated(&h.Message, h.arrived) != "" || (b.Yields != nil && !b.Yields(&h.Message)) {
 		return nil
 	}
 	if err := b.awaitCommit(ctx, some); err != nil {

@@ -91,7 +91,8 @@ func (q *Queue) Connect(ctx context.Context, window uint16) (c *Conn, _ error) {
 	if err != nil {
 		return nil, err
 	}
-	c.retry, c.closed = q.retryTopic(), q.detach
+	c.retry = q.retryTopic()
+	c.closed = q.detach
 	return c, nil
 }
 
@@ -123,7 +124,7 @@ func (q *Queue) keep(ctx context.Context) error {
 // hold creates the session again if an operator has ended it. In a cluster it takes the session for this node. The
 // caller holds mu.
 func (q *Queue) hold(ctx context.Context) error {
-	if q.connected || q.session.Held() && q.Incarnation() != "" {
+	if q.connected || (q.session.Held() && q.Incarnation() != "") {
 		return nil
 	}
 	return q.take(ctx)

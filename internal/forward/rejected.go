@@ -157,7 +157,9 @@ func (q *Queue) setAside(ctx context.Context, m Rejected) error {
 // readAside calls f with the oldest records, some at a time, and removes as many as it returns. It stops early if
 // maxListed of them or maxListedBytes stay. The caller holds asideMu.
 func (q *Queue) readAside(ctx context.Context, limit int, f func(records [][]byte) (remove int, _ error)) error {
-	left, kept, keptBytes := min(limit, q.countAside()), 0, 0
+	left := min(limit, q.countAside())
+	kept := 0
+	keptBytes := 0
 	if left == 0 {
 		return nil
 	}
@@ -174,7 +176,8 @@ func (q *Queue) readAside(ctx context.Context, limit int, f func(records [][]byt
 			return err
 		}
 		all = all[:min(len(all), left)]
-		records, ids := make([][]byte, len(all)), make([]uint16, len(all))
+		records := make([][]byte, len(all))
+		ids := make([]uint16, len(all))
 		for i, x := range all {
 			records[i], ids[i] = x.Msg.Payload(), x.ID
 		}
@@ -184,7 +187,8 @@ func (q *Queue) readAside(ctx context.Context, limit int, f func(records [][]byt
 			return cmp.Or(err, acked)
 		}
 		for _, x := range all[remove:] {
-			kept, keptBytes = kept+1, keptBytes+int(store.MessageSize(x.Msg))
+			kept++
+			keptBytes += int(store.MessageSize(x.Msg))
 		}
 		left = min(left-len(all), q.countAside()-kept) // the store may have dropped some meanwhile
 	}
@@ -224,7 +228,8 @@ func (q *Queue) Rejected(ctx context.Context) (all []Rejected, err error) {
 			if err != nil {
 				r.Reason = "the record is damaged"
 			}
-			all, size = append(all, r), size+len(records[0])
+			all = append(all, r)
+			size += len(records[0])
 		}
 		return 0, nil
 	})
@@ -275,10 +280,13 @@ func (q *Queue) fitting(records [][]byte) int {
 // restore decodes a record that Retry has published. The message keeps its time and its publisher, and does not expire.
 func restore(record []byte) (r Rejected, ok bool) {
 	r, err := decode(record)
-	m, millis := &r.Message, r.Time.UnixMilli()
+	m := &r.Message
+	millis := r.Time.UnixMilli()
 	m.User = slices.DeleteFunc(m.User, func(u packet.UserProperty) bool { return u.Key == TimeProperty })
 	m.User = append(m.User, packet.UserProperty{Key: TimeProperty, Value: strconv.FormatInt(millis, 10)})
-	m.HasExpiry, m.Expiry, r.Time = false, 0, time.UnixMilli(millis)
+	m.HasExpiry = false
+	m.Expiry = 0
+	r.Time = time.UnixMilli(millis)
 	return r, err == nil
 }
 

@@ -16,7 +16,8 @@ import (
 // A table lacks a partition for most rows.
 func TestManyRejectedMessagesStay(t *testing.T) {
 	inprocess.Bubble(t, func(t *testing.T) {
-		o, d := broker.Options{}, new(destination)
+		o := broker.Options{}
+		d := new(destination)
 		d.rejects.Store("x")
 		s := start(t, o, d.spec("a/#"))
 		s.publish(0, strings.Repeat(strings.Repeat("x ", 550)+"1 ", 2))
@@ -46,7 +47,9 @@ func TestRejectedMessagesHaveTheLimitAndThePolicyOfTheQueue(t *testing.T) {
 }
 
 func fillThePile(t *testing.T, policy broker.QueuePolicy, clustered bool) {
-	o, d, payload := broker.Options{}, new(destination), strings.Repeat("x", 500)
+	o := broker.Options{}
+	d := new(destination)
+	payload := strings.Repeat("x", 500)
 	o.Queue.Policy = policy
 	d.rejects.Store(payload)
 	spec := d.spec("a/#")
@@ -78,7 +81,8 @@ func fillThePile(t *testing.T, policy broker.QueuePolicy, clustered bool) {
 
 func TestBothFormsOfARecordAreRead(t *testing.T) {
 	inprocess.Bubble(t, func(t *testing.T) {
-		d, payload := new(destination), strings.Repeat("\x00\xff", 3000)
+		d := new(destination)
+		payload := strings.Repeat("\x00\xff", 3000)
 		d.rejects.Store(payload)
 		s := start(t, broker.Options{}, d.spec("a/#"))
 		s.send("a/1", payload)
@@ -103,7 +107,8 @@ func TestBothFormsOfARecordAreRead(t *testing.T) {
 func TestARestartEndsAStreakAndLosesNothing(t *testing.T) {
 	need.Long(t)
 	inprocess.Bubble(t, func(t *testing.T) {
-		o, d := broker.Options{DataDir: t.TempDir()}, new(destination)
+		o := broker.Options{DataDir: t.TempDir()}
+		d := new(destination)
 		d.rejects.Store("x")
 		s := start(t, o, d.spec("a/#"))
 		s.publish(0, strings.Repeat("x ", maxStreak+1))

@@ -74,7 +74,10 @@ func (r *report) update(change func(*Status)) {
 }
 
 func (r *report) state() (state State, since time.Time) {
-	r.update(func(s *Status) { state, since = s.State, s.Since })
+	r.update(func(s *Status) {
+		state = s.State
+		since = s.Since
+	})
 	return state, since
 }
 
@@ -82,7 +85,8 @@ func (r *report) state() (state State, since time.Time) {
 func (r *report) enter(state State) (was State) {
 	r.update(func(s *Status) {
 		if was = s.State; was != state {
-			s.State, s.Since = state, time.Now()
+			s.State = state
+			s.Since = time.Now()
 		}
 	})
 	return was
@@ -109,7 +113,7 @@ func (r *report) Up() {
 // down makes the forward wait because of an error.
 func (r *report) down(err error) {
 	f := r.Trouble(err)
-	if r.enter(Waiting) != Waiting && r.due("down", 10*time.Second) || r.due("still down", 10*time.Minute) {
+	if (r.enter(Waiting) != Waiting && r.due("down", 10*time.Second)) || r.due("still down", 10*time.Minute) {
 		r.due("still down", 0)
 		r.log.Warn("forward waits, and keeps its messages", "err", f.What, "hint", f.Hint)
 	}
@@ -118,7 +122,11 @@ func (r *report) down(err error) {
 // Trouble records an error that leaves the state as it is.
 func (r *report) Trouble(err error) fault.Fault {
 	f := fault.Fault{What: phrase.Shorten(err.Error(), maxReason), Hint: fault.Of(err)[0].Hint}
-	r.update(func(s *Status) { s.Error, s.Hint, s.ErrorAt = f.What, f.Hint, time.Now() })
+	r.update(func(s *Status) {
+		s.Error = f.What
+		s.Hint = f.Hint
+		s.ErrorAt = time.Now()
+	})
 	return f
 }
 
@@ -127,7 +135,11 @@ const maxReason = 1000
 
 // Forwarded counts messages that the destination has taken. That ends a streak of rejections.
 func (r *report) Forwarded(n int) {
-	r.update(func(s *Status) { s.Forwarded, r.streak, r.moved = s.Forwarded+uint64(n), 0, time.Now() })
+	r.update(func(s *Status) {
+		s.Forwarded += uint64(n)
+		r.streak = 0
+		r.moved = time.Now()
+	})
 }
 
 // EndStreak lets further messages be rejected, because their cause does not seem to be a wrong setting.
@@ -169,14 +181,17 @@ func (q *Queue) Status() (s Status) {
 	drops := q.noticeDrops()
 	var moved time.Time
 	q.update(func(now *Status) {
-		s, moved = *now, q.moved
+		s = *now
+		moved = q.moved
 		s.Drops = maps.Clone(now.Drops)
 		q.unwritten.describe(&s)
 	})
 	if s.Backlog = main.Queued + main.Inflight; s.Backlog > 0 {
 		s.Oldest = q.session.Oldest()
 	}
-	s.Node, s.BacklogBytes, s.Rejected = main.Node, main.Bytes, aside.Queued+aside.Inflight
+	s.Node = main.Node
+	s.BacklogBytes = main.Bytes
+	s.Rejected = aside.Queued + aside.Inflight
 	for why, n := range drops {
 		s.Drops[why] += n
 	}
@@ -204,7 +219,8 @@ func (q *Queue) noticeDrops() map[string]uint64 {
 	drops, lost := q.brokerDrops()
 	q.update(func(s *Status) {
 		if lost > q.lost {
-			q.lost, s.DroppedAt = lost, time.Now()
+			q.lost = lost
+			s.DroppedAt = time.Now()
 		}
 	})
 	return drops

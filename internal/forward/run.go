@@ -48,7 +48,8 @@ func (q *Queue) Run(ctx context.Context) {
 	if q.movable() {
 		defer background.Start(ctx, q.compareNodes)()
 	}
-	mine, free := q.session.Held(), courtesy
+	mine := q.session.Held()
+	free := courtesy
 	for {
 		heir := q.handover.takeHeir()
 		if heir != "" && stop != nil {
@@ -83,7 +84,7 @@ func (q *Queue) Run(ctx context.Context) {
 		case !mine:
 			halt()
 			q.session.Leave()
-			if errors.Is(err, store.ErrElsewhere) || q.Status().Node != "" && q.session.Welcome() != nil {
+			if errors.Is(err, store.ErrElsewhere) || (q.Status().Node != "" && q.session.Welcome() != nil) {
 				q.enter(Elsewhere)
 			} else {
 				q.Down(err)

@@ -95,8 +95,11 @@ func (o *Options) open(spec Spec) (*Queue, error) {
 	spec.MaxQueued = cmp.Or(spec.MaxQueued, o.MaxQueued, DefaultMaxQueued)
 	log := o.Logger.With("forward", spec.Name)
 	q := &Queue{Broker: o.Broker, Log: log, Node: o.Node, spec: spec, id: id, session: hidden.Get(o.Broker).Forward(id)}
-	q.aside, q.log, q.logged = hidden.Get(o.Broker).Forward(q.asideID()), log, map[string]time.Time{}
-	q.nudged, q.handover.notices = make(chan struct{}, 1), make(chan store.ForwardNotice, maxNotices)
+	q.aside = hidden.Get(o.Broker).Forward(q.asideID())
+	q.log = log
+	q.logged = map[string]time.Time{}
+	q.nudged = make(chan struct{}, 1)
+	q.handover.notices = make(chan store.ForwardNotice, maxNotices)
 	q.status = Status{
 		Name: spec.Name, Kind: spec.Kind, Destination: spec.Destination, SessionID: id, State: Starting, Since: time.Now(),
 		MaxQueued: spec.MaxQueued, Holds: spec.Holds, Drops: map[string]uint64{},
@@ -162,11 +165,13 @@ func (s *Set) removed(specs []Spec) (gone []Spec) {
 		eachNode := s.o.Node != "" && slices.ContainsFunc(specs, func(y Spec) bool { return y.Name == name && y.EachNode })
 		switch {
 		case ofNode && node == s.o.Node:
-			x.Name, x.EachNode = name, true
+			x.Name = name
+			x.EachNode = true
 		case ofNode && eachNode: // it is that of another node
 			continue
 		case eachNode: // from the time before the cluster
-			x.Name, x.SessionID = name+"@", id
+			x.Name = name + "@"
+			x.SessionID = id
 		}
 		if !strings.HasSuffix(id, asideSuffix) && !slices.ContainsFunc(gone, func(y Spec) bool { return y.Name == x.Name }) {
 			gone = append(gone, x)
@@ -185,7 +190,9 @@ func (s *Set) start(spec Spec, old *runner, ran bool) error {
 	}
 	if old != nil { // counters never go back
 		old.update(func(was *Status) {
-			q.status.Forwarded, q.status.Received, q.status.Retries = was.Forwarded, was.Received, was.Retries
+			q.status.Forwarded = was.Forwarded
+			q.status.Received = was.Received
+			q.status.Retries = was.Retries
 			maps.Copy(q.status.Drops, was.Drops)
 			q.status.DroppedAt = was.DroppedAt
 			q.status.UnsetClocks = was.UnsetClocks
@@ -193,7 +200,8 @@ func (s *Set) start(spec Spec, old *runner, ran bool) error {
 	}
 	ctx, cancel := context.WithTimeout(s.life, editTime)
 	defer cancel()
-	r, task := &runner{Queue: q}, q.Run
+	r := &runner{Queue: q}
+	task := q.Run
 	if spec.Work == nil {
 		q.enter(Removed)
 		if old != nil && old.spec.Stored {

@@ -16,7 +16,8 @@ const bridgeStates = "$SYS/broker/connection/+/state"
 
 func TestSysValuesWaitInTheQueue(t *testing.T) {
 	inprocess.Bubble(t, func(t *testing.T) {
-		o, d := broker.Options{DataDir: t.TempDir()}, new(destination)
+		o := broker.Options{DataDir: t.TempDir()}
+		d := new(destination)
 		d.away.Store(true)
 		n, stop := inprocess.Piped(t, o)
 		s := newSite(t, n, "", d.spec(bridgeStates))
@@ -70,13 +71,15 @@ func TestARemovedForwardCollectsNoSysValues(t *testing.T) {
 
 func TestAForwardGetsTheSysValuesOfItsNode(t *testing.T) {
 	inprocess.Bubble(t, func(t *testing.T) {
-		nodes, d := inprocess.PipedCluster(t, broker.Options{}), new(destination)
+		nodes := inprocess.PipedCluster(t, broker.Options{})
+		d := new(destination)
 		d.away.Store(true)
 		s := attach(t, nodes[0], d.spec(bridgeStates))
 		time.Sleep(5 * time.Second)
 		attach(t, nodes[1], d.spec(bridgeStates))
 		time.Sleep(5 * time.Second)
-		elsewhere, live := make(chan string, 8), broker.SubscribeOptions{NoRetained: true}
+		elsewhere := make(chan string, 8)
+		live := broker.SubscribeOptions{NoRetained: true}
 		_, err := nodes[1].Subscribe(bridgeStates, live, func(m *packet.Message) { elsewhere <- m.Topic })
 		must(t, err)
 		hidden.Get(nodes[0].Broker).SetBridgeState("first", true)

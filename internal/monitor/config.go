@@ -264,8 +264,10 @@ func (r *reader) top(n *yaml.Node) {
 	r.c.host = r.o.Host
 	r.chooseData()
 	r.c.MaxRunning = cmp.Or(r.c.MaxRunning, defaultRunning)
-	r.c.modules, r.c.toAll = map[string]*Module{}, map[string]bool{}
-	r.c.grouping, r.c.store = s.Grouping, r.o.Store
+	r.c.modules = map[string]*Module{}
+	r.c.toAll = map[string]bool{}
+	r.c.grouping = s.Grouping
+	r.c.store = r.o.Store
 	r.c.around = probe.Options{Getenv: r.o.Getenv, Folder: filepath.Dir(r.name), Location: r.c.Location}
 	if r.c.MaxRunning < 0 {
 		r.fault(n, "", "most_running: %d is not a valid number of runs", r.c.MaxRunning)
@@ -295,7 +297,8 @@ func (r *reader) top(n *yaml.Node) {
 	r.links(&s)
 	if s.HTTP.Kind != 0 && r.o.ReadHTTP != nil {
 		settings, faults := r.o.ReadHTTP(&s.HTTP)
-		r.c.HTTP, r.faults = settings, append(r.faults, faults...)
+		r.c.HTTP = settings
+		r.faults = append(r.faults, faults...)
 	}
 }
 

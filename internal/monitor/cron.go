@@ -73,8 +73,10 @@ func (w wallClock) skipped(t time.Time) time.Duration {
 
 // moment returns the time at which the local clock shows x.
 func (w wallClock) moment(x time.Time) time.Time {
-	before, after := w.offset(x.Add(-aDay)), w.offset(x.Add(aDay))
-	a, b := x.Add(-before), x.Add(-after)
+	before := w.offset(x.Add(-aDay))
+	after := w.offset(x.Add(aDay))
+	a := x.Add(-before)
+	b := x.Add(-after)
 	if w.offset(a) != before && w.offset(b) == after {
 		return b
 	}

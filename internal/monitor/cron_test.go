@@ -53,7 +53,8 @@ func TestWindowsWhenClocksChange(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		first, minutes := time.Time{}, 0
+		first := time.Time{}
+		minutes := 0
 		for i := range 24 * 60 {
 			at := begin.Add(time.Duration(i) * time.Minute)
 			if c.Maintained("a", at) {

@@ -35,7 +35,7 @@ func DataIn(name string) string {
 	}
 	text, _ := readable.File(name, MaxFile<<20) // the caller then reads it as another kind, and gets the error
 	root, _ := yamlfile.Parse(name, text, MaxFile)
-	if root == nil || root.Kind != yaml.MappingNode || !yamlfile.Has(root, "probes") && !yamlfile.Has(root, "modules") {
+	if root == nil || root.Kind != yaml.MappingNode || (!yamlfile.Has(root, "probes") && !yamlfile.Has(root, "modules")) {
 		return ""
 	}
 	var file Config

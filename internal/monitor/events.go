@@ -13,7 +13,8 @@ import (
 // setLast makes r the last run of a probe at a location. It records an event if the probe has started to succeed or
 // fail. mu is held.
 func (m *Monitor) setLast(p *Place, r *probe.Result) {
-	before, since := p.Last, p.Since
+	before := p.Last
+	since := p.Since
 	p.Last = forMemory(*r)
 	if Verdict(before) == Verdict(r) {
 		return
@@ -22,7 +23,8 @@ func (m *Monitor) setLast(p *Place, r *probe.Result) {
 	e := series.Event{Time: r.Scheduled, Kind: series.ProbeEvent, State: series.ProbeOK, Probe: r.Probe, Location: r.Location}
 	switch {
 	case r.Class != probe.OK:
-		e.State, e.Text = series.ProbeFailing, fmt.Sprintf("%v in phase %v: %s", r.Class, r.Phase, r.Message)
+		e.State = series.ProbeFailing
+		e.Text = fmt.Sprintf("%v in phase %v: %s", r.Class, r.Phase, r.Message)
 	case before == nil:
 		e.Text = "the first run succeeded"
 	default:

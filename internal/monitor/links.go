@@ -50,7 +50,8 @@ func (r *reader) links(s *sections) {
 	if s.FromAgents.Kind != 0 {
 		var a agents
 		r.fill(&s.FromAgents, &a)
-		r.c.Agents, r.c.Locations = &r.link(&s.FromAgents, "agents", a.Link).options, a.Locations
+		r.c.Agents = &r.link(&s.FromAgents, "agents", a.Link).options
+		r.c.Locations = a.Locations
 	}
 }
 
@@ -78,7 +79,8 @@ func (c *Config) Reach(ctx context.Context) error {
 	for _, l := range c.links {
 		ctx, cancel := context.WithTimeout(ctx, linkPatience)
 		o := l.options
-		o.RetryConnect, o.NoReconnect = false, true
+		o.RetryConnect = false
+		o.NoReconnect = true
 		x, err := client.New(o)
 		if err == nil {
 			err = x.Connect(ctx)

@@ -98,7 +98,8 @@ func (m *Monitor) SetConfig(c *Config) {
 			j.due = e.schedule.next(now)
 		}
 		if before := old[e.Name]; before != nil {
-			j.runs, j.here = before.runs, before.here
+			j.runs = before.runs
+			j.here = before.here
 			e.ready.TakeDevices(before.ready)
 		}
 		m.jobs[e.Name] = j
@@ -157,7 +158,8 @@ const (
 func (m *Monitor) Run(ctx context.Context) error {
 	var runs sync.WaitGroup
 	stop := background.Start(context.WithoutCancel(ctx), func(context.Context) { m.collect() }, m.tend, m.tendDevices)
-	timer, tick := time.NewTimer(0), time.Tick(time.Second)
+	timer := time.NewTimer(0)
+	tick := time.Tick(time.Second)
 	defer timer.Stop()
 	for ctx.Err() == nil {
 		select {
@@ -287,7 +289,12 @@ func (m *Monitor) afterwards(j *job, r *probe.Result) (all []probe.Result) {
 		x := m.missed(j, due)
 		if r.Class != probe.OK {
 			j.runs++
-			x.Missed, x.Run, x.Target, x.Class, x.Phase, x.Hint = false, j.runs, r.Target, r.Class, r.Phase, r.Hint
+			x.Missed = false
+			x.Run = j.runs
+			x.Target = r.Target
+			x.Class = r.Class
+			x.Phase = r.Phase
+			x.Hint = r.Hint
 			x.Message = r.Message + " (this run was waiting for the one of " + r.Scheduled.UTC().Format("15:04:05") + ")"
 		}
 		if m.c.Maintained(j.Name, due) {
@@ -301,7 +308,9 @@ func (m *Monitor) afterwards(j *job, r *probe.Result) (all []probe.Result) {
 
 // tend maintains the history until ctx ends: it writes events and checkpoints, and removes old data.
 func (m *Monitor) tend(ctx context.Context) {
-	fold, sweep, write := time.Tick(foldEvery), time.Tick(sweepEvery), time.NewTicker(writeEvery)
+	fold := time.Tick(foldEvery)
+	sweep := time.Tick(sweepEvery)
+	write := time.NewTicker(writeEvery)
 	defer write.Stop()
 	for {
 		select {

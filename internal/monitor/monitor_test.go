@@ -60,7 +60,8 @@ func succeedAfter(e *entry, d time.Duration, runs *atomic.Int64) {
 			runs.Add(1)
 			r.Spans = []probe.Span{{Phase: probe.Total, Took: d}}
 		case <-ctx.Done():
-			r.Class, r.Message = probe.FailTimeout, "the context ended"
+			r.Class = probe.FailTimeout
+			r.Message = "the context ended"
 		}
 		return r
 	}
@@ -149,7 +150,7 @@ func TestHangingServer(t *testing.T) {
 		}
 	})
 	for i, r := range all {
-		if r.Missed || r.Class != probe.FailDNS || i > 0 && r.Scheduled.Sub(all[i-1].Scheduled) != 2*time.Second {
+		if r.Missed || r.Class != probe.FailDNS || (i > 0 && r.Scheduled.Sub(all[i-1].Scheduled) != 2*time.Second) {
 			t.Errorf("run %d: %+v", i, r)
 		}
 	}
@@ -206,7 +207,8 @@ func TestLocations(t *testing.T) {
 // TestReloadTakesNewFiles checks that an unchanged configuration picks up a new password from its file.
 func TestReloadTakesNewFiles(t *testing.T) {
 	dir := t.TempDir()
-	secret, name := filepath.Join(dir, "password"), filepath.Join(dir, "monitor.yaml")
+	secret := filepath.Join(dir, "password")
+	name := filepath.Join(dir, "monitor.yaml")
 	write := func(text string, at time.Time) *Config {
 		if err := errors.Join(os.WriteFile(secret, []byte(text), 0o600), os.Chtimes(secret, at, at)); err != nil {
 			t.Fatal(err)

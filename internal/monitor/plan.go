@@ -22,7 +22,7 @@ func (c *Config) Plan() alert.Plan { return c.plan }
 
 // runsAt reports whether a probe runs at a location, either this one or that of an agent.
 func (c *Config) runsAt(name, location string) bool {
-	taken := location == c.Location || c.Agents != nil && (c.Locations == nil || slices.Contains(c.Locations, location))
+	taken := location == c.Location || (c.Agents != nil && (c.Locations == nil || slices.Contains(c.Locations, location)))
 	return taken && slices.ContainsFunc(c.probes, func(e *entry) bool { return e.Name == name && e.runsAt(location) })
 }
 
@@ -173,7 +173,8 @@ func (r *reader) rule(n *yaml.Node, x *alert.Rule, p *alert.Plan) {
 		}
 	}
 	if len(x.To) == 0 {
-		x.To, r.c.toAll[x.Name] = slices.Sorted(maps.Keys(p.Notifiers)), true
+		x.To = slices.Sorted(maps.Keys(p.Notifiers))
+		r.c.toAll[x.Name] = true
 	}
 	for _, pattern := range x.Probes {
 		if !slices.ContainsFunc(slices.Collect(maps.Keys(r.lines)), func(n string) bool { return alert.Like(pattern, n) }) {
@@ -198,7 +199,8 @@ func (r *reader) notifier(n *yaml.Node, usual alert.Grouping, to map[string]aler
 	rest := yaml.Node{Kind: yaml.MappingNode, Line: n.Line}
 	var made alert.Notifier
 	for i := 0; i+1 < len(n.Content); i += 2 {
-		key, val := n.Content[i], n.Content[i+1]
+		key := n.Content[i]
+		val := n.Content[i+1]
 		if key.Value == "name" || strings.HasPrefix(key.Value, "group_") {
 			rest.Content = append(rest.Content, key, val)
 			continue

@@ -19,7 +19,8 @@ notify:
   - {name: usual, command: {run: [go]}}
   - {name: own, command: {run: [go]}, group_by: [alertname, probe], group_interval: 1h}
 `)
-	usual, own := c.plan.Notifiers["usual"], c.plan.Notifiers["own"]
+	usual := c.plan.Notifiers["usual"]
+	own := c.plan.Notifiers["own"]
 	if strings.Join(usual.By, " ") != "house" || usual.Wait != 20*time.Second || usual.Interval != 0 {
 		t.Errorf("the usual way has %+v", usual.Grouping)
 	}

@@ -44,7 +44,8 @@ func (m *Monitor) Planned(from, to time.Time) (all []Planned) {
 // next returns the first period of the window that ends after t, or zero times if there is none.
 func (w *window) next(t time.Time) (from, to time.Time) {
 	if w.begins == nil {
-		from, to = w.From, w.To
+		from = w.From
+		to = w.To
 	} else if from = w.begins.Next(t.UTC().Add(-w.For)); !from.IsZero() {
 		to = from.Add(w.For)
 	}
@@ -99,7 +100,8 @@ func (ws windows) next(t time.Time) (from, to time.Time) {
 	for i := range ws {
 		begin, end := ws[i].next(t)
 		if !end.IsZero() && (to.IsZero() || begin.Before(from)) {
-			from, to = begin, end
+			from = begin
+			to = end
 		}
 	}
 	return from, to

@@ -32,7 +32,8 @@ type program struct {
 
 func start(t *testing.T, dir string, down *atomic.Bool, probes ...string) *program {
 	t.Helper()
-	file, labels := "location: cellar\nprobes:\n", map[string]map[string]string{}
+	file := "location: cellar\nprobes:\n"
+	labels := map[string]map[string]string{}
 	for _, name := range probes {
 		file += "  - {name: " + name + ", target: mqtt://localhost, interval: 10s}\n"
 		labels[name] = nil
@@ -44,7 +45,9 @@ func start(t *testing.T, dir string, down *atomic.Bool, probes ...string) *progr
 				Probe: e.Name, Kind: "roundtrip", Location: o.Location, Run: o.Run, Scheduled: o.Scheduled, Start: o.Scheduled,
 			}
 			if down.Load() {
-				r.Class, r.Phase, r.Message = probe.FailTimeout, probe.Connect, "no CONNACK"
+				r.Class = probe.FailTimeout
+				r.Phase = probe.Connect
+				r.Message = "no CONNACK"
 			}
 			return r
 		}

@@ -39,7 +39,10 @@ func TestARuleForEachNeed(t *testing.T) {
 	ok := func(*probe.Result) {}
 	fails := func(c probe.Class) func(*probe.Result) { return func(r *probe.Result) { r.Class = c } }
 	from := func(place string, c probe.Class) func(*probe.Result) {
-		return func(r *probe.Result) { r.Location, r.Class = place, c }
+		return func(r *probe.Result) {
+			r.Location = place
+			r.Class = c
+		}
 	}
 	lasts := func(d time.Duration) func(*probe.Result) { return func(r *probe.Result) { r.Spans = lasting(d) } }
 	warm := func(t float64) func(*probe.Result) {
@@ -79,7 +82,8 @@ func TestARuleForEachNeed(t *testing.T) {
 		"fast enough": {spacedRuns(700, 5*sec, before, ok), spacedRuns(30, sec, now, lasts(400*time.Millisecond)), 0, "critical"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h, one := store(t), plan
+			h := store(t)
+			one := plan
 			one.Rules = nil
 			for _, r := range plan.Rules {
 				if r.Name == name {

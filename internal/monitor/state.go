@@ -190,7 +190,8 @@ func (m *Monitor) recall() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for of, x := range latest {
-		j, recent := m.jobs[of.Probe], now.Sub(x.Result.Scheduled) < recalled
+		j := m.jobs[of.Probe]
+		recent := now.Sub(x.Result.Scheduled) < recalled
 		switch {
 		case j == nil:
 		case of.Location != m.c.Location:
@@ -198,7 +199,8 @@ func (m *Monitor) recall() {
 				m.places[of] = &Place{Location: of.Location, Last: x.Result, Since: x.Since}
 			}
 		case recent || !j.due.IsZero():
-			j.here.Last, j.here.Since = x.Result, x.Since
+			j.here.Last = x.Result
+			j.here.Since = x.Since
 		}
 	}
 }

@@ -75,7 +75,8 @@ func (c *Config) addableReceiver(x Receiver) (alert.Route, error) {
 
 // with returns the configuration of a file together with what is stored. It reads no file again.
 func (c *Config) with(s Stored, own Broker) (*Config, Unused) {
-	all, unused := *c, Unused{map[string]error{}, map[string]error{}}
+	all := *c
+	unused := Unused{map[string]error{}, map[string]error{}}
 	all.probes = slices.Clone(c.probes)
 	for _, p := range s.Probes {
 		e, err := c.addableProbe(p, own)
@@ -199,7 +200,8 @@ func (s *Service) CheckReceiver(x Receiver) (test func(context.Context) error, e
 
 // Notifiers returns, for each receiver in effect, the names of the rules that send to it.
 func (m *Monitor) Notifiers() map[string][]string {
-	p, all := m.config().plan, map[string][]string{}
+	p := m.config().plan
+	all := map[string][]string{}
 	for name := range p.Notifiers {
 		all[name] = []string{}
 	}

@@ -56,7 +56,7 @@ const WatchPrefix = "device "
 
 // Watches returns the id of a device if the probe is its watch, and otherwise "".
 func (p StoredProbe) Watches() string {
-	if p.Target != "" || p.Device == "" || p.Kind != "online" && p.Kind != "silence" {
+	if p.Target != "" || p.Device == "" || (p.Kind != "online" && p.Kind != "silence") {
 		return ""
 	}
 	switch p.Name {
@@ -85,9 +85,11 @@ func (c *Config) storedProbe(p StoredProbe, own Broker) (*entry, error) {
 		if own.Target == "" {
 			return nil, fault.New("target: each listener of this broker needs a login or a certificate", "give its address and a login")
 		}
-		p.Target, p.Insecure = own.Target, true
+		p.Target = own.Target
+		p.Insecure = true
 		if p.Username+p.Password == "" {
-			p.Username, p.Password = own.Username, own.Password
+			p.Username = own.Username
+			p.Password = own.Password
 		}
 	}
 	if p.Password != "" {
@@ -142,7 +144,8 @@ func (c *Config) receiver(x Receiver) (alert.Route, error) {
 	if err := c.checkStored(x.Name); err != nil {
 		return alert.Route{}, err
 	}
-	address, password := secret.Value{Text: x.URL}, secret.Value{Text: x.Secret}
+	address := secret.Value{Text: x.URL}
+	password := secret.Value{Text: x.Secret}
 	var kind notifierConfig
 	var err error
 	switch x.Kind {

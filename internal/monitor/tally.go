@@ -69,7 +69,8 @@ func (x *Tally) add(r *probe.Result) {
 		}
 	}
 	if !r.Scheduled.Before(x.Last) {
-		x.Last, x.OK = r.Scheduled, r.Class == probe.OK
+		x.Last = r.Scheduled
+		x.OK = r.Class == probe.OK
 		if x.OK || !r.CertificateEnd.IsZero() { // a failed run may not have reached TLS
 			x.CertificateEnd = r.CertificateEnd
 		}

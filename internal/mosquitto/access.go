@@ -48,7 +48,8 @@ func (c *conversion) access(l *listener) *obstacle {
 		return o
 	}
 	l.applied = s
-	users, anonymous := s["password_file"], c.anonymous(l)
+	users := s["password_file"]
+	anonymous := c.anonymous(l)
 	switch subject := l.own["use_subject_as_username"]; {
 	case s[dynamicPlugin].key != "":
 		return c.dynamicAccess(l, anonymous)
@@ -173,9 +174,9 @@ func (c *conversion) finishAliases(option, key string, usual int64) {
 // signed it: clients need that authority, too. It returns true if the first file cannot be read here.
 func incomplete(certificate, authorities string) bool {
 	chain := certificatesOf(certificate)
-	return len(chain) == 0 || len(chain) == 1 && slices.ContainsFunc(certificatesOf(authorities), func(a *x509.Certificate) bool {
+	return len(chain) == 0 || (len(chain) == 1 && slices.ContainsFunc(certificatesOf(authorities), func(a *x509.Certificate) bool {
 		return !bytes.Equal(a.RawSubject, a.RawIssuer) && chain[0].CheckSignatureFrom(a) == nil
-	})
+	}))
 }
 
 // certificatesOf returns the readable certificates of a PEM file.

@@ -112,9 +112,11 @@ func (c *conversion) bridgeRule(b *connection, l line) {
 		pattern, rest, _ = strings.Cut(quoted, `"`)
 	}
 	w := append(untilComment(rest), "", "", "", "")
-	direction, qos := strings.ToLower(cmp.Or(w[0], "out")), line{rest: w[1]}.number64()
+	direction := strings.ToLower(cmp.Or(w[0], "out"))
+	qos := line{rest: w[1]}.number64()
 	prefixes := [2]string{strings.TrimPrefix(w[2], `""`), strings.TrimPrefix(w[3], `""`)}
-	local, remote := prefixes[0]+pattern, prefixes[1]+pattern
+	local := prefixes[0] + pattern
+	remote := prefixes[1] + pattern
 	switch {
 	case !slices.Contains([]string{"out", "in", "both"}, direction):
 		c.fault(l, "the direction is out, in or both")
@@ -138,13 +140,14 @@ func (c *conversion) bridgeRule(b *connection, l line) {
 		}
 	}
 	b.rules[direction] = append(b.rules[direction], setting{fmt.Sprintf("{local: %q, remote: %q, qos: %d}", local, remote, qos), l})
-	b.waits = b.waits || qos > 0 && direction != "in"
+	b.waits = b.waits || (qos > 0 && direction != "in")
 }
 
 // bridgeAddresses translates the addresses and the options for TLS.
 func (c *conversion) bridgeAddresses(b *connection) {
 	secure := b.own["bridge_cafile"].key != "" || b.own["bridge_capath"].key != "" || b.own.is("bridge_tls_use_os_certs")
-	scheme, at := map[bool]string{false: "mqtt://", true: "mqtts://"}[secure], b.own["address"]
+	scheme := map[bool]string{false: "mqtt://", true: "mqtts://"}[secure]
+	at := b.own["address"]
 	var urls []string
 	for _, host := range untilComment(at.rest) {
 		port := int64(1883) // also with TLS
@@ -165,7 +168,8 @@ func (c *conversion) bridgeAddresses(b *connection) {
 	var authorities []string
 	for _, key := range []string{"bridge_cafile", "bridge_capath"} {
 		if l, ok := b.own[key]; ok {
-			authorities, at = append(authorities, strconv.Quote(c.file(l))), l
+			authorities = append(authorities, strconv.Quote(c.file(l)))
+			at = l
 		}
 	}
 	if authorities != nil {
@@ -201,7 +205,7 @@ func (c *conversion) bridgeClientID(b *connection, o Options) string {
 func (c *conversion) bridgeState(b *connection, clientID string) {
 	at, named := b.own["notification_topic"]
 	local := b.own.is("notifications_local_only")
-	if b.own.isOff("notifications") || local && !named { // the broker always has the usual topic
+	if b.own.isOff("notifications") || (local && !named) { // the broker always has the usual topic
 		return
 	}
 	b.set("state_topic", strconv.Quote(cmp.Or(at.text(), "$SYS/broker/connection/"+clientID+"/state")), at)
@@ -256,7 +260,8 @@ func (c *conversion) bridgeProtocol(b *connection) {
 	if at := b.own["bridge_max_packet_size"]; at.number64() > 0 {
 		b.set("max_size", strconv.FormatInt(min(at.number64(), 256<<20), 10), at)
 	}
-	at, seconds := b.own["keepalive_interval"], int64(60)
+	at := b.own["keepalive_interval"]
+	seconds := int64(60)
 	if at.key != "" {
 		seconds = min(max(at.number64(), 5), 18*3600)
 	}

@@ -93,9 +93,11 @@ func (c *conversion) dynamicAccess(l *listener, anonymous bool) *obstacle {
 	case !exists(file):
 		return &obstacle{at, phrase.Printable(file) + " " + whyMissing(file) + ". " + rootHint}
 	}
-	c.dynamic, l.methods = at, []string{"identity"}
+	c.dynamic = at
+	l.methods = []string{"identity"}
 	if anonymous {
-		l.methods, c.guests = append(l.methods, "anonymous"), true
+		l.methods = append(l.methods, "anonymous")
+		c.guests = true
 	}
 	return nil
 }

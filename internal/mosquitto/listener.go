@@ -31,7 +31,8 @@ func (c *conversion) opened() []*listener {
 		c.checkPorts(append([]*listener{{at: cause, port: "1883", own: options{}}}, all...))
 		c.note(cause, "Mosquitto opens another listener on port 1883, because this line comes before the first `listener`. It is left out")
 	case len(all) == 0: // Mosquitto then accepts only local connections
-		c.first.port, c.first.host = "1883", "localhost"
+		c.first.port = "1883"
+		c.first.host = "localhost"
 		all = []*listener{c.first}
 	}
 	return all
@@ -66,7 +67,7 @@ func (c *conversion) checkPorts(all []*listener) {
 func (l *listener) overlaps(other *listener) bool {
 	for _, a := range l.addresses() {
 		for _, b := range other.addresses() {
-			if a == b || (unspecified(a) || unspecified(b)) && strings.Contains(a, ":") == strings.Contains(b, ":") {
+			if a == b || ((unspecified(a) || unspecified(b)) && strings.Contains(a, ":") == strings.Contains(b, ":")) {
 				return true
 			}
 		}
@@ -87,7 +88,7 @@ func (l *listener) addresses() []string {
 	}
 	return slices.DeleteFunc(all, func(a string) bool {
 		domain := l.own["socket_domain"].word()
-		return domain == "ipv4" && strings.Contains(a, ":") || domain == "ipv6" && !strings.Contains(a, ":")
+		return (domain == "ipv4" && strings.Contains(a, ":")) || (domain == "ipv6" && !strings.Contains(a, ":"))
 	})
 }
 
@@ -133,7 +134,8 @@ func (c *conversion) joinFamilies() {
 				twin.at.where())
 			continue
 		}
-		twin.url, twin.every = strings.NewReplacer("0.0.0.0", "", "[::]", "").Replace(twin.url), ""
+		twin.url = strings.NewReplacer("0.0.0.0", "", "[::]", "").Replace(twin.url)
+		twin.every = ""
 	}
 	for _, l := range kept {
 		if l.every != "" {
@@ -297,7 +299,7 @@ func (c *conversion) url(l *listener) (string, bool) {
 		return "unix://" + phrase.Printable(c.path(l.host)), !l.secure()
 	}
 	odd := func(r rune) bool {
-		return !strings.ContainsRune(".:-_", r) && (r > 'z' || !unicode.IsLetter(r) && !unicode.IsDigit(r))
+		return !strings.ContainsRune(".:-_", r) && (r > 'z' || (!unicode.IsLetter(r) && !unicode.IsDigit(r)))
 	}
 	if n == 0 || strings.ContainsFunc(l.host, odd) {
 		return "", false
@@ -306,7 +308,8 @@ func (c *conversion) url(l *listener) (string, bool) {
 	if a := l.addresses(); len(a) == 1 { // socket_domain may have chosen it
 		host = a[0]
 	}
-	scheme, path := "tcp", ""
+	scheme := "tcp"
+	path := ""
 	if l.webSocket() {
 		scheme, path = "ws", "/*" // like Mosquitto, which accepts any path
 	}

@@ -173,9 +173,11 @@ type setting struct {
 func (c *conversion) note(at line, format string, args ...any) {
 	n := Note{Do: fmt.Sprintf(format, args...), order: at.order}
 	if at.key != "" {
-		n.Where, n.Line = at.where(), phrase.Printable(at.String())
+		n.Where = at.where()
+		n.Line = phrase.Printable(at.String())
 	}
-	c.notes, c.noted[at.order] = append(c.notes, n), true
+	c.notes = append(c.notes, n)
+	c.noted[at.order] = true
 }
 
 // noteEach adds a note to each of some options that is present and has none yet.

@@ -128,9 +128,12 @@ func (o option) fault(l line) string {
 
 // number64 parses a number like Mosquitto: the digits up to the first other character, or 0 if there are none.
 func (l line) number64() int64 {
-	s, n, sign := l.word(), int64(0), int64(1)
+	s := l.word()
+	n := int64(0)
+	sign := int64(1)
 	if strings.HasPrefix(s, "-") {
-		s, sign = s[1:], -1
+		s = s[1:]
+		sign = -1
 	}
 	for i := 0; i < len(s) && '0' <= s[i] && s[i] <= '9'; i++ {
 		if n = n*10 + int64(s[i]-'0'); n > 1<<53 {

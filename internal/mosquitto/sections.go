@@ -88,14 +88,16 @@ func (c *conversion) line(l line, o option, s *section) {
 	own := c.general
 	switch {
 	case l.key == "listener":
-		s.to, s.ported = c.addListener(l), false
+		s.to = c.addListener(l)
+		s.ported = false
 		return
 	case l.key == "connection":
 		s.bridge = &connection{at: l, own: options{}, rules: map[string][]setting{}}
 		c.bridges = append(c.bridges, s.bridge)
 		return
 	case l.key == "port", l.key == "bind_address":
-		own, s.ported = c.first.own, true
+		own = c.first.own
+		s.ported = true
 		if own[l.key].key != "" {
 			c.fault(l, "it appears twice")
 		}
@@ -137,7 +139,7 @@ func (c *conversion) line(l line, o option, s *section) {
 // repeated handles a second line for an option that Mosquitto 2.0 accepts only once. Version 2.1 takes the last file of
 // passwords or access rules. With per_listener_settings, it needs a listener before the line.
 func (c *conversion) repeated(before, l line, s *section) {
-	if l.key != "password_file" && l.key != "acl_file" || c.perListener && s.to == c.first && !s.ported {
+	if (l.key != "password_file" && l.key != "acl_file") || (c.perListener && s.to == c.first && !s.ported) {
 		c.fault(l, "it appears twice")
 		return
 	}

@@ -94,7 +94,8 @@ func (c *conversion) expiration(l line) {
 	const hour, day = 3600, 24 * 3600
 	seconds := map[string]int64{"s": 1, "h": hour, "d": day, "w": 7 * day, "m": 30 * day, "y": 365 * day}
 	v := l.word()
-	unit, n := seconds[v[len(v)-1:]], l.number64()
+	unit := seconds[v[len(v)-1:]]
+	n := l.number64()
 	if unit == 0 || n <= 0 {
 		c.fault(l, "the value must be a number with s, h, d, w, m or y, such as 14d")
 		return

@@ -45,7 +45,8 @@ func (c *conversion) write(file string) []byte {
 			if section != last {
 				fmt.Fprintf(b, "%s:\n", section)
 			}
-			last, key = section, "  "+name
+			last = section
+			key = "  " + name
 		}
 		entry(b, key+": ", s.value, s.from)
 	}

@@ -171,7 +171,8 @@ func (c *Conversation) begin(at time.Time) {
 	if c.begun {
 		return
 	}
-	c.First, c.begun = at, true
+	c.First = at
+	c.begun = true
 	if c.decoder != nil {
 		c.decoder.count++
 		c.Number = c.decoder.count
@@ -196,6 +197,7 @@ func (c *Conversation) flush(at time.Time) {
 
 // giveUp only counts the rest of the conversation, under a cause.
 func (c *Conversation) giveUp(at time.Time, cause string) {
-	c.ignored, c.cause = true, cause
+	c.ignored = true
+	c.cause = cause
 	c.flush(at)
 }

@@ -19,7 +19,8 @@ func (c *Conversation) packet(end int, at time.Time, b []byte, hdr, size, unseen
 	if t != packet.CONNECT {
 		c.learnVersion(t, b, hdr, len(b) < size)
 	} else if v := announced(b, hdr); v != 0 && len(b) < size {
-		c.Version, c.Guessed = v, false
+		c.Version = v
+		c.Guessed = false
 	}
 	p := &Packet{Time: at, FromClient: end == c.client, Version: c.Version, Bytes: b, Size: size, Unseen: unseen}
 	if t == packet.CONNACK && size == hdr+2 {
@@ -87,7 +88,9 @@ func (c *Conversation) deliver(p *Packet) {
 		p.Version = c.Version
 	}
 	c.begin(p.Time)
-	p.Conversation, c.Last, c.delivered = c, p.Time, true
+	p.Conversation = c
+	c.Last = p.Time
+	c.delivered = true
 	c.options.Packet(p)
 	if p.FromClient {
 		c.greeting = p.Type() == packet.CONNECT

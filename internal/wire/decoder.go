@@ -71,7 +71,8 @@ func (d *Decoder) Frame(r capture.Record) {
 	d.Segments += min(len(segments), 1)
 	for _, s := range segments {
 		if s.Missing > 0 && len(s.Payload) > 0 {
-			d.Cut, d.Snap = d.Cut+1, max(d.Snap, len(r.Data))
+			d.Cut++
+			d.Snap = max(d.Snap, len(r.Data))
 		}
 		if c := d.streams.Add(s, r.Time); c != nil && c.Attempts == 2 && d.onPort(c) {
 			d.conversation(c).note(r.Time, "the client repeats its SYN to %v", c.Ends[1])
@@ -94,8 +95,9 @@ func (d *Decoder) Close() {
 func (d *Decoder) Data(c *tcp.Conn, from int, at time.Time, b []byte) {
 	m := d.conversation(c)
 	m.midway = m.midway || !c.Seen[0] // the client's first bytes will not come
-	d.oneWay = d.oneWay || !c.Midway && c.Seen[0] != c.Seen[1]
-	m.Closing, m.EndedByClient = c.Closing, c.By == m.client
+	d.oneWay = d.oneWay || (!c.Midway && c.Seen[0] != c.Seen[1])
+	m.Closing = c.Closing
+	m.EndedByClient = c.By == m.client
 	m.since = cmp.Or(m.since, at)
 	m.data(from, at, b)
 }
@@ -113,11 +115,17 @@ func (d *Decoder) Closed(c *tcp.Conn, at time.Time, end tcp.End) {
 	}
 	m := d.conversation(c)
 	m.settle(at) // it may show who is the client
-	m.Opened, m.Accepted, m.Ready = c.Opened, c.Accepted, c.Ready
-	m.ClientResent, m.ServerResent = c.Resent[m.client], c.Resent[1-m.client]
-	m.ClientLost, m.ServerLost = c.Lost[m.client], c.Lost[1-m.client]
-	m.Ended, m.EndedByClient = end, c.By == m.client
-	m.Closing, m.Attempts = c.Closing, c.Attempts
+	m.Opened = c.Opened
+	m.Accepted = c.Accepted
+	m.Ready = c.Ready
+	m.ClientResent = c.Resent[m.client]
+	m.ServerResent = c.Resent[1-m.client]
+	m.ClientLost = c.Lost[m.client]
+	m.ServerLost = c.Lost[1-m.client]
+	m.Ended = end
+	m.EndedByClient = c.By == m.client
+	m.Closing = c.Closing
+	m.Attempts = c.Attempts
 	if c.By >= 0 && end != tcp.Reset {
 		m.Ended = ByClose // also if the other side has not followed
 	}
@@ -139,7 +147,7 @@ func (d *Decoder) Closed(c *tcp.Conn, at time.Time, end tcp.End) {
 }
 
 func (d *Decoder) onPort(c *tcp.Conn) bool {
-	return slices.Contains(d.options.Ports, c.Ends[1].Port()) || c.Midway && slices.Contains(d.options.Ports, c.Ends[0].Port())
+	return slices.Contains(d.options.Ports, c.Ends[1].Port()) || (c.Midway && slices.Contains(d.options.Ports, c.Ends[0].Port()))
 }
 
 // conversation returns the conversation of a connection, and creates it if necessary.
@@ -148,10 +156,11 @@ func (d *Decoder) conversation(c *tcp.Conn) *Conversation {
 		return m
 	}
 	m := &Conversation{options: &d.options, memory: &d.memory, decoder: d, since: c.Opened, midway: c.Midway, sure: !c.Midway}
-	m.Client, m.Server = c.Ends[0], c.Ends[1]
+	m.Client = c.Ends[0]
+	m.Server = c.Ends[1]
 	known := func(i int) bool { return slices.Contains(d.options.Ports, c.Ends[i].Port()) }
 	m.onPort = d.onPort(c)
-	if c.Midway && (known(0) && !known(1) || known(0) == known(1) && c.Ends[0].Port() < c.Ends[1].Port()) {
+	if c.Midway && ((known(0) && !known(1)) || (known(0) == known(1) && c.Ends[0].Port() < c.Ends[1].Port())) {
 		m.setRole(1, true)
 	}
 	c.User = m

@@ -79,7 +79,8 @@ func (c *Conversation) split(end int, at time.Time, b []byte) (rest []byte) {
 	}
 	held := len(f.buf) > 0
 	if held {
-		b, f.buf = append(f.buf, b...), nil
+		b = append(f.buf, b...)
+		f.buf = nil
 	}
 	for len(b) > 0 {
 		n, ok := c.next(end, at, b)
@@ -94,14 +95,16 @@ func (c *Conversation) split(end int, at time.Time, b []byte) (rest []byte) {
 		if n == 0 {
 			break
 		}
-		b, held = b[n:], false
+		b = b[n:]
+		held = false
 	}
 	f.buf = b
 	if !held { // otherwise it is long, and was copied already
 		f.buf = append([]byte(nil), b...)
 	}
 	if size, _ := frameSize(b); len(b) >= c.memory.share(maxKept) {
-		f.size, f.rest = size, size-len(b)
+		f.size = size
+		f.rest = size - len(b)
 	}
 	return nil
 }
@@ -132,11 +135,13 @@ func (c *Conversation) skip(end, n int) {
 		c.decide(end)
 	}
 	if size, _ := frameSize(f.buf); size > 0 && f.rest == 0 {
-		f.size, f.rest = size, size-len(f.buf)
+		f.size = size
+		f.rest = size - len(f.buf)
 	}
 	if f.rest == 0 {
 		c.leaveOut(noPacket, len(f.buf)) // a part of a fixed header
-		f.buf, f.lost = nil, true
+		f.buf = nil
+		f.lost = true
 		return
 	}
 	unseen := 0
@@ -152,8 +157,10 @@ func (c *Conversation) skip(end, n int) {
 // cutPacket delivers a packet whose end is missing. unseen is Packet.Unseen.
 func (c *Conversation) cutPacket(end, unseen int) {
 	f := &c.streams[end]
-	b, size := f.buf, f.size
-	f.buf, f.size = nil, 0
+	b := f.buf
+	size := f.size
+	f.buf = nil
+	f.size = 0
 	_, hdr := frameSize(b)
 	c.packet(end, f.at, b, hdr, size, unseen)
 }

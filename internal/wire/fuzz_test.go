@@ -95,7 +95,8 @@ func overTLS(f *testing.F, version uint16, web bool) (seed, keylog []byte) {
 	}
 	wg.Go(func() { _, _ = io.Copy(io.Discard, client) })
 	conversation(client, server, web)
-	_, _ = a.Close(), b.Close()
+	_ = a.Close()
+	_ = b.Close()
 	wg.Wait()
 	return seed, keys.Bytes()
 }
@@ -125,11 +126,13 @@ func FuzzStreams(f *testing.F) {
 		f.Add(append([]byte("\x00\x00\x08PROXY \r\n"), s...))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		captured, shown := 0, 0
+		captured := 0
+		shown := 0
 		var ended *wire.Conversation
 		end := func(c *wire.Conversation) { ended = c }
 		d := wire.NewDecoder(wire.Options{Ports: wire.DefaultPorts(), Keys: &keys, End: end, Packet: func(p *wire.Packet) {
-			_, _ = p.Fields(), p.Keep()
+			_ = p.Fields()
+			_ = p.Keep()
 			_, _ = p.TopicStart()
 			shown += len(p.Bytes)
 			if c, ok := p.Decoded.(*packet.Connect); ok && string(c.Password) == "secret" {
@@ -137,11 +140,13 @@ func FuzzStreams(f *testing.F) {
 			}
 		}})
 		c := &tcp.Conn{Ends: [2]netip.AddrPort{netip.MustParseAddrPort("192.0.2.7:4711"), netip.MustParseAddrPort("192.0.2.1:1883")}}
-		c.Seen, c.Established = [2]bool{true, true}, true
+		c.Seen = [2]bool{true, true}
+		c.Established = true
 		layered := false
 		at := time.Unix(1_700_000_000, 0)
 		for len(b) >= 3 {
-			kind, n := b[0], int(binary.BigEndian.Uint16(b[1:]))
+			kind := b[0]
+			n := int(binary.BigEndian.Uint16(b[1:]))
 			data := slices.Clone(b[3:min(3+n, len(b))])
 			b = b[3+len(data):]
 			switch kind & 15 {
@@ -162,7 +167,7 @@ func FuzzStreams(f *testing.F) {
 		for _, n := range ended.Undecoded {
 			shown += int(n)
 		}
-		if shown > captured || shown < captured && !layered && len(ended.Layers) == 0 {
+		if shown > captured || (shown < captured && !layered && len(ended.Layers) == 0) {
 			t.Fatalf("%d bytes were captured, %d shown or counted: %v", captured, shown, ended.Undecoded)
 		}
 	})

@@ -41,7 +41,8 @@ func (c *Conversation) recognize(at time.Time) {
 		return
 	}
 	if skip > 0 {
-		c.Proxied, b = address, b[skip:]
+		c.Proxied = address
+		b = b[skip:]
 		c.start[c.client] = b
 		if !slices.Contains(c.Layers, "PROXY") {
 			c.Layers = append(c.Layers, "PROXY")
@@ -56,7 +57,8 @@ func (c *Conversation) recognize(at time.Time) {
 		c.web = &webSocket{}
 	case c.onPort && isText(b):
 		c.report(at, plainText)
-		c.ignored, c.cause = true, notMQTT
+		c.ignored = true
+		c.cause = notMQTT
 	case !c.onPort && !startsWithConnect(b):
 		c.giveUp(at, notMQTT)
 	}
@@ -88,8 +90,9 @@ func (c *Conversation) settle(at time.Time) {
 // join finds the layers in bytes from the middle of a connection. On a port of MQTT it tries each segment until it has
 // found them; on others only the first one.
 func (c *Conversation) join(end int, at time.Time, b []byte) {
-	b, c.start[end] = append(c.start[end], b...), nil
-	if len(b) == 1 && !c.onPort || isFrameHeader(b) {
+	b = append(c.start[end], b...)
+	c.start[end] = nil
+	if (len(b) == 1 && !c.onPort) || isFrameHeader(b) {
 		c.start[end] = b
 		return
 	}
@@ -98,7 +101,8 @@ func (c *Conversation) join(end int, at time.Time, b []byte) {
 		c.flush(at)
 		c.leaveOut(Encrypted, i+int(c.Undecoded[noPacket]))
 		delete(c.Undecoded, noPacket)
-		c.tls, b = c.newSession(), b[i:]
+		c.tls = c.newSession()
+		b = b[i:]
 		if len(b) > 5 && b[0] == 22 && b[5] == 1 { // a ClientHello: only the TCP handshake is missing
 			c.setRole(end, true)
 			c.sure, c.midway, c.streams[0].lost, c.streams[1].lost = true, false, false, false
@@ -190,7 +194,7 @@ func (c *Conversation) decrypt(end int, at time.Time, b []byte) {
 		c.alerted = true
 		// OpenSSL answers an unexpected end of the connection with decode_error, which hides the real cause.
 		const decodeError = 50
-		if c.Closing.IsZero() || c.EndedByClient == a.FromClient || !a.Encrypted && a.Code != decodeError {
+		if c.Closing.IsZero() || c.EndedByClient == a.FromClient || (!a.Encrypted && a.Code != decodeError) {
 			c.report(at, c.alertProblem(a, at))
 		}
 	}
@@ -199,7 +203,8 @@ func (c *Conversation) decrypt(end int, at time.Time, b []byte) {
 // decrypted processes the bytes inside of TLS.
 func (c *Conversation) decrypted(end int, at time.Time, b []byte) {
 	if !c.inner {
-		c.inner, c.Decrypted = true, at
+		c.inner = true
+		c.Decrypted = at
 		if end == c.client && isRequest(b) {
 			c.web = &webSocket{}
 		} else if c.gapped() && bytes.HasPrefix(b, []byte("HTTP/")) { // the request is in the gap

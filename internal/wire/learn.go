@@ -30,7 +30,8 @@ func (c *Conversation) learnRoles(end int, t packet.Type) {
 func (c *Conversation) learnClient(p *Packet) {
 	switch x := p.Decoded.(type) {
 	case *packet.Connect:
-		c.Version, c.Guessed = x.Version, false
+		c.Version = x.Version
+		c.Guessed = false
 		p.Version = x.Version
 		c.ID = cmp.Or(x.ClientID, c.ID)
 		c.Username = x.Username
@@ -53,10 +54,11 @@ func (c *Conversation) assumeVersion() {
 // learnVersion guesses the version if the CONNECT was not captured.
 func (c *Conversation) learnVersion(t packet.Type, b []byte, hdr int, cut bool) {
 	c.assumeVersion()
-	if !c.Guessed || c.proven || cut && t != packet.PUBLISH {
+	if !c.Guessed || c.proven || (cut && t != packet.PUBLISH) {
 		return
 	}
-	old, new := validIn(b, hdr, packet.V311), validIn(b, hdr, packet.V5)
+	old := validIn(b, hdr, packet.V311)
+	new := validIn(b, hdr, packet.V5)
 	switch {
 	case old != new:
 		c.proven = new || !cut // the properties of 5.0 may be cut
@@ -105,7 +107,7 @@ func announced(b []byte, hdr int) packet.Version {
 
 // isText reports whether a stream begins with text, as no packet does.
 func isText(b []byte) bool {
-	return len(b) >= 3 && !bytes.ContainsFunc(b[:min(len(b), 16)], func(r rune) bool { return r > '~' || r < ' ' && !unicode.IsSpace(r) })
+	return len(b) >= 3 && !bytes.ContainsFunc(b[:min(len(b), 16)], func(r rune) bool { return r > '~' || (r < ' ' && !unicode.IsSpace(r)) })
 }
 
 // plausible reports whether b consists of MQTT packets, of which the last one may be incomplete.
@@ -118,7 +120,7 @@ func plausible(b []byte) bool {
 		}
 		if n == 0 { // incomplete: only a PUBLISH is often longer than a segment
 			size, hdr := frameSize(b)
-			return found > 0 || size > 0 && packet.FrameType(b) == packet.PUBLISH && valid(b, hdr)
+			return found > 0 || (size > 0 && packet.FrameType(b) == packet.PUBLISH && valid(b, hdr))
 		}
 		if !valid(b[:n:n], hdr) {
 			return false

@@ -25,7 +25,8 @@ func (d *Decoder) countPort(port uint16, examined bool) {
 func (d *Decoder) Unexamined() (connections int, ports []uint16) {
 	for port, p := range d.ports {
 		if p.unexamined > 0 {
-			connections, ports = connections+p.unexamined, append(ports, port)
+			connections += p.unexamined
+			ports = append(ports, port)
 		}
 	}
 	rank := func(port uint16) int {

@@ -199,7 +199,8 @@ func (c *Conversation) unfinishedTLS(at time.Time) Problem {
 	p := Problem{Kind: "tls-handshake", Text: "the TLS handshake did not end, and " + c.Ending()}
 	switch stage := c.tls.Stage(); {
 	case c.Closing.IsZero() && c.Closed.Sub(c.Ready) < patience:
-		p.Text, p.Limit = "the capture ends during the TLS handshake", true
+		p.Text = "the capture ends during the TLS handshake"
+		p.Limit = true
 	case stage == decrypt.Begun:
 		p.Text = "the client's TLS hello got no answer, and " + c.Ending()
 		p.Advice = "a guess: " + c.WhySilent()
@@ -234,7 +235,8 @@ func (c *Conversation) alertProblem(a *decrypt.Alert, at time.Time) Problem {
 			p.Advice = fault
 		}
 	case !a.Early:
-		p.Limit, p.Advice = true, "a guess: it is close_notify, the normal end of a connection"+readAlert
+		p.Limit = true
+		p.Advice = "a guess: it is close_notify, the normal end of a connection" + readAlert
 	case a.FromClient:
 		p.Text += " after the server's certificate, before any data"
 		p.Advice = "a guess: the client rejects the certificate; " + checkServerCertificate + readAlert
@@ -293,7 +295,8 @@ func (c *Conversation) obstacle(err error) Problem {
 	case errors.Is(err, decrypt.ErrHandshake):
 		p.Advice = "start the capture before the client connects, and capture whole frames in both directions"
 	case !errors.Is(err, decrypt.ErrRecord) && !errors.Is(err, decrypt.ErrWrongKeys):
-		p.Kind, p.Advice = "cipher-suite", "choose TLS 1.3, or ECDHE with AES-GCM or ChaCha20-Poly1305; "+tap
+		p.Kind = "cipher-suite"
+		p.Advice = "choose TLS 1.3, or ECDHE with AES-GCM or ChaCha20-Poly1305; " + tap
 	}
 	return p
 }

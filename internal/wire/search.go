@@ -127,7 +127,8 @@ func (c *Conversation) trim(end int) {
 	}
 	n := s.candidates[0].at - s.base
 	c.leaveOut(noPacket, n)
-	s.buf, s.base = s.buf[n:], s.base+n
+	s.buf = s.buf[n:]
+	s.base += n
 	for s.pieces[0].end <= s.base {
 		s.pieces = s.pieces[1:]
 	}
@@ -137,7 +138,8 @@ func (c *Conversation) trim(end int) {
 func (c *Conversation) resume(end, from int) {
 	f := &c.streams[end]
 	s := f.search
-	f.search, f.lost = search{}, false
+	f.search = search{}
+	f.lost = false
 	c.leaveOut(noPacket, from-s.base)
 	for _, p := range s.pieces {
 		if p.end > from {
@@ -153,7 +155,8 @@ func (c *Conversation) resume(end, from int) {
 // A single packet inside a segment is never enough, because payloads and properties have texts with a length in front,
 // which look like a topic.
 func chain(b []byte, boundary, last bool) (found, possible bool) {
-	sum, packets := 0, 0
+	sum := 0
+	packets := 0
 	if boundary {
 		sum = atBoundary
 	}
@@ -166,7 +169,8 @@ func chain(b []byte, boundary, last bool) (found, possible bool) {
 			return false, false
 		}
 		if bits > 0 && (bits != ofControl || !bytes.HasPrefix(b, before) || i == 0) { // payloads repeat themselves
-			sum, packets = sum+bits, packets+1
+			sum += bits
+			packets++
 		}
 		if sum >= certain && packets > 1 {
 			return true, true
@@ -174,7 +178,8 @@ func chain(b []byte, boundary, last bool) (found, possible bool) {
 		if size == 0 || size > len(b) {
 			return sum >= enough && (packets > 1 || boundary || last), true
 		}
-		before, b = b[:size], b[size:]
+		before = b[:size]
+		b = b[size:]
 	}
 	return sum+atBoundary >= enough, true
 }
@@ -233,7 +238,7 @@ func topicEvidence(b []byte, hdr, size int) (bits int, ok bool) {
 	if end <= len(b) {
 		bits += 10
 	}
-	if b[0]&6 != 0 && (end+2 > size || end+2 <= len(b) && b[end]|b[end+1] == 0) { // the packet identifier
+	if b[0]&6 != 0 && (end+2 > size || (end+2 <= len(b) && b[end]|b[end+1] == 0)) { // the packet identifier
 		return 0, false
 	}
 	return bits + (min(end, len(b))-start)*3/2, true

@@ -78,21 +78,27 @@ func TestSearch(t *testing.T) {
 	}
 	for _, seed := range seeds {
 		r := rand.New(rand.NewPCG(seed, 0))
-		v, web := []packet.Version{packet.V311, packet.V5}[r.IntN(2)], seed%8 >= 4
+		v := []packet.Version{packet.V311, packet.V5}[r.IntN(2)]
+		web := seed%8 >= 4
 		stream, all := traffic(r, v, int(seed%4), web)
-		shown, found, next := 0, 0, 0
+		shown := 0
+		found := 0
+		next := 0
 		c := NewConversation(&Options{Version: v, Packet: func(p *Packet) {
 			i := slices.IndexFunc(all[next:], func(s sent) bool { return len(s.bytes) == p.Size && bytes.HasPrefix(s.bytes, p.Bytes) })
 			if i < 0 || p.Fault != nil {
 				t.Fatalf("seed %d: the packet %.20x of %d bytes was not sent", seed, p.Bytes, p.Size)
 			}
-			shown, next = shown+len(p.Bytes), next+i+1
+			shown += len(p.Bytes)
+			next = next + i + 1
 			if len(p.Bytes) == p.Size {
 				found++
 			}
 		}}, netip.AddrPort{}, netip.AddrPort{})
 		c.midway = true
-		captured, gaps, at := 0, 1, r.IntN(2000)
+		captured := 0
+		gaps := 1
+		at := r.IntN(2000)
 		whole := slices.DeleteFunc(slices.Clone(all), func(s sent) bool { return s.from < at })
 		for segment := range slices.Chunk(stream[at:], []int{536, 1448, 9000}[r.IntN(3)]) {
 			if r.IntN(15) == 0 {
@@ -107,7 +113,7 @@ func TestSearch(t *testing.T) {
 		}
 		c.Close(time.Time{})
 		// The headers of frames are neither shown nor counted.
-		if headers := captured - shown - undecoded(c); headers < 0 || headers > 8*len(all) || !web && headers != 0 {
+		if headers := captured - shown - undecoded(c); headers < 0 || headers > 8*len(all) || (!web && headers != 0) {
 			t.Errorf("seed %d: %d bytes were captured, %d shown, and %v undecoded", seed, captured, shown, c.Undecoded)
 		}
 		if found < len(whole)-gaps || c.memory.used != 0 {

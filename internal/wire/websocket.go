@@ -55,7 +55,8 @@ func (w *webSocket) feed(fromClient bool, b []byte) (messages []byte, skipped in
 	side := sideOf(fromClient)
 	if !w.done[side] {
 		from := max(len(w.head[side])-3, 0)
-		b, w.head[side] = append(w.head[side], b...), nil
+		b = append(w.head[side], b...)
+		w.head[side] = nil
 		end := bytes.Index(b[from:], []byte("\r\n\r\n"))
 		if end < 0 && len(b) <= ws.MaxHead {
 			w.head[side] = b
@@ -71,7 +72,8 @@ func (w *webSocket) feed(fromClient bool, b []byte) (messages []byte, skipped in
 		return nil, len(b), nil
 	}
 	if w.lost[side] {
-		b, w.head[side] = append(w.head[side], b...), nil
+		b = append(w.head[side], b...)
+		w.head[side] = nil
 		if isFrameHeader(b) {
 			w.head[side] = b
 			return nil, 0, nil
@@ -79,8 +81,10 @@ func (w *webSocket) feed(fromClient bool, b []byte) (messages []byte, skipped in
 		if skipped = findFrame(b, side); skipped < 0 {
 			return nil, len(b), nil
 		}
-		b, w.readers[side] = b[skipped:], ws.Reader{Server: !fromClient}
-		w.lost[side], w.found[side] = false, true
+		b = b[skipped:]
+		w.readers[side] = ws.Reader{Server: !fromClient}
+		w.lost[side] = false
+		w.found[side] = true
 	}
 	var pongs []byte
 	n, err := w.readers[side].Open(b, &pongs)
@@ -136,7 +140,9 @@ func (w *webSocket) gap(fromClient bool, n int) (payload, skipped int) {
 		return n, 0
 	}
 	skipped = len(w.head[side])
-	w.done[side], w.lost[side], w.head[side] = true, true, nil
+	w.done[side] = true
+	w.lost[side] = true
+	w.head[side] = nil
 	return unknownSize, skipped
 }
 
@@ -152,7 +158,7 @@ func findFrame(b []byte, side int) int {
 			continue
 		}
 		hdr, size := frameHeader(b[i:])
-		if hdr == 0 || side != either && side != sideOf(b[i+1] >= 0x80) {
+		if hdr == 0 || (side != either && side != sideOf(b[i+1] >= 0x80)) {
 			continue
 		}
 		sum := ofHeader
@@ -198,13 +204,16 @@ func frameHeader(b []byte) (hdr, size int) {
 	if len(b) < 2 || !slices.Contains([]byte{ws.Binary, ws.Begin, ws.More, ws.End, closing, ping, pong}, b[0]) {
 		return 0, 0
 	}
-	hdr, size = 2, int(b[1]&0x7F)
+	hdr = 2
+	size = int(b[1] & 0x7F)
 	switch {
 	case size == 126 && len(b) >= 4:
-		hdr, size = 4, int(b[2])<<8|int(b[3])
+		hdr = 4
+		size = int(b[2])<<8 | int(b[3])
 	case size == 127 && len(b) >= 10 && b[2]|b[3]|b[4]|b[5]|b[6]>>5 == 0:
-		hdr, size = 10, int(b[6])<<24|int(b[7])<<16|int(b[8])<<8|int(b[9])
-	case size >= 126 || size == 0 && b[0] == ws.More: // the latter are zeros
+		hdr = 10
+		size = int(b[6])<<24 | int(b[7])<<16 | int(b[8])<<8 | int(b[9])
+	case size >= 126 || (size == 0 && b[0] == ws.More): // the latter are zeros
 		return 0, 0
 	}
 	if b[1] >= 0x80 {

@@ -20,7 +20,9 @@ func TestHeaderApart(t *testing.T) {
 					found++
 				}
 			}}, netip.AddrPort{}, netip.AddrPort{})
-			c.midway, c.onPort, c.sure = true, false, false
+			c.midway = true
+			c.onPort = false
+			c.sure = false
 			if clientFirst {
 				c.Feed(true, time.Time{}, ws.AppendMasked(nil, ws.Binary, []byte{0xC0, 0}))
 			}

@@ -196,7 +196,8 @@ func (w *World) Connect(id string, filters ...string) *mqtt.Client {
 func (w *World) ConnectWith(o mqtt.Options, filters ...string) *mqtt.Client {
 	w.T.Helper()
 	Eventually(w.T, func() bool { return w.Broker.Ready() == nil })
-	o.SessionExpiry, o.Username = time.Hour, cmp.Or(o.Username, "user-of-"+o.ClientID)
+	o.SessionExpiry = time.Hour
+	o.Username = cmp.Or(o.Username, "user-of-"+o.ClientID)
 	c, err := mqtt.Dial(w.T.Context(), w.Broker.Addresses()[0], o)
 	w.check(err)
 	w.T.Cleanup(func() { _ = c.Close() })

@@ -21,7 +21,9 @@ type Follower struct {
 // Follow begins an operation that answers with a stream. It returns once the broker has begun to answer.
 func (w *World) Follow(name string, values map[string]any) *Follower {
 	w.T.Helper()
-	o, begun, ended := w.Find(name), make(chan struct{}), make(chan struct{})
+	o := w.Find(name)
+	begun := make(chan struct{})
+	ended := make(chan struct{})
 	w.Done[name] = true
 	begin := sync.OnceFunc(func() { close(begun) })
 	ctx, cancel := context.WithCancel(httptrace.WithClientTrace(w.T.Context(), &httptrace.ClientTrace{GotFirstResponseByte: begin}))

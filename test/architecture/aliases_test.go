@@ -11,7 +11,8 @@ import (
 // TestAliasesListTheirFields checks the structs of internal/core that package broker exports. `go doc` shows only the
 // comment of an alias, so that has to repeat the fields and their comments.
 func TestAliasesListTheirFields(t *testing.T) {
-	all, checked := packages(t), 0
+	all := packages(t)
+	checked := 0
 	for name, alias := range declaredTypes(all["broker"]) {
 		target, ok := alias.Type.(*ast.SelectorExpr)
 		if !ok || !alias.Name.IsExported() || strings.Contains(alias.Doc.Text(), "Deprecated:") {

@@ -63,7 +63,7 @@ func TestPurePackages(t *testing.T) {
 		for _, f := range all[folder].code {
 			for _, imported := range f.imports(t) {
 				own, _ := strings.CutPrefix(imported, module+"/")
-				if !standard(imported) && !slices.Contains(pure, own) || withinAny(imported, io) {
+				if (!standard(imported) && !slices.Contains(pure, own)) || withinAny(imported, io) {
 					t.Errorf("%s imports %s: the package is pure", f.name, imported)
 				}
 			}

@@ -54,7 +54,9 @@ func (x *trial) leave(n int, topic func(int) string) error {
 // back resumes a session to receive its queued messages.
 func (x *trial) back(i int, h client.Handler) (*client.Client, error) {
 	return x.connect(func(o *client.Options) {
-		o.ClientID, o.SessionExpiry, o.OnMessage = session(i), time.Hour, h
+		o.ClientID = session(i)
+		o.SessionExpiry = time.Hour
+		o.OnMessage = h
 	})
 }
 

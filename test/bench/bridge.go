@@ -37,7 +37,8 @@ func launchFarEnd(ctx context.Context, l Load, plan Plan) (*process, error) {
 // tryBridge publishes to the broker, and counts what a subscriber of its far end gets.
 func tryBridge(x *trial) error {
 	plan := x.load.Plan
-	room, connected := make(chan struct{}, plan.Window), make(chan struct{}, 1)
+	room := make(chan struct{}, plan.Window)
+	connected := make(chan struct{}, 1)
 	o := x.p.farEnd.options(packet.V5)
 	reader, err := client.Dial(x.ctx, o.Servers[0], o)
 	if err != nil {

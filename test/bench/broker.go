@@ -128,7 +128,9 @@ func Myelin(path string) Broker {
 // EarlierMyelin returns the broker at path, which was built from a commit.
 func EarlierMyelin(path, commit string) Broker {
 	b := Myelin(path)
-	b.Name, b.Version, b.Role = "Myelin "+commit, "", Earlier
+	b.Name = "Myelin " + commit
+	b.Version = ""
+	b.Role = Earlier
 	b.Lacks = func(l Load) bool { return l.Trial != nil }
 	return b
 }

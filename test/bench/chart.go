@@ -35,7 +35,8 @@ func mark(b Broker, i int, x, y float64) string {
 	}
 	m := marks[i%len(marks)]
 	if b.Role == Floor {
-		m.path, m.color = "m-1.5-7h3v14h-3z", "#8b949e"
+		m.path = "m-1.5-7h3v14h-3z"
+		m.color = "#8b949e"
 	}
 	return fmt.Sprintf(`<path d="M%.0f %.0f%s" fill="%s"/>`+"\n", x, y, m.path, m.color)
 }
@@ -46,12 +47,15 @@ func label(x, y float64, anchor, class, text string) string {
 
 // chart draws the first table as an SVG: a row for each load, and the factors on a logarithmic axis.
 func (r *Report) chart() string {
-	loads, brokers := r.headline(), r.with(Rival, Floor)
-	low, high := 0.5, 10.0
+	loads := r.headline()
+	brokers := r.with(Rival, Floor)
+	low := 0.5
+	high := 10.0
 	for _, l := range loads {
 		for _, b := range brokers {
 			if c := r.factor(l, b); c.ok && c.value > 0 {
-				low, high = min(low, c.value/1.2), max(high, c.value*1.1)
+				low = min(low, c.value/1.2)
+				high = max(high, c.value*1.1)
 			}
 		}
 	}

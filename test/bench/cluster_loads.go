@@ -32,9 +32,12 @@ func clusterLoads() []Load {
 	speed := []Figure{{"rate", "messages/s"}, {"cpu", "CPU of the busiest node, µs each"}}
 	durable := load.Plan{Load: load.P2P, Publishers: 100, Subscribers: 100, Size: 256, QoS: 1, Durable: true}
 	absent := load.Plan{Load: load.Offline, Publishers: 100, Subscribers: 100, Size: 256, QoS: 1}
-	large, single := absent, durable
+	large := absent
+	single := durable
 	large.Size = 4 << 10
-	single.Publishers, single.Subscribers, single.Window = 1, 1, 1
+	single.Publishers = 1
+	single.Subscribers = 1
+	single.Window = 1
 	return []Load{
 		{Name: "durable", Title: "connected durable sessions", Plan: durable, Figures: speed},
 		{Name: "q0", Title: "QoS 0", Plan: fan(load.P2P, 100, 100, 0, 256, 20), Figures: speed},
@@ -71,7 +74,8 @@ func CompareClusters(ctx context.Context, p ClusterPlan) (string, error) {
 				value, ok := got[f.Key]
 				row = append(row, cell{value: value, ok: ok}.format(number))
 			}
-			rows, title = append(rows, row), ""
+			rows = append(rows, row)
+			title = ""
 		}
 	}
 	return table(2, head, rows), nil
@@ -81,7 +85,7 @@ func CompareClusters(ctx context.Context, p ClusterPlan) (string, error) {
 // apply to the cluster.
 func (p ClusterPlan) measure(ctx context.Context, c Cluster, l Load) (_ figures, err error) {
 	kills := l.Plan.Load == ""
-	if l.Alone && c.rival || kills && c.Nodes == 1 {
+	if (l.Alone && c.rival) || (kills && c.Nodes == 1) {
 		return nil, nil
 	}
 	dir, err := os.MkdirTemp(p.Dir, "myelin-bench-")
@@ -98,8 +102,13 @@ func (p ClusterPlan) measure(ctx context.Context, c Cluster, l Load) (_ figures,
 		return all.killEach(ctx, p.Measure)
 	}
 	plan := l.Plan
-	plan.Window, plan.Topics, plan.Topic = cmp.Or(plan.Window, c.window), 1, "bench"
-	plan.Duration, plan.WarmUp, plan.Grace, plan.Random = p.Measure, p.Measure/3, time.Minute, true
+	plan.Window = cmp.Or(plan.Window, c.window)
+	plan.Topics = 1
+	plan.Topic = "bench"
+	plan.Duration = p.Measure
+	plan.WarmUp = p.Measure / 3
+	plan.Grace = time.Minute
+	plan.Random = true
 	rounds := map[string][]float64{}
 	for range p.Rounds {
 		got, err := all.run(ctx, plan)
@@ -199,7 +208,8 @@ func (p *process) silenceAfter(ctx context.Context, fault func(), period time.Du
 	defer c.Close()
 	ctx, cancel := context.WithTimeout(ctx, 2*period+joinWithin)
 	defer cancel()
-	acked, tick := make(chan struct{}, 1), time.NewTicker(5*time.Millisecond)
+	acked := make(chan struct{}, 1)
+	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
 	var began, faulted, last time.Time
 	for err == nil && (faulted.IsZero() || last.Sub(faulted) < period) {

@@ -32,7 +32,7 @@ func compareClusters(ctx context.Context, o options, env Env, dir string, out io
 			}
 			p.Clusters = append(p.Clusters, NATSCluster(path))
 			r.Brokers = append(r.Brokers, NATS(path))
-		case n == 1 || n >= 3 && n <= 9:
+		case n == 1 || (n >= 3 && n <= 9):
 			p.Clusters = append(p.Clusters, MyelinCluster(myelin, n))
 		default:
 			return fmt.Errorf("-clusters has %q, but takes 1, 3 to 9, and nats", name)

@@ -26,7 +26,7 @@ func find(ctx context.Context, o options, dir string, env *Env) ([]Broker, error
 	}
 	brokers := []Broker{Myelin(path)}
 	for _, name := range o.brokers {
-		if name == "myelin" || name == "flashmq" && o.flashMQ == "" {
+		if name == "myelin" || (name == "flashmq" && o.flashMQ == "") {
 			continue
 		}
 		switch b, err := peer(ctx, name, o, filepath.Join(dir, name)); {
@@ -85,7 +85,8 @@ func findProgram(name string) (string, error) {
 
 // buildCommit builds Myelin from a commit of the repository at path.
 func buildCommit(ctx context.Context, commit, path string) (string, error) {
-	source, archive := path+"-source", path+".tar"
+	source := path + "-source"
+	archive := path + ".tar"
 	if err := os.Mkdir(source, 0o700); err != nil {
 		return "", err
 	}

@@ -87,12 +87,15 @@ func fan(kind load.Kind, publishers, subscribers int, qos packet.QoS, size, wind
 
 // deliveries lists the loads of the first table.
 func deliveries() []Load {
-	paced, durable := pairs(1, 256, 0), pairs(1, 256, 500)
-	paced.Rate, durable.Durable = 10_000, true
+	paced := pairs(1, 256, 0)
+	durable := pairs(1, 256, 500)
+	paced.Rate = 10_000
+	durable.Durable = true
 	both := paced
 	both.Durable = true
 	wildcards := pairs(1, 256, 50)
-	wildcards.Topics, wildcards.Filter = 1000, "%c/%n/#"
+	wildcards.Topics = 1000
+	wildcards.Filter = "%c/%n/#"
 	latency := []Figure{{"p50", "median latency, µs"}, {"p99", "99th percentile, µs"}}
 	return []Load{
 		{Name: "p2p-q0", Title: "256 B, QoS 0", Goal: 0.3, Plan: pairs(0, 256, 1000)},

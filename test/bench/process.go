@@ -86,7 +86,9 @@ func (p *process) start(ctx context.Context, within time.Duration) error {
 	}
 	defer log.Close()
 	cmd := exec.Command(p.argv[0], p.argv[1:]...)
-	cmd.Stdout, cmd.Stderr, cmd.Dir = log, log, p.setup.Dir
+	cmd.Stdout = log
+	cmd.Stderr = log
+	cmd.Dir = p.setup.Dir
 	cmd.Env = append(os.Environ(), "GOMAXPROCS=1")
 	// Linux shares a busy core fairly between sessions, so the broker gets its own.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setsid: true}

@@ -36,7 +36,8 @@ func replace(file, section, text string) error {
 	if err != nil {
 		return err
 	}
-	begin, end := "<!-- "+section+": written by make bench -->", "<!-- end of "+section+" -->"
+	begin := "<!-- " + section + ": written by make bench -->"
+	end := "<!-- end of " + section + " -->"
 	before, rest, _ := strings.Cut(string(b), begin)
 	_, after, found := strings.Cut(rest, end)
 	if !found {

@@ -77,7 +77,8 @@ func TestMarkdown(t *testing.T) {
 // TestPublish writes into copies of the documents. Each run leaves the other's sections alone.
 func TestPublish(t *testing.T) {
 	const document, chart = "docs/reference/benchmarks.md", "docs/images/benchmarks.svg"
-	root, r := t.TempDir(), sample()
+	root := t.TempDir()
+	r := sample()
 	if r.Publish(root) == nil {
 		t.Error("documents that do not exist are written")
 	}
@@ -188,7 +189,7 @@ func TestLoadsAreSound(t *testing.T) {
 			t.Errorf("%s appears twice", l.Name)
 		}
 		seen[l.Name] = true
-		if l.Goal == 0 && len(l.Figures) == 0 && !l.Init || l.Goal != 0 && l.Long {
+		if (l.Goal == 0 && len(l.Figures) == 0 && !l.Init) || (l.Goal != 0 && l.Long) {
 			t.Errorf("%s is in no table", l.Name)
 		}
 	}

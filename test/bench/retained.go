@@ -98,7 +98,8 @@ func (x *trial) late(total int) error {
 	defer stop()
 
 	c, err := x.connect(func(o *client.Options) {
-		o.Inline, o.Lend = true, true
+		o.Inline = true
+		o.Lend = true
 		o.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
 			c, err := new(net.Dialer).DialContext(ctx, network, address)
 			return sips{c}, err
@@ -108,7 +109,8 @@ func (x *trial) late(total int) error {
 		return err
 	}
 	defer c.Close()
-	seen, had := make([]bool, total), 0
+	seen := make([]bool, total)
+	had := 0
 	receiving, finish := context.WithCancelCause(x.ctx)
 	defer finish(nil)
 	from := time.Now()

@@ -54,7 +54,7 @@ func Run(ctx context.Context, p Plan) []Result {
 		failed := make([]bool, len(p.Brokers))
 		for round := range p.Rounds {
 			for i, b := range p.Brokers {
-				if !b.runs(l) || failed[i] || round > 0 && l.Once || round%3 != 0 && i > 1 {
+				if !b.runs(l) || failed[i] || (round > 0 && l.Once) || (round%3 != 0 && i > 1) {
 					continue
 				}
 				got, err := once(ctx, l, b, p)
@@ -66,7 +66,8 @@ func Run(ctx context.Context, p Plan) []Result {
 				}
 				r := Result{Load: l.Name, Broker: b.Name, Round: round, Figures: got}
 				if err != nil {
-					r.Error, failed[i] = err.Error(), true
+					r.Error = err.Error()
+					failed[i] = true
 				}
 				all = append(all, r)
 				if p.Report != nil {
@@ -139,7 +140,8 @@ func holding(ctx context.Context, l Load, p *process, t Timing) (figures, error)
 
 // delivering measures a load with messages.
 func delivering(ctx context.Context, l Load, p *process, plan Plan) (figures, error) {
-	l.Plan.WarmUp, l.Plan.Duration = plan.Timing.Warm, plan.Timing.Measure
+	l.Plan.WarmUp = plan.Timing.Warm
+	l.Plan.Duration = plan.Timing.Measure
 	r := p.runner(l)
 	r.Spin = plan.Core >= 0
 	x := deliver(ctx, r, l.Plan, plan.Timing)
@@ -162,14 +164,19 @@ func delivering(ctx context.Context, l Load, p *process, plan Plan) (figures, er
 // deliver runs a plan with messages for its duration, or for the count of the timing.
 func deliver(ctx context.Context, r *load.Runner, plan load.Plan, t Timing) *load.Result {
 	if t.Count > 0 {
-		plan.WarmUp, plan.Duration, plan.Count, r.Lossless = 0, 0, t.Count, true
+		plan.WarmUp = 0
+		plan.Duration = 0
+		plan.Count = t.Count
+		r.Lossless = true
 	}
 	return r.Run(ctx, complete(plan, t))
 }
 
 // complete fills in what all plans have.
 func complete(plan load.Plan, t Timing) load.Plan {
-	plan.Name, plan.Topic, plan.Grace = string(plan.Load), "bench", t.Stall
+	plan.Name = string(plan.Load)
+	plan.Topic = "bench"
+	plan.Grace = t.Stall
 	return plan
 }
 
@@ -185,7 +192,8 @@ func (p *process) options(v packet.Version) client.Options {
 		SendAliases: -1, TopicAliasMaximum: -1, ReceiveMaximum: math.MaxUint16,
 	}
 	if p.setup.Users > 0 {
-		o.Username, o.Password = user(0), []byte(password)
+		o.Username = user(0)
+		o.Password = []byte(password)
 	}
 	if p.setup.TLS != nil {
 		o.TLS = &tls.Config{RootCAs: pki.Pool(p.setup.CA)}

@@ -24,8 +24,11 @@ func TestMyelin(t *testing.T) {
 	}
 	small := func(l Load) Load {
 		p := &l.Plan
-		p.Publishers, p.Subscribers, p.Clients = min(p.Publishers, 10), min(p.Subscribers, 200), min(p.Clients, 100)
-		p.Topics, p.Count = min(p.Topics, 10), min(p.Count, 20_000)
+		p.Publishers = min(p.Publishers, 10)
+		p.Subscribers = min(p.Subscribers, 200)
+		p.Clients = min(p.Clients, 100)
+		p.Topics = min(p.Topics, 10)
+		p.Count = min(p.Count, 20_000)
 		l.Users = min(l.Users, 100)
 		if l.Name == "monitor-1000" {
 			p.Rate = float64(p.Clients)
@@ -58,7 +61,7 @@ func TestMyelin(t *testing.T) {
 	for i, r := range rs {
 		t.Log(Line(r))
 		l := loads[i]
-		if r.Error != "" || r.Figures["refused"] > 0 || l.Goal != 0 && r.Figures["rate"] == 0 {
+		if r.Error != "" || r.Figures["refused"] > 0 || (l.Goal != 0 && r.Figures["rate"] == 0) {
 			t.Errorf("%+v", r)
 		}
 		for _, f := range l.Figures {
@@ -81,7 +84,8 @@ func TestForwarder(t *testing.T) {
 	loads := deliveries()
 	for i := range loads {
 		p := &loads[i].Plan
-		p.Publishers, p.Subscribers = min(p.Publishers, 5), min(p.Subscribers, 5)
+		p.Publishers = min(p.Publishers, 5)
+		p.Subscribers = min(p.Subscribers, 5)
 	}
 	timing := Timing{Count: 200, Stall: time.Minute, Limit: 3 * time.Minute}
 	rs := Run(t.Context(), Plan{Loads: loads, Brokers: []Broker{Forwarder(path)}, Rounds: 1, Core: -1, Dir: t.TempDir(), Timing: timing})

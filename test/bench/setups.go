@@ -93,7 +93,8 @@ const historyTime = 4 * time.Second
 
 // tryHistory delivers messages on brokers with and without the history.
 func tryHistory(x *trial) error {
-	x.load.History, x.t.Measure = false, max(x.t.Measure, historyTime)
+	x.load.History = false
+	x.t.Measure = max(x.t.Measure, historyTime)
 	return x.compare("with", "without", Myelin(x.p.path))
 }
 

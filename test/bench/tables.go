@@ -116,7 +116,8 @@ func (r *Report) judge(l Load, peer Broker) []string {
 	if !c.ok {
 		return []string{"-", fmt.Sprintf("%.2f", goal)}
 	}
-	share, verdict := math.Round(100/c.value)/100, "reached"
+	share := math.Round(100/c.value) / 100
+	verdict := "reached"
 	if share > goal {
 		verdict = "**missed**"
 	}

@@ -81,7 +81,8 @@ func (x *trial) connect(change func(*client.Options)) (*client.Client, error) {
 // tryStore publishes to offline sessions, kills the broker meanwhile, and resumes all sessions.
 func tryStore(x *trial) error {
 	plan := x.load.Plan
-	plan.WarmUp, plan.Duration = x.t.Warm, x.t.Measure
+	plan.WarmUp = x.t.Warm
+	plan.Duration = x.t.Measure
 	return x.offline(plan, 0, func(context.Context) error { return x.restart() })
 }
 
@@ -102,7 +103,8 @@ func tryQueued(x *trial) error {
 // offline runs an offline load with an outage, and then resumes the given number of sessions.
 func (x *trial) offline(plan load.Plan, back int, outage func(context.Context) error) error {
 	r := x.p.runner(x.load)
-	r.Back, r.Outage = back, outage
+	r.Back = back
+	r.Outage = outage
 	res := r.Run(x.ctx, complete(plan, x.t))
 	if res.Err != nil {
 		return res.Err

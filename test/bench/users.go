@@ -160,7 +160,8 @@ func tryLogins(x *trial) error {
 	if err := x.restart(); err != nil {
 		return err
 	}
-	all, from := make([]net.Conn, x.load.Users), time.Now()
+	all := make([]net.Conn, x.load.Users)
+	from := time.Now()
 	var refused atomic.Int64
 	cpu, err := x.spent(func() error {
 		return load.Parallel(x.ctx, len(all), 0, func(_ context.Context, i int) (err error) {

@@ -22,7 +22,9 @@ func TestEvidenceBeforeGuesses(t *testing.T) {
 		}
 	}
 	const guess, again = "a guess", "again and again"
-	wildcard, good, bye := []byte("\x30\x05\x00\x03a/+"), publish("a", nil, 0), []byte{0xE0, 0}
+	wildcard := []byte("\x30\x05\x00\x03a/+")
+	good := publish("a", nil, 0)
+	bye := []byte{0xE0, 0}
 	subscribe := (&packet.Subscribe{ID: 1, Filters: []packet.Subscription{{Filter: "a"}, {Filter: "a/#/b"}}}).Append(nil, packet.V311)
 
 	f("malformed", "after a malformed packet of the client: MQTT 3.1.1 [MQTT-3.3.2-2]", guess, func(v *invented) {

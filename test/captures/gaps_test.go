@@ -93,7 +93,8 @@ func TestTimesAfterGap(t *testing.T) {
 	line := regexp.MustCompile(`(?m)^(\S+) +\S+ (?:->|<-) \S+ +(\w+)`)
 	whole, _ := explain(v.Frames, nil)
 	dropEach(t, v.Frames, nil, func(text string) {
-		want, got := line.FindAllStringSubmatch(whole, -1), line.FindAllStringSubmatch(text, -1)
+		want := line.FindAllStringSubmatch(whole, -1)
+		got := line.FindAllStringSubmatch(text, -1)
 		same := func(a, b []string) bool { return slices.Equal(a[1:], b[1:]) }
 		want = slices.DeleteFunc(want, func(w []string) bool {
 			return !slices.ContainsFunc(got, func(g []string) bool { return same(g, w) })

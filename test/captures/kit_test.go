@@ -58,7 +58,8 @@ func decode(t testing.TB, frames []recorder.Frame, o wire.Options) *decoded {
 func compare(t testing.TB, got, want []recorder.Seen) {
 	t.Helper()
 	for _, fromClient := range []bool{true, false} {
-		g, w := side(got, fromClient), side(want, fromClient)
+		g := side(got, fromClient)
+		w := side(want, fromClient)
 		for i := range max(len(g), len(w)) {
 			switch {
 			case i >= len(g):

@@ -98,7 +98,7 @@ func TestProblems(t *testing.T) {
 		t.Helper()
 		var v invented
 		write(&v)
-		if text, got := explain(v.Frames, nil); got != kinds || !strings.Contains(text, want) || want == "" && text != "" {
+		if text, got := explain(v.Frames, nil); got != kinds || !strings.Contains(text, want) || (want == "" && text != "") {
 			t.Errorf("got the problems %q, want %q and the text %q in\n%s", got, kinds, want, text)
 		}
 	}
@@ -118,7 +118,8 @@ func TestProblems(t *testing.T) {
 	f("", "", talk(80, "GET / HTTP/1.1\r\n\r\n", "HTTP/1.1 200 OK\r\n\r\n"))
 	f("", "", talk(443, string(hello(1, 0)), "\x15\x03\x03\x00\x02\x02\x28"))
 
-	dev, tlsHello := string(connect("dev")), string(hello(1, 0))
+	dev := string(connect("dev"))
+	tlsHello := string(hello(1, 0))
 	f("no-connack", "the CONNECT got no answer, and the server closed", talk(1883, dev, ""))
 	f("no-connack", "a guess: port 8883 expects TLS", talk(8883, dev, ""))
 	f("connack", "refused the CONNECT: Not authorized", talk(1883, dev, "\x20\x02\x00\x05"))
@@ -318,7 +319,7 @@ func TestAlerts(t *testing.T) {
 		for keys, want := range map[*decrypt.Keys]string{&keys: x.withKeys, nil: x.without, &foreign: x.without} {
 			text, kinds := explain(r.Frames(recorder.Options{Port: 8883}), keys)
 			if !strings.Contains(text, want) || !strings.HasPrefix(kinds, "tls-alert") ||
-				keys == &foreign && x.version == tls.VersionTLS13 && !strings.Contains(text, "the key log has no keys for it") {
+				(keys == &foreign && x.version == tls.VersionTLS13 && !strings.Contains(text, "the key log has no keys for it")) {
 				t.Errorf("%s: the problems are %q, want %q in\n%s", tls.VersionName(x.version), kinds, want, text)
 			}
 		}
@@ -331,7 +332,8 @@ func TestCertificateTimes(t *testing.T) {
 	sized := func(b []byte) []byte { return append([]byte{0, byte(len(b) >> 8), byte(len(b))}, b...) }
 	for year, want := range map[int]string{2020: "expired on 2021-01-01: renew it", 2023: "authority (CA)", 2024: "not valid before 2024"} {
 		leaf := authority.Leaf("broker", func(c *x509.Certificate) { // the capture is of 2023
-			c.NotBefore, c.NotAfter = time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC), time.Date(year+1, 1, 1, 0, 0, 0, 0, time.UTC)
+			c.NotBefore = time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC)
+			c.NotAfter = time.Date(year+1, 1, 1, 0, 0, 0, 0, time.UTC)
 		})
 		var v recorder.Invented
 		c := v.Open(device, 8883).Send(client, hello(1, 0)).Send(server, hello(2, tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256))

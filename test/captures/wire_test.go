@@ -106,9 +106,10 @@ func TestDisorder(t *testing.T) {
 			}
 		}
 		for i := 20; i+1 < len(frames); i++ { // after the handshake of the first connection
-			if a, b := frames[i], frames[i+1]; a.Payload > 0 && b.Payload > 0 ||
-				random.IntN(5) == 0 && a.Data[33]&3 == 0 && b.Data[33]&3 == 0 {
-				frames[i], frames[i+1] = b, a
+			if a, b := frames[i], frames[i+1]; (a.Payload > 0 && b.Payload > 0) ||
+				(random.IntN(5) == 0 && a.Data[33]&3 == 0 && b.Data[33]&3 == 0) {
+				frames[i] = b
+				frames[i+1] = a
 			}
 		}
 		got := decode(t, frames, wire.Options{})

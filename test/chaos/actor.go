@@ -43,7 +43,8 @@ func (c *chaos) begin(a *actor) {
 		o.OnMessage = a.handler
 	}
 	if c.KeepAlive != 0 {
-		o.ConnectTimeout, o.AckTimeout = c.KeepAlive, c.KeepAlive/4
+		o.ConnectTimeout = c.KeepAlive
+		o.AckTimeout = c.KeepAlive / 4
 	}
 	if c.Graves > 0 {
 		f, err := client.OpenFile(a.dir, client.FileOptions{NoSync: true})
@@ -51,7 +52,8 @@ func (c *chaos) begin(a *actor) {
 			c.t.Fatalf("open the store of the %s: %v", a.id, err)
 		}
 		a.store = &crashingStore{Store: f}
-		o.Store, o.ManualAck = a.store, true
+		o.Store = a.store
+		o.ManualAck = true
 	}
 	var err error
 	if a.Client, err = client.New(o); err != nil {

@@ -23,7 +23,8 @@ var errDead = errors.New("the client is dead")
 func (m *crashingStore) dieIn(n int, kept bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.left, m.after = n, kept
+	m.left = n
+	m.after = kept
 }
 
 // cancelCrash cancels the crash. It returns true if the crash has already happened.

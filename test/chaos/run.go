@@ -283,7 +283,8 @@ func (c *chaos) check() {
 	if c.bent > 0 {
 		c.t.Errorf("%d messages are not as they were sent", c.bent)
 	}
-	faults, next := 0, uint32(0)
+	faults := 0
+	next := uint32(0)
 	for i, n := range c.got {
 		switch {
 		case n == next:

@@ -83,7 +83,8 @@ var lossLine = regexp.MustCompile(`QoS 0 messages were lost between two nodes.* 
 func (s *suite) cutFollowersLink() {
 	const burst = 2000 // far more than the beacons lose
 	pair := s.others(s.leader)[:2]
-	logA, logB := s.watchLog(pair[0]), s.watchLog(pair[1])
+	logA := s.watchLog(pair[0])
+	logB := s.watchLog(pair[1])
 	var arrived atomic.Int64
 	id := fmt.Sprint("display", s.markers)
 	c := s.listen(device{id: id, version: packet.V5, home: pair[1]}, id, func(*client.Received) error { arrived.Add(1); return nil })
@@ -91,7 +92,8 @@ func (s *suite) cutFollowersLink() {
 		return
 	}
 	defer c.Close()
-	healA, healB := s.block(pair[:1], pair[1:]), s.block(pair[1:], pair[:1])
+	healA := s.block(pair[:1], pair[1:])
+	healB := s.block(pair[1:], pair[:1])
 	beacon := s.beacons.sent.Load()
 	s.await(func() error {
 		return s.visit(pair[0], func(ctx context.Context, c *client.Client) (err error) {

@@ -205,7 +205,8 @@ func (zeros) Read(p []byte) (int, error) {
 // restoreBackup backs up a node under load. A single broker with the copy must have all that was acknowledged.
 func (s *suite) restoreBackup() {
 	const id = "witness"
-	from, single := s.anyMinority()[0], s.annex[0]
+	from := s.anyMinority()[0]
+	single := s.annex[0]
 	s.leaveSession(s.leader, id, "stream/#", sessionExpiry)
 	r := s.ledger.newReader("the subscriber in the backup", 1)
 	s.endure(brief)

@@ -17,7 +17,7 @@ import (
 // wantError checks that err contains a text, or is nil if the text is empty.
 func wantError(t *testing.T, name string, err error, want string) {
 	t.Helper()
-	if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+	if (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 		t.Errorf("%s: got error %v, want %q", name, err, want)
 	}
 }

@@ -97,7 +97,8 @@ func streamTopic(stream int) string { return fmt.Sprint("stream/", stream) }
 
 // publish sends the messages of a stream. The client repeats each until it is acknowledged.
 func (s *suite) publish(c *client.Client, stream int) {
-	qos, unacknowledged := s.ledger.streams[stream].qos, make(chan struct{}, window)
+	qos := s.ledger.streams[stream].qos
+	unacknowledged := make(chan struct{}, window)
 	for s.sleep(time.Second/time.Duration(s.o.rate)) && !s.finishing.Load() {
 		select {
 		case unacknowledged <- struct{}{}:

@@ -63,7 +63,8 @@ func (n *node) find(t target) (path string, size int64) {
 	paths, _ := filepath.Glob(n.clusterFile(t.pattern)) // the patterns are valid
 	for _, p := range paths {
 		if info, err := os.Stat(p); err == nil && info.Size() > size {
-			path, size = p, info.Size()
+			path = p
+			size = info.Size()
 		}
 	}
 	return path, size
@@ -123,7 +124,8 @@ func (s *suite) damage(t target, how string) {
 func (s *suite) outlive(victim *node, whileBehind func(), spoil func() (noticed bool)) {
 	others := s.others(victim)
 	s.rng.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
-	behind, intact := others[:len(others)/2], others[len(others)/2:]
+	behind := others[:len(others)/2]
+	intact := others[len(others)/2:]
 	log := s.watchLog(victim)
 	s.stop(os.Kill, behind...)
 	s.endure(0)
@@ -197,7 +199,8 @@ func (s *suite) restoreOldCopy() {
 // rollBackDisk is like the return to a snapshot of the whole disk: the node cannot tell that its files are a copy.
 func (s *suite) rollBackDisk() {
 	victim := s.anyMinority()[0]
-	mark, link := victim.clusterFile("log/mark.json"), filepath.Join(victim.disk, "mark")
+	mark := victim.clusterFile("log/mark.json")
+	link := filepath.Join(victim.disk, "mark")
 	restore := s.copyRunning(victim, func() { s.check(os.Link(mark, link)) })
 	s.endure(brief)
 	s.outlive(victim, func() {}, func() bool {

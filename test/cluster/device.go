@@ -51,7 +51,8 @@ func (s *suite) connect(d device) *client.Client {
 		o.Username = guestUser
 	}
 	if d.stored {
-		o.Username, o.Password = storedUser, []byte(s.storedPassword)
+		o.Username = storedUser
+		o.Password = []byte(s.storedPassword)
 	}
 	if d.resume != nil {
 		o.OnMessage = func(m *client.Received) { s.check(d.resume(m)) }

@@ -34,7 +34,8 @@ func (s *suite) startFarEnds() {
 	s.bridged = s.ledger.addReader("the far end of the bridge", 1)
 	s.subscribe(device{id: "far", version: packet.V5, home: s.far}, "stream/#", s.bridged, 0)
 	s.hook.reader = s.ledger.newReader("the destination of the sink", 1)
-	s.hook.reader.unordered, s.hook.reader.mayRepeat = true, true
+	s.hook.reader.unordered = true
+	s.hook.reader.mayRepeat = true
 	l, err := net.Listen("tcp", s.hookAddress())
 	if !s.check(err) {
 		return

@@ -106,7 +106,8 @@ func (l *ledger) receive(r *reader, member, stream, number int) error {
 		return fmt.Errorf("%s got message %d of publisher %d, which was never sent", r.name, number, stream)
 	}
 	l.deliveries++
-	x, qos := &r.receipts[stream], l.streams[stream].qos
+	x := &r.receipts[stream]
+	qos := l.streams[stream].qos
 	// A member also gets older messages that waited for an absent one, so a shared subscription has no order.
 	ordered := len(x.last) == 1 && !r.unordered
 	switch repeated := number <= x.complete || x.ahead[number]; {
@@ -122,7 +123,8 @@ func (l *ledger) receive(r *reader, member, stream, number int) error {
 	case ordered && number < x.last[member]:
 		return fmt.Errorf("%s got QoS %d message %d of publisher %d after message %d", r.name, qos, number, stream, x.last[member])
 	}
-	x.last[member], x.ahead[number] = number, true
+	x.last[member] = number
+	x.ahead[number] = true
 	for x.ahead[x.complete+1] {
 		x.complete++
 		delete(x.ahead, x.complete)
@@ -186,8 +188,10 @@ func (l *ledger) checkReaders(mark []int, readers ...*reader) error {
 func (l *ledger) endPeriod() (acks int, longest silence) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	acks, longest = l.periodAcks, l.periodSilence
-	l.periodAcks, l.periodSilence = 0, silence{}
+	acks = l.periodAcks
+	longest = l.periodSilence
+	l.periodAcks = 0
+	l.periodSilence = silence{}
 	return acks, longest
 }
 

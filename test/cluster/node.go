@@ -29,7 +29,8 @@ type node struct {
 }
 
 func newNode(o options, number int) *node {
-	name, network := fmt.Sprint("n", number), fmt.Sprint("10.0.", number)
+	name := fmt.Sprint("n", number)
+	network := fmt.Sprint("10.0.", number)
 	return &node{name: name, host: network + ".2", router: network + ".1", disk: filepath.Join(o.dir, name), program: o.program}
 }
 
@@ -84,7 +85,8 @@ func (s *suite) launch(n *node, program ...string) {
 	}
 	defer log.Close()
 	cmd := exec.CommandContext(s.ctx, "ip", slices.Concat([]string{"netns", "exec", n.name}, program, s.arguments(n))...)
-	cmd.Stdout, cmd.Stderr = log, log
+	cmd.Stdout = log
+	cmd.Stderr = log
 	if !s.check(cmd.Start()) {
 		return
 	}
@@ -176,7 +178,7 @@ func (s *suite) awaitReady() {
 			}
 		}
 		if len(members) != s.size || ready["follower"]+ready["reader"] != s.size-1 ||
-			s.size >= len(s.nodes) && ready["follower"] != len(s.nodes)-1 {
+			(s.size >= len(s.nodes) && ready["follower"] != len(s.nodes)-1) {
 			return fmt.Errorf("the cluster is not ready: %v", members)
 		}
 		return s.noteLeader(members)

@@ -91,7 +91,8 @@ func (s *suite) checkPresence() {
 func (s *suite) readPresence(n *node, connected map[string]bool) error {
 	o := client.Options{ClientID: auditor, CleanStart: true, Inline: true}
 	return s.visitAs(n, o, func(ctx context.Context, c *client.Client) error {
-		p, end := newPresence(n.name), make(chan error, 1)
+		p := newPresence(n.name)
+		end := make(chan error, 1)
 		_, err := c.Subscribe(ctx, func(m *client.Received) {
 			if m.Topic == auditor {
 				end <- p.check(connected)

@@ -25,7 +25,8 @@ func (s *suite) impair(nodes []*node, delay time.Duration, loss float64) {
 	}
 	s.ip("link set %s up", device)
 	s.ip("route add default dev %s table 1", device)
-	undoOut, undoIn := s.divert(nodes, s.nodes, "table 1"), s.divert(s.others(nodes...), nodes, "table 1")
+	undoOut := s.divert(nodes, s.nodes, "table 1")
+	undoIn := s.divert(s.others(nodes...), nodes, "table 1")
 	s.endure(beyondLease)
 	undoOut()
 	undoIn()

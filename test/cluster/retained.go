@@ -20,7 +20,8 @@ func (s *suite) visit(n *node, f func(context.Context, *client.Client) error) er
 }
 
 func (s *suite) visitAs(n *node, o client.Options, f func(context.Context, *client.Client) error) error {
-	o.Version, o.NoReconnect = packet.V5, true
+	o.Version = packet.V5
+	o.NoReconnect = true
 	ctx, cancel := context.WithTimeout(s.ctx, attemptTime)
 	defer cancel()
 	c, err := client.Dial(ctx, "tcp://"+n.address(), login(o))
@@ -52,7 +53,8 @@ func (s *suite) retain(n *node, topic string, payload []byte) error {
 // readRetained returns an error unless a node has the markers, and a message of each stream. The run fails at once if a
 // message was deleted, or is older than the mark.
 func (s *suite) readRetained(n *node, mark []int) error {
-	oldest, missing := map[string]int{}, map[string]bool{}
+	oldest := map[string]int{}
+	missing := map[string]bool{}
 	for i := max(1, s.markers-keptMarkers+1); i <= s.markers; i++ {
 		oldest[markerTopic(i)], missing[markerTopic(i)] = i, true
 	}

@@ -41,7 +41,8 @@ history:
 `
 
 func login(o client.Options) client.Options {
-	o.Username, o.Password = deviceUser, []byte(password)
+	o.Username = deviceUser
+	o.Password = []byte(password)
 	return o
 }
 

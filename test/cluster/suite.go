@@ -129,7 +129,7 @@ func (s *suite) setUp() {
 		s.check(os.Mkdir(n.disk, 0o755))
 	}
 	for i, n := range s.nodes {
-		if hasFault(s.o.faults, "full-disks") || i == 0 && hasFault(s.o.faults, "full-disk") {
+		if hasFault(s.o.faults, "full-disks") || (i == 0 && hasFault(s.o.faults, "full-disk")) {
 			s.execute("mount", "-t", "tmpfs", "-o", "size=512m", "tmpfs", n.disk)
 			n.mounted = s.ctx.Err() == nil
 		}
@@ -150,7 +150,8 @@ func (s *suite) setUp() {
 func (s *suite) checkRecovery() {
 	owners := s.owners.count()
 	s.awaitReady()
-	mark, beacon := s.ledger.mark(), s.beacons.sent.Load()
+	mark := s.ledger.mark()
+	beacon := s.beacons.sent.Load()
 	s.await(func() error { return s.ledger.checkProgress(mark, len(mark)) })
 	s.await(func() error { return s.ledger.checkComplete(mark) })
 	s.await(func() error { return s.beacons.checkFlow(beacon) })

@@ -60,7 +60,8 @@ func (s *suite) leaveWills(n *node) {
 		for _, o := range []client.Options{{Version: packet.V311, CleanStart: true}, {Version: packet.V5, SessionExpiry: sessionExpiry}} {
 			s.await(func() error {
 				s.testators++
-				o.ClientID, o.NoReconnect = fmt.Sprint("will", s.testators), true
+				o.ClientID = fmt.Sprint("will", s.testators)
+				o.NoReconnect = true
 				o.Will = &packet.Will{Message: packet.Message{Topic: "will/" + o.ClientID, QoS: 2}}
 				c, err := client.Dial(s.ctx, "tcp://"+n.address(), login(o))
 				if err != nil {

@@ -120,7 +120,8 @@ func aliasNotForwarded(e *env) {
 
 func aliasOutboundNone(e *env) {
 	for _, props := range [][][]byte{nil, {pU16(pAliasMax, 0)}} {
-		pub, sub := e.client(), e.connect(connect{props: props})
+		pub := e.client()
+		sub := e.connect(connect{props: props})
 		sub.want(e.topic("t"), 1)
 		for range 10 {
 			pub.publish(message{topic: e.topic("t"), payload: "m", qos: 1})
@@ -133,7 +134,8 @@ func aliasOutboundNone(e *env) {
 
 // aliasOutboundLimit: aliases of the server stay within the client's maximum, and every topic can be found again.
 func aliasOutboundLimit(e *env) {
-	pub, sub := e.client(), e.connect(connect{props: [][]byte{pU16(pAliasMax, 3)}})
+	pub := e.client()
+	sub := e.connect(connect{props: [][]byte{pU16(pAliasMax, 3)}})
 	sub.want(e.topic("+"), 1)
 	used := 0
 	for i := range 60 {

@@ -55,7 +55,8 @@ func authBeforeConnect(e *env) {
 // authNotOffered: a client without a method gets neither AUTH nor a method. (Every case reads with a decoder that would
 // see an AUTH.)
 func authNotOffered(e *env) {
-	user, password := "user", "password"
+	user := "user"
+	password := "password"
 	c := e.connect(connect{user: &user, password: &password})
 	if _, ok := c.hello.prop(pAuthMethod); ok {
 		e.Errorf("got %s", c.hello)

@@ -86,7 +86,7 @@ func badDollarTopic(e *env) {
 		c.ackFor(tSUBACK, 1)
 		for { // the server may take it, refuse it, or end the connection
 			p, err := c.read(patience)
-			if err != nil || p.typ == tPUBACK && p.id == 3 || p.typ == tDISCONNECT {
+			if err != nil || (p.typ == tPUBACK && p.id == 3) || p.typ == tDISCONNECT {
 				break
 			}
 		}
@@ -195,7 +195,8 @@ func badVarintInProperties(e *env) {
 func badTopicOfSlashes(e *env) {
 	slashes := strings.Repeat("/", 65000-len(e.topic("")))
 	name := e.topic(slashes)
-	pub, sub := e.client(), e.client()
+	pub := e.client()
+	sub := e.client()
 	sub.want(e.topic("#"), 1)
 	for _, f := range []string{name, name + "#", strings.Repeat("+/", 32000) + "+", e.topic(strings.Repeat("/+", 32000))} {
 		id := sub.free()
@@ -298,7 +299,8 @@ func badCutStreams(e *env) {
 
 // badHalfRead: a client that asks for much and reads nothing holds up nobody.
 func badHalfRead(e *env) {
-	pub, lazy := e.client(), e.client()
+	pub := e.client()
+	lazy := e.client()
 	lazy.send(subscribe(e.v, 1, nil, filter{e.topic("t"), 0}))
 	good := e.client()
 	good.want(e.topic("t"), 0)

@@ -137,7 +137,8 @@ func (e *env) client() *client {
 // pair is a client for publishing, and one that has subscribed to the topic.
 func (e *env) pair(topic string, options byte, props ...[]byte) (pub, sub *client) {
 	e.Helper()
-	pub, sub = e.client(), e.client()
+	pub = e.client()
+	sub = e.client()
 	sub.want(topic, options, props...)
 	return pub, sub
 }

@@ -180,7 +180,8 @@ func (c *client) receive(payload string) *packet {
 // QoS 1 is on its way.
 func (c *client) receiveOf(payloads ...string) map[string]*packet {
 	c.e.Helper()
-	got, last := map[string]*packet{}, map[string]int{}
+	got := map[string]*packet{}
+	last := map[string]int{}
 	for range payloads {
 		p := c.message()
 		c.finish(p)
@@ -188,7 +189,8 @@ func (c *client) receiveOf(payloads ...string) map[string]*packet {
 		if i <= last[kind] || got[p.payload] != nil {
 			c.e.Fatalf("%s: got %s, want once each of %q", c.id, p, payloads)
 		}
-		got[p.payload], last[kind] = p, i
+		got[p.payload] = p
+		last[kind] = i
 	}
 	return got
 }

@@ -22,7 +22,8 @@ func runInCluster(m *testing.M, dir string) (code int, err error) {
 			return 1, err
 		}
 	}
-	nodes, errs := make([]*process, len(join)), make([]error, len(join))
+	nodes := make([]*process, len(join))
+	errs := make([]error, len(join))
 	each := func(f func(i int) error) error {
 		var all sync.WaitGroup
 		for i := range nodes {
@@ -41,7 +42,8 @@ func runInCluster(m *testing.M, dir string) (code int, err error) {
 	if err != nil {
 		return 1, err
 	}
-	target.nodes, target.ws = nodes, nodes[0].ws
+	target.nodes = nodes
+	target.ws = nodes[0].ws
 	code = m.Run()
 	return code, each(func(i int) error { return nodes[i].stop() })
 }
@@ -73,7 +75,7 @@ func (c *client) receiveMixed(payloads ...string) {
 		p := c.message()
 		c.finish(p)
 		i := slices.Index(payloads, p.payload)
-		if i < 0 || i != next[i%2] || target.nodes == nil && i != want {
+		if i < 0 || i != next[i%2] || (target.nodes == nil && i != want) {
 			c.e.Fatalf("%s: got %s as number %d of %q", c.id, p, want+1, payloads)
 		}
 		next[i%2] += 2

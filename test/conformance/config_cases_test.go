@@ -141,12 +141,14 @@ func configNoAliases(e *env) {
 // configInflight: the server's own window, for clients that do not limit it.
 func configInflight(e *env) {
 	p := e.own("--limits-max-inflight", "2")
-	pub, sub := p.in(e, connect{}), p.in(e, connect{})
+	pub := p.in(e, connect{})
+	sub := p.in(e, connect{})
 	sub.want("t", 1)
 	for i := range 5 {
 		pub.publish(message{topic: "t", payload: fmt.Sprint(i), qos: 1})
 	}
-	a, b := sub.message(), sub.message()
+	a := sub.message()
+	b := sub.message()
 	sub.quiet()
 	sub.finish(a)
 	sub.finish(b)
@@ -159,7 +161,8 @@ func configInflight(e *env) {
 func overfull(e *env, policy string) (p *process, sub *client) {
 	e.Helper()
 	p = e.own("--queue-policy", policy, "--queue-max-messages", "3")
-	pub, sub := p.in(e, connect{}), p.in(e, lasting(e.unique()))
+	pub := p.in(e, connect{})
+	sub = p.in(e, lasting(e.unique()))
 	sub.want("t", 1)
 	sub.disconnect()
 	for i := range 10 {
@@ -188,7 +191,8 @@ func configQueueDropNew(e *env) {
 
 func configQueueQoS0(e *env) {
 	p := e.own("--queue-qos0")
-	pub, sub := p.in(e, connect{}), p.in(e, lasting(e.unique()))
+	pub := p.in(e, connect{})
+	sub := p.in(e, lasting(e.unique()))
 	sub.want("t", 2)
 	sub.disconnect()
 	for i := range 6 {
@@ -206,7 +210,9 @@ func configQueueQoS0(e *env) {
 // end is well formed and in order, and no other client waits for it.
 func configOutboundBytes(e *env) {
 	p := e.own("--limits-max-outbound-bytes", "64KiB")
-	pub, lazy, good := p.in(e, connect{}), p.in(e, connect{}), p.in(e, connect{})
+	pub := p.in(e, connect{})
+	lazy := p.in(e, connect{})
+	good := p.in(e, connect{})
 	lazy.want("t", 0)
 	good.want("t", 0)
 	const n = 1500
@@ -217,7 +223,8 @@ func configOutboundBytes(e *env) {
 	}
 	pub.alive()
 	lazy.send(pingreq())
-	last, count := -1, 0
+	last := -1
+	count := 0
 	for {
 		q, err := lazy.read(patience)
 		if err != nil {
@@ -265,7 +272,8 @@ func configRetainedLimit(e *env) {
 func configSharedStrategies(e *env) {
 	for _, strategy := range []string{"round_robin", "random", "sticky", "least_inflight"} {
 		p := e.own("--shared-strategy", strategy)
-		pub, other := p.in(e, connect{}), p.in(e, connect{})
+		pub := p.in(e, connect{})
+		other := p.in(e, connect{})
 		var members []*client
 		for range 3 {
 			c := p.in(e, connect{})
@@ -276,7 +284,8 @@ func configSharedStrategies(e *env) {
 		for i := range n {
 			[]*client{pub, other}[i%2].publish(message{topic: fmt.Sprint("t/", i%4), payload: fmt.Sprint(i), qos: 1})
 		}
-		seen, got := map[string]int{}, []int{0, 0, 0}
+		seen := map[string]int{}
+		got := []int{0, 0, 0}
 		for i, c := range members {
 			for _, q := range c.collect(pub) {
 				seen[q.payload]++
@@ -298,7 +307,8 @@ func configSharedStrategies(e *env) {
 // configConnections: one connection too many is refused, and there is room again when another goes.
 func configConnections(e *env) {
 	p := e.own("--limits-max-connections", "2")
-	a, b := p.admitted(e), p.admitted(e)
+	a := p.admitted(e)
+	b := p.admitted(e)
 	c := p.at(e)
 	c.write(connect{id: e.unique()}.bytes(e.v))
 	c.turnedAway()
@@ -325,7 +335,8 @@ func (p *process) admitted(e *env) *client {
 // configGoroutineDriver: the other way of serving connections, in short; -serve "--io goroutine" runs every case on it.
 func configGoroutineDriver(e *env) {
 	p := e.own("--io", "goroutine")
-	pub, sub := p.in(e, connect{}), p.in(e, lasting(e.unique()))
+	pub := p.in(e, connect{})
+	sub := p.in(e, lasting(e.unique()))
 	sub.want("t", 2)
 	for qos := byte(0); qos <= 2; qos++ {
 		pub.publish(message{topic: "t", payload: strings.Repeat("m", 5000), qos: qos})

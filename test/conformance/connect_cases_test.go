@@ -110,7 +110,7 @@ func protocolLevel(e *env) {
 		b := c.rest()
 		old := len(b) == 4 && b[0] == 0x20 && b[1] == 2 && b[2] == 0 && b[3] == 1
 		fresh := len(b) >= 5 && b[0] == 0x20 && b[2] == 0 && b[3] == 0x84
-		if e.v < v5 && !old && !fresh || e.v == v5 && !fresh {
+		if (e.v < v5 && !old && !fresh) || (e.v == v5 && !fresh) {
 			e.Errorf("level %d: got % x, want a CONNACK that names the unsupported version", level, b)
 		}
 	}
@@ -139,9 +139,11 @@ func connectReservedFlag(e *env) {
 func connectPayloadOrder(e *env) {
 	pub, sub := e.pair(e.topic("will"), 1)
 	defer pub.disconnect()
-	user, password := "user", "pass\x00word"
+	user := "user"
+	password := "pass\x00word"
 	k := lasting(e.unique())
-	k.user, k.password = &user, &password
+	k.user = &user
+	k.password = &password
 	k.will = &will{topic: e.topic("will"), payload: "w", qos: 1}
 	if e.v == v5 {
 		k.will.props = [][]byte{pStr(pContentType, "text")}
@@ -253,7 +255,8 @@ func clientIDCharacters(e *env) {
 }
 
 func clientIDEmpty(e *env) {
-	a, b := e.connect(connect{noID: true}), e.connect(connect{noID: true})
+	a := e.connect(connect{noID: true})
+	b := e.connect(connect{noID: true})
 	a.alive()
 	b.alive()
 	if e.v < v5 {
@@ -295,7 +298,7 @@ func clientIDOdd(e *env) {
 		switch {
 		case p.typ == tCONNACK && p.code == 0:
 			c.disconnect()
-		case p.typ == tCONNACK && (p.code == 0x85 || e.v < v5 && p.code == 2):
+		case p.typ == tCONNACK && (p.code == 0x85 || (e.v < v5 && p.code == 2)):
 			c.drain(nil)
 		default:
 			e.Errorf("identifier %.40q: got %s", id, p)
@@ -336,7 +339,8 @@ func refusedNothingProcessed(e *env) {
 
 // connackFirst: not even a waiting message comes before CONNACK.
 func connackFirst(e *env) {
-	pub, sub := e.client(), e.connect(lasting(e.unique()))
+	pub := e.client()
+	sub := e.connect(lasting(e.unique()))
 	sub.want(e.topic("t"), 1)
 	sub.disconnect()
 	for range 5 {

@@ -285,7 +285,7 @@ func (p *packet) checkCode(c *cursor) {
 }
 
 func (p *packet) publish(c *cursor, v byte) {
-	if p.qos() == 3 || p.qos() == 0 && p.dup() {
+	if p.qos() == 3 || (p.qos() == 0 && p.dup()) {
 		c.fail("PUBLISH flags %#x", p.flags)
 	}
 	p.topic = c.string()

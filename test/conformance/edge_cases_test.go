@@ -37,7 +37,8 @@ func clientIDEmpty31(e *env) {
 // come.
 func expiryBehindWindow(e *env) {
 	for _, k := range []connect{narrow(e.unique(), 1), {props: [][]byte{pU16(pReceiveMax, 1)}}} {
-		pub, sub := e.client(), e.connect(k)
+		pub := e.client()
+		sub := e.connect(k)
 		sub.want(e.topic("t"), 2)
 		send := func(payload string, qos byte, props ...[]byte) {
 			pub.publish(message{topic: e.topic("t"), payload: payload, qos: qos, props: props})
@@ -59,7 +60,8 @@ func expiryBehindWindow(e *env) {
 // packetSizeBehindWindow: what is too large is dropped when its turn comes, and takes no room.
 func packetSizeBehindWindow(e *env) {
 	for _, k := range []connect{narrow(e.unique(), 1), {props: [][]byte{pU16(pReceiveMax, 1)}}} {
-		pub, sub := e.client(), e.limited(k, 150)
+		pub := e.client()
+		sub := e.limited(k, 150)
 		sub.want(e.topic("t"), 2)
 		for i := range 9 {
 			payload := fmt.Sprint(i)
@@ -168,7 +170,9 @@ func answersNotRead(e *env) {
 
 // sharedPrefersOnline: while a member is there, messages do not wait for one that is away.
 func sharedPrefersOnline(e *env) {
-	pub, away, here := e.client(), e.connect(lasting(e.unique())), e.client()
+	pub := e.client()
+	away := e.connect(lasting(e.unique()))
+	here := e.client()
 	name := "$share/g/" + e.topic("t")
 	away.want(name, 1)
 	here.want(name, 1)
@@ -182,7 +186,9 @@ func sharedPrefersOnline(e *env) {
 
 // sharedAllAway: when all members are away the message waits for one of them, and comes once.
 func sharedAllAway(e *env) {
-	pub, a, b := e.client(), e.connect(lasting(e.unique())), e.connect(lasting(e.unique()))
+	pub := e.client()
+	a := e.connect(lasting(e.unique()))
+	b := e.connect(lasting(e.unique()))
 	name := "$share/g/" + e.topic("t")
 	a.want(name, 1)
 	b.want(name, 1)
@@ -217,7 +223,8 @@ func sharedAllAway(e *env) {
 // sessionBothWays: flows in both directions are cut off together and go on together; their identifiers have nothing to
 // do with each other.
 func sessionBothWays(e *env) {
-	c, other := e.connect(lasting(e.unique())), e.client()
+	c := e.connect(lasting(e.unique()))
+	other := e.client()
 	c.want(e.topic("in"), 2)
 	other.want(e.topic("out"), 2)
 	other.publish(message{topic: e.topic("in"), payload: "in", qos: 2})

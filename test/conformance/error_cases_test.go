@@ -38,7 +38,8 @@ func errorCloses(e *env) {
 
 // errorSparesSession: an error ends the connection, not the session.
 func errorSparesSession(e *env) {
-	pub, c := e.client(), e.connect(lasting(e.unique()))
+	pub := e.client()
+	c := e.connect(lasting(e.unique()))
 	c.want(e.topic("t"), 1)
 	c.send(frame(tPINGREQ<<4, raw(0)))
 	c.closed(0x81)
@@ -86,7 +87,7 @@ func reservedPacketTypes(e *env) {
 // pubrelFlags: any other flags than 0010, also while the identifier is in use.
 func pubrelFlags(e *env) {
 	for flags := byte(0); flags < 16; flags++ {
-		if flags == 2 || e.v == v31 && flags == 0xA { // 3.1 has a DUP flag here
+		if flags == 2 || (e.v == v31 && flags == 0xA) { // 3.1 has a DUP flag here
 			continue
 		}
 		c := e.client()

@@ -152,7 +152,8 @@ func (c *client) again() *client {
 }
 
 func redeliveryQoS1(e *env) {
-	pub, sub := e.client(), e.connect(lasting(e.unique()))
+	pub := e.client()
+	sub := e.connect(lasting(e.unique()))
 	sub.want(e.topic("t"), 1)
 	pub.publish(message{topic: e.topic("t"), payload: "m", qos: 1})
 	first := sub.message()
@@ -168,7 +169,8 @@ func redeliveryQoS1(e *env) {
 }
 
 func redeliveryQoS2(e *env) {
-	pub, sub := e.client(), e.connect(lasting(e.unique()))
+	pub := e.client()
+	sub := e.connect(lasting(e.unique()))
 	sub.want(e.topic("t"), 2)
 	pub.publish(message{topic: e.topic("t"), payload: "m", qos: 2})
 	first := sub.message()
@@ -184,7 +186,8 @@ func redeliveryQoS2(e *env) {
 
 // redeliveryPubrel: after PUBREC only PUBREL is sent again, until PUBCOMP.
 func redeliveryPubrel(e *env) {
-	pub, sub := e.client(), e.connect(lasting(e.unique()))
+	pub := e.client()
+	sub := e.connect(lasting(e.unique()))
 	sub.want(e.topic("t"), 2)
 	pub.publish(message{topic: e.topic("t"), payload: "m", qos: 2})
 	p := sub.message()
@@ -203,7 +206,8 @@ func redeliveryPubrel(e *env) {
 
 // redeliveryOrder: what is sent again comes in the order in which it was sent first, and before what waits.
 func redeliveryOrder(e *env) {
-	pub, sub := e.client(), e.connect(lasting(e.unique()))
+	pub := e.client()
+	sub := e.connect(lasting(e.unique()))
 	sub.want(e.topic("+"), 2)
 	var first []*packet
 	for i := range 8 {
@@ -227,11 +231,13 @@ func redeliveryOrder(e *env) {
 
 // latePuback: a PUBACK for a message of an earlier connection confirms only that one, even if it comes twice.
 func latePuback(e *env) {
-	pub, sub := e.client(), e.connect(lasting(e.unique()))
+	pub := e.client()
+	sub := e.connect(lasting(e.unique()))
 	sub.want(e.topic("t"), 1)
 	pub.publish(message{topic: e.topic("t"), payload: "done", qos: 1})
 	pub.publish(message{topic: e.topic("t"), payload: "slow", qos: 1})
-	done, slow := sub.receive("done"), sub.message()
+	done := sub.receive("done")
+	slow := sub.message()
 	sub.drop()
 	pub.publish(message{topic: e.topic("t"), payload: "new", qos: 1})
 	sub = e.connect(lasting(sub.id))
@@ -262,7 +268,8 @@ func redeliveryOnlyAtReconnect(e *env) {
 func errorAckEndsFlow(e *env) {
 	k := lasting(e.unique())
 	k.props = [][]byte{pU16(pReceiveMax, 1)}
-	pub, sub := e.client(), e.connect(k)
+	pub := e.client()
+	sub := e.connect(k)
 	sub.want(e.topic("t"), 2)
 	for i, code := range []byte{0x80, 0x83, 0x87, 0x90, 0x91, 0x97, 0x99} {
 		pub.publish(message{topic: e.topic("t"), payload: fmt.Sprint(i), qos: byte(1 + i%2)})

@@ -143,7 +143,8 @@ func relay(pub, sub *client, topic, text string, qos byte) error {
 // integrityKept: payloads that a server keeps: for a session that is away, retained, sent again, as a will. In between
 // the connection from which they came is used for others.
 func integrityKept(e *env) {
-	pub, sub := e.client(), e.connect(lasting(e.unique()))
+	pub := e.client()
+	sub := e.connect(lasting(e.unique()))
 	sub.want(e.topic("t/+"), 2)
 	sub.disconnect()
 	texts := map[string]string{}
@@ -233,7 +234,8 @@ func lazyPublisher(e *env) {
 
 // manyInFlightResumed: hundreds of messages in flight are all sent again, in order, with their identifiers.
 func manyInFlightResumed(e *env) {
-	pub, sub := e.client(), e.connect(lasting(e.unique()))
+	pub := e.client()
+	sub := e.connect(lasting(e.unique()))
 	sub.want(e.topic("t"), 2)
 	const n = 500
 	pub.publishAll(n, func(int) string { return e.topic("t") })
@@ -274,7 +276,8 @@ func manyConnections(e *env) {
 	for _, c := range clients {
 		c.ackFor(tSUBACK, 1)
 	}
-	pub, text := e.client(), pattern("all", 5000)
+	pub := e.client()
+	text := pattern("all", 5000)
 	pub.publish(message{topic: e.topic("all"), payload: text, qos: 2})
 	pub.publishAll(n, func(i int) string { return e.topic(fmt.Sprint("one/", i)) })
 	for i, c := range clients {

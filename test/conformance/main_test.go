@@ -78,7 +78,9 @@ func runAll(m *testing.M) (int, error) {
 	if err != nil {
 		return 1, err
 	}
-	target.tcp, target.ws, target.pid = p.tcp, p.ws, p.cmd.Process.Pid
+	target.tcp = p.tcp
+	target.ws = p.ws
+	target.pid = p.cmd.Process.Pid
 	code := m.Run()
 	if err := p.stop(); err != nil {
 		return 1, err
@@ -139,7 +141,9 @@ func startOnce(dir string, args ...string) (*process, error) {
 	args = append([]string{"serve", "--limits-max-reconnects", "0", "--listen", "tcp://" + tcp, "--listen", "ws://" + p.ws}, args...)
 	args = append(args, strings.Fields(*serveArgs)...)
 	p.cmd = exec.Command(target.bin, args...)
-	p.cmd.Dir, p.cmd.Stdout, p.cmd.Stderr = dir, log, log
+	p.cmd.Dir = dir
+	p.cmd.Stdout = log
+	p.cmd.Stderr = log
 	p.cmd.Env = slices.DeleteFunc(os.Environ(), func(s string) bool { return strings.HasPrefix(s, "MYELIN_") }) // they are settings
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := p.cmd.Start(); err != nil {

@@ -47,7 +47,10 @@ func parseRow(line string) (r row, err error) {
 			r.version = v
 		}
 	}
-	r.stage, r.packet, r.name, r.expect = f[1], f[2], f[3], f[5]
+	r.stage = f[1]
+	r.packet = f[2]
+	r.name = f[3]
+	r.expect = f[5]
 	r.bytes, err = hex.DecodeString(f[4])
 	return r, err
 }

@@ -51,7 +51,8 @@ func keepAlivePartialPacket(e *env) {
 // takeoverAcrossVersions: a connection of one version takes over that of another: each is told in its own way.
 func takeoverAcrossVersions(e *env) {
 	for _, pair := range [][2]byte{{v311, v5}, {v5, v311}, {v31, v5}, {v5, v31}} {
-		old, fresh := e.dialVersion(pair[0]), e.dialVersion(pair[1])
+		old := e.dialVersion(pair[0])
+		fresh := e.dialVersion(pair[1])
 		id := e.unique()
 		old.hail(lasting(id))
 		old.welcome()
@@ -64,7 +65,8 @@ func takeoverAcrossVersions(e *env) {
 
 // takeoverReceiveMaximum: the newcomer takes fewer messages at a time than were in flight on the old connection.
 func takeoverReceiveMaximum(e *env) {
-	pub, old := e.client(), e.connect(narrow(e.unique(), 8))
+	pub := e.client()
+	old := e.connect(narrow(e.unique(), 8))
 	old.want(e.topic("t"), 2)
 	for i := range 8 {
 		pub.publish(message{topic: e.topic("t"), payload: fmt.Sprint(i), qos: byte(1 + i%2)})
@@ -73,7 +75,8 @@ func takeoverReceiveMaximum(e *env) {
 	sub := e.connect(narrow(old.id, 2))
 	old.closed(0x8E)
 	pub.publish(message{topic: e.topic("t"), payload: "8", qos: 1})
-	a, b := sub.message(), sub.message()
+	a := sub.message()
+	b := sub.message()
 	sub.quiet()
 	sub.finish(a)
 	c := sub.message()
@@ -93,7 +96,8 @@ func takeoverReceiveMaximum(e *env) {
 // connection.)
 func receiveMaximumPubrel(e *env) {
 	k := narrow(e.unique(), 1)
-	pub, sub := e.client(), e.connect(k)
+	pub := e.client()
+	sub := e.connect(k)
 	sub.want(e.topic("t"), 2)
 	for i, payload := range []string{"first", "second", "third"} {
 		pub.publish(message{topic: e.topic("t"), payload: payload, qos: byte(2 - min(i, 1))})
@@ -150,7 +154,8 @@ func willExpiry(e *env) {
 // queueKeepsOptions: what waits for a session comes with the identifiers of all its subscriptions, and with RETAIN as
 // published.
 func queueKeepsOptions(e *env) {
-	pub, sub := e.client(), e.connect(lasting(e.unique()))
+	pub := e.client()
+	sub := e.connect(lasting(e.unique()))
 	sub.want(e.topic("a/+"), 1|retainAsPublished, pVar(pSubscriptionID, 1))
 	sub.want(e.topic("a/#"), 2, pVar(pSubscriptionID, 200))
 	sub.want(e.topic("b"), 1|retainAsPublished)
@@ -175,7 +180,8 @@ func queueKeepsOptions(e *env) {
 }
 
 func queueKeepsHighestQoS(e *env) {
-	pub, sub := e.client(), e.connect(lasting(e.unique()))
+	pub := e.client()
+	sub := e.connect(lasting(e.unique()))
 	sub.want(e.topic("a"), 0)
 	sub.want(e.topic("+"), 2)
 	sub.disconnect()
@@ -227,7 +233,7 @@ func subscribeThousands(e *env) {
 // clientIDLong: 3.1 has 23 characters at most; a server may take more, or refuse with 2.
 func clientIDLong(e *env) {
 	c := e.begin(connect{id: e.unique() + strings.Repeat("x", 30)})
-	if p := c.next(); p.typ != tCONNACK || p.code != 0 && p.code != 2 {
+	if p := c.next(); p.typ != tCONNACK || (p.code != 0 && p.code != 2) {
 		e.Errorf("got %s", p)
 	}
 }
@@ -357,7 +363,8 @@ func unsubscribeOverlap(e *env) {
 // noLocalRetained: no local is about messages as they are published; whether a client's own retained message comes for
 // a new subscription is the server's choice, but another's comes.
 func noLocalRetained(e *env) {
-	c, other := e.client(), e.client()
+	c := e.client()
+	other := e.client()
 	other.retained(e.topic("other"), "other")
 	c.retained(e.topic("own"), "own")
 	c.want(e.topic("+"), 1|noLocal)
@@ -374,7 +381,9 @@ func noLocalRetained(e *env) {
 
 // sharedQoS2Spread: QoS 2 messages of one flow each go to one member, whose acknowledgements belong to itself.
 func sharedQoS2Spread(e *env) {
-	pub, a, b := e.client(), e.client(), e.client()
+	pub := e.client()
+	a := e.client()
+	b := e.client()
 	a.want("$share/g/"+e.topic("t"), 2)
 	b.want("$share/g/"+e.topic("t"), 2)
 	for i := range 10 {

@@ -130,7 +130,8 @@ func forwardPayloadFormat(e *env) {
 }
 
 func expiryRemaining(e *env) {
-	pub, sub := e.client(), e.connect(lasting(e.unique()))
+	pub := e.client()
+	sub := e.connect(lasting(e.unique()))
 	sub.want(e.topic("t"), 2)
 	pub.publish(message{topic: e.topic("t"), payload: "at once", qos: 1, props: [][]byte{pU32(pMessageExpiry, 100)}})
 	e.wantExpiry(sub.receive("at once"), 0, e.began)
@@ -146,7 +147,8 @@ func expiryRemaining(e *env) {
 }
 
 func expiryPassed(e *env) {
-	pub, sub := e.client(), e.connect(lasting(e.unique()))
+	pub := e.client()
+	sub := e.connect(lasting(e.unique()))
 	sub.want(e.topic("t"), 2)
 	sub.disconnect()
 	for qos := byte(1); qos <= 2; qos++ {
@@ -164,7 +166,8 @@ func expiryPassed(e *env) {
 func expiryNotInFlight(e *env) { e.inTime(2, expiresInFlight) }
 
 func expiresInFlight(e *env, seconds uint32) bool {
-	pub, sub := e.client(), e.connect(lasting(e.unique()))
+	pub := e.client()
+	sub := e.connect(lasting(e.unique()))
 	sub.want(e.topic("t"), 2)
 	expiry := [][]byte{pU32(pMessageExpiry, seconds)}
 	pub.publish(message{topic: e.topic("t"), payload: "m", qos: 2, props: expiry})

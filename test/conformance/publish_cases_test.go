@@ -190,7 +190,8 @@ func publishQoSGranted(e *env) {
 
 // publishByteOrderMark: U+FEFF is a character like others, and stays.
 func publishByteOrderMark(e *env) {
-	with, without := e.topic("\ufefft\ufeff"), e.topic("t")
+	with := e.topic("\ufefft\ufeff")
+	without := e.topic("t")
 	pub, sub := e.pair(with, 0)
 	sub.want(e.topic("end"), 0)
 	pub.publish(message{topic: without, payload: "without"})
@@ -235,7 +236,8 @@ func publishToSelf(e *env) {
 // overlapHighestQoS: however many subscriptions of a client match, it gets the message at the highest quality of
 // service, once.
 func overlapHighestQoS(e *env) {
-	pub, sub := e.client(), e.client()
+	pub := e.client()
+	sub := e.client()
 	sub.want(e.topic("a/+"), 2)
 	sub.want(e.topic("a/b"), 0)
 	sub.want(e.topic("#"), 1)
@@ -249,7 +251,8 @@ func overlapHighestQoS(e *env) {
 }
 
 func overlapSubscriptionIDs(e *env) {
-	pub, sub := e.client(), e.client()
+	pub := e.client()
+	sub := e.client()
 	sub.want(e.topic("a/+"), 2, pVar(pSubscriptionID, 1))
 	sub.want(e.topic("a/b"), 0, pVar(pSubscriptionID, 268435455))
 	sub.want(e.topic("#"), 1)

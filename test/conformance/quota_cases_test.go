@@ -57,12 +57,14 @@ func narrow(id string, n uint16) connect {
 // receiveMaximumOfClient: never more in flight than the client takes; PUBACK, PUBCOMP and a failing PUBREC give room
 // for one more.
 func receiveMaximumOfClient(e *env) {
-	pub, sub := e.client(), e.connect(narrow(e.unique(), 2))
+	pub := e.client()
+	sub := e.connect(narrow(e.unique(), 2))
 	sub.want(e.topic("t"), 2)
 	for i := range 8 {
 		pub.publish(message{topic: e.topic("t"), payload: fmt.Sprint(i), qos: byte(1 + i%2)})
 	}
-	a, b := sub.message(), sub.message()
+	a := sub.message()
+	b := sub.message()
 	sub.quiet()
 	sub.send(ack(tPUBACK, a.id))
 	c := sub.message() // 2
@@ -85,7 +87,8 @@ func receiveMaximumOfClient(e *env) {
 
 // receiveMaximumAfterResume: the client's new maximum counts for what is sent again as well.
 func receiveMaximumAfterResume(e *env) {
-	pub, sub := e.client(), e.connect(narrow(e.unique(), 10))
+	pub := e.client()
+	sub := e.connect(narrow(e.unique(), 10))
 	sub.want(e.topic("t"), 2)
 	for i := range 10 {
 		pub.publish(message{topic: e.topic("t"), payload: fmt.Sprint(i), qos: byte(1 + i%2)})
@@ -113,7 +116,8 @@ func receiveMaximumAfterResume(e *env) {
 // receiveMaximumOtherPackets: without room for a PUBLISH everything else goes on: QoS 0, SUBACK, PINGRESP,
 // acknowledgements.
 func receiveMaximumOtherPackets(e *env) {
-	pub, sub := e.client(), e.connect(narrow(e.unique(), 1))
+	pub := e.client()
+	sub := e.connect(narrow(e.unique(), 1))
 	sub.want(e.topic("t"), 2)
 	pub.publish(message{topic: e.topic("t"), payload: "fills", qos: 1})
 	pub.publish(message{topic: e.topic("t"), payload: "waits", qos: 2})
@@ -146,7 +150,9 @@ func (e *env) limited(k connect, size uint32) *client {
 // free, and it does not come after a reconnect either.
 func maximumPacketSize(e *env) {
 	k := narrow(e.unique(), 1)
-	pub, sub, other := e.client(), e.limited(k, 150), e.client()
+	pub := e.client()
+	sub := e.limited(k, 150)
+	other := e.client()
 	sub.want(e.topic("t"), 2)
 	other.want(e.topic("t"), 2)
 	for qos := byte(0); qos <= 2; qos++ {
@@ -173,7 +179,9 @@ func maximumPacketSize(e *env) {
 // maximumPacketSizeShared: in a shared group a message that is too large for one may go to another or to nobody, but
 // the rest is served.
 func maximumPacketSizeShared(e *env) {
-	pub, small, big := e.client(), e.limited(connect{}, 150), e.client()
+	pub := e.client()
+	small := e.limited(connect{}, 150)
+	big := e.client()
 	name := "$share/g/" + e.topic("t")
 	small.want(name, 1)
 	big.want(name, 1)

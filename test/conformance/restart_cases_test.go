@@ -93,7 +93,9 @@ func (r *restarter) restart(e *env) {
 	r.start(e)
 	for _, c := range r.helpers {
 		next := r.in(e, lasting(c.id))
-		c.nc, c.r, c.inbox = next.nc, next.r, nil
+		c.nc = next.nc
+		c.r = next.r
+		c.inbox = nil
 	}
 	r.unused = true
 	r.count++

@@ -192,7 +192,8 @@ func retainResubscribe(e *env) {
 }
 
 func retainNotOnResume(e *env) {
-	pub, sub := e.client(), e.connect(lasting(e.unique()))
+	pub := e.client()
+	sub := e.connect(lasting(e.unique()))
 	pub.retained(e.topic("t"), "kept")
 	sub.want(e.topic("t"), 1)
 	sub.gets("kept")

@@ -114,7 +114,9 @@ func nothingNeeded(e *env) {
 // connectTimeout: who says nothing, or half a CONNECT, or a CONNECT byte by byte for ever, is put out.
 func connectTimeout(e *env) {
 	p := e.own("--limits-connect-timeout", "3s")
-	silent, half, slow := p.at(e), p.at(e), p.at(e)
+	silent := p.at(e)
+	half := p.at(e)
+	slow := p.at(e)
 	b := connect{id: e.unique(), user: new(strings.Repeat("u", 200))}.bytes(e.v)
 	half.send(b[:len(b)-1])
 	go func() {
@@ -166,7 +168,8 @@ func retainUnavailable(e *env) {
 // pubrecFailing: an identifier whose PUBREC had an error is free at once: the next PUBLISH with it is a new message.
 func pubrecFailing(e *env) {
 	p := e.own("--queue-policy", "refuse", "--queue-max-messages", "1")
-	pub, sub := p.in(e, connect{}), p.in(e, lasting(e.unique()))
+	pub := p.in(e, connect{})
+	sub := p.in(e, lasting(e.unique()))
 	sub.want(e.topic("t"), 2)
 	sub.disconnect()
 	pub.publish(message{topic: e.topic("t"), payload: "fills", qos: 1, id: 1})

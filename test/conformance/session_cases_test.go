@@ -32,7 +32,8 @@ func sessionCases() []testCase {
 }
 
 func sessionCleanStart(e *env) {
-	pub, sub := e.client(), e.connect(lasting(e.unique()))
+	pub := e.client()
+	sub := e.connect(lasting(e.unique()))
 	sub.want(e.topic("t"), 1)
 	sub.disconnect()
 	pub.publish(message{topic: e.topic("t"), payload: "old", qos: 1})
@@ -51,7 +52,8 @@ func sessionCleanStart(e *env) {
 }
 
 func sessionResumed(e *env) {
-	pub, sub := e.client(), e.connect(lasting(e.unique()))
+	pub := e.client()
+	sub := e.connect(lasting(e.unique()))
 	sub.want(e.topic("t"), 2)
 	sub.disconnect()
 	pub.publish(message{topic: e.topic("t"), payload: "one", qos: 1})
@@ -83,7 +85,8 @@ func sessionCreated(e *env) {
 
 // sessionEndsWithConnection: a clean session (5.0: one without an expiry) leaves nothing behind.
 func sessionEndsWithConnection(e *env) {
-	pub, c := e.client(), e.connect(connect{id: e.unique()})
+	pub := e.client()
+	c := e.connect(connect{id: e.unique()})
 	c.want(e.topic("t"), 1)
 	pub.publish(message{topic: e.topic("t"), payload: "in flight", qos: 1})
 	c.message()
@@ -96,14 +99,17 @@ func sessionEndsWithConnection(e *env) {
 }
 
 func sessionByClientID(e *env) {
-	pub, a, b := e.client(), e.connect(lasting(e.unique())), e.connect(lasting(e.unique()))
+	pub := e.client()
+	a := e.connect(lasting(e.unique()))
+	b := e.connect(lasting(e.unique()))
 	a.want(e.topic("a"), 1)
 	b.want(e.topic("b"), 1)
 	a.disconnect()
 	b.disconnect()
 	pub.publish(message{topic: e.topic("a"), payload: "for a", qos: 1})
 	pub.publish(message{topic: e.topic("b"), payload: "for b", qos: 1})
-	a, b = e.connect(lasting(a.id)), e.connect(lasting(b.id))
+	a = e.connect(lasting(a.id))
+	b = e.connect(lasting(b.id))
 	a.receive("for a")
 	b.receive("for b")
 	a.quiet()
@@ -116,7 +122,8 @@ func sessionWhileConnected(e *env) {
 	if e.v == v5 {
 		k.expiry = 1
 	}
-	pub, c := e.client(), e.connect(k)
+	pub := e.client()
+	c := e.connect(k)
 	c.want(e.topic("t"), 1)
 	time.Sleep(1500 * time.Millisecond) // longer than the expiry
 	pub.publish(message{topic: e.topic("t"), payload: "still", qos: 1})
@@ -124,7 +131,8 @@ func sessionWhileConnected(e *env) {
 }
 
 func sessionExpires(e *env) {
-	pub, c := e.client(), e.connect(connect{id: e.unique(), resume: true, expiry: 1})
+	pub := e.client()
+	c := e.connect(connect{id: e.unique(), resume: true, expiry: 1})
 	c.want(e.topic("t"), 1)
 	c.disconnect()
 	pub.publish(message{topic: e.topic("t"), payload: "missed", qos: 1})
@@ -216,7 +224,8 @@ func sessionAcrossVersions(e *env) {
 // offlineQueueInOrder: what waited comes in the order in which it was published, also when it is more than the client
 // takes at once, and before what is published afterwards.
 func offlineQueueInOrder(e *env) {
-	pub, sub := e.client(), e.connect(lasting(e.unique()))
+	pub := e.client()
+	sub := e.connect(lasting(e.unique()))
 	sub.want(e.topic("t"), 2)
 	sub.disconnect()
 	const n = 60
@@ -251,7 +260,8 @@ func takeover(e *env) {
 // takeoverResends: the newcomer gets what the old connection did not acknowledge, with the old identifiers and in the
 // old order, before anything else.
 func takeoverResends(e *env) {
-	pub, a := e.client(), e.connect(lasting(e.unique()))
+	pub := e.client()
+	a := e.connect(lasting(e.unique()))
 	a.want(e.topic("t"), 2)
 	var first []*packet
 	for i := range 4 {
@@ -283,7 +293,8 @@ func takeoverResends(e *env) {
 
 // takeoverHalfOpen: what went to a connection that nobody read any more is not lost.
 func takeoverHalfOpen(e *env) {
-	pub, a := e.client(), e.connect(lasting(e.unique()))
+	pub := e.client()
+	a := e.connect(lasting(e.unique()))
 	a.want(e.topic("t"), 1)
 	for i := range 10 {
 		pub.publish(message{topic: e.topic("t"), payload: fmt.Sprint(i), qos: 1})

@@ -71,7 +71,9 @@ func (c *client) collect(from *client) (list []*packet) {
 }
 
 func sharedGroupsApart(e *env) {
-	pub, a, b := e.client(), e.client(), e.client()
+	pub := e.client()
+	a := e.client()
+	b := e.client()
 	a.want("$share/one/"+e.topic("t"), 1)
 	b.want("$share/two/"+e.topic("t"), 1)
 	pub.publish(message{topic: e.topic("t"), payload: "m", qos: 1})
@@ -108,7 +110,8 @@ func sharedNoRetained(e *env) {
 }
 
 func sharedQoSGranted(e *env) {
-	pub, sub := e.client(), e.client()
+	pub := e.client()
+	sub := e.client()
 	for granted := byte(0); granted <= 2; granted++ {
 		sub.want("$share/group/"+e.topic("t"), granted)
 		pub.publish(message{topic: e.topic("t"), payload: "m", qos: 2})
@@ -120,7 +123,8 @@ func sharedQoSGranted(e *env) {
 
 // sharedCompletesAtReconnect: what a member had not acknowledged is brought to its end when it comes back.
 func sharedCompletesAtReconnect(e *env) {
-	pub, sub := e.client(), e.connect(lasting(e.unique()))
+	pub := e.client()
+	sub := e.connect(lasting(e.unique()))
 	sub.want("$share/group/"+e.topic("t"), 2)
 	pub.publish(message{topic: e.topic("t"), payload: "m", qos: 2})
 	first := sub.message()
@@ -139,7 +143,8 @@ func sharedCompletesAtReconnect(e *env) {
 // sharedSessionTerminates: a QoS 2 message that a member had begun to receive goes to nobody else when its session
 // ends.
 func sharedSessionTerminates(e *env) {
-	pub, name := e.client(), "$share/group/"+e.topic("t")
+	pub := e.client()
+	name := "$share/group/" + e.topic("t")
 	for _, recorded := range []bool{false, true} {
 		a := e.client()
 		a.want(name, 2)
@@ -161,7 +166,9 @@ func sharedSessionTerminates(e *env) {
 
 // sharedDeparted: QoS 1 messages that a member did not acknowledge before its session ended go to another member.
 func sharedDeparted(e *env) {
-	pub, a, name := e.client(), e.client(), "$share/group/"+e.topic("t")
+	pub := e.client()
+	a := e.client()
+	name := "$share/group/" + e.topic("t")
 	a.want(name, 1)
 	for i := range 5 {
 		pub.publish(message{topic: e.topic("t"), payload: fmt.Sprint(i), qos: 1})
@@ -178,7 +185,8 @@ func sharedDeparted(e *env) {
 
 // sharedErrorDiscards: a message that a member refuses goes to nobody else.
 func sharedErrorDiscards(e *env) {
-	pub, a := e.client(), e.client()
+	pub := e.client()
+	a := e.client()
 	name := "$share/group/" + e.topic("t")
 	a.want(name, 2)
 	for qos := byte(1); qos <= 2; qos++ {
@@ -194,7 +202,9 @@ func sharedErrorDiscards(e *env) {
 }
 
 func sharedUnsubscribe(e *env) {
-	pub, a, b := e.client(), e.client(), e.client()
+	pub := e.client()
+	a := e.client()
+	b := e.client()
 	name := "$share/group/" + e.topic("t")
 	a.want(name, 1)
 	b.want(name, 1)
@@ -213,7 +223,8 @@ func sharedUnsubscribe(e *env) {
 
 // sharedAndPlain: a shared and a plain subscription of one client are two: it may get the message once for each.
 func sharedAndPlain(e *env) {
-	pub, c := e.client(), e.client()
+	pub := e.client()
+	c := e.client()
 	c.want("$share/group/"+e.topic("t"), 1)
 	c.want(e.topic("t"), 1)
 	pub.publish(message{topic: e.topic("t"), payload: "m", qos: 1})

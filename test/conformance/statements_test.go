@@ -65,7 +65,7 @@ func readStatements(t *testing.T) (list []statement) {
 // versionsOf are the versions in which a case must pass for a row of this list.
 func versionsOf(list string, c testCase) (out []byte) {
 	for _, v := range c.versions {
-		if list != "5.0" && list != "3.1.1" || list == versionNames[v] {
+		if (list != "5.0" && list != "3.1.1") || list == versionNames[v] {
 			out = append(out, v)
 		}
 	}
@@ -82,8 +82,10 @@ func caseMap() map[string]testCase {
 
 // TestStatements: every statement has a row, and every row names cases that there are, for its version, or a reason.
 func TestStatements(t *testing.T) {
-	rows, cases := readStatements(t), caseMap()
-	seen, count := map[string]bool{}, map[string]int{}
+	rows := readStatements(t)
+	cases := caseMap()
+	seen := map[string]bool{}
+	count := map[string]int{}
 	for _, s := range rows {
 		key := s.list + " " + s.id
 		if seen[key] {
@@ -100,7 +102,8 @@ func TestStatements(t *testing.T) {
 	}
 	for list, sections := range normative {
 		for _, s := range strings.Fields(sections) {
-			section, n := s, 0
+			section := s
+			n := 0
 			fmt.Sscanf(strings.Replace(s, ":", " ", 1), "%s %d", &section, &n)
 			first := 1
 			if list == "5.0" && section == "2.2.1" {
@@ -139,7 +142,8 @@ func outcome(s statement, cases map[string]testCase, results map[string]string) 
 
 // judge counts what came of the rows, fails for those that were not run, and writes the table if it is asked for.
 func judge(t *testing.T, results map[string]string) {
-	rows, cases := readStatements(t), caseMap()
+	rows := readStatements(t)
+	cases := caseMap()
 	runsAll := flag.Lookup("test.run").Value.String() == "" && flag.Lookup("test.skip").Value.String() == ""
 	count := map[string]map[string]int{}
 	for _, s := range rows {

@@ -108,7 +108,7 @@ func subscribeID0(e *env) {
 
 func subscribeFlags(e *env) {
 	for flags := byte(0); flags < 16; flags++ {
-		if flags == 2 || e.v == v31 && flags == 0xA { // 3.1 has a DUP flag here
+		if flags == 2 || (e.v == v31 && flags == 0xA) { // 3.1 has a DUP flag here
 			continue
 		}
 		b := subscribe(e.v, 1, nil, filter{e.topic("t"), 0})
@@ -170,7 +170,8 @@ func subscribeReplaces(e *env) {
 
 // subscribeReplacesOptions: all of the old subscription goes: its identifier and its options.
 func subscribeReplacesOptions(e *env) {
-	c, pub := e.client(), e.client()
+	c := e.client()
+	pub := e.client()
 	name := e.topic("t")
 	c.want(name, 1|noLocal|retainAsPublished, pVar(pSubscriptionID, 5))
 	c.want(name, 1, pVar(pSubscriptionID, 6))
@@ -212,7 +213,8 @@ func subscribeReplacesWithoutLoss(e *env) {
 }
 
 func subscribeNoLocal(e *env) {
-	c, other := e.client(), e.client()
+	c := e.client()
+	other := e.client()
 	c.want(e.topic("t"), 1|noLocal)
 	c.publish(message{topic: e.topic("t"), payload: "own", qos: 1})
 	c.quiet()

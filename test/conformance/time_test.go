@@ -25,7 +25,8 @@ func duration(seconds uint32) time.Duration { return time.Duration(seconds) * ti
 // seconds, and was published after a time. A server may count whole seconds.
 func (e *env) wantExpiry(p *packet, waited uint32, after time.Time) {
 	e.Helper()
-	least, most := 99-int(time.Since(after)/time.Second), 100-int(waited)
+	least := 99 - int(time.Since(after)/time.Second)
+	most := 100 - int(waited)
 	if left := int(p.number(pMessageExpiry, 0)); left < least || left > most {
 		e.Errorf("got %s, want an expiry of %d to %d s", p, least, most)
 	}

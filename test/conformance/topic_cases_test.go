@@ -69,7 +69,10 @@ func topicMatch(e *env) {
 func topicDollar(e *env) {
 	pub := e.client()
 	root := "$conformance"
-	wild, plus, spelled, below := e.client(), e.client(), e.client(), e.client()
+	wild := e.client()
+	plus := e.client()
+	spelled := e.client()
+	below := e.client()
 	wild.want("#", 0)
 	plus.want("+/"+e.prefix, 0)
 	plus.want("+/"+e.prefix+"/#", 0)
@@ -109,7 +112,8 @@ func topicNull(e *env) {
 
 // topicLevels: thousands of levels in a name and in a filter; 65535 bytes are the most that the length field can say.
 func topicLevels(e *env) {
-	pub, sub := e.client(), e.client()
+	pub := e.client()
+	sub := e.client()
 	many := e.topic("") + strings.Repeat("l/", 5000)
 	sub.want(many+"#", 1)
 	sub.want(e.topic("")+strings.Repeat("+/", 5000), 1)

@@ -34,7 +34,8 @@ func unsubscribeStops(e *env) {
 
 // unsubscribeExact: filters are compared byte by byte; that one matches the other means nothing.
 func unsubscribeExact(e *env) {
-	pub, sub := e.client(), e.client()
+	pub := e.client()
+	sub := e.client()
 	sub.want(e.topic("a/b"), 0)
 	sub.want(e.topic("x/+"), 0)
 	for _, name := range []string{"a/+", "a/#", "#", "A/b", "a/b/", "a/b ", "x/y", "x/#", "+/+"} {
@@ -81,11 +82,13 @@ func unsubscribeMany(e *env) {
 
 // unsubscribeInFlight: what was being sent is brought to its end, also over a reconnect.
 func unsubscribeInFlight(e *env) {
-	pub, sub := e.client(), e.connect(lasting(e.unique()))
+	pub := e.client()
+	sub := e.connect(lasting(e.unique()))
 	sub.want(e.topic("t"), 2)
 	pub.publish(message{topic: e.topic("t"), payload: "one", qos: 1})
 	pub.publish(message{topic: e.topic("t"), payload: "two", qos: 2})
-	one, two := sub.message(), sub.message()
+	one := sub.message()
+	two := sub.message()
 	sub.unsubscribe(e.topic("t"))
 	sub.send(ack(tPUBREC, two.id))
 	sub.ackFor(tPUBREL, two.id)
@@ -105,7 +108,8 @@ func unsubscribeQueued(e *env) {
 	if e.v == v5 {
 		k.props = [][]byte{pU16(pReceiveMax, 1)}
 	}
-	pub, sub := e.client(), e.connect(k)
+	pub := e.client()
+	sub := e.connect(k)
 	sub.want(e.topic("t"), 1)
 	pub.publish(message{topic: e.topic("t"), payload: "sent", qos: 1})
 	pub.publish(message{topic: e.topic("t"), payload: "waits", qos: 1})
@@ -137,7 +141,7 @@ func unsubscribeNotUTF8(e *env) {
 
 func unsubscribeFlags(e *env) {
 	for flags := byte(0); flags < 16; flags++ {
-		if flags == 2 || e.v == v31 && flags == 0xA { // 3.1 has a DUP flag here
+		if flags == 2 || (e.v == v31 && flags == 0xA) { // 3.1 has a DUP flag here
 			continue
 		}
 		b := unsubscribe(e.v, 1, e.topic("t"))
@@ -148,7 +152,8 @@ func unsubscribeFlags(e *env) {
 
 // unsubscribeOfSession: a subscription that the session kept can be given up after the reconnect.
 func unsubscribeOfSession(e *env) {
-	pub, sub := e.client(), e.connect(lasting(e.unique()))
+	pub := e.client()
+	sub := e.connect(lasting(e.unique()))
 	sub.want(e.topic("t"), 1)
 	sub = sub.again()
 	if p := sub.unsubscribe(e.topic("t")); e.v == v5 && !slices.Equal(p.codes, []byte{0}) {

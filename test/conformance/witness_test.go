@@ -30,7 +30,8 @@ func startWitness(t *testing.T) *witness {
 		t.Fatalf("witness: %v", err)
 	}
 	e := &env{T: t, v: v5, prefix: target.run + "w"}
-	pub, sub := newClient(e, v5, a), newClient(e, v5, b)
+	pub := newClient(e, v5, a)
+	sub := newClient(e, v5, b)
 	for _, c := range []*client{pub, sub} {
 		c.hail(connect{keepAlive: 30})
 		c.welcome()

@@ -110,7 +110,8 @@ func (w *wsConn) nextFrame() error {
 	if err != nil {
 		return err
 	}
-	first, n := head[0], int(head[1])
+	first := head[0]
+	n := int(head[1])
 	w.r.Discard(2)
 	long := map[int]int{126: 2, 127: 8}[n]
 	if long > 0 {

@@ -245,7 +245,8 @@ func TestSmallDisk(t *testing.T) {
 		size = "256m"
 	}
 	disk := smallDisk(t, size)
-	bin, data := program.Path(t), filepath.Join(disk, "data")
+	bin := program.Path(t)
+	data := filepath.Join(disk, "data")
 	p := serve(t, bin, data)
 	s := p.connect(packet.V5, "s", false)
 	s.send(&packet.Subscribe{ID: 1, Filters: []packet.Subscription{{Filter: "a", Options: 1}}})

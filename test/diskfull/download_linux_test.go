@@ -20,7 +20,8 @@ import (
 func TestDownloadOnFullDisk(t *testing.T) {
 	need.Long(t)
 	disk := smallDisk(t, "128m")
-	bin, data := program.Path(t), filepath.Join(disk, "data")
+	bin := program.Path(t)
+	data := filepath.Join(disk, "data")
 	p := serve(t, bin, data, "--limits-memory", "64MiB", "--http-listen", "127.0.0.1:0")
 	p.awaitAnswer("", "open")
 	sleeper := p.subscribe("a")

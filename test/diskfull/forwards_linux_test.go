@@ -66,7 +66,9 @@ func (p *server) awaitAnswer(pattern string, command ...string) {
 // the messages of the far end must wait there.
 func TestForwardsOnFullDisk(t *testing.T) {
 	const n = 50
-	disk, dir, bin := smallDisk(t, "96m"), t.TempDir(), program.Path(t)
+	disk := smallDisk(t, "96m")
+	dir := t.TempDir()
+	bin := program.Path(t)
 	var open atomic.Bool
 	posted := make(chan string, 10*n)
 	hook := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -104,7 +106,8 @@ func TestForwardsOnFullDisk(t *testing.T) {
 	serveFar := func() *server {
 		return serve(t, bin, filepath.Join(dir, "far"), "--listen", "tcp://"+addr, "--http-listen", "off")
 	}
-	far, near := serveFar(), serve(t, bin, filepath.Join(disk, "data"), "--config", config, "--http-listen", "off")
+	far := serveFar()
+	near := serve(t, bin, filepath.Join(disk, "data"), "--config", config, "--http-listen", "off")
 	near.awaitAnswer(`"up"`, "forwards")
 	far.subscribe("arrived")
 	near.subscribe("arrived").send(&packet.Disconnect{}) // a full disk would take messages for a connected client

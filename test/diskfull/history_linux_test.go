@@ -16,7 +16,8 @@ import (
 // TestHistoryOnFullDisk makes a file of the history due while there is no room for it, and then kills the program.
 func TestHistoryOnFullDisk(t *testing.T) {
 	disk := smallDisk(t, "96m")
-	bin, data := program.Path(t), filepath.Join(disk, "data")
+	bin := program.Path(t)
+	data := filepath.Join(disk, "data")
 	flags := []string{"--history-topics", "#", "--history-max-size", "1MiB", "--http-listen", "off"}
 	rest, err := os.Create(filepath.Join(disk, "rest"))
 	if err != nil {
@@ -24,7 +25,9 @@ func TestHistoryOnFullDisk(t *testing.T) {
 	}
 	io.CopyN(rest, zeros{}, 44<<20) // the broker still has room, and the history has none
 	p := serve(t, bin, data, flags...)
-	x, padding, acknowledged := p.connect(packet.V5, "sensor", true), strings.Repeat("x", 1000), 0
+	x := p.connect(packet.V5, "sensor", true)
+	padding := strings.Repeat("x", 1000)
+	acknowledged := 0
 	publish := func() bool { return !x.publish(strconv.Itoa(acknowledged) + padding).Failed() }
 	for ; acknowledged < 600; acknowledged++ {
 		if !publish() {

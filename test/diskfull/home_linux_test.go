@@ -66,7 +66,8 @@ func TestFirstDaysOfHome(t *testing.T) {
 		for i, plain := range []bool{false, true} {
 			name := fmt.Sprint(k.kind, "-", i+1)
 			d := h.add(name, k.kind, plain)
-			d.state, d.command = strings.ReplaceAll(k.state, "NAME", name), strings.ReplaceAll(k.command, "NAME", name)
+			d.state = strings.ReplaceAll(k.state, "NAME", name)
+			d.command = strings.ReplaceAll(k.command, "NAME", name)
 			h.devices = append(h.devices, d)
 		}
 	}

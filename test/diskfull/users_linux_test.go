@@ -54,10 +54,12 @@ func (p *server) login(user, password string, accepted bool) *client {
 // TestRevokeOnFullDisk takes access away while another file has the last byte of the disk.
 func TestRevokeOnFullDisk(t *testing.T) {
 	disk := smallDisk(t, "64m")
-	bin, data := program.Path(t), filepath.Join(disk, "data")
+	bin := program.Path(t)
+	data := filepath.Join(disk, "data")
 	p := serveUsers(t, bin, data)
 	commands := [][]string{{"disable", "a"}, {"remove", "b"}, {"password", "c", "--revoke"}}
-	passwords, clients := map[string]string{}, map[string]*client{}
+	passwords := map[string]string{}
+	clients := map[string]*client{}
 	for _, c := range commands {
 		passwords[c[1]] = p.user("add", c[1])
 		clients[c[1]] = p.login(c[1], passwords[c[1]], true)
@@ -96,7 +98,9 @@ func TestRevokeOnFullDisk(t *testing.T) {
 func TestUsersInLittleMemory(t *testing.T) {
 	need.Long(t)
 	need.NoRace(t) // the broker is a program without the detector
-	bin, data, file := program.Path(t), t.TempDir(), filepath.Join(t.TempDir(), "users.csv")
+	bin := program.Path(t)
+	data := t.TempDir()
+	file := filepath.Join(t.TempDir(), "users.csv")
 	p := serveUsers(t, bin, data)
 	importUsers := func(n int) (string, error) {
 		text := []byte("user\n")

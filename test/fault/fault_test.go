@@ -153,7 +153,8 @@ func each(t *testing.T, f func(t *testing.T, d Direction)) {
 func TestPassThrough(t *testing.T) {
 	b := listen(t, nil)
 	client, broker := b.pair()
-	up, down := make([]byte, 1<<20), make([]byte, 1<<20+1)
+	up := make([]byte, 1<<20)
+	down := make([]byte, 1<<20+1)
 	r := rand.NewChaCha8([32]byte{1})
 	r.Read(up)
 	r.Read(down)
@@ -337,7 +338,9 @@ func TestHalve(t *testing.T) {
 
 // A packet is duplicated however it is split, and whichever of its bytes the fault names.
 func TestDuplicate(t *testing.T) {
-	first, second, third := message(t, 3), message(t, 9), message(t, 200)
+	first := message(t, 3)
+	second := message(t, 9)
+	third := message(t, 200)
 	want := bytes.Join([][]byte{first, second, second, third}, nil)
 	stream := bytes.Join([][]byte{first, second, third}, nil)
 	for at := range len(second) {
@@ -447,9 +450,13 @@ func TestNoBroker(t *testing.T) {
 
 func TestSeeded(t *testing.T) {
 	m := Mix{Kinds: []Kind{Cut, Reset, Refuse, Delay, Stall, Halve, Duplicate, Corrupt}, Every: 1000, Pause: time.Second, Spare: 30}
-	plan, again, other := Seeded(1, m), Seeded(1, m), Seeded(2, m)
+	plan := Seeded(1, m)
+	again := Seeded(1, m)
+	other := Seeded(2, m)
 	kinds := map[Kind]int{}
-	same, faults, bytes := 0, 0, int64(0)
+	same := 0
+	faults := 0
+	bytes := int64(0)
 	for conn := range 200 {
 		for _, d := range []Direction{Up, Down} {
 			last := int64(-1)
@@ -466,7 +473,8 @@ func TestSeeded(t *testing.T) {
 				}
 				kinds[f.Kind]++
 				faults++
-				at, last = f.At+1, f.At
+				at = f.At + 1
+				last = f.At
 			}
 			bytes += 20_000
 		}

@@ -119,7 +119,8 @@ func (f *flow) frame(b []byte) (n int, whole bool) {
 	f.held = append(f.held, b...)
 	n, _, err := packet.Frame(f.held, maxHeld)
 	if err != nil {
-		f.noFrame, f.held = true, nil
+		f.noFrame = true
+		f.held = nil
 		return len(b), false
 	}
 	if n == 0 {
@@ -167,7 +168,8 @@ func (f *flow) due() bool {
 			return false
 		case Halve:
 			f.link.p.happened(Halve)
-			f.crumbs, f.pause = fault.Size, fault.Pause
+			f.crumbs = fault.Size
+			f.pause = fault.Pause
 			if f.crumbs == 0 && !f.wait(f.pause) {
 				return false
 			}

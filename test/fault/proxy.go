@@ -126,7 +126,8 @@ func (p *Proxy) accept() {
 			continue
 		}
 		p.mu.Lock()
-		shut, pause := p.shut, p.pause
+		shut := p.shut
+		pause := p.pause
 		p.mu.Unlock()
 		if shut || !p.wait(pause) {
 			return
@@ -293,7 +294,8 @@ func (l *link) connect() bool {
 		return false
 	}
 	l.broker = c.(*net.TCPConn)
-	l.flows[Up].dst, l.flows[Down].src = l.broker, l.broker
+	l.flows[Up].dst = l.broker
+	l.flows[Down].src = l.broker
 	return true
 }
 

@@ -107,7 +107,8 @@ func (w *Wire) pass(from, to net.Conn, fromServer bool, f Fault) {
 			if bad == nil {
 				out = f(w, fromServer, b)
 			}
-			delay, cut := w.Delay, w.Cut
+			delay := w.Delay
+			cut := w.Cut
 			w.Delay = 0
 			w.mu.Unlock()
 			if delay > 0 {

@@ -75,7 +75,8 @@ func TestDevicesSilent(t *testing.T) {
 	_, address := s.serve("tcp", open)
 	s.step("A monitor listens to the devices in the attic, the cellar and the kitchen.")
 	s.device(address, "attic")
-	cellar, kitchen := s.device(address, "cellar"), s.device(address, "kitchen")
+	cellar := s.device(address, "cellar")
+	kitchen := s.device(address, "kitchen")
 	m := s.monitor(`
 probes: [{name: devices, kind: silence, target: "mqtt://%s", subscribe: home/+/state, devices: [attic, cellar, kitchen], silent: 6s, interval: 3s}]
 alerts: [{name: silent, when: failed(1) > 0}]

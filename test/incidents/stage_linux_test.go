@@ -172,7 +172,8 @@ func (p *process) start() {
 		p.s.t.Fatal(err)
 	}
 	done := make(chan struct{})
-	p.cmd, p.done = cmd, done
+	p.cmd = cmd
+	p.done = done
 	p.s.mu.Lock()
 	p.over, p.read = false, len(p.lines) // lines of an earlier start do not count
 	p.s.mu.Unlock()

@@ -100,7 +100,8 @@ func (s *stage) compare(name string) {
 	if got == want {
 		return
 	}
-	g, w := strings.Split(got, "\n"), strings.Split(want, "\n")
+	g := strings.Split(got, "\n")
+	w := strings.Split(want, "\n")
 	for i := range max(len(g), len(w)) {
 		if i >= len(g) || i >= len(w) || g[i] != w[i] {
 			s.t.Fatalf("%s:%d: got %q, want %q (-rewrite updates the file). The whole story:\n%s",

@@ -41,6 +41,7 @@ func Piped(t testing.TB, o broker.Options) (n Node, stop func()) {
 // withPipes gives the node its listener, and returns the options for a broker without sockets.
 func (n *Node) withPipes(o broker.Options) broker.Options {
 	n.Pipes = simulated.Listen()
-	o.IO, o.Listeners = "goroutine", []broker.Listener{{URL: "tcp://127.0.0.1:0", Open: n.Pipes}}
+	o.IO = "goroutine"
+	o.Listeners = []broker.Listener{{URL: "tcp://127.0.0.1:0", Open: n.Pipes}}
 	return o
 }

@@ -50,7 +50,8 @@ func TestGoCommand(t *testing.T) {
 	// Myelin comes directly from the repository, and its dependencies from the module cache. A build leaves only a part
 	// of them there: `go get` also reads the go.mod files of older versions.
 	run(t, source, nil, "go", "mod", "download")
-	bin, home := filepath.Join(dir, "bin"), filepath.Join(dir, "home")
+	bin := filepath.Join(dir, "bin")
+	home := filepath.Join(dir, "home")
 	cache := filepath.ToSlash(run(t, source, nil, "go", "env", "GOMODCACHE"))
 	env := []string{
 		"GOPROXY=file:///" + strings.TrimPrefix(cache, "/") + "/cache/download", "GONOPROXY=" + module, "GOSUMDB=off", "GOWORK=off",

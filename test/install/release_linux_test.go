@@ -28,7 +28,8 @@ func TestRelease(t *testing.T) {
 	env := []string{"BIN=" + bin, "DEB_COMPRESSION=none", "VERSION=v1.0.0-rc1", "IMAGE="}
 	run(t, "", env, "../../packaging/release.sh", "linux/"+arch)
 	dir := filepath.Join(bin, "release")
-	archive, deb := "myelin_1.0.0-rc1_linux_"+arch, "myelin_1.0.0-rc1_"+arch+".deb"
+	archive := "myelin_1.0.0-rc1_linux_" + arch
+	deb := "myelin_1.0.0-rc1_" + arch + ".deb"
 	addon := "myelin-home-assistant_1.0.0-rc1_" + arch + ".tar.gz"
 	want := []string{
 		"DEPENDENCIES.txt", "myelin-1.0.0-rc1.tgz", addon, "myelin-mosquitto-clients_1.0.0-rc1_all.deb", deb, archive + ".tar.gz",

@@ -45,7 +45,8 @@ func startPebble(t *testing.T, tlsAddr, httpAddr string) *authority {
 			t.Fatal(err)
 		}
 	}
-	a.directory, a.roots = "https://"+free[0]+"/dir", "https://"+free[1]+"/roots/0"
+	a.directory = "https://" + free[0] + "/dir"
+	a.roots = "https://" + free[1] + "/roots/0"
 	dns, err := challtestsrv.New(challtestsrv.Config{DNSAddrs: []string{free[2]}, Log: log.New(io.Discard, "", 0)})
 	if err != nil {
 		t.Fatal(err)
@@ -79,7 +80,8 @@ func startPebble(t *testing.T, tlsAddr, httpAddr string) *authority {
 	said := new(logBuffer)
 	c := exec.Command(program, "-config", filepath.Join(a.dir, "pebble.json"), "-dnsserver", free[2])
 	c.Env = append(os.Environ(), "PEBBLE_VA_NOSLEEP=1", "PEBBLE_WFE_NONCEREJECT=0")
-	c.Stdout, c.Stderr = said, said
+	c.Stdout = said
+	c.Stderr = said
 	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := c.Start(); err != nil {
 		t.Fatal(err)

@@ -22,11 +22,13 @@ func TestOwnAuthority(t *testing.T) {
 		t.Skip("a broker that runs already has certificates of its own")
 	}
 	t.Parallel()
-	bearssl, mbedtls := compile(t, "bearssl", "-lbearssl"), compile(t, "mbedtls", "-lmbedtls", "-lmbedx509", "-lmbedcrypto")
+	bearssl := compile(t, "bearssl", "-lbearssl")
+	mbedtls := compile(t, "mbedtls", "-lmbedtls", "-lmbedx509", "-lmbedcrypto")
 	for _, key := range []string{"rsa", "ecdsa"} {
 		t.Run(key, func(t *testing.T) {
 			dir := t.TempDir()
-			ca, der := filepath.Join(dir, "ca.pem"), filepath.Join(dir, "ca.der")
+			ca := filepath.Join(dir, "ca.pem")
+			der := filepath.Join(dir, "ca.der")
 			b, add := firstStart(t, key)
 			addr, login := b.tcp, add("lamp", "other")
 			root, _ := pem.Decode([]byte(login.CA))
@@ -68,7 +70,8 @@ func firstStart(t *testing.T, key string) (b *broker, add func(name, kind string
 	if err != nil {
 		t.Fatal(err)
 	}
-	b, file := &broker{tcp: addr}, filepath.Join(t.TempDir(), "myelin.yaml")
+	b = &broker{tcp: addr}
+	file := filepath.Join(t.TempDir(), "myelin.yaml")
 	err = b.serve([]string{addr}, "--init", "--config", file, "--key", key, "--listen", "tls://"+addr, "--http-listen", "off")
 	if err != nil {
 		t.Fatal(err, b.log)

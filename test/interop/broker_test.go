@@ -166,8 +166,11 @@ func (b *broker) serveMosquitto(dir, conf string) error {
 }
 
 func (b *broker) run(cmd *exec.Cmd, addrs []string) error {
-	b.cmd, b.log, b.done = cmd, new(logBuffer), make(chan error, 1)
-	b.cmd.Stdout, b.cmd.Stderr = b.log, b.log
+	b.cmd = cmd
+	b.log = new(logBuffer)
+	b.done = make(chan error, 1)
+	b.cmd.Stdout = b.log
+	b.cmd.Stderr = b.log
 	b.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := b.cmd.Start(); err != nil {
 		return err

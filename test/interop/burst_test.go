@@ -27,7 +27,8 @@ func TestClientTakesBurstOfMosquitto(t *testing.T) {
 				t.Cleanup(func() { c.Close() })
 				return c
 			}
-			reader, writer := connect(), connect()
+			reader := connect()
+			writer := connect()
 			published, release := context.WithCancel(ctx)
 			defer release()
 			got := make(chan string, n)

@@ -88,17 +88,21 @@ func deviceTopic(kind string, cell, device int) string {
 
 // publish sends messages with 256 random bytes on schedule.
 func (l *load) publish(t *testing.T, count int, cross bool) {
-	random, payload, began := rand.NewChaCha8([32]byte{byte(l.cell)}), make([]byte, 256), time.Now()
+	random := rand.NewChaCha8([32]byte{byte(l.cell)})
+	payload := make([]byte, 256)
+	began := time.Now()
 	for i := range count {
 		time.Sleep(time.Until(began.Add(time.Duration(i) * time.Second / cellRate)))
 		_, _ = random.Read(payload) // it cannot fail
-		device, to := rand.N(cellDevices), l.cell
+		device := rand.N(cellDevices)
+		to := l.cell
 		from, topic := l.devices[device], deviceTopic("data", l.cell, device)
 		if i%commandEvery == 0 {
 			if cross {
 				to = (l.cell+rand.N(2))%3 + 1
 			}
-			from, topic = l.app, deviceTopic("commands", to, device)
+			from = l.app
+			topic = deviceTopic("commands", to, device)
 		}
 		if err := from.PublishAsync(t.Context(), &mqtt.Message{Topic: topic, QoS: 1, Payload: payload}, nil); err != nil {
 			t.Error(err)
@@ -131,14 +135,17 @@ func runLoads(t *testing.T, loads []*load, period time.Duration, cross bool) (co
 // measure returns the processor seconds of the busiest node.
 func (c *cells) measure(name string, loads []*load, cross bool) (busiest float64) {
 	runLoads(c.t, loads, 3*time.Second, cross) // to warm up
-	before, began := map[[2]int]float64{}, time.Now()
+	before := map[[2]int]float64{}
+	began := time.Now()
 	for at, n := range c.nodes {
 		before[at] = c.processorSeconds(n)
 	}
-	count, sum := float64(runLoads(c.t, loads, *cellLoad, cross)), 0.0
+	count := float64(runLoads(c.t, loads, *cellLoad, cross))
+	sum := 0.0
 	for at, n := range c.nodes {
 		used := c.processorSeconds(n) - before[at]
-		busiest, sum = max(busiest, used), sum+used
+		busiest = max(busiest, used)
+		sum += used
 	}
 	c.t.Logf("%s: %.0f messages/s in each; busiest node %.2f CPU s, %.0f µs a message; average node %.2f CPU s; load average %s",
 		name, count/time.Since(began).Seconds(), busiest, 1e6*busiest/count, sum/float64(len(c.nodes)), c.loadAverage())
@@ -188,7 +195,9 @@ func (c *cells) leaveSessions(cell, count int) {
 		devices.Go(func() {
 			for i := int(next.Add(1)); i <= count && !t.Failed(); i = int(next.Add(1)) {
 				o := login
-				o.ClientID, o.SessionExpiry, o.RetryConnect = fmt.Sprintf("device-%09d", i), 24*time.Hour, true
+				o.ClientID = fmt.Sprintf("device-%09d", i)
+				o.SessionExpiry = 24 * time.Hour
+				o.RetryConnect = true
 				client, err := mqtt.Dial(t.Context(), proxyURL, o)
 				if err == nil {
 					_, err = client.Subscribe(t.Context(), func(*mqtt.Received) {}, mqtt.Filter(deviceTopic("commands", cell, i), 1))

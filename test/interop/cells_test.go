@@ -42,7 +42,8 @@ func newCells(t *testing.T) *cells {
 	execute(t, "./init.sh")
 	c := &cells{t: t, nodes: map[[2]int]daemon{}, cellOf: map[string]int{}}
 	for line := range strings.Lines(c.read("groups.map")) {
-		group, cell := "", 0
+		group := ""
+		cell := 0
 		if _, err := fmt.Sscanf(line, "%s cell%d", &group, &cell); err == nil {
 			c.cellOf[group] = cell
 		}
@@ -130,7 +131,8 @@ type route struct {
 
 // connectAll lets each application send commands to a device of each group, and each device report to its application.
 func (c *cells) connectAll() (routes []route, stop func()) {
-	t, apps := c.t, map[int]*mqtt.Client{}
+	t := c.t
+	apps := map[int]*mqtt.Client{}
 	for cell, user := range applications {
 		apps[cell] = dialDurable(t, proxyURL, c.login(user, user))
 	}
@@ -139,18 +141,21 @@ func (c *cells) connectAll() (routes []route, stop func()) {
 		for qos := packet.QoS(1); qos <= 2; qos++ {
 			s := &sequence{topic: fmt.Sprint(topic, "/", int(qos)), qos: qos}
 			s.subscribe(t, subscriber)
-			routes, stops = append(routes, route{s, from, to}), append(stops, s.publish(t, publisher))
+			routes = append(routes, route{s, from, to})
+			stops = append(stops, s.publish(t, publisher))
 		}
 	}
 	for group, cell := range c.cellOf {
-		user, url := group+"-1", proxyURL
+		user := group + "-1"
+		url := proxyURL
 		o := c.login(user, user)
 		o.Will = &packet.Will{Message: packet.Message{Topic: "data/" + group + "/" + user + "/gone", Payload: []byte("1")}}
 		if cell == 2 { // the proxy must also read older versions, and behind TLS
 			var err error
 			o.TLS, err = mqtt.LoadTLS(mqtt.TLSFiles{CAs: []string{"proxy.pem"}})
 			must(t, err)
-			url, o.Version = "mqtts://127.0.0.1:8883", packet.V311
+			url = "mqtts://127.0.0.1:8883"
+			o.Version = packet.V311
 		}
 		device := dialDurable(t, url, o)
 		if !strings.Contains(c.ctl(cell, "clients"), `"`+user+`"`) {

@@ -131,9 +131,11 @@ func (c *census) enter(ctx context.Context, g *guest, id string) *raw.Conn {
 	}
 	k := packet.Connect{ClientID: id, CleanStart: true}
 	if g.who.user != "" {
-		k.Username, k.HasUsername = g.who.user, true
+		k.Username = g.who.user
+		k.HasUsername = true
 		if g.who.password != "" {
-			k.Password, k.HasPassword = []byte(g.who.password), true
+			k.Password = []byte(g.who.password)
+			k.HasPassword = true
 		}
 	}
 	conn, err := v.Connect(ctx, k)

@@ -22,7 +22,8 @@ func TestChaosMosquitto(t *testing.T) {
 		{Name: "deaths 5.0", Version: packet.V5, QoS: 2, Graves: 60},
 		{Name: "deaths 3.1.1", Version: packet.V311, QoS: 2, Graves: 60},
 	} {
-		l.Mix, l.Faults = chaos.Cuts(), 30
+		l.Mix = chaos.Cuts()
+		l.Faults = 30
 		t.Run(l.Name, func(t *testing.T) { l.Test(t, mosquitto) })
 	}
 }

@@ -55,7 +55,8 @@ func TestCheckMosquitto(t *testing.T) {
 	}
 	m := &broker{name: "mosquitto", tcp: addr, log: new(logBuffer), done: make(chan error, 1)}
 	m.cmd = exec.Command(bin, "-c", config)
-	m.cmd.Stdout, m.cmd.Stderr = m.log, m.log
+	m.cmd.Stdout = m.log
+	m.cmd.Stderr = m.log
 	if err := m.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -87,7 +88,8 @@ func runCheck(t *testing.T, url, version string) (broken []string) {
 	c := exec.CommandContext(t.Context(), program(), "check", "--json", url, "-V", version)
 	c.WaitDelay = time.Second
 	var out, faults bytes.Buffer
-	c.Stdout, c.Stderr = &out, &faults
+	c.Stdout = &out
+	c.Stderr = &faults
 	err := c.Run()
 	kept := 0
 	for _, line := range strings.Split(strings.TrimSpace(out.String()), "\n") {
@@ -106,7 +108,7 @@ func runCheck(t *testing.T, url, version string) (broken []string) {
 		}
 	}
 	exit, failed := errors.AsType[*exec.ExitError](err)
-	if err != nil && !failed || kept < 30 || failed != (len(broken) > 0) || failed && exit.ExitCode() != 1 {
+	if (err != nil && !failed) || kept < 30 || failed != (len(broken) > 0) || (failed && exit.ExitCode() != 1) {
 		t.Errorf("%s, version %s: %d kept, %d broken, and it ended with %v: %s", url, version, kept, len(broken), err, faults.String())
 	}
 	return broken

@@ -182,7 +182,8 @@ func (s *security) start(cmd *exec.Cmd) *broker {
 // ctrl gives the plugin a command of mosquitto_ctrl. A random one may repeat an earlier one.
 func (s *security) ctrl(format string, args ...any) {
 	s.t.Helper()
-	command, answer := fmt.Sprintf(format, args...), ""
+	command := fmt.Sprintf(format, args...)
+	answer := ""
 	if s.control == nil {
 		host, number, _ := net.SplitHostPort(s.addr)
 		answer = s.run("mosquitto_ctrl", strings.Fields("-h "+host+" -p "+number+" -u admin -P admin-secret dynsec "+command)...)
@@ -305,7 +306,10 @@ func (s *security) connect(user, password, id string) *raw.Conn {
 	}
 	k := packet.Connect{ClientID: id, CleanStart: true}
 	if user != "anonymous" {
-		k.Username, k.HasUsername, k.Password, k.HasPassword = user, true, []byte(password), password != ""
+		k.Username = user
+		k.HasUsername = true
+		k.Password = []byte(password)
+		k.HasPassword = password != ""
 	}
 	conn, err := v.Connect(s.t.Context(), k)
 	if _, refused := errors.AsType[*raw.RefusedError](err); refused {

@@ -112,7 +112,7 @@ func (e *echo) serve() {
 			used += size
 		}
 		n = copy(buf, buf[used:n])
-		if n == len(buf) || used > len(buf)/2 && len(buf) < 64<<10 { // a client that sends a lot
+		if n == len(buf) || (used > len(buf)/2 && len(buf) < 64<<10) { // a client that sends a lot
 			buf = append(buf, make([]byte, max(64<<10, 2*len(buf))-len(buf))...)
 		}
 		for {

@@ -76,7 +76,8 @@ func (x importCase) compare(t *testing.T, bin string) {
 	} else if err == nil {
 		t.Error("the import succeeds and writes nothing")
 	}
-	more, less := ours.without(theirs), theirs.without(ours)
+	more := ours.without(theirs)
+	less := theirs.without(ours)
 	switch {
 	case len(more) > 0:
 		t.Errorf("Myelin allows more:\n%s", more)
@@ -220,7 +221,9 @@ func (h *home) mosquitto() *exec.Cmd {
 // census starts a broker and asks it. A broker that does not start allows nothing.
 func (h *home) census(x importCase, cmd *exec.Cmd) (facts, error) {
 	b := &broker{cmd: cmd, log: h.log, done: make(chan error, 1)}
-	cmd.Dir, cmd.Stdout, cmd.Stderr = h.dir, h.log, h.log
+	cmd.Dir = h.dir
+	cmd.Stdout = h.log
+	cmd.Stderr = h.log
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(kv string) bool { return strings.HasPrefix(kv, "MYELIN_") })
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
@@ -247,12 +250,14 @@ func (x importCase) targets() []dial.Target {
 	for _, door := range strings.Fields(x.doors) {
 		scheme, port, ok := strings.Cut(door, ":")
 		if !ok {
-			scheme, port = "tcp", door
+			scheme = "tcp"
+			port = door
 		}
 		port, path, _ := strings.Cut(port, "/")
 		d := dial.Target{Scheme: scheme, Host: "127.0.0.1", Port: port, Path: "/" + path}
 		if scheme == "tcp6" {
-			d.Scheme, d.Host = "tcp", "::1"
+			d.Scheme = "tcp"
+			d.Host = "::1"
 		}
 		all = append(all, d)
 	}

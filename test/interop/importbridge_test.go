@@ -59,7 +59,9 @@ func TestImportedBridge(t *testing.T) {
 	for _, name := range []string{"mosquitto", "myelin"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			dir, farDir, addr := t.TempDir(), t.TempDir(), map[string]string{"near": unusedAddress(t), "far": unusedAddress(t)}
+			dir := t.TempDir()
+			farDir := t.TempDir()
+			addr := map[string]string{"near": unusedAddress(t), "far": unusedAddress(t)}
 			listener := func(side string) string {
 				host, number, _ := net.SplitHostPort(addr[side])
 				return number + " " + host
@@ -103,7 +105,8 @@ func checkBarn(t *testing.T, addr map[string]string, password string) {
 	for side := range addr {
 		var o mqtt.Options
 		if side == "far" {
-			o.Username, o.Password = "farmer", []byte(password)
+			o.Username = "farmer"
+			o.Password = []byte(password)
 		}
 		c, err := mqtt.Dial(t.Context(), "tcp://"+addr[side], o)
 		must(t, err)

@@ -17,7 +17,9 @@ import (
 // `myelin store import` makes of the file must reach the same clients.
 func TestImportDatabase(t *testing.T) {
 	t.Parallel()
-	bin, dir, data := binary(t), t.TempDir(), filepath.Join(t.TempDir(), "data")
+	bin := binary(t)
+	dir := t.TempDir()
+	data := filepath.Join(t.TempDir(), "data")
 	addr, err := port.Free()
 	if err != nil {
 		t.Fatal(err)

@@ -45,7 +45,8 @@ func isolate(t *testing.T, f func(), flags ...string) {
 	must(t, os.Symlink(bin, dir+"/myelin"))
 	c := exec.Command("unshare", args...)
 	c.Env = append(environment(), isolatedEnv+"=1", "TMPDIR="+dir, "PATH="+dir+":"+os.Getenv("PATH")+":/usr/sbin")
-	c.Stdout, c.SysProcAttr = t.Output(), &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	c.Stdout = t.Output()
+	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	c.Stderr = c.Stdout
 	must(t, c.Run())
 }
@@ -76,7 +77,8 @@ type daemon struct {
 func startDaemon(t *testing.T, name string, c *exec.Cmd) daemon {
 	t.Helper()
 	log := new(logBuffer)
-	c.Stdout, c.Stderr = log, log
+	c.Stdout = log
+	c.Stderr = log
 	must(t, c.Start())
 	d := daemon{c}
 	t.Cleanup(func() {

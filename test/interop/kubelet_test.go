@@ -232,7 +232,8 @@ func (k *kubelet) command(i int, args ...string) *exec.Cmd {
 		if e.ValueFrom.FieldRef.FieldPath == "metadata.name" {
 			value = k.name(i)
 		}
-		c.Env, references = append(c.Env, e.Name+"="+value), append(references, "$("+e.Name+")", value)
+		c.Env = append(c.Env, e.Name+"="+value)
+		references = append(references, "$("+e.Name+")", value)
 	}
 	return c
 }

@@ -163,7 +163,8 @@ func eachVersion(t *testing.T, f func(t *testing.T, b *broker, v string)) {
 func TestMosquittoQoS(t *testing.T) {
 	eachVersion(t, func(t *testing.T, b *broker, v string) {
 		for qos := range 3 {
-			q, topic := strconv.Itoa(qos), unique("t")
+			q := strconv.Itoa(qos)
+			topic := unique("t")
 			sub := subscribe(t, b, "-V", v, "-t", topic+"/#", "-q", q)
 			pub := exec.Command("mosquitto_pub", "-h", "127.0.0.1", "-p", portOf(b), "-V", v, "-t", topic+"/a", "-q", q, "-l")
 			want := numbered(100)
@@ -223,7 +224,8 @@ func TestMosquittoWill(t *testing.T) {
 
 func TestMosquittoResume(t *testing.T) {
 	eachVersion(t, func(t *testing.T, b *broker, v string) {
-		topic, id := unique("t"), unique("mr")
+		topic := unique("t")
+		id := unique("mr")
 		keep := []string{"-V", v, "-c", "-i", id, "-t", topic, "-q", "1"}
 		if v == "mqttv5" {
 			keep = append(keep, "-x", "300")
@@ -251,7 +253,8 @@ func TestMosquittoShared(t *testing.T) {
 		for _, p := range numbered(n) {
 			publish(t, b, "-V", v, "-t", topic, "-m", p, "-q", "1")
 		}
-		seen, counts := map[string]bool{}, [2]int{}
+		seen := map[string]bool{}
+		counts := [2]int{}
 		late := time.After(patience)
 		for len(seen) < n {
 			var line string

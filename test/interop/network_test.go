@@ -55,10 +55,12 @@ func unusedAddress(t *testing.T) string {
 
 // newStation prepares a broker. M is Mosquitto, and K a cluster.
 func newStation(t *testing.T, name string) *station {
-	s, size := &station{name: name, dir: t.TempDir()}, 1
+	s := &station{name: name, dir: t.TempDir()}
+	size := 1
 	var peers []string
 	if name == "K" {
-		size, peers = 3, []string{unusedAddress(t), unusedAddress(t), unusedAddress(t)}
+		size = 3
+		peers = []string{unusedAddress(t), unusedAddress(t), unusedAddress(t)}
 		must(t, programWith("cluster", "secret", s.dir+"/secret").Run())
 	}
 	for i := range size {
@@ -66,7 +68,8 @@ func newStation(t *testing.T, name string) *station {
 		proxy, err := fault.Listen("tcp://"+addr, fault.Script())
 		must(t, err)
 		t.Cleanup(func() { proxy.Close() })
-		s.urls, s.proxies = append(s.urls, "tcp://"+addr), append(s.proxies, proxy)
+		s.urls = append(s.urls, "tcp://"+addr)
+		s.proxies = append(s.proxies, proxy)
 		// Version 2.0.11 loses the order of messages when its window is full. It reads acknowledgements more slowly than
 		// it sends the messages of several publishers, so a reader needs a large window.
 		if name == "M" {
@@ -84,7 +87,8 @@ func newStation(t *testing.T, name string) *station {
 			args = append(args, "--cluster-name", fmt.Sprint("node", i), "--cluster-listen", peers[i], "--join", strings.Join(peers, ","),
 				"--cluster-secret-file", s.dir+"/secret")
 		}
-		s.nodes, s.args = append(s.nodes, &broker{tcp: addr}), append(s.args, args)
+		s.nodes = append(s.nodes, &broker{tcp: addr})
+		s.args = append(s.args, args)
 	}
 	return s
 }
@@ -133,7 +137,8 @@ func (s *station) takeOver(t *testing.T, arrived *atomic.Int64) (node int, took 
 		return found != nil
 	})
 	s.nodes[node].kill()
-	began, connections := time.Now(), s.far.proxies[0].Stats().Connections
+	began := time.Now()
+	connections := s.far.proxies[0].Stats().Connections
 	wait.Within(t, recovery, "another node", func() bool { return s.far.proxies[0].Stats().Connections > connections })
 	before := arrived.Load()
 	wait.Within(t, recovery, "a message of another node", func() bool { return arrived.Load() > before })
@@ -263,7 +268,8 @@ func disturb(t *testing.T, all []*station) {
 	for _, s := range all {
 		for qos := packet.QoS(1); qos <= 2; qos++ {
 			name := fmt.Sprint("n/", s.name, "/", int(qos))
-			c, x := s.client(t, name, "", nil), byTopic[name]
+			c := s.client(t, name, "", nil)
+			x := byTopic[name]
 			publishers.Go(func() {
 				for !enough.Load() {
 					if x.sent.Load() > slowest(byTopic)+40 {
@@ -289,7 +295,8 @@ func disturb(t *testing.T, all []*station) {
 		}
 		return sent
 	}
-	restarts, takeovers := map[string]int{}, []time.Duration{}
+	restarts := map[string]int{}
+	takeovers := []time.Duration{}
 	for killed := 0; killed < *kills; {
 		s := all[rand.N(len(all))]
 		i := rand.N(len(s.nodes))
@@ -327,7 +334,8 @@ func TestBridgeAfterKillOfMosquitto(t *testing.T) {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			all := connectStations(t, "A both M "+version)
-			near, far := all[0], all[1]
+			near := all[0]
+			far := all[1]
 			for round := range max(*kills/5, 1) {
 				var got sync.Map
 				expect := func(s *station, topics ...string) *mqtt.Client {
@@ -377,9 +385,12 @@ func TestExamplesOfBridges(t *testing.T) {
 		t.Fatalf("the guide has %d examples", len(examples))
 	}
 	for i, c := range crossings {
-		near, far, secure := newStation(t, "A"), newStation(t, "B"), unusedAddress(t)
+		near := newStation(t, "A")
+		far := newStation(t, "B")
+		secure := unusedAddress(t)
 		ca := pki.New(far.dir, "ca")
-		server, device := ca.Server("127.0.0.1"), ca.Client("plant-7")
+		server := ca.Server("127.0.0.1")
+		device := ca.Client("plant-7")
 		must(t, os.Rename(device.Cert, filepath.Join(near.dir, "plant-7.pem")))
 		must(t, os.Rename(device.Key, filepath.Join(near.dir, "plant-7.key")))
 		far.args[0] = append(far.args[0], "--listen", "tls://"+secure, "--tls-cert", server.Cert, "--tls-key", server.Key)
@@ -392,7 +403,8 @@ func TestExamplesOfBridges(t *testing.T) {
 			return func(m *mqtt.Received) { got.Store(at+string(m.Payload), true); got.Store(at+m.Topic, true) }
 		}
 		near.client(t, "state", "$SYS/broker/connection/+/state", note("state "))
-		here, there := near.client(t, "c", c[3], note("here ")), far.client(t, "c", c[1], note("there "))
+		here := near.client(t, "c", c[3], note("here "))
+		there := far.client(t, "c", c[1], note("there "))
 		wait.Within(t, recovery, "the bridge", has("state 1"))
 		must(t, here.PublishAsync(t.Context(), &mqtt.Message{Topic: c[0], QoS: 1}, nil))
 		must(t, there.PublishAsync(t.Context(), &mqtt.Message{Topic: c[2], QoS: 1}, nil))

@@ -24,12 +24,18 @@ func TestPageBehindNginx(t *testing.T) {
 	t.Parallel()
 	for name, flags := range map[string][]string{"init": {"--init", "--key", "ecdsa"}, "loopback": nil, "path": nil} {
 		t.Run(name, func(t *testing.T) {
-			below, refused := "", 401
+			below := ""
+			refused := 401
 			if name == "path" {
-				below, refused = "/mqtt", 403
+				below = "/mqtt"
+				refused = 403
 			}
-			dir, mqtt, inner, outer := t.TempDir(), unusedAddress(t), unusedAddress(t), unusedAddress(t)
-			file, host := filepath.Join(dir, "myelin.yaml"), strings.Replace(outer, "127.0.0.1", "mqtt.example.org", 1)
+			dir := t.TempDir()
+			mqtt := unusedAddress(t)
+			inner := unusedAddress(t)
+			outer := unusedAddress(t)
+			file := filepath.Join(dir, "myelin.yaml")
+			host := strings.Replace(outer, "127.0.0.1", "mqtt.example.org", 1)
 			if flags == nil {
 				must(t, os.WriteFile(file, []byte("data: data\n"), 0o600))
 			}
@@ -79,7 +85,8 @@ func (v *pageVisitor) want(status int, method, path, body string) io.Reader {
 	v.t.Helper()
 	r, err := http.NewRequestWithContext(v.t.Context(), method, "https://"+v.address+v.below+path, strings.NewReader(body))
 	must(v.t, err)
-	r.Host, r.Header = v.host, http.Header{"Origin": {"https://" + v.host}, "Sec-Fetch-Site": {"same-origin"}}
+	r.Host = v.host
+	r.Header = http.Header{"Origin": {"https://" + v.host}, "Sec-Fetch-Site": {"same-origin"}}
 	if v.token != "" {
 		r.Header.Set("Myelin-Authorization", "Bearer "+v.token)
 	}
@@ -100,7 +107,8 @@ func startNginx(t *testing.T, inner, outer, host, below string) *pageVisitor {
 	guide, err := os.ReadFile("../../docs/tasks/remote.md")
 	must(t, err)
 	blocks := regexp.MustCompile("(?s)```nginx\n(.*?)```").FindAllStringSubmatch(string(guide), -1)
-	dir, recipe := t.TempDir(), blocks[0][1]
+	dir := t.TempDir()
+	recipe := blocks[0][1]
 	if below != "" {
 		must(t, os.WriteFile(filepath.Join(dir, "users"), []byte("family:{PLAIN}secret\n"), 0o600))
 		lines := "auth_basic home; auth_basic_user_file users;\n" + blocks[1][1]

@@ -98,7 +98,8 @@ func TestPaho3QoS(t *testing.T) {
 			for _, version := range []uint{3, 4} {
 				topic := unique("t")
 				as := func(o *mqtt.ClientOptions) { o.SetProtocolVersion(version) }
-				sub, pub := open3(t, addr, as), open3(t, addr, as)
+				sub := open3(t, addr, as)
+				pub := open3(t, addr, as)
 				sub.sub(t, topic+"/+", qos)
 				want := numbered(200)
 				tokens := make([]mqtt.Token, len(want))
@@ -191,7 +192,8 @@ func TestPaho3Will(t *testing.T) {
 
 func TestPaho3Resume(t *testing.T) {
 	each3(t, func(t *testing.T, addr string) {
-		topic, id := unique("t"), unique("p3r")
+		topic := unique("t")
+		id := unique("p3r")
 		keep := func(o *mqtt.ClientOptions) { o.SetClientID(id).SetCleanSession(false) }
 		first := open3(t, addr, keep)
 		if first.present {
@@ -230,7 +232,10 @@ func TestPaho3Resume(t *testing.T) {
 func TestPaho3Shared(t *testing.T) {
 	each3(t, func(t *testing.T, addr string) {
 		topic := unique("t")
-		a, b, all, pub := open3(t, addr, nil), open3(t, addr, nil), open3(t, addr, nil), open3(t, addr, nil)
+		a := open3(t, addr, nil)
+		b := open3(t, addr, nil)
+		all := open3(t, addr, nil)
+		pub := open3(t, addr, nil)
 		a.sub(t, "$share/g/"+topic+"/#", 1)
 		b.sub(t, "$share/g/"+topic+"/#", 1)
 		all.sub(t, topic+"/#", 1)

@@ -100,7 +100,8 @@ func TestPaho5QoS(t *testing.T) {
 	each(t, func(t *testing.T, b *broker) {
 		for qos := byte(0); qos <= 2; qos++ {
 			topic := unique("t")
-			sub, pub := open5(t, b, nil, nil), open5(t, b, nil, nil)
+			sub := open5(t, b, nil, nil)
+			pub := open5(t, b, nil, nil)
 			sub.sub(t, 0, paho.SubscribeOptions{Topic: topic + "/#", QoS: qos})
 			want := numbered(200)
 			for _, p := range want {
@@ -127,7 +128,8 @@ func TestPaho5QoS(t *testing.T) {
 func TestPaho5Properties(t *testing.T) {
 	each(t, func(t *testing.T, b *broker) {
 		topic := unique("t")
-		sub, pub := open5(t, b, nil, nil), open5(t, b, nil, nil)
+		sub := open5(t, b, nil, nil)
+		pub := open5(t, b, nil, nil)
 		sub.sub(t, 268_435_455, paho.SubscribeOptions{Topic: topic, QoS: 1})
 		props := &paho.PublishProperties{
 			CorrelationData: []byte{0, 1, 0xff, 'x'},
@@ -200,7 +202,8 @@ func TestPaho5Retained(t *testing.T) {
 func TestPaho5NoLocal(t *testing.T) {
 	each(t, func(t *testing.T, b *broker) {
 		topic := unique("t")
-		a, other := open5(t, b, nil, nil), open5(t, b, nil, nil)
+		a := open5(t, b, nil, nil)
+		other := open5(t, b, nil, nil)
 		a.sub(t, 0, paho.SubscribeOptions{Topic: topic, QoS: 1, NoLocal: true})
 		a.pub(t, text(topic, "own", 1))
 		other.pub(t, text(topic, "foreign", 1))
@@ -250,9 +253,11 @@ func TestPaho5Will(t *testing.T) {
 
 func TestPaho5Resume(t *testing.T) {
 	each(t, func(t *testing.T, b *broker) {
-		topic, id := unique("t"), unique("p5r")
+		topic := unique("t")
+		id := unique("p5r")
 		keep := func(cp *paho.Connect) {
-			cp.ClientID, cp.CleanStart = id, false
+			cp.ClientID = id
+			cp.CleanStart = false
 			cp.Properties = &paho.ConnectProperties{SessionExpiryInterval: paho.Uint32(300), RequestProblemInfo: true}
 		}
 		sess := state.NewInMemory()
@@ -325,7 +330,8 @@ func TestPaho5Shared(t *testing.T) {
 		for _, p := range want {
 			pub.pub(t, text(topic+"/x", p, 1))
 		}
-		seen, counts := map[string]int{}, [3]int{}
+		seen := map[string]int{}
+		counts := [3]int{}
 		late := time.After(patience)
 		for range want {
 			var p *paho.Publish
@@ -351,7 +357,8 @@ func TestPaho5Shared(t *testing.T) {
 func TestPaho5RequestResponse(t *testing.T) {
 	each(t, func(t *testing.T, b *broker) {
 		topic := unique("t")
-		server, asker := open5(t, b, nil, nil), open5(t, b, nil, nil)
+		server := open5(t, b, nil, nil)
+		asker := open5(t, b, nil, nil)
 		server.sub(t, 0, paho.SubscribeOptions{Topic: topic + "/ask", QoS: 1})
 		asker.sub(t, 0, paho.SubscribeOptions{Topic: topic + "/answer", QoS: 1})
 		p := text(topic+"/ask", "2+2", 1)
@@ -377,7 +384,8 @@ func answer(t *testing.T, c *client5, payload string) {
 func TestPaho5Alias(t *testing.T) {
 	each(t, func(t *testing.T, b *broker) {
 		topic := unique("t")
-		sub, pub := open5(t, b, nil, nil), open5(t, b, nil, nil)
+		sub := open5(t, b, nil, nil)
+		pub := open5(t, b, nil, nil)
 		if m := pub.ack.Properties.TopicAliasMaximum; m == nil || *m == 0 {
 			need.Lack(t, "the broker takes no topic aliases")
 		}

@@ -133,7 +133,8 @@ func startPrometheus(t *testing.T, addr, target string) {
 	log := new(logBuffer)
 	p := exec.Command("prometheus", "--config.file="+conf, "--storage.tsdb.path="+dir,
 		"--web.listen-address="+addr, "--enable-feature=native-histograms")
-	p.Stdout, p.Stderr = log, log
+	p.Stdout = log
+	p.Stderr = log
 	p.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := p.Start(); err != nil {
 		t.Fatal(err)

@@ -95,7 +95,10 @@ func awaitArrival(t *testing.T, sequences []*sequence, more int64) (total int64)
 // dialDurable returns a client with a durable session. It tries until it is connected.
 func dialDurable(t *testing.T, url string, o mqtt.Options) *mqtt.Client {
 	t.Helper()
-	o.SessionExpiry, o.RetryConnect, o.MinBackoff, o.MaxBackoff = time.Hour, true, 100*time.Millisecond, 500*time.Millisecond
+	o.SessionExpiry = time.Hour
+	o.RetryConnect = true
+	o.MinBackoff = 100 * time.Millisecond
+	o.MaxBackoff = 500 * time.Millisecond
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	c, err := mqtt.Dial(ctx, url, o)

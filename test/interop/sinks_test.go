@@ -120,7 +120,9 @@ func (p postgres) expectOnce(m *meter) {
 // TestSinksThroughKills ends the broker and the three servers while messages flow.
 func TestSinksThroughKills(t *testing.T) {
 	t.Parallel()
-	db, influx, victoria := startPostgres(t), startInfluxDB(t), startVictoriaMetrics(t)
+	db := startPostgres(t)
+	influx := startInfluxDB(t)
+	victoria := startVictoriaMetrics(t)
 	b := newSinkBroker(t, noWeb+"sinks:\n"+db.readings()+fmt.Sprintf(`
   - {name: influx, topics: ['+/{id}'], influxdb: {url: 'http://%s', database: home, username: myelin, password: hunter2}}
   - {name: victoria, topics: ['+/{id}'], influxdb: {url: 'http://%s', database: home}}`, influx.tcp, victoria.tcp))
@@ -203,7 +205,8 @@ func TestSinkAfterARestore(t *testing.T) {
 func TestSinkInACluster(t *testing.T) {
 	t.Parallel()
 	db := startPostgres(t)
-	sinks, peers := db.readings(), []string{freeAddress(t), freeAddress(t), freeAddress(t)}
+	sinks := db.readings()
+	peers := []string{freeAddress(t), freeAddress(t), freeAddress(t)}
 	var nodes []sinkBroker
 	for i, addr := range peers {
 		nodes = append(nodes, newSinkBroker(t, fmt.Sprintf("%scluster: {name: n%d, listen: '%s', join: ['%s']}\nsinks:\n%s",
@@ -241,7 +244,8 @@ func TestSinkInACluster(t *testing.T) {
 // TestSinkFaults goes through the mistakes of a first day. None costs a message, and each has a hint.
 func TestSinkFaults(t *testing.T) {
 	t.Parallel()
-	db, influx := startPostgres(t), startInfluxDB(t)
+	db := startPostgres(t)
+	influx := startInfluxDB(t)
 	web := freeAddress(t)
 	settings := fmt.Sprintf(`http: {listen: '%s'}
 sinks:
@@ -262,7 +266,8 @@ sinks:
 	m := connectMeter(t, b)
 	m.send("t/'); DROP TABLE x; --\t\\.", `{"n":1,"s":"a\n\\N"}`, `{"n":-1}`, `{"n":"many"}`, `{"n":2}`)
 	m.send("all/\n", `{"a":"\\u0000"}`, `{"a":"\u0000"}`, `1e999999`, `"\ud800"`, "\xff\x00", "", "[1,\n2]")
-	shown, round := "", 0
+	shown := ""
+	round := 0
 	expect := func(hints ...string) {
 		t.Helper()
 		round++ // another filter restarts the sinks, which ends their pauses

@@ -79,12 +79,15 @@ func (s *service) output(command ...string) string {
 
 func (s *service) launch() {
 	s.t.Helper()
-	cmd, done := s.program(s.command...), make(chan error, 1)
-	cmd.Stdout, cmd.Stderr = s.log, s.log
+	cmd := s.program(s.command...)
+	done := make(chan error, 1)
+	cmd.Stdout = s.log
+	cmd.Stderr = s.log
 	if err := cmd.Start(); err != nil {
 		s.t.Fatalf("%v (deps.sh installs the servers)", err)
 	}
-	s.cmd, s.done = cmd, done
+	s.cmd = cmd
+	s.done = done
 	go func() { done <- cmd.Wait() }()
 }
 

@@ -55,7 +55,8 @@ func speedServers() map[string]string {
 // BenchmarkClient measures the elapsed time (ns/op) and the client's processor time for each message.
 func BenchmarkClient(b *testing.B) {
 	servers := speedServers()
-	payload, large := make([]byte, 64), make([]byte, 64<<10)
+	payload := make([]byte, 64)
+	large := make([]byte, 64<<10)
 	for _, server := range []string{"echo", "broker"} {
 		for qos := byte(0); qos <= 1; qos++ {
 			for _, s := range subjects {
@@ -149,7 +150,8 @@ func flood(b *testing.B, d driver, qos byte, size int) {
 
 // toItself sends messages through the broker back to their publisher, with a hundred in flight.
 func toItself(b *testing.B, d driver, qos byte, payload []byte) {
-	last, window := make(chan bool, 1), make(chan bool, 100)
+	last := make(chan bool, 1)
+	window := make(chan bool, 100)
 	n := 0
 	check(b, d.subscribe("speed/some/+", qos, func() {
 		<-window

@@ -28,7 +28,9 @@ func TestTsharkReadsTap(t *testing.T) {
 	}
 	defer file.Close() //nolint:errcheck // only the other program writes it
 	tap := exec.CommandContext(t.Context(), program(), "ctl", "tap", "--pcapng", "--payloads", "--user", "ada", "--data", b.data)
-	tap.Env, tap.Stdout, tap.Stderr = environment(), file, os.Stderr
+	tap.Env = environment()
+	tap.Stdout = file
+	tap.Stderr = os.Stderr
 	if err := tap.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -147,7 +147,8 @@ func (s *secure) run(stdin string, name string, args ...string) string {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	c := exec.CommandContext(ctx, name, args...)
-	c.Dir, c.Stdin = s.dir, strings.NewReader(stdin)
+	c.Dir = s.dir
+	c.Stdin = strings.NewReader(stdin)
 	out, _ := c.CombinedOutput()
 	if ctx.Err() != nil {
 		s.t.Errorf("%s %q still runs after %v:\n%s", name, args, patience, out)

@@ -221,7 +221,8 @@ func toolBroker(t *testing.T) (env []string) {
 			t.Fatal(err)
 		}
 		_, number, _ := net.SplitHostPort(addr)
-		addrs, env = append(addrs, "127.0.0.1:"+number), append(env, name+"="+number)
+		addrs = append(addrs, "127.0.0.1:"+number)
+		env = append(env, name+"="+number)
 	}
 	for name, text := range map[string]string{
 		"acl":   "topic readwrite #\nuser ann\ntopic readwrite ok/#\n",
@@ -269,7 +270,8 @@ func runLine(t *testing.T, line string, env []string, path string) (result, stde
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	var out, errs bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &errs
+	cmd.Stdout = &out
+	cmd.Stderr = &errs
 	err = cmd.Run()
 	var exit *exec.ExitError
 	if err != nil && !errors.As(err, &exit) {

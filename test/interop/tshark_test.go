@@ -38,13 +38,15 @@ func TestTshark(t *testing.T) {
 	if err := os.WriteFile(lua, []byte(script), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	addrs, args := []string{}, []string{"--durability", "memory", "--tls-cert", certificate.Cert, "--tls-key", certificate.Key}
+	addrs := []string{}
+	args := []string{"--durability", "memory", "--tls-cert", certificate.Cert, "--tls-key", certificate.Key}
 	for _, scheme := range []string{"tcp", "ws", "tls"} {
 		addr, err := port.Free()
 		if err != nil {
 			t.Fatal(err)
 		}
-		addrs, args = append(addrs, addr), append(args, "--listen", scheme+"://"+addr)
+		addrs = append(addrs, addr)
+		args = append(args, "--listen", scheme+"://"+addr)
 	}
 	server := &broker{name: "capture"}
 	t.Cleanup(func() {

@@ -22,7 +22,8 @@ func TestZigbee2MQTT(t *testing.T) {
 	for _, version := range []string{"4", "5"} {
 		t.Run(version, func(t *testing.T) {
 			b, add := firstStart(t, "rsa")
-			bridge, hass := add("zigbee", "zigbee2mqtt"), add("hass", "home-assistant")
+			bridge := add("zigbee", "zigbee2mqtt")
+			hass := add("hass", "home-assistant")
 			dir := t.TempDir()
 			ca := filepath.Join(dir, "myelin-ca.pem")
 			settings := strings.Replace(bridge.Settings, "/app/data", dir, 1) + "  version: " + version + "\n" +
@@ -43,7 +44,9 @@ func TestZigbee2MQTT(t *testing.T) {
 			z := exec.Command("node", "--require", source+"/radio.js", source+"/node_modules/zigbee2mqtt/cli.js")
 			z.Dir = dir // in a Git repository it would compile itself
 			z.Env = append(environment(), "ZIGBEE2MQTT_DATA="+dir, "Z2M_ONBOARD_NO_SERVER=1")
-			z.Stdout, z.Stderr, z.SysProcAttr = log, log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+			z.Stdout = log
+			z.Stderr = log
+			z.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 			if err := z.Start(); err != nil {
 				t.Fatal(err)
 			}

@@ -108,7 +108,8 @@ var local = strings.NewReplacer(
 func steps(page string) string {
 	var b strings.Builder
 	for i, m := range fenced.FindAllStringSubmatch(page, -1) {
-		indent, language := m[1], m[2]
+		indent := m[1]
+		language := m[2]
 		text := strings.TrimPrefix(strings.ReplaceAll(m[3], "\n"+indent, "\n"), indent)
 		if language == "sh" {
 			b.WriteString(local.Replace(text))

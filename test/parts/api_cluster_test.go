@@ -22,7 +22,9 @@ func startNode(t *testing.T, net cluster.Network) *cluster.Node {
 	if err != nil {
 		t.Fatal(err)
 	}
-	quiet, started, ended := slog.New(slog.DiscardHandler), make(chan struct{}), make(chan error)
+	quiet := slog.New(slog.DiscardHandler)
+	started := make(chan struct{})
+	ended := make(chan error)
 	n, err := cluster.Open(t.Context(), net, cluster.Options{
 		Broker: broker.Options{NoListeners: true, Logger: quiet, Events: broker.Events{Started: func() { close(started) }}},
 		Data:   data, Logger: quiet, Settings: func() map[string]string { return nil },

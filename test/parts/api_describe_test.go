@@ -61,7 +61,8 @@ type object = map[string]any
 
 // description is the API in OpenAPI 3.1.
 func description() object {
-	schemas, paths := object{}, object{}
+	schemas := object{}
+	paths := object{}
 	schemaOf(reflect.TypeFor[api.Problem](), schemas)
 	for _, o := range parts.Operations() {
 		answer := func(about string, content string, t reflect.Type) object {
@@ -88,7 +89,8 @@ func description() object {
 			},
 		}
 		var params []any
-		body, required := object{}, []string{}
+		body := object{}
+		required := []string{}
 		for _, p := range o.Params {
 			s := schemaOf(p.Kind, schemas)
 			if p.Values != nil {
@@ -163,7 +165,8 @@ func schemaOf(t reflect.Type, named object) object {
 	}
 	name := apitest.SchemaName(t)
 	if named[name] == nil {
-		properties, required := object{}, []string{}
+		properties := object{}
+		required := []string{}
 		named[name] = object{"type": "object", "additionalProperties": false, "properties": properties, "required": &required}
 		for _, f := range reflect.VisibleFields(t) {
 			if f.Anonymous || !f.IsExported() {

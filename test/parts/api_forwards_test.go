@@ -22,7 +22,8 @@ func ofForwards(o api.Operation) bool { return strings.HasPrefix(o.Path, "/forwa
 
 func TestForwardOperations(t *testing.T) {
 	t.Parallel()
-	w, sink := newWorld(t), params{"forward": "sink"}
+	w := newWorld(t)
+	sink := params{"forward": "sink"}
 	w.Refused(http.StatusNotFound, "forward-pause", sink)
 	var answer atomic.Pointer[error]
 	answer.Store(new(fault.WithHint(errors.New("no route"), "plug it in")))
@@ -146,7 +147,8 @@ func TestLargeRejectionsAndDrops(t *testing.T) {
 
 func TestTroubleOfAForward(t *testing.T) {
 	now := time.Now()
-	recent, old := now.Add(-time.Minute), now.Add(-time.Hour)
+	recent := now.Add(-time.Minute)
+	old := now.Add(-time.Hour)
 	for _, x := range []struct {
 		forwards.Forward
 		want string

@@ -380,7 +380,8 @@ func TestClientTraffic(t *testing.T) {
 
 func TestAnUnchangedAnswerIsNotSentAgain(t *testing.T) {
 	t.Parallel()
-	w, tag := newWorld(t), ""
+	w := newWorld(t)
+	tag := ""
 	expect := func(want int) {
 		t.Helper()
 		r, _ := http.NewRequest(http.MethodGet, "http://broker"+api.Prefix+"/retained", nil)

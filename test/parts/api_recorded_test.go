@@ -66,14 +66,16 @@ func TestPagesOfHistory(t *testing.T) {
 		if len(page.Items) != 1 || len(got) > 9 {
 			t.Fatal(page)
 		}
-		got, in["cursor"] = append(got, page.Items[0].Topic+page.Items[0].At.Format(" 05.000")), page.Next
+		got = append(got, page.Items[0].Topic+page.Items[0].At.Format(" 05.000"))
+		in["cursor"] = page.Next
 	}
 	for len(got) == 4 || in["cursor"] != "" {
 		page := must[api.Page[history.RecordedTopic]](w, "message-topics", in)
 		if len(page.Items) != 1 || len(got) > 9 {
 			t.Fatal(page)
 		}
-		got, in["cursor"] = append(got, page.Items[0].Topic), page.Next
+		got = append(got, page.Items[0].Topic)
+		in["cursor"] = page.Next
 	}
 	if want := []string{"b 40.500", "a/ä 40.499", "b 42.000", "b 43.999", "a/ä", "b"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)

@@ -28,7 +28,8 @@ maintenance:
 // monitorWithRuns returns what adds the metrics of a monitor with one successful and one failed run.
 func monitorWithRuns(t *testing.T) func(*metrics.Scrape) {
 	t.Helper()
-	quiet, dir := slog.New(slog.DiscardHandler), t.TempDir()
+	quiet := slog.New(slog.DiscardHandler)
+	dir := t.TempDir()
 	c, err := monitor.Read(filepath.Join(dir, "monitor.yaml"), []byte(watchedFile), monitor.Options{})
 	if err != nil {
 		t.Fatal(err)

@@ -118,7 +118,7 @@ func testDashboard(t *testing.T, name string, all map[string]*dto.MetricFamily) 
 	}
 	n := 0
 	for _, p := range d.Panels {
-		if p.Title == "" || p.Type != "row" && len(p.Targets) == 0 {
+		if p.Title == "" || (p.Type != "row" && len(p.Targets) == 0) {
 			t.Errorf("a panel without a title or a question: %+v", p)
 		}
 		for _, x := range p.Targets {
@@ -234,7 +234,8 @@ func TestDocsOfMetrics(t *testing.T) {
 // fill puts a table between its marks.
 func fill(t *testing.T, text, name string, write func(b *strings.Builder)) string {
 	t.Helper()
-	begin, end := "<!-- "+name+": written by make reference -->\n", "<!-- end of "+name+" -->"
+	begin := "<!-- " + name + ": written by make reference -->\n"
+	end := "<!-- end of " + name + " -->"
 	head, rest, ok1 := strings.Cut(text, begin)
 	_, tail, ok2 := strings.Cut(rest, end)
 	if !ok1 || !ok2 {

@@ -95,7 +95,8 @@ func TestTheProgramWithoutPartsServesAMessage(t *testing.T) {
 // listening returns the URL of the first listener in a log.
 func listening(t *testing.T, log io.Reader) string {
 	t.Helper()
-	listener, before := regexp.MustCompile(`msg=listening url=(\S+)`), ""
+	listener := regexp.MustCompile(`msg=listening url=(\S+)`)
+	before := ""
 	for lines := bufio.NewScanner(log); lines.Scan(); {
 		if m := listener.FindStringSubmatch(lines.Text()); m != nil {
 			return m[1]
@@ -124,10 +125,12 @@ func TestSizes(t *testing.T) {
 
 // The program without parts stores no users, so the file of its init must not open the broker to other machines.
 func TestTheProgramWithoutPartsAcceptsItsFirstFile(t *testing.T) {
-	path, dir := buildBare(t), t.TempDir()
+	path := buildBare(t)
+	dir := t.TempDir()
 	for _, args := range [][]string{{"init", "--key", "ecdsa"}, {"config", "check", "--config", "myelin.yaml"}} {
 		c := exec.CommandContext(t.Context(), path, args...)
-		c.Dir, c.Env = dir, []string{}
+		c.Dir = dir
+		c.Env = []string{}
 		if out, err := c.CombinedOutput(); err != nil || strings.Contains(string(out), "warning") {
 			t.Fatalf("%s: %v, want success without a warning:\n%s", args[0], err, out)
 		}

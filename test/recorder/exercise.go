@@ -31,8 +31,12 @@ func Exercise(conn net.Conn, v packet.Version) (all []Seen, err error) {
 	for qos := range packet.QoS(3) {
 		m := &packet.Message{Topic: topic, Payload: fmt.Appendf(nil, `{"qos": %d}`, qos), User: user}
 		if v >= packet.V5 {
-			m.ContentType, m.ResponseTopic, m.Correlation = "application/json", "re/ply", []byte{0, 255}
-			m.HasExpiry, m.Expiry, m.PayloadFormat = true, 60, 1
+			m.ContentType = "application/json"
+			m.ResponseTopic = "re/ply"
+			m.Correlation = []byte{0, 255}
+			m.HasExpiry = true
+			m.Expiry = 60
+			m.PayloadFormat = 1
 		}
 		id := 10 + uint16(qos)
 		x.write(packet.AppendMessage(nil, m, v, packet.PublishOpts{QoS: qos, ID: id, Expiry: 60}))

@@ -79,7 +79,8 @@ func (c *Conn) Unreachable(code byte) *Conn {
 	quoted := c.in.Frames[len(c.in.Frames)-1].Data[:28]
 	c.add(Server, 0, make([]byte, 16)) // of the same length
 	f := &c.in.Frames[len(c.in.Frames)-1]
-	f.Data[9], f.Payload = 1, 0
+	f.Data[9] = 1
+	f.Payload = 0
 	f.Data = append(append(f.Data[:20], 3, code, 0, 0, 0, 0, 0, 0), quoted...)
 	return c
 }

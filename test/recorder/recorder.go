@@ -76,7 +76,8 @@ func (r *Recorder) relay(to, from net.Conn, c chunk) {
 	b := make([]byte, 64<<10)
 	for {
 		n, err := from.Read(b)
-		c.at, c.data = time.Now(), append([]byte(nil), b[:n]...)
+		c.at = time.Now()
+		c.data = append([]byte(nil), b[:n]...)
 		if n > 0 {
 			r.note(c)
 			_, _ = to.Write(c.data) // the reader of the other side sees an error, too
@@ -189,7 +190,9 @@ const (
 
 func (s *stream) frame(at time.Time, from int, flags byte, payload []byte) Frame {
 	b := make([]byte, 40, 40+len(payload))
-	b[0], b[8], b[9] = 0x45, 64, 6
+	b[0] = 0x45
+	b[8] = 64
+	b[9] = 6
 	binary.BigEndian.PutUint16(b[2:], uint16(40+len(payload)))
 	copy(b[12:], s.ends[from].Addr().AsSlice())
 	copy(b[16:], s.ends[1-from].Addr().AsSlice())
@@ -199,7 +202,9 @@ func (s *stream) frame(at time.Time, from int, flags byte, payload []byte) Frame
 	if flags&ack != 0 {
 		binary.BigEndian.PutUint32(b[28:], s.next[1-from])
 	}
-	b[32], b[33], b[34] = 5<<4, flags, 0xFF
+	b[32] = 5 << 4
+	b[33] = flags
+	b[34] = 0xFF
 	s.next[from] += uint32(len(payload))
 	if flags&(syn|fin) != 0 {
 		s.next[from]++

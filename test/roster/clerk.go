@@ -52,22 +52,31 @@ func (c *clerk) plan(step int) change {
 	case 0, 3:
 		x.operation, x.values, x.after.main = "role-set", roleWith(main, mark), mark
 	case 1:
-		x.operation, x.values["role"], x.after.roles = "user-add", []string{main}, main
+		x.operation = "user-add"
+		x.values["role"] = []string{main}
+		x.after.roles = main
 	case 2:
 		x.operation, x.values, x.after.spare = "role-set", roleWith(spare, mark), mark
 	case 4:
-		x.operation, x.values["revoke"] = "user-password", true
+		x.operation = "user-password"
+		x.values["revoke"] = true
 	case 5:
 		x.operation, x.values["role"], x.values["attribute"] = "user-set", []string{spare, main}, []string{"site=" + mark}
-		x.after.roles, x.after.site = spare+" "+main, mark
+		x.after.roles = spare + " " + main
+		x.after.site = mark
 	case 6:
-		x.operation, x.after.disabled = "user-disable", true
+		x.operation = "user-disable"
+		x.after.disabled = true
 	case 7:
-		x.operation, x.after.disabled = "user-enable", false
+		x.operation = "user-enable"
+		x.after.disabled = false
 	case 8:
-		x.operation, x.after = "user-remove", facts{main: c.is.main, spare: c.is.spare}
+		x.operation = "user-remove"
+		x.after = facts{main: c.is.main, spare: c.is.spare}
 	case 9:
-		x.operation, x.values["role"], x.after.spare = "role-remove", spare, ""
+		x.operation = "role-remove"
+		x.values["role"] = spare
+		x.after.spare = ""
 	}
 	return x
 }
@@ -131,7 +140,8 @@ func (c *clerk) become(next facts) {
 		c.revoked = c.is.password
 	}
 	if c.is.password == "" && next.password != "" {
-		c.generation, c.session = c.generation+1, none
+		c.generation++
+		c.session = none
 	}
 	c.is = next
 }
@@ -185,7 +195,10 @@ func (c *clerk) read(n Node) (f facts, err error) {
 		case l.Role == c.name+".spare":
 			f.spare = l.Rules[0].Name
 		case l.User == c.name:
-			f.password, f.site, f.roles, f.disabled = l.Hash, l.Attributes.Site, strings.Join(l.Roles, " "), l.Disabled
+			f.password = l.Hash
+			f.site = l.Attributes.Site
+			f.roles = strings.Join(l.Roles, " ")
+			f.disabled = l.Disabled
 			if identity.MatchesFast(l.Hash, []byte(c.is.password)) {
 				f.password = c.is.password
 			}

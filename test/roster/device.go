@@ -32,7 +32,10 @@ const (
 const attemptTime = 10 * time.Second
 
 func (c *clerk) login(ctx context.Context, n Node, password string, o client.Options) (*client.Client, error) {
-	o.Username, o.Password, o.Version, o.NoReconnect = c.name, []byte(password), packet.V5, true
+	o.Username = c.name
+	o.Password = []byte(password)
+	o.Version = packet.V5
+	o.NoReconnect = true
 	return client.Dial(ctx, "tcp://"+n.address, o)
 }
 
@@ -41,7 +44,7 @@ func (c *clerk) checkRefusals(n Node) error {
 	ctx, cancel := context.WithTimeout(c.ctx, attemptTime)
 	defer cancel()
 	for why, password := range map[string]string{"revoked": c.revoked, "disabled": c.is.password} {
-		if password == "" || why == "disabled" && !c.is.disabled {
+		if password == "" || (why == "disabled" && !c.is.disabled) {
 			continue
 		}
 		x, err := c.login(ctx, n, password, client.Options{})
@@ -50,7 +53,7 @@ func (c *clerk) checkRefusals(n Node) error {
 			return fmt.Errorf("%w: %s accepts a password that is %s", errFault, n.address, why)
 		}
 		e, ok := errors.AsType[*client.ReasonError](err)
-		if !ok || e.Code != packet.NotAuthorized && e.Code != packet.BadUserNameOrPassword {
+		if !ok || (e.Code != packet.NotAuthorized && e.Code != packet.BadUserNameOrPassword) {
 			return err
 		}
 		c.refusals.Add(1)
@@ -67,7 +70,8 @@ func (c *clerk) checkSession(n Node) error {
 	defer cancel()
 	own := fmt.Sprint("generation ", c.generation, " ")
 	m := client.Message{Topic: "roster/" + c.name, Payload: []byte(own + c.newMark()), QoS: 1}
-	last, end := string(m.Payload), make(chan error, 1)
+	last := string(m.Payload)
+	end := make(chan error, 1)
 	receive := func(m *client.Received) {
 		var err error
 		if text := string(m.Payload); !strings.HasPrefix(text, own) {

@@ -143,7 +143,8 @@ func TestServeRevokes(t *testing.T) {
 		}
 		return c
 	}
-	ada, eve := dial("ada"), dial("eve")
+	ada := dial("ada")
+	eve := dial("eve")
 	defer ada.Close()
 	defer eve.Close()
 	edit(auth.Change{User: "eve", Delete: true})

@@ -20,7 +20,9 @@ func TestABackupHasTheFilesOfAllParts(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	dir, running, stopped := t.TempDir(), t.TempDir(), t.TempDir()
+	dir := t.TempDir()
+	running := t.TempDir()
+	stopped := t.TempDir()
 	addFigures(t, dir)
 	h, err := startHouse(t, dir)
 	check(err)
@@ -45,7 +47,8 @@ func TestABackupHasTheFilesOfAllParts(t *testing.T) {
 		stopped: ofTheStore,
 		running: ofTheStore + `|\.sum$|^(figures\.db|monitor/history\.db|login\.key|broker-id)$`,
 	} {
-		has, spared := takeImage(t, backup), regexp.MustCompile(mayLack)
+		has := takeImage(t, backup)
+		spared := regexp.MustCompile(mayLack)
 		for name := range all {
 			if _, found := has[name]; !found && !spared.MatchString(name) {
 				t.Errorf("the backup lacks %s (of a running broker: %v)", name, backup == running)

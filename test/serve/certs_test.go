@@ -89,7 +89,8 @@ func TestServeTLS(t *testing.T) {
 
 func serveTLS(t *testing.T, io string) {
 	dir := t.TempDir()
-	ca, other := pki.New(dir, "ca"), pki.New(dir, "other")
+	ca := pki.New(dir, "ca")
+	other := pki.New(dir, "other")
 	server := ca.Server("localhost", "127.0.0.1")
 	file := filepath.Join(dir, "myelin.yaml")
 	text := "durability: memory\nio: " + io + "\ntls:\n  cert: [" + server.Cert + "]\n  key: [" +
@@ -121,7 +122,8 @@ func serveTLS(t *testing.T, io string) {
 		}
 		return client.Dial(ctx, url, client.Options{TLS: conf, NoReconnect: true})
 	}
-	anna, eve := ca.Client("anna"), other.Client("eve")
+	anna := ca.Client("anna")
+	eve := other.Client("eve")
 	var standing []*client.Client
 	for _, url := range urls {
 		for _, bad := range []client.TLSFiles{

@@ -117,7 +117,10 @@ func (h *house) must(name string, v values) string {
 }
 
 func (h *house) dial(user string, o client.Options) (*client.Client, error) {
-	o.Username, o.Password, o.NoReconnect, o.ConnectTimeout = user, []byte("a long secret"), true, time.Minute
+	o.Username = user
+	o.Password = []byte("a long secret")
+	o.NoReconnect = true
+	o.ConnectTimeout = time.Minute
 	return client.Dial(h.t.Context(), h.url, o)
 }
 
@@ -235,7 +238,8 @@ func addFigures(t *testing.T, dir string) {
 // hasLedger reports whether the history has recorded its files, which takes it a moment.
 func (m image) hasLedger(t *testing.T) bool {
 	files := slices.DeleteFunc(slices.Collect(maps.Keys(m)), func(name string) bool { return !strings.HasPrefix(name, "history/") })
-	without, missing := maps.Clone(m), 0
+	without := maps.Clone(m)
+	missing := 0
 	maps.DeleteFunc(without, func(name string, _ []byte) bool { return slices.Contains(files, name) })
 	dir := without.write(t)
 	err := history.Part().CheckData(t.Context(), dir, dir, func(disk.Fault) { missing++ })
@@ -260,7 +264,8 @@ func harms(whole image, older []image) (all []harm) {
 		if filepath.Ext(name) == ".history" && filepath.Ext(names[i-1]) == ".history" && filepath.Ext(names[i+1]) == ".history" {
 			continue // the first and the last stand for all
 		}
-		content, named := whole[name], name
+		content := whole[name]
+		named := name
 		if strings.HasSuffix(name, ".sum") && !strings.Contains(name, tokensName) {
 			continue // one of these notes stands for all
 		}
@@ -279,7 +284,7 @@ func harms(whole image, older []image) (all []harm) {
 		for age, old := range older {
 			for was, content := range old {
 				renamed := whole[was] == nil && was != name && strings.HasPrefix(was, named+".")
-				if renamed || was == name && !bytes.Equal(content, whole[name]) {
+				if renamed || (was == name && !bytes.Equal(content, whole[name])) {
 					add(fmt.Sprint(name, " is old copy ", age), named, func(m image) {
 						delete(m, name)
 						m[was] = content

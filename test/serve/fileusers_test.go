@@ -93,7 +93,7 @@ func TestReadersSeeNoDeniedTopics(t *testing.T) {
 			var answer strings.Builder
 			err := reader.Copy(s.ctx, operation(name), v, &answer)
 			isHidden := id == "door" && api.ProblemOf(err).Status == http.StatusNotFound // it has never connected
-			if err != nil && !isHidden || strings.Contains(answer.String(), "forbidden") {
+			if (err != nil && !isHidden) || strings.Contains(answer.String(), "forbidden") {
 				t.Errorf("%s %v: got %s and %v, want an answer without the denied topic", name, v, &answer, err)
 			}
 		}

@@ -117,7 +117,8 @@ func TestFirstFileServesWebSocket(t *testing.T) {
 		c.Close()
 		t.Error("a client without a password gets in")
 	}
-	o.Username, o.Password = "phone", []byte(phone.Password)
+	o.Username = "phone"
+	o.Password = []byte(phone.Password)
 	for _, path := range []string{"/mqtt", "/"} {
 		c, err := client.Dial(ctx, url+path, o)
 		if err != nil {

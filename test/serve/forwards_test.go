@@ -35,7 +35,8 @@ func TestAnyNodeAnswersForAForward(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, n := range s.nodes {
-		n.file, n.flags = file, append(n.flags, config.Flag{Name: "monitor-self", Value: "true"})
+		n.file = file
+		n.flags = append(n.flags, config.Flag{Name: "monitor-self", Value: "true"})
 	}
 	s.passwd(password("ada"))
 	s.start()
@@ -82,7 +83,8 @@ func TestReloadOfForwards(t *testing.T) {
 	s := &watchedSite{site: newSite(t, 1)}
 	defer s.stop()
 	n := s.nodes[0]
-	n.file, n.flags = filepath.Join(t.TempDir(), "myelin.yaml"), append(n.flags, config.Flag{Name: "monitor-self", Value: "true"})
+	n.file = filepath.Join(t.TempDir(), "myelin.yaml")
+	n.flags = append(n.flags, config.Flag{Name: "monitor-self", Value: "true"})
 	away, err := port.Free()
 	write := func(text string) {
 		if err := errors.Join(err, os.WriteFile(n.file, []byte("monitor: {self: true}\n"+text), 0o600)); err != nil {
@@ -148,7 +150,7 @@ func TestDoubtfulForwards(t *testing.T) {
 		}
 		c, faults := loadConfig(file, nil, nil)
 		got := daemon.Warnings(c, parts.All())
-		if len(faults) > 0 || len(got) != min(len(want), 1) || want != "" && !strings.Contains(got[0].String(), want) {
+		if len(faults) > 0 || len(got) != min(len(want), 1) || (want != "" && !strings.Contains(got[0].String(), want)) {
 			t.Errorf("%s: %v %v, want %s", text, faults, got, want)
 		}
 	}

@@ -25,7 +25,8 @@ func run(ctx context.Context, log io.Writer, env []string, args ...string) error
 }
 
 func runAs(ctx context.Context, p daemon.Process, args ...string) error {
-	file, flags := "", []config.Flag{}
+	file := ""
+	flags := []config.Flag{}
 	for i := 0; i < len(args); i += 2 {
 		if name := strings.TrimPrefix(args[i], "--"); name == "config" {
 			file = args[i+1]

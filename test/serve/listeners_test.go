@@ -130,7 +130,9 @@ func TestListenersObeyTheFile(t *testing.T) {
 	var now doors
 	sequence := doorPairs()
 	for step := range 2 * len(sequence) {
-		before, next, want := now, sequence[step/2], "not reloaded"
+		before := now
+		next := sequence[step/2]
+		want := "not reloaded"
 		text := next.file(r, urls, "tcp://127.0.0.1:0")
 		switch {
 		case step%10 == 0:
@@ -138,7 +140,8 @@ func TestListenersObeyTheFile(t *testing.T) {
 		case step%2 == 0:
 			text = next.file(r, urls, "unix://"+filepath.Join(dir, "missing", "c"))
 		default:
-			now, want = next, "reloaded"
+			now = next
+			want = "reloaded"
 		}
 		r.write("myelin.yaml", text)
 		if got := r.hangUp(`msg="configuration (reloaded|not reloaded)"`); got != want {

@@ -90,7 +90,8 @@ func (r *reloading) hangUp(pattern string) string {
 func (r *reloading) dial(user string) (*client.Client, error) {
 	o := client.Options{NoReconnect: true}
 	if user != "" {
-		o.Username, o.Password = user, []byte("secret")
+		o.Username = user
+		o.Password = []byte("secret")
 	}
 	return client.Dial(r.ctx, r.url, o)
 }

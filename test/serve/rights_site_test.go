@@ -219,7 +219,7 @@ func (d *device) connect(s *rightsSite, node int, session string, will *packet.W
 			return nil
 		}
 		code := c.Connack.Code
-		if code != packet.ServerBusy && code != packet.ServerUnavailable || time.Since(begin) > 2*time.Minute {
+		if (code != packet.ServerBusy && code != packet.ServerUnavailable) || time.Since(begin) > 2*time.Minute {
 			return admitted(c, code)
 		}
 		c.Abort()
@@ -229,7 +229,8 @@ func (d *device) connect(s *rightsSite, node int, session string, will *packet.W
 // handshake returns a connection with its CONNACK, or nil if TLS refuses the device.
 func (d *device) handshake(s *rightsSite, node int, session string, will *packet.Will) *raw.Conn {
 	k := packet.Connect{ClientID: d.name + "." + session, SessionExpiry: 86400, KeepAlive: 600, Will: will}
-	k.Username, k.HasUsername = d.name, true
+	k.Username = d.name
+	k.HasUsername = true
 	switch d.method {
 	case auth.Identity, auth.PasswordFile:
 		k.Password = []byte("secret")

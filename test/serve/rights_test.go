@@ -212,7 +212,8 @@ func (s *rightsSite) checkWills() {
 	published := strings.Join(s.retained("wills/#"), " ")
 	for _, d := range s.devices {
 		for _, name := range []string{"here", "away"} {
-			got, want := strings.Contains(published, "wills/"+d.name+"/"+name), d.loss == losesNothing || d.loss == losesLogin
+			got := strings.Contains(published, "wills/"+d.name+"/"+name)
+			want := d.loss == losesNothing || d.loss == losesLogin
 			if got != want {
 				s.t.Errorf("%s: the will of the session %s is published: %t, want %t", d.name, name, got, want)
 			}

@@ -169,7 +169,8 @@ func unfitForwardsAreRefused(t *testing.T, s *forwardingSite) {
 func aSinkIsTriedFirst(t *testing.T, s *forwardingSite) {
 	incomplete := values{"kind": "influxdb", "topics": []string{"home/{room}"}}
 	s.at(0).shows("forward-preview", incomplete, `"sends":"mqtt,room=hall,topic=home/hall celsius=21 `)
-	incomplete["topic"], incomplete["payload"] = "home/typed", "4"
+	incomplete["topic"] = "home/typed"
+	incomplete["payload"] = "4"
 	s.has("forward-preview", incomplete, `room=typed,topic=home/typed value=4 `)
 	s.allShow("forwards", `"name":"history","kind":"history","state":"up"`)
 	s.ctl("publish", values{"topic": "recorded/a", "payload": "5", "qos": 1})

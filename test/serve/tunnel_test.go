@@ -17,7 +17,8 @@ import (
 func TestTunnel(t *testing.T) {
 	t.Parallel()
 	b := startFirstFile(t)
-	page, tokens := b.log.await(t, `msg="serving HTTP" url=(https://[0-9.:]+)`), filepath.Join(b.data, "tokens")
+	page := b.log.await(t, `msg="serving HTTP" url=(https://[0-9.:]+)`)
+	tokens := filepath.Join(b.data, "tokens")
 	dial := func(caller *api.Caller, o client.Options) (*client.Client, error) {
 		o.NoReconnect = true
 		o.Dial = func(ctx context.Context, _, _ string) (net.Conn, error) { return caller.DialMQTT(ctx) }

@@ -98,7 +98,8 @@ func password(user string) auth.Change {
 
 func (s *site) start() {
 	for _, n := range s.nodes {
-		n.log, n.signals = new(logged), make(chan os.Signal)
+		n.log = new(logged)
+		n.signals = make(chan os.Signal)
 		load := func() (config.Config, error) {
 			c, faults := loadConfig(n.file, nil, n.flags)
 			if len(faults) > 0 {
@@ -190,7 +191,10 @@ func (s *site) awaitEnd(clientID string) {
 // dial connects to a node, which may not have a majority yet.
 func (s *site) dial(node int, user string, o client.Options) *client.Client {
 	s.t.Helper()
-	o.Username, o.Password, o.NoReconnect, o.ConnectTimeout = user, []byte("secret"), true, time.Minute
+	o.Username = user
+	o.Password = []byte("secret")
+	o.NoReconnect = true
+	o.ConnectTimeout = time.Minute
 	for {
 		c, err := client.Dial(s.ctx, s.nodes[node%len(s.nodes)].url, o)
 		if err == nil {
@@ -248,7 +252,8 @@ func (s *site) resumes(user, clientID string) bool {
 // wills returns the topics of the wills that were published.
 func (s *site) wills() (topics []string) {
 	s.t.Helper()
-	c, got := s.dial(1, "watcher", client.Options{}), make(chan string, 10)
+	c := s.dial(1, "watcher", client.Options{})
+	got := make(chan string, 10)
 	if _, err := c.Subscribe(s.ctx, func(m *client.Received) { got <- m.Topic }, client.Filter("wills/+", 1)); err != nil {
 		s.t.Fatal(err)
 	}

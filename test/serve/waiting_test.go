@@ -24,7 +24,9 @@ func TestAWaitingNodeAnswers(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	n, env, hear := &testNode{t: t, dir: t.TempDir()}, []string(nil), func(...string) {}
+	n := &testNode{t: t, dir: t.TempDir()}
+	env := []string(nil)
+	hear := func(...string) {}
 	if runtime.GOOS == "linux" {
 		env, hear = listenAsSystemd(t)
 	}

@@ -17,7 +17,8 @@ type attack struct {
 
 // attacks returns all attacks. Silent ones use more sockets than those that send data.
 func attacks(sockets int) []attack {
-	some, few := sockets/5, max(sockets/200, 4)
+	some := sockets / 5
+	few := max(sockets/200, 4)
 	return []attack{
 		{"silent", func(ctx context.Context, a *attacker) error {
 			return a.hold(ctx, a.tcp, sockets, func(context.Context, net.Conn) {})

@@ -166,8 +166,10 @@ func (w *crowd) connectNewcomers(ctx context.Context) {
 // sample returns the measurements since the last call.
 func (w *crowd) sample() sample {
 	w.mu.Lock()
-	delays, joins := w.delays, w.joins
-	w.delays, w.joins = nil, nil
+	delays := w.delays
+	joins := w.joins
+	w.delays = nil
+	w.joins = nil
 	w.mu.Unlock()
 	return sample{
 		messages: len(delays), median: quantile(delays, 50), slow: quantile(delays, 99),

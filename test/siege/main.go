@@ -72,7 +72,9 @@ func parse(args []string, errs io.Writer) (o options, err error) {
 		return o, err
 	}
 	if *short {
-		o.calm, o.attack, o.sockets = time.Second/2, time.Second, o.sockets/10
+		o.calm = time.Second / 2
+		o.attack = time.Second
+		o.sockets = o.sockets / 10
 	}
 	if f.NArg() > 0 {
 		return o, fmt.Errorf("unknown argument %q", f.Arg(0))

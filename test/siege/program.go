@@ -74,7 +74,8 @@ func (p *program) start() error {
 	}
 	defer log.Close()
 	p.cmd = exec.Command(p.argv[0], p.argv[1:]...)
-	p.cmd.Stdout, p.cmd.Stderr = log, log
+	p.cmd.Stdout = log
+	p.cmd.Stderr = log
 	// The broker would read these variables as additional settings.
 	p.cmd.Env = slices.DeleteFunc(os.Environ(), func(s string) bool { return strings.HasPrefix(s, "MYELIN_") })
 	p.cmd.SysProcAttr = dieWithUs()
@@ -141,7 +142,9 @@ type usage struct {
 // watch samples the broker's resource usage until the returned function is called.
 func (p *program) watch() (stop func() usage) {
 	var u usage
-	start, cpu, end := time.Now(), processorTime(p.cmd.Process.Pid), make(chan struct{})
+	start := time.Now()
+	cpu := processorTime(p.cmd.Process.Pid)
+	end := make(chan struct{})
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		tick := time.NewTicker(50 * time.Millisecond)
@@ -159,7 +162,8 @@ func (p *program) watch() (stop func() usage) {
 	return func() usage {
 		close(end)
 		wg.Wait()
-		u.cpu, u.length = processorTime(p.cmd.Process.Pid)-cpu, time.Since(start)
+		u.cpu = processorTime(p.cmd.Process.Pid) - cpu
+		u.length = time.Since(start)
 		return u
 	}
 }

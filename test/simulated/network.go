@@ -152,7 +152,11 @@ func (n *Node) Append(block []byte) {
 func (n *Node) Follow(ctx context.Context, after uint64, apply func(uint64, []byte) error) (truncated bool, err error) {
 	for c := n.c; err == nil; {
 		c.mu.Lock()
-		cut, lag, gone, blocks, changed := n.cut, n.lag, after < c.truncated, c.blocks, c.changed
+		cut := n.cut
+		lag := n.lag
+		gone := after < c.truncated
+		blocks := c.blocks
+		changed := c.changed
 		c.mu.Unlock()
 		switch {
 		case cut || after >= uint64(len(blocks)):
@@ -201,7 +205,7 @@ func (n *Node) Send(node, kind string, data []byte) error {
 func (n *Node) Request(_ context.Context, node, kind string, data []byte) ([]byte, error) {
 	n.c.mu.Lock()
 	to := n.c.nodes[node]
-	reached := to == n || to != nil && n.reaches(to)
+	reached := to == n || (to != nil && n.reaches(to))
 	n.c.mu.Unlock()
 	if !reached {
 		return nil, errUnreachable

@@ -79,7 +79,10 @@ func (p *player) connect(c *client, w words) {
 	k := packet.Connect{ClientID: c.id, CleanStart: w.has("clean"), SessionExpiry: uint32(w.number("keep"))}
 	k.ReceiveMax = uint16(w.number("window"))
 	if w.has("v3") {
-		l.version, k.CleanStart, k.SessionExpiry, k.ReceiveMax = packet.V311, k.SessionExpiry == 0, min(k.SessionExpiry, 1)*3600, 0
+		l.version = packet.V311
+		k.CleanStart = k.SessionExpiry == 0
+		k.SessionExpiry = min(k.SessionExpiry, 1) * 3600
+		k.ReceiveMax = 0
 	}
 	r := l.ask(w)
 	if name := w.text("will"); name != "" {
@@ -91,7 +94,8 @@ func (p *player) connect(c *client, w words) {
 	}
 	k.Version, l.socket = l.version, p.nodes[l.node].listener.dial()
 	l.send(&k)
-	p.links, c.last = append(p.links, l), w
+	p.links = append(p.links, l)
+	c.last = w
 	p.step(func() {
 		p.model.connect(l, &k, r)
 		if !l.closed && !r.code.Failed() {
@@ -101,7 +105,7 @@ func (p *player) connect(c *client, w words) {
 }
 
 func (p *player) leave(l *link, w words) {
-	will := w[0] == "drop" || w.has("will") && l.version == packet.V5
+	will := w[0] == "drop" || (w.has("will") && l.version == packet.V5)
 	switch {
 	case w[0] == "drop":
 		l.close()
@@ -120,7 +124,7 @@ func (p *player) write(l *link, parts []words) {
 	var all []*request
 	for _, w := range parts {
 		for range max(w.number("times"), 1) {
-			if w[0] == "sub" && !p.mayUse(l.client, w[1]) || l.closed {
+			if (w[0] == "sub" && !p.mayUse(l.client, w[1])) || l.closed {
 				continue
 			}
 			all = append(all, p.request(l, w))
@@ -212,9 +216,11 @@ func subOptions(l *link, w words) packet.SubOptions {
 func (p *player) newMessage(l *link, topic string, w words) *message {
 	p.names++
 	m := &message{name: fmt.Sprint("m", p.names), from: l.id, topic: topic, qos: packet.QoS(w.number("qos")), retain: w.has("retain")}
-	m.size, m.will = w.number("size"), w[0] == "connect"
+	m.size = w.number("size")
+	m.will = w[0] == "connect"
 	if w.has("empty") {
-		m.name, m.size = "empty", 0
+		m.name = "empty"
+		m.size = 0
 	}
 	if l.version == packet.V5 {
 		m.expiry = w.number("expiry")

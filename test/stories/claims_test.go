@@ -49,7 +49,7 @@ func (m *model) overtake(s *session, filter string, before []*request) {
 			continue
 		}
 		for _, c := range m.claims {
-			c.optional = c.optional || c.retained && c.session == s && c.message == x
+			c.optional = c.optional || (c.retained && c.session == s && c.message == x)
 		}
 		for _, old := range x.replaced {
 			m.offer(s, filter, old, true)
@@ -73,16 +73,17 @@ func (m *model) accept(l *link, r *request) {
 	if !refused {
 		return
 	}
-	mine, full := m.claims[first:], false
+	mine := m.claims[first:]
+	full := false
 	for _, c := range mine {
 		c.refused = true
 	}
 	for _, c := range mine {
-		full = full || m.settings.text("policy") == "refuse" && slices.ContainsFunc(m.sessions, func(s *session) bool {
+		full = full || (m.settings.text("policy") == "refuse" && slices.ContainsFunc(m.sessions, func(s *session) bool {
 			return s.link == nil && m.overflows(s, c, time.Now())
-		})
+		}))
 	}
-	if !full && !(m.diskFull && (x.retain || len(mine) > 0 || x.qos == 2 && l.session.expiry > 0)) {
+	if !full && !(m.diskFull && (x.retain || len(mine) > 0 || (x.qos == 2 && l.session.expiry > 0))) {
 		m.fail("refused without a reason", "%s is refused with %v, but no queue and no disk is full", x.name, r.code)
 	}
 	if !r.answered { // that is how 3.1.1 refuses
@@ -93,11 +94,12 @@ func (m *model) accept(l *link, r *request) {
 // publish gives a claim to each session and each group that is entitled to a message. A doubtful message may or may not
 // have been published.
 func (m *model) publish(x *message, doubtful bool) {
-	x.step, x.at = m.step, time.Now()
+	x.step = m.step
+	x.at = time.Now()
 	if x.expiry > 0 {
 		x.expires = m.after(x.expiry)
 	}
-	optional := doubtful || x.name == "empty" && m.settings.number("queue") > 0 // a drop does not tell them apart
+	optional := doubtful || (x.name == "empty" && m.settings.number("queue") > 0) // a drop does not tell them apart
 	for _, s := range m.sessions {
 		m.entitle(s, x, optional)
 	}
@@ -117,13 +119,14 @@ func (m *model) entitle(s *session, x *message, doubtful bool) {
 	c := &claim{message: x, session: s, levels: []packet.QoS{0}, optional: true}
 	for filter, sub := range s.subs {
 		if own := sub.NoLocal() && x.from == s.id; matches(filter, x) && !own { // [MQTT-3.8.3-3]
-			c.filters, c.optional = append(c.filters, filter), false
-			c.levels[0], c.flagged = max(c.levels[0], min(x.qos, sub.QoS())), c.flagged || x.retain && sub.RetainAsPublished()
+			c.filters = append(c.filters, filter)
+			c.optional = false
+			c.levels[0], c.flagged = max(c.levels[0], min(x.qos, sub.QoS())), c.flagged || (x.retain && sub.RetainAsPublished())
 		}
 	}
 	for filter, o := range s.removed { // an UNSUBSCRIBE takes effect by the time of its UNSUBACK
 		if matches(filter, x) {
-			c.levels, c.flagged = append(c.levels, min(x.qos, o.QoS())), c.flagged || x.retain && o.RetainAsPublished()
+			c.levels, c.flagged = append(c.levels, min(x.qos, o.QoS())), c.flagged || (x.retain && o.RetainAsPublished())
 		}
 	}
 	away, leaving, readable := s.link == nil && s.left != m.step, s.left == m.step, m.mayRead(s, x.topic)
@@ -132,7 +135,7 @@ func (m *model) entitle(s *session, x *message, doubtful bool) {
 	case away && c.levels[0] == 0 && !m.settings.has("qos0"):
 	case !readable && m.rules.filter: // without the filter, its subscription is revoked when it returns
 	default:
-		c.optional = c.optional || doubtful || !readable || s.ended || leaving && c.levels[0] == 0
+		c.optional = c.optional || doubtful || !readable || s.ended || (leaving && c.levels[0] == 0)
 		m.add(c)
 	}
 }
@@ -171,13 +174,13 @@ func (m *model) retain(x *message, doubtful bool) {
 	}
 	m.retained[x.topic] = []*message{x} // [MQTT-3.3.1-5]
 	for _, old := range x.replaced {
-		if doubtful || x.will && old.will && old.step == m.step { // wills of one step have no order
+		if doubtful || (x.will && old.will && old.step == m.step) { // wills of one step have no order
 			m.retained[x.topic] = slices.Insert(m.retained[x.topic], 0, old)
 		}
 	}
 	// A subscription that has not got all its retained messages may get the new one in place of the old one.
 	for _, c := range m.claims {
-		c.optional = c.optional || c.retained && c.topic == x.topic && c.state == waiting
+		c.optional = c.optional || (c.retained && c.topic == x.topic && c.state == waiting)
 	}
 	for _, s := range m.sessions {
 		for filter, sub := range s.subs {
@@ -201,7 +204,7 @@ func (m *model) subscribe(s *session, filter string, o packet.SubOptions) {
 		m.joinGroup(s, filter, before.QoS(), replaced)
 		return
 	}
-	fetches := o.RetainHandling() == 0 || o.RetainHandling() == 1 && !replaced // [MQTT-3.3.1-9], [MQTT-3.3.1-10]
+	fetches := o.RetainHandling() == 0 || (o.RetainHandling() == 1 && !replaced) // [MQTT-3.3.1-9], [MQTT-3.3.1-10]
 	// Replacing a subscription loses nothing [MQTT-3.8.4-4]. What waits may come with the old or the new QoS.
 	for _, c := range m.claims {
 		if c.session == s && c.state == waiting && slices.Contains(c.filters, filter) {
@@ -213,9 +216,10 @@ func (m *model) subscribe(s *session, filter string, o packet.SubOptions) {
 			}
 			c.allow(highest)
 			if !c.flagged && c.retain && o.RetainAsPublished() {
-				c.flagged, c.reflagged = true, true
+				c.flagged = true
+				c.reflagged = true
 			}
-			c.optional = c.optional || c.retained && fetches
+			c.optional = c.optional || (c.retained && fetches)
 		}
 	}
 	if fetches {

@@ -108,7 +108,8 @@ func (l *link) sendMessage(r *request, dup bool) {
 // a PUBREL behaves as if the PUBREC was lost.
 func (l *link) resume(present bool) {
 	if !present {
-		l.unreleased, l.late = nil, nil
+		l.unreleased = nil
+		l.late = nil
 	}
 	for _, r := range l.unreleased {
 		if r.released {
@@ -123,7 +124,8 @@ func (l *link) resume(present bool) {
 func (l *link) exchange(buffer []byte, record func(event)) (moved bool) {
 	if len(l.out) > 0 {
 		n, err := l.socket.offer(l.out)
-		l.out, moved = l.out[n:], n > 0
+		l.out = l.out[n:]
+		moved = n > 0
 		if err != nil {
 			l.out = nil
 		}
@@ -148,7 +150,8 @@ func (l *link) exchange(buffer []byte, record func(event)) (moved bool) {
 }
 
 func (l *link) close() {
-	l.closed, l.requests = true, nil
+	l.closed = true
+	l.requests = nil
 	for _, a := range l.owed {
 		if a.Kind == packet.PUBACK {
 			l.late = append(l.late, a)
@@ -214,7 +217,9 @@ func (l *link) answer(id uint16, code packet.Reason) *request {
 		return &request{}
 	}
 	r := l.requests[i]
-	r.answered, r.code, l.requests = true, code, slices.Delete(l.requests, i, i+1)
+	r.answered = true
+	r.code = code
+	l.requests = slices.Delete(l.requests, i, i+1)
 	return r
 }
 
@@ -240,7 +245,8 @@ func (l *link) work(record func(event)) bool {
 		return false
 	}
 	if l.slow {
-		n, l.restsUntil = slowAcks, time.Now().Add(slowRest)
+		n = slowAcks
+		l.restsUntil = time.Now().Add(slowRest)
 	}
 	l.acknowledge(n, record)
 	return true
@@ -249,7 +255,8 @@ func (l *link) work(record func(event)) bool {
 // acknowledgeLate sends the PUBACKs of earlier connections, like a worker that has finished its old jobs.
 func (l *link) acknowledgeLate(record func(event)) {
 	n := len(l.late)
-	l.owed, l.late = append(l.late, l.owed...), nil
+	l.owed = append(l.late, l.owed...)
+	l.late = nil
 	l.acknowledge(n, record)
 }
 

@@ -39,7 +39,9 @@ func generate(seed uint64) story {
 		g.uses[f] = true
 	}
 	if g.uses["burst"] { // a step may then take many seconds, in which the model could not place a deadline
-		g.uses["queue"], g.uses["expiry"], g.uses["will"] = false, false, false
+		g.uses["queue"] = false
+		g.uses["expiry"] = false
+		g.uses["will"] = false
 	}
 	g.clients = []string{"a", "b", "c", "d"}[:2+g.IntN(3)]
 	g.topics = []string{"t/1", "t/2", "u"}[:1+g.IntN(3)]
@@ -86,7 +88,7 @@ func pick[T any](g *generator, among ...T) T { return among[g.IntN(len(among))] 
 
 // maybe returns one of the texts in percent of the calls, if the story uses the feature. All stories use "".
 func (g *generator) maybe(feature string, percent int, texts ...string) string {
-	if feature != "" && !g.uses[feature] || g.IntN(100) >= percent {
+	if (feature != "" && !g.uses[feature]) || g.IntN(100) >= percent {
 		return ""
 	}
 	return " " + pick(g, texts...)

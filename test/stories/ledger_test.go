@@ -65,7 +65,7 @@ const unsynced = 2 * time.Second
 
 // mayBeUnsaved reports whether a kill can undo a change of this time that no one has waited for.
 func (m *model) mayBeUnsaved(at time.Time) bool {
-	return m.began.Sub(at) < unsynced || m.shape == onDisk && m.began.Sub(at) <= broker.DefaultSaveInterval
+	return m.began.Sub(at) < unsynced || (m.shape == onDisk && m.began.Sub(at) <= broker.DefaultSaveInterval)
 }
 
 func (c *claim) String() string {
@@ -109,7 +109,7 @@ func (m *model) receivers(c *claim) []*session {
 
 // concerns reports whether a claim may be in the queue of a session.
 func (c *claim) concerns(s *session) bool {
-	return c.session == s || c.to == s || c.group != nil && (slices.Contains(c.group.members, s) || slices.Contains(c.former, s))
+	return c.session == s || c.to == s || (c.group != nil && (slices.Contains(c.group.members, s) || slices.Contains(c.former, s)))
 }
 
 // allow lets a message also come with the QoS that a subscription has been granted.
@@ -132,7 +132,7 @@ func (m *model) account(events []event) {
 	m.elapse()
 	m.noteStranded()
 	for _, c := range m.claims {
-		c.unordered = c.unordered || c.retained && c.state == waiting && m.stopsWaiting(c.session)
+		c.unordered = c.unordered || (c.retained && c.state == waiting && m.stopsWaiting(c.session))
 	}
 	for _, e := range events { // first, because a queue may have been at its longest before any delivery
 		if e.kind == dropped {
@@ -163,11 +163,14 @@ func (m *model) account(events []event) {
 	}
 	m.sessions = slices.DeleteFunc(m.sessions, func(s *session) bool { return s.ended })
 	began := m.began
-	m.step, m.began = m.step+1, time.Now()
+	m.step++
+	m.began = time.Now()
 	for _, s := range m.sessions {
 		clear(s.removed)
 		if s.link != nil && !s.link.stalls {
-			s.link.unread, s.link.unreadAt, s.link.slack = m.step, m.began, 0
+			s.link.unread = m.step
+			s.link.unreadAt = m.began
+			s.link.slack = 0
 		}
 		for _, sub := range s.subs {
 			if !sub.fetching.Before(began) && (s.link == nil || m.fetches(s)) {
@@ -180,7 +183,7 @@ func (m *model) account(events []event) {
 // fetches reports whether retained messages may still be on their way to a session.
 func (m *model) fetches(s *session) bool {
 	return slices.ContainsFunc(m.claims, func(c *claim) bool {
-		return c.retained && c.session == s && (c.state == sent || c.state == released || c.state == waiting && !m.hasRoom(s, 0))
+		return c.retained && c.session == s && (c.state == sent || c.state == released || (c.state == waiting && !m.hasRoom(s, 0)))
 	})
 }
 
@@ -189,7 +192,7 @@ func (m *model) checkOverdue(c *claim) {
 	if c.state == sent && c.to.link != nil && c.to.link.isIdle() {
 		m.miss(c, "not sent again") // [MQTT-4.4.0-1]
 	}
-	if c.state != waiting || c.optional || c.group != nil && c.expires.possibly(time.Now()) { // it may be counted later
+	if c.state != waiting || c.optional || (c.group != nil && c.expires.possibly(time.Now())) { // it may be counted later
 		return
 	}
 	// A message of a group may wait for a slow member, but not for an absent one.
@@ -205,7 +208,7 @@ func (m *model) checkOverdue(c *claim) {
 	if len(present) > 0 && slices.Contains(c.levels, 0) { // a message with QoS 0 stays with a member that has left
 		present = append(present, slices.DeleteFunc(slices.Clone(c.former), func(s *session) bool { return s.link == nil })...)
 	}
-	busy := func(s *session) bool { return !m.hasRoom(s, 0) || c.group != nil && m.isHalfFull(s) }
+	busy := func(s *session) bool { return !m.hasRoom(s, 0) || (c.group != nil && m.isHalfFull(s)) }
 	if len(present) > 0 && !slices.ContainsFunc(present, busy) {
 		if c.retained && c.expires.possibly(time.Now()) { // it is not a loss that a retained message expires
 			c.optional = true
@@ -228,7 +231,8 @@ func (m *model) miss(c *claim, what string) {
 }
 
 func (m *model) settle(c *claim, how state) {
-	c.state, c.settled = how, time.Now()
+	c.state = how
+	c.settled = time.Now()
 	if how == done && m.shape != inCluster { // a cluster may count what it has sent
 		for _, l := range m.losses {
 			if i := slices.Index(l.among, c); i >= 0 {
@@ -258,9 +262,11 @@ func (m *model) finish() {
 
 // receive finds the claim for a PUBLISH that a client has got.
 func (m *model) receive(e event) {
-	l, s, p := e.link, e.link.session, e.publish
+	l := e.link
+	s := e.link.session
+	p := e.publish
 	if p.QoS() > 0 {
-		if l.flying[p.ID] || l.window > 0 && len(l.flying) >= l.window {
+		if l.flying[p.ID] || (l.window > 0 && len(l.flying) >= l.window) {
 			m.fail("window exceeded", "%s gets %v with %v in flight [MQTT-3.3.4-9]", s.id, p, l.flying)
 		}
 		l.flying[p.ID] = true
@@ -280,7 +286,7 @@ func (m *model) receive(e event) {
 		} else if c.repeat && c.to == s && c.id == p.ID && p.Dup() && len(p.Payload()) == 0 {
 			best = c // the identifier tells empty messages apart
 			break
-		} else if best == nil || best.optional && (!c.optional || best.levelsFor(s)[0] != p.QoS()) || best.reflagged && c.retained {
+		} else if best == nil || (best.optional && (!c.optional || best.levelsFor(s)[0] != p.QoS())) || (best.reflagged && c.retained) {
 			best = c
 		} else if len(p.Payload()) == 0 && m.isLikelier(c, best, p.QoS()) {
 			best = c
@@ -304,13 +310,14 @@ func (m *model) receive(e event) {
 
 // isLikelier reports whether an empty message with this QoS is rather that of c than that of an older claim.
 func (m *model) isLikelier(c, older *claim, q packet.QoS) bool {
-	return !c.optional && (m.mayBeLost(older) && !m.mayBeLost(c) || c.group != nil && c.qos == q && older.qos > q)
+	return !c.optional && ((m.mayBeLost(older) && !m.mayBeLost(c)) || (c.group != nil && c.qos == q && older.qos > q))
 }
 
 // checkIdentifier fails unless a packet identifier of a durable session is new, or repeats its message with DUP. No
 // story has enough messages or crashes to use up the identifiers.
 func (m *model) checkIdentifier(e event) {
-	s, p := e.link.session, e.publish
+	s := e.link.session
+	p := e.publish
 	switch before, used := s.meanings[p.ID]; {
 	case s.meanings == nil:
 	case !used:
@@ -339,9 +346,10 @@ func (m *model) isFor(c *claim, p *packet.Publish) bool {
 
 // objection returns why a PUBLISH cannot settle a claim, or "".
 func (m *model) objection(c *claim, e event) string {
-	s, p := e.link.session, e.publish
-	begun := p.Dup() || c.repeat && c.to == s // a delivery that has begun is completed in any case
-	mayFinish := begun || p.QoS() == 0        // a message with QoS 0 is not handed on
+	s := e.link.session
+	p := e.publish
+	begun := p.Dup() || (c.repeat && c.to == s) // a delivery that has begun is completed in any case
+	mayFinish := begun || p.QoS() == 0          // a message with QoS 0 is not handed on
 	switch {
 	case c.state == lost:
 		return "delivered although counted as lost"
@@ -349,7 +357,7 @@ func (m *model) objection(c *claim, e event) string {
 		return "delivered twice"
 	case c.group == nil && c.to == s && c.sentWith > 0 && c.id != p.ID: // [MQTT-4.4.0-1]
 		return "repeated with another identifier"
-	case c.retained && !p.Retain() || p.Retain() && !c.flagged: // [MQTT-3.3.1-12]
+	case (c.retained && !p.Retain()) || (p.Retain() && !c.flagged): // [MQTT-3.3.1-12]
 		return "with the wrong retain flag"
 	case c.group != nil && !mayFinish && !m.wasMember(s, c.group) && c.made != m.step && s.left != m.step:
 		return "delivered to a former member"
@@ -406,14 +414,20 @@ func (m *model) interrupt(s *session) {
 // The member may still get it again when it returns.
 func (m *model) interruptClaim(c *claim) {
 	if c.group != nil && c.sentWith == 1 {
-		c.state, c.made, c.repeat = waiting, m.step, true
+		c.state = waiting
+		c.made = m.step
+		c.repeat = true
 		m.mayRepeat(c)
 	}
 }
 
 func (m *model) mayRepeat(c *claim) {
 	again := *c
-	again.state, again.optional, again.repeat, again.overtaken, again.surelyLost = waiting, true, true, "", false
+	again.state = waiting
+	again.optional = true
+	again.repeat = true
+	again.overtaken = ""
+	again.surelyLost = false
 	m.add(&again)
 }
 
@@ -424,10 +438,12 @@ func (m *model) forget(killed bool) {
 		case m.shape == inMemory:
 			c.optional = true
 		case c.state == waiting:
-			volatile := c.session != nil && c.session.ended || c.group != nil && len(c.group.members) == 0 || c.volatile
-			c.optional = c.optional || killed && (volatile || c.qos == 0 && !c.will || slices.Contains(c.levels, 0) && c.made != m.step)
+			volatile := (c.session != nil && c.session.ended) || (c.group != nil && len(c.group.members) == 0) || c.volatile
+			c.optional = c.optional || (killed && (volatile || (c.qos == 0 && !c.will) || (slices.Contains(c.levels, 0) && c.made != m.step)))
 		case killed && c.state == sent && c.sentWith == 1 && c.to.link == nil: // it is back in the queue
-			c.state, c.repeat, c.optional = waiting, true, c.to.ended
+			c.state = waiting
+			c.repeat = true
+			c.optional = c.to.ended
 		case killed && c.state == lost && m.mayBeUnsaved(c.settled),
 			killed && c.state == done && c.sentWith < 2 && m.began.Sub(c.settled) < unsynced:
 			m.mayRepeat(c)

@@ -28,7 +28,7 @@ func (m *model) drop(e event) {
 		l.among = append(l.among, new(claim)) // it may be an empty message of this client, which was not accepted
 	}
 	for _, c := range m.claims {
-		if c.state > sent || c.refused || c.surelyLost || e.name != "" && c.name != e.name || e.topic != "" && c.topic != e.topic {
+		if c.state > sent || c.refused || c.surelyLost || (e.name != "" && c.name != e.name) || (e.topic != "" && c.topic != e.topic) {
 			continue
 		}
 		if e.client != "" && !c.concernsClient(e.client) {
@@ -105,12 +105,12 @@ func (m *model) justifies(c *claim, e event) bool {
 	case broker.DropDiskFull:
 		return m.diskFull && atMostOnce && !c.retained
 	case broker.DropDenied:
-		return len(m.receivers(c)) == 0 || c.group == nil && !c.session.wants(c.topic)
+		return len(m.receivers(c)) == 0 || (c.group == nil && !c.session.wants(c.topic))
 	case broker.DropSessionEnded, broker.DropNoMember:
 		if c.group == nil {
 			return c.session.ended
 		}
-		return c.state == sent && c.to.ended || c.stranded
+		return (c.state == sent && c.to.ended) || c.stranded
 	}
 	return false
 }
@@ -122,9 +122,9 @@ func (m *model) isNewFor(c *claim, s *session) bool {
 // noteStranded marks the claims of groups that no member can take now. An absent member takes none with QoS 0.
 func (m *model) noteStranded() {
 	for _, c := range m.claims {
-		c.stranded = c.stranded || c.group != nil && !slices.ContainsFunc(m.receivers(c), func(s *session) bool {
+		c.stranded = c.stranded || (c.group != nil && !slices.ContainsFunc(m.receivers(c), func(s *session) bool {
 			return !slices.Contains(c.barred, s) && (s.link != nil || min(c.qos, s.subs[c.group.filter].QoS()) > 0)
-		})
+		}))
 	}
 }
 
@@ -143,23 +143,30 @@ func (m *model) overflows(s *session, c *claim, at time.Time) bool {
 	if m.waitsFor(s, c) {
 		return false
 	}
-	n, retained, limit := 1, 0, m.queueLimit()
-	size, retainedSize, byteLimit := c.bytes(), 0, m.byteLimit()
+	n := 1
+	retained := 0
+	limit := m.queueLimit()
+	size := c.bytes()
+	retainedSize := 0
+	byteLimit := m.byteLimit()
 	if c.will && c.made == m.step {
-		limit, byteLimit = 2*limit, 2*byteLimit
+		limit = 2 * limit
+		byteLimit = 2 * byteLimit
 	}
 	if s.link != nil { // what it has not read may be in flight
 		at = s.link.unreadAt
 	}
 	for _, x := range m.claims {
-		if x != c && (x.to == s && (x.state == sent || x.state == released) ||
-			x.state == waiting && x.concerns(s) && !x.retained && !x.refused && !x.surelyLost && !x.expires.certainly(at)) {
-			n, size = n+1, size+x.bytes()
+		if x != c && ((x.to == s && (x.state == sent || x.state == released)) ||
+			(x.state == waiting && x.concerns(s) && !x.retained && !x.refused && !x.surelyLost && !x.expires.certainly(at))) {
+			n++
+			size += x.bytes()
 		} else if x.retained && x.session == s && x.state == waiting {
-			retained, retainedSize = retained+1, retainedSize+x.bytes()
+			retained++
+			retainedSize += x.bytes()
 		}
 	}
-	return c.concerns(s) && (n+min(retained, max(m.queueLimit()/2, 1)) > limit || n+retained > 1 && size+retainedSize > byteLimit)
+	return c.concerns(s) && (n+min(retained, max(m.queueLimit()/2, 1)) > limit || (n+retained > 1 && size+retainedSize > byteLimit))
 }
 
 // waitsFor reports whether the publisher of a claim has to wait for a session, which then loses nothing to a burst.
@@ -183,7 +190,10 @@ func (m *message) bytes() int { return len(m.topic) + max(m.size, len(m.name)) }
 // flight and a backlog do not make it slow. Neither do the retained messages, or else the largest one.
 func (m *model) isSlow(c *claim) bool {
 	return !c.retained && c.step == m.step && slices.ContainsFunc(m.sessions, func(s *session) bool {
-		sum, retained, largest, since := 0, 0, 0, m.step
+		sum := 0
+		retained := 0
+		largest := 0
+		since := m.step
 		if s.link != nil {
 			since = s.link.unread
 		}
@@ -194,7 +204,8 @@ func (m *model) isSlow(c *claim) bool {
 				retained += x.size
 			case x.retained || x.step < since:
 			case x.group != nil || slices.Contains(x.levels, 0):
-				sum, largest = sum+x.size+overhead, max(largest, x.size)
+				sum = sum + x.size + overhead
+				largest = max(largest, x.size)
 			}
 		}
 		return c.concerns(s) && sum-max(largest-retained, 0) > m.outboundLimit()

@@ -150,8 +150,11 @@ func (m *model) connect(l *link, k *packet.Connect, r *request) {
 	if k.Will != nil {
 		s.delay = int(k.Will.Delay)
 	}
-	l.session, l.window, l.flying = s, int(k.ReceiveMax), map[uint16]bool{}
-	l.unread, l.unreadAt = m.step, m.began
+	l.session = s
+	l.window = int(k.ReceiveMax)
+	l.flying = map[uint16]bool{}
+	l.unread = m.step
+	l.unreadAt = m.began
 	m.revoke(s)
 }
 
@@ -160,7 +163,8 @@ func (m *model) disconnect(l *link, withWill bool) {
 	if s == nil || s.link != l {
 		return
 	}
-	s.link, s.left = nil, m.step
+	s.link = nil
+	s.left = m.step
 	m.interrupt(s)
 	if !withWill { // [MQTT-3.1.2-10]
 		s.will = nil
@@ -179,8 +183,8 @@ func (m *model) end(s *session) {
 	s.ended = true
 	m.publishWill(s)             // [MQTT-3.1.2-8]
 	for _, c := range m.claims { // a will of this step may have come too late
-		only := c.session == s || c.group != nil && slices.Equal(c.group.members, []*session{s})
-		c.optional = c.optional || only && c.will && c.step == m.step
+		only := c.session == s || (c.group != nil && slices.Equal(c.group.members, []*session{s}))
+		c.optional = c.optional || (only && c.will && c.step == m.step)
 	}
 	for filter := range s.subs {
 		m.leaveGroup(s, filter)
@@ -189,7 +193,8 @@ func (m *model) end(s *session) {
 
 func (m *model) publishWill(s *session) {
 	will := s.will
-	s.will, s.willAt = nil, (period{})
+	s.will = nil
+	s.willAt = (period{})
 	if will != nil {
 		if !m.rules.denies(s.id, "write", will.topic) {
 			m.publish(will, false)
@@ -247,7 +252,8 @@ func (m *model) restart(cut []*link, killed bool) {
 		for i := len(all) - 1; killed && i >= 0; i-- {
 			if x := all[i]; x.qos == 0 && !x.will && m.mayBeUnsaved(x.at) {
 				older := slices.DeleteFunc(slices.Clone(x.replaced), func(old *message) bool { return slices.Contains(all, old) })
-				all, i = append(older, all...), i+len(older)
+				all = append(older, all...)
+				i += len(older)
 			}
 		}
 		m.retained[name] = all
@@ -263,7 +269,7 @@ func (m *model) changeRules() {
 		}
 	}
 	for _, c := range m.claims { // a retained message is not queued, so it is no loss if it is left out
-		c.optional = c.optional || c.retained && c.state == waiting && len(m.receivers(c)) == 0
+		c.optional = c.optional || (c.retained && c.state == waiting && len(m.receivers(c)) == 0)
 	}
 }
 

@@ -14,7 +14,8 @@ func (m *model) checkOrder(c *claim, e event) {
 	if c.group != nil || c.repeat || c.name == "empty" {
 		return
 	}
-	ahead, awaitsDisk := e.link.slack, false
+	ahead := e.link.slack
+	awaitsDisk := false
 	for _, old := range m.claims[:slices.Index(m.claims, c)] {
 		if old.state != waiting || !old.concerns(c.session) {
 			continue
@@ -52,7 +53,8 @@ func (m *model) stopsWaiting(s *session) bool {
 func (m *model) liveMessages(s *session) (n, size int) {
 	for _, c := range m.claims {
 		if c.concerns(s) && c.state <= released && !c.retained {
-			n, size = n+1, size+c.size+overhead
+			n++
+			size = size + c.size + overhead
 		}
 	}
 	return n, size
@@ -61,7 +63,7 @@ func (m *model) liveMessages(s *session) (n, size int) {
 // hasRoom reports whether a client can take another message after so many others [MQTT-3.3.4-9].
 func (m *model) hasRoom(s *session, others int) bool {
 	fetching := m.count(func(c *claim) bool { return c.retained && c.session == s && c.state == waiting }) > 0
-	if s.link == nil || s.link.stalls || fetching && m.isHalfFull(s) {
+	if s.link == nil || s.link.stalls || (fetching && m.isHalfFull(s)) {
 		return false
 	}
 	return s.link.window == 0 || m.inFlight(s)+others < s.link.window
@@ -69,10 +71,12 @@ func (m *model) hasRoom(s *session, others int) bool {
 
 // isHalfFull reports whether retained messages, and those of absent members, wait for the client's acknowledgements.
 func (m *model) isHalfFull(s *session) bool {
-	n, size := 0, 0
+	n := 0
+	size := 0
 	for _, c := range m.claims {
-		if c.state == waiting && c.concerns(s) || c.to == s && (c.state == sent || c.state == released) {
-			n, size = n+1, size+c.bytes()
+		if (c.state == waiting && c.concerns(s)) || (c.to == s && (c.state == sent || c.state == released)) {
+			n++
+			size += c.bytes()
 		}
 	}
 	return m.inFlight(s) > 0 && (n > m.queueLimit()/2 || size > m.byteLimit()/2)

@@ -155,7 +155,9 @@ func (s *site) newBroker(n *node, name string, o broker.Options) *broker.Broker 
 		o.DataDir = "data"
 		hook := reflect.ValueOf(&o).Elem().FieldByName("tuneDisk") // it is for tests, and so not exported
 		*(*func(*disk.Options))(hook.Addr().UnsafePointer()) = func(d *disk.Options) {
-			d.FS, d.ReserveBytes, d.MemTableBytes = gauge{n.files, &s.full}, -1, 256<<10
+			d.FS = gauge{n.files, &s.full}
+			d.ReserveBytes = -1
+			d.MemTableBytes = 256 << 10
 		}
 	}
 	return must(broker.New(o))
@@ -268,7 +270,7 @@ func (r *rules) Access(q *broker.AccessRequest, _ func()) broker.Decision {
 	if q.Action == broker.Publish {
 		action = "write"
 	}
-	if q.Action == broker.Subscribe && r.filter || !r.denies(q.Client.ID, action, q.Topic) {
+	if (q.Action == broker.Subscribe && r.filter) || !r.denies(q.Client.ID, action, q.Topic) {
 		return broker.Allow
 	}
 	return broker.Deny

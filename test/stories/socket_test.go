@@ -28,7 +28,8 @@ type socket struct {
 func socketPair() (a, b *socket) {
 	fds := must(syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM, 0))
 	changed := sync.NewCond(new(sync.Mutex))
-	a, b = &socket{fd: fds[0], changed: changed}, &socket{fd: fds[1], changed: changed}
+	a = &socket{fd: fds[0], changed: changed}
+	b = &socket{fd: fds[1], changed: changed}
 	a.peer, b.peer = b, a
 	check(syscall.SetNonblock(a.fd, true))
 	check(syscall.SetNonblock(b.fd, true))

@@ -100,7 +100,9 @@ type finding struct {
 func TestRandom(t *testing.T) {
 	eachShape(t, func(t *testing.T, on shape) {
 		found := map[string]*finding{}
-		told, failed, began := 0, 0, time.Now()
+		told := 0
+		failed := 0
+		began := time.Now()
 		for seed := *firstSeed; more(on, told, began) && (*summary || failed == 0); seed++ {
 			// If the broker panics, the label in the stack trace tells the seed.
 			pprof.Do(t.Context(), pprof.Labels("seed", fmt.Sprint(seed)), func(context.Context) {
@@ -157,7 +159,8 @@ func examine(t *testing.T, on shape, seed uint64, found map[string]*finding) boo
 		t.Logf("seed %d: %s: %s", seed, got.kind, strings.Join(s, " | "))
 	}
 	if f.shortest == nil || len(s.String()) < len(f.shortest.String()) {
-		f.failure, f.shortest = *got, s
+		f.failure = *got
+		f.shortest = s
 	}
 	return false
 }

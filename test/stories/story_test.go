@@ -56,7 +56,8 @@ var operands = map[string]int{
 func parse(line string) (client string, parts []words) {
 	first, rest, _ := strings.Cut(line, " ")
 	if _, verb := operands[first]; !verb {
-		client, line = first, rest
+		client = first
+		line = rest
 	}
 	for part := range strings.SplitSeq(line, ";") {
 		parts = append(parts, strings.Fields(part))
@@ -144,7 +145,8 @@ func shrink(s story, fails func(story) bool) story {
 				other := slices.Clone(s)
 				other[i] = simpler(s[i])[k]
 				if fails(other) {
-					s, k = other, k-1
+					s = other
+					k--
 				}
 			}
 		}

@@ -229,7 +229,8 @@ func TestKeeperJudges(t *testing.T) {
 	if g.counts[stranger] != 1 {
 		t.Error("a message that was never sent passes")
 	}
-	all[0].seen, all[0].acked = false, 4
+	all[0].seen = false
+	all[0].acked = 4
 	if len(k.missing(all)) != 1 {
 		t.Error("a message that is missing passes")
 	}

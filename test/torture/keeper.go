@@ -117,7 +117,7 @@ func (k *keeper) judge(all []due, p *packet.Publish) {
 // missing lists the retained messages that did not arrive, unless an unacknowledged message may have deleted them.
 func (k *keeper) missing(all []due) (list []due) {
 	for _, d := range all {
-		if d.seen || d.acked == 0 || d.erases != nil && k.erased(d) {
+		if d.seen || d.acked == 0 || (d.erases != nil && k.erased(d)) {
 			continue
 		}
 		list = append(list, d)

@@ -249,7 +249,9 @@ type row struct {
 func (g *ledger) rows() (sent, acked map[packet.QoS]int, rows map[[2]packet.QoS]row) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	sent, acked, rows = map[packet.QoS]int{}, map[packet.QoS]int{}, map[[2]packet.QoS]row{}
+	sent = map[packet.QoS]int{}
+	acked = map[packet.QoS]int{}
+	rows = map[[2]packet.QoS]row{}
 	for i := range g.streams {
 		s := &g.streams[i]
 		sent[s.qos] += int(s.sent)

@@ -28,7 +28,8 @@ type prober struct {
 }
 
 func (p *prober) run(ctx context.Context) {
-	p.tried, p.endedIn = -1, -1
+	p.tried = -1
+	p.endedIn = -1
 	for {
 		round, ok := p.w.running(ctx)
 		if !ok {
@@ -106,16 +107,20 @@ func (p *prober) probe(l *link, round int) error {
 func (p *prober) end(l *link, round int) error {
 	old := p.filter
 	// Until the end is confirmed, nothing is known of session and subscription.
-	p.filter, p.removed, p.established = "", "", false
+	p.filter = ""
+	p.removed = ""
+	p.established = false
 	if p.n%3 == 1 {
-		p.clean, p.leaving = true, old
+		p.clean = true
+		p.leaving = old
 		return errLeft
 	}
 	l.send(&packet.Disconnect{HasSessionExpiry: true})
 	err := l.read(time.Now().Add(patience), func(got packet.Packet) (bool, error) { return true, p.other(l, got) })
 	if errors.Is(err, io.EOF) && p.w.alive(round) {
 		// The broker still runs, so it has closed the connection because of the DISCONNECT.
-		p.over, p.removed = true, old
+		p.over = true
+		p.removed = old
 		p.ends++
 		return errLeft
 	}

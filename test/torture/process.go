@@ -100,7 +100,9 @@ func (p *program) start(round int) (*process, error) {
 		argv = append([]string{"sh", "-c", fmt.Sprintf(`ulimit -n %d && exec "$0" "$@"`, p.files)}, argv...)
 	}
 	cmd := exec.Command(argv[0], argv[1:]...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr = p.dir, log, log
+	cmd.Dir = p.dir
+	cmd.Stdout = log
+	cmd.Stderr = log
 	// The broker would read these variables as additional settings.
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(s string) bool { return strings.HasPrefix(s, "MYELIN_") })
 	cmd.Env = append(cmd.Env, p.env...)

@@ -108,7 +108,8 @@ func (p *publisher) write(l *link, s sending, e entry, dup bool) {
 
 // send is the sender of one connection.
 func (p *publisher) send(ctx context.Context, l *link, round, window int) {
-	due, last := 0.0, time.Now()
+	due := 0.0
+	last := time.Now()
 	for {
 		select {
 		case <-p.stop:

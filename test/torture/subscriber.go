@@ -106,7 +106,7 @@ func (s *subscriber) await(ctx context.Context) (round int, ok bool) {
 	seen := -1
 	for {
 		round, up, final, changed := s.w.snapshot()
-		comes := s.habit != absent && s.habit != rare || final
+		comes := (s.habit != absent && s.habit != rare) || final
 		if s.habit == rare && up && round != seen {
 			seen = round
 			comes = comes || s.rng.IntN(8) == 0

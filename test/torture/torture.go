@@ -270,7 +270,8 @@ func (t *torture) finish(ctx context.Context, running **process) (err error) {
 
 // drain waits until no message is missing, or no more arrive.
 func (t *torture) drain(ctx context.Context) error {
-	last, since := -1, time.Now()
+	last := -1
+	since := time.Now()
 	for {
 		owed, receipts := t.ledger.missing()
 		idle := !slices.ContainsFunc(t.publishers, func(p *publisher) bool { return !p.idle() })
@@ -278,7 +279,8 @@ func (t *torture) drain(ctx context.Context) error {
 			return nil
 		}
 		if receipts != last {
-			last, since = receipts, time.Now()
+			last = receipts
+			since = time.Now()
 		} else if time.Since(since) > t.o.quiet {
 			if !idle {
 				t.ledger.note(protocol, "publishers wait in vain for the rest of their handshakes")

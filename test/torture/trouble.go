@@ -42,7 +42,9 @@ func configName(dir string) string { return filepath.Join(dir, "myelin.yaml") }
 // prepare changes how the broker is started for its next life.
 func (t *torture) prepare() {
 	p := t.program
-	p.argv[0], p.env, p.files = p.path, nil, 0
+	p.argv[0] = p.path
+	p.env = nil
+	p.files = 0
 	t.trouble = noTrouble
 	if t.o.mosquitto {
 		return
@@ -62,7 +64,10 @@ func (t *torture) prepare() {
 // clearTrouble undoes prepare.
 func (t *torture) clearTrouble() {
 	t.suffered[t.trouble]--
-	t.trouble, t.program.argv[0], t.program.env, t.program.files = noTrouble, t.program.path, nil, 0
+	t.trouble = noTrouble
+	t.program.argv[0] = t.program.path
+	t.program.env = nil
+	t.program.files = 0
 }
 
 // applyTrouble applies the chosen trouble to the running broker for a while.

@@ -32,7 +32,11 @@ func newWorld(addr string, g *ledger) *world {
 // set records whether the broker runs. Call it before a kill.
 func (w *world) set(round int, up bool) {
 	w.ledger.setRound(round)
-	w.change(func() { w.round, w.up, w.crowded = round, up, false })
+	w.change(func() {
+		w.round = round
+		w.up = up
+		w.crowded = false
+	})
 }
 
 // finish asks all subscribers to connect.
@@ -119,7 +123,9 @@ func (c *client) connect(ctx context.Context, round int, will *packet.Will) (*li
 	case c.established:
 		c.w.ledger.note(session, "the session of %s is gone", c.id)
 	}
-	c.established, c.over, c.clean = true, false, false
+	c.established = true
+	c.over = false
+	c.clean = false
 	return l, ack
 }
 

@@ -58,7 +58,9 @@ func TestWaiting(t *testing.T) {
 		{"no value", func(s *spy) { Receive(s, "rain", make(chan int)) }, "waited 1m0s for: rain", Patience},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s, began, ended := &spy{TB: t}, time.Now(), make(chan struct{})
+			s := &spy{TB: t}
+			began := time.Now()
+			ended := make(chan struct{})
 			go func() {
 				defer close(ended)
 				x.wait(s)

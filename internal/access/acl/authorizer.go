@@ -49,7 +49,10 @@ func NewAuthorizer(p *Policy) *Authorizer {
 // Set replaces the policy. With filter, every subscription is granted, but the client gets only messages that it
 // could subscribe to without filter. Call Broker.Reauthorize afterwards.
 func (a *Authorizer) Set(p *Policy, filter bool) {
-	a.change(func(s *state) { s.policy, s.filter = p, filter })
+	a.change(func(s *state) {
+		s.policy = p
+		s.filter = filter
+	})
 }
 
 // change begins a new epoch.
@@ -112,12 +115,15 @@ func (a *Authorizer) Access(q *broker.AccessRequest, _ func()) broker.Decision {
 		Address: c.Address, Listener: c.Listener, TLS: Encrypted(c.Listener),
 	})
 	if _, lost := c.Grant.(broker.UnknownGrant); lost && !d.Matched && !d.Allow {
-		d.Allow, d.Rule = true, "the client's own rules"
+		d.Allow = true
+		d.Rule = "the client's own rules"
 	}
 	if now.filter && q.Action == broker.Subscribe && !d.Allow {
 		d.Allow, d.QoS = true, q.QoS // messages that it may not read are left out
 	}
-	q.Rule, q.Once, q.Work = d.Rule, d.Once, d.Work
+	q.Rule = d.Rule
+	q.Once = d.Once
+	q.Work = d.Work
 	a.counts[min(q.Action, broker.Receive)][d.class()].n.Add(1)
 	if !d.Allow {
 		return broker.Deny

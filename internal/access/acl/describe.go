@@ -41,7 +41,9 @@ func (a *Authorizer) Explain(q *Query, grant any) (Decision, []Step) {
 		}
 	}
 	if now.filter && !q.Publish && !q.Receive && !d.Allow {
-		d.Allow, d.QoS, d.Rule = true, q.QoS, "subscribe: filter ("+d.Rule+")"
+		d.Allow = true
+		d.QoS = q.QoS
+		d.Rule = "subscribe: filter (" + d.Rule + ")"
 	}
 	return d, steps
 }

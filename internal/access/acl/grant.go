@@ -78,7 +78,8 @@ func parseGranted(from string, text []byte, ofRole bool) (*Policy, error) {
 	if list == nil || len(list) > maxGrantedRules {
 		return nil, fmt.Errorf("expected a list of at most %d rules", maxGrantedRules)
 	}
-	p, topics := &Policy{Name: from, text: string(text)}, 0
+	p := &Policy{Name: from, text: string(text)}
+	topics := 0
 	for i := range list {
 		x, err := list[i].rule(ofRole)
 		topics += len(list[i].Topics)
@@ -88,7 +89,8 @@ func parseGranted(from string, text []byte, ofRole bool) (*Policy, error) {
 		if err != nil {
 			return nil, fmt.Errorf("rule %d: %w", i+1, err)
 		}
-		x.File, x.Line = from, i+1
+		x.File = from
+		x.Line = i + 1
 		p.rules = append(p.rules, x)
 	}
 	p.finish(nil)
@@ -134,10 +136,12 @@ func (s *state) decide(grant *Policy, q *Query) Decision {
 		return grant.Decide(q)
 	}
 	q.named = grant.named
-	a, b := s.firstMatch(q), grant.Decide(q)
+	a := s.firstMatch(q)
+	b := grant.Decide(q)
 	a.Once = a.Once || b.Once
 	a.Work += b.Work
-	b.Once, b.Work = a.Once, a.Work
+	b.Once = a.Once
+	b.Work = a.Work
 	switch {
 	case a.Allow && b.Allow:
 		if b.QoS > a.QoS {

@@ -68,7 +68,8 @@ func (p *places) split(rules []*rule, subscribe bool) {
 			front := r.patterns[i].front()
 			text := strings.Join(front, "/")
 			put(p.fronts, text, at)
-			p.levels, p.length = max(p.levels, len(front)), max(p.length, len(text))
+			p.levels = max(p.levels, len(front))
+			p.length = max(p.length, len(text))
 			for n := len(front) - 1; n >= 0 && subscribe && !r.Allow; n-- {
 				put(p.within, strings.Join(front[:n], "/"), at)
 			}

@@ -19,11 +19,11 @@ func decideInOrder(p *Policy, q *Query) Decision {
 	f := newFacts()
 	f.set(q)
 	for _, r := range p.rules {
-		mine := r.everybody() || r.Anonymous && q.User == "" || slices.Contains(r.Users, q.User)
+		mine := r.everybody() || (r.Anonymous && q.User == "") || slices.Contains(r.Users, q.User)
 		for _, role := range p.rolesOf(q.User).roles {
 			mine = mine || slices.Contains(r.Roles, role)
 		}
-		if !mine || q.Publish && !r.Publish || !q.Publish && !r.Subscribe || r.topic(q, &w) != match {
+		if !mine || (q.Publish && !r.Publish) || (!q.Publish && !r.Subscribe) || r.topic(q, &w) != match {
 			continue
 		}
 		if r.when != nil {
@@ -32,7 +32,10 @@ func decideInOrder(p *Policy, q *Query) Decision {
 				continue
 			}
 		}
-		d.Allow, d.Matched, d.QoS, d.Rule = r.Allow, true, min(q.QoS, r.QoS), r.label
+		d.Allow = r.Allow
+		d.Matched = true
+		d.QoS = min(q.QoS, r.QoS)
+		d.Rule = r.label
 		break
 	}
 	return d
@@ -107,7 +110,8 @@ func TestIndexKeepsTheOrder(t *testing.T) {
 			if err := q.CheckTopic(); err != nil {
 				t.Fatalf("%q: %v", q.Topic, err)
 			}
-			got, want := p.Decide(q), decideInOrder(p, q)
+			got := p.Decide(q)
+			want := decideInOrder(p, q)
 			got.Work = 0
 			if got != want {
 				t.Fatalf("%s\n%+v\n got %+v\nwant %+v", text, q, got, want)

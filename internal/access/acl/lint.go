@@ -19,7 +19,8 @@ func (p *Policy) Lint(exists func(user string) bool) (all fault.Faults) {
 			given[role] = true
 		}
 	}
-	publish, subscribe := p.newOpenTopics(), p.newOpenTopics()
+	publish := p.newOpenTopics()
+	subscribe := p.newOpenTopics()
 	for _, r := range p.rules {
 		if r.stray {
 			all = append(all, fault.Fault{

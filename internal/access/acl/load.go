@@ -39,7 +39,7 @@ func Load(name, format string) (*Policy, fault.Faults) {
 // Parse parses the text of a file. name is used in messages, and for Auto.
 func Parse(name, format string, text []byte) (*Policy, fault.Faults) {
 	ext := strings.ToLower(filepath.Ext(name))
-	if format == Mosquitto || format == Auto && ext != ".yaml" && ext != ".yml" {
+	if format == Mosquitto || (format == Auto && ext != ".yaml" && ext != ".yml") {
 		text, _ := readable.Text(text) // its comments may have any encoding
 		return parseMosquitto(name, text)
 	}

@@ -17,7 +17,8 @@ var errPattern = errors.New("the regular expression takes too long")
 
 // matches reports whether a text matches a regular expression that may contain names of the client.
 func matches(args ...any) (any, error) {
-	text, pattern := args[0].(string), args[1].(string)
+	text := args[0].(string)
+	pattern := args[1].(string)
 	tree, err := syntax.Parse(pattern, syntax.Perl)
 	if err != nil {
 		return nil, err

@@ -95,7 +95,8 @@ func (m *mosquitto) rule(n int, verb, rest string) {
 		m.fault(n, fmt.Sprintf("topic filter %s: %v", fault.Quote(rest), err), "")
 		return
 	}
-	r.Topics, r.patterns = []string{rest}, []pattern{p}
+	r.Topics = []string{rest}
+	r.patterns = []pattern{p}
 	list := 0
 	switch {
 	case verb == "pattern":

@@ -145,12 +145,15 @@ func (p *pattern) word(s string, placeholders *regexp.Regexp) (l level) {
 		}
 		switch end = at[1]; s[at[0]:end] {
 		case "%c":
-			l.parts, p.client = append(l.parts, part{what: clientID}), true
+			l.parts = append(l.parts, part{what: clientID})
+			p.client = true
 		case "%u":
-			l.parts, p.user = append(l.parts, part{what: userName}), true
+			l.parts = append(l.parts, part{what: userName})
+			p.user = true
 		default:
 			name := s[at[0]+2 : end-1]
-			l.parts, p.attributes = append(l.parts, part{name, attribute}), append(p.attributes, name)
+			l.parts = append(l.parts, part{name, attribute})
+			p.attributes = append(p.attributes, name)
 		}
 	}
 	if end < len(s) || s == "" {
@@ -163,7 +166,7 @@ func (p *pattern) word(s string, placeholders *regexp.Regexp) (l level) {
 // would widen the pattern, an empty one would leave an empty level, and a leading $ would lead to topics that
 // wildcards do not match.
 func (p *pattern) fits(w *who) bool {
-	if p.client && !plain(w.client) || p.user && !plain(w.user) || !w.hasAttributes(p.attributes) {
+	if (p.client && !plain(w.client)) || (p.user && !plain(w.user)) || !w.hasAttributes(p.attributes) {
 		return false
 	}
 	first := p.levels[0]
@@ -173,7 +176,7 @@ func (p *pattern) fits(w *who) bool {
 // denied returns the pattern for a denying rule. An unsuitable name must not evade the rule, so the rule then
 // applies to every topic that could be meant.
 func (p *pattern) denied(w *who) *pattern {
-	if p.client && strings.ContainsAny(w.client, "+#/\x00") || p.user && strings.ContainsAny(w.user, "+#/\x00") ||
+	if (p.client && strings.ContainsAny(w.client, "+#/\x00")) || (p.user && strings.ContainsAny(w.user, "+#/\x00")) ||
 		!w.hasAttributes(p.attributes) {
 		return p.wide
 	}
@@ -206,7 +209,7 @@ func (p *pattern) covers(f string, w *who) bool {
 	last := len(p.levels) - 1
 	for i, more := 0, true; ; i++ {
 		if !more {
-			return i > last || i == last && p.levels[i].kind == hash // a/# matches a, too
+			return i > last || (i == last && p.levels[i].kind == hash) // a/# matches a, too
 		}
 		if i > last {
 			return false
@@ -233,7 +236,7 @@ func (p *pattern) meets(f string, w *who) bool {
 	last := len(p.levels) - 1
 	for i, more := 0, true; ; i++ {
 		if !more {
-			return i > last || i == last && p.levels[i].kind == hash
+			return i > last || (i == last && p.levels[i].kind == hash)
 		}
 		var s string
 		s, f, more = topic.Cut(f)

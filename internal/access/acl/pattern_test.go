@@ -86,12 +86,14 @@ func TestPatternsAgainstAllNames(t *testing.T) {
 		return f
 	})
 	rapid.Check(t, func(t *rapid.T) {
-		r, f := filters.Draw(t, "rule"), filters.Draw(t, "filter")
+		r := filters.Draw(t, "rule")
+		f := filters.Draw(t, "filter")
 		p, err := newPattern(r, false)
 		if err != nil {
 			t.Fatal(err)
 		}
-		covers, meets := true, false
+		covers := true
+		meets := false
 		for _, n := range all {
 			if !topic.Match(f, n) {
 				continue
@@ -125,7 +127,8 @@ func TestPlaceholdersDoNotWiden(t *testing.T) {
 		{"x%u/#", "", "$SYS", "x$SYS/x", true}, {"c/%c", "%u", "a", "c/a", false},
 		{"c/%c", "%u", "a", "c/%u", true}, {"c/100%", "", "", "c/100%", true}, {"c/%%c", "x", "", "c/%x", true},
 	} {
-		p, w := pat(t, x.pattern), &who{client: x.client, user: x.user}
+		p := pat(t, x.pattern)
+		w := &who{client: x.client, user: x.user}
 		if got := p.fits(w) && p.covers(x.filter, w); got != x.want {
 			t.Errorf("%q for client %q, user %q: covers %q: %v", x.pattern, x.client, x.user, x.filter, got)
 		}

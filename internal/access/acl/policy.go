@@ -67,7 +67,8 @@ type rule struct {
 
 // setAction sets what the rule is about: publish, subscribe or both. It returns false for another word.
 func (r *rule) setAction(word string) bool {
-	r.Publish, r.Subscribe = word == "publish" || word == "both", word == "subscribe" || word == "both"
+	r.Publish = word == "publish" || word == "both"
+	r.Subscribe = word == "subscribe" || word == "both"
 	return r.Publish || r.Subscribe
 }
 
@@ -84,7 +85,8 @@ func (r *rule) addTopic(filter string) error {
 	if err != nil {
 		return fmt.Errorf("topic filter %s: %w", fault.Quote(filter), err)
 	}
-	r.Topics, r.patterns = append(r.Topics, filter), append(r.patterns, p)
+	r.Topics = append(r.Topics, filter)
+	r.patterns = append(r.patterns, p)
 	return nil
 }
 
@@ -164,7 +166,10 @@ func (p *Policy) Decide(q *Query) Decision {
 				continue
 			}
 		}
-		d.Allow, d.Matched, d.QoS, d.Rule = r.Allow, true, min(q.QoS, r.QoS), r.label
+		d.Allow = r.Allow
+		d.Matched = true
+		d.QoS = min(q.QoS, r.QoS)
+		d.Rule = r.label
 		break
 	}
 	if f != nil {
@@ -196,7 +201,7 @@ func (p *Policy) factsOf(q *Query) *facts {
 
 // concerns reports whether the rule applies to a user with these roles.
 func (r *rule) concerns(user string, roles []string) bool {
-	return r.everybody() || r.Anonymous && user == "" || slices.Contains(r.Users, user) ||
+	return r.everybody() || (r.Anonymous && user == "") || slices.Contains(r.Users, user) ||
 		slices.ContainsFunc(r.Roles, func(x string) bool { return slices.Contains(roles, x) })
 }
 

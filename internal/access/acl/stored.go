@@ -65,7 +65,8 @@ func (s *state) firstMatch(q *Query) Decision {
 	for role := range s.rolesOf(q) {
 		before := d
 		d = role.Decide(q)
-		d.Once, d.Work = before.Once, d.Work+before.Work
+		d.Once = before.Once
+		d.Work += before.Work
 		if d.Matched {
 			break
 		}
@@ -117,7 +118,7 @@ func RulesOf(r *identity.Role) []Rule { return compiled(r).Rules() }
 
 // rolesFor returns the roles that the user of a query has by the file, by the store and by its credentials.
 func (p *Policy) rolesFor(q *Query) roleSet {
-	if q.stored == nil && q.named == nil || len(p.known) == 0 {
+	if (q.stored == nil && q.named == nil) || len(p.known) == 0 {
 		return p.rolesOf(q.User)
 	}
 	key := struct {
@@ -207,7 +208,8 @@ func FormatRole(rules []Rule) (string, error) {
 	for i, r := range rules {
 		g := granted{Name: r.Name, Deny: r.Action(), Topics: r.Topics}
 		if r.Allow {
-			g.Allow, g.Deny = g.Deny, ""
+			g.Allow = g.Deny
+			g.Deny = ""
 		}
 		if r.QoS != highest {
 			g.QoS = new(int(r.QoS))

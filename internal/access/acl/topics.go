@@ -17,7 +17,8 @@ type Topics struct {
 // TopicsOf returns the topics that the file and the stored roles give a user. It leaves out permissions with a
 // condition.
 func (a *Authorizer) TopicsOf(u *identity.User) (t Topics) {
-	now, q := a.now.Load(), &Query{User: u.Name, stored: u}
+	now := a.now.Load()
+	q := &Query{User: u.Name, stored: u}
 	w := &who{client: "%c", user: u.Name, stored: u}
 	if u.ClientID != "" {
 		w.client = u.ClientID

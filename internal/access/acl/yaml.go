@@ -137,7 +137,8 @@ func (r *reader) fill(n *yaml.Node, to any) bool {
 	before := len(r.faults)
 	r.faults = append(r.faults, r.filler.Fill(r.name, n, to)...)
 	for i := 1; i < len(n.Content) && n.Kind == yaml.MappingNode; i += 2 {
-		key, val := n.Content[i-1].Value, n.Content[i]
+		key := n.Content[i-1].Value
+		val := n.Content[i]
 		list := val
 		if val.Kind == yaml.AliasNode {
 			list = val.Alias
@@ -166,7 +167,9 @@ func (r *reader) policy(n *yaml.Node) {
 	}
 	var t policyText
 	r.faults = append(r.faults, r.filler.Fill(r.name, n, &t)...)
-	r.p.known, r.p.lines.users, r.p.lines.roles = t.Roles, map[string]int{}, map[string]int{}
+	r.p.known = t.Roles
+	r.p.lines.users = map[string]int{}
+	r.p.lines.roles = map[string]int{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		if list := n.Content[i+1]; n.Content[i].Value == "roles" {
 			for _, role := range slices.Concat(list.Content, []*yaml.Node{list}) {

@@ -85,7 +85,8 @@ func (a *attempt) refuseUndecided() {
 	x := answer{verdict: no, why: cmp.Or(a.why, "no method accepts such credentials")}
 	switch {
 	case a.r.noCredentials():
-		x.code, x.why = packet.NotAuthorized, "no credentials, and anonymous clients are not allowed"
+		x.code = packet.NotAuthorized
+		x.why = "no credentials, and anonymous clients are not allowed"
 	case a.why == "" && len(a.r.Password) == 0 && a.r.Method == "":
 		x.why = "it has sent a user name, but no password"
 	}

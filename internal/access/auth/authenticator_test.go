@@ -270,7 +270,8 @@ func TestManyAtOnce(t *testing.T) {
 }
 
 func TestTablesAreBounded(t *testing.T) {
-	tab, now := newFailureTable(), clock.NewMark()
+	tab := newFailureTable()
+	now := clock.NewMark()
 	tab.add("first", now)
 	tab.add("second", now)
 	for i := range maxTracked - 1 {
@@ -380,7 +381,7 @@ func TestEdit(t *testing.T) {
 	edit := func(want error, changes ...Change) bool {
 		t.Helper()
 		created, err := Edit(file, changes)
-		if (err == nil) != (want == nil) || want != nil && !strings.Contains(err.Error(), want.Error()) {
+		if (err == nil) != (want == nil) || (want != nil && !strings.Contains(err.Error(), want.Error())) {
 			t.Errorf("%v, want %v", err, want)
 		}
 		return created

@@ -97,7 +97,8 @@ func (auth *Authenticator) UserState(name, id string) broker.UserState {
 	if state, ok := auth.stored.state(name, id); ok {
 		return state
 	}
-	d, n := auth.now.Load(), min(len(id), 2*idBytes)
+	d := auth.now.Load()
+	n := min(len(id), 2*idBytes)
 	u, ok := parseFileUser(name, id[:n])
 	if !ok || d.users == nil {
 		return broker.UserExists
@@ -178,7 +179,8 @@ func (d *departures) follow(next *users, keep time.Duration, now time.Time) (gon
 			}
 		}
 	}
-	d.file, d.unusable = next, false
+	d.file = next
+	d.unusable = false
 	slices.Sort(gone)
 	return gone
 }
@@ -198,13 +200,14 @@ func (d *departures) state(u fileUser, ours bool, keep time.Duration, now time.T
 	case d.file.hasLine(u.name), !ours && (a == nil || !slices.Contains(a.ids, u.id)):
 		return broker.UserExists, news
 	case a == nil:
-		a, news = &absence{since: now}, true
+		a = &absence{since: now}
+		news = true
 		d.missing[u.name] = a
 	}
 	if !slices.Contains(a.ids, u.id) {
 		a.ids = append(a.ids, u.id)
 	}
-	if now.Sub(a.since) < keep || d.confirmed != nil && !d.confirmed(a.since.Add(keep)) {
+	if now.Sub(a.since) < keep || (d.confirmed != nil && !d.confirmed(a.since.Add(keep))) {
 		return broker.UserMissing, news
 	}
 	return broker.UserDeleted, news

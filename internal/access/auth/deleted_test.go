@@ -27,7 +27,9 @@ func idOf(g *Authenticator, user string) string {
 }
 
 func TestUserState(t *testing.T) {
-	ada, bob, newAda := mosquittoLine("ada"), mosquittoLine("bob"), mosquittoLine("ada")
+	ada := mosquittoLine("ada")
+	bob := mosquittoLine("bob")
+	newAda := mosquittoLine("ada")
 	const wait = "an hour passes"
 	for name, x := range map[string]struct {
 		files []string // that follow the one with ada and bob
@@ -51,7 +53,8 @@ func TestUserState(t *testing.T) {
 			file := write(t, "users", ada+bob)
 			synctest.Test(t, func(t *testing.T) {
 				g, _ := open(t, Options{Methods: []string{PasswordFile}, PasswordFile: file, KeepMissing: time.Hour})
-				id, bobs := idOf(g, "ada"), idOf(g, "bob")
+				id := idOf(g, "ada")
+				bobs := idOf(g, "bob")
 				for _, text := range x.files {
 					if text == wait {
 						time.Sleep(time.Hour)
@@ -94,7 +97,8 @@ func TestPasswdKeepsTheUser(t *testing.T) {
 	passwd := func(changes ...Change) {
 		t.Helper()
 		for _, c := range changes {
-			c.User, c.Password = "ada", []byte("secret")
+			c.User = "ada"
+			c.Password = []byte("secret")
 			if _, err := Edit(file, []Change{c}); err != nil {
 				t.Fatal(err)
 			}
@@ -151,7 +155,8 @@ func TestSessionsWithoutAnID(t *testing.T) {
 }
 
 func TestOneNodesFileEndsNoSessions(t *testing.T) {
-	file, same := write(t, "users", mosquittoLine("ada")), false
+	file := write(t, "users", mosquittoLine("ada"))
+	same := false
 	before, _ := open(t, Options{Methods: []string{PasswordFile}, PasswordFile: file, Node: "a"})
 	g, _ := open(t, Options{
 		Methods: []string{PasswordFile}, PasswordFile: write(t, "users", mosquittoLine("bob")), Node: "a",

@@ -126,7 +126,7 @@ func edit(file string, changes []Change, prepare func(old []byte) ([]byte, error
 		now, _ = parseUsers(file, old, nil)
 	}
 	for i, c := range changes {
-		if h, was := now.byName[c.User], before.byName[c.User]; (h == nil) != (was == nil) || h != nil && h.userID() != was.userID() {
+		if h, was := now.byName[c.User], before.byName[c.User]; (h == nil) != (was == nil) || (h != nil && h.userID() != was.userID()) {
 			lines[i], err = c.line(h)
 		}
 		if err == nil {
@@ -182,9 +182,11 @@ func replace(text []string, c Change, line string) ([]string, error) {
 	found := false
 	for i, l := range text {
 		if user, _, ok := strings.Cut(l, ":"); ok && user == c.User {
-			text[i], found = "", true
+			text[i] = ""
+			found = true
 			if !c.Delete {
-				text[i], line = line, ""
+				text[i] = line
+				line = ""
 			}
 		}
 	}

@@ -14,7 +14,8 @@ import (
 
 // TestEditMountedAlone edits a file that is mounted as in a container, in a writable and in a read-only folder.
 func TestEditMountedAlone(t *testing.T) {
-	outside, dir := filepath.Join(t.TempDir(), "users"), t.TempDir()
+	outside := filepath.Join(t.TempDir(), "users")
+	dir := t.TempDir()
 	inside := filepath.Join(dir, "users")
 	must := func(err error) {
 		t.Helper()

@@ -204,7 +204,7 @@ func (h *hash) parseBcrypt() error {
 // parseSHA512 parses Mosquitto's $6$: one round of SHA-512 over password and salt. It is not the $6$ of crypt(3).
 func (h *hash) parseSHA512(parts []string) error {
 	h.scheme = sha512ed
-	if len(parts) == 4 && len(parts[3]) == 86 || len(parts) == 5 && strings.HasPrefix(parts[2], "rounds=") {
+	if (len(parts) == 4 && len(parts[3]) == 86) || (len(parts) == 5 && strings.HasPrefix(parts[2], "rounds=")) {
 		return fault.New("this $6$ is a hash of crypt(3), as `openssl passwd -6` writes it, not Mosquitto's",
 			"use `myelin passwd` to hash the password")
 	}

@@ -134,7 +134,8 @@ func (m *jwt) check(r *request, done func(answer)) {
 	if len(token) > maxToken || strings.Count(token, ".") != 2 || !strings.HasPrefix(token, "ey") { // a JSON object
 		x := answer{why: "no token"}
 		if r.Method != "" {
-			x.verdict, x.code = no, packet.NotAuthorized
+			x.verdict = no
+			x.code = packet.NotAuthorized
 		}
 		done(x)
 		return
@@ -314,7 +315,8 @@ func (m *jwt) claims(r *request, payload []byte, now time.Time) (x answer, err e
 	if x.expires, err = m.lifetime(c, now); err != nil {
 		return x, err
 	}
-	iss, aud := c.texts("iss"), c.texts("aud")
+	iss := c.texts("iss")
+	aud := c.texts("aud")
 	switch {
 	case m.o.Issuer != "" && !slices.Equal(iss, []string{m.o.Issuer}):
 		return x, errors.New("its issuer is " + quote(strings.Join(iss, ", ")))

@@ -87,7 +87,9 @@ func TestTokensOfAllKinds(t *testing.T) {
 		}
 		return k
 	}
-	p256, p384, p521 := curve(elliptic.P256()), curve(elliptic.P384()), curve(elliptic.P521())
+	p256 := curve(elliptic.P256())
+	p384 := curve(elliptic.P384())
+	p521 := curve(elliptic.P521())
 	_, ed, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
 		t.Fatal(err)
@@ -114,7 +116,7 @@ func TestTokensOfAllKinds(t *testing.T) {
 					want = packet.Success
 				}
 				a := loginWithToken(g, sign(t, jose.SignatureAlgorithm(alg), by.key, "", ada()))
-				if a.Code != want || a.Code == packet.Success && a.Username != "ada" {
+				if a.Code != want || (a.Code == packet.Success && a.Username != "ada") {
 					t.Errorf("%s with a key for %s: %+v\n%s", alg, k.name, a, log)
 				}
 			}
@@ -209,7 +211,8 @@ func TestClaims(t *testing.T) {
 	if a := ask(g, r); a.Code != packet.Success {
 		t.Error(a)
 	}
-	r.Reauthenticate, r.Client.Username = true, "eve"
+	r.Reauthenticate = true
+	r.Client.Username = "eve"
 	if a := ask(g, r); a.Code != packet.NotAuthorized {
 		t.Error(a)
 	}
@@ -409,7 +412,7 @@ func TestPublicKeyIsNeverASecret(t *testing.T) {
 	check := func(file string, usable bool) {
 		t.Helper()
 		keys, err := parseTokenKeys([]byte(file))
-		if (err == nil) != usable || usable && keys[0].algs[0] != jose.EdDSA {
+		if (err == nil) != usable || (usable && keys[0].algs[0] != jose.EdDSA) {
 			t.Errorf("%.20q: %d keys, %v", file, len(keys), err)
 		}
 	}

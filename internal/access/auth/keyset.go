@@ -123,7 +123,9 @@ func (s *keySet) begin() {
 		}
 		s.mu.Lock()
 		waiting := s.waiting
-		s.waiting, s.fetching, s.err = nil, false, err
+		s.waiting = nil
+		s.fetching = false
+		s.err = err
 		s.failures++
 		if err == nil {
 			s.failures = 0

@@ -81,6 +81,7 @@ func write(t *testing.T, name, text string) string {
 
 // newHash hashes the password of a new user, with the lowest costs of Argon2id.
 func newHash(password []byte) string {
-	salt, b := newSalt(saltBytes, nil), base64.RawStdEncoding.EncodeToString
+	salt := newSalt(saltBytes, nil)
+	b := base64.RawStdEncoding.EncodeToString
 	return "$argon2id$v=19$m=8,t=1,p=1$" + b(salt) + "$" + b(argon2.IDKey(password, salt, 1, 8, 1, sumBytes))
 }

@@ -66,7 +66,8 @@ func (p *pool) next() (j job, ok bool) {
 	}
 	l := p.order[0]
 	p.order = p.order[1:]
-	j, l.jobs = l.jobs[0], l.jobs[1:]
+	j = l.jobs[0]
+	l.jobs = l.jobs[1:]
 	p.n--
 	if len(l.jobs) > 0 {
 		p.order = append(p.order, l)
@@ -120,14 +121,16 @@ func (p *pool) dropLast(than int) (out job) {
 	var longest *addressQueue
 	for _, l := range p.order {
 		if len(l.jobs) > than {
-			longest, than = l, len(l.jobs)
+			longest = l
+			than = len(l.jobs)
 		}
 	}
 	if longest == nil {
 		return out
 	}
 	last := len(longest.jobs) - 1
-	out, longest.jobs[last] = longest.jobs[last], job{}
+	out = longest.jobs[last]
+	longest.jobs[last] = job{}
 	longest.jobs = longest.jobs[:last]
 	p.n--
 	return out

@@ -32,7 +32,8 @@ func (auth *Authenticator) Prepare(o Options) (*Prepared, error) {
 	auth.mu.Lock()
 	defer auth.mu.Unlock()
 	p := &Prepared{auth: auth, next: &methodSet{o: o, methods: map[string]method{}, byListener: map[string][]method{}}}
-	d, old := p.next, auth.now.Load()
+	d := p.next
+	old := auth.now.Load()
 	if old == nil {
 		old = &methodSet{}
 	}
@@ -42,7 +43,8 @@ func (auth *Authenticator) Prepare(o Options) (*Prepared, error) {
 		for _, n := range names {
 			m, err := p.method(n, old)
 			if err != nil && !failed[err.Error()] { // two methods may share a file
-				faults, failed[err.Error()] = append(faults, err), true
+				faults = append(faults, err)
+				failed[err.Error()] = true
 			}
 			c = append(c, m)
 		}
@@ -67,7 +69,8 @@ func (auth *Authenticator) Prepare(o Options) (*Prepared, error) {
 	case len(d.byListener) > 0:
 		d.others = chain([]string{Certificate, Anonymous})
 	default:
-		d.others, d.allowsEveryone = []method{statelessMethod{noMethod, acceptAll}}, true
+		d.others = []method{statelessMethod{noMethod, acceptAll}}
+		d.allowsEveryone = true
 	}
 	for url := range old.o.Listeners {
 		if _, there := o.Listeners[url]; !there {
@@ -137,7 +140,8 @@ func (p *Prepared) read(k fileMethod) error {
 
 // users reads the password file, once for the methods that use it.
 func (p *Prepared) users(old *methodSet) error {
-	d, auth := p.next, p.auth
+	d := p.next
+	auth := p.auth
 	if d.users != nil {
 		return nil
 	}
@@ -153,7 +157,8 @@ func (p *Prepared) users(old *methodSet) error {
 }
 
 func (p *Prepared) tokens(old *methodSet) (method, error) {
-	o, auth := p.next.o.JWT, p.auth
+	o := p.next.o.JWT
+	auth := p.auth
 	before, _ := old.methods[JWT].(*jwt)
 	if before != nil && reflect.DeepEqual(old.o.JWT, o) {
 		return before, p.read(before)
@@ -175,7 +180,8 @@ func (p *Prepared) tokens(old *methodSet) (method, error) {
 }
 
 func (p *Prepared) service(old *methodSet) (method, error) {
-	o, auth := p.next.o.Service, p.auth
+	o := p.next.o.Service
+	auth := p.auth
 	if before, _ := old.methods[Service].(*service); before != nil && old.o.Service == o {
 		return before, p.read(before)
 	}

@@ -15,7 +15,8 @@ import (
 // was read for an abandoned change is still watched.
 func TestPrepareChangesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ada, eve := "ada:"+newHash([]byte("x"))+"\n", "eve:"+newHash([]byte("x"))+"\n"
+		ada := "ada:" + newHash([]byte("x")) + "\n"
+		eve := "eve:" + newHash([]byte("x")) + "\n"
 		file := write(t, "users", ada+eve)
 		o := Options{Methods: []string{PasswordFile}, PasswordFile: file}
 		g, _ := open(t, o)
@@ -37,7 +38,8 @@ func TestPrepareChangesNothing(t *testing.T) {
 
 		write(t, file, eve+"#")
 		bad := o
-		bad.Methods, bad.JWT = []string{PasswordFile, JWT}, JWTOptions{Keys: []string{file + ".none"}}
+		bad.Methods = []string{PasswordFile, JWT}
+		bad.JWT = JWTOptions{Keys: []string{file + ".none"}}
 		if _, err := g.Prepare(bad); err == nil || !strings.Contains(err.Error(), "users.none: ") {
 			t.Errorf("keys that are not there: %v", err)
 		}

@@ -59,7 +59,7 @@ func (auth *Authenticator) StillValid(c *broker.Client) bool {
 	case byOwn:
 		return true
 	}
-	return c.FromCertificate && has(Certificate) || c.Username == "" && has(Anonymous)
+	return (c.FromCertificate && has(Certificate)) || (c.Username == "" && has(Anonymous))
 }
 
 // givesSameRoles reports whether the listener of a client with a certificate gives the roles that it gave.

@@ -15,8 +15,10 @@ import (
 // TestStillValid checks that a client stays connected as long as its credentials are valid.
 func TestStillValid(t *testing.T) {
 	const first, second = "an-example-secret-of-more-than-32-bytes", "another-example-secret-of-32-bytes-and-more"
-	ada, eve := "ada:"+newHash([]byte("one"))+"\n", "eve:"+newHash([]byte("one"))+"\n"
-	users, keys := write(t, "users", ada+eve), write(t, "keys", first)
+	ada := "ada:" + newHash([]byte("one")) + "\n"
+	eve := "eve:" + newHash([]byte("one")) + "\n"
+	users := write(t, "users", ada+eve)
+	keys := write(t, "keys", first)
 	all := Options{
 		Methods: []string{Certificate, PasswordFile, JWT, Anonymous}, PasswordFile: users,
 		JWT: JWTOptions{Keys: []string{keys}, Username: "sub"},
@@ -87,7 +89,8 @@ func TestStillValid(t *testing.T) {
 	less.Methods = []string{PasswordFile, JWT}
 	use(less)
 	check("fewer methods", "cert", "")
-	less.Methods, less.Listeners = []string{Anonymous}, map[string][]string{"tcp://other": {PasswordFile, JWT}}
+	less.Methods = []string{Anonymous}
+	less.Listeners = map[string][]string{"tcp://other": {PasswordFile, JWT}}
 	use(less)
 	check("other methods here", "ada", "eve", "token", "cert")
 	use(Options{})

@@ -159,7 +159,7 @@ func FuzzDecision(f *testing.F) {
 	f.Add(`{"allow":true,"username":"a","rules":[{"deny":"both","topics":["#"]}],"cache":1e300,"expires":-1}`)
 	f.Fuzz(func(t *testing.T, text string) {
 		a, keep, err := parseDecision([]byte(text), time.Unix(0, 0))
-		if err != nil && a.verdict == yes || keep < 0 || a.verdict == yes && !strings.Contains(text, "true") {
+		if (err != nil && a.verdict == yes) || keep < 0 || (a.verdict == yes && !strings.Contains(text, "true")) {
 			t.Errorf("%+v %v %v", a, keep, err)
 		}
 	})

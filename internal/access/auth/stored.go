@@ -47,9 +47,12 @@ func (m storedUsers) check(r *request, done func(answer)) {
 		done(answer{})
 		return
 	}
-	u, texts, why := s.user(r.user), [2]string{}, "no such user"
+	u := s.user(r.user)
+	texts := [2]string{}
+	why := "no such user"
 	if u != nil {
-		texts, why = [2]string{u.Password, u.OldPassword}, "wrong password"
+		texts = [2]string{u.Password, u.OldPassword}
+		why = "wrong password"
 	}
 	pass := func(x answer) { // a later method may know the password as a token
 		if x.verdict == undecided {
@@ -188,7 +191,8 @@ func (s *Stored) userID(c *broker.Client) string {
 // state returns what has become of a user. ok is false if the stored users say nothing about it.
 func (s *Stored) state(name, id string) (_ broker.UserState, ok bool) {
 	u := s.user(name)
-	stored, unstored := strings.HasPrefix(id, storedID), strings.HasPrefix(id, unstoredID)
+	stored := strings.HasPrefix(id, storedID)
+	unstored := strings.HasPrefix(id, unstoredID)
 	filed := !stored && !unstored
 	number, _ := strconv.ParseUint(strings.TrimLeft(id, storedID+unstoredID), 10, 64)
 	switch fileID := id[:min(len(id), 2*idBytes)]; {
@@ -230,7 +234,7 @@ func HashChosen(password []byte) (string, error) {
 // Matches reports whether a password has the hash of a stored user. It may take long.
 func Matches(hash string, password []byte) bool {
 	h, err := parseHash(hash)
-	return err == nil && h.matches(password) || identity.MatchesFast(hash, password)
+	return (err == nil && h.matches(password)) || identity.MatchesFast(hash, password)
 }
 
 // CheckHash returns an error unless a stored user can have a hash.

@@ -99,7 +99,8 @@ func TestFaultsOfUsers(t *testing.T) {
 // TestBadLine checks that a bad line locks out only its user, even one that also has a valid line. A byte-order mark
 // and UTF-16 make no difference.
 func TestBadLine(t *testing.T) {
-	one, two := newHash([]byte("one")), newHash([]byte("two"))
+	one := newHash([]byte("one"))
+	two := newHash([]byte("two"))
 	text := "ada:" + one + "\r\nbob:" + one + "\r\nbob:" + two + "\r\neve:" + one +
 		"\r\neve:plain\r\ncat:$7$1\r\ncat:" + one + "\r\nnonsense\r\nk\xFCche:" + one + "\r\n"
 	for _, file := range []string{text, "\uFEFF" + text} {

@@ -26,7 +26,8 @@ type httpRequests struct {
 
 func newHTTPRequests() *httpRequests {
 	t := http.DefaultTransport.(*http.Transport).Clone()
-	t.IdleConnTimeout, t.MaxIdleConnsPerHost = 30*time.Second, 16
+	t.IdleConnTimeout = 30 * time.Second
+	t.MaxIdleConnsPerHost = 16
 	w := &httpRequests{client: &http.Client{
 		Transport: t,
 		// Requests may contain a password, so they go only to the configured URL.

@@ -99,10 +99,12 @@ func (i *ACME) Challenges() http.Handler {
 // Run gets and renews certificates until ctx is done.
 func (i *ACME) Run(ctx context.Context) {
 	i.life = ctx
-	wait, failures := issueFirst, 0
+	wait := issueFirst
+	failures := 0
 	for clock.Sleep(ctx, wait) == nil {
 		if i.fetch() {
-			wait, failures = issueCheck, 0
+			wait = issueCheck
+			failures = 0
 		} else {
 			wait = retry.Pause(issueAgain, issueCheck, failures)
 			failures++
@@ -112,7 +114,8 @@ func (i *ACME) Run(ctx context.Context) {
 
 // fetch gets the certificates from the cache or from the authority.
 func (i *ACME) fetch() (all bool) {
-	next, all := map[string]*tls.Certificate{}, true
+	next := map[string]*tls.Certificate{}
+	all = true
 	for _, d := range i.o.Domains {
 		old := (*i.certs.Load())[d]
 		c, err := i.m.GetCertificate(&tls.ClientHelloInfo{ // as from a client with ECDSA, which every TLS 1.2 client supports

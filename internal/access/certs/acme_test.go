@@ -25,7 +25,10 @@ func TestAChallengeIsNoClient(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.o.Certificates, w.o.Issuer, w.o.Clients, w.o.ClientCA = nil, issuer, Required, w.ca.File
+	w.o.Certificates = nil
+	w.o.Issuer = issuer
+	w.o.Clients = Required
+	w.o.ClientCA = w.ca.File
 	s := w.open()
 	if _, _, refused, _ := runHandshake(t, s, w.client(w.ca.Client("c"))); refused == nil {
 		t.Error("a handshake without a certificate of the server")
@@ -42,7 +45,8 @@ func TestAChallengeIsNoClient(t *testing.T) {
 	}
 	for _, protocols := range [][]string{{"acme-tls/1"}, {"acme-tls/1", "mqtt"}} {
 		c = w.client(nil)
-		c.NextProtos, c.ServerName = protocols, "b.example"
+		c.NextProtos = protocols
+		c.ServerName = "b.example"
 		if _, _, refused, _ := runHandshake(t, s, c); refused == nil {
 			t.Errorf("%q: a handshake without a certificate, while no authority looks", protocols)
 		}

@@ -51,7 +51,8 @@ func authorityFor(node string, names ...string) *Authority {
 
 // TestAuthorityRenews starts an authority again and again with the same records.
 func TestAuthorityRenews(t *testing.T) {
-	r, start := newRecords(), time.Date(2027, time.March, 1, 0, 0, 0, 0, time.UTC)
+	r := newRecords()
+	start := time.Date(2027, time.March, 1, 0, 0, 0, 0, time.UTC)
 	var last *x509.Certificate
 	var firstRoot string
 	for _, x := range []struct {
@@ -67,7 +68,8 @@ func TestAuthorityRenews(t *testing.T) {
 		{what: "two months before the end", day: 481, address: "2001:db8::2", renewed: true},
 		{what: "after 38 years", day: 38 * 365, address: "2001:db8::2", renewed: true},
 	} {
-		a, now := authorityFor("", x.address, "broker.lan"), start.AddDate(0, 0, x.day)
+		a := authorityFor("", x.address, "broker.lan")
+		now := start.AddDate(0, 0, x.day)
 		err := a.renew(t.Context(), r, now)
 		c, root := a.Issued()
 		if c == nil || err != nil || c.Equal(last) == x.renewed {
@@ -98,7 +100,8 @@ func TestAuthorityRenews(t *testing.T) {
 // TestAuthorityWithWrongClock checks that devices accept the certificate whichever of two starts had the wrong clock.
 func TestAuthorityWithWrongClock(t *testing.T) {
 	early := time.Date(2027, time.March, 1, 0, 0, 0, 0, time.UTC)
-	late, r := early.AddDate(10, 0, 0), newRecords()
+	late := early.AddDate(10, 0, 0)
+	r := newRecords()
 	start := func(now time.Time, validAt ...time.Time) *x509.Certificate {
 		t.Helper()
 		a := authorityFor("", "broker.lan")
@@ -225,7 +228,9 @@ func TestJoinAuthority(t *testing.T) {
 		{what: "no users, and newer keys", brokerAge: -time.Hour, theirs: true},
 		{what: "both have users", brokerAge: time.Hour, brokerUsed: true, clusterUsed: true, theirs: true},
 	} {
-		broker, cluster, node := newRecords(), newRecords(), authorityFor("n", "n.lan")
+		broker := newRecords()
+		cluster := newRecords()
+		node := authorityFor("n", "n.lan")
 		broker.used, cluster.used = x.brokerUsed, x.clusterUsed
 		err := authorityFor("", "a.lan").renew(t.Context(), broker, now.Add(-x.brokerAge))
 		if create := func() error { return node.renew(t.Context(), cluster, now) }; x.raced {
@@ -247,8 +252,10 @@ func TestJoinAuthority(t *testing.T) {
 
 // TestAuthorityOfCluster checks that nodes that start together agree on the keys, and keep their own names.
 func TestAuthorityOfCluster(t *testing.T) {
-	r, now := newRecords(), time.Date(2027, time.March, 1, 0, 0, 0, 0, time.UTC)
-	a, b := authorityFor("a", "a.lan"), authorityFor("b", "b.lan")
+	r := newRecords()
+	now := time.Date(2027, time.March, 1, 0, 0, 0, 0, time.UTC)
+	a := authorityFor("a", "a.lan")
+	b := authorityFor("b", "b.lan")
 	r.before = func() error { return b.renew(t.Context(), r, now) }
 	if err := errors.Join(a.renew(t.Context(), r, now), b.renew(t.Context(), r, now)); err != nil {
 		t.Fatal(err)

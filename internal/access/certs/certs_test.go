@@ -112,7 +112,8 @@ func runHandshake(t *testing.T, s *Set, client *tls.Config) (server, peer tls.Co
 	}
 	defer a.Close()
 	defer b.Close()
-	_, _ = a.SetDeadline(time.Now().Add(20*time.Second)), b.SetDeadline(time.Now().Add(20*time.Second))
+	_ = a.SetDeadline(time.Now().Add(20 * time.Second))
+	_ = b.SetDeadline(time.Now().Add(20 * time.Second))
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -205,11 +206,13 @@ func TestProtocolsAndVersions(t *testing.T) {
 	}
 	versions := func(low, high uint16, want ...bool) {
 		t.Helper()
-		w.o.MinVersion, w.o.MaxVersion = low, high
+		w.o.MinVersion = low
+		w.o.MaxVersion = high
 		s := w.open()
 		for i, v := range []uint16{tls.VersionTLS11, tls.VersionTLS12, tls.VersionTLS13} {
 			c := w.client(nil)
-			c.MinVersion, c.MaxVersion = v, v
+			c.MinVersion = v
+			c.MaxVersion = v
 			if _, _, refused, failed := runHandshake(t, s, c); (refused == nil && failed == nil) != want[i] {
 				t.Errorf("%s of %x to %x: %v, %v", tls.VersionName(v), low, high, refused, failed)
 			}
@@ -249,7 +252,7 @@ func TestRSAKeyExchange(t *testing.T) {
 		for _, suite := range []uint16{tls.TLS_RSA_WITH_AES_128_CBC_SHA, tls.TLS_RSA_WITH_AES_256_GCM_SHA384} {
 			old := &tls.Config{InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12, CipherSuites: []uint16{suite}}
 			if _, peer, refused, failed := runHandshake(t, s, old); (refused == nil && failed == nil) != allowed ||
-				allowed && peer.CipherSuite != suite {
+				(allowed && peer.CipherSuite != suite) {
 				t.Errorf("allowed %t: %s, %v, %v", allowed, tls.CipherSuiteName(peer.CipherSuite), refused, failed)
 			}
 		}
@@ -299,9 +302,13 @@ func TestClients(t *testing.T) {
 func TestRevocation(t *testing.T) {
 	w := newWorld(t)
 	sub := w.ca.Sub("sub")
-	good, bad, below := w.ca.Client("good"), w.ca.Client("bad"), sub.Client("below")
-	w.o.Clients, w.o.ClientCA = Required, w.ca.File
-	later, before := time.Now().Add(time.Hour), time.Now().Add(-time.Hour)
+	good := w.ca.Client("good")
+	bad := w.ca.Client("bad")
+	below := sub.Client("below")
+	w.o.Clients = Required
+	w.o.ClientCA = w.ca.File
+	later := time.Now().Add(time.Hour)
+	before := time.Now().Add(-time.Hour)
 	bundle := pki.Join(w.path("bundle.crt"), w.ca.File, sub.File)
 	for _, x := range []struct {
 		name             string
@@ -330,15 +337,17 @@ func TestRevocation(t *testing.T) {
 		},
 		{"and does not stand in the bundle", w.ca.File, []string{w.path("e.crl")}, false, "", "", ": "},
 	} {
-		w.o.ClientCA, w.o.CRL, w.o.Lenient = x.ca, x.crl, x.lenient
+		w.o.ClientCA = x.ca
+		w.o.CRL = x.crl
+		w.o.Lenient = x.lenient
 		s := w.open()
 		for _, c := range []struct {
 			leaf *pki.Leaf
 			why  string
 		}{{good, x.good}, {bad, x.bad}, {below, x.below}} {
 			_, _, refused, failed := runHandshake(t, s, w.client(c.leaf))
-			if c.why == "" && (refused != nil || failed != nil) ||
-				c.why != "" && (refused == nil || failed == nil || !strings.Contains(refused.Error(), c.why)) {
+			if (c.why == "" && (refused != nil || failed != nil)) ||
+				(c.why != "" && (refused == nil || failed == nil || !strings.Contains(refused.Error(), c.why))) {
 				t.Errorf("%s: %s: %v, %v; want %q", x.name, c.leaf.X509.Subject.CommonName, refused, failed, c.why)
 			}
 		}
@@ -352,7 +361,8 @@ func TestResumed(t *testing.T) {
 		w := newWorld(t)
 		show := w.ca.Client("device")
 		other := pki.New(w.dir, "other")
-		w.o.Clients, w.o.ClientCA = Optional, w.ca.File
+		w.o.Clients = Optional
+		w.o.ClientCA = w.ca.File
 		s := w.open()
 		c := w.client(show)
 		c.MaxVersion, c.ClientSessionCache = version, tls.NewLRUClientSessionCache(1)
@@ -501,7 +511,9 @@ func TestFaults(t *testing.T) {
 		"gone.crl: cannot", `user name: unknown field "cx"`)
 	crl := func(files ...string) Options {
 		o := w.o
-		o.Clients, o.ClientCA, o.CRL = Required, w.ca.File, files
+		o.Clients = Required
+		o.ClientCA = w.ca.File
+		o.CRL = files
 		return o
 	}
 	f(crl(w.ca.Revoke("ok.crl", later)))
@@ -517,11 +529,14 @@ func TestFaults(t *testing.T) {
 	o.Username = "cn"
 	f(o, "user name from certificates needs client certificates")
 	o = w.o
-	o.Clients, o.ClientCA, o.ClientID = Optional, w.ca.File, "cn"
+	o.Clients = Optional
+	o.ClientCA = w.ca.File
+	o.ClientID = "cn"
 	f(o, "client identifiers from certificates need certificates that are required")
 	f(Options{}, "no certificate is configured")
 	o = w.o
-	o.MinVersion, o.MaxVersion = tls.VersionTLS13, tls.VersionTLS12
+	o.MinVersion = tls.VersionTLS13
+	o.MaxVersion = tls.VersionTLS12
 	f(o, "the newest TLS version is below the oldest")
 }
 
@@ -729,7 +744,7 @@ func TestExpiryIsLogged(t *testing.T) {
 			time.Sleep(x.at - passed)
 			passed = x.at
 			synctest.Wait()
-			if n := strings.Count(w.log.String(), x.what); n < x.times || x.times == 0 && n > 0 {
+			if n := strings.Count(w.log.String(), x.what); n < x.times || (x.times == 0 && n > 0) {
 				t.Errorf("after %s: %q stands there %d times, want %d:\n%s", x.at, x.what, n, x.times, w.log)
 			}
 		}
@@ -745,15 +760,18 @@ func answer(t testing.TB, serial *big.Int, status int, next time.Time) []byte {
 	b.Algorithm = pkix.AlgorithmIdentifier{Algorithm: asn1.ObjectIdentifier{1, 2, 840, 10045, 4, 3, 2}}
 	b.Signature = asn1.BitString{Bytes: []byte{1}, BitLength: 8}
 	x := ocspSingle{This: time.Now().UTC(), Next: next.UTC(), Status: asn1.RawValue{Class: asn1.ClassContextSpecific, Tag: status}}
-	x.ID.Hash, x.ID.Name, x.ID.Key, x.ID.Serial = pkix.AlgorithmIdentifier{Algorithm: asn1.ObjectIdentifier{1, 3, 14, 3, 2, 26}},
-		[]byte{1}, []byte{2}, serial
+	x.ID.Hash = pkix.AlgorithmIdentifier{Algorithm: asn1.ObjectIdentifier{1, 3, 14, 3, 2, 26}}
+	x.ID.Name = []byte{1}
+	x.ID.Key = []byte{2}
+	x.ID.Serial = serial
 	b.Data.Single = []ocspSingle{x}
 	inner, err := asn1.Marshal(b)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var r ocspResponse
-	r.Bytes.Type, r.Bytes.Response = asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 48, 1, 1}, inner
+	r.Bytes.Type = asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 48, 1, 1}
+	r.Bytes.Response = inner
 	der, err := asn1.Marshal(r)
 	if err != nil {
 		t.Fatal(err)
@@ -807,7 +825,8 @@ func TestRenewedWithoutAnswer(t *testing.T) {
 	w.o.Certificates[0].OCSP = w.write("ocsp.der", string(answer(t, w.server.X509.SerialNumber, 0, time.Now().Add(time.Hour))))
 	s := w.open()
 	fresh := w.ca.Server("localhost")
-	w.o.Certificates[0].Cert, w.o.Certificates[0].Key = fresh.Cert, fresh.Key
+	w.o.Certificates[0].Cert = fresh.Cert
+	w.o.Certificates[0].Key = fresh.Key
 	if err := use(s, w.o); err != nil {
 		t.Fatal(err)
 	}
@@ -820,8 +839,11 @@ func TestRenewedWithoutAnswer(t *testing.T) {
 func TestTemplates(t *testing.T) {
 	w := newWorld(t)
 	leaf := w.ca.Leaf("device-7", func(c *x509.Certificate) {
-		c.Subject.Organization, c.Subject.OrganizationalUnit, c.Subject.SerialNumber = []string{"Works"}, []string{"a", "b"}, "S1"
-		c.DNSNames, c.EmailAddresses = []string{"d.example", "e.example"}, []string{"d@example"}
+		c.Subject.Organization = []string{"Works"}
+		c.Subject.OrganizationalUnit = []string{"a", "b"}
+		c.Subject.SerialNumber = "S1"
+		c.DNSNames = []string{"d.example", "e.example"}
+		c.EmailAddresses = []string{"d@example"}
 		c.IPAddresses = []net.IP{net.IPv4(10, 0, 0, 1)}
 		c.SerialNumber = big.NewInt(0xabc)
 	}).X509
@@ -832,7 +854,7 @@ func TestTemplates(t *testing.T) {
 		if err == nil {
 			got, err = p.Of(leaf)
 		}
-		if got != want || (err == nil) != (fault == "") || err != nil && !strings.Contains(err.Error(), fault) {
+		if got != want || (err == nil) != (fault == "") || (err != nil && !strings.Contains(err.Error(), fault)) {
 			t.Errorf("%q: %q, %v; want %q, %q", text, got, err, want, fault)
 		}
 	}
@@ -913,11 +935,13 @@ func TestTrusts(t *testing.T) {
 	w := newWorld(t)
 	other := pki.New(w.dir, "other")
 	both := pki.Join(w.path("both.crt"), w.ca.File, other.File)
-	w.o.Clients, w.o.ClientCA = Required, both
+	w.o.Clients = Required
+	w.o.ClientCA = both
 	s := w.open()
 	heard := 0
 	s.OnTrust(func() { heard++ })
-	anna, bert := w.ca.Client("anna"), other.Client("bert")
+	anna := w.ca.Client("anna")
+	bert := other.Client("bert")
 	state := func(l *pki.Leaf) *tls.ConnectionState {
 		cs, _, refused, failed := runHandshake(t, s, w.client(l))
 		if refused != nil || failed != nil {
@@ -925,7 +949,8 @@ func TestTrusts(t *testing.T) {
 		}
 		return &cs
 	}
-	a, b := state(anna), state(bert)
+	a := state(anna)
+	b := state(bert)
 	check := func(what string, change func(o *Options), calls int, wantA, wantB string) {
 		t.Helper()
 		o := w.o
@@ -934,7 +959,7 @@ func TestTrusts(t *testing.T) {
 			t.Fatal(err)
 		}
 		for want, cs := range map[*string]*tls.ConnectionState{&wantA: a, &wantB: b} {
-			if err := s.Trusts(cs); (err == nil) != (*want == "") || err != nil && !strings.Contains(err.Error(), *want) {
+			if err := s.Trusts(cs); (err == nil) != (*want == "") || (err != nil && !strings.Contains(err.Error(), *want)) {
 				t.Errorf("%s: %v, want %q", what, err, *want)
 			}
 		}
@@ -947,7 +972,10 @@ func TestTrusts(t *testing.T) {
 	check("one less", func(o *Options) { o.ClientCA = w.ca.File }, 1, "", gone)
 	old := time.Now().Add(-time.Minute)
 	check("a list, out of date", func(o *Options) { o.CRL = []string{w.ca.Revoke("a.crl", old, anna.X509)} }, 2, "is revoked", "")
-	check("nobody is asked", func(o *Options) { o.Clients, o.ClientCA = None, "" }, 3, "", "")
+	check("nobody is asked", func(o *Options) {
+		o.Clients = None
+		o.ClientCA = ""
+	}, 3, "", "")
 	if err := use(s, w.o); err != nil || s.Trusts(&tls.ConnectionState{}) == nil {
 		t.Errorf("%v, or a client without a certificate stays connected", err)
 	}

@@ -179,7 +179,7 @@ func (s *Set) Identify(cs *tls.ConnectionState) (username, clientID string, err 
 	if cs != nil && cs.NegotiatedProtocol == acme.ALPNProto {
 		return "", "", errors.New("this is a connection of an ACME authority that checks the domain")
 	}
-	if p.user == nil && p.id == nil || cs == nil || len(cs.VerifiedChains) == 0 {
+	if (p.user == nil && p.id == nil) || cs == nil || len(cs.VerifiedChains) == 0 {
 		return "", "", nil
 	}
 	leaf := cs.PeerCertificates[0]

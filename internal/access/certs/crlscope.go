@@ -61,7 +61,7 @@ func (x *list) covers(c *x509.Certificate) bool {
 
 // overlaps reports whether two lists of an issuer cover the same certificates.
 func (x *list) overlaps(y *list) bool {
-	return len(x.urls) == 0 && len(y.urls) == 0 || slices.ContainsFunc(x.urls, func(u string) bool { return slices.Contains(y.urls, u) })
+	return (len(x.urls) == 0 && len(y.urls) == 0) || slices.ContainsFunc(x.urls, func(u string) bool { return slices.Contains(y.urls, u) })
 }
 
 // of returns what an issuer's lists say about one of its certificates: whether a list covers it, when the last of

@@ -69,9 +69,15 @@ func TestScope(t *testing.T) {
 		return der
 	}
 	const one, two = "http://ca.example/1.crl", "http://ca.example/2.crl"
-	good1, bad1, good2, bad2, other, none := leaf(one), leaf("ldap://x", one), leaf(two), leaf(two), leaf("http://ca.example/3.crl"), leaf()
+	good1 := leaf(one)
+	bad1 := leaf("ldap://x", one)
+	good2 := leaf(two)
+	bad2 := leaf(two)
+	other := leaf("http://ca.example/3.crl")
+	none := leaf()
 	read := func(ders ...[]byte) (*lists, string) {
-		l, ls := loader{now: now}, &lists{by: map[issuer][]*list{}}
+		l := loader{now: now}
+		ls := &lists{by: map[issuer][]*list{}}
 		for _, der := range ders {
 			l.list(ls, "f", der, []*x509.Certificate{ca})
 		}
@@ -90,7 +96,7 @@ func TestScope(t *testing.T) {
 	} {
 		for _, c := range all {
 			if err := ls.chain([]*x509.Certificate{c, ca}, now); (err == nil) != (want == "") ||
-				err != nil && !strings.Contains(err.Error(), want) {
+				(err != nil && !strings.Contains(err.Error(), want)) {
 				t.Errorf("a certificate with %v: %v, want %q", c.CRLDistributionPoints, err, want)
 			}
 		}

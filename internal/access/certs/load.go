@@ -82,7 +82,9 @@ func load(o Options, now time.Time) (p *snapshot, seen follow.Files, faults faul
 	if len(l.faults) > 0 {
 		return nil, l.seen, l.faults
 	}
-	p.config, p.warnings, p.terms = c, l.warnings, l.terms
+	p.config = c
+	p.warnings = l.warnings
+	p.terms = l.terms
 	return p, l.seen, nil
 }
 
@@ -317,7 +319,8 @@ func (l *loader) clients(c *tls.Config, j *clientCheck) [32]byte {
 	authorities := l.certificates(l.o.ClientCA, text)
 	lists := l.lists(authorities, h)
 	c.ClientCAs = x509.NewCertPool()
-	j.roots, j.lists = map[issuer]bool{}, lists
+	j.roots = map[issuer]bool{}
+	j.lists = lists
 	for _, a := range authorities {
 		switch {
 		case lists.revoked(a, authorities):

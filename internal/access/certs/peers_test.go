@@ -13,7 +13,10 @@ import (
 )
 
 func (w *world) peerOptions(cert, key, ca string) {
-	w.o.Certificates, w.o.ClientCA, w.o.Clients, w.o.Peers = []Pair{{Cert: cert, Key: key}}, ca, Required, true
+	w.o.Certificates = []Pair{{Cert: cert, Key: key}}
+	w.o.ClientCA = ca
+	w.o.Clients = Required
+	w.o.Peers = true
 }
 
 // TestPeersFollowTheirFiles changes the authority in steps, with a link to a folder as Kubernetes has it.
@@ -21,7 +24,8 @@ func TestPeersFollowTheirFiles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		next := pki.New(w.dir, "next")
-		old, renewed := w.ca.Client("old"), next.Client("renewed")
+		old := w.ca.Client("old")
+		renewed := next.Client("renewed")
 		install := func(cert, key string, authorities ...string) {
 			dir := t.TempDir()
 			pki.Join(dir+"/cert", cert)
@@ -61,7 +65,8 @@ func TestPeersFollowTheirFiles(t *testing.T) {
 					trusted = append(trusted, name(peer))
 				}
 			}
-			own, faulty := name(s.Own().Leaf), s.Stats().Faulty
+			own := name(s.Own().Leaf)
+			faulty := s.Stats().Faulty
 			if own != step.own || strings.Join(trusted, " ") != step.trusts || faulty != (step.fault != "") ||
 				!strings.Contains(w.log.String(), step.fault) {
 				t.Fatalf("%+v: it presents %s, trusts %v, and is faulty: %v\n%s", step, own, trusted, faulty, w.log)

@@ -240,7 +240,8 @@ func (s *Set) reload(asked bool, log *slog.Logger) error {
 				log.Error("certificates not reloaded, keeping the previous ones", "err", f.String(), "hint", f.Hint)
 			}
 		}
-		s.seen, s.changed = seen, false
+		s.seen = seen
+		s.changed = false
 		return faults
 	}
 	s.apply(p, seen)
@@ -248,10 +249,13 @@ func (s *Set) reload(asked bool, log *slog.Logger) error {
 }
 
 func (s *Set) apply(p *snapshot, seen follow.Files) {
-	now, old := time.Now(), s.now.Load()
+	now := time.Now()
+	old := s.now.Load()
 	p.freshKeys(now, old)
 	s.now.Store(p)
-	s.seen, s.changed, s.lastFaults = seen, false, ""
+	s.seen = seen
+	s.changed = false
+	s.lastFaults = ""
 	s.faulty.Store(false)
 	s.reloads.Add(1)
 	var names []string
@@ -280,7 +284,8 @@ func (s *Set) OnTrust(f func()) {
 func (p *snapshot) freshKeys(now time.Time, old *snapshot) {
 	var keys [][32]byte
 	if old != nil && old.trust == p.trust {
-		keys, p.keyCreated = old.keys, old.keyCreated
+		keys = old.keys
+		p.keyCreated = old.keyCreated
 	}
 	if len(keys) == 0 || now.Sub(p.keyCreated) >= keyLife {
 		var k [32]byte

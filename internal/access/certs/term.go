@@ -64,7 +64,7 @@ func (s *Set) ListsEnd() (first time.Time) {
 
 // earlier returns the earlier of two times. The zero time means never.
 func earlier(a, b time.Time) time.Time {
-	if a.IsZero() || !b.IsZero() && b.Before(a) {
+	if a.IsZero() || (!b.IsZero() && b.Before(a)) {
 		return b
 	}
 	return a

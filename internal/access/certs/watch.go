@@ -36,12 +36,13 @@ func (s *Set) interval() time.Duration {
 func (s *Set) check() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now, p := time.Now(), s.now.Load()
+	now := time.Now()
+	p := s.now.Load()
 	rotate := now.Sub(p.keyCreated) >= keyLife
 	if rotate {
 		s.rotateKeys(now)
 	}
-	if rotate || !s.due.IsZero() && now.After(s.due) {
+	if rotate || (!s.due.IsZero() && now.After(s.due)) {
 		s.warn(p) // once a day, and for new warnings
 	}
 	if s.o.Interval > 0 && s.seen.Differs() {
@@ -51,7 +52,7 @@ func (s *Set) check() time.Duration {
 		s.changed = true
 		return min(settleTime, s.interval())
 	}
-	if s.changed || s.faulty.Load() && s.o.Interval > 0 || !p.until.IsZero() && now.After(p.until) {
+	if s.changed || (s.faulty.Load() && s.o.Interval > 0) || (!p.until.IsZero() && now.After(p.until)) {
 		_ = s.reload(s.changed, s.log) // it logs errors itself
 	}
 	return s.interval()

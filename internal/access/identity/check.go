@@ -57,7 +57,7 @@ func OwnRole(user string) string { return "@" + escape(user) }
 // escape writes all bytes but letters, digits and ._@- as %XX, so that a name can be an item of a list.
 func escape(name string) string {
 	special := func(r rune) bool {
-		return r > unicode.MaxASCII || !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("._@-", r)
+		return r > unicode.MaxASCII || (!unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("._@-", r))
 	}
 	if !strings.ContainsFunc(name, special) {
 		return name

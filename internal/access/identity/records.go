@@ -68,9 +68,12 @@ func (u *User) Attribute(name string) string {
 
 // Clone returns a copy that may be changed.
 func (u *User) Clone() *User {
-	c, p := *u, *u.Profile
-	p.Roles, p.Methods = slices.Clone(p.Roles), slices.Clone(p.Methods)
-	c.Profile, c.Attributes = &p, slices.Clone(u.Attributes)
+	c := *u
+	p := *u.Profile
+	p.Roles = slices.Clone(p.Roles)
+	p.Methods = slices.Clone(p.Methods)
+	c.Profile = &p
+	c.Attributes = slices.Clone(u.Attributes)
 	return &c
 }
 
@@ -122,7 +125,8 @@ func parseUser(name string, r store.Record, profile func(line []byte) *Profile) 
 	}
 	rest := name + string(fileID) + string(f[2]) + string(f[3]) + string(f[4]) + string(attributes)
 	next := func(n int) (text string) {
-		text, rest = rest[:n], rest[n:]
+		text = rest[:n]
+		rest = rest[n:]
 		return text
 	}
 	u.Name, u.FileID = next(len(name)), next(len(fileID))
@@ -215,7 +219,7 @@ func (x *Token) Value() []byte {
 func parseToken(name string, r store.Record) (*Token, error) {
 	f := append(strings.Split(string(r.Value), ":"), "")
 	hash, err := hex.DecodeString(f[1])
-	if err != nil || len(hash) != sha256.Size || len(f) != 3 && len(f) != 5 {
+	if err != nil || len(hash) != sha256.Size || (len(f) != 3 && len(f) != 5) {
 		return nil, errFormat
 	}
 	x := &Token{Name: name, Role: f[0], Hash: [sha256.Size]byte(hash), Version: r.Version}

@@ -25,7 +25,9 @@ func (s *shard) place(hash uint32, name string) int {
 // set replaces a user, or removes it if u is nil.
 func (s *shard) set(hash uint32, name string, u *User) (old *User) {
 	i := s.place(hash, name)
-	old, s.users[i], s.hashes[i] = s.users[i], u, hash
+	old = s.users[i]
+	s.users[i] = u
+	s.hashes[i] = hash
 	switch mask := len(s.users) - 1; {
 	case old == nil && u != nil:
 		s.count++
@@ -35,7 +37,8 @@ func (s *shard) set(hash uint32, name string, u *User) (old *User) {
 	case old != nil && u == nil:
 		s.count--
 		for i = (i + 1) & mask; s.users[i] != nil; i = (i + 1) & mask { // the gap would hide those behind it
-			u, s.users[i] = s.users[i], nil
+			u = s.users[i]
+			s.users[i] = nil
 			s.insert(s.hashes[i], u)
 		}
 	}
@@ -49,12 +52,15 @@ func (s *shard) insert(hash uint32, u *User) {
 	for s.users[i] != nil {
 		i = (i + 1) & mask
 	}
-	s.users[i], s.hashes[i] = u, hash
+	s.users[i] = u
+	s.hashes[i] = hash
 }
 
 func (s *shard) resize(places int) {
-	users, hashes := s.users, s.hashes
-	s.users, s.hashes = make([]*User, places), make([]uint32, places)
+	users := s.users
+	hashes := s.hashes
+	s.users = make([]*User, places)
+	s.hashes = make([]uint32, places)
 	for i, u := range users {
 		if u != nil {
 			s.insert(hashes[i], u)

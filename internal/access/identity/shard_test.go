@@ -13,7 +13,8 @@ import (
 func TestShard(t *testing.T) {
 	var s shard
 	s.resize(4)
-	want, random := map[int]*User{}, rand.New(rand.NewPCG(1, 2))
+	want := map[int]*User{}
+	random := rand.New(rand.NewPCG(1, 2))
 	hash := func(n int) uint32 { return uint32(n%23 - 9) }
 	const names = 60
 	for range 3000 {
@@ -46,7 +47,8 @@ func TestUserSurvivesItsRecord(t *testing.T) {
 		Attributes: []Attribute{{"floor", "1=2"}, {"site", "oslo"}},
 		Profile:    &Profile{Kind: "other", Roles: []string{"a", "b"}, Methods: []string{"jwt"}, Plain: true},
 	}
-	table, value := NewTable(), want.Value()
+	table := NewTable()
+	value := want.Value()
 	_, err := table.Apply([]store.Record{{Key: UserKey("lamp"), Value: value, Version: 7}})
 	clear(value)
 	if err != nil || !reflect.DeepEqual(table.User("lamp"), want) {

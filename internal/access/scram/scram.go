@@ -91,14 +91,17 @@ func (s *Server) First(message []byte) error {
 	if !printable(nonce) || len(nonce) > maxNonce {
 		return fmt.Errorf("%w: invalid nonce", ErrMalformed)
 	}
-	s.head, s.nonce, s.signed = head+",,", nonce, bare
+	s.head = head + ",,"
+	s.nonce = nonce
+	s.signed = bare
 	return nil
 }
 
 // Challenge returns the server's first message. For an unknown user, pass a verifier from MadeUp and known = false;
 // Final then fails as for a wrong password.
 func (s *Server) Challenge(v Verifier, known bool) []byte {
-	s.v, s.known = v, known
+	s.v = v
+	s.known = known
 	s.nonce += newNonce()
 	first := "r=" + s.nonce + ",s=" + base64.StdEncoding.EncodeToString(v.Salt) + ",i=" + strconv.Itoa(v.Iterations)
 	s.signed += "," + first + ","
@@ -113,7 +116,7 @@ func (s *Server) Final(message []byte) ([]byte, error) {
 		return nil, err
 	}
 	without, proof, ok := cutLast(text, ",p=")
-	if !ok || s.want == "" || without != s.want && !strings.HasPrefix(without, s.want+",") {
+	if !ok || s.want == "" || (without != s.want && !strings.HasPrefix(without, s.want+",")) {
 		return nil, fmt.Errorf("%w: invalid final message from the client", ErrMalformed)
 	}
 	signed := s.signed + without

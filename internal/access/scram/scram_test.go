@@ -69,7 +69,8 @@ func TestExchange(t *testing.T) {
 func TestRFC7677(t *testing.T) {
 	c := Client{User: "user", Password: []byte("pencil")}
 	c.First()
-	c.nonce, c.bare = "rOprNGfwEbeRWgbNEkqO", "n=user,r=rOprNGfwEbeRWgbNEkqO"
+	c.nonce = "rOprNGfwEbeRWgbNEkqO"
+	c.bare = "n=user,r=rOprNGfwEbeRWgbNEkqO"
 	m, err := c.Final([]byte("r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096"))
 	if err != nil ||
 		string(m) != "c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=" {

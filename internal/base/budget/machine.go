@@ -67,12 +67,14 @@ func OfGroup(root fs.FS) (least int64, failure error) {
 		if len(f) != 3 {
 			continue
 		}
-		base, file := "sys/fs/cgroup", "memory.max"
+		base := "sys/fs/cgroup"
+		file := "memory.max"
 		if f[1] != "" {
 			if !slices.Contains(strings.Split(f[1], ","), "memory") {
 				continue
 			}
-			base, file = "sys/fs/cgroup/memory", "memory.limit_in_bytes"
+			base = "sys/fs/cgroup/memory"
+			file = "memory.limit_in_bytes"
 		}
 		for group := path.Clean("/" + f[2]); ; group = path.Dir(group) { // the limits of parent groups also apply
 			note(path.Join(base, group, file))

@@ -45,7 +45,7 @@ func (c *Clock) Continue(a Anchor, last int64) {
 	default:
 		now = a.Time
 	}
-	c.untrusted.Store(wall < a.Wall || a.Time == 0 && wall < last)
+	c.untrusted.Store(wall < a.Wall || (a.Time == 0 && wall < last))
 	now = max(now, last, earliest)
 	c.start.Store(now - int64(c.Elapsed()))
 	c.offset.Store(wall - now)

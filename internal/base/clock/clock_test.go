@@ -27,7 +27,8 @@ func TestJumpsDoNotMoveTheClock(t *testing.T) {
 		begin, small := c.Now(), time.Duration(0) // small corrections add up
 		for _, jump := range []time.Duration{-time.Hour, 48 * time.Hour, 300 * time.Millisecond, -47 * time.Hour} {
 			time.Sleep(time.Minute)
-			before, wall := c.Now(), m.wall()
+			before := c.Now()
+			wall := m.wall()
 			m.set += jump
 			near(t, "clock after a jump", time.Duration(c.Now()-before), 0)
 			x := c.Check()
@@ -72,7 +73,7 @@ func TestContinue(t *testing.T) {
 			Anchor{Time: now - hour, Wall: now - hour, Boot: boot, Up: int64(up) - int64(time.Second)}, 0, now - hour + int64(time.Second)},
 	} {
 		t.Run(x.name, func(t *testing.T) {
-			if x.a.Boot == "" && x.a.Time != 0 || x.a.Boot == boot && boot == "" {
+			if (x.a.Boot == "" && x.a.Time != 0) || (x.a.Boot == boot && boot == "") {
 				t.Skip("this system does not name its boots")
 			}
 			begin := time.Now()

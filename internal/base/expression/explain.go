@@ -140,8 +140,9 @@ func (c *Condition) Explain(err error, facts any) string {
 // mismatch says why nothing can be taken out of a value, or returns "".
 func (x lookup) mismatch(facts any) string {
 	v, err := Evaluate(x.from.program, facts)
-	kind, expected := reflect.ValueOf(v).Kind(), "a JSON object"
-	if err != nil || kind == reflect.Map || kind == reflect.Struct || kind == reflect.Slice && x.index {
+	kind := reflect.ValueOf(v).Kind()
+	expected := "a JSON object"
+	if err != nil || kind == reflect.Map || kind == reflect.Struct || (kind == reflect.Slice && x.index) {
 		return ""
 	}
 	if x.index {

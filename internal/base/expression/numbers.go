@@ -32,7 +32,8 @@ func (c *comparisons) Visit(node *ast.Node) {
 		return
 	}
 	c.variables++
-	x, y := "(x"+strconv.Itoa(c.variables)+")", "(y"+strconv.Itoa(c.variables)+")"
+	x := "(x" + strconv.Itoa(c.variables) + ")"
+	y := "(y" + strconv.Itoa(c.variables) + ")"
 	operand := func(source ast.Node, name, other string) ast.Node {
 		sum, _ := source.(*ast.BinaryNode)
 		return &ast.CallNode{Callee: &ast.IdentifierNode{Value: comparableFunction}, Arguments: []ast.Node{
@@ -56,9 +57,9 @@ func mayMix(n *ast.BinaryNode) bool {
 	switch n.Operator {
 	case "in":
 		list, ok := n.Right.(*ast.ArrayNode)
-		return Open(n.Left) || Open(n.Right) || ok && slices.ContainsFunc(list.Nodes, func(x ast.Node) bool {
+		return Open(n.Left) || Open(n.Right) || (ok && slices.ContainsFunc(list.Nodes, func(x ast.Node) bool {
 			return x.Type() != n.Left.Type()
-		})
+		}))
 	case "==", "!=", "<", "<=", ">", ">=":
 		return Open(n.Left) || Open(n.Right) || propertyAndNumber(n.Left, n.Right) || propertyAndNumber(n.Right, n.Left)
 	}
@@ -78,7 +79,10 @@ func Open(n ast.Node) bool { return n.Type() == nil || n.Type().Kind() == reflec
 // makeComparable returns the operand a[0] in the form in which the operator a[2] can compare it with a[1]. a[3] says
 // whether the operand is a sum.
 func makeComparable(a ...any) (any, error) {
-	x, other, operator, sum := a[0], a[1], a[2].(string), a[3].(bool)
+	x := a[0]
+	other := a[1]
+	operator := a[2].(string)
+	sum := a[3].(bool)
 	if operator != "in" {
 		return asNumber(x, other, operator == "==" || operator == "!=", sum)
 	}

@@ -30,7 +30,8 @@ func (f Fault) Place() string {
 
 // With returns a fault at the same place.
 func (f Fault) With(what, hint string) Fault {
-	f.What, f.Hint = what, hint
+	f.What = what
+	f.Hint = hint
 	return f
 }
 

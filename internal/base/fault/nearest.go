@@ -23,10 +23,12 @@ func Nearest(word string, names []string) string {
 	if len(word) > 100 {
 		return ""
 	}
-	best, least := "", 1+max(2, len(word)/4)
+	best := ""
+	least := 1 + max(2, len(word)/4)
 	for _, n := range names {
 		if d := distance(word, n); d < least {
-			best, least = n, d
+			best = n
+			least = d
 		}
 	}
 	if least >= len(word) {

@@ -18,7 +18,11 @@ type File struct {
 }
 
 // Read records the current state. Call it before reading the file.
-func (f *File) Read() { f.seen, f.next, f.gone = stat(f.Name), nil, false }
+func (f *File) Read() {
+	f.seen = stat(f.Name)
+	f.next = nil
+	f.gone = false
+}
 
 // Changed polls the file and reports whether to read it again. It also reports a file that has been missing twice,
 // so that the caller notices the error.

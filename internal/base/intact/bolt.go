@@ -68,7 +68,8 @@ func number32(b []byte) uint64 { return uint64(binary.NativeEndian.Uint32(b)) }
 func (t *tree) readMeta() (root uint64) {
 	var latest uint64
 	for page := range uint64(2) {
-		meta, sum := make([]byte, metaSize), fnv.New64a()
+		meta := make([]byte, metaSize)
+		sum := fnv.New64a()
 		_, err := t.file.ReadAt(meta, int64(page*t.pageSize+pageHeader))
 		sum.Write(meta[:metaSize-8])
 		field := func(offset int) uint64 { return binary.NativeEndian.Uint64(meta[offset:]) }
@@ -113,22 +114,25 @@ func (t *tree) validElements(page *io.SectionReader, head, from, to []byte, dept
 		}
 		return b
 	}
-	kind, count := binary.NativeEndian.Uint16(head[8:]), uint64(binary.NativeEndian.Uint16(head[10:]))
+	kind := binary.NativeEndian.Uint16(head[8:])
+	count := uint64(binary.NativeEndian.Uint16(head[10:]))
 	elements := read(pageHeader, count*elementSize)
-	if elements == nil || kind != leafPage && (kind != branchPage || count == 0) {
+	if elements == nil || (kind != leafPage && (kind != branchPage || count == 0)) {
 		return false
 	}
 	for i := count; i > 0; i-- { // backwards, because each key limits those before it
-		element, at := elements[(i-1)*elementSize:], pageHeader+(i-1)*elementSize
+		element := elements[(i-1)*elementSize:]
+		at := pageHeader + (i-1)*elementSize
 		place := element
 		if kind == leafPage {
 			place = element[4:]
 		}
 		key := read(at+number32(place), number32(place[4:]))
-		if len(key) == 0 || bytes.Compare(key, from) < 0 || to != nil && bytes.Compare(key, to) >= 0 {
+		if len(key) == 0 || bytes.Compare(key, from) < 0 || (to != nil && bytes.Compare(key, to) >= 0) {
 			return false
 		}
-		value, size := at+number32(place)+uint64(len(key)), number32(element[12:])
+		value := at + number32(place) + uint64(len(key))
+		size := number32(element[12:])
 		switch {
 		case kind == branchPage && !t.validPage(binary.NativeEndian.Uint64(element[8:]), key, to, depth+1),
 			kind == leafPage && value+size > uint64(page.Size()),

@@ -91,7 +91,8 @@ const (
 
 // client reports whether a line about a client is logged, and returns an attribute to add.
 func (l *limiter) client(about *subject, r *slog.Record, to slog.Handler) (extra slog.Attr, ok bool) {
-	key, from := kindKey{r.Message, about.class()}, about.source
+	key := kindKey{r.Message, about.class()}
+	from := about.source
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
@@ -116,12 +117,15 @@ func (l *limiter) client(about *subject, r *slog.Record, to slog.Handler) (extra
 		return extra, false
 	}
 	crowded := n != nil && (n.named >= maxOfAddress || n.once >= maxOnce)
-	whose, others := "", (**entry)(nil)
+	whose := ""
+	others := (**entry)(nil)
 	switch {
 	case crowded:
-		whose, others = othersOfAddress, &n.others
+		whose = othersOfAddress
+		others = &n.others
 	case len(k.clients) >= maxNamed || l.all >= maxAll:
-		whose, others = othersOfAll, &k.others
+		whose = othersOfAll
+		others = &k.others
 	default:
 		l.name(k, from, r, to)
 		return extra, true
@@ -129,7 +133,8 @@ func (l *limiter) client(about *subject, r *slog.Record, to slog.Handler) (extra
 	if e := *others; e != nil {
 		e.out++
 		if e.out == 1 {
-			e.line, e.to = keep(r), to
+			e.line = keep(r)
+			e.to = to
 		}
 		return extra, false
 	}
@@ -192,11 +197,13 @@ func (l *limiter) program(r *slog.Record, to slog.Handler) (extra slog.Attr, ok 
 		b.forget = func() { b.pending = false }
 		l.messages[message] = b
 	}
-	b.have, b.at = min(b.have+now.Sub(b.at).Seconds()*rate, burst), now
+	b.have = min(b.have+now.Sub(b.at).Seconds()*rate, burst)
+	b.at = now
 	if b.have < 1 {
 		b.out++
 		if b.out == 1 {
-			b.line, b.to = keep(r), to
+			b.line = keep(r)
+			b.to = to
 		}
 		if !b.pending {
 			b.pending = true
@@ -207,7 +214,8 @@ func (l *limiter) program(r *slog.Record, to slog.Handler) (extra slog.Attr, ok 
 	b.have--
 	if b.out > 0 {
 		extra = slog.Int("left_out", b.out)
-		b.out, b.since = 0, now
+		b.out = 0
+		b.since = now
 	}
 	return extra, true
 }
@@ -285,7 +293,8 @@ func (e *entry) count(now time.Time) count {
 	if e.whose != "" {
 		r.AddAttrs(slog.String("clients", e.whose))
 	}
-	e.out, e.since = 0, now
+	e.out = 0
+	e.since = now
 	return count{r, e.to}
 }
 

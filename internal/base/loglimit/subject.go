@@ -86,14 +86,18 @@ func network(address string) netip.Addr {
 // digits, such as addresses, times and numbers.
 func words(s string) uint64 {
 	const prime = 1099511628211 // of FNV
-	all, word, number, quoted := uint64(1), uint64(0), false, false
+	all := uint64(1)
+	word := uint64(0)
+	number := false
+	quoted := false
 	for i := 0; i <= len(s); i++ {
 		switch {
 		case i == len(s), s[i] == ' ' && !quoted:
 			if !number {
 				all = (all ^ word) * prime
 			}
-			word, number = 0, false
+			word = 0
+			number = false
 		case s[i] == '"':
 			quoted = !quoted
 		case quoted:

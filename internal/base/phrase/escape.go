@@ -20,12 +20,14 @@ type escaping struct {
 func (e *escaping) Write(b []byte) (int, error) {
 	text := b
 	if len(e.partial) > 0 {
-		text, e.partial = append(e.partial, b...), nil
+		text = append(e.partial, b...)
+		e.partial = nil
 	}
 	var out []byte // stays nil while nothing needs an escape
-	from, i := 0, 0
+	from := 0
+	i := 0
 	for i < len(text) {
-		if c := text[i]; c >= ' ' && c < 0x7F || c == '\n' || c == '\t' {
+		if c := text[i]; (c >= ' ' && c < 0x7F) || c == '\n' || c == '\t' {
 			i++
 			continue
 		}
@@ -34,8 +36,9 @@ func (e *escaping) Write(b []byte) (int, error) {
 			break
 		}
 		r, n := utf8.DecodeRune(text[i:])
-		if r == utf8.RuneError && n == 1 || unicode.In(r, unicode.Cc, unicode.Bidi_Control) {
-			out, from = fmt.Appendf(append(out, text[from:i]...), `\u%04x`, r), i+n
+		if (r == utf8.RuneError && n == 1) || unicode.In(r, unicode.Cc, unicode.Bidi_Control) {
+			out = fmt.Appendf(append(out, text[from:i]...), `\u%04x`, r)
+			from = i + n
 		}
 		i += n
 	}

@@ -50,7 +50,8 @@ func Count[T ~int | ~int64 | ~uint16 | ~uint32 | ~uint64](n T, noun string) stri
 // Grouped inserts commas into the number that s begins with: "-1234.5 ms" becomes "-1,234.5 ms".
 func Grouped(s string) string {
 	digits := strings.TrimPrefix(s, "-")
-	start, end := len(s)-len(digits), len(s)-len(strings.TrimLeft(digits, "0123456789"))
+	start := len(s) - len(digits)
+	end := len(s) - len(strings.TrimLeft(digits, "0123456789"))
 	for i := end - 3; i > start; i -= 3 {
 		s = s[:i] + "," + s[i:]
 	}

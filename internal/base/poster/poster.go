@@ -64,7 +64,8 @@ func Send(ctx context.Context, c *http.Client, x Request) (Answer, error) {
 	a.Code, a.Status, a.RetryAfter = got.StatusCode, got.Status, parseRetryAfter(got.Header.Get("Retry-After"))
 	a.Body, a.Incomplete = io.ReadAll(io.LimitReader(got.Body, int64(x.MaxAnswer)+1))
 	if len(a.Body) > x.MaxAnswer {
-		a.Body, a.Incomplete = a.Body[:x.MaxAnswer], ErrTooLong
+		a.Body = a.Body[:x.MaxAnswer]
+		a.Incomplete = ErrTooLong
 	}
 	return a, nil
 }

@@ -30,7 +30,8 @@ func KeepPost(next *http.Request, via []*http.Request) error {
 // SameServer allows a redirect only if the message and its secrets are safe: the status must preserve method and
 // body, the host must be the same, and HTTPS must not change to HTTP.
 func SameServer(next *http.Request, via []*http.Request) error {
-	from, to := via[len(via)-1].URL, next.URL
+	from := via[len(via)-1].URL
+	to := next.URL
 	var why string
 	switch status := next.Response.StatusCode; {
 	case status != http.StatusTemporaryRedirect && status != http.StatusPermanentRedirect:
@@ -57,5 +58,5 @@ func sameHost(a, b *url.URL) bool {
 	port := func(u *url.URL) string {
 		return cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443"}[u.Scheme])
 	}
-	return strings.EqualFold(a.Hostname(), b.Hostname()) && (port(a) == port(b) || a.Scheme == "http" && b.Scheme == "https")
+	return strings.EqualFold(a.Hostname(), b.Hostname()) && (port(a) == port(b) || (a.Scheme == "http" && b.Scheme == "https"))
 }

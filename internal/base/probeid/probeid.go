@@ -38,9 +38,11 @@ func Is(clientID string) bool {
 // It is no secret, and proves nothing.
 func WithCheck(id string) string {
 	const digits = "abcdefghijklmnopqrstuvwxyz234567"
-	all, sum := []byte(id), crc32.ChecksumIEEE([]byte(id))
+	all := []byte(id)
+	sum := crc32.ChecksumIEEE([]byte(id))
 	for range checkLength {
-		all, sum = append(all, digits[sum%32]), sum/32
+		all = append(all, digits[sum%32])
+		sum = sum / 32
 	}
 	return string(all)
 }

@@ -65,7 +65,8 @@ func permission(file string) string {
 	}
 	mode := "g+r"
 	if dir := closed(path); dir != "" {
-		path, mode = dir, "g+x"
+		path = dir
+		mode = "g+x"
 	}
 	if isHiddenHome(path) {
 		return "systemd hides home folders from the service; copy the file to /etc/myelin"

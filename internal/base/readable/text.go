@@ -74,5 +74,5 @@ func Secret(file []byte) string {
 }
 
 func unprintable(r rune) bool {
-	return r == utf8.RuneError || !unicode.IsGraphic(r) && !unicode.IsSpace(r)
+	return r == utf8.RuneError || (!unicode.IsGraphic(r) && !unicode.IsSpace(r))
 }

@@ -128,7 +128,8 @@ func (r *cborReader) head() (major, info byte, n uint64) {
 	if r.failed {
 		return 0, 0, 0
 	}
-	major, info = first[0]>>5, first[0]&31
+	major = first[0] >> 5
+	info = first[0] & 31
 	switch {
 	case info < 24:
 		n = uint64(info)
@@ -161,7 +162,8 @@ func (r *cborReader) read(n uint64) (b []byte) {
 		r.failed = true
 		return nil
 	}
-	b, r.rest = r.rest[:n], r.rest[n:]
+	b = r.rest[:n]
+	r.rest = r.rest[n:]
 	return b
 }
 

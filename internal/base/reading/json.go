@@ -223,10 +223,10 @@ func (r *jsonReader) literal(depth int) any {
 		r.numeric = true
 		return word[0] == 't'
 	case string(word) == "null", depth > 0 && isNotFinite(word):
-	case n == 0 || word[0] != '-' && (word[0] < '0' || word[0] > '9') || !json.Valid(word):
+	case n == 0 || (word[0] != '-' && (word[0] < '0' || word[0] > '9')) || !json.Valid(word):
 		r.fail(errSyntax)
 	case r.dry:
-		r.numeric = r.numeric || n <= maxNumberText && !bytes.ContainsAny(word, "eE")
+		r.numeric = r.numeric || (n <= maxNumberText && !bytes.ContainsAny(word, "eE"))
 	case r.brief && n > maxText:
 		return longText
 	default:

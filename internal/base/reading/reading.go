@@ -74,7 +74,8 @@ func decodeAny(payload []byte) (any, error) {
 		value, err = decodeJSON(payload, true)
 	}
 	if errors.Is(err, errSyntax) {
-		value, err = briefText(payload), nil
+		value = briefText(payload)
+		err = nil
 	}
 	return value, err
 }

@@ -38,7 +38,8 @@ func ParseSize(v string) (n int64, ok bool) {
 	unit := int64(1)
 	for _, u := range units {
 		if rest, found := strings.CutSuffix(v, u.name); found {
-			v, unit = strings.TrimRight(rest, " "), u.bytes
+			v = strings.TrimRight(rest, " ")
+			unit = u.bytes
 			break
 		}
 	}

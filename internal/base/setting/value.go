@@ -122,7 +122,7 @@ func (k Key) setNumber(field reflect.Value, v string) (what, hint string) {
 	if field.CanInt() && field.OverflowInt(n) && k.Max < math.MaxInt64 { // the range was written for 64 bits
 		return fault.Quote(v) + " is out of range", "a 32-bit program takes less than " + k.FormatNumber(1<<31)
 	}
-	if field.CanInt() && field.OverflowInt(n) || field.CanUint() && (n < 0 || field.OverflowUint(uint64(n))) {
+	if (field.CanInt() && field.OverflowInt(n)) || (field.CanUint() && (n < 0 || field.OverflowUint(uint64(n)))) {
 		return fault.Quote(v) + " is out of range", "write a smaller number, without a sign"
 	}
 	field.Set(reflect.ValueOf(n).Convert(field.Type()))
@@ -185,20 +185,26 @@ func (k Key) Example() string {
 
 // Expected describes a value of the wrong kind, and gives a hint.
 func (k Key) Expected(got string) (what, hint string) {
-	kind, how := "a value", "one value"
+	kind := "a value"
+	how := "one value"
 	switch k.Kind {
 	case Switch:
 		return "expected true or false, got " + got, "write true or false"
 	case Count:
-		kind, how = "a whole number", "digits only"
+		kind = "a whole number"
+		how = "digits only"
 	case Fraction:
-		kind, how = "a number", "digits with or without a point"
+		kind = "a number"
+		how = "digits with or without a point"
 	case Bytes:
-		kind, how = "a size", "bytes or a unit of B, kB, KiB, MB, MiB, GB or GiB"
+		kind = "a size"
+		how = "bytes or a unit of B, kB, KiB, MB, MiB, GB or GiB"
 	case Span:
-		kind, how = "a duration", "a number with a unit of ms, s, m, h or d"
+		kind = "a duration"
+		how = "a number with a unit of ms, s, m, h or d"
 	case Words:
-		kind, how = "words", "a list"
+		kind = "words"
+		how = "a list"
 	}
 	return "expected " + kind + ", got " + got, "write " + how + ", such as " + k.Example()
 }

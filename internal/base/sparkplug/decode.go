@@ -106,7 +106,8 @@ func (d *decoder) metric(b []byte, parent Metric, depth int) {
 		case keyName:
 			name = f.bytes
 		case keyAlias:
-			m.Alias, m.HasAlias = f.number, true
+			m.Alias = f.number
+			m.HasAlias = true
 		case keyTime:
 			m.Time = timeOr(f.number, parent.Time)
 		case keyType:

@@ -46,7 +46,7 @@ func (m Message) JSON() []byte {
 // Message.JSON, but also has the skipped metrics: with their values as they were sent, or else with the reason.
 func (t *Table) Readable(topic string, payload []byte) []byte {
 	m, err := t.Decode(topic, payload)
-	if err != nil || m.Time.IsZero() && len(m.Metrics) == 0 { // some short texts are valid Protocol Buffers
+	if err != nil || (m.Time.IsZero() && len(m.Metrics) == 0) { // some short texts are valid Protocol Buffers
 		return nil
 	}
 	for i := range m.Metrics {

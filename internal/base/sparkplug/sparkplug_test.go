@@ -167,7 +167,9 @@ func TestLimits(t *testing.T) {
 
 func TestFullTableForgetsTheSilent(t *testing.T) {
 	var table Table
-	birth, data, long := named("a", 3, num(2, 1)), sub(2, num(2, 1)), strings.Repeat("x", 60_000)
+	birth := named("a", 3, num(2, 1))
+	data := sub(2, num(2, 1))
+	long := strings.Repeat("x", 60_000)
 	decode(t, &table, nbirth, birth)
 	for i := range MaxTable/len(long) + 1 {
 		decode(t, &table, nbirth+long+strconv.Itoa(i), birth)

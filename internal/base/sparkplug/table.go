@@ -116,7 +116,8 @@ type exported struct {
 func (t *Table) Export(topic string) []byte {
 	var all []exported
 	if e := t.births[topic]; e != nil {
-		b, aliases := e.Value.(*birth), map[string][]uint64{}
+		b := e.Value.(*birth)
+		aliases := map[string][]uint64{}
 		for _, alias := range slices.Sorted(maps.Keys(b.names)) {
 			aliases[b.names[alias]] = append(aliases[b.names[alias]], alias)
 		}

@@ -48,7 +48,7 @@ func (t dataType) size() int {
 func (d *decoder) value(f field, typ dataType) (any, Reason) {
 	switch f.key {
 	case keyInt, keyLong:
-		if typ == typeUnknown && (f.number > math.MaxInt64 || f.key == keyInt && f.number > math.MaxInt32) {
+		if typ == typeUnknown && (f.number > math.MaxInt64 || (f.key == keyInt && f.number > math.MaxInt32)) {
 			return f.number, NoType
 		}
 		return integer(f.number, typ), ""

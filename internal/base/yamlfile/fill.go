@@ -68,7 +68,7 @@ func plainSections(m *yaml.Node, keys []setting.Key) *yaml.Node {
 	c.Content = slices.Clone(m.Content)
 	for i := 1; i < len(c.Content); i += 2 {
 		val := c.Content[i]
-		if !isSection(keys, c.Content[i-1].Value) || val.Kind == yaml.MappingNode && !Has(val, "<<") {
+		if !isSection(keys, c.Content[i-1].Value) || (val.Kind == yaml.MappingNode && !Has(val, "<<")) {
 			continue
 		}
 		var values map[string]yaml.Node
@@ -87,8 +87,8 @@ func plainSections(m *yaml.Node, keys []setting.Key) *yaml.Node {
 // plain returns a value in the spelling that Set takes. It leaves an invalid value for Set to report.
 func plain(k setting.Key, n *yaml.Node) *yaml.Node {
 	notText := func(n *yaml.Node) bool { return n.Kind != yaml.ScalarNode || n.Tag != "!!str" }
-	if k.Kind == setting.Text && !notText(n) ||
-		k.Kind == setting.Texts && n.Kind == yaml.SequenceNode && !slices.ContainsFunc(n.Content, notText) {
+	if (k.Kind == setting.Text && !notText(n)) ||
+		(k.Kind == setting.Texts && n.Kind == yaml.SequenceNode && !slices.ContainsFunc(n.Content, notText)) {
 		return n // most values of a large file need no copy
 	}
 	text := func(v any) *yaml.Node {
@@ -142,7 +142,8 @@ func decode(name string, k setting.Key, n *yaml.Node, field any) fault.Faults {
 func unquoted(n *yaml.Node) *yaml.Node {
 	c := *n
 	if c.Kind == yaml.ScalarNode && c.ShortTag() == "!!str" {
-		c.Tag, c.Style = "", 0
+		c.Tag = ""
+		c.Style = 0
 		if lower := strings.ToLower(c.Value); lower == "true" || lower == "false" {
 			c.Value = lower
 		}
@@ -211,7 +212,9 @@ func Place(name string, n *yaml.Node, err error) error {
 				line = n.Content[k+1].Content[j].Line
 			}
 		}
-		faults[i].Where, faults[i].Line, faults[i].What = name, line, m[1]+": "+f.What
+		faults[i].Where = name
+		faults[i].Line = line
+		faults[i].What = m[1] + ": " + f.What
 	}
 	return faults
 }

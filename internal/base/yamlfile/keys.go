@@ -15,12 +15,14 @@ import (
 // Walk calls each for every setting in a mapping, and in the sections below it. It reports the keys that are unknown.
 // section is the name of the mapping, or "" if it is not a section.
 func Walk(name string, m *yaml.Node, keys []setting.Key, section string, each func(k setting.Key, key, val *yaml.Node)) fault.Faults {
-	what, prefix := "", ""
+	what := ""
+	prefix := ""
 	if section != "" {
 		if IsNull(m) {
 			return nil // all its keys are commented out
 		}
-		what, prefix = "section "+section, section+"."
+		what = "section " + section
+		prefix = section + "."
 	}
 	var inner fault.Faults
 	faults := Pairs(name, m, what, func(key, val *yaml.Node) {
@@ -57,7 +59,8 @@ func likely(word string, keys []setting.Key, section string) string {
 		if s != "" && k.Name == word {
 			return fmt.Sprintf("write %s: and below it, indented, %s:", s, n)
 		}
-		all, places[n] = append(all, n), append(places[n], s)
+		all = append(all, n)
+		places[n] = append(places[n], s)
 		if s == section {
 			here = append(here, n)
 		} else if section == "" {

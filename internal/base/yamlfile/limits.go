@@ -56,7 +56,8 @@ func values(text []byte) (marks, nodes int) {
 		case '-', '?', ':':
 			if i+1 < len(text) && text[i+1] > ' ' && text[i+1] < 0x80 { // neither a space nor any kind of line break
 				if c == ':' && i > 0 && (text[i-1] == '"' || text[i-1] == '\'') { // {"a":1}
-					nodes, last = nodes+1, c
+					nodes++
+					last = c
 				}
 				continue
 			}
@@ -66,7 +67,9 @@ func values(text []byte) (marks, nodes int) {
 		default:
 			continue
 		}
-		marks, nodes, last = marks+1, nodes+1, c
+		marks++
+		nodes++
+		last = c
 	}
 	return marks, nodes
 }

@@ -22,7 +22,8 @@ func Pairs(name string, m *yaml.Node, what string, each func(key, val *yaml.Node
 	}
 	seen := map[string]int{}
 	for i := 0; i+1 < len(m.Content) && !faults.Enough(); i += 2 {
-		key, val := m.Content[i], m.Content[i+1]
+		key := m.Content[i]
+		val := m.Content[i+1]
 		if key.Kind != yaml.ScalarNode || key.ShortTag() == "!!merge" {
 			faults = append(faults, at(name, key, what+"expected plain keys, got "+Describe(key), hint)...)
 			continue

@@ -101,7 +101,9 @@ func syntax(name string, file []byte, err error) fault.Fault {
 		return spaceFault(name, line, r)
 	}
 	if line := unquotedBraces(file, err); line > 0 {
-		f.Line, f.What, f.Hint = line, "not valid YAML: a text with { has no quotes", BracesHint
+		f.Line = line
+		f.What = "not valid YAML: a text with { has no quotes"
+		f.Hint = BracesHint
 	}
 	return f
 }
@@ -117,7 +119,8 @@ func unquotedBraces(file []byte, err error) (line int) {
 	cures := func(last int) bool { // without the braces up to this one, the error is gone or another
 		text := bytes.Clone(file)
 		for _, m := range all[:last+1] {
-			text[m[0]], text[m[1]-1] = '_', '_'
+			text[m[0]] = '_'
+			text[m[1]-1] = '_'
 		}
 		then := yaml.Unmarshal(text, new(yaml.Node))
 		return then == nil || then.Error() != err.Error()

@@ -181,7 +181,7 @@ func TestUnquotedPlaceholder(t *testing.T) {
 		"topics: ['{room}'\n": 0, "---\n[a": 0,
 	} {
 		_, faults := Parse("f", []byte(head+text), 1)
-		if len(faults) != 1 || (faults[0].Hint == BracesHint) != (line > 0) || line > 0 && faults[0].Line != line {
+		if len(faults) != 1 || (faults[0].Hint == BracesHint) != (line > 0) || (line > 0 && faults[0].Line != line) {
 			t.Errorf("%q: %+v", text, faults)
 		}
 	}

@@ -218,7 +218,8 @@ func (t *table[T]) put(h uint64, x T) {
 	for t.tags[i] != 0 {
 		i = t.next(i)
 	}
-	t.tags[i], t.items[i] = tag(h), x
+	t.tags[i] = tag(h)
+	t.items[i] = x
 	t.n++
 }
 
@@ -233,5 +234,6 @@ func (t *table[T]) close(gap int, hash func(T) uint64) {
 		}
 	}
 	var none T
-	t.tags[gap], t.items[gap] = 0, none
+	t.tags[gap] = 0
+	t.items[gap] = none
 }

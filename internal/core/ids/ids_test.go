@@ -34,7 +34,8 @@ func TestSetModel(t *testing.T) {
 			put(i)
 		}
 		for range rapid.IntRange(0, 50).Draw(t, "steps") {
-			at, run := rapid.IntRange(0, names).Draw(t, "at"), rapid.IntRange(1, max(1, names/4)).Draw(t, "run")
+			at := rapid.IntRange(0, names).Draw(t, "at")
+			run := rapid.IntRange(1, max(1, names/4)).Draw(t, "run")
 			remove := rapid.Bool().Draw(t, "remove")
 			for i := at; i < at+run; i++ {
 				if remove {

@@ -166,7 +166,7 @@ func (v Verdict) describe(f *Facts) (state string, rest cause.Words) {
 // Absence says since when a device that is not Online has been gone. alive means that the device was there until then.
 // That is not certain if its gateway reports it, which repeats its reports at each start.
 func (f *Facts) Absence() (since int64, alive bool) {
-	if f.CutOff || f.BehindGateway && f.Told == Offline {
+	if f.CutOff || (f.BehindGateway && f.Told == Offline) {
 		return f.Since, false
 	}
 	return f.LastSeen, true

@@ -27,7 +27,8 @@ func Together(times []int64, uncertain time.Duration) (from, to int64, ok bool) 
 	first, end := 0, 0 // of the times in the period
 	for i, at := range times {
 		if next := firstFrom(at + window + 1); next-i >= end-first {
-			first, end = i, next
+			first = i
+			end = next
 		}
 	}
 	busy := (end - first + 9) / 10

@@ -100,9 +100,10 @@ const releaseEvery = 2 * time.Second
 // MemoryNeeded returns the memory in use. If clients would be refused because of it, it first releases the caches and
 // collects garbage, without which the figure of an idle broker would not fall.
 func (m *Meter) MemoryNeeded(inUse func() int64, budget int64, releaseCaches func()) int64 {
-	memory, begin := inUse(), time.Now()
+	memory := inUse()
+	begin := time.Now()
 	is, _ := assess(m.Level(), figures{memory: memory, budget: budget})
-	if is < Busy || m.Level() >= Busy && begin.Before(m.nextRelease) {
+	if is < Busy || (m.Level() >= Busy && begin.Before(m.nextRelease)) {
 		return memory
 	}
 	releaseCaches()
@@ -202,7 +203,8 @@ func crowd(c transport.ConnectLoad, wait time.Duration) (percent int64, why stri
 			fmt.Sprintf("clients wait %v for their credentials to be checked", wait.Round(time.Millisecond))},
 	} {
 		if x.percent > percent {
-			percent, why = x.percent, x.why
+			percent = x.percent
+			why = x.why
 		}
 	}
 	return percent, why

@@ -70,7 +70,8 @@ func TestCrowd(t *testing.T) {
 		{0, 0, 1500 * time.Millisecond, Normal, Crowded, "wait 1.5s"},
 		{79, 7, 0, Crowded, Normal, ""},
 	} {
-		room.Connecting, room.Handshakes = x.connecting, x.shaking
+		room.Connecting = x.connecting
+		room.Handshakes = x.shaking
 		var f figures
 		f.crowd, f.waiting = crowd(room, x.wait)
 		if got, why := assess(x.was, f); got != x.want || !strings.Contains(why, x.why) {

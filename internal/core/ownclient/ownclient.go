@@ -28,7 +28,7 @@ const (
 
 // IsProven reports whether a client is one of these by more than its identifier.
 func IsProven(clientID, user, listener string) bool {
-	return strings.HasPrefix(clientID, store.ForwardPrefix) || listener == CtlListener || user == MonitorUser && probeid.Is(clientID)
+	return strings.HasPrefix(clientID, store.ForwardPrefix) || listener == CtlListener || (user == MonitorUser && probeid.Is(clientID))
 }
 
 // Is reports whether a client identifier is one that Myelin chooses for its own clients. Other names do not match

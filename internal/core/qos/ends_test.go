@@ -39,7 +39,8 @@ type ends struct {
 }
 
 func (e *ends) put(id uint16, x *Slot) {
-	name, dup := string(x.Msg.Topic()), x.Flags&Resend != 0
+	name := string(x.Msg.Topic())
+	dup := x.Flags&Resend != 0
 	if dup != e.wired[name] { // [MQTT-4.3.2-2], [MQTT-4.3.3-2], [MQTT-3.3.1-1]
 		e.t.Fatalf("%s is sent with DUP %v, and was sent before: %v", name, dup, e.wired[name])
 	}
@@ -180,7 +181,10 @@ func (e *ends) commit(i int, online bool) {
 
 // cut loses all packets on their way, and connects again.
 func (e *ends) cut() {
-	e.forth, e.back, e.toAck, e.inFlight = nil, nil, nil, 0
+	e.forth = nil
+	e.back = nil
+	e.toAck = nil
+	e.inFlight = 0
 	for len(e.waiting) > 0 && rapid.Bool().Draw(e.t, "commit while away") {
 		e.commit(rapid.IntRange(0, len(e.waiting)-1).Draw(e.t, "which"), false)
 	}

@@ -63,7 +63,8 @@ func (s *Sender) pop() {
 	s.first = s.place(1)
 	s.win.drop()
 	if s.win.n == 0 && s.displaced != nil {
-		s.first, s.displaced = Advance(id, 1), nil
+		s.first = Advance(id, 1)
+		s.displaced = nil
 	}
 }
 

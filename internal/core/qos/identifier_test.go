@@ -34,11 +34,12 @@ func TestMessagesWithTheirOwnIdentifiers(t *testing.T) {
 		place := func(id uint16) int { return slices.IndexFunc(flying, func(x Slot) bool { return x.ID == id }) }
 		sent := func(id uint16) {
 			x := waiting[0]
-			if x.ID != 0 && id != x.ID || place(id) >= 0 {
+			if (x.ID != 0 && id != x.ID) || place(id) >= 0 {
 				t.Fatalf("a message with identifier %d is sent with %d, while %v are in flight", x.ID, id, flying)
 			}
 			x.ID = id
-			flying, waiting = append(flying, x), waiting[1:]
+			flying = append(flying, x)
+			waiting = waiting[1:]
 		}
 		anID := rapid.SampledFrom([]uint16{0, 1, 2, 3, 4, 5, 9, 30000, 65534, 65535})
 		lsn := uint64(0)
@@ -55,7 +56,7 @@ func TestMessagesWithTheirOwnIdentifiers(t *testing.T) {
 				id := anID.Draw(t, "id")
 				i := place(id)
 				x, ok := s.Ack(packet.PUBACK, id)
-				if ok != (i >= 0) || ok && x.LSN != flying[i].LSN {
+				if ok != (i >= 0) || (ok && x.LSN != flying[i].LSN) {
 					t.Fatalf("PUBACK %d finishes message %d (%v), while %v are in flight", id, x.LSN, ok, flying)
 				}
 				if ok {

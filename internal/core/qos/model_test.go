@@ -90,13 +90,15 @@ func (m *model) room() int {
 }
 
 func (m *model) take(x *item) uint16 {
-	x.id, x.here = m.next, true
+	x.id = m.next
+	x.here = true
 	m.next++
 	if m.next == 0 {
 		m.next = 1
 	}
 	if x.state != Held {
-		x.state, x.given = Sent, true
+		x.state = Sent
+		x.given = true
 	}
 	m.window = append(m.window, x)
 	return x.id
@@ -112,10 +114,11 @@ func (m *model) send(x *item) uint16 {
 
 func (m *model) pull() *item {
 	if w := m.waiting(); w != nil {
-		if w.state == Held || !w.here && m.inFlight() >= m.max {
+		if w.state == Held || (!w.here && m.inFlight() >= m.max) {
 			return nil
 		}
-		w.here, w.given = true, true
+		w.here = true
+		w.given = true
 		return w
 	}
 	if len(m.queue) == 0 || m.room() == 0 {
@@ -135,7 +138,9 @@ func (m *model) resume(n int) (release []uint16) {
 	m.max = max(n, 1)
 	for _, x := range m.window {
 		x.before = x.before || x.given
-		x.here, x.given, x.old = false, false, true
+		x.here = false
+		x.given = false
+		x.old = true
 		if x.state == Released {
 			release = append(release, x.id)
 		}
@@ -178,13 +183,15 @@ func (p *pair) send() {
 		x.State = Held
 	}
 	it := &item{slot: x, state: x.State, size: len(msg.Topic()) + len(msg.Payload())}
-	got, want := p.s.Send(x), p.m.send(it)
+	got := p.s.Send(x)
+	want := p.m.send(it)
 	if got != want {
 		p.t.Fatalf("Send: identifier %d, want %d", got, want)
 	}
 	if got != 0 && x.State != Held && rapid.IntRange(0, 5).Draw(p.t, "hold") == 0 {
 		p.s.Hold(got, Held)
-		it.state, it.given = Held, false
+		it.state = Held
+		it.given = false
 	}
 }
 
@@ -214,9 +221,9 @@ func (p *pair) ack() {
 	id := p.id()
 	typ := rapid.SampledFrom([]packet.Type{packet.PUBACK, packet.PUBCOMP, packet.PUBACK, packet.PUBCOMP, packet.PUBREC}).Draw(p.t, "type")
 	it := p.m.find(id)
-	want := it != nil && (typ == packet.PUBACK && it.slot.QoS == 1 && it.state == Sent || typ == packet.PUBCOMP && it.state == Released)
+	want := it != nil && ((typ == packet.PUBACK && it.slot.QoS == 1 && it.state == Sent) || (typ == packet.PUBCOMP && it.state == Released))
 	x, ok := p.s.Ack(typ, id)
-	if ok != want || ok && x.LSN != it.slot.LSN {
+	if ok != want || (ok && x.LSN != it.slot.LSN) {
 		p.t.Fatalf("Ack %v %d: %v %+v, want %v %+v", typ, id, ok, x, want, it)
 	}
 	if ok {
@@ -225,7 +232,8 @@ func (p *pair) ack() {
 }
 
 func (p *pair) record() {
-	id, failed := p.id(), rapid.IntRange(0, 4).Draw(p.t, "failed") == 0
+	id := p.id()
+	failed := rapid.IntRange(0, 4).Draw(p.t, "failed") == 0
 	it := p.m.find(id)
 	want := Unknown
 	switch {
@@ -240,7 +248,7 @@ func (p *pair) record() {
 		want = Repeat
 	}
 	x, r := p.s.Record(id, failed)
-	if r != want || r != Unknown && x.LSN != it.slot.LSN {
+	if r != want || (r != Unknown && x.LSN != it.slot.LSN) {
 		p.t.Fatalf("Record %d: %d %+v, want %d %+v", id, r, x, want, it)
 	}
 	switch r {
@@ -289,7 +297,7 @@ func (p *pair) drop() {
 
 func (p *pair) dropOldest() {
 	x, ok := p.s.DropOldest()
-	if ok != (len(p.m.queue) > 0) || ok && x.LSN != p.m.queue[0].slot.LSN {
+	if ok != (len(p.m.queue) > 0) || (ok && x.LSN != p.m.queue[0].slot.LSN) {
 		p.t.Fatalf("DropOldest: %v %+v, the model has %d", ok, x, len(p.m.queue))
 	}
 	if ok {
@@ -307,7 +315,8 @@ func (p *pair) resume() {
 }
 
 func (p *pair) check() {
-	s, m := &p.s, &p.m
+	s := &p.s
+	m := &p.m
 	wb, qb := m.bytes()
 	f := func(what string, got, want int) {
 		if got != want {
@@ -336,7 +345,7 @@ func (p *pair) check() {
 		return true
 	})
 	f("Unacked", i, len(all))
-	if len(m.window) == 0 && int(s.win.size) > ringKeep || len(m.queue) == 0 && int(s.queue.size) > ringKeep {
+	if (len(m.window) == 0 && int(s.win.size) > ringKeep) || (len(m.queue) == 0 && int(s.queue.size) > ringKeep) {
 		p.t.Fatalf("empty, and holds memory for %d and %d", int(s.win.size), int(s.queue.size))
 	}
 }

@@ -15,7 +15,8 @@ func TestRestore(t *testing.T) {
 		t.Run(fmt.Sprint(first), func(t *testing.T) {
 			id := func(n int) uint16 { return uint16((int(first)-1+n)%maxID + 1) }
 			var s Sender
-			a, b := message(t, "a", 10), message(t, "b", 20)
+			a := message(t, "a", 10)
+			b := message(t, "b", 20)
 			for _, x := range []struct {
 				n int
 				x Slot

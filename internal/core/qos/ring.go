@@ -42,10 +42,13 @@ func (r *ring) drop() {
 }
 
 func (r *ring) grow(p *Pool) {
-	old, b := r.slots(), p.get(max(ringMinimum, 2*int(r.size)))
+	old := r.slots()
+	b := p.get(max(ringMinimum, 2*int(r.size)))
 	k := copy(b, old[r.head:])
 	copy(b[k:], old[:r.head])
-	r.first, r.size, r.head = &b[0], int32(len(b)), 0
+	r.first = &b[0]
+	r.size = int32(len(b))
+	r.head = 0
 	clear(old)
 	p.put(old)
 }
@@ -57,7 +60,8 @@ func (r *ring) shrink(p *Pool) {
 	r.head = 0
 	if r.size > ringKeep { // the first slots are the most likely to be in the processor's cache
 		p.put(r.slots())
-		r.first, r.size = nil, 0
+		r.first = nil
+		r.size = 0
 	}
 }
 

@@ -153,7 +153,8 @@ func (d *driver) send(args []string) {
 	x := Slot{QoS: packet.QoS(args[1][1] - '0')}
 	rest := args[2:]
 	if len(rest) > 0 && rest[0] == "held" {
-		x.State, rest = Held, rest[1:]
+		x.State = Held
+		rest = rest[1:]
 	}
 	x.Msg = message(d.t, args[0], d.number(rest, 0))
 	if id := d.s.Send(x); id != 0 {

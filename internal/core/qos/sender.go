@@ -28,7 +28,7 @@ type Sender struct {
 
 // Room returns how many more messages may be sent now.
 func (s *Sender) Room() int {
-	if s.next < s.resumed || int(s.win.n) >= maxID || s.inFlight >= s.Max || s.MaxBytes > 0 && s.Bytes >= int(s.MaxBytes) {
+	if s.next < s.resumed || int(s.win.n) >= maxID || s.inFlight >= s.Max || (s.MaxBytes > 0 && s.Bytes >= int(s.MaxBytes)) {
 		return 0
 	}
 	return int(min(s.Max-s.inFlight, uint16(maxID-int(s.win.n))))
@@ -64,14 +64,15 @@ func (s *Sender) Send(x Slot) (id uint16) {
 func (s *Sender) Next() (id uint16, x Slot, ok bool) {
 	if s.Pending() {
 		p := s.win.at(int(s.next))
-		if p.State == Held || p.Flags&counted == 0 && s.inFlight >= s.Max {
+		if p.State == Held || (p.Flags&counted == 0 && s.inFlight >= s.Max) {
 			return 0, Slot{}, false
 		}
 		if p.Flags&counted == 0 {
 			s.inFlight++
 		}
 		p.Flags |= counted | handedOut
-		id, x = p.ID, *p
+		id = p.ID
+		x = *p
 		s.skipSent()
 		return id, x, true
 	}
@@ -227,7 +228,9 @@ func (s *Sender) Record(id uint16, failed bool) (x Slot, r RecordResult) {
 	case p.State == Sent:
 		x = *p
 		s.Bytes -= p.size()
-		p.Msg, p.SubIDs, p.topic = nil, nil, nil
+		p.Msg = nil
+		p.SubIDs = nil
+		p.topic = nil
 		p.State = Released
 		s.skipSent()
 		return x, Release
@@ -297,7 +300,10 @@ func (s *Sender) trim() {
 // returns the messages, and release is called for each identifier whose PUBREL has to be sent now, in order.
 // [MQTT-4.4.0-1], [MQTT-3.3.4-10]
 func (s *Sender) Resume(receiveMax uint16, release func(id uint16)) {
-	s.Max, s.inFlight, s.next, s.resumed = max(receiveMax, 1), 0, 0, uint16(s.win.n)
+	s.Max = max(receiveMax, 1)
+	s.inFlight = 0
+	s.next = 0
+	s.resumed = uint16(s.win.n)
 	for i := range int(s.win.n) {
 		p := s.win.at(i)
 		if p.State == Sent && p.Flags&handedOut != 0 {

@@ -18,10 +18,11 @@ func TestSkip(t *testing.T) {
 			if id == 0 {
 				return
 			}
-			if inflight[id] || last != 0 && id <= last {
+			if inflight[id] || (last != 0 && id <= last) {
 				t.Fatalf("identifier %d after %d", id, last)
 			}
-			inflight[id], last = true, id
+			inflight[id] = true
+			last = id
 		}
 		for range rapid.IntRange(1, 200).Draw(t, "steps") {
 			switch rapid.IntRange(0, 3).Draw(t, "step") {

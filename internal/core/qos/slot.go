@@ -65,7 +65,9 @@ func (x *Slot) WasSent() bool { return x.Flags&(handedOut|Resend) != 0 }
 // Summarize makes a slot without Msg stand for a message with this topic, size of the payload and Publish.At. Such a
 // slot must enter the window at once, and cannot be sent again.
 func (x *Slot) Summarize(topic string, payload int, at uint32) {
-	x.topic, x.topicLen, x.LSN = unsafe.StringData(topic), uint16(len(topic)), uint64(len(topic)+payload)<<32|uint64(at)
+	x.topic = unsafe.StringData(topic)
+	x.topicLen = uint16(len(topic))
+	x.LSN = uint64(len(topic)+payload)<<32 | uint64(at)
 }
 
 // Summary returns the topic and the Publish.At of the message. The topic is empty if the receiver has the message.

@@ -14,9 +14,12 @@ import (
 func TestRate(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		rate := rapid.Float64Range(0.01, 1e9).Draw(t, "rate")
-		r, b := Per(rate), Bucket{}
+		r := Per(rate)
+		b := Bucket{}
 		begin := rapid.Int64Range(0, math.MaxInt64/2).Draw(t, "begin")
-		now, got, largest := begin, 0.0, 0
+		now := begin
+		got := 0.0
+		largest := 0
 		greedy := rapid.Bool().Draw(t, "greedy")
 		for range rapid.IntRange(1, 200).Draw(t, "times") {
 			if d := b.Debt(r, now); d > 0 {
@@ -50,9 +53,11 @@ func TestRate(t *testing.T) {
 func TestTake(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		rate := rapid.Float64Range(0.01, 1000).Draw(t, "rate")
-		r, b := Per(rate), Bucket{}
+		r := Per(rate)
+		b := Bucket{}
 		begin := rapid.Int64Range(0, math.MaxInt64/2).Draw(t, "begin")
-		now, got := begin, 0
+		now := begin
+		got := 0
 		for range rapid.IntRange(1, 50).Draw(t, "times") {
 			for b.Take(r, now) {
 				got++
@@ -82,7 +87,8 @@ func TestTake(t *testing.T) {
 // TestNoOverflow checks that very large portions and times neither fill a bucket nor keep it empty for more than a day.
 func TestNoOverflow(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		r, b := Per(rapid.Float64Range(0, 1e12).Draw(t, "rate")), Bucket{}
+		r := Per(rapid.Float64Range(0, 1e12).Draw(t, "rate"))
+		b := Bucket{}
 		now := rapid.Int64Range(0, math.MaxInt64-3*longest).Draw(t, "now")
 		for range 3 {
 			d := b.Charge(r, rapid.IntRange(0, math.MaxInt).Draw(t, "n"), now)
@@ -98,7 +104,8 @@ func TestNoOverflow(t *testing.T) {
 
 // TestConcurrent checks that several goroutines can use a bucket.
 func TestConcurrent(t *testing.T) {
-	r, b := Per(1000), Bucket{}
+	r := Per(1000)
+	b := Bucket{}
 	var wg sync.WaitGroup
 	for range 4 {
 		wg.Go(func() {
@@ -117,7 +124,8 @@ func TestConcurrent(t *testing.T) {
 }
 
 func BenchmarkCharge(b *testing.B) {
-	r, k := Per(1e6), Bucket{}
+	r := Per(1e6)
+	k := Bucket{}
 	for i := 0; b.Loop(); i++ {
 		k.Charge(r, 1, int64(i)*1000)
 	}

@@ -126,7 +126,8 @@ func (m *Memory) Activity(started int64) ActivityReport {
 			}
 		}
 	}
-	clients, topics := a.clients.forgotten, a.topics.forgotten
+	clients := a.clients.forgotten
+	topics := a.topics.forgotten
 	a.mu.Unlock()
 	now := m.o.Now()
 	wallNow := m.o.Wall(now) // read once, which keeps the order
@@ -157,19 +158,27 @@ func (x *activity) describe(key string, at time.Time) Activity {
 	}
 	switch x.kind {
 	case ClientConnected:
-		r.WillDelay, r.KeepAlive = x.number, x.keepAlive
+		r.WillDelay = x.number
+		r.KeepAlive = x.keepAlive
 	case ClientDisconnected:
-		r.Topic, r.Text, r.Messages = "", x.text, int(x.number)
+		r.Topic = ""
+		r.Text = x.text
+		r.Messages = int(x.number)
 	case MessagePublished:
-		r.ClientID, r.Topic = x.text, key
-		r.Dup, r.PacketID, r.Checksum, r.Sampled = x.dup, x.packetID, x.number, x.sampled
+		r.ClientID = x.text
+		r.Topic = key
+		r.Dup = x.dup
+		r.PacketID = x.packetID
+		r.Checksum = x.number
+		r.Sampled = x.sampled
 	}
 	return r
 }
 
 // addToClient remembers an activity of a client.
 func (m *Memory) addToClient(clientID string, x activity) {
-	a, id := &m.activities, cut(clientID)
+	a := &m.activities
+	id := cut(clientID)
 	x.filtered = m.o.Filters()
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -73,7 +73,8 @@ func (l *losses) add(k lossKey, topic string, now int64) {
 		x = l.totals.insert(k, MaxLosses)
 		*x = lossEntry{first: now}
 	}
-	x.topic, x.last = topic, now
+	x.topic = topic
+	x.last = now
 	x.messages++
 }
 
@@ -102,8 +103,10 @@ func (m *Memory) Losses(clientID string) []Loss {
 	slices.SortFunc(some, func(a, b keyed[lossKey, lossEntry]) int { return cmp.Compare(b.value.last, a.value.last) })
 	all := make([]Loss, len(some))
 	for i := range some {
-		k, x := &some[i].key, &some[i].value
-		first, last := m.o.WallSecond(uint32(x.first/1e9)), m.o.WallSecond(uint32(x.last/1e9))
+		k := &some[i].key
+		x := &some[i].value
+		first := m.o.WallSecond(uint32(x.first / 1e9))
+		last := m.o.WallSecond(uint32(x.last / 1e9))
 		all[i] = Loss{k.client, k.refused, k.why, x.topic, x.messages, first, last}
 	}
 	return all

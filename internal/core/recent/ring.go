@@ -74,9 +74,11 @@ func (r *keyedRing[K, V]) insert(key K, limit int) *V {
 	if i < limit {
 		r.all = append(r.all, keyed[K, V]{})
 	} else {
-		i, r.oldest = r.oldest, (r.oldest+1)%len(r.all)
+		i = r.oldest
+		r.oldest = (r.oldest + 1) % len(r.all)
 		delete(r.index, r.all[i].key)
 	}
-	r.all[i].key, r.index[key] = key, i
+	r.all[i].key = key
+	r.index[key] = i
 	return &r.all[i].value
 }

@@ -65,7 +65,8 @@ func (l *Limiter) Count(who Client, from netip.Addr, now int64, burst int, disru
 		return x.lastAddr, false, TooOften
 	}
 	ahead := x.all.Charge(rate, 1, now)
-	before, x.lastAddr = x.lastAddr, from
+	before = x.lastAddr
+	x.lastAddr = from
 	log = ahead > logAhead && (x.loggedAt == 0 || now-x.loggedAt > logAgainAfter)
 	if log {
 		x.loggedAt = now

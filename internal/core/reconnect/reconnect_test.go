@@ -11,14 +11,16 @@ import (
 func TestVisits(t *testing.T) {
 	t.Parallel()
 	var v Limiter
-	a, b := netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")
+	a := netip.MustParseAddr("192.0.2.1")
+	b := netip.MustParseAddr("192.0.2.2")
 	now := int64(1e18)
 	for i := range 1000 { // once per second is never too often
 		if _, log, wait := v.Count(Client{ID: "calm"}, a, now+int64(i)*1e9, 300, true); log || wait > 0 {
 			t.Fatalf("%d: %t, %v", i, log, wait)
 		}
 	}
-	logged, waits := 0, 0
+	logged := 0
+	waits := 0
 	for i := range 400 {
 		before, log, wait := v.Count(Client{ID: "often"}, []netip.Addr{a, b}[i%2], now, 300, true)
 		if log {

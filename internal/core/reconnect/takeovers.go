@@ -49,10 +49,13 @@ func (o *Takeovers) Add(k HashedClient, now time.Time, often bool) (fresh int) {
 	if now.Sub(run.last) > takeoverGap {
 		run = takeoverRun{}
 	}
-	run.n, run.fresh, run.last = run.n+1, run.fresh+1, now
+	run.n++
+	run.fresh++
+	run.last = now
 	if (often || run.n >= takeoversOfTwo) && now.Sub(run.logged) >= takeoverLine {
 		fresh = run.fresh
-		run.fresh, run.logged = 0, now
+		run.fresh = 0
+		run.logged = now
 	}
 	if o.all == nil {
 		o.all = map[HashedClient]takeoverRun{}

@@ -44,7 +44,8 @@ var fillings = []struct {
 // subscribed returns a function that creates a table with n subscriptions.
 func subscribed(filter func(i int) string) func(n int) any {
 	return func(n int) any {
-		table, to := NewTable[*sess](), &sess{}
+		table := NewTable[*sess]()
+		to := &sess{}
 		for i := range n {
 			table.Subscribe(topic.Filter{Filter: filter(i)}, Sub[*sess]{To: to}, true)
 		}
@@ -101,7 +102,8 @@ func TestFindAllocatesNothing(t *testing.T) {
 		}
 	}
 	small := NewCache(table, 1)
-	x1, x2 := []byte("x/1"), []byte("x/2")
+	x1 := []byte("x/1")
+	x2 := []byte("x/2")
 	if n := testing.AllocsPerRun(100, func() { small.Find(x1); small.Find(x2) }); n != 0 {
 		t.Errorf("%v allocations for two misses", n)
 	}
@@ -284,7 +286,8 @@ func BenchmarkRetained(b *testing.B) {
 func BenchmarkPick(b *testing.B) {
 	for st, what := range []string{"RoundRobin", "Random", "Sticky", "LeastInflight"} {
 		b.Run(what, func(b *testing.B) {
-			table, f := NewTable[*sess](), topic.Filter{Share: "g", Filter: "x"}
+			table := NewTable[*sess]()
+			f := topic.Filter{Share: "g", Filter: "x"}
 			for i := range 10 {
 				table.Subscribe(f, Sub[*sess]{To: &sess{n: i}}, true)
 			}

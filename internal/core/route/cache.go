@@ -93,14 +93,15 @@ func (c *Cache[T]) Find(name []byte) *Entry[T] {
 // slot returns the slot that has a name, or else the one that it should get.
 func (c *Cache[T]) slot(name []byte, h uint64) (i int, known bool) {
 	mask := uint64(len(c.entries) - 1)
-	first, second := int(h&mask), int(h>>32&mask)
+	first := int(h & mask)
+	second := int(h >> 32 & mask)
 	a := c.tags[first].held
 	if a == tagOf(h) && c.entries[first].name == string(name) {
 		return first, true
 	}
 	b := c.tags[second].held
 	known = b == tagOf(h) && c.entries[second].name == string(name)
-	if known || a != 0 && (b == 0 || h&(1<<31) != 0) {
+	if known || (a != 0 && (b == 0 || h&(1<<31) != 0)) {
 		return second, known
 	}
 	return first, false
@@ -112,7 +113,8 @@ func (c *Cache[T]) miss(name []byte, h, epoch uint64, i int, known bool) *Entry[
 		c.scratch = Entry[T]{}
 		return &c.scratch
 	}
-	old, tag := c.entries[i], tagOf(h)
+	old := c.entries[i]
+	tag := tagOf(h)
 	// The search compares strings. This one is not used after the search, and the caller's bytes do not change
 	// meanwhile.
 	c.walker.walk(c.t, unsafe.String(&name[0], len(name)), h)
@@ -123,7 +125,7 @@ func (c *Cache[T]) miss(name []byte, h, epoch uint64, i int, known bool) *Entry[
 	}
 	r, lasting := c.merge()
 	weight := 1 + len(r.Subs) + len(r.Groups) + 4*(len(r.More)+len(r.Own))
-	if weight > maxCachedEntry || len(name) > maxCachedName || !known && c.tags[i].seen != tag {
+	if weight > maxCachedEntry || len(name) > maxCachedName || (!known && c.tags[i].seen != tag) {
 		if known {
 			c.drop(i)
 		}
@@ -133,7 +135,8 @@ func (c *Cache[T]) miss(name []byte, h, epoch uint64, i int, known bool) *Entry[
 	}
 	n := &Entry[T]{Result: r, epoch: epoch, from: slices.Clone(c.walker.lists), weight: weight, cached: true}
 	if !lasting {
-		n.Subs, n.Groups = slices.Clone(r.Subs), slices.Clone(r.Groups)
+		n.Subs = slices.Clone(r.Subs)
+		n.Groups = slices.Clone(r.Groups)
 	}
 	if known {
 		n.name = old.name
@@ -163,7 +166,8 @@ func (c *Cache[T]) put(i int, n *Entry[T], tag uint16) {
 	for c.weight+n.weight > max(maxCachedSubs/CacheSlots*min(len(c.entries), CacheSlots), maxCachedEntry) {
 		c.drop(c.turn())
 	}
-	c.entries[i], c.tags[i].held = n, tag
+	c.entries[i] = n
+	c.tags[i].held = tag
 	c.weight += n.weight
 }
 
@@ -171,7 +175,8 @@ func (c *Cache[T]) put(i int, n *Entry[T], tag uint16) {
 func (c *Cache[T]) drop(i int) {
 	if e := c.entries[i]; e != nil {
 		c.weight -= e.weight
-		c.entries[i], c.tags[i].held = nil, 0
+		c.entries[i] = nil
+		c.tags[i].held = 0
 	}
 }
 
@@ -192,7 +197,8 @@ func (c *Cache[T]) Sweep(n int) {
 			c.drop(i)
 		}
 	}
-	c.scratch, c.large = Entry[T]{}, Entry[T]{}
+	c.scratch = Entry[T]{}
+	c.large = Entry[T]{}
 	c.walker.reset()
 	c.merger.reset()
 }

@@ -10,7 +10,9 @@ import (
 )
 
 func TestCache(t *testing.T) {
-	table, a, b := NewTable[*sess](), &sess{n: 1}, &sess{n: 2}
+	table := NewTable[*sess]()
+	a := &sess{n: 1}
+	b := &sess{n: 2}
 	cache := NewCache(table, 100)
 	if n := len(cache.entries); n != 128 {
 		t.Errorf("%d slots for 100", n)
@@ -72,7 +74,8 @@ func TestCacheIsBounded(t *testing.T) {
 			}
 		}
 	}
-	held, entries := 0, 0
+	held := 0
+	entries := 0
 	for _, e := range cache.entries {
 		if e != nil {
 			held += e.weight
@@ -106,7 +109,9 @@ func TestCacheSharesSlots(t *testing.T) {
 }
 
 func TestALargeResultIsMergedOnce(t *testing.T) {
-	table, both, late := NewTable[*sess](), new(sess), new(sess)
+	table := NewTable[*sess]()
+	both := new(sess)
+	late := new(sess)
 	table.Subscribe(topic.Filter{Filter: "#"}, Sub[*sess]{To: both, QoS: 1}, true)
 	for range maxCachedEntry {
 		table.Subscribe(topic.Filter{Filter: "t"}, Sub[*sess]{To: new(sess)}, true)

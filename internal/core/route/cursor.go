@@ -119,7 +119,8 @@ func (c *Cursor[M]) ahead(name string) (match, jump bool) {
 			c.jumpOver(name[:end])
 			return false, true
 		}
-		filter, begin = frest, end+1
+		filter = frest
+		begin = end + 1
 	}
 }
 

@@ -8,7 +8,8 @@ import (
 
 // groupOf returns a group with n members.
 func groupOf(n int) (*Table[*sess], *Group[*sess], []*sess) {
-	table, f := NewTable[*sess](), topic.Filter{Share: "g", Filter: "x/+"}
+	table := NewTable[*sess]()
+	f := topic.Filter{Share: "g", Filter: "x/+"}
 	all := make([]*sess, n)
 	for i := range all {
 		all[i] = &sess{n: i}
@@ -66,11 +67,13 @@ func TestPickOnline(t *testing.T) {
 		for i := range 100 {
 			state[i] = []int{Offline, Never, Offline}[i%3]
 		}
-		state[42], state[43] = 5, 5
+		state[42] = 5
+		state[43] = 5
 		if got := picks(g, st, 1000, rank); got[42]+got[43] != 1000 || got[42] == 0 || got[43] == 0 {
 			t.Errorf("strategy %d: online are 42 and 43, got %v", st, got)
 		}
-		state[42], state[43] = Never, Never
+		state[42] = Never
+		state[43] = Never
 		got := picks(g, st, 1000, rank)
 		for n, c := range got {
 			if state[n] != Offline || c == 0 {
@@ -118,7 +121,7 @@ func TestPickSticky(t *testing.T) {
 		return 0
 	})
 	for k := range before {
-		if before[k] != 3 && away[k] != before[k] || away[k] == 3 {
+		if (before[k] != 3 && away[k] != before[k]) || away[k] == 3 {
 			t.Fatalf("key %d went from %d to %d while 3 was away", k, before[k], away[k])
 		}
 	}

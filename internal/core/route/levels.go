@@ -60,7 +60,8 @@ func (r *Retained[M]) Level(name string) Level[M] {
 	defer r.mu.RUnlock()
 	x := Level[M]{Name: name, Below: r.order.between(name+"/", name+next)}
 	if it := r.names[name]; it != nil {
-		x.Message, x.Has = it.m, true
+		x.Message = it.m
+		x.Has = true
 	}
 	return x
 }
@@ -70,7 +71,8 @@ const next = string('/' + 1)
 
 // between returns the number of items from one name up to another.
 func (s *sorted[M]) between(from, to string) int {
-	a, b := s.seek(from), s.seek(to)
+	a := s.seek(from)
+	b := s.seek(to)
 	n := b.item - a.item
 	for i := a.chunk; i < b.chunk; i++ {
 		n += len(s.chunks[i].items)

@@ -47,7 +47,8 @@ func TestLevels(t *testing.T) {
 				}
 				want[above+level] = fmt.Sprint(i, n)
 			}
-			got, after := map[string]string{}, ""
+			got := map[string]string{}
+			after := ""
 			for {
 				page := x.Levels(above, after, 2)
 				for _, l := range page {

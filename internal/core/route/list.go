@@ -128,8 +128,10 @@ func (l *list[T]) forget(to T, gone func(T) bool) (nl *list[T], removed int) {
 // cleaned returns the list without to and all ended sessions, and how many more were removed than had been counted.
 func (l *list[T]) cleaned(to T) (nl *list[T], more int) {
 	x := l.extra()
-	dead, gone := x.dead, x.gone
-	x.dead, x.gone = 0, nil
+	dead := x.dead
+	gone := x.gone
+	x.dead = 0
+	x.gone = nil
 	nl, removed := l.without(func(o Sub[T]) bool { return o.To == to || gone(o.To) })
 	return nl, removed - dead
 }

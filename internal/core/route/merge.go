@@ -63,7 +63,8 @@ func (m *merger[T]) merge(lists []*list[T]) (r Result[T], lasting bool) {
 }
 
 func (m *merger[T]) mergeSubs(lists []*list[T]) {
-	total, longest := 0, lists[0]
+	total := 0
+	longest := lists[0]
 	for _, l := range lists {
 		total += len(l.subs())
 		if len(l.subs()) > len(longest.subs()) {
@@ -183,7 +184,8 @@ func withID(ids []uint32, first, id uint32) []uint32 {
 // reset empties the merger, so that it does not keep sessions in memory.
 func (m *merger[T]) reset() {
 	if cap(m.subs) > keepSubs {
-		m.subs, m.index = nil, nil
+		m.subs = nil
+		m.index = nil
 	}
 	if cap(m.groups) > keepSubs {
 		m.groups = nil
@@ -191,5 +193,8 @@ func (m *merger[T]) reset() {
 	clear(m.subs)
 	clear(m.groups)
 	clear(m.index)
-	m.subs, m.groups, m.more, m.own = m.subs[:0], m.groups[:0], nil, nil
+	m.subs = m.subs[:0]
+	m.groups = m.groups[:0]
+	m.more = nil
+	m.own = nil
 }

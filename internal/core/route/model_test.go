@@ -67,7 +67,8 @@ type want struct {
 }
 
 func (m *model) match(name string) (subs map[*sess]want, groups map[topic.Filter]bool) {
-	subs, groups = map[*sess]want{}, map[topic.Filter]bool{}
+	subs = map[*sess]want{}
+	groups = map[topic.Filter]bool{}
 	for f, l := range m.plain {
 		if !topic.Match(f, name) {
 			continue
@@ -83,7 +84,8 @@ func (m *model) match(name string) (subs map[*sess]want, groups map[topic.Filter
 				w.ids = append(w.ids, s.ID)
 			}
 			if s.Opts&NoLocal == 0 {
-				w.own, w.ownQoS = true, max(w.ownQoS, s.QoS)
+				w.own = true
+				w.ownQoS = max(w.ownQoS, s.QoS)
 				if s.ID != 0 {
 					w.ownIDs = append(w.ownIDs, s.ID)
 				}
@@ -134,8 +136,8 @@ func (m *model) check(t interface{ Fatalf(string, ...any) }, e *Entry[*sess], na
 		if !mixed {
 			own = Own[*sess]{Sub: s, IDs: e.More[s.To]}
 		}
-		if gets := own.Sub.Opts&NoLocal == 0; gets != w.own || gets &&
-			(own.Sub.QoS != w.ownQoS || !slices.Equal(ids(own.Sub, own.IDs), w.ownIDs)) {
+		if gets := own.Sub.Opts&NoLocal == 0; gets != w.own || (gets &&
+			(own.Sub.QoS != w.ownQoS || !slices.Equal(ids(own.Sub, own.IDs), w.ownIDs))) {
 			t.Fatalf("%q: session %d: own messages: got %+v, want %+v", name, s.To.n, own, w)
 		}
 	}
@@ -213,7 +215,8 @@ func TestTableAgainstModel(t *testing.T) {
 		t.Repeat(map[string]func(*rapid.T){
 			"subscribe": func(t *rapid.T) {
 				for range 5 {
-					f, to := genFilter.Draw(t, "filter"), all[pick.Draw(t, "session")]
+					f := genFilter.Draw(t, "filter")
+					to := all[pick.Draw(t, "session")]
 					s := Sub[*sess]{To: to, ID: uint32(rapid.IntRange(0, 3).Draw(t, "id")),
 						QoS: uint8(rapid.IntRange(0, 2).Draw(t, "qos")), Opts: uint8(rapid.IntRange(0, 7).Draw(t, "opts"))}
 					table.Subscribe(f, s, !m.has(f, to) && rapid.Bool().Draw(t, "fresh"))
@@ -221,7 +224,8 @@ func TestTableAgainstModel(t *testing.T) {
 				}
 			},
 			"unsubscribe": func(t *rapid.T) {
-				f, to := genFilter.Draw(t, "filter"), all[pick.Draw(t, "session")]
+				f := genFilter.Draw(t, "filter")
+				to := all[pick.Draw(t, "session")]
 				if had := table.Unsubscribe(f, to); had != m.has(f, to) {
 					t.Fatalf("unsubscribe %v: %v", f, had)
 				}
@@ -313,7 +317,8 @@ func (m *model) pairs() map[pair]bool {
 
 // checkAll compares all subscriptions and the counts with the model, and checks the trie.
 func (m *model) checkAll(t *rapid.T, table *Table[*sess]) {
-	left, st := m.pairs(), Stats{Groups: len(m.shared)}
+	left := m.pairs()
+	st := Stats{Groups: len(m.shared)}
 	for p := range left {
 		st.Subscriptions++
 		if p.f.Shared() {

@@ -113,7 +113,8 @@ func (k *kids[T]) size() (n int, one *node[T]) {
 	}
 	for _, c := range []*node[T]{k.plus.Load(), k.hash.Load()} {
 		if c != nil {
-			n, one = n+1, c
+			n++
+			one = c
 		}
 	}
 	if s := k.other.Load(); s != nil {

@@ -55,7 +55,7 @@ type Choice struct {
 
 // Rank is Member.Rank for this message.
 func (c *Choice) Rank(m Member) int {
-	c.SawFull = c.SawFull || m.Full && m.Connected && m.MayRead
+	c.SawFull = c.SawFull || (m.Full && m.Connected && m.MayRead)
 	if m.Full && c.Offered {
 		return Never
 	}
@@ -94,10 +94,12 @@ func Pick(st Strategy, n int, turn, key uint64, rank func(i int) int) (member, s
 // scan searches from member i on until it has seen at least window members and one that is online. It returns the best
 // one with its rank.
 func scan(n, i, window int, rank func(int) int) (at, best int) {
-	at, best = -1, Never
+	at = -1
+	best = Never
 	for seen := 0; seen < n && (seen < window || best < 0); seen++ {
-		if r := rank(i); best < 0 && r > best || r >= 0 && r < best {
-			at, best = i, r
+		if r := rank(i); (best < 0 && r > best) || (r >= 0 && r < best) {
+			at = i
+			best = r
 		}
 		i++
 		if i == n {
@@ -138,7 +140,8 @@ func mix(x uint64) uint64 {
 // jump is the jump consistent hash. It distributes keys evenly over n places, and moves only one key in n if n changes
 // by one.
 func jump(key uint64, n int) int {
-	at, next := int64(-1), int64(0)
+	at := int64(-1)
+	next := int64(0)
 	for next < int64(n) {
 		at = next
 		key = key*2862933555777941757 + 1

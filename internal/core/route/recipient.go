@@ -33,5 +33,5 @@ func (s *Sub[T]) Sends(qos uint8, retain bool) (uint8, bool) {
 // Queues reports whether the subscriber gets a message from the store: with QoS 1 and 2 if its session is Durable.
 // With qos0 it gets the others from there, too, even while it is connected, or they would overtake the queue.
 func (s *Sub[T]) Queues(qos uint8, retain, qos0 bool) bool {
-	return s.Opts&Durable != 0 && (qos > 0 && s.QoS > 0 || qos0 || s.Opts&Patient != 0 || retain && s.Opts&Forward != 0)
+	return s.Opts&Durable != 0 && ((qos > 0 && s.QoS > 0) || qos0 || s.Opts&Patient != 0 || (retain && s.Opts&Forward != 0))
 }

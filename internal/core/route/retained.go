@@ -28,7 +28,8 @@ func (r *Retained[M]) Set(name string, m M) (old M, had bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if it := r.names[name]; it != nil {
-		old, it.m = it.m, m
+		old = it.m
+		it.m = m
 		return old, true
 	}
 	if r.names == nil {
@@ -54,7 +55,8 @@ func (r *Retained[M]) Delete(name string) (old M, had bool) {
 	if r.peak > shrinkFrom && len(r.names)*8 < r.peak { // maps do not shrink
 		small := make(map[string]*item[M], len(r.names))
 		maps.Copy(small, r.names)
-		r.names, r.peak = small, len(small)
+		r.names = small
+		r.peak = len(small)
 	}
 	return it.m, true
 }

@@ -122,7 +122,8 @@ func TestCursorLooks(t *testing.T) {
 		looks  int // at most
 		found  int
 	}{{"d/+/z", 302, 100}, {"d/5/#", 103, 101}, {"d/5/7/+", 5, 1}, {"e/#", 2, 0}, {"+", 3, 0}, {"+/7/z", 4, 1}, {"d/7/+/y", 302, 0}} {
-		looks, found := 1, 0
+		looks := 1
+		found := 0
 		for cur := r.Cursor(c.filter); cur.Next(1, func(string, int) bool { found++; return true }); {
 			looks++
 		}
@@ -151,7 +152,8 @@ func TestRetainedAgainstModel(t *testing.T) {
 		t.Repeat(map[string]func(*rapid.T){
 			"set": func(t *rapid.T) {
 				for range 5 {
-					n, v := genName.Draw(t, "name"), rapid.Int().Draw(t, "value")
+					n := genName.Draw(t, "name")
+					v := rapid.Int().Draw(t, "value")
 					old, had := r.Set(n, v)
 					if want, ok := m[n]; had != ok || old != want {
 						t.Fatalf("set %q: had %d %v, want %d %v", n, old, had, want, ok)

@@ -45,7 +45,7 @@ func TestSlots(t *testing.T) {
 				t.Fatalf("%q should not be there", n.key())
 			}
 		}
-		if found != len(there) || s != nil && int(s.live) != found {
+		if found != len(there) || (s != nil && int(s.live) != found) {
 			t.Fatalf("found %d nodes, want %d", found, len(there))
 		}
 	}

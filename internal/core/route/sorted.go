@@ -59,7 +59,8 @@ func (s *sorted[M]) insert(it *item[M]) {
 	}
 	if n := p.chunk + 1; p.item == maxChunk && n < len(s.chunks) && len(s.chunks[n].items) < maxChunk {
 		next := &s.chunks[n]
-		next.first, next.items = it.name, slices.Insert(next.items, 0, it)
+		next.first = it.name
+		next.items = slices.Insert(next.items, 0, it)
 		return
 	}
 	cut := maxChunk / 2

@@ -96,7 +96,8 @@ func (t *Table[T]) Forget(f topic.Filter, to T, gone func(T) bool) bool {
 	}
 	l := n.subs.Load()
 	had := gone == nil && l.has(f, to) // removed may be 0 nevertheless, if a cleaning corrects the number
-	nl, removed := l, 0
+	nl := l
+	removed := 0
 	if f.Shared() {
 		nl, removed = l.leave(f.Share, to, gone, &t.count)
 	} else if l != nil {

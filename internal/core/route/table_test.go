@@ -49,7 +49,8 @@ func TestSizes(t *testing.T) {
 
 // TestFind checks the examples in section 4.7 of the standard, and labels with several levels that are split.
 func TestFind(t *testing.T) {
-	table, filters := NewTable[*sess](), []string{
+	table := NewTable[*sess]()
+	filters := []string{
 		"sport/tennis/player1/#", "sport/#", "#", "sport/tennis/+", "sport/+", "+/+", "/+", "+", "/finance",
 		"finance", "$SYS/#", "$SYS/monitor/+",
 		"+/monitor/Clients", "+/tennis/#", "sport/+/player1", "sport/tennis/player1", "sport/tennis/+/score/#",
@@ -77,7 +78,9 @@ func TestFind(t *testing.T) {
 // TestMerge checks the result for a session with several matching subscriptions.
 func TestMerge(t *testing.T) {
 	table := NewTable[*sess]()
-	a, b, c := &sess{n: 1}, &sess{n: 2}, &sess{n: 3}
+	a := &sess{n: 1}
+	b := &sess{n: 2}
+	c := &sess{n: 3}
 	for _, s := range []struct {
 		filter string
 		Sub[*sess]
@@ -132,7 +135,8 @@ func TestMerge(t *testing.T) {
 
 // TestGroupAndPlain checks that a client with both a shared and a normal subscription gets both messages. [MQTT-4.8.2]
 func TestGroupAndPlain(t *testing.T) {
-	table, a := NewTable[*sess](), &sess{n: 1}
+	table := NewTable[*sess]()
+	a := &sess{n: 1}
 	shared := filter(t, "$share/g/x/+")
 	table.Subscribe(filter(t, "x/+"), Sub[*sess]{To: a}, true)
 	table.Subscribe(shared, Sub[*sess]{To: a, QoS: 1}, true)
@@ -163,7 +167,9 @@ func TestGroupAndPlain(t *testing.T) {
 
 // TestManyGroups checks a filter with so many groups that they have an index.
 func TestManyGroups(t *testing.T) {
-	table, a, b := NewTable[*sess](), &sess{n: 1}, &sess{n: 2}
+	table := NewTable[*sess]()
+	a := &sess{n: 1}
+	b := &sess{n: 2}
 	cache := NewCache(table, 0)
 	group := func(i int) topic.Filter { return topic.Filter{Share: fmt.Sprint("g", i), Filter: "x/#"} }
 	for i := range 1000 {
@@ -210,7 +216,8 @@ func TestManyGroups(t *testing.T) {
 func TestForgetLongList(t *testing.T) {
 	need.NoRace(t)
 	for _, what := range []string{"#", "a/b", "$share/g/a/#"} {
-		table, f := NewTable[*sess](), filter(t, what)
+		table := NewTable[*sess]()
+		f := filter(t, what)
 		gone := func(s *sess) bool { return s.gone }
 		all := make([]*sess, 10_000)
 		for i := range all {
@@ -323,7 +330,8 @@ func TestWalkIsBounded(t *testing.T) {
 // TestChurn checks that nothing is left of filters that come and go.
 func TestChurn(t *testing.T) {
 	need.NoRace(t)
-	table, a := NewTable[*sess](), &sess{}
+	table := NewTable[*sess]()
+	a := &sess{}
 	stay := filter(t, "dev/stay/+/x/#")
 	table.Subscribe(stay, Sub[*sess]{To: a}, true)
 	n := 2 * need.Sample(10_000)
@@ -339,7 +347,8 @@ func TestChurn(t *testing.T) {
 			}
 		}
 	}
-	slots, nodes := 0, 0
+	slots := 0
+	nodes := 0
 	for _, shards := range []*[1 << shardBits]shard[*sess]{&table.exact, &table.trie} {
 		for i := range shards {
 			if s := shards[i].root.other.Load(); s != nil {
@@ -430,7 +439,8 @@ func TestConcurrent(t *testing.T) {
 func TestForgetConcurrent(t *testing.T) {
 	table := NewTable[*ender]()
 	gone := func(e *ender) bool { return e.gone.Load() }
-	plain, shared := topic.Filter{Filter: "x/#"}, topic.Filter{Share: "g", Filter: "x/#"}
+	plain := topic.Filter{Filter: "x/#"}
+	shared := topic.Filter{Share: "g", Filter: "x/#"}
 	stay := make([]*ender, 100)
 	for i := range stay {
 		stay[i] = new(ender)
@@ -502,7 +512,8 @@ func TestForgetConcurrent(t *testing.T) {
 
 // An ended session is counted twice if a cleaning has removed it before it is forgotten.
 func TestUnsubscribeWhileACleaningCorrectsTheCount(t *testing.T) {
-	table, f := NewTable[*ender](), topic.Filter{Filter: "x"}
+	table := NewTable[*ender]()
+	f := topic.Filter{Filter: "x"}
 	stay := make([]*ender, 2*shortList)
 	for i := range stay {
 		stay[i] = new(ender)

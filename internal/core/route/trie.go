@@ -25,7 +25,9 @@ func (t *Table[T]) find(sp spot[T], filter string) *node[T] {
 		}
 		return nil
 	}
-	k, h, at := sp.root, sp.hash, 0
+	k := sp.root
+	h := sp.hash
+	at := 0
 	for k != nil {
 		n := k.place(firstLevel(filter[at:]), h).node()
 		if n == nil || !strings.HasPrefix(filter[at:], n.label()) {
@@ -55,7 +57,9 @@ func (t *Table[T]) grow(sp spot[T], filter string) *node[T] {
 		place[T]{k: sp.root, hash: sp.hash}.add(n)
 		return n
 	}
-	k, h, at := sp.root, sp.hash, 0
+	k := sp.root
+	h := sp.hash
+	at := 0
 	for {
 		p := k.place(firstLevel(filter[at:]), h)
 		n := p.node()
@@ -84,7 +88,8 @@ func (t *Table[T]) grow(sp spot[T], filter string) *node[T] {
 
 // split returns the replacement for n: a node that ends where key ends, with the rest of n below it.
 func (t *Table[T]) split(n *node[T], key string) *node[T] {
-	top, k := newNode[T](key, n.from), new(kids[T])
+	top := newNode[T](key, n.from)
+	k := new(kids[T])
 	low := n.replaced(n.key(), uint32(len(key)+1))
 	level := firstLevel(low.label())
 	h := t.levelHash(level)
@@ -125,7 +130,9 @@ func (t *Table[T]) prune(sp spot[T], filter string) {
 // path returns the places of all nodes from the root to the node of filter, which must exist.
 func (t *Table[T]) path(sp spot[T], filter string) []place[T] {
 	var path []place[T]
-	k, h, at := sp.root, sp.hash, 0
+	k := sp.root
+	h := sp.hash
+	at := 0
 	for {
 		p := k.place(firstLevel(filter[at:]), h)
 		path = append(path, p)

@@ -161,5 +161,8 @@ func (w *walker[T]) reset() {
 		w.lists = nil
 	}
 	clear(w.lists)
-	w.levels, w.steps, w.lists, w.whole = w.levels[:0], w.steps[:0], w.lists[:0], false
+	w.levels = w.levels[:0]
+	w.steps = w.steps[:0]
+	w.lists = w.lists[:0]
+	w.whole = false
 }

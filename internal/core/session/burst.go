@@ -90,7 +90,7 @@ func (l *Limits) Excess(messages, bytes int) Amount {
 
 // Outgrown reports whether a queue has an excess.
 func (l *Limits) Outgrown(messages, bytes int) bool {
-	return l.Growth.Messages && messages > l.Messages || l.Growth.Bytes && bytes > l.Bytes && messages > 1
+	return (l.Growth.Messages && messages > l.Messages) || (l.Growth.Bytes && bytes > l.Bytes && messages > 1)
 }
 
 // WithinTotals lowers the free part of a burst room to what the limits for all queues leave.
@@ -106,7 +106,7 @@ func (l *Limits) WithinTotals(free Room, messages, bytes int64) Room {
 
 // Grows reports whether a queue that has reached its limits takes a message into the burst room.
 func (l *Limits) Grows(q Queue, o *Offer) bool {
-	if o.QoS == 0 && o.Kind != Irreplaceable || !l.buffersBursts(q, o) {
+	if (o.QoS == 0 && o.Kind != Irreplaceable) || !l.buffersBursts(q, o) {
 		return false
 	}
 	messages, bytes := q.Fill()
@@ -122,7 +122,7 @@ func (l *Limits) Grows(q Queue, o *Offer) bool {
 // buffersBursts reports whether a queue may use the burst room now. With the policy Refuse, the publisher keeps the
 // messages for an absent client.
 func (l *Limits) buffersBursts(q Queue, o *Offer) bool {
-	if l.Growth == (Growth{}) || o.Absent && l.Policy == Refuse {
+	if l.Growth == (Growth{}) || (o.Absent && l.Policy == Refuse) {
 		return false
 	}
 	return q.Attended()

@@ -42,7 +42,7 @@ func (t Timers) Due(now int64) (will, end bool) {
 
 // Next returns the earlier time, or 0.
 func (t Timers) Next() int64 {
-	if t.Will == 0 || t.End != 0 && t.End < t.Will {
+	if t.Will == 0 || (t.End != 0 && t.End < t.Will) {
 		return t.End
 	}
 	return t.Will

@@ -20,7 +20,8 @@ func newFilterIndex(subs []Subscription) *filterIndex {
 }
 
 func (x *filterIndex) build(subs []Subscription, size int) {
-	x.slots, x.n = make([]uint32, size), 0
+	x.slots = make([]uint32, size)
+	x.n = 0
 	for i := range subs {
 		x.put(subs, i)
 	}
@@ -66,7 +67,8 @@ func (x *filterIndex) remove(subs []Subscription, i int) {
 	x.n--
 	for j := (gap + 1) & mask; x.slots[j] != 0; j = (j + 1) & mask {
 		if home := x.home(subs[x.slots[j]-1].Filter()); (j-home)&mask >= (j-gap)&mask {
-			x.slots[gap], x.slots[j] = x.slots[j], 0
+			x.slots[gap] = x.slots[j]
+			x.slots[j] = 0
 			gap = j
 		}
 	}

@@ -101,7 +101,8 @@ func (s *In) Resolve(p *packet.Publish) packet.Reason {
 // reused: when a QoS 2 message of the old connection is committed, Commit still decides about its identifier.
 func (s *In) Resume(receiveMax, aliasMax uint16) {
 	s.Recv.Resume()
-	s.Recv.Max, s.AliasMax = receiveMax, aliasMax
+	s.Recv.Max = receiveMax
+	s.AliasMax = aliasMax
 	s.aliases = nil
 	a := s.acks
 	if a == nil {
@@ -206,7 +207,7 @@ func (s *In) AckFor(tok uint64) (t packet.Type, ok bool) {
 		return 0, false
 	}
 	for i, w := range s.acks.waiting() {
-		if !w.done && (w.commitOf == tok || w.commitOf == 0 && s.acks.first+uint64(i) == tok) {
+		if !w.done && (w.commitOf == tok || (w.commitOf == 0 && s.acks.first+uint64(i) == tok)) {
 			return w.Type, true
 		}
 	}
@@ -222,11 +223,13 @@ func (s *In) Commit(tok uint64, code packet.Reason) {
 	q := a.waiting()
 	if tok >= a.first && tok-a.first < uint64(len(q)) && q[tok-a.first].commitOf == 0 {
 		w := &q[tok-a.first]
-		w.Code, w.done = code, true
+		w.Code = code
+		w.done = true
 	}
 	for i := 0; a.dependent > 0 && i < len(q); i++ {
 		if q[i].commitOf == tok && !q[i].done {
-			q[i].Code, q[i].done = code, true
+			q[i].Code = code
+			q[i].done = true
 			a.dependent--
 		}
 	}
@@ -256,12 +259,14 @@ func (s *In) Next() (a Ack, ok bool) {
 	a = q[0].Ack
 	switch k := s.acks; {
 	case len(q) == 1:
-		k.q, k.head = k.q[:0], 0
+		k.q = k.q[:0]
+		k.head = 0
 		if cap(k.q) > 256 {
 			k.q = nil
 		}
 	case k.head >= 64 && 2*k.head > len(k.q):
-		k.q, k.head = k.q[:copy(k.q, q[1:])], 0
+		k.q = k.q[:copy(k.q, q[1:])]
+		k.head = 0
 	}
 	return a, true
 }

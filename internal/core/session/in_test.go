@@ -158,19 +158,22 @@ func TestAcksModel(t *testing.T) {
 					t.Fatalf("token %d is given a second time", e.tok)
 				}
 				s.Wait(e.Type, e.ID)
-				queue, all = append(queue, e), append(all, e.tok)
+				queue = append(queue, e)
+				all = append(all, e.tok)
 			case do < 5 && len(queue) > 0:
 				e := rapid.SampledFrom(queue).Draw(t, "commit")
-				e.Code, e.done = rapid.SampledFrom([]packet.Reason{packet.Success, packet.QuotaExceeded}).Draw(t, "code"), true
+				e.Code = rapid.SampledFrom([]packet.Reason{packet.Success, packet.QuotaExceeded}).Draw(t, "code")
+				e.done = true
 				s.Commit(e.tok, e.Code)
 			case do < 7:
 				a, ok := s.Next()
 				want := len(queue) > 0 && queue[0].done
-				if ok != want || ok && a != queue[0].Ack {
+				if ok != want || (ok && a != queue[0].Ack) {
 					t.Fatalf("Next: %+v %v, the model has %d, want %v", a, ok, len(queue), want)
 				}
 				if ok {
-					old, queue = append(old, queue[0].tok), queue[1:]
+					old = append(old, queue[0].tok)
+					queue = queue[1:]
 				}
 			case len(old) > 0 && rapid.IntRange(0, 3).Draw(t, "late") > 0:
 				s.Commit(rapid.SampledFrom(old).Draw(t, "old"), packet.UnspecifiedError)
@@ -225,8 +228,10 @@ func TestAcksGiveMemoryBack(t *testing.T) {
 func TestInDoesNotAllocate(t *testing.T) {
 	var s In
 	s.Resume(100, 2)
-	one, two := incoming(t, "a", 1, 1, 0), incoming(t, "a", 2, 2, 0)
-	set, use := incoming(t, "a", 0, 0, 1), incoming(t, "", 0, 0, 1)
+	one := incoming(t, "a", 1, 1, 0)
+	two := incoming(t, "a", 2, 2, 0)
+	set := incoming(t, "a", 0, 0, 1)
+	use := incoming(t, "", 0, 0, 1)
 	f := func(what string, do func()) {
 		t.Helper()
 		do()

@@ -44,7 +44,8 @@ type delivery struct {
 
 func deliver(o *Out, x qos.Slot, l *Limits) (d delivery) {
 	id, lost := o.Deliver(x, l, Room{}, Refusable, 0)
-	d.ID, d.Drops = id, len(lost)
+	d.ID = id
+	d.Drops = len(lost)
 	if d.Drops > 0 {
 		d.Dropped = lost[d.Drops-1].Slot.Msg
 	}
@@ -129,7 +130,8 @@ func TestAcked(t *testing.T) {
 		done, recorded bool
 		live           int
 	}
-	nothing, gone := want{live: 1}, want{done: true}
+	nothing := want{live: 1}
+	gone := want{done: true}
 	unknown := want{send: packet.PUBREL, code: packet.PacketIdentifierNotFound, live: 1}
 	packets := []struct {
 		typ  packet.Type
@@ -177,7 +179,8 @@ func TestDeliverModel(t *testing.T) {
 		o.Send.Max = uint16(rapid.IntRange(1, 4).Draw(t, "window"))
 		var sent []uint64
 		flight := map[uint16]bool{}
-		made, dropped := uint64(0), 0
+		made := uint64(0)
+		dropped := 0
 		for range rapid.IntRange(0, 150).Draw(t, "steps") {
 			if rapid.IntRange(0, 2).Draw(t, "do") > 0 {
 				made++
@@ -187,7 +190,8 @@ func TestDeliverModel(t *testing.T) {
 					t.Fatalf("Deliver: %+v", d)
 				}
 				if d.ID != 0 {
-					sent, flight[d.ID] = append(sent, made), true
+					sent = append(sent, made)
+					flight[d.ID] = true
 				}
 			} else if len(flight) > 0 {
 				ids := make([]uint16, 0, len(flight))
@@ -206,7 +210,8 @@ func TestDeliverModel(t *testing.T) {
 						if !ok {
 							break
 						}
-						sent, flight[id] = append(sent, x.LSN), true
+						sent = append(sent, x.LSN)
+						flight[id] = true
 					}
 				}
 			}
@@ -216,7 +221,7 @@ func TestDeliverModel(t *testing.T) {
 			if n := len(sent) + o.Send.Queued() + dropped; n != int(made) {
 				t.Fatalf("%d sent, %d wait, %d dropped, of %d", len(sent), o.Send.Queued(), dropped, made)
 			}
-			if n := o.Send.Queued(); l.Messages > 0 && n > l.Messages || l.Bytes > 0 && n > 1 && o.Send.QueueBytes > l.Bytes {
+			if n := o.Send.Queued(); (l.Messages > 0 && n > l.Messages) || (l.Bytes > 0 && n > 1 && o.Send.QueueBytes > l.Bytes) {
 				t.Fatalf("%d of %d bytes wait, the limits are %+v", n, o.Send.QueueBytes, l)
 			}
 		}
@@ -227,7 +232,8 @@ func TestOutDoesNotAllocate(t *testing.T) {
 	for q := packet.QoS(1); q <= 2; q++ {
 		var o Out
 		o.Send.Max = 10
-		x, l := qos.Slot{Msg: kept(t, 10), QoS: q}, Limits{Messages: 100}
+		x := qos.Slot{Msg: kept(t, 10), QoS: q}
+		l := Limits{Messages: 100}
 		do := func() {
 			d := deliver(&o, x, &l)
 			if q == 2 {

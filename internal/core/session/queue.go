@@ -33,7 +33,7 @@ type Limits struct {
 
 // Full reports whether a queue with n messages of have bytes has no room for another one of size bytes.
 func (l *Limits) Full(n, have, size int) bool {
-	return l.Messages > 0 && n >= l.Messages || l.Bytes > 0 && n > 0 && have > l.Bytes-size
+	return (l.Messages > 0 && n >= l.Messages) || (l.Bytes > 0 && n > 0 && have > l.Bytes-size)
 }
 
 // Percent returns how full such a queue is with the message, up to 100. An empty queue takes any message.
@@ -50,13 +50,13 @@ func (l *Limits) Percent(n, have, size int) int {
 
 // Over is Full for all sessions together.
 func (l *Limits) Over(n, have int64, size int) bool {
-	return l.TotalMessages > 0 && n >= l.TotalMessages || l.TotalBytes > 0 && n > 0 && have+int64(size) > l.TotalBytes
+	return (l.TotalMessages > 0 && n >= l.TotalMessages) || (l.TotalBytes > 0 && n > 0 && have+int64(size) > l.TotalBytes)
 }
 
 // Spare reports whether the broker may add a message that can also wait elsewhere: a retained one, or one from the
 // queue of an absent member. They leave half of the queue to new messages.
 func (l *Limits) Spare(n, have, size int) bool {
-	return n == 0 || !l.Full(2*n+1, have, size) && (l.Bytes <= 0 || have <= l.Bytes/2-size)
+	return n == 0 || (!l.Full(2*n+1, have, size) && (l.Bytes <= 0 || have <= l.Bytes/2-size))
 }
 
 // Kind says how much a queue owes to a message.
@@ -133,7 +133,8 @@ func (l *Limits) own(o *Offer) *Limits {
 	}
 	policy := l.Policy
 	if o.History {
-		policy, o.AllFull = DropNew, false
+		policy = DropNew
+		o.AllFull = false
 	}
 	o.Absent = true
 	return &Limits{0, int(min(o.MaxQueued, math.MaxInt)), policy, Growth{}, l.TotalMessages, l.TotalBytes}

@@ -74,7 +74,8 @@ func (s *Subscriptions) Put(x Subscription) (fresh bool) {
 			return true
 		}
 		m = &subscriptionSet{subs: []Subscription{s.single[0]}}
-		s.set, s.single[0] = m, Subscription{}
+		s.set = m
+		s.single[0] = Subscription{}
 	}
 	m.subs = append(m.subs, x)
 	switch {
@@ -93,7 +94,8 @@ func (s *Subscriptions) Remove(filter string) {
 		*s = Subscriptions{}
 		return
 	}
-	i, last := s.index(filter), len(m.subs)-1
+	i := s.index(filter)
+	last := len(m.subs) - 1
 	if m.index != nil {
 		m.index.remove(m.subs, i)
 		if i != last {

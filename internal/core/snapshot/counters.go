@@ -66,8 +66,9 @@ func (c *Counters) refusals(net transport.Stats) map[string]uint64 {
 		"address": net.RefusedAddress, "tls handshake": net.RefusedTLS, "no upgrade": net.RefusedUpgrade,
 	}
 	for i := range c.RefusedFor {
-		code, n := packet.Reason(i), c.RefusedFor[i].Load()
-		if n > 0 || code.Failed() && code.Allowed(packet.CONNACK) {
+		code := packet.Reason(i)
+		n := c.RefusedFor[i].Load()
+		if n > 0 || (code.Failed() && code.Allowed(packet.CONNACK)) {
 			name, _, _ := strings.Cut(strings.ToLower(code.String()), " (")
 			all[name] += n
 		}
@@ -129,11 +130,14 @@ func (t *Turn) Delayed(m *packet.Publish, connected uint32, now int64) {
 		return
 	}
 	sec := max(0, float64(now-int64(m.At)*1e9-int64(m.Nano))/1e9)
-	l, k := &t.delayed, histogram.Key(sec)
+	l := &t.delayed
+	k := histogram.Key(sec)
 	if l.key != k {
 		t.flushDelayed()
 	}
-	l.key, l.n, l.sum = k, l.n+1, l.sum+sec
+	l.key = k
+	l.n++
+	l.sum += sec
 }
 
 func (t *Turn) flushDelayed() {
@@ -171,10 +175,11 @@ func addAndReset(to []atomic.Uint64, n []uint64) {
 // Flushed measures how long the messages of the turn took. Reading the clock costs a tenth of a message, so turns with
 // few messages share one measurement.
 func (t *Turn) Flushed(tt *transport.Turn) {
-	if t.Direct == 0 || t.Direct < 16 && tt.Now-t.clockReadAt < int64(time.Millisecond) {
+	if t.Direct == 0 || (t.Direct < 16 && tt.Now-t.clockReadAt < int64(time.Millisecond)) {
 		return
 	}
 	sec := tt.Took().Seconds()
 	t.to.direct.Add(histogram.Key(sec), t.Direct, sec*float64(t.Direct))
-	t.Direct, t.clockReadAt = 0, tt.Now
+	t.Direct = 0
+	t.clockReadAt = tt.Now
 }

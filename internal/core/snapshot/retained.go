@@ -85,7 +85,8 @@ func (r Retained) Levels(above, after string, limit int) []RetainedLevel {
 	}
 	slices.SortStableFunc(found, func(x, y route.Level[*packet.Publish]) int { return strings.Compare(x.Place(), y.Place()) })
 	found = found[:min(len(found), limit)]
-	levels, now := make([]RetainedLevel, len(found)), r.Now()
+	levels := make([]RetainedLevel, len(found))
+	now := r.Now()
 	for i, l := range found {
 		levels[i] = r.describe(l, now)
 	}
@@ -109,7 +110,8 @@ func (r Retained) level(topic string) route.Level[*packet.Publish] {
 		sys := r.Sys.Level(topic)
 		l.Below += sys.Below
 		if sys.Has {
-			l.Message, l.Has = sys.Message, true
+			l.Message = sys.Message
+			l.Has = true
 		}
 	}
 	return l

@@ -7,7 +7,8 @@ import (
 
 // TestSys checks the text of figures, and that a rate decays while its counter stands still.
 func TestSys(t *testing.T) {
-	y, s := Sys{Version: "v"}, Stats{Sessions: 5, Connected: 2, DiskFree: -1, Dropped: map[string]uint64{"a": 40, "b": 60}}
+	y := Sys{Version: "v"}
+	s := Stats{Sessions: 5, Connected: 2, DiskFree: -1, Dropped: map[string]uint64{"a": 40, "b": 60}}
 	y.Advance(&s, time.Minute)
 	y.Advance(&s, time.Minute)
 	got := map[string]string{}

@@ -40,7 +40,8 @@ func Parse(body []byte) (s Stamp, ok bool) {
 	if len(body) < head {
 		return s, false
 	}
-	s.QoS, s.LSN = packet.QoS(body[0]), binary.BigEndian.Uint64(body[1:])
+	s.QoS = packet.QoS(body[0])
+	s.LSN = binary.BigEndian.Uint64(body[1:])
 	s.Stamp = store.StampIn(body[head:], s.LSN, int64(binary.BigEndian.Uint64(body[9:])))
 	return s, true
 }

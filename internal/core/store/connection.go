@@ -74,8 +74,11 @@ func ParseConnection(b []byte) (c Connection, err error) {
 	if len(b) < 2 {
 		return c, ErrDamaged
 	}
-	c.Version, c.FromCertificate, c.Granted = packet.Version(b[0]), b[1]&connectionCertificate != 0, b[1]&connectionGranted != 0
-	all, at := string(b), 2
+	c.Version = packet.Version(b[0])
+	c.FromCertificate = b[1]&connectionCertificate != 0
+	c.Granted = b[1]&connectionGranted != 0
+	all := string(b)
+	at := 2
 	for _, s := range c.texts(b[1]) {
 		size, n := binary.Uvarint(b[at:])
 		at += n

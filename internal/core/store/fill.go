@@ -33,5 +33,6 @@ func (g *GroupFill) Add(f Fill) {
 	if g.Members == 0 || f.Expected < g.Expected {
 		g.Fill = f
 	}
-	g.Taken, g.Members = taken, g.Members+1
+	g.Taken = taken
+	g.Members++
 }

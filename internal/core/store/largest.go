@@ -30,8 +30,9 @@ const smallestClass = 11
 
 // Update records that the weight of q has changed.
 func (h *LargestQueues[Q]) Update(q Q, before, after uint64) {
-	from, to := bits.Len64(before), bits.Len64(after)
-	if from == to || from < smallestClass && to < smallestClass {
+	from := bits.Len64(before)
+	to := bits.Len64(after)
+	if from == to || (from < smallestClass && to < smallestClass) {
 		return
 	}
 	h.mu.Lock()

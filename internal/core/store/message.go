@@ -16,11 +16,12 @@ var ErrDamaged = errors.New("damaged record")
 // ParseMessage decodes what Publish.Bytes has returned, followed by the Publish.Note. It copies stored.
 func ParseMessage(stored []byte, v packet.Version) (*packet.Publish, error) {
 	n, hdr, err := packet.Frame(stored, math.MaxInt32)
-	b, note := stored[:n], stored[n:]
+	b := stored[:n]
+	note := stored[n:]
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("damaged message: %w", err)
-	case n == 0 || len(note) > 0 && !isStamp(note) || packet.FrameType(b) != packet.PUBLISH:
+	case n == 0 || (len(note) > 0 && !isStamp(note)) || packet.FrameType(b) != packet.PUBLISH:
 		return nil, ErrDamaged
 	}
 	i := hdr + 2

@@ -63,7 +63,7 @@ type Presence struct {
 func PresenceTopic(clientID string) string {
 	b := append(make([]byte, 0, len(PresencePrefix)+len(clientID)), PresencePrefix...)
 	for _, r := range clip(clientID, maxPresenceText+utf8.UTFMax) {
-		if r < ' ' || r >= 0x7f && r < 0xa0 || r >= 0xfdd0 && r <= 0xfdef || r&0xfffe == 0xfffe || strings.ContainsRune("/+#%", r) {
+		if r < ' ' || (r >= 0x7f && r < 0xa0) || (r >= 0xfdd0 && r <= 0xfdef) || r&0xfffe == 0xfffe || strings.ContainsRune("/+#%", r) {
 			for _, c := range []byte(string(r)) {
 				b = fmt.Appendf(b, "%%%02X", c)
 			}
@@ -96,7 +96,11 @@ func SaysOnline(m *packet.Publish) bool {
 // of that, or nil.
 func Online(name string, last *packet.Publish, clientID, user, address string, now time.Time) *packet.Publish {
 	p, _ := parsePresence(last)
-	p.State, p.Client, p.User, p.Address, p.Connections = online, clientID, user, address, p.Connections+1
+	p.State = online
+	p.Client = clientID
+	p.User = user
+	p.Address = address
+	p.Connections++
 	return p.publish(name, now)
 }
 
@@ -106,7 +110,9 @@ func Offline(last *packet.Publish, reason string, now time.Time) *packet.Publish
 	if !ok || p.State != online {
 		return nil
 	}
-	p.State, p.Reason, p.OnlineSince = offline, reason, p.Time
+	p.State = offline
+	p.Reason = reason
+	p.OnlineSince = p.Time
 	return p.publish(string(last.Topic()), now)
 }
 

@@ -43,7 +43,8 @@ func TestPresenceTopics(t *testing.T) {
 		}
 	}
 	for _, long := range []string{strings.Repeat("x", 256), strings.Repeat("€", 20_000), strings.Repeat("/", 65_000)} {
-		a, b := PresenceTopic(long+"a"), PresenceTopic(long+"b")
+		a := PresenceTopic(long + "a")
+		b := PresenceTopic(long + "b")
 		if a == b || len(a) > len(PresencePrefix)+maxPresenceText || topic.CheckName(a) != nil || !topic.Match(AllPresence, a) {
 			t.Errorf("two long identifiers have the topics %q and %q", a, b)
 		}

@@ -13,7 +13,7 @@ func MessageSize(m *packet.Publish) int64 { return int64(len(m.Topic()) + len(m.
 
 // TooManyRetained reports whether a store has more retained messages, or more bytes of them, than the rules allow.
 func (r Rules) TooManyRetained(s Stats) bool {
-	return r.MaxRetained > 0 && s.Retained > r.MaxRetained || r.MaxRetainedBytes > 0 && s.RetainedBytes > r.MaxRetainedBytes
+	return (r.MaxRetained > 0 && s.Retained > r.MaxRetained) || (r.MaxRetainedBytes > 0 && s.RetainedBytes > r.MaxRetainedBytes)
 }
 
 // RetainedMessages is the part of an Engine that holds the retained messages in memory. The caller
@@ -29,7 +29,8 @@ type RetainedMessages struct {
 
 // LimitRetained sets the limits for SetRetained; 0 means no limit. Messages that are already retained stay.
 func (r *RetainedMessages) LimitRetained(messages int, bytes int64) {
-	r.maxMessages, r.maxBytes = messages, bytes
+	r.maxMessages = messages
+	r.maxBytes = bytes
 }
 
 // Retained implements Engine.
@@ -92,8 +93,8 @@ func (r *RetainedMessages) SetRetained(m *packet.Publish) (stored, removed bool)
 	if replaces {
 		growth -= MessageSize(old)
 	}
-	if r.maxMessages > 0 && !replaces && r.messages.Len() >= r.maxMessages ||
-		r.maxBytes > 0 && growth > 0 && r.bytes.Load()+growth > r.maxBytes {
+	if (r.maxMessages > 0 && !replaces && r.messages.Len() >= r.maxMessages) ||
+		(r.maxBytes > 0 && growth > 0 && r.bytes.Load()+growth > r.maxBytes) {
 		return false, r.removeOrdinary(topic) || removed
 	}
 	r.messages.Set(topic, m)
@@ -103,7 +104,7 @@ func (r *RetainedMessages) SetRetained(m *packet.Publish) (stored, removed bool)
 
 // RemoveRetained removes the retained message of a topic and reports whether there was one.
 func (r *RetainedMessages) RemoveRetained(topic string) bool {
-	return r.removeOrdinary(topic) || strings.HasPrefix(topic, PresencePrefix) && r.roster.remove(topic)
+	return r.removeOrdinary(topic) || (strings.HasPrefix(topic, PresencePrefix) && r.roster.remove(topic))
 }
 
 func (r *RetainedMessages) removeOrdinary(topic string) bool {

@@ -82,7 +82,8 @@ func (r *RetainedMessages) TrimPresence(m *packet.Publish) (removed []string) {
 			break
 		}
 		x.remove(name)
-		removed, last = append(removed, name), due
+		removed = append(removed, name)
+		last = due
 	}
 	return removed
 }

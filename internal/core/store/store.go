@@ -319,7 +319,10 @@ type StoredSession struct {
 // ends with its connection has only what is stored with the will.
 func (s *StoredSession) WillConnection() Connection {
 	c := s.Connection
-	c.Username, c.Address, c.Listener, c.Granted = s.User, s.Will.Address, s.Will.Listener, s.Will.Granted
+	c.Username = s.User
+	c.Address = s.Will.Address
+	c.Listener = s.Will.Listener
+	c.Granted = s.Will.Granted
 	return c
 }
 

@@ -141,7 +141,7 @@ func (g *addressFilter) leave(a netip.Addr) {
 
 // sweep occasionally forgets addresses without connections and recent attempts.
 func (g *addressFilter) sweep(now int64) {
-	if since := time.Duration(now - g.swept); since < time.Second || len(g.addrs) < maxOrigins && since < time.Minute {
+	if since := time.Duration(now - g.swept); since < time.Second || (len(g.addrs) < maxOrigins && since < time.Minute) {
 		return
 	}
 	g.swept = now

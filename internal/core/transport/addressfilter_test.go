@@ -219,7 +219,8 @@ func TestProxyHeader(t *testing.T) {
 // correctly.
 func TestSetAccess(t *testing.T) {
 	eachDriver(t, func(t *testing.T, driver string) {
-		refused, conns := make(chan error, 10), make(chan *Conn, 10)
+		refused := make(chan error, 10)
+		conns := make(chan *Conn, 10)
 		s, _ := serve(t, &echo{refused: func(why error) { refused <- why }, open: func(_ *Turn,
 			c *Conn) {
 			conns <- c
@@ -259,7 +260,8 @@ func TestSetAccess(t *testing.T) {
 		}
 		send(t, second, frame(2, 40)) // stays open
 		expect(t, second, frame(2, 40))
-		_, _ = counted.Close(), second.Close()
+		_ = counted.Close()
+		_ = second.Close()
 		wait.Until(t, "no socket is left", func() bool { return s.Stats().Sockets == 0 })
 		ln.SetAccess(Access{MaxConnsPerAddr: 1})
 		comes()
@@ -304,7 +306,7 @@ func FuzzProxyHeader(f *testing.F) {
 	f.Add([]byte(header2(1, 0x11, make([]byte, 12)...)))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		from, n, err := proxyHeader(b)
-		if n > len(b) || n < 0 || n > maxProxy2 || err != nil && (n != 0 || from.IsValid()) {
+		if n > len(b) || n < 0 || n > maxProxy2 || (err != nil && (n != 0 || from.IsValid())) {
 			t.Fatalf("%s, %d of %d, %v", from, n, len(b), err)
 		}
 		if n == 0 && err == nil && len(b) > maxProxy2 {
@@ -326,7 +328,8 @@ func TestProxy(t *testing.T) {
 		for _, scheme := range []string{"tcp", "ws", "tls", "wss"} {
 			t.Run(scheme, func(t *testing.T) {
 				wait.InTime(t, 500*time.Millisecond, func(t *wait.Attempt, limit time.Duration) {
-					addrs, refused := make(chan string, 10), make(chan error, 10)
+					addrs := make(chan string, 10)
+					refused := make(chan error, 10)
 					h := &echo{open: func(_ *Turn, c *Conn) { addrs <- c.RemoteAddr() }, refused: func(why error) { refused <- why }}
 					s, _ := serve(t, h, "tcp", Options{Driver: driver, ConnectTimeout: limit})
 					ln, err := s.Listen(scheme+"://127.0.0.1:0", ListenOptions{

@@ -61,7 +61,8 @@ func TestEchoAllocatesNothing(t *testing.T) {
 	eachDriver(t, func(t *testing.T, driver string) {
 		_, ln := serve(t, &echo{}, "tcp", Options{Driver: driver})
 		nc := dial(t, ln)
-		b, got := bytes.Repeat(frame(1, 300), 100), make([]byte, 30000)
+		b := bytes.Repeat(frame(1, 300), 100)
+		got := make([]byte, 30000)
 		n := testing.AllocsPerRun(300, func() {
 			_, _ = nc.Write(b)
 			_, _ = io.ReadFull(nc, got)
@@ -139,10 +140,12 @@ func pauser(opened chan *Conn, paused chan struct{}) *echo {
 
 func TestPause(t *testing.T) {
 	eachTransport(t, func(t *testing.T, driver, scheme string) {
-		opened, paused := make(chan *Conn, 1), make(chan struct{}, 10)
+		opened := make(chan *Conn, 1)
+		paused := make(chan struct{}, 10)
 		_, ln := serve(t, pauser(opened, paused), scheme, Options{Driver: driver})
 		nc := dial(t, ln)
-		a, b := frame(1, 1000), frame(2, 100_000)
+		a := frame(1, 1000)
+		b := frame(2, 100_000)
 		send(t, nc, append(bytes.Clone(a), a...))
 		c := wait.Receive(t, "Open", opened)
 		for i, want := range [][]byte{a, a, b, a, b} {
@@ -167,7 +170,9 @@ func TestPause(t *testing.T) {
 // TestYield checks that after a connection yields, another one is served first.
 func TestYield(t *testing.T) {
 	eachTransport(t, func(t *testing.T, driver, scheme string) {
-		yielded, first, served := make(chan struct{}, 1), atomic.Pointer[Conn]{}, atomic.Bool{}
+		yielded := make(chan struct{}, 1)
+		first := atomic.Pointer[Conn]{}
+		served := atomic.Bool{}
 		h := &echo{open: func(_ *Turn, c *Conn) { first.CompareAndSwap(nil, c) }}
 		h.feed = func(t *Turn, c *Conn, b []byte) (int, error) {
 			if c != first.Load() {
@@ -189,7 +194,8 @@ func TestYield(t *testing.T) {
 			return n, ErrYield
 		}
 		_, ln := serve(t, h, scheme, Options{Driver: driver, Loops: 1})
-		busy, other := dial(t, ln), dial(t, ln)
+		busy := dial(t, ln)
+		other := dial(t, ln)
 		all := bytes.Repeat(frame(1, 1000), 100)
 		go func() { _, _ = busy.Write(all) }()
 		wait.Receive(t, "yield", yielded)
@@ -203,7 +209,8 @@ func TestYield(t *testing.T) {
 func TestCloseWhileAHandlerHangs(t *testing.T) {
 	t.Parallel()
 	eachDriver(t, func(t *testing.T, driver string) {
-		fed, release := make(chan struct{}, 1), make(chan struct{})
+		fed := make(chan struct{}, 1)
+		release := make(chan struct{})
 		h := &echo{feed: func(_ *Turn, _ *Conn, b []byte) (int, error) {
 			fed <- struct{}{}
 			<-release
@@ -225,7 +232,8 @@ func TestCloseWhileAHandlerHangs(t *testing.T) {
 func TestPauseThenEnd(t *testing.T) {
 	eachDriver(t, func(t *testing.T, driver string) {
 		gone := make(chan error, 1)
-		opened, paused := make(chan *Conn, 1), make(chan struct{}, 10)
+		opened := make(chan *Conn, 1)
+		paused := make(chan struct{}, 10)
 		h := pauser(opened, paused)
 		h.gone = func(_ *Conn, err error) { gone <- err }
 		_, ln := serve(t, h, "tcp", Options{Driver: driver})
@@ -299,7 +307,8 @@ func TestWakeStorm(t *testing.T) {
 		for i := range conns {
 			send(t, dial(t, ln), []byte{1})
 			c := wait.Receive(t, "Open", opened)
-			cs, index[c] = append(cs, c), i
+			cs = append(cs, c)
+			index[c] = i
 		}
 		var wg sync.WaitGroup
 		for range wakers {
@@ -343,7 +352,8 @@ func TestWakeEachOther(t *testing.T) {
 			nc := dial(t, ln)
 			send(t, nc, frame(1, 100))
 			expect(t, nc, frame(1, 100))
-			cs, ncs = append(cs, wait.Receive(t, "Open", opened)), append(ncs, nc)
+			cs = append(cs, wait.Receive(t, "Open", opened))
+			ncs = append(ncs, nc)
 		}
 		for i, c := range cs {
 			peers.Store(c, cs[(i+1)%len(cs)])
@@ -368,7 +378,8 @@ func TestWakeInTurn(t *testing.T) {
 	var now int64
 	h := &echo{}
 	h.feed = func(t *Turn, c *Conn, b []byte) (int, error) {
-		turn, now = t, t.Now
+		turn = t
+		now = t.Now
 		c.Append(t, []byte("fed "))
 		c.Wake()
 		c.Wake()
@@ -394,7 +405,8 @@ func TestWakeInTurn(t *testing.T) {
 
 func TestNotifyDrained(t *testing.T) {
 	eachAtOnce(t, func(t *testing.T, driver, scheme string) {
-		opened, woken := make(chan *Conn, 1), make(chan int, 100)
+		opened := make(chan *Conn, 1)
+		woken := make(chan int, 100)
 		h := &echo{open: func(_ *Turn, c *Conn) { opened <- c }}
 		h.woken = func(_ *Turn, c *Conn) error { woken <- c.Queued(); return nil }
 		s, ln := serve(t, h, scheme, Options{Driver: driver})
@@ -435,7 +447,8 @@ func TestSlowReader(t *testing.T) {
 		send(t, nc, []byte{0})
 		c := wait.Receive(t, "Open", opened)
 		var wg sync.WaitGroup
-		small, large := frame(1, 500), frame(2, 9500)
+		small := frame(1, 500)
+		large := frame(2, 9500)
 		rounds := 1000
 		if scheme == "tcp" {
 			rounds = 5000
@@ -478,7 +491,8 @@ func TestFanOut(t *testing.T) {
 		for range conns {
 			nc := dial(t, ln)
 			send(t, nc, []byte{0})
-			cs, ncs = append(cs, wait.Receive(t, "Open", opened)), append(ncs, nc)
+			cs = append(cs, wait.Receive(t, "Open", opened))
+			ncs = append(ncs, nc)
 		}
 		var wg sync.WaitGroup
 		p := frame(9, 64)
@@ -519,7 +533,8 @@ func TestLinger(t *testing.T) {
 			}
 			_, ln := serve(t, h, scheme, Options{Driver: driver, Linger: linger})
 			for range 3 {
-				nc, begin := dial(t, ln), time.Now()
+				nc := dial(t, ln)
+				begin := time.Now()
 				wg.Go(func() {
 					for b := make([]byte, 50_000); ; {
 						if _, err := nc.Write(b); err != nil {
@@ -561,7 +576,8 @@ func TestTimeouts(t *testing.T) {
 	t.Parallel()
 	eachAtOnce(t, func(t *testing.T, driver, scheme string) {
 		wait.InTime(t, 100*time.Millisecond, func(t *wait.Attempt, limit time.Duration) {
-			refused, gone := make(chan error, 4), make(chan error, 4)
+			refused := make(chan error, 4)
+			gone := make(chan error, 4)
 			h := &echo{keep: -1, gone: func(_ *Conn, err error) { gone <- err }, refused: func(why error) { refused <- why }}
 			h.open = func(*Turn, *Conn) { t.End() }
 			h.timeout = func(turn *Turn, c *Conn) error {
@@ -671,7 +687,8 @@ func TestRefused(t *testing.T) {
 func TestClose(t *testing.T) {
 	t.Parallel()
 	eachAtOnce(t, func(t *testing.T, driver, scheme string) {
-		gone, opened := make(chan error, 10), make(chan *Conn, 10)
+		gone := make(chan error, 10)
+		opened := make(chan *Conn, 10)
 		h := &echo{open: func(_ *Turn, c *Conn) { opened <- c }, gone: func(_ *Conn, err error) { gone <- err }}
 		s, ln := serve(t, h, scheme, Options{Driver: driver})
 		nc := dial(t, ln)

@@ -76,7 +76,8 @@ func BenchmarkFanOut(b *testing.B) {
 func BenchmarkWake(b *testing.B) {
 	for _, driver := range drivers() {
 		b.Run(driver, func(b *testing.B) {
-			opened, woken := make(chan *Conn, 1), make(chan struct{}, 1)
+			opened := make(chan *Conn, 1)
+			woken := make(chan struct{}, 1)
 			h := &echo{
 				open:  func(_ *Turn, c *Conn) { opened <- c },
 				woken: func(*Turn, *Conn) error { woken <- struct{}{}; return nil },

@@ -94,8 +94,10 @@ func TestCut(t *testing.T) {
 		{"whole", func(*rand.Rand) int { return 1 << 20 }, 700_000, 1 << 20},
 	}
 	if !need.All() { // every few bytes cost a system call
-		cuts[0].total, cuts[0].big = 500, 5_000
-		cuts[1].total, cuts[1].big = 5_000, 20_000
+		cuts[0].total = 500
+		cuts[0].big = 5_000
+		cuts[1].total = 5_000
+		cuts[1].big = 20_000
 	}
 	eachTransport(t, func(t *testing.T, driver, scheme string) {
 		for i, cut := range cuts {

@@ -14,7 +14,8 @@ func (c *Conn) end(t *Turn, err error) {
 	if c.ended {
 		return
 	}
-	c.ended, c.pause = true, running
+	c.ended = true
+	c.pause = running
 	t.noteUnconsumed(c.tail)
 	c.dropTail()
 	if c.connecting {
@@ -34,9 +35,10 @@ func (c *Conn) end(t *Turn, err error) {
 	}
 	var q *chunk
 	if c.failed && !c.writer.busy() {
-		q, c.out.n = c.out.take(), 0
+		q = c.out.take()
+		c.out.n = 0
 	}
-	rest := c.writer.busy() || !c.failed && c.pending()
+	rest := c.writer.busy() || (!c.failed && c.pending())
 	c.watch = 0
 	if rest {
 		c.watch = wantsDrain
@@ -76,7 +78,8 @@ func (c *Conn) finished() (done, failed bool) {
 func (c *Conn) abandon() (unsent *chunk, last bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.gone, c.closed = true, true
+	c.gone = true
+	c.closed = true
 	if c.writer.busy() {
 		return nil, false
 	}

@@ -272,7 +272,8 @@ func (d *goroutines) linger(c *Conn) {
 			case now == 0:
 				return
 			case now < left:
-				left, idle = now, 0
+				left = now
+				idle = 0
 			default:
 				idle++
 			}
@@ -304,7 +305,8 @@ func (d *goroutines) wakeAfter(_ *Turn, c *Conn, ticks uint32) {
 }
 
 func (d *goroutines) wakeRequested(c *Conn) (asked bool) {
-	asked, c.x.g.wakeTimer = c.x.g.wakeTimer, false
+	asked = c.x.g.wakeTimer
+	c.x.g.wakeTimer = false
 	return asked
 }
 

@@ -18,7 +18,8 @@ type plainReader struct {
 // waitPlain is wait with an ordinary Read.
 func (g *gconn) waitPlain(d *goroutines, c *Conn) (over bool) {
 	d.own(c)
-	idle, over := c.holds(), c.ended
+	idle := c.holds()
+	over = c.ended
 	d.disown(c)
 	if over {
 		return true
@@ -35,7 +36,8 @@ func (g *gconn) waitPlain(d *goroutines, c *Conn) (over bool) {
 				return d.turn(c)
 			}
 		}
-		g.plain.have, g.plain.err = g.plain.buf[:n], err
+		g.plain.have = g.plain.buf[:n]
+		g.plain.err = err
 	}
 	return d.turn(c)
 }

@@ -77,11 +77,13 @@ func (g *gconn) tryWrite(t *Turn, bufs [][]byte) (int, error) {
 	if g.plain != nil {
 		return 0, syscall.EAGAIN
 	}
-	g.wr.t, g.wr.bufs = t, bufs
+	g.wr.t = t
+	g.wr.bufs = bufs
 	if err := g.rc.Write(g.wr.try); err != nil {
 		return 0, err
 	}
-	g.wr.t, g.wr.bufs = nil, nil
+	g.wr.t = nil
+	g.wr.bufs = nil
 	return g.wr.n, g.wr.err
 }
 

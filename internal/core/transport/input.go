@@ -52,7 +52,7 @@ func (c *Conn) readable(t *Turn, size int) readResult {
 	if k+n >= readSize && n >= tailCopied && !c.connecting && c.ws() == nil { // each ping of a WebSocket takes memory for its answer
 		c.flow |= loud
 	}
-	if n == len(room) || c.hup || c.x != nil && c.x.g != nil {
+	if n == len(room) || c.hup || (c.x != nil && c.x.g != nil) {
 		return more // the goroutine driver does not set hup, so it must read to the end
 	}
 	return drained
@@ -116,7 +116,8 @@ func (c *Conn) readBuffer(t *Turn, size int) (buf []byte, k int) {
 
 // reserve makes room for n bytes in the tail.
 func (c *Conn) reserve(n int) {
-	i, old := c.l.s.pools.buffer(n), c.tail
+	i := c.l.s.pools.buffer(n)
+	old := c.tail
 	if old != nil {
 		i.b = append(i.b, old.b...)
 	}
@@ -184,7 +185,8 @@ func (c *Conn) feed(t *Turn, b []byte) (used int, err error) {
 		c.l.s.open.Add(1)
 		c.l.s.h.Open(t, c)
 	}
-	t.input, t.expected = b, 0
+	t.input = b
+	t.expected = 0
 	used, err = c.l.s.h.Feed(t, c, b)
 	t.WriteEarly()
 	t.input = nil
@@ -200,7 +202,8 @@ func (c *Conn) keep(rest []byte, expected int) {
 		c.dropTail()
 		return
 	}
-	old, need := c.tail, len(rest)
+	old := c.tail
+	need := len(rest)
 	if need < expected && expected/maxAdvance <= need {
 		need = expected
 	}
@@ -302,7 +305,8 @@ func (c *Conn) fail(t *Turn, err error) {
 		err = errReset
 	}
 	c.mu.Lock()
-	c.failed, c.closed = true, true
+	c.failed = true
+	c.closed = true
 	c.mu.Unlock()
 	if l := c.tls(); l != nil && err == errReset && l.feedEOF() {
 		c.eof = true

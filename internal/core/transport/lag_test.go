@@ -11,7 +11,9 @@ import (
 func TestLag(t *testing.T) {
 	eachDriver(t, func(t *testing.T, driver string) {
 		const long = 20 * time.Millisecond
-		stands, goOn, opened := make(chan struct{}), make(chan struct{}), make(chan *Conn, 1)
+		stands := make(chan struct{})
+		goOn := make(chan struct{})
+		opened := make(chan *Conn, 1)
 		s, ln := serve(t, &echo{
 			open:  func(_ *Turn, c *Conn) { opened <- c },
 			woken: func(*Turn, *Conn) error { stands <- struct{}{}; <-goOn; return nil },

@@ -112,5 +112,6 @@ func (t *Turn) endLoans() {
 	}
 	clear(t.borrowers)
 	clear(t.copies)
-	t.borrowers, t.copies = t.borrowers[:0], t.copies[:0]
+	t.borrowers = t.borrowers[:0]
+	t.copies = t.copies[:0]
 }

@@ -24,7 +24,8 @@ func hub() *echo {
 			mu.Lock()
 			to := members
 			if n == 4 {
-				members, to = append(members, c), []*Conn{c}
+				members = append(members, c)
+				to = []*Conn{c}
 			}
 			mu.Unlock()
 			for _, x := range to {
@@ -50,8 +51,11 @@ func join(t *testing.T, ln *Listener) net.Conn {
 func TestPayloadsOutliveTheInput(t *testing.T) {
 	eachAtOnce(t, func(t *testing.T, driver, scheme string) {
 		_, ln := serve(t, hub(), scheme, Options{Driver: driver, Loops: 2, SndBuf: 32 << 10})
-		quick, late, leaving := join(t, ln), join(t, ln), join(t, ln)
-		sender, r := dial(t, ln), rand.New(rand.NewPCG(1, 2))
+		quick := join(t, ln)
+		late := join(t, ln)
+		leaving := join(t, ln)
+		sender := dial(t, ln)
+		r := rand.New(rand.NewPCG(1, 2))
 		var all []byte
 		for round := range 12 {
 			var some []byte
@@ -90,7 +94,8 @@ func TestLargePayloadsAllocateNothing(t *testing.T) {
 	for _, size := range []int{refMin + 4, 64 << 10, 1 << 20} {
 		_, ln := serve(t, hub(), "tcp", Options{Loops: 1})
 		receivers, sender := []net.Conn{join(t, ln), join(t, ln)}, dial(t, ln)
-		m, got := frame(1, size), make([]byte, size)
+		m := frame(1, size)
+		got := make([]byte, size)
 		once := func() {
 			send(t, sender, m)
 			for _, c := range receivers {

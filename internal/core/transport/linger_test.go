@@ -20,7 +20,8 @@ func TestLingerWhileThePeerReads(t *testing.T) {
 			return len(b), errors.New("bye")
 		}}
 		s, ln := serve(t, h, "tcp", Options{Driver: driver, SndBuf: 32 << 10, Linger: 500 * time.Millisecond})
-		slow, stalled := dial(t, ln), dial(t, ln)
+		slow := dial(t, ln)
+		stalled := dial(t, ln)
 		for _, nc := range []interface{ SetReadBuffer(int) error }{slow.(interface{ SetReadBuffer(int) error }),
 			stalled.(interface{ SetReadBuffer(int) error })} {
 			_ = nc.SetReadBuffer(16 << 10)
@@ -32,7 +33,8 @@ func TestLingerWhileThePeerReads(t *testing.T) {
 		}
 		tick := time.NewTicker(30 * time.Millisecond)
 		defer tick.Stop()
-		n, buf := 0, make([]byte, 48<<10)
+		n := 0
+		buf := make([]byte, 48<<10)
 		begin := time.Now()
 		for {
 			m, err := slow.Read(buf)

@@ -52,7 +52,8 @@ func (s Socket) setOwner(path string) error {
 	if s.Owner == "" {
 		return nil
 	}
-	uid, gid := -1, -1
+	uid := -1
+	gid := -1
 	name, group, _ := strings.Cut(s.Owner, ":")
 	var err error
 	if name != "" {
@@ -225,7 +226,7 @@ func (ln *Listener) open(rawURL string) error {
 		}
 		return ln.openUnix(u.Host + u.Path)
 	case "ws", "wss":
-		if ln.path = u.EscapedPath(); ln.path == "" || ln.path == "/" && !strings.HasSuffix(rawURL, "/") {
+		if ln.path = u.EscapedPath(); ln.path == "" || (ln.path == "/" && !strings.HasSuffix(rawURL, "/")) {
 			ln.path = "/mqtt"
 		}
 	}

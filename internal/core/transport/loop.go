@@ -93,7 +93,8 @@ func (m *mailbox) take() []post {
 		return nil
 	}
 	list := m.list
-	m.list, m.spare = m.spare[:0], nil
+	m.list = m.spare[:0]
+	m.spare = nil
 	return list
 }
 
@@ -121,7 +122,9 @@ func (m *mailbox) sleep() bool {
 
 func (m *mailbox) close() {
 	m.mu.Lock()
-	m.closed, m.list, m.spare = true, nil, nil
+	m.closed = true
+	m.list = nil
+	m.spare = nil
 	m.mu.Unlock()
 }
 

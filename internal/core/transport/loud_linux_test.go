@@ -34,7 +34,8 @@ func TestLoudConnections(t *testing.T) {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			var over atomic.Bool
 			var turns, longest, largest int
-			got, done := map[*Conn]int{}, make(chan struct{})
+			got := map[*Conn]int{}
+			done := make(chan struct{})
 			h := &echo{feed: func(turn *Turn, c *Conn, b []byte) (int, error) {
 				got[c] += 0
 				if len(got) < n || over.Load() {
@@ -43,7 +44,8 @@ func TestLoudConnections(t *testing.T) {
 				turns++
 				if turns > 2*n { // all have had their first read
 					got[c] += len(b)
-					longest, largest = max(longest, int(turn.in)), max(largest, len(b))
+					longest = max(longest, int(turn.in))
+					largest = max(largest, len(b))
 				}
 				if turns == 50*n {
 					over.Store(true)

@@ -75,7 +75,8 @@ func (c *Conn) push(t *Turn) {
 			}
 			c.writer = waiting
 		case err != nil:
-			c.failed, c.closed = true, true
+			c.failed = true
+			c.closed = true
 			c.watch &^= stuck
 			c.wrote(t, writeError{err})
 			return
@@ -100,7 +101,8 @@ func (c *Conn) wrote(t *Turn, err error) {
 	}
 	var q *chunk
 	if c.gone || c.failed {
-		q, c.out.n = c.out.take(), 0
+		q = c.out.take()
+		c.out.n = 0
 		if l := c.tls(); l != nil {
 			l.lost()
 		}

@@ -33,7 +33,8 @@ func (ln *Listener) Connect() (net.Conn, error) {
 		return nil, err
 	}
 	if err := ln.s.drv.adopt(ln, server); err != nil {
-		_, _ = client.Close(), server.Close()
+		_ = client.Close()
+		_ = server.Close()
 		return nil, err
 	}
 	return client, nil

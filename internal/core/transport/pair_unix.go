@@ -16,7 +16,8 @@ func socketPair() (a, b net.Conn, err error) {
 	if err != nil {
 		return nil, nil, os.NewSyscallError("socketpair", err)
 	}
-	first, second := os.NewFile(uintptr(fds[0]), "pair"), os.NewFile(uintptr(fds[1]), "pair")
+	first := os.NewFile(uintptr(fds[0]), "pair")
+	second := os.NewFile(uintptr(fds[1]), "pair")
 	defer first.Close()
 	defer second.Close()
 	if a, err = net.FileConn(first); err != nil {

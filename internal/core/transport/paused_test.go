@@ -13,8 +13,10 @@ func TestPausedConnectionStays(t *testing.T) {
 	t.Parallel()
 	eachDriver(t, func(t *testing.T, driver string) {
 		const rounds = 3
-		fed, ended := make(chan *Conn, 1), make(chan bool, rounds)
-		h, round := &echo{keep: time.Hour}, 0
+		fed := make(chan *Conn, 1)
+		ended := make(chan bool, rounds)
+		h := &echo{keep: time.Hour}
+		round := 0
 		h.feed = func(_ *Turn, c *Conn, b []byte) (int, error) {
 			fed <- c
 			return len(b), ErrPaused

@@ -82,7 +82,9 @@ func TestCrowd(t *testing.T) {
 			eachDriver(t, func(t *testing.T, driver string) {
 				t.Parallel()
 				o := x.o
-				o.Driver, o.ConnectTimeout, o.Linger = driver, 3*time.Second, 10*time.Millisecond
+				o.Driver = driver
+				o.ConnectTimeout = 3 * time.Second
+				o.Linger = 10 * time.Millisecond
 				s, ln := serve(t, admittingEcho(), x.scheme, o)
 				before := dial(t, ln)
 				send(t, before, frame(1, 40))
@@ -90,7 +92,7 @@ func TestCrowd(t *testing.T) {
 				crowd(t, ln, 12, x.what(t))
 				wait.Until(t, "the limit of handshakes", func() bool {
 					c := s.ConnectLoad()
-					return x.name != "hello" || c.Handshakes >= c.MaxHandshakes && c.Connecting >= c.Handshakes && c.MaxConnecting > 0
+					return x.name != "hello" || (c.Handshakes >= c.MaxHandshakes && c.Connecting >= c.Handshakes && c.MaxConnecting > 0)
 				})
 				for i := range 3 {
 					nc := dial(t, ln)
@@ -194,7 +196,8 @@ func TestPendingCounters(t *testing.T) {
 // not count.
 func TestFilterConnecting(t *testing.T) {
 	g := filterOf(Access{MaxConnectingPerAddr: 2})
-	a, now := source(netip.MustParseAddr("192.0.2.1")), int64(time.Hour)
+	a := source(netip.MustParseAddr("192.0.2.1"))
+	now := int64(time.Hour)
 	for i, want := range []error{nil, nil, ErrTooManyOfAddress} {
 		if err := g.try(a, now); err != want {
 			t.Errorf("%d: %v, want %v", i, err, want)

@@ -58,7 +58,7 @@ func proxyHeader1(b []byte) (from netip.AddrPort, n int, err error) {
 	if len(f) >= 2 && f[1] == "UNKNOWN" {
 		return from, end + 2, nil
 	}
-	if len(f) != 6 || f[1] != "TCP4" && f[1] != "TCP6" {
+	if len(f) != 6 || (f[1] != "TCP4" && f[1] != "TCP6") {
 		return from, 0, ErrProxy
 	}
 	for _, s := range f[2:4] {
@@ -84,7 +84,8 @@ func proxyHeader2(b []byte) (from netip.AddrPort, n int, err error) {
 		return from, 0, nil
 	}
 	n = fixed + int(binary.BigEndian.Uint16(b[14:]))
-	command, family := b[12], b[13]
+	command := b[12]
+	family := b[13]
 	if command>>4 != 2 || command&15 > 1 || n > maxProxy2 {
 		return from, 0, ErrProxy
 	}

@@ -68,7 +68,8 @@ func (q *outq) grow(t *Turn) *chunk {
 
 // take returns the chain to a writer and leaves the queue empty.
 func (q *outq) take() (tail *chunk) {
-	tail, q.tail = q.tail, nil
+	tail = q.tail
+	q.tail = nil
 	return tail
 }
 
@@ -101,12 +102,14 @@ func gather(bufs [][]byte, tail *chunk, max int) [][]byte {
 		return max > 0 && len(bufs) < cap(bufs)
 	}
 	for k := tail.next; ; k = k.next {
-		pos, off := k.r, k.off
+		pos := k.r
+		off := k.off
 		for _, x := range k.refs[k.k:] {
 			if !piece(k.b[pos:x.at]) || !piece(x.p[off:]) {
 				return bufs
 			}
-			pos, off = x.at, 0
+			pos = x.at
+			off = 0
 		}
 		if !piece(k.b[pos:k.w]) || k == tail {
 			return bufs

@@ -118,7 +118,8 @@ func (d *reactor) run(l *loop) {
 
 // turns runs turns. It returns false when there is nothing to do, and true when the loop must end.
 func (d *reactor) turns(l *loop) bool {
-	e, t := l.ep, l.t
+	e := l.ep
+	t := l.t
 	l.mail.awake()
 	overdue := e.armed == 0 // a deadline may have expired
 	for i := 1; ; i++ {
@@ -244,7 +245,8 @@ func (d *reactor) readMore(t *Turn, e *epoll) {
 // readLoud serves some of the loud connections. Together they get one share of the turn for each of them, and two at
 // least. They read it in larger parts, which make larger writes.
 func (d *reactor) readLoud(t *Turn, e *epoll) {
-	left, n := max(len(e.loud), 2)*readSize, 0
+	left := max(len(e.loud), 2) * readSize
+	n := 0
 	for waiting := len(e.loud); n < waiting && left >= readSize; n++ {
 		before := t.in
 		d.readListed(t, e.loud[n], min(left, loudSize))
@@ -273,7 +275,8 @@ func (d *reactor) readOn(_ *Turn, c *Conn) {
 func (d *reactor) start(t *Turn, c *Conn) {
 	e := c.l.ep
 	if n := len(e.empty); n > 0 {
-		c.slot, e.empty = e.empty[n-1], e.empty[:n-1]
+		c.slot = e.empty[n-1]
+		e.empty = e.empty[:n-1]
 	} else {
 		c.slot = uint32(len(e.slots))
 		e.slots = append(e.slots, slot{})

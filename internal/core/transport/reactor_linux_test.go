@@ -127,7 +127,8 @@ func TestRoomWhileWriting(t *testing.T) {
 // TestLastOneOutCloses lets the owner release a connection while another goroutine is inside of a write. The descriptor
 // must stay open until that returns.
 func TestLastOneOutCloses(t *testing.T) {
-	opened, inside := make(chan *Conn, 1), make(chan int, 1)
+	opened := make(chan *Conn, 1)
+	inside := make(chan int, 1)
 	var blocked atomic.Bool
 	var s *Server
 	o := Options{Driver: "reactor", Loops: 1, Linger: time.Millisecond}
@@ -185,7 +186,8 @@ func TestStaleEvent(t *testing.T) {
 		return len(b), nil
 	}
 	s, ln := serve(t, h, "tcp", Options{Driver: "reactor", Loops: 1})
-	a, b := dial(t, ln), dial(t, ln)
+	a := dial(t, ln)
+	b := dial(t, ln)
 	send(t, a, []byte("1"))
 	send(t, b, []byte("1"))
 	wait.Until(t, "two connections", func() bool { return s.Stats().Open == 2 })

@@ -177,7 +177,10 @@ func New(h Handler, o Options) (*Server, error) {
 	var err error
 	switch o.Driver {
 	case "goroutine":
-		s.drv, s.maxRead, s.maxWrite, s.maxFlush = newGoroutines(s), readSize, waitSize, waitSize
+		s.drv = newGoroutines(s)
+		s.maxRead = readSize
+		s.maxWrite = waitSize
+		s.maxFlush = waitSize
 	case "reactor":
 		s.drv, err = newReactor(s)
 	default:
@@ -200,7 +203,8 @@ func (s *Server) Borrow() *Turn {
 	s.mu.Lock()
 	var t *Turn
 	if n := len(s.turns); n > 0 {
-		t, s.turns[n-1] = s.turns[n-1], nil
+		t = s.turns[n-1]
+		s.turns[n-1] = nil
 		s.turns = s.turns[:n-1]
 	}
 	s.mu.Unlock()
@@ -287,7 +291,8 @@ func (s *Server) Close(ctx context.Context) error {
 	again := s.closed
 	s.closed = true
 	s.mu.Unlock()
-	conns, loops := doneChan(&s.connWG), doneChan(&s.loopWG)
+	conns := doneChan(&s.connWG)
+	loops := doneChan(&s.loopWG)
 	late := make(chan struct{}) // closed forceCloseTime after the end of ctx
 	defer context.AfterFunc(ctx, func() {
 		time.AfterFunc(forceCloseTime, func() { close(late) })

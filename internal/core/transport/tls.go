@@ -243,12 +243,13 @@ func (l *tlsConn) feedHandshake(t *Turn, b []byte) {
 // handshake.
 func recordWhole(b []byte) bool {
 	const head = 5
-	return b[0] != handshakeRecord || len(b) >= head && len(b) >= head+int(binary.BigEndian.Uint16(b[3:])) || len(b) >= maxInbox/2
+	return b[0] != handshakeRecord || (len(b) >= head && len(b) >= head+int(binary.BigEndian.Uint16(b[3:]))) || len(b) >= maxInbox/2
 }
 
 // begin starts the handshake or waits in line for a place. The timeout starts again with the handshake.
 func (l *tlsConn) begin(t *Turn) {
-	s, h := l.c.l.s, l.hs
+	s := l.c.l.s
+	h := l.hs
 	if h.inLine = !s.handshakes.begin(l); h.inLine {
 		return
 	}
@@ -259,7 +260,8 @@ func (l *tlsConn) begin(t *Turn) {
 		err := l.tc.Handshake()
 		s.handshakes.end()
 		l.mu.Lock()
-		h.done, h.result = true, err
+		h.done = true
+		h.result = err
 		l.mu.Unlock()
 		l.c.post(doHandshake)
 	})
@@ -281,7 +283,8 @@ func (c *Conn) handshakeDone(t *Turn) {
 		return
 	}
 	l.hs = nil
-	rest, eof := h.inbox, h.eof
+	rest := h.inbox
+	eof := h.eof
 	l.mu.Unlock()
 	if h.result != nil {
 		c.eof = eof
@@ -290,7 +293,8 @@ func (c *Conn) handshakeDone(t *Turn) {
 	}
 	c.l.s.handshakeDone.Add(1)
 	l.trim()
-	l.eof, l.safe = eof, true
+	l.eof = eof
+	l.safe = true
 	c.tlsInput(t, rest)
 	if c.pause != running && c.connecting && c.writeFailed() { // the drivers have seen this reset before the pause
 		c.fail(t, errReset)
@@ -328,7 +332,8 @@ func (c *Conn) tlsInput(t *Turn, b []byte) {
 	l.in = b
 	for c.pause == running && !c.ended {
 		buf, k := c.readBuffer(t, readSize)
-		n, err := k, error(nil)
+		n := k
+		err := error(nil)
 		for n < len(buf) && err == nil {
 			var m int
 			m, err = l.tc.Read(buf[n:])
@@ -379,7 +384,8 @@ func (l *tlsConn) unsent() bool {
 // the connection.
 func (l *tlsConn) take(last bool) {
 	if l.owesCloseNotify && last {
-		l.owesCloseNotify, l.sendCloseNotify = false, true
+		l.owesCloseNotify = false
+		l.sendCloseNotify = true
 	}
 }
 
@@ -455,7 +461,8 @@ func (l *tlsConn) send(t *Turn) error {
 	for {
 		l.mu.Lock()
 		if len(l.sending) == 0 {
-			l.sending, l.wire = l.wire, nil
+			l.sending = l.wire
+			l.wire = nil
 		}
 		p := l.sending
 		if len(p) == 0 {
@@ -489,6 +496,7 @@ func (l *tlsConn) send(t *Turn) error {
 // lost discards output that will never be sent.
 func (l *tlsConn) lost() {
 	l.mu.Lock()
-	l.wire, l.sending = nil, nil
+	l.wire = nil
+	l.sending = nil
 	l.mu.Unlock()
 }

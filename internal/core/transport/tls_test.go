@@ -63,7 +63,8 @@ func TestTLSEnds(t *testing.T) {
 func TestTLSAtOnce(t *testing.T) {
 	eachDriver(t, func(t *testing.T, driver string) {
 		for _, n := range []int{10, 8 << 20} {
-			got, gone := make(chan int, 1), make(chan error, 1)
+			got := make(chan int, 1)
+			gone := make(chan error, 1)
 			h := &echo{gone: func(_ *Conn, err error) { gone <- err }}
 			h.feed = func(_ *Turn, _ *Conn, b []byte) (int, error) {
 				if m := message(b); m > 0 {
@@ -128,7 +129,8 @@ func TestTLSOnlyRSA(t *testing.T) {
 		tls.TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA256: "allows those of old devices",
 	} {
 		old := clientConfig().Clone()
-		old.MaxVersion, old.CipherSuites = tls.VersionTLS12, []uint16{suite}
+		old.MaxVersion = tls.VersionTLS12
+		old.CipherSuites = []uint16{suite}
 		if c, err := tls.Dial("tcp", ln.Addr().String(), old); err == nil {
 			_ = c.Close()
 			t.Fatal("it was let in")

@@ -77,7 +77,8 @@ func (t *Turn) end() {
 	if t.in|t.out != 0 {
 		t.s.in.Add(t.in)
 		t.s.out.Add(t.out)
-		t.in, t.out = 0, 0
+		t.in = 0
+		t.out = 0
 	}
 }
 
@@ -174,7 +175,8 @@ func (t *Turn) rawBuffer() []byte {
 
 func (t *Turn) chunk() *chunk {
 	if k := t.free; k != nil {
-		t.free, k.next = k.next, nil
+		t.free = k.next
+		k.next = nil
 		t.nfree--
 		return k
 	}
@@ -187,7 +189,12 @@ func (t *Turn) release(k *chunk) {
 	}
 	clear(k.refs)
 	spoil(k.b[:k.w])
-	k.next, k.r, k.w, k.k, k.off, k.refs = nil, 0, 0, 0, 0, k.refs[:0]
+	k.next = nil
+	k.r = 0
+	k.w = 0
+	k.k = 0
+	k.off = 0
+	k.refs = k.refs[:0]
 	if t.nfree < maxFree {
 		k.next, t.free = t.free, k
 		t.nfree++

@@ -24,7 +24,8 @@ func TestDeadlinesAfterAGap(t *testing.T) {
 		return len(b), nil
 	}}
 	s, ln := serve(t, h, "tcp", Options{Driver: "reactor", Loops: 1, Linger: 250 * time.Millisecond})
-	idle, ends := dial(t, ln), dial(t, ln)
+	idle := dial(t, ln)
+	ends := dial(t, ln)
 	for h.opens.Load() < 2 {
 		idle.Write([]byte{0})
 		ends.Write([]byte{0})

@@ -293,7 +293,8 @@ func TestWSPingFlood(t *testing.T) {
 // TestWSPausedClose sends a close frame or a violation during a pause. Earlier data must be processed first.
 func TestWSPausedClose(t *testing.T) {
 	eachDriver(t, func(t *testing.T, driver string) {
-		opened, paused := make(chan *Conn, 1), make(chan struct{}, 10)
+		opened := make(chan *Conn, 1)
+		paused := make(chan struct{}, 10)
 		_, ln := serve(t, pauser(opened, paused), "ws", Options{Driver: driver})
 		w := newRawWS(t, ln).upgrade()
 		all := append(clientFrame(0x82, append(frame(1, 20), frame(2, 30)...)), clientFrame(0x88, []byte{3, 0xE8})...)

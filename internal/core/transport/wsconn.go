@@ -55,7 +55,8 @@ func (c *Conn) wsInput(t *Turn, buf []byte, k int) ([]byte, error) {
 		}
 		if err == nil && w.forwarded {
 			if refusal, why := c.enterForwarded(buf[:used]); why != nil {
-				reply, err = refusal, why
+				reply = refusal
+				err = why
 			}
 		}
 		c.dropTail() // it was shorter than tailCopied, so buf does not belong to it
@@ -64,8 +65,10 @@ func (c *Conn) wsInput(t *Turn, buf []byte, k int) ([]byte, error) {
 			c.end(t, err)
 			return nil, nil
 		}
-		w.upgrading, w.upgraded = false, a
-		buf, k = buf[used:], 0
+		w.upgrading = false
+		w.upgraded = a
+		buf = buf[used:]
+		k = 0
 	}
 	n, err := w.in.Open(buf[k:], &t.ctl)
 	if len(t.ctl) > 0 {

@@ -100,12 +100,14 @@ func (c *Conn) Handshake(ctx context.Context, k packet.Connect) error {
 	k.KeepAlive = cmp.Or(k.KeepAlive, 60)
 	k.RequestProblemInfo = true
 	if k.Username == "" && v.Username != "" {
-		k.Username, k.HasUsername = v.Username, true
+		k.Username = v.Username
+		k.HasUsername = true
 	}
 	if k.Password == nil && v.Password != nil {
-		k.Password, k.HasPassword = v.Password, true
+		k.Password = v.Password
+		k.HasPassword = true
 	}
-	if k.ClientID != "" && (k.SessionExpiry > 0 || k.Version < packet.V5 && !k.CleanStart) {
+	if k.ClientID != "" && (k.SessionExpiry > 0 || (k.Version < packet.V5 && !k.CleanStart)) {
 		if v.sessions == nil {
 			v.sessions = map[string]packet.Version{}
 		}

@@ -163,9 +163,11 @@ func (c *Conn) fill(ctx context.Context) error {
 
 func (c *Conn) appendChunk(r chunk) {
 	if c.off > 0 {
-		c.buf, c.off = append(c.buf[:0], c.buf[c.off:]...), 0
+		c.buf = append(c.buf[:0], c.buf[c.off:]...)
+		c.off = 0
 	}
-	c.buf, c.read = append(c.buf, r.b...), r.at
+	c.buf = append(c.buf, r.b...)
+	c.read = r.at
 }
 
 // chunk is the data of one read.
@@ -189,7 +191,8 @@ func (c *Conn) listen() {
 			}
 		}
 		if err != nil {
-			c.end.at, c.end.err = at, err
+			c.end.at = at
+			c.end.err = err
 			return
 		}
 	}

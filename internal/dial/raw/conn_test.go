@@ -104,7 +104,8 @@ func TestEach(t *testing.T) {
 // connection are not lost.
 func TestPatience(t *testing.T) {
 	c, server := pair(t)
-	c.Since, c.Timeout = time.Now().Add(-time.Hour), time.Minute
+	c.Since = time.Now().Add(-time.Hour)
+	c.Timeout = time.Minute
 	_, err := c.NextMessage(t.Context())
 	if f, ok := errors.AsType[*FaultError](err); !ok || !f.Late || f.Text != "a message did not arrive within 1m0s" {
 		t.Errorf("got %v", err)

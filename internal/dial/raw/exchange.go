@@ -118,7 +118,9 @@ func (c *Conn) Encode(m *packet.Message, o packet.PublishOpts) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create the message: %w", err)
 	}
-	o.QoS, o.Retain, o.Expiry = m.QoS, m.Retain, m.Expiry
+	o.QoS = m.QoS
+	o.Retain = m.Retain
+	o.Expiry = m.Expiry
 	return packet.AppendPublish(nil, p, c.Version, o), nil
 }
 
@@ -190,7 +192,7 @@ func (c *Conn) Each(ctx context.Context, f func(*packet.Publish) (more bool)) er
 	for more := true; more; {
 		p, err := c.Await(ctx, "a message", func(p packet.Packet) bool {
 			a, ok := p.(*packet.Ack)
-			return p.Type() == packet.PUBLISH || ok && a.Kind == packet.PUBREL
+			return p.Type() == packet.PUBLISH || (ok && a.Kind == packet.PUBREL)
 		})
 		if err != nil {
 			return err
@@ -202,7 +204,8 @@ func (c *Conn) Each(ctx context.Context, f func(*packet.Publish) (more bool)) er
 		case *packet.Publish:
 			again := false
 			if p.QoS() == packet.ExactlyOnce && c.Unreleased != nil {
-				again, c.Unreleased[p.ID] = c.Unreleased[p.ID], true
+				again = c.Unreleased[p.ID]
+				c.Unreleased[p.ID] = true
 			}
 			more = again || f(p)
 			if p.QoS() > 0 {
@@ -325,7 +328,9 @@ func (c *Conn) stray(ctx context.Context) (*packet.Publish, error) {
 		var p packet.Packet
 		var err error
 		if len(c.buffered) > 0 {
-			p, c.At, c.buffered = c.buffered[0].p, c.buffered[0].at, c.buffered[1:]
+			p = c.buffered[0].p
+			c.At = c.buffered[0].at
+			c.buffered = c.buffered[1:]
 		} else if p, err = c.NextPacket(quiet); err == errLate {
 			return nil, ctx.Err()
 		}

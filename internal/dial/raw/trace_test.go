@@ -30,7 +30,7 @@ func TestTrace(t *testing.T) {
 		"1 bytes of an incomplete packet", "RESERVED, 4097 bytes", "connection closed",
 	} {
 		p := got[defaultEvents-5+i]
-		if p.Text != want || !p.Sent || i < 4 && !strings.HasPrefix(p.String(), "     1.50 ms  3 -> ") {
+		if p.Text != want || !p.Sent || (i < 4 && !strings.HasPrefix(p.String(), "     1.50 ms  3 -> ")) {
 			t.Errorf("got %v, want %s", p, want)
 		}
 	}

@@ -32,7 +32,8 @@ func namesTopic(text, name string) bool {
 			break
 		}
 		at += i
-		before, after := " "+text[:at], strings.TrimPrefix(text[at+len(name):], ".")+" "
+		before := " " + text[:at]
+		after := strings.TrimPrefix(text[at+len(name):], ".") + " "
 		if strings.IndexByte(around, before[len(before)-1]) >= 0 && strings.IndexByte(around, after[0]) >= 0 {
 			return true
 		}

@@ -50,7 +50,8 @@ func TestRoute(t *testing.T) {
 func TestRulesInBothDirections(t *testing.T) {
 	eachProtocol(t, func(t *testing.T, edge, hub site, o Settings) {
 		o.Out, o.Both, o.Except = rules("a/first=first"), rules("a/#=site/#"), []string{"a/private"}
-		here, there := edge.watch("#"), hub.watch("#")
+		here := edge.watch("#")
+		there := hub.watch("#")
 		l := edge.bridge(o, hub.url)
 		edge.publish("a/private", 1, "stays")
 		edge.publish("a/first", 0, "waits")
@@ -107,7 +108,8 @@ func TestStepDown(t *testing.T) {
 	all := []step{withProperty, plain5, withFlag, plain311}
 	for i, best := range all {
 		for _, refusal := range []verdict{hangUp, refuse311} {
-			edge, hub := newSite(t, broker.Options{}), newSite(t, broker.Options{})
+			edge := newSite(t, broker.Options{})
+			hub := newSite(t, broker.Options{})
 			f := hub.front(func(p packet.Packet) verdict {
 				if k, ok := p.(*packet.Connect); ok && slices.Index(all, stepOf(k)) < i {
 					return refusal
@@ -162,7 +164,8 @@ func TestSubscriptionsIn311(t *testing.T) {
 		}
 		return pass
 	})
-	here, o := edge.watch("#"), Settings{Version: "3.1.1", In: rules(strings.Fields("0 1 2 3 4 5 6 7 8 9")...)}
+	here := edge.watch("#")
+	o := Settings{Version: "3.1.1", In: rules(strings.Fields("0 1 2 3 4 5 6 7 8 9")...)}
 	hub.retain("0", 1, "old command")
 	connect := func(payloads ...string) {
 		t.Helper()
@@ -232,9 +235,13 @@ func TestRetainedMessages(t *testing.T) {
 func TestLimitsByHand(t *testing.T) {
 	edge, hub := twoSites(t)
 	edge.retain("a", 1, "not copied")
-	there, f := hub.watch("#"), hub.front(passAll)
+	there := hub.watch("#")
+	f := hub.front(passAll)
 	l := edge.bridge(Settings{Out: rules("#"), MaxSize: 10, Rate: 50, StateTopic: "state"}, f.url,
-		func(o *Settings) { o.Retain, o.Will = false, false })
+		func(o *Settings) {
+			o.Retain = false
+			o.Will = false
+		})
 	edge.retain("a", 1, "plain")
 	edge.publish("a", 1, "much too large")
 	edge.publishNumbers("a", 1, 0, 20)
@@ -276,7 +283,9 @@ func TestWindowIn311(t *testing.T) {
 
 func TestState(t *testing.T) {
 	edge, hub := twoSites(t)
-	there, here, sys := hub.watch("#"), edge.watch("state"), edge.watch("$SYS/broker/connection/oslo/state")
+	there := hub.watch("#")
+	here := edge.watch("state")
+	sys := edge.watch("$SYS/broker/connection/oslo/state")
 	stop := run(t, edge.bridge(Settings{Both: rules("#"), StateTopic: "state", ClientID: "oslo"}, hub.url))
 	edge.publish("a", 1, "end")
 	there.expect("1", "end")
@@ -288,7 +297,8 @@ func TestState(t *testing.T) {
 
 func TestAnOutageIsPublishedOnce(t *testing.T) {
 	edge, hub := twoSites(t)
-	here, away := edge.watch("state"), hub.front(func(packet.Packet) verdict { return hangUp })
+	here := edge.watch("state")
+	away := hub.front(func(packet.Packet) verdict { return hangUp })
 	l := edge.bridge(Settings{Out: rules("a"), StateTopic: "state", Version: "5.0"}, away.url)
 	l.start()
 	var first time.Time
@@ -303,7 +313,8 @@ func TestAnOutageIsPublishedOnce(t *testing.T) {
 
 func TestARefusedMessageIsSetAsideAndCanBeRetried(t *testing.T) {
 	t.Parallel()
-	edge, hub := newSite(t, broker.Options{}), newSite(t, broker.Options{Authorizer: denies("secret")})
+	edge := newSite(t, broker.Options{})
+	hub := newSite(t, broker.Options{Authorizer: denies("secret")})
 	there := hub.watch("#")
 	edge.bridge(Settings{Out: rules("#")}, hub.url)
 	edge.publish("former", 1, "without a rule")
@@ -332,7 +343,8 @@ func TestOneMessageBlocksNothing(t *testing.T) {
 		for _, kind := range kinds {
 			t.Run(fmt.Sprint(kind, " withholds ", habit == swallow), func(t *testing.T) {
 				edge, hub := twoSites(t)
-				there, f := hub.watch("up"), hub.front(func(p packet.Packet) verdict {
+				there := hub.watch("up")
+				f := hub.front(func(p packet.Packet) verdict {
 					if m, ok := p.(*packet.Publish); ok && string(m.Payload()) == "poison" {
 						return habit
 					}
@@ -361,7 +373,8 @@ func TestOneMessageBlocksNothing(t *testing.T) {
 
 func TestAFarEndThatAlwaysHangsUpCostsNoMessage(t *testing.T) {
 	edge, hub := twoSites(t)
-	there, connects := hub.watch("up"), 0
+	there := hub.watch("up")
+	connects := 0
 	f := hub.front(func(p packet.Packet) verdict {
 		if p.Type() == packet.CONNECT {
 			connects++
@@ -399,7 +412,8 @@ func awaitLoops(t *testing.T, want uint64, links ...*opened) {
 func TestARingEnds(t *testing.T) {
 	a, b := twoSites(t)
 	c := newSite(t, broker.Options{})
-	atA, atC := a.watch("#"), c.watch("#")
+	atA := a.watch("#")
+	atC := c.watch("#")
 	links := ring(t, Settings{Out: rules("#")}, a, b, c)
 	a.publish("question", 2, "?")
 	question := atC.expect("?")
@@ -441,7 +455,8 @@ func TestMarksStayTheSame(t *testing.T) {
 
 func TestAnotherNodeTakesOver(t *testing.T) {
 	t.Parallel()
-	hub, nodes := newSite(t, broker.Options{}), inprocess.Cluster(t, broker.Options{})
+	hub := newSite(t, broker.Options{})
+	nodes := inprocess.Cluster(t, broker.Options{})
 	var links []*opened
 	for _, n := range nodes {
 		s := site{n.Broker, t, n.URL, n.Network.Name()}
@@ -477,7 +492,8 @@ func TestAnotherNodeTakesOver(t *testing.T) {
 
 func TestTheStatusNamesADeniedFilterAndTheOwnBroker(t *testing.T) {
 	t.Parallel()
-	edge, hub := newSite(t, broker.Options{}), newSite(t, broker.Options{Authorizer: denies("secret")})
+	edge := newSite(t, broker.Options{})
+	hub := newSite(t, broker.Options{Authorizer: denies("secret")})
 	l := edge.bridge(Settings{In: rules("a/secret")}, hub.url)
 	run(t, l)
 	wait.Until(t, "the warning", func() bool { return strings.Contains(l.report().Warning.What, "a/secret") })

@@ -102,7 +102,7 @@ func refusesProtocol(err error) bool {
 // closedSilently reports whether the far end has closed or reset a connection. An alert of TLS does not count.
 func closedSilently(err error) bool {
 	op, _ := errors.AsType[*net.OpError](err)
-	return errors.As(err, new(lost)) && (errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || op != nil && op.Op == "read")
+	return errors.As(err, new(lost)) && (errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || (op != nil && op.Op == "read"))
 }
 
 // try makes one connection.
@@ -117,7 +117,8 @@ func (l *Link) try(ctx context.Context, server dial.Target, id string, s step) (
 	if err != nil {
 		return nil, server.AddHint(err)
 	}
-	k, maxPacket := l.connectPacket(id, s, password), packet.MaxSize
+	k := l.connectPacket(id, s, password)
+	maxPacket := packet.MaxSize
 	if s.version() == packet.V5 {
 		maxPacket = int(k.MaxPacket)
 	}
@@ -126,7 +127,8 @@ func (l *Link) try(ctx context.Context, server dial.Target, id string, s step) (
 	notes := l.notes()
 	err = l.save(ctx, without(notes, hasNote))
 	var answer packet.Packet
-	p.interval, p.heard = l.KeepAlive, time.Now()
+	p.interval = l.KeepAlive
+	p.heard = time.Now()
 	if err == nil {
 		p.send(k)
 		answer, err = p.await(ctx, packet.CONNACK)
@@ -180,10 +182,12 @@ func (l *Link) connectPacket(id string, s step, password []byte) *packet.Connect
 
 // limit adds what the settings know about the far end to what it has announced.
 func (l *Link) limit(p *peer) error {
-	p.window, p.maxPayload = min(p.window, cmp.Or(l.MaxInflight, p.window)), min(p.maxPayload, cmp.Or(l.MaxSize, p.maxPayload))
+	p.window = min(p.window, cmp.Or(l.MaxInflight, p.window))
+	p.maxPayload = min(p.maxPayload, cmp.Or(l.MaxSize, p.maxPayload))
 	p.retains = p.retains && l.Retain
 	if p.version < packet.V5 {
-		p.window, p.usualQoS = cmp.Or(l.MaxInflight, window311), 1
+		p.window = cmp.Or(l.MaxInflight, window311)
+		p.usualQoS = 1
 	}
 	var needed packet.QoS
 	for _, r := range slices.Concat(l.rules[Out], l.rules[In]) {

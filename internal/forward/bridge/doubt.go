@@ -77,7 +77,7 @@ func (d *doubt) begin(out *flow) {
 
 // isolates reports whether no other message may be in flight with this one.
 func (d *doubt) isolates(t *transfer) bool {
-	return d.strikes > 0 && d.suspect == t.key() || d.precedents.find(t) != nil
+	return (d.strikes > 0 && d.suspect == t.key()) || d.precedents.find(t) != nil
 }
 
 // holdsBack reports whether the next message has to wait for the answers to others, or for a witness.
@@ -158,24 +158,31 @@ func (d *doubt) verdict(t *transfer, now time.Time) error {
 // reprieve lets a message be sent again that could not be set aside.
 func (d *doubt) reprieve(t *transfer) {
 	d.closeCase()
-	d.suspect, d.reprieved, d.crowd = t.key(), true, 0
+	d.suspect = t.key()
+	d.reprieved = true
+	d.crowd = 0
 	d.precedents.forget(t)
 }
 
 func (d *doubt) closeCase() {
-	d.strikes, d.needsWitness, d.guilt, d.reprieved = 0, false, nil, false
+	d.strikes = 0
+	d.needsWitness = false
+	d.guilt = nil
+	d.reprieved = false
 }
 
 // accepted notes that the far end has taken a message.
 func (d *doubt) accepted(out *flow, t *transfer) {
 	d.acceptedAt, d.acceptedTopic = out.now, append(d.acceptedTopic[:0], t.Topic()...)
-	d.failedMessages, d.failedTopics = nil, nil
+	d.failedMessages = nil
+	d.failedTopics = nil
 	d.precedents.forget(t)
 }
 
 // passed notes that the first message of the queue is done.
 func (d *doubt) passed(t *transfer) {
-	d.messages, d.crowd = max(d.messages-1, 0), max(d.crowd-1, 0)
+	d.messages = max(d.messages-1, 0)
+	d.crowd = max(d.crowd-1, 0)
 	delete(d.finished, t.key())
 	if d.suspect == t.key() {
 		d.closeCase()
@@ -240,7 +247,8 @@ func (d *doubt) noteFinished(out *flow) {
 // witnessFailed gives the next connection to the suspect, and the one after that to another witness.
 func (d *doubt) witnessFailed(t *transfer) {
 	if d.failedMessages == nil || len(d.failedMessages) > 2*maxInflight { // messages may have expired meanwhile
-		d.failedMessages, d.failedTopics = map[key]int{}, map[uint64]int{}
+		d.failedMessages = map[key]int{}
+		d.failedTopics = map[uint64]int{}
 	}
 	d.failedMessages[t.key()]++
 	d.failedTopics[t.topicKey()]++
@@ -248,7 +256,8 @@ func (d *doubt) witnessFailed(t *transfer) {
 }
 
 func (d *doubt) convict(t *transfer, why error) {
-	d.guilt, d.needsWitness = why, false
+	d.guilt = why
+	d.needsWitness = false
 	if string(d.acceptedTopic) != string(t.Topic()) { // or else the topic is not the cause
 		d.precedents.convict(t, why, time.Now())
 	}

@@ -95,7 +95,8 @@ func TestAGoodMessageBehindManyBadOnes(t *testing.T) {
 func TestAReasonNeedsNoWitness(t *testing.T) {
 	t.Parallel()
 	for _, habit := range []verdict{nameTheFault, nameTheTopic} {
-		edge, hub := newSite(t, broker.Options{}), newSite(t, broker.Options{})
+		edge := newSite(t, broker.Options{})
+		hub := newSite(t, broker.Options{})
 		l := edge.bridge(Settings{Out: rules("#")}, hub.picky(habit, isDeep).url)
 		edge.publish(deep, 1, "x")
 		run(t, l)
@@ -158,7 +159,8 @@ func TestAMessageThatCannotBeSetAsideIsSentAgain(t *testing.T) {
 
 func TestABarredTopicIsTriedNowAndThen(t *testing.T) {
 	var p precedents
-	now, m := time.Now(), publishOf(t, deep, "1234")
+	now := time.Now()
+	m := publishOf(t, deep, "1234")
 	for range maxConvictions {
 		if p.bar(m, now) != nil {
 			t.Fatal("it is barred too early")
@@ -216,7 +218,8 @@ func TestABarredTopicWaitsWhileNothingGetsThrough(t *testing.T) {
 
 func TestABarredTopicThatFillsTheWindowStopsNothing(t *testing.T) {
 	t.Parallel()
-	edge, hub := newSite(t, broker.Options{}), newSite(t, broker.Options{})
+	edge := newSite(t, broker.Options{})
+	hub := newSite(t, broker.Options{})
 	there := hub.watch("good")
 	l := edge.bridge(Settings{Out: rules("#")}, hub.picky(hangUp, isDeep).url)
 	l.barTopic(t, deep)

@@ -130,7 +130,8 @@ func (f *flow) unusedID() uint16 {
 
 // onSuback handles the answer to askAgain.
 func (f *flow) onSuback(a *packet.Suback, out *flow) error {
-	l, r := f.link, &f.refused
+	l := f.link
+	r := &f.refused
 	if r.asked == nil || a.ID != out.lent {
 		return f.from.unexpected(packet.SUBACK)
 	}
@@ -139,7 +140,10 @@ func (f *flow) onSuback(a *packet.Suback, out *flow) error {
 		return err
 	}
 	r.all = slices.Replace(r.all, r.next, r.next+len(r.asked), refused...)
-	r.next, r.pauses, r.asked, out.lent = r.next+len(refused), 0, nil, 0
+	r.next += len(refused)
+	r.pauses = 0
+	r.asked = nil
+	out.lent = 0
 	if r.next == len(r.all) {
 		r.next = 0
 	}

@@ -13,8 +13,10 @@ func TestAFilterOverTheQuotaIsAskedForAgain(t *testing.T) {
 	t.Parallel()
 	for _, version := range []string{"5.0", "3.1.1"} {
 		t.Run(version, func(t *testing.T) {
-			edge, hub := newSite(t, broker.Options{}), newSite(t, broker.Options{MaxSubscriptions: 1})
-			here, there := edge.watch("#"), hub.watch("up")
+			edge := newSite(t, broker.Options{})
+			hub := newSite(t, broker.Options{MaxSubscriptions: 1})
+			here := edge.watch("#")
+			there := hub.watch("up")
 			l := edge.bridge(Settings{In: rules(strings.Fields("0 1 2 3 4 5 6 7 8 9")...), Out: rules("up"), Version: version}, hub.url)
 			run(t, l)
 			wait.Until(t, "the warning", func() bool { return strings.Contains(l.report().Warning.What, `"9"`) })

@@ -143,7 +143,8 @@ func (f *flow) advance() {
 	f.fill()
 	f.report()
 	for len(f.queue) > 0 && f.queue[0].done {
-		t, answer := f.queue[0], packet.PUBACK
+		t := f.queue[0]
+		answer := packet.PUBACK
 		if t.QoS() == 2 {
 			answer = packet.PUBREC
 		}
@@ -179,7 +180,7 @@ func (f *flow) fill() {
 
 // mustWait reports whether the next message cannot go yet, although the receiver has room.
 func (f *flow) mustWait(t *transfer) bool {
-	return f.unanswered[t.ID] != nil || t.ID == f.lent || f.direction == Out && f.link.doubt.holdsBack(f, t)
+	return f.unanswered[t.ID] != nil || t.ID == f.lent || (f.direction == Out && f.link.doubt.holdsBack(f, t))
 }
 
 func (f *flow) hasRoom() bool {
@@ -196,7 +197,9 @@ func (f *flow) onSent(t *transfer, qos packet.QoS) {
 		f.turn = f.turn.Add(time.Duration(float64(time.Second) / rate))
 	}
 	if qos == 0 {
-		t.done, f.accepted, f.hearing.mixed = true, f.accepted+1, true
+		t.done = true
+		f.accepted++
+		f.hearing.mixed = true
 		return
 	}
 	if f.direction == Out && f.link.doubt.isolates(t) {
@@ -229,15 +232,19 @@ func (f *flow) onAnswer(a *packet.Ack) {
 		if a.Kind == packet.PUBREC {
 			f.incomplete[a.ID] = true
 		}
-		f.flowed, f.pauses, f.cautious = true, 0, max(f.cautious-1, 0)
+		f.flowed = true
+		f.pauses = 0
+		f.cautious = max(f.cautious-1, 0)
 		if f.direction == Out {
 			f.link.doubt.accepted(f, t)
 		}
 		if t == f.hearing.witness && a.Kind == packet.PUBACK { // it comes again in its turn, so that the last value stays the last
-			t.sent, f.hearing.witness = false, nil
+			t.sent = false
+			f.hearing.witness = nil
 			f.link.q.EndStreak()
 		} else {
-			t.done, f.accepted = true, f.accepted+1
+			t.done = true
+			f.accepted++
 		}
 		if f.refusing {
 			f.refusing = false
@@ -264,8 +271,15 @@ func (f *flow) onAnswer(a *packet.Ack) {
 
 // postpone makes a message and all that follow it wait for a while.
 func (f *flow) postpone(t *transfer, why error) {
-	t.sent, f.next, f.paused, f.refusing, f.cautious = false, 0, true, true, max(f.cautious, cautiousFor)
-	f.count(func(s *FlowStatus) { s.Retries, s.Problem = s.Retries+1, why.Error() })
+	t.sent = false
+	f.next = 0
+	f.paused = true
+	f.refusing = true
+	f.cautious = max(f.cautious, cautiousFor)
+	f.count(func(s *FlowStatus) {
+		s.Retries++
+		s.Problem = why.Error()
+	})
 	if f.direction == Out {
 		f.link.doubt.acceptedAt = time.Time{}
 	}

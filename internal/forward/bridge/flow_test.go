@@ -13,7 +13,8 @@ import (
 // newFlows returns flows without connections.
 func newFlows(t *testing.T, cluster packet.Connack) (out, in *flow) {
 	l := newSite(t, broker.Options{}).idleLeaf(Leaf{In: []string{"#"}})
-	local, remote := &peer{version: packet.V5}, &peer{version: packet.V5}
+	local := &peer{version: packet.V5}
+	remote := &peer{version: packet.V5}
 	check(t, local.accept(&packet.Connack{}))
 	check(t, remote.accept(&cluster))
 	return l.newFlow(t.Context(), Out, local, remote), l.newFlow(t.Context(), In, remote, local)
@@ -91,7 +92,8 @@ func TestTheLastAnswerBeforeTheEndCounts(t *testing.T) {
 		<-remote.writes
 		remote.received <- batch{[]forward.Packet{{Packet: &packet.Ack{Kind: packet.PUBACK, ID: 1, Code: packet.PacketTooLarge}}}, io.EOF}
 	}()
-	out, in := l.newFlow(t.Context(), Out, local, remote), l.newFlow(t.Context(), In, remote, local)
+	out := l.newFlow(t.Context(), Out, local, remote)
+	in := l.newFlow(t.Context(), In, remote, local)
 	if err := exchange(t.Context(), out, in); err != io.EOF || l.Status().Queued != 0 {
 		t.Errorf("got %v, and %d messages wait", err, l.Status().Queued)
 	}

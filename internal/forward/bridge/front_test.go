@@ -136,8 +136,12 @@ func rules(filters ...string) (all []Rule) {
 
 // bridge gives the site a bridge, with the defaults of the configuration.
 func (s site) bridge(o Settings, url string, change ...func(*Settings)) *opened {
-	o.Name, o.URLs, o.KeepAlive = cmp.Or(o.Name, "b"), []string{url}, cmp.Or(o.KeepAlive, patience)
-	o.Retain, o.LoopMarks, o.Will = true, true, true
+	o.Name = cmp.Or(o.Name, "b")
+	o.URLs = []string{url}
+	o.KeepAlive = cmp.Or(o.KeepAlive, patience)
+	o.Retain = true
+	o.LoopMarks = true
+	o.Will = true
 	for _, f := range change {
 		f(&o)
 	}

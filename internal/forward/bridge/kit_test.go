@@ -95,9 +95,12 @@ func (s site) prepare(l *Link) *opened {
 // open makes the site a leaf. Without filters in o, up/# goes out and down/# comes in.
 func (s site) open(o Leaf, join ...string) *opened {
 	if len(o.Out)+len(o.In) == 0 {
-		o.Out, o.In = []string{"up/#"}, []string{"down/#"}
+		o.Out = []string{"up/#"}
+		o.In = []string{"down/#"}
 	}
-	o.Join, o.Name, o.KeepAlive = join, "oslo", cmp.Or(o.KeepAlive, patience)
+	o.Join = join
+	o.Name = "oslo"
+	o.KeepAlive = cmp.Or(o.KeepAlive, patience)
 	return s.prepare(o.Link(s.environment()))
 }
 

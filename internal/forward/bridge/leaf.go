@@ -82,6 +82,9 @@ func (o Leaf) Link(env Environment) *Link {
 		Name: leafName, URLs: o.Join, ClientID: o.Name, Username: o.Username, KeepAlive: o.KeepAlive,
 		Out: o.rules(o.Out), In: o.rules(o.In), Retain: true, StateTopic: o.StateTopic, Will: true, MaxQueued: math.MaxInt64,
 	}, env)
-	l.leaf, l.steps, l.farEnd, l.states = &o, []step{withProperty}, "the cluster", [2]string{"offline", "online"}
+	l.leaf = &o
+	l.steps = []step{withProperty}
+	l.farEnd = "the cluster"
+	l.states = [2]string{"offline", "online"}
 	return l
 }

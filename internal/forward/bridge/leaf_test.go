@@ -20,8 +20,11 @@ import (
 
 func TestMessagesCrossUnchangedAndWithoutEcho(t *testing.T) {
 	t.Parallel()
-	edge, hub := newSite(t, broker.Options{IO: "goroutine"}), newSite(t, broker.Options{})
-	here, there, both := edge.watch("#"), hub.watch("#"), []string{"a/+", "#", "+/b"}
+	edge := newSite(t, broker.Options{IO: "goroutine"})
+	hub := newSite(t, broker.Options{})
+	here := edge.watch("#")
+	there := hub.watch("#")
+	both := []string{"a/+", "#", "+/b"}
 	stop := run(t, edge.open(Leaf{Out: both, In: both, Prefix: "oslo/", StateTopic: "oslo/state"}, hub.url))
 	there.expect("online")
 	for q := range packet.QoS(3) {
@@ -33,7 +36,8 @@ func TestMessagesCrossUnchangedAndWithoutEcho(t *testing.T) {
 			check(t, from.Publish(t.Context(), m))
 			for in, name := range map[inbox]string{here: "a/b", there: "oslo/a/b"} {
 				got := in.next()
-				m.Topic, m.Expiry = name, min(max(got.Expiry, 900), 1000)
+				m.Topic = name
+				m.Expiry = min(max(got.Expiry, 900), 1000)
 				if !reflect.DeepEqual(*got, m) {
 					t.Fatalf("got %+v, want %+v", *got, m)
 				}
@@ -52,7 +56,8 @@ func TestALineThatIsCutAgainAndAgain(t *testing.T) {
 	for _, q := range []packet.QoS{1, 2} {
 		edge := newSite(t, broker.Options{MaxInflight: 50})
 		hub := newSite(t, broker.Options{MaxInflight: 50, ReceiveMaximum: 20})
-		here, there := edge.watch("down"), hub.watch("up")
+		here := edge.watch("down")
+		there := hub.watch("up")
 		l := edge.open(Leaf{},
 			hub.behind(fault.Seeded(1, fault.Mix{Kinds: []fault.Kind{fault.Cut, fault.Reset}, Every: 2000, Spare: 200})))
 		edge.publishNumbers("up", q, 0, n)
@@ -68,7 +73,8 @@ func TestALineThatIsCutAgainAndAgain(t *testing.T) {
 
 func TestASilentLineIsGivenUp(t *testing.T) {
 	t.Parallel()
-	edge, hub := newSite(t, broker.Options{}), newSite(t, broker.Options{})
+	edge := newSite(t, broker.Options{})
+	hub := newSite(t, broker.Options{})
 	there := hub.watch("up")
 	silent := hub.behind(fault.Script(fault.Step{Dir: fault.Down, Fault: fault.Fault{Kind: fault.Stall, At: 200}}))
 	run(t, edge.open(Leaf{KeepAlive: time.Second}, silent, hub.url))
@@ -78,8 +84,11 @@ func TestASilentLineIsGivenUp(t *testing.T) {
 
 func TestLargeMessagesInBothDirections(t *testing.T) {
 	t.Parallel()
-	edge, hub := newSite(t, broker.Options{MaxOutboundBytes: 1024}), newSite(t, broker.Options{MaxOutboundBytes: 1024})
-	here, there, large := edge.watch("down"), hub.watch("up"), strings.Repeat("x", maxUnsent+1)
+	edge := newSite(t, broker.Options{MaxOutboundBytes: 1024})
+	hub := newSite(t, broker.Options{MaxOutboundBytes: 1024})
+	here := edge.watch("down")
+	there := hub.watch("up")
+	large := strings.Repeat("x", maxUnsent+1)
 	run(t, edge.open(Leaf{}, hub.url))
 	for range 2 {
 		edge.publish("up", 1, large)
@@ -92,7 +101,8 @@ func TestLargeMessagesInBothDirections(t *testing.T) {
 func TestWhatWaitsWhileTheLineIsDown(t *testing.T) {
 	t.Parallel()
 	for _, dir := range []string{"", t.TempDir()} {
-		edge, hub := newSite(t, broker.Options{DataDir: dir, Queue: broker.QueueOptions{MaxMessages: 2}}), newSite(t, broker.Options{})
+		edge := newSite(t, broker.Options{DataDir: dir, Queue: broker.QueueOptions{MaxMessages: 2}})
+		hub := newSite(t, broker.Options{})
 		there := hub.watch("#")
 		edge.retain("a/b", 0, "before")
 		l := edge.open(Leaf{Out: []string{"a/+", "+/b"}}, hub.url)
@@ -127,7 +137,8 @@ func TestAMessageThatIsRefusedForGoodBlocksNothing(t *testing.T) {
 	t.Parallel()
 	edge := newSite(t, broker.Options{})
 	hub := newSite(t, broker.Options{Authorizer: denies("secret"), MaxPacketSize: 500, MaxPayloadSize: 100, MaxTopicLevels: 2})
-	there, l := hub.watch("#"), edge.open(Leaf{Out: []string{"#"}, In: []string{"secret", "open"}}, hub.url)
+	there := hub.watch("#")
+	l := edge.open(Leaf{Out: []string{"#"}, In: []string{"secret", "open"}}, hub.url)
 	run(t, l)
 	for _, q := range []packet.QoS{1, 2} {
 		edge.publish("secret", q, "")
@@ -154,7 +165,8 @@ func TestAMessageThatIsRefusedForGoodBlocksNothing(t *testing.T) {
 func TestAPassingRefusalIsRetried(t *testing.T) {
 	t.Parallel()
 	for d, name := range map[Direction]string{Out: "up", In: "down"} {
-		from, to := newSite(t, broker.Options{}), newSite(t, broker.Options{
+		from := newSite(t, broker.Options{})
+		to := newSite(t, broker.Options{
 			Queue: broker.QueueOptions{MaxMessages: 5, Policy: broker.Refuse},
 		})
 		_, reader := to.subscribe(name)
@@ -162,7 +174,8 @@ func TestAPassingRefusalIsRetried(t *testing.T) {
 		to.awaitAbsence("reader")
 		edge, hub, got := from, to, to.watch(name)
 		if d == In {
-			edge, hub = to, from
+			edge = to
+			hub = from
 		}
 		l := edge.open(Leaf{}, hub.url)
 		run(t, l)
@@ -180,7 +193,8 @@ func TestTheLocalSessionBelongsToTheLink(t *testing.T) {
 		Quotas: []broker.Quota{{Bounds: broker.Bounds{MaxTopicLevels: 1}}},
 	})
 	hub := newSite(t, broker.Options{})
-	here, there := edge.watch("down/a"), hub.watch("up")
+	here := edge.watch("down/a")
+	there := hub.watch("up")
 	run(t, edge.open(Leaf{}, hub.url))
 	edge.expectReserved()
 	edge.publish("up", 1, "out")
@@ -195,8 +209,10 @@ func TestTheLocalSessionBelongsToTheLink(t *testing.T) {
 // The backlog may be what fills the memory, and only the line can free it.
 func TestABusyLeafStillForwards(t *testing.T) {
 	t.Parallel()
-	edge, hub := newSite(t, broker.Options{}), newSite(t, broker.Options{})
-	there, l := hub.watch("up"), edge.open(Leaf{}, hub.url)
+	edge := newSite(t, broker.Options{})
+	hub := newSite(t, broker.Options{})
+	there := hub.watch("up")
+	l := edge.open(Leaf{}, hub.url)
 	edge.publish("up", 1, "kept")
 	_, _, err := edge.Reload(broker.Options{NoListeners: true, MaxMemory: 1})
 	check(t, err)
@@ -208,7 +224,8 @@ func TestABusyLeafStillForwards(t *testing.T) {
 func TestOtherSettingsAfterARestart(t *testing.T) {
 	t.Parallel()
 	o := broker.Options{DataDir: t.TempDir()}
-	edge, hub := newSite(t, o), newSite(t, broker.Options{})
+	edge := newSite(t, o)
+	hub := newSite(t, broker.Options{})
 	run(t, edge.open(Leaf{}, hub.url))()
 	edge.publish("up", 2, "kept")
 	hub.publish("down", 2, "no longer wanted")
@@ -222,7 +239,8 @@ func TestOtherSettingsAfterARestart(t *testing.T) {
 
 	o.Authorizer = denies("secret")
 	edge = newSite(t, o)
-	here, there := edge.watch("#"), hub.watch("#")
+	here := edge.watch("#")
+	there := hub.watch("#")
 	l := edge.open(Leaf{Out: []string{"new/up"}, In: []string{"new/down"}}, hub.url)
 	run(t, l)
 	here.expect("retained")
@@ -238,16 +256,23 @@ func TestOtherSettingsAfterARestart(t *testing.T) {
 func TestANewSessionIsNotTakenForTheOldOne(t *testing.T) {
 	t.Parallel()
 	for d, name := range map[Direction]string{Out: "up", In: "down"} {
-		edge, hub := newSite(t, broker.Options{DataDir: t.TempDir()}), newSite(t, broker.Options{})
+		edge := newSite(t, broker.Options{DataDir: t.TempDir()})
+		hub := newSite(t, broker.Options{})
 		l := edge.open(Leaf{}, hub.url)
 		run(t, l)()
-		from, id, to, dial := edge, store.LeafID, hub, func() (*peer, error) {
+		from := edge
+		id := store.LeafID
+		to := hub
+		dial := func() (*peer, error) {
 			remote, err := l.try(t.Context(), l.servers[0], "oslo", withProperty)
 			check(t, err)
 			return remote.peer, nil
 		}
 		if d == In {
-			from, id, to, dial = hub, "oslo", edge, func() (*peer, error) { return l.connectLocal(t.Context(), "oslo") }
+			from = hub
+			id = "oslo"
+			to = edge
+			dial = func() (*peer, error) { return l.connectLocal(t.Context(), "oslo") }
 		}
 		p, err := dial()
 		check(t, err)
@@ -283,7 +308,9 @@ func newNode(t *testing.T, net cluster.Network) site {
 func TestALeafMovesBetweenTheNodesOfACluster(t *testing.T) {
 	t.Parallel()
 	net := simulated.New("log")
-	a, b, c := newNode(t, net.Join("a")), newNode(t, net.Join("b")), newNode(t, net.Join("c"))
+	a := newNode(t, net.Join("a"))
+	b := newNode(t, net.Join("b"))
+	c := newNode(t, net.Join("c"))
 	edge := newSite(t, broker.Options{})
 	here := edge.watch("down")
 	there, _ := c.subscribe("up")

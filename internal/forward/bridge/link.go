@@ -93,7 +93,9 @@ func (l *Link) Spec() forward.Spec {
 		Except: l.Except, Reach: l.reach, Adapt: l.adapt,
 	}
 	if l.leaf != nil {
-		s.Kind, s.SessionID, s.NotePrefix = leafName, leafID, leafNotes
+		s.Kind = leafName
+		s.SessionID = leafID
+		s.NotePrefix = leafNotes
 	}
 	for _, server := range l.servers {
 		s.Destination = strings.TrimPrefix(s.Destination+", "+server.String(), ", ")
@@ -116,7 +118,8 @@ func (l *Link) sessionID() string {
 
 // work tries the addresses in turn. It returns after a round in which no connection has achieved anything.
 func (l *Link) work(ctx context.Context, q *forward.Queue) error {
-	l.q, l.state = q, ""
+	l.q = q
+	l.state = ""
 	for failures := 0; ; {
 		server := l.servers[l.attempt%len(l.servers)]
 		l.attempt++
@@ -181,13 +184,17 @@ func (l *Link) serve(ctx context.Context, server dial.Target) (useful bool, err 
 		l.q.Log.Warn(warning.What, "hint", warning.Hint)
 	}
 	l.update(func(s *Status) {
-		s.Up, s.Since, s.Server, s.Problem = true, time.Now(), server.String(), ""
+		s.Up = true
+		s.Since = time.Now()
+		s.Server = server.String()
+		s.Problem = ""
 		s.Connects++
 	})
 	l.q.Up()
 	l.q.Log.Info("the line is up", "server", server.String(), "client", id, "protocol", remote.step.String(), "queued", l.Status().Queued)
 
-	out, in := l.newFlow(ctx, Out, local, remote.peer), l.newFlow(ctx, In, remote.peer, local)
+	out := l.newFlow(ctx, Out, local, remote.peer)
+	in := l.newFlow(ctx, In, remote.peer, local)
 	out.echoing, in.echoing, out.began = remote.step == plain311, remote.step == plain311, began
 	in.refused.all = paired.refused
 	l.doubt.begin(out)
@@ -234,7 +241,7 @@ func (l *Link) setState(ctx context.Context, clientID string, up bool) {
 	l.state = state
 	hidden.Get(l.Broker).SetBridgeState(clientID, up)
 	if s, _ := l.Broker.Session(l.sessionID()); l.StateTopic == "" || strings.HasPrefix(l.StateTopic, "$SYS/") ||
-		!up && s.Connected && s.Node != l.q.Node { // another node has taken over
+		(!up && s.Connected && s.Node != l.q.Node) { // another node has taken over
 		return
 	}
 	if !up && l.retainsPayload(l.StateTopic, []byte(state)) { // each attempt to connect comes here
@@ -255,8 +262,11 @@ func (l *Link) setState(ctx context.Context, clientID string, up bool) {
 
 // exchange passes packets on in both directions. It never waits for one broker, which might itself wait to be read.
 func exchange(ctx context.Context, out, in *flow) error {
-	local, remote := out.from, out.to
-	tick, collected, nextTurn := time.NewTicker(out.link.pause), newAlarm(), newAlarm()
+	local := out.from
+	remote := out.to
+	tick := time.NewTicker(out.link.pause)
+	collected := newAlarm()
+	nextTurn := newAlarm()
 	defer tick.Stop()
 	err := cmp.Or(dispatch(local.takeEarly(), out, in), dispatch(remote.takeEarly(), in, out))
 	for overdue := false; err == nil; {
@@ -278,11 +288,14 @@ func exchange(ctx context.Context, out, in *flow) error {
 		case b := <-remote.received:
 			err = dispatch(b, in, out)
 		case toLocal <- local.unsent:
-			local.unsent, out.pubacks, overdue = nil, 0, false
+			local.unsent = nil
+			out.pubacks = 0
+			overdue = false
 		case remote.writer() <- remote.unsent:
 			remote.unsent = make([]byte, 0, min(len(remote.unsent), chunk))
 		case <-collected.C:
-			collected.armed, overdue = false, len(local.unsent) > 0
+			collected.armed = false
+			overdue = len(local.unsent) > 0
 		case <-nextTurn.C:
 			nextTurn.armed = false
 		case <-tick.C:

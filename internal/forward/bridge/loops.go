@@ -83,7 +83,8 @@ type repeats struct {
 func (r *repeats) suspicious(h uint64, now time.Time) bool {
 	const maxCounted = 4096
 	if now.Sub(r.since) > memory {
-		r.since, r.counts = now, map[uint64]int{}
+		r.since = now
+		r.counts = map[uint64]int{}
 	}
 	n, known := r.counts[h]
 	if known || len(r.counts) < maxCounted {

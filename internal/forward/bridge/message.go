@@ -23,7 +23,7 @@ func (l *Link) route(d Direction, name string) (r *Rule, other string, excepted 
 	if d == In {
 		local = other
 	}
-	return r, other, name == l.StateTopic || local != "" && matchesAny(l.Except, local)
+	return r, other, name == l.StateTopic || (local != "" && matchesAny(l.Except, local))
 }
 
 func (l *Link) preview(m *forward.Message) (string, error) {
@@ -44,7 +44,8 @@ func (t *transfer) message() forward.Message {
 
 // send passes a message on, unless the receiver must not get it. Then the message is done, or has to be tried again.
 func (f *flow) send(t *transfer) {
-	l, m := f.link, t.message()
+	l := f.link
+	m := t.message()
 	r, name, excepted := l.route(f.direction, m.Topic)
 	switch {
 	case excepted, m.Retain && f.direction == In && r != nil && l.isNeedlessCopy(&m, name):
@@ -71,7 +72,8 @@ func (f *flow) send(t *transfer) {
 
 // cross sends a message under another name, if it fits and is not in a loop.
 func (f *flow) cross(t *transfer, m *forward.Message, name string, qos packet.QoS) {
-	l, to := f.link, f.to
+	l := f.link
+	to := f.to
 	var sum uint64
 	if l.leaf == nil {
 		sum = digest(m.Payload)
@@ -121,9 +123,11 @@ func (f *flow) properties(m *forward.Message, name string, sum uint64) (added in
 		return 0, false
 	}
 	add := func(key, value string) {
-		m.User, added = append(m.User, packet.UserProperty{Key: key, Value: value}), added+1
+		m.User = append(m.User, packet.UserProperty{Key: key, Value: value})
+		added++
 	}
-	here, waited := mark(sum, m.Topic, f.from.brokerID), f.now.Sub(m.Time) > time.Second
+	here := mark(sum, m.Topic, f.from.brokerID)
+	waited := f.now.Sub(m.Time) > time.Second
 	if l.LoopMarks {
 		if f.direction == Out && m.Retain && (m.Client == "" || m.Client == l.sessionID()) { // a copy starts a new journey
 			m.User = slices.DeleteFunc(m.User, isMark)

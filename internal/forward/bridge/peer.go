@@ -105,7 +105,8 @@ func (p *peer) accept(a *packet.Connack) error {
 		}
 		return math.MaxInt
 	}
-	p.brokerID, p.usualQoS = text("myelin_identity"), 2
+	p.brokerID = text("myelin_identity")
+	p.usualQoS = 2
 	p.connack, p.limits = a, limits{
 		window: int(valueOr(a.ReceiveMax, maxInflight)), maxPacket: int(min(valueOr(a.MaxPacket, packet.MaxSize), packet.MaxSize)),
 		maxPayload: limit("max_payload_size"), maxLevels: limit("max_topic_levels"),
@@ -196,10 +197,12 @@ func parse(b []byte, v packet.Version, maxPacket int) (packets []forward.Packet,
 		p, _, err := packet.Parse(b, maxPacket, v)
 		if t := packet.FrameType(b); (t == packet.PUBACK || t == packet.PUBREC) && n > header+2 &&
 			packet.Reason(b[header+2]) == packet.PacketTooLarge { // Mosquitto sends it, although the standard does not allow that
-			p, err = &packet.Ack{Kind: t, ID: binary.BigEndian.Uint16(b[header:]), Code: packet.PacketTooLarge}, nil
+			p = &packet.Ack{Kind: t, ID: binary.BigEndian.Uint16(b[header:]), Code: packet.PacketTooLarge}
+			err = nil
 		} else if t == packet.CONNACK && v == packet.V5 && n == header+2 { // from a broker that does not know 5.0
 			if p, _, err = packet.Parse(b, maxPacket, packet.V311); err != nil || !p.(*packet.Connack).Code.Failed() {
-				p, err = &packet.Connack{Code: max(packet.Reason(b[header+1]), packet.UnsupportedProtocolVersion)}, nil
+				p = &packet.Connack{Code: max(packet.Reason(b[header+1]), packet.UnsupportedProtocolVersion)}
+				err = nil
 			}
 		}
 		if err != nil {
@@ -208,7 +211,8 @@ func parse(b []byte, v packet.Version, maxPacket int) (packets []forward.Packet,
 		if d, ok := p.(*packet.Disconnect); ok {
 			return packets, b, fmt.Errorf("disconnected: %w", goodbye{d.Code, d.ReasonString})
 		}
-		packets, b = append(packets, forward.Packet{Packet: p}), b[n:]
+		packets = append(packets, forward.Packet{Packet: p})
+		b = b[n:]
 	}
 }
 
@@ -262,7 +266,8 @@ func (p *peer) keepAlive() error {
 }
 
 func (p *peer) ping() {
-	p.pinged, p.pings = time.Now(), p.pings+1
+	p.pinged = time.Now()
+	p.pings++
 	p.send(&packet.Pingreq{})
 }
 
@@ -294,7 +299,8 @@ func (p *peer) await(ctx context.Context, t packet.Type) (packet.Packet, error) 
 				return x, nil
 			case packet.PINGRESP:
 				p.early.packets = slices.Delete(p.early.packets, p.searched, p.searched+1)
-				p.searched, p.pongs = p.searched-1, p.pongs+1
+				p.searched--
+				p.pongs++
 			default:
 				held += x.Length(p.version)
 			}
@@ -325,6 +331,8 @@ func (p *peer) unexpected(t packet.Type) error {
 }
 
 func (p *peer) takeEarly() (b batch) {
-	b, p.early, p.searched = p.early, batch{}, 0
+	b = p.early
+	p.early = batch{}
+	p.searched = 0
 	return b
 }

@@ -56,7 +56,8 @@ func (all *precedents) convict(t *transfer, why error, now time.Time) {
 		(*all)[t.topicKey()] = p
 	}
 	p.convictions++
-	p.smallest, p.why = min(p.smallest, len(t.Payload())), why
+	p.smallest = min(p.smallest, len(t.Payload()))
+	p.why = why
 	if p.convictions >= maxConvictions {
 		p.bar = min(max(2*p.bar, firstBar), longestBar)
 		p.until = now.Add(p.bar)

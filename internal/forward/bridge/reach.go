@@ -21,7 +21,8 @@ const (
 
 // reach is forward.Spec.Reach. The best address counts.
 func (l *Link) reach(ctx context.Context) (int, error) {
-	steps, faults := make([]int, len(l.servers)), make([]error, len(l.servers))
+	steps := make([]int, len(l.servers))
+	faults := make([]error, len(l.servers))
 	var knocking sync.WaitGroup
 	for i, server := range l.servers {
 		knocking.Go(func() { steps[i], faults[i] = l.knock(ctx, server) })

@@ -19,7 +19,8 @@ func TestReachTellsABrokerFromAProxyThatLeadsNowhere(t *testing.T) {
 			conn.Close()
 		}
 	}()
-	closed, nowhere := "unix:///nonexistent/mqtt", "tcp://"+proxy.Addr().String()
+	closed := "unix:///nonexistent/mqtt"
+	nowhere := "tcp://" + proxy.Addr().String()
 	for _, c := range []struct {
 		urls []string
 		want int

@@ -32,7 +32,7 @@ func (t *transfer) repeats(old *transfer) bool {
 	if t.QoS() != old.QoS() {
 		return false
 	}
-	return t.QoS() == 2 || t.Dup() && bytes.Equal(t.Topic(), old.Topic()) && bytes.Equal(t.Payload(), old.Payload())
+	return t.QoS() == 2 || (t.Dup() && bytes.Equal(t.Topic(), old.Topic()) && bytes.Equal(t.Payload(), old.Payload()))
 }
 
 // settle notes that a message leaves the queue, and reports whether the sender waits for its acknowledgement. It does

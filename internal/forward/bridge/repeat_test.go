@@ -51,7 +51,8 @@ func TestAMessageThatIsRepeatedOnOneConnection(t *testing.T) {
 			for i, x := range turns {
 				check(t, feed(x.farSends, in, out))
 				check(t, feed(x.localSends, out, in))
-				local, far := taken(t, in.to), taken(t, in.from)
+				local := taken(t, in.to)
+				far := taken(t, in.from)
 				if local != x.localGets || far != x.farGets {
 					t.Fatalf("turn %d: this broker gets %q, and the far end %q", i, local, far)
 				}

@@ -36,7 +36,8 @@ func route(rules []Rule, d Direction, name string) (*Rule, string) {
 // rename fills the wildcards of to with what those of from match in a topic.
 func rename(from, to, name string) string {
 	var room [8]string
-	parts, more := room[:0], true
+	parts := room[:0]
+	more := true
 	for level := range topic.Levels(from) {
 		if level == "#" {
 			break
@@ -51,7 +52,8 @@ func rename(from, to, name string) string {
 	for level := range topic.Levels(to) {
 		switch {
 		case level == "+":
-			level, parts = parts[0], parts[1:]
+			level = parts[0]
+			parts = parts[1:]
 		case level == "#" && !more: // it matches its parent
 			continue
 		case level == "#":

@@ -63,7 +63,8 @@ type pairing struct {
 
 // pair brings the two sessions into agreement. old are the notes from before the connection.
 func (l *Link) pair(ctx context.Context, remote *line, old []string) (p pairing, err error) {
-	joined, present := slices.Contains(old, joinedNote+remote.clientID), remote.connack.SessionPresent
+	joined := slices.Contains(old, joinedNote+remote.clientID)
+	present := remote.connack.SessionPresent
 	if err := l.resume(ctx, remote, joined, present); err != nil {
 		return p, err
 	}

@@ -165,6 +165,6 @@ func (s *Settings) steps() []step {
 		if x.version() == packet.V5 {
 			return version == "3.1.1"
 		}
-		return version == "5" || s.BridgeFlag != nil && *s.BridgeFlag != (x == withFlag)
+		return version == "5" || (s.BridgeFlag != nil && *s.BridgeFlag != (x == withFlag))
 	})
 }

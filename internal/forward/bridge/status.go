@@ -75,7 +75,9 @@ func (l *Link) setDown(server string, err error) {
 		if s.Up {
 			s.Since = time.Now()
 		}
-		s.Up, s.Server, s.Problem = false, server, err.Error()
+		s.Up = false
+		s.Server = server
+		s.Problem = err.Error()
 		s.Flows[Out].Problem, s.Flows[In].Problem = "", ""
 	})
 }

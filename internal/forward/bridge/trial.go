@@ -18,7 +18,8 @@ import (
 // identifier, a clean session and no will, so a running bridge and its session at the far end stay as they are. passed
 // has a sentence for each step that has worked.
 func Try(ctx context.Context, s Settings, env Environment) (passed []string, err error) {
-	s.CleanSession, s.Will = true, false
+	s.CleanSession = true
+	s.Will = false
 	l := New(s, env)
 	server, id := l.servers[0], cmp.Or(l.ClientID, l.Host+"."+l.Name)+".test-"+rand.Text()[:4]
 	reached := forward.Reached(server.Address(), server.Scheme == "tls" || server.Scheme == "wss")

@@ -17,7 +17,8 @@ func Check(ctx context.Context, dir string, ledger []string, damaged func(name s
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	d, found := newDecoder(), map[string]bool{}
+	d := newDecoder()
+	found := map[string]bool{}
 	var oldest uint64
 	for _, e := range entries {
 		f, ok := parseName(e.Name())

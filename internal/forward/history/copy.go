@@ -110,13 +110,15 @@ func (s *Store) startCopying(ctx context.Context, q *forward.Queue, settings Set
 		end()
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.copies.queue, s.copies.revision = nil, ""
+		s.copies.queue = nil
+		s.copies.revision = ""
 	}
 }
 
 func (c *copier) run(ctx context.Context) {
 	for retry := firstRetry; ; {
-		began, pause := time.Now(), pollPeriod
+		began := time.Now()
+		pause := pollPeriod
 		if err := c.compareAll(ctx); err != nil {
 			pause = max(retry, min(time.Since(began)/4, pollPeriod))
 			retry = min(retry+retry/4, pollPeriod)
@@ -172,7 +174,8 @@ func byWorth(a, b Answer) int {
 func (c *copier) poll(ctx context.Context, nodes []string) (map[string]Answer, map[string]error) {
 	ctx, cancel := context.WithTimeout(ctx, pollTime)
 	defer cancel()
-	answers, faults := map[string]Answer{}, map[string]error{}
+	answers := map[string]Answer{}
+	faults := map[string]error{}
 	var mu sync.Mutex
 	var asking sync.WaitGroup
 	for _, node := range nodes {
@@ -198,7 +201,7 @@ func (s *Store) ExpectsCopy() bool {
 	if c.expected.IsZero() { // the worker has not started yet
 		c.expected = time.Now().Add(patience)
 	}
-	return (c.account.Since != 0 || !s.loaded) && (c.queue != nil && c.obstacle == "" || time.Now().Before(c.expected))
+	return (c.account.Since != 0 || !s.loaded) && ((c.queue != nil && c.obstacle == "") || time.Now().Before(c.expected))
 }
 
 // noteObstacle tells the operator why a history that lacks messages does not get them.
@@ -293,7 +296,8 @@ func (c *copier) compare(ctx context.Context, x *source, gaps []Gap) (err error)
 func (c *copier) ask(ctx context.Context, x *source, q Question) (Answer, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTime)
 	defer cancel()
-	q.Revision, q.End = x.offer.Revision, x.offer.End
+	q.Revision = x.offer.Revision
+	q.End = x.offer.End
 	return c.o.Cluster.Ask(ctx, x.node, q)
 }
 
@@ -306,7 +310,7 @@ func (c *copier) comparePeriod(ctx context.Context, x *source, from, to int64) e
 	}
 	own, err := c.count(ctx, Question{From: from, To: to, End: math.MaxUint64})
 	alike := own.Count == theirs.Count && own.Begin == theirs.Begin && own.Last == theirs.Last
-	if err != nil || alike && len(Gap{From: from, To: to}.within(x.doubts)) == 0 {
+	if err != nil || (alike && len(Gap{From: from, To: to}.within(x.doubts)) == 0) {
 		return err
 	}
 	if own.Count > 0 && from < theirs.Middle && theirs.Middle <= to {
@@ -337,7 +341,8 @@ func (c *copier) fileLimit() int64 { return min(c.o.Memory.Share(fileBytes), c.M
 // catchUp returns when the worker has seen all messages that the cluster has accepted before the call. It sends a
 // signal through the queue, and repeats it because a full queue drops it.
 func (s *Store) catchUp(ctx context.Context, q *forward.Queue) error {
-	text, arrived := rand.Text(), make(chan struct{}, 1)
+	text := rand.Text()
+	arrived := make(chan struct{}, 1)
 	s.mu.Lock()
 	s.copies.signals[text] = arrived
 	s.mu.Unlock()

@@ -70,7 +70,8 @@ func (s *Store) beginEmpty() error {
 // changeAccount changes the account, unless it cannot be saved. The caller holds changing.
 func (s *Store) changeAccount(change func(*account)) error {
 	s.mu.Lock()
-	a, floor := s.copies.account, s.copies.floor
+	a := s.copies.account
+	floor := s.copies.floor
 	if !s.expiry.IsZero() {
 		floor = max(floor, s.expiry.UnixMilli())
 	}
@@ -120,7 +121,7 @@ func (s *Store) Lacks() string {
 		return "the history comes from a node that had not copied that of the others yet"
 	case c.source != "":
 		why = "this node is copying the history of node " + c.source
-	case c.account.Since != 0 || s.o.Cluster != nil && !s.loaded:
+	case c.account.Since != 0 || (s.o.Cluster != nil && !s.loaded):
 		why = "this node has yet to copy the history of the others"
 	default:
 		return ""
@@ -178,17 +179,20 @@ func (c *copier) settle(gaps []Gap, offer Answer, theirs []Gap) error {
 	c.changing.Lock()
 	defer c.changing.Unlock()
 	c.mu.Lock()
-	c.copies.floor, c.copies.source = max(c.copies.floor, offer.Floor), ""
+	c.copies.floor = max(c.copies.floor, offer.Floor)
+	c.copies.source = ""
 	c.mu.Unlock()
 	unknown := append(slices.Clip(theirs), Gap{From: math.MinInt64 / 2, To: offer.Begin - 3*clockSlack}) // it may have pruned that
 	return c.changeAccount(func(a *account) {
-		left, settled := slices.Clone(a.Gaps), slices.Clone(a.Settled)
+		left := slices.Clone(a.Gaps)
+		settled := slices.Clone(a.Settled)
 		var own []Gap // what is left of gaps
 		for _, g := range gaps {
 			rest := g.within(unknown)
 			own = append(own, rest...)
 			if !slices.Equal(rest, []Gap{g}) {
-				left, settled = append(slices.DeleteFunc(left, func(x Gap) bool { return x == g }), rest...), append(settled, g)
+				left = append(slices.DeleteFunc(left, func(x Gap) bool { return x == g }), rest...)
+				settled = append(settled, g)
 			}
 		}
 		for _, g := range theirs {
@@ -196,7 +200,8 @@ func (c *copier) settle(gaps []Gap, offer Answer, theirs []Gap) error {
 				left = append(left, g)
 			}
 		}
-		a.Since, a.Gaps = 0, left
+		a.Since = 0
+		a.Gaps = left
 		a.Settled = slices.DeleteFunc(settled, func(g Gap) bool { return !slices.Contains(losses, g) })
 	})
 }
@@ -204,7 +209,8 @@ func (c *copier) settle(gaps []Gap, offer Answer, theirs []Gap) error {
 // within returns the parts of a gap that other gaps overlap.
 func (g Gap) within(others []Gap) (parts []Gap) {
 	for _, x := range others {
-		from, to := max(g.From, x.From-clockSlack), min(g.To, x.To+clockSlack)
+		from := max(g.From, x.From-clockSlack)
+		to := min(g.To, x.To+clockSlack)
 		switch {
 		case from > to:
 		case from == g.From && to == g.To:

@@ -68,7 +68,10 @@ func (c *copier) replace(ctx context.Context, old *file, parts [][]*Record, writ
 		return nil
 	}
 	c.retired = append(c.retired, c.retiredPath(old))
-	return c.changeAccount(func(a *account) { a.Old, a.New = "", nil })
+	return c.changeAccount(func(a *account) {
+		a.Old = ""
+		a.New = nil
+	})
 }
 
 // packParts returns the files for replace. Each has the mark, because it may be the newest.
@@ -83,11 +86,13 @@ func (c *copier) packParts(old *file, parts [][]*Record, written time.Time) (fil
 		}
 		from, to := periodOf(some)
 		f := newFile(from, to, some[len(some)-1].Number, written)
-		for !c.isIntact(&f) || old != nil && f.name == old.name {
+		for !c.isIntact(&f) || (old != nil && f.name == old.name) {
 			f = newFile(from, to, f.end, f.written.Add(time.Second))
 		}
-		f.size, f.count = int64(len(content)), uint64(len(some))
-		files, contents = append(files, f), append(contents, content)
+		f.size = int64(len(content))
+		f.count = uint64(len(some))
+		files = append(files, f)
+		contents = append(contents, content)
 	}
 	return files, contents, nil
 }
@@ -97,13 +102,17 @@ func (c *copier) writeParts(old *file, files []file, contents [][]byte) (err err
 	var names []string
 	needed := c.o.Cluster.KeepFree()
 	for i := range files {
-		names, needed = append(names, files[i].name), needed+files[i].space()
+		names = append(names, files[i].name)
+		needed += files[i].space()
 	}
 	if free, total := c.disk(); total > 0 && free < needed {
 		return fmt.Errorf("the disk is full: %d MiB must stay free", c.o.Cluster.KeepFree()>>20)
 	}
 	if old != nil {
-		err = c.changeAccount(func(a *account) { a.Old, a.New = old.name, names })
+		err = c.changeAccount(func(a *account) {
+			a.Old = old.name
+			a.New = names
+		})
 	}
 	made := 0
 	for ; made < len(files) && err == nil; made++ {

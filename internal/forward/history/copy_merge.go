@@ -31,7 +31,9 @@ var errEarly = errors.New("the piece comes too early")
 
 // unpackPiece returns the messages of a piece from a time on, in order.
 func unpackPiece(p *Piece, from int64) ([]*Record, error) {
-	content, d, q := bytes.NewReader(p.Content), newDecoder(), wholeHistory()
+	content := bytes.NewReader(p.Content)
+	d := newDecoder()
+	q := wholeHistory()
 	q.From = from
 	x, err := d.index(content, content.Size())
 	found := make([]Record, 0, x.count())
@@ -58,7 +60,8 @@ func (c *copier) merge(ctx context.Context, x *source, p *Piece) error {
 	for {
 		var lacking []placed
 		c.mu.Lock()
-		v, next := newView(c.Store, c.files, c.recent), c.end+1
+		v := newView(c.Store, c.files, c.recent)
+		next := c.end + 1
 		c.mu.Unlock()
 		lacking, err = v.place(ctx, theirs, p, x.awaitsPredecessor(p))
 		if err == errEarly {
@@ -130,7 +133,8 @@ func (v *view) wholeMessages(f *file) ([]*Record, error) {
 func (v *view) place(ctx context.Context, theirs []*Record, p *Piece, waits bool) ([]placed, error) {
 	from, to := periodOf(theirs)
 	if n := len(p.Earlier); n > 0 {
-		from, to = min(from, p.Earlier[n-1].Key.Millis), max(to, p.Earlier[n-1].Key.Millis)
+		from = min(from, p.Earlier[n-1].Key.Millis)
+		to = max(to, p.Earlier[n-1].Key.Millis)
 	}
 	for _, key := range p.Later {
 		from = min(from, key.Millis)
@@ -151,7 +155,8 @@ func (v *view) place(ctx context.Context, theirs []*Record, p *Piece, waits bool
 	var limits []uint64 // for each of them, the number of the next message that both have
 	for i, r := range theirs {
 		if own[i] == 0 {
-			lacking, limits = append(lacking, placed{r, before, latest[i]}), append(limits, math.MaxUint64)
+			lacking = append(lacking, placed{r, before, latest[i]})
+			limits = append(limits, math.MaxUint64)
 			continue
 		}
 		before = max(before, own[i])
@@ -159,7 +164,8 @@ func (v *view) place(ctx context.Context, theirs []*Record, p *Piece, waits bool
 			limits[k] = own[i]
 		}
 	}
-	next, last := 0, uint64(0)
+	next := 0
+	last := uint64(0)
 	err = v.each(ctx, period, func(r *Record) {
 		for ; next < len(lacking) && r.Number > lacking[next].after; next++ {
 			if r.Number < min(limits[next], behind) && r.Millis < lacking[next].latest {
@@ -177,7 +183,8 @@ func (v *view) place(ctx context.Context, theirs []*Record, p *Piece, waits bool
 
 // latestTimes returns placed.latest for each message. later follow them.
 func latestTimes(some []*Record, later []Key) []int64 {
-	all, earliest := make([]int64, len(some)), int64(math.MaxInt64)
+	all := make([]int64, len(some))
+	earliest := int64(math.MaxInt64)
 	for _, key := range later {
 		earliest = min(earliest, key.Millis)
 	}
@@ -198,14 +205,16 @@ func (v *view) match(ctx context.Context, period *Query, theirs []*Record, p *Pi
 		first[key], following[i] = int32(i+1), first[key]
 	}
 	var last Key
-	skip, later := map[Key]int{}, map[Key]bool{}
+	skip := map[Key]int{}
+	later := map[Key]bool{}
 	for _, key := range p.Later {
 		later[key] = true
 	}
 	for _, x := range p.Earlier {
 		skip[x.Key], last = x.Count, x.Key
 	}
-	own, behind = make([]uint64, len(theirs)), math.MaxUint64
+	own = make([]uint64, len(theirs))
+	behind = math.MaxUint64
 	err := v.each(ctx, period, func(r *Record) {
 		if !period.covers(r) {
 			return
@@ -229,7 +238,8 @@ func (v *view) match(ctx context.Context, period *Query, theirs []*Record, p *Pi
 // insert takes one step: it adds the first messages, those that go into the same file or between the same two, or it
 // prepares that. next is the number of the first message after the files.
 func (c *copier) insert(ctx context.Context, v *view, next uint64, lacking []placed, written time.Time) (added int, err error) {
-	files, after := v.all, lacking[0].after
+	files := v.all
+	after := lacking[0].after
 	if len(v.inQueue) > 0 {
 		files = files[:len(files)-1]
 	}
@@ -237,7 +247,8 @@ func (c *copier) insert(ctx context.Context, v *view, next uint64, lacking []pla
 		return 0, c.betweenFiles(ctx, func() {})
 	}
 	at, _ := slices.BinarySearchFunc(files, file{end: after + 1}, byEnd)
-	later, lowest := files[at:], uint64(1)
+	later := files[at:]
+	lowest := uint64(1)
 	if at > 0 {
 		lowest = files[at-1].end + 1
 	}
@@ -260,7 +271,7 @@ func (c *copier) insert(ctx context.Context, v *view, next uint64, lacking []pla
 	}
 	var head []*Record
 	for tail := inOld; ; added++ {
-		if added == len(lacking) || lacking[added].after != after && (old == nil || lacking[added].after > old.end) {
+		if added == len(lacking) || (lacking[added].after != after && (old == nil || lacking[added].after > old.end)) {
 			inOld = tail
 			break
 		}
@@ -287,7 +298,8 @@ func (c *copier) cut(some []*Record, number uint64) (parts [][]*Record) {
 	}
 	for len(some) > 0 {
 		n := fitting(some, int(c.o.Memory.Share(fileMessages)), c.fileLimit())
-		parts, some = append(parts, some[:n]), some[n:]
+		parts = append(parts, some[:n])
+		some = some[n:]
 	}
 	return parts
 }

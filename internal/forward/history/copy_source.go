@@ -91,7 +91,9 @@ var errChanged = errors.New("its history has changed meanwhile")
 // Answer answers another node.
 func (s *Store) Answer(ctx context.Context, q Question) (a Answer, err error) {
 	s.mu.Lock()
-	queue, revision, isNew := s.copies.queue, s.copies.revision, s.copies.account.Since != 0
+	queue := s.copies.queue
+	revision := s.copies.revision
+	isNew := s.copies.account.Since != 0
 	s.mu.Unlock()
 	if queue == nil {
 		return a, errors.New("its history does not run")
@@ -121,7 +123,8 @@ func (s *Store) Answer(ctx context.Context, q Question) (a Answer, err error) {
 	if s.copies.revision != q.Revision {
 		return Answer{}, errChanged
 	}
-	a.New, a.Revision = isNew, revision
+	a.New = isNew
+	a.Revision = revision
 	return a, err
 }
 
@@ -131,12 +134,13 @@ func (s *Store) offer(q Question) Answer {
 	defer s.mu.Unlock()
 	a := Answer{End: s.end + uint64(len(s.recent)), Begin: math.MaxInt64}
 	for _, r := range s.recent {
-		a.Begin, a.Last = min(a.Begin, r.Millis), max(a.Last, r.Millis)
+		a.Begin = min(a.Begin, r.Millis)
+		a.Last = max(a.Last, r.Millis)
 	}
 	size := int64(0)
 	for i, f := range slices.Backward(s.files) {
 		size += f.space()
-		if a.Floor == 0 && (f.written.Unix() < q.Expiry || size > q.Bytes && i < len(s.files)-1) {
+		if a.Floor == 0 && (f.written.Unix() < q.Expiry || (size > q.Bytes && i < len(s.files)-1)) {
 			a.Floor = min(a.Begin, f.lastMillis()+1)
 		}
 		a.Begin, a.Last = min(a.Begin, f.from.UnixMilli()), max(a.Last, f.lastMillis())
@@ -165,9 +169,11 @@ func newView(s *Store, files []file, recent []*Record) *view {
 }
 
 func periodOf(some []*Record) (from, to int64) {
-	from, to = math.MaxInt64, math.MinInt64
+	from = math.MaxInt64
+	to = math.MinInt64
 	for _, r := range some {
-		from, to = min(from, r.Millis), max(to, r.Millis)
+		from = min(from, r.Millis)
+		to = max(to, r.Millis)
 	}
 	return from, to
 }
@@ -273,9 +279,11 @@ func (s *Store) count(ctx context.Context, q Question) (a Answer, _ error) {
 			if err != nil {
 				return err
 			}
-			a.Count, begins = a.Count+n, append(begins, f.from.UnixMilli())
+			a.Count += n
+			begins = append(begins, f.from.UnixMilli())
 			if n > 0 {
-				first, last = cmp.Or(first, f), f
+				first = cmp.Or(first, f)
+				last = f
 			}
 		}
 		if len(begins) > 2 {
@@ -286,7 +294,8 @@ func (s *Store) count(ctx context.Context, q Question) (a Answer, _ error) {
 		}
 		begin, err1 := v.factsIn(first, q)
 		end, err2 := v.factsIn(last, q)
-		a.Begin, a.Last = begin.from, end.to
+		a.Begin = begin.from
+		a.Last = end.to
 		return errors.Join(err1, err2, ctx.Err())
 	})
 	return a, err
@@ -343,7 +352,7 @@ func (v *view) nextPiece(ctx context.Context, q Question, now time.Time) (*Piece
 	period := Query{From: q.From, To: q.To, After: q.After}
 	for i := range v.all {
 		f := &v.all[i]
-		if !v.touches(&period, f) || i > 0 && v.all[i-1].end >= q.End {
+		if !v.touches(&period, f) || (i > 0 && v.all[i-1].end >= q.End) {
 			continue
 		}
 		all, err := v.messages(f)
@@ -399,7 +408,8 @@ func (v *view) earlier(ctx context.Context, index int, head, some []*Record) (al
 		return nil, err
 	}
 	var k keyer
-	last, repeats := k.of(head[len(head)-1]), map[Key]int{}
+	last := k.of(head[len(head)-1])
+	repeats := map[Key]int{}
 	for _, r := range some {
 		repeats[k.of(r)] = 0
 	}

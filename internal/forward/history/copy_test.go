@@ -96,7 +96,7 @@ func (m *member) Others() []string {
 func (m *member) Ask(ctx context.Context, node string, q Question) (got Answer, _ error) {
 	other := m.members[node[4]-'1']
 	s := other.store.Load()
-	if s == nil || q.Kind == askPiece && other.pieces.Add(-1) < 0 {
+	if s == nil || (q.Kind == askPiece && other.pieces.Add(-1) < 0) {
 		return got, errors.New("it does not answer")
 	}
 	a, err := s.Answer(ctx, q)
@@ -135,7 +135,8 @@ func (m *member) lines() (all []string) {
 		if r.Number <= last {
 			m.t.Fatalf("%s: the number %d follows %d", m.name, r.Number, last)
 		}
-		all, last = append(all, lineOf(&r.Message)), r.Number
+		all = append(all, lineOf(&r.Message))
+		last = r.Number
 	}
 	return all
 }
@@ -198,7 +199,8 @@ func TestANodeGetsWhatItsQueueHasDropped(t *testing.T) {
 		c := newTrio(t)
 		c.start()
 		c.await(nil, 0)
-		want, away := c.publish(0, 25), c.members[2]
+		want := c.publish(0, 25)
+		away := c.members[2]
 		away.stop()
 		want = append(want, c.publish(25, 200)...)
 		c.members[0].pieces.Store(0)
@@ -219,7 +221,8 @@ func TestAnInterruptedCopyGoesOn(t *testing.T) {
 		c := newTrio(t)
 		c.start()
 		c.await(nil, 0)
-		want, m := c.publish(0, 120), c.members[2]
+		want := c.publish(0, 120)
+		m := c.members[2]
 		lacks := func(why string) {
 			t.Helper()
 			time.Sleep(patience + pollPeriod)
@@ -250,7 +253,8 @@ func TestAHistoryThatCannotWriteExpectsNoCopy(t *testing.T) {
 		c := newTrio(t)
 		c.start()
 		c.await(nil, 0)
-		want, m := c.publish(0, 25), c.members[2]
+		want := c.publish(0, 25)
+		m := c.members[2]
 		m.full.Store(true)
 		m.replace()
 		time.Sleep(time.Second)
@@ -342,7 +346,8 @@ func TestAGapStaysWhileOtherNodesHaveYetToLearnOfTheirs(t *testing.T) {
 
 func TestACopyKeepsTheLimits(t *testing.T) {
 	inprocess.Bubble(t, func(t *testing.T) {
-		c, now := newTrio(t), time.Now()
+		c := newTrio(t)
+		now := time.Now()
 		s := New(Options{Dir: c.members[0].dir})
 		var all []string
 		for i := range uint64(40) {
@@ -355,7 +360,8 @@ func TestACopyKeepsTheLimits(t *testing.T) {
 		c.members[0].start()
 		c.settings.Keep = 10 * time.Hour
 		c.members[1].start()
-		c.settings.Keep, c.settings.MaxSize = 100*time.Hour, 16*pageSize
+		c.settings.Keep = 100 * time.Hour
+		c.settings.MaxSize = 16 * pageSize
 		c.members[2].start()
 		c.members[1].await(all[30:], 0)
 		c.members[2].await(all[24:], 0)
@@ -374,7 +380,9 @@ func TestHistoriesWithHolesBecomeAlike(t *testing.T) {
 }
 
 func mendHoles(t *testing.T, seed uint64) {
-	c, random, all := newTrio(t), rand.New(rand.NewPCG(seed, 0)), numbered(1, 300)
+	c := newTrio(t)
+	random := rand.New(rand.NewPCG(seed, 0))
+	all := numbered(1, 300)
 	var want []string
 	for i := range all {
 		all[i].Millis = time.Now().UnixMilli() - 100_000 + int64(i*100+random.IntN(150))
@@ -384,7 +392,8 @@ func mendHoles(t *testing.T, seed uint64) {
 		want = append(want, lineOf(&all[i].Message))
 	}
 	for k, m := range c.members {
-		s, has := New(Options{Dir: m.dir}), random.IntN(2) == 0
+		s := New(Options{Dir: m.dir})
+		has := random.IntN(2) == 0
 		var some []Record
 		for i, r := range all {
 			if random.IntN(2+int(seed%3)*20) == 0 {
@@ -413,7 +422,8 @@ func TestACopyKeepsTheOrderDespiteWrongClocks(t *testing.T) {
 	for name, lacks := range map[string][2]int{"a new node": {0, 580}, "a gap": {350, 470}} {
 		t.Run(name, func(t *testing.T) {
 			inprocess.Bubble(t, func(t *testing.T) {
-				c, all := newTrio(t), numbered(1, 600)
+				c := newTrio(t)
+				all := numbered(1, 600)
 				var want []string
 				for i := range all {
 					at := time.Now().Add(time.Duration(i)*time.Second - time.Hour)
@@ -443,12 +453,14 @@ func TestACopyKeepsTheOrderDespiteWrongClocks(t *testing.T) {
 // TestHistoriesOfDifferentBrokersAreMerged has two nodes that bring histories of their own, with equal counts.
 func TestHistoriesOfDifferentBrokersAreMerged(t *testing.T) {
 	inprocess.Bubble(t, func(t *testing.T) {
-		c, all := newTrio(t), numbered(1, 60)
+		c := newTrio(t)
+		all := numbered(1, 60)
 		var want []string
 		var parts [2][]Record
 		for i, r := range all {
 			r.Millis = time.Now().UnixMilli() - 100_000 + int64(i)*500
-			want, parts[i/2%2] = append(want, lineOf(&r.Message)), append(parts[i/2%2], r)
+			want = append(want, lineOf(&r.Message))
+			parts[i/2%2] = append(parts[i/2%2], r)
 		}
 		for k, part := range parts {
 			s := New(Options{Dir: c.members[k].dir})
@@ -467,7 +479,8 @@ func TestAReplacementIsWholeForQueriesAndCrashes(t *testing.T) {
 	save(t, s, time.Now(), numbered(1, 2)...)
 	s.end += 10
 	save(t, s, time.Now(), numbered(3, 4)...)
-	c, old := &copier{Store: s}, s.files[1]
+	c := &copier{Store: s}
+	old := s.files[1]
 	var got []Record
 	must(t, s.Read(t.Context(), everything("#"), func(r *Record) bool {
 		if len(got) == 0 {
@@ -482,7 +495,10 @@ func TestAReplacementIsWholeForQueriesAndCrashes(t *testing.T) {
 	if payloadsOf(got) != "1 2 3 4" || payloadsOf(read(t, s, everything("#"))) != "1 2 3 4" {
 		t.Errorf("the running query got %s, and the next one %s", payloadsOf(got), payloadsOf(read(t, s, everything("#"))))
 	}
-	must(t, s.changeAccount(func(a *account) { a.Old, a.New = old.name, []string{s.files[1].name, s.files[2].name} }))
+	must(t, s.changeAccount(func(a *account) {
+		a.Old = old.name
+		a.New = []string{s.files[1].name, s.files[2].name}
+	}))
 	content, err := os.ReadFile(s.retiredPath(&old))
 	must(t, err)
 	for _, files := range []int{3, 2} { // a crash after the old file was retired, and one before
@@ -499,7 +515,8 @@ func TestReplacedFilesTakeNoRoomAfterACrash(t *testing.T) {
 		c := newTrio(t)
 		c.settings.MaxSize = 16 * pageSize
 		m := c.members[0]
-		s, all := New(Options{Dir: m.dir}), numbered(1, 16)
+		s := New(Options{Dir: m.dir})
+		all := numbered(1, 16)
 		var want []string
 		for _, r := range all {
 			r.Millis, want = time.Now().UnixMilli(), append(want, lineOf(&r.Message))
@@ -520,7 +537,8 @@ func TestReplacedFilesTakeNoRoomAfterACrash(t *testing.T) {
 }
 
 func TestAPrunedFileFromTheFutureStopsNoCopy(t *testing.T) {
-	c, wrong := newCopies(), time.Now().Add(24*time.Hour)
+	c := newCopies()
+	wrong := time.Now().Add(24 * time.Hour)
 	c.pruned(&file{from: wrong, to: wrong}, nil)
 	if now := time.Now().UnixMilli(); c.floor > now {
 		t.Errorf("nothing is copied for %d ms", c.floor-now)

@@ -120,7 +120,9 @@ func (s *Store) list() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(files) > 0 {
-		s.files, s.progress, s.end = files, last, files[len(files)-1].end
+		s.files = files
+		s.progress = last
+		s.end = files[len(files)-1].end
 	}
 	s.loaded = true
 	return nil
@@ -167,7 +169,8 @@ func (s *Store) reportMissing() {
 	s.mu.Lock()
 	for _, f := range s.files {
 		if f.missing && !s.damaged[f.name] {
-			found, s.damaged[f.name] = append(found, f), true
+			found = append(found, f)
+			s.damaged[f.name] = true
 		}
 	}
 	s.mu.Unlock()
@@ -201,22 +204,28 @@ func (s *Store) write(incarnation string, batch []forward.Message, now time.Time
 	s.changing.Lock()
 	defer s.changing.Unlock()
 	s.mu.Lock()
-	all, p := s.recent, s.progress
+	all := s.recent
+	p := s.progress
 	s.mu.Unlock()
 	if p.incarnation != incarnation {
 		p = progress{incarnation: incarnation}
 	}
-	from, to, end := all[0].Millis, all[0].Millis, all[len(all)-1].Number
+	from := all[0].Millis
+	to := all[0].Millis
+	end := all[len(all)-1].Number
 	for i := range batch {
 		m := batch[i].Mark
-		p.mark, from, to = p.mark.Advance(m), min(from, m.Millis), max(to, m.Millis)
+		p.mark = p.mark.Advance(m)
+		from = min(from, m.Millis)
+		to = max(to, m.Millis)
 	}
 	content, err := encode(all, p)
 	if err != nil {
 		return err
 	}
 	f := newFile(from, to, end, now)
-	f.size, f.count = int64(len(content)), uint64(len(all))
+	f.size = int64(len(content))
+	f.count = uint64(len(all))
 	if err := s.create(&f, content); err != nil {
 		_ = os.Remove(s.path(&f)) // the file exists if only the sync of its folder failed, and the next attempt has another name
 		hint := "make room on the disk of the data directory, or lower history.max_size"
@@ -227,7 +236,10 @@ func (s *Store) write(incarnation string, batch []forward.Message, now time.Time
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.files, s.recent, s.end, s.progress = append(s.files, f), nil, end, p
+	s.files = append(s.files, f)
+	s.recent = nil
+	s.end = end
+	s.progress = p
 	return nil
 }
 
@@ -277,7 +289,8 @@ func (s *Store) prune(c Settings, now time.Time) {
 	over := -s.sizeLimit(c)
 	// After a crash, missing files at the beginning may have been pruned, and count so that they are pruned again.
 	// Later ones may have been replaced, and must not count beside their successors.
-	spaces, first := make([]int64, len(files)), slices.IndexFunc(files, func(f file) bool { return !f.missing })
+	spaces := make([]int64, len(files))
+	first := slices.IndexFunc(files, func(f file) bool { return !f.missing })
 	for i := range files {
 		if !files[i].missing || i < first || first < 0 {
 			spaces[i] = files[i].space()

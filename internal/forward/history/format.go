@@ -165,10 +165,13 @@ func encode(all []*Record, p progress) ([]byte, error) {
 			column[times] = binary.AppendVarint(column[times], r.Millis-last.Millis)
 			column[details], column[payloads] = appendDetails(column[details], r), appendText(column[payloads], r.Payload)
 		}
-		offset, plain := len(file), 0
+		offset := len(file)
+		plain := 0
 		for i := range column {
-			text, column[i] = appendText(text[:0], column[i]), column[i][:0]
-			file, plain = z.EncodeAll(text, file), plain+len(text)
+			text = appendText(text[:0], column[i])
+			column[i] = column[i][:0]
+			file = z.EncodeAll(text, file)
+			plain += len(text)
 		}
 		for _, n := range []int{len(file) - offset, plain, len(runs)} {
 			list = binary.AppendUvarint(list, uint64(n))
@@ -191,7 +194,10 @@ type scanner struct {
 	bad  bool
 }
 
-func (s *scanner) fail() { s.rest, s.bad = nil, true }
+func (s *scanner) fail() {
+	s.rest = nil
+	s.bad = true
+}
 
 func (s *scanner) unsigned() uint64 {
 	v, n := binary.Uvarint(s.rest)
@@ -314,18 +320,21 @@ func (d *decoder) index(f io.ReaderAt, size int64) (index, error) {
 func parseIndex(plain []byte, size int64, only map[uint64]bool) (x index, _ error) {
 	s := scanner{rest: plain}
 	x.progress = progress{string(s.text()), forward.Mark{Position: s.unsigned(), Millis: s.signed()}}
-	offset, messages := int64(0), int64(0)
+	offset := int64(0)
+	messages := int64(0)
 	for n := s.upTo(fileMessages); n > 0 && !s.bad; n-- {
 		b := block{offset: offset, packed: s.upTo(min(size-offset, 2*maxBlock)), plain: s.upTo(maxBlock)}
 		wanted := only == nil || only[uint64(len(x.blocks))]
 		for n := s.upTo(fileMessages); n > 0 && !s.bad; n-- {
-			topic, count := s.text(), s.upTo(fileMessages-messages)
+			topic := s.text()
+			count := s.upTo(fileMessages - messages)
 			messages += count
 			if wanted {
 				b.runs = append(b.runs, run{string(topic), uint64(count)})
 			}
 		}
-		x.blocks, offset = append(x.blocks, b), offset+b.packed
+		x.blocks = append(x.blocks, b)
+		offset += b.packed
 	}
 	if s.bad || len(s.rest) > 0 || offset != size {
 		return index{}, errDamaged

@@ -58,7 +58,9 @@ func (s *Store) Dropped(session, name string, why broker.DropReason, except []st
 	for i := len(s.losses) - 1; i >= 0; i-- {
 		l := &s.losses[i]
 		if l.session == session && l.Reason == why.String() && (l.Open || now-l.To < joinWithin || len(s.losses) >= maxLosses) {
-			l.To, l.Count, l.Open = max(l.To, now), l.Count+1, true
+			l.To = max(l.To, now)
+			l.Count++
+			l.Open = true
 			s.losing = true
 			return
 		}
@@ -70,7 +72,8 @@ func (s *Store) Dropped(session, name string, why broker.DropReason, except []st
 			from = min(now, s.files[n-1].to.UnixMilli())
 		}
 	}
-	s.losses, s.losing = append(s.losses, loss{Gap{From: from, To: now, Count: 1, Reason: why.String()}, true, session}), true
+	s.losses = append(s.losses, loss{Gap{From: from, To: now, Count: 1, Reason: why.String()}, true, session})
+	s.losing = true
 }
 
 // giveUp turns the messages that are not in a file yet into a gap. It saves the gap before they leave the queue.
@@ -78,9 +81,11 @@ func (s *Store) giveUp(ctx context.Context, session string) {
 	s.mu.Lock()
 	g := Gap{From: s.recent[0].Millis, Count: uint64(len(s.recent)), Reason: broker.DropDiskFull.String()}
 	for _, r := range s.recent {
-		g.From, g.To = min(g.From, r.Millis), max(g.To, r.Millis)
+		g.From = min(g.From, r.Millis)
+		g.To = max(g.To, r.Millis)
 	}
-	s.recent, s.end = nil, s.end+g.Count
+	s.recent = nil
+	s.end += g.Count
 	i := slices.IndexFunc(s.losses, func(l loss) bool {
 		return l.session == session && l.Reason == g.Reason && l.From <= g.From && g.From-l.To < joinWithin
 	})
@@ -88,7 +93,8 @@ func (s *Store) giveUp(ctx context.Context, session string) {
 		s.losses = append(s.losses, loss{Gap: g, session: session})
 	} else {
 		l := &s.losses[i]
-		l.To, l.Count = max(l.To, g.To), l.Count+g.Count
+		l.To = max(l.To, g.To)
+		l.Count += g.Count
 	}
 	s.mu.Unlock()
 	if s.ledger.Load() == nil {
@@ -152,7 +158,9 @@ func join(sorted []Gap) []Gap {
 	for _, g := range sorted {
 		if n := len(all); n > 0 && all[n-1].Reason == g.Reason && g.Reason != DamagedFile && g.From-all[n-1].To < joinWithin {
 			last := &all[n-1]
-			last.To, last.Count, last.AtLeast = max(last.To, g.To), last.Count+g.Count, last.AtLeast || g.AtLeast
+			last.To = max(last.To, g.To)
+			last.Count += g.Count
+			last.AtLeast = last.AtLeast || g.AtLeast
 		} else {
 			all = append(all, g)
 		}

@@ -109,18 +109,20 @@ func (s *Store) Spec(c Settings) forward.Spec {
 // filters apply.
 func excludes(m *forward.Message, except []string, since map[string]int64) bool {
 	return slices.ContainsFunc(except, func(f string) bool { return topic.Match(f, m.Topic) && m.Mark.Millis >= since[f] }) ||
-		m.Client == "" && slices.ContainsFunc(m.User, func(u packet.UserProperty) bool { return u.Key == ReplayProperty })
+		(m.Client == "" && slices.ContainsFunc(m.User, func(u packet.UserProperty) bool { return u.Key == ReplayProperty }))
 }
 
 // dateFilters returns since when each filter of except applies. Messages that the queue has from before are part of the
 // history already. The queue has a note MILLIS/FILTER for each filter, and one without a filter.
 func dateFilters(ctx context.Context, q *forward.Queue, except []string, configured time.Time) (map[string]int64, error) {
-	old, known := q.Notes(), map[string]int64{}
+	old := q.Notes()
+	known := map[string]int64{}
 	for _, note := range old {
 		text, filter, _ := strings.Cut(note, "/")
 		known[filter], _ = strconv.ParseInt(text, 10, 64)
 	}
-	since, notes := map[string]int64{}, []string{"0"}
+	since := map[string]int64{}
+	notes := []string{"0"}
 	for _, filter := range slices.Compact(slices.Sorted(slices.Values(except))) {
 		at, ok := known[filter]
 		if !ok && len(old) > 0 {
@@ -196,7 +198,8 @@ func (in *intake) wants(m *forward.Message) bool {
 	if excludes(m, in.Except, in.since) {
 		m.Payload = nil
 		if !in.skipping && in.skips < maxSkips {
-			in.skips, in.skipping = in.skips+1, true
+			in.skips++
+			in.skipping = true
 		}
 		return !in.skipping
 	}

@@ -88,7 +88,8 @@ func TestFormats(t *testing.T) {
 	}
 	save(t, New(Options{Dir: fresh}), time.Unix(1_798_000_100, 0), samples()...)
 	for _, dir := range []string{fresh, "testdata/format1"} {
-		s, all := New(Options{Dir: dir}), samples()
+		s := New(Options{Dir: dir})
+		all := samples()
 		for q, want := range map[Query][]Record{
 			everything("#"):   all,
 			everything("a/+"): all[1:2],
@@ -113,7 +114,8 @@ func FuzzFile(f *testing.F) {
 	small[2].Payload = []byte("x")
 	content, err := encode([]*Record{&small[0], &small[1], &small[2], &small[3]}, progress{incarnation: "q"})
 	must(f, err)
-	d, q := newDecoder(), everything("#")
+	d := newDecoder()
+	q := everything("#")
 	x, err := d.index(bytes.NewReader(content), int64(len(content)))
 	must(f, err)
 	plain, err := d.unpack(bytes.NewReader(content), x.blocks[0])
@@ -175,7 +177,8 @@ func TestDamage(t *testing.T) {
 		var log strings.Builder
 		s = New(Options{Dir: s.o.Dir, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 		read(t, s, everything("#"))
-		got, lines := payloadsOf(read(t, s, everything("#"))), strings.Count(log.String(), name)
+		got := payloadsOf(read(t, s, everything("#")))
+		lines := strings.Count(log.String(), name)
 		if (got != "1 2" || lines != 1) && (got != "1 2 3 4" || lines != 0) { // zstd ignores a few bits
 			t.Fatalf("byte %d: got %s, and the log %s", i/2, got, &log)
 		}
@@ -196,7 +199,8 @@ func TestDamage(t *testing.T) {
 
 func TestPrune(t *testing.T) {
 	total := int64(1 << 30)
-	s, began := New(Options{Dir: t.TempDir(), Logger: quiet, Disk: func() (int64, int64) { return 1 << 30, total }}), time.Now()
+	s := New(Options{Dir: t.TempDir(), Logger: quiet, Disk: func() (int64, int64) { return 1 << 30, total }})
+	began := time.Now()
 	for n := range uint64(6) {
 		save(t, s, began.Add(time.Duration(n)*time.Hour), numbered(n+1, n+1)...)
 	}
@@ -291,7 +295,9 @@ func (s *site) awaitFiles(n int) {
 // acknowledgements, and with positions that were used before, as after a restore.
 func TestRestart(t *testing.T) {
 	inprocess.Bubble(t, func(t *testing.T) {
-		dir, early, late := t.TempDir(), filepath.Join(t.TempDir(), "early"), filepath.Join(t.TempDir(), "late")
+		dir := t.TempDir()
+		early := filepath.Join(t.TempDir(), "early")
+		late := filepath.Join(t.TempDir(), "late")
 		s := start(t, dir)
 		s.publish(1, 500)
 		must(t, s.b.Backup(t.Context(), early))
@@ -378,7 +384,8 @@ func TestReplay(t *testing.T) {
 	inprocess.Bubble(t, func(t *testing.T) {
 		s := start(t, t.TempDir())
 		m := broker.Message{Topic: "t/1", Payload: []byte("1"), QoS: 1, Retain: true, ResponseTopic: "r", ContentType: "x/y"}
-		m.Expiry, m.HasExpiry = 900, true
+		m.Expiry = 900
+		m.HasExpiry = true
 		must(t, s.b.Publish(t.Context(), m))
 		s.publish(2, 2)
 		s.has(2)
@@ -420,7 +427,9 @@ func TestEachNodeHasAll(t *testing.T) {
 // readings fills a store with the readings of 20 Zigbee2MQTT sensors, which arrive about once a second.
 func readings(t testing.TB, n int) (s *Store, bytesEach float64) {
 	s = New(Options{Dir: t.TempDir()})
-	random, now, size := rand.New(rand.NewPCG(1, 2)), int64(1_798_000_000_000), 0
+	random := rand.New(rand.NewPCG(1, 2))
+	now := int64(1_798_000_000_000)
+	size := 0
 	var state [20]struct{ temperature, humidity, pressure int }
 	var batch []Record
 	for i := range n {
@@ -435,7 +444,8 @@ func readings(t testing.TB, n int) (s *Store, bytesEach float64) {
 			float64(10130+x.pressure)/10, float64(2100+x.temperature)/100, 2985+10*random.IntN(3))
 		now += random.Int64N(2000)
 		m := packet.Message{Topic: fmt.Sprint("zigbee2mqtt/sensor ", id), Payload: payload}
-		batch, size = append(batch, Record{Message: m, Client: "zigbee2mqtt", Millis: now, Number: uint64(i + 1)}), size+len(payload)
+		batch = append(batch, Record{Message: m, Client: "zigbee2mqtt", Millis: now, Number: uint64(i + 1)})
+		size += len(payload)
 		if now-batch[0].Millis >= fileTime.Milliseconds() || i == n-1 {
 			save(t, s, time.Now(), batch...)
 			batch = batch[:0]
@@ -470,7 +480,8 @@ func BenchmarkMillion(b *testing.B) {
 
 func TestLowerKeepIsLogged(t *testing.T) {
 	var log strings.Builder
-	s, began := New(Options{Dir: t.TempDir(), Logger: slog.New(slog.NewTextHandler(&log, nil))}), time.Now()
+	s := New(Options{Dir: t.TempDir(), Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	began := time.Now()
 	save(t, s, began, numbered(1, 1)...)
 	save(t, s, began, numbered(2, 2)...)
 	s.prune(Settings{Keep: time.Minute, MaxSize: 1 << 20}, began.Add(time.Hour))

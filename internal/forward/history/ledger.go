@@ -117,7 +117,9 @@ func (s *Store) save(ctx context.Context) (wrote bool, _ error) {
 // records returns the records that this broker is responsible for. Those that it wants to remove are empty.
 func (s *Store) records(l *ledger, stored map[string]string) map[string]string {
 	s.mu.Lock()
-	files, incarnation, expiry := s.files, s.audited, s.expiry
+	files := s.files
+	incarnation := s.audited
+	expiry := s.expiry
 	s.mu.Unlock()
 	all := map[string]string{}
 	for key, x := range s.lossesByKey(l, stored) {
@@ -138,7 +140,7 @@ func (s *Store) records(l *ledger, stored map[string]string) map[string]string {
 		if ok && owner != incarnation && f.written.Before(expiry) && living == nil {
 			living = l.incarnations()
 		}
-		if ok && (owner == incarnation || f.written.Before(expiry) && !slices.Contains(living, owner)) {
+		if ok && (owner == incarnation || (f.written.Before(expiry) && !slices.Contains(living, owner))) {
 			all[key] = ""
 		}
 	}
@@ -167,7 +169,9 @@ func (s *Store) lossesByKey(l *ledger, stored map[string]string) map[string]loss
 		var x loss
 		if _, rest, ok := strings.Cut(key, "/gap/"); ok && json.Unmarshal([]byte(value), &x) == nil {
 			if x.Open && strings.HasPrefix(rest, l.node+"/") { // unless it is among s.losses, an earlier process has left it
-				x.To, x.AtLeast, x.Open = max(x.To, l.started), true, false
+				x.To = max(x.To, l.started)
+				x.AtLeast = true
+				x.Open = false
 			}
 			all[key] = x
 		}
@@ -228,7 +232,8 @@ func (s *Store) audit() {
 	}
 	incarnation := forward.IncarnationOf(l.broker, l.session)
 	s.mu.Lock()
-	files, done := slices.Clone(s.files), s.audited == incarnation
+	files := slices.Clone(s.files)
+	done := s.audited == incarnation
 	s.mu.Unlock()
 	if done || incarnation == "" {
 		return
@@ -252,7 +257,8 @@ func (s *Store) audit() {
 	slices.SortFunc(files, byEnd)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.files, s.audited = files, incarnation
+	s.files = files
+	s.audited = incarnation
 	if len(files) > 0 {
 		s.end = max(s.end, files[len(files)-1].end)
 	}

@@ -44,8 +44,12 @@ func (r *records) Change(_ context.Context, changed map[string]string) error {
 // TestLedger opens a folder and its ledger again and again, as restarts would.
 func TestLedger(t *testing.T) {
 	inprocess.Bubble(t, func(t *testing.T) {
-		b, dir, catalog := start(t, t.TempDir()).b, t.TempDir(), &records{all: map[string]string{}}
-		session, now, settings := forward.SessionOf(Name, ""), time.Now(), Settings{Keep: time.Hour, MaxSize: 1 << 30}
+		b := start(t, t.TempDir()).b
+		dir := t.TempDir()
+		catalog := &records{all: map[string]string{}}
+		session := forward.SessionOf(Name, "")
+		now := time.Now()
+		settings := Settings{Keep: time.Hour, MaxSize: 1 << 30}
 		run := func(use func(*Store)) (gaps []Gap, log string) {
 			var text strings.Builder
 			s := New(Options{Dir: dir, Logger: slog.New(slog.NewTextHandler(&text, nil))})

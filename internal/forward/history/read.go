@@ -55,7 +55,8 @@ func (s *Store) query(ctx context.Context, read func([]file, []*Record) error) e
 		return err
 	}
 	s.mu.Lock()
-	files, recent := s.files, s.recent
+	files := s.files
+	recent := s.recent
 	s.mu.Unlock()
 	return read(files, recent)
 }
@@ -88,7 +89,8 @@ func (s *Store) Read(ctx context.Context, q Query, yield func(*Record) bool) err
 	var order []*Record
 	return s.visit(ctx, &q, func(f *file, d *decoder) (bool, error) {
 		clear(found)
-		found, order = found[:0], order[:0]
+		found = found[:0]
+		order = order[:0]
 		err := s.open(f, d, func(content *os.File, x *index) {
 			for _, b := range x.blocks {
 				if slices.ContainsFunc(b.runs, func(r run) bool { return q.matches(r.topic) }) {

@@ -21,7 +21,7 @@ type Senders struct {
 
 func (x *Senders) has(r *Record) bool {
 	return x.all || x.Clients[r.Client] || x.Topics[r.Topic] ||
-		len(x.Users) > 0 && strings.HasPrefix(r.Topic, store.PresencePrefix) && x.Users[userOf(r)]
+		(len(x.Users) > 0 && strings.HasPrefix(r.Topic, store.PresencePrefix) && x.Users[userOf(r)])
 }
 
 // hashes returns those of their keys in a summary, and whether they have topics that no summary knows.
@@ -44,8 +44,8 @@ func (x *Senders) hashes() (all []uint32, otherTopics bool) {
 
 // mayBeIn reports whether a block may have their messages, as far as its topics tell.
 func (x *Senders) mayBeIn(b block, summarized bool) bool {
-	return !summarized && len(x.Clients) > 0 || slices.ContainsFunc(b.runs, func(r run) bool {
-		return x.Topics[r.topic] || !summarized && len(x.Users) > 0 && strings.HasPrefix(r.topic, store.PresencePrefix)
+	return (!summarized && len(x.Clients) > 0) || slices.ContainsFunc(b.runs, func(r run) bool {
+		return x.Topics[r.topic] || (!summarized && len(x.Users) > 0 && strings.HasPrefix(r.topic, store.PresencePrefix))
 	})
 }
 
@@ -60,7 +60,7 @@ type Period struct {
 func (s *Store) ReadBack(ctx context.Context, p Period, of *Senders, yield func(*Record) bool) error {
 	q := Query{From: p.From.UnixMilli(), To: p.To.UnixMilli(), After: p.After, senders: of}
 	offer := func(r *Record) bool {
-		return p.Before != 0 && r.Number >= p.Before || !q.covers(r) || !of.has(r) || yield(r)
+		return (p.Before != 0 && r.Number >= p.Before) || !q.covers(r) || !of.has(r) || yield(r)
 	}
 	return s.query(ctx, func(files []file, recent []*Record) error {
 		for _, r := range slices.Backward(recent) {
@@ -70,7 +70,7 @@ func (s *Store) ReadBack(ctx context.Context, p Period, of *Senders, yield func(
 		}
 		d := newDecoder()
 		for i := len(files) - 1; i >= 0 && ctx.Err() == nil; i-- {
-			if !q.touches(&files[i]) || p.Before != 0 && i > 0 && files[i-1].end+1 >= p.Before {
+			if !q.touches(&files[i]) || (p.Before != 0 && i > 0 && files[i-1].end+1 >= p.Before) {
 				continue
 			}
 			found, err := s.readSenders(&files[i], d, &q)

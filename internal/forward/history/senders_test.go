@@ -43,7 +43,8 @@ func TestUserOf(t *testing.T) {
 }
 
 func TestReadBack(t *testing.T) {
-	s, now := New(Options{Dir: t.TempDir()}), time.Unix(1_798_000_000, 0)
+	s := New(Options{Dir: t.TempDir()})
+	now := time.Unix(1_798_000_000, 0)
 	for n := uint64(1); n < 12; n += 4 {
 		online := store.Online(store.PresenceTopic("id"), nil, "id", "lamp", "", now).Message()
 		large := bytes.Repeat([]byte{1}, blockSize) // so that each has a block

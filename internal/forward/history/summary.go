@@ -93,7 +93,8 @@ func (d *decoder) blocksWith(f io.ReaderAt, size int64, hashes []uint32) (blocks
 	}
 	entries, known, _ := cutSummary(d.packed) // reading the index reports the damage
 	blocks = map[uint64]bool{}
-	s, hash := scanner{rest: entries}, uint64(0)
+	s := scanner{rest: entries}
+	hash := uint64(0)
 	for len(s.rest) > 0 && len(hashes) > 0 {
 		hash += s.unsigned()
 		block := s.unsigned()

@@ -56,7 +56,9 @@ func birthOf(m forward.Memo) string { return strings.TrimSuffix(m.Key, "/"+path.
 // those whose copy an operator has cleared.
 func (b *births) begin(ctx context.Context, q *forward.Queue) {
 	b.table = &sparkplug.Table{MaxBytes: int(budget.OfProgram().Share(sparkplug.MaxTable))}
-	b.learned, b.queue, b.work = map[string]lesson{}, q, ctx
+	b.learned = map[string]lesson{}
+	b.queue = q
+	b.work = ctx
 	b.broker.Store(q.Broker)
 	status := q.Status()
 	b.wasFull = status.BacklogBytes > status.MaxQueued/10*9
@@ -157,7 +159,8 @@ func (b *births) recallMemo(birth string, at forward.Mark) {
 // remember stores what the table knows of a birth from a mark on, if that has changed. It removes the memos that no
 // waiting message needs. If it cannot store the new one, it removes all, because they would give wrong names.
 func (b *births) remember(birth string, from forward.Mark) {
-	q, place := b.queue, placeOf(from)
+	q := b.queue
+	place := placeOf(from)
 	all := q.Memos(birth + "/+")
 	outdated := len(all)
 	if from.Millis != 0 && b.hasCopy(birth) {

@@ -77,7 +77,7 @@ type noSettings struct{}
 
 // UnmarshalYAML implements yaml.Unmarshaler.
 func (*noSettings) UnmarshalYAML(n *yaml.Node) error {
-	if n.Kind == yaml.MappingNode && len(n.Content) == 0 || n.Value == "true" {
+	if (n.Kind == yaml.MappingNode && len(n.Content) == 0) || n.Value == "true" {
 		return nil
 	}
 	return errors.New("it has no settings: write `prometheus: {}`")
@@ -99,7 +99,8 @@ func Read(file string, list *yaml.Node) (all []Config, faults fault.Faults) {
 		}
 		s, wrong := Config{file: file}.read(&filler, n)
 		if wrong == nil {
-			all, sinks = append(all, s.Config), append(sinks, s)
+			all = append(all, s.Config)
+			sinks = append(sinks, s)
 		}
 		faults = append(faults, wrong...)
 	}
@@ -108,7 +109,8 @@ func Read(file string, list *yaml.Node) (all []Config, faults fault.Faults) {
 
 // read fills a copy of c from an entry, and compiles it.
 func (c Config) read(filler *yamlfile.Filler, entry *yaml.Node) (*sink, fault.Faults) {
-	c.lines, c.Publish.QoS = map[string]int{"": entry.Line}, 1
+	c.lines = map[string]int{"": entry.Line}
+	c.Publish.QoS = 1
 	wrong := c.survey(entry)
 	if wrong == nil {
 		wrong = filler.Fill(c.file, entry, &c.settings)
@@ -135,20 +137,23 @@ func (c *Config) survey(entry *yaml.Node) (faults fault.Faults) {
 		below := map[string]*yaml.Node{}
 		for parent, n := range level {
 			for i, child := range n.Content {
-				path, line := fmt.Sprint(parent, i), child.Line
+				path := fmt.Sprint(parent, i)
+				line := child.Line
 				if n.Kind == yaml.MappingNode {
 					if i%2 == 0 {
 						continue
 					}
-					path, line = parent+n.Content[i-1].Value, n.Content[i-1].Line
+					path = parent + n.Content[i-1].Value
+					line = n.Content[i-1].Line
 				}
-				c.lines[path], below[path+"."] = line, child
+				c.lines[path] = line
+				below[path+"."] = child
 				switch null := yamlfile.IsNull(child); {
 				case null && (parent == "topics." || parent == "except." || path == "topics" || path == "except"):
 					add(path, "the filter is empty", hashHint)
 				case child.Kind == yaml.MappingNode && (parent == "topics." || path == "topics"):
 					add(path, "expected a filter, got keys with values", yamlfile.BracesHint)
-				case !null && child.Kind == yaml.ScalarNode && (known[path] != nil && path != "prometheus" || path == "http.header"):
+				case !null && child.Kind == yaml.ScalarNode && ((known[path] != nil && path != "prometheus") || path == "http.header"):
 					add(path, "expected keys with values", "write lines such as `key: value`; see docs/reference/sinks.md")
 				}
 			}
@@ -167,7 +172,8 @@ func (c *Config) survey(entry *yaml.Node) (faults fault.Faults) {
 
 // fault returns a fault at the line of a setting, or at that of the section which lacks it.
 func (c *Config) fault(path, what, hint string) fault.Fault {
-	who, key := "sinks", path
+	who := "sinks"
+	key := path
 	if c.Name != "" {
 		who = "sink " + fault.Quote(c.Name)
 	}

@@ -58,7 +58,8 @@ func TestFaults(t *testing.T) {
 		{head + "  http: {url: 'https://h/{hunter2'}", "a { has no }"},
 		{head + "  publish:", "topic is empty"},
 	} {
-		list, want := x[0], x[1]
+		list := x[0]
+		want := x[1]
 		_, faults := read(t, list)
 		if len(faults) != 1 {
 			t.Errorf("%s\nhas these faults: %v", list, faults)
@@ -86,7 +87,7 @@ func TestLoops(t *testing.T) {
 		entry("a", "0", "", "1") + entry("b", "1", "", "2") + entry("c", "2", "", "1"): "b -> c -> b",
 	} {
 		_, faults := read(t, list)
-		if want == "" && faults != nil || !strings.Contains(faults.Error(), want) {
+		if (want == "" && faults != nil) || !strings.Contains(faults.Error(), want) {
 			t.Errorf("%sgot %v, want %q", list, faults, want)
 		}
 	}

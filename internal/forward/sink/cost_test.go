@@ -21,7 +21,8 @@ func (uncounted) FailedCondition(string) {}
 // encoder returns a function that does with a message what its sink does, short of sending it.
 func encoder(t testing.TB, keys string) func(m forward.Message) error {
 	s := one(t, "topics: ['a/{x}', 'spBv1.0/#'], "+keys)
-	lines, table := lineWriter{measurement: "mqtt", tags: []string{"topic", "x"}}, newTable(s)
+	lines := lineWriter{measurement: "mqtt", tags: []string{"topic", "x"}}
+	table := newTable(s)
 	types := []columnType{{}, {}, {oid: jsonbType}, {oid: byteaType}}
 	return func(m forward.Message) error {
 		if !s.wants(uncounted{}, &m) {
@@ -61,8 +62,10 @@ func BenchmarkEncode(b *testing.B) {
 func TestLargePayloadsTakeAFewTimesTheirSize(t *testing.T) {
 	need.NoRace(t)
 	const size, webKeys = 1 << 19, "http: {url: 'http://h'}"
-	long, binary := strings.Repeat("a", size), strings.Repeat("\x01\xff", size/2)
-	image, wide := `{"n":1,"image":"`+long+`"}`, "["+strings.Repeat("1,", size/2)+"1]"
+	long := strings.Repeat("a", size)
+	binary := strings.Repeat("\x01\xff", size/2)
+	image := `{"n":1,"image":"` + long + `"}`
+	wide := "[" + strings.Repeat("1,", size/2) + "1]"
 	for _, x := range []struct {
 		keys, payload string
 		times         uint64
@@ -89,7 +92,7 @@ func TestLargePayloadsTakeAFewTimesTheirSize(t *testing.T) {
 		err := encode(*m)
 		runtime.ReadMemStats(&after)
 		taken := after.TotalAlloc - before.TotalAlloc
-		if taken > x.times*size+size/2 || err != nil && len(err.Error()) > 1000 {
+		if taken > x.times*size+size/2 || (err != nil && len(err.Error()) > 1000) {
 			t.Errorf("%s: %.20q takes %d times its size: %.200v", x.keys, x.payload, taken/size, err)
 		}
 	}

@@ -181,7 +181,9 @@ func (s *sink) template(path, text string) (t template) {
 			s.wrong(path, "placeholder "+fault.Quote("{"+source+"}")+": "+err.Error(), "a placeholder can use "+s.known()+
 				`; a filter such as "home/{room}" in topics names a level`)
 		}
-		t.sources, t.values, text = append(t.sources, source), append(t.values, e), after
+		t.sources = append(t.sources, source)
+		t.values = append(t.values, e)
+		text = after
 	}
 }
 

@@ -63,7 +63,8 @@ func newHTTP(s *sink) destination {
 		return text + ": " + string(body), err
 	}
 	d.open = func(p secret.Place) (writer, error) {
-		w, header := hook, map[string]string{}
+		w := hook
+		header := map[string]string{}
 		text, err := p.Find(c.URL)
 		if err != nil {
 			return nil, err
@@ -192,7 +193,7 @@ func (w *webhook) write(ctx context.Context, q *forward.Queue, all []*record) er
 	if whole {
 		err = w.request(ctx, q, all)
 	}
-	if !whole || p.refusals == 1 && mayBeItsFault(ctx, err) {
+	if !whole || (p.refusals == 1 && mayBeItsFault(ctx, err)) {
 		err = w.requestEach(ctx, q, all, p)
 	}
 	if err == nil || forward.IsRejection(err) {
@@ -259,7 +260,8 @@ func (w *webhook) request(ctx context.Context, q *forward.Queue, all []*record) 
 }
 
 func (w *webhook) body(all []*record) (contentType string, _ []byte, _ error) {
-	items, size := make([][]byte, len(all)), 0
+	items := make([][]byte, len(all))
+	size := 0
 	for i, r := range all {
 		values, err := w.object.of(r)
 		switch text := utf8.Valid(r.Payload); {

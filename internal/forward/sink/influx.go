@@ -37,7 +37,8 @@ type influxSettings struct {
 var measurementName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]*$`)
 
 func newInflux(s *sink) destination {
-	c, none := s.InfluxDB, secret.Value{}
+	c := s.InfluxDB
+	none := secret.Value{}
 	const versions = "version 1 and VictoriaMetrics need database, and perhaps username and password; version 2 needs org, bucket and token"
 	lines := lineWriter{measurement: cmp.Or(c.Measurement, "mqtt"), own: s.tags.names, texts: s.texts.names}
 	lines.tags = slices.Compact(slices.Sorted(slices.Values(slices.Concat([]string{"topic"}, s.names, s.tags.names))))
@@ -65,14 +66,16 @@ func newInflux(s *sink) destination {
 		s.wrong("influxdb.url", err.Error(), "write the server's address, such as http://localhost:8086; "+versions)
 		return destination{}
 	}
-	to, query := u.JoinPath("write"), url.Values{"db": {c.Database}}
+	to := u.JoinPath("write")
+	query := url.Values{"db": {c.Database}}
 	hints := map[int]string{
 		http.StatusUnauthorized: "check username and password",
 		http.StatusForbidden:    "this user must be allowed to write to the database",
 		http.StatusNotFound:     "create the database (CREATE DATABASE), and check that url has no /write at its end",
 	}
 	if c.Database == "" {
-		to, query = u.JoinPath("api/v2/write"), url.Values{"org": {c.Org}, "bucket": {c.Bucket}}
+		to = u.JoinPath("api/v2/write")
+		query = url.Values{"org": {c.Org}, "bucket": {c.Bucket}}
 		hints = map[int]string{
 			http.StatusUnauthorized: "check the token",
 			http.StatusForbidden:    "the token must be allowed to write to the bucket",
@@ -161,7 +164,7 @@ type lineWriter struct {
 // append appends the line for a record, unless it has no field.
 func (w lineWriter) append(b []byte, r *record, nanos int64) ([]byte, error) {
 	all, _, err := fields(r.Payload)
-	if err != nil || len(all) == 0 && strings.Join(r.texts, "") == "" {
+	if err != nil || (len(all) == 0 && strings.Join(r.texts, "") == "") {
 		return b, err
 	}
 	b = append(b, w.measurement...)
@@ -187,7 +190,8 @@ func (w lineWriter) append(b []byte, r *record, nanos int64) ([]byte, error) {
 	for i, text := range r.texts {
 		if text != "" {
 			b = appendName(append(b, separator), percent(w.texts[i], unwritable))
-			b, separator = append(b, `="`+textEscapes.Replace(percent(text, ""))+`"`...), ','
+			b = append(b, `="`+textEscapes.Replace(percent(text, ""))+`"`...)
+			separator = ','
 		}
 	}
 	for _, f := range unique(all) {

@@ -41,7 +41,7 @@ func newPostgres(s *sink) destination {
 	c := s.Postgres
 	t := newTable(s)
 	u, err := url.Parse(c.URL)
-	if err != nil || u.Scheme != "postgres" && u.Scheme != "postgresql" || u.Opaque != "" || u.Fragment != "" ||
+	if err != nil || (u.Scheme != "postgres" && u.Scheme != "postgresql") || u.Opaque != "" || u.Fragment != "" ||
 		strings.Contains(u.Path, "@") {
 		s.wrong("postgres.url", "expected a URL with postgres://", "for example postgres://myelin@db.example/home")
 		return destination{}
@@ -56,7 +56,7 @@ func newPostgres(s *sink) destination {
 	}
 	if !query.Has("sslmode") {
 		query.Set("sslmode", "verify-full")
-		hasCA := c.CA != "" || s.stored && c.pasted.RootCAs != nil
+		hasCA := c.CA != "" || (s.stored && c.pasted.RootCAs != nil)
 		if host := cmp.Or(query.Get("host"), u.Hostname()); isLocal(host) && !strings.Contains(u.Host+host, ",") && !hasCA {
 			query.Set("sslmode", "prefer")
 		}
@@ -99,7 +99,8 @@ func (c postgresSettings) config(p secret.Place, u url.URL, query string) (*pgco
 		return nil, err
 	}
 	password, err := p.Find(c.Password)
-	config.Password, config.ConnectTimeout = cmp.Or(password, config.Password), cmp.Or(config.ConnectTimeout, 15*time.Second)
+	config.Password = cmp.Or(password, config.Password)
+	config.ConnectTimeout = cmp.Or(config.ConnectTimeout, 15*time.Second)
 	config.RuntimeParams["client_encoding"] = "UTF8"
 	config.RuntimeParams["application_name"] = cmp.Or(config.RuntimeParams["application_name"], "myelin")
 	return config, err
@@ -236,12 +237,15 @@ const begin = `BEGIN; SET LOCAL statement_timeout = '50s'; SET LOCAL idle_in_tra
 // insert writes the messages that the mark does not cover. raw: see table.values.
 func (p *postgres) insert(ctx context.Context, all []*record, raw, rehearsal bool) error {
 	var rows [][][]byte
-	mark, covered, size := p.mark, false, 0
+	mark := p.mark
+	covered := false
+	size := 0
 	for _, r := range all {
 		if r.index == 0 && !rehearsal {
 			covered = false
 			if r.Mark.Millis != 0 { // without a stamp, any mark would cover it
-				covered, mark = mark.Covers(r.Mark), mark.Advance(r.Mark)
+				covered = mark.Covers(r.Mark)
+				mark = mark.Advance(r.Mark)
 			}
 		}
 		if covered {

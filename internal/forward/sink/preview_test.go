@@ -57,7 +57,8 @@ func TestExpressions(t *testing.T) {
 		{`payload.n / 0`, rejected},
 		{`payload.no`, ""},
 	} {
-		source, want := x[0], x[1]
+		source := x[0]
+		want := x[1]
 		if want != "" && want != rejected {
 			want = "c " + want
 		}
@@ -97,7 +98,8 @@ func TestTime(t *testing.T) {
 		{`"9999-01-01T00:00:00Z"`, rejected},
 		{`"NaN"`, rejected},
 	} {
-		value, want := x[0], x[1]
+		value := x[0]
+		want := x[1]
 		if want != rejected {
 			want = "c " + want
 		}

@@ -63,7 +63,8 @@ func (p *publisher) write(ctx context.Context, q *forward.Queue, all []*record) 
 			return err
 		}
 		if m != nil {
-			copies, size = append(copies, m), size+len(m.Payload)
+			copies = append(copies, m)
+			size += len(m.Payload)
 		}
 		if size > maxOutput && r.index > 0 {
 			return errTooMuch
@@ -96,7 +97,9 @@ func (p *publisher) copyOf(r *record) (_ *packet.Message, err error) {
 		if err != nil {
 			return nil, err
 		}
-		m.Payload, m.PayloadFormat, m.ContentType = []byte(text), 0, ""
+		m.Payload = []byte(text)
+		m.PayloadFormat = 0
+		m.ContentType = ""
 	}
 	m.Topic, err = p.to.fill(r, func(i int, value string) string {
 		if slices.Contains(r.names, p.to.sources[i]) || p.to.sources[i] == "topic" {

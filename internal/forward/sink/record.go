@@ -67,7 +67,7 @@ func (s *sink) records(m *forward.Message) (all []*record, _ error) {
 	size := 0
 	unwanted := false
 	for _, part := range parts {
-		if part.historical && (s.latestOnly || s.numeric && isDeath(m.Topic)) {
+		if part.historical && (s.latestOnly || (s.numeric && isDeath(m.Topic))) {
 			continue
 		}
 		from := &source{original: part.Message, sparkplug: decodes, names: s.names, places: s.filters[matching].places}
@@ -84,7 +84,8 @@ func (s *sink) records(m *forward.Message) (all []*record, _ error) {
 		}
 		for _, item := range items {
 			r := whole
-			r.item, r.index = item, len(all)
+			r.item = item
+			r.index = len(all)
 			switch err := s.complete(&r); {
 			case errors.Is(err, errUnwanted):
 				unwanted = true
@@ -94,7 +95,8 @@ func (s *sink) records(m *forward.Message) (all []*record, _ error) {
 			case err != nil:
 				return nil, err
 			}
-			all, size = append(all, &r), size+r.ownSize()
+			all = append(all, &r)
+			size += r.ownSize()
 			if len(all) > maxRecords || size > maxOutput {
 				return nil, errTooMuch
 			}
@@ -212,7 +214,9 @@ func (s *sink) replacePayload(r *record) (err error) {
 	}
 	text, err := asText(v)
 	r.Message = new(*r.Message)
-	r.Payload, r.PayloadFormat, r.ContentType = []byte(text), 0, ""
+	r.Payload = []byte(text)
+	r.PayloadFormat = 0
+	r.ContentType = ""
 	return err
 }
 

@@ -143,7 +143,8 @@ func (s *sink) compileShape() {
 var namedLevel = regexp.MustCompile(`^\{([A-Za-z][A-Za-z0-9_]*)\}$`)
 
 func (s *sink) addFilter(path, text string) {
-	f, levels := filter{places: map[string]int{}}, strings.Split(text, "/")
+	f := filter{places: map[string]int{}}
+	levels := strings.Split(text, "/")
 	for i, level := range levels {
 		switch m := namedLevel.FindStringSubmatch(level); {
 		case m == nil && strings.ContainsAny(level, "{}"):

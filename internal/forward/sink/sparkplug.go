@@ -89,7 +89,8 @@ func (s *sink) resolveAliases(m *forward.Message) {
 		return
 	}
 	if payload, err := json.Marshal(moments); err == nil {
-		m.Payload, m.ContentType = payload, momentsType
+		m.Payload = payload
+		m.ContentType = momentsType
 	}
 }
 
@@ -109,7 +110,8 @@ func (s *sink) parts(m *forward.Message) (all []part, err error) {
 	}
 	for _, x := range moments {
 		p := part{Message: new(*m), historical: x.Historical}
-		p.Payload, p.ContentType = x.Metrics, ""
+		p.Payload = x.Metrics
+		p.ContentType = ""
 		if at := time.UnixMilli(x.Millis); x.Millis > 0 && at.Year() <= 2261 {
 			p.sampled = at
 		}

@@ -56,7 +56,7 @@ func checkStoredURL(u *url.URL) error {
 		return fault.New("the address must not contain a password", "give the password separately")
 	case err != nil || len(query) > 0:
 		return fault.New("a stored sink has no other parameter than sslmode", "paste the certificates, or write the sink into the file")
-	case len(modes) > 1 || len(modes) == 1 && !slices.Contains([]string{"disable", "prefer", "require", "verify-full"}, modes[0]):
+	case len(modes) > 1 || (len(modes) == 1 && !slices.Contains([]string{"disable", "prefer", "require", "verify-full"}, modes[0])):
 		return fault.New("sslmode is none of disable, prefer, require and verify-full", such)
 	case u.Hostname() == "" || strings.ContainsAny(u.Host, `,/\`) || wrongPort != nil:
 		return fault.New("it must name one host on the network", such)
@@ -80,15 +80,18 @@ func (c postgresSettings) storedConfig(u *url.URL, sslmode string) (*pgconn.Conf
 		return nil, errors.New("PGSERVICE names a service that does not exist; remove it from the broker's environment")
 	}
 	port, _ := strconv.ParseUint(cmp.Or(u.Port(), "5432"), 10, 16)
-	config.Host, config.Port, config.Database = u.Hostname(), uint16(port), strings.TrimPrefix(u.Path, "/")
-	config.User, config.Password = u.User.Username(), c.Password.Text
+	config.Host = u.Hostname()
+	config.Port = uint16(port)
+	config.Database = strings.TrimPrefix(u.Path, "/")
+	config.User = u.User.Username()
+	config.Password = c.Password.Text
 	config.RuntimeParams = map[string]string{"client_encoding": "UTF8", "application_name": "myelin"}
 	if sslmode == "disable" {
 		return config, nil
 	}
 	t := c.pasted.Clone()
 	t.ServerName = cmp.Or(t.ServerName, config.Host)
-	t.InsecureSkipVerify = t.InsecureSkipVerify || sslmode != "verify-full" && t.RootCAs == nil
+	t.InsecureSkipVerify = t.InsecureSkipVerify || (sslmode != "verify-full" && t.RootCAs == nil)
 	config.TLSConfig = t
 	if sslmode == "prefer" {
 		config.Fallbacks = []*pgconn.FallbackConfig{{Host: config.Host, Port: config.Port}}

@@ -40,7 +40,8 @@ func TestStoredPostgresIgnoresTheEnvironment(t *testing.T) {
 			c.ChannelBinding, c.RequireAuth, c.MinProtocolVersion, c.MaxProtocolVersion,
 		}
 	}
-	want, home := facts(), t.TempDir()
+	want := facts()
+	home := t.TempDir()
 	for name, text := range map[string]string{".pgpass": "*:*:*:*:filed\n", ".pg_service.conf": "[a]\npassword=filed\ndbname=filed\n"} {
 		if err := os.WriteFile(filepath.Join(home, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -76,7 +77,8 @@ func TestTLSOfStoredPostgres(t *testing.T) {
 		{"postgres://a@localhost", withCA, true, false},
 	} {
 		c := storedPostgres(t, x.url, x.pasted)
-		verifies, mayBePlain := c.TLSConfig != nil && !c.TLSConfig.InsecureSkipVerify, c.TLSConfig == nil || len(c.Fallbacks) > 0
+		verifies := c.TLSConfig != nil && !c.TLSConfig.InsecureSkipVerify
+		mayBePlain := c.TLSConfig == nil || len(c.Fallbacks) > 0
 		if verifies != x.verifies || mayBePlain != x.mayBePlain {
 			t.Errorf("%+v: it verifies: %t, it may be plain: %t", x, verifies, mayBePlain)
 		}

@@ -145,7 +145,7 @@ func (t *tolerance) passNull(node *ast.Node, operands ...*ast.Node) {
 // mayBeNull reports whether a node depends on the message, or looks for an element that a list may lack.
 func mayBeNull(n ast.Node) bool {
 	f, ok := n.(*ast.BuiltinNode)
-	return expression.Open(n) || ok && slices.Contains([]string{"first", "last", "find", "findLast", "get"}, f.Name)
+	return expression.Open(n) || (ok && slices.Contains([]string{"first", "last", "find", "findLast", "get"}, f.Name))
 }
 
 // open returns its argument. It hides the type from the compiler, whose code for that type would fail for null.

@@ -56,7 +56,7 @@ func (c webTLS) load(p secret.Place) (*tls.Config, error) {
 // webURL parses the URL of a web server. Its errors do not quote it.
 func webURL(text string) (*url.URL, error) {
 	switch u, err := url.Parse(text); {
-	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "":
+	case err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Hostname() == "":
 		return nil, errors.New("expected a URL with http:// or https:// and a fixed host")
 	case u.User != nil:
 		return nil, errors.New("it has a user or a password")

@@ -87,7 +87,8 @@ func (w *worker) use(ctx context.Context, messages []forward.Message, f func(con
 		if err != nil {
 			return err
 		}
-		w.writer, w.opened = opened, time.Now()
+		w.writer = opened
+		w.opened = time.Now()
 	}
 	ctx, cancel := context.WithTimeout(ctx, writeTime)
 	defer cancel()

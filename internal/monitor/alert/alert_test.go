@@ -92,7 +92,8 @@ func TestConditions(t *testing.T) {
 		r := result(noon.Add(time.Duration(i)*time.Minute), c, time.Duration(i+1)*100*time.Millisecond)
 		s.add(&r)
 		past.Add(&r)
-		r.Location, r.Class = "attic", probe.OK
+		r.Location = "attic"
+		r.Class = probe.OK
 		s.add(&r)
 	}
 	now := noon.Add(15 * time.Minute)
@@ -172,10 +173,12 @@ func TestEngine(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		quiet := slog.New(slog.DiscardHandler)
-		broken, well := &fakeNotifier{fail: 1 << 30}, &fakeNotifier{fail: 2}
-		down, gone := &Rule{
+		broken := &fakeNotifier{fail: 1 << 30}
+		well := &fakeNotifier{fail: 2}
+		down := &Rule{
 			Name: "down", When: "failed(3) >= 2", To: []string{"broken", "well"},
-		}, &Rule{Name: "silent", When: "silence() > 5m", To: []string{"well"}}
+		}
+		gone := &Rule{Name: "silent", When: "silence() > 5m", To: []string{"well"}}
 		for _, r := range []*Rule{down, gone} {
 			if err := r.Compile(); err != nil {
 				t.Fatal(err)
@@ -306,7 +309,8 @@ func TestLatencyObjective(t *testing.T) {
 
 func messages() []Message {
 	last := result(noon, probe.FailTimeout, 0)
-	last.Message, last.Hint = "PUBACK did not arrive within 5s", "is it there?"
+	last.Message = "PUBACK did not arrive within 5s"
+	last.Hint = "is it there?"
 	a := Alert{Key: Key{"down", "heater"}, Severity: "critical", Since: noon, Fired: noon}
 	return []Message{
 		{State: Firing, Alert: a, At: noon, Summary: "the heater is silent", Last: &last, Labels: map[string]string{"house": "1"}},
@@ -367,7 +371,8 @@ func TestWaysOverHTTP(t *testing.T) {
 			t.Errorf("%s: %v", x.name, err)
 			continue
 		}
-		calls, answer = nil, http.StatusOK
+		calls = nil
+		answer = http.StatusOK
 		if err := w.Send(t.Context(), messages()); err != nil || len(calls) != 1 {
 			t.Errorf("%s: %v, %d calls", x.name, err, len(calls))
 			continue

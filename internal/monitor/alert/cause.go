@@ -96,7 +96,8 @@ func (r *Rule) cause(now time.Time, s *subject, noted *cause) string {
 			noted.note("the certificate of %s %s on %s", whose, word, x.CertificateEnd.UTC().Format(inUTC))
 		}
 	}
-	failure, x := "", r.witness(s, false)
+	failure := ""
+	x := r.witness(s, false)
 	if x != nil && x.Class != probe.OK {
 		if namesFailure.MatchString(r.When) {
 			failure = x.Message

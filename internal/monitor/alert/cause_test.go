@@ -57,7 +57,8 @@ const groupWait = 12 * time.Second
 // observeRun passes the engine a run that begins now.
 func (w *world) observeRun(change func(*probe.Result)) {
 	r := result(time.Now(), probe.OK, time.Millisecond)
-	r.Probe, r.Target = "p", "mqtts://localhost"
+	r.Probe = "p"
+	r.Target = "mqtts://localhost"
 	change(&r)
 	w.e.Evaluate([]probe.Result{r})
 	synctest.Wait()
@@ -80,7 +81,10 @@ func wants(t *testing.T, when, got string, want ...string) {
 func TestCertificateAlert(t *testing.T) {
 	startWithRule(t, &Rule{Name: "certificate", When: "certificate_days < 14", Severity: "warning"},
 		0, func(t *testing.T, w *world, x *inbox) {
-			refused := func(r *probe.Result) { r.Class, r.Message = probe.FailConnection, "connection refused" }
+			refused := func(r *probe.Result) {
+				r.Class = probe.FailConnection
+				r.Message = "connection refused"
+			}
 			end := time.Now().Add(4 * 24 * time.Hour)
 			w.observeRun(refused)
 			w.observeRun(func(r *probe.Result) { r.CertificateEnd = end })
@@ -97,7 +101,10 @@ func TestCertificateAlert(t *testing.T) {
 			w.observeRun(func(r *probe.Result) { r.CertificateEnd = end.Add(1000 * time.Hour) })
 			time.Sleep(groupWait)
 			wants(t, "with a new certificate", x.take(), "RESOLVED: p (certificate)")
-			w.observeRun(func(r *probe.Result) { r.CertificateEnd, r.CertificateAuthority = end, "Home CA" })
+			w.observeRun(func(r *probe.Result) {
+				r.CertificateEnd = end
+				r.CertificateAuthority = "Home CA"
+			})
 			time.Sleep(groupWait)
 			wants(t, "with an old authority", x.take(), "the certificate of the authority Home CA in the chain of mqtts://localhost ends")
 		})
@@ -125,7 +132,9 @@ func TestEachSilentDeviceIsReported(t *testing.T) {
 	startWithRule(t, &Rule{Name: "down", When: "!ok"}, 0, func(t *testing.T, w *world, x *inbox) {
 		silent := func(names ...string) {
 			w.observeRun(func(r *probe.Result) {
-				r.Class, r.Silent, r.Message = probe.FailTimeout, names, "silent: "+strings.Join(names, ", ")
+				r.Class = probe.FailTimeout
+				r.Silent = names
+				r.Message = "silent: " + strings.Join(names, ", ")
 			})
 			time.Sleep(groupWait)
 		}
@@ -147,7 +156,10 @@ func TestEachSilentDeviceIsReported(t *testing.T) {
 // another location measures.
 func TestDeadAgent(t *testing.T) {
 	startWithRule(t, &Rule{Name: "down", When: "failed(3) >= 1"}, time.Minute, func(t *testing.T, w *world, x *inbox) {
-		fails := func(r *probe.Result) { r.Class, r.Location = probe.FailTimeout, "attic" }
+		fails := func(r *probe.Result) {
+			r.Class = probe.FailTimeout
+			r.Location = "attic"
+		}
 		w.observeRun(fails)
 		time.Sleep(groupWait)
 		wants(t, "at first", x.take(), "CRITICAL: p (down)", "1 of the last 3 runs failed at attic")
@@ -179,7 +191,10 @@ func TestRemovedProbe(t *testing.T) {
 // TestValueOfADeadAgent checks that an alert on a value also ends when no agent measures the value any more.
 func TestValueOfADeadAgent(t *testing.T) {
 	startWithRule(t, &Rule{Name: "cold", When: `value("payload.t") < 15`}, time.Minute, func(t *testing.T, w *world, x *inbox) {
-		w.observeRun(func(r *probe.Result) { r.Location, r.Values = "attic", map[string]float64{"payload.t": 12} })
+		w.observeRun(func(r *probe.Result) {
+			r.Location = "attic"
+			r.Values = map[string]float64{"payload.t": 12}
+		})
 		time.Sleep(groupWait)
 		wants(t, "at first", x.take(), "CRITICAL: p (cold)", "cause: payload.t is 12 at attic")
 		time.Sleep(2 * time.Minute)
@@ -218,7 +233,10 @@ func TestHowLongItLasted(t *testing.T) {
 	startWithRule(t, &Rule{Name: "down", When: "failed(3) >= 2", KeepFiringFor: 10 * time.Minute},
 		time.Hour, func(t *testing.T, w *world, x *inbox) {
 			fails := func(r *probe.Result) {
-				r.Location, r.Class, r.Message, r.Hint = "attic", probe.FailConnection, "connection refused", "does it run?"
+				r.Location = "attic"
+				r.Class = probe.FailConnection
+				r.Message = "connection refused"
+				r.Hint = "does it run?"
 			}
 			begin := time.Now().UTC()
 			at := func(minute int) string { return begin.Add(time.Duration(minute) * time.Minute).Format(inUTC) }

@@ -52,7 +52,8 @@ func (a *Alert) changed(run *probe.Result) bool {
 		return false
 	}
 	if failure := failureOf(run); failure != a.failure {
-		a.failure, a.failureSince = failure, run.Start
+		a.failure = failure
+		a.failureSince = run.Start
 	}
 	if len(a.ToldFailures) == 0 && len(a.Silent) > 0 { // stored by a release that knew only these
 		a.ToldFailures = []string{failureOf(&probe.Result{Silent: a.Silent})}

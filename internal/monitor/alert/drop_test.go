@@ -68,7 +68,8 @@ func TestDroppedMessagesAreRecorded(t *testing.T) {
 			})
 			defer w.stop()
 			w.fails("a1", "a2", "b1")
-			w.plan.Rules, w.plan.Notifiers = nil, nil
+			w.plan.Rules = nil
+			w.plan.Notifiers = nil
 			w.e.SetPlan(w.plan)
 			time.Sleep(time.Minute)
 			expectGivenUp(t, &d, w, 6, 3) // that it fires, and that it was removed, in one notification for each probe
@@ -101,7 +102,8 @@ func TestDroppedMessagesAreRecorded(t *testing.T) {
 			w.fails("a1")
 			time.Sleep(time.Minute)
 			w.stop()
-			w.plan.Notifiers, w.o.Note = nil, d.note
+			w.plan.Notifiers = nil
+			w.o.Note = d.note
 			w.start()
 			defer w.stop()
 			expectGivenUp(t, &d, w, 1, 1)

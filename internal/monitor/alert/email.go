@@ -200,7 +200,7 @@ func (a *loginAuth) Next(_ []byte, more bool) ([]byte, error) {
 // helloName returns the name for the SMTP greeting: the full host name or, without one, the address.
 func helloName(local net.Addr) string {
 	valid := func(r rune) bool {
-		return r == '.' || r == '-' || r < 128 && (r >= '0' && r <= '9' || r|0x20 >= 'a' && r|0x20 <= 'z')
+		return r == '.' || r == '-' || (r < 128 && ((r >= '0' && r <= '9') || (r|0x20 >= 'a' && r|0x20 <= 'z')))
 	}
 	name, err := os.Hostname()
 	rest := strings.TrimLeftFunc(name, valid)
@@ -236,7 +236,8 @@ func (m *Email) letters(ms []Message) []letter {
 		}
 		i := slices.IndexFunc(all, same)
 		if i < 0 {
-			i, all = len(all), append(all, letter{ms: lacks})
+			i = len(all)
+			all = append(all, letter{ms: lacks})
 		}
 		all[i].to = append(all[i].to, to)
 	}

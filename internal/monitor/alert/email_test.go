@@ -64,7 +64,8 @@ func startMailServer(t *testing.T, s *mailServer) *mailServer {
 
 func (s *mailServer) serve(c net.Conn) {
 	defer func() { _ = c.Close() }()
-	r, secure := bufio.NewReader(c), false
+	r := bufio.NewReader(c)
+	secure := false
 	say := func(text string) { _, _ = io.WriteString(c, text+"\r\n") }
 	ask := func(challenge string) string {
 		say("334 " + base64.StdEncoding.EncodeToString([]byte(challenge)))
@@ -180,7 +181,8 @@ func TestEmail(t *testing.T) {
 	s := startMailServer(t, &mailServer{hangUp: true})
 	w := open(t, Email{Server: s.address, From: "Wächter <m@example.org>", To: []string{"Jürgen Groß <jg@example.org>", "ops@example.org"}})
 	ms := messages()
-	ms[0].Rule, ms[0].Last.Message = strings.Repeat("Heizung fällt aus ", 10), "one\r\ntwo\n.\nthree"
+	ms[0].Rule = strings.Repeat("Heizung fällt aus ", 10)
+	ms[0].Last.Message = "one\r\ntwo\n.\nthree"
 	for range 2 { // the same message twice, as if the first answer was lost
 		if err := w.Send(t.Context(), ms); err != nil {
 			t.Fatalf("an accepted mail is an error: %v", err)
@@ -191,7 +193,7 @@ func TestEmail(t *testing.T) {
 		t.Errorf("the client's name is %q", first.hello)
 	}
 	for _, line := range strings.Split(first.text, "\r\n") {
-		if len(line) > 78 && !strings.HasPrefix(line, "Subject") || len(line) > 100 || strings.ContainsAny(line, "\r\nüäöß") {
+		if (len(line) > 78 && !strings.HasPrefix(line, "Subject")) || len(line) > 100 || strings.ContainsAny(line, "\r\nüäöß") {
 			t.Errorf("a line of the mail is %q", line)
 		}
 	}
@@ -240,8 +242,8 @@ func TestEmailRefusedRecipients(t *testing.T) {
 	}
 	s.mu.Lock()
 	for _, m := range s.mails {
-		if n := strings.Count(m.text, "the heater is silent"); n != 1 && slices.Contains(m.to, "ops@example.org") ||
-			n != 2 && slices.Contains(m.to, "later@example.org") {
+		if n := strings.Count(m.text, "the heater is silent"); (n != 1 && slices.Contains(m.to, "ops@example.org")) ||
+			(n != 2 && slices.Contains(m.to, "later@example.org")) {
 			t.Errorf("%q are told of %d alerts", m.to, n)
 		}
 	}
@@ -315,7 +317,8 @@ func TestEmailSelfSigned(t *testing.T) {
 	if m.trusts(&net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}) {
 		t.Error("a server on another machine is not verified")
 	}
-	m.Username, m.Password = "monitor", secret.Value{Text: "s3cret"}
+	m.Username = "monitor"
+	m.Password = secret.Value{Text: "s3cret"}
 	if err := open(t, m).Send(t.Context(), messages()); !errors.As(err, new(*tls.CertificateVerificationError)) || s.recipients() != "" {
 		t.Errorf("with a password: %v, want an error about the certificate", err)
 	}

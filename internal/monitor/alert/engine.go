@@ -137,7 +137,8 @@ func (e *Engine) add(rs []probe.Result) (touched []*subject) {
 // shortly after that are stored for the next start.
 func (e *Engine) Run(ctx context.Context) {
 	e.senders.run(ctx)
-	all, quick := time.Tick(tick), time.Tick(quickTick)
+	all := time.Tick(tick)
+	quick := time.Tick(quickTick)
 	for ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
@@ -160,7 +161,7 @@ func (e *Engine) EvaluateAll(now time.Time) {
 // ages reports whether a rule can change for a probe without new results. mu is held.
 func (e *Engine) ages(r *Rule, s *subject) bool {
 	a := e.alerts[Key{r.Name, s.name}]
-	return !r.slow && (r.timed || a != nil && a.Firing())
+	return !r.slow && (r.timed || (a != nil && a.Firing()))
 }
 
 // evaluateSome evaluates, for all probes, the rules selected by which. which is called with mu held.
@@ -256,7 +257,8 @@ func (e *Engine) apply(now time.Time, r *Rule, s *subject, v verdict) {
 	state, a := e.alerts.update(now, r, s.name, v.severity, v.holds, quiet)
 	before := a.ToldSeverity
 	if x := e.alerts[Key{r.Name, s.name}]; v.holds {
-		before, x.Cause = x.ToldSeverity, v.cause
+		before = x.ToldSeverity
+		x.Cause = v.cause
 		if !x.Firing() || x.Fired.Equal(now) {
 			x.Location = v.location
 		}
@@ -277,7 +279,8 @@ func (e *Engine) apply(now time.Time, r *Rule, s *subject, v verdict) {
 	}
 	if state != "" {
 		m := e.message(now, r, s, state, a)
-		m.SeverityBefore, m.to = before, to
+		m.SeverityBefore = before
+		m.to = to
 		e.noteAlert(&m)
 		e.send(m)
 	}
@@ -298,7 +301,9 @@ func (e *Engine) news(now time.Time, r *Rule, a *Alert, failed *probe.Result, st
 	if state != "" {
 		a.Told = now
 		a.Silenced = false
-		a.ToldSeverity, a.ToldCause, a.To = a.Severity, a.Cause, r.To
+		a.ToldSeverity = a.Severity
+		a.ToldCause = a.Cause
+		a.To = r.To
 		a.told(failed)
 		return state, r.To
 	}

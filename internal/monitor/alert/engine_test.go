@@ -33,7 +33,8 @@ func (l *summaryNotifier) Send(_ context.Context, ms []Message) error {
 	for _, m := range ms {
 		all = append(all, m.State+" "+m.Probe)
 	}
-	l.got, l.at = append(l.got, strings.Join(all, ", ")), append(l.at, time.Now())
+	l.got = append(l.got, strings.Join(all, ", "))
+	l.at = append(l.at, time.Now())
 	return nil
 }
 
@@ -83,7 +84,8 @@ func (w *world) start() {
 		w.t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(w.t.Context())
-	w.e, w.cancel = e, cancel
+	w.e = e
+	w.cancel = cancel
 	w.run.Go(func() { e.Run(ctx) })
 }
 
@@ -99,7 +101,8 @@ func (w *world) works(names ...string) { w.see(probe.OK, names) }
 func (w *world) see(c probe.Class, names []string) {
 	for _, name := range names {
 		r := result(time.Now(), c, time.Millisecond)
-		r.Probe, r.Scheduled = name, r.Start
+		r.Probe = name
+		r.Scheduled = r.Start
 		w.e.Evaluate([]probe.Result{r})
 	}
 }
@@ -158,14 +161,16 @@ func TestOneMessagePerGroup(t *testing.T) {
 func TestUndeliveredMessagesSurviveReloadAndRestart(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		l, gone := &summaryNotifier{down: true}, &summaryNotifier{down: true}
+		l := &summaryNotifier{down: true}
+		gone := &summaryNotifier{down: true}
 		w := newWorld(t, dir, Plan{
 			Rules: []*Rule{down("ops", "old")}, Probes: houses(), Notifiers: map[string]Route{"ops": {Way: l}, "old": {Way: gone}},
 		})
 		w.fails("a1")
 		time.Sleep(time.Minute) // several attempts
 		next := &summaryNotifier{down: true}
-		w.plan.Rules, w.plan.Notifiers = []*Rule{down("ops")}, map[string]Route{"ops": {Way: next}}
+		w.plan.Rules = []*Rule{down("ops")}
+		w.plan.Notifiers = map[string]Route{"ops": {Way: next}}
 		if err := w.plan.Rules[0].Compile(); err != nil {
 			t.Fatal(err)
 		}

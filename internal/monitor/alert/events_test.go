@@ -72,7 +72,8 @@ func TestEventsOfAlerts(t *testing.T) {
 			"alert firing|down|b1|cellar|ops|b1 (down): the last run failed at cellar",
 			"delivery delivered|down|b1|cellar|ops|firing: b1 (down): the last run failed at cellar")
 		ops.setDown(true)
-		w.plan.Rules, w.plan.Notifiers = nil, nil
+		w.plan.Rules = nil
+		w.plan.Notifiers = nil
 		w.e.SetPlan(w.plan)
 		time.Sleep(time.Minute)
 		d.expect(t, "without the rule and the receiver",

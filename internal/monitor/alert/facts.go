@@ -207,7 +207,8 @@ func (s *subject) facts(past PastFigures, why *cause) *Facts {
 		where := ""
 		for _, place := range s.locations(s.measured) {
 			if here := failed(s.recent[place], n, c); here > k {
-				k, where = here, place
+				k = here
+				where = place
 			}
 		}
 		if k > 0 {
@@ -276,7 +277,9 @@ func (s *subject) facts(past PastFigures, why *cause) *Facts {
 		Silence: func() time.Duration { return s.silence(why) },
 	}
 	if r := s.newest(); r != nil {
-		f.OK, f.Class, f.Phase = r.Class == probe.OK, r.Class.String(), r.Phase.String()
+		f.OK = r.Class == probe.OK
+		f.Class = r.Class.String()
+		f.Phase = r.Phase.String()
 		if r.Code != nil {
 			f.Code = int(*r.Code)
 		}
@@ -298,10 +301,12 @@ func (s *subject) facts(past PastFigures, why *cause) *Facts {
 
 // silence returns how long no run has started, at the location where this is longest.
 func (s *subject) silence(why *cause) time.Duration {
-	longest, where := s.now.Sub(s.seen), ""
+	longest := s.now.Sub(s.seen)
+	where := ""
 	for place, all := range s.recent {
 		if d := s.now.Sub(all[len(all)-1].Start); d < givenUp && d >= longest {
-			longest, where = d, place
+			longest = d
+			where = place
 		}
 	}
 	why.note("nothing has run%s for %v", why.at(where), longest.Round(time.Second))

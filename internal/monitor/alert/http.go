@@ -48,7 +48,8 @@ func post(ctx context.Context, to, kind string, body []byte, header map[string]s
 	case a.OK():
 		return nil
 	case discreet:
-		a.Status, a.Body = fmt.Sprint(a.Code, " ", http.StatusText(a.Code)), nil
+		a.Status = fmt.Sprint(a.Code, " ", http.StatusText(a.Code))
+		a.Body = nil
 	}
 	answer := append([]string{a.Status + ":"}, strings.Fields(string(a.Body))...)
 	err = rejection{fmt.Errorf("%s answered %s", a.Host, strings.TrimSuffix(strings.Join(answer, " "), ":")), a.Code, whole}
@@ -74,7 +75,7 @@ func resolveURL(p secret.Place, s *secret.Value) error {
 		return err
 	}
 	u, err := url.Parse(s.Text)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
+	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" {
 		return errors.New("url: use http:// or https://")
 	}
 	return nil

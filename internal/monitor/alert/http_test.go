@@ -119,7 +119,8 @@ func TestAnswersOfAServer(t *testing.T) {
 		{503, "7", true, 7 * time.Second},
 		{503, time.Now().Add(time.Hour).UTC().Format(http.TimeFormat), true, time.Hour},
 	} {
-		status, retryAfter = x.status, x.retryAfter
+		status = x.status
+		retryAfter = x.retryAfter
 		err := w.Send(t.Context(), messages())
 		var p permanent
 		if err == nil || errors.As(err, &p) == x.again {
@@ -128,7 +129,7 @@ func TestAnswersOfAServer(t *testing.T) {
 		if text := fmt.Sprint(err); !strings.HasSuffix(text, http.StatusText(x.status)) {
 			t.Errorf("%d without a text is %q", x.status, text)
 		}
-		if got := retry.Requested(err); got > x.after || got < x.after-10*time.Second || x.after > 0 && got == 0 {
+		if got := retry.Requested(err); got > x.after || got < x.after-10*time.Second || (x.after > 0 && got == 0) {
 			t.Errorf("%d, Retry-After %q: wait %v", x.status, x.retryAfter, got)
 		}
 	}
@@ -222,7 +223,8 @@ func TestSlackText(t *testing.T) {
 	defer s.Close()
 	w := open(t, Slack{URL: secret.Value{Text: s.URL}})
 	ms := messages()
-	ms[0].Probe, ms[0].Last.Message = "<!here>", "<!channel> & <https://evil.example|click>"
+	ms[0].Probe = "<!here>"
+	ms[0].Last.Message = "<!channel> & <https://evil.example|click>"
 	if err := w.Send(t.Context(), ms); err != nil {
 		t.Fatal(err)
 	}

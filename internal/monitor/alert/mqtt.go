@@ -78,7 +78,8 @@ func (q *MQTT) publish(ctx context.Context, c *client.Client, m *Message) error 
 	if !errors.Is(err, client.ErrTooLong) || m.Last == nil {
 		return err
 	}
-	short, r := *m, m.Last
+	short := *m
+	r := m.Last
 	short.Last = &probe.Result{
 		Probe:     r.Probe,
 		Location:  r.Location,

@@ -64,7 +64,9 @@ func TestMQTTRetainsAlertStates(t *testing.T) {
 			{Removed, "warning", "critical", x.removed}, // its severity dropped without a message
 		} {
 			m := messages()[0]
-			m.State, m.Severity, m.SeverityBefore = step.state, step.severity, step.before
+			m.State = step.state
+			m.Severity = step.severity
+			m.SeverityBefore = step.before
 			if err := w.Send(t.Context(), []Message{m}); err != nil {
 				t.Fatal(err)
 			}

@@ -24,7 +24,7 @@ const (
 
 // muted returns why notifications about an alert are not sent. mu is held.
 func (e *Engine) muted(now time.Time, r *Rule, s *subject) Muted {
-	if e.o.Quiet != nil && e.o.Quiet(s.name, now) || s.failedInMaintenance() {
+	if (e.o.Quiet != nil && e.o.Quiet(s.name, now)) || s.failedInMaintenance() {
 		return Muted{Reason: ByMaintenance}
 	}
 	until := now // the end of the longest silence
@@ -48,7 +48,8 @@ func (e *Engine) muted(now time.Time, r *Rule, s *subject) Muted {
 func (e *Engine) Muted(k Key) Muted {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	r, s := e.plan.rule(k.Rule), e.subjects[k.Probe]
+	r := e.plan.rule(k.Rule)
+	s := e.subjects[k.Probe]
 	if r == nil || s == nil {
 		return Muted{}
 	}

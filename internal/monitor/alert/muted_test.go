@@ -23,7 +23,8 @@ func TestMutedSaysWhy(t *testing.T) {
 		w.start()
 		defer w.stop()
 		w.fails("a1", "a2", "b1")
-		soon, later := time.Now().Add(time.Hour).UTC(), time.Now().Add(2*time.Hour).UTC()
+		soon := time.Now().Add(time.Hour).UTC()
+		later := time.Now().Add(2 * time.Hour).UTC()
 		for _, until := range []time.Time{later, soon} {
 			if _, err := w.e.Silence(Silence{Alerts: []string{"broker"}, Until: until}); err != nil {
 				t.Fatal(err)
@@ -67,7 +68,8 @@ func TestOutageInMaintenance(t *testing.T) {
 			defer w.stop()
 			for _, run := range strings.Replace(runs, "|", "", 1) {
 				r := result(time.Now(), map[rune]probe.Class{'F': probe.FailTimeout}[run], time.Millisecond)
-				r.Probe, r.Scheduled = "a1", time.Now()
+				r.Probe = "a1"
+				r.Scheduled = time.Now()
 				w.e.Evaluate([]probe.Result{r})
 				time.Sleep(time.Minute)
 			}

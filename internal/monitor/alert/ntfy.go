@@ -34,7 +34,8 @@ func (n *Ntfy) Send(ctx context.Context, ms []Message) error {
 	case state == Resolved:
 		header["Tags"] = "white_check_mark"
 	case severity == "critical":
-		header["Tags"], header["Priority"] = "rotating_light", "urgent"
+		header["Tags"] = "rotating_light"
+		header["Priority"] = "urgent"
 	}
 	text := bodyWithin(ms, maxNtfy, func(s string) int { return len(s) })
 	return post(ctx, n.URL.Text, "text/plain; charset=utf-8", []byte(strings.ToValidUTF8(text, "?")), withToken(header, n.Token))

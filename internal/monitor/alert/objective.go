@@ -97,7 +97,8 @@ func (r record) Covered(period time.Duration) (time.Duration, error) {
 	}
 	first := begin
 	for _, step := range []time.Duration{max(time.Minute, (period / 720).Truncate(time.Minute)), time.Minute} {
-		from, i := first, -1
+		from := first
+		i := -1
 		err = r.o.Steps(r.probe, from, from.Add(period), step, func(_ string, k int, f *series.Figures) {
 			if f.Runs > 0 && (i < 0 || k < i) {
 				i = k
@@ -106,7 +107,8 @@ func (r record) Covered(period time.Duration) (time.Duration, error) {
 		if err != nil {
 			return period, err
 		}
-		first, period = from.Truncate(time.Minute).Add(time.Duration(max(0, i))*step), step
+		first = from.Truncate(time.Minute).Add(time.Duration(max(0, i)) * step)
+		period = step
 	}
 	return r.now.Sub(first), nil
 }

@@ -59,7 +59,8 @@ func TestObjectiveOverHistory(t *testing.T) {
 				}
 				for _, place := range []string{"attic", "cellar", "garden"} {
 					r := result(at, class, time.Millisecond)
-					r.Probe, r.Location = "heater", place
+					r.Probe = "heater"
+					r.Location = place
 					all = append(all, r)
 				}
 			}
@@ -76,9 +77,11 @@ func TestObjectiveOverHistory(t *testing.T) {
 				t.Fatal(err)
 			}
 			e.EvaluateAll(noon)
-			cause, severity := "", slo.None.String()
+			cause := ""
+			severity := slo.None.String()
 			for _, a := range e.Alerts() {
-				cause, severity = a.Cause, a.Severity
+				cause = a.Cause
+				severity = a.Severity
 			}
 			if cause != x.wantCause || severity != x.wantSeverity.String() {
 				t.Errorf("the alert is %s: %s\nwant %s: %s", severity, cause, x.wantSeverity, x.wantCause)

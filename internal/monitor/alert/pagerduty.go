@@ -40,7 +40,8 @@ func (d *PagerDuty) Send(ctx context.Context, ms []Message) error {
 
 // event returns the event for a single message.
 func (d *PagerDuty) event(m Message) map[string]any {
-	action, source := "trigger", m.Probe
+	action := "trigger"
+	source := m.Probe
 	if m.over() {
 		action = "resolve"
 	}

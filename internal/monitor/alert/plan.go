@@ -63,7 +63,8 @@ func (e *Engine) SetPlan(p Plan) {
 		if s == nil {
 			s = &subject{name: name, recent: map[string][]probe.Result{}, seen: now, absent: map[string]bool{}}
 		}
-		s.labels, s.stale = labels, p.Stale[name]
+		s.labels = labels
+		s.stale = p.Stale[name]
 		subjects[name] = s
 	}
 	e.subjects = subjects
@@ -87,7 +88,7 @@ func (e *Engine) remove(now time.Time, next *Plan) (all []Message) {
 			delete(e.alerts, k)
 		}
 		left := without(a.To, to)
-		if !a.Firing() || stands && len(left) == 0 {
+		if !a.Firing() || (stands && len(left) == 0) {
 			continue
 		}
 		a.To = without(a.To, left)
@@ -95,7 +96,8 @@ func (e *Engine) remove(now time.Time, next *Plan) (all []Message) {
 		old := cmp.Or(e.plan.rule(k.Rule), r, &Rule{Name: k.Rule})
 		s := cmp.Or(e.subjects[k.Probe], &subject{name: k.Probe, labels: labels})
 		m := e.message(now, old, s, Removed, *a)
-		m.SeverityBefore, m.to = a.ToldSeverity, left
+		m.SeverityBefore = a.ToldSeverity
+		m.to = left
 		if !stands {
 			e.noteAlert(&m)
 		}
@@ -129,7 +131,8 @@ func (e *Engine) leave(now time.Time, next *Plan) (all []Message) {
 		if !left {
 			continue
 		}
-		s.seen, s.now = now, now
+		s.seen = now
+		s.now = now
 		for _, r := range next.Rules {
 			k := Key{r.Name, s.name}
 			a := e.alerts[k]
@@ -139,7 +142,8 @@ func (e *Engine) leave(now time.Time, next *Plan) (all []Message) {
 			delete(e.alerts, k)
 			if a.Firing() {
 				m := e.message(now, r, s, Removed, *a)
-				m.SeverityBefore, m.to = a.ToldSeverity, a.To
+				m.SeverityBefore = a.ToldSeverity
+				m.to = a.To
 				e.noteAlert(&m)
 				all = append(all, m)
 			}
@@ -177,7 +181,8 @@ func (e *Engine) RulesFor(probe string) (all []About) {
 		}
 		x := About{Rule: r.Name, Objective: r.objective != nil, To: r.To}
 		if !x.Objective {
-			x.When, x.Severity = r.When, r.Severity
+			x.When = r.When
+			x.Severity = r.Severity
 		}
 		all = append(all, x)
 	}

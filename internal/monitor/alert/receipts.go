@@ -52,7 +52,8 @@ func (x *sender) receipt(a *Alert) *receipt {
 // expect records that a message is on its way; mu is held.
 func (x *sender) expect(m *Message) {
 	r := x.receipt(&m.Alert)
-	r.Owed, r.End = time.Time{}, nil
+	r.Owed = time.Time{}
+	r.End = nil
 }
 
 // adapt words a message for a receiver that no earlier message about the alert has reached; mu is held.
@@ -71,7 +72,9 @@ func (x *sender) arrived(m *Message, stamp string, now time.Time) {
 		return
 	}
 	r := x.receipt(&m.Alert)
-	r.Arrived, r.Stamp, r.Owed = now, stamp, time.Time{}
+	r.Arrived = now
+	r.Stamp = stamp
+	r.Owed = time.Time{}
 	if stamp != x.stamp || r.End != nil { // the settings have changed meanwhile, or the end found no room
 		r.Owed = now
 	}
@@ -175,18 +178,20 @@ func (s *senders) restore(stored *state) {
 // guessReceipts makes the receipts for the state of a release that stored none; mu is held.
 func (x *sender) guessReceipts(stored *state) {
 	for _, a := range stored.Alerts {
-		if !a.Firing() || a.To != nil && !slices.Contains(a.To, x.name) {
+		if !a.Firing() || (a.To != nil && !slices.Contains(a.To, x.name)) {
 			continue
 		}
 		r := x.receipt(&a)
 		givenUp := func(d Delivery) bool { return d.Way == x.name && !d.At.Before(a.Told) && d.Error != "" && !d.Again }
 		if !slices.ContainsFunc(stored.Deliveries, givenUp) {
-			r.Arrived, r.Stamp = a.Told, x.stamp
+			r.Arrived = a.Told
+			r.Stamp = x.stamp
 		}
 	}
 	for _, m := range slices.Backward(stored.Waiting[x.name]) { // the oldest message of an outage decides
 		r := x.receipt(&m.Alert)
-		r.Arrived, r.Stamp = m.Fired, x.stamp
+		r.Arrived = m.Fired
+		r.Stamp = x.stamp
 		if m.State == Firing && m.SeverityBefore == "" {
 			r.Arrived = time.Time{}
 		}
@@ -196,7 +201,8 @@ func (x *sender) guessReceipts(stored *state) {
 // Arrived is like Alerts, but tells only what has arrived: To has the receivers that have the last message, and Told is
 // when a message last arrived. undelivered has the other receivers: their message waits, fails or was given up.
 func (e *Engine) Arrived() (alerts []Alert, undelivered map[Key][]string) {
-	alerts, undelivered = e.Alerts(), map[Key][]string{}
+	alerts = e.Alerts()
+	undelivered = map[Key][]string{}
 	s := &e.senders
 	waits := map[string]map[Key]bool{}
 	for name, ms := range s.waiting() {
@@ -210,7 +216,8 @@ func (e *Engine) Arrived() (alerts []Alert, undelivered map[Key][]string) {
 	for i := range alerts {
 		a := &alerts[i]
 		ways := a.To
-		a.To, a.Told = nil, time.Time{}
+		a.To = nil
+		a.Told = time.Time{}
 		if !a.Firing() {
 			continue
 		}

@@ -217,12 +217,18 @@ func (rejectsA2) Send(_ context.Context, ms []Message) error {
 }
 
 func TestChangedCause(t *testing.T) {
-	nobody := func(r *probe.Result) { r.Class, r.Message = probe.FailTimeout, "no device publishes its state" }
+	nobody := func(r *probe.Result) {
+		r.Class = probe.FailTimeout
+		r.Message = "no device publishes its state"
+	}
 	lamp := func(r *probe.Result) {
-		r.Class, r.Message, r.Silent = probe.FailAssertion, "offline: lamp", []string{"lamp"}
+		r.Class = probe.FailAssertion
+		r.Message = "offline: lamp"
+		r.Silent = []string{"lamp"}
 	}
 	refused := func(r *probe.Result) {
-		r.Class, r.Message = probe.FailRefused, fmt.Sprint("refused at ", r.Start.Unix())
+		r.Class = probe.FailRefused
+		r.Message = fmt.Sprint("refused at ", r.Start.Unix())
 	}
 	startWithRule(t, &Rule{Name: "down", When: "!ok"}, 0, func(t *testing.T, w *world, x *inbox) {
 		runs := func(n int, failure func(*probe.Result)) {

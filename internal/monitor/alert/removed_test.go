@@ -14,7 +14,8 @@ import (
 func TestRemovedAlertsAreClosed(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		ops, old := &summaryNotifier{}, &summaryNotifier{}
+		ops := &summaryNotifier{}
+		old := &summaryNotifier{}
 		compiled := func(r *Rule) *Rule {
 			if err := r.Compile(); err != nil {
 				t.Fatal(err)
@@ -87,7 +88,8 @@ func TestRemovedIsNotResolved(t *testing.T) {
 func TestNewNotifiersGetFiringAlerts(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		old, ops := &summaryNotifier{}, &summaryNotifier{}
+		old := &summaryNotifier{}
+		ops := &summaryNotifier{}
 		w := newWorld(t, dir, Plan{Rules: []*Rule{down("old")}, Probes: houses(), Notifiers: map[string]Route{"old": {Way: old}}})
 		defer w.stop()
 		w.fails("a1", "b1")
@@ -99,7 +101,8 @@ func TestNewNotifiersGetFiringAlerts(t *testing.T) {
 		if err := r.Compile(); err != nil {
 			t.Fatal(err)
 		}
-		w.plan.Rules, w.plan.Notifiers = []*Rule{r}, map[string]Route{"ops": {Way: ops}}
+		w.plan.Rules = []*Rule{r}
+		w.plan.Notifiers = map[string]Route{"ops": {Way: ops}}
 		w.e.SetPlan(w.plan)
 		time.Sleep(10 * time.Minute)
 		if got := old.take() + "; " + ops.take(); got != "firing a1, firing b1; removed a1, removed b1; firing a1" {
@@ -125,7 +128,8 @@ func TestRemovedLocation(t *testing.T) {
 				w.observeRun(func(r *probe.Result) {
 					r.Location = place
 					if place != "cellar" {
-						r.Class, r.Message = probe.FailTimeout, "no answer"
+						r.Class = probe.FailTimeout
+						r.Message = "no answer"
 					}
 				})
 			}

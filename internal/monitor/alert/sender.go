@@ -68,7 +68,8 @@ func sendEach(ms []Message, send func(Message) error) error {
 			}
 			return partly{err, i, rejected}
 		}
-		refused, rejected = cmp.Or(refused, err), append(rejected, i)
+		refused = cmp.Or(refused, err)
+		rejected = append(rejected, i)
 	}
 	if refused == nil {
 		return nil
@@ -313,11 +314,13 @@ func (s *senders) next(x *sender) (do func(context.Context), due time.Time, gone
 	defer s.mu.Unlock()
 	if way, ok := x.route.Way.(Repeater); ok {
 		route := x.route
-		do, due = func(ctx context.Context) { s.repeat(route.sending(ctx), x, way) }, x.repeat
+		do = func(ctx context.Context) { s.repeat(route.sending(ctx), x, way) }
+		due = x.repeat
 	}
 	for k, g := range x.groups {
 		if len(g.news) > 0 && (do == nil || g.due.Before(due)) {
-			do, due = func(ctx context.Context) { s.deliver(ctx, x, k, sendTime) }, g.due
+			do = func(ctx context.Context) { s.deliver(ctx, x, k, sendTime) }
+			due = g.due
 		}
 	}
 	if x.resume.After(due) {
@@ -349,7 +352,9 @@ func (s *senders) repeat(ctx context.Context, x *sender, way Repeater) {
 // deliver makes one attempt to send the new messages of a group, and schedules the next.
 func (s *senders) deliver(ctx context.Context, x *sender, key string, limit time.Duration) {
 	s.mu.Lock()
-	g, route, stamp := x.groups[key], x.route, x.stamp
+	g := x.groups[key]
+	route := x.route
+	stamp := x.stamp
 	news := slices.Clone(g.news)
 	for i := range news {
 		x.adapt(&news[i])
@@ -394,7 +399,8 @@ func (s *senders) deliver(ctx context.Context, x *sender, key string, limit time
 			x.resume = now.Add(wait)
 		}
 	} else {
-		g.news, g.failed = slices.Clone(g.news[len(news):]), 0
+		g.news = slices.Clone(g.news[len(news):])
+		g.failed = 0
 		g.notified = time.Time{}
 		if slices.ContainsFunc(all, func(m Message) bool { return !m.over() }) {
 			g.notified = now
@@ -423,7 +429,7 @@ func (s *senders) noteAttempt(x *sender, stamp string, news []Message, err error
 	}
 	for i := range news {
 		switch m, rejected := &news[i], slices.Contains(p.rejected, i); {
-		case err == nil || i < p.delivered && !rejected:
+		case err == nil || (i < p.delivered && !rejected):
 			x.arrived(m, stamp, now)
 			s.engine.o.noteDelivery(x.name, m, series.Delivered, "")
 		case rejected || over(*m):

@@ -23,6 +23,7 @@ func SendTest(ctx context.Context, w Notifier) error {
 	case *Alertmanager: // Alertmanager notifies only about alerts that last for a while, and they expire
 		return nil
 	}
-	m.State, m.At = Resolved, time.Now()
+	m.State = Resolved
+	m.At = time.Now()
 	return w.Send(ctx, []Message{m})
 }

@@ -50,7 +50,10 @@ func (e *Engine) load() (state, error) {
 	for i := range s.Alerts {
 		e.alerts[s.Alerts[i].Key] = &s.Alerts[i]
 	}
-	e.silences, e.configured, e.senders.done, e.kept = s.Silences, s.Configured, s.Deliveries, b
+	e.silences = s.Silences
+	e.configured = s.Configured
+	e.senders.done = s.Deliveries
+	e.kept = b
 	return s, nil
 }
 
@@ -71,7 +74,8 @@ func (e *Engine) save() error {
 	// Read the pending messages last, so that the message of an alert that has just fired is not missed.
 	s := state{Alerts: e.Alerts()}
 	e.mu.Lock()
-	s.Silences, s.Configured = slices.Clone(e.silences), slices.Clone(e.configured)
+	s.Silences = slices.Clone(e.silences)
+	s.Configured = slices.Clone(e.configured)
 	e.mu.Unlock()
 	s.Waiting, s.Deliveries = e.senders.waiting(), e.Deliveries()
 	s.Receipts = e.senders.receipts()

@@ -136,7 +136,8 @@ func (b alertStates) update(now time.Time, r *Rule, probe string, severity strin
 	case quiet:
 		return "", a
 	case !x.Firing() && now.Sub(x.Since) >= r.For:
-		x.Fired, x.Told = now, now
+		x.Fired = now
+		x.Told = now
 		return Firing, *x
 	case worse:
 		x.Told = now

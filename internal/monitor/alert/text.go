@@ -32,10 +32,12 @@ func latest(ms []Message) []Message { return lastOfEach(ms, func(m *Message) Key
 
 // worst returns the state and severity of a group. Firing alerts take precedence.
 func worst(ms []Message) (state, severity string) {
-	state, severity = Resolved, "warning"
+	state = Resolved
+	severity = "warning"
 	for _, m := range latest(ms) {
 		if state == Resolved && !m.over() {
-			state, severity = Firing, "warning"
+			state = Firing
+			severity = "warning"
 		}
 		if m.Severity == "critical" && m.over() == (state == Resolved) {
 			severity = "critical"

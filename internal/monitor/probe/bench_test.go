@@ -75,7 +75,9 @@ func nameServer(l *late, ipv6 ...net.IP) *net.Resolver {
 			if err != nil || m.Unpack(q[2:n]) != nil {
 				return
 			}
-			m.Response, m.RecursionAvailable, m.Additionals = true, true, nil
+			m.Response = true
+			m.RecursionAvailable = true
+			m.Additionals = nil
 			if m.Questions[0].Type == dnsmessage.TypeA { // it is asked for IPv6 at the same time
 				l.wait()
 				m.Answers = []dnsmessage.Resource{{

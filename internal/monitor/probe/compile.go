@@ -174,7 +174,8 @@ func (b *builder) protocol() {
 // target processes the target and the network settings.
 func (b *builder) target() {
 	p := b.p
-	url, web := p.Target, p.Kind == "http"
+	url := p.Target
+	web := p.Kind == "http"
 	if web {
 		url = strings.Replace(strings.Replace(url, "https://", "wss://", 1), "http://", "ws://", 1)
 	}
@@ -276,7 +277,8 @@ func (b *builder) topics() {
 		p.Publish = p.Subscribe
 	}
 	if p.Publish == "" {
-		p.Publish, p.ownTopic = "myelin-probe/{nonce}", true
+		p.Publish = "myelin-probe/{nonce}"
+		p.ownTopic = true
 	}
 	if p.Subscribe == "" && p.Kind == "request" {
 		p.Subscribe = "myelin-probe/{nonce}/answer"
@@ -310,7 +312,7 @@ func (b *builder) payload() {
 			given++
 		}
 	}
-	if given > 1 || given > 0 && p.Size > 0 {
+	if given > 1 || (given > 0 && p.Size > 0) {
 		b.fault("message", "", "set only one of message, message_file, message_json and size")
 	}
 	limit := maxPayload
@@ -330,7 +332,7 @@ func (b *builder) payload() {
 			b.fault("message_file", "", "%v", err)
 		}
 	}
-	own := strings.Contains(p.Publish+p.text, "{nonce}") || given == 0 && (p.Size == 0 || p.Size >= 12)
+	own := strings.Contains(p.Publish+p.text, "{nonce}") || (given == 0 && (p.Size == 0 || p.Size >= 12))
 	p.either = p.Version == "" && (own || !slices.Contains(p.kind.phases, Delivery))
 	if p.version < packet.V5 && !own && slices.Contains(p.kind.phases, Delivery) {
 		b.fault("message", "add {nonce} to the message or its topic, or use MQTT 5.0, which transfers it in a user property",
@@ -362,7 +364,7 @@ func (b *builder) credentials() {
 
 // secret returns a value from one of three sources.
 func (b *builder) secret(field, value, file, env string) string {
-	if value != "" && file+env != "" || file != "" && env != "" {
+	if (value != "" && file+env != "") || (file != "" && env != "") {
 		b.fault(field+"_file", "", "%s is set more than once", field)
 		return ""
 	}

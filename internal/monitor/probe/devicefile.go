@@ -177,15 +177,19 @@ func (p *Probe) TakeDevices(before *Probe) {
 	if p.Kind != before.Kind {
 		return
 	}
-	t, old := &p.listener.table, &before.listener.table
+	t := &p.listener.table
+	old := &before.listener.table
 	old.mu.Lock()
 	defer old.mu.Unlock()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.filter, t.listened = old.filter, old.time(time.Now())
-	t.all, t.gone = make(map[string]*device, len(old.all)), slices.Clone(old.gone)
+	t.all = make(map[string]*device, len(old.all))
+	t.gone = slices.Clone(old.gone)
 	for name, d := range old.all {
 		t.all[name] = new(*d)
 	}
-	t.joined, t.returned, t.removed = slices.Clone(old.joined), slices.Clone(old.returned), slices.Clone(old.removed)
+	t.joined = slices.Clone(old.joined)
+	t.returned = slices.Clone(old.returned)
+	t.removed = slices.Clone(old.removed)
 }

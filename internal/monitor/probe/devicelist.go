@@ -62,7 +62,8 @@ func (d *DeviceState) Share(now time.Time) float64 {
 
 // ListDevices returns up to limit devices after the given name for which wanted returns true, sorted by name.
 func (p *Probe) ListDevices(behind string, limit int, wanted func(*DeviceState) bool) []DeviceState {
-	t, now := &p.listener.table, time.Now()
+	t := &p.listener.table
+	now := time.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var first []DeviceState
@@ -70,7 +71,7 @@ func (p *Probe) ListDevices(behind string, limit int, wanted func(*DeviceState) 
 	last := ""        // names after this one are not needed
 	order := func(a, b DeviceState) int { return strings.Compare(a.Device, b.Device) }
 	for name, d := range t.all {
-		if name <= behind || last != "" && name > last {
+		if name <= behind || (last != "" && name > last) {
 			continue
 		}
 		s = DeviceState{Device: name, State: p.stateOf(t, d, now), Limit: p.Silent}
@@ -78,7 +79,8 @@ func (p *Probe) ListDevices(behind string, limit int, wanted func(*DeviceState) 
 			s.Heard = time.UnixMilli(d.Heard).UTC()
 		}
 		if d.Away != 0 {
-			s.Since, s.Longer = time.UnixMilli(d.Away).UTC(), d.Longer
+			s.Since = time.UnixMilli(d.Away).UTC()
+			s.Longer = d.Longer
 		}
 		if !wanted(&s) {
 			continue

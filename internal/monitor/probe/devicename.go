@@ -41,7 +41,8 @@ func deviceName(filter, heard string) string {
 		filter = f.Filter
 	}
 	var levels []string
-	whole, heard := heard, strings.TrimSuffix(heard, suffix)
+	whole := heard
+	heard = strings.TrimSuffix(heard, suffix)
 	for level := range topic.Levels(filter) {
 		own, rest, _ := topic.Cut(heard)
 		switch level {

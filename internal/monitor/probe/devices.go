@@ -129,7 +129,9 @@ func (t *deviceTable) begin(now time.Time, filter string, named []string) {
 	t.move(filter)
 	t.since = now
 	for name, d := range t.all {
-		d.fresh, d.seen, d.named = false, false, false
+		d.fresh = false
+		d.seen = false
+		d.named = false
 		if d.Unheard && !slices.Contains(named, name) {
 			delete(t.all, name)
 		}
@@ -148,7 +150,8 @@ func (t *deviceTable) begin(now time.Time, filter string, named []string) {
 func (t *deviceTable) end(now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.listened, t.since = t.time(now), time.Time{}
+	t.listened = t.time(now)
+	t.since = time.Time{}
 }
 
 // move changes the filter. Devices that still match are kept under their new names. mu is held.
@@ -156,7 +159,8 @@ func (t *deviceTable) move(filter string) {
 	if t.filter == filter {
 		return
 	}
-	before, old := t.filter, t.all
+	before := t.filter
+	old := t.all
 	t.filter, t.all, t.gone = filter, map[string]*device{}, nil
 	for was, d := range old {
 		if heard := topicOf(before, was); isDevice(filter, heard) {
@@ -184,8 +188,10 @@ func (t *deviceTable) add(name string, now time.Time) *device {
 
 // remove marks a device as gone. mu is held.
 func (t *deviceTable) remove(name string, d *device) {
-	d.Gone, d.Reported = true, false
-	t.gone, t.removed = append(t.gone, name), append(t.removed, name)
+	d.Gone = true
+	d.Reported = false
+	t.gone = append(t.gone, name)
+	t.removed = append(t.removed, name)
 	if len(t.gone) <= 2*len(t.all)+100 {
 		return
 	}
@@ -237,7 +243,8 @@ func (t *deviceTable) hear(name string, at time.Time, retained bool) (d *device,
 		d = t.add(name, at)
 		t.joined = append(t.joined, name)
 	}
-	d.Unheard, d.seen = false, true
+	d.Unheard = false
+	d.seen = true
 	if retained {
 		d.Retained = true
 		return d, 0
@@ -257,7 +264,8 @@ func (t *deviceTable) hear(name string, at time.Time, retained bool) (d *device,
 // revive makes a forgotten device count again. mu is held.
 func (t *deviceTable) revive(name string, d *device) {
 	if d.Gone {
-		d.Gone, d.Reported = false, false
+		d.Gone = false
+		d.Reported = false
 		t.joined = append(t.joined, name)
 	}
 }
@@ -290,8 +298,12 @@ func (t *deviceTable) news(r *Run, devices int, again string) (back string, err 
 			"divide them among several probes, or remove those that no longer exist with `forget_after` or `myelin ctl probe forget`",
 		}
 	}
-	joined, gone, returned := t.joined, t.removed, t.returned
-	t.joined, t.removed, t.returned = nil, nil, nil
+	joined := t.joined
+	gone := t.removed
+	returned := t.returned
+	t.joined = nil
+	t.removed = nil
+	t.returned = nil
 	r.facts.Devices = devices
 	r.Result.Values["devices"] = float64(devices)
 	r.Result.Values["devices_joined"] = float64(len(joined))

@@ -171,7 +171,8 @@ func TestManyDevices(t *testing.T) {
 	if each > 250 {
 		t.Errorf("a device takes %.0f bytes", each)
 	}
-	n, all := 0, func(*DeviceState) bool { return true }
+	n := 0
+	all := func(*DeviceState) bool { return true }
 	const size = 15_000 // each page looks at all devices
 	for behind := ""; ; n++ {
 		page := p.ListDevices(behind, size, all)
@@ -261,7 +262,8 @@ func TestDeadDevice(t *testing.T) {
 				Kind: kind, Target: "mqtt://localhost", Subscribe: "home/+", Silent: time.Minute, Devices: []string{"lamp"},
 				ForgetAfter: forgetAfter,
 			}
-			p, now := compile(t, c), time.Now()
+			p := compile(t, c)
+			now := time.Now()
 			say := func(name, state string, retained bool) {
 				if kind == "online" {
 					p.hearState(&p.listener.table, name, state, now, retained)

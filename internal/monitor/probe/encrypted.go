@@ -124,7 +124,8 @@ func (p *Probe) decrypt(m *packet.Publish) (*packet.Publish, error) {
 		return m, err
 	}
 	x := m.Message()
-	x.Payload, x.PayloadFormat = payload, 0
+	x.Payload = payload
+	x.PayloadFormat = 0
 	return packet.NewPublish(x, 0)
 }
 

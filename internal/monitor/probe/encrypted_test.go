@@ -157,8 +157,10 @@ func TestEncrypted(t *testing.T) {
 func TestEncryptedDevice(t *testing.T) {
 	t.Parallel()
 	address := startBroker(t, broker.Options{})
-	k, other := newKeyring(t), newKeyring(t)
-	heater, stranger := k.grant(t, "heater", true), other.grant(t, "heater", true)
+	k := newKeyring(t)
+	other := newKeyring(t)
+	heater := k.grant(t, "heater", true)
+	stranger := other.grant(t, "heater", true)
 	k.grant(t, "probe", false) // it gets its keys from the broker
 	c := dialRaw(t, address)
 	for _, m := range k.messages(t) {
@@ -196,7 +198,7 @@ func TestEncryptedDevice(t *testing.T) {
 				publishRaw(t, c, "home/kitchen", x.payload, false)
 			}
 		}
-		if r.Message != x.want || (r.Class == OK) != (x.want == "") || r.Class != OK && r.Hint == "" {
+		if r.Message != x.want || (r.Class == OK) != (x.want == "") || (r.Class != OK && r.Hint == "") {
 			t.Errorf("%s: %v: %s (%s)", x.name, r.Class, r.Message, r.Hint)
 		}
 	}
@@ -221,7 +223,7 @@ func TestKeysOfLocations(t *testing.T) {
 	} {
 		x.c.Target = "mqtt://127.0.0.1"
 		_, err := Compile(x.c, x.o)
-		if x.want == "" && err != nil || x.want != "" && (err == nil || !strings.Contains(err.Error(), x.want)) {
+		if (x.want == "" && err != nil) || (x.want != "" && (err == nil || !strings.Contains(err.Error(), x.want))) {
 			t.Errorf("%+v: %v, not %q", x, err, x.want)
 		}
 	}

@@ -48,7 +48,9 @@ func (r *Run) failed(err error, limited, ctx context.Context) {
 	case errors.As(err, &own):
 		s.Class = own.class
 	case ctx.Err() != nil:
-		s.Class, s.Message, s.Hint = FailLimit, "the run was stopped", ""
+		s.Class = FailLimit
+		s.Message = "the run was stopped"
+		s.Hint = ""
 	case limited.Err() != nil:
 		s.Class, s.Message, s.Hint, s.Overran = FailTimeout, r.hung(), r.hintHung(), true
 		if r.phase == DNS { // as after the timeout of this phase

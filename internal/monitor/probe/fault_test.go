@@ -55,7 +55,8 @@ const short = time.Second
 
 // shortTimeout shortens the time limit of a phase that will hang.
 func shortTimeout(c Check, hangs Phase) Check {
-	c.Timeout, c.Timeouts = 2*time.Minute, map[Phase]time.Duration{}
+	c.Timeout = 2 * time.Minute
+	c.Timeouts = map[Phase]time.Duration{}
 	for p := range Total {
 		c.Timeouts[p] = 30 * time.Second
 	}
@@ -152,7 +153,8 @@ func retainedAfter(w *faulty.Wire, b []byte) [][]byte {
 func TestFaults(t *testing.T) {
 	t.Parallel()
 	address := startBroker(t, broker.Options{})
-	q0, q2 := new(packet.QoS(0)), new(packet.QoS(2))
+	q0 := new(packet.QoS(0))
+	q2 := new(packet.QoS(2))
 	trip := Check{Kind: "roundtrip"}
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -170,7 +172,8 @@ func TestFaults(t *testing.T) {
 		},
 		{
 			"refused", trip, Total, faulty.OnConnack(func(k *packet.Connack) {
-				k.Code, k.ReasonString = packet.NotAuthorized, "go away"
+				k.Code = packet.NotAuthorized
+				k.ReasonString = "go away"
 			}), expectedFault{FailRefused, Connect, `CONNACK: Not authorized \(0x87\): go away`, packet.NotAuthorized},
 		},
 		{
@@ -535,7 +538,9 @@ func TestTidy(t *testing.T) {
 	address := startBroker(t, broker.Options{})
 	for _, c := range []Check{{Kind: "retained"}, {Kind: "session"}} {
 		c = shortTimeout(c, Delivery)
-		c.Target, c.ClientID, c.Publish = faulty.Server(t, address, every(1, drop)), "probe", "probe/here"
+		c.Target = faulty.Server(t, address, every(1, drop))
+		c.ClientID = "probe"
+		c.Publish = "probe/here"
 		if r := once(t, c); r.Class == OK || !slices.ContainsFunc(r.Packets, func(p Packet) bool { return p.Sent }) {
 			t.Errorf("%s: got %+v", c.Kind, r)
 		}

@@ -38,7 +38,8 @@ func runHTTP(ctx context.Context, r *Run) error {
 	}
 	r.span(Response, begin, time.Now())
 	r.noteBody(body)
-	r.facts.Status, r.facts.User = a.StatusCode, map[string]string{}
+	r.facts.Status = a.StatusCode
+	r.facts.User = map[string]string{}
 	for k := range a.Header {
 		r.facts.User[k] = a.Header.Get(k)
 	}
@@ -51,9 +52,11 @@ func runHTTP(ctx context.Context, r *Run) error {
 
 // ask creates the request.
 func (r *Run) ask(ctx context.Context) (*http.Request, error) {
-	method, payload := http.MethodGet, []byte(nil)
+	method := http.MethodGet
+	payload := []byte(nil)
 	if r.text != "" || r.fixed != nil || r.Size > 0 {
-		method, payload = http.MethodPost, r.payload()
+		method = http.MethodPost
+		payload = r.payload()
 	}
 	q, err := http.NewRequestWithContext(ctx, method, r.Target, bytes.NewReader(payload))
 	if err != nil {

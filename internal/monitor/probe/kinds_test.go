@@ -66,7 +66,8 @@ func TestKinds(t *testing.T) {
 			if version != "5.0" && c.Kind == "shared" {
 				continue
 			}
-			c.Target, c.Version = address, version
+			c.Target = address
+			c.Version = version
 			if r := once(t, c); r.Class != OK || r.Message != "" {
 				t.Errorf("%s, %s: %v in %v: %s", version, c.Kind, r.Class, r.Phase, r.Message)
 			}

@@ -97,7 +97,8 @@ func (r *Run) after(p dial.Phase) (next Phase, more bool) {
 
 // resolve looks up the addresses of the server, once in each run. The first connection tries them as a client does.
 func (r *Run) resolve(ctx context.Context) error {
-	t, o := r.client.Server, r.net
+	t := r.client.Server
+	o := r.net
 	if r.Result.Address != "" {
 		return nil
 	}
@@ -140,7 +141,8 @@ func (r *Run) event(e dial.Event) {
 	}
 	if e.State != nil && len(e.State.PeerCertificates) > 0 && r.Result.CertificateEnd.IsZero() {
 		first, authority := dial.FirstToExpire(e.State)
-		r.Result.CertificateEnd, r.tls = first.NotAfter, e.State
+		r.Result.CertificateEnd = first.NotAfter
+		r.tls = e.State
 		if !r.discreet {
 			r.Result.CertificateAuthority = authority
 		}

@@ -85,7 +85,8 @@ func (p *Probe) hearState(t *deviceTable, name, says string, at time.Time, retai
 		if d := t.all[name]; d != nil && d.named { // it must be there
 			d.unclear = false
 			if d.Away == 0 {
-				d.Away, d.Longer = at.UnixMilli(), false
+				d.Away = at.UnixMilli()
+				d.Longer = false
 			}
 		} else if d != nil {
 			delete(t.all, name)
@@ -155,10 +156,11 @@ func (p *Probe) saysOffline(text string) (bool, error) {
 func (r *Run) rollStates(t *deviceTable, now time.Time) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	connected, there := t.connected(now), 0
+	connected := t.connected(now)
+	there := 0
 	var offline, unclear []string
 	for name, d := range t.all {
-		if !d.seen && d.Away == 0 && (d.Unheard || (d.Retained || r.asks) && connected > max(backWithin, r.Silent)) {
+		if !d.seen && d.Away == 0 && (d.Unheard || ((d.Retained || r.asks) && connected > max(backWithin, r.Silent))) {
 			d.Away = now.Add(-connected).UnixMilli()
 			d.Longer = true
 		}

@@ -101,7 +101,7 @@ func TestRollStates(t *testing.T) {
 		table.mu.Unlock()
 		r := p.start(Occasion{})
 		err := r.rollStates(table, now)
-		if got := r.Result; (err == nil) != (s.failure == "") || err != nil && err.Error() != s.failure || got.Message != s.message {
+		if got := r.Result; (err == nil) != (s.failure == "") || (err != nil && err.Error() != s.failure) || got.Message != s.message {
 			t.Errorf("after %v: %v, %q; want %q, %q", s.after, err, got.Message, s.failure, s.message)
 		}
 	}
@@ -225,7 +225,8 @@ func TestAskedDevices(t *testing.T) {
 	if r.Class != OK {
 		t.Fatalf("got %+v", r)
 	}
-	p, now := restart(t, p, c), time.Now()
+	p = restart(t, p, c)
+	now := time.Now()
 	p.listener.table.begin(now, c.Subscribe, nil)
 	if err := p.start(Occasion{}).rollStates(&p.listener.table, now.Add(2*backWithin)); err == nil ||
 		!strings.HasPrefix(err.Error(), "plug has been offline") {

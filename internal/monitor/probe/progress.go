@@ -36,8 +36,10 @@ func (p *Progress) update(r *Run) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.result, p.trace = *r.Result, &r.client.Trace
-	p.result.Phase, p.result.Spans = r.phase, slices.Clone(r.Result.Spans)
+	p.result = *r.Result
+	p.trace = &r.client.Trace
+	p.result.Phase = r.phase
+	p.result.Spans = slices.Clone(r.Result.Spans)
 	p.result.Values = nil // the run still changes them
 }
 

@@ -12,20 +12,22 @@ import (
 // command contains a response topic and correlation data. For devices that ignore them, the first message on the
 // topic in Subscribe counts as the answer.
 func request(ctx context.Context, r *Run) error {
-	filter, m := r.filter(), r.message()
+	filter := r.filter()
+	m := r.message()
 	c, err := r.subscriber(ctx, packet.Connect{CleanStart: true}, filter)
 	if err != nil {
 		return err
 	}
 	if !topic.HasWildcard(filter) {
-		m.ResponseTopic, m.Correlation = filter, []byte(r.nonce)
+		m.ResponseTopic = filter
+		m.Correlation = []byte(r.nonce)
 	}
 	sent, err := r.publish(ctx, c, m)
 	if err != nil {
 		return err
 	}
 	_, err = r.await(ctx, c, Response, sent, func(p *packet.Publish) bool {
-		if p.Retain() || string(p.Topic()) == m.Topic && bytes.Equal(p.Payload(), m.Payload) {
+		if p.Retain() || (string(p.Topic()) == m.Topic && bytes.Equal(p.Payload(), m.Payload)) {
 			return false // it may be the command itself
 		}
 		data, correlated := p.Property(packet.PropCorrelationData)

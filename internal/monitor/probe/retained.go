@@ -17,7 +17,9 @@ func retained(ctx context.Context, r *Run) error {
 		return r.fail(FailResponse, "the server does not support retained messages")
 	}
 	m := r.message()
-	m.Retain, m.HasExpiry, m.Expiry = true, true, sessionExpiry
+	m.Retain = true
+	m.HasExpiry = true
+	m.Expiry = sessionExpiry
 	if r.ownTopic { // other subscribers are not affected
 		old := *m
 		old.Payload = append([]byte("old "), m.Payload...)

@@ -178,7 +178,8 @@ func placeholders(r *Result, nonce string) *strings.Replacer {
 func (r *Run) figures() {
 	r.Result.Values["wire_sent"] = float64(r.line.sent.Load())
 	r.Result.Values["wire_received"] = float64(r.line.received.Load())
-	f, s := &r.facts, r.Result
+	f := &r.facts
+	s := r.Result
 	if !s.CertificateEnd.IsZero() {
 		f.CertificateDays = int(math.Floor(s.CertificateEnd.Sub(r.began).Hours() / 24))
 		r.Result.Values["certificate_days"] = float64(f.CertificateDays)
@@ -186,7 +187,12 @@ func (r *Run) figures() {
 	if r.tls != nil && r.tls.Version >= tls.VersionTLS10 {
 		f.TLSVersion = float64(10+r.tls.Version-tls.VersionTLS10) / 10
 	}
-	f.Sent, f.Received, f.Lost, f.Duplicated, f.Disordered, f.Values = s.Sent, s.Received, s.Lost, s.Duplicated, s.Disordered, s.Values
+	f.Sent = s.Sent
+	f.Received = s.Received
+	f.Lost = s.Lost
+	f.Duplicated = s.Duplicated
+	f.Disordered = s.Disordered
+	f.Values = s.Values
 	for p, to := range f.phases() {
 		*to, _ = s.Took(p)
 	}

@@ -60,7 +60,8 @@ func (t *deviceTable) spoke(name string, at time.Time, retained bool) {
 func (r *Run) keepListening(ctx context.Context, hear hearing) (fresh bool, err error) {
 	e := &r.Probe.listener
 	e.mu.Lock()
-	running, ended := e.running, e.ended
+	running := e.running
+	ended := e.ended
 	e.ended = nil
 	e.mu.Unlock()
 	if ended != nil {
@@ -107,9 +108,15 @@ func (r *Run) listen(ctx context.Context, e *deviceListener, hear hearing) error
 	e.table.begin(time.Now(), filter, r.Devices)
 	r.kept = true
 	listening, stop := context.WithCancel(context.Background())
-	e.stop, e.running, e.came = stop, true, make(chan struct{}, 1)
-	c.Since, c.Timeout, c.KeepAlive = time.Time{}, 1000*time.Hour, r.KeepAlive/2
-	came, probe, conns := e.came, r.Probe, r.client
+	e.stop = stop
+	e.running = true
+	e.came = make(chan struct{}, 1)
+	c.Since = time.Time{}
+	c.Timeout = 1000 * time.Hour
+	c.KeepAlive = r.KeepAlive / 2
+	came := e.came
+	probe := r.Probe
+	conns := r.client
 	e.wg.Go(func() {
 		err := c.Each(listening, func(p *packet.Publish) bool {
 			if suffix != "" && !isDevice(filter, string(p.Topic())) {
@@ -148,7 +155,8 @@ func (r *Run) listen(ctx context.Context, e *deviceListener, hear hearing) error
 func (r *Run) roll(t *deviceTable, now time.Time) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	listened, there := t.time(now), 0
+	listened := t.time(now)
+	there := 0
 	var silent []string
 	for name, d := range t.all {
 		quiet := listened - d.Listened

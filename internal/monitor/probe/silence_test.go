@@ -54,7 +54,7 @@ func TestRoll(t *testing.T) {
 		table.mu.Unlock()
 		r := p.start(Occasion{})
 		err := r.roll(table, now)
-		if got := r.Result; (err == nil) != (s.failure == "") || err != nil && err.Error() != s.failure ||
+		if got := r.Result; (err == nil) != (s.failure == "") || (err != nil && err.Error() != s.failure) ||
 			got.Message != s.message || r.facts.Devices != s.devices {
 			t.Errorf("after %v: %v, %q, %d devices; want %q, %q, %d",
 				s.after, err, got.Message, r.facts.Devices, s.failure, s.message, s.devices)
@@ -71,7 +71,7 @@ func TestNoDevicePublishes(t *testing.T) {
 		time.Minute: "", 61 * time.Second: "no message from any device under home/+/state for 1m0s",
 	} {
 		err := p.start(Occasion{}).roll(&p.listener.table, begin.Add(after))
-		if (err == nil) != (want == "") || err != nil && err.Error() != want {
+		if (err == nil) != (want == "") || (err != nil && err.Error() != want) {
 			t.Errorf("after %v: %v, want %q", after, err, want)
 		}
 	}

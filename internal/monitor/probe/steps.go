@@ -156,7 +156,9 @@ func (r *Run) checkPayload(what string, got, want []byte) error {
 func (r *Run) await(ctx context.Context, c *raw.Conn, ph Phase, since time.Time, want func(*packet.Publish) bool) (*packet.Publish, error) {
 	r.begin(c, ph)
 	c.Since = since
-	others, retained, refused := 0, 0, error(nil)
+	others := 0
+	retained := 0
+	refused := error(nil)
 	c.KeepAlive = r.KeepAlive / 2 // waiting may take long
 	for {
 		p, err := c.NextMessage(ctx)
@@ -214,7 +216,8 @@ const (
 // note records a message for assertions.
 func (r *Run) note(p *packet.Publish) {
 	f := &r.facts
-	f.Topic, f.User = string(p.Topic()), map[string]string{}
+	f.Topic = string(p.Topic())
+	f.User = map[string]string{}
 	for k, v := range p.User() {
 		f.User[string(k)] = string(v)
 	}
@@ -225,7 +228,8 @@ func (r *Run) note(p *packet.Publish) {
 func (r *Run) noteBody(b []byte) {
 	f := &r.facts
 	r.Result.SubscribeBytes += len(b)
-	f.Size, f.Text = len(b), string(b)
+	f.Size = len(b)
+	f.Text = string(b)
 	f.Payload = decodePayload(f.Text)
 	if r.device == nil {
 		r.values("payload", f.Payload, 0)

@@ -50,7 +50,8 @@ func (t *tally) add(p *packet.Publish, at time.Time) {
 	case t.seen[n]:
 		t.duplicated++
 	default:
-		t.seen[n], t.last = true, at
+		t.seen[n] = true
+		t.last = at
 		t.received++
 		if n < t.highest {
 			t.disordered++
@@ -79,7 +80,8 @@ const turn = 10 * time.Millisecond
 func (r *Run) gather(ctx context.Context, t *tally, while time.Duration, enough func() bool, conns ...*raw.Conn) error {
 	for idle := time.Now(); !enough() && (t.publishing.Load() || time.Since(idle) < while); {
 		for _, c := range conns {
-			c.Since, c.Timeout = time.Time{}, min(turn, while)
+			c.Since = time.Time{}
+			c.Timeout = min(turn, while)
 			err := c.Each(ctx, func(p *packet.Publish) bool {
 				r.Result.SubscribeBytes += len(p.Payload())
 				idle = time.Now()
@@ -111,8 +113,11 @@ func (r *Run) settle(ctx context.Context, t *tally, begin time.Time, conns ...*r
 		return err
 	}
 	s := r.Result
-	s.Sent, s.Received, s.Lost = len(t.seen), t.received, len(t.seen)-t.received
-	s.Duplicated, s.Disordered = t.duplicated, t.disordered
+	s.Sent = len(t.seen)
+	s.Received = t.received
+	s.Lost = len(t.seen) - t.received
+	s.Duplicated = t.duplicated
+	s.Disordered = t.disordered
 	switch {
 	case s.Lost > 0 && t.refused != nil && !r.asserts("lost"):
 		return r.fail(FailResponse, "%d of %d messages did not arrive intact, such as: %v", s.Lost, s.Sent, t.refused)

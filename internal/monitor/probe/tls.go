@@ -20,7 +20,8 @@ func runTLS(ctx context.Context, r *Run) error {
 	if old.TLS = old.TLS.Clone(); old.TLS == nil {
 		old.TLS = new(tls.Config)
 	}
-	old.TLS.MinVersion, old.TLS.MaxVersion = tls.VersionTLS10, tls.VersionTLS11
+	old.TLS.MinVersion = tls.VersionTLS10
+	old.TLS.MaxVersion = tls.VersionTLS11
 	limited, cancel := context.WithTimeout(ctx, r.limit(TLS))
 	defer cancel()
 	obsolete := 0.0

@@ -89,8 +89,12 @@ func (a *Agent) open() error {
 		return fmt.Errorf("open the stored results for the hub: %w", err)
 	}
 	o := a.o
-	o.ClientID, o.SessionExpiry, o.Store = probeid.AgentPrefix+a.beat.Location, -1, f
-	o.QueueMessages, o.QueueBytes, o.QueueFull = maxWaiting, maxWaitingBytes, client.DropOldest
+	o.ClientID = probeid.AgentPrefix + a.beat.Location
+	o.SessionExpiry = -1
+	o.Store = f
+	o.QueueMessages = maxWaiting
+	o.QueueBytes = maxWaitingBytes
+	o.QueueFull = client.DropOldest
 	o.OnState = func(e client.StateEvent) {
 		if e.State == client.Connected {
 			a.mu.Lock()
@@ -102,7 +106,8 @@ func (a *Agent) open() error {
 	if err != nil {
 		return errors.Join(fmt.Errorf("create the client for the hub: %w", err), f.Close())
 	}
-	a.c, a.file = c, f
+	a.c = c
+	a.file = f
 	return nil
 }
 
@@ -332,7 +337,8 @@ const checkEvery = 2 * time.Second
 // and discard them. Afterwards it queues them for the hub.
 func (a *Agent) await(ctx context.Context) error {
 	o := a.o
-	o.ClientID, o.CleanStart = probeid.AgentPrefix+a.beat.Location+"-look", true
+	o.ClientID = probeid.AgentPrefix + a.beat.Location + "-look"
+	o.CleanStart = true
 	c, err := client.New(o)
 	if err != nil {
 		return err
@@ -408,7 +414,8 @@ func (a *Agent) compareClocks(ctx context.Context) error {
 	}
 	begin := time.Now()
 	ask := &client.Message{Topic: a.topic(aboutTime)}
-	ask.ResponseTopic, ask.Correlation = a.topic(aboutAnswer), strconv.AppendInt(nil, begin.UnixNano(), 10)
+	ask.ResponseTopic = a.topic(aboutAnswer)
+	ask.Correlation = strconv.AppendInt(nil, begin.UnixNano(), 10)
 	if _, err := c.Publish(ctx, ask); err != nil {
 		return err
 	}

@@ -52,7 +52,10 @@ func NewHub(o client.Options, locations []string, keep Keeper, log *slog.Logger)
 		logged: map[string]bool{},
 		asked:  map[requestKey]chan runAnswer{},
 	}
-	h.o.ClientID, h.o.SessionExpiry, h.o.ManualAck, h.o.Log = probeid.Hub, -1, true, log
+	h.o.ClientID = probeid.Hub
+	h.o.SessionExpiry = -1
+	h.o.ManualAck = true
+	h.o.Log = log
 	return h
 }
 
@@ -265,7 +268,7 @@ func (h *Hub) beat(m *client.Received) {
 	var b Beat
 	var w workList
 	about := strings.HasSuffix(m.Topic, aboutWork)
-	if about && decodeReport(m.Payload, &w) != nil || !about && json.Unmarshal(m.Payload, &b) != nil {
+	if (about && decodeReport(m.Payload, &w) != nil) || (!about && json.Unmarshal(m.Payload, &b) != nil) {
 		return
 	}
 	h.mu.Lock()

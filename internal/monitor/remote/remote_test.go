@@ -52,7 +52,8 @@ func options(t *testing.T, address string) client.Options {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o.MinBackoff, o.MaxBackoff = 10*time.Millisecond, 50*time.Millisecond
+	o.MinBackoff = 10 * time.Millisecond
+	o.MaxBackoff = 50 * time.Millisecond
 	return o
 }
 
@@ -185,7 +186,8 @@ func TestMessagesAreBounded(t *testing.T) {
 		if err != nil || n == 0 || len(b) > maxMessage+1 || messages > 20 {
 			t.Fatalf("%d results in %d bytes, %v", n, len(b), err)
 		}
-		rs, back = rs[n:], back+n
+		rs = rs[n:]
+		back += n
 	}
 	if back != 100 {
 		t.Errorf("%d results, want 100", back)
@@ -239,7 +241,8 @@ func TestBackAfterTakeover(t *testing.T) {
 	s.has(t, 1)
 	for i, id := range []string{"myelin-monitor-hub", "myelin-monitor-attic"} {
 		o := options(t, address)
-		o.ClientID, o.SessionExpiry = id, -1
+		o.ClientID = id
+		o.SessionExpiry = -1
 		o.ManualAck, o.OnMessage = true, func(*client.Received) {} // its messages are delivered again
 		c, err := client.New(o)
 		if err != nil {

@@ -103,7 +103,8 @@ func (h *Hub) RunAt(ctx context.Context, location, name string) (r probe.Result,
 	if err != nil {
 		return r, err
 	}
-	key, answer := requestKey{location, q.ID}, make(chan runAnswer, 1)
+	key := requestKey{location, q.ID}
+	answer := make(chan runAnswer, 1)
 	c, err := h.expect(key, answer)
 	if err != nil {
 		return r, err
@@ -115,7 +116,8 @@ func (h *Hub) RunAt(ctx context.Context, location, name string) (r probe.Result,
 	}()
 	// At QoS 1 the broker reports whether there is a subscriber.
 	m := &client.Message{Topic: root + location + aboutRun, Payload: b, QoS: packet.AtLeastOnce}
-	m.Expiry, m.HasExpiry = uint32(q.Timeout/time.Second)+1, true
+	m.Expiry = uint32(q.Timeout/time.Second) + 1
+	m.HasExpiry = true
 	receipt, err := c.Publish(ctx, m)
 	if err == nil && receipt.Code == packet.NoMatchingSubscribers {
 		err = errors.New("it does not accept requests: it is an older release, or its user is not allowed to subscribe")

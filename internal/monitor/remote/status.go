@@ -75,7 +75,8 @@ func (x *known) status(now time.Time) Status {
 		}
 	}
 	if x.work != nil {
-		s.Work, s.More = x.work.Probes, x.work.More
+		s.Work = x.work.Probes
+		s.More = x.work.More
 	}
 	return s
 }

@@ -73,7 +73,9 @@ func TestRunAt(t *testing.T) {
 		}
 		return s
 	}
-	stopAttic, stopCellar, stopOld := agent("attic", fakeMonitor{}), agent("cellar", fakeMonitor{slow: true}), agent("old", nil)
+	stopAttic := agent("attic", fakeMonitor{})
+	stopCellar := agent("cellar", fakeMonitor{slow: true})
+	stopOld := agent("old", nil)
 	defer stopCellar()
 	defer stopOld()
 	wait.Until(t, "what the agents say", func() bool {

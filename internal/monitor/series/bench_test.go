@@ -23,7 +23,8 @@ func BenchmarkStatus(b *testing.B) {
 		h.at(r.Scheduled.Minute()).Add(&r)
 		sum.Add(&r)
 	}
-	total, minutes := sum.append(nil), s.zip.in.EncodeAll(h.append(nil), nil)
+	total := sum.append(nil)
+	minutes := s.zip.in.EncodeAll(h.append(nil), nil)
 	for i := range probes {
 		s.id(Series{fmt.Sprint("probe ", i), "cellar"})
 	}

@@ -49,10 +49,12 @@ func (s *Store) rotate() error {
 	if err != nil {
 		return fmt.Errorf("create a write-ahead log: %w", err)
 	}
-	s.old, s.inbox = s.inbox, next
+	s.old = s.inbox
+	s.inbox = next
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.leaving, s.pending = s.pending, &batch{number: next.number, slots: map[slot][]row{}}
+	s.leaving = s.pending
+	s.pending = &batch{number: next.number, slots: map[slot][]row{}}
 	return nil
 }
 
@@ -136,7 +138,8 @@ type stored struct {
 
 func (z zipper) readFigures(tx *bbolt.Tx, at slot) (*stored, error) {
 	f := &stored{}
-	minutes, sum := tx.Bucket(bucketMinutes).Get(at.key()), tx.Bucket(bucketHours).Get(at.key())
+	minutes := tx.Bucket(bucketMinutes).Get(at.key())
+	sum := tx.Bucket(bucketHours).Get(at.key())
 	if sum == nil {
 		return f, nil
 	}

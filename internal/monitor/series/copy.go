@@ -29,7 +29,7 @@ func (s *Store) Hold(read func()) {
 // a minute, for the results in the logs, unless there is no history.
 func Covered(dir string) (covered time.Duration, err error) {
 	name := filepath.Join(dir, File)
-	if info, err := os.Stat(name); errors.Is(err, fs.ErrNotExist) || err == nil && info.Size() == 0 {
+	if info, err := os.Stat(name); errors.Is(err, fs.ErrNotExist) || (err == nil && info.Size() == 0) {
 		return 0, nil
 	}
 	db, err := openDB(name, bbolt.Options{ReadOnly: true})

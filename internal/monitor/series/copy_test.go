@@ -11,7 +11,8 @@ import (
 func TestACopyOfAnOpenHistoryHasAllResults(t *testing.T) {
 	s := open(t, Options{})
 	for i := range 3 {
-		dir, at := t.TempDir(), day.Add(time.Duration(2*i)*time.Hour)
+		dir := t.TempDir()
+		at := day.Add(time.Duration(2*i) * time.Hour)
 		if got, err := Covered(dir); got != 0 || err != nil {
 			t.Fatalf("an empty folder covers %v, %v", got, err)
 		}

@@ -92,7 +92,9 @@ func (s *Store) WriteEvents() error {
 	s.noting.Lock()
 	defer s.noting.Unlock()
 	s.mu.Lock()
-	fresh, last, lost := slices.Clip(s.noted), s.lastEvent, s.unnoted
+	fresh := slices.Clip(s.noted)
+	last := s.lastEvent
+	lost := s.unnoted
 	s.unnoted = 0
 	s.mu.Unlock()
 	if lost > 0 {
@@ -132,7 +134,8 @@ func (s *Store) WriteEvents() error {
 // sweepEvents removes events older than before, and the oldest ones if the total size is too large. size is the
 // current size.
 func sweepEvents(tx *bbolt.Tx, before time.Time, size uint32) error {
-	c, end := tx.Bucket(bucketEvents).Cursor(), eventKey(before, 0)
+	c := tx.Bucket(bucketEvents).Cursor()
+	end := eventKey(before, 0)
 	for k, v := c.First(); k != nil && (size > maxEvents || bytes.Compare(k, end) < 0); k, v = c.First() {
 		size -= min(size, uint32(len(v)+eventMargin))
 		if err := c.Delete(); err != nil {
@@ -160,7 +163,8 @@ var ErrCursor = errors.New("invalid cursor")
 
 // Events returns a page of events and the cursor for the next page, which is empty on the last one.
 func (s *Store) Events(q EventQuery) (page []Event, next string, err error) {
-	low, high := eventKey(q.From, 0), eventKey(q.To, 0)
+	low := eventKey(q.From, 0)
+	high := eventKey(q.To, 0)
 	if q.To.IsZero() {
 		high = eventKey(time.UnixMicro(math.MaxInt64), math.MaxUint64)
 	}

@@ -28,7 +28,8 @@ const piece = 1 << 20
 // were not completed. The history is not locked while writing to w.
 func (s *Store) Export(ctx context.Context, w io.Writer, x Export) error {
 	var b bytes.Buffer
-	table, lines := csv.NewWriter(&b), json.NewEncoder(&b)
+	table := csv.NewWriter(&b)
+	lines := json.NewEncoder(&b)
 	line := lines.Encode
 	if !x.JSON {
 		_ = table.Write(head()) // memory writes do not fail
@@ -45,7 +46,8 @@ func (s *Store) Export(ctx context.Context, w io.Writer, x Export) error {
 		err := s.Results(x.Query, true, func(r *probe.Result) bool {
 			at := r.Scheduled.Truncate(time.Microsecond) // the precision of the history
 			if b.Len() >= piece && at.After(last) {
-				x.From, more = at, true
+				x.From = at
+				more = true
 				return false
 			}
 			last, fault = at, line(r)
@@ -74,7 +76,8 @@ func head() []string {
 
 // record returns the fields of a CSV line.
 func record(r *probe.Result) []string {
-	phase, code := "", ""
+	phase := ""
+	code := ""
 	if r.Class != probe.OK {
 		phase = r.Phase.String()
 	}

@@ -21,13 +21,15 @@ const exported = 1000
 // The history is not locked while writing to w.
 func (s *Store) ExportEvents(ctx context.Context, w io.Writer, q EventQuery, asJSON bool) error {
 	var b bytes.Buffer
-	table, lines := csv.NewWriter(&b), json.NewEncoder(&b)
+	table := csv.NewWriter(&b)
+	lines := json.NewEncoder(&b)
 	lines.SetEscapeHTML(false)
 	if !asJSON {
 		head := []string{"time", "kind", "state", "probe", "location", "alert", "severity", "notifiers", "who", "text"}
 		_ = table.Write(head) // memory writes do not fail
 	}
-	q.OldestFirst, q.Limit = true, exported
+	q.OldestFirst = true
+	q.Limit = exported
 	for {
 		page, next, err := s.Events(q)
 		for i := range page {

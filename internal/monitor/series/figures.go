@@ -139,7 +139,8 @@ func (h *hour) append(b []byte) []byte {
 
 func appendColumns(b []byte, rows []*Figures) []byte {
 	var used uint64
-	counts, hists := len(rows[0].counts()), len(rows[0].hists())
+	counts := len(rows[0].counts())
+	hists := len(rows[0].hists())
 	for _, f := range rows {
 		for i, n := range f.counts() {
 			if *n > 0 {
@@ -198,7 +199,8 @@ func (h *hour) parse(b []byte) error {
 // parseColumns decodes all columns. With only, it decodes only counts.
 func parseColumns(b []byte, rows []*Figures, only bool) error {
 	r := reader{b: b}
-	counts, hists := int(r.byte()), int(r.byte())
+	counts := int(r.byte())
+	hists := int(r.byte())
 	if counts > len(rows[0].counts()) || hists > len(rows[0].hists()) {
 		return errShort
 	}
@@ -222,7 +224,8 @@ func parseColumns(b []byte, rows []*Figures, only bool) error {
 		if used&(1<<(counts+i)) == 0 {
 			continue
 		}
-		before, err := uint16(0), error(nil)
+		before := uint16(0)
+		err := error(nil)
 		for _, f := range rows {
 			h := f.hists()[i]
 			if b, err = h.parse(b, before); err != nil {

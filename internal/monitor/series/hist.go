@@ -150,11 +150,13 @@ func (h *Hist) average(f func(float64) float64) float64 {
 // are often similar to those a minute ago. A few values are encoded individually, many as pairs of bucket and
 // count.
 func (h *Hist) append(b []byte, before uint16) []byte {
-	n, last := h.Count(), int64(before)
+	n := h.Count()
+	last := int64(before)
 	pairs := n > 2*uint64(len(h.buckets))
 	form := uint64(0)
 	if pairs {
-		n, form = uint64(len(h.buckets)), 1
+		n = uint64(len(h.buckets))
+		form = 1
 	}
 	b = binary.AppendUvarint(b, n<<1|form)
 	first := true
@@ -164,7 +166,8 @@ func (h *Hist) append(b []byte, before uint16) []byte {
 		} else {
 			b = binary.AppendUvarint(b, uint64(d))
 		}
-		first, last = false, int64(at)
+		first = false
+		last = int64(at)
 	}
 	for _, x := range h.buckets {
 		if pairs {

@@ -50,20 +50,24 @@ func updateLatest(tx *bbolt.Tx, at slot, fresh []row) error {
 	var x latest
 	key := binary.BigEndian.AppendUint32(nil, at.series)
 	b := tx.Bucket(bucketLatest).Get(key)
-	known, changed := b != nil, false
+	known := b != nil
+	changed := false
 	if known {
 		if err := x.parse(b); err != nil {
 			return err
 		}
 	}
 	for _, w := range slices.SortedFunc(slices.Values(fresh), func(a, b row) int { return cmp.Compare(a.at, b.at) }) {
-		if w.missed() || known && !x.time(x.hour).Before(w.time(at.hour)) {
+		if w.missed() || (known && !x.time(x.hour).Before(w.time(at.hour))) {
 			continue
 		}
 		if !known || x.failed() != w.failed() {
 			x.since = w.time(at.hour).UnixMicro()
 		}
-		x.hour, x.row, known, changed = at.hour, w, true, true
+		x.hour = at.hour
+		x.row = w
+		known = true
+		changed = true
 	}
 	if !changed {
 		return nil

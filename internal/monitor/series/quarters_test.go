@@ -45,7 +45,8 @@ func TestQuarters(t *testing.T) {
 		}))
 		q.Counts = true
 		for _, step := range []int{1, 2, 4} { // in quarters
-			got, sums := map[int]*Figures{}, map[int]*Figures{}
+			got := map[int]*Figures{}
+			sums := map[int]*Figures{}
 			must(t, s.Walk(q, time.Duration(step)*quarter, func(_ Series, i int, f *Figures) {
 				if got[i] == nil {
 					got[i] = new(Figures)

@@ -146,7 +146,8 @@ func (s *Store) Groups(q Query, step time.Duration, by func(Series) string) (map
 	if q.To.Sub(q.From)/step > MaxPoints {
 		return nil, ErrTooMany
 	}
-	points, steps := 0, map[string]map[int]*Point{}
+	points := 0
+	steps := map[string]map[int]*Point{}
 	err := s.Walk(q, step, func(of Series, i int, f *Figures) {
 		group := by(of)
 		if steps[group] == nil {
@@ -274,7 +275,8 @@ func (w *walk) hour(at slot, val []byte) (err error) {
 	var parts hour
 	length := time.Minute
 	if b := w.tx.Bucket(bucketQuarters).Get(at.key()); b != nil && w.inQuarters() {
-		length, err = quarter, parts.parse(b)
+		length = quarter
+		err = parts.parse(b)
 	} else {
 		err = w.s.zip.unpackMinutes(minutes, &parts)
 	}

@@ -185,7 +185,8 @@ func (w row) decode(hour uint32, of Series) (*probe.Result, error) {
 		return nil, errRow
 	}
 	flags := r.byte()
-	x.Probe, x.Location = of.Probe, of.Location
+	x.Probe = of.Probe
+	x.Location = of.Location
 	x.Missed = flags&rowMissed != 0
 	if flags&rowMaintenance != 0 {
 		x.Excluded = Maintenance
@@ -210,7 +211,8 @@ func (w row) decode(hour uint32, of Series) (*probe.Result, error) {
 		x.CertificateEnd = time.Unix(end, 0).UTC()
 	}
 	for range r.uvarint() {
-		name, v := r.text(), r.bytes(8)
+		name := r.text()
+		v := r.bytes(8)
 		if r.bad {
 			break
 		}
@@ -250,7 +252,8 @@ func (z zipper) unpack(b []byte) ([]row, error) {
 		return nil, fmt.Errorf("%w: %w", errRow, err)
 	}
 	var rows []row
-	r, last := reader{b: b}, uint64(0)
+	r := reader{b: b}
+	last := uint64(0)
 	for len(r.b) > 0 {
 		last += r.uvarint()
 		x := r.bytes(r.uvarint())

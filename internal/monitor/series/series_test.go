@@ -29,7 +29,8 @@ func open(t testing.TB, o Options) *Store {
 	if o.Dir == "" {
 		o.Dir = t.TempDir()
 	}
-	o.Logger, o.unsynced = slog.New(slog.DiscardHandler), true
+	o.Logger = slog.New(slog.DiscardHandler)
+	o.unsynced = true
 	s, err := Open(o)
 	if err != nil {
 		t.Fatal(err)
@@ -69,7 +70,9 @@ func run(name string, at time.Time, ms float64) probe.Result {
 func failed(name string, at time.Time, c probe.Class) probe.Result {
 	r := run(name, at, 10)
 	r.Spans = r.Spans[:3]
-	r.Class, r.Phase, r.Message = c, probe.Subscribe, "SUBACK did not come within 10s"
+	r.Class = c
+	r.Phase = probe.Subscribe
+	r.Message = "SUBACK did not come within 10s"
 	r.Packets = []probe.Packet{{At: time.Millisecond, Conn: 1, Sent: true, Size: 30, Text: "CONNECT ..."}}
 	return r
 }
@@ -149,9 +152,11 @@ func TestMeanAndDeviation(t *testing.T) {
 
 func TestResultsComeBackAsTheyWere(t *testing.T) {
 	s := open(t, Options{})
-	ok, bad := run("heater", day.Add(10*time.Second), 12.5), failed("heater", day.Add(20*time.Second), probe.FailTimeout)
+	ok := run("heater", day.Add(10*time.Second), 12.5)
+	bad := failed("heater", day.Add(20*time.Second), probe.FailTimeout)
 	ok.CertificateAuthority = "home"
-	ok.CertificateEnd, ok.Values = day.AddDate(0, 3, 0), map[string]float64{"temperature": 21.5, "a": -1}
+	ok.CertificateEnd = day.AddDate(0, 3, 0)
+	ok.Values = map[string]float64{"temperature": 21.5, "a": -1}
 	missed := probe.Result{
 		Probe: "heater", Location: "cellar", Kind: "roundtrip", Scheduled: day.Add(30 * time.Second),
 		Start: day.Add(30 * time.Second), Missed: true,
@@ -219,7 +224,7 @@ func TestFiguresOfEveryPeriodAreThoseOfItsResults(t *testing.T) {
 		must(t, err)
 		want := map[time.Time]*Figures{}
 		for _, r := range all {
-			if r.Scheduled.Before(q.From) || !r.Scheduled.Before(q.To) || q.Series != nil && r.Probe != "a" {
+			if r.Scheduled.Before(q.From) || !r.Scheduled.Before(q.To) || (q.Series != nil && r.Probe != "a") {
 				continue
 			}
 			at := q.From
@@ -264,7 +269,8 @@ func TestACutEndIsLeftOut(t *testing.T) {
 		for i := range 3 {
 			must(t, s.Append([]probe.Result{run("a", day.Add(time.Duration(i)*time.Second), 5)}))
 		}
-		path, size := s.inbox.f.Name(), s.inbox.size
+		path := s.inbox.f.Name()
+		size := s.inbox.size
 		must(t, os.Truncate(path, size-int64(cut)))
 		s = reopen(t, s, dir)
 		if n := len(results(t, s, Query{From: day, To: day.Add(time.Hour)}, true)); n != 2 {
@@ -398,7 +404,8 @@ func TestLongExport(t *testing.T) {
 	long := strings.Repeat("x", 3000)
 	for i := range 700 {
 		r := failed("a", day.Add(time.Duration(i)*time.Second/2+123), probe.FailRefused)
-		r.Message, r.Run = long, uint64(i)
+		r.Message = long
+		r.Run = uint64(i)
 		other := r
 		other.Probe = "b"
 		all = append(all, r, other)

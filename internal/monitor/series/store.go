@@ -193,7 +193,8 @@ func (s *Store) load() error {
 				return err
 			}
 		}
-		folded, s.lastEvent = number(tx, metaFolded), tx.Bucket(bucketEvents).Sequence()
+		folded = number(tx, metaFolded)
+		s.lastEvent = tx.Bucket(bucketEvents).Sequence()
 		return tx.Bucket(bucketSeries).ForEach(func(_, val []byte) error {
 			r := reader{b: val}
 			x := Series{r.text(), r.text()}

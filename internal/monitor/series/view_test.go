@@ -43,7 +43,8 @@ func TestNewSeriesDuringQuery(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := open(t, Options{})
-			file, hook := s.db.Path(), &interruption{Logger: &bbolt.DefaultLogger{Logger: log.New(io.Discard, "", 0)}}
+			file := s.db.Path()
+			hook := &interruption{Logger: &bbolt.DefaultLogger{Logger: log.New(io.Discard, "", 0)}}
 			must(t, s.db.Close())
 			db, err := openDB(file, bbolt.Options{Logger: hook, NoSync: true})
 			must(t, err)

@@ -94,7 +94,8 @@ func readWAL(path string, f func(of Series, hour uint32, w row)) (torn int64, er
 	if err != nil {
 		return 0, err
 	}
-	in, left := bufio.NewReaderSize(file, 64<<10), info.Size()
+	in := bufio.NewReaderSize(file, 64<<10)
+	left := info.Size()
 	var head [headLength]byte
 	for left >= headLength {
 		if _, err := io.ReadFull(in, head[:]); err != nil {

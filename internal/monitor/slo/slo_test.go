@@ -73,7 +73,7 @@ func TestBurning(t *testing.T) {
 		{"a minute after the start", outage{from: time.Minute, began: time.Minute, locations: 1}, Critical, time.Hour},
 	} {
 		b, err := o.Burning(x.outage)
-		if err != nil || b.Severity != x.want || b.Within != x.within || b.Severity != None && b.Spent < 0.02 {
+		if err != nil || b.Severity != x.want || b.Within != x.within || (b.Severity != None && b.Spent < 0.02) {
 			t.Errorf("%s: got %+v, %v", x.name, b, err)
 		}
 	}

@@ -207,7 +207,7 @@ func (c *conversion) client(name string, n *node, roles []*role) {
 		c.narrower(n, about, "it is left out: "+err.Error())
 		return
 	}
-	if !u.Disabled && (u.Password == "" || bound && id == "") {
+	if !u.Disabled && (u.Password == "" || (bound && id == "")) {
 		u.Disabled = true
 		c.notes[Note{n.line, about, "it is disabled, because it cannot log in without a password, or with an empty clientid"}] = true
 	}

@@ -56,7 +56,7 @@ func load(t *testing.T, r Result) directory {
 		} else if err == nil {
 			_, err = acl.ParseRole("", l.Rules)
 		}
-		if err != nil || l.Role != "" && (d.roles[l.Role] != nil || identity.CheckName("a role", l.Role) != nil) ||
+		if err != nil || (l.Role != "" && (d.roles[l.Role] != nil || identity.CheckName("a role", l.Role) != nil)) ||
 			slices.ContainsFunc(l.Roles, func(name string) bool { return d.roles[name] == nil }) {
 			t.Fatalf("%v: %s", err, text)
 		}
@@ -108,7 +108,7 @@ func TestAccess(t *testing.T) {
 			}
 		}
 		notes := fmt.Sprint(slices.DeleteFunc(r.Notes, func(n Note) bool { return !strings.HasPrefix(n.Do, "narrower") }))
-		if !strings.Contains(notes, x.note) || x.note == "" && notes != "[]" {
+		if !strings.Contains(notes, x.note) || (x.note == "" && notes != "[]") {
 			t.Errorf("%.600s: the notes are %.600s", x.text, notes)
 		}
 	}
@@ -156,14 +156,16 @@ func TestFaultsNameTheirLines(t *testing.T) {
 
 // TestCommon tries all pairs of short filters.
 func TestCommon(t *testing.T) {
-	filters, names := []string{"#"}, []string(nil)
+	filters := []string{"#"}
+	names := []string(nil)
 	level := []string{"a", "$b", "+", ""}
 	for deep := level; len(deep) < 100; {
 		var next []string
 		for _, f := range deep {
 			filters = append(filters, f+"/#")
 			if f != "" {
-				filters, names = append(filters, f), append(names, strings.ReplaceAll(f, "+", "c"))
+				filters = append(filters, f)
+				names = append(names, strings.ReplaceAll(f, "+", "c"))
 			}
 			for _, l := range level {
 				next = append(next, f+"/"+l)

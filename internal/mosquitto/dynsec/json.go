@@ -71,7 +71,8 @@ func parse(text []byte) (root *node, line int, err error) {
 		default:
 			n := &node{line: line, value: t}
 			if key != nil {
-				n.key, key = *key, nil
+				n.key = *key
+				key = nil
 			} else {
 				values++ // it counts like one with a key
 			}

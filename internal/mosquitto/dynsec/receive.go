@@ -66,15 +66,18 @@ func (c *conversion) receivable(at *node, roles []*role) (all []rule) {
 		if !c.spend(at, len(r.subscribe)+len(r.receive)) {
 			return nil
 		}
-		subscribe, receive = append(subscribe, r.subscribe...), append(receive, r.receive...)
+		subscribe = append(subscribe, r.subscribe...)
+		receive = append(receive, r.receive...)
 	}
 	if rest := c.reachable(subscribe); len(rest) < len(subscribe) { // these rules then decide in place of the roles
-		subscribe, receive = rest, append(receive, rule{filter: "#", allow: true}, rule{filter: "#"})
+		subscribe = rest
+		receive = append(receive, rule{filter: "#", allow: true}, rule{filter: "#"})
 	}
 	c.noteDenials(at, subscribe)
 	for _, r := range slices.Backward(receive) {
 		if !r.allow {
-			all, denials = append(all, r), append(denials, r)
+			all = append(all, r)
+			denials = append(denials, r)
 			continue
 		}
 		if !c.spend(at, len(denials)) || !slices.ContainsFunc(denials, r.meets) || !c.spend(at, 10*len(subscribe)) {
@@ -100,7 +103,7 @@ func (c *conversion) receivable(at *node, roles []*role) (all []rule) {
 func (c *conversion) reachable(subscribe []rule) (rest []rule) {
 	denied := false
 	for _, r := range subscribe {
-		denied = denied || c.version != V21 && r.kind == pattern && !r.allow && r.filter == "/#"
+		denied = denied || (c.version != V21 && r.kind == pattern && !r.allow && r.filter == "/#")
 		if denied && r.kind == literal && r.allow && r.filter == "#" {
 			c.narrower(r.at, r.about, "it has no effect after a denial of /#, as in Mosquitto 2.0")
 		} else {
@@ -118,7 +121,7 @@ func (c *conversion) noteDenials(at *node, subscribe []rule) {
 		}
 		if slices.ContainsFunc(subscribe[i:], func(a rule) bool {
 			filter, sure := common(d.filter, a.filter)
-			return a.allow && filter != "" && (filter != a.filter || !sure || d.kind == literal && topic.HasWildcard(d.filter))
+			return a.allow && filter != "" && (filter != a.filter || !sure || (d.kind == literal && topic.HasWildcard(d.filter)))
 		}) {
 			c.narrower(d.at, d.about, "Myelin delivers no message with these topics. Mosquitto delivers them to a client "+
 				"that subscribes with another filter, which a later rule allows")
@@ -161,7 +164,8 @@ func common(a, b string) (filter string, sure bool) {
 		case x == "+":
 			x = y
 		case isName(x):
-			x, sure = y, false
+			x = y
+			sure = false
 		case isName(y):
 			sure = false
 		default:

@@ -166,13 +166,14 @@ func (c *conversion) add(to *role, r rule) {
 // expressible returns a rule with a filter that means the same in Myelin. If there is none, a rule that allows is left
 // out, and one that denies gets a wider filter.
 func (c *conversion) expressible(r rule) (_ rule, ok bool) {
-	levels, why := strings.Split(r.filter, "/"), ""
+	levels := strings.Split(r.filter, "/")
+	why := ""
 	if strings.HasPrefix(r.filter, "$share") {
 		if levels[0] != "$share" || r.kind == send || r.kind == receive {
 			return r, false // no message has such a topic
 		}
 		why = "Myelin checks a shared subscription by the filter after $share/GROUP/"
-		if levels = levels[min(2, len(levels)):]; len(levels) == 0 || len(levels) == 1 && levels[0] == "" {
+		if levels = levels[min(2, len(levels)):]; len(levels) == 0 || (len(levels) == 1 && levels[0] == "") {
 			levels = []string{"#"}
 		}
 	}

@@ -140,7 +140,8 @@ func (f *file) read(at int64, n, ahead int) ([]byte, error) {
 	if cap(f.window) < size {
 		f.window = make([]byte, size)
 	}
-	f.window, f.start = f.window[:size], at
+	f.window = f.window[:size]
+	f.start = at
 	if got, err := f.r.ReadAt(f.window, at); got < size {
 		f.window = f.window[:0]
 		if errors.Is(err, io.EOF) {
@@ -174,7 +175,8 @@ func (f *file) head(at int64, ahead int) (kind uint32, size int64, err error) {
 
 // record reads the record at an offset. If that fails, the record has the error.
 func (f *file) record(at int64, ahead int) *record {
-	r, left := &record{at: at}, f.size-at-recordHead
+	r := &record{at: at}
+	left := f.size - at - recordHead
 	if left < 0 {
 		r.fail("the file is cut short")
 		return r

@@ -45,7 +45,8 @@ func lines(t *testing.T, f *file, now int64) error {
 	if err != nil {
 		return err
 	}
-	last, of := map[string]uint64{}, map[uint64]string{}
+	last := map[string]uint64{}
+	of := map[uint64]string{}
 	retained := map[string]bool{}
 	i := &importer{index: x, now: now, saved: now, Options: Options{TrustClientIDs: len(x.sessions)%2 == 0}}
 	return i.lines(populatedStore{}, func(line any) error {
@@ -57,7 +58,7 @@ func lines(t *testing.T, f *file, now int64) error {
 			last[l.ClientID] = 0
 		case *disk.QueuedLine:
 			n, known := last[l.ClientID]
-			if !known || l.Message <= n || l.DeliveryQoS == 0 || of[l.Message] != "" && of[l.Message] != l.Topic {
+			if !known || l.Message <= n || l.DeliveryQoS == 0 || (of[l.Message] != "" && of[l.Message] != l.Topic) {
 				return fmt.Errorf("message %d of %q to %q comes after %d", l.Message, l.ClientID, l.Topic, n)
 			}
 			last[l.ClientID], of[l.Message] = l.Message, l.Topic

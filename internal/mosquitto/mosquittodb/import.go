@@ -269,7 +269,7 @@ func (i *importer) retain(was contents, yield func(any) error) error {
 		if err != nil {
 			return err
 		}
-		if id, ok := i.newest[l.Topic]; ok && id != m.id || len(l.Made.Payload()) == 0 {
+		if id, ok := i.newest[l.Topic]; (ok && id != m.id) || len(l.Made.Payload()) == 0 {
 			continue // it was replaced, or is empty and removes another one
 		}
 		if topics[l.Topic] {

@@ -134,7 +134,8 @@ func TestImportEverything(t *testing.T) {
 					t.Errorf("%d lines:\n%s", len(lines), got)
 				}
 			} else {
-				until, since := when(later), when(later-3600)
+				until := when(later)
+				since := when(later - 3600)
 				same(t, got, fmt.Sprintf(`
 session four of "ada", 4294967295; a/# 0 2 false false; sent 1 true; sent 2 false; held []
 session five of "bob", 3600 after %s; $share/g/a/b 0 1 false false; a/+ 7 1 false true; a/5 0 1 true false; held [77]
@@ -300,7 +301,8 @@ func TestImportRefuses(t *testing.T) {
 		{"short record", with(func(f *builder) { f.put(kindClient, []byte{1, 2, 3}) }), []string{"3 bytes", place}},
 	} {
 		t.Run(x.name, func(t *testing.T) {
-			name, dir := filepath.Join(t.TempDir(), "mosquitto.db"), filepath.Join(t.TempDir(), "new")
+			name := filepath.Join(t.TempDir(), "mosquitto.db")
+			dir := filepath.Join(t.TempDir(), "new")
 			if err := os.WriteFile(name, x.file, 0o600); err != nil {
 				t.Fatal(err)
 			}

@@ -54,7 +54,8 @@ func scan(ctx context.Context, f *file, now, received int64) (*index, error) {
 		if r.err == nil {
 			x.add(r, now, received)
 		}
-		next, err := at+recordHead+int64(len(r.body)), r.err
+		next := at + recordHead + int64(len(r.body))
+		err := r.err
 		if fault, ok := errors.AsType[*Fault](err); ok {
 			x.damage.add(fault)
 			next, err = x.behind(ctx, at, next)
@@ -93,7 +94,7 @@ func (x *index) addSession(s *session) {
 	if n := len(x.sessions); n > 0 && x.sessions[n-1].stale && !s.stale { // here, too, the same name may belong to another client
 		s.unsure = s.user != "" && s.user == x.sessions[n-1].user
 	}
-	s.unsure = s.unsure || x.f.version < 6 || x.skipped && s.user != "" && !s.stale
+	s.unsure = s.unsure || x.f.version < 6 || (x.skipped && s.user != "" && !s.stale)
 	x.skipped = false
 	x.sessions = append(x.sessions, s)
 	x.byID[s.id] = s
@@ -179,7 +180,8 @@ func number(sessions []*session) []queued {
 		q := queued{s: int32(k)}
 		for i := range s.out {
 			if id := s.out[i].message; id > q.after || i == 0 {
-				q.after, q.turn = id, 0
+				q.after = id
+				q.turn = 0
 			} else {
 				q.turn++
 			}

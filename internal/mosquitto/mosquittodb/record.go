@@ -91,7 +91,8 @@ func (r *record) next(size int) (part []byte) {
 		r.fail("a record is shorter than its parts")
 	}
 	if r.err == nil {
-		part, r.rest = r.rest[:size], r.rest[size:]
+		part = r.rest[:size]
+		r.rest = r.rest[size:]
 	}
 	return part
 }
@@ -105,12 +106,14 @@ func (r *record) message(received int64) (m packet.Message, at, expires int64, e
 		r.fail("a payload has %d bytes", size)
 	}
 	r.next(size16(b, 22) + size16(b, 24)) // the publisher and its user name
-	name, payload := r.next(size16(b, 26)), r.next(int(size))
+	name := r.next(size16(b, 26))
+	payload := r.next(int(size))
 	if p := r.properties(); p != nil {
 		p.Decode(&m)
 	}
 	m.Topic, m.Payload, m.QoS, m.Retain = string(name), payload, packet.QoS(b[30]), b[31] != 0
-	at, expires = arrival(id(b), received), unixTime(b[8:])
+	at = arrival(id(b), received)
+	expires = unixTime(b[8:])
 	m.HasExpiry = expires > 0
 	m.Expiry = uint32(max(0, min(expires-at, math.MaxUint32)))
 	if err := m.Check(); err != nil {
@@ -221,7 +224,8 @@ func (r *record) subscription() (s subscription, err error) {
 // session. Such a name is too long, with a zero byte where it should end.
 func (r *record) client(version uint32) (*session, error) {
 	b := r.fixed(client5Size)
-	clientSize, userSize := size16(b, 14), 0
+	clientSize := size16(b, 14)
+	userSize := 0
 	if version > 5 {
 		userSize = size16(r.fixed(client6Size), 18)
 		padding := len(r.rest) - clientSize - userSize // none from 32-bit machines that align to 4 bytes

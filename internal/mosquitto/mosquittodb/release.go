@@ -74,7 +74,7 @@ func (i *importer) deliver(s *session, messages []unreleased, shared map[sharedM
 		f := sub.parsed
 		for k, m := range messages {
 			taken := sharedMessage{f, m.id}
-			if got[k].qos >= sub.QoS || sub.NoLocal && m.from == s || !topic.Match(f.Filter, m.topic) || shared[taken] {
+			if got[k].qos >= sub.QoS || (sub.NoLocal && m.from == s) || !topic.Match(f.Filter, m.topic) || shared[taken] {
 				continue
 			}
 			shared[taken] = f.Shared()

@@ -59,7 +59,8 @@ func optionsFile(name string, env []string) string {
 	get := func(key string) (value string, ok bool) {
 		for _, e := range env {
 			if v, found := strings.CutPrefix(e, key+"="); found {
-				value, ok = v, true
+				value = v
+				ok = true
 			}
 		}
 		return value, ok
@@ -105,7 +106,7 @@ func (s *settings) readFile(path string) error {
 // check returns an error for missing or contradictory options.
 func (s *settings) check() error {
 	t := &s.tls
-	infinite := s.expiry < 0 || s.persistent && !s.hasExpiry
+	infinite := s.expiry < 0 || (s.persistent && !s.hasExpiry)
 	switch {
 	case s.will.hasPayload && s.will.topic == "":
 		return misusef("there is a will payload, but no will topic")
@@ -171,7 +172,8 @@ func (s *settings) setFormat(v string) error {
 	if err != nil {
 		return misusef("%v", err)
 	}
-	s.format, s.formatted = f, true
+	s.format = f
+	s.formatted = true
 	return nil
 }
 
@@ -182,7 +184,8 @@ func (s *settings) setURL(v string) error {
 	case "mqtt":
 		s.port = 1883
 	case "mqtts":
-		s.port, s.tls.on = 8883, true
+		s.port = 8883
+		s.tls.on = true
 	default:
 		ok = false
 	}
@@ -222,7 +225,7 @@ func leadingInt(text string) int {
 func leadingInt64(text string) (n int64, ok bool) {
 	text = strings.TrimLeft(text, " \t")
 	end := 0
-	for end < len(text) && (text[end] >= '0' && text[end] <= '9' || end == 0 && (text[0] == '-' || text[0] == '+')) {
+	for end < len(text) && ((text[end] >= '0' && text[end] <= '9') || (end == 0 && (text[0] == '-' || text[0] == '+'))) {
 		end++
 	}
 	n, err := strconv.ParseInt(text[:end], 10, 64)

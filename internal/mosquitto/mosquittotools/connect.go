@@ -20,7 +20,8 @@ import (
 
 // clientOptions returns the client options for the settings.
 func (t *tool) clientOptions() (client.Options, error) {
-	s, d := t.settings, &t.properties
+	s := t.settings
+	d := &t.properties
 	o := client.Options{
 		Version:           s.version,
 		ClientID:          s.id,
@@ -62,7 +63,10 @@ func (t *tool) clientOptions() (client.Options, error) {
 	}
 	if s.will.topic != "" {
 		w := d.will
-		w.Topic, w.Payload, w.QoS, w.Retain = s.will.topic, []byte(s.will.payload), s.will.qos, s.will.retain
+		w.Topic = s.will.topic
+		w.Payload = []byte(s.will.payload)
+		w.QoS = s.will.qos
+		w.Retain = s.will.retain
 		o.Will = &w
 	}
 	if s.debug {
@@ -83,7 +87,8 @@ func (t *tool) setServer(o *client.Options) error {
 		o.Servers = []string{UnixURL(s.unix)}
 		return nil
 	}
-	scheme, port := "tcp://", s.port
+	scheme := "tcp://"
+	port := s.port
 	if o.TLS != nil {
 		scheme = "tls://"
 	}

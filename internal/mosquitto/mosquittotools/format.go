@@ -44,7 +44,8 @@ func (f format) append(b []byte, m *client.Received, pretty, clean bool) (_ []by
 
 // appendField adds a field %X, cut and padded where mosquitto_sub does that.
 func appendField(b []byte, f show.Field, m *client.Received) []byte {
-	at, payload := len(b), m.Payload
+	at := len(b)
+	payload := m.Payload
 	if f.MinWidth > 0 {
 		payload = payload[:min(len(payload), f.MinWidth)]
 	}

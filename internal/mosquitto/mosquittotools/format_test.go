@@ -88,7 +88,8 @@ func TestControlCharactersOnATerminal(t *testing.T) {
 	}{{false, false, "\x1b[2J\n"}, {true, false, `\x1b[2J` + "\n"}, {true, true, "\x1b[1m" + `\x1b[2J` + "\n"}} {
 		var got strings.Builder
 		x := &tool{settings: &settings{}, out: &output{to: &got}, terminal: c.terminal}
-		x.format, x.formatted = f, c.formatted
+		x.format = f
+		x.formatted = c.formatted
 		m := &client.Received{}
 		m.Payload = []byte("\x1b[2J")
 		if err := x.printMessage(m); err != nil || got.String() != c.want {

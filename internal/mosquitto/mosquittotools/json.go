@@ -44,7 +44,8 @@ func floatValue(n float64) value {
 }
 
 func (v *value) set(name string, x value) {
-	v.names, v.members = append(v.names, name), append(v.members, x)
+	v.names = append(v.names, name)
+	v.members = append(v.members, x)
 }
 
 // append adds the value, on one line or indented with tabs.

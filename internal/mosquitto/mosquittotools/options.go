@@ -90,7 +90,8 @@ func sessionOptions(s *settings) []option {
 			if s.idPrefix != "" {
 				return misusef("-i and -I exclude each other")
 			}
-			s.id, s.hasID = v, true
+			s.id = v
+			s.hasID = true
 			return nil
 		}, "client identifier"},
 		{"-I --id-prefix", "psr", "id prefix", func(v string) error {
@@ -100,8 +101,16 @@ func sessionOptions(s *settings) []option {
 			s.idPrefix = v
 			return nil
 		}, "client identifier made of this prefix and the process identifier"},
-		{"-u --username", "psr", "username", func(v string) error { s.username, s.hasUser = v, true; return nil }, "user name"},
-		{"-P --pw", "psr", "password", func(v string) error { s.password, s.hasPass = v, true; return nil }, "password"},
+		{"-u --username", "psr", "username", func(v string) error {
+			s.username = v
+			s.hasUser = true
+			return nil
+		}, "user name"},
+		{"-P --pw", "psr", "password", func(v string) error {
+			s.password = v
+			s.hasPass = true
+			return nil
+		}, "password"},
 		{
 			"-V --protocol-version", "psr", "version", s.setVersion,
 			"mqttv5, mqttv311 or mqttv31; default: mqttv311, and mqttv5 for mosquitto_rr",
@@ -135,7 +144,8 @@ func (s *settings) setVersion(v string) error {
 }
 
 func (s *settings) setExpiry(v string) error {
-	n, ok := int64(-1), true
+	n := int64(-1)
+	ok := true
 	if v != "∞" {
 		n, ok = leadingInt64(v)
 	}
@@ -179,7 +189,8 @@ func willOptions(s *settings) []option {
 			return checkName("will", v)
 		}, "topic of the message that the server publishes when the connection breaks"},
 		{"--will-payload", "psr", "payload", func(v string) error {
-			s.will.payload, s.will.hasPayload = v, true
+			s.will.payload = v
+			s.will.hasPayload = true
 			return nil
 		}, "its payload"},
 		{"--will-qos", "psr", "QoS", number(&s.will.qos, 1, 0, 2, "QoS"), "its quality of service"},
@@ -219,7 +230,8 @@ func (s *settings) payloadFrom(kind byte) func(string) error {
 		if s.source.kind != 0 {
 			return misusef("only one of -m, -f, -l, -s and -n can be given, and only once")
 		}
-		s.source.kind, s.source.text = kind, v
+		s.source.kind = kind
+		s.source.text = v
 		return nil
 	}
 }

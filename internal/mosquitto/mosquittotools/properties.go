@@ -58,13 +58,15 @@ func (p property) number() uint32 {
 // addProperty parses `-D command name value`, or for a user property `-D command user-property key value`, and returns
 // the number of words.
 func (s *settings) addProperty(args []string) (words int, err error) {
-	if len(args) < 4 || args[2] == "user-property" && len(args) < 5 {
+	if len(args) < 4 || (args[2] == "user-property" && len(args) < 5) {
 		return 0, misusef("%s needs a command, a property and its value", args[0])
 	}
 	p := property{name: args[2], value: args[3]}
 	words = 4
 	if p.name == "user-property" {
-		p.key, p.value, words = args[3], args[4], 5
+		p.key = args[3]
+		p.value = args[4]
+		words = 5
 	}
 	s.version = packet.V5
 	known, ok := s.applyProperty(strings.ToLower(args[1]), p)
@@ -102,7 +104,8 @@ func (s *settings) applyProperty(command string, p property) (known, ok bool) {
 	case "disconnect":
 		switch p.name {
 		case "session-expiry-interval":
-			d.disconnect.SessionExpiry, d.disconnect.HasSessionExpiry = p.number(), true
+			d.disconnect.SessionExpiry = p.number()
+			d.disconnect.HasSessionExpiry = true
 			return true, true
 		case "reason-string":
 			d.disconnect.ReasonString = p.value
@@ -126,7 +129,8 @@ func (s *settings) setConnect(p property) bool {
 	c := &s.properties.connect
 	switch p.name {
 	case "session-expiry-interval":
-		s.expiry, s.hasExpiry = time.Duration(p.number())*time.Second, true
+		s.expiry = time.Duration(p.number()) * time.Second
+		s.hasExpiry = true
 		if p.number() == 1<<32-1 {
 			s.expiry = -1
 		}
@@ -152,7 +156,8 @@ func setMessage(m *client.Message, p property) bool {
 	case "payload-format-indicator":
 		m.PayloadFormat = byte(p.number() & 1)
 	case "message-expiry-interval":
-		m.Expiry, m.HasExpiry = p.number(), true
+		m.Expiry = p.number()
+		m.HasExpiry = true
 	case "content-type":
 		m.ContentType = p.value
 	case "response-topic":

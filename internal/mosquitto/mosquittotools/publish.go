@@ -15,7 +15,9 @@ import (
 // publish runs mosquitto_pub.
 func (t *tool) publish(ctx context.Context) error {
 	m := t.properties.publish
-	m.Topic, m.QoS, m.Retain = t.topics[0], t.qos, t.settings.retain
+	m.Topic = t.topics[0]
+	m.QoS = t.qos
+	m.Retain = t.settings.retain
 	if err := t.loadPayload(ctx, &m); err != nil {
 		return err
 	}
@@ -24,7 +26,8 @@ func (t *tool) publish(ctx context.Context) error {
 		return err
 	}
 	lines := t.source.kind == 'l'
-	o.NoReconnect, o.QueueQoS0 = !lines, lines
+	o.NoReconnect = !lines
+	o.QueueQoS0 = lines
 	if err := t.connect(ctx, o); err != nil {
 		return err
 	}

@@ -12,7 +12,9 @@ import (
 // request runs mosquitto_rr: it sends a message, and prints the first one that arrives on the response topic.
 func (t *tool) request(ctx context.Context) error {
 	m := t.properties.publish
-	m.Topic, m.QoS, m.ResponseTopic = t.topics[0], t.qos, t.response
+	m.Topic = t.topics[0]
+	m.QoS = t.qos
+	m.ResponseTopic = t.response
 	if err := t.loadPayload(ctx, &m); err != nil {
 		return err
 	}

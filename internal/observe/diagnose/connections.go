@@ -36,7 +36,8 @@ func (x *inquiry) sharedIdentifier(h *clientPast, who string) {
 	if i+1 == len(h.connections) || h.connections[i+1].begin == nil {
 		return // the other connection has not got far
 	}
-	old, next := h.connections[i], h.connections[i+1]
+	old := h.connections[i]
+	next := h.connections[i+1]
 	r := DeliveryReason{
 		Reason: "same identifier", Count: len(ends), Last: last.At,
 		Text: fmt.Sprintf("%s %s has lost its connection %s to another connection with the same identifier; "+
@@ -76,7 +77,8 @@ func (x *inquiry) missedBetweenConnections(m broker.Activity) bool {
 
 // areTwoPrograms reports whether a connection that has replaced another comes from another program.
 func (x *inquiry) areTwoPrograms(old, next connection) bool {
-	a, b := old.begin, next.begin
+	a := old.begin
+	b := next.begin
 	if a != nil && (a.KeepAlive != b.KeepAlive || a.Topic != b.Topic || a.CleanStart != b.CleanStart) {
 		return true
 	}
@@ -132,7 +134,8 @@ func (x *inquiry) noSession() DeliveryReason {
 	r := DeliveryReason{Reason: "no session", Text: "no client with this identifier is online, and none has left a session"}
 	if end := x.subscriber.last().end; end != nil {
 		r.Text += "; its last connection " + howEnded(end) + x.noRequest()
-		r.Hint, r.Last = "a client gets messages only while it is online, or has a persistent session", end.At
+		r.Hint = "a client gets messages only while it is online, or has a persistent session"
+		r.Last = end.At
 	} else if !x.has("connection refused") {
 		r.Text += "; " + x.neverSeen(x.Client)
 		r.Hint = "check the address of the broker in the client; `myelin ctl client list` lists the identifiers"
@@ -161,13 +164,16 @@ func (x *inquiry) neverSeen(id string) string {
 func (x *inquiry) sessionEnded(existed time.Time, lost string) DeliveryReason {
 	const persist = "connect without clean start (clean session), and in MQTT 5 with a session expiry interval"
 	last, next := x.subscriber.sessionEnd(existed)
-	r, until := DeliveryReason{Reason: "session ended"}, x.now
+	r := DeliveryReason{Reason: "session ended"}
+	until := x.now
 	if next != nil {
-		r.Last, until = next.At, next.At
+		r.Last = next.At
+		until = next.At
 	}
 	switch {
 	case last != nil && last.Expiry == 0:
-		r.Text, r.Last = "its session ended with its connection, which "+howEnded(last), last.At
+		r.Text = "its session ended with its connection, which " + howEnded(last)
+		r.Last = last.At
 		r.Hint = persist
 		if slices.ContainsFunc(x.subscriber.connections, func(c connection) bool {
 			return c.end == last && c.begin != nil && !c.begin.CleanStart
@@ -177,7 +183,7 @@ func (x *inquiry) sessionEnded(existed time.Time, lost string) DeliveryReason {
 	case last != nil && last.At.Add(seconds(last.Expiry)).Before(until):
 		r.Text = fmt.Sprintf("its session expired, because it was offline for more than %v", seconds(last.Expiry))
 		r.Hint, r.Last = "use a longer session expiry interval", last.At.Add(seconds(last.Expiry))
-	case next != nil && (next.Replaced || last != nil && next.CleanStart):
+	case next != nil && (next.Replaced || (last != nil && next.CleanStart)):
 		r.Reason, r.Text = "session replaced", "it connected from "+host(next.Address)+" with clean start, which discarded its session"
 		r.Hint = "always connect without clean start (clean session)"
 	default:
@@ -276,7 +282,8 @@ func (x *inquiry) connectionState() {
 		if topic.HasWildcard(x.Topic) && slices.ContainsFunc(x.messages, func(m broker.Activity) bool {
 			return c.Forbidden[m.Topic] == ""
 		}) {
-			v, x.doubtful = Some, c.Forbidden[x.lastMessage().Topic] != "" || x.doubtful
+			v = Some
+			x.doubtful = c.Forbidden[x.lastMessage().Topic] != "" || x.doubtful
 		}
 		x.Add(v, DeliveryReason{
 			Reason: "not permitted", Hint: x.rulesHint(names[0]), lasts: true,

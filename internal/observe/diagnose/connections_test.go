@@ -30,7 +30,9 @@ func TestARefusalHasNoReasonCode(t *testing.T) {
 
 func TestTheQueueOfAnAbsentClientIncludesWhatItWasSent(t *testing.T) {
 	x := &inquiry{Facts: new(Facts), subscriber: &clientPast{}}
-	x.QueuesQoS0, x.session.Queued, x.session.Inflight = true, 1, 6
+	x.QueuesQoS0 = true
+	x.session.Queued = 1
+	x.session.Inflight = 6
 	x.absent()
 	if got := x.Reasons[0].Text; !strings.Contains(got, "has 7 messages") || !strings.Contains(got, "deliver 6") {
 		t.Errorf("got %q", got)

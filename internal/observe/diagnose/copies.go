@@ -86,7 +86,7 @@ func repeats(m, earlier *broker.Activity) bool {
 	case m.ClientID != earlier.ClientID:
 		return gap < twoSourcesWithin
 	default:
-		return m.Dup && m.PacketID == earlier.PacketID || gap < samePublisherWithin
+		return (m.Dup && m.PacketID == earlier.PacketID) || gap < samePublisherWithin
 	}
 }
 
@@ -162,7 +162,7 @@ func (x *inquiry) requestsFor(m *broker.Activity) (all []broker.Activity) {
 		if i := slices.IndexFunc(x.subs.Matching, func(s broker.SubscriptionInfo) bool { return s.Filter == a.Topic }); i >= 0 {
 			s = x.subs.Matching[i]
 		}
-		brings := s.Options.RetainHandling() == 0 || s.Options.RetainHandling() == 1 && a.Kind == broker.ClientSubscribed
+		brings := s.Options.RetainHandling() == 0 || (s.Options.RetainHandling() == 1 && a.Kind == broker.ClientSubscribed)
 		if brings && !isShared(s) && a.At.After(m.At) && topic.Match(a.Topic, m.Topic) {
 			all = append(all, a)
 		}
@@ -174,7 +174,7 @@ func (x *inquiry) requestsFor(m *broker.Activity) (all []broker.Activity) {
 func (x *inquiry) subscribedAgain(m *broker.Activity) {
 	all := x.requestsFor(m)
 	live := m.Kind == broker.MessagePublished && x.wasSent(m)
-	if len(all) == 0 || len(all) == 1 && !live || x.has("not permitted") {
+	if len(all) == 0 || (len(all) == 1 && !live) || x.has("not permitted") {
 		return
 	}
 	last := all[len(all)-1]
@@ -231,7 +231,8 @@ func (x *inquiry) separateFilters(name string) (all []string) {
 	plain := false
 	for _, s := range x.subs.Matching {
 		if topic.Match(withoutShare(s.Filter), name) && (isShared(s) || !plain) {
-			all, plain = append(all, quote(s.Filter)), plain || !isShared(s)
+			all = append(all, quote(s.Filter))
+			plain = plain || !isShared(s)
 		}
 	}
 	return all
@@ -272,7 +273,8 @@ func (x *inquiry) howOften(r *DeliveryReason, m *broker.Activity) {
 	n, exact := x.timesSent(m)
 	r.Text += " " + atLeast(!exact, times(n))
 	if n > 1 {
-		r.Count, r.Hint = n, ""
+		r.Count = n
+		r.Hint = ""
 	} else if exact {
 		r.Hint += ". Usual cause if the program shows it twice: it has registered two functions or filters that match"
 	}

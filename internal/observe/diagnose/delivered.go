@@ -15,8 +15,8 @@ import (
 func (x *inquiry) unhindered(by *broker.Activity) bool {
 	lost := len(x.Lost) > 0 && x.mayConcernLast(x.Lost[0].At)
 	cut := len(by.Topic) > broker.RememberedBytes-utf8.UTFMax // it may be another topic with the same beginning
-	forgotten := by.At.Before(x.LossesSince) || by.Filtered && by.At.Before(x.RulesChanged) ||
-		by.At.Before(x.ClientsSince) && x.subscribedSince().IsZero() && x.lastRequest().At.IsZero()
+	forgotten := by.At.Before(x.LossesSince) || (by.Filtered && by.At.Before(x.RulesChanged)) ||
+		(by.At.Before(x.ClientsSince) && x.subscribedSince().IsZero() && x.lastRequest().At.IsZero())
 	return !x.doubtful && !lost && !cut && !forgotten
 }
 
@@ -59,7 +59,9 @@ func (x *inquiry) delivered() (DeliveryReason, bool) {
 
 // earlierDelivery adds that the last connection of a subscriber that has left had the topic's last message.
 func (x *inquiry) earlierDelivery() {
-	c, m, asked := x.subscriber.last(), x.lastMessage(), x.lastRequest()
+	c := x.subscriber.last()
+	m := x.lastMessage()
+	asked := x.lastRequest()
 	if x.session.Connected || c.begin == nil || c.end == nil || x.has("unsubscribed") || x.has("not permitted") || x.has("no local") {
 		return
 	}
@@ -69,9 +71,11 @@ func (x *inquiry) earlierDelivery() {
 	case !hadSubscribed || m.At.After(c.end.At):
 		return
 	case m.At.After(later(asked.At, c.begin.At)) && x.unhindered(&m):
-		r.Text, r.Last = "the last message came while it was still online and subscribed", m.At
+		r.Text = "the last message came while it was still online and subscribed"
+		r.Last = m.At
 	case x.retained != nil && (m.Topic == "" || m.Retain) && asked.At.After(c.begin.At) && x.unhindered(&asked):
-		r.Text, r.Last = "the topic had its retained message when the client subscribed", asked.At
+		r.Text = "the topic had its retained message when the client subscribed"
+		r.Last = asked.At
 	default:
 		return
 	}

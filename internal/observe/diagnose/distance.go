@@ -65,10 +65,12 @@ func distance(filter, name string) (near int, wrong string) {
 // slipsBetween returns the slips that keep a filter from matching a topic, or nil if more is wrong.
 func slipsBetween(filter, name string) (found []string) {
 	matchesWithout := func(kept int) bool {
-		f, n := filter, name
+		f := filter
+		n := name
 		for i, slip := range slips {
 			if i != kept {
-				f, n = slip.remove(f), slip.remove(n)
+				f = slip.remove(f)
+				n = slip.remove(n)
 			}
 		}
 		return f != "" && n != "" && topic.Match(f, n)
@@ -99,7 +101,8 @@ func distanceOfLevels(filter, name []string) (near int, wrong string) {
 		return near, "the topic has fewer levels"
 	}
 	wrong = fmt.Sprintf("it has %q where the topic has %q", filter[near], name[near])
-	f, n := filter[near:], name[near:]
+	f := filter[near:]
+	n := name[near:]
 	switch {
 	case isTypo(f[0], n[0]) && matches(append([]string{"+"}, f[1:]...), append([]string{"x"}, n[1:]...)):
 		return misspelt, wrong
@@ -129,17 +132,20 @@ func sortedLevels(levels []string) []string {
 // isTypo reports whether two words differ by one letter, or by two that have changed places. Words that differ by a
 // digit, and short ones, usually name different things.
 func isTypo(a, b string) bool {
-	x, y := []rune(a), []rune(b)
+	x := []rune(a)
+	y := []rune(b)
 	if max(len(x), len(y)) < 5 {
 		return false
 	}
 	for len(x) > 0 && len(y) > 0 && x[0] == y[0] {
-		x, y = x[1:], y[1:]
+		x = x[1:]
+		y = y[1:]
 	}
 	for len(x) > 0 && len(y) > 0 && x[len(x)-1] == y[len(y)-1] {
-		x, y = x[:len(x)-1], y[:len(y)-1]
+		x = x[:len(x)-1]
+		y = y[:len(y)-1]
 	}
 	swapped := len(x) == 2 && len(y) == 2 && x[0] == y[1] && x[1] == y[0]
-	return (swapped || len(x) <= 1 && len(y) <= 1) && !strings.ContainsAny(string(x)+string(y), "0123456789") &&
+	return (swapped || (len(x) <= 1 && len(y) <= 1)) && !strings.ContainsAny(string(x)+string(y), "0123456789") &&
 		!(strings.ContainsAny(a, "0123456789") && len(x) == len(y))
 }

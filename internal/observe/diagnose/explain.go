@@ -123,7 +123,8 @@ func (x *inquiry) markOver(delivered time.Time) {
 		if r := &x.Reasons[i]; r.verdict == Some && !r.lasts && r.Last.Before(delivered) {
 			r.Text += "; a later message was delivered"
 			if x.now.Sub(r.Last) > justNow {
-				r.verdict, r.leads = remark, false
+				r.verdict = remark
+				r.leads = false
 			}
 		}
 	}
@@ -147,7 +148,8 @@ func (x *inquiry) silentNodes() {
 		}
 	}
 	if slices.Contains(x.Silent, x.session.Node) {
-		r.Text, r.leads = "the client was last connected to "+x.session.Node+"; "+r.Text, true
+		r.Text = "the client was last connected to " + x.session.Node + "; " + r.Text
+		r.leads = true
 	}
 	if r.leads || absence(x.Reasons[0]) {
 		r.leads = true

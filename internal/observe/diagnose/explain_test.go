@@ -12,8 +12,11 @@ func TestNoYesWithoutProof(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
 	for name, change := range map[string]func(*Facts){
-		"":                     func(*Facts) {},
-		"rules have changed":   func(f *Facts) { f.Activities[0].Filtered, f.RulesChanged = true, now },
+		"": func(*Facts) {},
+		"rules have changed": func(f *Facts) {
+			f.Activities[0].Filtered = true
+			f.RulesChanged = now
+		},
 		"losses are unknown":   func(f *Facts) { f.LossesSince = now },
 		"client is forgotten":  func(f *Facts) { f.ClientsSince = now },
 		"nothing was sent":     func(f *Facts) { f.Connection.Sent = 0 },
@@ -25,7 +28,8 @@ func TestNoYesWithoutProof(t *testing.T) {
 		f.Activities = []broker.Activity{{Kind: broker.MessagePublished, Topic: "a", At: now.Add(-time.Second)}}
 		change(f)
 		x := &inquiry{Question: Question{Client: "c", Topic: "a"}, Facts: f, now: now, subscriber: &clientPast{}, messages: f.Activities}
-		x.session.Connected, x.subs.Matching = true, []broker.SubscriptionInfo{{Filter: "a"}}
+		x.session.Connected = true
+		x.subs.Matching = []broker.SubscriptionInfo{{Filter: "a"}}
 		if _, ok := x.delivered(); ok != (name == "") {
 			t.Errorf("%q: delivered is %t", name, ok)
 		}
@@ -40,7 +44,8 @@ func TestRetainedBeforeRestart(t *testing.T) {
 		f := &Facts{Connection: &Connection{Sent: 1}}
 		f.TopicsSince = start
 		x := &inquiry{Question: Question{Client: "c", Topic: "a"}, Facts: f, now: start.Add(time.Minute), subscriber: &clientPast{}}
-		x.session.Connected, x.subs.Matching = true, []broker.SubscriptionInfo{{Filter: "a"}}
+		x.session.Connected = true
+		x.subs.Matching = []broker.SubscriptionInfo{{Filter: "a"}}
 		x.retained = &broker.RetainedInfo{Topic: "a", Since: start.Add(-age)}
 		x.conclude()
 		if x.Gets != want || x.Reasons[0].Reason != "delivered" {

@@ -133,7 +133,7 @@ func Gather(b *broker.Broker, q Question, forbidden func(name string) string) Fa
 		return others > maxOthers
 	})
 	f.findUnnamed(b, func(l *broker.Loss) bool {
-		return l.ClientID == q.Client && !l.Refused || l.Refused && involved[l.ClientID]
+		return (l.ClientID == q.Client && !l.Refused) || (l.Refused && involved[l.ClientID])
 	})
 	if f.Connection = connectionOf(b, &q); f.Connection != nil && q.Topic != "" {
 		for name := range names {
@@ -148,7 +148,8 @@ func Gather(b *broker.Broker, q Question, forbidden func(name string) string) Fa
 // findUnnamed sets Unnamed to those losses that matter and of which single messages are forgotten. It also sets
 // LossesSince and ForgotLosses.
 func (f *Facts) findUnnamed(b *broker.Broker, matters func(*broker.Loss) bool) {
-	all, single := b.RecentLosses(""), b.LostMessages(func(broker.LostMessage) bool { return true })
+	all := b.RecentLosses("")
+	single := b.LostMessages(func(broker.LostMessage) bool { return true })
 	f.ForgotLosses = len(all) == broker.RememberedLosses
 	for _, l := range all {
 		if len(all) == broker.RememberedLosses {
@@ -267,7 +268,8 @@ func (f *Facts) Merge(other *Facts) {
 	slices.SortStableFunc(f.Lost, func(a, b broker.LostMessage) int { return b.At.Compare(a.At) })
 	f.ClientsSince, f.TopicsSince = later(f.ClientsSince, other.ClientsSince), later(f.TopicsSince, other.TopicsSince)
 	f.Unnamed, f.LossesSince = append(f.Unnamed, other.Unnamed...), later(f.LossesSince, other.LossesSince)
-	f.RulesChanged, f.RefusedOther = later(f.RulesChanged, other.RulesChanged), cmp.Or(f.RefusedOther, other.RefusedOther)
+	f.RulesChanged = later(f.RulesChanged, other.RulesChanged)
+	f.RefusedOther = cmp.Or(f.RefusedOther, other.RefusedOther)
 	f.ForgotClients = f.ForgotClients || other.ForgotClients
 	f.ForgotTopics = f.ForgotTopics || other.ForgotTopics
 	f.ForgotLosses = f.ForgotLosses || other.ForgotLosses

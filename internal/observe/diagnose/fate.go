@@ -45,7 +45,7 @@ func (x *inquiry) subscriptionAt(at time.Time) fate {
 		return afterUnsubscribe
 	}
 	end, next := x.subscriber.sessionEnd(had.At)
-	if next != nil && (next.At.Before(at) || end != nil && end.At.Before(at)) {
+	if next != nil && (next.At.Before(at) || (end != nil && end.At.Before(at))) {
 		return afterSession
 	}
 	return subscribed

@@ -106,7 +106,8 @@ func (x *inquiry) missedBeforeSubscription() {
 	}
 	if all, v := missed(afterUnsubscribe); len(all) > 0 {
 		r := x.unsubscribed(x.changeBefore(all[len(all)-1].At))
-		r.Text, r.Count = between(all)+": "+r.Text, len(all)
+		r.Text = between(all) + ": " + r.Text
+		r.Count = len(all)
 		x.Add(v, r)
 	}
 	all, v := missed(beforeSubscribe)
@@ -217,7 +218,8 @@ func lossHint(why broker.DropReason) string {
 // losses adds messages to the topic that the subscriber has lost.
 func (x *inquiry) losses() {
 	for _, lost := range byReason(x.Lost, func(m broker.LostMessage) bool { return !m.Refused }) {
-		why, v := lost[0].Why, Some
+		why := lost[0].Why
+		v := Some
 		if x.includeLast(lost) {
 			v = No
 		}
@@ -250,9 +252,10 @@ func unnamedLoss(l *broker.Loss) DeliveryReason {
 
 // includeLast reports whether the subscriber has certainly lost the last message, given its losses of one reason.
 func (x *inquiry) includeLast(lost []broker.LostMessage) bool {
-	m, n := x.lastMessage(), len(x.messages)
+	m := x.lastMessage()
+	n := len(x.messages)
 	switch {
-	case n == 0 || m.Retain && x.lastRequest().At.After(lost[0].At): // a SUBSCRIBE has brought it again
+	case n == 0 || (m.Retain && x.lastRequest().At.After(lost[0].At)): // a SUBSCRIBE has brought it again
 		return false
 	case lost[0].Why == broker.DropTooLarge: // it is dropped at once
 		return lost[0].At.After(m.At.Add(-time.Microsecond))
@@ -273,7 +276,8 @@ func byReason(lost []broker.LostMessage, f func(broker.LostMessage) bool) (group
 		}
 		i := slices.IndexFunc(groups, func(g []broker.LostMessage) bool { return g[0].Why == m.Why })
 		if i < 0 {
-			i, groups = len(groups), append(groups, nil)
+			i = len(groups)
+			groups = append(groups, nil)
 		}
 		groups[i] = append(groups[i], m)
 	}

@@ -30,7 +30,8 @@ func (f *Facts) findDelayed(b *broker.Broker, q *Question) {
 // prefixes adds a prefix in the question, in a filter of the subscriber, or in a topic of the publisher.
 func (x *inquiry) prefixes() {
 	var r DeliveryReason
-	name, v := x.Topic, No
+	name := x.Topic
+	v := No
 	_, asked := dialect.PrefixOf(x.Topic)
 	switch filter := x.prefixedFilter(); {
 	case asked:
@@ -41,7 +42,8 @@ func (x *inquiry) prefixes() {
 	case filter != "" && len(x.subs.Matching) == 0:
 		name, r.Text = filter, "the client subscribes to "+quote(filter)
 	case x.Delayed.Topic != "" && x.isPublisher(x.Delayed.ClientID):
-		name, r.Last = x.Delayed.Topic, x.Delayed.At
+		name = x.Delayed.Topic
+		r.Last = x.Delayed.At
 		r.Text = nameOf(x.Delayed.ClientID) + " publishes to " + quote(name)
 		if x.lastMessage().At.After(r.Last) {
 			v = remark

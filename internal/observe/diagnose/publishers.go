@@ -61,7 +61,7 @@ func (x *inquiry) refusals() {
 // invalidMessages adds the last PUBLISH for the topic that has cost a client its connection.
 func (x *inquiry) invalidMessages() {
 	for _, a := range slices.Backward(x.Activities) {
-		if a.Kind != broker.MessageInvalid || !x.isPublisher(a.ClientID) || x.Publisher == "" && !x.concerns(&a) {
+		if a.Kind != broker.MessageInvalid || !x.isPublisher(a.ClientID) || (x.Publisher == "" && !x.concerns(&a)) {
 			continue
 		}
 		h := pastOf(a.ClientID, x.Facts)
@@ -208,7 +208,9 @@ func (x *inquiry) nearest(all []broker.Activity) (m broker.Activity, near int, w
 	for _, a := range all {
 		n, w := distance(asked, a.Topic)
 		if n > near || (n == near && commonPrefix(asked, a.Topic) > commonPrefix(asked, m.Topic)) {
-			m, near, wrong = a, n, w
+			m = a
+			near = n
+			wrong = w
 		}
 	}
 	return m, near, wrong
@@ -226,7 +228,7 @@ func (x *inquiry) similarTopic() {
 		})
 	}
 	m, near, wrong := x.nearest(all)
-	if near < related || !unused && (near < misspelt || m.At.Before(x.lastMessage().At)) {
+	if near < related || (!unused && (near < misspelt || m.At.Before(x.lastMessage().At))) {
 		return
 	}
 	r := DeliveryReason{
@@ -251,7 +253,8 @@ func (x *inquiry) forgetsTopics() bool {
 func (x *inquiry) nothingPublished() DeliveryReason {
 	r := DeliveryReason{Reason: "nothing published", Hint: x.traceHint("the next message, and what happens to it")}
 	if m := x.lastMessage(); m.Topic != "" || x.retained != nil {
-		r.Reason, r.Last = "not confirmed", m.At
+		r.Reason = "not confirmed"
+		r.Last = m.At
 		r.Text = "the topic has messages, but the broker cannot confirm that the last one has left for the client"
 		if x.retained == nil && m.At.Before(x.subscriber.holder().Admitted) {
 			r.Text += "; that message came before the client's last connection began, and is not retained"

@@ -41,7 +41,9 @@ func (subs *Subscriptions) add(q *Question, s broker.SubscriptionInfo) {
 	if q.fits(s.Filter) {
 		subs.Matching = append(subs.Matching, s)
 	} else if near, wrong := distance(withoutShare(s.Filter), withoutShare(q.Topic)); near > subs.near {
-		subs.near, subs.Nearest, subs.Wrong = near, s.Filter, wrong
+		subs.near = near
+		subs.Nearest = s.Filter
+		subs.Wrong = wrong
 	}
 }
 
@@ -84,7 +86,8 @@ const (
 
 // notSubscribed adds why the client has no matching subscription.
 func (x *inquiry) notSubscribed() {
-	h, subs := x.subscriber, x.subs
+	h := x.subscriber
+	subs := x.subs
 	var had *broker.Activity // the last change of a matching subscription
 	for i, a := range h.filters {
 		begin := h.sessionBegin()
@@ -107,7 +110,7 @@ func (x *inquiry) notSubscribed() {
 			r.Hint = again + r.Hint
 		}
 		x.Add(No, r)
-	case subs.near >= misspelt || subs.near >= related && !x.hasSession:
+	case subs.near >= misspelt || (subs.near >= related && !x.hasSession):
 		x.Add(No, DeliveryReason{
 			Reason: "similar topic", Hint: spellAlike, Last: h.lastSubscribed(subs.Nearest),
 			Text: fmt.Sprintf("it has subscribed to %s, and the topic is %s: %s", quote(subs.Nearest), quote(x.Topic), subs.Wrong),
@@ -189,7 +192,8 @@ func (x *inquiry) noSubscription() DeliveryReason {
 			r.Last = begin.At
 		}
 	case begin != nil:
-		r.Text, r.Last = "the client has no subscriptions, and has begun a new session at "+clock(begin.At), begin.At
+		r.Text = "the client has no subscriptions, and has begun a new session at " + clock(begin.At)
+		r.Last = begin.At
 		r.Hint += ", after each CONNACK: a new session, as after a restart of the broker, has no subscriptions"
 	default:
 		r.Text = "the client has no subscriptions"
@@ -244,7 +248,7 @@ func decidedBy(rule string) string {
 // subscriptionOptions adds what the options of the matching subscriptions mean for the messages.
 func (x *inquiry) subscriptionOptions() {
 	own := len(x.messages) > 0 && !slices.ContainsFunc(x.messages, func(m broker.Activity) bool { return !same(m.ClientID, x.Client) })
-	if x.subs.allNoLocal() && (x.Publisher == x.Client || x.Publisher == "" && own) {
+	if x.subs.allNoLocal() && (x.Publisher == x.Client || (x.Publisher == "" && own)) {
 		x.Add(No, DeliveryReason{
 			Reason: "no local", Text: "it subscribes with No Local, so it does not get its own messages",
 			Hint: "subscribe without No Local",

@@ -26,7 +26,7 @@ type Parent struct {
 // 00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01.
 func ParseParent(text string) (p Parent, ok bool) {
 	parts := strings.Split(text, "-")
-	if len(parts) < 4 || parts[0] == "00" && len(parts) > 4 || parts[0] == "ff" || len(parts[0]) != 2 ||
+	if len(parts) < 4 || (parts[0] == "00" && len(parts) > 4) || parts[0] == "ff" || len(parts[0]) != 2 ||
 		!isID(parts[1], 16) || !isID(parts[2], 8) {
 		return Parent{}, false
 	}
@@ -122,7 +122,8 @@ func (e *Exporter) Run(ctx context.Context, failed func(err error, spans int)) {
 		if err != nil {
 			failed(err, lost)
 		}
-		ok, batch = lost < len(batch), batch[:0]
+		ok = lost < len(batch)
+		batch = batch[:0]
 		return ok
 	}
 	for ctx.Err() == nil {

@@ -46,11 +46,13 @@ func TestAnswers(t *testing.T) {
 		{[]string{`200 - {"partialSuccess":{}}`}, 1, 0, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			e, collector, begin := New("http://localhost", ""), &answers{next: x.answers}, time.Now()
+			e := New("http://localhost", "")
+			collector := &answers{next: x.answers}
+			begin := time.Now()
 			e.client.Transport = collector
 			lost, err := e.send(t.Context(), make([]Span, 3))
 			if took := time.Since(begin); lost != x.lost || (err != nil) != (lost > 0) || took < x.least || took > retryFor ||
-				x.requests > 0 && collector.requests != x.requests {
+				(x.requests > 0 && collector.requests != x.requests) {
 				t.Errorf("%+v: %d requests in %v, %d spans lost: %v", x, collector.requests, took, lost, err)
 			}
 		})

@@ -126,7 +126,11 @@ func (s *Step) JSON() string {
 	}
 	switch s.Kind {
 	case Published:
-		x.QoS, x.Size, x.Parent, x.Will, x.Again = new(int(m.QoS)), new(m.Size), m.Parent, m.Will, m.Again
+		x.QoS = new(int(m.QoS))
+		x.Size = new(m.Size)
+		x.Parent = m.Parent
+		x.Will = m.Will
+		x.Again = m.Again
 	case Sent:
 		x.QoS = new(int(s.QoS))
 	case Acknowledged, Received, Completed:

@@ -59,7 +59,8 @@ func (x *Spans) Step(s Step) {
 	}
 	switch s.Kind {
 	case Routed:
-		o.routed, o.waiting = s.At, len(s.To)+s.Absent
+		o.routed = s.At
+		o.waiting = len(s.To) + s.Absent
 		o.broker.Attributes["mqtt.recipients"] = s.Recipients
 		if m.QoS == 0 {
 			x.finish(o, &s)
@@ -98,7 +99,9 @@ func (x *Spans) finish(o *openSpans, s *Step) {
 	if o.done {
 		return
 	}
-	o.done, o.broker.End, o.broker.Err = true, s.At, s.Why
+	o.done = true
+	o.broker.End = s.At
+	o.broker.Err = s.Why
 	if s.Code.Failed() {
 		o.broker.Err = s.Code.String()
 	}

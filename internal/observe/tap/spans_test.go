@@ -38,7 +38,7 @@ func TestSpans(t *testing.T) {
 	for _, s := range got {
 		names = append(names, fmt.Sprintf("%s %v %g %g %s",
 			s.Name, s.Attributes["messaging.client.id"], s.Begin.Sub(begin).Seconds(), s.End.Sub(begin).Seconds(), s.Err))
-		if s.Parent.Trace != "4bf92f3577b34da6a3ce929d0e0e4736" || s.ID != got[0].ID && s.Parent.Span != got[0].ID {
+		if s.Parent.Trace != "4bf92f3577b34da6a3ce929d0e0e4736" || (s.ID != got[0].ID && s.Parent.Span != got[0].ID) {
 			t.Errorf("%s has the parent %v", s.Name, s.Parent)
 		}
 	}

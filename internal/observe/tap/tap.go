@@ -39,7 +39,8 @@ type Limiter struct {
 // Allow counts a packet, and reports whether it is within the rate.
 func (l *Limiter) Allow(now time.Time) bool {
 	if s := now.Unix(); s != l.second {
-		l.second, l.recent = s, 0
+		l.second = s
+		l.recent = 0
 	}
 	l.recent++
 	if l.recent > l.Rate {
@@ -51,7 +52,8 @@ func (l *Limiter) Allow(now time.Time) bool {
 
 // TakeMissed returns how many packets were not allowed since the last call.
 func (l *Limiter) TakeMissed() (n uint64) {
-	n, l.missed = l.missed, 0
+	n = l.missed
+	l.missed = 0
 	return n
 }
 
@@ -172,7 +174,9 @@ func withConnectFields(who broker.Client, b []byte) broker.Client {
 	_, hdr, err := packet.Frame(b, 0)
 	var p packet.Connect
 	if err == nil && p.Parse(b, hdr, 0) == nil {
-		who.ID, who.Username, who.Version = p.ClientID, p.Username, p.Version
+		who.ID = p.ClientID
+		who.Username = p.Username
+		who.Version = p.Version
 	}
 	return who
 }
@@ -200,7 +204,8 @@ func (t *Tap) takeMissed() uint64 {
 func (t *Tap) Run(ctx context.Context, o *wire.Options, idle func(missed uint64) bool) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
-	shown, count := map[broker.TapConnection]*wire.Conversation{}, 0
+	shown := map[broker.TapConnection]*wire.Conversation{}
+	count := 0
 	var fault *dissect.Fault
 	with := *o
 	with.Packet = func(p *wire.Packet) {
@@ -252,7 +257,9 @@ func conversation(o *wire.Options, who *broker.Client) *wire.Conversation {
 		}
 	}
 	c := wire.NewConversation(o, address, server)
-	c.ID, c.Username, c.Version = who.ID, who.Username, who.Version
+	c.ID = who.ID
+	c.Username = who.Username
+	c.Version = who.Version
 	return c
 }
 

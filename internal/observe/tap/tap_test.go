@@ -84,7 +84,8 @@ func TestUnansweredConnect(t *testing.T) {
 	connect := (&packet.Connect{Version: packet.V311, ClientID: "c", CleanStart: true}).Append(nil, 0)
 	x.Observe(&broker.TapEvent{Client: who, Head: connect})
 	x.Observe(&broker.TapEvent{Kind: broker.ConnectionEnded, Client: who})
-	who.ID, who.Version = "c", packet.V311
+	who.ID = "c"
+	who.Version = packet.V311
 	x.Observe(&broker.TapEvent{Client: who, Head: []byte{0x30, 0x80, 0x40, 0, 1, 'a', 'x', 'y'}})
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()

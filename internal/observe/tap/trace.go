@@ -166,7 +166,7 @@ func (t *Tracer) Observe(e *broker.TapEvent) {
 
 // ObserveLoss processes an event from Broker.Observe.
 func (t *Tracer) ObserveLoss(o broker.Observation) {
-	if o.Message == nil || o.Kind != broker.Lost && o.Kind != broker.Refused || !topic.Match(t.filter, string(o.Message.Topic())) {
+	if o.Message == nil || (o.Kind != broker.Lost && o.Kind != broker.Refused) || !topic.Match(t.filter, string(o.Message.Topic())) {
 		return
 	}
 	h := t.hash(o.Message.Topic(), o.Message.Payload())
@@ -272,7 +272,8 @@ func (t *Tracer) routed(e *broker.TapEvent, now time.Time) {
 		t.begin(m, e.Topic, e.Payload, now)
 		t.step(Step{Message: m, Kind: Published, At: now, Client: m.Publisher, QoS: m.QoS})
 	}
-	m.token, m.to = e.Token, make(map[string]progress, len(e.To))
+	m.token = e.Token
+	m.to = make(map[string]progress, len(e.To))
 	for _, r := range e.To {
 		m.to[r.ClientID] = waiting
 	}
@@ -326,7 +327,9 @@ func (t *Tracer) sent(e *broker.TapEvent, now time.Time) {
 	}
 	h := t.hash(e.Topic, e.Payload)
 	first := e.Head[0]
-	q, dup, retain := packet.QoS(first>>1&3), first&8 != 0, first&1 != 0
+	q := packet.QoS(first >> 1 & 3)
+	dup := first&8 != 0
+	retain := first&1 != 0
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.forget(now, maxFollowed)

@@ -135,7 +135,8 @@ func TestWill(t *testing.T) {
 	if text := s.text(); text != "home/door, the will of sensor, QoS 1, 0 bytes" {
 		t.Error(text)
 	}
-	m.Will, m.Again = false, true
+	m.Will = false
+	m.Again = true
 	if text := s.text(); text != "home/door by sensor, QoS 1, 0 bytes, sent again" {
 		t.Error(text)
 	}

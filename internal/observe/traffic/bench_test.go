@@ -8,7 +8,8 @@ import (
 
 // BenchmarkPicture draws a fleet of a hundred thousand clients.
 func BenchmarkPicture(b *testing.B) {
-	c, now := New(start, MaxBytes), start.Add(time.Second)
+	c := New(start, MaxBytes)
+	now := start.Add(time.Second)
 	for i := range 100_000 {
 		topic := fmt.Sprintf("chargers/%05d/1/%s", i, []string{"state", "meter"}[i%2])
 		c.Add(now, &Event{Weight: 1, Client: fmt.Sprintf("cp-%05d", i), Topic: topic})

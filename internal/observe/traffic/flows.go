@@ -63,7 +63,8 @@ func (f *flows) smallest(now time.Time, random uint64) (found int) {
 		at := int((random + i*0x9e3779b97f4a7c15) % uint64(len(f.list)))
 		n := f.list[at].recent(now)
 		if size := n.messages + 1000*n.lost; least < 0 || size < least {
-			found, least = at, size
+			found = at
+			least = size
 		}
 	}
 	return found

@@ -107,10 +107,12 @@ func mergeSiblings(all []filter, least int) []filter {
 		}
 	}
 	return mergeBy(all, func(f *filter) []string {
-		best, highest := -1, least-1
+		best := -1
+		highest := least - 1
 		for level, key := range siblingKeys(f.levels) {
 			if n := siblings[key]; n > highest {
-				best, highest = level, n
+				best = level
+				highest = n
 			}
 		}
 		if best < 0 {
@@ -145,7 +147,7 @@ func mergeTails(all []filter, levels int) []filter {
 		same[head(&all[i])]++
 	}
 	return mergeBy(all, func(f *filter) []string {
-		if len(f.levels) <= levels && f.levels[len(f.levels)-1] == "#" || same[head(f)] < 2 {
+		if (len(f.levels) <= levels && f.levels[len(f.levels)-1] == "#") || same[head(f)] < 2 {
 			return f.levels
 		}
 		return append(slices.Clone(f.levels[:min(levels, len(f.levels))]), "#")

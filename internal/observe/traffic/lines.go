@@ -147,7 +147,9 @@ func (c *Chart) Add(at time.Time, topic string, payload []byte) {
 func (l *Line) add(now time.Time, v float64) {
 	if n := len(l.Points); n > 0 && now.Sub(l.Points[n-1].At) < l.step {
 		p := &l.Points[n-1]
-		p.Low, p.High, p.Last = min(p.Low, v), max(p.High, v), v
+		p.Low = min(p.Low, v)
+		p.High = max(p.High, v)
+		p.Last = v
 		return
 	}
 	if len(l.Points) == maxPoints { // from now on each point stands for twice the time
@@ -163,7 +165,9 @@ func (l *Line) thin() {
 	for _, p := range l.Points[1:] {
 		last := &kept[len(kept)-1]
 		if p.At.Sub(last.At) < l.step {
-			last.Low, last.High, last.Last = min(last.Low, p.Low), max(last.High, p.High), p.Last
+			last.Low = min(last.Low, p.Low)
+			last.High = max(last.High, p.High)
+			last.Last = p.Last
 			continue
 		}
 		kept = append(kept, p)

@@ -67,7 +67,8 @@ func FuzzNumbers(f *testing.F) {
 // TestFollow checks that numbers are collected only on request, and that the extremes are kept when there are too many
 // points.
 func TestFollow(t *testing.T) {
-	c, now := New(start, MaxBytes), start
+	c := New(start, MaxBytes)
+	now := start
 	c.Add(now, published("p", "a/x", `{"t":1}`))
 	if all, ok := c.Follow(now, "a/+", "t"); !ok || len(all) != 0 {
 		t.Fatalf("%+v", all)
@@ -87,7 +88,8 @@ func TestFollow(t *testing.T) {
 	if len(all) != 2 || all[1].Topic != "a/y" || len(all[0].Points) > maxPoints || len(all[0].Points) < maxPoints/4 {
 		t.Fatalf("%d lines", len(all))
 	}
-	high, last := 0.0, time.Time{}
+	high := 0.0
+	last := time.Time{}
 	for _, p := range all[0].Points {
 		high = max(high, p.High)
 		if !p.At.After(last) {
@@ -119,7 +121,8 @@ func TestSampler(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	now := int64(1)
 	clock := func() int64 { return now }
-	sum, chosen := 0, 0
+	sum := 0
+	chosen := 0
 	const n = 2_000_000
 	for range n { // a million per second
 		now += 1000

@@ -39,7 +39,8 @@ func (c *Collector) Messages(now time.Time, name string, retained *Message) (all
 	first := retained
 	if n := c.find(name); n != nil && n.last != nil {
 		if retained != nil && retained.continues(n.last) {
-			first.Client, first.At = n.last.Client, n.last.At
+			first.Client = n.last.Client
+			first.At = n.last.At
 		} else {
 			first = &Message{Value: *n.last}
 		}

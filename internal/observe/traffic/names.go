@@ -31,7 +31,8 @@ func Pattern(name string) string {
 				out = out[:star]
 				continue
 			}
-			out, star = append(out, part...), -1
+			out = append(out, part...)
+			star = -1
 			if part == "*" {
 				star = len(out)
 			}
@@ -42,14 +43,16 @@ func Pattern(name string) string {
 }
 
 func alphanumeric(c byte) bool {
-	return c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z'
+	return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z')
 }
 
 func digit(c byte) bool { return c >= '0' && c <= '9' }
 
 // parts divides letters and digits into text and stars.
 func parts(word string) []string {
-	hex, digits, runs := true, 0, 0
+	hex := true
+	digits := 0
+	runs := 0
 	for i := range len(word) {
 		c := word[i] | 0x20
 		if digit(word[i]) {

@@ -80,7 +80,8 @@ func (f *flows) edges(now time.Time) (all []edge) {
 // what this row consists of. If hide is not nil, it selects the messages that are left out.
 func (c *Collector) Picture(now time.Time, column Column, open *string, hide func(client, topic string) bool) Picture {
 	hidden := func(e edge) bool { return hide != nil && hide(e.client, e.topic) }
-	published, delivered := slices.DeleteFunc(c.published.edges(now), hidden), slices.DeleteFunc(c.delivered.edges(now), hidden)
+	published := slices.DeleteFunc(c.published.edges(now), hidden)
+	delivered := slices.DeleteFunc(c.delivered.edges(now), hidden)
 	p := newPainter(c, now, published, delivered)
 	if open == nil {
 		return p.paint()
@@ -89,7 +90,7 @@ func (c *Collector) Picture(now time.Time, column Column, open *string, hide fun
 	inRow := p.columns[column].has
 	if !p.columns[column].known(name) { // it is inside another row that was opened
 		inRow = func(row, name string) bool {
-			return row != "" && (name == row || column == Topics && topic.Match(row, name) || column != Topics && Pattern(name) == row)
+			return row != "" && (name == row || (column == Topics && topic.Match(row, name)) || (column != Topics && Pattern(name) == row))
 		}
 	}
 	topics := topicSet{exact: map[string]bool{}, general: map[string]bool{}, groups: map[string]bool{}}
@@ -131,7 +132,7 @@ func (t topicSet) add(e *edge) {
 }
 
 func (t topicSet) has(e *edge) bool {
-	return t.exact[e.topic] || e.group != nil && t.general[e.topic] || t.groups[general(e.topic)]
+	return t.exact[e.topic] || (e.group != nil && t.general[e.topic]) || t.groups[general(e.topic)]
 }
 
 // name returns the name of the edge in a column.
@@ -201,7 +202,7 @@ func (d *division) split(c Column) {
 	}
 	for name := range d.group {
 		d.group[name] = name
-		if c == Topics && strings.Contains(name, "+") || c != Topics && strings.Contains(name, "*") {
+		if (c == Topics && strings.Contains(name, "+")) || (c != Topics && strings.Contains(name, "*")) {
 			d.group[name] = "" // of pairs that had no room
 		}
 	}
@@ -210,7 +211,8 @@ func (d *division) split(c Column) {
 
 // limit finds the groups that have a row of their own.
 func (d *division) limit() {
-	sizes, bound := map[string]float64{}, MaxRows
+	sizes := map[string]float64{}
+	bound := MaxRows
 	for name, group := range d.group {
 		if group == "" {
 			bound = MaxRows - 1
@@ -234,7 +236,7 @@ func (d *division) limit() {
 
 // has reports whether a name is in a row, or was before the row became too small.
 func (d *division) has(row, name string) bool {
-	return d.row[name] == row || row != "" && d.group[name] == row
+	return d.row[name] == row || (row != "" && d.group[name] == row)
 }
 
 // known reports whether there is such a row.
@@ -285,7 +287,8 @@ func (p *painter) paint() Picture {
 // rows returns the rows of a column without their rates, and sets their indexes.
 func (p *painter) rows(c Column, index map[string]int) []Row {
 	d := &p.columns[c]
-	sizes, members := map[string]float64{}, map[string]int{}
+	sizes := map[string]float64{}
+	members := map[string]int{}
 	for name, row := range d.row {
 		sizes[row] += d.size[name]
 		members[row]++
@@ -313,7 +316,8 @@ func magnitude(size float64) float64 { return math.Floor(math.Log2(size)) }
 
 // estimate corrects the numbers of members of the rows that have groups.
 func (p *painter) estimate(c Column, rows []Row, index map[string]int) {
-	d, seen := &p.columns[c], map[string]*sketch{}
+	d := &p.columns[c]
+	seen := map[string]*sketch{}
 	edges := slices.Concat(p.published, p.delivered)
 	for _, e := range edges {
 		row, has := d.row[e.name(c)]
@@ -337,7 +341,8 @@ func (p *painter) estimate(c Column, rows []Row, index map[string]int) {
 		}
 	}
 	for row, s := range seen {
-		rows[index[row]].Members, rows[index[row]].About = max(s.estimate(), 1), true
+		rows[index[row]].Members = max(s.estimate(), 1)
+		rows[index[row]].About = true
 	}
 }
 

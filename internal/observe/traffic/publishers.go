@@ -44,7 +44,7 @@ func (c *Collector) addPublisher(now time.Time, e *Event) {
 	}
 	r := c.publishers[e.Client]
 	if r == nil {
-		if len(e.Client) > maxPublisherName || len(c.publishers) >= maxPublishers && !c.forgetPublisher(now) {
+		if len(e.Client) > maxPublisherName || (len(c.publishers) >= maxPublishers && !c.forgetPublisher(now)) {
 			return
 		}
 		r = &reports{first: now, last: now}
@@ -52,7 +52,9 @@ func (c *Collector) addPublisher(now time.Time, e *Event) {
 	}
 	r.heard = now
 	if pause := now.Sub(r.last); pause >= burst {
-		r.last, r.pauses, r.longest = now, r.pauses+1, max(r.longest, pause)
+		r.last = now
+		r.pauses++
+		r.longest = max(r.longest, pause)
 	}
 }
 

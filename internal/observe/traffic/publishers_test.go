@@ -29,7 +29,8 @@ func TestPublishers(t *testing.T) {
 }
 
 func TestPublishersAreBounded(t *testing.T) {
-	c, long := New(start, MaxBytes), strings.Repeat("x", maxPublisherName+1)
+	c := New(start, MaxBytes)
+	long := strings.Repeat("x", maxPublisherName+1)
 	c.Add(start, published(long, "t", ""))
 	if len(c.publishers) != 0 {
 		t.Error("a long name is kept")

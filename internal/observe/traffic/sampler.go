@@ -25,7 +25,8 @@ func (s *Sampler) Weight(random uint64, clock func() int64) int {
 	if random&(every-1) != 0 {
 		return 0
 	}
-	begin, now := s.begin.Load(), clock()
+	begin := s.begin.Load()
+	now := clock()
 	if now-begin >= int64(sampleInterval) || now < begin {
 		s.nextInterval(begin, now, every)
 	}

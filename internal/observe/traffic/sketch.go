@@ -33,7 +33,9 @@ func (s *sketch) merge(o *sketch) {
 }
 
 func (s *sketch) estimate() int {
-	n, sum, empty := float64(len(s)), 0.0, 0
+	n := float64(len(s))
+	sum := 0.0
+	empty := 0
 	for _, x := range s {
 		sum += math.Ldexp(1, -int(x))
 		if x == 0 {

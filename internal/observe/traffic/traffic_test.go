@@ -60,7 +60,8 @@ func TestTopics(t *testing.T) {
 
 // TestWatchedLevelsHavePrecedence checks that a level that is looked at gets its topics even if there is no room.
 func TestWatchedLevelsHavePrecedence(t *testing.T) {
-	c, now := New(start, MaxBytes), start
+	c := New(start, MaxBytes)
+	now := start
 	for i := range 2 * maxNodes {
 		c.Add(now, published("p", fmt.Sprintf("fleet/%d", i), "x"))
 	}
@@ -86,7 +87,8 @@ func TestWatchedLevelsHavePrecedence(t *testing.T) {
 func TestBounds(t *testing.T) {
 	for seed := range uint64(need.Sample(3)) {
 		r := rand.New(rand.NewPCG(seed, 1))
-		c, now := New(start, MaxBytes), start
+		c := New(start, MaxBytes)
+		now := start
 		word := func() string {
 			switch r.IntN(20) {
 			case 0:
@@ -164,7 +166,7 @@ func checkPicture(t *testing.T, p *Picture) {
 			t.Errorf("column %d has %d rows", c, len(rows))
 		}
 		for i, r := range rows {
-			if r.Members == 0 || r.Name == "" && i < len(rows)-1 {
+			if r.Members == 0 || (r.Name == "" && i < len(rows)-1) {
 				t.Errorf("column %d, row %d: %+v", c, i, r)
 			}
 		}

@@ -169,7 +169,8 @@ func (t *tree) find(topic string) *node {
 // ends with a separator, or is empty for the first level. For half a minute the topics in this place have precedence
 // over others.
 func (c *Collector) Topics(now time.Time, below string) (all []Topic, others Rates) {
-	at, begin := c.root, 0
+	at := c.root
+	begin := 0
 	for i := range len(below) {
 		if below[i] != '/' {
 			continue
@@ -181,7 +182,8 @@ func (c *Collector) Topics(now time.Time, below string) (all []Topic, others Rat
 				return nil, others
 			}
 		}
-		at, begin = next, i+1
+		at = next
+		begin = i + 1
 	}
 	at.watched = now
 	for _, n := range at.kids {

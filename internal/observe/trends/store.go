@@ -53,7 +53,8 @@ func (f *file) add(rows map[int][]byte, before int) error {
 				return err
 			}
 		}
-		old, c := [][]byte(nil), b.Cursor()
+		old := [][]byte(nil)
+		c := b.Cursor()
 		for k, _ := c.First(); k != nil && string(k) < string(key(before)); k, _ = c.Next() {
 			old = append(old, k)
 		}

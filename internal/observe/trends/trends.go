@@ -84,7 +84,8 @@ func Open(name string) (*Keeper, error) {
 func (k *Keeper) Take(s broker.Stats, now time.Time) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	before, since := k.before, now.Sub(k.taken)
+	before := k.before
+	since := now.Sub(k.taken)
 	k.before = s
 	first := k.taken.IsZero()
 	k.taken = now
@@ -146,7 +147,8 @@ func (k *Keeper) Read(from time.Time, step time.Duration, steps int) ([]Row, err
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	sums := make([]sum, steps)
-	first, long := minuteOf(from), max(1, int(step/time.Minute))
+	first := minuteOf(from)
+	long := max(1, int(step/time.Minute))
 	add := func(minute int, r Row) {
 		if i := (minute - first) / long; minute >= first && i < steps {
 			sums[i].add(r)
@@ -236,7 +238,8 @@ type pair struct{ before, now broker.Histogram }
 // percentile returns the value below which this share of the values lies that were counted between two times. It
 // returns NaN if there are none.
 func percentile(share float64, pairs ...pair) float64 {
-	counts, total := map[int]uint64{}, uint64(0)
+	counts := map[int]uint64{}
+	total := uint64(0)
 	for _, p := range pairs {
 		old := map[int]uint64{}
 		for _, b := range p.before.Buckets {

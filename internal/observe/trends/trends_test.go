@@ -70,7 +70,8 @@ func TestMonth(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	rows, first := map[int][]byte{}, minuteOf(start)
+	rows := map[int][]byte{}
+	first := minuteOf(start)
 	for i := range int(Kept / time.Minute) {
 		var r Row
 		for v := range r {

@@ -22,10 +22,12 @@ type API struct {
 func (a *API) Extend(o *api.Options) {
 	o.Operations = append(o.Operations, a.operations()...)
 	if w := a.Waiting; w != nil {
-		o.Waiting, o.Ready = w.Reason, w.Reason
+		o.Waiting = w.Reason
+		o.Ready = w.Reason
 	}
 	if n := a.Node; n != nil {
-		o.Ready, o.Backup = n.Ready, n.Backup
+		o.Ready = n.Ready
+		o.Backup = n.Backup
 		o.Nodes = &api.Nodes{
 			Name: n.Name(), Others: n.Others, Call: n.Monitor.Call,
 			Answer: func(f func(context.Context, string, []byte, io.Writer) error) { n.Monitor.Answer(f) },
@@ -126,7 +128,8 @@ func (a *API) nodes(ctx context.Context, _ *api.Server, _ *api.None) (page api.P
 			CertificateEnd: m.Certificate.End, CertificateFault: m.Certificate.Fault,
 		}
 		if m.Answered() {
-			n.Clients, n.Lag = &m.Clients, &m.Lag
+			n.Clients = &m.Clients
+			n.Lag = &m.Lag
 		}
 		page.Items = append(page.Items, n)
 	}

@@ -27,7 +27,8 @@ func differences(a, b store.Rules) (ofA, ofB []api.Setting) {
 	if a == b {
 		return nil, nil
 	}
-	x, y := configOf(a), configOf(b)
+	x := configOf(a)
+	y := configOf(b)
 	for _, k := range config.Keys() {
 		one := k.Shown(x)
 		other := k.Shown(y)
@@ -36,7 +37,8 @@ func differences(a, b store.Rules) (ofA, ofB []api.Setting) {
 			other += growthOf(b, k.Name)
 		}
 		if one != other {
-			ofA, ofB = append(ofA, api.Setting{Key: k.Name, Value: one}), append(ofB, api.Setting{Key: k.Name, Value: other})
+			ofA = append(ofA, api.Setting{Key: k.Name, Value: one})
+			ofB = append(ofB, api.Setting{Key: k.Name, Value: other})
 		}
 	}
 	return ofA, ofB
@@ -44,7 +46,7 @@ func differences(a, b store.Rules) (ofA, ofB []api.Setting) {
 
 // growthOf returns a remark for a limit that a burst may exceed, and otherwise "".
 func growthOf(r store.Rules, setting string) string {
-	if setting == "queue.max_messages" && r.Queue.Growth.Messages || setting == "queue.max_bytes" && r.Queue.Growth.Bytes {
+	if (setting == "queue.max_messages" && r.Queue.Growth.Messages) || (setting == "queue.max_bytes" && r.Queue.Growth.Bytes) {
 		return " (more in a burst)"
 	}
 	return ""

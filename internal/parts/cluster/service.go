@@ -38,7 +38,9 @@ func newService(h *part.Host) part.Service {
 	s := &Service{Host: h}
 	service := part.Service{State: s, Extend: s.extend, Metrics: s.Metrics}
 	if h.Started.Node != "" {
-		service.Authentication, service.OpenBroker, service.Reloaded = s.authentication, s.openWithCertificates, s.reloaded
+		service.Authentication = s.authentication
+		service.OpenBroker = s.openWithCertificates
+		service.Reloaded = s.reloaded
 		service.Options = func(o *broker.Options) { o.ReservedFiles += 256 } // the log, and the connections to other nodes
 	}
 	return service

@@ -182,12 +182,14 @@ func mergeEvents(recorded, others []DeviceEvent, from activityCursor, limit int)
 	others = slices.DeleteFunc(others, func(e DeviceEvent) bool { return from.Millis != 0 && e.At.UnixMilli() >= from.Millis })
 	slices.SortStableFunc(others, func(a, b DeviceEvent) int { return b.At.Compare(a.At) })
 	for len(page.Items) < limit && len(recorded)+len(others) > 0 {
-		if len(others) == 0 || len(recorded) > 0 && !others[0].At.After(recorded[0].At) {
+		if len(others) == 0 || (len(recorded) > 0 && !others[0].At.After(recorded[0].At)) {
 			from.Number = recorded[0].number
-			page.Items, recorded = append(page.Items, recorded[0]), recorded[1:]
+			page.Items = append(page.Items, recorded[0])
+			recorded = recorded[1:]
 		} else {
 			from.Millis = others[0].At.UnixMilli()
-			page.Items, others = append(page.Items, others[0]), others[1:]
+			page.Items = append(page.Items, others[0])
+			others = others[1:]
 		}
 	}
 	if len(recorded)+len(others) > 0 {

@@ -57,7 +57,8 @@ func (a *API) Extend(o *api.Options) {
 		}
 		o.Operations = append(o.Operations, x.With(api.Standalone))
 	}
-	o.Routes, o.OnClose = append(o.Routes, a.routeForNodes), append(o.OnClose, a.joined.forget, a.live.end)
+	o.Routes = append(o.Routes, a.routeForNodes)
+	o.OnClose = append(o.OnClose, a.joined.forget, a.live.end)
 }
 
 // isAdmin reports whether the caller may see the stored users, their rights and the stored probes.

@@ -89,20 +89,24 @@ func (a *API) find(ctx context.Context, s *api.Server, text string) (*roster, *e
 
 // update returns a device of a large roster, which may be old, with the connection and the queue that it has now.
 func (a *API) update(b *broker.Broker, r *roster, e *entry) *entry {
-	if len(r.all) < smallRoster || e.group || e.source != fromUser && e.source != fromClient {
+	if len(r.all) < smallRoster || e.group || (e.source != fromUser && e.source != fromClient) {
 		return e
 	}
 	now := *e
 	if e.source == fromUser && a.users != nil {
 		if v := a.users.Accounts.LastVisit(e.name); v.At.After(r.at) {
-			now.ID, now.User, now.Address = v.ClientID, e.name, v.Address
+			now.ID = v.ClientID
+			now.User = e.name
+			now.Address = v.Address
 		}
 	}
 	i, exists := b.Session(now.ID)
 	if i.Connected && e.source == fromUser && i.Username != e.name { // another user has taken the identifier
 		return e
 	}
-	now.session, now.Connected, now.Waiting = exists, i.Connected, i.Queued+i.Inflight
+	now.session = exists
+	now.Connected = i.Connected
+	now.Waiting = i.Queued + i.Inflight
 	last := a.visits.last(now.ID, now.User)
 	cameBy := last != nil && last.Ended > r.at.UnixMilli()
 	switch {

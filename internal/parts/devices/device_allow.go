@@ -33,7 +33,8 @@ type DeviceSuggestion struct {
 
 // denials returns nil if nothing is denied.
 func (a *API) denials(ctx context.Context, s *api.Server, r *roster, e *entry, report deviceReport) *DeviceDenials {
-	d, wills := new(DeviceDenials), map[string]bool{}
+	d := new(DeviceDenials)
+	wills := map[string]bool{}
 	for _, x := range report.Refusals {
 		wills[x.Will] = true
 	}
@@ -74,7 +75,8 @@ func branchOf(topics []string, isName func(level string) bool) string {
 	}
 	levels := strings.Split(topics[0], "/")
 	for _, t := range topics[1:] {
-		other, n := strings.Split(t, "/"), 0
+		other := strings.Split(t, "/")
+		n := 0
 		for n < min(len(levels), len(other)) && levels[n] == other[n] {
 			n++
 		}
@@ -112,7 +114,9 @@ func (a *API) othersSend(ctx context.Context, b *broker.Broker, r *roster, e *en
 	if a.othersOwn(r, e, filter) {
 		return true
 	}
-	h, now, found := a.recorded(), time.Now(), false
+	h := a.recorded()
+	now := time.Now()
+	found := false
 	if h == nil {
 		return false
 	}
@@ -132,11 +136,12 @@ func (a *API) othersOwn(r *roster, e *entry, filter string) bool {
 	if a.users == nil || a.users.Accounts == nil {
 		return false
 	}
-	levels, asked := strings.Split(filter, "/"), map[string]int{}
+	levels := strings.Split(filter, "/")
+	asked := map[string]int{}
 	for i := range r.all {
 		o := &r.all[i]
 		if o.source != fromUser || o.name == e.User || o.name == e.name ||
-			asked[o.role()] >= maxAskedUsers && !slices.Contains(levels, o.name) {
+			(asked[o.role()] >= maxAskedUsers && !slices.Contains(levels, o.name)) {
 			continue
 		}
 		asked[o.role()]++

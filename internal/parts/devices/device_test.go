@@ -74,7 +74,8 @@ func TestLine(t *testing.T) {
 	if want := "0 200 true false, 200 300 false false, 700 900 false true"; strings.Join(got, ", ") != want || l.Online != 62.5 {
 		t.Errorf("%v %% online, with the gaps %q", l.Online, got)
 	}
-	x.stays, x.known = nil, 0
+	x.stays = nil
+	x.known = 0
 	for at := int64(0); at < 1e6; at += 1000 {
 		x.stays = append(x.stays, stay{at, at + 100, "disconnected"})
 	}
@@ -94,7 +95,8 @@ func TestPagesOfActivity(t *testing.T) {
 			}
 		}
 		page := mergeEvents(recorded, []DeviceEvent{{At: time.Unix(5, 0), Text: "b"}, {At: time.Unix(30, 0), Text: "a"}}, from, 1)
-		got, cursor = append(got, page.Items[0].Text), page.Next
+		got = append(got, page.Items[0].Text)
+		cursor = page.Next
 	}
 	if strings.Join(got, "") != "a432b1" {
 		t.Error(got)

@@ -119,7 +119,8 @@ func (r *roster) add(e entry) int32 {
 
 func (r *roster) adopt(parent, child int32) {
 	x := r.all[parent].more()
-	x.children, r.all[child].parent = append(x.children, child), parent+1
+	x.children = append(x.children, child)
+	r.all[child].parent = parent + 1
 }
 
 // client returns the index of the device that has a client identifier, or -1. Only join may call it.
@@ -280,7 +281,8 @@ func (a *API) addClients(r *roster, s *api.Server) (gateways map[string]*visit) 
 	if a.table != nil {
 		users = a.table.CountUsers()
 	}
-	r.all, r.users = make([]entry, 0, max(size, users)+size/64+64), make(map[string]int32, users)
+	r.all = make([]entry, 0, max(size, users)+size/64+64)
+	r.users = make(map[string]int32, users)
 	r.texts = make([]byte, 0, cap(r.all)*usualText)
 	j := clientJoin{roster: r, table: a.table, several: map[string][]int32{}, visits: map[int32]*visit{}}
 	hidden.Get(s.Broker()).EachClient(func(c *snapshot.Client) {
@@ -332,9 +334,13 @@ func (j *clientJoin) addSession(c *snapshot.Client, last *visit) {
 	e := entry{Client: *c, session: true}
 	switch {
 	case c.Connected:
-		e.told, e.began = judge.Online, c.Since
+		e.told = judge.Online
+		e.began = c.Since
 	case last != nil && last.Ended != 0:
-		e.User, e.Address, e.Since, e.cause = cmp.Or(c.User, last.User), last.Address, last.Ended/1000, last.Cause
+		e.User = cmp.Or(c.User, last.User)
+		e.Address = last.Address
+		e.Since = last.Ended / 1000
+		e.cause = last.Cause
 	}
 	if !c.Connected {
 		e.lastSeen = e.Since
@@ -365,10 +371,12 @@ func (j *clientJoin) staysListed(v *visit) bool {
 
 func (j *clientJoin) addClient(e entry, u *identity.User) int32 {
 	if u == nil {
-		e.name, e.source = e.ID, fromClient
+		e.name = e.ID
+		e.source = fromClient
 		return j.add(e)
 	}
-	e.name, e.user = u.Name, u
+	e.name = u.Name
+	e.user = u
 	i := j.add(e)
 	first, has := j.users[u.Name]
 	switch {
@@ -400,7 +408,8 @@ func (j *clientJoin) settle(user string, some []int32) {
 		}
 		return j.all[i].Since * 1000, j.all[i].Since * 1000
 	}
-	sessions, latest := 0, some[0]
+	sessions := 0
+	latest := some[0]
 	for _, i := range some {
 		if j.all[i].session {
 			sessions++
@@ -413,7 +422,7 @@ func (j *clientJoin) settle(user string, some []int32) {
 	latestFrom, _ := span(latest)
 	some = slices.DeleteFunc(some, func(i int32) bool {
 		v := j.visits[i]
-		if v == nil || i == latest && sessions == 0 {
+		if v == nil || (i == latest && sessions == 0) {
 			return false
 		}
 		beside := i != latest && v.Ended-max(v.Began, latestFrom) >= longOverlap.Milliseconds()
@@ -438,9 +447,14 @@ func (j *clientJoin) settle(user string, some []int32) {
 	j.users[user] = group
 	for _, i := range some {
 		j.adopt(group, i)
-		g, e := &j.all[group], &j.all[i]
-		e.name, e.source = e.ID, fromClient
-		g.User, g.Waiting, g.Messages, g.lastSeen = user, g.Waiting+e.Waiting, g.Messages+e.Messages, max(g.lastSeen, e.lastSeen)
+		g := &j.all[group]
+		e := &j.all[i]
+		e.name = e.ID
+		e.source = fromClient
+		g.User = user
+		g.Waiting += e.Waiting
+		g.Messages += e.Messages
+		g.lastSeen = max(g.lastSeen, e.lastSeen)
 		if e.Connected {
 			g.told = judge.Online
 		}

@@ -159,7 +159,9 @@ func (a *API) askNode(ctx context.Context, s *api.Server, name string, n *otherN
 
 // ownDeviceReport describes a user, or only one of its clients, and some sessions.
 func ownDeviceReport(ctx context.Context, s *api.Server, question url.Values) deviceReport {
-	x, user, client := deviceReport{Starts: map[string]start{}}, question.Get("user"), question.Get("client")
+	x := deviceReport{Starts: map[string]start{}}
+	user := question.Get("user")
+	client := question.Get("client")
 	for _, id := range question["session"] {
 		at, clean := hidden.Get(s.Broker()).LastStart(id)
 		x.Starts[id] = start{at, clean}
@@ -167,7 +169,7 @@ func ownDeviceReport(ctx context.Context, s *api.Server, question url.Values) de
 	if isAdmin(ctx) && user != "" {
 		x.Denied = slices.DeleteFunc(s.Denied(ctx, user), func(d api.Denied) bool { return client != "" && d.ClientID != client })
 	}
-	x.Refusals = slices.DeleteFunc(s.Ends(ctx, client), func(e api.End) bool { return !e.Refused || client == "" && e.User != user })
+	x.Refusals = slices.DeleteFunc(s.Ends(ctx, client), func(e api.End) bool { return !e.Refused || (client == "" && e.User != user) })
 	return x
 }
 
@@ -202,7 +204,8 @@ func (a *API) deviceReport(ctx context.Context, s *api.Server, r *roster, e *ent
 				all.Starts[id] = last
 			}
 		}
-		all.Denied, all.Refusals = append(all.Denied, x.Denied...), append(all.Refusals, x.Refusals...)
+		all.Denied = append(all.Denied, x.Denied...)
+		all.Refusals = append(all.Refusals, x.Refusals...)
 	}
 	slices.SortFunc(all.Denied, func(a, b api.Denied) int { return cmp.Or(b.Last.Compare(a.Last), cmp.Compare(a.Topic, b.Topic)) })
 	slices.SortFunc(all.Refusals, func(a, b api.End) int { return b.At.Compare(a.At) })

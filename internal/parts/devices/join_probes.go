@@ -46,7 +46,9 @@ func (a *API) addProbes(r *roster, b *broker.Broker) {
 	if m == nil {
 		return
 	}
-	local, elsewhere, isLocal := map[string]bool{}, map[string]bool{}, a.addressesOf(b)
+	local := map[string]bool{}
+	elsewhere := map[string]bool{}
+	isLocal := a.addressesOf(b)
 	for _, x := range m.States() {
 		local[x.Probe], elsewhere[x.Probe] = isLocal(x.Target), x.Elsewhere
 	}
@@ -57,9 +59,10 @@ func (a *API) addProbes(r *roster, b *broker.Broker) {
 		heard, since  int64
 	}
 	var all []hearing // the probe waits while they are listed, so they are joined afterwards
-	w, here := new(watcher), m.Location()
+	w := new(watcher)
+	here := m.Location()
 	m.Devices(monitor.Device{}, 1, func(of series.Series, d *probe.DeviceState) bool {
-		if d.State == probe.DeviceLeft || of.Location != here && !elsewhere[of.Probe] {
+		if d.State == probe.DeviceLeft || (of.Location != here && !elsewhere[of.Probe]) {
 			return false
 		}
 		if of != w.Series {
@@ -86,7 +89,8 @@ func (a *API) addressesOf(b *broker.Broker) func(target string) bool {
 	if b != nil {
 		for _, listener := range b.Addresses() {
 			if u, err := url.Parse(listener); err == nil {
-				ports, hosts = append(ports, u.Port()), append(hosts, u.Hostname())
+				ports = append(ports, u.Port())
+				hosts = append(hosts, u.Hostname())
 			}
 		}
 	}
@@ -100,7 +104,8 @@ func (a *API) addressesOf(b *broker.Broker) func(target string) bool {
 			return true
 		}
 		if !asked { // it lists the interfaces of the machine
-			hosts, asked = append(hosts, a.reach().Hosts...), true
+			hosts = append(hosts, a.reach().Hosts...)
+			asked = true
 		}
 		return slices.Contains(hosts, u.Hostname())
 	}
@@ -141,7 +146,7 @@ func (r *roster) named(by *watcher, name string) int32 {
 func (e *entry) hear(by *watcher, state string, last, since int64, now time.Time) {
 	isWatch := by.device != ""
 	isLate := isWatch || now.Sub(time.Unix(since, 0)) >= by.limit
-	missing := state == probe.DeviceSilent || state == probe.DeviceOffline && isLate
+	missing := state == probe.DeviceSilent || (state == probe.DeviceOffline && isLate)
 	if e.rare != nil && (e.rare.overdue || e.rare.missed) {
 		return
 	}

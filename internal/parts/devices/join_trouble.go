@@ -81,7 +81,7 @@ func (r *roster) refusedDevice(f *judge.Finding, client int32) int32 {
 	}
 	e := &r.all[i]
 	isRival := f.Cause.Rival.User != "" && f.Cause.Rival.User == e.User
-	if isRival || e.Connected && f.Last.Unix() > e.Since { // another client uses the name of this device
+	if isRival || (e.Connected && f.Last.Unix() > e.Since) { // another client uses the name of this device
 		return -1
 	}
 	return i

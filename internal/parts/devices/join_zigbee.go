@@ -66,7 +66,7 @@ func baseOf(will string) string {
 // saysOnline reads a state of zigbee2mqtt, which is a word or an object.
 func saysOnline(payload []byte) bool {
 	var x struct{ State string }
-	return string(payload) == "online" || json.Unmarshal(payload, &x) == nil && x.State == "online"
+	return string(payload) == "online" || (json.Unmarshal(payload, &x) == nil && x.State == "online")
 }
 
 // addZigbee adds the devices behind each zigbee2mqtt. gateways has their last visits, by base topic.
@@ -75,8 +75,9 @@ func (a *API) addZigbee(ctx context.Context, r *roster, b *broker.Broker, gatewa
 	before := a.joined.zigbee
 	a.joined.zigbee = map[string]*zigbeeMemory{}
 	for _, base := range append(others, zigbeeBase) { // the last one takes a user that no other has taken
-		list, info := retained(b, base+"bridge/devices"), retained(b, base+"bridge/info")
-		if list == nil || len(a.joined.zigbee) >= maxGateways && base != zigbeeBase {
+		list := retained(b, base+"bridge/devices")
+		info := retained(b, base+"bridge/info")
+		if list == nil || (len(a.joined.zigbee) >= maxGateways && base != zigbeeBase) {
 			continue
 		}
 		z := before[base]
@@ -117,9 +118,11 @@ func (r *roster) addNetwork(b *broker.Broker, base string, z *zigbeeMemory, gate
 			e.Since = lostAt
 		case d.Disabled:
 		case m != nil && !d.untracked && saysOnline(m.Message().Payload):
-			e.told, e.Since = judge.Online, m.Since.Unix()
+			e.told = judge.Online
+			e.Since = m.Since.Unix()
 		case m != nil && !d.untracked:
-			e.told, e.Since = judge.Offline, m.Since.Unix()
+			e.told = judge.Offline
+			e.Since = m.Since.Unix()
 		}
 		i := r.add(e)
 		r.others[e.id()] = i
@@ -135,7 +138,7 @@ func (r *roster) gateway(base string, last *visit) int32 {
 	found := int32(-1)
 	for i := range r.all {
 		switch e := &r.all[i]; {
-		case e.source == dropped || e.group || e.parent != 0 || e.rare != nil && e.rare.gateway != "":
+		case e.source == dropped || e.group || e.parent != 0 || (e.rare != nil && e.rare.gateway != ""):
 		case last != nil && e.ID == last.Client:
 			return int32(i)
 		case base == zigbeeBase && e.user != nil && e.user.Kind == "zigbee2mqtt" && (found < 0 || e.Connected):

@@ -114,10 +114,10 @@ func (in *listIn) selectsAll() bool { return in.Match+in.Parent+in.Role+in.Probe
 
 func (s *selection) has(e *entry) bool {
 	return (s.parent == 0 || e.parent == s.parent) &&
-		(s.From == "" && s.To == "" || e.hasLeft() && s.from <= e.Since && e.Since <= s.to) &&
+		((s.From == "" && s.To == "") || (e.hasLeft() && s.from <= e.Since && e.Since <= s.to)) &&
 		!(s.cutOff && e.leftInOrder()) &&
-		(s.Role == "" || e.user != nil && slices.Contains(e.user.Roles, s.Role)) &&
-		(s.Probe == "" || e.probe != nil && alert.Like(s.Probe, e.probe.Probe)) &&
+		(s.Role == "" || (e.user != nil && slices.Contains(e.user.Roles, s.Role))) &&
+		(s.Probe == "" || (e.probe != nil && alert.Like(s.Probe, e.probe.Probe))) &&
 		(s.Match == "" || s.search.finds(e))
 }
 
@@ -216,25 +216,29 @@ func (r *roster) list(in *listIn, admin bool) (list DeviceList, entries []*entry
 	if err := cmp.Or(err, wrong); err != nil {
 		return list, nil, err
 	}
-	all, skip := in.selectsAll(), min(in.Offset, len(r.all))
+	all := in.selectsAll()
+	skip := min(in.Offset, len(r.all))
 	if in.Cursor != "" {
 		skip = 0
 	}
 	nested := all && in.Show == "all" && !in.Flat
-	key, top := sortKey(in.Sort, nested), api.TopN[place]{N: in.Limit, Compare: place.compare}
-	add, places := top.Add, []place(nil)
+	key := sortKey(in.Sort, nested)
+	top := api.TopN[place]{N: in.Limit, Compare: place.compare}
+	add := top.Add
+	places := []place(nil)
 	if skip > 0 {
-		add, places = func(p place) { places = append(places, p) }, make([]place, 0, len(r.all))
+		add = func(p place) { places = append(places, p) }
+		places = make([]place, 0, len(r.all))
 	}
 	for i := range r.all {
 		e := &r.all[i]
-		if !e.visibleTo(admin) || !all && !chosen.has(e) {
+		if !e.visibleTo(admin) || (!all && !chosen.has(e)) {
 			continue
 		}
 		if !e.group {
 			list.Counts.add(e)
 		}
-		if nested && e.parent != 0 || !nested && (e.group || !in.shows(e)) {
+		if (nested && e.parent != 0) || (!nested && (e.group || !in.shows(e))) {
 			continue
 		}
 		list.Total++
@@ -251,7 +255,10 @@ func (r *roster) list(in *listIn, admin bool) (list DeviceList, entries []*entry
 	if list.Offset+len(places) < list.Total {
 		list.Next = api.FormatCursor(places[len(places)-1])
 	}
-	show := func(e *entry) { entries, list.Items = append(entries, e), append(list.Items, r.row(e, admin)) }
+	show := func(e *entry) {
+		entries = append(entries, e)
+		list.Items = append(list.Items, r.row(e, admin))
+	}
 	for _, p := range places {
 		show(&r.all[p.index])
 		if children := r.all[p.index].children(); nested && children != nil {
@@ -261,6 +268,7 @@ func (r *roster) list(in *listIn, admin bool) (list DeviceList, entries []*entry
 			list.Items[len(list.Items)-1].More = max(0, len(children)-shownChildren)
 		}
 	}
-	list.summary, list.Incomplete = r.summary(admin), r.incomplete
+	list.summary = r.summary(admin)
+	list.Incomplete = r.incomplete
 	return list, entries, nil
 }

@@ -15,14 +15,20 @@ import (
 
 // fleet returns devices of which every tenth is in the north, and went offline an hour ago. Some others left before.
 func fleet(n int) *roster {
-	r, profile := &roster{at: time.Now()}, &identity.Profile{Roles: []string{"meter"}}
+	r := &roster{at: time.Now()}
+	profile := &identity.Profile{Roles: []string{"meter"}}
 	for i := range int64(n) {
-		name, site := fmt.Sprintf("Meter-%04d", i), identity.Attribute{Name: "site", Value: fmt.Sprint(i % 7)}
+		name := fmt.Sprintf("Meter-%04d", i)
+		site := identity.Attribute{Name: "site", Value: fmt.Sprint(i % 7)}
 		e := entry{Client: snapshot.Client{ID: name, Waiting: int(i % 5)}, name: name, state: judge.Online}
 		if i%10 == 0 {
-			site.Value, e.state, e.Since, e.cause = "north", judge.Offline, r.at.Unix()-3600+i%90, "keep alive timeout"
+			site.Value = "north"
+			e.state = judge.Offline
+			e.Since = r.at.Unix() - 3600 + i%90
+			e.cause = "keep alive timeout"
 		} else if i%99 == 0 {
-			e.state, e.Since = judge.Offline, r.at.Unix()-7200-i*20
+			e.state = judge.Offline
+			e.Since = r.at.Unix() - 7200 - i*20
 		}
 		e.user = &identity.User{Name: name, Profile: profile, Attributes: []identity.Attribute{site}}
 		r.add(e)
@@ -70,7 +76,9 @@ func TestBrokenConnectionsCountFirst(t *testing.T) {
 	r := fleet(300)
 	for i := range r.all {
 		if e := &r.all[i]; e.state == judge.Online {
-			e.state, e.Since, e.cause = judge.Offline, r.at.Unix()-3600, "disconnected"
+			e.state = judge.Offline
+			e.Since = r.at.Unix() - 3600
+			e.cause = "disconnected"
 		}
 	}
 	if x := r.summary(true).Outage; x == nil || x.Count != 30 {
@@ -83,7 +91,9 @@ func TestTheTimesOfAnOutageLeaveOutThoseThatSaidGoodbye(t *testing.T) {
 	r := fleet(300)
 	for i := range r.all {
 		if e := &r.all[i]; e.state == judge.Online {
-			e.state, e.Since, e.cause = judge.Offline, x.From.Unix()+1, "disconnected"
+			e.state = judge.Offline
+			e.Since = x.From.Unix() + 1
+			e.cause = "disconnected"
 		}
 	}
 	x = r.summary(true).Outage
@@ -98,7 +108,8 @@ func TestTheTimesOfAnOutageLeaveOutThoseThatSaidGoodbye(t *testing.T) {
 func TestDevicesThatSleepAreNoOutage(t *testing.T) {
 	r := fleet(600)
 	for i := range r.all {
-		r.all[i].state, r.all[i].Since = judge.Offline, r.at.Unix()-int64(3*i)
+		r.all[i].state = judge.Offline
+		r.all[i].Since = r.at.Unix() - int64(3*i)
 	}
 	if x := r.summary(true).Outage; x != nil {
 		t.Errorf("%+v", x)
@@ -117,7 +128,8 @@ func TestPagesHaveEachDeviceOnce(t *testing.T) {
 			if page.Offset != len(got) || !slices.Equal(ids(page), ids(same)) || page.Next != same.Next {
 				t.Fatalf("%s: the pages at %d differ", order, len(got))
 			}
-			got, in.Cursor = append(got, ids(page)...), page.Next
+			got = append(got, ids(page)...)
+			in.Cursor = page.Next
 		}
 		if len(got) != 120 || !slices.Equal(got, want) {
 			t.Errorf("%s: %v", order, got)

@@ -45,13 +45,16 @@ type liveFeed struct {
 func (l *live) follow(b *broker.Broker, x *subject) (all []recorder.Record) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	now, keys := time.Now(), liveKeys{map[string]*liveFeed{}, map[string]*liveFeed{}}
+	now := time.Now()
+	keys := liveKeys{map[string]*liveFeed{}, map[string]*liveFeed{}}
 	if old := l.wanted.Load(); old != nil {
 		keys = liveKeys{maps.Clone(old.clients), maps.Clone(old.topics)}
 	}
-	feeds, names := keys.clients, slices.Collect(maps.Keys(x.clients))
+	feeds := keys.clients
+	names := slices.Collect(maps.Keys(x.clients))
 	if x.topic != "" {
-		feeds, names = keys.topics, []string{x.topic}
+		feeds = keys.topics
+		names = []string{x.topic}
 	}
 	maps.DeleteFunc(feeds, func(_ string, f *liveFeed) bool { return now.Sub(f.asked) > liveFor })
 	for _, name := range names {
@@ -59,12 +62,14 @@ func (l *live) follow(b *broker.Broker, x *subject) (all []recorder.Record) {
 			feeds[name] = new(liveFeed)
 		}
 		if f := feeds[name]; f != nil {
-			f.asked, all = now, append(all, f.messages...)
+			f.asked = now
+			all = append(all, f.messages...)
 		}
 	}
 	l.wanted.Store(&keys)
 	if l.stop == nil {
-		l.stop, l.timer = b.Observe(l.observe), time.AfterFunc(liveFor, l.end)
+		l.stop = b.Observe(l.observe)
+		l.timer = time.AfterFunc(liveFor, l.end)
 	}
 	l.timer.Reset(liveFor)
 	slices.Reverse(all)

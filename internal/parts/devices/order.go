@@ -95,9 +95,11 @@ func withoutFirst(all []place, n int) []place {
 			case order < 0:
 				all[i], all[equal] = all[equal], all[less]
 				all[less] = p
-				less, equal = less+1, equal+1
+				less++
+				equal++
 			case order == 0:
-				all[i], all[equal] = all[equal], p
+				all[i] = all[equal]
+				all[equal] = p
 				equal++
 			}
 		}

@@ -65,13 +65,16 @@ func (s *service) extend(o *api.Options) {
 // start follows the connections.
 func (s *service) start(context.Context) (stop func(), err error) {
 	s.users, s.history = &part.Find[users.Service](s.Host).API, part.Find[history.API](s.Host)
-	s.table, s.reach, s.presence = s.Identities, s.Reach, s.Started.Broker.SysClients
+	s.table = s.Identities
+	s.reach = s.Reach
+	s.presence = s.Started.Broker.SysClients
 	s.visits = newVisits(s.table, int(budget.OfProgram().Share(maxVisits)))
 	file := visitFile{log: s.Log}
 	if s.Started.Durability != "memory" {
 		file.name = filepath.Join(s.Started.Data, fileName)
 	}
-	started, stopWatching := time.Now(), hidden.Get(s.Broker).WatchVisits(s.visits.note)
+	started := time.Now()
+	stopWatching := hidden.Get(s.Broker).WatchVisits(s.visits.note)
 	s.started = started
 	stopSaving := background.Start(context.Background(), func(ctx context.Context) {
 		s.visits.readPresence(s.Broker)

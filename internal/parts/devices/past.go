@@ -115,13 +115,15 @@ func (a *API) trace(ctx context.Context, some []*subject, from time.Time) error 
 	if h == nil {
 		return nil
 	}
-	of, byKey := newSenders(), map[string]*subject{}
+	of := newSenders()
+	byKey := map[string]*subject{}
 	var zigbee []*subject
 	for _, x := range some {
 		if x.source == fromZigbee {
 			zigbee = append(zigbee, x)
 		} else if x.source != fromProbe && a.recordsPresence() {
-			byKey[x.addPresence(of)], x.traced = x, true
+			byKey[x.addPresence(of)] = x
+			x.traced = true
 		}
 	}
 	if len(byKey) > 0 {
@@ -134,7 +136,8 @@ func (a *API) trace(ctx context.Context, some []*subject, from time.Time) error 
 		})
 		begin := cmp.Or(h.Begin(), time.Now()).UnixMilli()
 		for _, x := range byKey {
-			x.known, x.traced = begin, err == nil
+			x.known = begin
+			x.traced = err == nil
 		}
 		if err != nil {
 			return err
@@ -158,12 +161,15 @@ func (x *subject) addConnection(p *store.Presence) {
 
 // traceZigbee reads the availability of some devices, back to the last message before a time.
 func traceZigbee(ctx context.Context, h *recorder.Store, some []*subject, from time.Time) error {
-	of, byTopic, now := newSenders(), map[string]*subject{}, time.Now()
+	of := newSenders()
+	byTopic := map[string]*subject{}
+	now := time.Now()
 	change := func(x *subject, at int64, isOnline bool) { // they come newest first
 		if isOnline && at < x.known {
 			x.stays = append(x.stays, stay{from: at, to: x.known})
 		}
-		x.known, x.traced = min(x.known, at), true
+		x.known = min(x.known, at)
+		x.traced = true
 	}
 	for _, x := range some {
 		x.known = now.Add(day).UnixMilli()
@@ -220,22 +226,28 @@ func (x *subject) line(from, to time.Time) *DeviceLine {
 		return nil
 	}
 	l := &DeviceLine{From: from, To: to, Gaps: []DeviceGap{}}
-	at, end, cause := from.UnixMilli(), to.UnixMilli(), ""
+	at := from.UnixMilli()
+	end := to.UnixMilli()
+	cause := ""
 	var up, down int64
 	gap := func(until int64) {
 		if known := min(x.known, until); at < known && (cause == "" || x.source == fromZigbee) && !(x.hasLeft() && x.Since*1000 <= at) {
-			l.Gaps, at = append(l.Gaps, DeviceGap{From: time.UnixMilli(at).UTC(), To: time.UnixMilli(known).UTC(), Unknown: true}), known
+			l.Gaps = append(l.Gaps, DeviceGap{From: time.UnixMilli(at).UTC(), To: time.UnixMilli(known).UTC(), Unknown: true})
+			at = known
 		}
 		if at < until {
 			l.Gaps = append(l.Gaps, DeviceGap{time.UnixMilli(at).UTC(), time.UnixMilli(until).UTC(), cause, isBroken(cause), false})
-			down, at = down+until-at, until
+			down = down + until - at
+			at = until
 		}
 	}
 	slices.SortFunc(x.stays, func(a, b stay) int { return cmp.Compare(a.from, b.from) })
 	for _, s := range x.stays {
 		gap(min(s.from, end))
 		if until := min(s.to, end); until > at {
-			up, at, cause = up+until-at, until, s.cause
+			up = up + until - at
+			at = until
+			cause = s.cause
 		}
 	}
 	gap(end)
@@ -251,7 +263,8 @@ func joinGaps(all []DeviceGap, near time.Duration) []DeviceGap {
 	kept := all[:1]
 	for _, g := range all[1:] {
 		if last := &kept[len(kept)-1]; !last.Unknown && g.From.Sub(last.To) < near {
-			last.To, last.Broken = g.To, last.Broken || g.Broken
+			last.To = g.To
+			last.Broken = last.Broken || g.Broken
 		} else {
 			kept = append(kept, g)
 		}

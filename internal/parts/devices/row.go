@@ -81,7 +81,8 @@ func (r *roster) row(e *entry, admin bool) DeviceRow {
 		x.Model = d.title()
 	}
 	if e.parent != 0 {
-		x.Parent, x.ParentName = r.all[e.parent-1].id(), r.all[e.parent-1].name
+		x.Parent = r.all[e.parent-1].id()
+		x.ParentName = r.all[e.parent-1].name
 	}
 	for _, i := range e.children() {
 		if r.all[i].isOnline() {
@@ -89,7 +90,9 @@ func (r *roster) row(e *entry, admin bool) DeviceRow {
 		}
 	}
 	if e.probe != nil {
-		x.Bell, x.Probe, x.Limit = true, e.probe.Probe, api.Seconds(e.probe.limit)
+		x.Bell = true
+		x.Probe = e.probe.Probe
+		x.Limit = api.Seconds(e.probe.limit)
 	}
 	if e.user == nil || !admin {
 		return x

@@ -70,5 +70,5 @@ func (r *roster) search(text string, admin bool) search {
 
 func (s *search) finds(e *entry) bool {
 	return bytes.Contains(s.texts[e.text.from:e.text.stored], s.part) ||
-		s.stored != nil && bytes.Contains(s.texts[e.text.stored:e.text.to], s.stored)
+		(s.stored != nil && bytes.Contains(s.texts[e.text.stored:e.text.to], s.stored))
 }

@@ -131,7 +131,7 @@ func (e *entry) leftInOrder() bool { return e.cause != "" && !isBroken(e.cause) 
 func (r *roster) outage(left []int32, all int) []int32 {
 	cutOff := slices.DeleteFunc(slices.Clone(left), func(i int32) bool { return r.all[i].leftInOrder() })
 	for _, candidates := range [][]int32{cutOff, left} {
-		if some := r.together(candidates); len(some) >= smallOutage || len(some) >= fewestAlike && 2*len(some) >= all {
+		if some := r.together(candidates); len(some) >= smallOutage || (len(some) >= fewestAlike && 2*len(some) >= all) {
 			return some
 		}
 	}
@@ -156,9 +156,11 @@ func (r *roster) together(some []int32) []int32 {
 func (r *roster) compare(some, all []int32, admin bool) *DevicesAlike {
 	x := &DevicesAlike{Count: len(some)}
 	if together := r.together(some); float64(len(together)) >= most*float64(len(some)) {
-		from, to := r.all[together[0]].Since, int64(0)
+		from := r.all[together[0]].Since
+		to := int64(0)
 		for _, i := range together {
-			from, to = min(from, r.all[i].Since), max(to, r.all[i].Since)
+			from = min(from, r.all[i].Since)
+			to = max(to, r.all[i].Since)
 		}
 		x.From, x.To = timeOf(from), timeOf(to)
 	}
@@ -166,7 +168,8 @@ func (r *roster) compare(some, all []int32, admin bool) *DevicesAlike {
 	if admin {
 		x.Role = r.ofMost(some, (*entry).role)
 	}
-	others, rest := make([]int32, 0, len(all)-len(some)), some
+	others := make([]int32, 0, len(all)-len(some))
+	rest := some
 	for _, i := range all {
 		if len(rest) > 0 && rest[0] == i {
 			rest = rest[1:]

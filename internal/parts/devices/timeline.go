@@ -47,7 +47,8 @@ func (a *API) timeline(request context.Context, s *api.Server, in *timelineIn) (
 	}
 	row := r.row(e, false)
 	a.describeWatched([]*DeviceRow{&row})
-	x, c := r.valueSubject(e, row.Topic), new(chart)
+	x := r.valueSubject(e, row.Topic)
+	c := new(chart)
 	if h := a.recorded(); h != nil {
 		ctx, cancel := context.WithTimeout(request, longRead)
 		defer cancel()
@@ -73,7 +74,8 @@ func (a *API) readChart(ctx context.Context, h *recorder.Store, x *subject, c *c
 	if err := a.trace(ctx, []*subject{x}, from); err != nil {
 		return err
 	}
-	of, taken := newSenders(), map[string]int64{}
+	of := newSenders()
+	taken := map[string]int64{}
 	x.addMessages(of)
 	if len(of.Clients)+len(of.Topics) == 0 {
 		return nil
@@ -81,7 +83,7 @@ func (a *API) readChart(ctx context.Context, h *recorder.Store, x *subject, c *c
 	distance := to.Sub(from).Milliseconds() / sampledMessages
 	err := h.ReadBack(ctx, recorder.Period{From: from, To: to}, of, func(m *recorder.Record) bool {
 		last, known := taken[m.Topic]
-		if !known && len(taken) < maxSeries*10 || known && (c.messages < exactMessages || last-m.Millis >= distance) {
+		if (!known && len(taken) < maxSeries*10) || (known && (c.messages < exactMessages || last-m.Millis >= distance)) {
 			taken[m.Topic] = m.Millis
 			c.add(m)
 		}
@@ -90,7 +92,8 @@ func (a *API) readChart(ctx context.Context, h *recorder.Store, x *subject, c *c
 	if err != nil || len(c.series) > 0 {
 		return err
 	}
-	c.step, c.messages = 0, 0
+	c.step = 0
+	c.messages = 0
 	return a.readLatest(ctx, map[*subject]*chart{x: c}, from)
 }
 

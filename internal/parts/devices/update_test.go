@@ -8,9 +8,13 @@ import (
 )
 
 func TestADeviceIsNewerThanItsRoster(t *testing.T) {
-	w, r, a := apitest.New(t), fleet(smallRoster), new(API)
-	back, gone := &r.all[0], &r.all[1]
-	back.source, gone.Connected = fromClient, true
+	w := apitest.New(t)
+	r := fleet(smallRoster)
+	a := new(API)
+	back := &r.all[0]
+	gone := &r.all[1]
+	back.source = fromClient
+	gone.Connected = true
 	w.Connect(back.ID)
 	if got := a.update(w.Broker, r, back); got.state != judge.Online || got.cause != "" || back.state != judge.Offline {
 		t.Errorf("a device that has connected is %+v", got)

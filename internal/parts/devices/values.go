@@ -78,7 +78,7 @@ type chart struct {
 
 // isAnnouncement reports whether a topic has a description or a log of a device.
 func isAnnouncement(topic string) bool {
-	return strings.HasPrefix(topic, "homeassistant/") && strings.HasSuffix(topic, "/config") || strings.HasSuffix(topic, "/debug") ||
+	return (strings.HasPrefix(topic, "homeassistant/") && strings.HasSuffix(topic, "/config")) || strings.HasSuffix(topic, "/debug") ||
 		strings.Contains(topic, "/discover") || strings.HasSuffix(topic, "/announce")
 }
 
@@ -169,9 +169,12 @@ func (s *DeviceSeries) add(at, step int64, text string, number float64) {
 		if text != s.older && (len(s.Changes) == 0 || s.Changes[len(s.Changes)-1]-s.last >= step) {
 			s.Changes = append(s.Changes, s.last)
 		}
-		s.older, s.last = text, at
+		s.older = text
+		s.last = at
 	case n == 0:
-		s.Points, s.Min, s.Max = [][]float64{{float64(at), number}}, new(number), new(number)
+		s.Points = [][]float64{{float64(at), number}}
+		s.Min = new(number)
+		s.Max = new(number)
 	default:
 		*s.Min, *s.Max = min(*s.Min, number), max(*s.Max, number)
 		if n < maxPoints/10 || int64(s.Points[n-1][0])-at >= step { // a new device has a chart at once
@@ -194,8 +197,10 @@ func (r *roster) valueSubject(e *entry, topic string) *subject {
 // readLatest gives each chart a few of the latest messages of its device that are older than a time.
 func (a *API) readLatest(ctx context.Context, charts map[*subject]*chart, before time.Time) error {
 	const enough = 30
-	h, of := a.recorded(), newSenders()
-	byClient, byTopic := map[string]*subject{}, map[string]*subject{}
+	h := a.recorded()
+	of := newSenders()
+	byClient := map[string]*subject{}
+	byTopic := map[string]*subject{}
 	for x := range charts {
 		x.addMessages(of)
 		if x.topic != "" {
@@ -214,7 +219,7 @@ func (a *API) readLatest(ctx context.Context, charts map[*subject]*chart, before
 			if c := charts[x]; c != nil && c.messages < enough {
 				c.add(m)
 				// Messages that are much older than its latest are not worth further files.
-				if c.messages == enough || len(c.series) > 0 && c.messages > 1 && c.spans(m) > time.Hour {
+				if c.messages == enough || (len(c.series) > 0 && c.messages > 1 && c.spans(m) > time.Hour) {
 					x.removeMessages(of)
 				}
 			}
@@ -237,7 +242,8 @@ func (a *API) addValues(request context.Context, s *api.Server, r *roster, entri
 		return "", nil
 	}
 	now := time.Now().UTC()
-	subjects, charts := make([]*subject, len(entries)), map[*subject]*chart{}
+	subjects := make([]*subject, len(entries))
+	charts := map[*subject]*chart{}
 	var all []*subject
 	for i, e := range entries {
 		if !e.group {

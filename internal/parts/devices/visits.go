@@ -105,7 +105,7 @@ func (s *visits) note(x snapshot.Visit) {
 		delete(s.unsaved, v.Client)
 		v.Passing = true
 	}
-	if isAssigned(x.ClientID) && v.Gateway == "" || len(x.ClientID) > maxText {
+	if (isAssigned(x.ClientID) && v.Gateway == "") || len(x.ClientID) > maxText {
 		v.Passing = true
 	}
 	if !v.Passing || v.UserID != 0 {
@@ -132,7 +132,8 @@ func (s *visits) visitOf(x snapshot.Visit) *visit {
 		v.Ended, v.Steady = x.Ended.UnixMilli(), !isAssigned(x.ClientID) && x.Ended.Sub(x.Began) >= store.ShortVisit
 	}
 	if u := storedUser(s.table, x.User); u != nil {
-		v.User, v.UserID = u.Name, u.ID
+		v.User = u.Name
+		v.UserID = u.ID
 	}
 	return v
 }
@@ -165,7 +166,7 @@ func (s *visits) readPresence(b *broker.Broker) {
 	var found []*visit
 	_ = b.Retained(store.AllPresence, "", func(m broker.RetainedInfo) bool { // the filter is valid
 		p, ok := store.ReadPresence(m.Message().Payload)
-		if !ok || p.IsOnline() || ownclient.Is(p.Client) || s.table != nil && s.table.Removal(p.User) != nil {
+		if !ok || p.IsOnline() || ownclient.Is(p.Client) || (s.table != nil && s.table.Removal(p.User) != nil) {
 			return true
 		}
 		v := s.visitOf(snapshot.Visit{
@@ -185,7 +186,8 @@ func (s *visits) readPresence(b *broker.Broker) {
 	for _, v := range found {
 		old := s.all[v.key()]
 		if old != nil {
-			v.Steady, v.Gateway = v.Steady || old.Steady, old.Gateway
+			v.Steady = v.Steady || old.Steady
+			v.Gateway = old.Gateway
 		}
 		if old == nil || v.Ended > max(old.Began, old.Ended)+rounding {
 			s.put(v, true)

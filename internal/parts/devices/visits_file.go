@@ -44,10 +44,11 @@ func (f *visitFile) load(s *visits, started time.Time) {
 	for key, v := range all {
 		cutOff := v.Ended == 0
 		if cutOff {
-			v.Ended, v.Cause = started.UnixMilli(), store.BrokerFailed
+			v.Ended = started.UnixMilli()
+			v.Cause = store.BrokerFailed
 		}
 		switch known := s.all[key]; {
-		case known == nil || known.Ended != 0 && known.Began <= v.Ended && known.Ended <= v.Ended+1000 && !cutOff:
+		case known == nil || (known.Ended != 0 && known.Began <= v.Ended && known.Ended <= v.Ended+1000 && !cutOff):
 			s.put(v, true)
 			if !cutOff {
 				delete(s.unsaved, key)

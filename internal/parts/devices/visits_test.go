@@ -36,7 +36,8 @@ func (s *visits) connect(client, user string, ago, lasted time.Duration) {
 	v := snapshot.Visit{ClientID: client, User: user, Began: time.Now().Add(-ago)}
 	s.note(v)
 	if lasted > 0 {
-		v.Ended, v.Reason = v.Began.Add(lasted), "disconnected"
+		v.Ended = v.Began.Add(lasted)
+		v.Reason = "disconnected"
 		s.note(v)
 	}
 }
@@ -91,7 +92,9 @@ func (f *visitFile) restart(at time.Time) *visits {
 }
 
 func TestVisitsSurviveACrash(t *testing.T) {
-	f, s, now := newFile(t), newVisits(nil, 100), time.Now()
+	f := newFile(t)
+	s := newVisits(nil, 100)
+	now := time.Now()
 	s.connect("left", "", time.Hour, 10*time.Minute)
 	s.connect("connected", "", time.Hour, 0)
 	f.save(s, now)
@@ -110,7 +113,8 @@ func TestVisitsSurviveACrash(t *testing.T) {
 }
 
 func TestTheFileIsSparing(t *testing.T) {
-	f, s := newFile(t), newVisits(nil, 10_000)
+	f := newFile(t)
+	s := newVisits(nil, 10_000)
 	size := func() int {
 		f.save(s, time.Now())
 		text, _ := os.ReadFile(f.name)
@@ -138,7 +142,8 @@ func TestTheFileIsSparing(t *testing.T) {
 }
 
 func TestAFailedSaveIsRepeated(t *testing.T) {
-	f, s := newFile(t), newVisits(nil, 100)
+	f := newFile(t)
+	s := newVisits(nil, 100)
 	name := f.name
 	f.name = filepath.Join(name, "no folder")
 	s.connect("first", "", time.Hour, time.Hour)

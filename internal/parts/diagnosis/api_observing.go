@@ -107,7 +107,8 @@ func (o *observing) close() {
 	if o.now != nil && !o.closed {
 		close(o.now.stop)
 	}
-	o.closed, o.now = true, nil
+	o.closed = true
+	o.now = nil
 	o.mu.Unlock()
 	o.run.Wait()
 }

@@ -60,7 +60,7 @@ func publisherPage(all []traffic.Publisher, match string, from api.ListCursor, l
 		return api.ListCursor{ID: p.Client}
 	}
 	all = slices.DeleteFunc(all, func(p traffic.Publisher) bool {
-		return !strings.Contains(strings.ToLower(p.Client), match) || from.ID != "" && place(p).Compare(from) <= 0
+		return !strings.Contains(strings.ToLower(p.Client), match) || (from.ID != "" && place(p).Compare(from) <= 0)
 	})
 	slices.SortFunc(all, func(a, b traffic.Publisher) int { return place(a).Compare(place(b)) })
 	if len(all) > limit {

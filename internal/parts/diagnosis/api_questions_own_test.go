@@ -33,7 +33,8 @@ func publishToWildcard(s *stage) {
 // sleepingSensor publishes once a minute, each time on a new connection, and sleeps without a DISCONNECT.
 func sleepingSensor(keepAlive uint16) func(*stage) {
 	return func(s *stage) {
-		sub, hello := s.connect(cleanHello("sub")).subscribe("a", 0), cleanHello("pub")
+		sub := s.connect(cleanHello("sub")).subscribe("a", 0)
+		hello := cleanHello("pub")
 		hello.KeepAlive = keepAlive
 		for range 4 {
 			s.connect(hello).publish(packet.Message{Topic: "a"})

@@ -25,9 +25,10 @@ func TestWhyOfRandomHistories(t *testing.T) {
 					t.Fatal(err)
 				}
 				verdicts[d.Gets]++
-				ready, got := h.subscriber != nil && h.subscribed, s.read[h.last]
-				fault := !ready || h.last != "" && !got
-				if d.Gets == "yes" && !got || fault != (d.Gets == "no") {
+				ready := h.subscriber != nil && h.subscribed
+				got := s.read[h.last]
+				fault := !ready || (h.last != "" && !got)
+				if (d.Gets == "yes" && !got) || fault != (d.Gets == "no") {
 					t.Fatalf("seed %d: %s\nready: %t, got the last: %t\n%s", seed, strings.Join(h.steps, "; "), ready, got, d.Text())
 				}
 			}
@@ -63,13 +64,16 @@ func (h *randomHistory) step() {
 		did = fmt.Sprint("connect, durable ", h.durable)
 	case n < 7:
 		h.subscriber.subscribe("a", q)
-		h.subscribed, did = true, fmt.Sprintf("subscribe QoS %d", q)
+		h.subscribed = true
+		did = fmt.Sprintf("subscribe QoS %d", q)
 	case n < 8:
 		h.subscriber.send(&packet.Unsubscribe{ID: 999, Filters: []string{"a"}})
-		h.subscribed, did = false, "unsubscribe"
+		h.subscribed = false
+		did = "unsubscribe"
 	default:
 		h.subscriber.drop()
-		h.subscriber, did = nil, "drop"
+		h.subscriber = nil
+		did = "drop"
 	}
 	h.steps = append(h.steps, did)
 }

@@ -43,7 +43,7 @@ func TestQuestions(t *testing.T) {
 				if err != nil || len(d.Reasons) == 0 {
 					t.Fatalf("got %+v, %v", d, err)
 				}
-				if q.gets != "" && d.Gets != q.gets || strings.Contains(d.Text(), "%!") {
+				if (q.gets != "" && d.Gets != q.gets) || strings.Contains(d.Text(), "%!") {
 					t.Errorf("want %q:\n%s", q.gets, d.Text())
 				}
 				t.Log(d.Text())
@@ -180,7 +180,8 @@ func durableHello(id string) packet.Connect {
 // userHello is cleanHello with a user name.
 func userHello(id, user string) packet.Connect {
 	c := cleanHello(id)
-	c.Username, c.HasUsername = user, true
+	c.Username = user
+	c.HasUsername = true
 	return c
 }
 

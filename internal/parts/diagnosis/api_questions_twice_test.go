@@ -68,7 +68,8 @@ func TestWhyTwice(t *testing.T) {
 	listen := func(s *stage) *actor { return s.connect(cleanHello("sub")).subscribe("a", 0) }
 	checkAnswers(t, []wholeAnswer{
 		{name: "periodic reports", reasons: "delivered, subscribed", fact: `connection once.*shows it twice`, play: func(s *stage) {
-			sub, p := listen(s).subscribe("#", 0), s.connect(cleanHello("pub")).publish(plainMessage)
+			sub := listen(s).subscribe("#", 0)
+			p := s.connect(cleanHello("pub")).publish(plainMessage)
 			s.wait(time.Second)
 			p.publish(plainMessage)
 			sub.wants(2)
@@ -98,7 +99,9 @@ func TestWhyTwice(t *testing.T) {
 			s.connect(cleanHello("pub")).publish(plainMessage).publish(plainMessage).publish(otherMessage)
 		}},
 		{name: "sources", reasons: "delivered, two sources, subscribed", fact: `connection 2 times.*one and two`, play: func(s *stage) {
-			sub, one, two := listen(s), s.connect(cleanHello("one")), s.connect(cleanHello("two"))
+			sub := listen(s)
+			one := s.connect(cleanHello("one"))
+			two := s.connect(cleanHello("two"))
 			for range 3 {
 				one.publish(plainMessage)
 				two.publish(plainMessage)

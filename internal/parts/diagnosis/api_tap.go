@@ -104,7 +104,8 @@ func writePackets(ctx context.Context, w io.Writer, b *broker.Broker, in *tapIn,
 			stop()
 		}
 	}
-	rate, matches := in.Rate, tap.Limiter{Rate: in.Rate}
+	rate := in.Rate
+	matches := tap.Limiter{Rate: in.Rate}
 	if filter != nil {
 		rate = tap.MaxRate // in.Rate applies to those that match
 	}
@@ -114,9 +115,11 @@ func writePackets(ctx context.Context, w io.Writer, b *broker.Broker, in *tapIn,
 	// Only now the answer begins, so that the client misses nothing that happens afterwards.
 	var o wire.Options
 	var exporter *inspect.Exporter
-	write, missedFormat := (&inspect.Printer{To: w, Fields: in.Fields}).Packet, "%d packets are missing here: there were too many\n"
+	write := (&inspect.Printer{To: w, Fields: in.Fields}).Packet
+	missedFormat := "%d packets are missing here: there were too many\n"
 	if in.JSON {
-		write, missedFormat = (&inspect.JSON{To: w, Fields: in.Fields}).Packet, `{"kind":"missed","packets":%d}`+"\n"
+		write = (&inspect.JSON{To: w, Fields: in.Fields}).Packet
+		missedFormat = `{"kind":"missed","packets":%d}` + "\n"
 	}
 	if in.PcapNG {
 		var err error

@@ -39,7 +39,8 @@ func TestTopicMessages(t *testing.T) {
 		w.publish(c, "a", strconv.Itoa(i), false)
 		w.publish(c, "a/other", "x", false)
 	}
-	m.Payload, m.Retain = []byte(strings.Repeat("x", 9000)), false
+	m.Payload = []byte(strings.Repeat("x", 9000))
+	m.Retain = false
 	send()
 	apitest.Eventually(t, func() bool { return list()[0].Size == 9000 })
 	all := list()

@@ -129,7 +129,8 @@ func (t *topicLister) merge(
 			rows = append(rows, x)
 		}
 	}
-	after, n := "", 0
+	after := ""
+	n := 0
 	if t.from.Key == 0 {
 		after = t.from.ID
 	}
@@ -208,7 +209,11 @@ func (t *topicLister) describe(c *traffic.Collector, r *topicRow) TopicInfo {
 	switch {
 	case r.seen != nil && r.seen.Last != nil:
 		m := r.seen.Last
-		x.Since, x.Client, x.QoS, x.Size, payload = m.At.UTC().Truncate(time.Second), m.Client, int(m.QoS), m.Size, m.Payload
+		x.Since = m.At.UTC().Truncate(time.Second)
+		x.Client = m.Client
+		x.QoS = int(m.QoS)
+		x.Size = m.Size
+		payload = m.Payload
 	case r.kept.Message != nil:
 		m := r.kept.Message
 		x.Since, x.QoS, x.Size, payload = m.Since, int(m.QoS), m.Size, m.Message().Payload

@@ -60,7 +60,8 @@ func gatherEverywhere(ctx context.Context, s *api.Server, q diagnose.Question) d
 	facts := gather(s, q)
 	path := factsPath + "?" + url.Values{"client": {q.Client}, "topic": {q.Topic}, "publisher": {q.Publisher}}.Encode()
 	nodes := s.OtherNodes()
-	answers, answered := make([]diagnose.Facts, len(nodes)), make([]bool, len(nodes))
+	answers := make([]diagnose.Facts, len(nodes))
+	answered := make([]bool, len(nodes))
 	var asking sync.WaitGroup
 	for i, node := range nodes {
 		asking.Go(func() { answered[i] = s.AskNode(ctx, node, path, 5*time.Second, &answers[i]) == nil })

@@ -24,7 +24,8 @@ func (a *API) whyForward(ctx context.Context, s *api.Server, in diagnose.Questio
 	if i < 0 {
 		return d, false
 	}
-	f, b := all[i], s.Broker()
+	f := all[i]
+	b := s.Broker()
 	type reason = diagnose.DeliveryReason
 	in.Client = f.Session
 	test := "`myelin ctl forward test " + phrase.ShellWord(in.Topic) + " PAYLOAD` shows what it sends, and what `where` leaves out"
@@ -66,7 +67,8 @@ func (a *API) whyForward(ctx context.Context, s *api.Server, in diagnose.Questio
 		text := "its filter " + subs.Matching[0].Filter + " matches, and no trouble is known"
 		v := diagnose.Yes
 		if !facts.HasMessages(in) {
-			v, text = diagnose.Unknown, text+"; the broker remembers no message to the topic"
+			v = diagnose.Unknown
+			text += "; the broker remembers no message to the topic"
 		}
 		if f.Backlog > 0 {
 			v = diagnose.Unknown

@@ -23,11 +23,13 @@ func (s *service) exportSpans(context.Context) (stop func(), err error) {
 	var last error
 	report := func() {
 		s.Log.Warn("the collector does not accept spans", "url", config.HideInURLs(address), "err", last, "lost", lost)
-		logged, lost = time.Now(), 0
+		logged = time.Now()
+		lost = 0
 	}
 	failed := func(err error, spans int) {
 		s.LostSpans.Add(uint64(spans))
-		lost, last = lost+spans, err
+		lost += spans
+		last = err
 		if time.Since(logged) > time.Minute {
 			report()
 		}

@@ -107,13 +107,15 @@ func describeForward(s *forward.Status) Forward {
 	}
 	switch {
 	case s.State == forward.Waiting:
-		f.Problem, f.Hint = s.Error, s.Hint
+		f.Problem = s.Error
+		f.Hint = s.Hint
 	case s.State == forward.Removed:
 		f.Hint = "configure it again, or run `myelin ctl forward prune " + phrase.ShellWord(s.Name) + "`"
 	case s.State == forward.Paused:
 		f.Hint = "`myelin ctl forward resume " + s.Name + "` lets it go on"
 	case s.Warning.What != "":
-		f.Problem, f.Hint = s.Warning.What, s.Warning.Hint
+		f.Problem = s.Warning.What
+		f.Hint = s.Warning.Hint
 	case s.Rejected > 0:
 		f.Hint = "`myelin ctl forward rejected " + s.Name + "` says why messages were rejected"
 	default:

@@ -35,7 +35,8 @@ func (a *API) leafStatus(_ context.Context, _ *api.Server, _ *api.None) (Leaf, e
 		return Leaf{}, api.NotFound("this broker is not a leaf", "see docs/tasks/leaf.md")
 	}
 	now := a.Leaf.Status()
-	out, in := now.Flows[bridge.Out], now.Flows[bridge.In]
+	out := now.Flows[bridge.Out]
+	in := now.Flows[bridge.In]
 	l := Leaf{
 		Name: now.Name, State: "down", Since: now.Since.UTC().Truncate(time.Second), Server: now.Server,
 		Problem: cmp.Or(now.Problem, out.Problem, in.Problem), DeniedFilters: now.DeniedFilters,

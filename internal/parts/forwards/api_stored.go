@@ -64,7 +64,8 @@ type StoredForward struct {
 }
 
 func (s *Service) listStored(context.Context, *api.None) (page api.Page[StoredForward], _ error) {
-	records, states := s.shelf.ByName(), s.storedStates()
+	records := s.shelf.ByName()
+	states := s.storedStates()
 	for _, name := range slices.Sorted(maps.Keys(records)) {
 		r := records[name]
 		x := StoredForward{Name: name, Settings: r.Settings, Secrets: r.Secrets.names()}

@@ -130,7 +130,7 @@ func (s *Service) keepID() {
 	}
 	name := filepath.Join(s.Started.Data, idFile)
 	text, err := readable.File(name, 1<<10)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && len(text) == 0 {
+	if errors.Is(err, fs.ErrNotExist) || (err == nil && len(text) == 0) {
 		text = []byte(rand.Text())
 		err = atomicfile.Replace(name, func(f *os.File) error { _, err := f.Write(text); return err })
 	}

@@ -89,7 +89,8 @@ func (l *bridgeReader) read(list *yaml.Node) {
 		l.add(filler.Fill(l.file, n, &x))
 		x.Out, x.In = l.readRules(&filler, "out", &x.OutRules), l.readRules(&filler, "in", &x.InRules)
 		x.Both = l.readRules(&filler, "both", &x.BothRules)
-		x.At, x.Secrets = l.at(n), secret.Place{Folder: filepath.Dir(l.file), Getenv: l.getenv}
+		x.At = l.at(n)
+		x.Secrets = secret.Place{Folder: filepath.Dir(l.file), Getenv: l.getenv}
 		for i := 1; i < len(n.Content); i += 2 {
 			if n.Content[i-1].Value == "except" {
 				l.findEmptyRules("except", n.Content[i])

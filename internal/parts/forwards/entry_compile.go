@@ -74,13 +74,16 @@ func (s *Service) compile(e *Entry) (c compiled, _ error) {
 	if err != nil {
 		return c, byField(fault.Of(err)[0], keys)
 	}
-	c.spec.Settings, c.spec.Stored = *e, true
+	c.spec.Settings = *e
+	c.spec.Stored = true
 	return c, nil
 }
 
 // asInFile returns the keys and values that the entry would have in the file.
 func asInFile(e *Entry, keys map[string]string) (map[string]any, error) {
-	fields, document, section := fieldsOf(e), map[string]any{}, map[string]any{}
+	fields := fieldsOf(e)
+	document := map[string]any{}
+	section := map[string]any{}
 	for _, field := range slices.Sorted(maps.Keys(fields)) {
 		value := fields[field]
 		key, known := keys[field]
@@ -114,7 +117,8 @@ func splitAll(lines []string, separator string) (_ map[string]string, ok bool) {
 	all := map[string]string{}
 	for _, line := range lines {
 		name, value, _ := strings.Cut(line, separator)
-		name, value = strings.TrimSpace(name), strings.TrimSpace(value)
+		name = strings.TrimSpace(name)
+		value = strings.TrimSpace(value)
 		if name == "" || value == "" || all[name] != "" {
 			return nil, false
 		}
@@ -274,12 +278,19 @@ func rulesOf(e *Entry) map[string]any {
 
 // forPreview returns an entry whose name and login need not be complete yet, because they change no message.
 func forPreview(e Entry) *Entry {
-	e.Name, e.Secrets, e.Username = "preview", Secrets{Webhook: e.Webhook}, ""
-	e.CA, e.Cert, e.ServerName, e.Insecure = "", "", "", false
+	e.Name = "preview"
+	e.Secrets = Secrets{Webhook: e.Webhook}
+	e.Username = ""
+	e.CA = ""
+	e.Cert = ""
+	e.ServerName = ""
+	e.Insecure = false
 	e.Address = map[string]address{"bridge": "mqtt://server", "influxdb": "http://server", "postgres": "postgres://user@server"}[e.Kind]
 	switch e.Kind {
 	case "influxdb":
-		e.Org, e.Bucket, e.Database = "", "", "preview"
+		e.Org = ""
+		e.Bucket = ""
+		e.Database = "preview"
 	case "http":
 		e.Webhook = cmp.Or(e.Webhook, "https://webhook.example")
 	}

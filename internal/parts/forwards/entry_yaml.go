@@ -14,17 +14,20 @@ func asYAML(e Entry) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	list, own := "bridges", document
+	list := "bridges"
+	own := document
 	if e.Kind == "bridge" {
 		keys["password"] = "password"
 		maps.Copy(document, rulesOf(&e))
 	} else {
-		list, own = "sinks", document[e.Kind].(map[string]any)
+		list = "sinks"
+		own = document[e.Kind].(map[string]any)
 	}
 	var text strings.Builder
 	if e.Kind == "postgres" && (e.ServerName != "" || e.Insecure) {
 		text.WriteString("# In the file, postgres has neither server_name nor insecure. Choose an sslmode in its url.\n")
-		e.ServerName, e.Insecure = "", false
+		e.ServerName = ""
+		e.Insecure = false
 	}
 	fileFor := func(what string) map[string]string { return map[string]string{"file": e.Name + "-" + what} }
 	for field, value := range fieldsOf(&e) {

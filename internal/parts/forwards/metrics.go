@@ -50,7 +50,7 @@ func AddMetrics(s *metrics.Scrape, all []forward.Status) {
 	}
 	each("oldest_age_seconds", "How long the oldest of them has waited. The history counts only while it cannot write.",
 		func(f *forward.Status) float64 {
-			if f.Oldest.IsZero() || f.Holds && f.State == forward.Up {
+			if f.Oldest.IsZero() || (f.Holds && f.State == forward.Up) {
 				return 0
 			}
 			return max(0, time.Since(f.Oldest).Seconds())

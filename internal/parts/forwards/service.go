@@ -83,7 +83,8 @@ func (s *Service) allSpecs(c config.Config) ([]forward.Spec, error) {
 	all, err := ownSpecs(s, c)
 	for _, specs := range s.added {
 		more, wrong := specs(c)
-		all, err = append(all, more...), errors.Join(err, wrong)
+		all = append(all, more...)
+		err = errors.Join(err, wrong)
 	}
 	return all, err
 }
@@ -92,7 +93,8 @@ func (s *Service) allSpecs(c config.Config) ([]forward.Spec, error) {
 func ownSpecs(s *Service, c config.Config) (all []forward.Spec, err error) {
 	for _, kind := range []func(*Service, config.Config) ([]forward.Spec, error){leafSpecs, bridgeSpecs, sinkSpecs} {
 		specs, wrong := kind(s, c)
-		all, err = append(all, specs...), errors.Join(err, wrong)
+		all = append(all, specs...)
+		err = errors.Join(err, wrong)
 	}
 	for i, x := range all {
 		err = errors.Join(err, checkName(c, all[:i], x))

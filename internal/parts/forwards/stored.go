@@ -68,8 +68,11 @@ func (s *Service) storedSpecs() (specs []forward.Spec) {
 	if s.shelf == nil {
 		return nil
 	}
-	records, before, states := s.shelf.ByName(), s.storedStates(), map[string]error{}
-	all, sinks := map[string]compiled{}, slices.Clone(s.fileSinks)
+	records := s.shelf.ByName()
+	before := s.storedStates()
+	states := map[string]error{}
+	all := map[string]compiled{}
+	sinks := slices.Clone(s.fileSinks)
 	for name, r := range records {
 		c, err := s.compileRecord(name, r)
 		all[name], states[name], sinks = c, err, append(sinks, c.sinks...)
@@ -77,13 +80,15 @@ func (s *Service) storedSpecs() (specs []forward.Spec) {
 	looping := sink.Loop(sinks) != nil // after a change of the file, or two changes at once
 	sinks = slices.Clone(s.fileSinks)
 	for _, name := range slices.Sorted(maps.Keys(records)) {
-		c, err := all[name], states[name]
+		c := all[name]
+		err := states[name]
 		if err == nil && looping {
 			err = sink.Loop(slices.Concat(c.sinks, sinks))
 		}
 		switch {
 		case err == nil:
-			specs, sinks = append(specs, c.spec), append(sinks, c.sinks...)
+			specs = append(specs, c.spec)
+			sinks = append(sinks, c.sinks...)
 		case !errors.Is(err, errInFile):
 			specs = append(specs, collecting(name, records[name], err))
 		}
@@ -124,7 +129,8 @@ func (s *Service) check(e *Entry) (compiled, error) {
 	if err != nil || e.Kind != "publish" {
 		return c, err
 	}
-	sinks, states := slices.Concat(c.sinks, s.fileSinks), s.storedStates()
+	sinks := slices.Concat(c.sinks, s.fileSinks)
+	states := s.storedStates()
 	for name, r := range s.shelf.ByName() {
 		if name != e.Name && states[name] == nil {
 			other, _ := s.compileRecord(name, r) // it runs
@@ -162,11 +168,13 @@ func collecting(name string, r record, cause error) forward.Spec {
 
 // addOrigins says of each forward where it is set.
 func (s *Service) addOrigins(all []Forward) {
-	states, file := s.storedStates(), s.Started.Source.File
+	states := s.storedStates()
+	file := s.Started.Source.File
 	for i := range all {
 		f := &all[i]
 		unused, stored := states[f.Name]
-		f.Stored, f.File = stored && !errors.Is(unused, errInFile), ""
+		f.Stored = stored && !errors.Is(unused, errInFile)
+		f.File = ""
 		if !f.Stored && f.State != string(forward.Removed) && file != "" {
 			f.File = filepath.Base(file)
 		}

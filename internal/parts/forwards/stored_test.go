@@ -126,7 +126,10 @@ func checkAsYAML(t *testing.T, e Entry) {
 		e.Headers = "A: hidden"
 	}
 	if e.Kind != "publish" {
-		e.CA, e.Cert, e.Key, e.ServerName = "hidden", "hidden", "hidden", "b.example"
+		e.CA = "hidden"
+		e.Cert = "hidden"
+		e.Key = "hidden"
+		e.ServerName = "b.example"
 	}
 	text, err := asYAML(e)
 	var file struct{ Sinks, Bridges yaml.Node }

@@ -32,7 +32,8 @@ func DoubtFilters(at fault.Fault, who string, named bool, lists ...[]string) (al
 	for _, f := range slices.Compact(slices.Concat(lists...)) {
 		what, hint := acl.LintFilter(f)
 		if what == "" && !named && strings.Contains(f, "{") {
-			what, hint = "takes the braces in "+fault.Quote(f)+" for ordinary characters", "write +; only sinks name levels"
+			what = "takes the braces in " + fault.Quote(f) + " for ordinary characters"
+			hint = "write +; only sinks name levels"
 		}
 		if what != "" {
 			all = append(all, at.With(who+" "+what, hint))

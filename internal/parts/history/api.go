@@ -155,16 +155,21 @@ func (a *API) listMessages(ctx context.Context, _ *api.Server, in *messagesIn) (
 		return page, err
 	}
 	if in.Cursor != "" {
-		q.After, q.From, q.To = at.After, at.From, at.To
+		q.After = at.After
+		q.From = at.From
+		q.To = at.To
 	}
 	const maxBytes = 1 << 20 // of the messages in one answer, apart from the last
-	size, last := 0, uint64(0)
+	size := 0
+	last := uint64(0)
 	err = h.Read(ctx, q, func(r *recorder.Record) bool {
 		if len(page.Items) == in.Limit || size > maxBytes {
 			page.Next = api.FormatCursor(recordedCursor{last, q.From, q.To})
 			return false
 		}
-		page.Items, size, last = append(page.Items, recordedOf(r)), size+len(r.Topic)+len(r.Payload), r.Number
+		page.Items = append(page.Items, recordedOf(r))
+		size = size + len(r.Topic) + len(r.Payload)
+		last = r.Number
 		return true
 	})
 	q.After = 0
@@ -191,7 +196,8 @@ func (a *API) exportMessages(ctx context.Context, s *api.Server, in *exportMessa
 	}
 	export := api.ExportStream(in.Format, func(to io.Writer, asJSON bool) (failed error) {
 		w := bufio.NewWriterSize(to, 32<<10)
-		lines, rows := json.NewEncoder(phrase.Escaping(w)), csv.NewWriter(w)
+		lines := json.NewEncoder(phrase.Escaping(w))
+		rows := csv.NewWriter(w)
 		lines.SetEscapeHTML(false)
 		if asJSON {
 			err := h.Read(ctx, q, func(r *recorder.Record) bool {
@@ -279,7 +285,8 @@ func (a *API) recordedTopics(ctx context.Context, _ *api.Server, in *recordedTop
 	if err := cmp.Or(err, wrong); err != nil {
 		return page, err
 	}
-	words, found := strings.Fields(strings.ToLower(in.Search)), map[string]bool{}
+	words := strings.Fields(strings.ToLower(in.Search))
+	found := map[string]bool{}
 	err = h.Topics(ctx, q, func(name string) {
 		if name <= from.ID || found[name] ||
 			slices.ContainsFunc(words, func(w string) bool { return !strings.Contains(strings.ToLower(name), w) }) {
@@ -328,7 +335,8 @@ func (a *API) recordedNumbers(ctx context.Context, _ *api.Server, in *selection)
 	var chart traffic.Chart
 	var last recorder.Record
 	charted := true // the chart has the last message
-	next, step := int64(0), int64(0)
+	next := int64(0)
+	step := int64(0)
 	err = h.Read(ctx, q, func(r *recorder.Record) bool {
 		all.Count++
 		if all.Count == exactNumbers {

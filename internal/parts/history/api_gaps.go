@@ -62,7 +62,8 @@ func describeGaps(all []RecordedGap) string {
 	sum := all[0]
 	reasons := []string{sum.Reason}
 	for _, g := range all[1:] {
-		sum.Count, sum.AtLeast = sum.Count+g.Count, sum.AtLeast || g.AtLeast
+		sum.Count += g.Count
+		sum.AtLeast = sum.AtLeast || g.AtLeast
 		if g.To.After(sum.To) {
 			sum.To = g.To
 		}

@@ -45,10 +45,14 @@ func exportCommand(c *cobra.Command, export api.Operation, params map[string]any
 
 // messageOperation returns the operation that the flags of `ctl message list` choose.
 func messageOperation(c *cobra.Command, list api.Operation, params map[string]any) (api.Operation, error) {
-	flag, name, others := "format", "export-messages", []string{"limit", "watch", "json"}
+	flag := "format"
+	name := "export-messages"
+	others := []string{"limit", "watch", "json"}
 	params["prefix"] = params["replay"]
 	if c.Flags().Changed("replay") {
-		flag, name, others = "replay", "replay-messages", []string{"limit", "watch", "format"}
+		flag = "replay"
+		name = "replay-messages"
+		others = []string{"limit", "watch", "format"}
 	}
 	if dry, _ := c.Flags().GetBool("dry-run"); dry && flag != "replay" {
 		return list, cli.Usage("--dry-run needs --replay", "leave it out")

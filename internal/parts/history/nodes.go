@@ -53,7 +53,8 @@ func (o *otherNodes) Ask(ctx context.Context, node string, q recorder.Question) 
 func (s *service) routeForNodes(server *api.Server) {
 	server.HandleForNodes("GET "+nodePath, api.Read, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var q recorder.Question
-		a, err := recorder.Answer{Off: true}, json.Unmarshal([]byte(r.FormValue("question")), &q)
+		a := recorder.Answer{Off: true}
+		err := json.Unmarshal([]byte(r.FormValue("question")), &q)
 		if h := s.active(); h != nil && err == nil {
 			a, err = h.Answer(r.Context(), q)
 		} else if q.Revision != "" {

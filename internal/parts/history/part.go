@@ -56,7 +56,7 @@ func checkFilter(v string) (what, hint string) {
 	switch f, err := topic.ParseFilter(v); {
 	case err != nil || f.Share != "":
 		return fault.Quote(v) + " is not a topic filter", `write one such as "home/+/temperature" or "home/#"`
-	case strings.HasPrefix(v, "$SYS") && !strings.HasPrefix(v, store.PresencePrefix) || strings.HasPrefix(v, "$forward"):
+	case (strings.HasPrefix(v, "$SYS") && !strings.HasPrefix(v, store.PresencePrefix)) || strings.HasPrefix(v, "$forward"):
 		return fault.Quote(v) + " has the broker's own topics", "`myelin ctl broker chart` shows the figures of the broker over time"
 	}
 	return "", ""

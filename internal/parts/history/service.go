@@ -61,7 +61,9 @@ func (s *service) extend(o *api.Options) {
 // enough.
 func (s *service) lastMessages(ctx context.Context, filter string, offer forwards.Offer) {
 	const enough, atMost = 100, 20_000
-	h, now, read := s.active(), time.Now(), 0
+	h := s.active()
+	now := time.Now()
+	read := 0
 	to := int64(math.MaxInt64)
 	for _, back := range []time.Duration{time.Second, time.Minute, time.Hour, 24 * time.Hour} {
 		if h == nil || read >= enough {
@@ -133,13 +135,14 @@ func (s *service) start(context.Context) (stop func(), err error) {
 
 // countGap is broker.Events.Dropped.
 func (s *service) countGap(clientID, topic string, why broker.DropReason) {
-	if s.store != nil && (store.IsHistoryOfNode(clientID) || clientID == store.HistoryID && s.active() != nil) {
+	if s.store != nil && (store.IsHistoryOfNode(clientID) || (clientID == store.HistoryID && s.active() != nil)) {
 		s.store.Dropped(clientID, topic, why, s.settings().Except)
 	}
 }
 
 func (s *service) keeps(name string) bool {
-	c, matches := s.settings(), func(filter string) bool { return topic.Match(filter, name) }
+	c := s.settings()
+	matches := func(filter string) bool { return topic.Match(filter, name) }
 	return slices.ContainsFunc(c.Topics, matches) && !slices.ContainsFunc(c.Except, matches)
 }
 

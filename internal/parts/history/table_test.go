@@ -14,7 +14,8 @@ func valuesOf(pairs ...string) []string {
 	var records []*recorder.Record
 	for i := 0; i < len(pairs); i += 2 {
 		r := new(recorder.Record)
-		r.Topic, r.Payload = pairs[i], []byte(pairs[i+1])
+		r.Topic = pairs[i]
+		r.Payload = []byte(pairs[i+1])
 		t.addColumns(r)
 		records = append(records, r)
 	}
@@ -45,7 +46,8 @@ func TestARowForEachSampleOfSparkplug(t *testing.T) {
 	metric := func(name, millis, value string) string {
 		return "\x12\x0e\x0a\x01" + name + "\x18" + millis + "\xd0\x95\xff\xbc\x31\x20\x05\x50" + value
 	}
-	r, columns := new(recorder.Record), newTable()
+	r := new(recorder.Record)
+	columns := newTable()
 	r.Topic, r.Payload = "spBv1.0/g/NDATA/n", []byte(metric("t", "\x89", "\x02")+metric("t", "\x87", "\x01")+metric("u", "\x89", "\x03"))
 	columns.addColumns(r)
 	var got []string

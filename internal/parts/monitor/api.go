@@ -45,13 +45,17 @@ type Placement interface {
 
 // Extend adds the part to an HTTP server. Without a broker, the server is ready while the monitor runs.
 func (a *API) Extend(o *api.Options) {
-	a.standalone, a.published = o.Broker == nil, slices.Contains(o.Public, StatusPath)
+	a.standalone = o.Broker == nil
+	a.published = slices.Contains(o.Public, StatusPath)
 	known := knownErrors()
 	for _, x := range slices.Concat(a.operations(), a.watchlistOperations()) {
-		x.Node, x.Errors = a.NodeOf, known
+		x.Node = a.NodeOf
+		x.Errors = known
 		o.Operations = append(o.Operations, x.With(api.Standalone))
 	}
-	o.Routes, o.Introduce, o.Embeddable = append(o.Routes, a.routes), append(o.Introduce, a.introduce), a.isBadge
+	o.Routes = append(o.Routes, a.routes)
+	o.Introduce = append(o.Introduce, a.introduce)
+	o.Embeddable = a.isBadge
 	o.Offers = append(o.Offers, a)
 	if a.standalone && o.Ready == nil {
 		o.Ready = func() error {

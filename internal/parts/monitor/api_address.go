@@ -21,9 +21,11 @@ type serverURL string
 func (u serverURL) String() string {
 	scheme, rest, ok := strings.Cut(string(u), "://")
 	if !ok {
-		scheme, rest = "", string(u)
+		scheme = ""
+		rest = string(u)
 	}
-	at, query := strings.LastIndexByte(rest, '@'), strings.IndexByte(rest, '?')
+	at := strings.LastIndexByte(rest, '@')
+	query := strings.IndexByte(rest, '?')
 	switch {
 	case query < 0:
 		rest = rest[at+1:]

@@ -92,7 +92,8 @@ func ownLocation(s *api.Server, m Monitoring) AgentInfo {
 	all, _ := m.Monitor.Tallies()
 	for _, t := range all {
 		if t.Location == x.Location {
-			runs, missed = runs+t.Runs, missed+t.Missed
+			runs += t.Runs
+			missed += t.Missed
 		}
 	}
 	x.RunRate = runRate(runs, missed)
@@ -126,7 +127,8 @@ func lastResults(states []monitor.State) map[string]map[string]*probe.Result {
 func workOf(a remote.Status, last map[string]*probe.Result) (all []AgentWork) {
 	for _, w := range a.Work {
 		if r := last[w.Probe]; r != nil && r.Scheduled.After(w.Last) {
-			w.State, w.Last = monitor.Verdict(r), r.Scheduled
+			w.State = monitor.Verdict(r)
+			w.Last = r.Scheduled
 		}
 		if a.Ended || !w.Next.After(w.Last) {
 			w.Next = time.Time{}

@@ -51,7 +51,9 @@ func alerts(_ context.Context, m Monitoring, _ *api.None) (page api.Page[AlertIn
 			By:       why.Cause,
 		}
 		if a.Firing() {
-			x.State, x.Notified, x.Undelivered = alert.Firing, a.To, undelivered[a.Key]
+			x.State = alert.Firing
+			x.Notified = a.To
+			x.Undelivered = undelivered[a.Key]
 		} else if !x.Quiet {
 			x.Fires = a.Since.Add(m.Alerts.FiresAfter(a.Rule))
 		}

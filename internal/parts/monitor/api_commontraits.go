@@ -78,7 +78,8 @@ func NetworkOf(address string) string {
 	if err != nil {
 		return ""
 	}
-	ip, bits := a.Addr().Unmap().WithZone(""), 24
+	ip := a.Addr().Unmap().WithZone("")
+	bits := 24
 	if ip.Is6() {
 		bits = 64
 	}
@@ -107,7 +108,8 @@ func commonMoment(silent []traits) []CommonTrait {
 	var usual []time.Duration
 	for _, x := range silent {
 		if !x.heard.IsZero() {
-			heard, usual = append(heard, x.heard.Unix()), append(usual, x.usual)
+			heard = append(heard, x.heard.Unix())
+			usual = append(usual, x.usual)
 		}
 	}
 	most := int(math.Ceil(mostOfSilent * float64(len(silent))))
@@ -185,7 +187,7 @@ func (x *traits) addClient(b *broker.Broker, device string, ends map[string]stri
 func heardByAgents(states []monitor.State, probes string) (all []traits) {
 	for _, x := range states {
 		for _, p := range x.Places {
-			if !x.Elsewhere || p.Last == nil || probes != "" && !alert.Like(probes, x.Probe) {
+			if !x.Elsewhere || p.Last == nil || (probes != "" && !alert.Like(probes, x.Probe)) {
 				continue
 			}
 			if n := int(p.Last.Values["devices"]) - len(p.Last.Silent); n > 0 {

@@ -21,7 +21,8 @@ func TestCommonTraits(t *testing.T) {
 		}
 		return all
 	}
-	hall, office := some(9, "home/hall/", "10.0.7.0/24", noon, time.Second), some(20, "home/office/", "10.0.1.0/24", noon, time.Hour)
+	hall := some(9, "home/hall/", "10.0.7.0/24", noon, time.Second)
+	office := some(20, "home/office/", "10.0.1.0/24", noon, time.Hour)
 	together := CommonTrait{"since", "2026-12-22T12:00:08Z", 100, 0}
 	for name, x := range map[string]struct {
 		silent, others []traits
@@ -54,7 +55,8 @@ func TestLateDevicesShare(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.watch()
-	m, say := w.watchDevices("{name: lamps, kind: online, subscribe: tele/+/+/LWT}"), w.publisher()
+	m := w.watchDevices("{name: lamps, kind: online, subscribe: tele/+/+/LWT}")
+	say := w.publisher()
 	for i := range 4 {
 		say(fmt.Sprintf("tele/hall/lamp-%d/LWT", i), "Offline", true)
 		say(fmt.Sprintf("tele/office/lamp-%d/LWT", i), "Online", true)
@@ -83,7 +85,8 @@ func TestLateDevicesShare(t *testing.T) {
 
 // TestDeviceSample: of many devices the same ones are compared, in whatever order they come.
 func TestDeviceSample(t *testing.T) {
-	up, down := topDevices(maxCompared), topDevices(maxCompared)
+	up := topDevices(maxCompared)
+	down := topDevices(maxCompared)
 	device := func(i int) rankedDevice {
 		return rankedDevice{deviceKey{series.Series{Probe: "x"}, strconv.Itoa(i)}, sampleRank(strconv.Itoa(i))}
 	}

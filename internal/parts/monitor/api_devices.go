@@ -53,7 +53,9 @@ func devices(_ context.Context, m Monitoring, in *devicesIn) (page api.Page[Devi
 		return page, err
 	}
 	var behind monitor.Device
-	behind.Probe, behind.Location, behind.Device = from[0], from[1], from[2]
+	behind.Probe = from[0]
+	behind.Location = from[1]
+	behind.Device = from[2]
 	match := strings.ToLower(in.Match)
 	all := m.Monitor.Devices(behind, in.Limit+1, func(of series.Series, d *probe.DeviceState) bool {
 		return (in.Probe == "" || alert.Like(in.Probe, of.Probe)) && (in.Location == "" || in.Location == of.Location) &&

@@ -20,7 +20,8 @@ import (
 // watchDevices starts a monitor with these probes at the location cellar.
 func (w *world) watchDevices(probes string) *monitor.Monitor {
 	w.T.Helper()
-	quiet, dir := slog.New(slog.DiscardHandler), w.T.TempDir()
+	quiet := slog.New(slog.DiscardHandler)
+	dir := w.T.TempDir()
 	config := func(probes string) *monitor.Config {
 		text := fmt.Appendf(nil, "location: cellar\ndefaults: {target: '%s'}\nprobes: [%s]\n", w.Broker.Addresses()[0], probes)
 		c, err := monitor.Read(filepath.Join(dir, "monitor.yaml"), text, monitor.Options{})
@@ -91,7 +92,7 @@ func TestDevices(t *testing.T) {
 		var all []string
 		for _, d := range page.Items {
 			if d.State == probe.DeviceHeard != (time.Since(d.Heard) < time.Hour) ||
-				d.State == probe.DeviceOffline == d.Offline.IsZero() || d.Probe == "sensors" && d.Limit != 600 {
+				d.State == probe.DeviceOffline == d.Offline.IsZero() || (d.Probe == "sensors" && d.Limit != 600) {
 				t.Errorf("got %+v", d)
 			}
 			all = append(all, d.Probe+" "+d.Location+" "+d.Device+" "+d.State)

@@ -51,7 +51,7 @@ func (f eventFilter) query() (q series.EventQuery, err error) {
 func (f eventFilter) match(e *series.Event) bool {
 	// A silence has a pattern instead of a name, or nothing if it applies to several.
 	like := func(pattern, name string) bool {
-		return pattern == "" || alert.Like(pattern, name) || e.Kind == series.SilenceEvent && (name == "" || alert.Like(name, pattern))
+		return pattern == "" || alert.Like(pattern, name) || (e.Kind == series.SilenceEvent && (name == "" || alert.Like(name, pattern)))
 	}
 	return (f.Kind == "all" || f.Kind == e.Kind) &&
 		(f.Location == "" || f.Location == e.Location) &&
@@ -69,7 +69,8 @@ func events(_ context.Context, m Monitoring, in *eventsIn) (page api.Page[EventI
 	if err != nil {
 		return page, err
 	}
-	q.Limit, q.Cursor = in.Limit, in.Cursor
+	q.Limit = in.Limit
+	q.Cursor = in.Cursor
 	all, next, err := m.Results.Events(q)
 	for _, e := range all {
 		page.Items = append(page.Items, EventInfo(e))

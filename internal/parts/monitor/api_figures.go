@@ -98,7 +98,7 @@ func figures(_ context.Context, m Monitoring, in *figuresIn) (page api.Page[Figu
 // figuresOf returns the figures of a phase, or of all phases.
 func figuresOf(of string, p *series.Point, phase string) (all []Figure) {
 	add := func(name string, h *series.Hist, unit float64) {
-		if phase == name || phase == "all" && (h.Count() > 0 || name == probe.Total.String()) {
+		if phase == name || (phase == "all" && (h.Count() > 0 || name == probe.Total.String())) {
 			all = append(all, figureOf(of, p, name, h, unit))
 		}
 	}

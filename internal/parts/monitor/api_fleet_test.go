@@ -20,7 +20,8 @@ import (
 // the last two, one a day before. One run in a hundred has failed.
 func BenchmarkFleet(b *testing.B) {
 	const probes = 1000
-	quiet, dir := slog.New(slog.DiscardHandler), b.TempDir()
+	quiet := slog.New(slog.DiscardHandler)
+	dir := b.TempDir()
 	var text strings.Builder
 	text.WriteString("probes:\n")
 	for i := range probes {
@@ -43,7 +44,10 @@ func BenchmarkFleet(b *testing.B) {
 			r := &all[i]
 			*r = probe.Result{Probe: fmt.Sprint("p", i), Kind: "roundtrip", Scheduled: at, Start: at, Target: "mqtt://127.0.0.1:1"}
 			if (i+int(back/time.Minute))%100 == 0 {
-				r.Class, r.Phase, r.Message, r.Packets = probe.FailTimeout, probe.Delivery, "it did not come", make([]probe.Packet, 10)
+				r.Class = probe.FailTimeout
+				r.Phase = probe.Delivery
+				r.Message = "it did not come"
+				r.Packets = make([]probe.Packet, 10)
 				continue
 			}
 			for p := range probe.Phases {

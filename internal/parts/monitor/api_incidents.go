@@ -37,17 +37,19 @@ const (
 func incidents(
 	ctx context.Context, h *series.Store, states []monitor.State, now time.Time, wanted func(probe string) bool,
 ) ([]Incident, error) {
-	gaps, failing := map[string]time.Duration{}, map[string]bool{}
+	gaps := map[string]time.Duration{}
+	failing := map[string]bool{}
 	for i := range states {
 		x := &states[i]
 		gaps[x.Probe] = x.StaleAfter
 		failing[x.Probe] = stateOf(placesOf(x, now)) == stateFailing
 	}
-	all, open := []Incident{}, map[string]int{}
+	all := []Incident{}
+	open := map[string]int{}
 	// apart reports whether a failure is too old to belong to an incident.
 	apart := func(x *Incident, at time.Time) bool { return x.From.Sub(at) > max(oneIncident, gaps[x.Probe]) }
 	err := h.Results(series.Query{From: now.AddDate(0, 0, -incidentDays), To: now, Failed: true}, false, func(r *probe.Result) bool {
-		if r.Excluded != "" || wanted != nil && !wanted(r.Probe) {
+		if r.Excluded != "" || (wanted != nil && !wanted(r.Probe)) {
 			return ctx.Err() == nil
 		}
 		i, known := open[r.Probe]
@@ -60,8 +62,12 @@ func incidents(
 			open[r.Probe] = i
 		}
 		x := &all[i]
-		x.From, x.Location, x.Message, x.Hint = r.Scheduled, r.Location, r.Message, r.Hint
-		x.Class, x.Phase = r.Class.String(), r.Phase.String()
+		x.From = r.Scheduled
+		x.Location = r.Location
+		x.Message = r.Message
+		x.Hint = r.Hint
+		x.Class = r.Class.String()
+		x.Phase = r.Phase.String()
 		x.Failures++
 		if !slices.Contains(x.Locations, r.Location) {
 			x.Locations = append(x.Locations, r.Location)

@@ -23,7 +23,9 @@ func TestIncidents(t *testing.T) {
 		at := now.Add(-ago)
 		r := probe.Result{Probe: name, Location: location, Scheduled: at, Start: at, Class: c}
 		if c != probe.OK {
-			r.Phase, r.Message, r.Hint = probe.Connect, fmt.Sprintf("%v at %s", c, location), "look at it"
+			r.Phase = probe.Connect
+			r.Message = fmt.Sprintf("%v at %s", c, location)
+			r.Hint = "look at it"
 		}
 		if err := h.Append([]probe.Result{r}); err != nil {
 			t.Fatal(err)

@@ -73,17 +73,20 @@ func (a *API) lateDevices(_ context.Context, s *api.Server, in *lateDevicesIn) (
 	if err := (api.Paging{Limit: in.Limit}).Check(); err != nil {
 		return out, err
 	}
-	now, match := time.Now(), strings.ToLower(in.Match)
+	now := time.Now()
+	match := strings.ToLower(in.Match)
 	spread := make([]int, (spreadTo-spreadFrom)*spreadSteps)
 	here, known := m.Monitor.Location(), map[string]bool{} // probes whose devices this monitor knows itself
 	states := m.Monitor.States()
 	for _, x := range states {
 		known[x.Probe] = !x.Elsewhere
 	}
-	latest, silent, others := topDevices(in.Limit), topDevices(maxCompared), topDevices(maxCompared)
+	latest := topDevices(in.Limit)
+	silent := topDevices(maxCompared)
+	others := topDevices(maxCompared)
 	m.Monitor.Devices(monitor.Device{}, 1, func(of series.Series, d *probe.DeviceState) bool {
-		if d.State == probe.DeviceLeft || of.Location != here && known[of.Probe] || in.Probe != "" && !alert.Like(in.Probe, of.Probe) ||
-			match != "" && !strings.Contains(strings.ToLower(d.Device), match) {
+		if d.State == probe.DeviceLeft || (of.Location != here && known[of.Probe]) || (in.Probe != "" && !alert.Like(in.Probe, of.Probe)) ||
+			(match != "" && !strings.Contains(strings.ToLower(d.Device), match)) {
 			return false
 		}
 		key, share := deviceKey{of, d.Device}, d.Share(now)

@@ -64,7 +64,8 @@ func (p *placeState) judge(x *monitor.State, now time.Time) {
 	case p.Last == nil:
 		p.state = stateNew
 	case alert.Stale(x.StaleAfter, p.Last.Start, now):
-		p.state, p.Since = stateStale, p.Last.Start
+		p.state = stateStale
+		p.Since = p.Last.Start
 	case p.Last.Class == probe.OK:
 		p.state = stateOK
 	default:

@@ -18,7 +18,8 @@ func TestStateOfAProbe(t *testing.T) {
 	at := func(location string, last *probe.Result) monitor.Place {
 		return monitor.Place{Location: location, Last: last}
 	}
-	fresh, old := ago(time.Minute, probe.OK), ago(10*time.Minute, probe.FailTimeout)
+	fresh := ago(time.Minute, probe.OK)
+	old := ago(10*time.Minute, probe.FailTimeout)
 	for name, x := range map[string]struct {
 		state monitor.State
 		want  string // everywhere together, and at each location

@@ -91,7 +91,10 @@ func problemWith(x *monitor.State, firing []alert.Alert, now time.Time, quiet fu
 			if p.Since.IsZero() || at.Since.Before(p.Since) {
 				p.Since, p.Cause = at.Since, at.message()
 				if at.state == stateFailing {
-					p.Class, p.Phase, p.Cause, p.Hint = at.Last.Class.String(), at.Last.Phase.String(), at.Last.Message, at.Last.Hint
+					p.Class = at.Last.Class.String()
+					p.Phase = at.Last.Phase.String()
+					p.Cause = at.Last.Message
+					p.Hint = at.Last.Hint
 				}
 			}
 			p.Locations = append(p.Locations, at.Location)

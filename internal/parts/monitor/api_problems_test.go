@@ -41,7 +41,9 @@ func TestProblems(t *testing.T) {
 	at := func(location string, since, last time.Duration, c probe.Class) monitor.Place {
 		r := &probe.Result{Location: location, Scheduled: now.Add(-last), Start: now.Add(-last), Class: c}
 		if c != probe.OK {
-			r.Phase, r.Message, r.Hint = probe.Connect, "no answer at "+location, "look at it"
+			r.Phase = probe.Connect
+			r.Message = "no answer at " + location
+			r.Hint = "look at it"
 		}
 		return monitor.Place{Location: location, Since: now.Add(-since), Last: r}
 	}

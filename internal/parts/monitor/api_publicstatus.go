@@ -114,7 +114,8 @@ func (a *API) publicStatus(ctx context.Context, s *api.Server, now time.Time) (w
 		return out, err
 	}
 	out.Title = m.Monitor.StatusTitle()
-	titles, since := map[string]string{}, map[string]time.Time{}
+	titles := map[string]string{}
+	since := map[string]time.Time{}
 	states := slices.DeleteFunc(m.Monitor.States(), func(x monitor.State) bool { return x.Public == "" })
 	for i := range states {
 		titles[states[i].Probe], since[states[i].Probe] = states[i].Public, failingSince(&states[i], now)

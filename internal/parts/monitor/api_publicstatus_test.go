@@ -23,7 +23,9 @@ func TestPublicStatus(t *testing.T) {
 		t.Cleanup(s.Close)
 		return "http://" + apitest.Listen(t, s, address)
 	}
-	here, hidden, shown := serve("127.0.0.1:0"), serve("0.0.0.0:0"), serve("0.0.0.0:0", StatusPath)
+	here := serve("127.0.0.1:0")
+	hidden := serve("0.0.0.0:0")
+	shown := serve("0.0.0.0:0", StatusPath)
 	const badge = "/status/state.svg?service=The+%3Cb%3Ekitchen"
 	other := []string{"Sec-Fetch-Site: cross-site", "Sec-Fetch-Mode: no-cors", "Sec-Fetch-Dest: image"}
 	for _, x := range []struct {

@@ -88,7 +88,8 @@ func describeRun(r *probe.Result, class, phase string) RunInfo {
 	}
 	for _, s := range r.Spans {
 		if x.Phases == nil {
-			x.Phases, x.Begins = map[string]float64{}, map[string]float64{}
+			x.Phases = map[string]float64{}
+			x.Begins = map[string]float64{}
 		}
 		x.Phases[s.Phase.String()], x.Begins[s.Phase.String()] = api.Milliseconds(s.Took), api.Milliseconds(s.Begin)
 		if s.Phase == probe.Total && r.Class == probe.OK {
@@ -153,7 +154,7 @@ func runs(ctx context.Context, m Monitoring, in *runsIn) (page api.Page[RunInfo]
 	if err != nil {
 		return page, err
 	}
-	q.Failed = in.Failed || classes != nil && !slices.Contains(classes, probe.OK.String()) && !slices.Contains(classes, missed)
+	q.Failed = in.Failed || (classes != nil && !slices.Contains(classes, probe.OK.String()) && !slices.Contains(classes, missed))
 	var last runKey
 	if in.Cursor != "" {
 		if last, err = readRunKey(in.Cursor); err != nil {

@@ -23,7 +23,7 @@ func (w *world) page() {
 		for pages := 1; ; pages++ {
 			p := must[api.Page[RunInfo]](w, "runs", told)
 			for _, x := range p.Items {
-				if seen[x.Key] || !last.IsZero() && x.Scheduled.After(last) {
+				if seen[x.Key] || (!last.IsZero() && x.Scheduled.After(last)) {
 					w.T.Errorf("class %q: the run %s of %s comes again, or too late", class, x.Scheduled, x.Probe)
 				}
 				seen[x.Key], last = true, x.Scheduled
@@ -38,7 +38,7 @@ func (w *world) page() {
 		}
 		for _, key := range slices.Collect(maps.Keys(seen))[:min(3, len(seen))] {
 			x := must[RunInfo](w, "run", map[string]any{"key": key})
-			if x.Key != key || x.Location != "attic" || class == "ok" && x.Probe != "good" {
+			if x.Key != key || x.Location != "attic" || (class == "ok" && x.Probe != "good") {
 				w.T.Errorf("the run %s is %+v", key, x)
 			}
 		}

@@ -32,7 +32,8 @@ type ServiceInfo struct {
 const statusDays = 90
 
 func statusPage(ctx context.Context, m Monitoring, _ *api.None) (out Status, err error) {
-	now, states := time.Now(), m.Monitor.States()
+	now := time.Now()
+	states := m.Monitor.States()
 	if out.Services, err = services(ctx, m, states, now); err != nil {
 		return out, err
 	}

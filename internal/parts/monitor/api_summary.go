@@ -51,7 +51,8 @@ func summary(ctx context.Context, m Monitoring, in *summaryIn) (page api.Page[Pe
 		for _, before := range []bool{false, true} {
 			p := period{Probe: in.Probe, Location: in.Location, Label: in.Label, Period: api.Period{Back: long}}
 			if before {
-				p.Back, p.Until = 2*long, long
+				p.Back = 2 * long
+				p.Until = long
 			}
 			q, err := p.query(m)
 			if err != nil {

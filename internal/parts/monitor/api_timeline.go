@@ -78,7 +78,8 @@ func timeline(ctx context.Context, m Monitoring, in *timelineIn) (Timeline, erro
 	if err != nil {
 		return x, err
 	}
-	groups, left := map[string]*timeGroup{}, series.MaxPoints
+	groups := map[string]*timeGroup{}
+	left := series.MaxPoints
 	if q.Counts {
 		left = maxSteps
 	}
@@ -144,7 +145,8 @@ func (g *timeGroup) add(i, steps int, f *series.Figures) {
 // measure sets the durations that the request asks for.
 func (g *timeGroup) measure(in *timelineIn, limits []int64) {
 	quantile := func(p probe.Phase, at float64) []float64 {
-		all, some := make([]float64, len(g.steps)), false
+		all := make([]float64, len(g.steps))
+		some := false
 		for i := range g.steps {
 			all[i] = math.Round(g.steps[i].Phases[p].Quantile(at)) / 1000
 			some = some || all[i] > 0

@@ -31,14 +31,21 @@ func TestTimeline(t *testing.T) {
 		}
 		all = append(all, r)
 	}
-	fail := func(r *probe.Result) { r.Class, r.Phase, r.Spans = probe.FailTLS, probe.TLS, nil }
+	fail := func(r *probe.Result) {
+		r.Class = probe.FailTLS
+		r.Phase = probe.TLS
+		r.Spans = nil
+	}
 	add("good", 5, 10, nil)
 	add("good", 10, 10, nil)
 	add("good", 20, 30, nil)
 	add("good", 50, 0, fail)
 	add("good", 51, 10, func(r *probe.Result) { r.Excluded = series.Maintenance })
 	add("good", 52, 0, func(r *probe.Result) { fail(r); r.Excluded = series.Maintenance })
-	add("bad", 59, 0, func(r *probe.Result) { r.Missed, r.Spans = true, nil })
+	add("bad", 59, 0, func(r *probe.Result) {
+		r.Missed = true
+		r.Spans = nil
+	})
 	if err := w.monitor.Monitor.Take(all); err != nil {
 		t.Fatal(err)
 	}
@@ -47,12 +54,15 @@ func TestTimeline(t *testing.T) {
 			Format(time.RFC3339), "location": "barn", "by": "probe,location",
 	}
 	for _, durations := range []bool{false, true} {
-		told["durations"], told["phases"], told["spread"] = durations, durations, durations
+		told["durations"] = durations
+		told["phases"] = durations
+		told["spread"] = durations
 		x := must[Timeline](w, "timeline", told)
 		if !x.From.Equal(day) || x.Step != 900_000 || x.Steps != 4 || len(x.Groups) != 2 {
 			t.Fatalf("%+v", x)
 		}
-		bad, good := x.Groups[0], x.Groups[1]
+		bad := x.Groups[0]
+		good := x.Groups[1]
 		if got := fmt.Sprint(good.Of, good.By["location"], good.Runs, good.Errors, good.Availability,
 			good.OK, good.Failed, good.Excluded, good.Missed); got != "good, barnbarn6 2 75 [2 1 0 0] [0 0 0 1] [0 0 0 2] []" {
 			t.Errorf("the good one: %s", got)
@@ -107,7 +117,8 @@ func TestSummary(t *testing.T) {
 			Spans: []probe.Span{{Phase: probe.Total, Took: 20 * time.Millisecond}},
 		}
 		if i%2 == 0 {
-			r.Class, r.Spans = probe.FailDNS, nil
+			r.Class = probe.FailDNS
+			r.Spans = nil
 		}
 		all = append(all, r)
 	}

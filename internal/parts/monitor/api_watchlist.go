@@ -196,7 +196,8 @@ func (w watcher) putProbe(ctx context.Context, p monitor.StoredProbe, replace bo
 	if _, err := w.monitor.CheckProbe(p); err != nil {
 		return AddedProbe{}, unfit(err)
 	}
-	before, after := storedProbeOf(w.Probes.ByName()[p.Name], nil), storedProbeOf(p, nil)
+	before := storedProbeOf(w.Probes.ByName()[p.Name], nil)
+	after := storedProbeOf(p, nil)
 	return AddedProbe{after, api.Replacing(before.Secrets, after.Secrets)}, w.Probes.Put(ctx, w.by, p.Name, p, replace)
 }
 
@@ -217,7 +218,8 @@ func watchDevice(ctx context.Context, w watcher, in *watchIn) (AddedProbe, error
 	if err := cmp.Or(err, err2); err != nil {
 		return AddedProbe{}, err
 	}
-	p.Interval, p.Silent = times.Interval, cmp.Or(times.Silent, p.Silent)
+	p.Interval = times.Interval
+	p.Silent = cmp.Or(times.Silent, p.Silent)
 	return w.putProbe(ctx, p, in.Replace)
 }
 

@@ -84,7 +84,8 @@ alerts: [{name: bad, when: failed(5) > 2, to: [ops]}, {name: expiry, when: certi
 	}
 	must[RunInfo](w, "run-probe", params{"probe": "filed"}) // it listens from now on
 
-	probe, receiver := params{"name": "own"}, params{"name": "phone", "kind": "ntfy", "url": hook.URL}
+	probe := params{"name": "own"}
+	receiver := params{"name": "phone", "kind": "ntfy", "url": hook.URL}
 	if r := must[RunInfo](w, "test-probe", probe); r.Class != "ok" || !must[api.Done](w, "test-receiver", receiver).Done {
 		t.Errorf("the test: %+v", r)
 	}

@@ -17,8 +17,13 @@ func commands(p part.Program) []*cobra.Command {
 }
 
 func monitorCommand(p part.Program) *cobra.Command {
-	file, level, format, check := "monitor.yaml", "info", "text", false
-	hub, location, agent := "", "", false
+	file := "monitor.yaml"
+	level := "info"
+	format := "text"
+	check := false
+	hub := ""
+	location := ""
+	agent := false
 	c := &cobra.Command{
 		Use:   "monitor",
 		Short: "Run probes on schedules, keep the results, and send alerts",

@@ -49,7 +49,8 @@ func exportEventsCommand() *cobra.Command {
 // resultsCommand runs the API operation of the same name on the history in a folder.
 func resultsCommand(c *cobra.Command) *cobra.Command {
 	o, _ := api.Find(api.Table(new(API).Extend), c.Use) // a test checks that it exists
-	dir, params := monitor.DataIn(""), map[string]any{}
+	dir := monitor.DataIn("")
+	params := map[string]any{}
 	c.Args = cli.NoArgs
 	cli.ParamFlags(c, o.Params, params)
 	c.Flags().StringVar(&dir, "data", dir, "`folder` of the history: data in the monitor's file")

@@ -92,7 +92,8 @@ type probeRun struct {
 func (x *probeRun) registerProbe(c *cobra.Command) {
 	k := &x.check
 	g := cli.NewGroup(c, "What is tested")
-	k.Kind, x.qos = "roundtrip", 1
+	k.Kind = "roundtrip"
+	x.qos = 1
 	g.Choice(&k.Kind, probe.Kinds(), "kind", "", "`kind` of probe; --kinds lists them")
 	g.Toggle(&x.kinds, "kinds", "", "list the kinds of probes")
 	g.File(&x.file, "file", "f", "YAML `file` that describes the probe, instead of flags; a URL overrides its target")
@@ -220,7 +221,11 @@ func (x *probeRun) compile() (*probe.Probe, error) {
 	if k.Kind == "silence" && x.count == 1 {
 		k.Listen = k.Silent // there is no earlier run that has listened
 	}
-	k.Name, k.QoS, k.Username, k.ClientID, k.KeepAlive = k.Kind, &x.qos, c.Username, c.ClientID, max(c.KeepAlive, 0)
+	k.Name = k.Kind
+	k.QoS = &x.qos
+	k.Username = c.Username
+	k.ClientID = c.ClientID
+	k.KeepAlive = max(c.KeepAlive, 0)
 	if c.Version == packet.V31 || c.Version == packet.V311 {
 		k.Version = c.Version.String()
 	}
@@ -230,7 +235,8 @@ func (x *probeRun) compile() (*probe.Probe, error) {
 		}
 		k.UserProperties[u.Key] = u.Value
 	}
-	o.Net, o.Password = &dial.Options{TLS: c.TLS, Dial: c.Dial, Header: c.Header, Network: c.Network}, c.Password
+	o.Net = &dial.Options{TLS: c.TLS, Dial: c.Dial, Header: c.Header, Network: c.Network}
+	o.Password = c.Password
 	p, err := probe.Compile(*k, o)
 	return p, inFlags(err)
 }

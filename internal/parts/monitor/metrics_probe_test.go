@@ -42,7 +42,8 @@ func startBroker(t *testing.T) (address string) {
 // probeEndpoint returns a function that queries a monitor with these modules for status and text.
 func probeEndpoint(t *testing.T, modules string) func(query string, headers ...string) (int, string) {
 	t.Helper()
-	quiet, dir := slog.New(slog.DiscardHandler), t.TempDir()
+	quiet := slog.New(slog.DiscardHandler)
+	dir := t.TempDir()
 	c, err := monitor.Read(filepath.Join(dir, "monitor.yaml"), []byte(modules),
 		monitor.Options{Getenv: func(string) string { return "sesame" }})
 	if err != nil {
@@ -136,7 +137,8 @@ func TestProbe(t *testing.T) {
 
 // TestProbeKeepsSecrets checks that a module's credentials are sent only to its own targets.
 func TestProbeKeepsSecrets(t *testing.T) {
-	at, other := startBroker(t), startBroker(t)
+	at := startBroker(t)
+	other := startBroker(t)
 	get := probeEndpoint(t, fmt.Sprintf(`
 modules:
   - {name: garden, targets: ['mqtt://%s'], username: ann, password_env: X, user_properties: {key: "my own"}}

@@ -72,7 +72,8 @@ func (s *service) extend(o *api.Options) {
 	part.Find[forwards.Service](s.Host).Watch(s.runner.refresh)
 	s.Running, s.Accounts = s.runner.seen.Load, part.Find[users.Service](s.Host).Accounts
 	if node := part.Find[cluster.Service](s.Host).Node; node != nil {
-		s.group, s.Placement = node.Monitor, node.Monitor
+		s.group = node.Monitor
+		s.Placement = node.Monitor
 	}
 	s.Extend(o)
 }
@@ -88,7 +89,8 @@ func (s *service) prepare(next config.Config) (commit func(), err error) {
 
 // start runs a monitor beside the broker, if the configuration has one, until stop is called or ctx ends.
 func (s *service) start(ctx context.Context) (stop func(), err error) {
-	m, c := &s.runner, s.Started
+	m := &s.runner
+	c := s.Started
 	m.File, m.Env, m.Version, m.updates = s.settings.Config, s.Env, s.Version, make(chan *monitor.Config, 1)
 	if m.File == "" && !s.settings.Self {
 		if s.Watchlist != nil && s.group == nil && len(s.Watchlist.Probes.All()) > 0 {
@@ -123,7 +125,8 @@ func (s *service) start(ctx context.Context) (stop func(), err error) {
 
 // runMonitor waits for the broker's listeners, and runs the probes. what is nil without a file.
 func (s *service) runMonitor(ctx context.Context, what *monitor.Config) (err error) {
-	m, c := &s.runner, s.Started
+	m := &s.runner
+	c := s.Started
 	if s.group != nil {
 		defer s.group.Withdraw()
 	}
@@ -170,7 +173,7 @@ func splitByAuthentication(c config.Config, addresses []string) (open, closed []
 		if i < len(c.Listeners) {
 			l = c.Listeners[i]
 		}
-		if !c.StoredUsers && !l.AllowsAnonymous(c) || l.TLS != nil && l.TLS.ClientCerts == "required" {
+		if (!c.StoredUsers && !l.AllowsAnonymous(c)) || (l.TLS != nil && l.TLS.ClientCerts == "required") {
 			closed = append(closed, a)
 		} else {
 			open = append(open, a)

@@ -42,7 +42,8 @@ func (x *runner) readHTTP(n *yaml.Node) (any, fault.Faults) {
 // webOf is the configuration of the HTTP server.
 func webOf(c *monitor.Config) config.Config {
 	cfg := config.Default()
-	cfg.Listeners, cfg.Data = nil, c.Data
+	cfg.Listeners = nil
+	cfg.Data = c.Data
 	if abs, err := filepath.Abs(c.Data); err == nil {
 		cfg.Data = abs
 	}

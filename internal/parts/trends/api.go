@@ -88,7 +88,8 @@ func (a *API) history(_ context.Context, s *api.Server, in *historyIn) (History,
 		trends.BytesSent: &h.BytesSent, trends.Dropped: &h.Dropped, trends.Waiting: &h.Waiting, trends.Retained: &h.Retained,
 		trends.Refused: &h.Refused, trends.Delivery: &h.Delivery, trends.Storage: &h.Storage, trends.Memory: &h.Memory,
 	} {
-		line.Now, line.Past = measured(now[i]), make([]float64, len(rows))
+		line.Now = measured(now[i])
+		line.Past = make([]float64, len(rows))
 		for j, r := range rows {
 			line.Past[j] = measured(r[i])
 		}

@@ -24,7 +24,9 @@ type API struct {
 // Extend adds the part to an HTTP server.
 func (a *API) Extend(o *api.Options) {
 	o.Operations = append(o.Operations, a.operations()...)
-	o.StoredToken, o.StoredUsers, o.Downloaded = a.storedToken, a.storedUsers, a.downloaded
+	o.StoredToken = a.storedToken
+	o.StoredUsers = a.storedUsers
+	o.Downloaded = a.downloaded
 	o.Introduce = append(o.Introduce, func(ctx context.Context, v *api.Visitor) {
 		v.StoredUsers = a.Accounts != nil && api.SenderOf(ctx).Role > api.Open
 	})

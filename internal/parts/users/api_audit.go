@@ -51,7 +51,7 @@ func audit(_ context.Context, e editor, in *auditIn) (page api.Page[AuditEntry],
 			x.Changes = append(x.Changes, accounts.Change{Of: "import", Name: fmt.Sprint(x.More, " more")})
 		}
 		for _, c := range x.Changes {
-			if in.User == "" || c.Of == "user" && c.Name == in.User {
+			if in.User == "" || (c.Of == "user" && c.Name == in.User) {
 				page.Items = append(page.Items, AuditEntry{x.Time, x.Who, x.Address, c.Of, c.Name, c.Before, c.After, x.Version})
 			}
 		}

@@ -70,7 +70,8 @@ func (e editor) login(name, password string) (DeviceLogin, error) {
 	if err != nil {
 		return DeviceLogin{}, err
 	}
-	s, topics := kind.Settings(l), e.TopicsOf(u)
+	s := kind.Settings(l)
+	topics := e.TopicsOf(u)
 	answer := DeviceLogin{
 		Host: s.Host, Port: s.Port, TLS: s.TLS, User: name, Password: password, CA: l.CA, Settings: s.Text,
 		Publish: append([]string{}, topics.Publish...), Subscribe: append([]string{}, topics.Subscribe...), Except: topics.Except,

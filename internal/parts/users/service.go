@@ -34,7 +34,10 @@ func newService(h *part.Host) part.Service {
 	}
 	if h.Started.StoredUsers {
 		s.table = identity.NewTable()
-		service.Authentication, service.Options, service.UseCatalog, service.Start = s.authentication, s.options, s.useCatalog, s.start
+		service.Authentication = s.authentication
+		service.Options = s.options
+		service.UseCatalog = s.useCatalog
+		service.Start = s.start
 	}
 	return service
 }

@@ -144,7 +144,7 @@ func (s *Service) Run(ctx context.Context, b *broker.Broker) {
 		c := s.changed
 		s.changed = changed{}
 		s.mu.Unlock()
-		if c.effect&^identity.Added != 0 || c.effect != 0 && s.o.OtherMethods() {
+		if c.effect&^identity.Added != 0 || (c.effect != 0 && s.o.OtherMethods()) {
 			hidden.Get(b).RecheckUsers(func(name string) bool { return c.all || c.users[name] })
 		}
 		if !busy.Swap(true) { // it waits for the store, and a revocation must not

@@ -38,7 +38,8 @@ func open(t *testing.T, rules string) kept {
 			t.Fatal(faults)
 		}
 	}
-	k, quiet := kept{t: t}, slog.New(slog.DiscardHandler)
+	k := kept{t: t}
+	quiet := slog.New(slog.DiscardHandler)
 	use := func(c store.Catalog) (err error) {
 		k.Service, err = Open(c, Options{
 			Table: identity.NewTable(), Rules: acl.NewAuthorizer(policy), Logger: quiet,
@@ -312,7 +313,8 @@ func TestTasmotaPinsTheKey(t *testing.T) {
 }
 
 func TestAScopeLimitsAnActor(t *testing.T) {
-	k, ctx := open(t, ""), t.Context()
+	k := open(t, "")
+	ctx := t.Context()
 	k.must(cmp.Or(k.role("boss", `[{allow: both, topics: ["#"]}]`), k.user("dev-boss", "", Fields{Roles: []string{"boss"}}),
 		k.user("other", "tasmota", Fields{})))
 	shop := Actor{Name: "shop", Scope: &identity.Scope{Users: []string{"dev-*"}, Grants: []string{"tasmota", "esphome"}}}

@@ -33,7 +33,8 @@ type Change struct {
 const maxDescribed = 16 << 10
 
 func newEntry(now time.Time, by Actor, steps []step) Entry {
-	e, size := Entry{Time: now.UTC().Truncate(time.Second), Who: by.Name, Address: by.Address}, 0
+	e := Entry{Time: now.UTC().Truncate(time.Second), Who: by.Name, Address: by.Address}
+	size := 0
 	for _, x := range steps {
 		switch {
 		case x.describe == nil:
@@ -41,7 +42,8 @@ func newEntry(now time.Time, by Actor, steps []step) Entry {
 			e.More++
 		default:
 			c := x.describe()
-			e.Changes, size = append(e.Changes, c), size+len(c.Name)+len(c.Before)+len(c.After)
+			e.Changes = append(e.Changes, c)
+			size = size + len(c.Name) + len(c.Before) + len(c.After)
 		}
 	}
 	return e

@@ -99,9 +99,11 @@ func (d *draft) putRemoval(u *identity.User) {
 
 // putRole replaces a role, once in a draft. Without rules it is removed.
 func (d *draft) putRole(old *identity.Role, name, rules string) {
-	e, c := store.Edit{Key: identity.RoleKey(name), Value: []byte(rules)}, Change{Of: "role", Name: name, After: rules}
+	e := store.Edit{Key: identity.RoleKey(name), Value: []byte(rules)}
+	c := Change{Of: "role", Name: name, After: rules}
 	if old != nil {
-		e.Expect, c.Before = old.Version, old.Rules
+		e.Expect = old.Version
+		c.Before = old.Rules
 	}
 	if c.Before == c.After {
 		return
@@ -119,7 +121,8 @@ const partBytes = store.MaxChange - 1<<20
 // store writes the draft to the catalog.
 func (d *draft) store(ctx context.Context) error {
 	for rest := d.steps; len(rest) > 0; {
-		c, size := store.Change{Revokes: d.revokes}, 0
+		c := store.Change{Revokes: d.revokes}
+		size := 0
 		for _, x := range rest {
 			size += len(x.Key) + len(x.Value)
 			if size > partBytes {

@@ -58,7 +58,8 @@ func (s *Service) Export(to io.Writer, secrets bool) error {
 			Plain: u.Plain, Disabled: u.Disabled,
 		}
 		if secrets {
-			l.Hash, l.OldHash = u.Password, u.OldPassword
+			l.Hash = u.Password
+			l.OldHash = u.OldPassword
 		}
 		if err := e.Encode(l); err != nil {
 			return err

@@ -156,9 +156,12 @@ func atLine(n int, what, hint string) fault.Fault {
 
 // take puts an item into the draft.
 func (m *importer) take(x *item) (err error) {
-	key, existed, before := identity.UserKey(x.name), m.User(x.name) != nil, len(m.steps)
+	key := identity.UserKey(x.name)
+	existed := m.User(x.name) != nil
+	before := len(m.steps)
 	if x.rules != nil {
-		key, existed = identity.RoleKey(x.name), m.Role(x.name) != nil
+		key = identity.RoleKey(x.name)
+		existed = m.Role(x.name) != nil
 	}
 	if first, twice := m.seen[key]; twice {
 		return fmt.Errorf("%s is also in line %d", fault.Quote(x.name), first)
@@ -203,7 +206,8 @@ func (m *importer) takeUser(x *item) error {
 	if old != nil {
 		u = old.Clone()
 		if x.whole {
-			u.Attributes, u.Profile = nil, new(identity.Profile)
+			u.Attributes = nil
+			u.Profile = new(identity.Profile)
 		}
 	}
 	if err := x.applyTo(u); err != nil {
@@ -244,14 +248,15 @@ func (m *importer) reopens(old, u *identity.User, x *item) bool {
 	isNew := func(hash string) bool { return hash != "" && hash != old.Password && hash != old.OldPassword }
 	newPassword := (x.hash != "" || x.chosen != "") && (u.Password != old.Password || isNew(u.OldPassword))
 	newMethod := slices.ContainsFunc(u.Methods, func(name string) bool { return !slices.Contains(old.Methods, name) })
-	return newPassword || newMethod || old.Disabled && !u.Disabled
+	return newPassword || newMethod || (old.Disabled && !u.Disabled)
 }
 
 // setPassword gives a clone the password of an item. One that it already has stays, so an import can be repeated.
 func (m *importer) setPassword(u *identity.User, x *item) (err error) {
 	switch {
 	case x.hash != "":
-		u.Password, u.OldPassword = x.hash, x.oldHash
+		u.Password = x.hash
+		u.OldPassword = x.oldHash
 		if err = auth.CheckHash(x.hash); err == nil && x.oldHash != "" {
 			err = auth.CheckHash(x.oldHash)
 		}

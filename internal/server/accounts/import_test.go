@@ -11,7 +11,8 @@ import (
 
 // TestOldExportNamesWhomItLetsIn imports an export from before a revocation.
 func TestOldExportNamesWhomItLetsIn(t *testing.T) {
-	k, ctx := open(t, ""), t.Context()
+	k := open(t, "")
+	ctx := t.Context()
 	for _, name := range []string{"certified", "removed", "renewed", "same"} {
 		k.must(k.user(name, "other", Fields{Methods: []string{"certificate"}}))
 	}
@@ -34,7 +35,8 @@ func TestOldExportNamesWhomItLetsIn(t *testing.T) {
 
 // TestImportLeavesRemovedUsersOut imports files from before a removal, and then follows the hint.
 func TestImportLeavesRemovedUsersOut(t *testing.T) {
-	k, ctx := open(t, ""), t.Context()
+	k := open(t, "")
+	ctx := t.Context()
 	load := func(into kept, text string) Imported {
 		r, err := into.Import(ctx, Actor{}, []byte(text), false, false)
 		k.must(err)

@@ -43,7 +43,8 @@ func parseImport(text []byte) (items []item, export bool, faults fault.Faults) {
 func eachLine(text []byte, parse func([]byte) (item, error)) (items []item, faults fault.Faults) {
 	n := 0
 	for l := range bytes.Lines(text) {
-		n, l = n+1, bytes.TrimSpace(l)
+		n++
+		l = bytes.TrimSpace(l)
 		if len(l) == 0 || l[0] == '#' {
 			continue
 		}
@@ -115,7 +116,8 @@ func parseTable(text []byte) (items []item, faults fault.Faults) {
 	r := csv.NewReader(bytes.NewReader(text))
 	var skip bool
 	r.Comma, skip = separator(text)
-	r.FieldsPerRecord, r.ReuseRecord = -1, true
+	r.FieldsPerRecord = -1
+	r.ReuseRecord = true
 	var columns []column
 	for !faults.Enough() {
 		row, err := r.Read()

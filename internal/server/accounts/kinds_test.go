@@ -43,7 +43,8 @@ func TestTasmotaLineCanBeRepeated(t *testing.T) {
 	k := open(t, "")
 	for name, bound := range map[string]string{"lamp": "", "plug": "DVES_1", "fan": "fan", "pump": "a;b"} {
 		k.must(k.user(name, "tasmota", Fields{ClientID: &bound}))
-		s, set := k.settings(name), map[string]string{}
+		s := k.settings(name)
+		set := map[string]string{}
 		for command := range strings.SplitSeq(s.Text, "; ") {
 			key, value, _ := strings.Cut(command, " ")
 			set[key] = value

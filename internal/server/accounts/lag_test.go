@@ -25,7 +25,8 @@ func (l *lagging) Change(ctx context.Context, c store.Change) (uint64, error) {
 
 // TestLaggingNode disables a user on a node that has not heard yet that it was enabled.
 func TestLaggingNode(t *testing.T) {
-	k, ctx := open(t, ""), t.Context()
+	k := open(t, "")
+	ctx := t.Context()
 	record := func() []store.Record {
 		r, err := k.catalog.Get(identity.UserKey("lamp"))
 		k.must(err)

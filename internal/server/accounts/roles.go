@@ -140,7 +140,8 @@ func (s *Service) Allow(ctx context.Context, by Actor, name string, publish bool
 		if err != nil {
 			return err
 		}
-		q.Client, q.Receive = cmp.Or(old.ClientID, name), !publish
+		q.Client = cmp.Or(old.ClientID, name)
+		q.Receive = !publish
 		switch now, _ := s.o.Rules.Explain(&q, nil); {
 		case now.Allow:
 			return nil

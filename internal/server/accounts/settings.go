@@ -47,7 +47,7 @@ type Settings struct {
 // Settings returns those for a device of this kind.
 func (k Kind) Settings(l Login) Settings {
 	l.Password = cmp.Or(l.Password, "PASSWORD") // one that was chosen is not shown
-	if l.Plain = l.TLSPort == 0 || l.Plain && l.PlainPort != 0; l.Plain && l.PlainPort == 0 {
+	if l.Plain = l.TLSPort == 0 || (l.Plain && l.PlainPort != 0); l.Plain && l.PlainPort == 0 {
 		return Settings{Notes: []string{"The broker has no TCP listener that other machines can reach."}}
 	}
 	s := Settings{Host: l.host(), Port: l.port(), TLS: !l.Plain}
@@ -238,7 +238,8 @@ func (l *Login) commands(topic string) (text string, notes []string) {
 		flags += " -i " + shellWord(l.ClientID)
 	}
 	if l.ownCA() {
-		flags, notes = flags+" --cafile myelin-ca.pem", []string{saveCA}
+		flags += " --cafile myelin-ca.pem"
+		notes = []string{saveCA}
 	}
 	text = "URL: " + l.url() + "\n"
 	if strings.Contains(topic, l.User) && !bareWord.MatchString(l.User) {

@@ -42,12 +42,14 @@ func (s *Shelf[T]) prefix() string { return s.Owner + "/" + s.Kind + "/" }
 
 // Follow reads the records in a catalog. changed gets a value after each change.
 func (s *Shelf[T]) Follow(catalog store.Catalog, changed chan<- struct{}, log *slog.Logger) error {
-	s.catalog, s.all = catalog, map[string]shelved[T]{}
+	s.catalog = catalog
+	s.all = map[string]shelved[T]{}
 	return s.catalog.Follow(s.prefix(), func(records []store.Record) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		for _, r := range records {
-			name, x := strings.TrimPrefix(r.Key, s.prefix()), shelved[T]{version: r.Version}
+			name := strings.TrimPrefix(r.Key, s.prefix())
+			x := shelved[T]{version: r.Version}
 			if len(r.Value) == 0 {
 				delete(s.all, name)
 				continue
@@ -96,7 +98,8 @@ func (s *Shelf[T]) find(name string) (x shelved[T], count int) {
 func (s *Shelf[T]) Put(ctx context.Context, by Actor, name string, item T, replace bool) error {
 	value, err := json.Marshal(item)
 	old, count := s.find(name)
-	maxBytes, toFile := cmp.Or(s.MaxBytes, maxShelved), "write it into the "+s.Owner+"'s file"
+	maxBytes := cmp.Or(s.MaxBytes, maxShelved)
+	toFile := "write it into the " + s.Owner + "'s file"
 	switch {
 	case err != nil:
 		return err

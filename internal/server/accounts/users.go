@@ -168,7 +168,8 @@ func (s *Service) SetUser(ctx context.Context, by Actor, name string, version ui
 // Disable ends the connections of a user and refuses new ones. Its sessions stay.
 func (s *Service) Disable(ctx context.Context, by Actor, name string) error {
 	return s.changeUser(ctx, by, name, 0, func(d *draft, u *identity.User) error {
-		d.revokes, u.Disabled = true, true
+		d.revokes = true
+		u.Disabled = true
 		return nil
 	})
 }
@@ -186,7 +187,8 @@ func (s *Service) NewPassword(ctx context.Context, by Actor, name, chosen string
 		}
 		u.Password, u.OldPassword = hash, cmp.Or(u.OldPassword, u.Password)
 		if revoke {
-			d.revokes, u.OldPassword = true, ""
+			d.revokes = true
+			u.OldPassword = ""
 			return nil
 		}
 		return d.renewKindRole(u.Kind)

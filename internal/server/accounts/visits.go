@@ -32,7 +32,8 @@ type visitor struct {
 
 // Connected records that a client has connected.
 func (s *Service) Connected(c *broker.Client, now time.Time) {
-	u, v := s.o.Table.User(c.Username), &s.visits
+	u := s.o.Table.User(c.Username)
+	v := &s.visits
 	if u == nil {
 		return
 	}
@@ -46,7 +47,8 @@ func (s *Service) Connected(c *broker.Client, now time.Time) {
 
 // LastVisit returns the last connection of a user to this node. It is zero if none is known.
 func (s *Service) LastVisit(user string) Visit {
-	u, v := s.o.Table.User(user), &s.visits
+	u := s.o.Table.User(user)
+	v := &s.visits
 	if u == nil {
 		return Visit{}
 	}

@@ -194,10 +194,11 @@ func (s *Server) Explain(q AccessQuestion) Explanation {
 // complete adds what the broker knows about the client, if it is connected as that user.
 func (q *AccessQuestion) complete(b *broker.Broker) {
 	c, ok := b.ConnectedClient(q.ClientID)
-	if !ok || q.User != "" && q.User != c.Username {
+	if !ok || (q.User != "" && q.User != c.Username) {
 		return
 	}
-	q.User, q.Grant = c.Username, c.Grant
+	q.User = c.Username
+	q.Grant = c.Grant
 	q.Address = cmp.Or(q.Address, c.Address)
 	q.Listener = cmp.Or(q.Listener, c.Listener)
 }

@@ -13,7 +13,8 @@ import (
 // writeArchive writes a directory as a ZIP archive, in which it has another name. ZIP has its table of contents at the
 // end, so no tool unpacks a part of it without an error.
 func writeArchive(to io.Writer, dir, name string) error {
-	archive, files := zip.NewWriter(to), os.DirFS(dir)
+	archive := zip.NewWriter(to)
+	files := os.DirFS(dir)
 	compressor, err := flate.NewWriter(nil, flate.BestSpeed)
 	if err != nil {
 		return err

@@ -100,7 +100,7 @@ func hostName(host string) string { return (&url.URL{Host: host}).Hostname() }
 func isLoopback(host string) bool {
 	name := hostName(host)
 	a, err := netip.ParseAddr(name)
-	return err == nil && a.IsLoopback() || strings.EqualFold(name, "localhost")
+	return (err == nil && a.IsLoopback()) || strings.EqualFold(name, "localhost")
 }
 
 // pageFor returns the URL under which the sender of a request reaches the page.

@@ -84,7 +84,7 @@ func TestProxyWithAPassword(t *testing.T) {
 	}
 	for token, want := range map[string]int{"": 403, "Bearer wrong": 403, "Bearer " + login.Token: 200} {
 		a, text := apitest.Ask(t, "GET", at+"/metrics", basic, "Myelin-Authorization: "+token)
-		if a.StatusCode != want || want == 403 && !strings.Contains(text, `"status":401`) {
+		if a.StatusCode != want || (want == 403 && !strings.Contains(text, `"status":401`)) {
 			t.Errorf("with %q: got %s and %s, want %d", token, a.Status, text, want)
 		}
 	}
@@ -152,7 +152,7 @@ func TestPortWithACertificate(t *testing.T) {
 			t.Fatalf("%+v: %v", x, err)
 		}
 		_ = a.Body.Close()
-		if to := a.Header.Get("Location"); a.StatusCode != x.want || x.want == 307 && to != "https"+rest {
+		if to := a.Header.Get("Location"); a.StatusCode != x.want || (x.want == 307 && to != "https"+rest) {
 			t.Errorf("%+v: got %s, with the location %q", x, a.Status, to)
 		}
 	}

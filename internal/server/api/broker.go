@@ -30,7 +30,8 @@ func purge(ctx context.Context, s *Server, in *purgeIn) (Removed, error) {
 	if in.sessionFilter == (sessionFilter{}) {
 		return gone, BadRequest("no sessions are selected", "use match, user, away_for or holds")
 	}
-	now, forwards := time.Now(), s.o.Broker.Forwards()
+	now := time.Now()
+	forwards := s.o.Broker.Forwards()
 	s.o.Broker.Sessions(0, func(i broker.SessionInfo) bool {
 		if i.Connected || slices.Contains(forwards, i.ClientID) || !in.selects(&i, now) {
 			return ctx.Err() == nil
@@ -98,7 +99,8 @@ func listeners(_ context.Context, s *Server, _ *None) (all Listeners, err error)
 		x := Listener{URL: l.URL, Connections: l.Connections}
 		for _, of := range stats.Listeners {
 			if of.URL == l.URL {
-				x.CertificateEnd, x.CertificateFault = of.CertificateEnd, of.CertificateFault
+				x.CertificateEnd = of.CertificateEnd
+				x.CertificateFault = of.CertificateFault
 			}
 		}
 		all.Items = append(all.Items, x)
@@ -137,7 +139,8 @@ func memory(ctx context.Context, s *Server, _ *None) (Page[Memory], error) {
 		{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/heap/stacks:bytes"},
 	}
 	metrics.Read(samples)
-	st, b := s.o.Broker.Stats(), s.o.Broker
+	st := s.o.Broker.Stats()
+	b := s.o.Broker
 	_, slow := b.SlowClientBacklog()
 	var outbound int64
 	top := TopN[Memory]{N: maxHolders, Compare: func(a, b Memory) int { return cmp.Compare(b.Bytes, a.Bytes) }}

@@ -73,7 +73,9 @@ func (c *Caller) Copy(ctx context.Context, o Operation, values map[string]any, t
 
 // ask sends the request and returns the answer. The caller closes it.
 func (c *Caller) ask(ctx context.Context, o Operation, values map[string]any) (io.ReadCloser, error) {
-	path, query, body := o.Path, url.Values{}, map[string]any{}
+	path := o.Path
+	query := url.Values{}
+	body := map[string]any{}
 	for _, p := range o.Params {
 		v, there := values[p.Name]
 		switch {

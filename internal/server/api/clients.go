@@ -50,7 +50,8 @@ func clientOf(i broker.SessionInfo, rates *rates) Client {
 	if i.Connected {
 		c.Version = i.Version.String()
 		if in, out := rates.of(&i); in >= 0 {
-			c.RateIn, c.RateOut = &in, &out
+			c.RateIn = &in
+			c.RateOut = &out
 		}
 	}
 	for _, d := range i.Dropped {
@@ -72,7 +73,7 @@ func (c *sessionFilter) selects(i *broker.SessionInfo, now time.Time) bool {
 		return false
 	}
 	return i.Bytes >= c.Holds && (c.User == "" || i.Username == c.User) &&
-		(c.AwayFor == 0 || !i.Connected && now.Sub(i.Since) >= c.AwayFor) &&
+		(c.AwayFor == 0 || (!i.Connected && now.Sub(i.Since) >= c.AwayFor)) &&
 		(c.Match == "" ||
 			strings.Contains(i.ClientID, c.Match) ||
 			strings.Contains(i.Username, c.Match) ||

@@ -57,10 +57,12 @@ func (x *connLimiter) follow(c net.Conn, s http.ConnState) {
 
 // idlest returns the connection that has been idle longest, or c if all others are busy.
 func (x *connLimiter) idlest(c net.Conn) net.Conn {
-	out, since := c, x.changes+1
+	out := c
+	since := x.changes + 1
 	for other, s := range x.conns {
 		if !s.busy && s.since < since {
-			out, since = other, s.since
+			out = other
+			since = s.since
 		}
 	}
 	return out

@@ -44,7 +44,7 @@ func TestConnLimiter(t *testing.T) {
 		for name, p := range peer {
 			_ = p.SetReadDeadline(time.Unix(1, 0))
 			_, err := p.Read(make([]byte, 1))
-			if want := name == step.gone; want != errors.Is(err, io.EOF) || !want && !errors.Is(err, os.ErrDeadlineExceeded) {
+			if want := name == step.gone; want != errors.Is(err, io.EOF) || (!want && !errors.Is(err, os.ErrDeadlineExceeded)) {
 				t.Errorf("%s, %v: the connection %s: %v", step.name, step.state, name, err)
 			}
 		}

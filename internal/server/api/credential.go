@@ -47,7 +47,8 @@ func (s *Server) callerWith(token string) (Sender, bool) {
 // callerWithHash returns the caller whose API token has this hash.
 func (s *Server) callerWithHash(hash [sha256.Size]byte) (who Sender, ok bool) {
 	if t, inFile := s.tokens.find(hash); inFile {
-		who, ok = Sender{Name: t.Name, Role: t.Role}, true
+		who = Sender{Name: t.Name, Role: t.Role}
+		ok = true
 	} else if s.o.StoredToken != nil {
 		who, ok = s.o.StoredToken(hash)
 	}

@@ -46,7 +46,9 @@ func denied(ctx context.Context, s *Server, in *deniedIn) (page Page[Denied], er
 			continue
 		}
 		seen[q] = true
-		q.Client, q.QoS, q.Retain = d.ClientID, int(d.QoS), d.Retain
+		q.Client = d.ClientID
+		q.QoS = int(d.QoS)
+		q.Retain = d.Retain
 		// The rules may have changed since. An error means that the cut has made the topic invalid.
 		if now, err := explain(ctx, s, &q); err == nil && !now.Allowed {
 			page.Items = append(page.Items, Denied{q.Action, q.Topic, Shorten(d.ClientID), d.At.UTC().Truncate(time.Second), now.Rule})

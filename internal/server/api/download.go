@@ -89,7 +89,8 @@ func (s *Server) serveDownload(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer s.downloads.end()
-	ctx, who := r.Context(), x.who
+	ctx := r.Context()
+	who := x.who
 	who.Address = r.RemoteAddr
 	if x.token != "" {
 		var done func()
@@ -171,7 +172,8 @@ func (d *downloads) begin() bool {
 func (d *downloads) offer(x *download) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.busy, d.waiting = false, x
+	d.busy = false
+	d.waiting = x
 	x.expiry = time.AfterFunc(downloadTime, func() {
 		if d.take(x.code) != nil {
 			d.end()
@@ -188,7 +190,8 @@ func (d *downloads) take(code string) *download {
 		return nil
 	}
 	x.expiry.Stop()
-	d.busy, d.waiting = true, nil
+	d.busy = true
+	d.waiting = nil
 	return x
 }
 

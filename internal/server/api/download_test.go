@@ -67,7 +67,8 @@ func (d *downloading) expect(method, url string, status int) string {
 func TestALinkDownloadsOnce(t *testing.T) {
 	t.Parallel()
 	d := newDownloading(t)
-	replaced, link := d.link(), d.link()
+	replaced := d.link()
+	link := d.link()
 	bare, _, _ := strings.Cut(link.URL, "?")
 	d.expect("GET", replaced.URL, http.StatusNotFound)
 	d.expect("GET", bare, http.StatusNotFound)

@@ -31,7 +31,7 @@ func (r Role) String() string { return roleNames[min(r, Provision)] }
 
 // includes reports whether a role may do what another may.
 func (r Role) includes(other Role) bool {
-	return r == other || r == Admin || r != Provision && r > other
+	return r == other || r == Admin || (r != Provision && r > other)
 }
 
 // ParseRole parses the role of a token that has no scope.
@@ -149,8 +149,10 @@ const pageLogin = "Myelin-Authorization"
 // requireRole restricts a handler to callers with the role.
 func (s *Server) requireRole(need Role, h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		d, open := arrivalOf(r.Context()), need == Open && s.isOpen(r)
-		who, wrong := Sender{}, ""
+		d := arrivalOf(r.Context())
+		open := need == Open && s.isOpen(r)
+		who := Sender{}
+		wrong := ""
 		given, bearer := strings.CutPrefix(cmp.Or(r.Header.Get(pageLogin), r.Header.Get("Authorization")), "Bearer ")
 		switch known, ok := s.callerWith(given); {
 		case d.socket:
@@ -194,11 +196,12 @@ func (s *Server) requireRole(need Role, h http.Handler) http.Handler {
 // isOpen reports whether a request for something with the role Open needs no token. The health is open to this machine
 // on every listener. The rest is not, because a proxy there may have relied on that.
 func (s *Server) isOpen(r *http.Request) bool {
-	from, path := arrivalOf(r.Context()), r.URL.Path
+	from := arrivalOf(r.Context())
+	path := r.URL.Path
 	// A proxy may pass on the health and the status page. Everything else that is local would tell strangers too much.
 	local := from.local && (!isForwarded(r) || isHealth(path) || strings.HasPrefix(path, "/status"))
 	return local || path == Prefix+"/session" || slices.Contains(s.o.Public, path) ||
-		isHealth(path) && from.sameMachine && s.proxy == nil && (r.Host == "" || isLoopback(r.Host))
+		(isHealth(path) && from.sameMachine && s.proxy == nil && (r.Host == "" || isLoopback(r.Host)))
 }
 
 func isHealth(path string) bool { return path == "/healthz" || path == "/readyz" }

@@ -68,7 +68,8 @@ func (l *logins) adopt(b []byte) bool {
 		if l.key != nil { // another node has ended all logins
 			l.codes = nil
 		}
-		l.key, l.ended = slices.Clone(b[:keyBytes]), map[signature]time.Time{}
+		l.key = slices.Clone(b[:keyBytes])
+		l.ended = map[signature]time.Time{}
 	}
 	for r := range slices.Chunk(b[keyBytes:], recordBytes) {
 		l.ended[signature(r)] = time.Unix(int64(binary.BigEndian.Uint64(r[sha256.Size:])), 0)

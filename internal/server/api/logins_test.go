@@ -50,7 +50,8 @@ func TestLoginsInTheCatalog(t *testing.T) {
 	if err := errors.Join(nodes[0].follow(catalog), nodes[1].follow(catalog)); err != nil || valid(early) != 1 {
 		t.Fatal(err)
 	}
-	a, b := logIn(&nodes[0], "a"), logIn(&nodes[1], "b")
+	a := logIn(&nodes[0], "a")
+	b := logIn(&nodes[1], "b")
 	if valid(early)+valid(a)+valid(b) != 6 {
 		t.Error("a login does not work on both nodes")
 	}
@@ -101,7 +102,8 @@ func TestLogOutIsStored(t *testing.T) {
 		s, id, _ := l.verify(token)
 		return l.end(t.Context(), s, id, now)
 	}
-	ended, other := logIn(now), logIn(now)
+	ended := logIn(now)
+	other := logIn(now)
 	if err := logOut(ended, now); err != nil {
 		t.Fatal(err)
 	}

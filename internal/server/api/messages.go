@@ -38,8 +38,8 @@ func subscriptions(ctx context.Context, s *Server, in *subscriptionsIn) (page Pa
 	}
 	full := false
 	take := func(x broker.SubscriptionInfo) bool {
-		if f, err := topic.ParseFilter(x.Filter); err != nil || in.Topic != "" && !topic.Match(f.Filter, in.Topic) ||
-			x.ClientID == in.Client && x.Filter <= from.ID {
+		if f, err := topic.ParseFilter(x.Filter); err != nil || (in.Topic != "" && !topic.Match(f.Filter, in.Topic)) ||
+			(x.ClientID == in.Client && x.Filter <= from.ID) {
 			return ctx.Err() == nil
 		}
 		if full = len(page.Items) == in.Limit; full {

@@ -112,7 +112,8 @@ func Op[In, Out any](
 		p.Secret, p.File = x.Type == reflect.TypeFor[SecretParam](), x.Type == reflect.TypeFor[FileParam]()
 		for _, in := range []string{"path", "query", "json"} {
 			if n := x.Tag.Get(in); n != "" && n != "-" {
-				p.Name, p.In = strings.TrimSuffix(n, ",omitempty"), in
+				p.Name = strings.TrimSuffix(n, ",omitempty")
+				p.In = in
 			}
 		}
 		if p.In == "json" {

@@ -23,7 +23,7 @@ func (s *Server) lacksTLS(r *http.Request) bool {
 	if !from.skipsTLS() {
 		return false
 	}
-	return !from.sameMachine || s.proxy == nil && r.URL.Path == "/"
+	return !from.sameMachine || (s.proxy == nil && r.URL.Path == "/")
 }
 
 // leadToTLS redirects a browser. A program gets an error, or it would go on to send its token unencrypted. The redirect

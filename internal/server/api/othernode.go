@@ -105,7 +105,8 @@ func refuseRelayed(w http.ResponseWriter, err error) {
 
 // relay passes a request to a node, and its answer to w. After any error but errIncomplete, w is untouched.
 func (s *Server) relay(node string, w http.ResponseWriter, r *http.Request, body []byte) error {
-	who, header := SenderOf(r.Context()), r.Header.Clone()
+	who := SenderOf(r.Context())
+	header := r.Header.Clone()
 	header.Del("Authorization")
 	header.Del(pageLogin)
 	header.Del("Cookie")
@@ -172,7 +173,8 @@ func (s *Server) serveNode(ctx context.Context, from string, question []byte, an
 	if err != nil {
 		return err
 	}
-	r.Header, r.RemoteAddr = f.Header, f.Address
+	r.Header = f.Header
+	r.RemoteAddr = f.Address
 	defer func() { // as in net/http, a panic ends only its request
 		if why := recover(); why != nil {
 			err = fmt.Errorf("the answer broke off: %v", why)

@@ -46,7 +46,7 @@ func FormatCursor(position any) string {
 // ParseCursor reverses formatCursor. An empty cursor is the zero position.
 func ParseCursor[T any](cursor string) (position T, err error) {
 	b, err := base64.RawURLEncoding.DecodeString(cursor)
-	if err != nil || cursor != "" && json.Unmarshal(b, &position) != nil {
+	if err != nil || (cursor != "" && json.Unmarshal(b, &position) != nil) {
 		return position, ErrCursor
 	}
 	return position, nil
@@ -80,7 +80,8 @@ func (t *TopN[T]) Add(x T) {
 		return
 	}
 	if t.kept = append(t.kept, x); len(t.kept) == 2*t.N {
-		t.kept, t.full = t.Sorted(), true
+		t.kept = t.Sorted()
+		t.full = true
 	}
 }
 

@@ -16,7 +16,7 @@ type Period struct {
 
 // Times returns the start and the end of the period.
 func (p Period) Times(now time.Time) (from, to time.Time, err error) {
-	if p.From == "" && p.To == "" && p.Back <= p.Until || p.Until < 0 || p.Back < 0 {
+	if (p.From == "" && p.To == "" && p.Back <= p.Until) || p.Until < 0 || p.Back < 0 {
 		return from, to, BadRequest("back: it must be longer than until", "for example: back=24h")
 	}
 	if to, err = ReadTime("to", p.To, now.Add(-p.Until)); err != nil {

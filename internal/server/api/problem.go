@@ -42,7 +42,7 @@ func Refuse(w http.ResponseWriter, p Problem) {
 // wrongField returns the parameter that a problem is about, or "". Unless the problem names it, it is the first word of
 // the detail, as in "qos: 3 is not 0, 1 or 2", or else the only one whose value in the request the detail quotes.
 func (o Operation) wrongField(p Problem, in reflect.Value) string {
-	if p.Field != "" || p.Status != http.StatusBadRequest && p.Status != http.StatusConflict {
+	if p.Field != "" || (p.Status != http.StatusBadRequest && p.Status != http.StatusConflict) {
 		return p.Field
 	}
 	word, _, _ := strings.Cut(p.Detail, " ")
@@ -115,7 +115,8 @@ func ProblemOf(err error, known ...KnownError) Problem {
 		{broker.ErrClosed, http.StatusServiceUnavailable, ""},
 	}, known...) {
 		if errors.Is(err, x.Err) {
-			p.Status, p.Hint = x.Status, x.Hint
+			p.Status = x.Status
+			p.Hint = x.Hint
 		}
 	}
 	return p

@@ -64,9 +64,11 @@ func (r *rates) of(i *broker.SessionInfo) (in, out float64) {
 	if r.since == nil || !i.Connected {
 		return -1, -1
 	}
-	began, before := r.since.at, r.since.of[maphash.String(r.since.seed, i.ClientID)]
+	began := r.since.at
+	before := r.since.of[maphash.String(r.since.seed, i.ClientID)]
 	if i.Since.After(began) || i.PublishIn < before.in || i.PublishOut < before.out { // another connection counts from 0
-		began, before = i.Since, messages{}
+		began = i.Since
+		before = messages{}
 	}
 	seconds := max(1, r.now.Sub(began).Seconds())
 	return Rounded(float64(i.PublishIn-before.in) / seconds), Rounded(float64(i.PublishOut-before.out) / seconds)

@@ -30,7 +30,7 @@ type specification struct {
 func (d *specification) lines() (all []string) {
 	var fields func(s *schema, path string, within []string)
 	fields = func(s *schema, path string, within []string) {
-		if s == nil || slices.Contains(within, s.Ref) && s.Ref != "" {
+		if s == nil || (slices.Contains(within, s.Ref) && s.Ref != "") {
 			return
 		}
 		if s.Ref != "" {
@@ -45,7 +45,8 @@ func (d *specification) lines() (all []string) {
 	}
 	for _, path := range slices.Sorted(maps.Keys(d.Paths)) {
 		for _, method := range slices.Sorted(maps.Keys(d.Paths[path])) {
-			route, o := strings.ToUpper(method)+" "+path, d.Paths[path][method]
+			route := strings.ToUpper(method) + " " + path
+			o := d.Paths[path][method]
 			all = append(all, route)
 			for _, p := range o.Parameters {
 				all = append(all, route+" ?"+p.Name)

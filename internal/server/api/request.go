@@ -44,7 +44,7 @@ func (s *Server) serveOperation(o Operation) http.Handler {
 		}
 		p := ProblemOf(err, o.Errors...)
 		p.Field = o.wrongField(p, in.Elem())
-		if o.Method != http.MethodGet && !o.Is(Unlogged) || o.Streams() && o.Need == Admin {
+		if (o.Method != http.MethodGet && !o.Is(Unlogged)) || (o.Streams() && o.Need == Admin) {
 			s.audit(r, o, in.Elem(), p)
 		}
 		if lines.sent != nil {
@@ -161,7 +161,8 @@ func (o Operation) read(r *http.Request, in reflect.Value) error {
 		}
 	}
 	for _, p := range o.Params {
-		field, v := in.Elem().FieldByIndex(p.index), ""
+		field := in.Elem().FieldByIndex(p.index)
+		v := ""
 		if p.In == "path" && !query.Has(p.Name) {
 			v = r.PathValue(p.Name)
 		} else if p.In != "body" {
@@ -223,6 +224,7 @@ func kindName(t reflect.Type) string {
 
 // allowAnHour is for a Slow operation, which may outlast AnswerTime.
 func allowAnHour(w http.ResponseWriter) {
-	c, end := http.NewResponseController(w), time.Now().Add(time.Hour)
+	c := http.NewResponseController(w)
+	end := time.Now().Add(time.Hour)
 	_, _ = c.SetReadDeadline(end), c.SetWriteDeadline(end) // they fail only without a connection
 }

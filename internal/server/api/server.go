@@ -150,9 +150,11 @@ func New(o Options, parts ...func(*Options)) *Server {
 		BaseContext: func(ln net.Listener) context.Context { return s.throughListener(ctx, ln) },
 		ConnContext: throughConn,
 	}
-	s.healthy, s.ready = func() error { return nil }, func() error { return nil }
+	s.healthy = func() error { return nil }
+	s.ready = func() error { return nil }
 	if o.Broker != nil {
-		s.healthy, s.ready = o.Broker.Healthy, o.Broker.Ready
+		s.healthy = o.Broker.Healthy
+		s.ready = o.Broker.Ready
 	}
 	if o.Ready != nil {
 		s.ready = o.Ready

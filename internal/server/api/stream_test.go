@@ -13,7 +13,8 @@ import (
 func TestStreamRests(t *testing.T) {
 	for _, c := range []struct{ slow, least, most int }{{1, 25, 31}, {100, 1, 2}} {
 		synctest.Test(t, func(t *testing.T) {
-			s, calls := &Server{operations: http.NewServeMux()}, 0
+			s := &Server{operations: http.NewServeMux()}
+			calls := 0
 			s.operations.HandleFunc("/", func(http.ResponseWriter, *http.Request) {
 				calls++
 				if calls <= c.slow {

@@ -51,13 +51,16 @@ func subscriptionProblem(err error) error {
 	case packet.TopicFilterInvalid, packet.ClientIdentifierNotValid:
 		p.Status = http.StatusBadRequest
 	case packet.NoSubscriptionExisted:
-		p.Status, p.Hint = http.StatusNotFound, "`myelin ctl subscription list` lists them"
+		p.Status = http.StatusNotFound
+		p.Hint = "`myelin ctl subscription list` lists them"
 	case packet.NotAuthorized:
 		p.Hint = "the rights of the session's user apply; --user names that of a new session"
 	case packet.ServerBusy:
-		p.Status, p.Hint = http.StatusServiceUnavailable, "try again"
+		p.Status = http.StatusServiceUnavailable
+		p.Hint = "try again"
 	case packet.UnspecifiedError:
-		p.Status, p.Hint = http.StatusInternalServerError, "the broker's log may say why"
+		p.Status = http.StatusInternalServerError
+		p.Hint = "the broker's log may say why"
 	}
 	return p
 }

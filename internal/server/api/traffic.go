@@ -76,9 +76,11 @@ func trafficOf(all []measurement) Traffic {
 	first := &all[0]
 	t := Traffic{From: first.at.UTC().Truncate(time.Millisecond), Seconds: []float64{}, In: []float64{}, Out: []float64{}, Queued: []int{}}
 	for n := range all[1:] {
-		before, m := all[n], &all[n+1]
+		before := all[n]
+		m := &all[n+1]
 		if !m.since.Equal(before.since) || m.in < before.in || m.out < before.out { // another connection counts from 0
-			before.in, before.out = 0, 0
+			before.in = 0
+			before.out = 0
 		}
 		seconds := m.at.Sub(before.at).Seconds()
 		t.Seconds = append(t.Seconds, float64(m.at.Sub(first.at).Milliseconds())/1000)

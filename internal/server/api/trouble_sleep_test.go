@@ -28,7 +28,8 @@ type habit struct {
 func TestADeviceThatWakesAtAnyTimeIsNotUnstable(t *testing.T) {
 	t.Parallel()
 	const publish, ping, malformed = "\x30\x03\x00\x01t", "\xc0\x00", "\x00\x00"
-	long, short := []int{200, 470, 310, 200}, []int{100, 135, 170, 100}
+	long := []int{200, 470, 310, 200}
+	short := []int{100, 135, 170, 100}
 	habits := map[string]habit{
 		"it times out":        {keepAlive: 60, sends: publish, pauses: long},
 		"it takes over":       {keepAlive: 3600, sends: publish, pauses: long},

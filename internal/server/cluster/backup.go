@@ -55,7 +55,8 @@ func (n *Node) checkRoomForBackup(dir string, keepFree int64) error {
 		dir = filepath.Dir(dir)
 		u, err = n.o.Data.fs.GetDiskUsage(dir)
 	}
-	free, needed := int64(u.AvailBytes), size+backupWorkspace
+	free := int64(u.AvailBytes)
+	needed := size + backupWorkspace
 	if err == nil && free < needed+keepFree { // some file systems do not tell
 		return fmt.Errorf("%w: %s has %d MiB left, the copy needs about %d MiB, and %d MiB must stay free",
 			store.ErrFull, dir, free>>20, needed>>20, keepFree>>20)
@@ -91,7 +92,8 @@ func BackUpStopped(ctx context.Context, dataDir, dir string, log LogReader) (x r
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
 	err = disk.WriteBackup(ctx, dir, dataDir, 0, func(scratch string, yield func(any) error) error {
-		from, copied := &Data{dir: dataDir}, &Data{dir: scratch}
+		from := &Data{dir: dataDir}
+		copied := &Data{dir: scratch}
 		if err := copyFolder(ctx, from.stateDir(), copied.stateDir()); err != nil {
 			return err
 		}
@@ -117,7 +119,8 @@ func BackUpStopped(ctx context.Context, dataDir, dir string, log LogReader) (x r
 // copyFolder links the tables of a database if it can, because they never change.
 func copyFolder(ctx context.Context, from, to string) error {
 	return fs.WalkDir(os.DirFS(from), ".", func(name string, f fs.DirEntry, err error) error {
-		source, target := filepath.Join(from, name), filepath.Join(to, name)
+		source := filepath.Join(from, name)
+		target := filepath.Join(to, name)
 		switch {
 		case err != nil:
 			return fmt.Errorf("copy %s: %w", from, err)

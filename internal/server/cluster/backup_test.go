@@ -50,7 +50,8 @@ func TestABackupStartsABrokerOrACluster(t *testing.T) {
 	check(t, os.Mkdir(filepath.Join(b.o.Data.dir, disk.HistoryDir), 0o700))
 	check(t, os.WriteFile(filepath.Join(b.o.Data.dir, disk.HistoryDir, "file"), nil, 0o600))
 
-	s, publisher := connect(t, a.Broker, "s").subscribe(2, "t"), connect(t, a.Broker, "p")
+	s := connect(t, a.Broker, "s").subscribe(2, "t")
+	publisher := connect(t, a.Broker, "p")
 	publisher.publish(2, false, "received")
 	received := s.unacknowledged()
 	check(t, s.Send(t.Context(), &packet.Ack{Kind: packet.PUBREC, ID: received.ID}))
@@ -72,7 +73,8 @@ func TestABackupStartsABrokerOrACluster(t *testing.T) {
 	_, err = publisher.AwaitAck(t.Context(), packet.PUBREC, unreleased)
 	check(t, err)
 
-	dir, second := filepath.Join(t.TempDir(), "backup"), t.TempDir()
+	dir := filepath.Join(t.TempDir(), "backup")
+	second := t.TempDir()
 	check(t, b.Backup(t.Context(), dir))
 	if err := b.Backup(t.Context(), dir); !errors.Is(err, disk.ErrNotEmpty) {
 		t.Errorf("a second backup to the same place: got %v, want %v", err, disk.ErrNotEmpty)
@@ -116,7 +118,8 @@ func TestABackupStartsABrokerOrACluster(t *testing.T) {
 			check(t, publisher.CompleteAll(t.Context(), 2, []uint16{unreleased}))
 			publisher.publish(1, false, "new")
 
-			s, other := connect(t, restored, "s"), connect(t, restored, "other")
+			s := connect(t, restored, "s")
+			other := connect(t, restored, "other")
 			_, err = s.AwaitAck(t.Context(), packet.PUBREL, received.ID)
 			check(t, err)
 			if got := s.expect("in flight"); got.ID != inFlight.ID {

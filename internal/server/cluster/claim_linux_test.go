@@ -15,7 +15,8 @@ func TestAConnectThatWasGivenUpTakesNoSession(t *testing.T) {
 	for _, driver := range []string{"auto", "goroutine"} {
 		network := simulated.New("log")
 		link := network.Join("stalled")
-		stalled, other := startNode(t, link, t.TempDir(), driver), startNode(t, network.Join("other"), t.TempDir(), driver)
+		stalled := startNode(t, link, t.TempDir(), driver)
+		other := startNode(t, network.Join("other"), t.TempDir(), driver)
 		link.Cut(true)
 		givenUp, err := net.Dial("tcp", strings.TrimPrefix(stalled.Broker.Addresses()[0], "tcp://"))
 		check(t, err)

@@ -126,7 +126,8 @@ func (c client) expectEnd(code packet.Reason) *packet.Disconnect {
 
 func TestASessionMovesWithItsClient(t *testing.T) {
 	a, b := twoNodes(t)
-	old, publisher := connect(t, a.Broker, "s").subscribe(2, "t"), connect(t, b.Broker, "p")
+	old := connect(t, a.Broker, "s").subscribe(2, "t")
+	publisher := connect(t, b.Broker, "p")
 	publisher.publish(2, false, "in flight")
 	first := old.unacknowledged()
 	moved := connect(t, b.Broker, "s")
@@ -228,7 +229,8 @@ func TestEachNodeControlsAllSessions(t *testing.T) {
 
 func TestDrain(t *testing.T) {
 	net := simulated.New("log")
-	a, b := startNode(t, net.Join("a"), t.TempDir(), "auto"), startNode(t, net.Join("b"), t.TempDir(), "goroutine")
+	a := startNode(t, net.Join("a"), t.TempDir(), "auto")
+	b := startNode(t, net.Join("b"), t.TempDir(), "goroutine")
 	link := net.Join("c")
 	startNode(t, link, t.TempDir(), "auto")
 	refused := func(err error, why string) {
@@ -329,7 +331,8 @@ func TestTheFirstNodeKeepsItsData(t *testing.T) {
 	single, err := broker.New(o)
 	check(t, err)
 	serve(t, single)
-	s, publisher := connect(t, single, "s").subscribe(2, "t"), connect(t, single, "p")
+	s := connect(t, single, "s").subscribe(2, "t")
+	publisher := connect(t, single, "p")
 	publisher.publish(2, true, "in flight")
 	first := s.unacknowledged()
 	s.Close(t.Context())

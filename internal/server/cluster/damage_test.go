@@ -49,7 +49,8 @@ func recoverNode(t *testing.T, net Network, dir, reason string) {
 }
 
 func TestANodeRecoversItsState(t *testing.T) {
-	net, dir := simulated.New("log"), t.TempDir()
+	net := simulated.New("log")
+	dir := t.TempDir()
 	a := startNode(t, net.Join("a"), t.TempDir(), "auto")
 	startNode(t, net.Join("b"), t.TempDir(), "auto")
 	t.Run("it differs", func(t *testing.T) {

@@ -91,7 +91,8 @@ func (d *Data) handOver(ctx context.Context, node string, to *replicated.Engine,
 }
 
 func (d *Data) importTo(ctx context.Context, node string, to *replicated.Engine, o Options) error {
-	time, log := clock.New(), o.Logger
+	time := clock.New()
+	log := o.Logger
 	from, err := disk.Open(disk.Options{Dir: d.importDir(), Durability: disk.Async, Clock: time, Logger: log})
 	if err != nil {
 		return err

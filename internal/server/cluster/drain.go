@@ -41,7 +41,8 @@ func (n *Node) remaining(ctx context.Context, without string) (ready []Member, e
 	if !slices.ContainsFunc(members, func(m Member) bool { return m.Name == without }) {
 		return nil, fmt.Errorf("%q: %w", without, ErrNoNode)
 	}
-	needed, voters := n.net.Majority(), 0
+	needed := n.net.Majority()
+	voters := 0
 	var missing []string
 	for _, m := range members {
 		switch {

@@ -3,7 +3,10 @@ package cluster
 import "testing"
 
 func TestTheLastNodeWithTheHistoryIsNotDrained(t *testing.T) {
-	whole, lacks, old, off := History{Whole: true}, History{Lacks: "it copies"}, History{}, History{Off: true}
+	whole := History{Whole: true}
+	lacks := History{Lacks: "it copies"}
+	old := History{}
+	off := History{Off: true}
 	for _, x := range []struct {
 		drained, second, third History
 		thirdState             string

@@ -65,14 +65,16 @@ func (n *Node) serveReport([]byte) ([]byte, error) {
 		Certificate: certificateFrom(n.o.Certificate),
 	}
 	switch err, soon, draining := n.Ready(), n.aboutToDrain.Load(), n.draining.Load(); {
-	case soon || draining && r.Clients > 0:
+	case soon || (draining && r.Clients > 0):
 		r.State = Draining
 	case draining:
 		r.State = Drained
 	case err != nil:
-		r.State, r.Problem = NotReady, err.Error()
+		r.State = NotReady
+		r.Problem = err.Error()
 	case !n.net.Current():
-		r.State, r.Problem = NotReady, "its copy of the log is catching up, or the log has no leader"
+		r.State = NotReady
+		r.Problem = "its copy of the log is catching up, or the log has no leader"
 	}
 	r.History = n.describeHistory(true)
 	r.Problem = cmp.Or(r.Problem, r.History.Lacks)
@@ -110,7 +112,8 @@ func (n *Node) Members(ctx context.Context) []Member {
 		})
 	}
 	asking.Wait()
-	newest, own := uint64(0), n.o.Settings()
+	newest := uint64(0)
+	own := n.o.Settings()
 	for _, m := range members {
 		newest = max(newest, m.Position)
 	}

@@ -27,7 +27,8 @@ func (n *Node) Verify(ctx context.Context) ([]Member, error) {
 	if err := n.engine.Audit(applying); err != nil {
 		return nil, fmt.Errorf("node %s cannot ask for hashes, so ask another node: %w", n.Name(), err)
 	}
-	applied, began := n.engine.Status().Position, time.Now()
+	applied := n.engine.Status().Position
+	began := time.Now()
 	for {
 		members := n.Members(ctx)
 		position := before + 1
@@ -55,7 +56,8 @@ func compareDigests(members []Member, position uint64) error {
 	for _, m := range members {
 		switch {
 		case m.Digest.Position == position:
-			hashes, found = append(hashes, m.Digest.Hash), append(found, m.Name+" has "+m.Digest.Hash)
+			hashes = append(hashes, m.Digest.Hash)
+			found = append(found, m.Name+" has "+m.Digest.Hash)
 		case m.State == Unreachable:
 			missing = append(missing, "node "+m.Name+" cannot be reached")
 		default:

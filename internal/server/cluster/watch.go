@@ -43,7 +43,9 @@ func (c *Comparison) due(now time.Time) bool {
 func (c *Comparison) set(began time.Time, members []Member) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.began, c.members, c.wanted = began, members, false
+	c.began = began
+	c.members = members
+	c.wanted = false
 }
 
 // Watch runs until ctx ends, or returns why the node has to stop. It keeps c up to date, and logs when the settings of

@@ -55,7 +55,7 @@ func checkPprof(v string) (what, hint string) {
 // IsLoopback reports whether only this machine can reach a host.
 func IsLoopback(host string) bool {
 	a, err := netip.ParseAddr(host)
-	return host == "localhost" || err == nil && a.IsLoopback()
+	return host == "localhost" || (err == nil && a.IsLoopback())
 }
 
 // checkHTTP accepts an address, auto and off.
@@ -73,7 +73,7 @@ func checkHTTP(v string) (what, hint string) {
 // checkWeb accepts the URL of a web server.
 func checkWeb(v string) (what, hint string) {
 	u, err := url.Parse(v)
-	if v != "" && (err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "") {
+	if v != "" && (err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "") {
 		return fault.Quote(v) + " is not the URL of a web server", "write one such as https://id.example.com/keys"
 	}
 	return "", ""
@@ -109,7 +109,7 @@ func checkName(v string) (what, hint string) {
 func checkOrigin(v string) (what, hint string) {
 	u, err := url.Parse(v)
 	if slices.Contains([]string{"*", "local", "same", "null"}, v) ||
-		err == nil && u.Scheme != "" && u.Host != "" && v == u.Scheme+"://"+u.Host {
+		(err == nil && u.Scheme != "" && u.Host != "" && v == u.Scheme+"://"+u.Host) {
 		return "", ""
 	}
 	return fault.Quote(v) + " is not an origin", "for example: https://app.example.org, without a path, or local, same or *"

@@ -97,7 +97,8 @@ type Listener struct {
 func Default(parts ...Part) Config {
 	c := Config{Listeners: []Listener{{URL: "tcp://localhost:1883"}, {URL: "ws://localhost:8083/mqtt"}}}
 	setting.SetDefaults(setting.Keys(reflect.TypeOf(c)), &c)
-	c.Sections, c.Source.Parts = map[string]any{}, parts
+	c.Sections = map[string]any{}
+	c.Source.Parts = parts
 	for _, p := range parts {
 		if keys, section := p.keys(); section != nil {
 			setting.SetDefaults(keys, section)

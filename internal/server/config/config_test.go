@@ -30,7 +30,8 @@ func report(fs Faults) string {
 // or a flag.
 func TestDataIsRelativeToTheFile(t *testing.T) {
 	dir := t.TempDir()
-	bare, named := filepath.Join(dir, "bare.yaml"), filepath.Join(dir, "named.yaml")
+	bare := filepath.Join(dir, "bare.yaml")
+	named := filepath.Join(dir, "named.yaml")
 	write(t, bare, "loops: 1\n")
 	write(t, named, "data: state/here\n")
 	for _, x := range []struct {
@@ -158,7 +159,8 @@ listeners:
 	if len(faults) > 0 {
 		t.Fatal(faults)
 	}
-	ten, mebibyte := broker.Rates{MessagesIn: 10}, broker.Rates{BytesIn: 1 << 20}
+	ten := broker.Rates{MessagesIn: 10}
+	mebibyte := broker.Rates{BytesIn: 1 << 20}
 	bounds := func(subscriptions int, keepAlive uint16) broker.Bounds {
 		return broker.Bounds{MaxSubscriptions: subscriptions, MaxKeepAlive: keepAlive}
 	}
@@ -169,7 +171,9 @@ listeners:
 	if d := diff(want, got.Listeners); d != "" {
 		t.Errorf("(-want +got):\n%s", d)
 	}
-	bridge, guests, socket := []string{"bridge"}, []string{"guests"}, []string{"unix:///tmp/s"}
+	bridge := []string{"bridge"}
+	guests := []string{"guests"}
+	socket := []string{"unix:///tmp/s"}
 	if d := diff([]broker.Quota{
 		{Users: bridge, Listeners: socket, User: mebibyte, Over: broker.Disconnect, Bounds: bounds(5, 60)},
 		{Users: bridge, User: mebibyte, Over: broker.RefuseMessages, Bounds: bounds(20, 60)},
@@ -255,10 +259,15 @@ listeners:
 	}
 	section := Default().TLS
 	section.Cert, section.Key = []string{filepath.Join(dir, "a.crt"), "/etc/b.crt"}, in("a.key", "b.key")
-	section.ClientCA, section.ClientCerts = filepath.Join(dir, "ca.crt"), "optional"
-	second, third := section, section
+	section.ClientCA = filepath.Join(dir, "ca.crt")
+	section.ClientCerts = "optional"
+	second := section
+	third := section
 	second.ClientCerts, second.UsernameFrom, second.MaxVersion, second.CRL, second.Reload = "required", "cn", "1.2", in("revoked.crl"), 0
-	third.Cert, third.Key, third.ClientCerts, third.ClientCA = in("c.pem"), nil, "none", ""
+	third.Cert = in("c.pem")
+	third.Key = nil
+	third.ClientCerts = "none"
+	third.ClientCA = ""
 	want := []Listener{
 		{URL: "tcp://:1883"}, {URL: "tls://:8883", TLS: &section}, {URL: "wss://:8884", TLS: &second}, {URL: "tls://:8885", TLS: &third},
 	}
@@ -270,7 +279,9 @@ listeners:
 		t.Errorf("(-want +got):\n%s", d)
 	}
 	// In the environment and as flags: for all listeners that have none of their own.
-	section.Cert, section.Key, section.ClientCA = []string{"x.crt", "y.crt"}, []string{"x.key", "y.key"}, filepath.Join(dir, "ca.crt")
+	section.Cert = []string{"x.crt", "y.crt"}
+	section.Key = []string{"x.key", "y.key"}
+	section.ClientCA = filepath.Join(dir, "ca.crt")
 	got, faults = Load(file, []string{"MYELIN_TLS_CERT=x.crt, y.crt", "MYELIN_TLS_KEY=z.key"},
 		[]Flag{{"tls-key", "x.key"}, {"tls-key", "y.key"}, {"listen", "tls://:1"}})
 	if d := diff([]Listener{{URL: "tls://:1", TLS: &section}}, got.Listeners); d != "" || len(faults) > 0 {

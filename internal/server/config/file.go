@@ -61,7 +61,8 @@ func (l *loader) readDocument(root *yaml.Node, getenv func(string) string) {
 	keys := slices.Concat(l.keys, []setting.Key{{Name: "quotas.users"}, {Name: "quotas.roles"}})
 	lists := map[string]List{}
 	for _, list := range l.cfg.Lists() {
-		keys, lists[list.Name] = append(keys, setting.Key{Name: list.Name}), list
+		keys = append(keys, setting.Key{Name: list.Name})
+		lists[list.Name] = list
 	}
 	l.add(yamlfile.Walk(l.file, root, keys, "", func(k setting.Key, key, val *yaml.Node) {
 		switch list, isList := lists[k.Name]; {

@@ -40,7 +40,8 @@ func (f First) Text(parts ...Part) (string, error) {
 	if len(l.faults) > 0 {
 		return "", l.faults
 	}
-	host, sections := "localhost", []string(nil)
+	host := "localhost"
+	sections := []string(nil)
 	for _, p := range parts {
 		if p.First != "" {
 			sections = append(sections, p.First)

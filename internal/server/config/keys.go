@@ -79,7 +79,10 @@ func boundKeys(keys []setting.Key) (all []setting.Key) {
 	for _, k := range keys {
 		section, name := k.Section()
 		if bound, ok := quotas.Type.FieldByName(strings.TrimPrefix(k.Field, "Options.")); ok && section == "limits" {
-			k.Name, k.Index, k.Min, k.Default = "quotas."+name, slices.Concat(quotas.Index, bound.Index), 0, ""
+			k.Name = "quotas." + name
+			k.Index = slices.Concat(quotas.Index, bound.Index)
+			k.Min = 0
+			k.Default = ""
 			k.Doc = "As `" + name + "` of section `limits`; the lower value applies. 0: no additional limit."
 			all = append(all, k)
 		}

@@ -11,7 +11,8 @@ func TestShownHidesTheSecretsOfURLs(t *testing.T) {
 		"https://a.example/check?code=s3cr3t&b=1": "https://a.example/check?hidden",
 		"http://a:1?s3cr3t, http://b:2/?s3cr3t":   "http://a:1?hidden, http://b:2/?hidden",
 	} {
-		c, got := Default(), ""
+		c := Default()
+		got := ""
 		for _, k := range Keys() {
 			if k.Name == "auth_http.url" {
 				k.Set(k.In(&c), url)

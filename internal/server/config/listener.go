@@ -27,7 +27,8 @@ func (l *loader) addListener(n Listener, from listenerSource) {
 		l.fault(from.at, "listeners: "+what, hint)
 		return
 	}
-	l.cfg.Listeners, l.listeners = append(l.cfg.Listeners, n), append(l.listeners, from)
+	l.cfg.Listeners = append(l.cfg.Listeners, n)
+	l.listeners = append(l.listeners, from)
 }
 
 // readListeners reads the list of listeners. Each is a URL, or a mapping with `url` and further settings.
@@ -40,7 +41,8 @@ func (l *loader) readListeners(n *yaml.Node) {
 	if len(n.Content) == 0 {
 		l.fault(l.at(n), "listeners: the list is empty", try)
 	}
-	l.cfg.Listeners, l.listeners = nil, nil
+	l.cfg.Listeners = nil
+	l.listeners = nil
 	for _, item := range n.Content {
 		switch {
 		case item.Kind == yaml.ScalarNode && item.ShortTag() == "!!str":
@@ -56,7 +58,8 @@ func (l *loader) readListeners(n *yaml.Node) {
 // readListener reads a listener that is written as a mapping.
 func (l *loader) readListener(item *yaml.Node) {
 	var n Listener
-	from, before := listenerSource{at: l.at(yamlfile.At(item, "url")), own: map[string]*section{}}, len(l.faults)
+	from := listenerSource{at: l.at(yamlfile.At(item, "url")), own: map[string]*section{}}
+	before := len(l.faults)
 	methods, _ := setting.Find(l.keys, "authentication.methods")
 	l.add(yamlfile.Walk(l.file, item, setting.Keys(reflect.TypeOf(n)), "", func(k setting.Key, key, val *yaml.Node) {
 		switch {
@@ -94,7 +97,9 @@ func (l *loader) mergeListeners() {
 			l.checkBounds(s)
 			n.Quotas = new(l.cfg.with(s).Quotas)
 		}
-		general, at, own := l.cfg, from.at, from.own["tls"]
+		general := l.cfg
+		at := from.at
+		own := from.own["tls"]
 		if own != nil {
 			at = own.at
 			for _, key := range []string{"tls.authority", "tls.authority_key", "tls.names"} {
@@ -103,7 +108,8 @@ func (l *loader) mergeListeners() {
 				}
 			}
 			if _, ok := own.places["tls.cert"]; ok { // its own certificate does not inherit the general key
-				general.TLS.Key, general.TLS.OCSP = nil, nil
+				general.TLS.Key = nil
+				general.TLS.OCSP = nil
 			}
 		}
 		if n.secure() {

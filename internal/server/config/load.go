@@ -61,7 +61,9 @@ type loader struct {
 func newLoader(file string, parts ...Part) *loader {
 	l := &loader{file: file, cfg: Default(parts...), places: map[string]Fault{}}
 	for _, k := range Keys(parts...) {
-		l.keys, l.env, l.flags = append(l.keys, k.Key), append(l.env, k.Env), append(l.flags, k.Flag)
+		l.keys = append(l.keys, k.Key)
+		l.env = append(l.env, k.Env)
+		l.flags = append(l.flags, k.Flag)
 	}
 	return l
 }
@@ -81,7 +83,8 @@ func (l *loader) put(k setting.Key, v string, at Fault) {
 	switch {
 	case l.places[k.Name] == at:
 	case k.Kind == URLs:
-		l.cfg.Listeners, l.listeners = nil, nil
+		l.cfg.Listeners = nil
+		l.listeners = nil
 	case k.Kind == setting.Texts:
 		k.Value(l.cfg.holder(k)).SetZero()
 	}

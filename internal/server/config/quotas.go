@@ -39,12 +39,15 @@ func (l *loader) mergeQuotas() {
 		for _, n := range l.cfg.Listeners {
 			if n.Quotas != nil {
 				q := n.Settings(l.cfg).with(own).Quotas
-				q.Users, q.Roles, q.Listeners = users, roles, []string{n.URL}
+				q.Users = users
+				q.Roles = roles
+				q.Listeners = []string{n.URL}
 				all = append(all, q)
 			}
 		}
 		q := l.cfg.with(own).Quotas
-		q.Users, q.Roles = users, roles
+		q.Users = users
+		q.Roles = roles
 		if !reflect.ValueOf(q).IsZero() {
 			all = append(all, q)
 		}
@@ -73,7 +76,8 @@ func (l *loader) checkBounds(s *section) {
 		if !ok || section != "quotas" {
 			continue
 		}
-		own, all := k.Number(&s.cfg), limit.Number(&l.cfg)
+		own := k.Number(&s.cfg)
+		all := limit.Number(&l.cfg)
 		switch {
 		case own == 0:
 		case own < limit.Min:

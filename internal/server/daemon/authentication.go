@@ -36,7 +36,8 @@ func (d *daemon) openAuthentication() (stop func(), err error) {
 // authOptions completes section authentication with the listeners' own methods.
 func authOptions(c config.Config) (auth.Options, error) {
 	o := c.Authentication
-	o.Listeners, o.Patience = map[string][]string{}, c.Broker.ConnectTimeout/2
+	o.Listeners = map[string][]string{}
+	o.Patience = c.Broker.ConnectTimeout / 2
 	o.CertificateRoles = map[string][]string{}
 	if c.StoredUsers && !slices.Contains(o.Methods, auth.Identity) {
 		o.Methods = slices.Concat([]string{auth.Identity}, o.Methods)

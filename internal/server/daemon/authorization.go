@@ -48,7 +48,7 @@ func unknownRoles(p *acl.Policy, c config.Config) (faults fault.Faults) {
 // authentication service.
 func hasAccessRules(c config.Config) bool {
 	return c.Authorization.Policy != "" || c.StoredUsers ||
-		c.Authentication.JWT.Rules != "" && c.UsesMethod(auth.JWT) || c.UsesMethod(auth.Service)
+		(c.Authentication.JWT.Rules != "" && c.UsesMethod(auth.JWT)) || c.UsesMethod(auth.Service)
 }
 
 // openRules makes the broker's Authorizer.
@@ -103,7 +103,8 @@ func (d *daemon) readRules(c config.Config) (take func(), err error) {
 		for _, f := range doubts {
 			d.Log.Warn("an access rule may match nothing", "err", f.String(), "hint", f.Hint)
 		}
-		d.rulesFile, d.loggedRulesFault = file, ""
+		d.rulesFile = file
+		d.loggedRulesFault = ""
 		file.WarnIfStale(d.Log)
 		if file.Loose() {
 			d.Log.Warn("the access rules can be changed by every user of this machine", "file", file.Name)

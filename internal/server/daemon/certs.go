@@ -72,7 +72,8 @@ func openCerts(cfg config.Config, issuer certs.Issuer, log *slog.Logger) (all []
 			Hint:  "name it with `cert` in section http",
 		})
 	case cfg.HTTP.Authority && cfg.TLS.Authority:
-		o.Certificates, o.Issuer = nil, issuer
+		o.Certificates = nil
+		o.Issuer = issuer
 		if a, ok := issuer.(*certs.Authority); ok && cfg.Node != "" {
 			o.Issuer = a.WithStandIn()
 		}
@@ -153,7 +154,10 @@ func addCertificates(ls []broker.Listener, c config.Config, all []listenerCerts)
 		}
 		set := all[0].set
 		all = all[1:]
-		ls[i].TLS, ls[i].Identify, ls[i].CertificateEnd, ls[i].RevocationEnd = set.Config(), set.Identify, set.NotAfter, set.ListsEnd
+		ls[i].TLS = set.Config()
+		ls[i].Identify = set.Identify
+		ls[i].CertificateEnd = set.NotAfter
+		ls[i].RevocationEnd = set.ListsEnd
 		ls[i].Trusts = set.Trusts // even without client certificates, because a reload may require them
 		ls[i].CertificateFault = func() bool { return set.Stats().Faulty }
 	}
@@ -179,7 +183,8 @@ func (d *daemon) prepareCerts(next config.Config) (all []listenerCerts, commit f
 			p, err = s.set.Prepare(o)
 			prepared = append(prepared, p)
 		}
-		all, faults = append(all, s), append(faults, certFaults("listener "+l.URL, err)...)
+		all = append(all, s)
+		faults = append(faults, certFaults("listener "+l.URL, err)...)
 	}
 	return all, func() {
 		for _, s := range unused {

@@ -254,7 +254,8 @@ func (d *daemon) options(c config.Config) broker.Options {
 	o := options(c)
 	o.Logger = d.Log
 	r := retainLimits(d.Started, os.DirFS("/"))
-	o.Retain.MaxBytes, o.Retain.MaxMessages = r.MaxBytes, r.MaxMessages
+	o.Retain.MaxBytes = r.MaxBytes
+	o.Retain.MaxMessages = r.MaxMessages
 	if !d.Authenticator.AllowsEveryone() {
 		o.Authenticator = d.Authenticator
 	}

@@ -31,7 +31,8 @@ func promises() map[string]string {
 
 // openData creates the data directory if the durability needs one, and logs what an acknowledgement promises.
 func openData(h *part.Host) error {
-	cfg, log := h.Started, h.Log
+	cfg := h.Started
+	log := h.Log
 	if cfg.Durability == "memory" {
 		log.Info("acknowledgements", "durability", cfg.Durability, "promise", promises()[cfg.Durability])
 		return nil
@@ -53,7 +54,7 @@ func openData(h *part.Host) error {
 // isEmpty reports whether a directory has no files, apart from what a new disk has.
 func isEmpty(dir string) bool {
 	files, err := os.ReadDir(dir)
-	return err == nil && (len(files) == 0 || len(files) == 1 && files[0].Name() == "lost+found")
+	return err == nil && (len(files) == 0 || (len(files) == 1 && files[0].Name() == "lost+found"))
 }
 
 // errNoDirectory says that the path of the data directory is a file.

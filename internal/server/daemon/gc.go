@@ -103,7 +103,9 @@ func keepTidy(env []string, node bool) (stop func()) {
 	}
 	return background.Start(context.Background(), func(ctx context.Context) {
 		h := heapWatch{samples: heapSamples()}
-		last, percent, ticks := h.read(), gcPercent, 0
+		last := h.read()
+		percent := gcPercent
+		ticks := 0
 		for range clock.Ticks(ctx.Done(), adjustEvery) {
 			s := h.read()
 			most := uint64(budget.OfProgram().Share(maxGarbage))
@@ -111,7 +113,8 @@ func keepTidy(env []string, node bool) (stop func()) {
 				percent = p
 				debug.SetGCPercent(p)
 			}
-			last, ticks = s, ticks+1
+			last = s
+			ticks++
 			if ticks%tidyEvery == 0 && h.surplus(s) {
 				debug.FreeOSMemory()
 				debug.FreeOSMemory() // pooled objects survive one collection

@@ -20,7 +20,8 @@ func TestDeviceHosts(t *testing.T) {
 		c := config.Config{Listeners: []config.Listener{{URL: "tcp://192.0.2.99:1883"}, {URL: x.listener, TLS: &config.TLS{}}}}
 		c.TLS.Names = strings.Fields(x.names)
 		machine := strings.Fields(x.machine)
-		got, certified := deviceHosts(c, machine), certifiedNames(c, machine)
+		got := deviceHosts(c, machine)
+		certified := certifiedNames(c, machine)
 		if strings.Join(got, " ") != x.want {
 			t.Errorf("%+v: got %v", x, got)
 		}

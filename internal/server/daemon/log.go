@@ -65,11 +65,13 @@ func (q *logQueue) Write(line []byte) (int, error) {
 		q.lost.Add(1)
 		return len(line), nil
 	}
-	q.lines, q.size = append(q.lines, bytes.Clone(line)), q.size+len(line)
+	q.lines = append(q.lines, bytes.Clone(line))
+	q.size += len(line)
 	if behind {
 		return len(line), nil
 	}
-	written, start := make(chan struct{}), time.Now()
+	written := make(chan struct{})
+	start := time.Now()
 	q.written = written
 	go q.drain()
 	debt := max(q.paid.Sub(start), 0)
@@ -85,7 +87,9 @@ func (q *logQueue) drain() {
 	for taken := 0; ; {
 		q.mu.Lock()
 		lines := q.lines
-		q.lines, q.size, taken = nil, q.size-taken, 0
+		q.lines = nil
+		q.size -= taken
+		taken = 0
 		if len(lines) == 0 {
 			close(q.written)
 			q.written = nil

@@ -29,7 +29,8 @@ func TestLogReaderStalls(t *testing.T) {
 		const n = 10_000
 		resume := make(chan struct{})
 		r := &logReader{before: func() error { <-resume; return nil }}
-		log, start := NewLog(r, "json", slog.LevelDebug), time.Now()
+		log := NewLog(r, "json", slog.LevelDebug)
+		start := time.Now()
 		for range n {
 			log.Debug("line")
 		}
@@ -39,7 +40,8 @@ func TestLogReaderStalls(t *testing.T) {
 		}
 		close(resume)
 		synctest.Wait()
-		kept, lost := strings.Count(r.String(), `"msg":"line"`), int(log.queue.lost.Load())
+		kept := strings.Count(r.String(), `"msg":"line"`)
+		lost := int(log.queue.lost.Load())
 		if lost == 0 || kept+lost != n || !strings.Contains(r.String(), fmt.Sprintf(`"lines":%d}`, lost)) {
 			t.Errorf("%d lines written and %d lost, want %d together and a line that says so", kept, lost, n)
 		}

@@ -56,7 +56,7 @@ func TestRetainedLimitsThatDoNotFitAreNamed(t *testing.T) {
 		small + "retain: {max_messages: 60000}": "retain.max_messages is 60000",
 	} {
 		got := Warnings(loadText(t, text), nil)
-		if len(got) != min(len(want), 1) || want != "" && !strings.Contains(got[0].String(), want) {
+		if len(got) != min(len(want), 1) || (want != "" && !strings.Contains(got[0].String(), want)) {
 			t.Errorf("%q: got %v, want %q", text, got, want)
 		}
 	}

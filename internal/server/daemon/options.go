@@ -8,8 +8,10 @@ import (
 // options completes the broker's options in a configuration. The caller adds what does not come from a file.
 func options(c config.Config) broker.Options {
 	o := c.Broker
-	o.DataDir, o.Durability = c.Data, c.Durability
-	o.RefuseEmptyClientID, o.Retain.Disabled = !c.AllowEmptyClientID, !c.Retain.Enabled
+	o.DataDir = c.Data
+	o.Durability = c.Durability
+	o.RefuseEmptyClientID = !c.AllowEmptyClientID
+	o.Retain.Disabled = !c.Retain.Enabled
 	if !c.Source.QueueLimitsSet.Messages {
 		o.Queue.MaxMessages = 0 // the broker has to know that the limit is its default
 	}

@@ -46,7 +46,8 @@ func TestReloadAccountsForEveryKey(t *testing.T) {
 		if isOwn(k) || k.Name == "listeners" || k.Name == "access.username_as_client_id" || strings.HasPrefix(k.Name, "socket.") {
 			continue // SetListeners applies the latter, see TestListenersObeyTheFile
 		}
-		before, after := config.Default(), changed(t, k)
+		before := config.Default()
+		after := changed(t, k)
 		before.Data = t.TempDir()
 		switch k.Name {
 		case "data":
@@ -91,7 +92,8 @@ func TestDefaultsMatchTheBroker(t *testing.T) {
 	if c.Data == "" || c.Durability != "fsync" {
 		t.Errorf("by default the program keeps in %q with %s", c.Data, c.Durability)
 	}
-	c.Data, c.Durability = "", "memory"
+	c.Data = ""
+	c.Durability = "memory"
 	b := newBroker(t, c)
 	o := broker.Options{NoListeners: true, IO: "auto", Logger: slog.New(slog.DiscardHandler)}
 	applied, fixed, err := b.Reload(o)
@@ -203,7 +205,8 @@ func quiet(c config.Config) broker.Options {
 
 // TestOrigins checks that by default other sites cannot use a visitor's loopback access or client certificate.
 func TestOrigins(t *testing.T) {
-	asks, none := &config.TLS{ClientCerts: "optional"}, &config.TLS{ClientCerts: "none"}
+	asks := &config.TLS{ClientCerts: "optional"}
+	none := &config.TLS{ClientCerts: "none"}
 	for _, x := range []struct {
 		l       config.Listener
 		methods []string

@@ -11,7 +11,9 @@ import (
 
 // newServices creates the service of each part. None of them runs yet.
 func (d *daemon) newServices() {
-	d.Notify, d.Reach, d.ServeEarly = d.notify, d.reach, d.serveEarly
+	d.Notify = d.notify
+	d.Reach = d.reach
+	d.ServeEarly = d.serveEarly
 	d.Services = make([]part.Service, len(d.parts))
 	for i, p := range d.parts {
 		if p.New != nil {

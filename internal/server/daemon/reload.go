@@ -142,7 +142,8 @@ func (d *daemon) prepare(next config.Config) (u *update, err error) {
 	for _, s := range d.Services {
 		if s.Prepare != nil {
 			commit, err := s.Prepare(next)
-			u.parts, faults = append(u.parts, commit), append(faults, err)
+			u.parts = append(u.parts, commit)
+			faults = append(faults, err)
 		}
 	}
 	return u, errors.Join(faults...)
@@ -199,12 +200,13 @@ func (d *daemon) commit(u *update) {
 // report records and logs a configuration that has taken effect.
 func (d *daemon) report(u *update) api.Reloaded {
 	d.warnOfOpenListeners(u.next)
-	live, later := []string{}, []string{}
+	live := []string{}
+	later := []string{}
 	for _, list := range u.next.Lists() {
 		live = append(live, list.Name)
 	}
 	for _, k := range config.Keys(u.next.Source.Parts...) {
-		if k.NeedsRestart || k.Name == "shared.strategy" && slices.Contains(u.fixed, "shared") { // fixed only in a cluster
+		if k.NeedsRestart || (k.Name == "shared.strategy" && slices.Contains(u.fixed, "shared")) { // fixed only in a cluster
 			later = append(later, k.Name)
 		} else {
 			live = append(live, k.Name)
@@ -298,7 +300,8 @@ func (r *reloads) succeeded(now time.Time, needsRestart ...string) {
 func (r *reloads) refused(now time.Time, why fault.Faults) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.now.tried, r.now.faults = now, why
+	r.now.tried = now
+	r.now.faults = why
 	r.failed++
 }
 

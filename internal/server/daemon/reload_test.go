@@ -28,7 +28,7 @@ func TestChangesThatNeedARestart(t *testing.T) {
 	} {
 		d := &daemon{Host: part.Host{Started: loadText(t, x.from)}}
 		d.Current.Store(&d.Started)
-		if got := fault.Of(d.checkChange(loadText(t, x.to))).Error(); !strings.Contains(got, x.want) || x.want == "" && got != "" {
+		if got := fault.Of(d.checkChange(loadText(t, x.to))).Error(); !strings.Contains(got, x.want) || (x.want == "" && got != "") {
 			t.Errorf("from %q to %q: got %q, want %q", x.from, x.to, got, x.want)
 		}
 	}

@@ -31,7 +31,8 @@ func CheckWeb(c config.Config, log *slog.Logger) error {
 
 // ServeWeb starts such a server.
 func ServeWeb(ctx context.Context, w Web) (stop func(), err error) {
-	c, log := w.Config, w.Log.Logger
+	c := w.Config
+	log := w.Log.Logger
 	_, certs, err := openCerts(c, nil, log)
 	if err != nil {
 		return nil, err

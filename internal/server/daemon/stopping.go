@@ -49,7 +49,8 @@ func (s *stopping) within(ctx context.Context, cfg config.Config, run func() err
 
 // logUnfinished logs which service has not stopped.
 func (s *stopping) logUnfinished() {
-	log, step := s.log.Load(), s.step.Load()
+	log := s.log.Load()
+	step := s.step.Load()
 	if log == nil {
 		return
 	}

@@ -17,7 +17,8 @@ import (
 func TestStopIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
-		s, hang := &stopping{}, make(chan struct{})
+		s := &stopping{}
+		hang := make(chan struct{})
 		s.log.Store(slog.New(slog.NewTextHandler(&log, nil)))
 		ctx, cancel := context.WithCancel(t.Context())
 		cfg := config.Default()

@@ -79,8 +79,9 @@ func takeSockets(to []broker.Listener, c config.Config, env []string) error {
 	}
 	for i, l := range c.Listeners {
 		for k, s := range sockets {
-			if s.Listener != nil && (l.Systemd == s.Name && l.Systemd != "" || l.Systemd == "" && sameAddress(l.URL, s.Addr())) {
-				to[i].Open, sockets[k].Listener = s.Listener, nil
+			if s.Listener != nil && ((l.Systemd == s.Name && l.Systemd != "") || (l.Systemd == "" && sameAddress(l.URL, s.Addr()))) {
+				to[i].Open = s.Listener
+				sockets[k].Listener = nil
 				break
 			}
 		}
@@ -117,5 +118,5 @@ func sameAddress(listener string, at net.Addr) bool {
 		return false
 	}
 	everywhere := want.IP == nil || want.IP.IsUnspecified()
-	return everywhere && have.IP.IsUnspecified() || want.IP.Equal(have.IP)
+	return (everywhere && have.IP.IsUnspecified()) || want.IP.Equal(have.IP)
 }

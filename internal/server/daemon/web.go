@@ -207,7 +207,8 @@ func TokenFile(c config.Config) string {
 func (d *daemon) lastReload() api.Reload {
 	now, _ := d.reloads.state()
 	r := api.Reload{Since: now.since.UTC().Truncate(time.Second), Failed: now.tried.UTC().Truncate(time.Second)}
-	r.File, r.NeedsRestart = d.Started.Source.File, now.needsRestart
+	r.File = d.Started.Source.File
+	r.NeedsRestart = now.needsRestart
 	for _, f := range now.faults {
 		r.Faults = append(r.Faults, config.HideInURLs(f.String()))
 	}
@@ -240,7 +241,8 @@ func (e httpEndpoints) control(ctx context.Context, s *api.Server) {
 // listen opens the HTTP server's listener, or returns nil if it has none. The program still starts if the default port
 // is in use.
 func (e httpEndpoints) listen() (ln net.Listener, err error) {
-	at, auto := e.HTTP.Listen, e.HTTP.Listen == "auto"
+	at := e.HTTP.Listen
+	auto := e.HTTP.Listen == "auto"
 	switch {
 	case auto:
 		at = e.usual

@@ -14,7 +14,8 @@ import (
 func TestTheLoginLinkFollowsTheAddress(t *testing.T) {
 	c := config.Config{Durability: "memory", HTTP: config.HTTP{Listen: ":0", Authority: true}}
 	c.Listeners = []config.Listener{{URL: "tls://:8883", TLS: &config.TLS{}}}
-	log, address := slog.New(slog.DiscardHandler), "192.0.2.1"
+	log := slog.New(slog.DiscardHandler)
+	address := "192.0.2.1"
 	s := api.New(api.Options{Logger: log})
 	defer s.Close()
 	e := httpEndpoints{Config: c, log: log, machine: func() []string { return []string{address} }}

@@ -42,12 +42,14 @@ func (m *histogramMetric) Write(out *dto.Metric) error {
 	x := &dto.Histogram{SampleCount: &m.h.Count, SampleSum: &m.h.Sum}
 	m.classic(x)
 	m.native(x)
-	out.Label, out.Histogram = m.labels, x
+	out.Label = m.labels
+	out.Histogram = x
 	return nil
 }
 
 func (m *histogramMetric) classic(x *dto.Histogram) {
-	i, below := 0, uint64(0)
+	i := 0
+	below := uint64(0)
 	for o := m.octaves.From; o <= m.octaves.To; o++ {
 		for ; i < len(m.h.Buckets) && m.h.Buckets[i].Key <= o*histogram.PerOctave; i++ {
 			below += m.h.Buckets[i].N
@@ -74,6 +76,7 @@ func (m *histogramMetric) native(x *dto.Histogram) {
 			x.PositiveSpan = append(x.PositiveSpan, &dto.BucketSpan{Offset: new(int32(b.Key - next)), Length: new(uint32(1))})
 		}
 		x.PositiveDelta = append(x.PositiveDelta, int64(b.N)-last)
-		next, last = b.Key+1, int64(b.N)
+		next = b.Key + 1
+		last = int64(b.N)
 	}
 }

@@ -41,7 +41,9 @@ func TestHistogramForms(t *testing.T) {
 		if x.GetZeroCount() > 0 {
 			got.Buckets = append(got.Buckets, histogram.Bucket{Key: histogram.First, N: x.GetZeroCount()})
 		}
-		key, n, deltas := int32(0), int64(0), x.PositiveDelta
+		key := int32(0)
+		n := int64(0)
+		deltas := x.PositiveDelta
 		for _, s := range x.PositiveSpan {
 			key += s.GetOffset()
 			for range s.GetLength() {

@@ -164,7 +164,8 @@ func (e *env) negotiate(ctx context.Context) error {
 		client := e.newClient()
 		c, err := client.Connect(ctx, packet.Connect{Version: v, CleanStart: true})
 		if err == nil {
-			e.version, e.connack = v, c.Connack
+			e.version = v
+			e.connack = c.Connack
 			e.measureQuiet(ctx, c)
 		}
 		client.Cleanup(ctx)
@@ -247,9 +248,11 @@ func (e *env) run(ctx context.Context, r row) Finding {
 	r.f(t)
 	f := Finding{Name: r.name, Group: r.group, Status: Kept, Detail: t.detail, Values: t.values, Took: time.Since(began)}
 	if t.err != nil {
-		f.Status, f.Detail = classify(t.err), t.err.Error()
+		f.Status = classify(t.err)
+		f.Detail = t.err.Error()
 		if limited.Err() != nil || f.Took >= e.o.Timeout { // a socket may notice the deadline before the context does
-			f.Status, f.Detail = Unknown, fmt.Sprintf("not done after %v", e.o.Timeout)
+			f.Status = Unknown
+			f.Detail = fmt.Sprintf("not done after %v", e.o.Timeout)
 		}
 	}
 	if f.Status == Broken {

@@ -138,7 +138,8 @@ func TestCredentials(t *testing.T) {
 	if want := "CONNACK: Bad user name or password (0x86): no such user"; !ok || err.Error() != want {
 		t.Errorf("got %v (%v), want %s", err, refused, want)
 	}
-	o.Username, o.Password = "anna", []byte("secret")
+	o.Username = "anna"
+	o.Password = []byte("secret")
 	if f := runChecks(t, o)["qos-0"]; f.Status != Kept || f.Packets != nil {
 		t.Errorf("got %s: %s, %v", f.Status, f.Detail, f.Packets)
 	}
@@ -149,7 +150,9 @@ func TestPacketsOfABrokenPromise(t *testing.T) {
 	wait.InTime(t, 100*time.Millisecond, func(t *wait.Attempt, limit time.Duration) {
 		_, address := startBroker(t, broker.Options{Authenticator: gate{}})
 		o := options(t, faulty.Server(t, address, faulty.Lose(true, packet.PUBACK)), "qos-1")
-		o.Username, o.Password, o.Patience = "anna", []byte("secret"), limit
+		o.Username = "anna"
+		o.Password = []byte("secret")
+		o.Patience = limit
 		t.Begin() // until the first CONNACK
 		f := runChecks(t, o)["qos-1"]
 		t.End()
@@ -188,7 +191,8 @@ func TestSilentServer(t *testing.T) {
 			}
 			return [][]byte{b}
 		}))
-		o.Patience, o.Parallel = limit, 64
+		o.Patience = limit
+		o.Parallel = 64
 		var told []string
 		t.Begin() // until the first CONNACK; a later one that is late only breaks a further promise
 		r, err := Run(t.Context(), o, func(f Finding) { told = append(told, f.Name) })
@@ -219,7 +223,10 @@ func TestFar(t *testing.T) {
 	t.Parallel()
 	_, address := startBroker(t, broker.Options{})
 	o := options(t, delayingProxy(t, address, 60*time.Millisecond))
-	o.Skip, o.Quiet, o.Patience, o.Parallel = append(slow(), "qos-0", "qos-1", "qos-2", "ping"), 0, 5*time.Second, 64
+	o.Skip = append(slow(), "qos-0", "qos-1", "qos-2", "ping")
+	o.Quiet = 0
+	o.Patience = 5 * time.Second
+	o.Parallel = 64
 	for _, f := range runChecks(t, o) {
 		if f.Status == Broken || f.Status == Unknown {
 			t.Errorf("%s: %s: %s", f.Name, f.Status, f.Detail)

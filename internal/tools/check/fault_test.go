@@ -58,7 +58,8 @@ func TestBroken(t *testing.T) {
 			}
 			out := [][]byte{b}
 			if w.Held != nil {
-				out, w.Held = [][]byte{b, w.Held}, nil
+				out = [][]byte{b, w.Held}
+				w.Held = nil
 			}
 			return out
 		})},

@@ -40,10 +40,12 @@ func (p *pair) delivers(m *packet.Message) bool {
 	p.pub.raw.Timeout = t.o.Patience + time.Duration(len(m.Payload)>>17)*time.Second
 	p.sub.raw.Timeout = p.pub.raw.Timeout
 	refused := func(how string, code packet.Reason) bool {
-		p.refusal, p.code = how, code
+		p.refusal = how
+		p.code = code
 		p.pub.close()
 		p.sub.close()
-		p.pub, p.sub = nil, nil
+		p.pub = nil
+		p.sub = nil
 		return false
 	}
 	var code packet.Reason
@@ -62,7 +64,7 @@ func (p *pair) delivers(m *packet.Message) bool {
 	came := false
 	end := t.mayClose(func() {
 		for got := p.sub.receive(); t.ok() && string(got.Payload()) != mark; got = p.sub.receive() {
-			came = came || string(got.Topic()) == m.Topic && bytes.Equal(got.Payload(), m.Payload)
+			came = came || (string(got.Topic()) == m.Topic && bytes.Equal(got.Payload(), m.Payload))
 		}
 	})
 	if end != nil {
@@ -108,7 +110,8 @@ func longestPayload(t *trial) {
 func (t *trial) room(m *packet.Message) (n int, announced bool) {
 	highest := packet.MaxSize
 	if p := t.connack.MaxPacket; p != nil {
-		highest, announced = int(min(*p, packet.MaxSize)), true
+		highest = int(min(*p, packet.MaxSize))
+		announced = true
 	}
 	// Topic, identifier and properties, and the fixed header with the shortest length that fits.
 	rest := 2 + len(m.Topic)
@@ -170,7 +173,8 @@ func longest(t *trial, unit string, base, high, room int, name func(int) string)
 	}
 	end := "the protocol's maximum"
 	if room < high {
-		high, end = max(room, 1), "the most that fits into the Maximum Packet Size"
+		high = max(room, 1)
+		end = "the most that fits into the Maximum Packet Size"
 	}
 	p := pair{t: t}
 	n := search(0, high, func(n int) bool { return p.delivers(message(t.qos(1), t.topic(name(n)), "m")) })
@@ -206,10 +210,12 @@ func longestClientID(t *trial) {
 	} else if !ok {
 		t.conclude(Unknown, "%d bytes: %s", lowest, refusal)
 	}
-	high, end := 65535, "the protocol's maximum"
+	high := 65535
+	end := "the protocol's maximum"
 	if highest := t.connack.MaxPacket; highest != nil && *highest < 66<<10 {
 		// The rest of a CONNECT is short, apart from the credentials.
-		high, end = max(int(*highest)-64-len(t.o.Username)-len(t.o.Password), lowest), "the most that fits into the Maximum Packet Size"
+		high = max(int(*highest)-64-len(t.o.Username)-len(t.o.Password), lowest)
+		end = "the most that fits into the Maximum Packet Size"
 	}
 	n := search(lowest, high, works)
 	if n < high {

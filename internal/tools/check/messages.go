@@ -44,7 +44,8 @@ func roundTrips(t *trial, q packet.QoS) {
 		t.conclude(Absent, "a subscription is granted QoS %d only", granted)
 	}
 	pub := t.clean()
-	acked, arrived := make([]time.Duration, rounds), make([]time.Duration, rounds)
+	acked := make([]time.Duration, rounds)
+	arrived := make([]time.Duration, rounds)
 	for i := range rounds {
 		acked[i], arrived[i] = roundTrip(t, pub, sub, message(q, t.topic("t"), fmt.Sprint("round ", i)))
 	}
@@ -92,7 +93,8 @@ func requireSame(t *trial, got *packet.Publish, want *packet.Message) {
 // qosGranted publishes with a QoS above and one below the granted one [MQTT-3.8.4-8].
 func qosGranted(t *trial) {
 	t.needQoS(1)
-	high, low := t.qos(2), t.qos(2)-1
+	high := t.qos(2)
+	low := t.qos(2) - 1
 	for _, c := range []struct{ publish, subscribe packet.QoS }{{high, low}, {low, high}, {high, 0}, {0, high}} {
 		topic := t.topic(fmt.Sprintf("%d-%d", c.publish, c.subscribe))
 		pub, sub := t.two(c.subscribe, topic)
@@ -187,7 +189,8 @@ func properties(t *trial) {
 func requestResponse(t *trial) {
 	t.needV5()
 	request := message(t.qos(1), t.topic("ask"), "?")
-	request.ResponseTopic, request.Correlation = t.topic("answer"), []byte("7")
+	request.ResponseTopic = t.topic("answer")
+	request.Correlation = []byte("7")
 	requester, responder := t.two(t.qos(1), request.Topic)
 	requester.subscribe(t.qos(1), request.ResponseTopic)
 	began := time.Now()

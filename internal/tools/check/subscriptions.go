@@ -47,7 +47,8 @@ func wildcardHash(t *trial) {
 func dollarTopics(t *trial) {
 	t.needWildcards()
 	_, rest, _ := strings.Cut(t.topic("t"), "/")
-	hidden, shown := "$myelin-check/"+rest, t.topic("t")
+	hidden := "$myelin-check/" + rest
+	shown := t.topic("t")
 	wild := t.subscriber(t.qos(1), "+/"+rest) // "#" would deliver all traffic of the server
 	var pub, plain *conn
 	err := t.try(func() { pub, plain = t.two(t.qos(1), hidden) })
@@ -92,7 +93,8 @@ func overlap(t *trial) {
 	sub.subscribe(limit, t.topic("t"))
 	sub.subscribe(0, t.topic("#"))
 	t.clean().publish(message(limit, t.topic("t"), "m"))
-	copies, highest := 1, sub.expect("m").QoS()
+	copies := 1
+	highest := sub.expect("m").QoS()
 	for _, m := range sub.drain() {
 		copies++
 		highest = max(highest, m.QoS())
@@ -195,7 +197,8 @@ func shared(t *trial) {
 	for i := range n {
 		plain.expect(fmt.Sprint(i))
 	}
-	seen, got := map[string]bool{}, [2]int{}
+	seen := map[string]bool{}
+	got := [2]int{}
 	for i, c := range members {
 		for _, m := range c.drain() {
 			seen[string(m.Payload())] = true

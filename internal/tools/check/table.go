@@ -117,7 +117,7 @@ func choose(only, skip []string) ([]row, error) {
 		}
 	}
 	rows = slices.DeleteFunc(rows, func(r row) bool {
-		return len(only) > 0 && !slices.ContainsFunc(only, r.is) || slices.ContainsFunc(skip, r.is)
+		return (len(only) > 0 && !slices.ContainsFunc(only, r.is)) || slices.ContainsFunc(skip, r.is)
 	})
 	if len(rows) == 0 {
 		return nil, fmt.Errorf("nothing is left of %s", strings.Join(only, ", "))

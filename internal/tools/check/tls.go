@@ -77,7 +77,10 @@ func alpn(t *trial) {
 func oldVersions(t *trial) {
 	var old []string
 	for _, v := range []uint16{tls.VersionTLS10, tls.VersionTLS11} {
-		if _, err := handshake(t, func(c *tls.Config) { c.MinVersion, c.MaxVersion = v, v }); err == nil {
+		if _, err := handshake(t, func(c *tls.Config) {
+			c.MinVersion = v
+			c.MaxVersion = v
+		}); err == nil {
 			old = append(old, tls.VersionName(v))
 		}
 	}

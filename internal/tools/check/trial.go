@@ -80,7 +80,8 @@ func (t *trial) try(steps func()) (err error) {
 	ended := !t.ok()
 	steps() // even if the check has ended, so that they assign their empty results
 	if !ended {
-		err, t.err = t.err, nil
+		err = t.err
+		t.err = nil
 	}
 	return err
 }

@@ -8,7 +8,8 @@ import (
 
 // watchWill creates a client with a will, and a subscriber for it.
 func (t *trial) watchWill(k packet.Connect) (c, sub *conn) {
-	k.Will.Topic, k.Will.Payload = t.topic("will"), []byte("gone")
+	k.Will.Topic = t.topic("will")
+	k.Will.Payload = []byte("gone")
 	sub = t.subscriber(2, k.Will.Topic)
 	return t.connect(k), sub
 }

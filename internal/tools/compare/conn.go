@@ -94,7 +94,8 @@ func (c *linkConn) Close() error {
 	c.closing.Do(func() {
 		l := c.link
 		l.mu.Lock()
-		c.leaving, c.closed = true, true
+		c.leaving = true
+		c.closed = true
 		dead := c.dead
 		l.mu.Unlock()
 		if !dead {
@@ -104,7 +105,8 @@ func (c *linkConn) Close() error {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if n == 0 {
-			n, l.traffic.Estimated = c.transfers+openAndClose, true
+			n = c.transfers + openAndClose
+			l.traffic.Estimated = true
 		}
 		l.traffic.Packets += n
 		delete(l.open, c)

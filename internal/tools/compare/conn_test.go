@@ -67,7 +67,8 @@ func TestWithoutCounters(t *testing.T) {
 
 func TestPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, start := newLink(nil, 2*time.Minute), time.Now()
+		l := newLink(nil, 2*time.Minute)
+		start := time.Now()
 		l.pause(t.Context(), time.Minute)
 		l.pause(t.Context(), time.Hour)
 		if _, counted, _ := l.finish(); time.Since(start) != 3*time.Minute || counted != 61*time.Minute {

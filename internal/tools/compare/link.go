@@ -136,7 +136,8 @@ func (l *link) breakNext(b breakage) {
 func (l *link) sending() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.now, l.next = l.next, unbroken
+	l.now = l.next
+	l.next = unbroken
 }
 
 // leave is called by a device that is about to close its connections.

@@ -101,7 +101,8 @@ func (s *mqttService) connect(ctx context.Context, name string, l *link, command
 		o.SessionExpiry = time.Hour
 	}
 	if s.transport.aliases {
-		o.SendAliases, o.TopicAliasMaximum = 1, 1
+		o.SendAliases = 1
+		o.TopicAliasMaximum = 1
 	}
 	var err error
 	if d.client, err = client.New(o); err != nil {

@@ -72,7 +72,10 @@ func Run(ctx context.Context, j Job, t Transport, o Options) (*Result, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s over %s: %w", j.Name, t.Name, err)
 	}
-	r.Job, r.Transport, r.Guarantee, r.TLS = j.Name, t.Name, t.Guarantee, o.TLS
+	r.Job = j.Name
+	r.Transport = t.Name
+	r.Guarantee = t.Guarantee
+	r.TLS = o.TLS
 	r.Battery = battery(r)
 	return r, nil
 }

@@ -125,7 +125,8 @@ func TestRare(t *testing.T) {
 func TestTLS(t *testing.T) {
 	for _, job := range []string{"report", "command", "idle"} {
 		names := []string{"mqtt5-qos1", "http2", "long-poll"}
-		plain, secure := run(t, job, Options{}, names...), run(t, job, Options{TLS: true}, names...)
+		plain := run(t, job, Options{}, names...)
+		secure := run(t, job, Options{TLS: true}, names...)
 		for name, r := range secure {
 			if p := plain[name]; !r.TLS || r.Sent <= p.Sent || r.Received <= p.Received {
 				t.Errorf("%s over %s: %d and %d bytes with TLS, %d and %d without", job, name, r.Sent, r.Received, p.Sent, p.Received)
@@ -137,9 +138,11 @@ func TestTLS(t *testing.T) {
 // TestKeyExchange: the result names what the connections negotiated. The post-quantum one adds 2.3 kB to each.
 func TestKeyExchange(t *testing.T) {
 	names := []string{"mqtt5-qos1", "http1", "http2"}
-	classical, quantum := run(t, "rare", Options{TLS: true}, names...), run(t, "rare", Options{TLS: true, PostQuantum: true}, names...)
+	classical := run(t, "rare", Options{TLS: true}, names...)
+	quantum := run(t, "rare", Options{TLS: true, PostQuantum: true}, names...)
 	for _, name := range names {
-		c, q := classical[name], quantum[name]
+		c := classical[name]
+		q := quantum[name]
 		if c.KeyExchange != "X25519" || q.KeyExchange != "X25519MLKEM768" {
 			t.Errorf("%s: key exchanges %q and %q, want X25519 and X25519MLKEM768", name, c.KeyExchange, q.KeyExchange)
 		}

@@ -30,7 +30,8 @@ func TestLegend(t *testing.T) {
 		"Pauses last up to 0.0002 s":  {Hours: 1, Pause: rest.Seconds()},
 		"does not count TCP segments": {Traffic: Traffic{Estimated: true}},
 	} {
-		without, with := Legend([]*Result{{}}), Legend([]*Result{{}, r})
+		without := Legend([]*Result{{}})
+		with := Legend([]*Result{{}, r})
 		if strings.Contains(without, "\n\n") || strings.Count(with, "\n\n") != 1 || !strings.Contains(with, note) {
 			t.Errorf("want only the note %q added to\n%s\ngot\n%s", note, without, with)
 		}

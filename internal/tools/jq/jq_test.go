@@ -54,7 +54,7 @@ func TestErrors(t *testing.T) {
 	f := func(expr, input string, want error, text string) {
 		t.Helper()
 		_, err := run(t, expr, input, false)
-		if err == nil || want != nil && !errors.Is(err, want) || !strings.Contains(err.Error(), text) {
+		if err == nil || (want != nil && !errors.Is(err, want)) || !strings.Contains(err.Error(), text) {
 			t.Errorf("%s: %v, want %v %s", expr, err, want, text)
 		}
 	}

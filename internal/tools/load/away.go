@@ -15,7 +15,8 @@ func (f *flow) comeBack(ctx context.Context) error {
 	began := before.at
 	err := Parallel(ctx, n, f.plan.Ramp, func(ctx context.Context, i int) error {
 		r := f.subscriber(i)
-		r.resume, r.handler = true, f.subs[i].handle
+		r.resume = true
+		r.handler = f.subs[i].handle
 		c, err := f.Target.connect(ctx, r)
 		if err != nil {
 			return err
@@ -37,7 +38,7 @@ func (f *flow) comeBack(ctx context.Context) error {
 	// replace an acknowledged one. The last second is for them.
 	for err == nil {
 		idle := time.Duration(f.clock() - max(f.progressed(), began))
-		if idle >= f.plan.Grace || f.kept() >= wanted && (f.Outage == nil || idle >= time.Second) {
+		if idle >= f.plan.Grace || (f.kept() >= wanted && (f.Outage == nil || idle >= time.Second)) {
 			break
 		}
 		if clock.Sleep(ctx, 2*time.Millisecond) != nil {

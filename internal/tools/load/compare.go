@@ -38,7 +38,8 @@ func (r *Result) quantities() []quantity {
 		}
 		return float64(r.Latency.Corrected.ValueAtPercentile(p))
 	}
-	returned, usage := cmp.Or(r.Return, &Return{}), cmp.Or(r.Usage, &Usage{})
+	returned := cmp.Or(r.Return, &Return{})
+	usage := cmp.Or(r.Usage, &Usage{})
 	return []quantity{
 		{"rate", r.Rate(), number},
 		{"connects a second", perSecond(r.Connections, r.Opening), number},
@@ -73,11 +74,15 @@ func Compare(all []*Result, a, b string) (out []Ratio) {
 			var as, bs []float64
 			for _, r := range rounds[name] {
 				if va, vb := r.a[i].value, r.b[i].value; va > 0 && vb > 0 {
-					x.Rounds, as, bs = append(x.Rounds, va/vb), append(as, va), append(bs, vb)
+					x.Rounds = append(x.Rounds, va/vb)
+					as = append(as, va)
+					bs = append(bs, vb)
 				}
 			}
 			if len(x.Rounds) > 0 {
-				x.Median, x.Least, x.Most = Median(x.Rounds), slices.Min(x.Rounds), slices.Max(x.Rounds)
+				x.Median = Median(x.Rounds)
+				x.Least = slices.Min(x.Rounds)
+				x.Most = slices.Max(x.Rounds)
 				x.A, x.B = Median(as), Median(bs)
 				out = append(out, x)
 			}

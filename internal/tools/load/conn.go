@@ -67,8 +67,10 @@ type role struct {
 func (t *Target) connect(ctx context.Context, r role) (Conn, error) {
 	o := t.Options
 	o.ClientID = r.id
-	o.NoReconnect, o.RetryConnect = true, false
-	o.Inline, o.Lend = !r.blocking, !r.blocking
+	o.NoReconnect = true
+	o.RetryConnect = false
+	o.Inline = !r.blocking
+	o.Lend = !r.blocking
 	o.OnMessage = r.handler
 	o.CleanStart = !r.resume
 	o.SessionExpiry = 0

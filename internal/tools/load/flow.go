@@ -157,7 +157,8 @@ func (f *flow) filters(sub int) []string {
 
 // connect opens all connections, receivers first, and subscribes.
 func (f *flow) connect(ctx context.Context) error {
-	run, subs := ctx, f.plan.Subscribers
+	run := ctx
+	subs := f.plan.Subscribers
 	conns, err := f.connectAll(ctx, subs+f.plan.Publishers, func(i int) role {
 		r := f.role("p", i-subs)
 		if i < subs {
@@ -221,7 +222,8 @@ func (f *flow) finish(ctx context.Context, whole bool) {
 	faults := &f.res.Faults
 	var unpromised uint64
 	for _, p := range f.pubs {
-		refused, failed := p.refused.Load(), p.failed.Load()
+		refused := p.refused.Load()
+		failed := p.failed.Load()
 		faults.Refused += refused
 		faults.Failed += failed + p.unsent
 		unpromised += refused + failed
@@ -243,7 +245,8 @@ func (f *flow) finish(ctx context.Context, whole bool) {
 	}
 	f.res.Whole = whole
 	if whole {
-		each, streams := f.plan.each(), f.plan.streams()
+		each := f.plan.each()
+		streams := f.plan.streams()
 		for i := range f.seqs {
 			stream := i % streams
 			if p, t := f.pubs[stream/each], stream%each; f.plan.Load != Offline || t < f.returning() {

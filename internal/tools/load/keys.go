@@ -80,7 +80,8 @@ func build(settings []Setting) (p Plan, faults fault.Faults) {
 		f := fault.Fault{Where: "--" + key, What: what, Hint: hint}
 		for _, k := range []string{key, "load"} {
 			if s, given := last[k]; given {
-				f.Where, f.Line = s.Where, s.Line
+				f.Where = s.Where
+				f.Line = s.Line
 				break
 			}
 		}
@@ -108,7 +109,7 @@ func (p *Plan) defaults(given map[string]Setting) {
 	switch limited := has("duration") || has("count"); {
 	case p.Load == Offline && !limited: // the usual queue limit of brokers
 		p.Count = 1000 * uint64(p.Subscribers)
-	case !limited || p.Load == Idle && !has("duration"):
+	case !limited || (p.Load == Idle && !has("duration")):
 		p.Duration = 10 * time.Second
 	}
 	if (p.Load == Idle || p.Load == Offline) && !has("warm-up") {

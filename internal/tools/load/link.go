@@ -42,7 +42,8 @@ type link struct {
 }
 
 func newLink(c *plain) *link {
-	o, ack := &c.options, &c.session.Connack
+	o := &c.options
+	ack := &c.session.Connack
 	k := &link{
 		version: c.session.Version, keepAlive: max(cmp.Or(o.KeepAlive, time.Minute), 0), quota: int(o.MaxInflight),
 		maxPacket: int(min(cmp.Or(o.MaxPacket, 16<<20), packet.MaxSize)),

@@ -31,7 +31,10 @@ func (in *input) continues(b []byte) bool {
 	if in.n == 0 || len(b) != len(in.model) {
 		return false
 	}
-	m, seq, due, end := in.model, in.payloadAt+seqAt, in.payloadAt+dueAt, in.payloadAt+HeaderSize
+	m := in.model
+	seq := in.payloadAt + seqAt
+	due := in.payloadAt + dueAt
+	end := in.payloadAt + HeaderSize
 	return get48(b[seq:]) == in.first.seq+uint64(in.n) && bytes.Equal(b[due:end], m[due:end]) &&
 		bytes.Equal(b[in.idEnd:seq], m[in.idEnd:seq]) && bytes.Equal(b[:in.idAt], m[:in.idAt])
 }
@@ -49,7 +52,8 @@ func (k *link) read() error {
 	copy(l.in, k.head)
 	in := input{at: l.f.clock()}
 	rest, err := k.parse(l.in[:k.have+n], &in)
-	k.head, k.have = append(k.head[:0], rest[:min(len(rest), headBytes)]...), len(rest)
+	k.head = append(k.head[:0], rest[:min(len(rest), headBytes)]...)
+	k.have = len(rest)
 	k.recordArrivals(&in)
 	in.acks.record(k.pub)
 	if len(k.unsent) > 0 || k.flights.waiting() > 0 {
@@ -104,7 +108,9 @@ func (k *link) message(b []byte, hdr int, in *input) error {
 	}
 	if s, ok := k.sub.check(m.Payload(), qos); ok {
 		k.recordArrivals(in)
-		in.n, in.first, in.model = 1, s, b
+		in.n = 1
+		in.first = s
+		in.model = b
 		in.idAt, in.payloadAt = hdr+2+len(m.Topic()), len(b)-len(m.Payload())
 		in.idEnd = in.idAt + 2*int(min(qos, 1))
 	}
@@ -168,7 +174,8 @@ func (k *link) setUnreleased(id uint16, waits bool) (before bool) {
 	if k.unreleased == nil {
 		k.unreleased = make([]uint64, (ids+1)/64)
 	}
-	word, bit := &k.unreleased[id/64], uint64(1)<<(id%64)
+	word := &k.unreleased[id/64]
+	bit := uint64(1) << (id % 64)
 	before = *word&bit != 0
 	*word &^= bit
 	if waits {

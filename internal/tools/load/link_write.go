@@ -37,12 +37,14 @@ func (k *link) flush() {
 
 // encode returns the next waiting messages as packets, in the loop's buffer.
 func (k *link) encode() []byte {
-	f, q := k.loop.f, &k.flights
+	f := k.loop.f
+	q := &k.flights
 	b := k.loop.out[:0]
 	for end := q.written + uint64(q.writable(k.quota)); q.written < end && len(b) < batchBytes; {
 		from, first, t := len(b), q.written, *q.at(q.written)
 		b = k.appendMessage(b, first, t)
-		model, alike := b[from:], len(k.pub.topics) == 1 && (first > 0 || k.aliases <= 0)
+		model := b[from:]
+		alike := len(k.pub.topics) == 1 && (first > 0 || k.aliases <= 0)
 		for q.written++; alike && q.written < end && len(b) < batchBytes && *q.at(q.written) == t; q.written++ {
 			b = k.appendLike(b, model, q.written)
 		}
@@ -59,7 +61,8 @@ func (k *link) encode() []byte {
 
 // appendLike appends message n, which differs from the packet model only in its number and packet identifier.
 func (k *link) appendLike(b, model []byte, n uint64) []byte {
-	plan, from := &k.loop.f.plan, len(b)
+	plan := &k.loop.f.plan
+	from := len(b)
 	payload := len(model) - plan.Size
 	b = slices.Grow(b, len(model))[:from+len(model)]
 	copy(b[from:], model[:payload+HeaderSize])
@@ -74,9 +77,11 @@ func (k *link) appendLike(b, model []byte, n uint64) []byte {
 // appendMessage appends message n as a PUBLISH. The payload after the stamp is whatever earlier messages have left in
 // the buffer, which saves copying it.
 func (k *link) appendMessage(b []byte, n uint64, t timing) []byte {
-	p, plan := k.pub, &k.loop.f.plan
+	p := k.pub
+	plan := &k.loop.f.plan
 	s, turn := p.stamp(n, t)
-	topic, aliased := p.topics[turn], turn < k.aliases
+	topic := p.topics[turn]
+	aliased := turn < k.aliases
 	if aliased && s.seq > 0 {
 		topic = ""
 	}

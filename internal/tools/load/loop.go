@@ -50,7 +50,8 @@ func (f *flow) takeOver() error {
 	for i, c := range f.conns {
 		k := newLink(c.(*plain))
 		if i < subs {
-			k.loop, k.sub = f.loops[i%len(f.loops)], f.subs[i]
+			k.loop = f.loops[i%len(f.loops)]
+			k.sub = f.subs[i]
 		} else {
 			k.pub = f.pubs[i-subs]
 			k.loop, k.pub.link = k.pub.w.loop, k
@@ -86,7 +87,8 @@ func (f *flow) endLoops() {
 func (l *loop) run(ctx context.Context, sent func()) {
 	var ready []int32
 	for sending := true; ; {
-		next, ending := int64(never), l.ending.Load()
+		next := int64(never)
+		ending := l.ending.Load()
 		if sending {
 			if next, sending = l.send(ctx); !sending || ending {
 				sent()
@@ -121,7 +123,7 @@ func (l *loop) send(ctx context.Context) (next int64, more bool) {
 func (l *loop) wait(next int64, sending bool, ready []int32) []int32 {
 	d := min(time.Duration(next-l.f.clock()), glance)
 	l.asleep.Store(true)
-	if sending && (l.w.hasReady() || l.f.Spin && l.f.plan.Open()) {
+	if sending && (l.w.hasReady() || (l.f.Spin && l.f.plan.Open())) {
 		d = 0
 	}
 	ready = l.poller.wait(d, ready)

@@ -62,7 +62,8 @@ func (f *flow) measure(ctx context.Context) error {
 	if err != nil && f.clock() > f.from.Load() { // keep the partial measurement
 		var gone error
 		if last, gone = f.readFlow(); gone != nil {
-			last.cpu, last.rss = first.cpu, first.rss
+			last.cpu = first.cpu
+			last.rss = first.rss
 		}
 	}
 	if last.at > first.at {
@@ -74,7 +75,9 @@ func (f *flow) measure(ctx context.Context) error {
 // watch reports intervals until the time is over or the workers are done. It sets first and last at the limits of
 // the measured time.
 func (f *flow) watch(ctx context.Context, done <-chan struct{}, first, last *reading) (err error) {
-	phase, from, to := PhaseWarmUp, f.from.Load(), f.to.Load()
+	phase := PhaseWarmUp
+	from := f.from.Load()
+	to := f.to.Load()
 	if f.plan.WarmUp == 0 {
 		phase = PhaseMeasure
 	}
@@ -86,7 +89,7 @@ func (f *flow) watch(ctx context.Context, done <-chan struct{}, first, last *rea
 		now := f.clock()
 		over := to > 0 && now >= to
 		begins := phase == PhaseWarmUp && now >= from
-		if now >= next || over || begins && now > before.at {
+		if now >= next || over || (begins && now > before.at) {
 			before = f.interval(phase, before)
 			next = max(next, now-int64(time.Second)) + int64(time.Second)
 			if err := f.writeOff(); err != nil {
@@ -156,7 +159,9 @@ func (f *flow) sums() (r reading) {
 func (f *flow) readFlow() (reading, error) {
 	r, err := f.read()
 	s := f.sums()
-	r.sent, r.acked, r.received = s.sent, s.acked, s.received
+	r.sent = s.sent
+	r.acked = s.acked
+	r.received = s.received
 	return r, err
 }
 
@@ -169,7 +174,8 @@ func (f *flow) interval(phase string, before reading) reading {
 	}
 	i.Corrected, i.Raw = f.main.collect()
 	if corrected, raw := f.ack.collect(); f.plan.receivers() == 0 {
-		i.Corrected, i.Raw = corrected, raw
+		i.Corrected = corrected
+		i.Raw = raw
 	}
 	for _, r := range f.subs {
 		i.Duplicated += r.duplicated.Load()
@@ -192,7 +198,8 @@ func (f *flow) writeOff() error {
 	if f.plan.Open() {
 		return nil
 	}
-	now, grace := f.clock(), int64(f.grace())
+	now := f.clock()
+	grace := int64(f.grace())
 	if now-max(f.progressed(), f.timetable.first) > 2*grace && f.plan.QoS > 0 {
 		return fmt.Errorf("nothing came back for %v", time.Duration(2*grace))
 	}

@@ -64,7 +64,8 @@ func (o *ops) measure(ctx context.Context, do func(context.Context, int, uint64)
 	var last uint64
 	fill := func(i *Interval) {
 		n := o.done.Load()
-		i.Sent, last = n-last, n
+		i.Sent = n - last
+		last = n
 		i.Corrected, i.Raw = o.main.collect()
 	}
 	stop := o.every(PhaseWarmUp, fill)
@@ -110,7 +111,7 @@ func (o *ops) client(ctx context.Context, i int, do func(context.Context, int, u
 				return nil
 			}
 		}
-		if to := o.to.Load(); ctx.Err() != nil || to > 0 && o.clock() >= to || o.admit(due, 1) == 0 {
+		if to := o.to.Load(); ctx.Err() != nil || (to > 0 && o.clock() >= to) || o.admit(due, 1) == 0 {
 			return nil
 		}
 		at := o.clock()

@@ -185,9 +185,11 @@ func (i *Interval) row() []string {
 			row = append(row, v)
 		}
 	}
-	cpu, rss := "", ""
+	cpu := ""
+	rss := ""
 	if i.CPU >= 0 {
-		cpu, rss = seconds(i.CPU.Seconds()), strconv.FormatInt(i.RSS, 10)
+		cpu = seconds(i.CPU.Seconds())
+		rss = strconv.FormatInt(i.RSS, 10)
 	}
 	return append(row, count(i.Duplicated), count(i.Reordered), count(i.Broken), cpu, rss)
 }

@@ -134,13 +134,16 @@ func (p *Plan) sides() {
 			p.Clients = 10
 		}
 	}
-	pubs, subs := p.Clients, p.Clients
+	pubs := p.Clients
+	subs := p.Clients
 	switch p.Load {
 	case Connect, Subscribe, Idle:
-		p.Publishers, p.Subscribers = 0, 0
+		p.Publishers = 0
+		p.Subscribers = 0
 		return
 	case Publish:
-		p.Subscribers, subs = 0, 0
+		p.Subscribers = 0
+		subs = 0
 	case FanOut, Offline:
 		pubs = 1
 	case FanIn, Request:

@@ -131,7 +131,9 @@ func (p *publisher) publish(ctx context.Context, t timing) {
 	s, turn := p.stamp(p.k, t)
 	s.put(p.payload)
 	f.plan.fill(p.payload)
-	p.m.Topic, p.m.Payload, p.m.QoS = p.topics[turn], p.payload, f.plan.QoS
+	p.m.Topic = p.topics[turn]
+	p.m.Payload = p.payload
+	p.m.QoS = f.plan.QoS
 	if f.plan.Load == Request {
 		p.m.ResponseTopic = client.ResponseTopicV3(p.m.Topic)
 		p.m.Correlation = binary.BigEndian.AppendUint64(p.m.Correlation[:0], p.k)
@@ -139,7 +141,8 @@ func (p *publisher) publish(ctx context.Context, t timing) {
 	var done func(client.Receipt, error)
 	if f.acks {
 		r := f.receipts.Get().(*receipt)
-		r.p, r.timing = p, t
+		r.p = p
+		r.timing = t
 		done = r.fn
 	}
 	p.sent.Add(1) // before its acknowledgement or delivery can arrive
@@ -159,7 +162,8 @@ func (p *publisher) publish(ctx context.Context, t timing) {
 // promised returns how many messages on topic t must arrive: all that were sent, or after an outage those that were
 // acknowledged.
 func (p *publisher) promised(t int) uint64 {
-	k, n := p.k, uint64(len(p.topics))
+	k := p.k
+	n := uint64(len(p.topics))
 	if p.f.Outage != nil {
 		k = p.acked.Load()
 	}
@@ -201,7 +205,8 @@ type receipt struct {
 
 // done is called on a goroutine of the client.
 func (r *receipt) done(_ client.Receipt, err error) {
-	p, t := r.p, r.timing
+	p := r.p
+	t := r.timing
 	p.f.receipts.Put(r)
 	if err == nil {
 		p.acknowledged(1, t)

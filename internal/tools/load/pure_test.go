@@ -28,7 +28,7 @@ func TestSequence(t *testing.T) {
 				want = late
 			}
 			v, skipped := s.see(n)
-			if v != want || v == inOrder && skipped != n-top || v != inOrder && skipped != 0 {
+			if v != want || (v == inOrder && skipped != n-top) || (v != inOrder && skipped != 0) {
 				t.Fatalf("%d: %d, skipped %d, want %d", n, v, skipped, want)
 			}
 			seen[n] = true
@@ -113,7 +113,9 @@ func TestPaceParts(t *testing.T) {
 }
 
 func TestRandomPayloadsKeepTheirStamps(t *testing.T) {
-	a, b, plain := make([]byte, HeaderSize+21), make([]byte, HeaderSize+21), make([]byte, HeaderSize+21)
+	a := make([]byte, HeaderSize+21)
+	b := make([]byte, HeaderSize+21)
+	plain := make([]byte, HeaderSize+21)
 	(&Plan{Random: true}).fill(a)
 	(&Plan{Random: true}).fill(b)
 	new(Plan).fill(plain)

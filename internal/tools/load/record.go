@@ -76,7 +76,8 @@ func newRecorder(parts int, open bool) *recorder {
 // add records a latency n times in one of the histograms. Values above an hour count as an hour.
 func (r *recorder) add(at, n int, corrected, raw int64) {
 	p := &r.parts[at%len(r.parts)]
-	corrected, raw = min(max(corrected, 1), longest), min(max(raw, 1), longest)
+	corrected = min(max(corrected, 1), longest)
+	raw = min(max(raw, 1), longest)
 	p.mu.Lock()
 	_ = p.now.Corrected.RecordValues(corrected, int64(n)) // it is within the range
 	if r.open {

@@ -59,7 +59,8 @@ p2p: p2p, 100 -> 100, 64 B, QoS 1, window 20 on tcp://a:1883
   generator     busy 42 %
 `)
 	r := sample(t, "load=fan-out subscribers=10 rate=10000")
-	r.Sent, r.Busy = 90_000, 0.95
+	r.Sent = 90_000
+	r.Busy = 0.95
 	r.Faults = Faulty{Lost: 1, Duplicated: 2, Reordered: 3, Strays: 4}
 	r.Usage = &Usage{CPU: 2 * time.Second, Message: 20 * time.Microsecond, RSS: 5e6, Peak: 6e6, Each: 4000}
 	f(r, `
@@ -113,7 +114,8 @@ storm: connect, 100 clients, open loop at 100/s on tcp://a:1883
   too slow      the generator did not keep the rate: 1 % were sent 9.9ms or more after they were due
 `)
 	r = sample(t, "load=idle")
-	r.Err, r.Measured = errors.New("connect: connection refused"), 0
+	r.Err = errors.New("connect: connection refused")
+	r.Measured = 0
 	f(r, `
 idle: idle, 1000 clients on tcp://a:1883
   connections   200 in 50.0 ms, 4,000/s; each p50 500 µs, p99 990 µs, max 1.00 ms
@@ -127,7 +129,11 @@ func TestProgressLine(t *testing.T) {
 	if got := ProgressLine(i); got != want {
 		t.Error(got)
 	}
-	i.Acked, i.Received, i.Duplicated, i.Reordered, i.Broken = 999, 998, 1, 2, 3
+	i.Acked = 999
+	i.Received = 998
+	i.Duplicated = 1
+	i.Reordered = 2
+	i.Broken = 3
 	i.Corrected = quantiles(spread(time.Microsecond))
 	want = "p2p measure   3.0s  sent 1,000/s  acked 999/s  received 998/s  p50 500 µs  p99 990 µs  max " +
 		"1.00 ms  duplicated 1  out of order 2  broken connections 3"
@@ -146,7 +152,8 @@ func TestProgressLine(t *testing.T) {
 func TestWriteJSON(t *testing.T) {
 	r := sample(t, "load=p2p rate=10000 qos=1")
 	r.Faults.Lost = 3
-	r.Return, r.Usage = &Return{Sessions: 1, Received: 2, Took: time.Second}, &Usage{CPU: time.Second, Message: 1500}
+	r.Return = &Return{Sessions: 1, Received: 2, Took: time.Second}
+	r.Usage = &Usage{CPU: time.Second, Message: 1500}
 	var b bytes.Buffer
 	if err := WriteJSON(&b, []*Result{r, sample(t, "load=idle")}, []Ratio{
 		{Load: "p2p", What: "rate", Rounds: []float64{1, 2}, Median: 1.5, Least: 1, Most: 2},
@@ -232,7 +239,8 @@ func (broken) Write([]byte) (int, error) { return 0, io.ErrClosedPipe }
 
 // TestMerge: the percentiles of two rounds are those of all their values.
 func TestMerge(t *testing.T) {
-	a, b := sample(t, "load=p2p"), sample(t, "load=p2p")
+	a := sample(t, "load=p2p")
+	b := sample(t, "load=p2p")
 	b.Latency.Corrected = spread(200 * time.Microsecond)
 	c := sample(t, "load=p2p")
 	c.Broker = "other"
@@ -266,7 +274,9 @@ func TestCompare(t *testing.T) {
 	for round, rates := range [][2]uint64{{20, 10}, {30, 10}, {10, 10}, {10, 0}} {
 		for i, n := range rates {
 			r := sample(t, "load=p2p")
-			r.Broker, r.Round, r.Received = []string{"a", "b"}[i], round, n*1000
+			r.Broker = []string{"a", "b"}[i]
+			r.Round = round
+			r.Received = n * 1000
 			if i == 0 {
 				r.Latency.Corrected = spread(time.Microsecond)
 			}

@@ -145,7 +145,8 @@ func (b *bench) clock() int64 { return int64(time.Since(b.epoch)) }
 
 // measured reports whether an event that was due at this time counts.
 func (b *bench) measured(due int64) bool {
-	from, to := b.from.Load(), b.to.Load()
+	from := b.from.Load()
+	to := b.to.Load()
 	return from >= 0 && due >= from && (to == 0 || due < to)
 }
 
@@ -267,12 +268,17 @@ func (b *bench) every(phase string, fill func(*Interval)) (stop func()) {
 
 // emit records an interval and reports it.
 func (b *bench) emit(i Interval) {
-	i.Load, i.Broker, i.Round = b.plan.Name, b.Target.Name, b.Round
-	i.Broken, i.Connections = b.broken.Load(), int(b.open.Load())
-	i.CPU, i.RSS = -1, -1
+	i.Load = b.plan.Name
+	i.Broker = b.Target.Name
+	i.Round = b.Round
+	i.Broken = b.broken.Load()
+	i.Connections = int(b.open.Load())
+	i.CPU = -1
+	i.RSS = -1
 	if b.Target.Meter != nil {
 		if cpu, rss, err := b.Target.Meter(); err == nil {
-			i.CPU, i.RSS = cpu, rss
+			i.CPU = cpu
+			i.RSS = rss
 		}
 	}
 	if n := len(b.res.Intervals); n > 0 && i.CPU >= 0 && b.res.Usage != nil {
@@ -309,7 +315,9 @@ func (b *bench) read() (r reading, err error) {
 func (b *bench) account(from, to reading) {
 	r := b.res
 	r.Measured = time.Duration(to.at - from.at)
-	r.Sent, r.Acked, r.Received = to.sent-from.sent, to.acked-from.acked, to.received-from.received
+	r.Sent = to.sent - from.sent
+	r.Acked = to.acked - from.acked
+	r.Received = to.received - from.received
 	if b.timetable.rate > 0 {
 		r.Intended = b.timetable.count(to.at) - b.timetable.count(from.at)
 		if b.plan.Count > 0 {
@@ -320,7 +328,8 @@ func (b *bench) account(from, to reading) {
 		r.Busy = min(float64(to.own-from.own)/float64(r.Measured)/float64(runtime.GOMAXPROCS(0)), 1)
 	}
 	if r.Usage != nil {
-		r.Usage.CPU, r.Usage.RSS = to.cpu-from.cpu, to.rss
+		r.Usage.CPU = to.cpu - from.cpu
+		r.Usage.RSS = to.rss
 		r.Usage.Peak = max(r.Usage.Peak, to.rss)
 		if n := r.counted(); n > 0 {
 			r.Usage.Message = r.Usage.CPU / time.Duration(n)

@@ -162,7 +162,7 @@ func TestFaults(t *testing.T) {
 			if got != want {
 				t.Errorf("%s: faults %+v, want %+v", words, got, want)
 			}
-			if err := r.Failed(); (err == nil) != (fails == "") || err != nil && !strings.Contains(err.Error(), fails) {
+			if err := r.Failed(); (err == nil) != (fails == "") || (err != nil && !strings.Contains(err.Error(), fails)) {
 				t.Errorf("%s: fails with %v, want %q", words, err, fails)
 			}
 		})
@@ -296,7 +296,8 @@ func TestOmission(t *testing.T) {
 			return &stalling{c.(*fakeConn), time.Now().Add(2 * time.Second)}, err
 		}
 		r := (&Runner{Target: target, pause: time.Sleep}).Run(t.Context(), p)
-		corrected, raw := time.Duration(r.Latency.Corrected.ValueAtPercentile(90)), time.Duration(r.Latency.Raw.ValueAtPercentile(90))
+		corrected := time.Duration(r.Latency.Corrected.ValueAtPercentile(90))
+		raw := time.Duration(r.Latency.Raw.ValueAtPercentile(90))
 		if corrected < 500*time.Millisecond || raw > 2*time.Millisecond {
 			t.Errorf("corrected %v, raw %v", corrected, raw)
 		}

@@ -125,7 +125,7 @@ func FuzzScenario(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		plans, faults := read(text)
 		for _, p := range plans {
-			if len(faults) == 0 && (p.Duration < 0 || p.sequences() > maxPairs || p.Messages() && p.Size < HeaderSize) {
+			if len(faults) == 0 && (p.Duration < 0 || p.sequences() > maxPairs || (p.Messages() && p.Size < HeaderSize)) {
 				t.Errorf("%+v", p)
 			}
 		}

@@ -101,7 +101,8 @@ func (w *worker) sendDue(ctx context.Context, now int64) (next int64, more bool)
 	if ctx.Err() != nil || len(w.pubs) == 0 {
 		return never, false
 	}
-	due, to := w.timetable.due(w.next), f.to.Load()
+	due := w.timetable.due(w.next)
+	to := f.to.Load()
 	p := w.pubs[w.next%uint64(len(w.pubs))]
 	switch {
 	case to > 0 && due >= to: // everything is sent before the end of the duration

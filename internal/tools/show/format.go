@@ -87,7 +87,8 @@ func parseField(s string, strict bool) (p Field, n int, err error) {
 	if n > 0 {
 		return Field{Text: s[:n]}, n, nil
 	}
-	p, i := Field{Kind: s[0], MaxWidth: -1}, 1
+	p = Field{Kind: s[0], MaxWidth: -1}
+	i := 1
 	if p.Kind == '%' {
 		for ; i < len(s) && (s[i] == '-' || s[i] == '0'); i++ {
 			p.Left = p.Left || s[i] == '-'
@@ -100,7 +101,8 @@ func parseField(s string, strict bool) (p Field, n int, err error) {
 		if strict && max(p.MinWidth, p.MaxWidth) > maxWidth {
 			return p, 0, fmt.Errorf("no field can be wider than %d", maxWidth)
 		}
-		p.MinWidth, p.MaxWidth = min(p.MinWidth, maxWidth), min(p.MaxWidth, maxWidth)
+		p.MinWidth = min(p.MinWidth, maxWidth)
+		p.MaxWidth = min(p.MaxWidth, maxWidth)
 	}
 	if i >= len(s) {
 		return p, 0, fmt.Errorf("nothing follows %s", s)
@@ -161,11 +163,13 @@ func (p *Field) append(b []byte, m *client.Received, clean bool) []byte {
 	raw := false // the field may contain any bytes
 	switch p.Verb {
 	case 'p':
-		b, raw = append(b, cutBytes(m.Payload, p.MaxWidth)...), true
+		b = append(b, cutBytes(m.Payload, p.MaxWidth)...)
+		raw = true
 	case 'x', 'X':
 		b = appendHex(b, cutBytes(m.Payload, p.MaxWidth), p.Verb == 'X')
 	case 't', 'C', 'R', 'I', 'D', 'P':
-		b, raw = append(b, cutRunes(TextOf(m, p.Verb), p.MaxWidth)...), true
+		b = append(b, cutRunes(TextOf(m, p.Verb), p.MaxWidth)...)
+		raw = true
 	case 'j', 'J':
 		b = appendMosquitto(b, m, p.Verb == 'J')
 	default:

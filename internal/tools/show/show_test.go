@@ -281,7 +281,8 @@ func FuzzShow(f *testing.F) {
 	f.Fuzz(func(t *testing.T, format, topic string, payload []byte, flags byte) {
 		m := full()
 		m.Topic, m.Payload, m.QoS = topic, payload, packet.QoS(flags%3)
-		m.ContentType, m.Correlation = topic, payload
+		m.ContentType = topic
+		m.Correlation = payload
 		p, err := ParseFormat(format)
 		if err == nil {
 			raw, err1 := p.Append(nil, m, false)
@@ -318,7 +319,9 @@ func FuzzShow(f *testing.F) {
 
 // TestHexAllocatesNothing checks that a dump, which is five times as long as its payload, is not copied.
 func TestHexAllocatesNothing(t *testing.T) {
-	p, m, b := Printer{Style: Hex}, bare("0123456789abcdef\x00\xff"), make([]byte, 0, 1024)
+	p := Printer{Style: Hex}
+	m := bare("0123456789abcdef\x00\xff")
+	b := make([]byte, 0, 1024)
 	if n := testing.AllocsPerRun(100, func() { _, _ = p.Append(b, m) }); n != 0 {
 		t.Errorf("%v allocations", n)
 	}

@@ -98,7 +98,8 @@ type columns struct {
 // columns distributes the width: topics get up to half of it, and values the rest. Narrow displays omit the
 // statistics.
 func (t *Table) columns(rows []*row, v View) columns {
-	topic, value := len("TOPIC"), len("LAST VALUE")
+	topic := len("TOPIC")
+	value := len("LAST VALUE")
 	for _, r := range rows {
 		topic = max(topic, show.Width(show.Clean(r.topic)))
 		value = max(value, show.Width(r.text()))

@@ -40,7 +40,8 @@ var unreadLinks = map[LinkType]string{
 
 // String returns the number, and the name of a link type that is not understood, such as "220 (USB)".
 func (l LinkType) String() string {
-	number, name := strconv.FormatUint(uint64(l), 10), unreadLinks[l]
+	number := strconv.FormatUint(uint64(l), 10)
+	name := unreadLinks[l]
 	if 147 <= l && l <= 162 {
 		name = "for private use"
 	}

@@ -37,7 +37,8 @@ func (c *Reader) readPcapHeader() error {
 	if major := order.Uint16(b[4:]); major != 2 {
 		return fmt.Errorf("the file has version %d of pcap instead of 2: %s", major, convert)
 	}
-	c.order, c.pcap = order, h
+	c.order = order
+	c.pcap = h
 	c.pcap.link = LinkType(order.Uint32(b[20:]) & 0xFFFF) // the upper bits describe the checksum of frames
 	start, _ := c.in.Peek(c.in.Buffered())                // a pipe must not wait for more
 	if _, ok := c.fit(start, h.extra); !ok {
@@ -59,8 +60,9 @@ const maxExtra = 12
 func (c *Reader) fit(b []byte, extra int) (records int, ok bool) {
 	const maxFrame = 256 << 10
 	for ; len(b) >= 16; records++ {
-		captured, size := c.order.Uint32(b[8:]), c.order.Uint32(b[12:])
-		if captured == 0 || captured > size || size > maxFrame || !c.pcap.nano && c.order.Uint32(b[4:]) >= 1e6 {
+		captured := c.order.Uint32(b[8:])
+		size := c.order.Uint32(b[12:])
+		if captured == 0 || captured > size || size > maxFrame || (!c.pcap.nano && c.order.Uint32(b[4:]) >= 1e6) {
 			return records, false
 		}
 		b = b[min(len(b), 16+extra+int(captured)):]

@@ -106,7 +106,8 @@ func (c *Reader) addInterface(b []byte) error {
 	}
 	i := ngInterface{link: LinkType(c.order.Uint16(b)), snap: c.order.Uint32(b[4:]), ticks: 1e6}
 	for b = b[8:]; len(b) >= 4; {
-		code, n := c.order.Uint16(b), int(c.order.Uint16(b[2:]))
+		code := c.order.Uint16(b)
+		n := int(c.order.Uint16(b[2:]))
 		padded := 4 + (n+3)&^3
 		if code == optionEnd || padded > len(b) {
 			break

@@ -41,10 +41,11 @@ func (s *Session) alert(d *side, body []byte) {
 // place of the client's Finished, or of the server's first answer to it.
 func (s *Session) watch(d *side, record []byte) {
 	const alertSize = headerSize + 2 + 1 + 16 // with the real type and the authentication tag
-	client, tls13 := s.side(true), s.server.version == tls.VersionTLS13
+	client := s.side(true)
+	tls13 := s.server.version == tls.VersionTLS13
 	turn := d == client || client.sealed > 0
 	early := d.data == 0 && s.chosen && client.greeted && !s.sides[0].dark && !s.sides[1].dark
-	if s.Alert == nil && (record[0] == recordAlert || tls13 && turn && early && len(record) == alertSize) {
+	if s.Alert == nil && (record[0] == recordAlert || (tls13 && turn && early && len(record) == alertSize)) {
 		s.Alert = &Alert{FromClient: d == client, Encrypted: true, Early: early}
 	}
 	d.sealed++

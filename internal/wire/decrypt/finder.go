@@ -27,7 +27,7 @@ func (f *Finder) Find(b []byte) int {
 		return f.next
 	}
 	f.next = max(f.next-len(b), 0)
-	if header(0) && (b[0] == recordHandshake && b[2] > 0 || b[2] == 3) {
+	if header(0) && ((b[0] == recordHandshake && b[2] > 0) || b[2] == 3) {
 		return 0
 	}
 	for i := 0; ; i++ {

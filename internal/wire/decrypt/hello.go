@@ -30,8 +30,9 @@ func (h hello) retry() bool { return h.random == sha256.Sum256([]byte("HelloRetr
 func (s *Session) greet(d *side, client bool, b []byte) error {
 	d.hello = append(d.hello, b...)
 	for len(d.hello) >= 4 {
-		kind, size := d.hello[0], 4+int(d.hello[1])<<16+int(d.hello[2])<<8+int(d.hello[3])
-		if size > 64<<10 || kind != clientHello && kind != serverHello || client != (kind == clientHello) {
+		kind := d.hello[0]
+		size := 4 + int(d.hello[1])<<16 + int(d.hello[2])<<8 + int(d.hello[3])
+		if size > 64<<10 || (kind != clientHello && kind != serverHello) || client != (kind == clientHello) {
 			return ErrHandshake
 		}
 		if len(d.hello) < size {
@@ -43,17 +44,22 @@ func (s *Session) greet(d *side, client bool, b []byte) error {
 		}
 		d.hello = d.hello[size:]
 		if client {
-			s.client, s.ServerName = h, h.name
-			d.greeted, d.hello = true, nil
+			s.client = h
+			s.ServerName = h.name
+			d.greeted = true
+			d.hello = nil
 			return nil
 		}
 		if h.retry() {
 			s.side(true).greeted = false // a second ClientHello follows
 			continue
 		}
-		s.server, s.chosen = h, true
+		s.server = h
+		s.chosen = true
 		rest := d.hello
-		d.greeted, d.hello, d.proving = true, nil, h.version < tls.VersionTLS13
+		d.greeted = true
+		d.hello = nil
+		d.proving = h.version < tls.VersionTLS13
 		s.readCertificate(d, rest)
 		s.Version = tls.VersionName(h.version)
 		return s.supported()
@@ -75,7 +81,8 @@ func (s *Session) readCertificate(d *side, b []byte) {
 			return
 		}
 	}
-	d.hello, d.proving = nil, false
+	d.hello = nil
+	d.proving = false
 }
 
 // supported returns an error that names what cannot be decrypted.

@@ -111,7 +111,8 @@ func (s *Session) Feed(plain []byte, fromClient bool, b []byte) []byte {
 		if !ready {
 			break
 		}
-		plain, rest = append(plain, text...), rest[size:]
+		plain = append(plain, text...)
+		rest = rest[size:]
 	}
 	if d.dark || s.ended {
 		s.Skipped += len(rest)
@@ -152,7 +153,8 @@ func (s *Session) stop(why error) {
 	for i := range s.sides {
 		d := &s.sides[i]
 		s.Skipped += d.passed
-		d.passed, d.dark = 0, d.dark || d.lost > 0
+		d.passed = 0
+		d.dark = d.dark || d.lost > 0
 	}
 }
 
@@ -171,7 +173,7 @@ func (s *Session) record(d *side, b []byte, urgent bool) (text []byte, ready boo
 		if d == s.side(false) {
 			s.Certificate = nil
 		}
-		d.on = d.on || s.server.version != tls.VersionTLS13 && s.chosen
+		d.on = d.on || (s.server.version != tls.VersionTLS13 && s.chosen)
 		return nil, true
 	case b[0] == recordAlert && len(b) == headerSize+2:
 		s.alert(d, b[headerSize:])
@@ -258,9 +260,11 @@ func (s *Session) deriveKeys(d *side) (err error) {
 		s.sides[0].next, s.sides[1].next = s.sides[0].now, s.sides[1].now
 		return err
 	}
-	handshake, traffic := serverHandshake, serverTraffic
+	handshake := serverHandshake
+	traffic := serverTraffic
 	if d == s.side(true) {
-		handshake, traffic = clientHandshake, clientTraffic
+		handshake = clientHandshake
+		traffic = clientTraffic
 	}
 	if secret := s.keys.find(handshake, s.client.random); secret != nil && d.now == nil {
 		d.now, err = directionOf13(c, secret)
@@ -279,7 +283,8 @@ func (s *Session) deriveKeys(d *side) (err error) {
 // from 0.
 func (d *side) open(record []byte, seq uint64) (text []byte, ok bool) {
 	if text, ok = d.now.open(record, seq); ok {
-		d.seq, d.opened = seq+1, true
+		d.seq = seq + 1
+		d.opened = true
 		return text, true
 	}
 	if d.now.secret == nil || d.next == nil {
@@ -293,7 +298,10 @@ func (d *side) open(record []byte, seq uint64) (text []byte, ok bool) {
 		}
 	}
 	if text, ok = next.open(record, 0); ok {
-		d.now, d.next, d.seq, d.opened = next, next, 1, true
+		d.now = next
+		d.next = next
+		d.seq = 1
+		d.opened = true
 	}
 	return text, ok
 }
@@ -313,7 +321,8 @@ func (s *Session) resume(d *side, b []byte) (skip, size int, text []byte) {
 			break
 		}
 		// Each lost record had a header and an authentication tag.
-		limit, ok := min(uint64((d.lost+skip)/(headerSize+16)), maxSkipped), false
+		limit := min(uint64((d.lost+skip)/(headerSize+16)), maxSkipped)
+		ok := false
 		for n := uint64(0); n <= limit && !ok; n++ {
 			s.credit -= max(size, 256) // a short record has its cost, too
 			if n == limit {
@@ -322,7 +331,8 @@ func (s *Session) resume(d *side, b []byte) (skip, size int, text []byte) {
 				d.seq += n + 1
 			} else if d.next != nil && d.next != d.now { // the gap may have the first records after the handshake
 				if text, ok = d.next.open(r[:size], n); ok {
-					d.now, d.seq = d.next, n+1
+					d.now = d.next
+					d.seq = n + 1
 				}
 			}
 		}

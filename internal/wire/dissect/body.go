@@ -164,7 +164,7 @@ func (d *dissector) suback() {
 	for d.fault == nil && d.at < d.end {
 		at := d.at
 		code := packet.Reason(d.b[at])
-		if d.v < packet.V5 && code > packet.UnspecifiedError || d.v == packet.V31 && code.Failed() {
+		if (d.v < packet.V5 && code > packet.UnspecifiedError) || (d.v == packet.V31 && code.Failed()) {
 			d.fail(at, reasonRule(d.t), "the return code 0x%02X is not allowed in a SUBACK", uint8(code))
 			return
 		}

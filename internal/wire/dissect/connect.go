@@ -38,7 +38,7 @@ func (d *dissector) connect() {
 	at, level := d.byte("Protocol Version")
 	version := packet.Version(level &^ 0x80)
 	bridge := level&0x80 != 0
-	if (name == "MQIsdp") != (version == packet.V31) || version < packet.V31 || version > packet.V5 || bridge && version == packet.V5 {
+	if (name == "MQIsdp") != (version == packet.V31) || version < packet.V31 || version > packet.V5 || (bridge && version == packet.V5) {
 		d.fail(at, rule{"[MQTT-3.1.2-2]", "[MQTT3-3.1.2-2]"}, "Protocol Version: %d with the name %s", level, name)
 	}
 	meaning := "MQTT " + version.String()
@@ -79,7 +79,8 @@ func (d *dissector) credentials(flags byte) {
 		if d.fault == nil && flags&flagPassword == 0 {
 			// Some services take a token as the user name.
 			last := &d.fields[len(d.fields)-1]
-			last.Meaning, last.Secret = "may be a token, as there is no password", true
+			last.Meaning = "may be a token, as there is no password"
+			last.Secret = true
 		}
 	}
 	if flags&flagPassword != 0 && !missing() {

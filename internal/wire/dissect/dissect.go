@@ -231,7 +231,8 @@ const maxPrinted = 256
 func printed(b []byte) string {
 	cut := ""
 	if len(b) > maxPrinted {
-		b, cut = b[:maxPrinted], "..."
+		b = b[:maxPrinted]
+		cut = "..."
 		for len(b) > 0 && !utf8.Valid(b) && len(b) > maxPrinted-utf8.UTFMax {
 			b = b[:len(b)-1]
 		}

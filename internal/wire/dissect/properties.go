@@ -100,7 +100,8 @@ func (d *dissector) property(at int, id packet.PropID, t packet.Type) {
 
 // userProperty reads a pair of texts as one field.
 func (d *dissector) userProperty(at int, t packet.Type) {
-	name, start := packet.PropUser.String(), len(d.fields)
+	name := packet.PropUser.String()
+	start := len(d.fields)
 	key := d.text(name)
 	value := d.text(name)
 	d.fields = d.fields[:start]

@@ -62,9 +62,12 @@ type reader struct {
 
 func (r *reader) end() {
 	if len(r.block) > 0 {
-		r.blocks, r.before = append(r.blocks, r.block), r.before+len(r.block)
+		r.blocks = append(r.blocks, r.block)
+		r.before += len(r.block)
 	}
-	r.block, r.row, r.repeat = nil, nil, false
+	r.block = nil
+	r.row = nil
+	r.repeat = false
 }
 
 var (
@@ -125,13 +128,13 @@ func (r *reader) isDump(m []string) bool {
 	if at == 0 {
 		// Zeros are an offset if bytes follow in groups of another width, as in "0000   10 2a".
 		next, _, _ := strings.Cut(strings.TrimSpace(m[3]), " ")
-		return len(m[1]) >= 4 && m[3] != "" && (len(next) == 2 || len(m[1]) > 4 && len(next) == 4) || m[3] == "" && r.row != nil
+		return (len(m[1]) >= 4 && m[3] != "" && (len(next) == 2 || (len(m[1]) > 4 && len(next) == 4))) || (m[3] == "" && r.row != nil)
 	}
 	if r.row == nil {
 		return false
 	}
 	last := m[3] == "" && (at+1 == expected || octal+1 == expected)
-	return at == expected || octal == expected || r.repeat || last || m[3] != "" && len(m[1]) == r.width
+	return at == expected || octal == expected || r.repeat || last || (m[3] != "" && len(m[1]) == r.width)
 }
 
 // dumpLine adds a line of a dump.
@@ -139,12 +142,13 @@ func (r *reader) dumpLine(offset string, colon bool, rest string) error {
 	row, words := dumpRow(rest, colon)
 	short := len(offset) == 7 && !colon // of hexdump without -C, or of od
 	if len(row) > 0 {
-		r.octal, r.width = short && !words, len(offset)
+		r.octal = short && !words
+		r.width = len(offset)
 	}
 	at, err := strconv.ParseUint(offset, 16, 63)
 	if octal, bad := strconv.ParseUint(offset, 8, 63); bad == nil && short {
 		missing := int64(len(r.block)) - int64(octal)
-		if r.octal || missing == 0 || missing == 1 && len(row) == 0 {
+		if r.octal || missing == 0 || (missing == 1 && len(row) == 0) {
 			at = octal
 		}
 	}
@@ -190,7 +194,7 @@ func dumpRow(rest string, colon bool) (row []byte, words bool) {
 		row = append(row, b...)
 		after := rest[len(g):]
 		rest = strings.TrimLeft(after, " \t")
-		if gap := len(after) - len(rest); gap > 2 || gap == 2 && (colon || len(row) != 8) {
+		if gap := len(after) - len(rest); gap > 2 || (gap == 2 && (colon || len(row) != 8)) {
 			break
 		}
 	}

@@ -38,7 +38,8 @@ func Tcpdump(text string, now time.Time) (frames []Frame, err error) {
 			}
 			at, _ = time.ParseInLocation(time.DateTime, m[1]+m[2], now.Location()) // a wrong time is none
 			if !at.IsZero() && before.Sub(at) > 12*time.Hour {                     // midnight has passed
-				at, now = at.AddDate(0, 0, 1), now.AddDate(0, 0, 1)
+				at = at.AddDate(0, 0, 1)
+				now = now.AddDate(0, 0, 1)
 			}
 		} else if row.MatchString(line) {
 			if err := r.add(line); err != nil {

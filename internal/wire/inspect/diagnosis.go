@@ -45,7 +45,10 @@ const smallBuffer = 256
 func (c *course) observe(x *wire.Packet) {
 	c.lastLarge = delivery{}
 	if x.FromClient {
-		c.lastType, c.lastFaulty, c.lastSize, c.largest = x.Type(), x.Fault != nil, x.Size, max(c.largest, x.Size)
+		c.lastType = x.Type()
+		c.lastFaulty = x.Fault != nil
+		c.lastSize = x.Size
+		c.largest = max(c.largest, x.Size)
 	} else if x.Type() == packet.PUBLISH && x.Size > smallBuffer {
 		c.lastLarge = delivery{phrase.Shorten(x.Topic(), maxName), x.Size}
 	}
@@ -53,7 +56,8 @@ func (c *course) observe(x *wire.Packet) {
 	case *packet.Connect:
 		c.connects++
 	case *packet.Connack:
-		c.refusal, c.assigned = p.Code, p.AssignedClientID != ""
+		c.refusal = p.Code
+		c.assigned = p.AssignedClientID != ""
 		c.farewell = withReason(codeOnWire(x, p.Code), p.ReasonString)
 		if p.MaxPacket != nil {
 			c.limit = int(min(*p.MaxPacket, 1<<30))
@@ -93,7 +97,7 @@ func (c *Conversation) diagnose() (p wire.Problem, ok bool) {
 	case c.connects > 1:
 		p = wire.Problem{Kind: "second-connect", Text: "the client sent a second CONNECT, which the standard forbids [MQTT-3.1.0-2]",
 			Advice: "the client must open a new connection before it connects again"}
-	case c.dismissal == packet.SessionTakenOver || !c.dismissal.Failed() && c.replaced():
+	case c.dismissal == packet.SessionTakenOver || (!c.dismissal.Failed() && c.replaced()):
 		p = c.takeover()
 	case complete && c.Failed() == nil && c.malformed.fault != "" && c.endsAfter(c.malformed.at):
 		p = c.malformedPacket()
@@ -107,7 +111,7 @@ func (c *Conversation) diagnose() (p wire.Problem, ok bool) {
 			Advice: "the client computes the Remaining Length wrongly, or stops in the middle of the packet",
 			Text: fmt.Sprintf("the client announced a %v of %s, but sent only %s", c.lastType, bytesOf(c.lastSize),
 				grouped(c.lastSize-c.Unfinished))}
-	case c.dismissal == packet.KeepAliveTimeout || !c.dismissal.Failed() && dropped && c.KeepAlive > 0 && silent > c.KeepAlive:
+	case c.dismissal == packet.KeepAliveTimeout || (!c.dismissal.Failed() && dropped && c.KeepAlive > 0 && silent > c.KeepAlive):
 		p = wire.Problem{Kind: "keep-alive", Text: "the client broke its keep alive, and the server closed the connection",
 			Advice: "the client must send a packet in each interval: does its program block or sleep, or does the network lose packets?"}
 	case c.dismissal.Failed():
@@ -139,14 +143,14 @@ const readLog = "the log of the server may have the reason"
 // stalled reports whether the client left its last packet unfinished, although it had the time to send it.
 func (c *Conversation) stalled() bool {
 	return c.Unfinished > 0 && c.Stranger == nil && !c.lastFromClient.IsZero() &&
-		(c.EndedByClient && !c.dismissal.Failed() || cmp.Or(c.Closing, c.Closed).Sub(c.lastFromClient) > promptly)
+		((c.EndedByClient && !c.dismissal.Failed()) || cmp.Or(c.Closing, c.Closed).Sub(c.lastFromClient) > promptly)
 }
 
 // replaced reports whether the conversation ended because the server accepted another one with its client identifier.
 func (c *Conversation) replaced() bool {
 	next := c.successor
 	return next != nil && !next.refusal.Failed() && !c.left && c.Only == "" && c.Last.Sub(next.First) < promptly &&
-		(c.Closing.IsZero() && next.ServerPackets.Packets > 0 || c.EndedByServer() && !c.Closing.Before(next.First))
+		((c.Closing.IsZero() && next.ServerPackets.Packets > 0) || (c.EndedByServer() && !c.Closing.Before(next.First)))
 }
 
 func (c *Conversation) takeover() wire.Problem {
@@ -166,9 +170,11 @@ func (c *Conversation) unansweredConnect() wire.Problem {
 	p := wire.Problem{Kind: "no-connack", Text: "the CONNECT got no answer, and " + c.Ending()}
 	switch {
 	case c.left:
-		p.Text, p.Advice = "the client sent a DISCONNECT before the CONNACK", "its program must wait for the CONNACK, or wait longer"
+		p.Text = "the client sent a DISCONNECT before the CONNACK"
+		p.Advice = "its program must wait for the CONNACK, or wait longer"
 	case c.Closing.IsZero() && c.Closed.Sub(c.First) < promptly:
-		p.Text, p.Limit = "the capture ends before the CONNACK", true
+		p.Text = "the capture ends before the CONNACK"
+		p.Limit = true
 	case c.Server.Port() == 8883 && c.Decrypted.IsZero():
 		p.Advice = "a guess: port 8883 expects TLS; switch it on in the client, or use port 1883"
 	case c.EndedByServer():

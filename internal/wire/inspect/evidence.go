@@ -49,7 +49,8 @@ func (e *evidence) collect(x *wire.Packet) {
 		for _, f := range p.Filters {
 			if _, err := topic.ParseFilter(f.Filter); err != nil {
 				e.filter = fmt.Sprintf("%q (%s)", phrase.Shorten(f.Filter, maxName), strings.TrimPrefix(err.Error(), "parse filter: "))
-				e.filterID, e.filterAt = p.ID, x.Time
+				e.filterID = p.ID
+				e.filterAt = x.Time
 				break
 			}
 		}

@@ -146,7 +146,8 @@ func (s *exchanges) keepSlow(e *Exchange) {
 
 // packet processes a packet.
 func (s *exchanges) packet(x *wire.Packet) {
-	t, id := x.Type(), identifier(x.Decoded)
+	t := x.Type()
+	id := identifier(x.Decoded)
 	own := exchangeKey{x.FromClient, id, packet.PUBLISH}    // an exchange that this side began
 	other := exchangeKey{!x.FromClient, id, packet.PUBLISH} // one that the other side began
 	switch t {
@@ -176,7 +177,8 @@ func (s *exchanges) packet(x *wire.Packet) {
 // excuse forgets the exchanges whose answer may be in a gap of the capture.
 func (s *exchanges) excuse(c *wire.Conversation) {
 	inGap := func(e *Exchange) bool {
-		last, gap := e.Steps[len(e.Steps)-1], c.ClientGap
+		last := e.Steps[len(e.Steps)-1]
+		gap := c.ClientGap
 		if last.fromClient {
 			gap = c.ServerGap
 		}

@@ -116,7 +116,8 @@ func side(fromClient bool) int {
 
 // resolve returns a PUBLISH with its topic, if the file does not say what its alias stands for.
 func (c *exported) resolve(x *wire.Packet, m *packet.Publish) []byte {
-	topic, known := string(m.Topic()), c.aliases[side(x.FromClient)]
+	topic := string(m.Topic())
+	known := c.aliases[side(x.FromClient)]
 	plain := new(packet.Publish)
 	_, hdr, err := packet.Frame(x.Bytes, 0)
 	if err != nil || plain.Parse(x.Bytes, hdr, x.Version) != nil {
@@ -197,10 +198,12 @@ func (e *Exporter) frame(c *exported, at time.Time, from int, flags byte, payloa
 	if flags&flagACK != 0 {
 		binary.BigEndian.PutUint32(segment[8:], c.next[1-from])
 	}
-	segment[12], segment[13] = 5<<4, flags
+	segment[12] = 5 << 4
+	segment[13] = flags
 	binary.BigEndian.PutUint16(segment[14:], 65_535) // window
 	segment = append(segment, payload...)
-	source, target := c.ends[from].Addr().Unmap(), c.ends[1-from].Addr().Unmap()
+	source := c.ends[from].Addr().Unmap()
+	target := c.ends[1-from].Addr().Unmap()
 	length := len(segment) + missing
 	var ip, addresses []byte
 	if source.Is4() && target.Is4() {
@@ -212,7 +215,8 @@ func (e *Exporter) frame(c *exported, at time.Time, from int, flags byte, payloa
 	} else {
 		ip = []byte{0x60, 0, 0, 0, 0, 0, 6, 64}
 		binary.BigEndian.PutUint16(ip[4:], uint16(length))
-		a, b := source.As16(), target.As16()
+		a := source.As16()
+		b := target.As16()
 		addresses = append(a[:], b[:]...)
 		ip = append(ip, addresses...)
 	}

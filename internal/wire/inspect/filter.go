@@ -92,7 +92,8 @@ func (f *Filter) Match(x *wire.Packet) bool {
 func (f *Filter) facts(x *wire.Packet) Facts {
 	v := withTypes()
 	v.Type, v.From, v.Version = x.Type().String(), wire.Side(x.FromClient), x.Version.String()
-	v.Length, v.Invalid = x.Size, x.Fault != nil
+	v.Length = x.Size
+	v.Invalid = x.Fault != nil
 	v.Client, v.Address = x.Conversation.ID, x.Conversation.Client.String()
 	v.ID, v.Filters = int(identifier(x.Decoded)), filters(x.Decoded)
 	for _, r := range reasons(x.Decoded) {

@@ -45,8 +45,8 @@ func (f *Follower) Packet(x *wire.Packet) error {
 // Follows reports whether a conversation is one of the client.
 func (f *Follower) Follows(c *wire.Conversation) bool {
 	return f.Client == c.ID ||
-		c.Client.IsValid() && (f.Client == c.Client.String() || f.Client == c.Client.Addr().String()) ||
-		c.Proxied.IsValid() && (f.Client == c.Proxied.String() || f.Client == c.Proxied.Addr().String())
+		(c.Client.IsValid() && (f.Client == c.Client.String() || f.Client == c.Client.Addr().String())) ||
+		(c.Proxied.IsValid() && (f.Client == c.Proxied.String() || f.Client == c.Proxied.Addr().String()))
 }
 
 // End forgets a conversation.

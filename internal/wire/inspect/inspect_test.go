@@ -201,7 +201,8 @@ func TestExport(t *testing.T) {
 		}
 		want := []string{`CONNECT 5.0 "k" keep-alive 0 s password`, "CONNACK Success (0x00) session-present", `PUBLISH q0 r0 d0 "a/b" 9 B`}
 		if midway {
-			want[0], want[1] = `CONNECT 5.0 "" clean keep-alive 0 s`, "CONNACK Success (0x00)"
+			want[0] = `CONNECT 5.0 "" clean keep-alive 0 s`
+			want[1] = "CONNACK Success (0x00)"
 		}
 		if got, c := read(t, file.Bytes()); !slices.Equal(got, want) || c.Server.Port() != 1883 ||
 			c.Client != talk.c.Client || c.Ended != wire.ByClose {

@@ -73,7 +73,8 @@ func (p *JSON) Packet(x *wire.Packet) error {
 		Version: x.Version.String(), VersionGuessed: c.Guessed, Type: x.Type().String(), Length: x.Size, Summary: Summary(x),
 	}
 	if c.Client.IsValid() {
-		o.ClientAddress, o.ServerAddress = c.Client.String(), c.Server.String()
+		o.ClientAddress = c.Client.String()
+		o.ServerAddress = c.Server.String()
 	}
 	if len(x.Bytes) < x.Size {
 		o.Captured = len(x.Bytes)
@@ -87,7 +88,8 @@ func (p *JSON) Packet(x *wire.Packet) error {
 		for _, f := range x.Fields() {
 			fields = append(fields, jsonField{f.At, f.Size, f.Level, f.Name, f.Value, f.Meaning})
 		}
-		o.Fields, o.Bytes = &fields, x.Bytes
+		o.Fields = &fields
+		o.Bytes = x.Bytes
 	}
 	return writeJSON(p.To, o)
 }
@@ -95,7 +97,8 @@ func (p *JSON) Packet(x *wire.Packet) error {
 // decoded sets the fields that depend on the type.
 func (o *jsonPacket) decoded(p packet.Packet) {
 	if m, ok := p.(*packet.Publish); ok {
-		topic, payload := string(m.Topic()), string(m.Payload())
+		topic := string(m.Topic())
+		payload := string(m.Payload())
 		o.Topic, o.QoS, o.Retain, o.Dup = &topic, new(int(m.QoS())), new(m.Retain()), new(m.Dup())
 		if utf8.ValidString(payload) {
 			o.Payload = &payload
@@ -204,7 +207,8 @@ func (p *JSON) Conversation(c *Conversation) error {
 		o.Version = c.Version.String()
 	}
 	if c.Client.IsValid() {
-		o.ClientAddress, o.ServerAddress = c.Client.String(), c.Server.String()
+		o.ClientAddress = c.Client.String()
+		o.ServerAddress = c.Server.String()
 	}
 	if c.Proxied.IsValid() {
 		o.ProxiedFor = c.Proxied.String()

@@ -129,7 +129,8 @@ func appendFields(b []byte, x *wire.Packet) []byte {
 		row := x.Bytes[f.At : f.At+f.Size]
 		more := ""
 		if len(row) > maxRow {
-			row, more = row[:maxRow], " .."
+			row = row[:maxRow]
+			more = " .."
 		}
 		name := strings.Repeat("  ", f.Level) + f.Name
 		line := fmt.Sprintf("    %04x  %-26s  %-28s  %s", f.At, fmt.Sprintf("% x%s", row, more), name, f.Value)

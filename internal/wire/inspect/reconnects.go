@@ -71,7 +71,8 @@ func (t *Tally) add(p wire.Problem) {
 	}
 	i := slices.IndexFunc(*t, func(c Counted) bool { return c.Problem == p })
 	if i < 0 {
-		i, *t = len(*t), append(*t, Counted{Problem: p})
+		i = len(*t)
+		*t = append(*t, Counted{Problem: p})
 	}
 	all := *t
 	for all[i].Connections++; i > 0 && all[i].Connections > all[i-1].Connections; i-- {
@@ -90,7 +91,8 @@ func (t Tally) write(b *strings.Builder) {
 
 // End counts a conversation that has ended.
 func (r *Reconnects) End(c *Conversation) {
-	named, connections := c.ID != "" && !c.assigned, 0
+	named := c.ID != "" && !c.assigned
+	connections := 0
 	if named {
 		connections = r.add(clientKey{id: c.ID}, c)
 	}
@@ -108,9 +110,10 @@ func (r *Reconnects) End(c *Conversation) {
 // addNewIdentifier counts the first connection of an identifier for its address, because many libraries choose a new
 // identifier for each attempt. Sound connections that last or overlap are those of several clients, and do not count.
 func (r *Reconnects) addNewIdentifier(address clientKey, c *Conversation) {
-	x, sound := r.clients[address], c.Failed() == nil
+	x := r.clients[address]
+	sound := c.Failed() == nil
 	overlaps := x != nil && c.began().Before(x.silent) && c.lastFromClient.After(x.First)
-	if sound && (c.Ended == wire.StillOpen && !c.left || overlaps) {
+	if sound && ((c.Ended == wire.StillOpen && !c.left) || overlaps) {
 		return
 	}
 	r.add(address, c)
@@ -130,11 +133,13 @@ func (r *Reconnects) addNewIdentifier(address clientKey, c *Conversation) {
 
 // add counts a conversation for a client, and returns the number of its connections.
 func (r *Reconnects) add(key clientKey, c *Conversation) int {
-	x, began := r.clients[key], c.began().UTC()
+	x := r.clients[key]
+	began := c.began().UTC()
 	if x == nil {
 		if len(r.clients) >= maxClients && r.singles >= maxClients/4 {
 			maps.DeleteFunc(r.clients, func(_ clientKey, x *Reconnecting) bool { return x.Connections == 1 })
-			r.Skipped, r.singles = r.Skipped+r.singles, 0
+			r.Skipped += r.singles
+			r.singles = 0
 		}
 		if len(r.clients) >= maxClients || len(key.id) > maxName {
 			r.Skipped++
@@ -174,7 +179,8 @@ func (x *Reconnecting) compare(c *Conversation) {
 		return
 	}
 	if c.lastLarge != x.fatal {
-		x.fatal, x.repeats = c.lastLarge, 0
+		x.fatal = c.lastLarge
+		x.repeats = 0
 	}
 	x.repeats++
 	if x.repeats == minReconnects {
@@ -210,7 +216,7 @@ func (c *Conversation) outcome() wire.Problem {
 // Clients returns the clients with several connections, those with the most first.
 func (r *Reconnects) Clients() []*Reconnecting {
 	all := slices.DeleteFunc(slices.Collect(maps.Values(r.clients)), func(x *Reconnecting) bool {
-		return x.Connections < minReconnects || x.stable && x.Connections-x.sound < minReconnects
+		return x.Connections < minReconnects || (x.stable && x.Connections-x.sound < minReconnects)
 	})
 	slices.SortFunc(all, func(a, b *Reconnecting) int {
 		return cmp.Or(cmp.Compare(b.Connections, a.Connections), cmp.Compare(a.Client, b.Client), slices.Compare(a.Addresses, b.Addresses))

@@ -146,10 +146,15 @@ func (s *Summaries) End(c *wire.Conversation) *Conversation {
 	if i := slices.IndexFunc(c.Problems, func(p wire.Problem) bool { return !p.Limit }); i > 0 { // the cause comes first
 		c.Problems = slices.Concat(c.Problems[i:], c.Problems[:i])
 	}
-	x.predecessor, x.successor = nil, nil
+	x.predecessor = nil
+	x.successor = nil
 	x.excuse(c)
 	if c.Only != "" { // answers are missing from the capture, and with them the server's keep alive
-		x.open, x.dropped, x.missing, x.Silences, x.MoreSilences = nil, nil, 0, nil, 0
+		x.open = nil
+		x.dropped = nil
+		x.missing = 0
+		x.Silences = nil
+		x.MoreSilences = 0
 	}
 	return x
 }

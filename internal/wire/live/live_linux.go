@@ -54,7 +54,7 @@ func receive(ctx context.Context, name string, fd int, loopback map[int]bool, re
 			return drops(fd), os.NewSyscallError("recvmsg", err)
 		}
 		link, ok := r.from.(*unix.SockaddrLinklayer)
-		if !ok || loopback[link.Ifindex] && link.Pkttype == unix.PACKET_OUTGOING {
+		if !ok || (loopback[link.Ifindex] && link.Pkttype == unix.PACKET_OUTGOING) {
 			continue // the loopback interface shows each frame twice
 		}
 		binary.NativeEndian.PutUint16(r.b, link.Protocol) // it has the byte order of the network already

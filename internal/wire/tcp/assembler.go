@@ -108,7 +108,7 @@ func (a *Assembler) Add(s Segment, at time.Time) (repeated *Conn) {
 	}
 	c.Seen[from] = true
 	c.noteSender(from, s)
-	c.Established = c.Established || !s.SYN && !s.RST
+	c.Established = c.Established || (!s.SYN && !s.RST)
 	if s.SYN && !s.ACK && (c.Attempts == 0 || at.Sub(c.tried) >= doubleTime) {
 		c.Attempts++
 		if c.Attempts > 1 {
@@ -158,30 +158,36 @@ func (c *Conn) moveTo(l *list.List) {
 
 // segment processes a segment of an open connection.
 func (a *Assembler) segment(c *Conn, from int, s Segment, at time.Time) {
-	h, other := &c.halves[from], &c.halves[1-from]
+	h := &c.halves[from]
+	other := &c.halves[1-from]
 	a.count += 3 // a number each for what the segment acknowledges, for its data, and for its FIN
 	if (s.FIN || s.RST) && c.By < 0 {
-		c.By, c.Closing = from, at
+		c.By = from
+		c.Closing = at
 		if s.FIN && s.ACK && other.known && s.Ack == other.next+1 {
 			c.By = 1 - from // the capture lacks the first FIN
 		}
 	}
 	if s.SYN {
 		if !h.known {
-			h.known, h.first, h.next = true, s.Seq, s.Seq+1
+			h.known = true
+			h.first = s.Seq
+			h.next = s.Seq + 1
 		}
 		s.Seq++
 	}
 	if s.ACK {
 		if !other.answers || int32(s.Ack-other.acked) > 0 {
-			other.acked, other.answers = s.Ack, true
+			other.acked = s.Ack
+			other.answers = true
 		}
 		if from == 0 && !s.SYN && c.Ready.IsZero() && !c.Accepted.IsZero() {
 			c.Ready = at
 		}
 	}
 	if s.FIN && !h.fin {
-		h.fin, h.finAt = true, s.Seq+uint32(len(s.Payload)+s.Missing)
+		h.fin = true
+		h.finAt = s.Seq + uint32(len(s.Payload)+s.Missing)
 		if h.known && int32(h.finAt-h.next) > len32(s) {
 			a.hold(h, chunk{seq: h.finAt, at: at, number: a.count + 1}) // the end waits for data, like a segment
 		}
@@ -217,9 +223,10 @@ func (a *Assembler) conn(s Segment, at time.Time) (c *Conn, from int) {
 			from = 1
 		}
 	}
-	if c != nil && s.SYN && !s.ACK && (c.closed || from == 1 || c.halves[0].known && c.halves[0].first != s.Seq) {
+	if c != nil && s.SYN && !s.ACK && (c.closed || from == 1 || (c.halves[0].known && c.halves[0].first != s.Seq)) {
 		a.remove(c, at, Reused)
-		c, from = nil, 0
+		c = nil
+		from = 0
 	}
 	if c != nil {
 		if c.closed {
@@ -237,8 +244,11 @@ func (a *Assembler) conn(s Segment, at time.Time) (c *Conn, from int) {
 	switch {
 	case s.SYN && s.ACK:
 		c.Ends = [2]netip.AddrPort{s.To, s.From}
-		c.Accepted, from = at, 1
-		c.halves[0].known, c.halves[0].first, c.halves[0].next = true, s.Ack-1, s.Ack
+		c.Accepted = at
+		from = 1
+		c.halves[0].known = true
+		c.halves[0].first = s.Ack - 1
+		c.halves[0].next = s.Ack
 	case s.SYN:
 		c.Opened = at
 	}
@@ -250,7 +260,7 @@ func (a *Assembler) conn(s Segment, at time.Time) (c *Conn, from int) {
 func (a *Assembler) checkEnd(c *Conn, at time.Time) {
 	for i := range c.halves {
 		h := &c.halves[i]
-		h.done = h.done || h.fin && (!h.known || int32(h.next-h.finAt) >= 0)
+		h.done = h.done || (h.fin && (!h.known || int32(h.next-h.finAt) >= 0))
 	}
 	if c.halves[0].done && c.halves[1].done {
 		a.close(c, at, Finished)

@@ -149,7 +149,8 @@ func TestMemory(t *testing.T) {
 		s := up(uint32(1000+i/50*2*len(big)), big) // half of it is missing
 		s.From = from
 		a.Add(s, start)
-		l.data, l.events = [2][]byte{}, nil
+		l.data = [2][]byte{}
+		l.events = nil
 		if a.held > maxHeld+len(big) {
 			t.Fatalf("%d bytes are held", a.held)
 		}
@@ -209,8 +210,12 @@ func FuzzAssembler(f *testing.F) {
 		at := start
 		for ; len(b) >= 4; b = b[4:] {
 			s := up(uint32(int8(b[1])), strings.Repeat("x", int(b[2]%64)))
-			s.Ack, s.Missing = uint32(int8(b[3])), int(b[2]>>6)
-			s.SYN, s.FIN, s.RST, s.ACK = b[0]&1 != 0, b[0]&2 != 0, b[0]&12 == 12, b[0]&16 != 0
+			s.Ack = uint32(int8(b[3]))
+			s.Missing = int(b[2] >> 6)
+			s.SYN = b[0]&1 != 0
+			s.FIN = b[0]&2 != 0
+			s.RST = b[0]&12 == 12
+			s.ACK = b[0]&16 != 0
 			if b[0]&32 != 0 {
 				s.From, s.To = s.To, s.From
 			}

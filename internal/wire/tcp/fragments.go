@@ -58,7 +58,7 @@ func (f *fragments) add(now time.Time, id fragmentID, at int, more bool, b []byt
 		return nil, false
 	}
 	i, known := slices.BinarySearchFunc(p.parts, at, func(x fragment, at int) int { return x.at - at })
-	overlaps := known || i > 0 && p.parts[i-1].at+len(p.parts[i-1].b) > at || i < len(p.parts) && at+len(b) > p.parts[i].at
+	overlaps := known || (i > 0 && p.parts[i-1].at+len(p.parts[i-1].b) > at) || (i < len(p.parts) && at+len(b) > p.parts[i].at)
 	if !overlaps { // overlapping fragments are errors or attacks, and receivers drop them
 		p.parts = slices.Insert(p.parts, i, fragment{at, slices.Clone(b)})
 		p.have += len(b)

@@ -19,13 +19,18 @@ const (
 // icmp reads a message of ICMP or ICMPv6. "Destination unreachable" quotes the beginning of the segment.
 func (d *Decoder) icmp(v6 bool, l layer) skip {
 	const fragmentationNeeded = 4
-	s, b, header := Segment{Refused: NoHost}, l.after(8).b, 40
+	s := Segment{Refused: NoHost}
+	b := l.after(8).b
+	header := 40
 	var from, to netip.Addr
 	switch {
 	case v6 && len(b) >= 40 && l.b[0] == 1 && b[6] == protoTCP:
-		from, to = netip.AddrFrom16([16]byte(b[8:])).Unmap(), netip.AddrFrom16([16]byte(b[24:])).Unmap()
+		from = netip.AddrFrom16([16]byte(b[8:])).Unmap()
+		to = netip.AddrFrom16([16]byte(b[24:])).Unmap()
 	case !v6 && len(b) >= 20 && l.b[0] == 3 && l.b[1] != fragmentationNeeded && b[9] == protoTCP:
-		from, to, header = netip.AddrFrom4([4]byte(b[12:])), netip.AddrFrom4([4]byte(b[16:])), int(b[0]&15)*4
+		from = netip.AddrFrom4([4]byte(b[12:]))
+		to = netip.AddrFrom4([4]byte(b[16:]))
+		header = int(b[0]&15) * 4
 	}
 	if !from.IsValid() || len(b) < header+8 {
 		return skip{reason: noTCP}

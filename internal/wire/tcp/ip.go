@@ -106,7 +106,8 @@ func (d *Decoder) extension(protocol byte, from, to netip.Addr, l layer) skip {
 	if len(l.b) < 8 {
 		return l.short()
 	}
-	next, unit := l.b[0], 8
+	next := l.b[0]
+	unit := 8
 	switch protocol {
 	case protoFragment:
 		id := fragmentID{from: from, to: to, id: binary.BigEndian.Uint32(l.b[4:]), protocol: next}

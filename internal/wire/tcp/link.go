@@ -57,9 +57,11 @@ func (d *Decoder) link(t capture.LinkType, l layer) skip {
 		if len(l.b) < 12 {
 			return l.short()
 		}
-		size, inner := uint32(binary.LittleEndian.Uint16(l.b[2:])), l.b[4:]
+		size := uint32(binary.LittleEndian.Uint16(l.b[2:]))
+		inner := l.b[4:]
 		if t == capture.Pktap {
-			size, inner = binary.LittleEndian.Uint32(l.b), l.b[8:]
+			size = binary.LittleEndian.Uint32(l.b)
+			inner = l.b[8:]
 		}
 		return d.link(capture.LinkType(binary.LittleEndian.Uint16(inner)), l.after(int(size)))
 	}
@@ -161,9 +163,11 @@ func (d *Decoder) ppp(l layer) skip {
 	if len(l.b) < 2 {
 		return l.short()
 	}
-	protocol, size := l.u16(0), 2
+	protocol := l.u16(0)
+	size := 2
 	if l.b[0]&1 != 0 {
-		protocol, size = uint16(l.b[0]), 1
+		protocol = uint16(l.b[0])
+		size = 1
 	}
 	switch {
 	case protocol == 0x21 || protocol == 0x57:
@@ -183,7 +187,8 @@ func (d *Decoder) nflog(l layer) skip {
 	if len(l.b) < 8 {
 		return l.short()
 	}
-	family, order := l.b[0], binary.ByteOrder(binary.LittleEndian)
+	family := l.b[0]
+	order := binary.ByteOrder(binary.LittleEndian)
 	if l.b[6] == 0 {
 		order = binary.BigEndian
 	}
@@ -197,7 +202,7 @@ func (d *Decoder) nflog(l layer) skip {
 			continue
 		}
 		l = l.first(size).after(4)
-		if family == inet || family == inet6 || family == bridge && (len(l.b) == 0 || l.b[0] != 0) { // ARP begins with 0
+		if family == inet || family == inet6 || (family == bridge && (len(l.b) == 0 || l.b[0] != 0)) { // ARP begins with 0
 			return d.ip(l)
 		}
 		return skip{reason: noTCP}

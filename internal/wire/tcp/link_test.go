@@ -62,13 +62,18 @@ func checksum(parts ...[]byte) []byte {
 
 // encapsulations returns an IP packet in each link layer and tunnel.
 func encapsulations(p []byte) map[string]capture.Record {
-	kind, ether := typeOf(p), ethernet(p)
+	kind := typeOf(p)
+	ether := ethernet(p)
 	ppp, protocol, family := slices.Concat(byVersion(p, "0021", "0057"), p), byVersion(p, "04", "29")[0], byVersion(p, "02", "0a")
 	pppoe := slices.Concat(h("1100 0001"), be16(len(ppp)), ppp)
-	wifi, qos := slices.Concat(wifiFrame("0801", 1, 1), snap(p)), slices.Concat(wifiFrame("8801", 1, 1), h("0000"))
-	radiotap, avs := h("0000 0800 00000000"), slices.Concat(h("80211001 00000040"), make([]byte, 56))
-	cooked, cooked2 := h("0000 0001 0006 0200000000010000"), h("0000 00000002 0001 00 06 0200000000010000")
-	vxlan, extensions := h("08000000 00002a00"), slices.Concat(h("3c00 010400000000"), []byte{protocol, 1, 1, 12}, make([]byte, 12))
+	wifi := slices.Concat(wifiFrame("0801", 1, 1), snap(p))
+	qos := slices.Concat(wifiFrame("8801", 1, 1), h("0000"))
+	radiotap := h("0000 0800 00000000")
+	avs := slices.Concat(h("80211001 00000040"), make([]byte, 56))
+	cooked := h("0000 0001 0006 0200000000010000")
+	cooked2 := h("0000 00000002 0001 00 06 0200000000010000")
+	vxlan := h("08000000 00002a00")
+	extensions := slices.Concat(h("3c00 010400000000"), []byte{protocol, 1, 1, 12}, make([]byte, 12))
 	return map[string]capture.Record{
 		"Ethernet":          record(capture.Ethernet, ether, make([]byte, 6)),
 		"SNAP":              record(capture.Ethernet, macs, be16(len(snap(p))), snap(p)),
@@ -131,7 +136,8 @@ func encapsulations(p []byte) map[string]capture.Record {
 }
 
 func TestWiFi(t *testing.T) {
-	a, b := ip4(0, protoTCP, segmentBytes("a")), ip4(0, protoTCP, segmentBytes("b"))
+	a := ip4(0, protoTCP, segmentBytes("a"))
+	b := ip4(0, protoTCP, segmentBytes("b"))
 	frame := func(control string, sender, sequence byte, body ...[]byte) capture.Record {
 		return record(capture.WiFi, wifiFrame(control, sender, sequence), slices.Concat(body...))
 	}
@@ -142,11 +148,12 @@ func TestWiFi(t *testing.T) {
 	check := func(name, want string, why reason, frames ...capture.Record) {
 		t.Helper()
 		var d Decoder
-		if got := payloads(&d, frames...); got != want || why == 0 && len(d.skipped) > 0 || why != 0 && d.skipped[skip{reason: why}] != 1 {
+		if got := payloads(&d, frames...); got != want || (why == 0 && len(d.skipped) > 0) || (why != 0 && d.skipped[skip{reason: why}] != 1) {
 			t.Errorf("%s: got %q, want %q; skipped %v", name, got, want, d.Skipped())
 		}
 	}
-	first, both := frame("0801", 1, 1, snap(a)), frame("8801", 1, 1, h("8000"), aggregate(a, udp(53), b))
+	first := frame("0801", 1, 1, snap(a))
+	both := frame("8801", 1, 1, h("8000"), aggregate(a, udp(53), b))
 	check("retry", "a,b", repeatedWiFi, first, frame("0801", 1, 2, snap(b)), frame("0809", 1, 1, snap(a)))
 	check("only the retry was heard", "a", 0, frame("0809", 1, 1, snap(a)))
 	check("TCP sends again", "a,a", 0, first, frame("0809", 1, 2, snap(a)))

@@ -56,13 +56,18 @@ func (h *half) precedes(x chunk) bool {
 
 // data delivers a segment, or holds it while earlier ones are missing.
 func (a *Assembler) data(c *Conn, from int, x chunk) {
-	h, other, at := &c.halves[from], &c.halves[1-from], x.at
+	h := &c.halves[from]
+	other := &c.halves[1-from]
+	at := x.at
 	if !h.known {
-		h.known, h.next = true, x.seq
+		h.known = true
+		h.next = x.seq
 	}
 	double := x.seq == h.lastSeq && len(x.b) == h.lastSize && at.Sub(h.lastTime) < doubleTime
 	if !double {
-		h.lastSeq, h.lastSize, h.lastTime = x.seq, len(x.b), at
+		h.lastSeq = x.seq
+		h.lastSize = len(x.b)
+		h.lastTime = at
 	}
 	if int32(x.end()-h.next) <= 0 {
 		if !double && len(x.b) > 1 { // a single old byte is a TCP keep-alive
@@ -100,7 +105,8 @@ func (a *Assembler) deliver(c *Conn, from int, x chunk) {
 	if x.number != a.count && x.at.Before(h.passed) { // it has waited for a segment that was sent again
 		x.at = h.passed
 	}
-	old, at := int(h.next-x.seq), x.at
+	old := int(h.next - x.seq)
+	at := x.at
 	h.passed = at
 	h.next = x.end()
 	if old < len(x.b) {
@@ -136,12 +142,15 @@ func (a *Assembler) drain(c *Conn) {
 	for from, idle := 0, 0; idle < 2; {
 		h := &c.halves[from]
 		if len(h.waiting) == 0 || h.hole() || c.halves[1-from].precedes(h.waiting[0]) {
-			from, idle = 1-from, idle+1
+			from = 1 - from
+			idle++
 			continue
 		}
 		x := h.waiting[0]
 		h.waiting[0] = chunk{}
-		h.waiting, h.later, idle = h.waiting[1:], 0, 0
+		h.waiting = h.waiting[1:]
+		h.later = 0
+		idle = 0
 		h.held -= len(x.b)
 		a.held -= len(x.b)
 		if int32(x.end()-h.next) > 0 {
@@ -161,7 +170,7 @@ func (a *Assembler) checkHole(c *Conn, from int, at time.Time) {
 	}
 	// Without data behind the hole, one direction may just be ahead of the other in the capture.
 	h.later++
-	if h.later >= holeSegments && h.held > 0 || at.Sub(h.since) >= holeTime {
+	if (h.later >= holeSegments && h.held > 0) || at.Sub(h.since) >= holeTime {
 		a.skipHole(c, from)
 	}
 }

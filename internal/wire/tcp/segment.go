@@ -76,7 +76,8 @@ func (l layer) u16(at int) uint16 { return binary.BigEndian.Uint16(l.b[at:]) }
 // Decode returns the segments in a frame. Only an aggregated frame of Wi-Fi has several. They are valid until the next
 // call, and their payloads share memory with the frame, unless they were fragmented.
 func (d *Decoder) Decode(r capture.Record) []Segment {
-	d.now, d.found = r.Time, d.found[:0]
+	d.now = r.Time
+	d.found = d.found[:0]
 	d.sender = MAC{}
 	if why := d.link(r.Link, layer{b: r.Data, missing: max(r.Size-len(r.Data), 0)}); why != decoded {
 		d.count(why)
@@ -89,7 +90,8 @@ func (d *Decoder) segment(from, to netip.Addr, l layer) skip {
 	if len(l.b) < 20 {
 		return l.short()
 	}
-	header, flags := int(l.b[12]>>4)*4, l.b[13]
+	header := int(l.b[12]>>4) * 4
+	flags := l.b[13]
 	if header < 20 || header > len(l.b)+l.missing {
 		return skip{reason: malformed}
 	}

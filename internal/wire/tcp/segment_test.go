@@ -18,7 +18,8 @@ func segmentBytes(payload string) []byte {
 	binary.BigEndian.PutUint16(b, 1000)
 	binary.BigEndian.PutUint16(b[2:], 1883)
 	binary.BigEndian.PutUint32(b[4:], 7)
-	b[12], b[13] = 6<<4, 0x18
+	b[12] = 6 << 4
+	b[13] = 0x18
 	return append(b, payload...)
 }
 
@@ -31,7 +32,12 @@ func ip4(flags int, protocol byte, inner []byte) []byte {
 
 func ip6(next byte, inner []byte) []byte {
 	b := make([]byte, 40)
-	b[0], b[6], b[8], b[23], b[24], b[39] = 0x60, next, 0x20, 7, 0x20, 1
+	b[0] = 0x60
+	b[6] = next
+	b[8] = 0x20
+	b[23] = 7
+	b[24] = 0x20
+	b[39] = 1
 	binary.BigEndian.PutUint16(b[4:], uint16(len(inner)))
 	return append(b, inner...)
 }
@@ -61,7 +67,7 @@ func TestDecode(t *testing.T) {
 			for n := range payload + 5 {
 				var d Decoder
 				got := d.Decode(capture.Record{Link: r.Link, Data: r.Data[:n], Size: r.Size})
-				if len(got) == 0 && n >= payload-4 || len(got) > 0 && len(got[0].Payload)+got[0].Missing != 5 {
+				if (len(got) == 0 && n >= payload-4) || (len(got) > 0 && len(got[0].Payload)+got[0].Missing != 5) {
 					t.Errorf("%s, cut after %d bytes: %+v", name, n, got)
 				}
 				if n <= payload && d.skipped[skip{reason: cut}] != 1 {
@@ -92,7 +98,8 @@ func TestSkipped(t *testing.T) {
 	packet := ip4(0, protoTCP, segmentBytes("hello"))
 	nested, tagged := packet, ethernet(packet)[12:]
 	for range maxDepth {
-		nested, tagged = ip4(0, protoIPv4, nested), slices.Concat(h("8100 0005"), tagged)
+		nested = ip4(0, protoIPv4, nested)
+		tagged = slices.Concat(h("8100 0005"), tagged)
 	}
 	for want, r := range map[string]capture.Record{
 		"the link type 220 (USB) is":      record(220, packet),
@@ -174,13 +181,15 @@ func TestFragments(t *testing.T) {
 		return ip6(protoFragment, append(head, whole[from:to]...))
 	}
 	for _, make := range []func(int, int) []byte{part, part6} {
-		a, b, c := make(0, 24), make(24, 40), make(40, len(whole))
+		a := make(0, 24)
+		b := make(24, 40)
+		c := make(40, len(whole))
 		overlap := make(16, 32)
 		for _, order := range [][][]byte{{a, b, c}, {c, b, a}, {b, b, c, a}, {c, a, overlap, b}} {
 			var d Decoder
 			for i, f := range order {
 				got := payloads(&d, record(capture.Raw, f))
-				if last := i == len(order)-1; (got != "") != last || last && got != "0123456789abcdefghijklmnopqrstuvwxyz" {
+				if last := i == len(order)-1; (got != "") != last || (last && got != "0123456789abcdefghijklmnopqrstuvwxyz") {
 					t.Errorf("fragment %d: %q", i, got)
 				}
 			}

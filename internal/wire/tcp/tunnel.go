@@ -21,7 +21,8 @@ func (d *Decoder) udp(l layer) skip {
 	if len(l.b) < 8 {
 		return l.short()
 	}
-	from, to := l.u16(0), l.u16(2)
+	from := l.u16(0)
+	to := l.u16(2)
 	if l = l.after(8); len(l.b) < 8 {
 		if l.missing > 0 && (to == portVXLAN || to == portLinuxVXLAN || to == portGeneve || to == portTZSP) {
 			return l.short()
@@ -75,7 +76,8 @@ func (d *Decoder) gre(l layer) skip {
 	if len(l.b) < 4 {
 		return l.short()
 	}
-	flags, protocol := l.u16(0), l.u16(2)
+	flags := l.u16(0)
+	protocol := l.u16(2)
 	l = l.after(4 + 4*bits.OnesCount16(flags&(checksum|key|sequence|acknowledgement)))
 	switch {
 	case len(l.b) == 0 && l.missing == 0: // a keepalive, or an acknowledgement of PPTP

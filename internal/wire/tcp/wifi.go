@@ -147,7 +147,7 @@ func wifiHeader(b []byte) (size int, aggregated bool) {
 func decrypted(body layer, aggregated bool) (_ layer, ok bool) {
 	for _, cipherHeader := range []int{0, 4, 8} {
 		rest := body.after(cipherHeader)
-		if !aggregated && isSNAP(rest.b) || aggregated && isSNAP(rest.after(14).b) {
+		if (!aggregated && isSNAP(rest.b)) || (aggregated && isSNAP(rest.after(14).b)) {
 			return rest, true
 		}
 	}
@@ -171,7 +171,8 @@ func (d *Decoder) subframes(header []byte, l layer) skip {
 			why = next
 		}
 		size = (size + 3) &^ 3
-		l, rest = l.after(size), rest-size
+		l = l.after(size)
+		rest -= size
 	}
 	if why.harmless() && len(d.found) > 0 {
 		return decoded
@@ -207,7 +208,7 @@ func (r *radio) repeated(header, packet []byte) bool {
 	_, _ = h.Write(packet) // it cannot fail
 	this := heard{h.Sum64(), [6]byte(header[10:]), binary.LittleEndian.Uint16(header[22:])}
 	before := &r.heard[this.hash%uint64(len(r.heard))]
-	if before.hash == this.hash && (before.sender != this.sender || *before == this && header[1]&wifiRetry != 0) {
+	if before.hash == this.hash && (before.sender != this.sender || (*before == this && header[1]&wifiRetry != 0)) {
 		return true
 	}
 	*before = this

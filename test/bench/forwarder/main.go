@@ -103,7 +103,7 @@ func call(trap uintptr, fd int, p unsafe.Pointer, n, arg int) int {
 func (f *forwarder) read(c *conn) {
 	have := copy(f.in, c.tail)
 	n := call(syscall.SYS_READ, c.fd, unsafe.Pointer(&f.in[have]), len(f.in)-have, 0)
-	if n <= 0 || have+n == len(f.in) && packet.FrameSize(f.in) > len(f.in) {
+	if n <= 0 || (have+n == len(f.in) && packet.FrameSize(f.in) > len(f.in)) {
 		delete(f.conns, int32(c.fd))
 		_ = syscall.Close(c.fd)
 		c.fd = -1

@@ -18,7 +18,8 @@ type fleet struct {
 
 // newFleet gives the nth largest customer an nth of the devices of the largest.
 func newFleet(devices, customers, groupSize int) *fleet {
-	f, shares := new(fleet), make([]float64, customers+1)
+	f := new(fleet)
+	shares := make([]float64, customers+1)
 	for c := range customers {
 		shares[c+1] = shares[c] + 1/float64(c+1)
 	}
@@ -28,7 +29,8 @@ func newFleet(devices, customers, groupSize int) *fleet {
 		for next < end {
 			size := min(groupSize, end-next)
 			next += size
-			f.groups, f.groupEnds = append(f.groups, group{c, size}), append(f.groupEnds, next)
+			f.groups = append(f.groups, group{c, size})
+			f.groupEnds = append(f.groupEnds, next)
 		}
 		f.customerEnds = append(f.customerEnds, end)
 	}
@@ -56,10 +58,12 @@ func (f *fleet) anyDeviceOf(customer int, r *rand.Rand) int {
 func (f *fleet) place(cells int) []int {
 	cellOf := make([]int, len(f.groups))
 	for g := range cellOf {
-		lots, best := rand.NewPCG(uint64(g), uint64(g)), uint64(0)
+		lots := rand.NewPCG(uint64(g), uint64(g))
+		best := uint64(0)
 		for cell := range cells {
 			if lot := lots.Uint64(); lot > best {
-				best, cellOf[g] = lot, cell
+				best = lot
+				cellOf[g] = cell
 			}
 		}
 	}

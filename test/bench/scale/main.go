@@ -12,7 +12,8 @@ func main() { fmt.Print(table()) }
 
 func table() string {
 	const devices, customers = 100_000_000, 10_000
-	whole, grouped := newFleet(devices, customers, devices), newFleet(devices, customers, 10_000)
+	whole := newFleet(devices, customers, devices)
+	grouped := newFleet(devices, customers, 10_000)
 	columns := []outcome{simulate(whole, 1), simulate(whole, 100), simulate(grouped, 25), simulate(grouped, 100)}
 	var b strings.Builder
 	b.WriteString("| | one cell | 100 cells, whole customers | 25 cells, groups | 100 cells, groups |\n| --- | --- | --- | --- | --- |\n")

@@ -48,8 +48,10 @@ type outcome struct {
 
 // simulate places the fleet, and routes a sample of its messages.
 func simulate(f *fleet, cells int) (o outcome) {
-	cellOf, afterGrowth := f.place(cells), f.place(cells+1)
-	devices, logged := make([]float64, cells), make([]float64, cells)
+	cellOf := f.place(cells)
+	afterGrowth := f.place(cells + 1)
+	devices := make([]float64, cells)
+	logged := make([]float64, cells)
 	for i, g := range f.groups {
 		devices[cellOf[i]] += float64(g.devices)
 		if afterGrowth[i] != cellOf[i] {
@@ -58,7 +60,8 @@ func simulate(f *fleet, cells int) (o outcome) {
 	}
 
 	const copiesFromLeader = 2 * (nodes - 1) // once to be stored, and once to be applied
-	r, rate := rand.New(rand.NewPCG(1, 1)), float64(f.devices())*messagesPerSecond/samples
+	r := rand.New(rand.NewPCG(1, 1))
+	rate := float64(f.devices()) * messagesPerSecond / samples
 	publish := func(cell int) {
 		copies := copiesFromLeader
 		if r.IntN(nodes) != 0 { // the publisher's node sends it to the leader
@@ -79,7 +82,8 @@ func simulate(f *fleet, cells int) (o outcome) {
 		}
 	}
 
-	o.devices, o.logRate = slices.Max(devices), slices.Max(logged)
+	o.devices = slices.Max(devices)
+	o.logRate = slices.Max(logged)
 	o.memory = o.devices*sessionBytes + o.devices/(nodes-1)*connectionBytes
 	o.logBusy = o.logRate*applyMessage + o.devices*connectsPerSecond*applyConnect
 	o.leaderSends = o.logRate * messageBytes * copiesFromLeader

@@ -20,7 +20,8 @@ func Prepare(c store.Change) (store.Change, error) {
 	if size > store.MaxChange {
 		return c, fmt.Errorf("the change has %d bytes, and the limit is %d", size, store.MaxChange)
 	}
-	c.Audit, c.Edits = slices.Clone(c.Audit), slices.Clone(c.Edits)
+	c.Audit = slices.Clone(c.Audit)
+	c.Edits = slices.Clone(c.Edits)
 	slices.SortFunc(c.Edits, func(a, b store.Edit) int { return cmp.Compare(a.Key, b.Key) })
 	for i := range c.Edits {
 		switch e := &c.Edits[i]; {

@@ -12,12 +12,13 @@ type follower struct {
 }
 
 func (f follower) emitDifference(before, after *rows) {
-	p, last := portion{emit: f.emit}, after.find(KindVersion, "").Version
+	p := portion{emit: f.emit}
+	last := after.find(KindVersion, "").Version
 	was, hadMore := before.first(f.prefix)
 	is, hasMore := after.first(f.prefix)
 	for (hadMore || hasMore) && before.err == nil && after.err == nil {
 		switch {
-		case !hasMore || hadMore && was.Key < is.Key:
+		case !hasMore || (hadMore && was.Key < is.Key):
 			p.add(store.Record{Key: was.Key, Version: last})
 			was, hadMore = before.next(f.prefix)
 		case !hadMore || is.Key < was.Key:
@@ -61,5 +62,6 @@ func (p *portion) flush() {
 	if len(p.records) > 0 {
 		p.emit(p.records)
 	}
-	p.records, p.values = p.records[:0], p.values[:0]
+	p.records = p.records[:0]
+	p.values = p.values[:0]
 }

@@ -57,9 +57,11 @@ func ParseRow(key, value []byte) (r Row, err error) {
 	if len(key) < 2 {
 		return r, store.ErrDamaged
 	}
-	r.Kind, key = Kind(key[1]), key[2:]
+	r.Kind = Kind(key[1])
+	key = key[2:]
 	if r.Kind == KindAudit && len(key) == 8 {
-		r.Version, r.Value = binary.BigEndian.Uint64(key), value
+		r.Version = binary.BigEndian.Uint64(key)
+		r.Value = value
 	} else if version, n := binary.Uvarint(value); n > 0 {
 		r.Record = store.Record{Key: string(key), Value: value[n:], Version: version}
 	}

@@ -55,7 +55,8 @@ func (t *Table) release() (err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.held != nil {
-		err, t.held = t.held.Close(), nil
+		err = t.held.Close()
+		t.held = nil
 	}
 	return err
 }

@@ -26,7 +26,10 @@ type patience struct {
 }
 
 // miss notes that a wait was in vain.
-func (p *patience) miss() { p.skip, p.misses = 1<<p.misses, min(p.misses+1, maxMisses) }
+func (p *patience) miss() {
+	p.skip = 1 << p.misses
+	p.misses = min(p.misses+1, maxMisses)
+}
 
 // company is what the engine has learned about the arrival of messages that need the disk.
 type company struct {
@@ -48,7 +51,9 @@ func (e *Engine) await() bool {
 
 // expectsCompany reports whether more messages are likely to join the open group soon.
 func (e *Engine) expectsCompany() bool {
-	g, c, now := e.open, &e.company, time.Duration(e.o.Clock.Now())
+	g := e.open
+	c := &e.company
+	now := time.Duration(e.o.Clock.Now())
 	dense := now-c.lastAt < e.o.AckWait
 	c.lastAt = now
 	switch {
@@ -69,7 +74,8 @@ func (g *group) hasQuickTargets(x *entry) bool {
 		case t.qos != 1 || t.q.sink() == nil:
 			return false
 		case t.q.w.skip > 0:
-			t.q.w.skip, quick = t.q.w.skip-1, false
+			t.q.w.skip--
+			quick = false
 		}
 	}
 	return quick
@@ -91,7 +97,8 @@ func (e *Engine) checkAcks() {
 	}
 	now := time.Duration(e.o.Clock.Now())
 	if g.settled >= g.watched {
-		g.watched, g.lateAt = len(g.entries), now+e.o.AckWait
+		g.watched = len(g.entries)
+		g.lateAt = now + e.o.AckWait
 		if g.gathers {
 			g.lateAt += e.o.AckWait
 		}
@@ -148,13 +155,16 @@ func (q *queue) Finish(lsns []uint64, done []store.Completion) []store.Completio
 	e := q.e
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.finished, e.finishing = done, true
+	e.finished = done
+	e.finishing = true
 	for _, n := range lsns {
 		q.ack(n)
 	}
 	if len(e.finished) > len(done) && q.w != nil && q.w.skip == 0 {
 		q.w.misses = 0
 	}
-	done, e.finished, e.finishing = e.finished, nil, false
+	done = e.finished
+	e.finished = nil
+	e.finishing = false
 	return done
 }

@@ -74,7 +74,7 @@ func TestAwaitAcks(t *testing.T) {
 			if err := wait.Receive(s.t, "the commit", s.publish()); err != nil {
 				s.t.Fatal(err)
 			}
-			if took := time.Since(began); took > testAckWait && pause == time.Second || took > busyFactor*testAckWait {
+			if took := time.Since(began); (took > testAckWait && pause == time.Second) || took > busyFactor*testAckWait {
 				s.t.Errorf("the publisher has waited %v", took)
 			}
 			if s.cut().Stats().Queued == 0 {

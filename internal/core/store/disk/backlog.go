@@ -123,7 +123,8 @@ func (h *deliveryOpts) appendRest(b []byte) []byte {
 
 // read decodes the first byte, and reads what appendRest has written.
 func (h *deliveryOpts) read(head byte, in *reader) {
-	h.qos, h.flags = packet.QoS(head&targetQoS), head>>targetFlags&(store.Retain|store.Shared)
+	h.qos = packet.QoS(head & targetQoS)
+	h.flags = head >> targetFlags & (store.Retain | store.Shared)
 	if h.qos == targetQoS {
 		x := in.uint()
 		h.id, h.qos = uint16(x>>1), packet.QoS(1+x&1)
@@ -208,7 +209,10 @@ func (l *backlog) pop() ref {
 		}
 		return r
 	}
-	l.first, l.at, l.before, l.idBefore = p.c, p.at, p.lsn, p.id
+	l.first = p.c
+	l.at = p.at
+	l.before = p.lsn
+	l.idBefore = p.id
 	l.bytes -= int64(r.size)
 	if r.flags&store.Shared != 0 {
 		l.shared--
@@ -231,7 +235,8 @@ func (l *backlog) walk() place { return place{l.first, l.at, l.before, l.n, l.id
 // next returns the message at the position and moves on. The caller checks left first.
 func (p *place) next() ref {
 	if p.at == len(p.c.b) {
-		p.c, p.at = p.c.next, 0
+		p.c = p.c.next
+		p.at = 0
 	}
 	in := reader{b: p.c.b[p.at:]}
 	head := in.byte()
@@ -249,9 +254,11 @@ func (p *place) next() ref {
 
 // head returns the number of the first message. The backlog must not be empty.
 func (l *backlog) head() uint64 {
-	c, at := l.first, l.at
+	c := l.first
+	at := l.at
 	if at == len(c.b) {
-		c, at = c.next, 0
+		c = c.next
+		at = 0
 	}
 	d, _ := binary.Uvarint(c.b[at+1:])
 	return l.before + d

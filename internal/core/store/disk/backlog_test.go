@@ -17,7 +17,9 @@ func TestBacklog(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var l backlog
 		var want []ref
-		lsn, bytes, id := uint64(0), int64(0), uint16(0)
+		lsn := uint64(0)
+		bytes := int64(0)
+		id := uint16(0)
 		for range rapid.IntRange(1, 400).Draw(t, "steps") {
 			if rapid.IntRange(0, 2).Draw(t, "do") > 0 {
 				lsn += rapid.Uint64Range(1, 1<<rapid.IntRange(0, 40).Draw(t, "gap")).Draw(t, "far")
@@ -47,7 +49,7 @@ func TestBacklog(t *testing.T) {
 				bytes -= int64(want[0].size)
 				want = want[1:]
 			}
-			if l.n != len(want) || l.n > 0 && l.bytes != bytes {
+			if l.n != len(want) || (l.n > 0 && l.bytes != bytes) {
 				t.Fatalf("%d messages of %d bytes, want %d of %d", l.n, l.bytes, len(want), bytes)
 			}
 		}

@@ -21,7 +21,7 @@ import (
 func noSpace(err error) bool {
 	const diskFull, handleDiskFull = syscall.Errno(112), syscall.Errno(39)
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) ||
-		runtime.GOOS == "windows" && (errors.Is(err, diskFull) || errors.Is(err, handleDiskFull))
+		(runtime.GOOS == "windows" && (errors.Is(err, diskFull) || errors.Is(err, handleDiskFull)))
 }
 
 // isTemporary reports whether an operation failed for a temporary reason outside of the disk: no free file descriptors,
@@ -86,7 +86,8 @@ const (
 func (q *quiet) log(to *slog.Logger, now time.Time, text string) {
 	q.mu.Lock()
 	if now.Sub(q.begin) > quietEvery {
-		q.begin, q.n = now, 0
+		q.begin = now
+		q.n = 0
 	}
 	q.n++
 	if q.n > quietLimit {

@@ -31,7 +31,8 @@ type brokenFS struct {
 func (f *brokenFS) fail(err error, suffixes ...string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.err, f.suffixes = err, suffixes
+	f.err = err
+	f.suffixes = suffixes
 }
 
 func (f *brokenFS) fault(op, name string) error {
@@ -105,10 +106,12 @@ func TestCannotWrite(t *testing.T) {
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			t.Parallel()
-			log, disk := new(logged), &brokenFS{FS: vfs.NewMem(), writes: x.writes}
+			log := new(logged)
+			disk := &brokenFS{FS: vfs.NewMem(), writes: x.writes}
 			e := openWithLimitedSpace(t, disk, Options{MemTableBytes: 64 << 10, Logger: slog.New(slog.NewTextHandler(log, nil))})
 			a := claim(t, e, store.ClaimRequest{ClientID: "a", Expiry: 100})
-			y, made := new(tally), uint64(0)
+			y := new(tally)
+			made := uint64(0)
 			publish := func() error {
 				made++
 				y.mu.Lock()
@@ -156,7 +159,8 @@ func TestCannotWrite(t *testing.T) {
 // TestFailuresAreSlow checks that repeated failures are delayed more and more, and occasional ones are not.
 func TestFailuresAreSlow(t *testing.T) {
 	var b backoff
-	now, sum := time.Now(), time.Duration(0)
+	now := time.Now()
+	sum := time.Duration(0)
 	for range 20 {
 		d := delay(b.failed(now), false)
 		sum += d

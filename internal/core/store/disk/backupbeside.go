@@ -162,7 +162,8 @@ const HistoryDir = "history"
 
 // copyHistory copies the HistoryDir of one data directory to another, if there is one.
 func copyHistory(ctx context.Context, dir, copied string) error {
-	from, to := filepath.Join(dir, HistoryDir), filepath.Join(copied, HistoryDir)
+	from := filepath.Join(dir, HistoryDir)
+	to := filepath.Join(copied, HistoryDir)
 	files, err := os.ReadDir(from)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

@@ -24,7 +24,8 @@ func (m meddling) Err() error {
 // A node replaces files of its history when it copies messages from another node.
 func TestABackupFollowsAReplacementInTheHistory(t *testing.T) {
 	for _, old := range []string{"1.history", "3.history"} { // the backup has it already, or not yet
-		dir, copied := t.TempDir(), t.TempDir()
+		dir := t.TempDir()
+		copied := t.TempDir()
 		path := func(name string) string { return filepath.Join(dir, HistoryDir, name) }
 		err := os.Mkdir(path(""), 0o700)
 		for _, name := range []string{"1.history", "3.history", "copies.json"} {

@@ -45,7 +45,8 @@ func TestCatalogContract(t *testing.T) {
 
 // TestCatalogCrash crashes during each change, with a part of it on the disk, and after it.
 func TestCatalogCrash(t *testing.T) {
-	fs, r := vfs.NewCrashableMem(), rand.New(rand.NewPCG(1, 2))
+	fs := vfs.NewCrashableMem()
+	r := rand.New(rand.NewPCG(1, 2))
 	var during atomic.Pointer[vfs.MemFS]
 	_, c := openCatalog(t, beforeLogSync(fs, func() error {
 		during.Store(fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 90, RNG: r}))
@@ -94,9 +95,11 @@ func TestCatalogBeforeSync(t *testing.T) {
 		early.Expect(t, "a=1@1")
 		late.Expect(t, "a=1@1")
 		outcome <- fault
-		want, wantErr := "a=2@2", error(nil)
+		want := "a=2@2"
+		wantErr := error(nil)
 		if fault != nil {
-			want, wantErr = "", ErrFailed
+			want = ""
+			wantErr = ErrFailed
 		}
 		if _, err := c.Change(t.Context(), store.Change{}); !errors.Is(err, wantErr) {
 			t.Errorf("the next change: %v, want %v", err, wantErr)

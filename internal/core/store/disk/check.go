@@ -457,7 +457,7 @@ func (c *checker) targets(key, val []byte) (want []expected, end uint64) {
 		return nil, first
 	}
 	ordered := slices.IsSortedFunc(want, func(a, b expected) int { return cmp.Compare(a.lsn, b.lsn) })
-	if k := len(want); !ordered || k > 0 && want[k-1].lsn >= first+n {
+	if k := len(want); !ordered || (k > 0 && want[k-1].lsn >= first+n) {
 		c.bad(key, errors.New("it names messages out of order, or of another group"))
 		return nil, first
 	}

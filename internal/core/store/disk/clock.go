@@ -91,7 +91,7 @@ func readAnchor(in FS, dir string) (clock.Anchor, error) {
 		return clock.Anchor{}, err
 	}
 	var a storedAnchor
-	if json.Unmarshal(b, &a) != nil || a.Checksum != 0 && a.Checksum != checksumOf(a.Anchor) {
+	if json.Unmarshal(b, &a) != nil || (a.Checksum != 0 && a.Checksum != checksumOf(a.Anchor)) {
 		return clock.Anchor{}, errBadChecksum
 	}
 	return a.Anchor, nil

@@ -126,7 +126,8 @@ type reader struct {
 func (r *reader) uint() uint64 {
 	x, n := binary.Uvarint(r.b)
 	if n <= 0 {
-		r.bad, r.b = true, nil
+		r.bad = true
+		r.b = nil
 		return 0
 	}
 	r.b = r.b[n:]
@@ -137,7 +138,8 @@ func (r *reader) uint() uint64 {
 func (r *reader) count() int {
 	n := r.uint()
 	if n > uint64(len(r.b)) {
-		r.bad, r.b = true, nil
+		r.bad = true
+		r.b = nil
 		return 0
 	}
 	return int(n)
@@ -155,7 +157,8 @@ func (r *reader) byte() byte {
 
 func (r *reader) bytes(n int) []byte {
 	if n > len(r.b) {
-		r.bad, r.b = true, nil
+		r.bad = true
+		r.b = nil
 		return nil
 	}
 	x := r.b[:n]

@@ -44,7 +44,9 @@ type claimer struct {
 }
 
 func (c *claimer) Claimed(s store.Session, st *store.State, err error) {
-	c.s, c.st, c.e = s, st, err
+	c.s = s
+	c.st = st
+	c.e = err
 	close(c.c)
 }
 func (*claimer) Ready() {}
@@ -163,7 +165,8 @@ func (w *world) flush() {
 
 func (w *world) publish() {
 	w.made++
-	name, text := fmt.Sprint("t/", w.r.IntN(4)), fmt.Sprint(w.made)
+	name := fmt.Sprint("t/", w.r.IntN(4))
+	text := fmt.Sprint(w.made)
 	retain := w.r.IntN(4) == 0
 	if retain && w.r.IntN(4) == 0 {
 		text = ""
@@ -178,7 +181,8 @@ func (w *world) publish() {
 			continue
 		}
 		if text != "" && w.r.IntN(2) == 0 {
-			to, peers = append(to, store.Target{To: l.s, QoS: q, SubID: uint32(w.r.IntN(2))}), append(peers, l)
+			to = append(to, store.Target{To: l.s, QoS: q, SubID: uint32(w.r.IntN(2))})
+			peers = append(peers, l)
 		}
 		if q == 2 && in.From == nil && w.r.IntN(3) == 0 {
 			in = store.Inbound{From: l.s, ID: uint16(1 + w.r.IntN(5))}
@@ -220,7 +224,10 @@ func (w *world) claim(id string, l *life) {
 		l = &life{subs: map[string]uint32{}, inbound: map[uint16]bool{}, sent: map[uint16]delivery{}, over: map[string]bool{}}
 		w.sessions[id] = l
 	}
-	l.s, l.online, l.expiry, l.will = c.s, true, r.Expiry, text
+	l.s = c.s
+	l.online = true
+	l.expiry = r.Expiry
+	l.will = text
 }
 
 func (w *world) next(l *life) (n int) {
@@ -343,7 +350,8 @@ func (w *world) compare(id string, l *life, s *store.StoredSession) {
 			open = append(open, o.Delivery)
 			continue
 		case o.Delivery.QoS == 1 && len(l.waiting) > 0 && l.waiting[0] == body(o.Delivery): // an earlier crash has queued it again
-			l.waiting, open = l.waiting[1:], append(open, o.Delivery)
+			l.waiting = l.waiting[1:]
+			open = append(open, o.Delivery)
 			continue
 		case o.Delivery.QoS == 1 && l.over[body(o.Delivery)]: // its PUBACK was received, but that was not written
 			s.Session.Ack(o.LSN)
@@ -353,7 +361,7 @@ func (w *world) compare(id string, l *life, s *store.StoredSession) {
 		case !known: // its PUBCOMP was received, but that was not written
 			s.Session.Ack(o.LSN)
 			continue
-		case x.recorded != o.PubrecSeen || !o.PubrecSeen && body(o.Delivery) != body(x.d):
+		case x.recorded != o.PubrecSeen || (!o.PubrecSeen && body(o.Delivery) != body(x.d)):
 			t.Fatalf("%s: %d is %+v, want %+v", id, o.ID, o, x)
 		}
 		sent[o.ID] = x
@@ -370,7 +378,9 @@ func (w *world) compare(id string, l *life, s *store.StoredSession) {
 			again = append(again, body(d))
 		}
 	}
-	l.s, l.online, l.open = s.Session, false, open
+	l.s = s.Session
+	l.online = false
+	l.open = open
 	l.waiting = append(again, l.waiting...)
 }
 

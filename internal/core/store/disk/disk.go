@@ -253,7 +253,8 @@ func Open(o Options) (*Engine, error) {
 	}
 	if o.after != nil {
 		sid, lsn := o.after()
-		e.sid, e.lsn = max(e.sid, sid), max(e.lsn, lsn)
+		e.sid = max(e.sid, sid)
+		e.lsn = max(e.lsn, lsn)
 	}
 	e.LimitRetained(o.MaxRetained, o.MaxRetainedBytes) // only now, so that all stored ones were loaded
 	e.written = e.lsn
@@ -333,7 +334,8 @@ func (e *Engine) Close(ctx context.Context) error {
 		return nil
 	}
 	e.closing = true
-	e.open.due, e.open.sync = true, true
+	e.open.due = true
+	e.open.sync = true
 	e.mu.Unlock()
 	e.stop()
 	e.commitDue.Signal()
@@ -398,7 +400,8 @@ func (e *Engine) fail(err error) {
 		return
 	}
 	e.stopWaitingForHistory()
-	e.err, e.fault = fmt.Errorf("%w: %w", ErrFailed, err), err
+	e.err = fmt.Errorf("%w: %w", ErrFailed, err)
+	e.fault = err
 	if e.committing != nil {
 		e.rememberEnded(e.committing.ended...)
 		e.notes = append(e.notes, note{g: e.committing, err: e.err})

@@ -84,7 +84,8 @@ func TestSpace(t *testing.T) {
 		}
 	}
 	e.mu.Lock()
-	segs, refs := len(e.segments), c.s.(*queue).n()+len(c.s.(*queue).ensureWindow().handedOut)
+	segs := len(e.segments)
+	refs := c.s.(*queue).n() + len(c.s.(*queue).ensureWindow().handedOut)
 	e.mu.Unlock()
 	if segs > 2 || refs > 0 {
 		t.Errorf("%d segments and %d messages are left", segs, refs)
@@ -109,7 +110,8 @@ func TestSpace(t *testing.T) {
 func TestStragglerMemory(t *testing.T) {
 	e := open(t, Options{Dir: "data", FS: vfs.NewMem(), Durability: Async}, storetest.Limits{})
 	defer shut(e)
-	slow, c := claim(t, e, store.ClaimRequest{ClientID: "slow", Expiry: 100}), claim(t, e, store.ClaimRequest{ClientID: "a", Expiry: 100})
+	slow := claim(t, e, store.ClaimRequest{ClientID: "slow", Expiry: 100})
+	c := claim(t, e, store.ClaimRequest{ClientID: "a", Expiry: 100})
 	put := func(s store.Session, text string) {
 		if err := do(t, func(c store.Completer) (bool, error) {
 			return e.Publish(message(t, "t", text, 1, true), []store.Target{{To: s, QoS: 1}}, store.Inbound{}, c, 0)
@@ -142,7 +144,8 @@ func TestKill(t *testing.T) {
 	if dir := os.Getenv("MYELIN_TEST_KILL"); dir != "" {
 		publishForever(t, dir)
 	}
-	dir, told := t.TempDir(), 0
+	dir := t.TempDir()
+	told := 0
 	for range max(3, need.Sample(8)) {
 		cmd := exec.Command(os.Args[0], "-test.run=^TestKill$", "-test.v")
 		cmd.Env = append(os.Environ(), "MYELIN_TEST_KILL="+dir)
@@ -344,7 +347,8 @@ func TestEachQueue(t *testing.T) {
 	for i := range stay {
 		put(fmt.Sprint("stays", i))
 	}
-	seen, steps := map[string]bool{}, 0
+	seen := map[string]bool{}
+	steps := 0
 	e.eachQueue(func(q *queue) { seen[q.ClientID()] = true })
 	if len(seen) != stay {
 		t.Fatalf("%d sessions were visited", len(seen))

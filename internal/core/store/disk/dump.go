@@ -306,7 +306,7 @@ func (d *dumper) all(prefix byte, f func(key, val []byte) error) error {
 func (d *dumper) session(key, val []byte) error {
 	sid := sidOf(key)
 	s := d.sessions[sid]
-	if s == nil || d.parts.ClientID != "" && s.id != d.parts.ClientID {
+	if s == nil || (d.parts.ClientID != "" && s.id != d.parts.ClientID) {
 		return nil
 	}
 	var q queue
@@ -434,7 +434,8 @@ func (q *queueDumper) targets(first uint64, val []byte) error {
 			q.to[first+place] = append(q.to[first+place], addressee{sid, h})
 		}
 	})
-	q.end, q.orphan = first+n, err != nil
+	q.end = first + n
+	q.orphan = err != nil
 	return err
 }
 

@@ -62,7 +62,7 @@ func (l *CatalogLine) row() (r catalogdb.Row, err error) {
 			r.Kind = kind
 		}
 	}
-	if !r.Valid() || l.Key != "" && l.KeyBase64 != nil || l.Value != "" && l.ValueBase64 != nil {
+	if !r.Valid() || (l.Key != "" && l.KeyBase64 != nil) || (l.Value != "" && l.ValueBase64 != nil) {
 		return r, errors.New("a line of the catalog needs a version, and the kind record with one key and one value, " +
 			"audit with one value, or version with neither")
 	}

@@ -34,7 +34,8 @@ func TestCatalogSurvivesBackupRestoreAndImport(t *testing.T) {
 		long = 1
 	}
 	dir, e := withCatalog(t, long)
-	want, backup := storetest.Follow(t, e.Catalog(), "").Take(), filepath.Join(t.TempDir(), "backup")
+	want := storetest.Follow(t, e.Catalog(), "").Take()
+	backup := filepath.Join(t.TempDir(), "backup")
 	if err := e.Backup(t.Context(), backup); err != nil {
 		t.Fatal(err)
 	}

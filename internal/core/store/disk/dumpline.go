@@ -70,7 +70,8 @@ var (
 // eachLineOfWhole is eachLine, and returns an error for a dump that is empty or was cut between two lines. The latter
 // needs FrameLines, which older dumps and dumps of parts lack.
 func eachLineOfWhole(dump io.Reader, f func(line any) error) error {
-	empty, unended := true, 0
+	empty := true
+	unended := 0
 	err := eachLine(dump, func(line any) error {
 		empty = false
 		switch frame, ok := line.(*FrameLine); {
@@ -188,7 +189,8 @@ func (l *MessageLine) publish() (*packet.Publish, error) {
 		if err != nil || left < 0 || left > math.MaxUint32 {
 			return nil, fmt.Errorf("expires: %q is not a time after received", l.Expires)
 		}
-		m.HasExpiry, m.Expiry = true, uint32(left)
+		m.HasExpiry = true
+		m.Expiry = uint32(left)
 	}
 	for _, u := range l.UserProperties {
 		m.User = append(m.User, packet.UserProperty{Key: u[0], Value: u[1]})

@@ -70,7 +70,9 @@ func (q *queue) end(l *ending) {
 			e.orphans = append(e.orphans, q.sid)
 		}
 	}
-	q.left, q.ended, q.w = true, true, nil
+	q.left = true
+	q.ended = true
+	q.w = nil
 	q.wait.Store(nil)
 }
 

@@ -52,8 +52,8 @@ func TestOldStore(t *testing.T) {
 		sum.Outbound != 2 || sum.Retained != 3 {
 		t.Errorf("%+v", sum)
 	}
-	old, now := bytes.Split(bytes.TrimSpace([]byte(storetest.OldDump())), []byte("\n")),
-		bytes.Split(bytes.TrimSpace(dumped(t, dir)), []byte("\n"))
+	old := bytes.Split(bytes.TrimSpace([]byte(storetest.OldDump())), []byte("\n"))
+	now := bytes.Split(bytes.TrimSpace(dumped(t, dir)), []byte("\n"))
 	if len(old) != len(now) {
 		t.Fatalf("%d lines, want %d", len(now), len(old))
 	}

@@ -150,7 +150,7 @@ func (e *Engine) noRoom(m *packet.Publish, to []store.Target, in store.Inbound) 
 		return true
 	}
 	size := int(store.MessageSize(m))
-	return m.Retain() && !e.mayRetain(m) || slices.ContainsFunc(to, func(t store.Target) bool { return !t.To.(*queue).keepsUp(size) })
+	return (m.Retain() && !e.mayRetain(m)) || slices.ContainsFunc(to, func(t store.Target) bool { return !t.To.(*queue).keepsUp(size) })
 }
 
 // keepsUp reports whether the client is connected, and is likely to acknowledge a message of this size soon.
@@ -158,10 +158,12 @@ func (q *queue) keepsUp(size int) bool {
 	if q.sink() == nil {
 		return q.ended
 	}
-	messages, bytes := q.n(), q.bytes()
+	messages := q.n()
+	bytes := q.bytes()
 	for _, x := range q.w.handedOut[q.w.begin:] {
 		if !x.done {
-			messages, bytes = messages+1, bytes+int(x.size)
+			messages++
+			bytes += int(x.size)
 		}
 		if messages >= session.KeepsUpMessages {
 			break
@@ -189,7 +191,7 @@ func (e *Engine) growth(m *packet.Publish) int64 {
 func (e *Engine) mayRetain(m *packet.Publish) bool {
 	growth := e.growth(m)
 	replaces := growth < cost(m)
-	return e.retainedGrowth+growth <= maxRetainedGrowth || len(m.Payload()) == 0 || replaces && (growth <= 0 || cost(m) <= smallRetained)
+	return e.retainedGrowth+growth <= maxRetainedGrowth || len(m.Payload()) == 0 || (replaces && (growth <= 0 || cost(m) <= smallRetained))
 }
 
 // refuse rejects a message. A publisher with QoS 0 cannot be told and does not send again, so its message is still

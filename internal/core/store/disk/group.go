@@ -153,7 +153,7 @@ func (e *Engine) targetDone(lsn uint64) {
 	case x.live > 0:
 	case g == e.open && !x.untilCommitted:
 		e.skipWrite(g, x)
-	case (g.committed || e.err != nil && g != e.open && g != e.committing) && x.m != nil:
+	case (g.committed || (e.err != nil && g != e.open && g != e.committing)) && x.m != nil:
 		e.release(g, x)
 	}
 }
@@ -169,7 +169,8 @@ func (e *Engine) skipWrite(g *group, x *entry) {
 		e.notesReady.Signal()
 	}
 	g.bytes -= cost(x.m)
-	x.c, x.m = nil, nil
+	x.c = nil
+	x.m = nil
 }
 
 // release frees the memory of a message.
@@ -215,7 +216,8 @@ func (e *Engine) requestCommit(c store.Completer, tok uint64) bool {
 	if c != nil {
 		g.waiters = append(g.waiters, note{c: c, tok: tok})
 	}
-	g.due, g.sync = true, true
+	g.due = true
+	g.sync = true
 	e.commitDue.Signal()
 	return true
 }
@@ -251,7 +253,8 @@ func (e *Engine) commitNext() bool {
 	dead := slices.Concat(e.dead, e.thinned)
 	e.thinned = nil
 	live := e.seal(g)
-	e.committing, e.sealed = g, time.Now()
+	e.committing = g
+	e.sealed = time.Now()
 	e.mu.Unlock()
 
 	synced, err := e.commit(g, live)
@@ -264,7 +267,9 @@ func (e *Engine) commitNext() bool {
 	if e.err != nil { // it failed elsewhere, and the callers have been notified
 		return false
 	}
-	e.unsynced, e.committing, e.stalled = !synced, nil, false
+	e.unsynced = !synced
+	e.committing = nil
+	e.stalled = false
 	e.freed.add(dead)
 	e.written = max(e.written, g.first+uint64(len(g.entries))-1)
 	g.committed = true
@@ -308,7 +313,7 @@ func (e *Engine) seal(g *group) (live []uint32) {
 	e.recent = append(e.recent, g)
 	e.recentN += g.bytes
 	e.entries += len(g.entries)
-	g.flush = g.flush || e.unsynced && e.syncs(g) // even if it is empty: its callers may rely on the group before
+	g.flush = g.flush || (e.unsynced && e.syncs(g)) // even if it is empty: its callers may rely on the group before
 	if wrote := len(live) > 0 || len(g.retained) > 0 || g.batch.Count() > 0; e.syncs(g) && (wrote || g.flush) {
 		e.marks.synced = g.number
 	}
@@ -396,7 +401,7 @@ func (e *Engine) commit(g *group, live []uint32) (synced bool, err error) {
 }
 
 // syncs reports whether a group must be synced to the disk.
-func (e *Engine) syncs(g *group) bool { return e.o.Durability == Fsync && g.sync || g.flush }
+func (e *Engine) syncs(g *group) bool { return (e.o.Durability == Fsync && g.sync) || g.flush }
 
 // encode adds the retained messages to the batch, and then the queued ones, preceded by the record of their targets.
 func (g *group) encode(live []uint32) error {
@@ -477,7 +482,9 @@ func (g *group) notify(err error) {
 			c.sink.Claimed(c.s, c.st, nil)
 		}
 	}
-	g.waiters, g.claims, g.ended = nil, nil, nil
+	g.waiters = nil
+	g.claims = nil
+	g.ended = nil
 	if err == nil { // otherwise it may still be being encoded
 		g.targets = nil
 	}

@@ -33,7 +33,7 @@ func (e *Engine) publishWithoutHistory(m *packet.Publish, to []store.Target, in 
 		return e.store(m, to, in, c, tok)
 	}
 	done, err = e.store(m, slices.Concat(to[:i], to[i+1:]), in, c, tok)
-	if comesAgain := err == store.ErrMemberEnded || err != nil && in.Kind(m) == session.Refusable; !comesAgain {
+	if comesAgain := err == store.ErrMemberEnded || (err != nil && in.Kind(m) == session.Refusable); !comesAgain {
 		e.later.lost = append(e.later.lost, loss{store.HistoryID, m, store.DiskFull})
 	}
 	return done, err
@@ -42,7 +42,8 @@ func (e *Engine) publishWithoutHistory(m *packet.Publish, to []store.Target, in 
 // historyInTheWay reports whether the disk is full, and would have room if the history gave up its queue. That frees
 // the segments of which others need so little that they are thinned out.
 func (e *Engine) historyInTheWay() bool {
-	h, short := e.history(), e.space.short.Load()
+	h := e.history()
+	short := e.space.short.Load()
 	if h == nil || short <= 0 || !e.space.full.Load() || e.space.cause.Load() != nil || e.stuck() {
 		return false
 	}

@@ -25,7 +25,8 @@ type home struct {
 }
 
 func newHome(t *testing.T, limits session.Limits) *home {
-	h, forwards := &home{fs: limitfs.New(vfs.NewMem(), 100<<20)}, new(store.Forwards)
+	h := &home{fs: limitfs.New(vfs.NewMem(), 100<<20)}
+	forwards := new(store.Forwards)
 	forwards.Set(store.HistoryID, 2000)
 	forwards.History.Store(true)
 	h.Engine = openWithLimitedSpace(t, h.fs, Options{Forwards: forwards, Limits: limits, OnDrop: h.dropped})
@@ -55,13 +56,15 @@ func (h *home) expectLosses(t *testing.T, n int, why store.Reason) {
 
 func TestANearlyFullDiskServesSubscribersThatKeepUp(t *testing.T) {
 	h := newHome(t, session.Limits{})
-	lamp, button := h.session(t, "lamp"), h.session(t, "switch")
+	lamp := h.session(t, "lamp")
+	button := h.session(t, "switch")
 	h.fs.SetFree(1<<20 - 1)
 	h.awaitState(t, store.Full)
 	var want []string
 	for i := range session.KeepsUpMessages {
 		want = append(want, fmt.Sprint(i))
-		m, to := message(t, "lamp/set", want[i], 2, true), []store.Target{{To: h.history, QoS: 1}, {To: lamp, QoS: 2}}
+		m := message(t, "lamp/set", want[i], 2, true)
+		to := []store.Target{{To: h.history, QoS: 1}, {To: lamp, QoS: 2}}
 		if err := do(t, func(c store.Completer) (bool, error) {
 			return h.Publish(m, to, store.Inbound{From: button, ID: uint16(i + 1)}, c, 0)
 		}); err != nil {

@@ -56,10 +56,12 @@ func (q *queue) assignID(r *ref) {
 	}
 	x := &q.w.ids
 	x.refresh(q.e.written)
-	x.safe, x.left = max(x.safe-1, -1), x.left-1
+	x.safe = max(x.safe-1, -1)
+	x.left--
 	if x.left < x.size/2 && q.e.err == nil {
 		x.size = min(2*x.size, maxReservation)
-		x.left, x.renewedAt = x.size, r.lsn
+		x.left = x.size
+		x.renewedAt = r.lsn
 		q.e.open.sync = true
 		q.save()
 	}
@@ -68,7 +70,8 @@ func (q *queue) assignID(r *ref) {
 // refresh notes that the last renewal is on the disk, if the messages up to written include it.
 func (x *reservation) refresh(written uint64) {
 	if x.renewedAt != 0 && x.renewedAt <= written {
-		x.safe, x.renewedAt = int32(x.left), 0
+		x.safe = int32(x.left)
+		x.renewedAt = 0
 	}
 }
 
@@ -123,7 +126,8 @@ func (q *queue) loseTrack() {
 	if q.n() == 0 {
 		return
 	}
-	w, newest := q.ensureWindow(), uint64(0)
+	w := q.ensureWindow()
+	newest := uint64(0)
 	w.resendUpTo = q.last
 	for _, o := range w.out {
 		newest = max(newest, o.lsn)

@@ -46,11 +46,15 @@ func withWorker(t *testing.T, f func(w *worker)) {
 
 func (w *worker) open(disk *vfs.MemFS) {
 	o := Options{Dir: "data", FS: disk, AckWait: time.Hour, SaveInterval: time.Hour, ReserveBytes: -1, MemTableBytes: 1 << 20}
-	w.e, w.disk, w.connected, w.flying = open(w.t, o, storetest.Limits{Messages: 8}), disk, false, nil
+	w.e = open(w.t, o, storetest.Limits{Messages: 8})
+	w.disk = disk
+	w.connected = false
+	w.flying = nil
 	err := w.e.Recover(func(s *store.StoredSession) bool {
 		w.q = s.Session.(*queue)
 		for _, o := range s.Out {
-			o.Delivery.ID, o.Delivery.Flags = o.ID, store.Resend
+			o.Delivery.ID = o.ID
+			o.Delivery.Flags = store.Resend
 			w.receive(o.Delivery)
 		}
 		return true
@@ -68,7 +72,8 @@ func (w *worker) crash() {
 }
 
 func (w *worker) connect() {
-	w.q, w.connected = claim(w.t, w.e, store.ClaimRequest{ClientID: "w", Expiry: 1 << 30}).s.(*queue), true
+	w.q = claim(w.t, w.e, store.ClaimRequest{ClientID: "w", Expiry: 1 << 30}).s.(*queue)
+	w.connected = true
 }
 
 func (w *worker) disconnect() {
@@ -109,7 +114,7 @@ func (w *worker) receive(d store.Delivery) {
 		w.q.Ack(d.LSN)
 		return
 	}
-	if other, used := w.meaning[d.ID]; d.ID == 0 || used && other != body(d) {
+	if other, used := w.meaning[d.ID]; d.ID == 0 || (used && other != body(d)) {
 		w.t.Fatalf("message %s has identifier %d, which message %s has had", body(d), d.ID, other)
 	}
 	if id, again := w.idOf[body(d)]; again && (id != d.ID || d.Flags&store.Resend == 0) {

@@ -59,7 +59,7 @@ func TestImportAddsToAStore(t *testing.T) {
 			}
 			return newcomer(t, yield)
 		})
-		if want := (Restored{Sessions: 1, Subscriptions: 1, Messages: 3, Queued: 3, Retained: 2}); err != nil || round == 0 && n != want {
+		if want := (Restored{Sessions: 1, Subscriptions: 1, Messages: 3, Queued: 3, Retained: 2}); err != nil || (round == 0 && n != want) {
 			t.Fatalf("%+v, %v", n, err)
 		}
 		expectNoFaults(t, dir, nil)
@@ -105,7 +105,8 @@ func TestImportAddsToAStore(t *testing.T) {
 
 // TestImportAllOrNothing checks that an error or a kill during Import leaves the store unchanged.
 func TestImportAllOrNothing(t *testing.T) {
-	dir, killed := populated(t), filepath.Join(t.TempDir(), "killed")
+	dir := populated(t)
+	killed := filepath.Join(t.TempDir(), "killed")
 	before := string(dumped(t, dir))
 	broken := errors.New("broken")
 	_, err := Import(t.Context(), dir, func(_ Contents, yield func(any) error) error {

@@ -203,8 +203,13 @@ func flipAll(t *testing.T, all, other files) {
 	if err != nil || said != "" || strings.Count(want, "\n") < 50 {
 		t.Fatalf("without damage: %v, said %q, content\n%s", err, said, want)
 	}
-	total, refused, late, same, cut := 0, 0, 0, 0, 0
-	lastLog, lastAt := all.last(".log"), 0
+	total := 0
+	refused := 0
+	late := 0
+	same := 0
+	cut := 0
+	lastLog := all.last(".log")
+	lastAt := 0
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		b := all[name]
 		if old, ok := other[name]; ok && bytes.Equal(b, old) {
@@ -337,7 +342,8 @@ func TestUnreadable(t *testing.T) {
 	c := claim(t, e, store.ClaimRequest{ClientID: "big", Expiry: 100000})
 	e.mu.Lock()
 	p := c.s.(*queue).wait.Load().walk()
-	first, second := p.next(), p.next()
+	first := p.next()
+	second := p.next()
 	e.mu.Unlock()
 	if err := errors.Join(e.db.Delete(messageKey(first.lsn, kindMessage), nil), e.db.Set(messageKey(second.lsn,
 		kindMessage), []byte{5}, nil)); err != nil {

@@ -19,11 +19,14 @@ import (
 
 // TestTheHistoryIsInTheWayOnlyIfItsQueueWouldMakeRoom also has a slow session, which keeps one of the messages.
 func TestTheHistoryIsInTheWayOnlyIfItsQueueWouldMakeRoom(t *testing.T) {
-	fs, forwards := limitfs.New(vfs.NewMem(), 200<<20), new(store.Forwards)
+	fs := limitfs.New(vfs.NewMem(), 200<<20)
+	forwards := new(store.Forwards)
 	forwards.History.Store(true)
 	e := openWithLimitedSpace(t, fs, Options{Forwards: forwards, MinFreeBytes: 20 << 20})
 	session := func(id string) store.Session { return claim(t, e, store.ClaimRequest{ClientID: id, Expiry: 1000}).s }
-	history, consumer, slow := session(store.HistoryID), session("consumer"), session("slow")
+	history := session(store.HistoryID)
+	consumer := session("consumer")
+	slow := session("slow")
 	payload := make([]byte, 256<<10)
 	for i := range 20 {
 		to := []store.Session{history, consumer}

@@ -27,7 +27,8 @@ func next(s store.Session, buf []store.Delivery, now uint32) (n int, left bool) 
 		q.e.mu.Unlock()
 		n, _ = q.Next(buf, now)
 		q.e.mu.Lock()
-		waiting, reading := q.n(), q.w != nil && q.w.reading > 0
+		waiting := q.n()
+		reading := q.w != nil && q.w.reading > 0
 		q.e.mu.Unlock()
 		if n > 0 || waiting == 0 {
 			return n, waiting > 0

@@ -46,7 +46,8 @@ func parseMark(record []byte) (m mark, ok bool) {
 	}
 	v := record[14:]
 	copy(m.process[:], v)
-	m.number, m.synced = binary.LittleEndian.Uint64(v[8:]), binary.LittleEndian.Uint64(v[16:])
+	m.number = binary.LittleEndian.Uint64(v[8:])
+	m.synced = binary.LittleEndian.Uint64(v[16:])
 	return m, true
 }
 
@@ -95,7 +96,8 @@ func (s *logScan) parse(b []byte, off int) (c logChunk, num uint32, span int, ok
 		return c, 0, 0, false
 	}
 	h := b[off:]
-	hdr, n := s.header(h[6]), int(binary.LittleEndian.Uint16(h[4:]))
+	hdr := s.header(h[6])
+	n := int(binary.LittleEndian.Uint16(h[4:]))
 	if hdr == 0 || len(h) < hdr+n {
 		return c, 0, 0, false
 	}
@@ -103,8 +105,12 @@ func (s *logScan) parse(b []byte, off int) (c logChunk, num uint32, span int, ok
 		num = binary.LittleEndian.Uint32(h[7:])
 	}
 	kind := (h[6] - 1) % 4 // full, first, middle or last
-	c.off, c.hdr, c.size, c.first, c.last = off, hdr, hdr+n, kind <= 1, kind == 0 || kind == 3
-	if num > s.num+1 || num == 0 && !s.manifest {
+	c.off = off
+	c.hdr = hdr
+	c.size = hdr + n
+	c.first = kind <= 1
+	c.last = kind == 0 || kind == 3
+	if num > s.num+1 || (num == 0 && !s.manifest) {
 		return c, num, off + c.size, false
 	}
 	if h[6] == endOfLog && num == s.num+1 && n == 0 && binary.LittleEndian.Uint32(h) == 0 {
@@ -156,7 +162,8 @@ func (s *logScan) run() error {
 	}
 	defer f.Close()
 	s.bad = -1
-	buf, blank := make([]byte, logBlock), make([]byte, logBlock)
+	buf := make([]byte, logBlock)
+	blank := make([]byte, logBlock)
 	for !s.closed && s.damage == "" {
 		n, err := io.ReadFull(f, buf)
 		if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
@@ -193,11 +200,14 @@ func (s *logScan) walk(b []byte) {
 			return
 		}
 		if c.first != !s.part { // the writer never does that
-			s.bad, s.damage = s.block+int64(off), "its records do not follow each other"
+			s.bad = s.block + int64(off)
+			s.damage = "its records do not follow each other"
 			return
 		}
 		if c.first {
-			s.start, s.part, s.head = s.block+int64(off), true, s.head[:0]
+			s.start = s.block + int64(off)
+			s.part = true
+			s.head = s.head[:0]
 		}
 		if len(s.head) < maxHead {
 			s.head = append(s.head, c.payload(b)...)
@@ -206,7 +216,8 @@ func (s *logScan) walk(b []byte) {
 			s.part = false
 			s.records++
 			if m, ok := parseMark(s.head); ok && !s.manifest {
-				s.mark, s.marked = m, true
+				s.mark = m
+				s.marked = true
 			}
 			if s.record != nil {
 				s.record(s.head)
@@ -270,7 +281,8 @@ func (s *logScan) signs(b []byte, off, next int) {
 		default:
 			s.sign(b, &c, i == next)
 		}
-		i, next = span, span
+		i = span
+		next = span
 	}
 }
 
@@ -280,7 +292,8 @@ func (s *logScan) signs(b []byte, off, next int) {
 // manifest, where each record is synced. As the payload of a message may look like a chunk, a chunk only counts if it
 // contains the number of the process, or is where a chunk is expected.
 func (s *logScan) sign(b []byte, c *logChunk, expected bool) {
-	m, marked := mark{}, false
+	m := mark{}
+	marked := false
 	if c.first {
 		m, marked = parseMark(c.payload(b))
 	}
@@ -329,7 +342,7 @@ func otherLength(b []byte, hdr int) bool {
 
 // numbered reports whether a chunk has the number of this log.
 func (s *logScan) numbered(b []byte) bool {
-	return s.manifest || len(b) >= logHeader && binary.LittleEndian.Uint32(b[7:]) == s.num
+	return s.manifest || (len(b) >= logHeader && binary.LittleEndian.Uint32(b[7:]) == s.num)
 }
 
 // oneBit reports whether the checksum of a chunk of n bytes is right except for a single bit, either in the checksum or

@@ -27,7 +27,8 @@ func TestLongLineIsRead(t *testing.T) {
 	const begin, end = `{"type":"retained","payload":"`, `","qos":1}`
 	sizes := []int{shortFields + 100_000, shortFields, shortFields + 1, shortFields + 4, shortFields + 7}
 	for _, size := range sizes[:need.Sample(len(sizes))] {
-		want, got := size-len(begin)-len(end), 0
+		want := size - len(begin) - len(end)
+		got := 0
 		err := eachLine(strings.NewReader(begin+strings.Repeat("x", want)+end+"\r\n"), func(line any) error {
 			got = len(*line.(*RetainedLine).Payload)
 			return nil
@@ -49,7 +50,8 @@ func TestLargestMessageFitsInALine(t *testing.T) {
 		var l longLine
 		n := 0
 		for size := 0; l.check(parts, size) == nil; size += len(part) {
-			parts, n = append(parts, part), n+each
+			parts = append(parts, part)
+			n += each
 		}
 		if n <= packet.MaxRemaining || n > 3*packet.MaxRemaining {
 			t.Errorf("%s: refused after %d bytes of payload, want one to three times the largest message", written, n)

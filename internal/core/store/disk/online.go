@@ -11,7 +11,8 @@ import (
 // full disk, and "offline" must follow each "online". So a subscriber that does not keep up loses both messages of the
 // connections that begin while the disk is full. The caller holds mu.
 func (e *Engine) presenceTargets(m *packet.Publish, to []store.Target) []store.Target {
-	full, online := e.space.full.Load(), store.SaysOnline(m)
+	full := e.space.full.Load()
+	online := store.SaysOnline(m)
 	if !full && len(e.untold) == 0 {
 		return to
 	}

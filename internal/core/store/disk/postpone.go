@@ -51,7 +51,7 @@ func (e *Engine) tick() {
 		g.delay -= time.Second
 		awaited := e.awaitedByDestination(g)
 		g.flush = e.unsynced || g.delay < time.Second || awaited
-		g.lazy = g.lazy || !g.due && awaited
+		g.lazy = g.lazy || (!g.due && awaited)
 		g.due = g.due || g.flush || len(e.dead) > 0
 		e.mu.Unlock()
 		e.commitDue.Signal()
@@ -126,7 +126,8 @@ func (e *Engine) AwaitCommit(lsn uint64, c store.Completer) (done bool) {
 	case e.err != nil || lsn < g.first || !g.awaitedByForward():
 		e.requestCommit(c, 0)
 	default:
-		g.waiters, g.sync = append(g.waiters, note{c: c}), true
+		g.waiters = append(g.waiters, note{c: c})
+		g.sync = true
 		g.saveWithin(time.Second)
 	}
 	return false

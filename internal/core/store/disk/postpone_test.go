@@ -27,7 +27,8 @@ func onCard(t *testing.T, name string, o Options, f func(c *card)) {
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			c := &card{t: t, mem: vfs.NewCrashableMem()}
-			c.disk, o.SaveInterval = limitfs.New(c.mem, 100<<20), time.Minute
+			c.disk = limitfs.New(c.mem, 100<<20)
+			o.SaveInterval = time.Minute
 			c.Engine = openWithLimitedSpace(t, c.disk, o)
 			f(c)
 		})

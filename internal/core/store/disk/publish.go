@@ -59,7 +59,7 @@ func (e *Engine) PublishRun(all []*packet.Publish, to []store.Target, c store.Co
 
 // publish is Publish for a caller that holds mu.
 func (e *Engine) publish(m *packet.Publish, to []store.Target, in store.Inbound, c store.Completer, tok uint64) (done bool, err error) {
-	if e.err != nil || e.space.tight() && in.Kind(m) != session.Irreplaceable {
+	if e.err != nil || (e.space.tight() && in.Kind(m) != session.Irreplaceable) {
 		return e.publishWithoutHistory(m, to, in, c, tok)
 	}
 	return e.store(m, to, in, c, tok)
@@ -192,7 +192,10 @@ func (e *Engine) put(m *packet.Publish, to []store.Target, o session.Offer, hard
 		return 0
 	}
 	x := &g.entries[len(g.entries)-1]
-	x.t1, x.c, x.tok, x.untilCommitted = uint32(len(g.targets)), c, tok, hard
+	x.t1 = uint32(len(g.targets))
+	x.c = c
+	x.tok = tok
+	x.untilCommitted = hard
 	x.live += n
 	g.segment.live += int64(n)
 	if len(second) > 0 {

@@ -33,7 +33,10 @@ type queue struct {
 
 // setID sets the client identifier. It is stored without a string header because identifiers are at most 65,535 bytes
 // long.
-func (q *queue) setID(id string) { q.text, q.size = unsafe.StringData(id), uint16(len(id)) }
+func (q *queue) setID(id string) {
+	q.text = unsafe.StringData(id)
+	q.size = uint16(len(id))
+}
 
 // ClientID implements ids.Named.
 func (q *queue) ClientID() string { return unsafe.String(q.text, int(q.size)) }
@@ -192,7 +195,8 @@ func (q *queue) push(r *ref) {
 
 // handOut moves the first queued message to handedOut and returns its index there. The queue must not be empty.
 func (q *queue) handOut() int {
-	was, b := q.footprint(), q.wait.Load()
+	was := q.footprint()
+	b := q.wait.Load()
 	r := b.pop()
 	q.recount(was, q.footprint())
 	if b.n == 0 {
@@ -243,7 +247,8 @@ func (q *queue) place(lsn uint64) int {
 func (q *queue) finish(i int) {
 	w := q.w
 	x := &w.handedOut[i]
-	x.done, x.subIDs = true, nil
+	x.done = true
+	x.subIDs = nil
 	q.e.targetDone(x.lsn)
 	q.markDirty()
 	first := q.waiting()
@@ -260,12 +265,14 @@ func (q *queue) finish(i int) {
 		if cap(w.handedOut) <= maxSpareWindow {
 			q.e.spareWindows.put(w.handedOut[:0])
 		}
-		w.handedOut, w.begin = nil, 0
+		w.handedOut = nil
+		w.begin = 0
 		q.dropEmptyWindow()
 	case w.begin >= 256 && 2*w.begin > len(w.handedOut):
 		k := copy(w.handedOut, w.handedOut[w.begin:])
 		clear(w.handedOut[k:])
-		w.handedOut, w.begin = w.handedOut[:k], 0
+		w.handedOut = w.handedOut[:k]
+		w.begin = 0
 	}
 }
 

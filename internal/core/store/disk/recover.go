@@ -172,7 +172,8 @@ func (l *loading) session(key, v []byte) error {
 	if err != nil {
 		return err
 	}
-	l.all, l.ids = append(l.all, q), append(l.ids, n)
+	l.all = append(l.all, q)
+	l.ids = append(l.ids, n)
 	l.e.lsn = max(l.e.lsn, n.savedAt)
 	l.last = max(l.last, q.detached)
 	l.e.sid = max(l.e.sid, q.sid)
@@ -337,7 +338,8 @@ func (e *Engine) Recover(yield func(*store.StoredSession) bool) error {
 	defer it.Close()
 	it.First()
 	subs := subscriptions{e: e, it: it}
-	now, inFlight := e.o.Clock.Now()/1e9, map[uint64]*packet.Publish{}
+	now := e.o.Clock.Now() / 1e9
+	inFlight := map[uint64]*packet.Publish{}
 	for _, q := range all {
 		st, unreadable, err := q.stored(now, inFlight)
 		for _, x := range unreadable {

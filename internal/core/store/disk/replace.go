@@ -88,7 +88,8 @@ func copyTree(ctx context.Context, root *os.Root, from, to, like string) error {
 		return err
 	}
 	for _, f := range files {
-		source, target := filepath.Join(from, f.Name()), filepath.Join(to, f.Name())
+		source := filepath.Join(from, f.Name())
+		target := filepath.Join(to, f.Name())
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()

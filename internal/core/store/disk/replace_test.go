@@ -17,7 +17,8 @@ func TestLockFollowsNoLink(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("it has no root")
 	}
-	dir, target := t.TempDir(), filepath.Join(t.TempDir(), "target")
+	dir := t.TempDir()
+	target := filepath.Join(t.TempDir(), "target")
 	if err := os.Symlink(target, filepath.Join(dir, lockName)); err != nil {
 		t.Skip("no links:", err)
 	}
@@ -69,7 +70,8 @@ func TestLockFollowsNoLink(t *testing.T) {
 }
 
 func TestReplaceCopiesFoldersButNoLinks(t *testing.T) {
-	dir, from := t.TempDir(), t.TempDir()
+	dir := t.TempDir()
+	from := t.TempDir()
 	inner := filepath.Join(from, "a")
 	if err := errors.Join(os.Mkdir(inner, 0o700), os.WriteFile(filepath.Join(inner, "b"), []byte("b"), 0o600)); err != nil {
 		t.Fatal(err)

@@ -42,7 +42,8 @@ func Restore(ctx context.Context, dir string, dump io.Reader) (n Restored, err e
 
 // restoreLines creates a store from the lines of a dump. The function lines yields them as pointers.
 func restoreLines(ctx context.Context, o Options, lines func(yield func(line any) error) error) (Restored, error) {
-	o.ReserveBytes, o.restoring = -1, true
+	o.ReserveBytes = -1
+	o.restoring = true
 	e, err := Open(o)
 	if err != nil {
 		return Restored{}, err
@@ -190,8 +191,11 @@ func (e *Engine) restoreSession(l *SessionLine, detached uint32, armed bool) *qu
 	if q == nil || !e.requestCommit(nil, 0) {
 		return nil
 	}
-	q.expiry, q.detached, q.lastID = l.Expiry, detached, l.LastID
-	q.w.armed, q.w.ids = armed, reservation{}
+	q.expiry = l.Expiry
+	q.detached = detached
+	q.lastID = l.LastID
+	q.w.armed = armed
+	q.w.ids = reservation{}
 	q.save()
 	for _, id := range l.Inbound {
 		q.hold(id)
@@ -220,7 +224,9 @@ func (r *restorer) queued(l *QueuedLine) error {
 		if err != nil {
 			return err
 		}
-		r.number, r.line, r.msg = l.Message, l, m
+		r.number = l.Message
+		r.line = l
+		r.msg = m
 	} else if !reflect.DeepEqual(l.MessageLine, r.line.MessageLine) {
 		return fmt.Errorf("message %d is not the same as in the line before", l.Message)
 	}
@@ -240,7 +246,8 @@ func (r *restorer) queued(l *QueuedLine) error {
 	}
 	r.to = append(r.to, t)
 	r.identify(s, l)
-	s.last, s.hasMessages = l.Message, true
+	s.last = l.Message
+	s.hasMessages = true
 	s.queued--
 	r.n.Queued++
 	if l.Message == 0 { // written by hand
@@ -300,7 +307,9 @@ func (r *restorer) publish() error {
 		q.w.resendUpTo = q.last
 	}
 	r.e.mu.Unlock()
-	r.to, r.sent, r.dup = r.to[:0], r.sent[:0], r.dup[:0]
+	r.to = r.to[:0]
+	r.sent = r.sent[:0]
+	r.dup = r.dup[:0]
 	return nil
 }
 

@@ -148,7 +148,8 @@ func TestRestoreRefuses(t *testing.T) {
 
 // TestRestoreInterrupted checks that the directory of a killed Restore can neither be opened nor overwritten.
 func TestRestoreInterrupted(t *testing.T) {
-	dir, killed := t.TempDir(), filepath.Join(t.TempDir(), "killed")
+	dir := t.TempDir()
+	killed := filepath.Join(t.TempDir(), "killed")
 	r, w := io.Pipe()
 	done := make(chan error, 1)
 	ctx, stop := context.WithCancel(context.Background())

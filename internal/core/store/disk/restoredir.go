@@ -21,7 +21,7 @@ func inNewDir(dir string, f func() error) (err error) {
 		return err
 	case len(names) > 0 && exists(vfs.Default, filepath.Join(dir, restoringName)):
 		return ErrRestoring
-	case len(names) > 1 || len(names) == 1 && names[0].Name() != "lost+found": // exists on a new disk
+	case len(names) > 1 || (len(names) == 1 && names[0].Name() != "lost+found"): // exists on a new disk
 		return ErrNotEmpty
 	}
 	if err := makeDirs(dir, ""); err != nil {

@@ -104,7 +104,8 @@ func (q *queue) remove(gone []uint64) {
 	w := q.ensureWindow()
 	old := q.wait.Load()
 	was := q.footprint()
-	kept, ranges := new(backlog), slices.Clone(w.handedOut[w.begin:])
+	kept := new(backlog)
+	ranges := slices.Clone(w.handedOut[w.begin:])
 	for p := old.walk(); p.left > 0; {
 		r := p.next()
 		if len(gone) == 0 || r.lsn != gone[0] {
@@ -119,7 +120,8 @@ func (q *queue) remove(gone []uint64) {
 	e.queued -= int64(old.n - kept.n)
 	e.queuedBytes -= old.bytes - kept.bytes
 	q.recount(was, q.footprint())
-	w.handedOut, w.begin = joinRanges(ranges, kept), 0
+	w.handedOut = joinRanges(ranges, kept)
+	w.begin = 0
 	q.markDirty()
 }
 
@@ -127,7 +129,8 @@ func (q *queue) remove(gone []uint64) {
 // short.
 func joinRanges(all []handedOut, queued *backlog) []handedOut {
 	slices.SortFunc(all, func(a, b handedOut) int { return cmp.Compare(a.lsn, b.lsn) })
-	p, joined := queued.walk(), all[:0]
+	p := queued.walk()
+	joined := all[:0]
 	advance := func() uint64 {
 		if p.left == 0 {
 			return math.MaxUint64

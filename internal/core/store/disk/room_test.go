@@ -23,7 +23,8 @@ func TestRemoveFromTheMiddle(t *testing.T) {
 	}
 	for seed := range uint64(25) {
 		var now atomic.Uint32
-		r, fs := rand.New(rand.NewPCG(seed, 0)), vfs.NewCrashableMem()
+		r := rand.New(rand.NewPCG(seed, 0))
+		fs := vfs.NewCrashableMem()
 		e := open(t, Options{Dir: "data", FS: fs, Now: now.Load, SegmentMessages: 8}, storetest.Limits{})
 		var sessions [2]store.Session
 		var waiting, unacked [2][]queued
@@ -31,7 +32,8 @@ func TestRemoveFromTheMiddle(t *testing.T) {
 			sessions[i] = claim(t, e, store.ClaimRequest{ClientID: fmt.Sprint(i), Expiry: 100}).s
 		}
 		for step := range 120 {
-			i, group := r.IntN(2), uint32(r.IntN(3))
+			i := r.IntN(2)
+			group := uint32(r.IntN(3))
 			switch r.IntN(10) {
 			case 0:
 				now.Add(1)
@@ -62,7 +64,8 @@ func TestRemoveFromTheMiddle(t *testing.T) {
 				}
 				waiting[i] = waiting[i][min(1, len(waiting[i])):]
 			default:
-				x, m := queued{body: fmt.Sprint(step), group: group}, packet.Message{Topic: "t", QoS: 1, Payload: fmt.Append(nil, step)}
+				x := queued{body: fmt.Sprint(step), group: group}
+				m := packet.Message{Topic: "t", QoS: 1, Payload: fmt.Append(nil, step)}
 				m.Expiry, m.HasExpiry = uint32(1+r.IntN(4)), r.IntN(2) == 0
 				if m.HasExpiry {
 					x.deadline = now.Load() + m.Expiry

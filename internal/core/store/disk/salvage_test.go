@@ -103,10 +103,12 @@ func TestDumpDamagedTable(t *testing.T) {
 			t.Fatal(err)
 		}
 		tables, _ := filepath.Glob(filepath.Join(dir, "*.sst"))
-		largest, text := "", []byte(nil)
+		largest := ""
+		text := []byte(nil)
 		for _, file := range tables {
 			if b, err := os.ReadFile(file); err == nil && len(b) > len(text) {
-				largest, text = file, b
+				largest = file
+				text = b
 			}
 		}
 		if err := x.harm(largest, text); err != nil {
@@ -184,7 +186,8 @@ func TestDumpDamagedLog(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 			continue
 		}
-		lines, faults := 0, ""
+		lines := 0
+		faults := ""
 		err = v.Dump(context.Background(), Parts{Sessions: true, Queues: true, Retained: true}, func(line any) error {
 			lines++
 			if f, ok := line.(*FaultLine); ok {

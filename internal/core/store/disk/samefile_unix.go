@@ -13,5 +13,5 @@ import (
 func sameFile(a, b vfs.FileInfo) bool {
 	x, ok := a.Sys().(*syscall.Stat_t)
 	y, also := b.Sys().(*syscall.Stat_t)
-	return !ok || !also || x.Dev == y.Dev && x.Ino == y.Ino
+	return !ok || !also || (x.Dev == y.Dev && x.Ino == y.Ino)
 }

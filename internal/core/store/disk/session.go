@@ -44,8 +44,12 @@ func (e *Engine) Claim(r store.ClaimRequest, s store.Sink) {
 	}
 	if q != nil {
 		w := q.ensureWindow()
-		w.sink, w.will, w.ready, w.armed = s, r.Will, false, false
-		q.expiry, q.detached = r.Expiry, 0
+		w.sink = s
+		w.will = r.Will
+		w.ready = false
+		w.armed = false
+		q.expiry = r.Expiry
+		q.detached = 0
 		if r.Connection.MaxQueued == 0 { // the worker of a forward does not outlive the process
 			w.reserveIDs()
 		}
@@ -140,7 +144,8 @@ func (q *queue) Next(buf []store.Delivery, now uint32) (n int, more bool) {
 	e := q.e
 	var bad []fetched
 	e.mu.Lock()
-	missing, uncommitted := false, false
+	missing := false
+	uncommitted := false
 	for n < len(buf) && q.n() > 0 {
 		lsn := q.waiting()
 		m := e.inMemory(lsn)
@@ -433,13 +438,16 @@ func (q *queue) Detach(expiry uint32, armed bool, c store.Completer, tok uint64)
 func (q *queue) detach(expiry uint32, armed bool, c store.Completer, tok uint64) {
 	e := q.e
 	if w := q.w; w != nil {
-		w.sink, w.armed, w.ids = nil, armed, reservation{}
+		w.sink = nil
+		w.armed = armed
+		w.ids = reservation{}
 		q.keep(nil)
 		if !armed {
 			w.will = nil
 		}
 	}
-	q.expiry, q.detached = expiry, uint32(e.o.Clock.Now()/1e9)
+	q.expiry = expiry
+	q.detached = uint32(e.o.Clock.Now() / 1e9)
 	q.dropEmptyWindow()
 	if e.requestCommit(c, tok) {
 		q.save()

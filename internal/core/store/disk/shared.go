@@ -27,7 +27,8 @@ func (q *queue) SharedDeliveries(want func(uint32) bool, from uint64) (some []st
 		case len(some) == store.SharedAtOnce(b.n) || bytes >= sharedBytes:
 			next = r.lsn
 		default:
-			some, bytes = append(some, r.delivery(q.memory(r.lsn))), bytes+int(r.size)
+			some = append(some, r.delivery(q.memory(r.lsn)))
+			bytes += int(r.size)
 		}
 	}
 	e.users.Add(1)
@@ -105,7 +106,8 @@ func (q *queue) give(moves []store.Move, queued map[uint64]*store.Move) {
 	if b := q.wait.Load(); b != nil {
 		for p := b.walk(); p.left > 0 && len(gone) < len(queued); {
 			if x := queued[p.next().lsn]; x != nil {
-				x.Done, gone = true, append(gone, x.LSN)
+				x.Done = true
+				gone = append(gone, x.LSN)
 			}
 		}
 	}

@@ -88,7 +88,8 @@ func newSpace(life context.Context, o *Options, failed func(error)) *space {
 	switch total := int64(u.TotalBytes); {
 	case err != nil: // the file system does not report its free space, so rely on failed writes
 		s.free.Store(-1)
-		s.minFree, s.reserve = 0, max(s.reserve, 0)
+		s.minFree = 0
+		s.reserve = max(s.reserve, 0)
 	default:
 		s.minFree = orPart(s.minFree, defaultMinFree, total/smallPart)
 		s.reserve = orPart(s.reserve, defaultReserve, total/smallPart)
@@ -145,7 +146,7 @@ func (s *space) retry(k kind, err error, again func() error) error {
 		given := full && counts && s.releaseReserve()
 		s.wake()
 		if !given {
-			if s.life.Err() != nil || !counts && time.Since(begun) > giveUp {
+			if s.life.Err() != nil || (!counts && time.Since(begun) > giveUp) {
 				break
 			}
 			if time.Since(begun) > 10*s.pause {
@@ -186,7 +187,7 @@ func (s *space) refuse(err error) {
 // tight reports whether the disk is full, or so nearly full that the history has to leave the rest to others.
 func (s *space) tight() bool {
 	free := s.free.Load()
-	return s.full.Load() || free >= 0 && free < session.HistoryFloor(s.minFree)
+	return s.full.Load() || (free >= 0 && free < session.HistoryFloor(s.minFree))
 }
 
 // abortOpening aborts opening the database.
@@ -286,7 +287,8 @@ func (s *space) update() {
 	if known {
 		s.free.Store(int64(u.AvailBytes))
 	}
-	free, missing := s.free.Load(), s.missingReserve()
+	free := s.free.Load()
+	missing := s.missingReserve()
 	short := int64(0)
 	if known {
 		short = s.minFree + s.minFree/4 + missing - free

@@ -23,7 +23,9 @@ import (
 // openWithLimitedSpace opens an engine on a file system with limited space.
 func openWithLimitedSpace(t testing.TB, fs vfs.FS, o Options) *Engine {
 	t.Helper()
-	o.Dir, o.FS, o.pause = "data", fs, time.Millisecond
+	o.Dir = "data"
+	o.FS = fs
+	o.pause = time.Millisecond
 	if o.MinFreeBytes == 0 {
 		o.MinFreeBytes = 1 << 20
 	}
@@ -90,7 +92,8 @@ func bodies(s store.Session) (all []string) {
 // TestDiskFull checks that messages which need space are rejected when the disk is full, that everything else works,
 // and that messages are accepted again when there is space.
 func TestDiskFull(t *testing.T) {
-	fs, log := limitfs.New(vfs.NewMem(), 100<<20), new(logged)
+	fs := limitfs.New(vfs.NewMem(), 100<<20)
+	log := new(logged)
 	var mu sync.Mutex
 	var dropped []string
 	e := openWithLimitedSpace(t, fs,
@@ -508,7 +511,9 @@ func noRoomFrom(t *testing.T, n int) bool {
 	e := openWithLimitedSpace(t, fs, Options{MemTableBytes: 64 << 10})
 	a := claim(t, e, store.ClaimRequest{ClientID: "a", Expiry: 100})
 	fs.FailAfter(n)
-	y, refused, made := new(tally), 0, uint64(0)
+	y := new(tally)
+	refused := 0
+	made := uint64(0)
 	publish := func() {
 		made++
 		y.mu.Lock()

@@ -128,7 +128,8 @@ func (e *Engine) thin(segments []*segment) error {
 	})
 	var buf []byte
 	for i, s := range segments {
-		live, kept := map[*queue]map[uint64]bool{}, int64(0)
+		live := map[*queue]map[uint64]bool{}
+		kept := int64(0)
 		var emptied []span // runs of groups that have no messages left
 		for k, g := range all[i] {
 			e.mu.Lock()
@@ -156,7 +157,8 @@ func (e *Engine) thin(segments []*segment) error {
 		}
 		left := s.bytes * min(kept, s.kept) / s.kept // an estimate
 		e.thinned = append(e.thinned, &segment{first: s.first, end: s.end, bytes: s.bytes - left})
-		s.kept, s.bytes = max(kept, 1), left
+		s.kept = max(kept, 1)
+		s.bytes = left
 		e.mu.Unlock()
 	}
 	return nil
@@ -184,7 +186,8 @@ func (e *Engine) eachQueue(f func(q *queue)) {
 		e.mu.Unlock()
 		e.mu.Lock()
 		if now := e.sessions.Parts(); now != parts { // the set was rebuilt: start again
-			i, parts = -1, now
+			i = -1
+			parts = now
 		}
 	}
 }

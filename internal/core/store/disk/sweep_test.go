@@ -31,7 +31,8 @@ func TestStraggler(t *testing.T) {
 	fs := vfs.NewMem()
 	e := open(t, Options{Dir: "data", FS: fs, Durability: Async}, storetest.Limits{})
 	defer func() { shut(e) }()
-	slow, fast := claim(t, e, store.ClaimRequest{ClientID: "slow", Expiry: 100}), claim(t, e,
+	slow := claim(t, e, store.ClaimRequest{ClientID: "slow", Expiry: 100})
+	fast := claim(t, e,
 		store.ClaimRequest{ClientID: "fast", Expiry: 100})
 	var want []string
 	buf := make([]store.Delivery, 100)

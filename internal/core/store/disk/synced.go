@@ -203,7 +203,8 @@ func (w *witness) syncDir(dir vfs.File) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.marked {
-		w.Manifest, w.marked = w.next, false
+		w.Manifest = w.next
+		w.marked = false
 		w.write()
 	}
 	return nil

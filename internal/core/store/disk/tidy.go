@@ -49,7 +49,7 @@ func (e *Engine) tidy(now time.Time) {
 		f.HistoryInTheWay.Store(e.historyInTheWay())
 	}
 	full := e.space.full.Load()
-	if e.err != nil || e.stuck() || !full && now.Sub(e.busy) < idleAfter {
+	if e.err != nil || e.stuck() || (!full && now.Sub(e.busy) < idleAfter) {
 		return
 	}
 	if n, next := len(e.segments), e.open.first; n > 0 {
@@ -58,15 +58,17 @@ func (e *Engine) tidy(now time.Time) {
 		sparse := full && s.bytes >= tidyLeast && s.live < s.sparseBelow(next) // only a closed segment is thinned out
 		if s.end == 0 && s.first < next && (unused || sparse) {
 			e.closeSegment(s, next)
-			e.open.segment, e.open.due = e.openSegment(next), true
+			e.open.segment = e.openSegment(next)
+			e.open.due = true
 			e.commitDue.Signal()
 		}
 	}
-	if e.tidying || len(e.freed.runs) == 0 || !full && e.freed.bytes < tidyLeast {
+	if e.tidying || len(e.freed.runs) == 0 || (!full && e.freed.bytes < tidyLeast) {
 		return
 	}
 	runs := e.freed.runs
-	e.freed, e.tidying = freed{}, true
+	e.freed = freed{}
+	e.tidying = true
 	e.goroutines.Go(func() {
 		e.merge(runs)
 		e.mu.Lock()

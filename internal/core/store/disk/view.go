@@ -193,7 +193,8 @@ func (v *View) loadCursor(key, val []byte) error {
 		return errShort
 	}
 	if s := v.sessions[sidOf(key)]; s != nil {
-		s.cursor, s.finished = last, beyond
+		s.cursor = last
+		s.finished = beyond
 	}
 	return nil
 }
@@ -221,7 +222,8 @@ func (s *viewedSession) done(lsn uint64) bool {
 // is called for unreadable records.
 func (v *View) count(ctx context.Context, bad func(key []byte, err error)) error {
 	for _, s := range v.sessions {
-		s.n, s.bytes = 0, 0
+		s.n = 0
+		s.bytes = 0
 	}
 	return eachGroup(v.db, withPrefix('m'), func(key, val []byte) (uint64, error) {
 		if len(key) != 10 || key[9] != kindTargets {

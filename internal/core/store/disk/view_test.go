@@ -51,7 +51,8 @@ func faults(t testing.TB, dir string) string {
 func populate(t testing.TB, e *Engine) {
 	t.Helper()
 	will := &store.Will{Msg: message(t, "will", "gone", 1, false), Delay: 5}
-	a, b := claim(t, e, store.ClaimRequest{ClientID: "a", Expiry: 100, Will: will}), claim(t, e,
+	a := claim(t, e, store.ClaimRequest{ClientID: "a", Expiry: 100, Will: will})
+	b := claim(t, e,
 		store.ClaimRequest{ClientID: "b", Expiry: neverEnds})
 	do(t, func(c store.Completer) (bool, error) {
 		return a.s.Subscribe([]store.Sub{{Filter: "t/#", ID: 7, Options: packet.SubOptions(1)}, {Filter: "$share/g/s",
@@ -345,7 +346,9 @@ func TestCheckFindsDamagedLogs(t *testing.T) {
 
 // TestNoView tries to open directories that contain no store, or one with an unknown format.
 func TestNoView(t *testing.T) {
-	empty, used, newer := t.TempDir(), t.TempDir(), t.TempDir()
+	empty := t.TempDir()
+	used := t.TempDir()
+	newer := t.TempDir()
 	e := open(t, Options{Dir: used}, storetest.Limits{})
 	defer shut(e)
 	n := open(t, Options{Dir: newer}, storetest.Limits{})
@@ -454,7 +457,8 @@ func TestBackup(t *testing.T) {
 
 // TestDumpReportsWallTime sets the clock after the store was created.
 func TestDumpReportsWallTime(t *testing.T) {
-	dir, set := t.TempDir(), time.Duration(0)
+	dir := t.TempDir()
+	set := time.Duration(0)
 	wall := func() time.Time { return time.Now().Round(0).Add(set) }
 	c := clock.NewWith(wall)
 	e := open(t, Options{Dir: dir, Clock: c}, storetest.Limits{})

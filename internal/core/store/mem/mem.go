@@ -201,7 +201,8 @@ func (e *Engine) Claim(r store.ClaimRequest, s store.Sink) {
 	q := e.sessions[r.ClientID]
 	if r.Clean {
 		delete(e.sessions, r.ClientID)
-		discarded, q = q, nil
+		discarded = q
+		q = nil
 	}
 	resumed := q != nil
 	if q == nil && r.Expiry > 0 {

@@ -101,7 +101,8 @@ func TestQueueGivesMemoryBack(t *testing.T) {
 	e := Open(Options{})
 	k := &sink{}
 	e.Claim(store.ClaimRequest{ClientID: "a", Expiry: 1}, k)
-	m, to := message(t, "a", 1), []store.Target{{To: k.s, QoS: 1}}
+	m := message(t, "a", 1)
+	to := []store.Target{{To: k.s, QoS: 1}}
 	buf := make([]store.Delivery, 10)
 	for range 5000 {
 		e.Publish(m, to, store.Inbound{}, nil, 0)
@@ -127,7 +128,8 @@ func BenchmarkPublishNext(b *testing.B) {
 	e := Open(Options{Limits: session.Limits{Messages: 1000}})
 	k := &sink{}
 	e.Claim(store.ClaimRequest{ClientID: "a", Expiry: 1}, k)
-	m, to := message(b, "a/b/c", 64), []store.Target{{To: k.s, QoS: 1}}
+	m := message(b, "a/b/c", 64)
+	to := []store.Target{{To: k.s, QoS: 1}}
 	buf := make([]store.Delivery, 32)
 	b.ReportAllocs()
 	for b.Loop() {

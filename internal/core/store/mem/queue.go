@@ -35,7 +35,8 @@ type queue struct {
 
 func (q *queue) attach(s store.Sink) {
 	q.mu.Lock()
-	q.sink, q.ready = s, false
+	q.sink = s
+	q.ready = false
 	if s == nil {
 		q.detached = q.e.o.Now()
 	}
@@ -166,7 +167,8 @@ func (q *queue) putAndUnlock(m *packet.Publish, t *store.Target, o session.Offer
 	case !q.e.o.Limits.Admit(q, q.describe(o)):
 		q.lost = append(q.lost, loss{m, store.QueueFull})
 	default:
-		lsn, deadline := q.e.lsn.Add(1), session.Deadline(m)
+		lsn := q.e.lsn.Add(1)
+		deadline := session.Deadline(m)
 		q.items = append(q.items, store.Delivery{
 			Msg: m, SubIDs: t.SubIDs, LSN: lsn, SubID: t.SubID, Group: t.Group, ID: q.nextID(t.QoS), QoS: t.QoS, Flags: t.Flags,
 		})
@@ -175,7 +177,8 @@ func (q *queue) putAndUnlock(m *packet.Publish, t *store.Target, o session.Offer
 		q.earliest.Add(deadline)
 		q.e.noteDeadline(deadline)
 		if !q.ready && q.sink != nil {
-			wake, q.ready = q.sink, true
+			wake = q.sink
+			q.ready = true
 		}
 	}
 	q.unlock()
@@ -251,7 +254,8 @@ func (q *queue) pop() store.Delivery {
 	case q.head >= 1024 && 2*q.head > len(q.items):
 		k := copy(q.items, q.items[q.head:])
 		clear(q.items[k:])
-		q.items, q.head = q.items[:k], 0
+		q.items = q.items[:k]
+		q.head = 0
 	}
 	return d
 }
@@ -316,7 +320,8 @@ func (q *queue) End(store.Completer, uint64) (shared []store.Delivery, done bool
 	q.e.mu.Unlock()
 	q.Leave()
 	q.mu.Lock()
-	q.ended, q.sink = true, nil
+	q.ended = true
+	q.sink = nil
 	for q.n() > 0 {
 		if d := q.pop(); d.Flags&store.Shared != 0 {
 			shared = append(shared, d)

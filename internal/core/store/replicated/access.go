@@ -79,7 +79,8 @@ func (e *Engine) SubscribersElsewhere(m *packet.Publish, f func(store.Subscriber
 		case s.node == nil:
 			x.Name, x.Misses = s.clientID, !sub.Queues(uint8(m.QoS()), m.Retain(), st.rules.QueueQoS0)
 		case s.node.name != st.self:
-			x.Name, x.Node = s.clientID, s.node.name
+			x.Name = s.clientID
+			x.Node = s.node.name
 		default:
 			continue
 		}
@@ -124,7 +125,8 @@ func (e *Engine) check(wills []unchecked) {
 	}
 	e.mu.Lock()
 	if !e.recovered {
-		e.unchecked, wills = append(e.unchecked, wills...), nil
+		e.unchecked = append(e.unchecked, wills...)
+		wills = nil
 	}
 	e.mu.Unlock()
 	for _, w := range wills {

@@ -58,7 +58,8 @@ func (e *Engine) Dump(ctx context.Context, yield func(line any) error) (err erro
 // completeSnapshot returns a snapshot in which all messages that the node has applied are in their queues.
 func (e *Engine) completeSnapshot(ctx context.Context) (*pebble.Snapshot, error) {
 	e.mu.Lock()
-	position, serial := e.state.Load().position, e.state.Load().serial
+	position := e.state.Load().position
+	serial := e.state.Load().serial
 	e.mu.Unlock()
 	for seen := uint64(0); ; {
 		if saved := e.saved.Load(); saved >= position && saved != seen {
@@ -162,7 +163,8 @@ func readHead(db pebble.Reader) (*state, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	st, c := new(state), reader(row)
+	st := new(state)
+	c := reader(row)
 	c.version(&st.format, format)
 	c.text(&st.logID)
 	c = reader(row)
@@ -229,7 +231,8 @@ func (d *dumper) message(serial uint64) (*packet.Publish, error) {
 	if !d.messages.SeekGE(k) || !bytes.Equal(d.messages.Key(), k) {
 		return nil, fmt.Errorf("message %d: %w", serial, store.ErrDamaged)
 	}
-	c, m := reader(d.messages.Value()), new(message)
+	c := reader(d.messages.Value())
+	m := new(message)
 	c.message(m)
 	if c.finish() != nil {
 		return nil, fmt.Errorf("message %d: %w", serial, c.err)
@@ -246,7 +249,8 @@ func (d *dumper) sessions(db pebble.Reader) error {
 		return err
 	}
 	err = eachRowWith(db, string(keySession), func(k, value []byte) error {
-		c, s := reader(value), new(session)
+		c := reader(value)
+		s := new(session)
 		c.session(s, &d.loader)
 		if c.finish() != nil || len(k) != 9 {
 			return fmt.Errorf("session %x: %w", k, store.ErrDamaged)
@@ -324,7 +328,8 @@ func (d *dumper) sessionLine(s *session) (*disk.SessionLine, error) {
 	}
 	prefix := key(keySubscription, "", s.number)
 	for rows, ok := d.subscriptions, d.subscriptions.SeekGE(prefix); ok && bytes.HasPrefix(rows.Key(), prefix); ok = rows.Next() {
-		c, sub := reader(rows.Value()), store.Sub{}
+		c := reader(rows.Value())
+		sub := store.Sub{}
 		c.sub(&sub)
 		if c.finish() != nil {
 			return nil, fmt.Errorf("a subscription of %q: %w", s.clientID, c.err)
@@ -375,7 +380,8 @@ func (d *dumper) mergeQueues() (err error) {
 	for serial := uint64(0); len(d.queues) > 0; {
 		q := d.queues[0]
 		if q.first.message.serial != serial || q.number == d.number {
-			serial, d.number = q.first.message.serial, d.number+1
+			serial = q.first.message.serial
+			d.number++
 			if p, err = d.message(serial); err != nil {
 				return err
 			}

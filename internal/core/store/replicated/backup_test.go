@@ -90,7 +90,8 @@ func TestDumpOfAStoppedNode(t *testing.T) {
 		c.crash()
 		crashed := a.o.Wall(a.o.Now())
 		time.Sleep(20 * time.Second) // the others keep the log
-		lost, end := errors.New("no log"), errors.New("end")
+		lost := errors.New("no log")
+		end := errors.New("end")
 		for fault, want := range map[error][]string{nil: {"s 1 saved", "s 2 only in the log"}, lost: {"s 1 saved"}} {
 			var got queuedLines
 			x, err := DumpStopped(t.Context(), Options{Dir: "/state", FS: c.disk.CrashClone(vfs.CrashCloneCfg{})}, "c",

@@ -35,7 +35,8 @@ type barrier struct {
 func (b *barrier) hold(w waiter, position uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.position, b.waiters = position, append(b.waiters, w)
+	b.position = position
+	b.waiters = append(b.waiters, w)
 	signal(b.wake)
 }
 
@@ -50,12 +51,13 @@ func (e *Engine) runBarrier() {
 		case <-b.wake:
 		}
 		b.mu.Lock()
-		position, waiters := b.position, b.waiters
+		position := b.position
+		waiters := b.waiters
 		b.waiters = nil
 		b.mu.Unlock()
 		var asking sync.WaitGroup
 		for _, node := range e.net.Peers() {
-			if at, failed := failedAt.Load(node); len(waiters) == 0 || failed && e.now()-at.(int64) < disregardFor {
+			if at, failed := failedAt.Load(node); len(waiters) == 0 || (failed && e.now()-at.(int64) < disregardFor) {
 				continue
 			}
 			asking.Go(func() {

@@ -32,11 +32,13 @@ func liveHeap() float64 {
 
 func measureFleet(b *testing.B, devices int) {
 	const perBlock = 100
-	r, nodes := newReplica("a"), []string{"a", "b", "c"}
+	r := newReplica("a")
+	nodes := []string{"a", "b", "c"}
 	var took time.Duration
 	var logged int
 	apply := func(node string, records ...record) {
-		encoded, began := encodeRecords(records...), time.Now()
+		encoded := encodeRecords(records...)
+		began := time.Now()
 		r.applyBlock(r.position+1, r.next(node, 0), encoded, func(_ int, _ *record, err error) {
 			if err != nil && err != store.ErrUnmatched {
 				b.Fatal(err)
@@ -46,11 +48,13 @@ func measureFleet(b *testing.B, devices int) {
 		if r.position%100 == 0 {
 			r.checkpoint(func(_, _ []byte) {}, func(*message) {})
 		}
-		took, logged = took+time.Since(began), logged+len(encoded)
+		took += time.Since(began)
+		logged += len(encoded)
 	}
 	report := func(count int, what string) {
 		b.ReportMetric(float64(took)/float64(count), "ns/"+what)
-		took, logged = 0, 0
+		took = 0
+		logged = 0
 	}
 	connect := func(node, id, filter string) {
 		will := &store.Will{Msg: publishOf(packet.Message{Topic: "state/" + id, QoS: 1, Payload: []byte("offline")})}
@@ -68,7 +72,8 @@ func measureFleet(b *testing.B, devices int) {
 	report(devices, "connect")
 
 	connect("a", "backend", "$share/g/data/#")
-	backend, payload := r.sessions["backend"], make([]byte, 256)
+	backend := r.sessions["backend"]
+	payload := make([]byte, 256)
 	for range devices / perBlock {
 		var messages, acks []record
 		for i := range uint64(perBlock) {

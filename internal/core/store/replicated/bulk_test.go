@@ -39,7 +39,8 @@ func TestACrashBetweenTheTablesAndTheHead(t *testing.T) {
 	withNodes(t, func(t *testing.T, a, _, c *testNode) {
 		want := a.backlog()
 		const unsaved = 1 << 40
-		messages, index := bulk{file: "new-messages"}, bulk{file: "new-index"}
+		messages := bulk{file: "new-messages"}
+		index := bulk{file: "new-index"}
 		messages.takes(key(keyMessage, "", unsaved), make([]byte, minBulk))
 		index.takes(indexKey(unsaved), []byte("no row of an index"))
 		c.must(c.storeBulks(&messages, &index, nil))

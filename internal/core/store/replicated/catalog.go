@@ -102,14 +102,16 @@ func (k *catalog) load() error {
 // apply writes a change unless it is stale, or the database has it already. It needs no sync, because the log has the
 // change until the next checkpoint. An error means that the database has failed.
 func (k *catalog) apply(c loggedChange) error {
-	if a := k.applied; c.at.position < a.position || c.at.position == a.position && c.at.index <= a.index {
+	if a := k.applied; c.at.position < a.position || (c.at.position == a.position && c.at.index <= a.index) {
 		return nil
 	}
 	b := k.e.db.NewBatch()
 	defer b.Close()
 	version, err := catalogdb.Stage(k.e.db, b, *c.Change)
 	if w := c.waiter; w != nil {
-		w.completer.(*changeCall).version, w.err, w.listens = version, err, err == nil
+		w.completer.(*changeCall).version = version
+		w.err = err
+		w.listens = err == nil
 	}
 	if errors.Is(err, store.ErrStale) {
 		return nil

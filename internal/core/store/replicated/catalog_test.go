@@ -144,7 +144,7 @@ func TestCatalogNeedsAllNodesOnlyForItsFormat(t *testing.T) {
 		expect := func(when string, want uint8) {
 			t.Helper()
 			_, err := a.Catalog().Change(t.Context(), store.Change{})
-			if (err == nil) != (want == format) || err != nil && !strings.Contains(err.Error(), "node c ") {
+			if (err == nil) != (want == format) || (err != nil && !strings.Contains(err.Error(), "node c ")) {
 				t.Errorf("%s: %v", when, err)
 			}
 			synctest.Wait()

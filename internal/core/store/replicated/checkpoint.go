@@ -103,7 +103,7 @@ func (st *state) checkpoint(write func(key, value []byte), stored func(*message)
 		row(key(keyGroup, name))
 	}
 	for _, m := range st.unsaved.messages {
-		if m == nil || !m.saved && m.references == 0 {
+		if m == nil || (!m.saved && m.references == 0) {
 			continue
 		}
 		if m.references > 0 && m.publish != nil && (!m.saved || m.changed) {
@@ -111,7 +111,8 @@ func (st *state) checkpoint(write func(key, value []byte), stored func(*message)
 			row(key(keyMessage, "", m.serial))
 		}
 		stored(m)
-		m.saved, m.changed = m.references > 0, false
+		m.saved = m.references > 0
+		m.changed = false
 	}
 	for _, serial := range st.unsaved.broadcasts {
 		if i, found := slices.BinarySearchFunc(st.broadcasts, serial, bySerial); found {
@@ -266,13 +267,15 @@ func (c *codec) session(s *session, l *loader) {
 			c.entry(&f.entry, l)
 		}
 		if c.reading {
-			f.rank, f.id = uint16(both>>16), uint16(both)
+			f.rank = uint16(both >> 16)
+			f.id = uint16(both)
 			put(&s.inflight, *serial, f)
 		}
 	})
-	uncertain, withheld := s.resendBelow > s.queue.first, s.willWithheld && s.will != nil
+	uncertain := s.resendBelow > s.queue.first
+	withheld := s.willWithheld && s.will != nil
 	inSteps := s.ended || s.caughtUp != 0 // from format 7 on
-	if c.more(uncertain || withheld || inSteps || hasDetails(&s.connection) || s.epoch == 0 && s.connection != store.Connection{}) {
+	if c.more(uncertain || withheld || inSteps || hasDetails(&s.connection) || (s.epoch == 0 && s.connection != store.Connection{})) {
 		c.wholeConnection(&s.connection)
 	}
 	if c.more(uncertain || withheld || inSteps) {
@@ -350,7 +353,8 @@ type loaded struct {
 }
 
 func (l *loader) add(m *message) {
-	l.messages, l.sorted = append(l.messages, loaded{m.serial, m}), false
+	l.messages = append(l.messages, loaded{m.serial, m})
+	l.sorted = false
 }
 
 func (l *loader) row(key, value []byte) error {
@@ -383,7 +387,8 @@ func (l *loader) row(key, value []byte) error {
 		if m == nil || m.publish == nil {
 			return store.ErrDamaged
 		}
-		l.retained[string(key[1:])], m.retained = m, true
+		l.retained[string(key[1:])] = m
+		m.retained = true
 		l.retainedIndex.SetRetained(m.publish)
 	case keySession:
 		s := &session{number: id}
@@ -427,7 +432,8 @@ func (l *loader) readReference(c *codec) *message {
 		slices.SortFunc(l.messages, func(a, b loaded) int { return cmp.Compare(a.serial, b.serial) })
 		l.sorted = true
 	}
-	i, found := l.next, l.next < len(l.messages) && l.messages[l.next].serial == serial
+	i := l.next
+	found := l.next < len(l.messages) && l.messages[l.next].serial == serial
 	if !found {
 		i, found = slices.BinarySearchFunc(l.messages, serial, func(x loaded, serial uint64) int { return cmp.Compare(x.serial, serial) })
 	}

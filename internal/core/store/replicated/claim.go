@@ -76,9 +76,12 @@ func (c *claim) applied(st *state, err error) {
 	s := st.sessions[c.request.ClientID]
 	switch err {
 	case errOvertaken:
-		c.seen, c.deadline, c.outdated = st.serial, 0, s.since > c.began+sameMoment
+		c.seen = st.serial
+		c.deadline = 0
+		c.outdated = s.since > c.began+sameMoment
 	case store.ErrConnected:
-		c.deadline, c.owner = cmp.Or(c.deadline, c.e.now()+handoverTime), s.node.name
+		c.deadline = cmp.Or(c.deadline, c.e.now()+handoverTime)
+		c.owner = s.node.name
 		put(&c.e.handovers, s.clientID, c)
 	case nil:
 		c.handle = &handle{e: c.e, state: st, session: s, epoch: s.epoch, sink: c.sink, expiry: s.expiry}
@@ -138,14 +141,15 @@ func (e *Engine) Disown(clientID, userID string, end bool) error {
 	st := e.state.Load()
 	s := st.sessions[clientID]
 	switch {
-	case s == nil || s.connection.UserID != userID || s.will == nil && !end:
+	case s == nil || s.connection.UserID != userID || (s.will == nil && !end):
 		e.mu.Unlock()
 		return nil
 	case s.node != nil:
 		e.mu.Unlock()
 		return store.ErrConnected
 	}
-	r, since := store.ClaimRequest{ClientID: clientID, Expiry: s.expiry, Connection: s.connection}, s.since
+	r := store.ClaimRequest{ClientID: clientID, Expiry: s.expiry, Connection: s.connection}
+	since := s.since
 	if end {
 		r.Expiry = 0
 	}
@@ -186,7 +190,8 @@ func (e *Engine) overdueHandovers() (overdue []*claim) {
 	if waiting == 0 {
 		return nil
 	}
-	peers, now := e.net.Peers(), e.now()
+	peers := e.net.Peers()
+	now := e.now()
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for id, c := range e.handovers {

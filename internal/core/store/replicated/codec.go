@@ -40,7 +40,8 @@ func number[T ~int | ~int64 | ~uint8 | ~uint16 | ~uint32 | ~uint64](c *codec, x 
 	v, n := binary.Uvarint(c.b)
 	if n <= 0 || uint64(T(v)) != v {
 		c.fail(store.ErrDamaged)
-		v, n = 0, 0
+		v = 0
+		n = 0
 	}
 	*x, c.b = T(v), c.b[n:]
 }
@@ -184,7 +185,8 @@ func (c *codec) sub(s *store.Sub) {
 	}
 	number(c, &bits)
 	if c.reading {
-		s.Options, s.Suspended = bits&^suspended, bits&suspended != 0
+		s.Options = bits &^ suspended
+		s.Suspended = bits&suspended != 0
 	}
 	c.flag(&s.RetainedPending)
 }

@@ -62,7 +62,8 @@ func openTrio(t testing.TB, limits sess.Limits) *trio {
 		if err != nil {
 			t.Fatal(err)
 		}
-		x.Engine, x.nodes = e, append(x.nodes, e)
+		x.Engine = e
+		x.nodes = append(x.nodes, e)
 	}
 	return x
 }
@@ -122,7 +123,8 @@ func (x *trio) Close(ctx context.Context) (err error) {
 
 func (x *trio) Publish(m *packet.Publish, to []store.Target, from store.Inbound, c store.Completer, tok uint64) (bool, error) {
 	defer x.lock()()
-	name, wanted := string(m.Topic()), map[store.Session][]store.Sub{}
+	name := string(m.Topic())
+	wanted := map[store.Session][]store.Sub{}
 	for _, t := range to {
 		wanted[t.To] = subscriptionsFor(name, t)
 	}
@@ -131,7 +133,8 @@ func (x *trio) Publish(m *packet.Publish, to []store.Target, from store.Inbound,
 	}
 	e := x.nextNode()
 	if s, ok := from.From.(*trioSession); ok {
-		e, from.From = s.e, s.handle
+		e = s.e
+		from.From = s.handle
 	}
 	defer x.settle(e)
 	expiry, expires := m.Expiry()
@@ -197,7 +200,8 @@ func (s *trioSession) connect(r store.ClaimRequest, ready func()) *store.State {
 	if err := <-c.claimed; err != nil {
 		s.x.t.Fatal(err)
 	}
-	s.handle, s.connected = c.handle, true
+	s.handle = c.handle
+	s.connected = true
 	s.x.settle(s.e)
 	return c.state
 }

@@ -86,7 +86,8 @@ func (e *Engine) serveCopy(request []byte) ([]byte, error) {
 func (e *Engine) copyState() error {
 	for {
 		if peers := e.net.Peers(); len(peers) > 0 {
-			from, began := peers[rand.IntN(len(peers))], time.Now()
+			from := peers[rand.IntN(len(peers))]
+			began := time.Now()
 			err := e.copyFrom(from)
 			if err == nil {
 				e.o.Logger.Info("state copied from another node", "node", from, "took", time.Since(began))
@@ -118,7 +119,8 @@ func (e *Engine) copyFrom(node string) error {
 			if !bytes.Equal(rows.bytes(nil), key(keyHead, "")) {
 				return errors.New("it has no state yet")
 			}
-			head, next = rows.bytes(nil), key(keyHead, "\x00")
+			head = rows.bytes(nil)
+			next = key(keyHead, "\x00")
 			if err := e.clearDatabase(); err != nil {
 				return err
 			}
@@ -126,7 +128,8 @@ func (e *Engine) copyFrom(node string) error {
 			return e.db.Set(key(keyHead, ""), head, pebble.Sync)
 		}
 		for len(rows.b) > 0 {
-			key, value := rows.bytes(nil), rows.bytes(nil)
+			key := rows.bytes(nil)
+			value := rows.bytes(nil)
 			if len(key) == 0 || rows.err != nil {
 				return store.ErrDamaged
 			}

@@ -158,7 +158,9 @@ func (e *Engine) save(audit bool) {
 	e.hashes.checkpoint(w.write)
 	e.mu.Unlock()
 	position := st.position
-	e.savedAt, e.savedSerial, e.unsavedBytes = e.now(), st.serial, 0
+	e.savedAt = e.now()
+	e.savedSerial = st.serial
+	e.unsavedBytes = 0
 	e.saving.Go(func() {
 		if e.saveErr == nil { // a later checkpoint is wrong without an earlier one
 			e.saveErr = e.commit(&w, position)
@@ -224,7 +226,9 @@ func (w *checkpointWriter) stored(m *message) {
 func (e *Engine) commit(w *checkpointWriter, position uint64) error {
 	for _, m := range w.rewrite {
 		err := readMessages(e.db, 1, func(int) uint64 { return m.serial }, func(_ int, row []byte) error {
-			old, from, to := new(message), reader(row), new(codec)
+			old := new(message)
+			from := reader(row)
+			to := new(codec)
 			from.message(old)
 			if from.finish() != nil {
 				return from.err
@@ -248,7 +252,8 @@ func (e *Engine) commit(w *checkpointWriter, position uint64) error {
 }
 
 func (e *Engine) computeDigest(snapshot *pebble.Snapshot, position uint64) {
-	hash, c := sha256.New(), new(codec)
+	hash := sha256.New()
+	c := new(codec)
 	err := eachRow(snapshot, nil, func(key, value []byte) error {
 		if isIndex(key) {
 			return nil

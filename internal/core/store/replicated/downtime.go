@@ -110,7 +110,8 @@ func (e *Engine) resumeTime(ctx context.Context) {
 
 // askForOffsets returns what state.offset would be with the time of each node that knows it, unless one is running.
 func (e *Engine) askForOffsets(ctx context.Context) (offsets map[string]int64, running bool) {
-	offsets, answered := map[string]int64{}, map[string]bool{}
+	offsets = map[string]int64{}
+	answered := map[string]bool{}
 	note := func(node string, a timeAnswer) {
 		answered[node] = true
 		if a.time != 0 {
@@ -134,7 +135,7 @@ func (e *Engine) askForOffsets(ctx context.Context) (offsets map[string]int64, r
 			}
 		}
 		waited := time.Since(began)
-		if complete || waited >= patientFor || waited >= politeFor && len(offsets) >= e.net.Majority() || clock.Sleep(ctx, tick) != nil {
+		if complete || waited >= patientFor || (waited >= politeFor && len(offsets) >= e.net.Majority()) || clock.Sleep(ctx, tick) != nil {
 			return offsets, false
 		}
 	}
@@ -161,7 +162,8 @@ func (st *state) advance(to int64) {
 		}
 	}
 	outage := to-st.now > lease
-	st.now, st.uptime = to, st.uptime+step
+	st.now = to
+	st.uptime += step
 	if outage {
 		st.restartGrace()
 	}

@@ -120,7 +120,8 @@ func Open(ctx context.Context, net Network, o Options) (*Engine, error) {
 	e.reads.wake = make(chan struct{}, 1)
 	e.room.free.Store(-1)
 	e.room.memory = o.Memory.OrMachine()
-	e.writer.format, e.writer.memory = e.writtenFormat, e.o.Memory
+	e.writer.format = e.writtenFormat
+	e.writer.memory = e.o.Memory
 	if err := e.openDatabase(); err != nil {
 		return nil, classify(fmt.Errorf("open the state in %s: %w", o.Dir, err))
 	}
@@ -232,7 +233,8 @@ func (e *Engine) Publish(m *packet.Publish, _ []store.Target, from store.Inbound
 	if h, ok := from.From.(*handle); ok {
 		r.epoch = h.epoch
 	} else if h, ok := from.WillOf.(*handle); ok {
-		r.kind, r.epoch = kindPublishWill, h.epoch
+		r.kind = kindPublishWill
+		r.epoch = h.epoch
 	}
 	if r.kind == kindPublish && !from.Redelivery {
 		if !e.canStore(m) {
@@ -315,7 +317,8 @@ func (e *Engine) await(ctx context.Context, result <-chan error) error {
 func (e *Engine) Recover(func(*store.StoredSession) bool) error {
 	e.mu.Lock()
 	wills := e.unchecked
-	e.recovered, e.unchecked = true, nil
+	e.recovered = true
+	e.unchecked = nil
 	e.mu.Unlock()
 	e.check(wills)
 	return nil

@@ -60,7 +60,9 @@ func withOldNodes(t *testing.T, old bool, test func(t *testing.T, a, b, c *testN
 		var nodes []*testNode
 		for i, name := range []string{"a", "b", "c"} {
 			n := &testNode{t: t, name: name, cluster: cluster, disk: vfs.NewCrashableMem(), skew: time.Duration(i) * time.Hour}
-			n.arrived, n.old, n.used = make(chan string, 100), old, new(atomic.Int64)
+			n.arrived = make(chan string, 100)
+			n.old = old
+			n.used = new(atomic.Int64)
 			n.must(n.start())
 			defer n.crash()
 			nodes = append(nodes, n)
@@ -94,7 +96,8 @@ func (n *testNode) start() (err error) {
 	if n.wrap != nil {
 		link = n.wrap(link)
 	}
-	fs, quiet := gauge{n.disk, cmp.Or(n.used, new(atomic.Int64))}, slog.New(slog.DiscardHandler)
+	fs := gauge{n.disk, cmp.Or(n.used, new(atomic.Int64))}
+	quiet := slog.New(slog.DiscardHandler)
 	o := Options{Dir: "/state", FS: fs, MinFree: 256 << 20, CacheBytes: 1, Logger: quiet, Node: store.Node{
 		Now: func() int64 { return time.Now().Add(n.skew).UnixNano() }, Memory: n.memory,
 		Wall: func(at int64) time.Time { return time.Unix(0, at).AddDate(30, 0, 0).Add(n.wrongBy) },
@@ -189,7 +192,8 @@ func (c *testClient) read() (payloads []string) {
 	for left, idle := 1, 0; left > 0 && idle < 2; left, _ = c.Queued() {
 		n, _ := c.Next(buf, uint32(c.e.now()/1000))
 		for _, d := range buf[:n] {
-			payloads, idle = append(payloads, string(d.Msg.Payload())), 0
+			payloads = append(payloads, string(d.Msg.Payload()))
+			idle = 0
 			c.Ack(d.LSN)
 		}
 		idle++
@@ -413,7 +417,8 @@ func TestASessionBelongsToItsUser(t *testing.T) {
 
 func TestQoS0GoesOnlyWhereItIsWanted(t *testing.T) {
 	withNodes(t, func(t *testing.T, a, b, c *testNode) {
-		s, f := b.subscriber("s"), a.NewRelay()
+		s := b.subscriber("s")
+		f := a.NewRelay()
 		forward := func() {
 			f.Send(publishOf(packet.Message{Topic: "t"}), "")
 			synctest.Wait()

@@ -72,7 +72,8 @@ func (e *Engine) Fills(o store.Offer, all []store.Fill) []store.Fill {
 	}
 	fillOf := func(s *session) store.Fill {
 		q := &s.queue
-		limits, subs := st.rules.Queue.Within(totals, q.messages, q.bytes), s.subs.len()
+		limits := st.rules.Queue.Within(totals, q.messages, q.bytes)
+		subs := s.subs.len()
 		size := o.AllCopies(o.Size, subs)
 		next := outlook{
 			limits: limits, nodes: max(1, len(st.nodes)), queued: amount{q.messages, q.bytes}, lowest: q.lowest,
@@ -86,7 +87,8 @@ func (e *Engine) Fills(o store.Offer, all []store.Fill) []store.Fill {
 	found := st.matches.Find(o.Topic)
 	o.Groups = countGroups(found.Subs)
 	for i := range found.Subs {
-		s, g := found.Subs[i].To.session, found.Subs[i].To.group
+		s := found.Subs[i].To.session
+		g := found.Subs[i].To.group
 		if g == nil {
 			sub, _ := found.For(&found.Subs[i], s.clientID == o.Publisher)
 			if sub != nil && waitsFor(s, packet.QoS(sub.QoS)) {

@@ -15,7 +15,8 @@ func TestNodesThatAreBehindOverfillNoQueue(t *testing.T) {
 		limit := []int{20, 100, 1000}[r.IntN(3)]
 		first := r.IntN(2) * r.IntN(limit)
 		nodes := make([]outlook, 3+2*r.IntN(2))
-		queued, lowest := first, first
+		queued := first
+		lowest := first
 		for i := range nodes {
 			nodes[i] = outlook{limits: sess.Limits{Messages: limit}, nodes: len(nodes)}
 			nodes[i].queued.messages, nodes[i].lowest.messages = queued, lowest

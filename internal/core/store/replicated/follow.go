@@ -57,7 +57,12 @@ func (e *Engine) forgetState() {
 	defer e.mu.Unlock()
 	old := e.state.Load()
 	st := newState(old.logID, old.self, e.o.Memory)
-	st.format, st.position, st.now, st.offset, st.rules, st.nodes = old.format, old.position, old.now, old.offset, old.rules, old.nodes
+	st.format = old.format
+	st.position = old.position
+	st.now = old.now
+	st.offset = old.offset
+	st.rules = old.rules
+	st.nodes = old.nodes
 	e.state.Store(st)
 	e.writer.estimateWith(st)
 }
@@ -79,8 +84,10 @@ func (e *Engine) apply(position uint64, encoded []byte) error {
 	if err != nil {
 		return fmt.Errorf("%w: block %d: %w", errBlock, position, err)
 	}
-	st, now := e.state.Load(), e.now()
-	own, formatBefore := e.writer.oldest(h), st.format
+	st := e.state.Load()
+	now := e.now()
+	own := e.writer.oldest(h)
+	formatBefore := st.format
 	if own != nil && !e.greeted {
 		e.reportSetback(st)
 	}
@@ -89,7 +96,7 @@ func (e *Engine) apply(position uint64, encoded []byte) error {
 		return fmt.Errorf("update the catalog in %s: %w", e.o.Dir, err)
 	}
 	switch {
-	case e.greeted && (st.node(st.self) == nil || accepted && own == nil && h.node == st.self):
+	case e.greeted && (st.node(st.self) == nil || (accepted && own == nil && h.node == st.self)):
 		return errors.New("this node was removed from the cluster, or another one has started with its name")
 	case e.joined.Load():
 		e.awaitRelayed(h.node, st.effects.begun, st.effects.relayed)
@@ -120,7 +127,7 @@ func (e *Engine) apply(position uint64, encoded []byte) error {
 		c.propose(claimPolitely)
 	}
 	e.unsavedBytes += len(encoded) + st.work*16 // a queue entry counts as 16 bytes
-	much := st.unsaved.changes() >= checkpointChanges || st.unsaved.changes() >= checkpointSteps && st.isBehind()
+	much := st.unsaved.changes() >= checkpointChanges || (st.unsaved.changes() >= checkpointSteps && st.isBehind())
 	if st.effects.audit || st.format != formatBefore || now-e.savedAt >= checkpointPeriod || much ||
 		int64(e.unsavedBytes) >= e.o.Memory.Share(checkpointBytes) || st.unsaved.bytes >= e.o.Memory.Share(checkpointQueued) {
 		e.save(st.effects.audit)
@@ -178,7 +185,7 @@ func (e *Engine) applyLocking(position uint64, sum uint32, h header, records []b
 			c.applied(st, err)
 			waiters[0].listens = c.state != nil && len(c.state.Subs) > 0
 		}
-		if r.kind == kindClaim || subscribes || r.msg != nil && r.msg.QoS() == 0 && r.kind != kindQueueSys {
+		if r.kind == kindClaim || subscribes || (r.msg != nil && r.msg.QoS() == 0 && r.kind != kindQueueSys) {
 			e.relaying.after.Store(position)
 		}
 		waiters[0].err = err

@@ -61,10 +61,15 @@ type hashes struct {
 
 // begin continues the saved sum if it is that of the position. An older release may have gone on without it.
 func (h *hashes) begin(position uint64, saved *runningHash) {
-	h.origin, h.offset, h.first, h.last, h.saved = position, 0, position, position, saved
+	h.origin = position
+	h.offset = 0
+	h.first = position
+	h.last = position
+	h.saved = saved
 	h.sums[position%keptHashes] = 0
 	if saved != nil && saved.position == position {
-		h.origin, h.offset = saved.origin, saved.sum
+		h.origin = saved.origin
+		h.offset = saved.sum
 	}
 }
 
@@ -147,7 +152,8 @@ func (e *Engine) hashAt(position uint64) (a hashAnswer) {
 
 func (e *Engine) serveHash(request []byte) ([]byte, error) {
 	var position uint64
-	r, c := reader(request), codec{}
+	r := reader(request)
+	c := codec{}
 	number(r, &position)
 	c.hashAnswer(new(e.hashAt(position)))
 	return c.b, r.finish()
@@ -161,11 +167,13 @@ func (e *Engine) compareHashes() {
 	for range clock.Ticks(e.life.Done(), hashPeriod) {
 		asked := position
 		position = e.Status().Position
-		own, others := e.hashAt(asked), e.askForHashes(asked)
+		own := e.hashAt(asked)
+		others := e.askForHashes(asked)
 		if !own.known || e.adoptOrigin(own, others) {
 			continue
 		}
-		sums, digests := map[string]uint64{}, map[string]Digest{}
+		sums := map[string]uint64{}
+		digests := map[string]Digest{}
 		for node, a := range others {
 			if a.known && a.origin == own.origin {
 				sums[node] = a.sum
@@ -226,7 +234,8 @@ func (e *Engine) adoptOrigin(own hashAnswer, others map[string]hashAnswer) (adop
 	if now, known := e.hashes.at(own.position); !known || now != own.runningHash || oldest.origin == own.origin {
 		return false
 	}
-	e.hashes.origin, e.hashes.offset = oldest.origin, e.hashes.offset+oldest.sum-own.sum
+	e.hashes.origin = oldest.origin
+	e.hashes.offset = e.hashes.offset + oldest.sum - own.sum
 	return true
 }
 

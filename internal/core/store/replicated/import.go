@@ -188,7 +188,8 @@ func (x *importer) message(d store.Delivery) {
 	}
 	o := deliveryOptions{subIDs: d.SubIDs, subID: d.SubID, qos: d.QoS, flags: d.Flags &^ store.Resend, group: d.Group}
 	if d.Flags&store.Resend != 0 && x.e.writes(idFormat) {
-		o.id, o.flags = d.ID, d.Flags
+		o.id = d.ID
+		o.flags = d.Flags
 	}
 	x.add(record{kind: kindImportMessage, msg: store.Pinned(d.Msg, d.LSN), options: o}, false)
 }
@@ -240,7 +241,8 @@ func (x *importer) session(s *store.StoredSession) error {
 		serial := importedSerial(o.ID)
 		if o.Delivery.Msg != nil {
 			x.message(o.Delivery)
-			serial, next = next, next+1
+			serial = next
+			next++
 		}
 		x.add(record{kind: kindSent, serial: serial, id: o.ID, options: deliveryOptions{qos: 2}}, false)
 	}
@@ -258,7 +260,7 @@ func (x *importer) session(s *store.StoredSession) error {
 // sendsAtDetach reports whether a session may publish its will, or end and hand on shared messages. That must wait
 // until the cluster has all sessions.
 func (x *importer) sendsAtDetach(s *store.StoredSession) bool {
-	return s.WillArmed || s.HasShared && s.Detached+int64(s.Expiry) <= x.now
+	return s.WillArmed || (s.HasShared && s.Detached+int64(s.Expiry) <= x.now)
 }
 
 func (x *importer) detach(s *store.StoredSession, wait bool) {

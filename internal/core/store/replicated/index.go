@@ -50,7 +50,8 @@ type indexWriter struct {
 }
 
 func (w *indexWriter) add(m *message) {
-	w.row.b, m.indexed = w.row.b[:0], true
+	w.row.b = w.row.b[:0]
+	m.indexed = true
 	w.row.indexRow(m, nil)
 	k := indexKey(m.serial)
 	taken := w.newRows != nil && w.newRows.takes(k, w.row.b)

@@ -128,7 +128,8 @@ func (st *state) describe(s *session) store.SessionInfo {
 		LastConnection: s.connection, Claim: s.claimed, Will: s.will,
 	}
 	if s.node != nil {
-		i.Node, i.Connection = s.node.name, s.connection
+		i.Node = s.node.name
+		i.Connection = s.connection
 	}
 	return i
 }

@@ -47,7 +47,7 @@ func (r *record) source() uint64 {
 func (l *lane) work(r *record) int {
 	switch {
 	case l.matches == nil:
-	case r.kind == kindPublish || r.kind == kindPublishWill || r.kind == kindSettleWill && r.msg != nil:
+	case r.kind == kindPublish || r.kind == kindPublishWill || (r.kind == kindSettleWill && r.msg != nil):
 		return 1 + len(l.matches.Find(r.msg.Topic()).Subs)
 	case r.presence != "":
 		return presenceWork + len(l.matches.Find([]byte(r.presence)).Subs)
@@ -59,14 +59,15 @@ func (l *lane) work(r *record) int {
 
 // takes adds a record to the lane if it has this much work or has to wait for another, and reports whether it did.
 func (l *lane) takes(x entered, work int) bool {
-	if x.work < work && (len(l.waiting) == 0 || !x.last && l.sources[x.source] == 0) {
+	if x.work < work && (len(l.waiting) == 0 || (!x.last && l.sources[x.source] == 0)) {
 		return false
 	}
 	if x.work >= broadcastFrom {
 		l.broadcasts++
 	}
 	x.encoded = append([]byte(nil), x.encoded...)
-	l.waiting, l.bytes = append(l.waiting, x), l.bytes+len(x.encoded)
+	l.waiting = append(l.waiting, x)
+	l.bytes += len(x.encoded)
 	if x.source != 0 {
 		put(&l.sources, x.source, l.sources[x.source]+1)
 	}

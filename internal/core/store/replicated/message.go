@@ -119,7 +119,8 @@ func (st *state) cache(saved []*message, limit int64) {
 // evict frees the memory of a message that the database has.
 func (st *state) evict(m *message) {
 	if m.publish != nil {
-		m.name, m.publish = st.topics.of(m.publish.Topic()), nil
+		m.name = st.topics.of(m.publish.Topic())
+		m.publish = nil
 	}
 }
 
@@ -127,7 +128,8 @@ func (st *state) reference(m *message) {
 	m.references++
 	if m.references == 1 {
 		st.stored++
-		m.unsavedAt, st.unsaved.bytes = int32(len(st.unsaved.messages)), st.unsaved.bytes+int64(m.bytes)
+		m.unsavedAt = int32(len(st.unsaved.messages))
+		st.unsaved.bytes += int64(m.bytes)
 		st.unsaved.messages = append(st.unsaved.messages, m)
 	}
 }

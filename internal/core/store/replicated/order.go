@@ -145,7 +145,8 @@ func (d *delivered) addFrame(h frameHeader, messages int) (missing uint64) {
 	defer d.mu.Unlock()
 	reached := progress{h.before.stream, h.before.messages + uint64(messages)}
 	if last := d.frames[h.node]; last.stream == reached.stream { // it is ahead if the frame was written off
-		missing, reached.messages = h.before.messages-min(last.messages, h.before.messages), max(last.messages, reached.messages)
+		missing = h.before.messages - min(last.messages, h.before.messages)
+		reached.messages = max(last.messages, reached.messages)
 	}
 	put(&d.frames, h.node, reached)
 	if x, is := d.overdue[h.node]; is {
@@ -189,7 +190,8 @@ func (x early) has(topic []byte) bool {
 
 // deliverFrame delivers the messages of a frame, and returns how many were lost before it.
 func (e *Engine) deliverFrame(h frameHeader, arrivals []store.Arrival) (missing uint64) {
-	d, all := &e.delivered, len(arrivals)
+	d := &e.delivered
+	all := len(arrivals)
 	inTime := d.awaitPosition(h.after)
 	d.turn.Lock()
 	defer d.turn.Unlock()

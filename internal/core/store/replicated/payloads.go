@@ -99,7 +99,8 @@ func (e *Engine) fetch(st *state, want []fetched) []fetched {
 		if row == nil {
 			return nil
 		}
-		c, m := reader(row), new(message)
+		c := reader(row)
+		m := new(message)
 		c.message(m)
 		want[i].publish = m.publish
 		return c.finish()
@@ -171,7 +172,8 @@ func (h *handle) ask(room int) {
 func (h *handle) wanted(room int) (want []fetched) {
 	h.e.mu.Lock()
 	defer h.e.mu.Unlock()
-	q, size := &h.session.queue, 0
+	q := &h.session.queue
+	size := 0
 	if h.state.fetchedBytes < h.e.o.Memory.Share(readAhead) {
 		room = maxAhead
 	}

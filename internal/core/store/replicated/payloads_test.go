@@ -88,7 +88,8 @@ func TestTheLatestMessagesStayInMemory(t *testing.T) {
 		a.crash()
 		a.tune = func(o *Options) { o.CacheBytes = 25_000 }
 		a.must(a.start())
-		s, large := a.subscriber("s"), strings.Repeat("x", 10_000)
+		s := a.subscriber("s")
+		large := strings.Repeat("x", 10_000)
 		for range 3 {
 			b.publish(text(large))
 		}

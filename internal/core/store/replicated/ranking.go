@@ -45,7 +45,8 @@ func (r *ranking) set(s *session, key int64) {
 func (r *ranking) Len() int { return len(r.sessions) }
 
 func (r *ranking) Less(i, j int) bool {
-	a, b := r.sessions[i], r.sessions[j]
+	a := r.sessions[i]
+	b := r.sessions[j]
 	return cmp.Or(cmp.Compare(r.rankOf(a).key, r.rankOf(b).key), cmp.Compare(a.number, b.number)) < 0
 }
 

@@ -134,7 +134,8 @@ func (e *Engine) dropForForwards(m *packet.Publish) {
 func (f *relay) destination(node string) *destination {
 	i := slices.IndexFunc(f.to, func(d destination) bool { return d.node == node })
 	if i < 0 {
-		i, f.to = len(f.to), append(f.to, destination{node: node})
+		i = len(f.to)
+		f.to = append(f.to, destination{node: node})
 	}
 	return &f.to[i]
 }
@@ -206,8 +207,11 @@ func (e *Engine) sendOutbox(node string) {
 	f := &e.relaying
 	f.mu.Lock()
 	box := f.outboxes[node]
-	frames, dropped := box.frames, box.dropped
-	box.frames, box.bytes, box.dropped = nil, 0, 0
+	frames := box.frames
+	dropped := box.dropped
+	box.frames = nil
+	box.bytes = 0
+	box.dropped = 0
 	f.mu.Unlock()
 	e.countLost(dropped, node, errNodeTooSlow)
 	for _, x := range frames {

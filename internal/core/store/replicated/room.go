@@ -84,7 +84,7 @@ func (e *Engine) skipsHistory(s *session) bool {
 	e.room.mu.Lock()
 	defer e.room.mu.Unlock()
 	at, said := e.room.tightAt[s.clientID]
-	return s.node == nil || said && e.now()-at < noticeTime
+	return s.node == nil || (said && e.now()-at < noticeTime)
 }
 
 // watchRoom measures the room until the engine ends.
@@ -104,7 +104,8 @@ func (e *Engine) watchRoom() {
 		full, why := e.shortageOfOthers()
 		e.room.noMajority.Store(why != nil)
 		if own != nil {
-			why, full = own, []string{e.net.Name()}
+			why = own
+			full = []string{e.net.Name()}
 		}
 		switch was := e.room.refusal.Load(); {
 		case why == nil && was != nil:
@@ -141,7 +142,7 @@ func (e *Engine) shortage(was error) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	used := e.state.Load().queueMemory()
-	tight = tight || e.o.Memory > 0 && used > tightMemory(int64(e.o.Memory))
+	tight = tight || (e.o.Memory > 0 && used > tightMemory(int64(e.o.Memory)))
 	if e.o.Memory > 0 && margin(errNoMemory, used) > int64(e.o.Memory)/2 {
 		return errNoMemory
 	}
@@ -171,7 +172,8 @@ func (e *Engine) shortageOfOthers() (full []string, why error) {
 	defer e.room.mu.Unlock()
 	for _, node := range sortedKeys(e.room.heard) {
 		if n := e.room.heard[node]; e.now()-n.at < noticeTime {
-			why, full = n.why, append(full, node)
+			why = n.why
+			full = append(full, node)
 		} else {
 			delete(e.room.heard, node)
 		}
@@ -193,7 +195,8 @@ func (e *Engine) withoutRoom(r *record) error {
 	if why == nil && !e.room.tight.Load() {
 		return nil
 	}
-	m, st := r.msg, e.state.Load()
+	m := r.msg
+	st := e.state.Load()
 	if why != nil && m.Retain() && len(m.Payload()) > 0 {
 		growth := store.MessageSize(m)
 		if old := e.RetainedMessage(string(m.Topic())); old != nil {
@@ -260,17 +263,19 @@ func (e *Engine) reclaim() {
 	)
 	for range clock.Ticks(e.life.Done(), time.Second) {
 		e.mu.Lock()
-		f, short := e.freed, e.room.free.Load() >= 0 && e.room.free.Load() < 2*e.o.MinFree
+		f := e.freed
+		short := e.room.free.Load() >= 0 && e.room.free.Load() < 2*e.o.MinFree
 		e.mu.Unlock()
-		if f.bytes < leastIfFull || !short && f.bytes < least {
+		if f.bytes < leastIfFull || (!short && f.bytes < least) {
 			continue
 		}
 		size, err := e.db.EstimateDiskUsage(key(keyMessage, "", f.first), key(keyMessage, "", f.last))
-		if worth := int64(size) / 2; err != nil || f.bytes < worth && (!short || f.bytes < worth/8) {
+		if worth := int64(size) / 2; err != nil || (f.bytes < worth && (!short || f.bytes < worth/8)) {
 			continue
 		}
 		e.mu.Lock()
-		f, e.freed = e.freed, freed{}
+		f = e.freed
+		e.freed = freed{}
 		e.mu.Unlock()
 		for at, step := f.first, (f.last-f.first)/(size/portion+1)+1; at <= f.last && err == nil; at += step {
 			err = e.db.Compact(e.life, key(keyMessage, "", at), key(keyMessage, "", at+step), false) // the database logs an error

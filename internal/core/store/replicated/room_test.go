@@ -143,7 +143,8 @@ func TestAFullDiskGetsItsRoomBack(t *testing.T) {
 		a.leave(200)
 		a.must(a.db.Compact(t.Context(), []byte{0}, []byte{0xff}, false))
 		tables := func() int64 { return a.db.Metrics().Total().TablesSize }
-		before, s := tables(), a.subscriber("s")
+		before := tables()
+		s := a.subscriber("s")
 		s.read()
 		time.Sleep(5 * time.Second)
 		if before < 3<<20 || tables() > 1<<20 {

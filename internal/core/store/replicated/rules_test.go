@@ -81,7 +81,8 @@ func TestAnUpgradeChangesTheRulesOnlyWithTheLastNode(t *testing.T) {
 func TestANewClusterWaitsForTheDataOfItsFirstNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := simulated.New("log")
-		first, early := newTestNode(t, cluster, "first"), newTestNode(t, cluster, "early")
+		first := newTestNode(t, cluster, "first")
+		early := newTestNode(t, cluster, "early")
 		members := func() []string { return []string{"early", "first"} }
 		var reason atomic.Value
 		early.tune = func(o *Options) {

@@ -152,14 +152,16 @@ func (x *stallBench) apply(node string, records ...record) {
 		x.b.Fatal(err)
 	}
 	took := threadTime() - began
-	x.longest, x.total = max(x.longest, took), x.total+took
+	x.longest = max(x.longest, took)
+	x.total += took
 }
 
 func (x *stallBench) begin() {
 	x.save(false)
 	x.saving.Wait()
 	runtime.GC()
-	x.longest, x.total = 0, 0
+	x.longest = 0
+	x.total = 0
 }
 
 func (x *stallBench) finish() {

@@ -147,7 +147,8 @@ func newState(logID, self string, memory budget.Memory) *state {
 		largest:     ranking{rankOf: func(s *session) *rank { return &s.size }},
 		subscribers: route.NewTable[*subscriber](), listeners: route.NewTable[*listener](), unsaved: newUnsaved(),
 	}
-	st.noSession.ended, st.bounds = true, bounds{stepWork, smallStep, broadcastFrom, shortQueue, leastExpired}
+	st.noSession.ended = true
+	st.bounds = bounds{stepWork, smallStep, broadcastFrom, shortQueue, leastExpired}
 	st.topics = &topics{seed: maphash.MakeSeed()}
 	st.theLog = node{name: "\x00", filters: map[string]int{}}
 	st.matches = route.NewCache(st.subscribers, int(memory.Share(route.CacheSlots)))
@@ -165,11 +166,12 @@ func (st *state) applyBlock(position uint64, h header, records []byte, result fu
 	st.position = position
 	n := st.node(h.node)
 	switch {
-	case h.number == 1 && (n == nil || n.incarnation != h.incarnation && n.former != h.incarnation):
+	case h.number == 1 && (n == nil || (n.incarnation != h.incarnation && n.former != h.incarnation)):
 		if n == nil {
 			n = st.addNode(h.node)
 		}
-		n.former, n.incarnation = n.incarnation, h.incarnation
+		n.former = n.incarnation
+		n.incarnation = h.incarnation
 	case n == nil || n.incarnation != h.incarnation:
 		return false
 	case h.number != n.lastBlock+1:
@@ -185,7 +187,8 @@ func (st *state) applyBlock(position uint64, h header, records []byte, result fu
 		h.early = true
 	}
 	newMinute := h.time/sweepPeriod > st.now/sweepPeriod
-	st.step, st.interrupted = st.bounds.smallStep, false
+	st.step = st.bounds.smallStep
+	st.interrupted = false
 	if h.time/stepPeriod > st.now/stepPeriod {
 		st.step = st.bounds.stepWork
 	}
@@ -198,8 +201,13 @@ func (st *state) applyBlock(position uint64, h header, records []byte, result fu
 	if h.number > 1 && n.releaseUpTo == 0 { // until then its former clients need it
 		n.missed = 0
 	}
-	n.lastBlock, n.heard, n.saved, n.up = h.number, st.uptime, h.saved, true
-	st.writer, st.wall, st.work = n, h.wall, 0
+	n.lastBlock = h.number
+	n.heard = st.uptime
+	n.saved = h.saved
+	n.up = true
+	st.writer = n
+	st.wall = h.wall
+	st.work = 0
 	st.allowDue(h)
 	st.expire()
 	if newMinute {
@@ -209,9 +217,13 @@ func (st *state) applyBlock(position uint64, h header, records []byte, result fu
 		st.takeSteps()
 		st.allowDue(h)
 	}
-	all, one, r := reader(records), reader(nil), new(record)
+	all := reader(records)
+	one := reader(nil)
+	r := new(record)
 	for i := 0; len(all.b) > 0; i++ {
-		one.b, one.err, *r = all.bytes(nil), nil, record{}
+		one.b = all.bytes(nil)
+		one.err = nil
+		*r = record{}
 		one.record(r)
 		err := one.finish()
 		if err == nil {
@@ -226,7 +238,7 @@ func (st *state) applyBlock(position uint64, h header, records []byte, result fu
 
 func (st *state) apply(r *record) error {
 	s := st.byEpoch[r.epoch]
-	if s == nil && (r.epoch != 0 || r.kind >= kindDetach && r.kind < kindForbid || r.kind == kindImportLastID || r.kind == kindOnline) {
+	if s == nil && (r.epoch != 0 || (r.kind >= kindDetach && r.kind < kindForbid) || r.kind == kindImportLastID || r.kind == kindOnline) {
 		if r.kind == kindPublish && r.msg.QoS() == 0 { // the client repeats others
 			st.reportDrop(nil, r.msg, store.SessionEnded)
 		}
@@ -319,7 +331,8 @@ func (st *state) applyToSession(s *session, r *record) {
 		_ = st.publish(&record{msg: r.msg, forbidden: r.forbidden, willOf: s}, nil, st.irreplaceable()) // it cannot be refused
 		st.dying = nil
 	case kindIdentify:
-		s.connection, s.reader = r.connection, nil
+		s.connection = r.connection
+		s.reader = nil
 	case kindHandOn:
 		st.withdraw(s, r.serial, len(r.forbidden) > 0)
 	case kindDropWill:
@@ -440,7 +453,8 @@ func (st *state) reportLoss(s *session, m *message, why store.Reason) {
 func (st *state) report(s *session, d drop) {
 	n := st.writer
 	if s != nil {
-		d.clientID, n = s.clientID, cmp.Or(s.node, n)
+		d.clientID = s.clientID
+		n = cmp.Or(s.node, n)
 	}
 	if n.name == st.self {
 		st.effects.drops = append(st.effects.drops, d)

@@ -65,7 +65,8 @@ func (st *state) continueRound() {
 		return
 	}
 	if st.round == 0 {
-		st.round, st.roundUpTo = 1, st.serial
+		st.round = 1
+		st.roundUpTo = st.serial
 	}
 	st.visit(&st.round, func(s *session) bool {
 		st.catchUp(s)
@@ -87,10 +88,12 @@ func (st *state) catchUp(s *session) {
 	}
 	first, _ := slices.BinarySearchFunc(st.broadcasts, s.caughtUp+1, bySerial)
 	var found route.Result[*subscriber]
-	matched, name := false, ""
+	matched := false
+	name := ""
 	for _, b := range st.broadcasts[first:] {
 		if b.topic != name {
-			found, name = st.subscriptionsFor(s, b.topic), b.topic
+			found = st.subscriptionsFor(s, b.topic)
+			name = b.topic
 		}
 		if len(found.Subs) > 0 {
 			matched = true

@@ -35,12 +35,14 @@ func (st *state) sweep(s *session) (done bool) {
 // dropExpired drops the expired messages of a session until that is enough. It reports whether it has searched the
 // whole queue.
 func (st *state) dropExpired(s *session, enough func() bool) (done bool) {
-	q, now := &s.queue, st.second()
+	q := &s.queue
+	now := st.second()
 	before := q.earliest
 	if st.format == 1 || !q.earliest.Reset(now) {
 		return true
 	}
-	kept, dropped := 0, 0
+	kept := 0
+	dropped := 0
 	done = true
 	for serial, e := range q.all() {
 		if !q.earliest.Sift(e.message.deadline(), now) {
@@ -49,7 +51,8 @@ func (st *state) dropExpired(s *session, enough func() bool) (done bool) {
 		}
 		least := min(st.bounds.leastExpired+kept/looksPerExpired, stepWork/removalWork)
 		if st.format >= stepFormat && dropped >= least && enough() {
-			q.earliest, done = before, false
+			q.earliest = before
+			done = false
 			break
 		}
 		st.drop(s, serial, store.Expired)
@@ -67,7 +70,8 @@ func (q *oneQueue) DropExpired() {
 
 func (a *allQueues) DropExpired() {
 	st := (*state)(a)
-	before, limit := st.earliest, math.MaxInt
+	before := st.earliest
+	limit := math.MaxInt
 	if st.format == 1 || !st.earliest.Reset(st.second()) {
 		return
 	}
@@ -83,7 +87,7 @@ func (a *allQueues) DropExpired() {
 			continue
 		}
 		done := st.dropExpired(s, enough)
-		if !done || st.work >= limit && enough() {
+		if !done || (st.work >= limit && enough()) {
 			st.earliest = before
 			return
 		}

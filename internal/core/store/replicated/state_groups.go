@@ -39,7 +39,9 @@ func (st *state) pick(g *group, turn *uint64, c *choice) *session {
 	if st.format == 1 {
 		return g.pickInFormat1(st.rules.Shared, turn, c.publisher)
 	}
-	key, size, limits := *turn*0x9E3779B97F4A7C15>>32, c.size, &st.rules.Queue
+	key := *turn * 0x9E3779B97F4A7C15 >> 32
+	size := c.size
+	limits := &st.rules.Queue
 	if st.rules.Shared == route.Sticky && c.publisher != "" {
 		key = uint64(crc32.ChecksumIEEE([]byte(c.publisher)))
 	}
@@ -84,7 +86,8 @@ func (st *state) pickMember(g *group, c *choice) target {
 		st.unsettle(g)
 	}
 	o := newOptions(c.qos, c.retain, new(s.routeSub(s.subs.get(g.name))), nil)
-	o.flags, o.group = o.flags|store.Shared, g.tag
+	o.flags |= store.Shared
+	o.group = g.tag
 	if st.format == 1 {
 		o.group = g.tagInFormat1()
 	}
@@ -94,7 +97,7 @@ func (st *state) pickMember(g *group, c *choice) target {
 // owns reports whether an entry came through the group. Entries of older releases have a shorter tag, or none.
 func (g *group) owns(e entry) bool {
 	return e.flags&store.Shared != 0 && (e.group == g.tag ||
-		(e.group == 0 || e.group == g.tagInFormat1()) && topic.Match(g.filter.Filter, e.message.topic()))
+		((e.group == 0 || e.group == g.tagInFormat1()) && topic.Match(g.filter.Filter, e.message.topic())))
 }
 
 // groupsOf returns the groups of which a session is a member, in the order of their names.
@@ -129,7 +132,8 @@ func (st *state) groupOf(e entry, own []*group) *group {
 // handOn gives an entry that was removed from a session to another member, or drops it. It releases the entry's
 // reference.
 func (st *state) handOn(from *session, e entry, own []*group) {
-	m, t := e.message, target{}
+	m := e.message
+	t := target{}
 	if g := st.groupOf(e, own); g != nil {
 		t = st.pickMember(g, m.choice(nil))
 	}
@@ -180,7 +184,7 @@ func (st *state) eachShared(s *session, f func(e entry, sent bool, take func() e
 		}
 	}
 	for serial, e := range s.queue.all() {
-		if s.queue.shared == 0 || e.flags&store.Shared != 0 && !f(e, false, func() entry { return st.remove(s, serial) }) {
+		if s.queue.shared == 0 || (e.flags&store.Shared != 0 && !f(e, false, func() entry { return st.remove(s, serial) })) {
 			return
 		}
 	}
@@ -189,7 +193,7 @@ func (st *state) eachShared(s *session, f func(e entry, sent bool, take func() e
 // leaveGroups hands on what a client that has just become absent has of groups that it is not a member of. The other
 // groups are settled at the end of the block.
 func (st *state) leaveGroups(s *session) {
-	if st.format == 1 || s.queue.shared == 0 && len(s.inflight) == 0 {
+	if st.format == 1 || (s.queue.shared == 0 && len(s.inflight) == 0) {
 		return
 	}
 	own := st.groupsOf(s)
@@ -269,7 +273,8 @@ func (st *state) settleGroup(g *group) (settled bool) {
 				return true
 			}
 			if !st.mayGoOn() {
-				st.interrupted, settled = true, false
+				st.interrupted = true
+				settled = false
 				return false
 			}
 			c := e.message.choice(connected)

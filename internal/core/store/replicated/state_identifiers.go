@@ -53,7 +53,8 @@ func (st *state) loseTrack(s *session) {
 // packet identifier, which then does not depend on the serial any more.
 func (o deliveryOptions) at(serial, resendBelow uint64) deliveryOptions {
 	if serial < resendBelow && o.qos == 1 { // a message with QoS 2 is recorded before it is sent
-		o.id, o.flags = o.packetID(serial), o.flags|store.Resend
+		o.id = o.packetID(serial)
+		o.flags |= store.Resend
 	}
 	return o
 }
@@ -92,10 +93,12 @@ func (s *session) outbounds() []store.Outbound {
 // inOrderOfIDs sorts by packet identifier. They wrap around, so the first is the one after the largest gap.
 func inOrderOfIDs(out []store.Outbound) []store.Outbound {
 	slices.SortFunc(out, func(a, b store.Outbound) int { return cmp.Compare(a.ID, b.ID) })
-	first, largest := 0, uint16(0)
+	first := 0
+	largest := uint16(0)
 	for i, o := range out {
 		if gap := o.ID - out[(i+len(out)-1)%len(out)].ID; gap > largest {
-			first, largest = i, gap
+			first = i
+			largest = gap
 		}
 	}
 	return slices.Concat(out[first:], out[:first])

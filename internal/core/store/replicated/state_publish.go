@@ -66,7 +66,8 @@ type matched struct{ any, shared, broadcast bool }
 // match fills st.targets, a.Direct and a.Members. The session own does not get the message through subscriptions with
 // No Local [MQTT-3.8.3-3]. The targets of a broadcast are complete only with all.
 func (st *state) match(a *store.Arrival, own *session, forbidden []uint64, all bool) (result matched) {
-	found, direct := st.matches.Find(a.Msg.Topic()), len(st.effects.direct)
+	found := st.matches.Find(a.Msg.Topic())
+	direct := len(st.effects.direct)
 	var groups []*group
 	absent := 0
 	for i := range found.Subs {
@@ -107,7 +108,8 @@ func (st *state) match(a *store.Arrival, own *session, forbidden []uint64, all b
 			a.Members = append(a.Members, g.member(t.session))
 		}
 	}
-	result.any, result.shared = result.any || len(groups) > 0, len(groups) > 0
+	result.any = result.any || len(groups) > 0
+	result.shared = len(groups) > 0
 	return result
 }
 
@@ -119,7 +121,8 @@ func newOptions(published packet.QoS, retain bool, sub *route.Sub[*subscriber], 
 		o.flags = store.Retain
 	}
 	if len(ids) > 1 {
-		o.subID, o.subIDs = 0, new(slices.Sorted(slices.Values(ids)))
+		o.subID = 0
+		o.subIDs = new(slices.Sorted(slices.Values(ids)))
 	}
 	return o
 }
@@ -138,7 +141,8 @@ func (st *state) retain(m *message) {
 	}
 	st.reference(m)
 	st.unretain(st.retained[name])
-	st.retained[name], m.retained = m, true
+	st.retained[name] = m
+	m.retained = true
 	st.unsaved.retained[name] = struct{}{}
 }
 

@@ -84,7 +84,8 @@ func (st *state) offer(size int, kind sess.Kind) sess.Offer {
 
 // addTo adds to an offer what depends on its session.
 func (st *state) addTo(o *sess.Offer, s *session) {
-	o.Absent, o.MaxQueued = s.node == nil, s.connection.MaxQueued
+	o.Absent = s.node == nil
+	o.MaxQueued = s.connection.MaxQueued
 	o.History = o.MaxQueued > 0 && st.format >= historyFormat && s.isHistory()
 }
 
@@ -118,7 +119,8 @@ func (st *state) enqueue(m *message, t target, o sess.Offer) (queued bool) {
 // trim keeps all queues together within their limits, after they have got this many messages. Queues that are far above
 // them, as after a change of the rules, come down in steps.
 func (st *state) trim(added int) {
-	st.offered, st.trimmable = 0, added+1+max(0, st.limit-st.work)/removalWork
+	st.offered = 0
+	st.trimmable = added + 1 + max(0, st.limit-st.work)/removalWork
 	st.rules.Queue.Trim((*allQueues)(st))
 }
 
@@ -213,9 +215,11 @@ func (st *state) remove(s *session, serial uint64) (e entry) {
 	if serial < q.first || serial >= q.end() || q.entries[serial-q.first].message == nil {
 		return e
 	}
-	e, q.entries[serial-q.first] = q.entries[serial-q.first], entry{}
+	e = q.entries[serial-q.first]
+	q.entries[serial-q.first] = entry{}
 	for len(q.entries) > 0 && q.entries[0].message == nil {
-		q.entries, q.first = q.entries[1:], q.first+1
+		q.entries = q.entries[1:]
+		q.first++
 	}
 	if len(q.entries) == 0 {
 		q.entries = nil
@@ -251,7 +255,8 @@ func (st *state) compact() {
 
 // count adds an entry to the indexes, or removes it if messages is -1.
 func (st *state) count(s *session, messages int, e *entry) {
-	q, bytes := &s.queue, messages*e.message.size()
+	q := &s.queue
+	bytes := messages * e.message.size()
 	if e.flags&store.Shared != 0 {
 		q.shared += int32(messages)
 		if q.shared == 1 && messages > 0 {
@@ -264,7 +269,8 @@ func (st *state) count(s *session, messages int, e *entry) {
 		st.earliest.Add(deadline)
 	}
 	before := st.excessOf(s)
-	q.messages, q.bytes = q.messages+messages, q.bytes+bytes
+	q.messages += messages
+	q.bytes += bytes
 	q.lowest = amount{min(q.lowest.messages, q.messages), min(q.lowest.bytes, q.bytes)}
 	if !s.ended {
 		st.countInAll(s, messages, bytes)
@@ -282,8 +288,10 @@ func (st *state) rankQueue(s *session, excess sess.Amount) {
 
 // countInAll changes the fill of all queues together.
 func (st *state) countInAll(s *session, messages, bytes int) {
-	st.queued, st.queuedBytes = st.queued+int64(messages), st.queuedBytes+int64(bytes)
+	st.queued += int64(messages)
+	st.queuedBytes += int64(bytes)
 	if s.isHistory() {
-		st.historyQueued, st.historyBytes = st.historyQueued+int64(messages), st.historyBytes+int64(bytes)
+		st.historyQueued += int64(messages)
+		st.historyBytes += int64(bytes)
 	}
 }

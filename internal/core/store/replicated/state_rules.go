@@ -18,7 +18,7 @@ const (
 
 // isOpen reports whether the cluster takes clients. In an old format it does if nodes of an older release have made it.
 func (st *state) isOpen() bool {
-	return st.stage == open || st.format < rulesFormat && (st.serial > 0 || st.rules != store.Rules{})
+	return st.stage == open || (st.format < rulesFormat && (st.serial > 0 || st.rules != store.Rules{}))
 }
 
 // imposeRules is for the node that brings data to a new cluster, and for all nodes of older releases.

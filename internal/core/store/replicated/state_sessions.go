@@ -136,8 +136,13 @@ func (st *state) claim(r *store.ClaimRequest, mode claimMode, seen uint64) error
 	s.expiry, s.since, s.will, s.willWithheld = r.Expiry, st.now, r.Will, false // [MQTT-3.1.3-9]
 	// The claiming node may not know the latest notes.
 	notes := cmp.Or(s.connection.Notes, r.Connection.Notes)
-	s.epoch, s.claimed, s.node, s.connection, s.reader = epoch, epoch, st.writer, r.Connection, nil
-	s.connection.Notes, s.subscriber.away = notes, false
+	s.epoch = epoch
+	s.claimed = epoch
+	s.node = st.writer
+	s.connection = r.Connection
+	s.reader = nil
+	s.connection.Notes = notes
+	s.subscriber.away = false
 	s.queue.lowest = amount{s.queue.messages, s.queue.bytes}
 	st.byEpoch[epoch] = s
 	st.deadlines.set(s, 0)
@@ -169,18 +174,23 @@ func (st *state) disconnect(s *session, at int64) {
 	if s.handle != nil {
 		s.handle.keep(nil)
 	}
-	s.epoch, s.node, s.handle, s.since = 0, nil, nil, at
+	s.epoch = 0
+	s.node = nil
+	s.handle = nil
+	s.since = at
 	s.subscriber.away = s.awaitsBroadcasts()
 	st.noteHolder(s)
 	if st.format == 1 {
-		s.connection, s.reader = store.Connection{}, nil
+		s.connection = store.Connection{}
+		s.reader = nil
 	}
 	st.effects.released = append(st.effects.released, s.clientID)
 }
 
 // releaseAll begins to release the sessions of a node that has failed or stopped.
 func (st *state) releaseAll(n *node) {
-	n.releaseUpTo, n.released = st.serial, 0
+	n.releaseUpTo = st.serial
+	n.released = 0
 	st.releaseSome(n)
 }
 
@@ -309,7 +319,8 @@ func (st *state) end(s *session) {
 		case len(g.members) == 0:
 			former.ended = append(former.ended, g.tag)
 		default:
-			groups, former.remaining = append(groups, g), append(former.remaining, filter)
+			groups = append(groups, g)
+			former.remaining = append(former.remaining, filter)
 		}
 	}
 	for filter := range s.suspended {
@@ -328,7 +339,9 @@ func (st *state) end(s *session) {
 	for s.queue.messages > 0 && st.format < stepFormat {
 		left = append(left, st.remove(s, s.queue.first))
 	}
-	s.inflight, s.inbound, s.subs = nil, nil, subSet{}
+	s.inflight = nil
+	s.inbound = nil
+	s.subs = subSet{}
 	for _, e := range left {
 		st.discard(s, e, groups)
 	}

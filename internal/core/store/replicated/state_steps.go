@@ -92,7 +92,9 @@ func (st *state) isBehind() bool {
 
 // finishSteps does all that is left, for a state that gets no further block.
 func (st *state) finishSteps() {
-	st.writer, st.work, st.step = new(node), 0, math.MaxInt/4
+	st.writer = new(node)
+	st.work = 0
+	st.step = math.MaxInt / 4
 	for len(st.broadcasts)+len(st.ending) > 0 {
 		st.takeSteps()
 	}

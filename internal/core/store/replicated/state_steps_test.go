@@ -38,7 +38,9 @@ func messageTo(name string, expiry uint32) record {
 func TestBroadcastsGiveTheSameQueues(t *testing.T) {
 	deferred := 0
 	for seed := range uint64(need.Sample(30)) {
-		r, prompt, late := rand.New(rand.NewPCG(seed, 0)), newReplica("n"), newReplica("n")
+		r := rand.New(rand.NewPCG(seed, 0))
+		prompt := newReplica("n")
+		late := newReplica("n")
 		late.bounds = tinyBounds(r)
 		late.bounds.shortQueue = math.MaxInt
 		limits := sess.Limits{Messages: oneOf(r, 0, 5), Policy: oneOf(r, sess.DropOldest, sess.DropNew)}
@@ -149,8 +151,11 @@ func TestNoBlockDoesMuch(t *testing.T) {
 			return []record{end}
 		}, queued: size},
 		"end of a member whose messages have no tag": {prepare: func(x *stepper) []record {
-			epoch, m := x.serial+1, messageTo("t", 0)
-			m.kind, m.epoch, m.options = kindImportMessage, epoch, deliveryOptions{qos: 1, flags: store.Shared}
+			epoch := x.serial + 1
+			m := messageTo("t", 0)
+			m.kind = kindImportMessage
+			m.epoch = epoch
+			m.options = deliveryOptions{qos: 1, flags: store.Shared}
 			x.do("a", 0, append(connecting("s", epoch, nil, "$share/g/t"), slices.Repeat([]record{m}, size)...)...)
 			x.do("a", 0, record{kind: kindDetach, epoch: epoch, expiry: neverExpires})
 			x.absent("other", "$share/g/t")
@@ -194,7 +199,8 @@ func TestNoBlockDoesMuch(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			x := &stepper{replica: newReplica("a"), restarting: newReplica("b"), lost: map[store.Reason]int{}}
-			x.bounds.stepWork, x.bounds.broadcastFrom = step, size/2
+			x.bounds.stepWork = step
+			x.bounds.broadcastFrom = size / 2
 			x.restarting.bounds = x.bounds
 			records := c.prepare(x)
 			x.save()
@@ -212,7 +218,8 @@ func TestNoBlockDoesMuch(t *testing.T) {
 				if changes > step/2 || blocks > size {
 					t.Fatalf("block %d makes %d changes", blocks, changes)
 				}
-				records, c.later = nil, 0
+				records = nil
+				c.later = 0
 				x.save()
 				if blocks%8 == 0 {
 					x.restarting.restart(t)

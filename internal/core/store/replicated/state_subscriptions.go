@@ -156,7 +156,8 @@ const longList = 256
 // that has ended, and a new one with the remaining subscriptions.
 func (st *state) leaveLongList(s *session, left string) {
 	old := s.subscriber
-	old.session, s.subscriber = &st.noSession, &subscriber{session: s, away: old.away}
+	old.session = &st.noSession
+	s.subscriber = &subscriber{session: s, away: old.away}
 	st.subscribers.Forget(topic.Filter{Filter: left}, old, (*subscriber).ended)
 	for filter := range s.subs.filters() {
 		if f := (topic.Filter{Filter: filter}); !isShared(filter) {

@@ -98,7 +98,8 @@ func oneOf[T any](r *rand.Rand, all ...T) T { return all[r.IntN(len(all))] }
 
 // randomRecord returns a record that mostly makes sense in a state.
 func randomRecord(r *rand.Rand, st *state) record {
-	id, name := fmt.Sprint("c", r.IntN(8)), oneOf(r, "a", "a/b", "a/c", "b")
+	id := fmt.Sprint("c", r.IntN(8))
+	name := oneOf(r, "a", "a/b", "a/c", "b")
 	filter := oneOf(r, "", "", "$share/g/", "$share/h/") + oneOf(r, "#", "a/#", "a/+", "a/b", "+")
 	m := packet.Message{Topic: name, QoS: packet.QoS(r.IntN(3)), Retain: r.IntN(5) == 0, Payload: []byte(strings.Repeat("x", r.IntN(4)*20))}
 	m.HasExpiry, m.Expiry = r.IntN(3) == 0, uint32(r.IntN(10))
@@ -129,7 +130,8 @@ func randomRecord(r *rand.Rand, st *state) record {
 		x.amendment.Claim = s.claimed
 	}
 	if w := st.wills.byClient[id]; w != nil && x.kind == kindSettleWill {
-		x.name, x.serial = id, w.number
+		x.name = id
+		x.serial = w.number
 	}
 	if x.kind == kindClaim {
 		x.serial = st.serial
@@ -147,7 +149,9 @@ func randomRecord(r *rand.Rand, st *state) record {
 // A node that often restarts from its database builds its indexes in another order, and has to agree all the same.
 func TestReplicasAgree(t *testing.T) {
 	for seed := range uint64(need.Sample(30)) {
-		r, steady, restarting := rand.New(rand.NewPCG(seed, 0)), newReplica("n1"), newReplica("n2")
+		r := rand.New(rand.NewPCG(seed, 0))
+		steady := newReplica("n1")
+		restarting := newReplica("n2")
 		if seed%3 != 0 {
 			steady.bounds = tinyBounds(r)
 			restarting.bounds = steady.bounds
@@ -203,7 +207,8 @@ func TestFullQueues(t *testing.T) {
 			record{kind: kindClaim, claim: &store.ClaimRequest{ClientID: "c"}},
 			record{kind: kindSubscribe, epoch: 1, subs: []store.Sub{{Filter: "t", Options: 1}}},
 			record{kind: kindDetach, epoch: 1, expiry: 9}))
-		got, refused := "", 0
+		got := ""
+		refused := 0
 		for _, payload := range []byte("abcde") {
 			m := publishOf(packet.Message{Topic: "t", QoS: 1, Payload: []byte{payload}})
 			if r.apply(r.next("n", 0), encodeRecords(record{kind: kindPublish, msg: m}))[0] {
@@ -246,7 +251,8 @@ func TestSharedSubscriptionsPreferConnectedMembers(t *testing.T) {
 	for strategy, want := range map[route.Strategy][]string{
 		route.RoundRobin: {"ababab"}, route.LeastInflight: {"bbbbbb"}, route.Sticky: {"aaaaaa", "bbbbbb"},
 	} {
-		got, turn := "", uint64(0)
+		got := ""
+		turn := uint64(0)
 		for range 6 {
 			st := state{format: format, rules: store.Rules{Shared: strategy}}
 			got += st.pick(&g, &turn, &choice{publisher: "publisher"}).clientID
@@ -259,7 +265,8 @@ func TestSharedSubscriptionsPreferConnectedMembers(t *testing.T) {
 
 func TestEachGroupKeepsTheMessagesOfAnEndedMember(t *testing.T) {
 	r := newReplica("n")
-	a, b := store.Sub{Filter: "$share/a/t", Options: 1}, store.Sub{Filter: "$share/b/t", Options: 1}
+	a := store.Sub{Filter: "$share/a/t", Options: 1}
+	b := store.Sub{Filter: "$share/b/t", Options: 1}
 	for i, subs := range [][]store.Sub{{a, b}, {a}, {b}} {
 		r.apply(r.next("n", 0), encodeRecords(
 			record{kind: kindClaim, claim: &store.ClaimRequest{ClientID: fmt.Sprint(i)}},
@@ -302,7 +309,8 @@ func TestDamagedBlocksAreRefused(t *testing.T) {
 
 // Whatever a block contains, the state can be saved and loaded afterwards.
 func FuzzRecords(f *testing.F) {
-	random, r := rand.New(rand.NewPCG(1, 0)), newReplica("n")
+	random := rand.New(rand.NewPCG(1, 0))
+	r := newReplica("n")
 	var records []byte
 	for range 60 {
 		one := encodeRecords(randomRecord(random, r.state))
@@ -343,7 +351,9 @@ func TestFormats(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r, steady, hash := newReplica("n1"), newReplica("n1"), sha256.New()
+		r := newReplica("n1")
+		steady := newReplica("n1")
+		hash := sha256.New()
 		for blocks := reader(log); len(blocks.b) > 0; {
 			h, records, err := decodeBlock(blocks.bytes(nil))
 			if err != nil {
@@ -368,7 +378,8 @@ func TestFormats(t *testing.T) {
 // blocks has to agree.
 func TestManySessionsAreReleasedInSteps(t *testing.T) {
 	const sessions = 3 * stepWork / sessionWork
-	steady, restarting := newReplica("a"), newReplica("b")
+	steady := newReplica("a")
+	restarting := newReplica("b")
 	apply := func(node string, records ...record) {
 		h := steady.next(node, stepPeriod)
 		h.format = format

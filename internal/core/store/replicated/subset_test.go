@@ -11,7 +11,9 @@ import (
 
 func TestASubSetActsLikeAMap(t *testing.T) {
 	for seed := range uint64(40) {
-		r, set, want := rand.New(rand.NewPCG(seed, 0)), subSet{}, map[string]store.Sub{}
+		r := rand.New(rand.NewPCG(seed, 0))
+		set := subSet{}
+		want := map[string]store.Sub{}
 		for id := range uint32(100) {
 			filter := fmt.Sprint(r.Uint64N(seed + 1))
 			if sub := (store.Sub{Filter: filter, ID: id}); r.IntN(3) > 0 {

@@ -44,7 +44,7 @@ func (e *Engine) proposeSys(m *packet.Publish, id string) {
 // sysTarget finds a forward if it has a patient filter for a value of a node. Between two connections it has no node.
 func (st *state) sysTarget(m *packet.Publish, id string, from *node) (_ target, ok bool) {
 	s := st.sessions[id]
-	if s == nil || s.node != nil && s.node != from {
+	if s == nil || (s.node != nil && s.node != from) {
 		return target{}, false
 	}
 	subs := st.matches.Find(m.Topic()).Subs

@@ -121,7 +121,8 @@ func (g *group) tagInFormat1() uint32 { return uint32(max(1, uint16(g.tag))) }
 
 // pickInFormat1 is state.pick, which only knows whether a member is connected.
 func (g *group) pickInFormat1(strategy route.Strategy, turn *uint64, publisher string) *session {
-	n, start := uint64(len(g.members)), *turn
+	n := uint64(len(g.members))
+	start := *turn
 	if n == 0 {
 		return nil
 	}

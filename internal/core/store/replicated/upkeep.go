@@ -80,7 +80,8 @@ func (e *Engine) tidy() {
 // dispensable returns the position up to which this node should truncate the log, or 0. That is the leader's job. But
 // it does not know the disks of the others, so each node ends the wait for silent ones when its own disk needs that.
 func (e *Engine) dispensable(ctx context.Context) (uint64, error) {
-	majority, leads := e.net.Majority(), e.net.Leads()
+	majority := e.net.Majority()
+	leads := e.net.Leads()
 	e.mu.Lock()
 	st := e.state.Load()
 	position, silent := st.savedByLiving(majority)

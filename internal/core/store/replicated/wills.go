@@ -171,7 +171,8 @@ func (e *Engine) nextWills() (wills []*dueWill, claimed int, free []*claim) {
 		}
 		s := st.sessions[w.clientID]
 		if returned := s != nil && st.isActive(s.node); !w.ended && !returned { // or else its claim decides
-			wills, bytes = append(wills, w), bytes+len(w.will.Msg.Payload())
+			wills = append(wills, w)
+			bytes += len(w.will.Msg.Payload())
 		}
 	}
 	return wills, claimed, free
@@ -179,7 +180,8 @@ func (e *Engine) nextWills() (wills []*dueWill, claimed int, free []*claim) {
 
 // settleWills asks the broker about the wills, and waits until the state has its decisions.
 func (e *Engine) settleWills(wills []*dueWill, claimed int) {
-	applied, proposed := make(chan error, len(wills)), 0
+	applied := make(chan error, len(wills))
+	proposed := 0
 	done := completion(func(error) { applied <- nil }) // after an error the will is still due
 	for i, w := range wills {
 		patience := int64(willPatience)
@@ -223,7 +225,8 @@ func (e *Engine) judge(w *dueWill, patience int64) (m *packet.Publish, decided b
 	if w.lastAsked != 0 && now-w.lastAsked < willRetry {
 		return nil, false
 	}
-	w.firstAsked, w.lastAsked = cmp.Or(w.firstAsked, now), now
+	w.firstAsked = cmp.Or(w.firstAsked, now)
+	w.lastAsked = now
 	return e.o.JudgeWill(&store.SessionInfo{
 		ClientID: w.clientID, Owner: w.user, OwnerID: w.connection.UserID, LastConnection: w.connection, Will: w.will,
 	}, now-w.firstAsked >= patience)

@@ -16,7 +16,10 @@ func TestDueWillsOutlastTheirJudge(t *testing.T) {
 		var runs atomic.Bool
 		restart := func(n *testNode) {
 			n.crash()
-			n.tune = func(o *Options) { o.JudgeWill, o.Runs = judgeInTests, runs.Load }
+			n.tune = func(o *Options) {
+				o.JudgeWill = judgeInTests
+				o.Runs = runs.Load
+			}
 			n.must(n.start())
 		}
 		for _, n := range []*testNode{a, b, c} {

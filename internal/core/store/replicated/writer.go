@@ -95,7 +95,11 @@ func (w *writer) restart() (abandoned []*block) {
 	abandoned = w.blocks
 	w.messages.Store(0)
 	w.messageBytes.Store(0)
-	w.incarnation, w.numbered, w.blocks, w.inFlight, w.bytes = rand.Uint64(), 0, nil, 0, 0
+	w.incarnation = rand.Uint64()
+	w.numbered = 0
+	w.blocks = nil
+	w.inFlight = 0
+	w.bytes = 0
 	_ = w.addLocked(record{kind: kindGoodbye}, nil, 0) // it is small
 	w.blocks = append(w.blocks, new(block))            // the hello stays alone
 	return abandoned
@@ -115,7 +119,8 @@ func (w *writer) addLocked(r record, c store.Completer, token uint64) error {
 	w.record = r // r itself would move to the heap
 	w.scratch.record(&w.record)
 	encoded := w.scratch.b
-	w.record, w.scratch.b = (record{}), encoded[:0]
+	w.record = (record{})
+	w.scratch.b = encoded[:0]
 	if cap(encoded) > fullBlock {
 		w.scratch.b = nil
 	}
@@ -156,9 +161,12 @@ func (w *writer) enter(x entered) {
 	}
 	b := w.blocks[len(w.blocks)-1]
 	b.records.bytes(x.encoded)
-	w.bytes, b.size, b.work = w.bytes+len(b.records.b)-b.size, len(b.records.b), b.work+x.work
+	w.bytes = w.bytes + len(b.records.b) - b.size
+	b.size = len(b.records.b)
+	b.work += x.work
 	if x.message {
-		b.messages, b.messageBytes = b.messages+1, b.messageBytes+int64(len(x.encoded))
+		b.messages++
+		b.messageBytes += int64(len(x.encoded))
 	}
 	if x.work >= heavyWork {
 		b.heavy += x.work
@@ -205,8 +213,10 @@ func (w *writer) confirm(now int64) {
 	w.messages.Add(-w.blocks[0].messages)
 	w.messageBytes.Add(-w.blocks[0].messageBytes)
 	w.blocks[0] = nil
-	w.blocks, w.inFlight = w.blocks[1:], w.inFlight-1
-	w.progress, w.patience = now, firstResend
+	w.blocks = w.blocks[1:]
+	w.inFlight--
+	w.progress = now
+	w.patience = firstResend
 	signal(w.wake)
 }
 
@@ -227,7 +237,8 @@ func (w *writer) due(h header, o occasion) (send [][]byte) {
 			send = append(send, b.encoded)
 		}
 		if late {
-			w.progress, w.patience = o.now, min(2*w.patience, lastResend)
+			w.progress = o.now
+			w.patience = min(2*w.patience, lastResend)
 		}
 	}
 	if len(w.blocks) == 0 && (o.due || o.now-w.progress >= heartbeatPeriod) {
@@ -246,15 +257,20 @@ func (w *writer) due(h header, o occasion) (send [][]byte) {
 			break
 		}
 		if w.inFlight == 0 {
-			w.progress, w.patience = o.now, firstResend
+			w.progress = o.now
+			w.patience = firstResend
 		}
-		w.inFlight, w.numbered = w.inFlight+1, w.numbered+1
-		h.format, h.incarnation, h.number = w.format(), w.incarnation, w.numbered
+		w.inFlight++
+		w.numbered++
+		h.format = w.format()
+		h.incarnation = w.incarnation
+		h.number = w.numbered
 		b.encoded = encodeBlock(h, b.records.b)
 		if room := cap(b.records.b); room > cap(w.spare) && room <= 2*fullBlock {
 			w.spare = b.records.b[:0]
 		}
-		b.records.b, w.lastWaiters = nil, len(b.waiters)
+		b.records.b = nil
+		w.lastWaiters = len(b.waiters)
 		send = append(send, b.encoded)
 	}
 	return send

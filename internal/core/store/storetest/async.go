@@ -105,13 +105,19 @@ func (e *Engine) pick() (job func()) {
 		return nil
 	}
 	i := e.rng.IntN(n)
-	job, e.jobs[i] = e.jobs[i], e.jobs[n-1]
+	job = e.jobs[i]
+	e.jobs[i] = e.jobs[n-1]
 	e.jobs[n-1] = nil
 	e.jobs = e.jobs[:n-1]
 	return job
 }
 
-func (e *Engine) later(job func()) { e.set(func() { e.jobs, e.made = append(e.jobs, job), e.made+1 }) }
+func (e *Engine) later(job func()) {
+	e.set(func() {
+		e.jobs = append(e.jobs, job)
+		e.made++
+	})
+}
 
 // late delays the completion of a call.
 type late struct {

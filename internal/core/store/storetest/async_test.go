@@ -32,7 +32,8 @@ type log struct {
 func (l *log) Done(tok uint64, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.toks, l.err = append(l.toks, tok), err
+	l.toks = append(l.toks, tok)
+	l.err = err
 }
 
 func (l *log) all() []uint64 {

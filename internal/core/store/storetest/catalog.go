@@ -93,7 +93,8 @@ func ExpectAudit(t testing.TB, c store.Catalog, before uint64, want ...string) {
 }
 
 func testCatalogChanges(t *testing.T, here, there store.Catalog) {
-	all, users := Follow(t, here, ""), Follow(t, there, "u/")
+	all := Follow(t, here, "")
+	users := Follow(t, there, "u/")
 	ExpectAudit(t, there, 0)
 	Change(t, here, "add", Put("u/b", "1", 0), Put("u/a", "2", 0), Put("v", "3", 0), Put("u", "4", 0))
 	all.Expect(t, "u=4@1 u/a=2@1 u/b=1@1 v=3@1")
@@ -141,8 +142,10 @@ func testCatalogPortions(t *testing.T, here, there store.Catalog) {
 	var edits []store.Edit
 	var want []string
 	for i := range 3000 {
-		key, value := fmt.Sprintf("%04d", i), strings.Repeat(strconv.Itoa(i), 1+i/20)
-		edits, want = append(edits, Put(key, value, 0)), append(want, key+"="+value+"@1")
+		key := fmt.Sprintf("%04d", i)
+		value := strings.Repeat(strconv.Itoa(i), 1+i/20)
+		edits = append(edits, Put(key, value, 0))
+		want = append(want, key+"="+value+"@1")
 	}
 	Change(t, here, "", edits...)
 	Follow(t, there, "").Expect(t, strings.Join(want, " "))

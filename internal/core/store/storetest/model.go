@@ -74,7 +74,7 @@ func testModel(k *kit, l Limits, seed uint64) {
 
 func (m *model) full(p *peer, size int) bool {
 	n := len(p.queue)
-	return m.l.Messages > 0 && n >= m.l.Messages || m.l.Bytes > 0 && n > 0 && p.bytes()+size > m.l.Bytes
+	return (m.l.Messages > 0 && n >= m.l.Messages) || (m.l.Bytes > 0 && n > 0 && p.bytes()+size > m.l.Bytes)
 }
 
 func (m *model) publish() {
@@ -84,11 +84,13 @@ func (m *model) publish() {
 	opts := []opt{payload(body)}
 	if m.r.IntN(4) == 0 {
 		sec := uint32(m.r.IntN(5))
-		opts, w.until = append(opts, expiry(sec)), m.now+sec
+		opts = append(opts, expiry(sec))
+		w.until = m.now + sec
 	}
 	isRetained := m.r.IntN(5) == 0
 	if isRetained {
-		opts, w.name = append(opts, retain), fmt.Sprint("r/", m.r.IntN(5))
+		opts = append(opts, retain)
+		w.name = fmt.Sprint("r/", m.r.IntN(5))
 		if m.r.IntN(3) == 0 {
 			body = ""
 			opts = append(opts, payload(body))
@@ -106,11 +108,12 @@ func (m *model) publish() {
 		if w.shared = m.r.IntN(4) == 0 && !isRetained; w.shared { // for a topic that comes again, a cluster would leave the group
 			t.Flags = store.Shared
 		}
-		to, peers = append(to, t), append(peers, p)
-		refused = refused || m.l.Policy == Refuse && !p.online && m.full(p, w.size)
+		to = append(to, t)
+		peers = append(peers, p)
+		refused = refused || (m.l.Policy == Refuse && !p.online && m.full(p, w.size))
 	}
 	err := m.k.publish(m.k.message(w.name, m.now, opts...), store.Inbound{}, to...)
-	if refused != errors.Is(err, store.ErrQuota) || err != nil && !refused {
+	if refused != errors.Is(err, store.ErrQuota) || (err != nil && !refused) {
 		m.k.Fatalf("publish %s: %v, refused by the model: %v", w.name, err, refused)
 	}
 	if refused {
@@ -178,7 +181,8 @@ func (m *model) claim(p *peer) {
 	} else if c.st.Queued != len(p.queue) {
 		m.k.Errorf("%s: %d wait, want %d", p.id, c.st.Queued, len(p.queue))
 	}
-	p.c, p.online = nil, c.s != nil
+	p.c = nil
+	p.online = c.s != nil
 	if p.online {
 		p.c = c
 	}
@@ -205,7 +209,9 @@ func (m *model) end(p *peer) {
 	if got := topics(shared); !slices.Equal(got, want) {
 		m.k.Errorf("%s: End returns %q, want %q", p.id, got, want)
 	}
-	p.c, p.online, p.queue = nil, false, nil
+	p.c = nil
+	p.online = false
+	p.queue = nil
 }
 
 func (m *model) check() {

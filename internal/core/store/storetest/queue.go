@@ -108,7 +108,7 @@ func testDelivery(k *kit) {
 			k.Errorf("delivery %d is %v", i, d.Msg)
 		case d.QoS != w.QoS || d.SubID != w.SubID || d.Flags != w.Flags:
 			k.Errorf("delivery %d: %+v, want %+v", i, d, w)
-		case (d.SubIDs == nil) != (w.SubIDs == nil) || d.SubIDs != nil && !slices.Equal(*d.SubIDs, *w.SubIDs):
+		case (d.SubIDs == nil) != (w.SubIDs == nil) || (d.SubIDs != nil && !slices.Equal(*d.SubIDs, *w.SubIDs)):
 			k.Errorf("delivery %d: identifiers %v, want %v", i, d.SubIDs, w.SubIDs)
 		case i > 0 && d.LSN <= got[i-1].LSN:
 			k.Errorf("delivery %d has number %d after %d", i, d.LSN, got[i-1].LSN)
@@ -269,7 +269,8 @@ func testRefuse(k *kit) {
 
 // hog creates two sessions. One of them is disconnected and fills the total limit.
 func (k *kit) hog() (hog, small *client) {
-	hog, small = k.session("hog"), k.session("small")
+	hog = k.session("hog")
+	small = k.session("small")
 	hog.s.Detach(100, false, nil, 0)
 	for i := range 40 {
 		k.must(k.message(fmt.Sprint("t/", i), 0), hog.target())
@@ -384,7 +385,9 @@ func (k *kit) halfShared() *client {
 
 // testSharedDeliveries checks that messages move from the middle of one queue to the end of another.
 func testSharedDeliveries(k *kit) {
-	a, b, ended := k.halfShared(), k.session("b"), k.session("ended")
+	a := k.halfShared()
+	b := k.session("b")
+	ended := k.session("ended")
 	ended.s.Leave()
 	if some, _ := a.s.SharedDeliveries(func(uint32) bool { return false }, 0); len(some) != 0 {
 		k.Errorf("SharedDeliveries returns %q, which are not wanted", topics(some))
@@ -527,7 +530,8 @@ func testChurn(k *kit) {
 		k.session(fmt.Sprint(i)).s.End(nil, 0)
 	}
 	got := k.e.Stats()
-	got.Dropped, got.Free = 0, 0
+	got.Dropped = 0
+	got.Free = 0
 	if got != (store.Stats{}) {
 		k.Errorf("nothing is left, and the engine counts %+v", got)
 	}

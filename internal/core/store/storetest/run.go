@@ -182,7 +182,10 @@ func retain(m *packet.Message) { m.Retain = true }
 func payload(s string) opt { return func(m *packet.Message) { m.Payload = []byte(s) } }
 
 func expiry(sec uint32) opt {
-	return func(m *packet.Message) { m.Expiry, m.HasExpiry = sec, true }
+	return func(m *packet.Message) {
+		m.Expiry = sec
+		m.HasExpiry = true
+	}
 }
 
 // message returns a QoS 1 message that arrived at the second at.
@@ -222,7 +225,8 @@ func (c *client) Claimed(s store.Session, st *store.State, err error) {
 	if err != nil {
 		c.k.Errorf("claim %s: %v", c.id, err)
 	}
-	c.s, c.st = s, st
+	c.s = s
+	c.st = st
 	close(c.claimed)
 }
 

@@ -141,7 +141,7 @@ func check(head []byte, paths, origins []string) (key, protocol string, fault *U
 func serves(paths []string, path string) bool {
 	return slices.ContainsFunc(paths, func(p string) bool {
 		all, ok := strings.CutSuffix(p, "*")
-		return p == path || ok && strings.HasSuffix(all, "/") && strings.HasPrefix(path, all)
+		return p == path || (ok && strings.HasSuffix(all, "/") && strings.HasPrefix(path, all))
 	})
 }
 
@@ -161,7 +161,7 @@ func allowsOrigin(sent []string, host string, origins []string) bool {
 		return true
 	}
 	return len(sent) == 1 && slices.ContainsFunc(origins, func(o string) bool {
-		return o == "*" || strings.EqualFold(o, sent[0]) || o == Local && isLocal(sent[0]) || o == Same && sameHost(sent[0], host)
+		return o == "*" || strings.EqualFold(o, sent[0]) || (o == Local && isLocal(sent[0])) || (o == Same && sameHost(sent[0], host))
 	})
 }
 
@@ -181,14 +181,14 @@ func isLocal(origin string) bool {
 		return false
 	}
 	a, err := netip.ParseAddr(u.Hostname())
-	return strings.EqualFold(u.Hostname(), "localhost") || err == nil && a.IsLoopback()
+	return strings.EqualFold(u.Hostname(), "localhost") || (err == nil && a.IsLoopback())
 }
 
 // has reports whether a header with a list of values contains token.
 func has(h http.Header, name, token string, fold bool) bool {
 	for _, v := range h.Values(name) {
 		for t := range strings.SplitSeq(v, ",") {
-			if t = strings.Trim(t, " \t"); t == token || fold && strings.EqualFold(t, token) {
+			if t = strings.Trim(t, " \t"); t == token || (fold && strings.EqualFold(t, token)) {
 				return true
 			}
 		}

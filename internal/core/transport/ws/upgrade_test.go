@@ -94,7 +94,8 @@ func TestUpgrade(t *testing.T) {
 
 // TestOrigin checks which web origins may connect.
 func TestOrigin(t *testing.T) {
-	local, named := []string{Local}, []string{"https://app.example", Local}
+	local := []string{Local}
+	named := []string{"https://app.example", Local}
 	for _, x := range []struct {
 		header  string
 		origins []string
@@ -122,7 +123,7 @@ func TestOrigin(t *testing.T) {
 		{"Origin: http://localhost\r\nOrigin: https://evil.example\r\n", local, false},
 	} {
 		reply, _, err := Upgrade([]byte(strings.Replace(request, "Host:", x.header+"Host:", 1)), []string{"/mqtt"}, x.origins)
-		if (err == nil) != x.good || !x.good && !bytes.HasPrefix(reply, []byte("HTTP/1.1 403 ")) {
+		if (err == nil) != x.good || (!x.good && !bytes.HasPrefix(reply, []byte("HTTP/1.1 403 "))) {
 			t.Errorf("%q for %q: %v", x.header, x.origins, err)
 		}
 	}
@@ -171,7 +172,7 @@ func FuzzUpgrade(f *testing.F) {
 	f.Add([]byte("GET / HTTP/1.1\r\n\r\n"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		reply, used, err := Upgrade(b, []string{"/mqtt"}, []string{Local})
-		if used > len(b) || (used == 0) != (reply == nil) && len(b) > 0 || used == 0 && err != nil && len(b) > 0 {
+		if used > len(b) || ((used == 0) != (reply == nil) && len(b) > 0) || (used == 0 && err != nil && len(b) > 0) {
 			t.Fatalf("%q, %d, %v", reply, used, err)
 		}
 	})

@@ -180,7 +180,9 @@ func (r *Reader) header(b []byte) (used int, err error) {
 	if !r.Server {
 		copy(r.mask[:], r.head[r.n-4:r.n])
 	}
-	r.n, r.pos, r.open = 0, 0, true
+	r.n = 0
+	r.pos = 0
+	r.open = true
 	return used, nil
 }
 
@@ -204,7 +206,9 @@ func (r *Reader) want() int {
 
 // check checks the first two bytes of a header.
 func (r *Reader) check() error {
-	fin, op, l := r.head[0]&0x80 != 0, r.head[0]&0x0F, r.head[1]&0x7F
+	fin := r.head[0]&0x80 != 0
+	op := r.head[0] & 0x0F
+	l := r.head[1] & 0x7F
 	switch {
 	case r.head[0]&0x70 != 0:
 		return errReserved
@@ -294,7 +298,8 @@ func (r *Reader) Skip(n int) bool {
 		return false
 	}
 	r.left -= uint64(n)
-	r.pos, r.open = uint8((int(r.pos)+n)&3), r.left > 0
+	r.pos = uint8((int(r.pos) + n) & 3)
+	r.open = r.left > 0
 	return true
 }
 

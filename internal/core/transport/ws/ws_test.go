@@ -118,7 +118,7 @@ func TestOpen(t *testing.T) {
 				if string(plain) != x.plain || string(out) != x.out {
 					t.Fatalf("cut at %d: got %q and %q", size, plain, out)
 				}
-				if (err == nil) != (x.err == "") || err != nil && !strings.Contains(err.Error(), x.err) {
+				if (err == nil) != (x.err == "") || (err != nil && !strings.Contains(err.Error(), x.err)) {
 					t.Fatalf("cut at %d: got %v, want %q", size, err, x.err)
 				}
 			}
@@ -169,14 +169,14 @@ func TestOpenServer(t *testing.T) {
 				n, err = r.Open(piece, &out)
 				plain = append(plain, piece[:n]...)
 			}
-			if (err == nil) != (x.err == "") || err != nil && !strings.Contains(err.Error(), x.err) {
+			if (err == nil) != (x.err == "") || (err != nil && !strings.Contains(err.Error(), x.err)) {
 				t.Fatalf("%s, cut at %d: got %v, want %q", x.name, size, err, x.err)
 			}
-			if string(plain) != x.plain || err == nil && r.Within() != x.within {
+			if string(plain) != x.plain || (err == nil && r.Within() != x.within) {
 				t.Fatalf("%s, cut at %d: got %q, within a message: %v", x.name, size, plain, r.Within())
 			}
-			if x.pong == "" && len(out) > 0 ||
-				x.pong != "" && (len(out) != 6+len(x.pong) || out[0] != 0x8A || out[1] != 0x80|byte(len(x.pong))) {
+			if (x.pong == "" && len(out) > 0) ||
+				(x.pong != "" && (len(out) != 6+len(x.pong) || out[0] != 0x8A || out[1] != 0x80|byte(len(x.pong)))) {
 				t.Fatalf("%s, cut at %d: the answer is %x", x.name, size, out)
 			}
 		}

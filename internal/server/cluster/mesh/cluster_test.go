@@ -198,7 +198,9 @@ func (c *cluster) leader() (index int) {
 // commit appends a new block through a node until that node reads it.
 func (c *cluster) commit(index int, block []byte) {
 	c.t.Helper()
-	m, found, done := c.nodes[index], errors.New("found"), make(chan error)
+	m := c.nodes[index]
+	found := errors.New("found")
+	done := make(chan error)
 	go func() {
 		_, err := m.Follow(c.ctx, uint64(len(c.blocks)), func(_ uint64, got []byte) error {
 			c.blocks = append(c.blocks, got)
@@ -209,9 +211,11 @@ func (c *cluster) commit(index int, block []byte) {
 		})
 		done <- err
 	}()
-	resend, timeout := m.Resend(), time.Second
+	resend := m.Resend()
+	timeout := time.Second
 	if len(block) > 1<<20 { // further copies would slow a busy machine down even more
-		resend, timeout = nil, 10*time.Second
+		resend = nil
+		timeout = 10 * time.Second
 	}
 	for {
 		m.Append(block)

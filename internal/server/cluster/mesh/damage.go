@@ -37,7 +37,8 @@ type finding struct {
 
 func (f *finding) add(t trust, why error) {
 	if why != nil && t > f.trust {
-		f.trust, f.why = t, why
+		f.trust = t
+		f.why = why
 	}
 }
 
@@ -94,7 +95,8 @@ func (f *finding) examineGroup(root, group string, had progress, known map[strin
 			return fmt.Errorf("the entries %d to %d before it are missing", end.Index+1, r.sequence-1)
 		}
 		term, first := parseEntry(r.data)
-		end, truncated = logEnd{term, r.sequence}, max(truncated, first)
+		end = logEnd{term, r.sequence}
+		truncated = max(truncated, first)
 		return nil
 	})
 	short := cmp.Or(err, fmt.Errorf("%s: the log ends with entry %d, but it had %d", dir, end.Index, had.End.Index))
@@ -130,7 +132,8 @@ func (f *finding) examineGroup(root, group string, had progress, known map[strin
 func (f *finding) examineStream(dir string, snapshot []byte, truncated uint64, whole bool) error {
 	var synced, have uint64
 	if state, err := server.DecodeStreamState(snapshot); err == nil {
-		synced, truncated = state.LastSeq, max(truncated, state.FirstSeq)
+		synced = state.LastSeq
+		truncated = max(truncated, state.FirstSeq)
 	} else if snapshot != nil { // its checksum is right, but it does not tell which blocks to expect
 		whole = false
 	}

@@ -205,7 +205,8 @@ func TestWaitingNodesKeepTheQuorum(t *testing.T) {
 }
 
 func TestACopyIsRecognized(t *testing.T) {
-	dir, other := t.TempDir(), t.TempDir()
+	dir := t.TempDir()
+	other := t.TempDir()
 	if fileBirth(dir) == "" {
 		need.Lack(t, "this file system does not tell when a file was created")
 	}
@@ -260,13 +261,16 @@ func TestAdmission(t *testing.T) {
 			v.own.Stored = &stored{End: logEnd{1, own}, Doubtful: x.trust != intact}
 		}
 		for i, b := range x.peers {
-			b.ID, b.LogID = v.replicas[i], "log"
+			b.ID = v.replicas[i]
+			b.LogID = "log"
 			v.peers[b.ID] = b
 			if b.Leads {
-				v.leader, v.term = b.ID, b.Term
+				v.leader = b.ID
+				v.term = b.Term
 			}
 		}
-		a, now := admission{listed: 3, founders: 3}, time.Now()
+		a := admission{listed: 3, founders: 3}
+		now := time.Now()
 		_ = a.obstacle(v, x.trust, now)
 		if err := a.obstacle(v, x.trust, now.Add(x.waited)); (err == nil) != x.votes {
 			t.Errorf("%s: got %v, want a vote: %v", name, err, x.votes)

@@ -68,7 +68,8 @@ func (d *detector) due(now time.Time, own *candidacy, rivals []*candidacy) bool 
 		return false
 	}
 	if d.since.IsZero() || d.term != own.term {
-		d.since, d.term = now, own.term
+		d.since = now
+		d.term = own.term
 	}
 	var delay time.Duration
 	if own.electing {

@@ -77,7 +77,7 @@ func (v *view) checkData() (founded bool, err error) {
 	for _, b := range v.peers {
 		count(b)
 	}
-	if members == 0 || nodes > members/2 && copies > cmp.Or(len(v.replicas), replicasFor(members))/2 {
+	if members == 0 || (nodes > members/2 && copies > cmp.Or(len(v.replicas), replicasFor(members))/2) {
 		return members > 0, nil
 	}
 	slices.Sort(empty)

@@ -102,7 +102,7 @@ func TestMayVote(t *testing.T) {
 			v.peers[string(rune('a'+i))] = kinds[kind]
 		}
 		if err := v.mayVote(x.listed, max(x.listed, minNodes)); (err == nil) != (x.want == "") ||
-			err != nil && !strings.Contains(err.Error(), x.want) {
+			(err != nil && !strings.Contains(err.Error(), x.want)) {
 			t.Errorf("%+v: got %v", x, err)
 		}
 	}

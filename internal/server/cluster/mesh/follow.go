@@ -32,7 +32,9 @@ func (m *Mesh) Follow(ctx context.Context, after uint64, apply func(position uin
 	defer t.timer.Stop()
 	ticker := time.NewTicker(watchInterval)
 	defer ticker.Stop()
-	announced, fetched, bounds := make(chan *nats.Msg), make(chan *nats.Msg), make(chan *nats.Msg)
+	announced := make(chan *nats.Msg)
+	fetched := make(chan *nats.Msg)
+	bounds := make(chan *nats.Msg)
 	for subject, to := range map[string]chan *nats.Msg{committedSubject: announced, t.inbox + ".*": fetched, t.inbox: bounds} {
 		if err := copyMessages(ctx, m.logConn, subject, to); err != nil {
 			return false, fmt.Errorf("follow the log: %w", err)
@@ -117,9 +119,10 @@ func (t *tail) fetched(msg *nats.Msg) error {
 	if msg.Subject != t.reply {
 		return nil
 	}
-	t.reply, t.timeout = "", 0
+	t.reply = ""
+	t.timeout = 0
 	if t.next > t.from {
-		if pending := msg.Header.Get(server.JSNumPending); t.ahead != nil || pending != "" && pending != "0" {
+		if pending := msg.Header.Get(server.JSNumPending); t.ahead != nil || (pending != "" && pending != "0") {
 			t.fetch()
 			return nil
 		}
@@ -151,7 +154,8 @@ func (t *tail) offer(msg *nats.Msg) error {
 
 func (t *tail) fetch() {
 	t.fetches++
-	t.reply, t.from = t.inbox+"."+strconv.Itoa(t.fetches), t.next
+	t.reply = t.inbox + "." + strconv.Itoa(t.fetches)
+	t.from = t.next
 	t.timeout = min(max(2*t.timeout, minFetchTimeout), maxFetchTimeout)
 	request := fmt.Appendf(nil, `{"seq":%d,"batch":%d,"max_bytes":%d}`, t.next, fetchBlocks, fetchBytes)
 	_ = t.conn.PublishRequest(fetchSubject, t.reply, request)

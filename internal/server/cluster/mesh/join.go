@@ -33,7 +33,8 @@ var (
 // Obstacle returns why Join still waits, or "". connected names the nodes that can be reached. absent says what is
 // wrong with each of the others, by name, or by address if the name is unknown.
 func (m *Mesh) Obstacle() (reason string, connected []string, absent map[string]string) {
-	v, names := m.view.Load(), map[string]string{}
+	v := m.view.Load()
+	names := map[string]string{}
 	absent = map[string]string{}
 	for id, n := range m.roster.get().Nodes {
 		names[n.Address] = cmp.Or(n.Name, id)

@@ -66,7 +66,8 @@ func (m *Mesh) Resend() <-chan struct{} { return m.resend }
 func (m *Mesh) LogSize(ctx context.Context) (first uint64, bytes int64, err error) {
 	err = m.retry(ctx, "ask for the size of the log", func() error {
 		info, err := m.logInfo(ctx)
-		first, bytes = info.State.FirstSeq, int64(info.State.Bytes)
+		first = info.State.FirstSeq
+		bytes = int64(info.State.Bytes)
 		return err
 	})
 	return first, bytes, err

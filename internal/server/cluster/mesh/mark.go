@@ -130,7 +130,9 @@ func (w *marker) update(v *view, now time.Time) error {
 			groups[name] = p
 		}
 	}
-	w.LogID, w.Groups, w.Seen = cmp.Or(v.own.LogID, w.LogID), groups, v.own.Seen
+	w.LogID = cmp.Or(v.own.LogID, w.LogID)
+	w.Groups = groups
+	w.Seen = v.own.Seen
 	content, err := w.encode()
 	if err != nil || bytes.Equal(content, w.written) {
 		return err

@@ -69,7 +69,7 @@ func (m *Mesh) Remove(ctx context.Context, name string) error {
 			return cmp.Or(m.removePeer(ctx, id), errors.New("it is still a member"))
 		}
 		m.roster.addRemoved(map[string]string{id: name})
-		if slices.Contains(v.replicas, id) || v.complete() && len(v.replicas) != v.wantedReplicas() {
+		if slices.Contains(v.replicas, id) || (v.complete() && len(v.replicas) != v.wantedReplicas()) {
 			return errors.New("it is removed, but the log is still moving")
 		}
 		return m.roster.save()
@@ -148,7 +148,7 @@ func (m *Mesh) restoreQuorum() error {
 // After a removal the log may be configured for more replicas than it has, so resize also looks when the number of
 // members differs from checked.
 func (m *Mesh) resize(v *view, checked *int) error {
-	if !v.complete() || len(v.replicas) == v.wantedReplicas() && len(v.members) == *checked || !m.server.JetStreamIsLeader() {
+	if !v.complete() || (len(v.replicas) == v.wantedReplicas() && len(v.members) == *checked) || !m.server.JetStreamIsLeader() {
 		return nil
 	}
 	info, err := m.logInfo(m.ctx)

@@ -125,7 +125,8 @@ func newMesh(o Options, roster *roster) (*Mesh, error) {
 		beats:    map[string]beat{},
 		queues:   map[string]*queue{},
 	}
-	m.options.TLS, m.allegiance.strangers = m.withLabel(o.TLS), map[string]time.Time{}
+	m.options.TLS = m.withLabel(o.TLS)
+	m.allegiance.strangers = map[string]time.Time{}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.found.Store(&finding{})
 	m.view.Store(&view{})

@@ -143,7 +143,9 @@ func (c *cluster) awaitMembers(members, replicas, reachable int) {
 	c.t.Helper()
 	for _, i := range c.running() {
 		c.await(fmt.Sprintf("%d members, %d replicas, %d reachable", members, replicas, reachable), func() bool {
-			all, roles, up := c.nodes[i].Members(), map[string]int{}, 0
+			all := c.nodes[i].Members()
+			roles := map[string]int{}
+			up := 0
 			for _, member := range all {
 				roles[member.Role]++
 				if member.Reachable {
@@ -328,7 +330,8 @@ func TestOpenRefuses(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	check(t, err)
 	defer taken.Close()
-	address, used := taken.Addr().String(), t.TempDir()
+	address := taken.Addr().String()
+	used := t.TempDir()
 	r, err := loadRoster(used, "b")
 	check(t, err)
 	check(t, r.save())

@@ -112,7 +112,8 @@ func eachRecord(dir, subject string, visit func(record) error) (last bool, err e
 		return false, err
 	}
 	for i, number := range numbers {
-		path, name := blockPath(dir, number), blockName(dir, number)
+		path := blockPath(dir, number)
+		name := blockName(dir, number)
 		content, err := readFile(path)
 		if err != nil {
 			return false, err
@@ -158,7 +159,8 @@ func parseRecord(name, subject string, b []byte) (r record, size int, err error)
 		return record{}, size, errChecksum
 	}
 	sequence := binary.LittleEndian.Uint64(b[4:])
-	r.sequence, r.deletes = sequence&^(erased|tombstone), sequence&tombstone != 0
+	r.sequence = sequence &^ (erased | tombstone)
+	r.deletes = sequence&tombstone != 0
 	return r, size, nil
 }
 
@@ -167,7 +169,8 @@ func parseEntry(b []byte) (term, first uint64) {
 	if len(b) < entryHeader {
 		return 0, 0
 	}
-	term, count := binary.LittleEndian.Uint64(b[idSize:]), binary.LittleEndian.Uint16(b[entryHeader-2:])
+	term = binary.LittleEndian.Uint64(b[idSize:])
+	count := binary.LittleEndian.Uint16(b[entryHeader-2:])
 	for b = b[entryHeader:]; count > 0 && len(b) >= 4; count-- {
 		size := min(int(binary.LittleEndian.Uint32(b)), len(b)-4)
 		var purge struct {
@@ -194,7 +197,8 @@ func readSnapshot(dir string) (end logEnd, data []byte, err error) {
 		var e logEnd
 		_, err := fmt.Sscanf(f.Name(), pattern, &e.Term, &e.Index)
 		if err == nil && f.Name() == fmt.Sprintf(pattern, e.Term, e.Index) && e.compare(end) > 0 {
-			end, path = e, filepath.Join(dir, "snapshots", f.Name())
+			end = e
+			path = filepath.Join(dir, "snapshots", f.Name())
 		}
 	}
 	if path == "" {
@@ -257,7 +261,8 @@ func checkPeers(dir string, known map[string]node) error {
 	if len(b) < header+trailer {
 		return wrong
 	}
-	size, count := int(binary.LittleEndian.Uint32(b)), int(binary.LittleEndian.Uint32(b[4:]))
+	size := int(binary.LittleEndian.Uint32(b))
+	count := int(binary.LittleEndian.Uint32(b[4:]))
 	if len(b) != header+count*idSize+trailer || size < min(count, minSize) || size > maxSize {
 		return wrong
 	}

@@ -20,7 +20,8 @@ func startEmpty(t *testing.T, size int) *cluster {
 
 // dial opens routes as NATS does after it has lost them.
 func (c *cluster) dial(from, to int, accounts []string) {
-	m, n := c.nodes[from], node{c.options[to].Name, c.options[to].Listen}
+	m := c.nodes[from]
+	n := node{c.options[to].Name, c.options[to].Listen}
 	c.await("a connection", func() bool { return m.openRoutes(m.server, n, accounts) == nil })
 }
 
@@ -51,7 +52,8 @@ func TestNodesOpenRoutesThatWereNotAnnounced(t *testing.T) {
 func TestNoRouteToAnotherNodeAtAKnownAddress(t *testing.T) {
 	t.Parallel()
 	c := startEmpty(t, 3)
-	m, moved := c.nodes[0], node{"moved", c.options[2].Listen}
+	m := c.nodes[0]
+	moved := node{"moved", c.options[2].Listen}
 	c.await("the refusal", func() bool {
 		err := m.openRoutes(m.server, moved, routeAccounts())
 		if err == nil {

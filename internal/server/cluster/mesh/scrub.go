@@ -39,7 +39,7 @@ func (m *Mesh) findDamage(pause time.Duration) (fault error) {
 		if f.cut != nil && errors.Is(f.cut, errChecksum) {
 			f.add(damaged, f.cut)
 		}
-		if f.trust != damaged || fault != nil && fault.Error() != f.why.Error() || clock.Sleep(m.ctx, pause) != nil {
+		if f.trust != damaged || (fault != nil && fault.Error() != f.why.Error()) || clock.Sleep(m.ctx, pause) != nil {
 			return nil
 		}
 		fault = f.why

@@ -116,9 +116,11 @@ func (m *Mesh) runServer(ctx context.Context) error {
 	var s *server.Server
 	options, err := m.serverOptions(m.password)
 	if err == nil {
-		options.JetStream, options.JetStreamDomain = true, votingDomain
+		options.JetStream = true
+		options.JetStreamDomain = votingDomain
 		if m.empty.Load() {
-			options.JetStream, options.JetStreamDomain = false, waitingDomain
+			options.JetStream = false
+			options.JetStreamDomain = waitingDomain
 		}
 		s, err = server.NewServer(options)
 	}

@@ -31,7 +31,8 @@ func TestStopWhileTheLogOpens(t *testing.T) {
 	c.start(0, 1, 2)
 	c.commit(2, []byte("first"))
 	c.awaitMembers(3, 3, 3)
-	o, group := c.options[2], c.nodes[2].view.Load().logGroup
+	o := c.options[2]
+	group := c.nodes[2].view.Load().logGroup
 	c.close(2)
 	// NATS rebuilds a damaged index. Its warning lets the test hold it at that moment.
 	index := filepath.Join(o.Dir, "jetstream", systemAccount, "_js_", group, "msgs", "index.db")

@@ -54,7 +54,8 @@ func (m *Mesh) chooseCluster(v *view) {
 	a := &m.allegiance
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.joins, a.founder = v.peers[v.leader].LogID, !v.logExists
+	a.joins = v.peers[v.leader].LogID
+	a.founder = !v.logExists
 	if a.founder && v.own.Stored == nil { // it has heard from all founders, see mayVote
 		for _, b := range v.peers {
 			a.founders = append(a.founders, b.Name)
@@ -78,7 +79,7 @@ func (m *Mesh) checkLog(name, logID string) error {
 		a.joins = logID
 	}
 	own := cmp.Or(m.LogID(), a.joins)
-	if logID == "" || logID == own || own == "" && a.founders == nil {
+	if logID == "" || logID == own || (own == "" && a.founders == nil) {
 		return nil
 	}
 	if own == "" { // the node may also be one that has joined the new cluster sooner

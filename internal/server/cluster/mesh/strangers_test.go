@@ -23,12 +23,15 @@ func TestHandshakeRefusesAnotherCluster(t *testing.T) {
 		t.Helper()
 		for _, ends := range [][2]*Mesh{{a, b}, {b, a}} {
 			err := errors.Join(handshake(t, ends[0].options.TLS, ends[1].options.TLS))
-			if connects && err != nil || !connects && !errors.Is(err, errStranger) {
+			if (connects && err != nil) || (!connects && !errors.Is(err, errStranger)) {
 				t.Errorf("%s dials %s: got %v", ends[0].Name(), ends[1].Name(), err)
 			}
 		}
 	}
-	survivor, member, founder, joiner := node("survivor", "old"), node("mémber", "new"), node("founder", ""), node("joiner", "")
+	survivor := node("survivor", "old")
+	member := node("mémber", "new")
+	founder := node("founder", "")
+	joiner := node("joiner", "")
 	expect(survivor, member, false)
 	expect(survivor, joiner, true)
 	check(t, errors.Join(handshake(t, secret, survivor.options.TLS))) // an older release

@@ -38,12 +38,15 @@ func (p *throttle) update(now time.Time, own, leaders uint64, writers int) time.
 	if lags {
 		p.costs = append(p.costs[max(0, len(p.costs)-throttleSamples+1):], elapsed/time.Duration(own-p.own))
 	}
-	p.sampled, p.own, p.leaders = now, own, leaders
+	p.sampled = now
+	p.own = own
+	p.leaders = leaders
 	switch {
 	case !lags:
 		p.pause -= p.pause / 5
 		if p.pause < minThrottle {
-			p.pause, p.costs = 0, nil
+			p.pause = 0
+			p.costs = nil
 		}
 	case len(p.costs) == throttleSamples:
 		enough := slices.Min(p.costs) * time.Duration(writers)

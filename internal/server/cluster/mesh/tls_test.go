@@ -88,7 +88,9 @@ func openFiles(cert, key, ca string) (*certs.Set, error) {
 
 func TestTLSFromFiles(t *testing.T) {
 	ca := pki.New(t.TempDir(), "cluster")
-	a, b, stranger := ca.Server("a"), ca.Sub("site").Client("b"), pki.New(t.TempDir(), "other").Server("c")
+	a := ca.Server("a")
+	b := ca.Sub("site").Client("b")
+	stranger := pki.New(t.TempDir(), "other").Server("c")
 	first, err := openFiles(a.Cert, a.Key, ca.File)
 	check(t, err)
 	second, err := openFiles(b.Cert, b.Key, ca.File)
@@ -112,8 +114,11 @@ func TestTLSFromFiles(t *testing.T) {
 func TestANodeReturnsAfterTheAuthorityHasChanged(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
-	c, dir := newCluster(t, 3), t.TempDir()
-	cert, key, ca := filepath.Join(dir, "cert"), filepath.Join(dir, "key"), filepath.Join(dir, "ca")
+	c := newCluster(t, 3)
+	dir := t.TempDir()
+	cert := filepath.Join(dir, "cert")
+	key := filepath.Join(dir, "key")
+	ca := filepath.Join(dir, "ca")
 	install := func(name string) {
 		authority := pki.New(dir, name)
 		leaf := authority.Client("node")

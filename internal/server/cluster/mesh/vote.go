@@ -136,7 +136,8 @@ func (t trust) String() string {
 
 // prepareFiles makes the first change to the directory. A flawed log stays if the others need it.
 func (m *Mesh) prepareFiles(needed bool) error {
-	f, dir := m.found.Load(), m.options.Dir
+	f := m.found.Load()
+	dir := m.options.Dir
 	if f.trust < flawed || needed {
 		if f.cut != nil && !errors.Is(f.cut, errTorn) {
 			m.logger.Warn("a file of this node is damaged, and is written again from its Raft log", "err", f.cut)
@@ -260,7 +261,7 @@ func (v *view) observeSeen(before map[string]uint64) {
 	}
 	for id, b := range v.peers {
 		hasLeft := v.leader != "" && !slices.Contains(v.replicas, id)
-		if b.LogID == v.own.LogID && (b.Committed > 0 || hasLeft || !b.Empty && b.Stored == nil) {
+		if b.LogID == v.own.LogID && (b.Committed > 0 || hasLeft || (!b.Empty && b.Stored == nil)) {
 			v.own.Seen[id] = b.Committed
 		}
 	}

@@ -134,7 +134,7 @@ func (m *Mesh) watch() {
 		if v.leader != old.leader || v.term != old.term {
 			elected = now
 		}
-		if v.own.Log != nil && old.own.Log == nil || v.own.Leads != old.own.Leads {
+		if (v.own.Log != nil && old.own.Log == nil) || v.own.Leads != old.own.Leads {
 			m.sendBeat()
 		}
 		if metaDetector.due(now, v.own.Meta, v.rivals(func(b beat) *candidacy { return b.Meta })) {
@@ -185,7 +185,8 @@ func (m *Mesh) observe(old *view) *view {
 
 // reachable returns the nodes that are fully connected and send heartbeats, and whether there are routes to others.
 func (m *Mesh) reachable() (peers map[string]beat, connecting bool) {
-	routes, hosts := map[string]int{}, map[string]string{}
+	routes := map[string]int{}
+	hosts := map[string]string{}
 	if status, err := m.server.Routez(nil); err == nil {
 		for _, r := range status.Routes {
 			name := nodeName(r.RemoteName)
@@ -223,7 +224,9 @@ func (m *Mesh) observeLog(v *view) {
 	var group server.RaftzGroup
 	v.logGroup, group = m.raftGroup(logAccount)
 	v.own.KnowsLog = v.logGroup != "" || m.LogID() != ""
-	v.raft, v.own.Term, v.own.Index = group, group.Term, group.PIndex
+	v.raft = group
+	v.own.Term = group.Term
+	v.own.Index = group.PIndex
 	if v.logGroup != "" {
 		p := progressOf(group)
 		v.groups[v.logGroup], v.own.LastTerm, v.own.Committed = p, p.End.Term, p.Committed
@@ -236,7 +239,8 @@ func (m *Mesh) observeLog(v *view) {
 		replicas := n.PeerNames()
 		present := slices.DeleteFunc(slices.Clone(replicas), func(id string) bool { return !v.reaches(id) || v.peers[id].Empty })
 		if len(present) >= group.QuorumNeeded {
-			v.own.Leads, v.own.Replicas = true, replicas
+			v.own.Leads = true
+			v.own.Replicas = replicas
 		}
 		silent := func(id string) bool { return id != v.own.ID && time.Since(v.peers[id].received) > suspectAfter }
 		v.isolated = len(slices.DeleteFunc(present, silent)) < group.QuorumNeeded
@@ -244,7 +248,9 @@ func (m *Mesh) observeLog(v *view) {
 	for _, b := range append(slices.Collect(maps.Values(v.peers)), v.own) {
 		v.logExists = v.logExists || b.KnowsLog
 		if b.Leads && b.Term > v.term {
-			v.leader, v.term, v.replicas = b.ID, b.Term, b.Replicas
+			v.leader = b.ID
+			v.term = b.Term
+			v.replicas = b.Replicas
 		}
 	}
 	follows := group.Leader == v.leader && group.PTerm == v.term && !group.CatchingUp && !group.Paused && !group.Observer
@@ -261,7 +267,8 @@ func (m *Mesh) observeMembers(v *view) {
 	for _, id := range ids {
 		n := cmp.Or(v.peers[id].node, known[id])
 		if id == v.own.ID {
-			n, v.admitted = node{Name: m.Name()}, true
+			n = node{Name: m.Name()}
+			v.admitted = true
 		}
 		for _, b := range v.peers {
 			n = cmp.Or(n, b.Nodes[id])

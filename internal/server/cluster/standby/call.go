@@ -120,7 +120,8 @@ func (cs *calls) serve(r callRequest) (a callAnswer, err error) {
 	for len(a.Data) < maxPieces*pieceSize {
 		select {
 		case piece, more := <-c.pieces:
-			a.Data, a.Done = append(a.Data, piece...), !more
+			a.Data = append(a.Data, piece...)
+			a.Done = !more
 			if a.Done {
 				c.cancel()
 				return a, c.err

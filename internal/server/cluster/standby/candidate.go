@@ -93,10 +93,13 @@ func (c *candidate) isRival(s status) bool { return s.Runs && s.Name != c.net.Na
 // run is a round in which the monitor runs here.
 func (c *candidate) run(own status, v view) {
 	best := v.best(func(s status) bool {
-		return s.Name == own.Name || s.Runs || s.able() && s.Score > own.Score && s.Name != c.unreadable
+		return s.Name == own.Name || s.Runs || (s.able() && s.Score > own.Score && s.Name != c.unreadable)
 	})
 	if best.Name != own.Name {
-		c.set(func(s *status) { s.Runs, s.Yields = false, true })
+		c.set(func(s *status) {
+			s.Runs = false
+			s.Yields = true
+		})
 		c.yielding++
 		if c.yielding > yieldRounds || !c.files.monitor.Alerting(c.united) {
 			c.stop("node " + best.Name + " has a better history")
@@ -104,7 +107,10 @@ func (c *candidate) run(own status, v view) {
 		return
 	}
 	c.yielding = 0
-	c.set(func(s *status) { s.Runs, s.Yields = true, false })
+	c.set(func(s *status) {
+		s.Runs = true
+		s.Yields = false
+	})
 	switch {
 	case v.has(c.isRival): // the scores stand still, so that both come to the same result
 	case own.Drained && v.has(func(s status) bool { return s.ready() && current(s.Score, own.Score) }):
@@ -128,7 +134,8 @@ func (c *candidate) standBy(ctx context.Context, own status, v view) {
 		source = v.best(func(s status) bool { return s.Sees != "" && !v.has(named(s.Sees)) })
 	}
 	if source.Name != "" {
-		c.vacant, c.sawRunner = 0, true
+		c.vacant = 0
+		c.sawRunner = true
 		if begun := time.Now(); source.Open && source.Score >= own.Score && !begun.Before(c.nextCopy) {
 			c.copyFrom(ctx, source.Name)
 			c.nextCopy = begun.Add(min(copyRest*time.Since(begun), maxCopyRest))
@@ -141,7 +148,7 @@ func (c *candidate) standBy(ctx context.Context, own status, v view) {
 	}
 	hasBest := own.Score == v[0].Score || c.copyFrom(ctx, v[0].Name)
 	allAnswer := len(v) >= len(c.net.Roles()) && !v.has(func(s status) bool { return s.Configured && !s.Open })
-	if hasBest && c.hasMajority() && (c.sawRunner || allAnswer) || c.vacant > doubtRounds {
+	if (hasBest && c.hasMajority() && (c.sawRunner || allAnswer)) || c.vacant > doubtRounds {
 		c.start(ctx)
 	}
 }
@@ -173,16 +180,25 @@ func (c *candidate) start(ctx context.Context) {
 		c.log.Error("the monitor cannot start on this node", "err", err, "again_in", failedRounds*round)
 		c.failures.Add(1)
 		c.failed = failedRounds
-		c.set(func(s *status) { s.Runs, s.Failed = false, true })
+		c.set(func(s *status) {
+			s.Runs = false
+			s.Failed = true
+		})
 		return
 	}
-	c.vacant, c.yielding, c.sawRunner, c.united = 0, 0, true, time.Now()
+	c.vacant = 0
+	c.yielding = 0
+	c.sawRunner = true
+	c.united = time.Now()
 	c.log.Info("the monitor runs on this node", "majority", c.hasMajority())
 }
 
 func (c *candidate) stop(why string) {
 	c.files.stop(c.yielding == 0)
-	c.set(func(s *status) { s.Runs, s.Yields = false, false })
+	c.set(func(s *status) {
+		s.Runs = false
+		s.Yields = false
+	})
 	c.log.Info("the monitor has stopped on this node", "reason", why)
 }
 

@@ -150,7 +150,8 @@ func (f *folder) stop(wanted bool) {
 func (f *folder) keep(next *stamp) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	own, to := f.stamp.Load(), f.path(dividedDir)
+	own := f.stamp.Load()
+	to := f.path(dividedDir)
 	if own.score() == 0 || own == f.kept || next.lacks(own) <= moment {
 		return nil
 	}

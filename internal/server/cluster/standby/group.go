@@ -223,7 +223,7 @@ func (g *Group) poll(ctx context.Context) {
 	defer g.mu.Unlock()
 	maps.DeleteFunc(g.peers, func(name string, s status) bool {
 		silent := time.Since(s.heard)
-		return silent > forgetSilent || silent > forgetLost && !slices.Contains(connected, name)
+		return silent > forgetSilent || (silent > forgetLost && !slices.Contains(connected, name))
 	})
 }
 

@@ -62,7 +62,7 @@ func (n *node) record(word string) {
 }
 
 func (n *node) Request(ctx context.Context, to, kind string, data []byte) ([]byte, error) {
-	if n.w.brokenLink.Load() == min(n.name, to)+max(n.name, to) || kind == kindCopy && n.w.noCopies.Load() {
+	if n.w.brokenLink.Load() == min(n.name, to)+max(n.name, to) || (kind == kindCopy && n.w.noCopies.Load()) {
 		return nil, errors.New("the link is broken")
 	}
 	return n.Node.Request(ctx, to, kind, data)
@@ -364,7 +364,8 @@ func TestCalls(t *testing.T) {
 			return nil
 		})
 		ask := func(question string) io.ReadCloser { return b.Call(w.Context(), "a", []byte(question)) }
-		closed, abandoned := ask("?"), ask("?")
+		closed := ask("?")
+		abandoned := ask("?")
 		for _, slow := range []io.Reader{closed, abandoned} {
 			_, err := slow.Read(make([]byte, 1))
 			check(w, err)

@@ -165,7 +165,8 @@ func (f *folder) diffFile(p *patch, x file, has sums) (err error) {
 		if err != nil {
 			return err
 		}
-		p.Blocks, p.bytes = append(p.Blocks, block{x.name, i, data}), p.bytes+len(data)
+		p.Blocks = append(p.Blocks, block{x.name, i, data})
+		p.bytes += len(data)
 	}
 	return nil
 }

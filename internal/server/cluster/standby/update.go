@@ -70,7 +70,8 @@ func (f *folder) inventory() (has map[string]sums, sizes map[string]int64, err e
 	if err := f.replay(); err != nil {
 		return nil, nil, err
 	}
-	has, sizes = map[string]sums{}, map[string]int64{}
+	has = map[string]sums{}
+	sizes = map[string]int64{}
 	return has, sizes, f.each(func(x file) error {
 		s, err := f.hash(x)
 		has[x.name], sizes[x.name] = slices.Clone(s), x.info.Size()

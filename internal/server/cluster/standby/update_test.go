@@ -30,7 +30,8 @@ func contents(t *testing.T, f *folder) map[string]string {
 
 func TestACopyIsWholeAndIncremental(t *testing.T) {
 	t.Parallel()
-	from, to := newFolder(t, t.TempDir()), newFolder(t, t.TempDir())
+	from := newFolder(t, t.TempDir())
+	to := newFolder(t, t.TempDir())
 	random := rand.NewChaCha8([32]byte{})
 	write := func(name string, at, n int64) {
 		check(t, from.edit(name, func(w *os.File) error {

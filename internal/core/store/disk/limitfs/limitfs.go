@@ -58,7 +58,8 @@ func (f *FS) Used() int64 {
 func (f *FS) FailAfter(n int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.ops, f.from = 0, n
+	f.ops = 0
+	f.from = n
 }
 
 // Ops returns the number of operations that needed room since FailAfter.
