@@ -26,12 +26,13 @@ type Address struct {
 	Progress *probe.Progress
 }
 
-// AddressKinds returns the kinds of probes that can test any address. They speak only MQTT, and clean up.
+// AddressKinds returns the kinds of probes that are safe to run against an arbitrary address. These kinds speak only
+// MQTT and leave nothing behind on the server.
 func AddressKinds() []string {
 	return []string{"roundtrip", "connect", "publish", "qos", "retained", "session", "shared", "will"}
 }
 
-// addressTimeout limits the test of an address.
+// addressTimeout is the timeout of Address.Test.
 const addressTimeout = 20 * time.Second
 
 // AddressError says what is wrong with an Address.
@@ -39,9 +40,10 @@ type AddressError struct{ What, Hint string }
 
 func (e *AddressError) Error() string { return e.What }
 
-// Test tests the address once. It needs no monitor, and the result is not stored. The result has the packets, but
-// nothing else that the server sent, because the address may belong to a server that the caller cannot reach. For the
-// same reason the test uses no secrets or files of a monitor, and no Unix sockets.
+// Test runs one probe against the address. It needs no monitor, and the result is not stored.
+//
+// The address may belong to a server that the caller cannot reach directly. The result therefore lists the packets but
+// contains no other data from the server, and the test uses neither a monitor's secrets and files nor Unix sockets.
 func (a Address) Test(ctx context.Context) (probe.Result, error) {
 	const such = "for example mqtt://broker.example:1883"
 	t, err := dial.Parse(a.Target)

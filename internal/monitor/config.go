@@ -34,14 +34,15 @@ type Config struct {
 	// Spread lists locations that run each probe at different times within its interval. If it is empty, all run at
 	// the same time.
 	Spread []string `key:"spread"`
-	// Hub configures the connection with which an agent sends results, and Agents the one with which a hub receives
-	// them. They are nil if the monitor is neither.
+	// Hub configures the connection on which an agent sends results; it is nil if the monitor is not an agent. Agents
+	// configures the connection on which a hub receives results; it is nil if the monitor is not a hub.
 	Hub, Agents *client.Options
 	// Status configures the public status page.
 	Status Status `section:"status"`
-	// HTTP is what Options.ReadHTTP returned. It is nil if the file has no section http.
+	// HTTP is the value that Options.ReadHTTP returned. It is nil if the file has no "http" section.
 	HTTP any
-	// Locations lists the agents that the hub accepts. If it is nil, it accepts all that the broker allows.
+	// Locations lists the agents that the hub accepts. If the list is nil, the hub accepts every agent that the broker
+	// lets in.
 	Locations []string
 	// Ignored describes the parts of the file that have no effect. They are not errors, because the first release
 	// accepted such files.
@@ -55,15 +56,15 @@ type Config struct {
 	around      probe.Options      // options for compiling probes
 	maintenance []window
 	plan        alert.Plan
-	grouping    alert.Grouping  // of receivers that have none of their own
-	toAll       map[string]bool // the rules that name no receivers
-	store       Store           // nil: there is none
+	grouping    alert.Grouping  // default for receivers without their own grouping
+	toAll       map[string]bool // names of the rules that list no receivers, and so notify every receiver
+	store       Store           // may be nil
 
 	together bool // each OwnProbe runs together with the probes of the listeners
 }
 
-// Keep sets how long results, failed results, events, and statistics by minute and by hour are stored. The defaults
-// are 48 hours, 30 days, the same as failed results, 30 days, and two years.
+// Keep sets how long each kind of data is stored. By default, results are kept for 48 hours, failed results for 30
+// days, events as long as failed results, per-minute statistics for 30 days, and hourly statistics for two years.
 type Keep struct {
 	Results Days `key:"results"`
 	Failed  Days `key:"failed"`
@@ -99,7 +100,7 @@ const (
 	MaxFile = 16
 )
 
-// timing contains the settings of a probe for its schedule, in addition to those of probe.Check.
+// timing holds the scheduling settings of a probe. The remaining settings are in probe.Check.
 type timing struct {
 	// Interval is the time between runs, at least 1 s. Cron is an alternative, such as "*/5 8-18 * * 1-5". Without
 	// either, the probe runs every minute.
@@ -109,7 +110,7 @@ type timing struct {
 	Jitter time.Duration `key:"jitter"`
 	// Active can be set to false to disable the probe.
 	Active *bool `key:"active"`
-	// Locations lists the locations where the probe runs. The default is all that use this file.
+	// Locations lists the locations where the probe runs. The default is every location that uses this file.
 	Locations []string `key:"locations"`
 	// Public is the title of the probe on the public status page. Without it, the page does not show the probe.
 	Public string `key:"public"`
@@ -129,8 +130,8 @@ type entry struct {
 	ready    *probe.Probe
 	run      func(context.Context, probe.Occasion) probe.Result // ready.Run
 	schedule schedule
-	// together makes the probe begin a second after the monitor. The results of a few such probes share one write to
-	// the disk in each interval.
+	// together makes the probe first run one second after the monitor starts. Such probes run at the same moment, so
+	// their results share one disk write per interval.
 	together   bool
 	ofListener bool // it tests a listener of the Host, and is not written in the file
 }
@@ -156,17 +157,17 @@ type Options struct {
 	Getenv func(string) string
 	// Location and Hub (a URL) override the file unless they are empty.
 	Location, Hub string
-	// ReadHTTP parses the section http, which belongs to the server that shows the monitor. If it is nil, the section
-	// is skipped.
+	// ReadHTTP parses the "http" section, which configures the web server that shows the monitor. If ReadHTTP is nil,
+	// the section is skipped.
 	ReadHTTP func(*yaml.Node) (any, fault.Faults)
-	// Store has further probes and receivers, which a Service adds to those of the file. It may be nil.
+	// Store holds additional probes and receivers, which a Service merges with the configuration file. It may be nil.
 	Store Store
 	// Host is nil for a monitor that runs without a broker.
 	Host *Host
 }
 
-// Read parses a configuration. The error is a fault.Faults that lists all errors with their lines. What follows the
-// first YAML document has no effect.
+// Read parses a configuration. The error is a fault.Faults that lists all errors with their line numbers. Only the
+// first YAML document in the text is used.
 func Read(name string, text []byte, o Options) (*Config, error) {
 	if faults := foreign(name, text); faults != nil {
 		return nil, faults
@@ -193,7 +194,8 @@ func Read(name string, text []byte, o Options) (*Config, error) {
 	return r.c, nil
 }
 
-// Fresh returns the same configuration with probes that have never run. It reads the files that they name again.
+// Fresh returns a copy of the configuration whose probes have not run yet. It rereads the files that the probes refer
+// to.
 func (c *Config) Fresh() (*Config, error) { return c.read(c.host) }
 
 // reader parses a configuration and continues after errors.
@@ -202,10 +204,10 @@ type reader struct {
 	name   string
 	o      Options
 	c      *Config
-	lines  map[string]int // of the probes
-	// defaults is set after errors in the defaults were reported.
+	lines  map[string]int // line number of each probe, by name
+	// defaultsReported is set once the errors in the "defaults" section have been reported.
 	defaults  bool
-	notifiers []string // their names, also of those with errors
+	notifiers []string // names of all receivers, including invalid ones
 	faults    fault.Faults
 }
 
@@ -226,7 +228,8 @@ func (r *reader) fill(n *yaml.Node, to any) bool {
 	return len(faults) == 0
 }
 
-// faultsAt records the faults of compiling a mapping, each at the line of its key.
+// faultsAt records the faults in err, which came from compiling the mapping n. Each fault gets the line number of the
+// key that it concerns.
 func (r *reader) faultsAt(n *yaml.Node, err error) {
 	r.faults = append(r.faults, fault.Of(yamlfile.Place(r.name, n, err))...)
 }
@@ -272,7 +275,8 @@ func (r *reader) top(n *yaml.Node) {
 	if r.c.MaxRunning < 0 {
 		r.fault(n, "", "most_running: %d is not a valid number of runs", r.c.MaxRunning)
 	}
-	if len(s.Probes)+len(s.Modules) == 0 && len(r.faults) == 0 && r.o.Store == nil && r.o.Host == nil {
+	hasOtherSource := r.o.Store != nil || r.o.Host != nil
+	if len(s.Probes)+len(s.Modules) == 0 && len(r.faults) == 0 && !hasOtherSource {
 		r.fault(n, "write `probes:` and below it `- name: home` and `  target: mqtt://localhost:1883`", "there are no probes")
 	}
 	if faults := yamlfile.Repeated(r.name, &s.Defaults, len(s.Probes)); faults != nil {
@@ -315,7 +319,7 @@ func (r *reader) probe(defaults, n *yaml.Node) *entry {
 	}
 	usual := e.timing
 	r.fill(n, e)
-	// A setting of the probe replaces a default of the other kind.
+	// A probe's own cron replaces a default interval, and the other way round.
 	if e.Cron != usual.Cron && e.Interval == usual.Interval {
 		e.Interval = 0
 	} else if e.Interval != usual.Interval && e.Cron == usual.Cron {
@@ -343,7 +347,8 @@ func (r *reader) probe(defaults, n *yaml.Node) *entry {
 	return r.compile(n, e, r.c.around, source)
 }
 
-// compile prepares a probe to run. source is the text that it comes from. It returns nil if there are errors.
+// compile prepares the probe e to run and returns e, or nil if there are errors. source is the probe's configuration
+// text, which a reload compares to detect changes.
 func (r *reader) compile(n *yaml.Node, e *entry, o probe.Options, source string) *entry {
 	before := len(r.faults)
 	e.schedule = r.schedule(n, e).turned(turnOf(r.c.Spread, r.c.Location))
@@ -357,7 +362,8 @@ func (r *reader) compile(n *yaml.Node, e *entry, o probe.Options, source string)
 	if len(r.faults) > before {
 		return nil
 	}
-	e.run, e.text = e.ready.Run, source+e.ready.Stamp()+e.schedule.shift.String()
+	e.run = e.ready.Run
+	e.text = source + e.ready.Stamp() + e.schedule.shift.String()
 	return e
 }
 

@@ -8,9 +8,9 @@ import (
 )
 
 // parseCron parses a cron expression. In a time zone with daylight saving time, an expression with fixed hours runs
-// exactly once for each time of day, following RFC 5545, 3.3.5: a skipped time is moved forward by the length of
-// the gap, and of a repeated time only the first counts. Expressions that run every hour or every few minutes
-// follow elapsed time instead.
+// exactly once for each time of day, following RFC 5545, 3.3.5: a time that the clock skips is moved forward by the
+// length of the gap, and a time that occurs twice counts only the first time. Expressions that run every hour or every
+// few minutes follow elapsed time instead.
 func parseCron(expression string) (cron.Schedule, error) {
 	c, err := cron.ParseStandard(expression)
 	s, ok := c.(*cron.SpecSchedule)
@@ -46,7 +46,8 @@ func (w wallClock) Next(t time.Time) time.Time {
 	shown := t.UTC().Add(w.offset(t))
 	for x := w.times.Next(shown.Add(-w.skipped(t))); !x.IsZero(); x = w.times.Next(x) {
 		if !first.IsZero() && !x.Before(first.Add(w.skipped(best))) {
-			break // a skipped time is moved behind later ones, but not behind these
+			// A skipped time moves forward by the gap at most, so no later x can come before best.
+			break
 		}
 		if at := w.moment(x); at.After(t) && (best.IsZero() || at.Before(best)) {
 			best = at
@@ -63,7 +64,7 @@ func (w wallClock) offset(t time.Time) time.Duration {
 	return time.Duration(seconds) * time.Second
 }
 
-// aDay is longer than the difference of any time zone to UTC.
+// aDay is longer than the UTC offset of any time zone.
 const aDay = 24 * time.Hour
 
 // skipped returns by how much clocks are set forward around t.

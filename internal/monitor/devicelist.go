@@ -14,8 +14,9 @@ type Device struct {
 	probe.DeviceState
 }
 
-// Devices returns up to limit devices after the given one for which wanted returns true, ordered by probe, location
-// and name. The zero value of behind means from the start. From agents, only silent and offline devices are known.
+// Devices returns up to limit devices for which wanted returns true, ordered by probe, location and name. The list
+// starts after the device behind; pass the zero Device to start at the beginning. For agents, only silent and offline
+// devices are known.
 func (m *Monitor) Devices(behind Device, limit int, wanted func(series.Series, *probe.DeviceState) bool) (first []Device) {
 	type source struct {
 		of    series.Series
@@ -62,7 +63,8 @@ func (m *Monitor) Devices(behind Device, limit int, wanted func(series.Series, *
 	return first
 }
 
-// missing returns the devices reported in a result whose names follow behind.
+// missing returns the silent or offline devices in r that satisfy wanted and whose names sort after behind. It returns
+// at most bound devices, and sets the Limit of each to limit.
 func missing(
 	r *probe.Result, limit time.Duration, behind string, bound int, wanted func(*probe.DeviceState) bool,
 ) (all []probe.DeviceState) {

@@ -30,7 +30,7 @@ func (m *Monitor) deviceFile(name string) string {
 	return filepath.Join(m.store.Dir(), devicesFolder, hex.EncodeToString(sum[:8])+".jsonl")
 }
 
-// ForgetDevice makes a device no longer count for a probe at this location, and stores that.
+// ForgetDevice removes a device from the devices that a probe watches at this location, and saves the change.
 func (m *Monitor) ForgetDevice(probeName, device string) error {
 	j := m.allJobs()[probeName]
 	if j == nil {
@@ -45,7 +45,7 @@ func (m *Monitor) ForgetDevice(probeName, device string) error {
 	return nil
 }
 
-// recallDevices loads the stored devices for new probes. Call it before they run.
+// recallDevices loads the saved devices of the probes in c that are new. It must be called before these probes run.
 func (m *Monitor) recallDevices(c *Config) {
 	for _, e := range c.probes {
 		if m.allJobs()[e.Name] != nil || !e.ready.WatchesDevices() {

@@ -10,8 +10,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
 )
 
-// setLast makes r the last run of a probe at a location. It records an event if the probe has started to succeed or
-// fail. mu is held.
+// setLast makes r the last run of a probe at a location. It records an event if this is the first run, or if the probe
+// has switched between success and failure. mu is held.
 func (m *Monitor) setLast(p *Place, r *probe.Result) {
 	before := p.Last
 	since := p.Since

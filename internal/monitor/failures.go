@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// failures remembers the errors of the history that the log has. On a full disk each result would add a line.
+// failures rate-limits the logging of history errors. Without it, a full disk would add a log line for every result.
 type failures struct {
 	mu     sync.Mutex
 	byStep map[string]loggedFailure
@@ -16,10 +16,11 @@ type loggedFailure struct {
 	leftOut int
 }
 
-// repeatFailureAfter is the time between two lines about the same step.
+// repeatFailureAfter is the minimum time between two log lines about the same failing operation.
 const repeatFailureAfter = time.Hour
 
-// logFailure logs an error of the history, or counts it for the next line. Probes continue regardless.
+// logFailure logs that an operation on the history has failed, unless err is nil. Repeats within repeatFailureAfter are
+// only counted, and the next log line gives the count. Probes keep running regardless.
 func (m *Monitor) logFailure(what string, err error) {
 	if err == nil {
 		return

@@ -15,26 +15,27 @@ import (
 
 // Host describes the broker in which a monitor runs.
 type Host struct {
-	// Broker serves the probes of the file that have no target.
+	// Broker is the target of every probe in the file that names no target.
 	Broker Broker
-	// Listeners each get a probe that sends a message there and back at every Interval.
+	// Listeners lists the broker's listeners. Each gets a round-trip probe that runs every Interval.
 	Listeners []Listener
 	Interval  time.Duration
-	// Data is the folder in which the broker keeps the results of these probes. It may be empty.
+	// Data is the folder in which the broker keeps the results of the listener probes. It may be empty.
 	Data string
 }
 
 // Listener is a listener of a Host. Target is its URL as seen from the same machine.
 type Listener struct{ Name, Target string }
 
-// hostLocation is the default location of the results in Host.Data.
+// hostLocation is the default location name for results that are stored in Host.Data.
 const hostLocation = "this machine"
 
-// In returns the same configuration for another Host. It reads the files that the probes name again.
+// In returns a copy of the configuration for running inside the broker h. It rereads the files that the probes refer
+// to.
 func (c *Config) In(h *Host) (*Config, error) { return c.read(h) }
 
-// chooseData sets the folder of the results. A file without results of its own continues the results and alerts of the
-// host.
+// chooseData sets the folder for the results. If the file names no folder and the default folder has no database yet,
+// the monitor uses the host's folder, and so keeps the host's existing results and alerts.
 func (r *reader) chooseData() {
 	c := r.c
 	named := c.Data != ""
@@ -59,7 +60,8 @@ func (r *reader) listenerProbes(hasAgents bool) {
 		r.lines[name] = 0
 		r.c.together = true
 		e := &entry{Check: probe.Check{Name: name}, timing: timing{Interval: h.Interval}, together: true, ofListener: true}
-		if hasAgents { // they have only the file
+		// Agents know only the probes in the file.
+		if hasAgents {
 			e.Locations = []string{r.c.Location}
 		}
 		if e = r.compileForHost(&yaml.Node{}, e, l.Target, fmt.Sprint(h.Interval)); e != nil {
@@ -68,7 +70,8 @@ func (r *reader) listenerProbes(hasAgents bool) {
 	}
 }
 
-// compileForHost prepares a probe that connects to a listener of the host. A probe without a login gets the monitor's.
+// compileForHost prepares a probe that connects to a listener of the host. A probe without credentials logs in with the
+// credentials in Host.Broker.
 func (r *reader) compileForHost(n *yaml.Node, e *entry, target, source string) *entry {
 	e.Target = target
 	e.Insecure = true // the certificate need not name the loopback address

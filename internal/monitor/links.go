@@ -13,20 +13,21 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor/remote"
 )
 
-// agents is the section for receiving results.
+// agents is the "agents" section of the configuration, which tells a hub how to receive results.
 type agents struct {
 	remote.Link
 	Locations []string `key:"locations"`
 }
 
-// link is a connection to the broker between agents and hub.
+// link describes a connection to the broker through which agents and their hub communicate.
 type link struct {
 	where   fault.Fault // location of the setting, for errors
 	section string
 	options client.Options
 }
 
-// fault describes an error of the link. The name of the section is added only for a place in the file.
+// fault turns err into a fault at the link's setting. It prefixes the section name if the link was configured in the
+// file rather than by a flag.
 func (l *link) fault(err error, hint string) fault.Fault {
 	if l.where.Line == 0 {
 		return l.where.With(err.Error(), hint)
@@ -69,11 +70,11 @@ func (r *reader) link(n *yaml.Node, section string, settings remote.Link) *link 
 	return &l
 }
 
-// linkPatience limits a test connection.
+// linkPatience is the timeout for each test connection that Reach makes.
 const linkPatience = 10 * time.Second
 
-// Reach tests the connections between agents and hub. A starting monitor does not require them, because it stores
-// results until they work.
+// Reach tests the configured agent and hub connections. A monitor can start even if they fail, because it stores its
+// results until the connection works.
 func (c *Config) Reach(ctx context.Context) error {
 	var faults fault.Faults
 	for _, l := range c.links {

@@ -85,7 +85,7 @@ func anywhere(kind string) string {
 	return "mqtt://localhost"
 }
 
-// compile creates the probe for a target. limit is its longest timeout; 0 means no limit.
+// compile creates the module's probe for a target. limit caps the probe's timeout; 0 means no cap.
 func (m *Module) compile(o probe.Options, target string, limit time.Duration) (*probe.Probe, error) {
 	c := m.Check
 	c.Target = target
@@ -139,9 +139,9 @@ func plain(target string) string {
 	return t.String()
 }
 
-// Try runs a module once and returns the result with its packets, without storing it. An empty target means the
-// module's own, and limit is the longest duration unless it is 0. The names of most kinds also work as modules without
-// further settings. Secrets in the packets are hidden.
+// Try runs a module once and returns the result with its packets, without storing it. An empty target selects the
+// module's default target. A nonzero limit caps the duration of the run. module may also name a probe kind that needs
+// no further settings. Secrets in the packets are hidden.
 func (m *Monitor) Try(ctx context.Context, module, target string, limit time.Duration) (probe.Result, error) {
 	c := m.config()
 	x := c.modules[module]

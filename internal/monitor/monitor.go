@@ -53,8 +53,8 @@ type job struct {
 	appendable bool // the job has written its file of devices, so the file's end is intact; guarded by savingDevices
 }
 
-// New creates a monitor that stores results in history, which the caller must close. The functions in listeners are
-// called one at a time with new results, which are already stored. They must not block, because that delays storing.
+// New creates a monitor that writes its results to store, which the caller must close. The listeners are called one at
+// a time with new results, after the results have been stored. A listener must not block, because that delays storing.
 func New(c *Config, store *series.Store, log *slog.Logger, listeners ...func([]probe.Result)) *Monitor {
 	m := &Monitor{
 		clock:     clock.New(),
@@ -81,16 +81,19 @@ func (m *Monitor) SetConfig(c *Config) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	old := m.jobs
-	m.c, m.jobs = c, map[string]*job{}
+	m.c = c
+	m.jobs = map[string]*job{}
 	for _, e := range c.probes {
-		if j := old[e.Name]; j != nil && j.text == e.text && j.due.IsZero() != e.runsAt(c.Location) {
+		j := old[e.Name]
+		unchanged := j != nil && j.text == e.text
+		if unchanged && j.due.IsZero() != e.runsAt(c.Location) { // j is scheduled exactly if e runs here
 			m.jobs[e.Name] = j
 			if j.entry != e { // it is the same if only stored probes have changed
 				e.ready.Close()
 			}
 			continue
 		}
-		j := &job{entry: e}
+		j = &job{entry: e}
 		if e.together {
 			e.schedule.shift = time.Duration(m.began.Add(time.Second).UnixNano()).Truncate(time.Microsecond) % e.Interval
 		}
@@ -128,7 +131,7 @@ func (m *Monitor) config() *Config {
 	return m.c
 }
 
-// allJobs returns the current jobs by name. Only their entries may be read without mu.
+// allJobs returns the current jobs by name. Without holding mu, the caller may read only the entry field of a job.
 func (m *Monitor) allJobs() map[string]*job {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -150,7 +153,8 @@ const (
 	writeEvery = time.Second // events
 	writeAgain = time.Minute // events, after an error
 	maxPending = 32 << 20
-	// A checkpoint rewrites many pages, which wears out an SD card. Less data than this waits for the next sweep.
+	// minPending is the least amount of logged data for a periodic checkpoint; a smaller log waits for the next sweep.
+	// A checkpoint rewrites many pages, which wears out an SD card.
 	minPending = 256 << 10
 )
 
@@ -214,6 +218,7 @@ func (m *Monitor) start(ctx context.Context, runs *sync.WaitGroup) (next time.Ti
 		for n := 0; !j.due.IsZero() && !j.due.After(now); n++ {
 			due := j.due
 			j.due = j.schedule.next(due)
+			nextIsDueToo := !j.due.IsZero() && !j.due.After(now)
 			switch {
 			case ctx.Err() != nil:
 			case n == maxMissed: // for example after a suspension of the machine
@@ -221,7 +226,7 @@ func (m *Monitor) start(ctx context.Context, runs *sync.WaitGroup) (next time.Ti
 				j.due = j.schedule.next(now)
 			case j.busy && len(j.behind) < maxMissed:
 				j.behind = append(j.behind, due)
-			case !j.due.IsZero() && !j.due.After(now), j.busy, m.running >= m.c.MaxRunning:
+			case nextIsDueToo, j.busy, m.running >= m.c.MaxRunning:
 				missed = append(missed, m.missed(j, due))
 			default:
 				j.runs++
@@ -282,8 +287,9 @@ func (m *Monitor) run(ctx context.Context, j *job, o probe.Occasion) {
 	}
 }
 
-// afterwards returns results for runs that were due while r was in progress. If r failed, they fail with its class,
-// because a server that hangs is as bad as one that is down. Otherwise they were missed. mu is held.
+// afterwards returns results for the runs that became due while the run r was in progress. If r failed, these runs fail
+// with the same class, because a server that hangs is as bad as a server that is down. Otherwise they count as missed.
+// mu is held.
 func (m *Monitor) afterwards(j *job, r *probe.Result) (all []probe.Result) {
 	for _, due := range j.behind {
 		x := m.missed(j, due)
@@ -345,7 +351,7 @@ func (m *Monitor) collect() {
 	}
 }
 
-// Take stores results from agents and reports them to listeners. They are on disk when it returns nil.
+// Take stores results from agents and reports them to the listeners. If Take returns nil, the results are on disk.
 func (m *Monitor) Take(rs []probe.Result) error {
 	if err := m.store.Append(rs); err != nil {
 		return err
@@ -374,7 +380,8 @@ func (m *Monitor) Take(rs []probe.Result) error {
 	return nil
 }
 
-// report counts stored results and passes them to the listeners. here means that they are from this monitor.
+// report counts stored results and passes them to the listeners. here is true if the results come from this monitor
+// rather than from an agent.
 func (m *Monitor) report(all []probe.Result, here bool) {
 	m.mu.Lock()
 	m.tallies.add(all, m.jobs, here)

@@ -9,15 +9,16 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
 )
 
-// The history stores packets of failed runs only. Those of the last run of each probe and location stay in memory, so
-// that a good run can be examined, too.
+// The history stores the packets of failed runs only. So that a successful run can be examined too, the packets of the
+// last run of each probe and location are kept in memory, within these limits.
 
 const (
-	maxPackets = 40  // of a good run, half of them from its beginning
+	maxPackets = 40  // per run: half from its beginning and half from its end
 	longPacket = 300 // maximum length of a packet's text in bytes
 )
 
-// forMemory returns a result as State.Last contains it.
+// forMemory returns a copy of r that is small enough to keep as State.Last. A failed run loses its packets, and a
+// successful run keeps a shortened selection.
 func forMemory(r probe.Result) *probe.Result {
 	all := r.Packets
 	r.Packets = nil
@@ -34,8 +35,8 @@ func forMemory(r probe.Result) *probe.Result {
 	return &r
 }
 
-// Packets returns the packets of the run at the scheduled time, if it is the last one of its probe and location and has
-// succeeded.
+// Packets returns the packets of the run that was scheduled at the given time. It returns nil unless that run succeeded
+// and is the latest run of its probe and location.
 func (m *Monitor) Packets(of series.Series, scheduled time.Time) []probe.Packet {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -20,13 +20,16 @@ import (
 // Plan returns the configuration for an alert.Engine.
 func (c *Config) Plan() alert.Plan { return c.plan }
 
-// runsAt reports whether a probe runs at a location, either this one or that of an agent.
+// runsAt reports whether the named probe runs at a location, which may be this monitor's location or an agent's.
 func (c *Config) runsAt(name, location string) bool {
-	taken := location == c.Location || (c.Agents != nil && (c.Locations == nil || slices.Contains(c.Locations, location)))
-	return taken && slices.ContainsFunc(c.probes, func(e *entry) bool { return e.Name == name && e.runsAt(location) })
+	acceptedAgent := c.Agents != nil && (c.Locations == nil || slices.Contains(c.Locations, location))
+	if location != c.Location && !acceptedAgent {
+		return false
+	}
+	return slices.ContainsFunc(c.probes, func(e *entry) bool { return e.Name == name && e.runsAt(location) })
 }
 
-// notifierConfig is the section of a receiver. Open validates it.
+// notifierConfig is the configuration of one receiver. Open validates the configuration and creates the notifier.
 type notifierConfig interface {
 	Open(secret.Place) (alert.Notifier, error)
 }
@@ -47,7 +50,7 @@ func notifierKinds() map[string]notifierConfig {
 	}
 }
 
-// objective is an objective in the configuration.
+// objective is a service level objective as written in the configuration file.
 type objective struct {
 	Name   string   `key:"name"`
 	Probes []string `key:"probes"`
@@ -74,7 +77,8 @@ func (c *Config) planOfProbes() alert.Plan {
 	}
 	gaps := map[string]time.Duration{} // by cron expression: many probes may share one
 	for _, e := range c.probes {
-		p.Probes[e.Name], p.About[e.Name] = e.Labels, e.Description
+		p.Probes[e.Name] = e.Labels
+		p.About[e.Name] = e.Description
 		gap, known := gaps[e.Cron]
 		if e.Cron == "" || !known {
 			gap = e.schedule.longestGap(time.Now())
@@ -87,7 +91,7 @@ func (c *Config) planOfProbes() alert.Plan {
 	return p
 }
 
-// defaultRule returns the rule for probes that have no other.
+// defaultRule returns the alert rule that applies when no rule is configured for a probe.
 func defaultRule() *alert.Rule {
 	return &alert.Rule{Name: "down", When: "failed(3) >= 2", KeepFiringFor: time.Minute}
 }
@@ -150,7 +154,8 @@ func (r *reader) alerts(s *sections) {
 
 // causes checks that rules named in Unless exist.
 func (r *reader) causes(ns []yaml.Node, p *alert.Plan) {
-	rules, names := p.Rules, p.RuleNames()
+	rules := p.Rules
+	names := p.RuleNames()
 	for i := range ns { // these are the first rules
 		for _, cause := range rules[i].Unless {
 			if !slices.Contains(names, cause) || cause == rules[i].Name {

@@ -20,7 +20,7 @@ type Planned struct {
 // MaxPlanned is the maximum number of periods returned by Planned.
 const MaxPlanned = 1000
 
-// Planned returns the maintenance periods that overlap with the given time, sorted by start.
+// Planned returns the maintenance periods that overlap the given time range, sorted by start.
 func (m *Monitor) Planned(from, to time.Time) (all []Planned) {
 	c := m.config()
 	for _, w := range c.maintenance {

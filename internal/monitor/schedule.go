@@ -64,8 +64,8 @@ func (s schedule) next(t time.Time) time.Time {
 	}
 }
 
-// longestGap returns the longest time from a run to the third one after it. For a cron expression it examines the next
-// 1000 runs, and returns 0 if there are too few.
+// longestGap returns the longest time that three consecutive intervals of the schedule can span. For a cron expression
+// it examines the next 1000 runs, and returns 0 if there are fewer than four.
 func (s schedule) longestGap(now time.Time) (longest time.Duration) {
 	if s.every > 0 {
 		return 3 * s.every
@@ -110,9 +110,9 @@ func (q *queue) Pop() any {
 // whatever their number.
 const golden = 0x9E3779B97F4A7C15
 
-// turnOf returns by which part of the interval a location runs its probes later, in units of 2^-64. It depends only
-// on the position in the list, so that new entries do not change others. For a location that is not in the list, it
-// depends on the name.
+// turnOf returns the fraction of the interval by which a location delays its probes, in units of 2^-64. The fraction
+// depends only on the location's index in places, so appending a location does not shift the existing locations. An
+// unlisted location gets a hash of its name.
 func turnOf(places []string, location string) uint64 {
 	if len(places) == 0 {
 		return 0
@@ -123,7 +123,8 @@ func turnOf(places []string, location string) uint64 {
 	return hash(location)
 }
 
-// turned returns the schedule delayed by a part of the interval. Cron schedules do not change.
+// turned returns the schedule delayed by a fraction of its interval, given in units of 2^-64. Cron schedules do not
+// change.
 func (s schedule) turned(part uint64) schedule {
 	if s.every > 0 {
 		later, _ := bits.Mul64(part, uint64(s.every))

@@ -19,8 +19,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
 )
 
-// Service is a Monitor with everything that takes its results: the history, the alerts, and the link between agents and
-// their hub. Open it, run its Monitor, and close it after that has ended.
+// Service combines a Monitor with the consumers of its results: the history, the alerts, and the link between agents
+// and their hub. Create a Service with Open, call Monitor.Run, and call Close after Run has returned.
 type Service struct {
 	Monitor *Monitor
 	Results *series.Store
@@ -32,12 +32,13 @@ type Service struct {
 	stop    func()
 
 	mu     sync.Mutex // guards the fields below, and orders changes of the configuration
-	file   *Config    // without what is stored; nil after Close
-	stored Stored     // what was last added to it
+	file   *Config    // the configuration without the stored probes and receivers; nil after Close
+	stored Stored     // the stored probes and receivers that were last merged with file
 	unused Unused
 }
 
-// Open starts all parts of a Service except its Monitor. An agent tells its hub the version.
+// Open creates a Service and starts all its parts except the Monitor. version is the program version that an agent
+// reports to its hub.
 func Open(c *Config, version string, log *slog.Logger) (_ *Service, err error) {
 	s := &Service{started: c, file: c, log: log}
 	c = s.complete()
@@ -89,7 +90,7 @@ func Open(c *Config, version string, log *slog.Logger) (_ *Service, err error) {
 	return s, nil
 }
 
-// Close stops what Open has started.
+// Close stops the background tasks of the Service and closes the history.
 func (s *Service) Close() error {
 	s.mu.Lock()
 	s.file = nil
@@ -118,7 +119,8 @@ func (s *Service) SetConfig(c *Config) {
 	mustStay("agents", sameLink(c.Agents, s.started.Agents))
 }
 
-// apply puts the file and what is stored into effect. mu is held.
+// apply merges the configuration file with the stored probes and receivers, and puts the result into effect. mu is
+// held.
 func (s *Service) apply() {
 	c := s.complete()
 	s.Monitor.SetConfig(c)
@@ -144,10 +146,10 @@ func openResults(c *Config, log *slog.Logger) (*series.Store, error) {
 	return h, err
 }
 
-// primedFor is the age of the oldest runs from before the start that alert conditions see.
+// primedFor is how far back the alert engine reads stored runs when the monitor starts.
 const primedFor = 15 * time.Minute
 
-// openAlerts opens the alert engine, and gives it the last runs of before the start.
+// openAlerts opens the alert engine and primes it with the most recent stored runs.
 func openAlerts(
 	c *Config, plan alert.Plan, h *series.Store, log *slog.Logger, quiet func(string, time.Time) bool,
 ) (*alert.Engine, error) {

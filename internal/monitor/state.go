@@ -20,7 +20,7 @@ type State struct {
 	Description string `json:"description,omitempty"`
 	// Location is the location of this monitor.
 	Location string `json:"location"`
-	// Active reports whether the probe has a schedule here. Next is the time of the next run.
+	// Active reports whether the probe is scheduled at this location. Next is the time of the next run.
 	Active bool `json:"active"`
 	// Elsewhere reports that the probe runs only at other locations.
 	Elsewhere bool      `json:"elsewhere,omitempty"`
@@ -29,7 +29,7 @@ type State struct {
 	Last       *probe.Result `json:"last,omitempty"`
 	Since      time.Time     `json:"since,omitzero"`
 	Maintained bool          `json:"maintained"`
-	// Places contains the state at the locations of agents.
+	// Places holds the probe's state at each agent's location.
 	Places []Place `json:"places,omitempty"`
 	// StaleAfter is how long the result of a run is valid; see alert.Stale.
 	StaleAfter time.Duration `json:"-"`
@@ -101,8 +101,8 @@ type Details struct {
 	Jitter    time.Duration
 	Timeout   time.Duration
 	Locations []string // nil means everywhere
-	// Publish and Subscribe are the configured topic and filter with their placeholders. They are empty if each run
-	// uses its own.
+	// Publish and Subscribe are the configured topic and filter, with placeholders unexpanded. They are empty if each
+	// run generates its own topic.
 	Publish, Subscribe string
 	QoS                int
 	Assert             []string
@@ -165,7 +165,7 @@ func (m *Monitor) Work() []remote.Work {
 // Location returns the name of this monitor's location.
 func (m *Monitor) Location() string { return m.config().Location }
 
-// Verdict returns the state of a probe after its last run: ok, failing, or new if there was none.
+// Verdict returns the state of a probe given its last run: "ok", "failing", or "new" if last is nil.
 func Verdict(last *probe.Result) string {
 	switch {
 	case last == nil:
@@ -176,7 +176,8 @@ func Verdict(last *probe.Result) string {
 	return "failing"
 }
 
-// recalled is the maximum age of a stored result that is shown for a probe without a schedule at its location.
+// recalled is the maximum age of a stored result that is still shown after a restart. The limit applies to results from
+// agents, and to probes that are not scheduled at this location.
 const recalled = 24 * time.Hour
 
 // recall loads the last state of each probe from the history.

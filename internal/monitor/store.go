@@ -12,13 +12,13 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
-// Store has the probes and receivers that a monitor has beside those of its file.
+// Store supplies the probes and receivers that a monitor uses in addition to its configuration file.
 type Store interface {
 	Stored() Stored
-	// Changed gets a value after each change. One Service at a time reads it.
+	// Changed returns a channel that receives a value after each change. Only one Service may read it at a time.
 	Changed() <-chan struct{}
 	Broker() Broker
-	// Check runs one of Stored.Own. Its error may have a hint.
+	// Check runs one of the probes in Stored.Own. The error may carry a hint.
 	Check(context.Context, OwnProbe) error
 }
 
@@ -29,10 +29,11 @@ type Stored struct {
 	Own       []OwnProbe
 }
 
-// OwnProbe watches a part of the broker in this program, such as a forward. It is called by its kind and that part.
+// OwnProbe is a built-in probe that checks a component of the broker in this process, such as a forward. The probe's
+// name is Kind and Part, separated by a space.
 type OwnProbe struct{ Kind, Part, Target string }
 
-// ownProbe returns nil if the monitor cannot have the probe.
+// ownProbe creates the entry for p. It returns nil if the monitor is an agent, or if the probe's name is taken.
 func (c *Config) ownProbe(p OwnProbe) *entry {
 	name := p.Kind + " " + p.Part
 	if c.Hub != nil || slices.ContainsFunc(c.probes, func(e *entry) bool { return e.Name == name }) {
@@ -43,7 +44,8 @@ func (c *Config) ownProbe(p OwnProbe) *entry {
 		timing: timing{Interval: defaultInterval}, schedule: newSchedule(name, defaultInterval, nil, 0), text: fmt.Sprintf("%#v", p),
 		together: c.together,
 	}
-	if c.Agents != nil { // they have only the file
+	// Agents know only the probes in the file.
+	if c.Agents != nil {
 		e.Locations = []string{c.Location}
 	}
 	e.ready = probe.Own(e.Check, func(ctx context.Context) error { return c.store.Check(ctx, p) })
@@ -51,13 +53,13 @@ func (c *Config) ownProbe(p OwnProbe) *entry {
 	return e
 }
 
-// Unused says, by name, why stored probes and receivers are not in effect.
+// Unused maps the name of each stored probe or receiver that is not in effect to the reason.
 type Unused struct{ Probes, Receivers map[string]error }
 
-// ErrInFile refuses a stored probe or receiver that has the name of one in the file.
+// ErrInFile is returned for a stored probe or receiver whose name is already used in the configuration file.
 var ErrInFile = errors.New("the name belongs to the monitor's file")
 
-// addableProbe is storedProbe for a probe that is to join those of the file.
+// addableProbe compiles a stored probe. It fails with ErrInFile if the file has a probe of the same name.
 func (c *Config) addableProbe(p StoredProbe, own Broker) (*entry, error) {
 	if _, there := c.plan.Probes[p.Name]; there {
 		return nil, fmt.Errorf("probe %q: %w", p.Name, ErrInFile)
@@ -65,7 +67,7 @@ func (c *Config) addableProbe(p StoredProbe, own Broker) (*entry, error) {
 	return c.storedProbe(p, own)
 }
 
-// addableReceiver is the same for a receiver.
+// addableReceiver opens a stored receiver. It fails with ErrInFile if the file has a receiver of the same name.
 func (c *Config) addableReceiver(x Receiver) (alert.Route, error) {
 	if _, there := c.plan.Notifiers[x.Name]; there {
 		return alert.Route{}, fmt.Errorf("receiver %q: %w", x.Name, ErrInFile)
@@ -73,7 +75,8 @@ func (c *Config) addableReceiver(x Receiver) (alert.Route, error) {
 	return c.receiver(x)
 }
 
-// with returns the configuration of a file together with what is stored. It reads no file again.
+// with returns a copy of c that also contains the stored probes and receivers in s, and reports which of them could not
+// be added. It does not reread any file.
 func (c *Config) with(s Stored, own Broker) (*Config, Unused) {
 	all := *c
 	unused := Unused{map[string]error{}, map[string]error{}}
@@ -110,7 +113,8 @@ func (c *Config) with(s Stored, own Broker) (*Config, Unused) {
 		}
 		p.Rules = append(p.Rules, r)
 	}
-	var unruled []string // the file neither has these probes, nor a rule that would report their failures
+	// Find the probes from outside the file whose failures no rule in the file would report.
+	var unruled []string
 	for i, e := range all.probes {
 		added := i >= len(c.probes) || (e.ofListener && len(everyone) > 0)
 		if added && !slices.ContainsFunc(c.plan.Rules, func(r *alert.Rule) bool { return r.CountsFailures() && r.Matches(e.Name, nil) }) {
@@ -132,7 +136,8 @@ func (c *Config) with(s Stored, own Broker) (*Config, Unused) {
 	return &all, unused
 }
 
-// complete returns the file's configuration with what is stored now. mu is held, or the Service is being opened.
+// complete returns the file's configuration merged with the current content of the Store. mu is held, or the Service is
+// being opened.
 func (s *Service) complete() (c *Config) {
 	store := s.file.store
 	if store == nil {
@@ -148,7 +153,7 @@ func (s *Service) complete() (c *Config) {
 	return c
 }
 
-// Refresh puts the changes of the Store into effect, if that has not happened yet.
+// Refresh applies any pending changes in the Store. It returns the stored probes and receivers that are not in effect.
 func (s *Service) Refresh() Unused {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -169,7 +174,7 @@ func (s *Service) followStore(ctx context.Context) {
 	}
 }
 
-// fileConfig returns the configuration without what is stored.
+// fileConfig returns the configuration from the file, without the stored probes and receivers.
 func (s *Service) fileConfig() *Config {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -179,7 +184,8 @@ func (s *Service) fileConfig() *Config {
 	return s.file
 }
 
-// CheckProbe returns why a probe cannot be stored, or a function that runs it once.
+// CheckProbe validates a probe before it is stored. If the probe is valid, CheckProbe returns a function that runs it
+// once.
 func (s *Service) CheckProbe(p StoredProbe) (test func(context.Context) probe.Result, err error) {
 	c := s.fileConfig()
 	e, err := c.addableProbe(p, c.store.Broker())
@@ -192,7 +198,7 @@ func (s *Service) CheckProbe(p StoredProbe) (test func(context.Context) probe.Re
 	}, nil
 }
 
-// CheckReceiver returns why a receiver cannot be stored, or a function that sends it a test message.
+// CheckReceiver validates a receiver before it is stored. If err is nil, test sends a test message to the receiver.
 func (s *Service) CheckReceiver(x Receiver) (test func(context.Context) error, err error) {
 	route, err := s.fileConfig().addableReceiver(x)
 	return route.Test, err

@@ -21,8 +21,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
-// StoredProbe is a probe that comes from the API, and in JSON its stored form. It has only settings that read no file
-// and no environment variable, so a new field of probe.Check stays closed until it is added here.
+// StoredProbe is a probe that was created through the API. It is stored as JSON. It has only settings that read no file
+// and no environment variable, so the API cannot set a new field of probe.Check until the field is added here.
 type StoredProbe struct {
 	Name      string        `json:"name"`
 	Kind      string        `json:"kind"`
@@ -44,19 +44,23 @@ func storedKinds() []string {
 	return append(AddressKinds(), "subscribe", "request", "tls", "silence", "online")
 }
 
-// Broker is how probes reach the broker in this program. The login is never sent elsewhere.
+// Broker holds the address and credentials with which probes connect to the broker in this process. The credentials are
+// never sent to another server.
 type Broker struct {
 	Target, Username, Password string
-	// Sight answers the watch of the device with this id, which may be gone for as long as limit. It may be nil.
+	// Sight looks up the state of the device with the given ID for a probe that watches the device. limit is how long
+	// the device may be absent. Sight may be nil.
 	Sight func(ctx context.Context, id string, limit time.Duration) (probe.Sighting, error)
 }
 
-// WatchPrefix begins the name of a watch. The name of a stored user follows, or the id of another device.
+// WatchPrefix is the name prefix of a watch, a probe that monitors a single device. The rest of the name is the user
+// name if the device is a stored user, and otherwise the device ID.
 const WatchPrefix = "device "
 
-// Watches returns the id of a device if the probe is its watch, and otherwise "".
+// Watches returns the ID of the device that the probe watches, or "" if the probe is not a watch (see WatchPrefix).
 func (p StoredProbe) Watches() string {
-	if p.Target != "" || p.Device == "" || (p.Kind != "online" && p.Kind != "silence") {
+	watchesDevices := p.Kind == "online" || p.Kind == "silence"
+	if p.Target != "" || p.Device == "" || !watchesDevices {
 		return ""
 	}
 	switch p.Name {
@@ -68,7 +72,7 @@ func (p StoredProbe) Watches() string {
 	return ""
 }
 
-// storedProbe compiles a probe. The defaults of the file do not apply, because they may have its passwords.
+// storedProbe compiles a stored probe. The file's defaults do not apply, because they may contain passwords.
 func (c *Config) storedProbe(p StoredProbe, own Broker) (*entry, error) {
 	if err := cmp.Or(c.checkStored(p.Name), checkRemote("target", p.Target)); err != nil {
 		return nil, err
@@ -79,7 +83,8 @@ func (c *Config) storedProbe(p StoredProbe, own Broker) (*entry, error) {
 	o := probe.Options{Discreet: p.Target != "", OneDevice: p.Device}
 	if id := p.Watches(); id != "" && own.Sight != nil {
 		o.Sight = func(ctx context.Context) (probe.Sighting, error) { return own.Sight(ctx, id, p.Silent) }
-		own.Target = cmp.Or(own.Target, "tcp://localhost") // a watch only shows it
+		// A watch does not connect; its target is only displayed.
+		own.Target = cmp.Or(own.Target, "tcp://localhost")
 	}
 	if p.Target == "" {
 		if own.Target == "" {
@@ -102,7 +107,8 @@ func (c *Config) storedProbe(p StoredProbe, own Broker) (*entry, error) {
 	if p.Device != "" {
 		e.Devices = []string{p.Device}
 	}
-	if c.Agents != nil { // they have only the file
+	// Agents know only the probes in the file.
+	if c.Agents != nil {
 		e.Locations = []string{c.Location}
 	}
 	r := &reader{c: c}
@@ -115,8 +121,8 @@ func (c *Config) storedProbe(p StoredProbe, own Broker) (*entry, error) {
 	return e, r.faults.Err()
 }
 
-// Receiver comes from the API, and in JSON it is the stored form. Like StoredProbe it has only settings
-// that are safe. Which of them apply depends on the kind.
+// Receiver is an alert receiver that was created through the API. It is stored as JSON. It has only settings that are
+// safe to accept from the API. Kind determines which fields apply.
 type Receiver struct {
 	Name     string   `json:"name"`
 	Kind     string   `json:"kind"`
@@ -139,7 +145,7 @@ func (x Receiver) Server() string {
 	return ""
 }
 
-// receiver opens a receiver.
+// receiver validates a stored receiver and returns its route.
 func (c *Config) receiver(x Receiver) (alert.Route, error) {
 	if err := c.checkStored(x.Name); err != nil {
 		return alert.Route{}, err
@@ -169,7 +175,8 @@ func (c *Config) receiver(x Receiver) (alert.Route, error) {
 			err = errors.New("url: write only host:port, such as mail.example:587")
 		}
 	case "mqtt":
-		kind, err = alert.MQTT{URL: x.URL, Username: x.Username, Password: password}, checkRemote("url", x.URL)
+		kind = alert.MQTT{URL: x.URL, Username: x.Username, Password: password}
+		err = checkRemote("url", x.URL)
 	default:
 		err = errors.New("kind: a stored receiver cannot be " + fault.Quote(x.Kind))
 	}
@@ -183,7 +190,8 @@ func (c *Config) receiver(x Receiver) (alert.Route, error) {
 // maxName limits the characters in the name of a stored probe or receiver.
 const maxName = 100
 
-// checkStored returns why the monitor cannot have a stored probe or receiver of this name.
+// checkStored returns an error if name is not valid for a stored probe or receiver, or if the monitor is an agent,
+// which can have neither.
 func (c *Config) checkStored(name string) error {
 	odd := func(r rune) bool { return !unicode.IsPrint(r) || r == '*' } // in rules, * stands for any text
 	switch {
@@ -196,7 +204,7 @@ func (c *Config) checkStored(name string) error {
 	return nil
 }
 
-// checkRemote is dial.CheckRemote for an address that may be empty.
+// checkRemote validates an address from the API with dial.CheckRemote. An empty address is valid.
 func checkRemote(field, address string) error {
 	if address == "" {
 		return nil

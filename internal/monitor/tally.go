@@ -15,7 +15,7 @@ import (
 type Tally struct {
 	series.Series
 	Runs, Missed uint64
-	Failed       [probe.Classes]uint64 // by class; that of probe.OK is 0
+	Failed       [probe.Classes]uint64 // by class; Failed[probe.OK] is always 0
 	// Phases contains the durations of successful phases in seconds.
 	Phases [probe.Phases]histogram.Snapshot
 	// OK is the result of the latest run and Last its scheduled time, zero if there is none. CertificateEnd is the
@@ -34,7 +34,7 @@ type tallies struct {
 	late histogram.Snapshot // delays of runs compared to their schedule, in seconds
 }
 
-// add counts results of known probes. here reports that they are from this monitor.
+// add counts the results of known probes. here is true if the results come from this monitor rather than from an agent.
 func (t *tallies) add(rs []probe.Result, jobs map[string]*job, here bool) {
 	for i := range rs {
 		r := &rs[i]
@@ -77,7 +77,8 @@ func (x *Tally) add(r *probe.Result) {
 	}
 }
 
-// set removes the tallies of removed probes and adds new ones with zero, which Prometheus needs to compute a rate.
+// set deletes the tallies of removed probes and creates zero tallies for new probes. Prometheus needs the initial zero
+// to compute a rate.
 func (t *tallies) set(jobs map[string]*job, location string) {
 	maps.DeleteFunc(t.all, func(at series.Series, _ *Tally) bool { return jobs[at.Probe] == nil })
 	for name := range jobs {

@@ -28,9 +28,10 @@ type postedAlert struct {
 }
 
 const (
-	// unrepeated is how long an alert lasts without being repeated, so that it ends if the monitor disappears.
+	// unrepeated is how long Alertmanager keeps an alert firing unless it is sent again. The limit makes the alert end
+	// if the monitor disappears.
 	unrepeated = 5 * time.Minute
-	// repeatEnded is how long the end of an alert is repeated, in case the server was unavailable.
+	// repeatEnded is how long a resolved alert keeps being sent, in case the server was unavailable.
 	repeatEnded = 15 * time.Minute
 )
 
@@ -47,7 +48,9 @@ func (a *Alertmanager) Send(ctx context.Context, ms []Message) error {
 	put := func(m *Message, severity string, end time.Time) {
 		x := postedAlert{Labels: map[string]string{}, StartsAt: m.Since.UTC(), EndsAt: end.UTC()}
 		maps.Copy(x.Labels, m.Labels)
-		x.Labels[LabelAlert], x.Labels[LabelProbe], x.Labels["severity"] = m.Rule, m.Probe, severity
+		x.Labels[LabelAlert] = m.Rule
+		x.Labels[LabelProbe] = m.Probe
+		x.Labels["severity"] = severity
 		x.Annotations = map[string]string{"summary": m.Summary, "description": m.Text(), "runbook_url": m.Runbook}
 		all[fmt.Sprint(x.Labels)] = x
 	}

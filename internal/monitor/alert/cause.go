@@ -10,11 +10,12 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
-// cause describes the values that a condition has used.
+// cause collects descriptions of the values that a condition reads while it is evaluated. They explain why an alert
+// fires.
 type cause struct {
 	words  []string
-	counts []string // those of the words that count failed runs
-	places []string // locations that it is about
+	counts []string // the entries of words that count failed runs
+	places []string // the locations that the values came from
 	absent bool     // the condition used a value that no run has, although runs succeed
 	err    error    // from reading the history
 }
@@ -25,7 +26,7 @@ func (c *cause) note(text string, args ...any) {
 	}
 }
 
-// lastFailed begins the text about a failure of only the last run.
+// lastFailed is the prefix of the text that is used when a condition looks at the last run only.
 const lastFailed = "the last run failed"
 
 // failed records that k of the last n runs failed at a location.
@@ -39,7 +40,7 @@ func (c *cause) failed(k, n int, location string) {
 	c.note("%s", count)
 }
 
-// at records a location and returns it for use in a text.
+// at records a location and returns the phrase " at <location>", or "" if the location has no name.
 func (c *cause) at(location string) string {
 	if !slices.Contains(c.places, location) {
 		c.places = append(c.places, location)
@@ -80,7 +81,7 @@ func (r *Rule) hint(m *Message) string {
 	return ""
 }
 
-// cause describes why the condition is true. noted contains the values that it has used.
+// cause describes why the rule's condition is true. noted holds the values that the condition has read.
 func (r *Rule) cause(now time.Time, s *subject, noted *cause) string {
 	if namesCertificate.MatchString(r.When) {
 		if x := s.last(hasCertificate); x != nil {
@@ -115,7 +116,8 @@ func (r *Rule) cause(now time.Time, s *subject, noted *cause) string {
 	return because(failure, strings.Join(noted.words, "; "))
 }
 
-// witness returns the run to quote in a message about the rule, nil if none is related to it.
+// witness returns the run to quote in a message about the rule, or nil if no run is relevant. over is true if the alert
+// has ended.
 func (r *Rule) witness(s *subject, over bool) *probe.Result {
 	newest := s.newest()
 	switch {

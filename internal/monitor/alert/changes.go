@@ -12,15 +12,16 @@ import (
 )
 
 const (
-	// maxFailures is how many of the failures in its messages an alert remembers.
+	// maxFailures is the maximum length of Alert.ToldFailures.
 	maxFailures = 16
-	// settled is how long a failure that comes and goes must last before it is sent once more.
+	// settled is how long a flapping failure must persist before it is reported again.
 	settled = 30 * time.Minute
 )
 
 var wordWithDigit = regexp.MustCompile(`\S*\d\S*`)
 
-// failureOf returns a text that is the same for runs that fail in the same way, whatever they have measured.
+// failureOf returns a fingerprint of a run's failure. Runs that fail in the same way have the same fingerprint, even if
+// their measured values differ.
 func failureOf(r *probe.Result) string {
 	parts := r.Silent
 	if len(parts) == 0 {
@@ -44,9 +45,10 @@ func (r *Rule) failedRun(s *subject) *probe.Result {
 	return nil
 }
 
-// changed follows the failed runs of a firing alert, and reports whether its receivers need to hear of another cause.
-// Other devices count at once, and another failure from its second run in a row. A cause that was sent twice flaps, and
-// counts only when it has settled.
+// changed records the latest failed run of a firing alert, and reports whether the receivers should be told that the
+// cause has changed. A different set of silent devices is reported at once, and a different failure on its second
+// consecutive run. A cause that has already been reported twice is flapping, and is reported again only after it has
+// persisted for flapSettleTime.
 func (a *Alert) changed(run *probe.Result) bool {
 	if run == nil {
 		return false
@@ -55,7 +57,8 @@ func (a *Alert) changed(run *probe.Result) bool {
 		a.failure = failure
 		a.failureSince = run.Start
 	}
-	if len(a.ToldFailures) == 0 && len(a.Silent) > 0 { // stored by a release that knew only these
+	// An earlier release stored only the silent devices.
+	if len(a.ToldFailures) == 0 && len(a.Silent) > 0 {
 		a.ToldFailures = []string{failureOf(&probe.Result{Silent: a.Silent})}
 	}
 	if len(a.ToldFailures) == 0 {
@@ -72,7 +75,8 @@ func (a *Alert) changed(run *probe.Result) bool {
 	}
 }
 
-// told records that a message names the failure of the run that changed has seen last.
+// told records that a message has reported the failure of run. run must be the run that was last passed to the changed
+// method.
 func (a *Alert) told(run *probe.Result) {
 	if run == nil {
 		return

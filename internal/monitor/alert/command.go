@@ -13,8 +13,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/secret"
 )
 
-// Command runs a program. It receives the messages as JSON on standard input, and title and state in environment
-// variables.
+// Command is a receiver that runs a program. The program gets the messages as JSON on standard input, and the title,
+// state and severity in environment variables.
 type Command struct {
 	Run []string `key:"run"` // program and arguments, run without a shell
 }

@@ -17,7 +17,7 @@ type Delivery struct {
 	Again    bool      `json:"again,omitempty"` // another attempt will follow
 }
 
-// note remembers a delivery and replaces its previous attempt; mu is held.
+// note records a delivery, replacing the record of its previous attempt; mu is held.
 func (s *senders) note(d Delivery) {
 	s.count(&d)
 	if i := slices.IndexFunc(s.done, func(x Delivery) bool { return x.Way == d.Way && x.Group == d.Group && x.Again }); i >= 0 {

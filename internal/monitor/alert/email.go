@@ -37,7 +37,8 @@ type Email struct {
 	sender     *mail.Address
 	recipients []*mail.Address
 	roots      *x509.CertPool // nil means the system's
-	// delivered records, by address, which messages some recipients have already received while others have not.
+	// delivered lists, by address, the messages that each recipient has received, so that a retry after a partial
+	// failure sends no duplicates.
 	delivered map[string][]messageID
 }
 
@@ -78,7 +79,7 @@ func (m Email) Open(p secret.Place) (Notifier, error) {
 	return &m, p.Resolve("password", &m.Password)
 }
 
-// Send implements Notifier. If the server temporarily rejects a recipient, only that one is tried again.
+// Send implements Notifier. If the server temporarily rejects a recipient, only that recipient is retried.
 func (m *Email) Send(ctx context.Context, ms []Message) error {
 	c, err := m.connect(ctx)
 	if err != nil {
@@ -104,10 +105,12 @@ func (m *Email) Send(ctx context.Context, ms []Message) error {
 		return err
 	}
 	clear(m.delivered)
-	return Partly(Permanent(err), len(ms)) // the others have it, and must not get it again
+	// The accepted recipients have the mail, and must not get it again.
+	return Partly(Permanent(err), len(ms))
 }
 
-// reachedNobody reports whether a message is news that no recipient has.
+// reachedNobody reports whether no recipient has received x. It returns false for a Standing message, which contains
+// nothing new.
 func (m *Email) reachedNobody(x Message) bool {
 	for _, ids := range m.delivered {
 		if slices.Contains(ids, idOf(&x)) {
@@ -200,7 +203,9 @@ func (a *loginAuth) Next(_ []byte, more bool) ([]byte, error) {
 // helloName returns the name for the SMTP greeting: the full host name or, without one, the address.
 func helloName(local net.Addr) string {
 	valid := func(r rune) bool {
-		return r == '.' || r == '-' || (r < 128 && ((r >= '0' && r <= '9') || (r|0x20 >= 'a' && r|0x20 <= 'z')))
+		digit := r >= '0' && r <= '9'
+		letter := (r >= 'a' && r <= 'z') || (r >= 'A' && r <= 'Z')
+		return r == '.' || r == '-' || digit || letter
 	}
 	name, err := os.Hostname()
 	rest := strings.TrimLeftFunc(name, valid)

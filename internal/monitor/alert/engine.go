@@ -19,9 +19,9 @@ import (
 type Options struct {
 	// Past returns aggregated results of a probe.
 	Past PastFigures
-	// Steps calls f with the results of a probe for each step and location, in any order and possibly in several
-	// parts. Objectives use it to count a failure seen from several locations once. If it is nil, each location
-	// counts.
+	// Steps divides a time range into steps, and calls f with a probe's aggregated results for each step and location.
+	// The calls come in any order, and one step may be split over several calls. Objectives use Steps so that a failure
+	// seen from several locations counts only once. If Steps is nil, each location's failures count separately.
 	Steps func(probe string, from, to time.Time, step time.Duration, f func(location string, step int, x *series.Figures)) error
 	// Quiet reports whether alerts about a probe are muted because of maintenance.
 	Quiet func(probe string, now time.Time) bool
@@ -56,7 +56,7 @@ type Engine struct {
 	alerts   alertStates
 	subjects map[string]*subject
 	silences []Silence // created at runtime
-	// configured contains the silences of the plan whose beginning was recorded as an event.
+	// configured lists the plan's silences for which a start event has been recorded.
 	configured []Silence
 
 	saving sync.Mutex // guards kept; held while the file is written
@@ -83,7 +83,8 @@ func New(p Plan, o Options) (*Engine, error) {
 	}
 	e.senders.set(p.Notifiers)
 	e.senders.restore(&stored)
-	for way, ms := range stored.Waiting { // they are older than the ends that the plan causes
+	// Queue the stored messages first: they are older than any message about an alert that SetPlan removes.
+	for way, ms := range stored.Waiting {
 		for _, m := range ms {
 			m.to = []string{way}
 			e.senders.enqueue(m)
@@ -98,8 +99,8 @@ func New(p Plan, o Options) (*Engine, error) {
 	return e, nil
 }
 
-// Prime adds older results, oldest first, without evaluating rules. Call it at the start for conditions on previous
-// runs.
+// Prime adds past results, oldest first, without evaluating rules. Call it at startup, so that conditions can see the
+// runs from before the restart.
 func (e *Engine) Prime(rs []probe.Result) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -272,7 +273,8 @@ func (e *Engine) apply(now time.Time, r *Rule, s *subject, v verdict) {
 			state, to = e.news(now, r, x, r.failedRun(s), state)
 		}
 		a = *x
-		a.Severity = cmp.Or(x.ToldSeverity, x.Severity) // a new receiver gets what the others have reported
+		// A new receiver gets the severity that the other receivers were last sent.
+		a.Severity = cmp.Or(x.ToldSeverity, x.Severity)
 	}
 	if state == Resolved && s.newest() == nil {
 		state = Unmeasured
@@ -286,8 +288,8 @@ func (e *Engine) apply(now time.Time, r *Rule, s *subject, v verdict) {
 	}
 }
 
-// news returns the state of the message that is due for a firing alert, or "", and its receivers. state is what the
-// rule asks for; mu is held.
+// news decides which message is due for a firing alert, and records the message in a. It returns the message's state
+// and receivers, or "" if no message is due. The state parameter is the result of alertStates.update; mu is held.
 func (e *Engine) news(now time.Time, r *Rule, a *Alert, failed *probe.Result, state string) (_ string, to []string) {
 	changed := a.changed(failed)
 	switch {
@@ -356,7 +358,8 @@ func (e *Engine) message(now time.Time, r *Rule, s *subject, state string, a Ale
 	return m
 }
 
-// standing returns the firing alerts of a group that a receiver has reported, oldest first.
+// standing returns a Standing message for each firing, unmuted alert in a group of the receiver named way, oldest
+// first.
 func (e *Engine) standing(way string, g Grouping, group string) (all []Message) {
 	for _, m := range e.firing(way) {
 		if g.of(&m) == group && len(all) < maxWaiting && !e.Quiet(m.Key) {
@@ -367,12 +370,15 @@ func (e *Engine) standing(way string, g Grouping, group string) (all []Message) 
 	return all
 }
 
-// firing returns all firing alerts that a receiver has reported, oldest first. They may be muted by now.
+// firing returns a Standing message for each firing alert that goes to the receiver named way, oldest first. It
+// includes alerts that were muted after they fired.
 func (e *Engine) firing(way string) (all []Message) {
 	now := time.Now()
 	for _, a := range e.Alerts() {
 		e.mu.Lock()
-		if r, s := e.plan.rule(a.Rule), e.subjects[a.Probe]; r != nil && s != nil && a.Firing() && slices.Contains(r.To, way) {
+		r := e.plan.rule(a.Rule)
+		s := e.subjects[a.Probe]
+		if r != nil && s != nil && a.Firing() && slices.Contains(r.To, way) {
 			a.Severity = cmp.Or(a.ToldSeverity, a.Severity)
 			all = append(all, e.message(now, r, s, Standing, a))
 		}
@@ -395,9 +401,9 @@ func (e *Engine) Alerts() []Alert {
 	return all
 }
 
-// notApplicable reports whether a condition that cannot be computed counts as false: there are no runs yet, or the
-// condition uses a value that the probe does not have. The latter is normal for a rule that applies to all probes.
-// An alert that is already active keeps its state. mu is held.
+// notApplicable reports whether a condition that failed to evaluate should count as false. That is the case if the
+// probe has no runs yet. It is also the case if the condition uses a value that the probe does not measure, which is
+// normal for a rule that applies to all probes, unless the alert is already active. mu is held.
 func (e *Engine) notApplicable(r *Rule, s *subject, why *cause, err error) bool {
 	if s.newest() == nil {
 		return true

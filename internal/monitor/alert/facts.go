@@ -34,7 +34,7 @@ type Facts struct {
 	// Last is the duration of a phase in the last successful run.
 	Last func(phase string) time.Duration `expr:"last"`
 
-	// The following functions look back from now.
+	// The following functions examine the period of length d that ends now.
 	Runs         func(d time.Duration) int                                    `expr:"runs"`
 	Errors       func(d time.Duration) int                                    `expr:"errors"`
 	Availability func(d time.Duration) float64                                `expr:"availability"` // percent; 100 if nothing ran
@@ -46,12 +46,12 @@ type Facts struct {
 // PastFigures returns the aggregated results of a probe. An error ends the evaluation.
 type PastFigures func(probe string, from, to time.Time) (series.Figures, error)
 
-// subject is the data about a probe for evaluating rules.
+// subject holds the labels and recent results of one probe, on which rules are evaluated. Engine.mu guards it.
 type subject struct {
 	name   string
 	labels map[string]string
 	recent map[string][]probe.Result // by location, newest last; from 1 to MaxRuns
-	seen   time.Time                 // start of the last run or of the subject
+	seen   time.Time                 // start of the last run, or when the subject was created
 	stale  time.Duration             // age after which the last run at a location is ignored; 0 means never
 	now    time.Time                 // time of the current evaluation
 	absent map[string]bool           // rules that use a value which the probe does not have; already logged
@@ -82,7 +82,7 @@ func (s *subject) measured(all []probe.Result) bool {
 	return !Stale(s.stale, all[len(all)-1].Start, s.now)
 }
 
-// awaited reports whether no run has finished since the start, and it is too early to conclude that none will.
+// awaited reports whether the probe has no current result, but a result is not overdue yet.
 func (s *subject) awaited() bool {
 	return s.newest() == nil && !Stale(s.stale, s.seen, s.now)
 }
@@ -143,7 +143,8 @@ func (s *subject) firstFailure(last *probe.Result) *probe.Result {
 	return last
 }
 
-// wellSince returns since when all runs have succeeded at all locations, or zero if some fail.
+// wellSince returns the time since which all runs at all locations have succeeded, or the zero time if a location is
+// failing.
 func (s *subject) wellSince() (since time.Time) {
 	for _, all := range s.recent {
 		if !s.measured(all) {
@@ -181,8 +182,8 @@ func failed(all []probe.Result, n int, c probe.Class) (k int) {
 	return k
 }
 
-// failedInMaintenance reports whether the probe fails, but only in runs during maintenance. The next run shows whether
-// the outage has outlasted it.
+// failedInMaintenance reports whether the probe is failing, but the last run at every failing location was during
+// maintenance. Only the next run can show whether the outage has outlasted the maintenance.
 func (s *subject) failedInMaintenance() (only bool) {
 	for _, all := range s.recent {
 		if last := &all[len(all)-1]; s.measured(all) && !succeeded(last) {
@@ -195,13 +196,14 @@ func (s *subject) failedInMaintenance() (only bool) {
 	return only
 }
 
-// givenUp is the silence after which a location counts as removed.
+// givenUp is how long a location must be without runs before it is assumed to have been removed.
 const givenUp = 24 * time.Hour
 
-// unknownDays is used if no certificate is known.
+// unknownDays is the value of Facts.CertificateDays if no certificate is known.
 const unknownDays = 1 << 20
 
-// facts returns the current facts. They record in why which values a condition uses, and errors of the history.
+// facts returns the probe's current Facts. As a condition calls their functions, the values returned and any error from
+// the history are recorded in the why parameter.
 func (s *subject) facts(past PastFigures, why *cause) *Facts {
 	count := func(n int, c probe.Class) (k int) {
 		where := ""
@@ -299,7 +301,7 @@ func (s *subject) facts(past PastFigures, why *cause) *Facts {
 	return f
 }
 
-// silence returns how long no run has started, at the location where this is longest.
+// silence returns the time since the last run started, at the location that has been idle the longest.
 func (s *subject) silence(why *cause) time.Duration {
 	longest := s.now.Sub(s.seen)
 	where := ""
@@ -313,7 +315,7 @@ func (s *subject) silence(why *cause) time.Duration {
 	return longest
 }
 
-// named returns the name of a phase in a sentence.
+// named returns the words for a phase in a message: its name, or "a run" for the total.
 func named(phase string) string {
 	if p := phaseOf(phase); p != probe.Total {
 		return p.String()
@@ -321,7 +323,8 @@ func named(phase string) string {
 	return "a run"
 }
 
-// short formats a duration with at most three digits that matter: 27.2 ms, 1.5 s.
+// short formats a duration with three significant digits, such as 27.2 ms or 1.5 s. From a minute on, it rounds to
+// seconds.
 func short(d time.Duration) string {
 	switch {
 	case d >= time.Minute:
@@ -332,8 +335,8 @@ func short(d time.Duration) string {
 	return fmt.Sprintf("%.3g ms", float64(d)/float64(time.Millisecond))
 }
 
-// phaseOf parses the name of a phase. Constant names were checked before; an unknown computed name means the whole
-// run.
+// phaseOf parses the name of a phase, and returns probe.Total if the name is unknown. Only a computed name can be
+// unknown, because Rule.Compile checks constant names.
 func phaseOf(name string) (p probe.Phase) {
 	if p.UnmarshalText([]byte(name)) != nil {
 		return probe.Total

@@ -12,7 +12,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/secret"
 )
 
-// maxHomeAssistant is the maximum length of a text as JSON. A push notification has 4096 bytes for everything.
+// maxHomeAssistant is the maximum length of a message text, encoded as JSON. A whole push notification is limited to
+// 4096 bytes.
 const maxHomeAssistant = 2500
 
 // HomeAssistant calls a notify action of Home Assistant, or triggers one of its webhooks.
@@ -38,8 +39,10 @@ func (a HomeAssistant) Open(p secret.Place) (Notifier, error) {
 
 var htmlTag = regexp.MustCompile(`<([A-Za-z/!])`)
 
-// Send implements Notifier. An action refuses other keys than its own. Spaces break up what could be markup: older
-// versions run the texts as templates, its own notifications are Markdown, and those on Android are HTML.
+// Send implements Notifier. It sends only a title and a message, because a notify action rejects unknown keys.
+//
+// Send inserts spaces into anything that looks like markup: older versions of Home Assistant evaluate the text as a
+// template, its built-in notifications render Markdown, and Android notifications render HTML.
 func (a *HomeAssistant) Send(ctx context.Context, ms []Message) error {
 	apart := strings.NewReplacer("{{", "{ { ", "{%", "{ %", "{#", "{ #", "![", "! [", "](", "] (")
 	plain := func(s string) string { return htmlTag.ReplaceAllString(apart.Replace(s), "< $1") }
@@ -49,7 +52,8 @@ func (a *HomeAssistant) Send(ctx context.Context, ms []Message) error {
 	}
 	body := map[string]string{"title": plain(shorten(Title(ms), 200)), "message": plain(bodyWithin(ms, maxHomeAssistant, size))}
 	err := postJSON(ctx, a.URL.Text, body, withToken(map[string]string{}, a.Token))
-	if answer, _ := errors.AsType[rejection](err); answer.code == http.StatusBadRequest { // without the mark of Permanent
+	// Wrap answer rather than err, so that the error is not Permanent and the message is retried.
+	if answer, _ := errors.AsType[rejection](err); answer.code == http.StatusBadRequest {
 		return fmt.Errorf("%w: Home Assistant may still be starting; otherwise check the name of the action", answer)
 	}
 	return err

@@ -15,7 +15,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/secret"
 )
 
-// rejection is the error for an answer whose status is no success. Its body may contain secrets.
+// rejection is the error for an HTTP response with an unsuccessful status code. The body may contain secrets.
 type rejection struct {
 	error
 	code int
@@ -69,13 +69,13 @@ func postJSON(ctx context.Context, to string, v any, header map[string]string) e
 	return post(ctx, to, "application/json", body, header)
 }
 
-// resolveURL is like Place.Resolve for the setting url, and validates it.
+// resolveURL resolves the "url" setting, which may be a secret, and checks that it is an HTTP or HTTPS URL.
 func resolveURL(p secret.Place, s *secret.Value) error {
 	if err := p.Resolve("url", s); err != nil {
 		return err
 	}
 	u, err := url.Parse(s.Text)
-	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" {
+	if err != nil || !slices.Contains([]string{"http", "https"}, u.Scheme) || u.Host == "" {
 		return errors.New("url: use http:// or https://")
 	}
 	return nil

@@ -54,7 +54,7 @@ func (q *MQTT) Send(ctx context.Context, ms []Message) error {
 	return sendEach(ms, func(m Message) error { return q.update(ctx, c, m) })
 }
 
-// update publishes the state of an alert. If the topic depends on the severity, which has changed, it also resolves
+// update publishes the state of an alert. If the severity has changed and is part of the topic, update also resolves
 // the alert on the old topic.
 func (q *MQTT) update(ctx context.Context, c *client.Client, m Message) error {
 	before := m

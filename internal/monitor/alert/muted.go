@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// Muted says why notifications about an alert are not sent. The zero value means that they are.
+// Muted says why notifications about an alert are suppressed. The zero value means that the alert is not muted.
 type Muted struct {
 	// Reason is one of the constants below, or empty.
 	Reason string
 	// Until is the end of the silence.
 	Until time.Time
-	// Cause is the rule of the firing alert that explains this one.
+	// Cause names the rule whose firing alert suppresses this alert. It is set if Reason is ByAlert.
 	Cause string
 }
 
@@ -44,7 +44,7 @@ func (e *Engine) muted(now time.Time, r *Rule, s *subject) Muted {
 	return Muted{}
 }
 
-// Muted returns why notifications about an alert are not sent, if they are not.
+// Muted returns the reason why an alert is muted, or the zero value if it is not muted.
 func (e *Engine) Muted(k Key) Muted {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -60,8 +60,8 @@ func (e *Engine) Muted(k Key) Muted {
 // alert explains it.
 func (e *Engine) Quiet(k Key) bool { return e.Muted(k).Reason != "" }
 
-// causes reports whether a firing alert of the given rule explains problems of a probe. If that rule applies to the
-// probe, only its alert for the same probe counts, otherwise any. mu is held.
+// causes reports whether the named rule has a firing alert that explains the problems of probe s. If the rule applies
+// to s, only its alert for s counts. Otherwise its alert for any probe counts. mu is held.
 func (e *Engine) causes(rule string, s *subject) bool {
 	r := e.plan.rule(rule)
 	if r == nil {

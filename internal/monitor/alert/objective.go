@@ -13,8 +13,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor/slo"
 )
 
-// ProbeObjective is an objective and the definition of a good run: one that succeeds or, if Within is set, one that
-// completes Phase within that time.
+// ProbeObjective is a service level objective together with the definition of a good run. If Within is zero, a run is
+// good if it succeeds. Otherwise a run is good if it completes Phase within that time.
 type ProbeObjective struct {
 	slo.Objective
 	Phase  probe.Phase
@@ -61,8 +61,8 @@ func (r record) Counts(period time.Duration) (slo.Counts, error) {
 	return r.counts(&f), err
 }
 
-// BadTimes implements slo.Results. It counts by the minute, and if several locations saw failures in the same
-// minute, only the location with the most.
+// BadTimes implements slo.Results. It counts failures minute by minute. If several locations saw failures in the same
+// minute, only the location with the most failures counts.
 func (r record) BadTimes(period time.Duration) (n uint64, err error) {
 	if r.o.Steps == nil {
 		c, err := r.Counts(period)
@@ -96,6 +96,7 @@ func (r record) Covered(period time.Duration) (time.Duration, error) {
 		return period, err
 	}
 	first := begin
+	// Find the first run: search the period in coarse steps, and then the step found by the minute.
 	for _, step := range []time.Duration{max(time.Minute, (period / 720).Truncate(time.Minute)), time.Minute} {
 		from := first
 		i := -1
@@ -123,7 +124,7 @@ func (r record) verdict() (verdict, error) {
 	return verdict{holds: true, severity: x.Severity.String(), cause: r.spending(x, b)}, err
 }
 
-// budget evaluates the whole window.
+// budget returns the state of the error budget over the objective's whole window.
 func (r record) budget() (slo.Budget, error) {
 	all, err := r.Counts(r.Window)
 	if err != nil {

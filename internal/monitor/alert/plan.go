@@ -16,8 +16,8 @@ type Plan struct {
 	Notifiers map[string]Route
 	Probes    map[string]map[string]string // labels by probe name
 	About     map[string]string            // descriptions by probe name
-	// Stale is, by probe name, how long after the last run at a location its results are still valid; 0 means
-	// forever.
+	// Stale maps a probe name to how long the probe's results at a location stay valid after its last run there; 0
+	// means forever.
 	Stale    map[string]time.Duration
 	Silences []Silence
 	// RunsAt reports whether a probe runs at a location. It is nil if this is unknown.
@@ -71,8 +71,8 @@ func (e *Engine) SetPlan(p Plan) {
 	e.senders.set(p.Notifiers)
 }
 
-// remove deletes the alerts that do not exist in the next plan. It returns messages for the receivers that have
-// reported them; mu is held.
+// remove deletes the alerts that do not exist in the next plan. It returns Removed messages for the receivers that were
+// notified of an alert and will hear no more of it; mu is held.
 func (e *Engine) remove(now time.Time, next *Plan) (all []Message) {
 	for k, a := range e.alerts {
 		labels, there := next.Probes[k.Probe]
@@ -109,13 +109,13 @@ func (e *Engine) remove(now time.Time, next *Plan) (all []Message) {
 	return all
 }
 
-// without returns the names that are not in others.
-func without(names, others []string) []string {
-	return slices.DeleteFunc(slices.Clone(names), func(n string) bool { return slices.Contains(others, n) })
+// without returns a copy of names from which the excluded names are removed.
+func without(names, excluded []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(n string) bool { return slices.Contains(excluded, n) })
 }
 
-// leave discards results from locations at which the next plan no longer runs a probe. Alerts that depended only on
-// those locations are removed, and their messages are returned. mu is held.
+// leave discards the results from locations at which the next plan no longer runs a probe. It removes the alerts that
+// depended only on the discarded results, and returns messages about their removal. mu is held.
 func (e *Engine) leave(now time.Time, next *Plan) (all []Message) {
 	if e.plan.RunsAt == nil || next.RunsAt == nil {
 		return nil

@@ -10,10 +10,11 @@ import (
 	"time"
 )
 
-// offerAgain is the pause after which a receiver is offered what it has rejected. Its server may have been mended.
+// offerAgain is how long to wait before resending a message whose delivery was given up. The receiver may have been
+// repaired by then.
 const offerAgain = time.Hour
 
-// episode identifies an alert from its first message to its end.
+// episode identifies one occurrence of an alert, from firing until it ends.
 type episode struct {
 	Key
 	fired int64
@@ -21,19 +22,22 @@ type episode struct {
 
 func (a *Alert) episode() episode { return episode{a.Key, a.Fired.UnixNano()} }
 
-// receipt is what one receiver knows of an outage. It is removed when the end has arrived.
+// receipt records the delivery state of one occurrence of an alert at one receiver. It is deleted once the message that
+// ends the alert has been delivered. senders.mu guards it.
 type receipt struct {
 	Key
 	Fired time.Time `json:"fired"`
-	// Arrived is when a message last arrived, and Stamp stands for the settings that the receiver had then.
+	// Arrived is when a message was last delivered. Stamp is the fingerprint of the receiver's settings at that time.
 	Arrived time.Time `json:"arrived,omitzero"`
 	Stamp   string    `json:"stamp,omitempty"`
-	// Owed is when the alert is to be sent again. It is zero unless the last message was given up, or went elsewhere.
+	// Owed is when the alert should be sent again. It is zero unless delivery of the last message was given up, or the
+	// receiver's settings have changed since.
 	Owed time.Time `json:"owed,omitzero"`
-	End  *Message  `json:"end,omitempty"` // the end of the alert, if it was given up
+	End  *Message  `json:"end,omitempty"` // the message that ends the alert, if its delivery was given up
 }
 
-// stampOf returns a text that changes with the settings of a receiver. It is short, so that many secrets share it.
+// stampOf returns a fingerprint of a receiver's settings. The fingerprint is deliberately too short to identify a
+// secret in the settings.
 func stampOf(way Notifier) string {
 	settings, _ := json.Marshal(way) // they are texts
 	return fmt.Sprintf("%.2x", sha256.Sum256(settings))
@@ -49,14 +53,15 @@ func (x *sender) receipt(a *Alert) *receipt {
 	return r
 }
 
-// expect records that a message is on its way; mu is held.
+// expect records that m is being queued, which cancels any planned resend of its alert; mu is held.
 func (x *sender) expect(m *Message) {
 	r := x.receipt(&m.Alert)
 	r.Owed = time.Time{}
 	r.End = nil
 }
 
-// adapt words a message for a receiver that no earlier message about the alert has reached; mu is held.
+// adapt adjusts m if no earlier message about the alert has reached the receiver: an update becomes a Firing message,
+// and an ending is marked as Missed; mu is held.
 func (x *sender) adapt(m *Message) {
 	r := x.receipt(&m.Alert)
 	m.Missed = m.over() && r.Arrived.IsZero()
@@ -65,7 +70,8 @@ func (x *sender) adapt(m *Message) {
 	}
 }
 
-// arrived records that a message has arrived at the settings with this stamp; mu is held.
+// arrived records that m has been delivered. stamp is the fingerprint of the receiver settings that were used; mu is
+// held.
 func (x *sender) arrived(m *Message, stamp string, now time.Time) {
 	if m.over() {
 		delete(x.receipts, m.episode())
@@ -75,7 +81,8 @@ func (x *sender) arrived(m *Message, stamp string, now time.Time) {
 	r.Arrived = now
 	r.Stamp = stamp
 	r.Owed = time.Time{}
-	if stamp != x.stamp || r.End != nil { // the settings have changed meanwhile, or the end found no room
+	// Resend if the settings have changed meanwhile, or if the queue had no room for the alert's final message.
+	if stamp != x.stamp || r.End != nil {
 		r.Owed = now
 	}
 }
@@ -89,7 +96,8 @@ func (x *sender) lost(m Message, again time.Time) {
 	}
 }
 
-// reconsider owes the receiver at once what it lacks, and what arrived while it had other settings; mu is held.
+// reconsider schedules an immediate resend of every alert that the receiver has missed, or that was delivered before
+// the receiver's settings changed; mu is held.
 func (x *sender) reconsider(now time.Time) {
 	for _, r := range x.receipts {
 		if !r.Owed.IsZero() || r.Stamp != x.stamp {
@@ -98,7 +106,7 @@ func (x *sender) reconsider(now time.Time) {
 	}
 }
 
-// due reports whether the alert of a receipt is to be sent again now; mu is held.
+// due reports whether the alert that r tracks should be resent now; mu is held.
 func (x *sender) due(r *receipt, now time.Time) bool {
 	if r == nil || r.Owed.IsZero() || now.Before(r.Owed) || x.queued() >= maxWaiting {
 		return false
@@ -111,7 +119,7 @@ func (x *sender) due(r *receipt, now time.Time) bool {
 	return true
 }
 
-// owed returns the receivers of a firing alert to which it is to be sent again.
+// owed returns the names of the receivers to which a firing alert should be resent now.
 func (s *senders) owed(a *Alert, now time.Time) (ways []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -123,7 +131,8 @@ func (s *senders) owed(a *Alert, now time.Time) (ways []string) {
 	return ways
 }
 
-// offerEnds sends the ends of alerts again that were given up, until they are too old.
+// offerEnds requeues the final messages of alerts whose delivery was given up. It discards a message that is too old,
+// or whose alert has fired again.
 func (s *senders) offerEnds(now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -161,7 +170,7 @@ func compareEpisodes(a, b episode) int {
 	return cmp.Or(cmp.Compare(a.fired, b.fired), cmp.Compare(a.Rule, b.Rule), cmp.Compare(a.Probe, b.Probe))
 }
 
-// restore takes the receipts of a stored state, after the receivers are set.
+// restore loads the receipts from the stored state. The receivers must have been set before.
 func (s *senders) restore(stored *state) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -175,7 +184,8 @@ func (s *senders) restore(stored *state) {
 	}
 }
 
-// guessReceipts makes the receipts for the state of a release that stored none; mu is held.
+// guessReceipts reconstructs the receipts from a state file written by an earlier release, which stored no receipts; mu
+// is held.
 func (x *sender) guessReceipts(stored *state) {
 	for _, a := range stored.Alerts {
 		if !a.Firing() || (a.To != nil && !slices.Contains(a.To, x.name)) {
@@ -198,8 +208,9 @@ func (x *sender) guessReceipts(stored *state) {
 	}
 }
 
-// Arrived is like Alerts, but tells only what has arrived: To has the receivers that have the last message, and Told is
-// when a message last arrived. undelivered has the other receivers: their message waits, fails or was given up.
+// Arrived returns all pending and firing alerts with their actual delivery state. In each alert, To lists only the
+// receivers that got the last message, and Told is the time of the last successful delivery. undelivered lists the
+// remaining receivers of each alert, for which the message is queued, is being retried or was given up.
 func (e *Engine) Arrived() (alerts []Alert, undelivered map[Key][]string) {
 	alerts = e.Alerts()
 	undelivered = map[Key][]string{}

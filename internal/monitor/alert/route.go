@@ -19,7 +19,7 @@ type Route struct {
 // discreetKey is the context key for Route.Discreet.
 type discreetKey struct{}
 
-// sending returns the context for a call of the receiver.
+// sending returns the context to pass to the route's Notifier. The context carries the Discreet setting.
 func (r Route) sending(ctx context.Context) context.Context {
 	return context.WithValue(ctx, discreetKey{}, r.Discreet)
 }
@@ -33,8 +33,9 @@ type Grouping struct {
 	// contains the whole group. Besides the probe's labels, LabelAlert and LabelProbe can be used. If By is nil, a
 	// notification contains only new messages, whatever they are about.
 	By []string `key:"group_by"`
-	// Wait is how long the first message of a group waits for others; 0 means 10 s. Interval is the minimum time
-	// between notifications about a group; 0 means 5 min with By, and otherwise no limit beyond Wait.
+	// Wait is how long the first message of a group is delayed so that more messages can join it; 0 means 10 s.
+	// Interval is the minimum time between notifications about a group; 0 means 5 min if By is set, and otherwise no
+	// limit beyond Wait.
 	Wait     time.Duration `key:"group_wait"`
 	Interval time.Duration `key:"group_interval"`
 }

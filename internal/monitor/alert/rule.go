@@ -34,8 +34,8 @@ type Rule struct {
 	Remind time.Duration `key:"remind"`
 	// To lists the names of the receivers.
 	To []string `key:"to"`
-	// Unless lists rules that explain this alert. It is muted while one of them fires for the same probe or, if
-	// that rule does not apply to the probe, for any probe.
+	// Unless lists rules whose alerts suppress this alert. The alert is muted while a listed rule fires for the same
+	// probe. A listed rule that does not apply to this probe mutes the alert while it fires for any probe.
 	Unless []string `key:"unless"`
 	// Summary is a sentence for the notification, and Runbook a link to further information.
 	Summary string `key:"summary"`
@@ -148,7 +148,7 @@ func Like(pattern, name string) bool {
 	return ok && strings.HasSuffix(rest, parts[len(parts)-1])
 }
 
-// LikeOne reports whether a name matches one of the patterns, or there are none.
+// LikeOne reports whether name matches at least one of the patterns. An empty list matches every name.
 func LikeOne(patterns []string, name string) bool {
 	return len(patterns) == 0 || slices.ContainsFunc(patterns, func(p string) bool { return Like(p, name) })
 }

@@ -41,16 +41,17 @@ func Permanent(err error) error { return permanent{err} }
 type partly struct {
 	error
 	delivered int
-	rejected  []int // those among them that were rejected for good
+	rejected  []int // indexes, below delivered, of the messages that were permanently rejected
 }
 
 func (p partly) Unwrap() error { return p.error }
 
-// Partly marks an error that occurred after the first messages had been delivered. Only the others are sent again.
+// Partly marks err as a partial failure. delivered is the number of messages at the start of the batch that were sent
+// successfully; only the remaining messages are retried.
 func Partly(err error, delivered int) error { return partly{error: err, delivered: delivered} }
 
-// sendEach sends messages one by one to a receiver that tracks each alert, and therefore needs no standing ones. A
-// permanently rejected message does not block the others.
+// sendEach sends messages one by one. It skips Standing messages, because it is meant for receivers that track each
+// alert themselves. A permanently rejected message does not block the messages after it.
 func sendEach(ms []Message, send func(Message) error) error {
 	var refused error
 	var rejected []int
@@ -95,7 +96,8 @@ const (
 // pauses are the delays between attempts; the last one is repeated.
 var pauses = [...]time.Duration{time.Second, 5 * time.Second, 30 * time.Second, 2 * time.Minute, 10 * time.Minute}
 
-// senders runs a goroutine for each receiver, so that a slow one does not delay the others.
+// senders delivers notifications. It runs a goroutine for each receiver, so that a slow receiver delays only its own
+// messages.
 type senders struct {
 	log    *slog.Logger
 	engine *Engine // its methods must not be called while mu is held
@@ -112,7 +114,7 @@ type senders struct {
 type sender struct {
 	name     string
 	route    Route
-	stamp    string // stampOf the route's settings
+	stamp    string // fingerprint of the route's settings; see stampOf
 	groups   map[string]*group
 	receipts map[episode]*receipt
 	resume   time.Time     // the receiver accepts nothing before this time
@@ -145,7 +147,9 @@ func (s *senders) set(routes map[string]Route) {
 				s.start(x)
 			}
 		}
-		x.route, x.stamp, x.resume = r, stampOf(r.Way), time.Time{}
+		x.route = r
+		x.stamp = stampOf(r.Way)
+		x.resume = time.Time{}
 		x.reconsider(time.Now())
 		for _, g := range x.groups {
 			if g.failed > 0 {
@@ -180,7 +184,7 @@ func (s *senders) start(x *sender) {
 	s.over.Go(func() { s.serve(ctx, x) })
 }
 
-// run starts the goroutines, which end soon after ctx.
+// run starts a goroutine for each receiver. The goroutines exit soon after ctx ends.
 func (s *senders) run(ctx context.Context) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -204,7 +208,7 @@ func (s *senders) enqueue(m Message) {
 	}
 }
 
-// queue adds a message to those that wait for a receiver; mu is held.
+// queue adds a message to a receiver's queue; mu is held.
 func (s *senders) queue(x *sender, m Message) {
 	x.expect(&m)
 	if x.queued() >= maxWaiting {
@@ -249,7 +253,7 @@ func (s *senders) drop(name, why string, ms ...Message) {
 	s.count(&Delivery{Way: name, Error: why})
 }
 
-// dropGroups drops what a removed receiver did not get; mu is held.
+// dropGroups drops the undelivered messages in the given groups of a removed receiver; mu is held.
 func (s *senders) dropGroups(x *sender, keys []string) {
 	for _, key := range keys {
 		s.drop(x.name, "the receiver was removed before it was delivered", x.groups[key].news...)
@@ -308,7 +312,8 @@ func (s *senders) serve(ctx context.Context, x *sender) {
 	}
 }
 
-// next returns the next task of a sender and its time, or nil if there is none.
+// next returns a sender's next task and when it is due; do is nil if there is no task. gone reports whether the
+// receiver has been removed.
 func (s *senders) next(x *sender) (do func(context.Context), due time.Time, gone bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -418,17 +423,21 @@ func (s *senders) deliver(ctx context.Context, x *sender, key string, limit time
 	s.note(d)
 }
 
-// noteAttempt records the result in receipts and as events: a message was delivered or dropped, or failed for the first
-// time. stamp is that of the settings in the attempt; mu is held.
+// noteAttempt records the outcome of a delivery attempt in the receipts. It also records an event for each message that
+// was delivered, was given up, or failed for the first time. stamp is the fingerprint of the receiver settings that
+// were used, and over reports whether to give up a failed message; mu is held.
 func (s *senders) noteAttempt(x *sender, stamp string, news []Message, err error, over func(Message) bool) {
 	p, _ := errors.AsType[partly](err)
 	now := time.Now()
 	again := now.Add(offerAgain)
-	if stamp != x.stamp { // it may have been mended meanwhile
+	// The settings changed during the attempt, which may have fixed the problem.
+	if stamp != x.stamp {
 		again = now
 	}
 	for i := range news {
-		switch m, rejected := &news[i], slices.Contains(p.rejected, i); {
+		m := &news[i]
+		rejected := slices.Contains(p.rejected, i)
+		switch {
 		case err == nil || (i < p.delivered && !rejected):
 			x.arrived(m, stamp, now)
 			s.engine.o.noteDelivery(x.name, m, series.Delivered, "")

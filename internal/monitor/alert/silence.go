@@ -13,20 +13,20 @@ import (
 
 // Silence mutes alerts for a time.
 type Silence struct {
-	// ID identifies a silence that was created at runtime. It is 0 for those in the configuration.
+	// ID identifies a silence that was created at runtime. It is 0 for a silence from the configuration file.
 	ID int `json:"id,omitempty"`
 	// Alerts and Probes list names, with * as wildcard. An empty list means all. Labels lists labels that the probe
 	// must have.
 	Alerts []string          `key:"alerts" json:"alerts,omitempty"`
 	Probes []string          `key:"probes" json:"probes,omitempty"`
 	Labels map[string]string `key:"labels" json:"labels,omitempty"`
-	// Until is the end. Why and Who are comments.
+	// Until is when the silence ends. Why and Who are free text that give its reason and its author.
 	Until time.Time `key:"until" json:"until"`
 	Why   string    `key:"why" json:"why,omitempty"`
 	Who   string    `key:"who" json:"who,omitempty"`
 }
 
-// Check validates the silence. One that matches nothing is probably a mistake.
+// Check validates the silence. It rejects a silence that matches no alert or probe in p, which is probably a mistake.
 func (s *Silence) Check(p *Plan) error {
 	if s.Until.IsZero() {
 		return errors.New("a silence needs an end: set until")
@@ -100,7 +100,7 @@ func (e *Engine) EndSilence(id int, who string) (s Silence, err error) {
 	return s, e.save()
 }
 
-// Silences returns the active silences, those of the configuration first.
+// Silences returns the active silences. Silences from the configuration file come first.
 func (e *Engine) Silences() []Silence {
 	e.mu.Lock()
 	defer e.mu.Unlock()

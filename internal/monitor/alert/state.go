@@ -15,16 +15,16 @@ import (
 type state struct {
 	Alerts   []Alert   `json:"alerts"`
 	Silences []Silence `json:"silences,omitempty"`
-	// Configured contains the silences of the configuration whose beginning was recorded as an event.
+	// Configured lists the silences from the configuration file for which a start event has been recorded.
 	Configured []Silence            `json:"configured,omitempty"`
 	Waiting    map[string][]Message `json:"waiting,omitempty"` // undelivered messages by receiver
-	// Receipts says, by receiver, what has arrived. Earlier releases did not store it.
+	// Receipts holds the delivery state of the alerts, by receiver. It is nil in files from earlier releases.
 	Receipts map[string][]receipt `json:"receipts"`
 	// Deliveries contains the latest deliveries, newest last.
 	Deliveries []Delivery `json:"deliveries,omitempty"`
 }
 
-// maxState limits the size of the file. A larger one counts as damaged.
+// maxState is the maximum size of the state file in bytes. A larger file is treated as damaged.
 const maxState = 512 << 20
 
 // load reads the state. It ignores a damaged file, because sending alerts twice is better than not at all.
@@ -77,7 +77,8 @@ func (e *Engine) save() error {
 	s.Silences = slices.Clone(e.silences)
 	s.Configured = slices.Clone(e.configured)
 	e.mu.Unlock()
-	s.Waiting, s.Deliveries = e.senders.waiting(), e.Deliveries()
+	s.Waiting = e.senders.waiting()
+	s.Deliveries = e.Deliveries()
 	s.Receipts = e.senders.receipts()
 	b, err := json.Marshal(s)
 	if err != nil || bytes.Equal(b, e.kept) {

@@ -23,8 +23,8 @@ type Alert struct {
 	Began time.Time `json:"began,omitzero"`
 	Fired time.Time `json:"fired,omitzero"`
 	Told  time.Time `json:"told,omitzero"`
-	// ToldSeverity is the severity in the last message. To lists the receivers that it was meant for. Engine.Arrived
-	// knows which of them have it.
+	// ToldSeverity is the severity in the last message, and To lists the receivers that the message was addressed to.
+	// Engine.Arrived reports which receivers actually got it.
 	ToldSeverity string   `json:"told_severity,omitempty"`
 	To           []string `json:"to,omitempty"`
 	// Clear is when the condition became false, zero while it is true.
@@ -37,13 +37,14 @@ type Alert struct {
 	Location string `json:"location,omitempty"`
 	// Silent lists the silent devices in the last message.
 	Silent []string `json:"silent,omitempty"`
-	// ToldFailures has failureOf the runs in the last messages, newest last.
+	// ToldFailures holds the fingerprints of the failures that recent messages reported, newest last.
 	ToldFailures []string `json:"told_failures,omitempty"`
-	// Silenced is set if a silence has muted the alert since its last message. A reminder follows the silence.
+	// Silenced is set if a silence has muted the alert since its last message. A reminder is sent when the silence
+	// ends.
 	Silenced bool `json:"silenced,omitempty"`
 
-	failure      string    // failureOf the last failed run
-	failureSince time.Time // start of the first run in a row that had it
+	failure      string    // fingerprint of the last failed run
+	failureSince time.Time // start of the first consecutive run with this fingerprint
 }
 
 // Firing reports whether the alert has been sent and has not ended.
@@ -60,7 +61,7 @@ const (
 	Unmeasured = "no longer measured"
 	// Removed: the alert has ended because its rule or probe was removed from the configuration or has changed.
 	Removed = "removed"
-	// Standing: the alert is still firing and is repeated in a message about others of its group.
+	// Standing: the alert is still firing, and is repeated in a notification about other alerts in its group.
 	Standing = "standing"
 )
 
@@ -70,7 +71,7 @@ type Message struct {
 	Alert
 	// SeverityBefore is the severity in the previous message about the alert, if any.
 	SeverityBefore string `json:"severity_before,omitempty"`
-	// Missed is set in the end of an alert if no earlier message about it has reached the receiver.
+	// Missed is set in an alert's final message if no earlier message about the alert has reached the receiver.
 	Missed bool `json:"missed,omitempty"`
 	// Group describes what the alerts in one notification have in common, such as "house=1", or is empty.
 	Group   string            `json:"group,omitempty"`

@@ -50,7 +50,7 @@ func (t Telegram) Open(p secret.Place) (Notifier, error) {
 	return &t, resolveURL(p, &secret.Value{Text: t.URL})
 }
 
-// Send implements Notifier. The message has no parse mode, so its text stays text.
+// Send implements Notifier. It sets no parse mode, so Telegram does not interpret markup in the text.
 func (t *Telegram) Send(ctx context.Context, ms []Message) error {
 	size := func(s string) int { return len(utf16.Encode([]rune(s))) }
 	title := ""
@@ -76,7 +76,8 @@ func (t *Telegram) Send(ctx context.Context, ms []Message) error {
 	return explainTelegram(t.addReason(err))
 }
 
-// addReason adds Telegram's own words to an error, without the token. Answers in another form stay hidden.
+// addReason appends the description in Telegram's error response to err, with the bot token redacted. A response in any
+// other format is not quoted.
 func (t *Telegram) addReason(err error) error {
 	var body struct {
 		Code   int    `json:"error_code"`
@@ -109,7 +110,7 @@ func adviceOf(err error) telegramAdvice {
 	return body.Parameters
 }
 
-// explainTelegram adds to an error what the status means at Telegram, or the pause that the answer asks for.
+// explainTelegram adds a hint for the HTTP status to err, or marks err with the retry delay that Telegram requested.
 func explainTelegram(err error) error {
 	answer, _ := errors.AsType[rejection](err)
 	switch answer.code {

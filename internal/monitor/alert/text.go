@@ -13,7 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
-// lastOfEach returns the last of the messages that have the same key.
+// lastOfEach returns the last message for each distinct key, in the original order.
 func lastOfEach[K comparable](ms []Message, key func(*Message) K) (last []Message) {
 	at := map[K]int{}
 	for i := range ms {
@@ -27,7 +27,7 @@ func lastOfEach[K comparable](ms []Message, key func(*Message) K) (last []Messag
 	return last
 }
 
-// latest returns the present state of each alert. Messages that have waited may be outdated by later ones.
+// latest returns the newest message about each alert. A queued message may have been superseded by a later message.
 func latest(ms []Message) []Message { return lastOfEach(ms, func(m *Message) Key { return m.Key }) }
 
 // worst returns the state and severity of a group. Firing alerts take precedence.
@@ -113,7 +113,7 @@ func (m *Message) name() string { return fmt.Sprintf("%s (%s)", m.Probe, m.Rule)
 // maxBrief is the maximum length of the cause in a title, in characters.
 const maxBrief = 160
 
-// brief returns the text that people read first: what is broken and why or, at the end, how long it lasted.
+// brief returns the headline of the message: what is broken and why or, for a resolved alert, how long it lasted.
 func (m *Message) brief() string {
 	switch {
 	case m.State == Resolved:
@@ -126,7 +126,7 @@ func (m *Message) brief() string {
 	return m.name() + ": " + shorten(m.cause(), maxBrief)
 }
 
-// failure returns the error of the last run, or "" if the alert is not about one.
+// failure returns the error message of the last run, or "" if the alert has ended or is not about a failed run.
 func (m *Message) failure() string {
 	if m.over() || m.Last == nil || m.Last.Class == probe.OK {
 		return ""
@@ -225,7 +225,7 @@ func (m *Message) hint() string {
 	return m.Hint
 }
 
-// sayServer adds the server and the locations from which it works or fails.
+// sayServer calls say with a line that names the server and the locations from which it works or fails.
 func (m *Message) sayServer(say func(string, ...any)) {
 	r := m.Last
 	if r == nil || m.State == Removed {
@@ -255,7 +255,8 @@ func Body(ms []Message) string {
 	return bodyWithin(ms, math.MaxInt, func(s string) int { return len(s) })
 }
 
-// bodyWithin returns Body cut to limit, measured with size. It states how much was omitted.
+// bodyWithin returns the text of a group of messages, shortened so that size(text) is at most limit. A shortened text
+// says how much was omitted.
 func bodyWithin(ms []Message, limit int, size func(string) int) string {
 	ms = lastOfEach(ms, (*Message).episode)
 	var texts []string
