@@ -8,7 +8,8 @@ import (
 	"unicode/utf8"
 )
 
-// Badge returns an SVG picture with a label and a value. A state is one of those of StatusService, or empty.
+// Badge returns an SVG badge with a label and a value. state selects the colour: it is a service state such as
+// StatusWorks, or empty for a neutral badge.
 func Badge(label, value, state string) []byte {
 	color, ok := map[string]string{StatusWorks: "#23704e", StatusFails: "#b91f18", StatusMaintenance: "#8f5600", "": "#0b6580"}[state]
 	if !ok {
@@ -32,7 +33,7 @@ const (
 	maxBadge     = 60 // characters
 )
 
-// badgeText makes a text fit for a badge.
+// badgeText removes unprintable characters from s, and truncates it to maxBadge characters.
 func badgeText(s string) string {
 	s = strings.Map(func(r rune) rune {
 		if unicode.IsPrint(r) && r != utf8.RuneError {
@@ -46,7 +47,7 @@ func badgeText(s string) string {
 	return s
 }
 
-// badgeWidth estimates the width of a text in pixels, with its padding. The picture then stretches the text to it.
+// badgeWidth estimates the width of s in pixels, including padding. The SVG stretches the text to match the estimate.
 func badgeWidth(s string) int {
 	width := badgePadding * 10
 	for _, r := range s {

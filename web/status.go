@@ -11,13 +11,13 @@ import (
 	"time"
 )
 
-// StatusPage is what the public sees of some services. It contains no addresses, locations or error texts.
+// StatusPage is the content of a public status page. It contains no addresses, locations or error texts.
 type StatusPage struct {
 	Title     string
 	At        time.Time // when it was checked
 	Groups    []StatusGroup
 	Planned   []StatusNotice // maintenance
-	Incidents []StatusNotice // that are over, newest first
+	Incidents []StatusNotice // past incidents, newest first
 }
 
 // StatusGroup contains services under a heading, which may be empty.
@@ -31,7 +31,8 @@ type StatusService struct {
 	Title string
 	State string // one of the constants below
 	Since time.Time
-	// Availability is in percent, of all Days. Days has one value for each day, oldest first; below 0: nothing ran.
+	// Availability is the percentage over the whole period. Days has the percentage for each day, oldest first. A
+	// negative value means that nothing was measured.
 	Availability float64
 	Days         []float64
 }
@@ -68,7 +69,7 @@ func (p StatusPage) Render() (http.Handler, error) {
 	return http.HandlerFunc(prepare("status.html", b.Bytes()).serve), nil
 }
 
-// count returns the number of services in a state, or of all for "".
+// count returns the number of services in the given state. An empty state counts all services.
 func (p StatusPage) count(state string) (n int) {
 	for _, g := range p.Groups {
 		for _, s := range g.Services {
@@ -83,9 +84,12 @@ func (p StatusPage) count(state string) (n int) {
 // Failing reports whether a service has problems.
 func (p StatusPage) Failing() bool { return p.count(StatusFails) > 0 }
 
-// Verdict says how things are, in one sentence.
+// Verdict summarizes the state of all services in one sentence.
 func (p StatusPage) Verdict() string {
-	switch all, bad, unknown := p.count(""), p.count(StatusFails), p.count(StatusUnknown); {
+	all := p.count("")
+	bad := p.count(StatusFails)
+	unknown := p.count(StatusUnknown)
+	switch {
 	case all == 0:
 		return "No service is shown here."
 	case bad == all && all > 1:
@@ -126,7 +130,7 @@ func (s StatusService) Percent() string {
 	return percent(s.Availability)
 }
 
-// Mark returns the class of the state's shape.
+// Mark returns the CSS class of the icon for the service's state.
 func (s StatusService) Mark() string {
 	return map[string]string{StatusWorks: "ok", StatusFails: "failing", StatusMaintenance: "maintenance"}[s.State]
 }
@@ -166,7 +170,8 @@ func span(from, to time.Time) string {
 
 func moment(t time.Time) string { return t.UTC().Format("2 Jan 15:04 UTC") }
 
-// bar is a piece of a service's history. Days are 10 units wide, and every tenth is followed by a gap.
+// bar is a rectangle in the chart of a service's history. Each day is 10 units wide, and every tenth day ends with a
+// gap.
 type bar struct {
 	X, Y, Width, Height int
 	Class, Text         string
@@ -174,7 +179,8 @@ type bar struct {
 
 const dayWidth = 10
 
-// bars returns the history of a service: a low sheath for good days, and a tall mark for each other one.
+// bars returns the rectangles for the chart of a service's history. Consecutive days without failures merge into a low
+// band, and each day with failures gets a taller bar.
 func bars(s StatusService, now time.Time) (all []bar) {
 	for i, p := range s.Days {
 		x := bar{X: i * dayWidth, Y: 9, Width: dayWidth, Height: 8, Class: "calm"}

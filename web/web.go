@@ -20,18 +20,18 @@ import (
 //go:embed index.html logo.svg css/*.css js/*.js js/*/*.js
 var files embed.FS
 
-// policy lets the page load nothing but what this server has.
+// policy is the Content-Security-Policy header. It lets the page load resources only from this server.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; " +
 	"connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
-// file is a file as it is sent.
+// file is a static file, prepared for serving over HTTP.
 type file struct {
 	kind, tag     string // Content-Type and ETag
 	plain, zipped []byte // zipped is nil if it is not smaller
 }
 
-// Handler serves the page. Anybody may read it: it contains no data. The first request compresses the files, so that
-// they cost nothing without a browser.
+// Handler serves the page's static files. They contain no data, so they need no authentication. The files are
+// compressed on the first request, so a broker whose page is never opened does not pay for that.
 func Handler() http.Handler {
 	prepared := sync.OnceValue(prepareAll)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

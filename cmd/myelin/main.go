@@ -1,5 +1,5 @@
-// Command myelin is an MQTT broker. It lists the parts of the program, and turns signals into the end of a context and
-// the command line's result into an exit code. Everything else is in package cli.
+// Command myelin is an MQTT broker. This package only lists the parts of the program, cancels a context when a signal
+// arrives, and exits with the code that the command returns. Everything else is in package cli.
 package main
 
 import (

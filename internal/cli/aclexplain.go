@@ -20,10 +20,11 @@ func aclCommand(Process) *cobra.Command {
 
 // explanation is the JSON output of `acl explain`.
 type explanation struct {
-	Allowed bool       `json:"allowed"`
-	QoS     int        `json:"qos"` // for a subscription: the granted one
-	Rule    string     `json:"rule"`
-	Before  []acl.Step `json:"before"`
+	Allowed bool `json:"allowed"`
+	// QoS is the granted QoS if the query is about a subscription.
+	QoS    int        `json:"qos"`
+	Rule   string     `json:"rule"`
+	Before []acl.Step `json:"before"`
 }
 
 func explainCommand() *cobra.Command {
@@ -38,7 +39,9 @@ func explainCommand() *cobra.Command {
 			"Exit code 0: allowed; 1: denied; 2: the question or the file is invalid.",
 		Example: "  myelin acl explain --policy rules.yaml -u ada -i c1 subscribe 'sensors/#'",
 		RunE: func(c *cobra.Command, args []string) error {
-			if len(args) != 2 || (args[0] != "publish" && args[0] != "subscribe") || policy == "" || qos < 0 || qos > 2 {
+			hasActionAndTopic := len(args) == 2 && (args[0] == "publish" || args[0] == "subscribe")
+			validQoS := qos >= 0 && qos <= 2
+			if !hasActionAndTopic || policy == "" || !validQoS {
 				return Usage("acl explain needs --policy FILE, publish or subscribe, and a topic; --qos is 0, 1 or 2",
 					"see `myelin acl explain --help`")
 			}

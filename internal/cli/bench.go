@@ -68,21 +68,21 @@ func benchCommand(p Process) *cobra.Command {
 	g.File(&x.hgrm, "hgrm", "", "write the latency distribution to the `file`, in the format of HdrHistogram's tools; - as with --json")
 	g.Toggle(&x.progress, "progress", "", "print a line per second on standard error, also if it is not a terminal")
 	newClient(c, p, x.run)
-	for _, n := range loadsOwn() {
+	for _, n := range flagsSetByLoad() {
 		c.Flags().Lookup(n).Hidden = true
 	}
 	return c
 }
 
-// loadsOwn returns the connection flags that a load sets itself. The environment and the file may contain them for
-// other commands.
-func loadsOwn() []string {
+// flagsSetByLoad returns the connection flags that a load sets itself. They are refused only on the command line,
+// because the environment and the configuration file may set them for other commands.
+func flagsSetByLoad() []string {
 	return []string{"reconnect", "disable-clean-session", "session-expiry-interval"}
 }
 
-// oneLoad accepts one argument, the name of a load.
+// oneLoad accepts at most one argument, the name of a load. It also refuses the flags that a load sets itself.
 func oneLoad(c *cobra.Command, args []string) error {
-	for _, n := range loadsOwn() {
+	for _, n := range flagsSetByLoad() {
 		if f := c.Flags().Lookup(n); f.Changed {
 			return misuse("`myelin bench --help` lists the flags", "%s: the loads set it themselves", Dashed(f))
 		}
@@ -101,8 +101,8 @@ func loadNames() (names []string) {
 	return names
 }
 
-// garbageRoom is the additional garbage that the load generator may accumulate between two collections.
-const garbageRoom = 64 << 20
+// ballastSize is the size in bytes of an unused allocation that makes the garbage collector run less often.
+const ballastSize = 64 << 20
 
 // benchmark is one run of `myelin bench`.
 type benchmark struct {
@@ -142,12 +142,12 @@ func (x *benchmark) run(ctx context.Context, f *clientFlags) error {
 	if err != nil {
 		return err
 	}
-	// The generator has little live memory and produces much garbage. With this room the collector runs rarely, which
-	// saves a tenth of the CPU time. The room itself is never touched.
-	room := make([]byte, garbageRoom)
+	// The generator has little live memory and produces much garbage. With a ballast the collector runs rarely, which
+	// saves a tenth of the CPU time. The ballast is never read or written.
+	ballast := make([]byte, ballastSize)
 	NeedsToStop(ctx, 30*time.Second) // to remove its sessions from the broker
 	err = x.loads(ctx, plans)
-	runtime.KeepAlive(room)
+	runtime.KeepAlive(ballast)
 	return cmp.Or(err, out.write(x))
 }
 
@@ -181,7 +181,7 @@ func (x *benchmark) plans() ([]load.Plan, error) {
 	return nil, &hinted{err: faults, code: exitUsage}
 }
 
-// brokers returns the broker, and the one to compare it with.
+// brokers returns the broker under test, followed by the second broker if --compare is set.
 func (x *benchmark) brokers() ([]load.Target, error) {
 	o, err := x.f.options()
 	if err != nil {
@@ -242,7 +242,7 @@ func (x *benchmark) loads(ctx context.Context, plans []load.Plan) (failure error
 				if x.live {
 					_, _ = io.WriteString(x.f.messages, "\r\x1b[K") // as in showProgress
 				}
-				if _, err := io.WriteString(x.words(), load.Summary(r)); err != nil {
+				if _, err := io.WriteString(x.summaryWriter(), load.Summary(r)); err != nil {
 					return err
 				}
 				err := r.Failed()
@@ -264,7 +264,7 @@ func (x *benchmark) loads(ctx context.Context, plans []load.Plan) (failure error
 		}
 	}
 	if len(x.targets) == 2 {
-		if _, err := io.WriteString(x.words(), load.Table(x.ratios(), x.targets[0].Name, x.targets[1].Name)); err != nil {
+		if _, err := io.WriteString(x.summaryWriter(), load.Table(x.ratios(), x.targets[0].Name, x.targets[1].Name)); err != nil {
 			return err
 		}
 	}
@@ -279,15 +279,16 @@ func (x *benchmark) ratios() []load.Ratio {
 	return load.Compare(x.results, x.targets[0].Name, x.targets[1].Name)
 }
 
-// words returns the writer of the summary, which must not mix with CSV or JSON lines.
-func (x *benchmark) words() io.Writer {
+// summaryWriter returns standard output, or standard error if a CSV, JSON or histogram report already goes to standard
+// output.
+func (x *benchmark) summaryWriter() io.Writer {
 	if x.json == "-" || x.csv == "-" || x.hgrm == "-" {
 		return x.f.messages
 	}
 	return x.f.out
 }
 
-// showProgress shows an interval, unless progress is off. A failure to do so is not worth an error.
+// showProgress prints the progress line for an interval, if progress is enabled. It ignores write errors.
 func (x *benchmark) showProgress(i load.Interval) {
 	switch {
 	case x.live:
@@ -297,7 +298,8 @@ func (x *benchmark) showProgress(i load.Interval) {
 	}
 }
 
-// width returns the width of the terminal. A line that wraps could not be rewritten.
+// width returns the number of columns that the progress line may use. A longer line would wrap, and could not be
+// rewritten in place.
 func (x *benchmark) width() int {
 	if f, ok := x.f.command.ErrOrStderr().(*os.File); ok {
 		if n, _, err := term.GetSize(int(f.Fd())); err == nil && n > 1 {
@@ -312,8 +314,8 @@ func isTerminal(stream any) bool {
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
-// files are the output files, written after the last run; nil if not requested. They are opened before the first run,
-// so that a wrong path is reported at once.
+// files holds the output files of a benchmark. A field is nil if its file was not requested. The files are written
+// after the last run but opened before the first, so that a wrong path is reported at once.
 type files struct {
 	json, csv io.WriteCloser
 	hgrm      []io.WriteCloser
@@ -345,7 +347,8 @@ func (x *benchmark) open(series int) (*files, error) {
 		}
 		return f
 	}
-	out.json, out.csv = create(x.json), create(x.csv)
+	out.json = create(x.json)
+	out.csv = create(x.csv)
 	names := []string{x.hgrm}
 	if x.hgrm != "-" && x.hgrm != "" && series > 1 {
 		names = nil

@@ -59,8 +59,9 @@ func serverCheckCommand(p Process) *cobra.Command {
 	return c
 }
 
-// HideForeign hides the connection flags that checks and probes set themselves, and those in more. It rejects them on
-// the command line; the environment and the file may have them for other commands.
+// HideForeign hides the connection flags that checks and probes set themselves, along with the flags named in more.
+// Using a hidden flag on the command line is an error, with why as the reason. The environment and the configuration
+// file may still set these flags for other commands.
 func HideForeign(c *cobra.Command, why string, more ...string) {
 	names := append(more, "disable-clean-session", "session-expiry-interval", "reconnect", "receive-maximum", "max-inflight",
 		"maximum-packet-size", "topic-alias-maximum", "topic-aliases", "property", "debug")
@@ -79,7 +80,7 @@ func HideForeign(c *cobra.Command, why string, more ...string) {
 	}
 }
 
-// oneServer is the hint if there is no server, or more than one.
+// oneServer returns the hint for a command line that does not name exactly one server.
 func oneServer(c *cobra.Command) string {
 	return fmt.Sprintf("such as `%s mqtt://localhost:1883`", c.CommandPath())
 }
@@ -99,8 +100,8 @@ type checker struct {
 	quiet      time.Duration
 
 	server string
-	group  string // the last that was printed
-	fault  error  // of standard output
+	group  string // the group of checks whose heading was printed last
+	fault  error  // the first error in writing to standard output
 }
 
 func (x *checker) run(ctx context.Context, f *clientFlags) error {
@@ -165,7 +166,7 @@ func (x *checker) options() (checks.Options, error) {
 	}, nil
 }
 
-// failure returns the error if there are no findings.
+// failure returns the error to report, with a hint and an exit code, when the checks could not be run at all.
 func (x *checker) failure(err error) error {
 	var name *checks.NameError
 	var refused *raw.RefusedError
@@ -193,7 +194,7 @@ func (x *checker) failure(err error) error {
 	return err
 }
 
-// printf prints, and keeps the first error.
+// printf writes to standard output. It records the first write error in x.fault, and does nothing afterwards.
 func (x *checker) printf(format string, args ...any) {
 	if x.fault == nil {
 		_, x.fault = fmt.Fprintf(x.out, format, args...)
@@ -276,7 +277,7 @@ func wrap(s string, n int) []string {
 	return append(lines, string(line))
 }
 
-// checkLine is a finding as a line of --json.
+// checkLine is the JSON form of one finding.
 type checkLine struct {
 	Group   string         `json:"group"`
 	Name    string         `json:"name"`
@@ -287,7 +288,7 @@ type checkLine struct {
 	MS      float64        `json:"ms"`
 }
 
-// checkPacket is a packet in a line of --json.
+// checkPacket is the JSON form of a packet that a check sent or received.
 type checkPacket struct {
 	MS     float64 `json:"ms"`
 	Conn   int     `json:"conn"`

@@ -11,7 +11,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 )
 
-// lookupUser finds a user by name or number. It also accepts a number without an entry in the system.
+// lookupUser finds an operating system user by name or numeric ID. A numeric ID need not be in the user database.
 func lookupUser(name string) (*user.User, error) {
 	u, err := user.Lookup(name)
 	if err == nil {
@@ -26,8 +26,9 @@ func lookupUser(name string) (*user.User, error) {
 	return &user.User{Uid: name, Gid: name, Username: name}, nil // as in containers
 }
 
-// serviceUser returns the user that runs the broker with a configuration, as far as root can tell, or "". Other users
-// check as themselves: they may have a broker of their own.
+// serviceUser guesses which user runs the broker with the given configuration, from the systemd unit or else from the
+// owner of the data directory. It returns "" if it cannot tell. It also returns "" unless this process is root, because
+// any other user may be running a broker of their own.
 func serviceUser(root fs.FS, file string, cfg config.Config) string {
 	if os.Geteuid() != 0 {
 		return ""

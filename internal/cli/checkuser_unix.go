@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// ownerOf returns the number of the user who owns a folder, or "" if it does not exist.
+// ownerOf returns the numeric user ID of the owner of dir, or "" if dir does not exist.
 func ownerOf(dir string) string {
 	fi, err := os.Stat(dir)
 	if err != nil {
@@ -27,8 +27,8 @@ func ownerOf(dir string) string {
 	return strconv.FormatUint(uint64(s.Uid), 10)
 }
 
-// runAs runs this command line as the named user, which shows exactly what that user may read. done is false if that
-// is the user of this process.
+// runAs runs this command line again as the named user, which shows exactly what that user may read. If this process
+// already runs as that user, runAs does nothing and done is false.
 func runAs(c *cobra.Command, p Process, name string) (done bool, err error) {
 	u, err := lookupUser(name)
 	if err != nil || u.Uid == strconv.Itoa(os.Geteuid()) {
@@ -55,7 +55,9 @@ func runAs(c *cobra.Command, p Process, name string) (done bool, err error) {
 	}
 	x := exec.CommandContext(c.Context(), self)
 	x.Args = append(append([]string{os.Args[0]}, p.Args...), "--user", fmt.Sprint(ids[0]))
-	x.Env, x.Stdout, x.Stderr = p.Env, c.OutOrStdout(), c.ErrOrStderr()
+	x.Env = p.Env
+	x.Stdout = c.OutOrStdout()
+	x.Stderr = c.ErrOrStderr()
 	x.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: ids[0], Gid: ids[1], Groups: ids[2:]}}
 	err = x.Run()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {

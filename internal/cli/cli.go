@@ -32,15 +32,15 @@ import (
 
 // Process contains the arguments, environment and streams of the program.
 type Process struct {
-	Name           string   // of the program, as it was called; it may be a path
+	Name           string   // the name or path by which the program was called
 	Args           []string // without the program's name
 	Env            []string // NAME=value
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
 	Build          Build
 	Parts          []part.Part // the features of the program, in the order of their start
-	// Grace is the time that a command has to end after its context, unless it asks for more. After it Run returns, and
-	// the caller must end the process. 0 means no limit.
+	// Grace is how long a command may keep running after its context is cancelled, unless it calls NeedsToStop. When
+	// that time is up, Run returns and the caller must end the process. 0 means no limit.
 	Grace time.Duration
 }
 
@@ -62,15 +62,16 @@ func (p Process) run(ctx context.Context) int {
 		})
 	}
 	root := rootCommand(p)
-	root.SetArgs(words(root, p.Args))
+	root.SetArgs(normalizeArgs(root, p.Args))
 	root.SetIn(p.Stdin)
 	root.SetOut(p.Stdout)
 	root.SetErr(p.Stderr)
 	return report(p.Stderr, p.Env, profiled(p.Env, func() error { return root.ExecuteContext(ctx) }))
 }
 
-// words returns the arguments in the form that the flags of the command read.
-func words(root *cobra.Command, args []string) []string {
+// normalizeArgs rewrites the arguments that the flag parser would misread: negative numbers in a ctl command, and -D
+// properties, which span several arguments.
+func normalizeArgs(root *cobra.Command, args []string) []string {
 	if len(args) > 0 && args[0] == "ctl" {
 		args = protectNegativeNumbers(root, args)
 	}
@@ -144,7 +145,7 @@ func withCode(code int, err error, hint string) error {
 // withHint adds a hint to an error, and gives it the exit code of a general failure.
 func withHint(err error, hint string) error { return withCode(exitFailure, err, hint) }
 
-// Usage returns an error in the command line, with its exit code.
+// Usage returns an error about an invalid command line, with an optional hint. The program exits with exitUsage.
 func Usage(what, hint string) error {
 	return withCode(exitUsage, errors.New(what), hint)
 }
@@ -166,7 +167,8 @@ func rootCommand(p Process) *cobra.Command {
 	return groupCommands(Parent(root, commands(p)...))
 }
 
-// builders returns the functions that build the commands of this package, by name. It lacks docs, which needs all.
+// builders returns the functions that build the commands of this package, by name. The docs command is left out,
+// because it depends on all other commands.
 func builders() map[string]func(Process) *cobra.Command {
 	return map[string]func(Process) *cobra.Command{
 		"serve": serveCommand, "init": initCommand, "config": configCommand, "acl": aclCommand, "passwd": passwdCommand,
@@ -176,8 +178,8 @@ func builders() map[string]func(Process) *cobra.Command {
 	}
 }
 
-// commands returns the command with which the arguments begin, or else all commands. Building all of them would be half
-// the work of a short run.
+// commands builds only the command that the first argument names, or all commands if it names none. Building all
+// commands every time would account for half the work of a short run.
 func commands(p Process) (all []*cobra.Command) {
 	name := ""
 	if len(p.Args) > 0 {
@@ -246,7 +248,8 @@ func NoArgs(c *cobra.Command, args []string) error {
 		fmt.Sprintf("`%s --help` lists its flags", c.CommandPath()))
 }
 
-// OneArgument accepts exactly one argument. what describes it in the error.
+// OneArgument returns a validator that requires exactly one argument. The parameter what describes that argument in the
+// error message.
 func OneArgument(what, hint string) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
 		if len(args) == 1 {
@@ -256,7 +259,7 @@ func OneArgument(what, hint string) cobra.PositionalArgs {
 	}
 }
 
-// WantArgs accepts from least to most arguments.
+// WantArgs returns a validator that requires the number of arguments to be in the range [least, most].
 func WantArgs(least, most int) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
 		hint := fmt.Sprintf("write `%s %s`", c.Parent().CommandPath(), c.Use)
@@ -278,8 +281,8 @@ func WantArgs(least, most int) cobra.PositionalArgs {
 }
 
 func flagError(c *cobra.Command, err error) error {
-	takesThem := c.Flags().Lookup("json") != nil && c.ValidateArgs(c.Flags().Args()) == nil // as `client ID` does
-	if c.HasSubCommands() && c.Flags().NArg() > 0 && !takesThem {
+	takesArgs := c.Flags().Lookup("json") != nil && c.ValidateArgs(c.Flags().Args()) == nil // as `client ID` does
+	if c.HasSubCommands() && c.Flags().NArg() > 0 && !takesArgs {
 		return group(c, c.Flags().Args()) // the flags belong to a command whose name is misspelt
 	}
 	hint := fmt.Sprintf("`%s --help` lists the flags", presentPath(c))

@@ -21,22 +21,25 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/part"
 )
 
-// clientCommands returns the commands that are MQTT clients. They share the flags for the connection (clientflags.go),
-// the environment and the file that set flags (clientsource.go), and the exit codes (exit.go).
+// clientCommands returns the commands that are MQTT clients. They share the connection flags (clientflags.go), the
+// defaults from the environment and the configuration file (clientsource.go), and the exit codes (exit.go).
 func clientCommands(p Process) []*cobra.Command {
 	ofParts := slices.DeleteFunc(partCommands(p), func(c *cobra.Command) bool { return !isClient(c) })
 	return append([]*cobra.Command{pubCommand(p), subCommand(p), rrCommand(p), benchCommand(p), serverCheckCommand(p)}, ofParts...)
 }
 
-// Tester is one run of a client command that tests one server. An argument may name that server.
+// Tester holds the state of a client command that tests a single server, such as check or probe. The server may be
+// given as an argument instead of with --url.
 type Tester struct {
-	URLs   []string // of the argument, or else of --url; the command may change them before it calls Options
+	// URLs come from the arguments, or else from --url. The command may change them before it calls Options.
+	URLs   []string
 	Out    io.Writer
 	Colour bool // Out is a terminal that takes colours
 	flags  *clientFlags
 }
 
-// NewTester is newClient for such a command.
+// NewTester sets up c as a client command that tests a single server. It adds the connection flags, and arranges for
+// run to be called once all flags have their values.
 func NewTester(c *cobra.Command, p part.Program, run func(context.Context, Tester) error) {
 	newClient(c, Process{Args: p.Args, Env: p.Env, Stderr: p.Stderr, Parts: p.Parts}, func(ctx context.Context, f *clientFlags) error {
 		return run(ctx, f.tester())
@@ -51,7 +54,8 @@ func (f *clientFlags) tester() Tester {
 	return t
 }
 
-// Options returns the options for the server. verb says what is done to it, for the error if there are several.
+// Options returns the client options for connecting to the server. It fails if several servers are given; verb is a
+// past participle for that error message, such as "checked".
 func (t Tester) Options(verb string) (client.Options, error) {
 	t.flags.urls = t.URLs
 	o, err := t.flags.options()
@@ -61,8 +65,8 @@ func (t Tester) Options(verb string) (client.Options, error) {
 	return o, err
 }
 
-// newClient adds to a command what all clients share: the connection flags, and a run function that is called when
-// every flag has its value. The command adds its own flags before, so that its help begins with them.
+// newClient sets up c as an MQTT client command. It adds the connection flags, and arranges for run to be called once
+// all flags have their values. Add the command's own flags first, so that they come first in its help.
 func newClient(c *cobra.Command, p Process, run func(ctx context.Context, f *clientFlags) error) *clientFlags {
 	f := &clientFlags{process: p, command: c, start: time.Now()}
 	f.register(c)
@@ -96,8 +100,8 @@ func newClient(c *cobra.Command, p Process, run func(ctx context.Context, f *cli
 	return f
 }
 
-// complete checks the flags, and sets others from the environment and the file. Those describe other servers than that
-// of `myelin ctl`.
+// complete validates the command line, and fills in unset flags from the environment and the configuration file. A
+// subcommand of `myelin ctl` uses neither source, because they describe a different server.
 func (f *clientFlags) complete() error {
 	if f.ctl != nil {
 		return checkCommandLine(f.command)
@@ -105,7 +109,7 @@ func (f *clientFlags) complete() error {
 	return fill(f.command, f.process)
 }
 
-// output is a stream that goroutines share. Its error is errPipe if the reader is gone.
+// output is a writer that is safe for concurrent use. Write fails with errPipe if the reader has closed the pipe.
 type output struct {
 	mu sync.Mutex
 	to io.Writer
@@ -121,8 +125,7 @@ func (o *output) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// connect creates a client with the options of f.options, which the command may have changed, and connects it. Close it
-// with f.disconnect.
+// connect creates a client with the options o and connects it. The caller closes the client with f.disconnect.
 func (f *clientFlags) connect(ctx context.Context, o client.Options) (*client.Client, error) {
 	if f.quietly {
 		o.Log = slog.New(slog.DiscardHandler)
@@ -143,8 +146,8 @@ func (f *clientFlags) connect(ctx context.Context, o client.Options) (*client.Cl
 	return c, nil
 }
 
-// unconnected adds a hint to a connection error if something accepted the connection and does not speak MQTT.
-func unconnected(err error) error {
+// withConnectHint adds a hint to a connection error that suggests that the peer does not speak MQTT.
+func withConnectHint(err error) error {
 	code, _ := classify(err)
 	var hint string
 	switch code {
@@ -177,7 +180,8 @@ func (f *clientFlags) leave(c *client.Client) {
 // whyClosed returns the reason why a client has ended.
 func whyClosed(c *client.Client) error { return cmp.Or(c.Err(), client.ErrClosed) }
 
-// within returns a context that ends with errTimeUp after the time of -W, in which 0 means no limit.
+// within returns a context that is cancelled with the cause errTimeUp after wait, the value of -W. A wait of 0 means no
+// limit.
 func within(ctx context.Context, wait time.Duration) (context.Context, context.CancelFunc) {
 	if wait == 0 {
 		return ctx, func() {}

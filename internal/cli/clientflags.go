@@ -14,23 +14,24 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// clientFlags are the flags of a client's connection. Names and letters are those of Mosquitto's clients, if these have
-// the flag.
+// clientFlags holds the connection flags that all client commands share. A flag that Mosquitto's clients also have uses
+// the same name and letter.
 type clientFlags struct {
 	process  Process
 	command  *cobra.Command
 	start    time.Time
-	args     []string // of the command, without flags
+	args     []string // the command's positional arguments
 	out      *output  // standard output
 	messages *output  // standard error
 
-	ctl *reach // not nil: the command is one of `myelin ctl`, and connects through the API
+	// ctl is set only for a subcommand of `myelin ctl`, which connects through the broker's API.
+	ctl *brokerLocator
 
 	config string
-	// keys is the file of the device whose keys encrypt payloads, and device its content.
+	// keys is the path of the device's key file for payload encryption. device holds the keys loaded from it.
 	keys   string
 	device *encryption.Device
-	// keysPrefix is what a bridge does to topics: PREFIX or PREFIX=ORIGINAL.
+	// keysPrefix describes how a bridge rewrites topics: PREFIX or PREFIX=ORIGINAL.
 	keysPrefix string
 
 	direct client.Options // the options that flags set directly
@@ -59,7 +60,8 @@ type clientFlags struct {
 
 	debug bool
 
-	sinks map[string]map[string]sink // for -D, for the packets that the command sends
+	// sinks holds the setters for the -D properties of the command's own packets, by packet and property name.
+	sinks map[string]map[string]sink
 	bye   packet.Disconnect
 }
 

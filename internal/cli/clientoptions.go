@@ -44,7 +44,7 @@ func (f *clientFlags) options() (client.Options, error) {
 			return o, err
 		}
 	}
-	// In the flags 0 means none, for which the options have -1.
+	// The flags use 0 for "none", but client.Options uses -1.
 	o.KeepAlive = cmp.Or(o.KeepAlive, -1)
 	o.TopicAliasMaximum = cmp.Or(o.TopicAliasMaximum, -1)
 	o.SendAliases = cmp.Or(o.SendAliases, -1)
@@ -54,7 +54,8 @@ func (f *clientFlags) options() (client.Options, error) {
 	return o, nil
 }
 
-// setKeys opens the keys of this device. Messages that they do not open are reported, and not printed.
+// setKeys loads the device's keys from the --keys file. A message that cannot be decrypted then produces a warning
+// instead of being printed.
 func (f *clientFlags) setKeys(o *client.Options) (err error) {
 	if f.keys == "" {
 		if f.keysPrefix != "" {
@@ -82,8 +83,8 @@ func (f *clientFlags) checkKey(topic string) error {
 	return misuse("leave out --keys to publish it unencrypted", "--keys: %s has no key for %q", f.keys, topic)
 }
 
-// setServers reads -L, or makes a URL of host and port. A user name in a URL goes into the options, so that nothing
-// that prints the URL shows a password.
+// setServers sets o.Servers from -L, or else from the host and port flags. It moves any user name and password out of
+// the URLs and into o, so that printing a URL never reveals a password.
 func (f *clientFlags) setServers(o *client.Options) error {
 	urls := f.urls
 	flag := "--url"
@@ -179,7 +180,7 @@ func (f *clientFlags) urlTopic() string {
 	return ""
 }
 
-// withPassword reports whether a URL has a password, even one with a slash, which should be written as %2F.
+// withPassword reports whether the URL u contains a password. It also detects a password with an unescaped slash.
 func withPassword(u string) bool {
 	_, rest, ok := strings.Cut(u, "://")
 	if !ok {
@@ -200,8 +201,8 @@ func withPassword(u string) bool {
 // maxSecret limits the size of a file with a password, in bytes.
 const maxSecret = 64 << 10
 
-// setPassword takes the password from the environment, the configuration file, or a file of its own, without its last
-// line break.
+// setPassword sets the password from --password-file, without the trailing newline, or else from the password setting.
+// With --scram, it sets up SCRAM authentication with that password.
 func (f *clientFlags) setPassword(o *client.Options) error {
 	secret := f.password
 	if f.passwordFile != "" {
@@ -239,7 +240,7 @@ func (t *tlsFlags) wanted() bool {
 		cmp.Or(t.caFile, t.caPath, t.Cert, t.Key, t.PKCS12, t.ServerName, t.Ciphers, t.MinVersion) != ""
 }
 
-// logKeys makes the client append the keys of its connections to the file of --tls-keylog, which stays open.
+// logKeys makes the client append its TLS session keys to the --tls-keylog file. The file is never closed.
 func (t *tlsFlags) logKeys(o *client.Options) error {
 	if t.keylog == "" {
 		return nil
@@ -255,7 +256,7 @@ func (t *tlsFlags) logKeys(o *client.Options) error {
 	return nil
 }
 
-// load reads the files and settings of TLS.
+// load builds o.TLS from the TLS flags and the files that they name.
 func (t *tlsFlags) load(o *client.Options) error {
 	if !t.wanted() {
 		return nil
@@ -296,7 +297,8 @@ func (f *clientFlags) setWill(o *client.Options) error {
 	return checkTopic(o.Will.Topic, "--will-topic")
 }
 
-// setProperties applies each -D of the connection and the will; those of the command's own packets are in f.sinks.
+// setProperties applies the -D flags to CONNECT, the will, DISCONNECT, and any packets that the command has registered
+// in f.sinks.
 func (f *clientFlags) setProperties(o *client.Options) error {
 	will := cmp.Or(o.Will, &packet.Will{})
 	sinks := map[string]map[string]sink{

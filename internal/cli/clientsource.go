@@ -20,9 +20,10 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 )
 
-// The flags of a client command can also be set in the environment and in a file. In order of precedence: the command
-// line, MYELIN_PUB_NAME, MYELIN_NAME, the command's section of the file, its section all. A value that excludes one of
-// higher precedence is ignored: with -L, the host in the file does not count.
+// The flags of a client command can also be set in the environment and in a file. From highest to lowest precedence,
+// the sources are: the command line, MYELIN_PUB_NAME, MYELIN_NAME, the command's section of the file, and the section
+// "all". A setting is ignored if it conflicts with a setting of higher precedence. For example, -L overrides a host in
+// the file.
 
 const (
 	envPrefix  = "MYELIN_"
@@ -30,15 +31,15 @@ const (
 	configFlag = "config"
 )
 
-// given is a value for a flag from the environment or the file.
-type given struct {
-	at     fault.Fault // only the place
+// flagSetting holds the values that the environment or the configuration file gives to one flag.
+type flagSetting struct {
+	at     fault.Fault // where the setting was found, for error messages
 	flag   *pflag.Flag
 	values []string
 }
 
-// layer contains the values of equal precedence.
-type layer []given
+// layer holds the flag settings from one source, which all have the same precedence.
+type layer []flagSetting
 
 // fill sets the flags that are not on the command line from the environment and the file. Afterwards Changed reports
 // whether a flag was set anywhere.
@@ -111,8 +112,8 @@ func (l layer) apply(c *cobra.Command) (faults fault.Faults) {
 	return faults
 }
 
-// put gives the values to the flag, which belongs to set. It returns a fault for an invalid one.
-func (g given) put(set *pflag.FlagSet) fault.Faults {
+// put assigns the values to g.flag, which must belong to set. It returns a fault for the first invalid value.
+func (g flagSetting) put(set *pflag.FlagSet) fault.Faults {
 	if v, ok := g.flag.Value.(*value); len(g.values) > 1 && (!ok || !v.list) {
 		return fault.Faults{g.at.With(fileKey(g.flag)+": expected one value, got a list", "write one")}
 	}
@@ -146,7 +147,8 @@ func settable(c *cobra.Command) (flags []*pflag.Flag) {
 	return flags
 }
 
-// envLayers returns the values from the environment: for the command, and for all commands.
+// envLayers reads flag settings from the environment. own holds the settings for this command only, such as
+// MYELIN_PUB_QOS, and general holds the settings for all commands, such as MYELIN_QOS.
 func envLayers(c *cobra.Command, p Process) (own, general layer, faults fault.Faults) {
 	values := map[string]string{}
 	for _, e := range config.WithoutServices(p.Env) {
@@ -159,7 +161,7 @@ func envLayers(c *cobra.Command, p Process) (own, general layer, faults fault.Fa
 	isBrokerSetting := p.brokerSettings()
 	add := func(l layer, f *pflag.Flag, name string) layer {
 		if v, ok := values[name]; ok && !isBrokerSetting(name) {
-			return append(l, given{at: fault.Fault{Where: name}, flag: f, values: oneEach(f, v)})
+			return append(l, flagSetting{at: fault.Fault{Where: name}, flag: f, values: splitEnvValue(f, v)})
 		}
 		return l
 	}
@@ -187,16 +189,17 @@ func (p Process) brokerSettings() func(name string) bool {
 	}
 }
 
-// oneEach splits the values of a list, which are on one line each.
-func oneEach(f *pflag.Flag, v string) []string {
+// splitEnvValue splits an environment variable into one value per line if the flag can be repeated. Otherwise it
+// returns v as the only value.
+func splitEnvValue(f *pflag.Flag, v string) []string {
 	if x, ok := f.Value.(*value); ok && x.list {
 		return strings.Split(strings.TrimSuffix(v, "\n"), "\n")
 	}
 	return []string{v}
 }
 
-// clientFile returns the file of client settings: the one given by flag or environment, or the default one if it
-// exists.
+// clientFile returns the path of the client configuration file. If neither a flag nor the environment names a file, it
+// returns the default path, or "" if no file exists there.
 func clientFile(c *cobra.Command, env []string) string {
 	get := config.Getenv(env)
 	if f := c.Flags().Lookup(configFlag); f.Changed {
@@ -222,10 +225,10 @@ func clientFile(c *cobra.Command, env []string) string {
 	return name
 }
 
-// fileLayers returns the values from the file: for the command, and for all commands. It also checks the values for
-// other commands.
+// fileLayers reads flag settings from the named configuration file. It returns the command's own section and the
+// section "all". Settings for other commands are only validated.
 func fileLayers(c *cobra.Command, p Process, name string) (section, all layer, faults fault.Faults) {
-	// owners has the commands for each section and key.
+	// owners maps a section and a key to the commands that the key applies to.
 	owners := map[string]map[string][]*cobra.Command{allSection: {}}
 	others := clientCommands(p)
 	for _, x := range append(others, c) {
@@ -255,7 +258,7 @@ func fileLayers(c *cobra.Command, p Process, name string) (section, all layer, f
 			faults = append(faults, e.At.With(what, likely(e.Key, slices.Sorted(maps.Keys(keys)))))
 			continue
 		}
-		g := given{at: e.At, flag: c.Flags().Lookup(flagName(e.Key)), values: e.Values}
+		g := flagSetting{at: e.At, flag: c.Flags().Lookup(flagName(e.Key)), values: e.Values}
 		switch {
 		case !slices.Contains(commands, c):
 			faults = append(faults, g.tryOn(commands, flagName(e.Key))...)
@@ -268,9 +271,9 @@ func fileLayers(c *cobra.Command, p Process, name string) (section, all layer, f
 	return section, all, faults
 }
 
-// tryOn returns a fault if none of the commands accepts the values for its flag with this name. One name can have
-// another meaning in each command.
-func (g given) tryOn(commands []*cobra.Command, name string) (faults fault.Faults) {
+// tryOn validates the values against the named flag of each command, and returns a fault only if every command rejects
+// them. Flags with the same name can mean different things in different commands.
+func (g flagSetting) tryOn(commands []*cobra.Command, name string) (faults fault.Faults) {
 	for _, c := range commands {
 		g.flag = c.Flags().Lookup(name)
 		if faults = g.put(c.Flags()); len(faults) == 0 {

@@ -108,7 +108,7 @@ func (x *comparison) run(c *cobra.Command, _ []string) error {
 	return brokenGuarantees(all)
 }
 
-// encrypted returns the settings for TLS that are compared.
+// encrypted returns the TLS modes to measure: false for plain connections, true for TLS.
 func (x *comparison) encrypted() []bool {
 	if x.tls == "both" {
 		return []bool{false, true}
@@ -150,7 +150,7 @@ func (p *compareProgress) clear() {
 	}
 }
 
-// finish prints what follows the last result.
+// finish prints the legend below the tables or, with --json, all results.
 func (x *comparison) finish(w io.Writer, all []*compare.Result) error {
 	if x.json {
 		return compare.WriteJSON(w, all)

@@ -76,8 +76,8 @@ func checkCommand(p Process) *cobra.Command {
 	return c
 }
 
-// checkWritable finds the folders that a unit of systemd keeps the broker from writing to. Outside of a unit it checks
-// nothing, because the broker may run elsewhere.
+// checkWritable returns an error if the systemd unit makes the data or log directory read-only. Outside a unit it
+// checks nothing, because the broker may run elsewhere.
 func checkWritable(cfg config.Config, env []string) error {
 	if config.Getenv(env)("INVOCATION_ID") == "" {
 		return nil

@@ -79,7 +79,8 @@ func importFile(c *cobra.Command, parts []part.Part, file string, o mosquitto.Op
 	return checkImported(c.ErrOrStderr(), parts, o.Output)
 }
 
-// createAll writes all files or none. Only their owner can read those with secrets.
+// createAll creates either all of the files or none of them. A file with secrets is readable only by its owner; every
+// other file gets the mode usual.
 func createAll(files []mosquitto.File, usual os.FileMode) error {
 	for i, f := range files {
 		mode := usual
@@ -96,8 +97,8 @@ func createAll(files []mosquitto.File, usual os.FileMode) error {
 	return nil
 }
 
-// checkImported reports whether a new configuration is valid. Files that are missing here are no error: the
-// configuration may be for another machine, and the broker does not start without them.
+// checkImported validates a newly imported configuration, and writes the outcome to w. Missing files that it refers to
+// are only reported: the configuration may be for another machine, and the broker does not start without them.
 func checkImported(w io.Writer, parts []part.Part, file string) error {
 	cfg, faults := config.Load(file, nil, nil, part.Settings(parts)...)
 	if len(faults) > 0 {

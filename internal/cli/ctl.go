@@ -35,13 +35,13 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/tools/show"
 )
 
-// reach contains the flags that locate the broker.
-type reach struct {
+// brokerLocator holds the flags that tell a ctl command where the broker is.
+type brokerLocator struct {
 	dataDir
 	url, tokenFile, ca string
 }
 
-func (x *reach) with(c *cobra.Command, p Process) {
+func (x *brokerLocator) with(c *cobra.Command, p Process) {
 	useCommonFlagNames(c)
 	x.withData(c, p)
 	c.Flags().StringVar(&x.url, "url", x.variable("MYELIN_CTL_URL"),
@@ -50,9 +50,10 @@ func (x *reach) with(c *cobra.Command, p Process) {
 	c.Flags().StringVar(&x.ca, "url-cafile", "", "PEM `file` with the authorities to trust for its certificate, instead of the system's")
 }
 
-func (x *reach) variable(name string) string { return config.Getenv(x.env)(name) }
+func (x *brokerLocator) variable(name string) string { return config.Getenv(x.env)(name) }
 
-// standaloneData returns the result of part.Part.Standalone, or "".
+// standaloneData returns the data directory that a part uses when it runs without a broker with the given configuration
+// file. It returns "" if no part has such a directory.
 func standaloneData(parts []part.Part, file string) (dir string) {
 	for _, p := range parts {
 		if p.Standalone != nil {
@@ -70,9 +71,9 @@ func standaloneHere(ctx context.Context, parts []part.Part) string {
 	return ""
 }
 
-// caller returns the connection to the broker's API. If no directory is given and the operation is for a monitor, it
-// may be a monitor that runs here without a broker.
-func (x *reach) caller(ctx context.Context, o api.Operation) (*api.Caller, error) {
+// caller returns a client for the broker's API. If no data directory was given and a standalone monitor supports the
+// operation, the client may instead talk to a monitor that runs in the working directory.
+func (x *brokerLocator) caller(ctx context.Context, o api.Operation) (*api.Caller, error) {
 	if x.url == "" {
 		if dir := standaloneData(x.parts, x.file); dir != "" && x.file != "" && x.data == "" {
 			return api.Local(dir), nil
@@ -110,10 +111,10 @@ func (x *reach) caller(ctx context.Context, o api.Operation) (*api.Caller, error
 	return api.Remote(x.url, strings.TrimSpace(token), t), nil
 }
 
-// operationCommand returns the command for an operation of the API. Parameters in the path become arguments, all others
-// flags.
+// operationCommand returns the command for an API operation. Path parameters become positional arguments, and the
+// remaining parameters become flags.
 func operationCommand(p Process, o api.Operation, name string) *cobra.Command {
-	var x reach
+	var x brokerLocator
 	var asJSON, again bool
 	every := 2 * time.Second
 	var args []api.Param
@@ -171,7 +172,7 @@ func operationCommand(p Process, o api.Operation, name string) *cobra.Command {
 				return Usage("--watch updates a table, at most every 0.1 s, and prints no JSON",
 					"leave out --json, or give a longer --interval")
 			}
-			w := redrawn{
+			w := answerWatcher{
 				out:   c.OutOrStdout(),
 				size:  screenOf(c.OutOrStdout(), p.Env),
 				every: every,
@@ -195,7 +196,8 @@ func operationCommand(p Process, o api.Operation, name string) *cobra.Command {
 
 func flagName(name string) string { return strings.ReplaceAll(name, "_", "-") }
 
-// ParamFlags is ParamFlag for several parameters of a command outside ctl, with the names that the flags have in ctl.
+// ParamFlags adds a flag for each API parameter to a command outside ctl, using the same flag names as ctl. The flags
+// store their values in params.
 func ParamFlags(c *cobra.Command, all []api.Param, params map[string]any) {
 	useCommonFlagNames(c)
 	for _, a := range all {
@@ -265,7 +267,7 @@ func ParamFlag(c *cobra.Command, a api.Param, params map[string]any) {
 	}
 }
 
-// readText reads a file for the API, however it is encoded.
+// readText reads a text file to send to the API, and converts it to UTF-8.
 func readText(name string) (string, error) {
 	text, err := readable.File(name, accounts.MaxImport)
 	if err == nil {
@@ -277,8 +279,8 @@ func readText(name string) (string, error) {
 	return string(text), err
 }
 
-// pageMost is the maximum page size of the API.
-const pageMost = 1000
+// maxPageSize is the maximum page size of the API.
+const maxPageSize = 1000
 
 // call calls the operation and prints the answer. For a list it fetches as many pages as requested.
 func call(ctx context.Context, caller *api.Caller, o api.Operation, params map[string]any, asJSON bool, out, notes io.Writer) error {
@@ -316,7 +318,7 @@ func call(ctx context.Context, caller *api.Caller, o api.Operation, params map[s
 	}
 	for noted := ""; ; {
 		if paged {
-			params["limit"] = min(left, pageMost)
+			params["limit"] = min(left, maxPageSize)
 		}
 		answer := reflect.New(o.Out)
 		if err := caller.Call(ctx, o, params, answer.Interface()); err != nil {
@@ -339,7 +341,8 @@ func call(ctx context.Context, caller *api.Caller, o api.Operation, params map[s
 	}
 }
 
-// printNote prints the note of an answer, unless it is the last one again. It returns the note that is now the last.
+// printNote prints the note attached to an API answer, unless it equals last. It returns the most recently printed
+// note, to be passed as last in the next call.
 func printNote(to io.Writer, answer any, last string) string {
 	n, ok := answer.(interface{ Note() string })
 	if !ok || n.Note() == "" || n.Note() == last {

@@ -24,7 +24,8 @@ func ctlClients(p Process) []*cobra.Command {
 	}
 }
 
-// throughCtl makes a client command one of ctl. The flags that locate the broker replace those of the connection.
+// throughCtl turns pub or sub into a subcommand of ctl. It replaces the MQTT connection flags with the flags that
+// locate the broker.
 func throughCtl(f *clientFlags, example string) *cobra.Command {
 	c := f.command
 	c.GroupID = everydayGroup
@@ -41,12 +42,12 @@ func throughCtl(f *clientFlags, example string) *cobra.Command {
 		}
 	})
 	c.Flags().Lookup("help").Usage = "this help"
-	f.ctl = new(reach)
+	f.ctl = new(brokerLocator)
 	f.ctl.with(c, f.process)
 	return c
 }
 
-// setTunnel lets a command of ctl connect through the API.
+// setTunnel makes `ctl pub` and `ctl sub` tunnel their MQTT connection through the API.
 func (f *clientFlags) setTunnel(o *client.Options) error {
 	if f.ctl == nil {
 		return nil
@@ -55,7 +56,8 @@ func (f *clientFlags) setTunnel(o *client.Options) error {
 	if err != nil {
 		return err
 	}
-	o.Servers, o.ClientID = []string{"unix:///ctl"}, ownclient.NewCtl()
+	o.Servers = []string{"unix:///ctl"}
+	o.ClientID = ownclient.NewCtl()
 	o.Dial = func(ctx context.Context, _, _ string) (net.Conn, error) {
 		conn, err := caller.DialMQTT(ctx)
 		return conn, CtlFailed(err)
@@ -63,13 +65,14 @@ func (f *clientFlags) setTunnel(o *client.Options) error {
 	return nil
 }
 
-// refusedByAPI reports whether the API does not accept the token of a command of ctl.
+// refusedByAPI reports whether err means that the API rejected the token (HTTP 401 or 403).
 func refusedByAPI(err error) bool {
 	p, _ := errors.AsType[api.Problem](err)
 	return p.Status == http.StatusUnauthorized || p.Status == http.StatusForbidden
 }
 
-// whyNotConnected returns the error of a first connection. If the server wants a login, it names the form of ctl.
+// whyNotConnected adds a hint to the error from the first connection attempt. If the server refused the credentials,
+// the hint suggests `myelin ctl pub` or `myelin ctl sub`, which need none.
 func (f *clientFlags) whyNotConnected(err error) error {
 	if fromAPI, ok := errors.AsType[*hinted](err); ok && f.ctl != nil {
 		return fromAPI
@@ -78,5 +81,5 @@ func (f *clientFlags) whyNotConnected(err error) error {
 	if code, hint := classify(err); code == exitNotAuthorized && f.ctl == nil && slices.Contains([]string{"pub", "sub"}, name) {
 		return withCode(code, err, fmt.Sprintf("%s; if it is your own Myelin, `myelin ctl %s` needs neither", hint, name))
 	}
-	return unconnected(err)
+	return withConnectHint(err)
 }

@@ -13,15 +13,16 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 )
 
-// findRunning points a ctl command to the program that this user runs, unless the command line, the environment, the
-// working directory or the machine's service provide one.
+// findRunning sets --data of a ctl command to the directory of the broker or monitor that this user is running. It is a
+// fallback for when the command line, the environment, the working directory and the system service identify no broker.
 func findRunning(c *cobra.Command, p Process) error {
 	given := func(name string) bool { f := c.Flags().Lookup(name); return f != nil && f.Value.String() != "" }
 	getenv := config.Getenv(p.Env)
 	if c.Flags().Lookup("data") == nil || slices.ContainsFunc([]string{"data", "config", "url"}, given) || getenv("MYELIN_DATA") != "" {
 		return nil
 	}
-	here, editsFile := exists(config.Default().Data), c.Parent().Name() == "token" // which the configuration may name
+	here := exists(config.Default().Data)
+	editsFile := c.Parent().Name() == "token" // the token file, which the configuration may name
 	if (here && editsFile) || standaloneHere(c.Context(), p.Parts) != "" {
 		return nil
 	}
@@ -30,7 +31,7 @@ func findRunning(c *cobra.Command, p Process) error {
 		return nil
 	}
 	all := control.RegisterOf(getenv).Running(c.Context())
-	// A monitor without a broker is preferred for the monitor's commands, and a broker for all others.
+	// Monitor commands prefer a standalone monitor, and all other commands prefer a broker.
 	other := func(x control.Program) bool { return x.Monitor != (c.Annotations[annotStandalone] != "") }
 	if preferred := slices.DeleteFunc(slices.Clone(all), other); len(preferred) > 0 {
 		all = preferred
@@ -50,7 +51,9 @@ func findRunning(c *cobra.Command, p Process) error {
 	}
 	slices.Sort(flags)
 	choices := strings.Join(flags, " or ")
-	if here { // it is not replaced by another one, which the command might damage
+	// If the broker of the working directory is stopped, do not fall back to another broker: the command might damage
+	// it.
+	if here {
 		err := fmt.Errorf("%w in %s", control.ErrNotRunning, config.Default().Data)
 		return withCode(exitNoConnection, err, "start it, or choose one that runs with "+choices)
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// useCommonFlagNames gives the flags of a command one name for each idea, although the parameters of the API differ.
-// The former names keep working.
+// useCommonFlagNames renames flags so that the same concept has the same name in every command, even where the API
+// parameters are named differently. The old names remain as aliases.
 func useCommonFlagNames(c *cobra.Command) {
 	names := map[string]string{"back": "since", "period": "since", "match": "search", "ca-file": "cafile", "ca": "url-cafile"}
 	if c.Name() == "tap" || c.Name() == "trace" { // their period lies ahead
@@ -21,13 +21,13 @@ func useCommonFlagNames(c *cobra.Command) {
 	})
 }
 
-// withCommonFlagNames adapts the description of a parameter that mentions another one.
+// withCommonFlagNames rewrites a parameter's description so that it refers to other parameters by their flag names.
 func withCommonFlagNames(doc string) string {
 	return strings.NewReplacer("instead of back", "instead of since", "back counts", "since counts").Replace(doc)
 }
 
-// warnOfIdleFlags warns of each flag on the command line that has no effect.
-func warnOfIdleFlags(c *cobra.Command) {
+// warnOfIgnoredFlags warns of each flag on the command line that has no effect.
+func warnOfIgnoredFlags(c *cobra.Command) {
 	flags := c.Flags()
 	warn := func(name, why string) {
 		if flags.Changed(name) {

@@ -21,14 +21,15 @@ type noun struct {
 
 // verb is the command for an operation of the API.
 type verb struct {
-	name      string // "": another command does nearly the same, so only the former name remains
+	name      string // empty if a similar command has replaced this one, and only the old name remains
 	operation string
-	former    string // the words of the command in earlier releases, if they differ; they work, but no help shows them
-	argument  string // a parameter that this command requires as its argument
+	// former is the command's name in earlier releases, if it was different. That name still works, but is hidden.
+	former   string
+	argument string // a parameter that this command requires as its argument
 }
 
-// plainVerbs returns the operations whose commands have no noun, with their lines in the help. pub and sub are such
-// commands, too.
+// plainVerbs returns the operations whose commands sit directly below ctl, without a noun. It maps each name to its
+// line in the help. pub and sub have no noun either, but are added separately.
 func plainVerbs() map[string]string {
 	return map[string]string{
 		"why":   "Explain why a client cannot connect, or misses messages",

@@ -25,10 +25,10 @@ type printer struct {
 	below table // the lists inside the rows, from fields with the tag below
 }
 
-// table aligns rows below their titles. The zero value is empty.
+// table prints aligned rows below a header. The zero value is ready to use.
 type table struct{ w *tabwriter.Writer }
 
-// begin writes the titles, unless that has been done.
+// begin writes the header row. Later calls do nothing.
 func (t *table) begin(out io.Writer, columns []column) {
 	if t.w != nil {
 		return
@@ -41,7 +41,7 @@ func (t *table) begin(out io.Writer, columns []column) {
 	fmt.Fprintln(t.w, strings.Join(titles, "\t"))
 }
 
-// add writes a line with the given cells, followed by those of the row.
+// add writes one line: first the given cells, then the value of each column in row.
 func (t *table) add(row reflect.Value, columns []column, cells ...string) {
 	if x, ok := row.Interface().(interface{ InWords() any }); ok { // the same type, with words in place of codes
 		row = reflect.ValueOf(x.InWords())
@@ -52,7 +52,7 @@ func (t *table) add(row reflect.Value, columns []column, cells ...string) {
 	fmt.Fprintln(t.w, strings.Join(cells, "\t"))
 }
 
-// rows writes items of a list. A table is written when flush is called.
+// rows prints the items of a list. JSON is written at once; a table is buffered until flush.
 func (p *printer) rows(items reflect.Value) error {
 	if p.json {
 		for i := range items.Len() {
@@ -94,7 +94,7 @@ func (p *printer) flush() error {
 	return ClosedPipe(cmp.Or(err, p.below.w.Flush()))
 }
 
-// longList is the length in characters from which a list is printed with one item per line.
+// longList is the length in characters above which a list is printed with one item per line.
 const longList = 100
 
 // one prints an answer that is not a list: one line per field, followed by its lists as tables.
@@ -150,17 +150,19 @@ func (p *printer) one(v reflect.Value) error {
 
 type column struct {
 	name, unit string // unit: bytes, seconds or ""
-	omitted    bool   // 0 means that there is none
+	omitted    bool   // a value of 0 is shown as absent
 	index      []int
 }
 
-// columnsOf returns the fields to show. A table omits those with the tag wide, except one. Those with the tag
-// show:"json" are for programs only.
-func columnsOf(t reflect.Type, table bool, but string) (all []column) {
+// columnsOf returns the fields of the struct type t to print. Fields tagged show:"json" are never printed. If table is
+// true, it also omits fields tagged "below", and fields tagged "wide" unless they are named keepWide.
+func columnsOf(t reflect.Type, table bool, keepWide string) (all []column) {
 	for _, f := range reflect.VisibleFields(t) {
 		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
 		hidden := f.Anonymous || !f.IsExported() || f.Tag.Get("show") == "json"
-		if hidden || (table && (f.Tag.Get("below") != "" || (f.Tag.Get("wide") != "" && name != but))) {
+		nested := f.Tag.Get("below") != ""
+		tooWide := f.Tag.Get("wide") != "" && name != keepWide
+		if hidden || (table && (nested || tooWide)) {
 			continue
 		}
 		all = append(all, column{name, f.Tag.Get("unit"), options != "", f.Index})
@@ -168,7 +170,7 @@ func columnsOf(t reflect.Type, table bool, but string) (all []column) {
 	return all
 }
 
-// cell formats the value of a row. With --json, programs get exact figures instead.
+// cell formats this column's value in row for a human reader. Sizes are rounded; --json gives exact figures.
 func (c column) cell(row reflect.Value) string {
 	v := row.FieldByIndex(c.index)
 	if c.unit == "" {

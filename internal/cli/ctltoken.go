@@ -21,7 +21,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/tools/show"
 )
 
-// tokenCommand changes the stored tokens of a running broker that has such, and otherwise the file of tokens.
+// tokenCommand returns `myelin ctl token`. The command edits the broker's store if a running broker keeps its tokens
+// there, and the token file otherwise.
 func tokenCommand(p Process) *cobra.Command {
 	c := &cobra.Command{
 		Use: "token",
@@ -64,13 +65,13 @@ func tokenCommand(p Process) *cobra.Command {
 		tokenEdit(p, "list", "List tokens by name", 0, listTokens))
 }
 
-// tokenPlace is where the tokens of a broker are.
+// tokenPlace describes where a broker keeps its API tokens: in a file, in its store, or both.
 type tokenPlace struct {
 	c      *cobra.Command
 	parts  []part.Part
-	file   string            // "": the broker is elsewhere
-	store  *api.Caller       // nil: no broker answers that stores tokens
-	listed []api.ListedToken // by that broker
+	file   string            // the token file; empty for a remote broker
+	store  *api.Caller       // the API of a running broker that stores tokens, or nil
+	listed []api.ListedToken // the tokens that the running broker has listed
 	data   string            // the data directory, if no broker runs on it
 }
 
@@ -99,7 +100,7 @@ func removeToken(t tokenPlace, args []string) error {
 	return nil
 }
 
-// keeper returns the part that stores tokens. There is one if t.data is set.
+// keeper returns the part that stores tokens. Call it only if t.data is set, which guarantees that the part exists.
 func (t tokenPlace) keeper() part.Part {
 	return t.parts[slices.IndexFunc(t.parts, func(p part.Part) bool { return p.Tokens != nil })]
 }
@@ -119,7 +120,8 @@ func (t tokenPlace) storedTokens() ([]api.ListedToken, error) {
 	return all, nil
 }
 
-// tokensOfNode reads the tokens from a temporary backup, because the last changes are only in the cluster's log.
+// tokensOfNode returns the tokens of a stopped cluster node. It reads them from a temporary backup, because the latest
+// changes are only in the cluster's log.
 func (t tokenPlace) tokensOfNode() (_ []api.ListedToken, err error) {
 	tmp, err := os.MkdirTemp("", "myelin-tokens-")
 	if err != nil {
@@ -159,7 +161,7 @@ func listTokens(t tokenPlace, _ []string) error {
 }
 
 func tokenEdit(p Process, use, short string, args int, do func(t tokenPlace, args []string) error) *cobra.Command {
-	var x reach
+	var x brokerLocator
 	c := &cobra.Command{Use: use, Short: short, Args: WantArgs(args, args)}
 	c.RunE = func(c *cobra.Command, given []string) error {
 		t, err := x.tokens(c)
@@ -172,9 +174,9 @@ func tokenEdit(p Process, use, short string, args int, do func(t tokenPlace, arg
 	return c
 }
 
-// tokens finds the tokens of the broker. Only --url on the command line names a broker elsewhere: the environment may
-// be meant for other commands, which need the token that is about to be made.
-func (x *reach) tokens(c *cobra.Command) (t tokenPlace, err error) {
+// tokens finds out where the broker keeps its tokens. A remote broker is used only if --url is on the command line.
+// MYELIN_CTL_URL is ignored, because it may be set for other commands that need the very token being created.
+func (x *brokerLocator) tokens(c *cobra.Command) (t tokenPlace, err error) {
 	t.c = c
 	t.parts = x.parts
 	stores := c.Flags().Changed("url")

@@ -13,13 +13,14 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/tools/show"
 )
 
-// annotStandalone marks the command of an operation that a monitor without a broker has, too.
+// annotStandalone marks a command that also works with a standalone monitor.
 const annotStandalone = "standalone"
 
-// annotPresentName has the noun and the verb that have replaced a former name.
+// annotPresentName is set on a command with an obsolete name. Its value is the current name, as "NOUN VERB".
 const annotPresentName = "present name"
 
-// notePresentName tells a person what a former name runs. `retained clear`, for example, lists the filter clear.
+// notePresentName prints the current form of a command that was called by an obsolete name. The meaning can be
+// surprising: `retained clear` runs `retained list` with the filter "clear".
 func notePresentName(c *cobra.Command, args []string) {
 	if name := c.Annotations[annotPresentName]; name != "" {
 		line := strings.Join(append([]string{"myelin ctl", name}, args...), " ")
@@ -27,7 +28,7 @@ func notePresentName(c *cobra.Command, args []string) {
 	}
 }
 
-// presentPath returns the words of a command for a hint.
+// presentPath returns the full current name of a command, even if it was called by an obsolete name.
 func presentPath(c *cobra.Command) string {
 	if name := c.Annotations[annotPresentName]; name != "" {
 		return "myelin ctl " + name
@@ -45,7 +46,7 @@ func ctlCommand(p Process) *cobra.Command {
 			if screenOf(c.ErrOrStderr(), p.Env) != nil { // scripts stay quiet
 				notePresentName(c, args)
 			}
-			warnOfIdleFlags(c)
+			warnOfIgnoredFlags(c)
 			return findRunning(c, p)
 		},
 	})
@@ -67,7 +68,8 @@ func ctlCommand(p Process) *cobra.Command {
 	return c
 }
 
-// neededNouns returns the noun with which the arguments begin, or else all. That shortens the start of a command.
+// neededNouns returns only the noun that follows "ctl" in args, or all nouns if there is none. Building fewer commands
+// makes the program start faster.
 func neededNouns(args []string) []noun {
 	all := nouns()
 	for _, n := range all {
@@ -85,7 +87,7 @@ type ctlTree struct {
 	operations []api.Operation
 }
 
-// command returns the command for a verb under a name, or nil if this program lacks the operation.
+// command builds the command for v and gives it the given name. It returns nil if this program lacks the operation.
 func (t ctlTree) command(v verb, name string) *cobra.Command {
 	o, ok := api.Find(t.operations, v.operation)
 	if !ok {
@@ -101,7 +103,8 @@ func (t ctlTree) command(v verb, name string) *cobra.Command {
 	return operationCommand(t.Process, o, name)
 }
 
-// formerCommand is command for the former name of a verb.
+// formerCommand builds the command for v under an obsolete name, and records the current name in an annotation. It
+// returns nil if this program lacks the operation.
 func (t ctlTree) formerCommand(n noun, v verb, name string) *cobra.Command {
 	c := t.command(v, name)
 	if c != nil && v.name != "" {
@@ -128,8 +131,8 @@ func (t ctlTree) addNoun(n noun) {
 	}
 }
 
-// nounCommand returns the command for a noun alone. Some nouns were commands of their own, such as `client ID`, and
-// still act as these when no verb follows.
+// nounCommand returns the parent command for a noun, without its verbs. Some nouns were complete commands in earlier
+// releases, such as `client ID`, and keep that meaning when no verb follows.
 func (t ctlTree) nounCommand(n noun) *cobra.Command {
 	if n.name == "token" {
 		return tokenCommand(t.Process)

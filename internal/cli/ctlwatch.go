@@ -18,17 +18,18 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/tools/watch"
 )
 
-// redrawn shows an answer of the broker repeatedly: in place on a terminal, otherwise one after the other.
-type redrawn struct {
+// answerWatcher implements --watch for ctl commands. It polls the broker, and redraws the answer in place on a
+// terminal. On other outputs it appends each answer.
+type answerWatcher struct {
 	out   io.Writer
-	size  func() (width, height int) // of the terminal; nil: there is none
+	size  func() (width, height int) // returns the terminal's size; nil if out is not a terminal
 	every time.Duration
 	ask   func(ctx context.Context, out io.Writer) error
 }
 
-// run draws until ctx ends, which is the normal end, or the reader of the output is gone. It waits for a broker that
-// has gone away, but not for one that never answered.
-func (r *redrawn) run(ctx context.Context) error {
+// run refreshes the output until ctx is cancelled or the output is closed. Cancellation is not an error. If the first
+// request fails, run returns the error; if the broker becomes unreachable later, run keeps polling.
+func (r *answerWatcher) run(ctx context.Context) error {
 	last, err := r.draw(ctx, nil)
 	if err != nil {
 		return err
@@ -58,9 +59,9 @@ func (r *redrawn) run(ctx context.Context) error {
 	}
 }
 
-// draw requests the answer and returns its lines below one with the time. If the broker does not answer, it returns the
-// last answer with a note.
-func (r *redrawn) draw(ctx context.Context, last []string) ([]string, error) {
+// draw queries the broker and returns the lines to display, starting with a header that shows the time. If the broker
+// is unreachable, it returns the previous answer, last, with the error in the header.
+func (r *answerWatcher) draw(ctx context.Context, last []string) ([]string, error) {
 	var b bytes.Buffer
 	head := time.Now().Format(time.TimeOnly) + "  every " + r.every.String()
 	err := r.ask(ctx, &b)
@@ -76,7 +77,7 @@ func (r *redrawn) draw(ctx context.Context, last []string) ([]string, error) {
 	return append([]string{head + "  " + show.Clean(err.Error())}, last[1:]...), nil
 }
 
-func (r *redrawn) put(lines []string) error {
+func (r *answerWatcher) put(lines []string) error {
 	if r.size == nil {
 		_, err := io.WriteString(r.out, strings.Join(lines, "\n")+"\n\n")
 		return err

@@ -33,7 +33,7 @@ func TestRedrawn(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			var out bytes.Buffer
-			w := redrawn{out: &out, every: time.Second, ask: func(_ context.Context, to io.Writer) error {
+			w := answerWatcher{out: &out, every: time.Second, ask: func(_ context.Context, to io.Writer) error {
 				a := x.answers[0]
 				if x.answers = x.answers[1:]; len(x.answers) == 0 {
 					time.AfterFunc(time.Second/2, cancel)
@@ -65,7 +65,7 @@ func TestRedrawn(t *testing.T) {
 // TestRedrawnScreen checks that the output fits the width and height of the screen.
 func TestRedrawnScreen(t *testing.T) {
 	var out bytes.Buffer
-	w := redrawn{out: &out, size: func() (int, int) { return 10, 3 }}
+	w := answerWatcher{out: &out, size: func() (int, int) { return 10, 3 }}
 	if err := w.put([]string{"123456789", "1234567890", "c", "d"}); err != nil {
 		t.Fatal(err)
 	}

@@ -52,7 +52,7 @@ func documented(c *cobra.Command) []*cobra.Command {
 	return all
 }
 
-// synopsis returns the usage line of a command. A command without own flags only groups others.
+// synopsis returns the usage line of a command. For a command that only groups subcommands, the line ends in COMMAND.
 func synopsis(c *cobra.Command) string {
 	if c.HasAvailableSubCommands() && !c.Flags().HasAvailableFlags() {
 		return c.CommandPath() + " COMMAND"
@@ -117,7 +117,7 @@ func markdown(parts []part.Part) string {
 	return b.String()
 }
 
-// isCtl reports whether a command calls a running broker, and so has the flags of ctlFlags.
+// isCtl reports whether c is a ctl command that calls a running broker.
 func isCtl(c *cobra.Command) bool {
 	return c.Flags().Lookup("token-file") != nil && !c.HasSubCommands()
 }
@@ -236,7 +236,7 @@ func manPage(c *cobra.Command, all []*cobra.Command) string {
 	return b.String()
 }
 
-// manText writes paragraphs, and keeps the lines of indented ones.
+// manText writes text as roff paragraphs. Indented paragraphs keep their line breaks.
 func manText(b *strings.Builder, text string) {
 	for _, p := range strings.Split(text, "\n\n") {
 		if strings.HasPrefix(p, "  ") {

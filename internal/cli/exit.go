@@ -17,7 +17,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Exit codes. If Mosquitto's clients have a code for a class of failure, it is the same.
+// Exit codes. They match the exit codes of Mosquitto's clients wherever these have an equivalent.
 const (
 	exitOK            = 0
 	exitFailure       = 1
@@ -73,7 +73,8 @@ func exitCodes() []exitCode {
 	}
 }
 
-// Failure adds a hint to an error, and the exit code for its class: usage, or the class of a failed probe.
+// Failure adds a hint and an exit code to err. class selects the exit code: it is "usage", or the failure class of a
+// probe, such as "dns" or "timeout".
 func Failure(class string, err error, hint string) error {
 	code := map[string]int{
 		"usage": exitUsage, "dns": exitName, "connection": exitNoConnection, "tls": exitTLS, "refused": exitRefused,
@@ -101,8 +102,8 @@ func failed(err error) error {
 	return withCode(code, err, hint)
 }
 
-// classify returns the exit code and hint of an error. What the server said takes precedence over how the connection
-// ended, and that over a timeout.
+// classify returns the exit code and hint for an error. If the error has several causes, a refusal by the server takes
+// precedence, then a failure to connect, then a timeout, then a closed connection.
 func classify(err error) (code int, hint string) {
 	var refused *client.ReasonError
 	var subs *client.SubscribeError
@@ -147,7 +148,7 @@ func ended(err error) bool {
 
 // classifyReason classifies a refusal by its packet and its reason code.
 func classifyReason(e *client.ReasonError) (code int, hint string) {
-	who := e.Code == packet.BadUserNameOrPassword || e.Code == packet.NotAuthorized || e.Code == packet.Banned ||
+	denied := e.Code == packet.BadUserNameOrPassword || e.Code == packet.NotAuthorized || e.Code == packet.Banned ||
 		e.Code == packet.BadAuthenticationMethod
 	switch e.Packet {
 	case packet.PUBACK, packet.PUBREC, packet.PUBCOMP:
@@ -156,7 +157,7 @@ func classifyReason(e *client.ReasonError) (code int, hint string) {
 		return exitSubscribe, subscribeHint(e.Code)
 	case packet.CONNACK, packet.AUTH:
 		switch {
-		case who:
+		case denied:
 			return exitNotAuthorized, "check the user name (-u) and the password (--password-file or MYELIN_PASSWORD)"
 		case e.Code == packet.UnsupportedProtocolVersion:
 			return exitRefused, "ask for another version with -V 311 or -V 5"
@@ -182,7 +183,7 @@ func classifyReason(e *client.ReasonError) (code int, hint string) {
 		packet.SubscriptionIdentifiersNotSupported, packet.WildcardSubscriptionsNotSupported:
 		return exitUnsupported, "`myelin check URL` shows what this server can do"
 	}
-	if who {
+	if denied {
 		return exitNotAuthorized, "check what this user may do"
 	}
 	return exitLost, "the server's log may say why"

@@ -14,13 +14,14 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
 )
 
-// readAll reads a stream of at most that many bytes.
+// readAll reads r to the end. It fails if the number of bytes exceeds the limit most.
 func readAll(r io.Reader, most int) ([]byte, error) {
 	b, err := readable.All(r, most)
 	return b, fileError(err)
 }
 
-// ReadLimited reads a file of at most most bytes. "-" has no special meaning.
+// ReadLimited reads the named file. It fails if the size in bytes exceeds the limit most. The name "-" has no special
+// meaning.
 func ReadLimited(name string, most int) ([]byte, error) {
 	b, err := readable.File(name, most)
 	return b, fileError(err)
@@ -33,7 +34,7 @@ func readSecret(name string) (string, error) {
 
 func trimLineBreak(s string) string { return strings.TrimSuffix(strings.TrimSuffix(s, "\n"), "\r") }
 
-// fileError adds a hint and an exit code to the error of opening or reading a file, which may be nil.
+// fileError adds a hint and an exit code to an error from opening or reading a file. It returns nil if err is nil.
 func fileError(err error) error {
 	var h string
 	switch {
@@ -49,7 +50,7 @@ func fileError(err error) error {
 	return withHint(err, h)
 }
 
-// createPrivate opens a file for writing that only its owner can read, even if it existed. flag is os.O_APPEND or
+// createPrivate opens or creates a file for writing, and makes it accessible only to its owner. flag is os.O_APPEND or
 // os.O_TRUNC.
 func createPrivate(name string, flag int) (*os.File, error) {
 	file, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|flag, 0o600)
@@ -64,7 +65,7 @@ func createPrivate(name string, flag int) (*os.File, error) {
 	return file, nil
 }
 
-// CreateNew writes a file that must not exist. hint says what to do if it does.
+// CreateNew creates a file with the given content. If the file already exists, it returns an error with the given hint.
 func CreateNew(name string, content []byte, mode fs.FileMode, hint string) error {
 	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, fs.ErrExist) {

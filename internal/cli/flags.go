@@ -15,9 +15,10 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 )
 
-// FlagGroup is a titled group of a client command's flags. Its methods add a flag. Their arguments are the target of
-// the value, the name, the letter (may be empty), and the description, with the argument in backquotes if it needs a
-// better name than its kind.
+// FlagGroup is a group of flags that appear under one title in a command's help.
+//
+// The methods that add a flag take a pointer to the value, the flag's name, its one-letter shorthand (may be empty),
+// and its description. A backquoted word in the description becomes the placeholder for the value in the help.
 type FlagGroup struct {
 	command *cobra.Command
 	set     *pflag.FlagSet
@@ -45,11 +46,11 @@ func sharedGroup(c *cobra.Command, title string) FlagGroup {
 	return FlagGroup{command: c, set: c.Flags(), title: title, shared: true}
 }
 
-// value is a flag value whose errors name what is expected.
+// value implements pflag.Value, with error messages that say what input is expected.
 type value struct {
 	kind  string               // placeholder in the help; "bool" prints nothing
-	set   func(v string) error // returns an error of expected
-	show  func() string        // in the form that set reads; nil shows nothing
+	set   func(v string) error // parses and stores v; see Expected for its errors
+	show  func() string        // formats the current value as set accepts it; may be nil
 	list  bool                 // it can be repeated
 	words []string             // for completion in a shell
 }
@@ -91,7 +92,7 @@ func (g FlagGroup) add(v *value, name, short, doc string) *pflag.Flag {
 	return f
 }
 
-// complete makes shells suggest the words for a flag, which must exist.
+// complete registers words as the shell completions of a flag. The flag must already exist.
 func complete(c *cobra.Command, flag string, words ...string) {
 	_ = c.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp))
 }
@@ -103,7 +104,7 @@ func (g FlagGroup) annotate(f *pflag.Flag, key string, values ...string) {
 	f.Annotations[key] = append(f.Annotations[key], values...)
 }
 
-// Exclude allows at most one of the flags.
+// Exclude makes the named flags mutually exclusive.
 func (g FlagGroup) Exclude(names ...string) {
 	for _, n := range names {
 		f := g.set.Lookup(n)
@@ -115,19 +116,20 @@ func (g FlagGroup) Exclude(names ...string) {
 	}
 }
 
-// excludeEach forbids a flag together with any of the others.
+// excludeEach forbids using the first flag together with any of the remaining flags. The remaining flags can still be
+// combined with each other.
 func (g FlagGroup) excludeEach(name string, others ...string) {
 	for _, other := range others {
 		g.Exclude(name, other)
 	}
 }
 
-// Text adds a flag with any text.
+// Text adds a string flag.
 func (g FlagGroup) Text(p *string, name, short, doc string) {
 	g.add(textValue(p, "text"), name, short, doc)
 }
 
-// File adds a flag with the name of a file.
+// File adds a flag whose value is a file name.
 func (g FlagGroup) File(p *string, name, short, doc string) {
 	g.add(textValue(p, "file"), name, short, doc)
 }
@@ -154,7 +156,8 @@ func (g FlagGroup) Toggle(p *bool, name, short, doc string) *pflag.Flag {
 	return g.add(boolValue(p, true), name, short, doc)
 }
 
-// boolValue returns the value of a flag whose presence sets *p to present.
+// boolValue returns a boolean flag value that is stored in *p. If present is false, the flag is inverted: giving it
+// sets *p to false.
 func boolValue(p *bool, present bool) *value {
 	return &value{
 		kind: "bool",
@@ -170,7 +173,8 @@ func boolValue(p *bool, present bool) *value {
 	}
 }
 
-// wordValue returns a value without a default. The help lists the words; parse may accept other spellings too.
+// wordValue returns a flag value for a fixed set of words, without a default. The help lists the words; parse may
+// accept other spellings too.
 func wordValue[T any](p *T, parse func(string) (T, error), words ...string) *value {
 	return &value{kind: strings.Join(words, "|"), words: words, set: parseInto(p, parse)}
 }
@@ -194,7 +198,7 @@ type integer interface {
 	~int | ~int64 | ~uint8 | ~uint16 | ~uint32 | ~uint64
 }
 
-// numberInto returns a setter for a whole number from least to most.
+// numberInto returns a setter that parses an integer in the range [least, most] into *p.
 func numberInto[T integer](p *T, least, most T) func(string) error {
 	return func(s string) error {
 		n, err := strconv.ParseInt(s, 10, 64)
@@ -206,7 +210,7 @@ func numberInto[T integer](p *T, least, most T) func(string) error {
 	}
 }
 
-// Number adds a flag for a whole number from least to most.
+// Number adds a flag for an integer in the range [least, most].
 func Number[T integer](g FlagGroup, p *T, least, most T, name, short, doc string) {
 	v := &value{kind: "number", set: numberInto(p, least, most), show: func() string { return strconv.FormatInt(int64(*p), 10) }}
 	for n := least; most-least < 4 && n <= most; n++ {
@@ -220,7 +224,7 @@ func (g FlagGroup) Seconds(p *time.Duration, name, short, doc string) {
 	g.add(secondsValue(p, ParseSeconds), name, short, doc)
 }
 
-// DurationVar adds a flag for a duration with a unit. Unlike pflag's own, it takes days.
+// DurationVar adds a duration flag. Unlike pflag's DurationVar, it also accepts days, as in "30d".
 func DurationVar(c *cobra.Command, p *time.Duration, name, doc string) {
 	parse := func(s string) (time.Duration, error) {
 		d, err := clock.ParseDuration(s)
@@ -232,12 +236,12 @@ func DurationVar(c *cobra.Command, p *time.Duration, name, doc string) {
 	c.Flags().Var(&value{kind: "duration", set: parseInto(p, parse), show: func() string { return p.String() }}, name, doc)
 }
 
-// secondsValue returns the value of a duration that the help shows in seconds.
+// secondsValue returns a duration flag value whose default the help shows in seconds.
 func secondsValue(p *time.Duration, parse func(string) (time.Duration, error)) *value {
 	return &value{kind: "seconds", set: parseInto(p, parse), show: func() string { return strconv.FormatFloat(p.Seconds(), 'f', -1, 64) }}
 }
 
-// wholeSeconds returns a parser for a duration in the protocol: whole seconds, up to most.
+// wholeSeconds returns a parser for an MQTT interval, which must be a whole number of seconds in the range [0, most].
 func wholeSeconds(most uint32) func(string) (time.Duration, error) {
 	return func(s string) (time.Duration, error) {
 		d, err := ParseSeconds(s)
@@ -248,7 +252,7 @@ func wholeSeconds(most uint32) func(string) (time.Duration, error) {
 	}
 }
 
-// ParseSeconds reads the value of a flag of FlagGroup.Seconds.
+// ParseSeconds parses a non-negative number of seconds, such as "1.5", or a duration with units, such as "1m30s".
 func ParseSeconds(s string) (time.Duration, error) {
 	if d, err := clock.ParseDuration(s); err == nil && d >= 0 {
 		return d, nil
@@ -266,7 +270,8 @@ func List[T any](g FlagGroup, p *[]T, kind string, parse func(string) (T, error)
 		kind: kind,
 		set: func(s string) error {
 			v, err := parse(s)
-			*p, given = append(*p, v), append(given, s)
+			*p = append(*p, v)
+			given = append(given, s)
 			return err
 		},
 		show: func() string { return strings.Join(given, "\n") },
@@ -274,7 +279,7 @@ func List[T any](g FlagGroup, p *[]T, kind string, parse func(string) (T, error)
 	}, name, short, doc)
 }
 
-// AnyText is the parser of a List that accepts every text.
+// AnyText returns s unchanged. Pass it to List for a flag that accepts any string.
 func AnyText(s string) (string, error) { return s, nil }
 
 // ChangedFlags returns the flags that have been set so far.
@@ -283,7 +288,8 @@ func ChangedFlags(c *cobra.Command) (all []*pflag.Flag) {
 	return all
 }
 
-// groups returns the titles of a command's flags in order, each with its flags. Flags without a title come last.
+// groups returns the titles of a command's flag groups in order of definition, and the flags for each title. Flags
+// outside any group get the title "Flags".
 func groups(c *cobra.Command) (titles []string, of map[string]*pflag.FlagSet) {
 	of = map[string]*pflag.FlagSet{}
 	all := c.Flags()

@@ -9,7 +9,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// groupCommands sorts the commands of the program into the groups of its help. A newcomer needs only the first.
+// groupCommands assigns the top-level commands to the groups shown in the help. The first group holds all that a
+// newcomer needs.
 func groupCommands(root *cobra.Command) *cobra.Command {
 	for _, g := range []struct{ title, names string }{
 		{"Run a broker:", "serve ctl init"},
@@ -27,7 +28,8 @@ func groupCommands(root *cobra.Command) *cobra.Command {
 	return root
 }
 
-// serveUsage prints the help of serve. It has only the common flags, because each setting is a flag.
+// serveUsage prints the help of serve. It lists only the common flags, because the full list has a flag for every
+// setting.
 func serveUsage(c *cobra.Command) error {
 	common := pflag.NewFlagSet("", pflag.ContinueOnError)
 	common.SortFlags = false
@@ -53,7 +55,7 @@ func clientUsage(c *cobra.Command) error {
 			fmt.Fprintf(w, "\n%s:\n%s", t, text)
 		}
 	}
-	if !isClient(c) { // one of ctl
+	if !isClient(c) { // `ctl pub` or `ctl sub`
 		return nil
 	}
 	_, err := fmt.Fprintf(w, "\n`myelin help exit-codes` lists the exit codes. `myelin help client-config` explains "+

@@ -17,7 +17,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/part"
 )
 
-// firstFile is the configuration file of init, unless --config names another.
+// firstFile is the default name of the configuration file that `myelin init` generates.
 const firstFile = "myelin.yaml"
 
 func initCommand(p Process) *cobra.Command {
@@ -63,7 +63,7 @@ func initCommand(p Process) *cobra.Command {
 	return c
 }
 
-// initFolder writes the file and the keys of a broker that its user starts.
+// initFolder implements `myelin init` without --service. It writes the configuration file and creates the TLS keys.
 func initFolder(c *cobra.Command, s *settings, first *firstStart) error {
 	const forService = "`sudo myelin init --service` sets up the service of this machine"
 	s.file = cmp.Or(s.file, firstFile)
@@ -90,8 +90,8 @@ func initFolder(c *cobra.Command, s *settings, first *firstStart) error {
 	return err
 }
 
-// createKeys returns the data directory in which it has created the keys, or "". A failure is only a warning, because
-// each start creates missing keys.
+// createKeys creates the broker's TLS keys and returns their data directory, or "" if it created none. A failure is
+// only a warning, because the broker creates missing keys when it starts.
 func createKeys(c *cobra.Command, s *settings) (data string) {
 	created := false
 	cfg, err := s.load()
@@ -109,8 +109,9 @@ func createKeys(c *cobra.Command, s *settings) (data string) {
 	return ""
 }
 
-// unreadFile returns firstFile if it is in the working directory, and serve was not told to read a file. It fails if
-// the broker would then offer the data of that file's stored users to clients without a password.
+// unreadFile detects a myelin.yaml in the working directory that serve was not told to read, and returns its name, or
+// else "". It returns an error if ignoring the file is unsafe: the file enables stored users, and the broker would
+// serve the same data directory without asking for passwords.
 func unreadFile(s *settings, cfg config.Config) (string, error) {
 	if fi, err := os.Stat(firstFile); s.file != "" || err != nil || !fi.Mode().IsRegular() {
 		return "", nil
@@ -135,7 +136,7 @@ func (f *firstStart) with(c *cobra.Command) {
 	complete(c, "key", "rsa", "ecdsa")
 }
 
-// write creates the file. It fails with fs.ErrExist if there is one.
+// write generates the configuration file. It fails with fs.ErrExist if the file already exists.
 func (f *firstStart) write(file string, parts []part.Part) error {
 	if f.Data != "" { // a relative name in the file would begin at the file's folder
 		abs, err := filepath.Abs(f.Data)
@@ -159,7 +160,8 @@ func (f *firstStart) write(file string, parts []part.Part) error {
 	return nil
 }
 
-// prepare does what --init asks of serve, if it was given: it selects the file, and creates it if there is none.
+// prepare implements `serve --init`: it selects the configuration file, and generates it if it is missing. asked says
+// whether --init was given, and wrote whether the file was generated.
 func (f *firstStart) prepare(c *cobra.Command, s *settings, asked bool) (wrote bool, err error) {
 	chosen := slices.ContainsFunc([]string{"name", "tls-only", "key"}, c.Flags().Changed)
 	if !asked {

@@ -33,10 +33,11 @@ const (
 // serviceSetup does the work of `myelin init --service`. It changes nothing before it has checked the new file.
 type serviceSetup struct {
 	p    Process // without settings in its environment, because the service does not get them
-	user string  // of the unit
+	user string  // the user that the systemd unit runs as
 }
 
-// setUpService gives the service a first configuration, or else the broker in the folder from, and restarts it.
+// setUpService configures the systemd service and restarts it. If from is empty, it generates a new configuration.
+// Otherwise the service takes over the stopped broker at that path.
 func setUpService(ctx context.Context, p Process, first config.First, from string) error {
 	s, err := findService(p)
 	if err != nil {
@@ -58,7 +59,8 @@ func setUpService(ctx context.Context, p Process, first config.First, from strin
 	return s.welcome(ctx)
 }
 
-// findService fails unless this user can set up the service, and the service still has the settings of the package.
+// findService locates the systemd service. It fails if there is no service, if the caller is not root, or if the
+// configuration differs from the one that the Debian package installs.
 func findService(p Process) (serviceSetup, error) {
 	keys := p.keys()
 	p.Env = slices.DeleteFunc(slices.Clone(p.Env), func(e string) bool {
@@ -79,7 +81,8 @@ func findService(p Process) (serviceSetup, error) {
 	}
 	packaged := config.Default(part.Settings(p.Parts)...)
 	cfg, err := s.load(serviceFile)
-	packaged.Data, packaged.ACME.Cache = serviceData, cfg.ACME.Cache // the default of the latter lies beside the file
+	packaged.Data = serviceData
+	packaged.ACME.Cache = cfg.ACME.Cache // not compared, because its default depends on where the file is
 	if err != nil || len(config.Changed(cfg, packaged)) > 0 {
 		return s, withHint(fmt.Errorf("the service is set up already: %s has settings of its own", serviceFile),
 			"edit that file, or rename it and repeat the command")
@@ -91,7 +94,7 @@ func (s serviceSetup) load(file string) (config.Config, error) {
 	return (&settings{file: file, env: s.p.Env, parts: s.p.Parts}).load()
 }
 
-// begin gives the service the first configuration. The service keeps its data, and creates the keys when it starts.
+// begin installs a newly generated configuration. The service keeps its data, and creates the keys when it starts.
 func (s serviceSetup) begin(ctx context.Context, first config.First) error {
 	first.Data = serviceData
 	text, err := first.Text(part.Settings(s.p.Parts)...)
@@ -101,7 +104,8 @@ func (s serviceSetup) begin(ctx context.Context, first config.First) error {
 	return s.configure(ctx, text, func() error { return nil })
 }
 
-// adopt gives the service the configuration and the data of a stopped broker. from is its folder, or its file.
+// adopt moves the configuration and the data of a stopped broker to the service. The path from names that broker's
+// folder or configuration file.
 func (s serviceSetup) adopt(ctx context.Context, from string) (err error) {
 	if fi, err := os.Stat(from); err == nil && fi.IsDir() {
 		from = filepath.Join(from, firstFile)
@@ -143,7 +147,7 @@ func (s serviceSetup) adopt(ctx context.Context, from string) (err error) {
 	if err != nil {
 		return err
 	}
-	// Under its old name, `myelin ctl` in that folder would prefer it to the service.
+	// Rename the old data directory, or `myelin ctl` in that folder would prefer it to the service.
 	old := filepath.Clean(cfg.Data)
 	if err := os.Rename(old, old+".moved"); err != nil { // a mounted folder keeps its name
 		fmt.Fprintf(s.p.Stdout, "The old data directory keeps its name (%v), so run `myelin ctl` in another folder.\n", err)
@@ -154,8 +158,9 @@ func (s serviceSetup) adopt(ctx context.Context, from string) (err error) {
 	return nil
 }
 
-// adoptCache returns the text with acme.cache in the data directory of the service, which cannot write beside its file.
-// cache is the folder for copyCache. It is nil if there is none yet, or if it moves with the data.
+// adoptCache rewrites the configuration text so that acme.cache lies in the service's data directory, because the
+// service cannot write next to its configuration file. It also opens the old cache folder for the caller to copy. cache
+// is nil if that folder does not exist, or is copied anyway as part of the data directory.
 func adoptCache(text string, cfg config.Config) (next string, cache *os.Root, err error) {
 	if name, ok := below(cfg.Data, cfg.ACME.Cache); ok {
 		next, err = config.WithACMECache(text, filepath.Join(serviceData, name))
@@ -265,7 +270,8 @@ func (s serviceSetup) welcome(ctx context.Context) error {
 	return err
 }
 
-// pageCertificate returns the certificate that the page on this machine has from the broker's authority, or nil.
+// pageCertificate connects to the broker's web page and returns its TLS certificate. It returns nil unless the page
+// uses a certificate from the broker's own authority.
 func pageCertificate(ctx context.Context, cfg config.Config) (*x509.Certificate, error) {
 	if _, _, err := net.SplitHostPort(cfg.HTTP.Listen); err != nil || !cfg.HTTP.Authority {
 		return nil, nil
@@ -281,7 +287,7 @@ func pageCertificate(ctx context.Context, cfg config.Config) (*x509.Certificate,
 	return c.(*tls.Conn).ConnectionState().PeerCertificates[0], nil
 }
 
-// systemctl applies a command of systemd to the service, and waits for its effect.
+// systemctl runs `systemctl COMMAND myelin.service` and waits for it to finish.
 func systemctl(ctx context.Context, command string) error {
 	if out, err := exec.CommandContext(ctx, "systemctl", command, "myelin.service").CombinedOutput(); err != nil {
 		return fmt.Errorf("systemctl %s myelin: %w: %s", command, err, strings.Join(strings.Fields(string(out)), " "))
@@ -289,7 +295,8 @@ func systemctl(ctx context.Context, command string) error {
 	return nil
 }
 
-// hasService reports whether the Debian package is installed. Only root may look into its folder.
+// hasService reports whether the Debian package is installed. A permission error counts as yes, because ordinary users
+// cannot read the package's configuration folder.
 func hasService() bool {
 	_, err := os.Stat(serviceFile)
 	return err == nil || errors.Is(err, fs.ErrPermission)
@@ -301,7 +308,7 @@ func sameFile(a, b string) bool {
 	return errA == nil && errB == nil && os.SameFile(x, y)
 }
 
-// below returns the name of a path within a folder, and whether it is there.
+// below returns path relative to dir, and reports whether path lies inside dir.
 func below(dir, path string) (name string, ok bool) {
 	dir, errDir := filepath.Abs(dir)
 	path, errPath := filepath.Abs(path)

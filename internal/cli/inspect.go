@@ -26,7 +26,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/wire/live"
 )
 
-// inspection is `myelin inspect`.
+// inspection holds the flags and the state of one run of `myelin inspect`.
 type inspection struct {
 	verbose, summary, stats, asJSON, showSecrets bool
 
@@ -47,7 +47,7 @@ type inspection struct {
 	summaries inspect.Summaries
 	counts    inspect.Stats
 	again     inspect.Reconnects
-	warned    map[string]bool // kinds of problems
+	warned    map[string]bool // the kinds of problems already warned about
 	exporter  *inspect.Exporter
 	exported  *bufio.Writer
 	found     int  // packets and conversations
@@ -100,7 +100,8 @@ func (i *inspection) run(c *cobra.Command, args []string) (err error) {
 	if err := i.check(args, c.InOrStdin()); err != nil {
 		return err
 	}
-	i.out, i.messages = bufio.NewWriter(phrase.Escaping(c.OutOrStdout())), c.ErrOrStderr()
+	i.out = bufio.NewWriter(phrase.Escaping(c.OutOrStdout()))
+	i.messages = c.ErrOrStderr()
 	options, err := i.options()
 	if err != nil {
 		return err
@@ -194,7 +195,7 @@ func (i *inspection) options() (o wire.Options, err error) {
 	return o, nil
 }
 
-// maxKeyLog limits a key log, in bytes.
+// maxKeyLog is the maximum size of a TLS key log, in bytes.
 const maxKeyLog = 256 << 20
 
 // readKeys reads the key log. For a live capture the file stays open, because clients append to it.
@@ -226,7 +227,7 @@ func (i *inspection) warn(format string, args ...any) {
 	_, _ = fmt.Fprintf(i.messages, "myelin: warning: "+format+"\n", args...)
 }
 
-// openExport creates the file of --write. done completes it.
+// openExport creates the pcapng file for --write. The returned function flushes and closes the file.
 func (i *inspection) openExport(inputs []string) (done func() error, err error) {
 	before, err := os.Stat(i.write)
 	if err == nil {
@@ -256,7 +257,7 @@ func (i *inspection) file(ctx context.Context, name string) error {
 	return i.read(name, background.Reader(ctx, file))
 }
 
-// maxText limits hexadecimal text, in bytes.
+// maxText is the maximum size of hexadecimal input, in bytes.
 const maxText = 64 << 20
 
 // read decodes a capture or hexadecimal text.
@@ -350,7 +351,7 @@ func (i *inspection) live(ctx context.Context) error {
 	return withHint(fmt.Errorf("capture: %w", err), "`ip link` lists the interfaces")
 }
 
-// flush writes what was printed so far.
+// flush flushes the buffered output and the export file.
 func (i *inspection) flush() {
 	i.fail(i.out.Flush())
 	i.warnEarly()
@@ -359,7 +360,7 @@ func (i *inspection) flush() {
 	}
 }
 
-// fail keeps the first error, which ends the command.
+// fail records the first non-nil error, and stops the command.
 func (i *inspection) fail(err error) {
 	if err != nil && i.err == nil {
 		i.err = err
@@ -369,7 +370,7 @@ func (i *inspection) fail(err error) {
 	}
 }
 
-// packet gets every packet.
+// packet is the decoder's callback for each MQTT packet.
 func (i *inspection) packet(x *wire.Packet) {
 	i.found++
 	if i.exporter != nil {
@@ -383,7 +384,8 @@ func (i *inspection) packet(x *wire.Packet) {
 	}
 }
 
-// selected receives the packets that pass --follow.
+// selected handles a packet that has passed --follow. If the packet also matches --filter, it is exported and printed
+// or counted.
 func (i *inspection) selected(x *wire.Packet) (err error) {
 	if i.matches != nil && !i.matches.Match(x) {
 		return nil
@@ -409,11 +411,13 @@ func (i *inspection) follows(c *wire.Conversation) bool {
 	return i.follower == nil || i.follower.Follows(c)
 }
 
-// warnOfHidden warns of the first problem of each kind that --filter or --follow keep from the output, because the
-// packets that the user looks for may be missing for that reason.
+// warnOfHidden warns about problems that --filter or --follow would hide, once for each kind. Such a problem may be the
+// reason why the packets that the user is looking for are missing.
 func (i *inspection) warnOfHidden(c *wire.Conversation) {
 	filtered := i.matches != nil && !i.summary && !i.stats
-	if (i.follows(c) && !filtered) || (!i.follows(c) && c.ID != "") {
+	alreadyShown := i.follows(c) && !filtered
+	otherClient := !i.follows(c) && c.ID != ""
+	if alreadyShown || otherClient {
 		return
 	}
 	for _, p := range c.Problems {
@@ -435,7 +439,7 @@ func (i *inspection) note(c *wire.Conversation, at time.Time, text string) {
 	}
 }
 
-// end gets each conversation at its end.
+// end is the decoder's callback for the end of a conversation.
 func (i *inspection) end(c *wire.Conversation) {
 	i.found++
 	s := i.summaries.End(c)
@@ -463,7 +467,7 @@ func (i *inspection) end(c *wire.Conversation) {
 	i.fail(err)
 }
 
-// finish prints what comes last.
+// finish prints the closing statistics or the list of reconnecting clients, and warns if no MQTT was found.
 func (i *inspection) finish() {
 	var text string
 	switch {

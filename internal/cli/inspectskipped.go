@@ -13,7 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/wire/tcp"
 )
 
-// reportSkipped says which frames and connections were skipped and why, whatever the flags select.
+// reportSkipped prints which frames and connections were skipped and why, regardless of any filters.
 func (i *inspection) reportSkipped() {
 	for _, s := range i.decoder.Skipped() {
 		i.printSkipped(s, "")
@@ -84,7 +84,8 @@ func readsPipe(args []string, stdin io.Reader) bool {
 	return slices.ContainsFunc(args, func(name string) bool { return isPipe(os.Stat(name)) })
 }
 
-// skippedExplains reports whether skipped frames explain better than a wrong port why no packet was found.
+// skippedExplains reports whether skipped frames, rather than a wrong port, are the likely reason that no MQTT packet
+// was found.
 func (i *inspection) skippedExplains() bool {
 	return slices.ContainsFunc(i.decoder.Skipped(), func(s tcp.Skipped) bool {
 		return !s.Harmless && (i.decoder.Segments == 0 || s.Advice != "")

@@ -38,7 +38,7 @@ func keyCommand(p Process) *cobra.Command {
 	)
 }
 
-// authorityFlag is the file of the authority.
+// authorityFlag is the value of --authority: the path of the file that holds all encryption keys.
 type authorityFlag string
 
 func (f *authorityFlag) register(c *cobra.Command) {
@@ -102,7 +102,8 @@ func deviceKeyCommand() *cobra.Command {
 	return c
 }
 
-// changeCommand makes c a command that changes the authority's keys and then sends the devices their new ones.
+// changeCommand sets up c to apply change to the key authority, and then to publish the updated keys to the devices
+// unless --offline is set.
 func changeCommand(p Process, c *cobra.Command, change func(a *encryption.Authority, args []string) error) *cobra.Command {
 	var file authorityFlag
 	var offline bool
@@ -125,8 +126,8 @@ func changeCommand(p Process, c *cobra.Command, change func(a *encryption.Author
 	return c
 }
 
-// refuseRevoked returns an error if a device has lost all its keys. Its file may have been stolen, and a grant to the
-// public key that the authority remembers would make it work again.
+// refuseRevoked returns an error if all keys of the device have been revoked. The device's key file may have been
+// stolen, and a new grant to the same public key would make the stolen file work again.
 func refuseRevoked(a *encryption.Authority, device string) error {
 	if slices.ContainsFunc(a.Devices(), func(g encryption.Grantee) bool { return g.Name == device && len(g.Topics) == 0 }) {
 		return withHint(fmt.Errorf("%s was revoked, and every copy of its old file would get the key", device),

@@ -8,7 +8,7 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// messageProperties adds the flags for the MQTT 5 properties of a message: the command's, or the will.
+// messageProperties adds flags for the MQTT 5 properties of m. Each flag name starts with prefix, such as "will-".
 func (g FlagGroup) messageProperties(m *packet.Message, prefix string) {
 	g.Text(&m.ContentType, prefix+"content-type", "", "`type` of the payload, such as application/json")
 	g.Text(&m.ResponseTopic, prefix+"response-topic", "", "`topic` for answers")

@@ -10,15 +10,15 @@ import (
 
 var negativeNumber = regexp.MustCompile(`^-\.?\d`)
 
-// protectNegativeNumbers keeps an argument such as the payload -5.2 from being read as a flag. It moves that argument
-// and the later ones behind a --.
+// protectNegativeNumbers keeps an argument such as the payload -5.2 from being parsed as a flag. It moves that argument
+// and all later positional arguments after a "--".
 func protectNegativeNumbers(root *cobra.Command, args []string) []string {
 	c, _, err := root.Find(args)
 	if err != nil || isClient(c) || slices.Contains(args, "--") {
 		return args
 	}
 	var front, moved []string
-	isValue := false // of the flag before
+	isValue := false // arg is the value of the preceding flag
 	for _, arg := range args {
 		isNumber := negativeNumber.MatchString(arg)
 		isFlag := !isValue && !isNumber && strings.HasPrefix(arg, "-")

@@ -81,10 +81,12 @@ func passwdCommand(p Process) *cobra.Command {
 
 func (f passwdFlags) check(args []string) error {
 	const hint = "`myelin passwd --help` shows how"
+	editsUsers := f.remove || f.batch || f.create
+	setsPassword := f.scram || f.argument || f.file != ""
 	switch {
 	case !slices.Contains([]string{auth.Argon2id, auth.PBKDF2, auth.SHA512}, f.hash):
 		return Usage(fmt.Sprintf("--hash: unknown hash %q", f.hash), "use argon2id, sha512-pbkdf2 or sha512")
-	case f.upgrade && (f.remove || f.batch || f.create || f.scram || f.argument || f.file != "" || len(args) != 1):
+	case f.upgrade && (editsUsers || setsPassword || len(args) != 1):
 		return Usage("--upgrade accepts only the file and --hash", hint)
 	case f.upgrade:
 		return nil

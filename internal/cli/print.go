@@ -32,7 +32,7 @@ func (p *printFlags) register(c *cobra.Command) {
 	g.excludeEach("verbose", "json", "hex")
 }
 
-// printer returns the printer for the flags, and the filter of --jq or nil.
+// printer returns a message printer configured from the flags, and the compiled --jq filter, which may be nil.
 func (p *printFlags) printer(f *clientFlags) (show.Printer, *jq.Filter, error) {
 	terminal := isTerminal(f.out.to)
 	s := show.Printer{NoNewline: p.noNewline, Clean: terminal && !p.raw, Pretty: p.pretty}

@@ -9,7 +9,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 )
 
-// profiled runs the program, and writes a CPU profile to the file in MYELIN_CPUPROFILE.
+// profiled calls run. If MYELIN_CPUPROFILE is set, it writes a CPU profile of the call to that file.
 func profiled(env []string, run func() error) (err error) {
 	name := config.Getenv(env)("MYELIN_CPUPROFILE")
 	if name == "" {

@@ -11,15 +11,15 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Properties have the syntax of Mosquitto's clients: `-D publish content-type text/plain`, three words, or four for
-// user-property. pflag has flags of one word, so the words of the command line become one before it reads them, with a
-// byte between them that no argument can contain.
+// propertySep joins the words of a -D flag into one argument. As in Mosquitto's clients, -D takes three words (`-D
+// publish content-type text/plain`), or four for user-property, but a pflag flag takes only one. No real argument can
+// contain this byte.
 const propertySep = "\x00"
 
-// property is one -D.
+// property is an MQTT 5 property given with the -D flag.
 type property struct {
 	packet, name, value string
-	key                 string // of a user property
+	key                 string // set only for a user property
 }
 
 // foldProperties joins the words of each -D and --property into one argument. It reads the arguments as pflag will, so
@@ -57,7 +57,7 @@ func foldProperties(c *cobra.Command, args []string) []string {
 	return out
 }
 
-// openFlag returns the flag that takes the next argument as its value. open is false if there is none.
+// openFlag reports whether arg ends in a flag that takes the next argument as its value, and returns that flag's name.
 func openFlag(c *cobra.Command, arg string) (name string, open bool) {
 	if long, ok := strings.CutPrefix(arg, "--"); ok {
 		f := c.Flags().Lookup(long)
@@ -101,7 +101,7 @@ func parseProperty(s string) (property, error) {
 	return p, nil
 }
 
-// sink sets the value of one property.
+// A sink parses the value of one -D property and stores it.
 type sink func(p property) error
 
 // applyProperties passes each -D to the sink for its packet and name. It returns an error for packets that the command
@@ -142,7 +142,7 @@ func numberSink[T integer](p *T, most T) sink {
 	return func(x property) error { return numberInto(p, 0, most)(x.value) }
 }
 
-// optionalSink sets a number whose presence is recorded, because 0 is a value.
+// optionalSink returns a sink that stores a number in *p and sets *present, for a property where 0 differs from absent.
 func optionalSink(p *uint32, present *bool) sink {
 	return func(x property) error {
 		*present = true

@@ -51,7 +51,7 @@ func newPublisher(p Process) *publisher {
 	return x
 }
 
-// inFlight is the maximum number of unacknowledged messages, before more are read.
+// inFlight is the number of unacknowledged messages at which pub stops reading its input.
 const inFlight = 1000
 
 // publisher is one run of `myelin pub`.
@@ -66,7 +66,7 @@ type publisher struct {
 	waiting int         // messages without an acknowledgement
 	sent    int
 	refused int
-	first   error // the first message that failed
+	first   error // the error of the first message that failed
 }
 
 // result is the result of publishing a message.
@@ -182,8 +182,8 @@ func (x *publisher) send(ctx context.Context, c *client.Client, m *client.Messag
 	return nil
 }
 
-// settle records the result of one message. A rejected message does not stop the others; an error is one of standard
-// output.
+// settle records the result of one message, and prints it if --json is set. A rejected message is only counted, so that
+// publishing continues. settle fails only if it cannot write to standard output.
 func (x *publisher) settle(m *client.Message, r result) error {
 	x.waiting--
 	if r.err != nil {
@@ -214,8 +214,7 @@ type ackLine struct {
 	Error  string        `json:"error,omitempty"`
 }
 
-// lost returns the reason why the client ended before all messages were acknowledged. The results of the messages were
-// reported before.
+// lost handles a client that has ended early. It records the results that have already arrived, and then returns why.
 func (x *publisher) lost(m *client.Message, why error) error {
 	for len(x.results) > 0 {
 		if err := x.settle(m, <-x.results); err != nil {

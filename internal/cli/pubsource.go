@@ -41,7 +41,9 @@ func (s *sourceFlags) register(c *cobra.Command) {
 }
 
 func (s *sourceFlags) check(f *clientFlags) error {
-	if !f.has("message") && s.file == "" && !s.lines && !s.stdin && !s.null {
+	readsStdin := s.lines || s.stdin
+	hasPayload := f.has("message") || s.file != "" || readsStdin || s.null
+	if !hasPayload {
 		return misuse("give -m TEXT, -f FILE, -l (lines of standard input), -s (all of it) or -n (empty)", "no message to publish")
 	}
 	if s.delay > 0 && s.repeat == 1 && !s.lines {
@@ -95,14 +97,15 @@ func lineReader(r io.Reader) func() ([]byte, error) {
 	}
 }
 
-// payload is the next payload, or the error that ends them.
+// payload holds either the next payload to publish, or the error from reading it.
 type payload struct {
 	bytes []byte
 	err   error
 }
 
-// start reads payloads in a goroutine, one ahead, with the delay between them, and closes the channel after the last.
-// stop ends it, except for a blocked read of standard input, which lasts until the end of the program.
+// start calls next in a goroutine and sends the payloads on the returned channel, s.delay apart. It reads one payload
+// ahead, and closes the channel after the last. stop ends the goroutine, unless it is blocked reading standard input,
+// in which case it may last until the program exits.
 func (s *sourceFlags) start(next func() ([]byte, error)) (_ <-chan payload, stop func()) {
 	out := make(chan payload)
 	ctx, stop := context.WithCancel(context.Background())

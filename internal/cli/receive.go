@@ -14,15 +14,15 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// flushAt is how many bytes are collected, while messages arrive without a pause, before they are written and
-// acknowledged.
+// flushAt is the size in bytes at which buffered output is written and its messages are acknowledged, even if more
+// messages are waiting.
 const flushAt = 64 << 10
 
-// sweepQuiet is how long no retained message must have arrived before the removal of retained messages is complete.
+// sweepQuiet is how long --remove-retained waits for further retained messages before it considers its work done.
 const sweepQuiet = time.Second
 
-// receiver prints received messages, and acknowledges each one after it was written, so that the server sends unprinted
-// messages again.
+// receiver prints received messages. It acknowledges a message only after writing it, so that the server redelivers
+// anything that was not printed. It is used by one goroutine.
 type receiver struct {
 	out    io.Writer
 	warn   func(format string, args ...any)
@@ -31,19 +31,19 @@ type receiver struct {
 	sel    selection
 	// limit is how many messages to print; 0: no limit.
 	limit int
-	// remove removes a retained message from the server; nil: they stay.
+	// remove deletes a retained message from the server. It is nil unless --remove-retained is set.
 	remove func(ctx context.Context, topic string) error
 	// ack acknowledges a message.
 	ack func(*client.Received)
 
-	buf     []byte
-	pending []unwritten
+	buf     []byte      // output that is not yet written
+	pending []unwritten // messages to acknowledge once buf is written, in order
 	printed int
-	removed map[string]bool
-	quiet   *time.Timer // runs while retained messages are removed
+	removed map[string]bool // topics whose removal the server has not yet confirmed
+	quiet   *time.Timer     // ends the command once all retained messages are removed
 }
 
-// unwritten is a message to acknowledge when the first end bytes of buf are written.
+// unwritten is a message whose output is still buffered. It may be acknowledged once receiver.buf[:end] is written.
 type unwritten struct {
 	m   *client.Received
 	end int
@@ -68,8 +68,8 @@ func (s *selection) leavesOut(name string) bool {
 	return slices.ContainsFunc(s.without, func(filter string) bool { return topic.Match(filter, name) })
 }
 
-// intake passes messages from the handlers to a receiver. Messages that are still in it when the receiver ends are not
-// acknowledged.
+// intake is the queue from the client's message handlers to a receiver. Messages still queued when the receiver stops
+// are not acknowledged.
 type intake chan *client.Received
 
 func newIntake() intake { return make(intake, 64) }
@@ -84,8 +84,8 @@ func (in intake) handler(ctx context.Context) client.Handler {
 	}
 }
 
-// run prints until the limit is reached, ctx or the client ends, or the reader of the output is gone. The error is
-// ctx's cause, errEnded, or that of the writer.
+// run prints messages until it reaches the limit, in which case it returns nil. It stops early with the context's cause
+// if ctx is cancelled, with errEnded if the client has ended, or with the error of a failed write.
 func (r *receiver) run(ctx context.Context, in intake, ended <-chan struct{}) error {
 	r.removed = map[string]bool{}
 	r.quiet = time.NewTimer(time.Hour)
@@ -115,10 +115,13 @@ func (r *receiver) run(ctx context.Context, in intake, ended <-chan struct{}) er
 // errEnded is returned if the client has ended. Client.Err has the reason.
 var errEnded = errors.New("the connection has ended")
 
-// batch processes a message and some of those that have arrived meanwhile, and writes their output.
+// batch processes m and a bounded number of messages that are already queued, and writes their output at once. done
+// reports that no more messages are needed.
 func (r *receiver) batch(ctx context.Context, m *client.Received, in intake) (done bool, err error) {
 	for n := 1; ; n++ {
-		if done, err = r.take(ctx, m); done || err != nil || len(r.buf) >= flushAt || n >= cap(in) || len(in) == 0 {
+		done, err = r.take(ctx, m)
+		full := len(r.buf) >= flushAt || n >= cap(in)
+		if done || err != nil || full || len(in) == 0 {
 			break
 		}
 		m = <-in // does not block: only this goroutine receives
@@ -129,8 +132,8 @@ func (r *receiver) batch(ctx context.Context, m *client.Received, in intake) (do
 	return done, err
 }
 
-// take prints or skips one message. done: no more messages are needed. A message that ended it without being printed is
-// not acknowledged.
+// take buffers the output for one message, or skips the message. done reports that no more messages are needed. The
+// first non-retained message, which ends --retained-only, is neither printed nor acknowledged.
 func (r *receiver) take(ctx context.Context, m *client.Received) (done bool, err error) {
 	taken := true
 	defer func() {
@@ -166,8 +169,9 @@ func (r *receiver) take(ctx context.Context, m *client.Received) (done bool, err
 	return r.printed == r.limit, nil
 }
 
-// sweep removes a retained message, and recognizes the confirmation: an empty message on its topic. If only retained
-// messages are wanted, the command ends when all removals are confirmed and no more retained messages arrive.
+// sweep implements --remove-retained. If m is retained, sweep asks the server to delete it. echo reports that m is
+// instead the confirmation of an earlier deletion: an empty message on the same topic. With --retained-only, the
+// command ends once all deletions are confirmed and no more retained messages arrive.
 func (r *receiver) sweep(ctx context.Context, m *client.Received) (echo bool, err error) {
 	switch {
 	case m.Retain && len(m.Payload) > 0:
@@ -184,8 +188,8 @@ func (r *receiver) sweep(ctx context.Context, m *client.Received) (echo bool, er
 	return false, nil
 }
 
-// append adds the output for a message: the message, or each result of the filter on a line, after the topic if that
-// was requested.
+// append appends the output for m to b. With a jq filter, the output is one line per result, prefixed with the topic if
+// -v is set.
 func (r *receiver) append(ctx context.Context, b []byte, m *client.Received) ([]byte, error) {
 	if r.filter == nil {
 		return r.show.Append(b, m)

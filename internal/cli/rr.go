@@ -17,7 +17,7 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// rr is `myelin rr`: it sends requests, measures round trips, or answers requests.
+// rr holds the flags of `myelin rr`, which sends requests, measures round trips, or answers requests.
 type rr struct {
 	message  client.Message
 	source   sourceFlags
@@ -131,8 +131,8 @@ func (x *rr) run(ctx context.Context, f *clientFlags) error {
 	return cmp.Or(err, f.disconnect(c))
 }
 
-// encryptAnswers chooses a topic for the answers that has a key too. It returns an error if there is none, or if the
-// requests would not be encrypted.
+// encryptAnswers checks, if --keys is set, that both requests and answers will be encrypted. With MQTT 5 it first picks
+// a default response topic below the request topic, so that the same key can cover both.
 func (x *rr) encryptAnswers(f *clientFlags, c *client.Client) error {
 	if f.device == nil {
 		return nil
@@ -225,7 +225,7 @@ type asker struct {
 	v5 bool
 }
 
-// prepare subscribes to the answers, unless Client.Request does.
+// prepare subscribes to the response topic. It does nothing if Client.Request will be used, which subscribes by itself.
 func (a *asker) prepare(ctx context.Context, m *client.Message) error {
 	if a.response == "" && a.answers == 1 {
 		return nil
@@ -294,7 +294,8 @@ func (a *asker) exchange(ctx context.Context, m *client.Message, answer func(*cl
 	}
 	request := *m
 	if a.v5 {
-		request.ResponseTopic, request.Correlation = a.response, random(8)
+		request.ResponseTopic = a.response
+		request.Correlation = random(8)
 	}
 	receipt, err := a.c.Publish(ctx, &request)
 	if err != nil {
@@ -306,7 +307,9 @@ func (a *asker) exchange(ctx context.Context, m *client.Message, answer func(*cl
 	for n < a.answers {
 		select {
 		case r := <-a.in:
-			if (a.v5 && string(r.Correlation) != string(request.Correlation)) || ((!a.v5 || a.fresh) && r.Retain) {
+			unrelated := a.v5 && string(r.Correlation) != string(request.Correlation)
+			stale := (!a.v5 || a.fresh) && r.Retain
+			if unrelated || stale {
 				continue // an answer to another client, or to an earlier request
 			}
 			if err := answer(r); err != nil {

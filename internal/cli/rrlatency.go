@@ -54,7 +54,7 @@ func (x *rr) measure(ctx context.Context, f *clientFlags, a *asker, m *client.Me
 	return end
 }
 
-// pause waits, unless ctx ends.
+// pause sleeps for d. It returns an error if ctx is cancelled first.
 func pause(ctx context.Context, d time.Duration) error {
 	if d > 0 && clock.Sleep(ctx, d) != nil {
 		return errInterrupted()
@@ -62,7 +62,8 @@ func pause(ctx context.Context, d time.Duration) error {
 	return nil
 }
 
-// latencies records round trips: percentiles with three digits, up to a minute, and exact values for the rest.
+// latencies records round-trip times. The minimum, maximum and mean are exact. Percentiles have three significant
+// digits and are capped at one minute.
 type latencies struct {
 	h             *hdrhistogram.Histogram
 	min, max, sum time.Duration
@@ -85,7 +86,7 @@ func (l *latencies) add(d time.Duration) {
 	_ = l.h.RecordValue(int64(min(d, time.Minute))) // it is in range
 }
 
-// figure is one line of the result.
+// figure is one latency statistic, such as the mean or a percentile.
 type figure struct {
 	name, key string
 	took      time.Duration

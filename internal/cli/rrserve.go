@@ -14,7 +14,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/tools/show"
 )
 
-// maxAnswer limits the output of a command, in bytes.
+// maxAnswer is the maximum output of the --serve command for one request, in bytes.
 const maxAnswer = 16 << 20
 
 // answer answers requests until a signal or the server ends it.
@@ -86,8 +86,8 @@ func shell(command string) (name string, args []string) {
 	return "/bin/sh", []string{"-c", command}
 }
 
-// commandEnv returns the environment of a command: ours without our settings, of which one may be a password, plus the
-// properties of the request.
+// commandEnv returns the environment for the --serve command. It removes the MYELIN_ variables from env, because they
+// may hold a password, and sets REQUEST_ variables that describe the request m.
 func commandEnv(env []string, m *client.Received) []string {
 	var all []string
 	for _, e := range env {

@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// endWithChildren puts a command into a process group of its own, which ends with it.
+// endWithChildren runs cmd in its own process group, so that cancelling cmd also kills its children.
 func endWithChildren(cmd *exec.Cmd) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }

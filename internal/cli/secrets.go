@@ -9,8 +9,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/mosquitto/mosquittotools"
 )
 
-// Arguments copies the program's arguments, and overwrites the passwords among the original ones, which the operating
-// system shows in its list of processes. Package os must have made them: they lie in memory that can be written.
+// Arguments returns a copy of the program's arguments, and overwrites any passwords in the originals to hide them from
+// the process list. original must be os.Args, whose strings are in writable memory.
 func Arguments(original []string) []string {
 	args := make([]string, len(original))
 	for i, a := range original {
@@ -25,7 +25,8 @@ func Arguments(original []string) []string {
 	return args
 }
 
-// warnOfSecrets warns people, but not scripts, that a password on the command line is visible to others.
+// warnOfSecrets warns that other users may see a password on the command line. It does so only on a terminal, so that
+// scripts stay quiet.
 func warnOfSecrets(p Process) {
 	if !isTerminal(p.Stderr) || slices.Contains(p.Args, "--quiet") {
 		return
@@ -37,7 +38,7 @@ func warnOfSecrets(p Process) {
 	}
 }
 
-// secret is a part of an argument that other users must not see.
+// secret is the position of a password on the command line: args[arg][from:to].
 type secret struct{ arg, from, to int }
 
 // secretsIn finds the passwords in a command line, which begins with the program's name. It may return false matches,
@@ -67,8 +68,8 @@ func secretsIn(args []string) (found []secret) {
 	return found
 }
 
-// passwordFlag returns where the password begins in an argument that is a password flag: its length if the password is
-// the next argument, and -1 if it is no such flag.
+// passwordFlag returns the offset of the password in the argument a. It returns len(a) if the password is in the next
+// argument, and -1 if a is not a password flag.
 func passwordFlag(a string) int {
 	if name, _, ok := strings.Cut(a, "="); slices.Contains([]string{"--pw", "--password", "--key-password", "--psk"}, name) {
 		if ok {
@@ -98,7 +99,7 @@ func urlPassword(a string) (from, to int) {
 	return start + colon + 1, start + at
 }
 
-// passwdSecrets finds what follows file and user on the command line of passwd.
+// passwdSecrets finds the passwords on a passwd command line: every positional argument after the file and the user.
 func passwdSecrets(args []string) (found []secret) {
 	first := 1
 	if args[1] == "passwd" {

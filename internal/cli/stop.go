@@ -12,11 +12,12 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/background"
 )
 
-// graceKey finds the time that a command has to end, an *atomic.Int64, in its context.
+// graceKey is the context key for a command's shutdown grace period. The value is an *atomic.Int64 of nanoseconds.
 type graceKey struct{}
 
-// stoppable returns the exit code of run. After ctx ends it waits at most grace, because a command can be blocked where
-// no context reaches: in a write to a full pipe, in the opening of a named pipe, or in a long computation.
+// stoppable calls run and returns its exit code. Once ctx is cancelled, it waits at most grace and then abandons run.
+// This is needed because a context cannot interrupt a write to a full pipe, the opening of a named pipe, or a long
+// computation.
 func stoppable(ctx context.Context, grace time.Duration, run func(context.Context) int) int {
 	var limit atomic.Int64
 	limit.Store(int64(grace))
@@ -35,17 +36,19 @@ func stoppable(ctx context.Context, grace time.Duration, run func(context.Contex
 	}
 }
 
-// NeedsToStop gives a command that has something to finish more time after a signal.
+// NeedsToStop sets how long the current command may keep running after a signal. A command calls it if its cleanup can
+// take longer than Process.Grace.
 func NeedsToStop(ctx context.Context, grace time.Duration) {
 	if limit, ok := ctx.Value(graceKey{}).(*atomic.Int64); ok {
 		limit.Store(int64(grace))
 	}
 }
 
-// openInput opens a file to read. A signal ends the wait of a named pipe for its writer.
+// openInput opens a file for reading. Opening a named pipe blocks until there is a writer, so it gives up when ctx is
+// cancelled.
 func openInput(ctx context.Context, name string) (*os.File, error) {
 	return background.Await(ctx, func() (*os.File, error) { return os.Open(name) })
 }
 
-// stdin returns the standard input of a command. A signal ends a read that waits.
+// stdin returns the command's standard input, wrapped so that a signal interrupts a blocked read.
 func stdin(c *cobra.Command) io.Reader { return background.Reader(c.Context(), c.InOrStdin()) }

@@ -40,8 +40,8 @@ func storeCommand(p Process) *cobra.Command {
 // dataDir locates the data directory for a command.
 type dataDir struct {
 	settings
-	data    string // the flag, or ""
-	service string // see config, or ""
+	data    string // the value of --data, or ""
+	service string // the system service's configuration file, used as a fallback; may be ""
 }
 
 // serviceFile is the configuration of the Debian package's service.
@@ -54,7 +54,8 @@ func (d *dataDir) withData(c *cobra.Command, p Process) {
 	c.Flags().StringVar(&d.data, "data", "", "data `directory` (default: that of the configuration)")
 }
 
-// onData makes c a command that works on the data directory. If its usage ends with [DIR], an argument may name that.
+// onData sets up c to locate the data directory and pass it to run. If c.Use ends with [DIR], the directory may also be
+// given as an argument.
 func onData(c *cobra.Command, p Process, run func(dir string, args []string) error) {
 	var d dataDir
 	d.withData(c, p)
@@ -72,7 +73,7 @@ func onData(c *cobra.Command, p Process, run func(dir string, args []string) err
 	}
 }
 
-// find returns the directory: the argument, or the one in the configuration.
+// find returns the data directory: args[0] if present, or else the directory from the flags or the configuration.
 func (d *dataDir) find(args []string) (string, error) {
 	switch {
 	case len(args) > 0 && d.data != "":
@@ -95,8 +96,8 @@ func (d *dataDir) find(args []string) (string, error) {
 	return cfg.Data, err
 }
 
-// config returns the configuration, with the directory of the flag. Without a flag and a directory here, it is the
-// configuration of the machine's service.
+// config loads the configuration, with --data applied. If nothing names a file or a directory, and the default data
+// directory does not exist, it falls back to the configuration of the system service.
 func (d *dataDir) config() (config.Config, error) {
 	if d.data != "" {
 		d.flags = append(d.flags, config.Flag{Name: "data", Value: d.data})
@@ -116,8 +117,8 @@ func (d *dataDir) config() (config.Config, error) {
 	return c, nil
 }
 
-// loadToFind is load without the faults in settings from the environment. The broker may share that environment, as in
-// a container, and complete it with flags or a file that this command does not know.
+// loadToFind loads the configuration, but ignores errors in settings that come from the environment. The broker may
+// share that environment, as in a container, and complete it with flags or a file that this command does not see.
 func (d *dataDir) loadToFind() (config.Config, error) {
 	c, err := d.load()
 	faults, _ := errors.AsType[config.Faults](err)
@@ -168,7 +169,7 @@ func storeHint(err error, dir string) error {
 	return withHint(err, hint)
 }
 
-// running returns the API of the broker that uses the directory, if one answers.
+// running reports whether a broker is running on the data directory, and if so returns a client for its API.
 func running(ctx context.Context, dir string) (*api.Caller, bool, error) {
 	c := api.Local(dir)
 	_, err := ask[api.State](ctx, c, "state", nil)
@@ -200,9 +201,9 @@ func askBackup(ctx context.Context, c *api.Caller, to string) error {
 	return err
 }
 
-// still calls f with a directory that no broker uses: dir, or, if a broker uses dir, a temporary copy made by that
-// broker.
-func still(ctx context.Context, dir string, notes io.Writer, f func(dir string) error) (err error) {
+// withUnusedDir calls f with a data directory that no broker is using. If a broker is running on dir, it is asked for a
+// temporary copy. Otherwise f gets dir itself.
+func withUnusedDir(ctx context.Context, dir string, notes io.Writer, f func(dir string) error) (err error) {
 	c, is, err := running(ctx, dir)
 	if err != nil {
 		return err
@@ -265,7 +266,7 @@ func backUp(ctx context.Context, parts []part.Part, dir, to string, out, notes i
 		err = askBackup(ctx, client, to)
 		if p, ok := errors.AsType[api.Problem](err); ok && p.Status == http.StatusUnprocessableEntity {
 			// The broker may not write there, but perhaps this user may.
-			err = still(ctx, dir, io.Discard, func(copied string) error { return copyStopped(ctx, copied, to) })
+			err = withUnusedDir(ctx, dir, io.Discard, func(copied string) error { return copyStopped(ctx, copied, to) })
 		}
 	} else if err = copyStopped(ctx, dir, to); errors.Is(err, disk.ErrInCluster) {
 		return storeHint(backUpNode(ctx, parts, dir, to, out, notes), dir)
@@ -277,7 +278,7 @@ func backUp(ctx context.Context, parts []part.Part, dir, to string, out, notes i
 	return err
 }
 
-// backUpNode asks the parts for the backup of a stopped node of a cluster.
+// backUpNode backs up a stopped cluster node, using the part that implements clustering.
 func backUpNode(ctx context.Context, parts []part.Part, dir, to string, out, notes io.Writer) error {
 	for _, p := range parts {
 		if p.BackUp != nil {

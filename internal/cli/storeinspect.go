@@ -30,7 +30,7 @@ func storeCheckCommand(p Process) *cobra.Command {
 		Args:    WantArgs(0, 1),
 	}
 	onData(c, p, func(dir string, _ []string) error {
-		return still(c.Context(), dir, c.ErrOrStderr(), func(at string) error {
+		return withUnusedDir(c.Context(), dir, c.ErrOrStderr(), func(at string) error {
 			return check(c.Context(), p.Parts, dir, at, asJSON, c.OutOrStdout())
 		})
 	})
@@ -38,14 +38,15 @@ func storeCheckCommand(p Process) *cobra.Command {
 	return c
 }
 
-// summaryLine is the last line that check writes for programs.
+// summaryLine is the last line of `myelin store check --json`.
 type summaryLine struct {
 	Type string `json:"type"` // "summary"
 	Dir  string `json:"dir"`
 	disk.Summary
 }
 
-// check verifies the store in the directory at, which is dir or a copy of it.
+// check verifies a store and prints the result. The parameter at is the directory to read: either dir itself, or a
+// temporary copy of dir.
 func check(ctx context.Context, parts []part.Part, dir, at string, asJSON bool, out io.Writer) error {
 	w := bufio.NewWriter(phrase.Escaping(out))
 	report := func(f disk.Fault) {
@@ -135,7 +136,7 @@ func storeDumpCommand(p Process) *cobra.Command {
 			parts.Catalog = parts.ClientID == ""
 		}
 		parts.Catalog = parts.Catalog || secrets
-		return still(c.Context(), dir, c.ErrOrStderr(), func(at string) error {
+		return withUnusedDir(c.Context(), dir, c.ErrOrStderr(), func(at string) error {
 			return dump(c.Context(), at, parts, secrets, c.OutOrStdout(), c.ErrOrStderr())
 		})
 	})
@@ -147,8 +148,8 @@ func storeDumpCommand(p Process) *cobra.Command {
 	return c
 }
 
-// dump writes the store as JSON lines. Unreadable parts are also listed in notes, for users who redirect the output to
-// a file. Without secrets, the lines of the catalog are only counted.
+// dump writes the store to out as JSON lines. It also reports unreadable data to notes, for users who redirect the
+// output to a file. Unless secrets is true, it leaves out the catalog and reports only the number of omitted lines.
 func dump(ctx context.Context, dir string, parts disk.Parts, secrets bool, out, notes io.Writer) error {
 	v, err := disk.OpenDamaged(dir, nil)
 	if err != nil {
@@ -204,7 +205,7 @@ func faultText(f disk.Fault) string {
 	return fmt.Sprintf("fault: %s\n", f.What)
 }
 
-// missing returns the error of a command that could not read everything.
+// missing returns an error saying that the output may be incomplete if v has found damage, and nil otherwise.
 func missing(v *disk.View) error {
 	if err := v.Damage(); err != nil {
 		return fmt.Errorf("the output may be incomplete: %w", err)
@@ -232,7 +233,7 @@ func storeQueuesCommand(p Process) *cobra.Command {
 		if limit < 1 || limit > 10_000 {
 			return Usage(fmt.Sprintf("--limit: %d is out of range", limit), "write 1 to 10000")
 		}
-		q, live, err := holders(c.Context(), dir, limit, sort)
+		q, live, err := largestQueues(c.Context(), dir, limit, sort)
 		if err != nil {
 			return err
 		}
@@ -247,8 +248,9 @@ func storeQueuesCommand(p Process) *cobra.Command {
 	return c
 }
 
-// holders gets the largest queues from the broker that uses the directory, or reads the directory.
-func holders(ctx context.Context, dir string, limit int, sort string) (q api.Queues, live bool, err error) {
+// largestQueues returns the sessions with the largest queues. It asks the broker if one is running, in which case live
+// is true, and otherwise reads the data directory.
+func largestQueues(ctx context.Context, dir string, limit int, sort string) (q api.Queues, live bool, err error) {
 	client, live, err := running(ctx, dir)
 	if err != nil {
 		return q, live, err

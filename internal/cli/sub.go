@@ -23,7 +23,7 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// sub is `myelin sub`.
+// sub holds the flags of `myelin sub`.
 type sub struct {
 	topics, drop         []string
 	qos                  packet.QoS
@@ -256,8 +256,8 @@ func reportReconnects(o *client.Options, w io.Writer, stop context.CancelCauseFu
 	}
 }
 
-// watchReader calls stop when the reader of the output is gone, as in `sub | head`. The next message, whose write would
-// fail, may never arrive. Call the returned function to end it.
+// watchReader polls out and calls stop once the reader has closed the pipe, as in `sub | head`. Waiting for a write to
+// fail is not enough, because another message may never arrive. The returned function ends the polling.
 func watchReader(out io.Writer, stop context.CancelCauseFunc) (end func()) {
 	file, ok := out.(*os.File)
 	if !ok {
@@ -273,7 +273,7 @@ func watchReader(out io.Writer, stop context.CancelCauseFunc) (end func()) {
 	})
 }
 
-// subscribe sends all subscriptions, and then unsubscribes from others.
+// subscribe subscribes to the -t filters, and then unsubscribes from the -U filters.
 func (s *sub) subscribe(ctx context.Context, c *client.Client, h client.Handler) error {
 	var subs []client.Subscription
 	handling := map[string]byte{"": 0, "always": 0, "new": 1, "never": 2}[s.retainHandling]
@@ -293,7 +293,7 @@ func (s *sub) subscribe(ctx context.Context, c *client.Client, h client.Handler)
 	return nil
 }
 
-// listen prints or draws until something ends it, and returns how many messages it has counted.
+// listen prints messages, or draws the --watch table, until the command ends. It returns the number of messages shown.
 func (s *sub) listen(
 	ctx context.Context, f *clientFlags, c *client.Client, stop context.CancelCauseFunc, in intake, p show.Printer, filter *jq.Filter,
 ) (int, error) {
@@ -335,7 +335,7 @@ func (s *sub) listen(
 	return r.printed, err
 }
 
-// verdict returns the error of the command for the reason of its end.
+// verdict translates err, the reason why listening stopped, into the command's result. A normal end gives nil.
 func (s *sub) verdict(ctx context.Context, err error, c *client.Client, count int) error {
 	switch {
 	case err == nil || errors.Is(err, errSubscribed):

@@ -15,7 +15,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/tools/watch"
 )
 
-// watcher draws a table of topics: in place on a terminal, otherwise one table after the other.
+// watcher implements `sub --watch`. It redraws a table of topics in place on a terminal, and appends each new table on
+// other outputs.
 type watcher struct {
 	out io.Writer
 	// size returns the size of the terminal before each drawing, because it may change; nil without a terminal.
@@ -26,7 +27,7 @@ type watcher struct {
 	show     show.Printer // only decodes payloads
 	filter   *jq.Filter   // selects what to show of a message; nil: its payload
 	sel      selection
-	limit    int // of messages, 0: none
+	limit    int // how many messages to receive; 0: no limit
 	warn     func(format string, args ...any)
 	ack      func(*client.Received)
 

@@ -28,7 +28,7 @@ func readUnit(root fs.FS) (settings []unitSetting) {
 		}
 		return err == nil
 	}
-	for _, dir := range dirs { // the first one that exists hides the others
+	for _, dir := range dirs { // only the first unit file found applies
 		if read(path.Join(dir, "myelin.service")) {
 			break
 		}
@@ -60,8 +60,8 @@ func unitUser(root fs.FS, file string) (name string) {
 	return name
 }
 
-// sandboxFlags returns the flags with which systemd-run shows a command the same files as the service. ok is false if
-// the unit has credentials, which systemd shows to no other unit.
+// sandboxFlags returns systemd-run flags that give a command the same view of the file system as the service. ok is
+// false if the unit loads credentials, because systemd does not share them with other units.
 func sandboxFlags(settings []unitSetting) (flags []string, ok bool) {
 	for _, s := range settings {
 		switch s.key {
@@ -81,7 +81,8 @@ func sandboxFlags(settings []unitSetting) (flags []string, ok bool) {
 	return flags, true
 }
 
-// writableFlags makes the service's own folders writable. The unit's settings would also change or delete them.
+// writableFlags returns systemd-run flags that make the named directories below parent writable. It uses
+// ReadWritePaths, because StateDirectory and similar settings would let systemd modify or delete the directories.
 func writableFlags(parent, names string) (flags []string) {
 	for name := range strings.FieldsSeq(names) {
 		flags = append(flags, "--property=ReadWritePaths=-"+path.Join(parent, name))
@@ -89,8 +90,8 @@ func writableFlags(parent, names string) (flags []string) {
 	return flags
 }
 
-// checkAsService runs `config check` within the restrictions of the unit, which hide some folders and protect others.
-// It does nothing unless root checks the file of the service on a machine that runs systemd.
+// checkAsService runs `config check` in the same sandbox as the systemd unit, where some folders are hidden or
+// read-only. It does nothing unless the caller is root, systemd is running, and file is the service's configuration.
 func checkAsService(ctx context.Context, file string, stderr io.Writer) error {
 	if file == "" || os.Geteuid() != 0 || !exists("/run/systemd/system") {
 		return nil

@@ -14,7 +14,7 @@ import (
 // build information.
 type Build struct {
 	Version string // "v1.2.3"
-	Commit  string // of the source: its shortened hash, or else its tag
+	Commit  string // the abbreviated commit hash, or else the tag
 }
 
 // pseudoVersion matches the end of the version that Go gives to a commit without a tag.
@@ -28,8 +28,8 @@ func (b Build) withDefaults() Build {
 	return Build{Version: cmp.Or(b.Version, "devel"), Commit: cmp.Or(b.Commit, "unknown")}
 }
 
-// buildOf returns what Go has recorded of the source. After `go install ...@version` that is only the version, which
-// either ends in the commit's hash or is its tag.
+// buildOf extracts the version and commit from Go's build information. After `go install ...@version` only the version
+// is recorded; the commit is then the hash at the end of a pseudo-version, or else the tag.
 func buildOf(info *debug.BuildInfo) (b Build) {
 	if v := info.Main.Version; v != "(devel)" {
 		b = Build{Version: v, Commit: v}

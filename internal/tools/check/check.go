@@ -23,9 +23,9 @@ type Status string
 
 // The verdicts of a check.
 const (
-	// Kept: the server does what the standard or its CONNACK promises.
+	// Kept means that the server does what the standard or its CONNACK promises.
 	Kept Status = "kept"
-	// Broken: it does not.
+	// Broken means that the server violates the standard or its own CONNACK.
 	Broken Status = "broken"
 	// Absent: the feature is optional, and the server says that it does not support it.
 	Absent Status = "absent"
@@ -37,14 +37,14 @@ const (
 
 // Finding is the result of one check with its details.
 type Finding struct {
-	// Name and Group are those of List.
+	// Name and Group identify the check, as returned by List.
 	Name, Group string
 	Status      Status
-	// Detail is a few words for a person: what was measured, or what was wrong.
+	// Detail briefly describes what was measured, or what was wrong.
 	Detail string
-	// Values holds the numbers and names in Detail for programs. It may be nil.
+	// Values holds the measurements of Detail in machine-readable form. It may be nil.
 	Values map[string]any
-	// Packets are the last packets of a check that found a broken promise.
+	// Packets holds the last packets exchanged, if Status is Broken.
 	Packets []raw.Packet
 	// Took is how long the check ran, without its cleanup.
 	Took time.Duration
@@ -55,7 +55,7 @@ type Options struct {
 	// Server is the address of the server, and Net configures the connection.
 	Server dial.Target
 	Net    dial.Options
-	// Username and Password go into each CONNECT; nil Password: none.
+	// Username and Password are sent in each CONNECT. A nil Password is omitted.
 	Username string
 	Password []byte
 	// Version is the default protocol version of the checks. 0: the highest that the server supports.
@@ -68,16 +68,16 @@ type Options struct {
 	IDPrefix string
 	// ConnectTimeout limits the time to establish the network connection. 0: 10 s.
 	ConnectTimeout time.Duration
-	// Timeout ends a check. 0: 60 s.
+	// Timeout limits the duration of one check. The default is 60 s.
 	Timeout time.Duration
-	// Patience is how long an answer is awaited. 0: 5 s.
+	// Patience is how long to wait for an answer from the server. The default is 5 s.
 	Patience time.Duration
 	// Quiet is how long to listen for packets that must not arrive. 0: 250 ms, or four ping round trips if that is
 	// longer.
 	Quiet time.Duration
 	// Parallel is how many checks run at a time. Checks that measure time run alone. 0: 4.
 	Parallel int
-	// Only and Skip are names of checks and groups. Empty Only: all.
+	// Only and Skip name the checks or groups to include and exclude. An empty Only includes all checks.
 	Only, Skip []string
 }
 
@@ -194,7 +194,8 @@ func (e *env) measureQuiet(ctx context.Context, c *raw.Conn) {
 	}
 }
 
-// all runs the checks: first those that measure, one by one, then the others, up to Parallel at a time.
+// all runs the checks and reports their findings in order. Checks that measure time run first, one at a time. The
+// remaining checks then run with up to Parallel at once.
 func (e *env) all(ctx context.Context, rows []row, each func(Finding)) (found []Finding) {
 	results := make([]chan Finding, len(rows))
 	shared := make(chan int, len(rows))

@@ -5,7 +5,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// conn is a connection of a trial. Its methods are steps; most of them call their namesake in package raw.
+// conn is an MQTT connection used by a check. Its methods wrap the methods of raw.Conn as steps: they record an error
+// in the trial, and do nothing once the trial has failed.
 type conn struct {
 	t   *trial
 	raw *raw.Conn // only a step may send or receive with it
@@ -16,12 +17,12 @@ func (t *trial) open(v packet.Version) *conn {
 	return &conn{t, fetch(t, func() (*raw.Conn, error) { return t.client.Open(t.ctx, v) })}
 }
 
-// connect requires that the server accepts k.
+// connect opens a connection and sends k. The step fails unless the server accepts it.
 func (t *trial) connect(k packet.Connect) *conn {
 	return &conn{t, fetch(t, func() (*raw.Conn, error) { return t.client.Connect(t.ctx, k) })}
 }
 
-// tryConnect leaves the client identifier and the CONNACK to the caller.
+// tryConnect opens a connection and sends k without generating a client identifier. The caller checks the CONNACK.
 func (t *trial) tryConnect(k packet.Connect) *conn {
 	return &conn{t, fetch(t, func() (*raw.Conn, error) { return t.client.TryConnect(t.ctx, k) })}
 }
@@ -36,8 +37,8 @@ func (t *trial) subscriber(q packet.QoS, filter string) *conn {
 	return c
 }
 
-// two returns a publisher and a subscriber.
-func (t *trial) two(q packet.QoS, filter string) (pub, sub *conn) {
+// pubSubPair connects a publisher, and a subscriber to filter.
+func (t *trial) pubSubPair(q packet.QoS, filter string) (pub, sub *conn) {
 	sub = t.subscriber(q, filter)
 	return t.clean(), sub
 }
@@ -74,12 +75,12 @@ func message(q packet.QoS, topic, payload string) *packet.Message {
 	return &packet.Message{Topic: topic, Payload: []byte(payload), QoS: q}
 }
 
-// publish completes the handshake, and requires that the server accepts the message.
+// publish sends m and completes the QoS handshake. The step fails unless the server accepts the message.
 func (c *conn) publish(m *packet.Message) {
 	c.t.step(func() error { return c.raw.Publish(c.t.ctx, m) })
 }
 
-// tryPublish completes the handshake, and returns the server's reason code.
+// tryPublish sends m, completes the QoS handshake, and returns the server's reason code.
 func (c *conn) tryPublish(m *packet.Message) (code packet.Reason) {
 	c.t.step(func() (err error) {
 		code, _, err = c.raw.TryPublish(c.t.ctx, m)
@@ -88,7 +89,8 @@ func (c *conn) tryPublish(m *packet.Message) (code packet.Reason) {
 	return code
 }
 
-// sendPublish does not wait for an answer. It returns the packet identifier, which is a new one unless o has one.
+// sendPublish sends m without waiting for an answer, and returns the packet identifier. For QoS 1 and 2 it allocates an
+// identifier if o.ID is 0.
 func (c *conn) sendPublish(m *packet.Message, o packet.PublishOpts) uint16 {
 	if o.ID == 0 && m.QoS > 0 {
 		o.ID = c.raw.PacketID()
@@ -118,7 +120,8 @@ func (c *conn) release(id uint16) {
 	c.t.step(func() error { return c.raw.Release(c.t.ctx, id) })
 }
 
-// fetchMessage is like fetch. It returns a valid message in any case, because the zero packet.Publish cannot be read.
+// fetchMessage runs f as a step and returns its message. If the trial has failed, it returns a valid placeholder,
+// because a zero packet.Publish cannot be read.
 func (t *trial) fetchMessage(f func() (*packet.Publish, error)) *packet.Publish {
 	m := fetch(t, f)
 	if !t.ok() {
@@ -127,7 +130,7 @@ func (t *trial) fetchMessage(f func() (*packet.Publish, error)) *packet.Publish 
 	return m
 }
 
-// nextMessage does not acknowledge the message.
+// nextMessage waits for the next message and returns it without acknowledging it.
 func (c *conn) nextMessage() *packet.Publish {
 	return c.t.fetchMessage(func() (*packet.Publish, error) { return c.raw.NextMessage(c.t.ctx) })
 }
@@ -144,7 +147,7 @@ func (c *conn) expect(payload string) *packet.Publish {
 	return c.t.fetchMessage(func() (*packet.Publish, error) { return c.raw.Expect(c.t.ctx, payload) })
 }
 
-// expectSilence requires that no message arrives. otherwise says what a message would mean.
+// expectSilence fails the check if a message arrives. The parameter otherwise describes that failure.
 func (c *conn) expectSilence(otherwise string) {
 	c.t.step(func() error { return c.raw.ExpectSilence(c.t.ctx, otherwise) })
 }
@@ -158,7 +161,8 @@ func (c *conn) drain() (all []*packet.Publish) {
 	return all
 }
 
-// awaitClose requires that the server closes the connection because of cause.
+// awaitClose fails the check unless the server closes the connection. cause names the reason why it should, for the
+// report.
 func (c *conn) awaitClose(cause string) *raw.EndError {
 	return fetch(c.t, func() (*raw.EndError, error) { return c.raw.AwaitClose(c.t.ctx, cause) })
 }

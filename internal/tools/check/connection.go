@@ -13,7 +13,7 @@ func version31(t *trial)  { speaks(t, packet.V31) }
 func version311(t *trial) { speaks(t, packet.V311) }
 func version5(t *trial)   { speaks(t, packet.V5) }
 
-// speaks connects with a version and performs a round trip.
+// speaks checks that the server supports protocol version v, by connecting and exchanging one message.
 func speaks(t *trial, v packet.Version) {
 	var c *conn
 	if end := t.mayClose(func() { c = t.tryConnect(packet.Connect{Version: v, ClientID: t.id(), CleanStart: true}) }); end != nil {
@@ -44,8 +44,8 @@ func versionUnknown(t *trial) {
 	t.setDetail("%s, %s", answer, end.How())
 }
 
-// refusedConnect checks that the server refuses a CONNECT modified by change, which gets the bytes after the fixed
-// header. end is nil if the server answers with a CONNACK.
+// refusedConnect checks that the server refuses an invalid CONNECT. The function change corrupts the bytes after the
+// fixed header. end describes how the server closed the connection, and is nil if it sent a CONNACK instead.
 func refusedConnect(t *trial, v packet.Version, what string, change func([]byte)) (c *conn, end *raw.EndError) {
 	k := packet.Connect{ClientID: t.id(), CleanStart: true, KeepAlive: 60, RequestProblemInfo: true}
 	b := k.Append(nil, v)
@@ -104,7 +104,7 @@ func connackLimits(t *trial) {
 	}
 }
 
-// limit reports one limit, if it is present.
+// limit adds a CONNACK limit to the finding, unless n is nil. name is its label in Detail, and value its key in Values.
 func limit[T uint16 | uint32 | packet.QoS](t *trial, name, value string, n *T, unit string) {
 	if n != nil {
 		t.also("%s %d%s", name, *n, unit)

@@ -5,6 +5,6 @@
 // A check is a function with a row in table.go. It is a sequence of steps, and the first step that fails decides the
 // finding.
 //
-// Start with Run in check.go, then table.go. trial.go explains steps, conn.go has those that use a connection, and each
-// group of checks has one file.
+// Start with Run in check.go, then table.go. trial.go explains steps, conn.go has the steps that use a connection, and
+// each group of checks has one file.
 package check

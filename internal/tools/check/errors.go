@@ -12,47 +12,49 @@ import (
 func violate(t *trial, what string, b []byte) {
 	c := t.clean()
 	c.write(b)
-	expelled(t, c, what)
+	expectDisconnect(t, c, what)
 }
 
-// expelled checks that the server closes a connection after a violation [MQTT-4.13.1-1], and continues to serve others.
-func expelled(t *trial, c *conn, what string) {
+// expectDisconnect checks that the server closes c after a protocol violation [MQTT-4.13.1-1], and still serves other
+// clients.
+func expectDisconnect(t *trial, c *conn, what string) {
 	t.setDetail("%s", c.awaitClose(what).How())
 	var other *conn
 	t.during("after "+what, func() { other = t.clean() })
 	other.ping()
 }
 
-// secondConnect [MQTT-3.1.0-2].
+// secondConnect checks that a second CONNECT closes the connection [MQTT-3.1.0-2].
 func secondConnect(t *trial) {
 	k := packet.Connect{ClientID: t.id(), CleanStart: true, RequestProblemInfo: true}
 	violate(t, "a second CONNECT", k.Append(nil, t.version))
 }
 
-// noConnect [MQTT-3.1.0-1].
+// noConnect checks that the server closes a connection whose first packet is not CONNECT [MQTT-3.1.0-1].
 func noConnect(t *trial) {
 	c := t.open(t.version)
 	c.send(&packet.Pingreq{})
-	expelled(t, c, "PINGREQ as the first packet")
+	expectDisconnect(t, c, "PINGREQ as the first packet")
 }
 
-// firstConnect sends a CONNECT modified by change, which gets the bytes after the fixed header.
+// firstConnect checks that an invalid CONNECT closes the connection. The function change corrupts the bytes after the
+// fixed header.
 func firstConnect(t *trial, what string, change func([]byte)) {
 	c, _ := refusedConnect(t, t.version, what, change)
-	expelled(t, c, what)
+	expectDisconnect(t, c, what)
 }
 
-// protocolName [MQTT-3.1.2-1].
+// protocolName checks that the server rejects a CONNECT with a wrong protocol name [MQTT-3.1.2-1].
 func protocolName(t *trial) {
 	firstConnect(t, "protocol name MQTZ", func(b []byte) { b[5] = 'Z' })
 }
 
-// connectFlag [MQTT-3.1.2-3].
+// connectFlag checks that the server rejects a CONNECT with the reserved flag set [MQTT-3.1.2-3].
 func connectFlag(t *trial) {
 	firstConnect(t, "the reserved flag of CONNECT", func(b []byte) { b[2+int(b[1])+1] |= 1 }) // after the name and the level
 }
 
-// reservedFlags [MQTT-3.8.1-1].
+// reservedFlags checks that the server rejects a SUBSCRIBE with wrong flags in its fixed header [MQTT-3.8.1-1].
 func reservedFlags(t *trial) {
 	s := packet.Subscribe{ID: 1, Filters: []packet.Subscription{{Filter: t.topic("t")}}}
 	b := s.Append(nil, t.version)
@@ -60,29 +62,30 @@ func reservedFlags(t *trial) {
 	violate(t, "SUBSCRIBE with flags 0", b)
 }
 
-// qos3 [MQTT-3.3.1-4].
+// qos3 checks that the server rejects a PUBLISH with QoS 3 [MQTT-3.3.1-4].
 func qos3(t *trial) {
 	b := publishOf(t.topic("t"), t.version, 1)
 	b[0] |= 6
 	violate(t, "PUBLISH with QoS 3", b)
 }
 
-// packetID0 [MQTT-2.2.1-3].
+// packetID0 checks that the server rejects a PUBLISH with packet identifier 0 [MQTT-2.2.1-3].
 func packetID0(t *trial) {
 	violate(t, "packet identifier 0", publishOf(t.topic("t"), t.version, 0))
 }
 
-// noFilter [MQTT-3.8.3-2].
+// noFilter checks that the server rejects a SUBSCRIBE without a topic filter [MQTT-3.8.3-2].
 func noFilter(t *trial) {
 	violate(t, "SUBSCRIBE without a filter", (&packet.Subscribe{ID: 1}).Append(nil, t.version))
 }
 
-// nullCharacter [MQTT-1.5.4-2].
+// nullCharacter checks that the server rejects a topic name that contains U+0000 [MQTT-1.5.4-2].
 func nullCharacter(t *trial) {
 	violate(t, "U+0000 in a topic name", publishOf(t.topic("a\x00b"), t.version, 1))
 }
 
-// unknownAlias uses an undefined topic alias, or one above the maximum if the server allows none.
+// unknownAlias checks that the server rejects an undefined topic alias. If the server allows no aliases, the alias also
+// exceeds its maximum.
 func unknownAlias(t *trial) {
 	t.needV5()
 	violate(t, "an undefined topic alias", publishRaw("", []byte{3, byte(packet.PropTopicAlias), 0, 1}, 1))

@@ -12,8 +12,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// search returns the largest number from low to high that works, assuming that all smaller ones do. low is not
-// tested.
+// search returns the largest n in [low, high] for which works(n) is true, by binary search. It assumes that low works,
+// without testing it.
 func search(low, high int, works func(int) bool) int {
 	if low >= high || works(high) {
 		return high
@@ -26,15 +26,16 @@ type pair struct {
 	t        *trial
 	pub, sub *conn
 	round    int
-	refusal  string        // how the server refused last
-	code     packet.Reason // with which code, if any
+	refusal  string        // describes the server's last refusal
+	code     packet.Reason // the reason code of that refusal, if it had one
 }
 
-// delivers reports whether a message is delivered. A refused message is not, however the server refuses it.
+// delivers publishes m and reports whether the subscriber receives it. If not, p.refusal says how the server refused
+// it.
 func (p *pair) delivers(m *packet.Message) bool {
 	t := p.t
 	if p.pub == nil {
-		p.pub, p.sub = t.two(t.qos(1), t.topic("#"))
+		p.pub, p.sub = t.pubSubPair(t.qos(1), t.topic("#"))
 	}
 	// Allow for a slow network of 128 KiB/s.
 	p.pub.raw.Timeout = t.o.Patience + time.Duration(len(m.Payload)>>17)*time.Second
@@ -78,8 +79,8 @@ func (p *pair) delivers(m *packet.Message) bool {
 	return true
 }
 
-// longestPayload searches for the maximum payload, up to MaxPayload and the server's Maximum Packet Size, which the
-// server must support.
+// longestPayload finds the largest payload that the server delivers, up to Options.MaxPayload. The server must accept
+// any packet within its announced Maximum Packet Size.
 func longestPayload(t *trial) {
 	m := &packet.Message{Topic: t.topic("t"), QoS: t.qos(1)}
 	room, announced := t.room(m)
@@ -143,7 +144,7 @@ func size[T int | uint32](n T) string {
 	return fmt.Sprintf("%d bytes", n)
 }
 
-// longestTopic searches for the maximum length of a topic, up to that of a string [MQTT-4.7.3-3].
+// longestTopic finds the longest topic that the server delivers, up to the protocol's 65,535 bytes [MQTT-4.7.3-3].
 func longestTopic(t *trial) {
 	base := len(t.topic(""))
 	longest(t, "bytes", base, 65535-base, t.topicRoom(), func(n int) string { return strings.Repeat("t", n) })
@@ -165,8 +166,9 @@ func (t *trial) topicRoom() int {
 	return n - 1 // the payload
 }
 
-// longest searches for the longest topic that works. name returns a topic of the given length after the prefix,
-// which takes base units.
+// longest finds the longest topic that the server delivers, measured in unit (bytes or levels). The check's prefix
+// takes up base units, and name(n) builds a suffix of n units. The protocol limits the suffix to high units, and the
+// server's Maximum Packet Size limits it to room.
 func longest(t *trial, unit string, base, high, room int, name func(int) string) {
 	if !available(t.connack.WildcardAvailable) {
 		t.conclude(Skipped, "without wildcards")
@@ -225,7 +227,8 @@ func longestClientID(t *trial) {
 	t.setDetail("%d bytes, %s", n, end)
 }
 
-// receiveMaximum counts the messages that the server sends without an acknowledgement [MQTT-3.3.4-9].
+// receiveMaximum checks that the server sends no more unacknowledged messages than the client's Receive Maximum
+// [MQTT-3.3.4-9].
 func receiveMaximum(t *trial) {
 	t.needV5()
 	t.needQoS(1)
@@ -250,8 +253,8 @@ func receiveMaximum(t *trial) {
 	}
 }
 
-// receiveMaximumServer keeps the allowed number of messages in flight, by starting QoS 2 handshakes without
-// completing them.
+// receiveMaximumServer checks that the server accepts as many messages in flight as it announces. It starts QoS 2
+// handshakes without completing them.
 func receiveMaximumServer(t *trial) {
 	t.needV5()
 	if t.qos(2) < 2 {
@@ -287,7 +290,7 @@ func receiveMaximumServer(t *trial) {
 	t.setDetail("%d; %s", n, next)
 }
 
-// packetSize sets a small Maximum Packet Size [MQTT-3.1.2-24].
+// packetSize checks that the server sends no packet above the client's Maximum Packet Size [MQTT-3.1.2-24].
 func packetSize(t *trial) {
 	t.needV5()
 	limit := len(t.topic("t")) + 200
@@ -301,7 +304,7 @@ func packetSize(t *trial) {
 	sub.expect("short again") // [MQTT-3.1.2-25]
 }
 
-// packetSizeServer sends a packet above the server's Maximum Packet Size.
+// packetSizeServer checks that the server rejects a packet above its own Maximum Packet Size.
 func packetSizeServer(t *trial) {
 	t.needV5()
 	m := &packet.Message{Topic: t.topic("t")}
@@ -311,7 +314,7 @@ func packetSizeServer(t *trial) {
 	case room >= t.o.MaxPayload:
 		t.conclude(Skipped, "Maximum Packet Size %d is more than --max-payload", *t.connack.MaxPacket)
 	default:
-		pub, sub := t.two(0, m.Topic)
+		pub, sub := t.pubSubPair(0, m.Topic)
 		// A server that does not count a byte or two of the header does no harm.
 		const more = 100
 		what := fmt.Sprintf("a packet of %d bytes more", more)
@@ -322,12 +325,12 @@ func packetSizeServer(t *trial) {
 	}
 }
 
-// aliasMaximum uses the highest allowed topic alias [MQTT-3.3.2-12], and the one above it.
+// aliasMaximum checks that the server accepts its highest topic alias [MQTT-3.3.2-12], and rejects a higher alias.
 func aliasMaximum(t *trial) {
 	t.needV5()
 	limit := valueOr(t.connack.AliasMax, 0)
 	m := message(t.qos(1), t.topic("t"), "m")
-	pub, sub := t.two(m.QoS, m.Topic)
+	pub, sub := t.pubSubPair(m.QoS, m.Topic)
 	if limit > 0 {
 		for _, omit := range []bool{false, true} {
 			pub.complete(m.QoS, pub.sendPublish(m, packet.PublishOpts{Alias: limit, OmitTopic: omit}))
@@ -343,14 +346,14 @@ func aliasMaximum(t *trial) {
 	t.setDetail("%d; alias %d: %s", limit, limit+1, end.How())
 }
 
-// maximumQoS publishes above the server's Maximum QoS.
+// maximumQoS checks that the server rejects messages and wills above its Maximum QoS.
 func maximumQoS(t *trial) {
 	t.needV5()
 	limit := t.qos(2)
 	if limit == 2 {
 		t.conclude(Skipped, "the server supports every QoS")
 	}
-	pub, sub := t.two(2, t.topic("t")) // [MQTT-3.2.2-10]
+	pub, sub := t.pubSubPair(2, t.topic("t")) // [MQTT-3.2.2-10]
 	pub.sendPublish(message(limit+1, t.topic("t"), "m"), packet.PublishOpts{})
 	end := pub.awaitClose(fmt.Sprintf("QoS %d where the maximum is %d", limit+1, limit))
 	t.setDetail("QoS %d: %s", limit+1, end.How())
@@ -358,7 +361,7 @@ func maximumQoS(t *trial) {
 	sub.expectSilence("the message was delivered")
 }
 
-// retainUnavailable publishes a retained message if the server does not support them.
+// retainUnavailable checks that a server without support for retained messages rejects them.
 func retainUnavailable(t *trial) {
 	t.needV5()
 	if available(t.connack.RetainAvailable) {

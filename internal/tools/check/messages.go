@@ -90,14 +90,14 @@ func requireSame(t *trial, got *packet.Publish, want *packet.Message) {
 	t.require(!got.Retain(), "RETAIN is set on a message that was not retained")                           // [MQTT-3.3.1-12]
 }
 
-// qosGranted publishes with a QoS above and one below the granted one [MQTT-3.8.4-8].
+// qosGranted checks that a message arrives with the lower of the published and the granted QoS [MQTT-3.8.4-8].
 func qosGranted(t *trial) {
 	t.needQoS(1)
 	high := t.qos(2)
 	low := t.qos(2) - 1
 	for _, c := range []struct{ publish, subscribe packet.QoS }{{high, low}, {low, high}, {high, 0}, {0, high}} {
 		topic := t.topic(fmt.Sprintf("%d-%d", c.publish, c.subscribe))
-		pub, sub := t.two(c.subscribe, topic)
+		pub, sub := t.pubSubPair(c.subscribe, topic)
 		pub.publish(message(c.publish, topic, "m"))
 		got := sub.expect("m").QoS()
 		t.require(got == min(c.publish, c.subscribe),
@@ -107,10 +107,10 @@ func qosGranted(t *trial) {
 	}
 }
 
-// exactlyOnce sends a QoS 2 message and its PUBREL twice [MQTT-4.3.3-10].
+// exactlyOnce checks that a QoS 2 message arrives once, even if its PUBLISH and PUBREL are sent twice [MQTT-4.3.3-10].
 func exactlyOnce(t *trial) {
 	t.needQoS(2)
-	pub, sub := t.two(2, t.topic("t"))
+	pub, sub := t.pubSubPair(2, t.topic("t"))
 	id := pub.raw.PacketID()
 	for _, dup := range []bool{false, true} {
 		pub.sendPublish(message(2, t.topic("t"), "once"), packet.PublishOpts{ID: id, Dup: dup})
@@ -127,7 +127,7 @@ func order(t *trial) {
 	n := min(100, int(valueOr(t.connack.ReceiveMax, 65535)))
 	for q := range t.qos(2) + 1 {
 		topic := t.topic(fmt.Sprint(q))
-		pub, sub := t.two(q, topic)
+		pub, sub := t.pubSubPair(q, topic)
 		var ids []uint16
 		for i := range n {
 			ids = append(ids, pub.sendPublish(message(q, topic, fmt.Sprint(i)), packet.PublishOpts{}))
@@ -148,9 +148,9 @@ func order(t *trial) {
 	}
 }
 
-// utf8Topics uses unusual but valid topic names, which must not be changed [MQTT-4.7.3-4].
+// utf8Topics checks that unusual but valid topic names are delivered unchanged [MQTT-4.7.3-4].
 func utf8Topics(t *trial) {
-	pub, sub := t.two(0, t.topic("#"))
+	pub, sub := t.pubSubPair(0, t.topic("#"))
 	// An é in one code point and in two, empty levels, a blank, a byte order mark [MQTT-1.5.4-3], four bytes.
 	for _, name := range []string{"caf\u00e9", "cafe\u0301", "a//b/", " ", "\ufeffbom", "\U0001F321/\u6E29\u5EA6"} {
 		m := message(0, t.topic(name), name)
@@ -169,7 +169,7 @@ func properties(t *trial) {
 		PayloadFormat: 1, ContentType: "application/json", ResponseTopic: t.topic("answer"), Correlation: []byte{0, 1, 0xFF},
 		User: []packet.UserProperty{{Key: "b", Value: "1"}, {Key: "a", Value: "2"}, {Key: "b", Value: "3"}, {Key: "", Value: ""}},
 	}
-	pub, sub := t.two(m.QoS, m.Topic)
+	pub, sub := t.pubSubPair(m.QoS, m.Topic)
 	pub.publish(m)
 	switch got := sub.expect(string(m.Payload)).Message(); {
 	case got.PayloadFormat != m.PayloadFormat: // [MQTT-3.3.2-4]
@@ -191,7 +191,7 @@ func requestResponse(t *trial) {
 	request := message(t.qos(1), t.topic("ask"), "?")
 	request.ResponseTopic = t.topic("answer")
 	request.Correlation = []byte("7")
-	requester, responder := t.two(t.qos(1), request.Topic)
+	requester, responder := t.pubSubPair(t.qos(1), request.Topic)
 	requester.subscribe(t.qos(1), request.ResponseTopic)
 	began := time.Now()
 	requester.publish(request)
@@ -225,13 +225,13 @@ func messageExpiry(t *trial) {
 	t.setDetail("%d s become %d s", long, left)
 }
 
-// topicAlias publishes with a topic alias, also after changing its topic.
+// topicAlias checks that a client can define a topic alias, use it, and reassign it to another topic.
 func topicAlias(t *trial) {
 	t.needV5()
 	if valueOr(t.connack.AliasMax, 0) == 0 {
 		t.conclude(Absent, "CONNACK has Topic Alias Maximum 0")
 	}
-	pub, sub := t.two(t.qos(1), t.topic("+"))
+	pub, sub := t.pubSubPair(t.qos(1), t.topic("+"))
 	for _, name := range []string{"a", "b"} {
 		m := message(t.qos(1), t.topic(name), name)
 		for _, omit := range []bool{false, true} {
@@ -242,7 +242,7 @@ func topicAlias(t *trial) {
 	}
 }
 
-// topicAliasServer lets the server use aliases for one client, but not for another [MQTT-3.1.2-27].
+// topicAliasServer checks that the server respects each client's Topic Alias Maximum, including 0 [MQTT-3.1.2-27].
 func topicAliasServer(t *trial) {
 	t.needV5()
 	const limit = 2

@@ -26,14 +26,14 @@ func (t *trial) expectRetained(topic, payload string) {
 func retained(t *trial) {
 	t.needRetain()
 	topic := t.topic("t")
-	pub, live := t.two(t.qos(1), topic)
+	pub, live := t.pubSubPair(t.qos(1), topic)
 	for _, payload := range []string{"first", "second"} {
 		pub.retain(topic, payload)
 		t.require(!live.expect(payload).Retain(), "RETAIN is set on a message for an existing subscription") // [MQTT-3.3.1-12]
 		t.expectRetained(topic, payload)                                                                     // [MQTT-3.3.1-5]
 	}
 
-	// One that is not retained changes nothing [MQTT-3.3.1-8].
+	// A message without RETAIN leaves the retained message in place [MQTT-3.3.1-8].
 	pub.publish(message(t.qos(1), topic, "passing"))
 	live.expect("passing")
 	t.expectRetained(topic, "second")
@@ -43,7 +43,7 @@ func retained(t *trial) {
 	t.expectRetained(topic, "")
 }
 
-// retainHandling tests each value with new and repeated subscriptions.
+// retainHandling checks each value of the Retain Handling option, with a new and with a repeated subscription.
 func retainHandling(t *trial) {
 	t.needV5()
 	t.needRetain()

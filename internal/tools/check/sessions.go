@@ -7,7 +7,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// sessionExpiry is the lifetime in seconds of sessions that cannot be removed.
+// sessionExpiry is the expiry interval of the checks' sessions, in seconds. It limits how long they remain if cleanup
+// fails.
 const sessionExpiry = 300
 
 // durable connects with a new session that outlives its connection.
@@ -55,7 +56,7 @@ func sessionResume(t *trial) {
 	sub.expectSilence("more messages than were published")
 }
 
-// sessionResend disconnects without acknowledging a message and reconnects [MQTT-4.4.0-1].
+// sessionResend checks that the server resends an unacknowledged message after a reconnect [MQTT-4.4.0-1].
 func sessionResend(t *trial) {
 	pub, sub := t.durablePair()
 	for q := packet.AtLeastOnce; q <= t.qos(2); q++ {
@@ -72,7 +73,7 @@ func sessionResend(t *trial) {
 	sub.expectSilence("everything was acknowledged")
 }
 
-// sessionRelease disconnects between PUBREL and PUBCOMP.
+// sessionRelease checks that the server resends PUBREL if the subscriber disconnects before sending PUBCOMP.
 func sessionRelease(t *trial) {
 	t.needQoS(2)
 	pub, sub := t.durablePair()
@@ -88,7 +89,8 @@ func sessionRelease(t *trial) {
 	sub.expectSilence("a message comes again after its PUBREC") // [MQTT-4.3.3-6]
 }
 
-// sessionReceive disconnects as sender between PUBREC and PUBREL [MQTT-4.3.3-10].
+// sessionReceive checks that a QoS 2 message arrives once if its publisher reconnects between PUBREC and PUBREL
+// [MQTT-4.3.3-10].
 func sessionReceive(t *trial) {
 	t.needQoS(2)
 	m := message(2, t.topic("t"), "m")
@@ -133,7 +135,7 @@ func sessionExpires(t *trial) {
 	t.require(!t.connect(k).sessionPresent(), "session present after a DISCONNECT with Session Expiry Interval 0")
 }
 
-// sessionEnd checks that a session without expiry ends with its connection [MQTT-3.2.2-3].
+// sessionEnd checks that a session with an expiry interval of 0 ends with its connection [MQTT-3.2.2-3].
 func sessionEnd(t *trial) {
 	c := t.subscriber(t.qos(1), t.topic("t"))
 	c.abort()

@@ -10,10 +10,9 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// matches subscribes to a filter and publishes to topics. Messages to those in yes must arrive, and to those in no
-// must not.
+// matches checks that a subscription to filter receives every topic in the list yes, and no topic in the list no.
 func (t *trial) matches(filter string, yes, no []string) {
-	pub, sub := t.two(t.qos(1), filter)
+	pub, sub := t.pubSubPair(t.qos(1), filter)
 	for _, topic := range slices.Concat(no, yes) {
 		pub.publish(message(t.qos(1), topic, topic))
 	}
@@ -43,7 +42,7 @@ func wildcardHash(t *trial) {
 	t.matches(x("+/b/#"), []string{x("a/b"), x("c/b/c")}, []string{x("a"), x("a/c/b")})
 }
 
-// dollarTopics publishes to a topic that begins with $, if the server allows it [MQTT-4.7.2-1].
+// dollarTopics checks that a leading wildcard does not match a topic that begins with $ [MQTT-4.7.2-1].
 func dollarTopics(t *trial) {
 	t.needWildcards()
 	_, rest, _ := strings.Cut(t.topic("t"), "/")
@@ -51,7 +50,7 @@ func dollarTopics(t *trial) {
 	shown := t.topic("t")
 	wild := t.subscriber(t.qos(1), "+/"+rest) // "#" would deliver all traffic of the server
 	var pub, plain *conn
-	err := t.try(func() { pub, plain = t.two(t.qos(1), hidden) })
+	err := t.try(func() { pub, plain = t.pubSubPair(t.qos(1), hidden) })
 	if _, closed := errors.AsType[*raw.EndError](err); classify(err) == Broken && !closed {
 		t.conclude(Unknown, "no subscription to %q: %v", "$myelin-check/...", err)
 	}
@@ -68,7 +67,8 @@ func dollarTopics(t *trial) {
 	}
 }
 
-// dollarSys uses the server's own topics if clients cannot publish to topics that begin with $.
+// dollarSys checks that a leading wildcard does not match $SYS topics. It is the fallback for servers that do not let
+// clients publish to topics that begin with $.
 func dollarSys(t *trial) {
 	plain := t.clean()
 	if err := t.try(func() { plain.subscribe(0, "$SYS/broker/+") }); err != nil {
@@ -85,7 +85,7 @@ func dollarSys(t *trial) {
 	t.setDetail("seen by $SYS: clients can publish to no $-topic")
 }
 
-// overlap publishes a message that matches three subscriptions.
+// overlap checks the QoS and the number of copies of a message that matches three subscriptions of one client.
 func overlap(t *trial) {
 	t.needWildcards()
 	limit := t.qos(2)
@@ -112,10 +112,10 @@ func overlap(t *trial) {
 	}
 }
 
-// replace subscribes twice with the same filter and a different QoS [MQTT-3.8.4-3].
+// replace checks that subscribing to the same filter again replaces the subscription [MQTT-3.8.4-3].
 func replace(t *trial) {
 	topic := t.topic("t")
-	pub, sub := t.two(0, topic)
+	pub, sub := t.pubSubPair(0, topic)
 	sub.subscribe(t.qos(1), topic)
 	pub.publish(message(t.qos(1), topic, "m"))
 	got := sub.expect("m").QoS()
@@ -125,7 +125,7 @@ func replace(t *trial) {
 
 // unsubscribe ends an existing subscription and one that does not exist.
 func unsubscribe(t *trial) {
-	pub, sub := t.two(t.qos(1), t.topic("t"))
+	pub, sub := t.pubSubPair(t.qos(1), t.topic("t"))
 	sub.subscribe(t.qos(1), t.topic("other"))
 	var codes []packet.Reason
 	t.step(func() (err error) {
@@ -140,7 +140,7 @@ func unsubscribe(t *trial) {
 	sub.expectSilence("unsubscribed")
 }
 
-// noLocal publishes to the client's own subscription [MQTT-3.8.3-3].
+// noLocal checks that a client with the No Local option does not receive its own messages [MQTT-3.8.3-3].
 func noLocal(t *trial) {
 	t.needV5()
 	topic := t.topic("t")
@@ -152,7 +152,7 @@ func noLocal(t *trial) {
 	c.expectSilence("No Local")
 }
 
-// identifiers publishes a message that matches two subscriptions with identifiers and one without [MQTT-3.3.4-3].
+// identifiers checks that a message carries the identifiers of all matching subscriptions [MQTT-3.3.4-3].
 func identifiers(t *trial) {
 	t.needV5()
 	t.need("Subscription Identifiers", t.connack.SubIDAvailable)
@@ -176,12 +176,12 @@ func identifiers(t *trial) {
 	t.setDetail("%d identifiers in %s", len(want), []string{"one copy", "several copies"}[min(len(more), 1)])
 }
 
-// shared publishes to a shared subscription with two members, and to a normal subscription.
+// shared checks that each message reaches exactly one member of a shared subscription, and also a normal subscriber.
 func shared(t *trial) {
 	t.need("Shared Subscription", t.connack.SharedAvailable)
 	const n = 40
 	filter := "$share/" + t.id() + "/" + t.topic("t")
-	pub, plain := t.two(t.qos(1), t.topic("t"))
+	pub, plain := t.pubSubPair(t.qos(1), t.topic("t"))
 	var members [2]*conn
 	for i := range members {
 		members[i] = t.clean()

@@ -108,7 +108,8 @@ func List() []Entry {
 	return all
 }
 
-// choose returns the checks in only, or all if it is empty, without those in skip.
+// choose returns the checks selected by Options.Only and Options.Skip. It fails on an unknown name or an empty
+// selection.
 func choose(only, skip []string) ([]row, error) {
 	rows := table()
 	for _, name := range slices.Concat(only, skip) {
@@ -125,7 +126,7 @@ func choose(only, skip []string) ([]row, error) {
 	return rows, nil
 }
 
-// is reports whether name is that of the check or its group.
+// is reports whether name matches the check's name or its group.
 func (r row) is(name string) bool { return r.name == name || r.group == name }
 
 // NameError reports an unknown check or group in Options.Only or Skip.

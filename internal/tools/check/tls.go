@@ -58,7 +58,7 @@ func tlsDetails(t *trial) {
 	oldVersions(t)
 }
 
-// alpn reports the result of offering the protocol mqtt.
+// alpn offers the ALPN protocol "mqtt", unless another is configured, and adds the server's choice to the finding.
 func alpn(t *trial) {
 	state, err := handshake(t, func(c *tls.Config) {
 		if len(c.NextProtos) == 0 {

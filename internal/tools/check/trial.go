@@ -34,7 +34,7 @@ func (e *env) newClient() *raw.Client {
 	}
 }
 
-// ok reports whether the check goes on.
+// ok reports whether the check is still running, that is, it has neither an error nor a verdict.
 func (t *trial) ok() bool { return t.err == nil }
 
 // fail ends the check, unless err is nil.
@@ -49,21 +49,22 @@ func (t *trial) conclude(s Status, format string, args ...any) {
 	t.fail(&verdict{s, fmt.Sprintf(format, args...)})
 }
 
-// require ends the check unless the server has kept a promise. The text describes the violation.
+// require ends the check as Broken unless kept is true. The formatted text describes the violation.
 func (t *trial) require(kept bool, format string, args ...any) {
 	if !kept {
 		t.conclude(Broken, format, args...)
 	}
 }
 
-// step calls f if the check goes on. An error ends the check.
+// step calls f unless the check has already ended. An error from f ends the check.
 func (t *trial) step(f func() error) {
 	if t.ok() {
 		t.fail(f())
 	}
 }
 
-// fetch is a step with a result. If the check has ended, the result is empty, but not nil.
+// fetch calls f, unless the check has already ended, and returns its result. An error from f ends the check. Once the
+// check has ended, fetch returns a pointer to a zero T, so that callers need no nil test.
 func fetch[T any](t *trial, f func() (*T, error)) *T {
 	if t.ok() {
 		v, err := f()
@@ -75,7 +76,7 @@ func fetch[T any](t *trial, f func() (*T, error)) *T {
 	return new(T)
 }
 
-// try returns the error of some steps, instead of ending the check.
+// try calls steps and returns any error that occurs in it, instead of letting that error end the check.
 func (t *trial) try(steps func()) (err error) {
 	ended := !t.ok()
 	steps() // even if the check has ended, so that they assign their empty results
@@ -86,14 +87,15 @@ func (t *trial) try(steps func()) (err error) {
 	return err
 }
 
-// during adds a description of the situation to the error of some steps.
+// during calls steps, and prefixes any error that occurs in it with situation.
 func (t *trial) during(situation string, steps func()) {
 	if err := t.try(steps); err != nil {
 		t.fail(fmt.Errorf("%s: %w", situation, err))
 	}
 }
 
-// mayClose allows the server to close the connection during some steps. It returns nil if the server does not.
+// mayClose calls steps, during which the server may close the connection without failing the check. It returns how the
+// connection was closed, or nil if it stayed open.
 func (t *trial) mayClose(steps func()) *raw.EndError {
 	err := t.try(steps)
 	end, closed := errors.AsType[*raw.EndError](err)
@@ -110,7 +112,7 @@ func (t *trial) sleep(d time.Duration) {
 // setDetail sets the detail of the finding.
 func (t *trial) setDetail(format string, args ...any) { t.detail = fmt.Sprintf(format, args...) }
 
-// also appends to the detail.
+// also appends a formatted remark to the finding's Detail.
 func (t *trial) also(format string, args ...any) {
 	if t.detail != "" {
 		t.detail += "; "
@@ -118,7 +120,7 @@ func (t *trial) also(format string, args ...any) {
 	t.detail += fmt.Sprintf(format, args...)
 }
 
-// value sets a value of the finding.
+// value adds an entry to the finding's Values, unless the check has ended.
 func (t *trial) value(name string, v any) {
 	if !t.ok() {
 		return
@@ -139,7 +141,7 @@ func (e *env) id() string { return fmt.Sprintf("%s%s%d", e.o.IDPrefix, e.nonce, 
 // qos returns q, or the server's Maximum QoS if it is lower.
 func (e *env) qos(q packet.QoS) packet.QoS { return min(q, valueOr(e.connack.MaxQoS, q)) }
 
-// needV5 skips the check before MQTT 5.0.
+// needV5 skips the check unless the protocol version is MQTT 5.0.
 func (t *trial) needV5() {
 	if t.version < packet.V5 {
 		t.conclude(Skipped, "MQTT 5.0 only")

@@ -14,7 +14,7 @@ func (t *trial) watchWill(k packet.Connect) (c, sub *conn) {
 	return t.connect(k), sub
 }
 
-// will interrupts the connection [MQTT-3.1.2-8].
+// will checks that the server publishes the will when the connection breaks [MQTT-3.1.2-8].
 func will(t *trial) {
 	for q := range t.qos(2) + 1 {
 		c, sub := t.watchWill(packet.Connect{CleanStart: true, Will: &packet.Will{Message: packet.Message{QoS: q}}})
@@ -26,7 +26,7 @@ func will(t *trial) {
 	}
 }
 
-// willDiscarded disconnects normally [MQTT-3.14.4-3].
+// willDiscarded checks that a normal DISCONNECT discards the will [MQTT-3.14.4-3].
 func willDiscarded(t *trial) {
 	c, sub := t.watchWill(packet.Connect{CleanStart: true, Will: new(packet.Will)})
 	c.send(&packet.Disconnect{})
@@ -34,7 +34,7 @@ func willDiscarded(t *trial) {
 	sub.expectSilence("the will comes after a DISCONNECT")
 }
 
-// willDisconnect disconnects with the reason code that requests the will.
+// willDisconnect checks that the server publishes the will if the DISCONNECT asks for it.
 func willDisconnect(t *trial) {
 	t.needV5()
 	c, sub := t.watchWill(packet.Connect{CleanStart: true, Will: new(packet.Will)})
@@ -52,7 +52,8 @@ func willRetained(t *trial) {
 	t.expectRetained(t.topic("will"), "gone")
 }
 
-// willDelay reconnects before the will delay has passed, and then does not [MQTT-3.1.3-9].
+// willDelay checks that reconnecting within the will delay cancels the will, and that the will is otherwise published
+// after the delay [MQTT-3.1.3-9].
 func willDelay(t *trial) {
 	t.needV5()
 	const delay = 2

@@ -15,7 +15,7 @@ const (
 	openAndClose = 3 + 4
 )
 
-// linkConn is a connection of a device.
+// linkConn wraps a simulated device's TCP connection, to count its traffic and to inject network failures.
 type linkConn struct {
 	net.Conn
 	link    *link
@@ -89,7 +89,8 @@ func (c *linkConn) CloseWrite() error {
 	return errors.ErrUnsupported
 }
 
-// Close implements net.Conn. It keeps the socket until both sides have closed, because the counts end with it.
+// Close implements net.Conn. It keeps the socket until both sides have shut down, because the kernel's segment counts
+// can only be read from an open socket.
 func (c *linkConn) Close() error {
 	c.closing.Do(func() {
 		l := c.link

@@ -2,7 +2,7 @@ package compare
 
 import "time"
 
-// batteryCapacity is that of the battery in the estimates, in mAh. It is about that of two AA cells.
+// batteryCapacity is the capacity assumed in estimates of battery life, in mAh. It is roughly two AA cells.
 const batteryCapacity = 2400
 
 // Radio describes how much current a radio needs. It stays awake for a while after each transfer, because more could
@@ -16,7 +16,7 @@ type Radio struct {
 	Throughput Parameter `json:"throughput"`
 }
 
-// Parameter is a value with its source.
+// Parameter is a characteristic of a radio, with its unit and the publication that it comes from.
 type Parameter struct {
 	Value  float64 `json:"value"`
 	Unit   string  `json:"unit"`

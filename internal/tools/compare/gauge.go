@@ -6,7 +6,7 @@ import (
 	"sync"
 )
 
-// gauge is a number that others can wait for.
+// gauge is a counter whose value goroutines can wait on. It is safe for concurrent use.
 type gauge struct {
 	mu      sync.Mutex
 	n       int
@@ -29,7 +29,8 @@ func (g *gauge) value() int {
 	return g.n
 }
 
-// wait waits until ok returns true for the number. what describes that in errors.
+// wait blocks until ok returns true for the gauge's value. The parameter what names the condition in the error if ctx
+// is cancelled first.
 func (g *gauge) wait(ctx context.Context, what string, ok func(int) bool) error {
 	for {
 		g.mu.Lock()

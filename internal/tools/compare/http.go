@@ -20,9 +20,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 )
 
-// httpService is an HTTP server whose program gets readings as POST requests, and offers commands in three ways: at
-// once, to a request that waits, and as server-sent events. A device names the last command that it has, so that one
-// whose answer was lost is sent again.
+// httpService is the HTTP server of the comparison. It receives readings as POST requests, and delivers commands by
+// polling, long polling or server-sent events. Each request for commands names the last command that the device has
+// received, so a lost command is sent again.
 type httpService struct {
 	transport Transport
 	base      string // URL without a path
@@ -100,10 +100,11 @@ func (q *commandQueue) add(payload []byte) {
 	q.changes.add(1)
 }
 
-// beat ends a period of keepAlive.
+// beat simulates the end of a keep-alive period, which wakes all waiting requests.
 func (q *commandQueue) beat() { q.changes.add(1) }
 
-// after returns the commands after the first n. If there are none, it can wait for the next command or beat.
+// after returns the commands after the first n. If there are none and wait is true, it first blocks until a command is
+// added or a keep-alive period ends.
 func (q *commandQueue) after(ctx context.Context, n int, wait bool) [][]byte {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -117,7 +118,7 @@ func (q *commandQueue) after(ctx context.Context, n int, wait bool) [][]byte {
 	return q.all[min(n, len(q.all)):]
 }
 
-// serveCommands answers with the commands after the one that the device names, one a line.
+// serveCommands responds with the commands that the device has not yet received, one per line.
 func (s *httpService) serveCommands(w http.ResponseWriter, r *http.Request) {
 	have := r.URL.Query().Get("after")
 	if s.transport.web == events {
@@ -142,7 +143,8 @@ func (s *httpService) serveCommands(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(append(bytes.Join(all, []byte("\n")), '\n')) // the device asks again if this fails
 }
 
-// streamCommands sends commands as server-sent events, and a comment after each period of keepAlive without one.
+// streamCommands sends the commands after the first n as server-sent events. If a keep-alive period passes without a
+// command, it sends an empty comment.
 func (s *httpService) streamCommands(w http.ResponseWriter, r *http.Request, n int) {
 	w.Header().Set("Content-Type", "text/event-stream")
 	flusher := http.NewResponseController(w)
@@ -166,8 +168,8 @@ func (s *httpService) streamCommands(w http.ResponseWriter, r *http.Request, n i
 	}
 }
 
-// abortIfGone ends the handler if the device has closed its connection. net/http would complete the answer otherwise,
-// and those bytes would count against HTTP.
+// abortIfGone aborts the handler if the device has closed its connection. Otherwise net/http would complete the
+// response, and the extra bytes would count against HTTP.
 func abortIfGone(r *http.Request) {
 	if r.Context().Err() != nil {
 		panic(http.ErrAbortHandler)
@@ -207,8 +209,8 @@ func (s *httpService) connect(ctx context.Context, name string, l *link, command
 	return d, nil
 }
 
-// listen passes commands to command until the device is closed. An empty command says that a period of keepAlive has
-// ended.
+// listen calls the callback for each command received, until ctx is cancelled. A nil payload marks the end of a
+// keep-alive period.
 func (d *httpDevice) listen(ctx context.Context, command func([]byte)) {
 	for have := 0; ctx.Err() == nil; {
 		if err := d.receive(ctx, &have, command); err != nil {
@@ -217,7 +219,8 @@ func (d *httpDevice) listen(ctx context.Context, command func([]byte)) {
 	}
 }
 
-// receive asks for the commands after the first have, and counts those that it gets.
+// receive makes one request for new commands, and calls the callback for each. *have is the number of commands received
+// so far, which receive updates.
 func (d *httpDevice) receive(ctx context.Context, have *int, command func([]byte)) error {
 	streams := d.service.transport.web == events
 	url := d.service.base + "/" + commands
@@ -262,7 +265,7 @@ func (d *httpDevice) receive(ctx context.Context, have *int, command func([]byte
 	return nil
 }
 
-// do sends a request, and returns an answer that reports success.
+// do sends a request and returns the response. A status other than 2xx is an error.
 func (d *httpDevice) do(r *http.Request) (*http.Response, error) {
 	r.Header["User-Agent"] = nil // net/http sends its own otherwise
 	a, err := d.client.Do(r)
@@ -298,7 +301,8 @@ func (d *httpDevice) report(ctx context.Context, payload []byte) error {
 // reconnected returns at once: the next request connects.
 func (d *httpDevice) reconnected(context.Context) error { return nil }
 
-// answered waits for the end of a connection that serves only one request, so that its last packets precede the pause.
+// answered is called after each response. If the transport uses a new connection for each request, it waits for the
+// connection to close, so that the closing packets are counted before the next pause.
 func (d *httpDevice) answered(ctx context.Context) {
 	if d.service.transport.web == requestNew {
 		d.hangUp(ctx)
@@ -313,8 +317,8 @@ func (d *httpDevice) close(ctx context.Context) {
 	d.hangUp(ctx)
 }
 
-// hangUp closes the connections, and waits until they have ended. One becomes idle only some time after its last
-// answer.
+// hangUp closes the device's connections and waits until they have ended. It retries, because net/http marks a
+// connection as idle only some time after its last response.
 func (d *httpDevice) hangUp(ctx context.Context) {
 	for {
 		d.client.CloseIdleConnections()
@@ -324,7 +328,7 @@ func (d *httpDevice) hangUp(ctx context.Context) {
 	}
 }
 
-// idle asks for commands every pollEvery, or keeps a request waiting.
+// idle simulates a device that only waits for commands for the duration d, by polling or with a long-lived request.
 func (s *httpService) idle(ctx context.Context, l *link, d time.Duration) error {
 	if s.transport.web == longPoll || s.transport.web == events {
 		return s.idleWaiting(ctx, l, d)

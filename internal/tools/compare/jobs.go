@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Job is work that devices and a server do together.
+// Job is a workload that is run over each transport, such as a device reporting 1000 readings.
 type Job struct {
 	Name  string
 	About string // such as "a device reports readings, one a minute"
@@ -38,12 +38,12 @@ func Jobs() []Job {
 	}
 }
 
-// FindJobs returns the jobs with these names, or all if there is none.
+// FindJobs returns the jobs with the given names, or all jobs if names is empty.
 func FindJobs(names []string) ([]Job, error) {
 	return find("job", Jobs(), func(j Job) string { return j.Name }, names, func(name, word string) bool { return name == word })
 }
 
-// reports reports whether a device can send readings.
+// reports returns true if a device can send readings over this transport.
 func (t Transport) reports() bool {
 	return t.web == 0 || t.web == request || t.web == requestNew || t.web == request2
 }
@@ -56,13 +56,13 @@ type trial struct {
 	ctx       context.Context
 	transport Transport
 	secure    *security     // nil without TLS
-	pause     time.Duration // the longest in real time
+	pause     time.Duration // the most real time that a simulated pause takes
 	service   service
 	links     []*link
 	messages  []message
 }
 
-// message is what happened to a message.
+// message records when one message was sent, how many copies arrived, and its latency.
 type message struct {
 	mu       sync.Mutex
 	sent     time.Time
@@ -132,7 +132,7 @@ func (t *trial) connect(command func([]byte)) (device, *link, error) {
 	return d, l, err
 }
 
-// deliver reports reading i, and waits until the server's program has it.
+// deliver makes d send reading i, and waits until the server application has received it.
 func (t *trial) deliver(d device, i int) error {
 	t.messages[i].send(time.Now())
 	return t.finish(d, i)
@@ -182,7 +182,7 @@ func (t *trial) command() error {
 	return t.service.ready(t.ctx, 1)
 }
 
-// update counts the copies for each device as a message.
+// update runs the job that sends one command to many devices. Each device's copy counts as a separate message.
 func (t *trial) update() error {
 	for i := range t.messages {
 		d, _, err := t.connect(func(payload []byte) {
@@ -219,7 +219,8 @@ func (t *trial) idle() error {
 	return t.service.idle(t.ctx, l, time.Hour)
 }
 
-// breaks breaks the network with every tenth reading, alternately before it and before the answer to it.
+// breaks runs the job in which the network fails on every tenth reading. The failures alternate between losing the
+// server's answer and losing the reading itself.
 func (t *trial) breaks() error {
 	d, l, err := t.connect(nil)
 	if err != nil {

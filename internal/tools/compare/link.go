@@ -13,7 +13,7 @@ import (
 
 // Traffic is what devices transferred over their network connections.
 type Traffic struct {
-	// Sent and Received are bytes above TCP, including those of TLS.
+	// Sent and Received count bytes of TCP payload, including TLS overhead.
 	Sent     int64 `json:"sent_bytes"`
 	Received int64 `json:"received_bytes"`
 	// Total is the bytes in both directions with the headers of TCP and IP.
@@ -22,8 +22,8 @@ type Traffic struct {
 	Packets int64 `json:"packets"`
 	// Estimated is true if the system does not count segments. Packets and Total then lack most acknowledgements.
 	Estimated bool `json:"packets_estimated"`
-	// RoundTrips is how often a device sent something and then received something, and once for each connection, for
-	// the handshake of TCP. Closing does not count, because a device need not wait for it.
+	// RoundTrips counts how often a device received data after sending data, plus one for each TCP handshake. Closing a
+	// connection does not count, because a device need not wait for it.
 	RoundTrips  int64 `json:"round_trips"`
 	Connections int64 `json:"connections"`
 	// Resumed is the number of connections that resumed a TLS session, and so did without a certificate.
@@ -44,24 +44,25 @@ func (t *Traffic) add(o Traffic) {
 	t.WakeUps += o.WakeUps
 }
 
-// The bytes of headers. They are constants, so that all systems give the same result.
+// Header sizes in bytes. They are fixed rather than measured, so that all systems give the same result.
 const (
 	packetHeaders = 20 + 20 + 12 // IPv4, TCP, and its option for timestamps
 	synOptions    = 2 * 8        // SYN and its answer also have the segment size and the window scale
 )
 
-// breakage is how the network breaks.
+// breakage is a kind of simulated network failure.
 type breakage uint8
 
 const (
 	unbroken breakage = iota
 	// requestLost loses the next thing that the device sends, and ends its connections.
 	requestLost
-	// answerLost delivers what the device sends, but nothing that the server sends. The connections end with cut.
+	// answerLost delivers the device's data, but drops the server's data until link.cut closes the connections.
 	answerLost
 )
 
-// link carries the connections of a device.
+// link is the simulated network of one device. It counts the traffic of the device's connections, and fails on demand.
+// mu guards the fields below it, and the state of each linkConn.
 type link struct {
 	tls          *tls.Config   // of the device, which resumes its TLS sessions; nil without TLS
 	longestPause time.Duration // in real time
@@ -71,9 +72,9 @@ type link struct {
 	open    map[*linkConn]bool
 	awake   bool          // something was transferred since the last pause
 	elapsed time.Duration // sum of the pauses
-	next    breakage      // takes effect with sending
-	now     breakage
-	curve   tls.CurveID // the key exchange of the last TLS handshake
+	next    breakage      // the failure that starts with the next reading
+	now     breakage      // the failure in effect
+	curve   tls.CurveID   // the key exchange of the last TLS handshake
 }
 
 func newLink(s *security, longestPause time.Duration) *link {
@@ -108,7 +109,7 @@ func (l *link) dial(ctx context.Context, network, address string) (net.Conn, err
 	return c, nil
 }
 
-// wake counts the end of a pause; mu is held.
+// wake counts a wake-up of the radio if this is the first transfer after a pause. l.mu must be held.
 func (l *link) wake() {
 	if !l.awake {
 		l.awake = true
@@ -116,7 +117,7 @@ func (l *link) wake() {
 	}
 }
 
-// pause says that the device has nothing to do for the time d, of which at most longestPause really passes.
+// pause simulates an idle period of length d. It really sleeps for at most l.longestPause.
 func (l *link) pause(ctx context.Context, d time.Duration) {
 	_ = clock.Sleep(ctx, min(d, l.longestPause)) // the next step notices the end of the context
 	l.mu.Lock()
@@ -171,7 +172,7 @@ func (l *link) cut() {
 	}
 }
 
-// finish ends all connections, and returns what they transferred in which time, and with which key exchange.
+// finish closes all connections. It returns their traffic, the simulated time elapsed, and the TLS key exchange used.
 func (l *link) finish() (Traffic, time.Duration, tls.CurveID) {
 	l.cut()
 	l.mu.Lock()

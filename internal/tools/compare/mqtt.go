@@ -16,7 +16,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// mqttService is a broker. The server's program publishes and subscribes in the broker's process.
+// mqttService is the MQTT server of the comparison: an embedded broker, on which the server application publishes and
+// subscribes without using the network.
 type mqttService struct {
 	transport Transport
 	url       string
@@ -28,7 +29,8 @@ func startMQTT(ln net.Listener, t Transport, secure *security, reading func([]by
 	s := &mqttService{transport: t, served: make(chan error, 1)}
 	l := broker.Listener{URL: "tcp://" + ln.Addr().String(), Open: ln}
 	if secure != nil {
-		l.URL, l.TLS = "tls://"+ln.Addr().String(), secure.server.Clone()
+		l.URL = "tls://" + ln.Addr().String()
+		l.TLS = secure.server.Clone()
 	}
 	started := make(chan struct{})
 	var err error
@@ -145,7 +147,8 @@ func (d *mqttDevice) close(ctx context.Context) {
 	}
 }
 
-// idle uses a connection that sends only on request, because the client library keeps real time.
+// idle simulates a device that only sends pings for the duration d. It uses a raw connection, because the client
+// library would schedule pings in real time rather than simulated time.
 func (s *mqttService) idle(ctx context.Context, l *link, d time.Duration) error {
 	target, err := dial.Parse(s.url)
 	if err != nil {

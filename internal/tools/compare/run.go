@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// patience is the longest time for one job over one transport, without its pauses.
+// patience is the timeout for one job over one transport, not counting its pauses.
 const patience = 10 * time.Minute
 
 // Options say how a job runs.
@@ -17,17 +17,17 @@ type Options struct {
 	PostQuantum bool
 	// Short runs have fewer messages and devices.
 	Short bool
-	// Pause is the longest real time of a pause. Default and minimum: a fifth of a millisecond.
+	// Pause caps the real time spent on each simulated pause. The default and minimum is 0.2 ms.
 	Pause time.Duration
 }
 
-// Result is what a job cost over a transport, for all its devices together.
+// Result holds the measured cost of one job over one transport, summed over all devices.
 type Result struct {
 	Job       string    `json:"job"`
 	Transport string    `json:"transport"`
 	Guarantee Guarantee `json:"guarantee"`
 	TLS       bool      `json:"tls"`
-	// KeyExchange is the one that TLS negotiated, such as "X25519".
+	// KeyExchange is the negotiated TLS key exchange, such as "X25519".
 	KeyExchange string `json:"key_exchange,omitempty"`
 	Devices     int    `json:"devices"`
 	Messages    int    `json:"messages"`
@@ -38,9 +38,9 @@ type Result struct {
 	// Lost messages never arrived. Repeated counts the copies after the first.
 	Lost     int `json:"lost"`
 	Repeated int `json:"repeated"`
-	// Hours is the time that the job stands for, or 0 if it has no pauses.
+	// Hours is the simulated duration of the job, or 0 if it has no pauses.
 	Hours float64 `json:"hours"`
-	// Pause is the longest real time of a pause, in seconds.
+	// Pause is the cap on the real time spent on each simulated pause, in seconds.
 	Pause float64 `json:"pause_seconds"`
 	// Battery is an estimate of the battery life in days, by radio. It is empty if Hours is 0.
 	Battery map[string]float64 `json:"battery_days,omitempty"`
@@ -104,7 +104,8 @@ func (t *trial) result() *Result {
 		m.mu.Unlock()
 	}
 	slices.Sort(latencies)
-	r.Median, r.P99 = quantile(latencies, 0.5), quantile(latencies, 0.99)
+	r.Median = quantile(latencies, 0.5)
+	r.P99 = quantile(latencies, 0.99)
 	return r
 }
 

@@ -51,8 +51,8 @@ func newSecurity(postQuantum bool) (*security, error) {
 	}, nil
 }
 
-// device returns the configuration of one device, which remembers its TLS sessions. It calls negotiated in each
-// handshake.
+// device returns a TLS client configuration with its own session cache, or nil if s is nil. negotiated is called during
+// each handshake.
 func (s *security) device(negotiated func(tls.ConnectionState)) *tls.Config {
 	if s == nil {
 		return nil

@@ -9,8 +9,8 @@ import (
 
 // service is the server's side of a transport, and knows how devices connect to it.
 type service interface {
-	// connect connects a device through a link, and returns when commands can reach it. command is called with each
-	// command, on any goroutine. If it is nil, the device wants none.
+	// connect connects a device through a link, and returns once commands can reach it. The callback receives each
+	// command, on any goroutine. It is nil for a device that takes no commands.
 	connect(ctx context.Context, name string, l *link, command func([]byte)) (device, error)
 	// ready waits until n devices have dealt with all commands, and can receive the next one.
 	ready(ctx context.Context, n int) error
@@ -18,13 +18,13 @@ type service interface {
 	send(ctx context.Context, payload []byte) error
 	// idle connects a device that has nothing to report for the time d, but must stay within reach.
 	idle(ctx context.Context, l *link, d time.Duration) error
-	// close ends the service, after its devices.
+	// close stops the service. The devices must be closed first.
 	close()
 }
 
-// device is the program of a device.
+// device is the client side of a transport: one simulated device.
 type device interface {
-	// report sends a reading, and returns when it is as safe as the transport promises.
+	// report sends a reading, and waits for the acknowledgement if the transport has one.
 	report(ctx context.Context, payload []byte) error
 	// reconnected waits until a connection that broke has been replaced, if the transport keeps one.
 	reconnected(ctx context.Context) error
@@ -49,7 +49,7 @@ func start(ctx context.Context, t Transport, secure *security, reading func([]by
 	return s, nil
 }
 
-// Both protocols use the same paths, for requests and as topics.
+// These names serve both as HTTP paths and as MQTT topics.
 const (
 	readingsOf = "building-3/%s/temperature"
 	commands   = "building-3/commands"
@@ -62,7 +62,7 @@ const (
 	pollEvery = time.Minute
 	// noProbes turns off TCP's keep alive, with which Go sends a probe after 15 seconds of silence.
 	noProbes = -1
-	// rest is the least real time of a pause, so that every program sleeps when the next message comes.
+	// rest is the minimum real duration of a pause. It lets client and server go idle before the next message.
 	rest = 200 * time.Microsecond
 	// retryAfter is how long a device waits after a failure.
 	retryAfter = 10 * time.Millisecond

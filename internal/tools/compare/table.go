@@ -9,9 +9,9 @@ import (
 	"strings"
 )
 
-// Table returns the results of one job with the same TLS setting as text for a terminal. Transports with the same
-// guarantee are together. With radio it shows the battery life instead of connections, latencies and losses;
-// jobs without messages always do.
+// Table formats the results of one job and one TLS setting as a text table, grouped by delivery guarantee. If radio is
+// true or the job has no messages, the table shows battery life, where it can be estimated, instead of connections,
+// latencies and losses.
 func Table(j Job, results []*Result, radio bool) string {
 	if len(results) == 0 {
 		return ""
@@ -47,7 +47,7 @@ func Table(j Job, results []*Result, radio bool) string {
 	return b.String()
 }
 
-// about describes the job with the numbers of a result.
+// about returns j.About, adjusted to the number of messages actually sent in r.
 func (j Job) about(r *Result) string {
 	if r.Messages == j.count || r.Messages == 0 {
 		return j.About

@@ -72,12 +72,14 @@ func Transports() (all []Transport) {
 	return all
 }
 
-// FindTransports returns the transports whose names begin with one of the prefixes, or all if there is none.
+// FindTransports returns the transports whose names begin with one of the prefixes, or all transports if prefixes is
+// empty.
 func FindTransports(prefixes []string) ([]Transport, error) {
 	return find("transport", Transports(), func(t Transport) string { return t.Name }, prefixes, strings.HasPrefix)
 }
 
-// find returns the items whose names match one of the words. The error for a word that matches none has a hint.
+// find returns the items whose names match one of the words, or all items if words is empty. A word that matches
+// nothing causes an error with a suggestion.
 func find[T any](kind string, all []T, name func(T) string, words []string, match func(name, word string) bool) (found []T, err error) {
 	var names []string
 	for _, item := range all {

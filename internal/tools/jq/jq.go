@@ -22,9 +22,9 @@ import (
 const (
 	// Patience is how long an expression may take for one message.
 	Patience = time.Second
-	// MaxResults is how many results it may have.
+	// MaxResults is the maximum number of results for one message.
 	MaxResults = 10_000
-	// MaxBytes is how long they may be together, and MaxDepth how deep each.
+	// MaxBytes limits the total size of the results for one message. MaxDepth limits the nesting of each result.
 	MaxBytes = 16 << 20
 	MaxDepth = 1_000
 )

@@ -34,11 +34,12 @@ func (f *flow) comeBack(ctx context.Context) error {
 			}
 		}
 	}
-	// After an outage more messages can arrive than were acknowledged, because acknowledgements were lost. They do not
-	// replace an acknowledged one. The last second is for them.
+	// After an outage more messages can arrive than were acknowledged, because acknowledgements were lost. Such extra
+	// messages do not make up for a missing acknowledged message. Wait one more second to receive them.
 	for err == nil {
 		idle := time.Duration(f.clock() - max(f.progressed(), began))
-		if idle >= f.plan.Grace || (f.kept() >= wanted && (f.Outage == nil || idle >= time.Second)) {
+		complete := f.kept() >= wanted && (f.Outage == nil || idle >= time.Second)
+		if idle >= f.plan.Grace || complete {
 			break
 		}
 		if clock.Sleep(ctx, 2*time.Millisecond) != nil {

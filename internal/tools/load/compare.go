@@ -8,12 +8,12 @@ import (
 	"time"
 )
 
-// Ratio compares a quantity of two brokers, round by round.
+// Ratio holds the ratio of one metric, such as p99 latency, between two brokers in each round of a load.
 type Ratio struct {
 	Load   string    `json:"load"`
 	What   string    `json:"what"`
 	Rounds []float64 `json:"rounds"`
-	// Median, Least and Most are over the rounds.
+	// Median, Least and Most are the median, minimum and maximum of Rounds.
 	Median float64 `json:"median"`
 	Least  float64 `json:"least"`
 	Most   float64 `json:"most"`
@@ -30,7 +30,7 @@ type quantity struct {
 	write func(float64) string
 }
 
-// quantities returns the same list for each result.
+// quantities returns the metrics by which brokers are compared. Every result yields the same metrics in the same order.
 func (r *Result) quantities() []quantity {
 	at := func(p float64) float64 {
 		if r.Plan.Load == Idle || r.Latency.Count() == 0 {
@@ -43,16 +43,16 @@ func (r *Result) quantities() []quantity {
 	return []quantity{
 		{"rate", r.Rate(), number},
 		{"connects a second", perSecond(r.Connections, r.Opening), number},
-		{"p50", at(50), lasted[float64]},
-		{"p99", at(99), lasted[float64]},
-		{"p99.9", at(99.9), lasted[float64]},
+		{"p50", at(50), formatDuration[float64]},
+		{"p99", at(99), formatDuration[float64]},
+		{"p99.9", at(99.9), formatDuration[float64]},
 		{"returned a second", perSecond(returned.Received, returned.Took), number},
-		{"CPU a message", float64(usage.Message), lasted[float64]},
+		{"CPU a message", float64(usage.Message), formatDuration[float64]},
 		{"resident", float64(usage.RSS), bytesOf},
 	}
 }
 
-// Compare returns the ratios between two brokers for the same loads in the same rounds, without failed rounds.
+// Compare returns the ratio of broker a to broker b for each load and metric. It skips rounds in which either failed.
 func Compare(all []*Result, a, b string) (out []Ratio) {
 	type round struct{ a, b []quantity }
 	var loads []string
@@ -73,7 +73,9 @@ func Compare(all []*Result, a, b string) (out []Ratio) {
 			x := Ratio{Load: name, What: q.what, write: q.write}
 			var as, bs []float64
 			for _, r := range rounds[name] {
-				if va, vb := r.a[i].value, r.b[i].value; va > 0 && vb > 0 {
+				va := r.a[i].value
+				vb := r.b[i].value
+				if va > 0 && vb > 0 {
 					x.Rounds = append(x.Rounds, va/vb)
 					as = append(as, va)
 					bs = append(bs, vb)
@@ -83,7 +85,8 @@ func Compare(all []*Result, a, b string) (out []Ratio) {
 				x.Median = Median(x.Rounds)
 				x.Least = slices.Min(x.Rounds)
 				x.Most = slices.Max(x.Rounds)
-				x.A, x.B = Median(as), Median(bs)
+				x.A = Median(as)
+				x.B = Median(bs)
 				out = append(out, x)
 			}
 		}
@@ -91,7 +94,7 @@ func Compare(all []*Result, a, b string) (out []Ratio) {
 	return out
 }
 
-// Median returns the value in the middle, or the mean of the two there. vs must not be empty.
+// Median returns the median of vs, which must not be empty.
 func Median(vs []float64) float64 {
 	s := slices.Sorted(slices.Values(vs))
 	n := len(s)

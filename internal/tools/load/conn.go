@@ -26,7 +26,7 @@ type Conn interface {
 
 // Target is a broker and how to connect to it and measure it.
 type Target struct {
-	// Name is its name in the report: its URL.
+	// Name identifies the broker in reports. It is usually the URL.
 	Name string
 	// Options are the options of each connection: address, credentials, TLS, version. The load sets the client
 	// identifier, session, handlers and window.
@@ -92,7 +92,8 @@ func (t *Target) connect(ctx context.Context, r role) (Conn, error) {
 		}
 	}
 	connect := t.Dial
-	if r.plain && hasPoller && o.Encryption == nil && o.Trace.Packet == nil && !slices.ContainsFunc(o.Servers, layered) {
+	needsClient := o.Encryption != nil || o.Trace.Packet != nil // an event loop neither encrypts nor traces
+	if r.plain && hasPoller && !needsClient && !slices.ContainsFunc(o.Servers, layered) {
 		connect = t.dialPlain
 	}
 	c, err := connect(ctx, o)
@@ -103,7 +104,7 @@ func (t *Target) connect(ctx context.Context, r role) (Conn, error) {
 	return c, nil
 }
 
-// plain is a client that has nothing between its packets and its socket, so that a loop can take the socket over.
+// plain is a client connection without TLS or WebSocket, whose socket an event loop can take over.
 type plain struct {
 	*client.Client
 	options client.Options
@@ -117,7 +118,7 @@ func layered(server string) bool {
 	return t.Scheme != "tcp" && t.Scheme != "unix"
 }
 
-// dialPlain is like Dial, but returns a *plain if it can.
+// dialPlain connects a client, and wraps it in a *plain if its socket is accessible.
 func (t *Target) dialPlain(ctx context.Context, o client.Options) (Conn, error) {
 	var last net.Conn // the client may need several attempts
 	open := o.Dial
@@ -138,7 +139,7 @@ func (t *Target) dialPlain(ctx context.Context, o client.Options) (Conn, error) 
 	return &plain{own, o, session, socket}, nil
 }
 
-// disconnect closes a connection, with a DISCONNECT if that is possible soon.
+// disconnect tries for up to two seconds to send a DISCONNECT, and then closes the connection.
 func disconnect(ctx context.Context, c Conn) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()

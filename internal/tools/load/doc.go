@@ -6,8 +6,8 @@
 // Each message carries its publisher, a sequence number and the time at which it was due. So waiting in the generator
 // counts as latency, and is also reported separately. Percentiles come from merged histograms, never from averages.
 //
-// Package client makes every connection. On Linux, an event loop for each processor then takes over those that carry
-// messages without TLS or WebSocket.
+// Package client opens every connection. On Linux, one event loop per processor then takes over the connections that
+// carry messages without TLS or WebSocket.
 //
 // Start with Plan in plan.go, which keys.go reads from flags and scenario.go from YAML. Run in run.go runs a plan:
 // flow.go sets up loads with messages, measure.go watches them, worker.go and publisher.go send, and receive.go

@@ -1,21 +1,22 @@
 package load
 
-// flights holds the messages of a link from when they are sent until they are acknowledged. They are numbered from 0.
+// flights is a ring buffer that tracks a link's outgoing messages until they are acknowledged. Messages are numbered
+// from 0, and first <= written <= end always holds.
 type flights struct {
 	ring []timing // its length is a power of two
-	// The messages from first to written are on their way, and those from written to end wait for the socket or the
-	// broker's quota.
+	// Messages in [first, written) have been written, and first is the oldest that is unacknowledged. Messages in
+	// [written, end) wait for the socket or for the broker's quota.
 	first, written, end uint64
-	early               int // acknowledged before an older message
+	early               int // how many messages in [first, written) are already acknowledged
 }
 
 // timing says when a message was due, and when it was sent.
 type timing struct{ due, sent int64 }
 
-// landed replaces the timing of a message that needs no further answer.
-const landed = -1
+// ackedMark is stored in timing.due to mark a message as acknowledged.
+const ackedMark = -1
 
-// ids is the number of packet identifiers. Message n has n%ids+1.
+// ids is the number of valid packet identifiers. Message n uses the identifier n%ids+1.
 const ids = 65535
 
 func (q *flights) at(n uint64) *timing { return &q.ring[n&uint64(len(q.ring)-1)] }
@@ -38,7 +39,7 @@ func (q *flights) add(n int, t timing) {
 // waiting returns the number of messages that are not written yet.
 func (q *flights) waiting() int { return int(q.end - q.written) }
 
-// open returns the number of messages that have not landed.
+// open returns the number of unacknowledged messages, whether written or not.
 func (q *flights) open() int { return int(q.end-q.first) - q.early }
 
 // writable returns how many messages may be written if at most quota may be unacknowledged.
@@ -47,14 +48,16 @@ func (q *flights) writable(quota int) int {
 	return max(min(q.waiting(), quota-span+q.early, ids-span), 0)
 }
 
-// land ends the flight of the message with a packet identifier. ok is false if there is none.
-func (q *flights) land(id uint16) (t timing, ok bool) {
+// acknowledge marks the message with packet identifier id as acknowledged, and returns its timing. ok is false if no
+// such message is in flight.
+func (q *flights) acknowledge(id uint16) (t timing, ok bool) {
 	n := q.first + (uint64(id)-1+ids-q.first%ids)%ids
-	if n >= q.written || q.at(n).due == landed {
+	if n >= q.written || q.at(n).due == ackedMark {
 		return t, false
 	}
-	t, q.at(n).due = *q.at(n), landed
-	for q.early++; q.first < q.written && q.at(q.first).due == landed; q.first++ {
+	t = *q.at(n)
+	q.at(n).due = ackedMark
+	for q.early++; q.first < q.written && q.at(q.first).due == ackedMark; q.first++ {
 		q.early--
 	}
 	return t, true

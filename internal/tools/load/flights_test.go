@@ -11,19 +11,19 @@ func TestFlights(t *testing.T) {
 	}
 	land := func(id uint16, due int64, writable int) {
 		t.Helper()
-		got, ok := q.land(id)
+		got, ok := q.acknowledge(id)
 		if !ok {
-			got.due = landed
+			got.due = ackedMark
 		}
 		if got.due != due || q.writable(quota) != writable {
 			t.Errorf("%d: due %d, %d writable; want %d and %d", id, got.due, q.writable(quota), due, writable)
 		}
 	}
-	land(65534, landed, 4) // not written yet
+	land(65534, ackedMark, 4) // not written yet
 	q.written += quota
 	land(1, 2, 1)
-	land(1, landed, 1)
-	land(3, landed, 1)
+	land(1, ackedMark, 1)
+	land(3, ackedMark, 1)
 	land(65534, 0, 2)
 	land(65535, 1, 2)
 	if q.first != start+3 || q.open() != 3 {

@@ -10,7 +10,7 @@ import (
 	"github.com/myelin-mqtt/myelin/client"
 )
 
-// flow is a run of a load with messages.
+// flow is one run of a load that publishes messages, as opposed to a load that only connects or subscribes.
 type flow struct {
 	*bench
 
@@ -18,10 +18,11 @@ type flow struct {
 	subs    []*receiver
 	conns   []Conn
 	workers []*worker
-	loops   []*loop // of the workers, while they own the connections
+	loops   []*loop // the workers' event loops, while they own the connections
 	looping sync.WaitGroup
 
-	// Streams are numbered by publisher, then by topic.
+	// seqs tracks the received sequence numbers of each stream. A stream is one publisher's messages on one topic;
+	// streams are numbered by publisher, then by topic.
 	seqs    []sequence
 	last    []uint64 // Shared: the last number plus one, for each stream and member
 	stripes []sync.Mutex
@@ -34,7 +35,7 @@ type flow struct {
 	stop     chan struct{} // closed with stopped
 }
 
-// parts returns the number of histograms that share the recording.
+// parts returns the number of shards to give a latency recorder.
 func parts() int { return min(2*runtime.GOMAXPROCS(0), 8) }
 
 func (f *flow) run(ctx context.Context) error {
@@ -111,7 +112,7 @@ func (f *flow) prepare() {
 // topics returns the topics that a publisher uses in turn.
 func (f *flow) topics(pub int) []string {
 	p := &f.plan
-	all := make([]string, p.each())
+	all := make([]string, p.topicsPerPublisher())
 	for t := range all {
 		switch p.Load {
 		case FanOut:
@@ -136,7 +137,7 @@ func (f *flow) filters(sub int) []string {
 	switch p.Load {
 	case P2P:
 		if p.Filter != "" {
-			return p.filters(f.prefix, sub, p.each())
+			return p.filters(f.prefix, sub, p.topicsPerPublisher())
 		}
 		if p.Topics <= few {
 			return f.pubs[sub].topics
@@ -245,11 +246,13 @@ func (f *flow) finish(ctx context.Context, whole bool) {
 	}
 	f.res.Whole = whole
 	if whole {
-		each := f.plan.each()
+		each := f.plan.topicsPerPublisher()
 		streams := f.plan.streams()
 		for i := range f.seqs {
 			stream := i % streams
-			if p, t := f.pubs[stream/each], stream%each; f.plan.Load != Offline || t < f.returning() {
+			p := f.pubs[stream/each]
+			t := stream % each
+			if f.plan.Load != Offline || t < f.returning() {
 				faults.Lost += f.seqs[i].lost(p.promised(t))
 			}
 		}

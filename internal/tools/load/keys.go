@@ -21,13 +21,14 @@ type Key struct {
 	Type  string // placeholder for help: "N", "DURATION" …
 }
 
-// Check validates a value. It returns the error and a hint, or "".
+// Check validates v. It returns a description of the problem and a hint, or empty strings if v is valid.
 func (k Key) Check(v string) (what, hint string) {
 	what, hint = set(k.Key, new(Plan), v)
 	return strings.TrimPrefix(what, k.Name+": "), hint
 }
 
-// set sets a key. As in the other flags of clients, a duration may be a number of seconds, and a switch 0 or 1.
+// set parses v and stores it in the field of p that k describes. As in other client flags, a duration may be a plain
+// number of seconds, and a boolean may be 0 or 1.
 func set(k setting.Key, p *Plan, v string) (what, hint string) {
 	if n, err := strconv.ParseFloat(v, 64); err == nil && k.Kind == setting.Span {
 		v = strconv.FormatFloat(n, 'f', -1, 64) + "s"
@@ -41,7 +42,8 @@ func set(k setting.Key, p *Plan, v string) (what, hint string) {
 // Setting is a key with its value.
 type Setting struct {
 	Key, Value string
-	// Where it was given: "bench.yaml", or "--clients". Line is that of a file.
+	// Where is the file or flag that gave the setting, such as "bench.yaml" or "--clients". Line is set only for a
+	// file.
 	Where string
 	Line  int
 }
@@ -117,8 +119,8 @@ func (p *Plan) defaults(given map[string]Setting) {
 	}
 }
 
-// Plans returns the plans of a scenario file, or a single plan if text is nil. settings override those in the file.
-// All errors are returned.
+// Plans returns the plans of a scenario file, or a single plan if text is nil. The given settings override the file. It
+// reports every fault, not only the first.
 func Plans(name string, text []byte, settings []Setting) (plans []Plan, faults fault.Faults) {
 	loads := [][]Setting{nil}
 	if text != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// link is the connection of a publisher or a receiver after a loop has taken it over. It does only what a load needs:
-// it never reconnects, and so keeps no message. Only its loop uses it.
+// link is the connection of a publisher or receiver after an event loop has taken it over. It is a minimal MQTT client:
+// it never reconnects, and so stores no messages for resending. Only the loop's goroutine may use it.
 type link struct {
 	loop   *loop
 	socket socket
@@ -21,9 +21,9 @@ type link struct {
 	// What was agreed with the broker.
 	version   packet.Version
 	keepAlive time.Duration
-	quota     int // of unacknowledged messages
+	quota     int // maximum number of unacknowledged messages
 	aliases   int // topic aliases that may be sent
-	maxPacket int // of a received packet
+	maxPacket int // maximum size of a received packet
 
 	// Input, see link_read.go.
 	head       []byte   // the beginning of an incomplete packet
@@ -33,9 +33,9 @@ type link struct {
 	// Output, see link_write.go.
 	flights flights
 	idAt    int    // the offset of the packet identifier in the last packet of appendMessage
-	unsent  []byte // goes before any further message
-	blocked bool   // the socket has taken only a part
-	dirty   bool   // it is in the loop's list
+	unsent  []byte // bytes to write before any further message
+	blocked bool   // the last write was partial
+	dirty   bool   // the link is in loop.dirty
 	pingAt  int64
 
 	closed bool
@@ -60,9 +60,9 @@ func newLink(c *plain) *link {
 	return k
 }
 
-// carries reports whether a link can replace c. If the broker may not accept the plan's messages, the client stays,
-// and reports that.
-func carries(c Conn, p *Plan) bool {
+// canTakeOver reports whether an event loop can take over c. It returns false if the plan's messages may exceed the
+// broker's limits, so that the full client stays in use and reports the error.
+func canTakeOver(c Conn, p *Plan) bool {
 	own, ok := c.(*plain)
 	if !ok || own.State() != client.Connected {
 		return false
@@ -86,7 +86,7 @@ func (k *link) ready() {
 	}
 }
 
-// touch has the loop call flush.
+// touch marks the link as dirty, so that the event loop flushes it.
 func (k *link) touch() {
 	if !k.dirty {
 		k.dirty = true
@@ -94,7 +94,7 @@ func (k *link) touch() {
 	}
 }
 
-// fail closes a broken connection, and gives up its messages.
+// fail closes a broken connection, and counts its unacknowledged messages as failed.
 func (k *link) fail(cause error) {
 	k.close()
 	k.loop.f.lost(fmt.Errorf("connection lost: %w", cause))

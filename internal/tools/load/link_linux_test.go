@@ -116,7 +116,7 @@ func TestTakeOver(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer c.Close()
-		if carries(c, &p) != want {
+		if canTakeOver(c, &p) != want {
 			t.Errorf("%+v: want %v", o, want)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 // rest of a payload, so only its length is remembered.
 const headBytes = 4 << 10
 
-// input is what one read has brought and is not recorded yet.
+// input collects the messages and acknowledgements from one socket read, so that they can be recorded in batches.
 type input struct {
 	at   int64 // when it arrived
 	acks acks
@@ -21,12 +21,13 @@ type input struct {
 	// A series of n messages that differ only in their packet identifiers and their numbers, which are consecutive.
 	n     int
 	first stamp
-	model []byte // the packet of the first
-	// The offsets in it of the packet identifier, of what follows that, and of the payload.
+	model []byte // the first packet of the series
+	// Offsets in model: the start and end of the packet identifier, and the start of the payload.
 	idAt, idEnd, payloadAt int
 }
 
-// continues reports whether the PUBLISH b is the next of the series. That is much cheaper than parsing it.
+// continues reports whether the PUBLISH b has the next sequence number and otherwise the same headers as the current
+// series of messages. Comparing bytes is much cheaper than parsing the packet.
 func (in *input) continues(b []byte) bool {
 	if in.n == 0 || len(b) != len(in.model) {
 		return false
@@ -111,13 +112,15 @@ func (k *link) message(b []byte, hdr int, in *input) error {
 		in.n = 1
 		in.first = s
 		in.model = b
-		in.idAt, in.payloadAt = hdr+2+len(m.Topic()), len(b)-len(m.Payload())
+		in.idAt = hdr + 2 + len(m.Topic())
+		in.payloadAt = len(b) - len(m.Payload())
 		in.idEnd = in.idAt + 2*int(min(qos, 1))
 	}
 	return nil
 }
 
-// acknowledge answers a message. It returns false for a repetition that QoS 2 allows. [MQTT-4.3.3-10]
+// acknowledge queues the PUBACK or PUBREC for a received message. It returns false if the message is a QoS 2
+// retransmission, which must not be counted again. [MQTT-4.3.3-10]
 func (k *link) acknowledge(qos packet.QoS, id uint16) (fresh bool) {
 	switch qos {
 	case packet.AtLeastOnce:
@@ -148,7 +151,7 @@ func (k *link) answer(b []byte, hdr int, in *input) error {
 	case t == packet.PUBREC && !code.Failed():
 		k.reply(packet.PUBREL, id)
 	default:
-		timing, ok := k.flights.land(id)
+		timing, ok := k.flights.acknowledge(id)
 		if ok && code.Failed() {
 			k.pub.giveUp(refusal(b, hdr, k.version))
 		} else if ok {
@@ -158,7 +161,7 @@ func (k *link) answer(b []byte, hdr int, in *input) error {
 	return nil
 }
 
-// refusal returns the error in an acknowledgement that ParseAck has checked.
+// refusal converts a negative acknowledgement into an error. ParseAck must already have validated b.
 func refusal(b []byte, hdr int, v packet.Version) error {
 	var a packet.Ack
 	_ = a.Parse(b, hdr, v)
@@ -169,7 +172,7 @@ func (k *link) reply(t packet.Type, id uint16) {
 	k.unsent = packet.AppendAck(k.unsent, t, k.version, id, packet.Success)
 }
 
-// setUnreleased sets whether a packet identifier waits for its PUBREL, and returns whether it did before.
+// setUnreleased records whether a packet identifier is waiting for its PUBREL, and returns the previous state.
 func (k *link) setUnreleased(id uint16, waits bool) (before bool) {
 	if k.unreleased == nil {
 		k.unreleased = make([]uint64, (ids+1)/64)
@@ -184,7 +187,7 @@ func (k *link) setUnreleased(id uint16, waits bool) (before bool) {
 	return before
 }
 
-// acks is a number of acknowledged messages with the same timing, which are recorded together.
+// acks is a batch of acknowledged messages that share the same timing and are recorded together.
 type acks struct {
 	timing
 	n int

@@ -7,10 +7,11 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// maxWaiting is the number of messages that may wait in a link before an open loop falls behind, as in package client.
+// maxWaiting limits the unwritten messages of a link. At the limit, a fixed-rate load pauses and falls behind its
+// schedule. Package client has the same limit.
 const maxWaiting = 10_000
 
-// flush writes answers and messages until the socket takes no more.
+// flush writes pending acknowledgements and messages, until all are written or the socket would block.
 func (k *link) flush() {
 	for !k.closed {
 		b := k.unsent
@@ -41,7 +42,9 @@ func (k *link) encode() []byte {
 	q := &k.flights
 	b := k.loop.out[:0]
 	for end := q.written + uint64(q.writable(k.quota)); q.written < end && len(b) < batchBytes; {
-		from, first, t := len(b), q.written, *q.at(q.written)
+		from := len(b)
+		first := q.written
+		t := *q.at(q.written)
 		b = k.appendMessage(b, first, t)
 		model := b[from:]
 		alike := len(k.pub.topics) == 1 && (first > 0 || k.aliases <= 0)
@@ -59,7 +62,7 @@ func (k *link) encode() []byte {
 	return b
 }
 
-// appendLike appends message n, which differs from the packet model only in its number and packet identifier.
+// appendLike appends message n to b by copying the packet model and patching its sequence number and packet identifier.
 func (k *link) appendLike(b, model []byte, n uint64) []byte {
 	plan := &k.loop.f.plan
 	from := len(b)

@@ -10,8 +10,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// loop runs a worker and some of the receivers on one goroutine, directly on their sockets. A message costs a fraction
-// of what it costs in package client, so that one core can keep a fast broker busy.
+// loop is an event loop that drives one worker and some receivers on a single goroutine, directly on their sockets. It
+// needs far less CPU per message than package client, so one core can keep a fast broker busy.
 type loop struct {
 	f      *flow
 	w      *worker
@@ -22,20 +22,20 @@ type loop struct {
 	in, out []byte  // shared by the links
 	pingAt  int64   // when to look for links that need a PINGREQ
 
-	asleep atomic.Bool // in the poller, which has to be woken
+	asleep atomic.Bool // the loop is waiting in the poller, and must be woken for new work
 	ending atomic.Bool
 }
 
 const (
-	// batchBytes is how much is read or written at once, apart from the rest of one packet.
+	// batchBytes is the approximate size of one socket read or write.
 	batchBytes = 256 << 10
-	// glance is the longest time for which a loop sleeps without looking at the state of the run.
-	glance = 10 * time.Millisecond
+	// maxSleep is the longest that a loop sleeps before it checks the state of the run again.
+	maxSleep = 10 * time.Millisecond
 )
 
-// takeOver moves the connections from their clients to loops, if all of them allow it.
+// takeOver moves all connections from their clients to event loops. It does nothing if any connection cannot be moved.
 func (f *flow) takeOver() error {
-	if slices.ContainsFunc(f.conns, func(c Conn) bool { return !carries(c, &f.plan) }) {
+	if slices.ContainsFunc(f.conns, func(c Conn) bool { return !canTakeOver(c, &f.plan) }) {
 		return nil
 	}
 	for _, w := range f.workers {
@@ -54,7 +54,8 @@ func (f *flow) takeOver() error {
 			k.sub = f.subs[i]
 		} else {
 			k.pub = f.pubs[i-subs]
-			k.loop, k.pub.link = k.pub.w.loop, k
+			k.loop = k.pub.w.loop
+			k.pub.link = k
 		}
 		var err error
 		k.key = len(k.loop.links)
@@ -83,7 +84,8 @@ func (f *flow) endLoops() {
 	f.loops = nil
 }
 
-// run sends until the worker has finished or ctx ends, calls sent, and goes on receiving until endLoops.
+// run runs the event loop. When the worker has finished sending or ctx is cancelled, it calls sent. It keeps receiving
+// until flow.endLoops stops it.
 func (l *loop) run(ctx context.Context, sent func()) {
 	var ready []int32
 	for sending := true; ; {
@@ -107,7 +109,8 @@ func (l *loop) run(ctx context.Context, sent func()) {
 	}
 }
 
-// send sends all that may be sent now. It returns what worker.sendDue returns.
+// send sends all messages that may be sent now. next is when to call it again, and more is false once the worker has
+// finished.
 func (l *loop) send(ctx context.Context) (next int64, more bool) {
 	if !l.f.plan.Open() {
 		return never, l.w.refill(ctx)
@@ -119,9 +122,9 @@ func (l *loop) send(ctx context.Context) (next int64, more bool) {
 	return next, more
 }
 
-// wait returns the keys of the links that are ready. It sleeps at most until next.
+// wait blocks until a socket is ready or the run's clock reaches next. It appends the keys of the ready links to ready.
 func (l *loop) wait(next int64, sending bool, ready []int32) []int32 {
-	d := min(time.Duration(next-l.f.clock()), glance)
+	d := min(time.Duration(next-l.f.clock()), maxSleep)
 	l.asleep.Store(true)
 	if sending && (l.w.hasReady() || (l.f.Spin && l.f.plan.Open())) {
 		d = 0
@@ -131,7 +134,7 @@ func (l *loop) wait(next int64, sending bool, ready []int32) []int32 {
 	return ready
 }
 
-// wake ends wait. Any goroutine may call it.
+// wake interrupts the loop if it is waiting for its sockets. Any goroutine may call it.
 func (l *loop) wake() {
 	if !l.asleep.Load() { // cheaper than the swap
 		return

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// measure sends messages for the planned time and then waits for those in flight.
+// measure sends messages for the planned time, waits for the messages still in flight, and records the result.
 func (f *flow) measure(ctx context.Context) error {
 	f.begin()
 	// Without a warm-up the measurement starts here. Otherwise watch reads the usage again.
@@ -23,7 +23,7 @@ func (f *flow) measure(ctx context.Context) error {
 	for i, w := range f.workers {
 		w.timetable = f.timetable.part(i, len(w.pubs), len(f.pubs))
 		for _, p := range w.pubs {
-			p.complete(0, 0) // offers it in a closed loop
+			p.complete(0, 0) // in a closed loop, this marks the publisher as ready
 		}
 		if w.loop == nil {
 			wg.Go(func() { w.run(ctx) })
@@ -72,8 +72,8 @@ func (f *flow) measure(ctx context.Context) error {
 	return err
 }
 
-// watch reports intervals until the time is over or the workers are done. It sets first and last at the limits of
-// the measured time.
+// watch reports progress each second until the time is up or the workers are done. It stores a reading in *first at the
+// end of the warm-up, and in *last at the end of the measurement.
 func (f *flow) watch(ctx context.Context, done <-chan struct{}, first, last *reading) (err error) {
 	phase := PhaseWarmUp
 	from := f.from.Load()
@@ -143,7 +143,7 @@ func (f *flow) early(ctx context.Context) error {
 	return fmt.Errorf("no publisher is left: %w", f.first)
 }
 
-// sums returns the counts of all clients, and the time.
+// sums returns the message counts of all clients added together, stamped with the current time.
 func (f *flow) sums() (r reading) {
 	for _, p := range f.pubs {
 		r.sent += p.sent.Load()
@@ -165,7 +165,7 @@ func (f *flow) readFlow() (reading, error) {
 	return r, err
 }
 
-// interval reports what happened since before.
+// interval reports the progress since the reading before, and returns the new reading.
 func (f *flow) interval(phase string, before reading) reading {
 	s := f.sums()
 	i := Interval{
@@ -192,8 +192,8 @@ func (f *flow) halt() {
 	}
 }
 
-// writeOff releases the window space of lost messages in a closed loop, if a publisher has made no progress during
-// the grace period. It returns an error if there was no progress at all for twice that time.
+// writeOff keeps lost messages from stalling a closed-loop load: it frees the window of each publisher that has made no
+// progress for the grace period. At QoS 1 and 2 it fails if no publisher has made progress for twice that time.
 func (f *flow) writeOff() error {
 	if f.plan.Open() {
 		return nil
@@ -213,7 +213,8 @@ func (f *flow) writeOff() error {
 	return nil
 }
 
-// grace returns how long to wait without progress. Messages lost at QoS 0 never arrive.
+// grace returns how long to wait for outstanding messages when nothing arrives. At QoS 0, where loss is normal, the
+// wait is at most a second unless Lossless is set.
 func (f *flow) grace() time.Duration {
 	if f.plan.QoS == 0 && !f.Lossless {
 		return min(f.plan.Grace, time.Second)
@@ -221,7 +222,7 @@ func (f *flow) grace() time.Duration {
 	return f.plan.Grace
 }
 
-// drain waits for messages in flight while there is progress.
+// drain waits for the messages in flight. It gives up if nothing arrives for the grace period.
 func (f *flow) drain() {
 	before := f.sums()
 	begin := before
@@ -245,7 +246,7 @@ func (f *flow) underway() (n int64) {
 	return n
 }
 
-// progressed returns the time of the last progress.
+// progressed returns the time of the latest acknowledgement or delivery, on the run's clock.
 func (f *flow) progressed() (at int64) {
 	for _, p := range f.pubs {
 		at = max(at, p.at.Load())

@@ -23,7 +23,7 @@ func ProcessMeter(pid int) (Meter, error) {
 			return 0, 0, err
 		}
 		cpu, rss, err = parseStat(stat, int64(os.Getpagesize()))
-		// The process's CPU clock is finer than ticks. Its number is that of clock_getcpuclockid(3).
+		// The process's CPU clock is finer than ticks. The clock ID is computed as in clock_getcpuclockid(3).
 		if t := (unix.Timespec{}); unix.ClockGettime(int32(^pid<<3|2), &t) == nil {
 			cpu = time.Duration(t.Nano())
 		}

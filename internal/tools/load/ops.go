@@ -22,8 +22,8 @@ type ops struct {
 	failed atomic.Uint64
 }
 
-// hopeless is the number of failures without a success after which a run ends.
-const hopeless = 10
+// maxInitialFailures is how many operations may fail, before any has succeeded, until the run is aborted.
+const maxInitialFailures = 10
 
 func (o *ops) run(ctx context.Context) (err error) {
 	do := o.reconnect
@@ -122,7 +122,7 @@ func (o *ops) client(ctx context.Context, i int, do func(context.Context, int, u
 			}
 			o.note(err)
 			failed := o.failed.Add(1)
-			if failed >= hopeless && o.done.Load() == 0 {
+			if failed >= maxInitialFailures && o.done.Load() == 0 {
 				return err
 			}
 			if clock.Sleep(ctx, 10*time.Millisecond) != nil { // do not flood a broker that refuses

@@ -21,7 +21,7 @@ const (
 	Subscribe Kind = "subscribe" // clients that subscribe and unsubscribe
 	P2P       Kind = "p2p"       // each publisher has a subscriber of its own
 	FanOut    Kind = "fan-out"   // every subscriber gets every message
-	FanIn     Kind = "fan-in"    // many publishers, few subscribers, each message to one of them
+	FanIn     Kind = "fan-in"    // many publishers and few subscribers; each message goes to one subscriber
 	Shared    Kind = "shared"    // fan-in, and all subscribers share one subscription
 	Idle      Kind = "idle"      // connections that do nothing
 	Offline   Kind = "offline"   // absent sessions that return for their queued messages
@@ -86,14 +86,14 @@ func (p *Plan) Messages() bool {
 	return p.Load != Connect && p.Load != Subscribe && p.Load != Idle
 }
 
-// Open reports whether the loop is open: messages are sent when they are due, even if previous ones are not
-// completed.
+// Open reports whether the load is open-loop: messages are sent at a fixed rate, without waiting for earlier messages
+// to complete.
 func (p *Plan) Open() bool { return p.Rate > 0 }
 
 // maxWindow is the highest window or credit.
 const maxWindow = 65536
 
-// credit returns how many messages a publisher may be ahead of their delivery.
+// credit returns how many of a publisher's messages may be sent but not yet delivered.
 func (p *Plan) credit() int { return cmp.Or(p.Credit, p.Window) }
 
 // receivers returns how many subscribers receive each message during the run.
@@ -120,7 +120,7 @@ func (p *Plan) unit() string {
 	return "messages"
 }
 
-// sides sets missing numbers of publishers and subscribers.
+// sides fills in the default numbers of clients, publishers and subscribers for the kind of load.
 func (p *Plan) sides() {
 	if p.Load == P2P && p.Clients == 0 { // one number is enough
 		p.Clients = max(p.Publishers, p.Subscribers)
@@ -157,10 +157,10 @@ func (p *Plan) sides() {
 	}
 }
 
-// maxPairs limits the sequences that are tracked, so that a typing error does not use up the memory.
+// maxPairs limits the number of tracked message sequences, so that a mistyped flag cannot exhaust the memory.
 const maxPairs = 1 << 26
 
-// check validates the plan and reports errors by key.
+// check validates the plan, and calls fault with the key of each invalid setting.
 func (p *Plan) check(fault func(key, what, hint string)) {
 	least := HeaderSize
 	if p.Messages() && p.Size < least {
@@ -201,7 +201,7 @@ func (p *Plan) check(fault func(key, what, hint string)) {
 		fault("subscribers", fmt.Sprintf("%d publishers cannot reach %d subscribers", p.Publishers, p.Subscribers),
 			"use fewer subscribers, or fan-out")
 	}
-	if int64(p.Publishers)*int64(p.each())*int64(p.trackers()) > maxPairs {
+	if int64(p.Publishers)*int64(p.topicsPerPublisher())*int64(p.trackers()) > maxPairs {
 		fault("topics", "too many pairs of publisher, topic and subscriber to follow each", "use fewer of them")
 	}
 	if err := topic.CheckName(p.Topic); err != nil || len(p.Topic) > 1000 {
@@ -215,7 +215,7 @@ func (p *Plan) matchesOnlyItsTopic() bool {
 	return topic.Match(f, "x/1/2") && !topic.Match(f, "x/1/3") && !topic.Match(f, "x/3/2")
 }
 
-// filters returns those of client c, for Filter or an idle connection.
+// filters returns the first count topic filters of client c, expanded from p.Filter if it is set.
 func (p *Plan) filters(prefix string, c, count int) []string {
 	all := make([]string, count)
 	for n := range all {
@@ -232,8 +232,8 @@ func (p *Plan) filter(prefix string, c, n int) string {
 	return prefix + "/" + strings.NewReplacer("%c", strconv.Itoa(c), "%n", strconv.Itoa(n)).Replace(p.Filter)
 }
 
-// each returns the number of topics that a publisher uses in turn.
-func (p *Plan) each() int {
+// topicsPerPublisher returns the number of topics that a publisher uses in turn.
+func (p *Plan) topicsPerPublisher() int {
 	if p.Load == Offline {
 		return p.Subscribers
 	}
@@ -241,7 +241,7 @@ func (p *Plan) each() int {
 }
 
 // streams returns the number of pairs of publisher and topic. Messages are ordered within each.
-func (p *Plan) streams() int { return p.Publishers * p.each() }
+func (p *Plan) streams() int { return p.Publishers * p.topicsPerPublisher() }
 
 // sequences returns the number of streams that all receivers together have to track.
 func (p *Plan) sequences() int { return p.streams() * p.trackers() }

@@ -17,12 +17,12 @@ const hasPoller = true
 // poller waits for the sockets of one loop.
 type poller struct {
 	epoll  int
-	bell   int // an eventfd, which wake writes
+	wakeFD int // an eventfd, which wake writes
 	events [1024]unix.EpollEvent
 }
 
-// bellKey stands for the bell among the keys of sockets.
-const bellKey = -1
+// wakeKey identifies the wake-up eventfd in epoll events. Sockets have non-negative keys.
+const wakeKey = -1
 
 func newPoller() (*poller, error) {
 	p := new(poller)
@@ -30,12 +30,12 @@ func newPoller() (*poller, error) {
 	if p.epoll, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC); err != nil {
 		return nil, os.NewSyscallError("epoll_create1", err)
 	}
-	if p.bell, err = unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK); err != nil {
+	if p.wakeFD, err = unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK); err != nil {
 		_ = unix.Close(p.epoll)
 		return nil, os.NewSyscallError("eventfd", err)
 	}
-	// Each write is an edge, so the bell need not be read.
-	if err := p.control(unix.EPOLL_CTL_ADD, p.bell, bellKey, unix.EPOLLIN|unix.EPOLLET); err != nil {
+	// The eventfd is edge-triggered, so it never needs to be read.
+	if err := p.control(unix.EPOLL_CTL_ADD, p.wakeFD, wakeKey, unix.EPOLLIN|unix.EPOLLET); err != nil {
 		p.close()
 		return nil, err
 	}
@@ -46,7 +46,7 @@ func (p *poller) control(op, fd, key int, events uint32) error {
 	return os.NewSyscallError("epoll_ctl", unix.EpollCtl(p.epoll, op, fd, &unix.EpollEvent{Events: events, Fd: int32(key)}))
 }
 
-// adopt returns a duplicate of c's socket, which stays open when c is closed. wait reports it by its key.
+// adopt duplicates c's socket and registers it with the poller under key. The duplicate stays open when c is closed.
 func (p *poller) adopt(c syscall.Conn, key int) (socket, error) {
 	raw, err := c.SyscallConn()
 	if err != nil {
@@ -64,7 +64,7 @@ func (p *poller) adopt(c syscall.Conn, key int) (socket, error) {
 	return socket(fd), nil
 }
 
-// watchWrites sets whether wait also reports that s can be written.
+// watchWrites turns polling for the writability of s on or off.
 func (p *poller) watchWrites(s socket, key int, on bool) error {
 	events := uint32(unix.EPOLLIN)
 	if on {
@@ -73,7 +73,8 @@ func (p *poller) watchWrites(s socket, key int, on bool) error {
 	return p.control(unix.EPOLL_CTL_MOD, int(s), key, events)
 }
 
-// wait appends the keys of the sockets that are ready. It waits for one at most d, or until wake is called.
+// wait appends the keys of the ready sockets to ready. If none is ready, it blocks for at most d, or until wake is
+// called.
 func (p *poller) wait(d time.Duration, ready []int32) []int32 {
 	if 0 < d && d < time.Millisecond { // epoll counts in milliseconds
 		t := unix.NsecToTimespec(int64(d))
@@ -81,7 +82,7 @@ func (p *poller) wait(d time.Duration, ready []int32) []int32 {
 	}
 	n, _ := unix.EpollWait(p.epoll, p.events[:], int(max(d, 0)/time.Millisecond)) // it fails only if it is interrupted
 	for _, e := range p.events[:max(n, 0)] {
-		if e.Fd != bellKey {
+		if e.Fd != wakeKey {
 			ready = append(ready, e.Fd)
 		}
 	}
@@ -89,15 +90,15 @@ func (p *poller) wait(d time.Duration, ready []int32) []int32 {
 }
 
 func (p *poller) wake() {
-	_, _ = unix.Write(p.bell, binary.NativeEndian.AppendUint64(nil, 1))
+	_, _ = unix.Write(p.wakeFD, binary.NativeEndian.AppendUint64(nil, 1))
 }
 
 func (p *poller) close() {
-	_ = unix.Close(p.bell)
+	_ = unix.Close(p.wakeFD)
 	_ = unix.Close(p.epoll)
 }
 
-// socket is a descriptor that does not block. Reading and writing return 0 where they would have to wait.
+// socket is a non-blocking file descriptor. Its read and write methods return 0 instead of blocking.
 type socket int
 
 func (s socket) read(b []byte) (int, error) {
@@ -113,7 +114,8 @@ func (s socket) write(b []byte) (int, error) {
 	return n, failure("write", e)
 }
 
-// call does not tell Go's scheduler, which would hand the processor to another thread during a long write.
+// call makes a raw read or write system call. It bypasses Go's scheduler, which would otherwise hand the processor to
+// another thread during a long write.
 func (s socket) call(trap uintptr, b []byte) (int, syscall.Errno) {
 	n, _, e := syscall.RawSyscall(trap, uintptr(s), uintptr(unsafe.Pointer(&b[0])), uintptr(len(b)))
 	return max(int(n), 0), e

@@ -29,7 +29,7 @@ type publisher struct {
 
 	off int64 // when writeOff last gave the window back
 
-	queued    atomic.Bool // it is in the worker's ready
+	queued    atomic.Bool // the publisher is in worker.ready
 	sent      atomic.Uint64
 	answered  atomic.Int64 // messages that wait for no acknowledgement any more
 	delivered atomic.Int64 // deliveries that are not awaited any more
@@ -48,7 +48,7 @@ func (p *publisher) underway() (acks, deliveries int64) {
 	return acks, max(sent*p.f.copies-p.delivered.Load(), 0)
 }
 
-// room returns how many messages window and credit allow now.
+// room returns how many more messages may be sent now without exceeding Plan.Window or Plan.Credit.
 func (p *publisher) room() int {
 	f := p.f
 	acks, deliveries := p.underway()
@@ -108,12 +108,13 @@ func (p *publisher) send(ctx context.Context, n int, t timing) {
 // stamp returns the stamp of message n, and the index of its topic.
 func (p *publisher) stamp(n uint64, t timing) (s stamp, turn int) {
 	if each := uint64(len(p.topics)); each > 1 {
-		n, turn = n/each, int(n%each)
+		turn = int(n % each)
+		n /= each
 	}
 	return stamp{run: p.f.nonce, stream: uint32(p.index*len(p.topics) + turn), seq: n, due: t.due, waited: t.sent - t.due}, turn
 }
 
-// fill writes what follows the stamp of a payload, if that matters.
+// fill writes random bytes into payload after its header, if p.Random is set.
 func (p *Plan) fill(payload []byte) {
 	for rest := payload[HeaderSize:]; p.Random && len(rest) > 0; {
 		var word [8]byte
@@ -159,8 +160,8 @@ func (p *publisher) publish(ctx context.Context, t timing) {
 	}
 }
 
-// promised returns how many messages on topic t must arrive: all that were sent, or after an outage those that were
-// acknowledged.
+// promised returns how many messages on topic t must arrive. Normally that is every message sent. In a run with an
+// outage, only acknowledged messages count.
 func (p *publisher) promised(t int) uint64 {
 	k := p.k
 	n := uint64(len(p.topics))
@@ -196,14 +197,14 @@ func (p *publisher) giveUp(err error) {
 	p.complete(1, p.f.copies)
 }
 
-// receipt waits for the client to finish with a message.
+// receipt is the pooled completion callback for one message passed to PublishAsync.
 type receipt struct {
 	p *publisher
 	timing
 	fn func(client.Receipt, error)
 }
 
-// done is called on a goroutine of the client.
+// done records the outcome of the message, and returns r to the pool. It runs on one of the client's goroutines.
 func (r *receipt) done(_ client.Receipt, err error) {
 	p := r.p
 	t := r.timing

@@ -162,7 +162,7 @@ func TestNumbers(t *testing.T) {
 		0: "0 ns", 999: "999 ns", 1000: "1.00 µs", 9994: "9.99 µs", 9996: "10.0 µs", 99949: "99.9 µs",
 		99951: "100 µs", 999499: "999 µs", 999999: "1.00 ms", 61e9: "61.0 s",
 	} {
-		if got := lasted(ns); got != want {
+		if got := formatDuration(ns); got != want {
 			t.Errorf("%d: %s, want %s", ns, got, want)
 		}
 	}

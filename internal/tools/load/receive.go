@@ -14,7 +14,7 @@ type receiver struct {
 	index int
 
 	got        atomic.Uint64
-	kept       atomic.Uint64 // Offline: the acknowledged messages among those received
+	kept       atomic.Uint64 // Offline: received messages that the broker had acknowledged
 	duplicated atomic.Uint64
 	reordered  atomic.Uint64
 	strays     atomic.Uint64
@@ -27,7 +27,8 @@ func (r *receiver) handle(m *client.Received) {
 	}
 }
 
-// check returns the stamp of a message, or counts it as a stray.
+// check parses the stamp of a received message. If the message does not belong to this run, or has the wrong size or
+// QoS, check counts it as a stray and returns false.
 func (r *receiver) check(payload []byte, qos packet.QoS) (stamp, bool) {
 	s, ok := readStamp(payload)
 	if f := r.f; !ok || s.run != f.nonce || len(payload) != f.plan.Size || qos != f.plan.QoS {
@@ -37,15 +38,15 @@ func (r *receiver) check(payload []byte, qos packet.QoS) (stamp, bool) {
 	return s, true
 }
 
-// arrived records n consecutive messages, of which s is the first: their position in the stream, their latency, and the
-// credit that they give back to the publisher.
+// arrived records the arrival of n consecutive messages, the first of which has the stamp s. It checks their order,
+// records their latency, and returns credit to their publisher.
 func (r *receiver) arrived(s stamp, n int, at int64) {
 	f := r.f
 	if !r.mine(s.stream) {
 		r.strays.Add(uint64(n))
 		return
 	}
-	p := f.pubs[int(s.stream)/f.plan.each()]
+	p := f.pubs[int(s.stream)/f.plan.topicsPerPublisher()]
 	lossy := f.plan.QoS == 0 && f.plan.Load != Shared // skipped messages are lost, and give their credit back
 	var fresh, kept, freed uint64
 	for end := s.seq + uint64(n); s.seq < end; s.seq++ {
@@ -90,7 +91,8 @@ func (r *receiver) mine(stream uint32) bool {
 	if stream >= uint32(p.streams()) {
 		return false
 	}
-	pub, t := int(stream)/p.each(), int(stream)%p.each()
+	pub := int(stream) / p.topicsPerPublisher()
+	t := int(stream) % p.topicsPerPublisher()
 	switch p.Load {
 	case P2P, Request:
 		return pub == r.index
@@ -102,7 +104,8 @@ func (r *receiver) mine(stream uint32) bool {
 	return true
 }
 
-// place determines the position of a message in its stream.
+// place records a message's sequence number, and classifies the message as in order, late or duplicate. It also returns
+// how many numbers the message skipped.
 func (r *receiver) place(s stamp) (verdict, uint64) {
 	f := r.f
 	switch f.plan.Load {

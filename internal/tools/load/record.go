@@ -7,7 +7,8 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// Histograms go to an hour, in nanoseconds, with 3 digits, or to 64 ns where that is more.
+// The range of the latency histograms, in nanoseconds. Their resolution is three significant digits, but no finer than
+// 64 ns.
 const (
 	shortest = 100
 	longest  = int64(time.Hour)

@@ -31,7 +31,7 @@ func ProgressLine(i Interval) string {
 		}
 	}
 	if q := i.Corrected; q.Count > 0 {
-		fmt.Fprintf(&b, "  p50 %s  p99 %s  max %s", lasted(q.At[0]), lasted(q.At[3]), lasted(q.At[6]))
+		fmt.Fprintf(&b, "  p50 %s  p99 %s  max %s", formatDuration(q.At[0]), formatDuration(q.At[3]), formatDuration(q.At[6]))
 	}
 	if i.Duplicated > 0 {
 		fmt.Fprintf(&b, "  duplicated %d", i.Duplicated)
@@ -53,9 +53,9 @@ func Summary(r *Result) string {
 		fmt.Fprintf(b, "  %-13s %s\n", key, fmt.Sprintf(format, args...))
 	}
 	if r.Connections > 0 {
-		line("connections", "%d in %s, %s/s; each p50 %s, p99 %s, max %s", r.Connections, lasted(r.Opening),
+		line("connections", "%d in %s, %s/s; each p50 %s, p99 %s, max %s", r.Connections, formatDuration(r.Opening),
 			number(perSecond(r.Connections, r.Opening)),
-			lasted(r.Opened.ValueAtPercentile(50)), lasted(r.Opened.ValueAtPercentile(99)), lasted(r.Opened.Max()))
+			formatDuration(r.Opened.ValueAtPercentile(50)), formatDuration(r.Opened.ValueAtPercentile(99)), formatDuration(r.Opened.Max()))
 	}
 	if r.Measured > 0 {
 		rates(r, line)
@@ -106,11 +106,11 @@ func rates(r *Result, line func(string, string, ...any)) {
 	s := r.Measured.Seconds()
 	switch {
 	case r.Plan.Load == Idle:
-		line("held", "for %s", lasted(r.Measured))
+		line("held", "for %s", formatDuration(r.Measured))
 	case !r.Plan.Messages():
-		line("done", "%d %s in %s: %s/s", r.Sent, r.Plan.unit(), lasted(r.Measured), number(float64(r.Sent)/s))
+		line("done", "%d %s in %s: %s/s", r.Sent, r.Plan.unit(), formatDuration(r.Measured), number(float64(r.Sent)/s))
 	default:
-		line("sent", "%d in %s: %s/s", r.Sent, lasted(r.Measured), number(float64(r.Sent)/s))
+		line("sent", "%d in %s: %s/s", r.Sent, formatDuration(r.Measured), number(float64(r.Sent)/s))
 		if r.Plan.QoS > 0 {
 			line("acknowledged", "%d: %s/s", r.Acked, number(float64(r.Acked)/s))
 		}
@@ -120,7 +120,7 @@ func rates(r *Result, line func(string, string, ...any)) {
 		}
 	}
 	if x := r.Return; x != nil {
-		line("returned", "%d sessions got %d messages in %s: %s/s", x.Sessions, x.Received, lasted(x.Took),
+		line("returned", "%d sessions got %d messages in %s: %s/s", x.Sessions, x.Received, formatDuration(x.Took),
 			number(perSecond(x.Received, x.Took)))
 	}
 }
@@ -136,7 +136,7 @@ func latencies(r *Result, b *strings.Builder) {
 	var rows strings.Builder
 	row := func(name string, h *hdrhistogram.Histogram) {
 		if h != nil && h.TotalCount() > 0 {
-			fmt.Fprintf(&rows, "    %-31s%s\n", name, cells(func(p float64) string { return lasted(h.ValueAtPercentile(p)) }))
+			fmt.Fprintf(&rows, "    %-31s%s\n", name, cells(func(p float64) string { return formatDuration(h.ValueAtPercentile(p)) }))
 		}
 	}
 	add := func(name string, t Times) {
@@ -247,8 +247,8 @@ func number(v float64) string {
 	return fmt.Sprintf("%.2f", v)
 }
 
-// lasted formats nanoseconds with three digits.
-func lasted[T ~int64 | float64](ns T) string {
+// formatDuration formats nanoseconds with three digits.
+func formatDuration[T ~int64 | float64](ns T) string {
 	v := float64(ns)
 	for _, u := range []struct {
 		name string

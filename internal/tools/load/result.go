@@ -15,20 +15,20 @@ type Result struct {
 	Broker string // Target.Name
 	Round  int    // from 0
 
-	// Connections is the number of connections opened before the load started. Opening is the time for all of them,
-	// Opened that for each, including TCP and TLS.
+	// Connections is the number of connections opened before the load started. Opening is the total time that took.
+	// Opened is the distribution of the time per connection, including the TCP and TLS handshakes.
 	Connections int
 	Opening     time.Duration
 	Opened      *hdrhistogram.Histogram
 
-	// Measured is the length of the measurement. Sent, Acked and Received count its messages: passed to the client,
-	// acknowledged, and delivered. Other loads count operations.
+	// Measured is the duration of the measurement. Sent, Acked and Received count the messages that were passed to the
+	// client, acknowledged and delivered in that time. For a load without messages, Sent counts operations.
 	Measured              time.Duration
 	Sent, Acked, Received uint64
-	// Intended is the number that was due during the measurement, in an open loop.
+	// Intended is the number of messages that were due during the measurement, in an open-loop load.
 	Intended uint64
-	// Latency is the time to the delivery; without receivers, to the acknowledgement; or the time of an operation.
-	// Ack is always the time to the acknowledgement.
+	// Latency is the time until delivery. For a load without receivers it is the time until acknowledgement, and for a
+	// load without messages it is the duration of an operation. Ack is always the time until acknowledgement.
 	Latency, Ack Times
 	// Lag is the delay of the generator itself: how long after they were due messages were passed to the client.
 	// Open loop only.
@@ -36,7 +36,7 @@ type Result struct {
 
 	// Whole reports whether the run was complete, so that Faults.Lost is known.
 	Whole bool
-	// Faults counts those of the whole run, including the warm-up.
+	// Faults counts the faults of the whole run, including the warm-up.
 	Faults Faulty
 	// Return describes sessions that returned; nil: none were absent.
 	Return *Return
@@ -79,7 +79,7 @@ type Usage struct {
 	Each    int64         // additional resident bytes per connection
 }
 
-// Interval is a second of a run, or less at the end of a phase.
+// Interval holds the statistics for one second of a run. The last interval of a phase may be shorter.
 type Interval struct {
 	Load   string
 	Broker string
@@ -94,7 +94,7 @@ type Interval struct {
 	Broken                uint64 // since the run began
 	// Corrected and Raw are the latencies in this interval. They are empty during the warm-up.
 	Corrected, Raw Quantiles
-	// CPU and RSS are used by the broker; negative: unknown.
+	// CPU and RSS are the broker's CPU time and resident memory. They are negative if unknown.
 	CPU time.Duration
 	RSS int64
 }
@@ -129,8 +129,7 @@ func (r *Result) counted() uint64 {
 	return r.Sent
 }
 
-// Failed returns why the run counts as failed, or nil. Messages of QoS 0 may be lost, and those of QoS 0 and 1 may
-// be duplicated.
+// Failed returns why the run counts as failed, or nil. Loss at QoS 0 and duplication at QoS 0 and 1 are not failures.
 func (r *Result) Failed() error {
 	f := r.Faults
 	switch {

@@ -22,14 +22,14 @@ type Runner struct {
 	// Progress is called at the end of each interval. It can be nil, and must return quickly.
 	Progress func(Interval)
 
-	// Outage is called by an offline load at the end of its duration, while messages are in flight, or when all are
-	// acknowledged. It may stop the broker, and returns when the broker runs again. Messages that were acknowledged
-	// before must be delivered.
+	// Outage, if set, simulates a broker failure during an offline load. It is called when the duration is over, with
+	// messages still in flight, or else when all messages are acknowledged. It may stop the broker, and returns when
+	// the broker is running again. Every message acknowledged before the outage must still be delivered.
 	Outage func(context.Context) error
-	// Back is the number of absent sessions that return. 0: all.
+	// Back is the number of offline sessions that reconnect. 0 means all.
 	Back int
-	// Spin lets an open loop poll instead of sleeping, so that waking the generator adds neither to the latency nor to
-	// the broker's work. It needs cores of its own.
+	// Spin makes an open-loop load busy-wait instead of sleeping, so that waking the generator adds neither to the
+	// latency nor to the broker's work. The generator then needs dedicated cores.
 	Spin bool
 	// Lossless says that the broker is expected to lose nothing, so that messages of QoS 0 get the whole grace period.
 	Lossless bool
@@ -81,7 +81,7 @@ func (r *Runner) Run(ctx context.Context, p Plan) *Result {
 	return b.res
 }
 
-// bench is the common part of all runs.
+// bench holds the state of one run that is common to all kinds of load.
 type bench struct {
 	*Runner
 	plan      Plan
@@ -89,10 +89,10 @@ type bench struct {
 	epoch     time.Time
 	nonce     uint32
 	prefix    string    // prefix of topics and client identifiers
-	main      *recorder // of Result.Latency
-	lag       *recorder // of Result.Lag; nil in a closed loop
-	timetable timetable // of all clients together, from when they start
-	baseRSS   int64     // of the broker before the first connection
+	main      *recorder // records Result.Latency
+	lag       *recorder // records Result.Lag; nil in a closed loop
+	timetable timetable // the combined schedule of all clients
+	baseRSS   int64     // the broker's resident memory before the first connection
 
 	// from and to are the start and end of the measurement on the run's clock. from is negative until it is known;
 	// to 0: no end.
@@ -143,14 +143,15 @@ func (b *bench) role(letter string, i int) role {
 // clock returns the nanoseconds since the start of the run.
 func (b *bench) clock() int64 { return int64(time.Since(b.epoch)) }
 
-// measured reports whether an event that was due at this time counts.
+// measured reports whether the time due lies within the measurement period.
 func (b *bench) measured(due int64) bool {
 	from := b.from.Load()
 	to := b.to.Load()
 	return from >= 0 && due >= from && (to == 0 || due < to)
 }
 
-// admit returns how many of n further messages may be sent that are due at this time.
+// admit reserves up to n messages against Plan.Count, and returns how many may be sent. Messages that are due during
+// the warm-up are not counted.
 func (b *bench) admit(due int64, n int) int {
 	if b.plan.Count == 0 || due < b.from.Load() {
 		return n
@@ -177,17 +178,18 @@ func (b *bench) lost(err error) {
 	b.note(err)
 }
 
-// together limits the connections that are opened or closed concurrently, below the backlog of any broker.
-const together = 64
+// maxParallel limits how many connections are opened or closed at once. It is below the listen backlog of any broker.
+const maxParallel = 64
 
-// Parallel calls do for 0 to n-1, with limited concurrency and distributed over ramp. It returns the first error.
+// Parallel calls do for each i from 0 to n-1, with limited concurrency, and spreads the calls evenly over the duration
+// ramp. It returns the first error.
 func Parallel(ctx context.Context, n int, ramp time.Duration, do func(ctx context.Context, i int) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var next atomic.Int64
 	var wg sync.WaitGroup
 	begin := time.Now()
-	for range min(together, n) {
+	for range min(maxParallel, n) {
 		wg.Go(func() {
 			for i := int(next.Add(1)) - 1; i < n; i = int(next.Add(1)) - 1 {
 				due := begin.Add(time.Duration(float64(ramp) * float64(i) / float64(n)))
@@ -248,7 +250,8 @@ func (b *bench) closeAll(ctx context.Context, conns []Conn) {
 	})
 }
 
-// every reports an interval each second until stop is called, which reports the last one. fill adds the figures.
+// every emits an Interval each second, and a final one when stop is called. It calls fill to set the statistics of
+// each.
 func (b *bench) every(phase string, fill func(*Interval)) (stop func()) {
 	last := time.Since(b.epoch)
 	report := func() {
@@ -302,7 +305,8 @@ type reading struct {
 
 // read measures the resources used by the broker. An error ends the run.
 func (b *bench) read() (r reading, err error) {
-	r.at, r.own = b.clock(), ownCPU()
+	r.at = b.clock()
+	r.own = ownCPU()
 	if b.Target.Meter != nil {
 		if r.cpu, r.rss, err = b.Target.Meter(); err != nil {
 			return r, fmt.Errorf("read the broker's resource usage: %w", err)

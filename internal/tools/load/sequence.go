@@ -21,7 +21,7 @@ type sequence struct {
 	forgotten uint64 // missing numbers for which gaps has no room
 }
 
-// span contains the numbers from from to to-1.
+// span is the half-open range [from, to) of sequence numbers.
 type span struct{ from, to uint64 }
 
 // maxGaps limits the gaps remembered for a stream. Beyond it, the older half counts as lost.
@@ -72,7 +72,7 @@ func (s *sequence) bound() {
 	s.gaps = slices.Delete(s.gaps, 0, len(old))
 }
 
-// lost returns how many of the first sent messages have not arrived.
+// lost returns how many messages have not arrived, given the total number sent.
 func (s *sequence) lost(sent uint64) uint64 {
 	n := s.forgotten + missing(s.gaps)
 	if sent > s.next {

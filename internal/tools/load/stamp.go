@@ -16,7 +16,7 @@ type stamp struct {
 
 const max48 = 1<<48 - 1
 
-// The offsets of seq and of the field after it.
+// seqAt and dueAt are the byte offsets of the fields seq and due in an encoded stamp.
 const seqAt, dueAt = 8, 14
 
 // put writes the stamp to the beginning of a payload of at least HeaderSize bytes.

@@ -29,7 +29,8 @@ func (p timetable) count(now int64) uint64 {
 	return n
 }
 
-// part returns the timetable of a worker that has some of all publishers, so that all workers together send evenly.
+// part returns one worker's share of the timetable. The rate is scaled by owns/all, the worker's fraction of the
+// publishers. The first message is delayed by start slots, so that the workers take turns.
 func (p timetable) part(start, owns, all int) timetable {
 	return timetable{
 		rate:  p.rate * float64(owns) / float64(all),

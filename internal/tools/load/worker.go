@@ -10,7 +10,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 )
 
-// worker decides when its publishers send. It runs on a goroutine of its own, or in a loop.
+// worker schedules the messages of a group of publishers. It runs on its own goroutine, or inside an event loop.
 type worker struct {
 	f    *flow
 	pubs []*publisher
@@ -18,7 +18,7 @@ type worker struct {
 
 	timetable timetable
 	next      uint64       // open loop: the number of the next message
-	batch     []*publisher // closed loop: those that are being filled
+	batch     []*publisher // closed loop: the publishers that refill is serving
 
 	wake chan struct{} // signals that ready is not empty
 	mu   sync.Mutex
@@ -70,10 +70,11 @@ func (w *worker) hasReady() bool {
 	return len(w.ready) > 0
 }
 
-// refill sends for the publishers that are ready. It returns false when the worker has finished.
+// refill fills the window of each ready publisher with new messages. It returns false when the worker has finished.
 func (w *worker) refill(ctx context.Context) (more bool) {
 	w.mu.Lock()
-	w.batch, w.ready = w.ready, w.batch[:0]
+	w.batch, w.ready = w.ready, w.batch
+	w.ready = w.ready[:0]
 	w.mu.Unlock()
 	for _, p := range w.batch {
 		p.queued.Store(false) // before checking its window
@@ -88,14 +89,16 @@ func (w *worker) allDead() bool {
 	return !slices.ContainsFunc(w.pubs, func(p *publisher) bool { return !p.dead })
 }
 
-// Waits of an open loop. Timers are used for the long ones. A late worker keeps sending for at most overtime after the
-// end.
+// Timing of an open-loop load.
 const (
-	precise  = 2 * time.Millisecond
+	// precise is the last part of a wait, for which a worker uses a high-resolution sleep instead of a timer.
+	precise = 2 * time.Millisecond
+	// overtime is how long a worker that is behind schedule may keep sending after the planned end.
 	overtime = 100 * time.Millisecond
 )
 
-// sendDue sends the next message if it is due. It returns when to call it again, or that the worker has finished.
+// sendDue sends the next message if it is due. next is when to call it again, and more is false once the worker has
+// finished.
 func (w *worker) sendDue(ctx context.Context, now int64) (next int64, more bool) {
 	f := w.f
 	if ctx.Err() != nil || len(w.pubs) == 0 {

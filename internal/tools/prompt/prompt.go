@@ -10,7 +10,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/background"
 )
 
-// Password reads a line without showing it. If ctx ends first, the terminal shows what is typed again.
+// Password reads a line from the terminal with echo turned off. It restores the echo even if ctx is cancelled first.
 func Password(ctx context.Context, terminal *os.File) ([]byte, error) {
 	fd := int(terminal.Fd())
 	before, err := term.GetState(fd)

@@ -42,10 +42,12 @@ func AppendClean[S ~string | ~[]byte](b []byte, s S) []byte {
 	return b
 }
 
-// Clean is AppendClean for strings.
+// Clean returns s with control characters, invisible characters and invalid UTF-8 escaped, so that it is safe to print
+// on one line of a terminal.
 func Clean(s string) string { return string(AppendClean(nil, s)) }
 
-// AppendCleanLines is AppendClean, but keeps line breaks and tabs.
+// AppendCleanLines appends untrusted text to b, escaped so that it cannot control a terminal. It keeps newlines and
+// tabs.
 func AppendCleanLines(b, s []byte) []byte {
 	from := 0
 	for i, c := range s {
@@ -67,8 +69,8 @@ func Width(s string) int {
 	return n
 }
 
-// Fit returns s in exactly width cells. It cuts long text, ending with …, and pads short text with spaces, on the
-// left if right is set.
+// Fit truncates or pads s to exactly width terminal cells. Truncated text ends with "…". If right is true, the text is
+// right-aligned.
 func Fit(s string, width int, right bool) string {
 	if width <= 0 {
 		return ""

@@ -65,8 +65,8 @@ func ParseFormat(s string) (*Format, error) {
 	return &Format{fields: fields}, nil
 }
 
-// ParseFields splits a format into its fields. Unless strict is set, it accepts what mosquitto_sub does: any letter
-// after @, and any width, which it reduces to the maximum.
+// ParseFields splits a format into its fields. Unless strict is set, it is as lenient as mosquitto_sub: it accepts any
+// letter after @, and clamps excessive widths instead of rejecting them.
 func ParseFields(s string, strict bool) (fields []Field, err error) {
 	for i := 0; i < len(s); {
 		p, n, err := parseField(s[i:], strict)
@@ -188,7 +188,8 @@ func (p *Field) append(b []byte, m *client.Received, clean bool) []byte {
 	return p.Pad(b, at, width, p.Zero && !p.Left && width > 0 && strings.IndexByte(numberVerb, p.Verb) >= 0)
 }
 
-// Pad fills the text in b from position at, which has the given width, up to the minimum width of the field.
+// Pad pads the text b[at:], whose current width is given, to the field's minimum width. It pads with zeros if zeros is
+// true, and otherwise with spaces.
 func (p *Field) Pad(b []byte, at, width int, zeros bool) []byte {
 	with := " "
 	if zeros {
@@ -207,7 +208,7 @@ func cutBytes(b []byte, limit int) []byte {
 	return b
 }
 
-// cutRunes returns the first characters of s.
+// cutRunes truncates s to limit characters. A negative limit means no limit.
 func cutRunes(s string, limit int) string {
 	if limit < 0 {
 		return s

@@ -39,7 +39,7 @@ func AppendJSON(b []byte, m *client.Received) []byte {
 	return append(b, '}')
 }
 
-// member begins the next member of the object that b ends in.
+// member appends a key and a colon to the unfinished JSON object in b, after a comma if one is needed.
 func member(b []byte, name string) []byte {
 	if b[len(b)-1] != '{' {
 		b = append(b, ',')
@@ -59,7 +59,8 @@ func textMember(b []byte, name, text string) []byte {
 	return AppendString(member(b, name), text)
 }
 
-// binaryMember appends data as a text, or as base64 with a name that says so.
+// binaryMember appends data as a JSON string member. Data that is not valid UTF-8 is base64-encoded, and the name gets
+// the suffix "_base64".
 func binaryMember(b []byte, name string, data []byte) []byte {
 	if utf8.Valid(data) {
 		return AppendString(member(b, name), data)
@@ -110,7 +111,7 @@ func appendProperties(b []byte, m *client.Received) []byte {
 	return b
 }
 
-// AppendString appends a JSON string. It escapes control characters and those that change the direction of text, so
+// AppendString appends s as a JSON string. It escapes control characters and bidirectional formatting characters, so
 // that the result is safe for a terminal. Invalid UTF-8 becomes U+FFFD.
 func AppendString[S ~string | ~[]byte](b []byte, s S) []byte {
 	b = append(b, '"')

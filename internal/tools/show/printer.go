@@ -26,12 +26,12 @@ type Printer struct {
 	Format *Format
 	// NoNewline omits the newline after a message, except after a hex dump.
 	NoNewline bool
-	// Clean escapes control characters in topics, payloads and properties, for a terminal. Those in the Format itself
-	// are kept.
+	// Clean escapes control characters in topics, payloads and properties, for a terminal. Control characters in the
+	// Format itself are kept.
 	Clean bool
 	// Pretty writes JSON on several lines, indented.
 	Pretty bool
-	// Sparkplug has the births for Decoded. It is nil if payloads stay as they are.
+	// Sparkplug remembers the birth messages that are needed to decode Sparkplug B. If nil, payloads are not decoded.
 	Sparkplug *sparkplug.Table
 }
 
@@ -80,7 +80,7 @@ func (p *Printer) AppendLines(b, text []byte) []byte {
 	return append(b, text...)
 }
 
-// Indent formats the text in b from position at on several lines if it is JSON.
+// Indent pretty-prints b[at:] if it is valid JSON. Otherwise it returns b unchanged.
 func Indent(b []byte, at int) []byte {
 	var out bytes.Buffer
 	if json.Indent(&out, b[at:], "", "  ") != nil {

@@ -5,8 +5,9 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Decoded returns the message to print in place of m: if Sparkplug is set and can read it, one with its topic and its
-// metrics as JSON. Call it also for messages that are not printed, because births name the metrics of later ones.
+// Decoded converts a Sparkplug B message into a message with a JSON payload. It returns m itself if p.Sparkplug is nil
+// or m cannot be decoded. Call it even for messages that are not printed, because birth messages define the metric
+// names that later messages need.
 func (p *Printer) Decoded(m *client.Received) *client.Received {
 	if p.Sparkplug == nil {
 		return m

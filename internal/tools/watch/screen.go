@@ -2,7 +2,7 @@ package watch
 
 // Control sequences. The table uses the alternate screen, so that the previous content of the terminal is restored.
 const (
-	// Enter goes to the other screen and hides the cursor; Leave undoes it.
+	// Enter switches to the alternate screen and hides the cursor. Leave restores both.
 	Enter = "\x1b[?1049h\x1b[?25l\x1b[2J"
 	Leave = "\x1b[?25h\x1b[?1049l"
 )

@@ -13,9 +13,9 @@ import (
 	"time"
 )
 
-// What a Table keeps of a topic, at most.
+// Limits on the size of a table row, in bytes.
 const (
-	maxTopic = 4096 // longer topics count as others
+	maxTopic = 4096 // a longer topic gets no row, and is only counted
 	maxValue = 1024 // bytes of the payload
 )
 
