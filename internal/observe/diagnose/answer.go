@@ -1,5 +1,6 @@
-// Package diagnose explains why a client gets the messages of a topic, or not, or twice. Gather collects what one
-// broker knows about a question, and Explain draws the conclusions from the facts of all nodes. Start at explain.go.
+// Package diagnose explains why a client receives, misses or gets duplicates of the messages of a topic. Gather
+// collects what one broker knows about a question, and Explain draws the conclusions from the facts of all nodes. Start
+// at explain.go.
 package diagnose
 
 import (
@@ -29,11 +30,11 @@ type DeliveryReason struct {
 	Last   time.Time `json:"last,omitzero" doc:"When it last happened."`
 
 	verdict Verdict
-	leads   bool // it explains the other reasons
-	lasts   bool // it is a state, which a later delivery does not end
+	leads   bool // the reason explains the other reasons, so it is listed first
+	lasts   bool // the reason is a lasting state, which a later delivery does not end
 }
 
-// Verdict is what a reason means for the messages. The gravest comes first.
+// Verdict says whether, according to one reason, the client gets the messages. Lower values are more severe.
 type Verdict uint8
 
 // The verdicts. A remark does not change the answer.
@@ -45,15 +46,15 @@ const (
 	remark
 )
 
-// Add adds a reason behind those that are at least as grave, and updates Gets.
+// Add inserts r with the verdict v, after all reasons that are at least as severe, and updates Gets.
 func (d *Delivery) Add(v Verdict, r DeliveryReason) {
 	r.verdict = v
 	d.Reasons = append(d.Reasons, r)
-	d.settle()
+	d.sortReasons()
 }
 
-// settle puts the reasons in order, and updates Gets.
-func (d *Delivery) settle() {
+// sortReasons sorts the reasons by severity, with the leading reasons first, and updates Gets.
+func (d *Delivery) sortReasons() {
 	rank := func(r DeliveryReason) int {
 		if r.leads {
 			return -1
@@ -89,14 +90,15 @@ func (d Delivery) Text() string {
 	return s.String()
 }
 
-// quote shows a topic with its blanks and invisible characters.
+// quote shortens and quotes a topic, so that spaces and invisible characters show.
 func quote(name string) string { return strconv.Quote(phrase.Shorten(name, 200)) }
 
 func clock(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
 func seconds(n uint32) time.Duration { return time.Duration(n) * time.Second }
 
-// firstAndOthers names the first of some clients or topics, and counts the others.
+// firstAndOthers summarizes a list as, for example, "a and 2 other clients". If incomplete is set, the count is worded
+// as a lower bound.
 func firstAndOthers(all []string, noun string, incomplete bool) string {
 	if len(all) == 1 {
 		return all[0]
@@ -104,7 +106,7 @@ func firstAndOthers(all []string, noun string, incomplete bool) string {
 	return all[0] + " and " + atLeast(incomplete, phrase.Count(len(all)-1, "other "+noun))
 }
 
-// nameOf names a publisher.
+// nameOf returns the name to show for a publisher. An empty client identifier stands for the broker.
 func nameOf(client string) string { return cmp.Or(client, "the broker") }
 
 func times(n int) string {
@@ -114,7 +116,7 @@ func times(n int) string {
 	return fmt.Sprint(n, " times")
 }
 
-// codeAndText joins a reason code and its details, unless they only repeat it.
+// codeAndText joins a reason code and its details. It omits details that only repeat the name of the code.
 func codeAndText(code packet.Reason, text string) string {
 	if strings.HasPrefix(strings.ToLower(code.String()), text) {
 		return code.String()

@@ -19,7 +19,8 @@ func (x *inquiry) explainClient() {
 	x.presence()
 }
 
-// resolveUser replaces a name that only a user has by the last client identifier of that user.
+// resolveUser handles a question that gives a user name instead of a client identifier. It switches the inquiry to the
+// identifier with which that user last connected.
 func (x *inquiry) resolveUser() {
 	isClient := x.hasSession || len(x.subscriber.connections) > 0
 	login := x.lastLogin(x.Client)
@@ -59,7 +60,8 @@ func (x *inquiry) troubleWithTopics() {
 	}
 }
 
-// presence adds whether the client is online, unless another reason says that it is not.
+// presence adds a reason that says whether the client is online. For an offline client, it adds nothing if the verdict
+// is already No.
 func (x *inquiry) presence() {
 	h := x.subscriber
 	switch end := h.last().end; {

@@ -16,9 +16,10 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// Reasons in the connections and the session of a client.
+// This file finds the reasons that lie in a client's connections and session.
 
-// sharedIdentifier adds connections of a client that have replaced each other.
+// sharedIdentifier adds a reason if connections with the same client identifier have taken over from each other. who
+// names the client in the text, such as "the subscriber".
 func (x *inquiry) sharedIdentifier(h *clientPast, who string) {
 	if x.displacement(h, who) {
 		return
@@ -86,7 +87,7 @@ func (x *inquiry) areTwoPrograms(old, next connection) bool {
 	return host(old.end.Address) != host(b.Address) || x.Publisher == x.Client || publishes
 }
 
-// cannotConnect adds why the subscriber is not connected, unless it has left by itself.
+// cannotConnect adds a reason if the broker has refused or disconnected the subscriber.
 func (x *inquiry) cannotConnect() {
 	if r, ok := x.refusedConnection(x.subscriber, "it"); ok {
 		r.Reason = "connection refused"
@@ -98,14 +99,14 @@ func (x *inquiry) cannotConnect() {
 		return
 	}
 	x.refusedAtItsHost(end)
-	if isThrownOut(end) {
-		x.Add(No, thrownOut(x.subscriber, "disconnected", "it"))
+	if isEndedByBroker(end) {
+		x.Add(No, endedByBroker(x.subscriber, "disconnected", "it"))
 	}
 }
 
-// thrownOut describes the connections of a client that the broker has ended. There is at least one.
-func thrownOut(h *clientPast, reason, who string) DeliveryReason {
-	all := h.ends(time.Time{}, isThrownOut)
+// endedByBroker describes the client's connections that the broker has ended. h must contain at least one such connection.
+func endedByBroker(h *clientPast, reason, who string) DeliveryReason {
+	all := h.ends(time.Time{}, isEndedByBroker)
 	end := all[len(all)-1]
 	return DeliveryReason{
 		Reason: reason, Hint: hintFor(h.causeOf(end)), Count: len(all), Last: end.At,
@@ -114,7 +115,7 @@ func thrownOut(h *clientPast, reason, who string) DeliveryReason {
 	}
 }
 
-// endHint says what helps a client whose connection was refused or ended with a code.
+// endHint returns advice for a client whose connection was refused or ended with the given reason code.
 func endHint(code packet.Reason) string {
 	switch code {
 	case packet.BadUserNameOrPassword, packet.NotAuthorized, packet.BadAuthenticationMethod:
@@ -160,7 +161,8 @@ func (x *inquiry) neverSeen(id string) string {
 	return text
 }
 
-// sessionEnded describes the end of the session that the subscriber had at a time. lost says what that has cost it.
+// sessionEnded describes how the subscriber's session ended. existed is a time at which the session still existed, and
+// lost is a phrase that says what the subscriber has lost with it.
 func (x *inquiry) sessionEnded(existed time.Time, lost string) DeliveryReason {
 	const persist = "connect without clean start (clean session), and in MQTT 5 with a session expiry interval"
 	last, next := x.subscriber.sessionEnd(existed)
@@ -182,9 +184,11 @@ func (x *inquiry) sessionEnded(existed time.Time, lost string) DeliveryReason {
 		}
 	case last != nil && last.At.Add(seconds(last.Expiry)).Before(until):
 		r.Text = fmt.Sprintf("its session expired, because it was offline for more than %v", seconds(last.Expiry))
-		r.Hint, r.Last = "use a longer session expiry interval", last.At.Add(seconds(last.Expiry))
+		r.Hint = "use a longer session expiry interval"
+		r.Last = last.At.Add(seconds(last.Expiry))
 	case next != nil && (next.Replaced || (last != nil && next.CleanStart)):
-		r.Reason, r.Text = "session replaced", "it connected from "+host(next.Address)+" with clean start, which discarded its session"
+		r.Reason = "session replaced"
+		r.Text = "it connected from " + host(next.Address) + " with clean start, which discarded its session"
 		r.Hint = "always connect without clean start (clean session)"
 	default:
 		r.Text = "its session has ended, and the broker does not remember why"
@@ -194,13 +198,13 @@ func (x *inquiry) sessionEnded(existed time.Time, lost string) DeliveryReason {
 	return r
 }
 
-// disconnectedBefore adds that the broker has recently disconnected a subscriber that is connected now.
+// disconnectedBefore adds a reason if the broker has recently disconnected a subscriber that is now online again.
 func (x *inquiry) disconnectedBefore() {
-	ends := x.subscriber.ends(x.now.Add(-recently), isThrownOut)
+	ends := x.subscriber.ends(x.now.Add(-recently), isEndedByBroker)
 	if len(ends) == 0 {
 		return
 	}
-	r := thrownOut(x.subscriber, "disconnected", "it")
+	r := endedByBroker(x.subscriber, "disconnected", "it")
 	r.Text += "; it is online again"
 	if len(ends) == 1 {
 		x.Add(remark, r)
@@ -210,9 +214,10 @@ func (x *inquiry) disconnectedBefore() {
 	x.Add(Some, r)
 }
 
-// reconnected adds the recent ends of connections that have no reason of their own, for clients that are back.
+// reconnected adds a remark if the subscriber or the publisher is back online after a recent disconnection. It skips
+// takeovers and disconnections by the broker, which are reported separately.
 func (x *inquiry) reconnected() {
-	other := func(end *broker.Activity) bool { return !isThrownOut(end) && !isTakeover(end) }
+	other := func(end *broker.Activity) bool { return !isEndedByBroker(end) && !isTakeover(end) }
 	if x.session.Connected {
 		x.cameBack(x.subscriber, "reconnected", "it", other)
 	}
@@ -227,7 +232,7 @@ func (x *inquiry) reconnected() {
 	}
 }
 
-// cameBack adds the recent ends of a connected client that satisfy f.
+// cameBack adds a remark about the recent disconnections that satisfy f, for a client that is online again.
 func (x *inquiry) cameBack(h *clientPast, reason, who string, f func(*broker.Activity) bool) {
 	since := x.now.Add(-recently)
 	ends := h.ends(since, f)
@@ -247,7 +252,7 @@ func (x *inquiry) cameBack(h *clientPast, reason, who string, f func(*broker.Act
 	x.Add(remark, r)
 }
 
-// absent adds that a subscriber with a session is not connected.
+// absent adds the reason that the subscriber has a session but is offline.
 func (x *inquiry) absent() {
 	waiting := x.session.Queued + x.session.Inflight
 	r := DeliveryReason{
@@ -268,13 +273,15 @@ func (x *inquiry) absent() {
 	x.Add(No, r)
 }
 
-// A client that works well has at most manyOutbound bytes waiting to be written, and answers within this time.
+// A healthy client has at most manyOutbound bytes waiting to be written, and acknowledges each message within
+// acknowledgedWithin.
 const (
 	manyOutbound       = 64 << 10
 	acknowledgedWithin = 2 * time.Second
 )
 
-// connectionState adds what keeps messages from a connected subscriber now.
+// connectionState adds the reasons that currently keep messages from a connected subscriber: access rules, a slow
+// connection, or missing acknowledgements.
 func (x *inquiry) connectionState() {
 	c := cmp.Or(x.Connection, &Connection{})
 	if names := slices.Sorted(maps.Keys(c.Forbidden)); len(names) > 0 && !x.has("not permitted") {

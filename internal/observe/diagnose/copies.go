@@ -13,15 +13,17 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// Reasons why a client has got a message more than once. They are remarks, because it misses nothing.
+// This file finds the reasons why a client has received a message more than once. They are only remarks, because the
+// client misses nothing.
 
-// Messages with the same topic and payload count as one if they come within these times, or if the later one has DUP.
+// Messages with the same topic and payload count as duplicates if they arrive within these intervals, or if the later
+// message has the DUP flag.
 const (
 	samePublisherWithin = 500 * time.Millisecond // a sensor may report the same value in each second
 	twoSourcesWithin    = 5 * time.Second
 )
 
-// copies adds each cause of copies, with the latest message that it concerns.
+// copies adds a remark for each cause of duplicate messages. Each remark describes the latest occurrence.
 func (x *inquiry) copies() {
 	all := x.sentMessages()
 	byTopic := map[string][]broker.Activity{} // the broker remembers few messages of each, so the search is short
@@ -30,7 +32,7 @@ func (x *inquiry) copies() {
 	}
 	for _, m := range slices.Backward(all) {
 		upToHere := byTopic[m.Topic]
-		x.repeated(twinsOf(upToHere))
+		x.repeated(duplicatesOf(upToHere))
 		byTopic[m.Topic] = upToHere[:len(upToHere)-1]
 	}
 	if m, ok := x.retainedMessage(); ok {
@@ -50,7 +52,8 @@ func (x *inquiry) sentMessages() (all []broker.Activity) {
 	return all
 }
 
-// wasSent is fateOf for any client, also one whose session has ended.
+// wasSent reports whether the broker sent m to the subscriber. It works even if the subscription or the session has
+// ended since.
 func (x *inquiry) wasSent(m *broker.Activity) bool {
 	if end := x.subscriber.last().end; !x.session.Connected && (end == nil || m.At.After(end.At)) {
 		return false // at best it waits in the queue
@@ -66,8 +69,8 @@ func (x *inquiry) wasSent(m *broker.Activity) bool {
 	return next == nil || next.At.After(m.At)
 }
 
-// twinsOf returns the last of some messages and the earlier ones that it repeats, the oldest first.
-func twinsOf(all []broker.Activity) []broker.Activity {
+// duplicatesOf returns the last message in all together with its earlier duplicates, oldest first.
+func duplicatesOf(all []broker.Activity) []broker.Activity {
 	twins := []broker.Activity{all[len(all)-1]}
 	for _, m := range slices.Backward(all[:len(all)-1]) {
 		if slices.ContainsFunc(twins, func(later broker.Activity) bool { return repeats(&later, &m) }) && !isEarlierReport(&m, twins) {
@@ -90,8 +93,9 @@ func repeats(m, earlier *broker.Activity) bool {
 	}
 }
 
-// isEarlierReport reports whether the publisher of a message has a later one among the twins that does not repeat it.
-// So two sources that send the same value again and again make pairs.
+// isEarlierReport reports whether m is a separate message that merely has the same payload: the next message from its
+// publisher in twins is not a repetition of m. Without this check, two sources that keep sending the same value would
+// form one long chain of duplicates instead of pairs.
 func isEarlierReport(m *broker.Activity, twins []broker.Activity) bool {
 	for _, next := range slices.Backward(twins) {
 		if next.ClientID == m.ClientID {
@@ -101,7 +105,7 @@ func isEarlierReport(m *broker.Activity, twins []broker.Activity) bool {
 	return false
 }
 
-// repeated adds why messages are twins, unless later twins had the same cause.
+// repeated adds a remark that explains a group of duplicate messages, unless the same cause is already listed.
 func (x *inquiry) repeated(twins []broker.Activity) {
 	m := twins[len(twins)-1]
 	var sources []string
@@ -141,8 +145,8 @@ func (x *inquiry) repeated(twins []broker.Activity) {
 	}
 }
 
-// retainedMessage returns the message that the topic retains. If the broker does not remember how it came, only
-// Topic and At are known.
+// retainedMessage returns the retained message of the topic. If the broker no longer remembers its publication, only
+// Topic, At and Retain are set.
 func (x *inquiry) retainedMessage() (m broker.Activity, ok bool) {
 	if x.retained == nil {
 		return m, false
@@ -155,7 +159,7 @@ func (x *inquiry) retainedMessage() (m broker.Activity, ok bool) {
 	return broker.Activity{Topic: x.retained.Topic, At: x.retained.Since.Add(time.Second), Retain: true}, true // Since is rounded down
 }
 
-// requestsFor returns the SUBSCRIBEs that have brought a retained message. [MQTT-3.8.4-4]
+// requestsFor returns the client's SUBSCRIBE requests that made the broker send the retained message m. [MQTT-3.8.4-4]
 func (x *inquiry) requestsFor(m *broker.Activity) (all []broker.Activity) {
 	for _, a := range x.subscriber.requests {
 		s := broker.SubscriptionInfo{Filter: a.Topic}
@@ -170,7 +174,7 @@ func (x *inquiry) requestsFor(m *broker.Activity) (all []broker.Activity) {
 	return all
 }
 
-// subscribedAgain adds the SUBSCRIBEs that have brought a retained message which the client had got before.
+// subscribedAgain adds a remark if a SUBSCRIBE has made the client receive the retained message m again.
 func (x *inquiry) subscribedAgain(m *broker.Activity) {
 	all := x.requestsFor(m)
 	live := m.Kind == broker.MessagePublished && x.wasSent(m)
@@ -200,21 +204,21 @@ func (x *inquiry) resent() []broker.Activity {
 	})
 }
 
-// resentOf returns those of them that are a certain message.
+// resentOf returns the retransmissions of m.
 func (x *inquiry) resentOf(m *broker.Activity) []broker.Activity {
 	return slices.DeleteFunc(x.resent(), func(a broker.Activity) bool {
 		return a.Topic != m.Topic || a.Checksum != m.Checksum || a.At.Before(m.At)
 	})
 }
 
-// resentLast reports whether the present connection has got the last message again.
+// resentLast reports whether the topic's last message was retransmitted on the current connection.
 func (x *inquiry) resentLast() bool {
 	m := x.lastMessage()
 	n := len(x.resentOf(&m))
 	return n > 0 && n >= len(x.subscriber.ends(m.At, anyEnd))
 }
 
-// sentAgain adds the resent messages. The broker remembers only the first few of each connection.
+// sentAgain adds a remark about retransmitted messages. The broker remembers only the first few per connection.
 func (x *inquiry) sentAgain() {
 	if all := x.resent(); len(all) > 0 {
 		x.Add(remark, DeliveryReason{
@@ -226,7 +230,8 @@ func (x *inquiry) sentAgain() {
 	}
 }
 
-// separateFilters returns the subscriptions that each get a copy of a message: the shared ones, and one of the others.
+// separateFilters returns the quoted filters that each get their own copy of a message to the topic name: every
+// matching shared subscription, and the first matching ordinary subscription.
 func (x *inquiry) separateFilters(name string) (all []string) {
 	plain := false
 	for _, s := range x.subs.Matching {
@@ -248,16 +253,17 @@ func (x *inquiry) severalSubscriptions() {
 	}
 }
 
-// timesSent returns how often a message was sent to the client, with its twins. exact is false if the broker may have
-// forgotten copies.
+// timesSent returns how often m was sent to the client, counting its duplicates. exact is false if the broker may have
+// forgotten some copies.
 func (x *inquiry) timesSent(m *broker.Activity) (n int, exact bool) {
 	exact = !x.subscriber.lacksRequests(m.At) && !x.has("several subscriptions")
 	all := x.sentMessages()
 	if i := slices.Index(all, *m); i >= 0 {
-		twins := twinsOf(all[:i+1])
+		twins := duplicatesOf(all[:i+1])
 		n = len(twins)
 		sampled := slices.ContainsFunc(all, func(a broker.Activity) bool { return a.Sampled && m.At.Sub(a.At) < twoSourcesWithin })
-		exact = exact && !sampled && !twins[0].Dup && m.Checksum != 0 && n < recent.MessagesPerTopic
+		mayLackCopies := sampled || twins[0].Dup || m.Checksum == 0 || n >= recent.MessagesPerTopic
+		exact = exact && !mayLackCopies
 	}
 	if kept, ok := x.retainedMessage(); ok && kept == *m {
 		n += len(x.requestsFor(m))
@@ -268,7 +274,7 @@ func (x *inquiry) timesSent(m *broker.Activity) (n int, exact bool) {
 	return max(n, 1) + again, exact && again >= len(interrupted)
 }
 
-// howOften completes the description of a delivery.
+// howOften appends to r how many times m was sent, and adjusts the hint accordingly.
 func (x *inquiry) howOften(r *DeliveryReason, m *broker.Activity) {
 	n, exact := x.timesSent(m)
 	r.Text += " " + atLeast(!exact, times(n))

@@ -18,7 +18,7 @@ func atLeast(incomplete bool, count string) string {
 	return count
 }
 
-// lacksMessages reports whether the topic may have had more messages than the facts have.
+// lacksMessages reports whether some messages to the topic may be missing from the facts.
 func (x *inquiry) lacksMessages() bool {
 	counts := map[string]int{}
 	for _, a := range x.Activities {
@@ -33,16 +33,16 @@ func (x *inquiry) lacksMessages() bool {
 	return x.ForgotTopics || len(x.Silent) > 0
 }
 
-// lacksLosses reports whether more messages may be lost or refused than Lost has.
+// lacksLosses reports whether some lost or refused messages may be missing from f.Lost.
 func (f *Facts) lacksLosses() bool { return f.ForgotLosses || len(f.Silent) > 0 }
 
-// lacksEnds reports whether the end of a connection since a time may be missing.
+// lacksEnds reports whether the history may be missing a disconnection after since.
 func (h *clientPast) lacksEnds(since time.Time) bool {
 	hasOlder := slices.ContainsFunc(h.connections, func(c connection) bool { return c.end != nil && c.end.At.Before(since) })
 	return h.silentNode || (h.truncated() && !hasOlder)
 }
 
-// lacksRequests reports whether a SUBSCRIBE since a time may be missing.
+// lacksRequests reports whether the history may be missing a SUBSCRIBE after since.
 func (h *clientPast) lacksRequests(since time.Time) bool {
 	// The broker forgets first and repeated subscriptions separately, so an old one says nothing about the other kind.
 	hasLater := slices.ContainsFunc(h.requests, func(a broker.Activity) bool { return a.At.After(since) })

@@ -9,16 +9,18 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// How near a filter is to a topic. Below related, it is the number of their common levels.
+// Scores for the similarity of a filter and a topic. A score below related is the number of leading levels that the two
+// have in common.
 const (
 	related  = 500  // they have the same names in another arrangement
-	misspelt = 1000 // they differ by a slip
+	misspelt = 1000 // they differ by a typing mistake
 )
 
-// maxCompared is the length of two topics together from which they are not compared, as that takes too long.
+// maxCompared limits the combined length of two topics that are compared. Longer topics would take too much time.
 const maxCompared = 2048
 
-// slips are the small ways in which two spellings of a topic differ, with what removes each.
+// slips lists common mistakes in spelling a topic. Each entry has a description, and a function that normalizes a topic
+// so that the mistake makes no difference.
 var slips = []struct {
 	text   string
 	remove func(string) string
@@ -40,8 +42,8 @@ func without(s string, drop func(rune) bool) string {
 	return strings.Join(strings.FieldsFunc(s, drop), "")
 }
 
-// distance says how near a filter is to a topic that it does not match, and what is wrong. 0: they have nothing in
-// common. The filter may be invalid.
+// distance scores how similar a filter is to a topic that it does not match, and describes the difference. A higher
+// score means more similar, and 0 means nothing in common. The filter may be invalid.
 func distance(filter, name string) (near int, wrong string) {
 	if filter == "" || name == "" || len(filter)+len(name) > maxCompared {
 		return 0, ""
@@ -62,7 +64,8 @@ func distance(filter, name string) (near int, wrong string) {
 	return distanceOfLevels(strings.Split(filter, "/"), strings.Split(name, "/"))
 }
 
-// slipsBetween returns the slips that keep a filter from matching a topic, or nil if more is wrong.
+// slipsBetween describes the spelling mistakes that keep filter from matching name. It returns nil if correcting them
+// would not be enough.
 func slipsBetween(filter, name string) (found []string) {
 	matchesWithout := func(kept int) bool {
 		f := filter
@@ -103,12 +106,13 @@ func distanceOfLevels(filter, name []string) (near int, wrong string) {
 	wrong = fmt.Sprintf("it has %q where the topic has %q", filter[near], name[near])
 	f := filter[near:]
 	n := name[near:]
+	nextIsLiteral := len(f) > 1 && f[1] != "#" && f[1] != "+"
 	switch {
 	case isTypo(f[0], n[0]) && matches(append([]string{"+"}, f[1:]...), append([]string{"x"}, n[1:]...)):
 		return misspelt, wrong
 	case len(n) > 1 && matches(f, n[1:]) && len(name) > 2:
 		return related, fmt.Sprintf("it lacks the level %q", n[0])
-	case len(f) > 1 && f[1] != "#" && f[1] != "+" && matches(f[1:], n) && len(filter) > 2:
+	case nextIsLiteral && matches(f[1:], n) && len(filter) > 2:
 		return related, fmt.Sprintf("the topic lacks the level %q", f[0])
 	case slices.Equal(sortedLevels(filter), sortedLevels(name)):
 		return related + len(name), "they have the same levels in another order"
@@ -146,6 +150,12 @@ func isTypo(a, b string) bool {
 		y = y[:len(y)-1]
 	}
 	swapped := len(x) == 2 && len(y) == 2 && x[0] == y[1] && x[1] == y[0]
-	return (swapped || (len(x) <= 1 && len(y) <= 1)) && !strings.ContainsAny(string(x)+string(y), "0123456789") &&
-		!(strings.ContainsAny(a, "0123456789") && len(x) == len(y))
+	oneLetter := len(x) <= 1 && len(y) <= 1
+	if !swapped && !oneLetter {
+		return false
+	}
+	if strings.ContainsAny(string(x)+string(y), "0123456789") {
+		return false
+	}
+	return !strings.ContainsAny(a, "0123456789") || len(x) != len(y)
 }

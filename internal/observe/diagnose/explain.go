@@ -10,7 +10,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 )
 
-// inquiry is the work on one question.
+// inquiry holds the state for answering one question. Most of its methods check for one possible cause, and add a
+// reason to the embedded Delivery if they find it. Their order matters, because some look at the reasons found so far.
 type inquiry struct {
 	Question
 	*Facts
@@ -24,18 +25,18 @@ type inquiry struct {
 	messages   []broker.Activity    // to the topic, the oldest first
 	ofOthers   int                  // messages to the topic that are left out, because the question names another publisher
 	unmatched  string               // a topic of the question that has messages, and that the client does not subscribe to
-	retained   *broker.RetainedInfo // the latest of the topic, or nil
-	partial    bool                 // the result of lacksMessages
+	retained   *broker.RetainedInfo // the topic's latest retained message, or nil
+	partial    bool                 // messages may be incomplete
 	doubtful   bool                 // a reason casts doubt on the delivery of the last message
 }
 
 const (
-	recently = time.Hour       // how long the trouble of connections counts
-	justNow  = 5 * time.Minute // how long trouble comes first although a later message was delivered
+	recently = time.Hour       // how long a connection problem stays relevant
+	justNow  = 5 * time.Minute // how long a problem affects the verdict even though a later message was delivered
 )
 
-// Explain answers a question. It asks b only for what all nodes of a cluster know alike: sessions, subscriptions and
-// retained messages. Of two equally grave reasons, the one that is found first comes first.
+// Explain answers q from the facts f. It queries b only for state that all nodes of a cluster share: sessions,
+// subscriptions and retained messages. Equally severe reasons are listed in the order in which they are found.
 func Explain(b *broker.Broker, q Question, f *Facts, now time.Time) Delivery {
 	x := &inquiry{Question: q, Facts: f, b: b, now: now, subscriber: pastOf(q.Client, f)}
 	x.session, x.hasSession = b.Session(q.Client)
@@ -101,7 +102,7 @@ func (x *inquiry) conclude() {
 				clock(end.At), end.ClientID, howEnded(end))
 			r.Hint = "publish and subscribe with QoS 1 and persistent sessions, so that messages outlast a connection"
 		}
-		x.markOver(r.Last)
+		x.markResolved(r.Last)
 		x.Add(v, r)
 	} else if x.verdict() > Some && !x.has("session resumed") {
 		x.Add(Unknown, x.nothingPublished())
@@ -117,8 +118,9 @@ func (x *inquiry) conclude() {
 	x.Add(remark, DeliveryReason{Reason: "subscribed", Text: text})
 }
 
-// markOver marks the trouble that a delivery has followed.
-func (x *inquiry) markOver(delivered time.Time) {
+// markResolved annotates the problems that were followed by a successful delivery at the given time. It downgrades problems
+// older than justNow to remarks.
+func (x *inquiry) markResolved(delivered time.Time) {
 	for i := range x.Reasons {
 		if r := &x.Reasons[i]; r.verdict == Some && !r.lasts && r.Last.Before(delivered) {
 			r.Text += "; a later message was delivered"
@@ -130,7 +132,8 @@ func (x *inquiry) markOver(delivered time.Time) {
 	}
 }
 
-// silentNodes adds the nodes that did not answer. That comes first if the answer rests on what has not happened.
+// silentNodes adds a reason that names the nodes that did not answer. The reason is listed first if the client was last
+// connected to such a node, or if the answer relies on the absence of an event, which a silent node may have seen.
 func (x *inquiry) silentNodes() {
 	if len(x.Silent) == 0 {
 		return

@@ -25,15 +25,15 @@ type Question struct {
 // beginning returns the part of a topic or an identifier that the broker remembers.
 func beginning(text string) string { return phrase.Cut(text, broker.RememberedBytes) }
 
-// same compares a text with one of which the broker may have remembered only the beginning.
+// same reports whether known equals text, allowing for the broker having truncated known.
 func same(known, text string) bool { return known == text || known == beginning(text) }
 
-// about reports whether the question is about a topic name.
+// about reports whether the topic or filter of the question covers the given topic name.
 func (q *Question) about(name string) bool {
 	return q.Topic != "" && (same(name, q.Topic) || topic.Match(withoutShare(q.Topic), name))
 }
 
-// fits reports whether a filter gets messages that the question is about.
+// fits reports whether filter matches any topic that the question asks about.
 func (q *Question) fits(filter string) bool {
 	f, err := topic.ParseFilter(filter)
 	if asked := withoutShare(q.Topic); topic.HasWildcard(asked) {
@@ -56,10 +56,11 @@ type Facts struct {
 	Failures []recent.Ending // the latest first, like the next two
 	Refused  []broker.RefusedSubscription
 	Lost     []broker.LostMessage
-	// Unnamed are losses whose topics are forgotten, up to their Last. Losses before LossesSince may be missing.
+	// Unnamed lists the losses whose topics the broker has forgotten. Last is the latest time at which such a loss may
+	// have happened. Losses before LossesSince may be missing.
 	Unnamed     []broker.Loss
 	LossesSince time.Time
-	// RefusedOther is another topic to which the publisher has sent a message in vain.
+	// RefusedOther is another topic for which the broker has refused a message from the publisher.
 	RefusedOther string
 	Delayed      broker.Activity // the last message for the topic with the prefix $delayed/, or a zero one
 	Connection   *Connection     // nil unless the client is connected to one of the brokers
@@ -83,7 +84,7 @@ type Connection struct {
 	Forbidden        map[string]string // the access rules that keep topics from it
 }
 
-// Limits of the facts of one broker that are about other topics and clients.
+// Limits on how much one broker gathers about other topics and clients.
 const (
 	maxOthers   = 32
 	maxRetained = 10_000 // topics that are compared
@@ -145,8 +146,8 @@ func Gather(b *broker.Broker, q Question, forbidden func(name string) string) Fa
 	return f
 }
 
-// findUnnamed sets Unnamed to those losses that matter and of which single messages are forgotten. It also sets
-// LossesSince and ForgotLosses.
+// findUnnamed sets f.Unnamed to the losses that satisfy matters and whose individual messages the broker no longer
+// remembers in full. It also sets LossesSince and ForgotLosses.
 func (f *Facts) findUnnamed(b *broker.Broker, matters func(*broker.Loss) bool) {
 	all := b.RecentLosses("")
 	single := b.LostMessages(func(broker.LostMessage) bool { return true })
@@ -158,7 +159,8 @@ func (f *Facts) findUnnamed(b *broker.Broker, matters func(*broker.Loss) bool) {
 		if !matters(&l) && !l.Refused { // any publisher may have used the topic
 			continue
 		}
-		known, last := uint64(0), l.Last.Add(time.Second) // it is rounded down
+		known := uint64(0)
+		last := l.Last.Add(time.Second) // Last is rounded down
 		for _, m := range single {
 			if m.ClientID == l.ClientID && m.Refused == l.Refused && m.Why == l.Why {
 				known++
@@ -178,12 +180,12 @@ func (f *Facts) findUnnamed(b *broker.Broker, matters func(*broker.Loss) bool) {
 	}
 }
 
-// names reports whether the question has a user name in place of a client identifier.
+// names reports whether the question gives this user name in place of a client identifier.
 func (q *Question) names(user string) bool {
 	return user != "" && (strings.EqualFold(user, q.Client) || strings.EqualFold(user, q.Publisher))
 }
 
-// concerns reports whether an activity makes its client a part of the answer.
+// concerns reports whether the activity a makes its client relevant to the question.
 func (q *Question) concerns(a *broker.Activity) bool {
 	switch a.Kind {
 	case broker.MessagePublished:
@@ -198,8 +200,9 @@ func (q *Question) concerns(a *broker.Activity) bool {
 	return false
 }
 
-// choose returns the activities of the involved clients, the messages to the topic, and the last message of some other
-// topics: those that are most alike, and those of the publisher.
+// choose selects the activities that the answer needs: the activities of the involved clients, the messages to the
+// topic, and the last message of up to maxOthers other topics. It prefers similar topics and topics that the publisher
+// uses.
 func (q *Question) choose(all []broker.Activity, involved map[string]bool) (chosen []broker.Activity) {
 	type other struct {
 		broker.Activity
@@ -230,7 +233,7 @@ func (q *Question) choose(all []broker.Activity, involved map[string]bool) (chos
 
 func byTime(a, b broker.Activity) int { return a.At.Compare(b.At) }
 
-// connectionOf returns nil unless the client is connected to this broker.
+// connectionOf returns the state of the subscriber's connection, or nil if the client is not connected to b.
 func connectionOf(b *broker.Broker, q *Question) *Connection {
 	s, _ := b.Session(q.Client)
 	c := &Connection{Outbound: s.Outbound, Queued: s.Queued, Sent: s.PublishOut, Forbidden: map[string]string{}}
@@ -266,8 +269,10 @@ func (f *Facts) Merge(other *Facts) {
 	slices.SortStableFunc(f.Failures, func(a, b recent.Ending) int { return b.At.Compare(a.At) })
 	slices.SortStableFunc(f.Refused, func(a, b broker.RefusedSubscription) int { return b.At.Compare(a.At) })
 	slices.SortStableFunc(f.Lost, func(a, b broker.LostMessage) int { return b.At.Compare(a.At) })
-	f.ClientsSince, f.TopicsSince = later(f.ClientsSince, other.ClientsSince), later(f.TopicsSince, other.TopicsSince)
-	f.Unnamed, f.LossesSince = append(f.Unnamed, other.Unnamed...), later(f.LossesSince, other.LossesSince)
+	f.ClientsSince = later(f.ClientsSince, other.ClientsSince)
+	f.TopicsSince = later(f.TopicsSince, other.TopicsSince)
+	f.Unnamed = append(f.Unnamed, other.Unnamed...)
+	f.LossesSince = later(f.LossesSince, other.LossesSince)
 	f.RulesChanged = later(f.RulesChanged, other.RulesChanged)
 	f.RefusedOther = cmp.Or(f.RefusedOther, other.RefusedOther)
 	f.ForgotClients = f.ForgotClients || other.ForgotClients
@@ -288,7 +293,7 @@ func later(a, b time.Time) time.Time {
 	return a
 }
 
-// HasMessages reports whether a message has come to the topic of a question.
+// HasMessages reports whether the facts contain a message to the topic of q.
 func (f *Facts) HasMessages(q Question) bool {
 	return slices.ContainsFunc(f.Activities, func(a broker.Activity) bool { return a.Kind == broker.MessagePublished && q.about(a.Topic) })
 }

@@ -8,8 +8,9 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// fate is what has become of a message, unless it was lost. The broker does not record that: it follows from the time
-// of the message, and the times of the client's connections and subscriptions.
+// fate says whether a message was routed to the subscriber, and if not, why. Losses are handled separately. The broker
+// does not record the fate: it is inferred from the time of the message and the times of the client's connections and
+// subscriptions.
 type fate uint8
 
 const (
@@ -21,19 +22,23 @@ const (
 	afterSession                 // the session had ended
 )
 
-// fateOf is for a client that has a matching subscription now.
+// fateOf infers what happened to m. The client must currently have a matching subscription.
 func (x *inquiry) fateOf(m *broker.Activity) fate {
 	f := x.subscriptionAt(m.At)
 	if f == subscribed && !x.QueuesQoS0 && min(m.QoS, x.qosAt(m.At)) == 0 && x.wasAway(m.At) {
 		f = notQueued
 	}
-	if f != subscribed && m.Retain && x.retained != nil && x.subs.bringRetained() && x.lastRequest().At.After(m.At) {
+	if f == subscribed || !m.Retain || x.retained == nil {
+		return f
+	}
+	if x.subs.bringRetained() && x.lastRequest().At.After(m.At) {
 		return asRetained
 	}
 	return f
 }
 
-// subscriptionAt returns subscribed, or why the client had no matching subscription at a time.
+// subscriptionAt returns subscribed if the client had a matching subscription at the given time, and otherwise the
+// reason why it had none.
 func (x *inquiry) subscriptionAt(at time.Time) fate {
 	had := x.changeBefore(at)
 	switch {
@@ -51,7 +56,7 @@ func (x *inquiry) subscriptionAt(at time.Time) fate {
 	return subscribed
 }
 
-// changeBefore returns the last beginning or end of a matching subscription before a time, or nil.
+// changeBefore returns the last activity before at that added or removed a matching subscription, or nil.
 func (x *inquiry) changeBefore(at time.Time) *broker.Activity {
 	for i, a := range slices.Backward(x.subscriber.filters) {
 		if a.At.Before(at) && x.fits(a.Topic) {
@@ -61,7 +66,8 @@ func (x *inquiry) changeBefore(at time.Time) *broker.Activity {
 	return nil
 }
 
-// qosAt returns the QoS of the matching subscription at a time. Of several it returns the present one.
+// qosAt returns the QoS that the matching subscription had at the given time. If several subscriptions match, it
+// returns their highest current QoS.
 func (x *inquiry) qosAt(at time.Time) packet.QoS {
 	for _, a := range slices.Backward(x.subscriber.requests) {
 		if len(x.subs.Matching) == 1 && a.At.Before(at) && x.fits(a.Topic) {
@@ -71,7 +77,7 @@ func (x *inquiry) qosAt(at time.Time) packet.QoS {
 	return x.subs.highestQoS()
 }
 
-// wasAway reports whether the subscriber certainly had no connection at a time.
+// wasAway reports whether the subscriber was certainly offline at the given time.
 func (x *inquiry) wasAway(at time.Time) bool {
 	all := x.subscriber.connections
 	switch {
@@ -80,6 +86,6 @@ func (x *inquiry) wasAway(at time.Time) bool {
 	case len(all) == 0:
 		return !x.session.Connected && at.After(x.session.Since.Add(-time.Second))
 	}
-	const fewConnections = 4 // the broker forgets none of so few
+	const fewConnections = 4 // a history with fewer connections is complete
 	return len(all) < fewConnections && all[0].begin != nil && at.Before(all[0].begin.At) && !at.Before(x.ClientsSince)
 }

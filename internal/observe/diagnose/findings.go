@@ -13,11 +13,12 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/recent"
 )
 
-// Reasons that package judge finds. The list of devices and `trouble` show the same words and counts.
+// This file turns the findings of package judge into reasons. The list of devices and `trouble` show the same words and
+// counts.
 
 const ownIdentifiers = "give each device a client identifier of its own"
 
-// findings judges the failures that satisfy match, from a time on. The latest finding comes first.
+// findings evaluates the connection failures since from that satisfy match. The latest finding comes first.
 func (f *Facts) findings(from time.Time, match func(*recent.Ending) bool) []judge.Finding {
 	endings := recent.Endings{Forgotten: f.FailuresForgotten}
 	for _, x := range f.Failures {
@@ -32,8 +33,8 @@ func (f *Facts) findings(from time.Time, match func(*recent.Ending) bool) []judg
 	return all
 }
 
-// refusalsOf returns why a client cannot connect. People know many devices only by their user names, so the name also
-// counts as that of a user.
+// refusalsOf returns why a client cannot connect. People know many devices only by their user names, so the client
+// identifier is also tried as a user name.
 func (x *inquiry) refusalsOf(h *clientPast) []judge.Finding {
 	admitted := later(x.lastLogin(h.id).At, h.holder().Admitted)
 	match := func(e *recent.Ending) bool {
@@ -46,7 +47,7 @@ func (x *inquiry) refusalsOf(h *clientPast) []judge.Finding {
 	return x.findings(time.Time{}, match) // it may have given up
 }
 
-// lastLogin returns the last connection of a user, or a zero one.
+// lastLogin returns the user's most recent connection, or the zero Activity.
 func (f *Facts) lastLogin(user string) broker.Activity {
 	for _, a := range slices.Backward(f.Activities) {
 		if a.Kind == broker.ClientConnected && same(a.Username, user) {
@@ -92,11 +93,11 @@ func describeRefusal(f *judge.Finding, who string) DeliveryReason {
 	return r
 }
 
-// hintFor returns the usual cause, or else what helps against the reason code.
+// hintFor returns the usual explanation for c or, if there is none, advice based on its reason code.
 func hintFor(c cause.Cause) string { return cmp.Or(c.Words().Guess(), endHint(c.Code)) }
 
-// identifierInUse adds that another user is refused with the identifier of a connected client. The question may be
-// about either device.
+// identifierInUse adds a remark if the broker refuses another user who presents the identifier of the connected client.
+// The question may be about either device.
 func (x *inquiry) identifierInUse() {
 	for _, f := range x.refusalsOf(x.subscriber) {
 		if f.Cause.Kind != cause.IdentifierInUse || f.ClientID != x.Client {
@@ -120,7 +121,8 @@ func (x *inquiry) instability(h *clientPast) *judge.Finding {
 	return &all[0]
 }
 
-// displacement adds two hosts that take the identifier of a client from each other, and reports whether there are any.
+// displacement adds a reason if two hosts keep taking over the same client identifier from each other. It reports
+// whether it added the reason.
 func (x *inquiry) displacement(h *clientPast, who string) bool {
 	f := x.instability(h)
 	if f == nil || f.Cause.Rival.Address == "" {
@@ -133,7 +135,7 @@ func (x *inquiry) displacement(h *clientPast, who string) bool {
 	return true
 }
 
-// refusedAtItsHost adds that a client at the last address of an absent subscriber cannot connect.
+// refusedAtItsHost adds a reason if the broker refuses a client at the last address of the offline subscriber.
 func (x *inquiry) refusedAtItsHost(end *broker.Activity) {
 	refusals := x.findings(x.now.Add(-recently), func(e *recent.Ending) bool { return e.Refused })
 	if f := judge.RefusedAt(refusals, end.Address, end.At); f != nil {
@@ -143,7 +145,7 @@ func (x *inquiry) refusedAtItsHost(end *broker.Activity) {
 	}
 }
 
-// namelessFailures describes the latest connections that have failed before they named their clients.
+// namelessFailures describes the latest connections that failed before they sent a client identifier.
 func (x *inquiry) namelessFailures() string {
 	const shown = 3
 	all := x.findings(x.now.Add(-recently), func(e *recent.Ending) bool { return e.Refused && e.ClientID == "" })

@@ -10,7 +10,7 @@ import (
 
 // The end of a connection can lose messages of which the broker has no record. The answer is then not "yes".
 
-// interruption returns a recent end of a connection that may have lost messages of the topic, or nil.
+// interruption returns a recent disconnection in which messages of the topic may have been lost, or nil.
 func (x *inquiry) interruption() *broker.Activity {
 	if len(x.messages) == 0 {
 		return nil
@@ -39,7 +39,7 @@ func (x *inquiry) interruption() *broker.Activity {
 	return last
 }
 
-// interruptsSubscriber reports whether an end of the subscriber's connection may have lost messages without a record.
+// interruptsSubscriber reports whether messages may have been lost unnoticed when the subscriber's connection ended.
 func (x *inquiry) interruptsSubscriber(end *broker.Activity) bool {
 	qos0 := slices.ContainsFunc(x.messages, func(m broker.Activity) bool { return m.QoS == 0 }) || x.subs.highestQoS() == 0
 	if x.messages[0].At.Before(end.At) { // messages may have gone into a dead connection
@@ -48,10 +48,10 @@ func (x *inquiry) interruptsSubscriber(end *broker.Activity) bool {
 	return x.partial && (qos0 || x.subscribedSince().After(end.At)) // the messages of that time are forgotten
 }
 
-// publisherEnd adds how the last connection of an absent publisher broke.
+// publisherEnd adds a reason if the last connection of an offline publisher broke.
 func (x *inquiry) publisherEnd(h *clientPast) {
 	end := h.last().end
-	if end == nil || end.Code == packet.Success || isThrownOut(end) {
+	if end == nil || end.Code == packet.Success || isEndedByBroker(end) {
 		return
 	}
 	r := DeliveryReason{

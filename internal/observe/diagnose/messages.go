@@ -10,7 +10,7 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// Reasons in the messages that the subscriber has missed or lost.
+// This file finds the messages that the subscriber has missed or lost.
 
 func (x *inquiry) findMessages() {
 	for _, a := range x.Activities {
@@ -25,7 +25,7 @@ func (x *inquiry) findMessages() {
 		}
 	}
 	if x.ofOthers > 0 && len(x.messages) == 0 {
-		return // the retained message is theirs
+		return // any retained message is from another publisher
 	}
 	filter := withoutShare(x.Topic)
 	if !topic.HasWildcard(filter) {
@@ -39,7 +39,7 @@ func (x *inquiry) findMessages() {
 	})
 }
 
-// eachRetained calls f for the first retained messages that match a filter, or for the first of all.
+// eachRetained calls f for up to maxRetained retained messages that match filter. An empty filter matches all topics.
 func (x *inquiry) eachRetained(filter string, f func(broker.RetainedInfo)) {
 	n := 0
 	_ = x.b.Retained(filter, "", func(r broker.RetainedInfo) bool { // an invalid filter matches none
@@ -49,7 +49,7 @@ func (x *inquiry) eachRetained(filter string, f func(broker.RetainedInfo)) {
 	})
 }
 
-// lastMessage returns the last message to the topic, or a zero one.
+// lastMessage returns the last message to the topic, or the zero Activity.
 func (x *inquiry) lastMessage() broker.Activity {
 	if len(x.messages) == 0 {
 		return broker.Activity{}
@@ -57,7 +57,8 @@ func (x *inquiry) lastMessage() broker.Activity {
 	return x.messages[len(x.messages)-1]
 }
 
-// missed returns the messages that satisfy f, and what that means. The client may have got later ones.
+// missed returns the topic's messages that satisfy f. The verdict is No if they include the last message, and otherwise
+// Some, because the client may have received later messages.
 func (x *inquiry) missed(f func(*broker.Activity) bool) (all []broker.Activity, v Verdict) {
 	all = slices.DeleteFunc(slices.Clone(x.messages), func(m broker.Activity) bool { return !f(&m) })
 	if len(all) > 0 && all[len(all)-1] == x.lastMessage() {
@@ -66,7 +67,7 @@ func (x *inquiry) missed(f func(*broker.Activity) bool) (all []broker.Activity, 
 	return all, Some
 }
 
-// missedQoS0 adds the messages that came while the subscriber was away, and did not wait.
+// missedQoS0 adds a reason for the QoS 0 messages that arrived while the subscriber was offline and were not queued.
 func (x *inquiry) missedQoS0() {
 	all, v := x.missed(func(m *broker.Activity) bool { return x.fateOf(m) == notQueued })
 	if len(all) == 0 {
@@ -121,15 +122,17 @@ func (x *inquiry) missedBeforeSubscription() {
 	}
 }
 
-// missedRetained adds what people expect of retained messages in vain, unless a message has come since.
+// missedRetained checks for two common misunderstandings: that resuming a session sends the retained message again, and
+// that a topic retains more than its last message. It adds nothing if a newer message has arrived since.
 func (x *inquiry) missedRetained() {
-	asked, last := x.lastRequest().At, x.lastMessage().At
+	asked := x.lastRequest().At
+	last := x.lastMessage().At
 	if x.retained == nil || !x.subs.bringRetained() || !x.session.Connected {
 		return
 	}
 	begin := x.subscriber.last().begin
-	if begin != nil && begin.Resumed && asked.Before(begin.At) && last.Before(begin.At) && x.Connection != nil &&
-		(x.Connection.Sent == 0 || !x.wasAway(later(last, x.retained.Since))) {
+	idleSinceResume := begin != nil && begin.Resumed && asked.Before(begin.At) && last.Before(begin.At)
+	if idleSinceResume && x.Connection != nil && (x.Connection.Sent == 0 || !x.wasAway(later(last, x.retained.Since))) {
 		x.doubtful = true
 		x.Add(Unknown, DeliveryReason{
 			Reason: "session resumed", Last: begin.At, Hint: "subscribe after each connection, also if the session is present",
@@ -151,7 +154,7 @@ func (x *inquiry) missedRetained() {
 	}
 }
 
-// lastRequest returns the subscriber's last SUBSCRIBE for the topic, or a zero one.
+// lastRequest returns the subscriber's last SUBSCRIBE for the topic, or the zero Activity.
 func (x *inquiry) lastRequest() broker.Activity {
 	for _, a := range slices.Backward(x.subscriber.requests) {
 		if x.fits(a.Topic) {
@@ -194,7 +197,7 @@ func (x *inquiry) tooEarly(m broker.Activity, n int, subscribed time.Time) Deliv
 	return r
 }
 
-// lossHint says what helps against lost messages.
+// lossHint returns advice on how to avoid losing messages for the given reason.
 func lossHint(why broker.DropReason) string {
 	switch why {
 	case broker.DropQueueFull:
@@ -250,7 +253,8 @@ func unnamedLoss(l *broker.Loss) DeliveryReason {
 	}
 }
 
-// includeLast reports whether the subscriber has certainly lost the last message, given its losses of one reason.
+// includeLast reports whether lost certainly includes the topic's last message. lost holds the subscriber's losses for
+// a single drop reason, latest first.
 func (x *inquiry) includeLast(lost []broker.LostMessage) bool {
 	m := x.lastMessage()
 	n := len(x.messages)
@@ -263,12 +267,12 @@ func (x *inquiry) includeLast(lost []broker.LostMessage) bool {
 	return n < broker.RememberedMessages && len(lost) >= n && x.mayConcernLast(lost[0].At)
 }
 
-// mayConcernLast reports whether a loss at a time may be that of the last message.
+// mayConcernLast reports whether a message that was lost at the given time may be the topic's last message.
 func (x *inquiry) mayConcernLast(loss time.Time) bool {
 	return loss.After(x.lastMessage().At.Add(-100 * time.Millisecond))
 }
 
-// byReason groups those lost messages that satisfy f, and keeps their order.
+// byReason groups the lost messages that satisfy f by drop reason, preserving their order.
 func byReason(lost []broker.LostMessage, f func(broker.LostMessage) bool) (groups [][]broker.LostMessage) {
 	for _, m := range lost {
 		if !f(m) {

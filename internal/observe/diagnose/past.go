@@ -13,7 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// clientPast is what one client has done recently.
+// clientPast is the recent history of one client.
 type clientPast struct {
 	id          string
 	activities  int               // that the broker remembers, without messages
@@ -26,7 +26,8 @@ type clientPast struct {
 	silentNode    bool // a node did not answer
 }
 
-// connection has the beginning and the end of a connection. Either is nil if it is forgotten, and end while it lasts.
+// connection holds the activities that began and ended a connection. Either is nil if the broker has forgotten it. end
+// is also nil while the connection is open.
 type connection struct{ begin, end *broker.Activity }
 
 func pastOf(id string, f *Facts) *clientPast {
@@ -43,7 +44,8 @@ func pastOf(id string, f *Facts) *clientPast {
 		case broker.ClientDisconnected:
 			h.end(a)
 		case broker.ClientSubscribed:
-			h.filters, h.requests = append(h.filters, *a), append(h.requests, *a)
+			h.filters = append(h.filters, *a)
+			h.requests = append(h.requests, *a)
 		case broker.ClientResubscribed:
 			h.requests = append(h.requests, *a)
 		case broker.ClientUnsubscribed:
@@ -72,7 +74,7 @@ func (h *clientPast) last() connection {
 	return h.connections[len(h.connections)-1]
 }
 
-// holder returns who has the identifier, or had it last.
+// holder returns the peer that holds the client identifier, or held it last.
 func (h *clientPast) holder() judge.Holder {
 	last := h.last()
 	if last.begin == nil {
@@ -84,7 +86,8 @@ func (h *clientPast) holder() judge.Holder {
 
 func (h *clientPast) causeOf(end *broker.Activity) cause.Cause { return causeOf(end, h.failures) }
 
-// causeOf returns the cause of an end. It has no kind if the end was normal, or its failure is forgotten.
+// causeOf looks up in failures why a connection ended. The cause has no Kind if the connection ended normally or the
+// broker has forgotten the failure.
 func causeOf(end *broker.Activity, failures []recent.Ending) cause.Cause {
 	for i := range failures {
 		if x := &failures[i]; !x.Refused && x.Address == end.Address && x.Code == end.Code && same(end.ClientID, x.ClientID) {
@@ -94,7 +97,7 @@ func causeOf(end *broker.Activity, failures []recent.Ending) cause.Cause {
 	return cause.Cause{Code: end.Code, Text: end.Text}
 }
 
-// ends returns the ends of its connections since a time that satisfy f, the oldest first.
+// ends returns the client's disconnections at or after since that satisfy f, oldest first.
 func (h *clientPast) ends(since time.Time, f func(*broker.Activity) bool) (all []*broker.Activity) {
 	for _, c := range h.connections {
 		if c.end != nil && !c.end.At.Before(since) && f(c.end) {
@@ -104,7 +107,8 @@ func (h *clientPast) ends(since time.Time, f func(*broker.Activity) bool) (all [
 	return all
 }
 
-// endBefore returns the end after which the client was away at a time, or nil.
+// endBefore returns the disconnection that left the client offline at the given time. It returns nil if the client is
+// not known to have been offline then.
 func (h *clientPast) endBefore(at time.Time) *broker.Activity {
 	for _, c := range slices.Backward(h.connections) {
 		if c.end != nil && c.end.At.Before(at) {
@@ -117,7 +121,7 @@ func (h *clientPast) endBefore(at time.Time) *broker.Activity {
 	return nil
 }
 
-// sessionBegin returns the connection with which its latest session began, or nil if that is forgotten.
+// sessionBegin returns the connection that began the client's latest session, or nil if the broker has forgotten it.
 func (h *clientPast) sessionBegin() *broker.Activity {
 	for _, c := range slices.Backward(h.connections) {
 		if c.begin != nil && !c.begin.Resumed {
@@ -127,7 +131,8 @@ func (h *clientPast) sessionBegin() *broker.Activity {
 	return nil
 }
 
-// sessionEnd returns the connections between which a session has ended that existed at a time. Either may be nil.
+// sessionEnd locates the end of the session that existed at the given time. last is the final disconnection of that
+// session, and next is the connection that began the following session. Either may be nil.
 func (h *clientPast) sessionEnd(existed time.Time) (last, next *broker.Activity) {
 	for _, c := range h.connections {
 		if c.begin != nil && !c.begin.Resumed && c.begin.At.After(existed) {
@@ -151,8 +156,8 @@ func anyEnd(*broker.Activity) bool { return true }
 
 func isTakeover(end *broker.Activity) bool { return end.Code == packet.SessionTakenOver }
 
-// isThrownOut reports whether the broker has ended a connection because of the client, or on an operator's order.
-func isThrownOut(end *broker.Activity) bool {
+// isEndedByBroker reports whether the broker has ended a connection because of the client, or on an operator's order.
+func isEndedByBroker(end *broker.Activity) bool {
 	switch end.Code {
 	case packet.SessionTakenOver, packet.ServerShuttingDown, packet.UseAnotherServer, packet.ServerMoved, packet.UnspecifiedError:
 		return false
@@ -160,7 +165,7 @@ func isThrownOut(end *broker.Activity) bool {
 	return end.Code.Failed()
 }
 
-// howEnded completes "its connection ...".
+// howEnded describes a disconnection, as a phrase that completes "its connection ...".
 func howEnded(end *broker.Activity) string {
 	switch end.Code {
 	case packet.Success:
@@ -171,7 +176,7 @@ func howEnded(end *broker.Activity) string {
 	return "ended with " + codeAndText(end.Code, end.Text)
 }
 
-// host returns an address without its port, which each connection has anew.
+// host returns an address without its port, which changes with each connection.
 func host(address string) string {
 	if a, err := netip.ParseAddrPort(address); err == nil {
 		return a.Addr().String()

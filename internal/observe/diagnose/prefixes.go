@@ -8,9 +8,10 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/dialect"
 )
 
-// Reasons in topics and filters that have a meaning only in EMQX.
+// This file finds prefixes of topics and filters that have a meaning only in EMQX.
 
-// findDelayed sets Delayed. It needs all activities of the broker.
+// findDelayed sets f.Delayed to the last message that was sent to the topic with the prefix $delayed/. It must run
+// before f.Activities is filtered.
 func (f *Facts) findDelayed(b *broker.Broker, q *Question) {
 	delays := func(name string) bool {
 		p, ok := dialect.PrefixOf(name)
@@ -27,7 +28,8 @@ func (f *Facts) findDelayed(b *broker.Broker, q *Question) {
 	}
 }
 
-// prefixes adds a prefix in the question, in a filter of the subscriber, or in a topic of the publisher.
+// prefixes adds a reason if an EMQX-specific prefix appears in the question, in a filter of the subscriber, or in a
+// topic of the publisher.
 func (x *inquiry) prefixes() {
 	var r DeliveryReason
 	name := x.Topic
@@ -40,7 +42,8 @@ func (x *inquiry) prefixes() {
 			v = remark
 		}
 	case filter != "" && len(x.subs.Matching) == 0:
-		name, r.Text = filter, "the client subscribes to "+quote(filter)
+		name = filter
+		r.Text = "the client subscribes to " + quote(filter)
 	case x.Delayed.Topic != "" && x.isPublisher(x.Delayed.ClientID):
 		name = x.Delayed.Topic
 		r.Last = x.Delayed.At
@@ -52,7 +55,9 @@ func (x *inquiry) prefixes() {
 		return
 	}
 	p, _ := dialect.PrefixOf(name)
-	r.Reason, r.Hint, r.leads = "prefix of EMQX", p.Advice(), v == No
+	r.Reason = "prefix of EMQX"
+	r.Hint = p.Advice()
+	r.leads = v == No
 	r.Text += fmt.Sprintf(", but %s has a meaning only in EMQX, and is an ordinary level here", p)
 	x.Add(v, r)
 }

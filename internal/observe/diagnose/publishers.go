@@ -12,13 +12,14 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Reasons on the side of the publisher.
+// This file finds the reasons that lie with the publisher.
 
 // isPublisher reports whether a client may be the publisher of the question.
 func (x *inquiry) isPublisher(id string) bool { return x.Publisher == "" || same(id, x.Publisher) }
 
-// trouble returns what it means that something went wrong for a publisher at a time: it may have published since.
-func (x *inquiry) trouble(at time.Time) Verdict {
+// verdictOnTrouble returns the verdict for a problem that a publisher had at the given time: Some if a message has arrived
+// since, and No otherwise.
+func (x *inquiry) verdictOnTrouble(at time.Time) Verdict {
 	if x.lastMessage().At.After(at) {
 		return Some
 	}
@@ -54,27 +55,28 @@ func (f *Facts) Refusals(publisher string) (all []DeliveryReason) {
 
 func (x *inquiry) refusals() {
 	for _, r := range x.Refusals(x.Publisher) {
-		x.Add(x.trouble(r.Last), r)
+		x.Add(x.verdictOnTrouble(r.Last), r)
 	}
 }
 
-// invalidMessages adds the last PUBLISH for the topic that has cost a client its connection.
+// invalidMessages adds a reason for the last invalid PUBLISH to the topic, if the broker disconnected its sender.
 func (x *inquiry) invalidMessages() {
 	for _, a := range slices.Backward(x.Activities) {
 		if a.Kind != broker.MessageInvalid || !x.isPublisher(a.ClientID) || (x.Publisher == "" && !x.concerns(&a)) {
 			continue
 		}
 		h := pastOf(a.ClientID, x.Facts)
-		if len(h.ends(a.At, isThrownOut)) > 0 {
-			r := thrownOut(h, "publisher disconnected", a.ClientID)
+		if len(h.ends(a.At, isEndedByBroker)) > 0 {
+			r := endedByBroker(h, "publisher disconnected", a.ClientID)
 			r.Text += "; it had published to " + quote(a.Topic)
-			x.Add(x.trouble(a.At), r)
+			x.Add(x.verdictOnTrouble(a.At), r)
 		}
 		return
 	}
 }
 
-// publisher adds what is wrong with the connections of the publisher: the one that is named, or else the last one.
+// publisher adds reasons for the publisher's connection problems. If the question names no publisher, it examines the
+// sender of the last message.
 func (x *inquiry) publisher() {
 	id := cmp.Or(x.Publisher, x.lastMessage().ClientID)
 	if id == "" || id == x.Client {
@@ -91,9 +93,9 @@ func (x *inquiry) publisher() {
 		x.Add(No, r)
 		return
 	}
-	if ends := h.ends(time.Time{}, isThrownOut); len(ends) > 0 && !x.has("publisher disconnected") {
-		r := thrownOut(h, "publisher disconnected", "the publisher "+id)
-		x.Add(x.thrownOutPublisher(h, ends), r)
+	if ends := h.ends(time.Time{}, isEndedByBroker); len(ends) > 0 && !x.has("publisher disconnected") {
+		r := endedByBroker(h, "publisher disconnected", "the publisher "+id)
+		x.Add(x.verdictOnDisconnects(h, ends), r)
 	}
 	published := slices.ContainsFunc(x.messages, func(m broker.Activity) bool { return same(m.ClientID, id) })
 	if len(h.connections) == 0 && !session.Connected && !published {
@@ -104,11 +106,12 @@ func (x *inquiry) publisher() {
 	}
 }
 
-// thrownOutPublisher returns what it means that the broker has ended these connections of the publisher.
-func (x *inquiry) thrownOutPublisher(h *clientPast, ends []*broker.Activity) Verdict {
+// verdictOnDisconnects returns the verdict for a publisher that the broker has disconnected. ends lists the
+// disconnections, oldest first.
+func (x *inquiry) verdictOnDisconnects(h *clientPast, ends []*broker.Activity) Verdict {
 	last := ends[len(ends)-1]
 	if last.Code != packet.KeepAliveTimeout || len(x.messages) == 0 {
-		return x.trouble(last.At)
+		return x.verdictOnTrouble(last.At)
 	}
 	// A sensor may sleep without a DISCONNECT, and is not due yet.
 	if n := len(ends); n > 1 && x.instability(h) == nil && x.now.Sub(last.At) < 2*last.At.Sub(ends[n-2].At) {
@@ -125,8 +128,11 @@ func (x *inquiry) wills() {
 		}
 		all := pastOf(a.ClientID, x.Facts).connections
 		n := slices.IndexFunc(all, func(c connection) bool { return c.begin == &x.Activities[i] })
-		if n > 0 && all[n-1].begin != nil && all[n-1].begin.Topic == a.Topic && all[n-1].end != nil && all[n].end == nil {
-			x.endedWill(all[n-1], &a)
+		if n > 0 && all[n].end == nil {
+			previous := all[n-1]
+			if previous.begin != nil && previous.begin.Topic == a.Topic && previous.end != nil {
+				x.endedWill(previous, &a)
+			}
 		}
 		if all[n].end != nil {
 			x.endedWill(all[n], nil)
@@ -147,8 +153,8 @@ func (x *inquiry) wills() {
 	}
 }
 
-// endedWill adds why the will of a connection that has ended was not published. next is the connection after it, or
-// nil.
+// endedWill adds a reason if the will of the ended connection c was not published. next is the client's following
+// connection, or nil.
 func (x *inquiry) endedWill(c connection, next *broker.Activity) {
 	r := DeliveryReason{Reason: "will withdrawn", Text: "the will of " + c.begin.ClientID + " for " + quote(c.begin.Topic), Last: c.end.At}
 	delay := seconds(min(c.begin.WillDelay, c.end.Expiry))
@@ -160,7 +166,9 @@ func (x *inquiry) endedWill(c connection, next *broker.Activity) {
 		r.Text += fmt.Sprintf(" was not published, because the client came back within its will delay of %v", delay)
 		r.Hint = "use a shorter will delay"
 	case next == nil && due.After(x.now):
-		r.Reason, r.Text, r.Hint = "will pending", r.Text+" waits for its will delay, until "+clock(due), "use a shorter will delay"
+		r.Reason = "will pending"
+		r.Text += " waits for its will delay, until " + clock(due)
+		r.Hint = "use a shorter will delay"
 	default:
 		return
 	}
@@ -174,10 +182,12 @@ func (x *inquiry) endedWill(c connection, next *broker.Activity) {
 	}
 }
 
-// explainWill adds to the delivery of a message that it was a will, and whether it may contradict a later connection.
+// explainWill extends r if the delivered message m was a will. It also warns if a newer connection with the same will
+// topic is still online, since the will may then be out of date.
 func (x *inquiry) explainWill(r *DeliveryReason, m *broker.Activity) {
 	old := pastOf(m.ClientID, x.Facts).last()
-	if old.begin == nil || old.begin.Topic != m.Topic || old.end == nil || old.end.Code == packet.Success || m.At.Before(old.end.At) {
+	hadWill := old.begin != nil && old.begin.Topic == m.Topic
+	if !hadWill || old.end == nil || old.end.Code == packet.Success || m.At.Before(old.end.At) {
 		return
 	}
 	r.Text += "; it was the will of " + m.ClientID
@@ -194,15 +204,18 @@ func (x *inquiry) explainWill(r *DeliveryReason, m *broker.Activity) {
 // otherTopics returns the last message of each other topic that the publisher may have meant, the latest first.
 func (x *inquiry) otherTopics() (all []broker.Activity) {
 	for _, a := range slices.Backward(x.Activities) {
-		if a.Kind == broker.MessagePublished && x.isPublisher(a.ClientID) && !x.subs.match(a.Topic) && !x.about(a.Topic) &&
-			!slices.ContainsFunc(all, func(b broker.Activity) bool { return b.Topic == a.Topic }) {
+		if a.Kind != broker.MessagePublished || !x.isPublisher(a.ClientID) || x.subs.match(a.Topic) || x.about(a.Topic) {
+			continue
+		}
+		if !slices.ContainsFunc(all, func(b broker.Activity) bool { return b.Topic == a.Topic }) {
 			all = append(all, a)
 		}
 	}
 	return all
 }
 
-// nearest returns the message whose topic is most like that of the question.
+// nearest returns the message whose topic is most similar to the topic in the question, with its similarity score and a
+// description of the difference.
 func (x *inquiry) nearest(all []broker.Activity) (m broker.Activity, near int, wrong string) {
 	asked := withoutShare(x.Topic)
 	for _, a := range all {
@@ -216,7 +229,7 @@ func (x *inquiry) nearest(all []broker.Activity) (m broker.Activity, near int, w
 	return m, near, wrong
 }
 
-// similarTopic adds a topic that has messages, and that the subscriber misses narrowly.
+// similarTopic adds a reason if messages go to a topic that the subscription almost matches.
 func (x *inquiry) similarTopic() {
 	all := x.otherTopics()
 	unused := len(x.messages) == 0 && x.retained == nil
@@ -249,7 +262,8 @@ func (x *inquiry) forgetsTopics() bool {
 	return !sentNone && x.TopicsSince.After(later(x.subscribedSince(), x.ClientsSince)) && x.now.Sub(x.TopicsSince) < recently
 }
 
-// nothingPublished describes a topic of which no delivery is known.
+// nothingPublished returns the reason to give when no delivery is known: either nothing was published, or the broker
+// cannot confirm the delivery.
 func (x *inquiry) nothingPublished() DeliveryReason {
 	r := DeliveryReason{Reason: "nothing published", Hint: x.traceHint("the next message, and what happens to it")}
 	if m := x.lastMessage(); m.Topic != "" || x.retained != nil {
@@ -311,7 +325,7 @@ func (x *inquiry) nothingPublished() DeliveryReason {
 // troubleOfOthers names the last client whose connection has failed recently, which may be the publisher.
 func (x *inquiry) troubleOfOthers() string {
 	for _, f := range x.Failures {
-		failed := (f.Refused && !f.Cause.Kind.Harmless()) || isThrownOut(&broker.Activity{Code: f.Code}) || f.Cause.Kind == cause.CutPublish
+		failed := (f.Refused && !f.Cause.Kind.Harmless()) || isEndedByBroker(&broker.Activity{Code: f.Code}) || f.Cause.Kind == cause.CutPublish
 		if failed && f.ClientID != x.Client && x.now.Sub(f.At) < justNow {
 			return fmt.Sprintf("; among the other clients, at %s, the connection of %s from %s failed: %s",
 				clock(f.At), cmp.Or(beginning(f.ClientID), "a client"), host(f.Address), cmp.Or(f.Detail, f.Text))

@@ -12,15 +12,15 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// Subscriptions are those of a client, seen from a topic.
+// Subscriptions describes how a client's subscriptions relate to one topic.
 type Subscriptions struct {
 	Matching []broker.SubscriptionInfo
-	Nearest  string // the filter that almost matches, or ""
-	Wrong    string // why it does not
-	near     int
-	prefixed []string // filters that would match without a prefix of EMQX
-	count    int      // of all
-	last     string   // filter of the last one
+	Nearest  string   // the filter that almost matches, or ""
+	Wrong    string   // why it does not
+	near     int      // the similarity score of Nearest
+	prefixed []string // filters that would match without their EMQX prefix
+	count    int      // the number of subscriptions, matching or not
+	last     string   // the filter that was added last
 }
 
 // SubscriptionsTo returns the subscriptions of the question's client.
@@ -58,7 +58,7 @@ func (subs *Subscriptions) allShared() bool {
 	return !slices.ContainsFunc(subs.Matching, func(s broker.SubscriptionInfo) bool { return !isShared(s) })
 }
 
-// bringRetained reports whether a matching subscription has brought the retained messages.
+// bringRetained reports whether any matching subscription asks for retained messages.
 func (subs *Subscriptions) bringRetained() bool {
 	return slices.ContainsFunc(subs.Matching, func(s broker.SubscriptionInfo) bool {
 		return !isShared(s) && s.Options.RetainHandling() < 2
@@ -72,7 +72,7 @@ func (subs *Subscriptions) highestQoS() (q packet.QoS) {
 	return q
 }
 
-// match reports whether a subscription matches one of the topics that the question is about.
+// match reports whether any subscription in subs.Matching matches the topic name.
 func (subs *Subscriptions) match(name string) bool {
 	return slices.ContainsFunc(subs.Matching, func(s broker.SubscriptionInfo) bool {
 		return topic.Match(withoutShare(s.Filter), name) || same(name, s.Filter)
@@ -127,8 +127,9 @@ func (x *inquiry) notSubscribed() {
 	}
 }
 
-// noRequest returns a clause that says since when the client has sent no SUBSCRIBE, or "" if its last connection has
-// sent one. The broker never forgets a client's latest subscription before its connections, but may forget a refusal.
+// noRequest returns a clause that says since when the client has sent no SUBSCRIBE, or "" if it sent one on its last
+// connection. The broker remembers a client's latest subscription at least as long as its connections, but it may
+// forget a refused SUBSCRIBE.
 func (x *inquiry) noRequest() string {
 	var last time.Time
 	if all := x.subscriber.requests; len(all) > 0 {
@@ -206,8 +207,8 @@ func (x *inquiry) noSubscription() DeliveryReason {
 	return r
 }
 
-// refusedSubscription adds the last subscription to the topic that the broker has refused, unless the client had one
-// later.
+// refusedSubscription adds a reason for the last refused subscription to the topic. had is the last change of a
+// matching subscription, or nil; refusals before it are ignored.
 func (x *inquiry) refusedSubscription(had *broker.Activity) {
 	for _, s := range x.Refused {
 		if had != nil && had.At.After(s.At) {
@@ -223,7 +224,8 @@ func (x *inquiry) refusedSubscription(had *broker.Activity) {
 			Hint: "usual cause: the filter exceeds a limit of the broker, or uses a feature that is switched off", Last: s.At,
 		}
 		if s.Rule != "" {
-			r.Reason, r.Text = "not permitted", r.Text+"; "+decidedBy(s.Rule)
+			r.Reason = "not permitted"
+			r.Text += "; " + decidedBy(s.Rule)
 			r.Hint = x.rulesHint(s.Filter) + subscribeAgain
 			if x.RulesChanged.After(s.At) {
 				r.Text += "; the rules have been loaded or changed since"
@@ -245,7 +247,8 @@ func decidedBy(rule string) string {
 	return "the access rule was " + rule
 }
 
-// subscriptionOptions adds what the options of the matching subscriptions mean for the messages.
+// subscriptionOptions adds a reason if the matching subscriptions deliver only some of the messages: because of No
+// Local, a filter that is too narrow, or sharing.
 func (x *inquiry) subscriptionOptions() {
 	own := len(x.messages) > 0 && !slices.ContainsFunc(x.messages, func(m broker.Activity) bool { return !same(m.ClientID, x.Client) })
 	if x.subs.allNoLocal() && (x.Publisher == x.Client || (x.Publisher == "" && own)) {
@@ -275,8 +278,8 @@ func (x *inquiry) subscriptionOptions() {
 	}
 }
 
-// subscribedSince returns since when the client has had a matching subscription without a pause, or zero if that is
-// longer than the broker remembers.
+// subscribedSince returns the time since which the client has continuously had a matching subscription. It returns the
+// zero time if the subscription is older than the broker's records.
 func (x *inquiry) subscribedSince() (since time.Time) {
 	var begin time.Time
 	if a := x.subscriber.sessionBegin(); a != nil {

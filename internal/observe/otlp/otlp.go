@@ -1,5 +1,5 @@
-// Package otlp sends spans to an OpenTelemetry collector, with OTLP over HTTP in JSON. It sends only finished spans, in
-// batches. It tries again after temporary errors, and then drops those that the collector does not accept.
+// Package otlp sends finished spans in batches to an OpenTelemetry collector, using OTLP over HTTP with JSON. It
+// retries after temporary errors, and drops the spans that the collector still does not accept.
 package otlp
 
 import (
@@ -26,8 +26,12 @@ type Parent struct {
 // 00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01.
 func ParseParent(text string) (p Parent, ok bool) {
 	parts := strings.Split(text, "-")
-	if len(parts) < 4 || (parts[0] == "00" && len(parts) > 4) || parts[0] == "ff" || len(parts[0]) != 2 ||
-		!isID(parts[1], 16) || !isID(parts[2], 8) {
+	if len(parts) < 4 {
+		return Parent{}, false
+	}
+	version := parts[0]
+	badVersion := (version == "00" && len(parts) > 4) || version == "ff" || len(version) != 2
+	if badVersion || !isID(parts[1], 16) || !isID(parts[2], 8) {
 		return Parent{}, false
 	}
 	flags, err := hex.DecodeString(parts[3])
@@ -43,7 +47,7 @@ func isID(text string, n int) bool {
 	return err == nil && len(b) == n && strings.Trim(text, "0") != ""
 }
 
-// Span is work that has ended.
+// Span is a finished OpenTelemetry span.
 type Span struct {
 	Parent     Parent
 	ID         string // hexadecimal
@@ -76,7 +80,7 @@ type Exporter struct {
 const (
 	maxQueued = 8192
 	maxBatch  = 512
-	maxWait   = 5 * time.Second // until a batch is sent that is not full
+	maxWait   = 5 * time.Second // before a partial batch is sent
 	sendTime  = 10 * time.Second
 )
 
@@ -105,8 +109,8 @@ func (e *Exporter) Add(s Span) bool {
 	}
 }
 
-// Run sends spans until ctx ends, and then those that are left. failed gets each error, and the number of
-// spans that it has cost.
+// Run sends spans until ctx ends, and then flushes the queue. It calls failed with each error and the number of spans
+// that were lost to it.
 func (e *Exporter) Run(ctx context.Context, failed func(err error, spans int)) {
 	tick := time.NewTicker(maxWait)
 	defer tick.Stop()
@@ -139,7 +143,7 @@ func (e *Exporter) Run(ctx context.Context, failed func(err error, spans int)) {
 	}
 	for len(e.queue) > 0 {
 		if len(batch) >= maxBatch && !send() {
-			failed(errStopped, len(e.queue)) // the others would only wait, too
+			failed(errStopped, len(e.queue)) // further batches would only delay the shutdown
 			return
 		}
 		batch = append(batch, <-e.queue)

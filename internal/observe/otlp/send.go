@@ -20,7 +20,7 @@ const (
 	maxAnswer  = 64 << 10 // bytes
 )
 
-// temporary is an error after which OTLP/HTTP asks for another attempt, but not before wait has passed.
+// temporary is an error that OTLP/HTTP allows to be retried. wait is the minimum delay before the retry.
 type temporary struct {
 	error
 	wait time.Duration

@@ -18,7 +18,7 @@ type Choice struct {
 	User    string
 	Address string // of the client, with or without a port, or a network such as 10.0.0.0/8
 	Topic   string // topic filter, for messages, their acknowledgements, and subscriptions
-	// Payloads leaves the payloads of messages and wills as they are. Otherwise asterisks are in their place.
+	// Payloads shows the payloads of messages and wills. If it is false, they are replaced with asterisks.
 	Payloads bool
 }
 
@@ -42,8 +42,13 @@ func (c *Choice) Check() error {
 }
 
 func (c *Choice) wantsClient(who *broker.Client) bool {
-	return (c.Client == "" || c.Client == who.ID) && (c.User == "" || c.User == who.Username) &&
-		(c.Address == "" || c.wantsAddress(who.Address))
+	if c.Client != "" && c.Client != who.ID {
+		return false
+	}
+	if c.User != "" && c.User != who.Username {
+		return false
+	}
+	return c.Address == "" || c.wantsAddress(who.Address)
 }
 
 func (c *Choice) wantsAddress(text string) bool {
@@ -61,8 +66,8 @@ func (c *Choice) wantsAddress(text string) bool {
 	return err == nil && network.Contains(from.Addr().Unmap())
 }
 
-// wantsPacket reports whether a packet concerns the selected topics. It remembers the identifiers of messages, so that
-// their acknowledgements follow.
+// wantsPacket reports whether a packet concerns the selected topics. It records the packet identifiers of selected
+// messages, so that their acknowledgements are selected too.
 func (c *Choice) wantsPacket(conn *connection, e *broker.TapEvent) bool {
 	if c.Topic == "" {
 		return true
@@ -88,7 +93,7 @@ func (c *Choice) wantsPacket(conn *connection, e *broker.TapEvent) bool {
 		return true
 	case packet.PUBACK, packet.PUBREC, packet.PUBREL, packet.PUBCOMP:
 		id, code, err := packet.ParseAck(b, hdr, v)
-		if typ != packet.PUBREL { // the others answer the other side's message
+		if typ != packet.PUBREL { // PUBACK, PUBREC and PUBCOMP come from the receiver of the message
 			side = 1 - side
 		}
 		if err != nil || !conn.ids[side][id] {
@@ -162,7 +167,8 @@ func (c *Choice) copy(e *broker.TapEvent) []byte {
 	return b
 }
 
-// withTopic returns b with its topic, if b has only an alias that no shown packet explains.
+// withTopic returns the packet b with its topic filled in, if b uses a topic alias whose definition the viewer has not
+// seen. Otherwise it returns b unchanged.
 func (c *connection) withTopic(e *broker.TapEvent, b []byte) []byte {
 	if len(e.Topic) == 0 || e.Client.Version < packet.V5 {
 		return b

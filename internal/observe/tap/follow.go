@@ -10,9 +10,11 @@ import (
 // maxSteps is how many steps may wait for the function that Follow calls. Further ones are dropped and counted.
 const maxSteps = 8192
 
-// Follow calls f with each step of the messages that match a topic filter, until f returns false or ctx ends. missed is
-// the number of steps before it that were dropped because f was too slow. Follow first calls begin, and stops if that
-// returns false. f gets everything that happens after that call.
+// Follow calls f with each step of the messages that match filter, until f returns false or ctx ends. missed is the
+// number of steps dropped since the previous call because f was too slow.
+//
+// Follow calls begin once tracing is active, so f sees everything that happens after that call. If begin returns false,
+// Follow returns at once.
 func Follow(ctx context.Context, b *broker.Broker, filter string, begin func() bool, f func(s *Step, missed uint64) bool) {
 	steps := make(chan Step, maxSteps)
 	var missed atomic.Uint64

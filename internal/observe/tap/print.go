@@ -11,8 +11,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Line returns a step as a line of text: the first one of a message with the time, and the others with the time since
-// then.
+// Line formats the step as a line of text. The first step of a message shows the time of day, and later steps show the
+// time since the first.
 func (s *Step) Line() string {
 	m := s.Message
 	when := "+" + s.At.Sub(m.Begin).Round(time.Microsecond).String()
@@ -85,7 +85,7 @@ func (s *Step) text() string {
 
 func nameOf(client string) string { return cmp.Or(client, "the broker") }
 
-// jsonStep is a Step in JSON. What a step does not have is missing.
+// jsonStep is the JSON form of a Step. Fields that do not apply to the step are omitted.
 type jsonStep struct {
 	Message    uint64       `json:"message"`
 	Step       string       `json:"step"`
@@ -117,7 +117,7 @@ type jsonTo struct {
 	Stored bool   `json:"stored"`
 }
 
-// JSON returns a step as an object on a line.
+// JSON formats the step as a JSON object on one line.
 func (s *Step) JSON() string {
 	m := s.Message
 	x := jsonStep{

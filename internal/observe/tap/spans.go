@@ -10,8 +10,9 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Spans turns the steps of messages with a traceparent into spans: one for the broker's work until the publisher has
-// its acknowledgement, and below it one for each subscriber until that has acknowledged the message.
+// Spans turns the steps of messages that carry a traceparent into OpenTelemetry spans. One span covers the broker's
+// work until it acknowledges the message. Each subscriber gets a child span, which ends when the subscriber
+// acknowledges the message.
 type Spans struct {
 	add func(otlp.Span) bool
 
@@ -19,7 +20,7 @@ type Spans struct {
 	open map[*Message]*openSpans
 }
 
-// openSpans are those of a message.
+// openSpans tracks the unfinished spans of one message.
 type openSpans struct {
 	broker  otlp.Span
 	done    bool      // the span of the broker was added

@@ -28,7 +28,7 @@ const (
 // MaxRate is the highest number of packets that a Tap shows in a second.
 const MaxRate = 5000
 
-// Limiter allows Rate packets in each second, and counts the others. It is not safe for concurrent use.
+// Limiter allows Rate packets per second, and counts the packets beyond that rate. It is not safe for concurrent use.
 type Limiter struct {
 	Rate   int
 	second int64 // of the packets in recent
@@ -74,7 +74,7 @@ type connection struct {
 	client  broker.Client
 	connect *item // waits until the broker knows who the client is
 	shown   bool
-	aliases [2]map[uint16]string // those that a shown packet has set, by the client and by the broker
+	aliases [2]map[uint16]string // topic aliases that the viewer has seen defined, for each side; see sideOf
 	ids     [2]map[uint16]bool   // identifiers of shown messages that are not acknowledged, for each side
 }
 
@@ -127,7 +127,8 @@ func (t *Tap) Observe(e *broker.TapEvent) {
 	}
 	x := item{from: e.Connection, client: c.client, at: now, fromClient: e.Kind == broker.PacketReceived}
 	if typ := packet.FrameType(e.Head); typ == packet.CONNECT && e.Client.ID == "" {
-		x.packet, x.fault = t.choice.copy(e), connectFault(e.Head)
+		x.packet = t.choice.copy(e)
+		x.fault = connectFault(e.Head)
 		c.client = withConnectFields(c.client, e.Head)
 		c.connect = &x
 		return
@@ -199,8 +200,8 @@ func (t *Tap) takeMissed() uint64 {
 	return t.limit.TakeMissed()
 }
 
-// Run passes the packets to the functions of o until ctx ends. Between two packets it calls idle about once a second,
-// with the number of packets that could not be shown since the last call. It ends if that returns false.
+// Run passes the packets to the callbacks in o until ctx ends. About once a second, between packets, it calls idle with
+// the number of packets dropped since the last call. Run returns if idle returns false.
 func (t *Tap) Run(ctx context.Context, o *wire.Options, idle func(missed uint64) bool) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -282,8 +283,8 @@ func hidePayloads(b []byte, v packet.Version) {
 	}
 }
 
-// payloadAt returns where the payload of a PUBLISH begins. If a field before it is longer than the packet, that is the
-// beginning of the field, because its length may be wrong.
+// payloadAt returns the offset of the payload in a PUBLISH. If an earlier field runs past the end of the packet, its
+// length may be wrong, so payloadAt returns the offset of that field instead.
 func payloadAt(b []byte, v packet.Version) int {
 	hdr := headerSize(b)
 	if hdr == 0 || len(b) < hdr+2 {

@@ -14,7 +14,7 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// Step is what has happened to a message.
+// Step is one event on a message's way through the broker.
 type Step struct {
 	Message *Message
 	Kind    StepKind
@@ -25,7 +25,7 @@ type Step struct {
 	ID     uint16 // packet identifier
 	Code   packet.Reason
 	Why    string // of Lost, Refused and SetAside, and the error of Stored
-	// To has the first recipients of Routed, and Recipients is their number.
+	// To lists the first recipients in a Routed step. Recipients is the total number of recipients.
 	To         []broker.Recipient
 	Recipients int
 	Absent     int // how many Lost steps follow Routed, for clients that are away
@@ -91,9 +91,9 @@ const (
 	followedFor = 10 * time.Minute // after it was published
 )
 
-// Tracer reconstructs the path of each message from the packets of a broker. A message on its way to a subscriber has
-// no number, so it is recognized by its topic and payload: among equal ones, a recipient gets the oldest first. A
-// message is followed to the first 100 recipients.
+// Tracer reconstructs the path of each message from the packets of a broker. Outgoing messages carry no identifier that
+// links them to their publication, so the Tracer matches them by topic and payload. It assumes that a recipient gets
+// identical messages oldest first. A message is followed to its first 100 recipients.
 type Tracer struct {
 	// OnlyTraced ignores messages without the user property traceparent.
 	OnlyTraced bool
@@ -105,7 +105,7 @@ type Tracer struct {
 	mu       sync.Mutex // guards the fields below
 	count    uint64
 	messages []*Message            // oldest first
-	equal    map[uint64][]*Message // the same by their hashes
+	equal    map[uint64][]*Message // messages, indexed by the hash of topic and payload
 	inbound  exchanges
 	outbound exchanges
 	last     map[broker.TapConnection]*Message // published and not yet routed
@@ -114,7 +114,7 @@ type Tracer struct {
 // traceparent is the user property that names the span of the publisher, as in HTTP.
 const traceparent = "traceparent"
 
-// exchanges are the messages that are not acknowledged, by the packet identifiers of each connection.
+// exchanges holds the unacknowledged messages, by connection and packet identifier.
 type exchanges map[broker.TapConnection]map[uint16]*Message
 
 func (x exchanges) add(on broker.TapConnection, id uint16, m *Message) {
@@ -188,7 +188,8 @@ func (t *Tracer) ObserveLoss(o broker.Observation) {
 	}
 }
 
-// findLost returns the message of a loss. One that was sent can only be lost with its session. mu is held.
+// findLost returns the traced message that the loss o refers to, or nil. A message that was already sent can be lost
+// only when its session ends. The caller holds mu.
 func (t *Tracer) findLost(hash uint64, o broker.Observation) *Message {
 	if o.Why == broker.DropSessionEnded {
 		if m := cmp.Or(t.find(hash, o.ClientID, inFlight), t.find(hash, o.ClientID, resent)); m != nil {
@@ -210,13 +211,18 @@ func (t *Tracer) hash(name, payload []byte) uint64 {
 // begin follows a new message. mu is held.
 func (t *Tracer) begin(m *Message, name, payload []byte, now time.Time) {
 	t.count++
-	m.Number, m.Topic, m.Size, m.Begin, m.hash = t.count, string(name), len(payload), now, t.hash(name, payload)
+	m.Number = t.count
+	m.Topic = string(name)
+	m.Size = len(payload)
+	m.Begin = now
+	m.hash = t.hash(name, payload)
 	t.forget(now, maxFollowed-1)
 	t.messages = append(t.messages, m)
 	t.equal[m.hash] = append(t.equal[m.hash], m)
 }
 
-// forget removes old messages, so that at most n are left. Those on their way are still acknowledged. mu is held.
+// forget removes expired messages, and then the oldest until at most n are left. The acknowledgements of a removed
+// message that is in flight are still reported. The caller holds mu.
 func (t *Tracer) forget(now time.Time, n int) {
 	old := 0
 	for ; old < len(t.messages) && (len(t.messages)-old > n || now.Sub(t.messages[old].Begin) > followedFor); old++ {
@@ -311,7 +317,8 @@ func (t *Tracer) giveUp(e *broker.TapEvent, kind StepKind, now time.Time) {
 	}
 }
 
-// find returns the oldest message with this hash that has made the given progress towards a client. mu is held.
+// find returns the oldest message with the given hash whose delivery to client is in the state at, or nil. The caller
+// holds mu.
 func (t *Tracer) find(hash uint64, client string, at progress) *Message {
 	for _, m := range t.equal[hash] {
 		if now, ok := m.to[client]; ok && now == at {

@@ -56,23 +56,24 @@ type Collector struct {
 	lines
 }
 
-// MaxBytes is the size of the names and values of topics that a Collector keeps on a large machine.
+// MaxBytes is how many bytes of topic names and values a Collector keeps on a large machine.
 const MaxBytes = 16 << 20
 
-// New returns an empty Collector that keeps at most maxBytes of the names and values of topics, and half as
-// much of the births of Sparkplug B.
+// New returns an empty Collector that keeps at most maxBytes of topic names and values, and at most half as many bytes
+// of Sparkplug B birth messages.
 func New(now time.Time, maxBytes int) *Collector {
 	c := &Collector{since: now, seed: 1, publishers: map[string]*reports{}}
 	c.tree = tree{root: &node{}, maxBytes: maxBytes}
 	c.births.MaxBytes = maxBytes / 2
-	c.published, c.delivered = newFlows(), newFlows()
+	c.published = newFlows()
+	c.delivered = newFlows()
 	return c
 }
 
 // Since returns when the collector was created.
 func (c *Collector) Since() time.Time { return c.since }
 
-// Add counts an event. It keeps Topic, Client, Payload and Header.
+// Add counts an event. It retains references to the event's Topic, Client, Payload and Header.
 func (c *Collector) Add(now time.Time, e *Event) {
 	if e.Kind == Published {
 		c.lines.add(now, e)
@@ -100,7 +101,7 @@ func (c *Collector) Add(now time.Time, e *Event) {
 	}
 }
 
-// random is a xorshift generator, which only has to choose what is replaced.
+// random returns the next number of a xorshift generator, which is good enough for choosing entries to evict.
 func (c *Collector) random() uint64 {
 	c.seed ^= c.seed << 13
 	c.seed ^= c.seed >> 7

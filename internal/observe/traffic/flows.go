@@ -5,11 +5,11 @@ import (
 	"time"
 )
 
-// flows counts the messages between clients and topics in one direction. Pairs for which there is no room are counted
-// in groups, which have patterns for names.
+// flows counts the messages between clients and topics in one direction. When there is no room for a client-topic pair,
+// the pair is counted in a group that is named by a pattern.
 type flows struct {
 	pairs  map[pair]*flow
-	list   []*flow // the same in any order, to choose one that is replaced
+	list   []*flow // the values of pairs in any order, for random eviction
 	groups map[pair]*flowGroup
 }
 
@@ -27,7 +27,7 @@ type flowGroup struct {
 
 func newFlows() flows { return flows{pairs: map[pair]*flow{}, groups: map[pair]*flowGroup{}} }
 
-// maxPair is the longest client identifier and topic together, in bytes, that are remembered.
+// maxPair is the maximum combined length in bytes of a client identifier and a topic that are tracked as a pair.
 const maxPair = 2 << 10
 
 func (f *flows) add(now time.Time, random uint64, e *Event, n counts) {
@@ -56,7 +56,8 @@ func (f *flows) add(now time.Time, random uint64, e *Event, n counts) {
 	}
 }
 
-// smallest returns the index of the smallest of some flows. One with losses counts as large.
+// smallest samples eight flows and returns the index of the least busy one. Losses weigh heavily, so that a flow with
+// losses is rarely evicted.
 func (f *flows) smallest(now time.Time, random uint64) (found int) {
 	least := -1.0
 	for i := range uint64(8) {
@@ -70,7 +71,7 @@ func (f *flows) smallest(now time.Time, random uint64) (found int) {
 	return found
 }
 
-// group counts a pair only in its group.
+// group adds the counts w of a pair that is not tracked individually to the pair's group.
 func (f *flows) group(now time.Time, p pair, w window) {
 	key := pair{Pattern(p.client), general(p.topic)}
 	if len(key.topic) > maxPair {

@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// groupClients finds a group for each client. More than MaxRows are grouped by Pattern.
+// groupClients maps each client to the name of its group. If there are more than MaxRows clients, clients with the same
+// Pattern share a group.
 func groupClients(names []string) map[string]string {
 	groups := make(map[string]string, len(names))
 	if len(names) <= MaxRows {
@@ -24,7 +25,8 @@ func groupClients(names []string) map[string]string {
 	return groups
 }
 
-// groupCounted keeps names separate, unless some members of their group were only counted together.
+// groupCounted maps each name to itself, unless its pattern is also in names. In that case similar names have already
+// been counted together under the pattern, and the name is mapped to the pattern too.
 func groupCounted(names []string, pattern func(string) string) map[string]string {
 	groups := make(map[string]string, len(names))
 	for _, name := range names {
@@ -44,9 +46,9 @@ type filter struct {
 	topics []string
 }
 
-// groupTopics finds a topic filter for each topic, so that there are at most MaxRows if possible. First levels with
-// many siblings become +, then the last levels become #. The groups depend on the names only, so they stay while the
-// rates change.
+// groupTopics maps each topic to a topic filter that covers it, using at most MaxRows filters if possible. It first
+// replaces levels that have many siblings with +, and then trailing levels with #. The groups depend only on the names,
+// so they are stable while the rates change.
 func groupTopics(names []string) map[string]string {
 	if len(names) <= MaxRows {
 		return groupCounted(names, general)
@@ -81,7 +83,7 @@ func groupTopics(names []string) map[string]string {
 	return groups
 }
 
-// mergeBy replaces the levels of filters, and merges those that are equal then.
+// mergeBy rewrites each filter with the function levels, and merges the filters that become equal.
 func mergeBy(all []filter, levels func(f *filter) []string) []filter {
 	index := map[string]int{}
 	var out []filter
@@ -98,7 +100,8 @@ func mergeBy(all []filter, levels func(f *filter) []string) []filter {
 	return out
 }
 
-// mergeSiblings replaces a level by + where at least that many filters differ in nothing else.
+// mergeSiblings merges filters that differ in only one level, by replacing that level with +. least is the minimum
+// number of such filters for a merge.
 func mergeSiblings(all []filter, least int) []filter {
 	siblings := map[uint64]int{}
 	for _, f := range all {
@@ -124,7 +127,8 @@ func mergeSiblings(all []filter, least int) []filter {
 	})
 }
 
-// siblingKeys returns a key for each of the first levels. It is the same for filters that differ only there.
+// siblingKeys returns a hash for each of the first maxDepth levels. Two filters have the same hash at index i if they
+// differ only in level i.
 func siblingKeys(levels []string) []uint64 {
 	all := uint64(len(levels))
 	parts := make([]uint64, len(levels))
@@ -139,7 +143,7 @@ func siblingKeys(levels []string) []uint64 {
 	return parts
 }
 
-// mergeTails replaces what follows the first levels by # where several filters begin with them.
+// mergeTails merges filters that share the given number of leading levels, by replacing their other levels with #.
 func mergeTails(all []filter, levels int) []filter {
 	same := map[string]int{}
 	head := func(f *filter) string { return strings.Join(f.levels[:min(levels, len(f.levels))], "/") }

@@ -14,7 +14,7 @@ import (
 // MaxJSON is the size of the largest payload whose numbers are followed, in bytes.
 const MaxJSON = 64 << 10
 
-// lines has the numbers in the payloads of some topics over time, and their last messages.
+// lines holds the time series of the numbers in the payloads of followed topics, and the topics' last messages.
 type lines struct {
 	filters  map[string]time.Time // when each was last asked for
 	lines    map[lineName]*Line
@@ -24,16 +24,16 @@ type lines struct {
 
 type lineName struct{ topic, field string }
 
-// Line is a number in the payloads of a topic over time.
+// Line is the time series of one numeric field in a topic's payloads.
 type Line struct {
 	Topic string
 	// Field is the path to the number in a JSON or CBOR payload, such as a.b.0. It is empty if the payload is a number.
 	Field  string
 	Points []Point
-	step   time.Duration // of the points; 0: each message is one
+	step   time.Duration // the interval that one point covers; 0 means one point per message
 }
 
-// Point is a number, or several that came shortly after each other.
+// Point is a sample of a Line. It may summarize several values that arrived close together.
 type Point struct {
 	At        time.Time
 	Low, High float64
@@ -43,8 +43,8 @@ type Point struct {
 // followedFor is how long a filter is followed after it was last asked for.
 const followedFor = 5 * time.Minute
 
-// Follow returns the numbers that have come for the topics that match a filter, and collects further ones for some
-// minutes. field selects one of the numbers in each payload; empty selects all.
+// Follow returns the time series collected so far for the topics that match filter, and keeps collecting for a few
+// minutes. field selects one numeric field; "" selects all. ok is false if too many filters are already followed.
 func (c *Collector) Follow(now time.Time, filter, field string) (found []Line, ok bool) {
 	if !c.lines.follow(now, filter) {
 		return nil, false
@@ -67,7 +67,9 @@ func (l *lines) follow(now time.Time, filter string) bool {
 		return false
 	}
 	if l.filters == nil {
-		l.filters, l.lines, l.messages = map[string]time.Time{}, map[lineName]*Line{}, map[string][]Message{}
+		l.filters = map[string]time.Time{}
+		l.lines = map[lineName]*Line{}
+		l.messages = map[string][]Message{}
 	}
 	l.filters[filter] = now
 	return true
@@ -127,7 +129,7 @@ func (l *lines) add(now time.Time, e *Event) {
 	}
 }
 
-// Chart has the numbers in the payloads of one topic, in the order in which they first appear.
+// Chart holds a time series for each numeric field in the payloads of one topic, in order of first appearance.
 type Chart []Line
 
 // Add adds the numbers of a payload.

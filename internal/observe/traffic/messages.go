@@ -25,9 +25,11 @@ type Message struct {
 	Sparkplug []byte
 }
 
-// Messages returns the last messages of a topic, the oldest first, and collects further ones for some minutes. The list
-// begins with the message that was the last one at the first call. retained may be nil; it stands for that message if
-// it is the same, or if none was seen.
+// Messages returns the last messages of a topic, oldest first, and keeps collecting for a few minutes. ok is false if
+// too many filters are already followed.
+//
+// The first call starts the list with the last message seen. It uses retained, which may be nil, in its place if the
+// two have the same payload or if no message was seen.
 func (c *Collector) Messages(now time.Time, name string, retained *Message) (all []Message, ok bool) {
 	if !c.lines.follow(now, name) {
 		return nil, false
@@ -38,7 +40,7 @@ func (c *Collector) Messages(now time.Time, name string, retained *Message) (all
 	}
 	first := retained
 	if n := c.find(name); n != nil && n.last != nil {
-		if retained != nil && retained.continues(n.last) {
+		if retained != nil && retained.isFullCopyOf(n.last) {
 			first.Client = n.last.Client
 			first.At = n.last.At
 		} else {
@@ -53,12 +55,13 @@ func (c *Collector) Messages(now time.Time, name string, retained *Message) (all
 	return slices.Clone(c.messages[name]), true
 }
 
-// continues reports whether the payload has the size and the beginning of one that may be cut.
-func (m *Message) continues(cut *Value) bool {
+// isFullCopyOf reports whether cut may be a truncated copy of m: the sizes are equal, and m's payload starts with the
+// payload of cut.
+func (m *Message) isFullCopyOf(cut *Value) bool {
 	return m.Size == cut.Size && slices.Equal(m.Payload[:min(len(m.Payload), len(cut.Payload))], cut.Payload)
 }
 
-// keep adds a message to those of its topic, if they were asked for.
+// keep appends m to the recent messages of the topic name, if that topic's messages are being collected.
 func (l *lines) keep(name string, m Message) {
 	all, wanted := l.messages[name]
 	if !wanted {

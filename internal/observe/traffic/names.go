@@ -6,8 +6,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 )
 
-// Pattern returns a client identifier with a star for each part that numbers things: digits, hexadecimal numbers, UUIDs
-// and random text. So it is the same for all clients of a kind.
+// Pattern replaces the variable parts of a client identifier with stars: digits, hexadecimal numbers, UUIDs and random
+// text. Clients of the same kind therefore have the same pattern, such as "sensor-*".
 func Pattern(name string) string {
 	const limit = 1 << 10 // the rest of a longer name is ignored
 	name = phrase.Cut(name, limit)
@@ -43,12 +43,13 @@ func Pattern(name string) string {
 }
 
 func alphanumeric(c byte) bool {
-	return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z')
+	return digit(c) || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z')
 }
 
 func digit(c byte) bool { return c >= '0' && c <= '9' }
 
-// parts divides letters and digits into text and stars.
+// parts splits an alphanumeric word into runs of letters, with "*" for each run of digits. A word that looks
+// hexadecimal or random becomes a single "*".
 func parts(word string) []string {
 	hex := true
 	digits := 0
@@ -86,7 +87,7 @@ func parts(word string) []string {
 	return all
 }
 
-// general returns a topic with a plus for each level that Pattern would change.
+// general turns a topic into a filter by replacing each level that contains a number with +.
 func general(topic string) string {
 	if !strings.ContainsAny(topic, "0123456789") {
 		return topic

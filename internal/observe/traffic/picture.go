@@ -41,9 +41,9 @@ func (p *Picture) Subscriber(client string) int {
 	return -1
 }
 
-// Row is a client or a topic, or several.
+// Row is an entry in a column of a Picture: a client, a topic, or a group of either.
 type Row struct {
-	Name    string // with a star, or as a topic filter, if it stands for several; "": the others
+	Name    string // a pattern or topic filter for a group; "" for everything that has no other row
 	Members int    // how many clients or topics it stands for
 	About   bool   // Members is an estimate
 	In, Out Rates  // to and from the row
@@ -55,7 +55,7 @@ type Band struct {
 	Rates
 }
 
-// edge is what one client, or a group, exchanges with one topic, or a group.
+// edge is the traffic between a client and a topic, or between a group of clients and a group of topics.
 type edge struct {
 	client, topic string
 	group         *flowGroup // nil: the names are exact
@@ -76,8 +76,9 @@ func (f *flows) edges(now time.Time) (all []edge) {
 	return all
 }
 
-// Picture returns the flow of messages. If open is not nil, it shows only what passes through the row of that name, and
-// what this row consists of. If hide is not nil, it selects the messages that are left out.
+// Picture returns the current flow of messages. If open is not nil, it names a row in column; the picture then shows
+// only the traffic through that row, and splits the row into its members. If hide is not nil, the traffic for which it
+// returns true is left out.
 func (c *Collector) Picture(now time.Time, column Column, open *string, hide func(client, topic string) bool) Picture {
 	hidden := func(e edge) bool { return hide != nil && hide(e.client, e.topic) }
 	published := slices.DeleteFunc(c.published.edges(now), hidden)
@@ -90,7 +91,15 @@ func (c *Collector) Picture(now time.Time, column Column, open *string, hide fun
 	inRow := p.columns[column].has
 	if !p.columns[column].known(name) { // it is inside another row that was opened
 		inRow = func(row, name string) bool {
-			return row != "" && (name == row || (column == Topics && topic.Match(row, name)) || (column != Topics && Pattern(name) == row))
+			switch {
+			case row == "":
+				return false
+			case name == row:
+				return true
+			case column == Topics:
+				return topic.Match(row, name)
+			}
+			return Pattern(name) == row
 		}
 	}
 	topics := topicSet{exact: map[string]bool{}, general: map[string]bool{}, groups: map[string]bool{}}
@@ -118,8 +127,8 @@ func (c *Collector) Picture(now time.Time, column Column, open *string, hide fun
 	return p.paint()
 }
 
-// topicSet has the topics of some edges. Topics that are only counted in groups match all of their group, since it is
-// not known which of them they are.
+// topicSet is the set of topics of some edges. The exact topics of a group's edge are not known, so such an edge
+// matches every topic that fits the group's pattern.
 type topicSet struct{ exact, general, groups map[string]bool }
 
 func (t topicSet) add(e *edge) {
@@ -151,7 +160,7 @@ type painter struct {
 	columns              [3]division
 }
 
-// division says in which row each name is.
+// division assigns the names in one column to rows.
 type division struct {
 	size  map[string]float64 // by name
 	group map[string]string  // the group of each name
@@ -180,7 +189,7 @@ func newPainter(c *Collector, now time.Time, published, delivered []edge) *paint
 // weight is the size by which rows are sorted. Losses come first.
 func (c counts) weight() float64 { return c.messages + 1e9*c.lost }
 
-// divide finds rows for all names, and keeps the largest. The others share the row "".
+// divide groups the names, and gives each of the largest groups a row. The remaining groups share the row "".
 func (d *division) divide(c Column) {
 	names := slices.Sorted(maps.Keys(d.size))
 	if c == Topics {
@@ -191,7 +200,7 @@ func (d *division) divide(c Column) {
 	d.limit()
 }
 
-// split divides the names of one row that was opened. If they would be in one row again, each has its own.
+// split expands a row that was opened: if all its names are still in one group, each name becomes its own group.
 func (d *division) split(c Column) {
 	groups := map[string]bool{}
 	for _, group := range d.group {
@@ -234,7 +243,7 @@ func (d *division) limit() {
 	}
 }
 
-// has reports whether a name is in a row, or was before the row became too small.
+// has reports whether name belongs to row. row may also be a group that has become too small for a row of its own.
 func (d *division) has(row, name string) bool {
 	return d.row[name] == row || (row != "" && d.group[name] == row)
 }
@@ -295,7 +304,7 @@ func (p *painter) rows(c Column, index map[string]int) []Row {
 	}
 	names := slices.SortedFunc(maps.Keys(sizes), func(a, b string) int {
 		switch {
-		case a == "": // the others are last
+		case a == "": // the row for the remainder comes last
 			return 1
 		case b == "":
 			return -1
@@ -311,10 +320,10 @@ func (p *painter) rows(c Column, index map[string]int) []Row {
 	return rows
 }
 
-// magnitude is the same for sizes that differ little, so that rows keep their order while rates change.
+// magnitude returns the binary order of magnitude of size. Sorting by it keeps rows in place while rates fluctuate.
 func magnitude(size float64) float64 { return math.Floor(math.Log2(size)) }
 
-// estimate corrects the numbers of members of the rows that have groups.
+// estimate sets Members to an estimate in the rows that contain names which were counted only in groups.
 func (p *painter) estimate(c Column, rows []Row, index map[string]int) {
 	d := &p.columns[c]
 	seen := map[string]*sketch{}

@@ -16,7 +16,7 @@ const (
 	silentPauses = 3 // a client is silent after so many times its longest pause
 )
 
-// reports says when a client has published.
+// reports tracks the intervals at which a client publishes.
 type reports struct {
 	first, last time.Time // when these reports began
 	heard       time.Time
@@ -58,7 +58,8 @@ func (c *Collector) addPublisher(now time.Time, e *Event) {
 	}
 }
 
-// forgetPublisher looks at some clients, and removes one that was not heard for an hour.
+// forgetPublisher samples a few clients and removes the first that has been silent for an hour. It reports whether it
+// removed a client.
 func (c *Collector) forgetPublisher(now time.Time) bool {
 	left := 4
 	for client, r := range c.publishers {

@@ -18,8 +18,8 @@ const (
 	maxSampled     = 1000 // events in an interval
 )
 
-// Weight returns how many events this one stands for, or 0 if it is not collected. random is any random number, and
-// clock returns nanoseconds.
+// Weight decides whether to collect an event. It returns the number of events that the sample represents, or 0 to skip
+// the event. random is any random number, and clock returns nanoseconds.
 func (s *Sampler) Weight(random uint64, clock func() int64) int {
 	every := max(s.every.Load(), 1)
 	if random&(every-1) != 0 {
@@ -38,7 +38,8 @@ func (s *Sampler) Weight(random uint64, clock func() int64) int {
 	return int(every)
 }
 
-// nextInterval begins an interval, unless another goroutine has. After a quiet one it chooses twice as many events.
+// nextInterval starts a new interval, unless another goroutine has already done so. It doubles the sampling rate if the
+// last interval was quiet.
 func (s *Sampler) nextInterval(begin, now int64, every uint64) {
 	if !s.begin.CompareAndSwap(begin, now) {
 		return
@@ -52,5 +53,5 @@ func (s *Sampler) nextInterval(begin, now int64, every uint64) {
 // Halve makes the Sampler choose half as many events.
 func (s *Sampler) Halve() { s.every.Store(min(2*max(s.every.Load(), 1), 1<<20)) }
 
-// Every returns n if about one of n events is collected. 1: all are.
+// Every returns n if about one in n events is collected. It returns 1 if all events are collected.
 func (s *Sampler) Every() int { return int(max(s.every.Load(), 1)) }

@@ -5,8 +5,8 @@ import "github.com/myelin-mqtt/myelin/internal/base/sparkplug"
 // maxDecodedBytes is the size of the longest JSON that is kept with a message of Sparkplug B.
 const maxDecodedBytes = 32 << 10
 
-// RecallBirth prepares the first call of Messages for a topic of Sparkplug B: it learns aliases from the copy of the
-// last birth. retained returns the retained message of a topic, or nil.
+// RecallBirth loads the metric aliases for a Sparkplug B topic from the retained copy of its last birth message. Call
+// it before the first call of Messages for the topic. retained returns the retained message of a topic, or nil.
 func (c *Collector) RecallBirth(name string, retained func(name string) *Message) {
 	t, ok := sparkplug.ParseTopic(name)
 	if _, begun := c.messages[name]; begun || !ok {
@@ -17,7 +17,7 @@ func (c *Collector) RecallBirth(name string, retained func(name string) *Message
 	}
 }
 
-// decode returns a whole payload of Sparkplug B as JSON, and otherwise nil.
+// decode converts a Sparkplug B payload to JSON. It returns nil for a truncated payload or any other format.
 func (l *lines) decode(name string, v *Value) []byte {
 	if len(v.Payload) == v.Size {
 		return l.births.Readable(name, v.Payload)

@@ -7,7 +7,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 )
 
-// tree has the levels of topics. Each node counts the messages of all topics below it, also of those that have no node.
+// tree has a node for each topic level. Each node counts the messages of all topics below it, including topics that
+// have no node of their own.
 type tree struct {
 	root     *node
 	nodes    []*node // without root, in any order
@@ -21,7 +22,7 @@ type node struct {
 	kids    map[string]*node // by the name of their level
 	index   int              // in tree.nodes
 	watched time.Time        // when Topics last listed its children
-	total   float64          // messages, with those below
+	total   float64          // messages at and below this level
 	window
 	others *window // of the topics below it that have no node; nil: there are none
 	last   *Value  // of this topic itself; nil: none was seen
@@ -36,7 +37,7 @@ type Value struct {
 	At      time.Time
 }
 
-// Topic is a level of the tree: a topic, the beginning of others, or both.
+// Topic describes a level of the topic tree. It may be a topic itself, a prefix of other topics, or both.
 type Topic struct {
 	Name     string // the topic up to this level
 	Messages float64
@@ -44,7 +45,7 @@ type Topic struct {
 	Last *Value // nil: no message of the topic itself was seen
 }
 
-// watchedFor is how long a level has precedence after Topics has listed it.
+// watchedFor is how long a level is protected from eviction after Topics has listed it.
 const watchedFor = 30 * time.Second
 
 // addTopic counts a message at each level of its topic, and remembers it as the last one.
@@ -88,7 +89,7 @@ func (n *node) countOther(now time.Time, x counts) {
 	n.others.add(now, x)
 }
 
-// cut returns the beginning of a payload. It does not divide a character.
+// cut truncates a payload to at most MaxValue bytes, without splitting a UTF-8 character.
 func cut(b []byte) []byte {
 	if len(b) <= MaxValue {
 		return b
@@ -113,8 +114,8 @@ func (c *Collector) grow(now time.Time, below *node, topic string, begin, end in
 	return n
 }
 
-// makeRoom removes a node without children that Topics has not listed recently. With urgent it may be one that still
-// gets messages.
+// makeRoom tries to evict an idle leaf that Topics has not listed recently, and reports whether it did. If urgent is
+// set, it may also evict a leaf that still gets messages.
 func (c *Collector) makeRoom(now time.Time, urgent bool) bool {
 	var found *node
 	for range 16 {
@@ -146,7 +147,8 @@ func (c *Collector) remove(n *node) {
 		c.bytes -= len(n.last.Payload)
 	}
 	last := c.nodes[len(c.nodes)-1]
-	c.nodes[n.index], last.index = last, n.index
+	c.nodes[n.index] = last
+	last.index = n.index
 	c.nodes[len(c.nodes)-1] = nil
 	c.nodes = c.nodes[:len(c.nodes)-1]
 }
@@ -165,9 +167,9 @@ func (t *tree) find(topic string) *node {
 	return at
 }
 
-// Topics returns the levels below a topic in any order, and the rate of the messages for which there was no room. below
-// ends with a separator, or is empty for the first level. For half a minute the topics in this place have precedence
-// over others.
+// Topics returns the levels directly below a prefix, in any order, and the rates of the topics there that did not fit
+// into the tree. below ends with a separator, or is empty for the top level. For the next half minute, the topics below
+// the prefix have priority when the tree is full.
 func (c *Collector) Topics(now time.Time, below string) (all []Topic, others Rates) {
 	at := c.root
 	begin := 0
@@ -217,7 +219,7 @@ func (c *Collector) Each(level string, f func(name string)) {
 	}
 }
 
-// All returns the topics that had messages, in any order, from those that match.
+// All returns the topics that have had messages and satisfy match, in any order.
 func (c *Collector) All(now time.Time, match func(name string) bool) (all []Topic) {
 	for _, n := range c.nodes {
 		if n.last != nil && match(n.name) {

@@ -22,11 +22,11 @@ func (p *periods[T]) turn(now time.Time) {
 	}
 }
 
-// window counts messages and bytes. Its rate is that of about the last Period: the counts of the current period, plus a
-// proportional share of the previous one.
+// window counts messages and bytes in a sliding window of about one Period: the counts of the current period, plus a
+// proportional share of the previous period.
 type window struct{ periods[counts] }
 
-// counts are numbers of messages. They are not whole while messages are sampled.
+// counts holds amounts of traffic. They may be estimates, and so need not be whole numbers.
 type counts struct {
 	messages, bytes float64
 	lost            float64 // messages that were lost or refused

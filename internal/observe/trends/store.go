@@ -33,7 +33,7 @@ func (f *file) open() (err error) {
 
 func key(minute int) []byte { return binary.BigEndian.AppendUint32(nil, uint32(minute)) }
 
-// add stores encoded rows, and removes those before a minute.
+// add stores encoded rows, keyed by minute, and removes the rows that are older than the minute before.
 func (f *file) add(rows map[int][]byte, before int) error {
 	if len(rows) == 0 {
 		return nil
@@ -95,7 +95,7 @@ func (f *file) close() error {
 	return f.db.Close()
 }
 
-// encode writes each value as a varint of its hundredths plus one; 0 is a value that was not measured.
+// encode writes each value x as a varint of 100*x + 1, rounded. 0 stands for a value that was not measured.
 func encode(r Row) []byte {
 	b := make([]byte, 0, 2*Values)
 	for _, x := range r {
@@ -108,8 +108,8 @@ func encode(r Row) []byte {
 	return b
 }
 
-// decode reads a row. Values that a later version has added are ignored, and those that an earlier one did not have
-// were not measured.
+// decode parses an encoded row. It ignores extra values from a later version, and treats values that an earlier version
+// did not write as not measured.
 func decode(b []byte) Row {
 	r := unmeasured()
 	for i := range r {

@@ -37,13 +37,13 @@ const (
 	Values
 )
 
-// summed reports whether the steps have the sum of their minutes, and not the mean.
+// summed reports whether v is aggregated over time by its sum instead of its mean.
 func (v Value) summed() bool { return v == Dropped || v == Refused }
 
-// worst reports whether the steps have the highest value of their minutes, and not the mean.
+// worst reports whether v is aggregated over time by its maximum instead of its mean.
 func (v Value) worst() bool { return v == Delivery || v == Storage || v == Waiting }
 
-// Row has the values of a time. A value that was not measured is NaN.
+// Row holds all values for one interval. A value that was not measured is NaN.
 type Row [Values]float64
 
 func unmeasured() (r Row) {
@@ -71,7 +71,8 @@ type Keeper struct {
 	now     Row // between the last two calls of Take
 }
 
-// Open opens the figures in a file, or creates it. Without a name they are kept in memory.
+// Open returns a Keeper that stores its figures in the named file, which is created when it is first needed. If name is
+// empty, the figures are kept in memory.
 func Open(name string) (*Keeper, error) {
 	k := &Keeper{store: file{name: name}, open: map[int][]byte{}, now: unmeasured()}
 	if _, err := os.Stat(name); name == "" || errors.Is(err, fs.ErrNotExist) {
@@ -80,7 +81,7 @@ func Open(name string) (*Keeper, error) {
 	return k, k.store.open()
 }
 
-// Take adds the counters of the broker at a time.
+// Take records a snapshot of the broker's counters, taken at now.
 func (k *Keeper) Take(s broker.Stats, now time.Time) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -142,7 +143,8 @@ func (k *Keeper) Now() Row {
 	return k.now
 }
 
-// Read returns the steps of a period. The first one begins at from. A step in which nothing was measured has only NaN.
+// Read returns steps rows that each cover the duration step, starting at from. A row for which nothing was measured has
+// only NaN.
 func (k *Keeper) Read(from time.Time, step time.Duration, steps int) ([]Row, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -173,7 +175,7 @@ func (k *Keeper) Read(from time.Time, step time.Duration, steps int) ([]Row, err
 
 func minuteOf(t time.Time) int { return int(t.Unix() / 60) }
 
-// sum joins rows.
+// sum aggregates several rows into one.
 type sum struct {
 	minute, n int
 	total     Row
@@ -222,21 +224,25 @@ func difference(a, b broker.Stats, since time.Duration) Row {
 	}
 	r := unmeasured()
 	r[Clients] = float64(b.Connected)
-	r[Received], r[Sent] = rate(a.PublishIn, b.PublishIn), rate(a.PublishOut, b.PublishOut)
-	r[BytesReceived], r[BytesSent] = rate(a.BytesIn, b.BytesIn), rate(a.BytesOut, b.BytesOut)
+	r[Received] = rate(a.PublishIn, b.PublishIn)
+	r[Sent] = rate(a.PublishOut, b.PublishOut)
+	r[BytesReceived] = rate(a.BytesIn, b.BytesIn)
+	r[BytesSent] = rate(a.BytesOut, b.BytesOut)
 	r[Dropped] = float64(count(b.Dropped) - min(count(a.Dropped), count(b.Dropped)))
 	r[Refused] = float64(b.Refused - min(a.Refused, b.Refused))
-	r[Waiting], r[Retained], r[Memory] = float64(b.Queued), float64(b.Retained), float64(b.Memory)
+	r[Waiting] = float64(b.Queued)
+	r[Retained] = float64(b.Retained)
+	r[Memory] = float64(b.Memory)
 	r[Delivery] = percentile(0.95, pair{a.Direct, b.Direct}, pair{a.Later, b.Later}) * 1000
 	r[Storage] = percentile(0.95, pair{a.Commits, b.Commits}) * 1000
 	return r
 }
 
-// pair is a histogram at two times.
+// pair holds two snapshots of a histogram.
 type pair struct{ before, now broker.Histogram }
 
-// percentile returns the value below which this share of the values lies that were counted between two times. It
-// returns NaN if there are none.
+// percentile returns the given quantile, such as 0.95, of the values counted between the two snapshots of all pairs. It
+// returns NaN if no values were counted.
 func percentile(share float64, pairs ...pair) float64 {
 	counts := map[int]uint64{}
 	total := uint64(0)

@@ -42,7 +42,7 @@ func clusterCommand() *cobra.Command {
 	})
 }
 
-// backUp backs up a stopped node of a cluster, and says how far the backup reaches.
+// backUp backs up a stopped node of a cluster, and prints the last block of the log that the backup includes.
 func backUp(ctx context.Context, dir, to string, out, notes io.Writer) error {
 	x, err := cluster.BackUpStopped(ctx, dir, to, cluster.LogReader{Node: mesh.NodeIn, Blocks: mesh.ReadStopped})
 	if err != nil {

@@ -17,14 +17,16 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/part"
 )
 
-// drainer is `ctl cluster drain`. It needs no node name and can wait, so that it works as a hook without a shell.
+// drainer implements `ctl cluster drain`. The node name is optional and the command can wait for the drain to finish,
+// so that it can serve as a shutdown hook where no shell is available.
 type drainer struct {
 	wait time.Duration
 }
 
 func drainCommand(c *cobra.Command, o api.Operation, params map[string]any) part.Around {
 	var d drainer
-	c.Use, c.Args = "drain [NODE]", cli.WantArgs(0, 1)
+	c.Use = "drain [NODE]"
+	c.Args = cli.WantArgs(0, 1)
 	c.Long += " Default: the node that is asked."
 	cli.DurationVar(c, &d.wait, "wait", "wait up to this long until the cluster allows the drain and the node has no clients")
 	return func(caller *api.Caller, call part.Call) error {
@@ -32,7 +34,8 @@ func drainCommand(c *cobra.Command, o api.Operation, params map[string]any) part
 	}
 }
 
-// run calls start, which prints its result, for the node in params.
+// run drains the node named in params, or by default the node that caller is connected to. start sends the drain
+// request and prints its result.
 func (d *drainer) run(ctx context.Context, caller *api.Caller, params map[string]any, start func(context.Context) error) error {
 	if params["node"] == nil {
 		here, err := findNode(ctx, caller, func(n Node) bool { return n.Here })
@@ -61,7 +64,8 @@ func (d *drainer) run(ctx context.Context, caller *api.Caller, params map[string
 	})
 }
 
-// retryConflicts calls try until the cluster's state is no obstacle. If ctx ends first, it returns the last obstacle.
+// retryConflicts calls try until it returns something other than 409 Conflict. If ctx ends first, it returns the last
+// conflict.
 func retryConflicts(ctx context.Context, try func(context.Context) error) (obstacle error) {
 	for {
 		err := try(ctx)

@@ -30,7 +30,8 @@ func checkChange(started, next config.Config) error {
 	return part.CheckSocket("cluster.listen", config.Of[Settings](started).Listen, config.Of[Settings](next).Listen)
 }
 
-// recovers reports whether a node has found its files damaged. A new start gets them from the others.
+// recovers reports whether err means that the node's files are damaged. After a restart, the node fetches new copies
+// from the other nodes.
 func recovers(err error) bool {
 	return errors.Is(err, cluster.ErrMustRecover) || errors.Is(err, mesh.ErrDamaged)
 }

@@ -12,7 +12,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 )
 
-// settingsInForce returns the settings with the rules of the cluster, and the values of this node that they overrule.
+// settingsInForce returns the effective settings, in which the cluster's rules override this node's configuration.
+// overruled lists the local values that are overridden.
 func (s *Service) settingsInForce() (all, overruled []api.Setting) {
 	all = s.Settings()
 	inForce, overruled := differences(s.Node.Rules())
@@ -58,7 +59,8 @@ func configOf(r store.Rules) (c config.Config) {
 		TotalMessages: int(r.Queue.TotalMessages), TotalBytes: int(r.Queue.TotalBytes),
 	}
 	c.Broker.Retain = broker.RetainOptions{MaxMessages: r.MaxRetained, MaxBytes: r.MaxRetainedBytes}
-	c.Retain.Enabled, c.Broker.Shared = !r.NoRetain, broker.Strategy(r.Shared)
+	c.Retain.Enabled = !r.NoRetain
+	c.Broker.Shared = broker.Strategy(r.Shared)
 	return c
 }
 

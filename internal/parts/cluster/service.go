@@ -58,8 +58,8 @@ func (s *Service) extend(o *api.Options) {
 	}
 }
 
-// openWithCertificates is openNode, and follows the files of the certificates from the beginning: a node may wait for
-// its cluster until they change.
+// openWithCertificates starts watching the certificate files, and then opens the node. The watch must start first,
+// because the node may be unable to join its cluster until the files change.
 func (s *Service) openWithCertificates(ctx context.Context, o broker.Options) (leave func(), err error) {
 	s.files, err = openCertificates(s.Started, s.Log)
 	if err != nil {
@@ -95,7 +95,8 @@ func (s *Service) certificate() cluster.Certificate {
 
 // openNode opens the broker as a node of a cluster. It waits for a majority. Call leave after the broker has ended.
 func (s *Service) openNode(ctx context.Context, o broker.Options) (leave func(), err error) {
-	c, own := s.Started, config.Of[Settings](s.Started)
+	c := s.Started
+	own := config.Of[Settings](s.Started)
 	data, err := cluster.OpenData(ctx, c.Data, c.Broker.MinFreeDisk)
 	if err != nil {
 		return nil, err
@@ -167,7 +168,10 @@ func (s *Service) newMesh(data *cluster.Data) (*mesh.Mesh, error) {
 	if err != nil {
 		return nil, err
 	}
-	o.Dir, o.Aside, o.Damage, o.Logger = data.LogDir(), data.AsideDir(), data.LogDamage(), s.Log
+	o.Dir = data.LogDir()
+	o.Aside = data.AsideDir()
+	o.Damage = data.LogDamage()
+	o.Logger = s.Log
 	o.Rescue = fmt.Sprintf("bring its data into the other cluster: stop this node, run `myelin store backup NEW --data %s`, "+
 		"and start it with `--data NEW` and the other cluster's --join", s.Started.Data)
 	o.Admit = func(ctx context.Context, m *mesh.Mesh, peers []string) error {
@@ -189,7 +193,8 @@ func (n network) Roles() map[string]string {
 
 const passwordFileKey = "authentication.password_file"
 
-// sharedSettings returns what should be the same on all nodes. For users and access rules it is a hash of their files.
+// sharedSettings returns the settings that should be the same on all nodes. The password file and the access rules are
+// represented by hashes of their contents.
 func (s *Service) sharedSettings() map[string]string {
 	all := s.Values("authentication", "authorization", "queue", "retain", "shared", "quotas", "sparkplug")
 	c := s.Current.Load()
@@ -218,13 +223,14 @@ func HashFile(name string) string {
 	return fmt.Sprintf("%x", h.Sum(nil))
 }
 
-// fail stops a node that cannot go on. Its clients find another one.
+// fail stops the node after a fatal error. Its clients reconnect to another node.
 func (s *Service) fail(err error) {
 	s.Log.Error("this node cannot go on, and stops", "err", err)
 	s.Fail(err)
 }
 
-// A node that waits tells systemd so at this interval, and asks for this much more time. A restart would not help it.
+// While a node waits for its cluster, it reports its status to systemd every waitingStatusEvery, and extends its start
+// timeout by waitingExtension. A restart by systemd would not help it.
 const (
 	waitingStatusEvery = time.Second
 	waitingExtension   = time.Minute

@@ -70,7 +70,7 @@ func checkAddresses(v string) (what, hint string) {
 	return what, hint
 }
 
-// finish names the node, and finds settings that do not go together.
+// finish sets the name of the node, and reports settings that conflict.
 func finish(cfg *config.Config, places map[string]fault.Fault) (all fault.Faults) {
 	c := config.Of[Settings](*cfg)
 	if c.Listen == "" {
@@ -98,10 +98,12 @@ func finish(cfg *config.Config, places map[string]fault.Fault) (all fault.Faults
 	return all
 }
 
-// check finds what a node would refuse.
+// check returns an error if a node could not start with the configuration c.
 func check(c config.Config, _ []string, log *slog.Logger) error {
 	own := config.Of[Settings](c)
-	switch listens, joins := own.Listen != "", len(own.Addresses()) > 0; {
+	listens := own.Listen != ""
+	joins := len(own.Addresses()) > 0
+	switch {
 	case !listens && !joins:
 		return nil
 	case strconv.IntSize == 32: // NATS panics at an unaligned atomic operation
@@ -125,7 +127,7 @@ func check(c config.Config, _ []string, log *slog.Logger) error {
 	return err
 }
 
-// openCertificates returns nil unless the node has files with certificates.
+// openCertificates loads the node's certificate files. It returns nil if none are configured.
 func openCertificates(c config.Config, log *slog.Logger) (*certs.Set, error) {
 	own := config.Of[Settings](c)
 	if own.Cert == "" {
@@ -137,7 +139,7 @@ func openCertificates(c config.Config, log *slog.Logger) (*certs.Set, error) {
 	})
 }
 
-// clusterTLS returns nil if the nodes talk without TLS.
+// clusterTLS returns the TLS configuration for connections between nodes, or nil if they do not use TLS.
 func clusterTLS(c Settings, files *certs.Set) (t *tls.Config, err error) {
 	switch {
 	case files != nil:

@@ -10,7 +10,7 @@ import (
 
 // API answers the part's operations. The zero value is ready. It costs nothing between requests.
 type API struct {
-	// Forwards lets why answer for bridges and sinks. It may be nil.
+	// Forwards lets the operation "why" answer questions about bridges and sinks. It may be nil.
 	Forwards *forward.Set
 	// LostSpans counts the spans that have not reached the collector, or that it has rejected.
 	LostSpans atomic.Uint64

@@ -13,8 +13,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
-// Flows shows who sends what to whom. Clients whose identifiers differ only in numbers share a row, and topics with
-// many siblings do. Each column has at most 12 rows, and those that lose messages come first.
+// Flows shows who sends what to whom. Clients whose identifiers differ only in numbers share a row, as do topics with
+// many siblings. Each column has at most 12 rows, and rows with lost messages come first.
 type Flows struct {
 	Sample
 	Publishers  []FlowRow  `json:"publishers"`
@@ -24,7 +24,7 @@ type Flows struct {
 	Delivered   []FlowBand `json:"delivered" show:"json" doc:"Messages from topics to subscribers."`
 }
 
-// FlowRow is a client or a topic, or several. Rates are averages of the last minute.
+// FlowRow is a client, a topic, or a group of either. Rates are averages over the last minute.
 type FlowRow struct {
 	Name     string  `json:"name" doc:"Client identifier, or topic name. For several, a star stands for what differs, or it is a topic filter. Empty: all others."`
 	Members  int     `json:"members" doc:"Number of clients or topics."`
@@ -69,8 +69,11 @@ func (a *API) flows(_ context.Context, s *api.Server, in *flowsIn) (Flows, error
 			p = c.Picture(now, 0, nil, hide)
 		}
 	})
-	out.Publishers, out.Topics, out.Subscribers = flowRows(p.Rows[0]), flowRows(p.Rows[1]), flowRows(p.Rows[2])
-	out.Published, out.Delivered = flowBands(p.Published), flowBands(p.Delivered)
+	out.Publishers = flowRows(p.Rows[0])
+	out.Topics = flowRows(p.Rows[1])
+	out.Subscribers = flowRows(p.Rows[2])
+	out.Published = flowBands(p.Published)
+	out.Delivered = flowBands(p.Delivered)
 	if slices.ContainsFunc(out.Subscribers, func(r FlowRow) bool { return r.Lost > 0 }) {
 		const most = 1000 // clients with the longest queues
 		for _, q := range s.Broker().Queues(broker.ByMessages, most).Top {

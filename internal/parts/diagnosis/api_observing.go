@@ -46,7 +46,8 @@ type observation struct {
 	asked   time.Time
 }
 
-// collected calls f with what was collected until now. The first call begins to collect.
+// collected calls f with the traffic collected so far, and returns how it was sampled. The first call starts the
+// collection.
 func (o *observing) collected(f func(now time.Time, c *traffic.Collector)) Sample {
 	now := time.Now()
 	x := o.begin(now)
@@ -138,7 +139,7 @@ func (x *observation) collect(ended func() bool) {
 	}
 }
 
-// add adds an event that has waited. mu is held.
+// add passes an event from x.events to the collector. The caller holds mu.
 func (x *observation) add(now time.Time, e *traffic.Event) {
 	x.waiting.Add(-eventBytes(e))
 	x.traffic.Add(now, e)
@@ -173,7 +174,10 @@ func (x *observation) observe(o broker.Observation) {
 		return
 	}
 	payload := o.Message.Payload()
-	e.QoS, e.Client, e.Topic, e.Size = uint8(o.Message.QoS()), o.ClientID, string(o.Message.Topic()), len(payload)
+	e.QoS = uint8(o.Message.QoS())
+	e.Client = o.ClientID
+	e.Topic = string(o.Message.Topic())
+	e.Size = len(payload)
 	if kind == traffic.Published {
 		e.Payload = slices.Clone(payload[:min(len(payload), most)])
 	}

@@ -64,7 +64,8 @@ func publisherPage(all []traffic.Publisher, match string, from api.ListCursor, l
 	})
 	slices.SortFunc(all, func(a, b traffic.Publisher) int { return place(a).Compare(place(b)) })
 	if len(all) > limit {
-		all, page.Next = all[:limit], place(all[limit-1]).String()
+		page.Next = place(all[limit-1]).String()
+		all = all[:limit]
 	}
 	for _, p := range all {
 		page.Items = append(page.Items, PublisherInfo{

@@ -107,12 +107,12 @@ func writePackets(ctx context.Context, w io.Writer, b *broker.Broker, in *tapIn,
 	rate := in.Rate
 	matches := tap.Limiter{Rate: in.Rate}
 	if filter != nil {
-		rate = tap.MaxRate // in.Rate applies to those that match
+		rate = tap.MaxRate // in.Rate applies to the packets that match the filter
 	}
 	t := tap.New(choice, rate)
 	defer b.Tap(t.Observe)()
 
-	// Only now the answer begins, so that the client misses nothing that happens afterwards.
+	// The response starts only once the tap is active, so that the client misses nothing that happens afterwards.
 	var o wire.Options
 	var exporter *inspect.Exporter
 	write := (&inspect.Printer{To: w, Fields: in.Fields}).Packet
@@ -126,7 +126,8 @@ func writePackets(ctx context.Context, w io.Writer, b *broker.Broker, in *tapIn,
 		if exporter, err = inspect.NewExporter(w); err != nil {
 			return // the client is gone
 		}
-		write, o.End = exporter.Packet, func(c *wire.Conversation) { check(exporter.End(c)) }
+		write = exporter.Packet
+		o.End = func(c *wire.Conversation) { check(exporter.End(c)) }
 	} else if !writeText(w, "") {
 		return
 	}
@@ -168,7 +169,7 @@ func writeText(w io.Writer, text string) bool {
 	return err == nil
 }
 
-// writeEnd says why there is nothing more, if that is because of the period.
+// writeEnd writes a closing note if the stream has ended because its period is over.
 func writeEnd(ctx context.Context, w io.Writer, period time.Duration) {
 	if ctx.Err() == context.DeadlineExceeded {
 		writeText(w, fmt.Sprintf("ended after %v; a longer period shows more\n", period))

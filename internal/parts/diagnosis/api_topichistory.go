@@ -10,7 +10,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
-// TopicField is a number in the payloads of a topic over time.
+// TopicField is the time series of one numeric field in a topic's payloads.
 type TopicField struct {
 	Topic  string       `json:"topic"`
 	Field  string       `json:"field" doc:"Where the number is in a JSON or CBOR payload, such as a.b.0. Empty: the payload is a number."`
@@ -18,7 +18,7 @@ type TopicField struct {
 	Points []TopicPoint `json:"points" doc:"Oldest first, at most 1024. With more messages, a point stands for several." show:"json"`
 }
 
-// TopicPoint is the value at a moment, or the values of a short time.
+// TopicPoint is a sample of a TopicField. It may summarize several values that arrived close together.
 type TopicPoint struct {
 	At    time.Time `json:"at"`
 	Value float64   `json:"value" doc:"The last value."`
@@ -54,7 +54,7 @@ func (a *API) topicHistory(_ context.Context, _ *api.Server, in *topicHistoryIn)
 	return page, nil
 }
 
-// FieldOf returns a line with its points from a time on.
+// FieldOf converts l to a TopicField, omitting the points before from.
 func FieldOf(l traffic.Line, from time.Time) TopicField {
 	x := TopicField{Topic: l.Topic, Field: l.Field, Value: l.Points[len(l.Points)-1].Last, Points: []TopicPoint{}}
 	for _, p := range l.Points {

@@ -15,7 +15,7 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// TopicInfo is a topic, or a level that topics have in common, or both.
+// TopicInfo describes a level of the topic tree. It may be a topic itself, a prefix of other topics, or both.
 type TopicInfo struct {
 	Topic    string    `json:"topic" doc:"The topic name up to this level."`
 	Topics   int       `json:"topics" doc:"Number of topics with this beginning, itself included: those with a retained message or a recent one."`
@@ -89,12 +89,13 @@ func (a *API) topics(ctx context.Context, s *api.Server, in *topicsIn) (list Top
 			return
 		}
 		busy, others := c.Topics(now, in.Below)
-		list.Page, list.Others = t.merge(c, busy, t.below), api.Rounded(others.Messages)
+		list.Page = t.merge(c, busy, t.below)
+		list.Others = api.Rounded(others.Messages)
 	})
 	return list, ctx.Err()
 }
 
-// topicLister merges the topics that have traffic with those that only have retained messages.
+// topicLister merges two sources into one list: topics with recent traffic, and topics with retained messages.
 type topicLister struct {
 	b     *broker.Broker
 	in    *topicsIn
@@ -102,14 +103,15 @@ type topicLister struct {
 	from  api.ListCursor // the last topic of the page before; its ID is empty if there is none
 }
 
-// topicRow is a topic in the order of the list.
+// topicRow is a topic together with its sort key.
 type topicRow struct {
 	api.ListCursor // the rate, or 0 if it does not matter, and the place among the siblings
 	seen           *traffic.Topic
 	kept           broker.RetainedLevel
 }
 
-// merge returns a page of topics. quiet yields those with retained messages, in their order, from one place on.
+// merge returns one page of topics from two sources. busy holds the topics with recent traffic. quiet yields the topics
+// with retained messages in sorted order, starting after the given position.
 func (t *topicLister) merge(
 	c *traffic.Collector, busy []traffic.Topic, quiet func(after string, yield func(broker.RetainedLevel) bool),
 ) (page api.Page[TopicInfo]) {
@@ -152,12 +154,12 @@ func (t *topicLister) merge(
 	return page
 }
 
-// hides reports whether a topic is one of Myelin's own, and the request does not name those.
+// hides reports whether to omit a topic. Myelin's internal topics are omitted unless the request asks for them.
 func (t *topicLister) hides(name string) bool {
 	return ownclient.IsTopic(name) && !ownclient.IsTopic(t.in.Below+t.in.Filter)
 }
 
-// below yields the levels below one that have retained messages.
+// below yields the levels directly below t.in.Below that have retained messages.
 func (t *topicLister) below(after string, yield func(broker.RetainedLevel) bool) {
 	for {
 		const atOnce = 256
@@ -216,7 +218,10 @@ func (t *topicLister) describe(c *traffic.Collector, r *topicRow) TopicInfo {
 		payload = m.Payload
 	case r.kept.Message != nil:
 		m := r.kept.Message
-		x.Since, x.QoS, x.Size, payload = m.Since, int(m.QoS), m.Size, m.Message().Payload
+		x.Since = m.Since
+		x.QoS = int(m.QoS)
+		x.Size = m.Size
+		payload = m.Message().Payload
 	default:
 		return x
 	}

@@ -55,7 +55,8 @@ func gather(s *api.Server, q diagnose.Question) diagnose.Facts {
 	return facts
 }
 
-// gatherEverywhere adds what the other nodes know: the two clients may have been at any of them.
+// gatherEverywhere gathers the facts from all nodes, because the subscriber and the publisher may have been connected
+// to any node.
 func gatherEverywhere(ctx context.Context, s *api.Server, q diagnose.Question) diagnose.Facts {
 	facts := gather(s, q)
 	path := factsPath + "?" + url.Values{"client": {q.Client}, "topic": {q.Topic}, "publisher": {q.Publisher}}.Encode()

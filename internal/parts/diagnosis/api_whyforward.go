@@ -14,7 +14,8 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// whyForward is why for the forward with the name or the session in.Client. It returns false if there is none.
+// whyForward explains whether a bridge or sink gets the messages of a topic. in.Client is the name of the forward or of
+// its session. ok is false if there is no such forward.
 func (a *API) whyForward(ctx context.Context, s *api.Server, in diagnose.Question, facts *diagnose.Facts) (d diagnose.Delivery, ok bool) {
 	if _, isClient := s.Broker().Session(in.Client); isClient && !strings.HasPrefix(in.Client, "$") {
 		return d, false
@@ -79,7 +80,8 @@ func (a *API) whyForward(ctx context.Context, s *api.Server, in diagnose.Questio
 	return d, true
 }
 
-// addRejected adds the messages for a filter that a forward has set aside. aside may have only the oldest ones.
+// addRejected adds a reason to d if the forward f has set aside messages that match filter. aside may hold only the
+// oldest of the messages that were set aside.
 func addRejected(d *diagnose.Delivery, f *forwards.Forward, aside []forward.Rejected, filter string) {
 	incomplete := len(aside) < f.Rejected
 	aside = slices.DeleteFunc(aside, func(r forward.Rejected) bool { return !topic.Match(filter, r.Message.Topic) })

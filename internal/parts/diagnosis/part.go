@@ -49,7 +49,8 @@ func (s *service) extend(o *api.Options) {
 	s.Extend(o)
 }
 
-// lastMessages is a forwards.Source. The traffic is collected from its first call on.
+// lastMessages offers the last message of each topic that matches filter. It implements forwards.Source. The first call
+// starts the collection of traffic.
 func (s *service) lastMessages(_ context.Context, filter string, offer forwards.Offer) {
 	s.traffic.collected(func(now time.Time, c *traffic.Collector) {
 		for _, t := range c.All(now, func(name string) bool { return topic.Match(filter, name) }) {

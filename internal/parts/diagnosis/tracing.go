@@ -50,7 +50,7 @@ func (s *service) exportSpans(context.Context) (stop func(), err error) {
 	}, nil
 }
 
-// Metrics adds the metric of the spans.
+// Metrics adds the counter of lost spans.
 func (a *API) Metrics(s *metrics.Scrape) {
 	spans := s.Metric("tracing_spans_lost_total", "Spans that the collector has rejected, or that did not reach it. The log says why.")
 	spans.Add(float64(a.LostSpans.Load()))

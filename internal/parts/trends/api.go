@@ -97,7 +97,7 @@ func (a *API) history(_ context.Context, s *api.Server, in *historyIn) (History,
 	return h, nil
 }
 
-// stepFor returns a round step that gives 60 to 200 steps.
+// stepFor returns a round step length that divides the period back into at most 200 steps.
 func stepFor(back time.Duration) time.Duration {
 	for _, step := range []time.Duration{time.Minute, 5 * time.Minute, 10 * time.Minute, 30 * time.Minute, time.Hour} {
 		if back/step <= 200 {

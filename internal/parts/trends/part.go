@@ -34,8 +34,8 @@ func newService(h *part.Host) part.Service {
 // trendStep is the time between two samples of the broker's counters.
 const trendStep = 10 * time.Second
 
-// start stores the figures of the broker for the charts of the web page. Without the file the charts begin with
-// the start of the program.
+// start begins recording the broker's figures for the charts of the web page. If there is no usable file, the figures
+// are kept in memory, and the charts reach back only to the start of the program.
 func (s *service) start(context.Context) (stop func(), err error) {
 	file := ""
 	if s.Started.Durability != "memory" {

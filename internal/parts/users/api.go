@@ -76,7 +76,8 @@ type editor struct {
 	by     accounts.Actor
 }
 
-// editorOp is api.Op for a function that needs stored users.
+// editorOp builds an operation that manages stored users. The operation calls f with an editor for the sender, or fails
+// with 409 if the broker stores no users.
 func editorOp[In, Out any](a *API, name, method, path, doc string, f func(context.Context, editor, *In) (Out, error)) api.Operation {
 	need := api.Admin
 	if slices.Contains(strings.Fields("user-add user-set user-password user-disable user-enable user-remove user-kinds"), name) {
@@ -100,7 +101,8 @@ func ActorOf(who api.Sender) accounts.Actor {
 	return accounts.Actor{Name: who.Name, Address: who.Address, Scope: who.Scope}
 }
 
-// ProblemOf turns the errors that are the caller's into problems.
+// ProblemOf converts an error of package accounts that the request has caused into an api.Problem with a 4xx status. It
+// returns other errors unchanged.
 func ProblemOf(err error) error {
 	for kind, status := range map[error]int{
 		accounts.ErrInvalid: http.StatusBadRequest, accounts.ErrNotFound: http.StatusNotFound, accounts.ErrConflict: http.StatusConflict,
@@ -183,7 +185,7 @@ func (e editor) after(name string, err error) (api.AccessUser, error) {
 	return api.AccessUser{Name: name}, err
 }
 
-// storedUsers is api.Hooks.StoredUsers.
+// storedUsers calls add for each stored user that wanted accepts. It implements api.Hooks.StoredUsers.
 func (a *API) storedUsers(wanted func(name string, roles []string) bool, add func(api.AccessUser)) {
 	if a.Accounts == nil {
 		return

@@ -28,7 +28,8 @@ type AuditEntry struct {
 	Version uint64    `json:"version" wide:"1" doc:"Changes that were made together have the same version."`
 }
 
-// downloaded is api.Hooks.Downloaded. Without stored users there is no audit trail.
+// downloaded records the download of a backup in the audit trail, which exists only if users are stored. It implements
+// api.Hooks.Downloaded.
 func (a *API) downloaded(ctx context.Context, who api.Sender, file string) error {
 	if a.Accounts == nil {
 		return nil
@@ -36,7 +37,8 @@ func (a *API) downloaded(ctx context.Context, who api.Sender, file string) error
 	return a.Accounts.Downloaded(ctx, ActorOf(who), file)
 }
 
-// audit ends a page between two versions, so an import can make it longer than the limit.
+// audit returns a page of the audit trail. The changes of one version are never split across pages, so an import can
+// make a page longer than the limit.
 func audit(_ context.Context, e editor, in *auditIn) (page api.Page[AuditEntry], err error) {
 	before, err := strconv.ParseUint(cmp.Or(in.Cursor, "0"), 10, 64)
 	if err != nil {

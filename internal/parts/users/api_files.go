@@ -10,7 +10,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
-// importLimit returns the size of the largest body. It is read only from an administrator.
+// importLimit returns the maximum size of an import's request body. A body of this size is read only from an
+// administrator.
 func importLimit() int64 {
 	size, _ := accounts.ImportLimit()
 	return int64(size) * 3 / 2 // quotes are escaped
@@ -72,8 +73,8 @@ func importUsers(ctx context.Context, e editor, in *importIn) (Import, error) {
 	return answer, err
 }
 
-// Confirm records that the passwords of an import were shown, if the whole answer has left for a caller who is
-// still there. Otherwise the next import replaces them.
+// Confirm marks the import's generated passwords as shown, provided that the whole response was sent and the caller is
+// still connected. Otherwise the next import replaces them.
 func (x Import) Confirm(ctx context.Context, w http.ResponseWriter) {
 	if x.batch == "" {
 		return

@@ -74,7 +74,8 @@ func (e editor) notInTokenFile(name string) error {
 	}
 }
 
-// storedToken returns the caller who has this stored token. The time of the comparison reveals only hashes.
+// storedToken returns the sender that a stored token with the given hash stands for. The comparison need not take
+// constant time, because its timing can reveal only hashes.
 func (a *API) storedToken(hash [sha256.Size]byte) (api.Sender, bool) {
 	if a.Accounts == nil {
 		return api.Sender{}, false

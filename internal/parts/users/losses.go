@@ -9,7 +9,7 @@ import (
 // maxListedLosses limits losses.first.
 const maxListedLosses = 100
 
-// losses is what a change of users or roles takes from the sessions, whether their clients are connected or not.
+// losses describes the subscriptions that a change of users or roles would end, for both online and offline clients.
 type losses struct {
 	subscriptions int
 	waiting       int // messages in the queues of the sessions that lose a subscription
@@ -40,8 +40,8 @@ func lossesOf(b *broker.Broker, after accounts.Outlook) (lost losses) {
 	return lost
 }
 
-// keeps reports whether a session may have a subscription after a change. Its address, its listener and the rules of
-// its credentials count only while its client is connected to this node.
+// keeps reports whether a session may keep its subscription to filter after a change. The client's address, its
+// listener and the rules in its credentials are considered only if it is connected to this node.
 func keeps(b *broker.Broker, after accounts.Outlook, session *broker.SessionInfo, filter string) bool {
 	if after.Removes(session.Username) {
 		return false

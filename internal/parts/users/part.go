@@ -56,7 +56,8 @@ func check(c config.Config, _ []string, _ *slog.Logger) error {
 	return nil
 }
 
-// checkChange refuses each change of the section. It decides who may connect, so it cannot wait while the rest changes.
+// checkChange refuses a reload that changes the identity section. The section decides who may connect, so it is not
+// safe to defer it to a restart while other changes take effect.
 func checkChange(started, next config.Config) error {
 	if config.Of[Settings](started) != config.Of[Settings](next) {
 		return fault.New("section identity has changed", part.RestartHint)

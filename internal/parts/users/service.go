@@ -23,8 +23,8 @@ type Service struct {
 	table *identity.Table // empty until the store is open
 }
 
-// loadPercent is the growth of the heap between collections while the users are read. The table leaves little garbage,
-// and collecting often would double the time.
+// loadPercent is the GC percentage while the stored users are loaded. Loading produces little garbage, and frequent
+// collections would double its time.
 const loadPercent = 400
 
 func newService(h *part.Host) part.Service {
@@ -48,7 +48,7 @@ func (s *Service) authentication(o *auth.Options) {
 }
 
 func (s *Service) options(o *broker.Options) {
-	if s.NewData && !s.First && s.Started.Node == "" { // a node gets them from the others
+	if s.NewData && !s.First && s.Started.Node == "" { // a node gets the users from its cluster
 		s.Log.Warn("the data directory is empty, so the broker starts without stored users", "data", s.Started.Data,
 			"hint", "unless this is its first start, stop it, and mount its disk or restore a backup")
 	}
@@ -77,7 +77,7 @@ func (s *Service) useCatalog() (err error) {
 	return err
 }
 
-// start lets changes of stored users reach the connected clients.
+// start begins applying changes of stored users to the connected clients.
 func (s *Service) start(context.Context) (stop func(), err error) {
 	return background.Start(context.Background(), func(ctx context.Context) { s.Accounts.Run(ctx, s.Broker) }), nil
 }

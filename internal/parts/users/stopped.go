@@ -41,7 +41,7 @@ func storedTokens(ctx context.Context, dir string) (all []api.ListedToken, err e
 	return all, errors.Join(err, v.Damage())
 }
 
-// removeStoredToken removes one of the storedTokens of a stopped broker, with an entry in the audit trail.
+// removeStoredToken removes an API token from the data directory of a stopped broker, and adds an audit entry.
 func removeStoredToken(ctx context.Context, dir, name string) error {
 	err := disk.EditCatalog(ctx, dir, func(c store.Catalog) error {
 		s, err := accounts.Open(c, accounts.Options{

@@ -46,14 +46,14 @@ type Service struct {
 	changed changed // what Run has yet to pass on
 }
 
-// changed is the sum of some changes.
+// changed accumulates the changes that have not yet been applied to connected clients.
 type changed struct {
 	effect identity.Effect
 	users  map[string]bool // whom they concern
 	all    bool            // they may concern every user
 }
 
-// manyUsers is the number of changed users from which all clients are checked.
+// manyUsers is the number of changed users at which the Service stops tracking names and rechecks all clients.
 const manyUsers = 10_000
 
 func (c *changed) add(effect identity.Effect, records []store.Record) {
@@ -123,13 +123,14 @@ func (s *Service) notify() {
 	}
 }
 
-// Replaced ends the old password of a user that has used its new one. It returns at once.
+// Replaced notes that a user has logged in with its new password, so that Run revokes the old password. It does not
+// block.
 func (s *Service) Replaced(u *identity.User) {
 	s.renewed.Store(u.Name, u.Password)
 	s.notify()
 }
 
-// Run lets changes reach the clients of a broker, until ctx ends.
+// Run applies changes of users and roles to the clients of b, until ctx ends.
 func (s *Service) Run(ctx context.Context, b *broker.Broker) {
 	var ending sync.WaitGroup
 	defer ending.Wait()
@@ -147,12 +148,12 @@ func (s *Service) Run(ctx context.Context, b *broker.Broker) {
 		if c.effect&^identity.Added != 0 || (c.effect != 0 && s.o.OtherMethods()) {
 			hidden.Get(b).RecheckUsers(func(name string) bool { return c.all || c.users[name] })
 		}
-		if !busy.Swap(true) { // it waits for the store, and a revocation must not
+		if !busy.Swap(true) { // endOldPasswords waits for the store, which must not delay a revocation
 			ending.Go(func() {
 				some := s.endOldPasswords(ctx)
 				busy.Store(false)
 				if some {
-					s.notify() // for those that have come meanwhile
+					s.notify() // more passwords may have been replaced meanwhile
 				}
 			})
 		}
@@ -165,7 +166,7 @@ type Actor struct {
 	Scope         *identity.Scope // nil: an administrator
 }
 
-// The kinds of errors that are the caller's. Others are those of the store.
+// These errors classify mistakes of the caller. Any other error comes from the store.
 var (
 	ErrInvalid   = errors.New("invalid")
 	ErrNotFound  = errors.New("not found")
@@ -173,7 +174,7 @@ var (
 	ErrConflict  = errors.New("conflict")
 )
 
-// refusal is an error of one of these kinds.
+// refusal is an error with a hint. Its kind is ErrInvalid, ErrNotFound, ErrForbidden or ErrConflict.
 type refusal struct {
 	error
 	kind error
@@ -194,10 +195,11 @@ func invalid(err error) error {
 	return refusal{err, ErrInvalid, ""}
 }
 
-// attempts is how often a change is made anew if another one has come between its reading and its writing.
+// attempts is how many times a change is tried when it conflicts with concurrent changes.
 const attempts = 4
 
-// change makes a draft with edit, checks it, and stores it unless dry is set.
+// change calls edit on a new draft, runs the tests of the access rules on the result, and stores it unless dry is set.
+// Changes take no lock: if the draft turns out to be stale, change starts over, so edit may be called several times.
 func (s *Service) change(ctx context.Context, by Actor, dry bool, edit func(*draft) error) (err error) {
 	for attempt := range attempts {
 		d := newDraft(s, by)
@@ -225,7 +227,8 @@ func (s *Service) change(ctx context.Context, by Actor, dry bool, edit func(*dra
 	return refuse(ErrConflict, "try again", "%w", err)
 }
 
-// expect returns an error unless a version is the one that the caller has seen. 0 accepts any.
+// expect returns a conflict error if a record's current version differs from seen, the version that the caller last
+// saw. If seen is 0, any version is accepted.
 func expect(what, name string, is, seen uint64) error {
 	if seen != 0 && seen != is {
 		return refuse(ErrConflict, "look at it again", "%s %q: %w", what, name, store.ErrStale)

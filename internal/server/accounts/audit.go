@@ -11,7 +11,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// Entry is an entry of the audit trail, and in JSON its stored form. It has no secrets.
+// Entry is an entry of the audit trail, which stores it as JSON. It contains no secrets.
 type Entry struct {
 	Version uint64    `json:"-"`
 	Time    time.Time `json:"time"`
@@ -21,7 +21,8 @@ type Entry struct {
 	More    int       `json:"more,omitempty"` // changes of an import that are not described
 }
 
-// Change describes a user, role or token before and after a change. A text is empty if it did not exist.
+// Change describes a user, role or token before and after a change. Before is empty for an addition, and After is empty
+// for a removal.
 type Change struct {
 	Of     string `json:"of"` // user, role, token, probe, receiver or forward
 	Name   string `json:"name"`
@@ -29,7 +30,7 @@ type Change struct {
 	After  string `json:"after,omitempty"`
 }
 
-// maxDescribed limits the bytes of the changes in an entry, apart from the last.
+// maxDescribed is the size in bytes at which an audit entry stops describing changes and only counts them.
 const maxDescribed = 16 << 10
 
 func newEntry(now time.Time, by Actor, steps []step) Entry {
@@ -49,7 +50,7 @@ func newEntry(now time.Time, by Actor, steps []step) Entry {
 	return e
 }
 
-// describeUser returns "" for nil.
+// describeUser summarizes a user for the audit trail. It returns "" if u is nil.
 func describeUser(u *identity.User) string {
 	if u == nil {
 		return ""

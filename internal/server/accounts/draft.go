@@ -48,7 +48,8 @@ func (d *draft) Role(name string) *identity.Role {
 	return d.s.o.Table.Role(name)
 }
 
-// putUser replaces a user, once in a draft. old is nil for a new one, and u for one that is removed.
+// putUser replaces the user old with u. old is nil to add a user, and u is nil to remove one. Call it at most once per
+// user and draft.
 func (d *draft) putUser(old, u *identity.User) {
 	name := cmp.Or(old, u).Name
 	e := store.Edit{Key: identity.UserKey(name)}
@@ -83,8 +84,8 @@ func (d *draft) putUser(old, u *identity.User) {
 	}
 }
 
-// putRemoval records that a user is removed. Its certificate or token outlives it, and would otherwise connect as a
-// name that the store does not know, with the roles of its listener or issuer.
+// putRemoval records that a user was removed, which bars its name. The user's certificate or token remains valid, and
+// could otherwise be used to connect as an unknown user, with the roles of the listener or issuer.
 func (d *draft) putRemoval(u *identity.User) {
 	r := identity.Removal{Barred: []string{auth.Certificate, auth.JWT, auth.Service}}
 	if !auth.IsOfFile(u) {
@@ -97,7 +98,7 @@ func (d *draft) putRemoval(u *identity.User) {
 	d.steps = append(d.steps, step{Edit: e})
 }
 
-// putRole replaces a role, once in a draft. Without rules it is removed.
+// putRole sets the rules of a role, or removes the role if rules is empty. Call it at most once per role and draft.
 func (d *draft) putRole(old *identity.Role, name, rules string) {
 	e := store.Edit{Key: identity.RoleKey(name), Value: []byte(rules)}
 	c := Change{Of: "role", Name: name, After: rules}
@@ -115,7 +116,8 @@ func (d *draft) putRole(old *identity.Role, name, rules string) {
 	d.steps = append(d.steps, step{e, func() Change { return c }})
 }
 
-// partBytes is the size of the edits of one change. Only an import is larger, and is stored in parts.
+// partBytes is the maximum size of the edits in one store.Change. Only an import can exceed it, and is then stored in
+// several parts.
 const partBytes = store.MaxChange - 1<<20
 
 // store writes the draft to the catalog.

@@ -27,7 +27,7 @@ type line struct {
 	OldHash    string            `json:"old_hash,omitempty"`
 }
 
-// Attributes returns those of a user by name, or nil.
+// Attributes returns a user's attributes as a map, or nil if it has none.
 func Attributes(u *identity.User) (all map[string]string) {
 	for _, a := range u.Attributes {
 		if all == nil {

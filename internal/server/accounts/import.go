@@ -17,13 +17,14 @@ import (
 // MaxImport is the size of the largest file that can be imported, in bytes.
 const MaxImport = 256 << 20
 
-// An import holds about lineMemory bytes for each line until it is stored. It may take half of the memory limit.
+// An import needs about lineMemory bytes per line until it is stored, and may use up to half of the memory limit.
 const (
 	maxLines   = 2_000_000
 	lineMemory = 2 << 10
 )
 
-// ImportLimit returns the size of the largest file that can be imported within the memory limit, and its lines.
+// ImportLimit returns the maximum size in bytes and the maximum number of lines of a file that can be imported within
+// the memory limit.
 func ImportLimit() (size, lines int) {
 	limit := int64(budget.OfProgram()) / 2
 	return int(min(MaxImport, limit/8)), int(min(maxLines, limit/lineMemory))
@@ -70,7 +71,7 @@ type item struct {
 	rules []byte // nil unless it is a role
 
 	Fields
-	whole         bool // what the fields leave out has its default, and does not stay as it is
+	whole         bool // omitted fields are reset to their defaults instead of being kept
 	kind          string
 	kindGivesRole bool
 	chosen        string // a password
@@ -82,7 +83,7 @@ type Imported struct {
 	Added, Changed, Unchanged, Removed int         // users and roles
 	Passwords                          [][2]string // name and password of each new user for whom the file had none
 	Batch                              string      // of these passwords, for PasswordsShown; "" if there are none
-	Reopened                           []string    // users that can connect in a way in which they could not
+	Reopened                           []string    // users that gain or regain a way to connect
 	LeftOut                            []string    // users of the file that were removed, and stay so
 	Warnings                           []string    // about the roles, and about LeftOut
 	After                              Outlook     // only of a dry run
@@ -95,9 +96,9 @@ type importer struct {
 	seen map[string]int // the line of each key
 }
 
-// Import adds and changes the users and roles of a file: an export, a password file or a table. prune removes the users
-// that it does not have, and for an export also the roles. If a line has a fault, nothing changes; nor does it with
-// dry.
+// Import adds and updates the users and roles in text, which is an export, a password file or a CSV table. If prune is
+// set, it removes the users that are missing from the file and, for an export, the missing roles too. Nothing changes
+// if dry is set or any line has an error.
 func (s *Service) Import(ctx context.Context, by Actor, text []byte, prune, dry bool) (result Imported, err error) {
 	if err := checkSize(text); err != nil {
 		return result, err
@@ -136,7 +137,8 @@ func (s *Service) Import(ctx context.Context, by Actor, text []byte, prune, dry 
 	return result, err
 }
 
-// takeAll takes the roles, and then the users who may have them. It adds to faults.
+// takeAll puts all items into the draft, and appends any errors to faults. Roles go first, because users may refer to
+// them.
 func (m *importer) takeAll(ctx context.Context, items []item, faults fault.Faults) fault.Faults {
 	for _, roles := range []bool{true, false} {
 		for i := 0; i < len(items) && !faults.Enough() && ctx.Err() == nil; i++ {
@@ -190,8 +192,8 @@ func (m *importer) take(x *item) (err error) {
 	return err
 }
 
-// revives reports whether an item would give a removed user its former credentials. A row of a table without a password
-// does not: like `user add`, it makes a user with a new one.
+// revives reports whether importing x would restore the credentials of a removed user. A CSV row without a password
+// does not count, because it creates the user with a new password, like `user add`.
 func (m *importer) revives(x *item) bool {
 	removed := x.rules == nil && m.User(x.name) == nil && m.s.o.Table.Removal(x.name) != nil
 	return removed && (x.whole || x.hash != "" || x.chosen != "")
@@ -239,8 +241,8 @@ func (m *importer) takeUser(x *item) error {
 	return m.saveUser(old, u)
 }
 
-// reopens reports whether an item lets a user in that was removed or disabled, or gives it another way to connect. old
-// is nil for a new user.
+// reopens reports whether importing x readmits a removed or disabled user, or gives a user a new password or
+// authentication method. old is nil for a new user.
 func (m *importer) reopens(old, u *identity.User, x *item) bool {
 	if old == nil {
 		return m.s.o.Table.Removal(u.Name) != nil
@@ -251,7 +253,8 @@ func (m *importer) reopens(old, u *identity.User, x *item) bool {
 	return newPassword || newMethod || (old.Disabled && !u.Disabled)
 }
 
-// setPassword gives a clone the password of an item. One that it already has stays, so an import can be repeated.
+// setPassword sets the password of u, which must be a clone, from the item x. It keeps a password that already matches,
+// so that an import can be repeated.
 func (m *importer) setPassword(u *identity.User, x *item) (err error) {
 	switch {
 	case x.hash != "":
@@ -273,7 +276,8 @@ func (m *importer) setPassword(u *identity.User, x *item) (err error) {
 	return err
 }
 
-// prune removes the users that the file does not have, and with roles also the roles that no user has then.
+// prune removes the users that are missing from the file. If roles is set, it also removes the missing roles that no
+// remaining user has.
 func (m *importer) prune(roles bool) {
 	for u := range m.s.o.Table.Users {
 		if m.seen[identity.UserKey(u.Name)] == 0 {

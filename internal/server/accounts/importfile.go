@@ -93,7 +93,7 @@ func parseExported(text []byte) (item, error) {
 	return x, nil
 }
 
-// separator returns the separator of a table, and whether the first line only names it, as Excel allows.
+// separator detects the field separator of a CSV table. named is true if the first line is Excel's "sep=" directive.
 func separator(text []byte) (comma rune, named bool) {
 	first, _, _ := bytes.Cut(bytes.TrimSpace(text), []byte("\n"))
 	if s, ok := bytes.CutPrefix(bytes.TrimRight(first, "\r"), []byte("sep=")); ok && len(s) == 1 {
@@ -152,7 +152,7 @@ func parseTable(text []byte) (items []item, faults fault.Faults) {
 const titlesHint = "the first row names the columns: user, and any of password, hash, kind, roles, client_id, plain, disabled, " +
 	"attribute.NAME, and notes, which is ignored"
 
-// column is the title of a column in its plain spelling, or an attribute's name and =. It is empty without a title.
+// column is the normalized title of a CSV column. It is "NAME=" for an attribute, and empty for an untitled column.
 type column string
 
 func parseTitles(row []string) (columns []column, err error) {

@@ -10,14 +10,15 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 )
 
-// Kind is a kind of device. Its name is also that of an ordinary role, which gets these rules at its first use.
+// Kind is a kind of device, such as Tasmota. Each kind has an ordinary role of the same name, which is created with the
+// kind's rules when it is first used.
 type Kind struct {
 	Name, Title string
 	rules       string
 	settings    func(*Login) (text string, notes []string)
 }
 
-// tasmotaClient and the name of the user are the client identifier of a Tasmota device.
+// tasmotaClient is prefixed to the user name to form the client identifier of a Tasmota device.
 const tasmotaClient = "tasmota:"
 
 const allTopics = `[{allow: both, topics: ["#"]}, {allow: subscribe, topics: ["$SYS/#"]}]`
@@ -25,8 +26,8 @@ const allTopics = `[{allow: both, topics: ["#"]}, {allow: subscribe, topics: ["$
 // Kinds returns all kinds.
 func Kinds() []Kind {
 	return []Kind{
-		// The topics with _fb are the fallback topic, which Tasmota names after its client identifier. No rule
-		// follows a user's ClientID, because a token with a scope could set that of another device.
+		// The topics with _fb are the fallback topic, which Tasmota names after its client identifier. No rule depends
+		// on a user's ClientID, because a scoped token could set it to another device's identifier.
 		{"tasmota", "Tasmota", `[
 			{allow: publish, topics: ["tele/%u/#", "stat/%u/#", "cmnd/%u/#", "tasmota/discovery/+/+"]},
 			{allow: subscribe, topics: ["cmnd/%u/#", "cmnd/tasmotas/#", "cmnd/` + tasmotaClient + `%u_fb/#", "cmnd/%u_fb/#"]}]`, tasmota},
@@ -44,14 +45,15 @@ func Kinds() []Kind {
 	}
 }
 
-// formerRules has the roles of kinds as earlier versions have stored them.
+// formerRules maps a kind to the rules that earlier versions stored for its role.
 var formerRules = map[string]string{
 	"tasmota": `[{"allow":"publish","topics":["tele/%u/#","stat/%u/#","cmnd/%u/#","tasmota/discovery/+/+"]},` +
 		`{"allow":"subscribe","topics":["cmnd/%u/#","cmnd/%u_fb/#","cmnd/tasmotas/#"]}]`,
 	"home-assistant": `[{"allow":"both","topics":["#"]}]`,
 }
 
-// kindNames has the names that devices of a kind can use in their settings and topics. Other kinds take any name.
+// kindNames restricts the user names for some kinds of devices, which cannot use every name in their settings and
+// topics. Kinds that are not listed accept any name.
 var kindNames = map[string]struct {
 	valid *regexp.Regexp
 	hint  string
@@ -62,7 +64,7 @@ var kindNames = map[string]struct {
 	"shelly":  {regexp.MustCompile(`^[\w.:@-]{1,64}$`), "use 1 to 64 letters, digits and ._:@-"},
 }
 
-// nameHint returns which names devices of this kind can use, or "" if they can use this one.
+// nameHint returns "" if devices of this kind can use name, and otherwise a hint that describes the valid names.
 func (k Kind) nameHint(name string) string {
 	if n, limited := kindNames[k.Name]; limited && !n.valid.MatchString(name) {
 		return n.hint
@@ -70,7 +72,7 @@ func (k Kind) nameHint(name string) string {
 	return ""
 }
 
-// FindKind returns a kind by its name or its title, however people write it.
+// FindKind looks up a kind by name, ignoring case, hyphens, underscores and spaces.
 func FindKind(name string) (Kind, error) {
 	if i := slices.IndexFunc(Kinds(), func(k Kind) bool { return k.Name == name }); i >= 0 { // an import asks for each line
 		return Kinds()[i], nil
@@ -86,7 +88,8 @@ func FindKind(name string) (Kind, error) {
 	return Kind{}, refuse(ErrInvalid, "use one of "+strings.Join(all, ", "), "there is no kind %s", fault.Quote(name))
 }
 
-// giveKind gives a clone a kind and its role, in place of that of its former kind. kind may be empty.
+// giveKind sets the kind of u, which must be a clone, and replaces the role of its former kind with the role of the new
+// kind. It does nothing if kind is empty.
 func giveKind(u *identity.User, kind string) error {
 	if kind == "" {
 		return nil
@@ -96,17 +99,18 @@ func giveKind(u *identity.User, kind string) error {
 		return err
 	}
 	if u.Kind != k.Name {
-		// Released versions take the names that a role can have. Those only get a note in the settings.
+		// Released versions accept any name that is valid for a role, so such a name only gets a note in the settings.
 		if hint := k.nameHint(u.Name); hint != "" && identity.CheckName("a user", u.Name) != nil {
 			return refuse(ErrInvalid, hint, "%s cannot use the name %s", k.Title, fault.Quote(u.Name))
 		}
 		u.Roles = slices.DeleteFunc(u.Roles, func(role string) bool { return role == u.Kind })
 	}
-	u.Kind, u.Roles = k.Name, names(append(u.Roles, k.Name))
+	u.Kind = k.Name
+	u.Roles = names(append(u.Roles, k.Name))
 	return nil
 }
 
-// addKindRole adds a role if it is that of a kind, and does not exist yet.
+// addKindRole creates the named role if it belongs to a kind of device and does not exist yet.
 func (d *draft) addKindRole(name string) error {
 	k, err := FindKind(name)
 	if err != nil || k.Name != name || d.Role(k.Name) != nil || d.s.fileOfRole(k.Name) != "" {
@@ -121,8 +125,8 @@ func (d *draft) addKindRole(name string) error {
 	return d.saveKindRole(k)
 }
 
-// renewKindRole gives the role of a kind the rules that its present settings need, if the role is still as an earlier
-// version has stored it. The new rules allow all that the former ones did.
+// renewKindRole upgrades the role of a kind to the current rules, if the role still has exactly the rules that an
+// earlier version stored. The new rules allow everything that the old rules did.
 func (d *draft) renewKindRole(kind string) error {
 	k, _ := FindKind(kind)
 	if r := d.Role(k.Name); r == nil || r.Rules != formerRules[k.Name] {

@@ -7,7 +7,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/access/auth"
 )
 
-// Outlook is what the users and their rights would be after a change.
+// Outlook is a preview of the users and their rights after a change.
 type Outlook struct {
 	*acl.Authorizer
 	change *draft

@@ -40,8 +40,9 @@ func (d *draft) saveRole(name string, rules []acl.Rule) error {
 	return nil
 }
 
-// SetRole adds a role, or replaces its rules, which are a list in YAML or JSON. version is the one that the caller has
-// seen, or 0. The result decides as the broker does afterwards; with dry nothing is stored.
+// SetRole adds a role or replaces its rules. text is a list of rules in YAML or JSON. version is the version of the
+// role that the caller last saw, or 0 to skip that check. The result previews access decisions after the change. If dry
+// is set, nothing is stored.
 func (s *Service) SetRole(ctx context.Context, by Actor, name string, text []byte, version uint64, dry bool) (Outlook, error) {
 	rules, err := acl.ParseRole("rules", text)
 	if err != nil {
@@ -70,7 +71,8 @@ func (s *Service) logWarnings(role string) {
 	}
 }
 
-// RemoveRole removes a role that no user has. Otherwise its denials would end unnoticed.
+// RemoveRole removes a role. It fails if any user has the role, because the role's deny rules would silently stop
+// applying.
 func (s *Service) RemoveRole(ctx context.Context, by Actor, name string) error {
 	return s.change(ctx, by, false, func(d *draft) error { return d.removeRole(name) })
 }
@@ -115,8 +117,9 @@ func (d *draft) allUsers(yield func(*identity.User) bool) {
 	}
 }
 
-// Allow lets one user publish or subscribe to the topics of a filter, by a rule in a role of its own. That role comes
-// last, so it lifts no denial. Allow returns the role and the rule; with dry it stores nothing.
+// Allow lets one user publish or subscribe to a topic filter, by adding a rule to the user's personal role. That role
+// is checked last, so it cannot override a deny rule. Allow returns the name of the role and the rule. If dry is set,
+// nothing is stored.
 func (s *Service) Allow(ctx context.Context, by Actor, name string, publish bool, topic string, dry bool) (role, rule string, err error) {
 	q := acl.Query{User: name, Publish: publish, Topic: topic}
 	filter := acl.Query{Topic: topic} // a rule has a filter, also for publishing
@@ -149,7 +152,8 @@ func (s *Service) Allow(ctx context.Context, by Actor, name string, publish bool
 			return refuse(ErrConflict, "change that rule, if this is meant", "%s denies it", now.Rule)
 		}
 		var rules []acl.Rule
-		if r := d.Role(role); r != nil && slices.Contains(old.Roles, role) { // else they were taken from it, or were another's
+		// If the user does not have the role, its old rules were withdrawn or belonged to another user.
+		if r := d.Role(role); r != nil && slices.Contains(old.Roles, role) {
 			rules = acl.RulesOf(r)
 		}
 		u := old.Clone()

@@ -44,7 +44,7 @@ type Settings struct {
 	Notes []string // advice about the text
 }
 
-// Settings returns those for a device of this kind.
+// Settings returns the settings with which a device of this kind connects as l.
 func (k Kind) Settings(l Login) Settings {
 	l.Password = cmp.Or(l.Password, "PASSWORD") // one that was chosen is not shown
 	if l.Plain = l.TLSPort == 0 || (l.Plain && l.PlainPort != 0); l.Plain && l.PlainPort == 0 {
@@ -136,7 +136,8 @@ func tasmotaFingerprint(key *rsa.PublicKey) [sha1.Size]byte {
 	return sha1.Sum(b) //nolint:gosec // see the import
 }
 
-// yamlFields returns the section mqtt with the fields that all its users have, after some of their own.
+// yamlFields returns an mqtt section in YAML: the lines in first, followed by the user name under the key userKey, the
+// password and any client identifier.
 func (l *Login) yamlFields(first, userKey string) string {
 	text := fmt.Sprintf("mqtt:\n%s  %s: %q\n  password: %q\n", first, userKey, l.User, l.Password)
 	if l.ClientID != "" {
@@ -165,7 +166,7 @@ func esphome(l *Login) (text string, notes []string) {
 	return text, notes
 }
 
-// maxShellyPrefix is the longest prefix with which users of Gen1 report whole topics.
+// maxShellyPrefix is the longest topic prefix that Shelly Gen1 devices are reported to use without truncating topics.
 const maxShellyPrefix = 31
 
 func shelly(l *Login) (text string, notes []string) {

@@ -22,7 +22,7 @@ const maxShelved = 16 << 10
 // Shelf keeps records of one kind in the catalog, by name, and writes their changes to the audit trail.
 // Set the exported fields, and call Follow. Its methods are then safe for concurrent use.
 type Shelf[T any] struct {
-	Owner    string // monitor or broker: whose file can have such items, too; in keys and hints
+	Owner    string // "monitor" or "broker", whose file can also define such items; used in keys and hints
 	Kind     string // in keys, errors and the audit trail
 	Limit    int
 	MaxBytes int            // of a record
@@ -40,7 +40,8 @@ type shelved[T any] struct {
 
 func (s *Shelf[T]) prefix() string { return s.Owner + "/" + s.Kind + "/" }
 
-// Follow reads the records in a catalog. changed gets a value after each change.
+// Follow loads the shelf's records from catalog and keeps them up to date. After each change, it sends on changed
+// without blocking.
 func (s *Shelf[T]) Follow(catalog store.Catalog, changed chan<- struct{}, log *slog.Logger) error {
 	s.catalog = catalog
 	s.all = map[string]shelved[T]{}
@@ -87,14 +88,15 @@ func (s *Shelf[T]) ByName() map[string]T {
 	return items
 }
 
-// find returns a record, whose version is 0 if there is none, and the number of all.
+// find returns the named record and the total number of records. The record's version is 0 if it does not exist.
 func (s *Shelf[T]) find(name string) (x shelved[T], count int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.all[name], len(s.all)
 }
 
-// Put adds an item. With replace it may take the place of one, of which nothing remains.
+// Put stores an item under name. If the name is taken, Put fails unless replace is set, in which case it replaces the
+// old item entirely.
 func (s *Shelf[T]) Put(ctx context.Context, by Actor, name string, item T, replace bool) error {
 	value, err := json.Marshal(item)
 	old, count := s.find(name)

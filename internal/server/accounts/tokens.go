@@ -11,7 +11,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// AddToken stores a token of the API with this secret, and a role of the API. scope may be nil.
+// AddToken stores an API token with the given API role and secret. scope may be nil.
 func (s *Service) AddToken(ctx context.Context, by Actor, name, role, secret string, scope *identity.Scope) error {
 	x := identity.Token{Name: name, Role: role, Hash: sha256.Sum256([]byte(secret))}
 	if scope != nil {
@@ -70,7 +70,8 @@ func (d *draft) checkScope(s *identity.Scope) error {
 	return nil
 }
 
-// inScope returns an error unless the actor may manage a user of this name. u has its roles, and may be nil.
+// inScope returns an error unless the actor may manage the named user. If u is not nil, the actor must also be allowed
+// to grant all of its roles.
 func (d *draft) inScope(name string, u *identity.User) error {
 	s := d.by.Scope
 	if s == nil {

@@ -8,11 +8,12 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// Only the answer of an import has the passwords that it has generated, and that answer may be lost. So these passwords
-// form a batch, which is stored as unshown before its first user. An import replaces the passwords of unshown batches.
+// The passwords that an import generates appear only in its response, which may be lost. They therefore form a batch,
+// which is marked as unshown in the store before its first user is written. A later import replaces the passwords of
+// any batch that is still unshown.
 
-// generatePassword gives a clone a password of this import's batch. One that it has keeps working until the new one is
-// used, because its answer may have arrived after all.
+// generatePassword gives u, which must be a clone, a new password in this import's batch. Its previous password keeps
+// working until the new one is used, because the response that contained it may have arrived after all.
 func (m *importer) generatePassword(u *identity.User) {
 	if m.Batch == "" {
 		m.Batch = identity.NewBatch()
@@ -26,8 +27,8 @@ func (m *importer) generatePassword(u *identity.User) {
 	m.Passwords = append(m.Passwords, [2]string{u.Name, generated})
 }
 
-// PasswordsShown records that the answer of an import with this Imported.Batch has reached its caller. It also forgets
-// the earlier batches of which no password is left.
+// PasswordsShown records that the passwords of an import have reached the caller. batch is Imported.Batch. It also
+// forgets earlier batches whose passwords have all been replaced.
 func (s *Service) PasswordsShown(ctx context.Context, batch string) error {
 	return s.change(ctx, Actor{}, false, func(d *draft) error {
 		ended := maps.Collect(s.o.Table.UnshownBatches)

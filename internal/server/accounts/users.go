@@ -11,7 +11,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 )
 
-// Fields are the settings of a user that a caller wants to change. What is nil stays as it is.
+// Fields are the settings of a user that a caller wants to change. Nil fields are left unchanged.
 type Fields struct {
 	Roles, Methods  []string
 	Attributes      []string // NAME=VALUE; without a value the attribute is removed
@@ -19,7 +19,7 @@ type Fields struct {
 	Plain, Disabled *bool
 }
 
-// applyTo changes a clone.
+// applyTo sets the fields on u, which must be a clone.
 func (f *Fields) applyTo(u *identity.User) error {
 	if f.Roles != nil {
 		u.Roles = names(f.Roles)
@@ -46,7 +46,7 @@ func set[T any](to, from *T) {
 	}
 }
 
-// names returns the names in a list whose items may have several, each once.
+// names splits the items of list at spaces, commas and semicolons, and removes duplicates.
 func names(list []string) (all []string) {
 	for name := range strings.FieldsFuncSeq(strings.Join(list, " "), func(r rune) bool { return strings.ContainsRune(" ,;", r) }) {
 		if len(all) > 1000 || !slices.Contains(all, name) { // so many are refused later
@@ -99,8 +99,8 @@ func (s *Service) fileOfUser(name string) string {
 	return cmp.Or(s.o.Rules.Policy().PlaceOfUser(name), s.o.InPasswordFile(name))
 }
 
-// existing returns a stored user. For a user that only the password file has, it returns one that changes nothing
-// about its login. version is as for expect.
+// existing returns the stored user with the given name. For a user that exists only in the password file, it returns a
+// new record that leaves the user's login as it is. If version is not 0, it must be the user's current version.
 func (d *draft) existing(name string, version uint64) (*identity.User, error) {
 	u := d.User(name)
 	if err := d.inScope(name, u); err != nil {
@@ -120,7 +120,7 @@ func (d *draft) existing(name string, version uint64) (*identity.User, error) {
 	return u, expect("user", name, u.Version, version)
 }
 
-// checkOwnPassword refuses a change that only the password file can make.
+// checkOwnPassword returns an error if the user's password is managed in the password file instead of the store.
 func (d *draft) checkOwnPassword(u *identity.User) error {
 	if file := d.s.o.InPasswordFile(u.Name); file != "" && auth.IsOfFile(u) {
 		return refuse(ErrConflict, "change it there, with `myelin passwd`", "the user %s belongs to %s", fault.Quote(u.Name), file)
@@ -128,7 +128,7 @@ func (d *draft) checkOwnPassword(u *identity.User) error {
 	return nil
 }
 
-// password returns a generated password with its hash, or only the hash of one that was chosen.
+// password hashes the chosen password. If chosen is empty, it generates a password and returns it with its hash.
 func password(chosen string) (generated, hash string, err error) {
 	if chosen == "" {
 		generated, hash = identity.NewPassword()
@@ -138,8 +138,8 @@ func password(chosen string) (generated, hash string, err error) {
 	return "", hash, invalid(err)
 }
 
-// AddUser adds a user, and returns its password unless one was chosen. A kind gives it the role of that kind, after the
-// others.
+// AddUser adds a user with the password chosen. If chosen is empty, it generates a password and returns it. If kind is
+// set, the role of that kind is appended to the user's roles.
 func (s *Service) AddUser(ctx context.Context, by Actor, name, kind, chosen string, f Fields) (generated string, err error) {
 	generated, hash, err := password(chosen)
 	if err != nil {
@@ -160,7 +160,7 @@ func (s *Service) AddUser(ctx context.Context, by Actor, name, kind, chosen stri
 	})
 }
 
-// SetUser changes the settings of a user. version is the one that the caller has seen, or 0.
+// SetUser changes the settings of a user. version is the version that the caller last saw, or 0 to skip that check.
 func (s *Service) SetUser(ctx context.Context, by Actor, name string, version uint64, f Fields) error {
 	return s.changeUser(ctx, by, name, version, func(_ *draft, u *identity.User) error { return f.applyTo(u) })
 }
@@ -174,8 +174,8 @@ func (s *Service) Disable(ctx context.Context, by Actor, name string) error {
 	})
 }
 
-// NewPassword gives a user a new password, and returns it unless it was chosen. The one in use keeps working until the
-// new one is first used, unless revoke is set.
+// NewPassword sets a user's password to chosen. If chosen is empty, it generates a password and returns it. The old
+// password keeps working until the new one is first used, unless revoke is set.
 func (s *Service) NewPassword(ctx context.Context, by Actor, name, chosen string, revoke bool) (generated string, err error) {
 	generated, hash, err := password(chosen)
 	if err != nil {
@@ -185,7 +185,8 @@ func (s *Service) NewPassword(ctx context.Context, by Actor, name, chosen string
 		if err := d.checkOwnPassword(u); err != nil {
 			return err
 		}
-		u.Password, u.OldPassword = hash, cmp.Or(u.OldPassword, u.Password)
+		u.OldPassword = cmp.Or(u.OldPassword, u.Password)
+		u.Password = hash
 		if revoke {
 			d.revokes = true
 			u.OldPassword = ""
@@ -195,7 +196,7 @@ func (s *Service) NewPassword(ctx context.Context, by Actor, name, chosen string
 	})
 }
 
-// changeUser lets edit change a clone of a user.
+// changeUser calls edit on a clone of the named user, and stores the result.
 func (s *Service) changeUser(ctx context.Context, by Actor, name string, version uint64, edit func(*draft, *identity.User) error) error {
 	return s.change(ctx, by, false, func(d *draft) error {
 		old, err := d.existing(name, version)
@@ -229,8 +230,8 @@ func (s *Service) RemoveUser(ctx context.Context, by Actor, name string) error {
 	})
 }
 
-// endOldPasswords ends the old passwords that Replaced has noted, and reports whether there were any. After a failure
-// the next login notes them again.
+// endOldPasswords revokes the old passwords of the users that Replaced has noted, and reports whether there were any.
+// If it fails, each user's next login triggers another attempt.
 func (s *Service) endOldPasswords(ctx context.Context) bool {
 	used := map[string]string{}
 	for name, hash := range s.renewed.Range {

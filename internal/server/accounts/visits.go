@@ -10,16 +10,17 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 )
 
-// Visit is a connection of a stored user that was accepted.
+// Visit is a successful connection by a stored user.
 type Visit struct {
 	At                time.Time
 	ClientID, Address string
 }
 
-// recentUsers is the least number of users whose last visit is known.
+// recentUsers is the minimum number of users whose last visit is remembered.
 const recentUsers = 1024
 
-// visits has the last visits by the ID and name of their users, so that a new user inherits none.
+// visits holds the last visit of recent users, in two generations to bound its size. The key includes the user's ID, so
+// that a new user with the same name inherits no visit.
 type visits struct {
 	mu           sync.Mutex
 	newer, older map[visitor]Visit

@@ -12,7 +12,7 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// Access knows the users and the access rules. Its functions return what is in effect.
+// Access provides the users and access rules that are currently in effect.
 type Access struct {
 	Rules   func() AccessRules
 	Users   func() []AccessUser // sorted by name
@@ -49,7 +49,7 @@ type AccessRule struct {
 	When      string   `json:"when,omitempty" doc:"Its condition."`
 }
 
-// AccessUser is a stored user, or one of the password file or of the access rules.
+// AccessUser is a user from the store, the password file or the access rules.
 type AccessUser struct {
 	Name     string   `json:"name"`
 	Roles    []string `json:"roles,omitempty"`
@@ -78,7 +78,7 @@ type AccessQuestion struct {
 	Grant          any // broker.Client.Grant
 }
 
-// Explanation is the answer, with the rules that were checked.
+// Explanation is the answer to an AccessQuestion, with the rules that were checked.
 type Explanation struct {
 	Allowed bool           `json:"allowed"`
 	QoS     int            `json:"qos" doc:"The quality of service that is granted."`
@@ -118,13 +118,15 @@ func users(_ context.Context, s *Server, in *usersIn) (page Page[AccessUser], er
 		return page, err
 	}
 	has := func(text string) bool { return strings.Contains(text, in.Match) }
-	// The page has one item too many, which shows that there are more. A million users are not sorted for it.
+	// The page collects one extra item, which shows that there are more. Keeping only the first items avoids sorting a
+	// million users.
 	wanted := func(name string, roles []string) bool {
 		if in.Name != "" && name != in.Name {
 			return false
 		}
 		full := len(page.Items) > in.Limit
-		return name > from.ID && (!full || name < page.Items[in.Limit].Name) && (has(name) || slices.ContainsFunc(roles, has))
+		onPage := name > from.ID && (!full || name < page.Items[in.Limit].Name)
+		return onPage && (has(name) || slices.ContainsFunc(roles, has))
 	}
 	add := func(u AccessUser) {
 		i, found := slices.BinarySearchFunc(page.Items, u, func(a, b AccessUser) int { return strings.Compare(a.Name, b.Name) })
@@ -141,7 +143,8 @@ func users(_ context.Context, s *Server, in *usersIn) (page Page[AccessUser], er
 		}
 	}
 	if len(page.Items) > in.Limit {
-		page.Items, page.Next = page.Items[:in.Limit], ListCursor{ID: page.Items[in.Limit-1].Name}.String()
+		page.Next = ListCursor{ID: page.Items[in.Limit-1].Name}.String()
+		page.Items = page.Items[:in.Limit]
 	}
 	return page, nil
 }
@@ -182,7 +185,8 @@ func explain(_ context.Context, s *Server, in *explainIn) (Explanation, error) {
 	return s.Explain(q), nil
 }
 
-// Explain asks the access rules, with what the broker knows about the client. Without Access everything is allowed.
+// Explain evaluates the access rules for q, after filling in what the broker knows about the client. If Options.Access
+// is nil, everything is allowed.
 func (s *Server) Explain(q AccessQuestion) Explanation {
 	if s.o.Access == nil {
 		return Explanation{Allowed: true}
@@ -191,7 +195,7 @@ func (s *Server) Explain(q AccessQuestion) Explanation {
 	return s.o.Access.Explain(q)
 }
 
-// complete adds what the broker knows about the client, if it is connected as that user.
+// complete fills in q from the client's current connection, unless q names a different user.
 func (q *AccessQuestion) complete(b *broker.Broker) {
 	c, ok := b.ConnectedClient(q.ClientID)
 	if !ok || (q.User != "" && q.User != c.Username) {

@@ -10,8 +10,8 @@ import (
 	"github.com/klauspost/compress/flate"
 )
 
-// writeArchive writes a directory as a ZIP archive, in which it has another name. ZIP has its table of contents at the
-// end, so no tool unpacks a part of it without an error.
+// writeArchive writes dir as a ZIP archive whose top-level folder is called name. ZIP has its table of contents at the
+// end, so unpacking a truncated archive always gives an error.
 func writeArchive(to io.Writer, dir, name string) error {
 	archive := zip.NewWriter(to)
 	files := os.DirFS(dir)

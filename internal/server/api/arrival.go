@@ -15,8 +15,8 @@ type arrival struct {
 	socket   bool // through the control socket; file permissions protect it, so the role is Admin
 	// sameMachine means that the peer has a loopback address. It may be a proxy.
 	sameMachine bool
-	// local means that the role Open needs no token. With Options.PublicURL that holds for no listener: a proxy can
-	// send the same bytes as a program on this machine, so no header tells them apart.
+	// local means that the request gets the role Open without a token. It is never set if Options.PublicURL is, because
+	// no header can tell a proxy from a program on this machine.
 	local bool
 	tls   *optionalTLS // nil on a listener without a certificate
 }
@@ -67,7 +67,7 @@ func isLoopbackAddress(a net.Addr) bool {
 	return ok && tcp.IP.IsLoopback()
 }
 
-// proxy is Options.PublicURL. A nil proxy has no host and no origin.
+// proxy describes the reverse proxy at Options.PublicURL. A nil proxy matches no host and no origin.
 type proxy struct {
 	base   string // without a slash at the end
 	host   string // without the port, which proxies often leave out
@@ -95,8 +95,8 @@ func (p *proxy) hasOrigin(origin string) bool { return p != nil && strings.Equal
 // hostName returns a Host header without its port and brackets.
 func hostName(host string) string { return (&url.URL{Host: host}).Hostname() }
 
-// isLoopback reports whether a Host header names the loopback. The name of a site that resolves to a loopback address
-// (DNS rebinding) does not.
+// isLoopback reports whether a Host header is a loopback address or "localhost". To prevent DNS rebinding, other names
+// do not count, even if they resolve to a loopback address.
 func isLoopback(host string) bool {
 	name := hostName(host)
 	a, err := netip.ParseAddr(name)

@@ -24,7 +24,8 @@ type purgeIn struct {
 	DryRun bool `query:"dry_run" doc:"Only show what would be removed."`
 }
 
-// purge ends sessions of absent clients. A forward whose destination is away is not one of them.
+// purge ends the selected sessions of offline clients. It never ends the session of a forward, even if its destination
+// is unreachable.
 func purge(ctx context.Context, s *Server, in *purgeIn) (Removed, error) {
 	gone := Removed{DryRun: in.DryRun, Some: []string{}}
 	if in.sessionFilter == (sessionFilter{}) {
@@ -167,7 +168,8 @@ func memory(ctx context.Context, s *Server, _ *None) (Page[Memory], error) {
 	}, top.Sorted()...)}, ctx.Err()
 }
 
-// Stats are counters and the state of the broker. Myelin's own clients count only in the bytes and the losses.
+// Stats holds the broker's counters and state. Myelin's internal clients are included only in the counts of bytes and
+// of lost messages.
 type Stats struct {
 	Uptime              int64             `json:"uptime" unit:"seconds" doc:"Seconds."`
 	Connected           int64             `json:"connected"`

@@ -40,7 +40,7 @@ func Remote(base, token string, t *http.Transport) *Caller {
 // maxAnswer bounds the size of an answer, in bytes.
 const maxAnswer = 1 << 30
 
-// Call runs an operation. values are its parameters by name. The answer is decoded into into.
+// Call runs an operation with the parameters in values, and decodes the JSON response. into must be a pointer.
 func (c *Caller) Call(ctx context.Context, o Operation, values map[string]any, into any) error {
 	body, err := c.ask(ctx, o, values)
 	if err != nil {
@@ -54,7 +54,7 @@ func (c *Caller) Call(ctx context.Context, o Operation, values map[string]any, i
 	return nil
 }
 
-// Copy runs an operation that answers with a Stream, and writes the text to w.
+// Copy runs an operation that answers with a Stream, and copies the response to the writer.
 func (c *Caller) Copy(ctx context.Context, o Operation, values map[string]any, to io.Writer) error {
 	body, err := c.ask(ctx, o, values)
 	if err != nil {

@@ -72,12 +72,16 @@ func (c *sessionFilter) selects(i *broker.SessionInfo, now time.Time) bool {
 	if strings.HasPrefix(i.ClientID, broker.ForwardPrefix) && !strings.HasPrefix(c.Match, "$") { // they have a list of their own
 		return false
 	}
-	return i.Bytes >= c.Holds && (c.User == "" || i.Username == c.User) &&
-		(c.AwayFor == 0 || (!i.Connected && now.Sub(i.Since) >= c.AwayFor)) &&
-		(c.Match == "" ||
-			strings.Contains(i.ClientID, c.Match) ||
-			strings.Contains(i.Username, c.Match) ||
-			strings.Contains(i.Address, c.Match))
+	if i.Bytes < c.Holds || (c.User != "" && i.Username != c.User) {
+		return false
+	}
+	if c.AwayFor != 0 && (i.Connected || now.Sub(i.Since) < c.AwayFor) {
+		return false
+	}
+	return c.Match == "" ||
+		strings.Contains(i.ClientID, c.Match) ||
+		strings.Contains(i.Username, c.Match) ||
+		strings.Contains(i.Address, c.Match)
 }
 
 type clientsIn struct {
@@ -134,13 +138,13 @@ type ClientDetail struct {
 	Unacknowledged []Unacknowledged `json:"unacknowledged,omitempty" doc:"The oldest ten messages that it has not acknowledged."`
 }
 
-// Unacknowledged is a message that was sent to a client.
+// Unacknowledged is a message that was sent to a client and is not acknowledged yet.
 type Unacknowledged struct {
 	Topic     string    `json:"unacknowledged_topic" doc:"Only the first 1000 bytes of a longer one."`
 	Published time.Time `json:"published"`
 }
 
-// ClientLimit is a limit of a client: the lower of section limits and its quota.
+// ClientLimit is a limit that applies to a client: the lower of the broker-wide limit and the client's quota.
 type ClientLimit struct {
 	Name  string `json:"name" doc:"Name of the setting. Sizes are in bytes, times in seconds."`
 	Limit int64  `json:"limit"`

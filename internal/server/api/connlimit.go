@@ -26,7 +26,7 @@ func newConnLimiter(most int) *connLimiter {
 	return &connLimiter{max: most, conns: map[net.Conn]activity{}}
 }
 
-// follow is the ConnState function of the server.
+// follow tracks the state of a connection and enforces the limit. It is the server's ConnState callback.
 func (x *connLimiter) follow(c net.Conn, s http.ConnState) {
 	if c.LocalAddr().Network() == "unix" {
 		return
@@ -55,7 +55,7 @@ func (x *connLimiter) follow(c net.Conn, s http.ConnState) {
 	x.conns[c] = activity{s == http.StateActive, x.changes}
 }
 
-// idlest returns the connection that has been idle longest, or c if all others are busy.
+// idlest returns the connection that has been idle longest, or c if no connection is idle.
 func (x *connLimiter) idlest(c net.Conn) net.Conn {
 	out := c
 	since := x.changes + 1

@@ -13,8 +13,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 )
 
-// A request may outlast its token or login. So the server checks the credential again before it runs an operation,
-// before each piece of a stream, and periodically, which ends a request that has nothing to send.
+// recheckPeriod is how often the credential of a running request is checked again. A request may outlast its token or
+// login, so the server also checks before it runs an operation and before each write to a stream. The periodic check
+// ends a request that has nothing to send.
 const recheckPeriod = time.Second
 
 var errCredentialEnded = errors.New("the token or the login has ended")
@@ -22,13 +23,13 @@ var errCredentialEnded = errors.New("the token or the login has ended")
 // credential is the token or the login of a running request.
 type credential struct {
 	token string
-	// check returns errCredentialEnded, and cancels the request, if the token is no longer what it was.
+	// check cancels the request and returns errCredentialEnded if the token is no longer valid or its role has changed.
 	check func() error
 }
 
 type credentialKey struct{}
 
-// callerWith returns the caller who has this API token, or this session of a browser.
+// callerWith returns the sender that token identifies. token is an API token or a browser session.
 func (s *Server) callerWith(token string) (Sender, bool) {
 	if !strings.HasPrefix(token, sessionPrefix) {
 		return s.callerWithHash(sha256.Sum256([]byte(token)))
@@ -56,7 +57,7 @@ func (s *Server) callerWithHash(hash [sha256.Size]byte) (who Sender, ok bool) {
 	return who, ok
 }
 
-// withCredential returns a context that ends with the caller's token. Call done after the request.
+// withCredential returns a context that is canceled when token stops being valid. Call done after the request.
 func (s *Server) withCredential(ctx context.Context, who Sender, token string) (_ context.Context, done func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	check := func() error {

@@ -24,7 +24,7 @@ type deniedIn struct {
 // maxDenied is how many topics are listed.
 const maxDenied = 100
 
-// Denied returns what a user has lately tried at this node, and may still not do.
+// Denied returns the topics that a user has recently tried to use on this node, and that the rules still forbid.
 func (s *Server) Denied(ctx context.Context, user string) []Denied {
 	page, _ := denied(ctx, s, &deniedIn{user}) // without access rules nothing is denied
 	return page.Items
@@ -49,7 +49,7 @@ func denied(ctx context.Context, s *Server, in *deniedIn) (page Page[Denied], er
 		q.Client = d.ClientID
 		q.QoS = int(d.QoS)
 		q.Retain = d.Retain
-		// The rules may have changed since. An error means that the cut has made the topic invalid.
+		// The rules may have changed since. An error means that truncation has made the topic invalid.
 		if now, err := explain(ctx, s, &q); err == nil && !now.Allowed {
 			page.Items = append(page.Items, Denied{q.Action, q.Topic, Shorten(d.ClientID), d.At.UTC().Truncate(time.Second), now.Rule})
 		}

@@ -16,9 +16,9 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 )
 
-// A download has two steps, because a browser writes an answer straight to its disk only if it follows a link, and then
-// it sends no token. The first request makes a backup in the data directory, and reports what goes wrong. Its answer is
-// a link that works once. The backup is removed when the link has been used, or has expired.
+// A download takes two steps, because a browser streams a response to disk only when it follows a link, and then it
+// sends no token. The first request creates a backup in the data directory, reports any errors, and returns a one-time
+// link. The backup is removed when the link has been used or has expired.
 const (
 	downloadPath = Prefix + "/store/download"
 	downloadDir  = ".download" // in the data directory
@@ -75,7 +75,8 @@ func (s *Server) backUpForDownload(ctx context.Context) (int64, error) {
 	return size, errors.Join(err, ctx.Err())
 }
 
-// serveDownload sends the backup of a link. It stops if the token or the login that has asked for the link ends.
+// serveDownload sends the backup that a link refers to. It stops if the token or login that requested the link becomes
+// invalid.
 func (s *Server) serveDownload(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodGet { // HEAD must not use the link up
 		w.Header().Set("Allow", http.MethodGet)
@@ -116,7 +117,8 @@ func (s *Server) serveDownload(w http.ResponseWriter, r *http.Request) {
 	}.serve(ctx, w, s.o.Logger)
 }
 
-// recordDownload adds a download to the audit trail. If the store cannot take that, a backup is needed all the more.
+// recordDownload adds a download to the audit trail. A failure is only logged, because a backup is needed most when the
+// store is failing.
 func (s *Server) recordDownload(ctx context.Context, who Sender, file string) {
 	if s.o.Downloaded == nil {
 		return
@@ -139,7 +141,8 @@ type download struct {
 
 func (x *download) file() string { return x.name + ".zip" }
 
-// downloads owns the folder in which one backup at a time waits.
+// downloads manages the folder that holds a backup until it is downloaded. There is at most one backup at a time: busy
+// and waiting are never both set. mu guards both.
 type downloads struct {
 	dir string // "": there is no data directory
 
@@ -148,7 +151,7 @@ type downloads struct {
 	waiting *download // nil: none
 }
 
-// open removes what a crash has left.
+// open places the folder in the data directory, and removes any backup that a crash has left there.
 func (d *downloads) open(data string) {
 	d.dir = filepath.Join(data, downloadDir)
 	d.end()
@@ -156,7 +159,8 @@ func (d *downloads) open(data string) {
 
 func (d *downloads) backup() string { return filepath.Join(d.dir, "backup") }
 
-// begin reserves the folder for a new backup, unless a request uses it. An unused link ends. Call offer or end next.
+// begin reserves the folder for a new backup, and invalidates any unused link. It returns false if another request is
+// using the folder. After a successful begin, call offer or end.
 func (d *downloads) begin() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -181,7 +185,8 @@ func (d *downloads) offer(x *download) {
 	})
 }
 
-// take returns the download of a code once, or nil. Call end after it.
+// take claims the waiting download if code matches, and otherwise returns nil. A code works only once. Call end when
+// the download is finished.
 func (d *downloads) take(code string) *download {
 	d.mu.Lock()
 	defer d.mu.Unlock()

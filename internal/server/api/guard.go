@@ -29,7 +29,7 @@ var roleNames = [...]string{"open", "read", "operate", "admin", "provision"}
 // String returns the name in files and flags.
 func (r Role) String() string { return roleNames[min(r, Provision)] }
 
-// includes reports whether a role may do what another may.
+// includes reports whether r has all the permissions of other.
 func (r Role) includes(other Role) bool {
 	return r == other || r == Admin || (r != Provision && r > other)
 }
@@ -49,7 +49,8 @@ type Sender struct {
 	Address string          // empty at the control socket
 	origin  string          // the URL under which it reaches the page; empty at the control socket
 	Scope   *identity.Scope // with the role Provision
-	// tokenHash identifies its API token, or the one that has created the link of its login. It may be empty.
+	// tokenHash identifies the sender's API token or, for a login, the token that created the login link. It may be
+	// empty.
 	tokenHash string
 }
 
@@ -83,7 +84,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	from := arrivalOf(r.Context())
 	switch {
 	case s.lacksTLS(r):
-		leadToTLS(w, r)
+		redirectToTLS(w, r)
 	case (from.loopback || from.skipsTLS()) && !knownHost: // no certificate stops DNS rebinding there
 		Refuse(w, Problem{
 			Status: http.StatusMisdirectedRequest, Detail: "the host " + r.Host + " is not a loopback address",
@@ -115,8 +116,9 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// behindPassword answers through a proxy that has asked for a password, which a browser forgets at the status 401.
-// The page reads the status of the Problem.
+// behindPassword is a ResponseWriter that sends 403 instead of 401. It is used behind a proxy with basic
+// authentication, because a 401 would make the browser forget the proxy's password. The web page reads the real status
+// from the Problem in the body.
 type behindPassword struct{ http.ResponseWriter }
 
 func (w behindPassword) Unwrap() http.ResponseWriter { return w.ResponseWriter }
@@ -128,7 +130,8 @@ func (w behindPassword) WriteHeader(status int) {
 	w.ResponseWriter.WriteHeader(status)
 }
 
-// fromOtherSite reports whether a browser sends the request for a page of another site. Such a page may only link here.
+// fromOtherSite reports whether r is a cross-site request from a browser. Following a link from another site does not
+// count.
 func (s *Server) fromOtherSite(r *http.Request) bool {
 	switch r.Header.Get("Sec-Fetch-Site") {
 	case "", "same-origin", "none":
@@ -143,7 +146,8 @@ func (s *Server) fromOtherSite(r *http.Request) bool {
 	return err != nil || !strings.EqualFold(u.Host, r.Host)
 }
 
-// pageLogin is the header in which the page sends its token. It leaves Authorization to a proxy that wants a password.
+// pageLogin is the header in which the web page sends its token. This keeps the Authorization header free for a proxy's
+// basic authentication.
 const pageLogin = "Myelin-Authorization"
 
 // requireRole restricts a handler to callers with the role.
@@ -158,7 +162,9 @@ func (s *Server) requireRole(need Role, h http.Handler) http.Handler {
 		case d.socket:
 			who = Sender{Name: "control socket", Role: Admin}
 		case bearer && ok:
-			who, who.Address, who.origin = known, r.RemoteAddr, s.pageFor(r)
+			who = known
+			who.Address = r.RemoteAddr
+			who.origin = s.pageFor(r)
 		case bearer && s.o.Waiting != nil: // it may be in the store, which is not open yet
 			if !open {
 				Refuse(w, Problem{Status: http.StatusServiceUnavailable, Detail: "this node cannot check the token before it has joined"})
@@ -185,7 +191,7 @@ func (s *Server) requireRole(need Role, h http.Handler) http.Handler {
 			ctx, done = s.withCredential(ctx, who, given)
 			defer done()
 		}
-		if open { // a token never allows less than none
+		if open { // sending a token never reduces access
 			h.ServeHTTP(w, r.WithContext(ctx))
 			return
 		}
@@ -193,20 +199,23 @@ func (s *Server) requireRole(need Role, h http.Handler) http.Handler {
 	})
 }
 
-// isOpen reports whether a request for something with the role Open needs no token. The health is open to this machine
-// on every listener. The rest is not, because a proxy there may have relied on that.
+// isOpen reports whether r may access a path with the role Open without a token. From this machine, the health checks
+// are open on every listener. Other paths are not, because a proxy on this machine may rely on their protection.
 func (s *Server) isOpen(r *http.Request) bool {
 	from := arrivalOf(r.Context())
 	path := r.URL.Path
 	// A proxy may pass on the health and the status page. Everything else that is local would tell strangers too much.
 	local := from.local && (!isForwarded(r) || isHealth(path) || strings.HasPrefix(path, "/status"))
-	return local || path == Prefix+"/session" || slices.Contains(s.o.Public, path) ||
-		(isHealth(path) && from.sameMachine && s.proxy == nil && (r.Host == "" || isLoopback(r.Host)))
+	if local || path == Prefix+"/session" || slices.Contains(s.o.Public, path) {
+		return true
+	}
+	direct := from.sameMachine && s.proxy == nil
+	return isHealth(path) && direct && (r.Host == "" || isLoopback(r.Host))
 }
 
 func isHealth(path string) bool { return path == "/healthz" || path == "/readyz" }
 
-// permit lets a caller through who has the role.
+// permit returns a handler that calls h if the sender has the role need, and otherwise responds with 403.
 func permit(need Role, h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if who := SenderOf(r.Context()); !who.Role.includes(need) {

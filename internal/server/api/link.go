@@ -39,8 +39,8 @@ func openPage(ctx context.Context, s *Server, in *openIn) (LoginLink, error) {
 	return link, err
 }
 
-// loginCode returns a code that logs in as the sender of a request. A login passes itself on: both browsers share it,
-// so it keeps its expiry, and one logout ends both.
+// loginCode returns a code that logs in as the sender of a request. If the sender is a logged-in browser, the code
+// shares its session: the expiry stays the same, and logging out in either browser ends it for both.
 func (s *Server) loginCode(ctx context.Context, now time.Time) string {
 	c, hasToken := ctx.Value(credentialKey{}).(credential)
 	if !hasToken {
@@ -106,13 +106,13 @@ func (s *Server) remotePage(used string) (string, error) {
 	}
 }
 
-// isRemote reports whether a URL means the same machine everywhere.
+// isRemote reports whether other machines can use the URL page: its host is neither loopback nor unspecified.
 func isRemote(page string) bool {
 	u, err := url.Parse(page)
 	return err == nil && !isLoopback(u.Host) && !net.ParseIP(u.Hostname()).IsUnspecified()
 }
 
-// qrRows returns the value of LoginLink.QR.
+// qrRows encodes text as a QR code. Each string is a row, with '1' for dark and '0' for light.
 func qrRows(text string) ([]string, error) {
 	code, err := qr.Encode(text, qr.M, qr.Unicode)
 	if err != nil {

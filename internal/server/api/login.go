@@ -16,16 +16,16 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// A login lets a browser in without a token of its own. `myelin ctl open` creates a code and prints a link with
-// it. The page exchanges the code for a signed session, which survives a restart of the program. So does its end, see
-// logout.go. loginkey.go keeps the key. A login never outlasts the token or the login that has created its link.
+// A login gives a browser access without an API token. `myelin ctl open` creates a code and prints a link that contains
+// it. The web page exchanges the code for a signed session. Both sessions and logouts survive a restart; see
+// loginkey.go and logout.go. A login never outlasts the token or login that created its link.
 const (
 	codeTime    = 10 * time.Minute
 	sessionTime = 30 * 24 * time.Hour
 	maxCodes    = 100 // unused codes; further ones replace the oldest
 )
 
-// session is what a browser sends as its token: this as JSON, and its signature.
+// session describes a browser's login. The browser's token consists of the session as JSON and its signature.
 type session struct {
 	ID      string    `json:"id,omitempty"` // tells apart the logins of one second
 	Name    string    `json:"name"`
@@ -64,7 +64,7 @@ func (l *logins) newCode(who Sender, now time.Time) string {
 	return l.codeFor(session{Name: who.Name, Role: who.Role.String(), Token: who.tokenHash}, now)
 }
 
-// codeFor returns a code for a new session, or for one that exists.
+// codeFor returns a one-time code for the session s. If s has no expiry yet, using the code starts a new session.
 func (l *logins) codeFor(s session, now time.Time) string {
 	text := rand.Text()
 	l.mu.Lock()
@@ -85,7 +85,8 @@ func (l *logins) use(code string, now time.Time) (session, bool) {
 		if c.hash == hash {
 			l.codes = slices.Delete(l.codes, i, i+1)
 			if c.session.Expires.IsZero() {
-				c.session.ID, c.session.Expires = rand.Text(), now.Add(sessionTime).Truncate(time.Second)
+				c.session.ID = rand.Text()
+				c.session.Expires = now.Add(sessionTime).Truncate(time.Second)
 			}
 			return c.session, now.Before(c.expires)
 		}

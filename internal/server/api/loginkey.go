@@ -19,8 +19,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// The file holds the key, followed by a record for each session that was logged out: its signature, and its expiry in
-// Unix seconds. With stored users, the catalog has the same bytes from the first login on, and they count.
+// The logins file holds the signing key, followed by a record for each session that was logged out: its signature, and
+// its expiry in Unix seconds. If users are stored, the first login copies these bytes to the catalog, which then takes
+// precedence over the file.
 const (
 	keyBytes    = 32
 	recordBytes = sha256.Size + 8
@@ -36,8 +37,8 @@ func newLoginKey() []byte {
 	return key
 }
 
-// load reads the file, unless the key is known. If it is missing or damaged, a new key ends all sessions. The caller
-// holds mu.
+// load reads the file, unless the key is already known. If the file is missing or damaged, load generates a new key,
+// which invalidates all sessions. The caller holds mu.
 func (l *logins) load() error {
 	if l.key != nil {
 		return nil
@@ -59,7 +60,8 @@ func (l *logins) load() error {
 	return nil
 }
 
-// adopt takes over a key with its logouts. It returns false if the bytes are damaged. The caller holds mu.
+// adopt decodes a signing key and its logouts from b, and starts using them. It returns false if b is damaged. The
+// caller holds mu.
 func (l *logins) adopt(b []byte) bool {
 	if len(b)%recordBytes != keyBytes {
 		return false
@@ -82,7 +84,7 @@ func (l *logins) forgetExpired(now time.Time) {
 	maps.DeleteFunc(l.ended, func(_ signature, expires time.Time) bool { return expires.Before(now) })
 }
 
-// format returns the key with the logouts. The caller holds mu.
+// format encodes the signing key and the logouts for storage. The caller holds mu.
 func (l *logins) format() []byte {
 	b := slices.Clone(l.key)
 	for _, id := range slices.SortedFunc(maps.Keys(l.ended), func(x, y signature) int { return bytes.Compare(x[:], y[:]) }) {
@@ -102,7 +104,7 @@ func (l *logins) save() error {
 	})
 }
 
-// follow makes the catalog decide about the key and the logouts.
+// follow keeps the signing key and the logouts in sync with the catalog c.
 func (l *logins) follow(c store.Catalog) error {
 	l.catalog = c
 	return c.Follow(loginsKey, func(records []store.Record) {
@@ -112,7 +114,8 @@ func (l *logins) follow(c store.Catalog) error {
 	})
 }
 
-// share writes what this node knows to the catalog, or else a new key. That also works on a full disk.
+// share merges this node's logouts and key into the catalog. If newKey is not nil, it replaces both with that key
+// instead. It works even if the disk is full.
 func (l *logins) share(ctx context.Context, newKey []byte) error {
 	if l.catalog == nil {
 		return nil

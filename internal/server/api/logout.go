@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// end ends a session. An error means that the end is not stored.
+// end logs out a session. An error means that the logout could not be stored.
 func (l *logins) end(ctx context.Context, s session, id signature, now time.Time) error {
 	l.mu.Lock()
 	l.forgetExpired(now)
@@ -19,7 +19,8 @@ func (l *logins) end(ctx context.Context, s session, id signature, now time.Time
 	return err
 }
 
-// endAll ends all sessions by a new key. An error means that they may be valid elsewhere, or after a restart.
+// endAll logs out all sessions by replacing the signing key. After an error, the sessions may still be valid on other
+// nodes or after a restart.
 func (l *logins) endAll(ctx context.Context) error {
 	key := newLoginKey()
 	err := l.share(ctx, key)

@@ -38,8 +38,10 @@ func subscriptions(ctx context.Context, s *Server, in *subscriptionsIn) (page Pa
 	}
 	full := false
 	take := func(x broker.SubscriptionInfo) bool {
-		if f, err := topic.ParseFilter(x.Filter); err != nil || (in.Topic != "" && !topic.Match(f.Filter, in.Topic)) ||
-			(x.ClientID == in.Client && x.Filter <= from.ID) {
+		f, err := topic.ParseFilter(x.Filter)
+		matches := err == nil && (in.Topic == "" || topic.Match(f.Filter, in.Topic))
+		onEarlierPage := x.ClientID == in.Client && x.Filter <= from.ID
+		if !matches || onEarlierPage {
 			return ctx.Err() == nil
 		}
 		if full = len(page.Items) == in.Limit; full {
@@ -192,14 +194,16 @@ func publish(ctx context.Context, s *Server, in *publishIn) (Done, error) {
 	if in.Expiry < 0 || in.Expiry > math.MaxUint32 {
 		return Done{}, BadRequest("expiry: out of range", "write 0 to 4294967295 seconds")
 	}
-	m.QoS, m.Expiry, m.HasExpiry = packet.QoS(in.QoS), uint32(in.Expiry), in.Expiry > 0
+	m.QoS = packet.QoS(in.QoS)
+	m.Expiry = uint32(in.Expiry)
+	m.HasExpiry = in.Expiry > 0
 	return Done{true}, s.o.Broker.Publish(ctx, m)
 }
 
 // FilterHint is the hint for an invalid topic filter.
 const FilterHint = "for example: home/+/temperature or home/#"
 
-// CheckFilter accepts a topic filter without $share.
+// CheckFilter returns a Problem unless filter is a valid topic filter without $share.
 func CheckFilter(filter string) error {
 	if f, err := topic.ParseFilter(filter); err != nil || f.Share != "" {
 		return BadRequest(fmt.Sprintf("%.100q is not a topic filter", filter), FilterHint)

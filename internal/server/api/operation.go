@@ -14,8 +14,8 @@ import (
 // Prefix is the path of all operations.
 const Prefix = "/api/v1"
 
-// Operation is one thing that the API can do. The server, openapi.json and the commands of `myelin ctl` are all
-// created from the table of operations: Operations, and those of the parts.
+// Operation describes one endpoint of the API. The server's routes, openapi.json and the commands of `myelin ctl` are
+// all generated from the table of operations; see Table.
 type Operation struct {
 	Name         string // the operationId
 	Method, Path string // below Prefix
@@ -25,21 +25,23 @@ type Operation struct {
 	Out          reflect.Type // of the answer
 	Traits       Trait
 
-	// Node returns the other node that must answer a request, or "". If it is nil, other nodes cannot ask this one.
+	// Node returns the name of the node to relay a request to, or "" to answer it here. If Node is nil, the operation
+	// is not offered to other nodes either.
 	Node func(*Server, *http.Request) string
 	// MaxBody returns how many bytes a body may have. nil: 1 MiB.
 	MaxBody func() int64
-	// Errors are those that the operation knows beside the broker's.
+	// Errors maps errors that are specific to this operation to statuses and hints.
 	Errors []KnownError
 
 	in  reflect.Type
 	run func(ctx context.Context, s *Server, in any) (any, error)
 }
 
-// Verdict is the answer of a test. If it fails, so does the command that has started the test. A GET starts none.
+// Verdict is implemented by answers that report the result of a test. If Fails returns true, the command that started
+// the test fails too. This does not apply to GET operations, which start no test.
 type Verdict interface{ Fails() bool }
 
-// Trait is a set of ways in which an operation differs from most.
+// Trait is a set of flags for operations that need special handling.
 type Trait uint8
 
 // Traits.
@@ -47,7 +49,7 @@ const (
 	Standalone Trait = 1 << iota // it works in a program without a broker
 	Early                        // it works before the broker is there; see Hooks.Waiting
 	Slow                         // it may take an hour
-	Tapping                      // it shows what clients send, while they do, until the caller has seen enough
+	Tapping                      // it streams live traffic until the caller disconnects
 	Unlogged                     // it only reads, although its method is not GET
 )
 
@@ -109,7 +111,8 @@ func Op[In, Out any](
 			continue
 		}
 		p := Param{Doc: x.Tag.Get("doc"), Kind: x.Type, Default: x.Tag.Get("def"), Size: x.Tag.Get("unit") == "bytes", index: x.Index}
-		p.Secret, p.File = x.Type == reflect.TypeFor[SecretParam](), x.Type == reflect.TypeFor[FileParam]()
+		p.Secret = x.Type == reflect.TypeFor[SecretParam]()
+		p.File = x.Type == reflect.TypeFor[FileParam]()
 		for _, in := range []string{"path", "query", "json"} {
 			if n := x.Tag.Get(in); n != "" && n != "-" {
 				p.Name = strings.TrimSuffix(n, ",omitempty")
@@ -136,7 +139,7 @@ func (o Operation) HasBody() bool {
 	return slices.ContainsFunc(o.Params, func(p Param) bool { return p.In == "body" })
 }
 
-// describeOnly removes all other paths from a description.
+// describeOnly returns the OpenAPI document text without the paths that are not offered.
 func describeOnly(text []byte, offered map[string]bool) []byte {
 	var all map[string]any
 	if json.Unmarshal(text, &all) != nil {

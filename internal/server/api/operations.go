@@ -14,7 +14,7 @@ func Table(parts ...func(*Options)) []Operation {
 	return slices.Concat(Operations(), o.Operations)
 }
 
-// Operations returns the operations about the server and the broker. Hooks.Operations has those of the parts.
+// Operations returns the built-in operations for the server and the broker. Parts add more through Hooks.Operations.
 func Operations() []Operation {
 	const get, post, del = http.MethodGet, http.MethodPost, http.MethodDelete
 	return []Operation{

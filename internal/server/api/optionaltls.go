@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// ServeTLS is Serve with a certificate. The listener also understands plain HTTP, to lead browsers to HTTPS.
+// ServeTLS serves HTTPS on ln in the background. It also accepts plain HTTP on ln, to redirect browsers to HTTPS.
 func (s *Server) ServeTLS(ln net.Listener, config *tls.Config) {
 	s.Serve(optionalTLSListener{ln, config, s.o.Logger})
 }
@@ -26,9 +26,10 @@ func (s *Server) lacksTLS(r *http.Request) bool {
 	return !from.sameMachine || (s.proxy == nil && r.URL.Path == "/")
 }
 
-// leadToTLS redirects a browser. A program gets an error, or it would go on to send its token unencrypted. The redirect
-// is temporary, because a browser would remember another one after the certificate is gone.
-func leadToTLS(w http.ResponseWriter, r *http.Request) {
+// redirectToTLS redirects a browser to HTTPS. Other clients get an error, because they would otherwise keep sending their
+// token unencrypted. The redirect is temporary, because a browser would cache a permanent one even after TLS is turned
+// off.
+func redirectToTLS(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Connection", "close")
 	reads := r.Method == http.MethodGet || r.Method == http.MethodHead
 	if !reads || r.Host == "" || r.Header.Get("Authorization") != "" || isHealth(r.URL.Path) { // a 307 counts as healthy
@@ -106,7 +107,7 @@ func (c *optionalTLS) outer() net.Conn {
 	return c.Conn
 }
 
-// prefixedConn returns bytes that were read already before the others.
+// prefixedConn is a connection whose Read first returns prefix, the bytes that were already read from it.
 type prefixedConn struct {
 	net.Conn
 	prefix []byte

@@ -19,7 +19,7 @@ import (
 // Nodes connects the servers of several nodes.
 type Nodes struct {
 	Name string // of this node
-	// Others returns the names of the other nodes.
+	// Others lists the names of all nodes except this one.
 	Others func() []string
 	// Call sends a question to a node, and returns its answer.
 	Call func(ctx context.Context, node string, question []byte) io.ReadCloser
@@ -27,8 +27,8 @@ type Nodes struct {
 	Answer func(func(ctx context.Context, from string, question []byte, answer io.Writer) error)
 }
 
-// relayed is a request that a node has authorized, for the node that must answer it. The answer is a line with a
-// relayedHead, and then the body. Both travel as JSON, so the names of their fields must stay.
+// relayed is a request that one node has authorized and passes to another node. The response is a line with a
+// relayedHead, followed by the body. Both types are sent as JSON, so their field names must not change.
 type relayed struct {
 	Method, URL  string
 	Header       http.Header
@@ -45,8 +45,8 @@ type relayedHead struct {
 // viaKey is the context key for the node that has relayed a request.
 type viaKey struct{}
 
-// OwnRequest returns the context for a request that the program makes for itself. It may go to other nodes, even if ctx
-// belongs to a request that came from one.
+// OwnRequest returns a context for a request that the program makes on its own behalf, as the given sender. The request
+// may be relayed to another node, even if ctx belongs to a request that was itself relayed.
 func OwnRequest(ctx context.Context, as Sender) context.Context {
 	return context.WithValue(context.WithValue(ctx, viaKey{}, nil), callerKey{}, as)
 }
@@ -64,7 +64,8 @@ func (s *Server) HandleForNodes(pattern string, need Role, h http.Handler) {
 	s.forNodes.Handle(pattern, permit(need, h))
 }
 
-// HandleAt is Handle for GET requests that another node answers, if at names one.
+// HandleAt adds a handler for GET requests that may belong to another node. If at returns the name of a node, the
+// request is relayed there. Otherwise h serves it locally.
 func (s *Server) HandleAt(pattern string, need Role, at func(*Server, *http.Request) string, h http.Handler) {
 	s.HandleForNodes(pattern, need, h)
 	s.Handle(pattern, need, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -76,7 +77,7 @@ func (s *Server) HandleAt(pattern string, need Role, at func(*Server, *http.Requ
 	}))
 }
 
-// relayOperation lets another node run an operation. Both write the line for the audit.
+// relayOperation runs an operation on another node. Both nodes write an audit line to their logs.
 func (s *Server) relayOperation(node string, o Operation, w http.ResponseWriter, r *http.Request) {
 	var body bytes.Buffer
 	r = r.Clone(r.Context())
@@ -147,7 +148,8 @@ func (s *Server) relay(node string, w http.ResponseWriter, r *http.Request, body
 	return nil
 }
 
-// AskNode gets a path from a node into answer.
+// AskNode sends a GET request for path to another node, and decodes the JSON response into answer. It gives up after
+// wait.
 func (s *Server) AskNode(ctx context.Context, node, path string, wait time.Duration, answer any) error {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
@@ -210,7 +212,8 @@ func (w *nodeWriter) Write(p []byte) (int, error) {
 	return w.to.Write(p)
 }
 
-// OtherNode returns node if a request may go there, or "".
+// OtherNode returns node if the request with ctx can be relayed to it. It returns "" if there is no cluster, if node is
+// this node, or if the request was already relayed.
 func (s *Server) OtherNode(ctx context.Context, node string) string {
 	if s.o.Nodes == nil || ctx.Value(viaKey{}) != nil || node == s.o.Nodes.Name {
 		return ""

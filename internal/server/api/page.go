@@ -43,7 +43,7 @@ func FormatCursor(position any) string {
 	return encode(b)
 }
 
-// ParseCursor reverses formatCursor. An empty cursor is the zero position.
+// ParseCursor decodes a cursor from FormatCursor. An empty cursor is the zero position.
 func ParseCursor[T any](cursor string) (position T, err error) {
 	b, err := base64.RawURLEncoding.DecodeString(cursor)
 	if err != nil || (cursor != "" && json.Unmarshal(b, &position) != nil) {
@@ -58,7 +58,7 @@ type ListCursor struct {
 	ID  string `json:"i"`
 }
 
-// String returns the cursor for a client.
+// String encodes c as an opaque cursor for API clients.
 func (c ListCursor) String() string { return FormatCursor(c) }
 
 // Compare sorts by descending key, and then by ID.

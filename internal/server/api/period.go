@@ -16,7 +16,8 @@ type Period struct {
 
 // Times returns the start and the end of the period.
 func (p Period) Times(now time.Time) (from, to time.Time, err error) {
-	if (p.From == "" && p.To == "" && p.Back <= p.Until) || p.Until < 0 || p.Back < 0 {
+	relative := p.From == "" && p.To == ""
+	if (relative && p.Back <= p.Until) || p.Until < 0 || p.Back < 0 {
 		return from, to, BadRequest("back: it must be longer than until", "for example: back=24h")
 	}
 	if to, err = ReadTime("to", p.To, now.Add(-p.Until)); err != nil {
@@ -35,7 +36,8 @@ func (p Period) Times(now time.Time) (from, to time.Time, err error) {
 	return from, to, nil
 }
 
-// ReadTime parses a time in RFC 3339, or a date. An empty text stands for otherwise.
+// ReadTime parses text as an RFC 3339 time or a date. If text is empty, it returns the value of otherwise. name is the
+// name of the parameter, for error messages.
 func ReadTime(name, text string, otherwise time.Time) (time.Time, error) {
 	if text == "" {
 		return otherwise, nil

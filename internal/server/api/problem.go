@@ -39,8 +39,9 @@ func Refuse(w http.ResponseWriter, p Problem) {
 	_ = json.NewEncoder(w).Encode(p) // fails only if the client is gone
 }
 
-// wrongField returns the parameter that a problem is about, or "". Unless the problem names it, it is the first word of
-// the detail, as in "qos: 3 is not 0, 1 or 2", or else the only one whose value in the request the detail quotes.
+// wrongField returns the name of the parameter that a problem is about, or "". It tries, in order: p.Field; the first
+// word of the detail, as in "qos: 3 is not 0, 1 or 2"; and the parameter whose value the detail quotes, if there is
+// exactly one.
 func (o Operation) wrongField(p Problem, in reflect.Value) string {
 	if p.Field != "" || (p.Status != http.StatusBadRequest && p.Status != http.StatusConflict) {
 		return p.Field

@@ -11,8 +11,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 )
 
-// JSONLines lets an operation that takes long show its answer while it grows. A client that accepts this content type
-// gets a line whenever it has changed. The last line is the answer.
+// JSONLines is the content type with which a slow operation reports its progress. A client that accepts it gets a line
+// whenever the partial answer changes. The last line is the final answer.
 const (
 	JSONLines    = "application/jsonl"
 	progressStep = 100 * time.Millisecond // between two looks at the answer
@@ -26,7 +26,8 @@ type answerLines struct {
 
 type linesKey struct{}
 
-// withLines returns the context for an operation, which showProgress uses.
+// withLines returns the writer for progress lines, and the context for an operation. If the client accepts JSONLines,
+// the context carries the writer for ShowProgress.
 func withLines(w http.ResponseWriter, r *http.Request) (context.Context, *answerLines) {
 	l := &answerLines{out: streamWriter{request: r.Context(), to: w, live: true}}
 	if !strings.Contains(r.Header.Get("Accept"), JSONLines) {
@@ -48,8 +49,8 @@ func (l *answerLines) send(x any) {
 	_, _ = l.out.Write(l.sent) // fails only if the client or its token is gone
 }
 
-// ShowProgress sends what look returns to a client that wants to see it, until the returned function is called. look
-// returns nil if there is nothing to see yet.
+// ShowProgress periodically sends the result of look to the client, until stop is called. It does nothing unless the
+// client accepts JSONLines. look returns nil if there is nothing to show yet.
 func ShowProgress(ctx context.Context, look func() any) (stop func()) {
 	l, ok := ctx.Value(linesKey{}).(*answerLines)
 	if !ok {

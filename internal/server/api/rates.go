@@ -22,7 +22,7 @@ type clientRates struct {
 	cache[[2]*counters] // the older reading first
 }
 
-// counters are the messages of each connected client at one time, by the hash of its client identifier.
+// counters is a snapshot of the message counts of all connected clients, keyed by the hash of the client identifier.
 type counters struct {
 	at   time.Time
 	seed maphash.Seed
@@ -37,13 +37,14 @@ type rates struct {
 	now   time.Time
 }
 
-// look returns the rates now.
+// look returns the current rates, and takes a new reading of the counters if one is due.
 func (c *clientRates) look(b *broker.Broker, now time.Time) *rates {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.keepFor(rateLife)
 	if c.value[1] == nil || now.Sub(c.value[1].at) >= rateStep {
-		c.value[0], c.value[1] = c.value[1], count(b, now)
+		c.value[0] = c.value[1]
+		c.value[1] = count(b, now)
 	}
 	for _, x := range c.value {
 		if x != nil && now.Sub(x.at) >= rateLeast {
@@ -74,5 +75,5 @@ func (r *rates) of(i *broker.SessionInfo) (in, out float64) {
 	return Rounded(float64(i.PublishIn-before.in) / seconds), Rounded(float64(i.PublishOut-before.out) / seconds)
 }
 
-// perHour is a rate as a key for sorting.
+// perHour converts a rate per second to a whole number per hour, for use as a sort key.
 func perHour(rate float64) int64 { return int64(rate * 3600) }

@@ -37,7 +37,8 @@ func (s *Server) serveOperation(o Operation) http.Handler {
 			allowAnHour(w)
 		}
 		in := reflect.New(o.in)
-		out, err := any(nil), cmp.Or(o.read(r, in), checkCredential(r.Context())) // the body may have taken long
+		var out any
+		err := cmp.Or(o.read(r, in), checkCredential(r.Context())) // reading the body may have taken a long time
 		ctx, lines := withLines(w, r)
 		if err == nil {
 			out, err = o.run(ctx, s, in.Interface())
@@ -98,7 +99,8 @@ func jsonLine(answer any) ([]byte, error) {
 	return text.Bytes(), err
 }
 
-// SendJSON sends an answer, unless the caller names its ETag. The tag is weak, because the answer may be compressed.
+// SendJSON sends answer as JSON. For a GET request whose If-None-Match has the answer's ETag, it sends 304 instead. The
+// ETag is weak, because the response may be compressed.
 func SendJSON(w http.ResponseWriter, r *http.Request, answer any) {
 	text, err := jsonLine(answer)
 	if err != nil {
@@ -222,9 +224,11 @@ func kindName(t reflect.Type) string {
 	return "a number"
 }
 
-// allowAnHour is for a Slow operation, which may outlast AnswerTime.
+// allowAnHour extends the connection's deadlines to one hour, for a Slow operation that may outlast AnswerTime.
 func allowAnHour(w http.ResponseWriter) {
 	c := http.NewResponseController(w)
 	end := time.Now().Add(time.Hour)
-	_, _ = c.SetReadDeadline(end), c.SetWriteDeadline(end) // they fail only without a connection
+	// These calls fail only if there is no connection.
+	_ = c.SetReadDeadline(end)
+	_ = c.SetWriteDeadline(end)
 }

@@ -27,11 +27,12 @@ type Options struct {
 	Logger *slog.Logger
 	Tokens string // file with API tokens; "": only the control socket can be used
 	Logins string // file with the key that signs the sessions of browsers; "": they end with this program
-	// Public lists paths with the role Open that need no token on other listeners either.
+	// Public lists paths with the role Open that need no token on any listener.
 	Public []string
-	// PublicURL is where a proxy offers the page. With it, loopback listeners need the same tokens as others.
+	// PublicURL is the URL of the web page behind a reverse proxy. If it is set, loopback listeners require tokens like
+	// any other listener.
 	PublicURL string
-	// MaxConns limits the connections, except those of the control socket. Default: 256.
+	// MaxConns limits the number of connections, not counting the control socket. Default: 256.
 	MaxConns int
 
 	// Information that the broker does not have.
@@ -42,7 +43,8 @@ type Options struct {
 	ReloadNow func(context.Context) (Reloaded, error)
 	// Authority returns the certificate of the broker's own authority as PEM, or "". It may be nil.
 	Authority func() string
-	// Fingerprint returns that of the certificate which the broker has from that authority. It may be nil.
+	// Fingerprint returns the fingerprint of the certificate that the broker's own authority has issued to the broker.
+	// It may be nil.
 	Fingerprint func() string
 	// Reach returns where devices connect, or nil. It may be nil.
 	Reach func() *Reach
@@ -57,16 +59,17 @@ type Hooks struct {
 	Operations []Operation
 	// Routes add handlers that are not operations. New calls them.
 	Routes []func(*Server)
-	// Introduce add to the answer of whoami.
+	// Introduce holds functions that add fields to the answer of whoami.
 	Introduce []func(context.Context, *Visitor)
-	// Offers are what parts have for the parts after them, also in a program without a broker.
+	// Offers holds values that a part provides to later parts. It also works in a program without a broker.
 	Offers []any
-	// OnClose run after the last request.
+	// OnClose holds functions that run after the last request.
 	OnClose []func()
 
 	// Ready returns why the program is not ready. It replaces the broker's answer.
 	Ready func() error
-	// Waiting returns why there is no broker yet. Such a server answers only for its health and the Early operations.
+	// Waiting returns why there is no broker yet. If it is set, the server answers only health checks and Early
+	// operations.
 	Waiting func() error
 	// Backup replaces the broker's backup.
 	Backup func(ctx context.Context, dir string) error
@@ -94,7 +97,7 @@ type Server struct {
 	downloads downloads
 	started   time.Time
 	mux       *http.ServeMux
-	// operations are those with the method GET, for requests that stream makes.
+	// operations routes the GET operations, for the internal requests of event streams.
 	operations *http.ServeMux
 	maxBodies  map[string]func() int64                  // by path; see Operation.MaxBody
 	forNodes   http.ServeMux                            // what other nodes may relay
@@ -188,7 +191,8 @@ func (s *Server) handleOperations(all []Operation) {
 		panic(err) // impossible: the options are valid
 	}
 	for _, x := range all {
-		pattern, h := x.Method+" "+Prefix+x.Path, s.serveOperation(x)
+		pattern := x.Method + " " + Prefix + x.Path
+		h := s.serveOperation(x)
 		if x.MaxBody != nil {
 			s.maxBodies[Prefix+x.Path] = x.MaxBody
 		}
@@ -206,14 +210,14 @@ func (s *Server) handleOperations(all []Operation) {
 	}
 }
 
-// Handle adds a handler for callers with the role need. The pattern is one of http.ServeMux. Call it before Serve.
-// The body of a request is limited to 1 MiB. The headers of the answer forbid caching and display in a browser; the
-// handler may change them.
+// Handle adds a handler for callers with the role need. pattern has the syntax of http.ServeMux. Call it before Serve.
+// The body of a request is limited to 1 MiB. The response headers forbid caching and display in a browser; the handler
+// may change them.
 func (s *Server) Handle(pattern string, need Role, h http.Handler) {
 	s.mux.Handle(pattern, s.requireRole(need, h))
 }
 
-// HandleUnguarded is Handle for a handler that needs no token on any listener. It decides by itself who gets an answer.
+// HandleUnguarded adds a handler that requires no token on any listener. The handler must do its own authorization.
 func (s *Server) HandleUnguarded(pattern string, h http.HandlerFunc) { s.mux.Handle(pattern, h) }
 
 // Broker returns the broker. It is nil only for operations that are Standalone or Early.
@@ -228,7 +232,7 @@ func (s *Server) Version() string { return s.o.Version }
 // Started returns when the server was created.
 func (s *Server) Started() time.Time { return s.started }
 
-// FileTokens returns the file of tokens with its tokens, which must not be changed.
+// FileTokens returns the name of the token file and the tokens in it. The caller must not modify the slice.
 func (s *Server) FileTokens() (file string, all []Token) { return s.tokens.file, s.tokens.list() }
 
 // ShareLogins keeps the key of the browsers' sessions in a catalog, so that they work on every node. Call it before
@@ -282,7 +286,8 @@ func (s *Server) Close() {
 	})
 }
 
-// serveDescription serves the description of these operations. Without a broker it has only the Standalone ones.
+// serveDescription serves the OpenAPI document for the given operations. If broker is false, it lists only the
+// Standalone operations.
 func serveDescription(all []Operation, broker bool) http.Handler {
 	offered := map[string]bool{}
 	for _, o := range all {

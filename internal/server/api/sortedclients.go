@@ -10,8 +10,8 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 )
 
-// sortKeys are the values that clients are sorted by, in descending order. Of equal ones those that are connected come
-// first, sorted by client identifier.
+// sortKeys returns, for each sort order, a function that computes a client's key. Clients are sorted by descending key.
+// Among equal keys, connected clients come first, in the order of their identifiers.
 func sortKeys(r *rates) map[string]func(i *broker.SessionInfo) int64 {
 	return map[string]func(i *broker.SessionInfo) int64{
 		"client_id":     func(*broker.SessionInfo) int64 { return 0 },
@@ -31,15 +31,15 @@ func sortKeys(r *rates) map[string]func(i *broker.SessionInfo) int64 {
 	}
 }
 
-// A sorted page has to read all sessions. Requests share the result for restOfLists times as long as the reading took,
-// so that any number of them takes little of the broker's time.
+// Sorting clients requires reading all sessions. The result is reused for listReuseFactor times as long as it took to
+// build, so that even many requests take little of the broker's time.
 const (
-	restOfLists = 20
-	maxLists    = 8
-	lifeOfLists = 30 * time.Second // after the last request
+	listReuseFactor = 20
+	maxLists        = 8
+	listLifetime    = 30 * time.Second // after the last request
 )
 
-// clientLists keeps the clients with the values by which they are sorted. The zero value is ready.
+// clientLists caches lists of clients with their sort keys. The zero value is ready to use.
 type clientLists struct {
 	cache[map[listQuestion]*clientList]
 }
@@ -60,7 +60,7 @@ type clientList struct {
 // of returns the list for a question. It calls build if there is none, or if it is too old.
 func (l *clientLists) of(q listQuestion, build func() ([]ListCursor, error)) ([]ListCursor, error) {
 	l.mu.Lock()
-	l.keepFor(lifeOfLists)
+	l.keepFor(listLifetime)
 	x := l.value[q]
 	if x == nil {
 		if len(l.value) >= maxLists || l.value == nil {
@@ -79,13 +79,14 @@ func (l *clientLists) of(q listQuestion, build func() ([]ListCursor, error)) ([]
 	rows, err := build()
 	if err == nil {
 		end := time.Now()
-		x.rows, x.until = rows, end.Add(restOfLists*end.Sub(begun))
+		x.rows = rows
+		x.until = end.Add(listReuseFactor * end.Sub(begun))
 	}
 	return rows, err
 }
 
-// sortedClients returns a page of a sorted list. The order may be a little older than what the page says of each
-// client.
+// sortedClients returns a page of the clients that satisfy meant, in sorted order. The sort keys come from a cache, so
+// they may be slightly older than the figures on the page.
 func (s *Server) sortedClients(
 	ctx context.Context, in *clientsIn, rates *rates, meant func(*broker.SessionInfo) bool,
 ) (page Page[Client], err error) {

@@ -55,7 +55,7 @@ func TestClientLists(t *testing.T) {
 		if n > maxLists {
 			t.Errorf("%d lists are kept", n)
 		}
-		time.Sleep(lifeOfLists + time.Second)
+		time.Sleep(listLifetime + time.Second)
 		synctest.Wait()
 		l.mu.Lock()
 		defer l.mu.Unlock()

@@ -11,12 +11,12 @@ type Stored struct {
 	Replaced
 }
 
-// Replaced is what a stored entry has lost when another took its place.
+// Replaced lists the secrets that were dropped when a stored entry was replaced.
 type Replaced struct {
 	RemovedSecrets []string `json:"removed_secrets,omitempty" show:"json" doc:"The secrets of the replaced entry that were not given again."`
 }
 
-// Replacing compares the names of the secrets before and after a change.
+// Replacing returns the secrets whose names are in before but not in after.
 func Replacing(before, after []string) Replaced {
 	return Replaced{slices.DeleteFunc(slices.Clone(before), func(name string) bool { return slices.Contains(after, name) })}
 }

@@ -65,7 +65,7 @@ func subscriptionProblem(err error) error {
 	return p
 }
 
-// atClient lets the node of a connected client run an operation.
+// atClient makes o run on the node to which the client named in the request is connected.
 func atClient(o Operation) Operation {
 	o.Node = func(s *Server, r *http.Request) string {
 		i, _ := s.o.Broker.Session(cmp.Or(r.URL.Query().Get("client_id"), r.PathValue("client_id")))

@@ -43,8 +43,8 @@ func (x Stream) serve(ctx context.Context, w http.ResponseWriter, log *slog.Logg
 	panic(http.ErrAbortHandler)
 }
 
-// streamWriter gives each piece of an answer the time that other answers have as a whole. It sends nothing after the
-// caller's token has ended.
+// streamWriter writes a streamed response, and renews the deadline of AnswerTime for each write. Writes fail once the
+// caller's token is no longer valid.
 type streamWriter struct {
 	request context.Context
 	to      http.ResponseWriter
@@ -76,8 +76,8 @@ func ExportStream(format string, write func(w io.Writer, asJSON bool) error) Str
 	return Stream{Type: "text/csv; charset=utf-8", Write: func(w io.Writer) error { return write(w, false) }}
 }
 
-// TextOrBase64 returns the beginning of a payload as text if it is UTF-8, and otherwise in base64. size is that of the
-// whole payload.
+// TextOrBase64 returns the beginning of a payload as text if it is UTF-8, and otherwise in base64. size is the length
+// of the whole payload.
 func TextOrBase64(beginning []byte, size int) (text *string, encoded string) {
 	cut := beginning
 	for i := 1; i < utf8.UTFMax && len(cut) < size && len(cut) > 0 && !utf8.Valid(cut); i++ { // part of a character

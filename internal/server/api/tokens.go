@@ -187,7 +187,10 @@ func (t *tokens) follow() {
 		t.told = err.Error()
 		return
 	}
-	t.mod, t.size, t.all, t.told = fi.ModTime(), fi.Size(), all, ""
+	t.mod = fi.ModTime()
+	t.size = fi.Size()
+	t.all = all
+	t.told = ""
 }
 
 // ListedToken is a token of the API, without its secret.

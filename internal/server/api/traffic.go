@@ -27,8 +27,8 @@ type Traffic struct {
 	Queued  []int     `json:"queued" doc:"Messages in its queue at the end."`
 }
 
-// watchedClients has the traffic of the clients for which there were requests. Each request measures, so there is no
-// cost without requests.
+// watchedClients holds traffic measurements for the clients that were asked about. Measurements are taken only during
+// requests, so they cost nothing otherwise.
 type watchedClients struct {
 	mu sync.Mutex
 	of map[string][]measurement // oldest first, and never empty
@@ -49,7 +49,7 @@ func clientTraffic(_ context.Context, s *Server, in *clientIn) (Traffic, error) 
 	return s.watched.measure(&i, time.Now()), nil
 }
 
-// measure adds what has happened since the last call, and returns all.
+// measure takes a new measurement of a client if one is due, and returns the client's recent traffic.
 func (l *watchedClients) measure(i *broker.SessionInfo, now time.Time) Traffic {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -70,14 +70,14 @@ type troubleIn struct {
 	Limit  int           `query:"limit" def:"100" doc:"Maximum number."`
 }
 
-// TroublePeriod is how long trouble counts for one client or device.
+// TroublePeriod is how long a problem of a client or device is reported after it happened.
 const TroublePeriod = time.Hour
 
-// MaxListed is how many bytes of a name are in lists of up to a thousand losses or failures. A client may choose a name
-// of 64 KiB.
+// MaxListed is the length in bytes to which names are truncated in lists of losses and failures. Such a list can have a
+// thousand entries, and a client may choose a name of 64 KiB.
 const MaxListed = 1000
 
-// Shorten returns the beginning of a long text, cut between two characters.
+// Shorten truncates text to at most MaxListed bytes, without splitting a character.
 func Shorten(text string) string { return phrase.Cut(text, MaxListed) }
 
 func trouble(ctx context.Context, s *Server, in *troubleIn) (Page[Trouble], error) {
@@ -118,7 +118,8 @@ func troubleOf(b *broker.Broker, id string, period time.Duration, withDenials bo
 	return all
 }
 
-// WithoutOwnClients leaves out probes and forwards, which report their own trouble. A hub that is refused cannot.
+// WithoutOwnClients removes the findings about probes and forwards, which report their own trouble. It keeps the
+// findings about a hub, which cannot report anything while it is refused.
 func WithoutOwnClients(all []judge.Finding) []judge.Finding {
 	return slices.DeleteFunc(all, func(f judge.Finding) bool { return ownclient.Is(f.ClientID) && f.ClientID != probeid.Hub })
 }

@@ -14,13 +14,14 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 )
 
-// A request for tunnelPath turns its connection into one of MQTT, for `myelin ctl pub` and `sub`. [RFC 9110 7.8]
+// A request for tunnelPath upgrades its connection to MQTT, for `myelin ctl pub` and `sub`. [RFC 9110 7.8]
 const (
 	tunnelPath     = Prefix + "/mqtt"
 	tunnelProtocol = "mqtt"
 )
 
-// serveTunnel connects the caller to the broker, until one of them, the caller's token or the server ends.
+// serveTunnel relays MQTT between the caller and the broker. It returns when either side closes the connection, the
+// caller's token becomes invalid, or the server stops.
 func (s *Server) serveTunnel(w http.ResponseWriter, r *http.Request) {
 	o := Operation{Name: "mqtt"}
 	inner, err := s.dialBroker(o, r)

@@ -13,7 +13,7 @@ func Milliseconds(d time.Duration) float64 {
 // Seconds returns a duration in whole seconds.
 func Seconds(d time.Duration) int64 { return int64(d / time.Second) }
 
-// Rounded returns a rate with two or three digits, so that it stays the same while little changes.
+// Rounded rounds a rate to about two significant digits, so that small fluctuations do not change it.
 func Rounded(rate float64) float64 {
 	if rate < 0.001 {
 		return 0
