@@ -66,6 +66,7 @@ func (q *Queue) Batches(ctx context.Context, o BatchOptions, write func(context.
 		window = max(window, int(budget.OfProgram().Share(lookAhead)))
 	}
 	b := &batcher{Queue: q, BatchOptions: o, write: write, arrived: make(chan struct{}, 1)}
+	b.blame.rehearses = o.Rehearse != nil
 	err := q.attach(ctx, func() (err error) {
 		b.reader, err = hidden.Get(q.Broker).ReadForward(ctx, q.id, uint16(window), bytes)
 		return err
@@ -116,7 +117,12 @@ type batcher struct {
 
 	batch    []held // in the order of the queue; during an inquiry it has more than one write takes
 	messages []Message
-	evidence
+
+	writeSize int // the most messages in the next write; halved to find a bad message, doubled after a success
+	backoff   backoff
+	blame     blame
+	ahead     map[Mark]bool // the messages beyond the window that are done; see peek.go
+	peeked    uint64        // counts the looks beyond the window, except for looks at the newest message
 }
 
 // held is a message that is not acknowledged yet.
@@ -185,7 +191,7 @@ func (b *batcher) rest(ctx context.Context, pause time.Duration) {
 	case <-ctx.Done():
 	case <-b.hurried:
 	case <-b.nudged:
-		b.forgetWishes()
+		clearRetryAfter(b.batch)
 	case <-time.After(pause):
 	}
 }
@@ -292,23 +298,26 @@ func (b *batcher) deliver(ctx context.Context) error {
 	if err := b.awaitCommit(ctx, b.batch); err != nil {
 		return err
 	}
-	for x := b.newRound(len(b.batch)); ; {
+	b.writeSize = len(b.batch)
+	b.backoff = backoff{}
+	b.blame.beginBatch(time.Now())
+	for {
 		b.dropOutdated()
 		if err := b.acknowledgeDone(); err != nil || len(b.batch) == 0 {
 			return err
 		}
-		if err := b.step(ctx, x); err != nil {
+		if err := b.step(ctx); err != nil {
 			return err
 		}
 	}
 }
 
 // step makes one attempt, or pauses. Its error ends Batches.
-func (b *batcher) step(ctx context.Context, x *round) error {
+func (b *batcher) step(ctx context.Context) error {
 	if b.batch[0].refusals > 0 {
-		return b.inquire(ctx, x)
+		return b.inquire(ctx)
 	}
-	return b.attempt(ctx, x, b.run(0, x.size))
+	return b.attempt(ctx, b.run(0, b.writeSize))
 }
 
 // run returns the messages for one write that begins at an index of the batch. It ends before a refused one.
@@ -325,7 +334,7 @@ func (b *batcher) run(from, limit int) []held {
 }
 
 // attempt writes messages of the batch, and draws the conclusions.
-func (b *batcher) attempt(ctx context.Context, x *round, some []held) error {
+func (b *batcher) attempt(ctx context.Context, some []held) error {
 	for i := range some {
 		b.messages = append(b.messages, some[i].Message)
 	}
@@ -335,7 +344,9 @@ func (b *batcher) attempt(ctx context.Context, x *round, some []held) error {
 	switch refused := b.LookAhead && IsRefusal(err); {
 	case err == nil:
 		b.Forwarded(len(some))
-		b.passed(x, some)
+		b.blame.accepted(some, time.Now())
+		b.writeSize = min(2*b.writeSize, b.Messages)
+		b.backoff = backoff{}
 		b.finish(some)
 		return nil
 	case errors.Is(err, ErrNoRoom):
@@ -346,8 +357,8 @@ func (b *batcher) attempt(ctx context.Context, x *round, some []held) error {
 		return nil
 	case ctx.Err() != nil:
 		return err
-	case len(some) > 1 && (IsRejection(err) || (refused && (x.pauses > 0 || b.wary()))):
-		x.size = len(some) / 2 // the first refusal is repeated as it is, because the destination may know the request
+	case len(some) > 1 && (IsRejection(err) || (refused && b.blame.maySplit(b.batch, time.Now()))):
+		b.writeSize = len(some) / 2
 		return nil
 	case IsRejection(err):
 		err = b.Reject(ctx, &some[0].Message, err)
@@ -356,17 +367,17 @@ func (b *batcher) attempt(ctx context.Context, x *round, some []held) error {
 			return nil
 		}
 		if b.LookAhead {
-			b.refused(ctx, x, &some[0], err)
+			b.refused(ctx, &some[0], err)
 			return nil
 		}
 	case refused && len(some) == 1:
-		b.refused(ctx, x, &some[0], err)
+		b.refused(ctx, &some[0], err)
 		return nil
 	}
 	b.Down(err)
 	b.Retried()
-	b.rest(ctx, x.backoff.next(err))
-	x.next(b.attempts)
+	b.rest(ctx, b.backoff.next(err))
+	b.blame.nextRound(time.Now())
 	return ctx.Err()
 }
 

@@ -1,398 +1,437 @@
 package forward
 
 import (
-	"context"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/retry"
 )
 
-// This file decides who is at fault when a destination refuses a message. No answer decides that, because servers do
-// not agree on what theirs mean. A message gets a strike when it is refused again after another one has got through.
-// Enough strikes set it aside. While nothing gets through, no message has a strike, and all of them wait.
+// This file decides whether the message or the destination is at fault when a write is refused. The server's answer
+// cannot decide that, because servers disagree on what their error codes mean. Instead, the sink tries later messages
+// of the queue as test messages:
+//
+//   - If nothing gets through, the destination is at fault, and all messages wait.
+//   - If a test message gets through and the refused message still fails, the refused message gets a strike. Enough
+//     strikes set it aside.
+//
+// The code here only keeps the evidence and draws conclusions. inquiry.go does the writing and waiting.
 
+// How much evidence it takes to set a message aside.
 const (
-	// lookAhead is how many messages an inquiry can hold; fewer on a small machine.
-	lookAhead = 8192
-	// refusalsPerStrike must follow each other, because a balancer may hand requests to good and bad servers in turn.
+	// refusalsPerStrike is how often a message must be refused after another message's success to get a strike. Once is
+	// not enough, because a load balancer may send requests to good and bad servers in turn. An exception is a refusal
+	// with a Retry-After above longestPause: repeating it would take too long, so it is a strike by itself.
 	refusalsPerStrike = 4
-	// enoughStrikes set a message aside.
+	// enoughStrikes is the number of strikes that normally sets a message aside. Each strike needs a new success, so an
+	// outage that begins just after a success cannot cause them all.
 	enoughStrikes = 3
-	// precedents are the messages of a topic that were set aside in a row, after which one refusal does for the next.
-	precedents = 3
-	// unsteadyStrikes are needed for unsteadyFor after the destination has taken a message that it had refused beside
-	// others that it took, or after its second outage in that time.
-	unsteadyStrikes = 20
-	unsteadyFor     = 10 * time.Minute
-	// lastWord is how long after its first strike a message is set aside if no other one is left to try.
-	lastWord = 5 * time.Second
-	// waryFor is how long after a strike a refusal causes no pause.
-	waryFor = time.Minute
-	// maxWitnesses limits the other messages that a round tries in vain, and witnessTime the time for them.
-	maxWitnesses = 64
-	witnessTime  = 5 * time.Second
-	// fewHeld is the number of messages below which a new one ends a pause.
-	fewHeld = 8
-	// maxGuilty limits the topics whose precedents are known.
-	maxGuilty = 1000
-	// longestWish limits how long a message waits because the destination asks for that; see retry.After.
-	longestWish = time.Hour
+	// giveUpAfter is how long after its first strike a message is set aside with too few strikes, if no test message is
+	// left. Otherwise a bad message would stay in a quiet queue indefinitely.
+	giveUpAfter = 5 * time.Second
+	// badTopicAfter is the number of consecutive messages of a topic that must be set aside before the topic counts as
+	// bad. For a bad topic, one refusal after a success sets a message aside, so a broken device costs few requests.
+	badTopicAfter = 3
+	// maxBadTopics limits the topics for which those messages are counted. At the limit, all counts start again.
+	maxBadTopics = 1000
+	// flakyStrikes replaces enoughStrikes while the destination is flaky, because good messages then get strikes by
+	// chance. The shortcuts of giveUpAfter and badTopicAfter do not apply either.
+	flakyStrikes = 20
+	// flakyFor is how long a destination counts as flaky. It becomes flaky when it accepts a message that it refused
+	// while other messages got through, or when it recovers from two outages within this time.
+	flakyFor = 10 * time.Minute
 )
 
-// evidence is what a batcher has learned about its destination.
-type evidence struct {
-	attempts uint64 // with a single message
-	passes   uint64 // writes and rehearsals that have succeeded
-	struck   time.Time
-	relented time.Time      // when it last took a message that it had refused
-	wavered  time.Time      // when that last showed it to be unsteady
-	guilty   map[string]int // by topic: how many of its last messages were set aside
-	control  *Message       // a later message whose rehearsal has succeeded; an old one proves nothing about new ones
-	ahead    map[Mark]bool  // the messages beyond the window that are done; see peek.go
-	peeked   uint64         // counts the looks beyond the window, apart from those at the newest message
+// How hard a sink looks for evidence.
+const (
+	// lookAhead is how many messages the window holds, so that there are test messages behind a long run of bad ones.
+	// A small machine uses fewer.
+	lookAhead = 8192
+	// selectiveFor is how long after a strike a new refusal is examined at once. At other times a refusal is first taken
+	// for a short outage, and the sink pauses.
+	selectiveFor = time.Minute
+	// maxFailedTests and maxTestTime limit the failing test messages of a round, and thus the load on a destination
+	// that is down.
+	maxFailedTests = 64
+	maxTestTime    = 5 * time.Second
+	// fewHeld is the batch size below which test messages are so scarce that a new message ends a pause.
+	fewHeld = 8
+	// peekAfter is the number of pauses, about half a minute in total, after which the sink also tries messages beyond
+	// the window. maxPeeks limits those messages in each round. See peek.go.
+	peekAfter = 7
+	maxPeeks  = 8
+	// maxRetryAfter limits how long a refused message waits at the destination's request; see retry.After. The other
+	// messages wait for longestPause at most.
+	maxRetryAfter = time.Hour
+)
+
+// blame holds the evidence about a destination, and decides which message to try next and which to set aside. It is a
+// pure state machine: it reads no clock, does no I/O, and belongs to the goroutine that runs Queue.Batches. Its methods
+// take the batch, which is in queue order and not empty, and they change only the doubt of its messages.
+//
+// Invariants:
+//
+//  1. A message has at most one strike for each success since its first refusal.
+//  2. A message without a strike is never set aside. So an outage alone, however long, sets nothing aside.
+//  3. While the destination is flaky, a message with fewer than flakyStrikes strikes is never set aside.
+//  4. A message is not chosen before its Retry-After has passed, unless the window is full.
+//  5. While nothing gets through, every round ends in a pause.
+type blame struct {
+	rehearses bool // test messages are rehearsed instead of written; see BatchOptions.Rehearse
+
+	// attempts and successes only grow. They are logical clocks: doubt and round keep copies, to tell what has happened
+	// since.
+	attempts  uint64 // refusals of single messages, and rehearsals of messages of the batch
+	successes uint64 // successful writes and rehearsals
+
+	struckAt    time.Time      // when a message last got a strike
+	recoveredAt time.Time      // when the destination last accepted a message that it had refused
+	flakyAt     time.Time      // when such a recovery last showed the destination to be flaky
+	asideInARow map[string]int // by topic, the messages set aside since the topic's last successful write
+
+	// knownGood is a test message whose rehearsal has succeeded and can be repeated, or nil. A successful write clears
+	// it, because an old message proves nothing about newer messages.
+	knownGood *Message
+
+	round round
 }
 
-// doubt is the evidence about one message.
+// doubt is the evidence against one message.
 type doubt struct {
-	refusals int    // when it was written alone
-	tried    uint64 // evidence.attempts after its last attempt, or 0
-	passes   uint64 // evidence.passes at its first refusal, or at its last strike
-	repeats  int    // refusals that count for the next strike
-	strikes  int
-	refused  time.Time // for the first time
-	since    time.Time // of the first strike
-	until    time.Time // the destination has asked not to get it before; zero if it has not
+	refusals  int       // how often the message was refused when written alone
+	tried     uint64    // blame.attempts after the message's last attempt, or 0
+	successes uint64    // blame.successes at the first refusal, or at the last strike
+	repeats   int       // refusals that count towards the next strike; below refusalsPerStrike
+	strikes   int       // never decreases
+	refusedAt time.Time // the time of the first refusal
+	struckAt  time.Time // the time of the first strike
+	notBefore time.Time // when the Retry-After of the last refusal ends; zero if there was none
+}
+
+// overdue reports whether the first strike is at least giveUpAfter old.
+func (d *doubt) overdue(now time.Time) bool {
+	return d.strikes > 0 && now.Sub(d.struckAt) >= giveUpAfter
 }
 
 // round is the state of the attempts between two pauses.
 type round struct {
-	size    int // of the next write
-	backoff backoff
-	pauses  int // since the last success
-	began   time.Time
-	first   uint64 // evidence.attempts at that time
-	vain    int    // witnesses that have failed since then, or since the last success
-	peeks   int    // messages beyond the window that were looked at since then
-	flowing bool   // the last new message has got through
-	crowded bool   // the queue has messages that the window has no room for
-	failure error  // the last refusal
+	pauses      int       // pauses since the last successful write
+	start       uint64    // blame.attempts when the round began
+	testingFrom time.Time // the start of the round, or its last success
+	failedTests int       // test messages that have failed since testingFrom
+	peeks       int       // looks beyond the window in this round
+	flowing     bool      // the last new message got through
+	windowFull  bool      // the queue has messages that the window has no room for
+	failure     error     // the last refusal; nil after a successful write
 }
 
-func (b *batcher) newRound(size int) *round {
-	return &round{size: size, began: time.Now(), first: b.attempts}
+// action is what the batcher should do next about a refused message.
+type action int
+
+const (
+	takePause         action = iota // nothing more can be learned in this round
+	writeOne                        // write the chosen message alone
+	writeRun                        // write the chosen message together with the messages that follow it
+	rehearseOne                     // rehearse the chosen message
+	rehearseKnownGood               // rehearse blame.knownGood
+	peekAhead                       // try a message beyond the window
+)
+
+// beginBatch starts the first round of a new batch.
+func (b *blame) beginBatch(now time.Time) {
+	b.round = round{start: b.attempts, testingFrom: now}
 }
 
-func (x *round) next(attempts uint64) {
-	x.pauses++
-	x.began = time.Now()
-	x.first = attempts
-	x.vain = 0
-	x.peeks = 0
-	x.flowing = false
+// nextRound starts the round that follows a pause.
+func (b *blame) nextRound(now time.Time) {
+	b.round.pauses++
+	b.round.start = b.attempts
+	b.round.testingFrom = now
+	b.round.failedTests = 0
+	b.round.peeks = 0
+	b.round.flowing = false
 }
 
-// wary reports whether the destination is known to refuse some messages while it takes others.
-func (b *batcher) wary() bool {
-	return (time.Since(b.struck) < waryFor && b.relented.Before(b.struck)) || b.selective()
+// refilled records whether the window is full after the batch was refilled for a new round, and forgets the refusal
+// that ended the previous round.
+func (b *blame) refilled(windowFull bool) {
+	b.round.windowFull = windowFull
+	b.round.failure = nil
 }
 
-// selective reports whether others have got through since the destination first asked the first message to wait.
-func (b *batcher) selective() bool {
-	h := &b.batch[0]
-	return !h.until.IsZero() && (h.passes < b.passes || h.strikes > 0)
-}
-
-// asksForPause reports whether the destination wishes a pause that may be meant for all messages. One other message
-// shows that in each round.
-func (b *batcher) asksForPause(x *round) bool {
-	allowed := min(x.pauses, 1)
-	if b.selective() {
-		allowed = 2
+// next chooses the next action while the first message of the batch is refused. It also returns the index of the
+// chosen message, or -1 if the action needs none. The caller must carry the action out.
+func (b *blame) next(batch []held, now time.Time) (action, int) {
+	if b.asksForPause(batch) {
+		return takePause, -1
 	}
-	return retry.Requested(x.failure) > 0 && x.vain >= allowed
-}
-
-// postponed reports whether a message has to wait as the destination has asked. It need not if it keeps others that
-// would get through out of the window.
-func (b *batcher) postponed(x *round, h *held) bool {
-	return !h.until.IsZero() && time.Now().Before(h.until) && !(x.crowded && h.passes < b.passes)
-}
-
-// forgetWishes lets all messages be tried now.
-func (b *batcher) forgetWishes() {
-	for i := range b.batch {
-		b.batch[i].until = time.Time{}
+	if i := b.dueForRetry(batch, now); i >= 0 {
+		return writeOne, i
 	}
-}
-
-func (e *evidence) unsteady() bool { return time.Since(e.wavered) < unsteadyFor }
-
-// inquire takes the next step while the first message of the batch is refused.
-func (b *batcher) inquire(ctx context.Context, x *round) error {
-	if err := b.takeAll(ctx); err != nil {
-		return err
+	failed := b.round.failedTests
+	outOfTime := failed > 0 && now.Sub(b.round.testingFrom) > maxTestTime
+	if failed >= b.allowedFailedTests(batch, now) || outOfTime {
+		return takePause, -1
 	}
-	if b.asksForPause(x) {
-		return b.endRound(ctx, x)
-	}
-	if i := b.due(x); i >= 0 {
-		return b.attempt(ctx, x, b.batch[i:i+1])
-	}
-	if x.vain >= b.allowedInVain(x) || (x.vain > 0 && time.Since(x.began) > witnessTime) {
-		return b.endRound(ctx, x)
-	}
-	switch i := b.witness(x); {
-	case b.Rehearse != nil && b.control != nil && x.vain == 0:
-		b.rehearse(ctx, x, b.control)
-	case b.mayPeek(x) && (i < 0 || x.vain > 0):
-		return b.peek(ctx, x)
+	switch i := b.testMessage(batch, now); {
+	case b.rehearses && b.knownGood != nil && failed == 0:
+		return rehearseKnownGood, -1
+	case b.mayPeek(batch, now) && (i < 0 || failed > 0):
+		b.round.peeks++
+		return peekAhead, -1
 	case i < 0:
-		return b.endRound(ctx, x)
-	case b.Rehearse != nil:
+		return takePause, -1
+	case b.rehearses:
 		b.attempts++
-		b.batch[i].tried = b.attempts
-		b.rehearse(ctx, x, &b.batch[i].Message)
-	case x.flowing && b.batch[i].refusals == 0:
-		return b.attempt(ctx, x, b.run(i, x.size))
+		batch[i].tried = b.attempts
+		return rehearseOne, i
+	case b.round.flowing && batch[i].refusals == 0:
+		return writeRun, i
 	default:
-		return b.attempt(ctx, x, b.batch[i:i+1])
+		return writeOne, i
 	}
-	return ctx.Err()
 }
 
-// allowedInVain returns how many witnesses may fail in a round. They begin with none, because most outages are short.
-// A destination that is known to refuse some messages gets all, so that the next success can convict them.
-func (b *batcher) allowedInVain(x *round) int {
-	if b.wary() && x.pauses == 0 {
-		return lookAhead
-	}
-	return min(1<<min(x.pauses, 30)-1, maxWitnesses)
-}
-
-// takeAll adds the whole inbox to the batch.
-func (b *batcher) takeAll(ctx context.Context) error {
-	before := len(b.batch)
-	for full := true; full; {
-		held := b.batch
-		b.batch = nil
-		var err error
-		full, err = b.take(new(int))
-		b.batch = append(held, b.batch...)
-		if err != nil {
-			return err
-		}
-	}
-	if len(b.batch) == before {
-		return nil
-	}
-	return b.awaitCommit(ctx, b.batch)
-}
-
-// due returns the index of the refused message whose turn it is, or -1. The first one begins each round, and all are
-// tried after a success, so they overtake each other as seldom as possible.
-func (b *batcher) due(x *round) int {
-	if b.batch[0].tried <= x.first && !b.postponed(x, &b.batch[0]) {
+// dueForRetry returns the index of the refused message to try again now, or -1. Each round begins with the first
+// message, and all refused messages are retried after a success, so that they are overtaken as seldom as possible.
+func (b *blame) dueForRetry(batch []held, now time.Time) int {
+	if !b.triedInRound(&batch[0]) && !b.postponed(&batch[0], now) {
 		return 0
 	}
-	last := b.mayEnd(x)
-	for i := range b.batch {
-		h := &b.batch[i]
-		if ((h.refusals > 0 && h.passes < b.passes) || (last && h.tried <= x.first && h.overdue())) && !b.postponed(x, h) {
+	mayGiveUp := b.mayGiveUp(batch, now)
+	for i := range batch {
+		h := &batch[i]
+		newEvidence := h.refusals > 0 && b.succeededSince(h)
+		lastChance := mayGiveUp && !b.triedInRound(h) && h.overdue(now)
+		if (newEvidence || lastChance) && !b.postponed(h, now) {
 			return i
 		}
 	}
 	return -1
 }
 
-func (h *held) overdue() bool { return h.strikes > 0 && time.Since(h.since) >= lastWord }
-
-// mayEnd reports whether one strike has to do, because no further evidence can come. A message without a strike could
-// be the sign of an outage.
-func (b *batcher) mayEnd(x *round) bool { return !b.unsteady() && (x.crowded || b.allStruck()) }
-
-func (b *batcher) allStruck() bool {
-	for i := range b.batch {
-		if b.batch[i].strikes == 0 {
-			return false
-		}
-	}
-	return true
-}
-
-// witness returns the index of a message that this round has not tried, or -1. So that the messages of one topic stay
-// in order, it prefers a topic that has not failed, and then the order of the queue. The second half of a long round
-// goes to those that have waited longest, so that each gets its turn.
-func (b *batcher) witness(x *round) int {
+// testMessage returns the index of a message that this round has not tried, or -1. To keep the messages of each topic
+// in order, it prefers a topic that has not failed, and then follows the queue. In the second half of a long round it
+// prefers the message tried least recently, so that every message gets its turn.
+func (b *blame) testMessage(batch []held, now time.Time) int {
 	best := -1
 	failed := map[string]bool{}
-	for i := range b.batch {
-		h := &b.batch[i]
+	secondHalf := b.round.failedTests >= maxFailedTests/2
+	for i := range batch {
+		h := &batch[i]
 		switch {
-		case h.tried == 0 && (x.flowing || !failed[h.Topic]):
+		case h.tried == 0 && (b.round.flowing || !failed[h.Topic]):
 			return i
 		case h.tried > 0:
 			failed[h.Topic] = true
 		}
-		if i == 0 || h.tried > x.first || b.postponed(x, h) {
+		if i == 0 || b.triedInRound(h) || b.postponed(h, now) {
 			continue
 		}
-		if best < 0 || (x.vain >= maxWitnesses/2 && h.tried < b.batch[best].tried) {
+		if best < 0 || (secondHalf && h.tried < batch[best].tried) {
 			best = i
 		}
 	}
 	return best
 }
 
-// rehearse finds out whether the destination would take a message.
-func (b *batcher) rehearse(ctx context.Context, x *round, m *Message) {
-	if err := b.Rehearse(ctx, m); err != nil {
-		x.vain++
+// allowedFailedTests returns how many test messages may fail in this round. The limit is 0 at first, because most
+// outages are short, and then 1, 3, 7 and so on. A selective destination is offered the whole window at once, so that
+// the next success counts against all the bad messages in it.
+func (b *blame) allowedFailedTests(batch []held, now time.Time) int {
+	if b.selective(batch, now) && b.round.pauses == 0 {
+		return lookAhead
+	}
+	return min(1<<min(b.round.pauses, 30)-1, maxFailedTests)
+}
+
+// mayPeek reports whether a message beyond the window may be tried now.
+func (b *blame) mayPeek(batch []held, now time.Time) bool {
+	if !b.round.windowFull || b.round.peeks >= maxPeeks {
+		return false
+	}
+	return b.round.pauses >= peekAfter || b.selective(batch, now)
+}
+
+// maySplit reports whether a refused write of several messages should be halved. After the first refusal the write is
+// normally repeated unchanged, because the destination may recognize the request as a duplicate.
+func (b *blame) maySplit(batch []held, now time.Time) bool {
+	return b.round.pauses > 0 || b.selective(batch, now)
+}
+
+// mayGiveUp reports whether one strike has to be enough, because no further evidence can come. While the window has
+// room, all messages need a strike, because a message without one could be the sign of an outage.
+func (b *blame) mayGiveUp(batch []held, now time.Time) bool {
+	return !b.flaky(now) && (b.round.windowFull || allStruck(batch))
+}
+
+func allStruck(batch []held) bool {
+	for i := range batch {
+		if batch[i].strikes == 0 {
+			return false
+		}
+	}
+	return true
+}
+
+func (b *blame) flaky(now time.Time) bool { return now.Sub(b.flakyAt) < flakyFor }
+
+func (b *blame) triedInRound(h *held) bool { return h.tried > b.round.start }
+
+// succeededSince reports whether a write or rehearsal has succeeded since h was first refused or last got a strike.
+func (b *blame) succeededSince(h *held) bool { return h.successes < b.successes }
+
+// selective reports whether the destination is known to refuse some messages while it accepts the rest.
+func (b *blame) selective(batch []held, now time.Time) bool {
+	recentStrike := now.Sub(b.struckAt) < selectiveFor && b.recoveredAt.Before(b.struckAt)
+	return recentStrike || b.delaysOnlyFirst(batch)
+}
+
+// delaysOnlyFirst reports whether the first message has a Retry-After although other messages have got through.
+func (b *blame) delaysOnlyFirst(batch []held) bool {
+	h := &batch[0]
+	return !h.notBefore.IsZero() && (b.succeededSince(h) || h.strikes > 0)
+}
+
+// asksForPause reports whether the last refusal had a Retry-After that seems to apply to all messages. To check that,
+// each round after the first may try one test message, or two if other messages have got through before.
+func (b *blame) asksForPause(batch []held) bool {
+	allowed := min(b.round.pauses, 1)
+	if b.delaysOnlyFirst(batch) {
+		allowed = 2
+	}
+	return retry.Requested(b.round.failure) > 0 && b.round.failedTests >= allowed
+}
+
+// postponed reports whether h must still wait for its Retry-After. It need not wait if it keeps messages that would get
+// through out of the window.
+func (b *blame) postponed(h *held, now time.Time) bool {
+	blocksQueue := b.round.windowFull && b.succeededSince(h)
+	return !h.notBefore.IsZero() && now.Before(h.notBefore) && !blocksQueue
+}
+
+// clearRetryAfter allows all messages of the batch to be tried at once.
+func clearRetryAfter(batch []held) {
+	for i := range batch {
+		batch[i].notBefore = time.Time{}
+	}
+}
+
+// destinationWorks reports whether, at the end of a round, the evidence points to bad messages rather than an outage.
+func (b *blame) destinationWorks(batch []held) bool {
+	return allStruck(batch) || (b.delaysOnlyFirst(batch) && b.round.failedTests == 0)
+}
+
+// wantsNewMessage reports whether the arrival of a message should end the pause after this round.
+func (b *blame) wantsNewMessage(batch []held) bool {
+	if !b.destinationWorks(batch) && len(batch) >= fewHeld {
+		return false
+	}
+	if retry.Requested(b.round.failure) == 0 {
+		return true
+	}
+	return b.delaysOnlyFirst(batch) && !b.asksForPause(batch)
+}
+
+// rehearsed records the result of rehearsing m.
+func (b *blame) rehearsed(m *Message, err error, now time.Time) {
+	if err != nil {
+		b.round.failedTests++
 		if retry.Requested(err) > 0 {
-			x.failure = err
+			b.round.failure = err
 		}
 		return
 	}
-	b.EndStreak()
-	b.passes++
-	b.control = new(*m)
-	x.vain = 0
-	x.began = time.Now()
+	b.successes++
+	b.knownGood = new(*m)
+	b.round.failedTests = 0
+	b.round.testingFrom = now
 }
 
-// passed notes messages that the destination has taken.
-func (b *batcher) passed(x *round, some []held) {
-	if h := &some[0]; h.refusals > 0 {
-		overtaken := h.strikes > 0 || h.repeats > 0 || (!b.relented.After(h.refused) && h.passes < b.passes)
-		again := !b.relented.After(h.refused) && time.Since(b.relented) < unsteadyFor
-		if overtaken || again {
-			b.wavered = time.Now()
+// accepted records a successful write. Only the first of the written messages can have been refused before.
+func (b *blame) accepted(written []held, now time.Time) {
+	if h := &written[0]; h.refusals > 0 {
+		firstToRecover := !b.recoveredAt.After(h.refusedAt) // an outage counts once, however many messages it hit
+		overtaken := h.strikes > 0 || h.repeats > 0 || (firstToRecover && b.succeededSince(h))
+		secondOutage := firstToRecover && now.Sub(b.recoveredAt) < flakyFor
+		if overtaken || secondOutage {
+			b.flakyAt = now
 		}
-		b.relented = time.Now()
+		b.recoveredAt = now
 	}
-	b.passes++
-	for i := 0; i < len(some) && len(b.guilty) > 0; i++ {
-		delete(b.guilty, some[i].Topic)
+	b.successes++
+	for i := 0; i < len(written) && len(b.asideInARow) > 0; i++ {
+		delete(b.asideInARow, written[i].Topic)
 	}
-	b.control = nil
-	x.size = min(2*x.size, b.Messages)
-	x.backoff = backoff{}
-	x.pauses = 0
-	x.vain = 0
-	x.began = time.Now()
-	x.flowing = true
-	x.failure = nil
+	b.knownGood = nil
+	b.round.pauses = 0
+	b.round.failedTests = 0
+	b.round.testingFrom = now
+	b.round.flowing = true
+	b.round.failure = nil
 }
 
-// refused notes that a message has failed alone, and sets it aside if the evidence is enough.
-func (b *batcher) refused(ctx context.Context, x *round, h *held, err error) {
+// refused records that h was refused when written alone, and reports whether h should now be set aside. h points into
+// the batch, or to a message from beyond the window.
+func (b *blame) refused(batch []held, h *held, err error, now time.Time) bool {
 	b.attempts++
-	h.refusals++
+	b.round.failure = err
 	h.tried = b.attempts
-	h.until = time.Time{}
-	x.failure = err
-	wish := min(retry.Requested(err), longestWish)
-	if wish > 0 {
-		h.until = time.Now().Add(wish)
+	h.refusals++
+	if h.refusals == 1 {
+		h.successes = b.successes
+		h.refusedAt = now
 	}
-	precedent := b.guilty[h.Topic] >= precedents && !b.unsteady()
+	h.notBefore = time.Time{}
+	retryAfter := min(retry.Requested(err), maxRetryAfter)
+	if retryAfter > 0 {
+		h.notBefore = now.Add(retryAfter)
+	}
+
+	badTopic := b.asideInARow[h.Topic] >= badTopicAfter && !b.flaky(now)
+	strikesAtOnce := badTopic || retryAfter > longestPause
 	switch {
-	case h.refusals == 1:
-		h.passes = b.passes
-		h.refused = time.Now()
-		fallthrough
-	case h.passes == b.passes:
-		if h != &b.batch[0] {
-			x.vain++
+	case !b.succeededSince(h): // this may be an outage
+		if h != &batch[0] {
+			b.round.failedTests++
 		}
-		x.flowing = x.flowing && h.strikes > 0
-	case !precedent && wish <= longestPause && h.repeats+1 < refusalsPerStrike:
+		b.round.flowing = b.round.flowing && h.strikes > 0
+	case !strikesAtOnce && h.repeats+1 < refusalsPerStrike:
 		h.repeats++
-		return
+		return false
 	default:
-		h.passes = b.passes
-		h.repeats = 0
-		h.strikes++
-		b.struck = time.Now()
-		if h.strikes == 1 {
-			h.since = b.struck
-		}
+		b.strike(h, now)
 	}
+
 	enough := enoughStrikes
-	if precedent {
+	if badTopic {
 		enough = 1
-	} else if b.unsteady() {
-		enough = unsteadyStrikes
+	} else if b.flaky(now) {
+		enough = flakyStrikes
 	}
-	if h.strikes >= enough || (h.overdue() && b.mayEnd(x)) {
-		b.convict(ctx, x, h, err)
+	return h.strikes >= enough || (h.overdue(now) && b.mayGiveUp(batch, now))
+}
+
+func (b *blame) strike(h *held, now time.Time) {
+	b.struckAt = now
+	h.successes = b.successes
+	h.repeats = 0
+	h.strikes++
+	if h.strikes == 1 {
+		h.struckAt = now
 	}
 }
 
-// convict sets a message aside. If that fails, as after a long streak, it takes a new witness.
-func (b *batcher) convict(ctx context.Context, x *round, h *held, why error) {
-	if err := b.Reject(ctx, &h.Message, why); err != nil {
-		b.control = nil
-		x.failure = err
-		return
+// wasSetAside records that a message of the topic has been set aside.
+func (b *blame) wasSetAside(topic string) {
+	if b.asideInARow == nil || len(b.asideInARow) >= maxBadTopics {
+		b.asideInARow = map[string]int{}
 	}
-	if b.guilty == nil || len(b.guilty) >= maxGuilty {
-		b.guilty = map[string]int{}
-	}
-	b.guilty[h.Topic]++
-	h.done = true
-	b.Up()
+	b.asideInARow[topic]++
 }
 
-// endRound pauses because nothing more can be learned now.
-func (b *batcher) endRound(ctx context.Context, x *round) error {
-	failure, flows := x.failure, b.allStruck() || (b.selective() && x.vain == 0)
-	switch {
-	case failure == nil: // the messages have been refused before the last success, and were not since
-	case flows:
-		b.Trouble(failure)
-	case fault.Of(failure)[0].Hint == "" && len(b.batch) == 1:
-		b.Down(fault.WithHint(failure, "the next message shows whether this one or the destination is at fault; "+
-			b.command("skip")+" sets it aside now"))
-	default:
-		b.Down(failure)
-	}
-	pause := x.backoff.next(failure)
-	if failure != nil {
-		b.Retried()
-	} else if rest := time.Until(b.batch[0].until); rest > 0 {
-		pause = min(pause, rest)
-	}
-	early := (flows || len(b.batch) < fewHeld) && (retry.Requested(failure) == 0 || (b.selective() && !b.asksForPause(x)))
-	if err := b.awaitWitness(ctx, pause, early); err != nil {
-		return err
-	}
-	x.next(b.attempts)
-	waiting := b.Status().Backlog
-	err := b.takeAll(ctx)
-	x.crowded = waiting > len(b.batch)
-	x.failure = nil
-	return err
-}
-
-// awaitWitness pauses. If early is set, a new message for the destination ends the pause.
-func (b *batcher) awaitWitness(ctx context.Context, pause time.Duration, early bool) error {
-	over := time.NewTimer(pause)
-	defer over.Stop()
-	for before := len(b.batch); !early || len(b.batch) == before; {
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-over.C:
-			return nil
-		case <-b.nudged:
-			b.forgetWishes()
-			return nil
-		case <-b.arrived:
-		}
-		if err := b.takeAll(ctx); err != nil {
-			return err
-		}
-	}
-	return nil
+// setAsideFailed records that a message could not be set aside, for example because too many were set aside in a row.
+// Further evidence must come from a new test message.
+func (b *blame) setAsideFailed(err error) {
+	b.knownGood = nil
+	b.round.failure = err
 }

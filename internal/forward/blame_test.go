@@ -252,7 +252,7 @@ func playFaults(t *testing.T, seed uint64) {
 	if got := d.taken(); d.rehearses && !slices.Equal(got, good) {
 		t.Errorf("got  %q\nwant %q", got, good)
 	}
-	for i := 0; i < 2*unsteadyStrikes && s.status().Backlog > 0; i++ {
+	for i := 0; i < 2*flakyStrikes && s.status().Backlog > 0; i++ {
 		s.send("a/9", "witness")
 		time.Sleep(5 * time.Second)
 	}
@@ -391,7 +391,7 @@ func TestARefusedWindowStopsNothing(t *testing.T) {
 				for i := 2; s.status().Backlog > 0 && i < 10; i++ {
 					s.send("a/door", fmt.Sprint(i))
 					d.await(t, 2*time.Minute, fmt.Sprint(i))
-					time.Sleep(2 * lastWord)
+					time.Sleep(2 * giveUpAfter)
 				}
 				if got, x := d.taken(), s.status(); x.Rejected != 30 || len(slices.Compact(slices.Sorted(slices.Values(got)))) != len(got) {
 					t.Errorf("%q have arrived: %+v", got, x)

@@ -11,28 +11,21 @@ import (
 // queue. One that gets through is acknowledged in its turn.
 
 const (
-	// peekAfter is the number of pauses, of about half a minute together, after which an outage does not seem short.
-	peekAfter = 7
-	// maxPeeks limits the messages that a round looks at: the newest, and others among the next peekRange.
-	maxPeeks  = 8
+	// peekRange is how many messages after the window are candidates for a test message.
 	peekRange = 1 << 16
 	// peekStride is a large prime. Its multiples scatter over the range, and reach each message before one comes again.
 	peekStride = 2654435761
 )
 
-func (b *batcher) mayPeek(x *round) bool {
-	return x.crowded && x.peeks < maxPeeks && (x.pauses >= peekAfter || b.wary())
-}
-
-// peek tries a message beyond the window as a witness, if it finds one.
-func (b *batcher) peek(ctx context.Context, x *round) error {
+// peek tries a message beyond the window as a test message, if it finds one. The first peek of a round takes the
+// newest message of the queue, and later peeks are scattered over peekRange.
+func (b *batcher) peek(ctx context.Context) error {
 	index := store.Newest
-	if x.peeks > 0 {
+	if b.blame.round.peeks > 1 {
 		beyond := min(max(b.Status().Backlog-len(b.batch), 1), peekRange)
 		b.peeked++
 		index = int(b.peeked * peekStride % uint64(beyond))
 	}
-	x.peeks++
 	found, ok := b.reader.Peek(index)
 	if !ok {
 		return nil
@@ -46,10 +39,10 @@ func (b *batcher) peek(ctx context.Context, x *round) error {
 		return err
 	}
 	if b.Rehearse != nil {
-		b.rehearse(ctx, x, &h.Message)
+		b.rehearse(ctx, &h.Message)
 		return ctx.Err()
 	}
-	err := b.attempt(ctx, x, some)
+	err := b.attempt(ctx, some)
 	if h.done {
 		if b.ahead == nil || len(b.ahead) >= peekRange { // the queue may have dropped them meanwhile
 			b.ahead = map[Mark]bool{}
