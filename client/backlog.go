@@ -12,36 +12,41 @@ const (
 	// maxAnswers is the number of unsent acknowledgements at which the client stops reading. A server that reads its
 	// connection never causes so many.
 	maxAnswers = 1 << 17
-	// placeBytes is the memory that a backlog may take for each place of Options.Inbox.
-	placeBytes = 256 << 10
-	// messageOverhead is about the memory of a waiting message beside its packet.
+	// bytesPerSlot is the memory that the backlog may use per slot of Options.Inbox.
+	bytesPerSlot = 256 << 10
+	// messageOverhead is the approximate memory that a waiting message uses in addition to its packet.
 	messageOverhead = 384
-	// stallTime is the time without a finished handler after which handlers count as waiting for the server.
+	// stallTime is how long the handlers may make no progress before the client assumes that they are blocked in a call
+	// that waits for the server.
 	stallTime = time.Second
 )
 
-// backlog accounts for the received messages that no handler has finished, and for the callers that wait for the
-// server. The answers for those callers are behind further messages, so the reader must go on although the inbox is
-// full. Options.Inbox describes the limits.
+// backlog counts the received messages that handlers have not finished, and the callers that wait for the server.
+// Client.mu guards it.
+//
+// The reader normally pauses when the inbox is full. But the answer that a caller waits for may arrive only after more
+// messages, and the caller may be a handler. To avoid a deadlock, the reader keeps reading while a caller waits, up to
+// the limits that Options.Inbox describes.
 type backlog struct {
-	callers       int   // that wait for the server
-	qos0Bytes     int64 // memory of the messages with QoS 0
-	promised      int   // messages with QoS 1 or 2
-	promisedBytes int64 // their memory
+	callers       int   // calls that wait for the server
+	qos0Bytes     int64 // memory used by QoS 0 messages
+	reliable      int   // number of QoS 1 and 2 messages
+	reliableBytes int64 // memory used by QoS 1 and 2 messages
 
-	// These states begin with a stall at a limit, and last until the inbox has room.
+	// These flags are set when the handlers stall while the backlog is at a limit. They are cleared when the inbox has
+	// room again.
 	shedding bool          // QoS 0 messages beyond the limit are dropped
-	warned   bool          // the log has said so
-	jammed   bool          // no caller can wait for the server
+	warned   bool          // the dropping has been logged
+	jammed   bool          // calls that would wait for the server fail with ErrInboxFull
 	jam      chan struct{} // closed while jammed
 }
 
-// add counts a message that comes (n is 1) or leaves (n is -1).
+// add updates the counts for a message that enters the backlog (n is 1) or leaves it (n is -1).
 func (b *backlog) add(a arrival, n int) {
 	bytes := int64(n) * (int64(a.size) + messageOverhead)
-	if a.promised {
-		b.promised += n
-		b.promisedBytes += bytes
+	if a.reliable {
+		b.reliable += n
+		b.reliableBytes += bytes
 	} else {
 		b.qos0Bytes += bytes
 	}
@@ -49,12 +54,13 @@ func (b *backlog) add(a arrival, n int) {
 
 // qos0AtLimit reports whether the QoS 0 messages have used up their memory; mu is held.
 func (c *Client) qos0AtLimit() bool {
-	return c.unhandled >= c.o.Inbox && c.backlog.qos0Bytes >= int64(c.o.Inbox)*placeBytes
+	return c.unhandled >= c.o.Inbox && c.backlog.qos0Bytes >= int64(c.o.Inbox)*bytesPerSlot
 }
 
-// promisedAtLimit reports the same for QoS 1 and 2. A server that keeps to the Receive Maximum never causes that.
-func (c *Client) promisedAtLimit() bool {
-	return c.backlog.promised > int(c.o.ReceiveMaximum) && c.backlog.promisedBytes >= int64(c.o.Inbox)*placeBytes
+// reliableAtLimit reports whether the QoS 1 and 2 messages exceed the Receive Maximum and have used up their memory; mu
+// is held. This never happens with a server that respects the Receive Maximum.
+func (c *Client) reliableAtLimit() bool {
+	return c.backlog.reliable > int(c.o.ReceiveMaximum) && c.backlog.reliableBytes >= int64(c.o.Inbox)*bytesPerSlot
 }
 
 // sheds reports whether a QoS 0 message is dropped, and counts it if so; mu is held.
@@ -87,7 +93,8 @@ func (c *Client) endWait() {
 	c.mu.Unlock()
 }
 
-// awaitServer is awaitChange for a change that needs a packet of the server, or room in the connection; mu is held.
+// awaitServer unlocks mu until the next broadcast, and meanwhile counts the caller as waiting for the server, so that
+// the reader keeps reading. Use it to wait for a packet or for room in the connection; mu is held.
 func (c *Client) awaitServer(ctx context.Context) error {
 	if c.backlog.jammed {
 		return ErrInboxFull
@@ -101,7 +108,8 @@ func (c *Client) awaitServer(ctx context.Context) error {
 	return nil
 }
 
-// addCaller wakes the reader only for the first caller. Otherwise two of them would wake each other without end.
+// addCaller counts a caller that waits for the server; mu is held. Only the first caller wakes a paused reader: a
+// broadcast wakes the callers too, so two callers would otherwise wake each other forever.
 func (c *Client) addCaller() {
 	c.backlog.callers++
 	if c.backlog.callers == 1 && c.paused.Load() {
@@ -156,7 +164,7 @@ func (c *Client) mustPause() bool {
 	switch {
 	case c.answers >= maxAnswers:
 		return true
-	case c.promisedAtLimit():
+	case c.reliableAtLimit():
 		return !c.unclaimed.review // the reader itself passes unclaimed messages on
 	case c.o.Inline || c.unhandled < c.o.Inbox:
 		return false
@@ -166,10 +174,12 @@ func (c *Client) mustPause() bool {
 	return c.qos0AtLimit() && !b.shedding
 }
 
-// endStall lets handlers go on that wait for the server while the reader waits for them; mu is held.
+// endStall breaks the deadlock in which a handler waits for the server while the reader waits for the handler. It
+// starts to drop QoS 0 messages or, if the QoS 1 and 2 messages are at their limit, fails the waiting calls; mu is
+// held.
 func (c *Client) endStall() {
 	b := &c.backlog
-	if !c.promisedAtLimit() {
+	if !c.reliableAtLimit() {
 		b.shedding = true
 		return
 	}
@@ -178,14 +188,16 @@ func (c *Client) endStall() {
 	c.broadcast()
 }
 
-// windowWatch follows the server's window for a response that needs a place in it.
+// windowWatch detects that the server cannot send the response to a request, because its window of unacknowledged
+// messages is full.
 type windowWatch struct {
-	ticks      <-chan time.Time // nil if the response passes a full window, or no handler can be the caller
-	firstToAck uint32
-	since      time.Time // of the last acknowledgement
+	ticks      <-chan time.Time // when to check; nil if the response has QoS 0, or the caller cannot be a handler
+	firstToAck uint32           // Client.firstToAck at the last check
+	since      time.Time        // when a check last saw progress
 }
 
-// watchWindow begins to watch if a handler runs, and another subscription raises the QoS of a response [MQTT-3.3.4-2].
+// watchWindow returns the windowWatch for a request. The watch is active only if a handler is running and an
+// overlapping subscription may raise the QoS of the response above 0 [MQTT-3.3.4-2].
 func (c *Client) watchWindow(responseTopic string) windowWatch {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -200,8 +212,9 @@ func (c *Client) watchWindow(responseTopic string) windowWatch {
 	return windowWatch{}
 }
 
-// windowIsStuck reports whether the window counts as full of messages that wait for a handler. The client knows only
-// an upper limit of its size, and none before MQTT 5.0.
+// windowIsStuck reports whether the server's window appears to be full of messages that wait for a handler. The client
+// knows only an upper bound of the window's size, and no bound before MQTT 5.0, so a long time without an
+// acknowledgement also counts.
 func (c *Client) windowIsStuck(w *windowWatch) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

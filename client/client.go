@@ -39,7 +39,7 @@ type Client struct {
 	paused   atomic.Bool  // the reader is waiting for handlers
 
 	// Owned by the goroutine that connects and reads.
-	version         packet.Version // of the next attempt
+	version         packet.Version // protocol version for the next connection attempt
 	connectedBefore bool           // Connect has succeeded
 
 	mu sync.Mutex // guards all fields below; never held during I/O or callbacks
@@ -70,7 +70,7 @@ type Client struct {
 	finished        []completion           // callbacks to run after mu is unlocked
 	spareFinished   []completion           // reused buffer for finished
 	snd             qos.Sender
-	seq             uint64 // of the next QoS 1 or 2 message
+	seq             uint64 // sequence number of the next QoS 1 or 2 message
 	pending         deque[pending]
 	firstPending    uint64 // seq of the first element of pending
 	clock           *clock.Clock
@@ -90,10 +90,10 @@ type Client struct {
 	backlog    backlog
 	unclaimed  unclaimed
 
-	collections []*collection // of the running calls of SubscribeRetained
+	collections []*collection // one for each running call of SubscribeRetained
 
 	// Decrypting.
-	replays    ReplayMemory // nil without a folder for it
+	replays    ReplayMemory // nil unless the Store is a File and the Encryption is a ReplayMemory
 	replayFile io.Closer
 	decrypted  map[[sha256.Size]byte]*Received // QoS 1 messages that a handler has not acknowledged, by encrypted payload
 
@@ -105,7 +105,7 @@ type Client struct {
 	lastSub  uint32
 	calls    []*call          // in the order of the calls, sent or not
 	sent     map[uint16]*call // by packet identifier
-	renewal  *time.Timer      // runs until refused subscriptions are renewed again, or is nil
+	renewal  *time.Timer      // schedules the next retry of refused subscriptions, or is nil
 	requests requests
 	reauth   chan packet.Auth // receives AUTH packets for Reauthenticate; nil when none is running, closed with the connection
 }
@@ -127,7 +127,7 @@ func New(o Options) (*Client, error) {
 		if err := c.restore(); err != nil {
 			return nil, fmt.Errorf("load the stored session: %w", err)
 		}
-		if err := c.remember(); err != nil {
+		if err := c.openReplayFile(); err != nil {
 			return nil, fmt.Errorf("load the stored session: %w", err)
 		}
 	}
@@ -206,7 +206,7 @@ func (c *Client) end(err error) {
 	c.endWith(err, false)
 }
 
-// endWith ends the client. With lingers, messages already received still reach their handlers.
+// endWith ends the client. If lingers is true, messages already received still reach their handlers.
 func (c *Client) endWith(err error, lingers bool) {
 	c.mu.Lock()
 	c.lingers = lingers
@@ -222,8 +222,8 @@ func (c *Client) endWith(err error, lingers bool) {
 	c.mu.Unlock()
 }
 
-// Done returns a channel that is closed when the client is Closed. If the connection ended the client, its handlers
-// have processed all messages received before.
+// Done returns a channel that is closed when the client is Closed. If the client closed because its connection ended,
+// the handlers have by then processed all received messages.
 func (c *Client) Done() <-chan struct{} { return c.done }
 
 // Err returns the reason why the client is Closed. It is nil before that, and after Disconnect or Close.
@@ -273,7 +273,7 @@ func (c *Client) State() ConnState {
 type Stats struct {
 	Connects              uint64 // successful connections
 	Sent, Arrived         uint64 // messages, including repeated ones
-	PacketsIn, PacketsOut uint64 // packets of all types, except those before the CONNACK
+	PacketsIn, PacketsOut uint64 // packets of all types, counted after the CONNACK
 	BytesIn, BytesOut     uint64
 	Acknowledged          uint64 // QoS 1 and 2 messages whose handshake is complete
 	Resent                uint64 // PUBLISH packets with DUP
@@ -296,7 +296,9 @@ func (c *Client) Stats() Stats {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := c.stats
-	s.Queued, s.Inflight, s.Unhandled = c.snd.Queued()+c.queuedQoS0.n, c.snd.Live(), c.unhandled
+	s.Queued = c.snd.Queued() + c.queuedQoS0.n
+	s.Inflight = c.snd.Live()
+	s.Unhandled = c.unhandled
 	s.Unclaimed = len(c.unclaimed.messages)
 	return s
 }
@@ -330,15 +332,15 @@ func (c *Client) unlock() {
 	c.mu.Unlock()
 }
 
-// notify queues done; unlock calls it.
+// notify queues the callback done, to be called by unlock; mu is held.
 func (c *Client) notify(done func(Receipt, error), r Receipt, err error) {
 	if done != nil {
 		c.finished = append(c.finished, completion{done, r, err})
 	}
 }
 
-// warn logs a failure that may repeat often. isReported says that a function of the program learns of the failure.
-// Otherwise the first failure of a kind is logged even without Options.Log.
+// warn logs a failure that may repeat often. isReported is true if a callback also tells the program of the failure. If
+// it is false, the first failure of each kind is logged even without Options.Log.
 func (c *Client) warn(isReported bool, text string, attributes ...any) {
 	log := c.log
 	if !isReported {

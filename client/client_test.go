@@ -27,12 +27,12 @@ func TestRoundTrip(t *testing.T) {
 				}
 				for i := range 100 {
 					if r := publish(t, c, "a/b", fmt.Sprint(i), q); r.Code.Failed() || (r.PacketID == 0) != (q == 0) {
-						t.Fatalf("%+v", r)
+						t.Fatalf("got receipt %+v at QoS %d, want success, with a packet identifier only above QoS 0", r, q)
 					}
 				}
 				for i := range 100 {
 					if m := next(t, got); string(m.Payload) != fmt.Sprint(i) || m.Topic != "a/b" || m.QoS != q || m.Dup || m.At.IsZero() {
-						t.Fatalf("message %d: %+v", i, m)
+						t.Fatalf("got %+v, want payload %d on a/b at QoS %d, with a time and without DUP", m, i, q)
 					}
 				}
 				if err := c.Unsubscribe(ctx(t), "a/+"); err != nil {
@@ -44,7 +44,7 @@ func TestRoundTrip(t *testing.T) {
 				}
 				none(t, got)
 				if s := c.Stats(); s.Unhandled != 0 || s.Inflight != 0 || s.Unwanted != 0 || s.Arrived != 100 || s.Sent != 101 {
-					t.Errorf("%+v", s)
+					t.Errorf("got %+v, want 100 arrived, 101 sent, and none unhandled, in flight or unwanted", s)
 				}
 			})
 		}
@@ -220,10 +220,10 @@ func TestSubscriptionIdentifier(t *testing.T) {
 	publish(t, c, "a", "x", 1)
 	publish(t, c, "b", "x", 1)
 	if m := next(t, fromChosen); m.Topic != "a" || !slices.Equal(m.SubscriptionIDs, []uint32{1}) {
-		t.Errorf("%s by %d", m.Topic, m.SubscriptionIDs)
+		t.Errorf("got topic %s with identifiers %d, want a with [1]", m.Topic, m.SubscriptionIDs)
 	}
 	if m := next(t, fromOther); m.Topic != "b" || slices.Contains(m.SubscriptionIDs, 1) {
-		t.Errorf("%s by %d", m.Topic, m.SubscriptionIDs)
+		t.Errorf("got topic %s with identifiers %d, want b without identifier 1", m.Topic, m.SubscriptionIDs)
 	}
 	for _, subs := range [][]client.Subscription{
 		{{Filter: "c", ID: 1}}, {{Filter: "c", ID: 1 << 28}}, {{Filter: "c", ID: 7}, {Filter: "d", ID: 8}},

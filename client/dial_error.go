@@ -6,7 +6,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/dial"
 )
 
-// DialError is returned when a network connection could not be established. After that, errors are those of MQTT.
+// DialError is returned when a network connection could not be established. Later failures, at the MQTT level, have
+// other error types.
 type DialError struct {
 	// Phase is the phase that failed.
 	Phase Phase
@@ -58,7 +59,7 @@ func publicError(err error) error {
 	return &DialError{Phase: Phase(e.Phase), Address: e.Address, Err: publicCause(e.Err)}
 }
 
-// publicCause converts the cause of a failed phase.
+// publicCause converts a *dial.StatusError to a *StatusError, and returns any other error unchanged.
 func publicCause(err error) error {
 	if s, ok := err.(*dial.StatusError); ok {
 		return (*StatusError)(s)

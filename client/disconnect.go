@@ -9,11 +9,11 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// goodbyeGrace is the time that a DISCONNECT gets after its context has ended. Programs often disconnect just because
-// that context has ended.
-const goodbyeGrace = time.Second
+// disconnectGrace is the time allowed for sending DISCONNECT after the caller's context has ended. Programs often
+// disconnect precisely because that context has ended.
+const disconnectGrace = time.Second
 
-var errNoGoodbye = errors.New("DISCONNECT was not sent, so the server takes the connection for broken")
+var errDisconnectNotSent = errors.New("DISCONNECT was not sent, so the server takes the connection for broken")
 
 // Disconnect waits until all messages are acknowledged or ctx ends, then sends DISCONNECT and closes the client. It
 // sends DISCONNECT even if ctx has ended; see DisconnectWith.
@@ -46,7 +46,7 @@ func (c *Client) DisconnectWith(ctx context.Context, d *packet.Disconnect) error
 	waits := !ended && (conn != nil || c.leaving) // another call may be disconnecting
 	if waits && conn != nil {
 		c.leaving = true
-		conn.sayGoodbye(d)
+		conn.queueDisconnect(d)
 		c.wakeWriter()
 		c.broadcast()
 	}
@@ -56,22 +56,22 @@ func (c *Client) DisconnectWith(ctx context.Context, d *packet.Disconnect) error
 	}
 	inTime := c.awaitEnd(ctx)
 	err := c.Close()
-	if conn != nil && !conn.parted.Load() && (!inTime || conn.will != nil) {
-		return errNoGoodbye
+	if conn != nil && !conn.disconnectWritten.Load() && (!inTime || conn.will != nil) {
+		return errDisconnectNotSent
 	}
 	return err
 }
 
-// sayGoodbye makes d the last packet of the connection, unless it has one; mu is held.
-func (conn *connection) sayGoodbye(d *packet.Disconnect) {
-	if conn.goodbye == nil {
-		conn.goodbye = d
+// queueDisconnect sets d as the DISCONNECT that ends the connection, unless a DISCONNECT is already set; mu is held.
+func (conn *connection) queueDisconnect(d *packet.Disconnect) {
+	if conn.disconnect == nil {
+		conn.disconnect = d
 	}
 }
 
 // awaitEnd waits for the end of a client that is disconnecting, and reports whether it came in time.
 func (c *Client) awaitEnd(ctx context.Context) bool {
-	c.beginWait() // the end of the connection may be behind messages
+	c.beginWait() // the reader may have to read more messages before it sees the end of the connection
 	defer c.endWait()
 	timeout := time.After(c.o.AckTimeout)
 	select {
@@ -85,7 +85,7 @@ func (c *Client) awaitEnd(ctx context.Context) bool {
 	case <-c.done:
 		return true
 	case <-timeout:
-	case <-time.After(goodbyeGrace):
+	case <-time.After(disconnectGrace):
 	}
 	return false
 }

@@ -8,8 +8,8 @@ type arrival struct {
 	to *route
 
 	// These describe the message as it arrived, because a handler may change it.
-	size     int32 // of its packet
-	promised bool  // it has QoS 1 or 2
+	size     int32 // size of the packet
+	reliable bool  // the message has QoS 1 or 2
 	aside    bool  // see toAck.aside
 }
 
@@ -21,7 +21,9 @@ func (c *Client) dispatch(conn *connection, a arrival) {
 		return
 	case a.to.respond != nil:
 		response := *a.m
-		response.conn, response.serial = 0, 0 // only the original is acknowledged
+		// Only the original is acknowledged.
+		response.conn = 0
+		response.serial = 0
 		conn.responses = append(conn.responses, arrival{m: &response, to: a.to})
 	}
 	switch {
@@ -31,7 +33,7 @@ func (c *Client) dispatch(conn *connection, a arrival) {
 		c.unhandled++
 		c.backlog.add(a, 1)
 		conn.inline = append(conn.inline, a)
-	case a.promised || !c.sheds(a.m):
+	case a.reliable || !c.sheds(a.m):
 		c.queue(a)
 	}
 }
@@ -53,10 +55,11 @@ func (c *Client) queue(a arrival) {
 	}
 }
 
-// handleResponses passes responses to Request, ahead of the inbox: its caller may be a handler.
+// handleResponses passes responses to the waiting calls of Request. Responses bypass the inbox, because the caller of
+// Request may be a handler.
 func (c *Client) handleResponses(conn *connection) {
 	for _, a := range conn.responses {
-		if c.o.Encryption != nil && a.m.open() != nil { // its key may be in the inbox
+		if c.o.Encryption != nil && a.m.open() != nil { // a message in the inbox may bring the missing key
 			a.to = &route{handlers: []Handler{a.to.respond}}
 			c.mu.Lock()
 			c.queue(a)
@@ -87,7 +90,9 @@ func (c *Client) handle() {
 	for {
 		c.mu.Lock()
 		clear(batch)
-		batch, c.inbox = c.inbox, batch[:0]
+		spare := batch[:0]
+		batch = c.inbox
+		c.inbox = spare
 		if len(batch) == 0 {
 			c.handling = false
 			c.broadcast()
@@ -116,12 +121,13 @@ func (c *Client) handle() {
 	}
 }
 
-// stillWants reports whether to pass on a message after the client has ended: only if the connection ended it and
-// the server will not send the message again. Otherwise the message is dropped.
+// stillWants reports whether a message should reach its handlers although the client has ended. That is the case if the
+// client ended with its connection and the server will not resend the message. Otherwise stillWants counts the message
+// as dropped.
 func (c *Client) stillWants(a arrival) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.lingers && (!a.promised || c.o.SessionExpiry == 0) {
+	if c.lingers && (!a.reliable || c.o.SessionExpiry == 0) {
 		return true
 	}
 	c.stats.Dropped++

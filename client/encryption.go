@@ -20,7 +20,7 @@ type Encryption interface {
 	Seal(topic string, payload []byte) ([]byte, error)
 	// SealWill returns the payload of the will. It is called for each connection.
 	SealWill(topic string, payload []byte) ([]byte, error)
-	// Open returns the payload of a received message. retained reports whether the server had kept it.
+	// Open returns the decrypted payload of a received message. retained is true for a retained message.
 	Open(topic string, payload []byte, retained bool) ([]byte, error)
 }
 
@@ -28,15 +28,16 @@ type Encryption interface {
 // *File, the client calls Remember with the name of a file in its folder.
 type ReplayMemory interface {
 	Encryption
-	// Remember reads which messages were received before, and records further ones until the result is closed.
+	// Remember loads the record of received messages from file, and adds to that record until the returned Closer is
+	// closed.
 	Remember(file string) (io.Closer, error)
 	// Done records that a message was processed. It gets the arguments of Open, before the message is acknowledged. It
 	// must not call the client.
 	Done(topic string, payload []byte, retained bool)
 }
 
-// WillChecker is an Encryption that knows when readers no longer accept a will. A server keeps the will of a connection
-// until its end, so the client then disconnects and connects again, unless Options.NoReconnect is set.
+// WillChecker is an Encryption that can tell when subscribers would no longer accept an encrypted will. A will cannot
+// be replaced during a connection, so the client then reconnects, unless Options.NoReconnect is set.
 type WillChecker interface {
 	Encryption
 	// WillOutdated reports whether a result of SealWill must be replaced. It is called after each successful Open,
@@ -77,13 +78,14 @@ func (c *Client) checkWill() {
 	}
 	_ = conn.SetReadDeadline(time.Now().Add(c.o.AckTimeout)) // in case the server does not close the connection
 	c.mu.Lock()
-	conn.sayGoodbye(&packet.Disconnect{})
+	conn.queueDisconnect(&packet.Disconnect{})
 	c.mu.Unlock()
 	c.wakeWriter()
 }
 
-// remember opens the memory of received messages, if the client has a folder and an Encryption for it.
-func (c *Client) remember() (err error) {
+// openReplayFile opens the file in which the Encryption records received messages. It does nothing unless the Store is
+// a File and the Encryption is a ReplayMemory.
+func (c *Client) openReplayFile() (err error) {
 	folder, stored := c.o.Store.(*File)
 	memory, ok := c.o.Encryption.(ReplayMemory)
 	if !stored || !ok {
@@ -96,8 +98,8 @@ func (c *Client) remember() (err error) {
 	return nil
 }
 
-// forgetReplays closes the memory of received messages.
-func (c *Client) forgetReplays() {
+// closeReplayFile closes the file in which the Encryption records received messages.
+func (c *Client) closeReplayFile() {
 	if c.replayFile == nil {
 		return
 	}
@@ -118,7 +120,8 @@ func (c *Client) processed(m *Received) {
 	m.sealed = nil
 }
 
-// withPayload returns a copy of a message with another payload, which is not text.
+// withPayload returns a copy of m with the given payload, marked as binary. If payload is empty or is m's own payload,
+// the copy is unchanged.
 func withPayload(m *Message, payload []byte) *Message {
 	x := *m
 	if len(payload) > 0 && (len(m.Payload) != len(payload) || &payload[0] != &m.Payload[0]) {
@@ -128,7 +131,8 @@ func withPayload(m *Message, payload []byte) *Message {
 	return &x
 }
 
-// will returns the will of the next connection. It is encrypted each time, since it can be published each time.
+// will returns the will for the next connection. The will is encrypted anew for each connection, because the server may
+// publish it once per connection.
 func (c *Client) will() (*packet.Will, error) {
 	if c.o.Will == nil || c.o.Encryption == nil {
 		return c.o.Will, nil
@@ -168,7 +172,8 @@ func (m *Received) open() error {
 	return nil
 }
 
-// decrypt opens a received message. If that fails, the message is not passed to handlers.
+// decrypt decrypts a received message and reports whether it succeeded. After a failure the message must not be passed
+// to handlers.
 func (m *Received) decrypt() bool {
 	err := m.open()
 	if err == nil {
@@ -178,7 +183,8 @@ func (m *Received) decrypt() bool {
 	sealed := m.Payload
 	c.mu.Lock()
 	if first := c.decrypted[sha256.Sum256(sealed)]; first != nil && first.conn != m.conn && first.Topic == m.Topic {
-		// The server repeats a message whose handler has not acknowledged it yet. Its Ack is for the new copy.
+		// The server has resent a message that its handler has not acknowledged yet. Make the handler's Ack apply to
+		// the new copy.
 		first.conn = m.conn
 		first.place = m.place
 		c.mu.Unlock()
@@ -190,6 +196,6 @@ func (m *Received) decrypt() bool {
 	if c.o.OnUndecryptable != nil {
 		c.o.OnUndecryptable(m, err)
 	}
-	m.Ack() // if the handlers do that
+	m.Ack() // with Options.ManualAck, nothing else would acknowledge the message
 	return false
 }

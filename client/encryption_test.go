@@ -55,7 +55,7 @@ func TestEncryption(t *testing.T) {
 	})
 	publish(t, writer, "t/a", "hello", 1)
 	if m := next(t, got); string(m.Payload) != "hello" {
-		t.Errorf("%q", m.Payload)
+		t.Errorf("got payload %q, want hello", m.Payload)
 	}
 	if m := next(t, wire); string(m.Payload) != "olleh" {
 		t.Errorf("on the wire: %q", m.Payload)

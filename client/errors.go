@@ -16,9 +16,9 @@ var (
 	ErrNotConnected = errors.New("not connected")
 	// ErrQueueFull is returned when Options.QueueMessages or QueueBytes is reached and Options.QueueFull is Refuse.
 	ErrQueueFull = errors.New("queue is full")
-	// ErrInboxFull ends a wait for the server whose answer is behind more messages than Options.Inbox admits, or
-	// behind a full window; see Client.Request. As with a context that ends, a message or request that was accepted is
-	// still sent.
+	// ErrInboxFull is returned by a call whose answer from the server cannot arrive: either the client would first have
+	// to read more messages than Options.Inbox allows, or the server's window is full (see Client.Request). A message
+	// or request that the client has accepted is still sent, as it is when a context ends.
 	ErrInboxFull = errors.New("too many messages wait for handlers")
 	// ErrDropped is the result of a queued message that was replaced by a newer one; see Options.QueueFull.
 	ErrDropped = errors.New("dropped from a full queue")
@@ -40,7 +40,7 @@ var (
 type ReasonError struct {
 	// Packet is the type of the packet that contained the code.
 	Packet packet.Type
-	// Code is the reason code. Return codes of MQTT 3.1.1 are translated to those of 5.0.
+	// Code is the reason code. MQTT 3.1.1 return codes are translated to MQTT 5.0 reason codes.
 	Code packet.Reason
 	// Reason is the Reason String, if any.
 	Reason string

@@ -164,7 +164,7 @@ func TestKeepAlive(t *testing.T) {
 		expect[*packet.Pingreq](p)
 		begin = time.Now()
 		if x := p.next(); x != nil {
-			t.Fatalf("%s came", x)
+			t.Fatalf("got %s, want no further packet", x)
 		}
 		if d := time.Since(begin); d != 10*time.Second {
 			t.Errorf("given up after %s", d)
@@ -222,7 +222,7 @@ func TestServerKeepAlive(t *testing.T) {
 		synctest.Wait()
 		c.Close()
 		if x := p.next(); x != nil {
-			t.Errorf("%s came", x)
+			t.Errorf("got %s, want no further packet", x)
 		}
 	})
 }
@@ -271,25 +271,25 @@ func TestExactlyOnceIn(t *testing.T) {
 		none(t, got)
 		first.Ack()
 		if a := expect[*packet.Ack](p); a.Kind != packet.PUBREC || a.ID != 7 {
-			t.Errorf("%s", a)
+			t.Errorf("got %s, want PUBREC 7", a)
 		}
 		p.sendMessage(m, packet.PublishOpts{ID: 7, Dup: true})
 		if a := expect[*packet.Ack](p); a.Kind != packet.PUBREC || a.ID != 7 {
-			t.Errorf("%s", a)
+			t.Errorf("got %s, want PUBREC 7", a)
 		}
 		p.send(&packet.Ack{Kind: packet.PUBREL, ID: 7})
 		if a := expect[*packet.Ack](p); a.Kind != packet.PUBCOMP || a.Code != packet.Success {
-			t.Errorf("%s", a)
+			t.Errorf("got %s, want a successful PUBCOMP", a)
 		}
 		p.send(&packet.Ack{Kind: packet.PUBREL, ID: 7})
 		if a := expect[*packet.Ack](p); a.Kind != packet.PUBCOMP || a.Code != packet.PacketIdentifierNotFound {
-			t.Errorf("%s", a)
+			t.Errorf("got %s, want PUBCOMP with Packet Identifier Not Found", a)
 		}
 		p.sendMessage(m, packet.PublishOpts{ID: 7}) // another message
 		(<-got).Ack()
 		expect[*packet.Ack](p)
 		if s := c.Stats(); s.Duplicates != 2 {
-			t.Errorf("%+v", s)
+			t.Errorf("got %+v, want 2 duplicates", s)
 		}
 		c.Close()
 	})
@@ -306,16 +306,16 @@ func TestExactlyOnceOut(t *testing.T) {
 		p, _ = f.accept(packet.Connack{SessionPresent: true})
 		again := expect[*packet.Publish](p)
 		if m.Dup() || !again.Dup() || again.ID != m.ID {
-			t.Errorf("%s, then %s", m, again)
+			t.Errorf("got %s, then %s; want the same identifier, with DUP only the second time", m, again)
 		}
 		p.send(&packet.Ack{Kind: packet.PUBREC, ID: m.ID})
 		if a := expect[*packet.Ack](p); a.Kind != packet.PUBREL || a.ID != m.ID {
-			t.Errorf("%s", a)
+			t.Errorf("got %s, want PUBREL %d", a, m.ID)
 		}
 		p.c.Close()
 		p, _ = f.accept(packet.Connack{SessionPresent: true})
 		if a := expect[*packet.Ack](p); a.Kind != packet.PUBREL || a.ID != m.ID {
-			t.Errorf("%s", a)
+			t.Errorf("got %s, want PUBREL %d", a, m.ID)
 		}
 		p.send(&packet.Ack{Kind: packet.PUBCOMP, ID: m.ID})
 		if err := <-done; err != nil {
@@ -328,7 +328,7 @@ func TestExactlyOnceOut(t *testing.T) {
 		p, _ = f.accept(packet.Connack{})
 		m = expect[*packet.Publish](p)
 		if m.Dup() {
-			t.Errorf("%s", m)
+			t.Errorf("got %s, want no DUP in a new session", m)
 		}
 		// After the PUBREC it is not sent again, because the server owns it.
 		p.send(&packet.Ack{Kind: packet.PUBREC, ID: m.ID})
@@ -380,25 +380,25 @@ func TestReceiveMaximum(t *testing.T) {
 		}
 		for id := range uint16(3) {
 			if m := expect[*packet.Publish](p); m.ID != id+1 {
-				t.Errorf("%s", m)
+				t.Errorf("got %s, want identifier %d", m, id+1)
 			}
 		}
 		synctest.Wait()
 		if s := c.Stats(); s.Sent != 3 || s.Queued != 7 || s.Inflight != 3 {
-			t.Errorf("%+v", s)
+			t.Errorf("got %+v, want 3 sent, 7 queued and 3 in flight", s)
 		}
 		p.send(&packet.Ack{Kind: packet.PUBACK, ID: 1})
 		if m := expect[*packet.Publish](p); m.ID != 4 {
-			t.Errorf("%s", m)
+			t.Errorf("got %s, want identifier 4", m)
 		}
 		// A PUBCOMP frees a place in the window, and a PUBREC does not. [MQTT-4.9.0-2]
 		p.send(&packet.Ack{Kind: packet.PUBREC, ID: 2})
 		if a := expect[*packet.Ack](p); a.Kind != packet.PUBREL {
-			t.Errorf("%s", a)
+			t.Errorf("got %s, want PUBREL", a)
 		}
 		synctest.Wait()
 		if s := c.Stats(); s.Sent != 4 {
-			t.Errorf("%+v", s)
+			t.Errorf("got %+v, want 4 sent", s)
 		}
 		p.send(&packet.Ack{Kind: packet.PUBCOMP, ID: 2})
 		expect[*packet.Publish](p)

@@ -89,7 +89,7 @@ func (f *File) Load() (State, error) {
 	for _, e := range f.state.out {
 		p, err := e.packet(&w)
 		if err != nil {
-			return State{}, fmt.Errorf("load session: %w", f.named(err))
+			return State{}, fmt.Errorf("load session: %w", f.withFileName(err))
 		}
 		s.Out = append(s.Out, Kept{Seq: e.seq, ID: e.id, Released: e.released, At: e.at, Packet: slices.Clone(p)})
 	}
@@ -118,8 +118,8 @@ func (f *File) Commit(records []Record) error {
 	return f.err
 }
 
-// encode encodes the first records, at least one, as a group and returns their number. It also applies them to the
-// state, which is therefore invalid if writing fails.
+// encode encodes as many records as fit in one group, but at least one, and returns their number. It also applies them
+// to f.state, which is therefore invalid if the write then fails.
 func (f *File) encode(records []Record) (n int) {
 	b := append(f.buf[:0], make([]byte, groupHeader)...)
 	for n < len(records) && (n == 0 || len(b) < maxGroup) {
@@ -152,8 +152,8 @@ func (f *File) append() error {
 	return nil
 }
 
-// named adds the name of the log to errors about its content.
-func (f *File) named(err error) error {
+// withFileName adds the name of the log to errors about its content.
+func (f *File) withFileName(err error) error {
 	if d, ok := errors.AsType[*FileDamageError](err); ok {
 		d.File = f.folder.path(logName)
 	} else if v, ok := errors.AsType[*FileFormatError](err); ok {

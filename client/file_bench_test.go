@@ -46,7 +46,7 @@ func BenchmarkFileOpen(b *testing.B) {
 	}
 	for b.Loop() {
 		if s := mustLoad(b, mustOpenLog(b, d.killed())); len(s.Out) != 100_000 {
-			b.Fatal(len(s.Out))
+			b.Fatalf("loaded %d messages, want 100000", len(s.Out))
 		}
 	}
 }

@@ -233,7 +233,7 @@ func crashWork(d *memFolder) (states []State, done int) {
 func TestFileCrash(t *testing.T) {
 	whole := newMemFolder()
 	if _, done := crashWork(whole); done != 24 {
-		t.Fatalf("%d commits", done)
+		t.Fatalf("got %d commits, want 24", done)
 	}
 	if len(whole.bytes(logName)) > 1_200_000 {
 		t.Fatal("the log was not written anew")
@@ -309,7 +309,7 @@ func TestFileFails(t *testing.T) {
 		f = mustOpenLog(t, d)
 		s := mustLoad(t, f)
 		if diffState(State{In: []uint16{1}}, s) != "" && diffState(State{In: []uint16{1, 2}}, s) != "" {
-			t.Errorf("%s: %+v", op, s)
+			t.Errorf("%s: got %+v, want only In, with [1] or [1 2]", op, s)
 		}
 		// Confirmed commits survive, whatever happened to the data of the failed sync.
 		r := rand.New(rand.NewPCG(1, 2))
@@ -367,7 +367,7 @@ func TestFileNewLogFails(t *testing.T) {
 		_ = f.Close()
 		s := mustLoad(t, mustOpenLog(t, d))
 		if (err == nil && len(s.In) != 1) || len(s.Out) != 0 {
-			t.Errorf("step %d: %+v", step, s)
+			t.Errorf("step %d: got %+v after error %v, want no messages, and one identifier if there was no error", step, s, err)
 		}
 	}
 }
@@ -408,7 +408,7 @@ func TestFileNoSync(t *testing.T) {
 			mustCommit(t, f, Record{Kind: RecordReceived, ID: i})
 		}
 		if d.syncs != 0 {
-			t.Fatalf("%d syncs", d.syncs)
+			t.Fatalf("got %d syncs, want 0", d.syncs)
 		}
 		want := mustLoad(t, f)
 		if closed {
@@ -454,7 +454,7 @@ func TestFileCloseFails(t *testing.T) {
 				}
 			}
 			if len(s.In) != 1 {
-				t.Errorf("%+v, operation %d: %+v", o, at, s)
+				t.Errorf("%+v, operation %d: got %+v, want one identifier in In", o, at, s)
 			}
 		}
 	}

@@ -296,7 +296,7 @@ func FuzzFileLog(f *testing.F) {
 			want := mustLoad(t, s)
 			mustClose(t, s)
 			if diff := diffState(want, mustLoad(t, mustOpenLog(t, d))); diff != "" {
-				t.Fatal(diff)
+				t.Fatalf("the loaded state differs: %s", diff)
 			}
 		}
 	})

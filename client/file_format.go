@@ -171,12 +171,13 @@ func (p *recordReader) fail(err error) {
 	p.err = cmp.Or(p.err, err)
 }
 
-// checksum continues the CRC-32C before with b.
+// checksum adds b to the running CRC-32C checksum before, and returns the result.
 func checksum(before uint32, b []byte) uint32 {
 	return crc32.Update(before, crc32.MakeTable(crc32.Castagnoli), b)
 }
 
-// logKey holds the random numbers of a log.
+// logKey holds the two random numbers from a log's header. Every group begins with mark, and seed goes into the
+// checksum of every group header.
 type logKey struct{ mark, seed uint32 }
 
 // appendHeader appends the header of the log.

@@ -6,7 +6,8 @@ import (
 	"slices"
 )
 
-// index is a State that refers to packets by their position in the log.
+// index is the in-memory state of a stored session. It holds the position of each packet in the log rather than the
+// packet itself.
 type index struct {
 	client string
 	next   uint64
@@ -15,7 +16,7 @@ type index struct {
 	bytes  int64    // size of the records for out
 }
 
-// entry is a Kept whose packet is in the log.
+// entry describes a stored outgoing message and the position of its packet in the log.
 type entry struct {
 	seq      uint64
 	off      int64  // position of the packet
@@ -26,7 +27,8 @@ type entry struct {
 	released bool
 }
 
-// apply is State.Apply for an index. off is the position of the record's packet.
+// apply updates the index with a record. off is the position of the record's packet in the log. The logic must match
+// State.Apply.
 func (x *index) apply(r *Record, off int64) {
 	at, found := slices.BinarySearchFunc(x.out, r.Seq, func(e entry, seq uint64) int { return cmp.Compare(e.seq, seq) })
 	switch r.Kind {
@@ -78,7 +80,7 @@ func (x *index) change(at int, f func(*entry)) {
 	x.bytes += e.bytes()
 }
 
-// live returns the size, without most group headers, of a log that contains only this state.
+// live returns the approximate size that the log would have after a rewrite. It counts only one group header.
 func (x *index) live() int64 {
 	session := 1 + uvarintLen(x.next)
 	client := 1 + uvarintLen(uint64(len(x.client))) + int64(len(x.client))

@@ -34,7 +34,7 @@ func (f *File) rewrite() error {
 	n := newLog{old: window{f: f.log}, sync: f.sync}
 	if err := n.write(f.folder, &f.state); err != nil {
 		_ = f.folder.remove(newLogName)
-		return f.named(err)
+		return f.withFileName(err)
 	}
 	if f.log != nil {
 		// Windows cannot replace an open file.
@@ -117,7 +117,7 @@ func (n *newLog) writeState(x *index) error {
 
 func (n *newLog) add(r *Record) { n.b = appendRecord(n.b, r) }
 
-// message adds the records of a message and its new position.
+// message adds the records of a message to the current group, and notes the new position of its packet.
 func (n *newLog) message(e entry) error {
 	p, err := e.packet(&n.old)
 	if err != nil {

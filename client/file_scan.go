@@ -25,7 +25,7 @@ func (f *File) recover() error {
 	}
 	s := logScan{w: window{f: log}, size: size}
 	if err := s.run(); err != nil {
-		return f.named(err)
+		return f.withFileName(err)
 	}
 	f.key = s.key
 	f.size = s.off
@@ -60,7 +60,7 @@ func (s *logScan) run() error {
 			return err
 		}
 		if !ok {
-			return s.torn()
+			return s.checkTornWrite()
 		}
 		if err := s.apply(records); err != nil {
 			return err
@@ -105,9 +105,9 @@ func (s *logScan) apply(records []byte) error {
 	return nil
 }
 
-// torn checks the bytes after an invalid group. Each group is written only after the previous one is on disk. So a
-// valid group further on proves damage; otherwise the invalid group is an unfinished write.
-func (s *logScan) torn() error {
+// checkTornWrite checks the bytes after an invalid group. Each group is written only after the previous one is on disk.
+// So a valid group further on proves damage; otherwise the invalid group is an unfinished write.
+func (s *logScan) checkTornWrite() error {
 	mark := binary.LittleEndian.AppendUint32(nil, s.key.mark)
 	for off := s.off + 1; off <= s.size-groupHeader; {
 		b, err := s.w.bytes(off, int(min(s.size-off, windowSize)))

@@ -90,7 +90,7 @@ func TestFileModel(t *testing.T) {
 				t.Fatal(err)
 			}
 			if d := diffState(m.state(), s); d != "" {
-				t.Fatal(d)
+				t.Fatalf("the loaded state differs: %s", d)
 			}
 		}
 	})
@@ -230,7 +230,7 @@ func TestFileFolders(t *testing.T) {
 			f, err := OpenFile(filepath.Join(dir, "s"), FileOptions{})
 			if err == nil {
 				_ = f.Close()
-				t.Fatal("opened")
+				t.Fatal("OpenFile succeeded, want an error")
 			}
 			if !strings.Contains(err.Error(), want) {
 				t.Errorf("%v, want it to tell %q", err, want)
@@ -272,7 +272,7 @@ func TestFileFolders(t *testing.T) {
 		write(dir, newLogName, []byte("half"))
 		f := openFile(t, filepath.Join(dir, "s"), FileOptions{})
 		if d := diffState(State{}, mustLoad(t, f)); d != "" {
-			t.Error(d)
+			t.Errorf("the loaded state differs: %s", d)
 		}
 	})
 }
@@ -287,7 +287,7 @@ func TestFileRefusesRecords(t *testing.T) {
 		{Kind: RecordMessage, Packet: make([]byte, maxPacket+1)},
 	} {
 		if err := f.Commit([]Record{{Kind: RecordReceived, ID: 1}, r}); err == nil {
-			t.Errorf("%d: kept", r.Kind)
+			t.Errorf("Commit accepted an invalid record of kind %d, want an error", r.Kind)
 		}
 	}
 	if d := diffState(State{}, mustLoad(t, f)); d != "" {

@@ -100,7 +100,7 @@ func TestRoute(t *testing.T) {
 		p.sendMessage(client.Message{Topic: "r"}, packet.PublishOpts{})
 		synctest.Wait()
 		if log != "other R " {
-			t.Errorf("%q", log)
+			t.Errorf("got handler calls %q, want %q", log, "other R ")
 		}
 		c.Close()
 	})
@@ -121,7 +121,7 @@ func TestSubscribeAgain(t *testing.T) {
 		p.c.Close()
 		p, _ = f.accept(packet.Connack{SessionPresent: true})
 		if s := expect[*packet.Subscribe](p); len(s.Filters) != 1 || s.Filters[0].Filter != "c" {
-			t.Errorf("%s", s)
+			t.Errorf("got %s, want only the filter c", s)
 		}
 		p.c.Close()
 		p, _ = f.accept(packet.Connack{})
@@ -131,12 +131,12 @@ func TestSubscribeAgain(t *testing.T) {
 			for _, f := range s.Filters {
 				filters[f.Filter] = f.Options
 				if (s.SubID == first.SubID) != (f.Filter != "c") {
-					t.Errorf("%s", s)
+					t.Errorf("got %s, want Subscription Identifier %d for every filter except c", s, first.SubID)
 				}
 			}
 		}
 		if len(filters) != 3 || filters["a"] != 1 || filters["b"] != 2|packet.NoLocal|2<<packet.RetainHandlingShift {
-			t.Errorf("%v", filters)
+			t.Errorf("got %v, want 3 filters, including a with q1 and b with q2 no-local handling 2", filters)
 		}
 		if err := <-done; err != nil {
 			t.Error(err)
@@ -154,7 +154,7 @@ func TestSubscribeAgain(t *testing.T) {
 		p, _ = f.accept(packet.Connack{SessionPresent: true})
 		c.Close()
 		if x := p.next(); x != nil {
-			t.Errorf("%s came", x)
+			t.Errorf("got %s, want no further packet", x)
 		}
 	})
 }
@@ -215,7 +215,7 @@ func TestBackPressure(t *testing.T) {
 	select {
 	case <-all:
 	case <-time.After(patience):
-		t.Fatalf("%d handled", n.Load())
+		t.Fatalf("only %d messages were handled in time, want all", n.Load())
 	}
 }
 
@@ -248,7 +248,7 @@ func TestInline(t *testing.T) {
 		for i := range 50 {
 			publish(t, c, "i", fmt.Sprint(i), q)
 			if m := next(t, got); string(m.Payload) != fmt.Sprint(i) || m.QoS != q {
-				t.Fatalf("%+v", m)
+				t.Fatalf("got %+v, want payload %d at QoS %d", m, i, q)
 			}
 		}
 	}
@@ -311,7 +311,7 @@ func TestTrace(t *testing.T) {
 		t.Errorf("%q, want %q", log, want)
 	}
 	if e := <-phases; e.Phase != client.PhaseTCP || e.Err != nil || !e.End.After(e.Begin) {
-		t.Errorf("%+v", e)
+		t.Errorf("got %+v, want a successful TCP phase that ends after it begins", e)
 	}
 }
 
@@ -328,14 +328,14 @@ func TestWill(t *testing.T) {
 	o.Will = &packet.Will{Message: client.Message{Topic: "will/b"}}
 	connect(t, url, o).Close()
 	if m := next(t, got); m.Topic != "will/b" {
-		t.Errorf("%s", m.Topic)
+		t.Errorf("got topic %s, want will/b", m.Topic)
 	}
 	o.Will = &packet.Will{Message: client.Message{Topic: "will/c"}}
 	if err := connect(t, url, o).DisconnectWith(ctx(t), &packet.Disconnect{Code: packet.DisconnectWithWillMessage}); err != nil {
 		t.Fatal(err)
 	}
 	if m := next(t, got); m.Topic != "will/c" {
-		t.Errorf("%s", m.Topic)
+		t.Errorf("got topic %s, want will/c", m.Topic)
 	}
 }
 
@@ -362,13 +362,13 @@ func TestAuthentication(t *testing.T) {
 		c, done := dialInBackground(t, f.options(client.Options{Auth: a}))
 		p := &peer{t: t, c: <-f.conns, v: packet.V5}
 		if x := expect[*packet.Connect](p); x.AuthMethod != "PROOF" || string(x.AuthData) != "start" {
-			t.Errorf("%s", x)
+			t.Errorf("got %s, want method PROOF with the data start", x)
 		}
 		step := func(data string) {
 			p.send(&packet.Auth{Code: packet.ContinueAuthentication, Method: "PROOF", Data: []byte(data)})
 			if x := expect[*packet.Auth](p); string(x.Data) != "re:"+data || x.Code != packet.ContinueAuthentication ||
 				x.Method != "PROOF" {
-				t.Errorf("%s", x)
+				t.Errorf("got %s, want Continue Authentication with method PROOF and the data re:%s", x, data)
 			}
 		}
 		step("1")
@@ -380,7 +380,7 @@ func TestAuthentication(t *testing.T) {
 		again := make(chan error, 1)
 		go func() { again <- c.Reauthenticate(t.Context()) }()
 		if x := expect[*packet.Auth](p); x.Code != packet.Reauthenticate || string(x.Data) != "start" {
-			t.Errorf("%s", x)
+			t.Errorf("got %s, want Re-authenticate with the data start", x)
 		}
 		step("3")
 		p.send(&packet.Auth{Code: packet.Success, Method: "PROOF", Data: []byte("again")})
@@ -388,7 +388,7 @@ func TestAuthentication(t *testing.T) {
 			t.Error(err)
 		}
 		if fmt.Sprint(a.heard) != "[1 2 fin:ok 3 fin:again]" {
-			t.Errorf("%q", a.heard)
+			t.Errorf("the authenticator got %q, want [1 2 fin:ok 3 fin:again]", a.heard)
 		}
 		go func() { again <- c.Reauthenticate(t.Context()) }()
 		expect[*packet.Auth](p)
@@ -435,14 +435,14 @@ func TestProtocolErrors(t *testing.T) {
 			var e *packet.Error
 			p, _ = f.accept(packet.Connack{})
 			if !errors.As(last, &e) || e.Code != d.Code {
-				t.Errorf("%x: %v", x.b, last)
+				t.Errorf("%x: got %v, want a packet.Error with %v", x.b, last, d.Code)
 			}
 		}
 		p.send(&packet.Disconnect{Code: packet.ServerMoved, ServerReference: "there:1883", ReasonString: "gone"})
 		f.accept(packet.Connack{})
 		var r *client.ReasonError
 		if !errors.As(last, &r) || r.Server != "there:1883" || r.Reason != "gone" || r.Packet != packet.DISCONNECT {
-			t.Errorf("%v", last)
+			t.Errorf("got %v, want a ReasonError for DISCONNECT with server there:1883 and reason gone", last)
 		}
 		c.Close()
 	})

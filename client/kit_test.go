@@ -111,7 +111,7 @@ func none(t testing.TB, ch <-chan *client.Received) {
 	t.Helper()
 	select {
 	case m := <-ch:
-		t.Fatalf("%s came: %s", m.Topic, m.Payload)
+		t.Fatalf("got a message on %s with payload %s, want none", m.Topic, m.Payload)
 	default:
 	}
 }

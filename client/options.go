@@ -108,10 +108,12 @@ type Options struct {
 
 	// Inbox is the number of messages that may wait for handlers before the client stops reading. 0 means 256.
 	//
-	// While a call waits for the server, the client reads on, because a handler may have made that call. QoS 0 messages
-	// may then take Inbox × 256 KiB, which is 64 MiB by default, and so may QoS 1 and 2 messages beyond ReceiveMaximum.
-	// If the handlers stand still for a second at such a limit, the client drops further QoS 0 messages. It drops none
-	// with QoS 1 or 2, and ends the waiting calls with ErrInboxFull instead.
+	// While a call waits for the server, the client keeps reading, because a handler may have made that call. QoS 0
+	// messages may then use up to Inbox × 256 KiB, which is 64 MiB by default. The same limit applies to QoS 1 and 2
+	// messages once their number exceeds ReceiveMaximum.
+	//
+	// If a limit is reached and no handler returns for a second, the client drops further QoS 0 messages. It never
+	// drops QoS 1 or 2 messages; at their limit, the waiting calls fail with ErrInboxFull instead.
 	Inbox int
 	// ManualAck leaves acknowledgements to the handlers, which call Received.Ack.
 	ManualAck bool
@@ -124,9 +126,10 @@ type Options struct {
 	// OnMessage receives messages that match no subscription of this client, such as messages queued in a resumed
 	// session before Subscribe is called.
 	//
-	// If it is nil, the QoS 1 and 2 messages of a session that an earlier client has left wait for Subscribe, and are
-	// not acknowledged. They take room in the server's window, so call Unsubscribe for filters that the program no
-	// longer needs, which discards their messages. Other messages without a handler are discarded at once.
+	// If OnMessage is nil and the session was created by an earlier client, such QoS 1 and 2 messages stay
+	// unacknowledged until Subscribe provides a handler. They take up room in the server's window, so call Unsubscribe
+	// for filters that the program no longer needs, which discards their messages. Other messages without a handler are
+	// discarded at once.
 	OnMessage Handler
 
 	// Encryption, if set, encrypts the payloads of published messages and of the will, and decrypts received ones.
@@ -139,9 +142,9 @@ type Options struct {
 
 	// Trace observes packets and connection phases.
 	Trace Trace
-	// Log receives the client's log messages. If it is nil, slog.Default gets the trouble that the program cannot learn
-	// otherwise, such as a subscription that cannot be renewed, or dropped messages. A failure that repeats, such as a
-	// refused reconnect, is then logged once.
+	// Log receives the client's log messages. If it is nil, the client logs to slog.Default, and only problems that the
+	// program could not notice otherwise, such as a subscription that cannot be renewed, or dropped messages. A failure
+	// that repeats, such as a refused reconnect, is then logged once.
 	Log *slog.Logger
 }
 
@@ -199,8 +202,8 @@ type StateEvent struct {
 
 // Fixed limits.
 const (
-	windowBytes = 8 << 20   // topics and payloads in flight, above which messages are queued
-	outFull     = 256 << 10 // unsent bytes, above which messages are queued
+	windowBytes = 8 << 20   // messages are queued once the topics and payloads in flight reach this size
+	outFull     = 256 << 10 // messages are queued once the write buffer reaches this size
 	maxAliases  = 65535
 )
 

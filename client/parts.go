@@ -26,7 +26,8 @@ func (c *Client) parts(x *call) []*call {
 	return all
 }
 
-// askInParts sends the parts one after the other and combines their results.
+// askInParts sends a SUBSCRIBE in as many packets as Options.MaxFilters requires, one after the other, and combines
+// their results.
 func (c *Client) askInParts(ctx context.Context, x *call) ([]packet.Reason, error) {
 	var codes []packet.Reason
 	var refused *SubscribeError

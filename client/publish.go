@@ -13,7 +13,7 @@ import (
 type pending struct {
 	done func(Receipt, error)
 	over bool
-	code packet.Reason // of the PUBREC, which says more than a successful PUBCOMP
+	code packet.Reason // reason code of the PUBREC, reported in place of a successful PUBCOMP's code
 }
 
 // queuedQoS0 is a QoS 0 message that waits for a connection.
@@ -95,7 +95,7 @@ func (c *Client) enqueue(ctx context.Context, m *Message, done func(Receipt, err
 	return c.closedError()
 }
 
-// Finished messages are reused if they are short, and only a limited number of them.
+// Limits on the number and the size of finished messages that are kept for reuse.
 const (
 	maxSparePublishes = 1024
 	maxSpareSize      = 1 << 10
@@ -124,7 +124,7 @@ func (c *Client) recycle(p *packet.Publish) {
 	}
 }
 
-// accept queues a QoS 1 or 2 message, or returns wait if there is no room; mu is held.
+// accept sends or queues a QoS 1 or 2 message. wait is true if the caller must wait for room and try again; mu is held.
 func (c *Client) accept(p *packet.Publish, done func(Receipt, error)) (wait bool, err error) {
 	if c.conn != nil {
 		if err := c.conn.allows(p); err != nil {
@@ -147,7 +147,8 @@ func (c *Client) accept(p *packet.Publish, done func(Receipt, error)) (wait bool
 	return false, nil
 }
 
-// acceptQoS0 is accept for a QoS 0 message, which is encoded directly if there is a connection.
+// acceptQoS0 encodes a QoS 0 message into the write buffer, or queues it if there is no connection. wait is true if the
+// caller must wait for room and try again; mu is held.
 func (c *Client) acceptQoS0(m *Message, done func(Receipt, error)) (wait bool, err error) {
 	conn := c.conn
 	switch {
@@ -295,8 +296,9 @@ func (c *Client) appendPublish(p *packet.Publish, o packet.PublishOpts) {
 	c.stats.PacketsOut++
 }
 
-// sendable checks whether a queued message can be sent now, and returns what remains of its expiry interval. A message
-// that is sent again does not expire: the server may know its packet identifier, so the handshake must be completed.
+// sendable checks whether a queued message can be sent now, and returns what remains of its expiry interval. again is
+// true for a retransmission, which never expires: the server may know its packet identifier, so the handshake must be
+// completed.
 func (c *Client) sendable(p *packet.Publish, again bool) (uint32, error) {
 	if _, has := p.Expiry(); has {
 		left, expired := p.Left(uint32(c.clock.Now() / 1e9))
@@ -409,8 +411,8 @@ func (c *Client) answer(conn *connection, t packet.Type, id uint16, code packet.
 	c.stats.PacketsOut++
 }
 
-// startSession begins a new session when the server has none. Messages that the server has already accepted are
-// complete; the others are sent again as new ones. mu is held.
+// startSession begins a new session when the server has none. Messages for which a PUBREC has arrived count as
+// complete. All remaining messages are sent again as new messages. mu is held.
 func (c *Client) startSession() {
 	old := c.snd
 	c.snd = qos.Sender{MaxBytes: windowBytes}
@@ -427,8 +429,8 @@ func (c *Client) startSession() {
 	c.opened = nil
 }
 
-// maxGap limits the gap between the sequence numbers of stored messages. Newer messages can overtake one only
-// within the range of packet identifiers and the queue.
+// maxGap is the largest plausible gap between the sequence numbers of stored messages. The range of packet identifiers
+// and the size of the queue limit how many newer messages can complete before an older message does.
 const maxGap = 1 << 24
 
 // restore loads the session from the Store.
@@ -498,8 +500,8 @@ func (c *Client) restoreOut(k Kept) error {
 	return nil
 }
 
-// parseKept parses a packet written by NewPublish, whose packet identifier is 0. Packet identifier 0 is invalid on
-// the wire.
+// parseKept parses a copy of a stored PUBLISH. Stored packets have the packet identifier 0, which the parser rejects,
+// so parseKept first changes the identifier to 1.
 func parseKept(b []byte, hdr int) (*packet.Publish, error) {
 	b = append([]byte(nil), b...)
 	m := new(packet.Publish)

@@ -89,7 +89,7 @@ func (c *Client) feed(conn *connection, b []byte) (used int, err error) {
 		}
 		c.stats.PacketsIn++
 		if err = c.handlePacket(conn, b[used:used+n], hdr, at); err != nil {
-			if _, said := errors.AsType[*ReasonError](err); !said { // it names the packet itself
+			if _, said := errors.AsType[*ReasonError](err); !said { // a ReasonError already names the packet type
 				err = fmt.Errorf("read %s: %w", packet.FrameType(b[used:]), err)
 			}
 		}
@@ -228,7 +228,7 @@ func (c *Client) onPublish(conn *connection, b []byte, hdr int, at time.Time) er
 	if p.HasSubID() {
 		m.SubscriptionIDs = p.SubIDs(m.oneID[:0])
 	}
-	a := arrival{m: m, to: c.routeFor(p.Topic(), m.SubscriptionIDs), size: int32(len(b)), promised: q > 0}
+	a := arrival{m: m, to: c.routeFor(p.Topic(), m.SubscriptionIDs), size: int32(len(b)), reliable: q > 0}
 	m.Topic = a.to.topic
 	for _, x := range c.collections {
 		x.add(&p, m.Topic)
@@ -281,8 +281,8 @@ func (conn *connection) resolve(p *packet.Publish, limit int) error {
 }
 
 // Ack acknowledges the message if Options.ManualAck is set. Acknowledgements are sent in the order in which the
-// messages arrived [MQTT-4.6.0-2], so a missing one delays those of later messages. Ack does nothing at QoS 0, when
-// called again, and for a QoS 1 message whose connection has ended.
+// messages arrived [MQTT-4.6.0-2], so an unacknowledged message delays all later acknowledgements. Ack does nothing at
+// QoS 0, when called again, and for a QoS 1 message whose connection has ended.
 func (m *Received) Ack() {
 	if m.QoS == 0 || m.c == nil {
 		return

@@ -42,8 +42,8 @@ func (c *Client) renewRefused(conn *connection) {
 	}
 }
 
-// renewals returns a call for each group with subscriptions that are due. It leaves out the filters of unanswered
-// calls; mu is held.
+// renewals builds one SUBSCRIBE call per group for the subscriptions that isDue selects. It leaves out filters for
+// which a call is already waiting for an answer; mu is held.
 func (c *Client) renewals(isDue func(*subscribed) bool) map[*group]*call {
 	asked := map[string]bool{}
 	for _, x := range c.calls {
@@ -95,7 +95,8 @@ func (c *Client) endRenewal(x *call, err error) {
 	}
 }
 
-// scheduleRenewal starts the pause before the next attempt, unless a pause is running; mu is held.
+// scheduleRenewal starts the backoff timer for retrying refused subscriptions, unless it is already running; mu is
+// held.
 func (c *Client) scheduleRenewal(earlierRefusals int) {
 	if c.renewal != nil {
 		return

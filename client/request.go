@@ -17,13 +17,13 @@ import (
 // requests holds the pending requests.
 type requests struct {
 	topics      map[responseKind]string // the subscribed response topics for MQTT 5.0
-	subscribing bool                    // a caller is subscribing to one
+	subscribing bool                    // a caller is subscribing to a response topic
 	last        uint64
 	wait        map[uint64]chan *Received
 	v3          map[string]*conversation
 }
 
-// responseKind says which requests share a response topic.
+// responseKind is the key of a response topic. Requests with the same prefix and QoS share one topic.
 type responseKind struct {
 	prefix string
 	qos    packet.QoS
@@ -36,16 +36,18 @@ type conversation struct {
 }
 
 // Request publishes m and waits for the response. It sets the Response Topic and Correlation Data. Before MQTT 5.0,
-// which introduced them, the response is expected on ResponseTopicV3(m.Topic), and requests to the same topic are
-// sent one at a time.
+// which introduced them, the response is expected on ResponseTopicV3(m.Topic), and requests to the same topic are sent
+// one at a time.
 //
-// The response to an encrypted request is encrypted, too. If the client's usual response topic has no key, the response
-// comes below ResponseTopicV3(m.Topic). If that topic has no key either, Request fails and sends nothing.
+// The response to an encrypted request is encrypted, too. If the client's usual response topic has no key, Request uses
+// a subtopic of ResponseTopicV3(m.Topic). If that topic has no key either, Request fails and sends nothing.
 //
-// The response does not wait for handlers, so a handler may call Request. It has at most QoS 1, or QoS 0 if a handler
-// runs when Request begins. If another subscription with QoS 1 or 2 matches the response topic, the response needs a
-// place in the server's window. Request then returns ErrInboxFull if a handler stands still while messages wait behind
-// it: after a second if they reach Options.ReceiveMaximum, and otherwise after Options.AckTimeout.
+// The response bypasses the messages that wait for handlers, so a handler may call Request. The response has at most
+// QoS 1, or QoS 0 if a handler is running when Request begins.
+//
+// If another subscription with QoS 1 or 2 matches the response topic, the response needs room in the server's window,
+// which the messages waiting for a blocked handler may have filled. Request then returns ErrInboxFull: after a second
+// if the waiting messages reach Options.ReceiveMaximum, and otherwise after Options.AckTimeout.
 func (c *Client) Request(ctx context.Context, m *Message) (*Received, error) {
 	v, err := c.awaitVersion(ctx)
 	if err != nil {
@@ -73,11 +75,12 @@ func (c *Client) Request(ctx context.Context, m *Message) (*Received, error) {
 		c.mu.Unlock()
 	}()
 	ask := *m
-	ask.ResponseTopic, ask.Correlation = to, binary.BigEndian.AppendUint64(nil, id)
+	ask.ResponseTopic = to
+	ask.Correlation = binary.BigEndian.AppendUint64(nil, id)
 	return c.exchange(ctx, &ask, to, answer)
 }
 
-// exchange publishes a request and waits for the response, whose topic is to.
+// exchange publishes the request m and waits for the response on answer. The parameter to is the response topic.
 func (c *Client) exchange(ctx context.Context, m *Message, to string, answer <-chan *Received) (*Received, error) {
 	failed := make(chan error, 1)
 	err := c.PublishAsync(ctx, m, func(r Receipt, err error) {
@@ -141,7 +144,8 @@ func (c *Client) choosePrefix(requestTopic string) (string, error) {
 	return prefix, c.checkResponseKey(requestTopic, prefix+randomName())
 }
 
-// isResponseTopic reports whether a topic has a form that responseTopic gives; mu is held.
+// isResponseTopic reports whether name looks like a response topic that this client generates: a response prefix
+// followed by a random name; mu is held.
 func (c *Client) isResponseTopic(name string) bool {
 	prefix, last := path.Split(name)
 	if len(last) != randomNameLength || strings.Trim(last, "0123456789abcdef") != "" {
@@ -196,8 +200,9 @@ func (c *Client) responsePrefix() string {
 	return prefix
 }
 
-// responseQoS returns the QoS for the response to a new request; mu is held. A running handler may be the caller. The
-// messages behind it could fill the server's window, which only a response with QoS 0 passes.
+// responseQoS returns the QoS for the response to a new request: 0 while a handler is running, otherwise 1; mu is held.
+// The running handler may be the caller of Request. The messages that wait for it could then fill the server's window,
+// and only a QoS 0 response would get through.
 func (c *Client) responseQoS() packet.QoS {
 	if c.handling {
 		return 0

@@ -8,18 +8,18 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// collection has the retained messages that have arrived during a call of SubscribeRetained.
+// collection gathers the retained messages that arrive during a call of SubscribeRetained.
 type collection struct {
 	subs     []Subscription
 	messages []*Message
 }
 
 // SubscribeRetained is like Subscribe, but also returns the retained messages of the subscriptions, without waiting for
-// any handler. They are not decrypted. A message may be in the result twice, and h gets it twice.
+// any handler. The returned messages are not decrypted and may contain duplicates. h gets each retained message twice.
 //
-// MQTT does not mark the last retained message. So the client subscribes twice, and returns what has arrived before the
-// second SUBACK. A server may send messages later if there are many, or if a session's queue comes first. Only h gets
-// those.
+// MQTT does not mark the last retained message, so the client subscribes twice and returns the messages that arrived
+// before the second SUBACK. A server may send retained messages later if there are many, or if it sends the session's
+// queue first. Such late messages go only to h.
 func (c *Client) SubscribeRetained(ctx context.Context, h Handler, subs ...Subscription) ([]*Message, error) {
 	x := &collection{subs: slices.Clone(subs)}
 	for i := range x.subs {
@@ -42,7 +42,7 @@ func (c *Client) SubscribeRetained(ctx context.Context, h Handler, subs ...Subsc
 	return x.messages, err
 }
 
-// add keeps a copy of a message if it is a retained one of the subscriptions; Client.mu is held.
+// add keeps a copy of p if it is retained and its topic, name, matches one of the subscriptions; Client.mu is held.
 func (x *collection) add(p *packet.Publish, name string) {
 	if p.Retain() && slices.ContainsFunc(x.subs, func(s Subscription) bool { return topic.Match(s.Filter, name) }) {
 		m := new(Message)

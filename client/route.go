@@ -80,7 +80,7 @@ func (c *Client) resolveHandlers(r *route) {
 			}
 		}
 	}
-	// An encrypted message can be opened only once, so it cannot go two ways.
+	// An encrypted message can be decrypted only once, so it cannot go both directly to Request and through the inbox.
 	direct := !c.o.Inline && (len(found) == 1 || c.o.Encryption == nil)
 	for _, g := range found {
 		if g.responses && direct {

@@ -35,11 +35,11 @@ type connection struct {
 	responses     []arrival   // responses of one read, without Options.Inline; used by the reader
 	lent          []*Received // reused messages, with Options.Lend; used by the reader
 
-	will     *packet.Will       // as it was sent
-	goodbye  *packet.Disconnect // the writer must send it as the last packet; guarded by mu
-	retired  bool               // it has taken that packet; used by the writer
-	parted   atomic.Bool        // it has written that packet
-	exceeded bool               // the server has exceeded the Receive Maximum; used by the reader
+	will              *packet.Will       // the will as sent in the CONNECT
+	disconnect        *packet.Disconnect // the DISCONNECT that the writer must send as the last packet; guarded by mu
+	disconnectEncoded bool               // the writer has encoded the DISCONNECT; used by the writer
+	disconnectWritten atomic.Bool        // the writer has written the DISCONNECT
+	exceeded          bool               // the server has exceeded the Receive Maximum; used by the reader
 
 	cause   atomic.Pointer[error] // why the client closed the connection, nil if it did not
 	sentAt  int64                 // time of the last write, in nanoseconds since Client.start; used by the writer
@@ -57,7 +57,7 @@ func (conn *connection) fail(err error) {
 // run connects, reads and reconnects until the client ends, and returns the last error. It sends nil to first after
 // the first successful connection.
 func (c *Client) run(first chan<- error) error {
-	pauses := 0 // since the last connection that lasted
+	pauses := 0 // backoff pauses since the last stable connection
 	for attempt := 1; ; {
 		var err error
 		for _, s := range c.servers {
@@ -65,7 +65,9 @@ func (c *Client) run(first chan<- error) error {
 			var conn *connection
 			if conn, err = c.open(s); err != nil {
 				_, refused := errors.AsType[*ReasonError](err)
-				isSilent := refused && c.connectedBefore && c.o.OnState == nil // a network mends itself, but a password does not
+				// A network failure passes by itself, but a refusal, such as for a wrong password, must not go
+				// unnoticed.
+				isSilent := refused && c.connectedBefore && c.o.OnState == nil
 				c.warn(!isSilent, "cannot connect", "server", s.String(), "attempt", attempt, "err", err)
 				attempt++
 				if c.ctx.Err() != nil {
@@ -149,7 +151,8 @@ func (c *Client) open(s dial.Target) (*connection, error) {
 			return nil, fmt.Errorf("end the previous session: %w", err)
 		}
 	}
-	conn, err := c.dial(ctx, s, c.o.SessionExpiry == 0 || (c.o.CleanStart && !c.connectedBefore && c.version >= packet.V5))
+	discardsSession := c.o.CleanStart && !c.connectedBefore && c.version >= packet.V5
+	conn, err := c.dial(ctx, s, c.o.SessionExpiry == 0 || discardsSession)
 	var r *ReasonError
 	if c.o.Version == 0 && c.version == packet.V5 && errors.As(err, &r) && r.Code == packet.UnsupportedProtocolVersion {
 		c.version = packet.V311
@@ -445,13 +448,15 @@ func (c *Client) finish() {
 	if c.renewal != nil {
 		c.renewal.Stop()
 	}
-	c.requests.wait, c.requests.v3 = nil, nil // their callers notice that done is closed
-	c.unlock()                                // also unblocks handlers that were waiting for one of these results
+	// Waiting calls of Request return when c.done is closed.
+	c.requests.wait = nil
+	c.requests.v3 = nil
+	c.unlock() // also unblocks handlers that were waiting for one of these results
 	c.awaitHandlers()
 	if err := c.commitAll(); err != nil {
 		c.alarm.Error("the session was not stored completely", "err", err)
 	}
-	c.forgetReplays()
+	c.closeReplayFile()
 	c.setState(StateEvent{State: Closed, Err: c.Err()})
 	close(c.done)
 }

@@ -65,7 +65,7 @@ func TestStore(t *testing.T) {
 		o.Store = &memory{s: s.s}
 		_, c, p = connectToFake(t, o, packet.Connack{SessionPresent: true})
 		if a := expect[*packet.Ack](p); a.Kind != packet.PUBREL || a.ID != 2 {
-			t.Errorf("%s", a)
+			t.Errorf("got %s, want PUBREL 2", a)
 		}
 		for i, want := range []struct {
 			id      uint16
@@ -79,7 +79,7 @@ func TestStore(t *testing.T) {
 		}
 		p.sendMessage(client.Message{Topic: "in", QoS: 2}, packet.PublishOpts{ID: 9, Dup: true})
 		if a := expect[*packet.Ack](p); a.Kind != packet.PUBREC || a.ID != 9 {
-			t.Errorf("%s", a)
+			t.Errorf("got %s, want PUBREC 9", a)
 		}
 		none(t, got)
 		for id, q := range []packet.Type{packet.PUBACK, 0, packet.PUBREC, packet.PUBACK, packet.PUBREC} {
@@ -89,7 +89,7 @@ func TestStore(t *testing.T) {
 		}
 		for _, id := range []uint16{3, 5} {
 			if a := expect[*packet.Ack](p); a.Kind != packet.PUBREL || a.ID != id {
-				t.Errorf("%s", a)
+				t.Errorf("got %s, want PUBREL %d", a, id)
 			}
 		}
 		for _, id := range []uint16{2, 3, 5} {
@@ -117,7 +117,7 @@ func TestStoreFails(t *testing.T) {
 			t.Errorf("%v", err)
 		}
 		if x := p.next(); x != nil {
-			t.Errorf("%s came", x)
+			t.Errorf("got %s, want no further packet", x)
 		}
 		<-c.Done()
 		if !errors.Is(c.Err(), s.err) {
@@ -218,14 +218,14 @@ func TestServers(t *testing.T) {
 		}
 		// Two waits, of 1 s and 2 s, each shortened by a half at most.
 		if d := time.Since(begin); d < 1500*time.Millisecond || d > 3*time.Second {
-			t.Errorf("took %s", d)
+			t.Errorf("took %s, want 1.5 to 3 s", d)
 		}
 		c.Close()
 		if got, want := strings.Join(tried, " "), strings.TrimSpace(strings.Repeat("a:1883 b:99 ", 3)); got != want {
 			t.Errorf("tried %s, want %s", got, want)
 		}
 		if len(states) != 10 || states[9] != fmt.Sprint(client.Closed, "", 0, false) {
-			t.Errorf("states %q", states)
+			t.Errorf("got states %q, want 10 that end with Closed", states)
 		}
 		// Without RetryConnect each server is tried once.
 		o.RetryConnect = false
@@ -277,7 +277,7 @@ func TestCleanStart(t *testing.T) {
 		o.Version = packet.V5
 		c, done = dialInBackground(t, f.options(o))
 		if p, x = f.accept(packet.Connack{}); !x.CleanStart || x.SessionExpiry != 0xFFFFFFFF {
-			t.Errorf("%s", x)
+			t.Errorf("got %s, want a clean start and a session that never expires", x)
 		}
 		<-done
 		p.c.Close()
@@ -311,7 +311,7 @@ func TestConnectPacket(t *testing.T) {
 				x.MaxPacket != 5000 || x.AliasMax != 0 ||
 				x.Will == nil || x.Will.Topic != "w" || x.Will.Delay != 5 || x.Will.QoS != 1 || !x.Will.Retain ||
 				x.Username != "anna" || string(x.Password) != fmt.Sprint("secret", i) || len(x.User) != 1 {
-				t.Errorf("%s", x)
+				t.Errorf("got %s, want the values of the options and the password secret%d", x, i)
 			}
 			if i == 1 {
 				<-done
@@ -327,7 +327,7 @@ func TestConnectPacket(t *testing.T) {
 		o.Servers = []string{"mqtt://a%40b:c%3Ad@host"}
 		c, done := dialInBackground(t, o)
 		if _, x := f.accept(packet.Connack{}); x.Username != "a@b" || string(x.Password) != "c:d" || x.ClientID == "" {
-			t.Errorf("%s", x)
+			t.Errorf("got %s, want user a@b, password c:d and a client identifier", x)
 		}
 		<-done
 		c.Close()
@@ -364,7 +364,7 @@ func TestAliases(t *testing.T) {
 		p.sendMessage(client.Message{Topic: "from/server"}, packet.PublishOpts{Alias: 16, OmitTopic: true})
 		for range 2 {
 			if m := <-got; m.Topic != "from/server" {
-				t.Errorf("%q", m.Topic)
+				t.Errorf("got topic %q, want from/server", m.Topic)
 			}
 		}
 		for _, x := range []struct {
@@ -376,7 +376,7 @@ func TestAliases(t *testing.T) {
 		} {
 			p.sendMessage(client.Message{Topic: "from/server"}, x.o)
 			if d := expect[*packet.Disconnect](p); d.Code != x.code {
-				t.Errorf("%+v: %s", x.o, d)
+				t.Errorf("%+v: got %s, want %v", x.o, d, x.code)
 			}
 			p, _ = f.accept(packet.Connack{AliasMax: ptr(uint16(2))})
 			if m := send("long/1"); string(m.Topic()) != "long/1" || m.Alias != 1 {

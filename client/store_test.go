@@ -281,7 +281,7 @@ func testStore(t *testing.T, open func(*testing.T) (s Store, reopen func() Store
 				}
 				s = reopen()
 				if d := diffState(c.want, mustLoad(t, s)); d != "" {
-					t.Error(d)
+					t.Errorf("the loaded state differs: %s", d)
 				}
 			}
 			_ = s.Close()
@@ -300,7 +300,7 @@ func testStore(t *testing.T, open func(*testing.T) (s Store, reopen func() Store
 		s = reopen()
 		want := State{Next: 2, In: []uint16{1}, Out: []Kept{{Seq: 1, At: 1001, Packet: []byte("abc")}}}
 		if d := diffState(want, mustLoad(t, s)); d != "" {
-			t.Error(d)
+			t.Errorf("the loaded state differs: %s", d)
 		}
 		_ = s.Close()
 	})
@@ -321,7 +321,7 @@ func testStore(t *testing.T, open func(*testing.T) (s Store, reopen func() Store
 		_ = s.Close()
 		s = reopen()
 		if d := diffState(m.state(), mustLoad(t, s)); d != "" {
-			t.Error(d)
+			t.Errorf("the loaded state differs: %s", d)
 		}
 		_ = s.Close()
 	})

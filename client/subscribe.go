@@ -31,7 +31,7 @@ type group struct {
 // maxSubID is the maximum Subscription Identifier. [MQTT-3.8.2.1.2]
 const maxSubID = 268_435_455
 
-// call is a SUBSCRIBE or UNSUBSCRIBE without an answer.
+// call is a SUBSCRIBE or UNSUBSCRIBE that the server has not answered yet.
 type call struct {
 	kind    packet.Type
 	id      uint16 // 0 if not sent on this connection
@@ -50,15 +50,15 @@ func (x *call) end(err error) {
 	close(x.done)
 }
 
-// Subscribe subscribes and waits for the SUBACK. It then passes matching messages to h. All subscriptions are sent
-// in one packet unless Options.MaxFilters is set.
+// Subscribe subscribes and waits for the SUBACK. It then passes matching messages to h. All subscriptions are sent in
+// one packet unless Options.MaxFilters is set.
 //
-// The result contains the server's reason code for each subscription: the granted QoS or an error. If any was
-// refused, the error is a *SubscribeError; the others remain active. An existing subscription with the same filter
-// is replaced. Without a connection, Subscribe waits for the next one. The client subscribes again if the server
-// has lost the session. If the server refuses that, the client logs it, and asks again with growing pauses.
+// The result contains the server's reason code for each subscription: the granted QoS or an error. If any subscription
+// was refused, the error is a *SubscribeError, and the accepted subscriptions remain active. An existing subscription
+// with the same filter is replaced. Without a connection, Subscribe waits for the next one. The client subscribes again
+// if the server has lost the session. If the server then refuses, the client logs the refusal and retries with backoff.
 //
-// In a resumed session h also gets the matching messages that have arrived before the call; see Options.OnMessage.
+// In a resumed session h also gets the matching messages that arrived before the call; see Options.OnMessage.
 func (c *Client) Subscribe(ctx context.Context, h Handler, subs ...Subscription) ([]packet.Reason, error) {
 	return c.subscribeGroup(ctx, &group{h: h}, subs...)
 }
@@ -73,7 +73,9 @@ func (c *Client) subscribeGroup(ctx context.Context, g *group, subs ...Subscript
 		if err != nil {
 			return nil, fmt.Errorf("subscribe to %q: %w", s.Filter, err)
 		}
-		if s.QoS > 2 || s.RetainHandling > 2 || (f.Shared() && s.NoLocal) || s.ID > maxSubID || s.ID != subs[0].ID { // [MQTT-3.8.3-4]
+		outOfRange := s.QoS > 2 || s.RetainHandling > 2 || s.ID > maxSubID
+		sharedNoLocal := f.Shared() && s.NoLocal // [MQTT-3.8.3-4]
+		if outOfRange || sharedNoLocal || s.ID != subs[0].ID {
 			return nil, fmt.Errorf("subscribe to %q: invalid subscription options", s.Filter)
 		}
 		x.group.names = append(x.group.names, f.Filter)
@@ -211,7 +213,9 @@ func (x *call) allowed(conn *connection) error {
 	no := func(p *bool) bool { return p != nil && !*p }
 	for _, f := range x.filters {
 		p, _ := topic.ParseFilter(f)
-		if x.kind == packet.SUBSCRIBE && ((p.Shared() && no(conn.ack.SharedAvailable)) || (p.Wildcard() && no(conn.ack.WildcardAvailable))) {
+		lacksShared := p.Shared() && no(conn.ack.SharedAvailable)
+		lacksWildcards := p.Wildcard() && no(conn.ack.WildcardAvailable)
+		if x.kind == packet.SUBSCRIBE && (lacksShared || lacksWildcards) {
 			return fmt.Errorf("%q: %w", f, ErrUnsupported)
 		}
 	}
@@ -232,7 +236,8 @@ func (c *Client) endCall(x *call, err error) {
 func (c *Client) subscribe(x *call) {
 	c.routes = routes{}
 	if c.filters == nil {
-		c.filters, c.groups = make(map[string]*subscribed), make(map[uint32]*group)
+		c.filters = make(map[string]*subscribed)
+		c.groups = make(map[uint32]*group)
 	}
 	c.groups[x.group.id] = x.group
 	for _, s := range x.subs {

@@ -51,7 +51,8 @@ type PhaseEvent struct {
 	Begin, End time.Time
 	// Address is the host name for PhaseDNS, and otherwise the address with its port.
 	Address string
-	// Err is the reason of a failure. Parallel attempts that were stopped because another one succeeded also have one.
+	// Err is the reason for a failure. It is also set for a parallel attempt that was canceled because another attempt
+	// succeeded.
 	Err error
 	// State describes the TLS connection. It is nil without TLS or if the handshake failed early. If the server's
 	// certificate was rejected, PeerCertificates contains it.

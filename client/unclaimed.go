@@ -9,19 +9,22 @@ import (
 )
 
 const (
-	// claimTime is the time after the last Subscribe for which later acknowledgements wait behind unclaimed messages.
+	// claimTime is how long unclaimed messages may hold up the acknowledgements of later messages. Each Subscribe or
+	// Unsubscribe restarts the time.
 	claimTime = 2 * time.Second
 	// maxDeclined is the number of filters that the client remembers after Unsubscribe.
 	maxDeclined = 1024
 )
 
-// unclaimed holds QoS 1 and 2 messages for which the program has not called Subscribe yet. A server sends the queue of
-// a session right after the CONNACK, and the client does not know the subscriptions that an earlier one has made.
-// Such a message is not acknowledged, so the server keeps it for the next connection.
+// unclaimed holds QoS 1 and 2 messages for which the program has not called Subscribe yet. Client.mu guards it.
+//
+// A server sends the queue of a resumed session right after the CONNACK, when the client has no handlers for the
+// subscriptions that an earlier client made. These messages are not acknowledged, so the server keeps them for the next
+// connection.
 type unclaimed struct {
-	inherited bool      // an earlier client has begun the session
-	messages  []arrival // of the current connection, in their order
-	declined  []string  // the last filters of Unsubscribe; the server's queue may still have their messages
+	inherited bool      // the session was created by an earlier client
+	messages  []arrival // received on the current connection, in order
+	declined  []string  // recently unsubscribed filters; the server's queue may still have their messages
 	review    bool      // the subscriptions have changed, so the reader must call claim
 	timer     *time.Timer
 	warned    bool // on this connection
@@ -31,10 +34,10 @@ type unclaimed struct {
 func (c *Client) awaitsClaim(a arrival) bool {
 	u := &c.unclaimed
 	name := a.m.Topic
-	if !u.inherited || !a.promised || len(a.to.handlers) > 0 || a.to.respond != nil {
+	if !u.inherited || !a.reliable || len(a.to.handlers) > 0 || a.to.respond != nil {
 		return false
 	}
-	// The request for a response has ended with the client that sent it.
+	// Nobody will claim a response: the client that sent the request is gone.
 	if c.isResponseTopic(name) {
 		return false
 	}
@@ -80,7 +83,8 @@ func (c *Client) reviewUnclaimed() {
 	c.broadcast()
 }
 
-// claim passes on the messages that have a handler now, and discards those that were declined; mu is held.
+// claim dispatches the unclaimed messages that now have a handler, and discards the messages of unsubscribed filters;
+// mu is held.
 func (c *Client) claim(conn *connection) {
 	u := &c.unclaimed
 	all := u.messages
@@ -94,7 +98,7 @@ func (c *Client) claim(conn *connection) {
 		}
 		c.backlog.add(a, -1)
 		if a.aside {
-			c.lineUp(a.m)
+			c.requeueAck(a.m)
 		}
 		if a.to.responses { // it arrived before the request, and answers an earlier one
 			c.discard(a.m)
@@ -107,9 +111,9 @@ func (c *Client) claim(conn *connection) {
 	}
 }
 
-// setAside lets the acknowledgements of later messages pass the unclaimed ones, and warns about those. Otherwise one
-// message of a forgotten subscription would stop all others. This gives up the order of [MQTT-4.6.0-2] for a message
-// that is claimed later.
+// setAside takes the unclaimed messages out of the order of acknowledgements, and logs a warning. Otherwise one message
+// for a forgotten subscription would block all later acknowledgements. A message that is claimed afterwards is
+// acknowledged out of order, contrary to [MQTT-4.6.0-2].
 func (c *Client) setAside() {
 	c.mu.Lock()
 	defer c.unlock()
@@ -133,8 +137,8 @@ func (c *Client) setAside() {
 	}
 }
 
-// lineUp gives a message that was set aside a new place in the order of acknowledgements; mu is held.
-func (c *Client) lineUp(m *Received) {
+// requeueAck puts a message that was set aside at the end of the acknowledgement queue; mu is held.
+func (c *Client) requeueAck(m *Received) {
 	m.place = c.firstToAck + uint32(c.toAck.n)
 	c.toAck.push(toAck{id: m.PacketID, qos: m.QoS})
 	if m.QoS == 2 {

@@ -76,7 +76,7 @@ func (c *Client) write() {
 		if slim {
 			conn = nil
 		} else {
-			next = min(next, slimAfter)
+			next = min(next, releaseAfter)
 		}
 		t.Reset(next)
 	}
@@ -92,8 +92,8 @@ type batch struct {
 // spareBytes is the largest write buffer that is kept while there is little traffic.
 const spareBytes = 4 << 10
 
-// slimAfter is the idle time after which buffers are released.
-const slimAfter = 10 * time.Second
+// releaseAfter is the idle time after which buffers are released.
+const releaseAfter = 10 * time.Second
 
 // releaseBuffers frees memory that is kept only for reuse.
 func (c *Client) releaseBuffers() {
@@ -128,16 +128,20 @@ func (c *Client) flush(b *batch) bool {
 	}
 	conn := c.conn
 	b.link = conn
-	retired := conn != nil && conn.retired
-	if conn != nil && !retired {
+	disconnected := conn != nil && conn.disconnectEncoded
+	if conn != nil && !disconnected {
 		c.pump()
-		if conn.goodbye != nil {
-			c.sendPacket(conn.goodbye)
-			conn.retired = true
+		if conn.disconnect != nil {
+			c.sendPacket(conn.disconnect)
+			conn.disconnectEncoded = true
 		}
 	}
-	b.out, c.out, c.answers = c.out, b.out[:0], 0
-	b.onWritten, c.onWritten = c.onWritten, b.onWritten[:0]
+	// Take the filled buffers, and leave the emptied buffers of the previous batch in their place.
+	b.out, c.out = c.out, b.out
+	c.out = c.out[:0]
+	c.answers = 0
+	b.onWritten, c.onWritten = c.onWritten, b.onWritten
+	c.onWritten = c.onWritten[:0]
 	n := c.recordBatch
 	rest := len(c.records)
 	c.unlock()
@@ -149,12 +153,12 @@ func (c *Client) flush(b *batch) bool {
 		return false
 	}
 	var err error
-	if retired { // nothing may follow a DISCONNECT [MQTT-3.14.4-1]
+	if disconnected { // nothing may follow a DISCONNECT [MQTT-3.14.4-1]
 		err = errNewWill
 	} else if conn != nil && len(b.out) > 0 {
 		err = c.writeOut(conn, b.out)
-		if err == nil && conn.retired {
-			conn.parted.Store(true)
+		if err == nil && conn.disconnectEncoded {
+			conn.disconnectWritten.Store(true)
 			conn.closeWrite()
 		}
 	}
@@ -171,12 +175,12 @@ func (c *Client) flush(b *batch) bool {
 // timeout.
 const writeStep = 1 << 20
 
-// slowWrite is the duration from which a write has waited for the server to read. Such a server is alive and slows the
-// client down. It may not have reached the last PINGREQ yet, so the time for its answer begins again.
+// slowWrite is the duration at which a write counts as slowed down by the server. Such a server is alive, but may not
+// have read the last PINGREQ yet, so a slow write restarts the timeout for the PINGRESP.
 const slowWrite = time.Second
 
-// writeOut writes b, and closes the connection after an error. The deadline causes one if the server stops reading,
-// because then a PINGREQ could not be sent either.
+// writeOut writes b, and closes the connection after an error. It uses a write deadline to detect a server that has
+// stopped reading, because a PINGREQ could not be sent to such a server either.
 func (c *Client) writeOut(conn *connection, b []byte) error {
 	c.traceOut(b, conn.version)
 	patience := int64(conn.keepAlive + c.o.AckTimeout)
@@ -341,7 +345,7 @@ type aliases struct {
 	misses int
 }
 
-// replaceAfter is the number of topics without an alias after which an unused alias is reassigned.
+// replaceAfter is the number of lookups that find no alias before the client tries to reassign an unused alias.
 const replaceAfter = 8
 
 // lookup returns the alias for a topic, or 0 if it has none. known reports that the server already has the alias.

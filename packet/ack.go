@@ -2,9 +2,9 @@ package packet
 
 import "encoding/binary"
 
-// ParseAck decodes a PUBACK, PUBREC, PUBREL or PUBCOMP. b must be exactly one packet as found by Frame, with a fixed
-// header of hdr bytes. ParseAck checks the whole packet, including reason string and user properties, but does not
-// return those (use Ack), and does not allocate. code is Success if the packet has none. Errors are *Error.
+// ParseAck decodes a PUBACK, PUBREC, PUBREL or PUBCOMP without allocating. b must be exactly one packet as found by
+// Frame, with a fixed header of hdr bytes. ParseAck checks the whole packet, but returns only the identifier and the
+// reason code; use Ack to get the properties. code is Success if the packet has none. Errors are *Error.
 func ParseAck(b []byte, hdr int, v Version) (id uint16, code Reason, err error) {
 	if len(b) < hdr+2 {
 		return 0, 0, errShort

@@ -55,7 +55,8 @@ func (a *Auth) Append(dst []byte, v Version) []byte { return appendTo(dst, AUTH.
 func (a *Auth) Length(v Version) int { return lengthOf(a, v) }
 
 func (a *Auth) body(w *writer, _ Version) {
-	if a.Code == Success && a.Method == "" && a.Data == nil && a.ReasonString == "" && len(a.User) == 0 {
+	bare := a.Method == "" && a.Data == nil && a.ReasonString == "" && len(a.User) == 0
+	if a.Code == Success && bare {
 		return
 	}
 	w.u8(byte(a.Code))

@@ -91,10 +91,12 @@ func (c *Connect) Parse(b []byte, hdr int, _ Version) error {
 	// In 3.1, user name and password may be missing even if their flags are set: the length of the packet decides.
 	missing := func() bool { return c.Version == V31 && r.err == nil && len(r.b) == 0 }
 	if flags&flagUsername != 0 && !missing() {
-		c.Username, c.HasUsername = string(r.text()), true // [MQTT-3.1.2-17] [MQTT-3.1.3-12]
+		c.Username = string(r.text()) // [MQTT-3.1.2-17] [MQTT-3.1.3-12]
+		c.HasUsername = true
 	}
 	if flags&flagPassword != 0 && !missing() {
-		c.Password, c.HasPassword = clone(r.binary()), true // [MQTT-3.1.2-19]
+		c.Password = clone(r.binary()) // [MQTT-3.1.2-19]
+		c.HasPassword = true
 	}
 	return r.end()
 }

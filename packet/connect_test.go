@@ -104,10 +104,10 @@ func TestConnectFlags(t *testing.T) {
 				continue
 			}
 			if c.CleanStart != (f&2 != 0) || c.HasUsername != user || c.HasPassword != pass || (c.Will != nil) != will {
-				t.Errorf("%v flags %08b: %v", v, f, &c)
+				t.Errorf("%v flags %08b: got %v, want clean start, user, password and will as in the flags", v, f, &c)
 			}
 			if will && (c.Will.QoS != QoS(qos) || c.Will.Retain != retain) {
-				t.Errorf("%v flags %08b: %v", v, f, &c)
+				t.Errorf("%v flags %08b: got %v, want a will with QoS %v and retain %v", v, f, &c, qos, retain)
 			}
 			checkPacket(t, b, v)
 		}
@@ -124,7 +124,7 @@ func TestConnectDefaults(t *testing.T) {
 		}
 		if c.Version != v || c.ReceiveMax != 65_535 || !c.RequestProblemInfo || c.RequestResponseInfo || c.SessionExpiry != 0 ||
 			c.MaxPacket != 0 || c.AliasMax != 0 || c.HasAuthMethod || c.AuthData != nil || c.Will != nil {
-			t.Errorf("%v: %+v", v, c)
+			t.Errorf("%v: got %+v, want this version, no will and the defaults of all properties", v, c)
 		}
 	}
 }
@@ -138,7 +138,7 @@ func TestSecrets(t *testing.T) {
 		&Auth{Code: ContinueAuthentication, Method: "m", Data: []byte(secret)},
 	} {
 		if s := p.String(); strings.Contains(s, secret) {
-			t.Errorf("%s", s)
+			t.Errorf("got %s, want the secret hidden", s)
 		}
 	}
 	hostile := "a\x1b[2J\n\x07" // quoted, so that a log line stays a single line
@@ -151,7 +151,7 @@ func TestSecrets(t *testing.T) {
 		&Disconnect{ReasonString: hostile, ServerReference: hostile}, &Auth{Method: hostile, ReasonString: hostile},
 	} {
 		if s := p.String(); strings.ContainsAny(s, "\x1b\n\x07") {
-			t.Errorf("%q", s)
+			t.Errorf("got %q, want control characters escaped", s)
 		}
 	}
 }

@@ -2,8 +2,9 @@ package packet
 
 import "encoding/binary"
 
-// Form is one of the four wire formats of a PUBLISH. Messages that differ only in DUP, QoS 1 or 2, RETAIN and packet
-// identifier share a form: those fields are patched in the copy for each receiver. 3.1 and 3.1.1 share a form, too.
+// Form is one of the four wire formats of a PUBLISH: with or without a packet identifier, and with or without
+// properties. 3.1 and 3.1.1 use the same forms. Receivers with the same form share one encoding; the flags and the
+// packet identifier are patched in each receiver's copy.
 type Form uint8
 
 // The two bits of a Form.
@@ -76,7 +77,8 @@ func (e *Encoder) Frame(f Form) (b []byte, idAt int) {
 	return e.frame[f], int(e.idAt[f])
 }
 
-// Head is like Frame without the payload, for callers that send large payloads without copying them.
+// Head returns the packet in form f up to its payload, for callers that send large payloads without copying them. The
+// results are used in the same way as the results of Frame.
 func (e *Encoder) Head(f Form) (b []byte, idAt int) {
 	if e.heads>>f&1 == 0 {
 		e.encode(f)
@@ -89,7 +91,8 @@ func (e *Encoder) encode(f Form) {
 	e.heads |= 1 << f
 	e.idAt[f] = 0
 	if have, asIs := p.Form(); asIs && have == f && (p.expiryAt == 0 || p.expiry == e.expiry) {
-		e.frame[f], e.head[f] = p.b, p.payloadAt
+		e.frame[f] = p.b
+		e.head[f] = p.payloadAt
 		if f&FormID != 0 {
 			e.idAt[f] = p.topicEnd
 		}
@@ -106,7 +109,8 @@ func (e *Encoder) encode(f Form) {
 		v = V5
 	}
 	e.buf[f] = appendPublish(e.buf[f][:0], p, v, &o, false)
-	e.frame[f], e.head[f] = e.buf[f], uint32(len(e.buf[f]))
+	e.frame[f] = e.buf[f]
+	e.head[f] = uint32(len(e.buf[f]))
 	e.large = e.large || cap(e.buf[f]) > maxIdle
 	if f&FormID != 0 {
 		_, used, _ := varint(e.buf[f][1:])
@@ -140,9 +144,9 @@ type PublishOpts struct {
 	NoPayload bool
 }
 
-// AppendPublish encodes p for one receiver and appends it to dst. It is slower than an Encoder and needed for fields
-// that no Form can share. Alias and Subscription Identifiers of p itself are not passed on. The caller must first check
-// SizePublish against MaxSize and the receiver's Maximum Packet Size. [MQTT-3.1.2-25]
+// AppendPublish encodes p for one receiver and appends it to dst. It is slower than an Encoder, but supports a topic
+// alias and Subscription Identifiers for the receiver. p's own alias and Subscription Identifiers are not passed on.
+// The caller must first check SizePublish against MaxSize and the receiver's Maximum Packet Size. [MQTT-3.1.2-25]
 func AppendPublish(dst []byte, p *Publish, v Version, o PublishOpts) []byte {
 	return appendPublish(dst, p, v, &o, false)
 }
@@ -174,7 +178,8 @@ func (o *PublishOpts) bodySize(topic, ownProps, payload int, v Version) (n, prop
 	return n + varintLen(props) + props, props
 }
 
-// bodySize calls PublishOpts.bodySize with the sizes of p. See appendPublish for keepSubIDs.
+// bodySize returns the Remaining Length n and the length of the properties when p is encoded with o. If keepSubIDs is
+// true, p's own Subscription Identifiers are included.
 func bodySize(p *Publish, v Version, o *PublishOpts, keepSubIDs bool) (n, props int) {
 	if v >= V5 {
 		props = int(p.payloadAt - p.propsAt)
@@ -201,7 +206,8 @@ func sizePublish(p *Publish, v Version, o *PublishOpts, keepSubIDs bool) int {
 
 func (o *PublishOpts) omitTopic(v Version) bool { return o.OmitTopic && o.Alias != 0 && v >= V5 }
 
-// appendPublish implements AppendPublish. If keepSubIDs is true, it keeps the Subscription Identifiers of p.
+// appendPublish encodes p with the options o and appends it to dst. If keepSubIDs is true, it keeps the Subscription
+// Identifiers of p.
 func appendPublish(dst []byte, p *Publish, v Version, o *PublishOpts, keepSubIDs bool) []byte {
 	n, props := bodySize(p, v, o, keepSubIDs)
 	dst = o.appendHead(dst, n)

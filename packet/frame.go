@@ -71,9 +71,9 @@ func FrameSize(b []byte) int {
 // IsTooLarge reports whether err means that Frame rejected a packet because it exceeds the limit.
 func IsTooLarge(err error) bool { return err == errTooLarge }
 
-// FrameLenient is a Frame for clients of MQTT 3.x that send a Remaining Length in more bytes than it needs. It shortens
-// the length in place, so that the packet starts skip bytes later; n counts from there. A CONNECT of MQTT 5 is checked
-// as strictly as Frame does.
+// FrameLenient finds the packet at the start of b. Unlike Frame, it accepts a Remaining Length that is encoded in more
+// bytes than necessary, as some MQTT 3.x clients send it. It shortens such a length in place, so that the packet is
+// b[skip:skip+n]. A CONNECT of MQTT 5 must still use the shortest form.
 func FrameLenient(b []byte, max int) (skip, n, hdr int, err error) {
 	if n, hdr, err = Frame(b, max); err != errMinimal {
 		return 0, n, hdr, err
@@ -98,7 +98,8 @@ func FrameLenient(b []byte, max int) (skip, n, hdr int, err error) {
 	}
 	skip = last - end
 	copy(b[1+skip:], b[1:end+1])
-	b[skip], b[last] = b[0], b[last]&0x7F
+	b[skip] = b[0]
+	b[last] &= 0x7F
 	n, hdr, err = Frame(b[skip:], max)
 	return skip, n, hdr, err
 }

@@ -169,7 +169,7 @@ func TestConcurrent(t *testing.T) {
 				}
 				o := PublishOpts{QoS: 1, ID: uint16(i + 1), SubIDs: []uint32{uint32(i + 1)}, Expiry: 9}
 				if b := AppendPublish(nil, kept, V5, o); len(b) != SizePublish(kept, V5, o) {
-					t.Error("size")
+					t.Errorf("AppendPublish wrote %d bytes, but SizePublish returns %d", len(b), SizePublish(kept, V5, o))
 				}
 				_ = kept.String()
 				kept.Left(uint32(n))

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Message is an application message as a plain struct. It has everything of a PUBLISH that does not depend on the
+// Message is an application message as a plain struct. It has the fields of a PUBLISH that do not depend on the
 // connection.
 type Message struct {
 	Topic   string
@@ -25,8 +25,8 @@ type Message struct {
 	User        []UserProperty
 }
 
-// NewPublish converts a message to a Publish, as if it had been received in version 5.0 and kept at the second now. It
-// returns the errors of Check.
+// NewPublish encodes m as an MQTT 5.0 Publish that has its own memory. now is the current time in seconds, from which
+// the expiry interval counts. If m is invalid, NewPublish returns the error from Check.
 func NewPublish(m *Message, now uint32) (*Publish, error) {
 	if err := m.Check(); err != nil {
 		return nil, err
@@ -36,8 +36,8 @@ func NewPublish(m *Message, now uint32) (*Publish, error) {
 	return p, nil
 }
 
-// Renew does what NewPublish does, but reuses the memory of p. p must come from NewPublish and must not be used by
-// anyone else, and m must have passed Check.
+// Renew overwrites p with the message m, reusing p's memory. now is the current time in seconds. p must come from
+// NewPublish and must not be used by anyone else, and m must have passed Check.
 func (p *Publish) Renew(m *Message, now uint32) {
 	o := PublishOpts{QoS: m.QoS, Retain: m.Retain, Expiry: m.Expiry}
 	b := p.b[:0]
@@ -127,7 +127,7 @@ func (m *Message) plain() bool {
 // props writes the properties that PUBLISH and the will have in common.
 func (m *Message) props(w *writer) { m.propsLeft(w, m.Expiry) }
 
-// propsLeft writes the same properties as props, with left as the expiry interval.
+// propsLeft writes the properties of m, with left as the remaining expiry interval.
 func (m *Message) propsLeft(w *writer, left uint32) {
 	if m.plain() {
 		return
@@ -177,7 +177,7 @@ func (p *Publish) Decode(m *Message) { p.decode(m, clone(p.Payload())) }
 // View is like Decode, but m.Payload shares the memory of the packet.
 func (p *Publish) View(m *Message) { p.decode(m, slices.Clip(p.Payload())) }
 
-// decode implements Decode and View.
+// decode fills m from the packet, and sets m.Payload to payload.
 func (p *Publish) decode(m *Message, payload []byte) {
 	topic := m.Topic
 	if topic != string(p.Topic()) {

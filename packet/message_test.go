@@ -16,7 +16,7 @@ func TestMessageAllocations(t *testing.T) {
 	buf := make([]byte, 0, 2048)
 	if n := testing.AllocsPerRun(100, func() {
 		if m.Check() != nil {
-			t.Fatal("refused")
+			t.Fatal("Check refused a valid message")
 		}
 		buf = AppendMessage(buf[:0], &m, V5, PublishOpts{QoS: 1, ID: 1, Alias: 2, OmitTopic: true})
 	}); n != 0 {

@@ -192,15 +192,17 @@ func (p *propReader) value(k kind) {
 			p.fail(errResponse) // [MQTT-3.3.2-14] [MQTT-4.7.3-1]
 		}
 	case kindPair:
-		p.val, p.val2 = p.text(), p.text() // [MQTT-1.5.7-1]
+		// [MQTT-1.5.7-1]
+		p.val = p.text()
+		p.val2 = p.text()
 	}
 	if p.num == 0 && (k == kindU16NZ || k == kindU32NZ || k == kindVarNZ) {
 		p.fail(errPropZero)
 	}
 }
 
-// common stores the two properties that nearly every packet may have. reason may be nil if the packet has no Reason
-// String.
+// common stores the current property if it is a Reason String or a User Property. reason may be nil if the packet type
+// cannot have a Reason String.
 func (p *propReader) common(reason *string, user *[]UserProperty) {
 	switch p.id {
 	case PropReasonString:
@@ -210,7 +212,7 @@ func (p *propReader) common(reason *string, user *[]UserProperty) {
 	}
 }
 
-// commonProps reads the properties of a packet that can have no others than those of propReader.common.
+// commonProps reads the properties of a packet type that allows at most a Reason String and User Properties.
 func (r *reader) commonProps(t Type, reason *string, user *[]UserProperty) {
 	ps := r.props(in(t))
 	for ps.next() {

@@ -14,7 +14,7 @@ type Publish struct {
 	name string // the topic name that SetTopic has set for an alias, or empty
 
 	topicEnd  uint32 // offset of the end of the topic
-	propsAt   uint32 // offset of the first property; in 3.x that of the payload
+	propsAt   uint32 // offset of the first property; equal to payloadAt in 3.x
 	payloadAt uint32 // offset of the payload, which is also the end of the properties
 	expiry    uint32 // Message Expiry Interval, valid if expiryAt != 0
 	expiryAt  uint32 // offset of the Message Expiry Interval property, or 0
@@ -308,7 +308,8 @@ func (p *Publish) Form() (f Form, asIs bool) {
 // alias, the copy contains the topic instead of the alias.
 func (p *Publish) Keep(now uint32) *Publish { return p.KeepWithNote(now, nil) }
 
-// KeepWithNote is Keep for a copy that also has a note: bytes for its keeper, which are never sent.
+// KeepWithNote returns a copy of the packet, as Keep does, and attaches note to it. The note is private data of the
+// caller: Note returns it, and it is never sent.
 func (p *Publish) KeepWithNote(now uint32, note []byte) *Publish {
 	k := new(Publish)
 	if (p.Alias == 0 && p.name == "") || !p.keepResolved(k, len(note)) {
@@ -329,8 +330,8 @@ func (p *Publish) Note() []byte {
 	return p.b[len(p.b):cap(p.b)]
 }
 
-// keepResolved stores a copy of p with the topic instead of the alias in k. It returns false if the alias is not
-// resolved, or if the packet would become too long. room is the capacity that the copy has to spare.
+// keepResolved copies p into k, replacing the topic alias by the topic name. It returns false if the alias is not
+// resolved, or if the packet would become too long. room is the number of extra bytes to allocate after the packet.
 func (p *Publish) keepResolved(k *Publish, room int) bool {
 	o := p.opts()
 	size := sizePublish(p, p.ver, &o, true)
@@ -490,8 +491,8 @@ func propSize(b []byte) int {
 	return 3 + int(binary.BigEndian.Uint16(b[1:]))
 }
 
-// PublishHead copies the start of a PUBLISH of MQTT 3.x, up to its payload, which begins at offset n of b. head is nil
-// while b is too short. The caller must have seen the whole fixed header.
+// PublishHead returns a copy of the MQTT 3.x PUBLISH at the start of b, with its payload removed. n is the offset of
+// the payload in b. b must contain the whole fixed header. If b ends before offset n, head is nil.
 func PublishHead(b []byte) (head []byte, n int, err error) {
 	size, used, err := varint(b[1:])
 	if err != nil {

@@ -32,13 +32,13 @@ func TestPublishView(t *testing.T) {
 	p := publish(t, V5, everyProp)
 	if string(p.Topic()) != "a/b" || string(p.Payload()) != "hello" || p.QoS() != 1 || !p.Retain() || !p.Dup() || p.ID != 5 ||
 		p.Alias != 7 || !p.HasSubID() || p.Version() != V5 || p.Type() != PUBLISH {
-		t.Errorf("%v", p)
+		t.Errorf("got %v, want a 5.0 PUBLISH q1 r1 d1 m5 of hello on a/b, with alias 7 and a Subscription Identifier", p)
 	}
 	if got := p.SubIDs([]uint32{9}); !slices.Equal(got, []uint32{9, 1, 128}) {
 		t.Errorf("subscription identifiers %v", got)
 	}
 	if sec, ok := p.Expiry(); sec != 60 || !ok {
-		t.Errorf("expiry %d, %t", sec, ok)
+		t.Errorf("Expiry() = %d, %t; want 60, true", sec, ok)
 	}
 	for _, c := range []struct {
 		id   PropID
@@ -79,7 +79,7 @@ func TestPublishView(t *testing.T) {
 
 	old := publish(t, V311, `30 {"a/b" 'hello'}`)
 	if len(old.Props()) != 0 || old.HasSubID() || old.SubIDs(nil) != nil || old.ID != 0 {
-		t.Errorf("3.1.1: %v", old)
+		t.Errorf("3.1.1: got %v, want no properties and no packet identifier", old)
 	}
 	if _, ok := old.Expiry(); ok {
 		t.Error("3.1.1 has an expiry")
@@ -98,7 +98,7 @@ func TestPublishReuse(t *testing.T) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 	if f, asIs := p.Form(); f != 0 || !asIs {
-		t.Errorf("form %d, %t", f, asIs)
+		t.Errorf("Form() = %d, %t; want 0, true", f, asIs)
 	}
 }
 
@@ -200,7 +200,7 @@ func TestKeepAlias(t *testing.T) {
 	// An unresolved alias is kept unchanged.
 	k := publish(t, V5, `30 {"" {23 0007} 'hello'}`).Keep(1)
 	if len(k.Topic()) != 0 || k.Alias != 7 || string(k.Payload()) != "hello" {
-		t.Errorf("kept %v", k)
+		t.Errorf("kept %v, want no topic, alias 7 and payload hello", k)
 	}
 }
 
@@ -233,10 +233,10 @@ func TestNewPublish(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := p.Message(); !reflect.DeepEqual(got, &good) || p.At != 42 || p.ID != 0 || p.Version() != V5 || p.Dup() {
-		t.Errorf("%v at %d", p, p.At)
+		t.Errorf("got %v at %d, want %+v at 42, in 5.0 and without identifier or DUP", p, p.At, good)
 	}
 	if k := p.Keep(43); !reflect.DeepEqual(k.Message(), &good) {
-		t.Errorf("kept %v", k)
+		t.Errorf("kept %v, want %+v", k, good)
 	}
 	empty := Message{Topic: "a", Payload: []byte{}}
 	if p, err := NewPublish(&Message{Topic: "a"}, 0); err != nil || !reflect.DeepEqual(p.Message(), &empty) {
@@ -343,7 +343,7 @@ func TestAllocations(t *testing.T) {
 				o := PublishOpts{QoS: 1, ID: 5, SubIDs: ids, Alias: 3, OmitTopic: true, Expiry: 9}
 				out = AppendPublish(out[:0], &p, v, o)
 				if SizePublish(&p, v, o) != len(out) {
-					t.Fatal("size")
+					t.Fatalf("AppendPublish wrote %d bytes, but SizePublish returns %d", len(out), SizePublish(&p, v, o))
 				}
 			})
 		}

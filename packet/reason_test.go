@@ -65,7 +65,7 @@ func TestReasonNames(t *testing.T) {
 	}
 	for code := range 256 {
 		if r := Reason(code); r.Failed() != (code >= 128) {
-			t.Errorf("%v.Failed() = %t", r, r.Failed())
+			t.Errorf("%v.Failed() = %t, want %t", r, r.Failed(), code >= 128)
 		}
 	}
 }
@@ -84,7 +84,7 @@ func TestReturnCode(t *testing.T) {
 		}
 		b := (&Connack{Code: r}).Append(nil, V311)
 		if (known && int(b[3]) != w) || (!known && b[3] != 3) {
-			t.Errorf("%v: CONNACK %x", r, b)
+			t.Errorf("%v: got CONNACK %x, want the reason's return code, or 3 if it has none", r, b)
 		}
 	}
 	for code, r := range returnCodes {

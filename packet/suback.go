@@ -22,7 +22,9 @@ func (s *Suback) Parse(b []byte, hdr int, v Version) error {
 	}
 	for _, c := range r.b {
 		code := Reason(c)
-		if !code.Allowed(SUBACK) || (v < V5 && code > UnspecifiedError) || (v == V31 && code.Failed()) {
+		// 3.1.1 has only one code for failures, and 3.1 has none.
+		tooNew := (v < V5 && code > UnspecifiedError) || (v == V31 && code.Failed())
+		if !code.Allowed(SUBACK) || tooNew {
 			return errReason // [MQTT-3.9.3-2] [MQTT3-3.9.3-2]
 		}
 		s.Codes = append(s.Codes, code)

@@ -10,7 +10,7 @@ import (
 const MaxLength = 65535
 
 // The reasons why a name or filter is invalid; compare them with errors.Is. ErrUTF8 and ErrNull make the packet
-// malformed. The others mean an invalid topic name (0x90) or topic filter (0x8F).
+// malformed. The remaining errors mean an invalid topic name (0x90) or topic filter (0x8F).
 var (
 	ErrEmpty       = errors.New("topic is empty")
 	ErrTooLong     = errors.New("topic is longer than 65535 bytes")

@@ -38,10 +38,10 @@ func TestCoversAndOverlap(t *testing.T) {
 			some = some || (inA && inB)
 		}
 		if Covers(a, b) != all {
-			t.Errorf("%s covers %s: %t", a, b, !all)
+			t.Errorf("Covers(%q, %q) = %t, want %t", a, b, !all, all)
 		}
 		if Overlap(a, b) != some {
-			t.Errorf("%s meets %s: %t", a, b, !some)
+			t.Errorf("Overlap(%q, %q) = %t, want %t", a, b, !some, some)
 		}
 	})
 }

@@ -92,7 +92,7 @@ func TestCheckName(t *testing.T) {
 			t.Errorf("%.20q: got %v, want %v", c.name, err, c.want)
 		}
 		if got := ValidName([]byte(c.name)); got != (c.want == nil) {
-			t.Errorf("%.20q: valid %v", c.name, got)
+			t.Errorf("ValidName(%.20q) = %v, want %v", c.name, got, c.want == nil)
 		}
 	}
 }
@@ -217,16 +217,16 @@ func TestMatch(t *testing.T) {
 		{"a", "", false},
 	} {
 		if got := Match(c.filter, c.name); got != c.want {
-			t.Errorf("Match(%q, %q) = %v", c.filter, c.name, got)
+			t.Errorf("Match(%q, %q) = %v, want %v", c.filter, c.name, got, c.want)
 		}
 		if c.filter == "" || c.name == "" {
 			continue
 		}
 		if got := bySplit(c.filter, c.name); got != c.want {
-			t.Errorf("bySplit(%q, %q) = %v", c.filter, c.name, got)
+			t.Errorf("bySplit(%q, %q) = %v, want %v", c.filter, c.name, got, c.want)
 		}
 		if got := byRegexp(t, c.filter, c.name); got != c.want {
-			t.Errorf("byRegexp(%q, %q) = %v", c.filter, c.name, got)
+			t.Errorf("byRegexp(%q, %q) = %v, want %v", c.filter, c.name, got, c.want)
 		}
 	}
 }
@@ -292,7 +292,7 @@ func TestNoAllocations(t *testing.T) {
 			continue
 		}
 	}); n != 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("got %v allocations, want 0", n)
 	}
 }
 
@@ -349,7 +349,7 @@ func FuzzParseFilter(f *testing.F) {
 			return
 		}
 		if pf.String() != s {
-			t.Fatalf("%q becomes %q", s, pf.String())
+			t.Fatalf("String() = %q, want %q", pf.String(), s)
 		}
 		if again, err := ParseFilter(pf.String()); err != nil || again != pf {
 			t.Fatalf("%q: %+v, then %+v %v", s, pf, again, err)

@@ -2,9 +2,9 @@ package topic
 
 import "iter"
 
-// Tree is a map with topic filters or topic names as keys. If the keys are filters, Matching finds those that match a
-// name. If they are names, Within finds those that match a filter. Do not mix the two in one tree. Filters must not
-// start with $share/NAME/; keys are not validated.
+// Tree is a map with topic filters or topic names as keys. In a tree of filters, Matching finds the filters that match
+// a name. In a tree of names, Within finds the names that match a filter. Do not mix the two in one tree. Filters must
+// not start with $share/NAME/; keys are not validated.
 //
 // The zero value is an empty tree. A Tree is not safe for concurrent use, and must not be changed while one of its
 // iterators is running.

@@ -110,7 +110,7 @@ func TestTreeStops(t *testing.T) {
 			}
 		}
 		if n != 1 {
-			t.Errorf("%s: %d steps", what, n)
+			t.Errorf("%s: got %d steps, want 1", what, n)
 		}
 	}
 }

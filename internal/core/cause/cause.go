@@ -1,5 +1,5 @@
-// Package cause names why a connection was refused or has ended. The broker records a Cause where it knows the fact,
-// and only the output turns it into words. Start with Cause, then read words.go.
+// Package cause describes why a connection was refused or ended. The broker records a structured Cause at the point of
+// failure, and the Cause is turned into text only for display. Start with Cause, then read words.go.
 package cause
 
 import (
@@ -8,31 +8,31 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Kind is what the broker saw. Nodes exchange these names, so they must stay.
+// Kind classifies a Cause. Cluster nodes exchange these values, so they must not change.
 type Kind string
 
-// The kinds of refusals because of a CONNECT. handshake.go has those before it.
+// The reasons for refusing a CONNECT. Failures before the CONNECT are in handshake.go.
 const (
-	// Other is any cause that its reason code and its text describe.
+	// Other is a cause without a kind of its own. Only its reason code and its text describe it.
 	Other           Kind = ""
 	BadLogin        Kind = "bad login"
 	WillDenied      Kind = "will denied"
 	IdentifierInUse Kind = "identifier in use"
 )
 
-// The kinds of ends.
+// The ways in which an established connection ends.
 const (
 	Closed     Kind = "closed"      // the socket has ended without a DISCONNECT
-	CutPublish Kind = "cut publish" // Closed, after a part of a PUBLISH
+	CutPublish Kind = "cut publish" // the socket was closed in the middle of a PUBLISH
 	KeepAlive  Kind = "keep alive"  // nothing has arrived in time
 	TakenOver  Kind = "taken over"
-	Goodbye    Kind = "goodbye"    // a DISCONNECT with another code than Success
-	NoPing     Kind = "no ping"    // KeepAlive, while the machine of the client has acknowledged data
-	ThrownOut  Kind = "thrown out" // the broker has ended it for another reason
-	SentAway   Kind = "sent away"  // the broker stops
+	Goodbye    Kind = "goodbye"    // the client sent a DISCONNECT with a code other than Success
+	NoPing     Kind = "no ping"    // the keep alive expired although the client's host still acknowledged data
+	ThrownOut  Kind = "thrown out" // the broker closed the connection for another reason
+	SentAway   Kind = "sent away"  // the broker is shutting down
 )
 
-// Vanished reports whether a client that switches itself off can cause this end.
+// Vanished reports whether a connection can end in this way because the client switched itself off.
 func (k Kind) Vanished() bool {
 	return k == Closed || k == KeepAlive || k == NoPing || k == TakenOver
 }
@@ -40,23 +40,23 @@ func (k Kind) Vanished() bool {
 // WrongLogin is the text of a BadLogin that has no further details.
 const WrongLogin = "user name or password is wrong"
 
-// Cause is a Kind with its details.
+// Cause describes why a connection was refused or ended.
 type Cause struct {
 	Kind  Kind          `json:",omitempty"`
 	Code  packet.Reason `json:",omitempty"`
 	Text  string        `json:",omitempty"` // as in the log
-	Topic string        `json:",omitempty"` // of the will, for WillDenied
-	Rule  string        `json:",omitempty"` // that has denied the will
+	Topic string        `json:",omitempty"` // the will's topic, for WillDenied
+	Rule  string        `json:",omitempty"` // the access rule that denied the will
 	Rival Peer          `json:",omitzero"`  // the other client, for IdentifierInUse and TakenOver
 }
 
-// Peer is a client as the broker has seen it. Unknown fields are empty.
+// Peer identifies a client by user name and address. Unknown fields are empty.
 type Peer struct {
 	User    string `json:",omitempty"`
 	Address string `json:",omitempty"`
 }
 
-// Error is an error that knows its kind.
+// Error is an error that carries a Kind.
 type Error interface {
 	error
 	CauseKind() Kind
@@ -70,5 +70,6 @@ func KindOf(err error) Kind {
 	return Other
 }
 
-// Words describe a cause. Seen is a fact. Usually is a guess at what leads to it, and may be empty.
+// Words is the human-readable description of a cause. Seen states what the broker observed. Usually gives the most
+// likely explanation, and may be empty.
 type Words struct{ Seen, Usually string }

@@ -1,8 +1,9 @@
 package cause
 
-// The kinds of connections that fail before their CONNECT.
+// The ways in which a connection fails before its CONNECT.
 const (
-	// LeftAfterHandshake looks the same for a client that distrusts the certificate and for a health check.
+	// LeftAfterHandshake means that the client closed the connection after the TLS handshake. Both a health check and a
+	// client that distrusts the certificate do this.
 	LeftAfterHandshake Kind = "left after handshake"
 	LeftInHandshake    Kind = "left in handshake"
 	LeftBeforeConnect  Kind = "left before connect" // without TLS: by a reset, or after a WebSocket upgrade
@@ -22,11 +23,11 @@ const (
 	NoProxyHeader    Kind = "no proxy header"
 	StrayProxyHeader Kind = "stray proxy header"
 	AddressDenied    Kind = "address denied"
-	ConnectionLimit  Kind = "connection limit" // on their number or their rate
+	ConnectionLimit  Kind = "connection limit" // on the number or the rate of connections
 	Crowded          Kind = "crowded"          // too many clients are connecting at once
 )
 
-// handshakeWords returns the words for a failure before the CONNECT. ok is false for other kinds.
+// handshakeWords describes a failure before the CONNECT. ok is false if c is another kind of failure.
 func handshakeWords(c Cause) (_ Words, ok bool) {
 	var w Words
 	switch c.Kind {
@@ -86,5 +87,6 @@ func handshakeWords(c Cause) (_ Words, ok bool) {
 	return w, true
 }
 
-// Harmless reports whether healthy clients end like this, too. Such an end is listed, but needs no attention.
+// Harmless reports whether healthy clients, such as health checks, also end connections in this way. Such a connection
+// is listed, but needs no attention.
 func (k Kind) Harmless() bool { return k == LeftAfterHandshake || k == LeftBeforeConnect }

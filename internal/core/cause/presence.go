@@ -15,7 +15,8 @@ const (
 	ReasonClosedBy     = "closed by the broker: " // a text follows
 )
 
-// OfPresence reads such a stored reason. An empty one gives the zero Cause.
+// OfPresence converts the reason in a presence message, such as ReasonLost, to a Cause. An empty reason gives the zero
+// Cause.
 func OfPresence(reason string) Cause {
 	c := Cause{Code: packet.UnspecifiedError, Text: reason}
 	switch {

@@ -10,7 +10,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Words returns what the page, the commands and the alerts say about a cause. Logs and packets keep the reason code.
+// Words returns the description of c for the web page, the commands and the alerts. Logs and packets use the reason
+// code instead.
 func (c Cause) Words() Words {
 	if words, ok := handshakeWords(c); ok {
 		return words
@@ -51,7 +52,7 @@ func (c Cause) takeoverWords() Words {
 	return Words{replaced + ", from " + Host(c.Rival.Address), "two devices have the same client identifier"}
 }
 
-// codeAndText joins the reason code and the text, unless one of them adds nothing.
+// codeAndText returns "code: text". It leaves out a code that is unspecific, or a text that only repeats the code.
 func (c Cause) codeAndText() string {
 	switch name := c.Code.String(); {
 	case c.Code == packet.UnspecifiedError:
@@ -74,7 +75,7 @@ func (p Peer) describe() string {
 	return text
 }
 
-// Guess returns Usually, marked as a guess, or "".
+// Guess returns w.Usually with the prefix "usual cause: ", or "" if w.Usually is empty.
 func (w Words) Guess() string {
 	if w.Usually == "" {
 		return ""
@@ -90,7 +91,7 @@ func Host(address string) string {
 	return address
 }
 
-// String returns what the broker saw, and then the guess.
+// String returns w.Seen, followed by the usual cause in parentheses if there is one.
 func (w Words) String() string {
 	if w.Usually == "" {
 		return w.Seen

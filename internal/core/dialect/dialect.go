@@ -1,5 +1,5 @@
-// Package dialect knows the prefixes with which EMQX extends MQTT. Myelin takes them for ordinary levels of a topic, so
-// the log and `myelin ctl why` say what to use instead.
+// Package dialect recognizes the topic prefixes with which EMQX extends MQTT. Myelin treats them as ordinary topic
+// levels, so the log and `myelin ctl why` suggest alternatives.
 package dialect
 
 import "strings"
@@ -15,7 +15,8 @@ const (
 	Events                  // $events/NAME
 )
 
-// Meant returns the topic or filter behind the prefix of a name. It is empty without a prefix, and for Events.
+// Meant returns the topic or filter that follows the EMQX prefix in name. It returns "" if name has no such prefix, or
+// if the prefix is Events.
 func Meant(name string) string {
 	p, ok := PrefixOf(name)
 	if !ok || p == Events {
@@ -46,7 +47,7 @@ func (p Prefix) String() string {
 	return [...]string{"$delayed/", "$queue/", "$exclusive/", "$events/"}[p]
 }
 
-// Advice says what to use instead.
+// Advice tells the user how to get the effect of the prefix in Myelin.
 func (p Prefix) Advice() string {
 	switch p {
 	case Delayed:

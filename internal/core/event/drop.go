@@ -28,7 +28,7 @@ const (
 var dropNames = [DropReasons]string{"queue full", "slow consumer", "expired", "too large", "denied", "retained full",
 	"no member", "session ended", "refused", "unreadable", "slow subscriber", "disk full", "over quota", "overload", "hook"}
 
-// CodeOf returns the closest reason code of the standard.
+// CodeOf returns the MQTT reason code that best describes d.
 func CodeOf(d DropReason) packet.Reason {
 	switch d {
 	case DropQueueFull, DropSlow, DropRetainFull, DropRefused, DropSubscriber, DropDiskFull, DropQuota, DropOverload:

@@ -1,5 +1,5 @@
-// Package event is the stream of what happens in a broker. The broker emits each event once, and its diagnostics read
-// them: Options.Events, Broker.Observe, Broker.Tap and package recent. Readers decide nothing.
+// Package event distributes a broker's events to its diagnostics: Options.Events, Broker.Observe, Broker.Tap and
+// package recent. The broker emits each event once. Readers only observe, and cannot influence the broker.
 package event
 
 import (
@@ -8,50 +8,51 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Kind is what has happened.
+// Kind is the type of an Event.
 type Kind uint8
 
-// The kinds of events, with the fields that each has besides those of its client.
+// The kinds of events. Each comment lists the fields of Event that are set, in addition to the client's fields.
 const (
 	Started      Kind = iota // the listeners are open
 	RulesChanged             // the access rules have changed
 
 	Admitted       // a CONNACK of success is about to be sent: Connect, Expiry, and the will's Topic
-	Connected      // it was sent: Connect.Resumed
-	ConnectRefused // a connection ends without one: Code, Err, Text, Detail
+	Connected      // the CONNACK was sent: Connect.Resumed
+	ConnectRefused // a connection ends without a successful CONNACK: Code, Err, Text, Detail
 	Disconnected   // a connected client leaves its session: Code, Err, Text, Failed, Expiry, Messages
 	Closed         // the last event of any connection: Err
-	SessionEnded   // it has only ClientID
+	SessionEnded   // only ClientID is set
 
 	Subscribed    // Topic, QoS
-	Resubscribed  // the same for a filter that the session had already
+	Resubscribed  // the session already had the filter: Topic, QoS
 	Unsubscribed  // Topic, Code
 	FilterRefused // Topic, Code, and the access rule in Text
 	PublishDenied // the access rules forbid a message or a will: Topic, QoS, Retain
 
-	PacketIn  // Head, Err if it is no packet, and Message for a PUBLISH
+	PacketIn  // Head, Err for a malformed packet, and Message for a PUBLISH
 	PacketOut // a packet other than PUBLISH: Head
 
 	Invalid   // a PUBLISH breaks the protocol: Topic
 	Checked   // a message has passed all checks; a busy broker emits only some: Message, Sampled, Incomplete
-	Routed    // its recipients are known: Message, Token, Route
-	Published // it is accepted: Message
-	Sent      // it is queued for the socket of a subscriber: Message, Head
-	Stored    // the store has answered for it: Token, Err
-	Lost      // a subscriber does not get it: Why, Topic, Message unless only the store has it
-	Refused   // it is not accepted from its publisher: as for Lost
+	Routed    // a message's recipients are known: Message, Token, Route
+	Published // a message is accepted: Message
+	Sent      // a message is queued for the socket of a subscriber: Message, Head
+	Stored    // the store has written a message, or failed to: Token, Err
+	Lost      // a subscriber does not get a message: Why, Topic, and Message unless it is only in the store
+	Refused   // a publisher's message is not accepted: as for Lost
 
-	Unacknowledged // a connection ends, and the next one of its session will get a message again: Message
+	Unacknowledged // a connection ends with a message that must be sent again: Message
 
 	SetAside  // a forward has set a message aside: Topic, Payload, Err
-	Abandoned // a forward has dropped one: as for SetAside
+	Abandoned // a forward has dropped a message: as for SetAside
 )
 
 // Event is something that has happened. Its slices and pointers are valid until the reader returns.
 type Event struct {
 	Kind Kind
 
-	// The client, as far as it is known. Events of a message that the broker itself publishes have none.
+	// These fields describe the client, as far as it is known. They are empty for a message that the broker itself
+	// publishes.
 	ClientID, Username, Address string
 	Conn                        *transport.Conn
 	Version                     packet.Version
@@ -61,28 +62,29 @@ type Event struct {
 	Retain     bool
 	Why        DropReason
 	Failed     bool   // the client has sent no normal DISCONNECT
-	Sampled    bool   // later messages of this topic and second have no event
-	Incomplete bool   // other messages of this second have no event
-	Expiry     uint32 // of the session, in seconds
-	Messages   uint32 // that the client has published on the connection
+	Sampled    bool   // later messages on this topic get no event during this second
+	Incomplete bool   // some other messages get no event during this second
+	Expiry     uint32 // session expiry interval, in seconds
+	Messages   uint32 // number of messages that the client published on the connection
 	Connect    Connect
 	Silence    uint16 // the seconds between the last input and the end of the connection
 
 	Topic         string // a name or a filter
 	Text, Detail  string
 	Err           error
-	Cause         *cause.Cause // of a connection that has failed; Code and Text complete it
+	Cause         *cause.Cause // why a connection failed; the code and text are in Code and Text
 	Message       *packet.Publish
 	Head, Payload []byte
-	Token         uint64 // joins Routed and Stored
+	Token         uint64 // the same in the Routed and Stored events of one message
 	Route         *Route
 }
 
-// Connect is what a client has got for its CONNECT.
+// Connect holds the parameters with which the broker accepted a CONNECT.
 type Connect struct {
 	WillDelay uint32
 	KeepAlive uint16
-	// Resumed means that the client continues a session, and Replaced that it has discarded one with subscriptions.
+	// Resumed means that the client continues a session. Replaced means that it discarded a session that had
+	// subscriptions.
 	CleanStart, Resumed, Replaced bool
 }
 

@@ -6,14 +6,14 @@ import (
 	"sync/atomic"
 )
 
-// Stream connects a broker with the readers of its events. The zero value has none.
+// Stream connects a broker with the readers of its events. The zero value is a Stream without readers.
 type Stream struct {
 	mu      sync.Mutex // for changes
 	current atomic.Pointer[Readers]
 }
 
-// Readers are the readers of a Stream at one moment. A loop takes them once for each call, and then needs no atomic
-// operation for an event.
+// Readers is a snapshot of the readers of a Stream. An event loop takes one snapshot per call, so that emitting an
+// event needs no atomic operation.
 type Readers struct {
 	wanted uint32 // a bit for each Kind
 	all    []*reader
@@ -24,8 +24,9 @@ type reader struct {
 	read   func(Event)
 }
 
-// Read calls f for the events of some kinds until stop is called; calls that have begun may end later. f is called from
-// any goroutine, with any lock held. It must return immediately, and must not call the broker.
+// Read calls f for each event of the given kinds until stop is called. stop does not wait for calls of f that are in
+// progress. f may be called from any goroutine and with any lock held, so it must return immediately and must not call
+// the broker.
 func (s *Stream) Read(f func(Event), kinds ...Kind) (stop func()) {
 	r := &reader{read: f}
 	for _, k := range kinds {
@@ -37,7 +38,7 @@ func (s *Stream) Read(f func(Event), kinds ...Kind) (stop func()) {
 	}
 }
 
-// change replaces the readers with what edit makes of a copy.
+// change calls edit with a copy of the list of readers, and installs the result.
 func (s *Stream) change(edit func([]*reader) []*reader) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -59,7 +60,7 @@ func (s *Stream) Readers() Readers {
 // Want reports whether events of a kind have a reader.
 func (r *Readers) Want(k Kind) bool { return r.wanted&(1<<k) != 0 }
 
-// Emit gives an event to its readers, in the order in which they began to read.
+// Emit passes e to the readers of its kind, in the order in which they were registered.
 func (r Readers) Emit(e Event) {
 	for _, x := range r.all {
 		if x.wanted&(1<<e.Kind) != 0 {

@@ -23,8 +23,8 @@ type Set[T Named] struct {
 	n     int
 }
 
-// table is a hash table with open addressing. Its length need not be a power of two, so that it is always at least
-// three quarters full.
+// table is a hash table with open addressing. Its length need not be a power of two, so it can grow in small steps and
+// waste little memory.
 type table[T Named] struct {
 	tags  []uint8 // one byte of each hash; 0: empty
 	items []T
@@ -33,8 +33,8 @@ type table[T Named] struct {
 
 const (
 	partBits  = 6
-	partsFrom = 4096 // number of elements from which the set is divided, so that growing never takes long
-	minimum   = 8    // places in the smallest table
+	partsFrom = 4096 // a larger set is split into several tables, so that growing never takes long
+	minimum   = 8    // slots in the smallest table
 )
 
 // New returns an empty set. Sets with the same seed have the same Hash.
@@ -142,9 +142,9 @@ func (s *Set[T]) Part(i int) iter.Seq[T] {
 	}
 }
 
-// From yields the elements in the part where a hash belongs, and returns the first hash of the next part, or 0 after
-// the last. Parts are in the order of their hashes. So a caller that continues with next misses nothing, even if the
-// number of parts has changed. The set must not be changed while elements are yielded.
+// From returns the elements of the part that covers hash h, and the first hash of the next part, or 0 after the last
+// part. Parts are ordered by hash, so a caller that continues with next misses no element, even if the number of parts
+// has changed. The set must not be changed during the iteration.
 func (s *Set[T]) From(h uint64) (things iter.Seq[T], next uint64) {
 	if len(s.parts) == 1 {
 		return s.Part(0), 0
@@ -186,7 +186,7 @@ func (s *Set[T]) resize(t *table[T], size int) {
 
 func tag(h uint64) uint8 { return max(1, uint8(h>>8)) }
 
-// home returns the place where the search for a hash begins.
+// home returns the slot at which the search for a hash begins.
 func (t *table[T]) home(h uint64) int {
 	return int(uint64(uint32(h>>16)) * uint64(len(t.tags)) >> 32)
 }
@@ -199,7 +199,8 @@ func (t *table[T]) next(i int) int {
 	return i
 }
 
-// find returns the place of an identifier, or the empty place where it belongs. A table is never full.
+// find returns the slot of the identifier id, whose hash is h. ok is false if id is not in the table. The search always
+// ends, because a table is never full.
 func (t *table[T]) find(h uint64, id string) (i int, ok bool) {
 	if t.n == 0 {
 		return 0, false
@@ -229,7 +230,8 @@ func (t *table[T]) close(gap int, hash func(T) uint64) {
 	for i := t.next(gap); t.tags[i] != 0; i = t.next(i) {
 		home := t.home(hash(t.items[i]))
 		if (i-home+size)%size >= (i-gap+size)%size {
-			t.tags[gap], t.items[gap] = t.tags[i], t.items[i]
+			t.tags[gap] = t.tags[i]
+			t.items[gap] = t.items[i]
 			gap = i
 		}
 	}

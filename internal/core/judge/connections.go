@@ -10,30 +10,31 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/recent"
 )
 
-// Holder is the client that has a client identifier now, or had it last. It is zero if none is known.
+// Holder is the current or most recent user of a client identifier. The zero value means that no such client is known.
 type Holder struct {
 	cause.Peer
 	Connected bool
 	Admitted  time.Time // its last successful CONNECT
 }
 
-// FewBreaks is how many broken connections are usual.
+// FewBreaks is the number of broken connections that still counts as normal for a client.
 const FewBreaks = 2
 
-// attempts tells the findings apart. All breaks of a client identifier are one finding. Several devices may be refused
-// with one identifier, and several clients without one may have the same host.
-type attempts struct {
+// findingKey is the key that groups failed connections into findings. Broken connections are grouped by client
+// identifier alone. Refusals are also grouped by user and host, because several devices may use one identifier.
+// Refusals without an identifier are further grouped by cause, because several clients may share a host.
+type findingKey struct {
 	clientID, user, host string
 	refused              bool
 	kind                 cause.Kind
 	text                 string
 }
 
-func attemptsOf(x *recent.Ending) attempts {
+func findingKeyOf(x *recent.Ending) findingKey {
 	if !x.Refused {
-		return attempts{clientID: x.ClientID}
+		return findingKey{clientID: x.ClientID}
 	}
-	key := attempts{clientID: x.ClientID, user: x.Username, host: cause.Host(x.Address), refused: true}
+	key := findingKey{clientID: x.ClientID, user: x.Username, host: cause.Host(x.Address), refused: true}
 	if x.ClientID == "" {
 		key.kind = x.Cause.Kind
 	}
@@ -43,16 +44,16 @@ func attemptsOf(x *recent.Ending) attempts {
 	return key
 }
 
-// Connections returns the clients that cannot connect, and those whose connections break often, the latest first. It
-// looks at the endings from a time on.
+// Connections returns a finding for each client that cannot connect or whose connections break often, the latest first.
+// It ignores endings older than from.
 func Connections(endings recent.Endings, from time.Time, holderOf func(clientID string) Holder) (all []Finding) {
-	var order []attempts
-	groups := map[attempts][]recent.Ending{}
+	var order []findingKey
+	groups := map[findingKey][]recent.Ending{}
 	for _, x := range endings.All {
 		if x.At.Before(from) {
 			break
 		}
-		key := attemptsOf(&x)
+		key := findingKeyOf(&x)
 		if groups[key] == nil {
 			order = append(order, key)
 		}
@@ -76,7 +77,7 @@ func Connections(endings recent.Endings, from time.Time, holderOf func(clientID 
 	return all
 }
 
-// findingOf describes some endings, which have the latest first.
+// findingOf summarizes a group of endings as one Finding. The endings must be sorted with the latest first.
 func findingOf(trouble Trouble, some []recent.Ending) *Finding {
 	last := &some[0]
 	return &Finding{
@@ -85,7 +86,7 @@ func findingOf(trouble Trouble, some []recent.Ending) *Finding {
 	}
 }
 
-// judgeRefusals returns nil if the client has been admitted since its last refusal.
+// judgeRefusals returns the finding for a client's refusals, or nil if the client has been admitted since.
 func judgeRefusals(refusals []recent.Ending, holder Holder) *Finding {
 	refusals = slices.DeleteFunc(refusals, func(x recent.Ending) bool {
 		heldByOther := x.Cause.Kind == cause.IdentifierInUse && holder.User != x.Username
@@ -97,10 +98,11 @@ func judgeRefusals(refusals []recent.Ending, holder Holder) *Finding {
 	return findingOf(IsRefused, refusals)
 }
 
-// judgeBreaks returns nil for a few breaks, and for a device that only sleeps.
+// judgeBreaks returns the finding for a client's broken connections. It returns nil if there are only a few, not
+// counting connections that ended because the device went to sleep.
 func judgeBreaks(breaks []recent.Ending, holder Holder) *Finding {
-	f := displacement(breaks, holder)
-	if f == nil && len(breaks)-countNaps(breaks) > FewBreaks {
+	f := judgeTakeovers(breaks, holder)
+	if f == nil && len(breaks)-countSleeps(breaks) > FewBreaks {
 		f = findingOf(IsUnstable, breaks)
 	}
 	if f != nil {
@@ -109,9 +111,9 @@ func judgeBreaks(breaks []recent.Ending, holder Holder) *Finding {
 	return f
 }
 
-// displacement returns a finding if two hosts take a client identifier from each other, and otherwise nil. A device
-// that has only got a new address does not return to its old one.
-func displacement(breaks []recent.Ending, holder Holder) *Finding {
+// judgeTakeovers returns a finding if two hosts keep taking a client identifier from each other, and otherwise nil. A
+// host must get the identifier back at least once, which rules out a single device that changes its address.
+func judgeTakeovers(breaks []recent.Ending, holder Holder) *Finding {
 	takeovers := slices.DeleteFunc(slices.Clone(breaks), func(x recent.Ending) bool { return x.Cause.Kind != cause.TakenOver })
 	if len(takeovers) <= FewBreaks {
 		return nil
@@ -136,8 +138,9 @@ func displacement(breaks []recent.Ending, holder Holder) *Finding {
 	return f
 }
 
-// RefusedAt returns the latest refusal at the host of an address, if it came after a time. A device that has lost its
-// login or its TLS settings can be recognized only by its host. Clients that name a user are other devices.
+// RefusedAt returns the latest refusal of an anonymous client on the same host as address, or nil if there was none
+// after the given time. A device that has lost its login or its TLS settings can be recognized only by its host. A
+// client that sent a user name is assumed to be a different device.
 func RefusedAt(refusals []Finding, address string, after time.Time) *Finding {
 	for i := range refusals {
 		f := &refusals[i]

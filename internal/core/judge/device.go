@@ -24,7 +24,7 @@ func (s State) String() string {
 	return [...]string{"offline", "online", "heard", "silent", "refused", "never", "unknown"}[s]
 }
 
-// Attention is why a device needs it. The higher one counts.
+// Attention is the reason why a device needs attention. If several reasons apply, the highest value wins.
 type Attention uint8
 
 // The reasons for attention.
@@ -43,22 +43,22 @@ func (a Attention) String() string {
 
 // Facts are what is known of a device. Times are in Unix seconds, and 0 if they are unknown.
 type Facts struct {
-	// Told is what its connection, its gateway or its state message tells: Online, Offline, Never or Unknown. It is
-	// Heard for a device that only a probe on its messages knows.
+	// Told is the state reported by the device's connection, gateway or state message: Online, Offline, Never or
+	// Unknown. It is Heard for a device that is known only through a probe on its messages.
 	Told     State
-	Since    int64 // when that began
+	Since    int64 // when the state in Told began
 	LastSeen int64 // the end of its last connection, or its last message
 
 	BehindGateway bool
 	CutOff        bool        // its gateway is offline, from Since on
-	End           cause.Cause // of its last connection
+	End           cause.Cause // why its last connection ended
 
 	Findings  []Finding // of its clients, the latest first
 	AtItsHost *Finding  // see RefusedAt
 
 	Overdue    bool  // its watch has found it gone for longer than its limit
-	Missed     bool  // a probe on a topic misses its messages
-	MissedFrom int64 // its last message on that topic
+	Missed     bool  // a probe expects its messages on a topic, and they are overdue
+	MissedFrom int64 // time of its last message on that topic
 }
 
 // Verdict is the state of a device, and its cause.
@@ -69,7 +69,8 @@ type Verdict struct {
 	Finding   *Finding // the gravest one that needs attention, or the refusal; nil if there is none
 }
 
-// Device judges a device. Silence counts only if nothing tells its state, or if a probe expects messages on a topic.
+// Device derives the state of a device from the facts. A lack of messages makes a device Silent only if its state is
+// otherwise unknown, or if a probe expects messages on a topic.
 func Device(f *Facts, now time.Time) Verdict {
 	v := Verdict{State: f.Told, Since: f.Since}
 	if f.Told == Unknown && !f.CutOff && f.LastSeen != 0 {
@@ -96,7 +97,7 @@ func Device(f *Facts, now time.Time) Verdict {
 		return v
 	}
 	v.Attention = Alerted
-	if v.State != Refused { // its absence is the news, and not the trouble that it had before
+	if v.State != Refused { // report the absence rather than an earlier problem
 		v.Finding = nil
 	}
 	if (f.Told == Online || f.Told == Unknown) && !f.CutOff {
@@ -109,8 +110,8 @@ func Device(f *Facts, now time.Time) Verdict {
 	return v
 }
 
-// refusal joins the refusals that still hold, because a device may use another identifier for each attempt. It returns
-// nil if the device has given up, or has connected since.
+// refusal merges the device's current refusals into one Finding. There can be several, because a device may use a new
+// client identifier for each attempt. It returns nil if the device has stopped trying, or has connected since.
 func (f *Facts) refusal(now time.Time) (all *Finding) {
 	for _, x := range f.Findings {
 		switch {
@@ -125,7 +126,7 @@ func (f *Facts) refusal(now time.Time) (all *Finding) {
 	return all
 }
 
-// Words says why a device with these facts needs attention, or is not there.
+// Words explains why the device described by f needs attention or is absent.
 func (v Verdict) Words(f *Facts) cause.Words {
 	state, words := v.describe(f)
 	words.Seen = state + words.Seen
@@ -138,7 +139,8 @@ func (v Verdict) Detail(f *Facts) string {
 	return words.Seen
 }
 
-// describe returns the beginning of a sentence that only names the state, and the rest.
+// describe returns the explanation of the verdict in two parts. state is an opening such as "it is offline: ", and may
+// be empty. rest holds the details.
 func (v Verdict) describe(f *Facts) (state string, rest cause.Words) {
 	switch {
 	case v.Finding != nil:
@@ -163,8 +165,9 @@ func (v Verdict) describe(f *Facts) (state string, rest cause.Words) {
 	return "it is offline: ", f.End.Words()
 }
 
-// Absence says since when a device that is not Online has been gone. alive means that the device was there until then.
-// That is not certain if its gateway reports it, which repeats its reports at each start.
+// Absence returns the time at which a device that is not Online went away. alive is true if the device is known to have
+// been present until then. It is false if the time comes from a gateway, because a gateway repeats its reports each
+// time it starts.
 func (f *Facts) Absence() (since int64, alive bool) {
 	if f.CutOff || (f.BehindGateway && f.Told == Offline) {
 		return f.Since, false

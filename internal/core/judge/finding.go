@@ -1,7 +1,7 @@
-// Package judge decides which device works, and why another does not. Its functions are pure: they get facts, and read
-// neither a broker nor a clock. The list of devices, `trouble`, `why` and the alerts all show their answers.
+// Package judge decides whether a device works and, if not, why. Its functions are pure: they take facts as arguments,
+// and read neither a broker nor a clock. The device list, `trouble`, `why` and the alerts all show the results.
 //
-// Start with Connections, which finds the trouble of clients, and then read Device.
+// Start with Connections, which finds clients with connection problems, and then read Device.
 package judge
 
 import (
@@ -23,14 +23,14 @@ const (
 	IsRejected    Trouble = "rejected" // messages from it were not accepted
 )
 
-// Finding is one trouble of one client. Nodes exchange it as JSON.
+// Finding describes one problem of one client. Cluster nodes exchange it as JSON.
 type Finding struct {
 	Trouble                 Trouble
 	ClientID, User, Address string
 	Connected               bool
 
 	Count       uint64 // messages or connections
-	AtLeast     bool   // the broker may have forgotten earlier ones
+	AtLeast     bool   // Count is a lower bound, because the broker may have forgotten earlier events
 	Since, Last time.Time
 
 	Cause  cause.Cause      // of the last connection
@@ -42,12 +42,14 @@ type Finding struct {
 // IsDenial reports whether the access rules have denied messages of the client.
 func (f *Finding) IsDenial() bool { return f.Trouble == IsRejected && f.Drop == event.DropDenied }
 
-// IsAboutMessages reports whether Drop and Topic apply, and not Cause.
+// IsAboutMessages reports whether the finding concerns messages rather than connections. If so, the fields Drop and
+// Topic describe it; otherwise Cause does.
 func (f *Finding) IsAboutMessages() bool {
 	return f.Trouble == LosesMessages || f.Trouble == IsRejected
 }
 
-// Reason returns the name of Drop, or of the reason code.
+// Reason returns the name of the drop reason for a finding about messages, and otherwise the name of the MQTT reason
+// code.
 func (f *Finding) Reason() string {
 	if f.IsAboutMessages() {
 		return f.Drop.String()
@@ -64,7 +66,8 @@ func (f *Finding) Add(earlier *Finding) {
 	}
 }
 
-// A refusal needs attention from this attempt on, until this time after the last one.
+// A refused client needs attention once it has made refusalsToNotice attempts, and until RefusalLasts has passed since
+// its last attempt.
 const (
 	refusalsToNotice = 3
 	RefusalLasts     = 10 * time.Minute

@@ -50,7 +50,7 @@ func TestSleep(t *testing.T) {
 			endings.All = append(endings.All, end)
 		}
 		if got := seen(endings, Holder{}); (got == "") != x.sleeps {
-			t.Errorf("%s: got %q", name, got)
+			t.Errorf("%s: got %q, want a finding: %t", name, got, !x.sleeps)
 		}
 	}
 }
@@ -87,7 +87,7 @@ func TestRefusalEndsOnlyWhenThatClientIsAdmitted(t *testing.T) {
 		refusal.Username = "planner"
 		holder := Holder{Connected: true, Admitted: ago(5), Peer: cause.Peer{User: x.holder}}
 		if got := seen(recent.Endings{All: []recent.Ending{refusal}}, holder); (got != "") != x.lasts {
-			t.Errorf("%+v: got %q", x, got)
+			t.Errorf("%+v: got %q, want a finding: %t", x, got, x.lasts)
 		}
 	}
 }
@@ -95,6 +95,6 @@ func TestRefusalEndsOnlyWhenThatClientIsAdmitted(t *testing.T) {
 func TestHealthCheckNeedsNoAttention(t *testing.T) {
 	f := Finding{Trouble: IsRefused, Count: 100, Last: ago(0), Cause: cause.Cause{Kind: cause.LeftAfterHandshake}}
 	if got := f.Attention(ago(0)); got != Fine {
-		t.Errorf("got %v", got)
+		t.Errorf("got attention %v, want none", got)
 	}
 }

@@ -10,14 +10,16 @@ import (
 // A device on a battery wakes, publishes, and switches itself off without a DISCONNECT. A device with a poor link stays
 // for longer, or tries again sooner.
 
-// habit bounds the connections of a device that sleeps.
-type habit struct{ longestWake, shortestRest time.Duration }
+// sleepPattern describes the connections of a device that sleeps: each lasts at most longestWake, and they are at least
+// shortestRest apart.
+type sleepPattern struct{ longestWake, shortestRest time.Duration }
 
-// countNaps returns how many broken connections of a client, which have the latest first, only ended in sleep.
-func countNaps(breaks []recent.Ending) (naps int) {
-	h := habit{30 * time.Second, 3 * time.Minute} // a door sensor wakes at any time
-	if hasRhythm(breaks) {
-		h = habit{2 * time.Minute, 30 * time.Second}
+// countSleeps returns how many of a client's broken connections ended only because the device went to sleep. breaks
+// must be sorted with the latest first.
+func countSleeps(breaks []recent.Ending) (naps int) {
+	h := sleepPattern{30 * time.Second, 3 * time.Minute} // a door sensor wakes at any time
+	if isPeriodic(breaks) {
+		h = sleepPattern{2 * time.Minute, 30 * time.Second}
 	}
 	for _, x := range breaks {
 		brief := !x.Began.IsZero() && x.Awake <= h.longestWake
@@ -29,8 +31,9 @@ func countNaps(breaks []recent.Ending) (naps int) {
 	return naps
 }
 
-// hasRhythm reports whether the connections began by a timer. The device may have missed some turns.
-func hasRhythm(breaks []recent.Ending) bool {
+// isPeriodic reports whether the connections began at regular intervals, as if started by a timer. The device may have
+// skipped some intervals.
+func isPeriodic(breaks []recent.Ending) bool {
 	if len(breaks) < 3 {
 		return false
 	}

@@ -5,14 +5,16 @@ import (
 	"time"
 )
 
-// Devices that lose their network together are missed one by one, within their keep alive. If devices keep leaving for
-// longer than this, that is their habit.
+// longestOutage is the longest period over which disappearing devices count as one outage. Devices that lose their
+// network together are detected one by one, as their keep alives expire. If devices keep disappearing for longer, that
+// is their normal behaviour.
 const longestOutage = 10 * time.Minute
 
-// Together returns the period in which devices fell silent together, or false if they keep doing so. times are in Unix
-// seconds, and are sorted by the call. Each may lie up to uncertain before the true end of its device.
+// Together returns the period in which a group of devices fell silent together: the minute in which most of them did,
+// extended by adjacent busy minutes. ok is false if times is empty or the period is too long for one outage.
 //
-// The period is the busiest minute, with the busy minutes around it.
+// times holds when each device was last seen, in Unix seconds; Together sorts it in place. A device may really have
+// gone as much as uncertain later.
 func Together(times []int64, uncertain time.Duration) (from, to int64, ok bool) {
 	if len(times) == 0 {
 		return 0, 0, false
@@ -24,7 +26,7 @@ func Together(times []int64, uncertain time.Duration) (from, to int64, ok bool) 
 		return i
 	}
 	window := minute + int64(uncertain.Seconds())
-	first, end := 0, 0 // of the times in the period
+	var first, end int // the period covers times[first:end]
 	for i, at := range times {
 		if next := firstFrom(at + window + 1); next-i >= end-first {
 			first = i

@@ -36,9 +36,11 @@ type Sample struct {
 	AuthWait       time.Duration // how long clients wait for the Authenticator
 }
 
-// Meter derives the level from samples. One goroutine calls Update and MemoryNeeded, and any may call the rest.
+// Meter derives the load level from samples. Update and MemoryNeeded must be called from a single goroutine. The other
+// methods are safe for concurrent use.
 type Meter struct {
-	// IgnoreLag is for tests, whose machine may be slow.
+	// IgnoreLag keeps the lag of the event loops from raising the level. Tests set it, because their machine may be
+	// slow.
 	IgnoreLag bool
 
 	sustainedLag, sustainedCrowd sustained
@@ -97,8 +99,9 @@ func (m *Meter) Update(s Sample, log *slog.Logger) {
 // releaseEvery is the shortest time between two releases of the caches while the broker stays busy.
 const releaseEvery = 2 * time.Second
 
-// MemoryNeeded returns the memory in use. If clients would be refused because of it, it first releases the caches and
-// collects garbage, without which the figure of an idle broker would not fall.
+// MemoryNeeded returns the memory in use. If the amount is so high that clients would be refused, it releases the
+// caches, collects garbage and measures again. Without a forced collection, the figure would never fall on an idle
+// broker.
 func (m *Meter) MemoryNeeded(inUse func() int64, budget int64, releaseCaches func()) int64 {
 	memory := inUse()
 	begin := time.Now()
@@ -128,17 +131,17 @@ func MemoryInUse() int64 {
 	return int64(n)
 }
 
-// samples is the number of consecutive measurements that have to show an overload. A moment in which the machine
-// does something else does not count.
+// samples is the number of consecutive measurements that have to show an overload, so that a brief stall of the machine
+// does not count.
 const samples = 12
 
-// sustained has the last samples of a value.
+// sustained holds the most recent samples of a value.
 type sustained struct {
 	last [samples]int64
 	n    int
 }
 
-// add adds a sample, and returns the lowest of the last ones.
+// add records a sample and returns the minimum of the recent samples.
 func (l *sustained) add(x int64) int64 {
 	l.last[l.n%samples] = x
 	l.n++
@@ -189,7 +192,8 @@ func assess(was Level, f figures) (is Level, why string) {
 	return Normal, ""
 }
 
-// crowd returns how close the clients that connect are to one of their limits, in percent, and explains it.
+// crowd returns the highest utilization, in percent, among the limits on connecting clients, and a description of that
+// load.
 func crowd(c transport.ConnectLoad, wait time.Duration) (percent int64, why string) {
 	for _, x := range []struct {
 		percent int64

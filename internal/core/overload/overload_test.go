@@ -45,7 +45,7 @@ func TestLagMustLast(t *testing.T) {
 	var l sustained
 	for i := range 3 * samples {
 		if got := l.add(5000); (got > 0) != (i >= samples-1) {
-			t.Errorf("sample %d: %v", i, got)
+			t.Errorf("sample %d: got %v, want a positive value exactly from sample %d on", i, got, samples-1)
 		}
 	}
 	if got := l.add(1); got != 1 {
@@ -75,7 +75,7 @@ func TestCrowd(t *testing.T) {
 		var f figures
 		f.crowd, f.waiting = crowd(room, x.wait)
 		if got, why := assess(x.was, f); got != x.want || !strings.Contains(why, x.why) {
-			t.Errorf("%+v: %v, %s", x, got, why)
+			t.Errorf("%+v: got %v, %q; want %v, %q", x, got, why, x.want, x.why)
 		}
 		f.lag = time.Second
 		if x.was == Normal {

@@ -1,12 +1,13 @@
 package qos
 
-// The slots of a window have consecutive places, which count like packet identifiers. A message usually has the
-// identifier of its place, so that its slot can be computed. Sender.displaced has the places of the others.
+// Each slot in the window has a number, called its place. Places are consecutive, and wrap from 65535 to 1 like packet
+// identifiers. A message's identifier usually equals its place, so its slot can be found by subtraction. Where the two
+// differ, Sender.displaced maps the identifier to the place.
 
 // maxID is the highest packet identifier.
 const maxID = 65535
 
-// Advance returns the packet identifier that comes n after id. The one after 0, and after the highest, is 1.
+// Advance returns the packet identifier that comes n steps after id. Both 0 and 65535 are followed by 1.
 func Advance(id uint16, n uint64) uint16 {
 	if n == 0 {
 		return id
@@ -14,7 +15,7 @@ func Advance(id uint16, n uint64) uint16 {
 	return uint16((uint64(id)+(n-1)%maxID)%maxID + 1)
 }
 
-// Upcoming returns the packet identifier that the next message will get unless it has one, or 0 if all are in use.
+// Upcoming returns the packet identifier that the Sender will assign next, or 0 if all identifiers are in use.
 func (s *Sender) Upcoming() uint16 {
 	switch {
 	case int(s.win.n) >= maxID:
@@ -29,9 +30,9 @@ func (s *Sender) Upcoming() uint16 {
 	return id
 }
 
-// Skip reserves the upcoming packet identifier for another kind of packet. It returns 0 if all are in use. The Sender
-// will assign the same identifier again after all others. Callers have to skip it then if it is still in use
-// [MQTT-2.2.1-3].
+// Skip takes the next packet identifier for a packet other than PUBLISH. It returns 0 if all identifiers are in use.
+// The Sender reaches the same identifier again when the sequence wraps around. If it is still in use then, the caller
+// must skip it again [MQTT-2.2.1-3].
 func (s *Sender) Skip() (id uint16) {
 	if id = s.Upcoming(); id == 0 {
 		return 0
@@ -41,7 +42,7 @@ func (s *Sender) Skip() (id uint16) {
 	return id
 }
 
-// push appends a slot that has its identifier to the window.
+// push appends x to the window. x.ID must be set.
 func (s *Sender) push(x Slot) {
 	if s.win.n == 0 {
 		s.first = x.ID
@@ -68,7 +69,8 @@ func (s *Sender) pop() {
 	}
 }
 
-// place returns the place of slot i.
+// place returns the number of slot i of the window. Slots are numbered consecutively from s.first, and the numbers wrap
+// like packet identifiers.
 func (s *Sender) place(i int) uint16 {
 	place := int(s.first) + i
 	if place > maxID {
@@ -77,7 +79,8 @@ func (s *Sender) place(i int) uint16 {
 	return uint16(place)
 }
 
-// index returns the index of the slot at a place. It is beyond the window if there is none.
+// index converts a slot's place to its index in the window. If no slot has that place, the index is past the end of the
+// window.
 func (s *Sender) index(place uint16) uint16 {
 	if place < s.first {
 		return place + (maxID - s.first)

@@ -1,7 +1,7 @@
 package qos
 
-// Receiver is the receiving half. It knows the identifiers of QoS 2 messages that wait for their PUBREL, and counts the
-// messages in flight on this connection. The zero value is ready for use.
+// Receiver is the receiving side of the QoS handshakes. It tracks the identifiers of QoS 2 messages that wait for their
+// PUBREL, and counts the messages in flight on this connection. The zero value is ready for use.
 type Receiver struct {
 	set  []uint32 // open addressing, the length is a power of two; an identifier with flags, or 0
 	n    int      // identifiers in set

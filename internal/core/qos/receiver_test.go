@@ -109,7 +109,7 @@ func TestReceiverHoldsEveryIdentifier(t *testing.T) {
 	var r Receiver
 	for id := 1; id <= 65535; id++ {
 		if dup, ok := r.Publish(uint16(id)); dup || !ok {
-			t.Fatalf("Publish %d: %v %v", id, dup, ok)
+			t.Fatalf("Publish(%d) = %v, %v; want false, true", id, dup, ok)
 		}
 	}
 	for id := 65535; id >= 1; id-- {
@@ -118,7 +118,7 @@ func TestReceiverHoldsEveryIdentifier(t *testing.T) {
 		}
 	}
 	if r.Len() != 65535 {
-		t.Fatalf("Len %d", r.Len())
+		t.Fatalf("Len() = %d, want 65535", r.Len())
 	}
 	for id := 1; id <= 65535; id++ {
 		if !r.Release(uint16(id)) || r.Held(uint16(id)) {
@@ -173,7 +173,7 @@ func TestReceiverIDsStops(t *testing.T) {
 	}
 	ids := slices.Sorted(r.IDs)
 	if len(ids) != 10 || ids[0] != 1 || ids[9] != 10 {
-		t.Errorf("IDs: %d", ids)
+		t.Errorf("got identifiers %d, want 1 to 10", ids)
 	}
 }
 

@@ -53,7 +53,7 @@ func TestRestore(t *testing.T) {
 				t.Errorf("a new one has %d, want %d", got, id(6))
 			}
 			if _, r := s.Record(id(0), false); r != Release {
-				t.Errorf("PUBREC: %v", r)
+				t.Errorf("PUBREC: got result %v, want Release", r)
 			}
 			for _, n := range []int{0, 2} {
 				if x, ok := s.Ack(packet.PUBCOMP, id(n)); !ok || x.Flags&Durable == 0 {
@@ -61,12 +61,12 @@ func TestRestore(t *testing.T) {
 				}
 			}
 			if _, r := s.Record(id(5), false); r != Release {
-				t.Errorf("PUBREC: %v", r)
+				t.Errorf("PUBREC: got result %v, want Release", r)
 			}
 			s.Ack(packet.PUBCOMP, id(5))
 			s.Ack(packet.PUBACK, id(6))
 			if s.Live() != 0 || s.win.n != 0 || s.Bytes != 0 || s.inFlight != 0 {
-				t.Errorf("left: %+v", s)
+				t.Errorf("got %+v, want an empty Sender", s)
 			}
 		})
 	}

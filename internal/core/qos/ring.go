@@ -65,8 +65,8 @@ func (r *ring) shrink(p *Pool) {
 	}
 }
 
-// Pool passes memory from Senders that have become idle to busy ones, so that a burst allocates nothing and leaves
-// nothing behind. It is safe for concurrent use. A nil Pool keeps nothing.
+// Pool recycles slot buffers from idle Senders to busy Senders, so that a burst neither allocates nor leaves large
+// buffers behind. It is safe for concurrent use. A nil Pool is valid and recycles nothing.
 type Pool struct {
 	bySize [11]sync.Pool // *Slot, by the logarithm of their number
 }
@@ -87,7 +87,7 @@ func (p *Pool) get(size int) []Slot {
 	return make([]Slot, size)
 }
 
-// put takes empty slots.
+// put returns a buffer to the pool. Its slots must be zeroed.
 func (p *Pool) put(slots []Slot) {
 	if to := p.of(len(slots)); to != nil {
 		to.Put(&slots[0])

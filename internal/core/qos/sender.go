@@ -2,23 +2,26 @@ package qos
 
 import "github.com/myelin-mqtt/myelin/packet"
 
-// Sender is the sending half. The zero value is ready for use when Max is set.
+// Sender is the sending side of the QoS handshakes. The zero value is ready for use once Max is set. The caller
+// provides the locking.
 //
-// It assigns packet identifiers in sequence, unless a message brings its own. The window is in the order of sending, in
-// which messages are also sent again [MQTT-4.6.0-1].
+// A Sender assigns packet identifiers in sequence, unless a message already has one. The window holds the messages in
+// the order of sending, which is also the order of retransmission [MQTT-4.6.0-1]. A message that is acknowledged out of
+// order leaves a Free slot, but the first slot of the window is never Free. Thus inFlight <= live <= win.n.
 type Sender struct {
 	win   ring // from the oldest unacknowledged message to the newest
 	queue ring // messages that wait for room in the window
-	// displaced maps identifiers to places, see identifier.go. It is nil unless the window has needed it.
+	// displaced gives the place in the window of each message whose identifier is out of sequence; see identifier.go.
+	// It is nil until there is such a message.
 	displaced map[uint16]uint16
 	// Pool may be nil.
 	Pool *Pool
-	// Bytes are the topics and payloads in the window, and QueueBytes those in the queue.
+	// Bytes is the total size of the topics and payloads in the window. QueueBytes is the same total for the queue.
 	Bytes, QueueBytes int
 	first             uint16 // the place of the first slot in the window; 0: no identifier was assigned yet
 	live              uint16 // slots in the window that are not Free
-	inFlight          uint16 // slots in the window that are counted
-	next              uint16 // index of the first slot in the window that Next has to return; its length if there is none
+	inFlight          uint16 // slots in the window that count against Max
+	next              uint16 // index of the first slot in the window that Next has to return; win.n if there is none
 	resumed           uint16 // slots before this index are from an earlier connection
 	// Max is the peer's Receive Maximum, or a lower limit of this side. It is at least 1.
 	Max uint16
@@ -28,7 +31,10 @@ type Sender struct {
 
 // Room returns how many more messages may be sent now.
 func (s *Sender) Room() int {
-	if s.next < s.resumed || int(s.win.n) >= maxID || s.inFlight >= s.Max || (s.MaxBytes > 0 && s.Bytes >= int(s.MaxBytes)) {
+	if s.next < s.resumed || int(s.win.n) >= maxID || s.inFlight >= s.Max {
+		return 0
+	}
+	if s.MaxBytes > 0 && s.Bytes >= int(s.MaxBytes) {
 		return 0
 	}
 	return int(min(s.Max-s.inFlight, uint16(maxID-int(s.win.n))))
@@ -43,9 +49,9 @@ func (s *Sender) Queued() int { return int(s.queue.n) }
 // Pending reports whether the window has slots that still have to be sent on this connection.
 func (s *Sender) Pending() bool { return s.next < uint16(s.win.n) }
 
-// Send returns the packet identifier of x, and assigns one if x has none. If the window is full, other messages are
-// queued or the identifier is in use, it queues x and returns 0. A message that has entered the window must be sent
-// immediately, unless it is Held. [MQTT-2.2.1-4], [MQTT-4.9.0-2]
+// Send adds x to the window and returns its packet identifier, assigning one if x has none. If the window is full,
+// other messages are queued or the identifier is in use, Send queues x and returns 0. The caller must immediately send
+// a message that has entered the window, unless it is Held. [MQTT-2.2.1-4], [MQTT-4.9.0-2]
 func (s *Sender) Send(x Slot) (id uint16) {
 	if s.queue.n > 0 || s.Room() == 0 || s.inUse(x.ID) {
 		s.QueueBytes += x.size()
@@ -55,12 +61,12 @@ func (s *Sender) Send(x Slot) (id uint16) {
 	return s.enter(x)
 }
 
-// Next returns the next message to send: first those in the window that were not sent on this connection yet, in their
-// order, then the oldest from the queue.
+// Next returns the next message to send. Messages in the window that have not been sent on this connection come first,
+// in order, followed by the queued messages.
 //
-// ok is false if there is none or the window is full. Messages must not overtake each other, so it is also false if the
-// next one is Held or its identifier is in use. Only a message from the queue may be returned as Held: it has just
-// entered the window, and the caller has to store its identifier.
+// ok is false if there is no message or the window is full. Messages must not overtake each other, so ok is also false
+// if the next message is Held or its identifier is in use. The exception is a Held message from the queue: Next returns
+// it as it enters the window, so that the caller can store its identifier.
 func (s *Sender) Next() (id uint16, x Slot, ok bool) {
 	if s.Pending() {
 		p := s.win.at(int(s.next))
@@ -87,7 +93,7 @@ func (s *Sender) Next() (id uint16, x Slot, ok bool) {
 	return s.enter(x), x, true
 }
 
-// skipSent moves next to the next slot that has to be sent.
+// skipSent advances s.next to the first slot that still has to be sent.
 func (s *Sender) skipSent() {
 	for ; s.Pending(); s.next++ {
 		if p := s.win.at(int(s.next)); p.Flags&handedOut == 0 && (p.State == Sent || p.State == Held) {
@@ -121,7 +127,7 @@ func (s *Sender) DropQueued(drop func(*Slot) bool) {
 	s.queue.shrink(s.Pool)
 }
 
-// DropFunc is DropQueued for the window and the queue.
+// DropFunc removes the messages for which drop returns true, from both the window and the queue.
 func (s *Sender) DropFunc(drop func(*Slot) bool) {
 	var ids []uint16
 	for id, x := range s.Unacked {
@@ -204,15 +210,15 @@ type RecordResult uint8
 
 // The results of a PUBREC.
 const (
-	// Unknown: no QoS 2 message waits for it. Answer with PUBREL and reason code 0x92.
+	// Unknown means that no QoS 2 message waits for this PUBREC. Answer with PUBREL and reason code 0x92.
 	Unknown RecordResult = iota
-	// Release: send the PUBREL [MQTT-4.3.3-4].
+	// Release means that the caller must send the PUBREL [MQTT-4.3.3-4].
 	Release
-	// Repeat: send the PUBREL again.
+	// Repeat means that the PUBREC is a duplicate. Send the PUBREL again.
 	Repeat
-	// Wait: the store is still recording the first PUBREC. Send the PUBREL when it has.
+	// Wait means that the store is still recording the first PUBREC. Send the PUBREL when the store is done.
 	Wait
-	// Ended: the receiver has refused the message. Send nothing [MQTT-4.4.0-2].
+	// Ended means that the receiver has refused the message. Send nothing [MQTT-4.4.0-2].
 	Ended
 )
 
@@ -242,12 +248,11 @@ func (s *Sender) Record(id uint16, failed bool) (x Slot, r RecordResult) {
 	return Slot{}, Unknown
 }
 
-// Hold lets a message wait for the store, or ends that wait. Use Held and then Sent for its PUBLISH, and Recorded and
-// then Released for its PUBREL.
+// Hold sets the state of a message, to begin or end a wait for the store. To delay the PUBLISH, set Held and later
+// Sent. To delay the PUBREL, set Recorded and later Released. ok is false if the identifier is not in flight.
 //
-// A PUBLISH that may be sent is returned by Next when it is its turn, because the store may answer in another order
-// than that of the messages [MQTT-4.6.0-5]. The PUBREL has to be sent by the caller. ok is false if the identifier is
-// not in flight.
+// After the wait, the caller sends a PUBREL itself, but must get a PUBLISH from Next. This keeps the messages in order
+// even if the store answers out of order [MQTT-4.6.0-5].
 func (s *Sender) Hold(id uint16, st State) (x Slot, ok bool) {
 	p, i := s.find(id)
 	if p == nil {
@@ -272,7 +277,7 @@ func (s *Sender) Settle(id uint16, from State) (ok bool) {
 	return true
 }
 
-// free finishes a slot.
+// free ends the handshake of slot p, and returns the slot's former content.
 func (s *Sender) free(p *Slot) (x Slot) {
 	x = *p
 	s.Bytes -= p.size()
@@ -331,7 +336,8 @@ func (s *Sender) Restore(id uint16, x Slot) (ok bool) {
 	return true
 }
 
-// Unacked yields everything in the window in the order of sending, and then what is queued, with the identifier 0.
+// Unacked yields the messages in the window in the order of sending, and then the queued messages. For a queued
+// message, id is 0.
 func (s *Sender) Unacked(yield func(id uint16, x *Slot) bool) {
 	for i := range int(s.win.n) {
 		if p := s.win.at(i); p.State != Free && !yield(p.ID, p) {

@@ -94,7 +94,7 @@ func TestAcknowledgedBeforeSentAgain(t *testing.T) {
 	}
 	s.Resume(1, func(id uint16) { t.Errorf("PUBREL of %d", id) })
 	if id, x, ok := s.Next(); !ok || id != 1 || x.Flags&Resend == 0 {
-		t.Fatalf("Next: %d %+v %v", id, x, ok)
+		t.Fatalf("Next() = %d, %+v, %v; want identifier 1 with the flag Resend", id, x, ok)
 	}
 	if _, ok := s.Ack(packet.PUBACK, 2); !ok {
 		t.Fatal("2 is not in flight")

@@ -13,18 +13,18 @@ type State uint8
 const (
 	// Free means that the handshake is finished.
 	Free State = iota
-	// Held has a packet identifier, and waits for the store before it may be sent. Hold and Settle end the wait, and
-	// Next returns it then.
+	// Held means that the message has a packet identifier, but must wait for the store before it is sent. Once Hold or
+	// Settle ends the wait, Next returns the message.
 	Held
-	// Sent waits for a PUBACK (QoS 1) or a PUBREC (QoS 2).
+	// Sent means that the message waits for a PUBACK (QoS 1) or a PUBREC (QoS 2).
 	Sent
-	// Recorded has received its PUBREC, and waits for the store before the PUBREL may be sent.
+	// Recorded means that the PUBREC has arrived, and the PUBREL must wait for the store.
 	Recorded
-	// Released waits for a PUBCOMP. The message itself is no longer needed.
+	// Released means that the slot waits for a PUBCOMP. The message itself is no longer needed.
 	Released
 )
 
-// Flags of a Slot. The Sender only uses Resend, which it sets.
+// Flags of a Slot. The Sender sets Resend, and ignores the other exported flags.
 const (
 	// Retain means that the message is sent with the RETAIN flag.
 	Retain uint8 = 1 << iota
@@ -62,15 +62,15 @@ type Slot struct {
 // WasSent reports whether the receiver may have the message.
 func (x *Slot) WasSent() bool { return x.Flags&(handedOut|Resend) != 0 }
 
-// Summarize makes a slot without Msg stand for a message with this topic, size of the payload and Publish.At. Such a
-// slot must enter the window at once, and cannot be sent again.
+// Summarize records a message's topic, payload size and Publish.At in a slot that does not keep the message itself.
+// Such a slot must enter the window at once, and cannot be retransmitted.
 func (x *Slot) Summarize(topic string, payload int, at uint32) {
 	x.topic = unsafe.StringData(topic)
 	x.topicLen = uint16(len(topic))
 	x.LSN = uint64(len(topic)+payload)<<32 | uint64(at)
 }
 
-// Summary returns the topic and the Publish.At of the message. The topic is empty if the receiver has the message.
+// Summary returns the topic and the Publish.At of the message. The topic is empty once a PUBREC has arrived.
 func (x *Slot) Summary() (topic string, at uint32) {
 	switch {
 	case x.Msg != nil:
@@ -81,7 +81,7 @@ func (x *Slot) Summary() (topic string, at uint32) {
 	return "", 0
 }
 
-// size returns the bytes that count for limits.
+// size returns the length of the message's topic plus its payload, which is what the byte limits count.
 func (x *Slot) size() int {
 	switch {
 	case x.Msg != nil:

@@ -13,8 +13,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Activity is something that a client has done recently. The kind says which fields it has. Texts have at most 256
-// bytes.
+// Activity is something that a client has done recently. Kind determines which fields are set. Strings are truncated to
+// 256 bytes.
 type Activity struct {
 	Kind     ActivityKind
 	At       time.Time
@@ -26,17 +26,17 @@ type Activity struct {
 	Text     string
 	// Expiry is the session's expiry interval, and WillDelay the will's delay, both in seconds.
 	Expiry, WillDelay uint32
-	Messages          int // that the client has published on the connection
+	Messages          int // number of messages that the client published on the connection
 	KeepAlive         uint16
 	QoS               packet.QoS
-	// Resumed means that the client has continued a session, and Replaced that it has discarded one with subscriptions;
-	// a node of a cluster does not know that.
+	// Resumed means that the client continued a session. Replaced means that it discarded a session that had
+	// subscriptions, which a cluster node cannot detect.
 	CleanStart, Resumed, Replaced bool
 	Retain, Empty, Dup            bool
 	PacketID                      uint16
 	Checksum                      uint32 // of the payload; 0 if it is unknown
-	Sampled                       bool   // later messages of this topic and second are not remembered
-	Filtered                      bool   // the access rules then denied single messages; for all kinds
+	Sampled                       bool   // later messages on this topic in the same second were not recorded
+	Filtered                      bool   // at the time, the access rules could deny individual messages; set for all kinds
 }
 
 // ActivityKind is what a client has done.
@@ -54,31 +54,32 @@ const (
 	activityKinds
 )
 
-// ActivityReport is what the broker remembers.
+// ActivityReport lists the recent client activities that the broker remembers.
 type ActivityReport struct {
 	Activities []Activity // the oldest first
-	// Each client that has connected since ClientsSince is remembered, and each topic that had a message since
-	// TopicsSince.
+	// The report covers every client that has connected since ClientsSince, and every topic that has had a message
+	// since TopicsSince.
 	ClientsSince, TopicsSince time.Time
 	RulesChanged              time.Time // the last change of the access rules, or the start
 	// QueuesQoS0 means that messages with QoS 0 wait for absent clients.
 	QueuesQoS0 bool
-	// Unacknowledged are messages with QoS 1 that a subscriber had not acknowledged when its connection ended, the
-	// latest first. They have At and ClientID of that connection, Topic and Checksum.
+	// Unacknowledged lists the QoS 1 messages that a subscriber had not acknowledged when its connection ended, the
+	// latest first. At and ClientID describe the end of the connection; Topic and Checksum describe the message.
 	Unacknowledged []Activity
 }
 
 const (
 	// MessagesPerTopic is how many messages of one topic are remembered.
 	MessagesPerTopic = 8
-	// ActivitiesPerClient is how many other activities of one client are remembered.
+	// ActivitiesPerClient is how many activities of one client are remembered, not counting published messages.
 	ActivitiesPerClient = 24
-	// MaxActive is how many clients are remembered, and how many topics. A small budget lowers it.
+	// MaxActive is the maximum number of clients, and of topics, that are remembered. A small memory budget lowers the
+	// limit.
 	MaxActive = 2048
 )
 
-// activities remembers what clients have done, to explain later why a message did not arrive. One client or topic
-// cannot push out the activities of others.
+// activities remembers what clients have done, to explain later why a message did not arrive. Each client and each
+// topic has its own bounded list, so a busy client cannot evict the activities of a quiet client.
 type activities struct {
 	mu              sync.Mutex // may be locked while any other lock is held
 	clients, topics activityTable
@@ -91,7 +92,7 @@ type activityTable struct {
 	forgotten int64 // activities up to this time may be missing
 }
 
-// activity is an Activity in less memory.
+// activity is the compact form in which an Activity is stored.
 type activity struct {
 	at                            int64
 	text                          string // the publisher of a message; else Topic or Text
@@ -114,7 +115,8 @@ type unacknowledged struct {
 	checksum      uint32
 }
 
-// Activity returns what clients have done since the broker has started. It leaves QueuesQoS0 to the caller.
+// Activity returns the remembered activities. started is the broker's start time. The caller must fill in the report's
+// QueuesQoS0.
 func (m *Memory) Activity(started int64) ActivityReport {
 	a := &m.activities
 	var all []keyed[string, activity]
@@ -147,7 +149,7 @@ func (m *Memory) Activity(started int64) ActivityReport {
 	return r
 }
 
-// describe returns the Activity of the client or the topic key.
+// describe expands x to an Activity. key is the client identifier or the topic under which x is stored.
 func (x *activity) describe(key string, at time.Time) Activity {
 	r := Activity{
 		Kind: x.kind, At: at, ClientID: key, Username: x.user, Topic: x.text, Code: x.code, Expiry: x.expiry, QoS: x.qos,
@@ -185,13 +187,15 @@ func (m *Memory) addToClient(clientID string, x activity) {
 	m.add(&a.clients, a.clients.find(id), func() string { return id }, x, ActivitiesPerClient)
 }
 
-// LastStart returns when a client last connected, or zero, and whether it asked for a clean start then.
+// LastStart returns when a client last connected and whether it asked for a clean start. The time is zero if no
+// connection is remembered.
 func (m *Memory) LastStart(clientID string) (at time.Time, clean bool) {
 	at, x := m.lastConnect(clientID)
 	return at, x.cleanStart
 }
 
-// LastAdmission returns when a client last connected, or zero, and who it was then.
+// LastAdmission returns when a client last connected, and with which user name and address. The time is zero if no
+// connection is remembered.
 func (m *Memory) LastAdmission(clientID string) (time.Time, cause.Peer) {
 	at, x := m.lastConnect(clientID)
 	return at, cause.Peer{User: x.user, Address: x.address}
@@ -215,7 +219,10 @@ func (m *Memory) lastConnect(clientID string) (time.Time, activity) {
 func (m *Memory) addToTopic(e *event.Event) {
 	p := e.Message
 	x := activity{kind: MessagePublished, text: e.ClientID, qos: p.QoS(), retain: p.Retain(), empty: len(p.Payload()) == 0}
-	x.dup, x.packetID, x.number, x.sampled = p.Dup(), p.ID, checksum(p.Payload()), e.Sampled
+	x.dup = p.Dup()
+	x.packetID = p.ID
+	x.number = checksum(p.Payload())
+	x.sampled = e.Sampled
 	x.filtered = m.o.Filters()
 	name := p.Topic()
 	if len(name) > TextBytes {
@@ -234,7 +241,8 @@ func (m *Memory) addToTopic(e *event.Event) {
 	}
 }
 
-// checksum tells payloads apart, alike on all nodes. Of a long one it reads the length and both ends. It is never 0.
+// checksum returns a nonzero checksum of payload that is the same on all nodes. For a long payload it covers only the
+// length and both ends.
 func checksum(payload []byte) uint32 {
 	const end = 2 << 10
 	sum := uint32(len(payload))
@@ -245,7 +253,8 @@ func checksum(payload []byte) uint32 {
 	return max(crc32.Update(sum, crc32.IEEETable, payload), 1)
 }
 
-// add appends x to the list of a key in a table, which is nil if the key is new. The caller holds mu.
+// add appends x to list, and evicts an entry if the list already has limit entries. If list is nil, add first creates a
+// list for key in the given table. The caller holds activities.mu.
 func (m *Memory) add(to *activityTable, list *[]activity, key func() string, x activity, limit int) {
 	if list == nil {
 		list = to.insert(key(), int(m.o.Budget().Share(MaxActive)))
@@ -260,11 +269,13 @@ func (m *Memory) add(to *activityTable, list *[]activity, key func() string, x a
 	}
 	a := &m.activities
 	a.last = max(a.last+1, m.o.Now())
-	x.at, x.text = a.last, cut(x.text)
+	x.at = a.last
+	x.text = cut(x.text)
 	*list = append(*list, x)
 }
 
-// oldestOfCommonKind chooses the activity to forget, so that many connections do not hide one subscription.
+// oldestOfCommonKind returns the index of the oldest activity of the most frequent kind. Evicting that activity keeps
+// many reconnects from pushing out a single subscription.
 func oldestOfCommonKind(all []activity) int {
 	var counts [activityKinds]int
 	for i := range all {

@@ -13,19 +13,19 @@ type Ending struct {
 	Failure
 	Cause cause.Cause
 
-	// The rest is zero for a refusal. Both times count up to the last input, because the broker may notice an end much
-	// later.
+	// The remaining fields are zero for a refusal. For Awake and Rested, a connection ends with its last input, because
+	// the broker may notice the actual end much later.
 	Began    time.Time     `json:",omitzero"`  // zero if it is unknown
-	Awake    time.Duration `json:",omitempty"` // from Began on
-	Rested   time.Duration `json:",omitempty"` // between the connection before and Began; 0 if it is unknown
-	Messages uint32        `json:",omitempty"` // that the client has published
+	Awake    time.Duration `json:",omitempty"` // how long the connection lasted
+	Rested   time.Duration `json:",omitempty"` // from the previous connection's end to Began; 0 if unknown
+	Messages uint32        `json:",omitempty"` // number of messages that the client published
 }
 
 // Endings are the failures that one or more brokers remember.
 type Endings struct {
 	All []Ending // the latest first
-	// Failures up to these times may have been forgotten. Harmless ones have a memory of their own, so that a health
-	// check does not push out the others.
+	// Failures up to these times may have been forgotten. Harmless failures are kept separately, so that health checks
+	// do not evict real failures.
 	Forgotten, HarmlessForgotten time.Time
 }
 
@@ -41,7 +41,7 @@ func (e *Endings) Merge(other Endings) {
 	}
 }
 
-// Endings returns those of a client. An empty clientID selects all clients.
+// Endings returns the failed connections of a client. An empty clientID selects all clients.
 func (m *Memory) Endings(clientID string) Endings {
 	match := func(x Ending) bool { return clientID == "" || x.ClientID == clientID }
 	all := Endings{All: m.failures.latest(match), Forgotten: m.failures.lastReplaced().At}
@@ -59,7 +59,8 @@ func (m *Memory) Failures(clientID string) (all []Failure) {
 	return all
 }
 
-// addFailure remembers an event that is not among the activities yet.
+// addFailure records the failed connection that e reports. Call it before adding e to the client's activities, which it
+// searches for the end of the previous connection.
 func (m *Memory) addFailure(e *event.Event) {
 	x := Ending{Messages: e.Messages, Failure: Failure{
 		At: m.wallNow(), ClientID: e.ClientID, Username: cut(e.Username), Address: e.Address,

@@ -12,13 +12,13 @@ import (
 // Loss describes messages that one client has lost for one reason.
 type Loss struct {
 	ClientID string
-	// Refused reports whether the client published the messages, and the broker did not accept them. Otherwise it
-	// should have received them.
+	// Refused is true if the client published the messages and the broker did not accept them. It is false if the
+	// client is a subscriber that should have received them.
 	Refused  bool
 	Why      event.DropReason
 	Topic    string // of the last message, at most 256 bytes; empty if it was only on the disk
 	Messages uint64
-	// First and Last are the seconds of the first and the last loss.
+	// First and Last are the times of the first and the last loss, to the second.
 	First, Last time.Time
 }
 
@@ -42,7 +42,7 @@ type losses struct {
 	messages ring[lostTopic]
 }
 
-// lostTopic is a LostMessage.
+// lostTopic is the form in which a LostMessage is stored.
 type lostTopic struct {
 	lossKey
 	topic string

@@ -16,12 +16,12 @@ import (
 type Options struct {
 	Now        func() int64           // the broker's clock, in Unix nanoseconds
 	Wall       func(int64) time.Time  // converts a result of Now
-	WallSecond func(uint32) time.Time // converts one in seconds
+	WallSecond func(uint32) time.Time // converts a reading of the broker's clock in seconds
 	Budget     func() budget.Memory
-	Filters    func() bool // the access rules deny single messages
+	Filters    func() bool // reports whether the access rules may deny individual messages
 }
 
-// Memory has the latest events. It is safe for concurrent use.
+// Memory holds a broker's latest events. It is safe for concurrent use.
 type Memory struct {
 	o          Options
 	activities activities
@@ -65,13 +65,13 @@ type Denial struct {
 }
 
 const (
-	// TextBytes is how many bytes of a client's text are remembered.
+	// TextBytes is the length in bytes to which strings from a client, such as topics, are truncated.
 	TextBytes = 256
 	// ringSize is how many events each ring remembers.
 	ringSize = 1024
 )
 
-// New returns a Memory that reads a stream for as long as that exists.
+// New returns a Memory that records the events of s for the lifetime of the stream.
 func New(s *event.Stream, o Options) *Memory {
 	m := &Memory{o: o}
 	s.Read(m.Read, event.RulesChanged, event.Admitted, event.ConnectRefused, event.Disconnected, event.Subscribed, event.Resubscribed,
@@ -144,5 +144,5 @@ func (m *Memory) addDenial(e *event.Event) {
 
 func (m *Memory) wallNow() time.Time { return m.o.Wall(m.o.Now()) }
 
-// cut limits a client's text, so that remembering it takes bounded memory.
+// cut truncates a string from a client to TextBytes, so that remembering it takes bounded memory.
 func cut(s string) string { return phrase.Cut(s, TextBytes) }

@@ -45,7 +45,7 @@ func (r *ring[T]) latest(match func(T) bool) (all []T) {
 	return all
 }
 
-// keyedRing has a value for each of the latest keys. The caller guards it.
+// keyedRing is a map of bounded size that evicts its oldest key. The caller provides the locking.
 type keyedRing[K comparable, V any] struct {
 	all    []keyed[K, V]
 	oldest int
@@ -65,7 +65,8 @@ func (r *keyedRing[K, V]) find(key K) *V {
 	return nil
 }
 
-// insert adds a key. If there are already limit keys, it replaces the oldest, whose value the caller has to overwrite.
+// insert adds a key and returns a pointer to its value. If there are already limit keys, the oldest is evicted. The
+// pointer then refers to the evicted value, which the caller must overwrite.
 func (r *keyedRing[K, V]) insert(key K, limit int) *V {
 	if r.index == nil {
 		r.index = map[K]int{}

@@ -10,15 +10,15 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/quota"
 )
 
-// Limiter remembers which clients have connected recently, to find those that reconnect all the time. It
-// distinguishes users with the same client identifier, so that one user cannot slow down another.
+// Limiter tracks recent connections to find clients that reconnect constantly. It distinguishes users with the same
+// client identifier, so that one user cannot slow down another.
 type Limiter struct {
 	mu          sync.Mutex
 	histories   map[Client]*history
 	nextCleanup int // number of histories at which old ones are removed
 }
 
-// Client is a client identifier and the tag of its user name.
+// Client identifies a client by its client identifier and a numeric tag for its user name.
 type Client struct {
 	ID   string
 	User uint32
@@ -27,17 +27,17 @@ type Client struct {
 // history counts the recent connections of a client.
 type history struct {
 	all        quota.Bucket // every connection
-	disruptive quota.Bucket // connections that disturbed others
+	disruptive quota.Bucket // connections that disturbed other clients
 	lastAddr   netip.Addr   // of the last connection
 	loggedAt   int64        // when the log last had a line about the client
 }
 
-// A client is logged when it exceeds one connection per second by a burst of logAhead.
+// A client is logged when it gets more than logAhead ahead of a rate of one connection per second.
 //
-// Only disruptive connections are throttled: those that replace another connection, or arrive while other clients wait.
-// After the allowed burst, each one waits for throttleDelay. Parallel connections could evade the delay,
-// so after twice that burst they are refused. Refusals do not count, so the client still gets in once per second. A
-// script that connects for each message is never slowed down.
+// Only disruptive connections are throttled. A connection is disruptive if it replaces another connection, or arrives
+// while other clients wait. After the allowed burst, each disruptive connection waits for throttleDelay. Parallel
+// connections could evade the delay, so after twice that burst they are refused. Refusals do not count, so the client
+// still gets in once per second. A script that connects for each message is never slowed down.
 const (
 	logAhead      = 15 * time.Second
 	throttleDelay = time.Second
@@ -48,9 +48,10 @@ const (
 // TooOften is returned by Count when the client must be refused.
 const TooOften = -1
 
-// Count counts a connection. burst is how many disruptive connections are allowed at once. wait is how long this one
-// has to wait, or TooOften. log means that the client should be named in the log; before is the address of its last
-// connection.
+// Count records a connection. burst is how many disruptive connections are allowed without a delay.
+//
+// It returns the address of the client's previous connection, whether the client should be logged, and how long the new
+// connection has to wait. If wait is TooOften, the connection must be refused.
 func (l *Limiter) Count(who Client, from netip.Addr, now int64, burst int, disruptive bool) (
 	before netip.Addr, log bool, wait time.Duration) {
 	rate := quota.Per(1)

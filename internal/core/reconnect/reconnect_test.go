@@ -16,7 +16,7 @@ func TestVisits(t *testing.T) {
 	now := int64(1e18)
 	for i := range 1000 { // once per second is never too often
 		if _, log, wait := v.Count(Client{ID: "calm"}, a, now+int64(i)*1e9, 300, true); log || wait > 0 {
-			t.Fatalf("%d: %t, %v", i, log, wait)
+			t.Fatalf("connection %d: got log %t and wait %v, want neither", i, log, wait)
 		}
 	}
 	logged := 0

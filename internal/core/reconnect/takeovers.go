@@ -12,7 +12,8 @@ type Takeovers struct {
 	all map[HashedClient]takeoverRun
 }
 
-// HashedClient is a hash of the client identifier, which may be long, and the tag of its user name.
+// HashedClient identifies a client by a hash of its client identifier, which may be long, and a numeric tag for its
+// user name.
 type HashedClient struct {
 	ID   uint64
 	User uint32
@@ -27,15 +28,17 @@ type takeoverRun struct {
 }
 
 const (
-	// A device that has lost its network may replace its own old connection, but not this often.
+	// takeoversOfTwo is the number of takeovers in a series that indicates two devices. A single device that has lost
+	// its network may replace its own old connection, but not this often.
 	takeoversOfTwo = 4
 	takeoverGap    = 150 * time.Second // a longer gap ends a series
 	takeoverLine   = 61 * time.Minute  // between log lines; over an hour, so that the log limiter does not take them for repetitions
 	maxTakeovers   = 4096              // series that are remembered
 )
 
-// Add counts a takeover. It returns the number of takeovers since the last log line if it is time for another one:
-// there were many, or often says so, and the last line is an hour old.
+// Add records a takeover. If a log line is due, it returns the number of takeovers since the last line, and otherwise
+// 0. A line is due once there have been several takeovers in a row, or right away if often is true, but at most once an
+// hour for each series.
 func (o *Takeovers) Add(k HashedClient, now time.Time, often bool) (fresh int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -14,7 +14,7 @@ type Entry[T comparable] struct {
 	from   []*list[T] // the lists that it was merged from
 	weight int
 	cached bool
-	// Mark and CalmAt belong to the owner of the cache. They are 0 in a new entry.
+	// Mark and CalmAt are free for the owner of the cache to use. They are 0 in a new entry.
 	Mark, CalmAt uint32
 }
 
@@ -35,16 +35,17 @@ const (
 	CacheSlots = 8192
 	// maxCachedName is the length of the longest name that is cached, in bytes.
 	maxCachedName = 1024
-	// maxCachedSubs is the number of subscribers in all entries together. Entries share the lists of the table if
-	// possible, but an outdated list only exists for the entries that have it. Without this limit a few thousand topics
-	// with a few thousand subscribers each would fill the memory. A cache with fewer slots has a lower limit.
+	// maxCachedSubs limits the total number of subscribers in all entries. Entries share the table's lists where
+	// possible, but they also keep outdated lists alive. Without this limit, a few thousand topics with a few thousand
+	// subscribers each would fill the memory. A cache with fewer slots has a lower limit.
 	maxCachedSubs = 1 << 20
-	// maxCachedEntry is the number of subscribers in one entry. Of larger results the cache keeps only the latest.
+	// maxCachedEntry limits the number of subscribers in one entry. The cache keeps only the most recent result that
+	// exceeds this limit.
 	maxCachedEntry = maxCachedSubs / 16
 )
 
-// Cache caches the results for one loop. A name has two possible slots. An entry is made when a name is used for the
-// second time, so that names that are used once do not replace others. Entries are valid until the table's epoch
+// Cache caches the routing results of one event loop by topic name. Each name has two possible slots. A name is cached
+// on its second use, so that names that are used only once evict nothing. Entries are valid until the table's epoch
 // changes. A Cache is not safe for concurrent use.
 type Cache[T comparable] struct {
 	t       *Table[T]
@@ -58,7 +59,8 @@ type Cache[T comparable] struct {
 	large   Entry[T] // see maxCachedEntry
 }
 
-// slotTags are parts of hashes. With them a name that is not cached touches no entry, which may be far off in memory.
+// slotTags holds 16-bit hash fragments for one cache slot. They let a lookup detect a miss without reading the entry,
+// which is probably not in the processor's cache.
 type slotTags struct {
 	held uint16 // of the entry's name; 0: the slot is empty
 	seen uint16 // of the last name that was not found
@@ -66,7 +68,8 @@ type slotTags struct {
 
 func tagOf(h uint64) uint16 { return uint16(h>>48) | 1 }
 
-// NewCache returns a cache of t for the given number of names, rounded up to a power of two. 0: 8192.
+// NewCache returns a cache of t for the given number of names, rounded up to a power of two. If slots is 0, it uses
+// CacheSlots.
 func NewCache[T comparable](t *Table[T], slots int) *Cache[T] {
 	if slots <= 0 {
 		slots = CacheSlots
@@ -90,7 +93,8 @@ func (c *Cache[T]) Find(name []byte) *Entry[T] {
 	return c.miss(name, h, epoch, i, known)
 }
 
-// slot returns the slot that has a name, or else the one that it should get.
+// slot returns the index of the slot that holds name, whose hash is h. If name is not cached, known is false and i is
+// the slot in which to cache it.
 func (c *Cache[T]) slot(name []byte, h uint64) (i int, known bool) {
 	mask := uint64(len(c.entries) - 1)
 	first := int(h & mask)
@@ -115,8 +119,7 @@ func (c *Cache[T]) miss(name []byte, h, epoch uint64, i int, known bool) *Entry[
 	}
 	old := c.entries[i]
 	tag := tagOf(h)
-	// The search compares strings. This one is not used after the search, and the caller's bytes do not change
-	// meanwhile.
+	// The unsafe string is not used after the search, and the caller's bytes do not change meanwhile.
 	c.walker.walk(c.t, unsafe.String(&name[0], len(name)), h)
 	c.walker.name = ""
 	if known && slices.Equal(old.from, c.walker.lists) { // lists are immutable, so the change of the table was elsewhere
@@ -147,7 +150,8 @@ func (c *Cache[T]) miss(name []byte, h, epoch uint64, i int, known bool) *Entry[
 	return n
 }
 
-// merge is merger.merge for the lists of the walker.
+// merge combines the lists that the walker found into one Result, reusing the last large result if the lists are the
+// same. lasting reports whether the result stays valid after the next merge.
 func (c *Cache[T]) merge() (r Result[T], lasting bool) {
 	if c.large.from != nil && slices.Equal(c.large.from, c.walker.lists) {
 		return c.large.Result, true
@@ -160,11 +164,12 @@ func (c *Cache[T]) merge() (r Result[T], lasting bool) {
 	return r, lasting
 }
 
-// put sets slot i. It must be a new entry, because the address of an entry identifies its name.
+// put stores n in slot i, and evicts entries as the limit on subscribers requires. n must be newly allocated, because
+// the address of an entry identifies its name.
 func (c *Cache[T]) put(i int, n *Entry[T], tag uint16) {
 	c.drop(i)
 	for c.weight+n.weight > max(maxCachedSubs/CacheSlots*min(len(c.entries), CacheSlots), maxCachedEntry) {
-		c.drop(c.turn())
+		c.drop(c.nextSlot())
 	}
 	c.entries[i] = n
 	c.tags[i].held = tag
@@ -180,8 +185,8 @@ func (c *Cache[T]) drop(i int) {
 	}
 }
 
-// turn returns the next slot for Sweep.
-func (c *Cache[T]) turn() int {
+// nextSlot returns the next slot to sweep or evict, cycling through all slots.
+func (c *Cache[T]) nextSlot() int {
 	i := c.hand
 	c.hand = (i + 1) & (len(c.entries) - 1)
 	return i
@@ -192,7 +197,7 @@ func (c *Cache[T]) turn() int {
 func (c *Cache[T]) Sweep(n int) {
 	epoch := c.t.epoch.Load()
 	for range min(n, len(c.entries)) {
-		i := c.turn()
+		i := c.nextSlot()
 		if e := c.entries[i]; e != nil && e.epoch != epoch {
 			c.drop(i)
 		}

@@ -70,7 +70,7 @@ func TestCacheIsBounded(t *testing.T) {
 		name := fmt.Appendf(nil, "x/%d", i)
 		for range 2 {
 			if e := cache.Find(name); len(e.Subs) != 3000 {
-				t.Fatalf("%s: %d subscribers", name, len(e.Subs))
+				t.Fatalf("%s: got %d subscribers, want 3000", name, len(e.Subs))
 			}
 		}
 	}
@@ -103,7 +103,7 @@ func TestCacheSharesSlots(t *testing.T) {
 	for i := range 1000 {
 		n := i * i / 3 % 10
 		if got := names(cache.Find(fmt.Appendf(nil, "%d/x", n))); len(got) != 1 || !got[n] {
-			t.Fatalf("%d: got %v", n, got)
+			t.Fatalf("got sessions %v, want only %d", got, n)
 		}
 	}
 }

@@ -26,7 +26,7 @@ func (r *Retained[M]) Cursor(filter string) *Cursor[M] { return &Cursor[M]{r: r,
 // After makes a new cursor begin after a name.
 func (c *Cursor[M]) After(name string) { c.from = append(append(c.from[:0], name...), 0) }
 
-// All returns a cursor for all names, including those with $.
+// All returns a cursor for all names, including names that begin with $.
 func (r *Retained[M]) All() *Cursor[M] { return &Cursor[M]{r: r, filter: "#", all: true} }
 
 // Next visits up to limit names, and reports whether there may be more. yield is called without a lock, so it may use
@@ -61,14 +61,14 @@ func (c *Cursor[M]) Next(limit int, yield func(name string, m M) bool) (more boo
 	return !c.done
 }
 
-// collect visits up to limit names and collects those that match. Then c.from is where to continue.
+// collect visits up to limit names and adds the matches to c.batch. It sets c.from to the name at which to continue.
 func (c *Cursor[M]) collect(limit int) {
 	c.r.mu.RLock()
 	defer c.r.mu.RUnlock()
 	order := &c.r.order
 	it, p := order.at(order.seek(text(c.from)))
 	for ; limit > 0 && it != nil; limit-- {
-		match, jump := c.ahead(it.name)
+		match, jump := c.matchOrJump(it.name)
 		if match {
 			c.batch = append(c.batch, *it)
 		}
@@ -90,18 +90,19 @@ func (c *Cursor[M]) collect(limit int) {
 	c.from = append(c.from[:0], it.name...)
 }
 
-// ahead reports whether the filter matches name. If not, it may know that no name before another one matches. Then jump
-// is true, and c.from is the lowest name that can match, or empty if there is none.
+// matchOrJump reports whether the filter matches name. After a mismatch the cursor can often skip a range of names. In
+// that case jump is true, and c.from is set to the next name that could match, or is empty if no later name can.
 //
-// Names with the same beginning are adjacent. If name differs from the filter at some level, only names with the same
-// levels before, and the filter's level there, can match. If there are none, the search continues after all names with
-// the same levels before.
-func (c *Cursor[M]) ahead(name string) (match, jump bool) {
+// Skipping works because names with a common prefix are adjacent. If name differs from the filter at some level, the
+// next candidate consists of name's earlier levels followed by the filter's level. If that candidate is already passed,
+// the search continues after all names that share these earlier levels.
+func (c *Cursor[M]) matchOrJump(name string) (match, jump bool) {
 	if !c.all && strings.HasPrefix(name, "$") && (c.filter[0] == '+' || c.filter[0] == '#') { // [MQTT-4.7.2-1]
 		c.from = append(c.from[:0], '$'+1)
 		return false, true
 	}
-	filter, begin := c.filter, 0 // index in name at which the level begins
+	filter := c.filter
+	begin := 0 // index in name at which the level begins
 	for {
 		want, frest, fmore := topic.Cut(filter)
 		if want == "#" {
@@ -124,7 +125,8 @@ func (c *Cursor[M]) ahead(name string) (match, jump bool) {
 	}
 }
 
-// jumpTo sets c.from to where the level want could follow name[:begin]. deeper means that the filter has more levels.
+// jumpTo sets c.from to the next name that could match, given that the level of name at index begin differs from the
+// filter's level want. deeper is true if the filter has more levels after want.
 func (c *Cursor[M]) jumpTo(name string, begin int, want string, deeper bool) {
 	c.from = append(append(c.from[:0], name[:begin]...), want...)
 	if text(c.from) > name {
@@ -140,10 +142,10 @@ func (c *Cursor[M]) jumpTo(name string, begin int, want string, deeper bool) {
 	}
 }
 
-// jumpOver sets c.from after all names that begin with levels and a separator.
+// jumpOver moves c.from past all names that have the prefix levels + "/".
 func (c *Cursor[M]) jumpOver(levels string) {
 	c.from = append(append(c.from[:0], levels...), '/'+1)
 }
 
-// text returns the bytes of b as a string, only for comparisons.
+// text returns b as a string without copying it. Use the result only for comparisons.
 func text(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }

@@ -60,7 +60,7 @@ func FuzzTable(f *testing.F) {
 			table.Unsubscribe(tf, to)
 		}
 		if !empty(table) || table.Stats() != (Stats{}) {
-			t.Fatalf("left: %+v", table.Stats())
+			t.Fatalf("got a table with %+v, want no subscriptions and no nodes", table.Stats())
 		}
 	})
 }

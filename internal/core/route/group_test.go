@@ -184,7 +184,7 @@ func TestGroupComesBack(t *testing.T) {
 	table.Subscribe(g.Filter(), Sub[*sess]{To: &sess{n: 7}}, true)
 	now := table.Group(g.Filter())
 	if now == nil || now.Len() != 1 || now.Filter() != g.Filter() || now.Name() != "g" {
-		t.Fatalf("got %+v", now)
+		t.Fatalf("got %+v, want group g with the same filter and one member", now)
 	}
 }
 

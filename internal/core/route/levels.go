@@ -2,16 +2,16 @@ package route
 
 import "strings"
 
-// Level is one level of topic names, after those that are above it.
+// Level is a node in the topic tree of retained messages.
 type Level[M any] struct {
 	Name    string // the topic name up to this level
 	Message M
-	Has     bool // Name itself has the message
-	Below   int  // number of longer names that begin with it
+	Has     bool // the topic Name itself has a message
+	Below   int  // number of names that begin with Name + "/"
 }
 
-// Place returns the position of the level among its siblings, for Levels. A level without a message of its own has the
-// position of the first name below it.
+// Place returns the key by which the level sorts among its siblings. Pass it to Levels to continue a listing. A level
+// without a message of its own sorts with the names below it.
 func (l *Level[M]) Place() string {
 	if l.Has {
 		return l.Name
@@ -19,9 +19,9 @@ func (l *Level[M]) Place() string {
 	return l.Name + "/"
 }
 
-// Levels returns up to limit levels below others. above ends with a separator, or is empty for the first level. The
-// list begins behind the level whose Place is after, or at the start if that is empty. The time depends on the number
-// of levels, but not on that of the names below them.
+// Levels returns up to limit levels directly below the prefix above, which either ends with "/" or is empty for the top
+// level. To continue a listing, set after to the Place of the last level returned; otherwise leave it empty. Levels
+// does not visit the names further down, so its cost depends on the number of levels.
 func (r *Retained[M]) Levels(above, after string, limit int) (all []Level[M]) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -29,7 +29,7 @@ func (r *Retained[M]) Levels(above, after string, limit int) (all []Level[M]) {
 	if after != "" {
 		from = after + "\x00"
 		if len(after) > len(above) && strings.HasSuffix(after, "/") {
-			from = after[:len(after)-1] + next
+			from = after[:len(after)-1] + afterSlash
 		}
 	}
 	for len(all) < limit {
@@ -41,24 +41,24 @@ func (r *Retained[M]) Levels(above, after string, limit int) (all []Level[M]) {
 		x := Level[M]{Name: it.name[:len(above)+len(level)], Has: !longer}
 		from = it.name + "\x00"
 		if longer {
-			from = x.Name + next
+			from = x.Name + afterSlash
 			if r.names[x.Name] != nil {
 				continue // it is listed with its message
 			}
 		} else {
 			x.Message = it.m
 		}
-		x.Below = r.order.between(x.Name+"/", x.Name+next)
+		x.Below = r.order.between(x.Name+"/", x.Name+afterSlash)
 		all = append(all, x)
 	}
 	return all
 }
 
-// Level describes one level.
+// Level returns the node of the topic tree with the given name.
 func (r *Retained[M]) Level(name string) Level[M] {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	x := Level[M]{Name: name, Below: r.order.between(name+"/", name+next)}
+	x := Level[M]{Name: name, Below: r.order.between(name+"/", name+afterSlash)}
 	if it := r.names[name]; it != nil {
 		x.Message = it.m
 		x.Has = true
@@ -66,10 +66,11 @@ func (r *Retained[M]) Level(name string) Level[M] {
 	return x
 }
 
-// next is the character after the separator: all names that begin with a/ are lower than a0.
-const next = string('/' + 1)
+// afterSlash is the character that follows "/" in byte order. It gives an upper bound for a subtree: all names that
+// begin with "a/" sort before "a0".
+const afterSlash = string('/' + 1)
 
-// between returns the number of items from one name up to another.
+// between returns the number of items whose names are in the range [from, to).
 func (s *sorted[M]) between(from, to string) int {
 	a := s.seek(from)
 	b := s.seek(to)

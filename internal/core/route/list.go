@@ -14,19 +14,19 @@ type list[T comparable] struct {
 	more *more[T]
 }
 
-// more is for lists with several subscribers.
+// more holds the part of a list that is needed only for several subscribers or for extra fields.
 type more[T comparable] struct {
 	subs  []Sub[T]
 	extra *extra[T] // nil if there are no groups and no ended sessions
 }
 
-// extra is what only few lists need.
+// extra holds the fields that few lists need: shared subscriptions, and the count of ended sessions.
 type extra[T comparable] struct {
 	groups []*Group[T] // immutable; some may have no members left
 
 	// Only writers use these.
 	dead   int                  // how many of subs have ended
-	gone   func(T) bool         // recognises them
+	gone   func(T) bool         // reports whether a session has ended
 	empty  int                  // how many groups have no members
 	byName map[string]*Group[T] // an index, if there are many groups
 }
@@ -70,7 +70,7 @@ func (l *list[T]) extra() *extra[T] {
 	return l.more.extra
 }
 
-// has reports whether to subscribes to f, whose list l is.
+// has reports whether the session to subscribes to f. l must be the list of f's filter.
 func (l *list[T]) has(f topic.Filter, to T) bool {
 	is := func(s Sub[T]) bool { return s.To == to }
 	if f.Shared() {
@@ -80,7 +80,8 @@ func (l *list[T]) has(f topic.Filter, to T) bool {
 	return l != nil && slices.ContainsFunc(l.subs(), is)
 }
 
-// add returns the list with s, and 1 if s.To is new in it. fresh means that the caller knows that it is.
+// add returns a list that contains s, replacing any earlier subscription of s.To. added is 1 if s.To is new, and
+// otherwise 0. If fresh is true, the caller guarantees that s.To is new, which saves the search.
 func (l *list[T]) add(s Sub[T], fresh bool) (nl *list[T], added int) {
 	if l == nil {
 		return newList([]Sub[T]{s}, nil), 1
@@ -98,10 +99,12 @@ func (l *list[T]) add(s Sub[T], fresh bool) (nl *list[T], added int) {
 	return newList(append(l.subs(), s), l.extra()), 1
 }
 
-// forget returns the list without to, and by how much the number of subscribers has changed. In a long list an ended
-// session is only counted, and the same list returned, until there are enough of them. Then all sessions that gone
-// recognises are removed together. Some of them may still have to be forgotten and are counted twice then, so each
-// cleaning corrects the number.
+// forget removes the session to. It returns the resulting list, and the amount to subtract from the number of
+// subscribers.
+//
+// Removal copies the list, so a long list only counts ended sessions until there are enough of them. Then every session
+// for which gone returns true is removed at once. That can include sessions for which forget has yet to be called,
+// which are then counted twice; the next cleanup corrects the count.
 func (l *list[T]) forget(to T, gone func(T) bool) (nl *list[T], removed int) {
 	if gone != nil && len(l.subs()) > shortList {
 		x := l.extra()
@@ -125,7 +128,8 @@ func (l *list[T]) forget(to T, gone func(T) bool) (nl *list[T], removed int) {
 	return nl, removed + more
 }
 
-// cleaned returns the list without to and all ended sessions, and how many more were removed than had been counted.
+// cleaned returns the list without the session to and without all ended sessions. more is the number of sessions
+// removed, minus the number that forget had already counted.
 func (l *list[T]) cleaned(to T) (nl *list[T], more int) {
 	x := l.extra()
 	dead := x.dead
@@ -150,7 +154,8 @@ func (l *list[T]) without(drop func(Sub[T]) bool) (nl *list[T], removed int) {
 			continue
 		}
 		last := len(subs) - 1
-		subs[i], subs[last] = subs[last], Sub[T]{}
+		subs[i] = subs[last]
+		subs[last] = Sub[T]{}
 		subs = subs[:last]
 		removed++
 	}
@@ -203,7 +208,7 @@ func (l *list[T]) join(f topic.Filter, s Sub[T], fresh bool, count *counters) *l
 	return l
 }
 
-// withGroup returns the list with another group.
+// withGroup returns a copy of the list with g added.
 func (l *list[T]) withGroup(g *Group[T]) *list[T] {
 	var x extra[T]
 	var subs []Sub[T]
@@ -230,7 +235,8 @@ func (x *extra[T]) indexGroups() {
 	}
 }
 
-// leave returns the list without to in the group, and by how much the number of members has changed.
+// leave removes the session to from the named group. It returns the resulting list, and the amount to subtract from the
+// number of members.
 func (l *list[T]) leave(name string, to T, gone func(T) bool, count *counters) (nl *list[T], removed int) {
 	g := l.group(name)
 	if g == nil || g.members.Load() == nil {

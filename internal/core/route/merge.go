@@ -4,18 +4,21 @@ import "slices"
 
 // Result tells who gets the messages with one topic name. It is immutable.
 type Result[T comparable] struct {
-	// Subs has each session once. The QoS is the highest of its matching subscriptions [MQTT-3.3.4-2]. NoLocal is set
-	// if all of them have it, RetainAsPublished and Durable if any does. It may be the table's own list, so it must not
-	// be changed, and it may contain sessions that have ended.
-	Subs    []Sub[T]
-	Groups  []*Group[T]    // shared subscriptions; some may have no members left
-	More    map[T][]uint32 // the subscription identifiers of sessions that have several [MQTT-3.3.4-4]; others have Sub.ID
-	Own     map[T]Own[T]   // for sessions that have some subscriptions with NoLocal and some without: how they get their own messages
-	Durable int            // the number of Subs that are Durable and have a QoS above 0
-	Forward bool           // one of them is a Forward
+	// Subs lists each session once, with the highest QoS of its matching subscriptions [MQTT-3.3.4-2]. NoLocal is set
+	// if all of these subscriptions have it; RetainAsPublished and Durable are set if any does. Subs may be the table's
+	// own list, so it must not be changed, and it may contain sessions that have ended.
+	Subs   []Sub[T]
+	Groups []*Group[T] // shared subscriptions; some may have no members left
+	// More holds the subscription identifiers of sessions that have several [MQTT-3.3.4-4]. A single identifier is in
+	// Sub.ID.
+	More map[T][]uint32
+	// Own says how a session gets its own messages if only some of its matching subscriptions have NoLocal.
+	Own     map[T]Own[T]
+	Durable int  // the number of Subs that are Durable and have a QoS above 0
+	Forward bool // at least one element of Subs has the Forward option
 }
 
-// Own replaces a session's Sub and identifiers for messages that it has published itself. It is the result of its
+// Own describes how a session receives the messages that it has published itself. It combines only the session's
 // subscriptions without NoLocal. [MQTT-3.8.3-3]
 type Own[T comparable] struct {
 	Sub Sub[T]
@@ -37,14 +40,16 @@ type merger[T comparable] struct {
 	own    map[T]Own[T]
 }
 
-// merge returns the result. lasting means that it only refers to the immutable lists. Otherwise its Subs and Groups are
-// valid until the next call.
+// merge combines lists into one Result. lasting is true if the result refers only to the immutable lists. Otherwise its
+// Subs and Groups are valid only until the next call.
 func (m *merger[T]) merge(lists []*list[T]) (r Result[T], lasting bool) {
 	switch len(lists) {
 	case 0:
 		return r, true
 	case 1:
-		r.Subs, r.Groups, lasting = lists[0].subs(), lists[0].groups(), true
+		r.Subs = lists[0].subs()
+		r.Groups = lists[0].groups()
+		lasting = true
 	default:
 		m.reset()
 		for _, l := range lists {
@@ -97,7 +102,8 @@ func (m *merger[T]) mergeSubs(lists []*list[T]) {
 	}
 }
 
-// add adds a subscription, and reports whether its session is new. It searches the index, or the first n of m.subs.
+// add adds a subscription, and reports whether its session is new. It looks for the session in m.index if indexed is
+// true, and otherwise in m.subs[:n].
 func (m *merger[T]) add(s Sub[T], n int, indexed bool) (added bool) {
 	var i int
 	var had bool
@@ -115,7 +121,8 @@ func (m *merger[T]) add(s Sub[T], n int, indexed bool) (added bool) {
 	return !had
 }
 
-// Combine returns the Result for the matching subscriptions of one session, without its counts. It changes subs.
+// Combine merges the matching subscriptions of one session into a Result, leaving the fields Durable and Forward unset.
+// It modifies subs.
 func Combine[T comparable](subs []Sub[T]) Result[T] {
 	var m merger[T]
 	for i := 1; i < len(subs); i++ {
@@ -124,7 +131,7 @@ func Combine[T comparable](subs []Sub[T]) Result[T] {
 	return Result[T]{Subs: subs[:min(len(subs), 1)], More: m.more, Own: m.own}
 }
 
-// join adds another subscription of the same session.
+// join merges subscription b into a, which belongs to the same session.
 func (m *merger[T]) join(a *Sub[T], b Sub[T]) {
 	ids := withID(m.more[a.To], a.ID, b.ID)
 	if own, mixed := m.own[a.To]; mixed || (a.Opts^b.Opts)&NoLocal != 0 {
@@ -139,8 +146,8 @@ func (m *merger[T]) join(a *Sub[T], b Sub[T]) {
 	}
 }
 
-// joinOwn combines the subscriptions for messages that the session has published itself. mixed means that some before b
-// had NoLocal and some did not.
+// joinOwn updates the session's entry in m.own when b is merged into a. mixed is true if the entry, own, already exists
+// because the earlier subscriptions disagreed about NoLocal.
 func (m *merger[T]) joinOwn(own Own[T], mixed bool, a, b Sub[T]) {
 	switch {
 	case !mixed && a.Opts&NoLocal != 0:
@@ -169,8 +176,8 @@ func union[T comparable](a *Sub[T], b Sub[T]) {
 	a.Opts = a.Opts&b.Opts&NoLocal | (a.Opts|b.Opts)&^NoLocal
 }
 
-// withID adds an identifier to those of a session's earlier subscriptions. They are in ids if there are several, else
-// it is first. The same identifier may appear several times.
+// withID appends id to a session's subscription identifiers, unless id is 0. The earlier identifiers are in ids if
+// there are several; a single earlier identifier is in first. Duplicates are kept.
 func withID(ids []uint32, first, id uint32) []uint32 {
 	if id == 0 {
 		return ids

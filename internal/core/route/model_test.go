@@ -227,7 +227,7 @@ func TestTableAgainstModel(t *testing.T) {
 				f := genFilter.Draw(t, "filter")
 				to := all[pick.Draw(t, "session")]
 				if had := table.Unsubscribe(f, to); had != m.has(f, to) {
-					t.Fatalf("unsubscribe %v: %v", f, had)
+					t.Fatalf("Unsubscribe(%v) = %v, want %v", f, had, !had)
 				}
 				m.drop(f, to)
 			},

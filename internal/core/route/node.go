@@ -8,8 +8,9 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// node has the subscribers of one filter, or is where filters branch. Its label is one or more levels. So a filter
-// needs at most two nodes, however many levels it has, and a search is limited by the number and length of the filters.
+// node is a node in the trie of filters. It holds the subscribers of one filter, or marks a point where filters branch.
+// Its label can span several levels, so a filter needs at most two nodes however long it is. The cost of a search is
+// thus bounded by the number and length of the filters.
 type node[T comparable] struct {
 	text *byte  // the key: all levels from the root to the end of the label
 	size uint32 // length of the key
@@ -20,7 +21,8 @@ type node[T comparable] struct {
 
 const isTombstone = math.MaxUint32
 
-// newNode returns a node. It has the address and a short length of key, which saves memory compared to a string.
+// newNode returns a node whose label is key[from:]. The node stores key as a pointer and a 32-bit length, which takes
+// less memory than a string.
 func newNode[T comparable](key string, from uint32) *node[T] {
 	return &node[T]{text: unsafe.StringData(key), size: uint32(len(key)), from: from}
 }
@@ -48,7 +50,7 @@ func (n *node[T]) begins(level string) bool {
 	return len(l) >= len(level) && l[:len(level)] == level && (len(l) == len(level) || l[len(level)] == '/')
 }
 
-// replaced returns a node with other key and label, and the children and subscribers of n.
+// replaced returns a new node with the children and subscribers of n, but with the given key and the label key[from:].
 func (n *node[T]) replaced(key string, from uint32) *node[T] {
 	c := newNode[T](key, from)
 	c.kids.Store(n.kids.Load())
@@ -56,7 +58,7 @@ func (n *node[T]) replaced(key string, from uint32) *node[T] {
 	return c
 }
 
-// place is the pointer from a parent to a child.
+// place locates a child in its parent, so that a writer can add, replace or remove the child.
 type place[T comparable] struct {
 	k    *kids[T]
 	at   *atomic.Pointer[node[T]] // nil: there is no such child
@@ -82,7 +84,7 @@ func (p place[T]) node() *node[T] {
 	return p.at.Load()
 }
 
-// add adds n, the first child with this level, to p.k.
+// add inserts n at the place, which must be empty.
 func (p place[T]) add(n *node[T]) {
 	if p.wild {
 		p.at.Store(n)
@@ -106,7 +108,7 @@ func (p place[T]) remove(tombstone *node[T]) {
 	}
 }
 
-// size returns the number of children, and one of them.
+// size returns the number of children. If there is exactly one child, it also returns that child.
 func (k *kids[T]) size() (n int, one *node[T]) {
 	if k == nil {
 		return 0, nil
@@ -154,7 +156,8 @@ func (k *kids[T]) appendTo(all []*node[T]) []*node[T] {
 	return all
 }
 
-// common returns the length of the complete levels at the beginning of both a and b. Their first levels are equal.
+// common returns the length in bytes of the whole levels that a and b share as a prefix. Their first levels must be
+// equal.
 func common(a, b string) int {
 	for n := 0; ; n++ {
 		la, _, ma := topic.Cut(a[n:])

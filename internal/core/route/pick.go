@@ -8,7 +8,7 @@ const (
 	RoundRobin    Strategy = iota // one after the other
 	Random                        // by the caller's random key
 	Sticky                        // the same member for the same key; if a member comes or goes, few other keys move
-	LeastInflight                 // the one with the lowest rank, in turn if several have it
+	LeastInflight                 // the member with the fewest unfinished messages; tied members take turns
 )
 
 // The ranks of members that cannot take a message now, from the best to the worst. The rank of any other member is
@@ -20,7 +20,7 @@ const (
 	Never   = -4 // it must not get the message
 )
 
-// Member is what matters about a member of a shared subscription when one is chosen for a message.
+// Member describes a member of a shared subscription, for ranking it as the recipient of a message.
 type Member struct {
 	Load      int // unfinished messages
 	Connected bool
@@ -47,13 +47,15 @@ func (m Member) Rank() int {
 
 // Choice ranks the members of a group for one message.
 type Choice struct {
-	// Offered means that the message can stay where it is, so a member without room does not get it.
+	// Offered means that the message is already queued elsewhere and need not move, so members with a full queue are
+	// ruled out.
 	Offered bool
-	// SawFull is a result: a connected member could have taken the message, but had no room.
+	// SawFull is set by Rank if a connected member could have taken the message, but had no room.
 	SawFull bool
 }
 
-// Rank is Member.Rank for this message.
+// Rank returns the rank of m for this message, and updates c.SawFull. If c.Offered is set, a member with a full queue
+// gets the rank Never.
 func (c *Choice) Rank(m Member) int {
 	c.SawFull = c.SawFull || (m.Full && m.Connected && m.MayRead)
 	if m.Full && c.Offered {
@@ -62,15 +64,18 @@ func (c *Choice) Rank(m Member) int {
 	return m.Rank()
 }
 
-// leastWindow is the number of members that LeastInflight compares at most. In larger groups that is enough.
+// leastWindow is the number of members that LeastInflight compares. In a larger group, a sample of this size is good
+// enough.
 const leastWindow = 64
 
 // stickyTries is how many other members Sticky tries for a key before it takes the next one that is online.
 const stickyTries = 8
 
-// Pick returns which of the n members of a shared subscription gets a message, or -1 if none can. turn counts the
-// messages of the group. key is a random number for Random, and a hash of the publisher for Sticky. The caller adds
-// skipped to turn, so that the successor of an absent member does not get its share, too.
+// Pick returns the index of the member that gets a message, or -1 if none of the n members can take it. turn counts the
+// messages of the group. key is a random number for Random, and a hash of the publisher for Sticky.
+//
+// skipped is the number of members that RoundRobin passed over. The caller adds it to turn, so that the member after an
+// absent member does not get a double share.
 func Pick(st Strategy, n int, turn, key uint64, rank func(i int) int) (member, skipped int) {
 	if n == 0 {
 		return -1, 0
@@ -91,8 +96,8 @@ func Pick(st Strategy, n int, turn, key uint64, rank func(i int) int) (member, s
 	return member, skipped
 }
 
-// scan searches from member i on until it has seen at least window members and one that is online. It returns the best
-// one with its rank.
+// scan returns the best member and its rank, searching cyclically from member i. It stops once it has seen at least
+// window members and has found a member that is online.
 func scan(n, i, window int, rank func(int) int) (at, best int) {
 	at = -1
 	best = Never
@@ -109,8 +114,9 @@ func scan(n, i, window int, rank func(int) int) (at, best int) {
 	return at, best
 }
 
-// sticky returns the member for a key. If that one is not online, it tries others, so that its keys spread over all
-// members and return to it later. If no member is online, the first choice gets the message.
+// sticky returns the member that key hashes to. If that member is not online, sticky rehashes the key, so that the keys
+// of an absent member spread over the whole group and move back when it returns. If no member is online, the first
+// choice that can queue the message gets it.
 func sticky(n int, key uint64, rank func(int) int) int {
 	own := -1
 	for try := range uint64(stickyTries) {
@@ -129,7 +135,7 @@ func sticky(n int, key uint64, rank func(int) int) int {
 	return i
 }
 
-// mix distributes a key over all bits.
+// mix scrambles the bits of x, so that similar keys give unrelated results.
 func mix(x uint64) uint64 {
 	x += 0x9e3779b97f4a7c15
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9

@@ -1,8 +1,8 @@
 package route
 
-// For returns the subscription through which one of r.Subs gets a message, and the identifiers of all that match if
-// there are several. It returns nil if the session does not get it. own means that the session has published the
-// message, which it does not get through subscriptions with No Local. [MQTT-3.8.3-3]
+// For returns the subscription through which sub, an element of r.Subs, gets a message, or nil if the session does not
+// get the message. ids holds the identifiers of the matching subscriptions if there are several. own is true if the
+// session published the message itself, in which case subscriptions with No Local do not apply. [MQTT-3.8.3-3]
 func (r *Result[T]) For(sub *Sub[T], own bool) (_ *Sub[T], ids []uint32) {
 	if own {
 		if sub.Opts&NoLocal != 0 {
@@ -18,20 +18,27 @@ func (r *Result[T]) For(sub *Sub[T], own bool) (_ *Sub[T], ids []uint32) {
 	return sub, r.More[sub.To]
 }
 
-// SameList reports whether both results are one list of subscribers, and have nothing else.
+// SameList reports whether r and o share the same non-empty Subs slice, and neither has entries in Groups, More or Own.
 func (r *Result[T]) SameList(o *Result[T]) bool {
 	return len(r.Subs) == len(o.Subs) && len(r.Subs) > 0 && &r.Subs[0] == &o.Subs[0] &&
 		len(r.Groups)+len(r.More)+len(r.Own)+len(o.Groups)+len(o.More)+len(o.Own) == 0
 }
 
-// Sends returns the QoS and the RETAIN flag with which the subscriber gets a message that was published with these.
+// Sends converts the QoS and RETAIN flag of a published message to the values with which the subscriber receives it.
 // [MQTT-3.8.4-8], [MQTT-3.3.1-12], [MQTT-3.3.1-13]
 func (s *Sub[T]) Sends(qos uint8, retain bool) (uint8, bool) {
 	return min(qos, s.QoS), retain && s.Opts&RetainAsPublished != 0
 }
 
-// Queues reports whether the subscriber gets a message from the store: with QoS 1 and 2 if its session is Durable.
-// With qos0 it gets the others from there, too, even while it is connected, or they would overtake the queue.
+// Queues reports whether a message reaches the subscriber through the store. For a Durable session this is true of
+// every delivery at QoS 1 or 2. It is true of a delivery at QoS 0 if qos0 is set, or if the Patient or Forward option
+// asks for it. This holds even while the client is connected, because the message would otherwise overtake the queue.
 func (s *Sub[T]) Queues(qos uint8, retain, qos0 bool) bool {
-	return s.Opts&Durable != 0 && ((qos > 0 && s.QoS > 0) || qos0 || s.Opts&Patient != 0 || (retain && s.Opts&Forward != 0))
+	if s.Opts&Durable == 0 {
+		return false
+	}
+	if qos > 0 && s.QoS > 0 {
+		return true
+	}
+	return qos0 || s.Opts&Patient != 0 || (retain && s.Opts&Forward != 0)
 }

@@ -14,13 +14,13 @@ type Retained[M any] struct {
 	peak  int                 // the highest length of names since it was allocated
 }
 
-// item is the message of one name.
+// item is a retained message with its topic name.
 type item[M any] struct {
 	name string
 	m    M
 }
 
-// shrinkFrom is the peak from which a map that has become too large is replaced.
+// shrinkFrom is the size that the map of names must have exceeded before it is worth reallocating when mostly empty.
 const shrinkFrom = 1024
 
 // Set stores m for name, and returns the message that it replaces.

@@ -201,7 +201,7 @@ func TestRetainedAgainstModel(t *testing.T) {
 				})
 				if !more {
 					if len(w.stayed) > 0 {
-						t.Fatalf("%q missed %v", w.filter, w.stayed)
+						t.Fatalf("the cursor for %q missed %v, which existed all the time", w.filter, w.stayed)
 					}
 					walks = slices.Delete(walks, i, i+1)
 				}
@@ -244,7 +244,7 @@ func TestSortedChunks(t *testing.T) {
 			t.Errorf("%s: %d chunks and a peak of %d for 10 names", what, c, r.peak)
 		}
 		if got := collectAll(&r, "#", 3); len(got) != 10 || !slices.IsSorted(got) {
-			t.Fatalf("%s: got %q", what, got)
+			t.Fatalf("%s: got %q, want 10 sorted names", what, got)
 		}
 	}
 }
@@ -281,7 +281,7 @@ func sortedEdges(t *testing.T, third int) {
 	}
 	check()
 	if len(s.chunks) != 4 {
-		t.Fatalf("%d chunks", len(s.chunks))
+		t.Fatalf("got %d chunks, want 4", len(s.chunks))
 	}
 	for c := range 3 { // between the chunks, from both sides
 		at := (maxChunk*(c+1) - c - 2) * 10

@@ -5,19 +5,19 @@ import (
 	"sync/atomic"
 )
 
-// slots is a hash table of nodes with open addressing. Readers need no lock: a place gets its node first and then its
-// hash, and after that only the node changes. A removed node is replaced by a mark, because an empty place would hide
-// those after it.
+// slots is a hash table of nodes with open addressing. Readers need no lock: a writer stores a slot's node first and
+// its hash second, and after that only the node changes. A removed node is replaced by a tombstone, because an empty
+// slot would end a search too early.
 //
 // Writers hold the lock of the shard. They publish a new table when this one is full or nearly empty. A large table is
 // divided into parts, so that no writer has to copy all of it. The length need not be a power of two, so that a table
 // is at least half full unless nodes were removed.
 type slots[T comparable] struct {
-	hashes []atomic.Uint32 // 0: the place is empty
+	hashes []atomic.Uint32 // 0: the slot is empty
 	nodes  []atomic.Pointer[node[T]]
 	parts  *[1 << partBits]atomic.Pointer[slots[T]] // the parts of a large table, selected by the highest bits of the hash
-	used   uint32                                   // places that are not empty
-	live   uint32                                   // nodes, including those in parts
+	used   uint32                                   // slots that hold a node or a tombstone
+	live   uint32                                   // number of nodes, summed over all parts
 }
 
 const (
@@ -27,13 +27,14 @@ const (
 	manyNodes = 4096 // a table with more nodes has parts
 )
 
-// newSlots returns a table for 2n nodes.
+// newSlots returns a table that n nodes fill halfway.
 func newSlots[T comparable](n uint32) *slots[T] {
 	size := max(minSlots, n*2)
 	return &slots[T]{hashes: make([]atomic.Uint32, size), nodes: make([]atomic.Pointer[node[T]], size)}
 }
 
-// home returns the place where the search for a hash begins. In a part all hashes have the same highest bits.
+// home returns the slot at which the search for a hash begins. It scrambles the hash first, because all hashes in one
+// part have the same high bits.
 func (s *slots[T]) home(h uint32) uint32 {
 	return uint32(uint64(stored(h)*0x9e3779b1) * uint64(len(s.hashes)) >> 32)
 }
@@ -46,10 +47,10 @@ func (s *slots[T]) after(i uint32) uint32 {
 	return i
 }
 
-// stored returns the value that stands for a hash in hashes.
+// stored maps a hash to a nonzero value, because 0 marks an empty slot.
 func stored(h uint32) uint32 { return max(h, 1) }
 
-// level returns the place of the node whose label begins with this level, or nil.
+// level returns the slot of the node whose label begins with the given level, or nil.
 func (s *slots[T]) level(h uint32, level string) *atomic.Pointer[node[T]] {
 	if s = s.part(h); s == nil {
 		return nil
@@ -66,7 +67,7 @@ func (s *slots[T]) level(h uint32, level string) *atomic.Pointer[node[T]] {
 	}
 }
 
-// whole returns the place of the node with this key, or nil.
+// whole returns the slot of the node with exactly this key, or nil.
 func (s *slots[T]) whole(h uint32, key string) *atomic.Pointer[node[T]] {
 	if s = s.part(h); s == nil {
 		return nil
@@ -91,11 +92,11 @@ func (s *slots[T]) part(h uint32) *slots[T] {
 	return s.parts[h>>partShift].Load()
 }
 
-// all yields the nodes and their hashes, as they are stored.
+// all yields each node with its stored hash.
 func (s *slots[T]) all() iter.Seq2[uint32, *node[T]] {
 	return func(yield func(uint32, *node[T]) bool) {
-		for i := range s.width() {
-			r := s.row(i)
+		for i := range s.partCount() {
+			r := s.partAt(i)
 			for j := range r.hashes {
 				if h := r.hashes[j].Load(); h != 0 {
 					if n := r.nodes[j].Load(); !n.tombstone() && !yield(h, n) {
@@ -107,8 +108,8 @@ func (s *slots[T]) all() iter.Seq2[uint32, *node[T]] {
 	}
 }
 
-// width returns the number of rows.
-func (s *slots[T]) width() int {
+// partCount returns the number of parts. An undivided table counts as one part.
+func (s *slots[T]) partCount() int {
 	switch {
 	case s == nil:
 		return 0
@@ -118,8 +119,9 @@ func (s *slots[T]) width() int {
 	return len(s.parts)
 }
 
-// row returns row i: a table without parts, which may have no places.
-func (s *slots[T]) row(i int) *slots[T] {
+// partAt returns part i, or s itself if the table is undivided. For a part that does not exist yet it returns an empty
+// table.
+func (s *slots[T]) partAt(i int) *slots[T] {
 	if s.parts == nil {
 		return s
 	}
@@ -153,7 +155,8 @@ func (s *slots[T]) add(h uint32, n *node[T]) *slots[T] {
 	return s
 }
 
-// fit adds n to s, which has no parts, or to a larger copy.
+// fit adds n to the undivided table s and returns s. If s is too full, it adds n to a resized copy and returns the
+// copy.
 func (s *slots[T]) fit(h uint32, n *node[T]) *slots[T] {
 	if (s.used+1)*4 > uint32(len(s.hashes))*3 {
 		s = s.resized(s.live + 1)
@@ -173,8 +176,7 @@ func (s *slots[T]) put(h uint32, n *node[T]) {
 	s.live++
 }
 
-// remove replaces the node at a place by a tombstone. It returns the table to publish, which is nil if it was the last
-// node.
+// remove replaces the node in slot at by a tombstone. It returns the table to publish, or nil if no node is left.
 func (s *slots[T]) remove(h uint32, at *atomic.Pointer[node[T]], tombstone *node[T]) *slots[T] {
 	s.live--
 	if s.live == 0 {
@@ -182,7 +184,8 @@ func (s *slots[T]) remove(h uint32, at *atomic.Pointer[node[T]], tombstone *node
 	}
 	if s.parts != nil {
 		p := &s.parts[h>>partShift]
-		if old, t := p.Load(), p.Load().remove(h, at, tombstone); t != old {
+		old := p.Load()
+		if t := old.remove(h, at, tombstone); t != old {
 			p.Store(t)
 		}
 		if s.live < manyNodes/8 {
@@ -197,7 +200,7 @@ func (s *slots[T]) remove(h uint32, at *atomic.Pointer[node[T]], tombstone *node
 	return s
 }
 
-// resized copies the nodes to a table without parts for n nodes.
+// resized returns an undivided copy of s that is sized for n nodes.
 func (s *slots[T]) resized(n uint32) *slots[T] {
 	to := newSlots[T](n)
 	for h, p := range s.all() {
@@ -206,7 +209,7 @@ func (s *slots[T]) resized(n uint32) *slots[T] {
 	return to
 }
 
-// cut copies the nodes to a table with parts.
+// cut returns a copy of s that is divided into parts.
 func (s *slots[T]) cut() *slots[T] {
 	to := &slots[T]{parts: new([1 << partBits]atomic.Pointer[slots[T]])}
 	for h, p := range s.all() {

@@ -5,14 +5,15 @@ import (
 	"sort"
 )
 
-// sorted has items in the byte order of their names, in a list of chunks. A name is its own position, so a search can
-// be interrupted and continued, whatever has changed meanwhile. Names with the same first levels are adjacent, so a
-// search can skip them.
+// sorted keeps items in the byte order of their names, in a list of chunks. A search can stop and later resume at a
+// name, whatever has changed meanwhile. Names with the same first levels are adjacent, so a search can skip them
+// together.
 type sorted[M any] struct {
 	chunks []chunk[M]
 }
 
-// chunk has the items from first up to the first of the next chunk. No chunk is empty.
+// chunk is a sorted run of items. It covers the names from its own lower bound, first, up to the lower bound of the
+// next chunk. No chunk is empty.
 type chunk[M any] struct {
 	first string // not higher than the name of the first item; "" in the first chunk
 	items []*item[M]
@@ -97,7 +98,7 @@ func (s *sorted[M]) remove(name string) {
 	}
 }
 
-// drop removes a chunk. Its range now belongs to the one before.
+// drop removes chunk i. A neighbouring chunk takes over its range of names.
 func (s *sorted[M]) drop(i int) {
 	s.chunks = slices.Delete(s.chunks, i, i+1)
 	if i == 0 && len(s.chunks) > 0 {

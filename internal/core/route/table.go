@@ -15,9 +15,9 @@ const (
 	NoLocal           uint8 = 1 << iota // messages that the session has published itself are not sent
 	RetainAsPublished                   // the publisher's RETAIN flag is kept
 	Durable                             // the session outlives its connection, so the store has to record its messages
-	Spooled                             // it does not, but the store can keep its messages for a Group that is Durable
-	Forward                             // the session is a forward: all retained messages wait for it in the store
-	Patient                             // so do all other messages
+	Spooled                             // the session is not Durable, but the store can keep its messages from a Durable Group
+	Forward                             // the session is a forward, which gets all retained messages through the store
+	Patient                             // all messages for this subscription go through the store, even at QoS 0
 )
 
 // Sub is a session's subscription to one filter.
@@ -28,7 +28,7 @@ type Sub[T comparable] struct {
 	Opts uint8
 }
 
-// shardBits is the logarithm of the number of shards, which writers of different filters can use at the same time.
+// shardBits is the base-2 logarithm of the number of shards. Writers in different shards do not block each other.
 const shardBits = 6
 
 // Table has all subscriptions. Create it with NewTable. All methods may be called from any goroutine.
@@ -39,7 +39,7 @@ type Table[T comparable] struct {
 	tombstone *node[T]
 	exact     [1 << shardBits]shard[T] // filters without wildcards, by the hash of the whole filter
 	trie      [1 << shardBits]shard[T] // filters with wildcards, by the hash of their first level
-	wild      shard[T]                 // those whose first level is a wildcard
+	wild      shard[T]                 // filters whose first level is a wildcard
 }
 
 // shard is a part of the table with a lock for writers. It fills a cache line, so that writers do not slow down readers
@@ -58,8 +58,9 @@ func NewTable[T comparable]() *Table[T] {
 	return &Table[T]{seed: maphash.MakeSeed(), tombstone: &node[T]{from: isTombstone}}
 }
 
-// Subscribe adds s to filter f, or replaces the subscription of s.To. fresh means that the caller knows that there is
-// none. Then the cost does not depend on the number of subscribers. The table keeps references to f.Filter and f.Share.
+// Subscribe adds s to filter f, replacing any earlier subscription of s.To. If fresh is true, the caller guarantees
+// that there is no earlier subscription, and the cost then does not depend on the number of subscribers. The table
+// keeps references to f.Filter and f.Share.
 func (t *Table[T]) Subscribe(f topic.Filter, s Sub[T], fresh bool) {
 	sp := t.spot(f.Filter)
 	sp.Lock()
@@ -76,8 +77,8 @@ func (t *Table[T]) Subscribe(f topic.Filter, s Sub[T], fresh bool) {
 	t.epoch.Add(1)
 }
 
-// Unsubscribe removes the subscription of a session that has not ended, and reports whether there was one. A Find that
-// begins after it has returned does not see it. The cost grows with the number of subscribers of f.
+// Unsubscribe removes the subscription of a session that has not ended, and reports whether there was one. No later
+// Find returns the subscription. The cost grows with the number of subscribers of f.
 func (t *Table[T]) Unsubscribe(f topic.Filter, to T) bool { return t.Forget(f, to, nil) }
 
 // Forget removes the subscription of a session that has ended, and reports whether there was one.
@@ -158,8 +159,8 @@ func (t *Table[T]) Stats() Stats {
 	return Stats{Subscriptions: int(max(c.subs.Load(), 0)) + shared, Shared: shared, Groups: int(c.groups.Load())}
 }
 
-// All yields every subscription in no particular order, without holding a lock. It may miss or include subscriptions
-// that change meanwhile, and include those of ended sessions.
+// All yields every subscription in no particular order, without holding a lock. Subscriptions that change meanwhile may
+// or may not appear, and the same goes for subscriptions of ended sessions.
 func (t *Table[T]) All() iter.Seq2[topic.Filter, Sub[T]] {
 	return func(yield func(topic.Filter, Sub[T]) bool) {
 		for i := range t.exact {
@@ -180,7 +181,8 @@ func shardOf[T comparable](shards *[1 << shardBits]shard[T], seed maphash.Seed, 
 // levelHash returns the hash of a level among the children of a node.
 func (t *Table[T]) levelHash(level string) uint32 { return uint32(maphash.String(t.seed, level)) }
 
-// clip returns s, the beginning of whole, as a string that does not keep the rest in memory.
+// clip copies s, a prefix of whole, so that the result does not keep the rest of whole in memory. If s is all of whole,
+// no copy is made.
 func clip(s, whole string) string {
 	if len(s) == len(whole) {
 		return whole

@@ -107,24 +107,24 @@ func TestMerge(t *testing.T) {
 		switch s.To {
 		case a:
 			if s.QoS != 2 || s.Opts != RetainAsPublished|Durable {
-				t.Errorf("a: %+v", s)
+				t.Errorf("a: got %+v, want QoS 2 with RetainAsPublished and Durable", s)
 			}
 			if got := ids(s, e.More[a]); fmt.Sprint(got) != "[7 8 9 9]" {
-				t.Errorf("a: identifiers %v", got)
+				t.Errorf("a: got identifiers %v, want [7 8 9 9]", got)
 			}
 			if o := e.Own[a]; o.Sub.QoS != 1 || o.Sub.Opts&NoLocal != 0 || fmt.Sprint(ids(o.Sub, o.IDs)) != "[9 9]" {
 				t.Errorf("a's own messages: %+v", o)
 			}
 		case c:
 			if s.QoS != 2 || s.Opts != 0 || fmt.Sprint(ids(s, e.More[c])) != "[1 2 3]" {
-				t.Errorf("c: %+v, more %v", s, e.More[c])
+				t.Errorf("c: got %+v with identifiers %v, want QoS 2, no options and [1 2 3]", s, e.More[c])
 			}
 			if o := e.Own[c]; o.Sub.QoS != 2 || fmt.Sprint(ids(o.Sub, o.IDs)) != "[1 2]" {
 				t.Errorf("c's own messages: %+v", o)
 			}
 		case b:
 			if s.QoS != 1 || s.Opts != NoLocal || s.ID != 5 || e.More[b] != nil {
-				t.Errorf("b: %+v, more %v", s, e.More[b])
+				t.Errorf("b: got %+v with identifiers %v, want QoS 1, NoLocal and only identifier 5", s, e.More[b])
 			}
 			if _, mixed := e.Own[b]; mixed {
 				t.Error("b has something of its own")
@@ -151,7 +151,7 @@ func TestGroupAndPlain(t *testing.T) {
 		t.Fatalf("picked %+v %v of %d", s, s != nil, g.Len())
 	}
 	if g.Name() != "g" || g.Filter() != shared || table.Group(shared) != g {
-		t.Fatalf("group %q %v", g.Name(), g.Filter())
+		t.Fatalf("got group %q with filter %v, want the table's group g with %v", g.Name(), g.Filter(), shared)
 	}
 	table.Unsubscribe(shared, a) // once is enough, although it has subscribed twice
 	if table.Group(shared) != nil || len(cache.Find([]byte("x/y")).Groups) != 0 || g.Len() != 0 {
@@ -161,7 +161,7 @@ func TestGroupAndPlain(t *testing.T) {
 		t.Fatalf("picked %+v from a group that has ended", s)
 	}
 	if st := table.Stats(); st != (Stats{Subscriptions: 1}) {
-		t.Fatalf("stats %+v", st)
+		t.Fatalf("got %+v, want 1 subscription and no groups", st)
 	}
 }
 
@@ -177,7 +177,7 @@ func TestManyGroups(t *testing.T) {
 		table.Subscribe(group(i), Sub[*sess]{To: b}, true)
 	}
 	if st := table.Stats(); st != (Stats{2000, 2000, 1000}) {
-		t.Fatalf("stats %+v", st)
+		t.Fatalf("got %+v, want 2000 shared subscriptions in 1000 groups", st)
 	}
 	for i := range 1000 {
 		if table.Group(group(i)).Filter() != group(i) {
@@ -189,7 +189,7 @@ func TestManyGroups(t *testing.T) {
 		}
 	}
 	if st := table.Stats(); st != (Stats{334, 334, 334}) {
-		t.Fatalf("stats %+v", st)
+		t.Fatalf("got %+v, want 334 shared subscriptions in 334 groups", st)
 	}
 	table.Subscribe(group(998), Sub[*sess]{To: a}, true) // may reuse one that is still in the list
 	table.Subscribe(group(1), Sub[*sess]{To: a}, true)
@@ -208,7 +208,7 @@ func TestManyGroups(t *testing.T) {
 		table.Unsubscribe(group(i), b)
 	}
 	if !empty(table) || table.Stats() != (Stats{}) {
-		t.Fatalf("left: %+v", table.Stats())
+		t.Fatalf("got a table with %+v, want no subscriptions and no nodes", table.Stats())
 	}
 }
 
@@ -317,13 +317,13 @@ func TestWalkIsBounded(t *testing.T) {
 	cache := NewCache(table, 0)
 	e := cache.Find([]byte(strings.Repeat("a/", levels) + "end"))
 	if len(e.Subs) != 1<<levels {
-		t.Fatalf("found %d", len(e.Subs))
+		t.Fatalf("found %d subscribers, want %d", len(e.Subs), 1<<levels)
 	}
 	if n := cap(cache.walker.steps); n > 4*levels {
 		t.Errorf("%d waiting steps for %d levels", n, levels)
 	}
 	if e := cache.Find([]byte(strings.Repeat("a/", levels*100))); len(e.Subs) != 0 {
-		t.Fatalf("found %d", len(e.Subs))
+		t.Fatalf("found %d subscribers, want 0", len(e.Subs))
 	}
 }
 
@@ -352,8 +352,8 @@ func TestChurn(t *testing.T) {
 	for _, shards := range []*[1 << shardBits]shard[*sess]{&table.exact, &table.trie} {
 		for i := range shards {
 			if s := shards[i].root.other.Load(); s != nil {
-				for i := range s.width() {
-					slots += len(s.row(i).hashes)
+				for i := range s.partCount() {
+					slots += len(s.partAt(i).hashes)
 				}
 			}
 		}
@@ -370,7 +370,7 @@ func TestChurn(t *testing.T) {
 		}
 	}
 	if st := table.Stats(); st.Subscriptions != 1 || !table.Unsubscribe(stay, a) || !empty(table) {
-		t.Errorf("left: %+v", st)
+		t.Errorf("got %+v, want 1 subscription, whose removal empties the table", st)
 	}
 }
 
@@ -392,7 +392,7 @@ func TestConcurrent(t *testing.T) {
 				got := names(cache.Find(name))
 				for n, f := range stay {
 					if !got[n] {
-						t.Errorf("missed %q", f)
+						t.Errorf("Find missed the subscription to %q, which existed all the time", f)
 						return
 					}
 				}
@@ -431,7 +431,7 @@ func TestConcurrent(t *testing.T) {
 	stop.Store(true)
 	readers.Wait()
 	if st := table.Stats(); st != (Stats{Subscriptions: len(stay)}) {
-		t.Errorf("stats %+v", st)
+		t.Errorf("got %+v, want %d subscriptions and no groups", st, len(stay))
 	}
 }
 

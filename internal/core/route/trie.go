@@ -9,7 +9,7 @@ import (
 
 // These methods change the table. Callers hold the lock of the shard.
 
-// spot is the place where a filter belongs.
+// spot identifies the shard of a filter: its lock, its root, and the filter's hash within it.
 type spot[T comparable] struct {
 	*sync.Mutex
 	root  *kids[T]
@@ -86,7 +86,8 @@ func (t *Table[T]) grow(sp spot[T], filter string) *node[T] {
 	}
 }
 
-// split returns the replacement for n: a node that ends where key ends, with the rest of n below it.
+// split divides the label of n at the end of key. It returns a new node for key, whose only child carries the rest of
+// the label and the contents of n.
 func (t *Table[T]) split(n *node[T], key string) *node[T] {
 	top := newNode[T](key, n.from)
 	k := new(kids[T])
@@ -147,7 +148,7 @@ func (t *Table[T]) path(sp spot[T], filter string) []place[T] {
 	}
 }
 
-// spot returns the place where a filter belongs.
+// spot returns the shard to which a filter belongs.
 func (t *Table[T]) spot(filter string) spot[T] {
 	if !topic.HasWildcard(filter) {
 		sh, h := shardOf(&t.exact, t.seed, filter)

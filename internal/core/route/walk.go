@@ -25,7 +25,8 @@ type level struct {
 	hash     uint32 // 0: not computed yet
 }
 
-// step is a node whose label has matched. Its children have to be compared with level at.
+// step is pending work for a walker: the children k of a node that has matched, and the index of the topic level to
+// compare them with.
 type step[T comparable] struct {
 	k  *kids[T]
 	at int
@@ -81,8 +82,8 @@ func (w *walker[T]) below(k *kids[T], at int) {
 	}
 }
 
-// enter compares the label of n with the name, beginning with level at. known means that the first level is known to
-// match.
+// enter matches the label of n against the topic name, starting at the level with index at. known is true if the caller
+// has already matched the label's first level.
 func (w *walker[T]) enter(n *node[T], at int, known bool) {
 	if n.tombstone() { // it was just removed
 		return

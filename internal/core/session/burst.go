@@ -6,12 +6,14 @@ import (
 )
 
 // A burst waits in the queue of a slow subscriber, so that no publisher has to wait. Such a queue may grow beyond its
-// default limits. The part beyond the limits is its excess, and the excess of all queues shares one burst room.
+// default limits. The part beyond the limits is called its excess. The excess of all queues comes out of one shared
+// allowance, the burst room.
 //
 // A queue may grow while its excess is smaller than the free part of the room. So a subscriber that never catches up
-// takes half of the room at most, and no queue has to shrink for the burst of another one.
+// takes at most half of the room, and no queue has to shrink for another queue's burst.
 
-// Grace is how long a queue may still grow after its client has left, or after the broker has started.
+// Grace is how long the queue of an absent client may keep growing beyond its limits, counted from when the client left
+// or the broker started.
 const Grace = 5 * time.Minute
 
 // Amount is a number of messages, and the bytes of their topics and payloads.
@@ -26,7 +28,8 @@ func (a Amount) Minus(b Amount) Amount { return Amount{a.Messages - b.Messages, 
 // Growth says which limits a queue may exceed in a burst. A limit that the user has set always applies.
 type Growth struct{ Messages, Bytes bool }
 
-// Room is a burst room, or its free part.
+// Room is the size of the burst room, or of its free part. The burst room is the shared allowance by which queues may
+// exceed their limits.
 type Room struct {
 	Messages, Bytes int64
 	// Overhead is how many bytes a message takes in addition to its topic and payload.
@@ -39,7 +42,7 @@ const (
 	DiskOverhead   = 32
 )
 
-// Without returns the part of the room that an amount leaves free.
+// Without returns the room that remains after subtracting a, including the overhead of its messages.
 func (r Room) Without(a Amount) Room {
 	r.Messages -= a.Messages
 	r.Bytes -= a.Bytes + a.Messages*r.Overhead
@@ -52,11 +55,12 @@ func (r Room) fits(a Amount) bool {
 	return rest.Messages >= 0 && rest.Bytes >= 0
 }
 
-// maxDiskRoom is the largest burst room on a disk.
+// maxDiskRoom caps the disk space that all queues together may use for bursts, in bytes.
 const maxDiskRoom = 2 << 30
 
-// DiskRoom returns the bytes of the burst room on a disk. The room is a quarter of the space that would be free without
-// the excess, because a database needs a multiple of its data. free is negative if it is unknown.
+// DiskRoom returns how many bytes of disk all queues together may use beyond their limits. excess is what they use now.
+// The result is only a quarter of the space that would be available without the excess, because a database needs
+// several times the size of its data. free is the free disk space, or negative if unknown.
 func DiskRoom(free, minFree int64, excess Amount) int64 {
 	if free < 0 {
 		return maxDiskRoom / 4
@@ -68,11 +72,12 @@ func DiskRoom(free, minFree int64, excess Amount) int64 {
 	return min((usable+excess.Bytes)/4, maxDiskRoom)
 }
 
-// UsesBurstRoom reports whether the queue of a stored session can have an excess. Identifiers that begin with $ are
-// meant for forwards, which have their own limits.
+// UsesBurstRoom reports whether the queue of a stored session may exceed its limits in a burst. Identifiers that begin
+// with $ are meant for forwards, which have their own limits.
 func UsesBurstRoom(clientID string) bool { return !strings.HasPrefix(clientID, "$") }
 
-// Excess returns the part of a queue that lies in the burst room. All its messages count as equally large.
+// Excess returns the amount by which a queue of the given size has grown beyond its limits. It assumes that all
+// messages are equally large.
 func (l *Limits) Excess(messages, bytes int) Amount {
 	if !l.Outgrown(messages, bytes) {
 		return Amount{}
@@ -88,12 +93,16 @@ func (l *Limits) Excess(messages, bytes int) Amount {
 	return Amount{int64(messages - within), int64(bytes - within*average)}
 }
 
-// Outgrown reports whether a queue has an excess.
+// Outgrown reports whether a queue of the given size has grown beyond its limits, into the burst room.
 func (l *Limits) Outgrown(messages, bytes int) bool {
-	return (l.Growth.Messages && messages > l.Messages) || (l.Growth.Bytes && bytes > l.Bytes && messages > 1)
+	if l.Growth.Messages && messages > l.Messages {
+		return true
+	}
+	return l.Growth.Bytes && bytes > l.Bytes && messages > 1
 }
 
-// WithinTotals lowers the free part of a burst room to what the limits for all queues leave.
+// WithinTotals caps the free burst room at what remains of TotalMessages and TotalBytes. messages and bytes are the
+// current totals of all queues.
 func (l *Limits) WithinTotals(free Room, messages, bytes int64) Room {
 	if l.TotalMessages > 0 {
 		free.Messages = min(free.Messages, l.TotalMessages-messages)
@@ -104,7 +113,7 @@ func (l *Limits) WithinTotals(free Room, messages, bytes int64) Room {
 	return free
 }
 
-// Grows reports whether a queue that has reached its limits takes a message into the burst room.
+// Grows reports whether a queue that has reached its limits may exceed them to take the offered message.
 func (l *Limits) Grows(q Queue, o *Offer) bool {
 	if (o.QoS == 0 && o.Kind != Irreplaceable) || !l.buffersBursts(q, o) {
 		return false
@@ -119,8 +128,8 @@ func (l *Limits) Grows(q Queue, o *Offer) bool {
 	return o.Free.fits(l.Excess(messages+1, bytes+o.Size))
 }
 
-// buffersBursts reports whether a queue may use the burst room now. With the policy Refuse, the publisher keeps the
-// messages for an absent client.
+// buffersBursts reports whether a queue may exceed its limits now. Under the policy Refuse, the queue of an absent
+// client may not, because the publisher can keep the messages instead.
 func (l *Limits) buffersBursts(q Queue, o *Offer) bool {
 	if l.Growth == (Growth{}) || (o.Absent && l.Policy == Refuse) {
 		return false
@@ -128,7 +137,7 @@ func (l *Limits) buffersBursts(q Queue, o *Offer) bool {
 	return q.Attended()
 }
 
-// fixed returns the limits that a queue must not exceed.
+// fixed returns the limits that a queue must not exceed even in a burst.
 func (l *Limits) fixed() (fixed Limits) {
 	if !l.Growth.Messages {
 		fixed.Messages = l.Messages
@@ -139,7 +148,8 @@ func (l *Limits) fixed() (fixed Limits) {
 	return fixed
 }
 
-// wouldDisplaceBurst reports whether a message with QoS 0 would push a message of a burst out of a full queue.
+// wouldDisplaceBurst reports whether admitting a QoS 0 message would evict a QoS 1 or 2 message from a queue that can
+// still grow for QoS 1 and 2.
 func (l *Limits) wouldDisplaceBurst(q Queue, o *Offer) bool {
 	reliable := *o
 	reliable.QoS = 1

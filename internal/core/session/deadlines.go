@@ -2,7 +2,7 @@ package session
 
 import "container/heap"
 
-// Deadlines has one time for each of some sessions, and finds the earliest. The zero value is empty.
+// Deadlines is a priority queue that holds at most one deadline per session. The zero value is empty.
 type Deadlines[S comparable] struct {
 	heap      deadlineHeap[S]
 	bySession map[S]*deadline[S]
@@ -60,7 +60,8 @@ func (h *deadlineHeap[S]) Push(x any)        { *h = append(*h, x.(*deadline[S]))
 
 func (h deadlineHeap[S]) Swap(i, j int) {
 	h[i], h[j] = h[j], h[i]
-	h[i].place, h[j].place = i, j
+	h[i].place = i
+	h[j].place = j
 }
 
 func (h *deadlineHeap[S]) Pop() any {

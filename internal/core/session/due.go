@@ -9,17 +9,19 @@ import (
 // NeverExpires is the Session Expiry Interval of a session that exists for ever.
 const NeverExpires = math.MaxUint32
 
-// Timers say when the will of an absent client is published, and when its session ends. 0: never. The caller chooses
-// the unit.
+// Timers holds the times at which the will of an absent client is published and its session ends. 0 means never. The
+// caller chooses the unit.
 type Timers struct{ Will, End int64 }
 
-// WillAt returns when the will of a client that left at since is published: after its delay or with the end of the
-// session, whichever comes first (3.1.3.2.2). second is the length of a second. [MQTT-3.1.2-8]
+// WillAt returns when the will of a disconnected client is published: after the will's delay or at the end of the
+// session, whichever comes first (3.1.3.2.2). since is when the client left, and second is one second in the same unit.
+// [MQTT-3.1.2-8]
 func WillAt(since, second int64, delay, expiry uint32) int64 {
 	return since + second*int64(min(delay, expiry))
 }
 
-// EndAt is WillAt for the end of the session. [MQTT-4.1.0-2]
+// EndAt returns when the session of a disconnected client expires, or 0 if it never does. since is when the client
+// left, and second is one second in the same unit. [MQTT-4.1.0-2]
 func EndAt(since, second int64, expiry uint32) int64 {
 	if expiry == NeverExpires {
 		return 0
@@ -27,7 +29,7 @@ func EndAt(since, second int64, expiry uint32) int64 {
 	return since + second*int64(expiry)
 }
 
-// LimitExpiry returns the Session Expiry Interval that applies under a limit. The limit 0 means none.
+// LimitExpiry caps a Session Expiry Interval at limit. A limit of 0 means no limit.
 func LimitExpiry(expiry, limit uint32) uint32 {
 	if limit == 0 {
 		return expiry
@@ -35,12 +37,12 @@ func LimitExpiry(expiry, limit uint32) uint32 {
 	return min(expiry, limit)
 }
 
-// Due reports what has to happen at a time.
+// Due reports whether the will is due and whether the session has expired at the time now.
 func (t Timers) Due(now int64) (will, end bool) {
 	return t.Will != 0 && now >= t.Will, t.End != 0 && now >= t.End
 }
 
-// Next returns the earlier time, or 0.
+// Next returns the time of the timer that is due first, or 0 if neither is set.
 func (t Timers) Next() int64 {
 	if t.Will == 0 || (t.End != 0 && t.End < t.Will) {
 		return t.End
@@ -57,8 +59,8 @@ func Deadline(m *packet.Publish) uint32 {
 	return uint32(min(max(1, uint64(m.At)+uint64(expiry)), math.MaxUint32))
 }
 
-// Earliest is a time before which no message of a queue expires, so that a full queue is only searched if that can
-// make room. 0: none expires.
+// Earliest is a lower bound on the expiry times of the messages in a queue, or 0 if no message expires. It avoids
+// searching a full queue for expired messages when there can be none.
 type Earliest uint32
 
 // Add notes the deadline of a message in the queue.
@@ -68,7 +70,8 @@ func (e *Earliest) Add(deadline uint32) {
 	}
 }
 
-// Reset reports whether a message may have expired. If so, the caller has to call Sift for each.
+// Reset reports whether a message may have expired by now. If so, it clears e, and the caller must rebuild e by calling
+// Sift for each queued message.
 func (e *Earliest) Reset(now uint32) (search bool) {
 	if search = *e != 0 && now >= uint32(*e); search {
 		*e = 0

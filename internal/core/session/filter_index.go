@@ -10,7 +10,7 @@ type filterIndex struct {
 	n     int
 }
 
-// IndexedFrom is the number of subscriptions from which a session has an index.
+// IndexedFrom is the number of subscriptions at which a session gets a hash index of its filters.
 const IndexedFrom = 16
 
 func newFilterIndex(subs []Subscription) *filterIndex {

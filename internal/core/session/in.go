@@ -16,11 +16,12 @@ type In struct {
 	AliasMax uint16
 }
 
-// NewIn returns the receiving half of a session. Its tokens begin with first. Choose numbers that no earlier In of the
-// session has used, because the store may still finish commits with their tokens. The zero In is ready for use too.
+// NewIn returns the receiving half of a session. It numbers its commits with tokens that start at first. Choose a range
+// that no earlier In of the session has used, because the store may still finish commits with the old tokens. The zero
+// In is ready for use too.
 func NewIn(first uint64) *In { return &In{first: first} }
 
-// Idle reports whether the next connection needs nothing from here: there are no QoS 2 identifiers and no waiting
+// Idle reports whether s holds no state that a later connection needs: no QoS 2 identifiers and no waiting
 // acknowledgements.
 func (s *In) Idle() bool {
 	return s.Recv.Len() == 0 && s.Waiting() == 0 && (s.acks == nil || len(s.acks.orphans) == 0)
@@ -97,8 +98,9 @@ func (s *In) Resolve(p *packet.Publish) packet.Reason {
 	return packet.Success
 }
 
-// Resume begins a new connection. Topic aliases [MQTT-3.3.2-7] and waiting acknowledgements are gone. Tokens are not
-// reused: when a QoS 2 message of the old connection is committed, Commit still decides about its identifier.
+// Resume begins a new connection, and discards topic aliases [MQTT-3.3.2-7] and waiting acknowledgements. Tokens are
+// not reused, so Commit can still release the identifier of a QoS 2 message from the old connection if storing it
+// fails.
 func (s *In) Resume(receiveMax, aliasMax uint16) {
 	s.Recv.Resume()
 	s.Recv.Max = receiveMax
@@ -169,7 +171,7 @@ func (s *In) NextToken() uint64 {
 	return s.acks.first + uint64(len(s.acks.waiting()))
 }
 
-// Wait adds an acknowledgement that waits for the commit with NextToken's result.
+// Wait queues an acknowledgement until Commit is called with its token. Call NextToken beforehand to get the token.
 func (s *In) Wait(t packet.Type, id uint16) {
 	s.NextToken()
 	s.acks.q = append(s.acks.q, waiting{Ack: Ack{Type: t, ID: id}})

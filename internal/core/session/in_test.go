@@ -64,7 +64,7 @@ func TestPublish(t *testing.T) {
 	s.Acked(packet.PUBREC, 7, packet.QuotaExceeded)
 	f("QoS 2, refused, is new", 2, 7, q2) // [MQTT-4.3.3-9]
 	if got := s.Release(6); got != packet.Success {
-		t.Errorf("Release: %v", got)
+		t.Errorf("Release(6) = %v, want Success", got)
 	}
 	if got := s.Release(6); got != packet.PacketIdentifierNotFound {
 		t.Errorf("Release of an unknown identifier: %v", got)
@@ -107,7 +107,7 @@ func TestResolve(t *testing.T) {
 	f("", 4, packet.TopicAliasInvalid, "")
 	f("d", 65535, packet.TopicAliasInvalid, "")
 	if got := s.Resolve(new(packet.Publish)); got != packet.TopicAliasInvalid { // [MQTT-3.3.2-8]
-		t.Errorf("alias 0: %v", got)
+		t.Errorf("alias 0: got %v, want Topic Alias Invalid", got)
 	}
 	s.Resume(0, 3) // [MQTT-3.3.2-7]
 	f("", 1, packet.ProtocolError, "")
@@ -257,13 +257,13 @@ func TestManyAliases(t *testing.T) {
 	long := strings.Repeat("x", 100)
 	for _, alias := range []uint16{1, 2, 100, 65534, 65535} {
 		if got := s.Resolve(incoming(t, fmt.Sprint(long, alias), 0, 0, alias)); got != packet.Success {
-			t.Errorf("alias %d: %v", alias, got)
+			t.Errorf("alias %d: got %v, want Success", alias, got)
 		}
 	}
 	for _, alias := range []uint16{65535, 1, 100, 65534, 2} {
 		p := incoming(t, "", 0, 0, alias)
 		if got := s.Resolve(p); got != packet.Success || string(p.Topic()) != fmt.Sprint(long, alias) {
-			t.Errorf("alias %d: %v %q", alias, got, p.Topic())
+			t.Errorf("alias %d: got %v and topic %q, want Success and %q", alias, got, p.Topic(), fmt.Sprint(long, alias))
 		}
 	}
 	if got := s.Resolve(incoming(t, "", 0, 0, 3)); got != packet.ProtocolError {
@@ -279,7 +279,7 @@ func TestDuplicateWaitsForItsCommit(t *testing.T) {
 		var s In
 		s.Resume(0, 0)
 		if v := s.Register(incoming(t, "t", 2, 7, 0)); v.Duplicate || v.Ack != packet.PUBREC {
-			t.Fatalf("%s: %+v", name, v)
+			t.Fatalf("%s: got %+v, want a PUBREC for a new message", name, v)
 		}
 		tok := s.NextToken()
 		s.Wait(packet.PUBREC, 7)
@@ -305,7 +305,7 @@ func TestDuplicateWaitsForItsCommit(t *testing.T) {
 		for range want {
 			a, ok := s.Next()
 			if !ok || a != (Ack{packet.PUBREC, code, 7}) {
-				t.Fatalf("%s: %+v, %v", name, a, ok)
+				t.Fatalf("%s: got %+v, %v; want PUBREC 7 with %v", name, a, ok, code)
 			}
 			s.Acked(a.Type, a.ID, a.Code)
 		}
@@ -313,7 +313,7 @@ func TestDuplicateWaitsForItsCommit(t *testing.T) {
 			t.Errorf("%s: still pending", name)
 		}
 		if v := s.Register(incoming(t, "t", 2, 7, 0)); v.Duplicate == code.Failed() {
-			t.Errorf("%s: afterwards %+v", name, v)
+			t.Errorf("%s: got %+v afterwards, want Duplicate = %t", name, v, !code.Failed())
 		}
 	}
 	f("same, committed", false, packet.Success)
@@ -351,7 +351,7 @@ func TestIdle(t *testing.T) {
 	f := func(what string, want bool) {
 		t.Helper()
 		if got := s.Idle(); got != want {
-			t.Errorf("%s: idle %v", what, got)
+			t.Errorf("%s: Idle() = %v, want %v", what, got, want)
 		}
 	}
 	f("new", true)

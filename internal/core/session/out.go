@@ -8,21 +8,23 @@ import (
 // Out is the sending half of a session.
 type Out struct {
 	Send     qos.Sender
-	Burst    int32 // bytes on the way to the socket that do not show that the client is slow
+	Burst    int32 // allowance of unwritten bytes that do not count as a sign of a slow client
 	earliest Earliest
 }
 
 // Idle reports whether nothing is in flight or queued.
 func (o *Out) Idle() bool { return o.Send.Live() == 0 && o.Send.Queued() == 0 }
 
-// Loss is a message that was dropped from a queue, because it had expired or else because the queue was full.
+// Loss is a message that was dropped from a queue. Expired is true if the message expired, and false if the queue was
+// full.
 type Loss struct {
 	Slot    qos.Slot
 	Expired bool
 }
 
-// Deliver returns a packet identifier to send a QoS 1 or 2 message with. It returns 0 if it has queued the message
-// within the limits l and the free burst room, or dropped it. lost has the dropped messages. now is in Unix seconds.
+// Deliver offers a QoS 1 or 2 message to the session. If the message can be sent now, Deliver returns its packet
+// identifier. Otherwise it returns 0 and queues the message, subject to the limits l and the free burst room. lost
+// lists the messages that were dropped, which may include x. now is in Unix seconds.
 func (o *Out) Deliver(x qos.Slot, l *Limits, free Room, kind Kind, now uint32) (id uint16, lost []Loss) {
 	s := &o.Send
 	if s.Queued() == 0 && s.Room() > 0 {
@@ -40,7 +42,7 @@ func (o *Out) Deliver(x qos.Slot, l *Limits, free Room, kind Kind, now uint32) (
 	return s.Send(x), lost
 }
 
-// Grows is Limits.Grows for the queue.
+// Grows reports whether the session's full queue may exceed its limits to take the offered message.
 func (o *Out) Grows(l *Limits, offer Offer) bool { return l.Grows(&outQueue{o: o}, &offer) }
 
 // outQueue implements Queue for the messages that wait for room in the window.
@@ -76,7 +78,7 @@ func (q *outQueue) DropExpired() {
 
 // Reply tells what to do after an acknowledgement from the subscriber.
 type Reply struct {
-	// Send is PUBREL, with the reason code Code, or 0.
+	// Send is PUBREL if the broker must answer with a PUBREL, and otherwise 0. Code is the reason code of that answer.
 	Send packet.Type
 	Code packet.Reason
 	// Done means that the handshake of Slot is finished.
@@ -86,8 +88,8 @@ type Reply struct {
 	Slot     qos.Slot
 }
 
-// Acked handles a PUBACK, PUBREC or PUBCOMP from the subscriber. For unknown identifiers it only answers a PUBREC, with
-// PUBREL and reason code 0x92.
+// Acked handles a PUBACK, PUBREC or PUBCOMP from the subscriber. An unknown identifier is ignored, except that a
+// successful PUBREC is answered with PUBREL and reason code 0x92.
 func (o *Out) Acked(t packet.Type, id uint16, code packet.Reason) Reply {
 	o.Burst = max(o.Burst, int32(o.Send.Bytes)) // a write counts as queued until all of it is done
 	if t != packet.PUBREC {
@@ -111,13 +113,15 @@ func (o *Out) Acked(t packet.Type, id uint16, code packet.Reason) Reply {
 	return Reply{Send: packet.PUBREL, Code: packet.PacketIdentifierNotFound}
 }
 
-// Aliases are the topic aliases that the broker has assigned on one connection, to the first topics of its messages.
+// Aliases holds the topic aliases that the broker has assigned on one connection. The first Max topics get an alias and
+// keep it.
 type Aliases struct {
 	Max     uint16
 	byTopic map[string]uint16
 }
 
-// Find returns the alias of a topic. fresh means that it has to be assigned now. 0: no alias is left.
+// Find returns the alias of a topic, or 0 if the topic gets none. If fresh is true, the alias is new, and the caller
+// must call Add to assign it.
 func (a *Aliases) Find(name []byte) (alias uint16, fresh bool) {
 	if alias, ok := a.byTopic[string(name)]; ok {
 		return alias, false

@@ -187,7 +187,7 @@ func TestDeliverModel(t *testing.T) {
 				d := deliver(&o, qos.Slot{Msg: kept(t, rapid.IntRange(1, 30).Draw(t, "size")), QoS: 1, LSN: made}, &l)
 				dropped += d.Drops
 				if (d.Dropped != nil) != (d.Drops > 0) {
-					t.Fatalf("Deliver: %+v", d)
+					t.Fatalf("Deliver gave %+v, want Dropped set exactly if Drops is positive", d)
 				}
 				if d.ID != 0 {
 					sent = append(sent, made)

@@ -6,7 +6,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// This file decides what a full queue does, for the queues in memory and for those of all stores.
+// This file decides what happens when a queue is full. The same rules apply in memory and in every store.
 
 // Policy decides what happens to a message for a session whose queue is full.
 type Policy uint8
@@ -31,12 +31,17 @@ type Limits struct {
 	TotalMessages, TotalBytes int64
 }
 
-// Full reports whether a queue with n messages of have bytes has no room for another one of size bytes.
+// Full reports whether a queue lacks room for a message of the given size. n is the number of queued messages, and have
+// is their size in bytes. An empty queue is never full.
 func (l *Limits) Full(n, have, size int) bool {
-	return (l.Messages > 0 && n >= l.Messages) || (l.Bytes > 0 && n > 0 && have > l.Bytes-size)
+	if l.Messages > 0 && n >= l.Messages {
+		return true
+	}
+	return l.Bytes > 0 && n > 0 && have > l.Bytes-size
 }
 
-// Percent returns how full such a queue is with the message, up to 100. An empty queue takes any message.
+// Percent returns how full a queue is, from 0 to 100, when a message of the given size arrives. n is the number of
+// queued messages, and have is their size in bytes. An empty queue takes any message, so it gives 0.
 func (l *Limits) Percent(n, have, size int) int {
 	var percent int64
 	if l.Messages > 0 {
@@ -48,51 +53,56 @@ func (l *Limits) Percent(n, have, size int) int {
 	return int(min(percent, 100))
 }
 
-// Over is Full for all sessions together.
+// Over reports whether a message of the given size would exceed the limits for all sessions together. n is the number
+// of messages in all queues, and have is their size in bytes.
 func (l *Limits) Over(n, have int64, size int) bool {
-	return (l.TotalMessages > 0 && n >= l.TotalMessages) || (l.TotalBytes > 0 && n > 0 && have+int64(size) > l.TotalBytes)
+	if l.TotalMessages > 0 && n >= l.TotalMessages {
+		return true
+	}
+	return l.TotalBytes > 0 && n > 0 && have+int64(size) > l.TotalBytes
 }
 
-// Spare reports whether the broker may add a message that can also wait elsewhere: a retained one, or one from the
-// queue of an absent member. They leave half of the queue to new messages.
+// Spare reports whether a queue has room for a message that could also wait elsewhere, such as a retained message or a
+// message queued for an absent group member. Such messages may fill only half of the queue, which leaves the rest for
+// new messages.
 func (l *Limits) Spare(n, have, size int) bool {
 	return n == 0 || (!l.Full(2*n+1, have, size) && (l.Bytes <= 0 || have <= l.Bytes/2-size))
 }
 
-// Kind says how much a queue owes to a message.
+// Kind classifies a message by whether its sender can retry, which decides how a full queue treats it.
 type Kind uint8
 
 // The kinds of messages.
 const (
 	// Unanswered is a message whose publisher cannot be refused, such as one with QoS 0.
 	Unanswered Kind = iota
-	// Refusable is a message whose publisher waits for an answer, and can send it again. The caller asks Refuses for
-	// all its queues first.
+	// Refusable is a message whose publisher waits for an answer and can send it again. Before queueing it anywhere,
+	// the caller must check every target queue with Refuses.
 	Refusable
 	// Irreplaceable is a will, or a message that another member of a shared subscription has left behind. No client
 	// can send it again, so it may fill a queue to twice its limits.
 	Irreplaceable
 )
 
-// Offer is a message for one queue.
+// Offer describes a message that is about to be added to a queue.
 type Offer struct {
 	Size   int
 	Free   Room       // the free part of the burst room
 	QoS    packet.QoS // with which the client gets the message
 	Kind   Kind
 	Absent bool // the client is not connected
-	// MaxQueued is above 0 for a forward. It takes the place of the limits for one queue, and the forward counts as
-	// Absent.
+	// MaxQueued is the byte limit of a forward's queue, and 0 for any other session. It replaces the usual limits for
+	// one queue. A forward always counts as Absent.
 	MaxQueued int64
 	AllFull   bool // the result of Limits.AllFull
-	// History is set for the forward of the history. It refuses no message, but drops the new ones when it is full, and
-	// it is no part of all queues together.
+	// History is set for the forward that feeds the history. When full, its queue drops new messages and never refuses
+	// a publisher. It is exempt from the limits for all queues together.
 	History bool
 }
 
 // Queue is the queue of one session.
 type Queue interface {
-	// Fill returns the number of its messages and their bytes.
+	// Fill returns the number of queued messages and their size in bytes.
 	Fill() (messages, bytes int)
 	// DropExpired removes the messages that have expired. It is cheap if there are none.
 	DropExpired()
@@ -100,25 +110,25 @@ type Queue interface {
 	DropOldest()
 	// OldestQoS returns the QoS with which the client gets the first message. The queue is not empty.
 	OldestQoS() packet.QoS
-	// Attended reports whether the queue belongs to a client that is connected, or is within its Grace.
+	// Attended reports whether the queue's client is connected, or is still within the Grace period.
 	Attended() bool
 }
 
 // Queues are all queues of a store.
 type Queues interface {
-	// Fill returns the number of their messages and their bytes.
+	// Fill returns the number of messages in all queues and their size in bytes.
 	Fill() (messages, bytes int64)
-	// Excess returns the part of Fill that lies in the burst room.
+	// Excess returns the total amount by which queues have grown beyond their limits.
 	Excess() Amount
-	// DropExpired is like Queue.DropExpired.
+	// DropExpired removes the expired messages from all queues. It is cheap if there are none.
 	DropExpired()
 	// DropOldest removes the first message of one of the largest queues. Queues with an excess count as the largest.
 	// It returns false if it finds none.
 	DropOldest() bool
 }
 
-// of returns the limits for a kind of message.
-func (l *Limits) of(kind Kind) Limits {
+// forKind returns the limits for a kind of message.
+func (l *Limits) forKind(kind Kind) Limits {
 	if kind != Irreplaceable {
 		return *l
 	}
@@ -126,8 +136,9 @@ func (l *Limits) of(kind Kind) Limits {
 	return Limits{twice(l.Messages), twice(l.Bytes), l.Policy, l.Growth, 2 * l.TotalMessages, 2 * l.TotalBytes}
 }
 
-// own returns the limits for the queue of an offer, and completes the offer.
-func (l *Limits) own(o *Offer) *Limits {
+// forOffer returns the limits that apply to the target queue of o: l itself, or a forward's own limits. For a forward
+// it also adjusts o.Absent and o.AllFull.
+func (l *Limits) forOffer(o *Offer) *Limits {
 	if o.MaxQueued == 0 {
 		return l
 	}
@@ -140,15 +151,15 @@ func (l *Limits) own(o *Offer) *Limits {
 	return &Limits{0, int(min(o.MaxQueued, math.MaxInt)), policy, Growth{}, l.TotalMessages, l.TotalBytes}
 }
 
-// AllFull reports whether all queues together have no room for a message, even without their expired messages and
-// their excess, which Trim removes.
+// AllFull reports whether a message would exceed the limits for all queues together, even after dropping expired
+// messages. Messages in the burst room do not count, because Trim can remove them.
 func (l *Limits) AllFull(all Queues, size int, kind Kind) bool {
 	if n, bytes := all.Fill(); !l.Over(n, bytes, size) {
 		return false
 	}
 	all.DropExpired()
 	n, bytes := all.Fill()
-	limits := l.of(kind)
+	limits := l.forKind(kind)
 	excess := all.Excess()
 	return limits.Over(n-excess.Messages, bytes-excess.Bytes, size)
 }
@@ -160,24 +171,25 @@ func (l *Limits) noRoom(q Queue, o *Offer) bool {
 	}
 	q.DropExpired()
 	n, bytes := q.Fill()
-	limits := l.of(o.Kind)
+	limits := l.forKind(o.Kind)
 	return limits.Full(n, bytes, o.Size) && !l.Grows(q, o)
 }
 
-// HasRoom reports whether a queue has room for a message as it is.
+// HasRoom reports whether a queue can take a message without dropping anything.
 func (l *Limits) HasRoom(q Queue, o Offer) bool {
 	n, bytes := q.Fill()
-	l = l.own(&o)
+	l = l.forOffer(&o)
 	return !l.Full(n, bytes, o.Size) || l.Grows(q, &o)
 }
 
-// MayRefuse reports whether Refuses has to be asked for a kind of message.
+// MayRefuse reports whether a message of this kind can be refused at all. If not, the caller need not call Refuses.
 func (l *Limits) MayRefuse(kind Kind) bool { return l.Policy == Refuse && kind == Refusable }
 
-// Refuses reports whether the publisher of a message is refused because of a queue, so that no session gets it. total
-// means that the cause is the limit for all queues together. A connected client is merely slow, and refuses nothing.
+// Refuses reports whether a message must be refused to its publisher because q has no room. No session gets a refused
+// message. total is true if the cause is the limit for all queues together. The queue of a connected client never
+// causes a refusal, because that client is merely slow.
 func (l *Limits) Refuses(q Queue, o Offer) (refused, total bool) {
-	switch l = l.own(&o); {
+	switch l = l.forOffer(&o); {
 	case !l.MayRefuse(o.Kind) || !o.Absent:
 		return false, false
 	case l.noRoom(q, &o):
@@ -186,10 +198,10 @@ func (l *Limits) Refuses(q Queue, o Offer) (refused, total bool) {
 	return o.AllFull, o.AllFull
 }
 
-// Admit makes room for a message, and reports whether the queue takes it. A message displaces no more than it needs,
-// even if the queue is above its limits. The caller calls Trim when it has queued the message.
+// Admit makes room for a message as the policy allows, and reports whether the queue takes it. It evicts only enough to
+// fit this message, even if the queue is above its limits. The caller must call Trim after queueing the message.
 func (l *Limits) Admit(q Queue, o Offer) bool {
-	switch l = l.own(&o); {
+	switch l = l.forOffer(&o); {
 	case o.Absent && l.MayRefuse(o.Kind): // it was not refused, but other messages may have been faster
 		return true
 	case l.Policy != DropOldest:
@@ -198,7 +210,7 @@ func (l *Limits) Admit(q Queue, o Offer) bool {
 		if l.wouldDisplaceBurst(q, &o) {
 			return false
 		}
-		limits := l.of(o.Kind)
+		limits := l.forKind(o.Kind)
 		n, bytes := q.Fill()
 		if limits.Messages > 0 {
 			limits.Messages = max(limits.Messages, n)
@@ -213,8 +225,8 @@ func (l *Limits) Admit(q Queue, o Offer) bool {
 	return true
 }
 
-// Trim drops messages of the largest queues until all together are within their limits. Unless the policy is
-// DropOldest, it only removes their excess.
+// Trim drops messages from the largest queues until the limits for all queues together are met. Unless the policy is
+// DropOldest, it drops only messages in the burst room.
 func (l *Limits) Trim(all Queues) {
 	exceeded := func() bool {
 		if l.Policy != DropOldest && all.Excess().Messages == 0 {

@@ -8,12 +8,13 @@ const (
 	keepsUpBytes    = 256 << 10
 )
 
-// KeepsUp reports whether a nearly full store takes a message of size bytes for a connected subscriber that has not
-// acknowledged so many others. Such a message leaves the disk again at once.
+// KeepsUp reports whether a connected subscriber is fast enough for a nearly full store to accept a message of the
+// given size for it. Such a message will soon be deleted again. messages and bytes describe the subscriber's
+// unacknowledged backlog.
 func KeepsUp(messages, bytes, size int) bool {
 	return messages < KeepsUpMessages && bytes <= keepsUpBytes-size
 }
 
-// HistoryFloor returns the free space below which the history takes no messages. It lies above the minimum of the
-// store, so that the history is not what fills the disk.
+// HistoryFloor returns the free disk space below which the history stops taking messages. It is higher than minFree,
+// the store's own minimum, so that the history never causes a full disk.
 func HistoryFloor(minFree int64) int64 { return minFree + min(minFree/2, 32<<20) }

@@ -2,20 +2,22 @@ package session
 
 import "math"
 
-// Totals describe all queues that have a limit together.
+// Totals is the combined size of the queues that share a limit.
 type Totals struct {
 	Messages, Bytes int64
 	Crowd           int // the queues that compete for the room
 }
 
-// Share returns how much of a limit one of a crowd may use, if all use used and it uses own. It may take what is free.
-// A small equal part is its own even if nothing is free, so that those with the most must give way.
+// Share returns how much of a shared limit one queue may use. crowd is the number of competing queues, used is their
+// total usage, and own is this queue's usage. A queue may take whatever is free. It is entitled to a small equal part
+// even if nothing is free, so that the largest queues must shrink.
 func Share(limit, used, own int64, crowd int) int {
 	part := limit / int64(max(crowd, 16))
 	return int(min(max(1, part, own+limit-used), math.MaxInt))
 }
 
-// Lower returns the limits for one queue, lowered to these. 0 lowers nothing. A queue cannot outgrow a lowered limit.
+// Lower returns l with its limits for one queue capped at messages and bytes. An argument of 0 leaves its limit
+// unchanged. A lowered limit cannot be exceeded in a burst.
 func (l Limits) Lower(messages, bytes int) Limits {
 	if messages > 0 && (l.Messages == 0 || messages < l.Messages) {
 		l.Messages = messages
@@ -28,7 +30,8 @@ func (l Limits) Lower(messages, bytes int) Limits {
 	return l
 }
 
-// Within returns the limits for a queue with n messages of have bytes, lowered to its Share of the limits for all.
+// Within returns l with its limits for one queue capped at that queue's Share of the total limits. n is the number of
+// messages in the queue, and have is their size in bytes.
 func (l Limits) Within(all Totals, n, have int) Limits {
 	if l.TotalMessages > 0 {
 		l = l.Lower(Share(l.TotalMessages, all.Messages, int64(n), all.Crowd), 0)
@@ -39,8 +42,8 @@ func (l Limits) Within(all Totals, n, have int) Limits {
 	return l
 }
 
-// ProgressUnit is the Progress of a small message.
+// ProgressUnit is the minimum progress, in bytes, that a subscriber is credited with for one message.
 const ProgressUnit = 1 << 10
 
-// Progress returns what a subscriber has achieved when it has taken a message of this size.
+// Progress returns the bytes of progress that a subscriber is credited with for taking a message of this size.
 func Progress(size int) uint32 { return uint32(max(size, ProgressUnit)) }

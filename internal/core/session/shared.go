@@ -9,20 +9,21 @@ type Holder struct {
 	Connected bool
 }
 
-// Fate is what becomes of such a message.
+// Fate says what happens to an unacknowledged message of a shared subscription.
 type Fate uint8
 
 // The fates of a message.
 const (
-	// Stays leaves the message with its holder.
+	// Stays means that the message remains in its current session.
 	Stays Fate = iota
-	// Offered moves it if a connected member has room to Spare.
+	// Offered means that the message moves if a connected member has spare room; see Limits.Spare.
 	Offered
-	// Leaves moves it to any other member. If there is none, it is dropped.
+	// Leaves means that the message moves to any other member, or is dropped if there is none.
 	Leaves
 )
 
-// Fate decides about a message with the QoS of its delivery. sent means that the holder's client may have it.
+// Fate decides whether a message stays with h or moves to another member. q is the QoS of its delivery. sent is true if
+// the holder's client may already have received it.
 func (h Holder) Fate(q packet.QoS, sent bool) Fate {
 	switch {
 	case sent && q == 2: // [MQTT-4.8.2-5]

@@ -16,7 +16,7 @@ type Subscription struct {
 	Options packet.SubOptions
 }
 
-// NewSubscription returns a subscription with a Subscription Identifier, or 0.
+// NewSubscription returns a subscription to filter. id is its Subscription Identifier, or 0 for none.
 func NewSubscription(filter string, id uint32, o packet.SubOptions) Subscription {
 	return Subscription{text: unsafe.StringData(filter), n: uint16(len(filter)), ID: id, Options: o}
 }
@@ -24,7 +24,7 @@ func NewSubscription(filter string, id uint32, o packet.SubOptions) Subscription
 // Filter returns the filter as the client sent it, including $share.
 func (x *Subscription) Filter() string { return unsafe.String(x.text, int(x.n)) }
 
-// Subscriptions are those of one session. The zero value has none.
+// Subscriptions is the set of one session's subscriptions. The zero value is empty.
 type Subscriptions struct {
 	single [1]Subscription  // if there is only one, as in most sessions
 	set    *subscriptionSet // if there are several, or have been
@@ -61,7 +61,8 @@ func (s *Subscriptions) index(filter string) int {
 	return slices.IndexFunc(s.All(), func(x Subscription) bool { return x.Filter() == filter })
 }
 
-// Put adds a subscription, or replaces the one with its filter [MQTT-3.8.4-3]. fresh means that there was none.
+// Put adds a subscription, replacing any subscription with the same filter [MQTT-3.8.4-3]. It reports whether the
+// filter is new.
 func (s *Subscriptions) Put(x Subscription) (fresh bool) {
 	if old := s.Find(x.Filter()); old != nil {
 		*old = x

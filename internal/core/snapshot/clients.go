@@ -6,26 +6,26 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// AssignedPrefix begins the client identifiers that the broker chooses.
+// AssignedPrefix is the prefix of the client identifiers that the broker assigns.
 const AssignedPrefix = "auto-"
 
-// Client outlines a session.
+// Client is a summary of a session.
 type Client struct {
 	ID            string
 	User, Address string // empty if they are not known
 	Since         int64  // when its connection began or ended, in Unix seconds; 0: it has had none
 	Waiting       int    // messages that are queued or in flight
-	Messages      uint64 // that it has published on its connection; 0 in a cluster
+	Messages      uint64 // number of messages published on the connection; 0 in a cluster
 	Connected     bool
 }
 
-// Visit is a connection.
+// Visit describes one current or past connection of a client.
 type Visit struct {
 	ClientID, User, Address string
 	Began, Ended            time.Time // Ended is zero while it lasts
-	Will                    string    // the topic; only while it lasts
-	Reason                  string    // why it has ended, as in a presence message
-	Durable                 bool      // its session outlives it
+	Will                    string    // the will's topic; set only while the connection lasts
+	Reason                  string    // why the connection ended, as in a presence message
+	Durable                 bool      // the session outlives the connection
 }
 
 // Waiting is a message in a queue.

@@ -10,15 +10,16 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Counters are what a broker counts. Any goroutine may add to them. Stats explains those that it has, too.
+// Counters holds a broker's live counters. Any goroutine may add to them. Most are documented at the field of the same
+// name in Stats.
 type Counters struct {
 	Connected                                     atomic.Int64
 	Takeovers, SessionsExpired, BadPackets        atomic.Uint64
 	DeniedPublishes, DeniedSubscriptions, Revoked atomic.Uint64
 	Flapping, Slowed, OverQuota                   atomic.Uint64
 	Refused                                       atomic.Uint64      // connections without a successful CONNACK
-	RefusedFor                                    [256]atomic.Uint64 // those that sent something, by reason code
-	Silent                                        atomic.Uint64      // those that did not send a CONNECT in time
+	RefusedFor                                    [256]atomic.Uint64 // refused connections that sent something, by reason code
+	Silent                                        atomic.Uint64      // connections that did not send a CONNECT in time
 
 	connects              atomic.Uint64
 	connectedMax          atomic.Int64
@@ -40,7 +41,7 @@ func (c *Counters) Connect() {
 	}
 }
 
-// Stats returns the figures that follow from the counters and from those of the transport.
+// Stats returns a Stats with the fields that can be derived from c and from the transport's counters.
 func (c *Counters) Stats(net transport.Stats) Stats {
 	s := Stats{
 		Connected: c.Connected.Load(), ConnectedMax: c.connectedMax.Load(), Connects: c.connects.Load(),
@@ -52,7 +53,8 @@ func (c *Counters) Stats(net transport.Stats) Stats {
 		Flapping: c.Flapping.Load(), Slowed: c.Slowed.Load(), OverQuota: c.OverQuota.Load(),
 	}
 	for i := range c.packetsIn {
-		s.TypesIn[i], s.TypesOut[i] = c.packetsIn[i].Load(), c.packetsOut[i].Load()
+		s.TypesIn[i] = c.packetsIn[i].Load()
+		s.TypesOut[i] = c.packetsOut[i].Load()
 		s.PacketsIn += s.TypesIn[i]
 		s.PacketsOut += s.TypesOut[i]
 	}
@@ -76,19 +78,22 @@ func (c *Counters) refusals(net transport.Stats) map[string]uint64 {
 	return all
 }
 
-// SharedTraffic is Traffic that several goroutines add to.
+// SharedTraffic counts messages and payload bytes by QoS. It is safe for concurrent use.
 type SharedTraffic struct{ in, out, bytesIn, bytesOut [3]atomic.Uint64 }
 
 // Load returns the present counts.
 func (x *SharedTraffic) Load() (n Traffic) {
 	for q := range x.in {
-		n.In[q], n.Out[q] = x.in[q].Load(), x.out[q].Load()
-		n.BytesIn[q], n.BytesOut[q] = x.bytesIn[q].Load(), x.bytesOut[q].Load()
+		n.In[q] = x.in[q].Load()
+		n.Out[q] = x.out[q].Load()
+		n.BytesIn[q] = x.bytesIn[q].Load()
+		n.BytesOut[q] = x.bytesOut[q].Load()
 	}
 	return n
 }
 
-// Turn has the counters of one turn of a loop. They are not atomic, and Flush adds them to the broker's.
+// Turn holds the counters for one iteration of an event loop. They are not atomic; Flush adds them to the broker's
+// Counters.
 type Turn struct {
 	In, Out    [packetTypes]uint64 // control packets
 	Direct     uint64              // messages that were sent in the turn in which they arrived
@@ -105,8 +110,7 @@ type TurnTraffic struct {
 	To *SharedTraffic // nil if nothing was counted yet
 }
 
-// delayedSends collects the delays of messages that had to wait, as long as they belong to the same bucket of the
-// histogram.
+// delayedSends batches consecutive message delays that fall into the same histogram bucket.
 type delayedSends struct {
 	key int
 	n   uint64
@@ -122,9 +126,9 @@ func (f *TurnTraffic) Received(p *packet.Publish) {
 	f.BytesIn[p.QoS()] += uint64(len(p.Payload()))
 }
 
-// Delayed counts a message from the store or from a queue that is sent now. It leaves out messages from before the
-// second in which the client connected, which waited for it, and those read from the disk, which do not have their time
-// of arrival.
+// Delayed records the latency of a message that is now sent from the store or from a queue. connected is the Unix
+// second in which the client connected. Messages that arrived up to that second are skipped, because they were waiting
+// for the client. So are messages read from disk, which lack their exact time of arrival.
 func (t *Turn) Delayed(m *packet.Publish, connected uint32, now int64) {
 	if m.Nano == 0 || m.At <= connected {
 		return
@@ -147,7 +151,8 @@ func (t *Turn) flushDelayed() {
 	}
 }
 
-// Flush is called before the turn writes.
+// Flush adds the turn's counts to the broker's Counters and resets them. It is called before the turn's output is
+// written.
 func (t *Turn) Flush() {
 	addAndReset(t.to.packetsIn[:], t.In[:])
 	addAndReset(t.to.packetsOut[:], t.Out[:])
@@ -162,7 +167,7 @@ func (t *Turn) Flush() {
 	t.flushDelayed()
 }
 
-// addAndReset adds n to the atomic counters, and resets it.
+// addAndReset adds each element of n to the corresponding atomic counter, and zeroes n.
 func addAndReset(to []atomic.Uint64, n []uint64) {
 	for i, x := range n {
 		if x != 0 {
@@ -172,8 +177,8 @@ func addAndReset(to []atomic.Uint64, n []uint64) {
 	}
 }
 
-// Flushed measures how long the messages of the turn took. Reading the clock costs a tenth of a message, so turns with
-// few messages share one measurement.
+// Flushed records the latency of the messages that the turn has sent directly. Reading the clock costs a tenth as much
+// as handling a message, so turns with few messages share one measurement.
 func (t *Turn) Flushed(tt *transport.Turn) {
 	if t.Direct == 0 || (t.Direct < 16 && tt.Now-t.clockReadAt < int64(time.Millisecond)) {
 		return

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// SessionQueue tells how many messages a session has: those that are queued, and those in flight to its client.
+// SessionQueue is the size of a session's backlog, including both queued and in-flight messages.
 type SessionQueue struct {
 	ClientID  string
 	Messages  int
@@ -30,7 +30,8 @@ type QueueReport struct {
 	Top      []SessionQueue // the sessions with the longest queues
 }
 
-// Queues summarizes the queues that each visits. Top has at most limit sessions, and at most 10,000.
+// Queues summarizes the queues yielded by the iterator each. The report's Top has at most limit sessions, and never
+// more than 10,000.
 func Queues(each func(func(SessionQueue)), order QueueOrder, limit int) QueueReport {
 	limit = max(0, min(limit, 10_000))
 	compare := func(x, y SessionQueue) int {

@@ -32,7 +32,8 @@ type RetainedInfo struct {
 	Message func() *packet.Message
 }
 
-// Each is broker.Broker.Retained.
+// Each calls f for each unexpired retained message that matches filter, in topic order, until f returns false. An empty
+// filter selects all topics. If after is not empty, the listing starts after that topic.
 func (r Retained) Each(filter, after string, f func(RetainedInfo) bool) error {
 	if filter != "" {
 		if p, err := topic.ParseFilter(filter); err != nil || p.Share != "" {
@@ -42,7 +43,7 @@ func (r Retained) Each(filter, after string, f func(RetainedInfo) bool) error {
 	c := r.Store.Retained(filter)
 	if after != "" {
 		if !topic.HasWildcard(filter) && filter != "" {
-			return nil // it was the only one
+			return nil // the filter matches a single topic, which has already been listed
 		}
 		c.After(after)
 	}
@@ -58,16 +59,16 @@ func (r Retained) Each(filter, after string, f func(RetainedInfo) bool) error {
 	return nil
 }
 
-// RetainedLevel is a level of the topics that have retained messages.
+// RetainedLevel is a node in the topic tree of retained messages.
 type RetainedLevel struct {
 	Topic   string        // the topic name up to this level
-	Topics  int           // number of retained messages of this topic and of those below it
+	Topics  int           // number of retained messages at or below this topic
 	Message *RetainedInfo // the message of this topic itself; nil: there is none
 
 	expired bool // the topic itself has a message that has expired, and will be removed
 }
 
-// Place is the position of the level among its siblings, for Retained.Levels.
+// Place returns the key by which the level sorts among its siblings. Pass it to Retained.Levels to continue a listing.
 func (l *RetainedLevel) Place() string {
 	if l.Message != nil || l.expired {
 		return l.Topic
@@ -75,7 +76,8 @@ func (l *RetainedLevel) Place() string {
 	return l.Topic + "/"
 }
 
-// Levels is broker.Broker.RetainedLevels.
+// Levels returns up to limit levels directly below the prefix above, which either ends with "/" or is empty for the top
+// level. It includes the $SYS topics. To continue a listing, set after to the Place of the last level returned.
 func (r Retained) Levels(above, after string, limit int) []RetainedLevel {
 	found := r.Store.RetainedLevels(above, after, limit)
 	if strings.HasPrefix(above, sysPrefix) {
@@ -101,7 +103,7 @@ func (r Retained) info(name string, m *packet.Publish, now uint32) RetainedInfo 
 	}
 }
 
-// Level describes one level.
+// Level returns the node of the topic tree for the given topic.
 func (r Retained) Level(topic string) RetainedLevel { return r.describe(r.level(topic), r.Now()) }
 
 func (r Retained) level(topic string) route.Level[*packet.Publish] {

@@ -15,12 +15,12 @@ type Stats struct {
 	Connected, ConnectedMax int64  // clients now, and the most at any time
 	Connects, Refused       uint64 // successful CONNACKs, and connections without one
 	Takeovers               uint64
-	// Connecting is the number of connections that have not got their CONNACK yet. Crowded counts those that were
-	// closed early, because too many had sent nothing.
+	// Connecting is the number of connections that have not got their CONNACK yet. Crowded counts the connections that
+	// were closed early because too many connections had sent nothing.
 	Connecting            int64
 	Crowded               uint64
 	Sessions              int    // with or without a connection
-	Subscriptions, Shared int    // all, and those that are shared
+	Subscriptions, Shared int    // all subscriptions, and shared subscriptions only
 	Retained, Queued      int    // messages
 	RetainedBytes         int64  // topics and payloads
 	QueuedBytes           int64  // topics and payloads
@@ -33,11 +33,11 @@ type Stats struct {
 	BadPackets            uint64 // malformed packets and protocol errors
 	// Listeners are the figures of each listener.
 	Listeners []ListenerStats
-	// Own are the messages of the broker itself, such as wills, and of the program that embeds it.
+	// Own counts the messages of the broker itself, such as wills, and of the program that embeds it.
 	Own Traffic
 	// Direct and Later are the times from the arrival of a message until it was written to a subscriber, in seconds.
-	// Direct has the messages that were sent on immediately. Later has those that waited for the store or for the
-	// subscriber, while it was connected.
+	// Direct covers messages that were passed on immediately. Later covers messages that waited for the store or for a
+	// connected subscriber.
 	Direct, Later histogram.Snapshot
 	// Commits are the times that the store needed to write a group of messages to the disk, in seconds, and Committed
 	// the numbers of messages in these groups. Both are empty without a data directory.
@@ -48,12 +48,12 @@ type Stats struct {
 	// Sockets are the connections in any state, and Handshakes the successful TLS handshakes.
 	Sockets    int64
 	Handshakes uint64
-	// RefusedFor counts refused connections by reason, and has all reasons. Dropped counts lost messages by DropReason,
-	// and has only those that occurred.
+	// RefusedFor counts refused connections by reason, including reasons with a count of 0. Dropped counts lost
+	// messages by DropReason, and lists only reasons that have occurred.
 	RefusedFor, Dropped map[string]uint64
 	SessionsExpired     uint64
-	// DeniedPublishes and DeniedSubscriptions are the messages, wills and topic filters that the Authorizer has denied.
-	// Revoked are subscriptions that it had allowed before.
+	// DeniedPublishes and DeniedSubscriptions count the messages, wills and topic filters that the Authorizer has
+	// denied. Revoked counts subscriptions that it first allowed and later denied.
 	DeniedPublishes, DeniedSubscriptions, Revoked uint64
 	// Slowed is how often the broker stopped reading from a client that was over its quota, and OverQuota how many
 	// clients were disconnected for that. Messages that were refused or dropped for it are in Dropped.
@@ -65,14 +65,15 @@ type Stats struct {
 	Load       overload.Level
 	LoadReason string
 	Memory     int64
-	// Store is "ok", "full" if the disk is full or cannot be written to, so that messages that have to be stored are
-	// refused, or "failed" if none will be acknowledged until a restart.
+	// Store is the state of the store: "ok", "full" or "failed". "full" means that the disk is full or cannot be
+	// written to, so messages that have to be stored are refused. "failed" means that no such message will be
+	// acknowledged until a restart.
 	Store string
 	// CertificateEnd is when the first certificate of a listener expires. It is zero if there is none, or if the time
 	// is not known.
 	CertificateEnd time.Time
-	// LoopLag is how long the slowest loop took to begin with new work, a moment ago. Each message waits that long. It
-	// is 0 if the broker is not served.
+	// LoopLag is the latest measurement of how long the slowest event loop takes to pick up new work. Each message
+	// waits that long. It is 0 if the broker is not serving connections.
 	LoopLag time.Duration
 	// CertificateFaults is the number of listeners that use old certificates because their files have an error now.
 	CertificateFaults int
@@ -98,7 +99,8 @@ type ListenerStats struct {
 // Traffic counts messages and the bytes of their payloads. The index is the QoS.
 type Traffic struct{ In, Out, BytesIn, BytesOut [3]uint64 }
 
-// Total sets the figures that are sums of others. closed is the traffic of the listeners that were closed.
+// Total fills in the traffic and certificate totals of s from s.Listeners and s.Own. closed is the traffic of listeners
+// that have been closed.
 func Total(s *Stats, closed []Traffic) {
 	for _, n := range append(closed, s.Own) {
 		s.add(n)
@@ -109,7 +111,8 @@ func Total(s *Stats, closed []Traffic) {
 	}
 }
 
-// AddCertificate includes a certificate in the totals. Its end may be zero.
+// AddCertificate updates the certificate totals of s. end is when the certificate expires, or zero if unknown. faulty
+// is true if its files have an error.
 func AddCertificate(s *Stats, end time.Time, faulty bool) {
 	if faulty {
 		s.CertificateFaults++

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// Sys turns Stats into the topics below $SYS/broker/. They have the names that Mosquitto uses. One goroutine uses it.
+// Sys turns Stats into the topics below $SYS/broker/, with the names that Mosquitto uses. It is not safe for concurrent
+// use.
 type Sys struct {
 	Version string
 	// The caller counts the messages in flight and the sessions of forwards, because that is too slow for Stats.

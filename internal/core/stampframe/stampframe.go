@@ -1,5 +1,5 @@
-// Package stampframe encodes the frame that tells the worker of a forward when and from whom the broker has accepted a
-// message. It is not part of MQTT, and only exists on a connection within the process.
+// Package stampframe encodes a frame that tells a forward's worker when the broker accepted a message and who published
+// it. The frame is not part of MQTT, and is used only on in-process connections.
 package stampframe
 
 import (
@@ -19,7 +19,7 @@ const (
 	head = 17 // the QoS, the LSN and the time
 )
 
-// Stamp says when and from whom the broker has accepted a message.
+// Stamp says when the broker accepted a message and who published it.
 type Stamp struct {
 	store.Stamp
 	LSN uint64     // for Forward.AwaitCommit

@@ -42,16 +42,17 @@ const (
 	counted                    // the address may connect, and the connection is counted until admitted and leave are called
 )
 
-// origin has the counters of an address.
+// origin holds the connection counts and the rate limiter of one client address.
 type origin struct {
 	conns, connecting int
 	rate              quota.Bucket
 }
 
-// maxOrigins limits the addresses that are remembered, except for those with connections.
+// maxOrigins limits the number of addresses that are tracked. Addresses whose open connections must be counted may
+// exceed it.
 const maxOrigins = 1 << 16
 
-// source returns the part of an address by which it is counted.
+// source returns the key under which an address is counted: the whole IPv4 address, or the IPv6 /64 network.
 func source(a netip.Addr) netip.Addr {
 	a = a.Unmap().WithZone("")
 	if a.Is4() {
@@ -72,8 +73,8 @@ func (o *Access) allows(a netip.Addr) bool {
 // proxied reports whether connections from the address start with a PROXY header.
 func (o *Access) proxied(a netip.Addr) bool { return contains(o.Proxies, a) }
 
-// isHTTPProxy reports whether the address belongs to a proxy that appends to X-Forwarded-For. One that sends a PROXY
-// header passes on whatever the client has written there.
+// isHTTPProxy reports whether the address belongs to a proxy that is trusted to append to X-Forwarded-For. A proxy that
+// sends a PROXY header does not qualify, because it passes the client's own X-Forwarded-For through unchanged.
 func (o *Access) isHTTPProxy(a netip.Addr) bool { return contains(o.HTTPProxies, a) && !o.proxied(a) }
 
 func contains(ps []netip.Prefix, a netip.Addr) bool {
@@ -98,7 +99,7 @@ func (g *addressFilter) enter(a netip.Addr, now int64) (admission, error) {
 	if x == nil {
 		g.sweep(now)
 		if len(g.addrs) >= maxOrigins && !conns {
-			return allowed, nil // ignore the rate of this address; that of the listener still applies
+			return allowed, nil // skip the rate limit for this address; the listener's rate limit still applies
 		}
 		x = &origin{}
 		if g.addrs == nil {
@@ -148,8 +149,8 @@ func (g *addressFilter) sweep(now int64) {
 	maps.DeleteFunc(g.addrs, func(_ netip.Addr, x *origin) bool { return x.conns <= 0 && x.rate.Full(now) })
 }
 
-// fast reports whether the rate of the listener is exceeded.
-func (g *addressFilter) fast(now int64) bool {
+// exceedsRate counts a new connection, and reports whether it exceeds the listener's rate limit.
+func (g *addressFilter) exceedsRate(now int64) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return !g.rate.Take(quota.Per(g.o.Load().Rate), now)

@@ -39,7 +39,7 @@ func TestFilterAddresses(t *testing.T) {
 		"2001:db8::1": true, "2001:db8:1::1": false, "2001:db9::1": false, "::1": false,
 	} {
 		if got := g.try(netip.MustParseAddr(addr), 0) == nil; got != want {
-			t.Errorf("%s: %t", addr, got)
+			t.Errorf("%s: allowed = %t, want %t", addr, got, want)
 		}
 	}
 	if !new(Access).allows(netip.MustParseAddr("203.0.113.9")) {
@@ -91,12 +91,12 @@ func TestFilterRates(t *testing.T) {
 	}
 	got := ""
 	for range 5 {
-		got += fmt.Sprint(g.fast(now), " ")
+		got += fmt.Sprint(g.exceedsRate(now), " ")
 	}
 	if got != "false false false true true " {
-		t.Errorf("fast: %s", got)
+		t.Errorf("exceedsRate returned %q, want false three times and then true twice", got)
 	}
-	if g.fast(now + int64(time.Second)) {
+	if g.exceedsRate(now + int64(time.Second)) {
 		t.Error("a second later it is too fast")
 	}
 	// Addresses without connections are forgotten, however many there are.
@@ -363,7 +363,7 @@ func TestProxy(t *testing.T) {
 						expect(t, nc, frame(i, 5000))
 						t.End()
 						if a := wait.Receive(t, "connection", addrs); a != fmt.Sprintf("192.0.2.%d:40000", 7+i) {
-							t.Errorf("from %s", a)
+							t.Errorf("got address %s, want 192.0.2.%d:40000", a, 7+i)
 						}
 						kept = append(kept, nc)
 					}

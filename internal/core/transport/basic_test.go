@@ -28,7 +28,7 @@ func TestEcho(t *testing.T) {
 			expect(t, nc, b)
 		}
 		if st := s.Stats(); st.Accepted != 1 || st.Open != 1 || st.Sockets != 1 {
-			t.Errorf("stats: %+v", st)
+			t.Errorf("got %+v, want 1 each for Accepted, Open and Sockets", st)
 		}
 		if s.Driver() != driver {
 			t.Errorf("driver is %s", s.Driver())
@@ -415,7 +415,7 @@ func TestNotifyDrained(t *testing.T) {
 		c := wait.Receive(t, "Open", opened)
 		c.NotifyDrained() // nothing is queued
 		if n := wait.Receive(t, "Woken", woken); n != 0 {
-			t.Errorf("%d queued", n)
+			t.Errorf("got %d queued bytes in Woken, want 0", n)
 		}
 		b := frame(3, 8<<20)
 		turn := s.Borrow()
@@ -433,7 +433,7 @@ func TestNotifyDrained(t *testing.T) {
 		}
 		expect(t, nc, b)
 		if n := wait.Receive(t, "Woken", woken); n != 0 {
-			t.Errorf("%d queued", n)
+			t.Errorf("got %d queued bytes in Woken, want 0", n)
 		}
 	})
 }
@@ -596,7 +596,7 @@ func TestTimeouts(t *testing.T) {
 				t.Errorf("refused with %v", err)
 			}
 			if s.Stats().RefusedTimeout != 1 {
-				t.Errorf("stats: %+v", s.Stats())
+				t.Errorf("got %+v, want RefusedTimeout 1", s.Stats())
 			}
 
 			t.Begin()         // until the handler has the connection
@@ -679,7 +679,7 @@ func TestRefused(t *testing.T) {
 			t.Errorf("refused with %v", err)
 		}
 		if st := s.Stats(); st.RefusedLimit != 1 || st.RefusedClosed != 1 {
-			t.Errorf("stats: %+v", st)
+			t.Errorf("got %+v, want RefusedLimit 1 and RefusedClosed 1", st)
 		}
 	})
 }

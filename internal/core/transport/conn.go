@@ -9,7 +9,10 @@ import (
 	"time"
 )
 
-// Conn is a connection. An idle connection has no buffers.
+// Conn is an accepted connection. An idle connection has no buffers.
+//
+// At any time a Conn has at most one owner, which reads it and calls the Handler, and at most one writer. Any goroutine
+// may queue output under mu. The descriptor stays open until both the owner and the writer have released it.
 type Conn struct {
 	// Data belongs to the handler, which sets it in Open. Access outside of the handler's calls must be synchronized.
 	Data any
@@ -40,7 +43,7 @@ type Conn struct {
 	port uint16 // of the peer; placed here and next to the flags because that needs no padding
 
 	// Guarded by mu.
-	dirty  dirt // in which lists of a Turn or mailbox the connection is
+	dirty  dirtyState // which lists of connections to write contain this connection
 	writer writer
 	watch  watch
 	closed bool // accepts no more output
@@ -63,29 +66,29 @@ const (
 	yielding       // Feed has returned ErrYield; readable continues
 )
 
-// flow is what the reactor knows about the input of a connection.
+// flow holds the flags by which the reactor schedules reads from a connection.
 type flow uint8
 
 const (
-	listed flow = 1 << iota // it is in epoll.more or epoll.loud
-	loud                    // its last read has returned much
+	listed flow = 1 << iota // the connection is in epoll.more or epoll.bulk
+	bulk                    // the last read used up the connection's share of a turn
 )
 
-// dirt tells whether a connection is already in a list of connections to write.
-type dirt uint8
+// dirtyState tells whether a connection is already in a list of connections to write.
+type dirtyState uint8
 
 const (
-	clean dirt = iota
-	dirty      // in Turn.dirty or in a mailbox
-	early      // also in Turn.early
+	clean dirtyState = iota
+	dirty            // in Turn.dirty or in a mailbox
+	early            // also in Turn.early
 )
 
-// watch is what the owner wants to learn about the output of a connection.
+// watch holds the flags by which the owner tracks the progress of a connection's output.
 type watch uint8
 
 const (
 	wantsDrain watch = 1 << iota // send doDrain when the queue is empty
-	stuck                        // nothing was written since excuse found output in the queue
+	stuck                        // nothing was written since extendKeepAlive found output in the queue
 )
 
 // writer is the state of writing the output of a connection.
@@ -123,7 +126,8 @@ func newConn(l *loop, ln *Listener, from netip.AddrPort, p admission, tick uint3
 	forwarded := unnamed && ln.path != "" && ln.filter.o.Load().isHTTPProxy(from.Addr())
 	proxied := unnamed && !forwarded
 	if from.IsValid() {
-		c.addr, c.port = from.Addr().As16(), from.Port()
+		c.addr = from.Addr().As16()
+		c.port = from.Port()
 	}
 	if ln.path != "" || ln.secure || proxied {
 		c.x = &extra{}
@@ -153,7 +157,7 @@ func (c *Conn) Append(t *Turn, p []byte) {
 	c.mu.Unlock()
 }
 
-// AppendBoth appends head and body, with nothing in between.
+// AppendBoth copies head and body to the output of c as one unit, so that no other output comes between them.
 func (c *Conn) AppendBoth(t *Turn, head, body []byte) {
 	c.mu.Lock()
 	if !c.closed {
@@ -164,7 +168,7 @@ func (c *Conn) AppendBoth(t *Turn, head, body []byte) {
 	c.mu.Unlock()
 }
 
-// refMin is the size from which a reference is cheaper than a copy.
+// refMin is the smallest payload size for which queueing a reference is cheaper than copying.
 const refMin = 4 << 10
 
 // AppendRef appends head and payload. A payload of at least 4 KiB is not copied and must never be modified afterwards.
@@ -182,7 +186,7 @@ func (c *Conn) AppendRef(t *Turn, head, payload []byte) {
 	c.mu.Unlock()
 }
 
-// touch adds c to the lists of t. The caller holds mu.
+// touch schedules c to be written by t, unless c already has a writer. The caller holds mu.
 func (c *Conn) touch(t *Turn) {
 	if c.writer != noWriter {
 		return
@@ -226,12 +230,13 @@ func (c *Conn) NotifyDrained() {
 func (c *Conn) Resume(t *Turn) {
 	if c.pause == paused {
 		c.pause = resuming
-		c.excuse(t)
+		c.extendKeepAlive(t)
 	}
 }
 
-// KeepAlive replaces the connect timeout. Handler.Timeout is called if no data arrives for d, up to half a second late;
-// 0 means never, and turns on the probes of TCP. Only the owner may call it.
+// KeepAlive replaces the connect timeout with an idle timeout: Handler.Timeout is called if no data arrives for d, up
+// to half a second late. If d is 0, there is no timeout, and TCP keepalive is turned on instead. Only the owner may
+// call it.
 func (c *Conn) KeepAlive(t *Turn, d time.Duration) {
 	if c.connecting && !c.ended {
 		c.admitted()
@@ -248,8 +253,8 @@ func (c *Conn) Silence(t *Turn) time.Duration {
 	return time.Duration(max(int32(t.tick-c.seen), 0)) * tickLen
 }
 
-// probes let TCP find a dead peer in five minutes. Only a connection without a keep alive gets them: another peer may
-// sleep for as long as its keep alive, and cannot answer meanwhile.
+// probes configures TCP keepalive to detect a dead peer in five minutes. It is used only for connections without a keep
+// alive of their own. A peer that has a keep alive may sleep for that long, and could not answer the probes.
 var probes = net.KeepAliveConfig{Enable: true, Idle: 2 * time.Minute, Interval: 20 * time.Second, Count: 9}
 
 // WakeAfter makes the owner call Handler.Woken after about d, or earlier. It replaces an earlier call. Only the owner
@@ -260,7 +265,8 @@ func (c *Conn) WakeAfter(t *Turn, d time.Duration) {
 
 // setLimit makes Timeout due in d.
 func (c *Conn) setLimit(t *Turn, d time.Duration) {
-	c.seen, c.limit = t.tick, ticksIn(max(d, 0))
+	c.seen = t.tick
+	c.limit = ticksIn(max(d, 0))
 	c.l.s.drv.arm(t, c)
 }
 
@@ -300,10 +306,11 @@ const tickLen = 250 * time.Millisecond
 // ticksIn converts a duration to ticks, rounded up.
 func ticksIn(d time.Duration) uint32 { return uint32((d + tickLen - 1) / tickLen) }
 
-// tickAt returns the tick of a time. Both arguments are readings of the Server's clock.
+// tickAt returns the number of the tick that contains now, counting from 1 at start. Both arguments are readings of the
+// Server's clock.
 func tickAt(start, now int64) uint32 { return uint32((now-start)/int64(tickLen)) + 1 }
 
-// due returns the first tick after the limit, or 0 if there is none.
+// due returns the tick at which c times out, or 0 if it has no timeout.
 func (c *Conn) due() uint32 {
 	if c.limit == 0 {
 		return 0

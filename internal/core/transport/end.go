@@ -65,16 +65,17 @@ func (c *Conn) end(t *Turn, err error) {
 	}
 }
 
-// finished reports whether all output is written, so that an ended connection can be closed when the peer has finished,
-// and whether the connection has failed, so that it can be closed at once.
+// finished reports whether an ended connection is ready to be closed. done is true if nothing is left to write, so that
+// it can be closed once the peer has finished too. failed is true if the socket has failed, so that there is no need to
+// wait for the peer.
 func (c *Conn) finished() (done, failed bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return !c.writer.busy() && (c.failed || !c.pending()), c.failed
 }
 
-// abandon records that the owner has released the descriptor. last means that no writer uses it either. The caller must
-// then drop the unsent output.
+// abandon records that the owner has released the descriptor. last is true if no writer is using the descriptor either;
+// the caller must then drop the unsent output.
 func (c *Conn) abandon() (unsent *chunk, last bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -94,7 +95,7 @@ func (c *Conn) checkDeadline(t *Turn) {
 		c.post(doWake)
 	}
 	if c.pause != running {
-		c.excuse(t)
+		c.extendKeepAlive(t)
 	}
 	switch {
 	case c.limit == 0:
@@ -114,9 +115,9 @@ func (c *Conn) checkDeadline(t *Turn) {
 	}
 }
 
-// excuse restarts the keep alive of a paused connection, which cannot receive anything. But one that does not read its
-// output times out.
-func (c *Conn) excuse(t *Turn) {
+// extendKeepAlive restarts the keep alive of a paused connection, because the server is not reading its input. The keep
+// alive is not restarted if the peer has stopped reading its output, so such a peer still times out.
+func (c *Conn) extendKeepAlive(t *Turn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.connecting || c.watch&stuck != 0 {
@@ -128,7 +129,7 @@ func (c *Conn) excuse(t *Turn) {
 	}
 }
 
-// unconsumed is the input that a connection has left behind.
+// unconsumed summarizes the input that was still unprocessed when a connection ended.
 type unconsumed struct {
 	head [5]byte
 	size int
@@ -142,7 +143,8 @@ func (t *Turn) noteUnconsumed(tail *buffer) {
 	}
 }
 
-// Unconsumed returns the first five bytes and the size of the input that Feed has left. It is for Handler.Gone.
+// Unconsumed returns the first five bytes and the size of the input that was still unprocessed when the connection
+// ended. Call it from Handler.Gone.
 func (t *Turn) Unconsumed() (head []byte, size int) {
 	x := &t.unconsumed
 	return x.head[:min(x.size, len(x.head))], x.size

@@ -99,7 +99,7 @@ func (d *goroutines) listen(*Listener, *socket) error { return nil }
 func (d *goroutines) accept(ln *Listener, so *socket) {
 	failures := 0
 	for {
-		ln.makeRoom()
+		ln.awaitRoom()
 		nc, err := so.ln.Accept()
 		if err != nil {
 			if errors.Is(err, net.ErrClosed) {
@@ -207,7 +207,7 @@ func (d *goroutines) turn(c *Conn) (over bool) {
 				break
 			}
 		}
-		if c.pause != running && c.connecting && c.x.g.dead() { // others first handle what has arrived
+		if c.pause != running && c.connecting && c.x.g.dead() { // an admitted connection first handles its remaining input
 			c.fail(t, errReset)
 			over = true
 		}
@@ -288,7 +288,7 @@ func (d *goroutines) disown(c *Conn)             { c.x.g.owner.Unlock() }
 func (d *goroutines) start(*Turn, *Conn)         {}
 func (d *goroutines) free(*Conn)                 {}
 func (d *goroutines) lingerExpired(*Turn, *Conn) {}
-func (d *goroutines) discarded(*Conn, int) int   { return 0 } // linger counts them
+func (d *goroutines) discarded(*Conn, int) int   { return 0 } // linger counts the discarded bytes
 func (d *goroutines) readOn(_ *Turn, c *Conn)    { c.x.g.rouse() }
 
 func (d *goroutines) read(c *Conn, p []byte) (int, error) { return c.x.g.read(p) }

@@ -7,18 +7,19 @@ import (
 	"syscall"
 )
 
-// plainReader is for a connection on which a goroutine cannot wait without reading from it: the system does not allow
-// that, or the connection is not a socket. It reads into its own buffer, from which readPlain copies.
+// plainReader reads a connection with blocking calls of Read. It is used where a goroutine cannot wait for input
+// without reading it, either because of the operating system or because the connection is not a socket. readPlain
+// copies from its buffer.
 type plainReader struct {
 	buf  [4096]byte
 	have []byte
 	err  error
 }
 
-// waitPlain is wait with an ordinary Read.
+// waitPlain waits for input with a blocking Read and processes it. It reports whether the connection has ended.
 func (g *gconn) waitPlain(d *goroutines, c *Conn) (over bool) {
 	d.own(c)
-	idle := c.holds()
+	idle := c.inputSuspended()
 	over = c.ended
 	d.disown(c)
 	if over {
@@ -42,8 +43,9 @@ func (g *gconn) waitPlain(d *goroutines, c *Conn) (over bool) {
 	return d.turn(c)
 }
 
-// holds reports whether no input may be read now.
-func (c *Conn) holds() bool {
+// inputSuspended reports whether reading from c is suspended: c is paused or at EOF, or its TLS handshake has enough
+// input waiting.
+func (c *Conn) inputSuspended() bool {
 	if c.pause != running || c.eof {
 		return true
 	}

@@ -11,13 +11,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// sock is used for reading. The goroutine waits inside of a single RawConn.Read and needs no buffer meanwhile.
+// sock is the state for reading a socket. The goroutine waits inside a single RawConn.Read and needs no buffer
+// meanwhile.
 type sock struct {
 	fd    int // valid during a call of ready
 	ready func(fd uintptr) bool
 }
 
-// wsock is used for writing.
+// wsock carries the arguments and results of a non-blocking write through RawConn.Write.
 type wsock struct {
 	try  func(fd uintptr) bool
 	t    *Turn
@@ -26,7 +27,8 @@ type wsock struct {
 	err  error
 }
 
-// fileOf returns the file descriptor of a connection. It must only be used for its number.
+// fileOf returns the number of a connection's file descriptor, or 0 if it has none. The descriptor must not be used for
+// I/O.
 func fileOf(nc net.Conn) (n int) {
 	if rc := socketOf(nc); rc != nil {
 		_ = rc.Control(func(fd uintptr) { n = int(fd) }) // fails if nc is closed

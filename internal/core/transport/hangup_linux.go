@@ -10,7 +10,7 @@ func (c *Conn) HungUp() bool {
 	return c.closed || c.poll(unix.POLLRDHUP)
 }
 
-// socketHasInput is the part of Unread that asks the system.
+// socketHasInput polls the socket for unread input. known is always true on Linux.
 func (c *Conn) socketHasInput() (unread, known bool) { return c.poll(unix.POLLIN), true }
 
 // poll reports whether the socket has one of the events, or an error.

@@ -9,5 +9,5 @@ func (c *Conn) HungUp() bool {
 	return c.closed
 }
 
-// socketHasInput is the part of Unread that asks the system.
+// socketHasInput would poll the socket for unread input. On this system known is always false.
 func (c *Conn) socketHasInput() (unread, known bool) { return false, false }

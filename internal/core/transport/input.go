@@ -17,9 +17,9 @@ const (
 	stopped                   // the connection is paused or has ended
 )
 
-// readable reads once and processes the data. size is about how much it reads. The owner calls it.
+// readable reads up to about size bytes in one call, and processes them. The owner calls it.
 func (c *Conn) readable(t *Turn, size int) readResult {
-	c.flow &^= loud
+	c.flow &^= bulk
 	if c.ended {
 		return c.discard(t)
 	}
@@ -49,8 +49,10 @@ func (c *Conn) readable(t *Turn, size int) readResult {
 	if c.pause != running {
 		return stopped
 	}
-	if k+n >= readSize && n >= tailCopied && !c.connecting && c.ws() == nil { // each ping of a WebSocket takes memory for its answer
-		c.flow |= loud
+	usedShare := k+n >= readSize && n >= tailCopied
+	// A WebSocket gets no larger reads, because each ping in them takes memory for its answer.
+	if usedShare && !c.connecting && c.ws() == nil {
+		c.flow |= bulk
 	}
 	if n == len(room) || c.hup || (c.x != nil && c.x.g != nil) {
 		return more // the goroutine driver does not set hup, so it must read to the end
@@ -96,8 +98,9 @@ func (c *Conn) Unread() (unread, known bool) {
 	return c.socketHasInput()
 }
 
-// readBuffer returns a buffer that starts with the k bytes of the unconsumed tail and has room for a read after them.
-// The more is to be read, the longer is a tail that is worth a copy.
+// readBuffer returns a buffer that starts with the k unconsumed bytes of c and has room for a read after them. If the
+// unconsumed tail is short compared to size, it is copied to the turn's buffer. Otherwise the tail's own buffer is
+// returned.
 func (c *Conn) readBuffer(t *Turn, size int) (buf []byte, k int) {
 	if c.tail == nil {
 		return t.buffer(), 0
@@ -127,9 +130,9 @@ func (c *Conn) reserve(n int) {
 	}
 }
 
-// lifeMin is the number of bytes of an incomplete message that count as activity. A large message may arrive slowly,
-// but single bytes do not keep a connection alive.
-const lifeMin = 512
+// minActivity is how many bytes of an incomplete message a read must return to count as activity. A large message may
+// arrive slowly, but single bytes do not keep a connection alive.
+const minActivity = 512
 
 // input passes buf through the layers to the Handler and keeps the unconsumed rest. The first k bytes of buf are old,
 // the rest was just read.
@@ -141,7 +144,7 @@ func (c *Conn) input(t *Turn, buf []byte, k int) {
 		}
 	}
 	used, err := c.feed(t, buf)
-	if !c.connecting && (used > 0 || len(buf)-k >= lifeMin) {
+	if !c.connecting && (used > 0 || len(buf)-k >= minActivity) {
 		c.seen = t.tick
 	}
 	c.keep(buf[used:], t.expected)
@@ -149,7 +152,8 @@ func (c *Conn) input(t *Turn, buf []byte, k int) {
 	c.handleFeedError(t, err, last)
 }
 
-// handleFeedError handles the error returned by Feed. last is an error that ends the input after the data that was fed.
+// handleFeedError pauses or ends c according to err, the result of Feed. last is an error that the WebSocket layer
+// found after the data, or nil. It ends c once that data has been processed.
 func (c *Conn) handleFeedError(t *Turn, err, last error) {
 	switch {
 	case err == ErrPaused, err == ErrYield:
@@ -158,7 +162,7 @@ func (c *Conn) handleFeedError(t *Turn, err, last error) {
 			c.pause = yielding
 			c.l.s.drv.readOn(t, c)
 		} else {
-			c.excuse(t)
+			c.extendKeepAlive(t)
 		}
 		if last != nil {
 			c.ws().err = last
@@ -193,10 +197,12 @@ func (c *Conn) feed(t *Turn, b []byte) (used int, err error) {
 	return used, err
 }
 
-// maxAdvance is how many times its input a connection gets as memory. A header alone must not take much.
-const maxAdvance = 16
+// maxPreallocFactor limits preallocation for an incomplete message to this multiple of the bytes received so far, so
+// that a header alone cannot claim much memory.
+const maxPreallocFactor = 16
 
-// keep stores rest, which may be part of its own buffer, as the tail. expected is the size that it will reach, or 0.
+// keep stores rest as the unconsumed tail of c. rest may overlap the current tail. expected is the full size of the
+// incomplete message, or 0 if unknown.
 func (c *Conn) keep(rest []byte, expected int) {
 	if len(rest) == 0 {
 		c.dropTail()
@@ -204,7 +210,7 @@ func (c *Conn) keep(rest []byte, expected int) {
 	}
 	old := c.tail
 	need := len(rest)
-	if need < expected && expected/maxAdvance <= need {
+	if need < expected && expected/maxPreallocFactor <= need {
 		need = expected
 	}
 	switch {
@@ -221,7 +227,7 @@ func (c *Conn) keep(rest []byte, expected int) {
 	}
 }
 
-// newTail returns a buffer for a tail of n bytes. A long one has room for the next read.
+// newTail returns a buffer for n bytes of unconsumed input. If n is large, the buffer also has room for the next read.
 func (c *Conn) newTail(n int) *buffer {
 	switch {
 	case c.connecting && 2*n < tailSmall: // incomplete first messages are usually small
@@ -271,11 +277,12 @@ func (c *Conn) resume(t *Turn) {
 	c.l.s.drv.readOn(t, c)
 }
 
-// maxDiscard is the maximum number of bytes read after the end. If the peer sends more, they stay unread until the
-// linger time has expired.
+// maxDiscard is the maximum number of bytes that are read and discarded after a connection has ended. Anything more
+// stays unread until the linger time has expired.
 const maxDiscard = 1 << 20
 
-// discard reads input after the end, because closing a socket with unread input could destroy the last output.
+// discard reads and drops the input of an ended connection, because closing a socket with unread input could destroy
+// the last output.
 func (c *Conn) discard(t *Turn) readResult {
 	if c.l.s.drv.discarded(c, 0) >= maxDiscard {
 		return stopped
@@ -298,8 +305,9 @@ func (c *Conn) discard(t *Turn) readResult {
 	return stopped
 }
 
-// fail ends c because its socket is unusable. After a reset, a running TLS handshake first processes what has arrived,
-// which may be an alert or the client's last message, and handshakeDone ends c.
+// fail ends c because its socket is unusable. If the peer reset the connection during a TLS handshake, ending it is
+// left to handshakeDone. The handshake first processes the data already received, which may hold an alert or the
+// client's last message.
 func (c *Conn) fail(t *Turn, err error) {
 	if neterror.Is(err, syscall.ECONNRESET) {
 		err = errReset

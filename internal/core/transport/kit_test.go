@@ -214,7 +214,7 @@ func serve(t testing.TB, h *echo, scheme string, o Options) (*Server, *Listener)
 			t.Errorf("close: %v", err)
 		}
 		if p := h.faults.Load(); p != nil {
-			t.Error(*p)
+			t.Errorf("the handler recorded a fault: %v", *p)
 		}
 		if a, b := h.opens.Load(), h.gones.Load(); a != b {
 			t.Errorf("%d opened, %d gone", a, b)

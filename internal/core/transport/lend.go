@@ -5,20 +5,25 @@ import (
 	"unsafe"
 )
 
-// A large payload goes from the input of one connection to the sockets of others with one copy at most.
+// This file passes a large payload from a publisher's input to the receivers' sockets with at most one copy.
 //
-// If Feed has got much input, the Turn becomes the writer of the receivers, and their queues refer to the input itself.
-// It writes them when Feed returns, and copies what their sockets did not take before anyone else can write. Otherwise
-// the payload is copied once, into a buffer that all queues share. That is reused when the last of them has written it.
+// If the input of a Feed call is large, the Turn lends it out: it becomes the writer of each receiver, whose queue then
+// refers directly to the input. When Feed returns, the Turn writes these queues, and copies whatever the sockets did
+// not take before another goroutine can become the writer.
+//
+// Otherwise the payload is copied once, into a reference-counted buffer that all queues share.
 
 const (
-	// lendFrom is the input from which a write for each call of Feed is cheaper than copies that are written together.
+	// lendFrom is the input size at which writing straight from the input after each call of Feed becomes cheaper than
+	// copying payloads and batching the writes.
 	lendFrom = 32 << 10
-	// maxBorrowers is how many connections one call of Feed writes to. All loops together write a larger fan-out.
+	// maxBorrowers is the maximum number of connections that are written straight from the input of one call of Feed.
+	// The rest of a larger fan-out is spread over all loops.
 	maxBorrowers = awayMin
 )
 
-// loans is what a Turn knows during a call of Feed.
+// loans tracks, during a call of Feed, which output queues refer to the input and which payloads have been copied out
+// of it.
 type loans struct {
 	input     []byte
 	borrowers []*Conn // the Turn is their writer
@@ -30,8 +35,8 @@ type payloadCopy struct {
 	*buffer
 }
 
-// AppendInput is AppendBoth for a payload that is usually a part of what Feed has got. A large one is not copied for
-// each connection.
+// AppendInput appends head and payload to the output of c. If payload is large and lies within the input of the current
+// call of Feed, it is shared among connections instead of being copied for each.
 func (c *Conn) AppendInput(t *Turn, head, payload []byte) {
 	if len(payload) < refMin || !t.isInput(payload) {
 		c.AppendBoth(t, head, payload)
@@ -56,7 +61,8 @@ func (l *loans) isInput(p []byte) bool {
 	return uintptr(unsafe.Pointer(&p[0]))-uintptr(unsafe.Pointer(unsafe.SliceData(l.input))) < uintptr(len(l.input))
 }
 
-// lendTo reports whether the queue of c may refer to the input. The caller holds c.mu.
+// lendTo reports whether the queue of c may refer directly to the input, and if so makes t the writer of c. The caller
+// holds c.mu.
 func (t *Turn) lendTo(c *Conn) bool {
 	if c.writer != noWriter {
 		return c.writer.busy() && slices.Contains(t.borrowers, c)
@@ -64,11 +70,12 @@ func (t *Turn) lendTo(c *Conn) bool {
 	if len(t.input) < lendFrom || len(t.borrowers) == maxBorrowers {
 		return false
 	}
-	c.writer, t.borrowers = writing, append(t.borrowers, c)
+	c.writer = writing
+	t.borrowers = append(t.borrowers, c)
 	return true
 }
 
-// copyOf returns a buffer with a payload from the input. The caller must release it.
+// copyOf returns a shared copy of p, a payload in the input. The caller must release the buffer.
 func (t *Turn) copyOf(p []byte) *buffer {
 	for _, x := range slices.Backward(t.copies) {
 		if x.of == &p[0] && len(x.b) == len(p) {
@@ -83,7 +90,8 @@ func (t *Turn) copyOf(p []byte) *buffer {
 	return x
 }
 
-// copyUnsent replaces the references to the input in a chain that the Turn has taken as its writer.
+// copyUnsent replaces each reference to the input in a chain of unsent chunks with a copy. t must be the writer that
+// holds the chain.
 func (t *Turn) copyUnsent(tail *chunk) {
 	if tail == nil || len(t.borrowers) == 0 {
 		return
@@ -101,7 +109,7 @@ func (t *Turn) copyUnsent(tail *chunk) {
 	}
 }
 
-// endLoans writes the connections that refer to the input. After it, nothing does.
+// endLoans writes the connections whose queues refer to the input. Afterwards no references to the input remain.
 func (t *Turn) endLoans() {
 	for _, c := range t.borrowers {
 		c.mu.Lock()

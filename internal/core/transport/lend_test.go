@@ -118,7 +118,7 @@ func TestExpectedMemory(t *testing.T) {
 	if cap(c.tail.b) > tailSmall {
 		t.Errorf("a header takes %d bytes", cap(c.tail.b))
 	}
-	c.keep(make([]byte, size/maxAdvance), size)
+	c.keep(make([]byte, size/maxPreallocFactor), size)
 	if cap(c.tail.b) < size {
 		t.Errorf("%d bytes of room for a message of %d", cap(c.tail.b), size)
 	}

@@ -43,7 +43,7 @@ type ListenOptions struct {
 type Socket struct {
 	// Mode is the permission of the socket. Default: according to the umask.
 	Mode fs.FileMode
-	// Owner is USER, USER:GROUP or :GROUP, each as a name or number. Default: that of the process.
+	// Owner is USER, USER:GROUP or :GROUP, each as a name or number. Default: the user and group of the process.
 	Owner string
 }
 
@@ -88,20 +88,20 @@ type Access struct {
 	// MaxConnsPerAddr is the maximum number of connections from one IPv4 address or one IPv6 network (/64). Default: no
 	// limit.
 	MaxConnsPerAddr int
-	// MaxConnectingPerAddr limits those of them that are not admitted yet, see Options.MaxConnecting. Default: no
-	// limit.
+	// MaxConnectingPerAddr is the maximum number of connections from one address that are not admitted yet; see
+	// Options.MaxConnecting. Default: no limit.
 	MaxConnectingPerAddr int
-	// Rate is the maximum number of new connections per second, RatePerAddr that from one address. A burst may have as
-	// many connections as are allowed in a second. Default: no limit.
+	// Rate is the maximum number of new connections per second. RatePerAddr is the same limit for each address. A burst
+	// may have as many connections as are allowed in a second. Default: no limit.
 	Rate, RatePerAddr float64
 	// Proxies are the addresses of proxies. Their connections start with a PROXY header of version 1 or 2, which
 	// contains the client's address. The header is an error from any other address.
 	Proxies []netip.Prefix
 	// HTTPProxies are the addresses of proxies whose WebSocket upgrades name the client in X-Forwarded-For.
 	HTTPProxies []netip.Prefix
-	// Origins are the web origins whose pages may connect over WebSocket, such as https://app.example. "local" means
-	// those of this machine, "same" those of the requested host, "*" all. Default: all. Clients other than browsers are
-	// not affected.
+	// Origins are the web origins whose pages may connect over WebSocket, such as https://app.example. "local" allows
+	// pages from this machine, "same" allows pages from the requested host, and "*" allows all pages. Default: all.
+	// Clients other than browsers are not affected.
 	Origins []string
 	// Paths are served over WebSocket in addition to the path of the URL. A path that ends with /* includes all paths
 	// below it.
@@ -356,7 +356,7 @@ func (ln *Listener) URL() string { return ln.url }
 // Number returns the number of the listener. They are counted from 1 in the order in which they were opened.
 func (ln *Listener) Number() int { return ln.number }
 
-// Open returns the number of its connections, from accept to close.
+// Open returns the number of connections that the listener has accepted and that are not closed yet.
 func (ln *Listener) Open() int64 { return ln.sockets.Load() }
 
 // Data returns ListenOptions.Data.
@@ -405,8 +405,8 @@ func (ln *Listener) closeSocket() (err error) {
 	return err
 }
 
-// SetAccess changes the limits for new connections. Existing connections stay open, see Conn.Allowed. Those accepted
-// while there was no limit for their address are not counted.
+// SetAccess changes the limits for new connections. Existing connections stay open; see Conn.Allowed. A connection that
+// was accepted while there was no limit per address does not count against a new limit.
 func (ln *Listener) SetAccess(a Access) { ln.filter.o.Store(&a) }
 
 // Access returns the current limits.
@@ -414,8 +414,8 @@ func (ln *Listener) Access() Access { return *ln.filter.o.Load() }
 
 func (ln *Listener) isClosed() bool { return ln.life.Err() != nil }
 
-// backOff waits after a failed accept, because the next one would probably fail, too. earlier counts the failures in a
-// row before it. The first error is logged, and then one per minute.
+// backOff waits after a failed accept, because an immediate retry would probably fail too. earlier is the number of
+// consecutive failures before this one. It logs the first error, and then one error per minute.
 func (ln *Listener) backOff(so *socket, earlier int, why error) {
 	ln.s.accFail.Add(1)
 	delay := retry.Pause(10*time.Millisecond, time.Second, earlier)

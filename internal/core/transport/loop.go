@@ -5,7 +5,8 @@ import (
 	"sync/atomic"
 )
 
-// loop owns connections. In the reactor it reads them; in the goroutine driver it only handles its mailbox.
+// loop is an event loop that is responsible for a set of connections. With the reactor it reads them and handles its
+// mailbox; with the goroutine driver it only handles its mailbox.
 type loop struct {
 	s    *Server
 	id   int
@@ -69,7 +70,8 @@ func (m *mailbox) putAll(cs []*Conn, do uint32) {
 	m.rouse()
 }
 
-// rouse wakes the loop. The caller holds mu, because the descriptor that it writes to is closed after closed is set.
+// rouse wakes the loop if it is asleep. The caller holds mu, which keeps the loop from closing its wakeup descriptor
+// meanwhile.
 func (m *mailbox) rouse() {
 	if m.asleep {
 		m.asleep = false
@@ -77,7 +79,7 @@ func (m *mailbox) rouse() {
 	}
 }
 
-// awake spares others the call that wakes the loop, which an event has done.
+// awake records that an event has woken the loop, so that senders can skip the system call that wakes it.
 func (m *mailbox) awake() {
 	m.mu.Lock()
 	m.asleep = false
@@ -128,8 +130,8 @@ func (m *mailbox) close() {
 	m.mu.Unlock()
 }
 
-// runPosted handles all entries of the mailbox, including those added meanwhile. It stops after a few rounds, so that a
-// handler that always wakes itself does not keep the loop from its sockets.
+// runPosted handles the entries of the mailbox, including entries that are added meanwhile. It stops after a few
+// rounds, so that a handler that always wakes itself does not keep the loop from its sockets.
 func (l *loop) runPosted() {
 	for range 4 {
 		list := l.mail.take()
@@ -183,7 +185,7 @@ func (c *Conn) run(t *Turn, err error) {
 	switch {
 	case err == nil:
 	case isPeerGone(err) && (!c.connecting || c.awaitsTLSInput()):
-		// The peer's last messages or its alert may still be unread, and noInput follows them.
+		// The peer's last messages or its TLS alert may still be unread. Read them; noInput then ends c.
 		c.hup = true
 		d.readOn(t, c)
 	default:

@@ -35,7 +35,7 @@ func (c *Conn) pending() bool {
 }
 
 // flush writes the queue until it is empty, the socket is full or the limit for this turn is reached. If another
-// goroutine is writing already, that one continues with the rest, so that no goroutine waits for another one's write.
+// goroutine is already writing c, flush returns at once and leaves the new output to that goroutine.
 func (c *Conn) flush(t *Turn) {
 	c.mu.Lock()
 	c.dirty = clean
@@ -47,7 +47,9 @@ func (c *Conn) flush(t *Turn) {
 	c.push(t)
 }
 
-// push implements flush. It must be called with mu locked and writer set, and unlocks mu.
+// push writes queued output until the queue is empty, the socket is full or flushSize is reached. The caller must hold
+// mu and be the writer. push releases mu during each write, so that other goroutines can keep appending, and returns
+// with mu unlocked.
 func (c *Conn) push(t *Turn) {
 	total := 0
 	for {
@@ -94,7 +96,8 @@ func (c *Conn) push(t *Turn) {
 	}
 }
 
-// wrote ends a push. It must be called with mu locked, and unlocks mu.
+// wrote gives up the role of writer, and tells the owner of a write error or a drained queue. It must be called with mu
+// locked, and unlocks mu.
 func (c *Conn) wrote(t *Turn, err error) {
 	if c.writer != waiting {
 		c.writer = noWriter
@@ -126,7 +129,8 @@ func (c *Conn) wrote(t *Turn, err error) {
 	}
 }
 
-// takeOut removes the queue, which has n bytes. The caller holds mu and is the writer.
+// takeOut detaches the queued chunks for writing, and returns them with their size in bytes. The caller holds mu and is
+// the writer.
 func (c *Conn) takeOut() (q *chunk, n int) {
 	if w := c.ws(); w != nil {
 		w.take(c.out.n == 0)

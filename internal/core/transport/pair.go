@@ -5,8 +5,8 @@ import (
 	"net/netip"
 )
 
-// PrivateListener returns a listener without an address. Only Connect makes connections to it. name takes the place
-// of its URL, and data that of ListenOptions.Data.
+// PrivateListener returns a listener without an address, which can be reached only through Connect. Its URL method
+// returns name, and its Data method returns data.
 func (s *Server) PrivateListener(name string, data any) *Listener {
 	ln := s.newListener(name, ListenOptions{Data: data})
 	ln.unix = true

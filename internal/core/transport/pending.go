@@ -10,22 +10,22 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/cause"
 )
 
-// ErrCrowded ends a connection that is not admitted yet, to make room for others: it had a fifth of the connect timeout
-// to send its request, or there is no memory for its incomplete message.
+// ErrCrowded ends a connection that is not admitted yet, to make room for new connections. Either it did not send its
+// request within a fifth of the connect timeout, or there is no memory for its incomplete message.
 var ErrCrowded = newError(cause.Crowded, "too many connections that have not authenticated yet")
 
 // pendingConns counts the connections that are not admitted yet, from accept to Conn.KeepAlive. Their number is
-// limited, so that silent connections do not harm the others. Above half of the limit, they have less time, and the
-// server closes those that it is still waiting for. At the limit, no connection is rejected, but new ones stay in the
-// system's queue until there is room.
+// limited, so that silent connections cannot exhaust the server. Above half of the limit, the server shortens the
+// timeout for peers that it is waiting for. At the limit, new connections are not rejected, but stay in the system's
+// accept queue until there is room.
 type pendingConns struct {
 	n     atomic.Int64
 	bytes atomic.Int64  // memory for their incomplete messages
 	ended atomic.Uint64 // number of connections that were ended with ErrCrowded
 }
 
-// maxConnecting returns the maximum number of connections that are not admitted yet: MaxConnecting, or what the other
-// connections leave of MaxSockets.
+// maxConnecting returns the current limit on connections that are not admitted yet. It is MaxConnecting, or less if
+// admitted connections use up most of MaxSockets.
 func (s *Server) maxConnecting() int64 {
 	limit := int64(s.o.MaxConnecting)
 	if s.o.MaxSockets > 0 {
@@ -45,8 +45,8 @@ func (s *Server) crowded() bool {
 	return 2*s.waiting.n.Load() > s.maxConnecting() || 2*s.waiting.bytes.Load() > s.o.MaxConnectingBytes
 }
 
-// makeRoom waits until another connection may be accepted, or the listener is closed.
-func (ln *Listener) makeRoom() {
+// awaitRoom waits until another connection may be accepted, or the listener is closed.
+func (ln *Listener) awaitRoom() {
 	for !ln.s.hasRoom() {
 		if clock.Sleep(ln.life, 5*time.Millisecond) != nil {
 			return
@@ -54,7 +54,8 @@ func (ln *Listener) makeRoom() {
 	}
 }
 
-// admitted stops counting c as not admitted. The owner calls it once.
+// admitted removes c from the counts of pending connections. The owner calls it once, when c is admitted or ends before
+// that.
 func (c *Conn) admitted() {
 	c.l.s.waiting.n.Add(-1)
 	if c.tail != nil {
@@ -80,7 +81,8 @@ func (c *Conn) setTail(i *buffer) {
 	c.tail = i
 }
 
-// mustMakeRoom reports whether c must make room: it had enough time, and the server is waiting for it.
+// mustMakeRoom reports whether c should be closed to make room for new connections. This is the case if the server is
+// crowded, and has waited longer than makeRoomAfter for the peer to finish connecting.
 func (c *Conn) mustMakeRoom(t *Turn) bool {
 	s := c.l.s
 	if !c.connecting || c.ended || c.pause != running || int32(t.tick-c.seen) <= int32(s.makeRoomAfter) {
@@ -100,7 +102,7 @@ func (c *Conn) checkMemory(t *Turn) {
 	}
 }
 
-// endCrowded ends c to make room for others.
+// endCrowded ends c with ErrCrowded, to make room for new connections.
 func (c *Conn) endCrowded(t *Turn) {
 	if !c.ended {
 		c.l.s.waiting.ended.Add(1)
@@ -108,7 +110,8 @@ func (c *Conn) endCrowded(t *Turn) {
 	}
 }
 
-// nextCheck returns the tick of the next call of checkDeadline: when c is due, or earlier if c may have to make room.
+// nextCheck returns the tick at which checkDeadline should next run. That is c's timeout, or an earlier tick if c is
+// still connecting and might have to be closed to make room.
 func (c *Conn) nextCheck(tick uint32) uint32 {
 	due := c.due()
 	if soon := tick + c.l.s.makeRoomAfter + 1; c.connecting && !c.ended && int32(soon-due) < 0 {
@@ -126,8 +129,8 @@ type handshakes struct {
 	line []*tlsConn
 }
 
-// begin reserves a place for l and returns true, or adds l to the line. In that case, the owner receives doHandshake
-// when there may be a place.
+// begin reserves a handshake slot for l and returns true. If no slot is free, it queues l and returns false; l's owner
+// then receives doHandshake when it should try again.
 func (k *handshakes) begin(l *tlsConn) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -142,7 +145,7 @@ func (k *handshakes) begin(l *tlsConn) bool {
 	return false
 }
 
-// end releases a place.
+// end releases a handshake slot and notifies a waiting connection.
 func (k *handshakes) end() {
 	k.mu.Lock()
 	k.n--
@@ -150,8 +153,8 @@ func (k *handshakes) end() {
 	k.next()
 }
 
-// next notifies a connection in line that there is a place. The newest is served first: those that have waited long
-// have probably given up.
+// next notifies a waiting connection that a slot is free. The newest connection goes first, because clients that have
+// waited long have probably given up.
 func (k *handshakes) next() {
 	k.mu.Lock()
 	var l *tlsConn
@@ -176,7 +179,7 @@ func (k *handshakes) wanted() int {
 	return k.n + len(k.line)
 }
 
-// crowded reports whether more than half of the places are in use.
+// crowded reports whether more than half of the handshake slots are in use.
 func (k *handshakes) crowded() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()

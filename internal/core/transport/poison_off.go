@@ -2,5 +2,5 @@
 
 package transport
 
-// poison is set by a build tag, and with the race detector. See spoil.
+// poison turns on the overwriting of freed buffers. It is true with the build tag poison or race.
 const poison = false

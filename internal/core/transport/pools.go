@@ -9,10 +9,10 @@ import (
 // buffer is memory that is reused: the unconsumed input of a connection, or a payload that waits to be written.
 type buffer struct {
 	b     []byte
-	users atomic.Int32 // of a payload: the references in queues, and the Turn that has copied it
+	users atomic.Int32 // reference count of a payload: one per queue entry, and one for the Turn that copied it
 }
 
-// Pooled buffers have four sizes for each doubling, so that at most a fifth of one is unused.
+// Pooled buffers come in four size classes per power of two, so that at most a fifth of a buffer is wasted.
 const (
 	minPooledBits, maxPooledBits = 12, 22
 	minPooled, maxPooled         = 1 << minPooledBits, 1 << maxPooledBits
@@ -60,7 +60,8 @@ func (p *pools) put(x *buffer) {
 	}
 }
 
-// release ends one use of a payload. x may be nil.
+// release drops one reference to a shared payload, and returns the buffer to the pool after the last reference. x may
+// be nil.
 func (p *pools) release(x *buffer) {
 	if x == nil {
 		return

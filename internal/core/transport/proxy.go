@@ -15,7 +15,7 @@ import (
 // ErrProxy ends a connection of a proxy that does not start with a valid PROXY header.
 var ErrProxy = newError(cause.NoProxyHeader, "no PROXY header")
 
-// errStrayProxy ends a connection that starts with a PROXY header although it may not.
+// errStrayProxy ends a connection that sends a PROXY header from an address that is not a configured proxy.
 var errStrayProxy = newError(cause.StrayProxyHeader, "PROXY header from an address that is not in access.proxies")
 
 // proxyConn is the PROXY layer of a connection until its header is complete.
@@ -115,7 +115,8 @@ func (c *Conn) px() *proxyConn {
 	return c.x.px
 }
 
-// proxyReadable implements readable until the PROXY header is complete.
+// proxyReadable reads once from a connection whose PROXY header is incomplete. When the header is complete, it passes
+// the remaining data to the next layer.
 func (c *Conn) proxyReadable(t *Turn) readResult {
 	raw := t.rawBuffer()
 	n, err := c.l.s.drv.read(c, raw[:readSize-maxProxy2])
@@ -150,16 +151,19 @@ func (c *Conn) proxyReadable(t *Turn) readResult {
 	return more
 }
 
-// enterAs gives c the address that its proxy has named, and passes it through the listener's filter.
+// enterAs sets the peer address of c to the client address that a proxy reported, and checks that address with the
+// listener's filter.
 func (c *Conn) enterAs(from netip.AddrPort) (err error) {
 	if from.IsValid() { // otherwise the address of the proxy counts
-		c.addr, c.port = from.Addr().As16(), from.Port()
+		c.addr = from.Addr().As16()
+		c.port = from.Port()
 	}
 	c.admission, err = c.lis.filter.enter(netip.AddrFrom16(c.addr), c.l.s.clock.Now())
 	return err
 }
 
-// enterForwarded is enterAs for the address in the upgrade request of a proxy. It returns the response to an error.
+// enterForwarded takes the client's address from X-Forwarded-For in an upgrade request, and checks it with the
+// listener's filter. After an error, refusal is the HTTP response to send.
 func (c *Conn) enterForwarded(request []byte) (refusal []byte, err error) {
 	from, fault := ws.ForwardedFor(request, c.lis.filter.o.Load().isHTTPProxy)
 	if fault != nil {
@@ -175,7 +179,7 @@ func (c *Conn) enterForwarded(request []byte) (refusal []byte, err error) {
 	return fault.Response(), err
 }
 
-// firstInput passes the data after the header to the next layer.
+// firstInput passes the data after the PROXY header to the next layer.
 func (c *Conn) firstInput(t *Turn, b []byte) {
 	if len(b) == 0 {
 		return

@@ -1,7 +1,7 @@
 package transport
 
-// chunkSize makes a chunk fill one of the allocator's sizes. With a power of two, the beginnings of all chunks would
-// compete for the same places in the processor's cache.
+// chunkSize is chosen so that a chunk exactly fills one of the allocator's size classes. It is not a power of two,
+// because the starts of all chunks would then compete for the same lines of the processor's cache.
 const chunkSize = 6784 - 72
 
 // chunk is an element of an output queue: copied bytes, with references to large payloads in between.
@@ -43,7 +43,7 @@ func (q *outq) add(t *Turn, p []byte) {
 	}
 }
 
-// addRef appends p without copying it. See ref for in.
+// addRef appends p without copying it. The argument in is the pooled buffer that holds p, or nil.
 func (q *outq) addRef(t *Turn, p []byte, in *buffer) {
 	q.n += len(p)
 	k := q.tail
@@ -73,7 +73,7 @@ func (q *outq) take() (tail *chunk) {
 	return tail
 }
 
-// putBack inserts the unsent rest of a writer before the chunks added meanwhile.
+// putBack puts the chunks that a writer could not send back at the front of the queue.
 func (q *outq) putBack(tail *chunk) {
 	switch {
 	case tail == nil:

@@ -34,7 +34,7 @@ type epoll struct {
 	empty        []uint32 // indexes of free slots
 	more         []*Conn  // connections that may have more input, which no further event will report
 	spare        []*Conn
-	loud         []*Conn // the same for loud connections, in the order in which they are served
+	bulk         []*Conn // like more, but for connections with the bulk flag, in the order in which they are served
 	wheel        wheel
 	lingering    map[*Conn]int // unsent bytes of ended connections whose first linger time has expired
 	discarded    map[*Conn]int // number of bytes received by ended connections
@@ -116,7 +116,8 @@ func (d *reactor) run(l *loop) {
 	e.close()
 }
 
-// turns runs turns. It returns false when there is nothing to do, and true when the loop must end.
+// turns processes events, one turn after another. It returns false when there is nothing to do, and true when the loop
+// must end.
 func (d *reactor) turns(l *loop) bool {
 	e := l.ep
 	t := l.t
@@ -124,7 +125,7 @@ func (d *reactor) turns(l *loop) bool {
 	overdue := e.armed == 0 // a deadline may have expired
 	for i := 1; ; i++ {
 		n := epollWait(e.fd, e.events[:])
-		if n == 0 && len(e.more)+len(e.loud) == 0 && !overdue && l.mail.sleep() {
+		if n == 0 && len(e.more)+len(e.bulk) == 0 && !overdue && l.mail.sleep() {
 			d.armLoop(l)
 			return false
 		}
@@ -138,9 +139,9 @@ func (d *reactor) turns(l *loop) bool {
 		d.expire(t, e)
 		l.runPosted()
 		t.end()
-		if len(e.loud) > 0 && !l.exit { // in a turn of their own, so that the others have their answers
+		if len(e.bulk) > 0 && !l.exit { // in a separate turn, so that quiet connections get their answers first
 			t.begin()
-			d.readLoud(t, e)
+			d.readBulk(t, e)
 			l.runPosted()
 			t.end()
 		}
@@ -199,22 +200,24 @@ func (d *reactor) handle(t *Turn, e *epoll, ev *unix.EpollEvent) {
 		return // for an earlier connection in this slot
 	}
 	if ev.Events&unix.EPOLLOUT != 0 {
-		c.room(t)
+		c.onWritable(t)
 	}
 	if ev.Events&(unix.EPOLLRDHUP|unix.EPOLLHUP|unix.EPOLLERR) != 0 {
 		c.hup = true
 	}
-	if ev.Events&unix.EPOLLERR != 0 && c.pause != running && c.connecting { // others first handle what has arrived
+	// Only a client that is still connecting fails at once. An admitted connection first handles its remaining input.
+	if ev.Events&unix.EPOLLERR != 0 && c.pause != running && c.connecting {
 		c.fail(t, errReset)
 		return
 	}
-	if ev.Events&(unix.EPOLLIN|unix.EPOLLRDHUP|unix.EPOLLHUP|unix.EPOLLERR) != 0 && (c.flow != 0 || c.readable(t, readSize) == more) {
+	hasInput := ev.Events&(unix.EPOLLIN|unix.EPOLLRDHUP|unix.EPOLLHUP|unix.EPOLLERR) != 0
+	if hasInput && (c.flow != 0 || c.readable(t, readSize) == more) {
 		d.readOn(t, c)
 	}
 }
 
-// room is called when the socket is writable again.
-func (c *Conn) room(t *Turn) {
+// onWritable is called when the socket is writable again.
+func (c *Conn) onWritable(t *Turn) {
 	c.mu.Lock()
 	switch c.writer {
 	case writing:
@@ -242,17 +245,18 @@ func (d *reactor) readMore(t *Turn, e *epoll) {
 	e.spare = list[:0]
 }
 
-// readLoud serves some of the loud connections. Together they get one share of the turn for each of them, and two at
-// least. They read it in larger parts, which make larger writes.
-func (d *reactor) readLoud(t *Turn, e *epoll) {
-	left := max(len(e.loud), 2) * readSize
+// readBulk reads from the connections that send in bulk, in rotation. The budget for one turn is readSize per such
+// connection, and at least twice readSize. It is spent on a few large reads rather than one small read each, because
+// large reads lead to large writes.
+func (d *reactor) readBulk(t *Turn, e *epoll) {
+	left := max(len(e.bulk), 2) * readSize
 	n := 0
-	for waiting := len(e.loud); n < waiting && left >= readSize; n++ {
+	for waiting := len(e.bulk); n < waiting && left >= readSize; n++ {
 		before := t.in
-		d.readListed(t, e.loud[n], min(left, loudSize))
+		d.readListed(t, e.bulk[n], min(left, bulkSize))
 		left -= int(t.in - before)
 	}
-	e.loud = slices.Delete(e.loud, 0, n)
+	e.bulk = slices.Delete(e.bulk, 0, n)
 }
 
 func (d *reactor) readListed(t *Turn, c *Conn, size int) {
@@ -266,8 +270,8 @@ func (d *reactor) readOn(_ *Turn, c *Conn) {
 	switch e := c.l.ep; c.flow {
 	case 0:
 		e.more = append(e.more, c)
-	case loud:
-		e.loud = append(e.loud, c)
+	case bulk:
+		e.bulk = append(e.bulk, c)
 	}
 	c.flow |= listed
 }
@@ -317,7 +321,7 @@ func (d *reactor) wakeRequested(c *Conn) bool {
 	return asked
 }
 
-// checkAt adds c to the wheel, to be checked at a tick or earlier.
+// checkAt schedules a check of c's deadline for the tick due or earlier.
 func (d *reactor) checkAt(c *Conn, due uint32) {
 	e := c.l.ep
 	due = e.wheel.clamp(due)
@@ -353,10 +357,11 @@ func (d *reactor) drained(t *Turn, c *Conn) {
 	}
 }
 
-// lingerExpired ends the linger time, unless output was written since the last check: a slow peer receives everything,
-// but one that does not read is not waited for.
+// lingerExpired closes an ended connection, or extends its linger time if output was written since the last check. Thus
+// a slow peer receives everything, but the server does not wait for a peer that has stopped reading.
 func (d *reactor) lingerExpired(t *Turn, c *Conn) {
-	e, left := c.l.ep, c.Queued()
+	e := c.l.ep
+	left := c.Queued()
 	if last, again := e.lingering[c]; left > 0 && (!again || left < last) {
 		e.lingering[c] = left
 		c.setLimit(t, d.s.o.Linger)
@@ -410,7 +415,7 @@ func (d *reactor) stop(l *loop, why error) {
 	}
 }
 
-// wake is called while the mailbox is locked, so that the descriptor is still open.
+// wake wakes the loop through its eventfd. The caller holds the mailbox's lock, so the descriptor is still open.
 func (d *reactor) wake(l *loop) { _, _ = unix.Write(l.ep.event, l.ep.one[:]) }
 
 func (d *reactor) own(*Conn)               {}
@@ -431,7 +436,8 @@ func (d *reactor) write(t *Turn, c *Conn, bufs [][]byte) (int, error) {
 	return n, err
 }
 
-// listen duplicates the descriptor, because that of a net.Listener cannot be used for waiting.
+// listen prepares a listening socket for accept. It duplicates the descriptor, because a net.Listener offers no way to
+// wait on its own descriptor.
 func (d *reactor) listen(ln *Listener, so *socket) (err error) {
 	defer func() { _ = so.ln.Close() }()
 	f, ok := so.ln.(interface{ File() (*os.File, error) })
@@ -448,7 +454,8 @@ func (d *reactor) listen(ln *Listener, so *socket) (err error) {
 	return rc.Control(func(fd uintptr) { d.setOptions(int(fd), ln.unix) })
 }
 
-// setOptions sets the options of a socket. Accepted sockets inherit those of a listening one.
+// setOptions sets the options of a socket. Accepted sockets inherit them from the listening socket. local is true for a
+// Unix socket.
 func (d *reactor) setOptions(fd int, local bool) {
 	set := func(level, option, value int) {
 		if value > 0 {
@@ -480,7 +487,7 @@ func (d *reactor) accept(ln *Listener, so *socket) {
 	early := true // clients that connected before listen have not inherited the options
 	take := func(fd uintptr) bool {
 		for !ln.isClosed() {
-			ln.makeRoom()
+			ln.awaitRoom()
 			nfd, sa, err := unix.Accept4(int(fd), unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC)
 			switch err {
 			case nil:

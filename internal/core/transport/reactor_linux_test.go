@@ -113,7 +113,7 @@ func TestRoomWhileWriting(t *testing.T) {
 		if refusals.Add(1)%2 == 0 {
 			return nil
 		}
-		c.room(t)
+		c.onWritable(t)
 		return syscall.EAGAIN
 	})
 	_, ln := serve(t, &echo{}, "tcp", o)

@@ -21,7 +21,7 @@ func (e *kindError) Error() string         { return e.err.Error() }
 func (e *kindError) Unwrap() error         { return e.err }
 func (e *kindError) CauseKind() cause.Kind { return e.kind }
 
-// These errors do not match io.EOF, which a Handler takes for a port scan.
+// These errors deliberately do not wrap io.EOF, because a Handler treats io.EOF as a port scan.
 var (
 	errLeftInHandshake    = errors.New("the client left without giving a reason")
 	errLeftAfterHandshake = newError(cause.LeftAfterHandshake, "the client left after the TLS handshake")
@@ -53,7 +53,7 @@ func (c *Conn) explain(err error) error {
 	return &kindError{cause.Other, err}
 }
 
-// explainLeaving says how far a peer had come when it closed or reset the connection.
+// explainLeaving returns an error that says at which stage the peer closed or reset the connection.
 func (c *Conn) explainLeaving(err error) error {
 	l := c.tls()
 	switch {
@@ -80,7 +80,7 @@ func (c *Conn) explainTimeout() error {
 	return &tlsError{cause.SlowHandshake, ErrTimeout}
 }
 
-// inHandshake reports whether the peer has begun a TLS handshake whose end the owner has not handled.
+// inHandshake reports whether the peer has begun a TLS handshake and the owner has not yet processed its result.
 func (c *Conn) inHandshake() bool {
 	l := c.tls()
 	return l != nil && l.handshaking() && l.hs.received.first == handshakeRecord

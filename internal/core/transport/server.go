@@ -29,18 +29,20 @@ type Options struct {
 	// MaxSockets is the maximum number of connections of all listeners, from accept to close. Further connections wait
 	// in the system's queue. Default: no limit.
 	MaxSockets int
-	// ScarceFrom is the file descriptor from which Server.Scarce reports that few are left. Default: never.
+	// ScarceFrom is the file descriptor number at which Server.Scarce starts to report a shortage of descriptors.
+	// Default: never.
 	ScarceFrom int
-	// SndBuf and RcvBuf are the sizes of the socket buffers in bytes. Default: those of the system.
+	// SndBuf and RcvBuf are the sizes of the socket buffers in bytes. Default: the system's sizes.
 	SndBuf, RcvBuf int
 	// MaxHandshakes is the maximum number of concurrent TLS handshakes, which take about 50 KB each. Further ones wait.
 	// Default: 1024.
 	MaxHandshakes int
-	// MaxConnecting is the maximum number of connections for which Conn.KeepAlive was not called yet. Further ones are
-	// not accepted until there is room. If more than half of them are in use, each connection that the server is
-	// waiting for has only a fifth of ConnectTimeout. Default: 10,000, but at most a quarter of the file descriptors.
+	// MaxConnecting is the maximum number of pending connections, for which Conn.KeepAlive has not been called yet.
+	// Further connections are not accepted until there is room. Above half of this limit, the server waits for each
+	// peer for only a fifth of ConnectTimeout. Default: 10,000, but at most a quarter of the file descriptors.
 	MaxConnecting int
-	// MaxConnectingBytes limits the memory for their incomplete messages in the same way. Default: 64 MiB.
+	// MaxConnectingBytes limits the memory for the incomplete messages of pending connections. Above half of this
+	// limit, their timeout is shortened as for MaxConnecting. Default: 64 MiB.
 	MaxConnectingBytes int64
 	// Linger is how long an ended connection may go without accepting more of its remaining output. Default: 1 s.
 	Linger time.Duration
@@ -79,7 +81,7 @@ type Stats struct {
 	Accepted          uint64
 	Open              int64 // current connections between Open and Gone
 	Sockets           int64 // current connections from accept to close
-	Connecting        int64 // those of them for which KeepAlive was not called yet
+	Connecting        int64 // current connections for which KeepAlive was not called yet
 
 	RefusedLimit   uint64 // above Access.MaxConns
 	RefusedTimeout uint64 // no first byte, or no upgrade, within ConnectTimeout
@@ -164,10 +166,11 @@ var (
 func New(h Handler, o Options) (*Server, error) {
 	o.setDefaults()
 	s := &Server{
-		h: h, o: o, log: o.Logger, clock: o.Clock, start: o.Clock.Now(), maxRead: loudSize, maxWrite: writeSize, maxFlush: flushSize,
+		h: h, o: o, log: o.Logger, clock: o.Clock, start: o.Clock.Now(), maxRead: bulkSize, maxWrite: writeSize, maxFlush: flushSize,
 		listeners: map[*Listener]struct{}{}, trims: inputBuffers(),
 	}
-	s.handshakes.max, s.makeRoomAfter = o.MaxHandshakes, ticksIn(o.ConnectTimeout/5)
+	s.handshakes.max = o.MaxHandshakes
+	s.makeRoomAfter = ticksIn(o.ConnectTimeout / 5)
 	for i := range o.Loops {
 		l := &loop{s: s, id: i}
 		l.mail.l = l
@@ -258,8 +261,9 @@ func (s *Server) ConnectLoad() ConnectLoad {
 	return ConnectLoad{int(s.waiting.n.Load()), int(s.maxConnecting()), s.handshakes.wanted(), s.o.MaxHandshakes}
 }
 
-// Scarce reports whether the most recent connection got a file descriptor of at least ScarceFrom. As the system always
-// assigns the lowest free descriptor, this takes all open files of the process into account.
+// Scarce reports whether file descriptors are running out: the most recent connection got a descriptor of ScarceFrom or
+// higher. The system always assigns the lowest free descriptor, so this takes all open files of the process into
+// account.
 func (s *Server) Scarce() bool { return s.scarce.Load() }
 
 // gotFile records the descriptor of a new connection.
@@ -332,7 +336,7 @@ func doneChan(wg *sync.WaitGroup) <-chan struct{} {
 	return done
 }
 
-// waitOrStuck waits until one of the channels is closed, and returns ErrStuck if it is late.
+// waitOrStuck waits until done is closed. It returns ErrStuck if late is closed first.
 func waitOrStuck(done, late <-chan struct{}) error {
 	select {
 	case <-done:
@@ -351,7 +355,8 @@ func (s *Server) isClosed() bool {
 // admit decides whether a new connection is accepted, and counts it. from is not valid for a Unix socket.
 func (s *Server) admit(ln *Listener, from netip.AddrPort, now int64) (p admission, err error) {
 	o := ln.filter.o.Load()
-	own := from.IsValid() && !o.proxied(from.Addr()) && (ln.path == "" || !o.isHTTPProxy(from.Addr())) // else a proxy names the client
+	// own is true if from is the client's own address. Otherwise a proxy may report that address later.
+	own := from.IsValid() && !o.proxied(from.Addr()) && (ln.path == "" || !o.isHTTPProxy(from.Addr()))
 	if own && !o.allows(from.Addr()) {
 		return unchecked, ErrDenied // checked first, so that the attempt does not count
 	}
@@ -360,7 +365,7 @@ func (s *Server) admit(ln *Listener, from netip.AddrPort, now int64) (p admissio
 	switch m := o.MaxConns; {
 	case m > 0 && open > int64(m):
 		err = ErrTooMany
-	case ln.filter.fast(now):
+	case ln.filter.exceedsRate(now):
 		err = ErrTooFast
 	case own:
 		p, err = ln.filter.enter(from.Addr(), now)
@@ -378,7 +383,7 @@ func (s *Server) releaseSocket(ln *Listener) {
 	ln.sockets.Add(-1)
 }
 
-// release reverses admit.
+// release removes a closed connection from the counts of the server, the listener and its address.
 func (s *Server) release(c *Conn) {
 	s.releaseSocket(c.lis)
 	if c.admission == counted {

@@ -16,8 +16,8 @@ import (
 // vec is the array of iovecs in a Turn.
 type vec [maxPieces]syscall.Iovec
 
-// Calls for sockets skip the checks of the file system, which take a tenth of the time of a small message. Old kernels
-// for 32-bit processors do not have them.
+// socketCalls selects recvfrom and sendto instead of read and writev. They skip the file system's checks, which take a
+// tenth of the time of a small message. Old kernels for 32-bit processors do not have these calls.
 const socketCalls = bits.UintSize == 64
 
 func sysRead(fd int, p []byte) (int, error) {

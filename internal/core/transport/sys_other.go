@@ -2,5 +2,5 @@
 
 package transport
 
-// vec is not needed here.
+// vec is empty, because this build does not use writev.
 type vec struct{}

@@ -4,7 +4,7 @@ package transport
 
 import "golang.org/x/sys/unix"
 
-// vec is not needed here.
+// vec is empty, because this build does not use writev.
 type vec struct{}
 
 func sysRead(fd int, p []byte) (int, error) {

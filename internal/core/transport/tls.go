@@ -54,7 +54,7 @@ type handshake struct {
 	eof     bool
 	err     error // aborts the handshake
 	started bool  // used by the owner only, like inLine
-	inLine  bool  // waiting for a place, see handshakes
+	inLine  bool  // waiting for a handshake slot, see handshakes
 	full    bool  // the owner has stopped reading until there is room in inbox
 	done    bool
 	result  error
@@ -140,8 +140,8 @@ func (l *tlsConn) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// maxWire limits the waiting ciphertext. The writer sends what it has encrypted before it continues, so only replies
-// to the peer, such as key updates, can become that many.
+// maxWire limits the unsent ciphertext, in bytes. The writer sends what it has encrypted before it encrypts more, so
+// only TLS replies to the peer, such as key updates, can reach this limit.
 const maxWire = 512 << 10
 
 // Deadlines, addresses and closing are handled by the Conn.
@@ -153,7 +153,8 @@ func (l *tlsConn) SetDeadline(time.Time) error      { return nil }
 func (l *tlsConn) SetReadDeadline(time.Time) error  { return nil }
 func (l *tlsConn) SetWriteDeadline(time.Time) error { return nil }
 
-// tlsReadable implements readable for a TLS connection.
+// tlsReadable reads once from a TLS connection. It passes the data to the running handshake, or decrypts it for the
+// Handler.
 func (c *Conn) tlsReadable(t *Turn) readResult {
 	l := c.x.tls
 	raw := t.rawBuffer()
@@ -190,7 +191,7 @@ func (l *tlsConn) handshaking() bool {
 	return l.hs != nil
 }
 
-// awaitsTLSInput reports whether c has TLS, and the Handler has got no data yet.
+// awaitsTLSInput reports whether c uses TLS and has not passed any data to the Handler yet.
 func (c *Conn) awaitsTLSInput() bool { return c.tls() != nil && !c.opened }
 
 // isFull reports whether too much data is waiting for the handshake. If so, the owner is notified when there is room
@@ -239,14 +240,18 @@ func (l *tlsConn) feedHandshake(t *Turn, b []byte) {
 	}
 }
 
-// recordWhole reports whether the first record is complete, or can never be. An incomplete record does not start a
-// handshake.
+// recordWhole reports whether b holds enough input to start the handshake: a complete first record, or data for which
+// waiting is pointless because it is not a handshake record or is too long.
 func recordWhole(b []byte) bool {
 	const head = 5
-	return b[0] != handshakeRecord || (len(b) >= head && len(b) >= head+int(binary.BigEndian.Uint16(b[3:]))) || len(b) >= maxInbox/2
+	if b[0] != handshakeRecord || len(b) >= maxInbox/2 {
+		return true
+	}
+	return len(b) >= head && len(b) >= head+int(binary.BigEndian.Uint16(b[3:]))
 }
 
-// begin starts the handshake or waits in line for a place. The timeout starts again with the handshake.
+// begin starts the handshake, or queues it if too many handshakes are running. The connect timeout restarts when the
+// handshake starts.
 func (l *tlsConn) begin(t *Turn) {
 	s := l.c.l.s
 	h := l.hs
@@ -255,7 +260,8 @@ func (l *tlsConn) begin(t *Turn) {
 	}
 	l.c.seen = t.tick
 	s.waiting.bytes.Add(-int64(len(h.inbox)))
-	h.started, l.record = true, recordLimit(h.inbox)
+	h.started = true
+	l.record = recordLimit(h.inbox)
 	s.connWG.Go(func() {
 		err := l.tc.Handshake()
 		s.handshakes.end()
@@ -267,7 +273,8 @@ func (l *tlsConn) begin(t *Turn) {
 	})
 }
 
-// handshakeDone continues after the handshake has finished, or can read more.
+// handshakeDone handles a notification about the TLS handshake: it has finished, it has room for more input, or a slot
+// has become free for it.
 func (c *Conn) handshakeDone(t *Turn) {
 	l := c.x.tls
 	l.mu.Lock()
@@ -315,7 +322,7 @@ func (l *tlsConn) abort(err error) {
 	l.mu.Unlock()
 	if s := l.c.l.s; h != nil && !h.started {
 		s.waiting.bytes.Add(-int64(len(h.inbox)))
-		s.handshakes.next() // it may have been notified already
+		s.handshakes.next() // l may have been offered a free slot, so pass the offer on
 	}
 }
 
@@ -326,7 +333,8 @@ func (l *tlsConn) aborted() bool {
 	return l.hs == nil || l.hs.err != nil
 }
 
-// tlsInput decrypts b, and data that an earlier pause has left in the tls.Conn, and feeds it.
+// tlsInput decrypts b and passes the plaintext to the Handler, after any data that an earlier pause has left in the
+// tls.Conn.
 func (c *Conn) tlsInput(t *Turn, b []byte) {
 	l := c.x.tls
 	l.in = b
@@ -366,7 +374,7 @@ func (c *Conn) tlsInput(t *Turn, b []byte) {
 		c.end(t, io.EOF)
 	}
 	l.trim()
-	c.mu.Lock() // replies of tls.Conn.Read
+	c.mu.Lock() // tls.Conn.Read may have queued replies
 	if !c.gone && l.unsent() {
 		c.touch(t)
 	}
@@ -392,10 +400,11 @@ func (l *tlsConn) take(last bool) {
 // pending reports whether there is output outside of the queue. The caller holds the mutex of the connection.
 func (l *tlsConn) pending() bool { return l.owesCloseNotify || l.unsent() }
 
-// tlsWrite implements write for a TLS connection. It encrypts a part of the queue and sends it before it continues with
-// the next part.
+// tlsWrite encrypts and sends the chain q, which has n bytes, one part at a time. It returns the rest of q and the
+// number of bytes consumed.
 func (c *Conn) tlsWrite(t *Turn, q *chunk, n int) (rest *chunk, done int, err error) {
-	l, w := c.x.tls, c.ws()
+	l := c.x.tls
+	w := c.ws()
 	for {
 		if err := l.send(t); err != nil {
 			return q, done, err
@@ -436,7 +445,7 @@ func (c *Conn) tlsWrite(t *Turn, q *chunk, n int) (rest *chunk, done int, err er
 	}
 }
 
-// seal encrypts plain, in records that the client can take.
+// seal encrypts plain, in records no larger than the client's limit.
 func (l *tlsConn) seal(plain []byte) error {
 	for n := int(l.record); n > 0 && len(plain) > n; plain = plain[n:] {
 		if _, err := l.tc.Write(plain[:n]); err != nil {
@@ -447,11 +456,12 @@ func (l *tlsConn) seal(plain []byte) error {
 	return err
 }
 
-// useTurnBuffer lets the ciphertext use the buffer of the turn.
+// useTurnBuffer takes over the turn's spare buffer for ciphertext, unless l already has a buffer.
 func (l *tlsConn) useTurnBuffer(t *Turn) {
 	l.mu.Lock()
 	if l.wire == nil {
-		l.wire, t.wire = t.wire, nil
+		l.wire = t.wire
+		t.wire = nil
 	}
 	l.mu.Unlock()
 }

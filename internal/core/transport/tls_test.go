@@ -185,7 +185,7 @@ func TestTLSRefused(t *testing.T) {
 			expect(t, nc, frame(1, 50))
 			t.End()
 			if st := s.Stats(); st.RefusedTLS != 2 || st.RefusedTimeout != 2 {
-				t.Errorf("%+v", st)
+				t.Errorf("got %+v, want RefusedTLS 2 and RefusedTimeout 2", st)
 			}
 		})
 	})
@@ -199,12 +199,12 @@ func TestTLSState(t *testing.T) {
 		send(t, dial(t, ln), frame(1, 50))
 		if s := wait.Receive(t, "connection", states); s == nil || !s.HandshakeComplete || s.ServerName != "localhost" ||
 			s.Version != tls.VersionTLS13 {
-			t.Errorf("%+v", s)
+			t.Errorf("got %+v, want a complete TLS 1.3 handshake for localhost", s)
 		}
 		_, ln = serve(t, &echo{open: func(_ *Turn, c *Conn) { states <- c.TLS() }}, "tcp", Options{Driver: driver})
 		send(t, dial(t, ln), frame(1, 50))
 		if s := wait.Receive(t, "connection", states); s != nil {
-			t.Errorf("%+v", s)
+			t.Errorf("got TLS state %+v for plain TCP, want nil", s)
 		}
 	})
 }

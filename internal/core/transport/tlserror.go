@@ -175,8 +175,8 @@ func (e *tlsError) hint() string {
 	return ""
 }
 
-// suitesHint says what a client needs whose cipher suites were refused. offered is the rest of the error of package
-// tls, which lists them as in [c02f ff].
+// suitesHint returns advice for a client whose cipher suites were all refused. offered is the end of the error message
+// from package tls, which lists the suites in the form [c02f ff].
 func suitesHint(offered string) string {
 	_, list, _ := strings.Cut(offered, "[")
 	var names string

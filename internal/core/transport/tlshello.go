@@ -2,9 +2,11 @@ package transport
 
 import "encoding/binary"
 
-// recordLimit returns the most plaintext that a client wants in a record, or 0 if it takes records of any size. b
-// starts with the first record of its ClientHello. Package tls neither confirms these extensions nor exposes their
-// values, but a sender may always use smaller records. Refusing a malformed message is left to package tls.
+// recordLimit returns the maximum plaintext size per record that a client requests in its ClientHello, or 0 for no
+// limit. b starts with the first record of the ClientHello.
+//
+// Package tls neither confirms the extensions that carry this limit nor exposes their values, but a sender may always
+// use smaller records. Refusing a malformed message is left to package tls.
 func recordLimit(b []byte) uint16 {
 	const (
 		fixed             = 5 + 4 + 2 + 32 // headers of record and message, version, random
@@ -38,7 +40,8 @@ func recordLimit(b []byte) uint16 {
 	return limit
 }
 
-// vector splits b after a field that starts with its length in size bytes. A truncated field ends with b.
+// vector returns the length-prefixed field at the start of b, and the rest of b. size is the width of the prefix in
+// bytes. If b is too short, the field is truncated.
 func vector(b []byte, size int) (field, rest []byte) {
 	if len(b) < size {
 		return nil, nil

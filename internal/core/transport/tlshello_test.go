@@ -43,7 +43,7 @@ func FuzzRecordLimit(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		for n := range len(b) + 1 {
 			if got := recordLimit(b[:n]); got != 0 && (got < 63 || got >= 16<<10) {
-				t.Errorf("%q: got %d", b[:n], got)
+				t.Errorf("recordLimit(%q) = %d, want 0, or 63 to 16383", b[:n], got)
 			}
 		}
 	})

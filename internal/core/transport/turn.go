@@ -7,21 +7,21 @@ import (
 
 const (
 	readSize   = 64 << 10     // the share of a connection in the input of one turn
-	loudSize   = 4 * readSize // what the reactor reads at once from a connection that uses up its share, and then less often
+	bulkSize   = 4 * readSize // size of the larger, less frequent reads from a connection that uses up its share
 	tailSmall  = 8 << 10
 	tailLarge  = 80 << 10 // a longer tail is replaced when little of it is needed
 	tailCopied = 16 << 10 // a shorter unconsumed tail is copied before the next read, a longer one is read into
 	earlySize  = 48 << 10 // a connection with more queued output is written before the end of the turn
 	writeSize  = 256 << 10
 	waitSize   = 64 << 10 // for writes that wait for the peer, whose progress is visible only when they return
-	flushSize  = 1 << 20  // maximum size of one flush, so that a fast reader does not delay the others
+	flushSize  = 1 << 20  // maximum size of one flush, so that a fast reader does not delay other connections
 	maxPieces  = 64
-	awayMin    = 64 // a Turn that has written to more connections of other loops lets those write them
+	awayMin    = 64 // with output for more connections of other loops, a Turn leaves the writing to their loops
 	maxFree    = 64
 )
 
-// Turn is the state of one turn. Each loop has its own Turn; other goroutines borrow one from the Server. It must not
-// be shared.
+// Turn is the state of one turn: a round of reading input, calling the Handler and writing the resulting output. Each
+// loop has its own Turn; other goroutines borrow one from the Server. A Turn must not be shared.
 type Turn struct {
 	// Now is the time of Options.Clock at the start of the turn, in Unix nanoseconds.
 	Now int64
@@ -32,7 +32,7 @@ type Turn struct {
 	l     *loop     // nil if it is borrowed
 	tick  uint32    // Now in ticks since the server started
 	dirty []*Conn   // connections with output that no goroutine is writing
-	early []*Conn   // those of them with much output
+	early []*Conn   // dirty connections with at least earlySize bytes of output
 	away  [][]*Conn // connections to be written by other loops, by loop
 
 	loans
@@ -64,8 +64,8 @@ func (t *Turn) begin() {
 	t.tick = tickAt(t.s.start, t.Now)
 }
 
-// Expect tells the size of the message that this call of Feed leaves incomplete. The memory for all of it is then taken
-// early, which saves copies.
+// Expect announces the full size of the message that the current call of Feed leaves incomplete. The connection can
+// then allocate the whole buffer early, which saves copies.
 func (t *Turn) Expect(size int) { t.expected = size }
 
 // Took returns how long the turn has lasted.
@@ -98,7 +98,7 @@ func (t *Turn) write() {
 	}
 	mine := t.dirty
 	if len(mine) > awayMin {
-		mine = t.sendAway(mine)
+		mine = t.delegateWrites(mine)
 	}
 	for i, c := range mine {
 		c.flush(t)
@@ -110,9 +110,9 @@ func (t *Turn) write() {
 	t.dirty = t.dirty[:0]
 }
 
-// sendAway passes connections of other loops to those loops if there are many, so that all loops write a large fan-out
-// together. It returns the connections that remain.
-func (t *Turn) sendAway(dirty []*Conn) []*Conn {
+// delegateWrites spreads the writes of a large fan-out over all loops. If many connections in dirty belong to other
+// loops, it asks each connection's own loop to write it. It returns the connections that t must still write.
+func (t *Turn) delegateWrites(dirty []*Conn) []*Conn {
 	n := 0
 	for _, c := range dirty {
 		if c.l != t.l {
@@ -196,7 +196,8 @@ func (t *Turn) release(k *chunk) {
 	k.off = 0
 	k.refs = k.refs[:0]
 	if t.nfree < maxFree {
-		k.next, t.free = t.free, k
+		k.next = t.free
+		t.free = k
 		t.nfree++
 		return
 	}

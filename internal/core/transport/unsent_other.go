@@ -2,5 +2,5 @@
 
 package transport
 
-// Unsent returns 0, because only Linux is asked for the bytes that a socket has yet to send.
+// Unsent returns 0, because the number of unsent bytes in a socket is available only on Linux.
 func (c *Conn) Unsent() int { return 0 }

@@ -3,8 +3,9 @@ package transport
 // wheelSize is the maximum number of ticks that an entry can be ahead. Later deadlines are checked several times.
 const wheelSize = 512
 
-// wheel records when to check which connection. An entry consists of slot and generation, eight bytes in total. It only
-// triggers a check, as the connection itself knows its deadline. The zero value is ready to use.
+// wheel is a timing wheel that schedules deadline checks for connections. An entry holds a connection's slot and
+// generation, eight bytes in total. It only triggers a check; the deadline itself is stored in the connection. The zero
+// value is ready to use.
 type wheel struct {
 	now     uint32 // all ticks up to this one are done
 	n       int
@@ -12,7 +13,7 @@ type wheel struct {
 	spare   []uint64
 }
 
-// clamp returns the tick closest to at that an entry can have.
+// clamp limits the tick at to the range that the wheel currently covers.
 func (w *wheel) clamp(at uint32) uint32 {
 	switch ahead := int32(at - w.now); {
 	case ahead < 1:

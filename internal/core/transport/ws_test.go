@@ -208,7 +208,7 @@ func TestWSBadUpgrades(t *testing.T) {
 			})
 		}
 		if n := s.Stats().RefusedUpgrade; n != 7 {
-			t.Errorf("%d counted", n)
+			t.Errorf("got %d refused upgrades, want 7", n)
 		}
 	})
 }

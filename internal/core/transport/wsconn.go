@@ -38,8 +38,8 @@ func (c *Conn) OriginsChanged() bool {
 	return w != nil && !slices.Equal(w.upgraded.Origins, c.lis.filter.o.Load().Origins)
 }
 
-// wsInput decodes new input, which starts at offset k of buf. It returns the data to be fed, or nil, and an error that
-// ends the input after it.
+// wsInput decodes the new WebSocket input in buf[k:]. It returns the data for the Handler, or nil if there is nothing
+// new. If it also returns an error, the connection must end after that data is processed.
 func (c *Conn) wsInput(t *Turn, buf []byte, k int) ([]byte, error) {
 	w := c.x.ws
 	if w.upgrading {
@@ -112,7 +112,8 @@ func (w *wsConn) close(err error) {
 
 func (w *wsConn) pending() bool { return len(w.ctl)+len(w.bye)+len(w.pre) > 0 }
 
-// take moves queued control frames to pre. last means that no output is queued after them.
+// take hands the queued control frames to the writer, unless a data frame is partly sent. last is true if no output is
+// queued, in which case the close frame is included.
 func (w *wsConn) take(last bool) {
 	if w.left > 0 {
 		return

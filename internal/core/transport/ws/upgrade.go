@@ -53,8 +53,9 @@ func Upgrade(b []byte, paths, origins []string) (reply []byte, used int, err err
 	return reply, used, nil
 }
 
-// ForwardedFor returns the client's address from the X-Forwarded-For of a request that a proxy has sent. Each proxy
-// appends the address of its peer, so the client is the last one that is not a proxy. It may have forged earlier ones.
+// ForwardedFor returns the client's address from the X-Forwarded-For header of a proxied request. Each proxy appends
+// the address of its peer, so the client is the last entry that is not a proxy. Earlier entries are ignored, because
+// the client may have forged them.
 func ForwardedFor(request []byte, isProxy func(netip.Addr) bool) (from netip.Addr, fault *UpgradeError) {
 	r, err := http.ReadRequest(bufio.NewReader(bytes.NewReader(request)))
 	if err != nil || r.Header["X-Forwarded-For"] == nil {
@@ -148,7 +149,8 @@ func serves(paths []string, path string) bool {
 // quote quotes client input for logs and responses, and truncates it.
 func quote(s string) string { return strconv.Quote(phrase.Shorten(s, 200)) }
 
-// Special values for origins: Local means all origins of this machine, Same those of the requested host.
+// Special entries in a list of origins. Local allows pages from this machine, and Same allows pages from the requested
+// host.
 const (
 	Local = "local"
 	Same  = "same"
@@ -161,7 +163,10 @@ func allowsOrigin(sent []string, host string, origins []string) bool {
 		return true
 	}
 	return len(sent) == 1 && slices.ContainsFunc(origins, func(o string) bool {
-		return o == "*" || strings.EqualFold(o, sent[0]) || (o == Local && isLocal(sent[0])) || (o == Same && sameHost(sent[0], host))
+		if o == "*" || strings.EqualFold(o, sent[0]) {
+			return true
+		}
+		return (o == Local && isLocal(sent[0])) || (o == Same && sameHost(sent[0], host))
 	})
 }
 
@@ -184,7 +189,7 @@ func isLocal(origin string) bool {
 	return strings.EqualFold(u.Hostname(), "localhost") || (err == nil && a.IsLoopback())
 }
 
-// has reports whether a header with a list of values contains token.
+// has reports whether the comma-separated header name contains token. If fold is true, case is ignored.
 func has(h http.Header, name, token string, fold bool) bool {
 	for _, v := range h.Values(name) {
 		for t := range strings.SplitSeq(v, ",") {
@@ -196,7 +201,7 @@ func has(h http.Header, name, token string, fold bool) bool {
 	return false
 }
 
-// Accept returns the response to a key. [RFC 6455 4.2.2]
+// Accept returns the Sec-WebSocket-Accept value for a Sec-WebSocket-Key. [RFC 6455 4.2.2]
 func Accept(key string) string {
 	sum := sha1.Sum([]byte(key + "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"))
 	return base64.StdEncoding.EncodeToString(sum[:])

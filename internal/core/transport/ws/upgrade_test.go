@@ -158,12 +158,12 @@ func TestRefusedOrigin(t *testing.T) {
 	reply, _, err := Upgrade([]byte(in), []string{"/mqtt"}, []string{Local})
 	for _, text := range []string{string(reply), err.Error()} {
 		if !strings.Contains(text, `"https://home.example.org"`) || !strings.Contains(text, "access.origins") {
-			t.Error(text)
+			t.Errorf("got %q, want it to name the origin and access.origins", text)
 		}
 	}
 	in = strings.Replace(request, "Host:", "Origin: "+strings.Repeat("\t\x01x", 1000)+"\r\nHost:", 1)
 	if reply, _, _ = Upgrade([]byte(in), []string{"/mqtt"}, []string{Local}); len(reply) > 2000 || bytes.Contains(reply, []byte{1}) {
-		t.Errorf("%d bytes: %.200q", len(reply), reply)
+		t.Errorf("got a reply of %d bytes, want at most 2000 and no byte 0x01: %.200q", len(reply), reply)
 	}
 }
 

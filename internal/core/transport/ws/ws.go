@@ -92,7 +92,7 @@ type Reader struct {
 	ctl  []byte // payload of a control frame
 }
 
-// ended replaces the opcode after an error.
+// ended is a pseudo-opcode that marks a Reader as unusable after an error.
 const ended = 0x10
 
 // maxControl is the maximum payload of a control frame. [RFC 6455 5.5]
@@ -291,8 +291,8 @@ func validStatus(code uint16) bool {
 	return code != 1004 && code != 1005 && code != 1006
 }
 
-// Skip passes over n bytes that are missing from the input. It reports false, and does nothing, unless they are all
-// payload of the current data frame.
+// Skip advances the Reader past n bytes that are missing from the input. It succeeds only if all of them belong to the
+// payload of the current data frame; otherwise it does nothing and returns false.
 func (r *Reader) Skip(n int) bool {
 	if !r.open || r.op >= opClose || uint64(n) > r.left {
 		return false

@@ -224,7 +224,7 @@ func TestOpenAllocatesNothing(t *testing.T) {
 			t.Fatalf("got %d, %v", n, err)
 		}
 	}); n > 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("got %v allocations, want 0", n)
 	}
 }
 

@@ -27,9 +27,9 @@ func (d flood) read(c *Conn, p []byte) (int, error) {
 	return len(p), nil
 }
 
-// TestLoudConnections checks that large reads do not make a turn longer, which a quiet connection has to wait for, and
-// that all loud ones are served equally.
-func TestLoudConnections(t *testing.T) {
+// TestBulkConnections checks that large reads do not make a turn longer, which a quiet connection has to wait for, and
+// that all bulk connections are served equally.
+func TestBulkConnections(t *testing.T) {
 	for _, n := range []int{1, 2, 9} {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			var over atomic.Bool
@@ -58,7 +58,7 @@ func TestLoudConnections(t *testing.T) {
 				send(t, dial(t, ln), []byte{0})
 			}
 			wait.Receive(t, "end of the flood", done)
-			if most := max(n, 2) * (readSize + readSize/8); longest > most || largest < min(n*readSize, loudSize) {
+			if most := max(n, 2) * (readSize + readSize/8); longest > most || largest < min(n*readSize, bulkSize) {
 				t.Errorf("a turn has read %d bytes, want at most %d; the largest read had %d", longest, most, largest)
 			}
 			for _, a := range got {
