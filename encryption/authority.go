@@ -20,10 +20,10 @@ type Authority struct {
 	state authorityFile
 }
 
-// authorityFile is what an authority stores.
+// authorityFile is the content of an authority's JSON file.
 type authorityFile struct {
 	Signer  []byte    `json:"signer"` // seed of the Ed25519 key
-	Number  uint64    `json:"number"` // of the last key message
+	Number  uint64    `json:"number"` // sequence number of the last key message
 	Keys    []Key     `json:"keys"`   // in the order of their creation
 	Devices []Grantee `json:"devices"`
 }
@@ -69,7 +69,7 @@ func OpenAuthority(file string) (*Authority, error) {
 
 func (a *Authority) signer() ed25519.PrivateKey { return ed25519.NewKeyFromSeed(a.state.Signer) }
 
-// PublicKey returns what a device needs to recognize this authority.
+// PublicKey returns the key with which devices verify this authority's key messages.
 func (a *Authority) PublicKey() []byte { return a.signer().Public().(ed25519.PublicKey) }
 
 // Keys returns all keys without their secrets.
@@ -97,7 +97,8 @@ func (a *Authority) NewKey(filter string, algorithm Algorithm) error {
 	})
 }
 
-// add creates a key. Its number is random, so that devices recognize a key of another authority.
+// add creates a key for filter. Its ID is random, so that a device is unlikely to confuse it with a key from another
+// authority.
 func (f *authorityFile) add(filter string, algorithm Algorithm, from time.Time) error {
 	if len(f.Keys) >= maxKeys {
 		return fmt.Errorf("an authority cannot have more than %d keys", maxKeys)
@@ -122,22 +123,25 @@ func randomNumber() uint32 {
 }
 
 const (
-	// lead is how long devices know a new key before they use it, so that each connected one can open the first
-	// message.
+	// lead is the delay between creating a key and sealing with it. It gives every connected device time to receive the
+	// key before the first message that needs it.
 	lead = time.Minute
-	// grace is how long devices accept messages with a key that was replaced because a device was revoked. Others may
-	// get the new key a little later. It is part of the format of key messages: see Key.revokes.
+	// grace is how long devices still accept the old key after a revocation, because some senders get the new key a
+	// little late. The value is part of the format of key messages: see Key.revokes.
 	grace = 5 * time.Minute
 )
 
-// Rotate replaces the key of a filter. Devices begin with the new one after a minute. They accept messages with the old
-// one for the time of the overlap, since a device that was offline may still send some.
+// Rotate replaces the key of a filter. Devices start sealing with the new key after a minute. They keep accepting the
+// old key for the duration overlap, since a device that was offline may still use it.
 func (a *Authority) Rotate(filter string, overlap time.Duration) error {
 	return edit(a.file, &a.state, func(f *authorityFile) error { return f.rotate(filter, lead, max(overlap, 2*lead)) })
 }
 
-// rotate replaces the key of a filter after a time, and ends the old ones later. Without that time, it is a revocation.
-// The ends tell devices which keys were revoked, so a rotation must neither change such an end nor create one.
+// rotate adds a key for filter that takes effect after the delay begin, and makes the older keys expire after the delay
+// end. A zero begin means a revocation.
+//
+// Devices infer from a key's expiry time whether it was revoked (see Key.revokes). An ordinary rotation must therefore
+// neither change the expiry of a revoked key nor set an expiry that looks like a revocation.
 func (f *authorityFile) rotate(filter string, begin, end time.Duration) error {
 	first := slices.IndexFunc(f.Keys, func(k Key) bool { return k.Topics == filter })
 	if first < 0 {
@@ -188,8 +192,8 @@ func (a *Authority) Grant(device, publicKey, filter string) error {
 			g = &f.Devices[len(f.Devices)-1]
 		}
 		if len(public) > 0 && !bytes.Equal(public, g.PublicKey) {
-			// A new file does not know how many messages the old one has sent, so it must not be the same sender.
-			// The number is random, since this file may be a copy that does not know all devices.
+			// A device with a new key file does not know how many messages it sent before, so it needs a new sender
+			// number. The number is random, since the authority's file may be an old copy that lacks some devices.
 			g.Sender = 0
 			for sender := uint32(0); g.Sender == 0; sender = randomNumber() % pageSender {
 				if !slices.ContainsFunc(f.Devices, func(g Grantee) bool { return g.Sender == sender }) {
@@ -222,9 +226,9 @@ func (f *authorityFile) find(device string) *Grantee {
 	return nil
 }
 
-// Revoke takes the keys of a filter from a device, or all keys if filter is empty. It replaces them at once, so that
-// the device cannot read anything that others send after they got the new ones. Five minutes later, devices
-// refuse all messages with the earlier keys, also retained ones.
+// Revoke withdraws a device's keys for filter, or all its keys if filter is empty. The keys are replaced at once, so
+// the device cannot read messages from any sender that has received the new keys. Five minutes later, devices refuse
+// all messages sealed with the old keys, including retained messages.
 func (a *Authority) Revoke(device, filter string) error {
 	return edit(a.file, &a.state, func(f *authorityFile) error {
 		g := f.find(device)

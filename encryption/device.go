@@ -18,8 +18,8 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// Device has the keys of one client. Its methods may be called from any goroutine. Two clients must not share a Device,
-// since each message counts as received after the first one has it.
+// Device holds the keys of one client. Its methods may be called from any goroutine. Two clients must not share a
+// Device: once one client has opened a message, the other would reject it as a replay.
 type Device struct {
 	name       string
 	file       string // "": in memory
@@ -31,12 +31,12 @@ type Device struct {
 	sealers     map[sender]*sealer
 	series      series
 	replayGuard *replayGuard
-	memory      atomic.Pointer[memory] // nil without Remember
+	replayLog   atomic.Pointer[replayLog] // nil without Remember
 
 	bridge struct{ prefix, original string } // see SetBridge
 }
 
-// deviceFile is what a device stores.
+// deviceFile is the content of a device's JSON file.
 type deviceFile struct {
 	Name       string            `json:"name"`
 	KEM        uint16            `json:"kem"`         // type of the private key
@@ -46,15 +46,16 @@ type deviceFile struct {
 	Keys       []Key             `json:"keys"`
 	// Revoked has the filters whose keys were taken from the device. Their topics still count as encrypted.
 	Revoked []string `json:"revoked,omitempty"`
-	// Next has the numbers that earlier versions have reserved for their messages. It is kept for them.
+	// Next holds the message numbers that earlier versions of Myelin reserved. It is preserved only for compatibility
+	// with those versions.
 	Next map[string]uint64 `json:"next,omitempty"`
 }
 
 // KeyKind is the kind of a device's own key.
 type KeyKind bool
 
-// Kinds of keys. Hybrid also protects messages that are recorded now and decrypted with a quantum computer later. Its
-// public key has 1216 bytes, that of X25519 has 32.
+// Kinds of keys. Hybrid also protects messages that are recorded now and attacked with a quantum computer later. A
+// Hybrid public key has 1216 bytes, and an X25519 public key has 32.
 const (
 	Hybrid KeyKind = false
 	X25519 KeyKind = true
@@ -96,7 +97,7 @@ func checkAuthority(key []byte) error {
 	return nil
 }
 
-// checkName allows the names that can be a level of a topic.
+// checkName returns an error unless name is valid as a single topic level.
 func checkName(name string) error {
 	if err := topic.CheckName(name); err != nil || topic.Depth(name) != 1 {
 		return fmt.Errorf("%q is not a name for a device: it must be one level of a topic", name)
@@ -134,7 +135,7 @@ func newDevice(file string, state deviceFile) (*Device, error) {
 // Name returns the device's name.
 func (d *Device) Name() string { return d.name }
 
-// PublicKey returns what an Authority needs for a Grant.
+// PublicKey returns the device's public key in the form that Authority.Grant expects.
 func (d *Device) PublicKey() string {
 	return base64.RawURLEncoding.EncodeToString(d.private.PublicKey().Bytes())
 }
@@ -159,8 +160,9 @@ func (d *Device) Encrypts(topic string) bool {
 	return filter != "" || err != nil
 }
 
-// SetBridge sets how a bridge between two brokers changes topics: it replaces the prefix original, which may be empty,
-// by prefix. Payloads belong to the original topic. Call it before the Device is used.
+// SetBridge tells the device that a bridge between two brokers rewrites topics by replacing the leading text original,
+// which may be empty, with prefix. Payloads are then sealed and opened under their original topic. Call SetBridge
+// before using the Device.
 func (d *Device) SetBridge(prefix, original string) {
 	d.bridge.prefix = prefix
 	d.bridge.original = original
@@ -242,8 +244,9 @@ func (d *Device) seal(topic string, payload []byte, offset uint32) ([]byte, erro
 	return s.seal(h, topic, payload), nil
 }
 
-// WillOutdated reports whether readers will refuse a will from SealWill, and would accept one that is sealed now: its
-// key was revoked, or the topic has got a key of its own.
+// WillOutdated reports whether a will from SealWill should be sealed again because readers would refuse it. That
+// happens when its key was revoked, or when the topic has since been given its own key. The result is false if the
+// device has no key with which to seal it again.
 func (d *Device) WillOutdated(topic string, sealed []byte) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -256,8 +259,8 @@ func (d *Device) WillOutdated(topic string, sealed []byte) bool {
 	return err != nil || i < 0 || !revokedAt(d.state.Keys[i:]).IsZero()
 }
 
-// current returns the key to seal with: the last one that has begun. The clock of this device may be wrong, so a key
-// that replaces a revoked one has always begun, and the last key is used if none has.
+// current returns the key to seal with: the newest key of filter whose start time has passed. The device's clock may be
+// wrong, so the replacement for a revoked key always counts as started, and the newest key is used if none has started.
 func (d *Device) current(filter string, now time.Time) *Key {
 	var last, begun *Key
 	for i := range d.state.Keys {
@@ -271,9 +274,9 @@ func (d *Device) current(filter string, now time.Time) *Key {
 	return cmp.Or(begun, last)
 }
 
-// Open decrypts a payload that was received on a topic. retained reports whether it was a retained message. It returns
-// the payload itself if the topic has no key, or if it is empty. A message on the device's own topic for keys updates
-// them.
+// Open decrypts a payload that was received on topic; retained is the message's retain flag. The payload is returned
+// unchanged if it is empty or the topic has no key. If the message is this device's key message, Open updates the
+// device's keys.
 func (d *Device) Open(topic string, payload []byte, retained bool) ([]byte, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -296,7 +299,7 @@ func (d *Device) Open(topic string, payload []byte, retained bool) ([]byte, erro
 		if k.ID != h.key || k.Topics != filter {
 			continue
 		}
-		if err := accepted(d.state.Keys[i:], retained || h.sender >= willSender, time.Now()); err != nil {
+		if err := checkAccepted(d.state.Keys[i:], retained || h.sender >= willSender, time.Now()); err != nil {
 			return nil, err
 		}
 		s, err := d.sealer(h, k)
@@ -382,9 +385,9 @@ func (f *deviceFile) replaceKeys(keys []Key) {
 	f.Revoked = slices.DeleteFunc(f.Revoked, has)
 }
 
-// Follow subscribes to the key messages of this device, and returns when it has the keys of the retained one. Later
-// messages pass through Open, which takes their keys. If the client has resumed a session, a server may send the queue
-// first, and the keys may then arrive after Follow has returned.
+// Follow subscribes to this device's key messages, and returns once it has applied the retained key message. Later key
+// messages are applied by Open. If the client has resumed a session, the server may send queued messages first, so the
+// keys may arrive after Follow has returned.
 func (d *Device) Follow(ctx context.Context, c *client.Client) error {
 	filters := []client.Subscription{client.Filter(TopicOf(d.name), 1)}
 	if d.bridge.prefix != "" && d.bridge.original == "" {
@@ -400,7 +403,7 @@ func (d *Device) Follow(ctx context.Context, c *client.Client) error {
 	return nil
 }
 
-// Keys returns the device's keys without their secrets, by filter and age.
+// Keys returns the device's keys without their secrets, sorted by filter and then by start time.
 func (d *Device) Keys() []Key {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -1,8 +1,8 @@
 // Package encryption keeps payloads private from end to end: only clients that have a topic's key can read them, and
 // not the broker.
 //
-// An Authority creates a key for each topic filter and grants it to devices. A Device seals the payloads that it
-// publishes and opens those that it receives. Set it as client.Options.Encryption, and call Follow to receive new keys:
+// An Authority creates a key for each topic filter and grants it to devices. A Device seals outgoing payloads and opens
+// incoming payloads. Set it as client.Options.Encryption, and call Follow to receive new keys:
 //
 //	d, err := encryption.OpenDevice("phone.keys")
 //	...

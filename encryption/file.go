@@ -64,8 +64,7 @@ func write(name string, value any) error {
 	return nil
 }
 
-// edit reads a file again, changes its content and writes it, while no other program does the same. state gets the new
-// content, unless there is an error.
+// edit locks a key file, reads it, applies change and writes it back. On success it stores the new content in state.
 func edit[T any](name string, state *T, change func(*T) error) error {
 	lock, created, err := atomicfile.Lock(name)
 	if err != nil {

@@ -35,7 +35,7 @@ var (
 	ErrOldGrant = errors.New("the key message is older than the last one")
 )
 
-// X25519 and hybrid are the KEMs of devices. The hybrid one also resists quantum computers.
+// The key encapsulation mechanisms (KEMs) that a device can use. kemHybrid also resists quantum computers.
 var (
 	kemX25519 = hpke.DHKEM(ecdh.X25519())
 	kemHybrid = hpke.MLKEM768X25519()
@@ -71,7 +71,8 @@ func sealKeys(device string, number uint64, keys []Key, to hpke.PublicKey, signe
 	return append(b, ed25519.Sign(signer, signed(topic, b))...), nil
 }
 
-// openKeys opens a key message that is newer than a number.
+// openKeys verifies and decrypts a key message, and returns its sequence number and keys. It returns ErrOldGrant unless
+// the sequence number is greater than after.
 func openKeys(device string, message []byte, after uint64, own hpke.PrivateKey, signer ed25519.PublicKey) (uint64, []Key, error) {
 	topic := TopicOf(device)
 	end := len(message) - ed25519.SignatureSize

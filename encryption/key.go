@@ -16,11 +16,12 @@ type Key struct {
 	Topics    string    `json:"topics"` // filter
 	Algorithm Algorithm `json:"algorithm"`
 	Secret    []byte    `json:"secret"` // 32 bytes
-	// Sender is the number of the device, from which it derives the senders of its messages. In an Authority it is 0.
+	// Sender is the device's number, from which the device derives the sender field of its messages. It is 0 in an
+	// Authority.
 	Sender uint32 `json:"sender,omitempty"`
-	// From is when devices begin to seal with this key, and Until when they stop accepting new messages with it, after
-	// it was replaced. Retained messages and wills can be opened until a device that had the key is revoked. A zero
-	// Until means that it was not replaced.
+	// From is when devices begin to seal with this key. Until is when they stop accepting new messages sealed with it,
+	// or zero if the key has not been replaced. Retained messages and wills can still be opened after Until, unless a
+	// device that had the key is revoked.
 	From  time.Time `json:"from"`
 	Until time.Time `json:"until,omitzero"`
 }
@@ -46,10 +47,12 @@ func revokedAt(keys []Key) time.Time {
 	return time.Time{}
 }
 
-// accepted returns an error if messages with keys[0] are no longer accepted. kept reports whether a broker may have
-// kept the message for a long time. That does not count after a revocation: a holder of the secret can choose the
-// sender, the number and the retain flag, so nothing proves that a message is older.
-func accepted(keys []Key, kept bool, now time.Time) error {
+// checkAccepted returns an error if messages sealed with keys[0] are no longer accepted. kept is true for a retained
+// message or a will, which a broker may have stored for a long time and which may therefore use a replaced key.
+//
+// That exception does not apply to a revoked key: anyone with the secret can choose the sender, the message number and
+// the retain flag, so nothing proves that a message predates the revocation.
+func checkAccepted(keys []Key, kept bool, now time.Time) error {
 	until := keys[0].Until
 	if until.IsZero() {
 		return nil
@@ -125,7 +128,7 @@ func (k *Key) append(b []byte) []byte {
 
 const keyHead = 2 + 4 + 1 + 8 + 8 + secretBytes + 2
 
-// parseKeys reads what append has written, one key after the other.
+// parseKeys decodes a sequence of keys that were encoded by Key.append.
 func parseKeys(b []byte) (all []Key, err error) {
 	for len(b) > 0 {
 		if len(b) < keyHead {

@@ -15,20 +15,20 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
 )
 
-// memory is a file with the messages that were processed, so that they are recognized after a restart. It is a list of
-// records, which begins with a summary.
-type memory struct {
+// replayLog is a file that records which messages were processed, so that replays are detected after a restart. The
+// file starts with a summary of the earlier history, followed by one record per message. mu guards all fields.
+type replayLog struct {
 	mu          sync.Mutex
 	name        string
 	file        *os.File
-	size        int64        // of the file
+	size        int64        // size of the file
 	summary     int64        // size of the summary
-	replayGuard *replayGuard // what the file says
-	err         error        // the first one
+	replayGuard *replayGuard // the state that the file describes
+	err         error        // first write error
 }
 
-// record is a line of the file: 28 bytes and their checksum, big endian. The bytes are the kind, a zero byte, and then
-// key (2 bytes), sender (4), number (8), value (8) and time (4). Unknown and damaged records are ignored.
+// record is an entry in the replay log: 28 bytes and their checksum, big endian. The bytes are the kind, a zero byte,
+// and then key (2 bytes), sender (4), number (8), value (8) and time (4). Unknown and damaged records are ignored.
 type record struct {
 	kind byte
 	sender
@@ -40,17 +40,17 @@ type record struct {
 const (
 	recordLive     = 1 // a message: its number, and the hash of its topic
 	recordRetained = 2 // the same for a retained message
-	recordBlock    = 3 // history.seen: number/64, and 64 bits
-	recordFloor    = 4 // history.seen: the floor
-	recordLast     = 5 // history.last: number, and the hash of the topic
+	recordBlock    = 3 // an entry of seen.blocks: number/64, and 64 bits
+	recordFloor    = 4 // seen.floor, and no value
+	recordLast     = 5 // an entry of replayGuard.topics: the message's number, and the hash of the topic
 )
 
 const (
 	recordBytes = 32
-	// slack is how much longer than twice its summary a file can be. It is then replaced by a new summary.
+	// slack delays compaction: the file is compacted when it exceeds twice the size of its summary plus slack bytes.
 	slack = 1 << 20
-	// maxMemory limits the size of the file. The limits of a history keep it below a third of this.
-	maxMemory = 256 << 20
+	// maxReplayLog limits the size of the file. The limits of a replayGuard keep the file below a third of this size.
+	maxReplayLog = 256 << 20
 )
 
 func (r record) append(b []byte) []byte {
@@ -72,7 +72,7 @@ func parseRecord(b []byte) (r record, ok bool) {
 	return r, binary.BigEndian.Uint32(b[28:]) == crc32.ChecksumIEEE(b[:28])
 }
 
-// apply adds what a record says.
+// apply updates the guard with a record from the replay log.
 func (x *replayGuard) apply(r record) {
 	switch r.kind {
 	case recordLive, recordRetained:
@@ -92,7 +92,7 @@ func (x *replayGuard) apply(r record) {
 	}
 }
 
-// summarize returns records with the content of a history.
+// summarize encodes the guard's state as a sequence of records.
 func (x *replayGuard) summarize() (b []byte) {
 	for from, s := range x.senders {
 		b = record{kind: recordFloor, sender: from, number: s.floor}.append(b)
@@ -108,13 +108,14 @@ func (x *replayGuard) summarize() (b []byte) {
 	return b
 }
 
-// openMemory reads the file, which may not exist, and also adds its content to another history.
-func openMemory(name string, also *replayGuard) (*memory, error) {
-	b, err := readable.File(name, maxMemory)
+// openReplayLog opens or creates the replay log with the given name. It applies the existing records both to the log's
+// own guard and to the guard passed in.
+func openReplayLog(name string, also *replayGuard) (*replayLog, error) {
+	b, err := readable.File(name, maxReplayLog)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
-	m := &memory{name: name, replayGuard: newReplayGuard()}
+	m := &replayLog{name: name, replayGuard: newReplayGuard()}
 	for ; len(b) >= recordBytes; b = b[recordBytes:] {
 		if r, ok := parseRecord(b); ok {
 			m.replayGuard.apply(r)
@@ -125,7 +126,7 @@ func openMemory(name string, also *replayGuard) (*memory, error) {
 }
 
 // compact replaces the file by a summary.
-func (m *memory) compact() error {
+func (m *replayLog) compact() error {
 	b := m.replayGuard.summarize()
 	err := atomicfile.Replace(m.name, func(f *os.File) error {
 		_, err := f.Write(b)
@@ -148,7 +149,7 @@ func (m *memory) compact() error {
 }
 
 // add records a message.
-func (m *memory) add(r record) {
+func (m *replayLog) add(r record) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.file == nil {
@@ -164,7 +165,7 @@ func (m *memory) add(r record) {
 }
 
 // Close closes the file, and returns the first error since it was opened.
-func (m *memory) Close() error {
+func (m *replayLog) Close() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.file == nil {
@@ -175,24 +176,24 @@ func (m *memory) Close() error {
 	return errors.Join(m.err, err)
 }
 
-// Remember recognizes messages that were received before the program started. file has their numbers; it is created if
-// necessary, and gets those of further messages when they were processed, until the result is closed. A client with a
-// *client.File as its Store calls Remember itself.
+// Remember makes replay detection survive a restart. It loads the numbers of earlier messages from file, creating the
+// file if necessary, and then records each processed message there until the returned Closer is closed. A client whose
+// Store is a *client.File calls Remember itself.
 func (d *Device) Remember(file string) (io.Closer, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	m, err := openMemory(file, d.replayGuard)
+	m, err := openReplayLog(file, d.replayGuard)
 	if err != nil {
 		return nil, fmt.Errorf("read which messages were received before: %w", err)
 	}
-	d.memory.Store(m)
+	d.replayLog.Store(m)
 	return m, nil
 }
 
-// Done says that a message was processed, with the arguments that Open got. Only then is it recognized after a restart,
-// so that none is lost if the program ends in between.
+// Done marks a message as processed. Pass the same arguments as to Open. Only messages marked in this way count as
+// replays after a restart, so no message is lost if the program exits between Open and Done.
 func (d *Device) Done(topic string, payload []byte, retained bool) {
-	m := d.memory.Load()
+	m := d.replayLog.Load()
 	if m == nil {
 		return
 	}

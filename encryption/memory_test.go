@@ -13,7 +13,7 @@ import (
 // TestMemory recognizes the messages of a file, which stays short and may be damaged.
 func TestMemory(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "received")
-	m, err := openMemory(name, newReplayGuard())
+	m, err := openReplayLog(name, newReplayGuard())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,7 +38,7 @@ func TestMemory(t *testing.T) {
 	}
 	for range 2 {
 		x := newReplayGuard()
-		m, err := openMemory(name, x)
+		m, err := openReplayLog(name, x)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -75,7 +75,7 @@ func TestSummaryKeepsTimes(t *testing.T) {
 	}
 	for range 2 {
 		x := newReplayGuard()
-		m, err := openMemory(name, x)
+		m, err := openReplayLog(name, x)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -89,14 +89,14 @@ func TestSummaryKeepsTimes(t *testing.T) {
 }
 
 func TestMemoryLimit(t *testing.T) {
-	if longest := 2*(maxSenders+maxBlocks+maxTopics*maxWriters)*recordBytes + slack; longest > maxMemory/3 {
-		t.Errorf("a file can have %d bytes, which is too close to the limit of %d", longest, maxMemory)
+	if longest := 2*(maxSenders+maxBlocks+maxTopics*maxWriters)*recordBytes + slack; longest > maxReplayLog/3 {
+		t.Errorf("a file can have %d bytes, which is too close to the limit of %d", longest, maxReplayLog)
 	}
 	name := filepath.Join(t.TempDir(), "received")
-	if err := errors.Join(os.WriteFile(name, nil, 0o600), os.Truncate(name, maxMemory+1)); err != nil {
+	if err := errors.Join(os.WriteFile(name, nil, 0o600), os.Truncate(name, maxReplayLog+1)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := openMemory(name, newReplayGuard()); !errors.Is(err, readable.TooLarge(maxMemory)) {
+	if _, err := openReplayLog(name, newReplayGuard()); !errors.Is(err, readable.TooLarge(maxReplayLog)) {
 		t.Errorf("got %v, want a refusal", err)
 	}
 }

@@ -26,7 +26,7 @@ const (
 
 var algorithmNames = map[Algorithm]string{AES128GCM: "AES-128-GCM", AES256GCM: "AES-256-GCM", ChaCha20Poly1305: "ChaCha20-Poly1305"}
 
-// String returns the name in files.
+// String returns the algorithm's name as written in key files.
 func (a Algorithm) String() string { return algorithmNames[a] }
 
 // keyBytes returns the length of the key.
@@ -56,16 +56,16 @@ const (
 	tagBytes   = 16
 	// Overhead is the most that encryption adds to a payload of up to 65,519 bytes.
 	Overhead = 40
-	// willSender is added to the number of a device for its will, which is sealed long before it is published. As the
-	// message of another sender it does not look outdated.
+	// willSender is added to a device's sender number when it seals a will. A will is published long after it is
+	// sealed, and would look outdated if it had the same sender as the device's later messages.
 	willSender = 1 << 31
-	// pageSender is the lowest sender of the web page. Those of devices are below it.
+	// pageSender is the lowest sender number that the web page uses. Devices use lower numbers.
 	pageSender = 1 << 30
 	// maxCounter is the highest number of a message: 6 bytes.
 	maxCounter = 1<<48 - 1
 )
 
-// header is what a sealed payload says about itself. The key determines the algorithm.
+// header is the unencrypted metadata of a sealed payload. It names no algorithm, because the key determines that.
 type header struct {
 	key     uint16 // number of the key
 	sender  uint32 // number of the sender
@@ -77,7 +77,8 @@ type header struct {
 // with 2 entries, of which the first is an identifier of 8 bytes.
 const sealedHead = "\x83\x40\xA2\x04\x48"
 
-// topicMark tells a message on the wrong topic from a damaged one. It proves nothing; the authentication tag does.
+// topicMark returns a short hash of topic, used to distinguish a message on the wrong topic from a damaged message. It
+// only selects the error; security rests on the authentication tag.
 func topicMark(topic string) uint16 {
 	sum := sha256.Sum256([]byte(topic))
 	return binary.BigEndian.Uint16(sum[:])
@@ -101,7 +102,7 @@ func (h header) append(b []byte, n int) []byte {
 	return appendLength(b, n) // ciphertext
 }
 
-// appendLength writes the head of a byte string.
+// appendLength appends the CBOR header for a byte string of n bytes.
 func appendLength(b []byte, n int) []byte {
 	switch {
 	case n < 24:
@@ -114,8 +115,9 @@ func appendLength(b []byte, n int) []byte {
 	return binary.BigEndian.AppendUint32(append(b, 0x5A), uint32(n))
 }
 
-// parse reads a sealed payload. Only the encoding of append is accepted. The error is ErrNotEncrypted, or ErrChanged if
-// only the beginning is right.
+// parse splits a sealed payload into header and ciphertext. It accepts only the exact encoding that header.append
+// produces. It returns ErrNotEncrypted if b does not start like a sealed payload, and ErrChanged if the rest is
+// malformed.
 func parse(b []byte) (h header, ciphertext []byte, err error) {
 	if !bytes.HasPrefix(b, []byte(sealedHead)) {
 		return h, nil, ErrNotEncrypted
@@ -128,7 +130,9 @@ func parse(b []byte) (h header, ciphertext []byte, err error) {
 	h.sender = binary.BigEndian.Uint32(rest[2:])
 	h.topic = binary.BigEndian.Uint16(rest[6:])
 	n := int(rest[9]) - 0x40
-	if rest = rest[8:]; rest[0] != 0x06 || n < 1 || n > 6 || (n > 1 && rest[2] == 0) {
+	rest = rest[8:]
+	leadingZero := n > 1 && rest[2] == 0
+	if rest[0] != 0x06 || n < 1 || n > 6 || leadingZero {
 		return h, nil, ErrChanged
 	}
 	for _, x := range rest[2 : 2+n] {
@@ -187,7 +191,7 @@ func addPartialIV(iv []byte, counter uint64) {
 	}
 }
 
-// derive returns n bytes from a secret without salt.
+// derive derives n bytes from secret using HKDF-SHA256 without a salt.
 func derive(secret []byte, info string, n int) ([]byte, error) {
 	return hkdf.Key(sha256.New, secret, nil, info, n)
 }

@@ -5,12 +5,12 @@ import (
 	"encoding/binary"
 )
 
-// series is a sender with a range of numbers for its messages. Together they determine the nonce, so no pair may be
-// used twice. A key file can be copied or restored, and a clock can repeat itself. So a series begins at random, and is
-// only ever kept in memory.
+// series is a sender number with a range of message numbers. The two numbers determine the nonce, so no pair may be
+// used twice. Because a key file can be copied or restored, and a clock can be set back, a series starts at random and
+// is never written to disk.
 //
-// Readers remember each sender, and can only order the messages of one. So programs share a series where the system has
-// memory that outlives them; see reserveShared.
+// Readers must remember every sender, and can order messages only within one sender. To keep the number of senders low,
+// processes share a series if the system offers shared memory that outlives them; see reserveShared.
 type series struct {
 	sender    uint32 // added to the device's number
 	next, end uint64

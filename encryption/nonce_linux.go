@@ -8,7 +8,8 @@ import (
 )
 
 const (
-	// reserved is how many numbers a program takes from a shared series at once. Those that it does not use are lost.
+	// reserved is how many message numbers a process takes from a shared series at once. Unused numbers are not
+	// returned.
 	reserved = 1024
 	// tmpfs is the type of a file system in memory.
 	tmpfs = 0x01021994
@@ -17,8 +18,9 @@ const (
 // sharedSeriesFile returns the name of the file in which the programs of this user share a series.
 func sharedSeriesFile() string { return fmt.Sprint("/dev/shm/myelin-nonces-", os.Geteuid()) }
 
-// reserveShared takes numbers from the series in a file, which has the sender (4 bytes) and the next number (8). A
-// missing or damaged file begins a new series. ok is false if the file cannot be used.
+// reserveShared reserves a range of message numbers from the series in the named file. The file holds the sender (4
+// bytes) and the next number (8 bytes). If it is missing or damaged, a new series begins. ok is false if the file
+// cannot be used.
 func reserveShared(name string) (s series, ok bool) {
 	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE|syscall.O_NOFOLLOW, 0o600)
 	if err != nil {
@@ -46,7 +48,12 @@ func reserveShared(name string) (s series, ok bool) {
 // write it.
 func privateMemory(fd int) bool {
 	var system syscall.Statfs_t
+	if syscall.Fstatfs(fd, &system) != nil || system.Type != tmpfs {
+		return false
+	}
 	var file syscall.Stat_t
-	return syscall.Fstatfs(fd, &system) == nil && system.Type == tmpfs && syscall.Fstat(fd, &file) == nil &&
-		file.Mode == syscall.S_IFREG|0o600 && file.Nlink == 1 && file.Uid == uint32(os.Geteuid())
+	if syscall.Fstat(fd, &file) != nil {
+		return false
+	}
+	return file.Mode == syscall.S_IFREG|0o600 && file.Nlink == 1 && file.Uid == uint32(os.Geteuid())
 }

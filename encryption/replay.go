@@ -9,11 +9,12 @@ import (
 	"time"
 )
 
-// replayGuard recognizes messages that were received before. It remembers the numbers of each sender's messages, and
-// the last ones on each topic for retained messages, which a broker sends again and again.
+// replayGuard detects messages that were received before. It remembers the message numbers of each sender. Because a
+// broker legitimately repeats retained messages, it also remembers the latest messages on each topic, and accepts a
+// retained message until a newer one has replaced it. The guard has no lock of its own.
 type replayGuard struct {
 	senders map[sender]*seen
-	blocks  int // of all senders
+	blocks  int // total number of blocks in senders
 	topics  map[uint64][]last
 	clock   int64 // latest time of a message, in seconds since 1970
 }
@@ -40,20 +41,20 @@ type last struct {
 	ahead   bool  // it has only come as a retained message, which may have overtaken a queue
 }
 
-// Limits of a history.
+// Limits of a replayGuard.
 const (
 	maxSenders = 100_000
 	maxTopics  = 100_000
-	maxWriters = 8 // of a topic
+	maxWriters = 8 // senders remembered per topic
 	// maxBlocks limits the blocks of 64 numbers that are remembered. Queues keep messages back while newer ones arrive,
 	// so many are needed.
 	maxBlocks = 1 << 18
-	// replaced is how many seconds after another one a message still counts as the last on its topic. Brokers may
-	// deliver messages of several senders in another order than they retain them.
-	replaced = 60
+	// reorderSeconds is the number of seconds within which messages from different senders all count as the latest on
+	// their topic. A broker may deliver such messages in a different order than it retains them.
+	reorderSeconds = 60
 )
 
-// seen has the numbers of a sender's messages.
+// seen is the set of message numbers received from one sender.
 type seen struct {
 	blocks map[uint64]uint64 // number/64 -> one bit for each number
 	floor  uint64            // blocks before this one are forgotten: their messages count as received
@@ -76,7 +77,8 @@ func topicHash(topic string) uint64 {
 	return binary.BigEndian.Uint64(sum[:])
 }
 
-// add is like accept, but also works for messages read from the memory file.
+// add records m and reports whether to accept it. A live message must be new; a retained message may repeat unless it
+// is outdated.
 func (x *replayGuard) add(m arrived) bool {
 	x.clock = max(x.clock, m.at) // a clock that was set back must not change the order
 	if m.retained && x.outdated(m) {
@@ -91,23 +93,26 @@ func (x *replayGuard) add(m arrived) bool {
 	return true
 }
 
-// outdated reports whether another message has replaced a retained one.
+// outdated reports whether the retained message m has been replaced by a newer message on its topic.
 func (x *replayGuard) outdated(m arrived) bool {
 	all := x.topics[m.topic]
 	i := slices.IndexFunc(all, func(l last) bool { return l.sender == m.sender })
-	if i < 0 { // if the message was received before, later senders have taken the place of its own
+	if i < 0 { // if m was received before, later senders have evicted its sender from the list
 		s := x.senders[m.sender]
 		return len(all) == maxWriters && s != nil && s.has(m.counter)
 	}
 	if m.counter > all[i].counter {
 		return false
 	}
-	later := func(l last) bool { return l.at > all[i].at+replaced }
+	later := func(l last) bool { return l.at > all[i].at+reorderSeconds }
 	return m.counter < all[i].counter || slices.ContainsFunc(all, later)
 }
 
-// setLast remembers a message as the last one on its topic, unless its sender has sent a newer one. If that one has
-// overtaken m as a retained message, its copy in the queue is accepted, so that the reader ends with the newest value.
+// setLast records m as its sender's latest message on its topic, unless a newer message is known. ahead is true if m
+// has so far arrived only as a retained message.
+//
+// If the newer message overtook m by arriving as a retained message, setLast forgets its number. Its queued copy is
+// then accepted after m, so that the reader ends up with the newest value.
 func (x *replayGuard) setLast(m arrived, ahead bool) {
 	all := x.topics[m.topic]
 	for i := range all {
@@ -156,7 +161,7 @@ func (x *replayGuard) addNumber(from sender, n uint64) bool {
 	return true
 }
 
-// numbersOf returns what is known of a sender.
+// numbersOf returns the set of message numbers received from a sender, creating the set if necessary.
 func (x *replayGuard) numbersOf(from sender) *seen {
 	s := x.senders[from]
 	if s == nil {

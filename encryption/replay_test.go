@@ -51,7 +51,7 @@ func TestRetainedOfSeveral(t *testing.T) {
 	now := time.Now()
 	one := header{sender: 1, counter: 10}
 	two := header{sender: 2, counter: 5}
-	later := now.Add(2 * replaced * time.Second)
+	later := now.Add(2 * reorderSeconds * time.Second)
 	for _, m := range []struct {
 		name     string
 		h        header

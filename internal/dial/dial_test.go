@@ -251,7 +251,8 @@ func TestRefused(t *testing.T) {
 	ln := listen(t, "tcp", "127.0.0.1:0")
 	_ = ln.Close()
 	_, err := parse(t, ln.Addr().String()).Dial(testContext(t), Options{})
-	if want := "connect to " + ln.Addr().String() + ": connection refused"; err == nil || (err.Error() != want && runtime.GOOS != "windows") {
+	want := "connect to " + ln.Addr().String() + ": connection refused"
+	if err == nil || (err.Error() != want && runtime.GOOS != "windows") {
 		t.Errorf("error %v, want %s", err, want)
 	}
 	if !neterror.Is(err, syscall.ECONNREFUSED) || !strings.Contains(Hint(err), "nothing listens on this port") {

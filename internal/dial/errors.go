@@ -45,8 +45,8 @@ func (e *Error) Unwrap() error { return e.Err }
 // Timeout reports whether the phase timed out.
 func (e *Error) Timeout() bool { return isTimeout(e.Err) }
 
-// PhaseOf returns the phase that caused err, or 0 if it was none of them. Later TLS errors also count as TLS,
-// because in TLS 1.3 the server checks the client's certificate after the handshake.
+// PhaseOf returns the connection phase in which err occurred, or 0 if err belongs to no phase. TLS errors after the
+// handshake also count as TLS, because in TLS 1.3 the server checks the client's certificate only then.
 func PhaseOf(err error) Phase {
 	if e, ok := errors.AsType[*Error](err); ok {
 		return e.Phase
@@ -144,14 +144,17 @@ func printable(s string, limit int) string {
 	return phrase.Shorten(phrase.Printable(strings.TrimSpace(s)), limit)
 }
 
-// errNotUpgraded replaces errors that quote an answer.
+// errNotUpgraded stands in for errors that would reveal the server's response; see WithoutAnswer.
 var errNotUpgraded = errors.New("the answer is not a WebSocket upgrade")
 
-// WithoutAnswer returns err without the parts of an HTTP answer or of another protocol that it quotes. Use it if the
-// reader of the error may choose the server, but may not read from it.
+// WithoutAnswer removes any quoted server response from err. Use it when the person who sees the error can choose the
+// server, but is not allowed to read that server's responses.
 func WithoutAnswer(err error) error {
 	e, ok := errors.AsType[*Error](err)
-	if !ok || e.Phase != WebSocket || e.Timeout() || errors.Is(err, ErrSubprotocol) || errors.Is(err, context.Canceled) {
+	if !ok || e.Phase != WebSocket {
+		return err
+	}
+	if e.Timeout() || errors.Is(err, ErrSubprotocol) || errors.Is(err, context.Canceled) {
 		return err
 	}
 	plain := errNotUpgraded

@@ -68,7 +68,8 @@ func LoadTLS(f TLSFiles) (*tls.Config, error) {
 		}
 	}
 	if f.AnyName && !f.Insecure {
-		c.InsecureSkipVerify, c.VerifyConnection = true, verifyChain(c.RootCAs)
+		c.InsecureSkipVerify = true
+		c.VerifyConnection = verifyChain(c.RootCAs)
 	}
 	var own tls.Certificate
 	switch {

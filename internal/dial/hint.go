@@ -80,7 +80,8 @@ func (t Target) otherProtocol() string {
 	return ""
 }
 
-// NotMQTT explains err, an error in the first bytes of the server's answer, if they belong to TLS or HTTP.
+// NotMQTT adds an explanation and a hint to err if the first bytes of the server's answer look like TLS or HTTP.
+// Otherwise it returns err unchanged.
 func NotMQTT(answer []byte, err error) error {
 	switch head := string(answer[:min(len(answer), 5)]); {
 	case strings.HasPrefix(head, "\x15\x03"): // a TLS alert

@@ -280,8 +280,9 @@ func (t Target) String() string {
 	return string(b)
 }
 
-// CheckRemote refuses an address from the API, unless it is a server's on the network and has no login in it. The error
-// begins with field. owner is monitor or broker: whose file can have what is refused here.
+// CheckRemote validates a broker address received through the API. It rejects Unix sockets and addresses that contain
+// credentials. Error messages start with field. owner, "monitor" or "broker", names the program whose configuration
+// file may use a Unix socket.
 func CheckRemote(field, address, owner string) error {
 	const such = "for example mqtts://broker.example"
 	t, err := Parse(address)

@@ -49,7 +49,8 @@ func (t Target) Resolve(ctx context.Context, o Options) ([]string, error) {
 	return t.resolve(ctx, o, cmp.Or(o.Network, "tcp"))
 }
 
-// resolve is Resolve for checked options.
+// resolve looks up the target's host, and returns the addresses to try, in order. The options must already be
+// validated.
 func (t Target) resolve(ctx context.Context, o Options, network string) ([]string, error) {
 	var ips []netip.Addr
 	if ip, err := netip.ParseAddr(t.Host); err == nil {
@@ -83,8 +84,8 @@ func (t Target) resolve(ctx context.Context, o Options, network string) ([]strin
 	return all, nil
 }
 
-// closeWithContext closes each connection when its context ends. Otherwise the resolver would wait for the timeout
-// of a query whose result is no longer needed.
+// closeWithContext wraps dial so that I/O on each connection is interrupted when its context is done. Otherwise the
+// resolver would wait for the timeout of a query whose result is no longer needed.
 func closeWithContext(dial dialFunc) dialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		c, err := dial(ctx, network, address)

@@ -16,7 +16,7 @@ import (
 // handshake starts TLS on a connection. On failure it closes the connection.
 func (t Target) handshake(ctx context.Context, below net.Conn, o Options) (net.Conn, error) {
 	begin := time.Now()
-	conn := tls.Client(&brittleConn{Conn: below}, t.tlsConfig(o.TLS))
+	conn := tls.Client(&stickyErrorConn{Conn: below}, t.tlsConfig(o.TLS))
 	err := conn.HandshakeContext(ctx)
 	var state *tls.ConnectionState
 	if s := conn.ConnectionState(); err == nil || s.Version != 0 {
@@ -33,9 +33,11 @@ func (t Target) handshake(ctx context.Context, below net.Conn, o Options) (net.C
 	return conn, nil
 }
 
-// FirstToExpire returns the certificate whose end makes the server's chain invalid, and its name if it belongs to an
-// authority. Of several verified chains the one that lasts longest counts, and without one what the server has sent.
-// s must have a certificate.
+// FirstToExpire returns the certificate in the server's chain that expires first. authority is that certificate's name,
+// or "" if it is the server's own certificate. s must contain at least one certificate.
+//
+// If there are several verified chains, it uses the longest-lasting chain. If there is none, it uses the certificates
+// that the server sent.
 func FirstToExpire(s *tls.ConnectionState) (first *x509.Certificate, authority string) {
 	chains := s.VerifiedChains
 	if len(chains) == 0 {
@@ -53,7 +55,7 @@ func FirstToExpire(s *tls.ConnectionState) (first *x509.Certificate, authority s
 	return first, printable(cmp.Or(first.Subject.CommonName, first.Subject.String()), 80)
 }
 
-// tlsConfig sets the defaults of a TLS configuration.
+// tlsConfig returns a copy of c with defaults filled in. c may be nil.
 func (t Target) tlsConfig(c *tls.Config) *tls.Config {
 	c = cmp.Or(c.Clone(), &tls.Config{})
 	if c.ServerName == "" {
@@ -65,14 +67,14 @@ func (t Target) tlsConfig(c *tls.Config) *tls.Config {
 	return c
 }
 
-// brittleConn refuses to write after a failed write, because the TLS stream then has a gap. Otherwise tls.Conn.Close
-// would wait for a timeout to send its closing alert.
-type brittleConn struct {
+// stickyErrorConn refuses to write after a failed write, because the TLS stream then has a gap. Otherwise
+// tls.Conn.Close would wait for a timeout to send its closing alert.
+type stickyErrorConn struct {
 	net.Conn
 	broken atomic.Pointer[error]
 }
 
-func (f *brittleConn) Write(p []byte) (int, error) {
+func (f *stickyErrorConn) Write(p []byte) (int, error) {
 	if err := f.broken.Load(); err != nil {
 		return 0, *err
 	}

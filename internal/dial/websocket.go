@@ -103,7 +103,7 @@ func checkUpgrade(a *http.Response, key string) error {
 	return nil
 }
 
-// hostHeader returns the Host header, which includes only a port that is not the default.
+// hostHeader returns the value of the Host header. It omits the port if it is the scheme's default.
 func (t Target) hostHeader() string {
 	host, _, _ := strings.Cut(t.Host, "%")
 	if _, port := scheme(t.Scheme); port != t.Port {
@@ -158,7 +158,7 @@ func (c *wsConn) Read(p []byte) (int, error) {
 			pongs := c.pongs
 			c.pongs = nil
 			c.pong.Store(&pongs)
-			c.answer()
+			c.sendPong()
 		}
 		switch {
 		case bad != nil:
@@ -196,8 +196,8 @@ func (c *wsConn) refuse(err error) error {
 	return fmt.Errorf("read: the server closed the WebSocket with code %d %q", e.Code, e.Reason)
 }
 
-// answer sends the pending pong. If a Write is in progress, that Write sends it afterwards.
-func (c *wsConn) answer() {
+// sendPong sends the pending pong. If a Write is in progress, that Write sends it afterwards.
+func (c *wsConn) sendPong() {
 	for c.pong.Load() != nil {
 		if !c.out.TryLock() {
 			return
@@ -217,7 +217,7 @@ func (c *wsConn) Write(p []byte) (int, error) {
 	}
 	err := c.outErr
 	c.out.Unlock()
-	c.answer()
+	c.sendPong()
 	switch {
 	case c.closed.Load():
 		return 0, net.ErrClosed

@@ -13,7 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
 )
 
-// implicit reports whether the listener exists only because the file has none.
+// implicit reports whether l is the default listener that Mosquitto opens when the file defines no listener.
 func (c *conversion) implicit(l *listener) bool {
 	return l == c.first && l.own["port"].key == "" && l.own["bind_address"].key == "" && len(c.listeners) == 0
 }
@@ -53,10 +53,10 @@ func (c *conversion) access(l *listener) *obstacle {
 	switch subject := l.own["use_subject_as_username"]; {
 	case s[dynamicPlugin].key != "":
 		return c.dynamicAccess(l, anonymous)
-	case l.named() && subject.yes() && !l.own.is("use_identity_as_username") && s["acl_file"].key != "":
+	case l.namesFromCertificates() && subject.yes() && !l.own.is("use_identity_as_username") && s["acl_file"].key != "":
 		return &obstacle{subject, "its access rules use whole certificate subjects as user names, and Myelin uses a part of them. See " +
 			"`username_from` in docs/tasks/tls.md, and adapt the rules"}
-	case l.named():
+	case l.namesFromCertificates():
 		l.methods = []string{"certificate"}
 	case users.key != "":
 		file := scalar(c.file(users))
@@ -79,7 +79,8 @@ func (c *conversion) access(l *listener) *obstacle {
 	return c.rules(l, s["acl_file"])
 }
 
-// rules translates the access rules of a listener. Myelin has only one file of them.
+// rules translates a listener's acl_file line. Myelin supports only one rules file, so a second, different file is an
+// obstacle.
 func (c *conversion) rules(l *listener, at line) *obstacle {
 	if at.key == "" {
 		return nil
@@ -104,7 +105,8 @@ func (c *conversion) rules(l *listener, at line) *obstacle {
 	return nil
 }
 
-// finishMethods sets the authentication methods globally if all listeners have the same.
+// finishMethods sets the authentication methods globally if all listeners use the same methods, and per listener
+// otherwise.
 func (c *conversion) finishMethods() {
 	if !slices.ContainsFunc(c.open, func(l *listener) bool { return slices.Contains(l.methods, "password_file") }) {
 		delete(c.settings, "authentication.password_file")
@@ -153,7 +155,8 @@ func (c *conversion) finishShared() {
 	}
 }
 
-// finishAliases sets a limit of topic aliases to the lowest one of the listeners. usual is Mosquitto's default.
+// finishAliases sets Myelin's topic alias limit key to the lowest value that any listener has for option. usual is
+// Mosquitto's default.
 func (c *conversion) finishAliases(option, key string, usual int64) {
 	of := func(l *listener) int64 {
 		if at, ok := l.own[option]; ok {
@@ -170,9 +173,9 @@ func (c *conversion) finishAliases(option, key string, usual int64) {
 	}
 }
 
-// incomplete reports whether a file contains only a certificate, and another file the intermediate authority that
-// signed it: clients need that authority, too. It returns true if the first file cannot be read here.
-func incomplete(certificate, authorities string) bool {
+// lacksIntermediate reports whether the certificate file lacks an intermediate certificate that clients need and that
+// is in the authorities file. It also returns true if the certificate file cannot be read.
+func lacksIntermediate(certificate, authorities string) bool {
 	chain := certificatesOf(certificate)
 	return len(chain) == 0 || (len(chain) == 1 && slices.ContainsFunc(certificatesOf(authorities), func(a *x509.Certificate) bool {
 		return !bytes.Equal(a.RawSubject, a.RawIssuer) && chain[0].CheckSignatureFrom(a) == nil
@@ -201,8 +204,9 @@ func (c *conversion) noteUnreadAuthorities(l line, file string) {
 	}
 }
 
-// unrooted returns why Mosquitto accepts no certificate of some authorities in a file, or "". Mosquitto requires each
-// chain to end at a self-signed authority, and Go does not. If the file cannot be read, the result is "".
+// unrooted returns an explanation if a CA file contains an authority without its issuer. Mosquitto rejects certificates
+// from such an authority, because it requires a self-signed root, whereas Go would accept them. The result is "" if the
+// file is complete or cannot be read.
 func unrooted(file string) string {
 	all := certificatesOf(file)
 	for _, a := range all {

@@ -15,10 +15,10 @@ import (
 // connection is a bridge to another broker.
 type connection struct {
 	at     line
-	own    options // by their newer names
+	own    options // keyed by each option's current name, not its older alias
 	topics []line
 
-	// Its translation.
+	// The fields below hold the translation.
 	name     string
 	settings []keyed
 	rules    map[string][]setting // by direction
@@ -78,8 +78,8 @@ func (c *conversion) finishBridges(o Options) (files []File) {
 	return files
 }
 
-// bridgeName returns a name that a forward can have, and that is not taken. It also names a file, so case does not
-// count.
+// bridgeName turns a connection's name into a valid, unique bridge name, and adds it to taken. Uniqueness ignores case,
+// because the name is also used in a file name.
 func bridgeName(given string, taken map[string]bool) string {
 	plain := strings.Map(func(r rune) rune {
 		if plainKey(string(r)) != string(r) {
@@ -96,7 +96,7 @@ func bridgeName(given string, taken map[string]bool) string {
 	return name
 }
 
-// untilComment returns the words of a text before one that begins with #.
+// untilComment splits text into words, and stops at the first word that begins with #.
 func untilComment(text string) []string {
 	words := strings.Fields(text)
 	if i := slices.IndexFunc(words, func(w string) bool { return w[0] == '#' }); i >= 0 {
@@ -152,7 +152,8 @@ func (c *conversion) bridgeAddresses(b *connection) {
 	for _, host := range untilComment(at.rest) {
 		port := int64(1883) // also with TLS
 		if i := strings.LastIndexByte(host, ':'); i >= 0 {
-			host, port = host[:i], line{rest: host[i+1:]}.number64()
+			port = line{rest: host[i+1:]}.number64()
+			host = host[:i]
 		}
 		if port < 1 || port > 65535 || strings.ContainsAny(host, "@/") {
 			c.fault(at, "write HOST:PORT, with a port between 1 and 65535")
@@ -189,13 +190,15 @@ func (c *conversion) bridgeAddresses(b *connection) {
 	}
 }
 
-// bridgeClientID keeps the client identifier, under which the far end has the session.
+// bridgeClientID sets and returns the client identifier that Mosquitto would use, so that the bridge keeps its session
+// on the remote broker.
 func (c *conversion) bridgeClientID(b *connection, o Options) string {
 	at, ok := b.own["remote_clientid"]
 	id := at.text()
 	if !ok {
 		host, _ := os.Hostname() // the note shows the result
-		at, id = b.at, cmp.Or(o.Host, host)+"."+b.at.word()
+		at = b.at
+		id = cmp.Or(o.Host, host) + "." + b.at.word()
 		c.note(at, "`client_id` is %s, as in Mosquitto on this machine. Change it if Mosquitto runs on another one or in a container", id)
 	}
 	b.set("client_id", strconv.Quote(id), at)

@@ -12,18 +12,18 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/mosquitto/dynsec"
 )
 
-// dynamicPlugin is the plugin for dynamic security. Among the security options of a listener, it is the key of the
-// line that names its file.
+// dynamicPlugin is the name of Mosquitto's dynamic security plugin. It is also the key under which a listener's
+// security options hold the line that names the plugin's file.
 const dynamicPlugin = "mosquitto_dynamic_security"
 
-// File is a file that belongs beside the result.
+// File is an additional file that the caller should write next to the generated configuration.
 type File struct {
 	Name   string
 	Text   []byte
 	Secret bool // it has passwords or their hashes
 }
 
-// beside returns the path of a file that belongs to the output.
+// beside returns the path for an additional file: Output with its extension replaced by ending.
 func (o Options) beside(ending string) string {
 	name := strings.TrimSuffix(o.Output, filepath.Ext(o.Output)) + ending
 	if abs, err := filepath.Abs(name); err == nil {
@@ -34,7 +34,7 @@ func (o Options) beside(ending string) string {
 
 const anonymousEnding = "-anonymous.yaml"
 
-// importDynamic converts a file of the plugin that is given without a configuration.
+// importDynamic converts a dynamic security file that is imported on its own, without a mosquitto.conf.
 func importDynamic(file string, text []byte, o Options) (Result, error) {
 	d, err := dynsec.Convert(file, text, o.Version)
 	if err != nil {
@@ -76,7 +76,7 @@ func dynamicNotes(file string, d dynsec.Result, order int) (all []Note) {
 	return all
 }
 
-// dynamicAccess translates the authentication and access rules of a listener with the plugin.
+// dynamicAccess translates the authentication and access rules of a listener that uses dynamic security.
 func (c *conversion) dynamicAccess(l *listener, anonymous bool) *obstacle {
 	at := l.applied[dynamicPlugin]
 	for _, key := range []string{"password_file", "acl_file"} {
@@ -85,7 +85,7 @@ func (c *conversion) dynamicAccess(l *listener, anonymous bool) *obstacle {
 		}
 	}
 	switch file := c.path(at.text()); {
-	case l.named():
+	case l.namesFromCertificates():
 		return &obstacle{at, "it takes user names from certificates. Add it by hand (docs/tasks/tls.md), and give each of its users " +
 			"`myelin ctl user set NAME --method certificate`"}
 	case c.dynamic.key != "" && c.path(c.dynamic.text()) != file:
@@ -97,12 +97,12 @@ func (c *conversion) dynamicAccess(l *listener, anonymous bool) *obstacle {
 	l.methods = []string{"identity"}
 	if anonymous {
 		l.methods = append(l.methods, "anonymous")
-		c.guests = true
+		c.allowsAnonymous = true
 	}
 	return nil
 }
 
-// keepDynamic leaves out the listeners without the plugin, if another one has it.
+// keepDynamic drops the listeners that do not use dynamic security, if any listener uses it.
 func (c *conversion) keepDynamic() {
 	if c.dynamic.key == "" {
 		return
@@ -120,7 +120,8 @@ func (c *conversion) keepDynamic() {
 	delete(c.settings, "authorization.format")
 }
 
-// finishDynamic converts the file of the plugin, and returns the files that belong beside the configuration.
+// finishDynamic converts the dynamic security file, and returns the additional files to write next to the
+// configuration.
 func (c *conversion) finishDynamic(o Options) ([]File, error) {
 	if c.dynamic.key == "" {
 		return nil, nil
@@ -146,7 +147,7 @@ func (c *conversion) finishDynamic(o Options) ([]File, error) {
 	}
 	files := []File{{o.beside("-users.jsonl"), d.Users, true}}
 	c.note(c.dynamic, "%s", importThem(files[0].Name))
-	if d.Anonymous != nil && c.guests {
+	if d.Anonymous != nil && c.allowsAnonymous {
 		files = append(files, File{Name: o.beside(anonymousEnding), Text: d.Anonymous})
 		c.set("authorization.policy", scalar(files[1].Name), c.dynamic)
 	}

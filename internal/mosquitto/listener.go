@@ -12,15 +12,17 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 )
 
-// opened returns the listeners that Mosquitto opens, except one that it opens by accident.
+// opened returns the listeners that Mosquitto would open. It omits the extra default listener that Mosquitto opens
+// merely because a listener option precedes the first `listener` line.
 func (c *conversion) opened() []*listener {
 	all := c.listeners
 	switch cause := c.openingLine(); {
-	case len(all) == 0 && c.lacking.key != "" && cause.key != "port" && cause.key != "bind_address":
-		c.note(c.lacking, "this file has no listener, and the missing files may have some")
+	case len(all) == 0 && c.missingInclude.key != "" && cause.key != "port" && cause.key != "bind_address":
+		c.note(c.missingInclude, "this file has no listener, and the missing files may have some")
 	case cause.key == "port", cause.key == "bind_address", cause.key != "" && len(all) == 0:
 		c.first.at = cause
-		c.first.port, c.first.host = cmp.Or(c.first.own["port"].word(), "1883"), c.first.own["bind_address"].text()
+		c.first.port = cmp.Or(c.first.own["port"].word(), "1883")
+		c.first.host = c.first.own["bind_address"].text()
 		if c.implicit(c.first) {
 			c.first.host = "localhost"
 			c.note(cause, "without a `listener`, only this machine can connect, as with Mosquitto 2.1. Version 2.0 may accept others: "+
@@ -38,7 +40,8 @@ func (c *conversion) opened() []*listener {
 	return all
 }
 
-// noteUnopened notes the lines before the first `listener`, if they belong to none.
+// noteUnopened adds a note for each listener option that precedes the first `listener` line and therefore has no
+// effect.
 func (c *conversion) noteUnopened(all []*listener) {
 	if slices.Contains(all, c.first) {
 		return
@@ -117,8 +120,8 @@ func (c *conversion) leaveOut(l *listener, o *obstacle) {
 	}
 }
 
-// joinFamilies joins two listeners with the same port, one for IPv4 and one for IPv6. A listener for only one of them
-// is closed to the other with an access rule, because 0.0.0.0 and :: mean both in Myelin.
+// joinFamilies merges an IPv4 listener and an IPv6 listener on the same port. A listener for just one address family
+// gets an access rule that excludes the other family, because in Myelin both 0.0.0.0 and :: accept both families.
 func (c *conversion) joinFamilies() {
 	var kept []*listener
 	for _, l := range c.open {
@@ -164,7 +167,9 @@ func (c *conversion) openingLine() line {
 			return own[key]
 		}
 	}
-	switch limit, qos := own["max_connections"], own["max_qos"]; {
+	limit := own["max_connections"]
+	qos := own["max_qos"]
+	switch {
 	case c.first.webSocket(), own["protocol"].word() == "http_api":
 		return own["protocol"]
 	case limit.key != "" && limit.number64() >= 0:
@@ -180,14 +185,15 @@ func (c *conversion) openingLine() line {
 	return line{}
 }
 
-// obstacle is why a listener is left out.
+// obstacle is the reason why a listener cannot be translated, with the line responsible.
 type obstacle struct {
 	at  line
 	why string
 }
 
-// closing returns the options with which a listener is left out, and the reasons.
-func closing(port string) [][2]string {
+// untranslatableOptions returns the options that prevent a listener from being translated, each paired with an
+// explanation.
+func untranslatableOptions(port string) [][2]string {
 	return [][2]string{
 		{"mount_point", "its clients would see all topics. A policy can limit them to theirs (docs/tasks/authorization.md)"},
 		{"bind_interface", "use an address of the interface instead, such as tcp://192.0.2.7:" + port},
@@ -212,7 +218,7 @@ func (c *conversion) listener(l *listener) *obstacle {
 	if at := l.own["protocol"]; at.word() == "http_api" {
 		return &obstacle{at, "Myelin has an API and a web page of its own, on `http.listen` (docs/tasks/api.md)"}
 	}
-	for _, o := range closing(l.port) {
+	for _, o := range untranslatableOptions(l.port) {
 		if at, there := l.own[o[0]]; there {
 			return &obstacle{at, o[1]}
 		}
@@ -275,12 +281,12 @@ func (l *listener) secure() bool { return l.own["certfile"].key != "" && l.own["
 
 func (l *listener) webSocket() bool { return l.own["protocol"].word() == "websockets" }
 
-// named reports whether a listener takes user names from certificates.
-func (l *listener) named() bool {
+// namesFromCertificates reports whether a listener takes user names from certificates.
+func (l *listener) namesFromCertificates() bool {
 	return l.secure() && (l.own.is("use_identity_as_username") || l.own.is("use_subject_as_username"))
 }
 
-// plain notes the TLS options of a listener without TLS.
+// plain handles a listener without TLS, adding a note for each TLS option that has no effect.
 func (c *conversion) plain(l *listener) *obstacle {
 	if l.own.is("use_identity_as_username") && l.own.is("require_certificate") {
 		return &obstacle{l.at, "it takes user names from certificates, but does not use TLS, so Mosquitto 2.1 accepts no client. " +
@@ -311,7 +317,8 @@ func (c *conversion) url(l *listener) (string, bool) {
 	scheme := "tcp"
 	path := ""
 	if l.webSocket() {
-		scheme, path = "ws", "/*" // like Mosquitto, which accepts any path
+		scheme = "ws"
+		path = "/*" // like Mosquitto, which accepts any path
 	}
 	if l.secure() {
 		scheme = map[string]string{"tcp": "tls", "ws": "wss"}[scheme]
@@ -329,7 +336,7 @@ func (c *conversion) tls(l *listener) *obstacle {
 	add := func(key, value string) { l.tls = append(l.tls, key+": "+value) }
 	add("cert", scalar(c.file(l.own["certfile"])))
 	add("key", scalar(c.file(l.own["keyfile"])))
-	if ca := l.own["cafile"]; ca.key != "" && incomplete(c.path(l.own["certfile"].text()), c.path(ca.text())) {
+	if ca := l.own["cafile"]; ca.key != "" && lacksIntermediate(c.path(l.own["certfile"].text()), c.path(ca.text())) {
 		add("chain", scalar(c.file(ca)))
 	} else if !l.own.is("require_certificate") {
 		c.noteEach(l.own, unasked, "cafile")
@@ -345,7 +352,7 @@ func (c *conversion) tls(l *listener) *obstacle {
 	}
 	required := l.own["require_certificate"]
 	if !required.yes() {
-		if l.named() {
+		if l.namesFromCertificates() {
 			return &obstacle{l.at, "it takes user names from certificates, but does not ask for any, so Mosquitto accepts no " +
 				"client. Add `require_certificate true`"}
 		}
@@ -368,7 +375,7 @@ func (c *conversion) tls(l *listener) *obstacle {
 	if crl := l.own["crlfile"]; crl.key != "" {
 		add("crl", scalar(c.file(crl)))
 	}
-	if l.named() {
+	if l.namesFromCertificates() {
 		add("username_from", "cn")
 	}
 	return nil

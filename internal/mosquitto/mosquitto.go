@@ -31,23 +31,24 @@ type Options struct {
 	Root string
 	// Output is the file that gets the result, or empty. Result.Files are named after it.
 	Output string
-	// Version is that of Mosquitto, for its dynamic security: dynsec.V20, dynsec.V21, or empty if it is not known.
+	// Version is the Mosquitto version whose dynamic security rules apply: dynsec.V20, dynsec.V21, or empty if unknown.
 	Version string
-	// Host is the name of Mosquitto's machine, which begins the client identifiers of its bridges. Default: this one.
+	// Host is the name of Mosquitto's machine, which Mosquitto uses as the prefix of its bridges' client identifiers.
+	// It defaults to the local host name.
 	Host string
 }
 
-// Note is a remark about a line that is not translated, or has another meaning.
+// Note is a remark about a line that is not translated, or that has a different effect in Myelin.
 type Note struct {
 	// Where is the file and line, and Line the line without secrets. Both are empty for a note about the whole file.
 	Where, Line string
 	// Do says what happens to the line, and what to do instead.
 	Do string
 
-	order int // of the line
+	order int // position of the line among all files, for sorting
 }
 
-// Place returns the line with its place.
+// Place returns the note's position and the text of its line, or "the whole file" for a general note.
 func (n Note) Place() string {
 	if n.Where == "" {
 		return "the whole file"
@@ -67,7 +68,7 @@ type Result struct {
 // ErrClosed is returned by Import if no listener can be translated. The notes of the result say why.
 var ErrClosed = errors.New("no listener is left, so there is no configuration")
 
-// RefusedError lists the errors because of which Mosquitto does not start with a file.
+// RefusedError lists the errors that would keep Mosquitto from starting with a file.
 type RefusedError struct{ Faults []string }
 
 // Error returns a line for each fault.
@@ -75,8 +76,8 @@ func (e *RefusedError) Error() string {
 	return "Mosquitto does not start with this file:\n" + strings.Join(e.Faults, "\n")
 }
 
-// Import translates a configuration file of Mosquitto, with what it includes. A listener that would be more open than
-// it is with Mosquitto is left out, with a note. The file may also be that of its plugin for dynamic security.
+// Import translates a Mosquitto configuration file and the files it includes. A listener that would be less restricted
+// than in Mosquitto is left out, with a note. file may also be a dynamic security file.
 func Import(file string, o Options) (Result, error) {
 	text, err := readable.File(file, dynsec.MaxFile)
 	if err != nil {
@@ -132,32 +133,32 @@ func translate(file string, lines []line, o Options) (Result, error) {
 
 // conversion is the state of an import.
 type conversion struct {
-	dir, root   string
-	lines       int
-	perListener bool    // listeners have security options of their own
-	all         options // security options of all listeners
-	secured     bool    // there was a security option
-	undone      line    // a `per_listener_settings false` after a true one
-	lacking     line    // an include_dir that does not exist
-	general     options
-	first       *listener   // the one without a `listener` line, which other lines may open
-	listeners   []*listener // of `listener` lines
-	bridges     []*connection
-	plugins     []*plugin
-	loaded      map[string]*plugin // by the name that plugin_load gave them
-	global      []*plugin          // those for all listeners
-	dynamic     line               // names the file of dynamic security, if a listener that is translated has it
-	guests      bool               // such a listener accepts anonymous clients
+	dir, root       string
+	lines           int
+	perListener     bool    // listeners have security options of their own
+	all             options // security options of all listeners
+	secured         bool    // there was a security option
+	undone          line    // a `per_listener_settings false` after a true one
+	missingInclude  line    // an include_dir that does not exist
+	general         options
+	first           *listener   // the default listener, which has no `listener` line
+	listeners       []*listener // one for each `listener` line
+	bridges         []*connection
+	plugins         []*plugin
+	loaded          map[string]*plugin // by the name that plugin_load gave them
+	global          []*plugin          // plugins that apply to all listeners
+	dynamic         line               // names the file of dynamic security, if a listener that is translated has it
+	allowsAnonymous bool               // such a listener accepts anonymous clients
 
 	settings map[string]setting
-	open     []*listener // those that are translated
+	open     []*listener // the listeners that were translated
 	notes    []Note
 	noted    map[int]bool // by the order of the line
 	faults   []string
 	missing  map[string]bool // files that were noted as missing
 }
 
-// options are lines by their key; the last one counts.
+// options maps an option's name to the last line that sets it.
 type options map[string]line
 
 // is reports whether a boolean option is present and true.
@@ -169,7 +170,7 @@ type setting struct {
 	from  line
 }
 
-// note adds a note. Without a line, it is about the whole file.
+// note adds a note about a line, or about the whole file if the line is the zero value.
 func (c *conversion) note(at line, format string, args ...any) {
 	n := Note{Do: fmt.Sprintf(format, args...), order: at.order}
 	if at.key != "" {
@@ -180,7 +181,7 @@ func (c *conversion) note(at line, format string, args ...any) {
 	c.noted[at.order] = true
 }
 
-// noteEach adds a note to each of some options that is present and has none yet.
+// noteEach adds the same note to each option in keys that is set and does not have a note yet.
 func (c *conversion) noteEach(o options, do string, keys ...string) {
 	for _, key := range keys {
 		if at, ok := o[key]; ok && !c.noted[at.order] {
@@ -240,8 +241,8 @@ func exists(name string) bool {
 	return err == nil
 }
 
-// whyMissing says why a file was not found, in words that follow its name. Mosquitto's folders are often closed to
-// other users.
+// whyMissing explains why a file was not found, as a phrase to follow its name. It distinguishes a missing file from an
+// inaccessible file, because Mosquitto's directories are often private.
 func whyMissing(name string) string {
 	if _, err := os.Stat(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Sprintf("cannot be reached by this user (%v)", readable.Cause(err))

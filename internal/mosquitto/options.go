@@ -12,7 +12,7 @@ import (
 type kind uint8
 
 const (
-	truth   kind = iota // true, false, 1 or 0
+	boolean kind = iota // true, false, 1 or 0
 	number              // the digits at the beginning of a word
 	bounded             // a number from min to max
 	word                // one of some words
@@ -20,7 +20,7 @@ const (
 	free                // the whole line, any number of times
 )
 
-// scope is what an option belongs to.
+// scope says whether an option applies to the broker, a listener, a bridge or a plugin.
 type scope uint8
 
 const (
@@ -40,12 +40,12 @@ type option struct {
 	secret   bool     // notes do not show the value
 }
 
-// knownOptions has the options of Mosquitto. Spaces separate the keys.
+// knownOptions lists Mosquitto's options. Each entry describes all the space-separated names in keys.
 var knownOptions = []struct {
 	option
 	keys string
 }{
-	{option{kind: truth}, "per_listener_settings persistence queue_qos0_messages retain_available check_retain_source " +
+	{option{kind: boolean}, "per_listener_settings persistence queue_qos0_messages retain_available check_retain_source " +
 		"upgrade_outgoing_qos set_tcp_nodelay autosave_on_changes allow_duplicate_messages connection_messages log_timestamp"},
 	{option{kind: text}, "pid_file persistence_file persistence_location log_timestamp_format user clientid_prefixes"},
 	{option{kind: free}, "include_dir listener connection log_dest log_type persistent_client_expiration bind_address port"},
@@ -57,7 +57,7 @@ var knownOptions = []struct {
 	{option{kind: bounded, min: math.MinInt64, max: math.MaxUint16}, "max_inflight_messages"},
 	{option{kind: bounded, max: 7}, "log_facility"},
 
-	{option{scope: socket, kind: truth}, "require_certificate use_identity_as_username use_subject_as_username use_username_as_clientid"},
+	{option{scope: socket, kind: boolean}, "require_certificate use_identity_as_username use_subject_as_username use_username_as_clientid"},
 	{option{scope: socket, kind: text}, "bind_interface http_dir mount_point cafile capath certfile keyfile crlfile ciphers " +
 		"ciphers_tls1.3 dhparamfile tls_engine tls_version psk_hint"},
 	{option{scope: socket, kind: text, secret: true}, "tls_engine_kpass_sha1"},
@@ -68,10 +68,10 @@ var knownOptions = []struct {
 	{option{scope: socket, kind: word, words: []string{"mqtt", "websockets", "http_api"}}, "protocol"},
 	{option{scope: socket, kind: word, words: []string{"ipv4", "ipv6"}}, "socket_domain"},
 
-	{option{scope: security, kind: truth}, "allow_anonymous allow_zero_length_clientid"},
+	{option{scope: security, kind: boolean}, "allow_anonymous allow_zero_length_clientid"},
 	{option{scope: security, kind: text}, "password_file acl_file psk_file auto_id_prefix"},
 	{option{scope: plugins, kind: free}, "plugin auth_plugin"},
-	{option{scope: plugins, kind: truth}, "auth_plugin_deny_special_chars"},
+	{option{scope: plugins, kind: boolean}, "auth_plugin_deny_special_chars"},
 
 	{option{scope: bridge, kind: free, secret: true}, "address addresses topic clientid cleansession idle_timeout keepalive_interval " +
 		"notifications notification_topic notifications_local_only username password restart_timeout round_robin " +
@@ -82,10 +82,10 @@ var knownOptions = []struct {
 		"bridge_require_ocsp bridge_tls_version"},
 
 	// These are newer than version 2.0.
-	{option{kind: truth}, "enable_control_api"},
+	{option{kind: boolean}, "enable_control_api"},
 	{option{kind: free}, "retain_expiry_interval"},
 	{option{kind: number}, "global_max_clients global_max_connections packet_buffer_size"},
-	{option{scope: socket, kind: truth}, "listener_allow_anonymous disable_client_cert_date_checks proxy_protocol_v2_require_tls"},
+	{option{scope: socket, kind: boolean}, "listener_allow_anonymous disable_client_cert_date_checks proxy_protocol_v2_require_tls"},
 	{option{scope: socket, kind: text}, "listener_auto_id_prefix"},
 	{option{scope: socket, kind: free}, "enable_proxy_protocol accept_protocol_versions websockets_origin"},
 	{option{scope: socket, kind: bounded, max: math.MaxUint16}, "max_topic_alias_broker"},
@@ -95,7 +95,7 @@ var knownOptions = []struct {
 		"bridge_tcp_user_timeout bridge_tls_use_os_certs"},
 }
 
-// optionOf returns the option with a name.
+// optionOf looks up a Mosquitto option by name.
 func optionOf(key string) (option, bool) {
 	if strings.HasPrefix(key, "auth_opt_") || strings.HasPrefix(key, "plugin_opt_") {
 		return option{kind: free, scope: plugins, secret: true}, true
@@ -116,7 +116,7 @@ func (o option) fault(l line) string {
 		return "the value is not UTF-8: save the file as UTF-8 (is it Windows-1252?)"
 	case l.text() == "" && o.scope != bridge:
 		return "the value is missing"
-	case o.kind == truth && !slices.Contains([]string{"true", "false", "1", "0"}, v):
+	case o.kind == boolean && !slices.Contains([]string{"true", "false", "1", "0"}, v):
 		return "the value is true or false"
 	case o.kind == word && !slices.Contains(o.words, v):
 		return "the value is " + strings.Join(o.words, " or ")

@@ -18,7 +18,8 @@ type plugin struct {
 // sqlitePlugin is the plugin of Mosquitto 2.1 that stores sessions and messages.
 const sqlitePlugin = "mosquitto_persist_sqlite"
 
-// replaces returns the option that has the same effect as the plugin, or "". It is also the plugin's only option.
+// replaces returns the built-in option that is equivalent to the plugin, or "" if there is none. The plugin's only
+// option has the same name.
 func (p *plugin) replaces() string {
 	return map[string]string{"mosquitto_password_file": "password_file", "mosquitto_acl_file": "acl_file"}[p.name]
 }
@@ -30,7 +31,10 @@ func (c *conversion) pluginLine(l line, s *section) {
 		s.plugin = &plugin{at: l, name: strings.TrimSuffix(base, path.Ext(base)), options: options{}}
 		c.plugins = append(c.plugins, s.plugin)
 	}
-	use := func(by *[]*plugin) { *by, s.plugin.used = append(*by, s.plugin), true }
+	use := func(by *[]*plugin) {
+		*by = append(*by, s.plugin)
+		s.plugin.used = true
+	}
 	switch l.key {
 	case "plugin_load":
 		_, file, _ := strings.Cut(l.text(), " ")
@@ -72,9 +76,9 @@ func (c *conversion) pluginOption(l line, p *plugin) {
 	}
 }
 
-// securityFor returns the security options that apply to a listener. Plugins for files of passwords and access rules
-// become the options that they replace, and dynamic security becomes the option dynamicPlugin. Any other one that may
-// control access is an obstacle.
+// securityFor returns the security options that apply to a listener. The password-file and ACL-file plugins are
+// converted to the equivalent built-in options, and dynamic security is stored under the key dynamicPlugin. Any other
+// plugin that might control access is an obstacle.
 func (c *conversion) securityFor(l *listener) (options, *obstacle) {
 	s := maps.Clone(c.all)
 	if c.perListener {
@@ -85,7 +89,9 @@ func (c *conversion) securityFor(l *listener) (options, *obstacle) {
 	}
 	for _, p := range slices.Concat(c.global, l.plugins) {
 		key := p.replaces()
-		switch file, before := p.options[key], s[key]; {
+		file := p.options[key]
+		before := s[key]
+		switch {
 		case p.name == sqlitePlugin:
 		case p.name == dynamicPlugin && p.options["config_file"].key == "":
 			return nil, &obstacle{p.at, "the plugin has no file: add `plugin_opt_config_file`"}
@@ -106,7 +112,8 @@ func (c *conversion) securityFor(l *listener) (options, *obstacle) {
 	return s, nil
 }
 
-// finishPlugins notes the plugins that no listener shows. It reports whether one of them stores the broker's data.
+// finishPlugins adds notes about unused plugins and the SQLite plugin. It reports whether the SQLite plugin stores
+// Mosquitto's data.
 func (c *conversion) finishPlugins() (stores bool) {
 	for _, p := range c.plugins {
 		switch {

@@ -19,11 +19,11 @@ const maxFile = 4 << 20
 // maxOptions limits the options in one file.
 const maxOptions = 20_000
 
-// line is a line with an option.
+// line is a line of a Mosquitto configuration that sets an option.
 type line struct {
 	file   string
-	number int // in the file
-	order  int // among all
+	number int // line number in the file
+	order  int // position among the options of all files
 	key    string
 	rest   string // the text after the key
 }
@@ -40,7 +40,7 @@ func (l line) word() string {
 // text returns the whole value, which Mosquitto reads for paths.
 func (l line) text() string { return strings.Trim(l.rest, " \t") }
 
-// yes reports whether a valid boolean is true.
+// yes reports whether the line's value is "true" or "1".
 func (l line) yes() bool { return l.word() == "true" || l.word() == "1" }
 
 // String returns the line for notes, without possible secrets and comments.
@@ -62,11 +62,12 @@ func (l line) String() string {
 	return strings.TrimSpace(l.key + " " + l.word())
 }
 
-// plainKey returns the beginning of an unknown key that can be a name. It may be followed by a value, such as a
-// password, after a separator other than a space.
+// plainKey truncates an unknown key at the first character that cannot be part of an option name. This keeps a mistyped
+// line such as "password=secret" from revealing its value.
 func plainKey(key string) string {
 	end := strings.IndexFunc(key, func(r rune) bool {
-		return r != '_' && r != '.' && r != '-' && (r < '0' || r > '9') && (r < 'a' || r > 'z') && (r < 'A' || r > 'Z')
+		alphanumeric := ('0' <= r && r <= '9') || ('a' <= r && r <= 'z') || ('A' <= r && r <= 'Z')
+		return !alphanumeric && r != '_' && r != '.' && r != '-'
 	})
 	if end >= 0 {
 		return key[:end] + "..."
@@ -74,8 +75,8 @@ func plainKey(key string) string {
 	return key
 }
 
-// parse returns the lines with an option, like Mosquitto: a comment has # as its very first character, and only spaces
-// separate words.
+// parse returns the option lines of a configuration file. As in Mosquitto, a comment must have # in the first column,
+// and only spaces separate words.
 func parse(name string, text []byte) ([]line, error) {
 	switch base := filepath.Base(name); {
 	case bytes.HasPrefix(text, []byte("\xff\xfe")), bytes.HasPrefix(text, []byte("\xfe\xff")), bytes.IndexByte(text, 0) >= 0:

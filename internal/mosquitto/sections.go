@@ -18,7 +18,7 @@ type listener struct {
 	grown    bool      // an include_dir has added listeners since this one
 	unclear  *obstacle // a line that may or may not belong to it
 
-	// Its translation.
+	// The fields below hold the translation.
 	applied options // see securityFor
 	url     string
 	methods []string // of authentication; none: all clients may connect
@@ -27,7 +27,7 @@ type listener struct {
 	every   string   // 0.0.0.0 or :: if it is for all addresses of only IPv4 or IPv6
 }
 
-// section is what the next lines of a file belong to.
+// section is the parser's context: the listener, bridge and plugin to which the following lines apply.
 type section struct {
 	to     *listener
 	bridge *connection
@@ -35,8 +35,8 @@ type section struct {
 	ported bool // there was a `port` or `bind_address` line, and no `listener` since
 }
 
-// read processes the lines of a file. Only the main file may include others, and each included file begins with the
-// options of the first listener.
+// read processes the lines of a file. include_dir is honoured only if main is true. At the start of every file,
+// listener options apply to the default listener.
 func (c *conversion) read(lines []line, main bool) {
 	s := section{to: c.first}
 	for _, l := range lines {
@@ -63,7 +63,7 @@ func (c *conversion) include(l line, s *section) {
 	dir := c.path(l.text())
 	files, err := included(dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		c.lacking = l
+		c.missingInclude = l
 		c.note(l, "%s does not exist. Its files may restrict who can connect. %s", dir, rootHint)
 		return
 	}
@@ -136,10 +136,12 @@ func (c *conversion) line(l line, o option, s *section) {
 	}
 }
 
-// repeated handles a second line for an option that Mosquitto 2.0 accepts only once. Version 2.1 takes the last file of
-// passwords or access rules. With per_listener_settings, it needs a listener before the line.
+// repeated handles a second line for an option that Mosquitto 2.0 accepts only once. That is a fault, except for
+// password_file and acl_file, where version 2.1 uses the last line. With per_listener_settings, the exception applies
+// only after a listener has been declared.
 func (c *conversion) repeated(before, l line, s *section) {
-	if (l.key != "password_file" && l.key != "acl_file") || (c.perListener && s.to == c.first && !s.ported) {
+	repeatable := l.key == "password_file" || l.key == "acl_file"
+	if !repeatable || (c.perListener && s.to == c.first && !s.ported) {
 		c.fault(l, "it appears twice")
 		return
 	}
@@ -155,16 +157,18 @@ func (c *conversion) securityOf(l line, s *section) options {
 	return c.all
 }
 
-// owner returns the listener to which a line belongs, and marks the listeners for which that is not certain.
+// owner returns the listener to which a line applies. If Mosquitto might apply the line differently, it marks the
+// affected listeners as unclear.
 func (c *conversion) owner(l line, s *section) *listener {
 	switch {
-	case s.to.grown: // the line is written to memory that no longer belongs to the listener
+	case s.to.grown: // Mosquitto 2.0 writes the option to memory that no longer belongs to the listener
 		s.to.unclear = cmp.Or(s.to.unclear, &obstacle{l, "this line follows an include_dir that adds listeners, and Mosquitto 2.0 " +
 			"loses such lines. Move include_dir to the end of the file, and import again"})
 	case s.ported && s.to != c.first:
 		o := &obstacle{l, "this line belongs to the `listener` before it in Mosquitto 2.0, and to `port` or `bind_address` in 2.1. " +
 			"Replace these by a `listener` line, and import again"}
-		s.to.unclear, c.first.unclear = cmp.Or(s.to.unclear, o), cmp.Or(c.first.unclear, o)
+		s.to.unclear = cmp.Or(s.to.unclear, o)
+		c.first.unclear = cmp.Or(c.first.unclear, o)
 	}
 	return s.to
 }

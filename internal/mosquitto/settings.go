@@ -109,7 +109,7 @@ func (c *conversion) expiration(l line) {
 	c.set("limits.max_session_expiry", value, l)
 }
 
-// logType sets the level of the log, unless another line has asked for more.
+// logType translates log_type to a log level, unless another line has set a more verbose level.
 func (c *conversion) logType(l line) {
 	var level string
 	switch l.word() {
@@ -130,7 +130,7 @@ func (c *conversion) logType(l line) {
 	}
 }
 
-// logDestination translates log_dest. Mosquitto's log folder becomes that of Myelin's service.
+// logDestination translates log_dest. A log file in /var/log/mosquitto moves to /var/log/myelin.
 func (c *conversion) logDestination(l line) {
 	to, name, _ := strings.Cut(strings.TrimLeft(l.rest, " "), " ")
 	switch name = strings.TrimSpace(name); {
@@ -185,8 +185,8 @@ func (c *conversion) finishSettings() {
 	}
 }
 
-// finishDefaults sets what Mosquitto has without a line. Devices may rely on its limits, such as one that has memory
-// for only 20 messages.
+// finishDefaults applies Mosquitto's defaults for options that the file does not set. Devices may rely on them: a small
+// device may have memory for only 20 messages in flight.
 func (c *conversion) finishDefaults() {
 	if c.general["max_packet_size"].key == "" {
 		c.note(line{}, "packets have up to 2000000 bytes, as with Mosquitto 2.1. Version 2.0 has no limit: raise "+

@@ -157,7 +157,7 @@ func TestNoOptionVanishes(t *testing.T) {
 		where := fmt.Sprint("a.conf:", strings.Count(file[:strings.Index(file, "%s")], "\n")+1)
 		for _, o := range knownOptions {
 			for key := range strings.FieldsSeq(o.keys) {
-				value := cmp.Or(values[key], map[kind]string{truth: "true", word: "ipv4"}[o.kind], fmt.Sprint(o.min+2))
+				value := cmp.Or(values[key], map[kind]string{boolean: "true", word: "ipv4"}[o.kind], fmt.Sprint(o.min+2))
 				r, err := imported(t, fmt.Sprintf(file, key+" "+value))
 				noted := slices.ContainsFunc(r.Notes, func(n Note) bool { return n.Where == where })
 				repeats := strings.Contains(file, key+" "+value) || key == "per_listener_settings"

@@ -14,7 +14,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 )
 
-// write returns the configuration file.
+// write returns the generated Myelin configuration. file is the name of the Mosquitto configuration, for the header
+// comment.
 func (c *conversion) write(file string) []byte {
 	b := new(bytes.Buffer)
 	fmt.Fprintf(b,
@@ -78,7 +79,7 @@ func (c *conversion) writeBridges(b *bytes.Buffer) {
 	}
 }
 
-// entry writes a value with a comment that names its line.
+// entry writes a YAML key and value, with a comment that names the Mosquitto line they came from.
 func entry(b *bytes.Buffer, key, value string, from line) {
 	b.WriteString(key + value)
 	if from.key != "" {

@@ -8,8 +8,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/access/identity"
 )
 
-// Authorizer is a broker.Authorizer. It decides by a policy, which can be replaced at any time, and by the client's
-// own rules: a *Policy of ParseGrant as its Grant. Create it with NewAuthorizer.
+// Authorizer implements broker.Authorizer. It combines a policy, which can be replaced at any time, with each client's
+// own rules. A client has its own rules if its Grant field holds a *Policy from ParseGrant. Create an Authorizer with
+// NewAuthorizer.
 type Authorizer struct {
 	now    atomic.Pointer[state]
 	counts [3][classes]counter // by action
@@ -22,7 +23,7 @@ type state struct {
 	epoch  uint32
 }
 
-// counter fills a cache line, because all event loops count.
+// counter is padded to a cache line to avoid false sharing between event loops.
 type counter struct {
 	n atomic.Uint64
 	_ [56]byte
@@ -38,16 +39,16 @@ const (
 	classes
 )
 
-// NewAuthorizer returns an Authorizer with its first policy. nil allows everything to clients without rules of their
-// own.
+// NewAuthorizer returns an Authorizer with the initial policy p. If p is nil, clients without their own rules may do
+// anything.
 func NewAuthorizer(p *Policy) *Authorizer {
 	a := &Authorizer{}
 	a.now.Store(&state{policy: p, epoch: 1})
 	return a
 }
 
-// Set replaces the policy. With filter, every subscription is granted, but the client gets only messages that it
-// could subscribe to without filter. Call Broker.Reauthorize afterwards.
+// Set replaces the policy. If filter is true, every subscription is granted, and the subscribe rules are instead
+// applied to each delivered message. Call Broker.Reauthorize afterwards.
 func (a *Authorizer) Set(p *Policy, filter bool) {
 	a.change(func(s *state) {
 		s.policy = p
@@ -55,7 +56,7 @@ func (a *Authorizer) Set(p *Policy, filter bool) {
 	})
 }
 
-// change begins a new epoch.
+// change atomically replaces the state with an edited copy that has the next epoch.
 func (a *Authorizer) change(edit func(*state)) {
 	for {
 		old := a.now.Load()
@@ -119,7 +120,9 @@ func (a *Authorizer) Access(q *broker.AccessRequest, _ func()) broker.Decision {
 		d.Rule = "the client's own rules"
 	}
 	if now.filter && q.Action == broker.Subscribe && !d.Allow {
-		d.Allow, d.QoS = true, q.QoS // messages that it may not read are left out
+		// The messages that the client may not read are dropped on delivery.
+		d.Allow = true
+		d.QoS = q.QoS
 	}
 	q.Rule = d.Rule
 	q.Once = d.Once
@@ -144,8 +147,8 @@ func (d *Decision) class() class {
 	return unruled
 }
 
-// Count is the number of decisions about an action with one result. Cached decisions are not counted: repeated
-// messages to a topic, and which messages a client may receive.
+// Count is the number of decisions with a given action and result. It excludes decisions that the broker takes from its
+// caches, as for repeated messages to a topic or repeated deliveries to a client.
 type Count struct {
 	Action string // publish, subscribe or receive
 	Result string // allowed, denied (by a rule) or no_rule

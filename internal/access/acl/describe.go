@@ -20,8 +20,8 @@ func (p *Policy) Users() []string { return slices.Sorted(maps.Keys(p.users)) }
 // Policy returns the policy in effect, or nil.
 func (a *Authorizer) Policy() *Policy { return a.now.Load().policy }
 
-// Explain decides like Access about a client that may have its own rules. For each rule before the one that decided,
-// it says why it did not match. The decision is not counted.
+// Explain returns the decision for q, and the reason why each earlier rule did not decide. grant holds the client's own
+// rules, if any. The decision is not included in Counts.
 func (a *Authorizer) Explain(q *Query, grant any) (Decision, []Step) {
 	now := a.now.Load()
 	own, _ := grant.(*Policy)

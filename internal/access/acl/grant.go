@@ -32,11 +32,11 @@ const (
 	maxNamedRoles    = 200
 )
 
-// ParseGrant parses a JSON list of rules for one client. from says where they come from.
+// ParseGrant parses a JSON list of rules for one client. from names the source of the rules.
 func ParseGrant(from string, text []byte) (*Policy, error) { return parseGranted(from, text, false) }
 
-// ParseGrantWithRoles is ParseGrant for a client whose credentials also name roles. text may be nil. Without rules and
-// roles the result is nil. It is a *Policy otherwise.
+// ParseGrantWithRoles parses the JSON rules in text, which may be nil, and adds the roles named in a client's
+// credentials. It returns a *Policy, or nil if there are neither rules nor roles.
 func ParseGrantWithRoles(from string, text []byte, roles []string) (any, error) {
 	switch {
 	case len(roles) > maxNamedRoles:
@@ -124,8 +124,8 @@ func (g *granted) rule(ofRole bool) (*rule, error) {
 	return x, nil
 }
 
-// decide combines the rules of the broker with a client's own rules, which can be nil. A rule that denies in either of
-// them denies. Otherwise one of them must allow. Without any rules, everything is allowed.
+// decide combines the broker's rules with the client's own rules in grant, which may be nil. A denying rule in either
+// set wins. Otherwise at least one set must allow the request. If there are no rules at all, everything is allowed.
 func (s *state) decide(grant *Policy, q *Query) Decision {
 	switch ruled := s.policy != nil || s.stored != nil; {
 	case grant == nil && !ruled:

@@ -5,15 +5,15 @@ import (
 	"strings"
 )
 
-// index finds the rules that can decide about a topic and a user, so that a decision need not check the others. It
-// may find too many; rule.topic decides.
+// index narrows down the rules that can apply to a topic and a user, so that a decision need not check every rule. It
+// may return rules that do not match; rule.topic makes the final check.
 type index struct {
 	everybody *rulesOf
 	users     map[string]*rulesOf // rules that name the user; "" is for clients without a user name
 	roles     map[string][]int32  // rules that name the role
 }
 
-// rulesOf are the rules for a group of clients.
+// rulesOf holds the rules for a group of clients, by action.
 type rulesOf struct {
 	publish, subscribe places
 }
@@ -22,16 +22,16 @@ type rulesOf struct {
 type places struct {
 	all []int32
 	// The fields below are set only if all is long.
-	fronts map[string][]int32 // by the front of a pattern: its levels before the first wildcard or placeholder
-	within map[string][]int32 // denying rules by each shorter front of a pattern, see find
-	levels int                // the most levels of a front
-	length int                // the most bytes of a front
+	byPrefix map[string][]int32 // keyed by a pattern's prefix: its levels before the first wildcard or placeholder
+	within   map[string][]int32 // denying rules, keyed by each shorter prefix of a pattern; see find
+	levels   int                // maximum number of levels in a prefix
+	length   int                // maximum length of a prefix, in bytes
 }
 
 const (
 	// Up to fewRules rules are checked one by one, which is faster than a search.
 	fewRules = 8
-	// maxLevels bounds the levels of a front, and so the look-ups for one topic.
+	// maxLevels limits the levels in an indexed prefix, and thus the number of lookups for one topic.
 	maxLevels = 8
 )
 
@@ -52,33 +52,33 @@ func (r *rulesOf) add(at int32, x *rule) {
 	}
 }
 
-// split builds the maps of a long list.
-func (p *places) split(rules []*rule, subscribe bool) {
+// buildIndex indexes the rules by topic prefix, if there are more than fewRules.
+func (p *places) buildIndex(rules []*rule, subscribe bool) {
 	if len(p.all) <= fewRules {
 		return
 	}
-	p.fronts = map[string][]int32{}
+	p.byPrefix = map[string][]int32{}
 	if subscribe {
 		p.within = map[string][]int32{}
 	}
-	put := func(m map[string][]int32, front string, at int32) { m[front] = appendOnce(m[front], at) }
+	put := func(m map[string][]int32, prefix string, at int32) { m[prefix] = appendOnce(m[prefix], at) }
 	for _, at := range p.all {
 		r := rules[at]
 		for i := range r.patterns {
-			front := r.patterns[i].front()
-			text := strings.Join(front, "/")
-			put(p.fronts, text, at)
-			p.levels = max(p.levels, len(front))
+			prefix := r.patterns[i].literalPrefix()
+			text := strings.Join(prefix, "/")
+			put(p.byPrefix, text, at)
+			p.levels = max(p.levels, len(prefix))
 			p.length = max(p.length, len(text))
-			for n := len(front) - 1; n >= 0 && subscribe && !r.Allow; n-- {
-				put(p.within, strings.Join(front[:n], "/"), at)
+			for n := len(prefix) - 1; n >= 0 && subscribe && !r.Allow; n-- {
+				put(p.within, strings.Join(prefix[:n], "/"), at)
 			}
 		}
 	}
 }
 
-// front returns the levels before the first wildcard or placeholder, at most maxLevels.
-func (p *pattern) front() (levels []string) {
+// literalPrefix returns the levels before the first wildcard or placeholder, at most maxLevels.
+func (p *pattern) literalPrefix() (levels []string) {
 	for i := range p.levels {
 		l := &p.levels[i]
 		if l.kind != word || len(l.parts) != 1 || l.parts[0].what != none || len(levels) == maxLevels {
@@ -93,10 +93,10 @@ func (p *pattern) front() (levels []string) {
 // up to the first wildcard in either. If the first wildcard is in f, the pattern is narrower than f, and only a
 // denying rule can match.
 func (p *places) find(lists [][]int32, f string) [][]int32 {
-	if p.fronts == nil {
-		return some(lists, p.all)
+	if p.byPrefix == nil {
+		return appendNonEmpty(lists, p.all)
 	}
-	lists = some(lists, p.fronts[""])
+	lists = appendNonEmpty(lists, p.byPrefix[""])
 	for end, n := 0, 0; n < p.levels; n++ {
 		next := strings.IndexByte(f[end:], '/')
 		last := next < 0
@@ -105,13 +105,13 @@ func (p *places) find(lists [][]int32, f string) [][]int32 {
 			next = len(f)
 		}
 		if l := f[end:next]; l == "+" || l == "#" {
-			return some(lists, p.within[strings.TrimSuffix(f[:end], "/")])
+			return appendNonEmpty(lists, p.within[strings.TrimSuffix(f[:end], "/")])
 		}
 		if next > p.length {
 			break
 		}
-		if next > 0 { // otherwise it is the front "" again
-			lists = some(lists, p.fronts[f[:next]])
+		if next > 0 { // the empty prefix was looked up above
+			lists = appendNonEmpty(lists, p.byPrefix[f[:next]])
 		}
 		if last {
 			break
@@ -121,15 +121,15 @@ func (p *places) find(lists [][]int32, f string) [][]int32 {
 	return lists
 }
 
-func some(lists [][]int32, l []int32) [][]int32 {
+func appendNonEmpty(lists [][]int32, l []int32) [][]int32 {
 	if len(l) > 0 {
 		return append(lists, l)
 	}
 	return lists
 }
 
-// first removes and returns the lowest position of the sorted lists, or -1 if they are empty.
-func first(lists [][]int32) int32 {
+// popLowest removes and returns the lowest position of the sorted lists, or -1 if they are empty.
+func popLowest(lists [][]int32) int32 {
 	low := int32(-1)
 	for _, l := range lists {
 		if len(l) > 0 && (low < 0 || l[0] < low) {
@@ -185,9 +185,9 @@ func newIndex(rules []*rule) *index {
 			x.roles[role] = append(x.roles[role], at)
 		}
 	}
-	x.everybody.split(rules)
+	x.everybody.buildIndex(rules)
 	for _, r := range x.users {
-		r.split(rules)
+		r.buildIndex(rules)
 	}
 	return x
 }
@@ -203,11 +203,11 @@ func (x *index) forRoles(rules []*rule, roles []string) *rulesOf {
 	for _, at := range all {
 		set.add(at, rules[at])
 	}
-	set.split(rules)
+	set.buildIndex(rules)
 	return set
 }
 
-func (r *rulesOf) split(rules []*rule) {
-	r.publish.split(rules, false)
-	r.subscribe.split(rules, true)
+func (r *rulesOf) buildIndex(rules []*rule) {
+	r.publish.buildIndex(rules, false)
+	r.subscribe.buildIndex(rules, true)
 }

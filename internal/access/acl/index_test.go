@@ -15,7 +15,7 @@ import (
 // decideInOrder is the model of Decide: it looks at every rule.
 func decideInOrder(p *Policy, q *Query) Decision {
 	d := Decision{Rule: "no rule"}
-	w := who{client: q.Client, user: q.User}
+	w := placeholderValues{client: q.Client, user: q.User}
 	f := newFacts()
 	f.set(q)
 	for _, r := range p.rules {

@@ -10,8 +10,8 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// Lint returns the rules that are valid, but probably allow more than they were meant to. exists reports whether there
-// is a user; it is nil if that is not known.
+// Lint returns warnings about rules that are valid but probably allow more than intended. exists reports whether a user
+// exists; pass nil if the users are not known.
 func (p *Policy) Lint(exists func(user string) bool) (all fault.Faults) {
 	given := map[string]bool{}
 	for _, set := range p.users {
@@ -58,7 +58,7 @@ func (p *Policy) Lint(exists func(user string) bool) (all fault.Faults) {
 	return all
 }
 
-// place names a rule for the warning about another one.
+// place returns the rule's position, such as "line 12", for use in warnings.
 func (r *rule) place() string {
 	if r.ofRole {
 		return fmt.Sprint("rule ", r.Line)
@@ -66,11 +66,12 @@ func (r *rule) place() string {
 	return fmt.Sprint("line ", r.Line)
 }
 
-// openTopics has, by user name, the filters that the rules so far always allow, with the first such rule. The name ""
-// stands for everybody.
+// openTopics maps a user name to the filters that the rules seen so far allow unconditionally, each with the first rule
+// that allows it. The name "" stands for everybody.
 type openTopics map[string]*topic.Tree[*rule]
 
-// newOpenTopics has room for everybody, and for the first users that denials name. A fleet has too many.
+// newOpenTopics returns an openTopics with one empty tree for everybody and one for each user named in a denying rule.
+// It stops at maxLintedUsers, because a policy for a large fleet can name too many users to track.
 func (p *Policy) newOpenTopics() openTopics {
 	o := openTopics{"": {}}
 	for _, r := range p.rules {
@@ -102,7 +103,8 @@ func (o openTopics) add(r *rule) {
 	}
 }
 
-// shadow returns an earlier rule that allows one of a denial's topics to one of its users, and names that topic.
+// shadow returns an earlier rule that shadows a denying rule by allowing one of its topics to one of its users,
+// together with a description of that topic. It returns nil if there is no such rule.
 func (o openTopics) shadow(denial *rule) (before *rule, what string) {
 	for _, u := range append([]string{""}, denial.Users...) {
 		if o[u] == nil {
@@ -132,10 +134,10 @@ func (r *rule) lintTopics(warn func(what, hint string)) {
 	}
 }
 
-// foreignPlaceholders matches what other programs replace, such as ${username}, {clientid} or %U.
+// foreignPlaceholders matches the placeholder syntax of other programs, such as ${username}, {clientid} or %U.
 var foreignPlaceholders = regexp.MustCompile(`[$%]?\{[A-Za-z_][\w.]*\}|\$(?i:user|client)\w*|%[CU]\b`)
 
-// foreignPlaceholder returns a part of a topic filter that looks like a placeholder and is none, or "".
+// foreignPlaceholder returns the first part of filter that looks like a placeholder but is not supported, or "".
 func (r *rule) foreignPlaceholder(filter string) string {
 	if r.ofRole {
 		filter = rolePlaceholders.ReplaceAllString(filter, "x")
@@ -143,8 +145,8 @@ func (r *rule) foreignPlaceholder(filter string) string {
 	return foreignPlaceholders.FindString(filter)
 }
 
-// LintFilter returns why a valid topic filter is probably mistyped, or "". The text continues a sentence about the
-// setting that has the filter.
+// LintFilter returns a warning and a hint if the valid topic filter t is probably mistyped, and empty strings
+// otherwise. The warning has no subject: the caller puts the name of the setting in front of it.
 func LintFilter(t string) (what, hint string) {
 	switch {
 	case strings.Contains(t, ","):

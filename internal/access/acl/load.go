@@ -36,7 +36,8 @@ func Load(name, format string) (*Policy, fault.Faults) {
 	return Parse(name, format, text)
 }
 
-// Parse parses the text of a file. name is used in messages, and for Auto.
+// Parse parses the content of a rules file. name appears in error messages, and its extension selects the format if
+// format is Auto.
 func Parse(name, format string, text []byte) (*Policy, fault.Faults) {
 	ext := strings.ToLower(filepath.Ext(name))
 	if format == Mosquitto || (format == Auto && ext != ".yaml" && ext != ".yml") {

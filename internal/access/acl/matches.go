@@ -6,16 +6,17 @@ import (
 	"regexp/syntax"
 )
 
-// matchesName is the function for the operator `matches` if the pattern is not a constant. The name cannot occur in
-// a condition.
+// matchesName names the function that replaces the `matches` operator when the pattern is not a constant. The name
+// contains spaces, so a condition cannot call it directly.
 const matchesName = "matches a computed pattern"
 
-// maxMatching bounds the length of a text times the size of the pattern, which takes about 10 ms.
+// maxMatching limits the product of text length and pattern size. A match at this limit takes about 10 ms.
 const maxMatching = 1 << 20
 
 var errPattern = errors.New("the regular expression takes too long")
 
-// matches reports whether a text matches a regular expression that may contain names of the client.
+// matches reports whether the text args[0] matches the regular expression args[1]. The expression may contain names
+// chosen by the client, so the cost of matching is limited.
 func matches(args ...any) (any, error) {
 	text := args[0].(string)
 	pattern := args[1].(string)
@@ -29,7 +30,7 @@ func matches(args ...any) (any, error) {
 	return regexp.MatchString(pattern, text)
 }
 
-// sizeOf estimates the instructions of a regular expression whose repetitions are written out.
+// sizeOf estimates the number of instructions in a regular expression once its repetitions are expanded.
 func sizeOf(r *syntax.Regexp) int {
 	n := 1 + len(r.Rune)
 	for _, sub := range r.Sub {

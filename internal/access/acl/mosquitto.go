@@ -37,7 +37,7 @@ func parseMosquitto(name string, text []byte) (*Policy, fault.Faults) {
 
 type mosquitto struct {
 	name   string
-	user   string // of the last user line
+	user   string // name in the most recent `user` line
 	rules  [4][]*rule
 	faults fault.Faults
 }
@@ -71,7 +71,7 @@ func (m *mosquitto) line(n int, s string) {
 	}
 }
 
-// rule parses the value of topic or pattern.
+// rule parses the rest of line n, which starts with `topic` or `pattern`.
 func (m *mosquitto) rule(n int, verb, rest string) {
 	r := &rule{Rule: Rule{File: m.name, Line: n, Allow: true, Publish: true, Subscribe: true, QoS: highest, Retain: true}}
 	if access, filter, more := strings.Cut(rest, " "); more {
@@ -100,7 +100,8 @@ func (m *mosquitto) rule(n int, verb, rest string) {
 	list := 0
 	switch {
 	case verb == "pattern":
-		list, r.plain = 2, r.Allow // with or without a placeholder
+		list = 2
+		r.plain = r.Allow // with or without a placeholder
 		r.stray = r.Allow && m.user != "" && !strings.Contains(rest, "%u") && !strings.Contains(rest, "%c")
 	case m.user != "":
 		r.Users = []string{m.user}

@@ -16,17 +16,17 @@ type pattern struct {
 	levels     []level
 	client     bool     // contains %c
 	user       bool     // contains %u
-	attributes []string // those that it contains
+	attributes []string // names in its %{NAME} placeholders
 	wide       *pattern // with placeholders: everything below the levels before the first one
-	// ambiguous means that a level contains two placeholders. A client could then choose one name so that it extends
-	// into the other.
+	// ambiguous is true if a level contains two placeholders. A client could then shift the boundary between the two
+	// values by its choice of name.
 	ambiguous bool
 }
 
 // level is one level of a pattern.
 type level struct {
 	kind  kind
-	parts []part // of a word
+	parts []part // set only if kind is word
 }
 
 type kind uint8
@@ -52,14 +52,14 @@ const (
 	attribute // the text of the part is its name
 )
 
-// who are the values of the placeholders.
-type who struct {
+// placeholderValues holds the values that replace the placeholders in a pattern.
+type placeholderValues struct {
 	client, user string
 	stored       *identity.User // may be nil
 }
 
 // value returns the text that a part stands for.
-func (w *who) value(p *part) string {
+func (w *placeholderValues) value(p *part) string {
 	switch p.what {
 	case none:
 		return p.text
@@ -71,8 +71,8 @@ func (w *who) value(p *part) string {
 	return w.stored.Attribute(p.text)
 }
 
-// hasAttributes reports whether all these attributes can be part of a level.
-func (w *who) hasAttributes(names []string) bool {
+// hasAttributes reports whether each named attribute has a value that can be used within a topic level.
+func (w *placeholderValues) hasAttributes(names []string) bool {
 	for _, name := range names {
 		if !plain(w.stored.Attribute(name)) {
 			return false
@@ -85,7 +85,7 @@ var errTwoNames = errors.New("one level can contain only one of %c and %u: put a
 
 var errShare = errors.New("$share is not allowed in a rule: shared subscriptions are checked by the filter after it")
 
-// newPattern parses a topic filter. literally treats %c and %u as ordinary text.
+// newPattern parses a topic filter. If literally is true, %c and %u are treated as ordinary text.
 func newPattern(text string, literally bool) (pattern, error) {
 	if literally {
 		return parsePattern(text, nil)
@@ -98,7 +98,8 @@ var (
 	rolePlaceholders = regexp.MustCompile(`%[cu]|%\{[\w.@-]+\}`)
 )
 
-// parsePattern is newPattern for certain placeholders, or none.
+// parsePattern parses a topic filter. placeholders matches the placeholders to recognize; if it is nil, all text is
+// literal.
 func parsePattern(text string, placeholders *regexp.Regexp) (pattern, error) {
 	if strings.HasPrefix(text, "$share/") {
 		return pattern{}, errShare
@@ -165,19 +166,20 @@ func (p *pattern) word(s string, placeholders *regexp.Regexp) (l level) {
 // fits reports whether the client's names can replace the placeholders of p. A name with a wildcard or a separator
 // would widen the pattern, an empty one would leave an empty level, and a leading $ would lead to topics that
 // wildcards do not match.
-func (p *pattern) fits(w *who) bool {
-	if (p.client && !plain(w.client)) || (p.user && !plain(w.user)) || !w.hasAttributes(p.attributes) {
+func (p *pattern) fits(w *placeholderValues) bool {
+	badClient := p.client && !plain(w.client)
+	if badClient || (p.user && !plain(w.user)) || !w.hasAttributes(p.attributes) {
 		return false
 	}
 	first := p.levels[0]
 	return first.kind != word || first.parts[0].what == none || w.value(&first.parts[0])[0] != '$'
 }
 
-// denied returns the pattern for a denying rule. An unsuitable name must not evade the rule, so the rule then
-// applies to every topic that could be meant.
-func (p *pattern) denied(w *who) *pattern {
-	if (p.client && strings.ContainsAny(w.client, "+#/\x00")) || (p.user && strings.ContainsAny(w.user, "+#/\x00")) ||
-		!w.hasAttributes(p.attributes) {
+// denied returns the pattern that a denying rule applies to this client. A client must not evade the rule through a
+// name that cannot fill a placeholder, so in that case the pattern is widened to every topic that could be meant.
+func (p *pattern) denied(w *placeholderValues) *pattern {
+	badClient := p.client && strings.ContainsAny(w.client, "+#/\x00")
+	if badClient || (p.user && strings.ContainsAny(w.user, "+#/\x00")) || !w.hasAttributes(p.attributes) {
 		return p.wide
 	}
 	return p
@@ -189,7 +191,7 @@ func plain(name string) bool {
 }
 
 // is reports whether a level without wildcards equals s.
-func (l *level) is(s string, w *who) bool {
+func (l *level) is(s string, w *placeholderValues) bool {
 	for i := range l.parts {
 		text := w.value(&l.parts[i])
 		if !strings.HasPrefix(s, text) {
@@ -200,12 +202,12 @@ func (l *level) is(s string, w *who) bool {
 	return s == ""
 }
 
-// dollar reports whether a first level hides the topic from wildcards [MQTT-4.7.2-1].
+// dollar reports whether the level starts with $. Wildcards do not match such a first level [MQTT-4.7.2-1].
 func (l *level) dollar() bool { return l.kind == word && strings.HasPrefix(l.parts[0].text, "$") }
 
 // covers reports whether p matches every topic name that the filter f matches. A topic name is a filter that matches
 // only itself. f must be valid and without $share, and fits must be true.
-func (p *pattern) covers(f string, w *who) bool {
+func (p *pattern) covers(f string, w *placeholderValues) bool {
 	last := len(p.levels) - 1
 	for i, more := 0, true; ; i++ {
 		if !more {
@@ -231,8 +233,8 @@ func (p *pattern) covers(f string, w *who) bool {
 	}
 }
 
-// meets reports whether any topic name matches both p and the filter f. The conditions of covers apply.
-func (p *pattern) meets(f string, w *who) bool {
+// overlaps reports whether any topic name matches both p and the filter f, which must be valid and without $share.
+func (p *pattern) overlaps(f string, w *placeholderValues) bool {
 	last := len(p.levels) - 1
 	for i, more := 0, true; ; i++ {
 		if !more {

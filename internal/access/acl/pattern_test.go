@@ -36,10 +36,10 @@ func TestCoversAndMeets(t *testing.T) {
 		{"a//b", "a/+/b", false, true}, {"a/+/b", "a//b", true, true}, {"/+", "/", true, true},
 	} {
 		p := pat(t, x.rule)
-		if got := p.covers(x.filter, &who{}); got != x.covers {
+		if got := p.covers(x.filter, &placeholderValues{}); got != x.covers {
 			t.Errorf("%s covers %s: %v", x.rule, x.filter, got)
 		}
-		if got := p.meets(x.filter, &who{}); got != x.meets {
+		if got := p.overlaps(x.filter, &placeholderValues{}); got != x.meets {
 			t.Errorf("%s meets %s: %v", x.rule, x.filter, got)
 		}
 	}
@@ -104,10 +104,10 @@ func TestPatternsAgainstAllNames(t *testing.T) {
 				covers = false
 			}
 		}
-		if got := p.covers(f, &who{}); got != covers {
+		if got := p.covers(f, &placeholderValues{}); got != covers {
 			t.Fatalf("%q covers %q: %v", r, f, got)
 		}
-		if got := p.meets(f, &who{}); got != meets {
+		if got := p.overlaps(f, &placeholderValues{}); got != meets {
 			t.Fatalf("%q meets %q: %v", r, f, got)
 		}
 	})
@@ -128,7 +128,7 @@ func TestPlaceholdersDoNotWiden(t *testing.T) {
 		{"c/%c", "%u", "a", "c/%u", true}, {"c/100%", "", "", "c/100%", true}, {"c/%%c", "x", "", "c/%x", true},
 	} {
 		p := pat(t, x.pattern)
-		w := &who{client: x.client, user: x.user}
+		w := &placeholderValues{client: x.client, user: x.user}
 		if got := p.fits(w) && p.covers(x.filter, w); got != x.want {
 			t.Errorf("%q for client %q, user %q: covers %q: %v", x.pattern, x.client, x.user, x.filter, got)
 		}

@@ -15,8 +15,8 @@ import (
 
 // Policy is the content of one file of rules. It is immutable.
 type Policy struct {
-	Name  string // of the file
-	text  string // what ParseGrant has read
+	Name  string // file name
+	text  string // the JSON text, if the policy comes from ParseGrant
 	rules []*rule
 	tests []test
 	named []string // in a grant: the roles that the client's credentials name
@@ -30,7 +30,7 @@ type Policy struct {
 	profiles sync.Map // the *roleSet of each combination of roles, see rolesFor
 }
 
-// roleSet are the roles of a user.
+// roleSet holds a user's roles and the rules that apply to them.
 type roleSet struct {
 	roles []string
 	rules *rulesOf // for any of these roles
@@ -65,7 +65,7 @@ type rule struct {
 	when     *condition // nil: always
 }
 
-// setAction sets what the rule is about: publish, subscribe or both. It returns false for another word.
+// setAction sets the actions that the rule covers. It reports whether word is "publish", "subscribe" or "both".
 func (r *rule) setAction(word string) bool {
 	r.Publish = word == "publish" || word == "both"
 	r.Subscribe = word == "subscribe" || word == "both"
@@ -110,7 +110,7 @@ type Query struct {
 	Receive bool
 
 	stored *identity.User // the user, if it is stored; an Authorizer sets it
-	named  []string       // the roles that the credentials name; likewise
+	named  []string       // the roles that the credentials name; an Authorizer sets them
 }
 
 // Decision is the answer to a Query.
@@ -145,12 +145,12 @@ const (
 
 // Decide finds the first rule that matches. It denies if there is none. It allocates only to evaluate conditions.
 func (p *Policy) Decide(q *Query) Decision {
-	w := who{q.Client, q.User, q.stored}
+	w := placeholderValues{q.Client, q.User, q.stored}
 	d := Decision{Rule: "no rule"}
 	var room [maxLists][]int32
 	lists := p.index.candidates(room[:0], q, p.rolesFor(q).rules)
 	var f *facts // created for the first condition
-	for at := first(lists); at >= 0; at = first(lists) {
+	for at := popLowest(lists); at >= 0; at = popLowest(lists) {
 		r := p.rules[at]
 		d.Work++
 		if r.topic(q, &w) != match {
@@ -201,11 +201,13 @@ func (p *Policy) factsOf(q *Query) *facts {
 
 // concerns reports whether the rule applies to a user with these roles.
 func (r *rule) concerns(user string, roles []string) bool {
-	return r.everybody() || (r.Anonymous && user == "") || slices.Contains(r.Users, user) ||
-		slices.ContainsFunc(r.Roles, func(x string) bool { return slices.Contains(roles, x) })
+	if r.everybody() || (r.Anonymous && user == "") {
+		return true
+	}
+	return slices.Contains(r.Users, user) || slices.ContainsFunc(r.Roles, func(x string) bool { return slices.Contains(roles, x) })
 }
 
-// explain returns why the rule does not match q, or that it matches.
+// explain returns the reason why r does not match q, or match if it does.
 func (p *Policy) explain(r *rule, q *Query, roles []string) mismatch {
 	switch {
 	case !r.concerns(q.User, roles):
@@ -213,7 +215,7 @@ func (p *Policy) explain(r *rule, q *Query, roles []string) mismatch {
 	case q.Publish && !r.Publish, !q.Publish && !r.Subscribe:
 		return mismatchAction
 	}
-	if m := r.topic(q, &who{q.Client, q.User, q.stored}); m != match || r.when == nil {
+	if m := r.topic(q, &placeholderValues{q.Client, q.User, q.stored}); m != match || r.when == nil {
 		return m
 	}
 	f := p.factsOf(q)
@@ -224,9 +226,9 @@ func (p *Policy) explain(r *rule, q *Query, roles []string) mismatch {
 	return match
 }
 
-// topic checks the rule's patterns. A rule that denies a subscription matches if both have a topic in common. A rule
-// that allows one must cover all its topics.
-func (r *rule) topic(q *Query, w *who) mismatch {
+// topic checks q against the rule's patterns and its limits on QoS and retain. A denying rule matches a subscription if
+// they have any topic in common, whereas an allowing rule must cover the whole subscription.
+func (r *rule) topic(q *Query, w *placeholderValues) mismatch {
 	m := mismatchTopic
 	if r.plain && (strings.ContainsAny(q.User, "+#") || strings.ContainsAny(q.Client, "+#")) {
 		return mismatchName
@@ -244,7 +246,7 @@ func (r *rule) topic(q *Query, w *who) mismatch {
 			if !p.covers(q.Topic, w) {
 				continue
 			}
-		case !p.meets(q.Topic, w):
+		case !p.overlaps(q.Topic, w):
 			continue
 		}
 		switch {
@@ -260,13 +262,13 @@ func (r *rule) topic(q *Query, w *who) mismatch {
 	return m
 }
 
-// Step is the result of one rule.
+// Step explains why one rule did not decide a query.
 type Step struct {
 	Rule string `json:"rule"`
 	Why  string `json:"why"`
 }
 
-// Explain decides like Decide. For each rule before the one that decided, it says why it did not match.
+// Explain returns the decision for q, and the reason why each rule before the deciding rule did not match.
 func (p *Policy) Explain(q *Query) (Decision, []Step) {
 	roles := p.rolesFor(q).roles
 	var steps []Step
@@ -319,7 +321,7 @@ func (r *rule) why(m mismatch, q *Query) string {
 	return "its condition is false: " + r.When
 }
 
-// finish prepares the policy for decisions after all rules are added. roles are by user name.
+// finish prepares the policy for decisions once all rules have been added. roles maps user names to their roles.
 func (p *Policy) finish(roles map[string][]string) {
 	for _, r := range p.rules {
 		r.label = r.File + ":" + strconv.Itoa(r.Line)

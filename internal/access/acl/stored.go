@@ -15,15 +15,16 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/yamlfile"
 )
 
-// The rules of the file come first, then those of a stored user's roles in their order. So the file can hold denials
-// that no stored role lifts. A stored user can also have roles of the file. The roles that a client's credentials name
-// come last; unknown ones among them mean nothing, because an identity provider serves other programs, too.
+// Rules are checked in this order: the file's rules, the rules of a stored user's roles, and the rules of the roles
+// named in the client's credentials. No stored role can therefore override a denial in the file. A stored user can also
+// have roles that the file declares. Unknown roles in credentials are ignored, because an identity provider also serves
+// other programs.
 
 // UseStored adds stored users and roles to the rules. From then on, whatever no rule allows is denied. Call it again
 // whenever the rights of a user have changed, and then Broker.Reauthorize.
 func (a *Authorizer) UseStored(d identity.Directory) { a.change(func(s *state) { s.stored = d }) }
 
-// With returns an Authorizer that decides as a would with other stored users and roles.
+// With returns a copy of the Authorizer that takes its stored users and roles from d.
 func (a *Authorizer) With(d identity.Directory) *Authorizer {
 	other := new(Authorizer)
 	other.now.Store(a.now.Load())
@@ -47,10 +48,12 @@ func (s *state) storedUser(name string) *identity.User {
 	return s.stored.User(name)
 }
 
-// firstMatch decides by the file and by the stored roles of the user.
+// firstMatch returns the decision of the first rule that matches q, checking the file first and then the user's stored
+// roles.
 func (s *state) firstMatch(q *Query) Decision {
 	q.stored = s.storedUser(q.User)
-	for i := 0; q.stored != nil && i < len(q.stored.Roles); i++ { // the file may have had denials for a role that it has lost
+	// Deny a user who has an unknown role: the role may have been removed from the file along with its denying rules.
+	for i := 0; q.stored != nil && i < len(q.stored.Roles); i++ {
 		if name := q.stored.Roles[i]; (s.policy == nil || !s.policy.Knows(name)) && s.stored.Role(name) == nil {
 			return Decision{Matched: true, Rule: "the unknown role " + name}
 		}
@@ -104,7 +107,8 @@ func compiled(r *identity.Role) *Policy {
 	return p
 }
 
-// LintRole is Policy.Lint for a stored role. The lines of the faults are the numbers of its rules.
+// LintRole returns warnings about rules of a stored role that probably allow more than intended. In each warning, Line
+// is the rule's number.
 func (a *Authorizer) LintRole(name string) fault.Faults {
 	r := a.now.Load().stored.Role(name)
 	if r == nil {
@@ -116,7 +120,7 @@ func (a *Authorizer) LintRole(name string) fault.Faults {
 // RulesOf describes the rules of a stored role.
 func RulesOf(r *identity.Role) []Rule { return compiled(r).Rules() }
 
-// rolesFor returns the roles that the user of a query has by the file, by the store and by its credentials.
+// rolesFor returns all roles of the user in q, combined from the file, the store and the client's credentials.
 func (p *Policy) rolesFor(q *Query) roleSet {
 	if (q.stored == nil && q.named == nil) || len(p.known) == 0 {
 		return p.rolesOf(q.User)
@@ -144,7 +148,8 @@ func (p *Policy) rolesFor(q *Query) roleSet {
 	return *s
 }
 
-// RunMatched is Run without the tests that no rule of the file decides, because a stored role may decide them.
+// RunMatched runs the file's tests and returns the failures. It ignores tests that no rule in the file matches, because
+// a stored role may decide them.
 func (p *Policy) RunMatched() fault.Faults {
 	return slices.DeleteFunc(p.Run(), func(f fault.Fault) bool {
 		return slices.ContainsFunc(p.tests, func(t test) bool { return t.line == f.Line && !p.Decide(&t.q).Matched })
@@ -202,7 +207,7 @@ func firstKey(n *yaml.Node, keys ...string) string {
 	return ""
 }
 
-// FormatRole returns rules as identity.Role has them. It fails if they exceed the limits of a role.
+// FormatRole encodes rules as JSON for identity.Role.Rules. It fails if they exceed the limits of a role.
 func FormatRole(rules []Rule) (string, error) {
 	list := make([]granted, len(rules))
 	for i, r := range rules {

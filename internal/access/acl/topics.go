@@ -7,11 +7,11 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/access/identity"
 )
 
-// Topics is a summary of what a user may use. Its filters have the user's name and attributes in place of their
-// placeholders, and keep %c unless the user is bound to one client identifier.
+// Topics summarizes the topics that a user may use. In its filters, the user's name and attributes replace their
+// placeholders. %c is replaced only if the user is bound to one client identifier.
 type Topics struct {
 	Publish, Subscribe []string
-	Except             []string // denials that come before some of them
+	Except             []string // denied filters that take precedence over some of the allowed filters
 }
 
 // TopicsOf returns the topics that the file and the stored roles give a user. It leaves out permissions with a
@@ -19,7 +19,7 @@ type Topics struct {
 func (a *Authorizer) TopicsOf(u *identity.User) (t Topics) {
 	now := a.now.Load()
 	q := &Query{User: u.Name, stored: u}
-	w := &who{client: "%c", user: u.Name, stored: u}
+	w := &placeholderValues{client: "%c", user: u.Name, stored: u}
 	if u.ClientID != "" {
 		w.client = u.ClientID
 	}
@@ -51,9 +51,9 @@ func (a *Authorizer) TopicsOf(u *identity.User) (t Topics) {
 // maxListed limits each list of Topics.
 const maxListed = 100
 
-// appendFilters appends the filters that the rule has for a client, unless the list has them. A full list ends with
-// three dots.
-func (r *rule) appendFilters(list []string, w *who) []string {
+// appendFilters appends the rule's filters to list, with their placeholders filled in, and skips duplicates. Filters
+// beyond maxListed are replaced by a single "...".
+func (r *rule) appendFilters(list []string, w *placeholderValues) []string {
 	for i := 0; i < len(r.patterns) && len(list) <= maxListed; i++ {
 		p := &r.patterns[i]
 		if !r.Allow {
@@ -73,7 +73,7 @@ func (r *rule) appendFilters(list []string, w *who) []string {
 }
 
 // filter returns the pattern with the values of its placeholders.
-func (p *pattern) filter(w *who) string {
+func (p *pattern) filter(w *placeholderValues) string {
 	levels := make([]string, len(p.levels))
 	for i, l := range p.levels {
 		levels[i] = [...]string{word: "", plus: "+", hash: "#"}[l.kind]

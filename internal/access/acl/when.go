@@ -15,12 +15,14 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/setting"
 )
 
-// condition is the `when` of a rule. The language can only loop over its input. Steps, memory and the length of
-// names are limited.
+// condition is the compiled `when` expression of a rule. An expression can loop only over its input, and there are
+// limits on its steps, its memory and the length of the names it is given.
 type condition struct {
 	program *vm.Program
 	once    bool // its result can differ between two messages to one topic
-	ipv4    bool // it compares the listener with 127.0.0.1, the former address of the default listeners, which now is localhost
+	// ipv4 is true if the condition mentions 127.0.0.1 but not localhost. The default listeners used to be named
+	// 127.0.0.1, so such a condition still sees that address in place of localhost.
+	ipv4 bool
 }
 
 const (
@@ -28,7 +30,7 @@ const (
 	maxSteps = 10_000
 	// maxName is the length of the longest topic, user name or client identifier in a condition.
 	maxName = 4096
-	// workOfCondition is the cost of a condition, compared with a rule whose topics do not match.
+	// workOfCondition is the cost of evaluating a condition, where checking a rule's topics costs 1.
 	workOfCondition = 10
 )
 
@@ -129,13 +131,18 @@ func (f *facts) set(q *Query) {
 		at = time.Now()
 	}
 	f.long = max(len(q.User), len(q.Client), len(q.Topic)) > maxName
-	f.env["user"], f.env["client"], f.env["topic"] = q.User, q.Client, q.Topic
+	f.env["user"] = q.User
+	f.env["client"] = q.Client
+	f.env["topic"] = q.Topic
 	f.env["action"] = "subscribe"
 	if q.Publish {
 		f.env["action"] = "publish"
 	}
-	f.env["qos"], f.env["retain"] = int(q.QoS), q.Retain
-	f.env["address"], f.env["listener"], f.env["tls"] = q.Address, q.Listener, q.TLS // the address without its port
+	f.env["qos"] = int(q.QoS)
+	f.env["retain"] = q.Retain
+	f.env["address"] = q.Address // the port is removed below
+	f.env["listener"] = q.Listener
+	f.env["tls"] = q.TLS
 	if host, _, err := net.SplitHostPort(q.Address); err == nil {
 		f.env["address"] = host
 	}
@@ -143,7 +150,8 @@ func (f *facts) set(q *Query) {
 	f.env["weekday"] = strings.ToLower(at.Weekday().String()[:3]) // mon, tue, wed, thu, fri, sat, sun
 }
 
-// holds evaluates the condition. If that fails, it returns the result that denies.
+// holds evaluates the condition; allow says whether it belongs to an allowing rule. It fails closed: on an error, it
+// returns false for an allowing rule and true for a denying rule.
 func (c *condition) holds(f *facts, allow bool) bool {
 	if f.long {
 		return !allow

@@ -84,7 +84,7 @@ type reader struct {
 func parseYAML(name string, text []byte) (*Policy, fault.Faults) {
 	r := &reader{name: name, p: &Policy{Name: name}, users: map[string][]string{}, seen: map[string]int{}}
 	if root := yamlfile.Beginning(text); root != nil {
-		if faults := shape(name, root); len(faults) > 0 {
+		if faults := checkShape(name, root); len(faults) > 0 {
 			return nil, faults
 		}
 	}
@@ -101,8 +101,8 @@ func parseYAML(name string, text []byte) (*Policy, fault.Faults) {
 	return r.p, nil
 }
 
-// shape returns faults in the structure of a policy, which may be only the beginning of a file.
-func shape(name string, root *yaml.Node) (faults fault.Faults) {
+// checkShape checks the overall structure of a policy. root may hold just the beginning of a file.
+func checkShape(name string, root *yaml.Node) (faults fault.Faults) {
 	pairs := func(n *yaml.Node, what string) {
 		faults = append(faults, yamlfile.Pairs(name, n, what, func(_, _ *yaml.Node) {})...)
 	}
@@ -128,8 +128,8 @@ func (r *reader) fault(n *yaml.Node, what, hint string) {
 	r.faults = append(r.faults, fault.Fault{Where: r.name, Line: n.Line, What: what, Hint: hint})
 }
 
-// fill fills a struct from a mapping, and reports whether there was no error. A key or a list item without a value is
-// an error, because it may have been meant as a restriction, and `null` as the name of a user.
+// fill decodes a YAML mapping into a struct, and reports whether it succeeded. A key or list item without a value is an
+// error: the key may have been meant as a restriction, and an unquoted `null` may have been meant as a user name.
 func (r *reader) fill(n *yaml.Node, to any) bool {
 	if r.faults.Enough() {
 		return false
@@ -161,7 +161,7 @@ func isEmpty(n *yaml.Node) bool {
 }
 
 func (r *reader) policy(n *yaml.Node) {
-	if faults := shape(r.name, n); faults.Enough() { // before Fill copies millions of items
+	if faults := checkShape(r.name, n); faults.Enough() { // before Fill copies millions of items
 		r.faults = append(r.faults, faults...)
 		return
 	}
@@ -207,7 +207,8 @@ func (r *reader) user(key, val *yaml.Node) {
 	}, &user) {
 		return
 	}
-	r.users[key.Value], r.p.lines.users[key.Value] = user.Roles, key.Line
+	r.users[key.Value] = user.Roles
+	r.p.lines.users[key.Value] = key.Line
 	for _, x := range user.Roles {
 		if !slices.Contains(r.p.known, x) {
 			r.fault(key, fmt.Sprintf("user %q has the role %q, which is not listed in roles", key.Value, x), fault.Meant(x, r.p.known))
@@ -314,7 +315,7 @@ func (r *reader) test(n *yaml.Node) {
 	r.p.tests = append(r.p.tests, x)
 }
 
-// moment returns a time with a time of day, "": noon, and a day of the week, "": Monday.
+// moment returns an instant with the given time of day and weekday. Empty arguments default to noon and Monday.
 func moment(clock, weekday string) (time.Time, error) {
 	day := time.Date(2024, 1, 1, 0, 0, 0, 0, time.UTC)
 	for weekday != "" && !strings.EqualFold(day.Weekday().String()[:3], weekday) {

@@ -11,7 +11,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// step is kept between two steps of an enhanced authentication.
+// step is the state kept between two steps of an enhanced authentication.
 type step struct {
 	m     method
 	state any
@@ -58,7 +58,7 @@ type attempt struct {
 	done    func(broker.AuthAnswer)
 }
 
-// ask asks the ith method, and the next ones as long as none decides.
+// ask tries the methods in order, starting at index i, until one decides.
 func (a *attempt) ask(i int) {
 	if i == len(a.methods) {
 		a.refuseUndecided()
@@ -110,8 +110,8 @@ func (a *attempt) end(by string, x answer) {
 	}
 	refusal := textWrong
 	if x.verdict == yes {
-		x.proof = a.auth.stored.vouch(user, by, x.proof) // before the objections, so that a removal in between counts
-		if why := a.auth.objects(user, by, a.r.Client); why != "" {
+		x.proof = a.auth.stored.vouch(user, by, x.proof) // before the next check, so that a removal in between is noticed
+		if why := a.auth.refusalReason(user, by, a.r.Client); why != "" {
 			x = answer{verdict: no, code: packet.NotAuthorized, why: why}
 			refusal = textBarred
 		}

@@ -55,7 +55,7 @@ type method interface {
 type fileMethod interface {
 	// read reads and checks the files. They take effect when take is called, which cannot fail.
 	read() (take func(), err error)
-	// changed reports whether the files differ from those in use and are no longer being written.
+	// changed reports whether the files have changed since they were loaded and are no longer being written.
 	changed() bool
 }
 
@@ -79,7 +79,7 @@ func reloadIfChanged(k fileMethod) error {
 // request is one authentication step of a client.
 type request struct {
 	*broker.AuthRequest
-	user string // of the CONNECT
+	user string // user name in the CONNECT packet
 	from string // network of the client's address
 }
 

@@ -36,40 +36,42 @@ type Options struct {
 	// Number of passwords that are hashed at the same time. Each takes a processor and, by default, 19 MiB. 0: half of
 	// the processors that the program may use.
 	Workers int `key:"workers" range:"0..1024" reload:"restart"`
-	// Number of clients that may wait for that. Others are told that the server is busy (MQTT 5: reason code 0x89).
+	// Number of clients that may wait for hashing. Further clients are told that the server is busy (MQTT 5: reason
+	// code 0x89).
 	Queue int `key:"queue" default:"1024" range:"1..1048576" reload:"restart"`
 	// Time for which a returning client's password is not hashed again. Only a keyed digest is kept, in memory, never
 	// the password. 0: always hash.
 	Remember time.Duration `key:"remember" default:"10m" range:"0..24h" reload:"restart"`
-	// Delay of the answer to a wrong password. It doubles with each further one for the same user, and from the fifth
-	// on for the same address. Correct passwords are not delayed. 0: no delay.
+	// Delay before a wrong password is answered. It doubles with each further wrong password for the same user, and
+	// from the fifth wrong password on for the same address. Correct passwords are not delayed. 0: no delay.
 	SlowDown time.Duration `key:"slow_down" default:"250ms" range:"0..1m" reload:"restart"`
-	// Longest such delay.
+	// Longest delay before a wrong password is answered.
 	SlowDownMax time.Duration `key:"slow_down_max" default:"5s" range:"0..1m" reload:"restart"`
 
 	JWT     JWTOptions     `section:"jwt"`
 	Service ServiceOptions `section:"auth_http"`
 
-	// Listeners are all listeners by URL, with their own methods. If only some have methods, and Methods is empty,
-	// the others accept only clients with a certificate and clients without credentials, so that no client can use a
-	// name that another listener checks.
+	// Listeners maps the URL of every listener to its own methods. If Methods is empty and only some listeners have
+	// methods, the remaining listeners accept only clients with a certificate and clients without credentials. This
+	// stops a client from claiming a user name that another listener checks.
 	Listeners map[string][]string
-	// CertificateRoles has, by URL, the roles that listeners give to users whom a certificate names.
+	// CertificateRoles maps a listener's URL to the roles that it gives to users identified by a certificate.
 	CertificateRoles map[string][]string
-	// Stored has the stored users, if there can be any. It stays as it was at Open.
+	// Stored provides the stored users, if they are enabled. It cannot change after Open.
 	Stored Stored
-	// Node is the name of the broker in its cluster, or "" if it runs alone. It stays as it was at Open.
+	// Node is the name of the broker in its cluster, or "" if it runs alone. It cannot change after Open.
 	Node string
-	// SameFiles, if not nil, reports whether the nodes have had the same password file after a time. It stays, too.
+	// SameFiles, if not nil, reports whether the cluster's nodes have had the same password file at some point after
+	// the given time. It cannot change after Open.
 	SameFiles func(after time.Time) bool
-	// Patience is how long a client may wait for its password to be hashed. After that the server answers that it is
-	// busy. Default: 5 s. Like Logger and the settings that need a restart, it stays as it was at Open.
+	// Patience is how long a client may wait for its password to be hashed before it is told that the server is busy.
+	// The default is 5 s. Like Logger and the settings that need a restart, it cannot change after Open.
 	Patience time.Duration
 	// Logger gets a line for each refusal. Default: slog.Default().
 	Logger *slog.Logger
 }
 
-// Authenticator is a broker's Authenticator. Create it with Open, and run Watch to follow changed files.
+// Authenticator implements broker.Authenticator. Create it with Open, and run Watch to reload files when they change.
 type Authenticator struct {
 	log      *slog.Logger
 	pool     *pool
@@ -98,15 +100,15 @@ type methodSet struct {
 	withFiles      []fileMethod
 	users          *passwords          // nil: no method uses the file
 	byListener     map[string][]method // by listener
-	grants         map[string]any      // of Options.CertificateRoles
-	others         []method            // of the other listeners
+	grants         map[string]any      // by listener, from Options.CertificateRoles
+	others         []method            // for listeners that are not in byListener
 	allowsEveryone bool                // everybody may connect everywhere
 }
 
-// fromListener is the name of a grant of Options.CertificateRoles.
+// fromListener is the source name of the grants that are made from Options.CertificateRoles.
 const fromListener = "listener"
 
-// noMethod is the method in the counts if no method decided.
+// noMethod is the method name under which an attempt is counted if no method decided it.
 const noMethod = "none"
 
 // Open checks the options and reads the files. Call Close when the Authenticator is no longer needed.
@@ -174,8 +176,8 @@ func (auth *Authenticator) Users() []string {
 	return slices.Sorted(maps.Keys(p.now.Load().byName))
 }
 
-// PlaceOf returns where the password file has a user, as FILE:LINE. It returns "" unless the file is in use and has
-// one.
+// PlaceOf returns the position of a user in the password file, as FILE:LINE. It returns "" if the file is not in use or
+// has no line for the user.
 func (auth *Authenticator) PlaceOf(user string) string {
 	set := auth.now.Load()
 	if set.users == nil || !set.users.now.Load().hasLine(user) {
@@ -259,7 +261,7 @@ func (auth *Authenticator) reloadChanged() {
 
 // Count is the number of attempts that a method has decided with one result.
 type Count struct {
-	Method, Result string // of Names, or none; accepted, refused or failed
+	Method, Result string // Method is one of Names, or "none"; Result is accepted, refused or failed
 	N              uint64
 }
 

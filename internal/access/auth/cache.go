@@ -56,8 +56,8 @@ func (c *cache[V]) get(key [32]byte) (none V) {
 	return none
 }
 
-// put remembers a decision. It deletes expired ones now and then, because a digest is easier to crack than a
-// password hash. If the cache is full, it also deletes arbitrary ones.
+// put caches a decision for the duration keep. It also sweeps out expired entries periodically, because their digests
+// are easier to crack than a password hash. If the cache is full, it evicts arbitrary entries.
 func (c *cache[V]) put(key [32]byte, value V, keep time.Duration) {
 	if keep <= 0 {
 		return

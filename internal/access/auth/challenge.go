@@ -7,8 +7,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// challenge is SCRAM-SHA-256 as an enhanced authentication, for users of the password file whose hash is of that
-// kind. No password is sent, and the client can verify that the server knows it.
+// challenge implements SCRAM-SHA-256 as an MQTT enhanced authentication, for users who have a SCRAM verifier in the
+// password file. No password is sent, and the client can verify that the server knows its credentials.
 type challenge struct{ users *passwords }
 
 func (challenge) name() string                  { return SCRAM }
@@ -28,7 +28,7 @@ func (m challenge) check(r *request, done func(answer)) {
 			return
 		}
 		h := m.users.now.Load().byName[s.User]
-		known := h != nil && h.scheme == scrammed
+		known := h != nil && h.scheme == schemeSCRAM
 		v := scram.MadeUp(m.users.auth.key, s.User, scram.DefaultIterations) // a user who does not exist gets a challenge, too
 		if known {
 			v = h.scram
@@ -45,8 +45,8 @@ func (m challenge) check(r *request, done func(answer)) {
 	done(answer{verdict: yes, user: s.User, data: data, proof: bySCRAM{last.h}})
 }
 
-// scramExchange is kept between the two steps.
+// scramExchange is the state kept between the two steps of a SCRAM exchange.
 type scramExchange struct {
 	*scram.Server
-	h *hash // of the user; nil: no such user
+	h *hash // the user's hash, or nil if there is no such user
 }

@@ -12,24 +12,25 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// A user of the password file has an identifier, so that it can be told from a later user of the same name. It is the
-// first bytes of its salt, which `myelin passwd` keeps when the password changes. Other tools do not, so another
-// identifier alone proves nothing. A user counts as deleted only if
+// Each user in the password file has an identifier that distinguishes it from a later user of the same name. The
+// identifier is the first bytes of the salt, which `myelin passwd` preserves when the password changes. Other tools do
+// not, so a changed identifier alone proves nothing. A user counts as deleted only if
 //
 //   - the file has the line with which `myelin passwd --delete` has replaced it,
 //   - it was missing from the file, and its name has come back with another identifier, unless the whole file had to
 //     be written again, or
 //   - it has been missing for Options.KeepMissing, and the other nodes of a cluster have the same file.
 
-// idBytes is the length of an identifier. Mosquitto's salts have 12 bytes, and half of them stay random.
+// idBytes is the length of a user identifier, which is stored in the salt. It leaves half of Mosquitto's 12-byte salt
+// random.
 const idBytes = 6
 
 // userID returns the identifier of the user that has this hash.
 func (h *hash) userID() (id [idBytes]byte) {
 	switch h.scheme {
-	case bcrypted:
+	case schemeBcrypt:
 		copy(id[:], h.text[len("$2b$10$"):])
-	case scrammed:
+	case schemeSCRAM:
 		copy(id[:], h.scram.Salt)
 	default:
 		copy(id[:], h.salt)
@@ -43,14 +44,14 @@ type fileUser struct {
 	id   [idBytes]byte
 }
 
-// deletedPrefix begins the line that stands for a deleted user. Other programs take it for a comment.
+// deletedPrefix starts the line that marks a user as deleted. Other programs treat the line as a comment.
 const deletedPrefix = "# deleted "
 
 func (u fileUser) deletedLine() string {
 	return deletedPrefix + u.name + ":" + hex.EncodeToString(u.id[:]) + "\n"
 }
 
-// parseDeleted parses such a line, without its end.
+// parseDeleted parses a line that marks a user as deleted. ok is false for any other line.
 func parseDeleted(line string) (u fileUser, ok bool) {
 	if line, ok = strings.CutPrefix(line, deletedPrefix); !ok {
 		return u, false
@@ -68,7 +69,8 @@ func parseFileUser(name, id string) (u fileUser, ok bool) {
 	return u, err == nil
 }
 
-// UserID implements broker.UserKeeper. In a cluster it includes the node, because each has its own file.
+// UserID implements broker.UserKeeper. In a cluster, the identifier of a user from the password file includes the
+// node's name, because each node has its own file.
 func (auth *Authenticator) UserID(c *broker.Client) string {
 	if id := auth.stored.userID(c); id != "" {
 		return id
@@ -80,7 +82,7 @@ func (auth *Authenticator) UserID(c *broker.Client) string {
 		id = by.userID()
 	case bySCRAM:
 		id = by.userID()
-	case nil, store.NamedUser: // without a connection, if only the file can have vouched for the name
+	case nil, store.NamedUser: // no proof from a connection: guess, provided that the name can only come from the file
 		if d.users == nil || d.methods[JWT] != nil || d.methods[Service] != nil || d.methods[Certificate] != nil {
 			return ""
 		}
@@ -122,22 +124,23 @@ func (auth *Authenticator) logMissing(file string, names []string) {
 		"hint", "if this is a mistake, restore their old lines; a new line is a new user")
 }
 
-// departures follows the users that leave the password file.
+// departures tracks users that disappear from the password file, and decides when they count as deleted. mu guards the
+// fields below it.
 type departures struct {
 	confirmed func(after time.Time) bool // see Options.SameFiles
 
 	mu       sync.Mutex
-	file     *users // the last one; nil: none was read
-	unusable bool   // it has been missing or broken since
+	file     *users // the most recently loaded file, or nil
+	unusable bool   // the file has been missing or invalid since it was loaded
 	missing  map[string]*absence
-	replaced map[fileUser]time.Time // users whose names others have taken, and when
+	replaced map[fileUser]time.Time // when each user's name was taken over by a new user
 }
 
-// absence is a name that the file no longer has.
+// absence describes a user name that has disappeared from the password file.
 type absence struct {
 	since time.Time
-	ids   [][idBytes]byte // that its user had
-	lost  bool            // with the whole file, so the user may return with any line
+	ids   [][idBytes]byte // identifiers that the user had
+	lost  bool            // the whole file was lost, so the user may return with any identifier
 }
 
 // departureMemory is how long a departure is remembered after its sessions were due to end.
@@ -150,12 +153,14 @@ func (d *departures) noteUnusable() {
 	d.unusable = true
 }
 
-// follow notes the changes of a new file. It returns the names that have gone missing.
+// follow compares a newly loaded file with the previous file, and returns the user names that have gone missing.
 func (d *departures) follow(next *users, keep time.Duration, now time.Time) (gone []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.file == nil {
-		d.file, d.missing, d.replaced = &users{}, map[string]*absence{}, map[fileUser]time.Time{}
+		d.file = &users{}
+		d.missing = map[string]*absence{}
+		d.replaced = map[fileUser]time.Time{}
 	}
 	maps.DeleteFunc(d.replaced, func(_ fileUser, at time.Time) bool { return now.Sub(at) > departureMemory })
 	for name, a := range d.missing {
@@ -185,8 +190,8 @@ func (d *departures) follow(next *users, keep time.Duration, now time.Time) (gon
 	return gone
 }
 
-// state returns what has become of a user. ours means that this broker's file had the user, even if this process has
-// not seen it there. news means that it was not known to be missing.
+// state reports whether u still exists, is missing or was deleted. ours says that u came from this broker's file, even
+// if this process never saw it there. news is true if this call is the first to find the user missing.
 func (d *departures) state(u fileUser, ours bool, keep time.Duration, now time.Time) (_ broker.UserState, news bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -213,11 +218,14 @@ func (d *departures) state(u fileUser, ours bool, keep time.Duration, now time.T
 	return broker.UserDeleted, news
 }
 
-// guess returns the identifier of the user that has a name, or had it last. It is zero if none is known.
+// guess returns the identifier of the current or most recent user with the given name, or zero if none is known.
 func (d *departures) guess(name string) (id [idBytes]byte) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	switch h, a, deleted := d.file.byName[name], d.missing[name], d.file.deleted[name]; {
+	h := d.file.byName[name]
+	a := d.missing[name]
+	deleted := d.file.deleted[name]
+	switch {
 	case h != nil:
 		return h.userID()
 	case a != nil:

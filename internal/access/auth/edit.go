@@ -37,9 +37,9 @@ const (
 // ErrNoUser means that the user to delete is not in the file.
 var ErrNoUser = errors.New("no such user")
 
-// Edit changes a password file. It makes all changes, or none if there is an error. A new file has mode 0600; an
-// existing one keeps its mode, comments and order. The file is replaced atomically unless it is mounted alone, and
-// other callers wait meanwhile.
+// Edit applies all changes to a password file, or none if there is an error. A new file gets mode 0600; an existing
+// file keeps its mode, comments and order. Concurrent calls wait for each other. The file is replaced atomically,
+// unless it is itself a mount point.
 func Edit(file string, changes []Change) (created bool, err error) {
 	return edit(file, changes, func(old []byte) ([]byte, error) {
 		if u, faults := parseUsers(file, old, nil); len(faults) > 0 && len(u.all) == 0 {
@@ -50,7 +50,7 @@ func Edit(file string, changes []Change) (created bool, err error) {
 	})
 }
 
-// Create replaces the users of a file, or creates it.
+// Create writes a password file that contains only the given users, replacing any existing content.
 func Create(file string, changes []Change) error {
 	_, err := edit(file, changes, func([]byte) ([]byte, error) { return nil, nil })
 	return err
@@ -90,7 +90,7 @@ func HashPlain(file, hash string) error {
 	return err
 }
 
-// edit locks the file, passes its text to prepare, and makes the changes in the result.
+// edit locks the file, passes its text through prepare, applies the changes to the result and writes it back.
 func edit(file string, changes []Change, prepare func(old []byte) ([]byte, error)) (created bool, err error) {
 	lines := make([]string, len(changes))   // hash before the file is locked: it takes time
 	seen, _ := readable.File(file, maxFile) // an error is reported below
@@ -126,7 +126,10 @@ func edit(file string, changes []Change, prepare func(old []byte) ([]byte, error
 		now, _ = parseUsers(file, old, nil)
 	}
 	for i, c := range changes {
-		if h, was := now.byName[c.User], before.byName[c.User]; (h == nil) != (was == nil) || (h != nil && h.userID() != was.userID()) {
+		h := now.byName[c.User]
+		was := before.byName[c.User]
+		addedOrRemoved := (h == nil) != (was == nil)
+		if addedOrRemoved || (h != nil && h.userID() != was.userID()) {
 			lines[i], err = c.line(h)
 		}
 		if err == nil {
@@ -143,10 +146,11 @@ func edit(file string, changes []Change, prepare func(old []byte) ([]byte, error
 	if bytes.Equal(next, old) {
 		return created, nil
 	}
-	return created, exchange(file, next, fi)
+	return created, replaceFile(file, next, fi)
 }
 
-// line returns what replaces the user's line. old is its hash, or nil if it has none. See deleted.go for identifiers.
+// line returns the user's new line in the password file. old is the user's current hash, or nil for a new user. The
+// line keeps the user's identifier; see deleted.go.
 func (c Change) line(old *hash) (string, error) {
 	if err := checkUser(c.User); err != nil {
 		return "", err
@@ -176,8 +180,8 @@ func (c Change) line(old *hash) (string, error) {
 	return c.User + ":" + v.String() + "\n", nil
 }
 
-// replace replaces the lines of a user, or appends one. The line of a deletion is always appended, so that these stay
-// in order.
+// replace replaces the user's lines in text with line, or appends line for a new user. A deletion marker is always
+// appended, so that the markers stay in chronological order.
 func replace(text []string, c Change, line string) ([]string, error) {
 	found := false
 	for i, l := range text {
@@ -205,7 +209,7 @@ func replace(text []string, c Change, line string) ([]string, error) {
 // maxDeletions is the number of deleted users that a file remembers.
 const maxDeletions = 1000
 
-// forgetOldDeletions empties the first lines of deleted users if there are too many.
+// forgetOldDeletions blanks out all but the newest maxDeletions deletion markers.
 func forgetOldDeletions(text []string) []string {
 	n := 0
 	for i, l := range slices.Backward(text) {
@@ -219,8 +223,8 @@ func forgetOldDeletions(text []string) []string {
 	return text
 }
 
-// exchange replaces a file. The new one has the mode and the owner of the old one.
-func exchange(file string, text []byte, old fs.FileInfo) error {
+// replaceFile replaces a file. The new one has the mode and the owner of the old one.
+func replaceFile(file string, text []byte, old fs.FileInfo) error {
 	err := atomicfile.ReplaceLines(file, text, func(f *os.File) error {
 		atomicfile.KeepOwner(f, old)
 		return f.Chmod(old.Mode().Perm())

@@ -23,11 +23,11 @@ import (
 type scheme uint8
 
 const (
-	argon2id scheme = iota // $argon2id$v=19$m=…,t=…,p=…$SALT$HASH
-	bcrypted               // $2a$, $2b$, $2y$
-	sha512ed               // Mosquitto's $6$SALT$HASH
-	pbkdf2ed               // Mosquitto's $7$ITERATIONS$SALT$HASH
-	scrammed               // $scram-sha-256$i=…,s=…$STORED KEY$SERVER KEY
+	schemeArgon2id scheme = iota // $argon2id$v=19$m=…,t=…,p=…$SALT$HASH
+	schemeBcrypt                 // $2a$, $2b$, $2y$
+	schemeSHA512                 // Mosquitto's $6$SALT$HASH
+	schemePBKDF2                 // Mosquitto's $7$ITERATIONS$SALT$HASH
+	schemeSCRAM                  // $scram-sha-256$i=…,s=…$STORED KEY$SERVER KEY
 )
 
 // Costs of new hashes: 19 MiB and about 20 ms each, so that many clients can reconnect at once.
@@ -38,7 +38,8 @@ const (
 	saltBytes   = 16
 	sumBytes    = 32
 
-	// pbkdf2Iterations take Mosquitto a few milliseconds for each connecting client. It does nothing else meanwhile.
+	// pbkdf2Iterations is kept low because Mosquitto blocks while it hashes. This count costs it a few milliseconds per
+	// connecting client.
 	pbkdf2Iterations = 10_000
 )
 
@@ -72,27 +73,28 @@ type hash struct {
 func (h *hash) matches(password []byte) bool {
 	var is []byte
 	switch h.scheme {
-	case argon2id:
+	case schemeArgon2id:
 		is = argon2.IDKey(password, h.salt, uint32(h.n), uint32(h.memory), uint8(h.lanes), uint32(len(h.sum)))
-	case bcrypted:
+	case schemeBcrypt:
 		return bcrypt.CompareHashAndPassword([]byte(h.text), password) == nil
-	case sha512ed:
+	case schemeSHA512:
 		s := sha512.New()
 		s.Write(password)
 		s.Write(h.salt)
 		is = s.Sum(nil)
-	case pbkdf2ed:
+	case schemePBKDF2:
 		var err error
 		if is, err = pbkdf2.Key(sha512.New, string(password), h.salt, h.n, len(h.sum)); err != nil {
 			return false
 		}
-	case scrammed:
+	case schemeSCRAM:
 		return h.scram.Matches(password)
 	}
 	return subtle.ConstantTimeCompare(is, h.sum) == 1
 }
 
-// hashFor hashes a password. kind is one of Change.Hash. The salt begins with id, which may be nil.
+// hashFor hashes a password. kind is Argon2id (the default), PBKDF2 or SHA512. The salt begins with id, which may be
+// nil.
 func hashFor(kind string, password, id []byte) (string, error) {
 	if kind == "" || kind == Argon2id {
 		salt := newSalt(saltBytes, id)
@@ -114,7 +116,7 @@ func hashFor(kind string, password, id []byte) (string, error) {
 	return "", fmt.Errorf("unknown kind of hash %q: it is %s, %s or %s", kind, Argon2id, PBKDF2, SHA512)
 }
 
-// newSalt returns n bytes that are random after a prefix.
+// newSalt returns a salt of n bytes: prefix followed by random bytes.
 func newSalt(n int, prefix []byte) []byte {
 	salt := make([]byte, n)
 	_, _ = rand.Read(salt[copy(salt, prefix):]) // it never fails
@@ -138,7 +140,7 @@ func parseHash(text string) (*hash, error) {
 	case strings.HasPrefix(text, "$7$"):
 		err = h.parsePBKDF2(strings.Split(text, "$"))
 	case strings.HasPrefix(text, "$scram-sha-256$"):
-		h.scheme = scrammed
+		h.scheme = schemeSCRAM
 		h.scram, err = scram.Parse(text)
 	case strings.HasPrefix(text, "$"):
 		err = fault.New("unknown kind of hash",
@@ -155,7 +157,7 @@ func parseHash(text string) (*hash, error) {
 // parseArgon2 parses the string format of the Password Hashing Competition.
 func (h *hash) parseArgon2(parts []string) error {
 	const malformed = "argon2id: expected $argon2id$v=19$m=…,t=…,p=…$SALT$HASH"
-	h.scheme = argon2id
+	h.scheme = schemeArgon2id
 	if len(parts) != 6 {
 		return errors.New(malformed)
 	}
@@ -186,11 +188,11 @@ func (h *hash) parseArgon2(parts []string) error {
 	if h.n > maxArgonWork/h.memory {
 		return fmt.Errorf("argon2id: m times t may be %d at most", maxArgonWork)
 	}
-	return h.binary(base64.RawStdEncoding, parts[4], parts[5], 4, 64)
+	return h.decodeSaltAndSum(base64.RawStdEncoding, parts[4], parts[5], 4, 64)
 }
 
 func (h *hash) parseBcrypt() error {
-	h.scheme = bcrypted
+	h.scheme = schemeBcrypt
 	cost, err := bcrypt.Cost([]byte(h.text))
 	if err != nil || len(h.text) != 60 {
 		return errors.New("bcrypt: expected $2b$COST$ and 53 characters")
@@ -203,7 +205,7 @@ func (h *hash) parseBcrypt() error {
 
 // parseSHA512 parses Mosquitto's $6$: one round of SHA-512 over password and salt. It is not the $6$ of crypt(3).
 func (h *hash) parseSHA512(parts []string) error {
-	h.scheme = sha512ed
+	h.scheme = schemeSHA512
 	if (len(parts) == 4 && len(parts[3]) == 86) || (len(parts) == 5 && strings.HasPrefix(parts[2], "rounds=")) {
 		return fault.New("this $6$ is a hash of crypt(3), as `openssl passwd -6` writes it, not Mosquitto's",
 			"use `myelin passwd` to hash the password")
@@ -211,11 +213,11 @@ func (h *hash) parseSHA512(parts []string) error {
 	if len(parts) != 4 {
 		return errors.New("expected $6$SALT$HASH")
 	}
-	return h.binary(base64.StdEncoding, parts[2], parts[3], sha512.Size, sha512.Size)
+	return h.decodeSaltAndSum(base64.StdEncoding, parts[2], parts[3], sha512.Size, sha512.Size)
 }
 
 func (h *hash) parsePBKDF2(parts []string) error {
-	h.scheme = pbkdf2ed
+	h.scheme = schemePBKDF2
 	if len(parts) != 5 {
 		return errors.New("expected $7$ITERATIONS$SALT$HASH")
 	}
@@ -224,11 +226,11 @@ func (h *hash) parsePBKDF2(parts []string) error {
 		return fmt.Errorf("expected 1 to %d iterations after $7$", maxIterations)
 	}
 	h.n = n
-	return h.binary(base64.StdEncoding, parts[3], parts[4], 16, sha512.Size)
+	return h.decodeSaltAndSum(base64.StdEncoding, parts[3], parts[4], 16, sha512.Size)
 }
 
-// binary decodes the salt and the sum, which must have lowest to highest bytes.
-func (h *hash) binary(enc *base64.Encoding, salt, sum string, lowest, highest int) (err error) {
+// decodeSaltAndSum decodes salt and sum into h. The decoded sum must be between lowest and highest bytes long.
+func (h *hash) decodeSaltAndSum(enc *base64.Encoding, salt, sum string, lowest, highest int) (err error) {
 	if h.salt, err = enc.DecodeString(salt); err != nil || len(h.salt) == 0 || len(h.salt) > maxSaltBytes {
 		return fmt.Errorf("the salt is not Base64 of 1 to %d bytes", maxSaltBytes)
 	}

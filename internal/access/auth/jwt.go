@@ -41,7 +41,7 @@ type JWTOptions struct {
 	Audience []string `key:"audience"`
 	// Tolerated clock difference for `exp` and `nbf`.
 	Leeway time.Duration `key:"leeway" default:"30s" range:"0..1h"`
-	// Claim with the user name, which replaces that of the CONNECT.
+	// Claim with the user name, which replaces the user name in the CONNECT.
 	Username string `key:"username" default:"sub" check:"claim"`
 	// Claim with the client identifier that the client must use. Empty: any.
 	ClientID string `key:"client_id"`
@@ -186,8 +186,8 @@ func (m *jwt) check(r *request, done func(answer)) {
 
 const wrongSignature = "token: the signature is wrong"
 
-// mayHaveNewKey reports whether a new key may have signed the token: if the token or a key has no kid, the known keys
-// do not tell.
+// mayHaveNewKey reports whether the token may be signed by a key that has not been fetched yet. That cannot be ruled
+// out if the token or a matching key has no key ID (kid).
 func (m *jwt) mayHaveNewKey(h jose.Header) bool {
 	return m.web != nil && (h.KeyID == "" || slices.ContainsFunc(m.keys(h), func(k tokenKey) bool { return k.id == "" }))
 }
@@ -234,7 +234,7 @@ func (m *jwt) verify(r *request, token string, sig *jose.JSONWebSignature) answe
 // claims are the claims of a token by name [RFC 7519, 4.1]. Names are case-sensitive.
 type claims map[string]json.RawMessage
 
-// time returns a claim that is a NumericDate. there reports whether the token has it.
+// time returns the named NumericDate claim. The bool result reports whether the claim is present.
 func (c claims) time(name string) (at time.Time, there bool, err error) {
 	raw, there := c[name]
 	if !there {
@@ -259,8 +259,8 @@ func (c claims) texts(name string) (all []string) {
 	return all
 }
 
-// roles returns the roles in a claim, which is a list or a text with spaces between them. A claim that cannot be read
-// is an error, because its roles may have denials.
+// roles returns the roles in the claim at path, which is a list or a space-separated string. A malformed claim is an
+// error, because ignoring it could drop roles that have denying rules.
 func (c claims) roles(path string) (all []string, err error) {
 	raw, there := c[path]
 	if outer, rest, nested := strings.Cut(path, "."); !there && nested && c[outer] != nil {
@@ -280,7 +280,7 @@ func (c claims) roles(path string) (all []string, err error) {
 	return all, nil
 }
 
-// name returns a claim that is a valid name.
+// name returns the string in a claim, or an error if it is not valid as a user name.
 func (c claims) name(claim string) (s string, err error) {
 	if json.Unmarshal(c[claim], &s) != nil || checkName(s) != nil {
 		return "", fmt.Errorf("claim %s contains no valid name", claim)

@@ -8,8 +8,8 @@ import (
 	"github.com/go-jose/go-jose/v4"
 )
 
-// ed25519Name is the name of RFC 9864 for EdDSA with an Ed25519 key. Other kinds of EdDSA keys are not supported, so
-// both names mean the same here.
+// ed25519Name is the name that RFC 9864 gives to EdDSA with an Ed25519 key. No other EdDSA keys are supported, so
+// "Ed25519" and "EdDSA" are equivalent here.
 const ed25519Name jose.SignatureAlgorithm = "Ed25519"
 
 // plainAlgorithm returns the name of an algorithm in the configuration.
@@ -22,8 +22,8 @@ func plainAlgorithm(a jose.SignatureAlgorithm) string {
 
 var errSignature = errors.New("the signature is wrong")
 
-// verifySignature returns the payload of a token if the key has signed it. go-jose does not support the name
-// Ed25519.
+// verifySignature returns the token's payload if it was signed with key. It verifies the algorithm "Ed25519" itself,
+// because go-jose does not know that name.
 func verifySignature(token string, sig *jose.JSONWebSignature, key any) ([]byte, error) {
 	s := sig.Signatures[0]
 	if s.Header.Algorithm != string(ed25519Name) {

@@ -97,7 +97,8 @@ func parseTokenKeys(file []byte) ([]tokenKey, error) {
 	return []tokenKey{k}, nil
 }
 
-// jsonObject tells JSON from a secret that begins with a brace, which is allowed after a byte-order mark.
+// jsonObject matches the start of a JSON object. It distinguishes a JWK from a secret that happens to start with a
+// byte-order mark and a brace.
 var jsonObject = regexp.MustCompile(`^\{\s*["}]`)
 
 // publicText finds a public key in a result of bareASCII: PEM or RFC 4716, a JWK, OpenSSH's format, or XML.
@@ -107,7 +108,8 @@ var publicText = regexp.MustCompile(
 // isPublic reports whether a file has a public key or certificate in a well-known format, also inside Base64 or
 // hexadecimal. A raw key, such as the 32 bytes of Ed25519, cannot be told from a secret.
 func isPublic(file []byte) bool {
-	forms, text := [][]byte{file}, bareASCII(file)
+	forms := [][]byte{file}
+	text := bareASCII(file)
 	unpadded, _, _ := strings.Cut(text, "=")
 	for _, decode := range []func(string) ([]byte, error){
 		base64.RawStdEncoding.DecodeString, base64.RawURLEncoding.DecodeString, hex.DecodeString,

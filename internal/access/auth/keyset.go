@@ -55,7 +55,7 @@ func (s *keySet) refreshIfDue() {
 	defer s.mu.Unlock()
 	wait := s.every
 	switch {
-	case len(s.keys()) == 0: // as when both have just started
+	case len(s.keys()) == 0: // for example, when the broker and the key server start together
 		wait = min(wait, s.minInterval())
 	case s.failures > 0:
 		wait = min(wait, retry.Pause(fetchGap, 32*fetchGap, s.failures-1))
@@ -79,8 +79,8 @@ func (s *keySet) refresh() {
 	s.begin()
 }
 
-// await fetches the keys, unless that was done just now, and then calls then. Tokens can name any key, so they cause
-// at most one attempt in each gap.
+// await fetches the keys, unless they were fetched recently, and passes the outcome to the callback. Because any client
+// can send a token with an unknown key, there is at most one fetch per minInterval.
 func (s *keySet) await(kid string, then func(error)) {
 	s.mu.Lock()
 	if !s.fetching && s.tried.Since() >= s.minInterval() {

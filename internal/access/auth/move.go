@@ -12,9 +12,9 @@ import (
 // removedID is the identifier of a user that counts as removed in every catalog.
 const removedID = storedID + "0"
 
-// MovedUserID returns the identifier for broker.UserKeeper that a session needs in another broker. That broker's
-// catalog must have got the records already, see identity.MovedValue. If it had a user of that name before, the session
-// goes to that one.
+// MovedUserID translates a session's user identifier (see broker.UserKeeper) when the session moves to another broker.
+// The user records must already have been copied to the destination catalog; see identity.MovedValue. If the
+// destination already had a user of that name, the session goes to that user.
 func MovedUserID(from, to store.Catalog, name, id string) (string, error) {
 	number, _ := strconv.ParseUint(strings.TrimLeft(id, storedID+unstoredID), 10, 64)
 	switch {

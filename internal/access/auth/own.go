@@ -12,13 +12,13 @@ type Own struct {
 	Grant          any // its access rules
 }
 
-// byOwn is the Client.Proof of such a client.
+// byOwn is the Client.Proof of a client that used the login registered with Admit.
 type byOwn struct{}
 
-// Admit accepts a login from now on. Its password must be too long to guess.
+// Admit registers the login of an in-process client. The password must be too long to guess.
 func (auth *Authenticator) Admit(o Own) { auth.own.Store(&o) }
 
-// admitOwn accepts a client that has the login of Admit, and reports whether it did.
+// admitOwn accepts the client if it presents the login registered with Admit, and reports whether it did.
 func (auth *Authenticator) admitOwn(r *broker.AuthRequest, done func(broker.AuthAnswer)) bool {
 	o := auth.own.Load()
 	if o == nil || r.Method != "" || r.Client.Username != o.User || subtle.ConstantTimeCompare(r.Password, []byte(o.Password)) != 1 {

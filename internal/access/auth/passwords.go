@@ -36,8 +36,11 @@ func (p *passwords) check(r *request, done func(answer)) {
 	p.auth.verify(r, []*hash{h}, known, done, func(int) answer { return answer{verdict: yes, proof: byPassword{h}} })
 }
 
-// verify checks a password against the hashes of its user, in the pool unless it was right a short while ago. accept
-// returns the answer if one of them matches. If the user is not known, the hashes are another's and only take the time.
+// verify checks the request's password against hashes, and passes the answer to done. Hashing runs in the pool, unless
+// the same password was verified recently. If hashes[i] matches, accept(i) supplies the answer.
+//
+// If known is false, the user does not exist and the hashes belong to another user. They are checked only so that
+// timing does not reveal which users exist.
 func (auth *Authenticator) verify(r *request, hashes []*hash, known bool, done func(answer), accept func(i int) answer) {
 	key := func(h *hash) [32]byte { return auth.verified.key([]byte(r.user), []byte(h.text), r.Password) } // new for a changed hash
 	if i := slices.IndexFunc(hashes, func(h *hash) bool { return auth.verified.get(key(h)) }); i >= 0 && known {

@@ -13,10 +13,10 @@ import (
 // Each address has its own queue, and the queues take turns. So an address that sends a thousand passwords delays
 // only itself.
 type pool struct {
-	wg       sync.WaitGroup
-	patience time.Duration
-	maxJobs  int          // most jobs that may wait
-	waited   atomic.Int64 // how long the last job waited, in nanoseconds
+	wg      sync.WaitGroup
+	maxWait time.Duration
+	maxJobs int          // most jobs that may wait
+	waited  atomic.Int64 // how long the last job waited, in nanoseconds
 
 	mu     sync.Mutex // guards the fields below
 	ready  *sync.Cond // signals a new job, or that the pool is closed
@@ -32,7 +32,8 @@ type addressQueue struct {
 	jobs []job
 }
 
-// job is a waiting call. late tells do that it waited too long; it must then only report that.
+// job is a queued call. If the job waited too long, do is called with late set to true, and must report failure without
+// doing the work.
 type job struct {
 	do    func(late bool)
 	since time.Time
@@ -40,14 +41,14 @@ type job struct {
 
 // newPool starts the worker goroutines. They end with close.
 func newPool(workers, queue int, patience time.Duration) *pool {
-	p := &pool{maxJobs: queue, patience: patience, queues: map[string]*addressQueue{}}
+	p := &pool{maxJobs: queue, maxWait: patience, queues: map[string]*addressQueue{}}
 	p.ready = sync.NewCond(&p.mu)
 	for range workers {
 		p.wg.Go(func() {
 			for j, ok := p.next(); ok; j, ok = p.next() {
 				waited := time.Since(j.since)
 				p.waited.Store(int64(waited))
-				j.do(waited > p.patience)
+				j.do(waited > p.maxWait)
 			}
 		})
 	}
@@ -116,7 +117,8 @@ func (p *pool) enqueue(from string, do func(late bool)) bool {
 	return true
 }
 
-// dropLast removes the last job of the longest queue that has more than the given number of jobs. The caller holds mu.
+// dropLast removes and returns the newest job of the longest queue, provided that the queue's length exceeds the
+// argument. Otherwise it returns the zero job. The caller holds mu.
 func (p *pool) dropLast(than int) (out job) {
 	var longest *addressQueue
 	for _, l := range p.order {

@@ -9,7 +9,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/follow"
 )
 
-// Prepared is a change of an Authenticator's methods. Its options are checked and its files are read.
+// Prepared is a validated change to an Authenticator's methods, with its files already read. Commit applies it.
 type Prepared struct {
 	auth    *Authenticator
 	next    *methodSet
@@ -95,7 +95,7 @@ func (p *Prepared) Commit() {
 	p.auth.lastFaults = ""
 }
 
-// method returns a method of the next methods. It reuses the old one if its options are the same.
+// method returns the named method for the new method set. It reuses the method from old if its options are unchanged.
 func (p *Prepared) method(name string, old *methodSet) (m method, err error) {
 	d := p.next
 	if m := d.methods[name]; m != nil {
@@ -138,7 +138,7 @@ func (p *Prepared) read(k fileMethod) error {
 	return err
 }
 
-// users reads the password file, once for the methods that use it.
+// users loads the password file, unless it was already loaded for another method in the new set.
 func (p *Prepared) users(old *methodSet) error {
 	d := p.next
 	auth := p.auth

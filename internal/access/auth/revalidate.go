@@ -10,8 +10,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/access/identity"
 )
 
-// The types of Client.Proof, which records how a client was authenticated. It is nil if broker.Client has all that is
-// needed. They need no memory per client, except for the type vouched, which may wrap them.
+// These are the types of Client.Proof, which records how a client was authenticated. Proof is nil if the other fields
+// of broker.Client are enough. Storing these types in an interface does not allocate, unless they are wrapped in a
+// vouched.
 type (
 	byPassword  struct{ *hash }     // the hash that its password matched
 	bySCRAM     struct{ *hash }     // the verifier that its proof matched
@@ -28,7 +29,7 @@ func (auth *Authenticator) StillValid(c *broker.Client) bool {
 	d := auth.now.Load()
 	chain := d.methodsOf(c.Listener)
 	has := func(name string) bool {
-		return slices.ContainsFunc(chain, func(m method) bool { return m.name() == name }) && auth.objects(c.Username, name, c) == ""
+		return slices.ContainsFunc(chain, func(m method) bool { return m.name() == name }) && auth.refusalReason(c.Username, name, c) == ""
 	}
 	if has(noMethod) {
 		return true
@@ -62,7 +63,7 @@ func (auth *Authenticator) StillValid(c *broker.Client) bool {
 	return (c.FromCertificate && has(Certificate)) || (c.Username == "" && has(Anonymous))
 }
 
-// givesSameRoles reports whether the listener of a client with a certificate gives the roles that it gave.
+// givesSameRoles reports whether a client identified by a certificate would still get the same roles from its listener.
 func (d *methodSet) givesSameRoles(c *broker.Client) bool {
 	var gave []string
 	if p, ok := c.Grant.(*acl.Policy); ok {
@@ -98,7 +99,7 @@ func sameKey(a, b any) bool {
 	return ok && public.Equal(b)
 }
 
-// files returns what the methods have read last. It is only compared.
+// files returns pointers to the loaded users and token keys. Callers compare two results to detect a reload.
 func (auth *Authenticator) files() (read [2]any) {
 	d := auth.now.Load()
 	if d.users != nil {

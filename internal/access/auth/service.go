@@ -32,9 +32,10 @@ type ServiceOptions struct {
 	TokenFile string `key:"token_file,file"`
 	// Longest time for a request. After it the client is told to try again (MQTT 5: reason code 0x88).
 	Timeout time.Duration `key:"timeout" default:"3s" range:"10ms..1m"`
-	// Number of simultaneous requests. Four times as many clients may wait; others are told that the server is busy.
+	// Number of simultaneous requests. Four times as many clients may wait; further clients are told that the server is
+	// busy.
 	Requests int `key:"requests" default:"32" range:"1..10000"`
-	// Longest time for which an answer that allows this is reused. 0: never.
+	// Longest time for which an answer is cached, if the service allows caching. 0: never.
 	Cache time.Duration `key:"cache" default:"5m" range:"0..24h"`
 }
 
@@ -43,7 +44,7 @@ type service struct {
 	o       ServiceOptions
 	log     *slog.Logger
 	web     *httpRequests
-	files   follow.Files // that of the token, if any
+	files   follow.Files // the token file, if any
 	bearer  atomic.Value // string: the token
 	cache   *cache[answer]
 	breaker breaker
@@ -192,7 +193,8 @@ func (s *service) ask(body []byte) (a answer, keep time.Duration, err error) {
 	return parseDecision(text, time.Now())
 }
 
-// parseDecision parses an answer. An invalid one refuses the client.
+// parseDecision parses the service's response. keep is how long it may be cached. An invalid response is an error, so
+// the client is not admitted.
 func parseDecision(text []byte, now time.Time) (a answer, keep time.Duration, err error) {
 	var d serviceAnswer
 	if err := json.Unmarshal(text, &d); err != nil || d.Allow == nil {
@@ -225,7 +227,7 @@ func parseDecision(text []byte, now time.Time) (a answer, keep time.Duration, er
 	return a, keep, nil
 }
 
-// toDuration converts seconds from the service.
+// toDuration converts a number of seconds from the service to a Duration, clamped to between 0 and 1e9 seconds.
 func toDuration(seconds float64) time.Duration {
 	if !(seconds > 0) { // also NaN
 		return 0
@@ -233,8 +235,8 @@ func toDuration(seconds float64) time.Duration {
 	return time.Duration(min(seconds, 1e9) * float64(time.Second))
 }
 
-// breaker stops requests after several failures in a row, for a time that doubles. Then a single request tests whether
-// the service works again.
+// breaker is a circuit breaker. After several consecutive failures it pauses requests, doubling the pause with each
+// further failure. After a pause, a single request tests whether the service works again.
 type breaker struct {
 	mu     sync.Mutex
 	failed int
@@ -248,7 +250,7 @@ const (
 	maxBreakerPause = 30 * time.Second
 )
 
-// closed reports whether a request may be sent.
+// closed reports whether the circuit is closed, that is, whether a request may be sent.
 func (f *breaker) closed() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

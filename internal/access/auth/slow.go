@@ -52,15 +52,15 @@ func newRefusalDelay(base, limit time.Duration) *refusalDelay {
 	}
 }
 
-// admits reports whether an address may try now. With many delayed refusals it may not, or else it could try any
-// number of passwords in parallel.
+// admits reports whether an address may attempt to authenticate. An address with many pending refusals may not, since
+// it could otherwise defeat the delay by guessing in parallel.
 func (s *refusalDelay) admits(addr string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.from[addr] < maxFromAddr
 }
 
-// refuse counts a failed attempt, and calls then after the delay.
+// refuse counts a failed attempt, and runs the callback after the resulting delay.
 func (s *refusalDelay) refuse(addr, user string, then func()) {
 	if s.base == 0 {
 		then()

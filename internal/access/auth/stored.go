@@ -14,7 +14,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// Stored is what an Authenticator knows about stored users. In the zero value there are none.
+// Stored gives an Authenticator access to the stored users. The zero value means that there are none.
 type Stored struct {
 	Table *identity.Table
 	// OnlyMarkedPlain refuses users that are not marked Plain on network listeners without encryption.
@@ -30,17 +30,18 @@ func (s *Stored) user(name string) *identity.User {
 	return s.Table.User(name)
 }
 
-// IsOfFile reports whether a stored user only adds roles and settings to a user of the password file. That file still
-// has the password, and decides whose the sessions are.
+// IsOfFile reports whether a stored user merely adds roles and settings to a user in the password file. The file then
+// holds the password and determines who owns the sessions.
 func IsOfFile(u *identity.User) bool { return u.Password == "" }
 
-// storedUsers is the method Identity.
+// storedUsers implements the Identity method, which checks the passwords of stored users.
 type storedUsers struct{ auth *Authenticator }
 
 func (storedUsers) name() string                  { return Identity }
 func (storedUsers) supports(enhanced string) bool { return enhanced == "" }
 
-// check chooses between the fast and the slow hash by the password alone, so that its time reveals no user.
+// check verifies a stored user's password. The form of the password alone selects the fast or the slow hash, so that
+// timing does not reveal which users exist.
 func (m storedUsers) check(r *request, done func(answer)) {
 	s := &m.auth.stored
 	if s.Table == nil || r.user == "" || len(r.Password) == 0 || len(r.Password) > maxPassword {
@@ -61,7 +62,9 @@ func (m storedUsers) check(r *request, done func(answer)) {
 		done(x)
 	}
 	if identity.IsGenerated(r.Password) {
-		if isNew, isOld := identity.MatchesFast(texts[0], r.Password), identity.MatchesFast(texts[1], r.Password); isNew || isOld {
+		isNew := identity.MatchesFast(texts[0], r.Password)
+		isOld := identity.MatchesFast(texts[1], r.Password)
+		if isNew || isOld {
 			done(s.accept(u, isNew))
 		} else {
 			pass(answer{})
@@ -100,9 +103,10 @@ func (s *Stored) accept(u *identity.User, isNew bool) answer {
 	return answer{verdict: yes, proof: byStored{u}}
 }
 
-// objects returns why a stored user may not connect although a method has accepted it, or "". Another method needs the
-// user's consent. Otherwise an issuer of tokens or certificates could act as any device.
-func (s *Stored) objects(name, method string, c *broker.Client) string {
+// refusalReason returns why a stored user may not connect even though method accepted the credentials, or "" if it may.
+// Any method other than Identity must be listed in the user's record; otherwise an issuer of tokens or certificates
+// could impersonate any device.
+func (s *Stored) refusalReason(name, method string, c *broker.Client) string {
 	switch u := s.user(name); {
 	case u == nil && s.bars(name, method):
 		return "a stored user of this name was removed; add it again with the method " + method
@@ -120,7 +124,7 @@ func (s *Stored) objects(name, method string, c *broker.Client) string {
 	return ""
 }
 
-// bars reports whether the removal of a user keeps a method from vouching for its name.
+// bars reports whether method may no longer authenticate name because a stored user of that name was removed.
 func (s *Stored) bars(name, method string) bool {
 	if s.Table == nil {
 		return false
@@ -129,10 +133,11 @@ func (s *Stored) bars(name, method string) bool {
 	return r != nil && slices.Contains(r.Barred, method)
 }
 
-// vouched is the Client.Proof of a client whose name another method has confirmed, while there can be stored users. It
-// ties the connection and its session to the user of that time, although the credentials may outlive that user.
+// vouched is the Client.Proof of a client that was authenticated by a method other than Identity while stored users are
+// enabled. It ties the connection and its session to the user who had the name at that moment, because a token or
+// certificate may outlive the user.
 type vouched struct {
-	proof any    // of that method
+	proof any    // the method's own proof
 	id    string // for broker.UserKeeper
 }
 
@@ -152,13 +157,14 @@ func (s *Stored) vouch(name, method string, proof any) any {
 	return vouched{proof, unstoredID + strconv.FormatUint(version, 10)}
 }
 
-// isCurrent reports whether a user still has a password that it had.
+// isCurrent reports whether the given user still exists and still has hash as its current or old password.
 func (s *Stored) isCurrent(was *identity.User, hash string) bool {
 	u := s.user(was.Name)
 	return u != nil && u.ID == was.ID && (u.Password == hash || u.OldPassword == hash)
 }
 
-// The beginnings of identifiers for broker.UserKeeper. Those of the password file begin with hex digits.
+// Prefixes of user identifiers for broker.UserKeeper. Identifiers from the password file start with a hex digit
+// instead.
 const (
 	storedID   = "s" // the ID of a stored user follows
 	unstoredID = "n" // no stored user had the name at the version that follows
@@ -166,7 +172,7 @@ const (
 
 func storedIDOf(u *identity.User) string { return storedID + strconv.FormatUint(u.ID, 10) }
 
-// userID returns the identifier of a client's user, or "" if that is not stored.
+// userID returns the identifier of the client's user, or "" if the stored users do not determine it.
 func (s *Stored) userID(c *broker.Client) string {
 	var u *identity.User
 	switch by := c.Proof.(type) {
@@ -188,7 +194,8 @@ func (s *Stored) userID(c *broker.Client) string {
 	return storedIDOf(u)
 }
 
-// state returns what has become of a user. ok is false if the stored users say nothing about it.
+// state reports whether the user with the given name and identifier exists, is disabled or was deleted. ok is false if
+// the password file must decide.
 func (s *Stored) state(name, id string) (_ broker.UserState, ok bool) {
 	u := s.user(name)
 	stored := strings.HasPrefix(id, storedID)
@@ -210,7 +217,7 @@ func (s *Stored) state(name, id string) (_ broker.UserState, ok bool) {
 	return broker.UserExists, true
 }
 
-// FileID returns the identity.User.FileID for a hash from a password file, or "" for another one.
+// FileID returns the identity.User.FileID for a password-file hash, or "" if hash is not in a password-file format.
 func FileID(hash string) string {
 	h, err := parseHash(hash)
 	if err != nil {
@@ -231,13 +238,13 @@ func HashChosen(password []byte) (string, error) {
 	return hashFor(Argon2id, password, nil)
 }
 
-// Matches reports whether a password has the hash of a stored user. It may take long.
+// Matches reports whether password matches a stored user's hash. It may be slow.
 func Matches(hash string, password []byte) bool {
 	h, err := parseHash(hash)
 	return (err == nil && h.matches(password)) || identity.MatchesFast(hash, password)
 }
 
-// CheckHash returns an error unless a stored user can have a hash.
+// CheckHash returns an error unless text is a valid password hash for a stored user.
 func CheckHash(text string) error {
 	if identity.IsFastHash(text) {
 		return nil

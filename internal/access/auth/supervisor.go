@@ -18,14 +18,16 @@ const (
 	supervisorProtocol = "home-assistant"
 	supervisorURL      = "http://supervisor/auth" // within the machine
 
-	// Only these words distinguish the answer of a starting Supervisor from an older version's refusal of a password.
+	// supervisorNotReady appears in the response of a Supervisor that is still starting. Nothing else distinguishes
+	// that response from an older Supervisor's refusal of a password.
 	supervisorNotReady = "not ready"
 
 	// The users of Home Assistant have no rules of their own, and their devices use topics of every kind.
 	supervisorRules = `[{"name": "user of Home Assistant", "allow": "both", "topics": ["#"]}, {"allow": "subscribe", "topics": ["$SYS/#"]}]`
 )
 
-// askSupervisor is ask for the Supervisor, which answers by its status.
+// askSupervisor sends a login to Home Assistant's Supervisor, which signals a refusal by its HTTP status. keep is how
+// long the answer may be cached.
 func (s *service) askSupervisor(body []byte) (a answer, keep time.Duration, err error) {
 	text, err := s.web.do(poster.Request{
 		URL: s.o.URL, ContentType: "application/json", Body: body, MaxAnswer: maxDecision,
@@ -49,16 +51,22 @@ func (s *service) askSupervisor(body []byte) (a answer, keep time.Duration, err 
 	return answer{verdict: yes, proof: byService{}, grant: grant}, s.o.Cache, err
 }
 
-// objects is Stored.objects, and also refuses another spelling of a stored or removed name if Home Assistant has
-// accepted it. Home Assistant trims names and folds their case, so its user could avoid the stored one that way.
-func (auth *Authenticator) objects(name, method string, c *broker.Client) string {
+// refusalReason returns why a user may not connect even though method accepted the credentials, or "" if it may.
+//
+// Besides applying the stored user's settings, it refuses a name accepted by Home Assistant that is a different
+// spelling of a stored or removed name. Home Assistant trims names and ignores case, so a client could otherwise bypass
+// those settings.
+func (auth *Authenticator) refusalReason(name, method string, c *broker.Client) string {
 	s := &auth.stored
-	why := s.objects(name, method, c)
-	if why != "" || method != Service || auth.now.Load().o.Service.Protocol != supervisorProtocol || s.Table == nil || s.user(name) != nil {
+	if why := s.refusalReason(name, method, c); why != "" {
 		return why
 	}
+	byHomeAssistant := method == Service && auth.now.Load().o.Service.Protocol == supervisorProtocol
+	if !byHomeAssistant || s.Table == nil || s.user(name) != nil {
+		return ""
+	}
 	name = comparableName(name)
-	for u := range s.Table.Users { // a home has few
+	for u := range s.Table.Users { // a linear search is enough for the users of one home
 		if strings.EqualFold(comparableName(u.Name), name) {
 			return "Home Assistant takes this name for " + quote(u.Name) + ", which is a stored user"
 		}
@@ -71,11 +79,13 @@ func (auth *Authenticator) objects(name, method string, c *broker.Client) string
 	return ""
 }
 
-// longFolds has the Latin letters that Python folds to several, unlike strings.EqualFold.
+// longFolds expands the Latin letters that Python's case folding turns into several letters. strings.EqualFold does not
+// do that.
 var longFolds = strings.NewReplacer("ß", "ss", "ẞ", "ss", "İ", "i\u0307", "ﬀ", "ff", "ﬁ", "fi", "ﬂ", "fl", "ﬃ", "ffi", "ﬄ", "ffl",
 	"ﬅ", "st", "ﬆ", "st")
 
-// comparableName prepares a name for strings.EqualFold. Python also counts some control characters as spaces.
+// comparableName normalizes a name so that strings.EqualFold compares it as Home Assistant does. It also trims control
+// characters, because Python treats some of them as white space.
 func comparableName(name string) string {
 	return longFolds.Replace(strings.TrimFunc(name, func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) }))
 }

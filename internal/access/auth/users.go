@@ -29,7 +29,7 @@ const maxFaults = 50
 type users struct {
 	byName map[string]*hash
 	all    []*hash      // sorted by name
-	bad    fault.Faults // invalid lines, and those that a later line replaces
+	bad    fault.Faults // invalid lines, and lines overridden by a later line
 	key    []byte       // selects the stand-in for a user who does not exist
 
 	lines   map[string]int             // by user
@@ -40,9 +40,9 @@ type users struct {
 // hasLine reports whether the file has a line for the user, valid or not.
 func (u *users) hasLine(name string) bool { return u.byName[name] != nil || u.invalid[name] }
 
-// parseUsers parses a password file: lines USER:HASH, empty lines and comments that begin with #. An invalid line
-// disables its user, even if there is a valid one, too, and no other user. If a user has several valid lines, the last
-// one counts, as with Mosquitto. The faults are the invalid and the replaced lines, at most maxFaults.
+// parseUsers parses a password file, which consists of USER:HASH lines, empty lines and # comments. An invalid line
+// disables only its own user, even if that user also has a valid line. If a user has several valid lines, the last
+// wins, as in Mosquitto. The faults list up to maxFaults invalid or overridden lines.
 func parseUsers(name string, file, key []byte) (*users, fault.Faults) {
 	u := &users{byName: map[string]*hash{}, key: key, invalid: map[string]bool{}, deleted: map[string][][idBytes]byte{}}
 	var faults fault.Faults
@@ -92,8 +92,8 @@ func parseUsers(name string, file, key []byte) (*users, fault.Faults) {
 	return u, faults
 }
 
-// parseLine parses one line. Without a hash and an error the line is empty or a comment. For an invalid line it
-// returns the user if possible.
+// parseLine parses one line of a password file. For an empty line or a comment, both h and err are nil. For an invalid
+// line, it still returns the user name if possible.
 func parseLine(line string) (user string, h *hash, err error) {
 	if strings.TrimSpace(line) == "" || strings.HasPrefix(line, "#") {
 		return "", nil, nil
@@ -143,8 +143,8 @@ func checkUser(name string) error {
 	return nil
 }
 
-// find returns the hash to compare a password with. For an unknown user it is the hash of another one, always the
-// same for a name, so that the answer takes as long. It is nil only if the file has no users.
+// find returns the hash to check a password against. For an unknown user it returns another user's hash, always the
+// same for a given name, so that timing does not reveal which users exist. h is nil only if the file has no users.
 func (u *users) find(name string) (h *hash, known bool) {
 	if h := u.byName[name]; h != nil {
 		return h, true
@@ -163,8 +163,8 @@ func readFault(file, what string, err error) fault.Faults {
 	return fault.Faults{{Where: file, What: "cannot read " + what + ": " + err.Error(), Hint: readable.Hint(file, err)}}
 }
 
-// loadUsers reads a password file. An empty file is an error, because it is more likely truncated than meant to
-// refuse everybody; a comment says the latter.
+// loadUsers reads a password file. An empty file is an error, because it was probably truncated. A file that is meant
+// to refuse everybody must contain a comment.
 func loadUsers(name string, key []byte) (*users, error) {
 	text, err := readable.File(name, maxFile)
 	if err != nil {

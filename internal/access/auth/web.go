@@ -48,7 +48,7 @@ func warnUnencrypted(to, what string, log *slog.Logger) {
 	}
 }
 
-// run starts a goroutine. It returns false, without calling f, if web is closed.
+// run calls f in a new goroutine. It returns false, without calling f, if w is closed.
 func (w *httpRequests) run(f func()) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -59,7 +59,7 @@ func (w *httpRequests) run(f func()) bool {
 	return true
 }
 
-// statusError is an answer with another status than 200.
+// statusError is an HTTP response with a status other than 200.
 type statusError struct {
 	code int
 	text string

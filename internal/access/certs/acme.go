@@ -24,8 +24,8 @@ import (
 type ACMEOptions struct {
 	Domains []string // at least one; the first is the default for clients that request no known name
 	Email   string   // for messages from the authority; optional
-	// Directory is the URL of the authority. Default: Let's Encrypt. CA is a PEM file with the authorities that are
-	// trusted for that URL. Default: those of the system.
+	// Directory is the URL of the authority; the default is Let's Encrypt. CA is a PEM file with the root certificates
+	// to trust for that URL; the default is the system's roots.
 	Directory, CA string
 	// Cache is a directory for the account's key and the certificates. It is created with mode 0700 if necessary.
 	Cache  string
@@ -68,7 +68,8 @@ func NewACME(o ACMEOptions) (*ACME, error) {
 	return i, nil
 }
 
-// stoppable makes requests end with Run, because a Manager has no other way to end them.
+// stoppable is a RoundTripper that cancels its requests when the context of ACME.Run is done. An autocert.Manager
+// offers no other way to cancel them.
 type stoppable struct {
 	i *ACME
 	http.RoundTripper
@@ -84,8 +85,8 @@ func (m stoppable) RoundTrip(r *http.Request) (*http.Response, error) {
 	return m.RoundTripper.RoundTrip(r.WithContext(ctx))
 }
 
-// Challenges answers the authority's HTTP requests on port 80. Without it, the authority must reach a listener of a
-// Set on port 443.
+// Challenges returns the handler for the authority's HTTP challenges on port 80. If it is not served, the authority
+// must be able to reach a TLS listener on port 443.
 func (i *ACME) Challenges() http.Handler {
 	h := i.m.HTTPHandler(http.NotFoundHandler())
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -112,7 +113,7 @@ func (i *ACME) Run(ctx context.Context) {
 	}
 }
 
-// fetch gets the certificates from the cache or from the authority.
+// fetch gets each domain's certificate from the cache or the authority, and reports whether it got them all.
 func (i *ACME) fetch() (all bool) {
 	next := map[string]*tls.Certificate{}
 	all = true
@@ -169,9 +170,9 @@ func (i *ACME) list() (all []Certificate) {
 // 8737).
 func isChallenge(protocols []string) bool { return slices.Equal(protocols, []string{acme.ALPNProto}) }
 
-// answer returns the TLS configuration for that check. It does not ask for a client certificate, because the
-// authority has none. Such connections must not be served, see Identify.
-func (i *ACME) answer() *tls.Config {
+// challengeConfig returns the TLS configuration for a TLS-ALPN challenge. It does not ask for a client certificate,
+// because the authority has none. Such a connection must not be used for MQTT; see Identify.
+func (i *ACME) challengeConfig() *tls.Config {
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS12,
 		GetCertificate:         i.m.GetCertificate,

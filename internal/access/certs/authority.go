@@ -19,9 +19,10 @@ import (
 type Records interface {
 	// Get returns a record. Its version is 0 if there is none.
 	Get(name string) (value []byte, version uint64, err error)
-	// Put replaces the record that has this version, and fails if it has another.
+	// Put replaces a record. It fails unless the record's current version equals version.
 	Put(ctx context.Context, name string, value []byte, version uint64) error
-	// HasUsers reports whether users are stored beside the records. Their devices were told to trust these keys.
+	// HasUsers reports whether the same store also holds users. If so, their devices were told to trust the authority's
+	// keys.
 	HasUsers() (bool, error)
 }
 
@@ -40,8 +41,8 @@ type AuthorityOptions struct {
 	Logger *slog.Logger
 }
 
-// Authority is an Issuer that signs the server's certificate itself. Devices trust its certificate, or pin the server's
-// public key, so neither ever changes, except in JoinAuthority.
+// Authority is an Issuer that signs the server's certificate itself. Devices either trust the authority's certificate
+// or pin the server's public key, so both stay fixed. Only JoinAuthority can replace them.
 type Authority struct {
 	o       AuthorityOptions
 	now     atomic.Pointer[issued]
@@ -49,7 +50,7 @@ type Authority struct {
 	failure string                   // the last one that was logged
 }
 
-// issued is the server's certificate with that of its authority.
+// issued holds the server's certificate and the root certificate that signed it.
 type issued struct {
 	server tls.Certificate
 	root   *x509.Certificate
@@ -64,8 +65,9 @@ const (
 // NewAuthority returns an Authority that has no certificate before Start.
 func NewAuthority(o AuthorityOptions) *Authority { return &Authority{o: o} }
 
-// Start reads or creates the keys and the certificate. The task that it returns renews the certificate until its
-// context is done. Failures are logged, and the task tries again. changed tells it that the records have changed.
+// Start loads or creates the keys and the server's certificate. It returns a task that keeps renewing the certificate
+// until its context is done, logging and retrying any failures. A value on changed makes the task read the records
+// again.
 func (a *Authority) Start(ctx context.Context, r Records, changed <-chan struct{}) (task func(context.Context)) {
 	wait := a.check(ctx, r)
 	if s := a.now.Load(); s != nil && hasRSA(s.server) == a.o.ECDSA {
@@ -84,7 +86,7 @@ func (a *Authority) Start(ctx context.Context, r Records, changed <-chan struct{
 	}
 }
 
-// check does what is due, and returns when to call it again.
+// check renews the certificate if necessary, and returns the delay until the next check.
 func (a *Authority) check(ctx context.Context, r Records) time.Duration {
 	err := a.renew(ctx, r, time.Now())
 	if err == nil {
@@ -102,8 +104,9 @@ func (a *Authority) check(ctx context.Context, r Records) time.Duration {
 	return renewAgain
 }
 
-// renew puts the stored certificate into effect. It replaces one that ends soon, or lacks a name. The new certificate
-// takes effect even if it cannot be stored, so that a full disk shuts no device out. A later call stores it.
+// renew activates the stored certificate, and replaces it if it expires soon or lacks one of the server's names. The
+// new certificate takes effect even if it cannot be stored, so that a full disk does not lock devices out. A later call
+// stores it.
 func (a *Authority) renew(ctx context.Context, r Records, now time.Time) error {
 	k, err := a.keys(ctx, r, now)
 	if err != nil {
@@ -133,15 +136,16 @@ func (a *Authority) renew(ctx context.Context, r Records, now time.Time) error {
 	return nil
 }
 
-// put stores a record within a time limit. Creating keys has no limit, because a small processor may take a minute.
+// put stores a record, with a timeout. The timeout deliberately excludes key generation, which can take a minute on a
+// slow processor.
 func put(ctx context.Context, r Records, name string, value []byte, version uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	return r.Put(ctx, name, value, version)
 }
 
-// current returns the certificate in effect, or else puts the stored one into effect. It returns nil if these keys have
-// signed neither.
+// current returns the active certificate if k signed it. Otherwise it activates and returns the stored certificate, or
+// returns nil if k did not sign that either.
 func (a *Authority) current(k *authorityKeys, stored []byte) *x509.Certificate {
 	if s := a.now.Load(); s != nil && s.root.Equal(k.root) {
 		return s.server.Leaf
@@ -203,11 +207,11 @@ func (a *Authority) keys(ctx context.Context, r Records, now time.Time) (*author
 	return parseKeys(text)
 }
 
-// KeysKey is the key of the record with the private keys of the authority.
+// KeysKey is the catalog key under which the authority's private keys are stored.
 const KeysKey = RecordPrefix + keysRecord
 
-// JoinAuthority gives a cluster the keys of a single broker that joins it, unless devices rely on the cluster's. An
-// empty node may have created those a moment ago.
+// JoinAuthority copies the authority keys of a standalone broker to the cluster that it joins, unless devices already
+// rely on the cluster's keys. Merely having keys is not enough, since an empty node may have just generated them.
 func JoinAuthority(ctx context.Context, broker, cluster Records) error {
 	ours, version, err := broker.Get(keysRecord)
 	if version == 0 {
@@ -232,8 +236,9 @@ func JoinAuthority(ctx context.Context, broker, cluster Records) error {
 	}
 }
 
-// displaces reports whether the broker's keys replace the cluster's. Without users on either side the older ones win,
-// because a device may have pinned them.
+// displaces reports whether the broker's keys (ours) should replace the cluster's keys (theirs). The side that has
+// users wins, and the cluster wins if both do. If neither does, the older keys win, because a device may have pinned
+// them.
 func displaces(broker, cluster Records, ours, theirs []byte) (bool, error) {
 	oursUsed, errOurs := broker.HasUsers()
 	theirsUsed, errTheirs := cluster.HasUsers()
@@ -261,8 +266,8 @@ func (a *Authority) use(k *authorityKeys, c *x509.Certificate) {
 	}
 }
 
-// FirstAddresses returns the addresses that the server had first, without loopback. They come from the certificate that
-// was stored before Start, or else from the first new certificate that had an address.
+// FirstAddresses returns the server's initial IP addresses, excluding loopback. They come from the certificate stored
+// before Start or, failing that, from the first new certificate that had an address.
 func (a *Authority) FirstAddresses() []string {
 	if first := a.first.Load(); first != nil {
 		return *first
@@ -270,7 +275,8 @@ func (a *Authority) FirstAddresses() []string {
 	return nil
 }
 
-// Issued returns the server's certificate, and that of the authority as PEM. Both are empty if there are none yet.
+// Issued returns the server's certificate, and the authority's certificate as PEM. It returns nil and "" if nothing has
+// been issued yet.
 func (a *Authority) Issued() (server *x509.Certificate, root string) {
 	s := a.now.Load()
 	if s == nil {

@@ -21,18 +21,19 @@ import (
 // maxNameBytes is the length of the longest user name or client identifier from a certificate, in bytes.
 const maxNameBytes = 1024
 
-// Template creates a text from the fields of a certificate.
+// Template builds a string, such as a user name, from the fields of a certificate.
 type Template struct {
 	parts      []part
 	separators string // characters between fields, which no field may contain
 }
 
-// part is a field, or literal text if its name is "".
+// part is one piece of a Template: a certificate field, or literal text if field is "".
 type part struct{ field, text string }
 
-// Fields returns the fields of a template: cn, o, ou, uid and sn (serialNumber) of the subject, san.dns, san.email,
-// san.uri and san.ip of the alternative names, and serial and fingerprint (SHA-256), both hexadecimal, of the
-// certificate.
+// Fields returns the field names that a template can use:
+//   - from the subject: cn, o, ou, uid and sn (serialNumber)
+//   - from the alternative names: san.dns, san.email, san.uri and san.ip
+//   - from the certificate itself, in hexadecimal: serial and fingerprint (SHA-256)
 func Fields() []string {
 	return []string{"cn", "o", "ou", "uid", "sn", "san.dns", "san.email", "san.uri", "san.ip", "serial", "fingerprint"}
 }
@@ -151,8 +152,8 @@ func first[T any](all []T) string {
 	return fmt.Sprint(all[0])
 }
 
-// subject returns the only value of an attribute of the subject. Programs differ in which of several values counts,
-// so these are an error.
+// subject returns the value of an attribute in the certificate's subject. A repeated attribute is an error, because
+// programs disagree on which value counts.
 func subject(c *x509.Certificate, oid asn1.ObjectIdentifier) (string, error) {
 	found := ""
 	for _, a := range c.Subject.Names {
@@ -171,9 +172,8 @@ func subject(c *x509.Certificate, oid asn1.ObjectIdentifier) (string, error) {
 	return found, nil
 }
 
-// Identify returns the user name and the client identifier that the templates create from the client's certificate.
-// "" leaves the choice to the client. That includes both for a client without a certificate, if certificates are
-// optional.
+// Identify derives a user name and a client identifier from the client's certificate, using the configured templates.
+// An empty result means that the client chooses that value itself. Both are empty if the client sent no certificate.
 func (s *Set) Identify(cs *tls.ConnectionState) (username, clientID string, err error) {
 	p := s.now.Load()
 	if cs != nil && cs.NegotiatedProtocol == acme.ALPNProto {

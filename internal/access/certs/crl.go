@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// lists are the revocation lists of a set by issuer. nil: there are none.
+// lists holds the revocation lists of a Set, by issuer. A nil *lists means that none are configured.
 type lists struct {
 	by      map[issuer][]*list // without a key if the issuer is an intermediate authority that only clients send
 	lenient bool
@@ -31,7 +31,7 @@ func issuerOf(c *x509.Certificate) issuer {
 type list struct {
 	file    string
 	next    time.Time
-	urls    []string        // it covers only certificates with one of them; none: all
+	urls    []string        // the distribution points that the list covers; empty means all
 	revoked map[string]bool // by the bytes of the serial number
 
 	// signed is nil if the signature has been checked. Otherwise signers remembers the result for each issuer.
@@ -39,7 +39,7 @@ type list struct {
 	signers sync.Map
 }
 
-// issuedBy returns the lists of an authority, which must be part of a verified chain.
+// issuedBy returns the revocation lists signed by authority, which must be part of a verified chain.
 func (ls *lists) issuedBy(authority *x509.Certificate) []*list {
 	id := issuerOf(authority)
 	all := slices.Clip(ls.by[id])
@@ -56,7 +56,7 @@ func (ls *lists) issuedBy(authority *x509.Certificate) []*list {
 	return all
 }
 
-// lists reads the lists and adds them to the digest.
+// lists loads the configured revocation lists, and writes their content to the digest h.
 func (l *loader) lists(authorities []*x509.Certificate, h hash.Hash) *lists {
 	if len(l.o.CRL) == 0 {
 		return nil
@@ -130,7 +130,7 @@ func (l *loader) list(ls *lists, file string, der []byte, authorities []*x509.Ce
 		if l.o.Lenient {
 			then = ", and is used until there is a newer one"
 		}
-		l.terms = append(l.terms, expiry{
+		l.expiries = append(l.expiries, expiry{
 			file:        file,
 			what:        "the revocation list of " + signerName,
 			end:         r.NextUpdate,
@@ -157,19 +157,19 @@ func hasCritical(entry x509.RevocationListEntry) bool {
 	return slices.ContainsFunc(entry.Extensions, func(e pkix.Extension) bool { return e.Critical })
 }
 
-// revoked reports whether another authority has revoked this one.
+// revoked reports whether one of the authorities has revoked c, which is itself an authority's certificate.
 func (ls *lists) revoked(c *x509.Certificate, authorities []*x509.Certificate) bool {
 	if ls == nil {
 		return false
 	}
 	return slices.ContainsFunc(authorities, func(a *x509.Certificate) bool {
-		_, revoked := ls.of(a, c)
+		_, revoked := ls.lookup(a, c)
 		return revoked && bytes.Equal(a.RawSubject, c.RawIssuer) && c.CheckSignatureFrom(a) == nil
 	})
 }
 
-// check returns an error if a client's certificate is revoked, or if that is unknown, on every chain to an
-// authority. It runs in each handshake, also if a session is resumed.
+// check returns an error unless at least one of the client's verified chains passes the revocation check. It runs in
+// every handshake, including session resumption.
 func (ls *lists) check(s *tls.ConnectionState, now time.Time) error {
 	if len(s.PeerCertificates) == 0 {
 		return nil // a certificate is optional here, or else the handshake has already failed
@@ -183,13 +183,14 @@ func (ls *lists) check(s *tls.ConnectionState, now time.Time) error {
 	return err
 }
 
-// chain checks the certificates of a chain below the authority.
+// chain returns an error if any certificate below the root is revoked. Unless ls is lenient, each of them must also be
+// covered by an up-to-date list.
 func (ls *lists) chain(chain []*x509.Certificate, now time.Time) error {
 	if err := ls.revokes(chain); err != nil || ls.lenient {
 		return err
 	}
 	for i := range chain[:len(chain)-1] {
-		switch x, _ := ls.of(chain[i+1], chain[i]); {
+		switch x, _ := ls.lookup(chain[i+1], chain[i]); {
 		case x == nil && len(ls.issuedBy(chain[i+1])) > 0:
 			return fmt.Errorf("client certificate: the revocation lists of %s are for certificates with other distribution points",
 				name(chain[i+1]))
@@ -203,7 +204,7 @@ func (ls *lists) chain(chain []*x509.Certificate, now time.Time) error {
 	return nil
 }
 
-// clientCheck contains the authorities and their lists, for clients that are already connected.
+// clientCheck holds the trusted authorities and revocation lists against which connected clients are checked again.
 type clientCheck struct {
 	asked Clients
 	roots map[issuer]bool // the current authorities
@@ -240,7 +241,7 @@ func (ls *lists) revokes(chain []*x509.Certificate) error {
 		return nil
 	}
 	for i, c := range chain[:len(chain)-1] {
-		if _, revoked := ls.of(chain[i+1], c); revoked {
+		if _, revoked := ls.lookup(chain[i+1], c); revoked {
 			return fmt.Errorf("client certificate: %s, serial number %s, is revoked", name(c), c.SerialNumber.Text(16))
 		}
 	}

@@ -6,8 +6,8 @@ import (
 	"encoding/asn1"
 )
 
-// parseList is x509.ParseRevocationList, and also reads version 1, which OpenSSL writes without `crlnumber`. Such a
-// list is one of version 2 without the field for the version.
+// parseList parses a DER revocation list. It also accepts version 1, which OpenSSL writes when `crlnumber` is not
+// configured and which crypto/x509 rejects. Such a list is converted to version 2 by inserting the version field.
 func parseList(der []byte) (*x509.RevocationList, error) {
 	r, refusal := x509.ParseRevocationList(der)
 	if refusal == nil {

@@ -25,8 +25,8 @@ type issuingPoint struct {
 
 var errPartial = errors.New("it covers only some kinds of its issuer's certificates")
 
-// scope returns the distribution points that a list covers; none: all certificates of its issuer. A list with other
-// limits is an error.
+// scope returns the distribution points that a revocation list covers. An empty result means all certificates of the
+// issuer. Any other restriction of the list's scope is an error.
 func scope(extensions []pkix.Extension) (urls []string, err error) {
 	for _, e := range extensions {
 		if !e.Id.Equal(issuingPointID) {
@@ -64,9 +64,9 @@ func (x *list) overlaps(y *list) bool {
 	return (len(x.urls) == 0 && len(y.urls) == 0) || slices.ContainsFunc(x.urls, func(u string) bool { return slices.Contains(y.urls, u) })
 }
 
-// of returns what an issuer's lists say about one of its certificates: whether a list covers it, when the last of
-// these expires, and whether the certificate is revoked.
-func (ls *lists) of(by *x509.Certificate, c *x509.Certificate) (newest *list, revoked bool) {
+// lookup looks up c in the revocation lists of its issuer. It returns the covering list that expires last, or nil if no
+// list covers c, and whether c is revoked.
+func (ls *lists) lookup(by *x509.Certificate, c *x509.Certificate) (newest *list, revoked bool) {
 	for _, x := range ls.issuedBy(by) {
 		if !x.covers(c) {
 			continue

@@ -18,8 +18,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
 )
 
-// maxFile is the size of the largest file that is read. The usual authorities take a twentieth of it, but revocation
-// lists can be long.
+// maxFile limits the size of the files that are read. It is about twenty times the usual bundle of authorities, because
+// revocation lists can be long.
 const maxFile = 32 << 20
 
 // loader reads one set of files.
@@ -29,12 +29,12 @@ type loader struct {
 	seen     follow.Files
 	faults   fault.Faults
 	warnings []string
-	terms    []expiry
+	expiries []expiry
 
 	authorities []*x509.Certificate // from Options.Chain
 }
 
-// load reads and checks a whole set. It returns no snapshot if there is an error. seen is the state of all files
+// load reads and validates all files named in o. p is nil if there are faults. seen is the state of the files just
 // before they were read.
 func load(o Options, now time.Time) (p *snapshot, seen follow.Files, faults fault.Faults) {
 	l := loader{o: o, now: now}
@@ -64,7 +64,7 @@ func load(o Options, now time.Time) (p *snapshot, seen follow.Files, faults faul
 	} else if len(o.Certificates) == 0 {
 		l.fault("", "no certificate is configured", "")
 	}
-	p.others = o.OtherProtocols
+	p.otherProtocols = o.OtherProtocols
 	if o.RSAKeyExchange {
 		c.CipherSuites = withRSA()
 		if o.Issuer == nil && len(c.Certificates) > 0 && !slices.ContainsFunc(c.Certificates, hasRSA) {
@@ -72,23 +72,24 @@ func load(o Options, now time.Time) (p *snapshot, seen follow.Files, faults faul
 		}
 	}
 	p.trust = l.clients(c, &p.clients)
-	p.user, p.id = l.template("user name", o.Username), l.template("client identifier", o.ClientID)
+	p.user = l.template("user name", o.Username)
+	p.id = l.template("client identifier", o.ClientID)
 	if p.id != nil && o.Clients == Optional { // a client without a certificate could use any identifier
 		l.fault("", "client identifiers from certificates need certificates that are required", "require them")
 	}
 	if o.Peers && len(l.faults) == 0 {
-		l.ownPeer(c, &p.server[0])
+		l.verifyOwnChain(c, &p.server[0])
 	}
 	if len(l.faults) > 0 {
 		return nil, l.seen, l.faults
 	}
 	p.config = c
 	p.warnings = l.warnings
-	p.terms = l.terms
+	p.expiries = l.expiries
 	return p, l.seen, nil
 }
 
-// withRSA returns the default cipher suites, and those with RSA key exchange that have no other known weakness.
+// withRSA returns the default cipher suites, plus the RSA key exchange suites that have no other known weakness.
 func withRSA() []uint16 {
 	all := []uint16{
 		tls.TLS_RSA_WITH_AES_128_GCM_SHA256, tls.TLS_RSA_WITH_AES_256_GCM_SHA384,
@@ -131,8 +132,8 @@ func (l *loader) read(file string) []byte {
 	return text
 }
 
-// blocks returns the PEM blocks of a text from read. ok is false after an error, also one of read. A damaged block is
-// an error; the decoder would skip it.
+// blocks returns the PEM blocks in text. ok is false if text is nil because reading it failed, or if a block is
+// damaged; pem.Decode alone would skip such a block silently.
 func (l *loader) blocks(file string, text []byte) (all []*pem.Block, ok bool) {
 	begins := bytes.Count(text, []byte("-----BEGIN "))
 	for b, rest := pem.Decode(text); b != nil; b, rest = pem.Decode(rest) {
@@ -173,14 +174,15 @@ func (l *loader) certificates(file string, text []byte) []*x509.Certificate {
 	return all
 }
 
-// pair reads a certificate with its key and its OCSP response, which expires at until. It has no leaf after an
-// error. first is the certificate of its chain that expires first.
+// pair loads a certificate, its key and its OCSP response. cert.Leaf is nil after an error. first is the certificate in
+// the chain that expires soonest, and until is when the OCSP response expires.
 func (l *loader) pair(p Pair) (cert tls.Certificate, first *x509.Certificate, until time.Time) {
 	text := l.read(p.Cert)
 	chain := l.certificates(p.Cert, text)
 	keyFile := p.Cert
 	if p.Key != "" {
-		keyFile, text = p.Key, l.read(p.Key)
+		keyFile = p.Key
+		text = l.read(p.Key)
 	}
 	key := l.key(keyFile, text)
 	if chain == nil || key == nil {
@@ -203,7 +205,9 @@ func (l *loader) pair(p Pair) (cert tls.Certificate, first *x509.Certificate, un
 	l.lint(p.Cert, chain)
 	first = firstToExpire(chain)
 	if first != leaf {
-		l.terms = append(l.terms, expiry{file: p.Cert, what: "the authority " + name(first), end: first.NotAfter, warnBefore: warnBefore})
+		l.expiries = append(l.expiries, expiry{
+			file: p.Cert, what: "the authority " + name(first), end: first.NotAfter, warnBefore: warnBefore,
+		})
 	}
 	if slices.ContainsFunc(l.seen, func(f *follow.File) bool { return f.Name == keyFile && f.Open() }) {
 		l.warn("%s: every user of this machine can read the private key", keyFile)
@@ -237,7 +241,7 @@ func (l *loader) complete(chain []*x509.Certificate) []*x509.Certificate {
 // lint warns of problems that clients will have with the certificate.
 func (l *loader) lint(file string, chain []*x509.Certificate) {
 	leaf := chain[0]
-	l.terms = append(l.terms, expiry{file: file, what: name(leaf), end: leaf.NotAfter, warnBefore: warnBefore})
+	l.expiries = append(l.expiries, expiry{file: file, what: name(leaf), end: leaf.NotAfter, warnBefore: warnBefore})
 	if l.now.Before(leaf.NotBefore) {
 		l.warn("%s: %s is not valid before %s", file, name(leaf), leaf.NotBefore.Format(time.RFC3339))
 	}
@@ -329,7 +333,7 @@ func (l *loader) clients(c *tls.Config, j *clientCheck) [32]byte {
 		case !a.IsCA:
 			l.warn("%s: %s is not the certificate of an authority: only this certificate itself is accepted", l.o.ClientCA, name(a))
 		}
-		l.terms = append(l.terms, expiry{
+		l.expiries = append(l.expiries, expiry{
 			file:        l.o.ClientCA,
 			what:        name(a),
 			end:         a.NotAfter,

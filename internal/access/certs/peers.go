@@ -12,13 +12,14 @@ import (
 // Own returns the certificate that this peer presents now.
 func (s *Set) Own() *tls.Certificate { return &s.now.Load().config.Certificates[0] }
 
-// VerifyPeer checks the chain of another peer against the current authorities. Names and usages do not matter.
+// VerifyPeer checks another peer's chain against the current authorities. It ignores host names and extended key
+// usages.
 func (s *Set) VerifyPeer(chain []*x509.Certificate) error {
 	_, err := verifyPeer(chain, s.now.Load().config.ClientCAs)
 	return err
 }
 
-// verifyPeer returns the chain with its root.
+// verifyPeer verifies chain against roots, and returns the longest-lasting valid chain, including its root.
 func verifyPeer(chain []*x509.Certificate, roots *x509.CertPool) ([]*x509.Certificate, error) {
 	o := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}
 	for _, c := range chain[1:] {
@@ -33,9 +34,9 @@ func verifyPeer(chain []*x509.Certificate, roots *x509.CertPool) ([]*x509.Certif
 	}), nil
 }
 
-// ownPeer refuses a certificate that a peer with the same authorities would refuse. The certificate ends with its root
-// at the latest.
-func (l *loader) ownPeer(c *tls.Config, own *Certificate) {
+// verifyOwnChain records a fault if a peer with the same authorities would reject our certificate. Otherwise it sets
+// own.NotAfter to the earliest expiry in the chain, including the root.
+func (l *loader) verifyOwnChain(c *tls.Config, own *Certificate) {
 	chain, err := x509.ParseCertificates(bytes.Join(c.Certificates[0].Certificate, nil))
 	if err == nil {
 		chain, err = verifyPeer(chain, c.ClientCAs)

@@ -46,29 +46,33 @@ type Options struct {
 	// ClientCA is a PEM file with the authorities for client certificates. It is required unless Clients is None.
 	ClientCA string
 	Clients  Clients
-	// CRL are files with revocation lists, in PEM or DER. Each must be signed by an authority in ClientCA. Optional.
+	// CRL lists optional files with revocation lists, in PEM or DER. Each list must be signed by an authority in
+	// ClientCA, or by an intermediate authority that clients send.
 	CRL []string
 	// Lenient accepts clients if the revocation list of their authority is missing or outdated. Revoked certificates
 	// are refused in any case.
 	Lenient bool
-	// MinVersion and MaxVersion are versions of package tls. Default: TLS 1.2, and the newest.
+	// MinVersion and MaxVersion limit the TLS version, as in tls.Config. They default to TLS 1.2 and the newest
+	// version.
 	MinVersion, MaxVersion uint16
 	// Protocols are the ALPN protocols. Clients without ALPN are served. Clients that offer only other protocols are
 	// refused, see OtherProtocols.
 	Protocols []string
 	// OtherProtocols serves clients that offer only other ALPN protocols, without selecting one.
 	OtherProtocols bool
-	// RSAKeyExchange allows the TLS 1.2 cipher suites with RSA key exchange for clients that have no others. At
-	// least one certificate needs an RSA key.
+	// RSAKeyExchange enables the TLS 1.2 cipher suites with RSA key exchange, for clients that support nothing better.
+	// At least one certificate must have an RSA key.
 	RSAKeyExchange bool
-	// Peers says that the one certificate serves both ends of connections, and that ClientCA has the authorities of all
-	// peers, including this one. Clients must be Required. Use Own and VerifyPeer instead of Config.
+	// Peers enables mutual TLS between peers: a single certificate acts as both server and client certificate, and
+	// ClientCA holds the authorities of all peers, including this peer. Clients must be set to Required. Use Own and
+	// VerifyPeer instead of Config.
 	Peers bool
-	// Username and ClientID are templates, see ParseTemplate. "": the client chooses.
+	// Username and ClientID are templates that derive these values from the client's certificate; see ParseTemplate. If
+	// a template is empty, the client chooses the value.
 	Username, ClientID string
 	// Interval is the time between two checks for changed files. 0: they are read only by Reload.
 	Interval time.Duration
-	// Logger gets messages with Name as the attribute listener. Default: slog.Default().
+	// Logger receives log messages, each with a "listener" attribute set to Name. The default is slog.Default().
 	Logger *slog.Logger
 	Name   string
 }
@@ -82,10 +86,10 @@ type Issuer interface {
 
 var errNotIssued = errors.New("the authority has not issued a certificate yet")
 
-// Pair is a certificate with its files.
+// Pair names the files of one server certificate.
 type Pair struct {
-	// Cert is a PEM file with the certificate, followed by intermediate ones. Key is a PEM file with the private
-	// key; "": it is in Cert.
+	// Cert is a PEM file with the certificate, followed by any intermediate certificates. Key is a PEM file with the
+	// private key. If Key is empty, the key is read from Cert.
 	Cert, Key string
 	// OCSP is a DER file with the OCSP response for the certificate, which is stapled. Optional.
 	OCSP string
@@ -105,7 +109,7 @@ type Stats struct {
 	Certificates     []Certificate // certificates of the server, in the configured order
 }
 
-// Set contains the files of one listener. Its methods are safe for concurrent use.
+// Set holds the certificates, keys and revocation lists of one listener. Its methods are safe for concurrent use.
 type Set struct {
 	now    atomic.Pointer[snapshot]
 	config *tls.Config
@@ -123,20 +127,20 @@ type Set struct {
 	due        time.Time    // time of the next warning; zero: never
 }
 
-// snapshot is a valid, immutable set.
+// snapshot is the validated content of a Set's files at one moment. It is immutable once in use.
 type snapshot struct {
-	config     *tls.Config // for handshakes
-	others     bool        // see Options.OtherProtocols
-	user, id   *Template
-	server     []Certificate
-	issuer     Issuer // provides certificates; nil: server has all
-	warnings   []string
-	terms      []expiry    // causes of future warnings
-	until      time.Time   // when the first OCSP response expires; zero: there is none
-	trust      [32]byte    // digest of what the checks of clients depend on
-	clients    clientCheck // checks connected clients
-	keys       [][32]byte
-	keyCreated time.Time // when the first of them was created
+	config         *tls.Config // for handshakes
+	otherProtocols bool        // see Options.OtherProtocols
+	user, id       *Template
+	server         []Certificate
+	issuer         Issuer // provides the certificates; if nil, server lists them
+	warnings       []string
+	expiries       []expiry    // causes of future warnings
+	until          time.Time   // when the first OCSP response expires; zero: there is none
+	trust          [32]byte    // digest of what the checks of clients depend on
+	clients        clientCheck // checks connected clients
+	keys           [][32]byte  // session ticket keys, newest first
+	keyCreated     time.Time   // when keys[0] was created
 }
 
 const (
@@ -144,26 +148,26 @@ const (
 	maxKeys = 2              // number of keys that decrypt them
 )
 
-// Open reads the files. The error is a fault.Faults with all errors.
+// Open loads the files named in o and returns a Set. On failure, the error is a fault.Faults that lists every problem.
 func Open(o Options) (*Set, error) {
 	s := &Set{}
-	s.put(o)
+	s.setOptions(o)
 	p, seen, faults := load(o, time.Now())
 	if len(faults) > 0 {
 		return nil, faults
 	}
 	s.seen = seen
-	p.freshKeys(time.Now(), nil)
+	p.setTicketKeys(time.Now(), nil)
 	s.now.Store(p)
 	s.config = &tls.Config{
 		MinVersion: tls.VersionTLS12, // the configurations returned below have their own
 		GetConfigForClient: func(h *tls.ClientHelloInfo) (*tls.Config, error) {
 			p := s.now.Load()
 			if acme, ok := p.issuer.(*ACME); ok && isChallenge(h.SupportedProtos) {
-				return acme.answer(), nil
+				return acme.challengeConfig(), nil
 			}
 			known := func(protocol string) bool { return slices.Contains(p.config.NextProtos, protocol) }
-			if p.others && len(h.SupportedProtos) > 0 && !slices.ContainsFunc(h.SupportedProtos, known) {
+			if p.otherProtocols && len(h.SupportedProtos) > 0 && !slices.ContainsFunc(h.SupportedProtos, known) {
 				c := p.config.Clone()
 				c.NextProtos = nil
 				return c, nil
@@ -175,11 +179,13 @@ func Open(o Options) (*Set, error) {
 	return s, nil
 }
 
-func (s *Set) put(o Options) {
-	s.o, s.log = o, cmp.Or(o.Logger, slog.Default()).With("listener", o.Name)
+func (s *Set) setOptions(o Options) {
+	s.o = o
+	s.log = cmp.Or(o.Logger, slog.Default()).With("listener", o.Name)
 }
 
-// Config returns the configuration for a listener. It stays the same, and follows the files by itself.
+// Config returns the TLS configuration for a listener. The same value stays valid across reloads, and always uses the
+// current certificates.
 func (s *Set) Config() *tls.Config { return s.config }
 
 // Reload reads the files again. If one has an error, nothing changes; the failure is counted and logged, and
@@ -190,8 +196,7 @@ func (s *Set) Reload() error {
 	return s.reload(true, s.log)
 }
 
-// Retry is like Reload, but does nothing unless files have changed or had an error. The caller reports the errors,
-// so they are not logged.
+// Retry reloads the files if they have changed or the last attempt failed. It returns errors without logging them.
 func (s *Set) Retry() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -223,12 +228,12 @@ func (s *Set) Prepare(o Options) (*Prepared, error) {
 func (p *Prepared) Commit() {
 	p.s.mu.Lock()
 	defer p.s.mu.Unlock()
-	p.s.put(p.o)
+	p.s.setOptions(p.o)
 	p.s.apply(p.next, p.seen)
 }
 
-// reload puts the current files into effect if they are valid. Unless a caller asked for it, errors that were
-// already logged are not logged again. The caller holds mu.
+// reload loads the files and puts them into effect if they are valid. A repeat of the previous errors is logged only if
+// asked is true. The caller holds mu.
 func (s *Set) reload(asked bool, log *slog.Logger) error {
 	p, seen, faults := load(s.o, time.Now())
 	if len(faults) > 0 {
@@ -251,7 +256,7 @@ func (s *Set) reload(asked bool, log *slog.Logger) error {
 func (s *Set) apply(p *snapshot, seen follow.Files) {
 	now := time.Now()
 	old := s.now.Load()
-	p.freshKeys(now, old)
+	p.setTicketKeys(now, old)
 	s.now.Store(p)
 	s.seen = seen
 	s.changed = false
@@ -270,18 +275,18 @@ func (s *Set) apply(p *snapshot, seen follow.Files) {
 	}
 }
 
-// OnTrust sets a function that is called when the checks of clients have changed, so that Trusts may return
-// something else. f must not call the set.
+// OnTrust registers f to be called when the rules for client certificates change, so that connected clients can be
+// checked again with Trusts. f must not call methods of the Set.
 func (s *Set) OnTrust(f func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.trusted = f
 }
 
-// freshKeys gives a snapshot its keys for session tickets. It keeps those of the previous snapshot, unless the
-// checks of clients have changed: a resumed session skips the check of the certificate. The keys are in the same
-// configuration as the checks, so that a ticket from one set is never accepted by another.
-func (p *snapshot) freshKeys(now time.Time, old *snapshot) {
+// setTicketKeys sets the snapshot's session ticket keys, adding a new key if one is due. It carries over the keys of
+// old, unless the rules for client certificates have changed: a resumed session skips certificate verification. The
+// keys and those rules are in the same tls.Config, so a ticket is never accepted under different rules.
+func (p *snapshot) setTicketKeys(now time.Time, old *snapshot) {
 	var keys [][32]byte
 	if old != nil && old.trust == p.trust {
 		keys = old.keys
@@ -297,12 +302,12 @@ func (p *snapshot) freshKeys(now time.Time, old *snapshot) {
 	p.config.SetSessionTicketKeys(keys)
 }
 
-// rotateKeys replaces the snapshot by one with a new key. The caller holds mu.
+// rotateKeys replaces the snapshot with a copy that has a new session ticket key. The caller holds mu.
 func (s *Set) rotateKeys(now time.Time) {
 	old := s.now.Load()
 	p := *old
 	p.config = old.config.Clone()
-	p.freshKeys(now, old)
+	p.setTicketKeys(now, old)
 	s.now.Store(&p)
 }
 
@@ -311,7 +316,8 @@ func (s *Set) Stats() Stats {
 	return Stats{Reloads: s.reloads.Load(), Refused: s.refused.Load(), Faulty: s.faulty.Load(), Certificates: s.now.Load().certificates()}
 }
 
-// NotAfter returns when the first certificate of the server expires; zero: there is none yet.
+// NotAfter returns the earliest expiry time of the server's certificates, or the zero time if there is no certificate
+// yet.
 func (s *Set) NotAfter() (first time.Time) {
 	for _, c := range s.now.Load().certificates() {
 		first = earlier(first, c.NotAfter)

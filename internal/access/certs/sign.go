@@ -19,7 +19,8 @@ import (
 // backdated is how long before its creation a certificate is valid, for clients whose clocks are behind.
 const backdated = 24 * time.Hour
 
-// earliest returns a time that has certainly passed. A machine without a battery starts long before it.
+// earliest returns a time that has certainly passed. An earlier reading means that the clock is not set, as on a
+// machine without a clock battery.
 func earliest() time.Time { return time.Date(2026, time.January, 1, 0, 0, 0, 0, time.UTC) }
 
 // plausible returns now, or the earliest possible time if the clock is not set.
@@ -33,21 +34,22 @@ func plausible(now time.Time) time.Time {
 // authorityYears is how long an authority lasts.
 const authorityYears = 40
 
-// authorityKeys are what an Authority creates once.
+// authorityKeys holds the root certificate and private keys that an Authority generates once.
 type authorityKeys struct {
 	root           *x509.Certificate
 	signer, server crypto.Signer
 }
 
-// storedKeys are the same in DER.
+// storedKeys is the stored form of authorityKeys, with each field in DER.
 type storedKeys struct {
 	Root   []byte `json:"root"`
 	Signer []byte `json:"signer"`
 	Server []byte `json:"server"`
 }
 
-// newKeys creates an authority, and the key of its servers. The authority has no name constraints, because mbedTLS 2.28
-// cannot parse critical ones. Its beginning does not depend on the clock, which may be far ahead.
+// newKeys generates a root certificate with its key, and the key for the servers. The root has no name constraints,
+// because mbedTLS 2.28 cannot parse them when they are critical. Its validity starts at a fixed date, because the clock
+// may be far ahead.
 func newKeys(useECDSA bool, now time.Time) (s storedKeys, err error) {
 	var keys [2]crypto.Signer
 	for i, der := range []*[]byte{&s.Signer, &s.Server} {
@@ -91,8 +93,8 @@ func parseKeys(text []byte) (*authorityKeys, error) {
 	return k, nil
 }
 
-// sign returns a certificate for the server. Addresses are also written as host names, because mbedTLS 2.28 and BearSSL
-// compare only those.
+// sign issues a server certificate for names. IP addresses are also listed as DNS names, because mbedTLS 2.28 and
+// BearSSL compare only DNS names.
 func (k *authorityKeys) sign(names []string, now, until time.Time) (*x509.Certificate, error) {
 	t := &x509.Certificate{
 		Subject: pkix.Name{CommonName: "Myelin broker"}, DNSNames: names,

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// WithStandIn returns an Issuer that uses a certificate which no client trusts until the authority has issued one. A
-// node gets the authority's keys from its cluster, and health checks must reach it before that.
+// WithStandIn returns an Issuer that serves a temporary, untrusted certificate until the authority has issued the real
+// certificate. This lets health checks reach a node that is still waiting to get the authority's keys from its cluster.
 func (a *Authority) WithStandIn() Issuer { return withStandIn{a, sync.OnceValues(newStandIn)} }
 
 type withStandIn struct {

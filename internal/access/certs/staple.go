@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// staple reads the OCSP response for a certificate. An outdated one, or one for the previous certificate, is not
-// used, because clients would refuse it. until is when it expires; zero: there is none.
+// staple loads the OCSP response for leaf, and returns it with its expiry time, if any. It returns nil if the response
+// has expired or belongs to another certificate, because clients would reject it.
 func (l *loader) staple(file string, leaf *x509.Certificate) (der []byte, until time.Time) {
 	text := l.read(file)
 	if text == nil {
@@ -20,9 +20,9 @@ func (l *loader) staple(file string, leaf *x509.Certificate) (der []byte, until 
 	}
 	until, err := parseStaple(text, leaf.SerialNumber)
 	switch {
-	case errors.Is(err, errOther) && !mustStaple(leaf):
+	case errors.Is(err, errOtherCertificate) && !mustStaple(leaf):
 		l.warn("%s: the OCSP response is not for %s, so it is not sent: get a new one", file, name(leaf))
-	case errors.Is(err, errOther):
+	case errors.Is(err, errOtherCertificate):
 		l.fault(file, "OCSP response: "+err.Error()+", but this one requires its own",
 			"write the response for the new certificate into the file")
 	case err != nil:
@@ -69,8 +69,8 @@ type (
 	}
 )
 
-// parseStaple returns when the response for the certificate with this serial number expires. Clients check its
-// signature.
+// parseStaple returns when the OCSP response for the given serial number expires. It leaves checking the signature to
+// clients.
 func parseStaple(der []byte, serial *big.Int) (until time.Time, err error) {
 	var r ocspResponse
 	if rest, err := asn1.Unmarshal(der, &r); err != nil || len(rest) > 0 {
@@ -92,10 +92,10 @@ func parseStaple(der []byte, serial *big.Int) (until time.Time, err error) {
 		}
 		return s.Next, nil
 	}
-	return until, errOther
+	return until, errOtherCertificate
 }
 
-var errOther = errors.New("it is for another certificate")
+var errOtherCertificate = errors.New("it is for another certificate")
 
 // mustStaple reports whether clients accept the certificate only with an OCSP response: it has the TLS feature
 // status_request. [RFC 7633]

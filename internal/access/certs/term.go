@@ -8,7 +8,7 @@ import (
 // warnBefore is how long before the end of a certificate warnings begin.
 const warnBefore = 14 * 24 * time.Hour
 
-// expiry is something in a set that expires.
+// expiry describes when a certificate or revocation list expires, for use in warnings.
 type expiry struct {
 	file, what  string
 	end         time.Time
@@ -16,7 +16,7 @@ type expiry struct {
 	consequence string        // consequence, for the message; may be empty
 }
 
-// warning returns the current warning, or "", and when it changes; zero: never.
+// warning returns the warning that applies now, or "". next is when to warn again, or the zero time for never.
 func (t expiry) warning(now time.Time) (text string, next time.Time) {
 	at := t.end.Format(time.RFC3339) + t.consequence
 	switch left := t.end.Sub(now); {
@@ -39,7 +39,7 @@ func (s *Set) warn(p *snapshot) {
 	}
 	s.due = time.Time{}
 	now := time.Now()
-	for _, t := range p.terms {
+	for _, t := range p.expiries {
 		text, next := t.warning(now)
 		if text != "" {
 			warn(text)
@@ -48,7 +48,7 @@ func (s *Set) warn(p *snapshot) {
 	}
 }
 
-// ListsEnd returns when the first revocation list expires; zero: there is none.
+// ListsEnd returns the earliest expiry time of the revocation lists, or the zero time if there is none.
 func (s *Set) ListsEnd() (first time.Time) {
 	ls := s.now.Load().clients.lists
 	if ls == nil {

@@ -32,7 +32,8 @@ func (s *Set) interval() time.Duration {
 	return min(s.o.Interval, checkInterval)
 }
 
-// check does what is due, and returns when to call it again.
+// check rotates ticket keys, logs warnings and reloads changed files as needed. It returns the delay until the next
+// check.
 func (s *Set) check() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -52,7 +53,8 @@ func (s *Set) check() time.Duration {
 		s.changed = true
 		return min(settleTime, s.interval())
 	}
-	if s.changed || (s.faulty.Load() && s.o.Interval > 0) || (!p.until.IsZero() && now.After(p.until)) {
+	stapleExpired := !p.until.IsZero() && now.After(p.until)
+	if s.changed || (s.faulty.Load() && s.o.Interval > 0) || stapleExpired {
 		_ = s.reload(s.changed, s.log) // it logs errors itself
 	}
 	return s.interval()

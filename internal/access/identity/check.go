@@ -21,8 +21,8 @@ const (
 	maxAttributes = 32
 )
 
-// CheckName returns an error unless a text can be the name of a role, an attribute or a token. what is one of these
-// words.
+// CheckName returns an error unless name is valid for a role, an attribute or a token. The first argument, such as "a
+// role", is used in the error message.
 func CheckName(what, name string) error {
 	if strings.Trim(name, ".") == "" || len(strings.TrimPrefix(name, "@")) > maxName || escape(name) != name {
 		return fmt.Errorf("%s cannot be the name of %s: use 1 to %d letters, digits and ._@-", fault.Quote(name), what, maxName)
@@ -30,7 +30,7 @@ func CheckName(what, name string) error {
 	return nil
 }
 
-// CheckRoleName is CheckName for a role, which can also be the OwnRole of a user.
+// CheckRoleName returns an error unless name is a valid role name. It also accepts the names that OwnRole returns.
 func CheckRoleName(name string) error {
 	user, err := url.PathUnescape(strings.TrimPrefix(name, "@"))
 	if err == nil && OwnRole(user) == name && CheckUserName(user) == nil {
@@ -39,8 +39,8 @@ func CheckRoleName(name string) error {
 	return CheckName("a role", name)
 }
 
-// CheckUserName returns an error unless a text can be the name of a user. Many devices cannot choose theirs, so almost
-// any text can.
+// CheckUserName returns an error unless name is a valid user name. Almost any text is allowed, because many devices
+// have a fixed user name.
 func CheckUserName(name string) error {
 	switch {
 	case name == "":
@@ -51,7 +51,7 @@ func CheckUserName(name string) error {
 	return checkText("the user name", name)
 }
 
-// OwnRole returns the name of the role that has the rules for one user alone. No two users have the same.
+// OwnRole returns the name of the private role that holds a single user's rules. The name is unique to that user.
 func OwnRole(user string) string { return "@" + escape(user) }
 
 // escape writes all bytes but letters, digits and ._@- as %XX, so that a name can be an item of a list.
@@ -80,8 +80,8 @@ func checkText(what, text string) error {
 	return nil
 }
 
-// Check returns an error unless a user can be stored. It does not look at the hashes, the kind and the methods, which
-// other packages know.
+// Check returns an error unless the user is valid for storing. The password hashes, Kind and Methods are left for other
+// packages to validate.
 func (u *User) Check() error {
 	if len(u.Roles) > maxRoles || len(u.Attributes) > maxAttributes {
 		return fmt.Errorf("a user has at most %d roles and %d attributes", maxRoles, maxAttributes)
@@ -99,7 +99,7 @@ func (u *User) Check() error {
 	return err
 }
 
-// SetAttribute sets an attribute of a clone. An empty value removes it.
+// SetAttribute sets an attribute, or removes it if value is empty. Users in a Table are immutable, so call Clone first.
 func (u *User) SetAttribute(name, value string) {
 	i, found := slices.BinarySearchFunc(u.Attributes, name, func(a Attribute, name string) int { return strings.Compare(a.Name, name) })
 	if found {

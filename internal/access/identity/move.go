@@ -7,10 +7,11 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// The ID of a user is a version of its catalog, and means nothing in another one. So a user that moves gets a new ID,
-// as if it had been added there.
+// A user's ID is a version number of its catalog, and is meaningless in another catalog. A user who moves therefore
+// gets a new ID, as if newly added.
 
-// MovedValue returns the value that another catalog gets for a record.
+// MovedValue returns the value to store when r is copied to another catalog. For a user, it clears the ID so that a new
+// ID is assigned.
 func MovedValue(r store.Record) []byte {
 	name, isUser := strings.CutPrefix(r.Key, UserKey(""))
 	if !isUser {
@@ -50,7 +51,8 @@ func PasswordOf(r store.Record) string {
 	return u.Password
 }
 
-// IsNote reports whether a record only says what has happened to users, and grants nothing.
+// IsNote reports whether key belongs to a bookkeeping record, such as the note that a user was removed. Such records
+// grant no access.
 func IsNote(key string) bool {
 	rest, isOurs := strings.CutPrefix(key, Prefix)
 	kind, _, _ := strings.Cut(rest, "/")

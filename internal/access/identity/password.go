@@ -22,13 +22,14 @@ const (
 // NewPassword generates a password, and returns it with its hash.
 func NewPassword() (password, hash string) { return NewPasswordOf("") }
 
-// batchLength is how much of a salt names the batch of its password.
+// batchLength is the length of a batch name, which is stored at the start of a password's salt.
 const batchLength = 8
 
-// NewBatch returns a name for passwords that are generated together.
+// NewBatch returns a random name that identifies a batch of passwords generated together.
 func NewBatch() string { return rand.Text()[:batchLength] }
 
-// NewPasswordOf is NewPassword for a batch, with whose name the salt begins.
+// NewPasswordOf generates a password that belongs to batch, and returns it with its hash. The batch name is stored at
+// the start of the salt.
 func NewPasswordOf(batch string) (password, hash string) {
 	password = (generatedPrefix + rand.Text())[:generatedLength]
 	return password, string(appendFastHash(nil, (batch + rand.Text())[:saltLength], []byte(password)))
@@ -48,19 +49,20 @@ func appendFastHash(b []byte, salt string, password []byte) []byte {
 	return base64.RawStdEncoding.AppendEncode(b, sum[:])
 }
 
-// IsGenerated reports whether a password has the form of those from NewPassword.
+// IsGenerated reports whether password has the format that NewPassword generates.
 func IsGenerated(password []byte) bool {
 	rest, ok := bytes.CutPrefix(password, []byte(generatedPrefix))
 	return ok && len(password) == generatedLength && len(bytes.Trim(rest, "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567")) == 0
 }
 
-// IsFastHash reports whether a hash has the form of those from NewPassword.
+// IsFastHash reports whether hash has the salted SHA-256 format that is used for generated passwords.
 func IsFastHash(hash string) bool {
 	return len(hash) == fastLength && strings.HasPrefix(hash, fastPrefix) &&
 		!strings.ContainsFunc(hash, func(r rune) bool { return r <= ' ' })
 }
 
-// MatchesFast reports whether a generated password has this hash. It takes the same time for any hash, also for none.
+// MatchesFast reports whether a generated password matches hash. It takes the same time even if hash is empty or
+// invalid.
 func MatchesFast(hash string, password []byte) bool {
 	if len(hash) != fastLength {
 		hash = noHash

@@ -17,7 +17,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// Prefix begins the keys of all records. The kind of a record, a slash and its name follow.
+// Prefix is the common prefix of this package's record keys, which have the form Prefix + "KIND/NAME".
 const Prefix = "identity/"
 
 const (
@@ -32,19 +32,21 @@ const (
 // User is a person, a program or a device.
 type User struct {
 	Name string
-	// ID tells the user from earlier and later ones of the same name. It is the version of the change that has added
-	// it, and 0 until then.
+	// ID distinguishes the user from earlier and later users of the same name. It is the catalog version at which the
+	// user was added, or 0 if the user has not been stored yet.
 	ID      uint64
 	Version uint64
-	// Password is a hash, or empty. OldPassword is the one that it replaces, until the new one is first used.
+	// Password is the password's hash, or empty. OldPassword is the hash of the previous password, which stays valid
+	// until the new password is first used.
 	Password, OldPassword string
-	ClientID              string      // the only one that it may use; "": any
-	FileID                string      // what identified it in the password file that it came from, and in its sessions since
+	ClientID              string      // the only client identifier that the user may use; "": any
+	FileID                string      // identifier of a user imported from a password file, which sessions may still carry
 	Attributes            []Attribute // sorted by name
 	*Profile
 }
 
-// Profile is what many users have in common. Equal ones in a Table have the same address.
+// Profile holds the settings that many users have in common. Within a Table, users with equal settings share one
+// Profile.
 type Profile struct {
 	Kind     string
 	Roles    []string // in the order in which their rules are checked
@@ -56,7 +58,7 @@ type Profile struct {
 // Attribute is a value for the placeholder %{Name} in the rules of a role.
 type Attribute struct{ Name, Value string }
 
-// Attribute returns the value of an attribute, or "". u may be nil.
+// Attribute returns the value of the named attribute, or "" if it is not set. u may be nil.
 func (u *User) Attribute(name string) string {
 	for i := 0; u != nil && i < len(u.Attributes); i++ {
 		if u.Attributes[i].Name == name {
@@ -80,17 +82,25 @@ func (u *User) Clone() *User {
 // UserKey returns the key of a user's record.
 func UserKey(name string) string { return Prefix + userKind + "/" + name }
 
-// GoneKey returns the key of the record which says that a user from a password file was removed. Its value is anything.
+// GoneKey returns the key of a marker record for a removed user who came from a password file. Only the record's
+// presence matters.
 func GoneKey(name, fileID string) string { return Prefix + goneKind + "/" + name + "/" + fileID }
 
-// UnshownKey returns the key of the record which says that the passwords of a batch may never have been shown. Its
-// value is anything.
+// UnshownKey returns the key of a marker record for a batch of generated passwords that may never have been shown to
+// the operator. Only the record's presence matters.
 func UnshownKey(batch string) string { return Prefix + unshownKind + "/" + batch }
 
-// Value returns the record of a user that has passed Check. Its lines are: the format 1; the ID, a space and the
-// FileID; the two hashes; the client identifier; the profile; and NAME=VALUE for each attribute. The profile has four
-// fields with spaces between them: the letters d for disabled and p for plain; the kind; the roles and the methods,
-// each with commas between them.
+// Value encodes the user, which must have passed Check, as a record with these lines:
+//
+//	1                         (the format version)
+//	ID FILE-ID
+//	PASSWORD
+//	OLD-PASSWORD
+//	CLIENT-ID
+//	FLAGS KIND ROLES METHODS
+//	NAME=VALUE                (one line per attribute)
+//
+// FLAGS contains d for disabled and p for plain. ROLES and METHODS are comma-separated.
 func (u *User) Value() []byte {
 	flags := ""
 	if u.Disabled {
@@ -109,8 +119,8 @@ func (u *User) Value() []byte {
 
 var errFormat = errors.New("it is damaged, or a later version has written it")
 
-// parseUser copies the texts of a user into one string, without what its Profile has. For a usual device that makes
-// about 80 bytes.
+// parseUser decodes a user's record, calling profile for the profile line. To save memory, all other strings share one
+// allocation, of about 80 bytes for a typical device.
 func parseUser(name string, r store.Record, profile func(line []byte) *Profile) (*User, error) {
 	var f [6][]byte
 	attributes := r.Value
@@ -129,8 +139,11 @@ func parseUser(name string, r store.Record, profile func(line []byte) *Profile) 
 		rest = rest[n:]
 		return text
 	}
-	u.Name, u.FileID = next(len(name)), next(len(fileID))
-	u.Password, u.OldPassword, u.ClientID = next(len(f[2])), next(len(f[3])), next(len(f[4]))
+	u.Name = next(len(name))
+	u.FileID = next(len(fileID))
+	u.Password = next(len(f[2]))
+	u.OldPassword = next(len(f[3]))
+	u.ClientID = next(len(f[4]))
 	for line := range strings.Lines(rest) {
 		name, value, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "=")
 		u.Attributes = append(u.Attributes, Attribute{name, value})
@@ -138,7 +151,7 @@ func parseUser(name string, r store.Record, profile func(line []byte) *Profile) 
 	return u, nil
 }
 
-// profile is parseProfile for the users of a table, which share equal profiles.
+// profile parses a profile line, and returns nil if it is invalid. Equal lines yield the same *Profile.
 func (t *Table) profile(line []byte) *Profile {
 	if p := t.profiles[string(line)]; p != nil {
 		return p
@@ -167,7 +180,7 @@ type Role struct {
 	Name    string
 	Rules   string // in JSON, which is also its record; package acl reads it
 	Version uint64
-	// Compiled is left to package acl.
+	// Compiled is where package acl caches the parsed rules.
 	Compiled atomic.Value
 }
 
@@ -183,13 +196,13 @@ type Token struct {
 	Version uint64
 }
 
-// Scope is what a token that provisions devices may change.
+// Scope limits which users a provisioning token may manage, and which roles it may grant.
 type Scope struct {
 	Users  []string // names, in which * stands for any text
 	Grants []string // roles
 }
 
-// Has reports whether one of the Users of a scope matches a name.
+// Has reports whether user matches one of the patterns in s.Users.
 func (s *Scope) Has(user string) bool {
 	literal := strings.NewReplacer("/", "\x00", `\`, `\\`, "[", `\[`, "?", `\?`) // only * is special, and it also matches /
 	user = strings.ReplaceAll(user, "/", "\x00")
@@ -202,8 +215,8 @@ func (s *Scope) Has(user string) bool {
 // TokenKey returns the key of a token's record.
 func TokenKey(name string) string { return Prefix + tokenKind + "/" + name }
 
-// Value returns the record of a token: ROLE:SHA256, and with a scope :USERS:GRANTS, each with commas between them.
-// The users are escaped as in a URL, except for *.
+// Value encodes the token as ROLE:SHA256, or as ROLE:SHA256:USERS:GRANTS if it has a scope. USERS and GRANTS are
+// comma-separated. User patterns are percent-encoded, except for *.
 func (x *Token) Value() []byte {
 	b := fmt.Appendf(nil, "%s:%x", x.Role, x.Hash)
 	if s := x.Scope; s != nil {

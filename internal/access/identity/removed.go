@@ -7,16 +7,17 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// Removal says that a user of some name was removed. It stays when the name is used again.
+// Removal records that a user was removed. It is kept even after the name is given to a new user.
 type Removal struct {
-	Version uint64   // of the change that has removed the last such user
-	Barred  []string // the methods of authentication that may not vouch for the name, unless a user has it
+	Version uint64   // catalog version of the latest removal
+	Barred  []string // authentication methods that may not accept the name while no user has it
 }
 
-// RemovalKey returns the key of a Removal. It sorts before UserKey, so a Table never lacks both records.
+// RemovalKey returns the key of the Removal for a user name. It sorts before UserKey, so that a Table learns of the
+// removal before the user disappears.
 func RemovalKey(name string) string { return Prefix + removedKind + "/" + name }
 
-// Value returns the record of a Removal: the format 1, and the methods, with spaces between them.
+// Value encodes the removal as the format version 1 followed by the barred methods, separated by spaces.
 func (r *Removal) Value() []byte {
 	return []byte(strings.Join(slices.Concat([]string{"1"}, r.Barred), " "))
 }

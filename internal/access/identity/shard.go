@@ -2,8 +2,11 @@ package identity
 
 import "sync"
 
-// shard is a hash table of users, with linear probing. It takes half the memory of a map, and grows without reading the
-// names again, which would be a third of the start with a million users.
+// shard is a hash table of users, with linear probing. It needs half the memory of a Go map. It also keeps the hashes,
+// because rehashing names as it grows would take a third of the startup time with a million users.
+//
+// users and hashes have the same length, and at least a quarter of the slots are free, so every probe ends. Callers
+// hold mu.
 type shard struct {
 	mu     sync.RWMutex
 	users  []*User  // nil: a free place; the length is a power of two
@@ -12,7 +15,7 @@ type shard struct {
 	_      [48]byte // all event loops lock shards, so no two share a cache line
 }
 
-// place returns the index of a user, or the free one at which it belongs.
+// place returns the slot that holds the named user, or the free slot where the user would be inserted.
 func (s *shard) place(hash uint32, name string) int {
 	mask := len(s.users) - 1
 	i := int(hash) & mask
@@ -36,7 +39,8 @@ func (s *shard) set(hash uint32, name string, u *User) (old *User) {
 		}
 	case old != nil && u == nil:
 		s.count--
-		for i = (i + 1) & mask; s.users[i] != nil; i = (i + 1) & mask { // the gap would hide those behind it
+		// Reinsert the users that follow, because a probe for them would stop at the new gap.
+		for i = (i + 1) & mask; s.users[i] != nil; i = (i + 1) & mask {
 			u = s.users[i]
 			s.users[i] = nil
 			s.insert(s.hashes[i], u)

@@ -1,5 +1,5 @@
-// Package identity has the users, roles and API tokens that are kept in the store. Packages auth and acl ask it, and
-// package accounts changes them.
+// Package identity holds the users, roles and API tokens that are kept in the store. Packages auth and acl read them,
+// and package accounts changes them.
 //
 // A Table follows the records of a store.Catalog, whose format is in records.go. Start reading at Table.
 package identity
@@ -22,7 +22,8 @@ type Directory interface {
 	Role(name string) *Role
 }
 
-// Table is the Directory in effect. It is safe for concurrent use, and what it returns never changes.
+// Table is an in-memory copy of the stored users, roles and tokens, and implements Directory. It is safe for concurrent
+// use, and the values it returns are immutable.
 type Table struct {
 	seed     maphash.Seed
 	shards   [64]shard
@@ -46,7 +47,7 @@ func NewTable() *Table {
 	return t
 }
 
-// shard returns the shard of a name, and its hash there.
+// shard returns the shard that is responsible for name, and the hash to use within that shard.
 func (t *Table) shard(name string) (*shard, uint32) {
 	h := maphash.String(t.seed, name)
 	return &t.shards[h%uint64(len(t.shards))], uint32(h >> 32)
@@ -110,8 +111,8 @@ func all[T any](m *sync.Map) iter.Seq[*T] {
 	return func(yield func(*T) bool) { m.Range(func(_, x any) bool { return yield(x.(*T)) }) }
 }
 
-// ChosenPassword returns the hash of some password that was not generated, or "". Checking it takes as long as checking
-// that of a user who exists.
+// ChosenPassword returns the hash of an arbitrary password that was chosen by a person, or "" if there is none. Logins
+// of unknown users are checked against it, so that they take as long as logins of existing users.
 func (t *Table) ChosenPassword() string {
 	if h := t.chosen.Load(); h != nil {
 		return *h
@@ -119,37 +120,40 @@ func (t *Table) ChosenPassword() string {
 	return ""
 }
 
-// Removed reports whether the user that had this name and ID was removed. A node of a cluster may see the session of a
-// new user before the user itself, which does not count as removed.
+// Removed reports whether the user with this name and ID was removed. A cluster node may learn of a new user's session
+// before it learns of the user, so an ID newer than the table does not count as removed.
 func (t *Table) Removed(name string, id uint64) bool {
 	known := t.version.Load() >= id // first, because Apply sets it last
 	u := t.User(name)
 	return known && (u == nil || u.ID != id)
 }
 
-// Gone returns the version of the record with this GoneKey, or 0.
+// Gone returns the version of the marker record for a removed password-file user, or 0 if there is none. key comes from
+// GoneKey.
 func (t *Table) Gone(key string) uint64 {
 	x, _ := t.gone.Load(key)
 	version, _ := x.(uint64)
 	return version
 }
 
-// Unshown returns the version of the record with the UnshownKey of a batch, or 0.
+// Unshown returns the version of the record that marks a batch of passwords as possibly never shown, or 0 if the batch
+// is not marked.
 func (t *Table) Unshown(batch string) uint64 {
 	x, _ := t.unshown.Load(batch)
 	version, _ := x.(uint64)
 	return version
 }
 
-// UnshownBatches yields the batches that are Unshown, with their versions.
+// UnshownBatches yields each batch of passwords that is marked as possibly never shown, with the version of its marker
+// record.
 func (t *Table) UnshownBatches(yield func(batch string, version uint64) bool) {
 	t.unshown.Range(func(batch, version any) bool { return yield(batch.(string), version.(uint64)) })
 }
 
-// Version returns the number of the last change that the table has.
+// Version returns the catalog version up to which the table is current.
 func (t *Table) Version() uint64 { return t.version.Load() }
 
-// Reached tells the table that it has all changes up to a version. It must not overlap with a later call of Apply.
+// Reached records that all changes up to version have been applied. It must not overlap with a later call of Apply.
 func (t *Table) Reached(version uint64) {
 	for old := t.version.Load(); old < version; old = t.version.Load() {
 		if t.version.CompareAndSwap(old, version) {
@@ -163,16 +167,16 @@ type Effect uint8
 
 // The effects, which can be combined.
 const (
-	// Added: there is a new user.
+	// Added means that there is a new user.
 	Added Effect = 1 << iota
-	// Revoked: a user may no longer connect as it did.
+	// Revoked means that a user's existing connections may no longer be allowed.
 	Revoked
-	// Rights: a user may do other things than before.
+	// Rights means that a user's permissions may have changed.
 	Rights
 )
 
-// Apply takes over records with Prefix. Calls must not overlap. A record that cannot be read is left out, and named in
-// the error; such a role denies everything.
+// Apply updates the table from records whose keys start with Prefix. Calls must not overlap. An unreadable user or
+// token is dropped, and the error names the first such record. An unreadable role is kept, and denies everything.
 func (t *Table) Apply(records []store.Record) (effect Effect, err error) {
 	var newest uint64
 	for _, r := range records {

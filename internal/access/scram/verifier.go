@@ -41,7 +41,7 @@ func New(password []byte, iterations int) (Verifier, error) {
 	return WithSalt(password, salt, iterations)
 }
 
-// WithSalt is New with a given salt.
+// WithSalt derives a verifier from a password and the given salt.
 func WithSalt(password, salt []byte, iterations int) (Verifier, error) {
 	v, _, err := derive(password, salt, iterations)
 	return v, err
@@ -65,8 +65,8 @@ func (v Verifier) Matches(password []byte) bool {
 	return err == nil && subtle.ConstantTimeCompare(is.StoredKey, v.StoredKey) == 1
 }
 
-// MadeUp returns a plausible verifier for an unknown user, so that an attacker cannot find out which users exist.
-// The same key and user always give the same salt. iterations should be those of existing users.
+// MadeUp returns a plausible verifier for an unknown user, so that an attacker cannot find out which users exist. The
+// same key and user always give the same salt. Pass the iteration count that existing users have.
 func MadeUp(key []byte, user string, iterations int) Verifier {
 	seed := mac(key, user)
 	return Verifier{Iterations: iterations, Salt: seed[:saltBytes], StoredKey: mac(seed, clientKey), ServerKey: mac(seed, serverKey)}
@@ -91,7 +91,8 @@ func Parse(text string) (Verifier, error) {
 	}
 	i, s, ok := strings.Cut(parts[0], ",s=")
 	n, err := strconv.Atoi(strings.TrimPrefix(i, "i="))
-	if !ok || !strings.HasPrefix(i, "i=") || err != nil || n < minIterations || n > maxIterations {
+	wellFormed := ok && strings.HasPrefix(i, "i=") && err == nil
+	if !wellFormed || n < minIterations || n > maxIterations {
 		return Verifier{}, fmt.Errorf("expected %d to %d iterations and a salt", minIterations, maxIterations)
 	}
 	v := Verifier{Iterations: n}

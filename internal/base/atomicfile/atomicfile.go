@@ -1,4 +1,5 @@
-// Package atomicfile replaces a file as a whole, so that readers and a crash see the old content or the new one.
+// Package atomicfile replaces files atomically, so that a reader sees either the old or the new content, even after a
+// crash.
 package atomicfile
 
 import (
@@ -15,9 +16,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/intact"
 )
 
-// Replace replaces the file name by what write puts into a new one, whose mode is 0600 unless write changes it. After
-// an error the old file is still there, unless only the last step has failed, the sync of the folder. The new content
-// is on the disk when Replace returns without an error.
+// Replace atomically replaces the named file. It calls write to fill a new file, whose mode is 0600 unless write
+// changes it. On success, the new content is on disk. On failure, the old file is unchanged, unless only the final sync
+// of the directory failed.
 func Replace(name string, write func(*os.File) error) error {
 	dir := filepath.Dir(name)
 	f, err := os.CreateTemp(dir, "."+filepath.Base(name)+".*")
@@ -40,7 +41,7 @@ func Replace(name string, write func(*os.File) error) error {
 	return err
 }
 
-// SyncDir writes the names in a folder to the disk. It does nothing where folders cannot be synced at all.
+// SyncDir flushes a directory's entries to disk. It does nothing where directories cannot be synced.
 func SyncDir(dir string) error {
 	d, err := os.Open(dir)
 	if err == nil {
@@ -60,9 +61,11 @@ func isSyncUnsupported(err error) bool {
 		errors.Is(err, syscall.EINVAL) || errors.Is(err, syscall.EBADF)
 }
 
-// ReplaceLines is like Replace for a text in which empty lines mean nothing. prepare sets the owner and the mode of the
-// new file. A file that cannot be replaced, because it is mounted alone or its folder is not writable, is overwritten
-// in place. That is safe against a full disk, but not against a power cut.
+// ReplaceLines replaces the named file with text, atomically if possible. prepare sets the new file's owner and mode.
+//
+// If the file is itself a mount point, or its directory is not writable, it is overwritten in place. That is safe
+// against a full disk, but not against a power cut. It pads the file temporarily, so the file's format must ignore
+// empty lines.
 func ReplaceLines(name string, text []byte, prepare func(*os.File) error) error {
 	err := Replace(name, func(f *os.File) error {
 		errPrepare := prepare(f)

@@ -21,8 +21,9 @@ func Start(ctx context.Context, tasks ...func(context.Context)) (stop func()) {
 	}
 }
 
-// Await returns the result of f, or the error of ctx if that ends first. It is for calls that cannot be interrupted,
-// such as a read of standard input. f may then run until the end of the program, so it must share no memory.
+// Await returns the result of f, or ctx.Err() if ctx is done first. It is meant for calls that cannot be interrupted,
+// such as reading standard input. An abandoned f may keep running until the program exits, so it must not share memory
+// with the caller.
 func Await[T any](ctx context.Context, f func() (T, error)) (none T, _ error) {
 	if ctx.Err() != nil {
 		return none, ctx.Err()
@@ -42,7 +43,7 @@ func Await[T any](ctx context.Context, f func() (T, error)) (none T, _ error) {
 	}
 }
 
-// Reader returns a reader that fails when ctx ends, also while it waits for r.
+// Reader wraps r so that reads fail as soon as ctx is done, even a read that is blocked.
 func Reader(ctx context.Context, r io.Reader) io.Reader { return &reader{ctx: ctx, from: r} }
 
 type reader struct {

@@ -3,17 +3,17 @@ package budget
 
 import "runtime/debug"
 
-// Memory is the memory of the whole program in bytes. If it is not positive, there is no limit.
+// Memory is the memory budget of the whole program, in bytes. If it is not positive, there is no limit.
 type Memory int64
 
 // OfProgram returns the memory limit of the garbage collector, which `myelin serve` takes from limits.memory.
 func OfProgram() Memory { return Memory(debug.SetMemoryLimit(-1)) } // -1 only reads the limit
 
-// ample is the budget from which caches and buffers have their full size.
+// ample is the smallest budget at which caches and buffers get their full size.
 const ample = 512 << 20
 
-// Share returns the size of a cache or buffer that is full on a large machine. It shrinks in proportion to a small
-// budget, to a thirty-second at least.
+// Share scales the size of a cache or buffer to the budget. It returns full if the budget is large or unlimited, and
+// proportionally less otherwise, but never less than full/32.
 func (m Memory) Share(full int64) int64 {
 	if m <= 0 || m >= ample {
 		return full
@@ -21,7 +21,7 @@ func (m Memory) Share(full int64) int64 {
 	return full * max(int64(m), ample/32) / ample
 }
 
-// AlwaysStored is the size of a message that CanStore allows with any budget.
+// AlwaysStored is the payload size up to which a message can be stored regardless of the budget.
 const AlwaysStored = 1 << 20
 
 // LargestStored returns the largest payload that can be stored on disk, or 0 if there is no limit. Writing a message,
@@ -40,8 +40,8 @@ func (m Memory) CanStore(size int) bool {
 	return m <= 0 || size <= m.LargestStored()+topicAndProperties
 }
 
-// ForRetained returns the room for the topics and payloads of retained messages: a third of the budget, less the
-// program itself. It is 0 if there is no limit.
+// ForRetained returns how many bytes the topics and payloads of retained messages may use: about a third of the budget,
+// minus an allowance for the program itself. It returns 0 if there is no limit.
 func (m Memory) ForRetained() int64 {
 	if m <= 0 {
 		return 0
@@ -52,5 +52,6 @@ func (m Memory) ForRetained() int64 {
 // RetainedCost is the memory of a retained message apart from its topic and payload.
 const RetainedCost = 256
 
-// RetainedMessages returns how many retained messages go with this room for their topics and payloads.
+// RetainedMessages returns the limit on the number of retained messages that corresponds to a limit of room bytes on
+// their topics and payloads.
 func RetainedMessages(room int64) int { return int(min(max(room/RetainedCost, 1), 1<<30)) }

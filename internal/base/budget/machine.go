@@ -12,8 +12,8 @@ import (
 	"strings"
 )
 
-// OrMachine returns the budget. If there is no limit, it returns half of the memory of the machine or of the control
-// group, but at most 1 GiB. It reads files for that.
+// OrMachine returns m if it sets a limit. Otherwise it returns half the memory of the machine or its control group,
+// whichever is smaller, up to 1 GiB. In that case it reads system files.
 func (m Memory) OrMachine() Memory {
 	if m > 0 {
 		return m
@@ -38,7 +38,7 @@ func OfMachine(root fs.FS) (Memory, error) {
 	return kib << 10, nil
 }
 
-// OfGroup returns the lowest memory limit of the program's control groups; 0: there is none. With an error, it
+// OfGroup returns the lowest memory limit among the program's control groups, or 0 if there is none. On error, it still
 // returns the lowest limit that it could read.
 func OfGroup(root fs.FS) (least int64, failure error) {
 	note := func(name string) {
@@ -51,7 +51,8 @@ func OfGroup(root fs.FS) (least int64, failure error) {
 			return
 		}
 		n, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64) // else it is "max"
-		if err == nil && n > 0 && n < 1<<60 && (least == 0 || n < least) {
+		isLimit := err == nil && n > 0 && n < 1<<60
+		if isLimit && (least == 0 || n < least) {
 			least = n
 		}
 	}

@@ -25,13 +25,13 @@ func (c *Clock) Anchor() Anchor {
 	return a
 }
 
-// Continue sets the Clock to the time of a plus the time that has passed since then, or to last if that is later. last
-// is the latest time that is known to have passed. Call Continue before the Clock is used. With the zero Anchor, only
-// last is used.
+// Continue resumes the Clock from a stored anchor: it sets the time to a.Time plus the time elapsed since then. The
+// result is never earlier than last, the latest time known to have passed. With the zero Anchor, the Clock starts from
+// the wall clock or last. Call Continue before using the Clock.
 //
-// If the machine has not been restarted, the time that has passed is exact. After a restart it comes from the wall
-// clock. If that shows an earlier time than the Anchor, the Clock continues with the Anchor's time, because a session
-// that lives too long does less harm than one that ends too soon.
+// If the machine has not rebooted, the elapsed time is exact. After a reboot it comes from the wall clock. If the wall
+// clock is behind the anchor, no time counts as elapsed, because keeping a session too long does less harm than ending
+// it too soon.
 func (c *Clock) Continue(a Anchor, last int64) {
 	wall := c.wall().UnixNano()
 	boot, up := sinceBoot()
@@ -51,12 +51,17 @@ func (c *Clock) Continue(a Anchor, last int64) {
 	c.offset.Store(wall - now)
 }
 
-// Follows reports whether a still leads to the current time, so that no new Anchor has to be stored.
+// Follows reports whether resuming from the given anchor would still give the Clock's current time. If so, there is no
+// need to store a new Anchor.
 func (c *Clock) Follows(a Anchor) bool { return a.LeadsTo(c.Anchor()) }
 
-// LeadsTo reports whether a Clock that continues from a has the time of b at the moment of b.
+// LeadsTo reports whether two anchors are consistent: all clocks have advanced equally between them, so resuming from
+// either gives the same time.
 func (a Anchor) LeadsTo(b Anchor) bool {
 	near := func(x, y int64) bool { return time.Duration(x-y).Abs() < minJump }
-	return a.Boot == b.Boot && (a.Wall == 0) == (b.Wall == 0) && near(b.Time-a.Time, b.Up-a.Up) &&
-		(a.Wall == 0 || near(b.Time-a.Time, b.Wall-a.Wall))
+	if a.Boot != b.Boot || (a.Wall == 0) != (b.Wall == 0) {
+		return false
+	}
+	elapsed := b.Time - a.Time
+	return near(elapsed, b.Up-a.Up) && (a.Wall == 0 || near(elapsed, b.Wall-a.Wall))
 }

@@ -1,9 +1,9 @@
 // Package clock measures how much time has passed, independently of the wall clock. Computers without a battery-backed
 // clock start in the past, and jump when they reach a time server. People set clocks by hand.
 //
-// A Clock returns Unix time, which can be stored and compared, but only elapsed time changes it, including the time for
-// which the machine was suspended. Start with it. An Anchor continues a Clock after a restart. A Mark measures a single
-// duration.
+// Start reading at Clock. It returns Unix time, which can be stored and compared, but it advances only with elapsed
+// time, including time during which the machine was suspended. An Anchor lets a Clock resume after a restart. A Mark
+// measures a single duration.
 package clock
 
 import (
@@ -23,13 +23,13 @@ type Clock struct {
 	untrusted atomic.Bool   // the wall clock shows an earlier time than one that was recorded
 }
 
-// earliest is a time that has certainly passed. A machine that shows an earlier one has not got the time yet.
+// earliest is a time that has certainly passed. An earlier reading means that the wall clock has not been set yet.
 const earliest = 1_767_225_600 * int64(time.Second) // 2026-01-01
 
 // New returns a Clock with the time of the wall clock, or the beginning of 2026 if that is later.
 func New() *Clock { return NewWith(wallClock()) }
 
-// NewWith is New with another wall clock, for tests.
+// NewWith returns a Clock that reads the wall clock by calling wall. It is meant for tests.
 func NewWith(wall func() time.Time) *Clock {
 	c := &Clock{wall: wall, origin: time.Now(), sleep: suspended()}
 	now := wall().UnixNano()
@@ -46,8 +46,7 @@ func (c *Clock) Now() int64 {
 // Elapsed returns the time since the Clock was created.
 func (c *Clock) Elapsed() time.Duration { return time.Since(c.origin) + time.Duration(c.slept.Load()) }
 
-// Wall converts a time of the Clock to the time that the wall clock would have shown, if it had always been set as it
-// is now.
+// Wall converts a reading of the Clock to wall-clock time, using the current offset between the two clocks.
 func (c *Clock) Wall(at int64) time.Time {
 	return c.wall().Round(0).Add(time.Duration(at - c.Now())).UTC()
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Sleep waits for d. It returns the error of ctx if that ends first.
+// Sleep waits for d. It returns ctx.Err() if ctx is done first.
 func Sleep(ctx context.Context, d time.Duration) error {
 	if d <= 0 {
 		return ctx.Err()

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// wallClock returns the clock of a machine whose time is set while the program runs, for tests. CLOCK_JUMPS lists times
-// after the start and how far the clock is set then, for example 5s:-1h,9s:48h.
+// wallClock returns a wall clock that jumps while the program runs, for tests. The environment variable CLOCK_JUMPS
+// lists the jumps as DELAY:OFFSET pairs, for example 5s:-1h,9s:48h.
 func wallClock() func() time.Time {
 	type jump struct{ after, by time.Duration }
 	var jumps []jump

@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// MatchOwner gives a file or directory the owner of another one, if this user may do that. A broker could not use files
-// that belong to root.
+// MatchOwner gives the named file or directory the same owner as the second path, if the current user is allowed to.
+// Otherwise a command run as root would leave files that the broker cannot use.
 func MatchOwner(name, like string) {
 	fi, err := os.Stat(like)
 	if err != nil {

@@ -5,8 +5,8 @@ import (
 	"os"
 )
 
-// maxDirLen is the length of the longest directory that leaves room for a socket's name in an address, on every
-// system.
+// maxDirLen is the longest directory path that still leaves room for the socket's name in a Unix socket address, on
+// every system.
 const maxDirLen = 80
 
 // shortPath returns a path of the directory that fits into the address of a socket. It is valid until done is called.

@@ -21,10 +21,11 @@ type Program struct {
 	Monitor bool   `json:"monitor,omitempty"` // it is a monitor without a broker
 }
 
-// Register is a folder with a note for each program that one user runs. The empty Register keeps nothing.
+// Register is a directory with one file for each broker or monitor that a user is running. An empty Register records
+// nothing.
 type Register string
 
-// RegisterOf returns the Register in the cache folder of the user who has this environment.
+// RegisterOf returns the Register in the user's cache directory, which it locates through getenv.
 func RegisterOf(getenv func(string) string) Register {
 	for _, x := range [][2]string{{"XDG_CACHE_HOME", ""}, {"LOCALAPPDATA", ""}, {"HOME", ".cache"}} {
 		if dir := getenv(x[0]); filepath.IsAbs(dir) {
@@ -34,7 +35,8 @@ func RegisterOf(getenv func(string) string) Register {
 	return ""
 }
 
-// Add notes a program whose socket is open, and removes the notes of those whose sockets are gone.
+// Add registers p, whose socket must be open, and returns a function that unregisters it. It also removes entries whose
+// sockets no longer exist.
 func (r Register) Add(p Program) (remove func(), err error) {
 	remove = func() {}
 	if p.Data, err = filepath.Abs(p.Data); err == nil && p.Config != "" {
@@ -59,7 +61,7 @@ func (r Register) Add(p Program) (remove func(), err error) {
 	return func() { _ = os.Remove(file) }, os.WriteFile(file, text, 0o600)
 }
 
-// Running returns the noted programs that answer.
+// Running returns the registered programs whose sockets accept a connection.
 func (r Register) Running(ctx context.Context) (all []Program) {
 	for _, p := range r.notes() {
 		if Answers(ctx, p.Data) {
@@ -69,7 +71,7 @@ func (r Register) Running(ctx context.Context) (all []Program) {
 	return all
 }
 
-// notes yields the readable notes with their files.
+// notes yields the file name and content of each readable entry.
 func (r Register) notes() iter.Seq2[string, Program] {
 	return func(yield func(string, Program) bool) {
 		entries, _ := os.ReadDir(string(r)) // without the folder there are none

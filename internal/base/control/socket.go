@@ -74,8 +74,8 @@ func Listen(dir string) (net.Listener, error) {
 	return l, nil
 }
 
-// open creates the socket in a temporary directory that only this user can enter, and then moves it. So others never
-// have access to it.
+// open creates the socket in a private temporary directory, restricts its mode, and then moves it into place. Other
+// users therefore never have access to it.
 func (l *listener) open(dir string) error {
 	if fi, err := os.Lstat(l.path); err == nil && fi.Mode().Type() != fs.ModeSocket {
 		return fmt.Errorf("%s exists and is not a socket", l.path)

@@ -6,15 +6,16 @@ import (
 	"unicode/utf8"
 )
 
-// resultOperation stands for the encoding of an expression's result.
+// resultOperation is the operation name under which encoding an expression's result is charged.
 const resultOperation = "its result"
 
 // elementCost is about the memory of one element in a list or a map.
 const elementCost = 16
 
-// costOf returns a function that estimates the bytes of an operation's result from its operands, without building the
-// result. There is at least one operand. An operand of a wrong type costs nothing, because the operation then fails.
-// costOf returns nil for an operation that builds nothing large, or whose lists the expression language counts.
+// costOf returns a function that estimates the size of an operation's result, in bytes, without building it. The
+// function needs at least one operand. An operand of the wrong type costs nothing, because the operation then fails.
+//
+// costOf returns nil if the operation builds nothing large, or if the expression language already limits it.
 func costOf(operation string) func(operands []any) int64 {
 	switch operation {
 	case "+":
@@ -41,7 +42,7 @@ func costOf(operation string) func(operands []any) int64 {
 	return nil
 }
 
-// textAt returns operand i, or "" if it is missing or is no text.
+// textAt returns operand i, or "" if it is missing or is not a string.
 func textAt(operands []any, i int) string {
 	if i >= len(operands) {
 		return ""
@@ -84,7 +85,7 @@ func elements(operands []any) (n int64) {
 	return n
 }
 
-// decodedCost estimates the memory of the values in a text of JSON.
+// decodedCost estimates the memory needed to decode the JSON in the first operand.
 func decodedCost(operands []any) int64 {
 	const objectCost = 16 * elementCost
 	text := textAt(operands, 0)
@@ -104,7 +105,7 @@ func encodedCost(operands []any) int64 {
 
 type encodedLength int64
 
-// add counts a value. The indentation grows with the depth, so maxMemory also bounds the recursion.
+// add adds the estimated encoded length of v. The indentation grows with depth, so maxMemory also bounds the recursion.
 func (n *encodedLength) add(v reflect.Value, depth int) {
 	if v.Kind() == reflect.Interface {
 		v = v.Elem()
@@ -133,7 +134,7 @@ func (n *encodedLength) add(v reflect.Value, depth int) {
 	}
 }
 
-// addText counts a text. JSON writes some characters as \u0000.
+// addText adds the encoded length of text, allowing for characters that JSON escapes as \uXXXX.
 func (n *encodedLength) addText(text string) {
 	*n += encodedLength(len(text))
 	for _, r := range text {

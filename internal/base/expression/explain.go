@@ -18,27 +18,28 @@ import (
 // maxValues is how many values the explanation of a condition names.
 const maxValues = 6
 
-// part is a part of a condition that has a value of its own.
+// part is a subexpression of a condition that can be evaluated on its own.
 type part struct {
 	source  string
 	program *vm.Program
 }
 
-// lookup is a part such as payload.state, which takes something out of another.
+// lookup is a field or index access in a condition, such as payload.state.
 type lookup struct {
 	source string
 	from   part
 	index  bool // it takes an element of a list
 }
 
-// parts contains what explains a condition.
+// parts holds the subexpressions that are evaluated to explain a condition's result.
 type parts struct {
 	facts    any
 	operands []part
 	lookups  []lookup // inner ones first
 }
 
-// partsOf divides a condition that compiles. It takes it as it was written, because the compiler rewrites comparisons.
+// partsOf splits a valid condition into subexpressions. It parses the source again, because compiling rewrites
+// comparisons.
 func partsOf(source string, facts any) *parts {
 	p := &parts{facts: facts}
 	text, _ := durations(source)
@@ -71,7 +72,7 @@ func (p *parts) divide(node ast.Node) {
 	}
 }
 
-// addOperand leaves out constants and repetitions.
+// addOperand adds n to the operands, unless it is a constant or a duplicate.
 func (p *parts) addOperand(n ast.Node) {
 	isName := func(n ast.Node) bool { _, ok := n.(*ast.IdentifierNode); return ok }
 	if ast.Find(n, isName) == nil || slices.ContainsFunc(p.operands, func(x part) bool { return x.source == n.String() }) {
@@ -83,7 +84,7 @@ func (p *parts) addOperand(n ast.Node) {
 	}
 }
 
-// compile fails for a node that has no value outside of its predicate.
+// compile compiles n as a separate expression. It reports false if n is meaningful only inside a predicate.
 func (p *parts) compile(n ast.Node) (part, bool) {
 	program, err := compileComparing(n.String(), p.facts)
 	return part{n.String(), program}, err == nil
@@ -102,7 +103,8 @@ func (p *parts) Visit(node *ast.Node) {
 	}
 }
 
-// Values says what the condition has tested, such as `payload.t is -7.4`. It is empty if there are only constants.
+// Values describes the values that the condition tests, such as `payload.t is -7.4`. It returns "" if the condition has
+// only constants.
 func (c *Condition) Values(facts any) string {
 	var all []string
 	for _, x := range c.parts().operands {
@@ -118,7 +120,7 @@ func (c *Condition) Values(facts any) string {
 	return strings.Join(all, ", ")
 }
 
-// Explain returns, for an error of Holds, what the condition expected and what it got.
+// Explain turns an error from Holds into a message that says what the condition expected and what it got.
 func (c *Condition) Explain(err error, facts any) string {
 	for _, x := range c.parts().lookups {
 		if mismatch := x.mismatch(facts); mismatch != "" {
@@ -137,12 +139,13 @@ func (c *Condition) Explain(err error, facts any) string {
 	return values + ": " + err.Error()
 }
 
-// mismatch says why nothing can be taken out of a value, or returns "".
+// mismatch explains why the lookup fails if it is applied to a value of the wrong type. Otherwise it returns "".
 func (x lookup) mismatch(facts any) string {
 	v, err := Evaluate(x.from.program, facts)
 	kind := reflect.ValueOf(v).Kind()
 	expected := "a JSON object"
-	if err != nil || kind == reflect.Map || kind == reflect.Struct || (kind == reflect.Slice && x.index) {
+	supportsLookup := kind == reflect.Map || kind == reflect.Struct || (kind == reflect.Slice && x.index)
+	if err != nil || supportsLookup {
 		return ""
 	}
 	if x.index {

@@ -15,26 +15,28 @@ import (
 // gets an account, and each operation that builds a value is charged before it runs. cost.go has the prices.
 
 const (
-	// maxMemory is what one evaluation may build. A program with a memory limit allows an eighth of the limit at most.
+	// maxMemory is how many bytes one evaluation may allocate. If the program has a memory limit, an evaluation gets at
+	// most an eighth of that limit.
 	maxMemory = 64 << 20
-	// smallMemory is allowed under every limit.
+	// smallMemory is how many bytes an evaluation may allocate regardless of the memory limit.
 	smallMemory = 1 << 20
 )
 
-// The names that metering inserts. A source cannot spell them.
+// Identifiers that metering inserts. The parentheses make them impossible to write in an expression.
 const (
 	accountVariable = "(account)"
 	openFunction    = "(open account)"
 	chargeFunction  = "(charge)"
 )
 
-// account has the bytes that one evaluation has built, including garbage.
+// account tracks the bytes that one evaluation has allocated, including garbage.
 type account struct {
 	used  int64
 	limit int64 // 0 until used exceeds smallMemory, because reading the limit takes a lock
 }
 
-// charge takes an account, the name of an operation, and its operands. It fails if the result might exceed the limit.
+// charge adds the estimated cost of an operation to an account, and fails if the total exceeds the limit. Its arguments
+// are the account, the operation's name and the operands.
 func charge(arguments ...any) (any, error) {
 	a := arguments[0].(*account)
 	operation := arguments[1].(string)
@@ -51,7 +53,8 @@ func charge(arguments ...any) (any, error) {
 	return nil, nil
 }
 
-// meteringOptions must follow all other options that rewrite the expression.
+// meteringOptions returns the compiler options that enforce the memory limit. They must follow all other options that
+// rewrite the expression.
 func meteringOptions() []expr.Option {
 	m := new(metering)
 	return []expr.Option{
@@ -131,7 +134,8 @@ func (m *metering) insertCharge(node *ast.Node, operation string, operands ...*a
 	ast.Patch(node, first)
 }
 
-// rootMetering opens the account. It also charges for the result, because the caller may encode it.
+// rootMetering wraps the whole expression in code that creates the memory account. It also charges for the result,
+// because the caller may encode it.
 type rootMetering struct{ *metering }
 
 // Visit implements ast.Visitor.

@@ -16,7 +16,8 @@ import (
 // Many devices send their numbers as text, such as "217.2". The expression language would find such a text unequal to
 // every number, so comparisons convert it first.
 
-// comparableFunction is the name of the function that comparisons inserts. A source cannot spell names in parentheses.
+// comparableFunction is the name under which rewritten comparisons call makeComparable. The parentheses make it
+// impossible to write in an expression.
 const comparableFunction = "(comparable)"
 
 const useFloat = "float() makes a number of a text"
@@ -52,7 +53,8 @@ func (c *comparisons) Visit(node *ast.Node) {
 	ast.Patch(node, &ast.VariableDeclaratorNode{Name: x, Value: n.Left, Expr: inner})
 }
 
-// mayMix reports whether a node may compare a number with a text of the message. The compiler refuses other mixtures.
+// mayMix reports whether n may compare a number with a string taken from the message. The compiler rejects other type
+// mismatches.
 func mayMix(n *ast.BinaryNode) bool {
 	switch n.Operator {
 	case "in":
@@ -73,11 +75,11 @@ func propertyAndNumber(a, b ast.Node) bool {
 	return isNumber && a.Type().Kind() == reflect.String && ast.Find(a, isMember) != nil
 }
 
-// Open reports whether the type of a node depends on the message.
+// Open reports whether the type of n is unknown until run time, because it depends on the message.
 func Open(n ast.Node) bool { return n.Type() == nil || n.Type().Kind() == reflect.Interface }
 
-// makeComparable returns the operand a[0] in the form in which the operator a[2] can compare it with a[1]. a[3] says
-// whether the operand is a sum.
+// makeComparable converts one operand of a comparison to suit the other. Its arguments are the operand, the other
+// operand, the operator, and whether the operand is a sum.
 func makeComparable(a ...any) (any, error) {
 	x := a[0]
 	other := a[1]
@@ -101,8 +103,10 @@ func makeComparable(a ...any) (any, error) {
 
 var leadingNumber = regexp.MustCompile(`^[-+]?(?:\d+(?:[.,]\d*)?|\.\d+)(?:[eE][-+]?\d+)?`)
 
-// asNumber returns the number in x if x is a decimal number as text and other is a number, and otherwise x. It fails
-// if the comparison would be in doubt, as that of "5 V" with 5 for equality.
+// asNumber converts x to a number if x is a numeric string and other is a number. Otherwise it returns x unchanged.
+//
+// It fails if the intent is unclear: in an equality test such as "5 V" == 5, or if sum is true, which means that + has
+// concatenated strings.
 func asNumber(x, other any, equality, sum bool) (any, error) {
 	text, isText := x.(string)
 	switch other.(type) {
@@ -133,14 +137,14 @@ func asNumber(x, other any, equality, sum bool) (any, error) {
 	return x, nil
 }
 
-// textAndNumber matches the errors of the expression language for an operation that mixes the two.
+// textAndNumber matches the expression language's errors for an operation that mixes a string and a number.
 var textAndNumber = regexp.MustCompile(`\bstring (?:and|[-+*/%<>=]+) (?:int|float)|` +
 	`\b(?:int|float)(?:64)? (?:and|[-+*/%<>=]+) string\b|\b(?:abs|ceil|floor|round|max|min|mean|median) \(type string\)`)
 
-// NeedsFloat reports whether a condition failed because it takes a text for a number.
+// NeedsFloat reports whether a condition failed because it used a string as a number.
 func NeedsFloat(err error) bool { return err != nil && strings.Contains(err.Error(), "float()") }
 
-// withFloat adds to the message of such an error what mends it.
+// withFloat appends a hint about float() to an error message about mixing strings and numbers.
 func withFloat(message string) string {
 	if textAndNumber.MatchString(message) {
 		return message + "; " + useFloat

@@ -12,7 +12,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 )
 
-// Fault is one thing that is wrong.
+// Fault is a single error in a file or setting, with its location and a hint.
 type Fault struct {
 	Where string // a file, a name in the environment, or a flag such as --listen; "": nowhere in particular
 	Line  int    // of the file; 0: the file as a whole
@@ -28,7 +28,7 @@ func (f Fault) Place() string {
 	return fmt.Sprintf("%s:%d", f.Where, f.Line)
 }
 
-// With returns a fault at the same place.
+// With returns a fault with the same location as f and the given message and hint.
 func (f Fault) With(what, hint string) Fault {
 	f.What = what
 	f.Hint = hint
@@ -43,7 +43,7 @@ func (f Fault) String() string {
 	return f.Place() + ": " + f.What
 }
 
-// Faults is everything that is wrong. It is an error when it is not empty.
+// Faults is a list of faults. A non-empty list can be used as an error.
 type Faults []Fault
 
 // Error returns one line for each fault.
@@ -59,7 +59,7 @@ func (fs Faults) Error() string {
 // faults would fill the memory.
 func (fs Faults) Enough() bool { return len(fs) >= 1000 }
 
-// Sort orders the faults of one file by line. Those without a line come last.
+// Sort orders the faults of one file by line. Faults without a line come last.
 func (fs Faults) Sort() {
 	slices.SortStableFunc(fs, func(a, b Fault) int {
 		if a.Line == 0 || b.Line == 0 {

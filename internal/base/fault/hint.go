@@ -17,7 +17,8 @@ func New(what, hint string) error { return WithHint(errors.New(what), hint) }
 // WithHint adds a hint to an error.
 func WithHint(err error, hint string) error { return &hinted{err, hint} }
 
-// Of returns the faults in an error, or none for nil. If the error has a method Hint, that supplies the hint.
+// Of converts err to a list of faults, which is empty if err is nil. Hints come from the error's Hint method, if it has
+// one.
 func Of(err error) (all Faults) {
 	for _, err := range joined(err) {
 		var faults Faults

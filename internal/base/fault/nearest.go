@@ -2,7 +2,7 @@ package fault
 
 import "strings"
 
-// Suggest returns a hint with the name that is closest to word. If none is close, it returns otherwise.
+// Suggest returns a "did you mean" hint with the name closest to word, or its last argument if no name is close.
 func Suggest(word string, names []string, otherwise string) string {
 	if n := Nearest(word, names); n != "" {
 		return "did you mean " + n + "?"
@@ -10,7 +10,8 @@ func Suggest(word string, names []string, otherwise string) string {
 	return otherwise
 }
 
-// Meant is like Suggest, but lists the names if none is close. It returns "" if there are no names.
+// Meant returns a "did you mean" hint with the name closest to word, or a hint that lists all names if none is close.
+// It returns "" if there are no names.
 func Meant(word string, names []string) string {
 	if len(names) == 0 {
 		return ""
@@ -37,7 +38,8 @@ func Nearest(word string, names []string) string {
 	return best
 }
 
-// distance counts the letters to insert, delete, replace or swap with their neighbour to make a into b.
+// distance returns the edit distance between a and b, counting insertions, deletions, replacements and swaps of
+// adjacent letters.
 func distance(a, b string) int {
 	before := make([]int, len(b)+1)
 	row := make([]int, len(b)+1)

@@ -24,8 +24,8 @@ func (f *File) Read() {
 	f.gone = false
 }
 
-// Changed polls the file and reports whether to read it again. It also reports a file that has been missing twice,
-// so that the caller notices the error.
+// Changed polls the file and reports whether to read it again. It also returns true if the file was missing at two
+// consecutive polls, so that the caller notices the error.
 func (f *File) Changed() bool {
 	is := stat(f.Name)
 	before := f.gone
@@ -57,8 +57,8 @@ func (f *File) Loose() bool {
 	return f.seen != nil && f.seen.Mode().Perm()&0o002 != 0 && f.seen.Mode().IsRegular()
 }
 
-// WarnIfStale logs if the file, when last read, was mounted alone and had been replaced where it comes from. The mount
-// then shows the old content for good.
+// WarnIfStale logs a warning if the file is bind-mounted and had been replaced on the host when it was last read. Such
+// a mount keeps showing the old content.
 func (f *File) WarnIfStale(log *slog.Logger) {
 	if f.seen != nil && orphaned(f.seen) {
 		log.Warn("a mounted file was replaced outside of the container, and its old content stays in effect", "file", f.Name,
@@ -99,5 +99,8 @@ func same(a, b os.FileInfo) bool {
 	if a == nil || b == nil {
 		return a == nil && b == nil
 	}
-	return os.SameFile(a, b) && a.Size() == b.Size() && a.ModTime().Equal(b.ModTime()) && a.Mode() == b.Mode() && orphaned(a) == orphaned(b)
+	if !os.SameFile(a, b) {
+		return false
+	}
+	return a.Size() == b.Size() && a.ModTime().Equal(b.ModTime()) && a.Mode() == b.Mode() && orphaned(a) == orphaned(b)
 }

@@ -1,5 +1,5 @@
-// Package hidden lets a public type offer a value to this module alone. The type embeds a Field under a name that it
-// does not export, and so gains no exported field or method.
+// Package hidden lets a public type expose a value only to code in this module. The type embeds a Field under an
+// unexported name, so it gains no exported field or method.
 package hidden
 
 // Field holds a value.

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// Schema is the number that Prometheus has for these bounds.
+	// Schema is the schema number of these buckets in Prometheus' native histograms.
 	Schema = 3
 	// PerOctave is the number of buckets between a value and its double.
 	PerOctave = 1 << Schema
@@ -65,7 +65,7 @@ func (h *Histogram) Observe(v float64) { h.Add(Key(v), 1, v) }
 type Snapshot struct {
 	Count   uint64
 	Sum     float64
-	Buckets []Bucket // those that are not empty, in ascending order
+	Buckets []Bucket // the non-empty buckets, in ascending order
 }
 
 // Observe counts one value. A Snapshot is smaller but slower than a Histogram, and not safe for concurrent use.
@@ -80,7 +80,7 @@ func (s *Snapshot) Observe(v float64) {
 	s.Sum += v
 }
 
-// Bucket has N values up to 2^(Key/8) that do not fit into a lower bucket.
+// Bucket is one bucket of a histogram. Its upper bound is 2^(Key/8), and N is its count, excluding lower buckets.
 type Bucket struct {
 	Key int
 	N   uint64

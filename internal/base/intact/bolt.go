@@ -28,8 +28,8 @@ const (
 	maxDepth                              = 64
 )
 
-// Bolt returns an error if bbolt cannot follow the pages of a database. It cannot tell whether the values are right. A
-// file that is missing or empty is a new database. No process may write to the file meanwhile.
+// Bolt returns an error if the page structure of a bbolt database is damaged. It cannot detect corrupt values. A
+// missing or empty file counts as a new database. No process may write to the file during the check.
 func Bolt(name string) error {
 	f, err := os.Open(name)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -64,7 +64,8 @@ type tree struct {
 
 func number32(b []byte) uint64 { return uint64(binary.NativeEndian.Uint32(b)) }
 
-// readMeta returns the root page of the latest valid one of the two meta pages, or 0.
+// readMeta reads both meta pages, and returns the root page named by the newest valid meta page, or 0 if neither is
+// valid.
 func (t *tree) readMeta() (root uint64) {
 	var latest uint64
 	for page := range uint64(2) {
@@ -74,13 +75,17 @@ func (t *tree) readMeta() (root uint64) {
 		sum.Write(meta[:metaSize-8])
 		field := func(offset int) uint64 { return binary.NativeEndian.Uint64(meta[offset:]) }
 		if err == nil && sum.Sum64() == field(56) && number32(meta[8:]) >= metaSize && field(48) >= latest {
-			t.pageSize, root, t.pages, latest = number32(meta[8:]), field(16), field(40), field(48)
+			t.pageSize = number32(meta[8:])
+			root = field(16)
+			t.pages = field(40)
+			latest = field(48)
 		}
 	}
 	return root
 }
 
-// validPage checks a page and all below it. Their keys must be at least from, and less than to unless that is nil.
+// validPage reports whether a page and its descendants are valid. Their keys must lie in the range [from, to), where a
+// nil upper bound means no limit.
 func (t *tree) validPage(id uint64, from, to []byte, depth int) bool {
 	if id < 2 || id >= t.pages || depth > maxDepth {
 		return false
@@ -120,7 +125,7 @@ func (t *tree) validElements(page *io.SectionReader, head, from, to []byte, dept
 	if elements == nil || (kind != leafPage && (kind != branchPage || count == 0)) {
 		return false
 	}
-	for i := count; i > 0; i-- { // backwards, because each key limits those before it
+	for i := count; i > 0; i-- { // backwards, because each key is the upper bound for the keys before it
 		element := elements[(i-1)*elementSize:]
 		at := pageHeader + (i-1)*elementSize
 		place := element

@@ -1,5 +1,5 @@
-// Package intact tells whether files that have no checksums of their own are as the program has left them. Start with
-// Verify for small files, and with Bolt for databases.
+// Package intact detects damage and outside changes to files that have no checksums of their own. Start with Verify for
+// small files, and with Bolt for databases.
 package intact
 
 import (
@@ -17,26 +17,28 @@ import (
 var (
 	ErrMissing = errors.New("it is missing")
 	ErrChanged = errors.New("it is damaged, an older copy, or was edited")
-	// ErrNoNote says that no change was found, but that the next call may miss a change or report a false one.
+	// ErrNoNote means that no change was found, but the file's checksum could not be stored. The next call may
+	// therefore miss a change or report a false change.
 	ErrNoNote = errors.New("its checksum cannot be stored")
 )
 
-// What a note says about a file, unless it has its checksum.
+// A checksum file contains one of these words if there is no checksum.
 const (
 	absent  = "absent\n"
 	present = "present\n"
 )
 
-// noteOf returns the name of the hidden file that describes a file.
+// noteOf returns the name of the hidden file that stores the checksum of the named file.
 func noteOf(name string) string {
 	return filepath.Join(filepath.Dir(name), "."+filepath.Base(name)+".sum")
 }
 
-// Verify compares a file with the note of the last call or of Renew, and writes a new note. So it reports each change
-// once. The first call reports nothing.
+// Verify compares a file with the checksum stored by the last Verify or Renew, and then stores the current checksum.
+// Each change is therefore reported once, and the first call reports nothing.
 func Verify(name string) error { return compare(name, describe(name)) }
 
-// VerifyPresence is Verify for a file that changes all the time. It only notices that the file is gone.
+// VerifyPresence returns ErrMissing if the file has disappeared since the last call. Use it for files that change too
+// often for a checksum.
 func VerifyPresence(name string) error {
 	if _, err := os.Stat(name); errors.Is(err, fs.ErrNotExist) {
 		return compare(name, absent)
@@ -44,8 +46,8 @@ func VerifyPresence(name string) error {
 	return compare(name, present)
 }
 
-// Renew must follow each change that the program makes to a file. Package atomicfile calls it. It does nothing unless
-// Verify was called for the file.
+// Renew updates a file's stored checksum, and must be called after each change that the program makes to the file.
+// Package atomicfile does so. Renew does nothing for a file that was never verified.
 func Renew(name string) {
 	if _, err := os.Stat(noteOf(name)); err == nil {
 		_ = write(name, describe(name)) // the next Verify reports a note that is out of date
@@ -84,8 +86,8 @@ func compare(name, now string) error {
 	return ErrChanged
 }
 
-// write writes the note in place, so that it keeps its owner. If that fails, the next Verify reports too much or
-// nothing.
+// write updates the checksum file in place, so that it keeps its owner. If that fails, the next Verify may miss a
+// change or report a false change.
 func write(name, note string) error {
 	f, err := os.OpenFile(noteOf(name), os.O_WRONLY|os.O_CREATE, 0o600) // O_TRUNC would free and allocate a block
 	if err != nil {

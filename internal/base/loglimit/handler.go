@@ -1,5 +1,5 @@
-// Package loglimit keeps clients from flooding a log. If a client causes the same line repeatedly, only the first one
-// is logged, and the others are counted once an hour. Lines about the program itself are always logged, unless the same
+// Package loglimit keeps clients from flooding a log. If a client causes the same line repeatedly, the line is logged
+// once, and the number of repeats is logged hourly. Lines about the program itself are always logged, unless the same
 // message is repeated very often. Start with Handler.
 package loglimit
 
@@ -8,12 +8,14 @@ import (
 	"log/slog"
 )
 
-// Handler passes log lines to another handler, except for repeated ones.
+// Handler passes log lines to another handler, and suppresses repeats.
 //
-// A line is about a client if it has an attribute "client", "address" or "kid" (the key ID of a client's token). Such
-// lines are equal if client, network, message and reason are. The reason is in the attributes "code", "why" and "quota"
-// or, if they are missing, in the text of "err". Debug lines are never limited. Errors, audit lines and the lines
-// Connected and Disconnected are not limited by client.
+// A line is about a client if it has an attribute "client", "address" or "kid" (the key ID of a client's token). Such a
+// line is a repeat if it has the same client, network, message and reason as an earlier line. The reason comes from the
+// attributes "code", "why" and "quota" or, if they are missing, from the text of "err".
+//
+// Debug lines are never limited. Errors, audit lines and the messages Connected and Disconnected are not limited per
+// client.
 type Handler struct {
 	next    slog.Handler
 	about   subject // from the attributes of WithAttrs
@@ -45,7 +47,8 @@ func Wrap(log *slog.Logger) (limited *slog.Logger, end func()) {
 
 const auditMessage = "audit" // contains the address of an operator, who must not be limited like a client
 
-// The messages of lines that an operator has asked for, to see each time that a client came and went.
+// Log messages that are exempt from the per-client limit, because an operator enables them to see every connection and
+// disconnection.
 const (
 	Connected    = "client connected"
 	Disconnected = "client disconnected"
@@ -68,7 +71,8 @@ func (h *Handler) Handle(ctx context.Context, r slog.Record) error {
 		about.add(a)
 		return true
 	})
-	if about.client && r.Level < slog.LevelError && r.Message != auditMessage && r.Message != Connected && r.Message != Disconnected {
+	exempt := r.Message == auditMessage || r.Message == Connected || r.Message == Disconnected
+	if about.client && r.Level < slog.LevelError && !exempt {
 		extra, ok = h.limiter.client(&about, &r, h.next)
 	} else {
 		extra, ok = h.limiter.program(&r, h.next)

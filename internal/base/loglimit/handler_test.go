@@ -243,11 +243,11 @@ func TestConcurrentCountsAddUp(t *testing.T) {
 
 // TestWords checks that errors which differ only in their values are equal.
 func TestWords(t *testing.T) {
-	same := words(`read tcp 192.0.2.1:1883->192.0.2.7:4711: topic "a b": reset`)
-	if other := words(`read tcp 192.0.2.1:1883->192.0.2.9:1: topic "c 7 d": reset`); other != same {
+	same := hashErrorText(`read tcp 192.0.2.1:1883->192.0.2.7:4711: topic "a b": reset`)
+	if other := hashErrorText(`read tcp 192.0.2.1:1883->192.0.2.9:1: topic "c 7 d": reset`); other != same {
 		t.Error("values make a difference")
 	}
-	if other := words(`read tcp 192.0.2.1:1883->192.0.2.9:1: topic "c": timeout`); other == same {
+	if other := hashErrorText(`read tcp 192.0.2.1:1883->192.0.2.9:1: topic "c": timeout`); other == same {
 		t.Error("words make no difference")
 	}
 }

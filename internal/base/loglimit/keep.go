@@ -7,10 +7,11 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 )
 
-// maxKept is the maximum length of a stored text, because clients may choose some of them.
+// maxKept limits the length of stored attribute values, because clients control some of them.
 const maxKept = 256
 
-// keep copies a line, so that it does not reference other objects.
+// keep copies a log record for long-term storage. It shortens and clones strings and errors, so that they do not keep
+// other memory alive.
 func keep(r *slog.Record) slog.Record {
 	attrs := make([]slog.Attr, 0, r.NumAttrs())
 	r.Attrs(func(a slog.Attr) bool {

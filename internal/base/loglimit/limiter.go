@@ -11,9 +11,9 @@ import (
 const (
 	period = time.Hour // between two counts of the same line
 
-	// Limits for clients that are counted individually: for each kind of line, for each address within a kind, and for
-	// all kinds together. Further clients are counted together. So are those of an address with more than maxOnce
-	// clients that caused only one line, because that may be a single client with changing identifiers.
+	// Limits on the clients that are counted individually: maxNamed per kind of line, maxOfAddress per address within a
+	// kind, and maxAll in total. Further clients share a counter. They also share a counter once maxOnce clients at
+	// their address have caused just one line each, because that may be a single client with changing identifiers.
 	maxNamed     = 100
 	maxOfAddress = 20
 	maxOnce      = 5
@@ -23,10 +23,11 @@ const (
 	// Limits for a message about the program itself: lines in a burst, and lines per second.
 	burst       = 200
 	rate        = 10
-	maxMessages = 500 // messages with their own limit; others share one
+	maxMessages = 500 // messages with their own limit; further messages share a limit
 )
 
-// limiter records which lines were logged, and counts those that were left out.
+// limiter records which lines were logged, and counts the suppressed repeats. mu guards its state; reporting is locked
+// before mu.
 type limiter struct {
 	mu       sync.Mutex
 	kinds    map[kindKey]*kind
@@ -66,20 +67,20 @@ type ofNetwork struct {
 
 // entry is a line that was logged. It counts equal lines that were left out afterwards.
 type entry struct {
-	line   slog.Record // the line that reports the count
-	to     slog.Handler
-	whose  string // describes the counted clients if there are several
-	out    int    // number of lines left out
-	again  bool   // at least one line was ever left out
-	since  time.Time
-	due    time.Time
-	forget func() // called with the lock held if no line was left out for a period
+	line       slog.Record // the line that reports the count
+	to         slog.Handler
+	whose      string // describes the counted clients if there are several
+	suppressed int    // number of lines left out
+	again      bool   // at least one line was ever left out
+	since      time.Time
+	due        time.Time
+	forget     func() // called with the lock held if no line was left out for a period
 }
 
-// budget limits the lines with one message about the program.
+// budget is a token bucket that limits how often one message about the program itself is logged.
 type budget struct {
 	entry
-	have    float64 // number of lines that may be logged now
+	tokens  float64 // number of lines that may be logged now
 	at      time.Time
 	pending bool // entry is in limiter.pending
 }
@@ -89,7 +90,7 @@ const (
 	othersOfAll     = "this and others"
 )
 
-// client reports whether a line about a client is logged, and returns an attribute to add.
+// client reports whether to log a line about a client. extra, if set, is an attribute to add to the line.
 func (l *limiter) client(about *subject, r *slog.Record, to slog.Handler) (extra slog.Attr, ok bool) {
 	key := kindKey{r.Message, about.class()}
 	from := about.source
@@ -109,7 +110,7 @@ func (l *limiter) client(about *subject, r *slog.Record, to slog.Handler) (extra
 	}
 	n := k.networks[from.network]
 	if e := k.clients[from]; e != nil {
-		e.out++
+		e.suppressed++
 		if !e.again {
 			e.again = true
 			n.once--
@@ -127,12 +128,12 @@ func (l *limiter) client(about *subject, r *slog.Record, to slog.Handler) (extra
 		whose = othersOfAll
 		others = &k.others
 	default:
-		l.name(k, from, r, to)
+		l.addClient(k, from, r, to)
 		return extra, true
 	}
 	if e := *others; e != nil {
-		e.out++
-		if e.out == 1 {
+		e.suppressed++
+		if e.suppressed == 1 {
 			e.line = keep(r)
 			e.to = to
 		}
@@ -145,8 +146,8 @@ func (l *limiter) client(about *subject, r *slog.Record, to slog.Handler) (extra
 	return slog.String("others", "are only counted, once an hour"), true
 }
 
-// name adds an entry for a single client.
-func (l *limiter) name(k *kind, from source, r *slog.Record, to slog.Handler) {
+// addClient adds an entry for a single client.
+func (l *limiter) addClient(k *kind, from source, r *slog.Record, to slog.Handler) {
 	n := k.networks[from.network]
 	if n == nil {
 		n = &ofNetwork{}
@@ -178,7 +179,7 @@ func (l *limiter) tidy(k *kind, network netip.Addr) {
 	}
 }
 
-// program reports whether a line about the program is logged, and returns an attribute to add.
+// program reports whether to log a line about the program itself. extra, if set, is an attribute to add to the line.
 func (l *limiter) program(r *slog.Record, to slog.Handler) (extra slog.Attr, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -193,15 +194,15 @@ func (l *limiter) program(r *slog.Record, to slog.Handler) (extra slog.Attr, ok 
 		b = l.messages[message]
 	}
 	if b == nil {
-		b = &budget{have: burst, at: now}
+		b = &budget{tokens: burst, at: now}
 		b.forget = func() { b.pending = false }
 		l.messages[message] = b
 	}
-	b.have = min(b.have+now.Sub(b.at).Seconds()*rate, burst)
+	b.tokens = min(b.tokens+now.Sub(b.at).Seconds()*rate, burst)
 	b.at = now
-	if b.have < 1 {
-		b.out++
-		if b.out == 1 {
+	if b.tokens < 1 {
+		b.suppressed++
+		if b.suppressed == 1 {
 			b.line = keep(r)
 			b.to = to
 		}
@@ -211,10 +212,10 @@ func (l *limiter) program(r *slog.Record, to slog.Handler) (extra slog.Attr, ok 
 		}
 		return extra, false
 	}
-	b.have--
-	if b.out > 0 {
-		extra = slog.Int("left_out", b.out)
-		b.out = 0
+	b.tokens--
+	if b.suppressed > 0 {
+		extra = slog.Int("left_out", b.suppressed)
+		b.suppressed = 0
 		b.since = now
 	}
 	return extra, true
@@ -246,8 +247,9 @@ func (l *limiter) report() {
 			l.timer.Reset(wait)
 			break
 		}
-		l.pending[0], l.pending = nil, l.pending[1:]
-		if e.out == 0 {
+		l.pending[0] = nil
+		l.pending = l.pending[1:]
+		if e.suppressed == 0 {
 			e.forget()
 			continue
 		}
@@ -270,7 +272,7 @@ func (l *limiter) close() {
 	}
 	var counts []count
 	for _, e := range l.pending {
-		if e.out > 0 {
+		if e.suppressed > 0 {
 			counts = append(counts, e.count(time.Now()))
 		}
 	}
@@ -289,11 +291,11 @@ type count struct {
 func (e *entry) count(now time.Time) count {
 	r := e.line.Clone()
 	r.Time = now
-	r.AddAttrs(slog.Int("left_out", e.out), slog.String("within", now.Sub(e.since).Round(time.Second).String()))
+	r.AddAttrs(slog.Int("left_out", e.suppressed), slog.String("within", now.Sub(e.since).Round(time.Second).String()))
 	if e.whose != "" {
 		r.AddAttrs(slog.String("clients", e.whose))
 	}
-	e.out = 0
+	e.suppressed = 0
 	e.since = now
 	return count{r, e.to}
 }

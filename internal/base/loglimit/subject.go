@@ -24,10 +24,10 @@ type source struct {
 // seed makes the hashes unpredictable for clients.
 var seed = maphash.MakeSeed()
 
-// unspecified is a reason code without information; the error has the reason then.
+// unspecified is the text of a reason code that says nothing about the cause. The "err" attribute is used instead.
 const unspecified = "Unspecified error"
 
-// add evaluates an attribute.
+// add updates the subject from one attribute of a log line.
 func (s *subject) add(a slog.Attr) {
 	switch a.Key {
 	case "client":
@@ -52,7 +52,7 @@ func (s *subject) add(a slog.Attr) {
 // class returns the hash of the reason.
 func (s *subject) class() uint64 {
 	if s.reason == 0 {
-		return words(text(s.err))
+		return hashErrorText(text(s.err))
 	}
 	return s.reason
 }
@@ -66,8 +66,8 @@ func text(v slog.Value) string {
 	return v.String()
 }
 
-// network returns the address without its port, and only the network of an IPv6 address, because a client usually has a
-// whole network.
+// network returns the IP address without its port. An IPv6 address is reduced to its /64 prefix, because a client
+// usually controls that whole network.
 func network(address string) netip.Addr {
 	ip := netip.Addr{}
 	if at, err := netip.ParseAddrPort(address); err == nil {
@@ -82,9 +82,9 @@ func network(address string) netip.Addr {
 	return ip
 }
 
-// words returns a hash of an error's text. It ignores parts that may differ each time: quoted text, and words with
-// digits, such as addresses, times and numbers.
-func words(s string) uint64 {
+// hashErrorText returns a hash of an error's text. It ignores parts that may differ each time: quoted text, and words
+// with digits, such as addresses, times and numbers.
+func hashErrorText(s string) uint64 {
 	const prime = 1099511628211 // of FNV
 	all := uint64(1)
 	word := uint64(0)

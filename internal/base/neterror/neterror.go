@@ -6,7 +6,7 @@ import (
 	"syscall"
 )
 
-// Is reports whether err is caused by a system error, which has its Unix name.
+// Is reports whether err is caused by the given Unix error, or by its Winsock equivalent on Windows.
 func Is(err error, number syscall.Errno) bool {
 	if runtime.GOOS == "windows" && errors.Is(err, winsock(number)) {
 		return true

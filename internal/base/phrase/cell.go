@@ -5,11 +5,12 @@ import (
 	"strings"
 )
 
-// innerFormula matches where a formula begins if a spreadsheet splits a CSV file at semicolons or tabs. The quotes
-// around a cell do not help then, because they are in the middle of what the spreadsheet takes for a cell.
+// innerFormula matches a formula that follows a semicolon, tab or line break within a cell. A spreadsheet that splits
+// the CSV file at such characters would run it. Quoting the cell does not help, because that spreadsheet sees the
+// quotes in the middle of a cell.
 var innerFormula = regexp.MustCompile(`([;\t\r\n])("*[-+=@])`)
 
-// Cell prevents spreadsheets from interpreting a text in a CSV file as a formula.
+// Cell escapes s for a CSV file, so that spreadsheets do not interpret it as a formula.
 func Cell(s string) string {
 	if HasInnerFormula(s) {
 		s = innerFormula.ReplaceAllString(s, "$1'$2")
@@ -20,10 +21,11 @@ func Cell(s string) string {
 	return s
 }
 
-// BeginsLikeFormula reports whether a spreadsheet would take a cell for a formula.
+// BeginsLikeFormula reports whether s starts with a character that makes a spreadsheet treat it as a formula.
 func BeginsLikeFormula(s string) bool { return s != "" && strings.Contains("=+-@\t\r", s[:1]) }
 
-// HasInnerFormula reports whether a spreadsheet that does not split at commas would find a formula within a cell.
+// HasInnerFormula reports whether s contains a formula after a semicolon, tab or line break, where some spreadsheets
+// start a new cell.
 func HasInnerFormula(s string) bool {
 	return strings.ContainsAny(s, ";\t\r\n") && innerFormula.MatchString(s)
 }

@@ -7,9 +7,9 @@ import (
 	"unicode/utf8"
 )
 
-// Escaping returns a writer for lines of text that must not control a terminal. It writes control characters other
-// than line feeds and tabs, the marks that reorder text, and invalid UTF-8 as \uXXXX, so JSON keeps its meaning. It is
-// not safe for concurrent use.
+// Escaping returns a writer that makes untrusted text safe for a terminal. It escapes control characters (except line
+// feeds and tabs), bidirectional controls and invalid UTF-8. The escapes have the form \uXXXX, so JSON keeps its
+// meaning. The writer is not safe for concurrent use.
 func Escaping(w io.Writer) io.Writer { return &escaping{to: w} }
 
 type escaping struct {

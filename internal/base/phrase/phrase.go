@@ -8,8 +8,8 @@ import (
 	"unicode/utf8"
 )
 
-// Cut returns the first bytes of s, at most limit, without splitting a character. A shortened result is a copy, so it
-// does not keep s in memory.
+// Cut truncates s to at most limit bytes, without splitting a character. A truncated result is a copy, so it does not
+// keep s in memory.
 func Cut(s string, limit int) string {
 	if len(s) <= limit {
 		return s
@@ -21,7 +21,7 @@ func Cut(s string, limit int) string {
 	return strings.Clone(s[:end])
 }
 
-// Shorten is like Cut, and appends "..." if it removed something.
+// Shorten truncates s to at most limit bytes, without splitting a character, and appends "..." if it removed anything.
 func Shorten(s string, limit int) string {
 	if len(s) <= limit {
 		return s
@@ -58,7 +58,7 @@ func Grouped(s string) string {
 	return s
 }
 
-// Plural is like Count, for a noun with its verb.
+// Plural returns n followed by the singular or the plural phrase, such as "1 client is" or "2 clients are".
 func Plural(n int, one, many string) string {
 	if n == 1 {
 		return "1 " + one
@@ -66,7 +66,7 @@ func Plural(n int, one, many string) string {
 	return fmt.Sprint(n, " ", many)
 }
 
-// ShellWord returns text for a command line.
+// ShellWord quotes text, if necessary, so that a POSIX shell reads it as a single word.
 func ShellWord(text string) string {
 	if strings.Trim(text, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/_-.:") == "" && text != "" {
 		return text

@@ -1,6 +1,6 @@
-// Package poster sends HTTP requests to the servers of others: receivers of alerts, sinks, collectors of spans and
-// services for authentication. It limits their answers, and keeps the URL, which may have a secret, out of its errors.
-// The caller decides what a status means.
+// Package poster sends HTTP requests to third-party servers: alert receivers, sinks, span collectors and authentication
+// services. It limits the size of responses, and keeps the URL out of its errors because it may contain a secret. The
+// caller decides what a status code means.
 package poster
 
 import (
@@ -16,11 +16,11 @@ import (
 	"time"
 )
 
-// Request is what Send sends. Empty fields are left out.
+// Request describes an HTTP request. Empty fields are omitted.
 type Request struct {
 	Method, URL        string // the default method is POST
 	ContentType, Agent string
-	Header             map[string]string // may replace these two
+	Header             map[string]string // further headers; they override ContentType and Agent
 	IdempotencyKey     string
 	Body               []byte
 	MaxAnswer          int // bytes of the answer's body that are kept
@@ -36,7 +36,7 @@ type Answer struct {
 	RetryAfter   time.Duration // 0 if the server does not ask for a pause
 }
 
-// OK reports whether the status says that the request has succeeded.
+// OK reports whether the status code is 2xx.
 func (a Answer) OK() bool { return a.Code/100 == 2 }
 
 // Errors of a request.
@@ -45,7 +45,8 @@ var (
 	ErrTooLong = errors.New("the answer is too long")
 )
 
-// Send makes one attempt. It returns an error only if there is no answer.
+// Send sends the request once, without retrying. It returns an error only if there is no response; an error status is
+// reported in the Answer.
 func Send(ctx context.Context, c *http.Client, x Request) (Answer, error) {
 	r, err := http.NewRequestWithContext(ctx, cmp.Or(x.Method, http.MethodPost), x.URL, bytes.NewReader(x.Body))
 	if err != nil {
@@ -61,7 +62,9 @@ func Send(ctx context.Context, c *http.Client, x Request) (Answer, error) {
 		return a, err
 	}
 	defer got.Body.Close() //nolint:errcheck // it was only read
-	a.Code, a.Status, a.RetryAfter = got.StatusCode, got.Status, parseRetryAfter(got.Header.Get("Retry-After"))
+	a.Code = got.StatusCode
+	a.Status = got.Status
+	a.RetryAfter = parseRetryAfter(got.Header.Get("Retry-After"))
 	a.Body, a.Incomplete = io.ReadAll(io.LimitReader(got.Body, int64(x.MaxAnswer)+1))
 	if len(a.Body) > x.MaxAnswer {
 		a.Body = a.Body[:x.MaxAnswer]

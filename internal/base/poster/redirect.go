@@ -19,7 +19,8 @@ const (
 // NoRedirect follows no redirect, so that a request goes only to its own URL.
 func NoRedirect(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 
-// KeepPost follows redirects to any server, but none that would turn the POST into a GET, which has no body.
+// KeepPost is a redirect policy that follows redirects to any server, unless they would turn the POST into a GET and
+// drop its body.
 func KeepPost(next *http.Request, via []*http.Request) error {
 	if next.Method != http.MethodPost || len(via) >= maxRedirects {
 		return http.ErrUseLastResponse

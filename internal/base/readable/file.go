@@ -42,7 +42,8 @@ func File(name string, limit int) ([]byte, error) {
 	return b, err
 }
 
-// All reads a stream of up to limit bytes to its end. It refuses a regular file by its size, without using memory.
+// All reads r to its end, and returns a TooLarge error if it exceeds limit bytes. A regular file that is too large is
+// rejected without being read.
 func All(r io.Reader, limit int) ([]byte, error) {
 	if f, ok := r.(*os.File); ok && remaining(f) > int64(limit) {
 		return nil, TooLarge(limit)
@@ -72,14 +73,15 @@ func remaining(f *os.File) int64 {
 	return info.Size() - at
 }
 
-// Lines returns a function that reads the next line of up to limit bytes, without its line feed. The last line need not
-// have one. After it, the error is io.EOF.
+// Lines returns a function that reads the next line from r, without its line feed. A line may have up to limit bytes,
+// and the last line need not end in a line feed. At the end of the input, the function returns io.EOF.
 func Lines(r io.Reader, limit int) (next func() ([]byte, error)) {
 	return CheckedLines(r, limit, func([][]byte, int) error { return nil })
 }
 
-// CheckedLines is Lines for a caller that can refuse a long line before its end. check gets the parts of the line
-// so far and their total size, after each part but the last.
+// CheckedLines returns a function that reads the next line from r, up to limit bytes, and lets the caller reject a long
+// line early. A long line is read in parts. After each part except the last, check receives the parts so far and their
+// total size; an error from check aborts the read.
 func CheckedLines(r io.Reader, limit int, check func(parts [][]byte, size int) error) (next func() ([]byte, error)) {
 	b := bufio.NewReaderSize(r, 64<<10)
 	return func() ([]byte, error) {
@@ -107,7 +109,7 @@ func CheckedLines(r io.Reader, limit int, check func(parts [][]byte, size int) e
 	}
 }
 
-// Conn returns a connection from which up to limit bytes can be read in all.
+// Conn wraps c so that at most limit bytes can be read from it in total.
 func Conn(c net.Conn, limit int) net.Conn { return &limitedConn{c, limit, limit} }
 
 type limitedConn struct {

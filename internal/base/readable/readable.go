@@ -19,7 +19,7 @@ func Hint(file string, err error) string {
 	case errors.Is(err, fs.ErrNotExist):
 		return "check the path: in the configuration file it is relative to that file's folder"
 	case errors.Is(err, fs.ErrPermission):
-		return permission(file)
+		return permissionHint(file)
 	}
 	return ""
 }
@@ -34,13 +34,14 @@ func WriteHint(dir string, err error) string {
 		return "use a writable disk or volume; the service also needs `ReadWritePaths=" + dir + "`, see `sudo systemctl edit myelin`"
 	case !errors.Is(err, fs.ErrPermission):
 		return ""
-	case isHiddenHome(closed(dir)):
+	case isHiddenHome(inaccessibleDir(dir)):
 		return "systemd hides home folders from the service; use a folder elsewhere, such as /var/lib/myelin"
 	}
 	return "let the user " + Who() + " write to " + dir + " (for a container, run chown on the mounted folder of the host)"
 }
 
-// isHiddenHome reports whether ProtectHome of systemd has replaced a folder. No chmod opens the replacement.
+// isHiddenHome reports whether dir is a home directory that systemd's ProtectHome has made inaccessible. chmod cannot
+// fix that.
 func isHiddenHome(dir string) bool {
 	if dir != "/home" && dir != "/root" {
 		return false
@@ -49,9 +50,9 @@ func isHiddenHome(dir string) bool {
 	return err == nil && info.Mode().Perm() == 0
 }
 
-// permission returns the command that lets this user read the file, or enter the first directory on the way that is
-// closed.
-func permission(file string) string {
+// permissionHint returns a hint with the command that lets this user read file, or enter the first inaccessible
+// directory in its path.
+func permissionHint(file string) string {
 	group := "GROUP"
 	if u, err := user.Current(); err == nil {
 		group = u.Gid
@@ -64,7 +65,7 @@ func permission(file string) string {
 		path = file
 	}
 	mode := "g+r"
-	if dir := closed(path); dir != "" {
+	if dir := inaccessibleDir(path); dir != "" {
 		path = dir
 		mode = "g+x"
 	}
@@ -75,8 +76,8 @@ func permission(file string) string {
 	return "`sudo chgrp " + group + " " + path + " && sudo chmod " + mode + " " + path + "` lets the user " + Who() + " read it"
 }
 
-// closed returns the first directory in a file's path that this process cannot enter, or "" if there is none.
-func closed(path string) string {
+// inaccessibleDir returns the first directory in a file's path that this process cannot enter, or "" if there is none.
+func inaccessibleDir(path string) string {
 	for end := 1; end < len(path); end++ {
 		if path[end] != filepath.Separator {
 			continue
@@ -92,14 +93,15 @@ func closed(path string) string {
 // quoted returns a path quoted for a shell.
 func quoted(path string) string {
 	if strings.IndexFunc(path, func(r rune) bool {
-		return !strings.ContainsRune("/._-+@%:,=", r) && (r < '0' || r > '9') && (r < 'a' || r > 'z') && (r < 'A' || r > 'Z')
+		alphanumeric := ('0' <= r && r <= '9') || ('a' <= r && r <= 'z') || ('A' <= r && r <= 'Z')
+		return !alphanumeric && !strings.ContainsRune("/._-+@%:,=", r)
 	}) < 0 {
 		return path
 	}
 	return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
 }
 
-// Who returns the name of the user of this process, or the number if there is no name.
+// Who returns the name of the user running this process, or the numeric user ID if there is no name.
 func Who() string {
 	if u, err := user.Current(); err == nil && u.Username != "" {
 		return u.Username

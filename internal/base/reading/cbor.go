@@ -26,7 +26,8 @@ const (
 	cborBreak      = 0xff // ends an item of indefinite length
 )
 
-// decodeCBOR returns a CBOR array or map with the types of decoded JSON. Values that cannot stand for a number are nil.
+// decodeCBOR decodes a CBOR array or map into the Go types that are used for JSON. Items that cannot represent a
+// number, such as byte strings, become nil.
 func decodeCBOR(payload []byte) (any, error) {
 	if len(payload) == 0 || payload[0]>>5 < cborArray {
 		return nil, errSyntax // much short text is also a CBOR number or string
@@ -88,7 +89,9 @@ func (r *cborReader) item(depth int) any {
 	case cborMap:
 		all := map[string]any{}
 		for r.more(info, &n) {
-			switch key, value := r.item(depth+1), r.item(depth+1); key.(type) {
+			key := r.item(depth + 1)
+			value := r.item(depth + 1)
+			switch key.(type) {
 			case string, json.Number:
 				all[fmt.Sprint(key)] = value
 			}
@@ -143,7 +146,7 @@ func (r *cborReader) head() (major, info byte, n uint64) {
 	return major, info, n
 }
 
-// more reports whether an item has another element, and counts it.
+// more reports whether an item has another element. For an item of definite length, it decrements *left.
 func (r *cborReader) more(info byte, left *uint64) bool {
 	if info != cborIndefinite {
 		if *left == 0 {

@@ -8,9 +8,12 @@ import (
 	"unicode/utf8"
 )
 
-// Decode returns the value of a payload if it is JSON, and otherwise its text. Whole numbers are an int or an int64 and
-// keep all their digits; those beyond these or a float64 are a json.Number. In arrays and objects, nan and inf are nil,
-// however C, Python or JavaScript spell them. Decode fails only for a payload beyond MaxValues or MaxDepth.
+// Decode parses payload as JSON, or returns it as a string if it is not JSON. It fails only if the payload exceeds
+// MaxValues or MaxDepth.
+//
+// Integers are decoded exactly, as int or int64, and other numbers as float64. A number that does not fit its type
+// becomes a json.Number. Inside arrays and objects, NaN and infinity become nil, in any spelling that C, Python or
+// JavaScript uses.
 func Decode(payload []byte) (any, error) {
 	value, err := decodeJSON(payload, false)
 	if errors.Is(err, errSyntax) {
@@ -19,7 +22,8 @@ func Decode(payload []byte) (any, error) {
 	return value, err
 }
 
-// Unmarshal is json.Unmarshal for a payload. It fails for a long payload beyond the limits before it takes memory.
+// Unmarshal decodes a JSON payload into v using json.Unmarshal. It first checks a long payload against MaxValues and
+// MaxDepth, so that decoding cannot exhaust memory.
 func Unmarshal(payload []byte, v any) error {
 	if err := checkLongJSON(trim(payload)); err != nil {
 		return err
@@ -27,7 +31,8 @@ func Unmarshal(payload []byte, v any) error {
 	return json.Unmarshal(payload, v)
 }
 
-// checkLongJSON counts the values of a text that is long enough to have too many.
+// checkLongJSON checks text against MaxValues and MaxDepth without building its values. It skips text that is too short
+// to exceed MaxValues.
 func checkLongJSON(text []byte) error {
 	if len(text) <= MaxValues {
 		return nil
@@ -44,8 +49,8 @@ func decodeJSON(payload []byte, brief bool) (any, error) {
 	return (&jsonReader{rest: text, brief: brief}).document()
 }
 
-// trim removes a byte-order mark, and the zeros that end a string in C. One or two bytes before zeros may be a binary
-// number, so they stay as they are.
+// trim removes a byte-order mark and the trailing NUL bytes of a C string. It keeps the NULs if at most two bytes
+// precede them, since the payload may then be a binary number.
 func trim(payload []byte) []byte {
 	payload = bytes.TrimPrefix(payload, []byte("\ufeff"))
 	if text := bytes.TrimRight(payload, "\x00"); len(text) > 2 {
@@ -57,7 +62,7 @@ func trim(payload []byte) []byte {
 type jsonReader struct {
 	rest    []byte
 	dry     bool // it only checks, and returns no values
-	brief   bool // it returns longText in place of one
+	brief   bool // it replaces overlong strings with longText
 	numeric bool // it has read a boolean, or a number that certainly fits a float
 	values  int
 	err     error
@@ -91,7 +96,11 @@ func (r *jsonReader) skipSpace() {
 
 func isSpace(c byte) bool { return c == ' ' || c == '\t' || c == '\r' || c == '\n' }
 
-// take reads a sign if it comes next.
+func endsLiteral(c byte) bool { return isSpace(c) || c == ',' || c == ']' || c == '}' }
+
+func startsNumber(c byte) bool { return c == '-' || ('0' <= c && c <= '9') }
+
+// take consumes the given character if it is next after any white space, and reports whether it did.
 func (r *jsonReader) take(sign byte) bool {
 	r.skipSpace()
 	if len(r.rest) == 0 || r.rest[0] != sign {
@@ -108,7 +117,7 @@ func (r *jsonReader) expect(sign byte) {
 	}
 }
 
-// more reports whether an array or object has another element. It reads the comma before that, or the closing sign.
+// more reports whether an array or object has another element. It consumes the preceding comma or the closing bracket.
 func (r *jsonReader) more(first bool, closing byte) bool {
 	closed := r.take(closing)
 	if !closed && !first {
@@ -210,7 +219,7 @@ func (r *jsonReader) unquote(quoted []byte, escaped bool) string {
 // literal reads a number or a word.
 func (r *jsonReader) literal(depth int) any {
 	n := 0
-	for n < len(r.rest) && !isSpace(r.rest[n]) && r.rest[n] != ',' && r.rest[n] != ']' && r.rest[n] != '}' {
+	for n < len(r.rest) && !endsLiteral(r.rest[n]) {
 		n++
 	}
 	word := r.rest[:n]
@@ -223,7 +232,7 @@ func (r *jsonReader) literal(depth int) any {
 		r.numeric = true
 		return word[0] == 't'
 	case string(word) == "null", depth > 0 && isNotFinite(word):
-	case n == 0 || (word[0] != '-' && (word[0] < '0' || word[0] > '9')) || !json.Valid(word):
+	case n == 0 || !startsNumber(word[0]) || !json.Valid(word):
 		r.fail(errSyntax)
 	case r.dry:
 		r.numeric = r.numeric || (n <= maxNumberText && !bytes.ContainsAny(word, "eE"))

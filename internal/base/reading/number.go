@@ -23,7 +23,7 @@ const (
 	LongName   Reason = "its name is too long"
 )
 
-// Number returns the number for which a decoded value stands, or why there is none.
+// Number converts a decoded value to a number. If that is not possible, it returns a non-empty Reason.
 func Number(value any) (float64, Reason) {
 	switch value := value.(type) {
 	case int:
@@ -55,7 +55,8 @@ var (
 	identifier = regexp.MustCompile(`^[-+]?(?:0\d+$|\d{16,}$|\d+[eE]\d)`)
 )
 
-// numberInText has the rule for texts. The page repeats it in web/js/parts/payload.js, to offer their charts.
+// numberInText converts a string such as "21.5" or "on" to a number. The web page duplicates these rules in
+// web/js/parts/payload.js, to decide which values it can chart.
 func numberInText(text string) (float64, Reason) {
 	switch {
 	case text == "":

@@ -12,8 +12,8 @@ import (
 	"unicode/utf8"
 )
 
-// Limits of a payload. A decoded value takes up to a hundred times the bytes of its text, and a name is repeated for
-// each value below it.
+// Limits on a payload. They are needed because a decoded value can take a hundred times the size of its text, and
+// because a key is repeated in the name of every value nested under it.
 const (
 	MaxValues = 100_000 // including arrays and objects
 	MaxDepth  = 128
@@ -31,13 +31,13 @@ type Field struct {
 	// Path joins the keys and indices that lead to the value with dots, and Name joins them with _. Both are empty if
 	// the value is the whole payload.
 	Path, Name string
-	Depth      int // how many keys and indices these are
+	Depth      int // number of keys and indices in Path
 	Number     float64
-	Skipped    Reason // why the value is no number; "" if it is one
+	Skipped    Reason // why the value is not a number; "" if it is
 }
 
-// A text of over maxText bytes is neither a number nor a name, even if it is full of escapes. So Fields does not copy
-// it, and reads longText in its place.
+// maxText is the length beyond which a string cannot be a number or a valid name, even if it consists of escapes.
+// Fields substitutes longText for such a string instead of copying it.
 const maxText = 8 * MaxName
 
 var longText = strings.Repeat("x", MaxName+1)
@@ -62,7 +62,8 @@ func Fields(payload []byte) (iter.Seq[Field], error) {
 	return func(yield func(Field) bool) { walk(Field{}, value, func(f Field, _ any) bool { return yield(f) }) }, nil
 }
 
-// Values is Fields with the decoded value of each.
+// Values returns the fields of a JSON, CBOR or plain-text payload, each with its decoded value. It fails if the payload
+// exceeds the limits.
 func Values(payload []byte) (iter.Seq2[Field, any], error) {
 	value, err := decodeAny(payload)
 	return func(yield func(Field, any) bool) { walk(Field{}, value, yield) }, err
@@ -80,7 +81,8 @@ func decodeAny(payload []byte) (any, error) {
 	return value, err
 }
 
-// LacksNumbers reports whether a payload is within the limits, and has no number. It decodes only unusual payloads.
+// LacksNumbers reports whether payload contains no numeric field. It returns false if the payload exceeds the limits.
+// JSON with an ordinary number in it is recognized without being decoded.
 func LacksNumbers(payload []byte) bool {
 	r := jsonReader{rest: trim(payload), dry: true}
 	_, err := r.document()
@@ -99,7 +101,8 @@ func LacksNumbers(payload []byte) bool {
 	return true
 }
 
-// walk yields the fields in a value, which is at the place of f. It returns false when yield does.
+// walk yields every field nested in value, whose own path is given by f. It stops and returns false if yield returns
+// false.
 func walk(f Field, value any, yield func(Field, any) bool) bool {
 	if len(f.Name) > MaxName {
 		f.Skipped = LongName

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// Pause returns the pause after a failure: first, doubled for each earlier failure in a row, and at most limit.
+// Pause returns an exponential backoff delay: first * 2^earlier, capped at limit. earlier is the number of consecutive
+// failures before the current failure.
 func Pause(first, limit time.Duration, earlier int) time.Duration {
 	earlier = max(earlier, 0)
 	if first > limit>>earlier {
@@ -16,13 +17,14 @@ func Pause(first, limit time.Duration, earlier int) time.Duration {
 	return first << earlier
 }
 
-// Spread shortens a pause by up to a half, so that those who failed together do not all return at once.
+// Spread adds jitter by shortening pause randomly by up to half, so that callers that failed together do not all retry
+// at once.
 func Spread(pause time.Duration) time.Duration { return pause - rand.N(max(pause, 0)/2+1) }
 
-// After marks an error after which the receiver wants no other attempt before wait has passed.
+// After wraps err to record that the receiver asked for a delay of wait before the next attempt.
 func After(err error, wait time.Duration) error { return after{err, wait} }
 
-// Requested returns the wait of an error that After has marked, and otherwise 0.
+// Requested returns the delay that was attached to err by After, or 0 if there is none.
 func Requested(err error) time.Duration {
 	a, _ := errors.AsType[after](err)
 	return a.wait

@@ -36,13 +36,13 @@ func (s *Value) UnmarshalYAML(n *yaml.Node) error {
 	return nil
 }
 
-// Place locates secrets and files.
+// Place holds the environment and the base directory that are used to look up secrets and files.
 type Place struct {
 	Getenv func(string) string
 	Folder string // of the configuration file
 }
 
-// Path returns a file name relative to the folder of the configuration file.
+// Path resolves a relative file name against the directory of the configuration file.
 func (p Place) Path(name string) string {
 	if name == "" || filepath.IsAbs(name) {
 		return name
@@ -50,7 +50,8 @@ func (p Place) Path(name string) string {
 	return filepath.Join(p.Folder, name)
 }
 
-// Resolve replaces a secret by its text. name is that of the setting, for errors.
+// Resolve loads a secret from its file or environment variable, and replaces *s with the literal text. name identifies
+// the setting in errors.
 func (p Place) Resolve(name string, s *Value) error {
 	text, err := p.Find(*s)
 	if err != nil {

@@ -30,7 +30,8 @@ import (
 	"time"
 )
 
-// Key describes one setting. Its methods take a pointer to the struct that Keys has described.
+// Key describes one setting. Methods that access the setting's value take a pointer to a struct of the type that was
+// passed to Keys.
 type Key struct {
 	Name     string // with its section: "limits.max_packet_size"
 	Kind     Kind
@@ -38,7 +39,7 @@ type Key struct {
 	Words    []string // the allowed words; nil: any value of its kind
 	Min, Max int64    // in units, bytes or nanoseconds
 	Doc      string   // set by Document
-	// Check validates a text further, if it is set. It returns what is wrong and a hint, or "".
+	// Check, if not nil, performs extra validation. It returns a message and a hint, or empty strings if v is valid.
 	Check func(v string) (what, hint string)
 
 	Field string            // "Options.MaxPacketSize"
@@ -72,7 +73,8 @@ func keysIn(t reflect.Type, outer Key) (keys []Key) {
 		k := Key{Field: t.Name() + "." + f.Name, Index: slices.Concat(outer.Index, f.Index), Tag: f.Tag + " " + outer.Tag}
 		switch {
 		case name != "":
-			k.Name, k.Default = outer.Name+name, f.Tag.Get("default")
+			k.Name = outer.Name + name
+			k.Default = f.Tag.Get("default")
 			if words := f.Tag.Get("words"); words != "" {
 				k.Words = strings.Fields(words)
 			}
@@ -114,7 +116,7 @@ func (k Key) kindOf(t reflect.Type) Kind {
 	return Other
 }
 
-// Has reports whether the tag key has an option, such as "file".
+// Has reports whether the field's `key` tag contains the given option, such as "file".
 func (k Key) Has(option string) bool { return strings.Contains(k.Tag.Get("key")+",", ","+option+",") }
 
 // Range parses bounds such as "1KiB..4GiB". An end that is missing is open.
@@ -130,7 +132,7 @@ func (k Key) Range(text string) (lowest, highest int64) {
 	return lowest, highest
 }
 
-// Section splits the name into that of its section, "" for none, and the rest.
+// Section splits the key's full name at the dot. section is "" for a top-level key.
 func (k Key) Section() (section, name string) {
 	if section, name, ok := strings.Cut(k.Name, "."); ok {
 		return section, name
@@ -138,10 +140,10 @@ func (k Key) Section() (section, name string) {
 	return "", k.Name
 }
 
-// Value returns the setting's field.
+// Value returns the setting's field within the struct that the argument points to.
 func (k Key) Value(in any) reflect.Value { return reflect.ValueOf(in).Elem().FieldByIndex(k.Index) }
 
-// Find returns the key with a name.
+// Find returns the key with the given name, and reports whether it exists.
 func Find(keys []Key, name string) (Key, bool) {
 	for i := range keys {
 		if keys[i].Name == name {
@@ -160,8 +162,8 @@ func SetDefaults(keys []Key, in any) {
 	}
 }
 
-// Document gives each key the comment of its field. `make reference` collects the comments in files called
-// documentation.txt.
+// Document sets each key's Doc to the comment on its struct field. comments is the content of a documentation.txt file,
+// which `make reference` generates.
 func Document(keys []Key, comments string) []Key {
 	for i, k := range keys {
 		_, rest, _ := strings.Cut(comments, "\n"+k.Field+"\t")

@@ -88,7 +88,7 @@ func formatSpan(d time.Duration) string {
 	return s
 }
 
-// ParsePrefix reads an address, or a network with the length of its prefix.
+// ParsePrefix parses a network in CIDR notation, or a single IP address.
 func ParsePrefix(s string) (netip.Prefix, error) {
 	if a, err := netip.ParseAddr(s); err == nil && a.Zone() == "" {
 		a = a.Unmap()

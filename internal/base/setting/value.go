@@ -15,8 +15,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 )
 
-// Set sets the field to a value, or appends the value if the kind is Texts. For an invalid value it returns what is
-// wrong and a hint, otherwise "".
+// Set parses v and stores it in the setting's field, appending it if the kind is Texts. It returns a message and a hint
+// if v is invalid, and empty strings otherwise.
 func (k Key) Set(in any, v string) (what, hint string) {
 	if k.Check != nil {
 		what, hint = k.Check(v)
@@ -87,7 +87,7 @@ func setText(field reflect.Value, v string) (what, hint string) {
 	return "", ""
 }
 
-// setWords sets a list of different words, which commas separate.
+// setWords sets field from a comma-separated list of distinct words.
 func (k Key) setWords(field reflect.Value, v string) (what, hint string) {
 	var words []string
 	for w := range strings.SplitSeq(v, ",") {
@@ -119,10 +119,12 @@ func (k Key) setNumber(field reflect.Value, v string) (what, hint string) {
 	if n == 0 && k.zeroIsDefault() {
 		n = -1
 	}
-	if field.CanInt() && field.OverflowInt(n) && k.Max < math.MaxInt64 { // the range was written for 64 bits
+	overflowsInt := field.CanInt() && field.OverflowInt(n)
+	if overflowsInt && k.Max < math.MaxInt64 { // the range was written for 64 bits
 		return fault.Quote(v) + " is out of range", "a 32-bit program takes less than " + k.FormatNumber(1<<31)
 	}
-	if (field.CanInt() && field.OverflowInt(n)) || (field.CanUint() && (n < 0 || field.OverflowUint(uint64(n)))) {
+	overflowsUint := field.CanUint() && (n < 0 || field.OverflowUint(uint64(n)))
+	if overflowsInt || overflowsUint {
 		return fault.Quote(v) + " is out of range", "write a smaller number, without a sign"
 	}
 	field.Set(reflect.ValueOf(n).Convert(field.Type()))
@@ -131,7 +133,8 @@ func (k Key) setNumber(field reflect.Value, v string) (what, hint string) {
 
 func (k Key) zeroIsDefault() bool { return k.Default != "" && k.Tag.Get("zero") == "default" }
 
-// unit returns the value that 1 in the field stands for.
+// unit returns the factor between the field's value and the parsed value: time.Second for a duration stored as a number
+// of seconds, and 1 otherwise.
 func (k Key) unit(field reflect.Value) int64 {
 	if k.Kind == Span && field.Type() != reflect.TypeFor[time.Duration]() {
 		return int64(time.Second)
@@ -139,7 +142,8 @@ func (k Key) unit(field reflect.Value) int64 {
 	return 1
 }
 
-// Number returns a count, size or duration as it was written: in units, bytes or nanoseconds.
+// Number returns the setting's value as a plain count, in bytes, or in nanoseconds, regardless of how the field stores
+// it.
 func (k Key) Number(in any) int64 {
 	field := k.Value(in)
 	n := field.Convert(reflect.TypeFor[int64]()).Int() * k.unit(field)
@@ -149,7 +153,7 @@ func (k Key) Number(in any) int64 {
 	return n
 }
 
-// Format returns the field's value as it is written. Commas separate the items of a list.
+// Format returns the setting's value in configuration syntax. List items are separated by commas.
 func (k Key) Format(in any) string {
 	field := k.Value(in)
 	switch mode, isMode := field.Interface().(fs.FileMode); {
@@ -183,7 +187,7 @@ func (k Key) Example() string {
 	return cmp.Or(k.Default, usual[k.Kind], `"..."`)
 }
 
-// Expected describes a value of the wrong kind, and gives a hint.
+// Expected returns an error message and a hint for a value of the wrong kind. got describes that value.
 func (k Key) Expected(got string) (what, hint string) {
 	kind := "a value"
 	how := "one value"

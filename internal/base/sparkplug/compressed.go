@@ -14,7 +14,7 @@ const compressedUUID = "SPBV1.0_COMPRESSED"
 // maxInflated limits the size of a payload after decompression.
 const maxInflated = 4 << 20
 
-// uncompressed returns the payload within a compressed payload, and any other payload as it is.
+// uncompressed returns the inner payload if payload is compressed, and payload itself otherwise.
 func (d *decoder) uncompressed(payload []byte) []byte {
 	var uuid, body []byte
 	for f := range d.fields(payload) {
@@ -38,7 +38,8 @@ func (d *decoder) uncompressed(payload []byte) []byte {
 	return inner
 }
 
-// inflate stops one byte beyond maxInflated. The algorithm that Tahu calls DEFLATE has the header of zlib.
+// inflate decompresses gzip or zlib data; Tahu calls the zlib format DEFLATE. It returns at most maxInflated+1 bytes,
+// so that the caller can detect oversized data.
 func inflate(body []byte) ([]byte, error) {
 	var r io.Reader
 	var err error

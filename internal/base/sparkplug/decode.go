@@ -33,7 +33,7 @@ func (d *decoder) fields(b []byte) iter.Seq[field] {
 	}
 }
 
-// number returns the value of a field of a message, or 0.
+// number returns the numeric field with the given key in the protobuf message b, or 0 if it is absent.
 func (d *decoder) number(b []byte, key uint64) (n uint64) {
 	for f := range d.fields(b) {
 		if f.key == key {
@@ -43,7 +43,7 @@ func (d *decoder) number(b []byte, key uint64) (n uint64) {
 	return n
 }
 
-// count reports whether the payload may have n more values.
+// count adds n to the number of decoded values, and reports whether the total is within MaxValues.
 func (d *decoder) count(n int) bool {
 	if n > MaxValues-d.values {
 		d.err = errTooWide
@@ -53,7 +53,8 @@ func (d *decoder) count(n int) bool {
 	return true
 }
 
-// countText reports whether the payload may have n more bytes of text.
+// countText adds n to the bytes of decoded text, fails the decoder if the total exceeds MaxText, and reports whether
+// decoding may continue.
 func (d *decoder) countText(n int) bool {
 	d.text += n
 	if d.text > MaxText {
@@ -73,7 +74,7 @@ func (d *decoder) message(payload []byte) (Message, error) {
 	return Message{Time: at, Metrics: d.metrics}, nil
 }
 
-// timeOr returns the time of a timestamp, or the fallback if that is 0 or after the year 9999.
+// timeOr converts Unix milliseconds to a time. It returns fallback if millis is 0 or lies after the year 9999.
 func timeOr(millis uint64, fallback time.Time) time.Time {
 	const year10000 = 253402300800000
 	if millis == 0 || millis >= year10000 {
@@ -147,8 +148,8 @@ func (d *decoder) metric(b []byte, parent Metric, depth int) {
 	d.metrics = append(d.metrics, m)
 }
 
-// hasBadQuality reports whether a set of properties has a Quality other than good. Sparkplug has 192 for good, 0 for
-// bad and 500 for stale. OPC, from which gateways pass codes on, has variants of good up to 255.
+// hasBadQuality reports whether a property set has a Quality other than good. Sparkplug uses 192 for good, 0 for bad
+// and 500 for stale. Gateways also pass on OPC codes, where 192 to 255 all mean good.
 func (d *decoder) hasBadQuality(properties []byte) bool {
 	const leastGood, mostGood = 192, 255
 	for f := range d.fields(d.property(properties, "Quality")) {
@@ -206,7 +207,7 @@ func (d *decoder) name(m *Metric, parent string, own []byte) {
 	}
 }
 
-// skip keeps the first reason.
+// skip marks the metric as skipped for the given reason, unless it already has a reason.
 func (m *Metric) skip(why Reason) {
 	if m.Skipped == "" {
 		m.Skipped = why

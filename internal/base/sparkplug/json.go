@@ -7,8 +7,8 @@ import (
 	"fmt"
 )
 
-// JSON returns the metrics that are not skipped as {"NAME": value}, in the order of the payload. Of several with one
-// name it has the newest, and prefers a present value to a historical one.
+// JSON encodes the metrics that are not skipped as {"NAME": value}, in payload order. If a name occurs several times, a
+// current value wins over a historical value, and otherwise the newest value wins.
 func (m Message) JSON() []byte {
 	var kept []Metric
 	places := map[string]int{}
@@ -42,8 +42,8 @@ func (m Message) JSON() []byte {
 	return out.Bytes()
 }
 
-// Readable decodes a payload for people, or returns nil if it is not Sparkplug B. The result is like that of
-// Message.JSON, but also has the skipped metrics: with their values as they were sent, or else with the reason.
+// Readable decodes a payload into JSON for display, or returns nil if it is not Sparkplug B. It includes skipped
+// metrics, showing the raw value if there is one, and otherwise the reason for skipping.
 func (t *Table) Readable(topic string, payload []byte) []byte {
 	m, err := t.Decode(topic, payload)
 	if err != nil || (m.Time.IsZero() && len(m.Metrics) == 0) { // some short texts are valid Protocol Buffers

@@ -36,8 +36,8 @@ type Message struct {
 	Metrics []Metric  // in the order of the payload; a name can occur several times
 }
 
-// Moments returns a message for each time that the metrics have, the oldest first. Historical metrics get messages of
-// their own, so the metrics of a moment are either all historical or all present.
+// Moments groups the metrics by timestamp, and returns one message per group, oldest first. Historical and current
+// metrics are never in the same group.
 func (m Message) Moments() (all []Message) {
 	sorted := slices.SortedStableFunc(slices.Values(m.Metrics), compareMoments)
 	for i, x := range sorted {
@@ -78,22 +78,23 @@ type Metric struct {
 	Name     string // "alias N" if it is skipped for NoBirth
 	Alias    uint64
 	HasAlias bool
-	Time     time.Time // its own, or else that of its template or message
+	Time     time.Time // the metric's timestamp, or else its template's or message's timestamp
 	// Value is nil, an int64, a uint64, a float64, a bool, a string, or a []any of these. NaN and the infinities are
 	// nil, and so is a value of bad quality. A DateTime is an int64 of milliseconds since 1970.
 	Value   any
-	Skipped Reason // why it is no reading; "" if it is one
-	// Historical says that the value is not the present one: the sender has marked it so, or it is in the NDEATH of a
-	// connection that a newer NBIRTH has replaced.
+	Skipped Reason // why the metric cannot be used as a reading; "" if it can
+	// Historical is true if the value is not current: either the sender marked it as historical, or it is in an NDEATH
+	// that a newer NBIRTH has superseded.
 	Historical bool
 
 	bad bool // the metric or its template has a bad quality
 }
 
-// Reason says why a metric is no reading.
+// Reason explains why a metric cannot be used as a reading.
 type Reason string
 
-// The reasons. With the first two, the metric has the value as it was sent, which may lack its sign.
+// Reasons for skipping a metric. With NoBirth and NoType, the metric still has its raw value, but a negative integer
+// may appear as unsigned.
 const (
 	NoBirth  Reason = "no birth has named its alias"
 	NoType   Reason = "no birth has said whether it has a sign"

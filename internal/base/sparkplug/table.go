@@ -9,18 +9,19 @@ import (
 	"time"
 )
 
-// MaxTable is about how many bytes a Table takes at most. That is enough for 200,000 metrics with names of 40 bytes.
+// MaxTable is the approximate default memory limit of a Table, in bytes. It is enough for 200,000 metrics with 40-byte
+// names.
 const MaxTable = 32 << 20
 
-// What a birth and a metric take beyond their names.
+// Estimated memory of a birth and of a metric, in bytes, excluding their names.
 const (
 	birthCost  = 768
 	metricCost = 112
 )
 
-// Table knows the aliases and data types from the last birth of each edge node and device, also after their deaths.
-// When it is full, it forgets those that have been silent the longest. The zero value is an empty table. It is not
-// safe for concurrent use.
+// Table remembers the aliases and data types from the latest birth message of each edge node and device, even after a
+// death message. When it is full, it evicts the senders that have been silent longest. The zero value is an empty
+// table. A Table is not safe for concurrent use.
 type Table struct {
 	MaxBytes int // in place of MaxTable, unless it is 0
 
@@ -45,9 +46,11 @@ func (b *birth) learn(m Metric, typ dataType, withAlias bool) {
 	b.size += metricCost + len(m.Name)
 }
 
-// Decode returns the message in a payload. A birth replaces what the table knows of its node or device. Decode fails
-// for a topic that ParseTopic refuses, and for a payload that is invalid or beyond the limits. After such a birth the
-// table knows nothing of its sender, whose aliases may have changed.
+// Decode decodes a payload that was published to topic. It fails if the topic is not a Sparkplug B topic, or if the
+// payload is invalid or exceeds the limits.
+//
+// A birth message replaces the table's entry for its sender. An invalid birth message removes the entry, because the
+// sender's aliases may have changed.
 func (t *Table) Decode(topic string, payload []byte) (Message, error) {
 	parsed, ok := ParseTopic(topic)
 	if !ok {
@@ -62,7 +65,7 @@ func (t *Table) Decode(topic string, payload []byte) (Message, error) {
 		d.birth = e.Value.(*birth)
 	}
 	m, err := d.message(payload)
-	if parsed.Type == "NDEATH" && d.birth.outlives(m) {
+	if parsed.Type == "NDEATH" && d.birth.isOtherConnection(m) {
 		for i := range m.Metrics {
 			m.Metrics[i].Historical = true
 		}
@@ -70,8 +73,8 @@ func (t *Table) Decode(topic string, payload []byte) (Message, error) {
 	return m, err
 }
 
-// outlives reports whether an NDEATH belongs to another connection of the node than the birth.
-func (b *birth) outlives(death Message) bool {
+// isOtherConnection reports whether an NDEATH and this birth belong to different connections of the node.
+func (b *birth) isOtherConnection(death Message) bool {
 	bdSeq := death.bdSeq()
 	return bdSeq != "" && b.bdSeq != "" && bdSeq != b.bdSeq
 }
@@ -82,8 +85,8 @@ type Arrival struct {
 	At      time.Time
 }
 
-// LearnCopy learns the birth that the broker retains for the sender of a message, if that birth came before the
-// message. It reports whether it has learned the birth.
+// LearnCopy adds the broker's retained copy of a birth message to the table, so that message can be decoded. It ignores
+// a birth that is newer than message, and reports whether it added the birth.
 func (t *Table) LearnCopy(topic Topic, birth, message Arrival) bool {
 	if birth.At.Sub(message.At) > time.Second {
 		return false
@@ -101,7 +104,7 @@ func (t *Table) LearnCopy(topic Topic, birth, message Arrival) bool {
 	return err == nil
 }
 
-// Knows reports whether the table has the birth with a topic.
+// Knows reports whether the table has an entry for the given birth topic.
 func (t *Table) Knows(topic string) bool { return t.births[topic] != nil }
 
 // exported is the stored form of a birth. Names are bytes, because they need not be UTF-8.
@@ -111,7 +114,7 @@ type exported struct {
 	Aliases []uint64 `json:"aliases,omitempty"`
 }
 
-// Export returns what the table knows of the birth with a topic, for Import. Births with the same names, aliases and
+// Export serializes the table's entry for a birth topic, for use with Import. Births with the same names, aliases and
 // types give the same bytes. The result is never empty.
 func (t *Table) Export(topic string) []byte {
 	var all []exported
@@ -129,7 +132,8 @@ func (t *Table) Export(topic string) []byte {
 	return text
 }
 
-// Import replaces what the table knows of a birth with the result of Export. After other bytes it knows nothing of it.
+// Import replaces the table's entry for a birth topic with data from Export. If the data is invalid, the entry is
+// removed.
 func (t *Table) Import(topic string, text []byte) {
 	t.forget(topic)
 	var all []exported

@@ -10,13 +10,13 @@ const Certificates = "$sparkplug/certificates/"
 
 const namespace = "spBv1.0/"
 
-// Topic has the levels of spBv1.0/GROUP/TYPE/NODE, which has /DEVICE for the messages of a device.
+// Topic holds the levels of a Sparkplug topic: spBv1.0/GROUP/TYPE/NODE[/DEVICE].
 type Topic struct {
 	Group, Type, Node, Device string
 }
 
-// ParseTopic returns the levels of a topic whose payloads are Sparkplug B, or of the copy of a birth below
-// Certificates. It returns false for any other, also for STATE, whose payloads are JSON.
+// ParseTopic splits a Sparkplug B topic into its levels. It also accepts the topic of a retained birth copy under
+// Certificates. It returns false for all other topics, including STATE, whose payloads are JSON.
 func ParseTopic(name string) (Topic, bool) {
 	name, copied := strings.CutPrefix(name, Certificates)
 	rest, ok := strings.CutPrefix(name, namespace)
@@ -44,10 +44,10 @@ func (t Topic) IsBirth() bool { return t.Type == "NBIRTH" || t.Type == "DBIRTH" 
 // IsDeath reports whether the type is NDEATH or DDEATH.
 func (t Topic) IsDeath() bool { return t.Type == "NDEATH" || t.Type == "DDEATH" }
 
-// Birth returns the topic of the birth of the same node or device.
+// Birth returns the NBIRTH or DBIRTH topic of the same node or device.
 func (t Topic) Birth() string { return t.sibling("BIRTH") }
 
-// Data returns the topic of the data of the same node or device.
+// Data returns the NDATA or DDATA topic of the same node or device.
 func (t Topic) Data() string { return t.sibling("DATA") }
 
 func (t Topic) sibling(kind string) string {
@@ -57,7 +57,8 @@ func (t Topic) sibling(kind string) string {
 	return namespace + t.Group + "/N" + kind + "/" + t.Node
 }
 
-// IsBirth reports whether a topic is that of a birth, and not of its copy. It is quick for other topics.
+// IsBirth reports whether name is an NBIRTH or DBIRTH topic. Retained copies under Certificates do not count. Unrelated
+// topics are rejected cheaply.
 func IsBirth(name []byte) bool {
 	if !bytes.HasPrefix(name, []byte(namespace)) || !bytes.Contains(name, []byte("BIRTH/")) {
 		return false

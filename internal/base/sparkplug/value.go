@@ -9,7 +9,8 @@ import (
 
 type dataType uint32
 
-// The data types that decide how a value is read. For the others, the field that holds the value says enough.
+// The Sparkplug data types that affect how a value is decoded. For the remaining types, the protobuf field determines
+// the decoding.
 const (
 	typeUnknown dataType = iota
 	typeInt8
@@ -32,7 +33,7 @@ const (
 	typeDateTimeArray dataType = 34
 )
 
-// size returns the bytes of a number of this type.
+// size returns the size in bytes of a number of this type.
 func (t dataType) size() int {
 	switch t {
 	case typeInt8, typeUint8:
@@ -71,7 +72,8 @@ func (d *decoder) value(f field, typ dataType) (any, Reason) {
 	return nil, ""
 }
 
-// integer reads only the bits that the type has: libraries extend the sign of a small type to 32 or 64 bits, or not.
+// integer converts bits to an integer of the given type. It ignores bits beyond the type's width, because libraries
+// differ in whether they sign-extend small types.
 func integer(bits uint64, typ dataType) any {
 	unused := 64 - 8*typ.size()
 	switch typ {
@@ -108,7 +110,7 @@ func (d *decoder) array(b []byte, typ dataType) (any, Reason) {
 	return nil, Binary
 }
 
-// elements returns room for an array. It has none if the payload has too many values.
+// elements allocates an array of n values. It returns nil if that would exceed MaxValues.
 func (d *decoder) elements(n int) []any {
 	allowed := d.count(n)
 	if !allowed {
@@ -117,7 +119,7 @@ func (d *decoder) elements(n int) []any {
 	return make([]any, n)
 }
 
-// numbers reads numbers with their lowest byte first.
+// numbers decodes an array of little-endian numbers.
 func (d *decoder) numbers(b []byte, typ dataType) (any, Reason) {
 	size := typ.size()
 	if len(b)%size != 0 {
@@ -137,7 +139,7 @@ func (d *decoder) numbers(b []byte, typ dataType) (any, Reason) {
 	return all, ""
 }
 
-// booleans reads a count of 4 bytes, and that many bits, the highest of each byte first.
+// booleans decodes a boolean array: a 4-byte count followed by that many bits, most significant bit first.
 func (d *decoder) booleans(b []byte) (any, Reason) {
 	if len(b) < 4 || uint64(binary.LittleEndian.Uint32(b)) > 8*uint64(len(b)-4) {
 		return nil, BadArray

@@ -73,7 +73,8 @@ func appendNumber(b []byte, key, number uint64) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(b, key), number)
 }
 
-// WithTimestamp returns a payload with another timestamp. It leaves anything but Protocol Buffers as it is.
+// WithTimestamp returns a copy of payload with its timestamp set to millis. A payload that is not valid protobuf is
+// returned unchanged.
 func WithTimestamp(payload []byte, millis uint64) []byte {
 	stamped := appendNumber(nil, keyTimestamp, millis)
 	for rest := payload; len(rest) > 0; {

@@ -9,9 +9,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
 )
 
-// Beginning returns the root of the first 64 KiB of a file that is larger than 1 MiB. With it a caller can refuse
-// another kind of file without the seconds that parsing all of it takes. Its last values may be incomplete.
-// The result is nil if the file is small, or if its beginning is not a list or a mapping.
+// Beginning parses only the first 64 KiB of a file larger than 1 MiB, so that a caller can reject the wrong kind of
+// file without spending seconds on parsing it. The last values in the result may be incomplete. The result is nil if
+// the file is small, or does not begin with a list or a mapping.
 func Beginning(file []byte) *yaml.Node {
 	if len(file) <= 1<<20 {
 		return nil
@@ -27,8 +27,8 @@ func Beginning(file []byte) *yaml.Node {
 	return nil
 }
 
-// closers returns the brackets that close the open ones in a text. Brackets in quotes or comments can make it wrong.
-// Then the text does not parse.
+// closers returns the brackets needed to close all open brackets in text. Brackets inside quotes or comments can
+// mislead it, in which case the completed text simply fails to parse.
 func closers(text []byte) (b []byte) {
 	for _, c := range text {
 		switch {

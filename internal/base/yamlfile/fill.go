@@ -18,16 +18,17 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/setting"
 )
 
-// Fill fills the struct that to points to from a mapping, by its tags. It returns all faults with their lines. Unlike
-// Set it takes every spelling that YAML has for a value, such as an alias or `yes`, and a key without a value.
+// Fill decodes the mapping n into a tagged struct, passed by pointer, and returns all faults with their lines. name is
+// the file name. Fill accepts every YAML spelling of a value, such as an alias or `yes`, and keys without a value; Set
+// is stricter.
 func Fill(name string, n *yaml.Node, to any) fault.Faults { return new(Filler).Fill(name, n, to) }
 
-// Filler is for files with many mappings: it reads the tags of each struct only once. The zero value is ready to use.
+// Filler decodes many mappings efficiently by caching the tags of each struct type. The zero value is ready to use.
 type Filler struct {
 	keys map[reflect.Type][]setting.Key
 }
 
-// Fill is like the function Fill.
+// Fill decodes the mapping n into a tagged struct, passed by pointer, and returns all faults with their lines.
 func (f *Filler) Fill(name string, n *yaml.Node, to any) (faults fault.Faults) {
 	keys := f.keysOf(reflect.TypeOf(to).Elem())
 	structure := Walk(name, plainSections(n, keys), keys, "", func(k setting.Key, _, val *yaml.Node) {
@@ -61,8 +62,8 @@ func (f *Filler) keysOf(t reflect.Type) []setting.Key {
 	return f.keys[t]
 }
 
-// plainSections returns a copy of a mapping whose sections are neither aliases nor merges. It leaves an invalid
-// section for Walk to report.
+// plainSections returns a copy of m in which aliased and merged sections are expanded. It leaves an invalid section for
+// Walk to report.
 func plainSections(m *yaml.Node, keys []setting.Key) *yaml.Node {
 	c := *m
 	c.Content = slices.Clone(m.Content)
@@ -84,11 +85,12 @@ func plainSections(m *yaml.Node, keys []setting.Key) *yaml.Node {
 	return &c
 }
 
-// plain returns a value in the spelling that Set takes. It leaves an invalid value for Set to report.
+// plain normalizes a YAML value to the strict spelling that Set accepts. It leaves an invalid value for Set to report.
 func plain(k setting.Key, n *yaml.Node) *yaml.Node {
 	notText := func(n *yaml.Node) bool { return n.Kind != yaml.ScalarNode || n.Tag != "!!str" }
-	if (k.Kind == setting.Text && !notText(n)) ||
-		(k.Kind == setting.Texts && n.Kind == yaml.SequenceNode && !slices.ContainsFunc(n.Content, notText)) {
+	isText := k.Kind == setting.Text && !notText(n)
+	isTextList := k.Kind == setting.Texts && n.Kind == yaml.SequenceNode && !slices.ContainsFunc(n.Content, notText)
+	if isText || isTextList {
 		return n // most values of a large file need no copy
 	}
 	text := func(v any) *yaml.Node {
@@ -137,8 +139,8 @@ func decode(name string, k setting.Key, n *yaml.Node, field any) fault.Faults {
 	return at(name, n, k.Name+": "+reworded(err), "")
 }
 
-// unquoted returns a copy of a value without its quotes, so that "1" is a number, and "" is no value. It writes
-// booleans in lower case.
+// unquoted returns a copy of n with its quoting removed, so that "1" becomes a number and "" becomes null. It also
+// converts booleans to lower case.
 func unquoted(n *yaml.Node) *yaml.Node {
 	c := *n
 	if c.Kind == yaml.ScalarNode && c.ShortTag() == "!!str" {
@@ -190,8 +192,8 @@ func reworded(err error) string {
 
 var element = regexp.MustCompile(`^(\w+)(?:\[(\d+)\])?$`)
 
-// Place sets the file and line of the faults in err, whose Where is a key of the mapping. It returns other errors and
-// nil unchanged.
+// Place adds file positions to the faults in err. If a fault's Where names a key in the mapping n, it is replaced by
+// the file name and that key's line. Any other error, or nil, is returned unchanged.
 func Place(name string, n *yaml.Node, err error) error {
 	var faults fault.Faults
 	if !errors.As(err, &faults) {

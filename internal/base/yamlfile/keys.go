@@ -12,8 +12,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/setting"
 )
 
-// Walk calls each for every setting in a mapping, and in the sections below it. It reports the keys that are unknown.
-// section is the name of the mapping, or "" if it is not a section.
+// Walk invokes the callback for every setting in the mapping m and its sections, and returns faults for unknown keys.
+// section is the name of m, or "" at the top level.
 func Walk(name string, m *yaml.Node, keys []setting.Key, section string, each func(k setting.Key, key, val *yaml.Node)) fault.Faults {
 	what := ""
 	prefix := ""
@@ -36,9 +36,10 @@ func Walk(name string, m *yaml.Node, keys []setting.Key, section string, each fu
 		case gluedValue.MatchString(key.Value):
 			inner = append(inner, at(name, key, "unknown key "+quoteWithoutValue(key.Value), gluedHint)...)
 		case section == "":
-			inner = append(inner, at(name, key, "unknown key "+fault.Quote(key.Value), likely(key.Value, keys, ""))...)
+			inner = append(inner, at(name, key, "unknown key "+fault.Quote(key.Value), unknownKeyHint(key.Value, keys, ""))...)
 		default:
-			inner = append(inner, at(name, key, "unknown key "+fault.Quote(key.Value)+" in "+what, likely(key.Value, keys, section))...)
+			message := "unknown key " + fault.Quote(key.Value) + " in " + what
+			inner = append(inner, at(name, key, message, unknownKeyHint(key.Value, keys, section))...)
 		}
 	})
 	return append(faults, inner...)
@@ -49,9 +50,9 @@ func isSection(keys []setting.Key, name string) bool {
 	return slices.ContainsFunc(keys, func(k setting.Key) bool { return strings.HasPrefix(k.Name, prefix) })
 }
 
-// likely returns the hint for an unknown key: a section instead of a name with a dot, the same name in another section,
-// or a similar name here or elsewhere.
-func likely(word string, keys []setting.Key, section string) string {
+// unknownKeyHint returns a hint for an unknown key. It suggests nesting in place of a dotted name, the section where
+// the key belongs, or a similar name.
+func unknownKeyHint(word string, keys []setting.Key, section string) string {
 	var here, all, longer []string
 	places := map[string][]string{}
 	for _, k := range keys {
@@ -78,7 +79,9 @@ func likely(word string, keys []setting.Key, section string) string {
 		}
 		return "in section " + strings.Join(places[n], " or ")
 	}
-	switch near, far := fault.Nearest(strings.ToLower(word), here), fault.Nearest(word, all); {
+	near := fault.Nearest(strings.ToLower(word), here)
+	far := fault.Nearest(word, all)
+	switch {
 	case places[word] != nil && near == word+"s":
 		return fmt.Sprintf("did you mean %s? The key %s belongs %s", near, word, place(word))
 	case places[word] != nil:
@@ -93,7 +96,7 @@ func likely(word string, keys []setting.Key, section string) string {
 	return "there are " + strings.Join(slices.Compact(here), ", ")
 }
 
-// Set sets a setting of the struct that to points to. A list replaces the previous one.
+// Set stores the YAML value n in setting k of a struct, passed by pointer. A list replaces any previous list.
 func Set(name string, k setting.Key, n *yaml.Node, to any) (faults fault.Faults) {
 	texts, faults := Texts(name, k, n)
 	if k.Kind == setting.Texts {
@@ -110,7 +113,8 @@ func Set(name string, k setting.Key, n *yaml.Node, to any) (faults fault.Faults)
 	return faults
 }
 
-// Texts returns a value as the texts that k.Set takes. It returns none if the value has the wrong structure.
+// Texts converts a YAML value to the strings to pass to k.Set. It returns faults instead if the value has the wrong
+// structure.
 func Texts(name string, k setting.Key, n *yaml.Node) (texts []string, faults fault.Faults) {
 	items := []*yaml.Node{n}
 	if n.Kind == yaml.SequenceNode && (k.Kind == setting.Texts || k.Kind == setting.Words) {

@@ -9,15 +9,16 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 )
 
-// The size of a file does not bound the work: a value of two bytes needs hundreds in memory, and an alias repeats
-// any number of values.
+// Limits on the content of a file. Limiting its size is not enough: a two-byte value takes hundreds of bytes in memory,
+// and an alias can repeat any number of values.
 const (
 	maxValues   = 1_000_000 // keys and values that are written in a file
 	maxExpanded = 3_000_000 // the same with every alias replaced, see weights.of
 	maxComments = 1_000_000 // at the ends of lines; the parser keeps each in memory
 )
 
-// Repeated returns a fault if n is too large to be read that many times, as defaults are for each item of a list.
+// Repeated returns a fault if reading n the given number of times would be too much work. That can happen when defaults
+// are applied to every item of a list.
 func Repeated(name string, n *yaml.Node, times int) fault.Faults {
 	if (weights{}).of(n) <= maxExpanded/max(times, 1) {
 		return nil
@@ -26,7 +27,8 @@ func Repeated(name string, n *yaml.Node, times int) fault.Faults {
 		"an alias or a default counts at each use, and long texts and mappings with thousands of keys count more")
 }
 
-// flatten returns a document for Repeated in which the section table is a list, so that its keys count only once.
+// flatten returns a copy of doc in which the section named by table is a list instead of a mapping. This exempts the
+// section from the quadratic cost that Repeated charges for large mappings.
 func flatten(doc *yaml.Node, table string) *yaml.Node {
 	root := *doc.Content[0]
 	i := slices.Index(root.Content, At(&root, table)) + 1
@@ -38,9 +40,9 @@ func flatten(doc *yaml.Node, table string) *yaml.Node {
 	return &root
 }
 
-// values estimates the number of keys and values before any memory is allocated. marks counts the characters that
-// introduce one. nodes also counts the values that need no mark.
-func values(text []byte) (marks, nodes int) {
+// estimateValues estimates the number of keys and values in text without parsing it. marks counts the punctuation that
+// introduces a key or value; nodes also counts keys and values that have no such punctuation.
+func estimateValues(text []byte) (marks, nodes int) {
 	var last, bracket byte // the latest mark, and the latest bracket
 	for i, c := range text {
 		switch c {
@@ -74,10 +76,11 @@ func values(text []byte) (marks, nodes int) {
 	return marks, nodes
 }
 
-// weights remembers the weights of the nodes that have an anchor.
+// weights caches the cost of reading each YAML node that has an anchor.
 type weights map[*yaml.Node]int
 
-// of returns the work of reading a node, in values, up to maxExpanded+1. The parser limits the depth.
+// of estimates the cost of reading n, as a number of values, capped at maxExpanded+1. The parser's depth limit bounds
+// the recursion.
 func (w weights) of(n *yaml.Node) int {
 	const tooMuch = maxExpanded + 1
 	if n.Alias != nil {

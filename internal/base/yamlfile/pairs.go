@@ -10,8 +10,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 )
 
-// Pairs calls each for every key of a mapping. That includes repeated keys, whose values may have further faults. what
-// names the mapping in faults, such as "section limits"; it may be empty.
+// Pairs invokes the callback for every key of the mapping m. It reports duplicate keys but still visits them, since
+// their values may have further faults. The optional string what, such as "section limits", names the mapping in
+// faults.
 func Pairs(name string, m *yaml.Node, what string, each func(key, val *yaml.Node)) (faults fault.Faults) {
 	const hint = "write lines such as `key: value`"
 	if what != "" {
@@ -69,7 +70,8 @@ var gluedValue = regexp.MustCompile(`(?is)^([a-z_-]+ *[:=]|[a-z_]*(?:password|to
 
 const gluedHint = "write a colon and a space between a key and its value"
 
-// quoteWithoutValue quotes a text for an error. It hides a value that is glued to its key, which may be a secret.
+// quoteWithoutValue quotes text for an error message. If text looks like "key:value", it hides the value, which may be
+// a secret.
 func quoteWithoutValue(text string) string {
 	return fault.Quote(gluedValue.ReplaceAllString(text, "$1..."))
 }

@@ -11,14 +11,16 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 )
 
-// Editors insert tabs, and text from web pages has no-break spaces. Both look like the spaces that YAML needs.
+// lookAlike matches Unicode characters that look like a space but are not white space in YAML, such as the no-break
+// spaces in text copied from web pages.
 const lookAlike = `[^\P{Zs} ]|[\x{200B}\x{FEFF}]`
 
-// inLine matches a look-alike in the indentation, or after the dash or the first colon of a line.
+// inLine matches a tab or a space look-alike in a line's indentation, or a look-alike after its dash or first colon.
 var inLine = regexp.MustCompile(`^ *(\t|` + lookAlike + `)[\t\pZ]*[^#\s\pZ]|^[ -]*(?:-|[\w.-]+:)(` + lookAlike + `)`)
 
-// oddSpace returns the first line with a look-alike of a space that can explain an error at a line, or 0. The YAML
-// reader reports a line close to the cause, or the start of its block.
+// oddSpace searches for a tab or space look-alike that could explain a syntax error reported at line near. It returns
+// the line and the character, or zeros. The search starts one line early, because the YAML parser reports a nearby line
+// or the start of the block.
 func oddSpace(file []byte, near int) (line int, r rune) {
 	for l := range bytes.Lines(file) {
 		line++
@@ -33,7 +35,8 @@ func oddSpace(file []byte, near int) (line int, r rune) {
 	return 0, 0
 }
 
-// causes reports whether an error of the YAML reader changes if spaces replace a character.
+// causes reports whether the character r causes the parse error err, by checking whether the error changes when r is
+// replaced with spaces.
 func causes(file []byte, r rune, err error) bool {
 	d := yaml.NewDecoder(bytes.NewReader(bytes.ReplaceAll(file, []byte(string(r)), []byte("  "))))
 	for {
@@ -55,18 +58,18 @@ func spaceFault(name string, line int, r rune) fault.Fault {
 		Hint: "replace it with plain spaces, here and in the other lines"}
 }
 
-// misread returns a fault for the first text without quotes that has a look-alike in place of a space. YAML accepts
-// it, but as a part of a key or value.
-func misread(name string, n *yaml.Node) fault.Faults {
+// checkSpaces returns a fault for the first unquoted scalar that has a space look-alike where a real space was meant.
+// YAML accepts such a character, but as part of the key or value.
+func checkSpaces(name string, n *yaml.Node) fault.Faults {
 	for i, x := range n.Content {
-		// A value on the line of its key is meant as text. The line of a key or list item is like one of a file.
+		// A value on the same line as its key is meant as text. Any other scalar is checked like a line of the file.
 		text := n.Kind == yaml.MappingNode && i%2 == 1 && x.Line == n.Content[i-1].Line
 		if x.Style == 0 && !text && len(x.Value) != utf8.RuneCountInString(x.Value) {
 			if line, r := oddSpace([]byte(x.Value), 0); line == 1 {
 				return fault.Faults{spaceFault(name, x.Line, r)}
 			}
 		}
-		if faults := misread(name, x); faults != nil {
+		if faults := checkSpaces(name, x); faults != nil {
 			return faults
 		}
 	}

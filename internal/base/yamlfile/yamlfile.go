@@ -17,14 +17,15 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
 )
 
-// Parse returns the root of the one document in a file, nil if it is empty or has comments only. The text may be in
-// any encoding that editors save. limit is the largest size in MiB.
+// Parse parses a file with a single YAML document and returns its root, or nil if the file is empty or has only
+// comments. The text may be UTF-8, or UTF-16 with a byte-order mark. limit is the maximum size in MiB.
 func Parse(name string, text []byte, limit int) (*yaml.Node, fault.Faults) {
 	return parse(name, text, limit, maxValues, "")
 }
 
-// ParseFleet is Parse for a file that may have a line for each device of a fleet. It takes more values, and any number
-// of keys in the section table, which the caller must read with Pairs.
+// ParseFleet parses a YAML file that may have a line for each device in a large fleet. It has a higher limit on values
+// than Parse, and allows any number of keys in the section named by table. The caller must read that section with
+// Pairs.
 func ParseFleet(name string, text []byte, limit int, table string) (*yaml.Node, fault.Faults) {
 	return parse(name, text, limit, maxExpanded, table)
 }
@@ -37,7 +38,7 @@ func parse(name string, text []byte, limit, valueLimit int, table string) (*yaml
 	if e, ok := errors.AsType[*readable.Encoding](err); ok {
 		return nil, fault.Faults{{Where: name, Line: e.Line, What: e.Error(), Hint: e.Hint()}}
 	}
-	if marks, nodes := values(text); marks > valueLimit || nodes > maxExpanded {
+	if marks, nodes := estimateValues(text); marks > valueLimit || nodes > maxExpanded {
 		what := fmt.Sprintf("the file has more than %d values", valueLimit)
 		return nil, fault.Faults{{Where: name, What: what, Hint: "is it the right file?"}}
 	}
@@ -50,11 +51,11 @@ func parse(name string, text []byte, limit, valueLimit int, table string) (*yaml
 	if err := d.Decode(&doc); errors.Is(err, io.EOF) {
 		return nil, nil
 	} else if err != nil {
-		return nil, fault.Faults{syntax(name, text, err)}
+		return nil, fault.Faults{syntaxFault(name, text, err)}
 	}
 	faults := Repeated(name, flatten(&doc, table), 1)
 	if faults == nil {
-		faults = misread(name, &doc)
+		faults = checkSpaces(name, &doc)
 	}
 	if faults != nil {
 		return nil, faults
@@ -72,7 +73,7 @@ func parse(name string, text []byte, limit, valueLimit int, table string) (*yaml
 			Hint:  "keep one document: everything from the line `---` on is left out",
 		}}
 	} else if !errors.Is(err, io.EOF) {
-		faults = fault.Faults{syntax(name, text, err)}
+		faults = fault.Faults{syntaxFault(name, text, err)}
 	}
 	if root := doc.Content[0]; !IsNull(root) {
 		return root, faults
@@ -85,8 +86,8 @@ func IsNull(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.ShortTag(
 
 var yamlLine = regexp.MustCompile(`^line (\d+): `)
 
-// syntax returns the place where the YAML reader stopped.
-func syntax(name string, file []byte, err error) fault.Fault {
+// syntaxFault converts an error from the YAML parser to a fault with a line and a hint.
+func syntaxFault(name string, file []byte, err error) fault.Fault {
 	f := fault.Fault{
 		Where: name,
 		Hint:  "check the indentation and the colons near this line; text that begins with #, %, @ or * needs quotes",
@@ -108,7 +109,7 @@ func syntax(name string, file []byte, err error) fault.Fault {
 	return f
 }
 
-// BracesHint is the hint for a placeholder that YAML takes for keys with values.
+// BracesHint is the hint for an unquoted placeholder, such as {room}, that YAML parses as a mapping.
 const BracesHint = `an unquoted { begins keys with values in YAML: put the whole text in quotes, such as "home/{room}"`
 
 var placeholder = regexp.MustCompile(`\{[A-Za-z][\w.]*\}`)
@@ -116,7 +117,7 @@ var placeholder = regexp.MustCompile(`\{[A-Za-z][\w.]*\}`)
 // unquotedBraces returns the line of a placeholder such as {room} that causes the error, or 0.
 func unquotedBraces(file []byte, err error) (line int) {
 	all := placeholder.FindAllIndex(file, 1000)
-	cures := func(last int) bool { // without the braces up to this one, the error is gone or another
+	cures := func(last int) bool { // whether the error changes or disappears without the braces of all[:last+1]
 		text := bytes.Clone(file)
 		for _, m := range all[:last+1] {
 			text[m[0]] = '_'
@@ -125,7 +126,7 @@ func unquotedBraces(file []byte, err error) (line int) {
 		then := yaml.Unmarshal(text, new(yaml.Node))
 		return then == nil || then.Error() != err.Error()
 	}
-	if len(all) == 0 || cures(-1) || !cures(len(all)-1) { // the second: the error is in a later document
+	if len(all) == 0 || cures(-1) || !cures(len(all)-1) { // cures(-1) means that the error is in a later document
 		return 0
 	}
 	return 1 + bytes.Count(file[:all[sort.Search(len(all), cures)][0]], []byte("\n"))

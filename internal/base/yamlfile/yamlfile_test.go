@@ -168,7 +168,7 @@ func TestValuesAreCounted(t *testing.T) {
 	for text, want := range map[string]int{
 		"a:\nb:\n": 4, "a: [b]\nc: d": 5, "- {a: b, c: [d, e]}": 7, "{a, b, c, d: e}": 8, `{"a":1,"b":2}`: 4,
 	} {
-		if _, got := values([]byte(text)); got != want {
+		if _, got := estimateValues([]byte(text)); got != want {
 			t.Errorf("%q: got %d, want %d", text, got, want)
 		}
 	}

@@ -25,8 +25,8 @@ type Conn struct {
 	// KeepAlive, if set, is the time without writes after which waiting methods send a PINGREQ. After three
 	// unanswered intervals the connection counts as broken.
 	KeepAlive time.Duration
-	// Unreleased, if set, contains the packet identifiers of received QoS 2 messages that are not released yet.
-	// Each uses it to skip duplicates. Pass it to the next connection of the same session.
+	// Unreleased, if not nil, holds the packet identifiers of received QoS 2 messages that are not released yet.
+	// Conn.Each uses it to skip duplicates. Pass it to the next connection of the same session.
 	Unreleased map[uint16]bool
 	// At is the time of arrival of the last returned packet. Wrote is the time of the last write.
 	At, Wrote time.Time
@@ -78,8 +78,8 @@ func (c *Conn) Send(ctx context.Context, p packet.Packet) error {
 	return c.Write(ctx, p.Append(nil, c.Version))
 }
 
-// Write sends bytes. It returns an error only if the server stops reading. Other errors are left to the next read,
-// which may know the reason.
+// Write sends raw bytes. It returns an error only if the write times out because the server has stopped reading. Other
+// failures are reported by the next read, which can often give a better reason.
 func (c *Conn) Write(ctx context.Context, b []byte) error {
 	c.Wrote = time.Now()
 	c.client.Trace.note(c, true, c.Wrote, b)
@@ -234,8 +234,8 @@ func (c *Conn) parse() (packet.Packet, error) {
 	return m, nil
 }
 
-// Await returns the next packet for which f returns true. Other packets are kept for later calls. what describes
-// the expected packet in errors.
+// Await returns the next packet for which f returns true, and keeps other packets for later calls. The string argument
+// describes the expected packet in error messages.
 func (c *Conn) Await(ctx context.Context, what string, f func(packet.Packet) bool) (packet.Packet, error) {
 	if i := slices.IndexFunc(c.buffered, func(a arrival) bool { return f(a.p) }); i >= 0 {
 		a := c.buffered[i]
@@ -272,7 +272,8 @@ func (c *Conn) Await(ctx context.Context, what string, f func(packet.Packet) boo
 	}
 }
 
-// Take returns the messages on a topic that were received while waiting for something else. They had QoS 0.
+// Take removes and returns the messages on topic that were buffered while waiting for other packets. It does not
+// acknowledge them, so it is meant for QoS 0.
 func (c *Conn) Take(topic string) (all []*packet.Publish) {
 	c.buffered = slices.DeleteFunc(c.buffered, func(a arrival) bool {
 		m, ok := a.p.(*packet.Publish)
@@ -321,8 +322,8 @@ func (c *Conn) ReadConnack(ctx context.Context) error {
 	}
 }
 
-// AwaitClose waits until the server closes the connection and describes how it did. what is the reason to expect
-// this, for errors.
+// AwaitClose waits until the server closes the connection, and returns an EndError that describes how it closed. The
+// string argument says why closing is expected, for use in error messages.
 func (c *Conn) AwaitClose(ctx context.Context, what string) (*EndError, error) {
 	patient, cancel := c.withTimeout(ctx)
 	defer cancel()

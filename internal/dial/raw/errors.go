@@ -69,7 +69,7 @@ func (e *EndError) Error() string {
 	return s
 }
 
-// How briefly describes how the connection ended.
+// How returns a short description of the way the connection ended.
 func (e *EndError) How() string {
 	if e.Disconnect == nil {
 		return "closed"

@@ -18,7 +18,8 @@ func (c *Conn) PacketID() uint16 {
 	return c.next
 }
 
-// Subscribe subscribes and requires that the server accepts each filter with any QoS.
+// Subscribe subscribes to filters at QoS q, and returns the granted codes. It fails if the server refuses any filter; a
+// lower QoS is not an error.
 func (c *Conn) Subscribe(ctx context.Context, q packet.QoS, filters ...string) ([]packet.Reason, error) {
 	var s packet.Subscribe
 	for _, f := range filters {
@@ -27,7 +28,8 @@ func (c *Conn) Subscribe(ctx context.Context, q packet.QoS, filters ...string) (
 	return c.SubscribeAs(ctx, s)
 }
 
-// SubscribeAs is Subscribe with further options.
+// SubscribeAs sends the given SUBSCRIBE packet and returns the granted codes. It returns a *RefusedError if the server
+// refuses any filter.
 func (c *Conn) SubscribeAs(ctx context.Context, s packet.Subscribe) ([]packet.Reason, error) {
 	a, err := c.TrySubscribe(ctx, s)
 	if err != nil {
@@ -84,7 +86,8 @@ func (c *Conn) Publish(ctx context.Context, m *packet.Message) error {
 	return err
 }
 
-// TryPublish is Publish, but returns the server's reason code instead of an error.
+// TryPublish sends a message, completes its handshake, and returns the server's reason code and reason string. A
+// refusal is not treated as an error.
 func (c *Conn) TryPublish(ctx context.Context, m *packet.Message) (code packet.Reason, reason string, err error) {
 	id, err := c.SendPublish(ctx, m)
 	if err != nil || m.QoS == 0 {
@@ -275,7 +278,7 @@ func (c *Conn) Receive(ctx context.Context) (*packet.Publish, error) {
 	return m, c.Acknowledge(ctx, m)
 }
 
-// Expect receives the next message and requires this payload.
+// Expect receives the next message, and returns an error unless it has the given payload.
 func (c *Conn) Expect(ctx context.Context, payload string) (*packet.Publish, error) {
 	m, err := c.Receive(ctx)
 	what := fmt.Sprintf("the message %q", payload)
@@ -293,7 +296,8 @@ func (c *Conn) Expect(ctx context.Context, payload string) (*packet.Publish, err
 	return m, nil
 }
 
-// ExpectSilence requires that no message arrives within Client.Quiet. what describes the reason for errors.
+// ExpectSilence returns an error if a message arrives within Client.Quiet. The string argument says why none is
+// expected, for use in the error message.
 func (c *Conn) ExpectSilence(ctx context.Context, what string) error {
 	m, err := c.stray(ctx)
 	if m != nil {

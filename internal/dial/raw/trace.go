@@ -21,7 +21,7 @@ const (
 type Trace struct {
 	Began time.Time // start time, from which times are counted
 	Limit int       // maximum number of packets; 0 means 60
-	First int       // how many of them are the first ones
+	First int       // number of initial packets that are kept even after Limit is reached
 	// Discreet omits the bytes of answers that are not MQTT.
 	Discreet bool
 
@@ -44,12 +44,13 @@ type event struct {
 func (t *Trace) note(c *Conn, sent bool, at time.Time, b []byte) {
 	e := event{at: at, conn: c.number, sent: sent, v: c.Version, size: len(b), b: b}
 	if len(b) > maxEventSize {
-		e.b, e.text = nil, fmt.Sprintf("%v, %d bytes", packet.FrameType(b), len(b))
+		e.b = nil
+		e.text = fmt.Sprintf("%v, %d bytes", packet.FrameType(b), len(b))
 	}
 	t.add(e)
 }
 
-// noteEnd records the end of a connection.
+// noteEnd records the end of a connection. ours is true if the client closed it.
 func (t *Trace) noteEnd(c *Conn, ours bool) {
 	t.add(event{at: time.Now(), conn: c.number, sent: ours, text: "connection closed"})
 }

@@ -25,7 +25,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
 )
 
-// The versions of Mosquitto that read a file differently.
+// Mosquitto versions, which differ in how they interpret a dynamic security file.
 const (
 	V20 = "2.0"
 	V21 = "2.1"
@@ -42,7 +42,7 @@ type Note struct {
 
 // Result is a converted file.
 type Result struct {
-	Users     []byte // and roles, for `myelin ctl user import`
+	Users     []byte // users and roles, for `myelin ctl user import`
 	Anonymous []byte // a file of access rules for clients without a user name; nil: they may do nothing
 	NoShared  bool   // not every client may have shared subscriptions, so the broker must refuse them
 	Lines     int
@@ -64,8 +64,8 @@ type conversion struct {
 	out      []byte
 }
 
-// Convert converts the text of a file. version is V20, V21, or empty for one that is not known. The error is a
-// fault.Faults.
+// Convert converts a dynamic security file to Myelin users and roles. version is V20, V21, or empty if unknown. The
+// error is a fault.Faults.
 func Convert(file string, text []byte, version string) (Result, error) {
 	text, err := readable.Text(text)
 	if wrong, ok := errors.AsType[*readable.Encoding](err); ok {
@@ -119,7 +119,7 @@ func (c *conversion) narrower(at *node, about, why string) {
 	c.notes[Note{at.line, about, "narrower: " + why}] = true
 }
 
-// named returns the objects of a list by their names.
+// named returns the objects in the JSON array named list, indexed by the value of their field key.
 func (c *conversion) named(in *node, list, key string) map[string]*node {
 	all := map[string]*node{}
 	for _, n := range c.objects(in, list) {
@@ -135,7 +135,7 @@ func (c *conversion) named(in *node, list, key string) map[string]*node {
 	return all
 }
 
-// priority returns that of an object, or usual.
+// priority returns the "priority" field of n, or the default usual if it is missing.
 func (c *conversion) priority(n *node, usual int) int {
 	const limit = 100_000
 	p, ok := field[float64](c, n, "priority")
@@ -151,14 +151,14 @@ func (c *conversion) priority(n *node, usual int) int {
 	return int(p)
 }
 
-// ranked is a role or a group of a client.
+// ranked is one of a client's roles or groups, with its priority.
 type ranked struct {
 	name     string
 	priority int
 	roles    []*role
 }
 
-// flatten returns the roles in the order in which Mosquitto asks them.
+// flatten returns the roles in the order in which Mosquitto checks them.
 func flatten(list []ranked) (all []*role) {
 	slices.SortFunc(list, func(a, b ranked) int {
 		return cmp.Or(cmp.Compare(b.priority, a.priority), strings.Compare(a.name, b.name))
@@ -169,7 +169,7 @@ func flatten(list []ranked) (all []*role) {
 	return all
 }
 
-// rolesOf returns the roles of a client or a group. Like Mosquitto, it skips those that do not exist.
+// rolesOf returns the roles of a client or a group. Like Mosquitto, it skips roles that do not exist.
 func (c *conversion) rolesOf(n *node) []*role {
 	var list []ranked
 	for name, x := range c.named(n, "roles", "rolename") {
@@ -196,7 +196,7 @@ func (c *conversion) readGroups(root *node) (groups map[string][]ranked, anonymo
 	return groups, anonymous
 }
 
-// client writes a user.
+// client converts a Mosquitto client to a Myelin user, and writes it to the output.
 func (c *conversion) client(name string, n *node, roles []*role) {
 	about := "client " + fault.Quote(name)
 	u := &identity.User{Name: name, Password: c.hash(n), Profile: &identity.Profile{Roles: c.chain(n, roles)}}
@@ -237,7 +237,7 @@ func (c *conversion) hash(n *node) string {
 	return hash
 }
 
-// object returns the object that a key has, or an empty one.
+// object returns the JSON object stored under key, or an empty object if there is none.
 func (c *conversion) object(in *node, key string) *node {
 	n := in.find(key)
 	if n != nil && n.value == json.Delim('{') {

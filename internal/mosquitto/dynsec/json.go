@@ -11,7 +11,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 )
 
-// Limits of a file. A client has about eight values.
+// Limits on a dynamic security file. For scale, each client takes about eight JSON values.
 const (
 	MaxFile   = 64 << 20
 	maxValues = 2_000_000
@@ -27,7 +27,8 @@ type node struct {
 	items []*node // of an object or a list
 }
 
-// Is reports whether a text begins like a file of the plugin. A configuration of Mosquitto cannot.
+// Is reports whether text looks like a dynamic security file, which is a JSON object. A mosquitto.conf never starts
+// that way.
 func Is(text []byte) bool { return bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) }
 
 // find returns the value of a key in an object, or nil. Mosquitto ignores the case of keys.
@@ -40,10 +41,12 @@ func (n *node) find(key string) *node {
 	return nil
 }
 
-// equalASCII is strings.EqualFold without the letters beyond ASCII that equal k and s.
+// equalASCII reports whether a and b are equal, ignoring case. The length check stops non-ASCII letters, such as the
+// Kelvin sign, from matching k or s.
 func equalASCII(a, b string) bool { return len(a) == len(b) && strings.EqualFold(a, b) }
 
-// parse reads an object. It refuses a key that appears twice, because programs differ in which one they take.
+// parse parses a JSON document, and also returns the line at which it stopped. Duplicate keys are an error, because
+// programs disagree on which value wins.
 func parse(text []byte) (root *node, line int, err error) {
 	d := json.NewDecoder(bytes.NewReader(text))
 	open := []*node{{}} // the objects and lists that have begun
@@ -52,7 +55,8 @@ func parse(text []byte) (root *node, line int, err error) {
 	for values, end := 0, int64(0); len(open) > 1 || root == nil; values++ {
 		t, err := d.Token()
 		rest := text[d.InputOffset():]
-		line, end = line+bytes.Count(text[end:d.InputOffset()], []byte("\n")), d.InputOffset()
+		line += bytes.Count(text[end:d.InputOffset()], []byte("\n"))
+		end = d.InputOffset()
 		last := open[len(open)-1]
 		switch name, isText := t.(string); {
 		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
@@ -89,12 +93,13 @@ func parse(text []byte) (root *node, line int, err error) {
 	return root, line, nil
 }
 
-// leadingLines counts the lines that end before the first character of a text that is not a space.
+// leadingLines counts the line breaks in the leading white space of text.
 func leadingLines(text []byte) int {
 	return bytes.Count(text[:len(text)-len(bytes.TrimLeft(text, " \t\r\n"))], []byte("\n"))
 }
 
-// field returns the value of a key. ok is false if it is missing or null, or has another type, which is a fault.
+// field returns the value of key in a JSON object. ok is false if the key is missing, null or of the wrong type. A
+// wrong type is also recorded as a fault.
 func field[T string | bool | float64](c *conversion, in *node, key string) (value T, ok bool) {
 	n := in.find(key)
 	if n == nil || n.value == nil {
@@ -107,7 +112,7 @@ func field[T string | bool | float64](c *conversion, in *node, key string) (valu
 	return value, ok
 }
 
-// objects returns the list of objects that a key has.
+// objects returns the objects in the JSON array stored under key.
 func (c *conversion) objects(in *node, key string) (all []*node) {
 	list := in.find(key)
 	if list == nil {

@@ -14,7 +14,8 @@ const (
 	maxWork  = 20_000_000 // rules and pairs of rules, for all clients
 )
 
-// chain returns the stored roles of a client with these roles. What it may not receive is in a role that comes first.
+// chain returns the names of the Myelin roles for a client with the given Mosquitto roles. If the client is restricted
+// in what it may receive, the list starts with a generated role that enforces this.
 func (c *conversion) chain(at *node, roles []*role) []string {
 	if len(roles) > maxChain {
 		c.fault(at, "a client has at most %d roles, with those of its groups", maxChain)
@@ -46,7 +47,7 @@ func (c *conversion) chain(at *node, roles []*role) []string {
 	return names
 }
 
-// spend counts work, and reports whether it is within the limit.
+// spend adds work to the running total, and reports whether the total is still within maxWork.
 func (c *conversion) spend(at *node, work int) bool {
 	if c.work <= maxWork {
 		c.work += work
@@ -57,9 +58,11 @@ func (c *conversion) spend(at *node, work int) bool {
 	return c.work <= maxWork
 }
 
-// receivable returns the rules that must come before those for subscriptions, so that the first match decides as both
-// of Mosquitto's checks do together. A rule that denies receiving stays. One that allows it is an exception from later
-// denials, within which the rules for subscriptions decide.
+// receivable returns the rules to put in front of a client's subscribe rules, so that Myelin's single first-match check
+// has the effect of Mosquitto's separate checks on subscribing and receiving.
+//
+// A rule that denies receiving is kept as it is. A rule that allows receiving only exempts its topics from later
+// denials, so it is replaced by its intersection with each subscribe rule.
 func (c *conversion) receivable(at *node, roles []*role) (all []rule) {
 	var subscribe, receive, denials []rule
 	for _, r := range roles {
@@ -80,7 +83,7 @@ func (c *conversion) receivable(at *node, roles []*role) (all []rule) {
 			denials = append(denials, r)
 			continue
 		}
-		if !c.spend(at, len(denials)) || !slices.ContainsFunc(denials, r.meets) || !c.spend(at, 10*len(subscribe)) {
+		if !c.spend(at, len(denials)) || !slices.ContainsFunc(denials, r.overlaps) || !c.spend(at, 10*len(subscribe)) {
 			continue
 		}
 		for _, s := range slices.Backward(subscribe) {
@@ -98,12 +101,14 @@ func (c *conversion) receivable(at *node, roles []*role) (all []rule) {
 	return all
 }
 
-// reachable returns the rules without a subscribeLiteral for # that comes after a denial of the pattern /#. Mosquitto
-// 2.0 applies that denial to it.
+// reachable returns the subscribe rules that can take effect. It drops a subscribeLiteral that allows # if it follows a
+// denial of the pattern /#, because Mosquitto 2.0 applies that denial to #.
 func (c *conversion) reachable(subscribe []rule) (rest []rule) {
 	denied := false
 	for _, r := range subscribe {
-		denied = denied || (c.version != V21 && r.kind == pattern && !r.allow && r.filter == "/#")
+		if c.version != V21 && r.kind == pattern && !r.allow && r.filter == "/#" {
+			denied = true
+		}
 		if denied && r.kind == literal && r.allow && r.filter == "#" {
 			c.narrower(r.at, r.about, "it has no effect after a denial of /#, as in Mosquitto 2.0")
 		} else {
@@ -113,7 +118,8 @@ func (c *conversion) reachable(subscribe []rule) (rest []rule) {
 	return rest
 }
 
-// noteDenials notes the denials of subscriptions that keep messages from a client only in Myelin.
+// noteDenials adds a note for each subscribe denial that blocks messages in Myelin which the client could still get in
+// Mosquitto, by using another filter.
 func (c *conversion) noteDenials(at *node, subscribe []rule) {
 	for i, d := range subscribe {
 		if d.allow || !c.spend(at, len(subscribe)-i) {
@@ -121,7 +127,10 @@ func (c *conversion) noteDenials(at *node, subscribe []rule) {
 		}
 		if slices.ContainsFunc(subscribe[i:], func(a rule) bool {
 			filter, sure := common(d.filter, a.filter)
-			return a.allow && filter != "" && (filter != a.filter || !sure || (d.kind == literal && topic.HasWildcard(d.filter)))
+			if !a.allow || filter == "" {
+				return false
+			}
+			return filter != a.filter || !sure || (d.kind == literal && topic.HasWildcard(d.filter))
 		}) {
 			c.narrower(d.at, d.about, "Myelin delivers no message with these topics. Mosquitto delivers them to a client "+
 				"that subscribes with another filter, which a later rule allows")
@@ -129,16 +138,16 @@ func (c *conversion) noteDenials(at *node, subscribe []rule) {
 	}
 }
 
-// meets reports whether a topic may match both rules.
-func (r rule) meets(other rule) bool {
+// overlaps reports whether a topic may match both rules.
+func (r rule) overlaps(other rule) bool {
 	filter, _ := common(r.filter, other.filter)
 	return filter != ""
 }
 
 func isName(level string) bool { return level == "%u" || level == "%c" }
 
-// common returns a filter for the topics that match both a and b, or "" if there are none. Unless it is sure, the
-// topics depend on the names of a client, and the filter may match more.
+// common returns a filter for the topics that match both a and b, or "" if there are none. sure is false if the exact
+// result depends on the client's user name or identifier; the filter may then match too much.
 func common(a, b string) (filter string, sure bool) {
 	if (a[0] == '$') != (b[0] == '$') {
 		return "", true

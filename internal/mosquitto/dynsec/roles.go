@@ -28,22 +28,22 @@ type rule struct {
 	about        string
 }
 
-// with returns the rule for another filter.
+// with returns a copy of the rule with the given filter.
 func (r rule) with(filter string) rule {
 	r.filter = filter
 	return r
 }
 
-// role has its rules in the order in which they are checked.
+// role is a Mosquitto role, with its rules in the order in which they are checked.
 type role struct {
 	name                     string
 	send, subscribe, receive []rule
 }
 
-// maxRoots limits the first levels with $ that rules name.
+// maxRoots limits how many distinct top-level $ topics, such as $SYS, the rules may mention.
 const maxRoots = 32
 
-// readRoles reads and writes all roles, and makes one of the default access.
+// readRoles converts all roles, and creates an extra role from defaultACLAccess.
 func (c *conversion) readRoles(root *node) {
 	c.roots = []string{"#", "$SYS/#"}
 	nodes := c.named(root, "roles", "rolename")
@@ -70,7 +70,7 @@ func (c *conversion) readRoles(root *node) {
 	c.readDefaults(c.object(root, "defaultACLAccess"))
 }
 
-// readRules returns the rules of a role in Mosquitto's order, with their own filters.
+// readRules returns a role's rules in the order in which Mosquitto checks them. Their filters are not translated yet.
 func (c *conversion) readRules(name string, n *node) (all []rule) {
 	kinds := []string{send, receive, literal, pattern, "unsubscribeLiteral", "unsubscribePattern"}
 	seen := map[[2]string]rule{}
@@ -113,7 +113,8 @@ func (c *conversion) readRules(name string, n *node) (all []rule) {
 
 const unsubscribes = "a client can always end its own subscriptions in Myelin"
 
-// applies reports whether a rule is about something that Myelin checks, and remembers what other rules depend on.
+// applies reports whether r concerns an action that Myelin checks. It also records the rule's top-level $ topic, if
+// any, in c.roots.
 func (c *conversion) applies(r rule) bool {
 	first, _, _ := topic.Cut(r.filter)
 	switch {
@@ -137,12 +138,12 @@ func (c *conversion) applies(r rule) bool {
 	return true
 }
 
-// hasPlaceholder reports whether Myelin would replace a part of a text.
+// hasPlaceholder reports whether text contains anything that Myelin would treat as a placeholder.
 func hasPlaceholder(text string) bool {
 	return strings.Contains(text, "%u") || strings.Contains(text, "%c") || strings.Contains(text, "%{")
 }
 
-// add adds the rules that have the effect of one of Mosquitto's, or a narrower one.
+// add translates the Mosquitto rule r and appends the result to a role. The translation never allows more than r does.
 func (c *conversion) add(to *role, r rule) {
 	r, ok := c.expressible(r)
 	switch {
@@ -163,8 +164,8 @@ func (c *conversion) add(to *role, r rule) {
 	}
 }
 
-// expressible returns a rule with a filter that means the same in Myelin. If there is none, a rule that allows is left
-// out, and one that denies gets a wider filter.
+// expressible rewrites the filter of r so that it means the same in Myelin. If that is impossible, it errs on the safe
+// side: an allowing rule is dropped (ok is false), and a denying rule gets a wider filter.
 func (c *conversion) expressible(r rule) (_ rule, ok bool) {
 	levels := strings.Split(r.filter, "/")
 	why := ""
@@ -185,7 +186,8 @@ func (c *conversion) expressible(r rule) (_ rule, ok bool) {
 			}
 		}
 		if hasPlaceholder(l) {
-			levels[i], why = "+", fault.Quote(l)+" is ordinary text here for Mosquitto, and Myelin would read a placeholder"
+			levels[i] = "+"
+			why = fault.Quote(l) + " is ordinary text here for Mosquitto, and Myelin would read a placeholder"
 		}
 	}
 	if r.filter = strings.Join(levels, "/"); strings.HasPrefix(r.filter, "$share") {
@@ -204,8 +206,8 @@ func (c *conversion) expressible(r rule) (_ rule, ok bool) {
 
 const otherDollars = "topics that begin with $ are denied, unless they are below $SYS or a first level that a rule names"
 
-// belowDollar returns what else a rule means in Mosquitto 2.0, where a wildcard at the front of a subscribePattern also
-// matches a level that begins with $.
+// belowDollar returns the extra rules needed to imitate Mosquitto 2.0, where a leading wildcard in a subscribePattern
+// also matches topics that start with $.
 func (c *conversion) belowDollar(r rule) (all []rule) {
 	first, _, _ := topic.Cut(r.filter)
 	switch {
@@ -226,7 +228,8 @@ func (c *conversion) belowDollar(r rule) (all []rule) {
 	return all
 }
 
-// withoutWildcards changes a role whose clients must know a topic to receive it. That also holds for their later roles.
+// withoutWildcards imitates `allowwildcardsubs: false`. It removes the role's rules that allow wildcard subscriptions,
+// and appends denials so that the client's later roles cannot allow subscriptions either.
 func (c *conversion) withoutWildcards(r *role, denial rule) {
 	c.narrower(denial.at, denial.about, "Myelin has no allowwildcardsubs. The role's rules that allow subscriptions with "+
 		"wildcards are left out, and no later role allows a subscription")
@@ -236,7 +239,7 @@ func (c *conversion) withoutWildcards(r *role, denial rule) {
 	}
 }
 
-// readDefaults makes the last role of every client.
+// readDefaults converts defaultACLAccess to a role, which is checked last for every client.
 func (c *conversion) readDefaults(n *node) {
 	const about = "defaultACLAccess"
 	c.defaults = &role{name: ownPrefix + "default"}

@@ -17,7 +17,8 @@ import (
 // ownPrefix begins the names of the roles that the conversion makes or renames.
 const ownPrefix = "dynsec."
 
-// storedName returns the name of a role in Myelin, where @ begins the role of a single user.
+// storedName returns the Myelin name for a Mosquitto role. It generates a new name if the original is invalid or starts
+// with a reserved prefix, such as the @ of a user's private role.
 func storedName(name string) string {
 	if identity.CheckName("a role", name) == nil && !strings.HasPrefix(name, "@") && !strings.HasPrefix(name, ownPrefix) {
 		return name
@@ -26,7 +27,7 @@ func storedName(name string) string {
 	return ownPrefix + phrase.Cut(plain, 32) + "-" + digest(rule{filter: name})
 }
 
-// digest returns a part of a name, which stays the same when a file is converted again.
+// digest returns a short hash of rules for use in role names, so that converting a file again yields the same names.
 func digest(rules ...rule) string {
 	h := sha256.New()
 	for _, r := range rules {
@@ -51,7 +52,7 @@ func (c *conversion) write(l line) {
 	c.out = append(append(c.out, text...), '\n')
 }
 
-// joined returns Myelin's rules, of which each has as many topics as the order permits.
+// joined converts rules to Myelin's form, merging consecutive rules that differ only in their topic.
 func joined(rules []rule) (all []acl.Rule) {
 	seen := map[[2]any]bool{}
 	for _, r := range rules {
@@ -70,7 +71,7 @@ func joined(rules []rule) (all []acl.Rule) {
 	return all
 }
 
-// writeRole writes a role. One that exceeds the limits of a stored role becomes several.
+// writeRole writes a role to the output, splitting it into several roles if it exceeds the limits of a stored role.
 func (c *conversion) writeRole(at *node, name string, rules []rule) {
 	for size := len(rules); len(rules) > 0 || c.stored[name] == nil; {
 		size = min(size, len(rules))
@@ -88,7 +89,8 @@ func (c *conversion) writeRole(at *node, name string, rules []rule) {
 			part = fmt.Sprintf("%s%s-%s.%d", ownPrefix, phrase.Cut(name, 32), digest(rule{filter: name}), n+1)
 		}
 		c.write(line{Role: part, Rules: json.RawMessage(text)})
-		c.stored[name], rules = append(c.stored[name], part), rules[size:]
+		c.stored[name] = append(c.stored[name], part)
+		rules = rules[size:]
 	}
 }
 

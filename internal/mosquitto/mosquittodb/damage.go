@@ -18,8 +18,8 @@ func (f *Fault) Error() string { return fmt.Sprintf("byte %d: %s", f.Offset, f.W
 
 // DamageError lists the unreadable places of a file.
 type DamageError struct {
-	Faults []*Fault // the first ones
-	N      int      // of all
+	Faults []*Fault // the first maxFaults faults
+	N      int      // total number of faults
 }
 
 // maxFaults limits DamageError.Faults.
@@ -41,7 +41,7 @@ func (e *DamageError) add(f *Fault) {
 	}
 }
 
-// maxKind is higher than the kinds that a newer Mosquitto may add.
+// maxKind is an upper bound on plausible record kinds. It leaves room for kinds that a newer Mosquitto may add.
 const maxKind = 32
 
 // plausible reports whether a record may begin at an offset, and where the next one would begin.
@@ -51,11 +51,13 @@ func (f *file) plausible(at int64) (next int64, ok bool, err error) {
 	}
 	kind, n, err := f.head(at, sequential)
 	next = at + recordHead + n
-	return next, kind > 0 && kind < maxKind && n > 0 && n <= maxRecord && next <= f.size, err
+	validKind := kind > 0 && kind < maxKind
+	validSize := n > 0 && n <= maxRecord && next <= f.size
+	return next, validKind && validSize, err
 }
 
-// resume finds the first record after a damaged one: a place where a record may begin, followed by another one or the
-// end of the file.
+// resume searches forward for the next record after a damaged area. It returns the first offset with a plausible record
+// that is followed by another plausible record or by the end of the file.
 func (f *file) resume(ctx context.Context, from int64) (int64, error) {
 	for at := from; at < f.size; at++ {
 		if at%sequential == 0 && ctx.Err() != nil {

@@ -39,8 +39,8 @@ const placeHint = "the file is usually /var/lib/mosquitto/mosquitto.db; persiste
 // saveHint explains how to get a complete file.
 const saveHint = "stop Mosquitto, which saves the file then, or send it SIGUSR1, and import that file"
 
-// others lists other kinds of files that users may try to import.
-var others = []struct{ magic, what, hint string }{
+// otherFormats lists file formats that users may try to import by mistake.
+var otherFormats = []struct{ magic, what, hint string }{
 	{"SQLite format 3\x00", "it is a database of Mosquitto's plugin persist-sqlite, and only files of `persistence true` can be imported",
 		"a bridge from the running Mosquitto copies the retained messages, see docs/reference/mosquitto.md; sessions are not copied"},
 	{"\x1f\x8b", "it is compressed", "unpack it with gunzip first"},
@@ -104,7 +104,7 @@ func newFile(r io.ReaderAt, size int64) (*file, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, o := range others {
+	for _, o := range otherFormats {
 		if bytes.HasPrefix(head, []byte(o.magic)) {
 			return nil, &FileError{What: o.what, Hint: o.hint}
 		}
@@ -130,8 +130,8 @@ func newFile(r io.ReaderAt, size int64) (*file, error) {
 	return f, nil
 }
 
-// read returns n bytes from offset at, which are valid until the next call. If they are not in memory, it also reads
-// ahead.
+// read returns n bytes at the given offset. They are valid until the next call. If they are not buffered, it reads up
+// to max(n, ahead) bytes into the buffer.
 func (f *file) read(at int64, n, ahead int) ([]byte, error) {
 	if i := at - f.start; i >= 0 && i+int64(n) <= int64(len(f.window)) {
 		return f.window[i : i+int64(n)], nil
@@ -152,7 +152,7 @@ func (f *file) read(at int64, n, ahead int) ([]byte, error) {
 	return f.window[:n], nil
 }
 
-// Number of bytes to read at once: from one record to the next, and for a single record.
+// Read-ahead sizes in bytes, for sequential scans and for reading a single record.
 const (
 	sequential = 256 << 10
 	random     = 4 << 10
@@ -173,7 +173,7 @@ func (f *file) head(at int64, ahead int) (kind uint32, size int64, err error) {
 	return binary.BigEndian.Uint32(b), int64(binary.BigEndian.Uint32(b[4:])), nil
 }
 
-// record reads the record at an offset. If that fails, the record has the error.
+// record reads the record at an offset. A failure is stored in the record's err field.
 func (f *file) record(at int64, ahead int) *record {
 	r := &record{at: at}
 	left := f.size - at - recordHead

@@ -28,7 +28,7 @@ type Report struct {
 	Damage                                    DamageError // unreadable parts
 }
 
-// Left is something that was not imported.
+// Left counts the items of one kind that were not imported, and gives the reason.
 type Left struct {
 	N         int
 	What, Why string // What is in the singular, Why in the plural
@@ -76,7 +76,7 @@ type importer struct {
 	newest     map[string]uint64 // by topic: retained messages that are missing in the file's list of them
 }
 
-func (i *importer) leave(n int, what, why string) {
+func (i *importer) countSkipped(n int, what, why string) {
 	if n == 0 {
 		return
 	}
@@ -119,12 +119,12 @@ func (i *importer) lines(was contents, yield func(line any) error) error {
 	if err := i.retain(was, yield); err != nil {
 		return err
 	}
-	i.leave(i.lost, "record", "their clients have no session")
-	i.leave(i.unknown, "record", "their kind is not known")
+	i.countSkipped(i.lost, "record", "their clients have no session")
+	i.countSkipped(i.unknown, "record", "their kind is not known")
 	return nil
 }
 
-// omits reports whether a session is skipped, and counts it and its queue.
+// omits reports whether to skip a session. If so, it adds the session and its queued messages to Report.Left.
 func (i *importer) omits(was contents, s *session) bool {
 	why := ""
 	switch {
@@ -137,12 +137,12 @@ func (i *importer) omits(was contents, s *session) bool {
 	default:
 		return false
 	}
-	i.leave(1, "session", why)
-	i.leave(len(s.out), "queued message", "their sessions are not imported")
+	i.countSkipped(1, "session", why)
+	i.countSkipped(len(s.out), "queued message", "their sessions are not imported")
 	return true
 }
 
-// drops reports whether a queued message is skipped, and counts it.
+// drops reports whether to skip a queued message. If so, it adds the message to Report.Left.
 func (i *importer) drops(s *session, d *delivery) bool {
 	m := i.find(d.message)
 	why := ""
@@ -158,7 +158,7 @@ func (i *importer) drops(s *session, d *delivery) bool {
 	default:
 		return false
 	}
-	i.leave(1, "queued message", why)
+	i.countSkipped(1, "queued message", why)
 	return true
 }
 
@@ -193,7 +193,8 @@ func (i *importer) session(s *session) (*disk.SessionLine, error) {
 
 func when(sec int64) string { return time.Unix(sec, 0).UTC().Format(time.RFC3339) }
 
-// message reads a message for a line. retained sets the flag, which may be missing in the file.
+// message reads the message at an offset and converts it to a dump line. If retained is true, it sets the retain flag,
+// which may be missing in the file.
 func (i *importer) message(at int64, ahead int, retained bool) (l disk.MessageLine, err error) {
 	m, received, _, err := i.f.record(at, ahead).message(i.saved)
 	if err != nil {
@@ -229,7 +230,8 @@ func (i *importer) queues(sessions []*session, order []queued, yield func(any) e
 	return nil
 }
 
-// unlisted finds retained messages by their flags, because the list of them at the end of the file has a gap.
+// unlisted finds retained messages by their retain flags. It is used when damage may have left the file's list of
+// retained messages incomplete.
 func (i *importer) unlisted() error {
 	for _, at := range slices.SortedFunc(slices.Values(i.messages), byOffset) {
 		l, err := i.message(at.at, sequential, false)
@@ -252,7 +254,7 @@ func (i *importer) retain(was contents, yield func(any) error) error {
 		if m := i.find(id); m != nil {
 			places = append(places, *m)
 		} else {
-			i.leave(1, "retained message", "the file does not have them")
+			i.countSkipped(1, "retained message", "the file does not have them")
 		}
 	}
 	for _, id := range i.newest {
@@ -262,7 +264,7 @@ func (i *importer) retain(was contents, yield func(any) error) error {
 	topics := make(map[string]bool, len(places))
 	for _, m := range slices.Compact(places) {
 		if m.expired {
-			i.leave(1, "retained message", "they have expired")
+			i.countSkipped(1, "retained message", "they have expired")
 			continue
 		}
 		l, err := i.message(m.at, sequential, true)
@@ -273,12 +275,12 @@ func (i *importer) retain(was contents, yield func(any) error) error {
 			continue // it was replaced, or is empty and removes another one
 		}
 		if topics[l.Topic] {
-			i.leave(1, "retained message", "the file has others for these topics")
+			i.countSkipped(1, "retained message", "the file has others for these topics")
 			continue
 		}
 		topics[l.Topic] = true
 		if received, ok := was.Retained(l.Topic); ok && !(int64(l.Made.At) < i.saved && l.Made.At > received) {
-			i.leave(1, "retained message", "the store has others for these topics")
+			i.countSkipped(1, "retained message", "the store has others for these topics")
 			continue
 		}
 		if err := yield(&disk.RetainedLine{MessageLine: l}); err != nil {

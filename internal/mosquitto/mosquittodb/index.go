@@ -58,7 +58,7 @@ func scan(ctx context.Context, f *file, now, received int64) (*index, error) {
 		err := r.err
 		if fault, ok := errors.AsType[*Fault](err); ok {
 			x.damage.add(fault)
-			next, err = x.behind(ctx, at, next)
+			next, err = x.skipDamage(ctx, at, next)
 		}
 		if err != nil {
 			return nil, err
@@ -75,8 +75,9 @@ func scan(ctx context.Context, f *file, now, received int64) (*index, error) {
 	return x, nil
 }
 
-// behind returns where to continue after a damaged record: after it, if its length seems correct.
-func (x *index) behind(ctx context.Context, at, next int64) (int64, error) {
+// skipDamage returns the offset at which to continue after a damaged record. That is next if the record's length seems
+// correct; otherwise it searches for a record.
+func (x *index) skipDamage(ctx context.Context, at, next int64) (int64, error) {
 	x.skipped = true
 	if next > at+recordHead {
 		if next == x.f.size {
@@ -94,7 +95,8 @@ func (x *index) addSession(s *session) {
 	if n := len(x.sessions); n > 0 && x.sessions[n-1].stale && !s.stale { // here, too, the same name may belong to another client
 		s.unsure = s.user != "" && s.user == x.sessions[n-1].user
 	}
-	s.unsure = s.unsure || x.f.version < 6 || (x.skipped && s.user != "" && !s.stale)
+	previousUnknown := x.skipped && s.user != "" && !s.stale // the name may be left over from the skipped record
+	s.unsure = s.unsure || x.f.version < 6 || previousUnknown
 	x.skipped = false
 	x.sessions = append(x.sessions, s)
 	x.byID[s.id] = s
@@ -172,8 +174,8 @@ type queued struct {
 	i     int32  // its place in the queue
 }
 
-// number merges the queues of all sessions into one order, and numbers their messages. A queue keeps its order. A
-// message has the same number in several queues, unless it has overtaken another one in some of them.
+// number merges all sessions' queues into one global order that preserves the order of each queue, and gives each
+// delivery a sequence number. A message in several queues gets a single number, unless the queues order it differently.
 func number(sessions []*session) []queued {
 	var all []queued
 	for k, s := range sessions {

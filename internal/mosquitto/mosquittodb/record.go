@@ -12,8 +12,8 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// record is one record of the file. The kinds and their fields, with offsets in bytes; numbers are big-endian, but for
-// identifiers of messages and times, which are in the order of the machine:
+// record is one record of the file. The table lists each kind with the byte offsets of its fields. Numbers are
+// big-endian, except that message identifiers and times use the byte order of the machine that wrote the file.
 //
 //	1 configuration  0 last identifier, 8 clean end, 9 size of an identifier
 //	2 message        0 identifier, 8 expiry time, 16 size of the payload, 20 packet identifier,
@@ -57,11 +57,12 @@ const (
 	client6Size      = 20
 )
 
-// id reads the identifier of a message. Identifiers are only compared. On a big-endian machine they have another order,
-// and then messages of several sessions may be stored more than once.
+// id decodes a message identifier as little-endian. Identifiers are only compared, so a file from a big-endian machine
+// still works. They then sort differently, and a message queued for several sessions may be stored more than once.
 func id(b []byte) uint64 { return binary.LittleEndian.Uint64(b) }
 
-// unixTime reads a time in either byte order. The wrong order gives the larger number.
+// unixTime decodes a Unix time of unknown byte order. It takes the smaller interpretation, because the wrong order
+// gives a huge number.
 func unixTime(b []byte) int64 {
 	return int64(min(binary.LittleEndian.Uint64(b), binary.BigEndian.Uint64(b), math.MaxInt64))
 }
@@ -75,7 +76,7 @@ func (r *record) fail(format string, args ...any) {
 	}
 }
 
-// fixed reads the fixed part.
+// fixed returns the fixed-size part at the start of the record's body.
 func (r *record) fixed(size int) []byte {
 	if len(r.body) < size {
 		r.fail("a record of kind %d has %d bytes, and needs %d", r.kind, len(r.body), size)
@@ -97,8 +98,9 @@ func (r *record) next(size int) (part []byte) {
 	return part
 }
 
-// message reads a message. Its payload shares the memory of the record. received is when it arrived, in Unix seconds,
-// if the file does not contain that. expires is 0 for a message that does not expire.
+// message decodes a message record, and returns the message with its arrival and expiry times in Unix seconds. The
+// payload aliases the record's memory. received is the arrival time to assume if the file has none. expires is 0 if the
+// message does not expire.
 func (r *record) message(received int64) (m packet.Message, at, expires int64, err error) {
 	b := r.fixed(messageSize)
 	size := binary.BigEndian.Uint32(b[16:])
@@ -111,7 +113,10 @@ func (r *record) message(received int64) (m packet.Message, at, expires int64, e
 	if p := r.properties(); p != nil {
 		p.Decode(&m)
 	}
-	m.Topic, m.Payload, m.QoS, m.Retain = string(name), payload, packet.QoS(b[30]), b[31] != 0
+	m.Topic = string(name)
+	m.Payload = payload
+	m.QoS = packet.QoS(b[30])
+	m.Retain = b[31] != 0
 	at = arrival(id(b), received)
 	expires = unixTime(b[8:])
 	m.HasExpiry = expires > 0
@@ -129,7 +134,8 @@ const (
 	firstID = 1_672_531_200 // 2023; a lower number is a count
 )
 
-// arrival returns the time of arrival from the identifier of a message, or unknown if it contains none.
+// arrival extracts the arrival time from a message identifier. If the identifier has no plausible time, it returns the
+// second argument.
 func arrival(id uint64, unknown int64) int64 {
 	if at := idEpoch + int64(id>>23&math.MaxInt32); at >= firstID && at <= unknown {
 		return at
@@ -137,7 +143,8 @@ func arrival(id uint64, unknown int64) int64 {
 	return unknown
 }
 
-// properties reads the rest as a PUBLISH that has only properties. It returns nil if there are none.
+// properties parses the rest of the record as MQTT properties, by wrapping them in a dummy PUBLISH. It returns nil if
+// there are none.
 func (r *record) properties() *packet.Publish {
 	if len(r.rest) == 0 || r.err != nil {
 		return nil
@@ -178,9 +185,10 @@ type delivery struct {
 	retain  bool
 }
 
-// sent reports whether the client has a QoS 2 message, or must receive it with the same identifier.
+// sent reports whether d is a QoS 2 delivery that is already in flight, and so must keep its packet identifier.
 func (d *delivery) sent() bool {
-	return d.qos == packet.ExactlyOnce && d.id != 0 && (d.state == publishing || d.state == waitPubrec || d.recorded())
+	inFlight := d.state == publishing || d.state == waitPubrec || d.recorded()
+	return d.qos == packet.ExactlyOnce && d.id != 0 && inFlight
 }
 
 // recorded reports whether the client's PUBREC has arrived.
@@ -210,18 +218,21 @@ type subscription struct {
 
 func (r *record) subscription() (s subscription, err error) {
 	b := r.fixed(subscriptionSize)
-	s.client, s.Filter = string(r.next(size16(b, 4))), string(r.next(size16(b, 6)))
-	s.ID, s.QoS = binary.BigEndian.Uint32(b), packet.QoS(b[8])
+	s.client = string(r.next(size16(b, 4)))
+	s.Filter = string(r.next(size16(b, 6)))
+	s.ID = binary.BigEndian.Uint32(b)
+	s.QoS = packet.QoS(b[8])
 	options := packet.SubOptions(b[9])
-	s.NoLocal, s.RetainAsPublished = options.NoLocal(), options.RetainAsPublished()
+	s.NoLocal = options.NoLocal()
+	s.RetainAsPublished = options.RetainAsPublished()
 	if s.parsed, err = topic.ParseFilter(s.Filter); err != nil || s.QoS > 2 || s.ID > packet.MaxRemaining {
 		r.fail("subscription of client %q to %q with QoS %d and identifier %d", s.client, s.Filter, s.QoS, s.ID)
 	}
 	return s, r.err
 }
 
-// client reads a session and its user. For a client without a user name, Mosquitto 2.0 writes the one of the previous
-// session. Such a name is too long, with a zero byte where it should end.
+// client decodes a session record. For a client without a user name, Mosquitto 2.0 writes the previous session's user
+// name instead. Such a stale name is recognized by being too long, with a zero byte where it should end.
 func (r *record) client(version uint32) (*session, error) {
 	b := r.fixed(client5Size)
 	clientSize := size16(b, 14)

@@ -21,15 +21,15 @@ type unreleased struct {
 	retain bool
 }
 
-// release publishes the messages whose PUBREL has not arrived. Mosquitto would wait for it, but this broker publishes
-// earlier. They are the newest messages in the queues.
+// release delivers the incoming QoS 2 messages whose PUBREL has not arrived. Mosquitto holds such messages back,
+// whereas Myelin publishes before the PUBREL, so they must be appended to the subscribers' queues now.
 func (i *importer) release(sessions []*session) error {
 	var messages []unreleased
 	for _, s := range i.sessions {
 		for _, d := range s.held {
 			at := i.find(d.message)
 			if at == nil || at.expired {
-				i.leave(1, "message from a client", "they have expired")
+				i.countSkipped(1, "message from a client", "they have expired")
 				continue
 			}
 			m, _, _, err := i.f.record(at.at, random).message(i.saved)
@@ -74,7 +74,8 @@ func (i *importer) deliver(s *session, messages []unreleased, shared map[sharedM
 		f := sub.parsed
 		for k, m := range messages {
 			taken := sharedMessage{f, m.id}
-			if got[k].qos >= sub.QoS || (sub.NoLocal && m.from == s) || !topic.Match(f.Filter, m.topic) || shared[taken] {
+			ownMessage := sub.NoLocal && m.from == s
+			if got[k].qos >= sub.QoS || ownMessage || !topic.Match(f.Filter, m.topic) || shared[taken] {
 				continue
 			}
 			shared[taken] = f.Shared()

@@ -18,7 +18,7 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// readSettings reads the file of options, and the command line after it.
+// readSettings reads the tool's options file, and then applies the command line on top of it.
 func readSettings(name string, p Process) (*settings, error) {
 	s := newSettings(name)
 	if err := s.readFile(optionsFile(name, p.Env)); err != nil {
@@ -34,7 +34,7 @@ func readSettings(name string, p Process) (*settings, error) {
 	return s, s.check()
 }
 
-// apply applies the first option of args, and returns its number of words.
+// apply applies the first option in args, and returns how many arguments it consumed.
 func (s *settings) apply(args []string) (words int, err error) {
 	name := args[0]
 	if name == "-D" || name == "--property" {
@@ -177,7 +177,7 @@ func (s *settings) setFormat(v string) error {
 	return nil
 }
 
-// setURL parses a URL with server, credentials and topic. It has no escapes.
+// setURL parses a URL with server, credentials and topic. It does not decode percent escapes.
 func (s *settings) setURL(v string) error {
 	scheme, rest, ok := strings.Cut(v, "://")
 	switch strings.ToLower(scheme) {
@@ -225,14 +225,17 @@ func leadingInt(text string) int {
 func leadingInt64(text string) (n int64, ok bool) {
 	text = strings.TrimLeft(text, " \t")
 	end := 0
-	for end < len(text) && ((text[end] >= '0' && text[end] <= '9') || (end == 0 && (text[0] == '-' || text[0] == '+'))) {
+	if strings.HasPrefix(text, "-") || strings.HasPrefix(text, "+") {
+		end++
+	}
+	for end < len(text) && text[end] >= '0' && text[end] <= '9' {
 		end++
 	}
 	n, err := strconv.ParseInt(text[:end], 10, 64)
 	return n, err == nil || errors.Is(err, strconv.ErrRange)
 }
 
-// leadingFloat is the same for atof.
+// leadingFloat returns the number at the beginning of text, like atof in C, or 0 if there is none.
 func leadingFloat(text string) float64 {
 	text = strings.TrimLeft(text, " \t")
 	for end := len(text); end > 0; end-- {

@@ -9,14 +9,15 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/tools/show"
 )
 
-// format is the format of -F. It behaves like mosquitto_sub, while `myelin sub` behaves like the manual of
-// mosquitto_sub: here widths count bytes, and a payload is cut to its minimum width.
+// format is a parsed -F format. It follows what mosquitto_sub actually does: widths count bytes, and a payload is
+// truncated to its minimum width. `myelin sub` follows the manual of mosquitto_sub instead.
 type format []show.Field
 
 func parseFormat(s string) (format, error) { return show.ParseFields(s, false) }
 
-// append adds the formatted message. ok is false if a payload should be JSON, but is not. The other fields are added in
-// any case. clean escapes the control characters of the message, but not those of the format.
+// append appends the formatted message to b. ok is false if the format needs a JSON payload and the payload is not
+// JSON; the other fields are still appended. If clean is true, control characters from the message are escaped, while
+// the format's own text is left alone.
 func (f format) append(b []byte, m *client.Received, pretty, clean bool) (_ []byte, ok bool) {
 	ok = true
 	for _, x := range f {
@@ -42,7 +43,7 @@ func (f format) append(b []byte, m *client.Received, pretty, clean bool) (_ []by
 	return b, ok
 }
 
-// appendField adds a field %X, cut and padded where mosquitto_sub does that.
+// appendField appends one % field of the format, truncated and padded as in mosquitto_sub.
 func appendField(b []byte, f show.Field, m *client.Received) []byte {
 	at := len(b)
 	payload := m.Payload

@@ -34,7 +34,7 @@ func textValue(s string) value {
 
 func numberValue[T int | uint32](n T) value { return value{text: strconv.AppendInt(nil, int64(n), 10)} }
 
-// floatValue uses 15 digits, or 17 if the value needs them.
+// floatValue formats n with 15 significant digits, or with 17 if 15 would lose precision.
 func floatValue(n float64) value {
 	text := strconv.AppendFloat(nil, n, 'g', 15, 64)
 	if again, err := strconv.ParseFloat(string(text), 64); err != nil || again != n {
@@ -86,8 +86,8 @@ func (v value) append(b []byte, pretty bool, depth int) []byte {
 	return append(b, '}')
 }
 
-// describeMessage returns the object for %j, or for %J, in which the payload is JSON itself. ok is false if it is not
-// valid JSON.
+// describeMessage returns the JSON object that %j prints for a message. If parsed is true, as for %J, the payload is
+// embedded as JSON, and ok reports whether it was valid.
 func describeMessage(m *client.Received, parsed bool) (v value, ok bool) {
 	v.kind = '{'
 	v.set("tst", textValue(m.At.Format("2006-01-02T15:04:05.000000Z-0700")))

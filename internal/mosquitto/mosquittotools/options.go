@@ -12,7 +12,8 @@ import (
 // option is an option of mosquitto_pub, mosquitto_sub and mosquitto_rr.
 type option struct {
 	names string // separated by spaces
-	// tools are p, s and r, for mosquitto_pub, mosquitto_sub and mosquitto_rr.
+	// tools has a letter for each tool that accepts the option: p for mosquitto_pub, s for mosquitto_sub and r for
+	// mosquitto_rr.
 	tools string
 	// value is the name of the option's value in errors; empty if it has none.
 	value string
@@ -20,7 +21,8 @@ type option struct {
 	help  string
 }
 
-// options returns the options of the tool, which change s. -D is not among them, because it has several values.
+// options returns the options that the tool accepts, with setters that update s. It omits -D, which takes several
+// arguments.
 func (s *settings) options() []option {
 	all := slices.Concat(serverOptions(s), sessionOptions(s), tlsOptions(s), willOptions(s), publishOptions(s), subscribeOptions(s))
 	all = append(all, []option{
@@ -37,8 +39,8 @@ func returns(err error) func(string) error {
 	return func(string) error { return err }
 }
 
-// number accepts the numbers from lowest to highest, and stores them in the given unit. what names the value in the
-// error.
+// number returns a setter that accepts an integer from lowest to highest, multiplies it by unit and stores it in field.
+// The last argument names the value in errors.
 func number[T ~int | ~int64 | ~uint8](field *T, unit T, lowest, highest int, what string) func(string) error {
 	return func(v string) error {
 		n := leadingInt(v)
@@ -224,7 +226,7 @@ func publishOptions(s *settings) []option {
 	}
 }
 
-// payloadFrom sets the source of payloads, which can be given only once.
+// payloadFrom returns the setter for an option that selects the payload's source. Only one such option may be given.
 func (s *settings) payloadFrom(kind byte) func(string) error {
 	return func(v string) error {
 		if s.source.kind != 0 {

@@ -43,7 +43,7 @@ func (a authentication) Continue(context.Context, []byte) ([]byte, error) {
 	return nil, errors.New("the server asks for another step of the authentication")
 }
 
-// property is one -D. Numbers are parsed like atoi in C.
+// property is an MQTT property given with -D. Numeric values are parsed like atoi in C.
 type property struct {
 	name  string
 	value string

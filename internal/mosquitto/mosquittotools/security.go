@@ -49,7 +49,7 @@ func (t *tool) setTLS(o *client.Options) error {
 	return nil
 }
 
-// setProxy checks the address; dialer uses it.
+// setProxy validates and stores the proxy's address.
 func (s *settings) setProxy(v string) error {
 	s.proxy = v
 	if _, err := dial.Proxy(v, new(net.Dialer)); err != nil {

@@ -50,7 +50,7 @@ func (t *tool) subscribe(ctx context.Context) error {
 	if t.limit > 0 {
 		defer time.AfterFunc(t.limit, func() { x.stop(errTimeout) }).Stop()
 	}
-	go x.ask()
+	go x.sendSubscriptions()
 	select {
 	case <-x.ctx.Done():
 	case <-x.c.Done():
@@ -63,7 +63,7 @@ func (t *tool) subscribe(ctx context.Context) error {
 	return nil
 }
 
-// end disconnects. After a signal, the server publishes the will.
+// end disconnects. If a signal interrupted the tool, it asks an MQTT 5 server to publish the will.
 func (t *tool) end(ctx context.Context) {
 	if ctx.Err() != nil && t.will.topic != "" && t.version >= packet.V5 {
 		t.properties.disconnect.Code = packet.DisconnectWithWillMessage
@@ -71,8 +71,8 @@ func (t *tool) end(ctx context.Context) {
 	t.disconnect()
 }
 
-// ask sends the subscriptions.
-func (x *subscriber) ask() {
+// sendSubscriptions sends the subscriptions.
+func (x *subscriber) sendSubscriptions() {
 	if _, err := x.c.Subscribe(x.ctx, x.take, x.subscriptions(x.topics...)...); err != nil {
 		var refused *client.SubscribeError
 		if !errors.As(err, &refused) {

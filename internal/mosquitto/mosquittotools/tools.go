@@ -30,7 +30,8 @@ type Process struct {
 	Version        string // of Myelin
 }
 
-// Name returns the tool for the path of the program, or "" if the path names no tool.
+// Name returns the name of the Mosquitto tool that the program was invoked as, or "" if the path does not name such a
+// tool.
 func Name(program string) string {
 	name := strings.TrimSuffix(filepath.Base(program), ".exe")
 	switch name {
@@ -60,14 +61,14 @@ func Run(ctx context.Context, name string, p Process) int {
 	return t.report(err, p)
 }
 
-// tool is one run of a client.
+// tool holds the state of one run of mosquitto_pub, mosquitto_sub or mosquitto_rr.
 type tool struct {
 	*settings
 	stdin io.Reader
 	out   *output
 	err   *output
 	c     *client.Client // set by connect
-	// terminal is set if out is one. Only then are control characters of messages escaped.
+	// terminal is true if out is a terminal. Only then are control characters in messages escaped.
 	terminal bool
 	sent     int // messages
 }
@@ -84,7 +85,7 @@ func (o *output) Write(b []byte) (int, error) {
 	return o.to.Write(b)
 }
 
-// Exit codes. For refused connections, it is the reason code of the protocol.
+// Exit codes. If the server refuses the connection, the exit code is the MQTT reason code instead.
 const (
 	exitFailure     = 1
 	exitProtocol    = 2
@@ -146,7 +147,7 @@ func (t *tool) report(err error, p Process) int {
 	return exitFailure
 }
 
-// complain prints an error while the tool runs.
+// complain prints an error to standard error, unless --quiet is set.
 func (t *tool) complain(format string, args ...any) {
 	if !t.quiet {
 		fmt.Fprintf(phrase.Escaping(t.err), format+"\n", args...)
