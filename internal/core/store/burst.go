@@ -5,21 +5,23 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Grower is a Session of a single broker, which chooses the members of shared subscriptions itself.
+// Grower is implemented by a Session whose queue may grow beyond its limits, into the burst room. A single broker asks
+// it when choosing the member of a shared subscription.
 type Grower interface {
-	// Grows reports whether the queue would take a message into the burst room if it is full.
+	// Grows reports whether the queue, when full, would still accept m by using the burst room.
 	Grows(m *packet.Publish) bool
 }
 
-// Remainder is a Session whose queue can outlast it.
+// Remainder is implemented by a Session whose queue can be kept after the session has given up its client identifier.
 type Remainder interface {
-	// SetAside frees the client identifier of a session that has left, if many of its messages belong to shared
-	// subscriptions. It reports whether it did, and then calls c, which may be nil, after the commit. The queue stays
-	// until End. After a restart it belongs to an expired session.
+	// SetAside, called after Leave, frees the session's client identifier if many of its messages belong to shared
+	// subscriptions. It reports whether it freed the identifier; if so, it calls c, which may be nil, after the commit.
+	// The queue stays until End. After a restart, the queue belongs to an expired session.
 	SetAside(c Completer) bool
 }
 
-// ExcessOf returns the part of a stored queue that lies in the burst room.
+// ExcessOf returns how much of a client's stored queue exceeds the limits l and so uses the burst room, the spare
+// capacity that all queues share. messages and bytes are the size of the queue.
 func ExcessOf(l *session.Limits, clientID string, messages, bytes int) session.Amount {
 	if !l.Outgrown(messages, bytes) || !session.UsesBurstRoom(clientID) {
 		return session.Amount{}

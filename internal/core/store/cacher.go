@@ -1,7 +1,7 @@
 package store
 
-// Cacher is implemented by an Engine that keeps copies of what is on its disk in memory.
+// Cacher is implemented by an Engine that caches data from its disk in memory.
 type Cacher interface {
-	// ReleaseCaches drops these copies.
+	// ReleaseCaches empties the caches.
 	ReleaseCaches()
 }

@@ -5,22 +5,26 @@ import (
 	"errors"
 )
 
-// Catalog keeps small records for the program around the broker, such as users, roles and keys. It does not look into
-// them. In a cluster all nodes have the same records. Its methods block, and are safe for concurrent use.
+// Catalog stores small records for the program that runs the broker, such as users, roles and keys. It does not
+// interpret the records. In a cluster, all nodes have the same records. The methods of a Catalog block, and are safe
+// for concurrent use.
 type Catalog interface {
-	// Change applies all edits or none, and returns their version. It returns when they are durable, and when the
-	// followers here and on all reachable nodes have got them. If ctx ends first, they may still be applied.
+	// Change applies all edits of c or none, and returns the version of the change. It returns when the edits are
+	// durable and have been passed to the callbacks of Follow, on this node and on all reachable nodes. If ctx ends
+	// first, the edits may still be applied.
 	Change(ctx context.Context, c Change) (version uint64, err error)
-	// Follow calls f for the records whose keys begin with prefix, in portions and ordered by key, and then returns.
-	// Afterwards f gets these records of each change, in the order of the changes and after they are durable. A removed
-	// record has no Value. Calls of f do not overlap. f must return soon, keep no Value, and call neither the Catalog
-	// nor the Engine. A node that was cut off for long gets the sum of the changes that it has missed, in portions and
-	// ordered by key.
+	// Follow passes all records whose keys begin with prefix to f, in batches and ordered by key, and then returns.
+	// From then on, f is called with the matching records of each change, in the order of the changes and after they
+	// are durable. A removed record has no Value. A node that was cut off for a long time gets only the net effect of
+	// the changes that it missed, again in batches and ordered by key.
+	//
+	// Calls of f do not overlap. f must return soon, must not keep a Value, and must not call the Catalog or the
+	// Engine.
 	Follow(prefix string, f func([]Record)) error
-	// Get returns a record. Its Version is 0 if there is none.
+	// Get returns the record with the given key. The Version is 0 if the record does not exist.
 	Get(key string) (Record, error)
-	// Audit calls f for the audit entries of the changes before a version, newest first, until f returns false. 0
-	// begins with the newest. f must keep no entry.
+	// Audit calls f for the audit entries of the changes with a version below before, newest first, until f returns
+	// false. If before is 0, it starts with the newest change. f must not keep entry.
 	Audit(before uint64, f func(version uint64, entry []byte) bool) error
 }
 
@@ -32,10 +36,10 @@ type Record struct {
 	Version uint64
 }
 
-// Change is what Catalog.Change applies.
+// Change is a set of edits that Catalog.Change applies atomically.
 type Change struct {
 	Edits []Edit // each key at most once
-	// Audit describes the change, unless it is nil. The entries of the last MaxAudit changes are kept.
+	// Audit is the change's entry in the audit log, or nil. The entries of the last MaxAudit changes are kept.
 	Audit []byte
 	// Revokes marks a change that takes access away, or records a loss. It is also accepted while the disk is full.
 	Revokes bool

@@ -12,26 +12,27 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Cluster is an Engine that several brokers share. It differs from the others:
+// Cluster is an Engine that several brokers share. It differs from the engine of a single broker as follows:
 //
-//   - Every session is stored, also one that ends with its connection. Each Claim returns a new ClusterSession, which
-//     is valid until Detach. The broker forgets the session then, and Recover yields none.
-//   - Publish finds the subscribers itself and ignores its targets. Inbound.From is set for all messages of clients.
-//     The message may be a view.
-//   - The engine hands on the messages of absent members. HandOn chooses the members itself, too.
-//   - The engine ends sessions that expire, and publishes delayed wills and those of clients whose node has failed.
-//   - A call takes effect when it completes, and the calls of one node take effect in their order.
+//   - Every session is stored, even if it ends with its connection. Each Claim returns a new ClusterSession, which is
+//     valid until Detach. The broker then forgets the session. Recover yields no sessions.
+//   - Publish finds the subscribers itself and ignores its targets. Inbound.From is set for all messages from clients.
+//     The message may be a view of the caller's buffer.
+//   - The engine moves the messages of a shared subscription away from absent members. HandOn also chooses the new
+//     members itself.
+//   - The engine ends sessions that expire. It publishes delayed wills, and the wills of clients whose node has failed.
+//   - A call takes effect when it completes, and the calls of one node take effect in the order they were made.
 type Cluster interface {
 	Engine
 	// Available returns an error while this node cannot reach a majority.
 	Available() error
-	// ID is the same on all nodes, differs between clusters, and never changes.
+	// ID returns the identifier of the cluster. It is the same on all nodes and never changes.
 	ID() string
 	// AllowForwards returns an error unless all nodes can read the format that forwards need. It blocks.
 	AllowForwards(ctx context.Context) error
 	// KeepsNotes reports whether all nodes can read Connection.Notes.
 	KeepsNotes() bool
-	// Rules returns the rules of the cluster, and those that this node wants.
+	// Rules returns the rules in force in the cluster, and the rules that this node is configured with.
 	Rules() (inForce, own Rules)
 	// SmallestMemory returns the lowest memory limit of all nodes.
 	SmallestMemory() budget.Memory
@@ -43,7 +44,7 @@ type Cluster interface {
 	Session(clientID string) (SessionInfo, bool)
 	// Forwards returns the client identifiers of the forwards of all nodes, in any order.
 	Forwards() []string
-	// Subscriptions returns those of a client, ordered by filter.
+	// Subscriptions returns the subscriptions of a client, ordered by filter.
 	Subscriptions(clientID string) []Sub
 	// Waiting returns the first messages in the queue of a client. It may read from the disk.
 	Waiting(clientID string, limit int) []*packet.Publish
@@ -54,24 +55,27 @@ type Cluster interface {
 	SubscribersElsewhere(m *packet.Publish, f func(Subscriber) bool)
 	// SharedMembers returns the client identifiers of the members of a shared subscription.
 	SharedMembers(filter string) []string
-	// Fills appends how full the queues are that would get a message. It leaves out absent clients and forwards.
+	// Fills appends a Fill to the slice for each queue that would get the message o. It leaves out absent clients and
+	// forwards.
 	Fills(o Offer, to []Fill) []Fill
-	// Underway returns Fill.Expected for an empty queue.
+	// Underway returns how full, in percent, an empty queue would be with the messages that are on their way to the
+	// queues. See Fill.Expected.
 	Underway() int
 	// Absent returns the number of sessions that are connected to no node.
 	Absent() int
 	// EndSession ends the session of an absent client. It blocks.
 	EndSession(clientID string) error
-	// Disown removes the will of an absent client, and with end its whole session. It does nothing unless the session
-	// still has this Connection.UserID. It blocks.
+	// Disown removes the will of an absent client, or its whole session if end is set. It does nothing unless the
+	// session's Connection.UserID is still userID. It blocks.
 	Disown(clientID, userID string, end bool) error
 	// Amend changes a subscription of an absent client. It returns ErrSessionLost if the session has changed, and
 	// ErrUnmatched if it lacks the subscription to remove. It blocks.
 	Amend(a Amendment) error
-	// QueueSys queues a $SYS value of this node for those of the forwards with these client identifiers that have a
-	// patient filter for it. It retains nothing. It returns false if the cluster's format is too old.
+	// QueueSys queues a $SYS message of this node for the forwards with the given client identifiers. A forward gets
+	// the message only if it has a matching filter with ForwardFilter.Patient set. The message is not retained.
+	// QueueSys returns false if the cluster's format is too old.
 	QueueSys(m *packet.Publish, forwards []string) bool
-	// Notify sends a notice to another node, or to all others for "". It may be lost.
+	// Notify sends a notice to another node, or to all other nodes if node is empty. The notice may be lost.
 	Notify(node string, n ForwardNotice)
 	// OnNotice sets the function that gets the notices of other nodes. It must not block.
 	OnNotice(func(ForwardNotice)) error
@@ -82,7 +86,8 @@ type Cluster interface {
 	// before they have taken effect.
 	RevokeWill(clientID string, claim uint64) error
 	ExpireSession(clientID string, claim uint64) error
-	// Disconnect asks the node of a client to end its connection, and reports whether it did. It blocks.
+	// Disconnect asks the node of a connected client to end the connection, and reports whether the node did
+	// so. It blocks.
 	Disconnect(clientID string, code packet.Reason) bool
 }
 
@@ -90,7 +95,7 @@ type Cluster interface {
 type Subscriber struct {
 	Name   string // a client identifier, or the filter of a shared subscription
 	Node   string // empty if the client is away, and for a shared subscription
-	Misses bool   // the client is away, and the message does not wait
+	Misses bool   // the client is away, and the message is not queued for it
 }
 
 // Offer describes a message that is about to be published.
@@ -103,8 +108,9 @@ type Offer struct {
 	Groups    int // the shared subscriptions that match
 }
 
-// AllCopies returns the most that an amount of such messages, or of their bytes, adds to the queue of a session with
-// this many subscriptions. It gets one copy through those that are not shared, and may get one through each group.
+// AllCopies returns the most that messages like o can add to the queue of a session with the given number of
+// subscriptions. amount is a number of messages or of bytes, and the result has the same unit. The session gets one
+// copy for all its unshared subscriptions together, and may get another copy for each shared subscription.
 func (o *Offer) AllCopies(amount, subscriptions int) int {
 	copies := int64(min(1+o.Groups, max(subscriptions, 1)))
 	return int(min(copies*int64(amount), 1<<30))
@@ -116,9 +122,9 @@ var (
 	ErrUnmatched = errors.New("no subscription matches")
 	// ErrSessionLost means that the connection does not own its session any more. The call may have taken effect.
 	ErrSessionLost = errors.New("the connection has lost its session")
-	// ErrOtherUser refuses a Claim.
+	// ErrOtherUser refuses a Claim with CheckUser if the session belongs to another user.
 	ErrOtherUser = errors.New("the session belongs to another user")
-	// ErrConnected refuses EndSession and Disown.
+	// ErrConnected is returned by EndSession and Disown if the client is connected.
 	ErrConnected = errors.New("the client is connected")
 )
 
@@ -127,17 +133,18 @@ type ClusterSession interface {
 	Session
 	// Flush completes when the calls before it have taken effect.
 	Flush(c Completer, tok uint64) (done bool)
-	// Decline hands on a message of a shared subscription that Next has returned, and that the client may not read.
+	// Decline passes a message of a shared subscription to another member, because this client may not read it. d must
+	// come from Next.
 	Decline(d Delivery)
-	// Announce publishes the presence message "online". The engine publishes "offline" when the connection ends, with
-	// the reason of SetReason if Detach follows that.
+	// Announce publishes the presence message "online". The engine publishes "offline" when the connection ends.
 	Announce()
+	// SetReason sets the reason in the presence message "offline". It takes effect only if Detach follows.
 	SetReason(reason string)
 	// DropWill removes the will.
 	DropWill()
-	// Abandon is Detach for a connection that has ended before its CONNACK.
+	// Abandon releases the session when the connection has ended before its CONNACK. It is called instead of Detach.
 	Abandon()
-	// CutOff reports whether the session was lost because this node cannot reach the others.
+	// CutOff reports whether the session was lost because this node cannot reach the other nodes.
 	CutOff() bool
 }
 
@@ -164,13 +171,14 @@ type Member struct {
 	Retain   bool // Retain As Published
 }
 
-// Arrival is a message for those subscribers of a node that do not get it from their queues.
+// Arrival is a message that a node delivers directly to its subscribers, bypassing their queues.
 type Arrival struct {
 	Msg       *packet.Publish
 	Publisher string // its client identifier, for No Local
 	Members   []Member
-	// Logged means that the message comes from the log. Then the cluster has decided which clients get it, by the
-	// subscriptions at its place there: they are in Direct. For other messages the broker decides.
+	// Logged means that the message comes from the replicated log. In that case the cluster has chosen the recipients,
+	// from the subscriptions at that position of the log, and lists them in Direct. Otherwise the broker chooses the
+	// recipients.
 	Logged bool
 	Direct []Direct
 }
@@ -179,12 +187,13 @@ type Arrival struct {
 type Direct struct {
 	To     Sink
 	SubIDs *[]uint32
-	Tail   uint64 // of its queue at that moment, see Session.Tail
+	Tail   uint64 // the Session.Tail of the connection's queue when the message was published
 	SubID  uint32
 	Flags  uint8
 }
 
-// Reader is the client of a session, wherever it is connected or has been.
+// Reader identifies the client of a session, so that the access rules can decide what it may read. The client may be
+// absent or connected to any node.
 type Reader struct {
 	ClientID   string
 	Connection Connection
@@ -198,24 +207,26 @@ type Node struct {
 	Memory budget.Memory
 	// Now returns the broker's time in Unix nanoseconds.
 	Now func() int64
-	// Wall converts such a time to that of the wall clock. It may be nil.
+	// Wall converts a result of Now to wall-clock time. It may be nil.
 	Wall       func(int64) time.Time
 	Deliver    func([]Arrival)
 	Dropped    func(clientID string, m *packet.Publish, why Reason)
 	Expired    func() // a session has expired; one node is told
 	Disconnect func(clientID string, code packet.Reason) bool
-	// Filters reports whether the access rules deny single messages. If so, Forbidden returns those of the readers that
-	// may not read a topic, in the same slice. Both may be nil.
+	// Filters reports whether the access rules can deny individual messages. If so, Forbidden returns the readers that
+	// may not read a topic, reusing the slice it was given. Both functions may be nil.
 	Filters   func() bool
 	Forbidden func(topic []byte, readers []*Reader) []*Reader
-	// JudgeWill returns the message to publish for a will that is due, or nil. s has only the will and who has left it.
-	// The engine asks again if the broker has not decided; with last it must. It asks only while Runs reports true.
-	// If JudgeWill is nil, each will is published as it is.
+	// JudgeWill returns the message to publish for a will that is due, or nil to publish nothing. s contains only the
+	// will and the identity of its client. If decided is false, the engine asks again later; if last is set, the broker
+	// must decide. The engine asks only while Runs reports true. If JudgeWill is nil, every will is published
+	// unchanged.
 	JudgeWill func(s *SessionInfo, last bool) (m *packet.Publish, decided bool)
 	Runs      func() bool
 }
 
-// Rules are the settings that decide what a Cluster stores. Each changes when all nodes have the same value for it.
+// Rules are the settings that decide what a Cluster stores. A rule changes only when all nodes are configured with the
+// same new value.
 type Rules struct {
 	Queue            session.Limits
 	QueueQoS0        bool

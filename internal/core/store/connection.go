@@ -13,18 +13,18 @@ type Connection struct {
 	Version                     packet.Version
 	FromCertificate             bool   // the user name is from the client's certificate
 	Granted                     bool   // its credentials contained permissions
-	Grant                       string // those permissions, if they can be stored
-	UserID                      string // tells its user from others of the same name, see broker.UserKeeper
+	Grant                       string // the permissions from the credentials, if they can be stored
+	UserID                      string // distinguishes users with the same name, see broker.UserKeeper
 	MaxQueued                   int64  // above 0 for a forward: the limit of its queue in bytes
-	// Notes are what the worker of a forward has to remember. In a cluster a Claim does not replace them.
+	// Notes are the persistent state of a forward's worker. In a cluster, a Claim does not replace them.
 	Notes string
 }
 
-// ClientKeeper is implemented by the Engine of a single broker.
+// ClientKeeper is implemented by the Engine of a single broker. It remembers who last connected to each session.
 type ClientKeeper interface {
-	// LastClient returns the last ClaimRequest.User and the last Connection of a session, which is zero if it is not
-	// known. Only its user name, listener and grant are certain to be kept. LastClient may read from the disk, and
-	// returns false if that fails or there is no such session.
+	// LastClient returns the last ClaimRequest.User and the last Connection of a session. The Connection is zero if it
+	// is not known, and only its user name, listener and grant are certain to be kept. LastClient may read from the
+	// disk. ok is false if that read fails or the session does not exist.
 	LastClient(clientID string) (owner string, last Connection, ok bool)
 }
 
@@ -32,11 +32,11 @@ type ClientKeeper interface {
 const (
 	connectionCertificate = 1 << iota
 	connectionGranted
-	connectionUserID  // it follows the other texts
-	connectionForward // MaxQueued follows them, and the rest are the Notes
+	connectionUserID  // UserID follows the other strings
+	connectionForward // MaxQueued follows the strings, and the remaining bytes are the Notes
 )
 
-// Append appends the stored form.
+// Append appends the encoding of c to b.
 func (c *Connection) Append(b []byte) []byte {
 	var bits byte
 	if c.FromCertificate {
@@ -85,7 +85,8 @@ func ParseConnection(b []byte) (c Connection, err error) {
 		if n <= 0 || size > uint64(len(b)-at) {
 			return Connection{}, ErrDamaged
 		}
-		*s, at = all[at:at+int(size)], at+int(size)
+		*s = all[at : at+int(size)]
+		at += int(size)
 	}
 	if b[1]&connectionForward != 0 {
 		var n int

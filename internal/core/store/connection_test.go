@@ -13,7 +13,7 @@ func FuzzConnection(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		c, err := ParseConnection(b)
 		if again, _ := ParseConnection(c.Append(nil)); err == nil && again != c {
-			t.Errorf("%+v becomes %+v", c, again)
+			t.Errorf("after a round trip got %+v, want %+v", again, c)
 		}
 	})
 }

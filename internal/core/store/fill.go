@@ -1,33 +1,36 @@
 package store
 
-// Fill says how full a queue would be with an Offer.
+// Fill says how full a queue would be after accepting an offered message.
 type Fill struct {
-	// Of is a client identifier, or the filter of a shared subscription, whose emptiest member counts.
+	// Of names the queue: a client identifier, or the filter of a shared subscription. A shared subscription is as full
+	// as its emptiest member.
 	Of      string
 	Percent int
-	// Expected is Percent with the messages that are on their way to the queues.
+	// Expected is the percentage that also counts the messages still on their way to the queues.
 	Expected int
-	// WithReserve is how full the queue is without the room that a cluster keeps for its other nodes. 0: no cluster.
+	// WithReserve is how full the queue is if the room that a cluster reserves for its other nodes counts as
+	// unavailable. It is 0 outside a cluster.
 	WithReserve int
-	// Taken is the sum of session.Progress over what the subscriber has taken. It wraps around.
+	// Taken is the sum of session.Progress over the messages that the subscriber has consumed. It wraps around.
 	Taken uint32
-	// InProcess means that the subscriber is a function.
+	// InProcess means that the subscriber is a function in the broker's process.
 	InProcess bool
 }
 
-// The marks of a queue, in percent.
+// Thresholds for how full a queue is, in percent.
 const (
-	BacklogFrom = 10 // from this Percent it has a backlog
-	FullFrom    = 95 // from this Expected all its publishers wait
+	BacklogFrom = 10 // a queue has a backlog when Fill.Percent reaches this
+	FullFrom    = 95 // all publishers to a queue wait when Fill.Expected reaches this
 )
 
-// GroupFill is the Fill of a shared subscription. It is as full as its emptiest member, and takes what all take.
+// GroupFill is the Fill of a shared subscription. It is as full as its emptiest member, and its Taken is the sum over
+// all members.
 type GroupFill struct {
 	Fill
 	Members int
 }
 
-// Add counts a member.
+// Add includes the Fill of one more member.
 func (g *GroupFill) Add(f Fill) {
 	taken := g.Taken + f.Taken
 	if g.Members == 0 || f.Expected < g.Expected {

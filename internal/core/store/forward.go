@@ -17,16 +17,17 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// A forward is a session of the broker itself, whose messages a worker passes on. Its Connection has MaxQueued. It has
-// that limit in place of the usual ones, and its messages have a Stamp.
+// A forward is a session that belongs to the broker itself. A worker passes its messages on, for example to a bridge or
+// a sink. Its queue is limited by Connection.MaxQueued instead of the usual limits, and its messages have a Stamp.
 
-// ForwardPrefix begins client identifiers and topics that are closed to clients.
+// ForwardPrefix is the prefix of the client identifiers and topics of forwards. Clients may not use it.
 const ForwardPrefix = "$forward/"
 
-// ErrElsewhere refuses the Claim of a forward that another node has.
+// ErrElsewhere refuses the Claim of a forward that is running on another node.
 var ErrElsewhere = errors.New("another node runs it")
 
-// ForwardNotice is what a node tells another one, so that a forward runs where its destination can be reached.
+// ForwardNotice is a message between the nodes of a cluster. The nodes exchange notices to move a forward to a node
+// that can reach its destination.
 type ForwardNotice struct {
 	Forward string `json:"forward"` // its name
 	Kind    string `json:"kind"`
@@ -38,17 +39,17 @@ type ForwardNotice struct {
 type ForwardFilter struct {
 	Filter string
 	QoS    packet.QoS
-	// Patient makes messages with QoS 0 wait, too. Retained ones always do.
+	// Patient queues QoS 0 messages too. Retained messages are always queued.
 	Patient bool
 	// Retained queues the retained messages that match when the filter is new.
 	Retained bool
 }
 
-// The options of a forward's subscription, apart from the QoS. Retained messages always wait in its queue.
+// The options of a forward's subscription, apart from the QoS. Retained messages are always queued for a forward.
 const (
-	// ForwardOptions leave other messages with QoS 0 to the usual rules.
+	// With ForwardOptions, the usual rules decide whether a QoS 0 message that is not retained is queued.
 	ForwardOptions = packet.NoLocal | packet.RetainAsPublished
-	// PatientOptions make them wait, too.
+	// With PatientOptions, all QoS 0 messages are queued.
 	PatientOptions = ForwardOptions | 2<<packet.RetainHandlingShift
 )
 
@@ -60,10 +61,11 @@ func ForwardFlags(o packet.SubOptions) uint8 {
 	return route.Forward
 }
 
-// Forwards has the limits of the forwards of a single broker. Their identifiers begin with $. It is safe for concurrent
-// use.
+// Forwards holds the queue limits of a single broker's forwards, whose client identifiers all begin with $. It is safe
+// for concurrent use.
 type Forwards struct {
-	// History says that HistoryID is the history. Without one, a sink or a bridge may have that name.
+	// History is set if the forward HistoryID feeds the message history. If the broker keeps no history, a sink or a
+	// bridge may have that name.
 	History atomic.Bool
 	// HistoryInTheWay says that the disk is full, and would have room without the queue of the history. The engine sets
 	// it.
@@ -105,7 +107,8 @@ func (f *Forwards) MaxQueued(clientID string) int64 {
 	return 0
 }
 
-// Room is MaxQueued for the messages that Session.Next has not returned yet. It is above 0 for a forward.
+// Room returns how many bytes a forward's queue may hold in messages that Session.Next has not returned yet: its limit
+// minus the bytes in flight. The result is at least 1 for a forward, and 0 for any other session.
 func (f *Forwards) Room(clientID string) int64 {
 	if l := f.find(clientID); l != nil {
 		return max(l.maxQueued-l.fetched.Load(), 1)
@@ -113,8 +116,8 @@ func (f *Forwards) Room(clientID string) int64 {
 	return 0
 }
 
-// Fetched returns the counter for the bytes that the worker of a forward has fetched and not acknowledged. It lasts
-// until Set. The queues of a cluster keep these messages, and need no counter.
+// Fetched returns the counter of the bytes that a forward's worker has fetched but not yet acknowledged. The counter is
+// valid until the next Set for that forward. A cluster needs no counter, because such messages stay in its queues.
 func (f *Forwards) Fetched(clientID string) *atomic.Int64 {
 	return &cmp.Or(f.find(clientID), new(forwardLimit)).fetched
 }
@@ -127,7 +130,7 @@ func (f *Forwards) IDs() []string {
 	return nil
 }
 
-// Set sets the limit of a forward. With 0 the session is no forward.
+// Set sets the queue limit of a forward, in bytes. A limit of 0 removes the session from the forwards.
 func (f *Forwards) Set(clientID string, maxQueued int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -145,21 +148,21 @@ func (f *Forwards) Set(clientID string, maxQueued int64) {
 // Stamp says when and from whom the broker has accepted a message. It is the packet.Publish.Note of the message.
 type Stamp struct {
 	Millis int64 `json:"ms"` // of the wall clock, since 1970; 0: unknown
-	// Position grows with each message. 0 stands for its Delivery.LSN.
+	// Position increases with each message. If it is 0, the position is the message's Delivery.LSN.
 	Position  uint64 `json:"position,omitempty"`
 	Publisher string `json:"publisher,omitempty"` // a client identifier
 }
 
-// stampVersion begins a stamp.
+// stampVersion is the first byte of an encoded Stamp.
 const stampVersion = 1
 
-// Append appends the stored form.
+// Append appends the encoding of s to b.
 func (s Stamp) Append(b []byte) []byte {
 	b = binary.AppendUvarint(append(b, stampVersion), uint64(s.Millis))
 	return append(binary.AppendUvarint(b, s.Position), s.Publisher...)
 }
 
-// On returns a copy of a kept message with the stamp.
+// On returns a copy of m that carries the stamp. m must be a kept message, not a view.
 func (s Stamp) On(m *packet.Publish) *packet.Publish {
 	var room [64]byte
 	return m.KeepWithNote(m.At, s.Append(room[:0]))
@@ -178,14 +181,15 @@ func ParseStamp(b []byte) (Stamp, bool) {
 	return Stamp{int64(millis), position, string(b[1+n+m:])}, true
 }
 
-// StampIn returns the stamp in the note of a stored message, with its position. A copy of a retained message may have
-// none, and gets the time millis.
+// StampIn decodes the stamp in the note of a stored message. A missing position defaults to lsn, and a missing time to
+// millis. A copy of a retained message may have no stamp at all.
 func StampIn(note []byte, lsn uint64, millis int64) Stamp {
 	s, _ := ParseStamp(note)
 	return Stamp{cmp.Or(s.Millis, millis), cmp.Or(s.Position, lsn), s.Publisher}
 }
 
-// Pinned returns a message whose stamp, if it has one, keeps the position lsn in another store.
+// Pinned writes lsn into the stamp of a copy of m, so that the message keeps its position when it moves to another
+// store. It returns m itself if m has no stamp, or if the stamp already has a position.
 func Pinned(m *packet.Publish, lsn uint64) *packet.Publish {
 	s, ok := ParseStamp(m.Note())
 	if !ok || s.Position != 0 {
@@ -197,12 +201,13 @@ func Pinned(m *packet.Publish, lsn uint64) *packet.Publish {
 
 // ForwardReader reads the queue of a forward within the process. One goroutine may fetch while another acknowledges.
 type ForwardReader interface {
-	// Fetch waits for the next messages, and returns them in order. It begins with those that the last reader has not
-	// acknowledged. After an error the reader is of no further use.
+	// Fetch waits for the next messages and returns them in order. It starts with the messages that the previous reader
+	// did not acknowledge. After an error, the reader cannot be used again.
 	Fetch(ctx context.Context) ([]Fetched, error)
 	// Ack removes messages from the queue by their Fetched.ID. A crash soon afterwards can bring them back.
 	Ack(ids ...uint16) error
-	// Peek is Previewer.Preview. The message has no ID, and Fetch still returns it in its turn.
+	// Peek returns the message at index among the messages not yet fetched, or the last message for Newest. The result
+	// has no ID, and the message stays in the queue for Fetch.
 	Peek(index int) (_ Fetched, ok bool)
 	// Close gives the session back, and waits until the acknowledgements are stored. No other call may be in progress.
 	Close()
@@ -218,9 +223,9 @@ type Fetched struct {
 	Retain bool
 }
 
-// Committer is implemented by an Engine whose Session.Next returns messages that a crash can still take back.
+// Committer is implemented by an Engine whose Session.Next may return messages that are not durable yet.
 type Committer interface {
-	// AwaitCommit completes when that is no longer so for the messages up to lsn, which takes up to a second.
+	// AwaitCommit completes when the messages up to lsn are durable, which takes up to a second.
 	AwaitCommit(lsn uint64, c Completer) (done bool)
 }
 
@@ -232,8 +237,8 @@ type Peeker interface {
 
 // Previewer is implemented by a Session that can show the messages that Next has not returned yet.
 type Previewer interface {
-	// Preview returns the message at an index among them, the last one for Newest, or nil. It may read from the disk,
-	// and its time may grow with the index.
+	// Preview returns the queued message at index, or the last message if index is Newest. It returns nil if there is
+	// no such message. It may read from the disk, and may take longer for a larger index.
 	Preview(index int) (_ *packet.Publish, lsn uint64)
 }
 
@@ -243,20 +248,30 @@ const Newest = -1
 // HistoryID is the client identifier of the forward that fills the history of a single broker.
 const HistoryID = ForwardPrefix + "history"
 
-// HistoryOf returns that of a node in a cluster, where each has a history of its own.
+// HistoryOf returns the client identifier of the forward that fills the history of a cluster node. Each node has its
+// own history.
 func HistoryOf(node string) string { return HistoryID + "@" + node }
 
-// IsHistoryOfNode reports whether HistoryOf has returned a client identifier.
+// IsHistoryOfNode reports whether clientID names the forward that fills the history of a cluster node.
 func IsHistoryOfNode(clientID string) bool { return strings.HasPrefix(clientID, HistoryID+"@") }
 
-// LeafID is the client identifier of the forward of a leaf. On other brokers a client may use it.
+// LeafID is the client identifier of the forward through which a leaf broker sends its messages upstream. On a broker
+// that is not a leaf, a client may use this identifier.
 const LeafID = "$leaf"
 
-// UpgradeLeaf marks the session of a leaf as a forward. Formats before 5 had no mark, so its contents decide.
+// UpgradeLeaf marks s as a forward if it is the session of a leaf. Formats before 5 stored no such mark, so the session
+// is recognized by its contents.
 func (s *StoredSession) UpgradeLeaf() {
-	if l := s.Connection.Listener; s.ClientID == LeafID && (l == "" || l == "leaf") && s.Expiry == math.MaxUint32 && s.User == "" &&
-		s.Will == nil && !slices.ContainsFunc(s.Subs, func(x Sub) bool { return x.Options != 2|ForwardOptions || x.ID != 0 }) &&
-		len(s.Subs)+s.Messages() > 0 {
+	if s.ClientID != LeafID {
+		return
+	}
+	hasLeafListener := s.Connection.Listener == "" || s.Connection.Listener == "leaf"
+	hasLeafSettings := s.Expiry == math.MaxUint32 && s.User == "" && s.Will == nil
+	if !hasLeafListener || !hasLeafSettings {
+		return
+	}
+	isClientSub := func(x Sub) bool { return x.Options != 2|ForwardOptions || x.ID != 0 }
+	if !slices.ContainsFunc(s.Subs, isClientSub) && len(s.Subs)+s.Messages() > 0 {
 		s.Connection = ForwardConnection(math.MaxInt64)
 	}
 }

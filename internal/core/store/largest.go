@@ -7,16 +7,17 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/session"
 )
 
-// LargestQueues finds one of the largest queues, approximately: it groups queues by size, where each class holds queues
-// twice as large as the class before. If all queues together are full, an engine drops messages of the largest, so that
-// one abandoned queue does not cost the others their messages. The zero value is ready to use.
+// LargestQueues finds a queue that is approximately the largest. It groups queues into size classes, each twice as
+// large as the class before. When the total limit of all queues is reached, an engine drops messages from the largest
+// queue, so that one abandoned queue does not make other queues lose messages. The zero value is ready to use.
 type LargestQueues[Q comparable] struct {
 	mu      sync.Mutex
 	classes [64]map[Q]struct{}
 }
 
-// QueueWeight returns the size of a queue for LargestQueues, given its number of messages and their bytes. A queue with
-// an excess outweighs all queues without one, so that a burst never costs another queue its messages.
+// QueueWeight returns the weight by which LargestQueues ranks a queue of n messages with the given bytes. excess is the
+// part of the queue beyond its limits. A queue with an excess outweighs every queue within its limits, so that a burst
+// never makes another queue lose messages.
 func QueueWeight(n, bytes int, excess session.Amount) uint64 {
 	weight := uint64(bytes) + 64*uint64(n)
 	if excess.Messages > 0 {

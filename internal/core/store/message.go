@@ -13,7 +13,8 @@ import (
 // ErrDamaged means that a record is truncated or contains an impossible value.
 var ErrDamaged = errors.New("damaged record")
 
-// ParseMessage decodes what Publish.Bytes has returned, followed by the Publish.Note. It copies stored.
+// ParseMessage decodes a stored message, which consists of Publish.Bytes followed by Publish.Note. The result does not
+// refer to stored.
 func ParseMessage(stored []byte, v packet.Version) (*packet.Publish, error) {
 	n, hdr, err := packet.Frame(stored, math.MaxInt32)
 	b := stored[:n]
@@ -30,7 +31,7 @@ func ParseMessage(stored []byte, v packet.Version) (*packet.Publish, error) {
 	}
 	// Messages that were never sent have packet identifier 0, which Parse rejects.
 	unsent := b[0]&6 != 0 && len(b) >= i+2 && binary.BigEndian.Uint16(b[i:]) == 0
-	if unsent || len(note) == 0 { // KeepWithNote copies the others
+	if unsent || len(note) == 0 { // otherwise KeepWithNote makes the copy
 		b = bytes.Clone(b)
 	}
 	if unsent {

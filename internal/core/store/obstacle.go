@@ -5,8 +5,8 @@ import (
 	"syscall"
 )
 
-// IsObstacle reports whether the system has refused the use of a file for a reason that is no damage of the file, such
-// as its permissions, a full disk or a lack of descriptors. A new copy of the file would not help then.
+// IsObstacle reports whether err says that a file cannot be used for a reason other than damage, such as its
+// permissions, a full disk or a lack of file descriptors. Replacing the file would not help in that case.
 func IsObstacle(err error) bool {
 	var errno syscall.Errno
 	if !errors.As(err, &errno) {

@@ -22,11 +22,11 @@ import (
 const (
 	// PresencePrefix begins the topics of presence messages.
 	PresencePrefix = "$SYS/clients/"
-	// AllPresence is the filter for all of them.
+	// AllPresence is the filter that matches all presence messages.
 	AllPresence = PresencePrefix + "+"
 )
 
-// The reasons for an end that both the broker and a cluster find.
+// Reasons for the end of a connection that both the broker and the engine of a cluster report.
 const (
 	// ConnectionLost means that the connection has ended without a DISCONNECT.
 	ConnectionLost = cause.ReasonLost
@@ -58,12 +58,15 @@ type Presence struct {
 	Counter int64 `json:"counter"`
 }
 
-// PresenceTopic returns the topic of a client. Bytes that a level cannot have, or that clients may refuse, are written
-// as %XX. A level that is too long ends with %% and a hash of the identifier.
+// PresenceTopic returns the topic of a client's presence messages. Its last level is the client identifier. Characters
+// that are not allowed in a level, or that clients may refuse, are escaped as %XX. A level that would be too long is
+// truncated, and ends with %% and a hash of the identifier.
 func PresenceTopic(clientID string) string {
 	b := append(make([]byte, 0, len(PresencePrefix)+len(clientID)), PresencePrefix...)
 	for _, r := range clip(clientID, maxPresenceText+utf8.UTFMax) {
-		if r < ' ' || (r >= 0x7f && r < 0xa0) || (r >= 0xfdd0 && r <= 0xfdef) || r&0xfffe == 0xfffe || strings.ContainsRune("/+#%", r) {
+		isControl := r < ' ' || (r >= 0x7f && r < 0xa0)
+		isNoncharacter := (r >= 0xfdd0 && r <= 0xfdef) || r&0xfffe == 0xfffe
+		if isControl || isNoncharacter || strings.ContainsRune("/+#%", r) {
 			for _, c := range []byte(string(r)) {
 				b = fmt.Appendf(b, "%%%02X", c)
 			}
@@ -92,8 +95,8 @@ func SaysOnline(m *packet.Publish) bool {
 	return m != nil && bytes.HasPrefix(m.Payload(), []byte(`{"state":"`+online+`"`))
 }
 
-// Online returns the message for a client that has connected. name is its PresenceTopic, and last the retained message
-// of that, or nil.
+// Online returns the presence message for a client that has connected. name is the client's PresenceTopic, and last is
+// the message currently retained on that topic, or nil.
 func Online(name string, last *packet.Publish, clientID, user, address string, now time.Time) *packet.Publish {
 	p, _ := parsePresence(last)
 	p.State = online
@@ -104,7 +107,8 @@ func Online(name string, last *packet.Publish, clientID, user, address string, n
 	return p.publish(name, now)
 }
 
-// Offline returns the message that follows last when the connection has ended. It returns nil unless last says online.
+// Offline returns the presence message for a client whose connection has ended. last is the client's previous presence
+// message. Offline returns nil unless last says "online".
 func Offline(last *packet.Publish, reason string, now time.Time) *packet.Publish {
 	p, ok := parsePresence(last)
 	if !ok || p.State != online {
@@ -116,7 +120,7 @@ func Offline(last *packet.Publish, reason string, now time.Time) *packet.Publish
 	return p.publish(string(last.Topic()), now)
 }
 
-// parsePresence returns false unless m is a presence message.
+// parsePresence decodes m. ok is false if m is nil or not a presence message.
 func parsePresence(m *packet.Publish) (p Presence, ok bool) {
 	if m == nil || !IsPresence(m.Topic()) {
 		return p, false
@@ -124,7 +128,7 @@ func parsePresence(m *packet.Publish) (p Presence, ok bool) {
 	return ReadPresence(m.Payload())
 }
 
-// ReadPresence returns false unless a payload is that of a presence message.
+// ReadPresence decodes the payload of a presence message. ok is false for any other payload.
 func ReadPresence(payload []byte) (p Presence, ok bool) {
 	if json.Unmarshal(payload, &p) != nil || p.Counter <= 0 {
 		return Presence{}, false
@@ -135,7 +139,8 @@ func ReadPresence(payload []byte) (p Presence, ok bool) {
 // IsOnline reports whether the client has connected.
 func (p *Presence) IsOnline() bool { return p.State == online }
 
-// publish does not use package json, whose output may change with the version of Go.
+// publish encodes p as a retained message for the topic name. It avoids package json, whose output may change with the
+// version of Go.
 func (p *Presence) publish(name string, now time.Time) *packet.Publish {
 	b := appendText(append(make([]byte, 0, 320), `{"state":`...), p.State)
 	b = appendText(append(b, `,"client":`...), p.Client)
@@ -157,7 +162,7 @@ func appendTime(b []byte, t time.Time) []byte {
 	return append(t.UTC().AppendFormat(append(b, '"'), presenceTime), '"')
 }
 
-// appendText appends the beginning of a text as a JSON string.
+// appendText appends text as a JSON string, truncated to maxPresenceText bytes.
 func appendText(b []byte, text string) []byte {
 	b = append(b, '"')
 	for _, r := range clip(text, maxPresenceText) {
@@ -173,7 +178,7 @@ func appendText(b []byte, text string) []byte {
 	return append(b, '"')
 }
 
-// clip returns the whole characters that fit into n bytes.
+// clip truncates text to at most n bytes without splitting a character.
 func clip(text string, n int) string {
 	if len(text) <= n {
 		return text

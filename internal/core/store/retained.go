@@ -24,7 +24,7 @@ type RetainedMessages struct {
 	maxBytes    int64
 	messages    route.Retained[*packet.Publish]
 	bytes       atomic.Int64
-	roster      roster // the limits and the size above leave it out
+	roster      roster // presence messages, which do not count towards the limits and the size above
 }
 
 // LimitRetained sets the limits for SetRetained; 0 means no limit. Messages that are already retained stay.
@@ -63,7 +63,7 @@ func (r *RetainedMessages) RetainedLevel(name string) route.Level[*packet.Publis
 	return r.below(name + "/").Level(name)
 }
 
-// below returns the index for the topics with a prefix.
+// below returns the index that holds the topics beginning with prefix.
 func (r *RetainedMessages) below(prefix string) *route.Retained[*packet.Publish] {
 	if strings.HasPrefix(prefix, "$SYS/") {
 		return &r.roster.messages
@@ -76,8 +76,8 @@ func (r *RetainedMessages) RetainedSize() (messages int, bytes int64) {
 	return r.messages.Len(), r.bytes.Load()
 }
 
-// SetRetained retains m, unless it is above a limit. Then the message that it should have replaced is outdated, and
-// removed.
+// SetRetained retains m and reports stored, unless m would exceed a limit. In that case it removes the topic's previous
+// retained message, which is now outdated, and removed reports whether there was such a message.
 func (r *RetainedMessages) SetRetained(m *packet.Publish) (stored, removed bool) {
 	topic := string(m.Topic())
 	if IsPresence(m.Topic()) {
@@ -93,8 +93,9 @@ func (r *RetainedMessages) SetRetained(m *packet.Publish) (stored, removed bool)
 	if replaces {
 		growth -= MessageSize(old)
 	}
-	if (r.maxMessages > 0 && !replaces && r.messages.Len() >= r.maxMessages) ||
-		(r.maxBytes > 0 && growth > 0 && r.bytes.Load()+growth > r.maxBytes) {
+	tooMany := r.maxMessages > 0 && !replaces && r.messages.Len() >= r.maxMessages
+	tooLarge := r.maxBytes > 0 && growth > 0 && r.bytes.Load()+growth > r.maxBytes
+	if tooMany || tooLarge {
 		return false, r.removeOrdinary(topic) || removed
 	}
 	r.messages.Set(topic, m)

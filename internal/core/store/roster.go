@@ -15,24 +15,25 @@ const (
 	maxOfflineBytes = 4 << 20
 	// KeepOffline is how long a client is remembered after its connection.
 	KeepOffline = 30 * 24 * time.Hour
-	// keepVisitor is for a client whose only connection was shorter than ShortVisit. Scripts with random identifiers
-	// are such clients, and must not displace devices.
+	// keepVisitor is how long a client is remembered if its only connection was shorter than ShortVisit. Such clients
+	// are often scripts with random identifiers, and must not displace devices.
 	keepVisitor, ShortVisit = 24 * time.Hour, time.Minute
 )
 
-// roster has the retained presence messages. They have limits of their own, so that they and other retained messages
-// never displace each other.
+// roster holds the retained presence messages. It has its own limits, so that presence messages and other retained
+// messages never displace each other.
 type roster struct {
 	messages route.Retained[*packet.Publish]
 	now      int64 // the time of the message that was set last, in Unix milliseconds
 
-	// These are for the clients that are offline.
+	// The remaining fields cover only the messages of offline clients.
 	due   session.Deadlines[string] // by topic
 	count int
 	bytes int64
 }
 
-// tieBits of a deadline come from the topic, below the milliseconds.
+// tieBits is the number of low bits of a deadline that hold a hash of the topic, to break ties. The higher bits hold
+// the time in milliseconds.
 const tieBits = 20
 
 func (r *roster) set(name string, m *packet.Publish, p *Presence) {
@@ -48,7 +49,8 @@ func (r *roster) set(name string, m *packet.Publish, p *Presence) {
 		keep = keepVisitor
 	}
 	r.due.Set(name, p.Time.Add(keep).UnixMilli()<<tieBits|int64(crc32.ChecksumIEEE(m.Topic()))&(1<<tieBits-1))
-	r.count, r.bytes = r.count+1, r.bytes+MessageSize(m)
+	r.count++
+	r.bytes += MessageSize(m)
 }
 
 func (r *roster) remove(name string) bool {
@@ -62,15 +64,17 @@ func (r *roster) remove(name string) bool {
 func (r *roster) uncount(name string, m *packet.Publish) {
 	if !SaysOnline(m) {
 		r.due.Remove(name)
-		r.count, r.bytes = r.count-1, r.bytes-MessageSize(m)
+		r.count--
+		r.bytes -= MessageSize(m)
 	}
 }
 
 // HasPresence reports whether there is any presence message.
 func (r *RetainedMessages) HasPresence() bool { return r.roster.messages.Len() > 0 }
 
-// TrimPresence follows SetRetained. If m is a presence message, it removes those that are too old at its time, or too
-// many, and returns their topics. The result does not depend on the order in which the messages were set.
+// TrimPresence removes the presence messages of offline clients that are too old or exceed the limits, and returns
+// their topics. Call it after SetRetained(m); it does nothing unless m is a presence message, whose time counts as the
+// present. The result does not depend on the order in which the messages were set.
 func (r *RetainedMessages) TrimPresence(m *packet.Publish) (removed []string) {
 	x := &r.roster
 	if !IsPresence(m.Topic()) {
@@ -78,7 +82,9 @@ func (r *RetainedMessages) TrimPresence(m *packet.Publish) (removed []string) {
 	}
 	for last := int64(-1); x.count > 0; {
 		name, due := x.due.First()
-		if due != last && due>>tieBits > x.now && x.count <= maxOffline && x.bytes <= maxOfflineBytes {
+		withinLimits := x.count <= maxOffline && x.bytes <= maxOfflineBytes
+		// Messages with equal deadlines are removed together, because their order is not defined.
+		if due != last && due>>tieBits > x.now && withinLimits {
 			break
 		}
 		x.remove(name)

@@ -7,8 +7,9 @@
 //     once, from any goroutine and in any order.
 //   - A stored session gets QoS 1 and 2 messages only through Session.Next, even while it is connected, so that
 //     messages are sent in the order in which they were stored.
-//   - The engine gives each of these messages its packet identifier, in the order of the queue. An identifier means the
-//     same message after a restart, or none: it returns only after all others, even if a crash has lost its message.
+//   - The engine gives each of these messages its packet identifier, in the order of the queue. After a restart, an
+//     identifier refers to the same message as before, or to no message. It is reused only after all other identifiers
+//     have been used, even if a crash has lost its message.
 package store
 
 import (
@@ -55,7 +56,8 @@ var ErrFull error = fullError("disk is full")
 // full disk. It is also an ErrFull.
 var ErrBlocked error = fullError("data directory cannot be written")
 
-// ErrMemberEnded rejects a message because the member that was chosen for it has ended since. The caller chooses again.
+// ErrMemberEnded rejects a message for a shared subscription because the session of the chosen member has ended in the
+// meantime. The caller must choose another member.
 var ErrMemberEnded = errors.New("the member of the shared subscription has ended")
 
 type fullError string
@@ -69,23 +71,26 @@ func (fullError) Is(target error) bool { return target == ErrQuota || target == 
 type Engine interface {
 	// Publish stores m for every session in to, and as a retained message if its RETAIN flag is set. m must not be
 	// modified afterwards; to is copied. If done is true, c is not called, and an error means that no session gets m.
-	// Otherwise, c.Done(tok, err) is called later. While the disk is full, Publish returns ErrFull, except for wills,
-	// redeliveries and what needs no lasting room. A QoS 0 message is retained even then, but not queued.
+	// Otherwise, c.Done(tok, err) is called later.
+	//
+	// While the disk is full, Publish returns ErrFull, except for wills, redeliveries and messages that need no lasting
+	// disk space. A QoS 0 message is retained even then, but not queued.
 	Publish(m *packet.Publish, to []Target, from Inbound, c Completer, tok uint64) (done bool, err error)
-	// HandOn moves messages of shared subscriptions from one session to others, so that a crash leaves each in exactly
-	// one queue. from is nil if the messages are not in the store. It sets Move.Done.
+	// HandOn moves messages of shared subscriptions from one session to other members. After a crash, each message is
+	// in exactly one queue. from is nil if the messages are not in the store. HandOn sets Move.Done.
 	HandOn(from Session, moves []Move)
 	// Claim creates, resumes or discards the session of a client. It answers with s.Claimed, possibly before it
 	// returns. As long as a session exists, it is always the same Session.
 	Claim(r ClaimRequest, s Sink)
-	// Retained finds the retained messages whose topics match filter. An empty filter finds all of them, including $
-	// topics, except presence messages. A filter that MatchesPresence finds only those. It only reads memory.
+	// Retained finds the retained messages whose topics match filter. An empty filter finds all retained messages,
+	// including $ topics, but no presence messages. A filter for which MatchesPresence is true finds only presence
+	// messages. Retained does not read from the disk.
 	Retained(filter string) *route.Cursor[*packet.Publish]
 	// RetainedMessage returns the current retained message of a topic, or nil.
 	RetainedMessage(name string) *packet.Publish
 	// RetainedLevels lists the topics of retained messages by level; see route.Retained.Levels.
 	RetainedLevels(above, after string, limit int) []route.Level[*packet.Publish]
-	// RetainedLevel describes one of these levels.
+	// RetainedLevel describes a single level of the retained topics.
 	RetainedLevel(name string) route.Level[*packet.Publish]
 	// ExpireRetained removes m, a retained message that has expired, unless another one has replaced it.
 	ExpireRetained(m *packet.Publish)
@@ -98,7 +103,7 @@ type Engine interface {
 	Close(ctx context.Context) error
 }
 
-// RunPublisher is implemented by an Engine that takes several messages faster than one after the other.
+// RunPublisher is implemented by an Engine that can store a batch of messages faster than by separate calls of Publish.
 type RunPublisher interface {
 	// PublishRun calls Publish for the messages in order, with consecutive tokens and without an Inbound. It stops
 	// after the first call that is done, and returns the number of calls and the result of the last one.
@@ -107,12 +112,12 @@ type RunPublisher interface {
 
 // Finisher is implemented by a Session whose acknowledgements can complete calls of Publish.
 type Finisher interface {
-	// Finish is Ack that appends these calls to done. The caller must complete them, without an error. That saves the
-	// switch to another goroutine.
+	// Finish acknowledges deliveries, as Session.Ack does. It appends the calls of Publish that are thereby complete to
+	// done, and the caller must call their Completers with a nil error. This saves a switch to another goroutine.
 	Finish(lsns []uint64, done []Completion) []Completion
 }
 
-// Completion is a call of a Completer.
+// Completion is a pending call of Completer.Done: the receiver and its token.
 type Completion struct {
 	To    Completer
 	Token uint64
@@ -133,8 +138,8 @@ type CommitReporter interface {
 	Commits() Commits
 }
 
-// Commits has a histogram of the time in seconds that each group took to become durable, and one of the number of its
-// messages.
+// Commits holds two histograms of the committed groups: the seconds that a group took to become durable, and the number
+// of messages in a group.
 type Commits struct {
 	Took, Messages histogram.Snapshot
 }
@@ -149,14 +154,14 @@ type Target struct {
 	Flags  uint8
 }
 
-// Move is a message for Engine.HandOn.
+// Move describes a message that Engine.HandOn moves to another member of a shared subscription.
 type Move struct {
 	Delivery
 	// Taken means that Next or End has returned the message, and the caller will not send it.
 	Taken bool
-	// To is the member that gets it. If To.To is nil, the message is only removed.
+	// To is the member that gets the message. If To.To is nil, the message is only removed.
 	To Target
-	// Done is false if nothing has changed, because that member has ended or the message has left the queue.
+	// Done reports whether the move was made. It is false if the member has ended or the message has left the queue.
 	Done bool
 }
 
@@ -184,13 +189,14 @@ type Inbound struct {
 	// only once.
 	Will   bool
 	WillOf Session
-	// Presence is set for a presence message. It counts as a will, and is retained even if others are not.
+	// Presence is set for a presence message. It is queued like a will, and is retained even if retained messages are
+	// disabled.
 	Presence bool
 	// Unawaited is set if no one waits for the message to be stored. The engine may complete the call before that.
 	Unawaited bool
 }
 
-// Kind returns how much a queue owes to the message.
+// Kind classifies m for the queue limits. The kind decides whether a full queue may refuse or drop the message.
 func (in Inbound) Kind(m *packet.Publish) session.Kind {
 	switch {
 	case in.Will || in.WillOf != nil || in.Redelivery || in.Presence:
@@ -211,8 +217,8 @@ type Completer interface {
 	Done(tok uint64, err error)
 }
 
-// DelayObserver is a Completer that wants to know about long delays: the disk is full, and the call continues when
-// there is room. Delayed is called repeatedly until Done is called.
+// DelayObserver is a Completer that is told when its call has to wait for room on a full disk. Delayed is called
+// repeatedly until Done is called.
 type DelayObserver interface {
 	Completer
 	Delayed(tok uint64)
@@ -220,8 +226,8 @@ type DelayObserver interface {
 
 // Buffering is implemented by an Engine that accepts messages faster than it writes them.
 type Buffering interface {
-	// Behind reports whether more than this many bytes of messages wait to be written. If so, it calls c when they are.
-	// An engine that cannot write is not behind, because it takes no further messages.
+	// Behind reports whether more than limit bytes of messages are waiting to be written. If so, it calls c when they
+	// have been written. An engine that cannot write is not behind, because it accepts no further messages.
 	Behind(limit int64, c DelayObserver) bool
 }
 
@@ -249,9 +255,10 @@ type Will struct {
 	Granted           bool
 }
 
-// Keeper is implemented by an Engine that survives a crash. It keeps what a session that ends with its connection owes
-// to others. After a crash, Recover yields such a session with an expiry of 0. The methods return nil if they cannot
-// store anything.
+// Keeper is implemented by an Engine that survives a crash. A session that ends with its connection is normally not
+// stored, but other clients depend on its will and on its messages of shared subscriptions, so a Keeper stores these.
+// After a crash, Recover yields such a session with an expiry of 0. The methods return nil if they cannot store
+// anything.
 type Keeper interface {
 	// KeepWill stores a will, and calls c when it is durable.
 	KeepWill(clientID, user string, w *Will, c Completer) KeptWill
@@ -263,7 +270,7 @@ type Keeper interface {
 type KeptWill interface {
 	// Drop removes the will, after everything that was published before the call.
 	Drop()
-	// Discard is Drop that calls c when the removal is durable.
+	// Discard removes the will, and calls c when the removal is durable.
 	Discard(c Completer)
 }
 
@@ -315,8 +322,8 @@ type StoredSession struct {
 	LastID    uint16     // the packet identifier after which new messages continue
 }
 
-// WillConnection returns the connection by which the access rules judge the will, which must not be nil. A session that
-// ends with its connection has only what is stored with the will.
+// WillConnection returns the connection against which the access rules check the will. s.Will must not be nil. The
+// origin is taken from the will, because a session that ends with its connection stores no Connection.
 func (s *StoredSession) WillConnection() Connection {
 	c := s.Connection
 	c.Username = s.User
@@ -372,8 +379,8 @@ type Session interface {
 	RecordPublish(lsn uint64, id uint16, c Completer, tok uint64) (done bool)
 	RecordPubrec(id uint16, c Completer, tok uint64) (done bool)
 	RecordPubrel(id uint16, c Completer, tok uint64) (done bool)
-	// RecordUnacknowledged makes a QoS 1 message that was sent an Outbound, or sets the rank of any Outbound. It is
-	// stored with the Detach that follows.
+	// RecordUnacknowledged records a QoS 1 message that was sent as an Outbound, or sets the rank of an existing
+	// Outbound. The record is stored with the Detach that follows.
 	RecordUnacknowledged(lsn uint64, id, rank uint16)
 	// Detach ends the connection. The session expires after expiry seconds. The will is published after its delay if
 	// armed is set, and discarded otherwise. The session may be claimed again before Detach has completed. c may be
@@ -381,19 +388,19 @@ type Session interface {
 	Detach(expiry uint32, armed bool, c Completer, tok uint64) (done bool)
 	// Identify replaces the Connection of the Claim, when the client has authenticated again.
 	Identify(Connection)
-	// SharedDeliveries returns some of the queued messages of shared subscriptions, from the LSN from on, and leaves
-	// them in the queue. want chooses by Delivery.Group, and is called with a lock held. next is where to continue, or
-	// 0. It may read the disk.
+	// SharedDeliveries returns a batch of the queued messages of shared subscriptions, starting at the LSN from, and
+	// leaves them in the queue. want selects messages by Delivery.Group, and is called with a lock held. next is the
+	// LSN at which to continue, or 0 at the end. SharedDeliveries may read from the disk.
 	SharedDeliveries(want func(group uint32) bool, from uint64) (some []Delivery, next uint64)
-	// Leave announces End. From now on the session takes no messages of shared subscriptions, as if it had ended.
+	// Leave prepares for End. From now on the session accepts no messages of shared subscriptions, as if it had ended.
 	Leave()
 	// End discards the session and its queue. It returns the queued messages that came through shared subscriptions. c
 	// may be nil.
 	End(c Completer, tok uint64) (shared []Delivery, done bool)
 	// Queued returns the number and bytes of the messages that Next has not returned yet.
 	Queued() (messages, bytes int)
-	// Tail returns a number above the LSNs of those messages, and not above that of any later one. It returns 0 if
-	// there are none, and takes no lock then.
+	// Tail returns the end of the queue: all messages that Next has not returned yet have a lower LSN, and no message
+	// queued later does. If no such message is waiting, Tail returns 0 without taking a lock.
 	Tail() uint64
 }
 

@@ -11,6 +11,7 @@ type follower struct {
 	emit   func([]store.Record)
 }
 
+// emitDifference passes the follower the records that differ between two versions of the catalog.
 func (f follower) emitDifference(before, after *rows) {
 	p := portion{emit: f.emit}
 	last := after.find(KindVersion, "").Version
@@ -42,7 +43,7 @@ type portion struct {
 	values  []byte
 }
 
-// A portion is full when it reaches one of these.
+// A portion is full when it reaches either of these limits.
 const (
 	portionRecords = 1024
 	portionBytes   = 256 << 10

@@ -77,7 +77,7 @@ func (r Row) Valid() bool {
 	return known && r.Version > 0 && (r.Key != "") == (r.Kind == KindRecord) && (len(r.Value) == 0) == (r.Kind == KindVersion)
 }
 
-// rows reads the rows of a catalog as they were at one moment. After an error it finds none, and close returns it.
+// rows reads a consistent view of the catalog. After an error it finds no more rows, and close returns the error.
 type rows struct {
 	it  *pebble.Iterator
 	err error
@@ -88,7 +88,8 @@ func readRows(db pebble.Reader) (*rows, error) {
 	return &rows{it: it}, err
 }
 
-// current returns the row that the iterator has moved to, if it has this kind. Its Value is valid until the next move.
+// current returns the row at the iterator's position. moved is the result of the iterator's last move. ok is false
+// unless there is a row of the given kind. The row's Value is valid until the next move.
 func (r *rows) current(moved bool, kind Kind) (row Row, ok bool) {
 	if r.err = cmp.Or(r.err, r.it.Error()); !moved || r.err != nil {
 		return row, false
@@ -103,7 +104,7 @@ func (r *rows) current(moved bool, kind Kind) (row Row, ok bool) {
 	return row, row.Kind == kind
 }
 
-// seek returns the first row of a kind whose Key is not before this one.
+// seek returns the first row of the given kind whose Key is at or after key.
 func (r *rows) seek(kind Kind, key string) (Row, bool) {
 	return r.current(r.it.SeekGE(Row{kind, store.Record{Key: key}}.key()), kind)
 }
@@ -119,7 +120,7 @@ func (r *rows) next(prefix string) (store.Record, bool) {
 	return row.Record, ok && strings.HasPrefix(row.Key, prefix)
 }
 
-// find returns the contents of a row. Their Version is 0 if there is none.
+// find returns the record in the row with the given kind and key. The Version is 0 if the row does not exist.
 func (r *rows) find(kind Kind, key string) store.Record {
 	if row, ok := r.seek(kind, key); ok && row.Key == key {
 		return row.Record

@@ -18,8 +18,8 @@ import (
 type Table struct {
 	db *pebble.DB
 
-	// telling is locked while followers are called, so that each gets every change once and in order.
-	telling   sync.Mutex
+	// notifyMu is locked while followers are called, so that each gets every change once and in order.
+	notifyMu  sync.Mutex
 	followers []follower
 
 	mu      sync.Mutex       // guards the fields below
@@ -42,7 +42,7 @@ func (t *Table) Close() error {
 	return t.release()
 }
 
-// Hold hides what is written from now on. It does nothing if the table is held already.
+// Hold hides all later writes from readers, until Show or ShowDifference. It does nothing if the table is already held.
 func (t *Table) Hold() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -61,10 +61,10 @@ func (t *Table) release() (err error) {
 	return err
 }
 
-// Show ends Hold after one change was written, and tells the followers.
+// Show makes the change c, which was written after Hold, visible to readers, and passes its records to the followers.
 func (t *Table) Show(c store.Change, version uint64) error {
-	t.telling.Lock()
-	defer t.telling.Unlock()
+	t.notifyMu.Lock()
+	defer t.notifyMu.Unlock()
 	err := t.release()
 	for _, f := range t.followers {
 		var records []store.Record
@@ -80,11 +80,11 @@ func (t *Table) Show(c store.Change, version uint64) error {
 	return err
 }
 
-// ShowDifference ends Hold after any number of changes, and tells the followers the records that differ. A removed one
-// has the version of the last change.
+// ShowDifference makes all changes since Hold visible to readers, and passes the records that differ to the followers.
+// A removed record has the version of the last change.
 func (t *Table) ShowDifference() error {
-	t.telling.Lock()
-	defer t.telling.Unlock()
+	t.notifyMu.Lock()
+	defer t.notifyMu.Unlock()
 	after, err := readRows(t.db)
 	if err != nil {
 		return err
@@ -131,8 +131,8 @@ func (t *Table) beginRead() (r *rows, err error) {
 
 // Follow implements store.Catalog.
 func (t *Table) Follow(prefix string, f func([]store.Record)) error {
-	t.telling.Lock()
-	defer t.telling.Unlock()
+	t.notifyMu.Lock()
+	defer t.notifyMu.Unlock()
 	err := t.read(func(r *rows) {
 		p := portion{emit: f}
 		for x, ok := r.first(prefix); ok; x, ok = r.next(prefix) {

@@ -6,39 +6,41 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// A message that all its subscribers have acknowledged needs no disk. A subscriber nearby does that faster than a sync,
-// and at a fraction of its cost. So a message for connected subscribers waits a moment for them before it is committed.
-// Its publisher gets no acknowledgement until one of the two has happened.
+// A message that all its subscribers have acknowledged need not be written. A nearby subscriber acknowledges faster
+// than the disk syncs, and at a fraction of the cost. So a message for connected subscribers waits briefly for them
+// before it is committed. Its publisher is acknowledged only after all subscribers have acknowledged, or after the
+// commit. If a subscriber is too late, its next messages skip the wait: one message at first, and twice as many after
+// each further miss.
 //
-// A subscriber that was too late is not waited for with its next messages: one at first, and twice as many each time.
+// While messages arrive in quick succession, a message that must be written waits twice as long, so that later messages
+// can share its sync. That does not help a publisher that waits for each acknowledgement. So if no message arrives in
+// the second half of the wait, the next messages skip this wait, with the same backoff.
 
-// While messages come in quick succession, one that needs the disk waits twice as long for others to share its sync.
-// A publisher that waits for each acknowledgement gains nothing from that. So if no message comes in the second half of
-// the wait, the next messages skip it: one at first, and twice as many each time.
-
-// maxMisses makes a subscriber that is always too late delay one message in 1,024.
+// maxMisses caps the exponent of waitBackoff, so that a subscriber that is always late delays only one message in
+// 1,024.
 const maxMisses = 10
 
-// patience is what the engine has learned about the speed of a subscriber.
-type patience struct {
-	misses uint8  // in a row
-	skip   uint16 // messages that do not wait for it
+// waitBackoff is an exponential backoff for delaying commits. After a wait that did not pay off, the next messages skip
+// the wait.
+type waitBackoff struct {
+	misses uint8  // consecutive waits that did not pay off
+	skip   uint16 // how many more messages skip the wait
 }
 
-// miss notes that a wait was in vain.
-func (p *patience) miss() {
+// miss records a wait that did not pay off, and doubles the number of messages that skip the wait.
+func (p *waitBackoff) miss() {
 	p.skip = 1 << p.misses
 	p.misses = min(p.misses+1, maxMisses)
 }
 
-// company is what the engine has learned about the arrival of messages that need the disk.
-type company struct {
-	patience
+// batching tracks whether it pays to delay a commit so that more messages can share its sync.
+type batching struct {
+	waitBackoff
 	lastAt time.Duration // by Options.Clock
 }
 
-// await reports whether the last message of the open group waits before it asks for a commit. The caller holds mu, and
-// calls checkAcks before it unlocks it.
+// await reports whether the commit of the message just added to the open group should be delayed, to wait for
+// acknowledgements or for more messages. The caller holds mu, and must call checkAcks before unlocking it.
 func (e *Engine) await() bool {
 	g := e.open
 	x := &g.entries[len(g.entries)-1]
@@ -46,13 +48,13 @@ func (e *Engine) await() bool {
 		return false
 	}
 	g.sync = true
-	return g.hasQuickTargets(x) || e.expectsCompany()
+	return g.hasQuickTargets(x) || e.expectsMore()
 }
 
-// expectsCompany reports whether more messages are likely to join the open group soon.
-func (e *Engine) expectsCompany() bool {
+// expectsMore reports whether more messages are likely to join the open group soon.
+func (e *Engine) expectsMore() bool {
 	g := e.open
-	c := &e.company
+	c := &e.batching
 	now := time.Duration(e.o.Clock.Now())
 	dense := now-c.lastAt < e.o.AckWait
 	c.lastAt = now
@@ -81,12 +83,14 @@ func (g *group) hasQuickTargets(x *entry) bool {
 	return quick
 }
 
-// busyFactor makes the timer longer while messages come so often that each checks the earlier ones. Every sleep of the
-// program with a timer that is due within a few milliseconds costs as much as a fifth of a message.
+// busyFactor lengthens the acknowledgement timer while messages arrive so often that each Publish checks the deadline
+// anyway. Short timers are expensive: whenever the program sleeps with a timer due within a few milliseconds, that
+// costs about a fifth as much as handling a message.
 const busyFactor = 10
 
-// checkAcks commits the open group if a message has waited for AckWait, and else makes sure that it is called again. It
-// watches all messages that wait, and then those that have come meanwhile. The caller holds mu.
+// checkAcks requests a commit of the open group if a message has waited for AckWait. Otherwise it makes sure that a
+// timer will check again. All messages that are waiting share one deadline; messages that arrive later get the next
+// deadline once the earlier messages are complete. The caller holds mu.
 func (e *Engine) checkAcks() {
 	g := e.open
 	for g.settled < len(g.entries) && g.entries[g.settled].c == nil {
@@ -105,7 +109,7 @@ func (e *Engine) checkAcks() {
 	}
 	if now >= g.lateAt {
 		g.noteMisses()
-		e.judgeCompany()
+		e.rateBatching()
 		e.requestCommit(nil, 0)
 		return
 	}
@@ -119,7 +123,7 @@ func (e *Engine) checkAcks() {
 	}
 }
 
-// acksDue is the function of ackTimer.
+// acksDue runs when ackTimer fires.
 func (e *Engine) acksDue() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -127,7 +131,7 @@ func (e *Engine) acksDue() {
 	e.checkAcks()
 }
 
-// noteMisses finds the subscribers that have not acknowledged a watched message.
+// noteMisses records a miss for each subscriber that has not acknowledged its message by the group's deadline.
 func (g *group) noteMisses() {
 	for i := g.settled; i < g.watched; i++ {
 		x := &g.entries[i]
@@ -139,14 +143,14 @@ func (g *group) noteMisses() {
 	}
 }
 
-// judgeCompany notes whether the open group has gained by its wait.
-func (e *Engine) judgeCompany() {
+// rateBatching records whether delaying the open group brought in more messages, and backs off if it did not.
+func (e *Engine) rateBatching() {
 	switch g := e.open; {
 	case !g.gathers:
-	case e.company.lastAt > g.lateAt-e.o.AckWait:
-		e.company.misses = 0
+	case e.batching.lastAt > g.lateAt-e.o.AckWait:
+		e.batching.misses = 0
 	default:
-		e.company.miss()
+		e.batching.miss()
 	}
 }
 

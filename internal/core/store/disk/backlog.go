@@ -10,8 +10,9 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// backlog is the queue of a session: references to messages, in order. As there may be millions, references are packed
-// into five to seven bytes each.
+// backlog is the queue of a session: references to messages, in ascending order of their numbers. As there may be
+// millions, each reference is packed into five to seven bytes, relative to the previous reference. So a backlog can
+// only be read from the front. The engine's lock guards it.
 type backlog struct {
 	first, last *chunk
 	at          int    // read position in first
@@ -76,7 +77,8 @@ const (
 	targetOrigin   = 1 << 7 // with store.Shared a group follows; otherwise it stands for store.Replay
 )
 
-// head returns that first byte.
+// head returns the first byte of the encoded options. It holds the QoS and the flags, and says which optional fields
+// follow.
 func (h *deliveryOpts) head() byte {
 	b := byte(h.qos) | h.flags&(store.Retain|store.Shared)<<targetFlags
 	if h.id != 0 {
@@ -99,7 +101,7 @@ func (h *deliveryOpts) head() byte {
 
 func (h *deliveryOpts) hasGroup() bool { return h.group != 0 && h.flags&store.Shared != 0 }
 
-// appendRest appends the fields that head announces.
+// appendRest appends the optional fields whose bits are set in h.head().
 func (h *deliveryOpts) appendRest(b []byte) []byte {
 	if h.id != 0 {
 		b = binary.AppendUvarint(b, uint64(h.id)<<1|uint64(h.qos-1))
@@ -127,7 +129,8 @@ func (h *deliveryOpts) read(head byte, in *reader) {
 	h.flags = head >> targetFlags & (store.Retain | store.Shared)
 	if h.qos == targetQoS {
 		x := in.uint()
-		h.id, h.qos = uint16(x>>1), packet.QoS(1+x&1)
+		h.id = uint16(x >> 1)
+		h.qos = packet.QoS(1 + x&1)
 	}
 	if head&targetDeadline != 0 {
 		h.deadline = uint32(in.uint())
@@ -205,7 +208,9 @@ func (l *backlog) pop() ref {
 	if l.n == 0 {
 		*l = (backlog{})
 		if cap(p.c.b) <= maxSpareBacklog {
-			p.c.b, l.first, l.last = p.c.b[:0], p.c, p.c
+			p.c.b = p.c.b[:0]
+			l.first = p.c
+			l.last = p.c
 		}
 		return r
 	}

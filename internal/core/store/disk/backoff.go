@@ -20,12 +20,14 @@ import (
 // noSpace reports whether an operation failed because the disk is full, or a quota is exceeded.
 func noSpace(err error) bool {
 	const diskFull, handleDiskFull = syscall.Errno(112), syscall.Errno(39)
-	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) ||
-		(runtime.GOOS == "windows" && (errors.Is(err, diskFull) || errors.Is(err, handleDiskFull)))
+	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+		return true
+	}
+	return runtime.GOOS == "windows" && (errors.Is(err, diskFull) || errors.Is(err, handleDiskFull))
 }
 
-// isTemporary reports whether an operation failed for a temporary reason outside of the disk: no free file descriptors,
-// or wrong permissions. Nothing has changed on the disk, so the operation can be repeated.
+// isTemporary reports whether an operation failed for a reason that may go away: a lack of disk space, file descriptors
+// or memory, or wrong permissions. Nothing has changed on the disk, so the operation can be repeated.
 func isTemporary(err error) bool {
 	return noSpace(err) || errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM) ||
 		errors.Is(err, fs.ErrPermission)
@@ -69,9 +71,9 @@ func delay(n int, reads bool) time.Duration {
 	return retry.Pause(10*time.Millisecond, maxDelay, n)
 }
 
-// quiet limits the error messages of the database, which logs every failed attempt. It logs the first few of a period,
-// and then how many were left out.
-type quiet struct {
+// logLimiter limits the error messages of the database, which logs every failed attempt. It logs the first few errors
+// of a period, and then how many were left out.
+type logLimiter struct {
 	mu      sync.Mutex
 	begin   time.Time
 	n, left int
@@ -83,7 +85,7 @@ const (
 )
 
 // log logs an error of the database unless there were too many.
-func (q *quiet) log(to *slog.Logger, now time.Time, text string) {
+func (q *logLimiter) log(to *slog.Logger, now time.Time, text string) {
 	q.mu.Lock()
 	if now.Sub(q.begin) > quietEvery {
 		q.begin = now

@@ -40,7 +40,8 @@ func (e *Engine) Backup(ctx context.Context, dir string) error {
 		if err := e.db.Checkpoint(to, options...); err != nil {
 			return err
 		}
-		if err := copyBeside(ctx, e.o.Dir, to); err != nil { // afterwards, so that it has all that has left the queue
+		// Copy the history after the store, so that it has every message that has left the history's queue.
+		if err := copyBeside(ctx, e.o.Dir, to); err != nil {
 			return err
 		}
 		return errors.Join(recordExtents(vfs.Default, to), WriteAnchor(vfs.Default, to, e.o.Clock.Anchor()))
@@ -84,13 +85,13 @@ func (v *View) Backup(ctx context.Context, dir string) error {
 			return err
 		}
 		control.MatchOwner(to, v.dir)
-		return giveAll(to, v.dir)
+		return chownAll(to, v.dir)
 	})
 }
 
-// WriteBackup is Engine.Backup for a data directory that has another kind of store. The copy gets what lies
-// beside that store, and the lines that a function yields as for Import. That function may fill the directory scratch,
-// which is removed afterwards. minFree is Options.MinFreeBytes.
+// WriteBackup creates a backup in dir for dataDir, a data directory with a different kind of store. It builds a store
+// from the dump lines that the function lines yields, as Import does, and then copies the other files of dataDir. lines
+// may use the directory scratch, which is removed afterwards. minFree is the new store's Options.MinFreeBytes.
 func WriteBackup(ctx context.Context, dir, dataDir string, minFree int64, lines func(scratch string, yield func(any) error) error) error {
 	return createAtomically(dir, dataDir, func(to string) error {
 		_, err := restoreLines(ctx, Options{Dir: to, MinFreeBytes: minFree}, func(yield func(any) error) error {
@@ -99,11 +100,12 @@ func WriteBackup(ctx context.Context, dir, dataDir string, minFree int64, lines 
 		if err != nil {
 			return err
 		}
-		if err := copyBeside(ctx, dataDir, to); err != nil { // afterwards, so that it has all that has left the queue
+		// Copy the history after the store, so that it has every message that has left the history's queue.
+		if err := copyBeside(ctx, dataDir, to); err != nil {
 			return err
 		}
 		control.MatchOwner(to, dataDir)
-		return giveAll(to, dataDir)
+		return chownAll(to, dataDir)
 	})
 }
 
@@ -117,8 +119,8 @@ func linkOrCopy(in vfs.FS, from, to string) error {
 }
 
 // createAtomically calls fill to create a directory next to dir, and renames it to dir when it is complete and synced.
-// Missing parent directories get the owner of the directory like.
-func createAtomically(dir, like string, fill func(to string) error) (err error) {
+// Missing parent directories are created with the same owner as ownerDir.
+func createAtomically(dir, ownerDir string, fill func(to string) error) (err error) {
 	dir = filepath.Clean(dir)
 	there := false
 	switch names, err := os.ReadDir(dir); {
@@ -130,7 +132,7 @@ func createAtomically(dir, like string, fill func(to string) error) (err error) 
 		return err
 	}
 	parent := filepath.Dir(dir)
-	if err := makeDirs(parent, like); err != nil {
+	if err := makeDirs(parent, ownerDir); err != nil {
 		return err
 	}
 	tmp, err := os.MkdirTemp(parent, "."+filepath.Base(dir)+".incomplete-") // has mode 0700

@@ -20,8 +20,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/control"
 )
 
-// SkippedLinks returns the symbolic links in a data directory that stand for files or folders of a backup, and that
-// the backup does not follow. Root may run a backup, and must not copy whatever the broker's user points to.
+// SkippedLinks returns the symbolic links in a data directory whose targets a backup leaves out. A backup does not
+// follow them because it may run as root, and must not copy whatever the broker's user has linked to.
 func SkippedLinks(dir string) (links []string) {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
@@ -54,8 +54,9 @@ func besidePatterns() []string {
 	return []string{"tokens", "last-seen.jsonl", "monitor/alerts.json", "monitor/devices/*.jsonl"}
 }
 
-// copyBeside copies what the program keeps beside the store, while it may run. Each of these files only grows or is
-// replaced as a whole, so its copy is valid at any time. TestABackupHasTheFilesOfAllParts notices one that is missing.
+// copyBeside copies the files that the program keeps next to the store, from dir to the directory copied. The program
+// may be running: each file only grows or is replaced as a whole, so a copy is valid at any time.
+// TestABackupHasTheFilesOfAllParts fails if a file is forgotten.
 func copyBeside(ctx context.Context, dir, copied string) error {
 	if err := copyHistory(ctx, dir, copied); err != nil {
 		return err
@@ -70,8 +71,8 @@ func copyBeside(ctx context.Context, dir, copied string) error {
 	return err
 }
 
-// IDFile has the identity of a single broker. A backup has that identity in CopyOfFile instead: a broker that starts
-// from the backup is another one for bridges, but a cluster can still tell where the data comes from.
+// IDFile holds the identity of a single broker. In a backup, the file is renamed to CopyOfFile. So bridges see a broker
+// that starts from the backup as a different broker, but a cluster can still tell where the data came from.
 const (
 	IDFile     = "broker-id"
 	CopyOfFile = "copy-of"
@@ -156,8 +157,8 @@ func copyIfRegular(root *os.Root, name, copied string) error {
 	return nil
 }
 
-// HistoryDir is the folder of a data directory that has the history of messages. Its files never change, but
-// a node may replace one by others.
+// HistoryDir is the folder of a data directory that holds the message history. Its files never change, but a cluster
+// node may replace a file with new files.
 const HistoryDir = "history"
 
 // copyHistory copies the HistoryDir of one data directory to another, if there is one.
@@ -184,13 +185,15 @@ func copyHistory(ctx context.Context, dir, copied string) error {
 			return fmt.Errorf("copy the history: %w", err)
 		}
 	}
-	return errors.Join(giveAll(to, dir), syncDir(vfs.Default, to))
+	return errors.Join(chownAll(to, dir), syncDir(vfs.Default, to))
 }
 
-// takeFiles copies the files that are not taken yet, unless they have vanished, and notes them all as taken.
+// takeFiles copies the files that are not in taken yet, and adds their names to taken. Files that no longer exist are
+// not an error.
 func takeFiles(ctx context.Context, from, to string, files []fs.DirEntry, taken map[string]bool) error {
 	for _, f := range files {
-		if taken[f.Name()] || !f.Type().IsRegular() || strings.HasPrefix(f.Name(), ".") { // the latter is being written
+		// A file whose name begins with a dot is still being written.
+		if taken[f.Name()] || !f.Type().IsRegular() || strings.HasPrefix(f.Name(), ".") {
 			continue
 		}
 		taken[f.Name()] = true
@@ -202,8 +205,9 @@ func takeFiles(ctx context.Context, from, to string, files []fs.DirEntry, taken 
 	return nil
 }
 
-// dropVanished reports whether the history still has all taken files. If not, a node may have put the messages of one
-// into new files. Then the copy loses the vanished files, and the JSON file that describes an unfinished replacement.
+// dropVanished reports whether every copied file, listed in taken, is still among files. If not, a node may have
+// rewritten its messages into new files. dropVanished then deletes the vanished files from the copy, along with any
+// JSON file that describes an unfinished replacement.
 func dropVanished(to string, files []fs.DirEntry, taken map[string]bool) (whole bool, _ error) {
 	vanished := maps.Clone(taken)
 	for _, f := range files {

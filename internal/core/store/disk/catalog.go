@@ -52,7 +52,8 @@ func (k *catalog) Change(ctx context.Context, c store.Change) (uint64, error) {
 	}
 }
 
-// apply writes a change, and shows it when it is durable. After a failed commit it stays hidden.
+// apply writes a change, and makes it visible to readers when it is durable. After a failed commit the change stays
+// hidden.
 func (k *catalog) apply(c store.Change) (uint64, error) {
 	b := k.e.db.NewBatch()
 	defer b.Close()
@@ -74,7 +75,7 @@ func (k *catalog) apply(c store.Change) (uint64, error) {
 	return version, k.Show(c, version)
 }
 
-// result is a store.Completer for one call. It needs a buffer.
+// result is a store.Completer that sends the result of one call on a channel. The channel must be buffered.
 type result chan error
 
 // Done implements store.Completer.

@@ -26,7 +26,7 @@ type Fault struct {
 	What string `json:"what"`
 }
 
-// Summary counts the records and files that a check has read. Bytes of messages are those of topics and payloads.
+// Summary counts the records and files that a check has read. The sizes of messages count their topics and payloads.
 type Summary struct {
 	Format        int   `json:"format"`
 	Files         int   `json:"files"` // tables; each block was read
@@ -96,7 +96,7 @@ func Check(ctx context.Context, dir string, in FS, fault func(Fault)) (Summary, 
 	return c.sum, ctx.Err()
 }
 
-// advise sets the hint for a damaged store. cause may be nil.
+// advise sets the hint for a damaged store. cause may be nil. dumps says whether the store can still be dumped.
 func (c *checker) advise(cause error, dumps bool) {
 	remedy := remedyDump
 	if d, ok := errors.AsType[*DamageError](cause); ok && d.Incomplete {
@@ -164,7 +164,7 @@ func (c *checker) fault(f Fault) {
 	c.emit(f)
 }
 
-// unreadable reports the error of reading, if there is one and the check was not interrupted.
+// unreadable reports the read error err as a fault, unless err is nil or the check was interrupted.
 func (c *checker) unreadable(ctx context.Context, err error) {
 	if err != nil && ctx.Err() == nil {
 		c.fault(Fault{What: text(err)})
@@ -197,7 +197,7 @@ func (c *checker) tables(ctx context.Context) {
 	}
 }
 
-// tableFiles yields the name of each file of the tables once, with the first table in it.
+// tableFiles yields the name of each table file once, together with the first table stored in that file.
 func tableFiles(levels [][]pebble.SSTableInfo) iter.Seq2[string, pebble.SSTableInfo] {
 	return func(yield func(string, pebble.SSTableInfo) bool) {
 		seen := map[string]bool{}
@@ -221,7 +221,7 @@ func (c *checker) file(ctx context.Context, name string) {
 	}
 }
 
-// tableFault returns the text of an error without the file name that the reader of a table adds, which is wrong.
+// tableFault returns the text of an error from Pebble's table reader, without the wrong file name that the reader adds.
 func tableFault(err error) string { return strings.TrimPrefix(text(err), "pebble: file 000000: ") }
 
 // verify reads each block of a table.
@@ -275,7 +275,7 @@ func (c *checker) records(ctx context.Context) {
 		return
 	}
 	for sid, s := range c.sessions {
-		for lsn, x := range s.out { // messages has removed those that it found
+		for lsn, x := range s.out { // c.messages has removed the entries whose messages it found
 			if s.done(lsn) {
 				c.sum.Leftovers++
 				continue
@@ -389,7 +389,7 @@ func (c *checker) unknownRecords() {
 	}
 }
 
-// expected is a message named by a record of targets.
+// expected is a message that a group's record of targets lists, and that must therefore be in the database.
 type expected struct {
 	lsn  uint64
 	size uint32

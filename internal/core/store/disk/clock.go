@@ -19,8 +19,8 @@ import (
 // clockName is the file that relates the times in the records to the clocks of the machine. The database ignores it.
 const clockName = "clock"
 
-// continueClock sets the clock so that it continues after the latest time in the records. last is that of all records
-// except messages, in Unix seconds. The clock is not in use yet.
+// continueClock sets the clock so that it continues after the latest time in the store. last is the latest time in all
+// records other than queued messages, in Unix seconds. The clock must not be in use yet.
 func (e *Engine) continueClock(last uint32) error {
 	newest, err := e.newestMessage()
 	if err != nil {
@@ -38,8 +38,8 @@ func (e *Engine) continueClock(last uint32) error {
 	return nil
 }
 
-// KeepTime stores the relation of the clock to those of the machine. It must be called when the wall clock was set,
-// because a restarted machine needs it.
+// KeepTime saves how the store's clock relates to the machine's clocks. Call it after the wall clock was set, so that
+// the store's time continues correctly after a reboot.
 func (e *Engine) KeepTime() {
 	if err := WriteAnchor(e.o.FS, e.o.Dir, e.o.Clock.Anchor()); err != nil {
 		e.log.Warn("the time cannot be stored, so sessions may expire too early or too late after a restart", "dir", e.o.Dir, "err", err)
@@ -53,7 +53,9 @@ func (e *Engine) newestMessage() (at uint32, err error) {
 		return 0, err
 	}
 	if it.Last() {
-		if key, v := it.Key(), it.Value(); len(key) == 10 && key[9] == kindMessage && len(v) >= messageHead {
+		key := it.Key()
+		v := it.Value()
+		if len(key) == 10 && key[9] == kindMessage && len(v) >= messageHead {
 			at = binary.BigEndian.Uint32(v[1:])
 		}
 	}
@@ -69,7 +71,8 @@ func ReadAnchor(in FS, dir string) clock.Anchor {
 	return a
 }
 
-// storedAnchor has a checksum, because a wrong digit could let all sessions expire. Older releases wrote none.
+// storedAnchor is the content of the clock file. It has a checksum, because one wrong digit could make all sessions
+// expire. Older releases wrote no checksum.
 type storedAnchor struct {
 	clock.Anchor
 	Checksum uint32 `json:"checksum"`

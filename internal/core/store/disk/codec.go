@@ -38,7 +38,8 @@ func userKey(sid uint64) []byte { return sidKey('u', sid) }
 
 func isUserKey(key []byte) bool { return len(key) == 9 && key[0] == 'u' }
 
-// connectionKey returns the key of a session's store.Connection. Its filter cannot exist either.
+// connectionKey returns the key of a session's store.Connection. It looks like a subscription with an impossible
+// filter, so that it is deleted with the subscriptions.
 func connectionKey(sid uint64) []byte { return filterKey(sid, "\x00") }
 
 func isConnectionKey(key []byte) bool { return len(key) == 10 && key[0] == 'u' && key[9] == 0 }
@@ -263,7 +264,8 @@ func (q *queue) appendRecord(b []byte) []byte {
 func (q *queue) parseRecord(v []byte) (n numbering, err error) {
 	r := reader{b: v}
 	bits := r.byte()
-	q.expiry, q.detached = uint32(r.uint()), uint32(r.uint())
+	q.expiry = uint32(r.uint())
+	q.detached = uint32(r.uint())
 	q.setID(string(r.bytes(r.count())))
 	n.lastID = legacyID
 	if bits&sessionIDs != 0 {
@@ -272,7 +274,8 @@ func (q *queue) parseRecord(v []byte) (n numbering, err error) {
 	if bits&sessionWill != 0 && !r.bad {
 		w := &store.Will{Delay: uint32(r.uint()), Granted: bits&sessionGrant != 0}
 		if bits&sessionLeft != 0 {
-			w.Address, w.Listener = string(r.bytes(r.count())), string(r.bytes(r.count()))
+			w.Address = string(r.bytes(r.count()))
+			w.Listener = string(r.bytes(r.count()))
 		}
 		if r.bad {
 			return n, errShort

@@ -511,7 +511,7 @@ func TestCrashUnderLoad(t *testing.T) {
 			return true
 		})
 		if len(to) != 3 {
-			t.Fatalf("%d sessions", len(to))
+			t.Fatalf("got %d sessions, want 3", len(to))
 		}
 	}
 }

@@ -21,7 +21,7 @@ type readError struct {
 func (e *readError) Error() string { return fmt.Sprintf("read records %c: %v", e.of, e.err) }
 func (e *readError) Unwrap() error { return e.err }
 
-// between selects the keys from one up to another, which is not included.
+// between returns iterator options for the keys in the range [from, to).
 func between(from, to []byte) *pebble.IterOptions {
 	return &pebble.IterOptions{LowerBound: from, UpperBound: to}
 }
@@ -37,7 +37,8 @@ func eachRecord(db *pebble.DB, keys *pebble.IterOptions, f func(key, val []byte)
 	return eachGroup(db, keys, func(key, val []byte) (uint64, error) { return 0, f(key, val) })
 }
 
-// eachGroup is like eachRecord, but skips the messages of a group if f returns the number of its entries instead of 0.
+// eachGroup calls f for the selected records. If f returns a nonzero number of entries for a group's record, that
+// group's messages are skipped. eachGroup returns the first error of f, or a *readError.
 func eachGroup(db *pebble.DB, keys *pebble.IterOptions, f func(key, val []byte) (entries uint64, err error)) error {
 	it, err := db.NewIter(keys)
 	if err != nil {

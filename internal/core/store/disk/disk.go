@@ -46,7 +46,7 @@ type FS = vfs.FS
 type Options struct {
 	// Dir is the directory of the database. It is created if necessary, with mode 0700.
 	Dir string
-	// FS is the file system. nil means that of the operating system.
+	// FS is the file system. nil means the operating system's file system.
 	FS FS
 	// Durability is Fsync or Async.
 	Durability Durability
@@ -91,13 +91,14 @@ type Options struct {
 	// Clock is the source of all times in the store. Open sets it to the latest time in the store. nil means a new
 	// clock.
 	Clock *clock.Clock
-	// Now returns the time by which queued messages expire, in Unix seconds. nil means that of Clock.
+	// Now returns the time by which queued messages expire, in Unix seconds. If it is nil, Clock is used.
 	Now func() uint32
 	// Logger receives faults. It may be nil.
 	Logger    *slog.Logger
 	restoring bool // set by Restore and Import while they fill the directory
-	// after returns the last numbers of a store that the new one will be merged into, which then continue. An *Engine
-	// in this place would make each package that imports the broker compile Pebble's generic code again.
+	// after returns the last session and message numbers of the store that this store will be merged into. Numbering
+	// continues from there. It is a function because an *Engine here would make each package that imports the broker
+	// compile Pebble's generic code again.
 	after func() (sid, lsn uint64)
 	// For tests.
 	pause time.Duration // between two attempts of a write that finds the disk full; 0 means 200 ms
@@ -112,6 +113,9 @@ var (
 )
 
 // Engine is a store.Engine on disk.
+//
+// Every change goes into the open group, under mu. One goroutine commits the groups in order, one at a time, so the
+// disk always holds a state that the engine once had. Once err is set, no further group is committed.
 type Engine struct {
 	o           Options
 	burstMemory budget.Memory // see freeBurstRoom
@@ -160,11 +164,11 @@ type Engine struct {
 	orphans     []uint64        // numbers of ended sessions whose subscriptions must be deleted
 	endedOnDisk map[string]bool // clients whose session has ended, but will exist again after a restart
 
-	untold  map[string][]*queue // by topic: the subscribers that have lost "online"; see presenceTargets
-	err     error               // set if the engine has failed or is closed
-	fault   error               // the reason for a failure
-	closing bool
-	drained bool // the committer has stopped
+	missedOnline map[string][]*queue // by topic: the subscribers that have lost "online"; see presenceTargets
+	err          error               // set if the engine has failed or is closed
+	fault        error               // the reason for a failure
+	closing      bool
+	drained      bool // the committer has stopped
 
 	later          deferredCalls    // see unlock
 	earliest       session.Earliest // of all queues
@@ -172,7 +176,7 @@ type Engine struct {
 	retainedGrowth int64            // bytes that retained messages have taken since the disk is full
 
 	ackTimer    *time.Timer // see checkAcks; nil unless it runs
-	company     company
+	batching    batching
 	acksChecked time.Duration // by Options.Clock
 	finishing   bool          // Finish is running, and its caller delivers finished
 	finished    []store.Completion
@@ -189,9 +193,9 @@ type Engine struct {
 	halt                halt
 	fatal               chan error // the reason why the database could not be opened; has a buffer of one
 	corrupted           sync.Map   // the files that Pebble reported as damaged
-	quiet               quiet
-	presence            presence
-	witness             witness
+	logLimiter          logLimiter
+	dirCheck            dirCheck
+	syncTracker         syncTracker
 	marks               marks
 	pager               pager
 	took, wrote         histogram.Histogram // see Commits
@@ -235,7 +239,9 @@ func Open(o Options) (*Engine, error) {
 		burstMemory: o.Memory.OrMachine(), fatal: make(chan error, 1), halt: halt{halted: make(chan struct{})},
 	}
 	e.life, e.stop = context.WithCancel(context.Background())
-	e.commitDue.L, e.notesReady.L, e.readsReady.L = &e.mu, &e.mu, &e.mu
+	e.commitDue.L = &e.mu
+	e.notesReady.L = &e.mu
+	e.readsReady.L = &e.mu
 	if err := o.FS.MkdirAll(o.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create data directory: %w", err)
 	}
@@ -243,7 +249,7 @@ func Open(o Options) (*Engine, error) {
 	if e.lock, err = lock(o.Dir, o.FS); err != nil {
 		return nil, fmt.Errorf("open data directory %s: %w", o.Dir, err)
 	}
-	if err := errors.Join(e.presence.begin(o.FS, o.Dir), e.inspect()); err != nil {
+	if err := errors.Join(e.dirCheck.begin(o.FS, o.Dir), e.inspect()); err != nil {
 		return nil, errors.Join(fmt.Errorf("open data directory %s: %w", o.Dir, err), e.lock.Close())
 	}
 	e.cache = pebble.NewCache(o.Memory.Share(cachedBlocks) + 2*int64(o.MemTableBytes))
@@ -368,7 +374,8 @@ func (e *Engine) Close(ctx context.Context) error {
 	}
 }
 
-// use keeps the database open until the caller calls users.Done, unless it returns an error.
+// use registers the caller as a user of the database, so that Close waits for it. If use returns nil, the caller must
+// call e.users.Done.
 func (e *Engine) use() error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -385,7 +392,7 @@ func (e *Engine) use() error {
 // closeDB closes the database, which may panic after a failure.
 func (e *Engine) closeDB() (err error) {
 	defer catchPanic(&err, "close database: ")
-	defer e.witness.close() //nolint:errcheck // the store is whole without it
+	defer e.syncTracker.close() //nolint:errcheck // the store is whole without it
 	return e.db.Close()
 }
 
@@ -415,7 +422,8 @@ func (e *Engine) fail(err error) {
 	e.commitDue.Signal()
 }
 
-// databaseFailed makes the engine or Open fail. The caller may hold locks.
+// databaseFailed reports a fatal database error: a running engine fails, and an Open in progress returns err. The
+// caller may hold locks.
 func (e *Engine) databaseFailed(err error) {
 	if e.opened.Load() {
 		go e.fail(err)
@@ -446,7 +454,7 @@ func (l logger) Errorf(f string, args ...any) {
 			return // Engine.corrupt has logged the file
 		}
 	}
-	l.e.quiet.log(l.e.log, time.Now(), fmt.Sprintf(f, args...))
+	l.e.logLimiter.log(l.e.log, time.Now(), fmt.Sprintf(f, args...))
 }
 
 // Fatalf must not return, because the database cannot continue. The process continues without acknowledging messages.
@@ -460,7 +468,7 @@ func (e *Engine) openDB() (err error) {
 	defer catchPanic(&err, "")
 	in := SkipDamagedOptions(e.space.wrap(), e.o.Dir, e.log)
 	e.db, err = pebble.Open(e.o.Dir, &pebble.Options{
-		FS: &witnessFS{&haltFS{in, e}, &e.witness, e.space}, Cache: e.cache,
+		FS: &trackedFS{&haltFS{in, e}, &e.syncTracker, e.space}, Cache: e.cache,
 		MemTableSize: uint64(e.o.MemTableBytes), MemTableStopWritesThreshold: 4,
 		FormatMajorVersion: databaseFormat, Logger: logger{e}, Lock: e.lock, MaxOpenFiles: e.o.MaxOpenFiles,
 		EventListener: &pebble.EventListener{DataCorruption: e.corrupt},
@@ -471,7 +479,7 @@ func (e *Engine) openDB() (err error) {
 		}
 		err = errors.Join(err, e.closeDB())
 	}
-	_ = e.witness.close() // the first error counts
+	_ = e.syncTracker.close() // the first error counts
 	e.cache.Unref()
 	return err
 }

@@ -322,7 +322,7 @@ func BenchmarkOpen(b *testing.B) {
 	for b.Loop() {
 		e := open(b, Options{Dir: dir}, storetest.Limits{})
 		if got := e.Stats().Queued; got != n {
-			b.Fatalf("%d messages", got)
+			b.Fatalf("got %d queued messages, want %d", got, n)
 		}
 		shut(e)
 	}

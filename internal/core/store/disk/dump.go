@@ -36,7 +36,7 @@ type SessionLine struct {
 	Inbound       []uint16        `json:"inbound,omitempty"`  // QoS 2 identifiers of messages whose PUBREL was not received
 	Outbound      []OutboundLine  `json:"outbound,omitempty"` // messages in flight to the client
 	LastID        uint16          `json:"last_id,omitempty"`  // the packet identifier after which new messages continue
-	Queued        int             `json:"queued"`             // unfinished messages, including those in flight
+	Queued        int             `json:"queued"`             // unfinished messages, queued or in flight
 	QueuedBytes   int64           `json:"queued_bytes"`       // of topics and payloads
 }
 
@@ -93,8 +93,8 @@ type OutboundLine struct {
 	Recorded bool   `json:"recorded"`       // the client has answered with PUBREC
 }
 
-// QueuedLine is a message in the queue of a session. The lines of each session are in the order of its queue, but mixed
-// with those of other sessions.
+// QueuedLine is a message in the queue of a session. The lines of one session are in queue order, but the lines of
+// different sessions are interleaved.
 type QueuedLine struct {
 	Type            string       `json:"type"` // "queued"
 	ClientID        string       `json:"client_id"`
@@ -123,7 +123,7 @@ type FaultLine struct {
 	Fault
 }
 
-// FrameLine is the first or the last line of a dump of everything. Restore notices by them that a dump was cut.
+// FrameLine is the first or the last line of a full dump. Restore uses these lines to detect a truncated dump.
 type FrameLine struct {
 	Type string `json:"type"` // "begin" or "end"
 }
@@ -175,7 +175,7 @@ func (v *View) messageLine(m *packet.Publish) MessageLine {
 
 // Dump yields the contents of the store: a SessionLine for each session, a QueuedLine for each queued message of each
 // session, a RetainedLine for each retained message, a CatalogLine for each row of the catalog, and a FaultLine for
-// each record that cannot be read. Damaged records do not prevent others from being read.
+// each record that cannot be read. The dump continues after a damaged record.
 func (v *View) Dump(ctx context.Context, parts Parts, yield func(line any) error) error {
 	d := &dumper{View: v, ctx: ctx, parts: parts, yield: yield, reported: map[string]bool{}}
 	err := d.run()

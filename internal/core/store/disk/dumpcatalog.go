@@ -62,7 +62,9 @@ func (l *CatalogLine) row() (r catalogdb.Row, err error) {
 			r.Kind = kind
 		}
 	}
-	if !r.Valid() || (l.Key != "" && l.KeyBase64 != nil) || (l.Value != "" && l.ValueBase64 != nil) {
+	twoKeys := l.Key != "" && l.KeyBase64 != nil
+	twoValues := l.Value != "" && l.ValueBase64 != nil
+	if !r.Valid() || twoKeys || twoValues {
 		return r, errors.New("a line of the catalog needs a version, and the kind record with one key and one value, " +
 			"audit with one value, or version with neither")
 	}
@@ -100,7 +102,8 @@ func (r *restorer) catalogRow(l *CatalogLine) error {
 	return r.storeCatalog()
 }
 
-// storeCatalog stores the collected rows. Later changes get higher versions, even if the dump has lost the last one.
+// storeCatalog writes the collected rows, along with the highest version seen so far. So later changes get higher
+// versions even if the dump lacks its version line.
 func (r *restorer) storeCatalog() error {
 	c := &r.catalog
 	if c.rows.Empty() {

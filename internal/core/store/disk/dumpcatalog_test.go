@@ -42,7 +42,7 @@ func TestCatalogSurvivesBackupRestoreAndImport(t *testing.T) {
 	shut(e)
 	restored, n := restore(t, bytes.NewReader(dumped(t, dir)))
 	if n.Records != 3 {
-		t.Errorf("restored %+v", n)
+		t.Errorf("restored %+v, want 3 records", n)
 	}
 	if _, err := Import(t.Context(), dir, func(_ Contents, yield func(any) error) error { return newcomer(t, yield) }); err != nil {
 		t.Fatal(err)
@@ -55,7 +55,7 @@ func TestCatalogSurvivesBackupRestoreAndImport(t *testing.T) {
 	}
 	for name, dir := range map[string]string{"backup": backup, "restore": restored, "import": dir} {
 		if s := expectNoFaults(t, dir, nil); s.Format != format || s.Records != 3 || s.AuditEntries != 2 {
-			t.Errorf("%s: %+v", name, s)
+			t.Errorf("%s: got %+v, want format %d, 3 records and 2 audit entries", name, s, format)
 		}
 		e := open(t, Options{Dir: dir}, storetest.Limits{})
 		storetest.Follow(t, e.Catalog(), "").Expect(t, want)

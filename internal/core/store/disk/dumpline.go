@@ -67,8 +67,8 @@ var (
 		`make it again; to restore the part that it has, remove its line {"type":"begin"}`)
 )
 
-// eachLineOfWhole is eachLine, and returns an error for a dump that is empty or was cut between two lines. The latter
-// needs FrameLines, which older dumps and dumps of parts lack.
+// eachLineOfWhole calls f for each line of a dump except the FrameLines. It returns an error if the dump is empty or
+// was truncated between two lines. Truncation is detected by the FrameLines, which older dumps and partial dumps lack.
 func eachLineOfWhole(dump io.Reader, f func(line any) error) error {
 	empty := true
 	unended := 0

@@ -14,7 +14,7 @@ func EditCatalog(ctx context.Context, dir string, edit func(store.Catalog) error
 		return err
 	}
 	defer func() { // the files may have been created by root
-		err = errors.Join(err, e.Close(context.WithoutCancel(ctx)), giveAll(dir, dir))
+		err = errors.Join(err, e.Close(context.WithoutCancel(ctx)), chownAll(dir, dir))
 	}()
 	return edit(e.Catalog())
 }

@@ -7,7 +7,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// ending collects what remains of an ended session.
+// ending collects the queued messages of an ended session, so that they can be reported or passed on after the lock is
+// released.
 type ending struct {
 	q      *queue
 	shared []store.Delivery
@@ -76,8 +77,8 @@ func (q *queue) end(l *ending) {
 	q.wait.Store(nil)
 }
 
-// reportDrops reports the dropped messages and returns those that other sessions may get. It reads the disk and must be
-// called without holding mu.
+// reportDrops reports the ended session's dropped messages, and returns its messages of shared subscriptions, which
+// other members may get. It reads the disk, so the caller must not hold mu.
 func (l *ending) reportDrops() (shared []store.Delivery) {
 	if l.q == nil {
 		return nil

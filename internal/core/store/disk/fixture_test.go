@@ -50,7 +50,7 @@ func TestOldStore(t *testing.T) {
 	sum := expectNoFaults(t, dir, nil)
 	if sum.Sessions != 4 || sum.Subscriptions != 6 || sum.Messages != 12 || sum.Queued != 25 || sum.Inbound != 1 ||
 		sum.Outbound != 2 || sum.Retained != 3 {
-		t.Errorf("%+v", sum)
+		t.Errorf("got %+v, want 4 sessions, 6 subscriptions, 12 messages, 25 queued, 1 inbound, 2 outbound and 3 retained", sum)
 	}
 	old := bytes.Split(bytes.TrimSpace([]byte(storetest.OldDump())), []byte("\n"))
 	now := bytes.Split(bytes.TrimSpace(dumped(t, dir)), []byte("\n"))
@@ -76,9 +76,9 @@ func TestOldStore(t *testing.T) {
 		t.Fatal(err)
 	}
 	if want := map[string]string{"kitchen": "alice", "garden": "bob", "old": "bob", "online": "alice"}; !reflect.DeepEqual(users, want) {
-		t.Errorf("the sessions are %v", users)
+		t.Errorf("the sessions are %v, want %v", users, want)
 	}
 	if s := e.Stats(); s.Queued != 23 || s.Retained != 3 { // two more are in flight
-		t.Errorf("%+v", s)
+		t.Errorf("got %+v, want 23 queued and 3 retained messages", s)
 	}
 }

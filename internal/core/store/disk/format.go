@@ -36,7 +36,7 @@ func (e *FormatError) Error() string {
 	return fmt.Sprintf("it has format version %d, and this program knows versions %d to %d", e.Version, oldestFormat, format)
 }
 
-// author returns which version of myelin has written the directory.
+// author returns "a newer" or "an older", depending on which version of myelin wrote the directory.
 func (e *FormatError) author() string {
 	if e.Version > format || e.Database > int(pebble.FormatNewest) {
 		return "a newer"
@@ -104,7 +104,7 @@ var ErrRestoring = errors.New("`myelin store restore` or `import` did not finish
 // ClusterMark is a file in a directory whose broker has joined a cluster. The store there is outdated.
 const ClusterMark = "CLUSTER.txt"
 
-// ErrInCluster is returned for such a directory.
+// ErrInCluster is returned for a data directory whose broker has joined a cluster.
 var ErrInCluster = errors.New("it belongs to a node of a cluster")
 
 // checkWhole returns an error if the store is outdated or incomplete.

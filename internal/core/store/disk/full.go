@@ -34,7 +34,7 @@ func (e *Engine) watch() {
 		case <-e.life.Done():
 			return
 		case <-t.C:
-			if err := e.presence.check(e.o.FS, e.o.Dir); err != nil && !e.failed.Load() {
+			if err := e.dirCheck.check(e.o.FS, e.o.Dir); err != nil && !e.failed.Load() {
 				e.fail(err)
 			}
 			e.reportDelays()
@@ -64,8 +64,8 @@ func (e *Engine) logFull(full bool, blocked *bool) {
 	}
 }
 
-// whyFull returns the attributes for the log line about a full disk. After a failed write the free space would mislead:
-// it includes the reserve, and whatever was deleted since.
+// whyFull returns the attributes for the log line about a full disk. After a failed write it omits the free space,
+// which would mislead because it includes the released reserve and anything deleted since.
 func (s *space) whyFull() []any {
 	if free := s.free.Load(); free >= 0 && free < s.minFree {
 		return []any{"free", free, "min_free", s.minFree}
@@ -81,7 +81,9 @@ func (e *Engine) reportDelays() {
 	if e.err == nil && e.space.log.Load() > 0 {
 		e.stopWaitingForHistory()
 	}
-	if e.stalled = e.err == nil && e.committing != nil && e.space.full.Load() && time.Since(e.sealed) >= reportAfter; !e.stalled {
+	commitPending := e.err == nil && e.committing != nil
+	e.stalled = commitPending && e.space.full.Load() && time.Since(e.sealed) >= reportAfter
+	if !e.stalled {
 		return
 	}
 	for _, g := range []*group{e.committing, e.open} {
@@ -118,7 +120,8 @@ func (e *Engine) writeError() error {
 	return nil
 }
 
-// refusal returns the error for everything that cannot be written at the moment.
+// refusal returns the error with which writes are currently rejected: ErrFull for a full disk, and ErrBlocked for any
+// other cause.
 func (s *space) refusal() error {
 	if s.cause.Load() != nil {
 		return store.ErrBlocked
@@ -126,7 +129,8 @@ func (s *space) refusal() error {
 	return store.ErrFull
 }
 
-// rejectIfStuck completes a call with refusal if nothing can be committed. The caller holds mu.
+// rejectIfStuck completes the call c with an error if commits are blocked, and reports whether it did. The caller holds
+// mu.
 func (e *Engine) rejectIfStuck(c store.Completer, tok uint64) bool {
 	if e.err != nil || !e.stuck() {
 		return false
@@ -136,9 +140,9 @@ func (e *Engine) rejectIfStuck(c store.Completer, tok uint64) bool {
 	return true
 }
 
-// noRoom reports whether a message must be rejected because the disk is full. Removing a retained message frees space.
-// Until a write fails, the space below MinFreeBytes also serves messages that need no lasting room. The caller holds
-// mu.
+// noRoom reports whether m must be rejected because the disk is full. Removing a retained message is still allowed,
+// because it frees space. Until a write fails, so is a QoS 1 or 2 message whose subscribers keep up, because it needs
+// space only briefly. The caller holds mu.
 func (e *Engine) noRoom(m *packet.Publish, to []store.Target, in store.Inbound) bool {
 	switch {
 	case !e.space.full.Load():
@@ -172,14 +176,14 @@ func (q *queue) keepsUp(size int) bool {
 	return session.KeepsUp(messages, bytes, size)
 }
 
-// While the disk is full, retained messages may take maxRetainedGrowth more bytes. After that a topic can still
-// be updated with a message that is not larger than the last, or than smallRetained.
+// While the disk is full, the retained messages may grow by maxRetainedGrowth bytes. After that, a retained message can
+// still be replaced if the new message is no larger than the old one, or no larger than smallRetained.
 const (
 	maxRetainedGrowth = 8 << 20
 	smallRetained     = 4 << 10
 )
 
-// growth returns how many more bytes the retained messages take with m. The caller holds mu.
+// growth returns by how many bytes the retained messages would grow if m were retained. The caller holds mu.
 func (e *Engine) growth(m *packet.Publish) int64 {
 	if old := e.RetainedMessage(string(m.Topic())); old != nil {
 		return cost(m) - cost(old)
@@ -191,11 +195,15 @@ func (e *Engine) growth(m *packet.Publish) int64 {
 func (e *Engine) mayRetain(m *packet.Publish) bool {
 	growth := e.growth(m)
 	replaces := growth < cost(m)
-	return e.retainedGrowth+growth <= maxRetainedGrowth || len(m.Payload()) == 0 || (replaces && (growth <= 0 || cost(m) <= smallRetained))
+	if e.retainedGrowth+growth <= maxRetainedGrowth || len(m.Payload()) == 0 {
+		return true
+	}
+	return replaces && (growth <= 0 || cost(m) <= smallRetained)
 }
 
-// refuse rejects a message. A publisher with QoS 0 cannot be told and does not send again, so its message is still
-// retained. If that is not possible, the one that it should have replaced is removed as outdated. The caller holds mu.
+// refuse rejects a message because the disk is full. A QoS 0 publisher cannot be told and will not resend, so its
+// message is still retained if retain is set. If there is no room even for that, the topic's outdated retained message
+// is removed. The caller holds mu.
 func (e *Engine) refuse(m *packet.Publish, targets int, retain bool) error {
 	if m.QoS() > 0 || !retain {
 		return e.space.refusal()
@@ -225,7 +233,8 @@ func (e *Engine) health() store.Health {
 	return store.Healthy
 }
 
-// healthError returns the reason for health, or nil if the engine is healthy or the disk is full. The caller holds mu.
+// healthError returns the error behind the engine's state, or nil if the engine is healthy or the disk is merely full.
+// The caller holds mu.
 func (e *Engine) healthError() error {
 	if e.failed.Load() {
 		return e.fault

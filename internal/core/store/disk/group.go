@@ -30,7 +30,7 @@ type group struct {
 	sync      bool  // a caller waits for it, or it must reach the disk soon
 	flush     bool  // sync even if the durability is Async
 	lazy      bool  // only tick has asked for the commit
-	gathers   bool  // its messages wait for more, see expectsCompany
+	gathers   bool  // its messages wait for more, see expectsMore
 	committed bool
 
 	settled int           // no caller waits for the entries before this index
@@ -65,7 +65,7 @@ type claimed struct {
 	st   *store.State
 }
 
-// segment is a range of numbers whose messages are deleted together, when all their targets have finished.
+// segment is a range of message numbers. Its messages are deleted together, once no session needs any of them.
 type segment struct {
 	first, end uint64 // its numbers are first <= n < end; end is 0 while it grows
 	live       int64  // number of unfinished targets
@@ -80,7 +80,8 @@ const (
 	segBytes = 16 << 20
 )
 
-// full reports whether the segment ends before the message with the number next.
+// full reports whether the segment should be closed before the message numbered next, because it has reached the given
+// number of messages or segBytes.
 func (s *segment) full(next uint64, messages int) bool {
 	return next-s.first >= uint64(messages) || s.bytes >= segBytes
 }
@@ -135,7 +136,8 @@ func (e *Engine) segmentIndex(lsn uint64) int {
 	return sort.Search(n, func(i int) bool { return e.segments[i].first > lsn }) - 1
 }
 
-// targetDone removes one target from a message. The caller holds mu.
+// targetDone records that one session no longer needs the message lsn, and frees the message or its segment if that was
+// the last use. The caller holds mu.
 func (e *Engine) targetDone(lsn uint64) {
 	if i := e.segmentIndex(lsn); i >= 0 {
 		s := e.segments[i]
@@ -149,11 +151,12 @@ func (e *Engine) targetDone(lsn uint64) {
 		return
 	}
 	x.live--
+	abandoned := e.err != nil && g != e.open && g != e.committing // the group will never be written
 	switch {
 	case x.live > 0:
 	case g == e.open && !x.untilCommitted:
 		e.skipWrite(g, x)
-	case (g.committed || (e.err != nil && g != e.open && g != e.committing)) && x.m != nil:
+	case (g.committed || abandoned) && x.m != nil:
 		e.release(g, x)
 	}
 }
@@ -323,8 +326,8 @@ func (e *Engine) seal(g *group) (live []uint32) {
 	return live
 }
 
-// trimCache frees the memory that committed groups do not need. A message at the end of a queue that is longer than
-// the cache would be evicted before its turn, so it leaves at once. The caller holds mu.
+// trimCache frees cached messages after g was committed. If all queues of a message are longer than the cache, the
+// message would be evicted before it is sent, so it is evicted at once. The caller holds mu.
 func (e *Engine) trimCache(g *group) {
 	soon := func(t target) bool { return int64(t.q.n())*entryCost+int64(t.q.bytes()) <= e.o.CacheBytes }
 	for i := range g.entries {
@@ -345,7 +348,7 @@ func (e *Engine) ReleaseCaches() {
 	}
 }
 
-// evict forgets the oldest committed groups until the others take at most this many bytes. The caller holds mu.
+// evict drops the oldest committed groups from the cache until it holds at most limit bytes. The caller holds mu.
 func (e *Engine) evict(limit int64) {
 	n := 0
 	for ; n < len(e.recent) && e.recent[n].committed; n++ {

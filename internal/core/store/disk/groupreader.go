@@ -6,13 +6,15 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// An iterator also reads blocks that it does not need, and ends at a damaged one. Get stops at a newer record, and at
-// the deletion of a range. So the engine narrows down a range that it cannot iterate over, and looks up its keys.
+// An iterator also reads blocks that it does not need, and fails at a damaged block. Get reads less: it stops at the
+// newest record, or at a range deletion. So if iterating over a range fails, the engine bisects the range, and finally
+// looks up its keys one by one.
 
-// maxPlainRange is the length of a range that is not narrowed down further.
+// maxPlainRange is the length at which a damaged range is no longer bisected, and its keys are looked up one by one.
 const maxPlainRange = 32
 
-// groupReader calls each for the records of groups, in order. each returns the number of entries of the group.
+// groupReader reads the groups' records of targets in order, working around damaged blocks. It passes every record to
+// the callback each, which returns the number of entries in that group.
 type groupReader struct {
 	db   *pebble.DB
 	next uint64 // the first number that was not read yet
@@ -41,7 +43,8 @@ func (r *groupReader) readUpTo(end uint64) error {
 	return r.lookUpTo(end, damage)
 }
 
-// lookUpTo is readUpTo without an iterator. It returns damage for a message that may exist, and has no group.
+// lookUpTo reads the groups that begin before end by looking up each key. It returns the error damage if a message may
+// exist whose group's record cannot be read.
 func (r *groupReader) lookUpTo(end uint64, damage error) error {
 	for r.next < end {
 		key := messageKey(r.next, kindTargets)

@@ -45,7 +45,7 @@ func (h *haltFS) isVital(name string) bool {
 
 func (h *haltFS) wrote(name string, err error) {
 	if err == nil && h.e.space.in(name) {
-		h.e.presence.wrote(name, h.PathBase(name))
+		h.e.dirCheck.wrote(name, h.PathBase(name))
 	}
 }
 
@@ -85,7 +85,8 @@ type haltFile struct {
 	e *Engine
 }
 
-// ok handles the result of an operation. Pebble tolerates a full disk while it is being closed.
+// ok halts the database, and never returns, if an operation has failed. The exception is a full disk, which Pebble
+// tolerates while it is being closed.
 func (f *haltFile) ok(err error) error {
 	if err != nil && !noSpace(err) {
 		f.e.halt.here(f.e, err)

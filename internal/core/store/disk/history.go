@@ -9,8 +9,9 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// The history of messages is a session like others while the disk works. When it does not, the history loses the
-// message, and the others are served as if there were no history. Callers hold the engine's lock.
+// While the disk works, the message history is an ordinary session. When the disk is nearly full or has failed, the
+// history loses messages, and the other sessions are served as if there were no history. Callers hold the engine's
+// lock.
 
 // history returns the queue of the history, or nil.
 func (e *Engine) history() *queue {
@@ -23,7 +24,8 @@ func (e *Engine) history() *queue {
 	return e.historyQueue
 }
 
-// publishWithoutHistory is publish for a disk that has no room for the history, or has failed.
+// publishWithoutHistory stores m for all its targets except the history, and reports the history's copy as dropped. It
+// is used when the disk is nearly full or has failed.
 func (e *Engine) publishWithoutHistory(m *packet.Publish, to []store.Target, in store.Inbound, c store.Completer, tok uint64) (
 	done bool, err error,
 ) {
@@ -39,12 +41,16 @@ func (e *Engine) publishWithoutHistory(m *packet.Publish, to []store.Target, in 
 	return done, err
 }
 
-// historyInTheWay reports whether the disk is full, and would have room if the history gave up its queue. That frees
-// the segments of which others need so little that they are thinned out.
+// historyInTheWay reports whether the disk is full, but would have room if the history's queue were emptied. It counts
+// the segments that would then be deleted or thinned out.
 func (e *Engine) historyInTheWay() bool {
 	h := e.history()
 	short := e.space.short.Load()
-	if h == nil || short <= 0 || !e.space.full.Load() || e.space.cause.Load() != nil || e.stuck() {
+	if h == nil || short <= 0 {
+		return false
+	}
+	outOfSpace := e.space.full.Load() && e.space.cause.Load() == nil
+	if !outOfSpace || e.stuck() {
 		return false
 	}
 	own := make([]int64, len(e.segments))

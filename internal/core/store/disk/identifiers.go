@@ -5,32 +5,35 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// A message gets its packet identifier when it is queued, and the record of its targets has it. But a connected client
-// gets messages before they are written, so a crash can lose the last ones. The record of a connected session therefore
-// reserves identifiers in advance, and after a crash the session continues behind them.
+// A message gets its packet identifier when it is queued, and the identifier is stored in the record of its targets.
+// But a connected client gets messages before they are written, so a crash can lose the latest identifiers. The record
+// of a connected session therefore reserves identifiers in advance, and after a crash the session continues after the
+// reserved range.
 //
 // Callers hold the engine's lock.
 
-// A connection begins with a short reservation, so that many crashes in a row do not use up the identifiers. Each
-// renewal doubles it. Half of the longest one outlasts any group, so a steady stream needs no commit of its own.
+// A connection first reserves only minReservation packet identifiers, so that many crashes in a row do not use them all
+// up. Each renewal doubles the reservation, up to maxReservation. Half of that is more than a group uses, so a steady
+// stream of messages needs no extra commit for renewals.
 const (
 	minReservation = 1024
 	maxReservation = 4 * segSize
 )
 
-// legacyID is where the identifiers of older formats count from. It is far from those that their releases have sent,
-// which began with 1 at each start.
+// legacyID is the base of the packet identifiers for messages stored in older formats. It is far from the identifiers
+// that older releases sent, which began with 1 at each start.
 const legacyID = 1 << 15
 
-// reservation has the packet identifiers that a connection may use. Its zero value reserves nothing and allows all.
+// reservation tracks the packet identifiers that are reserved on the disk for a connection. The zero value turns
+// reservations off, so that any identifier may be used.
 type reservation struct {
 	renewedAt uint64 // the message in whose group the last renewal is; 0 if that is known to be committed
-	safe      int32  // how many identifiers are left according to the disk; below 0 if messages have others
+	safe      int32  // identifiers left in the committed reservation; negative if messages have gone beyond it
 	left      uint16 // how many are left according to the last renewal
 	size      uint16
 }
 
-// numbering is what the record of a session says about packet identifiers.
+// numbering is the state of a session's packet identifiers, as stored in its record.
 type numbering struct {
 	savedAt    uint64 // the last message at that time
 	resendUpTo uint64 // see window
@@ -38,7 +41,8 @@ type numbering struct {
 	reserves   bool   // the session was connected
 }
 
-// reserveIDs begins the reservation of a connection. The caller saves the session, and lets the connection wait for it.
+// reserveIDs makes the first reservation of packet identifiers for a connection. The caller must save the session, and
+// make the connection wait for that commit.
 func (w *window) reserveIDs() {
 	w.ids = reservation{safe: minReservation, left: minReservation, size: minReservation}
 }
@@ -67,7 +71,8 @@ func (q *queue) assignID(r *ref) {
 	}
 }
 
-// refresh notes that the last renewal is on the disk, if the messages up to written include it.
+// refresh marks the last renewal as durable if its group has been committed. written is the highest committed message
+// number.
 func (x *reservation) refresh(written uint64) {
 	if x.renewedAt != 0 && x.renewedAt <= written {
 		x.safe = int32(x.left)
@@ -75,7 +80,8 @@ func (x *reservation) refresh(written uint64) {
 	}
 }
 
-// lacksReservation reports whether a crash could give the identifier of an uncommitted message to another one.
+// lacksReservation reports whether the session has used packet identifiers beyond its committed reservation. After a
+// crash, these identifiers could be reused for different messages.
 func (q *queue) lacksReservation() bool {
 	if q.w == nil || q.w.ids.safe >= 0 {
 		return false
@@ -84,7 +90,7 @@ func (q *queue) lacksReservation() bool {
 	return q.w.ids.safe < 0
 }
 
-// numbering returns what the record of the session has to say.
+// numbering returns the state of the packet identifiers to store in the session's record.
 func (q *queue) numbering() numbering {
 	n := numbering{savedAt: q.last, lastID: q.lastID}
 	if w := q.w; w != nil {
@@ -96,8 +102,8 @@ func (q *queue) numbering() numbering {
 	return n
 }
 
-// follow continues the numbering behind an unfinished message that is newer than the record. Only the record of a
-// connected session is ahead of its messages.
+// follow advances lastID to the identifier of a stored message that is newer than the session's record. It does nothing
+// if the session was connected, because its reservation already covers such messages.
 func (n *numbering) follow(lsn uint64, id uint16) {
 	if id != 0 && lsn > n.savedAt && !n.reserves {
 		n.lastID = id
@@ -112,7 +118,7 @@ func (h *deliveryOpts) idAt(lsn uint64) uint16 {
 	return h.id
 }
 
-// continueIDs applies the numbering to a session whose queue has been loaded.
+// continueIDs restores the stored state of the packet identifiers, after the session's queue has been loaded.
 func (q *queue) continueIDs(n numbering) {
 	q.lastID = n.lastID
 	if q.waiting() <= n.resendUpTo {
@@ -120,9 +126,10 @@ func (q *queue) continueIDs(n numbering) {
 	}
 }
 
-// loseTrack records that a crash has ended the connection, which may have sent any queued message. Those before a
-// recorded one join it in flight, so that they are sent again in their order [MQTT-4.6.0-1].
-func (q *queue) loseTrack() {
+// markPossiblySent handles a connection that was ended by a crash. Any queued message may have been sent, so all are
+// marked for resending. QoS 1 messages that precede a recorded in-flight message become in-flight too, so that they are
+// resent in their original order [MQTT-4.6.0-1].
+func (q *queue) markPossiblySent() {
 	if q.n() == 0 {
 		return
 	}

@@ -64,9 +64,9 @@ func add(ctx context.Context, dir string, lines func(was Contents, yield func(li
 		return n, err
 	}
 	defer func() { // the files may have been created by root
-		err = errors.Join(err, e.Close(context.WithoutCancel(ctx)), giveAll(dir, dir))
+		err = errors.Join(err, e.Close(context.WithoutCancel(ctx)), chownAll(dir, dir))
 	}()
-	if err := giveAll(dir, dir); err != nil { // already now, in case the process is killed later
+	if err := chownAll(dir, dir); err != nil { // already now, in case the process is killed later
 		return n, err
 	}
 	tmp := filepath.Join(dir, ".import")
@@ -86,7 +86,7 @@ func add(ctx context.Context, dir string, lines func(was Contents, yield func(li
 	if e.health() == store.Full {
 		return n, store.ErrFull
 	}
-	if err := giveAll(tmp, dir); err != nil {
+	if err := chownAll(tmp, dir); err != nil {
 		return n, err
 	}
 	if n.Sessions > 0 { // the tables lack the format
@@ -107,8 +107,8 @@ func add(ctx context.Context, dir string, lines func(was Contents, yield func(li
 // tableBytes is the size at which exportTables starts another table.
 const tableBytes = 64 << 20
 
-// exportTables writes the records of an unused store to tables in the directory to. It leaves out the format, which
-// may be older than that of the store that gets them.
+// exportTables writes the records of the closed store in dir to table files in another directory, and returns their
+// paths. It leaves out the format record, which could lower the format of the store that ingests the tables.
 func exportTables(ctx context.Context, dir, to string, format sstable.TableFormat) (tables []string, err error) {
 	v, err := OpenView(dir, nil)
 	if err != nil {

@@ -99,7 +99,7 @@ func TestImportAddsToAStore(t *testing.T) {
 		}
 	}
 	if text := strings.Join(got, " "); text != "n/1 n/2 n/last" {
-		t.Errorf("delivered: %s", text)
+		t.Errorf("delivered %s, want n/1 n/2 n/last", text)
 	}
 }
 

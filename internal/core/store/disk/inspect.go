@@ -22,7 +22,8 @@ type DamageError struct {
 	File   string
 	Offset int64 // of the unreadable record; -1 if it is unknown
 	What   string
-	// Incomplete says that the store could be opened without the part that is lost. Only syncedName knows of it.
+	// Incomplete means that the database could be opened without the lost part. Only the file syncedName shows that
+	// something is missing.
 	Incomplete bool
 }
 
@@ -42,7 +43,7 @@ func (e *DamageError) Hint() string {
 	return "copy the directory, run `myelin store check`, check the disk, and " + e.remedy()
 }
 
-// remedy says how to get a store that opens. It names a dump only if one is possible.
+// remedy returns advice on how to get a working store. It suggests a dump only if a dump is possible.
 func (e *DamageError) remedy() string {
 	name := filepath.Base(e.File)
 	switch {
@@ -80,13 +81,13 @@ type tornTail struct {
 	size   int64
 }
 
-// findings are the flaws of the files that Pebble will read.
+// findings are the results of checking the database's files before Pebble opens them.
 type findings struct {
 	torn        []tornTail
 	damagedLogs []*logScan
 	extents     []extent // what can be read of the manifest, and of each log; nil: there is no database
 	synced      extents
-	unwitnessed error        // why synced is not known
+	syncedErr   error        // why synced is not known
 	options     *DamageError // of Pebble's file of settings
 	zeroedLog   string       // a log that holds only null bytes, or ""
 }
@@ -105,9 +106,9 @@ func (e *Engine) inspect() error {
 	for _, t := range found.torn {
 		e.log.Warn(t.what, "file", t.file, "offset", t.offset, "bytes", t.size)
 	}
-	if found.unwitnessed != nil {
+	if found.syncedErr != nil {
 		e.log.Warn("a file of the store is damaged, so this start cannot tell whether the logs are complete",
-			"file", e.o.FS.PathJoin(e.o.Dir, syncedName), "err", found.unwitnessed, "hint", hintWrittenAgain)
+			"file", e.o.FS.PathJoin(e.o.Dir, syncedName), "err", found.syncedErr, "hint", hintWrittenAgain)
 	}
 	if err == nil && found.zeroedLog != "" && found.synced == (extents{}) {
 		e.log.Warn("a log of the store holds only null bytes, so the latest changes may be lost", "file", found.zeroedLog,
@@ -117,7 +118,7 @@ func (e *Engine) inspect() error {
 		e.log.Warn("the data directory has a history, but its database is missing; the broker starts without users, sessions and messages",
 			"dir", e.o.Dir, "hint", "if it had any, stop the broker and restore a backup")
 	}
-	e.witness = witness{in: e.o.FS, dir: e.o.Dir, extents: found.synced, intact: found.synced != extents{}}
+	e.syncTracker = syncTracker{in: e.o.FS, dir: e.o.Dir, extents: found.synced, intact: found.synced != extents{}}
 	return err
 }
 
@@ -127,7 +128,7 @@ func inspect(dir string, in FS) (found findings, err error) {
 	if err != nil {
 		return found, fmt.Errorf("look at the directory: %w", err)
 	}
-	found.synced, found.unwitnessed = readExtents(in, dir)
+	found.synced, found.syncedErr = readExtents(in, dir)
 	if err := checkPresent(dir, in, desc); err != nil || !desc.Exists {
 		return found, err
 	}
@@ -177,20 +178,21 @@ func inspect(dir string, in FS) (found findings, err error) {
 	return found, damage
 }
 
-// lacks returns an error if a file has lost what was synced. A power cut can leave a log of null bytes, but no damaged
-// file syncedName. If both are there, the disk has lost the files that were written last.
+// lacks returns an error if a file has lost data that was synced. least is the number of the first log that is still
+// needed. A power cut can leave a log full of null bytes, but cannot damage the file syncedName. So if both have
+// happened, the disk has lost its most recent writes.
 func (f *findings) lacks(in FS, dir string, least uint64) error {
-	if f.unwitnessed != nil && f.zeroedLog != "" {
+	if f.syncedErr != nil && f.zeroedLog != "" {
 		what := whatZeroed + ", and the file `" + syncedName + "` is damaged, too"
 		return &DamageError{File: f.zeroedLog, Offset: -1, What: what, Incomplete: true}
 	}
 	return f.synced.lacks(in, dir, f.extents, least)
 }
 
-// harmless returns the damage of the files that hold no data.
+// harmless returns the damage found in auxiliary files, which hold no data and are simply rewritten.
 func (f *findings) harmless() (all []*DamageError) {
-	if f.unwitnessed != nil {
-		all = append(all, &DamageError{File: syncedName, Offset: -1, What: f.unwitnessed.Error()})
+	if f.syncedErr != nil {
+		all = append(all, &DamageError{File: syncedName, Offset: -1, What: f.syncedErr.Error()})
 	}
 	if f.options != nil {
 		all = append(all, f.options)
@@ -198,8 +200,8 @@ func (f *findings) harmless() (all []*DamageError) {
 	return all
 }
 
-// checkPresent returns an error if a file is missing without which Pebble would make a new database, or fail without
-// saying why.
+// checkPresent returns an error if an essential file is missing. Without this check, Pebble would create a new
+// database, or fail without saying why.
 func checkPresent(dir string, in FS, desc *pebble.DBDesc) error {
 	names, err := in.List(dir)
 	if err != nil {
@@ -246,8 +248,8 @@ func listLogs(dir string, in FS, least uint64) (all []uint64, err error) {
 	return all, nil
 }
 
-// firstLog returns the number of the first log that is still needed, if the record of the manifest that starts with
-// head contains it, and 0 otherwise.
+// firstLog parses head, the start of a manifest record, and returns the number of the first log that is still needed.
+// It returns 0 if the record has no such field.
 func firstLog(head []byte) uint64 {
 	const comparer, log = 1, 2 // the first two fields
 	r := reader{b: head}

@@ -364,7 +364,7 @@ func TestUnreadable(t *testing.T) {
 		}
 	}
 	if said := words.String(); strings.Count(said, "file=data/000005.sst") != 1 {
-		t.Errorf("said %s", said)
+		t.Errorf("logged %s, want data/000005.sst named exactly once", said)
 	}
 	do(t, func(w store.Completer) (bool, error) {
 		return e.Publish(message(t, "all", "x", 1, false), []store.Target{{To: c.s, QoS: 1}}, store.Inbound{}, w, 0)

@@ -29,7 +29,8 @@ func (e *InUseError) Error() string {
 // Lock keeps other processes from opening the store in a directory, until the result is closed.
 func Lock(dir string) (io.Closer, error) { return lock(dir, SystemFS()) }
 
-// LockForReading is Lock for a directory that may not be writable.
+// LockForReading keeps other processes from writing to the store in dir, until the result is closed. It also works if
+// the directory is not writable.
 func LockForReading(dir string) (io.Closer, error) { return lockView(dir, SystemFS()) }
 
 // lock locks the directory for this process.

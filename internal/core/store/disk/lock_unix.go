@@ -16,14 +16,15 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// SystemFS returns the file system of the operating system. Unlike Pebble's, it writes through no symbolic link, and
-// its locks truncate no file. Root opens the directories of other users, who can replace a file by a link at any time.
+// SystemFS returns the file system of the operating system. Unlike Pebble's default, it never writes through a symbolic
+// link, and never truncates a lock file. This matters when root opens the directory of another user, who can replace a
+// file with a link at any time.
 func SystemFS() FS { return noLinks{vfs.Default} }
 
 type noLinks struct{ vfs.FS }
 
-// directly has the flags that open no link, and wait for no pipe.
-const directly = os.O_RDWR | syscall.O_NOFOLLOW | syscall.O_NONBLOCK
+// noFollowFlags opens a file for reading and writing without following a symbolic link or blocking on a pipe.
+const noFollowFlags = os.O_RDWR | syscall.O_NOFOLLOW | syscall.O_NONBLOCK
 
 // lockedFiles has the names of the files that this process has locked. The system would grant it a lock twice, and
 // release both when either file is closed.
@@ -34,7 +35,7 @@ func (s noLinks) Unwrap() vfs.FS { return s.FS }
 
 // OpenReadWrite implements vfs.FS.
 func (s noLinks) OpenReadWrite(name string, c vfs.DiskWriteCategory, opts ...vfs.OpenOption) (vfs.File, error) {
-	direct, err := os.OpenFile(name, directly|os.O_CREATE, 0o666)
+	direct, err := os.OpenFile(name, noFollowFlags|os.O_CREATE, 0o666)
 	if err != nil {
 		return nil, err
 	}
@@ -79,8 +80,8 @@ func (noLinks) Lock(name string) (io.Closer, error) {
 	return lockFile{f}, nil
 }
 
-// lockWait is how long another process may keep a lock before it counts as in use. A command such as `store dump` may
-// have it just when a broker starts.
+// lockWait is how long to wait for another process to release the lock before reporting the directory as in use. A
+// command such as `store dump` may hold the lock just when a broker starts.
 const lockWait = 2 * time.Second
 
 // awaitLock locks an open file for writing.
@@ -96,9 +97,9 @@ func awaitLock(file uintptr) error {
 
 // openLock opens a lock file. A new one gets the owner of its directory, so that a broker can lock it later.
 func openLock(name string) (*os.File, error) {
-	f, err := os.OpenFile(name, directly|os.O_CREATE|os.O_EXCL, 0o666)
+	f, err := os.OpenFile(name, noFollowFlags|os.O_CREATE|os.O_EXCL, 0o666)
 	if errors.Is(err, fs.ErrExist) {
-		return os.OpenFile(name, directly, 0)
+		return os.OpenFile(name, noFollowFlags, 0)
 	}
 	if err != nil {
 		return nil, err

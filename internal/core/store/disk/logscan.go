@@ -13,7 +13,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// mark is written at the start of each group, to the log only.
+// mark is written to Pebble's log at the start of each group. It says which earlier groups were synced, so that damage
+// can be told from a write torn by a crash.
 type mark struct {
 	process [8]byte // random, different for each opening of the store
 	number  uint64  // of the group
@@ -256,15 +257,15 @@ func (s *logScan) fault(b []byte, off int) {
 	s.signs(b, off+1, span)
 }
 
-// note updates rest.
+// note advances s.rest past the last nonzero byte of b[off:].
 func (s *logScan) note(b []byte, off int) {
 	if n := len(bytes.TrimRight(b[off:], "\x00")); n > 0 {
 		s.rest = s.block + int64(off+n)
 	}
 }
 
-// signs searches for valid chunks of this log after the invalid one, starting at off. next is the offset where one is
-// expected, but they may be anywhere.
+// signs searches block b, from offset off, for valid chunks that follow the log's first invalid chunk. next is the
+// offset where a chunk is expected, but chunks may be anywhere.
 func (s *logScan) signs(b []byte, off, next int) {
 	for i := off; i+plainHeader <= len(b) && s.damage == ""; {
 		if s.header(b[i+6]) == 0 {
@@ -286,11 +287,16 @@ func (s *logScan) signs(b []byte, off, next int) {
 	}
 }
 
-// sign decides what a valid chunk after the invalid one means. Data that was not synced may have been written in any
-// order when the power failed. But if a mark says that previous groups were synced, the invalid chunk was once valid.
-// The same follows from the mark of the end, which is only written when a log is closed, and from any chunk in a
-// manifest, where each record is synced. As the payload of a message may look like a chunk, a chunk only counts if it
-// contains the number of the process, or is where a chunk is expected.
+// sign decides whether c, a valid chunk after an invalid chunk, proves that the file is damaged. By itself it does not,
+// because unsynced data may reach the disk in any order when the power fails. But the invalid chunk must once have been
+// valid in these cases:
+//
+//   - c has a mark which says that the earlier groups were synced.
+//   - c is the end marker, which is written only when a log is closed.
+//   - The file is a manifest, where each record is synced.
+//
+// A message's payload may look like a chunk. So in a log, c counts only if it has the writing process's random number,
+// or lies at the expected offset.
 func (s *logScan) sign(b []byte, c *logChunk, expected bool) {
 	m := mark{}
 	marked := false
@@ -382,8 +388,8 @@ func (s *logScan) repaired(b []byte, i int, x byte) bool {
 	return ok && c.size == len(b)
 }
 
-// torn returns the part that is ignored when the store is opened: its offset, and its size as far as it is known, or 0
-// if there is none.
+// torn returns the offset and the size of the torn tail, which is ignored when the store is opened. The size is a best
+// estimate, and is 0 if nothing is torn.
 func (s *logScan) torn() (from, n int64) {
 	switch {
 	case s.bad < 0 && s.part: // the file ends inside a record
@@ -415,7 +421,8 @@ func (s *logScan) readable() uint64 {
 // zeroed reports whether the file has bytes, and all of them are null.
 func (s *logScan) zeroed() bool { return s.bad == 0 && s.rest == 0 && s.damage == "" }
 
-// requireEnd counts a missing end as damage. Only the last log may be open, or end with a torn record.
+// requireEnd marks the log as damaged if it lacks the end marker. Only the last log may be open, or end with a torn
+// record.
 func (s *logScan) requireEnd() {
 	if s.damage != "" || s.closed || s.records == 0 {
 		return

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// shortFields is more than all fields of a line can take, except longFields.
+	// shortFields is an upper bound on the bytes of a line, not counting the fields in longFields.
 	shortFields = 4 << 20
 	// maxLine limits the length of a line. A byte of a message takes up to two bytes as text, in base64 or in a list of
 	// user properties. An escape such as \u0000 takes six, and counts as two.
@@ -26,13 +26,15 @@ var longFields = []string{
 
 var errLongLine = errors.New("it is too long for a line of a dump")
 
-// longLine checks a line of a dump while it is read, so that another kind of file need not fill the memory.
+// longLine checks a long line of a dump while it is being read, so that a file that is not a dump is rejected before it
+// fills the memory.
 type longLine struct {
 	escapes int  // such as \u0000
 	begun   bool // the beginning was checked
 }
 
-// check is the function for readable.CheckedLines.
+// check returns an error if the parts of a line read so far, size bytes in all, cannot belong to a dump. It is the
+// callback for readable.CheckedLines.
 func (l *longLine) check(parts [][]byte, size int) error {
 	if len(parts) == 1 {
 		*l = longLine{}

@@ -7,18 +7,18 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// presenceTargets returns the sessions that get a presence message. These messages must not use up the reserve of a
-// full disk, and "offline" must follow each "online". So a subscriber that does not keep up loses both messages of the
-// connections that begin while the disk is full. The caller holds mu.
+// presenceTargets filters the targets of a presence message. Such messages must not use up the reserve of a full disk,
+// and each "online" must be followed by its "offline". So while the disk is full, a slow subscriber loses "online", and
+// later loses the matching "offline" as well. The caller holds mu.
 func (e *Engine) presenceTargets(m *packet.Publish, to []store.Target) []store.Target {
 	full := e.space.full.Load()
 	online := store.SaysOnline(m)
-	if !full && len(e.untold) == 0 {
+	if !full && len(e.missedOnline) == 0 {
 		return to
 	}
 	name := string(m.Topic())
-	before := e.untold[name]
-	delete(e.untold, name)
+	before := e.missedOnline[name]
+	delete(e.missedOnline, name)
 	return slices.DeleteFunc(slices.Clone(to), func(t store.Target) bool {
 		q := t.To.(*queue)
 		loses := slices.Contains(before, q)
@@ -29,10 +29,10 @@ func (e *Engine) presenceTargets(m *packet.Publish, to []store.Target) []store.T
 			e.later.lost = append(e.later.lost, loss{q.ClientID(), m, store.DiskFull})
 		}
 		if loses && online {
-			if e.untold == nil {
-				e.untold = map[string][]*queue{}
+			if e.missedOnline == nil {
+				e.missedOnline = map[string][]*queue{}
 			}
-			e.untold[name] = append(e.untold[name], q)
+			e.missedOnline[name] = append(e.missedOnline[name], q)
 		}
 		return loses
 	})

@@ -15,8 +15,8 @@ import (
 // one. The file holds no data, and the settings that matter never change. So Pebble gets an empty file instead of a
 // damaged one, and replaces it as usual.
 
-// SkipDamagedOptions returns the file system with which Pebble can open the database in dir although its file of
-// settings is damaged. It logs the damage, and changes nothing.
+// SkipDamagedOptions returns a file system with which Pebble can open the database in dir even if its OPTIONS file is
+// damaged. It logs the damage, and changes nothing on the disk.
 func SkipDamagedOptions(in FS, dir string, log *slog.Logger) FS {
 	desc, err := pebble.Peek(dir, in)
 	if err != nil {
@@ -30,7 +30,8 @@ func SkipDamagedOptions(in FS, dir string, log *slog.Logger) FS {
 	return emptiedFS{in, damage.File}
 }
 
-// checkOptions checks the file of settings. It has no checksum, and Pebble's errors do not name it.
+// checkOptions returns a *DamageError if Pebble's OPTIONS file is damaged. The file has no checksum, and Pebble's own
+// errors do not name it.
 func checkOptions(dir string, in FS, name string) error {
 	if name == "" {
 		return nil

@@ -19,10 +19,11 @@ const maxPostponed = 1 << 20
 // never is the delay of a group without changes.
 const never time.Duration = math.MaxInt64
 
-// saveWithin makes tick commit and sync the group in this time, or with its next turn.
+// saveWithin schedules the group to be committed and synced within d, or at the next tick if d is shorter than that.
 func (g *group) saveWithin(d time.Duration) { g.delay = min(g.delay, d) }
 
-// postpone is requestCommit for changes that no one waits for. The caller holds mu.
+// postpone schedules a commit within SaveInterval, for changes that no caller waits for. It requests the commit at once
+// if the open group has grown too large. The caller holds mu.
 func (e *Engine) postpone() {
 	g := e.open
 	if e.o.SaveInterval <= 0 || g.bytes+g.retainedBytes > maxPostponed || len(g.entries) >= segSize {
@@ -31,7 +32,7 @@ func (e *Engine) postpone() {
 	g.saveWithin(e.o.SaveInterval)
 }
 
-// Behind implements store.Buffering. What may be postponed is never too much.
+// Behind implements store.Buffering. Up to maxPostponed bytes may always wait, whatever the limit.
 func (e *Engine) Behind(limit int64, c store.DelayObserver) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -63,8 +64,9 @@ func (g *group) awaitedByForward() bool {
 	return slices.ContainsFunc(g.entries, func(x entry) bool { return x.live > 0 && x.m.Note() != nil })
 }
 
-// awaitedByDestination is awaitedByForward for bridges and sinks. Their messages must not stay in memory for longer
-// than a second. The history keeps all its messages for up to an hour, so they wait like those of any other queue.
+// awaitedByDestination reports whether g has a message that a bridge or a sink has not passed on yet. Such a message
+// must be committed within a second. The history does not count: it keeps all its messages queued for up to an hour, so
+// they are postponed like any other queued message.
 func (e *Engine) awaitedByDestination(g *group) bool {
 	history := e.history()
 	for i, x := range g.entries {
@@ -87,15 +89,16 @@ const (
 	shortHeader, longHeader = 11, 19
 )
 
-// pager keeps lazy groups from crossing the end of a page, which would make their sync write two. Only the committer
-// uses it.
+// pager pads the groups that are committed by the timer, so that the next group does not cross a page boundary in the
+// log, which would make its sync write two pages. Only the committer uses it.
 type pager struct {
 	begin, size int64 // where the last record began in the log, and its size without the header
 	header      int64 // as last seen; 0: unknown
 }
 
-// fill pads a lazy group to the end of its page if another one of its size would not fit. So the log at most doubles.
-// logEnd is where the group will begin. A wrong guess only costs a page.
+// fill pads a lazy group to the end of its page if a second group of the same size would not fit there. Padding
+// therefore at most doubles the log. logEnd is the offset at which the group is expected to begin; a wrong value only
+// costs an extra page.
 func (p *pager) fill(g *group, logEnd int64) {
 	if header := logEnd - p.begin - p.size; header == shortHeader || header == longHeader {
 		p.header = header
@@ -112,7 +115,8 @@ func (p *pager) fill(g *group, logEnd int64) {
 			_ = g.batch.LogData(zeros[:n], nil) // it cannot fail
 		}
 	}
-	p.begin, p.size = logEnd, int64(g.batch.Len())
+	p.begin = logEnd
+	p.size = int64(g.batch.Len())
 }
 
 // AwaitCommit implements store.Committer.

@@ -11,16 +11,16 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// presence detects that the data directory was deleted, moved or hidden by a mount while the store is using it. The
+// dirCheck detects that the data directory was deleted, moved or hidden by a mount while the store is using it. The
 // operating system reports no error in this case, because the open files continue to exist without a name.
-type presence struct {
+type dirCheck struct {
 	dir, lock vfs.FileInfo // as they were when the store was opened
 	log       atomic.Pointer[string]
 	manifest  atomic.Pointer[string]
 }
 
 // begin records the directory and the lock file. As the lock file is open, its inode number cannot be reused.
-func (p *presence) begin(in vfs.FS, dir string) (err error) {
+func (p *dirCheck) begin(in vfs.FS, dir string) (err error) {
 	if p.dir, err = in.Stat(dir); err != nil {
 		return err
 	}
@@ -29,7 +29,7 @@ func (p *presence) begin(in vfs.FS, dir string) (err error) {
 }
 
 // wrote records the name of a file that the database has created.
-func (p *presence) wrote(name, base string) {
+func (p *dirCheck) wrote(name, base string) {
 	switch {
 	case strings.HasSuffix(base, ".log"):
 		p.log.Store(&name)
@@ -39,7 +39,7 @@ func (p *presence) wrote(name, base string) {
 }
 
 // check returns an error if a file that the store writes to is missing.
-func (p *presence) check(in vfs.FS, dir string) error {
+func (p *dirCheck) check(in vfs.FS, dir string) error {
 	for _, x := range []struct {
 		name string
 		was  vfs.FileInfo

@@ -57,7 +57,8 @@ func (e *Engine) PublishRun(all []*packet.Publish, to []store.Target, c store.Co
 	return n, done, err
 }
 
-// publish is Publish for a caller that holds mu.
+// publish stores a message for its targets, but skips the history if the disk is nearly full or has failed. The caller
+// holds mu.
 func (e *Engine) publish(m *packet.Publish, to []store.Target, in store.Inbound, c store.Completer, tok uint64) (done bool, err error) {
 	if e.err != nil || (e.space.tight() && in.Kind(m) != session.Irreplaceable) {
 		return e.publishWithoutHistory(m, to, in, c, tok)
@@ -140,7 +141,8 @@ func (e *Engine) store(m *packet.Publish, to []store.Target, in store.Inbound, c
 	return in.Unawaited, nil
 }
 
-// offer describes a message for its targets, or returns why its publisher is refused. The caller holds mu.
+// offer describes m for the limit checks of its target queues. It returns an error if a full queue refuses the message.
+// The caller holds mu.
 func (e *Engine) offer(m *packet.Publish, to []store.Target, kind session.Kind) (o session.Offer, err error) {
 	if len(to) > 0 {
 		o = to[0].To.(*queue).offer(m, kind)
@@ -151,7 +153,7 @@ func (e *Engine) offer(m *packet.Publish, to []store.Target, kind session.Kind) 
 	return o, err
 }
 
-// queueOne queues a message that the store had before for one session. The caller holds mu.
+// queueOne queues a retained or moved message for the single target t. The caller holds mu.
 func (e *Engine) queueOne(m *packet.Publish, t store.Target, kind session.Kind) {
 	q := t.To.(*queue)
 	if e.put(m, []store.Target{t}, q.offer(m, kind), false, nil, 0) > 0 {
@@ -160,8 +162,8 @@ func (e *Engine) queueOne(m *packet.Publish, t store.Target, kind session.Kind) 
 	}
 }
 
-// put assigns a number to the message and queues it for its targets. It returns how many of them accept it. The caller
-// holds mu.
+// put assigns a number to the message and queues it for its targets. It returns how many targets accept it. If hard is
+// set, c is called only after the commit, even if all targets finish earlier. The caller holds mu.
 func (e *Engine) put(m *packet.Publish, to []store.Target, o session.Offer, hard bool, c store.Completer, tok uint64) (n int32) {
 	g := e.open
 	lsn := g.first + uint64(len(g.entries))

@@ -12,8 +12,11 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// queue is a stored session with its queued messages. There may be millions, so data that few of them need is in a
-// window. All fields are guarded by the engine's lock, except that wait may be compared with nil without it.
+// queue is a stored session with its queued messages. There may be millions of sessions, so rarely needed fields are in
+// a separate struct, the window.
+//
+// A message stays in wait until Next returns it, and then in w.handedOut until it is finished: acknowledged, dropped or
+// moved. All fields are guarded by the engine's lock, except that wait may be compared with nil without the lock.
 type queue struct {
 	e        *Engine
 	text     *byte // start of the client identifier
@@ -69,7 +72,7 @@ func (q *queue) setWill(w *store.Will) {
 // armed reports whether the will must be published after its delay.
 func (q *queue) armed() bool { return q.will() != nil && q.w.armed }
 
-// arm sets the result of armed, if there is a will.
+// arm sets whether the session's will, if it has one, must be published after its delay.
 func (q *queue) arm(armed bool) {
 	if q.w != nil {
 		q.w.armed = armed
@@ -83,7 +86,7 @@ type window struct {
 	handedOut []handedOut // messages returned by Next, ordered by number
 	begin     int         // index of the first entry of handedOut that is still needed
 	read      []fetched
-	patience
+	waitBackoff
 	armed bool
 	ready bool // Ready was or will be called, and Next has not emptied the queue since
 	ids   reservation
@@ -143,7 +146,7 @@ func (q *queue) bytes() int {
 	return 0
 }
 
-// footprint is what the engine has counted for a queue.
+// footprint is a queue's contribution to the engine's ranking of the largest queues and to the used burst room.
 type footprint struct {
 	weight uint64 // for Engine.largest
 	excess session.Amount
@@ -155,7 +158,7 @@ func (q *queue) footprint() footprint {
 	return footprint{store.QueueWeight(messages, bytes, excess), excess}
 }
 
-// recount follows a change of the queue's size.
+// recount updates the engine's ranking and its total excess after the queue's size has changed.
 func (q *queue) recount(before, after footprint) {
 	q.e.largest.Update(q, before.weight, after.weight)
 	q.e.excess = q.e.excess.Minus(before.excess).Plus(after.excess)
@@ -285,7 +288,7 @@ func (q *queue) markDirty() {
 	}
 }
 
-// floor returns the lowest number that may be unfinished.
+// floor returns the lowest message number that the session may still need. All lower numbers are finished.
 func (q *queue) floor() uint64 {
 	low := min(q.waiting(), q.last+1)
 	if w := q.w; w != nil {

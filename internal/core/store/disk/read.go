@@ -47,7 +47,7 @@ func (q *queue) keep(read []fetched) {
 	q.w.read = read
 }
 
-// passed removes the fetched messages up to a number. The caller holds mu.
+// passed discards the prefetched messages up to and including lsn. The caller holds mu.
 func (q *queue) passed(lsn uint64) {
 	w := q.w
 	for len(w.read) > 0 && w.read[0].lsn <= lsn {
@@ -203,9 +203,11 @@ func (q *queue) Preview(index int) (_ *packet.Publish, lsn uint64) {
 	return q.readAndUnlock(lsn), lsn
 }
 
-// readAndUnlock returns a message of the queue, or nil. The caller holds mu.
+// readAndUnlock returns the message lsn from memory or from the disk, or nil if it cannot be read. The caller holds mu,
+// which is released before the disk is read.
 func (q *queue) readAndUnlock(lsn uint64) *packet.Publish {
-	e, m := q.e, q.memory(lsn)
+	e := q.e
+	m := q.memory(lsn)
 	e.users.Add(1)
 	defer e.users.Done()
 	e.mu.Unlock()

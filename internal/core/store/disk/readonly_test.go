@@ -48,7 +48,7 @@ func TestReadOnlyFileSystem(t *testing.T) {
 		}
 		in := refuseWrites(vfs.Default)
 		if sum := expectNoFaults(t, dir, in); sum.Sessions != 2 {
-			t.Errorf("%+v", sum)
+			t.Errorf("got %+v, want 2 sessions", sum)
 		}
 		v, err := OpenView(dir, in)
 		if err != nil {
@@ -83,14 +83,14 @@ func TestNewerDatabase(t *testing.T) {
 		shut(open(t, Options{Dir: dir}, storetest.Limits{}))
 		names, _ := filepath.Glob(filepath.Join(dir, "marker.format-version.*"))
 		if len(names) != 1 {
-			t.Fatal(names)
+			t.Fatalf("got the format markers %q, want exactly one", names)
 		}
 		if err := os.Rename(names[0], strings.TrimSuffix(names[0], "024")+version); err != nil {
 			t.Fatal(err)
 		}
 		_, opened := Open(Options{Dir: dir})
 		_, viewed := OpenView(dir, nil)
-		_, checked := Check(context.Background(), dir, nil, func(f Fault) { t.Errorf("%+v", f) })
+		_, checked := Check(context.Background(), dir, nil, func(f Fault) { t.Errorf("got the fault %+v, want none", f) })
 		for _, err := range []error{opened, viewed, checked} {
 			var f *FormatError
 			if !errors.As(err, &f) || !strings.Contains(err.Error(), want) || !strings.Contains(want, strings.Fields(f.Hint())[1]) {

@@ -105,7 +105,8 @@ func (e *Engine) load() error {
 	return nil
 }
 
-// raiseFormat makes the open group raise the format. The caller holds mu.
+// raiseFormat raises the store's format version to at least the given value, as part of the open group. The caller
+// holds mu.
 func (e *Engine) raiseFormat(to int) {
 	if e.format < to && e.err == nil {
 		if e.format == 0 { // a new directory has nothing for earlier versions, so it needs no steps and no notice
@@ -450,8 +451,8 @@ func parseSub(key, v []byte) (s store.Sub, err error) {
 	return s, nil
 }
 
-// stored returns the session for Recover. A session that was connected during a crash becomes disconnected.
-// Sessions share the messages in inFlight. The caller must report those that are unreadable.
+// stored describes the session for Recover. A session that was connected during a crash becomes disconnected. inFlight
+// caches in-flight messages by number, so that sessions share them. The caller must report the messages in unreadable.
 func (q *queue) stored(now int64, inFlight map[uint64]*packet.Publish) (_ *store.StoredSession, unreadable []fetched, _ error) {
 	e := q.e
 	e.mu.Lock()
@@ -462,7 +463,7 @@ func (q *queue) stored(now int64, inFlight map[uint64]*packet.Publish) (_ *store
 		if !e.requestCommit(nil, 0) {
 			return nil, nil, e.err
 		}
-		q.loseTrack()
+		q.markPossiblySent()
 		q.save()
 	}
 	st := &store.StoredSession{

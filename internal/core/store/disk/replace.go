@@ -14,9 +14,10 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/control"
 )
 
-// Replace fills the data directory dir, which no broker may be using, with a copy of everything in another one. Unlike
-// a backup, the copy has the folders of all parts, shares no file with the original, and belongs to the owner of dir.
-// What dir had moves to its new folder kept. The caller holds the lock of from.
+// Replace replaces the contents of the data directory dir with a full copy of another data directory. The old contents
+// move to a new subfolder of dir, whose path is returned. Unlike a backup, the copy includes every folder, shares no
+// file with the original, and belongs to the owner of dir. No broker may be using dir, and the caller must hold the
+// lock of the source directory.
 func Replace(ctx context.Context, dir, from string) (kept string, err error) {
 	l, err := Lock(dir)
 	if err != nil {
@@ -54,8 +55,8 @@ func Replace(ctx context.Context, dir, from string) (kept string, err error) {
 	return kept, moveAll(after, copied, dir)
 }
 
-// AddFolder gives the data directory dir a copy of a folder, which belongs to the owner of dir. If dir has something of
-// that name, it stays.
+// AddFolder copies a folder into the data directory dir under the given name. The copy belongs to the owner of dir. If
+// the name already exists, AddFolder does nothing.
 func AddFolder(ctx context.Context, dir, name string, from *os.Root) (err error) {
 	to := filepath.Join(dir, name)
 	if _, err := os.Lstat(to); !errors.Is(err, fs.ErrNotExist) {
@@ -76,13 +77,13 @@ func AddFolder(ctx context.Context, dir, name string, from *os.Root) (err error)
 	return syncDir(vfs.Default, dir)
 }
 
-// staysInPlace reports whether a file belongs to its directory or its disk, and not to the data. Closing a second
-// descriptor of the lock file would release the lock.
+// staysInPlace reports whether a file must be neither copied nor moved, because it is not part of the data. Copying the
+// lock file would even release the lock, by closing a second descriptor of it.
 func staysInPlace(name string) bool { return name == lockName || name == "lost+found" }
 
-// copyTree copies the content of a folder into an empty one, for the owner of like. No link leads it out of root,
-// not even one that replaces a file meanwhile.
-func copyTree(ctx context.Context, root *os.Root, from, to, like string) error {
+// copyTree recursively copies the contents of a folder in root into an empty folder. The copies get the same owner as
+// ownerDir. It never follows a link out of root, even if a file is replaced by a link during the copy.
+func copyTree(ctx context.Context, root *os.Root, from, to, ownerDir string) error {
 	files, err := fs.ReadDir(root.FS(), filepath.ToSlash(from))
 	if err != nil {
 		return err
@@ -97,7 +98,7 @@ func copyTree(ctx context.Context, root *os.Root, from, to, like string) error {
 			continue
 		case f.IsDir():
 			if err = os.Mkdir(target, 0o700); err == nil {
-				err = copyTree(ctx, root, source, target, like)
+				err = copyTree(ctx, root, source, target, ownerDir)
 			}
 		case f.Type().IsRegular():
 			err = copyPrivately(root, source, target)
@@ -107,7 +108,7 @@ func copyTree(ctx context.Context, root *os.Root, from, to, like string) error {
 		if err != nil {
 			return err
 		}
-		control.MatchOwner(target, like)
+		control.MatchOwner(target, ownerDir)
 	}
 	return syncDir(vfs.Default, to)
 }

@@ -71,7 +71,7 @@ type restorer struct {
 	msg    *packet.Publish // their message
 	to     []store.Target
 	sent   []inFlight
-	dup    []*queue // those of to that may have sent it before a crash
+	dup    []*queue // the targets that may have sent the message before a crash
 }
 
 // restored is a session of the dump.
@@ -85,7 +85,8 @@ type restored struct {
 	numbered    bool // its line has told lastID; older dumps do not
 }
 
-// idFor returns the packet identifier for a message whose line has this one, or 0.
+// idFor returns the packet identifier for a restored message: id from its line, or the session's next identifier if id
+// is 0.
 func (s *restored) idFor(id uint16) uint16 {
 	if id == 0 {
 		id = qos.Advance(s.lastID, 1)
@@ -116,7 +117,7 @@ func (r *restorer) run(ctx context.Context, lines func(yield func(line any) erro
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	return cmp.Or(r.pending.wait(0), err) // the former is an error that no single line has caused
+	return cmp.Or(r.pending.wait(0), err) // a write error comes first, because no single line has caused it
 }
 
 // take stores one line.
@@ -183,7 +184,7 @@ func (r *restorer) session(l *SessionLine) error {
 	return nil
 }
 
-// restoreSession sets those fields of a newly claimed session that Claim does not set. It returns nil after an error.
+// restoreSession sets the fields of a newly claimed session that Claim does not set. It returns nil after an error.
 func (e *Engine) restoreSession(l *SessionLine, detached uint32, armed bool) *queue {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -256,7 +257,8 @@ func (r *restorer) queued(l *QueuedLine) error {
 	return nil
 }
 
-// identify makes the message of a line get its packet identifier, and remembers whether it was sent.
+// identify prepares the session to assign the line's packet identifier to its next message, and records whether that
+// message was already sent.
 func (r *restorer) identify(s *restored, l *QueuedLine) {
 	o, sent := s.outbound[l.Message]
 	if sent {
@@ -273,7 +275,8 @@ func (r *restorer) identify(s *restored, l *QueuedLine) {
 	}
 }
 
-// saveIDs writes the records of the sessions again whose numbering their messages have changed. Close commits them.
+// saveIDs rewrites the record of each session that has messages, with its final packet identifier. Close commits the
+// records.
 func (r *restorer) saveIDs() {
 	r.e.mu.Lock()
 	defer r.e.mu.Unlock()
@@ -365,7 +368,8 @@ type pending struct {
 	err   error
 }
 
-// pendingBytes is the limit. Each call counts callCost in addition to its message.
+// pendingBytes limits the unwritten data during a restore. Each call counts as callCost bytes in addition to its
+// message.
 const (
 	pendingBytes = 16 << 20
 	callCost     = 512

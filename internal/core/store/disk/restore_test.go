@@ -60,7 +60,7 @@ func TestRestoreIsTheSame(t *testing.T) {
 			t.Errorf("%s:\n%s\nwant:\n%s", name, got, want)
 		}
 		if n.Missing != 0 || n.Faults != 0 {
-			t.Errorf("%s: %+v", name, n)
+			t.Errorf("%s: restored %+v, want no missing messages and no faults", name, n)
 		}
 		if names, _ := filepath.Glob(filepath.Join(again, "*RESTORING*")); len(names) > 0 {
 			t.Errorf("%v is left", names)
@@ -87,7 +87,7 @@ func TestRestoreOldDump(t *testing.T) {
 	} {
 		dir, _ := restore(t, iotest.OneByteReader(strings.NewReader(changed)))
 		if got := dumped(t, dir); withoutIDs(got) != withoutIDs([]byte(text)) {
-			t.Errorf("%s: %s", name, got)
+			t.Errorf("%s: got the dump\n%s\nwant, apart from identifiers:\n%s", name, got, text)
 		}
 	}
 }
@@ -167,7 +167,7 @@ func TestRestoreInterrupted(t *testing.T) {
 	}
 	_, opened := Open(Options{Dir: killed})
 	_, viewed := OpenView(killed, nil)
-	_, checked := Check(context.Background(), killed, nil, func(f Fault) { t.Errorf("%+v", f) })
+	_, checked := Check(context.Background(), killed, nil, func(f Fault) { t.Errorf("got the fault %+v, want none", f) })
 	_, again := Restore(context.Background(), killed, strings.NewReader(aSession))
 	for _, err := range []error{opened, viewed, checked, again} {
 		if !errors.Is(err, ErrRestoring) {

@@ -52,7 +52,7 @@ func inNewDir(dir string, f func() error) (err error) {
 	if err := f(); err != nil {
 		return err
 	}
-	if err := giveAll(dir, dir); err != nil {
+	if err := chownAll(dir, dir); err != nil {
 		return err
 	}
 	if err := syncDir(vfs.Default, dir); err != nil {
@@ -69,7 +69,8 @@ func exists(in FS, file string) bool {
 	return err == nil
 }
 
-// clean removes the files that were created, restoringName last.
+// clean empties dir after a failed restore, and removes the marker file restoringName last. If made is set, it removes
+// dir too.
 func clean(dir string, made bool) error {
 	names, err := os.ReadDir(dir)
 	for _, x := range names {
@@ -89,9 +90,9 @@ func clean(dir string, made bool) error {
 	return nil
 }
 
-// makeDirs creates a directory and its missing parents with mode 0700. They get the owner of the directory like or, if
-// that is "", of the closest existing parent.
-func makeDirs(dir, like string) error {
+// makeDirs creates a directory and its missing parents with mode 0700. They get the same owner as
+// ownerDir or, if that is empty, as the closest existing parent.
+func makeDirs(dir, ownerDir string) error {
 	var made []string
 	at := filepath.Clean(dir)
 	for ; !exists(vfs.Default, at) && at != filepath.Dir(at); at = filepath.Dir(at) {
@@ -100,21 +101,20 @@ func makeDirs(dir, like string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	if like == "" {
-		like = at
+	if ownerDir == "" {
+		ownerDir = at
 	}
 	for _, x := range made {
-		control.MatchOwner(x, like)
+		control.MatchOwner(x, ownerDir)
 	}
 	return nil
 }
 
-// giveAll gives the files in a directory the owner of the directory like, so that a broker can use files that root has
-// created.
-func giveAll(dir, like string) error {
+// chownAll gives the files in dir the same owner as ownerDir, so that a broker can use files that root has created.
+func chownAll(dir, ownerDir string) error {
 	names, err := os.ReadDir(dir)
 	for _, x := range names {
-		control.MatchOwner(filepath.Join(dir, x.Name()), like)
+		control.MatchOwner(filepath.Join(dir, x.Name()), ownerDir)
 	}
 	return err
 }

@@ -13,15 +13,16 @@ import (
 // Package session decides what a full queue does. This file carries it out. Callers hold the engine's lock, unless a
 // comment says otherwise.
 
-// offer describes a message for all queues.
+// offer describes m for the limit checks. It sets only the fields that are the same for all queues.
 func (q *queue) offer(m *packet.Publish, kind session.Kind) session.Offer {
 	size := int(store.MessageSize(m))
 	return session.Offer{Size: size, Kind: kind, AllFull: q.e.o.Limits.AllFull((*allQueues)(q), size, kind)}
 }
 
-// describe completes an offer.
+// describe sets the fields of o that depend on this queue.
 func (q *queue) describe(o *session.Offer) {
-	o.Absent, o.MaxQueued = q.sink() == nil, q.e.o.Forwards.Room(q.ClientID())
+	o.Absent = q.sink() == nil
+	o.MaxQueued = q.e.o.Forwards.Room(q.ClientID())
 	o.History = o.MaxQueued > 0 && q == q.e.history()
 	if limits := &q.e.o.Limits; limits.Full(q.n(), q.bytes(), o.Size) {
 		messages, bytes := (*allQueues)(q).Fill()
@@ -29,7 +30,7 @@ func (q *queue) describe(o *session.Offer) {
 	}
 }
 
-// refuses returns the error for the publisher of a message, if there is one.
+// refuses returns a *store.QuotaError if the queue limits refuse the offered message.
 func (q *queue) refuses(o session.Offer) error {
 	q.describe(&o)
 	if refused, total := q.e.o.Limits.Refuses(q, o); refused && !q.ended {
@@ -92,7 +93,7 @@ func (q *queue) DropExpired() {
 	q.remove(expired)
 }
 
-// remove finishes queued messages, whose numbers are in order.
+// remove takes the messages with the sorted numbers in gone out of the queue, and marks them as finished.
 func (q *queue) remove(gone []uint64) {
 	for ; len(gone) > 0 && gone[0] == q.waiting(); gone = gone[1:] {
 		q.finish(q.handOut())
@@ -151,7 +152,8 @@ func joinRanges(all []handedOut, queued *backlog) []handedOut {
 	return slices.Clone(joined)
 }
 
-// allQueues implements session.Queues, without the history. If all queues are small, DropOldest takes from this one.
+// allQueues implements session.Queues for all queues except the history. It wraps one queue, from which DropOldest
+// drops if no queue is large.
 type allQueues queue
 
 func (a *allQueues) Fill() (messages, bytes int64) {
@@ -191,7 +193,7 @@ func (a *allQueues) DropOldest() bool {
 	return true
 }
 
-// sweep is DropExpired for a search of all queues.
+// sweep drops the queue's expired messages, and adds its next deadline to Engine.earliest.
 func (q *queue) sweep() {
 	q.DropExpired()
 	if b := q.wait.Load(); b != nil {

@@ -141,8 +141,8 @@ func copyLog(in patchedFS, name string, size int64, num uint32) error {
 	return errors.Join(err, to.Close())
 }
 
-// missingTable returns the name of the table that Pebble misses when it lists its tables, or "". Only the text of the
-// error contains it.
+// missingTable extracts the name of a missing table file from an error of Pebble, or returns "". The name is available
+// only in the error's text.
 func missingTable(err error) string {
 	m := regexp.MustCompile(`file (\d+) \(type sstable\) unknown`).FindStringSubmatch(err.Error())
 	if m == nil {

@@ -123,7 +123,7 @@ func TestDumpDamagedTable(t *testing.T) {
 			t.Errorf("%s: what is in a whole table is missing", name)
 		}
 		if _, got := restore(t, bytes.NewReader(dump)); got.Retained != lines || got.Faults != len(faults) {
-			t.Errorf("%s: restored %+v", name, got)
+			t.Errorf("%s: restored %+v, want %d retained messages and %d faults", name, got, lines, len(faults))
 		}
 	}
 }
@@ -165,7 +165,7 @@ func TestDumpDamagedRecords(t *testing.T) {
 		t.Errorf("%d lines, want %d; %d faults:\n%s", lines, want, len(faults), all)
 	}
 	if _, got := restore(t, bytes.NewReader(dump)); got.Sessions != 2 || got.Faults != 6 || got.Missing == 0 {
-		t.Errorf("restored %+v", got)
+		t.Errorf("restored %+v, want 2 sessions, 6 faults and some missing messages", got)
 	}
 }
 
@@ -253,7 +253,7 @@ func TestDumpDamagedClosedLog(t *testing.T) {
 	}
 	whole, faults := topics(killed)
 	if len(logs) != 2 || faults != 0 {
-		t.Fatalf("%v, %d faults", logs, faults)
+		t.Fatalf("got the logs %v and %d faults, want 2 logs and no fault", logs, faults)
 	}
 	first := all[logs[0]]
 	flipped := bytes.Clone(first)

@@ -191,8 +191,8 @@ func (q *queue) Next(buf []store.Delivery, now uint32) (n int, more bool) {
 	return n, more
 }
 
-// awaitsCommit reports whether a message must not be sent before its commit. The connection's Ready is then called
-// after that. m is nil if it is not in memory. The caller holds mu.
+// awaitsCommit reports whether the message lsn must be committed before it may be sent. If so, it requests the commit,
+// after which the connection's Ready is called. m is the message, or nil if it is not in memory. The caller holds mu.
 func (q *queue) awaitsCommit(lsn uint64, m *packet.Publish) bool {
 	e := q.e
 	if lsn <= e.written || e.err != nil {
@@ -226,7 +226,8 @@ func (q *queue) QueueRetained(name string, t store.Target) bool {
 	if m == nil || q.ended {
 		return false
 	}
-	t.To, t.QoS = q, min(t.QoS, m.QoS())
+	t.To = q
+	t.QoS = min(t.QoS, m.QoS())
 	q.e.queueOne(m, t, session.Unanswered)
 	return true
 }
@@ -434,7 +435,7 @@ func (q *queue) Detach(expiry uint32, armed bool, c store.Completer, tok uint64)
 	return c == nil
 }
 
-// detach is Detach for a caller that holds mu.
+// detach records that the session's connection has ended, and requests a commit. The caller holds mu.
 func (q *queue) detach(expiry uint32, armed bool, c store.Completer, tok uint64) {
 	e := q.e
 	if w := q.w; w != nil {

@@ -49,7 +49,7 @@ func (q *queue) Leave() {
 	q.e.mu.Unlock()
 }
 
-// manyShared is the number of messages from which SetAside keeps a queue.
+// manyShared is how many messages of shared subscriptions a queue must have for SetAside to keep it.
 const manyShared = 4096
 
 // SetAside implements store.Remainder.
@@ -75,7 +75,7 @@ func (q *queue) SetAside(c store.Completer) bool {
 	return true
 }
 
-// HandOn implements store.Engine. The copies and the cursor of from are in the same group.
+// HandOn implements store.Engine. The new copies and the removal from the old session are committed in the same group.
 func (e *Engine) HandOn(from store.Session, moves []store.Move) {
 	e.mu.Lock()
 	defer e.unlock()
@@ -100,7 +100,8 @@ func (e *Engine) HandOn(from store.Session, moves []store.Move) {
 	}
 }
 
-// give finishes the moves that are Done, and those of queued that are still in the queue. The caller holds mu.
+// give removes moved messages from q. queued holds the moves that Next has not returned, by LSN; each is marked Done if
+// its message is still in the queue. The caller holds mu.
 func (q *queue) give(moves []store.Move, queued map[uint64]*store.Move) {
 	var gone []uint64
 	if b := q.wait.Load(); b != nil {

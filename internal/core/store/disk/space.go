@@ -98,10 +98,11 @@ func newSpace(life context.Context, o *Options, failed func(error)) *space {
 	return s
 }
 
-// forgetHits ends the pause that follows an operation which has found the disk full.
+// forgetHits forgets when an operation last found the disk full, so that the store may accept messages again without a
+// delay.
 func (s *space) forgetHits() { s.hit.Store(math.MinInt32 * int64(time.Second)) }
 
-// orPart returns a configured size: def for 0, but at most part; 0 for a negative value.
+// orPart resolves the configured size n. Zero means the default def, capped at part. A negative value means 0.
 func orPart(n, def, part int64) int64 {
 	if n == 0 {
 		return min(def, part)
@@ -184,7 +185,7 @@ func (s *space) refuse(err error) {
 	s.full.Store(true)
 }
 
-// tight reports whether the disk is full, or so nearly full that the history has to leave the rest to others.
+// tight reports whether the disk is full, or so nearly full that no more messages are queued for the history.
 func (s *space) tight() bool {
 	free := s.free.Load()
 	return s.full.Load() || (free >= 0 && free < session.HistoryFloor(s.minFree))
@@ -346,7 +347,8 @@ func (r *roomFS) do(name string, k kind, f func() error) error {
 	return nil
 }
 
-// file opens a file whose writes wait for space, too.
+// file calls open, waiting for disk space if necessary. It wraps a database file so that its writes also wait for
+// space.
 func (r *roomFS) file(name string, k kind, open func() (vfs.File, error)) (f vfs.File, err error) {
 	err = r.do(name, k, func() (err error) { f, err = open(); return err })
 	if err != nil || !r.s.in(name) {
@@ -486,7 +488,8 @@ func (f *roomFile) WriteAt(p []byte, at int64) (n int, err error) {
 	return n, err
 }
 
-// wrote continues a write that failed with err.
+// wrote handles the result err of a write. If the disk was full, it waits for space and calls rest to write the
+// remainder.
 func (f *roomFile) wrote(err error, rest func() error) error {
 	if err != nil && noSpace(err) {
 		err = f.s.retry(f.kind, err, rest)

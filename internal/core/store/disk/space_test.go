@@ -145,7 +145,7 @@ func TestDiskFull(t *testing.T) {
 	mu.Unlock()
 	b := claim(t, e, store.ClaimRequest{ClientID: "b", Expiry: 100})
 	if b.e != nil {
-		t.Errorf("claim: %v", b.e)
+		t.Errorf("claim: got %v, want no error", b.e)
 	}
 	if err := do(t, func(c store.Completer) (bool, error) { return b.s.Subscribe([]store.Sub{{Filter: "t"}}, c, 0), nil }); err != nil {
 		t.Errorf("subscribe: %v", err)
@@ -156,7 +156,7 @@ func TestDiskFull(t *testing.T) {
 		t.Errorf("will: %v", err)
 	}
 	if got := bodies(a.s); !slices.Equal(got, []string{"1", "x", "x"}) {
-		t.Errorf("delivered %q", got)
+		t.Errorf("delivered %q, want [1 x x]", got)
 	}
 	fs.SetLimit(100 << 20)
 	e.awaitState(t, store.Healthy)
@@ -232,10 +232,10 @@ func TestStuck(t *testing.T) {
 		t.Error("the reserve is there")
 	}
 	if err := e.push(t, message(t, "t", "2", 1, false), a.s); err != store.ErrFull {
-		t.Errorf("publish: %v", err)
+		t.Errorf("publish: got %v, want ErrFull", err)
 	}
 	if c := claim(t, e, store.ClaimRequest{ClientID: "b", Expiry: 100}); c.e != store.ErrFull {
-		t.Errorf("claim: %v", c.e)
+		t.Errorf("claim: got %v, want ErrFull", c.e)
 	}
 	if c := claim(t, e, store.ClaimRequest{ClientID: "b"}); c.e != nil {
 		t.Errorf("claim of what is not stored: %v", c.e)
@@ -244,10 +244,10 @@ func TestStuck(t *testing.T) {
 		return a.s.Subscribe([]store.Sub{{Filter: "t"}}, c, 0),
 			nil
 	}); err != store.ErrFull {
-		t.Errorf("subscribe: %v", err)
+		t.Errorf("subscribe: got %v, want ErrFull", err)
 	}
 	if got := bodies(a.s); !slices.Equal(got, []string{"1", "stuck"}) {
-		t.Errorf("delivered %q", got)
+		t.Errorf("delivered %q, want [1 stuck]", got)
 	}
 	released := make(answer, 1)
 	if done := a.s.RecordPubrel(5, released, 0); done {
@@ -317,10 +317,10 @@ func TestSyncFindsNoRoom(t *testing.T) {
 		t.Errorf("publish: %v", err)
 	}
 	if h := e.Stats().State; h != store.Failed {
-		t.Errorf("the state is %v", h)
+		t.Errorf("the state is %v, want failed", h)
 	}
 	if got := bodies(a.s); !slices.Equal(got, []string{"1"}) {
-		t.Errorf("delivered %q", got)
+		t.Errorf("delivered %q, want [1]", got)
 	}
 }
 
@@ -424,10 +424,10 @@ func TestOpenOnAFullDisk(t *testing.T) {
 	fs.SetFree(0)
 	e = openWithLimitedSpace(t, fs, Options{})
 	if h := e.Stats().State; h != store.Full {
-		t.Errorf("the state is %v", h)
+		t.Errorf("the state is %v, want full", h)
 	}
 	if got := bodies(claim(t, e, store.ClaimRequest{ClientID: "a", Expiry: 100}).s); !slices.Equal(got, []string{"1"}) {
-		t.Errorf("delivered %q", got)
+		t.Errorf("delivered %q, want [1]", got)
 	}
 	shut(e)
 	fs.SetFree(0)

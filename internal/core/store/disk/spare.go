@@ -1,17 +1,18 @@
 package disk
 
-// Queues of connected sessions are filled and emptied all the time. They pass their memory on to each other, so that an
-// idle one holds none, and a busy one allocates none.
+// The queues of connected sessions fill and empty all the time. They reuse each other's buffers, so that an idle queue
+// holds no memory, and a busy queue does not allocate.
 
 // spares keeps a few values for reuse.
 type spares[T any] []T
 
 const maxSpares = 128
 
-// take returns the zero value if there is none.
+// take removes and returns a spare value, or returns the zero value if none is left.
 func (s *spares[T]) take() (x T) {
 	if n := len(*s) - 1; n >= 0 {
-		x, (*s)[n], *s = (*s)[n], x, (*s)[:n]
+		x, (*s)[n] = (*s)[n], x // leaves the zero value in the slot
+		*s = (*s)[:n]
 	}
 	return x
 }
@@ -22,7 +23,7 @@ func (s *spares[T]) put(x T) {
 	}
 }
 
-// The largest memory that is passed on: entries of window.handedOut, and bytes of a backlog.
+// The largest buffers that are kept for reuse, in entries of window.handedOut and in bytes of a backlog.
 const (
 	maxSpareWindow  = 256
 	maxSpareBacklog = 256

@@ -117,7 +117,8 @@ func (e *Engine) thin(segments []*segment) error {
 			all[i] = append(all[i], groupRecord{sidOf(key), n, bytes.Clone(v)})
 			return n, inRecord(key, err)
 		}}
-		if err := groups.readUpTo(s.end); err != nil && !pebble.IsCorruptionError(err) { // damage must not stop the others
+		// A damaged segment must not keep the other segments from being thinned out.
+		if err := groups.readUpTo(s.end); err != nil && !pebble.IsCorruptionError(err) {
 			return err
 		}
 	}
@@ -153,7 +154,7 @@ func (e *Engine) thin(segments []*segment) error {
 		}
 		e.mu.Lock()
 		if e.err == nil && s.live > 0 {
-			e.bridge(emptied)
+			e.writeEmptyGroups(emptied)
 		}
 		left := s.bytes * min(kept, s.kept) / s.kept // an estimate
 		e.thinned = append(e.thinned, &segment{first: s.first, end: s.end, bytes: s.bytes - left})
@@ -164,9 +165,9 @@ func (e *Engine) thin(segments []*segment) error {
 	return nil
 }
 
-// bridge writes an empty group for each run of deleted groups. So the next start skips their blocks, which may be
-// damaged. The caller holds mu.
-func (e *Engine) bridge(emptied []span) {
+// writeEmptyGroups writes one empty group in place of each run of deleted groups, so that the next start skips their
+// blocks, which may be damaged. The caller holds mu.
+func (e *Engine) writeEmptyGroups(emptied []span) {
 	for _, r := range emptied {
 		const messages = 0
 		e.open.batch.Set(messageKey(r.first, kindTargets), append(binary.AppendUvarint(nil, r.last-r.first+1), messages), nil)
@@ -207,7 +208,8 @@ func (q *queue) needs(lsn uint64, s *segment, live map[*queue]map[uint64]bool) b
 	return l[lsn]
 }
 
-// eachUnfinished calls f for the messages that are in flight, and for those below end that wait. The caller holds mu.
+// eachUnfinished calls f for each in-flight message, and for each queued message with a number below end. The caller
+// holds mu.
 func (q *queue) eachUnfinished(end uint64, f func(lsn uint64)) {
 	if b := q.wait.Load(); b != nil {
 		for p := b.walk(); p.left > 0; {

@@ -15,18 +15,19 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// A log or a manifest that was removed, cut short or replaced by an older copy looks like one that a crash has ended.
-// So a file of its own says how much of them was synced. It is written after each sync and before anything is
-// acknowledged, but synced only by Close: a power cut can make it say too little, and never too much. It gets its
-// name only when its first content is synced, so a power cut cannot leave it empty or full of null bytes.
+// A log or a manifest that was removed, truncated or replaced by an older copy looks the same as after a crash. So a
+// separate file records how much of each was synced. The file is written after each sync and before anything is
+// acknowledged, but is itself synced only by Close: after a power cut it may understate the sizes, but never overstates
+// them. It is renamed into place only when its first content is synced, so a power cut cannot leave it empty or full of
+// null bytes.
 
-// syncedName is that file. The database ignores it.
+// syncedName is the file that records how much of the manifest and the logs was synced. The database ignores it.
 const syncedName = "synced"
 
-// extent says that so many bytes of the file with a number were synced.
+// extent records that the first Size bytes of the log or manifest with the given Number were synced.
 type extent struct{ Number, Size uint64 }
 
-// extents are the content of the file, followed by a checksum. All numbers are big-endian.
+// extents is the content of the file syncedName, where it is followed by a checksum. All numbers are big-endian.
 type extents struct {
 	Manifest extent
 	Logs     [8]extent // the latest first; the database needs no more than five
@@ -34,7 +35,8 @@ type extents struct {
 
 var errBadChecksum = errors.New("its size or its checksum is wrong")
 
-// readExtents returns zeros if the file does not exist, as in the directories of older releases.
+// readExtents reads the file syncedName. It returns zeros if the file does not exist, as in the directories of older
+// releases.
 func readExtents(in FS, dir string) (x extents, _ error) {
 	f, err := in.Open(in.PathJoin(dir, syncedName))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -71,8 +73,8 @@ func (x *extents) addLog(e extent) {
 	x.Logs[max(i, 0)] = e
 }
 
-// lacks returns an error for the first file that has less than was synced. found has the manifest, and the logs from
-// the number least on, which the database still needs.
+// lacks returns an error for the first file that is missing or shorter than its synced size. found lists the actual
+// sizes: first the manifest, then the logs. least is the number of the first log that the database still needs.
 func (x *extents) lacks(in FS, dir string, found []extent, least uint64) error {
 	short := func(name string, has, had uint64) error {
 		what := fmt.Sprintf("it was cut short, overwritten or replaced by an older copy; %d bytes were written to it", had)
@@ -97,7 +99,7 @@ func (x *extents) lacks(in FS, dir string, found []extent, least uint64) error {
 	return nil
 }
 
-// The names of a manifest, and of the empty file whose name says which one counts.
+// The name prefixes of a manifest, and of the empty marker file whose name identifies the current manifest.
 const (
 	manifestPrefix = "MANIFEST-"
 	manifestMarker = "marker.manifest."
@@ -115,13 +117,13 @@ func fileNumber(name, prefix, suffix string) uint64 {
 	return 0
 }
 
-// recordExtents gives a new copy of a store the file syncedName. All its files must be synced.
+// recordExtents creates the file syncedName in a new copy of a store. All files of the copy must already be synced.
 func recordExtents(in FS, dir string) error {
 	found, err := inspect(dir, in)
 	if err != nil {
 		return err
 	}
-	w := &witness{in: in, dir: dir, extents: extents{Manifest: found.extents[0]}}
+	w := &syncTracker{in: in, dir: dir, extents: extents{Manifest: found.extents[0]}}
 	for _, e := range found.extents[1:] {
 		w.addLog(e)
 	}
@@ -129,8 +131,8 @@ func recordExtents(in FS, dir string) error {
 	return w.close()
 }
 
-// witness keeps the file syncedName up to date.
-type witness struct {
+// syncTracker keeps the file syncedName up to date.
+type syncTracker struct {
 	in  FS
 	dir string
 
@@ -144,8 +146,9 @@ type witness struct {
 	err    error // of the last write
 }
 
-// write writes the file. After a failure it says less than it could, which is safe. The caller holds mu.
-func (w *witness) write() {
+// write saves the extents to the file. After a failure the file understates what was synced, which is safe. The caller
+// holds mu.
+func (w *syncTracker) write() {
 	w.buf = w.encode(w.buf[:0])
 	if !w.intact {
 		w.err = replaceFile(w.in, w.dir, syncedName, w.buf)
@@ -163,7 +166,7 @@ func (w *witness) write() {
 	_, w.err = w.file.WriteAt(w.buf, 0)
 }
 
-func (w *witness) close() error {
+func (w *syncTracker) close() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	f := w.file
@@ -174,14 +177,14 @@ func (w *witness) close() error {
 	return errors.Join(w.err, f.Sync(), f.Close())
 }
 
-func (w *witness) logSynced(e extent) {
+func (w *syncTracker) logSynced(e extent) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.addLog(e)
 	w.write()
 }
 
-func (w *witness) manifestSynced(e extent) {
+func (w *syncTracker) manifestSynced(e extent) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if e.Number != w.Manifest.Number {
@@ -192,8 +195,8 @@ func (w *witness) manifestSynced(e extent) {
 	w.write()
 }
 
-// syncDir syncs the directory. A new manifest counts when that has made its marker durable.
-func (w *witness) syncDir(dir vfs.File) error {
+// syncDir syncs the directory. If that makes the marker of a new manifest durable, it records that manifest as current.
+func (w *syncTracker) syncDir(dir vfs.File) error {
 	w.mu.Lock()
 	marked := w.marked
 	w.mu.Unlock()
@@ -210,38 +213,38 @@ func (w *witness) syncDir(dir vfs.File) error {
 	return nil
 }
 
-// witnessFS tells a witness what the database syncs.
-type witnessFS struct {
+// trackedFS is a file system that reports the database's syncs to a syncTracker.
+type trackedFS struct {
 	vfs.FS
-	w *witness
+	w *syncTracker
 	s *space
 }
 
 // Unwrap implements vfs.FS.
-func (x *witnessFS) Unwrap() vfs.FS { return x.FS }
+func (x *trackedFS) Unwrap() vfs.FS { return x.FS }
 
 // Create implements vfs.FS.
-func (x *witnessFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+func (x *trackedFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := x.FS.Create(name, c)
 	return x.watch(name, f, err)
 }
 
 // ReuseForWrite implements vfs.FS.
-func (x *witnessFS) ReuseForWrite(old, name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+func (x *trackedFS) ReuseForWrite(old, name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := x.FS.ReuseForWrite(old, name, c)
 	return x.watch(name, f, err)
 }
 
-func (x *witnessFS) watch(name string, f vfs.File, err error) (vfs.File, error) {
+func (x *trackedFS) watch(name string, f vfs.File, err error) (vfs.File, error) {
 	if err != nil || !x.s.in(name) {
 		return f, err
 	}
 	base := x.PathBase(name)
 	if n := fileNumber(base, "", ".log"); n > 0 {
-		return &witnessFile{f, extent{Number: n}, x.w.logSynced}, nil
+		return &trackedFile{f, extent{Number: n}, x.w.logSynced}, nil
 	}
 	if n := fileNumber(base, manifestPrefix, ""); n > 0 {
-		return &witnessFile{f, extent{Number: n}, x.w.manifestSynced}, nil
+		return &trackedFile{f, extent{Number: n}, x.w.manifestSynced}, nil
 	}
 	if strings.HasPrefix(base, manifestMarker) {
 		x.w.mu.Lock()
@@ -252,43 +255,44 @@ func (x *witnessFS) watch(name string, f vfs.File, err error) (vfs.File, error) 
 }
 
 // OpenDir implements vfs.FS.
-func (x *witnessFS) OpenDir(name string) (vfs.File, error) {
+func (x *trackedFS) OpenDir(name string) (vfs.File, error) {
 	f, err := x.FS.OpenDir(name)
 	if err != nil || !x.s.in(x.PathJoin(name, "x")) {
 		return f, err
 	}
-	return witnessDir{f, x.w}, nil
+	return trackedDir{f, x.w}, nil
 }
 
-type witnessDir struct {
+type trackedDir struct {
 	vfs.File
-	w *witness
+	w *syncTracker
 }
 
 // Sync implements vfs.File.
-func (d witnessDir) Sync() error { return d.w.syncDir(d.File) }
+func (d trackedDir) Sync() error { return d.w.syncDir(d.File) }
 
-// witnessFile is a log or a manifest. One goroutine at a time writes and syncs it.
-type witnessFile struct {
+// trackedFile is a log or a manifest that reports its size after each sync. One goroutine at a time writes and syncs
+// it.
+type trackedFile struct {
 	vfs.File
 	written extent
 	synced  func(extent)
 }
 
 // Write implements vfs.File.
-func (f *witnessFile) Write(p []byte) (int, error) {
+func (f *trackedFile) Write(p []byte) (int, error) {
 	n, err := f.File.Write(p)
 	f.written.Size += uint64(n)
 	return n, err
 }
 
 // Sync implements vfs.File.
-func (f *witnessFile) Sync() error { return f.report(f.File.Sync()) }
+func (f *trackedFile) Sync() error { return f.report(f.File.Sync()) }
 
 // SyncData implements vfs.File.
-func (f *witnessFile) SyncData() error { return f.report(f.File.SyncData()) }
+func (f *trackedFile) SyncData() error { return f.report(f.File.SyncData()) }
 
-func (f *witnessFile) report(err error) error {
+func (f *trackedFile) report(err error) error {
 	if err == nil {
 		f.synced(f.written)
 	}

@@ -52,7 +52,8 @@ func (e *Engine) tidy(now time.Time) {
 	if e.err != nil || e.stuck() || (!full && now.Sub(e.busy) < idleAfter) {
 		return
 	}
-	if n, next := len(e.segments), e.open.first; n > 0 {
+	if n := len(e.segments); n > 0 {
+		next := e.open.first
 		s := e.segments[n-1]
 		unused := s.live == 0 && (full || s.bytes >= tidyLeast)
 		sparse := full && s.bytes >= tidyLeast && s.live < s.sparseBelow(next) // only a closed segment is thinned out

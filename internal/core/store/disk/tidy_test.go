@@ -78,7 +78,7 @@ func TestSegmentSize(t *testing.T) {
 		return len(e.segments)
 	}
 	if n := segments(); n < 3 || n > 4 {
-		t.Errorf("%d segments", n)
+		t.Errorf("got %d segments, want 3 or 4", n)
 	}
 	shut(e)
 	if e, err = Open(Options{Dir: dir}); err != nil {

@@ -35,7 +35,7 @@ type View struct {
 type viewedSession struct {
 	id       string
 	cursor   uint64              // all messages up to this one are finished
-	finished []span              // and those in these ranges
+	finished []span              // ranges of finished messages after the cursor
 	out      map[uint64]recorded // messages in flight, by number
 	ids      numbering
 	n        int
@@ -91,7 +91,9 @@ func openView(dir string, in FS, damaged bool) (v *View, err error) {
 	}
 	// Pebble ignores what is reported here, and reads the rest.
 	found, damage := inspect(dir, in)
-	v.torn, v.damage, v.harmless = found.torn, damage, found.harmless()
+	v.torn = found.torn
+	v.damage = damage
+	v.harmless = found.harmless()
 	v.cache = pebble.NewCache(16 << 20)
 	defer func() {
 		if err != nil {
@@ -134,7 +136,7 @@ func (v *View) openDB(in FS, damaged bool) (*pebble.DB, error) {
 // otherwise.
 func (v *View) Damage() error { return v.damage }
 
-// discardLog discards the log of Pebble, which also returns its errors.
+// discardLog discards Pebble's log messages. Nothing is lost, because Pebble also returns the errors that it logs.
 type discardLog struct{}
 
 func (discardLog) Infof(string, ...any)  {}
@@ -152,7 +154,7 @@ func (v *View) Close() error {
 	return errors.Join(v.db.Close(), v.lock.Close())
 }
 
-// each calls f for all records with a prefix, and bad for those for which f returns an error.
+// each calls f for all records with a prefix. If f returns an error, each passes it to bad and continues.
 func (v *View) each(ctx context.Context, prefix byte, f func(key, val []byte) error, bad func(key []byte, err error)) error {
 	return eachRecord(v.db, withPrefix(prefix), func(key, val []byte) error {
 		if err := f(key, val); err != nil && ctx.Err() == nil { // an interrupted load leaves sessions out
@@ -231,7 +233,8 @@ func (v *View) count(ctx context.Context, bad func(key []byte, err error)) error
 			return 0, ctx.Err()
 		}
 		n, err := eachTarget(val, func(place uint64, size uint32, sid uint64, h deliveryOpts) {
-			if s, lsn := v.sessions[sid], sidOf(key)+place; s != nil && !s.done(lsn) {
+			lsn := sidOf(key) + place
+			if s := v.sessions[sid]; s != nil && !s.done(lsn) {
 				s.ids.follow(lsn, h.idAt(lsn))
 				s.n++
 				s.bytes += int64(size)

@@ -25,7 +25,7 @@ import (
 // expectNoFaults checks that a store has no faults.
 func expectNoFaults(t testing.TB, dir string, in FS) Summary {
 	t.Helper()
-	sum, err := Check(context.Background(), dir, in, func(f Fault) { t.Errorf("%+v", f) })
+	sum, err := Check(context.Background(), dir, in, func(f Fault) { t.Errorf("got the fault %+v, want none", f) })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -130,7 +130,7 @@ func TestInspectionChangesNothing(t *testing.T) {
 		}
 		if sum.Sessions != 2 || sum.Subscriptions != 2 || sum.Messages != 300 || sum.Queued != 598 ||
 			sum.Inbound != 3 || sum.Outbound != 2 || sum.Retained != 1 {
-			t.Errorf("%+v", sum)
+			t.Errorf("got %+v, want 2 sessions, 2 subscriptions, 300 messages, 598 queued, 3 inbound, 2 outbound and 1 retained", sum)
 		}
 		v, err := OpenView(dir, nil)
 		if err != nil {
@@ -149,7 +149,7 @@ func TestInspectionChangesNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		if after := hashes(t, dir); after != before {
-			t.Errorf("before:\n%s\nafter:\n%s", before, after)
+			t.Errorf("the files have changed: got the hashes\n%s\nwant:\n%s", after, before)
 		}
 		if copied := expectNoFaults(t, to, nil); copied != sum {
 			t.Errorf("the copy has %+v, want %+v", copied, sum)
@@ -182,7 +182,7 @@ func TestDump(t *testing.T) {
 	}
 	sessions := lines(Parts{Sessions: true})
 	if len(sessions) != 2 {
-		t.Fatal(sessions)
+		t.Fatalf("got the session lines %q, want 2", sessions)
 	}
 	for _, want := range []string{
 		`"type":"session","client_id":"a"`, `"expiry":100`, `"delay":5,"armed":true`, `"topic":"will"`, `{"filter":"t/#","id":7,"qos":1}`,
@@ -193,26 +193,26 @@ func TestDump(t *testing.T) {
 		}
 	}
 	if !strings.Contains(sessions[1], `"inbound":[1,2,3]`) || !strings.Contains(sessions[1], `"subscriptions":[]`) {
-		t.Error(sessions[1])
+		t.Errorf("got %s, want the inbound identifiers 1, 2 and 3, and no subscriptions", sessions[1])
 	}
 	queue := lines(Parts{Queues: true, ClientID: "b"})
 	if len(queue) != 300 {
-		t.Fatalf("%d lines", len(queue))
+		t.Fatalf("got %d lines for the queue of b, want 300", len(queue))
 	}
 	for i, l := range queue {
 		if !strings.Contains(l, fmt.Sprintf(`"topic":"t/%d","qos":2,`, i)) ||
 			!strings.Contains(l, `"delivery_qos":1`) || !strings.Contains(l, `"payload":"payload"`) {
-			t.Fatal(i, l)
+			t.Fatalf("line %d is %s, want topic t/%d, QoS 2, delivery QoS 1 and the payload \"payload\"", i, l, i)
 		}
 	}
 	if all := lines(Parts{Queues: true}); len(all) != 598 {
-		t.Errorf("%d lines", len(all))
+		t.Errorf("got %d lines for all queues, want 598", len(all))
 	}
 	if r := lines(Parts{Retained: true}); len(r) != 1 || !strings.Contains(r[0], `"payload_base64":"//4="`) {
-		t.Error(r)
+		t.Errorf("got the retained lines %q, want one with the base64 payload //4=", r)
 	}
 	if all := lines(Parts{Sessions: true, Queues: true, Retained: true}); len(all) != 2+598+1 {
-		t.Errorf("%d lines", len(all))
+		t.Errorf("got %d lines in all, want %d", len(all), 2+598+1)
 	}
 }
 
@@ -326,7 +326,7 @@ func TestCheckFindsDamagedLogs(t *testing.T) {
 		}
 		files, _ := filepath.Glob(filepath.Join(killed, pattern))
 		if len(files) == 0 {
-			t.Fatal(pattern)
+			t.Fatalf("no file matches %s, want at least one", pattern)
 		}
 		name := files[len(files)-1]
 		content, err := os.ReadFile(name)
@@ -338,7 +338,7 @@ func TestCheckFindsDamagedLogs(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := faults(t, killed); !strings.Contains(got, filepath.Base(name)+" : at offset ") {
-			t.Errorf("%s: %s", pattern, got)
+			t.Errorf("%s: got the faults %s, want one with an offset in %s", pattern, got, filepath.Base(name))
 		}
 	}
 	shut(e)
@@ -356,7 +356,7 @@ func TestNoView(t *testing.T) {
 	shut(n)
 	for dir, want := range map[string]error{empty: ErrNoStore, filepath.Join(empty, "gone"): ErrNoStore,
 		used: new(InUseError), newer: new(FormatError)} {
-		_, err := Check(context.Background(), dir, nil, func(f Fault) { t.Errorf("%+v", f) })
+		_, err := Check(context.Background(), dir, nil, func(f Fault) { t.Errorf("got the fault %+v, want none", f) })
 		switch want.(type) {
 		case *InUseError:
 			want = new(InUseError)

@@ -229,7 +229,8 @@ func (e *Engine) Claim(r store.ClaimRequest, s store.Sink) {
 	}
 }
 
-// LastClient implements store.ClientKeeper. Each session has begun with a connection, so its owner is not needed.
+// LastClient implements store.ClientKeeper. owner is always empty: every session in memory began with a connection, so
+// the last Connection is known and is enough.
 func (e *Engine) LastClient(clientID string) (owner string, last store.Connection, ok bool) {
 	e.mu.Lock()
 	q := e.sessions[clientID]

@@ -84,7 +84,7 @@ func TestOnDrop(t *testing.T) {
 	e.Publish(message(t, "first", 1), to, store.Inbound{}, nil, 0)
 	e.Publish(late, to, store.Inbound{}, nil, 0)
 	if n, more := sink.s.Next(make([]store.Delivery, 2), 100); n != 0 || more {
-		t.Errorf("Next: %d %v", n, more)
+		t.Errorf("Next returned %d, %v; want 0, false", n, more)
 	}
 	if want := fmt.Sprint([]string{"a first 0", "a late 1"}); fmt.Sprint(got) != want {
 		t.Errorf("told of %v, want %v", got, want)

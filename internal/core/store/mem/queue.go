@@ -67,13 +67,13 @@ func (q *queue) unlock() {
 	}
 }
 
-// Fill implements session.Queue. The caller holds the lock, as for the next two.
+// Fill implements session.Queue. The caller holds the lock.
 func (q *queue) Fill() (messages, bytes int) { return q.n(), q.bytes }
 
-// DropOldest implements session.Queue.
+// DropOldest implements session.Queue. The caller holds the lock.
 func (q *queue) DropOldest() { q.lost = append(q.lost, loss{q.pop().Msg, store.QueueFull}) }
 
-// DropExpired implements session.Queue.
+// DropExpired implements session.Queue. The caller holds the lock.
 func (q *queue) DropExpired() {
 	now := q.e.o.Now()
 	if !q.earliest.Reset(now) {
@@ -87,7 +87,7 @@ func (q *queue) DropExpired() {
 	})
 }
 
-// allQueues implements session.Queues. If all queues are small, DropOldest takes from this one.
+// allQueues implements session.Queues. It wraps one queue, from which DropOldest drops if no queue is large.
 type allQueues queue
 
 func (a *allQueues) Fill() (messages, bytes int64) { return a.e.queued.Load(), a.e.queuedBytes.Load() }
@@ -110,22 +110,24 @@ func (a *allQueues) DropOldest() bool {
 	return true
 }
 
-// offer describes a message for all queues. The caller must not hold the lock of one.
+// offer describes m for the limit checks. It sets only the fields that are the same for all queues. The caller must not
+// hold any queue's lock.
 func (q *queue) offer(m *packet.Publish, kind session.Kind) session.Offer {
 	size := int(store.MessageSize(m))
 	return session.Offer{Size: size, Kind: kind, AllFull: q.e.o.Limits.AllFull((*allQueues)(q), size, kind)}
 }
 
-// describe completes an offer. The caller holds the lock.
+// describe returns o with the fields set that depend on this queue. The caller holds the lock.
 func (q *queue) describe(o session.Offer) session.Offer {
-	o.Absent, o.MaxQueued = q.sink == nil, q.e.o.Forwards.Room(q.id)
+	o.Absent = q.sink == nil
+	o.MaxQueued = q.e.o.Forwards.Room(q.id)
 	if limits := &q.e.o.Limits; limits.Full(q.n(), q.bytes, o.Size) {
 		o.Free = limits.WithinTotals(q.e.freeBurstRoom(), q.e.queued.Load(), q.e.queuedBytes.Load())
 	}
 	return o
 }
 
-// refuses returns the error for the publisher of a message, if there is one.
+// refuses returns a *store.QuotaError if the queue limits refuse the offered message.
 func (q *queue) refuses(o session.Offer) error {
 	q.mu.Lock()
 	defer q.unlock()
@@ -148,7 +150,8 @@ func (q *queue) QueueRetained(name string, t store.Target) bool {
 		q.unlock()
 		return false
 	}
-	t.QoS, o.Size = min(t.QoS, m.QoS()), int(store.MessageSize(m))
+	t.QoS = min(t.QoS, m.QoS())
+	o.Size = int(store.MessageSize(m))
 	q.putAndUnlock(m, &t, o)
 	return true
 }
@@ -199,7 +202,7 @@ func (q *queue) nextID(level packet.QoS) uint16 {
 	return q.lastID
 }
 
-// count follows a change of items: m was added if messages is +1, and removed if it is -1.
+// count updates the counters after m was added to items (messages is 1) or removed from it (messages is -1).
 func (q *queue) count(messages int, m *packet.Publish) {
 	e := q.e
 	before := store.ExcessOf(&e.o.Limits, q.id, q.n()-messages, q.bytes)
@@ -219,8 +222,8 @@ func (q *queue) count(messages int, m *packet.Publish) {
 	e.largest.Update(q, was, store.QueueWeight(q.n(), q.bytes, after))
 }
 
-// remove calls classify for the messages in order, until it returns last, and removes those that are gone. The caller
-// holds the lock.
+// remove calls classify for each queued message in order, and removes the message if gone is true. It stops when last
+// is true. The caller holds the lock.
 func (q *queue) remove(classify func(*store.Delivery) (gone, last bool)) {
 	var kept, removed []store.Delivery
 	for i, last := q.head, false; i < len(q.items) && !last; i++ {
@@ -360,7 +363,9 @@ func (q *queue) Subscribe([]store.Sub, store.Completer, uint64) bool { return tr
 
 // Identify implements store.Session.
 func (q *queue) Identify(c store.Connection) {
-	c.Address, c.UserID = "", "" // so that the sessions of a user share the rest
+	// Without these fields, the sessions of one user can share an interned Connection.
+	c.Address = ""
+	c.UserID = ""
 	q.mu.Lock()
 	q.client = unique.Make(c)
 	q.mu.Unlock()

@@ -13,8 +13,8 @@ import (
 
 func (e *Engine) filters() bool { return e.o.Filters != nil && e.writes(plainFormat) && e.o.Filters() }
 
-// forbidden returns the numbers of those sessions whose clients may not read a message, in order. sessions is called
-// with the lock.
+// forbidden returns the sorted numbers of the sessions whose clients may not read m. The function sessions supplies the
+// sessions to check, and is called with e.mu held.
 func (e *Engine) forbidden(m *packet.Publish, sessions func(*state) []*session) (numbers []uint64) {
 	if !e.filters() {
 		return nil
@@ -37,7 +37,7 @@ func (e *Engine) forbidden(m *packet.Publish, sessions func(*state) []*session) 
 	return slices.Compact(numbers)
 }
 
-// asReader returns nil if it is not known who the client is.
+// asReader returns the client's identity for the access rules, or nil if its last connection is not known.
 func (s *session) asReader() *store.Reader {
 	if s.reader == nil && s.connection != (store.Connection{}) {
 		s.reader = &store.Reader{ClientID: s.clientID, Connection: s.connection, Session: s.number}
@@ -45,7 +45,7 @@ func (s *session) asReader() *store.Reader {
 	return s.reader
 }
 
-// candidates returns the sessions that a message may be queued or chosen for.
+// candidates returns the sessions that m could be queued for, including all members of matching shared subscriptions.
 func (st *state) candidates(m *packet.Publish) (all []*session) {
 	for _, sub := range st.matches.Find(m.Topic()).Subs {
 		if g := sub.To.group; g != nil {
@@ -77,7 +77,8 @@ func (e *Engine) SubscribersElsewhere(m *packet.Publish, f func(store.Subscriber
 		case s.ended:
 			continue
 		case s.node == nil:
-			x.Name, x.Misses = s.clientID, !sub.Queues(uint8(m.QoS()), m.Retain(), st.rules.QueueQoS0)
+			x.Name = s.clientID
+			x.Misses = !sub.Queues(uint8(m.QoS()), m.Retain(), st.rules.QueueQoS0)
 		case s.node.name != st.self:
 			x.Name = s.clientID
 			x.Node = s.node.name
@@ -90,15 +91,16 @@ func (e *Engine) SubscribersElsewhere(m *packet.Publish, f func(store.Subscriber
 	}
 }
 
-// unchecked is a presence message that the state has queued for an absent client, without the access rules. Before
-// format 7 it is a will.
+// unchecked is a message that the state has queued for an absent client without checking the access rules. It is a
+// presence message or, before format 7, a will.
 type unchecked struct {
 	session *session
 	serial  uint64
 	msg     *packet.Publish
 }
 
-// noteUnchecked lets the node of the block check a will that was just given to st.targets.
+// noteUnchecked records that a will or presence message was just queued for st.targets without an access check. The
+// node that wrote the current block makes that check afterwards.
 func (st *state) noteUnchecked(will *packet.Publish) {
 	if i, found := slices.BinarySearchFunc(st.broadcasts, st.serial, bySerial); found {
 		st.broadcasts[i].unchecked = true
@@ -117,9 +119,10 @@ func (st *state) noteUnchecked(will *packet.Publish) {
 	}
 }
 
-// check withdraws the wills that their clients may not read. Before Recover it only remembers them, because the
-// access rules may depend on the catalog.
-func (e *Engine) check(wills []unchecked) {
+// withdrawForbidden checks queued wills and presence messages against the access rules, and withdraws them from clients
+// that may not read them. Before Recover it only saves them for later, because the access rules may depend on the
+// catalog.
+func (e *Engine) withdrawForbidden(wills []unchecked) {
 	if len(wills) == 0 {
 		return
 	}

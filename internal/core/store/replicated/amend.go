@@ -6,8 +6,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// Amend implements store.Cluster. One record does all of it. A session that was claimed for the change would count as
-// connected meanwhile, and its full queue would drop the messages that it has to refuse.
+// Amend implements store.Cluster. It makes the change with a single record instead of claiming the session. A claimed
+// session would count as connected, and its full queue would then drop messages that it should refuse.
 func (e *Engine) Amend(a store.Amendment) error {
 	ctx, cancel := context.WithTimeout(e.life, callTime)
 	defer cancel()

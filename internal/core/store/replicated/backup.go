@@ -31,7 +31,8 @@ var (
 	errIncomplete = errors.New("some messages are on their way to their queues")
 )
 
-// Dump yields the lines for disk.Import. They have everything that any node has acknowledged before the call.
+// Dump yields the cluster's contents as lines for disk.Import. The dump includes everything that any node acknowledged
+// before the call.
 func (e *Engine) Dump(ctx context.Context, yield func(line any) error) (err error) {
 	e.dumping.RLock() // after Close, the call below fails
 	defer e.dumping.RUnlock()
@@ -41,7 +42,8 @@ func (e *Engine) Dump(ctx context.Context, yield func(line any) error) (err erro
 
 	short, end := context.WithTimeout(ctx, callTime)
 	defer end()
-	if err := e.call(short, record{kind: kindRelayed}); err != nil { // it changes nothing, but follows all that is committed
+	// This record changes nothing. Once it is applied, so is everything that was committed before it.
+	if err := e.call(short, record{kind: kindRelayed}); err != nil {
 		return err
 	}
 	snapshot, err := e.completeSnapshot(ctx)
@@ -82,8 +84,9 @@ func (e *Engine) completeSnapshot(ctx context.Context) (*pebble.Snapshot, error)
 	}
 }
 
-// checkComplete returns errIncomplete if a database has a broadcast up to a serial, or messages that the end of a
-// session has yet to hand on.
+// checkComplete returns errIncomplete if some messages in db have not reached their queues yet. That is the case if a
+// broadcast with a serial up to the given one is pending, or if an ended session still has to pass messages to other
+// members of a shared subscription.
 func checkComplete(db pebble.Reader, serial uint64) error {
 	head, err := readHead(db)
 	if err != nil {
@@ -94,19 +97,21 @@ func checkComplete(db pebble.Reader, serial uint64) error {
 	return eachRowBetween(db, key(keyBroadcast, ""), key(keyBroadcast, "", serial+1), func(_, _ []byte) error { return errIncomplete })
 }
 
-// Extent says how far the dump of a stopped node reaches.
+// Extent says how much of the log the dump of a stopped node covers.
 type Extent struct {
 	Position uint64    // of its last block
 	Time     time.Time // when that was written; zero: unknown
 	LogFault error     // why blocks that the node may have stored are missing, or nil
 }
 
-// ReadLog calls apply for the blocks after a position that a stopped node has stored.
+// ReadLog reads the log files of a stopped node, and calls apply for each block after the given position.
 type ReadLog func(after uint64, apply func(position uint64, block []byte) error) error
 
-// DumpStopped is Dump for a copy of the database of a stopped node. It first applies the rest of the log to that copy.
+// DumpStopped yields the contents of a stopped node as lines for disk.Import. o.Dir must hold a copy of the node's
+// database, because DumpStopped first applies the rest of the log to it.
 func DumpStopped(ctx context.Context, o Options, node string, readLog ReadLog, yield func(line any) error) (x Extent, err error) {
-	o.Logger, o.Now = slog.New(slog.DiscardHandler), clock.New().Now
+	o.Logger = slog.New(slog.DiscardHandler)
+	o.Now = clock.New().Now
 	e := &Engine{o: o}
 	e.life, e.stop = context.WithCancelCause(ctx)
 	defer e.stop(errClosed)
@@ -146,7 +151,8 @@ func DumpStopped(ctx context.Context, o Options, node string, readLog ReadLog, y
 	return x, dump(e.life, e.db, node, cmp.Or(x.Time, time.Now()), yield) // if the time is unknown, nothing expires early
 }
 
-// noNetwork has what an Engine needs to load its state. It has no name, so no block is its own.
+// noNetwork is a stub Network that is just enough for an Engine to load its state. Its node name is empty, so the
+// engine treats every block as coming from another node.
 type noNetwork struct {
 	Network
 	logID string
@@ -155,7 +161,7 @@ type noNetwork struct {
 func (n noNetwork) LogID() string { return n.logID }
 func (noNetwork) Name() string    { return "" }
 
-// readHead returns a state that has only the head of a database, whichever cluster that belongs to.
+// readHead returns a state filled only from the head row of db. It does not check which cluster db belongs to.
 func readHead(db pebble.Reader) (*state, error) {
 	row, closer, err := db.Get(key(keyHead, ""))
 	if errors.Is(err, pebble.ErrNotFound) {
@@ -172,7 +178,7 @@ func readHead(db pebble.Reader) (*state, error) {
 	return st, errors.Join(c.finish(), closer.Close())
 }
 
-// dumper makes one dump.
+// dumper holds the state of a dump in progress.
 type dumper struct {
 	ctx    context.Context
 	yield  func(line any) error
@@ -225,7 +231,7 @@ func (d *dumper) emit(line any) error {
 
 func (d *dumper) second(at int64) int64 { return max(1, (at+d.offset)/1000) }
 
-// message reads a message. Its time is that of the wall clock.
+// message reads a message from the database, and converts its time of arrival to wall-clock time.
 func (d *dumper) message(serial uint64) (*packet.Publish, error) {
 	k := key(keyMessage, "", serial)
 	if !d.messages.SeekGE(k) || !bytes.Equal(d.messages.Key(), k) {
@@ -241,7 +247,8 @@ func (d *dumper) message(serial uint64) (*packet.Publish, error) {
 	return m.publish, nil
 }
 
-// sessions yields all sessions. A due will joins the session of its client, or else gets one that ends at the start.
+// sessions yields all sessions. A will that is due is attached to its client's session. If the client has no session,
+// the will gets a new session that ends as soon as the restored broker starts.
 func (d *dumper) sessions(db pebble.Reader) error {
 	due := &d.loader.wills
 	err := eachRowWith(db, string(keyDueWill), d.loader.row)
@@ -256,7 +263,8 @@ func (d *dumper) sessions(db pebble.Reader) error {
 			return fmt.Errorf("session %x: %w", k, store.ErrDamaged)
 		}
 		s.number = binary.BigEndian.Uint64(k[1:])
-		if w := due.byClient[s.clientID]; w != nil && !s.ended { // another will would be that of a CONNECT without an answer
+		// If the session has a will of its own, that will comes from a CONNECT that has not been answered.
+		if w := due.byClient[s.clientID]; w != nil && !s.ended {
 			s.will = w.will
 			due.remove(w)
 		}
@@ -276,7 +284,7 @@ func (d *dumper) session(s *session) error {
 	case s.ended:
 		return nil
 	case !s.isForward():
-	case s.clientID == store.HistoryOf(d.node): // it has what the files of that history lack
+	case s.clientID == store.HistoryOf(d.node): // its queue has the messages that this node's history files lack
 		s.clientID = store.HistoryID
 	case s.clientID == store.HistoryID: // an older release has left it from the time before the cluster
 		s.clientID = store.HistoryOf("")
@@ -298,7 +306,8 @@ func (d *dumper) session(s *session) error {
 	}
 	out := s.outbounds()
 	for i, o := range out {
-		if f := s.inflight[o.LSN]; o.PubrecSeen || f.qos > 0 { // an older release has recorded those of forwards, too
+		// Older releases also recorded the QoS 0 messages of forwards. They get no outbound line.
+		if f := s.inflight[o.LSN]; o.PubrecSeen || f.qos > 0 {
 			number := d.number + 1 + uint64(i)
 			line.Outbound = append(line.Outbound, disk.OutboundLine{ID: o.ID, Message: number, Recorded: o.PubrecSeen})
 		}
@@ -319,7 +328,8 @@ func (d *dumper) sessionLine(s *session) (*disk.SessionLine, error) {
 	if s.connection != (store.Connection{}) {
 		line.Connection = (*disk.ConnectionLine)(&s.connection)
 	}
-	if w, c := s.will, &s.connection; w != nil {
+	if w := s.will; w != nil {
+		c := &s.connection
 		w.Msg.At = uint32(d.second(s.since))
 		line.Will = &disk.WillLine{
 			MessageLine: disk.MessageLine{Made: w.Msg}, Delay: w.Delay, Armed: s.node == nil,
@@ -339,8 +349,8 @@ func (d *dumper) sessionLine(s *session) (*disk.SessionLine, error) {
 	return line, d.subscriptions.Error()
 }
 
-// inFlight yields a message in flight. After its PUBREC a node has only the packet identifier, but a single broker
-// keeps that with a message, which it never sends.
+// inFlight yields a message in flight. After the PUBREC a cluster keeps only the packet identifier. A single broker
+// stores every identifier with a message, so inFlight then yields a placeholder, which is never sent.
 func (d *dumper) inFlight(clientID string, e entry) (err error) {
 	var p *packet.Publish
 	if e.message != nil {
@@ -372,8 +382,9 @@ func (d *dumper) queued(clientID string, p *packet.Publish, o deliveryOptions, i
 	return d.emit(line)
 }
 
-// mergeQueues yields all queues together, oldest message first, so that a message for many sessions is stored once.
-// Each queue keeps its order. A message that a queue has out of turn, such as a retained one, is stored again.
+// mergeQueues yields the messages of all queues, oldest first, so that a message for many sessions is stored once. Each
+// queue keeps its order. If a queue holds an older message behind newer ones, as it may with a retained message, that
+// message is stored again.
 func (d *dumper) mergeQueues() (err error) {
 	heap.Init(&d.queues)
 	var p *packet.Publish
@@ -406,9 +417,9 @@ type queueCursor struct {
 	first       entry  // it has no message at the end of the queue
 	serial      uint64 // of first
 	resendBelow uint64 // see session
-	rest        []byte // of its page
-	nextPage    []byte // the first key that the next one can have
-	number      uint64 // that the entry before has in the dump
+	rest        []byte // the unread part of the current page
+	nextPage    []byte // the lowest key that the next page can have
+	number      uint64 // the message number of the previous entry in the dump
 }
 
 func (d *dumper) advance(q *queueCursor) error {
@@ -417,7 +428,8 @@ func (d *dumper) advance(q *queueCursor) error {
 		if !d.pages.SeekGE(q.nextPage) || !bytes.HasPrefix(d.pages.Key(), q.nextPage[:9]) {
 			return d.pages.Error()
 		}
-		q.rest, q.nextPage = slices.Clone(d.pages.Value()), append(slices.Clone(d.pages.Key()), 0)
+		q.rest = slices.Clone(d.pages.Value())
+		q.nextPage = append(slices.Clone(d.pages.Key()), 0)
 	}
 	c := reader(q.rest)
 	number(c, &q.serial)

@@ -15,14 +15,14 @@ import (
 const (
 	// barrierTime is how long a SUBACK waits for a node that is alive, but behind.
 	barrierTime = 3 * time.Second
-	// disregardFor is for how many milliseconds no SUBACK waits for a node that was too slow.
+	// disregardFor is how long, in milliseconds, SUBACKs stop waiting for a node that was too slow.
 	disregardFor = 30_000
 )
 
 var errBehind = errors.New("the node has not reached that position")
 
-// barrier holds back the results of new subscriptions until the other nodes know them. Each node decides by its own
-// state where a QoS 0 message goes, and a client expects all that are published after its SUBACK. Changes of the
+// barrier delays the completion of new subscriptions until the other nodes have applied them. Each node routes QoS 0
+// messages by its own state, and a client expects every message that is published after its SUBACK. Changes of the
 // catalog wait in the same way.
 type barrier struct {
 	wake chan struct{} // buffered, for one wake-up

@@ -10,24 +10,27 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Pebble writes a row to its log, to a table, and again with each compaction. New messages follow all that it has, so a
-// checkpoint with many of them writes a finished table instead, which Pebble only links. So does their index.
+// Pebble writes a row to its log, then to a table, and again with each compaction. The keys of new messages sort after
+// all stored messages, so a checkpoint with many new messages writes a finished table instead, which Pebble only links.
+// The same is done for their index rows.
 //
-// The head follows in a batch, and makes the tables part of the state. Until then no snapshot is taken, and after a
+// The head row follows in a batch, and makes the tables part of the state. Until then no snapshot is taken, and after a
 // crash dropUnsaved removes their rows.
 
-// minBulk is the size of new messages from which they get a table. Smaller tables would become too many.
+// minBulk is the least number of bytes of new messages that a checkpoint writes as a separate table. A lower threshold
+// would create too many small tables.
 const minBulk = 1 << 20
 
-// bulk has rows whose keys are a prefix and a serial, in ascending order.
+// bulk collects rows for a table that Pebble ingests as a whole. Each key is a prefix followed by a serial, and the
+// serials ascend.
 type bulk struct {
 	file string // of its table, in the folder of the database
 	last uint64 // the highest serial of the database and of the rows
 	rows codec
 }
 
-// takes adds a row, unless it would not be the last of its kind.
-func (b *bulk) takes(key, value []byte) bool {
+// tryAdd appends a row and returns true, unless the row's serial is not above b.last.
+func (b *bulk) tryAdd(key, value []byte) bool {
 	serial := binary.BigEndian.Uint64(key[len(key)-8:])
 	if serial <= b.last {
 		return false
@@ -38,7 +41,7 @@ func (b *bulk) takes(key, value []byte) bool {
 	return true
 }
 
-// each calls f for the rows, until it fails.
+// each calls f for each row, and stops at the first error.
 func (b *bulk) each(f func(key, value []byte) error) (err error) {
 	for r := reader(b.rows.b); len(r.b) > 0 && err == nil; {
 		key := r.bytes(nil)
@@ -47,7 +50,8 @@ func (b *bulk) each(f func(key, value []byte) error) (err error) {
 	return err
 }
 
-// storeBulks puts new messages and their index into the database, or into the batch if they are few.
+// storeBulks ingests the new messages and their index as tables. If the messages are smaller than minBulk in total, it
+// adds the rows to batch instead.
 func (e *Engine) storeBulks(messages, index *bulk, batch *pebble.Batch) error {
 	if len(messages.rows.b) < minBulk {
 		set := func(key, value []byte) error { return batch.Set(key, value, nil) }
@@ -67,7 +71,7 @@ func (e *Engine) storeBulks(messages, index *bulk, batch *pebble.Batch) error {
 	return e.db.Ingest(e.life, paths)
 }
 
-// writeTable writes and syncs a file. It replaces one that a crash has left.
+// writeTable writes the rows of b to a table file and syncs it. It overwrites a file left by a crash.
 func (e *Engine) writeTable(path string, b *bulk) error {
 	f, err := e.dbOptions.FS.Create(path, vfs.WriteCategoryUnspecified)
 	if err != nil {
@@ -86,7 +90,7 @@ func (e *Engine) dropUnsaved(serial uint64) error {
 		eachRowBetween(e.db, indexKey(serial+1), after(indexPrefix), drop))
 }
 
-// snapshot returns the rows between two checkpoints.
+// snapshot returns a snapshot of the database that contains no partly written checkpoint.
 func (e *Engine) snapshot() *pebble.Snapshot {
 	e.committing.Lock()
 	defer e.committing.Unlock()

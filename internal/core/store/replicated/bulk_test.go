@@ -41,8 +41,8 @@ func TestACrashBetweenTheTablesAndTheHead(t *testing.T) {
 		const unsaved = 1 << 40
 		messages := bulk{file: "new-messages"}
 		index := bulk{file: "new-index"}
-		messages.takes(key(keyMessage, "", unsaved), make([]byte, minBulk))
-		index.takes(indexKey(unsaved), []byte("no row of an index"))
+		messages.tryAdd(key(keyMessage, "", unsaved), make([]byte, minBulk))
+		index.tryAdd(indexKey(unsaved), []byte("no row of an index"))
 		c.must(c.storeBulks(&messages, &index, nil))
 		c.crash()
 		c.must(c.start())

@@ -15,13 +15,13 @@ import (
 // Every node stores every queue. So each node writes to the log how large a burst room it can afford, and the state
 // uses the smallest one.
 
-// capacity is what a node can afford.
+// capacity describes the resources of a node: how large a burst room it can hold, and its memory limit.
 type capacity struct {
 	burstRoom sess.Amount
 	memory    budget.Memory // its limit
 }
 
-// isNear reports whether a node need not announce the change from one capacity to the other.
+// isNear reports whether x and y are so similar that a node need not announce the difference.
 func (x *capacity) isNear(y *capacity) bool {
 	return x.memory == y.memory && isNear(x.burstRoom.Messages, y.burstRoom.Messages) && isNear(x.burstRoom.Bytes, y.burstRoom.Bytes)
 }
@@ -77,8 +77,8 @@ func (e *Engine) announceCapacity(ctx context.Context) error {
 // isNear reports whether two sizes differ by an eighth at most.
 func isNear(a, b int64) bool { return max(a, b)-min(a, b) <= max(a, b)/8 }
 
-// affordableMessages returns how many messages the memory of this node allows in the burst room. They may take a fifth
-// of what a busy node leaves, but must not make the node short of room. The caller holds mu.
+// affordableMessages returns how many messages this node's memory allows in the burst room. They may use a fifth of the
+// memory beyond a busy node's basic needs, but must not push the queues past tightMemory. The caller holds mu.
 func (e *Engine) affordableMessages(st *state) int64 {
 	const cost = messageCost + entryCost
 	const busyNode = 80 << 20
@@ -113,7 +113,7 @@ func (st *state) excessOf(s *session) sess.Amount {
 	return store.ExcessOf(&st.rules.Queue, s.clientID, s.queue.messages, s.queue.bytes)
 }
 
-// recountExcess applies new limits to the excess and the rank of each queue.
+// recountExcess recomputes the excess and the rank of every queue after the limits have changed.
 func (st *state) recountExcess() {
 	st.excess = sess.Amount{}
 	for _, s := range st.byNumber {
@@ -125,7 +125,8 @@ func (st *state) recountExcess() {
 	}
 }
 
-// restartGrace lets the queues of all absent clients grow again, because these clients may have been unable to connect.
+// restartGrace restarts the grace period during which the queues of absent clients may grow into the burst room. It is
+// called after an outage, when clients may have been unable to connect.
 func (st *state) restartGrace() {
 	if st.format >= burstFormat {
 		st.resumed = st.now
@@ -150,7 +151,7 @@ func (q *oneQueue) Attended() bool {
 // OldestQoS implements session.Queue.
 func (q *oneQueue) OldestQoS() packet.QoS { return q.s.queue.entries[0].qos }
 
-// wantedRules returns the rules that this node wants, as far as the format of the cluster can store them.
+// wantedRules returns this node's configured rules, without the settings that the cluster's format cannot store.
 func (e *Engine) wantedRules() *store.Rules {
 	rules := e.o.Rules
 	if !e.writes(burstFormat) {

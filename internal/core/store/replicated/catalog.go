@@ -21,7 +21,7 @@ type catalog struct {
 	copying bool  // the table is held from the beginning of a copy until the node has caught up
 }
 
-// place is where a record is in the log.
+// place identifies a record by the log position of its block and its index in that block.
 type place struct {
 	position uint64
 	index    int
@@ -85,7 +85,7 @@ func (k *catalog) Change(ctx context.Context, c store.Change) (uint64, error) {
 	return call.version, nil
 }
 
-// load reads how far the database has got.
+// load reads from the database the log position of the last catalog change that was applied.
 func (k *catalog) load() error {
 	k.applied = place{}
 	row, closer, err := k.e.db.Get(key(keyApplied, ""))
@@ -99,8 +99,8 @@ func (k *catalog) load() error {
 	return errors.Join(c.finish(), closer.Close())
 }
 
-// apply writes a change unless it is stale, or the database has it already. It needs no sync, because the log has the
-// change until the next checkpoint. An error means that the database has failed.
+// apply writes a change to the database, unless the change is stale or already there. No sync is needed, because the
+// log keeps the change until the next checkpoint. An error means that the database has failed.
 func (k *catalog) apply(c loggedChange) error {
 	if a := k.applied; c.at.position < a.position || (c.at.position == a.position && c.at.index <= a.index) {
 		return nil
@@ -111,7 +111,7 @@ func (k *catalog) apply(c loggedChange) error {
 	if w := c.waiter; w != nil {
 		w.completer.(*changeCall).version = version
 		w.err = err
-		w.listens = err == nil
+		w.needsBarrier = err == nil
 	}
 	if errors.Is(err, store.ErrStale) {
 		return nil
@@ -132,13 +132,14 @@ func (k *catalog) apply(c loggedChange) error {
 	return k.Show(*c.Change, version)
 }
 
-// beginCopy keeps the catalog as it is for its readers. A copy may even be older than that.
+// beginCopy freezes the readers' view of the catalog while the database is replaced by a copy from another node. The
+// copy may be older than what readers have already seen.
 func (k *catalog) beginCopy() {
 	k.copying = true
 	k.Hold()
 }
 
-// caughtUp tells the followers what has changed since beginCopy, if that was called.
+// caughtUp ends the freeze that beginCopy started, if any, and tells the followers which records have changed since.
 func (k *catalog) caughtUp() error {
 	if !k.copying {
 		return nil

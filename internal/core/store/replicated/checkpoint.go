@@ -38,10 +38,11 @@ func key(prefix byte, name string, numbers ...uint64) []byte {
 	return append(k, name...)
 }
 
-// unsaved is what has changed since the last checkpoint. A message that was delivered in between is never written.
+// unsaved lists the parts of the state that have changed since the last checkpoint. A message that is both queued and
+// delivered between two checkpoints is never written.
 type unsaved struct {
 	messages         []*message
-	bytes            int64 // of those that are new, and still needed
+	bytes            int64 // size of the new messages that are still needed
 	sessions         []*session
 	broadcasts       []uint64 // by the serials of their messages
 	others           int      // counts subscriptions, and saved messages that are not needed any more
@@ -49,7 +50,8 @@ type unsaved struct {
 	groups, retained map[string]struct{}
 }
 
-// sessionChanges may name a thing several times.
+// sessionChanges lists the subscriptions and queue pages of a session that have changed since the last checkpoint. The
+// lists may contain duplicates.
 type sessionChanges struct {
 	filters []string
 	pages   []uint64
@@ -86,8 +88,9 @@ func (u *unsaved) entry(s *session, serial uint64) {
 // checkpoint calls write for each row that has changed. An empty value deletes the row. Nodes at the same position have
 // the same rows, whenever they made their checkpoints.
 //
-// It calls stored for each message that is new in the database, has changed, may leave the memory, or is not needed any
-// more. stored deletes the row of such a message, and rewrites that of a changed one that is not in memory.
+// It calls stored for each message that is new in the database, has changed, may be evicted from memory, or is no
+// longer needed. stored must delete the row of a message that is no longer needed, and rewrite the row of a changed
+// message that is not in memory.
 func (st *state) checkpoint(write func(key, value []byte), stored func(*message)) {
 	c := new(codec)
 	row := func(key []byte) {
@@ -229,7 +232,7 @@ func (c *codec) group(st *state, g *group) {
 	}
 }
 
-// session needs l only for reading, like entry.
+// session writes or reads the row of a session. l is used only for reading.
 func (c *codec) session(s *session, l *loader) {
 	c.text(&s.clientID)
 	c.text(&s.user)
@@ -275,7 +278,9 @@ func (c *codec) session(s *session, l *loader) {
 	uncertain := s.resendBelow > s.queue.first
 	withheld := s.willWithheld && s.will != nil
 	inSteps := s.ended || s.caughtUp != 0 // from format 7 on
-	if c.more(uncertain || withheld || inSteps || hasDetails(&s.connection) || (s.epoch == 0 && s.connection != store.Connection{})) {
+	// An optional field must be written if any later field is.
+	needsConnection := hasDetails(&s.connection) || (s.epoch == 0 && s.connection != store.Connection{})
+	if c.more(needsConnection || uncertain || withheld || inSteps) {
 		c.wholeConnection(&s.connection)
 	}
 	if c.more(uncertain || withheld || inSteps) {
@@ -314,8 +319,8 @@ func (c *codec) entry(e *entry, l *loader) {
 	e.deliveryOptions = l.options.of(o)
 }
 
-// writePage writes each entry after its serial, as codec.entry would. A checkpoint can have millions, and most have the
-// options of the one before.
+// writePage encodes one page of a queue. Each entry follows its serial, in the format of codec.entry. A checkpoint can
+// have millions of entries, and most have the same options as the previous entry, so the encoded options are reused.
 func (c *codec) writePage(q *queue, page uint64) {
 	var last *deliveryOptions
 	var options []byte
@@ -332,19 +337,21 @@ func (c *codec) writePage(q *queue, page uint64) {
 		}
 		c.b = b
 		c.options(e.deliveryOptions)
-		b, options, last = c.b, c.b[len(b):], e.deliveryOptions
+		options = c.b[len(b):]
+		b = c.b
+		last = e.deliveryOptions
 	}
 	c.b = b
 }
 
-// loader builds a state from the rows of the database, which it gets in their order.
+// loader builds a state from the rows of the database, which it must be given in key order.
 type loader struct {
 	*state
 	messages []loaded
 	sorted   bool // by serial
-	next     int  // the index after that of the last reference
+	next     int  // the index in messages that readReference tries first
 
-	onlySerials bool // references get messages that have nothing else, see dump
+	onlySerials bool // readReference returns stubs that have only a serial; see dump
 }
 
 type loaded struct {
@@ -380,7 +387,8 @@ func (l *loader) row(key, value []byte) error {
 		b := new(broadcast)
 		c.broadcast(b, l)
 		if c.err == nil {
-			b.topic, l.broadcasts = b.message.topic(), append(l.broadcasts, b)
+			b.topic = b.message.topic()
+			l.broadcasts = append(l.broadcasts, b)
 		}
 	case keyRetained:
 		m := l.readReference(c)

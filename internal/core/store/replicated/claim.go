@@ -8,17 +8,18 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// handoverTime is how many milliseconds a node has to release a session that another one wants. It uses them to record
-// the last acknowledgements, the packet identifiers in flight, and whether the client has sent a DISCONNECT.
+// handoverTime is how long, in milliseconds, a node has to release a session that another node wants. In that time the
+// node records the last acknowledgements, the packet identifiers in flight, and whether the client sent a DISCONNECT.
 const handoverTime = 1000
 
-// sameMoment is how many milliseconds younger than a claim another connection may be, and still be evicted by it. A
-// claim that is older comes from a node that was cut off or paused, and its client has connected elsewhere since. This
-// matters if the node has not seen the client hang up.
+// sameMoment is how many milliseconds after a claim another connection may begin and still be evicted by that claim.
+// With a larger gap, the claim comes from a node that was cut off or paused, and its client has since connected
+// elsewhere. This matters if the node has not seen the client hang up.
 const sameMoment = 250
 
-// claim is a Claim in progress. It evicts only a connection that this node knew while the client had not hung up. So a
-// CONNECT that a client has given up cannot take the session from its next connection.
+// claim is a call of Engine.Claim in progress. It evicts another connection only if this node learned of that
+// connection before the claiming client hung up. So a CONNECT that a client has abandoned cannot take the session away
+// from the client's next connection.
 type claim struct {
 	e        *Engine
 	request  store.ClaimRequest
@@ -71,7 +72,8 @@ func (c *claim) propose(mode claimMode) {
 	c.e.propose(record{kind: kindClaim, claim: &c.request, mode: mode, serial: c.seen, replaces: c.replaces}, c, 0)
 }
 
-// applied is called with the lock, before the next record changes the state.
+// applied handles the result of the claim's record. It is called with the engine's lock held, before the next record
+// changes the state.
 func (c *claim) applied(st *state, err error) {
 	s := st.sessions[c.request.ClientID]
 	switch err {
@@ -115,7 +117,7 @@ func (c *claim) Done(_ uint64, err error) {
 	}
 }
 
-// readInflight completes a claim that has to wait for the disk.
+// readInflight reads the session's in-flight messages from the disk, and then completes the claim.
 func (c *claim) readInflight() {
 	wanted := len(c.unread)
 	got := c.e.fetch(c.handle.state, c.unread)
@@ -162,7 +164,8 @@ func (e *Engine) Disown(clientID, userID string, end bool) error {
 	return e.await(ctx, sink.claimed)
 }
 
-// leavingSink gives a session back as soon as it has it, and restores the time since which its client is absent.
+// leavingSink detaches from a session as soon as the claim succeeds, and restores the time at which the session's
+// client disconnected.
 type leavingSink struct {
 	store.ClusterSink
 	e      *Engine
@@ -203,8 +206,8 @@ func (e *Engine) overdueHandovers() (overdue []*claim) {
 	return overdue
 }
 
-// resume returns what the broker needs to continue the session, apart from the unread messages. The caller holds the
-// lock.
+// resume returns the state that the broker needs to continue the session. unread lists the in-flight messages that
+// still have to be read from the disk. The caller holds the engine's lock.
 func (h *handle) resume() (_ *store.State, unread []fetched) {
 	s := h.session
 	x := &store.State{Inbound: sortedKeys(s.inbound), Queued: s.queue.messages, Subs: s.subscriptions(), Out: s.outbounds()}

@@ -43,7 +43,8 @@ func number[T ~int | ~int64 | ~uint8 | ~uint16 | ~uint32 | ~uint64](c *codec, x 
 		v = 0
 		n = 0
 	}
-	*x, c.b = T(v), c.b[n:]
+	*x = T(v)
+	c.b = c.b[n:]
 }
 
 // present writes a flag or reads one, and returns it.
@@ -72,7 +73,7 @@ func (c *codec) length(n int) int {
 	return n
 }
 
-// bytes writes b, or returns a view of what it reads.
+// bytes writes b with its length, or reads a byte string and returns it without copying.
 func (c *codec) bytes(b []byte) []byte {
 	n := c.length(len(b))
 	if !c.reading {
@@ -84,7 +85,7 @@ func (c *codec) bytes(b []byte) []byte {
 	return view
 }
 
-// value is bytes for a field. What is empty is read as nil.
+// value writes or reads the byte string *b. Reading an empty string leaves *b unchanged.
 func (c *codec) value(b *[]byte) {
 	if view := c.bytes(*b); len(view) > 0 {
 		*b = view
@@ -109,7 +110,7 @@ func list[T any](c *codec, all *[]T, each func(*codec, *T)) {
 	}
 }
 
-// pointee returns what a pointer refers to. A codec that reads allocates it first.
+// pointee returns *p. When reading, it first sets *p to a newly allocated value.
 func pointee[T any](c *codec, p **T) *T {
 	if c.reading {
 		*p = new(T)
@@ -117,7 +118,7 @@ func pointee[T any](c *codec, p **T) *T {
 	return *p
 }
 
-// version writes a format, or fails if it reads one that is not from oldestFormat to newest.
+// version writes or reads a format number. The codec fails unless the number is between oldestFormat and newest.
 func (c *codec) version(version *uint8, newest uint8) {
 	number(c, version)
 	if *version < oldestFormat || *version > newest {
@@ -125,7 +126,8 @@ func (c *codec) version(version *uint8, newest uint8) {
 	}
 }
 
-// more reports whether an optional field at the end of a record or row is there. Format 1 has none.
+// more reports whether an optional field at the end of a record or row is present. When writing, it returns write; when
+// reading, it reports whether bytes remain. Format 1 has no optional fields.
 func (c *codec) more(write bool) bool {
 	if c.reading {
 		return len(c.b) > 0
@@ -139,7 +141,7 @@ func (c *codec) forbidden(sessions *[]uint64) {
 	}
 }
 
-// publish leaves out the time of the message, because each node has its own clock.
+// publish writes or reads a message. The time of arrival is left out, because each node has its own clock.
 func (c *codec) publish(m **packet.Publish) {
 	if !c.reading {
 		c.b = append(c.b, byte((*m).Version()))
@@ -154,7 +156,7 @@ func (c *codec) publish(m **packet.Publish) {
 	}
 }
 
-// writePublish replaces a topic alias with the topic.
+// writePublish writes the packet of m with its length. A topic alias is replaced by the topic.
 func (c *codec) writePublish(m *packet.Publish) {
 	if m.Alias == 0 {
 		c.length(len(m.Bytes()) + len(m.Note()))

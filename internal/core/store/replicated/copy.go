@@ -14,8 +14,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// A node that is new, or further behind than the log reaches, copies the database of another one. A request has the
-// number of the copy and the first key that is wanted. The answer has rows, or none at the end.
+// A node that is new, or too far behind to catch up from the log, copies the database of another node. Each request
+// contains the number of the copy and the first key wanted. The answer contains the next rows, and is empty at the end.
 const (
 	copyPortion = 1 << 20
 	copyTimeout = 30 * time.Second
@@ -82,7 +82,7 @@ func (e *Engine) serveCopy(request []byte) ([]byte, error) {
 	return rows.b, nil
 }
 
-// copyState replaces the database by that of another node. It tries until it succeeds or the engine ends.
+// copyState replaces the database with a copy from another node. It retries until it succeeds or the engine stops.
 func (e *Engine) copyState() error {
 	for {
 		if peers := e.net.Peers(); len(peers) > 0 {
@@ -101,7 +101,8 @@ func (e *Engine) copyState() error {
 	}
 }
 
-// copyFrom writes the head last, which makes the copy valid.
+// copyFrom copies the database of the given node. It writes the head row last, so an interrupted copy is never taken
+// for valid.
 func (e *Engine) copyFrom(node string) error {
 	id := rand.Uint64()
 	var head, next []byte

@@ -30,10 +30,12 @@ func (e *DamageError) Error() string { return e.Err.Error() }
 // Unwrap returns the cause.
 func (e *DamageError) Unwrap() error { return e.Err }
 
-// errBlock marks a fault of a block. All nodes get the same block, so it says nothing about the state of this one.
+// errBlock marks an error in a block of the log. All nodes get the same block, so the error does not mean that this
+// node's state is damaged.
 var errBlock = errors.New("this node cannot apply the log")
 
-// classify returns a *DamageError if an error of the database comes from what is in its files.
+// classify wraps a database error in a *DamageError if damaged or missing files caused it. It returns other errors
+// unchanged.
 func classify(err error) error {
 	if _, known := errors.AsType[*DamageError](err); known || errors.Is(err, errBlock) {
 		return err
@@ -44,9 +46,9 @@ func classify(err error) error {
 	return err
 }
 
-// Check returns a *DamageError if the database in Options.Dir cannot be opened, or has lost a checkpoint before its
-// last one. It changes nothing, whereas Open deletes the files that a damaged database does not list. It reads no
-// messages: their damage stops the engine when it reads them.
+// Check returns a *DamageError if the database in Options.Dir cannot be opened, or if an intermediate checkpoint is
+// missing. It changes nothing, whereas Open deletes the files that a damaged database does not list. Check does not
+// read the messages; a damaged message stops the engine when it is read later.
 func Check(o Options) error {
 	names, err := cmp.Or(o.FS, vfs.Default).List(o.Dir)
 	isData := func(name string) bool { return slices.Contains([]string{".sst", ".log"}, filepath.Ext(name)) }
@@ -80,9 +82,10 @@ func Check(o Options) error {
 	return &DamageError{Err: err}
 }
 
-// reportSetback is called before the node applies its hello. It logs if the database has lost its last checkpoints,
-// which it cannot tell from a crash. The node has applied those blocks again by now.
-func (e *Engine) reportSetback(st *state) {
+// reportLostCheckpoints logs a warning if the database at startup was older than the position this node had reported as
+// saved. The database alone cannot tell such a loss from a crash. The function is called just before the node applies
+// its own first block, when it has already reapplied the lost blocks.
+func (e *Engine) reportLostCheckpoints(st *state) {
 	if n := st.node(st.self); n != nil && e.loaded > 0 && n.saved > e.loaded {
 		e.o.Logger.Warn("the state on the disk was damaged or an old copy, and this node has caught up with the others",
 			"dir", e.o.Dir, "block", e.loaded, "had_saved", n.saved)

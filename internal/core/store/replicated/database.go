@@ -59,14 +59,14 @@ func databaseOptions(from Options, log pebbleLog) *pebble.Options {
 	for i := range o.TargetFileSizes {
 		o.TargetFileSizes[i] = 4 << 20 // a compaction needs room for about ten tables, also on a full disk
 	}
-	// Messages get tables of their own. One that also had the rows before them would overlap all older messages, and
-	// each compaction would write those again.
+	// Messages get tables of their own. A table that also held the rows before the messages would overlap all older
+	// messages, and each compaction would rewrite them.
 	messages := pebble.KeyRange{Start: []byte{keyMessage}, End: after(string(keyMessage))}
 	o.Experimental.SpanPolicyFunc = pebble.MakeStaticSpanPolicyFunc(bytes.Compare, messages, pebble.SpanPolicy{})
 	return o
 }
 
-// eachRow calls f for the rows from a key on, until it fails.
+// eachRow calls f for each row starting at the key from, and stops at the first error.
 func eachRow(db pebble.Reader, from []byte, f func(key, value []byte) error) error {
 	if len(from) == 0 {
 		from = nil // Pebble does not expect an empty bound
@@ -74,12 +74,12 @@ func eachRow(db pebble.Reader, from []byte, f func(key, value []byte) error) err
 	return eachRowBetween(db, from, nil, f)
 }
 
-// eachRowWith is eachRow for the keys with a prefix.
+// eachRowWith calls f for each row whose key begins with prefix, and stops at the first error.
 func eachRowWith(db pebble.Reader, prefix string, f func(key, value []byte) error) error {
 	return eachRowBetween(db, []byte(prefix), after(prefix), f)
 }
 
-// after returns the first key that follows those with a prefix.
+// after returns the lowest key that sorts after all keys with the given prefix.
 func after(prefix string) []byte {
 	k := []byte(prefix)
 	k[len(k)-1]++
@@ -100,7 +100,8 @@ func eachRowBetween(db pebble.Reader, from, to []byte, f func(key, value []byte)
 	return err
 }
 
-// load reads the state from the database. Rows without a head are left from a copy that was interrupted.
+// load reads the state from the database. If the head row is missing, any other rows are left from an interrupted copy,
+// and are deleted.
 func (e *Engine) load() error {
 	l := loader{state: newState(e.net.LogID(), e.net.Name(), e.o.Memory)}
 	head, closer, err := e.db.Get(key(keyHead, ""))
@@ -144,8 +145,9 @@ func (e *Engine) load() error {
 
 func (e *Engine) clearDatabase() error { return e.db.DeleteRange([]byte{0}, []byte{0xff}, pebble.Sync) }
 
-// save begins to write what has changed. It waits for the checkpoint before, so a slow disk slows down this node.
-// Only the goroutine that applies blocks may call it.
+// save starts writing a checkpoint in the background. It first waits for the previous checkpoint, so a slow disk slows
+// down this node. If audit is set, it also waits for the write and has a digest of the state computed. Only the
+// goroutine that applies blocks may call it.
 func (e *Engine) save(audit bool) {
 	e.saving.Wait()
 	st := e.state.Load()
@@ -198,7 +200,7 @@ func (w *checkpointWriter) write(key, value []byte) {
 	switch {
 	case len(value) == 0:
 		w.err = errors.Join(w.err, w.batch.Delete(key, nil))
-	case key[0] == keyMessage && w.newMessages.takes(key, value):
+	case key[0] == keyMessage && w.newMessages.tryAdd(key, value):
 	default:
 		w.err = errors.Join(w.err, w.batch.Set(key, value, nil))
 	}

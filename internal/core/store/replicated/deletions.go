@@ -8,8 +8,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// minRange is how many messages with consecutive serials are deleted as one range. That costs the same for any number,
-// but each range slows down readers until Pebble has compacted it.
+// minRange is the least number of messages with consecutive serials that are deleted as one key range. A range deletion
+// costs the same for any number of messages, but slows down readers until Pebble has compacted it.
 const minRange = 256
 
 // deletion is a stored message that is not needed any more.

@@ -17,24 +17,26 @@ import (
 // cluster continues with the latest time that a majority has reached. So one wrong clock ends no session.
 
 const (
-	// A starting node waits patientFor for the times of a majority, and politeFor for those of the other nodes.
-	patientFor = 10 * time.Second
-	politeFor  = 2 * time.Second
-	// clocksDiffer is the number of milliseconds from which a node reports that its measurement is not used.
+	// A starting node asks the other nodes for the time. It waits up to majorityTimeout for a majority to answer, but
+	// only up to minorityTimeout for the remaining nodes.
+	majorityTimeout = 10 * time.Second
+	minorityTimeout = 2 * time.Second
+	// clocksDiffer is how many milliseconds a node's time must differ from the agreed time for the node to log a
+	// warning.
 	clocksDiffer = 60_000
 )
 
-// timekeeper continues the cluster's time with the clocks of this machine.
+// timekeeper uses this machine's clocks to estimate the cluster's time across a restart.
 type timekeeper struct {
 	clock    *clock.Clock
 	anchored bool         // it has begun with a stored anchor
 	stored   clock.Anchor // its Time is the cluster's
 }
 
-// timeAnswer is what a node takes for the cluster's time.
+// timeAnswer is a node's answer when it is asked for the cluster's time.
 type timeAnswer struct {
-	time    int64 // 0: it does not know
-	running bool  // instead: it keeps the time in the log
+	time    int64 // 0 if the node does not know the time
+	running bool  // the node is writing blocks, so the time in the log is current
 }
 
 func (c *codec) timeAnswer(a *timeAnswer) {
@@ -49,10 +51,11 @@ func (e *Engine) wall() time.Time {
 	return e.o.Wall(e.o.Now())
 }
 
-// openClock reads the anchor, and begins to tell other nodes the time.
+// openClock reads the stored clock anchor, and starts answering other nodes' requests for the time.
 func (e *Engine) openClock() error {
 	k := &e.timekeeper
-	k.clock, k.stored = clock.NewWith(e.wall), disk.ReadAnchor(cmp.Or(e.o.FS, vfs.Default), e.o.Dir)
+	k.clock = clock.NewWith(e.wall)
+	k.stored = disk.ReadAnchor(cmp.Or(e.o.FS, vfs.Default), e.o.Dir)
 	k.anchored = k.stored.Time != 0
 	k.clock.Continue(k.stored, 0)
 	return e.net.Handle("time", func([]byte) ([]byte, error) {
@@ -72,7 +75,8 @@ func (e *Engine) ownTime() timeAnswer {
 	return timeAnswer{}
 }
 
-// keepTime stores a new anchor if the old one does not lead to the cluster's time, as after the wall clock was set.
+// keepTime stores a new clock anchor if the stored anchor no longer yields the cluster's time, for example after the
+// wall clock was set.
 func (e *Engine) keepTime() {
 	k := &e.timekeeper
 	k.clock.Check()
@@ -88,7 +92,8 @@ func (e *Engine) keepTime() {
 	k.stored = a
 }
 
-// resumeTime sets the time of this node's first block.
+// resumeTime sets the cluster time that this node's first block will carry. If the whole cluster was down, it adds the
+// downtime that a majority of the nodes have measured.
 func (e *Engine) resumeTime(ctx context.Context) {
 	st := e.state.Load()
 	if st.format < rulesFormat && st.position > 0 { // older nodes do not answer; an empty node asks, because it may write first
@@ -108,7 +113,8 @@ func (e *Engine) resumeTime(ctx context.Context) {
 	e.offset.Store(st.offset)
 }
 
-// askForOffsets returns what state.offset would be with the time of each node that knows it, unless one is running.
+// askForOffsets asks all nodes for the cluster's time. For each node that knows the time, it returns the value of
+// state.offset that the answer implies. If any node is already running, it returns only running.
 func (e *Engine) askForOffsets(ctx context.Context) (offsets map[string]int64, running bool) {
 	offsets = map[string]int64{}
 	answered := map[string]bool{}
@@ -135,7 +141,11 @@ func (e *Engine) askForOffsets(ctx context.Context) (offsets map[string]int64, r
 			}
 		}
 		waited := time.Since(began)
-		if complete || waited >= patientFor || (waited >= politeFor && len(offsets) >= e.net.Majority()) || clock.Sleep(ctx, tick) != nil {
+		majoritySuffices := waited >= minorityTimeout && len(offsets) >= e.net.Majority()
+		if complete || waited >= majorityTimeout || majoritySuffices {
+			return offsets, false
+		}
+		if clock.Sleep(ctx, tick) != nil {
 			return offsets, false
 		}
 	}
@@ -153,7 +163,8 @@ func (e *Engine) askForTime(ctx context.Context, node string) (a timeAnswer, err
 	return a, c.finish()
 }
 
-// advance moves the time forward. What it skips while the log stands still, all nodes have missed.
+// advance moves the cluster's time forward. The part of a gap beyond maxUptimeStep counts as downtime of the log: it is
+// added to each node's missed time instead of to the uptime.
 func (st *state) advance(to int64) {
 	step := min(to-st.now, maxUptimeStep)
 	if skipped := to - st.now - step; skipped > 0 && st.format >= rulesFormat {

@@ -31,13 +31,13 @@ type Options struct {
 	Logger *slog.Logger
 	// Members returns the names of the nodes that a new cluster waits for. It may be nil.
 	Members func() []string
-	// Awaits is told why a node that has caught up takes no clients yet. It may be nil.
+	// Awaits is called with the reason why a node that has caught up does not accept clients yet. It may be nil.
 	Awaits func(reason string)
 	// Import gives the cluster the data of this node, before a new cluster takes clients. It may be nil.
 	Import func(context.Context, *Engine) error
 	// MinFree is the free space of the disk below which messages are refused. See LeastFree.
 	MinFree int64
-	// CacheBytes limits the latest saved messages of queues that stay in memory. 0 means 4 MiB.
+	// CacheBytes limits the memory for queued messages that stay cached after they were saved. 0 means 4 MiB.
 	CacheBytes int64
 
 	leastLog int64 // replaces the constant in tests
@@ -51,7 +51,7 @@ type Engine struct {
 	life    context.Context
 	stop    context.CancelCauseFunc
 	running sync.WaitGroup
-	dumping sync.RWMutex // each Dump reads, and Close writes
+	dumping sync.RWMutex // read-locked by each Dump, and write-locked by Close
 
 	dbOptions  *pebble.Options
 	committing sync.Mutex // held while the database has a part of a checkpoint
@@ -75,11 +75,11 @@ type Engine struct {
 	hashes     hashes
 	freed      freed
 	recovered  bool        // the broker has called Recover, so its access rules are complete
-	unchecked  []unchecked // until then
-	afterWills []*claim    // they wait for the due wills of their clients
+	unchecked  []unchecked // messages whose access check waits for Recover
+	afterWills []*claim    // claims that wait for the due will of their client
 
-	joined       atomic.Bool   // the node has applied its hello, and so everything that happened before its start
-	format       atomic.Uint32 // that the node may write; it changes under mu
+	joined       atomic.Bool   // the node has applied its first block, and so everything that happened before its start
+	format       atomic.Uint32 // the format that the node may write; it changes under mu
 	firstJoin    chan struct{}
 	willsDue     chan struct{}
 	confirmedAt  atomic.Int64 // when the node last applied a block of its own
@@ -87,8 +87,9 @@ type Engine struct {
 	offset       atomic.Int64 // state.offset
 	nextDeadline atomic.Int64
 
-	// Only the goroutine that applies blocks uses these, and the checkpoint that it has begun.
-	greeted      bool   // the state has the hello of this incarnation
+	// These fields are used only by the goroutine that applies blocks, and by the checkpoint that it has started. A
+	// node's "hello" is the first block that it writes after a start.
+	helloApplied bool   // the state has the hello of this incarnation
 	loaded       uint64 // the position of the state at the start, until the node has applied its hello
 	saving       sync.WaitGroup
 	saveErr      error
@@ -108,7 +109,7 @@ var (
 const (
 	// goodbyeTime is how long Close waits for a majority.
 	goodbyeTime = 2 * time.Second
-	// callTime is how long the methods that block wait for one.
+	// callTime is how long the blocking methods wait for a majority.
 	callTime = 10 * time.Second
 )
 
@@ -116,7 +117,9 @@ const (
 func Open(ctx context.Context, net Network, o Options) (*Engine, error) {
 	e := &Engine{o: o, net: net, firstJoin: make(chan struct{}, 1), willsDue: make(chan struct{}, 1)}
 	e.life, e.stop = context.WithCancelCause(context.Background())
-	e.writer.wake, e.relaying.wake, e.barrier.wake = make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{}, 1)
+	e.writer.wake = make(chan struct{}, 1)
+	e.relaying.wake = make(chan struct{}, 1)
+	e.barrier.wake = make(chan struct{}, 1)
 	e.reads.wake = make(chan struct{}, 1)
 	e.room.free.Store(-1)
 	e.room.memory = o.Memory.OrMachine()
@@ -240,7 +243,7 @@ func (e *Engine) Publish(m *packet.Publish, _ []store.Target, from store.Inbound
 		if !e.canStore(m) {
 			return true, store.ErrTooLarge
 		}
-		if err := e.withoutRoom(&r); err != nil {
+		if err := e.checkRoom(&r); err != nil {
 			return true, err
 		}
 	}
@@ -283,8 +286,9 @@ type completion func(error)
 // Done implements store.Completer.
 func (f completion) Done(_ uint64, err error) { f(err) }
 
-// propose adds a record to the log, and returns false for the caller's done. Only records with lists or messages can be
-// too large, and their callers hold no lock that c needs.
+// propose adds a record to the log. It always returns false, which callers pass on as their result done. If the record
+// is refused, propose calls c at once. That is safe because only records with lists or messages can be too large, and
+// their callers hold no lock that c needs.
 func (e *Engine) propose(r record, c store.Completer, tok uint64) bool {
 	if err := e.writer.add(r, c, tok); err != nil && c != nil {
 		c.Done(tok, err)
@@ -320,7 +324,7 @@ func (e *Engine) Recover(func(*store.StoredSession) bool) error {
 	e.recovered = true
 	e.unchecked = nil
 	e.mu.Unlock()
-	e.check(wills)
+	e.withdrawForbidden(wills)
 	return nil
 }
 

@@ -11,12 +11,13 @@ import (
 )
 
 // A node first imports its data, and then asks for its rules. A new cluster opens when all its members have asked. So
-// no client comes before its session does, even if the node that has it fails during the import.
+// no client can connect before its session has been imported, even if the importing node fails.
 
-// reportPeriod is how often a node logs whom it waits for.
+// reportPeriod is how often a node logs which nodes it is waiting for.
 const reportPeriod = 5 * time.Second
 
-// enter does what is left between catching up and taking clients.
+// enter prepares a node that has caught up with the log to accept clients. It imports the node's data, announces its
+// capacity and rules, and waits until the cluster is open.
 func (e *Engine) enter(ctx context.Context) error {
 	err := e.awaitNodes(ctx, func() []string {
 		// Founders of an older release give the cluster their own format, and then wait for the rules of this node.
@@ -49,7 +50,7 @@ func (e *Engine) enter(ctx context.Context) error {
 	})
 }
 
-// awaitNodes repeats a step until it waits for no node.
+// awaitNodes calls step repeatedly until step returns no more nodes to wait for.
 func (e *Engine) awaitNodes(ctx context.Context, step func() (awaited []string)) error {
 	for reported := time.Now(); ; {
 		awaited := step()
@@ -84,7 +85,7 @@ func (e *Engine) IsOpen() bool {
 	return e.state.Load().isOpen()
 }
 
-// WasMember reports whether a node with a name has finished its import before.
+// WasMember reports whether the named node has joined the cluster before and finished importing its data.
 func (e *Engine) WasMember(name string) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -92,7 +93,7 @@ func (e *Engine) WasMember(name string) bool {
 	return n != nil && n.wants != nil
 }
 
-// yetToAsk returns the members that have not asked for rules.
+// yetToAsk returns the members that have not yet written the rules they want to the log.
 func (e *Engine) yetToAsk() []string {
 	if e.o.Members == nil {
 		return nil
@@ -106,7 +107,8 @@ func (e *Engine) yetToAsk() []string {
 	})
 }
 
-// askForRules tells the cluster which rules this node wants, unless it knows them or has an old format.
+// askForRules writes the rules that this node wants to the log. It does nothing if the cluster already knows them, or
+// if the cluster's format is too old.
 func (e *Engine) askForRules(ctx context.Context) error {
 	wanted := e.wantedRules()
 	e.mu.Lock()

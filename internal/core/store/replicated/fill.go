@@ -7,20 +7,20 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// No queue shows a message before the log has it, and a node that is behind sees an old queue. So a node cannot know
-// what the others have on their way, and every node keeps to two rules:
+// A message appears in a queue only when the log has it, and a node that is behind sees an outdated queue. So a node
+// cannot know which messages the other nodes have underway. To avoid overfilling a queue, every node follows two rules:
 //
-//  1. What it has on its way takes no more than its part of the room that it sees, and of sharedReserve.
-//  2. It leaves room for all that the first rule has allowed the others.
+//  1. Its messages underway take no more than its share of the free room that it sees, and its share of sharedReserve.
+//  2. It leaves room for everything that the first rule allows the other nodes.
 
-// sharedReserve is how many percent of a queue the messages of all other nodes may take while they are on their way.
+// sharedReserve is the percentage of a queue that is reserved for the messages that all other nodes have underway.
 const sharedReserve = 40
 
 // amount is a number of messages and their bytes.
 type amount struct{ messages, bytes int }
 
-// outlook is what a node knows about a queue.
-type outlook struct {
+// queueEstimate holds the figures from which a node predicts how full a queue will become.
+type queueEstimate struct {
 	limits   sess.Limits
 	nodes    int
 	queued   amount
@@ -28,29 +28,32 @@ type outlook struct {
 	underway amount // from this node
 }
 
-// expected returns store.Fill.Expected for a message of this size. It reaches store.FullFrom where the first rule ends.
-func (o *outlook) expected(size int) int {
+// expected returns store.Fill.Expected for a message of the given size. The result reaches store.FullFrom when this
+// node's messages underway have used up its share of the queue.
+func (o *queueEstimate) expected(size int) int {
 	ownPart := store.FullFrom * (o.nodes - 1) * o.limits.Percent(o.underway.messages, o.underway.bytes, 0) / sharedReserve
 	return min(100, max(o.percentWith(o.nodes, size), ownPart))
 }
 
-// withReserve returns store.Fill.WithReserve. It reaches store.FullFrom where the second rule ends.
-func (o *outlook) withReserve() int {
+// withReserve returns store.Fill.WithReserve. The result reaches store.FullFrom when only the room reserved for the
+// other nodes is left.
+func (o *queueEstimate) withReserve() int {
 	const full = store.FullFrom
 	room := max(0, full-o.limits.Percent(o.lowest.messages, o.lowest.bytes, 0))
 	reserved := min(sharedReserve, room*(o.nodes-1)/o.nodes)
 	return min(100, full*o.percentWith(1, 0)/(full-reserved))
 }
 
-// percentWith returns how full the queue would be with a multiple of what is on its way, and a message of this size.
-func (o *outlook) percentWith(times, size int) int {
+// percentWith returns how full the queue would be with this node's messages underway, multiplied by times, plus one
+// message of the given size.
+func (o *queueEstimate) percentWith(times, size int) int {
 	bytes := min(int64(times)*int64(o.underway.bytes), 1<<30)
 	return o.limits.Percent(o.queued.messages+times*o.underway.messages, o.queued.bytes+int(bytes), size)
 }
 
 // Underway implements store.Cluster.
 func (e *Engine) Underway() int {
-	empty := outlook{limits: e.o.Rules.Queue, nodes: max(1, int(e.writer.nodes.Load())), underway: e.underway()}
+	empty := queueEstimate{limits: e.o.Rules.Queue, nodes: max(1, int(e.writer.nodes.Load())), underway: e.underway()}
 	return empty.expected(0)
 }
 
@@ -68,14 +71,15 @@ func (e *Engine) Fills(o store.Offer, all []store.Fill) []store.Fill {
 	totals := sess.Totals{Messages: st.queued, Bytes: st.queuedBytes, Crowd: o.Crowd}
 	ahead := e.underway()
 	waitsFor := func(s *session, granted packet.QoS) bool {
-		return min(o.QoS, granted) > 0 && s.node != nil && !s.ended && !s.isForward() && !s.isIn(forbidden)
+		connected := s.node != nil && !s.ended
+		return min(o.QoS, granted) > 0 && connected && !s.isForward() && !s.isIn(forbidden)
 	}
 	fillOf := func(s *session) store.Fill {
 		q := &s.queue
 		limits := st.rules.Queue.Within(totals, q.messages, q.bytes)
 		subs := s.subs.len()
 		size := o.AllCopies(o.Size, subs)
-		next := outlook{
+		next := queueEstimate{
 			limits: limits, nodes: max(1, len(st.nodes)), queued: amount{q.messages, q.bytes}, lowest: q.lowest,
 			underway: amount{o.AllCopies(ahead.messages, subs), o.AllCopies(ahead.bytes, subs)},
 		}
@@ -131,7 +135,8 @@ func (e *Engine) forbiddenOffer(o store.Offer) []uint64 {
 	return e.forbidden(m, func(st *state) []*session { return st.candidates(m) })
 }
 
-// acknowledged counts the progress of a client. m is nil if a full queue has dropped the message since it was sent.
+// acknowledged adds an acknowledged message to the client's progress counter. m is nil if a full queue dropped the
+// message after it was sent.
 func (s *session) acknowledged(m *message) {
 	size := 0
 	if m != nil {

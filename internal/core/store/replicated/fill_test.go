@@ -14,11 +14,11 @@ func TestNodesThatAreBehindOverfillNoQueue(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		limit := []int{20, 100, 1000}[r.IntN(3)]
 		first := r.IntN(2) * r.IntN(limit)
-		nodes := make([]outlook, 3+2*r.IntN(2))
+		nodes := make([]queueEstimate, 3+2*r.IntN(2))
 		queued := first
 		lowest := first
 		for i := range nodes {
-			nodes[i] = outlook{limits: sess.Limits{Messages: limit}, nodes: len(nodes)}
+			nodes[i] = queueEstimate{limits: sess.Limits{Messages: limit}, nodes: len(nodes)}
 			nodes[i].queued.messages, nodes[i].lowest.messages = queued, lowest
 		}
 		for range 100 {
@@ -44,7 +44,7 @@ func TestNodesThatAreBehindOverfillNoQueue(t *testing.T) {
 
 func TestBacklogOfReturnedClientLeavesRoomForPublishers(t *testing.T) {
 	backlog := amount{messages: 9000}
-	o := outlook{limits: sess.Limits{Messages: 10000}, nodes: 3, queued: backlog, lowest: backlog}
+	o := queueEstimate{limits: sess.Limits{Messages: 10000}, nodes: 3, queued: backlog, lowest: backlog}
 	if got := max(o.expected(1), o.withReserve()); got >= store.FullFrom {
 		t.Errorf("all publishers wait for a queue of 90%%, which is expected at %d%%", got)
 	}

@@ -10,14 +10,15 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// A checkpoint is written after this many milliseconds, bytes of the log, or bytes of messages that wait. Then those
-// leave the memory.
+// A checkpoint is written when one of these limits is reached. Afterwards the saved messages can be evicted from
+// memory.
 const (
-	checkpointPeriod = 1000
-	checkpointBytes  = 16 << 20
-	checkpointQueued = 3 << 20
-	// These bound the time for which a checkpoint holds up the next block; see unsaved.changes. Clients change their
-	// sessions again and again, so an early checkpoint is dear. Steps change each thing once.
+	checkpointPeriod = 1000     // milliseconds since the last checkpoint
+	checkpointBytes  = 16 << 20 // bytes of the log applied since then
+	checkpointQueued = 3 << 20  // bytes of unsaved messages
+	// These limits on unsaved.changes bound how long a checkpoint delays the next block. Clients change the same
+	// sessions repeatedly, so an early checkpoint wastes work. Deferred steps change each item only once, so the lower
+	// limit applies while steps are pending.
 	checkpointChanges, checkpointSteps = 24 << 10, 6 << 10
 )
 
@@ -30,7 +31,7 @@ func (e *Engine) follow() error {
 			return err
 		}
 		e.joined.Store(false)
-		if e.greeted {
+		if e.helloApplied {
 			e.o.Logger.Warn("this node is further behind than the log reaches, and starts again from a copy")
 			e.abandon()
 		}
@@ -46,7 +47,7 @@ func (e *Engine) follow() error {
 		st := e.state.Load()
 		if n := st.node(st.self); n != nil && e.writer.oldest(header{incarnation: n.incarnation, number: 1}) != nil {
 			e.writer.confirm(e.now()) // the copy includes the hello, so the node joins with its next block
-			e.greeted = true
+			e.helloApplied = true
 		}
 	}
 }
@@ -67,9 +68,10 @@ func (e *Engine) forgetState() {
 	e.writer.estimateWith(st)
 }
 
-// abandon gives up all clients and calls, because their results are in a part of the log that is gone.
+// abandon disconnects all clients and fails all pending calls, because the part of the log that holds their results has
+// been truncated.
 func (e *Engine) abandon() {
-	e.greeted = false
+	e.helloApplied = false
 	e.cutOffClients()
 	for _, b := range e.writer.restart() {
 		for _, w := range b.waiters {
@@ -88,15 +90,16 @@ func (e *Engine) apply(position uint64, encoded []byte) error {
 	now := e.now()
 	own := e.writer.oldest(h)
 	formatBefore := st.format
-	if own != nil && !e.greeted {
-		e.reportSetback(st)
+	if own != nil && !e.helloApplied {
+		e.reportLostCheckpoints(st)
 	}
 	accepted, released := e.applyLocking(position, binary.BigEndian.Uint32(encoded[len(encoded)-crc32.Size:]), h, records, own)
 	if err := e.updateCatalog(st.effects.changes, own != nil && accepted); err != nil {
 		return fmt.Errorf("update the catalog in %s: %w", e.o.Dir, err)
 	}
+	nameTaken := accepted && own == nil && h.node == st.self
 	switch {
-	case e.greeted && (st.node(st.self) == nil || (accepted && own == nil && h.node == st.self)):
+	case e.helloApplied && (st.node(st.self) == nil || nameTaken):
 		return errors.New("this node was removed from the cluster, or another one has started with its name")
 	case e.joined.Load():
 		e.awaitRelayed(h.node, st.effects.begun, st.effects.relayed)
@@ -108,12 +111,12 @@ func (e *Engine) apply(position uint64, encoded []byte) error {
 		e.relaying.restart(h.node)
 	}
 	if own != nil && accepted {
-		e.greeted = true
+		e.helloApplied = true
 		e.writer.confirm(now)
 		e.confirmedAt.Store(now)
 		e.join(st)
 		for _, w := range own.waiters {
-			if w.listens {
+			if w.needsBarrier {
 				e.barrier.hold(w, position)
 			} else {
 				w.completer.Done(w.token, w.err)
@@ -127,9 +130,7 @@ func (e *Engine) apply(position uint64, encoded []byte) error {
 		c.propose(claimPolitely)
 	}
 	e.unsavedBytes += len(encoded) + st.work*16 // a queue entry counts as 16 bytes
-	much := st.unsaved.changes() >= checkpointChanges || (st.unsaved.changes() >= checkpointSteps && st.isBehind())
-	if st.effects.audit || st.format != formatBefore || now-e.savedAt >= checkpointPeriod || much ||
-		int64(e.unsavedBytes) >= e.o.Memory.Share(checkpointBytes) || st.unsaved.bytes >= e.o.Memory.Share(checkpointQueued) {
+	if st.effects.audit || st.format != formatBefore || e.checkpointDue(st, now) {
 		e.save(st.effects.audit)
 	}
 	clear(st.effects.arrivals)
@@ -139,7 +140,18 @@ func (e *Engine) apply(position uint64, encoded []byte) error {
 	return nil
 }
 
-// updateCatalog applies the changes of a block. current means that the block is this node's own.
+// checkpointDue reports whether enough time has passed, or enough has changed, for the next checkpoint.
+func (e *Engine) checkpointDue(st *state, now int64) bool {
+	changes := st.unsaved.changes()
+	manyChanges := changes >= checkpointChanges || (changes >= checkpointSteps && st.isBehind())
+	if now-e.savedAt >= checkpointPeriod || manyChanges {
+		return true
+	}
+	return int64(e.unsavedBytes) >= e.o.Memory.Share(checkpointBytes) || st.unsaved.bytes >= e.o.Memory.Share(checkpointQueued)
+}
+
+// updateCatalog applies the catalog changes of a block. current means that this node wrote the block, and has therefore
+// caught up with the log.
 func (e *Engine) updateCatalog(changes []loggedChange, current bool) error {
 	for _, c := range changes {
 		if err := e.catalog.apply(c); err != nil {
@@ -152,8 +164,9 @@ func (e *Engine) updateCatalog(changes []loggedChange, current bool) error {
 	return nil
 }
 
-// applyLocking changes the state. It leaves the results in own, which is nil for the blocks of other nodes. released
-// are the claims whose sessions have become free.
+// applyLocking takes the lock and applies a block to the state. If this node wrote the block, own is that block and its
+// waiters get the results; otherwise own is nil. accepted is false if the state ignored the block. released lists the
+// claims whose sessions have become free.
 func (e *Engine) applyLocking(position uint64, sum uint32, h header, records []byte, own *block) (accepted bool, released []*claim) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -180,12 +193,13 @@ func (e *Engine) applyLocking(position uint64, sum uint32, h header, records []b
 			return
 		}
 		subscribes := r.kind == kindSubscribe || r.kind == kindAmend
-		waiters[0].listens = subscribes
+		waiters[0].needsBarrier = subscribes
 		if c, ok := waiters[0].completer.(*claim); ok {
 			c.applied(st, err)
-			waiters[0].listens = c.state != nil && len(c.state.Subs) > 0
+			waiters[0].needsBarrier = c.state != nil && len(c.state.Subs) > 0
 		}
-		if r.kind == kindClaim || subscribes || (r.msg != nil && r.msg.QoS() == 0 && r.kind != kindQueueSys) {
+		publishesQoS0 := r.msg != nil && r.msg.QoS() == 0 && r.kind != kindQueueSys
+		if r.kind == kindClaim || subscribes || publishesQoS0 {
 			e.relaying.after.Store(position)
 		}
 		waiters[0].err = err
@@ -252,5 +266,5 @@ func (e *Engine) reportLosses(x *effects) {
 	for range x.expired {
 		e.o.Expired()
 	}
-	e.check(x.unchecked)
+	e.withdrawForbidden(x.unchecked)
 }

@@ -7,7 +7,10 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// handle is a session as one connection has it. It implements store.ClusterSession.
+// handle gives one connection access to its session. It implements store.ClusterSession.
+//
+// A handle owns the session only while session.handle points to it. Its records carry its epoch, so they have no effect
+// once the session is lost.
 type handle struct {
 	e       *Engine
 	state   *state
@@ -25,7 +28,7 @@ type handle struct {
 
 	// Guarded by the engine's lock.
 	next              uint64 // the serial from which Next continues
-	taken, takenBytes int    // what the queue has before that
+	taken, takenBytes int    // number and size of the queued messages before next
 	notified          bool   // Ready was called, and Next has not emptied the queue since
 	awaitPubrec       map[uint16]uint64
 	fetched           []fetched // in the order of the queue
@@ -89,7 +92,8 @@ func (h *handle) Next(buf []store.Delivery, now uint32) (n int, more bool) {
 				h.ask(len(buf) - n)
 				break
 			}
-			h.taken, h.takenBytes = h.taken+1, h.takenBytes+e.message.size()
+			h.taken++
+			h.takenBytes += e.message.size()
 			if h.leaving[h.next] {
 				continue
 			}
@@ -169,8 +173,8 @@ func (h *handle) Identify(c store.Connection) {
 	}
 }
 
-// SharedDeliveries returns only messages whose tag is certain. They may lack their payloads, because the state
-// moves them itself.
+// SharedDeliveries implements store.Session. It skips messages from older releases whose group tag is short or missing.
+// The returned messages may lack their payloads, because the state moves the messages itself.
 func (h *handle) SharedDeliveries(want func(uint32) bool, from uint64) (some []store.Delivery, next uint64) {
 	h.e.mu.Lock()
 	defer h.e.mu.Unlock()
@@ -190,7 +194,8 @@ func (h *handle) SharedDeliveries(want func(uint32) bool, from uint64) (some []s
 	return some, 0
 }
 
-// reserve keeps Next from returning a message. It reports false if that is too late.
+// reserve prevents Next from returning the message with the given serial. It returns false if Next has already passed
+// the message, or if the session is lost.
 func (h *handle) reserve(serial uint64) bool {
 	h.e.mu.Lock()
 	defer h.e.mu.Unlock()
@@ -210,19 +215,21 @@ func (h *handle) Decline(d store.Delivery) {
 	h.propose(record{kind: kindHandOn, serial: d.LSN, forbidden: []uint64{h.session.number}}, nil, 0)
 }
 
-// Leave does nothing, and End returns no messages, because the state gives them to other members itself.
+// Leave does nothing. The state itself passes the messages of shared subscriptions to other members, which is also why
+// End returns no messages.
 func (h *handle) Leave() {}
 
 func (h *handle) End(c store.Completer, tok uint64) (shared []store.Delivery, done bool) {
 	return nil, h.Detach(0, false, c, tok)
 }
 
-// Flush writes a record that changes nothing.
+// Flush implements store.ClusterSession by writing a record that changes nothing.
 func (h *handle) Flush(c store.Completer, tok uint64) (done bool) { return h.Unsubscribe(nil, c, tok) }
 
 func (h *handle) DropWill() { h.propose(record{kind: kindDropWill}, nil, 0) }
 
-// Abandon ends a new session, because its client was never told about it.
+// Abandon implements store.ClusterSession. It ends a session that this claim created, because the client never learned
+// of it, and only detaches from an older session.
 func (h *handle) Abandon() {
 	if h.epoch == h.session.number {
 		h.End(nil, 0)

@@ -27,9 +27,9 @@ const (
 	keptHashes = 1 << 14 // the blocks of a few seconds at full speed
 )
 
-// Each checkpoint replaces the row with the sum, whose key has its position. The first one also writes hashBegun. So a
-// database that has lost any checkpoint but its last ones has two such rows, or lacks hashBegun. Like the index, these
-// rows belong to one node.
+// Each checkpoint replaces the row that holds the running hash, whose key contains the log position. The first
+// checkpoint also writes the row hashBegun. So if a checkpoint is missing although later ones are present, the database
+// has two hash rows, or lacks hashBegun. Like the index, these rows are local to one node.
 const (
 	hashPrefix = indexPrefix + "h"
 	hashBegun  = indexPrefix + "o"
@@ -39,7 +39,7 @@ func hashKey(position uint64) []byte {
 	return binary.BigEndian.AppendUint64([]byte(hashPrefix), position)
 }
 
-// runningHash is a sum at a position of the log.
+// runningHash is the sum of the hashes of all blocks after the log position origin, up to position.
 type runningHash struct {
 	position, origin, sum uint64
 }
@@ -50,7 +50,7 @@ func (c *codec) runningHash(h *runningHash) {
 	number(c, &h.sum)
 }
 
-// hashes has the sums at the latest positions.
+// hashes is a ring buffer of the running hashes at the latest log positions.
 type hashes struct {
 	origin      uint64
 	offset      uint64 // is added to all sums
@@ -59,7 +59,8 @@ type hashes struct {
 	saved       *runningHash // the row in the database, or nil
 }
 
-// begin continues the saved sum if it is that of the position. An older release may have gone on without it.
+// begin starts the running hash at position. It continues from saved if that was saved at the same position. The
+// positions differ if an older release has applied blocks without updating the hash.
 func (h *hashes) begin(position uint64, saved *runningHash) {
 	h.origin = position
 	h.offset = 0
@@ -83,7 +84,8 @@ func (h *hashes) add(st *state, blockSum uint32) {
 		x = (x ^ figure) * 0x9E3779B97F4A7C15
 		x ^= x >> 32
 	}
-	h.sums[st.position%keptHashes], h.last = h.sums[h.last%keptHashes]+x, st.position
+	h.sums[st.position%keptHashes] = h.sums[h.last%keptHashes] + x
+	h.last = st.position
 }
 
 func (h *hashes) at(position uint64) (_ runningHash, known bool) {
@@ -91,7 +93,7 @@ func (h *hashes) at(position uint64) (_ runningHash, known bool) {
 	return runningHash{position, h.origin, h.sums[position%keptHashes] + h.offset}, known
 }
 
-// checkpoint is state.checkpoint for the sum.
+// checkpoint calls write to replace the row that holds the running hash. An empty value deletes a row.
 func (h *hashes) checkpoint(write func(key, value []byte)) {
 	if h.saved == nil {
 		write([]byte(hashBegun), []byte{1})
@@ -105,7 +107,8 @@ func (h *hashes) checkpoint(write func(key, value []byte)) {
 	h.saved = &latest
 }
 
-// readSavedHash returns nil if the database has no sum.
+// readSavedHash returns the running hash of the last checkpoint, or nil if the database has none. It returns an error
+// if the rows show that a checkpoint is missing.
 func readSavedHash(db pebble.Reader) (saved *runningHash, err error) {
 	lost := fmt.Errorf("a checkpoint is missing: %w", store.ErrDamaged)
 	err = eachRowWith(db, hashPrefix, func(_, value []byte) error {
@@ -128,7 +131,7 @@ func readSavedHash(db pebble.Reader) (saved *runningHash, err error) {
 	return saved, closer.Close()
 }
 
-// hashAnswer is what a node has at a position, and its last digest.
+// hashAnswer is a node's reply to a hash request: its running hash at the requested position, and its last digest.
 type hashAnswer struct {
 	runningHash
 	known  bool // it has that position
@@ -159,8 +162,9 @@ func (e *Engine) serveHash(request []byte) ([]byte, error) {
 	return c.b, r.finish()
 }
 
-// compareHashes stops the engine when more nodes agree with each other than with this one. It asks for a position that
-// is a period old, which the others have applied too.
+// compareHashes periodically compares this node's running hash with the hashes of the other nodes, and stops the engine
+// if this node is outvoted. It compares at the position of one period ago, which the other nodes have had time to
+// apply.
 func (e *Engine) compareHashes() {
 	warned := false
 	position := e.Status().Position
@@ -197,7 +201,8 @@ func (e *Engine) compareHashes() {
 	}
 }
 
-// askForHashes leaves out the nodes that do not answer, as those of an older release.
+// askForHashes asks the other nodes for their running hashes at position. It leaves out nodes that do not answer, such
+// as nodes of an older release.
 func (e *Engine) askForHashes(position uint64) map[string]hashAnswer {
 	var request codec
 	number(&request, &position)
@@ -216,7 +221,8 @@ func (e *Engine) askForHashes(position uint64) map[string]hashAnswer {
 	return answers
 }
 
-// adoptOrigin takes over the sum with the oldest origin, unless the nodes that have it disagree.
+// adoptOrigin switches this node to the running hash with the oldest origin, so that the nodes' hashes become
+// comparable. It does nothing if the nodes with that origin disagree.
 func (e *Engine) adoptOrigin(own hashAnswer, others map[string]hashAnswer) (adopted bool) {
 	oldest := own.runningHash
 	for _, a := range others {
@@ -239,7 +245,8 @@ func (e *Engine) adoptOrigin(own hashAnswer, others map[string]hashAnswer) (adop
 	return true
 }
 
-// vote returns the nodes that have another value than this one, and whether more of them agree than agree with it.
+// vote compares this node's value with the values of the other nodes. It returns the nodes whose value differs, and
+// whether some other value has more votes than own.
 func vote[T comparable](own T, others map[string]T) (differing []string, outvoted bool) {
 	votes := map[T]int{own: 1}
 	for _, node := range sortedKeys(others) {

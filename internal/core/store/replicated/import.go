@@ -14,9 +14,10 @@ import (
 // importers is how many sessions are imported at a time, so that they share blocks.
 const importers = 64
 
-// Import adds the sessions and retained messages of a single broker to the cluster, and empties its queues. now is the
-// time of that store in Unix seconds. What the cluster has already stays, so an import that was interrupted can be
-// repeated with a fresh copy of the store. skipped are the client identifiers that are in use.
+// Import adds the sessions and retained messages of a single broker's store to the cluster, and empties the queues of
+// that store. now is the store's time in Unix seconds. Existing data in the cluster is not overwritten, so an
+// interrupted import can be repeated with a fresh copy of the store. skipped lists the client identifiers that already
+// had a session.
 func (e *Engine) Import(ctx context.Context, from store.Engine, now int64) (skipped []string, err error) {
 	if !e.IsOpen() { // the data fits the rules of its broker
 		if err := e.call(ctx, record{kind: kindImposeRules, rules: e.wantedRules()}); err != nil {
@@ -54,7 +55,7 @@ func (e *Engine) Import(ctx context.Context, from store.Engine, now int64) (skip
 	defer fail(nil)
 	var all sync.WaitGroup
 	existing := make([]string, len(sessions))
-	epochs := make([]uint64, len(sessions)) // of those that detach last
+	epochs := make([]uint64, len(sessions)) // set for the sessions that detach last
 	for first := range importers {
 		all.Go(func() {
 			for i := first; i < len(sessions) && ctx.Err() == nil; i += importers {
@@ -87,7 +88,7 @@ func (e *Engine) Import(ctx context.Context, from store.Engine, now int64) (skip
 	if e.writes(presenceFormat) { // after the sessions, which may have to learn that clients are offline
 		_ = x.retained(store.AllPresence) // x keeps the error
 	}
-	x.add(record{kind: kindRelayed}, true) // it changes nothing, and follows the others
+	x.add(record{kind: kindRelayed}, true) // changes nothing, but waits for all earlier records
 	return slices.DeleteFunc(existing, func(id string) bool { return id == "" }), x.err
 }
 
@@ -150,7 +151,8 @@ func (e *Engine) importRecords(ctx context.Context, records []store.Record) erro
 	return err
 }
 
-// importer writes records, and waits for them now and then. It does nothing after an error.
+// importer writes the records of an import to the log, and periodically waits until they are applied. After an error it
+// writes nothing more.
 type importer struct {
 	e      *Engine
 	ctx    context.Context
@@ -174,7 +176,8 @@ func (x *importer) add(r record, wait bool) {
 	switch {
 	case x.err != nil:
 	case wait || x.bytes >= fullBlock:
-		x.bytes, x.err = 0, x.e.call(x.ctx, r)
+		x.bytes = 0
+		x.err = x.e.call(x.ctx, r)
 	default:
 		x.err = x.e.writer.add(r, nil, 0)
 	}
@@ -211,7 +214,7 @@ func (x *importer) retained(filter string) error {
 	return x.err
 }
 
-// session gives the session its expiry last. If this node fails before, the session ends.
+// session imports one session. Its expiry is set last, so a partly imported session ends if this node fails.
 func (x *importer) session(s *store.StoredSession) error {
 	sink := newBlockingSink()
 	c := &claim{e: x.e, sink: sink, request: store.ClaimRequest{ClientID: s.ClientID, User: s.User, Connection: s.Connection}}
@@ -228,7 +231,8 @@ func (x *importer) session(s *store.StoredSession) error {
 	if err := x.e.await(x.ctx, sink.claimed); err != nil {
 		return err
 	}
-	x.epoch, x.stamps = c.handle.epoch, isForward(*s)
+	x.epoch = c.handle.epoch
+	x.stamps = isForward(*s)
 	for _, id := range s.Inbound {
 		x.add(record{kind: kindImportInbound, id: id}, false)
 	}
@@ -257,8 +261,8 @@ func (x *importer) session(s *store.StoredSession) error {
 	return x.err
 }
 
-// sendsAtDetach reports whether a session may publish its will, or end and hand on shared messages. That must wait
-// until the cluster has all sessions.
+// sendsAtDetach reports whether detaching s may send messages to other sessions: its will, or the shared messages of an
+// expired session. Such a session must be detached only after all sessions have been imported.
 func (x *importer) sendsAtDetach(s *store.StoredSession) bool {
 	return s.WillArmed || (s.HasShared && s.Detached+int64(s.Expiry) <= x.now)
 }

@@ -11,9 +11,11 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// The index lets a node start without reading payloads. It has a row for each stored message that is not retained.
-// Each node makes its own, so digests and copies leave it out. The row of the bare prefix has the position of the last
-// checkpoint that has kept the index up to date; an older release does not.
+// indexPrefix begins the keys of the message index, which lets a node start without reading payloads. The index has a
+// row for each stored message that is not retained. Each node builds its own index, so digests and copies leave it out.
+//
+// The row whose key is just the prefix holds the position of the last checkpoint that updated the index. That position
+// falls behind if an older release writes checkpoints.
 const indexPrefix = string(keyHead) + "\x01"
 
 func indexKey(serial uint64) []byte {
@@ -22,7 +24,7 @@ func indexKey(serial uint64) []byte {
 
 func isIndex(key []byte) bool { return bytes.HasPrefix(key, []byte(indexPrefix)) }
 
-// indexRow needs names only for reading.
+// indexRow writes or reads the index row of m. names is used only for reading.
 func (c *codec) indexRow(m *message, names *topics) {
 	number(c, &m.at)
 	number(c, &m.bytes)
@@ -44,7 +46,7 @@ func (c *codec) indexRow(m *message, names *topics) {
 // indexWriter adds rows of the index to a batch.
 type indexWriter struct {
 	batch   *pebble.Batch
-	newRows *bulk // it gets those of new messages instead; may be nil
+	newRows *bulk // if not nil, gets the rows of new messages instead of batch
 	row     codec
 	err     error
 }
@@ -54,18 +56,19 @@ func (w *indexWriter) add(m *message) {
 	m.indexed = true
 	w.row.indexRow(m, nil)
 	k := indexKey(m.serial)
-	taken := w.newRows != nil && w.newRows.takes(k, w.row.b)
+	taken := w.newRows != nil && w.newRows.tryAdd(k, w.row.b)
 	if !taken {
 		w.err = errors.Join(w.err, w.batch.Set(k, w.row.b, nil))
 	}
 }
 
-// finish marks the index as that of a position.
+// finish records that the index is up to date at the given log position.
 func (w *indexWriter) finish(position uint64) error {
 	return errors.Join(w.err, w.batch.Set([]byte(indexPrefix), binary.BigEndian.AppendUint64(nil, position), nil))
 }
 
-// loadMessages gives a loader that has read the head all stored messages, and the payloads of the retained ones.
+// loadMessages adds all stored messages to l, which must have read the head row. Only retained messages are loaded with
+// their payloads.
 func (e *Engine) loadMessages(l *loader) error {
 	var retained []uint64
 	err := eachRowWith(e.db, string(keyRetained), func(_, value []byte) error {
@@ -105,7 +108,8 @@ func (e *Engine) loadMessages(l *loader) error {
 	}))
 }
 
-// makeIndex is loadMessages for a database without a current index. It reads all messages.
+// makeIndex rebuilds a missing or outdated index by reading all messages, and adds the messages to l. retained lists
+// the sorted serials of the messages that stay in memory.
 func (e *Engine) makeIndex(l *loader, retained []uint64) error {
 	w := indexWriter{batch: e.db.NewBatch()}
 	defer w.batch.Close() //nolint:errcheck // it only frees memory

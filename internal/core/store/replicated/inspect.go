@@ -16,7 +16,7 @@ type Status struct {
 	Position uint64 // of the last block that it has applied
 	Digest   Digest // from the last Audit
 	Relayed  uint64 `json:"Forwarded"` // QoS 0 messages that it has sent to other nodes; older nodes read that key
-	Lost     uint64 // those that were lost on the way
+	Lost     uint64 // QoS 0 messages that were lost between nodes
 }
 
 // Status returns the status of this node.
@@ -29,15 +29,19 @@ func (e *Engine) Status() Status {
 // Audit makes all nodes compute a digest of their state at the same position. It appears in their Status later.
 func (e *Engine) Audit(ctx context.Context) error { return e.call(ctx, record{kind: kindAudit}) }
 
-// AwaitRelease waits until one block can release the remaining sessions of a node that is down. Only the formats before
-// 7 need that.
+// AwaitRelease waits until a node that is down has so few sessions left that a single block can release them. From
+// format 7 on this is unnecessary, and it returns at once.
 func (e *Engine) AwaitRelease(ctx context.Context, name string) error {
 	many := func() bool {
 		e.mu.Lock()
 		defer e.mu.Unlock()
 		st := e.state.Load()
 		n := st.node(name)
-		return st.format < stepFormat && n != nil && (n.up || n.releaseUpTo > 0) && len(st.byEpoch) > blockWork/sessionWork
+		if st.format >= stepFormat || n == nil {
+			return false
+		}
+		mayHaveSessions := n.up || n.releaseUpTo > 0
+		return mayHaveSessions && len(st.byEpoch) > blockWork/sessionWork
 	}
 	for name != e.net.Name() && !slices.Contains(e.net.Peers(), name) && many() {
 		if err := clock.Sleep(ctx, tick); err != nil {
@@ -60,7 +64,7 @@ func (e *Engine) RemoveNode(ctx context.Context, name string) error {
 	}
 }
 
-// Stats implements store.Engine. The figures are those of the whole cluster, apart from the free space.
+// Stats implements store.Engine. The figures cover the whole cluster, except for the free space, which is this node's.
 func (e *Engine) Stats() store.Stats {
 	e.mu.Lock()
 	defer e.mu.Unlock()

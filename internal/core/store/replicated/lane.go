@@ -7,35 +7,38 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// heavyWork is the work from which a message takes the lane; see blockWork.
+// heavyWork is the estimated work at which a record counts as expensive and has to wait in the writer's lane. The unit
+// is one message for one session.
 const heavyWork = 64
 
-// entered is an encoded record on its way into a block.
-type entered struct {
+// pendingRecord is an encoded record that has not been added to a block yet.
+type pendingRecord struct {
 	encoded   []byte
 	completer store.Completer // may be nil
 	token     uint64
 	source    uint64 // see record.source
 	work      int
 	urgent    bool
-	message   bool // the record publishes one
+	message   bool // the record publishes a message
 	last      bool // it waits for all records before it
 }
 
-// lane holds back messages for very many sessions, so that other clients can pass them. The later records of their
-// connections wait behind them. Each block that the writer sends lets blockWork of them in.
+// lane is a queue that delays messages with very many subscribers, so that the records of other clients can overtake
+// them. Later records of the same connection wait in the lane too, which keeps their order. For each block, the writer
+// releases records worth about blockWork. The writer's lock guards the lane.
 type lane struct {
-	waiting    []entered
-	sources    map[uint64]int // counts them
+	waiting    []pendingRecord
+	sources    map[uint64]int // the number of waiting records from each source
 	bytes      int
-	broadcasts int                       // counts those with the work of one
+	broadcasts int                       // the number of waiting records whose work is at least broadcastFrom
 	matches    *route.Cache[*subscriber] // nil: all messages count as light
 }
 
 // ownSource is the source of the messages that the node itself publishes.
 const ownSource = math.MaxUint64
 
-// source returns the epoch of the connection whose records this one must not overtake, or ownSource, or 0.
+// source identifies the sequence of records within which r must keep its order. It is the epoch of a connection,
+// ownSource for a message from the node itself, or 0 if the order does not matter.
 func (r *record) source() uint64 {
 	if r.epoch == 0 && r.kind == kindPublish {
 		return ownSource
@@ -43,7 +46,7 @@ func (r *record) source() uint64 {
 	return max(r.epoch, r.replaces)
 }
 
-// work estimates the work of a record.
+// work estimates the cost of applying r. The unit is one message for one session.
 func (l *lane) work(r *record) int {
 	switch {
 	case l.matches == nil:
@@ -57,8 +60,9 @@ func (l *lane) work(r *record) int {
 	return 1
 }
 
-// takes adds a record to the lane if it has this much work or has to wait for another, and reports whether it did.
-func (l *lane) takes(x entered, work int) bool {
+// tryAdd adds x to the lane if x.work is at least work, or if x must not overtake a waiting record. It reports whether
+// x was added.
+func (l *lane) tryAdd(x pendingRecord, work int) bool {
 	if x.work < work && (len(l.waiting) == 0 || (!x.last && l.sources[x.source] == 0)) {
 		return false
 	}
@@ -74,11 +78,15 @@ func (l *lane) takes(x entered, work int) bool {
 	return true
 }
 
-// release passes on the first records, until they have this much work.
-func (l *lane) release(work int, to func(entered)) {
+// release removes records from the front of the lane and passes them to the function to, until their total work reaches
+// the given amount.
+func (l *lane) release(work int, to func(pendingRecord)) {
 	for len(l.waiting) > 0 && work > 0 {
 		x := l.waiting[0]
-		l.waiting[0], l.waiting, l.bytes, work = entered{}, l.waiting[1:], l.bytes-len(x.encoded), work-x.work
+		l.waiting[0] = pendingRecord{}
+		l.waiting = l.waiting[1:]
+		l.bytes -= len(x.encoded)
+		work -= x.work
 		if x.work >= broadcastFrom {
 			l.broadcasts--
 		}

@@ -84,13 +84,13 @@ func TestARemovalLeavesManySessionsToOtherBlocks(t *testing.T) {
 func TestOnlyBroadcastsWaitWhileTheStateHasMany(t *testing.T) {
 	w := writer{format: func() uint8 { return format }, numbered: 2}
 	add := func(source uint64, work int) {
-		x := entered{source: source, work: work, urgent: true, completer: completion(nil), token: source}
-		if !w.outerLane.takes(x, broadcastFrom) {
+		x := pendingRecord{source: source, work: work, urgent: true, completer: completion(nil), token: source}
+		if !w.outerLane.tryAdd(x, broadcastFrom) {
 			w.passLane(x)
 		}
 	}
 	sent := func() (sources []uint64) {
-		for range w.due(header{}, occasion{}) {
+		for range w.due(header{}, sendTrigger{}) {
 			for _, x := range w.blocks[0].waiters {
 				sources = append(sources, x.token)
 			}

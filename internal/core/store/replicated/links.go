@@ -7,8 +7,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 )
 
-// The link between two nodes can fail while both reach the log. Then their QoS 0 messages take the log. So that the
-// receiver can count those that were lost before, the sender says in the log where its frames begin and end.
+// The link between two nodes can fail while both still reach the log. Their QoS 0 messages then go through the log. The
+// sender records in the log where its frames begin and end, so that the receiver can count the messages that were lost
+// before the switch.
 
 const (
 	linkPeriod = 500 * time.Millisecond
@@ -16,13 +17,14 @@ const (
 	lossTimeout = 6
 )
 
-// overdue is what a node has announced, and this one has not received.
+// overdue tracks relayed messages that another node has announced in the log, but that have not arrived here yet.
 type overdue struct {
 	progress
 	periods int // without a frame
 }
 
-// watchLinks runs until the engine ends.
+// watchLinks routes QoS 0 messages through the log while a link to another node is down, and counts lost messages. It
+// runs until the engine stops.
 func (e *Engine) watchLinks() {
 	unreachable := map[string]uint64{}
 	for range clock.Ticks(e.life.Done(), linkPeriod) {
@@ -45,8 +47,8 @@ func (e *Engine) watchLinks() {
 	}
 }
 
-// behindFailedLink returns a node that has written to the log since it became unreachable, or "". It keeps the last
-// block of each node before that in unreachable.
+// behindFailedLink returns the name of a node that this node cannot reach but that still writes to the log, or "" if
+// there is none. Between calls, unreachable remembers the last block of each node at the time it became unreachable.
 func (e *Engine) behindFailedLink(unreachable map[string]uint64) (node string) {
 	peers := e.net.Peers()
 	e.mu.Lock()
@@ -67,8 +69,8 @@ func (e *Engine) behindFailedLink(unreachable map[string]uint64) (node string) {
 	return node
 }
 
-// announcePauses announces what was relayed to the nodes that have got nothing since the last call. Otherwise only
-// the next frame would show a loss.
+// announcePauses writes to the log how many messages were relayed to each node whose stream has been idle since the
+// last call. Otherwise the receiver would notice a loss only with the next frame.
 func (e *Engine) announcePauses() {
 	f := &e.relaying
 	f.mu.Lock()
@@ -90,7 +92,8 @@ func (f *relaying) restart(node string) {
 	}
 }
 
-// announced notes what a block says about the frames of its node. begun is a stream that begins, or 0.
+// announced records how many messages a node says, in a block, that it has relayed to this node. begun is the
+// identifier of a stream that starts with that block, or 0.
 func (d *delivered) announced(node string, begun uint64, sent progress) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -102,7 +105,8 @@ func (d *delivered) announced(node string, begun uint64, sent progress) {
 	}
 }
 
-// writeOff returns how many announced messages of each node have not come in time.
+// writeOff gives up on announced messages that have not arrived within lossTimeout periods, and returns their number by
+// node.
 func (d *delivered) writeOff() (lost map[string]uint64) {
 	d.turn.Lock()
 	defer d.turn.Unlock()

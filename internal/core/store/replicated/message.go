@@ -9,8 +9,11 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// message is kept once, for all queues that have it and as a retained message. After a checkpoint only retained ones
-// and the latest others stay in memory. The rest keep what the state needs to apply a block; see payloads.go.
+// message is a stored message. One instance is shared by all queues that hold it and by the retained messages, and
+// references counts these uses.
+//
+// After a checkpoint, only retained messages and the most recent queued messages keep their payloads in memory. The
+// rest keep only the fields that the state needs to apply a block; see payloads.go.
 type message struct {
 	serial    uint64
 	at        int64
@@ -39,7 +42,10 @@ func (st *state) newMessage(p *packet.Publish, at int64) *message {
 }
 
 func (m *message) set(p *packet.Publish) {
-	m.publish, m.bytes, m.qos, m.retain = p, uint32(store.MessageSize(p)), p.QoS(), p.Retain()
+	m.publish = p
+	m.bytes = uint32(store.MessageSize(p))
+	m.qos = p.QoS()
+	m.retain = p.Retain()
 	m.expiry, m.expires = p.Expiry()
 }
 
@@ -48,7 +54,7 @@ func (st *state) localSecond(at int64) uint32 { return uint32((at - st.offset) /
 // second returns the cluster's time in seconds.
 func (st *state) second() uint32 { return uint32((st.now - firstTime) / 1000) }
 
-// deadline is session.Deadline by the cluster's clock, see state.second.
+// deadline returns when the message expires, in the seconds of state.second, or 0 if it never expires.
 func (m *message) deadline() uint32 {
 	if !m.expires {
 		return 0
@@ -79,7 +85,8 @@ func (m *message) forbid(sessions []uint64) {
 	}
 }
 
-// outline returns the message, or if that is not in memory, one with its topic, QoS and times and without a payload.
+// outline returns the packet of m if it is in memory. Otherwise it returns a stub with the same topic, QoS and times,
+// but no payload.
 func (st *state) outline(m *message) *packet.Publish {
 	if m.publish != nil {
 		return m.publish
@@ -88,7 +95,7 @@ func (st *state) outline(m *message) *packet.Publish {
 	return p // the topic has been checked
 }
 
-// topics lets the messages of a backlog share the names of their topics.
+// topics interns topic names, so that the messages of a backlog share their strings.
 type topics struct {
 	seed  maphash.Seed
 	names [4096]*string
@@ -102,11 +109,13 @@ func (t *topics) of(name []byte) *string {
 	return *slot
 }
 
-// cache adds messages that the database has, and evicts the oldest ones until the others take at most these bytes.
+// cache adds newly saved messages to the cache, and evicts the oldest messages until the cache holds at most limit
+// bytes.
 func (st *state) cache(saved []*message, limit int64) {
 	cost := func(m *message) int64 { return int64(m.bytes) + 320 }
 	for _, m := range saved {
-		st.cached, st.cachedBytes = append(st.cached, m), st.cachedBytes+cost(m)
+		st.cached = append(st.cached, m)
+		st.cachedBytes += cost(m)
 	}
 	n := 0
 	for ; n < len(st.cached) && (st.cachedBytes > limit || st.cached[n].references == 0); n++ {
@@ -116,7 +125,7 @@ func (st *state) cache(saved []*message, limit int64) {
 	st.cached = slices.Delete(st.cached, 0, n)
 }
 
-// evict frees the memory of a message that the database has.
+// evict drops the payload of a saved message from memory.
 func (st *state) evict(m *message) {
 	if m.publish != nil {
 		m.name = st.topics.of(m.publish.Topic())
@@ -134,7 +143,8 @@ func (st *state) reference(m *message) {
 	}
 }
 
-// unreference accepts nil.
+// unreference releases one reference to m, which may be nil. After the last reference is released, the next checkpoint
+// deletes the message.
 func (st *state) unreference(m *message) {
 	if m == nil {
 		return

@@ -25,7 +25,7 @@ type Network interface {
 	Follow(ctx context.Context, after uint64, apply func(position uint64, block []byte) error) (truncated bool, err error)
 	// Leads reports whether this node is the leader of the log.
 	Leads() bool
-	// LogSize returns the position of the first block that the log has, and the bytes of all.
+	// LogSize returns the position of the first block in the log, and the total size of the log in bytes.
 	LogSize(ctx context.Context) (first uint64, bytes int64, err error)
 	// Truncate removes the blocks up to and including a position.
 	Truncate(ctx context.Context, position uint64) error
@@ -33,7 +33,7 @@ type Network interface {
 	// Send sends up to 24 MiB to the handler of another node. Messages of one kind arrive in order, but may be lost.
 	// data may be reused when Send has returned.
 	Send(node, kind string, data []byte) error
-	// Request is Send that waits for the handler's answer or error. node may be this node.
+	// Request sends data to the handler of a node, and waits for the handler's answer or error. node may be this node.
 	Request(ctx context.Context, node, kind string, data []byte) ([]byte, error)
 	// Handle sets the handler of a kind, which is a word in lower case. It is called for one message at a time, and may
 	// keep data. The messages that wait for it take bounded memory.

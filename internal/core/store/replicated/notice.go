@@ -6,7 +6,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// Notices about forwards do not enter the log, so they need no format. An older version has no handler for them.
+// noticeKind is the network message kind for notices about forwards. Notices bypass the log, so they do not depend on
+// the cluster's format. Older releases have no handler for them.
 
 const noticeKind = "notice"
 

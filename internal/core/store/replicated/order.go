@@ -8,16 +8,17 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// QoS 0 messages take two ways: retained ones go through the log, and others are relayed. Three rules keep them in
-// order [MQTT-4.6.0-5]:
+// QoS 0 messages travel by two paths: retained messages go through the log, and the rest are relayed directly, in
+// frames. Three rules keep them in order [MQTT-4.6.0-5]:
 //
-//   - While a message is on its way through the log, later ones of its topic follow it there.
+//   - While a message is on its way through the log, later messages of its topic go through the log too.
 //   - A frame waits at its receiver for the blocks that its sender had applied.
 //   - A block waits at each node for the frames that its writer had sent there.
 //
-// If one way has waited in vain, the messages that it has overtaken count as lost, and are not delivered late.
+// If such a wait times out, the messages that were overtaken count as lost, and are not delivered late.
 
-// maxOrderWait is how long one way waits for the other. After that, it does not wait again until the other has moved.
+// maxOrderWait is how long relayed messages wait for the log, or the log for relayed messages. After a timeout, the
+// slow path is not waited for again until it makes progress.
 const maxOrderWait = time.Second
 
 // progress counts the messages that one node has relayed to another.
@@ -64,7 +65,8 @@ func (e *Engine) announceRelayed() {
 	}
 }
 
-// announce needs the lock of the outboxes.
+// announce writes to the log how many messages this node has relayed to node, if that number has changed. The caller
+// holds relaying.mu.
 func (e *Engine) announce(node string, box *outbox) {
 	if box.announced != box.posted {
 		box.announced = box.posted
@@ -72,9 +74,9 @@ func (e *Engine) announce(node string, box *outbox) {
 	}
 }
 
-// delivered says how far this node has delivered the messages of both ways.
+// delivered tracks how far this node has delivered the messages from the log and the messages relayed by each node.
 type delivered struct {
-	// turn is held from the check of the order until the messages are delivered. It comes before mu.
+	// turn is held from checking the order of messages until they are delivered. Lock it before mu.
 	turn  sync.Mutex
 	early map[string]early // by node; guarded by turn
 
@@ -94,7 +96,8 @@ func (d *delivered) notify() {
 	}
 }
 
-// await waits for a condition, and reports whether it came in time. The caller holds the lock.
+// await waits up to limit for reached to return true, and reports whether it did. The caller holds mu, which is
+// released while waiting.
 func (d *delivered) await(limit time.Duration, reached func() bool) bool {
 	for began := time.Now(); !reached(); {
 		left := limit - time.Since(began)
@@ -122,14 +125,15 @@ func (d *delivered) advance(position uint64) {
 	d.notify()
 }
 
-// reaches waits for a position, and reports whether it came in time.
+// reaches waits up to limit for the log to be delivered up to position, and reports whether it was.
 func (d *delivered) reaches(position uint64, limit time.Duration) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.await(limit, func() bool { return d.position >= position })
 }
 
-// awaitPosition reports whether the position has come.
+// awaitPosition waits up to maxOrderWait for the log to be delivered up to position, and reports whether it was. It
+// does not wait while the position of an earlier timeout is still outstanding.
 func (d *delivered) awaitPosition(position uint64) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -139,7 +143,7 @@ func (d *delivered) awaitPosition(position uint64) bool {
 	return d.position >= position
 }
 
-// addFrame returns how many messages are missing before the frame.
+// addFrame records that a frame was delivered, and returns how many messages are missing before it.
 func (d *delivered) addFrame(h frameHeader, messages int) (missing uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -175,13 +179,14 @@ func (e *Engine) awaitRelayed(node string, begun uint64, want progress) {
 	}
 }
 
-// early are the topics of frames that did not wait for the blocks up to a position.
+// early records the topics of relayed messages that were delivered before the log reached the position they should have
+// waited for.
 type early struct {
 	position uint64
 	topics   map[string]bool
 }
 
-// maxEarlyTopics bounds their memory. With so many, all topics count as early.
+// maxEarlyTopics limits the size of early.topics. Once the limit is reached, every topic counts as being in the set.
 const maxEarlyTopics = 1 << 16
 
 func (x early) has(topic []byte) bool {
@@ -211,7 +216,8 @@ func (e *Engine) deliverFrame(h frameHeader, arrivals []store.Arrival) (missing 
 	return d.addFrame(h, all)
 }
 
-// deliverBlock delivers the messages of a node's block, and returns how many of either way were overtaken.
+// deliverBlock delivers the messages of a block written by node. It returns how many QoS 0 messages, relayed or logged,
+// were overtaken and therefore count as lost.
 func (e *Engine) deliverBlock(node string, position uint64, arrivals []store.Arrival) (lost uint64) {
 	d := &e.delivered
 	atMostOnce := func(a store.Arrival) bool { return a.Msg.QoS() == 0 }
@@ -220,7 +226,9 @@ func (e *Engine) deliverBlock(node string, position uint64, arrivals []store.Arr
 		return 0
 	}
 	behind := func() uint64 { // the announced messages that have not come; it needs mu
-		if got, want := d.frames[node], d.overdue[node]; got.stream == want.stream && got.messages < want.messages {
+		got := d.frames[node]
+		want := d.overdue[node]
+		if got.stream == want.stream && got.messages < want.messages {
 			return want.messages - got.messages
 		}
 		return 0

@@ -22,7 +22,7 @@ const (
 	readAhead = 16 << 20  // while all sessions together have more, each gets only what its window has room for
 )
 
-// reads has the work of the readers.
+// reads is the queue of disk reads that wait for a reader goroutine.
 type reads struct {
 	wake chan struct{} // buffered, for one wake-up
 
@@ -41,13 +41,15 @@ func (r *reads) take() (read func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.waiting) > 0 {
-		read, r.waiting[0], r.waiting = r.waiting[0], nil, r.waiting[1:]
+		read = r.waiting[0]
+		r.waiting[0] = nil
+		r.waiting = r.waiting[1:]
 		signal(r.wake)
 	}
 	return read
 }
 
-// read is a reader. It runs until the engine ends.
+// read performs queued disk reads until the engine stops.
 func (e *Engine) read() {
 	for {
 		select {
@@ -91,8 +93,8 @@ func readMessages(db pebble.Reader, n int, serial func(i int) uint64, f func(i i
 	return errors.Join(err, rows.Close())
 }
 
-// fetch reads messages of a state. It leaves out those that have been deleted meanwhile. If the database fails, the
-// node stops, because the others have the messages.
+// fetch reads the wanted messages from the database, and returns them in queue order. It leaves out messages that have
+// been deleted in the meantime. If the read fails, this node stops; the other nodes still have the messages.
 func (e *Engine) fetch(st *state, want []fetched) []fetched {
 	slices.SortFunc(want, func(a, b fetched) int { return cmp.Compare(a.of.serial, b.of.serial) })
 	err := readMessages(e.db, len(want), func(i int) uint64 { return want[i].of.serial }, func(i int, row []byte) error {
@@ -123,12 +125,13 @@ func (e *Engine) fetch(st *state, want []fetched) []fetched {
 	return want
 }
 
-// payload returns the message of the entry from which Next continues, or nil if that has to be read first. The caller
-// holds the lock, as for the next two.
+// payload returns the packet of m, the message at h.next, or nil if it has to be read from the disk first. The caller
+// holds the engine's lock.
 func (h *handle) payload(m *message) *packet.Publish {
 	for len(h.fetched) > 0 && h.fetched[0].entry <= h.next {
 		x := h.fetched[0]
-		h.fetched[0], h.fetched = fetched{}, h.fetched[1:]
+		h.fetched[0] = fetched{}
+		h.fetched = h.fetched[1:]
 		h.state.fetchedBytes -= int64(x.of.bytes)
 		if x.of == m {
 			return x.publish
@@ -137,7 +140,7 @@ func (h *handle) payload(m *message) *packet.Publish {
 	return m.publish
 }
 
-// keep replaces what has been fetched.
+// keep replaces the handle's prefetched messages with all. The caller holds the engine's lock.
 func (h *handle) keep(all []fetched) {
 	for _, x := range h.fetched {
 		h.state.fetchedBytes -= int64(x.of.bytes)
@@ -148,7 +151,8 @@ func (h *handle) keep(all []fetched) {
 	h.fetched = all
 }
 
-// ask has the next messages read, and then calls Ready. The window has room for this many.
+// ask starts reading the next messages from the disk, and calls Ready when they are in memory. room is the number of
+// free slots in the client's send window. The caller holds the engine's lock.
 func (h *handle) ask(room int) {
 	if h.reading {
 		return

@@ -8,8 +8,9 @@ import (
 )
 
 // A node writes a record when it has sent a CONNACK, and the state publishes "online" if that connection still has the
-// session. The state publishes "offline" in the step that releases a session, if the retained message says "online".
-// So the two alternate in the order of the log, and the state needs neither the setting nor a word from a failed node.
+// session. The state publishes "offline" in the step that releases a session, if the retained message says "online". So
+// the two alternate in the order of the log. The state does not need to know whether presence messages are enabled, and
+// needs no record from a node that has failed.
 
 // Announce implements store.ClusterSession.
 func (h *handle) Announce() {
@@ -23,7 +24,8 @@ func (h *handle) Announce() {
 	}
 }
 
-// announcePostponed announces the clients that have connected before the cluster got its new format.
+// announcePostponed publishes "online" for the clients that connected before the cluster's format supported presence
+// messages.
 func (e *Engine) announcePostponed() {
 	var all []*handle
 	e.mu.Lock()
@@ -51,7 +53,7 @@ func (st *state) sayOnline(s *session) {
 	st.publishPresence(store.Online(name, last, s.clientID, s.connection.Username, s.connection.Address, time.UnixMilli(st.wall)))
 }
 
-// sayOffline does nothing unless the client was announced.
+// sayOffline publishes the presence message "offline" for s, if its current presence message says "online".
 func (st *state) sayOffline(s *session, reason string) {
 	if st.format >= presenceFormat && st.retainedIndex.HasPresence() {
 		st.endPresence(st.retainedIndex.RetainedMessage(store.PresenceTopic(s.clientID)), reason)
@@ -64,7 +66,8 @@ func (st *state) endPresence(last *packet.Publish, reason string) {
 	}
 }
 
-// publishPresence publishes like a will. It retains the message even if the rules allow no retained messages.
+// publishPresence publishes a presence message. Like a will, it cannot be refused. It is retained even if the rules
+// allow no retained messages.
 func (st *state) publishPresence(p *packet.Publish) {
 	st.work += presenceWork
 	_ = st.publish(&record{msg: p, presence: string(p.Topic())}, nil, st.irreplaceable()) // it cannot be refused
@@ -74,7 +77,8 @@ func (st *state) publishPresence(p *packet.Publish) {
 	}
 }
 
-// importRetained adds a retained message of a single broker. No client is connected to that broker any more.
+// importRetained adds a retained message from a single broker, unless the topic already has one. A presence message
+// "online" becomes "offline", because no client is connected to that broker any more.
 func (st *state) importRetained(r *record) {
 	switch {
 	case st.retained[string(r.msg.Topic())] != nil:

@@ -5,8 +5,8 @@ import (
 	"container/heap"
 )
 
-// ranking finds the session with the lowest key. Of sessions with the same key it finds the oldest, so that all nodes
-// find the same one. It implements heap.Interface.
+// ranking is a heap that finds the session with the lowest key. Ties go to the oldest session, so that all nodes find
+// the same session. It implements heap.Interface.
 type ranking struct {
 	sessions []*session
 	rankOf   func(*session) *rank
@@ -52,7 +52,8 @@ func (r *ranking) Less(i, j int) bool {
 
 func (r *ranking) Swap(i, j int) {
 	r.sessions[i], r.sessions[j] = r.sessions[j], r.sessions[i]
-	r.rankOf(r.sessions[i]).index, r.rankOf(r.sessions[j]).index = i, j
+	r.rankOf(r.sessions[i]).index = i
+	r.rankOf(r.sessions[j]).index = j
 }
 
 func (r *ranking) Push(x any) {

@@ -18,7 +18,7 @@ const (
 	catalogFormat  = 3 // adds the catalog
 	forwardFormat  = 4 // adds forwards, and the wall clock of each block
 	rulesFormat    = 5 // the rules belong to the cluster
-	historyFormat  = 6 // the queue of a history refuses no message, and is no part of all queues together
+	historyFormat  = 6 // the queue of a history refuses no message, and does not count towards the total limits
 	idFormat       = 6 // a session knows which messages a failed node may have sent
 	reviewFormat   = 6 // see review.go
 	presenceFormat = 7 // see presence.go
@@ -41,7 +41,9 @@ type header struct {
 	time        int64  // the node's estimate of the cluster's time
 	saved       uint64 // the position up to which the node has the state on its disk
 	wall        int64  // its wall clock in milliseconds, from format 4 on
-	early       bool   // from format 6 on: the block does nothing that is due; only the nodes with that format set it
+	// early makes the block skip all work that is due. The field is stored from format 6 on, and only nodes with format
+	// 6 set it.
+	early bool
 }
 
 func (c *codec) header(h *header) {
@@ -89,7 +91,7 @@ type kind uint8
 
 const (
 	kindImposeRules kind = iota + 1 // older releases begin each incarnation with it
-	kindGoodbye                     // the node has no clients; this also is its hello
+	kindGoodbye                     // the node has no clients; also the only record of its first block, the "hello"
 	kindRemoveNode
 	kindAudit   // each node computes a digest of its state after this block
 	kindRelayed // the node has relayed messages that another one must deliver before this block
@@ -113,30 +115,30 @@ const (
 	kindImportMessage
 	kindImportInbound
 
-	// Format 1 does not have these.
+	// Added in format 2.
 	kindIdentify
 	kindHandOn
 	kindForbid // acts on an absent session
 
-	// Format 2 does not have this.
+	// Added in format 3.
 	kindChange // of the catalog
 
-	// Format 4 does not have these.
+	// Added in format 5.
 	kindAskRules
 	kindOpen // a new cluster takes clients
 
-	// Format 5 does not have these.
+	// Added in format 6.
 	kindImportLastID // acts on the session that has the record's epoch, before it has messages
 	kindWithholdWill
 	kindExpireSession
 
-	// Format 6 does not have these.
+	// Added in format 7.
 	kindOnline // acts on the session that has the record's epoch
 	kindAmend
 	kindQueueSys
 	kindSettleWill
 
-	// Format 7 does not have this.
+	// Added in format 8.
 	kindCapacity
 )
 

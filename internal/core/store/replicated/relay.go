@@ -14,7 +14,7 @@ import (
 
 const (
 	fullFrame = 256 << 10
-	// maxOutbox is the number of bytes waiting for a node from which further messages are dropped.
+	// maxOutbox is how many bytes may wait to be sent to one node. Further messages are dropped.
 	maxOutbox = 32 << 20
 )
 
@@ -53,7 +53,7 @@ type frame struct {
 	messages, after uint64
 }
 
-// frameHeader numbers the messages from one node to another, so that the receiver can count those that were lost.
+// frameHeader numbers the messages from one node to another, so that the receiver can count lost messages.
 type frameHeader struct {
 	node   string
 	before progress
@@ -91,7 +91,8 @@ func (f *relay) Send(m *packet.Publish, publisher string) (members []store.Membe
 	}
 	st := e.state.Load()
 	if st.listeners != f.table {
-		f.table, f.matches = st.listeners, route.NewCache(st.listeners, int(e.o.Memory.Share(route.CacheSlots)))
+		f.table = st.listeners
+		f.matches = route.NewCache(st.listeners, int(e.o.Memory.Share(route.CacheSlots)))
 	}
 	f.to = f.to[:0]
 	subs := f.matches.Find(m.Topic()).Subs
@@ -121,7 +122,7 @@ func (f *relay) Send(m *packet.Publish, publisher string) (members []store.Membe
 	return members, true
 }
 
-// dropForForwards counts a message that is too large for the queues of the forwards.
+// dropForForwards reports m as dropped for each forward that subscribes to it, because m is too large to be queued.
 func (e *Engine) dropForForwards(m *packet.Publish) {
 	e.mu.Lock()
 	forwards := slices.DeleteFunc(e.state.Load().candidates(m), func(s *session) bool { return !s.isForward() })
@@ -170,7 +171,9 @@ func (e *Engine) post(self string, d *destination, m *packet.Publish, maxBytes i
 		box.dropped++
 		return
 	}
-	if n, after := len(box.frames), f.after.Load(); n == 0 || len(box.frames[n-1].b) >= fullFrame || box.frames[n-1].after != after {
+	n := len(box.frames)
+	after := f.after.Load()
+	if n == 0 || len(box.frames[n-1].b) >= fullFrame || box.frames[n-1].after != after {
 		box.frames = append(box.frames, &frame{codec: codec{b: box.spare}, after: after})
 		box.spare = nil
 		box.frames[n].frameHeader(&frameHeader{self, box.posted, after})

@@ -36,7 +36,8 @@ func (e *Engine) ExpireSession(clientID string, claim uint64) error {
 	return e.writer.add(record{kind: kindExpireSession, name: clientID, serial: claim}, nil, 0)
 }
 
-// applyReview applies kindExpireSession, or kindWithholdWill, which only the nodes with format 6 write.
+// applyReview applies a record of kindExpireSession or kindWithholdWill. Only nodes with format 6 write
+// kindWithholdWill.
 func (st *state) applyReview(r *record) error {
 	s := st.sessions[r.name]
 	switch {

@@ -16,16 +16,17 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// Every node has to store what any node accepts. A node that is short of room refuses the messages that would need
-// more, and tells the others. They refuse them as well if they are no majority without it. All go on delivering.
+// Every node has to store what any node accepts. A node that is short of disk or memory refuses the messages that would
+// need more, and tells the other nodes. They refuse such messages too if the nodes with room are not a majority. All
+// nodes go on delivering.
 
 const (
 	roomPeriod = 200 * time.Millisecond
 	// noticeTime is how many milliseconds a node counts as full after it has said so.
 	noticeTime = 3000
-	// The memory that a queued message takes, once and for each of its sessions.
+	// A queued message takes messageCost bytes of memory once, and entryCost bytes for each queue that holds it.
 	messageCost, entryCost = 64, 20
-	// retainedGrowth is how many more bytes retained messages may take meanwhile.
+	// retainedGrowth is by how many bytes the retained messages may still grow during a shortage.
 	retainedGrowth = 8 << 20
 )
 
@@ -34,11 +35,11 @@ func LeastFree(minFree int64) int64 { return minFree / 8 }
 
 var errNoMemory = fmt.Errorf("the queues fill half of a node's limits.memory: %w", store.ErrQuota)
 
-// room says whether the cluster can store more.
+// room tracks whether the nodes have enough disk space and memory to store more messages.
 type room struct {
 	memory budget.Memory // of which the burst room is a share; it never changes
 
-	refusal    atomic.Pointer[error] // nil: it can
+	refusal    atomic.Pointer[error] // why messages are refused; nil if there is room
 	free       atomic.Int64          // on the disk of this node; -1: unknown
 	growth     atomic.Int64          // see retainedGrowth
 	noMajority atomic.Bool           // too many other nodes are short of room
@@ -54,7 +55,7 @@ type notice struct {
 	why error
 }
 
-// shortages are the reasons that a notice can have, by their numbers.
+// shortages lists the reasons why a node can be full. Nodes send each other an index into this list.
 var shortages = []error{store.ErrFull, errNoMemory}
 
 func (e *Engine) serveFull(data []byte) ([]byte, error) {
@@ -74,9 +75,9 @@ func (e *Engine) serveTight(node []byte) ([]byte, error) {
 	return nil, nil
 }
 
-// skipsHistory reports whether a node that is nearly short of room keeps its messages out of the queue of a history.
-// It does that if the history's own node is down or nearly short of room, because such a queue only grows. Other
-// histories empty their queues, and later give a copy to those with the gap. The caller holds Engine.mu.
+// skipsHistory reports whether new messages should bypass s, the queue of a node's history, while room is scarce. They
+// should if the history's node is down or nearly out of room, because the queue would only grow. The histories of the
+// other nodes keep draining their queues, and fill the gap later. The caller holds Engine.mu.
 func (e *Engine) skipsHistory(s *session) bool {
 	if s.clientID == store.HistoryOf(e.net.Name()) {
 		return e.room.tight.Load()
@@ -87,7 +88,8 @@ func (e *Engine) skipsHistory(s *session) bool {
 	return s.node == nil || (said && e.now()-at < noticeTime)
 }
 
-// watchRoom measures the room until the engine ends.
+// watchRoom periodically measures this node's disk and memory, tells the other nodes about a shortage, and decides
+// whether messages are refused. It runs until the engine stops.
 func (e *Engine) watchRoom() {
 	var own error
 	for range clock.Ticks(e.life.Done(), roomPeriod) {
@@ -119,7 +121,8 @@ func (e *Engine) watchRoom() {
 	}
 }
 
-// shortage returns what this node lacks, or nil. It takes a quarter more room to end a shortage.
+// shortage returns an error if this node is short of disk space or memory. was is the previous result. To avoid
+// flapping, a shortage ends only when there is a quarter more room than the threshold.
 func (e *Engine) shortage(was error) error {
 	margin := func(of error, n int64) int64 {
 		if was == of {
@@ -163,10 +166,12 @@ func (st *state) queueMemory() int64 {
 	return (st.stored-int64(len(st.retained)))*messageCost + st.queued*entryCost
 }
 
-// tightMemory returns the memory of the queues from which a node is nearly short of room.
+// tightMemory returns how much memory the queues may use before a node with the given memory limit counts as nearly out
+// of room.
 func tightMemory(limit int64) int64 { return limit / 8 * 3 }
 
-// shortageOfOthers returns the other nodes that lack something and what that is, if the rest is no majority.
+// shortageOfOthers returns the other nodes that are short of disk or memory, and the reason. It returns nothing as long
+// as the remaining nodes are a majority.
 func (e *Engine) shortageOfOthers() (full []string, why error) {
 	e.room.mu.Lock()
 	defer e.room.mu.Unlock()
@@ -188,9 +193,10 @@ func (e *Engine) shortageOfOthers() (full []string, why error) {
 	return full, why
 }
 
-// withoutRoom returns an error if a message is refused for lack of room. One with QoS 0 only skips the queues. No
-// message is refused for the queue of a history.
-func (e *Engine) withoutRoom(r *record) error {
+// checkRoom returns an error if the message of r must be refused for lack of disk space or memory. A QoS 0 message is
+// not refused for its queues; it skips them, by way of r.forbidden. The queue of a history is likewise skipped, and
+// never causes a refusal.
+func (e *Engine) checkRoom(r *record) error {
 	why := e.room.refusal.Load()
 	if why == nil && !e.room.tight.Load() {
 		return nil
@@ -239,7 +245,7 @@ func (e *Engine) withoutRoom(r *record) error {
 // isHistory reports whether the session is the history of a node.
 func (s *session) isHistory() bool { return store.IsHistoryOfNode(s.clientID) }
 
-// freed are messages that were deleted, but still take room in the tables of the database.
+// freed describes a range of messages that were deleted but still take up space in the database's tables.
 type freed struct {
 	first, last uint64 // serials
 	bytes       int64
@@ -255,7 +261,8 @@ func (f *freed) add(more freed) {
 	}
 }
 
-// reclaim frees that room until the engine ends. The database does it only when new messages arrive.
+// reclaim compacts the database to free the space of deleted messages, until the engine stops. On its own, Pebble
+// compacts only when new messages arrive.
 func (e *Engine) reclaim() {
 	const (
 		least, leastIfFull = 64 << 20, 1 << 20

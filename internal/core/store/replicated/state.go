@@ -15,19 +15,23 @@ import (
 
 // Times of the state are milliseconds of the cluster's own clock; see DESIGN.md.
 const (
-	// firstTime leaves room for the past of imported sessions.
+	// firstTime is the time at which a new cluster starts. It is far above zero, so that imported sessions can have
+	// earlier times.
 	firstTime = 1 << 42
 	// lease is how long a node may be silent before its clients count as disconnected.
 	lease = 10_000
 	// forwardLease is how long a node may be silent before another one can take its forwards.
 	forwardLease = 3000
-	// maxUptimeStep is how much of a gap between two blocks counts against leases. A longer gap is the fault of the
-	// log.
+	// maxUptimeStep is the longest gap between two blocks that counts in full against the nodes' leases. Any longer gap
+	// is attributed to an outage of the log, not to the nodes.
 	maxUptimeStep = 1500
 )
 
-// state is what all nodes agree on. It depends on the blocks of the log alone: nothing that it stores may depend on
-// the order of a map or a route.Table, on a clock, or on the node that it is on.
+// state is the replicated state machine, on which all nodes agree. It depends only on the blocks of the log: nothing
+// that it stores may depend on the order of a map or a route.Table, on a clock, or on the node that it is on.
+//
+// Only the goroutine that applies blocks changes the replicated fields, with Engine.mu held. Other goroutines need that
+// lock to read them.
 type state struct {
 	logID    string
 	format   uint8
@@ -52,7 +56,7 @@ type state struct {
 	// Indexes.
 	byNumber      []*session // some have ended
 	byEpoch       map[uint64]*session
-	withDollar    map[*session]bool // their identifiers begin with $, as those of all forwards do
+	withDollar    map[*session]bool // sessions whose identifiers begin with $, which includes all forwards
 	deadlines     ranking
 	largest       ranking
 	subscribers   *route.Table[*subscriber]
@@ -75,9 +79,9 @@ type state struct {
 	writer      *node             // of the block that is being applied
 	wall        int64             // of that block
 	work        int               // of that block so far; see blockWork
-	step        int               // see allow
-	limit       int               // see hasTime
-	interrupted bool              // the block has had no time to trim the queues, or to settle a group
+	step        int               // see grantBudget
+	limit       int               // see hasBudget
+	interrupted bool              // the block ran out of budget while trimming the queues or settling a group
 	offered     int               // the size of the message that all queues together need room for
 	trimmable   int               // see trim
 	sparse      map[*session]bool // see compact
@@ -101,7 +105,7 @@ type node struct {
 	incarnation uint64
 	former      uint64 // the incarnation before, whose hello may arrive again
 	lastBlock   uint64
-	heard       int64 // uptime
+	heard       int64 // state.uptime at its last block
 	missed      int64 // the time since then in which the log stood still, from format 5 on
 	saved       uint64
 	up          bool
@@ -160,8 +164,9 @@ func (st *state) nextSerial() uint64 {
 	return st.serial
 }
 
-// applyBlock applies the records of a block, and calls result after each. It ignores the block and returns false unless
-// it is the next one of its node. So a node can repeat its blocks, and each counts once and in order.
+// applyBlock applies the records of a block, and calls result after each record. If the block is not the next in its
+// node's sequence, applyBlock ignores it and returns false. So a node can resend its blocks, and each takes effect once
+// and in order.
 func (st *state) applyBlock(position uint64, h header, records []byte, result func(i int, r *record, err error)) bool {
 	st.position = position
 	n := st.node(h.node)
@@ -208,14 +213,14 @@ func (st *state) applyBlock(position uint64, h header, records []byte, result fu
 	st.writer = n
 	st.wall = h.wall
 	st.work = 0
-	st.allowDue(h)
+	st.grantDueBudget(h)
 	st.expire()
 	if newMinute {
 		st.beginSweep()
 	}
 	if st.format >= stepFormat {
 		st.takeSteps()
-		st.allowDue(h)
+		st.grantDueBudget(h)
 	}
 	all := reader(records)
 	one := reader(nil)
@@ -236,10 +241,18 @@ func (st *state) applyBlock(position uint64, h header, records []byte, result fu
 	return true
 }
 
+// needsSession reports whether r can be applied only while the connection with r.epoch has its session.
+func (r *record) needsSession() bool {
+	if r.epoch != 0 || r.kind == kindImportLastID || r.kind == kindOnline {
+		return true
+	}
+	return r.kind >= kindDetach && r.kind < kindForbid
+}
+
 func (st *state) apply(r *record) error {
 	s := st.byEpoch[r.epoch]
-	if s == nil && (r.epoch != 0 || (r.kind >= kindDetach && r.kind < kindForbid) || r.kind == kindImportLastID || r.kind == kindOnline) {
-		if r.kind == kindPublish && r.msg.QoS() == 0 { // the client repeats others
+	if s == nil && r.needsSession() {
+		if r.kind == kindPublish && r.msg.QoS() == 0 { // the client resends QoS 1 and 2 messages
 			st.reportDrop(nil, r.msg, store.SessionEnded)
 		}
 		return store.ErrSessionLost
@@ -327,7 +340,8 @@ func (st *state) applyToSession(s *session, r *record) {
 		}
 		st.release(s, st.now-r.age, cmp.Or(r.name, store.ConnectionLost))
 	case kindPublishWill:
-		s.will, st.dying = nil, s
+		s.will = nil
+		st.dying = s
 		_ = st.publish(&record{msg: r.msg, forbidden: r.forbidden, willOf: s}, nil, st.irreplaceable()) // it cannot be refused
 		st.dying = nil
 	case kindIdentify:
@@ -374,7 +388,7 @@ func (st *state) applyToSession(s *session, r *record) {
 	}
 }
 
-// put adds to a map that may be nil.
+// put sets (*m)[k] to v, and first allocates the map if it is nil.
 func put[K comparable, V any](m *map[K]V, k K, v V) {
 	if *m == nil {
 		*m = map[K]V{}
@@ -389,7 +403,7 @@ func sortedKeys[K cmp.Ordered, V any](m map[K]V) []K {
 	return slices.Sorted(maps.Keys(m))
 }
 
-// node returns a node, or nil.
+// node returns the node with the given name, or nil.
 func (st *state) node(name string) *node {
 	for _, n := range st.nodes {
 		if n.name == name {
@@ -406,7 +420,8 @@ func (st *state) addNode(name string) *node {
 	return n
 }
 
-// removeNode forgets a node. If the block cannot release all its sessions, the record has to be repeated.
+// removeNode removes a node from the state. If the current block cannot release all of the node's sessions, it returns
+// errReleasing, and the record has to be repeated.
 func (st *state) removeNode(n *node) error {
 	if n.releaseUpTo == 0 || st.format < stepFormat {
 		st.releaseAll(n)
@@ -434,18 +449,19 @@ func (st *state) expire() {
 			st.releaseSome(n)
 		}
 	}
-	for s := st.deadlines.first(); s != nil && s.deadline.key <= st.now && st.hasTime(); s = st.deadlines.first() {
+	for s := st.deadlines.first(); s != nil && s.deadline.key <= st.now && st.hasBudget(); s = st.deadlines.first() {
 		st.work += sessionWork
 		st.settle(s)
 	}
 }
 
-// reportDrop reports a lost message on one node: that of its subscriber, or else the one that caused the loss.
+// reportDrop reports a dropped message on exactly one node: the node that s is connected to, or else the writer of the
+// current block. s may be nil.
 func (st *state) reportDrop(s *session, m *packet.Publish, why store.Reason) {
 	st.report(s, drop{msg: m, why: why})
 }
 
-// reportLoss is reportDrop for a message that may not be in memory.
+// reportLoss reports, on exactly one node, that a stored message was dropped for s. The payload need not be in memory.
 func (st *state) reportLoss(s *session, m *message, why store.Reason) {
 	st.report(s, drop{msg: m.publish, stored: m, why: why})
 }

@@ -15,10 +15,10 @@ import (
 // the block had queued them.
 
 const (
-	// broadcastFrom is the number of absent subscribers from which a message is a broadcast.
+	// broadcastFrom is the least number of absent subscribers that makes a message a broadcast.
 	broadcastFrom = 8 << 10
-	// manyBroadcasts is the number of waiting broadcasts from which the lanes hold back further ones. At four times
-	// as many, the ends of connections wait too.
+	// manyBroadcasts is the number of pending broadcasts at which the writers delay further broadcasts. At four times
+	// that number, the state also postpones releasing lost connections.
 	manyBroadcasts = 16
 )
 
@@ -38,7 +38,8 @@ type broadcast struct {
 
 func bySerial(b *broadcast, serial uint64) int { return cmp.Compare(b.message.serial, serial) }
 
-// awaitsBroadcasts reports whether the session gets them later. The others get each message at once.
+// awaitsBroadcasts reports whether broadcasts are queued for s by later blocks. Connected clients and forwards get
+// every message at once.
 func (s *session) awaitsBroadcasts() bool { return s.node == nil && !s.isForward() }
 
 func (t target) awaitsBroadcast() bool {
@@ -59,7 +60,8 @@ func (st *state) addBroadcast(m *message, kind sess.Kind, own *session, forbidde
 	st.unsaved.broadcasts = append(st.unsaved.broadcasts, m.serial)
 }
 
-// continueRound lets the next sessions catch up. A round completes the broadcasts that were there at its beginning.
+// continueRound continues the pass that queues pending broadcasts for all sessions. When the pass ends, the broadcasts
+// that existed at its start are complete, and are removed.
 func (st *state) continueRound() {
 	if len(st.broadcasts) == 0 {
 		return
@@ -75,7 +77,8 @@ func (st *state) continueRound() {
 	st.trim(st.step)
 	for st.round == 0 && len(st.broadcasts) > 0 && st.broadcasts[0].message.serial <= st.roundUpTo {
 		m := st.broadcasts[0].message
-		st.broadcasts[0], st.broadcasts = nil, st.broadcasts[1:]
+		st.broadcasts[0] = nil
+		st.broadcasts = st.broadcasts[1:]
 		st.unsaved.broadcasts = append(st.unsaved.broadcasts, m.serial)
 		st.unreference(m)
 	}
@@ -106,7 +109,7 @@ func (st *state) catchUp(s *session) {
 	}
 }
 
-// skipBroadcasts records that none of the present broadcasts is for the session any more.
+// skipBroadcasts marks all pending broadcasts as handled for s.
 func (st *state) skipBroadcasts(s *session) {
 	if len(st.broadcasts) > 0 {
 		s.caughtUp = st.serial
@@ -114,7 +117,8 @@ func (st *state) skipBroadcasts(s *session) {
 	}
 }
 
-// subscriptionsFor is matches.Find for one session. The result is valid until the next call.
+// subscriptionsFor returns the unshared subscriptions of s that match the topic name. The result is valid until the
+// next call.
 func (st *state) subscriptionsFor(s *session, name string) route.Result[*subscriber] {
 	st.work += 1 + s.subs.len()/looksPerWork
 	st.matching = st.matching[:0]
@@ -140,7 +144,7 @@ func (st *state) giveBroadcast(s *session, b *broadcast, found *route.Result[*su
 	}
 }
 
-// broadcast needs l only for reading.
+// broadcast writes or reads the row of a broadcast. l is used only for reading.
 func (c *codec) broadcast(b *broadcast, l *loader) {
 	if !c.reading {
 		number(c, &b.message.serial)

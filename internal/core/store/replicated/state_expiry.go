@@ -6,16 +6,17 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// Expired messages leave their queues once a minute, and when a new message needs their room. From format 7 on, the
-// first takes steps, and the second stops when there is room. The earliest deadlines differ from node to node, so a
-// search counts as work only if it finds a message.
+// Expired messages are dropped by a sweep once a minute, and by a search when a new message needs their room. From
+// format 7 on, the sweep is spread over several blocks, and the search stops when there is room. The cached earliest
+// deadlines differ from node to node, so a search counts as work only if it finds a message.
 
 const (
-	// sweepPeriod is how often queues that are not full lose their expired messages, in milliseconds.
+	// sweepPeriod is how often, in milliseconds, expired messages are dropped from queues that are not full.
 	sweepPeriod = 60_000
-	// leastExpired is how many expired messages a search drops at least, if it finds them.
+	// leastExpired is how many expired messages a search must drop before it may stop early.
 	leastExpired = 64
-	// looksPerExpired is the number of entries for which it drops one more, so that the next search is far off.
+	// For every looksPerExpired unexpired entries that a search passes, it must drop one more message. So a long search
+	// is not repeated soon.
 	looksPerExpired = 16
 )
 
@@ -27,13 +28,13 @@ func (st *state) beginSweep() {
 	}
 }
 
-// sweep drops the expired messages of a session while the block has time, and reports whether it has dropped all.
+// sweep drops the expired messages of s within the block's work budget, and reports whether it dropped them all.
 func (st *state) sweep(s *session) (done bool) {
-	return st.dropExpired(s, func() bool { return !st.hasTime() })
+	return st.dropExpired(s, func() bool { return !st.hasBudget() })
 }
 
-// dropExpired drops the expired messages of a session until that is enough. It reports whether it has searched the
-// whole queue.
+// dropExpired drops expired messages from the queue of s, and may stop early once enough returns true. It reports
+// whether it searched the whole queue.
 func (st *state) dropExpired(s *session, enough func() bool) (done bool) {
 	q := &s.queue
 	now := st.second()

@@ -12,7 +12,7 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// choice is a message for which a member of a group is chosen.
+// choice describes a message for which a member of a shared subscription has to be chosen.
 type choice struct {
 	route.Choice
 	size      int
@@ -27,7 +27,7 @@ func choiceFor(p *packet.Publish, publisher string, forbidden []uint64) *choice 
 	return &choice{size: int(store.MessageSize(p)), qos: p.QoS(), retain: p.Retain(), publisher: publisher, forbidden: forbidden}
 }
 
-// choice returns the choice for a message that is handed on.
+// choice describes m for choosing a new member to move it to. If takers is not nil, only these members are considered.
 func (m *message) choice(takers []*session) *choice {
 	c := &choice{size: m.size(), qos: m.qos, retain: m.retain, forbidden: m.forbiddenTo(), takers: takers}
 	c.Offered = takers != nil
@@ -75,7 +75,8 @@ func (g *group) member(s *session) store.Member {
 	return store.Member{ClientID: s.clientID, SubID: sub.ID, Retain: sub.Options.RetainAsPublished()}
 }
 
-// pickMember is pick for a message of the log. The target has no session if there is no member.
+// pickMember chooses the member of g that gets a message from the log, and returns it with its delivery options. The
+// target's session is nil if no member can take the message.
 func (st *state) pickMember(g *group, c *choice) target {
 	s := st.pick(g, &g.turn, c)
 	if s == nil {
@@ -94,10 +95,17 @@ func (st *state) pickMember(g *group, c *choice) target {
 	return target{s, o}
 }
 
-// owns reports whether an entry came through the group. Entries of older releases have a shorter tag, or none.
+// owns reports whether e was queued through the shared subscription g. Entries from older releases have a shorter tag
+// or none, so their topic must match too.
 func (g *group) owns(e entry) bool {
-	return e.flags&store.Shared != 0 && (e.group == g.tag ||
-		((e.group == 0 || e.group == g.tagInFormat1()) && topic.Match(g.filter.Filter, e.message.topic())))
+	if e.flags&store.Shared == 0 {
+		return false
+	}
+	if e.group == g.tag {
+		return true
+	}
+	hasOldTag := e.group == 0 || e.group == g.tagInFormat1()
+	return hasOldTag && topic.Match(g.filter.Filter, e.message.topic())
 }
 
 // groupsOf returns the groups of which a session is a member, in the order of their names.
@@ -113,7 +121,8 @@ func (st *state) groupsOf(s *session) (groups []*group) {
 
 func byName(a, b *group) int { return cmp.Compare(a.name, b.name) }
 
-// groupOf returns the group that an entry came through, or nil if it has ended. own are the groups of its session.
+// groupOf returns the shared subscription through which e was queued, or nil if that subscription no longer exists. own
+// lists the groups of the entry's session.
 func (st *state) groupOf(e entry, own []*group) *group {
 	if i := slices.IndexFunc(own, func(g *group) bool { return g.owns(e) }); i >= 0 {
 		return own[i]
@@ -145,8 +154,8 @@ func (st *state) handOn(from *session, e entry, own []*group) {
 	st.unreference(m)
 }
 
-// take removes a message from a session, whether it is queued or in flight. The caller gets its reference, which is nil
-// if there was none.
+// take removes a queued or in-flight entry from s and returns it. The caller takes over the entry's reference to its
+// message. The message is nil if there was no such entry.
 func (st *state) take(s *session, serial uint64) entry {
 	if f, ok := s.inflight[serial]; ok {
 		st.unsaved.session(s)
@@ -156,7 +165,8 @@ func (st *state) take(s *session, serial uint64) entry {
 	return st.remove(s, serial)
 }
 
-// withdraw takes a message away from a session that will not send it.
+// withdraw removes a message from a session that will not send it. A message of a shared subscription goes to another
+// member. forbidden means that the client may not read the message, so s is never chosen for it again.
 func (st *state) withdraw(s *session, serial uint64, forbidden bool) {
 	e := st.take(s, serial)
 	m := e.message
@@ -174,8 +184,8 @@ func (st *state) withdraw(s *session, serial uint64, forbidden bool) {
 	st.handOn(s, e, st.groupsOf(s))
 }
 
-// eachShared calls f for the messages of shared subscriptions that a session has, until it returns false. take removes
-// the message like state.take.
+// eachShared calls f for each message of a shared subscription in s, until f returns false. sent says whether the
+// message is in flight. f may call take to remove the entry, and then owns its reference.
 func (st *state) eachShared(s *session, f func(e entry, sent bool, take func() entry) bool) {
 	for _, serial := range sortedKeys(s.inflight) {
 		e := s.inflight[serial].entry
@@ -190,8 +200,8 @@ func (st *state) eachShared(s *session, f func(e entry, sent bool, take func() e
 	}
 }
 
-// leaveGroups hands on what a client that has just become absent has of groups that it is not a member of. The other
-// groups are settled at the end of the block.
+// leaveGroups is called when a client has disconnected. It passes on the client's messages from shared subscriptions
+// that it has unsubscribed from. The groups that it still belongs to are rebalanced at the end of the block.
 func (st *state) leaveGroups(s *session) {
 	if st.format == 1 || (s.queue.shared == 0 && len(s.inflight) == 0) {
 		return
@@ -209,7 +219,7 @@ func (st *state) leaveGroups(s *session) {
 	})
 }
 
-// unsettle makes the end of the block look at a group.
+// unsettle marks g for rebalancing by settleGroups at the end of the block.
 func (st *state) unsettle(g *group) {
 	if st.format > 1 && st.unsettled[g.name] == nil {
 		put(&st.unsettled, g.name, g)
@@ -217,9 +227,9 @@ func (st *state) unsettle(g *group) {
 	}
 }
 
-// settleGroups moves messages from absent members to connected ones, as far as those have room to spare.
+// settleGroups moves the messages of shared subscriptions from absent members to connected members with room to spare.
 func (st *state) settleGroups() {
-	st.allow()
+	st.grantBudget()
 	for _, name := range sortedKeys(st.unsettled) {
 		if st.settleGroup(st.unsettled[name]) {
 			delete(st.unsettled, name)
@@ -233,7 +243,7 @@ func (s *session) isHolder() bool {
 	return s.node == nil && (s.queue.shared > 0 || len(s.inflight) > 0)
 }
 
-// noteHolder is for a session that may have become a holder.
+// noteHolder flags the groups of s if its client is absent and may hold messages that other members can take.
 func (st *state) noteHolder(s *session) {
 	if s.isHolder() {
 		for _, g := range st.groupsOf(s) {
@@ -263,7 +273,7 @@ func (st *state) settleGroup(g *group) (settled bool) {
 		if !slices.ContainsFunc(connected, func(s *session) bool { return st.rules.Queue.Spare(s.queue.messages, s.queue.bytes, 0) }) {
 			return false
 		}
-		swept := st.dropExpired(s, func() bool { return !st.mayGoOn() })
+		swept := st.dropExpired(s, func() bool { return !st.hasStepBudget() })
 		if !swept {
 			st.interrupted = true
 			return false
@@ -272,7 +282,7 @@ func (st *state) settleGroup(g *group) (settled bool) {
 			if !g.owns(e) || (sess.Holder{Member: true}).Fate(e.qos, sent) == sess.Stays {
 				return true
 			}
-			if !st.mayGoOn() {
+			if !st.hasStepBudget() {
 				st.interrupted = true
 				settled = false
 				return false

@@ -13,7 +13,7 @@ import (
 // The packet identifier of a message follows from its serial in the queue. So all nodes know it without a record, also
 // when the node that has sent it has failed.
 
-// idBefore returns the packet identifier that precedes that of a serial, or 0 for the first one.
+// idBefore returns the packet identifier of the queue entry before serial, or 0 if serial is 0.
 func idBefore(serial uint64) uint16 { return qos.Advance(0, serial) }
 
 // packetID returns the packet identifier of the entry with this serial.
@@ -24,9 +24,10 @@ func (o deliveryOptions) packetID(serial uint64) uint16 {
 	return cmp.Or(o.id, idBefore(serial+1))
 }
 
-// loseTrack records that a connection ends without a word from its node, which may have sent any queued message.
-// Those before a recorded one join it in flight, so that they are sent again in their order [MQTT-4.6.0-1].
-func (st *state) loseTrack(s *session) {
+// markPossiblySent handles a connection that ended without a record from its node. That node may have sent any queued
+// message, so all are marked for resending. QoS 1 messages that precede a recorded in-flight message become in-flight
+// too, so that they are resent in their original order [MQTT-4.6.0-1].
+func (st *state) markPossiblySent(s *session) {
 	if st.format < idFormat || s.isForward() {
 		return
 	}
@@ -49,8 +50,8 @@ func (st *state) loseTrack(s *session) {
 	}
 }
 
-// at returns the options for the entry with this serial. If the client may have it, they include store.Resend and the
-// packet identifier, which then does not depend on the serial any more.
+// at returns the delivery options for the entry with the given serial. If the client may already have received the
+// message, the options include store.Resend and a fixed packet identifier, which stays the same if the serial changes.
 func (o deliveryOptions) at(serial, resendBelow uint64) deliveryOptions {
 	if serial < resendBelow && o.qos == 1 { // a message with QoS 2 is recorded before it is sent
 		o.id = o.packetID(serial)
@@ -72,7 +73,8 @@ func (st *state) sent(s *session, serial uint64, id, rank uint16, q packet.QoS) 
 	}
 }
 
-// importedSerial returns a serial that no queue has, for an imported packet identifier without a message.
+// importedSerial returns a placeholder serial for an imported packet identifier that has no message. No queue entry has
+// such a serial.
 func importedSerial(id uint16) uint64 { return math.MaxUint64 - uint64(id) }
 
 // outbounds returns the messages in flight in the order of sending, without their contents.
@@ -90,7 +92,8 @@ func (s *session) outbounds() []store.Outbound {
 	return append(inOrderOfIDs(imported), out...)
 }
 
-// inOrderOfIDs sorts by packet identifier. They wrap around, so the first is the one after the largest gap.
+// inOrderOfIDs sorts messages by packet identifier. Identifiers wrap around, so the result starts after the largest
+// gap.
 func inOrderOfIDs(out []store.Outbound) []store.Outbound {
 	slices.SortFunc(out, func(a, b store.Outbound) int { return cmp.Compare(a.ID, b.ID) })
 	first := 0

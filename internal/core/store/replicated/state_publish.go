@@ -60,11 +60,13 @@ func (st *state) publish(r *record, from *session, kind sess.Kind) error {
 	return nil
 }
 
-// matched says which subscriptions match a message.
+// matched summarizes the subscriptions that match a message: whether there are any, whether some are shared, and
+// whether so many subscribers are absent that the message becomes a broadcast.
 type matched struct{ any, shared, broadcast bool }
 
-// match fills st.targets, a.Direct and a.Members. The session own does not get the message through subscriptions with
-// No Local [MQTT-3.8.3-3]. The targets of a broadcast are complete only with all.
+// match finds the recipients of a.Msg, and fills st.targets, a.Direct and a.Members. own is the publisher's session,
+// which does not get the message through subscriptions with No Local [MQTT-3.8.3-3]. For a broadcast, st.targets
+// includes every absent subscriber only if all is set.
 func (st *state) match(a *store.Arrival, own *session, forbidden []uint64, all bool) (result matched) {
 	found := st.matches.Find(a.Msg.Topic())
 	direct := len(st.effects.direct)
@@ -113,7 +115,8 @@ func (st *state) match(a *store.Arrival, own *session, forbidden []uint64, all b
 	return result
 }
 
-// newOptions takes the results of route.Result.For.
+// newOptions returns the options for delivering a message, published with the given QoS and RETAIN flag, to a
+// subscription. sub and ids are the results of route.Result.For.
 func newOptions(published packet.QoS, retain bool, sub *route.Sub[*subscriber], ids []uint32) deliveryOptions {
 	q, retain := sub.Sends(uint8(published), retain)
 	o := deliveryOptions{qos: packet.QoS(q), subID: sub.ID}
@@ -155,11 +158,12 @@ func (st *state) removeRetained(name string) {
 	}
 }
 
-// correctTimes sets the times of all messages again. A node learns the cluster's time only at the end of the log.
+// correctTimes recomputes the local arrival time of all messages in memory. It is needed because a node learns the
+// cluster's current time only when it reaches the end of the log.
 func (st *state) correctTimes() {
 	correct := func(m *message) {
 		if m != nil && m.publish != nil && m.publish.At != st.localSecond(m.at) {
-			p := *m.publish // others may be reading it
+			p := *m.publish // a copy, because other goroutines may be reading the packet
 			p.At = st.localSecond(m.at)
 			m.publish = &p
 		}

@@ -9,14 +9,17 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// queue has the messages of a session until they are acknowledged, or until their packet identifier is recorded.
+// queue holds the messages of a session until they are acknowledged, or until their packet identifier is recorded.
+//
+// entries[i] has the serial first+i. Removing an entry from the middle leaves a gap, an entry without a message, so
+// that the serials stay the same. entries[0] is never a gap, and the counters leave gaps out.
 type queue struct {
-	entries         []entry // the first one has a message
-	first           uint64  // the serial of entries[0]; those of the others follow
+	entries         []entry
+	first           uint64
 	messages, bytes int
 	shared          int32 // messages of shared subscriptions
 	earliest        sess.Earliest
-	lowest          amount // see outlook; differs from node to node
+	lowest          amount // see queueEstimate; differs from node to node
 }
 
 type entry struct {
@@ -33,7 +36,7 @@ type deliveryOptions struct {
 	group  uint32 // see group.owns
 }
 
-// optionSets lets entries share their options.
+// optionSets interns delivery options, so that queue entries share them.
 type optionSets [251]*deliveryOptions
 
 func (sets *optionSets) of(o deliveryOptions) *deliveryOptions {
@@ -44,7 +47,8 @@ func (sets *optionSets) of(o deliveryOptions) *deliveryOptions {
 	return *slot
 }
 
-// flight is a message whose packet identifier the next connection has to use. It has no message after its PUBREC.
+// flight is an in-flight message with the packet identifier that the next connection has to reuse. After the PUBREC,
+// its entry is empty.
 type flight struct {
 	entry
 	id, rank uint16
@@ -58,8 +62,8 @@ func (o deliveryOptions) delivery(serial uint64, p *packet.Publish) store.Delive
 	}
 }
 
-// refusal returns the error for the publisher of a message for st.targets, if there is one. Its effects do not depend
-// on the order of the sessions.
+// refusal returns a *store.QuotaError if a full queue among st.targets refuses p. Its side effects do not depend on the
+// order of the sessions.
 func (st *state) refusal(p *packet.Publish, kind sess.Kind) (err error) {
 	limits := &st.rules.Queue
 	if !limits.MayRefuse(kind) {
@@ -75,14 +79,15 @@ func (st *state) refusal(p *packet.Publish, kind sess.Kind) (err error) {
 	return err
 }
 
-// offer describes a message for all its queues. They all see the same free room, so their order does not matter.
+// offer describes a message for the limit checks of all its queues. Every queue sees the same free room, so the order
+// of the queues does not matter.
 func (st *state) offer(size int, kind sess.Kind) sess.Offer {
 	st.offered = size
 	allFull := st.rules.Queue.AllFull((*allQueues)(st), size, kind)
 	return sess.Offer{Size: size, Kind: kind, AllFull: allFull, Free: st.freeBurstRoom()}
 }
 
-// addTo adds to an offer what depends on its session.
+// addTo sets the fields of o that depend on the session s.
 func (st *state) addTo(o *sess.Offer, s *session) {
 	o.Absent = s.node == nil
 	o.MaxQueued = s.connection.MaxQueued
@@ -100,7 +105,7 @@ func (st *state) enqueueAll(m *message, to []target, kind sess.Kind) {
 	st.trim(len(to))
 }
 
-// enqueue queues a message within the limits of one queue, and reports whether that took it. Call trim afterwards.
+// enqueue adds m to one queue within that queue's limits, and reports whether m was queued. Call trim afterwards.
 func (st *state) enqueue(m *message, t target, o sess.Offer) (queued bool) {
 	st.addTo(&o, t.session)
 	o.QoS = t.options.qos
@@ -116,8 +121,8 @@ func (st *state) enqueue(m *message, t target, o sess.Offer) (queued bool) {
 	return queued
 }
 
-// trim keeps all queues together within their limits, after they have got this many messages. Queues that are far above
-// them, as after a change of the rules, come down in steps.
+// trim drops messages until the queues are within their total limits. added is the number of messages just queued. If
+// the queues are far above the limits, as after a change of the rules, the work is spread over several blocks.
 func (st *state) trim(added int) {
 	st.offered = 0
 	st.trimmable = added + 1 + max(0, st.limit-st.work)/removalWork
@@ -131,7 +136,7 @@ type oneQueue struct {
 	offer sess.Offer
 }
 
-// queueOf returns the queue of a session that gets an offer. It is valid until the next call.
+// queueOf returns the queue of s as a session.Queue, for checking the offer o. The result is valid until the next call.
 func (st *state) queueOf(s *session, o sess.Offer) *oneQueue {
 	st.scratch = oneQueue{st, s, o}
 	return &st.scratch
@@ -159,7 +164,8 @@ func (a *allQueues) DropOldest() bool {
 		return false
 	}
 	s := a.largest.first()
-	if a.format >= historyFormat && s.isHistory() { // Fill has found messages of others
+	// Histories are not trimmed. Fill does not count them, so some other queue must have messages.
+	if a.format >= historyFormat && s.isHistory() {
 		key := a.largest.rankOf(s).key
 		a.largest.set(s, 0)
 		defer a.largest.set(s, key)
@@ -182,8 +188,8 @@ func (q *queue) all() iter.Seq2[uint64, entry] {
 	}
 }
 
-// drop removes a queued message. It counts as lost at once, even if its client has been sent it and may acknowledge it:
-// if the count waited for that, a crash would hide the loss.
+// drop removes a queued message and reports it as lost. It does so even if the message was sent and may still be
+// acknowledged, because a crash would hide the loss if the report waited.
 func (st *state) drop(s *session, serial uint64, why store.Reason) {
 	m := st.remove(s, serial).message
 	st.spend(removalWork)
@@ -232,7 +238,8 @@ func (st *state) remove(s *session, serial uint64) (e entry) {
 	if h := s.handle; h != nil {
 		delete(h.leaving, serial)
 		if serial < h.next {
-			h.taken, h.takenBytes = h.taken-1, h.takenBytes-e.message.size()
+			h.taken--
+			h.takenBytes -= e.message.size()
 		}
 	}
 	return e
@@ -253,7 +260,8 @@ func (st *state) compact() {
 	st.sparse = nil
 }
 
-// count adds an entry to the indexes, or removes it if messages is -1.
+// count updates the counters and rankings for an entry that was added to the queue of s (messages is 1) or removed from
+// it (messages is -1).
 func (st *state) count(s *session, messages int, e *entry) {
 	q := &s.queue
 	bytes := messages * e.message.size()
@@ -280,13 +288,14 @@ func (st *state) count(s *session, messages int, e *entry) {
 	}
 }
 
-// rankQueue ranks a queue among the largest. It uses powers of two, which change rarely.
+// rankQueue updates the place of s in the ranking of the largest queues. The weight is rounded to a power of two, so
+// that the rank changes rarely.
 func (st *state) rankQueue(s *session, excess sess.Amount) {
 	weight := store.QueueWeight(s.queue.messages, s.queue.bytes, excess)
 	st.largest.set(s, -int64(bits.Len64(weight)))
 }
 
-// countInAll changes the fill of all queues together.
+// countInAll adds messages and bytes, which may be negative, to the totals of all queues.
 func (st *state) countInAll(s *session, messages, bytes int) {
 	st.queued += int64(messages)
 	st.queuedBytes += int64(bytes)

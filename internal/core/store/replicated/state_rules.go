@@ -16,12 +16,15 @@ const (
 	open          // it takes clients
 )
 
-// isOpen reports whether the cluster takes clients. In an old format it does if nodes of an older release have made it.
+// isOpen reports whether the cluster accepts clients. Formats before 5 store no stage, so such a cluster counts as open
+// if nodes of an older release have already used it.
 func (st *state) isOpen() bool {
 	return st.stage == open || (st.format < rulesFormat && (st.serial > 0 || st.rules != store.Rules{}))
 }
 
-// imposeRules is for the node that brings data to a new cluster, and for all nodes of older releases.
+// imposeRules sets the rules without the agreement of the other nodes. A node does this when it imports data into a new
+// cluster, and nodes of older releases do it at every start. From format 5 on, it has no effect once the cluster is
+// open.
 func (st *state) imposeRules(r *store.Rules) {
 	switch {
 	case st.format < rulesFormat:
@@ -42,8 +45,8 @@ func (st *state) askRules(r *store.Rules) {
 	st.agreeOnRules()
 }
 
-// agreeOnRules changes each rule for which all nodes want the same value. So a rule on which they never agree does not
-// hold up the others.
+// agreeOnRules adopts each rule for which all nodes want the same value. The rules are decided separately, so a
+// disagreement about one rule does not block the rest.
 func (st *state) agreeOnRules() {
 	var wanted []reflect.Value
 	for _, n := range st.nodes {

@@ -31,7 +31,8 @@ type session struct {
 	inbound  map[uint16]struct{} // QoS 2 packet identifiers received in a PUBLISH, but not yet in a PUBREL
 	queue    queue
 	inflight map[uint64]flight // by the serial that they had in the queue
-	// resendBelow is the end of the queue at the last time that a connection ended without a word from its node.
+	// resendBelow is where the queue ended when a connection was last lost without a record from its node. The client
+	// may already have received the messages below this serial.
 	resendBelow uint64
 	caughtUp    uint64 // the broadcasts up to this serial are not for it any more
 
@@ -60,14 +61,14 @@ type session struct {
 
 func (s *session) isForward() bool { return s.connection.MaxQueued > 0 }
 
-// runsElsewhere reports whether a node other than this one has a forward, and is alive.
+// runsElsewhere reports whether s is a forward that is claimed by a live node whose name differs from than.
 func (st *state) runsElsewhere(s *session, than string) bool {
 	return s.isForward() && s.node != nil && s.node.name != than && st.uptime-s.node.heard <= forwardLease
 }
 
 func byNumber(s *session, number uint64) int { return cmp.Compare(s.number, number) }
 
-// isIn reports whether the session is in an ordered list of numbers.
+// isIn reports whether the session's number is in the sorted list numbers.
 func (s *session) isIn(numbers []uint64) bool {
 	_, found := slices.BinarySearch(numbers, s.number)
 	return found
@@ -90,7 +91,8 @@ func (st *state) addSession(s *session) {
 	st.byNumber = append(st.byNumber, s)
 }
 
-// claim gives a session to a new connection of the block's node. seen is state.serial as that node knew it.
+// claim gives a session to a new connection on the node that wrote the current block. seen is the state.serial that the
+// node knew when it made the claim; if a later connection has claimed the session, the result is errOvertaken.
 // [MQTT-3.1.4-3]
 func (st *state) claim(r *store.ClaimRequest, mode claimMode, seen uint64) error {
 	if s := st.sessions[r.ClientID]; s != nil && st.format >= rulesFormat { // a block may have had no time for it
@@ -118,7 +120,7 @@ func (st *state) claim(r *store.ClaimRequest, mode claimMode, seen uint64) error
 		if mode == claimPolitely && !s.isForward() {
 			return store.ErrConnected
 		}
-		st.loseTrack(s)
+		st.markPossiblySent(s)
 		st.release(s, st.lostAt(s), store.TakenOver)
 	}
 	if s != nil && !s.ended && r.Clean { // [MQTT-3.1.2-4]
@@ -133,7 +135,10 @@ func (st *state) claim(r *store.ClaimRequest, mode claimMode, seen uint64) error
 		st.addSession(s)
 	}
 	s.user = cmp.Or(r.User, s.user)
-	s.expiry, s.since, s.will, s.willWithheld = r.Expiry, st.now, r.Will, false // [MQTT-3.1.3-9]
+	s.expiry = r.Expiry
+	s.since = st.now
+	s.will = r.Will // [MQTT-3.1.3-9]
+	s.willWithheld = false
 	// The claiming node may not know the latest notes.
 	notes := cmp.Or(s.connection.Notes, r.Connection.Notes)
 	s.epoch = epoch
@@ -194,10 +199,11 @@ func (st *state) releaseAll(n *node) {
 	st.releaseSome(n)
 }
 
-// overdue reports whether the session waits for releaseSome.
+// overdue reports whether the session's node has failed or stopped, but the session has not been released yet.
 func (s *session) overdue() bool { return s.node != nil && s.epoch <= s.node.releaseUpTo }
 
-// releaseSome continues releaseAll, in the order of the sessions, while the block has time.
+// releaseSome releases more sessions of a node that has failed or stopped, in the order of their numbers, until the
+// block's work budget is used up.
 func (st *state) releaseSome(n *node) {
 	if n.releaseUpTo == 0 {
 		return
@@ -210,7 +216,7 @@ func (st *state) releaseSome(n *node) {
 		case s.node != n || !s.overdue():
 		case st.format < rulesFormat:
 			all = append(all, s)
-		case !st.hasTime():
+		case !st.hasBudget():
 			return
 		default:
 			st.work += sessionWork
@@ -221,24 +227,25 @@ func (st *state) releaseSome(n *node) {
 	st.releaseLost(all...)
 }
 
-// releaseLost releases sessions without a word from their node.
+// releaseLost disconnects sessions whose node failed or stopped without recording the end of their connections.
 func (st *state) releaseLost(all ...*session) {
 	for _, s := range all {
 		if h := s.handle; h != nil {
 			h.cutOff.Store(true)
 			st.effects.evicted = append(st.effects.evicted, h)
 		}
-		st.loseTrack(s)
+		st.markPossiblySent(s)
 		st.disconnect(s, st.lostAt(s))
 	}
-	for _, s := range all { // afterwards, so that shared subscriptions do not choose one of the others
+	// This is a second loop, so that no shared subscription chooses a session that is about to be disconnected.
+	for _, s := range all {
 		st.settle(s)
 		st.leaveGroups(s)
 		st.sayOffline(s, store.BrokerFailed)
 	}
 }
 
-// settle does what is due for an absent client, and schedules the rest.
+// settle publishes the will of an absent client or ends its session if either is due, and schedules the next deadline.
 func (st *state) settle(s *session) {
 	st.unsaved.session(s)
 	willDue, endDue := s.timers().Due(st.now)
@@ -269,7 +276,8 @@ func (s *session) timers() sess.Timers {
 
 func (st *state) schedule(s *session) { st.deadlines.set(s, s.timers().Next()) }
 
-// publishWill removes the will. The older formats publish it at once. [MQTT-3.1.2-8], [MQTT-3.1.2-10]
+// publishWill removes the will from s and sets it aside for a node to approve and publish. Formats before 7 publish it
+// at once. [MQTT-3.1.2-8], [MQTT-3.1.2-10]
 func (st *state) publishWill(s *session) {
 	w := s.will
 	s.will = nil
@@ -354,13 +362,13 @@ func (st *state) end(s *session) {
 	st.publishWill(s)
 }
 
-// formerGroups is what the steps have to know about the groups of a session that has ended.
+// formerGroups remembers the shared subscriptions of an ended session while later blocks empty its queue.
 type formerGroups struct {
-	remaining []string // the names of those that had other members; an entry without a tag needs them
-	ended     []uint32 // the tags of the others; a new group of the same name does not get their messages
+	remaining []string // names of the groups that had other members; needed for entries without a tag
+	ended     []uint32 // tags of the groups that ended too; a new group of the same name does not get their messages
 }
 
-// remainingGroups returns the groups of a session that has ended, as far as they still exist.
+// remainingGroups returns the groups that the ended session s belonged to, if they still exist.
 func (st *state) remainingGroups(s *session) (groups []*group) {
 	for _, name := range s.former.remaining {
 		if g := st.groups[name]; g != nil {
@@ -370,13 +378,14 @@ func (st *state) remainingGroups(s *session) (groups []*group) {
 	return groups
 }
 
-// shortQueue is how many messages the end of a session discards even if the block has no time.
+// shortQueue is how many messages are discarded at once when a session ends, even if the block's work budget is used
+// up.
 const shortQueue = 16
 
-// discardQueue empties the queue of a session that has ended while the block has time, and reports whether it is empty.
-// It discards at least this many messages.
+// discardQueue discards the queued messages of an ended session within the block's work budget, and reports whether the
+// queue is now empty. least is the number of messages to discard regardless of the budget.
 func (st *state) discardQueue(s *session, own []*group, least int) (done bool) {
-	for ; s.queue.messages > 0 && (least > 0 || st.hasTime()); least-- {
+	for ; s.queue.messages > 0 && (least > 0 || st.hasBudget()); least-- {
 		st.discard(s, st.remove(s, s.queue.first), own)
 	}
 	return s.queue.messages == 0

@@ -5,45 +5,48 @@ import (
 	"slices"
 )
 
-// All nodes wait while they apply a block, so its work is bounded, and later blocks do the rest in steps. Nodes must
-// stop at the same place, so each counts the same work, whatever its indexes save it. The unit is one message for one
-// session.
+// All nodes wait while they apply a block, so each block has a work budget, and later blocks do the rest in steps. All
+// nodes must stop at the same place, so they count the same work even where a local index saves some. The unit of work
+// is one message for one session.
 const (
-	// blockWork bounds the records of a block. In formats 5 and 6 it also bounds what is due.
+	// blockWork limits the work of a block's records. In formats 5 and 6 it also limits the work on deadlines that are
+	// due.
 	blockWork = 32 << 10
-	// stepWork bounds each kind of work that later blocks can continue. Only the first block of each stepPeriod gets
-	// all of it, so that a busy log leaves time for the clients.
+	// stepWork is the budget for each kind of work that later blocks can continue. Only the first block of each
+	// stepPeriod gets it; the other blocks get smallStep, so that a busy log leaves time for the clients.
 	stepWork, smallStep = 8 << 10, 256
 	stepPeriod          = 10 // milliseconds
 
 	sessionWork  = 8  // to release, end or save a session
 	presenceWork = 48 // to make and retain a presence message
 	removalWork  = 4  // to drop or move a message, or to remove a subscription
-	// looksPerWork is how many entries or topic filters a search passes for one unit.
+	// looksPerWork is how many entries or topic filters a search examines for one unit of work.
 	looksPerWork = 4
 )
 
-// bounds has the constants of the same names. Tests lower them.
+// bounds holds copies of the constants with the same names, so that tests can lower them.
 type bounds struct{ stepWork, smallStep, broadcastFrom, shortQueue, leastExpired int }
 
-// steps is the work that earlier blocks have left.
+// steps is the work that earlier blocks have deferred to later blocks.
 type steps struct {
 	broadcasts []*broadcast // oldest first
 	round      pass         // gives them to the sessions
 	roundUpTo  uint64       // the serial of the last broadcast that the round completes
 	expiry     pass         // drops expired messages
 	ending     []*session   // they have ended, but still have a queue; ordered by number
-	handsOn    bool         // some of those messages go to other members; only checkComplete reads this
+	handsOn    bool         // some messages in the ending queues go to other members; only checkComplete reads this
 }
 
-// pass is a visit of all sessions that may take many blocks. It is the number at which it continues, or 0.
+// pass is the cursor of an iteration over all sessions that may span many blocks. It is the session number at which to
+// continue, or 0 if no iteration is in progress.
 type pass uint64
 
-// allow gives time to the next kind of work.
-func (st *state) allow() { st.limit = st.work + st.step }
+// grantBudget starts a fresh work budget for the next kind of deferred work.
+func (st *state) grantBudget() { st.limit = st.work + st.step }
 
-// allowDue is allow for the work that can publish messages. A later block does it if this one is early.
-func (st *state) allowDue(h header) {
+// grantDueBudget starts the work budget for deadlines that are due, which can publish messages. The budget is zero if
+// h.early is set or too many broadcasts are pending, so that a later block does the work.
+func (st *state) grantDueBudget(h header) {
 	switch {
 	case st.format < stepFormat:
 		st.limit = blockWork
@@ -53,34 +56,37 @@ func (st *state) allowDue(h header) {
 	case h.early || len(st.broadcasts) >= 4*manyBroadcasts:
 		st.limit = st.work
 	default:
-		st.allow()
+		st.grantBudget()
 	}
 }
 
-// hasTime reports whether the block may go on with work that a later one can do as well.
-func (st *state) hasTime() bool { return st.work < st.limit || st.format < rulesFormat }
+// hasBudget reports whether the current block may continue with work that could be deferred. Formats before 5 defer
+// nothing.
+func (st *state) hasBudget() bool { return st.work < st.limit || st.format < rulesFormat }
 
-// mayGoOn is hasTime for work that formats before 7 do at once.
-func (st *state) mayGoOn() bool { return st.work < st.limit || st.format < stepFormat }
+// hasStepBudget reports whether the current block may continue with work that is deferred only from format 7 on.
+func (st *state) hasStepBudget() bool { return st.work < st.limit || st.format < stepFormat }
 
-// spend counts work that formats before 7 do not count.
+// spend charges work to the current block's budget. It does nothing before format 7.
 func (st *state) spend(work int) {
 	if st.format >= stepFormat {
 		st.work += work
 	}
 }
 
-// takeSteps continues the work that earlier blocks have left. Each kind has its own time, so none starves.
+// takeSteps continues the work that earlier blocks have deferred. Each kind of work has its own budget, so none
+// starves.
 func (st *state) takeSteps() {
-	st.allow()
+	st.grantBudget()
 	st.continueRound()
-	st.allow()
+	st.grantBudget()
 	st.visit(&st.expiry, st.sweep)
-	st.allow()
+	st.grantBudget()
 	st.trim(0)
-	st.allow()
+	st.grantBudget()
 	for len(st.ending) > 0 && st.discardQueue(st.ending[0], st.remainingGroups(st.ending[0]), 0) {
-		st.ending[0], st.ending = nil, st.ending[1:]
+		st.ending[0] = nil
+		st.ending = st.ending[1:]
 	}
 }
 
@@ -90,7 +96,8 @@ func (st *state) isBehind() bool {
 		slices.ContainsFunc(st.nodes, func(n *node) bool { return n.releaseUpTo > 0 })
 }
 
-// finishSteps does all that is left, for a state that gets no further block.
+// finishSteps completes the pending broadcasts and empties the queues of ended sessions. It is for a state that will
+// get no further block.
 func (st *state) finishSteps() {
 	st.writer = new(node)
 	st.work = 0
@@ -100,7 +107,8 @@ func (st *state) finishSteps() {
 	}
 }
 
-// visit continues a pass while the block has time. If f returns false, the next block calls it for that session again.
+// visit calls f for the next sessions of the pass p, until the block's work budget is used up. If f returns false, the
+// next block calls it for that session again.
 func (st *state) visit(p *pass, f func(*session) (done bool)) {
 	if *p == 0 {
 		return
@@ -111,7 +119,7 @@ func (st *state) visit(p *pass, f func(*session) (done bool)) {
 			continue
 		}
 		*p = pass(s.number)
-		if !st.hasTime() {
+		if !st.hasBudget() {
 			return
 		}
 		st.work++

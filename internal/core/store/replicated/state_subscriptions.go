@@ -13,7 +13,8 @@ import (
 type subscriber struct {
 	session *session
 	group   *group
-	// away is session.awaitsBroadcasts. With it a broadcast passes its subscribers without reading their sessions.
+	// away caches session.awaitsBroadcasts, so that a broadcast can skip absent subscribers without reading their
+	// sessions.
 	away bool
 }
 
@@ -23,7 +24,8 @@ type listener struct {
 	group *group
 }
 
-// group is a shared subscription. It takes the place of route.Group, whose order depends on the history of the table.
+// group is a shared subscription. The state cannot use route.Group, because the order of its members depends on earlier
+// changes of the table, and could differ between nodes.
 type group struct {
 	name    string       // the filter with $share
 	filter  topic.Filter // and without
@@ -45,7 +47,8 @@ func (st *state) subscribe(s *session, sub store.Sub) {
 	}
 }
 
-// addSubscription is subscribe without consequences for messages, for a node that loads its database.
+// addSubscription adds or replaces a subscription, without rebalancing the messages of a shared subscription. A node
+// calls it directly when it loads its database.
 func (st *state) addSubscription(s *session, sub store.Sub) {
 	f, err := topic.ParseFilter(sub.Filter)
 	if err != nil {
@@ -81,7 +84,7 @@ func (st *state) addSubscription(s *session, sub store.Sub) {
 	}
 }
 
-// routeSub returns a subscription as package route has it.
+// routeSub converts a subscription of s to its form in package route.
 func (s *session) routeSub(sub store.Sub) route.Sub[*subscriber] {
 	x := route.Sub[*subscriber]{To: s.subscriber, ID: sub.ID, QoS: uint8(sub.Options.QoS()), Opts: route.Durable}
 	if sub.Options.NoLocal() {
@@ -96,7 +99,8 @@ func (s *session) routeSub(sub store.Sub) route.Sub[*subscriber] {
 	return x
 }
 
-// listenInLog counts the subscriptions whose QoS 0 messages have to go through the log.
+// listenInLog registers (change is 1) or unregisters (change is -1) a subscription whose QoS 0 messages have to go
+// through the log. It ignores all other subscriptions.
 func (st *state) listenInLog(s *session, sub store.Sub, change int) {
 	if s.routeSub(sub).Opts&route.Patient != 0 {
 		st.listen(&st.theLog, sub.Filter, change)
@@ -108,7 +112,8 @@ func (st *state) group(name string, f topic.Filter) *group {
 	g := st.groups[name]
 	if g == nil {
 		g = &group{name: name, filter: topic.Filter{Filter: f.Filter}, tag: route.Tag(f)}
-		g.subscriber.group, g.listener.group = g, g
+		g.subscriber.group = g
+		g.listener.group = g
 		st.groups[name] = g
 		st.unsaved.groups[name] = struct{}{}
 		st.subscribers.Subscribe(g.filter, route.Sub[*subscriber]{To: &g.subscriber}, true)
@@ -149,11 +154,13 @@ func (st *state) unsubscribe(s *session, filter string) {
 	}
 }
 
-// longList is how many subscribers Table.Unsubscribe copies in the time that leaveLongList needs for a filter.
+// longList is the break-even point between the two ways to unsubscribe: Table.Unsubscribe copies this many subscribers
+// in the time that leaveLongList needs for one filter.
 const longList = 256
 
-// leaveLongList is Table.Unsubscribe at a cost that does not depend on the other subscribers. The table sees a session
-// that has ended, and a new one with the remaining subscriptions.
+// leaveLongList unsubscribes s from the filter left, at a cost that does not depend on the filter's number of
+// subscribers. It marks the session's old subscriber as ended, and registers a new subscriber for the remaining
+// filters.
 func (st *state) leaveLongList(s *session, left string) {
 	old := s.subscriber
 	old.session = &st.noSession
@@ -171,7 +178,8 @@ func isShared(filter string) bool { return strings.HasPrefix(filter, "$share/") 
 
 func (s *subscriber) ended() bool { return s.session != nil && s.session.ended }
 
-// listen counts the subscriptions of another node's clients, so that it gets the QoS 0 messages that they want.
+// listen adds change to the number of subscriptions to filter among the clients of another node. While that number is
+// above zero, matching QoS 0 messages are relayed to the node.
 func (st *state) listen(n *node, filter string, change int) {
 	if n == nil || n.name == st.self || isShared(filter) {
 		return

@@ -8,7 +8,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// subSet has the subscriptions of a session. Most sessions have a few, and the smallest map takes 400 bytes.
+// subSet holds the subscriptions of a session. It uses a slice until there are more than fewSubs, because most sessions
+// have few subscriptions and even the smallest map takes 400 bytes.
 type subSet struct {
 	few  []store.Sub
 	many map[string]store.Sub // by filter; it replaces few
@@ -22,7 +23,7 @@ func (s *subSet) index(filter string) int {
 	return slices.IndexFunc(s.few, func(x store.Sub) bool { return x.Filter == filter })
 }
 
-// get returns a subscription, or one without a filter.
+// get returns the subscription with the given filter, or the zero Sub.
 func (s *subSet) get(filter string) store.Sub {
 	if i := s.index(filter); i >= 0 {
 		return s.few[i]

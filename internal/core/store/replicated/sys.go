@@ -41,7 +41,9 @@ func (e *Engine) proposeSys(m *packet.Publish, id string) {
 	}), 0)
 }
 
-// sysTarget finds a forward if it has a patient filter for a value of a node. Between two connections it has no node.
+// sysTarget returns the forward id as the target for m, a $SYS message of the node from. ok is false if the forward
+// runs on another node, or has no matching filter with route.Patient. A forward that is between two connections runs on
+// no node, and does get the message.
 func (st *state) sysTarget(m *packet.Publish, id string, from *node) (_ target, ok bool) {
 	s := st.sessions[id]
 	if s == nil || (s.node != nil && s.node != from) {

@@ -19,10 +19,11 @@ import (
 // next block in that format, and from that block on the state follows it. Until then the state must do exactly what a
 // node of the older release does; the functions named InFormat1 have what differs.
 
-// askPeriod is how often a node asks the others for their format, and how long it waits for an answer.
+// askPeriod is how often a node asks the other nodes for their format, and how long it waits for an answer.
 const askPeriod = time.Second
 
-// negotiate upgrades the cluster as soon as all nodes can, and then asks for the rules of this node.
+// negotiate upgrades the cluster's format as soon as all nodes support it, and then announces this node's capacity and
+// rules.
 func (e *Engine) negotiate() {
 	logged := ""
 	for range clock.Ticks(e.life.Done(), askPeriod) {
@@ -37,7 +38,8 @@ func (e *Engine) negotiate() {
 	}
 }
 
-// tryUpgrade upgrades the cluster if all nodes can. Otherwise it returns one that cannot, if it knows one.
+// tryUpgrade upgrades the cluster to the newest format if all nodes support it. Otherwise it returns the name of a node
+// that is too old or does not answer, if it finds such a node.
 func (e *Engine) tryUpgrade(ctx context.Context) (behind string) {
 	if e.writes(format) || e.Available() != nil {
 		return ""
@@ -59,7 +61,8 @@ func (e *Engine) tryUpgrade(ctx context.Context) (behind string) {
 	return ""
 }
 
-// require returns an error unless the cluster has, or can get, the format that the first of something needs.
+// require returns an error unless the cluster has the wanted format or can be upgraded to it now. what names the
+// feature that needs the format, for the error message.
 func (e *Engine) require(ctx context.Context, wanted uint8, what string) error {
 	if e.writes(wanted) {
 		return nil
@@ -89,7 +92,8 @@ func serveFormat([]byte) ([]byte, error) { return []byte{format}, nil }
 // writtenFormat returns the format of this node's next blocks.
 func (e *Engine) writtenFormat() uint8 { return max(uint8(e.format.Load()), oldestFormat) }
 
-// writes reports whether this node's next blocks have at least a format. The state has it when it applies them.
+// writes reports whether this node's next blocks have at least the wanted format. If so, the state will have that
+// format by the time it applies them.
 func (e *Engine) writes(wanted uint8) bool { return e.writtenFormat() >= wanted }
 
 func (st *state) upgrade(to uint8) {
@@ -102,7 +106,8 @@ func (st *state) upgrade(to uint8) {
 	}
 }
 
-// irreplaceable returns the kind of wills and of messages that are handed on.
+// irreplaceable returns the session.Kind with which wills and messages moved between members are queued. It depends on
+// the format.
 func (st *state) irreplaceable() sess.Kind {
 	if st.format == 1 {
 		return sess.Unanswered
@@ -110,7 +115,8 @@ func (st *state) irreplaceable() sess.Kind {
 	return sess.Irreplaceable
 }
 
-// shrinkInFormat1 takes a queue that is above its limits down to them.
+// shrinkInFormat1 drops the oldest messages of s until a message of the given size fits, if the policy is DropOldest.
+// Only format 1 does this.
 func (st *state) shrinkInFormat1(s *session, size int) {
 	for l := &st.rules.Queue; l.Policy == sess.DropOldest && s.queue.messages > 0 && l.Full(s.queue.messages, s.queue.bytes, size); {
 		st.drop(s, s.queue.first, store.QueueFull)
@@ -119,7 +125,8 @@ func (st *state) shrinkInFormat1(s *session, size int) {
 
 func (g *group) tagInFormat1() uint32 { return uint32(max(1, uint16(g.tag))) }
 
-// pickInFormat1 is state.pick, which only knows whether a member is connected.
+// pickInFormat1 chooses the member that gets a message as format 1 did: it prefers connected members, and ignores full
+// queues and access rules.
 func (g *group) pickInFormat1(strategy route.Strategy, turn *uint64, publisher string) *session {
 	n := uint64(len(g.members))
 	start := *turn

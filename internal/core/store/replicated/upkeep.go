@@ -10,15 +10,15 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 )
 
-// The log is kept for a silent node while reading it is cheaper than a copy of the state.
+// The log is kept for a node that is down as long as replaying the log is cheaper than copying the state.
 const (
 	keepLogFor = 30_000   // milliseconds for which it is kept in any case
 	leastLog   = 64 << 20 // bytes that count as cheaper, however small the state is
 	blockCost  = 1 << 10  // what each block counts in addition to its size
 )
 
-// watchClients ends handovers that take too long. It also disconnects the clients of a node that is cut off, so that
-// they find another one.
+// watchClients forces the claims whose handover takes too long. It also disconnects all clients when this node loses
+// its majority, so that they connect to another node.
 func (e *Engine) watchClients() {
 	cutOff := false
 	for range clock.Ticks(e.life.Done(), 50*time.Millisecond) {
@@ -52,7 +52,7 @@ func (e *Engine) cutOffClients() {
 	}
 }
 
-// tidy looks after the disk: it truncates the log, keeps the time and closes forgotten copies.
+// tidy periodically truncates the log, updates the stored clock anchor, and closes the snapshots of abandoned copies.
 func (e *Engine) tidy() {
 	var truncated uint64
 	for range clock.Ticks(e.life.Done(), 5*time.Second) {
@@ -64,7 +64,7 @@ func (e *Engine) tidy() {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(e.life, callTime)
-		position, err := e.dispensable(ctx)
+		position, err := e.truncationPoint(ctx)
 		if err == nil && position > truncated {
 			if err = e.net.Truncate(ctx, position); err == nil {
 				truncated = position
@@ -77,9 +77,10 @@ func (e *Engine) tidy() {
 	}
 }
 
-// dispensable returns the position up to which this node should truncate the log, or 0. That is the leader's job. But
-// it does not know the disks of the others, so each node ends the wait for silent ones when its own disk needs that.
-func (e *Engine) dispensable(ctx context.Context) (uint64, error) {
+// truncationPoint returns the position up to which this node should truncate the log, or 0. Normally only the leader
+// truncates, and it keeps the log for silent nodes while that is cheap. But the leader cannot see the other nodes'
+// disks, so any node that runs low on space truncates without waiting for silent nodes.
+func (e *Engine) truncationPoint(ctx context.Context) (uint64, error) {
 	majority := e.net.Majority()
 	leads := e.net.Leads()
 	e.mu.Lock()
@@ -112,8 +113,8 @@ func (e *Engine) dispensable(ctx context.Context) (uint64, error) {
 	return position, nil
 }
 
-// savedByLiving returns the position up to which all living nodes have saved the state, if they are a majority. silent
-// has the positions of the other nodes.
+// savedByLiving returns the position up to which all recently heard nodes have saved the state, or 0 if these nodes are
+// not a majority. silent lists the saved positions of the remaining nodes.
 func (st *state) savedByLiving(majority int) (position uint64, silent []uint64) {
 	var living []uint64
 	for _, n := range st.nodes {

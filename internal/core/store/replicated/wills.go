@@ -19,25 +19,26 @@ import (
 // connection, and a client has one due will at most.
 
 const (
-	// A node asks about this many wills, or bytes of them, and then waits for the log.
+	// A node asks its broker about at most this many wills, or bytes of wills, before it waits for the log.
 	willsAtOnce     = 1024
 	willBytesAtOnce = 1 << 20
 
-	// If the Authorizer needs time, the node asks again after willRetry milliseconds. No answer within willPatience is
-	// a denial, or within claimPatience if a CONNECT waits.
-	willRetry     = 100
-	willPatience  = 10_000
-	claimPatience = 2000
+	// If the Authorizer has not decided yet, the node asks again after willRetry milliseconds. The will is denied if
+	// there is no answer within willTimeout, or within claimWillTimeout while a CONNECT is waiting.
+	willRetry        = 100
+	willTimeout      = 10_000
+	claimWillTimeout = 2000
 )
 
-// dueWill is a will that waits for a decision. It is stored like a session that has nothing else, and ends with it.
+// dueWill is a will that is due, and waits for a node to decide whether it may be published. It is stored in the form
+// of a session that holds only the will and the client's identity. ended is set once the decision is applied.
 type dueWill struct {
 	session
 
 	firstAsked, lastAsked int64 // by this node; 0: never
 }
 
-// dueWills is the part of the state that has them.
+// dueWills holds all wills that are waiting for a decision.
 type dueWills struct {
 	byClient map[string]*dueWill
 	inOrder  []*dueWill // some have ended, but not the first
@@ -52,7 +53,8 @@ func (all *dueWills) remove(w *dueWill) {
 	w.ended = true
 	delete(all.byClient, w.clientID)
 	for len(all.inOrder) > 0 && all.inOrder[0].ended {
-		all.inOrder[0], all.inOrder = nil, all.inOrder[1:]
+		all.inOrder[0] = nil
+		all.inOrder = all.inOrder[1:]
 	}
 }
 
@@ -70,7 +72,8 @@ func (st *state) setWillAside(s *session, will *store.Will) {
 	st.unsaved.wills = append(st.unsaved.wills, w)
 }
 
-// settleWill applies a decision. The record has no message if the will is refused. [MQTT-3.1.2-8], [MQTT-3.1.2-10]
+// settleWill applies a node's decision about a due will. The record has no message if the will was refused.
+// [MQTT-3.1.2-8], [MQTT-3.1.2-10]
 func (st *state) settleWill(r *record) error {
 	if st.format < dueWillFormat {
 		return store.ErrDamaged
@@ -88,12 +91,13 @@ func (st *state) settleWill(r *record) error {
 	return nil
 }
 
-// isActive reports whether a node has brought in its data, and writes blocks.
+// isActive reports whether n has finished its import and has written a block recently. n may be nil.
 func (st *state) isActive(n *node) bool {
 	return n != nil && n.up && n.wants != nil && st.uptime-n.heard <= forwardLease
 }
 
-// decidesWills reports whether this node decides about the wills for which no claim waits. The first active one does.
+// decidesWills reports whether this node is responsible for the due wills that no claim is waiting for. That job falls
+// to the first active node.
 func (st *state) decidesWills() bool {
 	i := slices.IndexFunc(st.nodes, st.isActive)
 	return i < 0 || st.nodes[i].name == st.self
@@ -102,7 +106,8 @@ func (st *state) decidesWills() bool {
 // JudgesWills implements store.Cluster.
 func (e *Engine) JudgesWills() bool { return e.writes(dueWillFormat) }
 
-// awaitWill completes the claim when its will is gone.
+// awaitWill postpones the completion of the claim until the will of the client's previous connection has been published
+// or refused.
 func (c *claim) awaitWill() {
 	c.e.mu.Lock()
 	defer c.e.mu.Unlock()
@@ -145,8 +150,8 @@ func (e *Engine) judgeWills() {
 	}
 }
 
-// nextWills returns the wills that this node has to decide about; claims wait for the first claimed of them. It also
-// removes and returns the claims whose wills are gone.
+// nextWills returns the wills that this node has to decide on. Claims are waiting for wills[:claimed]. free lists the
+// claims that need not wait any longer, which nextWills removes from e.afterWills.
 func (e *Engine) nextWills() (wills []*dueWill, claimed int, free []*claim) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -184,11 +189,11 @@ func (e *Engine) settleWills(wills []*dueWill, claimed int) {
 	proposed := 0
 	done := completion(func(error) { applied <- nil }) // after an error the will is still due
 	for i, w := range wills {
-		patience := int64(willPatience)
+		timeout := int64(willTimeout)
 		if i < claimed {
-			patience = claimPatience
+			timeout = claimWillTimeout
 		}
-		m, decided := e.judge(w, patience)
+		m, decided := e.judge(w, timeout)
 		if !decided {
 			continue
 		}
@@ -213,8 +218,9 @@ func (e *Engine) settleWills(wills []*dueWill, claimed int) {
 	}
 }
 
-// judge returns the message to publish, or nil.
-func (e *Engine) judge(w *dueWill, patience int64) (m *packet.Publish, decided bool) {
+// judge asks the broker whether a due will may be published. If decided is true, m is the message to publish, or nil
+// for a refusal. The broker is forced to decide once timeout milliseconds have passed since it was first asked.
+func (e *Engine) judge(w *dueWill, timeout int64) (m *packet.Publish, decided bool) {
 	if e.o.JudgeWill == nil {
 		return w.will.Msg, true
 	}
@@ -229,5 +235,5 @@ func (e *Engine) judge(w *dueWill, patience int64) (m *packet.Publish, decided b
 	w.lastAsked = now
 	return e.o.JudgeWill(&store.SessionInfo{
 		ClientID: w.clientID, Owner: w.user, OwnerID: w.connection.UserID, LastConnection: w.connection, Will: w.will,
-	}, now-w.firstAsked >= patience)
+	}, now-w.firstAsked >= timeout)
 }

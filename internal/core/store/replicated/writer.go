@@ -18,12 +18,12 @@ const MaxPacket = 20 << 20
 
 const (
 	maxRecord = MaxPacket + 1<<20
-	// fullBlock is the size from which a block takes no more records.
+	// fullBlock is the size in bytes at which a block accepts no more records.
 	fullBlock = 256 << 10
-	// maxInFlight is small because a block costs the same whatever its size. Records collect while others are
-	// committed.
+	// maxInFlight is how many blocks may be proposed but not yet applied. It is small because a block costs the same
+	// whatever its size, and records accumulate while earlier blocks are committed.
 	maxInFlight = 2
-	// maxWaiting is the number of bytes waiting for the log from which messages are refused.
+	// maxWaiting is how many bytes may wait for the log before messages are refused.
 	maxWaiting = 256 << 20
 
 	// In milliseconds.
@@ -31,7 +31,7 @@ const (
 	firstResend     = 700
 	lastResend      = 3000
 
-	// tick is how long acknowledgements wait for other records.
+	// tick is how long an acknowledgement waits for other records to share its block.
 	tick = 20 * time.Millisecond
 )
 
@@ -56,7 +56,7 @@ type writer struct {
 	inFlight    int
 	bytes       int
 	progress    int64 // when a block was last applied, or sent without one before it
-	patience    int64 // how long after that the blocks are sent again
+	resendAfter int64 // how long after that the blocks are sent again
 	lane        lane
 	outerLane   lane // comes before lane, and holds back broadcasts while the state has many
 	record      record
@@ -79,14 +79,15 @@ type block struct {
 
 // waiter waits for the result of a record.
 type waiter struct {
-	index     int // of the record in its block
-	completer store.Completer
-	token     uint64
-	err       error
-	listens   bool // the other nodes must know the result first; see barrier
+	index        int // of the record in its block
+	completer    store.Completer
+	token        uint64
+	err          error
+	needsBarrier bool // the other nodes must know the result first; see barrier
 }
 
-// restart begins a new incarnation, and returns the blocks of the old one.
+// restart discards all blocks and starts numbering blocks from 1 under a new incarnation. It returns the discarded
+// blocks.
 func (w *writer) restart() (abandoned []*block) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -127,14 +128,14 @@ func (w *writer) addLocked(r record, c store.Completer, token uint64) error {
 	if len(encoded) > maxRecord {
 		return errTooLarge
 	}
-	x := entered{encoded: encoded, completer: c, token: token, source: r.source(), work: w.lane.work(&r), urgent: r.kind != kindAck}
+	x := pendingRecord{encoded: encoded, completer: c, token: token, source: r.source(), work: w.lane.work(&r), urgent: r.kind != kindAck}
 	if r.kind == kindPublish {
 		x.message = true
 		w.messages.Add(1)
 		w.messageBytes.Add(int64(len(encoded)))
 	}
 	x.last = r.kind == kindGoodbye
-	waits := w.outerLane.takes(x, broadcastFrom)
+	waits := w.outerLane.tryAdd(x, broadcastFrom)
 	if waits {
 		signal(w.wake)
 	} else {
@@ -143,9 +144,9 @@ func (w *writer) addLocked(r record, c store.Completer, token uint64) error {
 	return nil
 }
 
-// passLane adds a record to the lane or to the last block.
-func (w *writer) passLane(x entered) {
-	waits := w.lane.takes(x, heavyWork)
+// passLane adds a record to the last block, unless the record has to wait in the lane.
+func (w *writer) passLane(x pendingRecord) {
+	waits := w.lane.tryAdd(x, heavyWork)
 	if waits {
 		signal(w.wake)
 	} else {
@@ -154,7 +155,7 @@ func (w *writer) passLane(x entered) {
 }
 
 // enter adds a record to the last block.
-func (w *writer) enter(x entered) {
+func (w *writer) enter(x pendingRecord) {
 	if n := len(w.blocks); n == w.inFlight || w.blocks[n-1].size >= fullBlock || w.blocks[n-1].work >= blockWork {
 		w.blocks = append(w.blocks, &block{records: codec{b: w.spare}, waiters: make([]waiter, 0, w.lastWaiters)})
 		w.spare = nil
@@ -195,7 +196,7 @@ func signal(c chan<- struct{}) {
 	}
 }
 
-// oldest returns the block that has to be applied next, if h is its header.
+// oldest returns this node's oldest block in flight if h is that block's header, and nil otherwise.
 func (w *writer) oldest(h header) *block {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -205,7 +206,7 @@ func (w *writer) oldest(h header) *block {
 	return w.blocks[0]
 }
 
-// confirm removes the oldest block.
+// confirm removes the oldest block in flight, after this node has applied it.
 func (w *writer) confirm(now int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -216,29 +217,30 @@ func (w *writer) confirm(now int64) {
 	w.blocks = w.blocks[1:]
 	w.inFlight--
 	w.progress = now
-	w.patience = firstResend
+	w.resendAfter = firstResend
 	signal(w.wake)
 }
 
-// occasion is why the writer looks for blocks to send.
-type occasion struct {
+// sendTrigger says why the writer is looking for blocks to send.
+type sendTrigger struct {
 	now    int64
 	tick   bool // blocks that are not urgent go, too
 	due    bool // the state waits for the time to advance
 	resend bool
 }
 
-// due returns the blocks to propose now. h lacks what the writer knows.
-func (w *writer) due(h header, o occasion) (send [][]byte) {
+// due returns the encoded blocks to propose now, including blocks to resend. h is the template for their headers; due
+// fills in the format, the incarnation and the number.
+func (w *writer) due(h header, o sendTrigger) (send [][]byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if late := o.now-w.progress >= w.patience; w.inFlight > 0 && (o.resend || late) {
+	if late := o.now-w.progress >= w.resendAfter; w.inFlight > 0 && (o.resend || late) {
 		for _, b := range w.blocks[:w.inFlight] {
 			send = append(send, b.encoded)
 		}
 		if late {
 			w.progress = o.now
-			w.patience = min(2*w.patience, lastResend)
+			w.resendAfter = min(2*w.resendAfter, lastResend)
 		}
 	}
 	if len(w.blocks) == 0 && (o.due || o.now-w.progress >= heartbeatPeriod) {
@@ -258,7 +260,7 @@ func (w *writer) due(h header, o occasion) (send [][]byte) {
 		}
 		if w.inFlight == 0 {
 			w.progress = o.now
-			w.patience = firstResend
+			w.resendAfter = firstResend
 		}
 		w.inFlight++
 		w.numbered++
@@ -289,7 +291,7 @@ func (e *Engine) write() {
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
 	for {
-		var o occasion
+		var o sendTrigger
 		select {
 		case <-e.life.Done():
 			return

@@ -27,9 +27,9 @@ type Engine struct {
 	over   chan struct{} // closed when run has returned
 }
 
-// Async wraps an engine. Calls take effect at once, but completions, answers to Claim and calls of Ready are delayed,
-// and made by another goroutine in random order, which depends on seed and on the scheduling. Close makes all pending
-// ones.
+// Async wraps an engine. Calls take effect at once, but completions, answers to Claim and calls of Ready are delayed.
+// Another goroutine delivers them in a random order, which depends on seed and on the scheduling. Close delivers
+// everything that is still pending.
 func Async(inner store.Engine, seed uint64) *Engine {
 	e := &Engine{inner: inner, rng: rand.New(rand.NewPCG(seed, 1)), over: make(chan struct{})}
 	e.wake.L = &e.mu
@@ -37,13 +37,13 @@ func Async(inner store.Engine, seed uint64) *Engine {
 	return e
 }
 
-// Pause holds back delayed completions until Continue or Close. Step makes a single one.
+// Pause holds back delayed completions until Continue or Close. Step can still deliver them one at a time.
 func (e *Engine) Pause() { e.set(func() { e.paused = true }) }
 
 // Continue ends a pause.
 func (e *Engine) Continue() { e.set(func() { e.paused = false }) }
 
-// Step makes one of the delayed completions in the caller's goroutine. It returns false if there is none.
+// Step delivers one delayed completion in the caller's goroutine. It returns false if none is pending.
 func (e *Engine) Step() bool {
 	e.mu.Lock()
 	job := e.pick()
@@ -155,7 +155,8 @@ func (e *Engine) HandOn(from store.Session, moves []store.Move) {
 	HandOnUnwrapped(e.inner, from, moves, func(s store.Session) store.Session { return s.(*handle).inner })
 }
 
-// HandOnUnwrapped calls HandOn for an engine that wraps the sessions of another one.
+// HandOnUnwrapped implements HandOn for an engine that wraps inner. It unwraps the sessions, calls inner.HandOn, and
+// copies the results to moves.
 func HandOnUnwrapped(inner store.Engine, from store.Session, moves []store.Move, unwrap func(store.Session) store.Session) {
 	if from != nil {
 		from = unwrap(from)

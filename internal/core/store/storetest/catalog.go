@@ -12,7 +12,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// RunCatalog tests a store.Catalog. open returns an empty one, and the same catalog on another node if there is one.
+// RunCatalog tests a store.Catalog. open returns two handles to the same empty catalog, on different nodes if the store
+// is a cluster.
 func RunCatalog(t *testing.T, open func(t *testing.T) (here, there store.Catalog)) {
 	for name, test := range map[string]func(t *testing.T, here, there store.Catalog){
 		"Changes": testCatalogChanges, "Refusals": testCatalogRefusals, "Portions": testCatalogPortions, "Race": testCatalogRace,
@@ -71,7 +72,7 @@ func (f *Follower) Take() string {
 	return all
 }
 
-// Expect compares the result of Take.
+// Expect checks that the records received since the last call of Take or Expect are want.
 func (f *Follower) Expect(t testing.TB, want string) {
 	t.Helper()
 	if got := f.Take(); got != want {
@@ -79,7 +80,8 @@ func (f *Follower) Expect(t testing.TB, want string) {
 	}
 }
 
-// ExpectAudit compares the newest three audit entries before a version, each as "entry@version".
+// ExpectAudit checks the newest audit entries before a version, at most three, against want. Each has the form
+// "entry@version".
 func ExpectAudit(t testing.TB, c store.Catalog, before uint64, want ...string) {
 	t.Helper()
 	var got []string
@@ -103,7 +105,7 @@ func testCatalogChanges(t *testing.T, here, there store.Catalog) {
 	Change(t, here, "note")
 	Change(t, here, "remove", Put("v", "", 1))
 	if version := Change(t, there, "again", Put("u/a", "6", 0)); version != 5 {
-		t.Errorf("the fifth change has version %d", version)
+		t.Errorf("the fifth change has version %d, want 5", version)
 	}
 	all.Expect(t, "u/a=@2 u/b=5@2 v=@4 u/a=6@5")
 	users.Expect(t, "u/a=@2 u/b=5@2 u/a=6@5")
@@ -130,7 +132,7 @@ func testCatalogRefusals(t *testing.T, here, there store.Catalog) {
 	} {
 		_, err := here.Change(t.Context(), store.Change{Edits: []store.Edit{Put("b", "1", 0), c.edit}, Audit: []byte("refused")})
 		if err == nil || errors.Is(err, store.ErrStale) != c.stale {
-			t.Errorf("edit of %q that expects %d: %v", c.edit.Key, c.edit.Expect, err)
+			t.Errorf("edit of %q that expects %d: got %v, want an error (ErrStale: %v)", c.edit.Key, c.edit.Expect, err, c.stale)
 		}
 	}
 	Change(t, here, "", Put("b", "3", 0))
@@ -151,7 +153,8 @@ func testCatalogPortions(t *testing.T, here, there store.Catalog) {
 	Follow(t, there, "").Expect(t, strings.Join(want, " "))
 }
 
-// testCatalogRace lets writers compete for a counter, while followers begin. Each must get every later value once.
+// testCatalogRace starts followers while writers compete to increment a counter. Each follower must get every later
+// value exactly once.
 func testCatalogRace(t *testing.T, here, there store.Catalog) {
 	const last = 40
 	var writers sync.WaitGroup
@@ -183,7 +186,7 @@ func testCatalogRace(t *testing.T, here, there store.Catalog) {
 	}
 	for _, f := range followers {
 		if got := f.Take(); !strings.HasSuffix(all, " "+got) {
-			t.Fatalf("a follower got %s", got)
+			t.Fatalf("a follower got %q, want a suffix of %q", got, all)
 		}
 	}
 }

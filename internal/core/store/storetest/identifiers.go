@@ -2,8 +2,8 @@ package storetest
 
 import "github.com/myelin-mqtt/myelin/internal/core/store"
 
-// testIdentifiers checks that a message does not get the packet identifier of one that has left the queue, also when
-// the session has been absent and empty since.
+// testIdentifiers checks that packet identifiers keep counting up, even after the session was disconnected with an
+// empty queue.
 func testIdentifiers(k *kit) {
 	var last uint16
 	for range 3 {

@@ -21,7 +21,7 @@ type model struct {
 	stats    store.Stats // Dropped and Expired
 }
 
-// peer is a client identifier.
+// peer is the model's state for one client identifier.
 type peer struct {
 	id     string
 	c      *client // the client that claimed last; nil if there is no session
@@ -74,7 +74,8 @@ func testModel(k *kit, l Limits, seed uint64) {
 
 func (m *model) full(p *peer, size int) bool {
 	n := len(p.queue)
-	return (m.l.Messages > 0 && n >= m.l.Messages) || (m.l.Bytes > 0 && n > 0 && p.bytes()+size > m.l.Bytes)
+	tooMany := m.l.Messages > 0 && n >= m.l.Messages
+	return tooMany || (m.l.Bytes > 0 && n > 0 && p.bytes()+size > m.l.Bytes)
 }
 
 func (m *model) publish() {

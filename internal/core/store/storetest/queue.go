@@ -48,7 +48,7 @@ func testClaimClean(k *kit) {
 	old.s.Detach(100, false, nil, 0)
 	fresh := k.claim(store.ClaimRequest{ClientID: "a", Clean: true, Expiry: 100})
 	if fresh.s == nil || fresh.st != nil {
-		k.Fatalf("clean: session %v, state %v", fresh.s, fresh.st)
+		k.Fatalf("clean: got session %v and state %v, want a session without a state", fresh.s, fresh.st)
 	}
 	k.stats("discarded", store.Stats{Sessions: 1})
 	// The previous owner of the session can no longer change it.
@@ -61,7 +61,7 @@ func testClaimClean(k *kit) {
 	k.stats("the old one has ended", store.Stats{Sessions: 1})
 	fresh.s.Detach(100, false, nil, 0)
 	if c := k.claim(store.ClaimRequest{ClientID: "a", Clean: true}); c.s != nil || c.st != nil {
-		k.Errorf("clean, without expiry: session %v, state %v", c.s, c.st)
+		k.Errorf("clean, without expiry: got session %v and state %v, want neither", c.s, c.st)
 	}
 	k.stats("clean, without expiry", store.Stats{})
 }
@@ -105,7 +105,7 @@ func testDelivery(k *kit) {
 		w := want[i]
 		switch {
 		case string(d.Msg.Topic()) != fmt.Sprint("t/", i) || string(d.Msg.Payload()) != fmt.Sprint("p", i):
-			k.Errorf("delivery %d is %v", i, d.Msg)
+			k.Errorf("delivery %d is %v, want topic t/%d and payload p%d", i, d.Msg, i, i)
 		case d.QoS != w.QoS || d.SubID != w.SubID || d.Flags != w.Flags:
 			k.Errorf("delivery %d: %+v, want %+v", i, d, w)
 		case (d.SubIDs == nil) != (w.SubIDs == nil) || (d.SubIDs != nil && !slices.Equal(*d.SubIDs, *w.SubIDs)):
@@ -130,14 +130,14 @@ func testFanOut(k *kit) {
 	for i, c := range all {
 		d := c.drain(0)
 		if len(d) != 1 || d[0].SubID != uint32(i) || string(d[0].Msg.Payload()) != "hello" {
-			k.Fatalf("%d gets %+v", i, d)
+			k.Fatalf("client %d got %+v, want one message \"hello\" with subscription identifier %d", i, d, i)
 		}
 	}
 	k.stats("delivered", store.Stats{Sessions: n})
 }
 
-// testOrder checks that the messages of a publisher stay in order while others publish, and while the session
-// disconnects and reconnects. [MQTT-4.6.0-6]
+// testOrder checks that the messages of each concurrent publisher stay in order, even while the session disconnects and
+// reconnects. [MQTT-4.6.0-6]
 func testOrder(k *kit) {
 	const publishers, each = 4, 300
 	a := k.session("a")
@@ -190,7 +190,7 @@ func testExpiry(k *kit) {
 	k.must(k.message("short", 1000, expiry(5)), a.target())
 	k.must(k.message("last", 1000, expiry(7)), a.target())
 	if got := topics(a.next(1, 1004)); !slices.Equal(got, []string{"never"}) {
-		k.Errorf("the first is %q", got)
+		k.Errorf("the first topic is %q, want \"never\"", got)
 	}
 	a.s.Detach(100, false, nil, 0)
 	a = k.session("a")
@@ -257,7 +257,7 @@ func testRefuse(k *kit) {
 	}
 	b.expect("taken for nobody", 0)
 	if got := k.retained("r"); len(got) != 0 {
-		k.Errorf("retained %v", got)
+		k.Errorf("got the retained messages %v, want none", got)
 	}
 	k.stats("full", store.Stats{Sessions: 2, Queued: 3, QueuedBytes: 12})
 	a = k.session("a")
@@ -267,7 +267,7 @@ func testRefuse(k *kit) {
 	b.expect("the other", 0, "t/5")
 }
 
-// hog creates two sessions. One of them is disconnected and fills the total limit.
+// hog creates two sessions. The first is disconnected, and its queue fills the total limit.
 func (k *kit) hog() (hog, small *client) {
 	hog = k.session("hog")
 	small = k.session("small")
@@ -288,7 +288,7 @@ func testTotalDropOldest(k *kit) {
 	hog = k.session("hog")
 	got := topics(hog.drain(0))
 	if len(got) != 37 || got[0] != "t/4" || got[36] != "both" {
-		k.Errorf("the hog has %q", got)
+		k.Errorf("the largest queue has %q, want 37 messages from \"t/4\" to \"both\"", got)
 	}
 	k.stats("all", store.Stats{Sessions: 2, Dropped: 4})
 }
@@ -439,7 +439,7 @@ func testHandshakes(k *kit) {
 	}
 	d := a.drain(0)
 	if len(d) != 1 {
-		k.Fatalf("%d messages", len(d))
+		k.Fatalf("got %d messages, want 1", len(d))
 	}
 	for name, f := range map[string]func(c *call) bool{
 		"Subscribe": func(c *call) bool {
@@ -471,7 +471,7 @@ func testHandshakes(k *kit) {
 	k.close() // would have made a second completion
 }
 
-// leave detaches a session that is claimed again before this has completed, and then ends it twice.
+// leave detaches a session, claims it again without waiting for the Detach, and then ends it twice.
 func (k *kit) leave(a *client) {
 	k.Helper()
 	left := k.call()
@@ -505,7 +505,8 @@ func (k *kit) leave(a *client) {
 	}
 }
 
-// testChurn creates and ends sessions while others publish. Nothing must be left at the end.
+// testChurn has several clients concurrently create sessions, publish to them and end them. Nothing may be left at the
+// end.
 func testChurn(k *kit) {
 	const clients, rounds = 6, 60
 	var wg sync.WaitGroup

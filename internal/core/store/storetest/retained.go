@@ -67,7 +67,7 @@ func testForget(k *kit) {
 	k.wantRetained("forgotten", "t", "")
 	k.e.ExpireRetained(old)
 	if s := k.e.Stats(); s.Retained != 0 || s.RetainedBytes != 0 {
-		k.Errorf("%+v", s)
+		k.Errorf("got the stats %+v, want no retained messages", s)
 	}
 }
 
@@ -86,7 +86,7 @@ func testForgetRace(k *kit) {
 		wg.Wait()
 		k.wantRetained("the new one", "t", "t="+want)
 		if s := k.e.Stats(); s.Retained != 1 || s.RetainedBytes != int64(1+len(want)) {
-			k.Fatalf("%+v", s)
+			k.Fatalf("got the stats %+v, want one retained message of %d bytes", s, 1+len(want))
 		}
 	}
 }

@@ -320,7 +320,7 @@ func topics(ds []store.Delivery) (names []string) {
 	return names
 }
 
-// stats compares the numbers of the engine.
+// stats checks the engine's Stats against want, ignoring the free space.
 func (k *kit) stats(what string, want store.Stats) {
 	k.Helper()
 	got := k.e.Stats()
@@ -330,7 +330,7 @@ func (k *kit) stats(what string, want store.Stats) {
 	}
 }
 
-// retained is what is retained for a filter: the payloads by topic.
+// retained returns the payloads of the retained messages that match filter, by topic.
 func (k *kit) retained(filter string) map[string]string {
 	all := map[string]string{}
 	c := k.e.Retained(filter)

@@ -225,7 +225,7 @@ func (f *FS) GetDiskUsage(string) (vfs.DiskUsage, error) {
 	return vfs.DiskUsage{AvailBytes: uint64(free), TotalBytes: uint64(f.limit), UsedBytes: uint64(f.used)}, nil
 }
 
-// file counts the bytes that extend it.
+// file is an open file whose growth counts towards the limit of its FS.
 type file struct {
 	vfs.File
 	fs    *FS
