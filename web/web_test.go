@@ -25,7 +25,7 @@ func get(t *testing.T, path string, header http.Header) *http.Response {
 func TestFiles(t *testing.T) {
 	first := get(t, "/", http.Header{"Accept-Encoding": {"gzip"}})
 	if first.StatusCode != http.StatusOK || first.Header.Get("Content-Encoding") != "gzip" {
-		t.Fatalf("%s, %v", first.Status, first.Header)
+		t.Fatalf("got %s, %v; want 200 with gzip", first.Status, first.Header)
 	}
 	z, err := gzip.NewReader(first.Body)
 	if err != nil {
@@ -37,7 +37,7 @@ func TestFiles(t *testing.T) {
 	}
 	if policy := first.Header.Get("Content-Security-Policy"); strings.Contains(policy, "unsafe") ||
 		!strings.Contains(policy, "script-src 'self'") {
-		t.Error(policy)
+		t.Errorf("got policy %q, want script-src 'self' and nothing unsafe", policy)
 	}
 	again := get(t, "/", http.Header{"If-None-Match": {first.Header.Get("ETag")}})
 	if again.StatusCode != http.StatusNotModified {
@@ -50,7 +50,7 @@ func TestFiles(t *testing.T) {
 	}
 	for _, path := range []string{"/package.json", "/js/", "/web.go", "/js/../web.go"} {
 		if a := get(t, path, http.Header{}); a.StatusCode != http.StatusNotFound {
-			t.Errorf("%s: %s", path, a.Status)
+			t.Errorf("%s: got %s, want 404", path, a.Status)
 		}
 	}
 }

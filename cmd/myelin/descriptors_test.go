@@ -213,7 +213,7 @@ func (b *broker) crowd(n int) (in []net.Conn, refused int) {
 				case code == packet.ServerBusy:
 					refused++
 				default:
-					b.t.Errorf("CONNACK %v", code)
+					b.t.Errorf("got CONNACK %v, want success or %v", code, packet.ServerBusy)
 				}
 				mu.Unlock()
 			}

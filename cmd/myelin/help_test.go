@@ -53,7 +53,7 @@ func examplesOf(t *testing.T, command string) []string {
 	var out bytes.Buffer
 	p := cli.Process{Args: []string{command, "--help"}, Stdout: &out, Stderr: &out, Parts: features()}
 	if code := cli.Run(t.Context(), p); code != 0 {
-		t.Fatalf("%s --help: %d", command, code)
+		t.Fatalf("%s --help: got exit code %d, want 0", command, code)
 	}
 	_, rest, _ := strings.Cut(out.String(), "\nExamples:\n")
 	text, _, _ := strings.Cut(rest, "\n\n")

@@ -78,7 +78,7 @@ func TestNothingGivenIsTheDefault(t *testing.T) {
 	for _, file := range []string{"", empty, bare} {
 		got, faults := load(file, []string{"HOME=/root", "MYELIN_IO=", "MYELIN_LISTEN="}, nil)
 		if len(faults) > 0 {
-			t.Errorf("%q: %v", file, faults)
+			t.Errorf("%q: got faults %v, want none", file, faults)
 		}
 		if d := settingsDiff(config.Default(sections()...), got); d != "" {
 			t.Errorf("%q (-want +got):\n%s", file, d)
@@ -93,7 +93,7 @@ func TestExampleIsTheDefault(t *testing.T) {
 	writeFile(t, file, defaultsFile())
 	got, faults := load(file, nil, nil)
 	if len(faults) > 0 {
-		t.Fatal(faults)
+		t.Fatalf("got faults %v, want none", faults)
 	}
 	if d := settingsDiff(config.Default(sections()...), got); d != "" {
 		t.Errorf("(-want +got):\n%s", d)
@@ -165,7 +165,7 @@ func TestKeyNames(t *testing.T) {
 			t.Errorf("%s is taken for a name of Kubernetes", k.Env)
 		}
 		if k.Doc == "" || !strings.HasSuffix(k.Doc, ".") || strings.Contains(k.Doc, "|") {
-			t.Errorf("%s: documentation %q", k.Name, k.Doc)
+			t.Errorf("%s: got documentation %q, want a sentence with a full stop and without |", k.Name, k.Doc)
 		}
 		if k.Kind == setting.Word && !strings.Contains(" "+strings.Join(k.Words, " ")+" ", " "+k.DefaultText()+" ") {
 			t.Errorf("%s: the default %q is not a valid choice", k.Name, k.DefaultText())
@@ -187,7 +187,7 @@ func TestEachKeyFromEachSource(t *testing.T) {
 		if k.Kind == config.URLs {
 			want.Listeners = []config.Listener{{URL: v}}
 		} else if what, hint := k.Set(k.In(&want), v); what != "" {
-			t.Fatalf("%s, %s", what, hint)
+			t.Fatalf("set %s to %q: got %s (%s), want no fault", k.Name, v, what, hint)
 		}
 		want.StoredUsers = k.Name == "identity.enabled"
 		if k.Name == "cluster.listen" {
@@ -299,7 +299,7 @@ func FuzzLoad(f *testing.F) {
 		c, faults := load(file, nil, nil)
 		for _, x := range faults {
 			if x.What == "" || !strings.HasPrefix(x.Where, file) {
-				t.Errorf("%+v", x)
+				t.Errorf("got fault %+v, want a description and a place in %s", x, file)
 			}
 		}
 		if len(faults) == 0 && len(c.Listeners) == 0 {

@@ -127,10 +127,10 @@ func TestBenchLost(t *testing.T) {
 			t.Fatal(err)
 		}
 		if r := got.Results[0]; r.Sent != 1000 || r.Received != 999 || r.Lost != 1 || r.Duplicated != 0 || r.Unacknowledged != 0 {
-			t.Errorf("QoS %s: %+v", qos, r)
+			t.Errorf("QoS %s: got %+v, want 1000 sent, 999 received, 1 lost and no other faults", qos, r)
 		}
 		if !strings.Contains(out.String(), "  lost          1\n") {
-			t.Error(out.String())
+			t.Errorf("got summary:\n%s\nwant 1 lost message", out.String())
 		}
 	}
 }
@@ -149,7 +149,7 @@ func TestBenchInterrupted(t *testing.T) {
 		t.Errorf("exit code %d\n%s%s", code, words.String(), out.String())
 	}
 	if w := words.String(); !strings.Contains(w, "\n  failed        context canceled\n") || strings.Contains(w, "lost          0") {
-		t.Error(words.String())
+		t.Errorf("got summary:\n%s\nwant a cancelled run that does not claim 0 losses", w)
 	}
 	text, err := os.ReadFile(args[len(args)-1])
 	if err != nil || strings.Count(string(text), "\n") < 3 {

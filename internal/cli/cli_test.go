@@ -76,7 +76,7 @@ func TestServeEndsWithItsContext(t *testing.T) {
 		t.Fatalf("exit code %d: %s", code, out.String())
 	}
 	if !strings.Contains(out.String(), `"msg":"stopped"`) {
-		t.Error(out.String())
+		t.Errorf("got log:\n%s\nwant the message \"stopped\"", out.String())
 	}
 }
 
@@ -85,7 +85,7 @@ func TestColour(t *testing.T) {
 	var b bytes.Buffer
 	report(&b, nil, errors.New("x"))
 	if strings.Contains(b.String(), "\x1b") {
-		t.Errorf("%q", b.String())
+		t.Errorf("got %q, want no escape sequence", b.String())
 	}
 	tty, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
 	if err != nil {
@@ -94,7 +94,7 @@ func TestColour(t *testing.T) {
 	defer tty.Close()
 	for env, want := range map[string]bool{"": true, "NO_COLOR=": true, "NO_COLOR=1": false, "NO_COLOR=0": false, "TERM=dumb": false} {
 		if got := colour(tty, []string{env}); got != want {
-			t.Errorf("%q: %t", env, got)
+			t.Errorf("colour with %q = %t, want %t", env, got, want)
 		}
 	}
 }

@@ -33,7 +33,7 @@ func optionsOf(t *testing.T, env []string, args ...string) (*publisher, client.O
 func same(t *testing.T, what string, got, want any) {
 	t.Helper()
 	if d := cmp.Diff(want, got); d != "" {
-		t.Errorf("%s:\n%s", what, d)
+		t.Errorf("%s (-want +got):\n%s", what, d)
 	}
 }
 
@@ -78,7 +78,7 @@ func TestTopicOfURL(t *testing.T) {
 		"h":                  {"h", ""},
 	} {
 		if server, topic := splitTopic(u); server != want[0] || topic != want[1] {
-			t.Errorf("%s: %q and %q", u, server, topic)
+			t.Errorf("splitTopic(%q) = %q, %q; want %q", u, server, topic, want)
 		}
 	}
 }
@@ -91,7 +91,7 @@ func TestWithPassword(t *testing.T) {
 		"h:1883": false, "mqtt://": false, "": false,
 	} {
 		if got := withPassword(u); got != want {
-			t.Errorf("%s: %t", u, got)
+			t.Errorf("withPassword(%q) = %t, want %t", u, got, want)
 		}
 	}
 }
@@ -107,7 +107,7 @@ func TestSecrets(t *testing.T) {
 		t.Helper()
 		_, o := optionsOf(t, env, args...)
 		if o.Username != user || string(o.Password) != password || o.Servers[0] != server {
-			t.Errorf("%v %v: %q, %q at %s", env, args, o.Username, o.Password, o.Servers[0])
+			t.Errorf("%v %v: got %q, %q at %s; want %q, %q at %s", env, args, o.Username, o.Password, o.Servers[0], user, password, server)
 		}
 	}
 	f("", "", "tcp://localhost:1883", nil)
@@ -130,23 +130,23 @@ func TestOptions(t *testing.T) {
 	_, o := optionsOf(t, nil)
 	if !o.CleanStart || o.SessionExpiry != 0 || o.KeepAlive != time.Minute || !o.NoReconnect ||
 		o.Version != 0 || o.Will != nil || o.TLS != nil || o.Trace.Packet != nil {
-		t.Errorf("%+v", o)
+		t.Errorf("got %+v, want the default options", o)
 	}
 	_, o = optionsOf(t, nil, "-c", "-i", "me", "-k", "0", "-V", "mqttv311", "--reconnect", "-d",
 		"--topic-aliases", "0", "-6", "--header", "X-A: b", "--insecure")
 	if o.CleanStart || o.SessionExpiry != -1 || o.KeepAlive != -1 || o.Version != packet.V311 ||
 		o.NoReconnect || o.ClientID != "me" || o.SendAliases != -1 ||
 		o.Network != "tcp6" || o.Header.Get("X-A") != "b" || o.Trace.Packet == nil || !o.TLS.InsecureSkipVerify {
-		t.Errorf("%+v", o)
+		t.Errorf("got %+v, want every flag applied", o)
 	}
 	if _, o = optionsOf(t, nil, "-c", "-i", "me", "-x", "30"); o.SessionExpiry != 30*time.Second {
-		t.Error(o.SessionExpiry)
+		t.Errorf("got session expiry %v, want 30s", o.SessionExpiry)
 	}
 	if _, o = optionsOf(t, nil, "-x", "∞"); o.SessionExpiry != -1 {
-		t.Error(o.SessionExpiry)
+		t.Errorf("got session expiry %d, want -1", o.SessionExpiry)
 	}
 	if _, o = optionsOf(t, nil, "-I", "pre-"); !strings.HasPrefix(o.ClientID, "pre-") || len(o.ClientID) < 5 {
-		t.Error(o.ClientID)
+		t.Errorf("got client identifier %q, want pre- and a suffix", o.ClientID)
 	}
 	if _, o = optionsOf(t, nil, "-A", "127.0.0.1"); o.Dial == nil {
 		t.Error("no dialler that binds")
@@ -167,7 +167,7 @@ func TestBind(t *testing.T) {
 	}
 	defer c.Close()
 	if !strings.HasPrefix(c.LocalAddr().String(), "127.0.0.1:") {
-		t.Error(c.LocalAddr())
+		t.Errorf("got local address %v, want 127.0.0.1", c.LocalAddr())
 	}
 }
 

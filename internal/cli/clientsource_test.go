@@ -206,7 +206,7 @@ func TestPasswordOnTheCommandLine(t *testing.T) {
 		}
 	}
 	if _, o := optionsOf(t, nil, "-L", "mqtt://me:hush@localhost/t"); o.Username != "me" || string(o.Password) != "hush" {
-		t.Errorf("%q and %q", o.Username, o.Password)
+		t.Errorf("got user %q and password %q, want me and hush", o.Username, o.Password)
 	}
 	_, err := filled(nil, "--key-password", "hush")
 	var out bytes.Buffer
@@ -265,7 +265,7 @@ func TestServerIgnoresClients(t *testing.T) {
 		"MYELIN_CLIENT_CONFIG=x", "MYELIN_CONFIG=x", "MYELIN_IO=auto", "MYELIN_NONSENSE=1", "HOME=/",
 	}})
 	if want := []string{"MYELIN_CONFIG=x", "MYELIN_IO=auto", "MYELIN_NONSENSE=1", "HOME=/"}; !slices.Equal(env, want) {
-		t.Errorf("%q", env)
+		t.Errorf("got environment %q, want %q", env, want)
 	}
 }
 
@@ -275,7 +275,7 @@ func TestKeyOfOtherCommands(t *testing.T) {
 	for value, want := range map[string]int{"true": 0, "2s": 0, "maybe": 1} {
 		_, _, faults := fileLayers(benchCommand(Process{}), Process{}, clientYAML(t, "all:\n  quiet: "+value))
 		if len(faults) != want {
-			t.Errorf("%s: %v", value, faults)
+			t.Errorf("%s: got faults %v, want %d", value, faults, want)
 		}
 	}
 }

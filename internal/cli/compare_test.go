@@ -22,7 +22,7 @@ func TestCompare(t *testing.T) {
 	out, _ := f(0, "--short", "--job", "report", "--transport", "mqtt5-qos1", "--transport", "http1", "--tls", "both")
 	if strings.Count(out, "\n  mqtt5-qos1 ") != 2 || strings.Count(out, "\n  http1-new ") != 2 ||
 		!strings.Contains(out, "\nsent, received: ") || !strings.Contains(out, "key exchange X25519 ") {
-		t.Errorf("output:\n%s", out)
+		t.Errorf("got:\n%s\nwant two rows for each transport, and a legend that names X25519", out)
 	}
 	out, _ = f(0, "--short", "--job", "idle", "--transport", "events", "--key-exchange", "post-quantum", "--pause", "1ms", "--json")
 	var got struct {
@@ -47,7 +47,7 @@ func TestCompare(t *testing.T) {
 		}
 	}
 	if _, messages := f(2, "--job", "report", "--transport", "events"); !strings.Contains(messages, "none of these transports") {
-		t.Error(messages)
+		t.Errorf("got %q, want an error with \"none of these transports\"", messages)
 	}
 }
 
@@ -59,7 +59,7 @@ func TestCompareProgress(t *testing.T) {
 	p.next("report over mqtt5-qos1")
 	p.clear()
 	if got := out.String(); got != "\r\x1b[K1 of 2: report over http1\r\x1b[K2 of 2: report over mqtt5-qos1\r\x1b[K" {
-		t.Errorf("%q", got)
+		t.Errorf("got %q, want two progress lines, each erased afterwards", got)
 	}
 	jobs, err := compare.FindJobs([]string{"report"})
 	if err != nil {

@@ -37,7 +37,7 @@ func TestCells(t *testing.T) {
 	for _, c := range columnsOf(reflect.TypeFor[api.Client](), false, "") {
 		if got := c.cell(reflect.ValueOf(api.Client{Expiry: math.MaxUint32})); (c.name == "session_expiry" && got != "for ever") ||
 			(c.name == "lost" && got != "-") {
-			t.Errorf("%s: %s", c.name, got)
+			t.Errorf("%s: got %q, want \"for ever\" for session_expiry and \"-\" for lost", c.name, got)
 		}
 	}
 }

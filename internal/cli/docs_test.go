@@ -37,7 +37,7 @@ func TestManPages(t *testing.T) {
 		}
 		for _, m := range request.FindAllStringSubmatch(string(text), -1) {
 			if !known.MatchString(m[1]) {
-				t.Errorf("%s: %q", page(c), m[0])
+				t.Errorf("%s: got roff request %q, want a match of %v", page(c), m[0], known)
 			}
 		}
 		c.Flags().VisitAll(func(f *pflag.Flag) {

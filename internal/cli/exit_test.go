@@ -81,7 +81,7 @@ func TestExitCodes(t *testing.T) {
 	last := -1
 	for _, e := range exitCodes() {
 		if e.code <= last || e.what == "" {
-			t.Errorf("%d after %d: %q", e.code, last, e.what)
+			t.Errorf("got exit code %d (%q), want a code above %d with a description", e.code, e.what, last)
 		}
 		last = e.code
 	}

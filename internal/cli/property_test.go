@@ -65,7 +65,7 @@ func TestProperties(t *testing.T) {
 	})
 	same(t, "user", o.User, []packet.UserProperty{{Key: "k", Value: "v"}})
 	if o.ReceiveMaximum != 7 || o.MaxPacket != 1000 || o.TopicAliasMaximum != -1 || o.SessionExpiry.Seconds() != 90 {
-		t.Errorf("%+v", o)
+		t.Errorf("got %+v, want ReceiveMaximum 7, MaxPacket 1000, TopicAliasMaximum -1 and SessionExpiry 90s", o)
 	}
 
 	f := func(want string, args ...string) {

@@ -302,7 +302,7 @@ func TestTextOfAServer(t *testing.T) {
 		_, stdout, stderr := ran(t.Context(), nil, append(args, "-L", "mqtt://"+at+"/t")...)
 		all := stdout + stderr
 		if !strings.Contains(all, "forged") || strings.ContainsAny(all, "\x1b\u009b") || strings.Contains(all, "\nforged") {
-			t.Errorf("%v: %q", args, all)
+			t.Errorf("%v: got %q, want the server's text with its control characters escaped", args, all)
 		}
 	}
 	var got strings.Builder

@@ -112,7 +112,7 @@ func TestReceiver(t *testing.T) {
 			set(e)
 			e.check(t, e.deliver(t, time.Minute, messages...), wantErr, wantOut, wantAcks)
 			if t.Failed() {
-				t.Error(name)
+				t.Errorf("the mismatch above is in the case %q", name)
 			}
 		})
 	}
@@ -151,7 +151,7 @@ func TestReceiverFaults(t *testing.T) {
 		err := e.deliver(t, time.Second, msg("a\x1b", "text"), msg("b", `{"x":1}`))
 		e.check(t, err, "time is up", "1\n", "a\x1b b")
 		if len(e.warnings) != 1 || !strings.HasPrefix(e.warnings[0], `a\x1b: expected an object`) {
-			t.Error(e.warnings)
+			t.Errorf("got warnings %q, want one jq error with an escaped topic", e.warnings)
 		}
 	})
 }
@@ -256,7 +256,7 @@ func TestRemoveRetained(t *testing.T) {
 				t.Errorf("%v, printed %q, removed %v", err, e.out.text.String(), e.removals)
 			}
 			if want := len(messages) - unread; len(e.acks) != want {
-				t.Error(e.acks)
+				t.Errorf("got acknowledgements %v, want %d", e.acks, want)
 			}
 		})
 	}
@@ -328,11 +328,11 @@ func TestWatchTerminal(t *testing.T) {
 		}
 		in, rest, ok := strings.Cut(strings.TrimPrefix(out.String(), watch.Enter), watch.Leave)
 		if !ok || !strings.HasPrefix(rest, "1 topics, 1 message…\n") || strings.Contains(rest, "\x1b") {
-			t.Errorf("%q", out.String())
+			t.Errorf("got %q, want a plain final table after leaving the alternate screen", out.String())
 		}
 		frames := strings.Split(in, "\x1b[H")[1:]
 		if len(frames) != 3 {
-			t.Fatalf("%d frames: %q", len(frames), in)
+			t.Fatalf("got %d frames, want 3: %q", len(frames), in)
 		}
 		for i, frame := range frames {
 			for line := range strings.SplitSeq(strings.TrimSuffix(frame, "\x1b[J"), "\r\n") {

@@ -56,7 +56,7 @@ func TestPause(t *testing.T) {
 			}
 		}
 		if d := time.Since(begin); d != time.Second {
-			t.Errorf("waited %s", d)
+			t.Errorf("waited %s, want 1s", d)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -74,7 +74,7 @@ func TestCommandEnv(t *testing.T) {
 	got := commandEnv([]string{"PATH=/bin", "MYELIN_PASSWORD=secret", "REQUEST_TOPIC=old", "HOME=/"}, m)
 	want := []string{"PATH=/bin", "HOME=/", "REQUEST_TOPIC=a\nPATH=x", "REQUEST_CONTENT_TYPE=text/plain", "REQUEST_QOS=1"}
 	if !slices.Equal(got, want) {
-		t.Errorf("%q", got)
+		t.Errorf("got environment %q, want %q", got, want)
 	}
 }
 

@@ -74,7 +74,7 @@ func TestOneSurvivorRecoversTheCluster(t *testing.T) {
 	stop()
 
 	if got, ok := run(t.Context(), "store", "backup", data("x"), "--data", data(survivor)); !ok || !strings.Contains(got, "up to block") {
-		t.Fatal(got)
+		t.Fatalf("store backup: got %q, want success with \"up to block\"", got)
 	}
 	startCluster("x", "y", "z")
 	await("last", "ctl", "retained", "t", "--data", data("y"))

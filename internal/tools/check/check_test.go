@@ -29,7 +29,7 @@ func TestOwnBroker(t *testing.T) {
 	b, address := startBroker(t, broker.Options{})
 	for _, f := range runChecks(t, options(t, address)) {
 		if f.Status == Broken || f.Status == Unknown {
-			t.Errorf("%s: %s: %s", f.Name, f.Status, f.Detail)
+			t.Errorf("%s: got %s (%s), want neither broken nor unknown", f.Name, f.Status, f.Detail)
 		}
 	}
 	leftovers(t, b)
@@ -60,7 +60,8 @@ func TestOwnBrokerVariants(t *testing.T) {
 		o.Version, o.Skip = x.version, slow()
 		for _, f := range runChecks(t, o) {
 			if f.Status == Broken || f.Status == Unknown {
-				t.Errorf("%s, version %v: %s: %s: %s", x.address, x.version, f.Name, f.Status, f.Detail)
+				t.Errorf("%s, version %v: %s: got %s (%s), want neither broken nor unknown",
+					x.address, x.version, f.Name, f.Status, f.Detail)
 			}
 		}
 	}
@@ -108,7 +109,7 @@ func TestDenied(t *testing.T) {
 	unknown := 0
 	for _, f := range runChecks(t, o) {
 		if f.Status == Broken {
-			t.Errorf("%s: %s", f.Name, f.Detail)
+			t.Errorf("%s: got broken (%s), want any other status", f.Name, f.Detail)
 		}
 		if f.Status == Unknown && strings.Contains(f.Detail, "Not authorized") {
 			unknown++
@@ -141,7 +142,7 @@ func TestCredentials(t *testing.T) {
 	o.Username = "anna"
 	o.Password = []byte("secret")
 	if f := runChecks(t, o)["qos-0"]; f.Status != Kept || f.Packets != nil {
-		t.Errorf("got %s: %s, %v", f.Status, f.Detail, f.Packets)
+		t.Errorf("got %s: %s, %v; want kept, without packets", f.Status, f.Detail, f.Packets)
 	}
 }
 
@@ -208,11 +209,11 @@ func TestSilentServer(t *testing.T) {
 			t.Errorf("told of %q", told)
 		}
 		if n := r.Count(Broken); n < 40 || n != len(r.Broken()) {
-			t.Errorf("%d broken: %q", n, r.Broken())
+			t.Errorf("got %d broken checks named %q, want at least 40, all named", n, r.Broken())
 		}
 		for _, f := range r.Findings {
 			if slices.Contains([]string{"qos-1", "retained", "shared", "session-resume", "will", "payload"}, f.Name) && f.Status != Broken {
-				t.Errorf("%s: %s: %s", f.Name, f.Status, f.Detail)
+				t.Errorf("%s: got %s (%s), want broken", f.Name, f.Status, f.Detail)
 			}
 		}
 	})
@@ -229,7 +230,7 @@ func TestFar(t *testing.T) {
 	o.Parallel = 64
 	for _, f := range runChecks(t, o) {
 		if f.Status == Broken || f.Status == Unknown {
-			t.Errorf("%s: %s: %s", f.Name, f.Status, f.Detail)
+			t.Errorf("%s: got %s (%s), want neither broken nor unknown", f.Name, f.Status, f.Detail)
 		}
 	}
 }

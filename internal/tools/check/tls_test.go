@@ -88,7 +88,7 @@ func TestTLS(t *testing.T) {
 	o.Net.TLS = &tls.Config{RootCAs: roots}
 	found := runChecks(t, o)
 	if f := found["qos-2"]; f.Status != Kept {
-		t.Errorf("qos-2: %s: %s", f.Status, f.Detail)
+		t.Errorf("qos-2: got %s (%s), want kept", f.Status, f.Detail)
 	}
 	f := found["tls"]
 	if want := "TLS 1.3 TLS_AES_128_GCM_SHA256; broker.example by broker.example, chain of 1, 30 days " +
@@ -96,7 +96,7 @@ func TestTLS(t *testing.T) {
 		t.Errorf("got %s: %s; want %s", f.Status, f.Detail, want)
 	}
 	if f.Values["days_left"] != 30 || f.Values["verified"] != true || f.Values["alpn"] != "mqtt" {
-		t.Errorf("got %v", f.Values)
+		t.Errorf("got %v, want days_left 30, verified true and alpn mqtt", f.Values)
 	}
 
 	// These versions are obsolete, and the certificate is not verified here.
@@ -105,13 +105,13 @@ func TestTLS(t *testing.T) {
 	o.Net.TLS = &tls.Config{InsecureSkipVerify: true}
 	if f := runChecks(t, o)["tls"]; f.Status != Kept ||
 		!strings.HasSuffix(f.Detail, "; not verified; ALPN none; also TLS 1.0 and TLS 1.1, which are obsolete") {
-		t.Errorf("got %s: %s", f.Status, f.Detail)
+		t.Errorf("got %s: %s; want kept, not verified, no ALPN, and two obsolete versions", f.Status, f.Detail)
 	}
 
 	url, _ = tlsProxy(t, address, time.Now().Add(-50*time.Hour), func(*tls.Config) {})
 	o = options(t, url, "tls")
 	o.Net.TLS = &tls.Config{InsecureSkipVerify: true}
 	if f := runChecks(t, o)["tls"]; f.Status != Broken || !strings.HasPrefix(f.Detail, "the certificate expired on ") {
-		t.Errorf("got %s: %s", f.Status, f.Detail)
+		t.Errorf("got %s: %s; want broken, with an expired certificate", f.Status, f.Detail)
 	}
 }

@@ -30,7 +30,7 @@ func run(t *testing.T, name string, o Options, transports ...string) map[string]
 			t.Fatal(err)
 		}
 		if b := r.Broken(); b != "" {
-			t.Error(b)
+			t.Errorf("%s, want the guarantee kept", b)
 		}
 		results[x.Name] = r
 		all = append(all, r)
@@ -245,6 +245,6 @@ func TestJSON(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(got.Results) != 1 || got.Results[0].Guarantee != "exactly once" || got.Results[0].Sent != 7 || len(got.Radios) != 3 {
-		t.Errorf("got %+v", got)
+		t.Errorf("got %+v, want 3 radios and one exactly-once result with 7 bytes sent", got)
 	}
 }

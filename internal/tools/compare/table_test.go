@@ -18,7 +18,7 @@ func TestWidth(t *testing.T) {
 	}
 	for line := range strings.SplitSeq(text, "\n") {
 		if len(line) > 80 {
-			t.Errorf("%d columns: %s", len(line), line)
+			t.Errorf("got %d columns, want at most 80: %s", len(line), line)
 		}
 	}
 }

@@ -143,7 +143,7 @@ func FuzzRun(f *testing.F) {
 			t.Error(err)
 		}
 		if total > MaxBytes {
-			t.Errorf("%d bytes", total)
+			t.Errorf("got %d bytes, want at most %d", total, MaxBytes)
 		}
 	})
 }

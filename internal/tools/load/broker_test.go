@@ -53,7 +53,7 @@ func TestBroker(t *testing.T) {
 				t.Errorf("%s, %s: counted %d, want %d", words, v, r.counted(), n)
 			}
 			if p.Load == Offline && (r.Return == nil || r.Return.Received != p.Count) {
-				t.Errorf("%s, %s: returned %+v", words, v, r.Return)
+				t.Errorf("%s, %s: returned %+v, want %d received", words, v, r.Return, p.Count)
 			}
 			t.Logf("%s\n%s", v, Summary(r))
 		}

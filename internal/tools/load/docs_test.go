@@ -25,7 +25,7 @@ func TestDocs(t *testing.T) {
 	}
 	for _, m := range blocks {
 		if _, faults := read(m[1]); len(faults) > 0 {
-			t.Error(faults)
+			t.Errorf("got faults %v, want none", faults)
 		}
 	}
 	for _, k := range Keys() {

@@ -9,7 +9,7 @@ func TestFlights(t *testing.T) {
 	for i := range int64(6) {
 		q.add(1, timing{due: i})
 	}
-	land := func(id uint16, due int64, writable int) {
+	ack := func(id uint16, due int64, writable int) {
 		t.Helper()
 		got, ok := q.acknowledge(id)
 		if !ok {
@@ -19,14 +19,14 @@ func TestFlights(t *testing.T) {
 			t.Errorf("%d: due %d, %d writable; want %d and %d", id, got.due, q.writable(quota), due, writable)
 		}
 	}
-	land(65534, ackedMark, 4) // not written yet
+	ack(65534, ackedMark, 4) // not written yet
 	q.written += quota
-	land(1, 2, 1)
-	land(1, ackedMark, 1)
-	land(3, ackedMark, 1)
-	land(65534, 0, 2)
-	land(65535, 1, 2)
+	ack(1, 2, 1)
+	ack(1, ackedMark, 1)
+	ack(3, ackedMark, 1)
+	ack(65534, 0, 2)
+	ack(65535, 1, 2)
 	if q.first != start+3 || q.open() != 3 {
-		t.Errorf("%+v", q)
+		t.Errorf("got %+v, want first advanced by 3, and 3 messages unacknowledged", q)
 	}
 }

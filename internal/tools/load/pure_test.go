@@ -38,7 +38,7 @@ func TestSequence(t *testing.T) {
 			t.Fatalf("lost %d, want %d; %+v", got, want, s)
 		}
 		if !slices.IsSortedFunc(s.gaps, func(a, b span) int { return int(int64(a.from) - int64(b.from)) }) {
-			t.Fatalf("%+v", s.gaps)
+			t.Fatalf("got gaps %+v, want ascending order", s.gaps)
 		}
 	})
 }
@@ -55,7 +55,7 @@ func TestSequenceBound(t *testing.T) {
 	}
 	s.see(math.MaxUint32)
 	if got := s.lost(math.MaxUint32 + 1); got != math.MaxUint32+1-n/2-1 {
-		t.Error(got)
+		t.Errorf("got %d lost, want %d", got, math.MaxUint32+1-n/2-1)
 	}
 	// Receiving every other number splits a wide gap repeatedly.
 	s = sequence{}
@@ -77,7 +77,7 @@ func TestPace(t *testing.T) {
 			t.Skip("centuries")
 		}
 		if p.due(i+1) < p.due(i) {
-			t.Fatal("descends")
+			t.Fatalf("due(%d) = %d, want at least %d", i+1, p.due(i+1), p.due(i))
 		}
 		if got, want := float64(p.due(i)-p.first), float64(i)*1e9/p.rate; math.Abs(got-want) > 1+want*1e-12 {
 			t.Fatalf("due after %f, want %f", got, want)
@@ -145,7 +145,7 @@ func TestStamp(t *testing.T) {
 	for waited, want := range map[int64]int64{-5: 0, math.MaxInt64: max48} {
 		stamp{waited: waited}.put(b)
 		if got, _ := readStamp(b); got.waited != want {
-			t.Error(got.waited)
+			t.Errorf("got waited %d, want %d", got.waited, want)
 		}
 	}
 }
@@ -167,6 +167,6 @@ func TestNumbers(t *testing.T) {
 		}
 	}
 	if got := fmt.Sprint(bytesOf(0), bytesOf(1234), bytesOf(5e6), bytesOf(7e9)); got != "0 B1.2 KB5.0 MB7.0 GB" {
-		t.Error(got)
+		t.Errorf("got %q, want 0 B, 1.2 KB, 5.0 MB and 7.0 GB", got)
 	}
 }

@@ -41,7 +41,7 @@ func TestSummary(t *testing.T) {
 	f := func(r *Result, want string) {
 		t.Helper()
 		if got := Summary(r); got != strings.TrimPrefix(want, "\n") {
-			t.Errorf("%s", got)
+			t.Errorf("got:\n%s\nwant:%s", got, want)
 		}
 	}
 	f(sample(t, "load=p2p qos=1 size=64"), `
@@ -127,7 +127,7 @@ func TestProgressLine(t *testing.T) {
 	i := Interval{Load: "p2p", Phase: PhaseMeasure, End: 3 * time.Second, Length: time.Second, Sent: 1000}
 	want := "p2p measure   3.0s  sent 1,000/s"
 	if got := ProgressLine(i); got != want {
-		t.Error(got)
+		t.Errorf("got %q, want %q", got, want)
 	}
 	i.Acked = 999
 	i.Received = 998
@@ -138,14 +138,14 @@ func TestProgressLine(t *testing.T) {
 	want = "p2p measure   3.0s  sent 1,000/s  acked 999/s  received 998/s  p50 500 µs  p99 990 µs  max " +
 		"1.00 ms  duplicated 1  out of order 2  broken connections 3"
 	if got := ProgressLine(i); got != want {
-		t.Error(got)
+		t.Errorf("got %q, want %q", got, want)
 	}
 	i = Interval{
 		Load: "idle", Phase: PhaseConnect, End: time.Second, Length: time.Second / 2, Connections: 70,
 		Corrected: quantiles(spread(time.Microsecond)),
 	}
 	if got := ProgressLine(i); !strings.HasPrefix(got, "idle connect   1.0s  70 connections, 2,000/s  p50") {
-		t.Error(got)
+		t.Errorf("got %q, want 70 connections at 2,000/s after 1.0s", got)
 	}
 }
 
@@ -185,10 +185,10 @@ func TestWriteJSON(t *testing.T) {
 	}
 	// Corrected and uncorrected are not mixed up.
 	if c, u := at("latency_us.p50").(float64), at("latency_uncorrected_us.p50").(float64); c < 999 || c > 1001 || u < 499 || u > 501 {
-		t.Error(c, u)
+		t.Errorf("got p50 %v corrected and %v uncorrected, want about 1000 and 500", c, u)
 	}
 	if got.Results[1]["lost"] != 0.0 || got.Results[1]["acknowledgement_us"] != nil || got.Ratios[0]["median"] != 1.5 {
-		t.Errorf("%v", got)
+		t.Errorf("got %v, want a median ratio of 1.5, and a second result without losses or acknowledgement times", got)
 	}
 }
 
@@ -246,7 +246,7 @@ func TestMerge(t *testing.T) {
 	c.Broker = "other"
 	s := Merge([]*Result{a, c, b})
 	if len(s) != 2 || s[0].Latency.Count() != 2000 || s[1].Broker != "other" || s[1].Latency.Count() != 1000 {
-		t.Fatalf("%+v", s)
+		t.Fatalf("got %+v, want a series of 2000 values, and a series of 1000 for the other broker", s)
 	}
 	if got := time.Duration(s[0].Latency.Corrected.ValueAtPercentile(50)); got > 2100*time.Microsecond {
 		t.Error("the median of both is", got)
@@ -258,7 +258,7 @@ func TestMerge(t *testing.T) {
 	text := out.String()
 	if !strings.HasPrefix(text, "#[load \"p2p\" on \"tcp://a:1883\", latency in microseconds]\n") ||
 		!strings.Contains(text, "Percentile") || !strings.Contains(text, "#[Max     =   200") {
-		t.Error(text)
+		t.Errorf("got:\n%s\nwant a heading, the percentiles and the maximum", text)
 	}
 }
 
@@ -290,10 +290,10 @@ func TestCompare(t *testing.T) {
 	}
 	// The last round failed on b: nothing was measured.
 	if x := got["rate"]; x.Median != 2 || x.Least != 1 || x.Most != 3 || len(x.Rounds) != 3 || x.A != 2000 || x.B != 1000 {
-		t.Errorf("%+v", x)
+		t.Errorf("rate: got %+v, want 3 rounds from 1 to 3 with median 2, A 2000 and B 1000", x)
 	}
 	if x := got["p50"]; x.Median < 0.49 || x.Median > 0.51 {
-		t.Errorf("%+v", x)
+		t.Errorf("p50: got %+v, want a median of about 0.5", x)
 	}
 	if _, ok := got["CPU a message"]; ok {
 		t.Error("a ratio of what was not measured")
@@ -302,7 +302,7 @@ func TestCompare(t *testing.T) {
 		"  load                                         A            B    A / B  least to most\n" +
 		"  p2p            rate                      2,000        1,000     2.00  1.00 to 3.00 in 3\n"
 	if text := Table(ratios, "a", "b"); !strings.HasPrefix(text, want) {
-		t.Error(text)
+		t.Errorf("got:\n%s\nwant the prefix:\n%s", text, want)
 	}
 	if Compare(all, "a", "") != nil {
 		t.Error("ratios to nothing")

@@ -27,7 +27,7 @@ func plan(t *testing.T, words string) Plan {
 	}
 	plans, faults := Plans("", nil, settings)
 	if len(faults) > 0 {
-		t.Fatal(faults)
+		t.Fatalf("got faults %v, want none", faults)
 	}
 	return plans[0]
 }
@@ -62,7 +62,7 @@ func TestLoads(t *testing.T) {
 				t.Errorf("%s: %v", words, err)
 			}
 			if r.Faults != (Faulty{}) {
-				t.Errorf("%s: faults %+v", words, r.Faults)
+				t.Errorf("%s: got faults %+v, want none", words, r.Faults)
 			}
 			if r.Sent != sent || r.Received != received {
 				t.Errorf("%s: sent %d and received %d, want %d and %d", words, r.Sent, r.Received, sent, received)
@@ -86,14 +86,15 @@ func TestLoads(t *testing.T) {
 	// An open loop sends exactly what is due.
 	try(t, "load=p2p clients=3 rate=1000 warm-up=500ms duration=2s", nil, func(r *Result) {
 		if r.Failed() != nil || r.Latency.Count() < 1999 || r.Latency.Count() > 2001 || r.Sent < 1998 || r.Sent > 2002 || r.Behind() != "" {
-			t.Error(r.Failed(), r.Latency.Count(), r.Sent, r.Behind())
+			t.Errorf("got error %v, %d latencies, %d sent, behind %q; want about 2000 of each, on time",
+				r.Failed(), r.Latency.Count(), r.Sent, r.Behind())
 		}
 	})
 	f("load=p2p clients=7 rate=300 warm-up=0s count=100 qos=1", 100, 100, time.Millisecond)
 	// A closed loop: windows of 2 and a round of a millisecond make 2000/s each.
 	try(t, "load=p2p clients=3 window=2 warm-up=100ms duration=1s qos=1", nil, func(r *Result) {
 		if r.Failed() != nil || r.Received < 5990 || r.Received > 6010 {
-			t.Error(r.Failed(), r.Received)
+			t.Errorf("got error %v and %d received, want nil and about 6000", r.Failed(), r.Received)
 		}
 	})
 }
@@ -127,7 +128,7 @@ func TestConnectSubscribeIdle(t *testing.T) {
 				t.Errorf("%s: %d connections in %v", words, r.Connections, r.Opening)
 			}
 			if r.Plan.Load == Connect && r.Latency.Raw.ValueAtPercentile(50)/1e5 != 30 {
-				t.Errorf("%s: median %d", words, r.Latency.Raw.ValueAtPercentile(50))
+				t.Errorf("%s: got median %d ns, want 3 ms", words, r.Latency.Raw.ValueAtPercentile(50))
 			}
 		})
 	}
@@ -147,7 +148,7 @@ func TestOffline(t *testing.T) {
 		b.copies = func(n int, _ *client.Message) int { return min(n%10, 1) }
 	}, func(r *Result) {
 		if r.Failed() == nil || r.Faults.Lost != 10 || r.Return.Received != 90 {
-			t.Errorf("%+v", r.Faults)
+			t.Errorf("got %+v and %+v, want a failure with 10 lost and 90 received", r.Faults, r.Return)
 		}
 	})
 }
@@ -224,7 +225,8 @@ func TestReordered(t *testing.T) {
 	}
 	s := f.subs[0]
 	if s.got.Load() != 4 || s.reordered.Load() != 1 || s.duplicated.Load() != 1 || s.strays.Load() != 4 {
-		t.Error(s.got.Load(), s.reordered.Load(), s.duplicated.Load(), s.strays.Load())
+		t.Errorf("got %d received, %d reordered, %d duplicated, %d strays; want 4, 1, 1, 4",
+			s.got.Load(), s.reordered.Load(), s.duplicated.Load(), s.strays.Load())
 	}
 }
 
@@ -302,10 +304,10 @@ func TestOmission(t *testing.T) {
 			t.Errorf("corrected %v, raw %v", corrected, raw)
 		}
 		if r.Behind() == "" || time.Duration(r.Lag.Max()) < 990*time.Millisecond {
-			t.Errorf("%q, lag %v", r.Behind(), time.Duration(r.Lag.Max()))
+			t.Errorf("got behind %q and lag %v, want a reason and at least 990ms", r.Behind(), time.Duration(r.Lag.Max()))
 		}
 		if r.Failed() != nil || r.Received+1 < r.Intended || r.Received > r.Intended+1 {
-			t.Error(r.Failed(), r.Received, r.Intended)
+			t.Errorf("got error %v and %d received, want nil and about %d", r.Failed(), r.Received, r.Intended)
 		}
 	})
 }
@@ -356,7 +358,7 @@ func TestOutage(t *testing.T) {
 			b.close()
 			f := res.Faults
 			if f.Lost != x.lost || res.Return == nil || res.Return.Received < x.least || res.Return.Received > x.most {
-				t.Errorf("%+v: %+v; returned %+v", x, f, res.Return)
+				t.Errorf("got faults %+v and returned %+v, want %+v", f, res.Return, x)
 			}
 			f.Lost = 0
 			if res.Err != nil || f != (Faulty{}) {

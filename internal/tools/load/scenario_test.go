@@ -32,7 +32,7 @@ loads:
     count: 10000
 `)
 	if len(faults) > 0 {
-		t.Fatal(faults)
+		t.Fatalf("got faults %v, want none", faults)
 	}
 	var got []string
 	for _, p := range plans {
@@ -49,7 +49,7 @@ loads:
 	}
 	if plans, faults := read("load: idle\nclients: 5"); len(faults) > 0 || len(plans) != 1 ||
 		plans[0].Clients != 5 || plans[0].Topics != 0 {
-		t.Errorf("%+v, %v", plans, faults)
+		t.Errorf("got %+v and faults %v, want one valid plan with 5 clients and 0 topics", plans, faults)
 	}
 }
 
@@ -126,7 +126,7 @@ func FuzzScenario(f *testing.F) {
 		plans, faults := read(text)
 		for _, p := range plans {
 			if len(faults) == 0 && (p.Duration < 0 || p.sequences() > maxPairs || (p.Messages() && p.Size < HeaderSize)) {
-				t.Errorf("%+v", p)
+				t.Errorf("got no fault for %+v, want its duration, size or number of sequences refused", p)
 			}
 		}
 		_ = faults.Error()
@@ -147,13 +147,13 @@ func TestSides(t *testing.T) {
 		}
 	}
 	if p := plan(t, "load=offline subscribers=7"); p.Count != 7000 || p.Duration != 0 || p.QoS != 1 || p.WarmUp != 0 {
-		t.Errorf("%+v", p)
+		t.Errorf("got %+v, want count 7000, QoS 1, no duration and no warm-up", p)
 	}
 	if p := plan(t, "load=p2p count=7"); p.Duration != 0 {
-		t.Errorf("%+v", p)
+		t.Errorf("got duration %v, want 0", p.Duration)
 	}
 	if p := plan(t, "load=idle count=7"); p.Duration != 10*time.Second {
-		t.Errorf("%+v", p)
+		t.Errorf("got duration %v, want 10s", p.Duration)
 	}
 }
 
@@ -169,7 +169,7 @@ func TestTags(t *testing.T) {
 			t.Errorf("the header has %d bytes: %s", HeaderSize, k.Doc)
 		}
 		if what, _ := k.Check(k.Default); k.Default != "" && what != "" {
-			t.Errorf("%s: %s", k.Name, what)
+			t.Errorf("%s: got %q, want a valid default", k.Name, what)
 		}
 	}
 }

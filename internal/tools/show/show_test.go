@@ -176,17 +176,17 @@ func TestValue(t *testing.T) {
 			t.Fatal(err)
 		}
 		if diff := cmp.Diff(decoded(t, AppendJSON(nil, m)), decoded(t, value)); diff != "" {
-			t.Error(diff)
+			t.Errorf("Value differs from AppendJSON (-want +got):\n%s", diff)
 		}
 	}
 	if got := Value(bare(`{"a":9007199254740993}`))["payload"]; !cmp.Equal(got, any(map[string]any{"a": json.Number("9007199254740993")})) {
-		t.Errorf("%#v", got)
+		t.Errorf("got payload %#v, want an object with the exact number 9007199254740993", got)
 	}
 	if got := Value(bare("\"\xff\""))["payload_base64"]; got != "Iv8i" {
-		t.Errorf("%#v", got)
+		t.Errorf("got payload_base64 %#v, want Iv8i", got)
 	}
 	if got := Value(bare("1 2"))["payload"]; got != "1 2" {
-		t.Errorf("%#v", got)
+		t.Errorf("got payload %#v, want the string \"1 2\"", got)
 	}
 }
 
@@ -268,7 +268,7 @@ func quiet(t *testing.T, s string) {
 	}
 	for _, r := range s {
 		if r != '\n' && r != '\t' && (unicode.IsControl(r) || unicode.Is(unicode.Cf, r)) {
-			t.Errorf("%q has %U", s, r)
+			t.Errorf("%q has %U, want it escaped", s, r)
 		}
 	}
 }
@@ -291,7 +291,7 @@ func FuzzShow(f *testing.F) {
 				t.Error(err1, err2)
 			}
 			if limit := (len(format) + 1) * (maxWidth + 20*(len(topic)+len(payload)+1) + 1000); len(raw) > limit {
-				t.Errorf("%d bytes", len(raw))
+				t.Errorf("got %d bytes, want at most %d", len(raw), limit)
 			}
 		}
 		for _, style := range []Style{Payload, Verbose, Hex, JSON} {
@@ -323,6 +323,6 @@ func TestHexAllocatesNothing(t *testing.T) {
 	m := bare("0123456789abcdef\x00\xff")
 	b := make([]byte, 0, 1024)
 	if n := testing.AllocsPerRun(100, func() { _, _ = p.Append(b, m) }); n != 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("got %v allocations, want 0", n)
 	}
 }

@@ -34,7 +34,7 @@ func lines(t *testing.T, tab *Table, now float64, v View) string {
 func same(t *testing.T, got, want string) {
 	t.Helper()
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("%s\ngot:%s", diff, got)
+		t.Errorf("(-want +got):\n%s\ngot:%s", diff, got)
 	}
 }
 
@@ -159,13 +159,13 @@ func TestLimits(t *testing.T) {
 	tab.Add(strings.Repeat("x", 5000), big, start)
 	tab.Add("x", big, start)
 	if len(tab.rows) != 1 || tab.others != 1 || len(tab.rows["x"].value) != maxValue {
-		t.Error(len(tab.rows), tab.others)
+		t.Errorf("got %d rows and %d other messages, want 1 and 1, with the value cut to %d bytes", len(tab.rows), tab.others, maxValue)
 	}
 }
 
 func TestFrame(t *testing.T) {
 	if got := string(AppendFrame([]byte("x"), []string{"a", "b"})); got != "x\x1b[Ha\x1b[K\r\nb\x1b[K\x1b[J" {
-		t.Errorf("%q", got)
+		t.Errorf("got %q, want the cursor moved home, and the rest of each line and of the screen erased", got)
 	}
 }
 
@@ -179,7 +179,7 @@ func FuzzLines(f *testing.F) {
 		got := lines(t, tab, 3, View{Width: int(width), Height: int(height)})
 		for _, r := range got {
 			if r != '\n' && (unicode.IsControl(r) || unicode.Is(unicode.Cf, r)) {
-				t.Errorf("%q has %U", got, r)
+				t.Errorf("%q has %U, want it escaped", got, r)
 			}
 		}
 	})
