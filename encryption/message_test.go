@@ -31,7 +31,7 @@ func TestVectors(t *testing.T) {
 		}
 		got := s.seal(x.h, "home/kitchen", []byte("21.5"))
 		if hex.EncodeToString(got) != x.sealed {
-			t.Errorf("%s: %x", x.algorithm, got)
+			t.Errorf("%s: sealed payload is %x, want %s", x.algorithm, got, x.sealed)
 		}
 	}
 }
@@ -135,7 +135,7 @@ func TestErrors(t *testing.T) {
 	display := all[1]
 	m := seal(t, heater, "home/kitchen", "21.5")
 	if bytes.Contains(m, []byte("21.5")) || len(m) > 4+Overhead {
-		t.Errorf("%x", m)
+		t.Errorf("sealed payload is %x, want at most %d bytes without the plain text", m, 4+Overhead)
 	}
 	otherKey := bytes.Clone(m)
 	otherKey[6]++ // low byte of the key's number
@@ -315,7 +315,7 @@ func TestRotate(t *testing.T) {
 		t.Errorf("before the display has the new key: %q, %v", got, err)
 	}
 	if k := all[0].Keys(); len(k) != 2 || k[0].Until.IsZero() || !k[1].From.After(time.Now()) || k[0].Secret != nil {
-		t.Errorf("%+v", k)
+		t.Errorf("got keys %+v, want a replaced key and a future key, without secrets", k)
 	}
 }
 

@@ -15,7 +15,7 @@ func TestHistory(t *testing.T) {
 		received := map[uint64]bool{}
 		for _, n := range rapid.SliceOfN(rapid.Uint64Max(5000), 1, 300).Draw(t, "numbers") {
 			if got := x.accept(header{key: 1, sender: 2, counter: n}, "t", false, time.Now()); got == received[n] {
-				t.Fatalf("%d: %t", n, got)
+				t.Fatalf("accept of message %d = %t, want %t", n, got, !received[n])
 			}
 			received[n] = true
 		}
@@ -68,7 +68,7 @@ func TestRetainedOfSeveral(t *testing.T) {
 		{"an older one of the same sender", two, true, now, false},
 	} {
 		if got := x.accept(m.h, "t", m.retained, m.at); got != m.want {
-			t.Errorf("%s: %t", m.name, got)
+			t.Errorf("%s: accept = %t, want %t", m.name, got, m.want)
 		}
 	}
 }

@@ -45,7 +45,7 @@ func TestCOSE(t *testing.T) {
 	} {
 		got, ok := openCCM(t, key, x.nonce, unhex(t, x.ciphertext), associated(protected, ""))
 		if !ok || string(got) != "This is the content." {
-			t.Errorf("%s: %q, authentic %t", x.name, got, ok)
+			t.Errorf("%s: got %q, authentic %t; want the RFC's plain text, authentic", x.name, got, ok)
 		}
 	}
 }

@@ -175,7 +175,7 @@ func TestReplayAfterRestart(t *testing.T) {
 	h.subscribe(x.Client, func(m *client.Received) { x.got <- m })
 	old := h.publish("21")
 	if m := wait.Receive(t, "a message", x.got); string(m.Payload) != "21" {
-		t.Errorf("%q", m.Payload)
+		t.Errorf("got payload %q, want 21", m.Payload)
 	}
 	for range 2 {
 		x.stop(t)
@@ -186,7 +186,7 @@ func TestReplayAfterRestart(t *testing.T) {
 		}
 		h.publish("22")
 		if m := wait.Receive(t, "a message", x.got); string(m.Payload) != "22" {
-			t.Errorf("%q", m.Payload)
+			t.Errorf("got payload %q, want 22", m.Payload)
 		}
 	}
 	x.stop(t)
@@ -202,7 +202,7 @@ func TestUnprocessedAfterRestart(t *testing.T) {
 	x.stop(t)
 	x = h.display(client.Options{ManualAck: true})
 	if m := wait.Receive(t, "a message", x.got); string(m.Payload) != "21" {
-		t.Errorf("%q", m.Payload)
+		t.Errorf("got payload %q, want 21", m.Payload)
 	}
 	x.stop(t)
 }
@@ -274,7 +274,7 @@ func TestRedelivery(t *testing.T) {
 	}
 	first.Ack()
 	if m := wait.Receive(t, "a message", x.got); string(m.Payload) != "22" || x.Stats().Undecryptable != 0 {
-		t.Errorf("%q, %d refused", m.Payload, x.Stats().Undecryptable)
+		t.Errorf("got payload %q and %d refused messages, want 22 and none refused", m.Payload, x.Stats().Undecryptable)
 	}
 	x.stop(t)
 }

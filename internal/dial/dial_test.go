@@ -66,7 +66,7 @@ func TestSchemes(t *testing.T) {
 					}
 					want := map[bool]string{true: "localhost", false: "127.0.0.1:" + target.Port}[e.Phase == DNS]
 					if scheme != "unix" && e.Address != want {
-						t.Errorf("%v: address %s", e.Phase, e.Address)
+						t.Errorf("%v: got address %s, want %s", e.Phase, e.Address, want)
 					}
 					if e.State != nil {
 						state = e.State
@@ -180,7 +180,7 @@ func TestCancel(t *testing.T) {
 					t.Errorf("%v: last event %+v", cause, last)
 				}
 				if h := Hint(err); (h == "") != (cause == context.Canceled) {
-					t.Errorf("%v: hint %q", cause, h)
+					t.Errorf("%v: got hint %q, want a hint unless the dial was cancelled", cause, h)
 				}
 			}
 		})
@@ -235,7 +235,7 @@ func TestOwnDial(t *testing.T) {
 		exchange(t, conn)
 		_ = conn.Close()
 		if phases[0] != TCP {
-			t.Errorf("%s: %v", scheme, phases)
+			t.Errorf("%s: got phases %v, want tcp first", scheme, phases)
 		}
 
 		o.Dial = func(context.Context, string, string) (net.Conn, error) { return nil, refused }
@@ -263,7 +263,7 @@ func TestRefused(t *testing.T) {
 		t.Errorf("error %v, want %s", err, want)
 	}
 	if h := Hint(err); !strings.Contains(h, "socket does not exist") {
-		t.Errorf("hint %q", h)
+		t.Errorf("got hint %q, want it to say that the socket does not exist", h)
 	}
 }
 
@@ -290,6 +290,6 @@ func TestPhaseString(t *testing.T) {
 		all = append(all, p.String())
 	}
 	if got := strings.Join(all, " "); got != "none dns tcp tls websocket" {
-		t.Error(got)
+		t.Errorf("got phase names %q, want none dns tcp tls websocket", got)
 	}
 }

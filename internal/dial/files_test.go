@@ -79,7 +79,7 @@ func TestClientCertificate(t *testing.T) {
 		defer conn.Close()
 		exchange(t, conn)
 		if st := State(conn); st.NegotiatedProtocol != "mqtt" || st.ServerName != "localhost" {
-			t.Errorf("%s: %q with %q", name, st.ServerName, st.NegotiatedProtocol)
+			t.Errorf("%s: got server %q with protocol %q, want localhost with mqtt", name, st.ServerName, st.NegotiatedProtocol)
 		}
 	}
 	f("PEM", TLSFiles{Cert: s.cert, Key: s.key})

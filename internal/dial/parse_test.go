@@ -123,10 +123,10 @@ func TestTargetString(t *testing.T) {
 	f("wss://user:secret@[fe80::1%25e]?x", "wss://[fe80::1%25e]:443/mqtt?x")
 	f("unix://@a@b%20/ü@", "unix://@a%40b%20/%C3%BC%40")
 	if got := parse(t, "unix:///a%20").Address(); got != "/a " {
-		t.Errorf("address %q", got)
+		t.Errorf("got address %q, want %q", got, "/a ")
 	}
 	if got := parse(t, "[::1]").Address(); got != "[::1]:1883" {
-		t.Errorf("address %q", got)
+		t.Errorf("got address %q, want [::1]:1883", got)
 	}
 }
 

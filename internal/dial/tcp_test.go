@@ -71,7 +71,7 @@ func TestRace(t *testing.T) {
 				var got []event
 				conn, err := race(ctx, "tcp", []string{"a", "b", "c"}, n.dial, func(e Event) {
 					if e.Phase != TCP {
-						t.Errorf("phase %v", e.Phase)
+						t.Errorf("got phase %v, want tcp", e.Phase)
 					}
 					got = append(got, event{e.Address, e.Begin.Sub(start), e.End.Sub(start), e.Err})
 				})
@@ -135,7 +135,7 @@ func TestRaceErrors(t *testing.T) {
 		many = append(many, Event{Address: fmt.Sprint("a", i), Err: refused})
 	}
 	if got := many.Error(); !strings.HasSuffix(got, "a3: refused; and 5 addresses more") {
-		t.Error(got)
+		t.Errorf("got %q, want four addresses listed and five counted", got)
 	}
 }
 
@@ -220,11 +220,11 @@ func TestResolver(t *testing.T) {
 		t.Errorf("error %v", err)
 	}
 	if h := Hint(err); !strings.Contains(h, "spelled correctly") {
-		t.Errorf("hint %q", h)
+		t.Errorf("got hint %q, want it to ask about the spelling", h)
 	}
 	if len(events) != 1 || events[0].Phase != DNS || events[0].Address != "broker.invalid" ||
 		events[0].Err == nil || events[0].End.Before(events[0].Begin) {
-		t.Errorf("events %+v", events)
+		t.Errorf("got events %+v, want one failed lookup of broker.invalid", events)
 	}
 
 	// The name server does not answer.

@@ -51,7 +51,7 @@ func TestCertificates(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			last, _ := expectDialError(t, secure(t, &tls.Config{Certificates: []tls.Certificate{own}}), trust, TLS, text, hint)
 			if last.State == nil || len(last.State.PeerCertificates) != 1 || !last.State.PeerCertificates[0].Equal(own.Leaf) {
-				t.Errorf("state %+v", last.State)
+				t.Errorf("got TLS state %+v, want it to contain the rejected certificate", last.State)
 			}
 		})
 	}
@@ -83,7 +83,7 @@ func TestTLSErrors(t *testing.T) {
 	})
 	last, _ := expectDialError(t, "mqtts://"+plain.Addr().String(), trust, TLS, `begins with "220 h"`, "mqtt:// instead of mqtts://")
 	if last.State != nil {
-		t.Errorf("state %+v", last.State)
+		t.Errorf("got TLS state %+v, want nil", last.State)
 	}
 	for i, text := range []string{"reset", "the server closed the connection"} {
 		closer := serve(t, listen(t, "tcp", "127.0.0.1:0"), func(c net.Conn) { _, _ = c.Read(make([]byte, 1+9999*i)) })
@@ -157,7 +157,7 @@ func TestServerName(t *testing.T) {
 			t.Errorf("%s, %s: %s, want %s", host, own, got.ServerName, want)
 		}
 		if min := got.MinVersion; (min != tls.VersionTLS12 && own == "") || (min != tls.VersionTLS13 && own != "") {
-			t.Errorf("%s, %s: version %x", host, own, min)
+			t.Errorf("%s, %s: got minimum version %x, want TLS 1.2 by default and 1.3 if configured", host, own, min)
 		}
 	}
 	f("a.example", "", "a.example")
@@ -177,6 +177,6 @@ func TestDialOptionsStay(t *testing.T) {
 	}
 	_ = conn.Close()
 	if c.ServerName != "" || c.MinVersion != 0 || len(header) != 1 {
-		t.Errorf("%+v, %v", c, header)
+		t.Errorf("got config %+v and header %v, want both unchanged by Dial", c, header)
 	}
 }

@@ -177,7 +177,7 @@ func TestStream(t *testing.T) {
 		}
 	}
 	if string(got) != "onetwothree" {
-		t.Errorf("read %q", got)
+		t.Errorf("read %q, want onetwothree", got)
 	}
 	if n, err := conn.Read(b); n != 0 || err != io.EOF {
 		t.Errorf("after the end: %d, %v", n, err)
@@ -370,7 +370,7 @@ func TestCloseIsPrompt(t *testing.T) {
 				t.Error(err)
 			}
 			if d := time.Since(begin); d > 0 {
-				t.Errorf("took %v", d)
+				t.Errorf("Close took %v, want it to return at once", d)
 			}
 		})
 	}

@@ -55,7 +55,7 @@ func loads(t *testing.T, text []byte) config.Config {
 	}
 	c, faults := config.Load(name, nil, nil, forwards.Part().Settings)
 	if len(faults) > 0 {
-		t.Errorf("%v in:\n%s", faults, text)
+		t.Errorf("got faults %v, want none for:\n%s", faults, text)
 	}
 	return c
 }

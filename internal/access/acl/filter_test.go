@@ -18,7 +18,7 @@ func TestPatternsAndWildcardNames(t *testing.T) {
 		{"", "+", "open", false}, {"a+b", "c", "own", true},
 	} {
 		if d := p.Decide(&Query{User: x.user, Client: x.client, Publish: true, Topic: x.topic}); d.Allow != x.want {
-			t.Errorf("%+v: %+v", x, d)
+			t.Errorf("%+v: got %+v, want Allow = %t", x, d, x.want)
 		}
 	}
 }
@@ -45,7 +45,7 @@ func TestFilter(t *testing.T) {
 		a.Set(p, x.filter)
 		q := &broker.AccessRequest{Client: &broker.Client{ID: "c", Username: "ada"}, Action: x.action, Topic: x.topic, QoS: packet.QoS(1)}
 		if got := a.Access(q, nil); got != x.want || a.Filters() != x.filter {
-			t.Errorf("%+v: %v", x, got)
+			t.Errorf("%+v: Access = %v and Filters = %t, want %v and %t", x, got, a.Filters(), x.want, x.filter)
 		}
 		explained, _ := a.Explain(&Query{
 			User: "ada", Client: "c", Publish: x.action == broker.Publish, Receive: x.action == broker.Receive, Topic: x.topic, QoS: 1,

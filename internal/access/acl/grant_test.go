@@ -62,7 +62,7 @@ rules:
 		}
 		got := a.Access(q, nil) == broker.Allow
 		if got != x.allow || q.Rule != x.rule {
-			t.Errorf("%+v: %v by %s", x, got, q.Rule)
+			t.Errorf("%+v: allowed = %v by %s, want %v by %s", x, got, q.Rule, x.allow, x.rule)
 		}
 		d, before := a.Explain(&Query{Client: "c", Publish: x.action == broker.Publish, Topic: x.topic, QoS: 1}, q.Client.Grant)
 		if d.Allow != x.allow || d.Rule != x.rule || slices.ContainsFunc(before, func(s Step) bool { return s.Rule == d.Rule }) {
@@ -73,7 +73,7 @@ rules:
 			n[c.Result] += c.N
 		}
 		if n["allowed"]+n["denied"]+n["no_rule"] != 1 || (n["allowed"] == 1) != x.allow || (n["no_rule"] == 1) != (x.rule == "no rule") {
-			t.Errorf("%+v: %v", x, n)
+			t.Errorf("%+v: got counts %v, want one decision with the result of this case", x, n)
 		}
 	}
 }

@@ -92,7 +92,7 @@ func TestIndexKeepsTheOrder(t *testing.T) {
 		text := policies(t)
 		p, faults := Parse("p.yaml", YAML, []byte(text))
 		if len(faults) > 0 {
-			t.Fatalf("%s\n%v", text, faults)
+			t.Fatalf("got faults %v, want none for:\n%s", faults, text)
 		}
 		for range 20 {
 			q := &Query{
@@ -137,7 +137,7 @@ func TestWorkIsBounded(t *testing.T) {
   - {allow: both, topics: '#'}`, forever))
 	for topic, rule := range map[string]string{"loop": "p.yaml:2", long: "p.yaml:3", "aa": "p.yaml:4", "bb": "p.yaml:3"} {
 		if d := p.Decide(&Query{Client: "c", Topic: topic, Publish: true}); d.Rule != rule {
-			t.Errorf("%.10s: %+v", topic, d)
+			t.Errorf("topic %.10s: got %+v, want rule %s", topic, d, rule)
 		}
 	}
 }
@@ -150,7 +150,7 @@ func TestComputedPatterns(t *testing.T) {
 	long := strings.Repeat("(a{100}|b{100})?", 250)
 	for client, allow := range map[string]bool{"c": true, "d": false, ".": true, "(": false, long: false, "((c{9}){9}){9}": false} {
 		if d := p.Decide(&Query{Client: client, Topic: "dev/c/42", Publish: true}); d.Allow != allow {
-			t.Errorf("%.20s: %+v", client, d)
+			t.Errorf("client %.20s: got %+v, want Allow = %t", client, d, allow)
 		}
 	}
 }

@@ -37,7 +37,7 @@ func TestLint(t *testing.T) {
 	} {
 		p, faults := Parse("r.yaml", Auto, []byte("roles: [kid, guest]\nusers: {ada: [kid]}\nrules: ["+x.rules+"]"))
 		if len(faults) > 0 {
-			t.Fatalf("%s: %v", x.rules, faults)
+			t.Fatalf("%s: got faults %v, want none", x.rules, faults)
 		}
 		if got := p.Lint(x.exists); len(got) != min(len(x.want), 1) || !strings.Contains(got.Error(), x.want) {
 			t.Errorf("%s: got %q, want %q", x.rules, got.Error(), x.want)

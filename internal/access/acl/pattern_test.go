@@ -37,10 +37,10 @@ func TestCoversAndMeets(t *testing.T) {
 	} {
 		p := pat(t, x.rule)
 		if got := p.covers(x.filter, &placeholderValues{}); got != x.covers {
-			t.Errorf("%s covers %s: %v", x.rule, x.filter, got)
+			t.Errorf("%s covers %s = %v, want %v", x.rule, x.filter, got, x.covers)
 		}
 		if got := p.overlaps(x.filter, &placeholderValues{}); got != x.meets {
-			t.Errorf("%s meets %s: %v", x.rule, x.filter, got)
+			t.Errorf("%s overlaps %s = %v, want %v", x.rule, x.filter, got, x.meets)
 		}
 	}
 }
@@ -105,10 +105,10 @@ func TestPatternsAgainstAllNames(t *testing.T) {
 			}
 		}
 		if got := p.covers(f, &placeholderValues{}); got != covers {
-			t.Fatalf("%q covers %q: %v", r, f, got)
+			t.Fatalf("%q covers %q = %v, want %v", r, f, got, covers)
 		}
 		if got := p.overlaps(f, &placeholderValues{}); got != meets {
-			t.Fatalf("%q meets %q: %v", r, f, got)
+			t.Fatalf("%q overlaps %q = %v, want %v", r, f, got, meets)
 		}
 	})
 }

@@ -68,7 +68,7 @@ func parsed(t testing.TB, name, text string) *Policy {
 	t.Helper()
 	p, faults := Parse(name, Auto, []byte(text))
 	if len(faults) > 0 {
-		t.Fatal(faults)
+		t.Fatalf("got faults %v, want none", faults)
 	}
 	return p
 }
@@ -76,14 +76,14 @@ func parsed(t testing.TB, name, text string) *Policy {
 func TestPolicy(t *testing.T) {
 	p := parsed(t, "p.yaml", sample)
 	if faults := p.Run(); len(faults) > 0 {
-		t.Error(faults)
+		t.Errorf("got failing policy tests %v, want none", faults)
 	}
 	if p.Tests() != 18 {
-		t.Errorf("%d tests", p.Tests())
+		t.Errorf("got %d tests, want 18", p.Tests())
 	}
 	wrong := parsed(t, "p.yaml", strings.Replace(sample, "expect: allow, rule: own", "expect: deny", 1))
 	if got := wrong.Run().Error(); got != "p.yaml:36: test fails: allowed by own (p.yaml:10), expected denied" {
-		t.Error(got)
+		t.Errorf("got %q, want the test in line 36 to fail because rule own allows it", got)
 	}
 }
 
@@ -91,7 +91,7 @@ func TestExplain(t *testing.T) {
 	p := parsed(t, "p.yaml", sample)
 	d, steps := p.Explain(&Query{User: "t1", Client: "c", Publish: true, Topic: "sensors/c/x", QoS: 2})
 	if d.Allow || d.Rule != "no rule" || len(steps) != 7 || steps[1].Why != "allows at most QoS 1" || steps[2].Why != "is for users eve" {
-		t.Errorf("%+v %v", d, steps)
+		t.Errorf("got %+v with steps %v, want no rule to match, and 7 steps that name the QoS limit and the user eve", d, steps)
 	}
 }
 
@@ -169,12 +169,12 @@ pattern readwrite both/%c
 	} {
 		q := Query{User: x.user, Client: "c1", Publish: x.publish, Topic: x.topic}
 		if d := p.Decide(&q); d.Allow != x.allow {
-			t.Errorf("%+v: %+v", x, d)
+			t.Errorf("%+v: got %+v, want Allow = %t", x, d, x.allow)
 		}
 	}
 	if _, faults := Parse("acl", Auto, []byte("topic reed a\nuser\nallow x\ntopic a/#/b")); len(faults) != 4 ||
 		faults[0].Place() != "acl:1" {
-		t.Error(faults)
+		t.Errorf("got faults %v, want 4, starting at acl:1", faults)
 	}
 }
 
@@ -188,11 +188,11 @@ func TestEncodings(t *testing.T) {
 	} {
 		p, faults := Parse(name, Auto, []byte(text))
 		if len(faults) > 0 {
-			t.Errorf("%s: %v", name, faults)
+			t.Errorf("%s: got faults %v, want none", name, faults)
 			continue
 		}
 		if d := p.Decide(&Query{Client: "c", Topic: "a"}); !d.Allow {
-			t.Errorf("%s: %+v", name, d)
+			t.Errorf("%s: got %+v, want the subscription allowed", name, d)
 		}
 	}
 	for name, text := range map[string]string{
@@ -200,7 +200,7 @@ func TestEncodings(t *testing.T) {
 	} {
 		if _, faults := Parse(name, Auto, []byte(text)); len(faults) != 1 ||
 			!strings.HasPrefix(faults[0].String(), name+":2: it is not UTF-8") || faults[0].Hint == "" {
-			t.Errorf("%s: %v", name, faults)
+			t.Errorf("%s: got faults %v, want one about UTF-8 in line 2, with a hint", name, faults)
 		}
 	}
 }
@@ -212,10 +212,10 @@ func TestDecideAllocatesNothing(t *testing.T) {
 	if n := testing.AllocsPerRun(100, func() {
 		*q = broker.AccessRequest{Client: c, Action: broker.Publish, Topic: "sensors/c/x", QoS: 1}
 		if a.Access(q, nil) != broker.Allow {
-			t.Fatal("denied")
+			t.Fatal("publishing was denied, want it allowed")
 		}
 	}); n != 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("got %v allocations, want 0", n)
 	}
 }
 

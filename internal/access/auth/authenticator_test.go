@@ -44,14 +44,14 @@ func TestPasswordFile(t *testing.T) {
 		t.Error("a secret in the log")
 	} else if !strings.Contains(text, `user=ada client=c address=192.0.2.1:5000 listener="" method=password_file `+
 		`code="Bad user name or password (0x86)" err="wrong password"`) {
-		t.Error(text)
+		t.Errorf("want a log line about ada's wrong password, got:\n%s", text)
 	}
 	got := map[string]uint64{}
 	for _, c := range g.Counts() {
 		got[c.Method+" "+c.Result] = c.N
 	}
 	if got["password_file accepted"] != 2 || got["password_file refused"] != 4 || got["none refused"] != 8 {
-		t.Error(got)
+		t.Errorf("got counts %v, want 2 accepted and 4 refused by password_file, and 8 refused by none", got)
 	}
 }
 
@@ -75,12 +75,12 @@ func TestAnonymous(t *testing.T) {
 	} {
 		r := &broker.AuthRequest{Client: &broker.Client{Username: x.user, Listener: x.listener}, Password: []byte(x.password)}
 		if a := ask(g, r); a.Code != x.want {
-			t.Errorf("%+v: %v", x, a.Code)
+			t.Errorf("%+v: got %v, want %v", x, a.Code, x.want)
 		}
 	}
 	r := &broker.AuthRequest{Client: &broker.Client{}, Method: "KERBEROS"}
 	if a := ask(g, r); a.Code != packet.BadAuthenticationMethod {
-		t.Error(a)
+		t.Errorf("got %+v, want code %v", a, packet.BadAuthenticationMethod)
 	}
 }
 
@@ -107,7 +107,7 @@ func TestOpenRefuses(t *testing.T) {
 	} {
 		if g, err := Open(o); err == nil {
 			g.Close()
-			t.Errorf("%+v opens", o)
+			t.Errorf("Open(%+v) succeeded, want an error", o)
 		}
 	}
 }
@@ -122,7 +122,7 @@ func TestReload(t *testing.T) {
 		f := func(password string, want packet.Reason) {
 			t.Helper()
 			if got := login(g, "ada", password); got != want {
-				t.Errorf("%s: %v", password, got)
+				t.Errorf("password %s: got %v, want %v", password, got, want)
 			}
 		}
 		f("one", packet.Success)
@@ -178,7 +178,7 @@ func TestBusy(t *testing.T) {
 		close(held)
 		g.Close()
 		if codes[packet.Success] != 2 || codes[packet.ServerBusy] != 3 {
-			t.Error(codes)
+			t.Errorf("got codes %v, want 2 successes and 3 times server busy", codes)
 		}
 	})
 }
@@ -207,7 +207,7 @@ func TestLate(t *testing.T) {
 			t.Errorf("a wait of %v", d)
 		}
 		if first, second := <-codes, <-codes; first != packet.ServerBusy || second != packet.Success {
-			t.Errorf("%v, %v", first, second)
+			t.Errorf("got %v and %v, want %v and %v", first, second, packet.ServerBusy, packet.Success)
 		}
 		synctest.Wait()
 		if d := g.Wait(); d != 0 {
@@ -257,14 +257,14 @@ func TestManyAtOnce(t *testing.T) {
 			auth(fmt.Sprintf("[2001:db8::%x]:1", i+1), "x") // one household
 		}
 		if got := <-auth("[2001:db8::ffff]:1", "secret"); got != packet.ConnectionRateExceeded {
-			t.Error(got)
+			t.Errorf("same network: got %v, want %v", got, packet.ConnectionRateExceeded)
 		}
 		if got := <-auth("[2001:db8:0:1::1]:1", "secret"); got != packet.Success {
-			t.Error(got)
+			t.Errorf("another network: got %v, want success", got)
 		}
 		g.Close() // answers all that wait
 		if n := len(g.slow.waiting) + len(g.slow.from); n != 0 {
-			t.Errorf("%d wait", n)
+			t.Errorf("got %d entries for delayed refusals after Close, want 0", n)
 		}
 	})
 }
@@ -278,7 +278,7 @@ func TestTablesAreBounded(t *testing.T) {
 		tab.add(fmt.Sprint(i), now)
 	}
 	if n := len(tab.byName); n != maxTracked || tab.order.Len() != n {
-		t.Errorf("%d", n)
+		t.Errorf("got %d names and %d list entries, want %d of each", n, tab.order.Len(), maxTracked)
 	}
 	if got := tab.add("second", now); got != 2 {
 		t.Errorf("second was forgotten: %d", got)
@@ -302,7 +302,7 @@ func TestVerifiedIsForgotten(t *testing.T) {
 		d := key("ada", "h", "p")
 		v.put(d, true, 10*time.Minute)
 		if !v.get(d) || v.get(key("adah", "", "p")) || v.get(key("ada", "h", "q")) {
-			t.Error("wrong")
+			t.Error("the cache missed the stored credentials or matched different ones, want only an exact match")
 		}
 		time.Sleep(9 * time.Minute)
 		if !v.get(d) {
@@ -335,7 +335,7 @@ func TestCreateAndHashPlain(t *testing.T) {
 		}
 		if len(u.all) != 1 || !strings.HasPrefix(u.all[0].text, c.begin) || !u.all[0].matches([]byte("x")) ||
 			u.all[0].matches([]byte("y")) {
-			t.Errorf("%s: %q", c.hash, u.all[0].text)
+			t.Errorf("%s: got hash %q, want one that begins with %q and matches only the password x", c.hash, u.all[0].text, c.begin)
 		}
 	}
 	hashed, err := os.ReadFile(file)
@@ -351,7 +351,7 @@ func TestCreateAndHashPlain(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !u.byName["ada"].matches([]byte("x")) || !u.byName["eve"].matches([]byte("secret")) || !u.byName["bob"].matches([]byte("$pecial")) {
-		t.Errorf("%+v", u.byName)
+		t.Errorf("got users %+v, want ada, eve and bob with their original passwords", u.byName)
 	}
 	before, _ := os.ReadFile(file)
 	if err := HashPlain(file, PBKDF2); err != nil {
@@ -405,7 +405,7 @@ func TestEdit(t *testing.T) {
 	}
 	if len(u.all) != 2 || !u.byName["ada"].matches([]byte("2")) || !u.byName["eve"].matches([]byte("3")) ||
 		!strings.HasPrefix(read(), "# mine\nada:$argon2id$") {
-		t.Error(read())
+		t.Errorf("want the comment kept, ada with password 2 and eve with password 3, got:\n%s", read())
 	}
 	if fi, err = os.Stat(file); err != nil || fi.Mode().Perm() != 0o640 {
 		t.Error(fi.Mode(), err)
@@ -428,7 +428,7 @@ func TestEdit(t *testing.T) {
 		t.Error("the link is none any more")
 	}
 	if all, _ := filepath.Glob(filepath.Join(filepath.Dir(file), ".*")); len(all) > 0 {
-		t.Error(all)
+		t.Errorf("got leftover files %v, want none", all)
 	}
 }
 

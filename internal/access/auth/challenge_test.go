@@ -46,7 +46,7 @@ func TestSCRAM(t *testing.T) {
 		{"eve", "secret", packet.NotAuthorized}, {"bob", "secret", packet.NotAuthorized},
 	} {
 		if got := runSCRAM(t, g, nobody(), false, x.user, x.password); got != x.want {
-			t.Errorf("%+v: %v\n%s", x, got, log)
+			t.Errorf("%+v: got %v, want %v\n%s", x, got, x.want, log)
 		}
 	}
 	if got := runSCRAM(t, g, &broker.Client{Username: "eve"}, false, "ada", "secret"); got != packet.NotAuthorized {
@@ -54,17 +54,17 @@ func TestSCRAM(t *testing.T) {
 	}
 	// Re-authentication accepts only the same user.
 	if got := runSCRAM(t, g, &broker.Client{Username: "ada"}, true, "ada", "secret"); got != packet.Success {
-		t.Error(got)
+		t.Errorf("reauthentication as the same user: got %v, want success", got)
 	}
 	if got := runSCRAM(t, g, nobody(), true, "ada", "secret"); got != packet.NotAuthorized {
-		t.Error(got)
+		t.Errorf("reauthentication as another user: got %v, want %v", got, packet.NotAuthorized)
 	}
 	if got := login(g, "ada", "secret"); got != packet.Success { // the same file serves both
-		t.Error(got)
+		t.Errorf("login with a password: got %v, want success", got)
 	}
 	if a := ask(g, &broker.AuthRequest{
 		Client: nobody(), Method: scram.Method, Data: []byte("p=tls-unique,,n=ada,r=x"),
 	}); a.Code != packet.NotAuthorized {
-		t.Error(a)
+		t.Errorf("channel binding: got %+v, want code %v", a, packet.NotAuthorized)
 	}
 }

@@ -189,10 +189,10 @@ func TestClaims(t *testing.T) {
 			t.Errorf("%d: %v, want %q:\n%s", i, a, x.why, log)
 		}
 		if a.Code == packet.Success && (a.Username != "ada" || a.Expires.Before(time.Now())) {
-			t.Errorf("%d: %+v", i, a)
+			t.Errorf("case %d: got %+v, want user ada and an expiry in the future", i, a)
 		}
 		if _, granted := a.Grant.(*acl.Policy); granted != (x.claims["acl"] != nil && x.why == "") {
-			t.Errorf("%d: grant %v", i, a.Grant)
+			t.Errorf("case %d: got grant %v, want a grant exactly if a valid token has rules", i, a.Grant)
 		}
 	}
 	for _, token := range []string{
@@ -209,12 +209,12 @@ func TestClaims(t *testing.T) {
 		Data: []byte(sign(t, jose.HS256, []byte(secret), "", good())),
 	}
 	if a := ask(g, r); a.Code != packet.Success {
-		t.Error(a)
+		t.Errorf("got %+v, want success", a)
 	}
 	r.Reauthenticate = true
 	r.Client.Username = "eve"
 	if a := ask(g, r); a.Code != packet.NotAuthorized {
-		t.Error(a)
+		t.Errorf("reauthentication as another user: got %+v, want code %v", a, packet.NotAuthorized)
 	}
 	if strings.Contains(log.String(), "eyJ") {
 		t.Error("a token is in the log")
@@ -338,7 +338,7 @@ func TestKeyFilesAreFollowed(t *testing.T) {
 			}
 		}
 		if a := loginWithToken(g, sign(t, jose.HS256, []byte(next), "", ada())); a.Code != packet.Success {
-			t.Error(a)
+			t.Errorf("token with the new key: got %+v, want success", a)
 		}
 		if a := loginWithToken(g, sign(t, jose.HS256, []byte(secret), "", ada())); a.Code == packet.Success {
 			t.Error("the old secret is good")
@@ -379,7 +379,7 @@ func FuzzClaims(f *testing.F) {
 	f.Fuzz(func(t *testing.T, payload string) {
 		x, err := m.claims(&request{AuthRequest: &broker.AuthRequest{Client: &broker.Client{}}}, []byte(payload), time.Unix(1000, 0))
 		if err == nil && x.verdict == yes && (checkName(x.user) != nil || !x.expires.After(time.Unix(1000, 0))) {
-			t.Errorf("%+v", x)
+			t.Errorf("accepted %+v, want a valid user name and an expiry in the future", x)
 		}
 	})
 }
@@ -398,7 +398,7 @@ func FuzzTokenKeys(f *testing.F) {
 			_, symmetric := k.key.([]byte)
 			for _, a := range k.algs {
 				if strings.HasPrefix(string(a), "HS") != symmetric {
-					t.Errorf("%T with %s", k.key, a)
+					t.Errorf("a key of type %T allows %s, want HMAC algorithms for secrets and for no other key", k.key, a)
 				}
 			}
 		}

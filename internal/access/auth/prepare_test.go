@@ -24,7 +24,7 @@ func TestPrepareChangesNothing(t *testing.T) {
 		check := func(what string, ada, eve packet.Reason) {
 			t.Helper()
 			if a, e := login(g, "ada", "x"), login(g, "eve", "x"); a != ada || e != eve {
-				t.Errorf("%s: %v, %v", what, a, e)
+				t.Errorf("%s: ada got %v and eve %v, want %v and %v", what, a, e, ada, eve)
 			}
 		}
 		write(t, file, ada)
@@ -72,10 +72,10 @@ func TestFollowedFileWithFault(t *testing.T) {
 			}
 			if a, b, c := login(g, "ada", "x"), login(g, "eve", "x"), login(g, "", ""); a != packet.Success ||
 				b == packet.Success || c == packet.Success {
-				t.Errorf("%s: %v, %v, %v", what, a, b, c)
+				t.Errorf("%s: ada got %v, eve %v and an anonymous client %v; want only ada accepted", what, a, b, c)
 			}
 			if n := strings.Count(log.String(), "authentication not reloaded"); n != 1 {
-				t.Errorf("%s: %d lines:\n%s", what, n, log)
+				t.Errorf("%s: the failed reload was logged %d times, want once:\n%s", what, n, log)
 			}
 			g.Close()
 		}
@@ -96,7 +96,7 @@ func TestDeleteLastUser(t *testing.T) {
 		t.Error(err)
 	}
 	if got := login(g, "ada", "x"); got != packet.BadUserNameOrPassword {
-		t.Error(got)
+		t.Errorf("got %v, want %v", got, packet.BadUserNameOrPassword)
 	}
 }
 

@@ -29,7 +29,7 @@ func TestStillValid(t *testing.T) {
 		c.Version = packet.V5
 		a := ask(g, &broker.AuthRequest{Client: &c, Password: []byte(password)})
 		if a.Code != packet.Success {
-			t.Fatalf("%+v: %v", c, a.Code)
+			t.Fatalf("%+v: got %v, want success", c, a.Code)
 		}
 		if a.Username != "" {
 			c.Username = a.Username
@@ -103,7 +103,7 @@ func TestRevalidationOfAnonymousClients(t *testing.T) {
 	g, _ := open(t, Options{})
 	a := ask(g, &broker.AuthRequest{Client: &broker.Client{Username: "ada"}})
 	if a.Code != packet.Success {
-		t.Fatal(a)
+		t.Fatalf("got %+v, want success", a)
 	}
 	c := &broker.Client{Username: "ada", Proof: a.Proof}
 	if !g.StillValid(c) {
@@ -130,7 +130,7 @@ func TestMethodsNameRoles(t *testing.T) {
 	token := loginWithToken(g, sign(t, jose.HS256, []byte(secret), "", ada("roles", []string{"sensor"})))
 	for method, grant := range map[string]any{Certificate: c.Grant, Service: service.grant, JWT: token.Grant} {
 		if p, _ := grant.(*acl.Policy); p == nil || !slices.Equal(p.Roles(), []string{"sensor"}) {
-			t.Errorf("%s grants %v", method, grant)
+			t.Errorf("%s grants %v, want the role sensor", method, grant)
 		}
 	}
 	valid := g.StillValid(c)

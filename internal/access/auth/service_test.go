@@ -82,16 +82,16 @@ func TestService(t *testing.T) {
 		}
 		a := f(`{"allow":true,"username":"Ada","rules":[{"allow":"both","topics":["a/#"]}],"expires":60}`, "p", packet.Success)
 		if _, granted := a.Grant.(*acl.Policy); !granted || a.Username != "Ada" || time.Until(a.Expires) != time.Minute {
-			t.Errorf("%+v", a)
+			t.Errorf("got %+v, want a grant, the user Ada and an expiry in one minute", a)
 		}
 		if q := s.got[0]; q != (serviceRequest{
 			Username: "ada", Password: "p", ClientID: "c", Address: "192.0.2.1", Protocol: packet.V5.String(),
 		}) {
-			t.Errorf("%+v", q)
+			t.Errorf("the service got %+v, want ada's credentials from client c at 192.0.2.1 with MQTT 5", q)
 		}
 		f(`{"allow":false,"reason":"barred"}`, "p", packet.BadUserNameOrPassword)
 		if !strings.Contains(log.String(), "the service refused: barred") {
-			t.Error(log)
+			t.Errorf("want the service's reason in the log, got:\n%s", log)
 		}
 		for _, text := range []string{
 			`{}`, `{"allow":"true"}`, `[]`, `true`, `{"allow":true,"rules":"all"}`, `{"allow":true,"username":"\u0000"}`,
@@ -125,11 +125,11 @@ func TestServiceFails(t *testing.T) {
 			g.Auth(r, func(a broker.AuthAnswer) { codes <- a.Code })
 		}
 		if c := <-codes; c != packet.ServerBusy {
-			t.Error(c)
+			t.Errorf("got %v, want %v", c, packet.ServerBusy)
 		}
 		for range 10 {
 			if c := <-codes; c != packet.ServerUnavailable {
-				t.Error(c)
+				t.Errorf("got %v, want %v", c, packet.ServerUnavailable)
 			}
 		}
 		if d := time.Since(start); d > 6*time.Second { // the breaker has opened at the fifth
@@ -145,7 +145,7 @@ func TestServiceFails(t *testing.T) {
 		}
 		time.Sleep(maxBreakerPause)
 		if c := login(g, "ada", "p"); c != packet.Success {
-			t.Error(c)
+			t.Errorf("after the pause: got %v, want success", c)
 		}
 		g.Close()
 		if c := login(g, "ada", "p"); c == packet.Success {

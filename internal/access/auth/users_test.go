@@ -22,7 +22,7 @@ func TestHashesOfOthers(t *testing.T) {
 			t.Fatalf("no user %s", user)
 		}
 		if got := h.matches([]byte(password)); got != want {
-			t.Errorf("%s with %q: %v", user, password, got)
+			t.Errorf("%s with %q: matches = %v, want %v", user, password, got, want)
 		}
 	}
 	f("ada", "secret", true)
@@ -63,7 +63,7 @@ func TestNewHashes(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !h.matches([]byte("secret")) || h.matches([]byte("secreT")) {
-			t.Error(text)
+			t.Errorf("hash %s rejects its password or accepts another, want only an exact match", text)
 		}
 	}
 	if again, _ := hashFor(Argon2id, []byte("secret"), nil); again == text {
@@ -89,10 +89,10 @@ func TestFaultsOfUsers(t *testing.T) {
 		}
 	}
 	if got.String() != string(want) {
-		t.Errorf("got:\n%s", got.String())
+		t.Errorf("got:\n%s\nwant:\n%s", got.String(), want)
 	}
 	if _, faults := parseUsers("u", []byte(strings.Repeat("x\n", 1000)), nil); len(faults) != maxFaults {
-		t.Errorf("%d faults", len(faults))
+		t.Errorf("got %d faults, want %d", len(faults), maxFaults)
 	}
 }
 
@@ -111,7 +111,7 @@ func TestBadLine(t *testing.T) {
 		}
 		if len(u.all) != 2 || len(u.bad) != 6 || !u.byName["ada"].matches([]byte("one")) ||
 			!u.byName["bob"].matches([]byte("two")) || u.byName["eve"] != nil || u.byName["cat"] != nil {
-			t.Errorf("%v\n%v", u.byName, u.bad)
+			t.Errorf("got users %v and bad lines %v, want only ada and bob, and 6 bad lines", u.byName, u.bad)
 		}
 		if _, err := Edit(name, []Change{{User: "eve", Password: []byte("three"), Hash: SHA512}, {User: "bob", Delete: true}}); err != nil {
 			t.Fatal(err)
@@ -149,7 +149,7 @@ func TestStandIn(t *testing.T) {
 		h, known := u.find(name)
 		again, _ := u.find(name)
 		if known || h != again {
-			t.Error(name)
+			t.Errorf("find(%q): known = %t, same hash twice = %t; want false and true", name, known, h == again)
 		}
 		seen[h] = true
 	}
@@ -178,7 +178,7 @@ func FuzzUsers(f *testing.F) {
 		}
 		for _, x := range faults {
 			if x.What == "" || x.Line < 1 {
-				t.Errorf("%+v", x)
+				t.Errorf("got fault %+v, want a message and a line", x)
 			}
 		}
 		for _, h := range u.all {

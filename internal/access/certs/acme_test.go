@@ -38,7 +38,7 @@ func TestAChallengeIsNoClient(t *testing.T) {
 	c := w.client(w.ca.Client("c"))
 	c.ServerName = "b.example"
 	if _, _, refused, failed := runHandshake(t, s, c); refused != nil || failed != nil {
-		t.Errorf("%v, %v", refused, failed)
+		t.Errorf("handshake: server error %v, client error %v; want success", refused, failed)
 	}
 	if got := s.NotAfter(); !got.Equal(b.X509.NotAfter) {
 		t.Errorf("it ends at %v", got)

@@ -148,7 +148,7 @@ func TestServerName(t *testing.T) {
 		c := &tls.Config{ServerName: name, InsecureSkipVerify: true}
 		_, peer, refused, failed := runHandshake(t, s, c)
 		if refused != nil || failed != nil || peer.PeerCertificates[0].Subject.CommonName != want {
-			t.Errorf("%q: %v, %v, %v", name, peer.PeerCertificates, refused, failed)
+			t.Errorf("%q: got certificates %v and errors %v, %v; want the certificate of %s", name, peer.PeerCertificates, refused, failed, want)
 		}
 	}
 }
@@ -169,7 +169,7 @@ func TestChain(t *testing.T) {
 		w.o.Chain = chain
 		_, peer, _, failed := runHandshake(t, w.open(), w.client(nil))
 		if (failed == nil) != (chain != "") {
-			t.Errorf("chain %q: %v", chain, failed)
+			t.Errorf("chain %q: got error %v, want an error exactly if there is no chain", chain, failed)
 		}
 		if n := len(peer.PeerCertificates); chain != "" && n != 2 {
 			t.Errorf("the client is shown %d certificates, not the server's and one authority's", n)
@@ -189,7 +189,8 @@ func TestProtocolsAndVersions(t *testing.T) {
 		c.NextProtos = x.offer
 		server, _, refused, failed := runHandshake(t, s, c)
 		if (refused == nil && failed == nil) != x.good || server.NegotiatedProtocol != x.got {
-			t.Errorf("%v: %q, %v, %v", x.offer, server.NegotiatedProtocol, refused, failed)
+			t.Errorf("offer %v: got protocol %q and errors %v, %v; want %q and success = %t",
+				x.offer, server.NegotiatedProtocol, refused, failed, x.got, x.good)
 		}
 	}
 	w.o.OtherProtocols = true
@@ -253,7 +254,8 @@ func TestRSAKeyExchange(t *testing.T) {
 			old := &tls.Config{InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12, CipherSuites: []uint16{suite}}
 			if _, peer, refused, failed := runHandshake(t, s, old); (refused == nil && failed == nil) != allowed ||
 				(allowed && peer.CipherSuite != suite) {
-				t.Errorf("allowed %t: %s, %v, %v", allowed, tls.CipherSuiteName(peer.CipherSuite), refused, failed)
+				t.Errorf("got suite %s and errors %v, %v; want success = %t for %s",
+					tls.CipherSuiteName(peer.CipherSuite), refused, failed, allowed, tls.CipherSuiteName(suite))
 			}
 		}
 		for _, suite := range []uint16{tls.TLS_RSA_WITH_RC4_128_SHA, tls.TLS_RSA_WITH_3DES_EDE_CBC_SHA} {
@@ -291,7 +293,7 @@ func TestClients(t *testing.T) {
 				c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &show.leaf.TLS, nil }
 			}
 			if _, _, refused, failed := runHandshake(t, s, c); (refused == nil && failed == nil) != show.want {
-				t.Errorf("%d: %+v: %v, %v", x.clients, show.leaf, refused, failed)
+				t.Errorf("mode %d, certificate %+v: got errors %v, %v; want success = %t", x.clients, show.leaf, refused, failed, show.want)
 			}
 		}
 	}
@@ -370,7 +372,7 @@ func TestResumed(t *testing.T) {
 			t.Helper()
 			server, _, refused, failed := runHandshake(t, s, c)
 			if refused != nil || failed != nil {
-				t.Fatalf("%s: %v, %v", what, refused, failed)
+				t.Fatalf("%s: server error %v, client error %v; want success", what, refused, failed)
 			}
 			got := ""
 			if len(server.VerifiedChains) > 0 {
@@ -557,7 +559,7 @@ func TestWarnings(t *testing.T) {
 		}
 	}
 	if strings.Contains(w.log.String(), "certificate 1 (below)") {
-		t.Error(w.log)
+		t.Errorf("want no warning about certificate 1 (below), got:\n%s", w.log)
 	}
 }
 
@@ -584,14 +586,14 @@ func TestBrokenSetIsRefused(t *testing.T) {
 		t.Fatalf("%v", err)
 	}
 	if _, peer, _, failed := runHandshake(t, s, w.client(nil)); failed != nil || peer.PeerCertificates[0].SerialNumber.Cmp(before) != 0 {
-		t.Errorf("%v, %v", peer.PeerCertificates[0].SerialNumber, failed)
+		t.Errorf("got serial number %v and error %v, want the previous certificate, %v", peer.PeerCertificates[0].SerialNumber, failed, before)
 	}
 	if st := s.Stats(); st.Refused != 1 || st.Reloads != 0 || !st.Faulty || st.Certificates[0].Name != "localhost" ||
 		!s.NotAfter().Equal(w.server.X509.NotAfter) {
-		t.Errorf("%+v", st)
+		t.Errorf("got %+v, want one refused reload, Faulty set, and the previous certificate", st)
 	}
 	if !strings.Contains(w.log.String(), "certificates not reloaded") {
-		t.Error(w.log)
+		t.Errorf("want the failed reload in the log, got:\n%s", w.log)
 	}
 	gone := w.o
 	gone.Certificates = []Pair{{Cert: w.path("gone.crt")}}
@@ -603,10 +605,10 @@ func TestBrokenSetIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, peer, _, failed := runHandshake(t, s, w.client(nil)); failed != nil || !peer.PeerCertificates[0].Equal(next.X509) {
-		t.Errorf("%v", failed)
+		t.Errorf("got error %v or an old certificate, want a handshake with the new certificate", failed)
 	}
 	if st := s.Stats(); st.Refused != 1 || st.Reloads != 1 || st.Faulty { // Prepare does not count its errors
-		t.Errorf("%+v", st)
+		t.Errorf("got %+v, want one refused and one successful reload, and Faulty cleared", st)
 	}
 }
 
@@ -644,7 +646,7 @@ func TestWatch(t *testing.T) {
 			time.Sleep(d)
 			synctest.Wait()
 			if st := s.Stats(); st.Reloads != reloads || st.Refused != refused || st.Faulty != faulty {
-				t.Errorf("%s: %+v", what, st)
+				t.Errorf("%s: got %+v, want %d reloads, %d refused and Faulty = %t", what, st, reloads, refused, faulty)
 			}
 		}
 		after("nothing has changed", time.Minute, 0, 0, false)
@@ -699,7 +701,7 @@ func TestWatchOff(t *testing.T) {
 		time.Sleep(80 * time.Minute)
 		synctest.Wait()
 		if st := s.Stats(); st.Reloads != 0 {
-			t.Errorf("%+v", st)
+			t.Errorf("got %+v, want no reload", st)
 		}
 		time.Sleep(2 * time.Hour)
 		synctest.Wait()
@@ -801,7 +803,7 @@ func TestStaple(t *testing.T) {
 			t.Errorf("no word of %q in %s", warning, w.log)
 		}
 		if _, peer, _, failed := runHandshake(t, s, w.client(nil)); failed != nil || bytes.Equal(peer.OCSPResponse, der) != stapled {
-			t.Errorf("stapled: %x, %v", peer.OCSPResponse, failed)
+			t.Errorf("got OCSP response %x and error %v, want stapled = %t", peer.OCSPResponse, failed, stapled)
 		}
 	}
 	f(answer(t, serial, 0, later), "", "", true)
@@ -945,7 +947,7 @@ func TestTrusts(t *testing.T) {
 	state := func(l *pki.Leaf) *tls.ConnectionState {
 		cs, _, refused, failed := runHandshake(t, s, w.client(l))
 		if refused != nil || failed != nil {
-			t.Fatal(refused, failed)
+			t.Fatalf("handshake: server error %v, client error %v; want success", refused, failed)
 		}
 		return &cs
 	}

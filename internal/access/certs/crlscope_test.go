@@ -89,7 +89,7 @@ func TestScope(t *testing.T) {
 	}
 	ls, faults := read(write(point(issuingPoint{}, one), bad1), write(point(issuingPoint{}, two, "http://mirror.example/2.crl"), bad2))
 	if faults != "" {
-		t.Fatal(faults)
+		t.Fatalf("got faults %q, want none", faults)
 	}
 	for want, all := range map[string][]*x509.Certificate{
 		"": {good1, good2}, "is revoked": {bad1, bad2}, "other distribution points": {other, none},
@@ -106,7 +106,7 @@ func TestScope(t *testing.T) {
 	}
 	for _, p := range []issuingPoint{{OnlyUsers: true}, {OnlyCAs: true}, {Indirect: true}, {OnlyAttributes: true}} {
 		if _, faults = read(write(point(p, one))); !strings.Contains(faults, "only some kinds") {
-			t.Errorf("%+v: %q", p, faults)
+			t.Errorf("%+v: got faults %q, want the list refused as partial", p, faults)
 		}
 	}
 }

@@ -35,18 +35,18 @@ func TestExchange(t *testing.T) {
 		t.Fatal(err)
 	}
 	if s, c := exchange("pencil", v, true, same); s != nil || c != nil {
-		t.Error(s, c)
+		t.Errorf("correct password: server error %v, client error %v; want success", s, c)
 	}
 	if s, _ := exchange("pen", v, true, same); !errors.Is(s, ErrProof) {
-		t.Error(s)
+		t.Errorf("wrong password: got %v, want ErrProof", s)
 	}
 	if s, _ := exchange("pencil", v, false, same); !errors.Is(s, ErrProof) {
-		t.Error(s)
+		t.Errorf("unknown user: got %v, want ErrProof", s)
 	}
 	w := v
 	w.ServerKey = make([]byte, 32)
 	if s, c := exchange("pencil", w, true, same); s != nil || !errors.Is(c, ErrProof) {
-		t.Error(s, c)
+		t.Errorf("wrong server key: server error %v, client error %v; want nil and ErrProof", s, c)
 	}
 	for step := range 4 {
 		if s, c := exchange("pencil", v, true, func(i int, m []byte) []byte {
@@ -95,7 +95,7 @@ func TestParse(t *testing.T) {
 		strings.Replace(v.String(), "s=", "t=", 1),
 	} {
 		if _, err := Parse(bad); err == nil {
-			t.Error(bad)
+			t.Errorf("Parse(%q) succeeded, want an error", bad)
 		}
 	}
 }
@@ -116,10 +116,10 @@ func FuzzServer(f *testing.F) {
 			t.Error("no user")
 		}
 		if _, err := s.Final([]byte(final)); err == nil {
-			t.Error("in")
+			t.Errorf("the server accepted the final message %q, want an error", final)
 		}
 		if _, err := s.Final([]byte(s.want + ",p=" + final)); err == nil {
-			t.Error("in")
+			t.Errorf("the server accepted the proof %q, want an error", final)
 		}
 	})
 }

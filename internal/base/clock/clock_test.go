@@ -104,7 +104,7 @@ func TestClockThatFellBehind(t *testing.T) {
 	}
 	m.set += 150 * time.Hour
 	if x := c.Check(); x.Jump.Round(time.Hour) != 150*time.Hour {
-		t.Errorf("jump: %v", x.Jump)
+		t.Errorf("got a jump of %v, want 150h", x.Jump)
 	}
 	if a := c.Anchor(); a.Wall == 0 {
 		t.Errorf("it is not trusted after it was set: %+v", a)

@@ -31,6 +31,6 @@ func TestGive(t *testing.T) {
 		t.Fatal(err)
 	}
 	if s := fi.Sys().(*syscall.Stat_t); s.Uid != 12345 || s.Gid != 23456 {
-		t.Errorf("%d:%d", s.Uid, s.Gid)
+		t.Errorf("got owner %d:%d, want 12345:23456", s.Uid, s.Gid)
 	}
 }

@@ -18,7 +18,7 @@ func TestChanged(t *testing.T) {
 		t.Helper()
 		for i, w := range want {
 			if got := f.Changed(); got != w {
-				t.Errorf("%s, look %d: %v", what, i+1, got)
+				t.Errorf("%s, poll %d: Changed = %v, want %v", what, i+1, got, w)
 			}
 		}
 	}

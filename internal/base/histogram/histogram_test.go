@@ -44,7 +44,7 @@ func TestConcurrentSnapshot(t *testing.T) {
 	wg.Wait()
 	want := Snapshot{Count: 12000, Sum: 4000*0.5 + 4000*8, Buckets: []Bucket{{-8, 4000}, {16, 8000}}}
 	if diff := cmp.Diff(want, h.Snapshot()); diff != "" {
-		t.Error(diff)
+		t.Errorf("snapshot differs (-want +got):\n%s", diff)
 	}
 }
 
@@ -58,7 +58,7 @@ func TestConcurrentSnapshotObserves(t *testing.T) {
 			s.Observe(v)
 		}
 		if diff := cmp.Diff(h.Snapshot(), s); diff != "" {
-			t.Error(diff)
+			t.Errorf("Snapshot.Observe differs from Histogram.Observe (-want +got):\n%s", diff)
 		}
 	})
 }

@@ -26,7 +26,7 @@ func TestSizes(t *testing.T) {
 	f("3GiB", 3<<30, "3GiB")
 	for _, bad := range []string{"", "B", "-1", "1.5MiB", "64k", "64K", "9999999999GiB", "MiB", "0x10", "1 2"} {
 		if n, ok := ParseSize(bad); ok {
-			t.Errorf("%q is %d", bad, n)
+			t.Errorf("ParseSize(%q) = %d, want it refused", bad, n)
 		}
 	}
 }

@@ -136,7 +136,7 @@ func TestTemplates(t *testing.T) {
 func TestTimes(t *testing.T) {
 	m := decode(t, &Table{}, ndata, named("a", 3, num(10, 1)), named("a", 3, num(3, 1000), num(10, 2)), num(1, 2000))
 	if m.Time.UnixMilli() != 2000 || m.Metrics[0].Time.UnixMilli() != 2000 || m.Metrics[1].Time.UnixMilli() != 1000 {
-		t.Errorf("got %+v", m)
+		t.Errorf("got %+v, want the message at 2000 ms and its metrics at 2000 and 1000 ms", m)
 	}
 	wantJSON(t, m, `{"a":1}`)
 }
@@ -161,7 +161,7 @@ func TestLimits(t *testing.T) {
 		}
 	}
 	if m := decode(t, &Table{}, ndata, named(strings.Repeat("n", MaxName+1), 3)); m.Metrics[0].Skipped != LongName {
-		t.Errorf("got %+v", m)
+		t.Errorf("got %+v, want the metric skipped for its long name", m)
 	}
 }
 
@@ -185,7 +185,7 @@ func TestParseTopic(t *testing.T) {
 		Certificates + ndata: false, "a/g/NDATA/n": false,
 	} {
 		if _, got := ParseTopic(name); got != want {
-			t.Errorf("%s: got %t", name, got)
+			t.Errorf("ParseTopic(%q) reports %t, want %t", name, got, want)
 		}
 	}
 }

@@ -52,7 +52,7 @@ func TestSpellingsOfSections(t *testing.T) {
 func TestAliasOfEmptyText(t *testing.T) {
 	root, _ := Parse("f.yaml", []byte("text: &a ''\non: *a"), 1)
 	if got := Fill("f.yaml", root, new(allKinds)).Error(); got != `f.yaml:2: on: expected true or false, got ""` {
-		t.Errorf("got %q", got)
+		t.Errorf("got %q, want a fault in line 2 that asks for true or false", got)
 	}
 }
 
@@ -61,7 +61,7 @@ func TestValueWithTag(t *testing.T) {
 	password := setting.Key{Name: "password", Kind: setting.Texts, Tag: `key:",digits"`}
 	texts, faults := Texts("f.yaml", password, root)
 	if len(texts) != 1 || texts[0] != "123" {
-		t.Errorf("got %q: %v", texts, faults)
+		t.Errorf("got %q with faults %v, want the single text 123", texts, faults)
 	}
 	root, _ = Parse("f.yaml", []byte("!secret"), 1)
 	if _, faults = Texts("f.yaml", password, root); !strings.Contains(faults.Error(), "needs quotes") {

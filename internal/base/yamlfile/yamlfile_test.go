@@ -28,13 +28,13 @@ func TestReadAsPeopleSaveIt(t *testing.T) {
 	} {
 		root, faults := Parse("f.yaml", []byte(text), 1)
 		if len(faults) > 0 {
-			t.Errorf("%s: %v", name, faults)
+			t.Errorf("%s: got faults %v, want none", name, faults)
 			continue
 		}
 		var got settings
 		if faults := Fill("f.yaml", root, &got); len(faults) > 0 || got.Name != "küche" ||
 			len(got.Ports) != 1 || got.Ports[0] != 1883 || got.Wait != 10*time.Second {
-			t.Errorf("%s: %+v, %v", name, got, faults)
+			t.Errorf("%s: got %+v with faults %v, want name küche, port 1883 and wait 10s", name, got, faults)
 		}
 	}
 }
@@ -46,7 +46,7 @@ func TestTruthValuesInAnyCase(t *testing.T) {
 			Keep bool `key:"keep"`
 		}{!want}
 		if faults := Fill("f.yaml", root, &got); len(faults) > 0 || got.Keep != want {
-			t.Errorf("%s: got %t, %v", text, got.Keep, faults)
+			t.Errorf("%s: got %t with faults %v, want %t", text, got.Keep, faults, want)
 		}
 	}
 }
@@ -56,7 +56,7 @@ func TestEmptyInQuotes(t *testing.T) {
 	root, _ := Parse("f.yaml", []byte("name: ''\nports: ''\nwait: \"\""), 1)
 	got := settings{Wait: time.Minute}
 	if faults := Fill("f.yaml", root, &got); len(faults) > 0 || got.Wait != time.Minute {
-		t.Errorf("%+v, %v", got, faults)
+		t.Errorf("got %+v with faults %v, want no faults and Wait left at one minute", got, faults)
 	}
 }
 
@@ -182,7 +182,7 @@ func TestUnquotedPlaceholder(t *testing.T) {
 	} {
 		_, faults := Parse("f", []byte(head+text), 1)
 		if len(faults) != 1 || (faults[0].Hint == BracesHint) != (line > 0) || (line > 0 && faults[0].Line != line) {
-			t.Errorf("%q: %+v", text, faults)
+			t.Errorf("%q: got %+v, want one fault, with the hint about braces at line %d (0: without that hint)", text, faults, line)
 		}
 	}
 }

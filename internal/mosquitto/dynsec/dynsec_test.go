@@ -64,7 +64,7 @@ func load(t *testing.T, r Result) directory {
 	}
 	if r.Anonymous != nil {
 		if _, faults := acl.Parse("a.yaml", acl.YAML, r.Anonymous); faults != nil {
-			t.Fatalf("%v: %s", faults, r.Anonymous)
+			t.Fatalf("got faults %v, want none for:\n%s", faults, r.Anonymous)
 		}
 	}
 	return d
@@ -124,7 +124,7 @@ func TestClients(t *testing.T) {
 	users := load(t, r).users
 	if len(users) != 4 || users["a4:cf 12"] == nil || !users["mute"].Disabled || !users["unbound"].Disabled || users["ada"].Disabled ||
 		!strings.Contains(fmt.Sprint(r.Notes), `client "two\nlines" narrower: it is left out`) {
-		t.Errorf("%s%v", r.Users, r.Notes)
+		t.Errorf("want 4 users, with mute and unbound disabled, and a note about the invalid name; got:\n%s%v", r.Users, r.Notes)
 	}
 }
 

@@ -25,7 +25,7 @@ func importAndList(t *testing.T, name, dir string, o Options) (Report, string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sum, err := disk.Check(t.Context(), dir, nil, func(f disk.Fault) { t.Errorf("%+v", f) })
+	sum, err := disk.Check(t.Context(), dir, nil, func(f disk.Fault) { t.Errorf("got fault %+v, want an intact store", f) })
 	if err != nil || sum.Faults > 0 {
 		t.Errorf("%+v, %v", sum, err)
 	}
@@ -131,7 +131,7 @@ func TestImportEverything(t *testing.T) {
 				lines := strings.Split(got, "\n")
 				slices.Sort(lines)
 				if len(lines) != 14 {
-					t.Errorf("%d lines:\n%s", len(lines), got)
+					t.Errorf("got %d lines, want 14:\n%s", len(lines), got)
 				}
 			} else {
 				until := when(later)
@@ -172,11 +172,11 @@ func TestImportVersion5(t *testing.T) {
 	r, got := importAndList(t, f.save(t), t.TempDir(), Options{})
 	same(t, got, "session c of \"\", 4294967295; t 0 1 false false; held []\nretained t=secret\n")
 	if len(r.Left) != 1 || r.Left[0].N != 1 || !strings.Contains(r.Left[0].Why, "--trust-client-ids") {
-		t.Errorf("%+v", r)
+		t.Errorf("got %+v, want one item left out, with advice to use --trust-client-ids", r)
 	}
 	_, got = importAndList(t, f.save(t), t.TempDir(), Options{TrustClientIDs: true})
 	if !strings.Contains(got, "for c: t=secret") {
-		t.Error(got)
+		t.Errorf("want the message queued for c, got:\n%s", got)
 	}
 }
 
@@ -202,11 +202,11 @@ for d: t=x QoS 1 retain false subscriptions []
 for e: t=x QoS 1 retain false subscriptions []
 `)
 	if len(r.Left) != 1 || r.Queued != 4 {
-		t.Errorf("%+v", r)
+		t.Errorf("got %+v, want 4 queued messages and one entry in Left", r)
 	}
 	_, got = importAndList(t, f.save(t), t.TempDir(), Options{TrustClientIDs: true})
 	if strings.Count(got, `of ""`) != 5 || strings.Count(got, "for ") != 5 {
-		t.Error(got)
+		t.Errorf("want 5 sessions without a user and 5 queued messages, got:\n%s", got)
 	}
 }
 
@@ -248,7 +248,7 @@ retained r/4=theirs
 		{1, "session", "the store has sessions with these client identifiers"},
 		{2, "retained message", "the store has others for these topics"},
 	}}); !reflect.DeepEqual(r, want) {
-		t.Errorf("%+v", r)
+		t.Errorf("got %+v, want %+v", r, want)
 	}
 }
 
@@ -400,7 +400,7 @@ func TestImportSkipsDamage(t *testing.T) {
 			r, got := importAndList(t, name, t.TempDir(), Options{SkipDamaged: true})
 			same(t, got, x.want)
 			if !reflect.DeepEqual(r.Left, x.left) || (r.Damage.N != 1) != silent {
-				t.Errorf("%+v, %v", r, r.Damage.Faults)
+				t.Errorf("got %+v with faults %v, want Left = %+v and one fault = %t", r, r.Damage.Faults, x.left, !silent)
 			}
 		})
 	}

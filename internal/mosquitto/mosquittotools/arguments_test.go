@@ -30,7 +30,7 @@ func TestOptionsFile(t *testing.T) {
 			continue
 		}
 		if s.host != "broker.example" || s.username != " two words " || s.qos != 2 || !slices.Equal(s.topics, []string{"a/#", "b"}) {
-			t.Errorf("%s: %+v", name, s)
+			t.Errorf("%s: got %+v, want host broker.example, the user name with its spaces, QoS 2 and topics a/# and b", name, s)
 		}
 	}
 	dir := t.TempDir()
@@ -77,7 +77,7 @@ func TestProperties(t *testing.T) {
 	p := &s.properties
 	if s.version != packet.V5 || p.publish.ContentType != "text/plain" || len(p.publish.User) != 1 ||
 		p.subscriptionID != 5 || p.will.Delay != 6 || s.expiry != -1 || s.topics[0] != "a" {
-		t.Errorf("%+v", s)
+		t.Errorf("got %+v, want MQTT 5, topic a, and every property from the command line", s)
 	}
 	for _, line := range []string{"-D publish", "-D publish user-property a", "-D paint colour red", "-D publish colour red", "-D"} {
 		if _, err := readSettings("mosquitto_pub", Process{

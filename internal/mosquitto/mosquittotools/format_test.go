@@ -45,7 +45,7 @@ func TestFormat(t *testing.T) {
 	}
 	for _, format := range []string{"%", "%z", "%5", "%-", `\`, `\z`, "@"} {
 		if f, err := parseFormat(format); err == nil {
-			t.Errorf("%s: %+v", format, f)
+			t.Errorf("parseFormat(%q) = %+v, want an error", format, f)
 		}
 	}
 }
