@@ -148,7 +148,8 @@ func TestServerName(t *testing.T) {
 		c := &tls.Config{ServerName: name, InsecureSkipVerify: true}
 		_, peer, refused, failed := runHandshake(t, s, c)
 		if refused != nil || failed != nil || peer.PeerCertificates[0].Subject.CommonName != want {
-			t.Errorf("%q: got certificates %v and errors %v, %v; want the certificate of %s", name, peer.PeerCertificates, refused, failed, want)
+			t.Errorf("%q: got certificates %v and errors %v, %v; want the certificate of %s",
+				name, peer.PeerCertificates, refused, failed, want)
 		}
 	}
 }
@@ -586,7 +587,8 @@ func TestBrokenSetIsRefused(t *testing.T) {
 		t.Fatalf("%v", err)
 	}
 	if _, peer, _, failed := runHandshake(t, s, w.client(nil)); failed != nil || peer.PeerCertificates[0].SerialNumber.Cmp(before) != 0 {
-		t.Errorf("got serial number %v and error %v, want the previous certificate, %v", peer.PeerCertificates[0].SerialNumber, failed, before)
+		t.Errorf("got serial number %v and error %v, want the previous certificate, %v",
+			peer.PeerCertificates[0].SerialNumber, failed, before)
 	}
 	if st := s.Stats(); st.Refused != 1 || st.Reloads != 0 || !st.Faulty || st.Certificates[0].Name != "localhost" ||
 		!s.NotAfter().Equal(w.server.X509.NotAfter) {
