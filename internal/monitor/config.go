@@ -48,17 +48,17 @@ type Config struct {
 	// accepted such files.
 	Ignored fault.Faults
 
-	read        func(*Host) (*Config, error) // parses the same text again
-	host        *Host                        // nil: the monitor runs without a broker
-	links       []link
-	probes      []*entry
-	modules     map[string]*Module // by name
-	around      probe.Options      // options for compiling probes
-	maintenance []window
-	plan        alert.Plan
-	grouping    alert.Grouping  // default for receivers without their own grouping
-	toAll       map[string]bool // names of the rules that list no receivers, and so notify every receiver
-	store       Store           // may be nil
+	read         func(*Host) (*Config, error) // parses the same text again
+	host         *Host                        // nil: the monitor runs without a broker
+	links        []link
+	probes       []*entry
+	modules      map[string]*Module // by name
+	probeOptions probe.Options      // options for compiling probes
+	maintenance  []window
+	plan         alert.Plan
+	grouping     alert.Grouping  // default for receivers without their own grouping
+	toAll        map[string]bool // names of the rules that list no receivers, and so notify every receiver
+	store        Store           // may be nil
 
 	together bool // each OwnProbe runs together with the probes of the listeners
 }
@@ -169,7 +169,7 @@ type Options struct {
 // Read parses a configuration. The error is a fault.Faults that lists all errors with their line numbers. Only the
 // first YAML document in the text is used.
 func Read(name string, text []byte, o Options) (*Config, error) {
-	if faults := foreign(name, text); faults != nil {
+	if faults := checkLeadingKeys(name, text); faults != nil {
 		return nil, faults
 	}
 	root, faults := yamlfile.Parse(name, text, MaxFile)
@@ -206,9 +206,9 @@ type reader struct {
 	c      *Config
 	lines  map[string]int // line number of each probe, by name
 	// defaultsReported is set once the errors in the "defaults" section have been reported.
-	defaults  bool
-	notifiers []string // names of all receivers, including invalid ones
-	faults    fault.Faults
+	defaultsReported bool
+	notifiers        []string // names of all receivers, including invalid ones
+	faults           fault.Faults
 }
 
 func (r *reader) fault(n *yaml.Node, hint, what string, args ...any) {
@@ -271,7 +271,7 @@ func (r *reader) top(n *yaml.Node) {
 	r.c.toAll = map[string]bool{}
 	r.c.grouping = s.Grouping
 	r.c.store = r.o.Store
-	r.c.around = probe.Options{Getenv: r.o.Getenv, Folder: filepath.Dir(r.name), Location: r.c.Location}
+	r.c.probeOptions = probe.Options{Getenv: r.o.Getenv, Folder: filepath.Dir(r.name), Location: r.c.Location}
 	if r.c.MaxRunning < 0 {
 		r.fault(n, "", "most_running: %d is not a valid number of runs", r.c.MaxRunning)
 	}
@@ -312,10 +312,10 @@ func (r *reader) probe(defaults, n *yaml.Node) *entry {
 	before := len(r.faults)
 	if defaults.Kind != 0 {
 		faults := r.filler.Fill(r.name, defaults, e)
-		if !r.defaults {
+		if !r.defaultsReported {
 			r.faults = append(r.faults, faults...)
 		}
-		r.defaults = true
+		r.defaultsReported = true
 	}
 	usual := e.timing
 	r.fill(n, e)
@@ -340,18 +340,18 @@ func (r *reader) probe(defaults, n *yaml.Node) *entry {
 	if len(r.faults) > before {
 		return nil
 	}
-	source := written(defaults) + written(n)
+	source := yamlText(defaults) + yamlText(n)
 	if e.Target == "" && r.o.Host != nil {
 		return r.compileForHost(n, e, r.o.Host.Broker.Target, source)
 	}
-	return r.compile(n, e, r.c.around, source)
+	return r.compile(n, e, r.c.probeOptions, source)
 }
 
 // compile prepares the probe e to run and returns e, or nil if there are errors. source is the probe's configuration
 // text, which a reload compares to detect changes.
 func (r *reader) compile(n *yaml.Node, e *entry, o probe.Options, source string) *entry {
 	before := len(r.faults)
-	e.schedule = r.schedule(n, e).turned(turnOf(r.c.Spread, r.c.Location))
+	e.schedule = r.schedule(n, e).delayedBy(spreadFraction(r.c.Spread, r.c.Location))
 	if every := e.schedule.every; e.Timeout == 0 && every > 0 {
 		e.Timeout = min(every, defaultTimeout) // so that a run ends before the next one is due
 	}
@@ -370,8 +370,8 @@ func (r *reader) compile(n *yaml.Node, e *entry, o probe.Options, source string)
 // defaultTimeout is the maximum default timeout of a run.
 const defaultTimeout = 30 * time.Second
 
-// written returns the YAML text of a node, for comparisons.
-func written(n *yaml.Node) string {
+// yamlText returns the YAML text of a node, for comparisons.
+func yamlText(n *yaml.Node) string {
 	if n.Kind == 0 {
 		return ""
 	}

@@ -14,7 +14,7 @@ import (
 func parseCron(expression string) (cron.Schedule, error) {
 	c, err := cron.ParseStandard(expression)
 	s, ok := c.(*cron.SpecSchedule)
-	if err != nil || !ok || s.Location == time.Local || steady(expression) { // UTC is the default
+	if err != nil || !ok || s.Location == time.Local || runsEveryHour(expression) { // UTC is the default
 		return c, err
 	}
 	w := wallClock{*s, s.Location}
@@ -22,8 +22,8 @@ func parseCron(expression string) (cron.Schedule, error) {
 	return w, nil
 }
 
-// steady reports whether an expression runs every hour or more often.
-func steady(expression string) bool {
+// runsEveryHour reports whether an expression runs every hour or more often.
+func runsEveryHour(expression string) bool {
 	f := strings.Fields(expression)
 	if len(f) > 0 && strings.Contains(f[0], "=") { // time zone
 		f = f[1:]

@@ -17,8 +17,8 @@ import (
 
 // Information about devices is stored in one file for each probe, below the folder of the history.
 const (
-	devicesFolder = "devices"
-	keepDevices   = 5 * time.Minute
+	devicesFolder    = "devices"
+	saveDevicesEvery = 5 * time.Minute
 	// unusedDevices is how long the file of a removed probe is kept.
 	unusedDevices = 30 * 24 * time.Hour
 )
@@ -119,7 +119,7 @@ func (m *Monitor) appendDevices(j *job) error {
 // tendDevices saves the devices regularly until ctx ends, and then once more.
 func (m *Monitor) tendDevices(ctx context.Context) {
 	m.sweepDevices()
-	for range clock.Ticks(ctx.Done(), keepDevices) {
+	for range clock.Ticks(ctx.Done(), saveDevicesEvery) {
 		m.saveDevices()
 	}
 	m.saveDevices()

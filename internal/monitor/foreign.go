@@ -12,8 +12,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/yamlfile"
 )
 
-// foreign returns faults if a large file does not begin with the keys of a monitor's configuration.
-func foreign(name string, text []byte) fault.Faults {
+// checkLeadingKeys returns faults if a large file does not begin with the keys of a monitor's configuration.
+func checkLeadingKeys(name string, text []byte) fault.Faults {
 	root := yamlfile.Beginning(text)
 	if root == nil {
 		return nil

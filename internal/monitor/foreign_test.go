@@ -12,7 +12,7 @@ func TestForeignFileIsRefusedByItsBeginning(t *testing.T) {
 		"probes:\n":                  "",
 		"keep: {dayz: 1}\nprobes:\n": "",
 	} {
-		got := foreign("f.yaml", []byte(begin+strings.Repeat("- name: a\n", 110_000))).Error()
+		got := checkLeadingKeys("f.yaml", []byte(begin+strings.Repeat("- name: a\n", 110_000))).Error()
 		if !strings.Contains(got, want) || (want == "" && got != "") {
 			t.Errorf("%q: got %q, want %q", begin, got, want)
 		}

@@ -75,7 +75,7 @@ func (r *reader) listenerProbes(hasAgents bool) {
 func (r *reader) compileForHost(n *yaml.Node, e *entry, target, source string) *entry {
 	e.Target = target
 	e.Insecure = true // the certificate need not name the loopback address
-	o := r.c.around
+	o := r.c.probeOptions
 	login := r.c.host.Broker
 	if login.Username != "" && cmp.Or(e.Username, e.UsernameFile, e.UsernameEnv, e.PasswordFile, e.PasswordEnv) == "" {
 		e.Username = login.Username

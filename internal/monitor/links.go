@@ -70,15 +70,15 @@ func (r *reader) link(n *yaml.Node, section string, settings remote.Link) *link 
 	return &l
 }
 
-// linkPatience is the timeout for each test connection that Reach makes.
-const linkPatience = 10 * time.Second
+// linkTestTimeout is the timeout for each test connection that Reach makes.
+const linkTestTimeout = 10 * time.Second
 
 // Reach tests the configured agent and hub connections. A monitor can start even if they fail, because it stores its
 // results until the connection works.
 func (c *Config) Reach(ctx context.Context) error {
 	var faults fault.Faults
 	for _, l := range c.links {
-		ctx, cancel := context.WithTimeout(ctx, linkPatience)
+		ctx, cancel := context.WithTimeout(ctx, linkTestTimeout)
 		o := l.options
 		o.RetryConnect = false
 		o.NoReconnect = true

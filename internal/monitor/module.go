@@ -63,10 +63,10 @@ func (r *reader) module(n *yaml.Node) {
 	}
 	targets := m.Targets
 	if len(targets) == 0 {
-		targets = []string{anywhere(m.Kind)}
+		targets = []string{exampleTarget(m.Kind)}
 	}
 	for _, t := range targets {
-		if _, err := m.compile(r.c.around, t, 0); err != nil {
+		if _, err := m.compile(r.c.probeOptions, t, 0); err != nil {
 			r.faultsAt(n, err)
 			break // other targets usually have the same errors
 		}
@@ -74,8 +74,8 @@ func (r *reader) module(n *yaml.Node) {
 	r.c.modules[m.Name] = m
 }
 
-// anywhere returns a valid example target for a kind.
-func anywhere(kind string) string {
+// exampleTarget returns a valid example target for a kind.
+func exampleTarget(kind string) string {
 	switch kind {
 	case "http":
 		return "https://localhost"
@@ -108,21 +108,21 @@ func (m *Module) choose(asked string) (string, error) {
 		if asked == "" {
 			return m.Targets[0], nil
 		}
-		i := slices.IndexFunc(m.Targets, func(t string) bool { return plain(t) == plain(asked) })
+		i := slices.IndexFunc(m.Targets, func(t string) bool { return normalizeTarget(t) == normalizeTarget(asked) })
 		if i < 0 {
 			return "", fmt.Errorf("%w: it is not in `targets`", ErrTarget)
 		}
 		return m.Targets[i], nil
 	}
-	if t := plain(asked); t == "" || strings.HasPrefix(t, "unix:") {
-		return "", fmt.Errorf("%w: use a URL such as %s", ErrTarget, anywhere(m.Kind))
+	if t := normalizeTarget(asked); t == "" || strings.HasPrefix(t, "unix:") {
+		return "", fmt.Errorf("%w: use a URL such as %s", ErrTarget, exampleTarget(m.Kind))
 	}
 	return asked, nil
 }
 
-// plain normalizes a target for comparisons, without user name, password and query. It returns "" if the target is
-// invalid.
-func plain(target string) string {
+// normalizeTarget normalizes a target for comparisons, without user name, password and query. It returns "" if the
+// target is invalid.
+func normalizeTarget(target string) string {
 	web := strings.HasPrefix(target, "http")
 	if web {
 		target = "ws" + strings.TrimPrefix(target, "http")
@@ -155,7 +155,7 @@ func (m *Monitor) Try(ctx context.Context, module, target string, limit time.Dur
 	if err != nil {
 		return probe.Result{}, err
 	}
-	p, err := x.compile(c.around, target, limit)
+	p, err := x.compile(c.probeOptions, target, limit)
 	if err != nil {
 		return probe.Result{}, err
 	}

@@ -46,9 +46,9 @@ type job struct {
 	due  time.Time // next run, zero if there is none
 	runs uint64
 	busy bool // a run is in progress
-	// behind contains the scheduled times that passed during the current run.
-	behind []time.Time
-	here   Place // state at this location; Last is nil before the first run
+	// overdue contains the scheduled times that passed during the current run.
+	overdue []time.Time
+	here    Place // state at this location; Last is nil before the first run
 
 	appendable bool // the job has written its file of devices, so the file's end is intact; guarded by savingDevices
 }
@@ -148,11 +148,11 @@ func notify(c chan struct{}) {
 
 // Intervals for maintaining the history, and the maximum amount of data in its write-ahead log.
 const (
-	foldEvery  = 5 * time.Minute
-	sweepEvery = time.Hour
-	writeEvery = time.Second // events
-	writeAgain = time.Minute // events, after an error
-	maxPending = 32 << 20
+	checkpointEvery = 5 * time.Minute
+	sweepEvery      = time.Hour
+	writeEvery      = time.Second // events
+	writeAgain      = time.Minute // events, after an error
+	maxPending      = 32 << 20
 	// minPending is the least amount of logged data for a periodic checkpoint; a smaller log waits for the next sweep.
 	// A checkpoint rewrites many pages, which wears out an SD card.
 	minPending = 256 << 10
@@ -224,8 +224,8 @@ func (m *Monitor) start(ctx context.Context, runs *sync.WaitGroup) (next time.Ti
 			case n == maxMissed: // for example after a suspension of the machine
 				m.log.Warn("too many overdue runs, skipping them", "probe", j.Name, "since", due)
 				j.due = j.schedule.next(now)
-			case j.busy && len(j.behind) < maxMissed:
-				j.behind = append(j.behind, due)
+			case j.busy && len(j.overdue) < maxMissed:
+				j.overdue = append(j.overdue, due)
 			case nextIsDueToo, j.busy, m.running >= m.c.MaxRunning:
 				missed = append(missed, m.missed(j, due))
 			default:
@@ -264,7 +264,7 @@ func (m *Monitor) run(ctx context.Context, j *job, o probe.Occasion) {
 	m.mu.Lock()
 	m.running--
 	j.busy = false
-	behind := m.afterwards(j, &r)
+	behind := m.overdueResults(j, &r)
 	gone := m.jobs[j.Name] != j
 	if r.Class != probe.OK && ctx.Err() != nil {
 		m.mu.Unlock()
@@ -287,11 +287,11 @@ func (m *Monitor) run(ctx context.Context, j *job, o probe.Occasion) {
 	}
 }
 
-// afterwards returns results for the runs that became due while the run r was in progress. If r failed, these runs fail
-// with the same class, because a server that hangs is as bad as a server that is down. Otherwise they count as missed.
-// mu is held.
-func (m *Monitor) afterwards(j *job, r *probe.Result) (all []probe.Result) {
-	for _, due := range j.behind {
+// overdueResults returns results for the runs that became due while the run r was in progress. If r failed, these runs
+// fail with the same class, because a server that hangs is as bad as a server that is down. Otherwise they count as
+// missed. mu is held.
+func (m *Monitor) overdueResults(j *job, r *probe.Result) (all []probe.Result) {
+	for _, due := range j.overdue {
 		x := m.missed(j, due)
 		if r.Class != probe.OK {
 			j.runs++
@@ -308,13 +308,13 @@ func (m *Monitor) afterwards(j *job, r *probe.Result) (all []probe.Result) {
 		}
 		all = append(all, x)
 	}
-	j.behind = nil
+	j.overdue = nil
 	return all
 }
 
 // tend maintains the history until ctx ends: it writes events and checkpoints, and removes old data.
 func (m *Monitor) tend(ctx context.Context) {
-	fold := time.Tick(foldEvery)
+	fold := time.Tick(checkpointEvery)
 	sweep := time.Tick(sweepEvery)
 	write := time.NewTicker(writeEvery)
 	defer write.Stop()

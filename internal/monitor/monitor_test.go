@@ -71,7 +71,7 @@ func succeedAfter(e *entry, d time.Duration, runs *atomic.Int64) {
 func TestProbesRunTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := readInBroker(t, t.TempDir(), "probes: []")
-		c, _ = c.with(Stored{Own: []OwnProbe{{Kind: "forward", Part: "history"}}}, Broker{})
+		c, _ = c.withStored(Stored{Own: []OwnProbe{{Kind: "forward", Part: "history"}}}, Broker{})
 		for name, j := range New(c, store(t), quiet()).allJobs() {
 			if got := time.Until(j.due); got != time.Second {
 				t.Errorf("%s begins after %v, want a second", name, got)
@@ -151,7 +151,7 @@ func TestHangingServer(t *testing.T) {
 	})
 	for i, r := range all {
 		if r.Missed || r.Class != probe.FailDNS || (i > 0 && r.Scheduled.Sub(all[i-1].Scheduled) != 2*time.Second) {
-			t.Errorf("run %d: %+v", i, r)
+			t.Errorf("run %d: got %+v, want a DNS failure 2s after the previous run", i, r)
 		}
 	}
 	if len(all) != 20 {
@@ -184,7 +184,7 @@ func TestReloadKeepsUnchangedProbes(t *testing.T) {
 		}
 		for _, s := range m.States() {
 			if s.Last == nil || s.Last.Class != probe.OK || !s.Active || s.Since.IsZero() {
-				t.Errorf("%s is %+v", s.Probe, s)
+				t.Errorf("%s: got %+v, want an active probe with a successful last run and Since set", s.Probe, s)
 			}
 		}
 	})

@@ -138,7 +138,7 @@ func (r *reader) alerts(s *sections) {
 	if len(p.Notifiers) > 0 && len(s.Alerts)+len(s.Objectives) == 0 {
 		r.rule(&yaml.Node{}, defaultRule(), &p)
 	}
-	r.causes(s.Alerts, &p)
+	r.checkUnless(s.Alerts, &p)
 	for i := 0; i < len(s.Silences) && !r.faults.Enough(); i++ {
 		var x alert.Silence
 		if !r.fill(&s.Silences[i], &x) {
@@ -152,8 +152,8 @@ func (r *reader) alerts(s *sections) {
 	r.c.plan = p
 }
 
-// causes checks that rules named in Unless exist.
-func (r *reader) causes(ns []yaml.Node, p *alert.Plan) {
+// checkUnless checks that rules named in Unless exist.
+func (r *reader) checkUnless(ns []yaml.Node, p *alert.Plan) {
 	rules := p.Rules
 	names := p.RuleNames()
 	for i := range ns { // these are the first rules

@@ -110,10 +110,10 @@ func (q *queue) Pop() any {
 // whatever their number.
 const golden = 0x9E3779B97F4A7C15
 
-// turnOf returns the fraction of the interval by which a location delays its probes, in units of 2^-64. The fraction
-// depends only on the location's index in places, so appending a location does not shift the existing locations. An
-// unlisted location gets a hash of its name.
-func turnOf(places []string, location string) uint64 {
+// spreadFraction returns the fraction of the interval by which a location delays its probes, in units of 2^-64. The
+// fraction depends only on the location's index in places, so appending a location does not shift the existing
+// locations. An unlisted location gets a hash of its name.
+func spreadFraction(places []string, location string) uint64 {
 	if len(places) == 0 {
 		return 0
 	}
@@ -123,9 +123,9 @@ func turnOf(places []string, location string) uint64 {
 	return hash(location)
 }
 
-// turned returns the schedule delayed by a fraction of its interval, given in units of 2^-64. Cron schedules do not
+// delayedBy returns the schedule delayed by a fraction of its interval, given in units of 2^-64. Cron schedules do not
 // change.
-func (s schedule) turned(part uint64) schedule {
+func (s schedule) delayedBy(part uint64) schedule {
 	if s.every > 0 {
 		later, _ := bits.Mul64(part, uint64(s.every))
 		s.shift = (s.shift + time.Duration(later).Truncate(time.Microsecond)) % s.every

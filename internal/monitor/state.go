@@ -176,9 +176,9 @@ func Verdict(last *probe.Result) string {
 	return "failing"
 }
 
-// recalled is the maximum age of a stored result that is still shown after a restart. The limit applies to results from
-// agents, and to probes that are not scheduled at this location.
-const recalled = 24 * time.Hour
+// maxRecalledAge is the maximum age of a stored result that is still shown after a restart. The limit applies to
+// results from agents, and to probes that are not scheduled at this location.
+const maxRecalledAge = 24 * time.Hour
 
 // recall loads the last state of each probe from the history.
 func (m *Monitor) recall() {
@@ -192,7 +192,7 @@ func (m *Monitor) recall() {
 	defer m.mu.Unlock()
 	for of, x := range latest {
 		j := m.jobs[of.Probe]
-		recent := now.Sub(x.Result.Scheduled) < recalled
+		recent := now.Sub(x.Result.Scheduled) < maxRecalledAge
 		switch {
 		case j == nil:
 		case of.Location != m.c.Location:

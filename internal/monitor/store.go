@@ -75,9 +75,9 @@ func (c *Config) addableReceiver(x Receiver) (alert.Route, error) {
 	return c.receiver(x)
 }
 
-// with returns a copy of c that also contains the stored probes and receivers in s, and reports which of them could not
-// be added. It does not reread any file.
-func (c *Config) with(s Stored, own Broker) (*Config, Unused) {
+// withStored returns a copy of c that also contains the stored probes and receivers in s, and reports which of them
+// could not be added. It does not reread any file.
+func (c *Config) withStored(s Stored, own Broker) (*Config, Unused) {
 	all := *c
 	unused := Unused{map[string]error{}, map[string]error{}}
 	all.probes = slices.Clone(c.probes)
@@ -144,7 +144,7 @@ func (s *Service) complete() (c *Config) {
 		return s.file
 	}
 	s.stored = store.Stored()
-	c, s.unused = s.file.with(s.stored, store.Broker())
+	c, s.unused = s.file.withStored(s.stored, store.Broker())
 	for _, of := range []map[string]error{s.unused.Probes, s.unused.Receivers} {
 		for name, err := range of {
 			s.log.Warn("a stored probe or receiver is not in effect", "name", name, "err", err)

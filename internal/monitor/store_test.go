@@ -64,7 +64,7 @@ func TestOwnProbeAlerts(t *testing.T) {
 						text = <-x.told
 					}
 					if !strings.Contains(text, parts[0]) {
-						t.Errorf("%q lacks %q", text, parts[0])
+						t.Errorf("got the notification %q, want it to contain %q", text, parts[0])
 					}
 				}
 			}

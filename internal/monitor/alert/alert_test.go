@@ -63,7 +63,7 @@ func TestAlertStates(t *testing.T) {
 			}
 			got, a := b.update(noon.Add(time.Duration(minute)*time.Minute), &x.rule, "p", severity, how != "no", how == "quiet")
 			if got != want {
-				t.Errorf("%s: %s: got %q", x.name, step, got)
+				t.Errorf("%s: %s: got %q, want %q", x.name, step, got, want)
 			}
 			if got != "" && (a.Rule != "r" || a.Probe != "p" || a.Fired.IsZero()) {
 				t.Errorf("%s: %s: it is about %+v", x.name, step, a)
@@ -299,11 +299,11 @@ func TestLatencyObjective(t *testing.T) {
 	}
 	a.Within = time.Second
 	if c := a.counts(&f); c != (slo.Counts{Runs: 75, Bad: 6}) {
-		t.Errorf("within 1 s: %+v", c)
+		t.Errorf("within 1 s: got %+v, want 75 runs and 6 bad", c)
 	}
 	a.Within = 0
 	if c := a.counts(&f); c != (slo.Counts{Runs: 75, Bad: 6}) {
-		t.Errorf("availability: %+v", c)
+		t.Errorf("availability: got %+v, want 75 runs and 6 bad", c)
 	}
 }
 

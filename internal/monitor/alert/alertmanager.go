@@ -28,9 +28,9 @@ type postedAlert struct {
 }
 
 const (
-	// unrepeated is how long Alertmanager keeps an alert firing unless it is sent again. The limit makes the alert end
-	// if the monitor disappears.
-	unrepeated = 5 * time.Minute
+	// alertLifetime is how long Alertmanager keeps an alert firing unless it is sent again. The limit makes the alert
+	// end if the monitor disappears.
+	alertLifetime = 5 * time.Minute
 	// repeatEnded is how long a resolved alert keeps being sent, in case the server was unavailable.
 	repeatEnded = 15 * time.Minute
 )
@@ -61,7 +61,7 @@ func (a *Alertmanager) Send(ctx context.Context, ms []Message) error {
 			put(m, before, m.At)
 		}
 		if !m.over() {
-			put(m, m.Severity, now.Add(unrepeated))
+			put(m, m.Severity, now.Add(alertLifetime))
 		}
 	}
 	err := postJSON(ctx, strings.TrimSuffix(a.URL.Text, "/")+"/api/v2/alerts", slices.Collect(maps.Values(all)), nil)

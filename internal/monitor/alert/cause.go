@@ -98,7 +98,7 @@ func (r *Rule) cause(now time.Time, s *subject, noted *cause) string {
 		}
 	}
 	failure := ""
-	x := r.witness(s, false)
+	x := r.runToQuote(s, false)
 	if x != nil && x.Class != probe.OK {
 		if namesFailure.MatchString(r.When) {
 			failure = x.Message
@@ -116,9 +116,9 @@ func (r *Rule) cause(now time.Time, s *subject, noted *cause) string {
 	return because(failure, strings.Join(noted.words, "; "))
 }
 
-// witness returns the run to quote in a message about the rule, or nil if no run is relevant. over is true if the alert
-// has ended.
-func (r *Rule) witness(s *subject, over bool) *probe.Result {
+// runToQuote returns the run to quote in a message about the rule, or nil if no run is relevant. over is true if the
+// alert has ended.
+func (r *Rule) runToQuote(s *subject, over bool) *probe.Result {
 	newest := s.newest()
 	switch {
 	case over:

@@ -14,15 +14,15 @@ import (
 const (
 	// maxFailures is the maximum length of Alert.ToldFailures.
 	maxFailures = 16
-	// settled is how long a flapping failure must persist before it is reported again.
-	settled = 30 * time.Minute
+	// flapSettleTime is how long a flapping failure must persist before it is reported again.
+	flapSettleTime = 30 * time.Minute
 )
 
 var wordWithDigit = regexp.MustCompile(`\S*\d\S*`)
 
-// failureOf returns a fingerprint of a run's failure. Runs that fail in the same way have the same fingerprint, even if
-// their measured values differ.
-func failureOf(r *probe.Result) string {
+// failureFingerprint returns a fingerprint of a run's failure. Runs that fail in the same way have the same
+// fingerprint, even if their measured values differ.
+func failureFingerprint(r *probe.Result) string {
 	parts := r.Silent
 	if len(parts) == 0 {
 		parts = []string{r.Class.String(), r.Phase.String(), fmt.Sprint(r.Code), wordWithDigit.ReplaceAllString(r.Hint, "")}
@@ -39,7 +39,7 @@ func (r *Rule) failedRun(s *subject) *probe.Result {
 	if last := s.newest(); last != nil && len(last.Silent) > 0 {
 		return last
 	}
-	if x := r.witness(s, false); x != nil && x.Class != probe.OK && namesFailure.MatchString(r.When) {
+	if x := r.runToQuote(s, false); x != nil && x.Class != probe.OK && namesFailure.MatchString(r.When) {
 		return x
 	}
 	return nil
@@ -53,13 +53,13 @@ func (a *Alert) changed(run *probe.Result) bool {
 	if run == nil {
 		return false
 	}
-	if failure := failureOf(run); failure != a.failure {
+	if failure := failureFingerprint(run); failure != a.failure {
 		a.failure = failure
 		a.failureSince = run.Start
 	}
 	// An earlier release stored only the silent devices.
 	if len(a.ToldFailures) == 0 && len(a.Silent) > 0 {
-		a.ToldFailures = []string{failureOf(&probe.Result{Silent: a.Silent})}
+		a.ToldFailures = []string{failureFingerprint(&probe.Result{Silent: a.Silent})}
 	}
 	if len(a.ToldFailures) == 0 {
 		a.told(run)
@@ -69,7 +69,7 @@ func (a *Alert) changed(run *probe.Result) bool {
 	case a.ToldFailures[len(a.ToldFailures)-1] == a.failure:
 		return false
 	case len(a.ToldFailures)-others >= 2:
-		return lasted >= settled
+		return lasted >= flapSettleTime
 	default:
 		return lasted > 0 || len(run.Silent) > 0
 	}

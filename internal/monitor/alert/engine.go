@@ -144,7 +144,7 @@ func (e *Engine) Run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 		case now := <-quick:
-			e.evaluateSome(now, e.ages)
+			e.evaluateSome(now, e.changesWithTime)
 		case now := <-all:
 			e.EvaluateAll(now)
 		}
@@ -159,15 +159,15 @@ func (e *Engine) EvaluateAll(now time.Time) {
 	e.evaluateSome(now, func(*Rule, *subject) bool { return true })
 }
 
-// ages reports whether a rule can change for a probe without new results. mu is held.
-func (e *Engine) ages(r *Rule, s *subject) bool {
+// changesWithTime reports whether a rule can change for a probe without new results. mu is held.
+func (e *Engine) changesWithTime(r *Rule, s *subject) bool {
 	a := e.alerts[Key{r.Name, s.name}]
 	return !r.slow && (r.timed || (a != nil && a.Firing()))
 }
 
 // evaluateSome evaluates, for all probes, the rules selected by which. which is called with mu held.
 func (e *Engine) evaluateSome(now time.Time, which func(*Rule, *subject) bool) {
-	e.senders.offerEnds(now)
+	e.senders.resendEnds(now)
 	e.mu.Lock()
 	e.expire(now)
 	all := slices.Collect(maps.Values(e.subjects))
@@ -263,14 +263,14 @@ func (e *Engine) apply(now time.Time, r *Rule, s *subject, v verdict) {
 		if !x.Firing() || x.Fired.Equal(now) {
 			x.Location = v.location
 		}
-		if first := s.firstFailure(r.witness(s, false)); x.Since.Equal(now) && first != nil {
+		if first := s.firstFailure(r.runToQuote(s, false)); x.Since.Equal(now) && first != nil {
 			x.Began = first.Start
 		}
 		if x.Firing() && muted.Reason == BySilence {
 			x.Silenced = true
 		}
 		if x.Firing() && !quiet {
-			state, to = e.news(now, r, x, r.failedRun(s), state)
+			state, to = e.dueMessage(now, r, x, r.failedRun(s), state)
 		}
 		a = *x
 		// A new receiver gets the severity that the other receivers were last sent.
@@ -288,9 +288,9 @@ func (e *Engine) apply(now time.Time, r *Rule, s *subject, v verdict) {
 	}
 }
 
-// news decides which message is due for a firing alert, and records the message in a. It returns the message's state
-// and receivers, or "" if no message is due. The state parameter is the result of alertStates.update; mu is held.
-func (e *Engine) news(now time.Time, r *Rule, a *Alert, failed *probe.Result, state string) (_ string, to []string) {
+// dueMessage decides which message is due for a firing alert, and records the message in a. It returns the message's
+// state and receivers, or "" if no message is due. The state parameter is the result of alertStates.update; mu is held.
+func (e *Engine) dueMessage(now time.Time, r *Rule, a *Alert, failed *probe.Result, state string) (_ string, to []string) {
 	changed := a.changed(failed)
 	switch {
 	case a.ToldSeverity == "warning" && a.Severity == "critical": // also if it became worse while it was muted
@@ -309,7 +309,7 @@ func (e *Engine) news(now time.Time, r *Rule, a *Alert, failed *probe.Result, st
 		a.told(failed)
 		return state, r.To
 	}
-	late := append(without(r.To, a.To), e.senders.owed(a, now)...)
+	late := append(without(r.To, a.To), e.senders.resendTo(a, now)...)
 	if len(late) == 0 {
 		return "", nil
 	}
@@ -343,14 +343,14 @@ func (e *Engine) message(now time.Time, r *Rule, s *subject, state string, a Ale
 	s.now = now
 	m.Unmeasured = s.locations(func(all []probe.Result) bool { return !s.measured(all) })
 	m.Working = s.locations(s.works)
-	if last := r.witness(s, m.over()); last != nil {
+	if last := r.runToQuote(s, m.over()); last != nil {
 		m.Last = new(*last)
 	}
 	m.Hint = r.hint(&m)
 	if state == Resolved {
 		m.Returned = s.returned(a.Told)
 		m.Until = cmp.Or(a.Clear, now)
-		if well := s.wellSince(); well.After(a.Began) && well.Before(m.Until) && !a.Began.IsZero() {
+		if well := s.healthySince(); well.After(a.Began) && well.Before(m.Until) && !a.Began.IsZero() {
 			m.Until = well
 		}
 	}

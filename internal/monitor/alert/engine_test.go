@@ -311,7 +311,7 @@ func TestSilenceOfOneLocation(t *testing.T) {
 		}
 		now := r.Start
 		want := time.Duration(max(0, i-9)) * time.Minute
-		if want >= givenUp {
+		if want >= locationExpiry {
 			want = 0
 		}
 		s.now = now

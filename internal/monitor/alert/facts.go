@@ -143,9 +143,9 @@ func (s *subject) firstFailure(last *probe.Result) *probe.Result {
 	return last
 }
 
-// wellSince returns the time since which all runs at all locations have succeeded, or the zero time if a location is
+// healthySince returns the time since which all runs at all locations have succeeded, or the zero time if a location is
 // failing.
-func (s *subject) wellSince() (since time.Time) {
+func (s *subject) healthySince() (since time.Time) {
 	for _, all := range s.recent {
 		if !s.measured(all) {
 			continue
@@ -196,8 +196,8 @@ func (s *subject) failedInMaintenance() (only bool) {
 	return only
 }
 
-// givenUp is how long a location must be without runs before it is assumed to have been removed.
-const givenUp = 24 * time.Hour
+// locationExpiry is how long a location must be without runs before it is assumed to have been removed.
+const locationExpiry = 24 * time.Hour
 
 // unknownDays is the value of Facts.CertificateDays if no certificate is known.
 const unknownDays = 1 << 20
@@ -306,7 +306,7 @@ func (s *subject) silence(why *cause) time.Duration {
 	longest := s.now.Sub(s.seen)
 	where := ""
 	for place, all := range s.recent {
-		if d := s.now.Sub(all[len(all)-1].Start); d < givenUp && d >= longest {
+		if d := s.now.Sub(all[len(all)-1].Start); d < locationExpiry && d >= longest {
 			longest = d
 			where = place
 		}

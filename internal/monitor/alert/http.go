@@ -57,7 +57,7 @@ func post(ctx context.Context, to, kind string, body []byte, header map[string]s
 	if a.Code/100 == 4 && !slices.Contains(passing, a.Code) {
 		return Permanent(err)
 	}
-	return retry.After(err, min(a.RetryAfter, giveUp))
+	return retry.After(err, min(a.RetryAfter, giveUpAfter))
 }
 
 // postJSON posts a value as JSON.

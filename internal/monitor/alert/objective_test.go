@@ -99,7 +99,7 @@ func TestSpendingNamesThePhase(t *testing.T) {
 	got := a.spending(slo.Burning{Severity: slo.Warning, Within: 24 * time.Hour, Spent: 0.5}, slo.Budget{Left: 12})
 	if want := "complete delivery within 300ms"; !strings.Contains(got, want) ||
 		!strings.Contains(got, "in the last day") || !strings.Contains(got, "for 36 hours") {
-		t.Errorf("got %s", got)
+		t.Errorf(`got %q, want it to contain %q, "in the last day" and "for 36 hours"`, got, want)
 	}
 }
 

@@ -47,7 +47,7 @@ func (e *Engine) SetPlan(p Plan) {
 	now := time.Now()
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	removed := append(e.remove(now, &p), e.leave(now, &p)...)
+	removed := append(e.remove(now, &p), e.dropLocations(now, &p)...)
 	both := map[string]Route{} // removed receivers must be informed too
 	maps.Copy(both, e.plan.Notifiers)
 	maps.Copy(both, p.Notifiers)
@@ -114,9 +114,9 @@ func without(names, excluded []string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(n string) bool { return slices.Contains(excluded, n) })
 }
 
-// leave discards the results from locations at which the next plan no longer runs a probe. It removes the alerts that
-// depended only on the discarded results, and returns messages about their removal. mu is held.
-func (e *Engine) leave(now time.Time, next *Plan) (all []Message) {
+// dropLocations discards the results from locations at which the next plan no longer runs a probe. It removes the
+// alerts that depended only on the discarded results, and returns messages about their removal. mu is held.
+func (e *Engine) dropLocations(now time.Time, next *Plan) (all []Message) {
 	if e.plan.RunsAt == nil || next.RunsAt == nil {
 		return nil
 	}
@@ -136,7 +136,7 @@ func (e *Engine) leave(now time.Time, next *Plan) (all []Message) {
 		for _, r := range next.Rules {
 			k := Key{r.Name, s.name}
 			a := e.alerts[k]
-			if a == nil || r.slow || e.stands(r, s) {
+			if a == nil || r.slow || e.stillHolds(r, s) {
 				continue
 			}
 			delete(e.alerts, k)
@@ -153,8 +153,8 @@ func (e *Engine) leave(now time.Time, next *Plan) (all []Message) {
 	return all
 }
 
-// stands reports whether a rule is still true for a probe; mu is held.
-func (e *Engine) stands(r *Rule, s *subject) bool {
+// stillHolds reports whether a rule is still true for a probe; mu is held.
+func (e *Engine) stillHolds(r *Rule, s *subject) bool {
 	if s.newest() == nil {
 		return false
 	}

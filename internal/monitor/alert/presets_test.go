@@ -55,7 +55,7 @@ func TestTelegramText(t *testing.T) {
 		size := len(utf16.Encode([]rune(text)))
 		if x.path != "/bot12:s3cr3t/sendMessage" || x.body["chat_id"] != "-100" || x.body["parse_mode"] != nil ||
 			size > 4096 || size < 3000 || !strings.HasPrefix(text, "CRITICAL: ") || !strings.Contains(text, "<b>") {
-			t.Errorf("%d characters: %.300v", size, x)
+			t.Errorf("got %d characters in %.300v, want 3000 to 4096 of unescaped CRITICAL text for chat -100, without parse_mode", size, x)
 		}
 	}
 	if err := SendTest(t.Context(), bot(t, address)); err != nil || len(got) != 1 {
@@ -134,7 +134,7 @@ func TestHomeAssistant(t *testing.T) {
 		text := fmt.Sprint(x.body["title"], x.body["message"])
 		if x.path != path || strings.TrimPrefix(x.login, "Bearer ") != token || len(x.body) != 2 || len(text) > 3000 ||
 			!strings.Contains(text, "states") || strings.Contains(text, "{{") || strings.Contains(text, "{%") {
-			t.Errorf("got %v", x)
+			t.Errorf("got %v, want only a short title and message without template markup, at %s with token %q", x, path, token)
 		}
 	}
 }

@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// offerAgain is how long to wait before resending a message whose delivery was given up. The receiver may have been
+// resendAfter is how long to wait before resending a message whose delivery was given up. The receiver may have been
 // repaired by then.
-const offerAgain = time.Hour
+const resendAfter = time.Hour
 
 // episode identifies one occurrence of an alert, from firing until it ends.
 type episode struct {
@@ -96,9 +96,9 @@ func (x *sender) lost(m Message, again time.Time) {
 	}
 }
 
-// reconsider schedules an immediate resend of every alert that the receiver has missed, or that was delivered before
-// the receiver's settings changed; mu is held.
-func (x *sender) reconsider(now time.Time) {
+// scheduleResends schedules an immediate resend of every alert that the receiver has missed, or that was delivered
+// before the receiver's settings changed; mu is held.
+func (x *sender) scheduleResends(now time.Time) {
 	for _, r := range x.receipts {
 		if !r.Owed.IsZero() || r.Stamp != x.stamp {
 			r.Owed = now
@@ -119,8 +119,8 @@ func (x *sender) due(r *receipt, now time.Time) bool {
 	return true
 }
 
-// owed returns the names of the receivers to which a firing alert should be resent now.
-func (s *senders) owed(a *Alert, now time.Time) (ways []string) {
+// resendTo returns the names of the receivers to which a firing alert should be resent now.
+func (s *senders) resendTo(a *Alert, now time.Time) (ways []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, name := range a.To {
@@ -131,9 +131,9 @@ func (s *senders) owed(a *Alert, now time.Time) (ways []string) {
 	return ways
 }
 
-// offerEnds requeues the final messages of alerts whose delivery was given up. It discards a message that is too old,
+// resendEnds requeues the final messages of alerts whose delivery was given up. It discards a message that is too old,
 // or whose alert has fired again.
-func (s *senders) offerEnds(now time.Time) {
+func (s *senders) resendEnds(now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, x := range s.ways {
@@ -144,7 +144,7 @@ func (s *senders) offerEnds(now time.Time) {
 		for id, r := range x.receipts {
 			switch {
 			case r.End == nil:
-			case now.Sub(r.End.At) >= giveUp, id.fired < newest[id.Key]: // it would close the later alert
+			case now.Sub(r.End.At) >= giveUpAfter, id.fired < newest[id.Key]: // it would close the later alert
 				delete(x.receipts, id)
 			case x.due(r, now):
 				s.queue(x, *r.End)

@@ -130,7 +130,7 @@ func TestReceiverThatIsMendedAtItsServer(t *testing.T) {
 		w.fails("p")
 		time.Sleep(150 * time.Minute)
 		if n := len(w.e.Deliveries()); n != 3 {
-			t.Errorf("%d attempts", n)
+			t.Errorf("got %d attempts, want 3", n)
 		}
 		line.mu.Lock()
 		line.refuses = false

@@ -88,7 +88,7 @@ const (
 	maxWaiting    = 1000             // messages for one receiver; further ones are dropped and logged
 	maxDeliveries = 200              // remembered deliveries
 	sendTime      = 30 * time.Second // timeout of an attempt
-	giveUp        = 6 * time.Hour    // age at which a message is dropped
+	giveUpAfter   = 6 * time.Hour    // age at which a message is dropped
 	shutdownTime  = 5 * time.Second  // for delivering pending messages when the program ends
 	repeatEvery   = time.Minute      // interval for calling Repeater.Repeat
 )
@@ -150,7 +150,7 @@ func (s *senders) set(routes map[string]Route) {
 		x.route = r
 		x.stamp = stampOf(r.Way)
 		x.resume = time.Time{}
-		x.reconsider(time.Now())
+		x.scheduleResends(time.Now())
 		for _, g := range x.groups {
 			if g.failed > 0 {
 				g.due = time.Time{}
@@ -386,7 +386,7 @@ func (s *senders) deliver(ctx context.Context, x *sender, key string, limit time
 	defer s.mu.Unlock()
 	_, never := errors.AsType[permanent](err)
 	now := time.Now()
-	old := func(m Message) bool { return now.Sub(m.At) >= giveUp }
+	old := func(m Message) bool { return now.Sub(m.At) >= giveUpAfter }
 	s.noteAttempt(x, stamp, news, err, func(m Message) bool { return never || x.gone || old(m) })
 	g.failed++
 	d := Delivery{Way: x.name, Group: key, At: now, Messages: len(all), Attempts: g.failed}
@@ -429,7 +429,7 @@ func (s *senders) deliver(ctx context.Context, x *sender, key string, limit time
 func (s *senders) noteAttempt(x *sender, stamp string, news []Message, err error, over func(Message) bool) {
 	p, _ := errors.AsType[partly](err)
 	now := time.Now()
-	again := now.Add(offerAgain)
+	again := now.Add(resendAfter)
 	// The settings changed during the attempt, which may have fixed the problem.
 	if stamp != x.stamp {
 		again = now

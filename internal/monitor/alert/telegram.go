@@ -120,7 +120,7 @@ func explainTelegram(err error) error {
 		return fmt.Errorf("%w: check the chat, and start the bot or add it to the group", err)
 	}
 	if wait := time.Duration(adviceOf(err).Seconds) * time.Second; wait > 0 {
-		return retry.After(err, min(wait, giveUp))
+		return retry.After(err, min(wait, giveUpAfter))
 	}
 	return err
 }

@@ -26,7 +26,8 @@ func (d *device) absence(name string, now time.Time) string {
 	return fmt.Sprintf("%s for %v", name, away)
 }
 
-// absenceSentence is absence for the only device of a probe. state is "offline" or "silent".
+// absenceSentence returns a full sentence that says how long a device has been absent. It is used when a probe has only
+// one device. state is "offline" or "silent".
 func (d *device) absenceSentence(name, state string, now time.Time) string {
 	away := d.absentFor(now)
 	length := roundedDown(away)

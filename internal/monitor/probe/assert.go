@@ -60,7 +60,8 @@ func newAssertion(source string) (*assertion, error) {
 	return &assertion{Condition: c}, nil
 }
 
-// check evaluates the condition. The error contains the actual values.
+// check evaluates the condition, and returns an error if it does not hold. The error quotes the actual values unless
+// the assertion is discreet. The function there reports whether a variable was measured in this run.
 func (a *assertion) check(f *Facts, there func(name string) bool) error {
 	for _, n := range a.Names() {
 		if !there(n) {

@@ -28,7 +28,7 @@ func BenchmarkRoundtrip(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		if r := p.Run(b.Context(), Occasion{}); r.Class != OK {
-			b.Fatalf("%+v", r)
+			b.Fatalf("got %+v, want a successful run", r)
 		}
 	}
 }
@@ -124,7 +124,7 @@ func BenchmarkAccuracy(b *testing.B) {
 					r := p.Run(b.Context(), Occasion{})
 					took, ok := r.Took(phase)
 					if !ok {
-						b.Fatalf("%+v", r)
+						b.Fatalf("got %+v, want a duration for the phase %v", r, phase)
 					}
 					own[i] = append(own[i], took-l.took)
 				}

@@ -36,8 +36,8 @@ type Options struct {
 	Getenv func(name string) string
 	// Folder is the base for relative file names. The default is the working directory.
 	Folder string
-	// Location is the name of this location, for Check.Keys. Elsewhere means that the probe does not run here, so that
-	// its keys are not needed.
+	// Location is the name of the monitor's location, which selects the key file if Check.Keys is a folder. Elsewhere
+	// is true if the probe does not run at this location, so its keys need not be loaded.
 	Location  string
 	Elsewhere bool
 	// Target, if set, replaces the target of the Check.
@@ -46,12 +46,12 @@ type Options struct {
 	// password.
 	Net      *dial.Options
 	Password []byte
-	// Discreet keeps what a server sends out of the result, except for MQTT packets without their payload. Use it if
-	// others choose the server.
+	// Discreet keeps data from the server out of the result, except for MQTT packets without their payload. Set it if
+	// the target comes from an untrusted source.
 	Discreet bool
-	// OneDevice, if set, names the device to which all topics belong, for the kinds silence and online.
+	// OneDevice, if set, makes a silence or online probe attribute every matching topic to the device of this name.
 	OneDevice string
-	// Sight, if set, makes the probe a watch of that device.
+	// Sight, if set, makes the probe ask this function for the state of OneDevice instead of connecting to a server.
 	Sight Sight
 }
 
@@ -59,28 +59,28 @@ type Options struct {
 type Probe struct {
 	Check // with defaults
 
-	kind       kind
-	target     dial.Target
-	shown      string // target without secrets
-	net        dial.Options
-	version    packet.Version // version for the first attempt
-	either     bool           // fall back to 3.1.1 if necessary
-	older      atomic.Bool    // the server does not support 5.0
-	qos        packet.QoS
-	username   string
-	password   []byte
-	fixed      []byte // payload from a file
-	text       string // payload with placeholders
-	assertions []*assertion
-	offline    *expression.Condition // for the kind online; nil for the default
-	discreet   bool                  // see Options
-	oneDevice  string                // see Options
-	sight      Sight                 // see Options
-	ownTopic   bool                  // the topic is unique to the run
-	asks       bool                  // the kind online publishes its message to ask the devices for their state
-	stamp      string
-	device     *encryption.Device // nil: payloads are not encrypted
-	keysAt     atomic.Int64       // when the device asked for new keys, Unix time in ns
+	kind        kind
+	target      dial.Target
+	shown       string // target without secrets
+	net         dial.Options
+	version     packet.Version // version for the first attempt
+	mayFallBack bool           // fall back to 3.1.1 if necessary
+	fellBack    atomic.Bool    // the server does not support 5.0
+	qos         packet.QoS
+	username    string
+	password    []byte
+	fixed       []byte // payload from a file
+	text        string // payload with placeholders
+	assertions  []*assertion
+	offline     *expression.Condition // for the kind online; nil for the default
+	discreet    bool                  // see Options
+	oneDevice   string                // see Options
+	sight       Sight                 // see Options
+	ownTopic    bool                  // the topic is unique to the run
+	asks        bool                  // the kind online publishes its message to ask the devices for their state
+	stamp       string
+	device      *encryption.Device // nil: payloads are not encrypted
+	keysAt      atomic.Int64       // when the device asked for new keys, Unix time in ns
 
 	listener deviceListener // for the kinds silence and online
 }
@@ -241,7 +241,7 @@ func (b *builder) target() {
 	}
 }
 
-// stamp records size and modification time of the files.
+// stamp records the size and modification time of each file that the Check refers to; see Probe.Stamp.
 func (b *builder) stamp() {
 	p := b.p
 	files := []string{p.MessageFile, p.UsernameFile, p.PasswordFile, p.KeyPasswordFile, p.Cert, p.Key, p.PKCS12}
@@ -332,9 +332,10 @@ func (b *builder) payload() {
 			b.fault("message_file", "", "%v", err)
 		}
 	}
-	own := strings.Contains(p.Publish+p.text, "{nonce}") || (given == 0 && (p.Size == 0 || p.Size >= 12))
-	p.either = p.Version == "" && (own || !slices.Contains(p.kind.phases, Delivery))
-	if p.version < packet.V5 && !own && slices.Contains(p.kind.phases, Delivery) {
+	defaultPayloadHasNonce := given == 0 && (p.Size == 0 || p.Size >= 12)
+	hasNonce := strings.Contains(p.Publish+p.text, "{nonce}") || defaultPayloadHasNonce
+	p.mayFallBack = p.Version == "" && (hasNonce || !slices.Contains(p.kind.phases, Delivery))
+	if p.version < packet.V5 && !hasNonce && slices.Contains(p.kind.phases, Delivery) {
 		b.fault("message", "add {nonce} to the message or its topic, or use MQTT 5.0, which transfers it in a user property",
 			"runs could not distinguish their messages")
 	}
@@ -356,13 +357,14 @@ func (b *builder) credentials() {
 			p.password = []byte(t.Password)
 		}
 	}
-	p.either = p.either && (p.password == nil || p.username != "")
+	p.mayFallBack = p.mayFallBack && (p.password == nil || p.username != "")
 	if p.password != nil && p.username == "" && p.version < packet.V5 {
 		b.fault("username", "", "a password without a user name is not allowed in MQTT %v", p.version) // [MQTT3-3.1.2-22]
 	}
 }
 
-// secret returns a value from one of three sources.
+// secret returns a setting that may be given as a literal value, a file name or an environment variable. At most one of
+// the three may be set. field names the setting in errors.
 func (b *builder) secret(field, value, file, env string) string {
 	if (value != "" && file+env != "") || (file != "" && env != "") {
 		b.fault(field+"_file", "", "%s is set more than once", field)

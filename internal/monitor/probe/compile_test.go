@@ -76,7 +76,7 @@ func TestSecrets(t *testing.T) {
 			t.Fatal(err)
 		}
 		if p.username != "anna" || string(p.password) != "secret" || p.shown != "mqtt://h:1883" {
-			t.Errorf("got %q, %q, %s", p.username, p.password, p.shown)
+			t.Errorf("got user %q, password %q and target %s, want anna, secret and mqtt://h:1883", p.username, p.password, p.shown)
 		}
 	}
 }
@@ -110,7 +110,7 @@ func TestListOfOne(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(p.Assert) != 1 || p.Assert[0] != "connect < 1s" {
-		t.Errorf("%q", p.Assert)
+		t.Errorf(`got the assertions %q, want only "connect < 1s"`, p.Assert)
 	}
 }
 

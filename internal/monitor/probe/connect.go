@@ -6,7 +6,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// connect implements the kind connect.
+// connect runs a probe of the kind "connect": it connects and disconnects.
 func connect(ctx context.Context, r *Run) error {
 	c, err := r.connect(ctx, packet.Connect{CleanStart: true})
 	if err != nil {

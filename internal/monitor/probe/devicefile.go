@@ -10,8 +10,9 @@ import (
 	"time"
 )
 
-// deviceHead begins a section of a file with devices. A deviceLine follows for each device, and one with End at the
-// end. The first section has all devices. Further sections have the devices whose standing has changed since.
+// deviceHead is the first line of a section in a device file. It is followed by one deviceLine for each device, and a
+// final deviceLine with End set. The first section lists all devices. Each later section lists the devices whose
+// durableState has changed since the previous section.
 type deviceHead struct {
 	Version  int           `json:"version"`
 	Probe    string        `json:"probe"`
@@ -40,11 +41,11 @@ func (p *Probe) KnowsDevices() bool {
 	return t.filter != ""
 }
 
-// standing is the part of a device's state that a crash must not lose.
-type standing struct{ known, unheard, reported, gone bool }
+// durableState is the part of a device's state that a crash must not lose.
+type durableState struct{ known, unheard, reported, gone bool }
 
-func (d *device) standing() standing {
-	return standing{known: true, unheard: d.Unheard, reported: d.Reported, gone: d.Gone}
+func (d *device) durableState() durableState {
+	return durableState{known: true, unheard: d.Unheard, reported: d.Reported, gone: d.Gone}
 }
 
 // DevicesChanged reports whether a device has appeared, failed, returned or been forgotten since the last write.
@@ -53,7 +54,7 @@ func (p *Probe) DevicesChanged() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, d := range t.all {
-		if d.stored != d.standing() {
+		if d.stored != d.durableState() {
 			return true
 		}
 	}
@@ -65,9 +66,10 @@ func (p *Probe) WriteDevices(to io.Writer) error {
 	return p.writeSection(to, func(*device) bool { return true })
 }
 
-// AppendDevices adds the changes that DevicesChanged reports to a file that WriteDevices has begun.
+// AppendDevices writes only the devices that have changed since the last write. Its output must be appended to a file
+// written by WriteDevices.
 func (p *Probe) AppendDevices(to io.Writer) error {
-	return p.writeSection(to, func(d *device) bool { return d.stored != d.standing() })
+	return p.writeSection(to, func(d *device) bool { return d.stored != d.durableState() })
 }
 
 func (p *Probe) writeSection(to io.Writer, wanted func(*device) bool) error {
@@ -93,7 +95,7 @@ func (p *Probe) writeSection(to io.Writer, wanted func(*device) bool) error {
 		t.mu.Lock()
 		for _, name := range some {
 			if d := t.all[name]; d != nil {
-				d.stored = d.standing()
+				d.stored = d.durableState()
 				lines = append(lines, deviceLine{Name: name, device: *d, Gaps: d.knownGaps(nil)})
 			}
 		}
@@ -135,10 +137,10 @@ func (p *Probe) ReadDevices(from io.Reader) error {
 	return nil
 }
 
-// readSection adds the devices of a section. Each device keeps the length of silence with which it was written, because
-// the file lacks its later messages. mu is held.
+// readSection adds the devices in one section of a device file. Each device resumes with the duration of silence that
+// it had when it was written, because the file does not record the device's later messages. mu is held.
 func (t *deviceTable) readSection(d *json.Decoder, head deviceHead) error {
-	t.move(head.Filter)
+	t.setFilter(head.Filter)
 	if len(t.all) == 0 {
 		t.all = map[string]*device{}
 		t.listened = max(head.Listened, 0)
@@ -155,13 +157,13 @@ func (t *deviceTable) readSection(d *json.Decoder, head deviceHead) error {
 		if err != nil {
 			return fmt.Errorf("read the devices, after %d: %w", len(t.all), err)
 		}
-		if l.Name == "" || (t.all[l.Name] == nil && !t.room()) {
+		if l.Name == "" || (t.all[l.Name] == nil && !t.makeRoom()) {
 			continue
 		}
 		l.Heard = max(l.Heard, 0)
 		l.Away = max(l.Away, 0)
 		l.Listened = t.listened - max(head.Listened-l.Listened, 0)
-		l.stored = l.standing()
+		l.stored = l.durableState()
 		for _, gap := range l.Gaps {
 			l.addGap(gap)
 		}
@@ -172,7 +174,7 @@ func (t *deviceTable) readSection(d *json.Decoder, head deviceHead) error {
 	}
 }
 
-// TakeDevices copies the devices of the probe that previously had the same name.
+// TakeDevices copies the known devices from before, the probe that p replaces. It does nothing if the kinds differ.
 func (p *Probe) TakeDevices(before *Probe) {
 	if p.Kind != before.Kind {
 		return
@@ -183,7 +185,8 @@ func (p *Probe) TakeDevices(before *Probe) {
 	defer old.mu.Unlock()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.filter, t.listened = old.filter, old.time(time.Now())
+	t.filter = old.filter
+	t.listened = old.time(time.Now())
 	t.all = make(map[string]*device, len(old.all))
 	t.gone = slices.Clone(old.gone)
 	for name, d := range old.all {

@@ -18,13 +18,13 @@ type DeviceState struct {
 	Heard time.Time
 	// Since is when the device went offline, or when this was noticed. It is zero for a device that is online.
 	Since time.Time
-	// Longer reports that it was offline before, for an unknown time.
+	// Longer is true if the device was already offline for an unknown time before Since.
 	Longer bool
-	// Usual is the median interval between its last messages, or 0 if unknown.
+	// Usual is the median interval between the device's recent messages, or 0 if unknown.
 	Usual time.Duration
 	// Limit is how long the device may be silent or offline.
 	Limit time.Duration
-	// Topic is where it sends its messages. It is empty for a device that only an agent knows.
+	// Topic is the topic on which the device publishes. It is empty for a device that only an agent knows.
 	Topic string
 }
 
@@ -40,8 +40,8 @@ const (
 // Missing reports whether the device is silent or offline.
 func (d *DeviceState) Missing() bool { return d.State == DeviceSilent || d.State == DeviceOffline }
 
-// Share returns how long the device has been silent or offline at now, divided by how long it may be. It is above 1
-// only for a missing device, and infinite if it was never heard.
+// Share returns the time that the device has been silent or offline, as a fraction of its Limit. The result exceeds 1
+// only for a missing device, and is infinite for a missing device that has never sent a message.
 func (d *DeviceState) Share(now time.Time) float64 {
 	since := d.Heard
 	switch d.State {
@@ -60,7 +60,8 @@ func (d *DeviceState) Share(now time.Time) float64 {
 	return min(share, 1)
 }
 
-// ListDevices returns up to limit devices after the given name for which wanted returns true, sorted by name.
+// ListDevices returns up to limit devices for which wanted returns true, sorted by name. The list starts after the name
+// given in behind.
 func (p *Probe) ListDevices(behind string, limit int, wanted func(*DeviceState) bool) []DeviceState {
 	t := &p.listener.table
 	now := time.Now()
@@ -93,11 +94,13 @@ func (p *Probe) ListDevices(behind string, limit int, wanted func(*DeviceState) 
 	}
 	slices.SortFunc(first, order)
 	first = first[:min(len(first), limit)]
-	if p.sight != nil { // it knows no messages
+	// A watch receives no messages, so it knows neither intervals nor topics.
+	if p.sight != nil {
 		return first
 	}
 	for i := range first {
-		first[i].Usual, first[i].Topic = t.all[first[i].Device].usual(), topicOf(t.filter, first[i].Device)
+		first[i].Usual = t.all[first[i].Device].usual()
+		first[i].Topic = topicOf(t.filter, first[i].Device)
 	}
 	return first
 }
@@ -108,7 +111,7 @@ var (
 	ErrListedDevice = errors.New("the probe's configuration requires this device")
 )
 
-// Forget makes a device no longer count, until it sends a message again or says that it is online.
+// Forget makes the probe ignore a device until the device sends a message again or reports that it is online.
 func (p *Probe) Forget(name string) error {
 	t := &p.listener.table
 	t.mu.Lock()

@@ -7,8 +7,8 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// cutSuffix splits the filter of a probe that watches devices into an MQTT filter and the levels after #, which MQTT
-// does not allow. zigbee2mqtt/#/availability gives zigbee2mqtt/# and /availability.
+// cutSuffix splits a device filter into a valid MQTT filter and the levels that follow "#", which MQTT does not allow.
+// For example, it splits "zigbee2mqtt/#/availability" into "zigbee2mqtt/#" and "/availability".
 func cutSuffix(filter string) (mqtt, suffix string) {
 	if i := strings.Index(filter, "#/"); i >= 0 {
 		return filter[:i+1], filter[i+1:]
@@ -30,7 +30,10 @@ func isDevice(filter, heard string) bool {
 	mqtt, suffix := cutSuffix(filter)
 	f, err := topic.ParseFilter(mqtt)
 	heard, ok := strings.CutSuffix(heard, suffix)
-	return err == nil && ok && topic.Match(f.Filter, heard) && (suffix == "" || strings.Count(heard, "/") >= strings.Count(f.Filter, "/"))
+	if err != nil || !ok || !topic.Match(f.Filter, heard) {
+		return false
+	}
+	return suffix == "" || strings.Count(heard, "/") >= strings.Count(f.Filter, "/")
 }
 
 // deviceName returns the name of a device: the levels of its topic that match wildcards in the filter, or the whole

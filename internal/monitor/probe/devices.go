@@ -10,11 +10,11 @@ import (
 	"time"
 )
 
-// deviceTable contains the devices that match the probe's topic filter. It is kept across connections, changes of
-// the configuration and, in a file, restarts.
+// deviceTable holds the devices that match the probe's topic filter. It survives reconnects and configuration changes,
+// and is saved to a file to survive restarts.
 //
-// The silence of devices is measured in listening time. It stops while there is no connection, because messages
-// would be missed, and during maintenance.
+// The silence of a device is measured in listening time, a clock that runs only while the probe could receive the
+// device's messages. The clock stops while there is no connection, and during maintenance.
 type deviceTable struct {
 	mu       sync.Mutex // guards the fields below
 	filter   string     // filter to which the names belong, empty without devices
@@ -22,7 +22,7 @@ type deviceTable struct {
 	gone     []string // names of removed devices, oldest first; some may have returned
 	listened time.Duration
 	since    time.Time // start of the current connection, zero without one
-	tooMany  bool      // a device was ignored for lack of room, and there is still none
+	tooMany  bool      // a device was ignored because the table is full, and it is still full
 
 	maintenance func(from, to time.Time) time.Duration // see SetMaintenance; may be nil
 	deducted    time.Time                              // maintenance up to this time has been deducted from listened
@@ -48,15 +48,15 @@ type device struct {
 	Retained bool          `json:"retained,omitempty"` // had a retained message, so there should be one
 	Unheard  bool          `json:"unheard,omitempty"`  // not even a retained message was received
 
-	named   bool      // listed in the configuration
-	fresh   bool      // sent a message on the current connection
-	seen    bool      // same, including retained messages
-	gaps    [7]uint32 // last intervals between messages in ms, oldest first; 0 if unknown
-	unclear bool      // its state message was not understood
-	stored  standing  // as last written to the file
+	named   bool         // listed in the configuration
+	fresh   bool         // sent a message on the current connection
+	seen    bool         // a live or retained message arrived on the current connection
+	gaps    [7]uint32    // last intervals between messages in ms, oldest first; 0 if unknown
+	unclear bool         // its state message was not understood
+	stored  durableState // as last written to the file
 }
 
-// addGap records an interval between messages in place of the oldest one.
+// addGap records an interval between two messages, and drops the oldest recorded interval.
 func (d *device) addGap(ms uint32) {
 	copy(d.gaps[:], d.gaps[1:])
 	d.gaps[len(d.gaps)-1] = ms
@@ -81,7 +81,7 @@ const (
 	maxDevices = 100_000
 	// maxReturned limits the recovered devices listed in a result.
 	maxReturned = 1000
-	// goneListed is how long after its last message a forgotten device remains listed at least.
+	// goneListed is the minimum time that a forgotten device stays listed after its last message.
 	goneListed = 30 * 24 * time.Hour
 )
 
@@ -126,7 +126,7 @@ func (t *deviceTable) connected(now time.Time) time.Duration {
 func (t *deviceTable) begin(now time.Time, filter string, named []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.move(filter)
+	t.setFilter(filter)
 	t.since = now
 	for name, d := range t.all {
 		d.fresh = false
@@ -154,14 +154,16 @@ func (t *deviceTable) end(now time.Time) {
 	t.since = time.Time{}
 }
 
-// move changes the filter. Devices that still match are kept under their new names. mu is held.
-func (t *deviceTable) move(filter string) {
+// setFilter changes the filter. Devices that still match are kept under their new names. mu is held.
+func (t *deviceTable) setFilter(filter string) {
 	if t.filter == filter {
 		return
 	}
 	before := t.filter
 	old := t.all
-	t.filter, t.all, t.gone = filter, map[string]*device{}, nil
+	t.filter = filter
+	t.all = map[string]*device{}
+	t.gone = nil
 	for was, d := range old {
 		if heard := topicOf(before, was); isDevice(filter, heard) {
 			name := deviceName(filter, heard)
@@ -208,9 +210,10 @@ func (t *deviceTable) remove(name string, d *device) {
 	t.gone = left
 }
 
-// counts reports whether a device counts, after it has been missing for the given time. It applies the probe's
-// ForgetAfter, and deletes forgotten devices that have no retained message. mu is held.
-func (t *deviceTable) counts(name string, d *device, now time.Time, missing, forgetAfter time.Duration) bool {
+// stillMonitored reports whether a device that has been missing for the given time is still monitored. It forgets an
+// unlisted device that has been missing for longer than forgetAfter. It eventually deletes a forgotten device that has
+// no retained message. mu is held.
+func (t *deviceTable) stillMonitored(name string, d *device, now time.Time, missing, forgetAfter time.Duration) bool {
 	switch {
 	case !d.Gone && !d.named && forgetAfter > 0 && missing > forgetAfter:
 		t.remove(name, d)
@@ -220,8 +223,8 @@ func (t *deviceTable) counts(name string, d *device, now time.Time, missing, for
 	return !d.Gone
 }
 
-// room reports whether another device can be added. If necessary it deletes a forgotten one. mu is held.
-func (t *deviceTable) room() bool {
+// makeRoom reports whether another device can be added. If necessary it deletes a forgotten one. mu is held.
+func (t *deviceTable) makeRoom() bool {
 	for len(t.all) >= maxDevices && len(t.gone) > 0 {
 		if d := t.all[t.gone[0]]; d != nil && d.Gone {
 			delete(t.all, t.gone[0])
@@ -236,7 +239,7 @@ func (t *deviceTable) room() bool {
 func (t *deviceTable) hear(name string, at time.Time, retained bool) (d *device, quiet time.Duration) {
 	d = t.all[name]
 	if d == nil {
-		if !t.room() {
+		if !t.makeRoom() {
 			t.tooMany = true
 			return nil, 0
 		}
@@ -257,11 +260,12 @@ func (t *deviceTable) hear(name string, at time.Time, retained bool) (d *device,
 		d.addGap(uint32(min(max(quiet.Milliseconds(), 1), math.MaxUint32)))
 	}
 	d.fresh = true
-	d.Heard, d.Listened = at.UnixMilli(), t.time(at)
+	d.Heard = at.UnixMilli()
+	d.Listened = t.time(at)
 	return d, quiet
 }
 
-// revive makes a forgotten device count again. mu is held.
+// revive resumes monitoring a device if it was forgotten. mu is held.
 func (t *deviceTable) revive(name string, d *device) {
 	if d.Gone {
 		d.Gone = false
@@ -270,8 +274,8 @@ func (t *deviceTable) revive(name string, d *device) {
 	}
 }
 
-// back records the recovery of a reported device. mu is held.
-func (t *deviceTable) back(name string, d *device, after time.Duration) {
+// noteRecovery records the recovery of a reported device. mu is held.
+func (t *deviceTable) noteRecovery(name string, d *device, after time.Duration) {
 	if d.Reported {
 		d.Reported = false
 		t.returned = append(t.returned, Return{name, max(after, 0).Round(time.Second)})
@@ -288,9 +292,10 @@ func (d *device) usual() time.Duration {
 	return time.Duration(known[len(known)/2]) * time.Millisecond
 }
 
-// news adds the number of devices and the changes since the last run to the result. It returns the part about recovered
-// devices for use in an error message, and a failure if there were too many devices. mu is held.
-func (t *deviceTable) news(r *Run, devices int, again string) (back string, err error) {
+// reportChanges adds the number of devices and the changes since the last run to the run's result. again is the label
+// for recovered devices, such as "online again". It returns a text about the recovered devices to append to an error
+// message, and an error if there are too many devices. mu is held.
+func (t *deviceTable) reportChanges(r *Run, devices int, again string) (back string, err error) {
 	if t.tooMany = t.tooMany && devices >= maxDevices; t.tooMany {
 		err = &failure{
 			FailLimit,
@@ -310,10 +315,10 @@ func (t *deviceTable) news(r *Run, devices int, again string) (back string, err 
 	r.Result.Values["devices_gone"] = float64(len(gone))
 	var news []string
 	if len(joined) > 0 {
-		news = append(news, "new: "+some(joined))
+		news = append(news, "new: "+listNames(joined))
 	}
 	if len(gone) > 0 {
-		news = append(news, "gone: "+some(gone))
+		news = append(news, "gone: "+listNames(gone))
 	}
 	if len(returned) > 0 {
 		slices.SortFunc(returned, func(a, b Return) int { return cmp.Compare(a.Device, b.Device) })
@@ -325,8 +330,8 @@ func (t *deviceTable) news(r *Run, devices int, again string) (back string, err 
 	return back, err
 }
 
-// missing returns the sorted names for a result. If they have not changed, it returns the same slice as before,
-// because many results may be in memory. mu is held.
+// missing sorts the names of the missing devices and returns them for Result.Silent. If the names have not changed
+// since the last call, it returns the previous slice, so that the many results in memory share it. mu is held.
 func (t *deviceTable) missing(names []string) []string {
 	slices.Sort(names)
 	if !slices.Equal(names, t.last) {
@@ -338,13 +343,14 @@ func (t *deviceTable) missing(names []string) []string {
 // maxNamed is the maximum number of devices named in a message.
 const maxNamed = 5
 
-// some lists the first few names.
-func some(names []string) string {
+// listNames sorts names and formats the first maxNamed of them for a message.
+func listNames(names []string) string {
 	slices.Sort(names)
 	return List(names, maxNamed, func(name string) string { return name })
 }
 
-// List joins the texts of up to limit items and adds how many more there are.
+// List formats up to limit items with text and joins them with commas. If there are more items, it appends "and N
+// more".
 func List[T any](all []T, limit int, text func(T) string) string {
 	var first []string
 	for _, x := range all[:min(len(all), limit)] {

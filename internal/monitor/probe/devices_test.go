@@ -18,7 +18,7 @@ func heard(p *Probe, at time.Time, names ...string) {
 	p.listener.table.mu.Lock()
 	defer p.listener.table.mu.Unlock()
 	for _, name := range names {
-		p.listener.table.spoke(name, at, false)
+		p.listener.table.noteMessage(name, at, false)
 	}
 }
 
@@ -49,7 +49,7 @@ func TestDevicesSurviveARestart(t *testing.T) {
 	heard(before, begin.Add(50*time.Second), "lamp")
 	heard(before, begin.Add(90*time.Second), "lamp")
 	end := begin.Add(100 * time.Second)
-	if err := before.start(Occasion{}).roll(&before.listener.table, end); err == nil {
+	if err := before.start(Occasion{}).checkSilence(&before.listener.table, end); err == nil {
 		t.Fatal("the heater is not reported")
 	}
 	before.listener.table.end(end)
@@ -58,22 +58,22 @@ func TestDevicesSurviveARestart(t *testing.T) {
 	again := time.Now()
 	p.listener.table.begin(again, c.Subscribe, nil)
 	r := p.start(Occasion{})
-	err := r.roll(&p.listener.table, again.Add(time.Second))
+	err := r.checkSilence(&p.listener.table, again.Add(time.Second))
 	if err == nil || err.Error() != "1 of 2 devices silent for more than 1m0s: heater" || r.Result.Message != "" {
 		t.Errorf("after the restart: %v, %q", err, r.Result.Message)
 	}
 	heard(p, again.Add(2*time.Second), "heater")
 	r = p.start(Occasion{})
-	if err := r.roll(&p.listener.table, again.Add(3*time.Second)); err != nil ||
+	if err := r.checkSilence(&p.listener.table, again.Add(3*time.Second)); err != nil ||
 		!strings.HasPrefix(r.Result.Message, "heard again: heater after 3h0m") {
 		t.Errorf("after the heater spoke: %v, %q", err, r.Result.Message)
 	}
 	// The lamp published every 40 to 50 s. It was silent for 10 s before the restart, and gets that time again.
 	heard(p, again.Add(100*time.Second), "heater")
-	if err := p.start(Occasion{}).roll(&p.listener.table, again.Add(90*time.Second)); err != nil {
+	if err := p.start(Occasion{}).checkSilence(&p.listener.table, again.Add(90*time.Second)); err != nil {
 		t.Errorf("after a minute and a half: %v", err)
 	}
-	if err := p.start(Occasion{}).roll(&p.listener.table, again.Add(101*time.Second)); err == nil ||
+	if err := p.start(Occasion{}).checkSilence(&p.listener.table, again.Add(101*time.Second)); err == nil ||
 		!strings.Contains(err.Error(), ": lamp") {
 		t.Errorf("the lamp is dead, and the run says %v", err)
 	}
@@ -90,7 +90,8 @@ func TestNamedDevice(t *testing.T) {
 	old.listener.table.begin(now.Add(-2*time.Minute), c.Subscribe, c.Devices)
 	p := restart(t, old, c)
 	p.listener.table.begin(now, c.Subscribe, c.Devices)
-	if err := p.start(Occasion{}).roll(&p.listener.table, now); err == nil || !strings.Contains(err.Error(), "1 of 1 devices silent") {
+	err := p.start(Occasion{}).checkSilence(&p.listener.table, now)
+	if err == nil || !strings.Contains(err.Error(), "1 of 1 devices silent") {
 		t.Errorf("after the restart: %v", err)
 	}
 	p = restart(t, old, c)
@@ -189,17 +190,18 @@ func TestManyDevices(t *testing.T) {
 	}
 	heard(p, begin, "one more")
 	for range 2 { // the failure stands, although the device has not tried again
-		if err := p.start(Occasion{}).roll(table, begin); err == nil || !strings.HasPrefix(err.Error(), "more than 100000 devices") {
-			t.Errorf("got %v", err)
+		err := p.start(Occasion{}).checkSilence(table, begin)
+		if err == nil || !strings.HasPrefix(err.Error(), "more than 100000 devices") {
+			t.Errorf("got %v, want a failure for more than 100000 devices", err)
 		}
 	}
 	p.ForgetAfter = 10 * time.Minute
 	heard(p, begin.Add(11*time.Minute), "sensor-000000000000")
-	if r := p.start(Occasion{}); r.roll(table, begin.Add(11*time.Minute)) != nil || r.Result.Values["devices"] != 1 {
-		t.Errorf("got %+v", r.Result)
+	if r := p.start(Occasion{}); r.checkSilence(table, begin.Add(11*time.Minute)) != nil || r.Result.Values["devices"] != 1 {
+		t.Errorf("got %+v, want no failure and 1 device", r.Result)
 	}
 	heard(p, begin.Add(11*time.Minute), "one more")
-	if r := p.start(Occasion{}); r.roll(table, begin.Add(11*time.Minute)) != nil ||
+	if r := p.start(Occasion{}); r.checkSilence(table, begin.Add(11*time.Minute)) != nil ||
 		r.Result.Values["devices"] != 2 || len(table.all) != maxDevices {
 		t.Errorf("got %+v, and %d devices", r.Result, len(table.all))
 	}
@@ -217,7 +219,7 @@ func TestRemovedDeviceIsNamed(t *testing.T) {
 	heard(before, begin, "heater")
 	heard(before, now, "lamp")
 	r := before.start(Occasion{})
-	if err := r.roll(&before.listener.table, now); err != nil || r.Result.Message != "new: heater, lamp; gone: heater" {
+	if err := r.checkSilence(&before.listener.table, now); err != nil || r.Result.Message != "new: heater, lamp; gone: heater" {
 		t.Fatalf("%v, %q", err, r.Result.Message)
 	}
 
@@ -225,7 +227,7 @@ func TestRemovedDeviceIsNamed(t *testing.T) {
 	p := compile(t, c)
 	p.TakeDevices(before)
 	p.listener.table.begin(now, c.Subscribe, c.Devices)
-	if err := p.start(Occasion{}).roll(&p.listener.table, now.Add(2*time.Minute)); err == nil ||
+	if err := p.start(Occasion{}).checkSilence(&p.listener.table, now.Add(2*time.Minute)); err == nil ||
 		!strings.HasSuffix(err.Error(), ": heater, lamp") {
 		t.Errorf("the run says %v", err)
 	}
@@ -242,7 +244,7 @@ func TestDeviceComesAndGoes(t *testing.T) {
 		heard(p, now, "lamp")
 		now = now.Add(time.Minute)
 		r := p.start(Occasion{})
-		_ = r.roll(&p.listener.table, now) // it says that no device is there
+		_ = r.checkSilence(&p.listener.table, now) // it says that no device is there
 		if !strings.HasSuffix(r.Result.Message, "gone: lamp") {
 			t.Fatalf("the run says %q", r.Result.Message)
 		}
@@ -268,7 +270,7 @@ func TestDeadDevice(t *testing.T) {
 				if kind == "online" {
 					p.hearState(&p.listener.table, name, state, now, retained)
 				} else {
-					p.listener.table.spoke(name, now, retained)
+					p.listener.table.noteMessage(name, now, retained)
 				}
 			}
 			expect := func(when string, later time.Duration, devices int, missing ...string) {
@@ -276,7 +278,7 @@ func TestDeadDevice(t *testing.T) {
 				now = now.Add(later)
 				say("lamp", "online", false)
 				r := p.start(Occasion{})
-				roll := map[string]func(*deviceTable, time.Time) error{"silence": r.roll, "online": r.rollStates}[kind]
+				roll := map[string]func(*deviceTable, time.Time) error{"silence": r.checkSilence, "online": r.checkStates}[kind]
 				err := roll(&p.listener.table, now)
 				if (err != nil) != (missing != nil) || !slices.Equal(r.Result.Silent, missing) || r.facts.Devices != devices {
 					t.Errorf("%s, forget_after %v, %s: %v of %d devices, want %v of %d",
@@ -326,9 +328,9 @@ func listening(t *testing.T, kind, file string) (p *Probe, run func() string) {
 	p.listener.table.begin(time.Now(), p.Subscribe, nil)
 	return p, func() string {
 		if kind == "online" {
-			return fmt.Sprint(p.start(Occasion{}).rollStates(&p.listener.table, time.Now()))
+			return fmt.Sprint(p.start(Occasion{}).checkStates(&p.listener.table, time.Now()))
 		}
-		return fmt.Sprint(p.start(Occasion{}).roll(&p.listener.table, time.Now()))
+		return fmt.Sprint(p.start(Occasion{}).checkSilence(&p.listener.table, time.Now()))
 	}
 }
 

@@ -62,10 +62,10 @@ func (b *builder) keys() {
 	}
 }
 
-// keysEvery is how often a probe asks for new keys. Devices begin to use one after a minute.
+// keysEvery is how often a probe fetches new encryption keys. Devices start to use a new key after one minute.
 const keysEvery = 30 * time.Second
 
-// updateKeys takes new keys from the server, if some time has passed since the last update.
+// updateKeys fetches new encryption keys from the server, at most once per keysEvery.
 func (r *Run) updateKeys(ctx context.Context, c *raw.Conn) error {
 	if r.device == nil || time.Since(time.Unix(0, r.keysAt.Load())) < keysEvery {
 		return nil
@@ -110,7 +110,8 @@ func (r *Run) encrypt(m *packet.Message, seal func(*encryption.Device, string, [
 	return &x, nil
 }
 
-// decrypt returns a received message with its clear payload, or the message itself and the reason why it has none.
+// decrypt returns a received message with its payload decrypted. If decryption fails, it returns the original message
+// and the error.
 func (p *Probe) decrypt(m *packet.Publish) (*packet.Publish, error) {
 	if p.device == nil {
 		return m, nil
@@ -129,7 +130,7 @@ func (p *Probe) decrypt(m *packet.Publish) (*packet.Publish, error) {
 	return packet.NewPublish(x, 0)
 }
 
-// undecryptable returns the failure for an error of decrypt.
+// undecryptable converts a decryption error into a failure with a hint.
 func (r *Run) undecryptable(err error) error {
 	f := &failure{class: FailResponse, text: err.Error()}
 	switch {

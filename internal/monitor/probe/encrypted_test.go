@@ -136,18 +136,18 @@ func TestEncrypted(t *testing.T) {
 			r := p.Run(t.Context(), Occasion{Packets: true})
 			if x.want.class == OK {
 				if r.Class != OK {
-					t.Errorf("%s: %v in %v: %s", x.name, r.Class, r.Phase, r.Message)
+					t.Errorf("%s: got %v in %v: %s; want success", x.name, r.Class, r.Phase, r.Message)
 				}
 			} else {
 				x.want.check(t, x.name, r)
 			}
 			for _, p := range r.Packets {
 				if strings.Contains(p.String(), "secret") {
-					t.Errorf("%s: %s", x.name, p)
+					t.Errorf("%s: got the packet %s, want no plaintext in it", x.name, p)
 				}
 			}
 			if len(r.Values) > 0 && r.Values["payload.secret"] != 0 {
-				t.Errorf("%s: %v", x.name, r.Values)
+				t.Errorf("%s: got the values %v, want none from the encrypted payload", x.name, r.Values)
 			}
 		})
 	}
@@ -199,7 +199,7 @@ func TestEncryptedDevice(t *testing.T) {
 			}
 		}
 		if r.Message != x.want || (r.Class == OK) != (x.want == "") || (r.Class != OK && r.Hint == "") {
-			t.Errorf("%s: %v: %s (%s)", x.name, r.Class, r.Message, r.Hint)
+			t.Errorf("%s: got %v: %q (hint %q), want %q, with a hint if the run fails", x.name, r.Class, r.Message, r.Hint, x.want)
 		}
 	}
 }

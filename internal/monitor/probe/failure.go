@@ -32,16 +32,19 @@ func (r *Run) fail(c Class, format string, args ...any) error {
 	return &failure{class: c, text: fmt.Sprintf(format, args...)}
 }
 
-// longMessage is the maximum length of a message in bytes, which may contain text from the server.
+// longMessage is the maximum length of Result.Message in bytes. The message may quote text from the server.
 const longMessage = 500
 
-// failed records the error that ended the run. limited is the context of the run, and ctx that of the caller.
+// failed records the error that ended the run. ctx is the caller's context, and limited is derived from ctx with the
+// run's timeout.
 func (r *Run) failed(err error, limited, ctx context.Context) {
 	if r.discreet {
 		err = dial.WithoutAnswer(err)
 	}
 	s := r.Result
-	s.Phase, s.Message, s.Hint = r.phase, err.Error(), dial.Hint(err)
+	s.Phase = r.phase
+	s.Message = err.Error()
+	s.Hint = dial.Hint(err)
 	s.FailedAfter = time.Since(r.began)
 	var own *failure
 	switch {
@@ -52,7 +55,10 @@ func (r *Run) failed(err error, limited, ctx context.Context) {
 		s.Message = "the run was stopped"
 		s.Hint = ""
 	case limited.Err() != nil:
-		s.Class, s.Message, s.Hint, s.Overran = FailTimeout, r.hung(), r.hintHung(), true
+		s.Class = FailTimeout
+		s.Message = r.hung()
+		s.Hint = r.hintHung()
+		s.Overran = true
 		if r.phase == DNS { // as after the timeout of this phase
 			s.Class = FailDNS
 		}
@@ -100,7 +106,7 @@ func (r *Run) classify(err error) Class {
 	return r.classifyDial(err)
 }
 
-// classifyDial classifies errors below MQTT.
+// classifyDial classifies errors in the layers below MQTT: DNS, TCP, TLS and WebSocket.
 func (r *Run) classifyDial(err error) Class {
 	e, ok := errors.AsType[*dial.Error](err)
 	if !ok {

@@ -542,7 +542,7 @@ func TestTidy(t *testing.T) {
 		c.ClientID = "probe"
 		c.Publish = "probe/here"
 		if r := once(t, c); r.Class == OK || !slices.ContainsFunc(r.Packets, func(p Packet) bool { return p.Sent }) {
-			t.Errorf("%s: got %+v", c.Kind, r)
+			t.Errorf("%s: got %+v, want a failure that lists the sent packets", c.Kind, r)
 		}
 	}
 	target, err := dial.Parse(address)

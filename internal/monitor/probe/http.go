@@ -13,10 +13,11 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/dial/raw"
 )
 
-// runHTTP implements the kind http: it posts the message to an HTTP endpoint, for comparison, and the response is the
-// received message. Without a message it sends a GET request. It does not follow redirects.
+// runHTTP runs a probe of the kind "http", which gives a baseline to compare MQTT with. It posts the probe's message to
+// an HTTP endpoint, and treats the response as the received message. Without a message it sends a GET request. It does
+// not follow redirects.
 func runHTTP(ctx context.Context, r *Run) error {
-	q, err := r.ask(ctx)
+	q, err := r.newRequest(ctx)
 	if err != nil {
 		return fmt.Errorf("create the request: %w", err)
 	}
@@ -29,7 +30,7 @@ func runHTTP(ctx context.Context, r *Run) error {
 	begin := time.Now()
 	_ = c.SetDeadline(begin.Add(r.limit(Response))) // cannot fail for a new connection
 	defer context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) })()
-	a, body, err := converse(c, q)
+	a, body, err := exchangeHTTP(c, q)
 	if e, ok := err.(net.Error); ok && e.Timeout() {
 		return &raw.FaultError{Text: fmt.Sprintf("the answer did not arrive within %v", r.limit(Response)), Late: true}
 	}
@@ -50,8 +51,8 @@ func runHTTP(ctx context.Context, r *Run) error {
 	return nil
 }
 
-// ask creates the request.
-func (r *Run) ask(ctx context.Context) (*http.Request, error) {
+// newRequest creates the request.
+func (r *Run) newRequest(ctx context.Context) (*http.Request, error) {
 	method := http.MethodGet
 	payload := []byte(nil)
 	if r.text != "" || r.fixed != nil || r.Size > 0 {
@@ -73,8 +74,8 @@ func (r *Run) ask(ctx context.Context) (*http.Request, error) {
 	return q, nil
 }
 
-// converse sends the request and reads the complete response.
-func converse(c net.Conn, q *http.Request) (*http.Response, []byte, error) {
+// exchangeHTTP sends the request and reads the complete response.
+func exchangeHTTP(c net.Conn, q *http.Request) (*http.Response, []byte, error) {
 	if err := q.Write(c); err != nil {
 		return nil, nil, err
 	}

@@ -12,7 +12,7 @@ type kind struct {
 	run    func(context.Context, *Run) error
 	phases []Phase  // in addition to connecting, DISCONNECT and the total
 	names  []string // additional variables for assertions
-	// needsSettings means that a check of this kind is invalid without settings for it.
+	// needsSettings is true if a Check of this kind needs settings that are specific to the kind.
 	needsSettings bool
 }
 
@@ -117,7 +117,7 @@ func Kinds() []string { return slices.Sorted(maps.Keys(kinds())) }
 // About returns a short description of a kind.
 func About(kind string) string { return kinds()[kind].about }
 
-// NeedsSettings reports whether a Check of this kind is invalid without settings for it.
+// NeedsSettings reports whether a Check of this kind needs settings that are specific to the kind.
 func NeedsSettings(kind string) bool { return kinds()[kind].needsSettings }
 
 // has reports whether runs of this kind provide a variable for assertions.

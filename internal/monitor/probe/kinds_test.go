@@ -69,7 +69,7 @@ func TestKinds(t *testing.T) {
 			c.Target = address
 			c.Version = version
 			if r := once(t, c); r.Class != OK || r.Message != "" {
-				t.Errorf("%s, %s: %v in %v: %s", version, c.Kind, r.Class, r.Phase, r.Message)
+				t.Errorf("%s, %s: got %v in %v: %q, want success without a message", version, c.Kind, r.Class, r.Phase, r.Message)
 			}
 		}
 	}
@@ -94,7 +94,7 @@ func TestSubscribe(t *testing.T) {
 		select {
 		case r := <-done:
 			if r.Class != OK || r.SubscribeBytes != 2 || r.Values["payload"] != 21 {
-				t.Errorf("got %+v", r)
+				t.Errorf("got %+v, want success with the 2-byte payload 21", r)
 			}
 			return
 		default:
@@ -120,14 +120,14 @@ func TestTLS(t *testing.T) {
 		Kind: "tls", Target: "mqtts://" + place, CA: []string{ca.File}, Assert: []string{"tls_version >= 1.2", "certificate_days >= 0"},
 	})
 	if r.Class != OK || !r.CertificateEnd.Equal(sub.Cert.NotAfter) || r.CertificateAuthority != "attic" || r.Values["obsolete_tls"] != 1 {
-		t.Errorf("got %+v", r)
+		t.Errorf("got %+v, want success, obsolete_tls 1, and the authority attic expiring at %v", r, sub.Cert.NotAfter)
 	}
 	r = once(t, Check{
 		Kind: "http", Target: "https://" + place + "/echo", CA: []string{ca.File}, Message: `{"t": 21}`,
 		Assert: []string{"payload.t == 21", "status == 200", `user["Content-Length"] == "9"`},
 	})
 	if r.Class != OK || r.PublishBytes != 9 || r.SubscribeBytes != 9 || r.Values["wire_sent"] < 100 {
-		t.Errorf("got %+v", r)
+		t.Errorf("got %+v, want success with 9 payload bytes each way and at least 100 bytes sent", r)
 	}
 	phases := []Phase{}
 	for _, s := range r.Spans {

@@ -19,7 +19,7 @@ type line struct {
 	sent, received atomic.Int64
 }
 
-// counted is a connection that counts bytes below TLS.
+// counted is a connection that counts the bytes on the wire, including TLS overhead.
 type counted struct {
 	net.Conn
 	l   *line
@@ -95,7 +95,8 @@ func (r *Run) after(p dial.Phase) (next Phase, more bool) {
 	return 0, false
 }
 
-// resolve looks up the addresses of the server, once in each run. The first connection tries them as a client does.
+// resolve looks up the server's addresses, once per run. The run's first connection tries all the addresses, as an
+// ordinary client would.
 func (r *Run) resolve(ctx context.Context) error {
 	t := r.client.Server
 	o := r.net

@@ -13,15 +13,15 @@ import (
 )
 
 const (
-	// settled is the pause after which all retained messages count as received.
-	settled = 500 * time.Millisecond
+	// retainedQuiet is how long no message must arrive before the probe assumes that it has all retained messages.
+	retainedQuiet = 500 * time.Millisecond
 	// backWithin is how long devices may take to reconnect after the monitor has connected, because a restarted
 	// broker may have lost retained messages.
 	backWithin = 5 * time.Minute
 )
 
-// online implements the kind online: it checks that the retained state message of each device, usually also its
-// will, says that it is online. The connection is kept between runs, as for the kind silence.
+// online runs a probe of the kind "online". It checks that each device's retained state message, which is usually also
+// set by the device's will, says that the device is online. The connection stays open between runs.
 func online(ctx context.Context, r *Run) error {
 	p := r.Probe // kept beyond the run
 	fresh, err := r.keepListening(ctx, func(t *deviceTable, name string, at time.Time, m *packet.Publish) {
@@ -35,10 +35,10 @@ func online(ctx context.Context, r *Run) error {
 			return err
 		}
 	}
-	if err := r.refusedSince(); err != nil {
+	if err := r.takeDecryptError(); err != nil {
 		return err
 	}
-	return r.rollStates(&p.listener.table, time.Now())
+	return r.checkStates(&p.listener.table, time.Now())
 }
 
 // askForStates publishes the probe's message, to which devices answer with their state. It uses QoS 0, so that it
@@ -67,7 +67,7 @@ func (r *Run) retainedStates(ctx context.Context) error {
 	for {
 		select {
 		case <-r.Probe.listener.came:
-			quiet = time.After(settled)
+			quiet = time.After(retainedQuiet)
 		case <-quiet:
 			return nil
 		case <-end:
@@ -110,7 +110,7 @@ func (p *Probe) hearState(t *deviceTable, name, says string, at time.Time, retai
 		}
 	case !offline:
 		if d.Away != 0 {
-			t.back(name, d, time.Duration(at.UnixMilli()-d.Away)*time.Millisecond)
+			t.noteRecovery(name, d, time.Duration(at.UnixMilli()-d.Away)*time.Millisecond)
 		}
 		d.Away = 0
 	case d.Away == 0:
@@ -152,20 +152,22 @@ func (p *Probe) saysOffline(text string) (bool, error) {
 	return false, fmt.Errorf("%.40q", text)
 }
 
-// rollStates evaluates the state of all devices.
-func (r *Run) rollStates(t *deviceTable, now time.Time) error {
+// checkStates evaluates the state of all devices.
+func (r *Run) checkStates(t *deviceTable, now time.Time) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	connected := t.connected(now)
 	there := 0
 	var offline, unclear []string
 	for name, d := range t.all {
-		if !d.seen && d.Away == 0 && (d.Unheard || ((d.Retained || r.asks) && connected > max(backWithin, r.Silent))) {
+		stateExpected := d.Retained || r.asks
+		stateOverdue := stateExpected && connected > max(backWithin, r.Silent)
+		if !d.seen && d.Away == 0 && (d.Unheard || stateOverdue) {
 			d.Away = now.Add(-connected).UnixMilli()
 			d.Longer = true
 		}
 		away := r.timeAway(t, d, now)
-		if !t.counts(name, d, now, away, r.ForgetAfter) {
+		if !t.stillMonitored(name, d, now, away, r.ForgetAfter) {
 			continue
 		}
 		there++
@@ -177,7 +179,7 @@ func (r *Run) rollStates(t *deviceTable, now time.Time) error {
 		}
 	}
 	r.Result.Values["devices_offline"] = float64(len(offline))
-	back, err := t.news(r, there, "online again")
+	back, err := t.reportChanges(r, there, "online again")
 	r.Result.Silent = t.missing(offline)
 	switch {
 	case err != nil:
@@ -196,15 +198,15 @@ func (r *Run) rollStates(t *deviceTable, now time.Time) error {
 	case len(unclear) > 0:
 		return &failure{
 			FailResponse,
-			fmt.Sprintf("unknown device state, such as %s: %s", t.unclear, some(unclear)),
+			fmt.Sprintf("unknown device state, such as %s: %s", t.unclear, listNames(unclear)),
 			"define what means offline, for example `offline: text == \"away\"`",
 		}
 	}
 	return nil
 }
 
-// timeAway returns how long a device has been offline. It deducts maintenance as long as that can decide whether the
-// device is reported or forgotten, because adding up the windows of months is slow. The table is locked.
+// timeAway returns how long a device has been offline. Adding up months of maintenance windows is slow, so maintenance
+// is deducted only while it can affect whether the device is reported or forgotten. The table is locked.
 func (p *Probe) timeAway(t *deviceTable, d *device, now time.Time) time.Duration {
 	if d.Away == 0 || d.Gone {
 		return 0

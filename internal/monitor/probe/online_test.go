@@ -100,7 +100,7 @@ func TestRollStates(t *testing.T) {
 		}
 		table.mu.Unlock()
 		r := p.start(Occasion{})
-		err := r.rollStates(table, now)
+		err := r.checkStates(table, now)
 		if got := r.Result; (err == nil) != (s.failure == "") || (err != nil && err.Error() != s.failure) || got.Message != s.message {
 			t.Errorf("after %v: %v, %q; want %q, %q", s.after, err, got.Message, s.failure, s.message)
 		}
@@ -137,7 +137,7 @@ func TestOnline(t *testing.T) {
 	}
 	if r.Class != FailAssertion || !strings.HasPrefix(r.Message, "heater has been offline for ") ||
 		!slices.Equal(r.Silent, []string{"heater"}) {
-		t.Errorf("offline: %+v", r)
+		t.Errorf("got %+v, want an assertion failure that reports heater as offline", r)
 	}
 	if r := once(t, c); r.Class != FailAssertion || !strings.HasPrefix(r.Message, "heater has been offline") {
 		t.Errorf("offline, for a probe that begins now: %+v", r)
@@ -170,7 +170,7 @@ func TestRetainedMessage(t *testing.T) {
 			t.Fatal(err)
 		}
 		if r := once(t, c); r.Class != want {
-			t.Errorf("%s: %+v", payload, r)
+			t.Errorf("%s: got %+v, want the class %v", payload, r, want)
 		}
 	}
 }
@@ -223,12 +223,12 @@ func TestAskedDevices(t *testing.T) {
 		r = p.Run(t.Context(), Occasion{})
 	}
 	if r.Class != OK {
-		t.Fatalf("got %+v", r)
+		t.Fatalf("got %+v, want a successful run", r)
 	}
 	p = restart(t, p, c)
 	now := time.Now()
 	p.listener.table.begin(now, c.Subscribe, nil)
-	if err := p.start(Occasion{}).rollStates(&p.listener.table, now.Add(2*backWithin)); err == nil ||
+	if err := p.start(Occasion{}).checkStates(&p.listener.table, now.Add(2*backWithin)); err == nil ||
 		!strings.HasPrefix(err.Error(), "plug has been offline") {
 		t.Errorf("without an answer: %v", err)
 	}

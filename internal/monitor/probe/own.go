@@ -6,8 +6,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 )
 
-// Own returns a probe that connects nowhere. It asks check about a part of this program, and fails with the error and
-// its hint. Of c it uses the name, the kind, the target and the timeout.
+// Own returns a probe that checks a component of this process instead of connecting to a server. Each run calls check,
+// and fails with the returned error and its hint. Only the Name, Kind, Target and Timeout of c are used.
 func Own(c Check, check func(context.Context) error) *Probe {
 	return &Probe{Check: c, shown: c.Target, kind: kind{run: func(ctx context.Context, r *Run) error {
 		r.Result.Version = ""

@@ -7,16 +7,16 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/dial/raw"
 )
 
-// Progress shows a run before it ends. The zero value is ready. Pass it in an Occasion, and call Result from any
-// goroutine.
+// Progress lets a caller observe a run that is in progress. The zero value is ready to use. Pass it in an Occasion, and
+// call Result from any goroutine.
 type Progress struct {
 	mu     sync.Mutex
 	result Result
 	trace  *raw.Trace // nil: the run has not begun
 }
 
-// Result returns what is known of the run: the completed phases, the packets, and in Phase the current phase. It
-// returns false if the run has not begun.
+// Result returns the partial result of the run, with the completed phases and the packets so far. Its Phase field is
+// the current phase. The bool is false if the run has not begun.
 func (p *Progress) Result() (Result, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -28,8 +28,8 @@ func (p *Progress) Result() (Result, bool) {
 	return r, true
 }
 
-// update records the state of the run. Only the run's own goroutine calls it. A run that the server refuses
-// because of its version is followed by another one.
+// update records the current state of the run. Only the run's own goroutine calls it. If the server refuses the MQTT
+// version, the second attempt overwrites the state of the first.
 func (p *Progress) update(r *Run) {
 	if p == nil {
 		return

@@ -6,7 +6,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// publish implements the kind publish.
+// publish runs a probe of the kind "publish": it publishes a message and waits for the acknowledgement.
 func publish(ctx context.Context, r *Run) error {
 	c, err := r.connect(ctx, packet.Connect{CleanStart: true})
 	if err != nil {

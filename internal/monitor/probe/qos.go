@@ -10,11 +10,12 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// sessionExpiry is the lifetime in seconds of sessions and retained messages that cannot be removed.
+// sessionExpiry is the lifetime in seconds of a run's sessions and retained messages, in case the run cannot remove
+// them.
 const sessionExpiry = 300
 
-// runQoS implements the kind qos: it publishes numbered messages as fast as possible and accounts for each one at a
-// subscriber, whose connection can be interrupted halfway.
+// runQoS runs a probe of the kind "qos". It publishes numbered messages as fast as possible and checks their arrival at
+// a subscriber. If Cut is set, it interrupts the subscriber's connection halfway.
 func runQoS(ctx context.Context, r *Run) error {
 	k := packet.Connect{CleanStart: true}
 	if r.Cut {
@@ -69,7 +70,8 @@ func runQoS(ctx context.Context, r *Run) error {
 	return r.disconnect(ctx, sub)
 }
 
-// cut interrupts the subscriber's connection after half of the messages, with one unacknowledged, and reconnects.
+// cut receives half of the messages, leaves the next message unacknowledged, aborts the subscriber's connection, and
+// returns a new connection. over reports whether publishing has failed.
 func (r *Run) cut(ctx context.Context, t *tally, sub *raw.Conn, k packet.Connect, over func() bool) (*raw.Conn, error) {
 	sub.Unreleased = map[uint16]bool{}
 	half := func() bool { return t.received >= len(t.seen)/2 || over() }

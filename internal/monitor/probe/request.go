@@ -8,9 +8,9 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// request implements the kind request: it sends a command to a device and waits for the answer. With MQTT 5.0, the
-// command contains a response topic and correlation data. For devices that ignore them, the first message on the
-// topic in Subscribe counts as the answer.
+// request runs a probe of the kind "request". It sends a command to a device and waits for the answer. With MQTT 5.0,
+// the command carries a response topic and correlation data. If a device ignores these properties, the first message
+// that matches Check.Subscribe counts as the answer.
 func request(ctx context.Context, r *Run) error {
 	filter := r.filter()
 	m := r.message()

@@ -138,8 +138,9 @@ type Result struct {
 	FailedAfter time.Duration `json:"failed_after,omitempty"`
 	Overran     bool          `json:"overran,omitempty"`
 
-	// CertificateEnd is when the first certificate of the server's chain expires, or zero without TLS.
-	// CertificateAuthority is the name of that certificate, unless it is the server's own.
+	// CertificateEnd is the earliest expiry date in the server's certificate chain, or zero without TLS.
+	// CertificateAuthority names the authority whose certificate expires then; it is empty if the server's own
+	// certificate expires first.
 	CertificateEnd       time.Time `json:"certificate_end,omitzero"`
 	CertificateAuthority string    `json:"certificate_authority,omitempty"`
 	// Values contains numbers from the payload and from the probe, for assertions and alerts.

@@ -26,7 +26,7 @@ func TestResultsSurviveJSON(t *testing.T) {
 		t.Fatal(err)
 	}
 	if d := cmp.Diff(want, got); d != "" {
-		t.Errorf("%s\n%s", b, d)
+		t.Errorf("decoding %s (-want +got):\n%s", b, d)
 	}
 	if d, ok := got.Took(Connect); !ok || d != 3*time.Millisecond {
 		t.Errorf("connect took %v, %v", d, ok)

@@ -6,8 +6,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// retained implements the kind retained: it publishes a retained message, replaces it, and checks that a new
-// subscription receives the latest one. The message is removed afterwards.
+// retained runs a probe of the kind "retained". It publishes a retained message, replaces it, and checks that a new
+// subscription receives the replacement. The message is removed afterwards.
 func retained(ctx context.Context, r *Run) error {
 	c, err := r.connect(ctx, packet.Connect{CleanStart: true})
 	if err != nil {

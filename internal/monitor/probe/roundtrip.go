@@ -6,7 +6,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// roundtrip implements the kind roundtrip: it subscribes, publishes a message and receives it on the same
+// roundtrip runs a probe of the kind "roundtrip". It subscribes, publishes a message and receives it on the same
 // connection.
 func roundtrip(ctx context.Context, r *Run) error {
 	c, err := r.subscriber(ctx, packet.Connect{CleanStart: true}, r.filter())

@@ -12,7 +12,7 @@ func TestRoundtrip(t *testing.T) {
 	for q := range packet.QoS(3) {
 		r := once(t, Check{Target: address, QoS: &q, Assert: []string{"delivery < 30s", "granted_qos == " + string(rune('0'+q))}})
 		if r.Class != OK {
-			t.Errorf("QoS %d: %+v", q, r)
+			t.Errorf("QoS %d: got %+v, want a successful run", q, r)
 		}
 	}
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Occasion describes a single run.
+// Occasion holds the parameters of a single run of a probe.
 type Occasion struct {
 	// Run is the number of the run at this location, from 1.
 	Run uint64
@@ -25,52 +25,53 @@ type Occasion struct {
 	Scheduled time.Time
 	// Location is the location of the monitor.
 	Location string
-	// Packets keeps the packets of a successful run, too.
+	// Packets makes the result include the packets even if the run succeeds.
 	Packets bool
 	// Progress, if set, shows the run while it is in progress.
 	Progress *Progress
 }
 
-// Run is a run in progress, as used by the kinds. It must not be used concurrently.
+// Run is the state of a run in progress. It is passed to the function that implements the probe's kind, and must not be
+// used concurrently.
 type Run struct {
 	*Probe
 	Result *Result
 
-	began  time.Time // with a monotonic clock reading
-	end    time.Time // end of the total duration, zero means now
-	nonce  string
-	words  *strings.Replacer
-	client *raw.Client
-	kept   bool // the probe keeps the client's connection after the run
-	line   line
-	phase  Phase // current phase
+	began        time.Time // with a monotonic clock reading
+	end          time.Time // end of the total duration, zero means now
+	nonce        string
+	placeholders *strings.Replacer
+	client       *raw.Client
+	kept         bool // the probe keeps the client's connection after the run
+	line         line
+	phase        Phase // current phase
 	// version is the MQTT version of the run.
 	version packet.Version
 	facts   Facts
 	tls     *tls.ConnectionState // from the first connection
-	// progress is Occasion.Progress.
+	// progress receives updates during the run. It may be nil.
 	progress *Progress
 }
 
-// maxPackets is the maximum number of packets kept for a run, half of them from the beginning.
+// maxPackets is the maximum number of packets kept for a run: half from its beginning and half from its end.
 const maxPackets = 200
 
 // Run runs the probe once. It ends within Timeout, plus a short time for cleaning up. If no version is configured
 // and the server does not support 5.0, it runs again with 3.1.1 and remembers this for later runs.
 func (p *Probe) Run(ctx context.Context, o Occasion) Result {
-	older := p.older.Load()
+	older := p.fellBack.Load()
 	r := p.run(ctx, o)
 	switch {
-	case !p.either || !refusesVersion(&r):
+	case !p.mayFallBack || !refusesVersion(&r):
 	case older:
-		p.older.Store(false) // the next run tries 5.0 again
+		p.fellBack.Store(false) // the next run tries 5.0 again
 	default:
-		p.older.Store(true)
+		p.fellBack.Store(true)
 		again := p.run(ctx, o)
 		if _, in := again.Took(Connect); in {
 			return again
 		}
-		p.older.Store(false)
+		p.fellBack.Store(false)
 		if again.Code != nil && !refusesVersion(&again) { // the server speaks 3.1.1, and has another reason
 			return again
 		}
@@ -127,14 +128,14 @@ func (p *Probe) start(o Occasion) *Run {
 		o.Scheduled = now
 	}
 	r := &Run{Probe: p, began: now, nonce: strings.ToLower(rand.Text()[:probeid.NonceLength]), version: p.version}
-	if p.older.Load() {
+	if p.fellBack.Load() {
 		r.version = packet.V311
 	}
 	r.Result = &Result{
 		Probe: p.Name, Kind: p.Kind, Location: o.Location, Run: o.Run, Scheduled: o.Scheduled.UTC().Round(0), Start: now.UTC().Round(0),
 		Target: p.shown, Version: r.version.String(), Values: map[string]float64{},
 	}
-	r.words = placeholders(r.Result, r.nonce)
+	r.placeholders = placeholders(r.Result, r.nonce)
 	clients := 0
 	r.client = &raw.Client{
 		Server:         p.target,
@@ -149,9 +150,9 @@ func (p *Probe) start(o Occasion) *Run {
 			case p.ClientID == "":
 				return probeid.New(r.nonce, clients)
 			case clients == 1:
-				return r.words.Replace(p.ClientID)
+				return r.placeholders.Replace(p.ClientID)
 			}
-			return fmt.Sprintf("%s%d", r.words.Replace(p.ClientID), clients)
+			return fmt.Sprintf("%s%d", r.placeholders.Replace(p.ClientID), clients)
 		},
 		Timeout:   phaseTimeout,
 		MaxPacket: maxPayload + 128<<10,
@@ -174,7 +175,7 @@ func placeholders(r *Result, nonce string) *strings.Replacer {
 	)
 }
 
-// figures records values that are independent of the result.
+// figures records the measurements that both successful and failed runs have, and fills in the Facts for assertions.
 func (r *Run) figures() {
 	r.Result.Values["wire_sent"] = float64(r.line.sent.Load())
 	r.Result.Values["wire_received"] = float64(r.line.received.Load())
@@ -206,7 +207,8 @@ func (f *Facts) phases() map[Phase]*time.Duration {
 	}
 }
 
-// asserts reports whether an assertion uses a variable. The probe then leaves its evaluation to the assertion.
+// asserts reports whether an assertion uses the named variable. If so, the probe skips its built-in check of that
+// value.
 func (r *Run) asserts(name string) bool {
 	return slices.ContainsFunc(r.assertions, func(a *assertion) bool { return slices.Contains(a.Names(), name) })
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// session implements the kind session: it disconnects, publishes messages with another client, reconnects, and
-// checks that all were queued.
+// session runs a probe of the kind "session". It subscribes and disconnects, publishes messages with another client,
+// reconnects, and checks that the server has queued every message.
 func session(ctx context.Context, r *Run) error {
 	k := packet.Connect{ClientID: r.client.NewID(), SessionExpiry: sessionExpiry}
 	sub, err := r.subscriber(ctx, k, r.filter())

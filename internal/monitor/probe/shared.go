@@ -7,7 +7,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// shared implements the kind shared: two members of a shared subscription must together receive each message once.
+// shared runs a probe of the kind "shared". It checks that each message reaches exactly one of the two members of a
+// shared subscription.
 func shared(ctx context.Context, r *Run) error {
 	var members []*raw.Conn
 	for range 2 {
@@ -33,7 +34,8 @@ func shared(ctx context.Context, r *Run) error {
 	if err := r.settle(ctx, t, begin, members...); err != nil {
 		return err
 	}
-	if t.duplicated > 0 && !r.asserts("duplicated") { // [MQTT-4.8.2-4] gives each to one
+	// Each message must go to only one member [MQTT-4.8.2-4].
+	if t.duplicated > 0 && !r.asserts("duplicated") {
 		return r.fail(FailResponse, "%d of %d messages were sent to both members", t.duplicated, len(t.seen))
 	}
 	return r.disconnect(ctx, pub)

@@ -25,39 +25,40 @@ type deviceListener struct {
 	came    chan struct{} // signals a received message
 }
 
-// hearing processes a message from a device. The table is locked.
-type hearing func(t *deviceTable, name string, at time.Time, p *packet.Publish)
+// messageHandler processes a message from a device. The table is locked.
+type messageHandler func(t *deviceTable, name string, at time.Time, p *packet.Publish)
 
-// silence implements the kind silence: it checks that each device under a wildcard sends messages in time. The
-// first run connects, and later ones use the same connection. If it breaks, the next run fails, and the one after
-// that connects again.
+// silence runs a probe of the kind "silence". It checks that each device that matches the filter sends messages often
+// enough. The first run connects, and later runs reuse the connection. If the connection breaks, the next run fails and
+// the following run reconnects.
 func silence(ctx context.Context, r *Run) error {
 	if _, err := r.keepListening(ctx, func(t *deviceTable, name string, at time.Time, p *packet.Publish) {
-		t.spoke(name, at, p.Retain())
+		t.noteMessage(name, at, p.Retain())
 	}); err != nil {
 		return err
 	}
 	if err := clock.Sleep(ctx, r.Listen); err != nil {
 		return err
 	}
-	if err := r.refusedSince(); err != nil {
+	if err := r.takeDecryptError(); err != nil {
 		return err
 	}
-	return r.roll(&r.Probe.listener.table, time.Now())
+	return r.checkSilence(&r.Probe.listener.table, time.Now())
 }
 
-// spoke records a message.
-func (t *deviceTable) spoke(name string, at time.Time, retained bool) {
+// noteMessage records a device's message for a silence probe. A message that is not retained ends the device's silence.
+// mu is held.
+func (t *deviceTable) noteMessage(name string, at time.Time, retained bool) {
 	d, quiet := t.hear(name, at, retained)
 	if d != nil && !retained {
 		t.revive(name, d)
-		t.back(name, d, quiet)
+		t.noteRecovery(name, d, quiet)
 	}
 }
 
 // keepListening ensures that there is a connection and reports whether it is new. It returns an error if the
 // previous one was interrupted.
-func (r *Run) keepListening(ctx context.Context, hear hearing) (fresh bool, err error) {
+func (r *Run) keepListening(ctx context.Context, hear messageHandler) (fresh bool, err error) {
 	e := &r.Probe.listener
 	e.mu.Lock()
 	running := e.running
@@ -77,8 +78,8 @@ func (r *Run) keepListening(ctx context.Context, hear hearing) (fresh bool, err 
 	return !running, nil
 }
 
-// refusedSince returns a failure if a message since the last run was not decrypted.
-func (r *Run) refusedSince() error {
+// takeDecryptError returns a failure if a message that arrived since the last run could not be decrypted.
+func (r *Run) takeDecryptError() error {
 	e := &r.Probe.listener
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -90,7 +91,7 @@ func (r *Run) refusedSince() error {
 }
 
 // listen connects and starts to record messages.
-func (r *Run) listen(ctx context.Context, e *deviceListener, hear hearing) error {
+func (r *Run) listen(ctx context.Context, e *deviceListener, hear messageHandler) error {
 	filter := r.filter()
 	mqtt, suffix := cutSuffix(filter)
 	c, err := r.subscriber(ctx, packet.Connect{CleanStart: true}, mqtt)
@@ -151,8 +152,8 @@ func (r *Run) listen(ctx context.Context, e *deviceListener, hear hearing) error
 	return nil
 }
 
-// roll evaluates the silence of all devices.
-func (r *Run) roll(t *deviceTable, now time.Time) error {
+// checkSilence evaluates the silence of all devices.
+func (r *Run) checkSilence(t *deviceTable, now time.Time) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	listened := t.time(now)
@@ -160,7 +161,7 @@ func (r *Run) roll(t *deviceTable, now time.Time) error {
 	var silent []string
 	for name, d := range t.all {
 		quiet := listened - d.Listened
-		if !t.counts(name, d, now, quiet, r.ForgetAfter) {
+		if !t.stillMonitored(name, d, now, quiet, r.ForgetAfter) {
 			continue
 		}
 		if quiet > r.Silent+d.grace(r.Silent) {
@@ -170,7 +171,7 @@ func (r *Run) roll(t *deviceTable, now time.Time) error {
 		there++
 	}
 	r.Result.Values["devices_silent"] = float64(len(silent))
-	back, err := t.news(r, there, "heard again")
+	back, err := t.reportChanges(r, there, "heard again")
 	r.Result.Silent = t.missing(silent)
 	if err != nil {
 		return err
@@ -180,13 +181,13 @@ func (r *Run) roll(t *deviceTable, now time.Time) error {
 		return r.fail(FailTimeout, "no message from any device under %s for %v", r.filter(), r.Silent)
 	}
 	if len(silent) > 0 {
-		return r.fail(FailTimeout, "%d of %d devices silent for more than %v: %s%s", len(silent), there, r.Silent, some(silent), back)
+		return r.fail(FailTimeout, "%d of %d devices silent for more than %v: %s%s", len(silent), there, r.Silent, listNames(silent), back)
 	}
 	return nil
 }
 
-// grace returns additional time for a device after an interruption of listening, because its next message may only
-// be due now.
+// grace returns the extra silence that a device is allowed after the probe has reconnected. The probe may have missed a
+// message, and the next message may be a whole interval away. The result is at most silent.
 func (d *device) grace(silent time.Duration) time.Duration {
 	if d.fresh || d.Reported {
 		return 0

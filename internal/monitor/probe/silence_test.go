@@ -46,14 +46,14 @@ func TestRoll(t *testing.T) {
 		now := begin.Add(s.after)
 		table.mu.Lock()
 		for _, d := range s.speak {
-			table.spoke(d, now, false)
+			table.noteMessage(d, now, false)
 		}
 		if s.retain != "" {
-			table.spoke(s.retain, now, true)
+			table.noteMessage(s.retain, now, true)
 		}
 		table.mu.Unlock()
 		r := p.start(Occasion{})
-		err := r.roll(table, now)
+		err := r.checkSilence(table, now)
 		if got := r.Result; (err == nil) != (s.failure == "") || (err != nil && err.Error() != s.failure) ||
 			got.Message != s.message || r.facts.Devices != s.devices {
 			t.Errorf("after %v: %v, %q, %d devices; want %q, %q, %d",
@@ -70,7 +70,7 @@ func TestNoDevicePublishes(t *testing.T) {
 	for after, want := range map[time.Duration]string{
 		time.Minute: "", 61 * time.Second: "no message from any device under home/+/state for 1m0s",
 	} {
-		err := p.start(Occasion{}).roll(&p.listener.table, begin.Add(after))
+		err := p.start(Occasion{}).checkSilence(&p.listener.table, begin.Add(after))
 		if (err == nil) != (want == "") || (err != nil && err.Error() != want) {
 			t.Errorf("after %v: %v, want %q", after, err, want)
 		}
@@ -119,14 +119,14 @@ func TestSilence(t *testing.T) {
 	}
 	r := p.Run(t.Context(), Occasion{})
 	if r.Class != OK || !slices.Contains(phases(r), Subscribe) || r.Values["devices"] != 0 {
-		t.Fatalf("got %+v", r)
+		t.Fatalf("got %+v, want a successful run that subscribes and finds no devices", r)
 	}
 	say("home/heater")
 	for r.Values["devices"] == 0 && r.Class == OK {
 		r = p.Run(t.Context(), Occasion{})
 	}
 	if r.Class != OK || r.Message != "new: heater" || slices.Contains(phases(r), Connect) {
-		t.Errorf("got %+v", r)
+		t.Errorf(`got %+v, want success with "new: heater" and no new connection`, r)
 	}
 	say("home/cut")
 	<-cut
@@ -134,10 +134,10 @@ func TestSilence(t *testing.T) {
 		r = p.Run(t.Context(), Occasion{})
 	}
 	if r.Class != FailConnection || !strings.HasPrefix(r.Message, "since the last run: the server closed the connection") {
-		t.Errorf("got %+v", r)
+		t.Errorf("got %+v, want a failure because the server closed the connection since the last run", r)
 	}
 	if r = p.Run(t.Context(), Occasion{}); r.Class != OK || !slices.Contains(phases(r), Connect) {
-		t.Errorf("got %+v", r)
+		t.Errorf("got %+v, want a successful run that reconnects", r)
 	}
 }
 
@@ -155,7 +155,7 @@ func TestConcurrentFirstRuns(t *testing.T) {
 	for range 2 {
 		runs.Go(func() {
 			if r := p.Run(t.Context(), Occasion{}); r.Class != OK {
-				t.Errorf("got %+v", r)
+				t.Errorf("got %+v, want a successful run", r)
 			}
 		})
 	}

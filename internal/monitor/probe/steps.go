@@ -23,7 +23,7 @@ const mark = probeid.Mark
 func (r *Run) marks() []packet.UserProperty {
 	all := []packet.UserProperty{{Key: mark, Value: r.nonce}}
 	for _, k := range slices.Sorted(maps.Keys(r.UserProperties)) {
-		all = append(all, packet.UserProperty{Key: k, Value: r.words.Replace(r.UserProperties[k])})
+		all = append(all, packet.UserProperty{Key: k, Value: r.placeholders.Replace(r.UserProperties[k])})
 	}
 	return all
 }
@@ -31,7 +31,8 @@ func (r *Run) marks() []packet.UserProperty {
 // begin starts a phase and its timeout on the connection.
 func (r *Run) begin(c *raw.Conn, p Phase) {
 	r.enter(p)
-	c.Since, c.Timeout = time.Now(), r.limit(p)
+	c.Since = time.Now()
+	c.Timeout = r.limit(p)
 }
 
 // limit returns the timeout of a phase.
@@ -49,7 +50,7 @@ func (r *Run) span(p Phase, begin, end time.Time) {
 }
 
 // filter returns the filter for subscribing.
-func (r *Run) filter() string { return r.words.Replace(r.Subscribe) }
+func (r *Run) filter() string { return r.placeholders.Replace(r.Subscribe) }
 
 // subscriber connects and subscribes.
 func (r *Run) subscriber(ctx context.Context, k packet.Connect, filter string) (*raw.Conn, error) {
@@ -81,7 +82,7 @@ func (r *Run) message() *packet.Message {
 }
 
 func (r *Run) messageOf(payload []byte) *packet.Message {
-	return &packet.Message{Topic: r.words.Replace(r.Publish), Payload: payload, QoS: r.qos, User: r.marks()}
+	return &packet.Message{Topic: r.placeholders.Replace(r.Publish), Payload: payload, QoS: r.qos, User: r.marks()}
 }
 
 // payload returns the configured payload, or the nonce padded to Size.
@@ -90,12 +91,12 @@ func (r *Run) payload() []byte {
 		return r.fixed
 	}
 	if r.text != "" {
-		return []byte(r.words.Replace(r.text))
+		return []byte(r.placeholders.Replace(r.text))
 	}
 	return pad(r.nonce, r.Size)
 }
 
-// pad returns the text with the given length; 0 means unchanged.
+// pad pads or truncates text to size bytes. A size of 0 leaves the text unchanged.
 func pad(text string, size int) []byte {
 	b := []byte(text)
 	if size == 0 {
@@ -120,7 +121,7 @@ func (r *Run) publish(ctx context.Context, c *raw.Conn, ms ...*packet.Message) (
 	return sent, err
 }
 
-// beginPublish starts the phase Publish, and returns the messages as they are sent.
+// beginPublish starts the Publish phase and returns the messages to send, encrypted if the probe has keys.
 func (r *Run) beginPublish(c *raw.Conn, ms []*packet.Message) (_ []*packet.Message, err error) {
 	r.begin(c, Publish)
 	for i := range ms {
@@ -140,7 +141,8 @@ func (r *Run) arrival(ctx context.Context, c *raw.Conn, sent time.Time, m *packe
 	return r.checkPayload("the payload has changed", p.Payload(), m.Payload)
 }
 
-// checkPayload returns a failure with the text what if a payload is not the expected one.
+// checkPayload returns a failure if got differs from want. The parameter what is the beginning of the failure's
+// message.
 func (r *Run) checkPayload(what string, got, want []byte) error {
 	switch {
 	case bytes.Equal(got, want):
@@ -151,8 +153,9 @@ func (r *Run) checkPayload(what string, got, want []byte) error {
 	return r.fail(FailResponse, "%s: received %.40q of %d bytes instead of %.40q of %d", what, got, len(got), want, len(want))
 }
 
-// await measures a phase from since until a message arrives for which want returns true, and returns that message.
-// Other messages, and those received earlier, are acknowledged and ignored.
+// await waits for a message that satisfies want and returns it. The time from since to the message's arrival is
+// recorded as the phase ph. Messages that do not satisfy want, or that arrived before since, are acknowledged and
+// ignored.
 func (r *Run) await(ctx context.Context, c *raw.Conn, ph Phase, since time.Time, want func(*packet.Publish) bool) (*packet.Publish, error) {
 	r.begin(c, ph)
 	c.Since = since
@@ -260,14 +263,15 @@ func (r *Run) values(path string, v any, depth int) {
 	}
 }
 
-// goodbye is how long to wait for the server to close the connection after DISCONNECT. A timeout is not a failure,
+// closeWait is how long to wait for the server to close the connection after DISCONNECT. A timeout is not a failure,
 // because the client must close it [MQTT-3.14.4-1].
-const goodbye = time.Second
+const closeWait = time.Second
 
 // disconnect sends DISCONNECT and measures how long the server takes to close the connection.
 func (r *Run) disconnect(ctx context.Context, c *raw.Conn) error {
 	r.enter(Disconnect)
-	c.Since, c.Timeout = time.Now(), min(goodbye, r.limit(Disconnect))
+	c.Since = time.Now()
+	c.Timeout = min(closeWait, r.limit(Disconnect))
 	if err := c.Send(ctx, &packet.Disconnect{}); err != nil {
 		return err
 	}
@@ -279,8 +283,8 @@ func (r *Run) disconnect(ctx context.Context, c *raw.Conn) error {
 	return ctx.Err()
 }
 
-// inFlight is the maximum number of unacknowledged messages, a common default of clients. Mosquitto 2.0 loses
-// messages above 20 for a client without a Receive Maximum.
+// inFlight is the maximum number of unacknowledged messages, a common default of clients. Mosquitto 2.0 loses messages
+// if a client without a Receive Maximum has more than 20 in flight.
 const inFlight = 20
 
 // flood publishes messages as fast as their handshakes allow, and adds the bytes of their payloads to size. It does not

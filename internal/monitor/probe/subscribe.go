@@ -6,8 +6,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// subscribe implements the kind subscribe: it waits for a message from a device. Retained copies do not count,
-// because they do not show that the device is alive, unless the probe asks for one.
+// subscribe runs a probe of the kind "subscribe". It waits for a message from a device. Retained messages do not show
+// that the device is alive, so they are ignored unless Check.Retained is set.
 func subscribe(ctx context.Context, r *Run) error {
 	c, err := r.connect(ctx, packet.Connect{CleanStart: true})
 	if err != nil {

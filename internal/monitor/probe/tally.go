@@ -15,7 +15,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// tally accounts for numbered messages. Each payload is the nonce and a number.
+// tally counts how many of a run's numbered messages were received, duplicated or out of order. Each payload consists
+// of the run's nonce and the message's number.
 type tally struct {
 	nonce                            string
 	seen                             []bool
@@ -26,12 +27,12 @@ type tally struct {
 	publishing                       atomic.Bool
 }
 
-// tally creates the tally for Count messages; usual is the default.
+// tally creates a tally for r.Count messages. The parameter usual is the number to use if r.Count is 0.
 func (r *Run) tally(usual int) *tally {
 	return &tally{nonce: r.nonce, seen: make([]bool, cmp.Or(r.Count, usual)), highest: -1}
 }
 
-// numbered returns the messages of the tally.
+// numbered creates the numbered messages that t expects.
 func (r *Run) numbered(t *tally) []*packet.Message {
 	all := make([]*packet.Message, len(t.seen))
 	for i := range all {
@@ -45,8 +46,9 @@ func (t *tally) add(p *packet.Publish, at time.Time) {
 	rest, ok := bytes.CutPrefix(p.Payload(), []byte(t.nonce+" "))
 	number, _, _ := bytes.Cut(rest, []byte(" "))
 	n, err := strconv.Atoi(string(number))
+	numbered := ok && err == nil && n >= 0 && n < len(t.seen)
 	switch {
-	case !ok || err != nil || n < 0 || n >= len(t.seen) || p.Retain():
+	case !numbered || p.Retain():
 	case t.seen[n]:
 		t.duplicated++
 	default:
@@ -60,7 +62,7 @@ func (t *tally) add(p *packet.Publish, at time.Time) {
 	}
 }
 
-// refuse counts a message that was not decrypted.
+// refuse records a message that could not be decrypted. A replayed message counts as a duplicate.
 func (t *tally) refuse(err error) {
 	if errors.Is(err, encryption.ErrReplay) {
 		t.duplicated++
@@ -71,17 +73,17 @@ func (t *tally) refuse(err error) {
 
 func (t *tally) complete() bool { return t.received == len(t.seen) }
 
-// turn is how long to listen on one of several connections before checking the next. Arrival times are not
+// pollSlice is how long to listen on one of several connections before checking the next. Arrival times are not
 // affected.
-const turn = 10 * time.Millisecond
+const pollSlice = 10 * time.Millisecond
 
-// gather receives messages until enough returns true, or none has arrived for a while after the last one was
-// published.
-func (r *Run) gather(ctx context.Context, t *tally, while time.Duration, enough func() bool, conns ...*raw.Conn) error {
-	for idle := time.Now(); !enough() && (t.publishing.Load() || time.Since(idle) < while); {
+// gather receives messages and counts them in t. It stops when enough returns true, or when publishing has finished and
+// no message has arrived for idleLimit.
+func (r *Run) gather(ctx context.Context, t *tally, idleLimit time.Duration, enough func() bool, conns ...*raw.Conn) error {
+	for idle := time.Now(); !enough() && (t.publishing.Load() || time.Since(idle) < idleLimit); {
 		for _, c := range conns {
 			c.Since = time.Time{}
-			c.Timeout = min(turn, while)
+			c.Timeout = min(pollSlice, idleLimit)
 			err := c.Each(ctx, func(p *packet.Publish) bool {
 				r.Result.SubscribeBytes += len(p.Payload())
 				idle = time.Now()
@@ -106,8 +108,9 @@ func (r *Run) quiet() time.Duration {
 	return max(100*time.Millisecond, 4*d)
 }
 
-// settle waits for duplicates, records the delivery from begin to the last new message, and evaluates the tally
-// according to the QoS. Violations that an assertion evaluates are ignored. The order counts only with one connection.
+// settle waits briefly for duplicates, and then returns a failure if messages were lost, reordered, or duplicated
+// against the rules of the QoS. It skips each check that an assertion covers, and checks the order only if there is one
+// connection. On success it records the Delivery phase, from begin to the last new message.
 func (r *Run) settle(ctx context.Context, t *tally, begin time.Time, conns ...*raw.Conn) error {
 	if err := r.gather(ctx, t, r.quiet(), func() bool { return false }, conns...); err != nil {
 		return err

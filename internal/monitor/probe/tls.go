@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// runTLS implements the kind tls: it connects without MQTT and checks the certificates, their expiry, and
+// runTLS runs a probe of the kind "tls". It connects without MQTT and checks the certificates, their expiry, and
 // whether the server accepts obsolete TLS versions.
 func runTLS(ctx context.Context, r *Run) error {
 	c, err := establish(ctx, r, r.dial)

@@ -6,27 +6,29 @@ import (
 	"time"
 )
 
-// A watch is a probe for one device of the broker in this program. The broker knows whether the device is there, so the
-// probe only measures for how long it has been gone. Like silence, that is measured in listening time.
+// A watch is a probe for one device of the broker in this process. The broker knows whether the device is present, so
+// the probe only measures how long the device has been absent. The absence is measured in listening time; see
+// deviceTable.
 
-// Sight asks the broker about the device of a watch.
+// Sight asks the broker for the current state of a watched device.
 type Sight func(context.Context) (Sighting, error)
 
-// Sighting is the answer.
+// Sighting is the state of a watched device as the broker knows it.
 type Sighting struct {
-	Present bool      // its connection or its gateway says so
-	At      time.Time // when that was true; zero: now
+	Present bool      // the device is connected, or its gateway reports it as online
+	At      time.Time // when the state was observed; zero means now
 
-	// The rest is for a device that is not present.
-	Since       time.Time // zero if it is unknown
-	Alive       bool      // it was there until Since
-	BrokerStart time.Time // no device could connect shortly before
+	// The remaining fields describe a device that is not present.
+	Since       time.Time // start of the absence; zero if unknown
+	Alive       bool      // the device was present until Since
+	BrokerStart time.Time // when the broker started; absence before this time does not count
 	Covered     bool      // the watch of its gateway reports the same fault
 	OnlySilent  bool      // neither a connection nor a gateway says that it is offline
 	Seen, Hint  string
 }
 
-// watch takes the place of the kinds silence and online.
+// watch runs a silence or online probe that has Options.Sight set. It asks the broker about the device instead of
+// subscribing.
 func watch(ctx context.Context, r *Run) error {
 	r.enter(Response)
 	x, err := r.sight(ctx)
@@ -61,14 +63,16 @@ func (t *deviceTable) watched(name string, now time.Time) *device {
 	return d
 }
 
-// noteSighting updates the absence of a device. Only a sign of life ends an absence. A time from before the start of
-// the broker resolves no alert, because the broker may have estimated it after a crash. mu is held.
+// noteSighting updates the absence of a device from x. An absence ends only if the device is present, or has been
+// present since the absence began. A presence dated before the broker's start does not end a reported absence, because
+// the broker may have estimated that time after a crash. mu is held.
 func (t *deviceTable) noteSighting(name string, d *device, x *Sighting, now time.Time) {
 	const rounding = time.Second
 	since := x.Since.Add(-rounding)
-	cameBy := x.Alive && x.Since.UnixMilli() > d.Away && (since.After(x.BrokerStart) || !d.Reported)
-	if x.Present || cameBy {
-		t.back(name, d, now.Sub(time.UnixMilli(cmp.Or(d.Away, now.UnixMilli()))))
+	trusted := since.After(x.BrokerStart) || !d.Reported
+	wasBack := x.Alive && x.Since.UnixMilli() > d.Away && trusted
+	if x.Present || wasBack {
+		t.noteRecovery(name, d, now.Sub(time.UnixMilli(cmp.Or(d.Away, now.UnixMilli()))))
 		d.Away = 0
 	}
 	switch {
@@ -87,7 +91,8 @@ func (t *deviceTable) noteSighting(name string, d *device, x *Sighting, now time
 	}
 }
 
-// reportWatch completes the result, with the values of the probe's kind. mu is held.
+// reportWatch fills in the result for a watched device in the same form as an ordinary probe of the same kind. It
+// returns a failure if the device is missing. mu is held.
 func (r *Run) reportWatch(t *deviceTable, d *device, x *Sighting) error {
 	word := "offline"
 	again := "online again"
@@ -103,7 +108,7 @@ func (r *Run) reportWatch(t *deviceTable, d *device, x *Sighting) error {
 	}
 	r.Result.Values["devices_"+word] = float64(len(missing))
 	r.Result.Silent = t.missing(missing)
-	if _, err := t.news(r, 1, again); err != nil || !d.Reported {
+	if _, err := t.reportChanges(r, 1, again); err != nil || !d.Reported {
 		return err
 	}
 	state := "offline"
@@ -117,7 +122,8 @@ func (r *Run) reportWatch(t *deviceTable, d *device, x *Sighting) error {
 	return &failure{class, text, x.Hint}
 }
 
-// watchState is stateOf for a watch. Its device is not missing before the limit.
+// watchState returns the state of a watched device. The device counts as silent or offline only after a run has found
+// it absent for longer than the probe allows.
 func (p *Probe) watchState(d *device) string {
 	switch {
 	case d.Reported && p.Kind == "silence":

@@ -8,9 +8,9 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// will implements the kind will: it interrupts the connection of a client and waits for its will.
+// will runs a probe of the kind "will". It aborts a client's connection and waits for the client's will message.
 func will(ctx context.Context, r *Run) error {
-	heir, err := r.subscriber(ctx, packet.Connect{CleanStart: true}, r.filter())
+	sub, err := r.subscriber(ctx, packet.Connect{CleanStart: true}, r.filter())
 	if err != nil {
 		return err
 	}
@@ -26,8 +26,8 @@ func will(ctx context.Context, r *Run) error {
 	r.Result.PublishBytes = len(m.Payload)
 	died := time.Now()
 	c.Abort()
-	if err := r.arrival(ctx, heir, died, m); err != nil {
+	if err := r.arrival(ctx, sub, died, m); err != nil {
 		return err
 	}
-	return r.disconnect(ctx, heir)
+	return r.disconnect(ctx, sub)
 }

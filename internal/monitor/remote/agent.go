@@ -26,10 +26,10 @@ type Agent struct {
 	dir string
 	log *slog.Logger
 
-	using sync.RWMutex // guards c and file
-	c     *client.Client
-	file  *client.File
-	left  bool // closed for good
+	using  sync.RWMutex // guards c and file
+	c      *client.Client
+	file   *client.File
+	closed bool // closed for good
 
 	answers    chan *client.Received     // the hub's responses to requests for its time
 	subscribed map[string]*client.Client // by topic, the client that has subscribed to it
@@ -38,19 +38,20 @@ type Agent struct {
 	monitor Monitor        // nil if the agent neither reports its probes nor runs them on request
 	slots   chan struct{}  // limits requested runs
 	runs    sync.WaitGroup // requested runs in progress
-	living  context.Context
+	runCtx  context.Context
 
 	mu   sync.Mutex // guards the fields below
 	beat Beat
 	full bool // results were dropped, which was logged
 	// unheard contains messages for which the broker had no subscriber.
-	unheard []parcel
-	// besides counts the waiting results, not including the first of each message.
-	besides int
+	unheard []resultBatch
+	// extraResults is the number of waiting results minus the number of messages that carry them. Adding it to the
+	// client's count of messages gives the number of results.
+	extraResults int
 }
 
-// parcel is a message with results.
-type parcel struct {
+// resultBatch is a message with results.
+type resultBatch struct {
 	m       *client.Message
 	results int
 }
@@ -79,7 +80,8 @@ func NewAgent(o client.Options, dir string, b Beat, log *slog.Logger) (*Agent, e
 	return a, a.open()
 }
 
-// Serve sets the monitor whose probes the agent reports, and runs at the hub's request. Call it before Run.
+// Serve attaches a monitor to the agent. The agent reports the monitor's probes to the hub, and runs them when the hub
+// asks. Call Serve before Run.
 func (a *Agent) Serve(m Monitor) { a.monitor = m }
 
 // open creates the client and loads undelivered results; a.using is held, or a is not shared yet.
@@ -114,7 +116,8 @@ func (a *Agent) open() error {
 // topic returns a topic below the agent's location.
 func (a *Agent) topic(about string) string { return root + a.beat.Location + about }
 
-// subscribe subscribes to a topic, once for each client. If the broker refuses, it only logs the consequence.
+// subscribe subscribes c to one of the agent's topics, unless c has subscribed already. If the broker refuses,
+// subscribe logs consequence as a warning and returns nil.
 func (a *Agent) subscribe(ctx context.Context, c *client.Client, about string, handle client.Handler, consequence string) error {
 	if a.subscribed[about] == c {
 		return nil
@@ -142,7 +145,7 @@ func (a *Agent) current() *client.Client {
 func (a *Agent) renew(ended *client.Client) error {
 	a.using.Lock()
 	defer a.using.Unlock()
-	if a.c != ended || a.left {
+	if a.c != ended || a.closed {
 		return nil
 	}
 	if err := errors.Join(a.c.Close(), a.file.Close()); err != nil {
@@ -155,7 +158,7 @@ func (a *Agent) renew(ended *client.Client) error {
 func (a *Agent) close() error {
 	a.using.Lock()
 	defer a.using.Unlock()
-	a.left = true
+	a.closed = true
 	return errors.Join(a.c.Close(), a.file.Close())
 }
 
@@ -176,7 +179,7 @@ func (a *Agent) Ship(rs []probe.Result) {
 		n, b, err := pack(rs)
 		if err == nil {
 			m := &client.Message{Topic: a.topic(aboutResults), Payload: b, QoS: packet.AtLeastOnce, ContentType: "application/json"}
-			err = a.publish(parcel{m, n})
+			err = a.publish(resultBatch{m, n})
 		}
 		if err != nil {
 			a.log.Error("results not sent to the hub", "results", n, "err", err)
@@ -214,7 +217,7 @@ func pack(rs []probe.Result) (n int, b []byte, err error) {
 	return n, append(b, ']'), nil
 }
 
-func (a *Agent) publish(x parcel) error {
+func (a *Agent) publish(x resultBatch) error {
 	done := func(r client.Receipt, err error) { a.shipped(x, r, err) }
 	a.count(x.results - 1)
 	c := a.current()
@@ -230,9 +233,9 @@ func (a *Agent) publish(x parcel) error {
 	return err
 }
 
-func (a *Agent) count(besides int) {
+func (a *Agent) count(extra int) {
 	a.mu.Lock()
-	a.besides += besides
+	a.extraResults += extra
 	a.mu.Unlock()
 }
 
@@ -241,7 +244,7 @@ func (a *Agent) waiting() int {
 	s := a.current().Stats()
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	n := s.Queued + s.Inflight + a.besides
+	n := s.Queued + s.Inflight + a.extraResults
 	for _, x := range a.unheard {
 		n += x.results
 	}
@@ -249,10 +252,10 @@ func (a *Agent) waiting() int {
 }
 
 // shipped processes the acknowledgement of a message.
-func (a *Agent) shipped(x parcel, r client.Receipt, err error) {
+func (a *Agent) shipped(x resultBatch, r client.Receipt, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.besides -= x.results - 1
+	a.extraResults -= x.results - 1
 	if err == nil && r.Code == packet.NoMatchingSubscribers { // the hub's session on the broker was lost
 		a.unheard = append(a.unheard, x)
 	}
@@ -267,7 +270,7 @@ func (a *Agent) shipped(x parcel, r client.Receipt, err error) {
 
 // Run connects to the hub and sends a report every 30 seconds until ctx ends.
 func (a *Agent) Run(ctx context.Context) error {
-	a.living = ctx
+	a.runCtx = ctx
 	defer a.runs.Wait()
 	// The cause can be a wrong password, for example, which can be fixed on the broker.
 	retry(ctx, a.again, a.await, func(err error) {
@@ -301,7 +304,7 @@ func (a *Agent) serve(ctx context.Context) error {
 	for {
 		a.repeat()
 		if a.monitor != nil { // after an error, the next round tries again
-			_ = a.subscribe(ctx, c, aboutRun, a.asked, "the hub cannot request runs of this agent's probes")
+			_ = a.subscribe(ctx, c, aboutRun, a.onRunRequest, "the hub cannot request runs of this agent's probes")
 		}
 		if err := a.compareClocks(ctx); err != nil {
 			a.log.Debug("cannot get the time of the hub", "err", err)
@@ -317,7 +320,7 @@ func (a *Agent) serve(ctx context.Context) error {
 	}
 }
 
-// repeat sends the results again for which the broker had no subscriber.
+// repeat resends the results that were published while the hub was not subscribed.
 func (a *Agent) repeat() {
 	a.mu.Lock()
 	all := a.unheard
@@ -374,7 +377,9 @@ func (a *Agent) report(ctx context.Context, ended bool) {
 	a.mu.Lock()
 	beat := a.beat
 	a.mu.Unlock()
-	beat.At, beat.Waiting, beat.Ended = time.Now().UTC().Round(0), a.waiting(), ended
+	beat.At = time.Now().UTC().Round(0)
+	beat.Waiting = a.waiting()
+	beat.Ended = ended
 	if a.monitor != nil {
 		work := a.monitor.Work()
 		a.publishWork(ctx, c, work)
@@ -389,15 +394,15 @@ func (a *Agent) report(ctx context.Context, ended bool) {
 	}
 }
 
-// farewell limits the time for reporting a stop.
-const farewell = time.Second
+// leaveTimeout is the timeout for telling the hub that the agent is stopping.
+const leaveTimeout = time.Second
 
 // leave reports to the hub that the agent was stopped, if it is connected.
 func (a *Agent) leave() {
 	if a.current().State() != client.Connected {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), farewell)
+	ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
 	defer cancel()
 	a.report(ctx, true)
 }
@@ -436,10 +441,12 @@ func (a *Agent) compareClocks(ctx context.Context) error {
 	}
 }
 
-// offset estimates how far the other clock is ahead. received and sent are readings of that clock; begin and end
-// are readings of ours. The uncertainty is half of the network delay, because the delay in each direction is
-// unknown.
+// offset estimates how far the remote clock is ahead of the local clock. begin and end are the local times of a request
+// and its response; received and sent are the remote times. The uncertainty is half the round-trip delay, because the
+// delay in each direction is unknown.
 func offset(begin, received, sent, end time.Time) (ahead, uncertainty time.Duration) {
-	begin, end = begin.Round(0), end.Round(0) // compare wall clocks
+	// Drop the monotonic readings, to compare wall clocks.
+	begin = begin.Round(0)
+	end = end.Round(0)
 	return (received.Sub(begin) + sent.Sub(end)) / 2, max(0, (end.Sub(begin)-sent.Sub(received))/2)
 }

@@ -32,14 +32,14 @@ type Hub struct {
 
 	mu     sync.Mutex // guards the fields below
 	allow  []string   // allowed locations, nil for all
-	agents map[string]*known
+	agents map[string]*agentRecord
 	logged map[string]bool               // locations whose invalid messages were logged
 	asked  map[requestKey]chan runAnswer // pending run requests
 	c      *client.Client                // nil without a connection
 }
 
-// NewHub creates a hub that accepts results from the given locations and passes them to keep. If locations is nil,
-// it accepts all that the broker allows.
+// NewHub creates a hub that accepts results from the given locations and passes them to keep. If locations is nil, the
+// hub accepts every agent that the broker lets in.
 func NewHub(o client.Options, locations []string, keep Keeper, log *slog.Logger) *Hub {
 	h := &Hub{
 		o:      o,
@@ -48,7 +48,7 @@ func NewHub(o client.Options, locations []string, keep Keeper, log *slog.Logger)
 		log:    log,
 		inbox:  make(chan *client.Received, 1024),
 		again:  beatEvery,
-		agents: map[string]*known{},
+		agents: map[string]*agentRecord{},
 		logged: map[string]bool{},
 		asked:  map[requestKey]chan runAnswer{},
 	}
@@ -65,7 +65,7 @@ func (h *Hub) Allow(locations []string) {
 	defer h.mu.Unlock()
 	h.allow = locations
 	clear(h.logged)
-	maps.DeleteFunc(h.agents, func(l string, _ *known) bool { return locations != nil && !slices.Contains(locations, l) })
+	maps.DeleteFunc(h.agents, func(l string, _ *agentRecord) bool { return locations != nil && !slices.Contains(locations, l) })
 }
 
 func (h *Hub) allows(location string) bool {
@@ -142,12 +142,12 @@ func (h *Hub) serve(ctx context.Context) error {
 	}
 }
 
-// together is how long to collect messages before storing them with one disk write.
-const together = 100 * time.Millisecond
+// batchWindow is how long to collect messages before storing them with one disk write.
+const batchWindow = 100 * time.Millisecond
 
 // collect stores received results in batches.
 func (h *Hub) collect(ctx context.Context) {
-	due := time.Tick(together)
+	due := time.Tick(batchWindow)
 	var some []*client.Received
 	for {
 		select {
@@ -190,10 +190,12 @@ func (h *Hub) store(ms []*client.Received) bool {
 	return true
 }
 
-// maxValues bounds the values in a message of an agent. The largest result names 100,000 silent devices.
+// maxValues limits the number of JSON values in a message from an agent. The largest valid result lists 100,000 silent
+// devices.
 const maxValues = 400_000
 
-// decodeReport decodes the JSON of an agent. It counts the commas first, because values take far more memory than text.
+// decodeReport decodes a JSON message from an agent. Decoded values take far more memory than their text, so it first
+// counts the commas to reject a message with too many values.
 func decodeReport(payload []byte, v any) error {
 	if bytes.Count(payload, []byte(",")) > maxValues {
 		return fmt.Errorf("the message has over %d values", maxValues)
@@ -241,7 +243,7 @@ func (h *Hub) refuse(location string, err error) {
 func (h *Hub) subscribeMore(ctx context.Context, c *client.Client) error {
 	_, err := c.Subscribe(ctx, h.beat, client.Filter(root+"+"+aboutWork, packet.AtMostOnce))
 	if err == nil || refused(err) {
-		_, also := c.Subscribe(ctx, h.ran, client.Filter(root+"+"+aboutRan, packet.AtMostOnce))
+		_, also := c.Subscribe(ctx, h.onRunAnswer, client.Filter(root+"+"+aboutRan, packet.AtMostOnce))
 		err = errors.Join(err, also)
 	}
 	if refused(err) {
@@ -267,8 +269,14 @@ func (h *Hub) beat(m *client.Received) {
 	}
 	var b Beat
 	var w workList
-	about := strings.HasSuffix(m.Topic, aboutWork)
-	if (about && decodeReport(m.Payload, &w) != nil) || (!about && json.Unmarshal(m.Payload, &b) != nil) {
+	isWorkList := strings.HasSuffix(m.Topic, aboutWork)
+	var err error
+	if isWorkList {
+		err = decodeReport(m.Payload, &w)
+	} else {
+		err = json.Unmarshal(m.Payload, &b)
+	}
+	if err != nil {
 		return
 	}
 	h.mu.Lock()
@@ -278,10 +286,10 @@ func (h *Hub) beat(m *client.Received) {
 		if len(h.agents) >= 10_000 {
 			return
 		}
-		x = &known{}
+		x = &agentRecord{}
 		h.agents[location] = x
 	}
-	if about {
+	if isWorkList {
 		x.work = &w
 		return
 	}

@@ -1,6 +1,6 @@
-// Package remote transfers results from monitors at other locations to a central one, the hub, over MQTT. An Agent
-// (agent.go) stores results on disk until the broker has them, and the Hub (hub.go) acknowledges them after storing
-// them. An interrupted connection therefore only delays results.
+// Package remote transfers results over MQTT from monitors at other locations to a central monitor, the hub. An Agent
+// (agent.go) keeps results on disk until the broker has them, and the Hub (hub.go) acknowledges results only after
+// storing them. An interrupted connection therefore only delays results.
 package remote
 
 import (
@@ -18,8 +18,8 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// All topics of an agent begin with root and its location, so that one access rule can restrict each agent to its
-// own: allow myelin-monitor/%u/#.
+// root is the prefix of all agent topics. The agent's location follows, so that the single access rule "allow
+// myelin-monitor/%u/#" restricts each agent to its own topics.
 const root = probeid.AgentRoot
 
 // Topics below a location.
@@ -39,7 +39,7 @@ func locationOf(topic string) string {
 	return location
 }
 
-// Link configures the connection to the broker between agents and hub.
+// Link configures the connection to the broker through which agents and their hub communicate.
 type Link struct {
 	URL      string       `key:"url"`
 	Username string       `key:"username"`
@@ -88,16 +88,16 @@ type Beat struct {
 	At       time.Time `json:"at"` // by the agent's clock
 	Version  string    `json:"version,omitempty"`
 	Probes   int       `json:"probes"`
-	// Runs and Missed count since the start of the agent.
+	// Runs and Missed count the started and the missed runs since the agent started.
 	Runs   uint64 `json:"runs"`
 	Missed uint64 `json:"missed"`
-	// Offset is how far the hub's clock is ahead of the agent's, with the error Uncertainty. Both are 0 if unknown.
+	// Offset is how far the hub's clock is ahead of the agent's, plus or minus Uncertainty. Both are 0 if unknown.
 	Offset      time.Duration `json:"offset"`
 	Uncertainty time.Duration `json:"uncertainty"`
 	// Connected is when the agent connected, by its clock. It is zero for older releases.
 	Connected time.Time `json:"connected,omitzero"`
-	// Waiting counts results that the hub's broker has not received. A message left from a previous run of the
-	// agent counts as one.
+	// Waiting counts the results that the hub's broker has not received yet. A message queued before the agent's last
+	// restart counts as one result.
 	Waiting int `json:"waiting,omitempty"`
 	// Ended reports that the agent was stopped.
 	Ended bool `json:"ended,omitempty"`

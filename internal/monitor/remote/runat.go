@@ -24,8 +24,8 @@ var (
 	ErrNoProbe = errors.New("the agent's configuration does not contain this probe")
 )
 
-// runRequest asks an agent to run a probe immediately. It contains the request ID, so that brokers without MQTT 5.0
-// also work.
+// runRequest asks an agent to run a probe immediately. The request ID is in the payload rather than in correlation
+// data, so that brokers without MQTT 5.0 work too.
 type runRequest struct {
 	ID    string `json:"id"`
 	Probe string `json:"probe"`
@@ -47,8 +47,8 @@ const (
 	longestRun = 5 * time.Minute
 )
 
-// asked processes a run request in the background.
-func (a *Agent) asked(m *client.Received) {
+// onRunRequest processes a run request in the background.
+func (a *Agent) onRunRequest(m *client.Received) {
 	var r runRequest
 	if err := json.Unmarshal(m.Payload, &r); err != nil || r.ID == "" || m.Retain {
 		a.log.Warn("invalid run request ignored", "topic", m.Topic, "err", err)
@@ -64,7 +64,7 @@ func (a *Agent) asked(m *client.Received) {
 		if limit <= 0 || limit > longestRun {
 			limit = longestRun
 		}
-		ctx, cancel := context.WithTimeout(a.living, limit)
+		ctx, cancel := context.WithTimeout(a.runCtx, limit)
 		defer cancel()
 		x := runAnswer{ID: r.ID}
 		result, err := a.monitor.Now(ctx, r.Probe)
@@ -83,9 +83,9 @@ func (a *Agent) asked(m *client.Received) {
 func (a *Agent) answer(x runAnswer) {
 	b, err := json.Marshal(x)
 	if err == nil {
-		err = a.current().PublishAsync(a.living, &client.Message{Topic: a.topic(aboutRan), Payload: b}, nil)
+		err = a.current().PublishAsync(a.runCtx, &client.Message{Topic: a.topic(aboutRan), Payload: b}, nil)
 	}
-	if err != nil && a.living.Err() == nil {
+	if err != nil && a.runCtx.Err() == nil {
 		a.log.Warn("cannot send the result of a requested run to the hub", "err", err)
 	}
 }
@@ -156,8 +156,8 @@ func (h *Hub) expect(key requestKey, answer chan runAnswer) (*client.Client, err
 	return h.c, nil
 }
 
-// ran processes the answer to a run request. It ignores late and repeated ones.
-func (h *Hub) ran(m *client.Received) {
+// onRunAnswer processes an agent's answer to a run request. It ignores late and duplicate answers.
+func (h *Hub) onRunAnswer(m *client.Received) {
 	var a runAnswer
 	if decodeReport(m.Payload, &a) != nil {
 		return

@@ -31,16 +31,17 @@ type Status struct {
 	More int
 }
 
-// known is the information about an agent.
-type known struct {
+// agentRecord is the hub's record of an agent. Hub.mu guards it.
+type agentRecord struct {
 	beat  Beat
 	seen  time.Time
 	since time.Time // time of the first report, for agents that do not send Connected
 	work  *workList
 }
 
-// hear records a report. A retained report may be old, so its own time counts.
-func (x *known) hear(m *client.Received, b Beat) {
+// hear records a report from the agent. A retained report may be old, so it is dated by its own timestamp rather than
+// by its arrival.
+func (x *agentRecord) hear(m *client.Received, b Beat) {
 	at := m.At
 	if m.Retain {
 		if at = b.At.Add(b.Offset); at.After(m.At) {
@@ -56,7 +57,7 @@ func (x *known) hear(m *client.Received, b Beat) {
 	}
 }
 
-func (x *known) state(now time.Time) string {
+func (x *agentRecord) state(now time.Time) string {
 	switch silent := now.Sub(x.seen); {
 	case x.beat.Ended || silent > goneAfter:
 		return Gone
@@ -66,7 +67,7 @@ func (x *known) state(now time.Time) string {
 	return Connected
 }
 
-func (x *known) status(now time.Time) Status {
+func (x *agentRecord) status(now time.Time) Status {
 	s := Status{Beat: x.beat, State: x.state(now), Since: x.seen, Seen: x.seen}
 	if s.State == Connected {
 		s.Since = x.since

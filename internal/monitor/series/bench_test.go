@@ -51,7 +51,7 @@ func BenchmarkStatus(b *testing.B) {
 			n := uint64(0)
 			must(b, s.Walk(q, 24*time.Hour, func(_ Series, _ int, f *Figures) { n += f.Runs }))
 			if n != probes*days*24*360 {
-				b.Fatalf("%d runs", n)
+				b.Fatalf("got %d runs, want %d", n, probes*days*24*360)
 			}
 		}
 	})
@@ -61,7 +61,7 @@ func BenchmarkStatus(b *testing.B) {
 			f, err := s.Sum(q)
 			must(b, err)
 			if f.Phases[probe.Total].Count() != probes*days*24*360 {
-				b.Fatalf("%d runs", f.Runs)
+				b.Fatalf("got %d durations, want %d", f.Phases[probe.Total].Count(), probes*days*24*360)
 			}
 		}
 	})

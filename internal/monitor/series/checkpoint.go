@@ -128,8 +128,8 @@ func (s *Store) addToSlot(tx *bbolt.Tx, at slot, fresh []row, of Series) error {
 	return s.zip.writeFigures(tx, at, f)
 }
 
-// stored contains the statistics of an hour as in the database. Those by minute are removed earlier, which coarse
-// reports.
+// stored holds one hour's statistics as they are in the database. The per-minute statistics expire before the hourly
+// sum; coarse is true once they have expired.
 type stored struct {
 	minutes hour
 	sum     Figures

@@ -12,11 +12,12 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// Logs is the pattern for the names of the write-ahead logs. These and File make up a history.
+// Logs is the glob pattern for the names of the write-ahead logs. A history consists of these logs and the database
+// File.
 const Logs = inboxName + "[0-9]*"
 
-// Hold calls read while the database does not change, and the logs only grow. A copy of the files that read makes is a
-// valid history. Append and queries do not wait for it.
+// Hold blocks changes to the database while it calls read, so that read can make a consistent copy of the files. The
+// write-ahead logs may grow meanwhile. Append and queries are not blocked.
 func (s *Store) Hold(read func()) {
 	s.folding.Lock()
 	defer s.folding.Unlock()
@@ -25,8 +26,9 @@ func (s *Store) Hold(read func()) {
 	read()
 }
 
-// Covered returns the hours for which the closed history in a folder has figures, and changes nothing. It is at least
-// a minute, for the results in the logs, unless there is no history.
+// Covered returns how much time the history in dir has statistics for, in whole hours. The history must be closed, and
+// is not modified. Covered returns 0 if there is no history, and otherwise at least a minute, because the write-ahead
+// logs may hold results.
 func Covered(dir string) (covered time.Duration, err error) {
 	name := filepath.Join(dir, File)
 	if info, err := os.Stat(name); errors.Is(err, fs.ErrNotExist) || (err == nil && info.Size() == 0) {

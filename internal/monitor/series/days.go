@@ -8,14 +8,14 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// The statistics of a day (UTC) are always the sum of its hours, so that queries over months are fast. Their keys
-// are those of the first hour.
+// dayHours is the number of hours in a day. To make queries over months fast, the database also stores statistics for
+// each UTC day. They always equal the sum of the day's hours, and use the key of its first hour.
 
 const dayHours = 24
 
 func dayOf(hour uint32) uint32 { return hour - hour%dayHours }
 
-// sumDaysOf updates the days of changed slots.
+// sumDaysOf recomputes the daily statistics for each day that contains one of the slots.
 func sumDaysOf(tx *bbolt.Tx, slots []slot) error {
 	done := map[slot]bool{}
 	for _, at := range slots {
@@ -31,7 +31,7 @@ func sumDaysOf(tx *bbolt.Tx, slots []slot) error {
 	return nil
 }
 
-// sumDay computes the sum of a day again. at is its first hour.
+// sumDay recomputes one day's statistics from its hours. at is the slot of the day's first hour.
 func sumDay(tx *bbolt.Tx, at slot) error {
 	var sum, one Figures
 	for i := range uint32(dayHours) {
@@ -50,8 +50,8 @@ func sumDay(tx *bbolt.Tx, at slot) error {
 	return tx.Bucket(bucketDays).Put(at.key(), sum.append(nil))
 }
 
-// sumDays computes the sums of all days from the given hour up to end. It is used for a history without days, and
-// after old hours were removed.
+// sumDays recomputes the daily statistics for the hours in [from, end). It is used to upgrade a history that has no
+// daily statistics, and after old hours were removed.
 func sumDays(tx *bbolt.Tx, from, end uint32) error {
 	days := map[slot]bool{}
 	err := scan(tx.Bucket(bucketHours), dayOf(from), end, func(at slot, _ []byte) error {

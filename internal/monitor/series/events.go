@@ -17,8 +17,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 )
 
-// Event records a change of a probe, an alert, a notification or a silence. It is complete in itself, because the
-// things that it names may be removed later.
+// Event records a change of a probe, an alert, a notification or a silence. It is self-contained, because its subject
+// may later be removed from the configuration.
 type Event struct {
 	Time time.Time `json:"time"`
 	// Kind is one of the constants below, and State the new state.
@@ -80,7 +80,7 @@ func (s *Store) Note(e Event) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.noted) >= maxNoted {
-		s.unnoted++
+		s.droppedEvents++
 		return
 	}
 	s.lastEvent++
@@ -94,8 +94,8 @@ func (s *Store) WriteEvents() error {
 	s.mu.Lock()
 	fresh := slices.Clip(s.noted)
 	last := s.lastEvent
-	lost := s.unnoted
-	s.unnoted = 0
+	lost := s.droppedEvents
+	s.droppedEvents = 0
 	s.mu.Unlock()
 	if lost > 0 {
 		s.o.Logger.Warn("too many events at once, some are not recorded", "events", lost)
@@ -152,8 +152,8 @@ type EventQuery struct {
 	Match func(*Event) bool
 	// OldestFirst reverses the order. By default the newest events come first.
 	OldestFirst bool
-	// Limit is the maximum number of events on a page, at least 1. Cursor is the result of the previous page, empty
-	// for the first.
+	// Limit is the maximum number of events on a page, at least 1. Cursor is the cursor returned with the previous
+	// page, or empty for the first page.
 	Limit  int
 	Cursor string
 }

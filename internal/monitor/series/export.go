@@ -21,8 +21,8 @@ type Export struct {
 	JSON bool // one object on each line instead of CSV with a header
 }
 
-// piece is the approximate size of a write in bytes.
-const piece = 1 << 20
+// exportChunk is the approximate size of a write in bytes.
+const exportChunk = 1 << 20
 
 // Export writes results, oldest first. In CSV, durations of phases are in milliseconds and empty for phases that
 // were not completed. The history is not locked while writing to w.
@@ -45,12 +45,13 @@ func (s *Store) Export(ctx context.Context, w io.Writer, x Export) error {
 		more = false
 		err := s.Results(x.Query, true, func(r *probe.Result) bool {
 			at := r.Scheduled.Truncate(time.Microsecond) // the precision of the history
-			if b.Len() >= piece && at.After(last) {
+			if b.Len() >= exportChunk && at.After(last) {
 				x.From = at
 				more = true
 				return false
 			}
-			last, fault = at, line(r)
+			last = at
+			fault = line(r)
 			return fault == nil && ctx.Err() == nil
 		})
 		if err = errors.Join(err, fault, ctx.Err()); err != nil {

@@ -14,8 +14,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 )
 
-// exported is the number of events written at once.
-const exported = 1000
+// exportPage is the number of events written at once.
+const exportPage = 1000
 
 // ExportEvents writes the events of a query, oldest first, as CSV with a header or as one JSON object on each line.
 // The history is not locked while writing to w.
@@ -29,7 +29,7 @@ func (s *Store) ExportEvents(ctx context.Context, w io.Writer, q EventQuery, asJ
 		_ = table.Write(head) // memory writes do not fail
 	}
 	q.OldestFirst = true
-	q.Limit = exported
+	q.Limit = exportPage
 	for {
 		page, next, err := s.Events(q)
 		for i := range page {

@@ -75,8 +75,8 @@ func (f *Figures) Errors() (n uint64) {
 	return n
 }
 
-// Availability returns the share of successful runs, and the same without excluded runs. The latter is 1 if all are
-// excluded. ok is false without runs.
+// Availability returns the fraction of runs that succeeded. raw counts all runs. adjusted ignores excluded runs, and is
+// 1 if all runs are excluded. ok is false if there are no runs.
 func (f *Figures) Availability() (raw, adjusted float64, ok bool) {
 	if f.Runs == 0 {
 		return 0, 0, false
@@ -91,14 +91,18 @@ func (f *Figures) Availability() (raw, adjusted float64, ok bool) {
 // exclude excludes all runs from the adjusted availability and returns how many were not excluded before.
 func (f *Figures) exclude() (runs uint64) {
 	runs = f.Runs - f.ExcludedRuns
-	f.ExcludedRuns, f.ExcludedFailed = f.Runs, f.Errors()
+	f.ExcludedRuns = f.Runs
+	f.ExcludedFailed = f.Errors()
 	return runs
 }
 
 // counts and hists return the columns in which statistics are stored. Their order must not change; add new ones at
 // the end.
 func (f *Figures) counts() (c [3 + int(probe.Classes)]*uint64) {
-	c[0], c[1], c[2], c[3] = &f.Runs, &f.Missed, &f.ExcludedRuns, &f.ExcludedFailed
+	c[0] = &f.Runs
+	c[1] = &f.Missed
+	c[2] = &f.ExcludedRuns
+	c[3] = &f.ExcludedFailed
 	for i := range f.Failed[1:] {
 		c[4+i] = &f.Failed[i+1]
 	}
@@ -106,14 +110,15 @@ func (f *Figures) counts() (c [3 + int(probe.Classes)]*uint64) {
 }
 
 func (f *Figures) hists() (h [2 + int(probe.Phases)]*Hist) {
-	h[0], h[1] = &f.PublishBytes, &f.SubscribeBytes
+	h[0] = &f.PublishBytes
+	h[1] = &f.SubscribeBytes
 	for i := range f.Phases {
 		h[2+i] = &f.Phases[i]
 	}
 	return h
 }
 
-// hour contains the statistics for each minute, nil without runs.
+// hour holds the statistics for each minute of an hour. A minute without runs is nil.
 type hour [60]*Figures
 
 // format is the first byte of an encoded hour.
@@ -196,8 +201,8 @@ func (h *hour) parse(b []byte) error {
 	return parseColumns(b[9:], rows, false)
 }
 
-// parseColumns decodes all columns. With only, it decodes only counts.
-func parseColumns(b []byte, rows []*Figures, only bool) error {
+// parseColumns decodes the output of appendColumns into rows. If countsOnly is true, it skips the histograms.
+func parseColumns(b []byte, rows []*Figures, countsOnly bool) error {
 	r := reader{b: b}
 	counts := int(r.byte())
 	hists := int(r.byte())
@@ -216,7 +221,7 @@ func parseColumns(b []byte, rows []*Figures, only bool) error {
 	if r.bad {
 		return errShort
 	}
-	if only {
+	if countsOnly {
 		return nil
 	}
 	b = r.b
@@ -245,10 +250,12 @@ func (h *hour) at(i int) *Figures {
 	return h[i]
 }
 
-// append encodes the statistics of a single hour or day as an hour with one minute.
+// append appends the encoded statistics of a whole hour or day to b. It reuses the format of the hour type, with f as
+// the only minute.
 func (f *Figures) append(b []byte) []byte { return (&hour{f}).append(b) }
 
-// parse decodes the result of append. f may be reused. With counts, it skips histograms.
+// parse decodes the output of append, overwriting f. If counts is true, it decodes only the counts and skips the
+// histograms.
 func (f *Figures) parse(b []byte, counts bool) error {
 	if len(b) < 9 || b[0] != format || binary.LittleEndian.Uint64(b[1:]) != 1 {
 		return errShort

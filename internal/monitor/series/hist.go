@@ -11,17 +11,18 @@ import (
 // Accuracy is the maximum relative error of values returned by a Hist.
 const Accuracy = 0.01
 
-// Each bucket is larger than the previous one by this factor, so that its middle is within Accuracy of all values
-// in it.
+// gamma is the growth factor from one bucket to the next. It is chosen so that the middle of a bucket is within
+// Accuracy of every value in the bucket.
 const gamma = (1 + Accuracy) / (1 - Accuracy)
 
-// lastBucket corresponds to about 40 days. It also contains all larger values.
+// lastBucket is the highest bucket index. It corresponds to about 40 days in microseconds, and also takes all larger
+// values.
 const lastBucket = 1450
 
 var logGamma = math.Log(gamma)
 
-// Hist is a histogram of durations from a microsecond, or of other whole numbers from 1. Merged histograms give the
-// same results as one with all values. The zero value is empty.
+// Hist is a histogram of non-negative integers, such as durations in microseconds. Merging histograms loses no
+// accuracy. The zero value is an empty histogram.
 type Hist struct {
 	buckets []bucket // sorted, without empty ones
 }
@@ -112,8 +113,8 @@ func (h *Hist) Above(v int64) (n uint64) {
 	return n
 }
 
-// Split returns the number of values up to each limit and above the previous one. The last number also counts all
-// larger values. The limits are in ascending order.
+// Split counts the values in the ranges that the ascending limits define. Element i of the result counts the values
+// above limits[i-1] and up to limits[i]. The last element also counts all larger values.
 func (h *Hist) Split(limits []int64) []uint64 {
 	all := make([]uint64, len(limits))
 	i := 0
@@ -146,9 +147,9 @@ func (h *Hist) average(f func(float64) float64) float64 {
 	return sum / float64(max(h.Count(), 1))
 }
 
-// append encodes the histogram. The first bucket is relative to that of the previous histogram, because durations
-// are often similar to those a minute ago. A few values are encoded individually, many as pairs of bucket and
-// count.
+// append appends the encoded histogram to b. Durations change little from minute to minute, so the first bucket is
+// encoded relative to before, the first bucket of the previous histogram. A sparse histogram is encoded value by value,
+// and a dense histogram as pairs of bucket and count.
 func (h *Hist) append(b []byte, before uint16) []byte {
 	n := h.Count()
 	last := int64(before)
@@ -202,7 +203,9 @@ func (h *Hist) parse(b []byte, before uint16) (rest []byte, err error) {
 		if head&1 == 1 {
 			n = r.uvarint()
 		}
-		if r.bad || last < 0 || last > lastBucket || n == 0 || n > math.MaxUint32 {
+		validBucket := last >= 0 && last <= lastBucket
+		validCount := n > 0 && n <= math.MaxUint32
+		if r.bad || !validBucket || !validCount {
 			return nil, errShort
 		}
 		if k := len(h.buckets); k > 0 && h.buckets[k-1].at == uint16(last) {
@@ -217,7 +220,8 @@ func (h *Hist) parse(b []byte, before uint16) (rest []byte, err error) {
 	return r.b, nil
 }
 
-// first returns the lowest bucket, or before if there is none. The next histogram in the column is relative to it.
+// first returns the index of the lowest bucket, or the argument if the histogram is empty. The next histogram in a
+// column is encoded relative to this index.
 func (h *Hist) first(before uint16) uint16 {
 	if len(h.buckets) == 0 {
 		return before

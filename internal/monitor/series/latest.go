@@ -45,7 +45,8 @@ func (x *latest) parse(b []byte) error {
 	return nil
 }
 
-// updateLatest updates the latest run with new rows of a slot. Older ones are ignored.
+// updateLatest updates a series' latest run from the new rows of a slot. It ignores rows that are older than the stored
+// latest run.
 func updateLatest(tx *bbolt.Tx, at slot, fresh []row) error {
 	var x latest
 	key := binary.BigEndian.AppendUint32(nil, at.series)
@@ -80,8 +81,8 @@ func updateLatest(tx *bbolt.Tx, at slot, fresh []row) error {
 	return tx.Bucket(bucketLatest).Put(key, x.append(nil))
 }
 
-// findLatest creates the bucket from the stored results, for a history of a release without it. It skips hours with
-// only failed results, because their sequence is unknown.
+// findLatest fills bucketLatest from the stored results, to upgrade a history that an earlier release wrote. It skips
+// the hours whose successful results have expired, because these hours do not show when the state changed.
 func (s *Store) findLatest(tx *bbolt.Tx) error {
 	return scan(tx.Bucket(bucketResults), number(tx, metaThinned), math.MaxUint32, func(at slot, val []byte) error {
 		rows, err := s.zip.unpack(val)
@@ -96,7 +97,7 @@ func (s *Store) findLatest(tx *bbolt.Tx) error {
 	})
 }
 
-// sweepLatest removes runs before an hour.
+// sweepLatest removes the entries of bucketLatest whose run lies before the hour end.
 func sweepLatest(tx *bbolt.Tx, end uint32) error {
 	var old [][]byte
 	err := tx.Bucket(bucketLatest).ForEach(func(k, v []byte) error {

@@ -2,12 +2,13 @@ package series
 
 import "time"
 
-// The counts of each quarter of an hour are also stored alone, uncompressed and without histograms, so that the state
-// bars of a day are fast to draw. An hour that a release without them wrote is read from its minutes.
+// quarter is the resolution of bucketQuarters. That bucket stores only counts, uncompressed and without histograms, so
+// that a day's state bars are fast to draw. For an hour written by a release without the bucket, queries read the
+// per-minute statistics.
 
 const quarter = 15 * time.Minute
 
-// quarters returns the counts of the quarters, in the first elements of an hour.
+// quarters sums the counts of each quarter of the hour, and returns the sums in the first four elements of the result.
 func (h *hour) quarters() *hour {
 	all := new(hour)
 	for i, f := range h {

@@ -13,12 +13,12 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
-// Query selects results by series and time, from From and before To.
+// Query selects results by series and time. From is inclusive and To is exclusive.
 type Query struct {
 	// Series selects series; nil means all.
 	Series   []Series
 	From, To time.Time
-	// Counts reports that only counts are needed. Walk is then faster and may omit histograms.
+	// Counts is true if the caller needs only counts. Walk is then faster, and may omit histograms.
 	Counts bool
 	// Failed selects only failed runs for Results.
 	Failed bool
@@ -27,7 +27,7 @@ type Query struct {
 // covers reports whether a time is in the period of the query.
 func (q *Query) covers(t time.Time) bool { return !t.Before(q.From) && t.Before(q.To) }
 
-// hours returns the first hour that the query touches and the one after the last. They are equal if it is empty.
+// hours returns the half-open range of hours that the query overlaps. from equals end if the query's period is empty.
 func (q *Query) hours() (from, end uint32) {
 	if !q.To.After(q.From) {
 		return 0, 0
@@ -85,7 +85,7 @@ func (s *Store) view(q Query, f func(v *view) error) error {
 	})
 }
 
-// each calls f for the selected series in a bucket, between two hours.
+// each calls f for each slot of the selected series in a bucket, for the hours in [from, end).
 func (v *view) each(bucket []byte, from, end uint32, f func(at slot, val []byte) error) error {
 	b := v.tx.Bucket(bucket)
 	if v.ids == nil || len(v.ids)*8 >= len(v.names) {
@@ -115,8 +115,8 @@ func (v *view) each(bucket []byte, from, end uint32, f func(at slot, val []byte)
 	return nil
 }
 
-// selects reports whether the query selects the series of a slot. It omits a series that has reached the database
-// after the names were read.
+// selects reports whether the query selects the series of a slot. It returns false for a series that was added after
+// the view copied the series names.
 func (v *view) selects(at slot) bool {
 	return at.series < uint32(len(v.names)) && (v.ids == nil || v.ids[at.series])
 }
@@ -140,7 +140,8 @@ func (s *Store) Sum(q Query) (sum Figures, err error) {
 	return sum, err
 }
 
-// Groups returns the statistics of groups of series for each step that is not empty. by names the group of a series.
+// Groups merges the selected series into groups, and returns a Point for each group and time step that has data. The
+// function by returns the name of a series' group.
 func (s *Store) Groups(q Query, step time.Duration, by func(Series) string) (map[string][]Point, error) {
 	q, step = q.whole(step)
 	if q.To.Sub(q.From)/step > MaxPoints {
@@ -181,16 +182,19 @@ func (s *Store) Groups(q Query, step time.Duration, by func(Series) string) (map
 
 // whole rounds the period of a query and the step to whole minutes.
 func (q Query) whole(step time.Duration) (Query, time.Duration) {
-	q.From, q.To = q.From.UTC().Truncate(time.Minute), q.To.UTC().Add(time.Minute-1).Truncate(time.Minute)
+	q.From = q.From.UTC().Truncate(time.Minute)
+	q.To = q.To.UTC().Add(time.Minute - 1).Truncate(time.Minute)
 	if step = step.Truncate(time.Minute); step <= 0 {
 		step = max(q.To.Sub(q.From), time.Minute)
 	}
 	return q, step
 }
 
-// Walk calls f with statistics for a query, in any order and possibly in several parts, together with the number of
-// the step. f must not keep x. Steps are whole minutes and begin at From; 0 means a single step. If only hourly
-// statistics are left, an hour is assigned to the step in which it begins.
+// Walk divides the query's period into steps, and calls f with the statistics of each series in each step and the
+// step's index. The calls come in any order, and one step may be split over several calls. f must not keep x.
+//
+// Steps are whole minutes and begin at q.From; a step of 0 covers the whole period. If only hourly statistics are left,
+// an hour is assigned to the step in which it begins.
 func (s *Store) Walk(q Query, step time.Duration, f func(of Series, step int, x *Figures)) error {
 	q, step = q.whole(step)
 	return s.view(q, func(v *view) error {
@@ -225,7 +229,8 @@ func (w *walk) emit(series uint32, at time.Time, x *Figures) {
 	w.f(w.names[series], int(max(0, at.Sub(w.From))/w.step), x)
 }
 
-// within reports whether a number of hours is completely in the query and in one step.
+// within reports whether the span that starts at hour and lasts the given number of hours lies entirely within one step
+// of the query.
 func (w *walk) within(hour, hours uint32) bool {
 	begin := startOf(hour)
 	last := begin.Add(time.Duration(hours)*time.Hour - time.Minute)
@@ -294,8 +299,8 @@ func (w *walk) hour(at slot, val []byte) (err error) {
 // errEnough stops the iteration.
 var errEnough = errors.New("enough")
 
-// Results calls f with each result of a query until it returns false. Only failed results are available after
-// Options.Results.
+// Results calls f with each result of a query until f returns false. Successful results are available only for the
+// retention time in Options.Results.
 func (s *Store) Results(q Query, oldestFirst bool, f func(*probe.Result) bool) error {
 	err := s.view(q, func(v *view) error {
 		slots, err := v.slots(q, bucketResults)

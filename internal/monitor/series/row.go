@@ -33,7 +33,7 @@ func (s slot) compare(o slot) int {
 	return cmp.Or(cmp.Compare(s.hour, o.hour), cmp.Compare(s.series, o.series))
 }
 
-// scan calls f for each slot of a bucket, from one hour and before another. f must not change that bucket.
+// scan calls f for each slot in b whose hour is in [from, end). f must not modify b.
 func scan(b *bbolt.Bucket, from, end uint32, f func(at slot, val []byte) error) error {
 	c := b.Cursor()
 	for k, val := c.Seek(slot{hour: from}.key()); k != nil; k, val = c.Next() {
@@ -48,7 +48,7 @@ func scan(b *bbolt.Bucket, from, end uint32, f func(at slot, val []byte) error) 
 	return nil
 }
 
-// narrow limits a range of hours to that in which a bucket has slots.
+// narrow shrinks the range of hours [from, end) to the part in which b has slots.
 func narrow(b *bbolt.Bucket, from, end uint32) (uint32, uint32, error) {
 	k, _ := b.Cursor().Seek(slot{hour: from}.key())
 	if k == nil {
@@ -80,8 +80,8 @@ func hourOf(t time.Time) uint32 { return uint32(max(0, t.Unix()) / 3600) }
 
 func startOf(hour uint32) time.Time { return time.Unix(int64(hour)*3600, 0).UTC() }
 
-// within returns the microseconds since the start of the hour.
-func within(t time.Time) uint32 { return uint32(t.Sub(startOf(hourOf(t))).Microseconds()) }
+// microsInHour returns the microseconds since the start of the hour.
+func microsInHour(t time.Time) uint32 { return uint32(t.Sub(startOf(hourOf(t))).Microseconds()) }
 
 // Flags of a row.
 const (
@@ -96,8 +96,8 @@ const (
 	Purged      = "purged"
 )
 
-// encode encodes a result without the data in its slot and row. Times have microsecond precision. Failed results
-// are rare and are encoded completely as JSON.
+// encode encodes a result with microsecond precision. It omits the probe, location and scheduled time, which the slot
+// and row already hold. Failed results are rare, and are encoded whole as JSON.
 func encode(r *probe.Result) ([]byte, error) {
 	if r.Class != probe.OK {
 		return json.Marshal(r)

@@ -166,7 +166,7 @@ func TestResultsComeBackAsTheyWere(t *testing.T) {
 	q := Query{From: day, To: day.Add(time.Hour)}
 	for _, when := range []string{"before", "after"} {
 		if d := cmp.Diff(want, results(t, s, q, true)); d != "" {
-			t.Errorf("%s Fold: %s", when, d)
+			t.Errorf("results %s the checkpoint (-want +got):\n%s", when, d)
 		}
 		must(t, s.Checkpoint())
 	}
@@ -413,7 +413,7 @@ func TestLongExport(t *testing.T) {
 	must(t, s.Append(all))
 	var out bytes.Buffer
 	must(t, s.Export(t.Context(), &out, Export{Query: Query{From: day, To: day.Add(time.Hour)}, JSON: true}))
-	if out.Len() < 3*piece {
+	if out.Len() < 3*exportChunk {
 		t.Fatalf("%d bytes are no long export", out.Len())
 	}
 	d := json.NewDecoder(&out)

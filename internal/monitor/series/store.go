@@ -24,8 +24,9 @@ import (
 type Options struct {
 	// Dir is the folder of the history. It is created with mode 0700. Only one program can use it at a time.
 	Dir string
-	// Results sets how long all results are stored (default 48 h), Failed failed results with their packets (30
-	// days), and Minutes and Hours the statistics by minute (30 days) and by hour (2 years).
+	// These fields set how long data is kept. Results applies to all results (default 48 hours), Failed to failed
+	// results with their packets (30 days), Minutes to per-minute statistics (30 days), and Hours to hourly statistics
+	// (2 years).
 	Results, Failed, Minutes, Hours time.Duration
 	// Events sets how long events are stored. The default is the value of Failed.
 	Events time.Duration
@@ -56,7 +57,7 @@ func (s Series) Compare(o Series) int {
 	return cmp.Or(cmp.Compare(s.Probe, o.Probe), cmp.Compare(s.Location, o.Location))
 }
 
-// Buckets of the database. Those from results to days use slot keys.
+// Buckets of the database. The results, minutes, quarters, hours and days buckets are keyed by slot.
 var (
 	bucketMeta     = []byte("meta")     // the values below
 	bucketSeries   = []byte("series")   // number -> probe and location
@@ -76,6 +77,10 @@ var (
 )
 
 // Store is the history of a monitor. Its methods may be called from any goroutine.
+//
+// A result moves from the pending batch to the leaving batch, and from there to the database. Each batch mirrors one
+// write-ahead log, which is deleted only after the batch has been committed. The lock order is folding, then appending
+// or noting, then mu.
 type Store struct {
 	o   Options
 	db  *bbolt.DB
@@ -94,13 +99,13 @@ type Store struct {
 	names   []Series // by number, starting at 1
 	pending *batch   // results in the current log
 	leaving *batch   // results that are being moved to the database, nil if there are none
-	// noted contains buffered events, unnoted counts those dropped since the last WriteEvents, and lastEvent is the
-	// number of the latest one.
-	noted              []noted
-	unnoted, lastEvent uint64
+	// noted buffers the events that are not written yet. droppedEvents counts the events dropped since the last
+	// WriteEvents. lastEvent is the sequence number of the latest event.
+	noted                    []noted
+	droppedEvents, lastEvent uint64
 }
 
-// batch contains the results of a log.
+// batch holds the results of one write-ahead log in memory.
 type batch struct {
 	number uint32
 	slots  map[slot][]row // in the order of arrival
@@ -175,7 +180,9 @@ func (s *Store) read(f func(*bbolt.Tx) error) error {
 func (s *Store) load() error {
 	var folded uint32
 	err := s.db.Update(func(tx *bbolt.Tx) error {
-		hasDays, hasLatest := tx.Bucket(bucketDays) != nil, tx.Bucket(bucketLatest) != nil // earlier releases had neither
+		// Earlier releases had neither of these buckets.
+		hasDays := tx.Bucket(bucketDays) != nil
+		hasLatest := tx.Bucket(bucketLatest) != nil
 		for _, b := range [][]byte{
 			bucketMeta, bucketSeries, bucketResults, bucketMinutes, bucketQuarters, bucketHours, bucketDays, bucketLatest, bucketEvents,
 		} {
@@ -278,7 +285,8 @@ func (s *Store) id(of Series) uint32 {
 	id, known := s.ids[of]
 	if !known {
 		id = uint32(len(s.names))
-		s.ids[of], s.names = id, append(s.names, of)
+		s.ids[of] = id
+		s.names = append(s.names, of)
 	}
 	return id
 }
@@ -291,9 +299,9 @@ func (b *batch) add(at slot, w row) {
 	b.bytes += len(w.b)
 }
 
-// Append stores results. They survive a crash of the program when it returns nil, and a power failure after Sync or
-// Checkpoint. A result with the same probe, location and scheduled time as an existing one is ignored, at the
-// latest by the next Checkpoint.
+// Append stores results. Once Append returns nil, the results survive a crash of the program; after Sync or Checkpoint,
+// they also survive a power failure. A result with the same probe, location and scheduled time as an existing result is
+// a duplicate, and is dropped no later than the next Checkpoint.
 func (s *Store) Append(rs []probe.Result) error {
 	if len(rs) == 0 {
 		return nil
@@ -306,7 +314,7 @@ func (s *Store) Append(rs []probe.Result) error {
 		if err != nil {
 			return fmt.Errorf("store a result of %s: %w", r.Probe, err)
 		}
-		rows[i] = row{within(r.Scheduled), x}
+		rows[i] = row{microsInHour(r.Scheduled), x}
 		b = appendRecord(b, Series{r.Probe, r.Location}, hourOf(r.Scheduled), rows[i])
 	}
 	s.appending.Lock()
@@ -350,7 +358,8 @@ func (s *Store) Pending() int {
 	return s.pending.bytes
 }
 
-// Of returns the series of a probe, one for each location. It never returns nil, which selects all series in a Query.
+// Of returns the series of a probe, one for each location. The result is never nil, because nil would select all series
+// in a Query.
 func (s *Store) Of(probe string) []Series {
 	all := []Series{}
 	s.mu.Lock()

@@ -42,7 +42,7 @@ func TestHistoryOfFirstRelease(t *testing.T) {
 	all, err := s.Sum(q)
 	must(t, err)
 	if all.Runs != 200 || all.Errors() != 10 {
-		t.Errorf("%+v", all)
+		t.Errorf("got %d runs and %d errors, want 200 and 10", all.Runs, all.Errors())
 	}
 	latest, err := s.Latest()
 	must(t, err)

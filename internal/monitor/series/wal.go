@@ -38,8 +38,8 @@ func newInbox(dir string, number uint32) (*wal, error) {
 	return &wal{number: number, f: f}, nil
 }
 
-// appendRecord encodes a result for the log. It contains the names, because the series may not be in the database
-// yet.
+// appendRecord appends a write-ahead log record for a result to b. The record contains the names of the probe and
+// location, because the series may not be in the database yet.
 func appendRecord(b []byte, of Series, hour uint32, w row) []byte {
 	at := len(b)
 	b = append(b, make([]byte, headLength)...)
@@ -82,8 +82,9 @@ func listWALs(dir string) (numbers []uint32, err error) {
 	return numbers, nil
 }
 
-// readWAL calls f for each result in a log. It stops at an incomplete record, which a power failure can leave, and
-// returns the number of remaining bytes. Only records have a limit, because a log grows while checkpoints fail.
+// readWAL calls f for each result in a write-ahead log. It stops at an incomplete record, which a power failure can
+// leave, and returns the number of unread bytes. The size of a record is limited but the size of the log is not,
+// because a log keeps growing while checkpoints fail.
 func readWAL(path string, f func(of Series, hour uint32, w row)) (torn int64, err error) {
 	file, err := os.Open(path)
 	if err != nil {
@@ -110,7 +111,8 @@ func readWAL(path string, f func(of Series, hour uint32, w row)) (torn int64, er
 			return 0, err
 		}
 		r := reader{b: body}
-		of, at := Series{r.text(), r.text()}, r.bytes(8)
+		of := Series{r.text(), r.text()}
+		at := r.bytes(8)
 		if r.bad || crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli)) != binary.BigEndian.Uint32(head[4:]) {
 			break
 		}

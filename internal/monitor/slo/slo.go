@@ -14,8 +14,8 @@ type Objective struct {
 	Goal float64
 	// Window is the period in which runs count.
 	Window time.Duration
-	// LeastFailures is the minimum number of bad runs in the longer of two windows for an alert. It prevents alerts
-	// because of a single failure in a few runs. 0 means 3.
+	// LeastFailures is the minimum number of bad runs that a burn-rate alert requires in its long window. It keeps a
+	// single failure among a few runs from causing an alert. 0 means 3.
 	LeastFailures uint64
 }
 
@@ -49,12 +49,13 @@ type Budget struct {
 	Left float64
 }
 
-// Budget evaluates the runs in the objective's window, of which the history covers only a part. The budget always
-// applies to the whole window, so an outage shortly after the start of a new history does not weigh more than a
-// later one.
+// Budget returns the state of the error budget. c counts the runs in the objective's window, and covered is how much of
+// the window the history covers. The budget always applies to the whole window, so an outage soon after a new history
+// starts weighs no more than a later outage.
 func (o Objective) Budget(c Counts, covered time.Duration) Budget {
 	b := Budget{Good: 100 * (1 - c.rate())}
-	b.Met, b.Left = b.Good >= o.Goal, 100*(1-o.spent(c, covered))
+	b.Met = b.Good >= o.Goal
+	b.Left = 100 * (1 - o.spent(c, covered))
 	return b
 }
 
@@ -82,8 +83,8 @@ func (s Severity) String() string {
 	return [...]string{"none", "warning", "critical"}[min(s, Critical)]
 }
 
-// burnRate is a pair of windows. Spending in the long window causes an alert while the short window shows that it
-// continues.
+// burnRate is an alert threshold with two windows. The alert fires if too much of the budget was spent in the long
+// window, and the short window shows that the spending continues.
 type burnRate struct {
 	long, short time.Duration
 	spent       float64 // share of the budget in the long window
@@ -132,8 +133,8 @@ func (o Objective) Burning(h Results) (Burning, error) {
 	return Burning{}, nil
 }
 
-// burns returns the share of the budget that was spent in the long window of p, or 0 if it does not exceed the
-// rate or has stopped.
+// burns returns the fraction of the budget that was spent in p's long window. It returns 0 if the spending is below p's
+// threshold or has stopped.
 func (o Objective) burns(p burnRate, h Results) (spent float64, err error) {
 	least := cmp.Or(o.LeastFailures, 3)
 	limit := p.spent * float64(o.Window) / float64(p.long)

@@ -16,17 +16,18 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
-// API answers the part's operations. The zero value answers for a part that is switched off.
+// API serves the monitor's HTTP operations. The zero value responds that no monitor is running.
 type API struct {
-	// Running returns the monitor in this program. It can be nil, or return nil.
+	// Running returns the monitor in this process. The function may be nil, and may return nil.
 	Running func() *Monitoring
-	// Placement knows where in a cluster the monitor runs. nil: there is no cluster.
+	// Placement tells which cluster node runs the monitor. It is nil without a cluster.
 	Placement Placement
-	// Watchlist has the stored probes and receivers. nil: there is no store for them.
+	// Watchlist holds the stored probes and receivers. It is nil if they cannot be stored.
 	Watchlist *Watchlist
-	// Accounts has the users whose devices can be watched. nil: there are none.
+	// Accounts holds the users whose devices can be watched. It may be nil.
 	Accounts *accounts.Service
-	// Sight is that of monitor.Broker. The part with the devices sets it before the monitor runs.
+	// Sight looks up the state of a watched device; see monitor.Broker. The devices part sets it before the monitor
+	// runs.
 	Sight func(ctx context.Context, id string, limit time.Duration) (probe.Sighting, error)
 
 	standalone bool // the program has no broker
@@ -39,11 +40,12 @@ type API struct {
 type Placement interface {
 	// Configured reports whether the cluster has a monitor.
 	Configured() bool
-	// Elsewhere returns the other node that runs it, or "".
+	// Elsewhere returns the name of the node that runs the monitor, or "" if no other node runs it.
 	Elsewhere() string
 }
 
-// Extend adds the part to an HTTP server. Without a broker, the server is ready while the monitor runs.
+// Extend adds the monitor's operations and routes to an HTTP server. If there is no broker, the server reports that it
+// is ready whenever the monitor is running.
 func (a *API) Extend(o *api.Options) {
 	a.standalone = o.Broker == nil
 	a.published = slices.Contains(o.Public, StatusPath)
@@ -83,7 +85,7 @@ func (a *API) introduce(ctx context.Context, v *api.Visitor) {
 	v.StatusPage = v.Monitor && a.showsStatus(ctx)
 }
 
-// runner returns the node to which a request for the monitor goes, or "" if this one answers.
+// runner returns the node to which a monitor request must be forwarded, or "" if this node handles it.
 func (a *API) runner(ctx context.Context, s *api.Server) string {
 	if a.Placement == nil {
 		return ""
@@ -91,16 +93,17 @@ func (a *API) runner(ctx context.Context, s *api.Server) string {
 	return s.OtherNode(ctx, a.Placement.Elsewhere())
 }
 
-// NodeOf is api.Operation.Node for what needs the monitor.
+// NodeOf returns the node to which a request that needs the monitor must be forwarded, or "" if this node handles it.
+// Use it as api.Operation.Node.
 func (a *API) NodeOf(s *api.Server, r *http.Request) string { return a.runner(r.Context(), s) }
 
-// Monitoring is the monitor in this program.
+// Monitoring holds the components of the monitor in this process.
 type Monitoring struct {
 	Monitor *monitor.Monitor // nil: it is stopped, and only Results can be exported
 	Results *series.Store
 	Alerts  *alert.Engine
 	Hub     *remote.Hub      // nil: no agents
-	Service *monitor.Service // of these parts; needed only with API.Watchlist
+	Service *monitor.Service // owns the components above; needed only with API.Watchlist
 }
 
 var errNoRunner = api.Problem{

@@ -96,11 +96,11 @@ func (a *API) mayTest() error {
 	return nil
 }
 
-// testLimit allows maxTests in testTime. The zero value is ready.
+// testLimit is a rate limiter that allows maxTests tests per testTime. The zero value is ready to use.
 type testLimit struct {
 	mu     sync.Mutex
-	starts [maxTests]time.Time // the last ones
-	next   int                 // the oldest of them
+	starts [maxTests]time.Time // ring of the latest start times
+	next   int                 // index of the oldest start
 }
 
 // take returns 0 if a test may start now, or how long to wait.

@@ -26,7 +26,7 @@ func TestAddress(t *testing.T) {
 		x := must[RunInfo](w, "test", told)
 		if x.Class != "ok" || x.Total <= 0 || x.Phases["connect"] <= 0 || len(x.Trace) < 6 ||
 			x.Trace[0].Phase != "connect" || x.Location != "cellar" {
-			t.Errorf("%v: %+v", told, x)
+			t.Errorf("%v: got %+v, want a successful run at cellar with durations and at least 6 packets, from connect on", told, x)
 		}
 		if topic, ok := told["topic"].(string); ok && !strings.Contains(strings.Join(x.Packets, "\n"), topic) {
 			t.Errorf("no packet has the topic: %s", x.Packets)
@@ -94,7 +94,7 @@ func TestAddressShowsNoAnswers(t *testing.T) {
 		}
 		if s := string(b); x.Class == "ok" || x.Message == "" || strings.Contains(s, text[:5]) ||
 			strings.Contains(s, hex.EncodeToString([]byte(text[:5]))) {
-			t.Errorf("%s: %s", target, s)
+			t.Errorf("%s: got %s, want a failure whose message does not reveal the server's answer", target, s)
 		}
 	}
 }

@@ -49,7 +49,7 @@ func TestUsualPlace(t *testing.T) {
 		{Probe: "works", Elsewhere: true, Places: places[:1]}, {Probe: "new", Elsewhere: true},
 	}
 	for name, want := range map[string]string{"here": "", "fails": "barn", "works": "attic", "new": "", "other": ""} {
-		if got := usualPlace(states, name); got != want {
+		if got := defaultRunLocation(states, name); got != want {
 			t.Errorf("%s runs at %q, want %q", name, got, want)
 		}
 	}

@@ -90,7 +90,8 @@ func objectives(_ context.Context, m Monitoring, _ *api.None) (page api.Page[Obj
 			Window:    int64(o.Window / time.Second),
 		}
 		if o.Within > 0 {
-			x.Phase, x.Within = o.Phase.String(), api.Milliseconds(o.Within)
+			x.Phase = o.Phase.String()
+			x.Within = api.Milliseconds(o.Within)
 		}
 		page.Items = append(page.Items, x)
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
-// CommonTrait is something that most of the silent devices have in common, and few of the others have.
+// CommonTrait is a property that most silent devices share and few working devices have.
 type CommonTrait struct {
 	Kind   string  `json:"kind" doc:"location (where the probe runs), broker (URL), topic (how their topics begin), network, user, or since (the time at which they fell silent together)."`
 	Value  string  `json:"value"`
@@ -26,20 +26,21 @@ type CommonTrait struct {
 
 const (
 	fewestSilent = 3    // fewer silent devices are not compared
-	maxCompared  = 1000 // silent devices, and as many others
+	maxCompared  = 1000 // sample size, for silent and for working devices
 	mostOfSilent = 0.75
 	fewOfOthers  = 0.25
 )
 
-// traits are what is known of a device, or of several that are alike.
+// traits holds the known properties of one device, or of several devices with the same properties.
 type traits struct {
 	devices int
-	of      map[string][]string // by CommonTrait.Kind; a device has several beginnings of its topic
+	of      map[string][]string // values by CommonTrait.Kind; "topic" has one value for each topic prefix
 	heard   time.Time           // when it fell silent
 	usual   time.Duration
 }
 
-// commonTraits returns what most of the silent devices have in common and the others have not.
+// commonTraits returns the properties that most silent devices share and few other devices have, at most one of each
+// kind.
 func commonTraits(silent, others []traits) (all []CommonTrait) {
 	for _, kind := range []string{"location", "broker", "topic", "attribute", "role", "network", "user"} {
 		have, known := countTraits(silent, kind)
@@ -49,8 +50,13 @@ func commonTraits(silent, others []traits) (all []CommonTrait) {
 		}
 		best := ""
 		for value, n := range have {
-			if float64(n) >= mostOfSilent*float64(known) && float64(otherHave[value]) <= fewOfOthers*float64(otherKnown) &&
-				cmp.Or(cmp.Compare(n, have[best]), cmp.Compare(len(value), len(best)), cmp.Compare(best, value)) > 0 {
+			commonInSilent := float64(n) >= mostOfSilent*float64(known)
+			rareInOthers := float64(otherHave[value]) <= fewOfOthers*float64(otherKnown)
+			if !commonInSilent || !rareInOthers {
+				continue
+			}
+			// Prefer the more frequent value, then the longer value, then the value that sorts first.
+			if cmp.Or(cmp.Compare(n, have[best]), cmp.Compare(len(value), len(best)), cmp.Compare(best, value)) > 0 {
 				best = value
 			}
 		}
@@ -61,7 +67,8 @@ func commonTraits(silent, others []traits) (all []CommonTrait) {
 	return append(all, commonMoment(silent)...)
 }
 
-// Common is commonTraits for devices of another part. Each has its values by their kinds.
+// Common returns the properties that most devices in the first list share and few devices in the second list have. Each
+// device is a map from a CommonTrait.Kind to the device's values of that kind.
 func Common(some, others []map[string][]string) []CommonTrait {
 	var both [2][]traits
 	for i, devices := range [][]map[string][]string{some, others} {
@@ -72,7 +79,7 @@ func Common(some, others []map[string][]string) []CommonTrait {
 	return commonTraits(both[0], both[1])
 }
 
-// NetworkOf returns the network of an address with a port, or "".
+// NetworkOf returns the /24 (IPv4) or /64 (IPv6) network of an "ip:port" address, or "" if the address is invalid.
 func NetworkOf(address string) string {
 	a, err := netip.ParseAddrPort(address)
 	if err != nil {
@@ -86,7 +93,8 @@ func NetworkOf(address string) string {
 	return netip.PrefixFrom(ip, bits).Masked().String()
 }
 
-// countTraits counts the devices that have each value, and those of which it is known.
+// countTraits examines one kind of property. It returns the number of devices with each value, and the number of
+// devices for which the property is known.
 func countTraits(some []traits, kind string) (have map[string]int, known int) {
 	have = map[string]int{}
 	for _, x := range some {
@@ -102,7 +110,7 @@ func countTraits(some []traits, kind string) (have map[string]int, known int) {
 
 func share(n, of int) float64 { return math.Round(float64(n) / float64(of) * 100) }
 
-// commonMoment returns when most of the devices fell silent, if that was at the same time.
+// commonMoment returns a "since" trait if most of the devices fell silent at about the same time, and otherwise nil.
 func commonMoment(silent []traits) []CommonTrait {
 	var heard []int64
 	var usual []time.Duration
@@ -126,11 +134,11 @@ func commonMoment(silent []traits) []CommonTrait {
 	return []CommonTrait{{"since", time.Unix(to, 0).UTC().Format(time.RFC3339), share(len(together), len(silent)), 0}}
 }
 
-// sampleRank orders devices for a sample. It depends only on the name, so that the answer changes only with the
-// devices.
+// sampleRank returns a pseudo-random rank for sampling devices. The rank depends only on the name, so the sample stays
+// the same as long as the devices do.
 func sampleRank(device string) float64 { return -float64(crc32.ChecksumIEEE([]byte(device))) }
 
-// traitsOf returns what is known of some devices.
+// traitsOf returns the known properties of the given devices. b may be nil.
 func traitsOf(m *monitor.Monitor, states []monitor.State, b *broker.Broker, some []rankedDevice) (all []traits) {
 	targets := map[string]string{}
 	for _, x := range states {
@@ -169,7 +177,8 @@ func traitsOf(m *monitor.Monitor, states []monitor.State, b *broker.Broker, some
 	return all
 }
 
-// addClient adds what the broker knows of the client that has the name of the device, if there is one.
+// addClient adds the user name and network of the MQTT client that is named like the device, if the broker knows such a
+// client. ends maps client IDs to the address of their last broken connection.
 func (x *traits) addClient(b *broker.Broker, device string, ends map[string]string) {
 	for _, id := range []string{device, device[strings.LastIndexByte(device, '/')+1:]} {
 		i, _ := b.Session(id)
@@ -183,7 +192,8 @@ func (x *traits) addClient(b *broker.Broker, device string, ends map[string]stri
 	}
 }
 
-// heardByAgents returns the devices of some probes that only agents hear. Only their number is known.
+// heardByAgents returns traits for the working devices of probes that run only at agents. Agents report only the number
+// of these devices. probes is a name pattern; "" matches every probe.
 func heardByAgents(states []monitor.State, probes string) (all []traits) {
 	for _, x := range states {
 		for _, p := range x.Places {

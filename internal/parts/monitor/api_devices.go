@@ -58,8 +58,13 @@ func devices(_ context.Context, m Monitoring, in *devicesIn) (page api.Page[Devi
 	behind.Device = from[2]
 	match := strings.ToLower(in.Match)
 	all := m.Monitor.Devices(behind, in.Limit+1, func(of series.Series, d *probe.DeviceState) bool {
-		return (in.Probe == "" || alert.Like(in.Probe, of.Probe)) && (in.Location == "" || in.Location == of.Location) &&
-			(!in.Silent || d.Missing()) && (match == "" || strings.Contains(strings.ToLower(d.Device), match))
+		switch {
+		case in.Probe != "" && !alert.Like(in.Probe, of.Probe),
+			in.Location != "" && in.Location != of.Location,
+			in.Silent && !d.Missing():
+			return false
+		}
+		return match == "" || strings.Contains(strings.ToLower(d.Device), match)
 	})
 	if len(all) > in.Limit { // one more shows whether there is a next page
 		all = all[:in.Limit]
@@ -77,7 +82,7 @@ type forgetDeviceIn struct {
 	Device string `query:"device" doc:"Name of the device, as devices lists it."`
 }
 
-// ForgottenDevice is a device that no longer counts for a probe.
+// ForgottenDevice names a device that a probe has stopped monitoring.
 type ForgottenDevice struct {
 	Device string `json:"device"`
 	Probe  string `json:"probe"`

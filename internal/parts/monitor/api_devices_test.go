@@ -93,7 +93,7 @@ func TestDevices(t *testing.T) {
 		for _, d := range page.Items {
 			if d.State == probe.DeviceHeard != (time.Since(d.Heard) < time.Hour) ||
 				d.State == probe.DeviceOffline == d.Offline.IsZero() || (d.Probe == "sensors" && d.Limit != 600) {
-				t.Errorf("got %+v", d)
+				t.Errorf("got %+v, want times that match the state, and a limit of 600 for sensors", d)
 			}
 			all = append(all, d.Probe+" "+d.Location+" "+d.Device+" "+d.State)
 		}

@@ -49,14 +49,16 @@ func (f eventFilter) query() (q series.EventQuery, err error) {
 }
 
 func (f eventFilter) match(e *series.Event) bool {
-	// A silence has a pattern instead of a name, or nothing if it applies to several.
 	like := func(pattern, name string) bool {
-		return pattern == "" || alert.Like(pattern, name) || (e.Kind == series.SilenceEvent && (name == "" || alert.Like(name, pattern)))
+		if pattern == "" || alert.Like(pattern, name) {
+			return true
+		}
+		// A silence's event holds a pattern instead of a name, or "" unless the silence has exactly one pattern.
+		return e.Kind == series.SilenceEvent && (name == "" || alert.Like(name, pattern))
 	}
-	return (f.Kind == "all" || f.Kind == e.Kind) &&
-		(f.Location == "" || f.Location == e.Location) &&
-		like(f.Probe, e.Probe) &&
-		like(f.Alert, e.Alert)
+	kindMatches := f.Kind == "all" || f.Kind == e.Kind
+	locationMatches := f.Location == "" || f.Location == e.Location
+	return kindMatches && locationMatches && like(f.Probe, e.Probe) && like(f.Alert, e.Alert)
 }
 
 type eventsIn struct {

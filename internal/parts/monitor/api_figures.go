@@ -40,7 +40,8 @@ type Figure struct {
 	Deviation    float64           `json:"deviation" wide:"1" doc:"The standard deviation."`
 }
 
-// InWords returns the row for a table, which shows no availability without runs. JSON keeps the released 100.
+// InWords returns the figure as a table row, in which the availability is blank if there were no runs. JSON reports 100
+// in that case, for compatibility.
 func (f Figure) InWords() any { return f.forTable() }
 
 func (f Figure) forTable() Figure {
@@ -166,7 +167,7 @@ func hasLabels(m Monitoring, name string, labels map[string]string) bool {
 	return true
 }
 
-// addCounts adds the counts of runs to those of a key.
+// addCounts adds the counts in f to all[k], creating the entry if necessary.
 func addCounts[K comparable](all map[K]*series.Figures, k K, f *series.Figures) {
 	x := all[k]
 	if x == nil {

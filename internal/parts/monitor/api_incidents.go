@@ -28,12 +28,13 @@ type Incident struct {
 
 const (
 	maxIncidents = 100
-	// oneIncident is the least time without failures between two incidents.
-	oneIncident  = 5 * time.Minute
+	// incidentGap is the least time without failures between two incidents.
+	incidentGap  = 5 * time.Minute
 	incidentDays = 30
 )
 
-// incidents returns the last incidents of the wanted probes, or of all for nil, newest first.
+// incidents returns the most recent incidents of the probes that satisfy wanted, newest first. A nil wanted selects all
+// probes.
 func incidents(
 	ctx context.Context, h *series.Store, states []monitor.State, now time.Time, wanted func(probe string) bool,
 ) ([]Incident, error) {
@@ -47,14 +48,15 @@ func incidents(
 	all := []Incident{}
 	open := map[string]int{}
 	// apart reports whether a failure is too old to belong to an incident.
-	apart := func(x *Incident, at time.Time) bool { return x.From.Sub(at) > max(oneIncident, gaps[x.Probe]) }
+	apart := func(x *Incident, at time.Time) bool { return x.From.Sub(at) > max(incidentGap, gaps[x.Probe]) }
 	err := h.Results(series.Query{From: now.AddDate(0, 0, -incidentDays), To: now, Failed: true}, false, func(r *probe.Result) bool {
 		if r.Excluded != "" || (wanted != nil && !wanted(r.Probe)) {
 			return ctx.Err() == nil
 		}
 		i, known := open[r.Probe]
 		if !known || apart(&all[i], r.Scheduled) {
-			if len(all) == maxIncidents { // the other ones may continue
+			// Add no more incidents, but read on while a listed incident may reach further back.
+			if len(all) == maxIncidents {
 				return ctx.Err() == nil && slices.ContainsFunc(all, func(x Incident) bool { return !apart(&x, r.Scheduled) })
 			}
 			i = len(all)

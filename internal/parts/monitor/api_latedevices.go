@@ -30,14 +30,15 @@ type lateDevicesIn struct {
 	Limit int    `query:"limit" def:"50" doc:"Maximum number of devices to list, 1 to 1000."`
 }
 
-// The scale of LateDevices.Spread, in doublings.
+// The logarithmic scale of LateDevices.Spread. The bounds are exponents of two.
 const (
 	spreadFrom  = -8
 	spreadTo    = 5
 	spreadSteps = 4 // in a doubling
 )
 
-// spreadIndex returns the place of a device in LateDevices.Spread.
+// spreadIndex returns the index in LateDevices.Spread for a device that has been silent for the given fraction of its
+// limit.
 func spreadIndex(share float64) int {
 	i := math.Floor((math.Log2(share) - spreadFrom) * spreadSteps)
 	return int(min(max(i, 0), (spreadTo-spreadFrom)*spreadSteps-1))
@@ -76,7 +77,8 @@ func (a *API) lateDevices(_ context.Context, s *api.Server, in *lateDevicesIn) (
 	now := time.Now()
 	match := strings.ToLower(in.Match)
 	spread := make([]int, (spreadTo-spreadFrom)*spreadSteps)
-	here, known := m.Monitor.Location(), map[string]bool{} // probes whose devices this monitor knows itself
+	here := m.Monitor.Location()
+	known := map[string]bool{} // probes whose devices this monitor knows itself
 	states := m.Monitor.States()
 	for _, x := range states {
 		known[x.Probe] = !x.Elsewhere
@@ -85,11 +87,15 @@ func (a *API) lateDevices(_ context.Context, s *api.Server, in *lateDevicesIn) (
 	silent := topDevices(maxCompared)
 	others := topDevices(maxCompared)
 	m.Monitor.Devices(monitor.Device{}, 1, func(of series.Series, d *probe.DeviceState) bool {
-		if d.State == probe.DeviceLeft || (of.Location != here && known[of.Probe]) || (in.Probe != "" && !alert.Like(in.Probe, of.Probe)) ||
-			(match != "" && !strings.Contains(strings.ToLower(d.Device), match)) {
+		switch {
+		case d.State == probe.DeviceLeft,
+			of.Location != here && known[of.Probe],
+			in.Probe != "" && !alert.Like(in.Probe, of.Probe),
+			match != "" && !strings.Contains(strings.ToLower(d.Device), match):
 			return false
 		}
-		key, share := deviceKey{of, d.Device}, d.Share(now)
+		key := deviceKey{of, d.Device}
+		share := d.Share(now)
 		out.Devices++
 		if d.Missing() {
 			out.Silent++
@@ -117,7 +123,8 @@ func (a *API) lateDevices(_ context.Context, s *api.Server, in *lateDevicesIn) (
 	return out, nil
 }
 
-// findDevices returns the devices in the same order, without those that are unknown by now.
+// findDevices looks up the current state of the wanted devices, keeping their order. It omits devices that the monitor
+// no longer knows.
 func findDevices(m *monitor.Monitor, wanted []rankedDevice) []*monitor.Device {
 	places := map[deviceKey]int{}
 	for i, d := range wanted {

@@ -63,7 +63,8 @@ func (a *API) operations() []api.Operation {
 	}
 }
 
-// monitorOp is api.Op for a function that needs only the monitor.
+// monitorOp creates an API operation that calls f with the running monitor. The operation fails if no monitor is
+// running.
 func monitorOp[In, Out any](
 	a *API, name, method, path string, need api.Role, doc string, f func(ctx context.Context, m Monitoring, in *In) (Out, error),
 ) api.Operation {

@@ -17,7 +17,7 @@ const (
 	stateStale   = "stale"
 	stateNew     = "new"
 	statePaused  = "paused"
-	// stateMaintained is the state of a service, which is a probe at all its locations.
+	// stateMaintained applies only to a probe as a whole (a service on the status page), never to a single location.
 	stateMaintained = "maintained"
 )
 
@@ -27,7 +27,7 @@ type placeState struct {
 	state string
 }
 
-// message says why the last run failed, or that there is no recent one.
+// message says why the last run failed, or since when the probe has not run. It returns "" for any other state.
 func (p *placeState) message() string {
 	switch p.state {
 	case stateFailing:
@@ -51,7 +51,9 @@ func placesOf(x *monitor.State, now time.Time) (all []placeState) {
 		y := placeState{Place: p}
 		y.judge(x, now)
 		if y.state == stateStale && !x.Active && !x.Elsewhere {
-			y.state, y.Since = statePaused, p.Since // the file pauses it everywhere
+			// The file pauses the probe at every location.
+			y.state = statePaused
+			y.Since = p.Since
 		}
 		all = append(all, y)
 	}
@@ -73,13 +75,13 @@ func (p *placeState) judge(x *monitor.State, now time.Time) {
 	}
 }
 
-// stateOf combines the states of a probe at all locations. It fails if it fails anywhere, and unmeasured locations
-// do not count as ok.
+// stateOf combines a probe's states at all locations. The result is failing if any location fails, and otherwise ok if
+// any location is ok.
 func stateOf(all []placeState) string {
 	return cmp.Or(firstState(all, stateFailing, stateOK, stateStale, stateNew), statePaused)
 }
 
-// firstState returns the first of some states that any location has, or "".
+// firstState returns the first of the given states that at least one location is in, or "".
 func firstState(all []placeState, states ...string) string {
 	for _, state := range states {
 		if slices.ContainsFunc(all, func(p placeState) bool { return p.state == state }) {

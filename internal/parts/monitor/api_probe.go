@@ -93,7 +93,11 @@ func probeDetails(_ context.Context, m Monitoring, in *probeIn) (ProbeDetails, e
 		y := PlaceInfo{Location: p.Location, State: p.state, Since: p.Since, Message: p.message(), End: d.Certificates[p.Location]}
 		if p.Last != nil {
 			last := infoOf(p.Last)
-			y.Last, y.Key, y.Hint, y.Phases, y.Values = last.Scheduled, keyOf(p.Last).String(), last.Hint, last.Phases, last.Values
+			y.Last = last.Scheduled
+			y.Key = keyOf(p.Last).String()
+			y.Hint = last.Hint
+			y.Phases = last.Phases
+			y.Values = last.Values
 		}
 		if !y.End.IsZero() && (x.End.IsZero() || y.End.Before(x.End)) {
 			x.End = y.End

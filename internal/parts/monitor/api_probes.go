@@ -28,7 +28,8 @@ type ProbeState struct {
 	Maintained   bool              `json:"maintained" wide:"1" doc:"It is in maintenance: no notifications are sent."`
 }
 
-// InWords returns the row for a table, which shows no availability for a day without runs. JSON keeps the released 100.
+// InWords returns the state as a table row, in which the availability is blank if the probe has not run for a day. JSON
+// reports 100 in that case, for compatibility.
 func (p ProbeState) InWords() any {
 	if time.Since(p.Last) > 24*time.Hour {
 		p.Availability = nil
@@ -58,9 +59,13 @@ func probes(ctx context.Context, m Monitoring, _ *api.None) (page api.Page[Probe
 		}
 		for _, p := range placesOf(&x, now) {
 			y := one
-			y.Location, y.State, y.Since, y.Message = p.Location, p.state, p.Since, p.message()
+			y.Location = p.Location
+			y.State = p.state
+			y.Since = p.Since
+			y.Message = p.message()
 			if p.Last != nil {
-				y.Last, y.Days = p.Last.Scheduled, daysUntil(p.Last.CertificateEnd, p.Last.Start)
+				y.Last = p.Last.Scheduled
+				y.Days = daysUntil(p.Last.CertificateEnd, p.Last.Start)
 			}
 			if p.state == stateOK {
 				took, _ := p.Last.Took(probe.Total)

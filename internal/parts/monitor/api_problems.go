@@ -61,7 +61,8 @@ func problems(_ context.Context, m Monitoring, _ *api.None) (page api.Page[Probl
 	return page, nil
 }
 
-// rank orders problems: quiet ones are last, and failures without an alert come before warnings.
+// rank returns the sort key of a problem; a lower rank is more urgent. Critical alerts come first, then failing probes,
+// then warnings. Muted problems come last.
 func (p *ProblemInfo) rank() int {
 	switch {
 	case p.Quiet:
@@ -89,7 +90,8 @@ func problemWith(x *monitor.State, firing []alert.Alert, now time.Time, quiet fu
 		switch {
 		case at.state == p.State:
 			if p.Since.IsZero() || at.Since.Before(p.Since) {
-				p.Since, p.Cause = at.Since, at.message()
+				p.Since = at.Since
+				p.Cause = at.message()
 				if at.state == stateFailing {
 					p.Class = at.Last.Class.String()
 					p.Phase = at.Last.Phase.String()

@@ -15,21 +15,22 @@ import (
 	"github.com/myelin-mqtt/myelin/web"
 )
 
-// StatusPath is the path of the public status page. Its badges are below it. api.Options.Public opens both to other
-// machines.
+// StatusPath is the URL path of the public status page, and the prefix of its badges. Other machines can reach them
+// only if api.Options.Public lists this path.
 const StatusPath = "/status"
 
 const (
-	// statusAge is how long the status page stays as it is. Visitors get it from memory, however many they are.
+	// statusAge is how long the rendered status page is cached, so that its cost does not grow with the number of
+	// visitors.
 	statusAge = 15 * time.Second
 	// plannedAhead is how far ahead the status page announces maintenance.
 	plannedAhead = 14 * 24 * time.Hour
 	maxNotices   = 10
-	// leastFailures is the number of failed runs that make an incident for the public.
+	// leastFailures is the minimum number of failed runs for an incident to appear on the public status page.
 	leastFailures = 2
 )
 
-// publicPage is the status page as it was made last.
+// publicPage caches the most recently rendered status page.
 type publicPage struct {
 	mu    sync.Mutex // held while the page is made
 	until time.Time
@@ -38,13 +39,15 @@ type publicPage struct {
 	err   error
 }
 
-// currentStatus returns the current status page, which is made again if it is too old.
+// currentStatus returns the data of the status page and a handler for its HTML. It renders the page again if the cache
+// has expired.
 func (a *API) currentStatus(ctx context.Context, s *api.Server) (web.StatusPage, http.Handler, error) {
 	p := &a.status
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if now := time.Now(); !now.Before(p.until) {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), api.RequestTime) // others wait for it, too
+		// Other requests wait for this page too, so this request must not cancel the work.
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), api.RequestTime)
 		defer cancel()
 		if p.page, p.err = a.publicStatus(ctx, s, now); p.err == nil {
 			p.html, p.err = p.page.Render()
@@ -57,7 +60,7 @@ func (a *API) currentStatus(ctx context.Context, s *api.Server) (web.StatusPage,
 	return p.page, p.html, p.err
 }
 
-// isBadge reports whether a request is for a picture that other sites may show.
+// isBadge reports whether r requests a public status badge, which other sites may embed.
 func (a *API) isBadge(r *http.Request) bool {
 	return r.Method == http.MethodGet && strings.HasPrefix(r.URL.Path, StatusPath+"/") && a.published
 }
@@ -103,7 +106,8 @@ func (a *API) serveStatus(s *api.Server, w http.ResponseWriter, r *http.Request)
 	_, _ = w.Write(text) // fails only if the client is gone
 }
 
-// publicStatus returns what the public may know: only titles, states and times of probes that are marked for it.
+// publicStatus returns the data for the public status page. It includes only probes that have a public title, and only
+// their titles, states and times.
 func (a *API) publicStatus(ctx context.Context, s *api.Server, now time.Time) (web.StatusPage, error) {
 	if node := a.runner(ctx, s); node != "" {
 		return statusFrom(ctx, s, node)
@@ -118,7 +122,8 @@ func (a *API) publicStatus(ctx context.Context, s *api.Server, now time.Time) (w
 	since := map[string]time.Time{}
 	states := slices.DeleteFunc(m.Monitor.States(), func(x monitor.State) bool { return x.Public == "" })
 	for i := range states {
-		titles[states[i].Probe], since[states[i].Probe] = states[i].Public, failingSince(&states[i], now)
+		titles[states[i].Probe] = states[i].Public
+		since[states[i].Probe] = failingSince(&states[i], now)
 	}
 	all, err := services(ctx, m, states, now)
 	if err != nil {
@@ -151,7 +156,8 @@ func publicState(state string) string {
 	return web.StatusUnknown
 }
 
-// failingSince returns when a probe began to fail at the first location.
+// failingSince returns the earliest start of a probe's current failure at any location, or the zero time if the probe
+// is not failing.
 func failingSince(x *monitor.State, now time.Time) (since time.Time) {
 	for _, p := range placesOf(x, now) {
 		if p.state == stateFailing && (since.IsZero() || p.Since.Before(since)) {
@@ -161,8 +167,8 @@ func failingSince(x *monitor.State, now time.Time) (since time.Time) {
 	return since
 }
 
-// publicIncidents joins incidents, newest first, that several services had at the same time. Those that go on are left
-// out, since the services say so, and single failed runs.
+// publicIncidents converts incidents to public notices, newest first, and merges incidents that overlap in time. It
+// omits single failed runs. It also omits ongoing incidents, because the state of the service already shows them.
 func publicIncidents(all []Incident, titles map[string]string) (out []web.StatusNotice) {
 	for _, x := range all {
 		if x.Ongoing || x.Failures < leastFailures {
@@ -189,7 +195,8 @@ func publicIncidents(all []Incident, titles map[string]string) (out []web.Status
 	return out[:min(len(out), maxNotices)]
 }
 
-// publicMaintenance returns windows that concern public services. Of a repeated one it is only the next.
+// publicMaintenance returns notices for the maintenance windows that affect public services. For a recurring window it
+// includes only the next occurrence.
 func publicMaintenance(all []monitor.Planned, titles map[string]string) (out []web.StatusNotice) {
 	repeated := map[string]bool{}
 	for _, x := range all {
@@ -213,8 +220,8 @@ func publicMaintenance(all []monitor.Planned, titles map[string]string) (out []w
 	return out
 }
 
-// statusFrom fetches the data of the status page. Each node renders and caches it, so visitors cause no traffic between
-// nodes.
+// statusFrom fetches the data of the status page from the node that runs the monitor. Each node renders and caches the
+// page itself, so traffic between nodes does not grow with the number of visitors.
 func statusFrom(ctx context.Context, s *api.Server, node string) (page web.StatusPage, _ error) {
 	if err := s.AskNode(ctx, node, StatusPath, api.RequestTime, &page); err != nil {
 		s.Logger().Warn("cannot get the status page", "node", node, "err", err)

@@ -14,7 +14,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
-// runKey identifies a run in the history. Its text needs no escapes in a path.
+// runKey identifies a run in the history. Its string form can be used in a URL path without escaping.
 type runKey struct {
 	series.Series
 	at int64 // scheduled time in microseconds since 1970
@@ -39,7 +39,7 @@ func readRunKey(text string) (k runKey, err error) {
 	return runKey{series.Series{Probe: parts[2], Location: parts[1]}, at}, nil
 }
 
-// RunDetails is a run of the history beside the usual ones.
+// RunDetails is a stored run, together with the probe's typical durations and the keys of the adjacent runs.
 type RunDetails struct {
 	RunInfo
 	Usual   map[string]float64 `json:"usual_ms,omitempty" doc:"Usual duration of each phase: the median of the probe at this location in the week before the run."`
@@ -47,7 +47,7 @@ type RunDetails struct {
 	Later   string             `json:"later,omitempty" doc:"Key of the next run."`
 }
 
-// usualTime is the time before a run that determines what is usual.
+// usualTime is the length of the period before a run from which the typical durations are computed.
 const usualTime = 7 * 24 * time.Hour
 
 type runIn struct {
@@ -81,7 +81,8 @@ func run(_ context.Context, m Monitoring, in *runIn) (RunDetails, error) {
 	return x, cmp.Or(errEarlier, errLater, err)
 }
 
-// next returns the first or the last run of the probe at the location in a period, or nil.
+// next returns a run of k's series in [from, to): the earliest if first is true, and otherwise the latest. It returns
+// nil if there is no run.
 func (k runKey) next(m Monitoring, from, to time.Time, first bool) (found *probe.Result, err error) {
 	q := series.Query{Series: []series.Series{k.Series}, From: from, To: to}
 	err = m.Results.Results(q, first, func(r *probe.Result) bool { found = r; return false })
@@ -110,7 +111,8 @@ func classOf(r *probe.Result) string {
 	return r.Class.String()
 }
 
-// readClasses parses classes of runs, separated by commas. nil: all.
+// readClasses parses a comma-separated list of run classes. For an empty text it returns nil, which selects all
+// classes.
 func readClasses(text string) (all []string, err error) {
 	if text == "" {
 		return nil, nil

@@ -18,12 +18,12 @@ type runNowIn struct {
 	Timeout  time.Duration `query:"timeout" def:"40s" doc:"Longest wait for an agent, 1s to 50s."`
 }
 
-// maxRunTime leaves time to send the answer within answerTime.
+// maxRunTime is the longest wait for a run at an agent. It leaves time to respond within the HTTP server's time limit.
 const maxRunTime = 50 * time.Second
 
-// usualPlace returns a location of a probe that runs only at agents, if possible one where it fails. It returns "" for
-// other probes.
-func usualPlace(states []monitor.State, name string) string {
+// defaultRunLocation chooses where to run the named probe if the request gives no location. For a probe that runs only
+// at agents, it returns an agent's location, preferably a location where the probe fails. Otherwise it returns "".
+func defaultRunLocation(states []monitor.State, name string) string {
 	for _, x := range states {
 		if x.Probe != name || !x.Elsewhere || len(x.Places) == 0 {
 			continue
@@ -43,7 +43,7 @@ func runNow(ctx context.Context, m Monitoring, in *runNowIn) (RunInfo, error) {
 		return RunInfo{}, api.BadRequest("timeout: must be 1s to 50s", "")
 	}
 	if in.Location == "" {
-		in.Location = usualPlace(m.Monitor.States(), in.Probe)
+		in.Location = defaultRunLocation(m.Monitor.States(), in.Probe)
 	}
 	var r probe.Result
 	var err error

@@ -62,7 +62,8 @@ func infoOf(r *probe.Result) RunInfo {
 	return describeRun(r, classOf(r), phase)
 }
 
-// describeRun returns the description of a run that failed in a phase, or that is in it.
+// describeRun converts a result to a RunInfo with the given class. phase is the phase that failed or is in progress, or
+// "".
 func describeRun(r *probe.Result, class, phase string) RunInfo {
 	x := RunInfo{
 		Scheduled: r.Scheduled,
@@ -91,7 +92,8 @@ func describeRun(r *probe.Result, class, phase string) RunInfo {
 			x.Phases = map[string]float64{}
 			x.Begins = map[string]float64{}
 		}
-		x.Phases[s.Phase.String()], x.Begins[s.Phase.String()] = api.Milliseconds(s.Took), api.Milliseconds(s.Begin)
+		x.Phases[s.Phase.String()] = api.Milliseconds(s.Took)
+		x.Begins[s.Phase.String()] = api.Milliseconds(s.Begin)
 		if s.Phase == probe.Total && r.Class == probe.OK {
 			x.Total = api.Milliseconds(s.Took)
 		}
@@ -114,8 +116,9 @@ func storedInfo(m Monitoring, r *probe.Result) RunInfo {
 	return x
 }
 
-// phaseAt returns the phase at a moment of a run. Phases can overlap, because a message is delivered while its
-// publisher waits for the acknowledgement; then it is the shortest one. After the completed phases it is last.
+// phaseAt returns the name of the phase that a run was in at the given offset from its start. Phases can overlap,
+// because a message is delivered while its publisher waits for the acknowledgement; the shortest phase then wins. If
+// the offset is after all completed phases, phaseAt returns the argument last.
 func phaseAt(r *probe.Result, last string, at time.Duration) string {
 	var found *probe.Span
 	after := true

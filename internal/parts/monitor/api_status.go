@@ -55,7 +55,7 @@ func statusPage(ctx context.Context, m Monitoring, _ *api.None) (out Status, err
 	return out, err
 }
 
-// services returns the state and the last days of probes, ordered by group.
+// services returns each probe's state and its daily availability for the last statusDays days, ordered by group.
 func services(ctx context.Context, m Monitoring, states []monitor.State, now time.Time) ([]ServiceInfo, error) {
 	all := []ServiceInfo{}
 	today := now.UTC().Truncate(24 * time.Hour)

@@ -13,14 +13,14 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
-// PeriodFigure summarizes the runs of a period that ends now, or of the same time before it.
+// PeriodFigure summarizes the runs in a period that ends now, or in the preceding period of the same length.
 type PeriodFigure struct {
 	Period string `json:"period" doc:"As in the parameter periods."`
 	Before bool   `json:"before" doc:"true: the period of the same length before it."`
 	Figure
 }
 
-// InWords returns the row for a table, which shows no availability without runs.
+// InWords returns the figure as a table row, in which the availability is blank if there were no runs.
 func (p PeriodFigure) InWords() any {
 	p.Figure = p.forTable()
 	return p

@@ -288,7 +288,7 @@ func TestWithoutABroker(t *testing.T) {
 	there = w.monitor
 	for _, path := range []string{"/readyz", "/healthz"} {
 		if a, body := apitest.Ask(t, "GET", "http://"+at+path); a.StatusCode != http.StatusOK {
-			t.Errorf("%s: %s %s", path, a.Status, body)
+			t.Errorf("%s: got %s %s, want 200", path, a.Status, body)
 		}
 	}
 	_, text := apitest.Ask(t, "GET", "http://"+at+api.Prefix+"/openapi.json")

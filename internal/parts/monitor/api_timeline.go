@@ -56,7 +56,7 @@ const (
 	spreadRows = 20
 )
 
-// timeGroup is the data of a group.
+// timeGroup accumulates the statistics of one group while a Timeline is built.
 type timeGroup struct {
 	TimeLine
 	sum   series.Figures
@@ -71,7 +71,8 @@ func timeline(ctx context.Context, m Monitoring, in *timelineIn) (Timeline, erro
 	if in.Step < time.Minute || in.Step%time.Minute != 0 {
 		return Timeline{}, api.BadRequest("step: must be in whole minutes", "for example: step=15m")
 	}
-	q.From, q.To = q.From.UTC().Truncate(in.Step), q.To.UTC().Add(in.Step-1).Truncate(in.Step)
+	q.From = q.From.UTC().Truncate(in.Step)
+	q.To = q.To.UTC().Add(in.Step - 1).Truncate(in.Step)
 	q.Counts = !in.Durations && !in.Phases && !in.Spread
 	x := Timeline{From: q.From, Step: api.Milliseconds(in.Step), Steps: int(q.To.Sub(q.From) / in.Step), Groups: []TimeLine{}}
 	by, err := newGrouping(m, q.Series, in.By)
@@ -115,7 +116,9 @@ func timeline(ctx context.Context, m Monitoring, in *timelineIn) (Timeline, erro
 	for _, key := range slices.Sorted(maps.Keys(groups)) {
 		g := groups[key]
 		g.Of, g.By = by.of(key)
-		g.Runs, g.Errors, g.Availability = g.sum.Runs, g.sum.Errors(), percent(g.sum)
+		g.Runs = g.sum.Runs
+		g.Errors = g.sum.Errors()
+		g.Availability = percent(g.sum)
 		g.measure(in, limits)
 		x.Groups = append(x.Groups, g.TimeLine)
 	}
@@ -157,7 +160,9 @@ func (g *timeGroup) measure(in *timelineIn, limits []int64) {
 		return all
 	}
 	if in.Durations {
-		g.P50, g.P95, g.P99 = quantile(probe.Total, 0.5), quantile(probe.Total, 0.95), quantile(probe.Total, 0.99)
+		g.P50 = quantile(probe.Total, 0.5)
+		g.P95 = quantile(probe.Total, 0.95)
+		g.P99 = quantile(probe.Total, 0.99)
 	}
 	if in.Phases {
 		g.Phases = map[string][]float64{}
@@ -178,8 +183,8 @@ func (g *timeGroup) measure(in *timelineIn, limits []int64) {
 	}
 }
 
-// spreadLimits returns limits in microseconds at equal, round distances. They cover the usual durations, so that a few
-// very slow runs do not push all others into the first row.
+// spreadLimits returns the row boundaries of the duration heat map, in microseconds, at a round and even spacing. They
+// cover only the typical durations, so that a few very slow runs do not squeeze the remaining runs into the first row.
 func spreadLimits(groups map[string]*timeGroup) (limits []int64) {
 	var all series.Hist
 	for _, g := range groups {

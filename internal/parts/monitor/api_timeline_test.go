@@ -59,7 +59,7 @@ func TestTimeline(t *testing.T) {
 		told["spread"] = durations
 		x := must[Timeline](w, "timeline", told)
 		if !x.From.Equal(day) || x.Step != 900_000 || x.Steps != 4 || len(x.Groups) != 2 {
-			t.Fatalf("%+v", x)
+			t.Fatalf("got %+v, want 2 groups and 4 steps of 15 minutes from %v", x, day)
 		}
 		bad := x.Groups[0]
 		good := x.Groups[1]

@@ -38,7 +38,7 @@ func (a *API) watchlistOperations() []api.Operation {
 	}
 }
 
-// watcher is an administrator at the stored probes and receivers.
+// watcher holds what a request needs to manage stored probes and receivers, including the administrator who sent it.
 type watcher struct {
 	*Watchlist
 	monitor *monitor.Service
@@ -46,7 +46,8 @@ type watcher struct {
 	by      accounts.Actor
 }
 
-// watchlistOp is api.Op for a function that needs a monitor and a store. Changes are in effect when it answers.
+// watchlistOp creates an administrator's API operation that calls f with the watchlist and the running monitor. Any
+// changes that f makes are in effect before the response is sent.
 func watchlistOp[In, Out any](a *API, name, method, path, doc string, f func(context.Context, watcher, *In) (Out, error)) api.Operation {
 	return api.Op(name, method, path, api.Admin, doc, func(ctx context.Context, _ *api.Server, in *In) (out Out, err error) {
 		m, err := a.monitoring()
@@ -65,8 +66,8 @@ func watchlistOp[In, Out any](a *API, name, method, path, doc string, f func(con
 	})
 }
 
-// unfit returns the problem for a probe or receiver that the monitor refuses.
-func unfit(err error) api.Problem {
+// validationProblem converts the validation error for a probe or receiver into an API problem.
+func validationProblem(err error) api.Problem {
 	if errors.Is(err, monitor.ErrInFile) {
 		return api.Problem{Status: http.StatusConflict, Detail: err.Error(), Hint: "choose another name, or change it there", Field: "name"}
 	}
@@ -78,7 +79,7 @@ func unfit(err error) api.Problem {
 	return api.BadRequest(first.String(), first.Hint)
 }
 
-// duration parses a parameter in a body. An empty one is 0.
+// duration parses the duration parameter with the given name. An empty text means 0.
 func duration(name, text string) (time.Duration, error) {
 	d, err := clock.ParseDuration(cmp.Or(text, "0s"))
 	if err != nil {
@@ -161,7 +162,7 @@ func testProbe(ctx context.Context, w watcher, in *newProbeIn) (RunInfo, error) 
 	}
 	test, err := w.monitor.CheckProbe(p)
 	if err != nil {
-		return RunInfo{}, unfit(err)
+		return RunInfo{}, validationProblem(err)
 	}
 	if err := w.part.mayTest(); err != nil {
 		return RunInfo{}, err
@@ -194,7 +195,7 @@ func addProbe(ctx context.Context, w watcher, in *addProbeIn) (AddedProbe, error
 
 func (w watcher) putProbe(ctx context.Context, p monitor.StoredProbe, replace bool) (AddedProbe, error) {
 	if _, err := w.monitor.CheckProbe(p); err != nil {
-		return AddedProbe{}, unfit(err)
+		return AddedProbe{}, validationProblem(err)
 	}
 	before := storedProbeOf(w.Probes.ByName()[p.Name], nil)
 	after := storedProbeOf(p, nil)
@@ -247,7 +248,8 @@ func secretsOf(x monitor.Receiver) []string {
 }
 
 func receivers(_ context.Context, w watcher, _ *api.None) (page api.Page[Receiver], _ error) {
-	unused, rules := w.monitor.Refresh().Receivers, w.monitor.Monitor.Notifiers()
+	unused := w.monitor.Refresh().Receivers
+	rules := w.monitor.Monitor.Notifiers()
 	for _, x := range w.Receivers.All() {
 		r := Receiver{
 			Receiver: x.Name, Stored: true, Kind: x.Kind, Server: x.Server(), Username: x.Username, From: x.From, To: x.To, Chat: x.Chat,
@@ -287,7 +289,7 @@ func (in *newReceiverIn) receiver() monitor.Receiver {
 func testReceiver(ctx context.Context, w watcher, in *newReceiverIn) (api.Done, error) {
 	test, err := w.monitor.CheckReceiver(in.receiver())
 	if err != nil {
-		return api.Done{}, unfit(err)
+		return api.Done{}, validationProblem(err)
 	}
 	if err := w.part.mayTest(); err != nil {
 		return api.Done{}, err
@@ -306,7 +308,7 @@ type addReceiverIn struct {
 func addReceiver(ctx context.Context, w watcher, in *addReceiverIn) (api.Stored, error) {
 	x := in.receiver()
 	if _, err := w.monitor.CheckReceiver(x); err != nil {
-		return api.Stored{}, unfit(err)
+		return api.Stored{}, validationProblem(err)
 	}
 	replaced := api.Replacing(secretsOf(w.Receivers.ByName()[x.Name]), secretsOf(x))
 	return api.Stored{Done: true, Replaced: replaced}, w.Receivers.Put(ctx, w.by, x.Name, x, in.Replace)

@@ -21,7 +21,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/daemon"
 )
 
-// exportCommand is like `myelin ctl run export`, but the monitor need not run.
+// exportCommand returns `myelin monitor export`, which exports the runs of a running or stopped monitor.
 func exportCommand() *cobra.Command {
 	return resultsCommand(&cobra.Command{
 		Use:   "export",
@@ -33,7 +33,7 @@ func exportCommand() *cobra.Command {
 	})
 }
 
-// exportEventsCommand is like `myelin ctl alert export`, but the monitor need not run.
+// exportEventsCommand returns `myelin monitor export-events`, which exports the events of a running or stopped monitor.
 func exportEventsCommand() *cobra.Command {
 	return resultsCommand(&cobra.Command{
 		Use:   "export-events",
@@ -46,7 +46,7 @@ func exportEventsCommand() *cobra.Command {
 	})
 }
 
-// resultsCommand runs the API operation of the same name on the history in a folder.
+// resultsCommand sets up c to run the API operation named c.Use on the history in the --data folder, and returns c.
 func resultsCommand(c *cobra.Command) *cobra.Command {
 	o, _ := api.Find(api.Table(new(API).Extend), c.Use) // a test checks that it exists
 	dir := monitor.DataIn("")
@@ -64,8 +64,8 @@ func resultsCommand(c *cobra.Command) *cobra.Command {
 	return c
 }
 
-// openResults returns the API of the monitor that uses the folder, or else of a temporary one in this process. Call
-// done at the end.
+// openResults returns an API client for the history in dir. It connects to the monitor that uses dir or, if none is
+// running, starts a temporary API server in this process. The caller must call done when finished.
 func openResults(ctx context.Context, dir string, log *slog.Logger) (caller *api.Caller, done func() error, err error) {
 	if c, err := control.Dial(ctx, dir); err == nil {
 		return api.Local(dir), c.Close, nil

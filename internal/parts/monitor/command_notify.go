@@ -14,7 +14,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/part"
 )
 
-// testNotifyCommand sends a test message to a receiver from the monitor's file. The monitor need not run.
+// testNotifyCommand returns the command that sends a test message to a receiver in the monitor's file. It works without
+// a running monitor.
 func testNotifyCommand(p part.Program) *cobra.Command {
 	file := "monitor.yaml"
 	c := &cobra.Command{

@@ -55,7 +55,8 @@ func probeCommand(p part.Program) *cobra.Command {
 	return c
 }
 
-// oneProbe accepts one URL. With --file it rejects the flags that the file sets.
+// oneProbe validates the arguments of `myelin probe`. It accepts at most one URL, and rejects flags that describe the
+// probe if --file is given.
 func oneProbe(c *cobra.Command, args []string) error {
 	allowed := []string{"file", "count", "interval", "watch", "json", "nagios", "warning", "critical"}
 	for _, f := range cli.ChangedFlags(c) {
@@ -67,7 +68,7 @@ func oneProbe(c *cobra.Command, args []string) error {
 	return cobra.MaximumNArgs(1)(c, args)
 }
 
-// probeRun is one run of `myelin probe`.
+// probeRun holds the flags and the state of one invocation of `myelin probe`.
 type probeRun struct {
 	cli.Tester
 	command   *cobra.Command
@@ -180,7 +181,7 @@ func (x *probeRun) run(ctx context.Context, t cli.Tester) error {
 	}
 	p, err := x.compile()
 	if err != nil {
-		return x.unknown(err)
+		return x.setupFailed(err)
 	}
 	defer p.Close()
 	if x.screen = x.watch && x.Colour; !x.screen {
@@ -259,7 +260,7 @@ func (x *probeRun) compileFile(o probe.Options) (*probe.Probe, error) {
 // maxProbeFile limits the size of a probe's file, in bytes.
 const maxProbeFile = 1 << 20
 
-// inFlags replaces the names of fields in an error with those of flags.
+// inFlags rewrites a validation error so that it names command-line flags instead of YAML fields.
 func inFlags(err error) error {
 	var faults fault.Faults
 	if !errors.As(err, &faults) {

@@ -131,8 +131,9 @@ const (
 	nagiosUnknown
 )
 
-// unknown reports an error before the first run as Nagios expects it.
-func (x *probeRun) unknown(err error) error {
+// setupFailed handles an error that occurred before the first run. With --nagios it prints an UNKNOWN line and returns
+// the matching exit code; otherwise it returns err.
+func (x *probeRun) setupFailed(err error) error {
 	if !x.nagios {
 		return err
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
-// runSeries contains the figures of several runs, and is the last line of --json. Durations are those of runs that
-// completed the phase. All are kept, so that percentiles are exact.
+// runSeries holds the statistics of several runs; --json prints it as the last line. For each phase it keeps the
+// individual durations of the runs that completed the phase, so that percentiles are exact.
 type runSeries struct {
 	Runs    int                                      `json:"runs"`
 	Failed  int                                      `json:"failed"`

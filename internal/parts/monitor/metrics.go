@@ -13,7 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/metrics"
 )
 
-// Readings are what the metrics show of a monitor.
+// Readings is a snapshot of the monitor's counters and states, from which its metrics are built.
 type Readings struct {
 	Tallies []monitor.Tally
 	Late    histogram.Snapshot
@@ -23,7 +23,7 @@ type Readings struct {
 	Agents  []remote.Beat
 }
 
-// Metrics adds the metrics of the monitor, while it runs here.
+// Metrics adds the monitor's metrics to s if the monitor is running in this process.
 func (a *API) Metrics(s *metrics.Scrape) {
 	if m, err := a.monitoring(); err == nil {
 		AddMetrics(s, m.Readings())
@@ -40,8 +40,8 @@ func (m Monitoring) Readings() Readings {
 	return r
 }
 
-// AddMetrics adds the monitor's metrics. The configuration limits their number: it names the probes, and the locations
-// are its own or those of agents.
+// AddMetrics adds the monitor's metrics to s. The number of series is bounded by the configured probes and by the
+// locations of the monitor and its agents.
 func AddMetrics(s *metrics.Scrape, r Readings) {
 	addProbes(s, r.Tallies, r.States, r.Late)
 	addAlerts(s, r.Alerts, r.Sent)
@@ -49,7 +49,7 @@ func AddMetrics(s *metrics.Scrape, r Readings) {
 	addProbeInfo(s, r.States)
 }
 
-// waits are the buckets for the phases of a probe: 1 ms to 32 s.
+// waits defines the histogram buckets for the duration of a probe's phases: 1 ms to 32 s.
 var waits = metrics.Octaves{From: -10, To: 5}
 
 func addProbes(s *metrics.Scrape, tallies []monitor.Tally, states []monitor.State, late histogram.Snapshot) {
@@ -132,8 +132,8 @@ func addAgents(s *metrics.Scrape, all []remote.Beat) {
 // maxLabels limits the number of different label names of all probes.
 const maxLabels = 20
 
-// addProbeInfo adds the metric with the labels of the probes. Queries can join it (group_left), so the other series
-// need no such labels.
+// addProbeInfo adds the probe_info metric, which carries the labels of each probe. Queries can join it with group_left,
+// so the other metrics need not repeat the labels.
 func addProbeInfo(s *metrics.Scrape, states []monitor.State) {
 	named := map[string]string{} // Prometheus label to probe label
 	for _, x := range states {

@@ -20,11 +20,12 @@ import (
 )
 
 const (
-	// maxProbes limits concurrent runs of this handler.
+	// maxProbes limits the concurrent runs of the /probe handler.
 	maxProbes = 32
 	// forAnswer is the part of a scrape's timeout that is reserved for the answer.
 	forAnswer = 500 * time.Millisecond
-	// longestProbe is shorter than the HTTP server's time limit for an answer.
+	// longestProbe is the maximum duration of a run for /probe. It is below the HTTP server's time limit for a
+	// response.
 	longestProbe = 50 * time.Second
 )
 
@@ -84,7 +85,7 @@ func timeFor(r *http.Request) (time.Duration, error) {
 	return max(all-forAnswer, all/2), nil
 }
 
-// refusal explains why there was no run.
+// refusal returns the response text for an error that prevented a run.
 func refusal(err error) string {
 	var faults fault.Faults
 	switch {
@@ -96,7 +97,7 @@ func refusal(err error) string {
 	return err.Error()
 }
 
-// addResult adds the metrics of a run. Those that blackbox_exporter also has use its names.
+// addResult adds the metrics of a run. Where blackbox_exporter has the same metric, the name is the same.
 func addResult(s *metrics.Scrape, r *probe.Result) {
 	s.Value("probe_success", metrics.Truth(r.Class == probe.OK), "1: the run succeeded.")
 	took, _ := r.Took(probe.Total)
@@ -128,7 +129,7 @@ func addResult(s *metrics.Scrape, r *probe.Result) {
 	}
 }
 
-// journal describes a run in lines that are comments for Prometheus.
+// journal returns a log of the run, formatted as comment lines in the Prometheus text format.
 func journal(r *probe.Result) string {
 	var b strings.Builder
 	line := func(format string, args ...any) {

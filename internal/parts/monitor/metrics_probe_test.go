@@ -124,7 +124,7 @@ func TestProbe(t *testing.T) {
 		"module=tls&target=" + at:   "requires a URL with mqtts://",
 	} {
 		if status, text := get(query); status != 400 || !strings.Contains(text, want) {
-			t.Errorf("%s: %d %s", query, status, text)
+			t.Errorf("%s: got %d %s, want 400 with %q", query, status, text, want)
 		}
 	}
 	if status, text := get("target="+at, "Sec-Fetch-Site: cross-site"); status != 403 {
@@ -146,7 +146,7 @@ modules:
 	for _, target := range []string{"", "mqtt://" + at, "tcp://" + at, at, "mqtt://eve:x@" + at} {
 		status, text := get("module=garden&debug=true&target=" + url.QueryEscape(target))
 		if status != 200 || !strings.Contains(text, "\nprobe_success 1\n") {
-			t.Errorf("%q: %d %s", target, status, text)
+			t.Errorf("%q: got %d %s, want 200 with probe_success 1", target, status, text)
 		}
 		if strings.Contains(text, "my own") || strings.Contains(text, "sesame") {
 			t.Errorf("the log shows secrets: %s", text)
@@ -157,7 +157,7 @@ modules:
 	} {
 		if status, text := get("module=garden&target=" + url.QueryEscape(target)); status != 400 ||
 			!strings.Contains(text, "it is not in `targets`") {
-			t.Errorf("%s: %d %s", target, status, text)
+			t.Errorf("%s: got %d %s, want 400 because the target is not listed", target, status, text)
 		}
 	}
 }
@@ -176,7 +176,7 @@ func TestProbesAreBounded(t *testing.T) {
 	for range maxProbes {
 		run.Go(func() {
 			if status, text := get("target=" + silent.Addr().String()); status != 200 || !strings.Contains(text, "\nprobe_success 0\n") {
-				t.Errorf("%d %s", status, text)
+				t.Errorf("got %d %s, want 200 with probe_success 0", status, text)
 			}
 		})
 		c, err := silent.Accept()
@@ -193,6 +193,6 @@ func TestProbesAreBounded(t *testing.T) {
 	}
 	run.Wait()
 	if status, text := get("target=mqtt://127.0.0.1:1"); status != 200 {
-		t.Errorf("afterwards: %d %s", status, text)
+		t.Errorf("after the runs have ended: got %d %s, want 200", status, text)
 	}
 }

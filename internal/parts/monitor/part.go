@@ -15,7 +15,7 @@ import (
 
 const partName = "monitor"
 
-// Part returns the part for the list in main.
+// Part returns the description of the monitor that package main registers.
 func Part() part.Part {
 	return part.Part{
 		Name:     partName,

@@ -17,24 +17,26 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/daemon"
 )
 
-// runner runs a monitor, for `myelin monitor` and beside a broker.
+// runner runs a monitor, either alone for `myelin monitor` or inside a broker.
 type runner struct {
 	options
 	log *slog.Logger
-	// quietStart says that the broker has not logged its start. Then the monitor does not log its own.
+	// quietStart suppresses the monitor's startup log line. It is set if the broker has not logged its own start.
 	quietStart bool
 	// startHTTP starts the monitor's own HTTP server. It is nil beside a broker.
 	startHTTP func(context.Context, *monitor.Config) (stop func(), err error)
 	web       any // the section http with which that server was started
-	// A monitor beside a broker gets new configurations through updates. One without reads its file at each signal.
+	// updates delivers new configurations to a monitor inside a broker. It is nil for a standalone monitor, which
+	// rereads its file on SIGHUP.
 	updates chan *monitor.Config
 	store   monitor.Store // nil: it has only its file
-	// Beside a broker, the file is checked with the host standIn, and runs with the host that liveHost returns.
+	// Inside a broker, the file is first validated against the placeholder standIn. The monitor then runs with the real
+	// host, which liveHost returns.
 	standIn  *monitor.Host
 	liveHost func() *monitor.Host
 
 	service *monitor.Service
-	seen    atomic.Pointer[Monitoring] // what the API shows; nil: it does not run
+	current atomic.Pointer[Monitoring] // what the API shows; nil: it does not run
 }
 
 // read reads the monitor's file.
@@ -65,7 +67,7 @@ func (x *runner) serve(ctx context.Context, c *monitor.Config, log *slog.Logger)
 		return err
 	}
 	defer func() { err = errors.Join(err, s.Close()) }()
-	defer x.seen.Store(nil)
+	defer x.current.Store(nil)
 	if x.startHTTP != nil {
 		stop, err := x.startHTTP(ctx, c)
 		if err != nil {
@@ -81,25 +83,25 @@ func (x *runner) serve(ctx context.Context, c *monitor.Config, log *slog.Logger)
 	return x.run(ctx, s, c)
 }
 
-// open opens the service, and shows it to the API.
+// open opens the monitor's service and makes it available to the API.
 func (x *runner) open(c *monitor.Config) (*monitor.Service, error) {
 	s, err := monitor.Open(c, x.Version, x.log)
 	if err == nil {
 		x.service = s
-		x.seen.Store(&Monitoring{Monitor: s.Monitor, Results: s.Results, Alerts: s.Alerts, Hub: s.Hub, Service: s})
+		x.current.Store(&Monitoring{Monitor: s.Monitor, Results: s.Results, Alerts: s.Alerts, Hub: s.Hub, Service: s})
 		x.refresh() // a reload may have missed it
 	}
 	return s, err
 }
 
-// refresh lets a running monitor look at its store again.
+// refresh makes a running monitor apply the changes in its store.
 func (x *runner) refresh() {
-	if m := x.seen.Load(); m != nil && x.store != nil {
+	if m := x.current.Load(); m != nil && x.store != nil {
 		m.Service.Refresh()
 	}
 }
 
-// onUpdate calls apply with each configuration that replace gets.
+// onUpdate starts a goroutine that calls apply with each new configuration from x.updates, until stop is called.
 func (x *runner) onUpdate(apply func(*monitor.Config)) (stop func()) {
 	return background.Start(context.Background(), func(ctx context.Context) {
 		for {
@@ -131,7 +133,7 @@ func warnIgnored(c *monitor.Config, log *slog.Logger) {
 	}
 }
 
-// reload reads the file again. One with a fault changes nothing.
+// reload rereads the configuration file. If the file is invalid, the old configuration stays in effect.
 func (x *runner) reload() {
 	c, err := x.read()
 	x.logRefused(err)
@@ -147,11 +149,11 @@ func (x *runner) logRefused(err error) {
 	}
 }
 
-// replace gives the monitor beside a broker a new configuration. A monitor that is still starting applies it
-// afterwards.
+// replace queues a new configuration for a monitor inside a broker. A monitor that is still starting applies the
+// configuration once it has started.
 func (x *runner) replace(c *monitor.Config) {
 	select {
-	case <-x.updates: // an older one that it has not come to
+	case <-x.updates: // discard an older configuration that was not applied yet
 	default:
 	}
 	x.updates <- c

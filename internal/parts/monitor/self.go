@@ -47,7 +47,8 @@ func (s monitorStore) Stored() (all monitor.Stored) {
 	return all
 }
 
-// Changed reports changes of the watchlist. The forwards report their own.
+// Changed returns a channel that signals changes of the watchlist. Changes of forwards are not signalled here; they
+// trigger runner.refresh directly.
 func (s monitorStore) Changed() <-chan struct{} {
 	if s.Watchlist == nil {
 		return nil
@@ -60,7 +61,7 @@ func (s monitorStore) Check(ctx context.Context, p monitor.OwnProbe) error {
 	return forwards.Check(ctx, s.Web, s.forwards, p.Part)
 }
 
-// Broker returns the first listener that the broker's own probes can use.
+// Broker returns the credentials for the broker's own probes, and the address of the first listener that they can use.
 func (s monitorStore) Broker() monitor.Broker {
 	b := monitor.Broker{Username: s.login.User, Password: s.login.Password, Sight: s.Sight}
 	if open, _ := splitByAuthentication(*s.Current.Load(), s.Host.Broker.Addresses()); len(open) > 0 {

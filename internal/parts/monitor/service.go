@@ -31,7 +31,7 @@ type service struct {
 	API
 	settings Settings
 	runner   runner
-	// These are known when the broker is open.
+	// These fields are set once the broker is open.
 	group    *standby.Group // nil: the broker runs alone
 	forwards *forward.Set   // nil: the program has none
 }
@@ -70,7 +70,8 @@ func (s *service) useCatalog() (err error) {
 func (s *service) extend(o *api.Options) {
 	s.forwards = part.Find[forwards.Service](s.Host).Set
 	part.Find[forwards.Service](s.Host).Watch(s.runner.refresh)
-	s.Running, s.Accounts = s.runner.seen.Load, part.Find[users.Service](s.Host).Accounts
+	s.Running = s.runner.current.Load
+	s.Accounts = part.Find[users.Service](s.Host).Accounts
 	if node := part.Find[cluster.Service](s.Host).Node; node != nil {
 		s.group = node.Monitor
 		s.Placement = node.Monitor
@@ -78,7 +79,8 @@ func (s *service) extend(o *api.Options) {
 	s.Extend(o)
 }
 
-// prepare reads the monitor's file again. Another file needs a restart.
+// prepare rereads the monitor's file for a reload, and returns a function that applies it. If next names a different
+// file, prepare does nothing, because that change needs a restart.
 func (s *service) prepare(next config.Config) (commit func(), err error) {
 	if s.settings.Config == "" || s.settings.Config != config.Of[Settings](next).Config {
 		return func() {}, nil
@@ -91,7 +93,10 @@ func (s *service) prepare(next config.Config) (commit func(), err error) {
 func (s *service) start(ctx context.Context) (stop func(), err error) {
 	m := &s.runner
 	c := s.Started
-	m.File, m.Env, m.Version, m.updates = s.settings.Config, s.Env, s.Version, make(chan *monitor.Config, 1)
+	m.File = s.settings.Config
+	m.Env = s.Env
+	m.Version = s.Version
+	m.updates = make(chan *monitor.Config, 1)
 	if m.File == "" && !s.settings.Self {
 		if s.Watchlist != nil && s.group == nil && len(s.Watchlist.Probes.All()) > 0 {
 			s.Log.Warn("the stored probes do not run, because there is no monitor", "hint", "set `monitor.self: true`")
@@ -107,24 +112,24 @@ func (s *service) start(ctx context.Context) (stop func(), err error) {
 	m.store = monitorStore{s, own}
 	m.standIn = standInFor(c)
 	m.quietStart = !s.Log.Enabled(ctx, slog.LevelInfo)
-	var what *monitor.Config
+	var probes *monitor.Config
 	if m.File != "" {
-		if what, err = m.read(); err != nil {
+		if probes, err = m.read(); err != nil {
 			return nil, err
 		}
-		if what.HTTP != nil {
+		if probes.HTTP != nil {
 			s.Log.Info("section http of the monitor's file is ignored: the broker's HTTP server answers for both")
 		}
 	}
 	return background.Start(ctx, func(ctx context.Context) {
-		if err := s.runMonitor(ctx, what); err != nil {
+		if err := s.runMonitor(ctx, probes); err != nil {
 			s.Log.Error("the monitor has ended, the broker still runs", "err", err)
 		}
 	}), nil
 }
 
-// runMonitor waits for the broker's listeners, and runs the probes. what is nil without a file.
-func (s *service) runMonitor(ctx context.Context, what *monitor.Config) (err error) {
+// runMonitor waits for the broker's listeners, and then runs the probes. probes is nil if the monitor has no file.
+func (s *service) runMonitor(ctx context.Context, probes *monitor.Config) (err error) {
 	m := &s.runner
 	c := s.Started
 	if s.group != nil {
@@ -143,37 +148,40 @@ func (s *service) runMonitor(ctx context.Context, what *monitor.Config) (err err
 	switch {
 	case s.settings.Self && c.Durability != "memory":
 		data = filepath.Join(c.Data, "monitor")
-	case what == nil: // the broker has no folder
+	case probes == nil: // the broker has no folder
 		if data, err = os.MkdirTemp("", "myelin-monitor-"); err != nil {
 			return err
 		}
 		defer os.RemoveAll(data) //nolint:errcheck // what stays is small, and among temporary files
 	}
 	m.liveHost = func() *monitor.Host { return s.liveHost(data) }
-	if what == nil {
+	if probes == nil {
 		m.File = filepath.Join(data, "self.yaml")
-		if what, err = m.parse([]byte("probes: []")); err != nil {
+		if probes, err = m.parse([]byte("probes: []")); err != nil {
 			return err
 		}
 	}
-	if what, err = what.In(m.liveHost()); err != nil {
+	if probes, err = probes.In(m.liveHost()); err != nil {
 		return err
 	}
 	if s.group != nil {
-		return m.serveInCluster(ctx, s.group, what, s.Log)
+		return m.serveInCluster(ctx, s.group, probes, s.Log)
 	}
-	return m.serve(ctx, what, s.Log)
+	return m.serve(ctx, probes, s.Log)
 }
 
-// splitByAuthentication separates the listeners that the broker's own probes can use from the others. They have no
-// certificate, and a login only with stored users, see admitMonitor.
+// splitByAuthentication divides listener addresses into the ones that the broker's own probes can use (open) and the
+// rest (closed). The probes have no client certificate, and can log in only if stored users are enabled; see
+// admitMonitor.
 func splitByAuthentication(c config.Config, addresses []string) (open, closed []string) {
 	for i, a := range addresses {
 		var l config.Listener
 		if i < len(c.Listeners) {
 			l = c.Listeners[i]
 		}
-		if (!c.StoredUsers && !l.AllowsAnonymous(c)) || (l.TLS != nil && l.TLS.ClientCerts == "required") {
+		lacksLogin := !c.StoredUsers && !l.AllowsAnonymous(c)
+		needsCertificate := l.TLS != nil && l.TLS.ClientCerts == "required"
+		if lacksLogin || needsCertificate {
 			closed = append(closed, a)
 		} else {
 			open = append(open, a)
@@ -199,14 +207,16 @@ func (s *service) liveHost(data string) *monitor.Host {
 	return h
 }
 
-// standIn returns a host with which a file can be checked before the addresses of the broker are known. Its probes
-// never run. A rule can name the probes of the listeners only by a pattern, such as `round trip by *`.
+// standIn returns a placeholder host for validating a monitor's file before the broker's addresses are known. The
+// placeholder's probes never run. As a consequence, a rule can refer to listener probes only by a pattern, such as
+// `round trip by *`.
 func standIn() *monitor.Host {
 	const target = "tcp://broker.invalid"
 	return &monitor.Host{Broker: monitor.Broker{Target: target}, Listeners: []monitor.Listener{{Name: "*", Target: target}}}
 }
 
-// standInFor returns a stand-in that offers no more than a broker with this configuration.
+// standInFor returns a placeholder host for validating a monitor's file. The host has a default target and listener
+// probes only if a broker with the configuration c would have them.
 func standInFor(c config.Config) *monitor.Host {
 	if open, _ := splitByAuthentication(c, make([]string, max(len(c.Listeners), 1))); len(open) == 0 {
 		return &monitor.Host{}

@@ -15,7 +15,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/part"
 )
 
-// options say what a monitor runs.
+// options holds the settings of a runner that come from the command line and the environment.
 type options struct {
 	part.Program
 	File string // with the probes
@@ -25,8 +25,8 @@ type options struct {
 	Signals       <-chan os.Signal // see daemon.HangUps; nil: the file is read once
 }
 
-// monitorPercent makes collections rare in a monitor. It has a small live heap and allocates for every run, and on a
-// single core a collection delays the runs.
+// monitorPercent is the GC percentage of a standalone monitor, chosen to make garbage collections rare. A monitor has a
+// small live heap and allocates for every run, and on a single core a collection delays the runs.
 const monitorPercent = 400
 
 // monitorWeb is the address of the HTTP server of a monitor without a broker. It differs from a broker's, so that
@@ -39,7 +39,7 @@ func (x *runner) readHTTP(n *yaml.Node) (any, fault.Faults) {
 	return c.HTTP, faults
 }
 
-// webOf is the configuration of the HTTP server.
+// webOf returns the configuration of a standalone monitor's HTTP server.
 func webOf(c *monitor.Config) config.Config {
 	cfg := config.Default()
 	cfg.Listeners = nil
@@ -71,7 +71,7 @@ func (x *runner) serveAlone(ctx context.Context, c *monitor.Config, log *daemon.
 	defer daemon.SetGCPercent(x.Env, monitorPercent)()
 	x.startHTTP = func(ctx context.Context, c *monitor.Config) (stop func(), err error) {
 		x.web = c.HTTP
-		a := &API{Running: x.seen.Load}
+		a := &API{Running: x.current.Load}
 		return daemon.ServeWeb(ctx, daemon.Web{
 			Config: webOf(c), Address: monitorWeb, Log: log, Env: x.Env, Version: x.Version,
 			Extend: part.Extensions(x.Parts, partName, a.Extend), Metrics: a.Metrics,

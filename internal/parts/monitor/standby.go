@@ -13,7 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/cluster/standby"
 )
 
-// sharedMonitor is the monitor of a node, which starts and stops as its standby.Group decides.
+// sharedMonitor is a cluster node's instance of the monitor. The node's standby.Group decides when it starts and stops.
 type sharedMonitor struct {
 	*runner
 	dir string
@@ -22,7 +22,7 @@ type sharedMonitor struct {
 	config *monitor.Config // the last that was loaded
 }
 
-// serveInCluster takes turns with the other nodes until ctx ends.
+// serveInCluster runs the monitor whenever the standby group assigns it to this node, until ctx ends.
 func (x *runner) serveInCluster(ctx context.Context, g *standby.Group, c *monitor.Config, log *slog.Logger) error {
 	warnIgnored(c, log)
 	x.log = log
@@ -60,7 +60,7 @@ func (m *sharedMonitor) start(ctx context.Context) (standby.Monitor, error) {
 	return monitorTurn{s, func() {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		m.seen.Store(nil)
+		m.current.Store(nil)
 		m.service = nil
 		cancel()
 		if err := errors.Join(<-ended, s.Close()); err != nil {
@@ -90,8 +90,8 @@ func (t monitorTurn) Alerting(since time.Time) bool {
 	return false
 }
 
-// namesInCluster returns names for listeners without the addresses of this machine, so that their probes keep their
-// history on another node.
+// namesInCluster returns the listener URLs with this machine's host address removed. Probes are named after these URLs,
+// so they keep their history when the monitor moves to another node.
 func namesInCluster(listeners []string) (names []string) {
 	for _, name := range listeners {
 		u, err := url.Parse(name)

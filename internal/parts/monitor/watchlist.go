@@ -16,8 +16,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
-// Watchlist keeps the stored probes and receivers of alerts in the catalog. It works without stored users. The monitor
-// checks them before they come here. Its methods are safe for concurrent use.
+// Watchlist stores probes and alert receivers in the catalog. It does not validate them; callers must check them with
+// the monitor first. It does not require stored users. Its methods are safe for concurrent use.
 type Watchlist struct {
 	Probes    accounts.Shelf[monitor.StoredProbe]
 	Receivers accounts.Shelf[monitor.Receiver]
@@ -30,7 +30,7 @@ const (
 	maxStoredReceivers = 100
 )
 
-// openWatchlist reads the catalog, and follows it.
+// openWatchlist loads the watchlist from the catalog, and keeps it up to date as the catalog changes.
 func openWatchlist(catalog store.Catalog, log *slog.Logger) (*Watchlist, error) {
 	w := &Watchlist{
 		Probes:    accounts.Shelf[monitor.StoredProbe]{Owner: "monitor", Kind: "probe", Limit: maxStoredProbes, Describe: auditProbe},
@@ -48,7 +48,7 @@ func (w *Watchlist) Stored() monitor.Stored {
 	return monitor.Stored{Probes: w.Probes.All(), Receivers: w.Receivers.All()}
 }
 
-// Changed gets a value after each change.
+// Changed returns a channel that receives a value after each change.
 func (w *Watchlist) Changed() <-chan struct{} { return w.changed }
 
 // auditProbe describes a probe for the audit trail.
@@ -81,8 +81,8 @@ func (a *API) Watches() map[string]string {
 	return all
 }
 
-// deviceProbe returns the watch of a user's device. A device of an unknown kind may connect only now and then, so its
-// default limit is an hour.
+// deviceProbe returns a probe that watches the device of a stored user. A device of an unknown kind may connect only
+// now and then, so by default it may be absent for an hour.
 func deviceProbe(users *identity.Table, user string) (monitor.StoredProbe, error) {
 	u := users.User(user)
 	if u == nil {
