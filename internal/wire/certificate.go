@@ -10,8 +10,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/wire/decrypt"
 )
 
-// certificateFault compares the server's certificate with the time and with the name that the client asks for. It
-// returns "" if the certificate is not readable, has been accepted, or has no such fault.
+// certificateFault checks whether the server's certificate is valid at the given time and for the name that the client
+// requested, and describes any fault. It returns "" if there is no fault, the certificate cannot be parsed, or the
+// client has accepted it.
 func (c *Conversation) certificateFault(at time.Time) string {
 	cert, err := x509.ParseCertificate(c.tls.Certificate)
 	if err != nil || c.tls.Stage() != decrypt.Offered {

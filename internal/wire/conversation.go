@@ -16,13 +16,16 @@ type Ending = tcp.End
 
 // The endings.
 const (
-	StillOpen = tcp.CaptureEnded // when the capture ended
+	StillOpen = tcp.CaptureEnded // the connection was open when the capture ended
 	ByClose   = tcp.Finished
 	ByReset   = tcp.Reset
-	ByReuse   = tcp.Reused // of its addresses and ports
+	ByReuse   = tcp.Reused // a new connection took over its addresses and ports
 )
 
 // Conversation is a connection between a client and a server.
+//
+// Internally, an "end" is the index 0 or 1 of one side of the connection. An end always refers to the same byte stream.
+// Which end is the client may be a guess that later packets correct.
 type Conversation struct {
 	Number         int // set by a Decoder with the first packet, from 1 on; free to use without one
 	Client, Server netip.AddrPort
@@ -47,19 +50,22 @@ type Conversation struct {
 	Attempts        int    // SYNs of the client
 	Unopened        bool   // the TCP handshake did not end
 	Only            string // "client" or "server" if the capture has only the frames of that side
-	// Stranger is set if the reset came from another hardware address. Neither side has then ended the conversation.
+	// Stranger is set if the TCP reset came from a third hardware address. In that case neither side ended the
+	// conversation.
 	Stranger *tcp.Stranger
 
 	Problems []Problem
-	// Undecoded counts the captured bytes that appear in no packet, by their cause. The handshakes and headers of the
-	// layers do not count.
+	// Undecoded counts the captured bytes that belong to no MQTT packet, by cause. It excludes the handshakes and
+	// headers of lower layers such as TLS.
 	Undecoded map[string]int64
 
 	ClientResent, ServerResent int   // TCP segments that were sent again
 	ClientLost, ServerLost     int64 // bytes that the capture lacks
-	// ClientGap and ServerGap are the times up to which a gap may hide packets of a side. They are zero without a gap.
+	// ClientGap and ServerGap are the latest times at which a gap in the capture may hide packets from that side. They
+	// are zero if there is no gap.
 	ClientGap, ServerGap time.Time
-	// Unfinished is how many bytes the last packet of the client lacked at the end.
+	// Unfinished is the number of bytes that were still missing from the client's last packet when the conversation
+	// ended.
 	Unfinished int
 
 	options *Options
@@ -67,31 +73,31 @@ type Conversation struct {
 	decoder *Decoder  // nil without frames
 	since   time.Time // of the first frame
 
-	client    int     // index of the client in the arrays below
-	midway    bool    // the capture lacks the beginning
-	sure      bool    // it is certain who is the client
-	proven    bool    // a packet was valid only in the guessed version
-	onPort    bool    // the port is one of Options.Ports, or the client has asked for MQTT over WebSocket
-	begun     bool    // there was a packet or a remark
-	delivered bool    // there was a packet
-	decided   bool    // the first bytes were recognized
-	inner     bool    // and so were the first bytes inside of TLS
-	stopped   bool    // the end of the decryption was reported
-	alerted   bool    // and so was a TLS alert
-	answered  [2]bool // the server has sent bytes, outside and inside of TLS
-	greeting  bool    // the client's last packet is a CONNECT
-	hiding    bool    // it is malformed and not accepted, so a password may follow it
-	ignored   bool    // it is not MQTT, or cannot be decoded any further
-	cause     string  // under which the ignored bytes are counted
-	start     [2][]byte
-	finders   [2]decrypt.Finder
-	tls       *decrypt.Session
-	web       *webSocket
-	streams   [2]framer
+	client       int     // index of the client in the arrays below
+	midway       bool    // the capture lacks the beginning
+	sure         bool    // it is certain who is the client
+	proven       bool    // a packet was valid only in the guessed version
+	onPort       bool    // the port is one of Options.Ports, or the client has asked for MQTT over WebSocket
+	begun        bool    // there was a packet or a remark
+	delivered    bool    // there was a packet
+	decided      bool    // the first bytes were recognized
+	inner        bool    // the first bytes inside TLS were recognized
+	stopped      bool    // the end of the decryption was reported
+	alerted      bool    // a TLS alert was reported
+	answered     [2]bool // the server has sent bytes, outside and inside of TLS
+	afterConnect bool    // the client's last packet is a CONNECT
+	hiding       bool    // that CONNECT is malformed and not accepted, so a password may follow it
+	ignored      bool    // the connection is not MQTT, or cannot be decoded any further
+	cause        string  // key in Undecoded under which ignored bytes are counted
+	start        [2][]byte
+	finders      [2]decrypt.Finder
+	tls          *decrypt.Session
+	web          *webSocket
+	streams      [2]framer
 }
 
-// NewConversation returns a conversation for a program that sees the streams itself, without TCP and TLS. The options
-// are shared and must not change.
+// NewConversation returns a conversation for a caller that already has the plain byte streams, and so needs no TCP or
+// TLS decoding. The conversation keeps o, which must not change afterwards.
 func NewConversation(o *Options, client, server netip.AddrPort) *Conversation {
 	return &Conversation{options: o, memory: &memory{}, Client: client, Server: server, sure: true, onPort: true}
 }
@@ -101,8 +107,8 @@ func (c *Conversation) Feed(fromClient bool, at time.Time, b []byte) {
 	c.data(c.endOf(fromClient), at, b)
 }
 
-// FeedPacket processes a packet, for a program that does not see the bytes below it. The end of the packet may be
-// missing. A conversation gets either packets or bytes. It may change b.
+// FeedPacket processes one MQTT packet, for a caller that has packets rather than a byte stream. The packet may be
+// truncated. FeedPacket may modify b. Do not mix Feed and FeedPacket on one conversation.
 func (c *Conversation) FeedPacket(fromClient bool, at time.Time, b []byte) {
 	for end := c.endOf(fromClient); len(b) > 0; {
 		n, ok := c.next(end, at, b)
@@ -117,7 +123,7 @@ func (c *Conversation) FeedPacket(fromClient bool, at time.Time, b []byte) {
 	}
 }
 
-// endOf returns the index of the client or of the server.
+// endOf returns the index of the client's end if client is true, and otherwise the index of the server's end.
 func (c *Conversation) endOf(client bool) int {
 	if client {
 		return c.client
@@ -166,7 +172,7 @@ func (c *Conversation) note(at time.Time, format string, args ...any) {
 	}
 }
 
-// begin notes the first packet or remark.
+// begin records the time of the conversation's first packet or note, and assigns its number. Later calls do nothing.
 func (c *Conversation) begin(at time.Time) {
 	if c.begun {
 		return
@@ -182,20 +188,20 @@ func (c *Conversation) begin(at time.Time) {
 // relevant reports whether the connection is probably MQTT, or is meant to be.
 func (c *Conversation) relevant() bool { return c.onPort || c.begun }
 
-// flush delivers or counts all bytes that wait for more.
+// flush empties all buffers. It delivers partial packets, and counts the remaining bytes as undecoded.
 func (c *Conversation) flush(at time.Time) {
 	for end := range c.streams {
-		c.leaveOut(noPacket, len(c.start[end]))
+		c.countUndecoded(noPacket, len(c.start[end]))
 		c.start[end] = nil
 		if c.web != nil {
-			c.leaveOut(noPacket, len(c.web.head[end]))
+			c.countUndecoded(noPacket, len(c.web.head[end]))
 			c.web.head[end] = nil
 		}
 		c.skip(end, unknownSize)
 	}
 }
 
-// giveUp only counts the rest of the conversation, under a cause.
+// giveUp stops decoding the conversation. Its remaining bytes are counted in Undecoded under cause.
 func (c *Conversation) giveUp(at time.Time, cause string) {
 	c.ignored = true
 	c.cause = cause

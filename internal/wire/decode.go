@@ -9,7 +9,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// packet decodes a packet. hdr is the size of its fixed header, size is Packet.Size, and unseen is Packet.Unseen.
+// packet decodes the packet in b and delivers it. hdr is the size of the fixed header, and size is the full size of the
+// packet, which exceeds len(b) if the packet is truncated. unseen is the value for Packet.Unseen.
 func (c *Conversation) packet(end int, at time.Time, b []byte, hdr, size, unseen int) {
 	if c.hides(end, b) {
 		return
@@ -47,7 +48,8 @@ func (c *Conversation) packet(end int, at time.Time, b []byte, hdr, size, unseen
 	c.deliver(p)
 }
 
-// parse decodes a packet. It returns nil if that is malformed or incomplete, but a PUBLISH may lack its end.
+// parse decodes a packet. It returns nil if the packet is malformed or incomplete, except that it accepts a PUBLISH
+// with a truncated payload.
 func parse(b []byte, hdr int, v packet.Version) (packet.Packet, error) {
 	if packet.FrameType(b) == packet.PUBLISH {
 		m := new(packet.Publish)
@@ -72,13 +74,13 @@ func (c *Conversation) malformed(end int, at time.Time, b []byte) {
 	head := bytes.Clone(b[:min(len(b), maxHeader)])
 	_, fault := dissect.Packet(head, math.MaxInt, c.Version)
 	if fault == nil {
-		c.leaveOut(noPacket, len(b))
+		c.countUndecoded(noPacket, len(b))
 		return
 	}
-	if c.greeting && end == c.client && !c.options.ShowSecrets { // the CONNECT may have left out its password
+	if c.afterConnect && end == c.client && !c.options.ShowSecrets { // the CONNECT may have left out its password
 		copy(head[1:], "****")
 	}
-	c.leaveOut(restOfCut, len(b)-len(head))
+	c.countUndecoded(restOfCut, len(b)-len(head))
 	c.deliver(&Packet{Time: at, FromClient: end == c.client, Bytes: head, Size: len(b), Fault: fault})
 }
 
@@ -93,25 +95,26 @@ func (c *Conversation) deliver(p *Packet) {
 	c.delivered = true
 	c.options.Packet(p)
 	if p.FromClient {
-		c.greeting = p.Type() == packet.CONNECT
-		c.hiding = c.greeting && p.Fault != nil && !c.options.ShowSecrets
+		c.afterConnect = p.Type() == packet.CONNECT
+		c.hiding = c.afterConnect && p.Fault != nil && !c.options.ShowSecrets
 	} else if a, ok := p.Decoded.(*packet.Connack); ok && c.hiding && !a.Code.Failed() {
 		c.skip(c.client, unknownSize)
 		c.hiding = false
 	}
 }
 
-// hides only counts the bytes of the client after a malformed CONNECT, whose length may have left out the password.
+// hides reports whether b must be hidden, and if so counts it as undecoded. The client's bytes after a malformed
+// CONNECT are hidden, because they may contain the password if the CONNECT's length was too short.
 func (c *Conversation) hides(end int, b []byte) bool {
 	if c.hiding && end == c.client {
-		c.leaveOut(mayBeSecret, len(b))
+		c.countUndecoded(mayBeSecret, len(b))
 		return true
 	}
 	return false
 }
 
-// maxNamed limits the topics that aliases stand for, in bytes for each side of a conversation.
-const maxNamed = 1 << 20
+// maxAliasBytes limits the total bytes of topic names in the alias table of one side of a conversation.
+const maxAliasBytes = 1 << 20
 
 // resolve sets the topic of a message that has only an alias.
 func (f *framer) resolve(m *packet.Publish) {
@@ -125,14 +128,14 @@ func (f *framer) resolve(m *packet.Publish) {
 		return
 	}
 	old := len(f.aliases[m.Alias])
-	if f.named+len(m.Topic())-old > maxNamed {
+	if f.aliasBytes+len(m.Topic())-old > maxAliasBytes {
 		delete(f.aliases, m.Alias)
-		f.named -= old
+		f.aliasBytes -= old
 		return
 	}
 	if f.aliases == nil {
 		f.aliases = map[uint16]string{}
 	}
 	f.aliases[m.Alias] = string(m.Topic())
-	f.named += len(m.Topic()) - old
+	f.aliasBytes += len(m.Topic()) - old
 }

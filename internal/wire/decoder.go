@@ -11,10 +11,10 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Options says how to decode, and what to call.
+// Options holds the settings and the callbacks for decoding.
 type Options struct {
-	// Ports are the ports of servers that speak MQTT. On other ports, connections count if they begin with a CONNECT,
-	// or with an upgrade to MQTT over WebSocket.
+	// Ports lists the server ports that are known to carry MQTT. A connection to another port is decoded if it begins
+	// with a CONNECT, or with an upgrade to MQTT over WebSocket.
 	Ports []uint16
 	// Version is the version of connections whose CONNECT was not captured. 0 means to guess it.
 	Version packet.Version
@@ -23,11 +23,11 @@ type Options struct {
 	// ShowSecrets leaves passwords and tokens in the packets.
 	ShowSecrets bool
 
-	// Packet gets each packet. The packet is valid only during the call, see Packet.Keep.
+	// Packet is called with each packet. The packet is valid only during the call; see Packet.Keep.
 	Packet func(*Packet)
-	// Note gets what else is worth knowing about a conversation, such as data that the capture lacks. It may be nil.
+	// Note is called with remarks about a conversation, such as a gap in the capture. It may be nil.
 	Note func(c *Conversation, at time.Time, text string)
-	// End gets each conversation with MQTT or on one of the ports at its end. It may be nil.
+	// End is called when a conversation ends, if it carried MQTT or used a port in Ports. It may be nil.
 	End func(*Conversation)
 }
 
@@ -46,11 +46,12 @@ type Decoder struct {
 	pasted   *Conversation // of Bytes
 	ports    map[uint16]otherPort
 
-	// Frames counts the frames, and Segments those with a TCP segment.
+	// Frames counts all frames, and Segments counts the frames that contain a TCP segment.
 	Frames, Segments int
-	// OtherTLS is the first TLS connection to another port that has a problem, or nil.
+	// OtherTLS is the first TLS connection that has a problem and whose port is not in Options.Ports, or nil.
 	OtherTLS *Conversation
-	// Cut counts the frames of which the capture has only a part of the payload, and Snap is the longest of them.
+	// Cut counts the frames whose payload was truncated by the capture. Snap is the captured length of the longest such
+	// frame.
 	Cut, Snap int
 }
 
@@ -160,7 +161,12 @@ func (d *Decoder) conversation(c *tcp.Conn) *Conversation {
 	m.Server = c.Ends[1]
 	known := func(i int) bool { return slices.Contains(d.options.Ports, c.Ends[i].Port()) }
 	m.onPort = d.onPort(c)
-	if c.Midway && ((known(0) && !known(1)) || (known(0) == known(1) && c.Ends[0].Port() < c.Ends[1].Port())) {
+	// Without the handshake, guess that the server is the end with a known port, or else with the lower port.
+	firstIsServer := known(0)
+	if known(0) == known(1) {
+		firstIsServer = c.Ends[0].Port() < c.Ends[1].Port()
+	}
+	if c.Midway && firstIsServer {
 		m.setRole(1, true)
 	}
 	c.User = m

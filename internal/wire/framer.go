@@ -8,9 +8,10 @@ import (
 )
 
 const (
-	// maxKept is how much is kept of a packet. Of a longer one, the end is missing.
+	// maxKept is the maximum number of bytes kept of one packet. Longer packets are truncated.
 	maxKept = 16 << 20
-	// maxMemory limits the incomplete packets of all conversations together. Above it, only shortKept is kept of each.
+	// maxMemory limits the total size of the incomplete packets in all conversations. Above this limit, packets are
+	// truncated after shortKept bytes.
 	maxMemory = 256 << 20
 	shortKept = 4 << 10
 
@@ -21,7 +22,7 @@ const (
 // memory counts the bytes of incomplete packets.
 type memory struct{ used int }
 
-// share returns how many bytes a stream may keep that wants n.
+// share returns the buffer limit for a stream: n normally, or shortKept while maxMemory is exceeded.
 func (m *memory) share(n int) int {
 	if m.used > maxMemory {
 		return shortKept
@@ -29,20 +30,22 @@ func (m *memory) share(n int) int {
 	return n
 }
 
-// framer cuts the stream of one side into packets.
+// framer splits the byte stream of one side into packets. It is in one of three states. Normally it collects the next
+// packet in buf. While rest is positive, it discards the tail of a truncated packet. While lost is set, it searches for
+// a packet boundary.
 type framer struct {
-	buf     []byte    // the beginning of an incomplete packet
-	size    int       // of that packet, if its end is not kept; otherwise 0
-	rest    int       // bytes that are to come and not kept
-	lost    bool      // the position in the stream is unknown
-	search  search    // for the next packet, while lost is set
-	counted int       // bytes in memory.used
-	at      time.Time // of the last bytes
-	aliases map[uint16]string
-	named   int // bytes of the topics in aliases
+	buf        []byte    // the beginning of an incomplete packet
+	size       int       // of that packet, if its end is not kept; otherwise 0
+	rest       int       // bytes that are to come and not kept
+	lost       bool      // the position in the stream is unknown
+	search     search    // for the next packet, while lost is set
+	counted    int       // bytes in memory.used
+	at         time.Time // of the last bytes
+	aliases    map[uint16]string
+	aliasBytes int // bytes of the topics in aliases
 }
 
-// count updates the memory of all streams.
+// count updates m with the number of bytes that f currently buffers.
 func (f *framer) count(m *memory) {
 	n := len(f.buf) + f.search.size()
 	m.used += n - f.counted
@@ -64,13 +67,13 @@ func (c *Conversation) packets(end int, at time.Time, b []byte) {
 	f.count(c.memory)
 }
 
-// split processes bytes of a stream whose position is known. If it loses the position, it returns the bytes that
-// follow.
+// split cuts packets from b, for a stream whose packet boundaries are known. It returns the bytes that it has not
+// processed, which follow a malformed header or the tail of a truncated packet.
 func (c *Conversation) split(end int, at time.Time, b []byte) (rest []byte) {
 	f := &c.streams[end]
 	if f.rest > 0 {
 		n := min(f.rest, len(b))
-		c.leaveOut(restOfCut, n)
+		c.countUndecoded(restOfCut, n)
 		f.rest -= n
 		if f.rest == 0 {
 			c.cutPacket(end, 0)
@@ -120,14 +123,14 @@ func (c *Conversation) next(end int, at time.Time, b []byte) (used int, ok bool)
 	if err != nil {
 		return 0, false
 	}
-	c.leaveOut(padding, skip)
+	c.countUndecoded(padding, skip)
 	if n > 0 {
 		c.packet(end, at, b[skip:skip+n:skip+n], hdr, n, 0)
 	}
 	return skip + n, true
 }
 
-// skip reports that n bytes of a stream are missing. With unknownSize, it delivers all that waits.
+// skip handles a gap of n bytes in a stream. If n is unknownSize, skip delivers everything that is buffered.
 func (c *Conversation) skip(end, n int) {
 	f := &c.streams[end]
 	defer f.count(c.memory)
@@ -139,7 +142,7 @@ func (c *Conversation) skip(end, n int) {
 		f.rest = size - len(f.buf)
 	}
 	if f.rest == 0 {
-		c.leaveOut(noPacket, len(f.buf)) // a part of a fixed header
+		c.countUndecoded(noPacket, len(f.buf)) // a part of a fixed header
 		f.buf = nil
 		f.lost = true
 		return
@@ -154,7 +157,7 @@ func (c *Conversation) skip(end, n int) {
 	}
 }
 
-// cutPacket delivers a packet whose end is missing. unseen is Packet.Unseen.
+// cutPacket delivers the buffered beginning of a truncated packet. unseen is the value for Packet.Unseen.
 func (c *Conversation) cutPacket(end, unseen int) {
 	f := &c.streams[end]
 	b := f.buf

@@ -9,7 +9,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/wire/decrypt"
 )
 
-// maxStart is how many bytes may be needed to recognize a connection. A PROXY header is the longest thing.
+// maxStart is the maximum number of bytes that are buffered to recognize a connection's protocol. It is enough for the
+// longest PROXY header.
 const maxStart = 66_000
 
 // data processes the next bytes of one end.
@@ -17,11 +18,11 @@ func (c *Conversation) data(end int, at time.Time, b []byte) {
 	switch {
 	case len(b) == 0:
 	case c.ignored:
-		c.leaveOut(c.cause, len(b))
+		c.countUndecoded(c.cause, len(b))
 	case c.decided:
-		c.below(end, at, b)
+		c.tcpPayload(end, at, b)
 	case c.midway:
-		c.join(end, at, b)
+		c.recognizeMidway(end, at, b)
 	default:
 		c.start[end] = append(c.start[end], b...)
 		if end == c.client { // some captures have frames of both sides in the wrong order
@@ -33,7 +34,7 @@ func (c *Conversation) data(end int, at time.Time, b []byte) {
 	}
 }
 
-// recognize finds the layers in the first bytes of the client, as soon as there are enough.
+// recognize identifies the protocol layers from the client's first bytes, once enough bytes have arrived.
 func (c *Conversation) recognize(at time.Time) {
 	b := c.start[c.client]
 	address, skip, more := proxyHeader(b)
@@ -79,7 +80,8 @@ func (c *Conversation) replay(at time.Time) {
 	}
 }
 
-// settle stops waiting for the first bytes of the client.
+// settle stops waiting for the client's first bytes, and decodes the buffered bytes as if the capture had begun
+// mid-connection.
 func (c *Conversation) settle(at time.Time) {
 	if !c.decided && !c.midway && len(c.start[0])+len(c.start[1]) > 0 {
 		c.midway = true
@@ -87,33 +89,39 @@ func (c *Conversation) settle(at time.Time) {
 	}
 }
 
-// join finds the layers in bytes from the middle of a connection. On a port of MQTT it tries each segment until it has
-// found them; on others only the first one.
-func (c *Conversation) join(end int, at time.Time, b []byte) {
+// recognizeMidway identifies the protocol layers of a connection whose beginning was not captured. On a known MQTT port
+// it tries each segment until it succeeds. On any other port it tries only the first segment.
+func (c *Conversation) recognizeMidway(end int, at time.Time, b []byte) {
 	b = append(c.start[end], b...)
 	c.start[end] = nil
 	if (len(b) == 1 && !c.onPort) || isFrameHeader(b) {
 		c.start[end] = b
 		return
 	}
-	c.streams[0].lost, c.streams[1].lost = true, true
+	c.streams[0].lost = true
+	c.streams[1].lost = true
 	if i := c.finders[end].Find(b); i >= 0 {
 		c.flush(at)
-		c.leaveOut(Encrypted, i+int(c.Undecoded[noPacket]))
+		c.countUndecoded(Encrypted, i+int(c.Undecoded[noPacket]))
 		delete(c.Undecoded, noPacket)
 		c.tls = c.newSession()
 		b = b[i:]
 		if len(b) > 5 && b[0] == 22 && b[5] == 1 { // a ClientHello: only the TCP handshake is missing
 			c.setRole(end, true)
-			c.sure, c.midway, c.streams[0].lost, c.streams[1].lost = true, false, false, false
+			c.sure = true
+			c.midway = false
+			c.streams[0].lost = false
+			c.streams[1].lost = false
 		}
 	} else if len(b) > 3 && string(b[:4]) == "GET " {
 		c.setRole(end, true)
 		c.web = &webSocket{}
-	} else if i := findFrame(b, either); i >= 0 {
+	} else if i := findFrame(b, unknownSide); i >= 0 {
 		c.flush(at)
 		c.setRole(end, b[i+1]&0x80 != 0) // only clients mask
-		c.sure, c.web, c.Layers = true, midwayWebSocket(), append(c.Layers, "WebSocket")
+		c.sure = true
+		c.web = midwayWebSocket()
+		c.Layers = append(c.Layers, "WebSocket")
 	} else if c.onPort && isCompressedFrame(b) {
 		c.report(at, compression)
 		c.giveUp(at, Compressed)
@@ -130,18 +138,19 @@ func (c *Conversation) join(end int, at time.Time, b []byte) {
 	}
 }
 
-// below processes the bytes of TCP.
-func (c *Conversation) below(end int, at time.Time, b []byte) {
+// tcpPayload processes TCP payload once the layers are known. It decrypts the payload if the connection uses TLS.
+func (c *Conversation) tcpPayload(end int, at time.Time, b []byte) {
 	switch {
 	case c.wrongProtocol(end, at, b, false):
 	case c.tls == nil:
-		c.inside(end, at, b)
+		c.plaintext(end, at, b)
 	default:
 		c.decrypt(end, at, b)
 	}
 }
 
-// wrongProtocol gives up if b begins the server's answer, outside or inside of TLS, in another protocol.
+// wrongProtocol reports whether b is the start of the server's response and belongs to a different protocol than the
+// client speaks. If so, it records the problem and stops decoding. inner is true if b was decrypted from TLS.
 func (c *Conversation) wrongProtocol(end int, at time.Time, b []byte, inner bool) bool {
 	answered := &c.answered[0]
 	if inner {
@@ -155,14 +164,14 @@ func (c *Conversation) wrongProtocol(end int, at time.Time, b []byte, inner bool
 	if wrong {
 		c.report(at, p)
 		c.giveUp(at, notMQTT)
-		c.leaveOut(notMQTT, len(b))
+		c.countUndecoded(notMQTT, len(b))
 	}
 	return wrong
 }
 
-// decrypt processes the bytes of TLS.
+// decrypt feeds TLS records from one end to the TLS session, and processes the resulting plaintext, alerts and errors.
 func (c *Conversation) decrypt(end int, at time.Time, b []byte) {
-	// Data of the other side may wait for a message of this one, or for its keys.
+	// Feed the other end too: its data may have been waiting for this end's handshake message, or for keys.
 	for _, e := range []int{end, 1 - end} {
 		skipped := c.tls.Skipped
 		plain := c.tls.Feed(nil, e == c.client, b)
@@ -175,12 +184,12 @@ func (c *Conversation) decrypt(end int, at time.Time, b []byte) {
 			c.Layers = append(c.Layers, c.tls.Version)
 		}
 		if c.ignored {
-			c.leaveOut(c.cause, len(plain))
+			c.countUndecoded(c.cause, len(plain))
 		} else if len(plain) > 0 {
 			c.decrypted(e, at, plain)
 		}
 	}
-	c.leaveOut(Encrypted, c.tls.Skipped)
+	c.countUndecoded(Encrypted, c.tls.Skipped)
 	c.tls.Skipped = 0
 	if c.tls.Obstacle != nil && !c.stopped {
 		c.stopped = true
@@ -194,13 +203,15 @@ func (c *Conversation) decrypt(end int, at time.Time, b []byte) {
 		c.alerted = true
 		// OpenSSL answers an unexpected end of the connection with decode_error, which hides the real cause.
 		const decodeError = 50
-		if c.Closing.IsZero() || c.EndedByClient == a.FromClient || (!a.Encrypted && a.Code != decodeError) {
+		answersClose := !c.Closing.IsZero() && c.EndedByClient != a.FromClient
+		mayBeDecodeError := a.Encrypted || a.Code == decodeError
+		if !answersClose || !mayBeDecodeError {
 			c.report(at, c.alertProblem(a, at))
 		}
 	}
 }
 
-// decrypted processes the bytes inside of TLS.
+// decrypted processes plaintext from TLS. It uses the first plaintext to tell WebSocket from plain MQTT.
 func (c *Conversation) decrypted(end int, at time.Time, b []byte) {
 	if !c.inner {
 		c.inner = true
@@ -213,7 +224,7 @@ func (c *Conversation) decrypted(end int, at time.Time, b []byte) {
 		} else if c.onPort && end == c.client && !c.gapped() && isText(b) {
 			c.report(at, plainText)
 			c.giveUp(at, notMQTT)
-			c.leaveOut(notMQTT, len(b))
+			c.countUndecoded(notMQTT, len(b))
 			return
 		} else if !c.onPort && !startsWithConnect(b) {
 			c.giveUp(at, notMQTT)
@@ -221,12 +232,13 @@ func (c *Conversation) decrypted(end int, at time.Time, b []byte) {
 		}
 	}
 	if !c.wrongProtocol(end, at, b, true) {
-		c.inside(end, at, b)
+		c.plaintext(end, at, b)
 	}
 }
 
-// inside processes the bytes inside of TLS, or of TCP without it.
-func (c *Conversation) inside(end int, at time.Time, b []byte) {
+// plaintext processes unencrypted or decrypted bytes. It removes the WebSocket framing, if any, and decodes the MQTT
+// packets.
+func (c *Conversation) plaintext(end int, at time.Time, b []byte) {
 	if c.web == nil {
 		c.packets(end, at, b)
 		return
@@ -239,7 +251,7 @@ func (c *Conversation) inside(end int, at time.Time, b []byte) {
 	}
 	c.packets(end, at, messages)
 	if problem == nil {
-		c.leaveOut(noPacket, skipped)
+		c.countUndecoded(noPacket, skipped)
 		if c.web.lost[sideOf(end == c.client)] {
 			c.widenGap(end, at)
 			c.skip(end, unknownSize)
@@ -252,10 +264,10 @@ func (c *Conversation) inside(end int, at time.Time, b []byte) {
 	}
 	c.report(at, *problem)
 	c.giveUp(at, cause)
-	c.leaveOut(cause, skipped)
+	c.countUndecoded(cause, skipped)
 }
 
-// gapped reports whether the capture has lacked bytes so far.
+// gapped reports whether the capture has had a gap in either direction so far.
 func (c *Conversation) gapped() bool { return !c.ClientGap.IsZero() || !c.ServerGap.IsZero() }
 
 func (c *Conversation) gapOf(end int) *time.Time {
@@ -265,7 +277,8 @@ func (c *Conversation) gapOf(end int) *time.Time {
 	return &c.ServerGap
 }
 
-// widenGap notes that the bytes of an end after its gap, if it has one, are still not decoded.
+// widenGap extends an end's gap to the given time, because decoding has not resumed yet. It does nothing if the end has
+// no gap.
 func (c *Conversation) widenGap(end int, at time.Time) {
 	if gap := c.gapOf(end); !gap.IsZero() && at.After(*gap) {
 		*gap = at
@@ -280,7 +293,7 @@ func (c *Conversation) gap(end int, at time.Time, n int) {
 	c.settle(at)
 	*c.gapOf(end) = cmp.Or(at, time.Unix(0, 0)) // some captures have no times
 	c.midway = c.midway || !c.decided
-	c.leaveOut(noPacket, len(c.start[end]))
+	c.countUndecoded(noPacket, len(c.start[end]))
 	c.start[end] = nil
 	inner := n
 	if c.tls != nil {
@@ -290,7 +303,7 @@ func (c *Conversation) gap(end int, at time.Time, n int) {
 	if c.web != nil {
 		var skipped int
 		inner, skipped = c.web.gap(end == c.client, inner)
-		c.leaveOut(noPacket, skipped)
+		c.countUndecoded(noPacket, skipped)
 	}
 	c.skip(end, inner)
 	c.decided = c.decided || c.delivered || !c.streams[end].lost

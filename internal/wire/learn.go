@@ -39,15 +39,17 @@ func (c *Conversation) learnClient(p *Packet) {
 		c.ID = cmp.Or(x.AssignedClientID, c.ID)
 	case nil:
 		if p.Type() == packet.CONNECT && p.Fault != nil {
-			c.Version, p.Version = p.Fault.Version, p.Fault.Version
+			c.Version = p.Fault.Version
+			p.Version = p.Fault.Version
 		}
 	}
 }
 
-// assumeVersion sets the version if no CONNECT has told it.
+// assumeVersion sets the MQTT version to the configured or default version if it is not known yet.
 func (c *Conversation) assumeVersion() {
 	if c.Version == 0 {
-		c.Version, c.Guessed = cmp.Or(c.options.Version, packet.V311), c.options.Version == 0
+		c.Version = cmp.Or(c.options.Version, packet.V311)
+		c.Guessed = c.options.Version == 0
 	}
 }
 
@@ -72,7 +74,7 @@ func (c *Conversation) learnVersion(t packet.Type, b []byte, hdr int, cut bool) 
 	}
 }
 
-// validIn reports whether a packet, or a PUBLISH without its end, is valid in a version.
+// validIn reports whether b is a valid packet in MQTT version v. A PUBLISH may have a truncated payload.
 func validIn(b []byte, hdr int, v packet.Version) bool {
 	p, _ := parse(b, hdr, v)
 	return p != nil
@@ -93,7 +95,7 @@ func startsWithConnect(b []byte) bool {
 	return false
 }
 
-// announced returns the version in the beginning of a CONNECT, or 0.
+// announced returns the MQTT version of a CONNECT that may be truncated, or 0 if the version is not recognized.
 func announced(b []byte, hdr int) packet.Version {
 	for v, start := range map[packet.Version]string{
 		packet.V31: "\x00\x06MQIsdp\x03", packet.V311: "\x00\x04MQTT\x04", packet.V5: "\x00\x04MQTT\x05",
@@ -105,7 +107,7 @@ func announced(b []byte, hdr int) packet.Version {
 	return 0
 }
 
-// isText reports whether a stream begins with text, as no packet does.
+// isText reports whether a stream begins with ASCII text, which an MQTT connection never does.
 func isText(b []byte) bool {
 	return len(b) >= 3 && !bytes.ContainsFunc(b[:min(len(b), 16)], func(r rune) bool { return r > '~' || (r < ' ' && !unicode.IsSpace(r)) })
 }

@@ -1,10 +1,10 @@
-// Package wire finds MQTT packets in captured traffic: in TCP streams, behind PROXY headers, TLS and WebSocket. It
-// reads no files and no clock, and its memory is bounded.
+// Package wire finds MQTT packets in captured TCP streams, including behind PROXY headers and inside TLS and WebSocket.
+// It reads neither files nor the clock, and its memory use is bounded.
 //
-// Start with Decoder in decoder.go, which takes frames. Conversation in conversation.go is one connection; a program
-// that sees the streams of its own connections can feed one without frames. Both pass each Packet to functions in
-// Options. layers.go removes what is below MQTT, framer.go cuts the stream into packets, search.go finds the next
-// packet after a gap, and problem.go explains connections that fail.
+// Start with Decoder in decoder.go, which takes captured frames. A Conversation (conversation.go) is one connection; a
+// program that already has the byte streams can feed a Conversation directly. Both pass each Packet to the callbacks in
+// Options. layers.go removes the layers below MQTT, framer.go splits the stream into packets, search.go finds the next
+// packet after a gap, and problem.go explains why connections fail.
 package wire
 
 import (
@@ -21,23 +21,24 @@ type Packet struct {
 	Time         time.Time // when its last byte was captured
 	FromClient   bool
 	Version      packet.Version
-	// Bytes is the encoded packet. Its end is missing if it is shorter than Size. Passwords and tokens are overwritten,
-	// unless Options.ShowSecrets is set.
+	// Bytes is the encoded packet. If len(Bytes) is less than Size, the packet is truncated. Passwords and tokens are
+	// overwritten unless Options.ShowSecrets is set.
 	Bytes []byte
 	Size  int // according to its fixed header
-	// Unseen is how many bytes at its end were only announced: no sequence number of TCP shows that they were sent.
+	// Unseen is the number of trailing bytes that the header announces but that may never have been sent, because no
+	// TCP sequence number accounts for them.
 	Unseen int
-	// Decoded is nil if the packet is malformed, or if the capture lacks a part that is needed. The topic of a *Publish
-	// is set, also if it has only an alias, as far as the capture shows what the alias stands for.
+	// Decoded is nil if the packet is malformed, or too truncated to decode. For a PUBLISH that uses a topic alias, the
+	// topic is filled in if the capture contains the definition of the alias.
 	Decoded packet.Packet
-	// Fault says why the packet is malformed. It is nil for others.
+	// Fault says why the packet is malformed. It is nil if the packet is well-formed.
 	Fault *dissect.Fault
 }
 
 // Transferred returns how many bytes of the packet are known to have been sent.
 func (p *Packet) Transferred() int { return p.Size - p.Unseen }
 
-// Type returns the type of the packet, also of a malformed one.
+// Type returns the type of the packet, even if the packet is malformed.
 func (p *Packet) Type() packet.Type { return packet.FrameType(p.Bytes) }
 
 // Fields returns all fields, up to the fault in a malformed packet.
@@ -61,7 +62,8 @@ func (p *Packet) Topic() string {
 	return ""
 }
 
-// TopicStart returns as much of the topic of a PUBLISH as the capture has, also if the packet could not be decoded.
+// TopicStart returns the captured part of a PUBLISH's topic, even if the packet could not be decoded. whole reports
+// whether the topic is complete.
 func (p *Packet) TopicStart() (topic string, whole bool) {
 	_, hdr := frameSize(p.Bytes)
 	if p.Type() != packet.PUBLISH || hdr == 0 || len(p.Bytes) < hdr+2 {
@@ -71,7 +73,7 @@ func (p *Packet) TopicStart() (topic string, whole bool) {
 	return string(p.Bytes[hdr+2 : min(end, len(p.Bytes))]), end <= len(p.Bytes)
 }
 
-// Keep returns a copy that stays valid after the function that got the packet has returned.
+// Keep returns a copy of the packet that stays valid after the Options.Packet callback has returned.
 func (p *Packet) Keep() *Packet {
 	k := *p
 	k.Bytes = bytes.Clone(p.Bytes)
@@ -88,8 +90,8 @@ func (p *Packet) Keep() *Packet {
 	return &k
 }
 
-// frameSize returns the size of the packet at the start of b and of its fixed header, also if the packet is incomplete.
-// Both are 0 if the length field is incomplete.
+// frameSize returns the sizes of the packet at the start of b and of its fixed header, even if the packet is
+// incomplete. Both are 0 if the length field is incomplete.
 func frameSize(b []byte) (size, header int) {
 	size = packet.FrameSize(b)
 	if size == 0 {

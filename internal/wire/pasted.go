@@ -9,8 +9,9 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Bytes processes bytes that were copied from a program or a log: packets, or a frame that contains them. There are no
-// times, and the sender is only known as far as the type of a packet tells it. All calls belong to one conversation.
+// Bytes decodes bytes that were copied from a program or a log. They may be MQTT packets, or a network frame that
+// contains packets. The packets get no timestamps, and their sender is inferred from the packet type. All calls belong
+// to one conversation.
 func (d *Decoder) Bytes(b []byte) {
 	if d.pasted == nil {
 		d.pasted = NewConversation(&d.options, netip.AddrPort{}, netip.AddrPort{})
@@ -42,14 +43,16 @@ func segmentIn(b []byte) (payload []byte, ok bool) {
 	return payload, ok
 }
 
-// Dumped processes a frame of an unknown link type, if it has a TCP segment.
+// Dumped processes a frame whose link type is unknown, such as a frame from a hex dump. It ignores a frame in which it
+// finds no TCP segment.
 func (d *Decoder) Dumped(at time.Time, b []byte) {
 	if l, _, ok := linkOf(b); ok {
 		d.Frame(capture.Record{Time: at, Link: l, Data: b, Size: len(b)})
 	}
 }
 
-// linkOf returns the link type with which a frame has a TCP segment, and the payload of that.
+// linkOf guesses the link type of a frame by trying common types until one yields a TCP segment. It returns the link
+// type and the segment's payload.
 func linkOf(b []byte) (link capture.LinkType, payload []byte, ok bool) {
 	for _, l := range []capture.LinkType{capture.Ethernet, capture.Raw, capture.Linux, capture.Linux2, capture.Null} {
 		var d tcp.Decoder

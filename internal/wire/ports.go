@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// otherPort is what a capture shows of a port of servers.
+// otherPort summarizes the captured connections to one server port.
 type otherPort struct {
 	unexamined int  // connections
 	mqtt       bool // another connection spoke MQTT
@@ -20,8 +20,8 @@ func (d *Decoder) countPort(port uint16, examined bool) {
 	d.ports[port] = p
 }
 
-// Unexamined returns the number of ended connections that were left out because of their port, and those ports, the
-// likeliest for MQTT first.
+// Unexamined returns the number of ended connections that were skipped because their port is not a known MQTT port. It
+// also returns these ports, sorted so that the most likely MQTT port comes first.
 func (d *Decoder) Unexamined() (connections int, ports []uint16) {
 	for port, p := range d.ports {
 		if p.unexamined > 0 {

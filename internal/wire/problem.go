@@ -17,7 +17,8 @@ type Problem struct {
 	Kind   string `json:"kind"`             // for programs, such as "refused"
 	Text   string `json:"text"`             // what the capture shows
 	Advice string `json:"advice,omitempty"` // the probable cause, and what to try
-	// Limit means a limit of the capture or of its decoding, and no fault of the connection.
+	// Limit is true if the problem is a limitation of the capture or of the decoder, rather than a fault of the
+	// connection.
 	Limit bool `json:"limit,omitempty"`
 }
 
@@ -32,8 +33,8 @@ const (
 	mayBeSecret = "hidden after a malformed CONNECT; --show-secrets shows them"
 )
 
-// leaveOut counts bytes that appear in no packet.
-func (c *Conversation) leaveOut(cause string, n int) {
+// countUndecoded adds n bytes to c.Undecoded under the given cause.
+func (c *Conversation) countUndecoded(cause string, n int) {
 	if n == 0 {
 		return
 	}
@@ -43,12 +44,15 @@ func (c *Conversation) leaveOut(cause string, n int) {
 	c.Undecoded[cause] += int64(n)
 }
 
-// report adds a problem, with a remark if the connection is probably MQTT.
+// report records a problem. If the connection is probably MQTT, it also passes the problem's text to Options.Note.
 func (c *Conversation) report(at time.Time, p Problem) {
 	c.Problems = append(c.Problems, p)
 	if c.relevant() {
 		c.note(at, "%s", p.Text)
-	} else if d := c.decoder; d != nil && d.OtherTLS == nil && c.tls != nil && !c.midway && (p.Limit || p.Kind == "tls-alert") {
+		return
+	}
+	tlsProblem := c.tls != nil && !c.midway && (p.Limit || p.Kind == "tls-alert")
+	if d := c.decoder; d != nil && d.OtherTLS == nil && tlsProblem {
 		d.OtherTLS = c
 	}
 }
@@ -61,7 +65,8 @@ func (c *Conversation) Failed() *Problem {
 	return nil
 }
 
-// Complete reports whether the capture has both directions without a gap, so that what it lacks was not sent.
+// Complete reports whether the capture has both directions without a gap. If so, a packet that is absent from the
+// capture was never sent.
 func (c *Conversation) Complete() bool { return c.Only == "" && c.ClientLost+c.ServerLost == 0 }
 
 // Side returns "client" or "server".
@@ -96,15 +101,16 @@ func (c *Conversation) EndedByServer() bool {
 	return !c.Closing.IsZero() && !c.EndedByClient && c.Stranger == nil
 }
 
-// foreignReset explains a reset with the IP address of the client or the server, but from another hardware address.
+// foreignReset explains a TCP reset that has a peer's IP address but comes from a different hardware address. client is
+// true if the IP address is the client's.
 func foreignReset(client bool) Problem {
 	return Problem{Kind: "foreign-reset",
 		Text:   "a reset came with the " + Side(client) + "'s IP address, but from another hardware address",
 		Advice: "a guess: two machines have this IP address, so give each its own; or a firewall or a second router sent the reset"}
 }
 
-// unestablished explains a connection whose TCP handshake did not end. oneWay means that the capture is known to have
-// only one direction of other connections.
+// unestablished explains a connection whose TCP handshake did not complete. oneWay is true if other connections in the
+// capture have only one direction, so that the server's reply may simply not have been captured.
 func unestablished(c *tcp.Conn, end tcp.End, oneWay bool) Problem {
 	switch {
 	case c.Refused == tcp.NoHost:
@@ -129,7 +135,7 @@ func unestablished(c *tcp.Conn, end tcp.End, oneWay bool) Problem {
 
 const bothDirections = "capture both directions, with a filter such as `port 1883` instead of `dst port 1883`"
 
-// conclude reports what the end of a connection shows.
+// conclude reports the problems that become apparent only when a connection ends, such as an unfinished handshake.
 func (c *Conversation) conclude(at time.Time) {
 	switch {
 	case c.Only != "":
@@ -168,7 +174,7 @@ const (
 var plainText = Problem{Kind: "text", Text: "the client sent text instead of MQTT",
 	Advice: "a guess: a modem in transparent mode passes AT commands on, or the program speaks another protocol"}
 
-// WhySilent says why a server may leave the first bytes of a client unanswered, although they are right.
+// WhySilent returns a likely reason why the server did not answer a client whose first bytes were valid.
 func (c *Conversation) WhySilent() string {
 	if c.EndedByServer() {
 		return "a rule of the server denies the client's address, or a limit of connections is reached"
@@ -176,8 +182,8 @@ func (c *Conversation) WhySilent() string {
 	return "the server is stopped or overloaded"
 }
 
-// wrongAnswer returns a problem if the first bytes of the server belong to another protocol than those of the client.
-// secured means that the client's are TLS.
+// wrongAnswer returns a problem if b, the first bytes from the server, belongs to a different protocol than the client
+// speaks. secured is true if the client speaks TLS, and web is true if it speaks HTTP.
 func wrongAnswer(b []byte, secured, web bool) (p Problem, wrong bool) {
 	isTLS := b[0] == 21 || b[0] == 22 // an alert or a handshake
 	switch {
@@ -194,11 +200,11 @@ func wrongAnswer(b []byte, secured, web bool) (p Problem, wrong bool) {
 	return p, false
 }
 
-// unfinishedTLS explains a handshake that ended without an alert.
+// unfinishedTLS explains a TLS handshake that was not completed although neither side sent an alert.
 func (c *Conversation) unfinishedTLS(at time.Time) Problem {
 	p := Problem{Kind: "tls-handshake", Text: "the TLS handshake did not end, and " + c.Ending()}
 	switch stage := c.tls.Stage(); {
-	case c.Closing.IsZero() && c.Closed.Sub(c.Ready) < patience:
+	case c.Closing.IsZero() && c.Closed.Sub(c.Ready) < handshakeGrace:
 		p.Text = "the capture ends during the TLS handshake"
 		p.Limit = true
 	case stage == decrypt.Begun:
@@ -219,15 +225,16 @@ func (c *Conversation) unfinishedTLS(at time.Time) Problem {
 	return p
 }
 
-// patience is longer than a handshake usually takes.
-const patience = 5 * time.Second
+// handshakeGrace is how long a TLS handshake may be pending at the end of a capture before it counts as failed.
+const handshakeGrace = 5 * time.Second
 
 // alertProblem explains a TLS alert.
 func (c *Conversation) alertProblem(a *decrypt.Alert, at time.Time) Problem {
 	p := Problem{Kind: "tls-alert", Text: "the " + Side(a.FromClient) + " sent an encrypted TLS alert"}
 	switch {
 	case !a.Encrypted:
-		p.Text, p.Advice = "the "+Side(a.FromClient)+" sent the TLS alert "+a.Name(), alertAdvice(a, c.tls.Stage())
+		p.Text = "the " + Side(a.FromClient) + " sent the TLS alert " + a.Name()
+		p.Advice = alertAdvice(a, c.tls.Stage())
 		const unknownCA = 48
 		if fault := c.certificateFault(at); fault != "" && a.FromClient && a.Code == unknownCA {
 			p.Advice += "; besides, " + fault

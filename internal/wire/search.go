@@ -10,8 +10,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// MQTT does not mark the beginning of a packet, so a search weighs evidence. Its unit is the bit: random bytes look
-// like something with n bits of evidence at about one of 2^n places.
+// MQTT does not mark the beginning of a packet, so the search for a packet boundary adds up evidence. The unit is the
+// bit: a pattern is worth n bits if random data matches it at about one in 2^n positions.
 const (
 	enough     = 34 // to accept packets that the bytes so far do not contradict
 	certain    = 64 // to accept packets without a look at what follows
@@ -28,7 +28,7 @@ const (
 	pieceCost     = 32      // bytes of a piece in memory
 )
 
-// firstBytes says of each byte whether a packet can begin with it.
+// firstBytes[b] is true if a valid packet can begin with the byte b.
 var firstBytes = func() (valid [256]bool) {
 	for i := range valid {
 		_, _, err := packet.Frame([]byte{byte(i)}, 0)
@@ -37,7 +37,9 @@ var firstBytes = func() (valid [256]bool) {
 	return valid
 }()
 
-// search finds the next packet in a stream whose position is unknown.
+// search is the state of the search for a packet boundary, after a gap or a malformed header. Positions count from the
+// start of the search. Between calls, candidates and pieces are sorted by position, buf begins at the first candidate,
+// and all three are empty if there is no candidate.
 type search struct {
 	buf        []byte // from the first candidate on
 	base       int    // position of buf in the bytes of this search
@@ -59,8 +61,9 @@ type candidate struct {
 
 func (s *search) size() int { return len(s.buf) + pieceCost*len(s.pieces) }
 
-// find processes bytes of a stream whose position is unknown. If a packet begins in or before them, it returns those
-// of b that belong to packets. boundary means that b begins with a segment.
+// find searches for a packet boundary, using the next bytes b of the stream. If it finds a boundary, it returns the
+// part of b that the caller still has to split into packets; otherwise it returns nil. boundary is true if b starts at
+// the beginning of a TCP segment.
 func (c *Conversation) find(end int, at time.Time, b []byte, boundary bool) (rest []byte) {
 	s := &c.streams[end].search
 	old := len(s.buf)
@@ -89,8 +92,9 @@ func (c *Conversation) find(end int, at time.Time, b []byte, boundary bool) (res
 	}
 	for i := range b {
 		if firstBytes[b[i]] && try(candidate{s.base + old + i, boundary && i == 0}) {
-			c.leaveOut(noPacket, old+i)
-			*s, c.streams[end].lost = search{}, false
+			c.countUndecoded(noPacket, old+i)
+			*s = search{}
+			c.streams[end].lost = false
 			return b[i:]
 		}
 	}
@@ -121,12 +125,12 @@ func (c *Conversation) decide(end int) {
 func (c *Conversation) trim(end int) {
 	s := &c.streams[end].search
 	if len(s.candidates) == 0 {
-		c.leaveOut(noPacket, len(s.buf))
+		c.countUndecoded(noPacket, len(s.buf))
 		*s = search{}
 		return
 	}
 	n := s.candidates[0].at - s.base
-	c.leaveOut(noPacket, n)
+	c.countUndecoded(noPacket, n)
 	s.buf = s.buf[n:]
 	s.base += n
 	for s.pieces[0].end <= s.base {
@@ -134,13 +138,14 @@ func (c *Conversation) trim(end int) {
 	}
 }
 
-// resume ends the search, and decodes the pieces from a position on, each with its time.
+// resume ends the search and decodes the buffered bytes, starting at the position from. Each piece keeps its capture
+// time.
 func (c *Conversation) resume(end, from int) {
 	f := &c.streams[end]
 	s := f.search
 	f.search = search{}
 	f.lost = false
-	c.leaveOut(noPacket, from-s.base)
+	c.countUndecoded(noPacket, from-s.base)
 	for _, p := range s.pieces {
 		if p.end > from {
 			c.packets(end, p.time, s.buf[from-s.base:p.end-s.base:p.end-s.base])
@@ -149,11 +154,12 @@ func (c *Conversation) resume(end, from int) {
 	}
 }
 
-// chain reports whether b begins with packets, or possibly does if more bytes come. b ends with a segment, and boundary
-// means that it begins with one. last means that no more bytes come.
+// chain examines whether b begins with a sequence of MQTT packets. found is true if there is enough evidence, and
+// possible is true unless the bytes rule it out. b ends at the end of a TCP segment; boundary is true if b also starts
+// at the beginning of a segment. last is true if no more bytes will follow.
 //
-// A single packet inside a segment is never enough, because payloads and properties have texts with a length in front,
-// which look like a topic.
+// A single packet in the middle of a segment is never enough, because payloads and properties contain length-prefixed
+// strings that look like a topic.
 func chain(b []byte, boundary, last bool) (found, possible bool) {
 	sum := 0
 	packets := 0
@@ -184,14 +190,16 @@ func chain(b []byte, boundary, last bool) (found, possible bool) {
 	return sum+atBoundary >= enough, true
 }
 
-// evidence returns how much b looks like the beginning of a packet, and the size of that, or 0 if it is not known yet.
-// ok is false if no usual packet begins like this. With long set, b may be a single packet of any length.
+// evidence returns how strongly b looks like the beginning of a packet, in bits. size is the packet's size, or 0 if it
+// is not known yet. ok is false if no typical packet begins like b. If long is true and b is exactly one valid packet,
+// the limit maxExamined does not apply.
 func evidence(b []byte, long bool) (bits, size int, ok bool) {
 	if _, _, err := packet.Frame(b, 0); err != nil {
 		return 0, 0, false
 	}
 	size, hdr := frameSize(b)
-	b, long = b[:min(size, len(b))], long && size == len(b)
+	long = long && size == len(b)
+	b = b[:min(size, len(b))]
 	switch {
 	case size == 0:
 		return 0, 0, true
@@ -211,7 +219,8 @@ func evidence(b []byte, long bool) (bits, size int, ok bool) {
 	return ofControl, size, valid(b, hdr)
 }
 
-// topicEvidence returns how much the beginning of a PUBLISH looks like one: its topic is short and printable.
+// topicEvidence returns how strongly b looks like the beginning of a PUBLISH, in bits. ok is false unless the topic is
+// short and printable.
 func topicEvidence(b []byte, hdr, size int) (bits int, ok bool) {
 	start := hdr + 2
 	if len(b) < start {
@@ -238,7 +247,9 @@ func topicEvidence(b []byte, hdr, size int) (bits int, ok bool) {
 	if end <= len(b) {
 		bits += 10
 	}
-	if b[0]&6 != 0 && (end+2 > size || (end+2 <= len(b) && b[end]|b[end+1] == 0)) { // the packet identifier
+	hasID := b[0]&6 != 0 // QoS 1 or 2
+	zeroID := end+2 <= len(b) && b[end]|b[end+1] == 0
+	if hasID && (end+2 > size || zeroID) {
 		return 0, false
 	}
 	return bits + (min(end, len(b))-start)*3/2, true

@@ -19,7 +19,7 @@ var (
 		Advice: "switch permessage-deflate off in the client or in the server"}
 )
 
-// webSocket decodes a WebSocket connection. In its arrays, the client comes first.
+// webSocket decodes a WebSocket connection. In each array, index 0 is the client and index 1 is the server.
 type webSocket struct {
 	asked   bool      // the request names the subprotocol of MQTT
 	done    [2]bool   // the request or the response has arrived
@@ -66,7 +66,9 @@ func (w *webSocket) feed(fromClient bool, b []byte) (messages []byte, skipped in
 		if p := w.handshake(fromClient, b[:end]); p != nil {
 			return nil, len(b), p
 		}
-		b, w.done[side], w.readers[side].Server = b[end:], true, !fromClient
+		b = b[end:]
+		w.done[side] = true
+		w.readers[side].Server = !fromClient
 	}
 	if w.closed[side] {
 		return nil, len(b), nil
@@ -132,8 +134,8 @@ func (w *webSocket) handshake(fromClient bool, head []byte) *Problem {
 	return nil
 }
 
-// gap reports that n bytes of one side are missing. It returns how many of them are payload, or unknownSize, and how
-// many bytes before them stay undecoded.
+// gap handles n missing bytes from one side. payload is n if the gap lies within one frame's payload, and otherwise
+// unknownSize. skipped is the number of buffered bytes that are discarded because of the gap.
 func (w *webSocket) gap(fromClient bool, n int) (payload, skipped int) {
 	side := sideOf(fromClient)
 	if n != unknownSize && w.done[side] && !w.lost[side] && w.readers[side].Skip(n) {
@@ -146,11 +148,12 @@ func (w *webSocket) gap(fromClient bool, n int) (payload, skipped int) {
 	return unknownSize, skipped
 }
 
-// either stands for a side that is not known, of a stream that may not be WebSocket at all.
-const either = -1
+// unknownSide is the side to pass to findFrame if the sender is unknown and the stream may not be WebSocket at all.
+const unknownSide = -1
 
-// findFrame returns the offset of a binary frame of a side in bytes from the middle of a stream, or -1. It weighs
-// evidence as a search does: the packet in the frame, and the headers that follow it.
+// findFrame returns the offset of a binary WebSocket frame from the given side, or -1. b comes from the middle of a
+// stream, so findFrame adds up evidence for each candidate: the MQTT packet in the frame, and the frame headers that
+// follow it.
 func findFrame(b []byte, side int) int {
 	const ofHeader, ofSize, needed = 8, 8, 40
 	for i := range b {
@@ -158,7 +161,7 @@ func findFrame(b []byte, side int) int {
 			continue
 		}
 		hdr, size := frameHeader(b[i:])
-		if hdr == 0 || (side != either && side != sideOf(b[i+1] >= 0x80)) {
+		if hdr == 0 || (side != unknownSide && side != sideOf(b[i+1] >= 0x80)) {
 			continue
 		}
 		sum := ofHeader
@@ -171,7 +174,7 @@ func findFrame(b []byte, side int) int {
 			sum += bits + ofSize
 		} else if ok && whole < size && bits > 0 {
 			sum += bits
-		} else if side == either {
+		} else if side == unknownSide {
 			continue // a SUBSCRIBE looks like a frame
 		}
 		for next, n := i+hdr+size, 0; n < maxChain && next <= len(b); n++ {
@@ -197,8 +200,8 @@ func findFrame(b []byte, side int) int {
 
 const maxFrameHeader = 14
 
-// frameHeader returns the sizes of header and payload of the frame at the start of b. hdr is 0 if the header is
-// incomplete, or not one of MQTT over WebSocket. [RFC 6455 5.2]
+// frameHeader returns the header size and the payload size of the WebSocket frame at the start of b. hdr is 0 if the
+// header is incomplete, or is not valid for MQTT over WebSocket. [RFC 6455 5.2]
 func frameHeader(b []byte) (hdr, size int) {
 	const closing, ping, pong = 0x88, 0x89, 0x8A
 	if len(b) < 2 || !slices.Contains([]byte{ws.Binary, ws.Begin, ws.More, ws.End, closing, ping, pong}, b[0]) {
@@ -213,7 +216,7 @@ func frameHeader(b []byte) (hdr, size int) {
 	case size == 127 && len(b) >= 10 && b[2]|b[3]|b[4]|b[5]|b[6]>>5 == 0:
 		hdr = 10
 		size = int(b[6])<<24 | int(b[7])<<16 | int(b[8])<<8 | int(b[9])
-	case size >= 126 || (size == 0 && b[0] == ws.More): // the latter are zeros
+	case size >= 126 || (size == 0 && b[0] == ws.More): // a run of zero bytes looks like empty continuation frames
 		return 0, 0
 	}
 	if b[1] >= 0x80 {
@@ -231,7 +234,7 @@ func isFrameHeader(b []byte) bool {
 	return hdr > 0 && hdr == len(b) && b[0] == ws.Binary
 }
 
-// isCompressedFrame reports whether b is a binary frame with the bit of compression. [RFC 7692 6]
+// isCompressedFrame reports whether b is a binary frame with the compression bit set. [RFC 7692 6]
 func isCompressedFrame(b []byte) bool {
 	if b[0] != ws.Binary|0x40 {
 		return false

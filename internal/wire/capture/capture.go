@@ -23,7 +23,7 @@ type Record struct {
 	Size int    // of the frame on the wire, which may be longer than Data
 }
 
-// maxRecord is the largest frame or block that is read, in bytes. Captures have up to 256 KiB a frame.
+// maxRecord is the maximum size of a frame or block in bytes. Frames in real captures have at most 256 KiB.
 const maxRecord = 16 << 20
 
 // ErrFormat means that a file is neither pcap nor pcapng.
@@ -43,7 +43,8 @@ type Reader struct {
 	ng     []ngInterface // the interfaces of the current section
 }
 
-// IsCapture reports whether a file that begins with these bytes, at least four, is a capture file.
+// IsCapture reports whether start is the beginning of a capture file, which may be compressed. It needs at least four
+// bytes.
 func IsCapture(start []byte) bool {
 	if len(start) < 4 {
 		return false
@@ -52,7 +53,8 @@ func IsCapture(start []byte) bool {
 	return known || decompressor(start) != nil || binary.BigEndian.Uint32(start) == blockSection
 }
 
-// NewReader reads the header of a capture file. For other files it returns the error of Foreign, or ErrFormat.
+// NewReader reads the header of a capture file and returns a Reader for its records. If the file has an unsupported
+// format, the error names the format if it is recognized (see Foreign), and is ErrFormat otherwise.
 func NewReader(r io.Reader) (*Reader, error) {
 	c := &Reader{in: bufio.NewReaderSize(r, 64<<10)}
 	start, err := c.in.Peek(4)
@@ -92,8 +94,8 @@ func orFormat(err error) error {
 // inside a record, as it does if the capturing program was killed.
 func (c *Reader) Next() (Record, error) { return c.record() }
 
-// read reads the next n bytes into the buffer of the Reader. Memory grows with the bytes that arrive, and not with what
-// a damaged file promises.
+// read reads the next n bytes into the Reader's buffer. The buffer grows only as bytes arrive, so a wrong length in a
+// damaged file cannot cause a large allocation.
 func (c *Reader) read(n int) ([]byte, error) {
 	if n < 0 || n > maxRecord {
 		return nil, fmt.Errorf("a record of %d bytes: the file is damaged", uint32(n))

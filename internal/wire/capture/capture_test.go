@@ -217,7 +217,7 @@ func TestPcapng(t *testing.T) {
 		_, err = r.Next()
 	}
 	if !slices.Equal(keys, []string{"keys\n", "keys\n"}) {
-		t.Errorf("secrets %q", keys)
+		t.Errorf("got the secrets %q, want %q twice", keys, "keys\n")
 	}
 }
 
@@ -280,7 +280,7 @@ func FuzzReader(f *testing.F) {
 				return
 			}
 			if len(record.Data) > maxRecord {
-				t.Fatalf("%d bytes", len(record.Data))
+				t.Fatalf("got a record of %d bytes, want at most %d", len(record.Data), maxRecord)
 			}
 		}
 	})

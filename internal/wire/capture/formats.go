@@ -31,7 +31,8 @@ func decompressor(start []byte) func(io.Reader) (io.Reader, error) {
 
 const convert = "convert it with `editcap FILE new.pcapng`, which comes with Wireshark"
 
-// foreignFormats are the formats that are recognized and not read. Each has one of its magic numbers at the offset.
+// foreignFormats lists file formats that are recognized but not supported. A file matches an entry if it has one of the
+// magic strings at the offset at.
 var foreignFormats = []struct {
 	at           int
 	magic        []string
@@ -57,8 +58,9 @@ var foreignFormats = []struct {
 	},
 }
 
-// Foreign returns an error that names the format of a file and what converts it, or nil if it does not recognize the
-// format. It consumes nothing, but waits for 512 bytes or the end of the file.
+// Foreign checks whether the input has a known but unsupported format. If so, it returns an error that names the format
+// and says how to convert it; otherwise it returns nil. It consumes no input, but blocks until it has 512 bytes or
+// reaches the end of the file.
 func Foreign(in *bufio.Reader) error {
 	start, _ := in.Peek(512) // an error appears again
 	for _, f := range foreignFormats {

@@ -2,7 +2,7 @@ package capture
 
 import "strconv"
 
-// LinkType says how a frame begins. The numbers are those of pcap's LINKTYPE_ list.
+// LinkType identifies the link-layer header of a frame. The values are pcap's LINKTYPE_ numbers.
 type LinkType uint32
 
 // The link types that package tcp understands.
@@ -29,7 +29,7 @@ const (
 	Linux2       LinkType = 276 // "cooked" capture, version 2
 )
 
-// unreadLinks names the link types that package tcp does not understand, and that people with devices may meet.
+// unreadLinks holds the names of unsupported link types that users are likely to come across.
 var unreadLinks = map[LinkType]string{
 	6: "Token Ring", 8: "SLIP", 10: "FDDI", 107: "Frame Relay", 117: "pflog", 165: "BACnet MS/TP", 197: "ERF", 227: "CAN",
 	187: "Bluetooth HCI", 201: "Bluetooth HCI", 254: "Bluetooth HCI", 251: "Bluetooth LE", 256: "Bluetooth LE", 272: "Bluetooth LE",
@@ -38,7 +38,7 @@ var unreadLinks = map[LinkType]string{
 	250: "serial line", 252: "PDUs that Wireshark exported", 253: "Netlink", 270: "LoRaTap", 290: "Event Tracing for Windows",
 }
 
-// String returns the number, and the name of a link type that is not understood, such as "220 (USB)".
+// String returns the number of the link type. For a well-known unsupported type it adds the name, as in "220 (USB)".
 func (l LinkType) String() string {
 	number := strconv.FormatUint(uint64(l), 10)
 	name := unreadLinks[l]

@@ -52,17 +52,19 @@ func (c *Reader) readPcapHeader() error {
 	return nil
 }
 
-// maxExtra is the most that a variant adds to the header of a record, in bytes.
+// maxExtra is the maximum number of bytes that a pcap variant adds to each record header.
 const maxExtra = 12
 
-// fit counts the records at the start of a file, if their headers have extra bytes, and reports whether all of them
-// make sense. That tells the variants apart, because they share their magic numbers.
+// fit parses the records in b on the assumption that each record header is longer by extra bytes. It returns the number
+// of plausible records, and whether all were plausible. This distinguishes pcap variants that share a magic number.
 func (c *Reader) fit(b []byte, extra int) (records int, ok bool) {
 	const maxFrame = 256 << 10
 	for ; len(b) >= 16; records++ {
 		captured := c.order.Uint32(b[8:])
 		size := c.order.Uint32(b[12:])
-		if captured == 0 || captured > size || size > maxFrame || (!c.pcap.nano && c.order.Uint32(b[4:]) >= 1e6) {
+		validSize := captured > 0 && captured <= size && size <= maxFrame
+		validTime := c.pcap.nano || c.order.Uint32(b[4:]) < 1e6
+		if !validSize || !validTime {
 			return records, false
 		}
 		b = b[min(len(b), 16+extra+int(captured)):]

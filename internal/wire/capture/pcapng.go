@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// The types of blocks in a pcapng file. Others are skipped.
+// The pcapng block types that are read. Blocks of any other type are skipped.
 const (
 	blockSection   = 0x0A0D0D0A // the same in both byte orders
 	blockInterface = 1
@@ -31,7 +31,7 @@ const (
 // maxInterfaces limits the interfaces of a section.
 const maxInterfaces = 10_000
 
-// ngInterface is an interface of a section.
+// ngInterface describes a capture interface in a section of a pcapng file.
 type ngInterface struct {
 	link   LinkType
 	snap   uint32 // the longest captured part of a frame; 0 means no limit
@@ -127,7 +127,8 @@ func (c *Reader) addInterface(b []byte) error {
 	return nil
 }
 
-// ticks returns how many units of a resolution make a second. The highest bit selects a power of 2 instead of 10.
+// ticks returns the number of timestamp units per second for a pcapng if_tsresol value. The value is an exponent of 10,
+// or of 2 if its highest bit is set.
 func ticks(resolution byte) (uint64, error) {
 	power := int(resolution & 0x7F)
 	if resolution&0x80 != 0 && power < 64 {

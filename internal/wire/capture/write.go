@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Writer writes a pcapng file with times in nanoseconds. Each record is one Write, so that a reader of a pipe sees it
-// at once.
+// Writer writes a pcapng file with nanosecond timestamps. It does not buffer: each record goes out in a single Write,
+// so that a program reading from a pipe sees it at once.
 type Writer struct {
 	to    io.Writer
 	links []LinkType // of the interfaces that are written

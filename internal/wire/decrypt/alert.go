@@ -11,10 +11,10 @@ type Alert struct {
 	FromClient bool
 	Code       uint8 // unknown if the alert is encrypted
 	Encrypted  bool
-	Early      bool // of an encrypted one: its sender has sent no application data
+	Early      bool // the alert is encrypted, and its sender has sent no application data
 }
 
-// Name returns the name in the standard with the number, such as "unknown_ca (48)".
+// Name returns the alert's standard name and its number, such as "unknown_ca (48)".
 func (a *Alert) Name() string {
 	name := map[uint8]string{
 		10: "unexpected_message", 20: "bad_record_mac", 21: "decryption_failed", 22: "record_overflow", 40: "handshake_failure",
@@ -28,7 +28,7 @@ func (a *Alert) Name() string {
 	return fmt.Sprintf("%s (%d)", cmp.Or(name, "of an unknown kind"), a.Code)
 }
 
-// alert notes a readable alert, unless it is a warning or close_notify.
+// alert records the first alert whose content is readable. It ignores warnings and close_notify.
 func (s *Session) alert(d *side, body []byte) {
 	const warning = 1
 	if s.Alert == nil && body[0] != warning && body[1] != 0 {
@@ -36,16 +36,18 @@ func (s *Session) alert(d *side, body []byte) {
 	}
 }
 
-// watch looks for an alert in a record that stays encrypted. TLS 1.2 shows the type of a record. In TLS 1.3 only the
-// size shows an alert, and only where neither a PINGREQ nor a DISCONNECT, which have the same size, can be: in the
-// place of the client's Finished, or of the server's first answer to it.
-func (s *Session) watch(d *side, record []byte) {
+// detectAlert checks whether a record that cannot be decrypted is an alert. In TLS 1.2 the record type is visible. In
+// TLS 1.3 only the size identifies an alert, and a PINGREQ or DISCONNECT has the same size. The size therefore counts
+// only where no MQTT packet can occur: in place of the client's Finished, or of the server's first reply to it.
+func (s *Session) detectAlert(d *side, record []byte) {
 	const alertSize = headerSize + 2 + 1 + 16 // with the real type and the authentication tag
 	client := s.side(true)
 	tls13 := s.server.version == tls.VersionTLS13
 	turn := d == client || client.sealed > 0
-	early := d.data == 0 && s.chosen && client.greeted && !s.sides[0].dark && !s.sides[1].dark
-	if s.Alert == nil && (record[0] == recordAlert || (tls13 && turn && early && len(record) == alertSize)) {
+	inSync := !s.sides[0].desynced && !s.sides[1].desynced
+	early := d.data == 0 && s.chosen && client.greeted && inSync
+	looksLikeAlert := tls13 && turn && early && len(record) == alertSize
+	if s.Alert == nil && (record[0] == recordAlert || looksLikeAlert) {
 		s.Alert = &Alert{FromClient: d == client, Encrypted: true, Early: early}
 	}
 	d.sealed++
@@ -60,9 +62,9 @@ type Stage uint8
 // The stages of a handshake.
 const (
 	Begun    Stage = iota // the server has not sent its hello
-	Offered               // the server has sent its hello, which its certificate follows
+	Offered               // the server has sent its hello; its certificate follows
 	Accepted              // the client has sent its Finished
-	Done                  // both have
+	Done                  // both sides have sent their Finished
 )
 
 // Stage returns the stage of the handshake.

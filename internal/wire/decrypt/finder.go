@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 )
 
-// IsTLS reports whether a stream that begins with b, at least three bytes, is TLS.
+// IsTLS reports whether b looks like the beginning of a TLS record. b must have at least three bytes.
 func IsTLS(b []byte) bool {
 	return b[0] >= recordCipher && b[0] <= recordData && b[1] == 3 && b[2] <= 4
 }
@@ -17,8 +17,9 @@ type Finder struct {
 	next int // where a record begins in the next bytes, if the last header was one; otherwise 0
 }
 
-// Find returns the offset of a record in the next segment of the stream, or -1 while the stream does not look like TLS.
-// A header counts if its record ends with the segment or before another header, or if it begins the segment.
+// Find returns the offset of a TLS record in b, the next segment of the stream, or -1 if the stream does not look like
+// TLS so far. It accepts a record header if the header starts the segment, the record ends exactly with the segment, or
+// another header follows the record.
 func (f *Finder) Find(b []byte) int {
 	header := func(i int) bool {
 		return i+headerSize <= len(b) && IsTLS(b[i:]) && recordSize(b[i:]) <= headerSize+maxBody

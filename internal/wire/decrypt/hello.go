@@ -23,11 +23,12 @@ type hello struct {
 	name    string // the server's name in a ClientHello
 }
 
-// retry reports whether a ServerHello is a HelloRetryRequest, which another ServerHello follows. [RFC 8446 4.1.3]
+// retry reports whether a ServerHello is a HelloRetryRequest, in which case a second ServerHello follows. [RFC 8446
+// 4.1.3]
 func (h hello) retry() bool { return h.random == sha256.Sum256([]byte("HelloRetryRequest")) }
 
-// greet reads the first handshake message of a side.
-func (s *Session) greet(d *side, client bool, b []byte) error {
+// readHello reads the first handshake message of a side.
+func (s *Session) readHello(d *side, client bool, b []byte) error {
 	d.hello = append(d.hello, b...)
 	for len(d.hello) >= 4 {
 		kind := d.hello[0]
@@ -59,7 +60,7 @@ func (s *Session) greet(d *side, client bool, b []byte) error {
 		rest := d.hello
 		d.greeted = true
 		d.hello = nil
-		d.proving = h.version < tls.VersionTLS13
+		d.expectCertificate = h.version < tls.VersionTLS13
 		s.readCertificate(d, rest)
 		s.Version = tls.VersionName(h.version)
 		return s.supported()
@@ -69,7 +70,7 @@ func (s *Session) greet(d *side, client bool, b []byte) error {
 
 // readCertificate reads the message that follows the ServerHello, up to its first certificate. [RFC 5246 7.4.2]
 func (s *Session) readCertificate(d *side, b []byte) {
-	if !d.proving {
+	if !d.expectCertificate {
 		return
 	}
 	if d.hello = append(d.hello, b...); len(d.hello) < 10 {
@@ -82,10 +83,10 @@ func (s *Session) readCertificate(d *side, b []byte) {
 		}
 	}
 	d.hello = nil
-	d.proving = false
+	d.expectCertificate = false
 }
 
-// supported returns an error that names what cannot be decrypted.
+// supported returns an error if the negotiated TLS version or cipher suite cannot be decrypted.
 func (s *Session) supported() error {
 	if v := s.server.version; v != tls.VersionTLS12 && v != tls.VersionTLS13 {
 		return fmt.Errorf("%s cannot be decrypted, only TLS 1.2 and 1.3", s.Version)

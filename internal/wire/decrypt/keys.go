@@ -9,7 +9,7 @@ import (
 	"encoding/hex"
 )
 
-// label says what a secret is for.
+// label is the kind of a secret in a key log.
 type label uint8
 
 const (
@@ -43,7 +43,7 @@ const maxSecrets = 2_000_000
 // maxLine is longer than any line with a secret, in bytes.
 const maxLine = 1 << 10
 
-// secretID identifies a secret by the random of the ClientHello.
+// secretID identifies a secret by its label and by the random value in the connection's ClientHello.
 type secretID struct {
 	label  label
 	random [32]byte

@@ -12,11 +12,11 @@ func TestKeys(t *testing.T) {
 	line := "CLIENT_RANDOM " + random + " 0102"
 	var k Keys
 	if n := k.Add([]byte("# a comment\n\nEXPORTER_SECRET " + random + " 01\nCLIENT_RANDOM zz 01\n" + line + "\r\n")); n != 1 {
-		t.Errorf("%d secrets", n)
+		t.Errorf("got %d secrets, want 1", n)
 	}
 	id := [32]byte(bytes.Repeat([]byte{0xAB}, 32))
 	if got := k.find(masterSecret, id); !bytes.Equal(got, []byte{1, 2}) {
-		t.Errorf("%x", got)
+		t.Errorf("got the secret %x, want 0102", got)
 	}
 	rest := "SERVER_TRAFFIC_SECRET_0 " + random + " 0304\n"
 	k.More = func() []byte {

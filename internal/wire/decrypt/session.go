@@ -17,16 +17,18 @@ const (
 const (
 	headerSize = 5
 	maxBody    = 16_384 + 2_048
-	// maxWaiting is how many bytes of a direction wait for their keys.
+	// maxWaiting is the maximum number of bytes per direction that are buffered while their keys are missing.
 	maxWaiting = 64 << 10
-	// maxSkipped is how many lost records are tried after a gap.
+	// maxSkipped is the maximum number of records that a gap is assumed to hide. It limits the sequence numbers that
+	// are tried after the gap.
 	maxSkipped = 1_024
-	// effort limits the search for a record after a gap: it decrypts at most so many bytes for each captured one,
-	// besides one search of full length.
+	// effort limits the work of finding a record after a gap. Each captured byte adds this many bytes to the budget for
+	// trial decryption. The initial budget pays for one full search.
 	effort = 64
 )
 
-// Reasons why a Session cannot decrypt. Others name a version or a cipher suite.
+// Reasons why a Session cannot decrypt. Session.Obstacle may also be an error that names an unsupported version or
+// cipher suite.
 var (
 	ErrNoKeys    = errors.New("the key log has no keys for this connection")
 	ErrHandshake = errors.New("the capture lacks the TLS handshake, or a part of it")
@@ -34,13 +36,14 @@ var (
 	ErrWrongKeys = errors.New("a TLS record cannot be decrypted with the keys of this connection")
 )
 
-// Session follows a connection, and decrypts it if it can.
+// Session tracks one captured TLS connection, and decrypts it if the keys are available.
 type Session struct {
 	// ServerName is the name in the ClientHello, if any.
 	ServerName string
 	// Version is "TLS 1.3" or "TLS 1.2" as soon as the server has chosen it.
 	Version string
-	// Certificate is that of the server, in DER, until the client has accepted it. TLS 1.3 hides it.
+	// Certificate is the server's certificate in DER form. It is cleared once the handshake has succeeded, and is
+	// always nil with TLS 1.3, which encrypts the certificate.
 	Certificate []byte
 	// Obstacle says why the Session has stopped decrypting, or is nil. The Session still looks for alerts.
 	Obstacle error
@@ -60,34 +63,36 @@ type Session struct {
 
 // side is one direction of the connection.
 type side struct {
-	buf     []byte // records that are incomplete, or wait for their keys
-	hello   []byte // handshake messages up to the hello, or up to the server's certificate
-	proving bool   // the server's certificate may be next
-	greeted bool   // the hello has arrived
-	on      bool   // records are encrypted
-	dark    bool   // the position of records is unknown for good
-	sealed  int    // encrypted records
-	data    int    // those that may have application data
-	now     *direction
-	next    *direction // the key after the handshake of TLS 1.3
-	seq     uint64
-	opened  bool // a record was decrypted
-	passed  int  // bytes of encrypted records before that
-	lost    int  // bytes since the last decrypted record, if the capture lacks some; otherwise 0
+	buf               []byte // records that are incomplete, or wait for their keys
+	hello             []byte // handshake messages up to the hello, or up to the server's certificate
+	expectCertificate bool   // the server's certificate may be next
+	greeted           bool   // the hello has arrived
+	on                bool   // records are encrypted
+	desynced          bool   // the position of records is unknown for good
+	sealed            int    // encrypted records
+	data              int    // encrypted records that may contain application data
+	now               *direction
+	next              *direction // the key after the handshake of TLS 1.3
+	seq               uint64
+	opened            bool // a record was decrypted
+	passed            int  // bytes of encrypted records before that
+	lost              int  // bytes since the last decrypted record, if the capture lacks some; otherwise 0
 }
 
 // NewSession returns a Session that takes its keys from k.
 func NewSession(k *Keys) *Session { return &Session{keys: k, credit: maxSkipped * maxBody} }
 
-// Feed adds captured bytes of one side, and appends the decrypted ones of that side to plain.
+// Feed processes captured bytes from one side. It appends the resulting plaintext to plain and returns the extended
+// slice.
 //
-// Data may wait for keys: call Feed for the other side without bytes afterwards.
+// The bytes may also unblock buffered records from the other side, so call Feed for the other side afterwards, with b
+// set to nil.
 func (s *Session) Feed(plain []byte, fromClient bool, b []byte) []byte {
 	d := s.side(fromClient)
 	d.buf = append(d.buf, b...)
 	s.credit += effort * len(b)
 	rest := d.buf
-	for len(rest) >= headerSize && !d.dark {
+	for len(rest) >= headerSize && !d.desynced {
 		if d.lost > 0 {
 			skip, size, text := s.resume(d, rest)
 			s.Skipped += skip
@@ -101,7 +106,7 @@ func (s *Session) Feed(plain []byte, fromClient bool, b []byte) []byte {
 		size := recordSize(rest)
 		if !IsTLS(rest) || size > headerSize+maxBody {
 			s.stop(ErrRecord)
-			d.dark = true
+			d.desynced = true
 			break
 		}
 		if len(rest) < size {
@@ -114,7 +119,7 @@ func (s *Session) Feed(plain []byte, fromClient bool, b []byte) []byte {
 		plain = append(plain, text...)
 		rest = rest[size:]
 	}
-	if d.dark || s.ended {
+	if d.desynced || s.ended {
 		s.Skipped += len(rest)
 		d.buf = nil
 	} else if len(rest) < len(d.buf) {
@@ -123,7 +128,8 @@ func (s *Session) Feed(plain []byte, fromClient bool, b []byte) []byte {
 	return plain
 }
 
-// Skip reports n bytes of one side that the capture lacks. Decryption continues at a later record, if that is possible.
+// Skip tells the Session that the capture lacks the next n bytes from one side. Decryption resumes at a later record if
+// possible.
 func (s *Session) Skip(fromClient bool, n int) {
 	d := s.side(fromClient)
 	s.Skipped += len(d.buf)
@@ -132,10 +138,11 @@ func (s *Session) Skip(fromClient bool, n int) {
 	if !d.opened {
 		s.stop(ErrHandshake)
 	}
-	d.dark = d.dark || s.Obstacle != nil
+	d.desynced = d.desynced || s.Obstacle != nil
 }
 
-// End stops the wait for keys and for the rest of records. Call Feed for both sides afterwards.
+// End tells the Session that no more bytes or keys will arrive. Call Feed for both sides afterwards, to flush their
+// buffered records.
 func (s *Session) End() {
 	s.ended = true
 	if s.sides[0].passed+s.sides[1].passed > 0 {
@@ -154,7 +161,7 @@ func (s *Session) stop(why error) {
 		d := &s.sides[i]
 		s.Skipped += d.passed
 		d.passed = 0
-		d.dark = d.dark || d.lost > 0
+		d.desynced = d.desynced || d.lost > 0
 	}
 }
 
@@ -165,8 +172,8 @@ func (s *Session) side(client bool) *side {
 	return &s.sides[1]
 }
 
-// record processes a record. text is its application data, if any. ready is false if the record waits for its keys,
-// which an urgent one does not.
+// record processes one TLS record and returns its application data, if any. ready is false if the record must be tried
+// again when its keys are available. If urgent is true, the record is never deferred.
 func (s *Session) record(d *side, b []byte, urgent bool) (text []byte, ready bool) {
 	switch {
 	case b[0] == recordCipher:
@@ -179,7 +186,7 @@ func (s *Session) record(d *side, b []byte, urgent bool) (text []byte, ready boo
 		s.alert(d, b[headerSize:])
 		return nil, true
 	case b[0] == recordHandshake && !d.greeted && s.Obstacle == nil:
-		if err := s.greet(d, d == s.side(true), b[headerSize:]); err != nil {
+		if err := s.readHello(d, d == s.side(true), b[headerSize:]); err != nil {
 			s.stop(err)
 		}
 		return nil, true
@@ -203,7 +210,7 @@ func (s *Session) record(d *side, b []byte, urgent bool) (text []byte, ready boo
 		s.stop(err)
 	}
 	s.Skipped += len(b)
-	s.watch(d, b)
+	s.detectAlert(d, b)
 	return nil, true
 }
 
@@ -223,7 +230,9 @@ func (s *Session) decrypt(d *side, b []byte) ([]byte, error) {
 	}
 	switch {
 	case ok:
-		if d.now != d.next { // those before the handshake were early data, the others belonged to the handshake
+		// If the handshake key opened this record, the records passed over were early data, and count as skipped.
+		// Otherwise they were part of the handshake.
+		if d.now != d.next {
 			s.Skipped += d.passed
 		}
 		d.passed = 0
@@ -235,7 +244,8 @@ func (s *Session) decrypt(d *side, b []byte) ([]byte, error) {
 	return nil, ErrWrongKeys
 }
 
-// content returns the application data in a decrypted record of a type.
+// content returns the application data in a decrypted record, or nil if the record holds something else. kind is the
+// type in the record's header. An alert is recorded in s.Alert.
 func (s *Session) content(d *side, kind byte, text []byte) []byte {
 	kind, text = d.now.content(kind, text)
 	if kind == recordAlert && len(text) == 2 {
@@ -247,8 +257,8 @@ func (s *Session) content(d *side, kind byte, text []byte) []byte {
 	return text
 }
 
-// deriveKeys sets the next keys of a side that the key log has. After a handshake of TLS 1.3 that failed, it has only
-// those of the handshake; some programs log only those after it.
+// deriveKeys derives a side's next keys from the key log. With TLS 1.3 either secret may be missing: after a failed
+// handshake the log has only the handshake secret, and some programs log only the traffic secret.
 func (s *Session) deriveKeys(d *side) (err error) {
 	c, _ := suiteOf(s.server.suite)
 	if s.server.version == tls.VersionTLS12 {
@@ -257,7 +267,8 @@ func (s *Session) deriveKeys(d *side) (err error) {
 			return ErrNoKeys
 		}
 		s.sides[0].now, s.sides[1].now, err = directionsOf12(c, master, s.client.random[:], s.server.random[:])
-		s.sides[0].next, s.sides[1].next = s.sides[0].now, s.sides[1].now
+		s.sides[0].next = s.sides[0].now
+		s.sides[1].next = s.sides[1].now
 		return err
 	}
 	handshake := serverHandshake
@@ -279,8 +290,8 @@ func (s *Session) deriveKeys(d *side) (err error) {
 	return err
 }
 
-// open decrypts the record with a number. If the current key fails, it tries the next one, whose records are numbered
-// from 0.
+// open decrypts the record with the sequence number seq. If the current key fails, it tries the next key, whose
+// sequence numbers restart at 0.
 func (d *side) open(record []byte, seq uint64) (text []byte, ok bool) {
 	if text, ok = d.now.open(record, seq); ok {
 		d.seq = seq + 1
@@ -306,7 +317,8 @@ func (d *side) open(record []byte, seq uint64) (text []byte, ok bool) {
 	return text, ok
 }
 
-// resume looks for the next record after a gap. skip is how many bytes precede it, or are done if size is 0.
+// resume searches b for the first record after a gap that can be decrypted. It returns the record's offset, size and
+// plaintext. If it finds no record, size is 0 and skip is the number of bytes that the caller can discard.
 func (s *Session) resume(d *side, b []byte) (skip, size int, text []byte) {
 	if d.next == nil {
 		_ = s.deriveKeys(d) // without the keys, no record is found
@@ -314,7 +326,8 @@ func (s *Session) resume(d *side, b []byte) (skip, size int, text []byte) {
 	for ; len(b)-skip >= headerSize; skip++ {
 		r := b[skip:]
 		size := recordSize(r)
-		if r[0] != recordData || r[1] != 3 || r[2] != 3 || size > headerSize+maxBody || s.credit < 0 {
+		isDataHeader := r[0] == recordData && r[1] == 3 && r[2] == 3
+		if !isDataHeader || size > headerSize+maxBody || s.credit < 0 {
 			continue
 		}
 		if len(r) < size {

@@ -120,7 +120,7 @@ func directionsOf12(s suite, master, clientRandom, serverRandom []byte) (client,
 	return client, server, err
 }
 
-// open decrypts a record with its header. seq is its number. ok is false if the key or the number is wrong.
+// open decrypts a record, which includes its header. ok is false if the key or the sequence number seq is wrong.
 func (d *direction) open(record []byte, seq uint64) (plain []byte, ok bool) {
 	body := record[headerSize:]
 	nonce := make([]byte, 12)
@@ -145,8 +145,8 @@ func (d *direction) open(record []byte, seq uint64) (plain []byte, ok bool) {
 	return plain, err == nil
 }
 
-// content returns the real type and the content of a decrypted record of a type. In TLS 1.3 the real type is the last
-// byte that is not 0. [RFC 8446 5.2]
+// content returns the real type and the content of a decrypted record. kind is the type in the record's header. In TLS
+// 1.3 the real type is the last nonzero byte of the plaintext. [RFC 8446 5.2]
 func (d *direction) content(kind byte, text []byte) (byte, []byte) {
 	if d.secret == nil {
 		return kind, text
@@ -157,7 +157,7 @@ func (d *direction) content(kind byte, text []byte) (byte, []byte) {
 	return text[len(text)-1], text[:len(text)-1]
 }
 
-// suiteName returns the name of a cipher suite, also of those of small devices that crypto/tls does not know.
+// suiteName returns the name of a cipher suite. It also knows suites that small devices use and that crypto/tls lacks.
 func suiteName(id uint16) string {
 	return cmp.Or(map[uint16]string{
 		0x0033: "TLS_DHE_RSA_WITH_AES_128_CBC_SHA",

@@ -38,7 +38,9 @@ func (d *dissector) connect() {
 	at, level := d.byte("Protocol Version")
 	version := packet.Version(level &^ 0x80)
 	bridge := level&0x80 != 0
-	if (name == "MQIsdp") != (version == packet.V31) || version < packet.V31 || version > packet.V5 || (bridge && version == packet.V5) {
+	nameMatches := (name == "MQIsdp") == (version == packet.V31)
+	knownVersion := version >= packet.V31 && version <= packet.V5
+	if !nameMatches || !knownVersion || (bridge && version == packet.V5) {
 		d.fail(at, rule{"[MQTT-3.1.2-2]", "[MQTT3-3.1.2-2]"}, "Protocol Version: %d with the name %s", level, name)
 	}
 	meaning := "MQTT " + version.String()

@@ -1,6 +1,6 @@
-// Package dissect names every field of a control packet: where it is, what it holds and what that means. For a
-// malformed packet it names the statement of the standard that the packet breaks. Package packet decides what is
-// malformed; a test compares the two.
+// Package dissect breaks an MQTT control packet into its fields, each with its position, value and meaning. For a
+// malformed packet it names the statement of the standard that the packet violates. Package packet is the authority on
+// what is malformed; a test checks that the two packages agree.
 //
 // Start with Packet in this file. Redact in redact.go overwrites passwords and tokens.
 package dissect
@@ -38,8 +38,9 @@ type Fault struct {
 // String returns a text such as "MQTT 5.0 [MQTT-3.3.1-4]: QoS 3".
 func (f *Fault) String() string { return fmt.Sprintf("MQTT %v %s: %s", f.Version, f.Statement, f.Text) }
 
-// Packet returns the fields of the packet in b, of a connection of version v. For a malformed packet, these are the
-// fields up to the fault. A PUBLISH may lack the end of its payload; size is the length of the whole packet.
+// Packet returns the fields of the packet in b, for a connection that uses MQTT version v. For a malformed packet it
+// returns the fault and the fields before it. size is the full length of the packet; the payload of a PUBLISH may be
+// truncated.
 func Packet(b []byte, size int, v packet.Version) ([]Field, *Fault) {
 	d := &dissector{b: b, end: len(b), v: v, size: size}
 	if len(b) == 0 {
@@ -102,7 +103,7 @@ func (d *dissector) byte(name string) (at int, b byte) {
 	return at, b
 }
 
-// prefixed returns the bytes of a field that begins with their number, and the offset of the field.
+// prefixed reads a field with a two-byte length prefix. It returns the field's offset and content.
 func (d *dissector) prefixed(name string) (at int, b []byte) {
 	at = d.at
 	if n := d.take(2, name); n != nil {
@@ -111,7 +112,7 @@ func (d *dissector) prefixed(name string) (at int, b []byte) {
 	return at, b
 }
 
-// add adds a field that begins at an offset and ends at the current one.
+// add appends a field that extends from the offset at to the current position.
 func (d *dissector) add(at int, name, value, meaning string) {
 	if d.fault == nil {
 		d.fields = append(d.fields, Field{At: at, Size: d.at - at, Level: d.level, Name: name, Value: value, Meaning: meaning})
@@ -150,7 +151,7 @@ func (d *dissector) varint(name string) (v uint32) {
 	return 0
 }
 
-// binary reads a field with a length of two bytes.
+// binary reads binary data with a two-byte length prefix. secret marks the field for redaction.
 func (d *dissector) binary(name string, secret bool) {
 	at, b := d.prefixed(name)
 	d.add(at, name, printed(b), phrase.Count(len(b), "byte"))

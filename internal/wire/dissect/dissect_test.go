@@ -182,7 +182,7 @@ func TestFields(t *testing.T) {
 	b := packet.AppendMessage(nil, &m, packet.V5, packet.PublishOpts{QoS: 1, ID: 7, Retain: true, Expiry: 60})
 	fields, fault := Packet(b, len(b), packet.V5)
 	if fault != nil {
-		t.Fatal(fault)
+		t.Fatalf("got the fault %v, want none", fault)
 	}
 	var got []string
 	for _, f := range fields {
@@ -208,7 +208,7 @@ func TestRedact(t *testing.T) {
 	x := bytes.Clone(b)
 	Redact(x, 5)
 	if bytes.Contains(x, []byte("secret")) || !bytes.Contains(x, []byte("ada")) || !bytes.Contains(x, []byte("X-Token")) {
-		t.Errorf("%q", x)
+		t.Errorf("got %q, want the secrets overwritten, and ada and X-Token kept", x)
 	}
 	c.User = nil // a changed name would not be recognized
 	b = c.Append(nil, 0)

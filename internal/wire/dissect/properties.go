@@ -35,10 +35,11 @@ func (d *dissector) properties(t packet.Type) (found []packet.PropID) {
 		at := d.at
 		id := packet.PropID(d.b[at])
 		d.at++
+		repeatable := id == packet.PropUser || (id == packet.PropSubscriptionID && t == packet.PUBLISH)
 		switch {
 		case !id.Allowed(t):
 			d.fail(at, rule{v5: "section 2.2.2.2"}, "%v: not allowed here", id)
-		case slices.Contains(found, id) && id != packet.PropUser && (id != packet.PropSubscriptionID || t != packet.PUBLISH):
+		case slices.Contains(found, id) && !repeatable:
 			d.fail(at, propertyRule(t), "%v: given more than once", id)
 		default:
 			d.property(at, id, t)
@@ -55,7 +56,8 @@ func (d *dissector) properties(t packet.Type) (found []packet.PropID) {
 	return found
 }
 
-// property reads the value of a property whose identifier is at an offset. The field includes the identifier.
+// property reads the value of a property. at is the offset of the property's identifier, which the resulting field
+// includes.
 func (d *dissector) property(at int, id packet.PropID, t packet.Type) {
 	name := id.String()
 	first := len(d.fields)
@@ -94,7 +96,8 @@ func (d *dissector) property(at int, id packet.PropID, t packet.Type) {
 	}
 	if len(d.fields) > first {
 		f := &d.fields[first]
-		f.At, f.Size = at, f.Size+f.At-at
+		f.Size += f.At - at
+		f.At = at
 	}
 }
 
@@ -119,7 +122,8 @@ func secretName(key string) bool {
 		func(s string) bool { return strings.Contains(key, s) })
 }
 
-// numberMeaning returns a function that explains the number of a property, or nil.
+// numberMeaning returns a function that describes the value of a numeric property, or nil if the value needs no
+// description.
 func numberMeaning(id packet.PropID) func(uint32) string {
 	switch id {
 	case packet.PropMessageExpiry, packet.PropWillDelay, packet.PropServerKeepAlive:

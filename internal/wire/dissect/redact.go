@@ -11,8 +11,9 @@ func MayHoldSecrets(t packet.Type) bool {
 	return t == packet.CONNECT || t == packet.CONNACK || t == packet.AUTH
 }
 
-// Redact overwrites passwords and tokens in a packet with asterisks. Lengths stay, so that the packet stays valid. Of a
-// malformed packet, everything from the fault on is overwritten, because a password may be anywhere behind it.
+// Redact overwrites the passwords and tokens in a packet with asterisks. It preserves lengths, so the packet stays
+// valid. In a malformed packet it overwrites everything from the fault onward, because a password could be anywhere
+// after it.
 func Redact(b []byte, v packet.Version) {
 	if len(b) == 0 || !MayHoldSecrets(packet.FrameType(b)) {
 		return

@@ -6,8 +6,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// rule is a statement of the standard, or a section without a numbered statement: of 5.0, and of 3.1.1. MQTT 3.1 has no
-// statements; those of 3.1.1 say the same.
+// rule cites a requirement in the MQTT 5.0 and 3.1.1 standards, by its statement number or else by its section. MQTT
+// 3.1 has no numbered statements, so the equivalent 3.1.1 citation is used for it.
 type rule struct{ v5, v3 string }
 
 func (r rule) of(v packet.Version) string {
@@ -71,7 +71,8 @@ func reasonRule(t packet.Type) rule {
 	return rule{"[MQTT-3.15.2-1]", ""}
 }
 
-// propertyRule returns the section about the properties of a packet. Type 0 stands for the will.
+// propertyRule returns the section of the standard that defines the properties of a packet type. Type 0 stands for the
+// will.
 func propertyRule(t packet.Type) rule {
 	sections := [...]string{
 		"3.1.3.2", "3.1.2.11", "3.2.2.3", "3.3.2.3", "3.4.2.2", "3.5.2.2", "3.6.2.2", "3.7.2.2",

@@ -25,14 +25,15 @@ func (e *Error) Error() string { return fmt.Sprintf("line %d: %s", e.Line, e.Tex
 // ErrEmpty means that the text has no bytes.
 var ErrEmpty = errors.New("no hexadecimal bytes in the text")
 
-// maxBytes limits the result, because a dump can say that a line is repeated.
+// maxBytes limits the size of the result. Without a limit, the "*" repeat marker could expand a short dump without
+// bound.
 const maxBytes = 64 << 20
 
-// maxLine limits a line, whose words need many times its size in memory.
+// maxLine limits the length of a line, because splitting a line into words takes many times its size in memory.
 const maxLine = 8 << 20
 
-// Parse returns the blocks of bytes in a text. A dump with offsets has a new block wherever the offsets begin again,
-// and other text has a new one after each empty line.
+// Parse returns the blocks of bytes in a text. In a dump with offsets, a new block starts wherever the offsets restart.
+// In other text, a new block starts after each empty line.
 func Parse(text string) (blocks [][]byte, err error) {
 	r := &reader{}
 	for line := range strings.SplitSeq(text, "\n") {
@@ -76,7 +77,7 @@ var (
 	// group matches the hexadecimal groups at the start of a dump's line.
 	group  = regexp.MustCompile(`^(?:[0-9A-Fa-f]{2}){1,16}(?:\s|$)`)
 	escape = regexp.MustCompile(`\\(?:x[0-9A-Fa-f]{1,2}|[0-7]{1,3}|.)`)
-	// comment matches what is not data in a program.
+	// comment matches the parts of source code that are not data: comments, casts and length declarations.
 	comment = regexp.MustCompile(`/\*.*?\*/|(?://|#).*|\(byte\)|unsigned int \w+ = \d+;`)
 	// header matches the numbers of columns that PowerShell prints above a dump.
 	header = regexp.MustCompile(`^\s+00 01 02 03 04 05 06 07 08 09 0A 0B 0C 0D 0E 0F$`)
@@ -114,7 +115,8 @@ func (r *reader) add(line string) error {
 	return nil
 }
 
-// isDump reports whether the first number of a line is an offset, and not data: it fits to the bytes so far.
+// isDump reports whether the first number in a line is an offset rather than data, by checking it against the bytes
+// read so far. m holds the line's submatches for the dump expression.
 func (r *reader) isDump(m []string) bool {
 	if m[2] != "" {
 		return true
@@ -126,15 +128,21 @@ func (r *reader) isDump(m []string) bool {
 		return false
 	}
 	if at == 0 {
+		if m[3] == "" {
+			return r.row != nil
+		}
 		// Zeros are an offset if bytes follow in groups of another width, as in "0000   10 2a".
 		next, _, _ := strings.Cut(strings.TrimSpace(m[3]), " ")
-		return (len(m[1]) >= 4 && m[3] != "" && (len(next) == 2 || (len(m[1]) > 4 && len(next) == 4))) || (m[3] == "" && r.row != nil)
+		narrower := len(next) == 2 || (len(m[1]) > 4 && len(next) == 4)
+		return len(m[1]) >= 4 && narrower
 	}
 	if r.row == nil {
 		return false
 	}
 	last := m[3] == "" && (at+1 == expected || octal+1 == expected)
-	return at == expected || octal == expected || r.repeat || last || (m[3] != "" && len(m[1]) == r.width)
+	continues := at == expected || octal == expected
+	sameWidth := m[3] != "" && len(m[1]) == r.width
+	return continues || r.repeat || last || sameWidth
 }
 
 // dumpLine adds a line of a dump.
@@ -180,8 +188,8 @@ func (r *reader) dumpLine(offset string, colon bool, rest string) error {
 	return nil
 }
 
-// dumpRow reads the bytes of a line after its offset, up to the column with their characters. words means that all
-// groups have two bytes.
+// dumpRow parses the hex bytes that follow a line's offset, up to the ASCII column. colon is true if the offset ended
+// in a colon. words reports whether every group has two bytes.
 func dumpRow(rest string, colon bool) (row []byte, words bool) {
 	words = true
 	for len(row) < 64 {
@@ -232,7 +240,8 @@ func (r *reader) plain(line string) ([]byte, error) {
 	return b, nil
 }
 
-// decimal reads the words of a list, if they are decimal numbers of bytes. Hexadecimal ones all have two digits.
+// decimal parses words as decimal byte values. ok is false if a word is not such a value, or if every word has exactly
+// two digits, which suggests hexadecimal.
 func decimal(words []string) (b []byte, ok bool) {
 	for _, w := range words {
 		n, err := strconv.ParseUint(w, 10, 8)
@@ -244,7 +253,7 @@ func decimal(words []string) (b []byte, ok bool) {
 	return b, slices.ContainsFunc(words, func(w string) bool { return len(w) != 2 })
 }
 
-// escaped reads a string with escapes, in which other characters stand for themselves.
+// escaped parses a string with backslash escapes such as \x10. Unescaped characters are taken literally.
 func (r *reader) escaped(line string) ([]byte, error) {
 	line = strings.TrimSpace(line)
 	if at := strings.IndexAny(line, "\"'"); at >= 0 {

@@ -13,14 +13,14 @@ type Frame struct {
 }
 
 var (
-	// described matches the end of what tcpdump says about a frame, with the beginning of its bytes.
+	// described matches the end of tcpdump's summary line for a frame, followed by the start of the frame's hex dump.
 	described = regexp.MustCompile(` > \S+ .*\n\s+0x0000:  `)
 	row       = regexp.MustCompile(`^\s+0x[0-9a-f]{4,}:  `)
 	stamp     = regexp.MustCompile(`^(\d{4}-\d\d-\d\d )?(\d\d:\d\d:\d\d\.\d+) `)
 )
 
-// Tcpdump returns the frames in the output of tcpdump -x, -X, -xx or -XX, and none for other text. Times without a date
-// begin on the day of now.
+// Tcpdump returns the frames in the output of tcpdump -x, -X, -xx or -XX. It returns no frames for any other text. If
+// the timestamps have no date, the first frame gets its date from the argument now.
 func Tcpdump(text string, now time.Time) (frames []Frame, err error) {
 	if !strings.Contains(text, "0x0000:  ") || !described.MatchString(text) {
 		return nil, nil

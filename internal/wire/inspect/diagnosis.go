@@ -14,23 +14,23 @@ import (
 // promptly is the time within which the end of a connection counts as the reaction to a packet.
 const promptly = time.Second
 
-// course is what the packets of a conversation say about its end.
+// course collects the facts from a conversation's packets that help to explain why it ended.
 type course struct {
-	refusal    packet.Reason // of the CONNACK
-	dismissal  packet.Reason // of the server's DISCONNECT
-	farewell   string        // the failure in one of them, as it is on the wire
-	limit      int           // of the client's packets, according to the CONNACK
-	largest    int           // of the client's packets
-	lastSize   int           // of its last one
-	connects   int
-	lastLarge  delivery      // the last packet of both sides, if it is a large message to the client
-	tookFrom   netip.Addr    // the address that had the client identifier before
-	left       bool          // the client has sent a DISCONNECT
-	complaint  string        // the failure in that DISCONNECT
-	assigned   bool          // the server has chosen the client identifier
-	lastType   packet.Type   // of the client's last packet
-	lastFaulty bool          // that packet is malformed
-	successor  *Conversation // began with the same client identifier while this one was open
+	refusal        packet.Reason // reason code of the CONNACK
+	disconnectCode packet.Reason // reason code of the server's DISCONNECT
+	serverReason   string        // code and reason string of the server's last CONNACK or DISCONNECT, as on the wire
+	limit          int           // Maximum Packet Size in the CONNACK
+	largest        int           // size of the client's largest packet
+	lastSize       int           // size of the client's last packet
+	connects       int
+	lastLarge      delivery      // the last packet of both sides, if it is a large message to the client
+	tookFrom       netip.Addr    // the address that had the client identifier before
+	left           bool          // the client has sent a DISCONNECT
+	clientReason   string        // the failure in that DISCONNECT
+	assigned       bool          // the server has chosen the client identifier
+	lastType       packet.Type   // of the client's last packet
+	lastFaulty     bool          // that packet is malformed
+	successor      *Conversation // began with the same client identifier while this one was open
 }
 
 // delivery identifies a PUBLISH.
@@ -39,7 +39,7 @@ type delivery struct {
 	size  int
 }
 
-// smallBuffer is the size of the buffer in common libraries for microcontrollers.
+// smallBuffer is the size of the packet buffer in common MQTT libraries for microcontrollers.
 const smallBuffer = 256
 
 func (c *course) observe(x *wire.Packet) {
@@ -58,7 +58,7 @@ func (c *course) observe(x *wire.Packet) {
 	case *packet.Connack:
 		c.refusal = p.Code
 		c.assigned = p.AssignedClientID != ""
-		c.farewell = withReason(codeOnWire(x, p.Code), p.ReasonString)
+		c.serverReason = withReason(codeOnWire(x, p.Code), p.ReasonString)
 		if p.MaxPacket != nil {
 			c.limit = int(min(*p.MaxPacket, 1<<30))
 		}
@@ -66,10 +66,11 @@ func (c *course) observe(x *wire.Packet) {
 		if x.FromClient {
 			c.left = true
 			if p.Code.Failed() {
-				c.complaint = withReason(p.Code.String(), p.ReasonString)
+				c.clientReason = withReason(p.Code.String(), p.ReasonString)
 			}
 		} else {
-			c.dismissal, c.farewell = p.Code, withReason(p.Code.String(), p.ReasonString)
+			c.disconnectCode = p.Code
+			c.serverReason = withReason(p.Code.String(), p.ReasonString)
 		}
 	}
 }
@@ -81,41 +82,42 @@ func withReason(code, reason string) string {
 	return fmt.Sprintf("%s, %q", code, phrase.Shorten(reason, 200))
 }
 
-// origin returns the address of the client, also behind a proxy.
+// origin returns the client's IP address, taken from the PROXY header if there is one.
 func origin(c *wire.Conversation) netip.Addr { return cmp.Or(c.Proxied, c.Client).Addr() }
 
-// diagnose returns what the packets say about the failure of a conversation that has ended. ok is false if they show
-// none.
+// diagnose explains why a conversation that has ended failed, judging by its packets. ok is false if the packets show
+// no failure.
 func (c *Conversation) diagnose() (p wire.Problem, ok bool) {
 	// Only a complete capture shows that a packet was not sent.
 	complete := c.Complete() && c.Undecoded[wire.Encrypted] == 0 && c.Undecoded[wire.Compressed] == 0
 	dropped := complete && c.EndedByServer() && !c.left && !c.lastFromClient.IsZero()
 	silent := c.Closing.Sub(c.lastFromClient)
+	droppedForSilence := dropped && c.KeepAlive > 0 && silent > c.KeepAlive
 	switch {
 	case c.refusal.Failed():
-		p = wire.Problem{Kind: "connack", Text: "the server refused the CONNECT: " + c.farewell, Advice: refusalAdvice(c.refusal)}
+		p = wire.Problem{Kind: "connack", Text: "the server refused the CONNECT: " + c.serverReason, Advice: refusalAdvice(c.refusal)}
 	case c.connects > 1:
 		p = wire.Problem{Kind: "second-connect", Text: "the client sent a second CONNECT, which the standard forbids [MQTT-3.1.0-2]",
 			Advice: "the client must open a new connection before it connects again"}
-	case c.dismissal == packet.SessionTakenOver || (!c.dismissal.Failed() && c.replaced()):
+	case c.disconnectCode == packet.SessionTakenOver || (!c.disconnectCode.Failed() && c.replaced()):
 		p = c.takeover()
 	case complete && c.Failed() == nil && c.malformed.fault != "" && c.endsAfter(c.malformed.at):
 		p = c.malformedPacket()
 	case c.filter != "" && c.endsAfter(c.filterAt):
 		p = c.invalidFilter()
-	case c.complaint != "":
-		p = wire.Problem{Kind: "client-disconnect", Text: "the client sent a DISCONNECT: " + c.complaint,
+	case c.clientReason != "":
+		p = wire.Problem{Kind: "client-disconnect", Text: "the client sent a DISCONNECT: " + c.clientReason,
 			Advice: "the client has ended the connection itself: its log may have the reason"}
 	case complete && c.stalled():
 		p = wire.Problem{Kind: "unfinished",
 			Advice: "the client computes the Remaining Length wrongly, or stops in the middle of the packet",
 			Text: fmt.Sprintf("the client announced a %v of %s, but sent only %s", c.lastType, bytesOf(c.lastSize),
 				grouped(c.lastSize-c.Unfinished))}
-	case c.dismissal == packet.KeepAliveTimeout || (!c.dismissal.Failed() && dropped && c.KeepAlive > 0 && silent > c.KeepAlive):
+	case c.disconnectCode == packet.KeepAliveTimeout || (!c.disconnectCode.Failed() && droppedForSilence):
 		p = wire.Problem{Kind: "keep-alive", Text: "the client broke its keep alive, and the server closed the connection",
 			Advice: "the client must send a packet in each interval: does its program block or sleep, or does the network lose packets?"}
-	case c.dismissal.Failed():
-		p = wire.Problem{Kind: "disconnect", Text: "the server sent a DISCONNECT: " + c.farewell, Advice: readLog}
+	case c.disconnectCode.Failed():
+		p = wire.Problem{Kind: "disconnect", Text: "the server sent a DISCONNECT: " + c.serverReason, Advice: readLog}
 		if c.limit > 0 && c.largest > c.limit {
 			p.Advice = fmt.Sprintf("the client sent a packet of %s, and the CONNACK allows %s: send less, or raise the server's limit",
 				bytesOf(c.largest), grouped(c.limit))
@@ -142,15 +144,27 @@ const readLog = "the log of the server may have the reason"
 
 // stalled reports whether the client left its last packet unfinished, although it had the time to send it.
 func (c *Conversation) stalled() bool {
-	return c.Unfinished > 0 && c.Stranger == nil && !c.lastFromClient.IsZero() &&
-		((c.EndedByClient && !c.dismissal.Failed()) || cmp.Or(c.Closing, c.Closed).Sub(c.lastFromClient) > promptly)
+	if c.Unfinished <= 0 || c.Stranger != nil || c.lastFromClient.IsZero() {
+		return false
+	}
+	clientGaveUp := c.EndedByClient && !c.disconnectCode.Failed()
+	return clientGaveUp || cmp.Or(c.Closing, c.Closed).Sub(c.lastFromClient) > promptly
 }
 
-// replaced reports whether the conversation ended because the server accepted another one with its client identifier.
+// replaced reports whether the conversation ended because the server accepted another connection with the same client
+// identifier.
 func (c *Conversation) replaced() bool {
 	next := c.successor
-	return next != nil && !next.refusal.Failed() && !c.left && c.Only == "" && c.Last.Sub(next.First) < promptly &&
-		((c.Closing.IsZero() && next.ServerPackets.Packets > 0) || (c.EndedByServer() && !c.Closing.Before(next.First)))
+	if next == nil || next.refusal.Failed() || c.left || c.Only != "" {
+		return false
+	}
+	if c.Last.Sub(next.First) >= promptly { // c went on after its successor had connected
+		return false
+	}
+	if c.Closing.IsZero() {
+		return next.ServerPackets.Packets > 0
+	}
+	return c.EndedByServer() && !c.Closing.Before(next.First)
 }
 
 func (c *Conversation) takeover() wire.Problem {

@@ -12,9 +12,9 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// evidence is what one side has done wrong in a conversation. It comes before any guess.
+// evidence records the protocol violations seen in a conversation. A diagnosis prefers them to any guess.
 type evidence struct {
-	malformed damage // the first of the latest malformed packets
+	malformed damage // the first packet in the latest burst of malformed packets
 	filter    string // describes the last invalid topic filter, unless the server has accepted it
 	filterID  uint16 // of its SUBSCRIBE
 	filterAt  time.Time
@@ -28,12 +28,12 @@ type damage struct {
 	fault      string
 }
 
-// aftermath is the time within which the end of a connection counts as the result of a fault. A busy server needs
-// longer than promptly, and meanwhile the other side sends more packets.
-const aftermath = 5 * time.Second
+// faultWindow is the time within which the end of a connection counts as the result of a protocol violation. It is
+// generous, because a busy server reacts slowly while the other side keeps sending.
+const faultWindow = 5 * time.Second
 
 func (e *evidence) collect(x *wire.Packet) {
-	if x.Fault != nil && (e.malformed.fault == "" || x.Time.Sub(e.malformed.at) >= aftermath) {
+	if x.Fault != nil && (e.malformed.fault == "" || x.Time.Sub(e.malformed.at) >= faultWindow) {
 		e.malformed = damage{x.Time, x.FromClient, x.Type(), x.Fault.String()}
 	}
 	switch p := x.Decoded.(type) {
@@ -59,7 +59,7 @@ func (e *evidence) collect(x *wire.Packet) {
 
 // endsAfter reports whether the conversation has ended soon after a time.
 func (c *Conversation) endsAfter(at time.Time) bool {
-	return (!c.Closing.IsZero() || c.dismissal.Failed()) && c.Last.Sub(at) < aftermath && c.Closing.Sub(at) < aftermath
+	return (!c.Closing.IsZero() || c.disconnectCode.Failed()) && c.Last.Sub(at) < faultWindow && c.Closing.Sub(at) < faultWindow
 }
 
 // malformedPacket describes the end of a conversation after a malformed packet.
@@ -87,11 +87,12 @@ func (c *Conversation) invalidFilter() wire.Problem {
 	return p
 }
 
-// ending is Ending, unless a DISCONNECT says more.
+// ending describes how the conversation ended: by a DISCONNECT packet if there was a relevant one, and otherwise by how
+// the TCP connection was closed.
 func (c *Conversation) ending() string {
 	switch {
-	case c.dismissal.Failed():
-		return "the server sent a DISCONNECT (" + c.farewell + ")"
+	case c.disconnectCode.Failed():
+		return "the server sent a DISCONNECT (" + c.serverReason + ")"
 	case c.left:
 		return "the client sent a DISCONNECT"
 	}

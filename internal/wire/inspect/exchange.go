@@ -36,25 +36,25 @@ const (
 	maxSteps  = 16 // of an exchange
 )
 
-// exchangeKey identifies an exchange that is not done. A PINGREQ and a CONNECT have the identifier 0.
+// exchangeKey identifies an unfinished exchange. For a PINGREQ or a CONNECT, id is 0.
 type exchangeKey struct {
 	fromClient bool
 	id         uint16
 	kind       packet.Type // CONNECT, PINGREQ, or PUBLISH for all with an identifier
 }
 
-// exchanges joins requests and answers of one conversation.
+// exchanges matches the requests in one conversation with their answers.
 type exchanges struct {
 	open    map[exchangeKey]*Exchange
 	kinds   map[packet.Type]*Timing
 	slowest []*Exchange // with packet identifiers
 	resent  []*Exchange
-	again   int         // resent exchanges, also those that are not listed
+	again   int         // number of resent exchanges, listed or not
 	dropped []*Exchange // without an answer when their packet identifier was used again
 	missing int         // dropped ones that are not listed
 }
 
-// Timing counts the exchanges that begin with a packet of one type.
+// Timing holds the number and the durations of the completed exchanges for one type of request.
 type Timing struct {
 	Count      int
 	Total, Max time.Duration
@@ -78,7 +78,8 @@ func (s *exchanges) request(key exchangeKey, x *wire.Packet, again bool) {
 		s.missing++
 	}
 	if s.open == nil {
-		s.open, s.kinds = map[exchangeKey]*Exchange{}, map[packet.Type]*Timing{}
+		s.open = map[exchangeKey]*Exchange{}
+		s.kinds = map[packet.Type]*Timing{}
 	}
 	s.open[key] = &Exchange{
 		Steps:      []Step{{Type: x.Type(), Time: x.Time, fromClient: x.FromClient}},
@@ -100,7 +101,7 @@ func (s *exchanges) sentAgain(e *Exchange) {
 	}
 }
 
-// answer adds a packet to an exchange. last ends it.
+// answer adds a packet to an open exchange. last is true if the packet completes the exchange.
 func (s *exchanges) answer(key exchangeKey, x *wire.Packet, last bool) {
 	e := s.open[key]
 	if e == nil {
@@ -174,8 +175,8 @@ func (s *exchanges) packet(x *wire.Packet) {
 	}
 }
 
-// excuse forgets the exchanges whose answer may be in a gap of the capture.
-func (s *exchanges) excuse(c *wire.Conversation) {
+// dropInGaps forgets the exchanges whose answer may be in a gap of the capture.
+func (s *exchanges) dropInGaps(c *wire.Conversation) {
 	inGap := func(e *Exchange) bool {
 		last := e.Steps[len(e.Steps)-1]
 		gap := c.ClientGap

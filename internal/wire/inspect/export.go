@@ -12,9 +12,9 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Exporter writes packets to a pcapng file that Wireshark decodes without settings: as plain TCP connections to port
-// 1883, without TLS, WebSocket and PROXY headers. Each connection begins with its CONNECT and CONNACK, because they
-// tell the version. If they were not captured, the Exporter makes them.
+// Exporter writes packets to a pcapng file that Wireshark can decode without any settings. Connections appear as plain
+// TCP to port 1883, without TLS, WebSocket or PROXY headers. Each connection begins with its CONNECT and CONNACK, from
+// which Wireshark learns the MQTT version. If these packets were not captured, the Exporter synthesizes them.
 type Exporter struct {
 	to    *capture.Writer
 	conns map[*wire.Conversation]*exported
@@ -22,7 +22,7 @@ type Exporter struct {
 	begun uint32 // connections
 }
 
-// exported is a connection in the file.
+// exported is the state of one connection in the output file.
 type exported struct {
 	connect, connack []byte
 	begun            bool
@@ -35,7 +35,7 @@ type exported struct {
 // mqttPort is where Wireshark expects MQTT.
 const mqttPort = 1883
 
-// maxSegment is the largest part of a packet in a frame.
+// maxSegment is the maximum TCP payload of an exported frame. A longer packet is split over several frames.
 const maxSegment = 60_000
 
 // NewExporter writes the header of the file.
@@ -44,7 +44,8 @@ func NewExporter(w io.Writer) (*Exporter, error) {
 	return &Exporter{to: to, conns: map[*wire.Conversation]*exported{}, used: map[[2]netip.AddrPort]bool{}}, err
 }
 
-// Observe remembers how the connection of a packet began. Call it for packets that are not written, too.
+// Observe records the CONNECT and CONNACK of each connection. Call it for every packet, including packets that are not
+// exported.
 func (e *Exporter) Observe(x *wire.Packet) {
 	switch x.Decoded.(type) {
 	case *packet.Connect:
@@ -62,7 +63,8 @@ func (e *Exporter) Packet(x *wire.Packet) error {
 			return err
 		}
 	}
-	b, size := x.Bytes, x.Transferred()
+	b := x.Bytes
+	size := x.Transferred()
 	if m, ok := x.Decoded.(*packet.Publish); ok && m.Alias != 0 && len(b) == x.Size {
 		b = c.resolve(x, m)
 		size = len(b)
@@ -87,7 +89,8 @@ func (e *Exporter) End(x *wire.Conversation) error {
 	return e.handshake(c, x.Closed, flagFIN|flagACK)
 }
 
-// handshake writes the three segments that open or close a connection. flags are those of the client's first one.
+// handshake writes the three TCP segments that open or close a connection. flags holds the TCP flags of the first
+// segment, which the client sends.
 func (e *Exporter) handshake(c *exported, at time.Time, flags byte) error {
 	for from, flags := range []byte{flags, flags | flagACK} {
 		if err := e.frame(c, at, from, flags, nil, 0); err != nil {
@@ -114,7 +117,8 @@ func side(fromClient bool) int {
 	return 1
 }
 
-// resolve returns a PUBLISH with its topic, if the file does not say what its alias stands for.
+// resolve returns the bytes to export for a PUBLISH with a topic alias. If the output file does not define the alias,
+// the packet is re-encoded with its topic.
 func (c *exported) resolve(x *wire.Packet, m *packet.Publish) []byte {
 	topic := string(m.Topic())
 	known := c.aliases[side(x.FromClient)]
@@ -133,7 +137,8 @@ func (c *exported) resolve(x *wire.Packet, m *packet.Publish) []byte {
 	return m.Append(nil, x.Version)
 }
 
-// begin writes the TCP handshake, and CONNECT and CONNACK unless the packet is one of them.
+// begin writes what must precede x, the first exported packet of a connection: the TCP handshake, the CONNECT and the
+// CONNACK. If x is the CONNECT or the CONNACK, begin stops before that packet.
 func (e *Exporter) begin(c *exported, x *wire.Packet) error {
 	c.begun = true
 	c.ends = [2]netip.AddrPort{x.Conversation.Client, netip.AddrPortFrom(x.Conversation.Server.Addr(), mqttPort)}
@@ -145,8 +150,8 @@ func (e *Exporter) begin(c *exported, x *wire.Packet) error {
 		c.ends[0] = netip.AddrPortFrom(c.ends[0].Addr(), c.ends[0].Port()+1)
 	}
 	e.used[c.ends] = true
-	// Wireshark takes a SYN with a known sequence number for a repeated one, if the ports are those of an earlier
-	// connection.
+	// Give each connection its own initial sequence number. Otherwise Wireshark would treat a SYN that reuses the ports
+	// of an earlier connection as a retransmission.
 	e.begun++
 	c.next = [2]uint32{e.begun << 16, e.begun << 16}
 	if err := e.handshake(c, x.Time, flagSYN); err != nil || x.Type() == packet.CONNECT {

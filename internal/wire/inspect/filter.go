@@ -10,7 +10,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Facts are the variables of a filter. The names that assertions of probes also have mean the same.
+// Facts holds the variables of a filter expression. A variable that also exists in probe assertions has the same
+// meaning there.
 type Facts struct {
 	Type    string            `expr:"type"`    // such as PUBLISH
 	From    string            `expr:"from"`    // "client" or "server"
@@ -50,7 +51,7 @@ type Facts struct {
 	AUTH        string `expr:"AUTH"`
 }
 
-// withTypes returns facts that have only the packet types.
+// withTypes returns Facts in which only the constants for the packet types are set.
 func withTypes() Facts {
 	return Facts{
 		CONNECT: "CONNECT", CONNACK: "CONNACK", PUBLISH: "PUBLISH", PUBACK: "PUBACK", PUBREC: "PUBREC", PUBREL: "PUBREL",
@@ -61,7 +62,8 @@ func withTypes() Facts {
 
 // Filter selects packets with an expression such as `type == PUBLISH && topic startsWith "home/"`.
 type Filter struct {
-	// Warn, if set, is called for the first packet that does not match because it has a text in the place of a number.
+	// Warn, if set, is called once, for the first packet that fails to match because it has a string where the
+	// expression expects a number.
 	Warn func(text string)
 
 	warned    bool
@@ -91,17 +93,24 @@ func (f *Filter) Match(x *wire.Packet) bool {
 
 func (f *Filter) facts(x *wire.Packet) Facts {
 	v := withTypes()
-	v.Type, v.From, v.Version = x.Type().String(), wire.Side(x.FromClient), x.Version.String()
+	v.Type = x.Type().String()
+	v.From = wire.Side(x.FromClient)
+	v.Version = x.Version.String()
 	v.Length = x.Size
 	v.Invalid = x.Fault != nil
-	v.Client, v.Address = x.Conversation.ID, x.Conversation.Client.String()
-	v.ID, v.Filters = int(identifier(x.Decoded)), filters(x.Decoded)
+	v.Client = x.Conversation.ID
+	v.Address = x.Conversation.Client.String()
+	v.ID = int(identifier(x.Decoded))
+	v.Filters = filters(x.Decoded)
 	for _, r := range reasons(x.Decoded) {
 		v.Reason = max(v.Reason, int(r))
 		v.Failed = v.Failed || r.Failed()
 	}
 	if m, ok := x.Decoded.(*packet.Publish); ok {
-		v.Topic, v.QoS, v.Retain, v.Dup = string(m.Topic()), int(m.QoS()), m.Retain(), m.Dup()
+		v.Topic = string(m.Topic())
+		v.QoS = int(m.QoS())
+		v.Retain = m.Retain()
+		v.Dup = m.Dup()
 		v.Size = len(m.Payload()) + x.Size - len(x.Bytes)
 		for key, value := range m.User() {
 			if v.User == nil {
@@ -117,7 +126,8 @@ func (f *Filter) facts(x *wire.Packet) Facts {
 	return v
 }
 
-// decodedPayload returns the value of a JSON payload within the limits of package reading, and otherwise its text.
+// decodedPayload returns the decoded value of a JSON payload. If the payload is not JSON, or exceeds the limits of
+// reading.Unmarshal, it returns the payload as a string.
 func decodedPayload(b []byte) any {
 	if first := bytes.TrimLeft(b, " \t\r\n"); len(first) == 0 || !bytes.ContainsRune([]byte(`{["-0123456789tfn`), rune(first[0])) {
 		return string(b)

@@ -1,11 +1,14 @@
 package inspect
 
 import (
+	"net/netip"
+
 	"github.com/myelin-mqtt/myelin/internal/wire"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// maxHeld is how many packets of a conversation wait until the client identifier is known.
+// maxHeld is the maximum number of packets that are buffered for a conversation whose client identifier is not known
+// yet.
 const maxHeld = 16
 
 // Follower passes on the packets of one client, over all its connections.
@@ -42,11 +45,12 @@ func (f *Follower) Packet(x *wire.Packet) error {
 	return f.Next(x)
 }
 
-// Follows reports whether a conversation is one of the client.
+// Follows reports whether a conversation belongs to the client that f follows.
 func (f *Follower) Follows(c *wire.Conversation) bool {
-	return f.Client == c.ID ||
-		(c.Client.IsValid() && (f.Client == c.Client.String() || f.Client == c.Client.Addr().String())) ||
-		(c.Proxied.IsValid() && (f.Client == c.Proxied.String() || f.Client == c.Proxied.Addr().String()))
+	matches := func(a netip.AddrPort) bool {
+		return a.IsValid() && (f.Client == a.String() || f.Client == a.Addr().String())
+	}
+	return f.Client == c.ID || matches(c.Client) || matches(c.Proxied)
 }
 
 // End forgets a conversation.

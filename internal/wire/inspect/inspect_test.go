@@ -224,7 +224,7 @@ func read(t *testing.T, file []byte) (packets []string, ended *wire.Conversation
 	d := wire.NewDecoder(wire.Options{
 		Ports:  wire.DefaultPorts(),
 		Packet: func(x *wire.Packet) { packets = append(packets, Summary(x)) },
-		Note:   func(_ *wire.Conversation, _ time.Time, text string) { t.Error(text) },
+		Note:   func(_ *wire.Conversation, _ time.Time, text string) { t.Errorf("got the note %q, want none", text) },
 		End:    func(c *wire.Conversation) { ended = c },
 	})
 	for {

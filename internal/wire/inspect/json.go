@@ -19,7 +19,7 @@ type JSON struct {
 	Fields bool // also all fields of each packet
 }
 
-// jsonPacket is the object for a packet. What a packet does not have is missing.
+// jsonPacket is the JSON form of a packet. Fields that do not apply to the packet are omitted.
 type jsonPacket struct {
 	Kind           string       `json:"kind"` // "packet"
 	Time           string       `json:"time,omitempty"`
@@ -99,14 +99,18 @@ func (o *jsonPacket) decoded(p packet.Packet) {
 	if m, ok := p.(*packet.Publish); ok {
 		topic := string(m.Topic())
 		payload := string(m.Payload())
-		o.Topic, o.QoS, o.Retain, o.Dup = &topic, new(int(m.QoS())), new(m.Retain()), new(m.Dup())
+		o.Topic = &topic
+		o.QoS = new(int(m.QoS()))
+		o.Retain = new(m.Retain())
+		o.Dup = new(m.Dup())
 		if utf8.ValidString(payload) {
 			o.Payload = &payload
 		} else {
 			o.PayloadBase64 = m.Payload()
 		}
 	}
-	o.ID, o.Filters = identifier(p), filters(p)
+	o.ID = identifier(p)
+	o.Filters = filters(p)
 	for _, r := range reasons(p) {
 		o.ReasonCodes = append(o.ReasonCodes, int(r))
 		o.Reasons = append(o.Reasons, dissect.ReasonName(r, p.Type()))

@@ -1,9 +1,9 @@
-// Package inspect shows packets from the wire: one line a packet, every field, or JSON. It filters them, follows one
-// client, joins requests with their answers, counts, and writes packets to a file for Wireshark.
+// Package inspect displays captured MQTT packets: as one line each, field by field, or as JSON. It can also filter
+// packets, follow one client, match requests with their answers, compute statistics, and export packets for Wireshark.
 //
-// Start with Printer in this file. Each type has a method Packet, which gets every packet in its order: Filter,
-// Follower, Summaries, Stats and Exporter. diagnosis.go explains why a conversation ended, and Reconnects compares
-// those of a client.
+// Start with Printer in this file. Filter selects packets. Follower, Summaries, Stats and Exporter each have a Packet
+// method that takes the packets in order. diagnosis.go explains why a conversation ended, and Reconnects compares the
+// conversations of one client.
 package inspect
 
 import (
@@ -34,7 +34,8 @@ const (
 	maxRow      = 8 // bytes of a field that are printed in hexadecimal
 )
 
-// Packet prints a packet: time, time since the one before, direction, client, and summary.
+// Packet prints one line for a packet: its time, the time since the previous line, the direction, the client and a
+// summary.
 func (p *Printer) Packet(x *wire.Packet) error {
 	p.buf = p.start(p.buf[:0], x.Time)
 	p.buf = fmt.Appendf(p.buf, "%s %s  %s", arrow(x.FromClient), padded(clientName(x.Conversation)), Summary(x))
@@ -57,7 +58,7 @@ func (p *Printer) Note(c *wire.Conversation, at time.Time, text string) error {
 	return err
 }
 
-// start appends the time, and how much later it is than the line before.
+// start appends the beginning of a line to b: the time, and the time since the previous line.
 func (p *Printer) start(b []byte, at time.Time) []byte {
 	if at.IsZero() { // text without times
 		return b
@@ -106,7 +107,7 @@ func Summary(x *wire.Packet) string {
 	return x.Decoded.String()
 }
 
-// topicStart returns what the capture has of the topic of a PUBLISH that is cut before its payload.
+// topicStart formats the captured part of the topic of a PUBLISH that was truncated before its payload.
 func topicStart(x *wire.Packet) string {
 	topic, whole := x.TopicStart()
 	switch {

@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	minReconnects = 3      // connections of a client that is listed
-	maxClients    = 20_000 // that are compared
-	maxAddresses  = 4      // of a client
-	maxProblems   = 100    // different ones that are counted
+	minReconnects = 3      // connections that a client needs to be listed
+	maxClients    = 20_000 // clients that are tracked
+	maxAddresses  = 4      // addresses kept for each client
+	maxProblems   = 100    // distinct problems that are counted
 )
 
 // Reconnects finds the clients that connect again and again, and why their connections end. The zero value is ready to
@@ -40,16 +40,16 @@ type Reconnecting struct {
 	First       time.Time `json:"first"` // when the first connection began
 	Last        time.Time `json:"last"`  // and the last one
 	Endings     Tally     `json:"endings"`
-	// Encrypted means that TLS hides client identifiers, so that the connections may be those of several clients.
+	// Encrypted is true if TLS hides the client identifiers, so the connections may belong to several clients.
 	Encrypted bool `json:"encrypted,omitempty"`
-	// Identifiers are the first ones of an address that uses another for each connection.
+	// Identifiers lists the first few client identifiers of an address that uses a new identifier for each connection.
 	Identifiers []string `json:"identifiers,omitempty"`
 	Advice      string   `json:"advice,omitempty"` // from what the connections have in common
 
-	fatal   delivery // after which the client ended its latest connections
-	repeats int      // the number of those
+	fatal   delivery // the PUBLISH after which the client ended its latest connections
+	repeats int      // number of connections that ended after this PUBLISH
 
-	// The next fields are for an address.
+	// The remaining fields are used only if the client is identified by its address.
 	silent time.Time // when its last packet came
 	sound  int       // connections without a failure that count only because their identifiers were new
 	stable bool      // one of Identifiers has come back
@@ -58,7 +58,7 @@ type Reconnecting struct {
 // Tally counts the connections with each problem.
 type Tally []Counted
 
-// Counted is a problem with the number of its connections.
+// Counted is a problem and the number of connections that had it.
 type Counted struct {
 	wire.Problem
 	Connections int `json:"connections"`
@@ -67,7 +67,7 @@ type Counted struct {
 // add counts a problem, and keeps the most frequent one first.
 func (t *Tally) add(p wire.Problem) {
 	if len(*t) >= maxProblems && !slices.ContainsFunc(*t, func(c Counted) bool { return c.Problem == p }) {
-		p = wire.Problem{Kind: "other", Text: others}
+		p = wire.Problem{Kind: "other", Text: overflowName}
 	}
 	i := slices.IndexFunc(*t, func(c Counted) bool { return c.Problem == p })
 	if i < 0 {
@@ -107,8 +107,9 @@ func (r *Reconnects) End(c *Conversation) {
 	}
 }
 
-// addNewIdentifier counts the first connection of an identifier for its address, because many libraries choose a new
-// identifier for each attempt. Sound connections that last or overlap are those of several clients, and do not count.
+// addNewIdentifier counts the first connection of a client identifier toward the client's address, because many
+// libraries choose a new identifier for each attempt. It skips a healthy connection that stays open or overlaps with
+// earlier connections, which indicates several clients at one address.
 func (r *Reconnects) addNewIdentifier(address clientKey, c *Conversation) {
 	x := r.clients[address]
 	sound := c.Failed() == nil
@@ -169,7 +170,7 @@ func (r *Reconnects) add(key clientKey, c *Conversation) int {
 	return x.Connections
 }
 
-// compare finds what a conversation has in common with the earlier ones.
+// compare looks for a pattern that c shares with the client's earlier conversations, and sets Advice if it finds one.
 func (x *Reconnecting) compare(c *Conversation) {
 	if c.encrypted() && c.Failed() == nil {
 		x.Encrypted = true
@@ -197,7 +198,7 @@ func (c *Conversation) encrypted() bool {
 // maxName limits the client identifiers that are compared, in bytes.
 const maxName = 256
 
-// outcome returns why a conversation ended, also without a fault.
+// outcome returns the reason why a conversation ended, even if it ended normally.
 func (c *Conversation) outcome() wire.Problem {
 	switch {
 	case c.Failed() != nil:
@@ -213,7 +214,7 @@ func (c *Conversation) outcome() wire.Problem {
 	return wire.Problem{Kind: "ended", Text: c.Ending()}
 }
 
-// Clients returns the clients with several connections, those with the most first.
+// Clients returns the clients that connected repeatedly, in descending order of their number of connections.
 func (r *Reconnects) Clients() []*Reconnecting {
 	all := slices.DeleteFunc(slices.Collect(maps.Values(r.clients)), func(x *Reconnecting) bool {
 		return x.Connections < minReconnects || (x.stable && x.Connections-x.sound < minReconnects)
@@ -224,7 +225,7 @@ func (r *Reconnects) Clients() []*Reconnecting {
 	return all
 }
 
-// Text returns a paragraph for each of the clients with the most connections.
+// Text returns a report with one paragraph for each of the maxTop clients that connected most often.
 func (r *Reconnects) Text() string {
 	var b strings.Builder
 	all := r.Clients()

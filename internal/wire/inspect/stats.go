@@ -38,8 +38,12 @@ type Stats struct {
 // Packet counts a packet.
 func (s *Stats) Packet(x *wire.Packet) error {
 	if s.Types == nil {
-		s.Types, s.Topics, s.Clients = map[string]*Volume{}, map[string]*Volume{}, map[string]*Volume{}
-		s.Failures, s.onWire, s.seen = map[string]int{}, map[string]int{}, map[*wire.Conversation]bool{}
+		s.Types = map[string]*Volume{}
+		s.Topics = map[string]*Volume{}
+		s.Clients = map[string]*Volume{}
+		s.Failures = map[string]int{}
+		s.onWire = map[string]int{}
+		s.seen = map[*wire.Conversation]bool{}
 		s.First = x.Time
 	}
 	s.Last = x.Time
@@ -65,7 +69,8 @@ func (s *Stats) Packet(x *wire.Packet) error {
 	return nil
 }
 
-// End counts the problems of a conversation that has ended. With all set, it counts one without packets, too.
+// End counts the problems and undecoded bytes of a conversation that has ended. If all is true, the conversation is
+// counted in s.Conversations even if it had no packets.
 func (s *Stats) End(c *wire.Conversation, all bool) {
 	if all && !s.seen[c] {
 		s.Conversations++
@@ -83,7 +88,7 @@ func (s *Stats) End(c *wire.Conversation, all bool) {
 	s.Lost += c.ClientLost + c.ServerLost
 }
 
-// Missing returns a line for the bytes that the capture lacks, and one for those that were not decoded, if any.
+// Missing returns up to two lines of text: how many bytes the capture lacks, and how many bytes were not decoded.
 func (s *Stats) Missing() (lines []string) {
 	if s.Lost > 0 {
 		lines = append(lines, "the capture lacks "+bytesOf(s.Lost))
@@ -103,14 +108,14 @@ func undecoded(causes map[string]int64) string {
 	return "not decoded: " + strings.Join(parts, ", ")
 }
 
-// others counts the names that are not counted individually.
-const others = "(others)"
+// overflowName is the name under which entries are counted together once a table is full.
+const overflowName = "(others)"
 
 func addTo(m map[string]*Volume, name string, size int) {
 	v := m[name]
 	if v == nil {
 		if len(m) >= maxNames {
-			name = others
+			name = overflowName
 		}
 		if v = m[name]; v == nil {
 			v = &Volume{}

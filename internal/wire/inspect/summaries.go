@@ -13,7 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Summaries collects what is worth knowing about each conversation.
+// Summaries builds a summary of each conversation from its packets.
 type Summaries struct {
 	conversations map[*wire.Conversation]*Conversation
 	connected     map[clientAtServer]*Conversation // the latest open one
@@ -25,7 +25,7 @@ type clientAtServer struct {
 	server netip.Addr
 }
 
-// Conversation sums up a conversation.
+// Conversation is the summary of a wire.Conversation.
 type Conversation struct {
 	*wire.Conversation
 	KeepAlive     time.Duration
@@ -65,7 +65,8 @@ func (s *Summaries) Packet(x *wire.Packet) {
 	if c == nil {
 		c = &Conversation{Conversation: x.Conversation}
 		if s.conversations == nil {
-			s.conversations, s.connected = map[*wire.Conversation]*Conversation{}, map[clientAtServer]*Conversation{}
+			s.conversations = map[*wire.Conversation]*Conversation{}
+			s.connected = map[clientAtServer]*Conversation{}
 		}
 		s.conversations[x.Conversation] = c
 	}
@@ -97,19 +98,20 @@ func (s *Summaries) Packet(x *wire.Packet) {
 	c.collect(x)
 }
 
-// connect links a conversation with the open one that has the same client identifier.
+// connect links c to the open conversation that has the same client identifier at the same server, if any.
 func (s *Summaries) connect(c *Conversation, id string) {
 	if id == "" || c.clientAtServer.id != "" {
 		return
 	}
 	c.clientAtServer = clientAtServer{id, c.Server.Addr()}
 	if c.predecessor = s.connected[c.clientAtServer]; c.predecessor != nil {
-		c.predecessor.successor, c.tookFrom = c, origin(c.predecessor.Conversation)
+		c.predecessor.successor = c
+		c.tookFrom = origin(c.predecessor.Conversation)
 	}
 	s.connected[c.clientAtServer] = c
 }
 
-// silence notes if the client was silent for longer than it promised.
+// silence records a Silence if the client has sent nothing for longer than its keep alive interval.
 func (c *Conversation) silence(now time.Time) {
 	if c.KeepAlive == 0 || c.lastFromClient.IsZero() || c.ClientGap.After(c.lastFromClient) {
 		return
@@ -127,7 +129,8 @@ func (c *Conversation) silence(now time.Time) {
 	}
 }
 
-// End returns the summary of a conversation that has ended, and forgets it. It adds to the problems of c.
+// End returns the summary of a conversation that has ended, and releases its state. It appends its diagnosis, if any,
+// to c.Problems.
 func (s *Summaries) End(c *wire.Conversation) *Conversation {
 	x := s.conversations[c]
 	if x == nil {
@@ -148,7 +151,7 @@ func (s *Summaries) End(c *wire.Conversation) *Conversation {
 	}
 	x.predecessor = nil
 	x.successor = nil
-	x.excuse(c)
+	x.dropInGaps(c)
 	if c.Only != "" { // answers are missing from the capture, and with them the server's keep alive
 		x.open = nil
 		x.dropped = nil
@@ -205,7 +208,7 @@ func (c *Conversation) Text() string {
 	return b.String()
 }
 
-// writeTCP lists the segments that were sent again, and the bytes that are not shown.
+// writeTCP writes lines about TCP retransmissions, and about bytes that were not captured or not decoded.
 func (c *Conversation) writeTCP(line func(string, ...any)) {
 	if c.Attempts > 1 {
 		line("the client sent its SYN %s times", grouped(c.Attempts))
@@ -314,7 +317,7 @@ func (c *Conversation) phases() (all []phase) {
 	return all
 }
 
-// writeExchanges lists the slowest exchanges, those that were sent again, and those without an answer.
+// writeExchanges lists the slowest, the resent and the unanswered exchanges.
 func (c *Conversation) writeExchanges(line func(string, ...any)) {
 	listed := slices.Clone(c.slowest)
 	slices.SortFunc(listed, func(a, b *Exchange) int { return a.Steps[0].Time.Compare(b.Steps[0].Time) })
@@ -364,7 +367,7 @@ func (e *Exchange) String() string {
 	return s
 }
 
-// short writes a duration with three digits.
+// short formats a duration with about three significant digits.
 func short(d time.Duration) string {
 	switch {
 	case d < 10*time.Millisecond:

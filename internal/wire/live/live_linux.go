@@ -20,8 +20,9 @@ const (
 	cookedHeader = 20 // bytes before a frame of the link type capture.Linux2
 )
 
-// Run captures the frames of an interface until ctx ends, and calls frame for each. "any" means all interfaces. It
-// calls ready when it sees all frames that follow. It returns how many were dropped because frame was too slow.
+// Run captures frames from the named interface until ctx ends, and calls frame for each. The name "any" selects all
+// interfaces. Run calls ready once the capture has started. It returns the number of frames that the kernel dropped
+// because the callback was too slow.
 func Run(ctx context.Context, name string, ready func(), frame func(capture.Record)) (dropped int, err error) {
 	loopback, fd, err := open(name)
 	if err != nil {
@@ -30,7 +31,8 @@ func Run(ctx context.Context, name string, ready func(), frame func(capture.Reco
 	return receive(ctx, name, fd, loopback, ready, frame)
 }
 
-// receive is Run with an open socket, which it closes.
+// receive reads frames from the socket fd until ctx ends, closes the socket, and returns the number of dropped frames.
+// loopback is the set of loopback interface indexes.
 func receive(ctx context.Context, name string, fd int, loopback map[int]bool, ready func(), frame func(capture.Record)) (int, error) {
 	socket := os.NewFile(uintptr(fd), "capture")
 	defer socket.Close() //nolint:errcheck // it was only read

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Handler gets the streams of all connections. from is the index in Conn.Ends of the end that sends.
+// Handler receives the reassembled streams of all connections. In each method, from is the sender's index in Conn.Ends.
 type Handler interface {
 	// Data passes the next bytes of a stream. They are valid only during the call.
 	Data(c *Conn, from int, at time.Time, b []byte)
@@ -19,7 +19,7 @@ type Handler interface {
 // End says how a connection ended.
 type End uint8
 
-// The ends of a connection.
+// The ways in which a connection can end.
 const (
 	CaptureEnded End = iota // the connection was still open, or the Assembler had no room for it
 	Finished                // both sides sent FIN
@@ -33,12 +33,12 @@ type Conn struct {
 	Ends [2]netip.AddrPort
 	// Midway means that the capture begins in the middle of the connection.
 	Midway bool
-	// Opened is the time of the SYN, Accepted that of the SYN-ACK, and Ready that of its acknowledgement. They are zero
-	// if the capture lacks the segment.
+	// Opened, Accepted and Ready are the times of the SYN, the SYN-ACK and the final ACK of the handshake. A time is
+	// zero if the capture lacks the segment.
 	Opened, Accepted, Ready time.Time
 	// Attempts counts the SYNs of the first end.
 	Attempts int
-	// Seen says of each end whether the capture has a segment from it.
+	// Seen[i] is true if the capture has a segment from Ends[i].
 	Seen [2]bool
 	// Established means that a segment other than SYN and RST was captured.
 	Established bool
@@ -51,9 +51,9 @@ type Conn struct {
 	// By is the end that closed the connection first, or -1. Closing is the time of its FIN or RST.
 	By      int
 	Closing time.Time
-	// Stranger is set if another machine seems to have sent the RST in the name of the end By.
+	// Stranger is set if the RST has the IP address of Ends[By], but seems to come from another machine.
 	Stranger *Stranger
-	// User belongs to the Handler.
+	// User is for the Handler's own data about the connection.
 	User any
 
 	halves [2]half
@@ -78,7 +78,10 @@ const (
 	doubleTime   = time.Millisecond // no sender repeats a segment within this time
 )
 
-// Assembler puts the segments of TCP connections in order.
+// Assembler puts the segments of TCP connections in order. It is not safe for concurrent use.
+//
+// Between calls, every connection in conns is in exactly one of the lists opening, order and old, and held is the total
+// size of the segments that are buffered in all connections.
 type Assembler struct {
 	handler Handler
 	conns   map[[2]netip.AddrPort]*Conn
@@ -128,7 +131,8 @@ func (a *Assembler) Add(s Segment, at time.Time) (repeated *Conn) {
 	return repeated
 }
 
-// expire ends the connections whose handshake has stopped, and those that have waited long enough for their last data.
+// expire closes connections whose handshake has stalled, and connections that still lack data holeTime after both sides
+// sent FIN.
 func (a *Assembler) expire(at time.Time) {
 	for e := a.opening.Front(); e != nil; e = a.opening.Front() {
 		c := e.Value.(*Conn)
@@ -144,7 +148,7 @@ func (a *Assembler) expire(at time.Time) {
 	}
 }
 
-// moveTo makes the connection the last one of a list.
+// moveTo moves the connection from its current list to the back of l.
 func (c *Conn) moveTo(l *list.List) {
 	if c.list == l {
 		l.MoveToBack(c.place)
@@ -153,7 +157,8 @@ func (c *Conn) moveTo(l *list.List) {
 	if c.list != nil {
 		c.list.Remove(c.place)
 	}
-	c.list, c.place = l, l.PushBack(c)
+	c.list = l
+	c.place = l.PushBack(c)
 }
 
 // segment processes a segment of an open connection.
@@ -214,8 +219,8 @@ func (a *Assembler) Close(at time.Time) {
 	a.ending = nil
 }
 
-// conn returns the connection of a segment, and the index of its sender. It returns nil for segments that belong to
-// nothing, such as the last ones of a connection before the capture.
+// conn returns the connection that a segment belongs to, creating it if necessary, and the index of the sender. It
+// returns nil for a stray segment, such as a late ACK of a connection that has ended.
 func (a *Assembler) conn(s Segment, at time.Time) (c *Conn, from int) {
 	key := [2]netip.AddrPort{s.From, s.To}
 	if c = a.conns[key]; c == nil {
@@ -223,7 +228,7 @@ func (a *Assembler) conn(s Segment, at time.Time) (c *Conn, from int) {
 			from = 1
 		}
 	}
-	if c != nil && s.SYN && !s.ACK && (c.closed || from == 1 || (c.halves[0].known && c.halves[0].first != s.Seq)) {
+	if c != nil && c.reusedBy(s, from) {
 		a.remove(c, at, Reused)
 		c = nil
 		from = 0
@@ -256,6 +261,15 @@ func (a *Assembler) conn(s Segment, at time.Time) (c *Conn, from int) {
 	return c, from
 }
 
+// reusedBy reports whether s opens a new connection with the addresses and ports of c. from is the sender's index.
+func (c *Conn) reusedBy(s Segment, from int) bool {
+	if !s.SYN || s.ACK {
+		return false
+	}
+	otherSequence := c.halves[0].known && c.halves[0].first != s.Seq
+	return c.closed || from == 1 || otherSequence
+}
+
 // checkEnd closes the connection when all data before both FINs was delivered.
 func (a *Assembler) checkEnd(c *Conn, at time.Time) {
 	for i := range c.halves {
@@ -270,7 +284,8 @@ func (a *Assembler) checkEnd(c *Conn, at time.Time) {
 	}
 }
 
-// close delivers what is held and ends the connection. It is remembered, so that late segments do not begin a new one.
+// close delivers the buffered segments and ends the connection. The connection stays in the table, so that late
+// segments do not start a new connection.
 func (a *Assembler) close(c *Conn, at time.Time, end End) {
 	if c.closed {
 		return

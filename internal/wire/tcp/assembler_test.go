@@ -120,7 +120,7 @@ func TestEnds(t *testing.T) {
 		t.Errorf("ends %v, want %v", l.ends, want)
 	}
 	if got := strings.Join(l.events, ", "); got != "0 abc, 0 x" {
-		t.Errorf("events %s", got)
+		t.Errorf(`got the events %q, want "0 abc, 0 x"`, got)
 	}
 	add(opened(5000)...)
 	add(with(up(5003, "lost"), fin), with(down(5008), fin), up(5008, ""))
@@ -135,7 +135,7 @@ func TestEnds(t *testing.T) {
 	}
 	a.Close(start)
 	if c := l.conns[0]; c.Midway || c.Opened.IsZero() || c.Accepted.IsZero() || c.Ready.IsZero() || c.By != 0 {
-		t.Errorf("%+v", c)
+		t.Errorf("got %+v, want a complete handshake and a close by end 0", c)
 	}
 }
 

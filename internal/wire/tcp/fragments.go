@@ -34,7 +34,7 @@ type fragments struct {
 	unused int          // fragments that are in no joined packet
 }
 
-// fragmented is a packet of which parts are missing.
+// fragmented is an IP packet whose fragments have not all arrived yet.
 type fragmented struct {
 	parts []fragment // sorted, without overlaps
 	have  int        // bytes of them
@@ -42,8 +42,8 @@ type fragmented struct {
 	since time.Time
 }
 
-// add adds a part at an offset. It returns the whole packet when its last missing part has arrived. The first copy of a
-// byte counts.
+// add stores the fragment b at the offset at; more is its More Fragments flag. If b completes the packet, add returns
+// the packet and true. A fragment that overlaps an earlier fragment is ignored.
 func (f *fragments) add(now time.Time, id fragmentID, at int, more bool, b []byte) (whole []byte, ok bool) {
 	f.unused++
 	p := f.parts[id]
@@ -58,8 +58,9 @@ func (f *fragments) add(now time.Time, id fragmentID, at int, more bool, b []byt
 		return nil, false
 	}
 	i, known := slices.BinarySearchFunc(p.parts, at, func(x fragment, at int) int { return x.at - at })
-	overlaps := known || (i > 0 && p.parts[i-1].at+len(p.parts[i-1].b) > at) || (i < len(p.parts) && at+len(b) > p.parts[i].at)
-	if !overlaps { // overlapping fragments are errors or attacks, and receivers drop them
+	overlapsPrevious := i > 0 && p.parts[i-1].at+len(p.parts[i-1].b) > at
+	overlapsNext := i < len(p.parts) && at+len(b) > p.parts[i].at
+	if !known && !overlapsPrevious && !overlapsNext { // overlapping fragments are errors or attacks, and receivers drop them
 		p.parts = slices.Insert(p.parts, i, fragment{at, slices.Clone(b)})
 		p.have += len(b)
 	}

@@ -10,17 +10,20 @@ type MAC [6]byte
 
 func (m MAC) String() string { return net.HardwareAddr(m[:]).String() }
 
-// Stranger describes a reset that has the IP address of an end, but a hardware address that the end has not used.
+// Stranger describes a TCP reset that has a peer's IP address, but a hardware address that this peer has not used
+// before.
 type Stranger struct {
 	Sender MAC // of the reset
 	Usual  MAC // of the first segment of that end
 }
 
-// maxSenders limits the hardware addresses of one end. There are several if the capture has each frame before and after
-// a router, or if the frames take several routes. With that many, a further address means nothing.
+// maxSenders limits the hardware addresses that are recorded for one end of a connection. An end has several addresses
+// if frames are captured on both sides of a router, or take several routes. Once the limit is reached, a new address is
+// no longer suspicious.
 const maxSenders = 4
 
-// noteSender records the hardware address of a segment, and sets Stranger if the segment is such a reset.
+// noteSender records the hardware address of a segment's sender. It sets c.Stranger if the segment is a reset from a
+// new address.
 func (c *Conn) noteSender(from int, s Segment) {
 	h := &c.halves[from]
 	if s.Sender == (MAC{}) || len(h.senders) == maxSenders || slices.Contains(h.senders, s.Sender) {

@@ -16,18 +16,20 @@ const (
 	Prohibited Refusal = "administratively prohibited"
 )
 
-// icmp reads a message of ICMP or ICMPv6. "Destination unreachable" quotes the beginning of the segment.
+// icmp reads an ICMP or ICMPv6 message. A "destination unreachable" message quotes the beginning of the segment that it
+// refers to, which icmp records as a refused Segment.
 func (d *Decoder) icmp(v6 bool, l layer) skip {
 	const fragmentationNeeded = 4
 	s := Segment{Refused: NoHost}
 	b := l.after(8).b
 	header := 40
 	var from, to netip.Addr
+	unreachable4 := !v6 && len(b) >= 20 && l.b[0] == 3 && l.b[1] != fragmentationNeeded
 	switch {
 	case v6 && len(b) >= 40 && l.b[0] == 1 && b[6] == protoTCP:
 		from = netip.AddrFrom16([16]byte(b[8:])).Unmap()
 		to = netip.AddrFrom16([16]byte(b[24:])).Unmap()
-	case !v6 && len(b) >= 20 && l.b[0] == 3 && l.b[1] != fragmentationNeeded && b[9] == protoTCP:
+	case unreachable4 && b[9] == protoTCP:
 		from = netip.AddrFrom4([4]byte(b[12:]))
 		to = netip.AddrFrom4([4]byte(b[16:]))
 		header = int(b[0]&15) * 4
@@ -42,13 +44,15 @@ func (d *Decoder) icmp(v6 bool, l layer) skip {
 		s.Refused = Prohibited
 	}
 	b = b[header:]
-	s.From, s.To = netip.AddrPortFrom(from, binary.BigEndian.Uint16(b)), netip.AddrPortFrom(to, binary.BigEndian.Uint16(b[2:]))
+	s.From = netip.AddrPortFrom(from, binary.BigEndian.Uint16(b))
+	s.To = netip.AddrPortFrom(to, binary.BigEndian.Uint16(b[2:]))
 	s.Seq = binary.BigEndian.Uint32(b[4:])
 	d.found = append(d.found, s)
 	return decoded
 }
 
-// refuse ends the connection whose SYN has not reached its destination. Established ones survive such messages.
+// refuse closes the connection whose SYN an ICMP message reports as undeliverable. An established connection is not
+// affected.
 func (a *Assembler) refuse(s Segment, at time.Time) {
 	if c := a.conns[[2]netip.AddrPort{s.From, s.To}]; c != nil && !c.Established && c.Accepted.IsZero() && c.halves[0].first == s.Seq {
 		c.Refused = s.Refused

@@ -39,7 +39,9 @@ func (d *Decoder) ipv4(l layer) skip {
 	id := fragmentID{
 		from: netip.AddrFrom4([4]byte(l.b[12:])), to: netip.AddrFrom4([4]byte(l.b[16:])), id: uint32(l.u16(4)), protocol: l.b[9],
 	}
-	header, total, part := int(l.b[0]&15)*4, int(l.u16(2)), l.u16(6)
+	header := int(l.b[0]&15) * 4
+	total := int(l.u16(2))
+	part := l.u16(6)
 	if header < 20 {
 		return skip{reason: malformed}
 	}
@@ -62,14 +64,15 @@ func (d *Decoder) ipv6(l layer) skip {
 	return d.transport(l.b[6], netip.AddrFrom16([16]byte(l.b[8:])), netip.AddrFrom16([16]byte(l.b[24:])), l.after(40))
 }
 
-// fragment reads the part of a packet at an offset, and the packet if that completes it.
+// fragment stores an IP fragment with the offset at and the More Fragments flag more. If the fragment completes its
+// packet, the packet is decoded.
 func (d *Decoder) fragment(id fragmentID, at int, more bool, l layer) skip {
 	if l.missing > 0 {
 		return l.short()
 	}
 	var whole bool
 	if l.b, whole = d.fragments.add(d.now, id, at, more, l.b); !whole {
-		return decoded // fragments counts it while the others are missing
+		return decoded // d.fragments counts the frame as unused until its packet is complete
 	}
 	return d.transport(id.protocol, id.from, id.to, l)
 }

@@ -68,7 +68,8 @@ func (d *Decoder) link(t capture.LinkType, l layer) skip {
 	return skip{unknownLink, uint16(t)}
 }
 
-// cooked reads a header of Linux. The hardware type, the sender's address and the protocol are at these offsets.
+// cooked reads a Linux "cooked" capture header of size bytes. hardware, sender and protocol are the offsets of the
+// hardware type, the sender's address and the protocol.
 func (d *Decoder) cooked(hardware, sender, protocol, size int, l layer) skip {
 	if len(l.b) < size {
 		return l.short()
@@ -94,7 +95,7 @@ func (d *Decoder) typeAt(at int, l layer) skip {
 	return d.etherType(l.u16(at), l.after(at+2))
 }
 
-// etherType reads what an EtherType announces.
+// etherType reads a payload whose protocol is the EtherType t.
 func (d *Decoder) etherType(t uint16, l layer) skip {
 	l.depth++
 	if l.depth > maxDepth {
@@ -130,7 +131,7 @@ func (d *Decoder) etherType(t uint16, l layer) skip {
 	return skip{unknownEtherType, t}
 }
 
-// llc reads a header of IEEE 802.2, which has an EtherType if it is SNAP.
+// llc reads an IEEE 802.2 LLC header. Only the SNAP variant has an EtherType and is decoded further.
 func (d *Decoder) llc(l layer) skip {
 	switch {
 	case isSNAP(l.b):
@@ -158,7 +159,7 @@ func (d *Decoder) hdlc(l layer) skip {
 	return d.ppp(l)
 }
 
-// ppp reads the protocol of PPP, which has one byte if the first is odd.
+// ppp reads the PPP protocol field, which is one byte long if its first byte is odd, and otherwise two.
 func (d *Decoder) ppp(l layer) skip {
 	if len(l.b) < 2 {
 		return l.short()
@@ -172,7 +173,7 @@ func (d *Decoder) ppp(l layer) skip {
 	switch {
 	case protocol == 0x21 || protocol == 0x57:
 		return d.ip(l.after(size))
-	case protocol == 0x2D || protocol == 0x2F || protocol == 0xFD: // Van Jacobson's two, and that of whole packets
+	case protocol == 0x2D || protocol == 0x2F || protocol == 0xFD: // Van Jacobson header compression, or a compressed datagram
 		return skip{reason: compressedPPP}
 	case protocol >= 0x8000: // control of the link
 		return skip{reason: noTCP}
@@ -180,8 +181,8 @@ func (d *Decoder) ppp(l layer) skip {
 	return skip{unknownPPP, protocol}
 }
 
-// nflog finds the packet among the attributes of a log entry. They have the byte order of the machine that captured,
-// which the type of the first one shows, because types are small.
+// nflog finds the packet among the attributes of an NFLOG entry. The attributes use the byte order of the capturing
+// machine, which nflog infers from the first attribute's type, because types are small numbers.
 func (d *Decoder) nflog(l layer) skip {
 	const inet, bridge, inet6, payload = 2, 7, 10, 9
 	if len(l.b) < 8 {
@@ -202,7 +203,8 @@ func (d *Decoder) nflog(l layer) skip {
 			continue
 		}
 		l = l.first(size).after(4)
-		if family == inet || family == inet6 || (family == bridge && (len(l.b) == 0 || l.b[0] != 0)) { // ARP begins with 0
+		isARP := len(l.b) > 0 && l.b[0] == 0
+		if family == inet || family == inet6 || (family == bridge && !isARP) {
 			return d.ip(l)
 		}
 		return skip{reason: noTCP}

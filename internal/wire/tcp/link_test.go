@@ -148,7 +148,8 @@ func TestWiFi(t *testing.T) {
 	check := func(name, want string, why reason, frames ...capture.Record) {
 		t.Helper()
 		var d Decoder
-		if got := payloads(&d, frames...); got != want || (why == 0 && len(d.skipped) > 0) || (why != 0 && d.skipped[skip{reason: why}] != 1) {
+		got := payloads(&d, frames...)
+		if got != want || (why == 0 && len(d.skipped) > 0) || (why != 0 && d.skipped[skip{reason: why}] != 1) {
 			t.Errorf("%s: got %q, want %q; skipped %v", name, got, want, d.Skipped())
 		}
 	}

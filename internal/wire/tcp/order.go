@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// half is one direction of a connection.
+// half is one direction of a connection. Every byte before next has been delivered or reported as a gap. Sequence
+// numbers wrap around, so they are always compared by the sign of their 32-bit difference.
 type half struct {
 	known   bool   // next is valid
 	next    uint32 // sequence number of the next byte
@@ -30,7 +31,7 @@ type half struct {
 	lastTime time.Time
 }
 
-// chunk is a segment that waits for the ones before it.
+// chunk is the payload of a segment, in the form in which it is buffered until the earlier data has arrived.
 type chunk struct {
 	seq     uint32
 	b       []byte
@@ -49,7 +50,8 @@ func (h *half) arrived() bool {
 	return len(h.waiting) > 0 && h.answers && int32(h.acked-h.waiting[0].seq) >= 0
 }
 
-// precedes reports whether a segment of the other direction must wait, because it may answer one that is held.
+// precedes reports whether x, a segment from the opposite direction, must wait because it may be the reply to a segment
+// that h still buffers.
 func (h *half) precedes(x chunk) bool {
 	return len(h.waiting) > 0 && h.waiting[0].number <= x.number && (!h.hole() || h.arrived())
 }
@@ -89,17 +91,22 @@ func (a *Assembler) data(c *Conn, from int, x chunk) {
 	}
 }
 
-// unseen returns how many bytes of an end the other one has acknowledged, beyond those that were delivered.
+// unseen returns the number of bytes sent by c.Ends[from] that the peer has acknowledged but that have not been
+// delivered.
 func (c *Conn) unseen(from int) int {
 	h := &c.halves[from]
-	// A single number may be that of a FIN.
-	if n := int(int32(h.acked - h.next)); n > 1 && h.known && h.answers && !h.fin && c.Seen[from] && c.Established {
+	if !h.known || !h.answers || !c.Seen[from] || !c.Established {
+		return 0
+	}
+	// A difference of one may be the sequence number of a FIN that was not captured.
+	if n := int(int32(h.acked - h.next)); n > 1 && !h.fin {
 		return n
 	}
 	return 0
 }
 
-// deliver passes the part of a segment that is new. The segment begins at the next byte or before.
+// deliver passes the new bytes of a segment to the handler. The segment must begin at or before the next expected
+// sequence number.
 func (a *Assembler) deliver(c *Conn, from int, x chunk) {
 	h := &c.halves[from]
 	if x.number != a.count && x.at.Before(h.passed) { // it has waited for a segment that was sent again
@@ -119,7 +126,8 @@ func (a *Assembler) deliver(c *Conn, from int, x chunk) {
 	}
 }
 
-// hold keeps the part of a segment that is new, behind a hole.
+// hold buffers a copy of a segment that cannot be delivered yet, unless the preceding buffered segment already covers
+// it.
 func (a *Assembler) hold(h *half, x chunk) {
 	i := sort.Search(len(h.waiting), func(i int) bool { return int32(h.waiting[i].seq-x.seq) > 0 })
 	if i > 0 {
@@ -137,7 +145,7 @@ func (a *Assembler) hold(h *half, x chunk) {
 	a.held += len(x.b)
 }
 
-// drain delivers the held segments that are next, of both directions in the order of the capture.
+// drain delivers the buffered segments that no longer have to wait. It interleaves the two directions in capture order.
 func (a *Assembler) drain(c *Conn) {
 	for from, idle := 0, 0; idle < 2; {
 		h := &c.halves[from]
@@ -175,7 +183,8 @@ func (a *Assembler) checkHole(c *Conn, from int, at time.Time) {
 	}
 }
 
-// skipHole reports the missing bytes for which the first held segment waits, and delivers what follows.
+// skipHole stops waiting for the bytes before the first buffered segment. It reports them as a gap, and delivers the
+// segments that follow.
 func (a *Assembler) skipHole(c *Conn, from int) {
 	if !c.halves[from].hole() {
 		from = 1 - from

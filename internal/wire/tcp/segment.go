@@ -22,7 +22,7 @@ type Segment struct {
 	SYN, FIN, RST, ACK bool
 	Payload            []byte
 	Missing            int // bytes of the payload that were not captured, at its end
-	// Refused is set for a segment that an ICMP message quotes. Only the addresses and Seq are known of it.
+	// Refused is set if the segment was quoted in an ICMP error. Only From, To and Seq are then valid.
 	Refused Refusal
 }
 
@@ -39,8 +39,8 @@ type Decoder struct {
 // maxDepth limits the headers that can repeat in a frame, such as tags and tunnels.
 const maxDepth = 16
 
-// layer is the rest of a frame, from the header that is read next. The methods of Decoder that take one read that
-// header and all that follows. They return why they could not, or decoded.
+// layer is the unread rest of a frame, starting at the next header. Each Decoder method that takes a layer reads that
+// header and everything after it, and returns either the value decoded or the reason for skipping the frame.
 type layer struct {
 	b       []byte
 	missing int // bytes that were not captured, at the end
@@ -57,9 +57,10 @@ func (l layer) after(n int) layer {
 	return l
 }
 
-// first returns the first n bytes, of which the capture may lack some.
+// first returns l limited to its first n bytes. Bytes that were not captured are counted in the field missing.
 func (l layer) first(n int) layer {
-	l.b, l.missing = l.b[:min(n, len(l.b))], max(n-len(l.b), 0)
+	l.missing = max(n-len(l.b), 0)
+	l.b = l.b[:min(n, len(l.b))]
 	return l
 }
 
@@ -73,8 +74,8 @@ func (l layer) short() skip {
 
 func (l layer) u16(at int) uint16 { return binary.BigEndian.Uint16(l.b[at:]) }
 
-// Decode returns the segments in a frame. Only an aggregated frame of Wi-Fi has several. They are valid until the next
-// call, and their payloads share memory with the frame, unless they were fragmented.
+// Decode returns the TCP segments in a frame. Only an aggregated Wi-Fi frame has more than one. The segments are valid
+// until the next call. Their payloads share memory with the frame, unless they were reassembled from IP fragments.
 func (d *Decoder) Decode(r capture.Record) []Segment {
 	d.now = r.Time
 	d.found = d.found[:0]

@@ -156,7 +156,7 @@ func FuzzDecode(f *testing.F) {
 			}
 			for _, s := range found {
 				if s.Missing < 0 || len(s.Payload) > len(frame) {
-					t.Fatalf("%+v", s)
+					t.Fatalf("got %+v, want Missing >= 0 and a payload of at most %d bytes", s, len(frame))
 				}
 			}
 		}
@@ -190,7 +190,7 @@ func TestFragments(t *testing.T) {
 			for i, f := range order {
 				got := payloads(&d, record(capture.Raw, f))
 				if last := i == len(order)-1; (got != "") != last || (last && got != "0123456789abcdefghijklmnopqrstuvwxyz") {
-					t.Errorf("fragment %d: %q", i, got)
+					t.Errorf("fragment %d: got %q, want the whole payload after the last fragment and nothing before", i, got)
 				}
 			}
 			if len(d.fragments.parts)+len(d.fragments.order) > 0 {

@@ -41,7 +41,7 @@ const (
 	noTCP
 )
 
-// harmless reports whether nothing of a TCP connection is lost with the frame.
+// harmless reports whether the frame can be skipped without losing any data of a TCP connection.
 func (s skip) harmless() bool { return s == decoded || s.reason >= repeatedWiFi }
 
 const elsewhere = "capture on the machine of the broker, such as with `tcpdump -i any -w FILE`"
@@ -85,7 +85,7 @@ func (s skip) explain() (why, advice string) {
 	return "not TCP", ""
 }
 
-// maxKinds limits the unknown numbers that are counted separately.
+// maxKinds limits how many unknown types and protocols are counted separately.
 const maxKinds = 16
 
 func (d *Decoder) count(s skip) {

@@ -16,7 +16,8 @@ const (
 	portWireGuard  = 51820
 )
 
-// udp reads a datagram. Other programs can have the port of a tunnel, so the first bytes must fit too.
+// udp reads a UDP datagram and decodes the tunnel in it, if any. Other programs may use a tunnel's port, so the first
+// bytes of the payload must match as well.
 func (d *Decoder) udp(l layer) skip {
 	if len(l.b) < 8 {
 		return l.short()
@@ -24,7 +25,8 @@ func (d *Decoder) udp(l layer) skip {
 	from := l.u16(0)
 	to := l.u16(2)
 	if l = l.after(8); len(l.b) < 8 {
-		if l.missing > 0 && (to == portVXLAN || to == portLinuxVXLAN || to == portGeneve || to == portTZSP) {
+		tunnelPort := to == portVXLAN || to == portLinuxVXLAN || to == portGeneve || to == portTZSP
+		if l.missing > 0 && tunnelPort {
 			return l.short()
 		}
 		return skip{reason: noTCP}
@@ -47,7 +49,7 @@ var tzspLinks = map[uint16]capture.LinkType{
 	1: capture.Ethernet, 4: capture.PPP, 7: capture.Raw, 18: capture.WiFi, 119: capture.Prism, 126: capture.Radiotap, 127: capture.AVS,
 }
 
-// tzsp reads a frame that a router has captured, after the tags that describe it.
+// tzsp reads a TZSP datagram, in which a router forwards a captured frame. It skips the tags before the frame.
 func (d *Decoder) tzsp(l layer) skip {
 	const padding, end = 0, 1
 	link, known := tzspLinks[l.u16(2)]
@@ -67,7 +69,7 @@ func (d *Decoder) tzsp(l layer) skip {
 	return l.short()
 }
 
-// gre reads a header of GRE, and that of ERSPAN, with which switches mirror their ports.
+// gre reads a GRE header, and any ERSPAN header that follows. Switches use ERSPAN to mirror their ports.
 func (d *Decoder) gre(l layer) skip {
 	const (
 		checksum, key, sequence, acknowledgement = 0x8000, 0x2000, 0x1000, 0x0080 // each adds four bytes

@@ -23,20 +23,20 @@ const (
 	wifiOrder         = 0x80 // a frame with QoS has the field HT Control
 )
 
-// radio is what a Decoder remembers of Wi-Fi.
+// radio holds the Wi-Fi state that a Decoder keeps between frames.
 type radio struct {
 	checksums bool            // a checksum was right, so the driver does not make them up
 	heard     *[1 << 12]heard // recent packets, by their hash
 }
 
-// heard is a packet in a frame of Wi-Fi.
+// heard identifies a recently seen Wi-Fi packet, for detecting duplicates.
 type heard struct {
 	hash     uint64
 	sender   [6]byte
 	sequence uint16
 }
 
-// radiotap reads the header of a radio, of which only the flags matter.
+// radiotap reads a radiotap header and the Wi-Fi frame after it. It uses only the header's flags.
 func (d *Decoder) radiotap(l layer) skip {
 	if len(l.b) < 8 {
 		return l.short()
@@ -63,7 +63,7 @@ func (d *Decoder) radiotap(l layer) skip {
 	return d.wifi(flags, l.after(size))
 }
 
-// prism reads a header of Prism or AVS. Drivers write both under the link type of Prism.
+// prism reads a Prism or AVS header. Drivers use the Prism link type for both formats.
 func (d *Decoder) prism(l layer) skip {
 	if len(l.b) < 8 {
 		return l.short()
@@ -74,7 +74,7 @@ func (d *Decoder) prism(l layer) skip {
 	return d.wifi(0, l.after(144))
 }
 
-// wifi reads a frame of IEEE 802.11. radioFlags are those of radiotap.
+// wifi reads an IEEE 802.11 frame. radioFlags holds the flags from the radiotap header, or 0 if there is none.
 func (d *Decoder) wifi(radioFlags byte, l layer) skip {
 	const dataMask, data = 0x4F, 0x08 // version 0, the type data, and a subtype with a body
 	switch {
@@ -90,7 +90,8 @@ func (d *Decoder) wifi(radioFlags byte, l layer) skip {
 	if len(l.b) < size {
 		return l.short()
 	}
-	header, body := l.b[:size], l.after(size)
+	header := l.b[:size]
+	body := l.after(size)
 	if radioFlags&radioPadding != 0 {
 		body = l.after((size + 3) &^ 3)
 	}
@@ -143,7 +144,8 @@ func wifiHeader(b []byte) (size int, aggregated bool) {
 	return size + 2, aggregated
 }
 
-// decrypted returns the body of a protected frame that the radio has decrypted. It may keep the header of the cipher.
+// decrypted returns the plaintext body of a protected frame that the Wi-Fi adapter has already decrypted. It skips the
+// cipher header if the adapter has left it in. ok is false if the body is still encrypted.
 func decrypted(body layer, aggregated bool) (_ layer, ok bool) {
 	for _, cipherHeader := range []int{0, 4, 8} {
 		rest := body.after(cipherHeader)
@@ -198,8 +200,8 @@ func (r *radio) damaged(header, body []byte, checksum uint32) bool {
 	return r.checksums && !right
 }
 
-// repeated reports whether a packet was heard before, because its sender retried the frame or an access point relayed
-// it. TCP has not sent it again.
+// repeated reports whether a packet is a Wi-Fi duplicate: its sender retried the frame, or an access point relayed it.
+// Such a duplicate must not count as a TCP retransmission.
 func (r *radio) repeated(header, packet []byte) bool {
 	if r.heard == nil {
 		r.heard = new([1 << 12]heard)
