@@ -34,10 +34,10 @@ type monitoring struct {
 	Server, Service  string        // URLs
 	Interval, Rarely time.Duration // between runs of a probe
 	Patience         time.Duration // how long a device may be silent
-	Group            time.Duration // how long a message waits for others
+	Group            time.Duration // how long alerts are collected into one notification
 }
 
-// startBroker starts a broker on the ports of s, or beside another one on those that are free. It sets m.Server.
+// startBroker starts a broker on the ports in s, or on the next free ports if they are in use. It sets m.Server.
 func startBroker(ctx context.Context, s settings, m monitoring) (b *brokerProcess, err error) {
 	b = &brokerProcess{program: s.program, folder: s.folder}
 	if b.mqtt, err = freeAddress(s.mqttPort); err != nil {
@@ -78,7 +78,8 @@ func (b *brokerProcess) start(ctx context.Context) error {
 	b.cmd = exec.Command(b.program, "serve", "--data", b.path("broker"), "--monitor-config", b.path("monitor.yaml"),
 		"--listen", "tcp://"+b.mqtt, "--http-listen", b.http,
 		"--history-topics", "#", "--history-except", "myelin-probe/#", "--history-max-size", "256MiB")
-	b.cmd.Stdout, b.cmd.Stderr = log, log
+	b.cmd.Stdout = log
+	b.cmd.Stderr = log
 	if err := b.cmd.Start(); err != nil {
 		return fmt.Errorf("start the broker: %w; build it with: go build -o bin/myelin ./cmd/myelin", err)
 	}

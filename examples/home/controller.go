@@ -67,7 +67,7 @@ func (x *controller) onHeater(m *client.Received) {
 	}
 }
 
-// refuse answers requests to rooms that have no heater. Heaters answer the others.
+// refuse answers requests to rooms that have no heater. In any other room, the heater answers.
 func (x *controller) refuse(m *client.Received) *client.Message {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -160,7 +160,7 @@ func (x *controller) complete(n int) error {
 	return nil
 }
 
-// publish sends a command or a message to keep. It takes effect once, however often the connection breaks.
+// publish sends a command or a retained message. It takes effect once, however often the connection breaks.
 func (x *controller) publish(topic, payload string, retain bool) {
 	m := &client.Message{Topic: topic, Payload: []byte(payload), QoS: 2, Retain: retain}
 	if err := x.c.PublishAsync(context.Background(), m, nil); err != nil {

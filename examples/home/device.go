@@ -20,21 +20,21 @@ type device struct {
 	command    func(string) error // nil: it takes no commands
 	answer     func() string      // nil: it answers no requests
 
-	complete bool // each state is delivered once, also those from a time without a connection
+	complete bool // every state is delivered exactly once, even if the device was offline at the time
 	sleeps   bool // it connects only from time to time, to save its battery
 
 	private bool // its state is encrypted, so Home Assistant cannot read it
 	home    *home
 	line    line
 	changed chan struct{} // its state has changed
-	greet   chan struct{} // others must learn about it: it has connected, or Home Assistant has started
+	greet   chan struct{} // the device must announce itself, because it has connected or Home Assistant has started
 
 	mu   sync.Mutex
 	pull context.CancelCauseFunc
 	done chan struct{}
 }
 
-// errPulled ends a device without a goodbye.
+// errPulled stops a device without sending a DISCONNECT.
 var errPulled = errors.New("the plug was pulled")
 
 func (d *device) name() string   { return d.room + "-" + d.kind }
@@ -91,7 +91,7 @@ func (d *device) run(ctx context.Context) error {
 	}
 	err = d.work(awake, c)
 	if awake.Err() == nil || errors.Is(context.Cause(ctx), errPulled) {
-		return err // without a goodbye
+		return err // without a DISCONNECT
 	}
 	last := "offline"
 	if ctx.Err() == nil {
@@ -108,8 +108,8 @@ func (d *device) run(ctx context.Context) error {
 	return err
 }
 
-// options are those of a connection. The broker keeps the session for an hour, so that commands wait for the device. If
-// the device disappears, the broker publishes its will.
+// options returns the client options of the device. The broker keeps the session for an hour, so that commands wait for
+// the device. If the device disappears, the broker publishes its will.
 func (d *device) options() (client.Options, error) {
 	will := d.status("offline")
 	o := client.Options{
@@ -162,7 +162,8 @@ func (d *device) work(ctx context.Context, c *client.Client) error {
 			if err != nil {
 				return err
 			}
-			connected, greet = nil, d.greet
+			connected = nil
+			greet = d.greet
 		case <-greet:
 			d.publish(ctx, c, d.status("online"))
 			if !d.private {
@@ -171,7 +172,7 @@ func (d *device) work(ctx context.Context, c *client.Client) error {
 		case <-d.changed:
 		case <-tick.C:
 		}
-		if d.complete || greet != nil && c.State() == client.Connected {
+		if d.complete || (greet != nil && c.State() == client.Connected) {
 			payload, err := json.Marshal(d.state())
 			if err != nil {
 				return err

@@ -26,7 +26,7 @@ type story struct {
 	phone   phone
 }
 
-// faults tells the story in a temporary folder. It returns an error if the home did not behave as it should.
+// faults runs the story in a temporary folder. It returns an error if the home did not behave as it should.
 func faults(ctx context.Context, program string, out io.Writer) error {
 	folder, err := os.MkdirTemp("", "home")
 	if err != nil {
@@ -213,7 +213,8 @@ func (s *story) isPrivate(ctx context.Context, topic string) error {
 	}
 }
 
-// introduced says that Home Assistant has started, and checks that the devices that are awake describe themselves.
+// introduced publishes Home Assistant's start message, and checks that each device that is awake sends its discovery
+// message.
 func (s *story) introduced(ctx context.Context) error {
 	c, err := client.Dial(ctx, s.home.server, client.Options{})
 	if err != nil {
@@ -257,7 +258,7 @@ func (s *story) displayed(ctx context.Context, texts ...string) error {
 	return nil
 }
 
-// notified checks that someone's last messages about these probes have a state.
+// notified checks that a recipient's latest notices about the given probes have the given state.
 func (s *story) notified(who, state string, probes ...string) error {
 	got := s.notices.about(who, state)
 	for _, p := range probes {
@@ -279,7 +280,7 @@ func (s *story) chapter(format string, args ...any) {
 	fmt.Fprintf(s.out, "\n"+format+"\n", args...)
 }
 
-// check waits until a condition is true, up to half a minute, and tells the result.
+// check waits up to half a minute for a condition to become true, and prints the result.
 func (s *story) check(ctx context.Context, what string, condition func() error) {
 	begin := time.Now()
 	err := condition()

@@ -36,9 +36,12 @@ func (h *home) open(ctx context.Context) error {
 	if h.controller, err = startController(ctx, h); err != nil {
 		return err
 	}
-	h.house, h.devices = newHouse(), map[string]*device{}
+	h.house = newHouse()
+	h.devices = map[string]*device{}
 	for _, d := range h.house.devices() {
-		d.home, d.changed, d.greet = h, make(chan struct{}, 1), make(chan struct{}, 1)
+		d.home = h
+		d.changed = make(chan struct{}, 1)
+		d.greet = make(chan struct{}, 1)
 		h.devices[d.name()] = d
 		d.plugIn(ctx)
 	}

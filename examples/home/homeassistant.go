@@ -7,7 +7,8 @@ import (
 	"github.com/myelin-mqtt/myelin/client"
 )
 
-// entity is something that Home Assistant shows of a device. The keys are those of its documentation of MQTT discovery.
+// entity describes one sensor or control of a device to Home Assistant. The keys come from Home Assistant's
+// documentation of MQTT discovery.
 type entity map[string]any
 
 // discovery describes the device to Home Assistant, which then shows it without any configuration.
@@ -41,7 +42,7 @@ func (d *device) entities() map[string]entity {
 	case "heater":
 		return map[string]entity{"climate": {
 			"platform":                     "climate",
-			"name":                         nil, // that of the device
+			"name":                         nil, // use the device's name
 			"modes":                        []string{"heat", "off"},
 			"mode_state_topic":             d.topic(),
 			"mode_state_template":          "{{ value_json.mode }}",

@@ -89,14 +89,14 @@ func TestDiscovery(t *testing.T) {
 	for _, d := range newHouse().devices() {
 		m := d.discovery()
 		if !regexp.MustCompile(`^homeassistant/device/[a-zA-Z0-9_-]+/config$`).MatchString(m.Topic) || !m.Retain {
-			t.Errorf("%s, retained: %v", m.Topic, m.Retain)
+			t.Errorf("got topic %s and retain %v, want a retained message on homeassistant/device/ID/config", m.Topic, m.Retain)
 		}
 		state, err := json.Marshal(d.state())
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, fault := range checkDiscovery(m.Payload, state) {
-			t.Errorf("%s: %s", d.name(), fault)
+			t.Errorf("%s: got the fault %q, want a valid discovery message", d.name(), fault)
 		}
 	}
 }

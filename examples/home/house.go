@@ -91,7 +91,8 @@ func (h *house) heater(name string) *device {
 			s := heaterState{Temperature: tenth(r.temperature), Target: r.target, Mode: "heat", Action: "idle"}
 			switch {
 			case r.off:
-				s.Mode, s.Action = "off", "off"
+				s.Mode = "off"
+				s.Action = "off"
 			case r.heats():
 				s.Action = "heating"
 			}

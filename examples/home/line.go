@@ -55,7 +55,8 @@ func (l *line) dial(ctx context.Context, network, address string) (net.Conn, err
 	return device, nil
 }
 
-// carry copies bytes until a connection ends or the line loses some. The other side hears of that once the line works.
+// carry copies bytes until a connection ends or the cut line loses data. The other side sees the connection end only
+// after the line is repaired.
 func (l *line) carry(to, from net.Conn) {
 	defer to.Close()
 	defer from.Close()

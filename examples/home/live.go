@@ -24,7 +24,7 @@ func live(ctx context.Context, s settings, out io.Writer) error {
 	if err := h.createKeys(); err != nil {
 		return err
 	}
-	var b *brokerProcess // nil: another one
+	var b *brokerProcess // nil if the home uses an external broker
 	if s.server == "" {
 		b, err = startBroker(ctx, s, monitoring{
 			Service:  service.url,

@@ -11,7 +11,7 @@ import (
 	"github.com/myelin-mqtt/myelin/client"
 )
 
-// notice is a message of the monitor to someone.
+// notice is a notification from the monitor.
 type notice struct {
 	To      string `json:"-"`
 	State   string `json:"state"` // such as firing or resolved
@@ -79,7 +79,7 @@ func (x *notices) add(to string, n notice) {
 	x.last = append(x.last, n)
 }
 
-// about returns the probes whose last message to someone has a state, sorted.
+// about returns the sorted names of the probes whose latest notice to a recipient has the given state.
 func (x *notices) about(to, state string) (probes []string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

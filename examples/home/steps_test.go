@@ -24,12 +24,12 @@ import (
 	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write the programs into docs/start/home.md anew")
+var rewrite = flag.Bool("rewrite", false, "write the programs into docs/tasks/home.md anew")
 
 // patience is how long a test waits for something that must happen.
 const patience = 30 * time.Second
 
-// tutorial runs the programs of docs/start/home.md with a broker.
+// tutorial runs the programs of docs/tasks/home.md with a broker.
 type tutorial struct {
 	t       *testing.T
 	folder  string // current directory of the programs, which are in its folder bin
@@ -310,9 +310,9 @@ func (p *process) awaitLine(pattern string) string {
 	}
 }
 
-// TestTutorial: docs/start/home.md shows the programs as they are, and they are short.
+// TestTutorial: docs/tasks/home.md shows the programs as they are, and they are short.
 func TestTutorial(t *testing.T) {
-	const document = "../../docs/start/home.md"
+	const document = "../../docs/tasks/home.md"
 	old, err := os.ReadFile(document)
 	if err != nil {
 		t.Fatal(err)

@@ -14,11 +14,13 @@ import (
 var server = "mqtt://localhost:1883"
 
 func main() {
-	ctx, room := context.Background(), "kitchen"
+	ctx := context.Background()
+	room := "kitchen"
 	if len(os.Args) > 1 {
 		room = os.Args[1]
 	}
-	target, commands := "20", "home/"+room+"/heater/set"
+	target := "20"
+	commands := "home/" + room + "/heater/set"
 	command := func(m *client.Received) {
 		target = string(m.Payload)
 		fmt.Println("set to", target, "°C")
