@@ -44,6 +44,6 @@ func TestNearestTopicHasTheLongestCommonBeginning(t *testing.T) {
 	t.Parallel()
 	x := &inquiry{Question: Question{Topic: "plug/online"}}
 	if m, _, _ := x.nearest([]broker.Activity{{Topic: "plug/inf"}, {Topic: "plug/onl"}, {Topic: "plug/ann"}}); m.Topic != "plug/onl" {
-		t.Errorf("got %q", m.Topic)
+		t.Errorf("the nearest topic is %q, want plug/onl", m.Topic)
 	}
 }

@@ -104,7 +104,7 @@ func (x *inquiry) cannotConnect() {
 	}
 }
 
-// endedByBroker describes the client's connections that the broker has ended. h must contain at least one such connection.
+// endedByBroker describes the client's connections that the broker has ended. h must contain at least one.
 func endedByBroker(h *clientPast, reason, who string) DeliveryReason {
 	all := h.ends(time.Time{}, isEndedByBroker)
 	end := all[len(all)-1]

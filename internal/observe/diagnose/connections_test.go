@@ -35,6 +35,6 @@ func TestTheQueueOfAnAbsentClientIncludesWhatItWasSent(t *testing.T) {
 	x.session.Inflight = 6
 	x.absent()
 	if got := x.Reasons[0].Text; !strings.Contains(got, "has 7 messages") || !strings.Contains(got, "deliver 6") {
-		t.Errorf("got %q", got)
+		t.Errorf("got %q, want a text about 7 queued messages, 6 of them in flight", got)
 	}
 }

@@ -40,7 +40,7 @@ func TestDistance(t *testing.T) {
 		{"garden/a", "home/a", 0, `it has "garden"`},
 	} {
 		if topic.Match(x.filter, x.name) {
-			t.Fatalf("%s matches %s", x.filter, x.name)
+			t.Fatalf("%s matches %s, want a filter that does not match", x.filter, x.name)
 		}
 		near, wrong := distance(x.filter, x.name)
 		if class := min(near/related*related, misspelt); class != x.class || !strings.Contains(wrong, x.wrong) {

@@ -118,8 +118,8 @@ func (x *inquiry) conclude() {
 	x.Add(remark, DeliveryReason{Reason: "subscribed", Text: text})
 }
 
-// markResolved annotates the problems that were followed by a successful delivery at the given time. It downgrades problems
-// older than justNow to remarks.
+// markResolved annotates the problems that were followed by a successful delivery at the given time. It downgrades
+// problems older than justNow to remarks.
 func (x *inquiry) markResolved(delivered time.Time) {
 	for i := range x.Reasons {
 		if r := &x.Reasons[i]; r.verdict == Some && !r.lasts && r.Last.Before(delivered) {

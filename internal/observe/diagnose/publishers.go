@@ -17,8 +17,8 @@ import (
 // isPublisher reports whether a client may be the publisher of the question.
 func (x *inquiry) isPublisher(id string) bool { return x.Publisher == "" || same(id, x.Publisher) }
 
-// verdictOnTrouble returns the verdict for a problem that a publisher had at the given time: Some if a message has arrived
-// since, and No otherwise.
+// verdictOnTrouble returns the verdict for a problem that a publisher had at the given time: Some if a message has
+// arrived since, and No otherwise.
 func (x *inquiry) verdictOnTrouble(at time.Time) Verdict {
 	if x.lastMessage().At.After(at) {
 		return Some
@@ -325,7 +325,8 @@ func (x *inquiry) nothingPublished() DeliveryReason {
 // troubleOfOthers names the last client whose connection has failed recently, which may be the publisher.
 func (x *inquiry) troubleOfOthers() string {
 	for _, f := range x.Failures {
-		failed := (f.Refused && !f.Cause.Kind.Harmless()) || isEndedByBroker(&broker.Activity{Code: f.Code}) || f.Cause.Kind == cause.CutPublish
+		refused := f.Refused && !f.Cause.Kind.Harmless()
+		failed := refused || isEndedByBroker(&broker.Activity{Code: f.Code}) || f.Cause.Kind == cause.CutPublish
 		if failed && f.ClientID != x.Client && x.now.Sub(f.At) < justNow {
 			return fmt.Sprintf("; among the other clients, at %s, the connection of %s from %s failed: %s",
 				clock(f.At), cmp.Or(beginning(f.ClientID), "a client"), host(f.Address), cmp.Or(f.Detail, f.Text))

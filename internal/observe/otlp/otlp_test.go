@@ -21,7 +21,7 @@ func TestParseParent(t *testing.T) {
 		"01-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01-later": {"4bf92f3577b34da6a3ce929d0e0e4736", "00f067aa0ba902b7", true},
 	} {
 		if got, ok := ParseParent(text); !ok || got != want {
-			t.Errorf("%s: %v %v", text, got, ok)
+			t.Errorf("ParseParent(%q) = %v, %v; want %v, true", text, got, ok, want)
 		}
 	}
 	for _, text := range []string{
@@ -86,7 +86,7 @@ func TestExporter(t *testing.T) {
 		}
 	}
 	if a := first(sent, "attributes"); a["key"] != "n" || a["value"].(map[string]any)["intValue"] != "3" {
-		t.Errorf("attributes: %v", a)
+		t.Errorf("got the attribute %v, want n with the intValue 3", a)
 	}
 	if lost != 0 {
 		t.Errorf("%d spans are lost", lost)
@@ -118,7 +118,7 @@ func TestFullQueue(t *testing.T) {
 	e := New(s.URL, "")
 	for i := range maxQueued + 3 {
 		if e.Add(Span{}) != (i < maxQueued) {
-			t.Fatalf("span %d", i)
+			t.Fatalf("Add of span %d returned %t, want %t", i, i >= maxQueued, i < maxQueued)
 		}
 	}
 	ctx, cancel := context.WithCancel(t.Context())

@@ -107,7 +107,7 @@ func TestPublishID(t *testing.T) {
 	}
 	b := packet.AppendPublish(nil, p, packet.V311, packet.PublishOpts{QoS: 1, ID: 0x1234, NoPayload: true})
 	if id := publishID(b, headerSize(b)); id != 0x1234 {
-		t.Errorf("got %x", id)
+		t.Errorf("got the packet identifier %#x, want 0x1234", id)
 	}
 	for n := range b {
 		if id := publishID(b[:n:n], headerSize(b[:n])); n < len(b) && id != 0 && n > 0 {

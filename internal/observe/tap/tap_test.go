@@ -48,7 +48,7 @@ func TestOtherProtocols(t *testing.T) {
 	for _, method := range []string{"GET", "POST"} {
 		e := broker.TapEvent{Head: []byte(method + " / HTTP/1.1\r\nAuthorization: Bearer secret\r\n\r\n")}
 		if got := (&Choice{Payloads: true}).copy(&e); bytes.Contains(got, []byte("secret")) || len(got) == 0 {
-			t.Errorf("%q", got)
+			t.Errorf("got %q, want the start of the request without its token", got)
 		}
 	}
 }
@@ -67,12 +67,12 @@ func TestMalformedConnect(t *testing.T) {
 	x.Run(ctx, &wire.Options{Packet: func(p *wire.Packet) {
 		got = p.Fault
 		if bytes.Contains(p.Bytes, []byte("secret")) {
-			t.Errorf("%q", p.Bytes)
+			t.Errorf("got %q, want the password hidden", p.Bytes)
 		}
 		cancel()
 	}}, func(uint64) bool { return true })
 	if got == nil || got.Text != "User Name: not valid UTF-8" {
-		t.Errorf("got %v", got)
+		t.Errorf("got the fault %v, want invalid UTF-8 in the User Name", got)
 	}
 }
 
@@ -99,7 +99,7 @@ func TestUnansweredConnect(t *testing.T) {
 		}
 	}}, func(uint64) bool { return true })
 	if len(got) != 2 || got[0] != packet.CONNECT || got[1] != packet.PUBLISH {
-		t.Errorf("got %v", got)
+		t.Errorf("got the packets %v, want CONNECT and PUBLISH", got)
 	}
 }
 
@@ -113,7 +113,7 @@ func TestConnectStaysHidden(t *testing.T) {
 		for _, payloads := range []bool{false, true} {
 			got := (&Choice{Payloads: payloads}).copy(&broker.TapEvent{Head: connect.Append(nil, 0)})
 			if bytes.Contains(got, []byte("secret")) || bytes.Contains(got, []byte("farewell")) != payloads {
-				t.Errorf("%v, payloads %t: %q", v, payloads, got)
+				t.Errorf("%v, payloads %t: got %q, want no password, and the will only with payloads", v, payloads, got)
 			}
 		}
 	}

@@ -133,11 +133,11 @@ func TestWill(t *testing.T) {
 	m := &Message{Topic: "home/door", Publisher: "sensor", Will: true, QoS: 1}
 	s := Step{Message: m, Client: "sensor"}
 	if text := s.text(); text != "home/door, the will of sensor, QoS 1, 0 bytes" {
-		t.Error(text)
+		t.Errorf("got %q, want it described as the will of sensor", text)
 	}
 	m.Will = false
 	m.Again = true
 	if text := s.text(); text != "home/door by sensor, QoS 1, 0 bytes, sent again" {
-		t.Error(text)
+		t.Errorf("got %q, want it described as sent again by sensor", text)
 	}
 }

@@ -71,7 +71,7 @@ func TestFollow(t *testing.T) {
 	now := start
 	c.Add(now, published("p", "a/x", `{"t":1}`))
 	if all, ok := c.Follow(now, "a/+", "t"); !ok || len(all) != 0 {
-		t.Fatalf("%+v", all)
+		t.Fatalf("the first Follow returned %+v, %t; want no lines and true", all, ok)
 	}
 	const n = 20_000
 	for i := range n {
@@ -86,14 +86,14 @@ func TestFollow(t *testing.T) {
 	c.Add(now, published("p", "a/y", `{"t":5}`))
 	all, _ := c.Follow(now, "a/+", "t")
 	if len(all) != 2 || all[1].Topic != "a/y" || len(all[0].Points) > maxPoints || len(all[0].Points) < maxPoints/4 {
-		t.Fatalf("%d lines", len(all))
+		t.Fatalf("got %d lines, want 2: one with %d to %d points, and then a/y", len(all), maxPoints/4, maxPoints)
 	}
 	high := 0.0
 	last := time.Time{}
 	for _, p := range all[0].Points {
 		high = max(high, p.High)
 		if !p.At.After(last) {
-			t.Errorf("%v after %v", p.At, last)
+			t.Errorf("got a point at %v after one at %v, want increasing times", p.At, last)
 		}
 		last = p.At
 	}
@@ -109,7 +109,7 @@ func TestFollow(t *testing.T) {
 	}
 	for i := range maxFilters + 1 {
 		if _, ok := c.Follow(now, fmt.Sprint(i), ""); ok != (i < maxFilters) {
-			t.Errorf("filter %d: %t", i, ok)
+			t.Errorf("Follow of filter %d returned %t, want %t", i, ok, i < maxFilters)
 		}
 	}
 }

@@ -68,7 +68,7 @@ func TestHome(t *testing.T) {
 		t.Errorf("topics: %s\nwant %s", got, want)
 	}
 	if got := names(&p, Publishers); !strings.HasPrefix(got, "meter(1) home-assistant(1) solar(1)") || len(p.Rows[Publishers]) != 11 {
-		t.Errorf("publishers: %s", got)
+		t.Errorf("got the publishers %s, want 11 that begin with meter, home-assistant and solar", got)
 	}
 	row := "sensors/+/state"
 	p = c.Picture(now, Topics, &row, nil)
@@ -81,7 +81,7 @@ func TestHome(t *testing.T) {
 		t.Errorf("opened inside: %s", names(&p, Topics))
 	}
 	if len(p.Rows[Publishers]) != 6 || len(p.Rows[Subscribers]) != 1 {
-		t.Errorf("opened: %+v", p)
+		t.Errorf("the opened row has %+v, want 6 publishers and 1 subscriber", p)
 	}
 }
 
@@ -104,16 +104,16 @@ func TestFleet(t *testing.T) {
 	fleet := p.Rows[Publishers][0]
 	if fleet.Name != "cp-*" || !fleet.About || fleet.Members < n*84/100 || fleet.Members > n*116/100 ||
 		fleet.Out.Messages != float64(n)/30 {
-		t.Errorf("%+v", fleet)
+		t.Errorf("got the row %+v, want cp-* with about %d members and the rate %v", fleet, n, float64(n)/30)
 	}
 	if got := p.Rows[Subscribers][0]; got.Name != "billing" || got.In.Lost != 0.1 {
 		t.Errorf("the first subscriber is %+v", got)
 	}
 	if last := p.Rows[Publishers][MaxRows-1]; last.Name != "" || last.Members != 40-MaxRows+2 {
-		t.Errorf("others: %+v", last)
+		t.Errorf("the last row is %+v, want no name and %d members", last, 40-MaxRows+2)
 	}
 	if got := p.Rows[Topics][0].Name; got != "chargers/+/+/state" {
-		t.Errorf("topics: %s", names(&p, Topics))
+		t.Errorf("got the topics %s, want chargers/+/+/state first", names(&p, Topics))
 	}
 	if p.Subscriber("billing") != 0 || p.Subscriber("nobody") != -1 {
 		t.Error("the row of a subscriber is wrong")
@@ -121,7 +121,7 @@ func TestFleet(t *testing.T) {
 	p = c.Picture(now, Publishers, &fleet.Name, nil)
 	if rows := p.Rows[Publishers]; len(rows) != MaxRows || !strings.HasPrefix(rows[0].Name, "cp-") ||
 		rows[0].Members != 1 || rows[MaxRows-1].Name != "" {
-		t.Errorf("opened: %s", names(&p, Publishers))
+		t.Errorf("the opened row has %s, want %d rows: single chargers, and then the remainder", names(&p, Publishers), MaxRows)
 	}
 	received := 0.0
 	for _, r := range p.Rows[Subscribers] {

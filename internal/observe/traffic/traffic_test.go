@@ -28,11 +28,11 @@ func TestTopics(t *testing.T) {
 	c.Add(now, published("q", "/", "x"))
 	top, others := c.Topics(now, "")
 	if len(top) != 2 || others != (Rates{}) {
-		t.Fatalf("%+v, others %+v", top, others)
+		t.Fatalf("got the levels %+v and the remainder %+v, want 2 levels and no remainder", top, others)
 	}
 	home := c.topic(now, c.find("home"))
 	if home.Messages != 31 || home.Last.Client != "q" || len(home.Last.Payload) != MaxValue || home.Last.Size != 2*MaxValue {
-		t.Errorf("home: %+v", home)
+		t.Errorf("home is %+v, want 31 messages, the last from q and cut to %d bytes", home, MaxValue)
 	}
 	if want := 31.0 / 30; math.Abs(home.Rates.Messages-want) > 1e-9 {
 		t.Errorf("rate %v, want %v", home.Rates.Messages, want)
@@ -73,7 +73,7 @@ func TestWatchedLevelsHavePrecedence(t *testing.T) {
 	}
 	_, others := c.Topics(now, "fleet/")
 	if others.Messages < maxNodes {
-		t.Errorf("others: %+v", others)
+		t.Errorf("the topics without room have %+v, want a rate of at least %d", others, maxNodes)
 	}
 	c.Topics(now, "fleet/19000/")
 	c.Add(now, published("p", "fleet/19000/state", "on"))

@@ -36,7 +36,7 @@ func TestRestart(t *testing.T) {
 		}
 		run(t, k, from, 12*time.Minute)
 		if n := k.Now(); n[Received] != 10 || n[Clients] != 7 || math.Abs(n[Storage]-1000.0/1024) > 0.01 || !math.IsNaN(n[Delivery]) {
-			t.Errorf("now: %v", n)
+			t.Errorf("Now() = %v, want 10 received, 7 clients, about 0.98 ms of storage and no delivery time", n)
 		}
 		if err := k.Close(); err != nil {
 			t.Fatal(err)
@@ -53,13 +53,13 @@ func TestRestart(t *testing.T) {
 	}
 	for i, want := range []bool{true, true, false, true, true, false} {
 		if measured := rows[i][Received] == 10 && rows[i][Clients] == 7; measured != want {
-			t.Errorf("step %d: %v", i, rows[i])
+			t.Errorf("step %d is %v: measured is %t, want %t", i, rows[i], measured, want)
 		}
 	}
 	// A counter belongs to the step in which it changed: minutes 1 to 9, then 10 and 11. Of minute 12 there is only the
 	// first moment, which is not stored.
 	if rows[0][Dropped] != 9 || rows[1][Dropped] != 2 || !math.IsNaN(rows[2][Dropped]) {
-		t.Errorf("dropped: %v, %v, %v", rows[0][Dropped], rows[1][Dropped], rows[2][Dropped])
+		t.Errorf("got %v, %v, %v dropped messages, want 9, 2, NaN", rows[0][Dropped], rows[1][Dropped], rows[2][Dropped])
 	}
 }
 

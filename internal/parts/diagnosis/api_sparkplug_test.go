@@ -25,7 +25,7 @@ func TestSparkplugMessages(t *testing.T) {
 	w.publish(c, data, "\x12\x04\x10\x01\x50\x07", false)
 	apitest.Eventually(t, func() bool { return len(list()) == 2 })
 	if all := list(); all[1].Sparkplug != `{"a":-1}` || all[0].Sparkplug != `{"b":7}` || all[1].Base64 == "" {
-		t.Errorf("got %+v", all)
+		t.Errorf("got %+v, want the metrics b=7 and then a=-1, with the payload in base64", all)
 	}
 	lines := must[api.Page[TopicField]](w, "topic-history", map[string]any{"filter": data}).Items
 	if len(lines) != 1 || lines[0].Field != "b" || lines[0].Value != 7 {

@@ -75,16 +75,16 @@ func TestTopics(t *testing.T) {
 	}
 	in := must[TopicList](w, "topics", map[string]any{"below": "a/x", "payload": 3}).Items
 	if x := in[0]; !x.Retained || *x.Payload != "21" || x.Client != "sensor" || x.QoS != 1 || x.Rate <= 0 {
-		t.Errorf("%+v", x)
+		t.Errorf("got %+v, want the retained payload 21 from sensor, with QoS 1 and a rate", x)
 	}
 	if x := in[1]; !x.Retained || *x.Payload != "ret" || x.Client != "" || x.Size != 14 || x.Rate != 0 {
-		t.Errorf("%+v", x)
+		t.Errorf("got %+v, want a retained payload of 14 bytes cut to ret, without client or rate", x)
 	}
 	if x := in[2]; x.Retained || x.Payload != nil || x.Base64 != "/wA=" {
-		t.Errorf("%+v", x)
+		t.Errorf("got %+v, want only the base64 payload /wA=, not retained", x)
 	}
 	if x := must[TopicList](w, "topics", map[string]any{"below": "live", "payload": 5}).Items[0]; *x.Payload != "éé" || x.Size != 200 {
-		t.Errorf("%+v", x)
+		t.Errorf("got %+v, want a payload of 200 bytes cut to éé", x)
 	}
 }
 
@@ -95,7 +95,7 @@ func TestTopicHistory(t *testing.T) {
 	c := w.Connect("sensor")
 	w.publish(c, "s/1", `{"t":1}`, false)
 	if all := must[api.Page[TopicField]](w, "topic-history", map[string]any{"filter": "s/+", "field": "t"}).Items; len(all) != 0 {
-		t.Errorf("%+v", all)
+		t.Errorf("the first request got %+v, want no history", all)
 	}
 	large := fmt.Sprintf(`{"text":%q,"t":3}`, strings.Repeat("x", 5000))
 	for _, payload := range []string{`{"t":2,"u":{"v":7}}`, large} {
@@ -109,12 +109,12 @@ func TestTopicHistory(t *testing.T) {
 	})
 	if x := all[0]; x.Field != "t" || x.Points[0].Value != 2 || x.Value != 3 || x.Points[1].High != 3 ||
 		all[1].Field != "u.v" || all[2].Topic != "s/2" {
-		t.Errorf("%+v", all)
+		t.Errorf("got %+v, want the field t with the values 2 and 3, then u.v, then the topic s/2", all)
 	}
 	later := time.Now().Add(time.Hour).UTC().Format(time.RFC3339)
 	if x := must[api.Page[TopicField]](w, "topic-history", map[string]any{"filter": "s/1", "field": "t", "from": later}).
 		Items; len(x) != 1 || len(x[0].Points) != 0 {
-		t.Errorf("from %s: %+v", later, x)
+		t.Errorf("from %s: got %+v, want one field without points", later, x)
 	}
 }
 
@@ -134,10 +134,10 @@ func TestFlows(t *testing.T) {
 	})
 	if f.Publishers[0].Name != "writer" || f.Publishers[0].RateOut <= 0 || f.Subscribers[0].Name != "reader" ||
 		f.Topics[0].Name != "a/1" || len(f.Published) != 2 || len(f.Delivered) != 1 || f.Delivered[0].Rate <= 0 {
-		t.Errorf("%+v", f)
+		t.Errorf("got %+v, want two flows from writer, and one flow from a/1 to reader", f)
 	}
 	if f = must[Flows](w, "flows", map[string]any{"open": "topics", "row": "b"}); len(f.Topics) != 1 || len(f.Subscribers) != 0 {
-		t.Errorf("b: %+v", f)
+		t.Errorf("the opened row b has %+v, want one topic and no subscribers", f)
 	}
 }
 

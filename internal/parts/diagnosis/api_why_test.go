@@ -103,14 +103,14 @@ func TestWhy(t *testing.T) {
 	await("one", "home/a", "delivered")
 	ask("one", "home/a", "yes", "delivered", "subscribed")
 	if d := ask("one", "home/b", "no", "similar topic"); !strings.Contains(d.Reasons[0].Text, "upper and lower case differ") {
-		t.Errorf("%+v", d)
+		t.Errorf("got %+v, want the first reason to mention upper and lower case", d)
 	}
 	if d := ask("one", "secret", "no", "not permitted"); !strings.HasSuffix(d.Reasons[0].Text, ": r:1") {
 		t.Errorf("the rule is missing: %+v", d)
 	}
 	w.Connect("only", "home/#")
 	if d := ask("only", "garden/a", "no", "no subscription"); !strings.Contains(d.Reasons[0].Text, "home/#") {
-		t.Errorf("%+v", d)
+		t.Errorf("got %+v, want the first reason to mention home/#", d)
 	}
 
 	// A client that is away, with a queue of ten messages.
@@ -121,14 +121,14 @@ func TestWhy(t *testing.T) {
 	}
 	await("away", "full", "queue full")
 	if d := ask("away", "full", "no", "absent", "queue full"); d.Reasons[1].Count == 0 || d.Reasons[1].Last.IsZero() {
-		t.Errorf("%+v", d)
+		t.Errorf("got %+v, want a count and a time for the full queue", d)
 	}
 	away("late", 1, "old")
 	publish(pub, packet.Message{Topic: "old", QoS: 1, HasExpiry: true, Expiry: 1})
 	expires := time.Now().Add(2 * time.Second) // the broker counts whole seconds
 	away("away0", 0, "zero")
 	if d := ask("away0", "zero", "no", "absent"); d.Reasons[0].Hint == "" {
-		t.Errorf("%+v", d)
+		t.Errorf("got %+v, want a hint in the first reason", d)
 	}
 
 	// A client that acknowledges nothing, and accepts one message at a time of at most 100 bytes.
@@ -173,7 +173,7 @@ func TestWhy(t *testing.T) {
 	}
 	wantsReasons(t, w.Server, whyIn{Client: "own", Topic: "own", Publisher: "own"}, "no", "no local")
 	if d := ask("own", "own", "unknown", "nothing published", "subscribed"); !strings.Contains(d.Reasons[1].Text, "No Local") {
-		t.Errorf("%+v", d)
+		t.Errorf("got %+v, want the second reason to mention No Local", d)
 	}
 	w.Connect("m1", "$share/g/jobs")
 	ask("m1", "jobs", "unknown", "nothing published", "subscribed")
@@ -204,6 +204,6 @@ func TestWhy(t *testing.T) {
 	}
 	d := ask("one", "$SYS/x", "no", "no subscription", "publisher refused")
 	if !strings.Contains(d.Reasons[1].Text, "2 messages from pub2 and 1 other client: ") {
-		t.Errorf("%+v", d)
+		t.Errorf("got %+v, want 2 refused messages from pub2 and 1 other client", d)
 	}
 }

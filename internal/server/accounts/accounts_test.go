@@ -165,7 +165,7 @@ func TestImportFormats(t *testing.T) {
 			}
 		}
 		if want = cmp.Or(want, k.export()); k.export() != want {
-			t.Errorf("%q gives\n%s", text, k.export())
+			t.Errorf("%q gives\n%s\nwant\n%s", text, k.export(), want)
 		}
 	}
 
@@ -182,7 +182,7 @@ func TestImportFormats(t *testing.T) {
 	k.must(err)
 	if len(r.Passwords) != 1 || !auth.Matches(k.Table().User("b").Password, []byte(r.Passwords[0][1])) ||
 		!auth.Matches(k.Table().User("a").Password, []byte("chosen")) {
-		t.Errorf("passwords: %+v", r)
+		t.Errorf("got %+v, want a generated password for b only, and the chosen one for a", r)
 	}
 }
 
@@ -228,7 +228,7 @@ func TestImportOfDynamicSecurityNamesTheCommand(t *testing.T) {
 	for _, text := range []string{"{\n\t\"clients\":\t[{\n", `{"defaultACLAccess": {}, "roles": []}`} {
 		_, err := k.Import(t.Context(), Actor{}, []byte(text), false, false)
 		if f := fault.Of(err); len(f) != 1 || !strings.Contains(f[0].Hint, "myelin config import dynamic-security.json") {
-			t.Errorf("%q: %+v", text, f)
+			t.Errorf("%q: got %+v, want one fault that suggests config import", text, f)
 		}
 	}
 }
@@ -304,11 +304,11 @@ func TestTasmotaPinsTheKey(t *testing.T) {
 	key := &rsa.PublicKey{N: big.NewInt(0xc0de), E: 65537}
 	l := Login{User: "lamp", Password: "p", Reach: Reach{TLSPort: 8883, PlainPort: 1883, Key: key}}
 	if text := k.Settings(l).Text; !strings.Contains(text, "MqttPort 8883;") || !strings.Contains(text, pin) {
-		t.Error(text)
+		t.Errorf("got %q, want the port 8883 and %s", text, pin)
 	}
 	l.Plain = true
 	if text := k.Settings(l).Text; !strings.Contains(text, "MqttPort 1883;") || !strings.HasSuffix(text, "; SetOption103 0\n") {
-		t.Error(text)
+		t.Errorf("got %q, want the port 1883, and SetOption103 0 at the end", text)
 	}
 }
 

@@ -51,7 +51,7 @@ func TestTasmotaLineCanBeRepeated(t *testing.T) {
 		}
 		client := set["MqttClient"]
 		if set["Topic"] != name || client == name || set["FullTopic"] != "%prefix%/%topic%/" {
-			t.Errorf("%s gets %s", name, s.Text)
+			t.Errorf("%s gets %q, want its name as Topic, a different MqttClient and the default FullTopic", name, s.Text)
 		}
 		if bound != "" && client != bound && !strings.Contains(fmt.Sprint(s.Notes), "--client-id "+client) {
 			t.Errorf("%s cannot connect as %s, and the notes are %q", name, client, s.Notes)

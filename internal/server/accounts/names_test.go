@@ -75,6 +75,6 @@ func TestCommandsQuoteTheName(t *testing.T) {
 	k := open(t, "")
 	k.must(k.user("it's $(x)", "app", Fields{}))
 	if text := k.settings("it's $(x)").Text; !strings.Contains(text, ` -u 'it'\''s $(x)' `) {
-		t.Error(text)
+		t.Errorf("got %q, want the user name quoted for a shell", text)
 	}
 }

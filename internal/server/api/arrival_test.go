@@ -175,7 +175,7 @@ func TestPlainHTTPNeedsAKnownHost(t *testing.T) {
 		}
 		withMetrics(t, api.Options{PublicURL: x.publicURL}).ServeTLS(networkListener{ln, "127.0.0.1"}, new(tls.Config))
 		if a, _ := apitest.Ask(t, "GET", "http://"+ln.Addr().String()+api.Prefix+"/session", "Host: "+x.host); a.StatusCode != x.want {
-			t.Errorf("%+v: got %s", x, a.Status)
+			t.Errorf("%+v: got %s, want %d", x, a.Status, x.want)
 		}
 	}
 }

@@ -19,7 +19,7 @@ func TestDots(t *testing.T) {
 	for _, id := range []string{".", "..", "-", "a/../b", "%2E"} {
 		w.ConnectWith(mqtt.Options{ClientID: id, NoReconnect: true})
 		if x := apitest.Must[api.ClientDetail](w, "client", map[string]any{"client_id": id}); x.ClientID != id || !x.Connected {
-			t.Errorf("%s: %+v", id, x.Client)
+			t.Errorf("got %+v, want the connected client %q", x.Client, id)
 		}
 		apitest.Must[api.Done](w, "disconnect", map[string]any{"client_id": id})
 		apitest.Eventually(t, func() bool { i, _ := w.Broker.Session(id); return !i.Connected })
@@ -63,11 +63,11 @@ func TestTrouble(t *testing.T) {
 	if len(all) != 2 || all[0].ClientID != "slow" || all[0].Kind != "lost" || all[0].Count != 2 ||
 		all[0].Text != "q" || all[0].Reason != "queue full" ||
 		all[1].ClientID != "breaks" || all[1].Kind != "unstable" || all[1].Count != api.FewBreaks+1 {
-		t.Errorf("%+v", all)
+		t.Errorf("got %+v, want slow with 2 messages lost to a full queue, and breaks with %d broken connections", all, api.FewBreaks+1)
 	}
 	if d := apitest.Must[api.ClientDetail](w, "client", map[string]any{"client_id": "slow"}); len(d.Trouble) != 1 || d.Queued != 10 ||
 		!slices.Contains(d.Limits, api.ClientLimit{Name: "queue.max_messages", Limit: 10}) {
-		t.Errorf("%+v", d)
+		t.Errorf("got %+v, want one trouble, 10 queued messages and a queue limit of 10", d)
 	}
 }
 
@@ -87,6 +87,6 @@ func TestTroubleWithoutIdentifier(t *testing.T) {
 		apitest.Eventually(t, func() bool { return len(apitest.Must[api.Page[api.End]](w, "ends", nil).Items) == i+1 })
 	}
 	if all := apitest.Must[api.Page[api.Trouble]](w, "trouble", nil).Items; len(all) != 2 || all[0].Count != 1 || all[1].Count != 2 {
-		t.Errorf("got %+v", all)
+		t.Errorf("got %+v, want two entries with the counts 1 and 2", all)
 	}
 }

@@ -34,7 +34,7 @@ func request(t *testing.T, method, url, token, body string, into any) int {
 		t.Fatal(err)
 	}
 	if into != nil && json.Unmarshal(text, into) != nil {
-		t.Fatalf("%s: %s", a.Status, text)
+		t.Fatalf("got %s with the body %s, want JSON for %T", a.Status, text, into)
 	}
 	return a.StatusCode
 }
@@ -50,7 +50,7 @@ func TestLoginLink(t *testing.T) {
 	}
 	page, code, ok := strings.Cut(link.URL, "/#code=")
 	if !ok || page != "http://"+w.URL || time.Until(link.Expires) > api.CodeTime {
-		t.Fatalf("%+v", link)
+		t.Fatalf("got %+v, want a link to %s with a code that expires within %v", link, w.URL, api.CodeTime)
 	}
 	var who api.Visitor
 	request(t, "GET", base+"/session", "", "", &who)
@@ -66,7 +66,7 @@ func TestLoginLink(t *testing.T) {
 		t.Errorf("after the login: %+v", who)
 	}
 	if got := request(t, "GET", base+"/stats", login.Token, "", nil); got != http.StatusOK {
-		t.Errorf("stats: %d", got)
+		t.Errorf("/stats after the login: got %d, want 200", got)
 	}
 	if got := request(t, "POST", base+"/session", "", `{"code":"`+code+`"}`, nil); got != http.StatusUnauthorized {
 		t.Errorf("the code worked twice: %d", got)
@@ -117,7 +117,7 @@ func TestLogOut(t *testing.T) {
 		{"GET", "/stats", other.Token, http.StatusOK},
 	} {
 		if got := request(t, x.method, base+x.path, x.token, "", nil); got != x.want {
-			t.Errorf("%+v: got %d", x, got)
+			t.Errorf("%+v: got %d, want %d", x, got, x.want)
 		}
 	}
 	if _, err := io.Copy(io.Discard, events.Body); err != nil {
@@ -144,7 +144,7 @@ func TestStream(t *testing.T) {
 	}
 	a := watch("/retained%20/clients/absent")
 	if kind := a.Header.Get("Content-Type"); a.StatusCode != http.StatusOK || kind != api.EventStream || !a.Uncompressed {
-		t.Fatalf("%s, %s, compressed: %t", a.Status, kind, a.Uncompressed)
+		t.Fatalf("got %s, %s, compressed: %t; want 200 with a compressed event stream", a.Status, kind, a.Uncompressed)
 	}
 	begin := make([]byte, 3)
 	if _, err := io.ReadFull(a.Body, begin); err != nil || string(begin) != ":\n\n" {
@@ -152,7 +152,7 @@ func TestStream(t *testing.T) {
 	}
 	d := readEvents(t, a.Body)
 	if e := <-d; e.Path != "/retained" || e.Status != http.StatusOK || !bytes.Contains(e.Body, []byte(`"items":[]`)) {
-		t.Errorf("first: %+v", e)
+		t.Errorf("the first event is %+v, want an empty list for /retained", e)
 	}
 	if e := <-d; e.Path != "/clients/absent" || e.Status == http.StatusOK || !bytes.Contains(e.Body, []byte(`"detail"`)) {
 		t.Errorf("a client that does not exist: %+v", e)
@@ -165,7 +165,7 @@ func TestStream(t *testing.T) {
 	}
 	for _, wrong := range []string{"", "stats", "/stream", strings.Repeat("/stats%20", api.MaxWatched+1)} {
 		if a := watch(wrong); a.StatusCode != http.StatusBadRequest {
-			t.Errorf("%q: %s", wrong, a.Status)
+			t.Errorf("watch=%q: got %s, want 400", wrong, a.Status)
 		}
 	}
 }
@@ -214,6 +214,6 @@ func TestLoginLinkAtStart(t *testing.T) {
 	var login api.Login
 	if got := request(t, "POST", "http://"+at+api.Prefix+"/session", "", `{"code":"`+code+`"}`, &login); got != http.StatusOK ||
 		login.Token == "" {
-		t.Errorf("%d, %+v", got, login)
+		t.Errorf("got %d with %+v, want 200 with a token", got, login)
 	}
 }

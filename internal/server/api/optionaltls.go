@@ -26,9 +26,9 @@ func (s *Server) lacksTLS(r *http.Request) bool {
 	return !from.sameMachine || (s.proxy == nil && r.URL.Path == "/")
 }
 
-// redirectToTLS redirects a browser to HTTPS. Other clients get an error, because they would otherwise keep sending their
-// token unencrypted. The redirect is temporary, because a browser would cache a permanent one even after TLS is turned
-// off.
+// redirectToTLS redirects a browser to HTTPS. Other clients get an error, because they would otherwise keep sending
+// their token unencrypted. The redirect is temporary, because a browser would cache a permanent one even after TLS is
+// turned off.
 func redirectToTLS(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Connection", "close")
 	reads := r.Method == http.MethodGet || r.Method == http.MethodHead

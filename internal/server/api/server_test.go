@@ -89,7 +89,7 @@ func TestForeign(t *testing.T) {
 			"Content-Security-Policy": "default-src 'none'; frame-ancestors 'none'",
 		} {
 			if got := a.Header.Get(name); got != want {
-				t.Errorf("%s %v: %s is %q", x.method, x.heads, name, got)
+				t.Errorf("%s %v: %s is %q, want %q", x.method, x.heads, name, got, want)
 			}
 		}
 	}
@@ -99,7 +99,7 @@ func TestForeign(t *testing.T) {
 func TestState(t *testing.T) {
 	s, at := serve(t, "127.0.0.1:0")
 	if a, body := apitest.Ask(t, "GET", "http://"+at+"/healthz"); a.StatusCode != 200 || body != "ok\n" {
-		t.Errorf("healthz: %s %s", a.Status, body)
+		t.Errorf("/healthz: got %s %q, want 200 ok", a.Status, body)
 	}
 	if a, body := apitest.Ask(t, "GET", "http://"+at+"/readyz"); a.StatusCode != 503 || !strings.Contains(body, "not open yet") {
 		t.Errorf("readyz before Serve: %s %s", a.Status, body)
@@ -137,7 +137,7 @@ func TestOpen(t *testing.T) {
 				t.Errorf("%s on %s: %s %s, want %d", path, address, a.Status, body, want[i])
 			}
 			if a.StatusCode == 401 && a.Header.Get("WWW-Authenticate") != "Bearer" {
-				t.Errorf("%s on %s: %v", path, address, a.Header)
+				t.Errorf("%s on %s: got the headers %v, want WWW-Authenticate: Bearer", path, address, a.Header)
 			}
 		}
 	}
@@ -158,7 +158,7 @@ func TestSilentConnections(t *testing.T) {
 		}
 	}
 	if a, body := apitest.Ask(t, "GET", "http://"+at+"/healthz"); a.StatusCode != http.StatusOK {
-		t.Errorf("%s %s", a.Status, body)
+		t.Errorf("/healthz: got %s %q, want 200", a.Status, body)
 	}
 	_ = first.SetReadDeadline(time.Now().Add(api.HeaderTime / 2)) // it would end then anyway
 	if _, err := first.Read(make([]byte, 1)); errors.Is(err, os.ErrDeadlineExceeded) {

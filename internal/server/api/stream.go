@@ -17,12 +17,12 @@ type streamIn struct {
 
 // Limits of a stream.
 const (
-	maxWatched        = 100              // paths of one stream
-	streamStep        = time.Second      // between two polls of an answer
-	streamPerSec      = 64 << 10         // bytes per second for one answer; a longer answer is sent less often
-	streamPauseFactor = 30               // an answer is recomputed only after this multiple of the time that it took
-	streamPause       = 15 * time.Second // between the empty comments that keep an idle stream open in proxies
-	streamLife        = 15 * time.Minute // then the client asks again, and shows that its token is still valid
+	maxWatched       = 100              // paths of one stream
+	streamStep       = time.Second      // between two polls of an answer
+	streamPerSec     = 64 << 10         // bytes per second for one answer; a longer answer is sent less often
+	streamCostFactor = 30               // an answer is recomputed only after this multiple of the time that it took
+	streamPause      = 15 * time.Second // between the empty comments that keep an idle stream open in proxies
+	streamLife       = 15 * time.Minute // then the client asks again, and shows that its token is still valid
 )
 
 // eventStream is the content type of server-sent events.
@@ -73,7 +73,7 @@ func stream(ctx context.Context, s *Server, in *streamIn) (Stream, error) {
 					fmt.Fprintf(&out, "event: answer\ndata: %s\n\n", answer)
 				}
 				// One slow answer may be due to a busy machine, and must not freeze the page.
-				x.next = now.Add(max(min(took, x.took)*streamPauseFactor, time.Duration(len(x.last)/streamPerSec)*time.Second))
+				x.next = now.Add(max(min(took, x.took)*streamCostFactor, time.Duration(len(x.last)/streamPerSec)*time.Second))
 				x.took = took
 			}
 			if out.Len() == 0 && now.Sub(quiet) >= streamPause {

@@ -14,7 +14,7 @@ func FuzzParseTokens(f *testing.F) {
 		all, err := parseTokens("f", text)
 		for _, x := range all {
 			if err == nil && (x.Role < Read || x.Role > Admin) {
-				t.Errorf("%+v", x)
+				t.Errorf("got the token %+v, want the role read, operate or admin", x)
 			}
 		}
 	})

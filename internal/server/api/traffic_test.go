@@ -25,11 +25,11 @@ func TestTraffic(t *testing.T) {
 	x := measure(20*time.Second, begin.Add(11*time.Second), 30, 3)
 	if !slices.Equal(x.In, []float64{10, 3}) || !slices.Equal(x.Out, []float64{20, 6}) || !slices.Equal(x.Queued, []int{2, 3}) ||
 		!slices.Equal(x.Seconds, []float64{10, 20}) || !x.From.Equal(begin) {
-		t.Errorf("%+v", x)
+		t.Errorf("got %+v, want in [10 3], out [20 6] and queued [2 3], at 10 and 20 seconds after %v", x, begin)
 	}
 	if x = measure(21*time.Second+trafficSpan, begin.Add(11*time.Second), 30, 0); len(x.In) != 1 ||
 		!x.From.Equal(begin.Add(20*time.Second)) {
-		t.Errorf("later: %+v", x)
+		t.Errorf("after the span: got %+v, want one measurement from second 20", x)
 	}
 	for i := range maxTraffic + 5 {
 		l.measure(&broker.SessionInfo{ClientID: fmt.Sprint(i)}, begin.Add(time.Hour+time.Duration(i)*time.Second))

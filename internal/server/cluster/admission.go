@@ -20,9 +20,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store/replicated"
 )
 
-// A node that brings data asks a running node before it becomes a member, so a refusal changes nothing on either side.
-// The node repeats the check before its import, because no node answers while a cluster is founded, and nodes of older
-// releases do not know the question.
+// A node that brings existing data asks a running node for admission before it becomes a member, so a refusal changes
+// nothing on either side. The node repeats the check before it imports the data, because no node answers while a
+// cluster is being founded, and older releases do not support the request.
 
 const (
 	admitKind = "admit"
@@ -52,7 +52,7 @@ func fingerprint(secret []byte) string {
 	return fmt.Sprintf("%.16x", sha256.Sum256(secret))
 }
 
-// describe returns the request for the store of a single broker.
+// describe builds the joinRequest for the store of a standalone broker.
 func (d *Data) describe(node string, from store.Engine, catalog store.Catalog) (r joinRequest, err error) {
 	r.Name = node
 	r.Size = from.Stats()
@@ -109,7 +109,8 @@ func (d *Data) readRequest(ctx context.Context, node string, log *slog.Logger) (
 	return r, cmp.Or(unfit, unreadable, err, from.Close(ctx))
 }
 
-// send returns the refusal of a node, or nil.
+// send asks peer to admit the data, in several requests if there are many users. answered is false if the peer gave no
+// valid reply. refusal is nil unless the peer refused.
 func (r joinRequest) send(ctx context.Context, net Network, peer string) (answered bool, refusal error) {
 	for rest := r.Users; len(rest) > 0 || !answered; answered = true {
 		r.Users = rest[:min(len(rest), usersInRequest)]
@@ -159,8 +160,8 @@ func (r *joinRequest) check(cluster *replicated.Engine) error {
 var errWasMember = fault.New("it has the data of a single broker or a backup, but the cluster has had a node of this name before",
 	"to replace that node, start it with an empty data directory; to add the data of another broker, take a new name")
 
-// checkOrigin refuses a copy of the cluster's own data. A copy from an older release has no record of its origin, but
-// it may have the keys of the authority.
+// checkOrigin refuses a copy of the cluster's own data. A copy made by an older release does not record its origin, but
+// it may be recognized by the keys of its certificate authority.
 func (r *joinRequest) checkOrigin(cluster store.Catalog, authority string) error {
 	isCopy := authority != "" && r.Authority == authority
 	for _, id := range r.Origins {
@@ -177,8 +178,9 @@ func (r *joinRequest) checkOrigin(cluster store.Catalog, authority string) error
 		"start the node with an empty data directory; to get something out of the copy, start it as a single broker on other ports")
 }
 
-// checkUsers refuses users that the cluster has removed. It also refuses users whose devices trust another authority
-// than the devices of the cluster, unless the operator has shown by an import that these devices are to move.
+// checkUsers refuses users that the cluster has removed. If otherAuthority is set, the joining devices trust a
+// different certificate authority than the cluster's devices. Their users are then refused too, unless the operator has
+// confirmed the move by importing them first.
 func (r *joinRequest) checkUsers(cluster store.Catalog, otherAuthority bool) error {
 	var removed, unknown names
 	for _, u := range r.Users {

@@ -15,10 +15,11 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store/replicated"
 )
 
-// Backup writes the data directory of a single broker to dir, which must be empty or not exist. It has everything that
-// the cluster has acknowledged before the call, and the history of this node.
+// Backup writes a backup to dir, which must be empty or not exist. The backup is a data directory for a standalone
+// broker. It contains everything that the cluster acknowledged before the call, and this node's history.
 func (n *Node) Backup(ctx context.Context, dir string) error {
-	d, keepFree := n.o.Data, n.KeepFree()
+	d := n.o.Data
+	keepFree := n.KeepFree()
 	if err := n.checkRoomForBackup(dir, keepFree); err != nil {
 		return fmt.Errorf("back up: %w", err)
 	}
@@ -37,14 +38,15 @@ func (n *Node) Backup(ctx context.Context, dir string) error {
 	return nil
 }
 
-// KeepFree returns the bytes that a copy must leave on the node's disk, so that it fails before the node does.
+// KeepFree returns how many bytes a backup must leave free on the node's disk. It is more than the node's own minimum,
+// so that the backup fails before the node does.
 func (n *Node) KeepFree() int64 { return n.o.Data.minFree + n.o.Data.minFree/2 }
 
-// backupWorkspace is for the logs and the compactions of the copy while it is written.
+// backupWorkspace is the extra disk space that a backup needs for its logs and compactions while it is written.
 const backupWorkspace = 96 << 20
 
-// checkRoomForBackup refuses a backup that would leave less than keepFree bytes on the disk of dir. The copy checks
-// that, too, but only when it has taken the room.
+// checkRoomForBackup refuses a backup that would leave less than keepFree bytes on the disk of dir. Writing the backup
+// checks this too, but only after it has used up the space.
 func (n *Node) checkRoomForBackup(dir string, keepFree int64) error {
 	size, err := folderSize(n.o.Data.stateDir())
 	if err != nil {
@@ -83,8 +85,8 @@ type LogReader struct {
 	Blocks func(ctx context.Context, dir string, after uint64, apply func(position uint64, block []byte) error) error
 }
 
-// BackUpStopped is Node.Backup for the data directory of a stopped node, which it only reads. The backup has what that
-// node has stored.
+// BackUpStopped backs up the data directory of a stopped node to dir, in the format of a standalone broker. It does not
+// modify dataDir. The backup contains only what that node has stored.
 func BackUpStopped(ctx context.Context, dataDir, dir string, log LogReader) (x replicated.Extent, err error) {
 	lock, err := disk.LockForReading(dataDir)
 	if err != nil {
@@ -116,7 +118,7 @@ func BackUpStopped(ctx context.Context, dataDir, dir string, log LogReader) (x r
 	return x, nil
 }
 
-// copyFolder links the tables of a database if it can, because they never change.
+// copyFolder copies a database folder. It hard-links the table files where possible, because they never change.
 func copyFolder(ctx context.Context, from, to string) error {
 	return fs.WalkDir(os.DirFS(from), ".", func(name string, f fs.DirEntry, err error) error {
 		source := filepath.Join(from, name)

@@ -271,7 +271,7 @@ func TestWaitingNodesTellEachOtherWhy(t *testing.T) {
 		check(t, w.Serve())
 	}
 	if m := w.Members(t.Context()); m[0].Problem != "a found no cluster" || m[1].Problem != "b found no cluster" {
-		t.Errorf("got %+v", m)
+		t.Errorf("got %+v, want a and b each to report that it found no cluster", m)
 	}
 }
 

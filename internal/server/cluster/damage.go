@@ -19,9 +19,9 @@ import (
 )
 
 // A node whose state is damaged writes a note and stops. When it starts again, it waits until another node is ready,
-// moves its state to AsideDir, and copies that of the other. It deletes that folder when it has caught up.
+// moves its own state to AsideDir, and copies the state of the other node. It deletes AsideDir when it has caught up.
 
-// ErrMustRecover means that the node has stopped because of its state, and recovers when it starts again.
+// ErrMustRecover means that the node has stopped because its state is damaged. It recovers when it starts again.
 var ErrMustRecover = errors.New("this node cannot rely on its state")
 
 // note says why the state must be replaced.
@@ -48,7 +48,8 @@ func (d *Data) Damage() error {
 	return nil
 }
 
-// LogDamage returns a reason to replace the node's copy of the log. A state that differs may come from such a log.
+// LogDamage returns a reason to replace the node's copy of the log, or nil. The log is suspect if the node's state has
+// diverged from the other nodes, because a damaged log may be the cause.
 func (d *Data) LogDamage() error {
 	if d.note != nil && d.note.Differs {
 		return d.Damage()
@@ -56,7 +57,8 @@ func (d *Data) LogDamage() error {
 	return nil
 }
 
-// findDamage reads the note of the last run, or else checks the state.
+// findDamage sets d.note if the state must be replaced. It uses the note that the last run left, if any, and otherwise
+// checks the state's files.
 func (d *Data) findDamage() error {
 	d.recovering = exists(d.AsideDir())
 	if exists(d.notePath()) {
@@ -83,7 +85,8 @@ func readNote(path string) (n note) {
 	return n
 }
 
-// noteDamage returns an error of the engine. If that is about the state, the next start replaces the state.
+// noteDamage writes a note if err reports a damaged state, so that the next start replaces the state, and wraps err in
+// ErrMustRecover. It returns other errors unchanged.
 func (d *Data) noteDamage(err error) error {
 	damage, ok := errors.AsType[*replicated.DamageError](err)
 	if !ok {
@@ -98,8 +101,8 @@ func (d *Data) noteDamage(err error) error {
 	return fmt.Errorf("%w: %w", ErrMustRecover, err)
 }
 
-// setStateAside makes room for a copy, if the state is damaged. It leaves the state in place while no other node can
-// give one.
+// setStateAside moves a damaged state to AsideDir, so that the node fetches a fresh copy. It first waits until another
+// node can provide that copy.
 func (d *Data) setStateAside(ctx context.Context, net Network, o Options) error {
 	if d.note == nil {
 		return nil
@@ -135,7 +138,8 @@ func anotherHasState(ctx context.Context, net Network) bool {
 	return false
 }
 
-// finishRecovery deletes the damaged files. Those of a node that differed stay, because only they can show why.
+// finishRecovery deletes the damaged files. If the node's state had diverged, it keeps them instead, because they are
+// the only evidence of the cause.
 func (d *Data) finishRecovery(log *slog.Logger) error {
 	if !readNote(filepath.Join(d.AsideDir(), noteFile)).Differs {
 		log.Info("this node has recovered from the others, and deletes its damaged files")

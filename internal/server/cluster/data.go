@@ -18,10 +18,10 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store/replicated"
 )
 
-// defaultMinFree leaves room for a second of the log and a checkpoint.
+// defaultMinFree is the default minimum of free disk space. It is enough for one second of log writes and a checkpoint.
 const defaultMinFree = 256 << 20
 
-// Data is the data directory of a node. The node's own files are in its folder cluster.
+// Data is the data directory of a node. The node's own files are in the subfolder "cluster".
 type Data struct {
 	io.Closer // releases the directory
 
@@ -64,7 +64,7 @@ func (d *Data) stateDir() string { return filepath.Join(d.dir, "cluster", "state
 
 func (d *Data) importDir() string { return filepath.Join(d.dir, "cluster", "import") }
 
-// importMark is a file that exists while the cluster has a part of the single broker's data.
+// importMark returns the path of a file that exists while the import of a standalone broker's data is incomplete.
 func (d *Data) importMark() string { return filepath.Join(d.dir, "cluster", "importing") }
 
 func (d *Data) checkRoom() error {
@@ -76,7 +76,8 @@ func (d *Data) checkRoom() error {
 	return nil
 }
 
-// handOver gives the cluster what a single broker has left in the directory, and marks that as outdated.
+// handOver imports any data that a standalone broker has left in the directory. It then marks the directory as
+// belonging to a cluster, so that the old data is not used again.
 func (d *Data) handOver(ctx context.Context, node string, to *replicated.Engine, o Options) error {
 	if d.hasImport {
 		if err := d.importTo(ctx, node, to, o); err != nil {

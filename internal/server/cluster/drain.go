@@ -12,14 +12,15 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 )
 
-// ErrNoNode means that no member has a name.
+// ErrNoNode means that no member of the cluster has the given name.
 var ErrNoNode = errors.New("the cluster has no such node")
 
 // reader is the role of a node that has no copy of the log, and so does not count towards a majority.
 const reader = "reader"
 
-// Drain makes a node send its clients to the others, rate of them per second. It returns when that has begun. The node
-// takes clients again after Resume or a restart.
+// Drain makes the named node redirect its clients to other nodes, at rate clients per second. permanent tells the
+// clients that the node will not return. Drain returns once the redirection has begun. The node accepts clients again
+// after Resume or a restart.
 func (n *Node) Drain(ctx context.Context, name string, rate int, permanent bool) error {
 	others, err := n.remaining(ctx, name)
 	if err != nil {
@@ -34,8 +35,9 @@ func (n *Node) Drain(ctx context.Context, name string, rate int, permanent bool)
 	return n.askToDrain(ctx, name, &r)
 }
 
-// remaining returns the other nodes that are ready, or an error unless they are a majority and have the history. A
-// drained node does not count, because it is about to stop.
+// remaining returns the ready nodes that would be left without the named node. It returns an error if they are not a
+// majority, or if part of the message history would be lost. A drained node does not count, because it is about to
+// stop.
 func (n *Node) remaining(ctx context.Context, without string) (ready []Member, err error) {
 	members := n.Members(ctx)
 	if !slices.ContainsFunc(members, func(m Member) bool { return m.Name == without }) {
@@ -105,7 +107,7 @@ func (n *Node) serveDrain(request []byte) ([]byte, error) {
 	return nil, nil
 }
 
-// setDrain ends the drain, and begins another one unless r is nil.
+// setDrain stops any drain in progress, and starts a new drain unless r is nil.
 func (n *Node) setDrain(r *broker.Redirection) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

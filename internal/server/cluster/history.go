@@ -10,18 +10,19 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// History is what a node says about its history of messages. It is zero if the version of the node copies none.
+// History is a node's report on its message history. It is zero if the node's version does not replicate the history.
 type History struct {
 	Off   bool
 	Whole bool   // it knows of no message that only another node has
-	Lacks string // otherwise why
-	// Awaited says that the node is not ready before it has its copy. So a rolling replacement waits for that.
+	Lacks string // why the history is not whole
+	// Awaited means that the node is not ready until it has copied the history, so that a rolling replacement waits for
+	// the copy.
 	Awaited bool
-	// Gaps are the periods of which the node lacks messages, and Covers are those of which it has all.
+	// Gaps lists the periods for which the node lacks messages. Covers lists the periods for which it has all messages.
 	Gaps, Covers []Period `json:",omitempty"`
 }
 
-// Period has its first and its last Unix millisecond.
+// Period is an interval of time: its first and last millisecond in Unix time.
 type Period = [2]int64
 
 // intersect returns the times that are in both lists.
@@ -46,7 +47,7 @@ func (n *Node) describeHistory(withPeriods bool) History {
 	return History{}
 }
 
-// awaitHistory returns an error while the node waits for its copy.
+// awaitHistory returns an error while the node is waiting for its copy of the message history.
 func (n *Node) awaitHistory() error {
 	if h := n.describeHistory(false); h.Awaited {
 		return errors.New(h.Lacks)
@@ -54,7 +55,8 @@ func (n *Node) awaitHistory() error {
 	return nil
 }
 
-// checkHistory returns an error if a node is the last one with the history, and others still wait for their copies.
+// checkHistory returns an error if the node named by without is the last to have the whole message history, and another
+// node is still waiting for its copy.
 func checkHistory(members []Member, without string) error {
 	waiting := slices.IndexFunc(members, func(m Member) bool { return m.History.Lacks != "" })
 	gives := slices.ContainsFunc(members, func(m Member) bool { return m.Name == without && m.History.Whole })
@@ -68,7 +70,7 @@ func checkHistory(members []Member, without string) error {
 		without, members[waiting].Name, members[waiting].History.Lacks)
 }
 
-// checkGaps returns an error if a node has a period of the history that none of the remaining nodes is known to have.
+// checkGaps returns an error if the node named by without may hold the only copy of some period of the history.
 func checkGaps(members []Member, without string) error {
 	leaving := slices.IndexFunc(members, func(m Member) bool { return m.Name == without })
 	onlyCopy := members[leaving].History.Covers

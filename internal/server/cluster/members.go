@@ -29,7 +29,7 @@ type Member struct {
 	Name, Role string
 	Here       bool     // it is the node that was asked
 	Lag        uint64   // blocks that another node has applied, and this one has not
-	Differs    []string // the settings that differ from those of the node that was asked
+	Differs    []string // the settings in which this node differs from the node that was asked
 }
 
 // Report is what a node says about itself. It travels as JSON, so the names of its fields must stay.
@@ -44,7 +44,7 @@ type Report struct {
 	Certificate            Certificate `json:",omitzero"`
 }
 
-// Certificate describes the certificate of a node. It is zero unless that comes from a file.
+// Certificate describes the certificate of a node. It is zero unless the certificate comes from a file.
 type Certificate struct {
 	End   time.Time
 	Fault bool // the files have an error, so the node uses their previous content
@@ -64,7 +64,10 @@ func (n *Node) serveReport([]byte) ([]byte, error) {
 		Clients: n.Broker.Stats().Connected, Settings: n.o.Settings(), Monitor: n.Monitor.Role(),
 		Certificate: certificateFrom(n.o.Certificate),
 	}
-	switch err, soon, draining := n.Ready(), n.aboutToDrain.Load(), n.draining.Load(); {
+	err := n.Ready()
+	soon := n.aboutToDrain.Load()
+	draining := n.draining.Load()
+	switch {
 	case soon || (draining && r.Clients > 0):
 		r.State = Draining
 	case draining:
@@ -101,7 +104,7 @@ func askReport(ctx context.Context, net Network, name string) (r Report) {
 	return r
 }
 
-// Members asks all nodes how they are. They are ordered by name.
+// Members asks all nodes for their status, and returns them sorted by name.
 func (n *Node) Members(ctx context.Context) []Member {
 	roles := n.net.Roles()
 	members := make([]Member, len(roles))
@@ -131,10 +134,10 @@ func (n *Node) Members(ctx context.Context) []Member {
 	return members
 }
 
-// Others returns the names of the other members, in order.
+// Others lists the names of all members except this node, sorted.
 func (n *Node) Others() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(n.net.Roles())), func(name string) bool { return name == n.Name() })
 }
 
-// Answered reports whether the node has told its figures.
+// Answered reports whether r holds actual figures from the node.
 func (r *Report) Answered() bool { return r.Position > 0 }

@@ -8,10 +8,10 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// Stored users get new IDs when they move into a cluster. Their sessions must follow, or they would end as those of
-// removed users.
+// Stored users get new IDs when they are imported into a cluster. Their sessions must get the new IDs too, or they
+// would be ended as if their users had been removed.
 
-// movingCatalog is the catalog of a single broker, with the values that the cluster needs.
+// movingCatalog wraps the catalog of a standalone broker, and converts its records for import into a cluster.
 type movingCatalog struct{ store.Catalog }
 
 // Follow implements store.Catalog.
@@ -25,7 +25,8 @@ func (c movingCatalog) Follow(prefix string, f func([]store.Record)) error {
 	})
 }
 
-// movingSessions is the store of a single broker whose catalog has moved from one place to the other.
+// movingSessions wraps the store of a standalone broker during an import. It translates the user ID of each session
+// from the broker's catalog (from) to the cluster's catalog (to).
 type movingSessions struct {
 	store.Engine
 	from, to store.Catalog

@@ -1,5 +1,5 @@
-// Package cluster runs a broker as a node of a cluster, and answers the operator: how the nodes are, whether their
-// states agree, and how to take one out. Package mesh connects the nodes, and package replicated is their store.
+// Package cluster runs a broker as a node of a cluster. It also lets an operator inspect the nodes, verify that their
+// states agree, and drain or remove a node. Package mesh connects the nodes, and package replicated is their store.
 //
 // Start with Open.
 package cluster
@@ -49,11 +49,12 @@ type Options struct {
 	Settings func() map[string]string
 	// Awaits, if not nil, is told why a node that has caught up takes no clients yet.
 	Awaits func(reason string)
-	// Stranded, if not nil, returns an error while the nodes with the data of the cluster are no majority.
+	// Stranded, if not nil, returns an error while the nodes that have the cluster's data do not form a majority.
 	Stranded func() error
-	// Certificate may be nil.
+	// Certificate, if not nil, describes the node's certificate.
 	Certificate func() Certificate
-	// BeforeImport, if not nil, is called before the cluster gets those records of a single broker that it lacks.
+	// BeforeImport, if not nil, is called before the records of a standalone broker are imported into the cluster's
+	// catalog.
 	BeforeImport func(ctx context.Context, broker, cluster store.Catalog) error
 	Logger       *slog.Logger
 }
@@ -67,7 +68,7 @@ type Node struct {
 	net          Network
 	engine       *replicated.Engine
 	draining     atomic.Bool
-	aboutToDrain atomic.Bool // it checks whether it may
+	aboutToDrain atomic.Bool // the node is checking whether a drain is safe
 	recovering   atomic.Bool // it has set damaged files aside
 	recoveries   atomic.Uint64
 	history      atomic.Pointer[func(withPeriods bool) History]
@@ -120,7 +121,7 @@ func (n *Node) Ready() error {
 	return cmp.Or(err, n.awaitHistory())
 }
 
-// Figures are what a node knows about the cluster without asking the others.
+// Figures holds a node's local view of the cluster, which needs no requests to other nodes.
 type Figures struct {
 	replicated.Status
 	Members, Reachable int
@@ -154,7 +155,7 @@ func (n *Node) Remove(ctx context.Context, name string) error {
 	return n.endHistoryOf(name)
 }
 
-// Rules returns the rules of the cluster, and those that this node wants.
+// Rules returns the rules in force in the cluster, and the rules that this node is configured with.
 func (n *Node) Rules() (inForce, own store.Rules) { return n.engine.Rules() }
 
 // Name returns the name of the node.

@@ -13,8 +13,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
 )
 
-// The catalog has a record for the identity of the cluster, and for that of each broker whose data the cluster has
-// taken. Backups carry these records along. So data that has one of the identities is a copy of the cluster's own.
+// originPrefix begins the catalog keys that record the origins of the data: the identity of the cluster, and the
+// identity of each broker that was imported. Backups include these records, so data with any of these identities is
+// recognized as a copy of the cluster's own data.
 const originPrefix = "cluster/origin/"
 
 // recordOrigins adds the identities that a catalog lacks.
@@ -32,8 +33,8 @@ func recordOrigins(ctx context.Context, catalog store.Catalog, identities ...str
 	return nil
 }
 
-// markAsOwn records the identity of the cluster. That fails without a majority, and while a node is too old for the
-// catalog, so Watch repeats it.
+// markAsOwn records the cluster's identity in the catalog. This fails without a majority, or while any node runs a
+// version without a catalog, so Watch retries it.
 func (n *Node) markAsOwn(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, answerTime)
 	defer cancel()
@@ -42,8 +43,8 @@ func (n *Node) markAsOwn(ctx context.Context) {
 	}
 }
 
-// brokerIdentities returns the identity of the single broker in the directory, and that of the broker whose backup
-// the directory is. Either may be missing.
+// brokerIdentities returns the identity of the standalone broker in the directory and, if the directory is a backup,
+// the identity of the original broker. Either may be missing.
 func (d *Data) brokerIdentities() (all []string, _ error) {
 	for _, name := range []string{disk.IDFile, disk.CopyOfFile} {
 		text, err := readable.File(filepath.Join(d.dir, name), 256)

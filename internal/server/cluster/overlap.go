@@ -23,7 +23,8 @@ func (n *names) add(name string) {
 	}
 }
 
-// leftOut names the records of a single broker that the cluster has with other values.
+// leftOut returns the records of a standalone broker that an import skips, because the cluster already has different
+// values for their keys.
 func leftOut(broker, cluster store.Catalog) (different names, failed error) {
 	err := movingCatalog{broker}.Follow("", func(records []store.Record) {
 		for _, ours := range records {
@@ -42,8 +43,8 @@ func leftOut(broker, cluster store.Catalog) (different names, failed error) {
 	return different, cmp.Or(err, failed)
 }
 
-// label returns the kind and the name of what an administrator has stored, such as "user ada": an identity, or an item
-// on a shelf of the broker or the monitor. It returns "" for the key of any other record.
+// label returns a readable name for a catalog key, such as "user ada". It covers the records that administrators
+// manage: identities, and the items in an accounts.Shelf. For any other key it returns "".
 func label(key string) string {
 	owner, rest, _ := strings.Cut(key, "/")
 	if !slices.Contains([]string{identity.Prefix, "broker/", "monitor/"}, owner+"/") || identity.IsNote(key) {

@@ -18,8 +18,8 @@ const auditTime = 5 * time.Second
 // ErrDiverged means that two nodes have different states at the same position of the log.
 var ErrDiverged = errors.New("the states of the nodes differ")
 
-// Verify makes all nodes hash their states at the same position of the log, and compares the results. If a node is
-// down or stuck, the error says so, and what the others have.
+// Verify makes all nodes hash their states at the same position of the log, and compares the results. If a node is down
+// or stuck, the error names it and lists the hashes of the remaining nodes.
 func (n *Node) Verify(ctx context.Context) ([]Member, error) {
 	before := n.engine.Status().Position
 	applying, cancel := context.WithTimeout(ctx, 2*auditTime)

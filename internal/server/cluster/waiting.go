@@ -13,22 +13,22 @@ import (
 	"sync/atomic"
 )
 
-// Waiting answers the operator for a node that has not joined its cluster yet.
+// Waiting reports the status of a node that has not joined its cluster yet.
 type Waiting struct {
 	Net     Network
 	Version string
-	// Obstacle returns why the log cannot be used, or "". connected names the nodes that can be reached. absent says
-	// what is wrong with each of the others, by name, or by address if the name is unknown.
+	// Obstacle returns why the log cannot be used, or "". connected lists the reachable nodes. absent maps each
+	// unreachable node to its problem; the key is the node's name, or its address if the name is unknown.
 	Obstacle func() (reason string, connected []string, absent map[string]string)
 	// Damage, if not nil, returns what is wrong with the node's files.
 	Damage func() error
-	// Certificate may be nil.
+	// Certificate, if not nil, describes the node's certificate.
 	Certificate func() Certificate
 
 	last atomic.Value // from Awaits
 }
 
-// Awaits is for Options.Awaits.
+// Awaits records why the node accepts no clients yet. Pass it as Options.Awaits.
 func (w *Waiting) Awaits(reason string) { w.last.Store(reason) }
 
 // Reason returns what the node waits for.
@@ -52,7 +52,8 @@ func (w *Waiting) damage() error {
 	return w.Damage()
 }
 
-// Serve tells the other nodes what this one waits for. They ask only while it has no Node that answers.
+// Serve registers the handler that tells other nodes what this node is waiting for. They use it only until the node has
+// opened and answers regular status requests.
 func (w *Waiting) Serve() error {
 	return w.Net.Handle("waiting", func([]byte) ([]byte, error) { return json.Marshal(w.report()) })
 }
@@ -61,7 +62,8 @@ func (w *Waiting) report() Report {
 	return Report{State: NotReady, Problem: w.Reason().Error(), Version: w.Version, Certificate: certificateFrom(w.Certificate)}
 }
 
-// Members is like Node.Members. It also lists the nodes that a new cluster waits for.
+// Members returns the status of all known nodes, sorted by name. It includes the nodes that a new cluster is still
+// waiting for.
 func (w *Waiting) Members(ctx context.Context) []Member {
 	_, connected, absent := w.Obstacle()
 	members := make([]Member, len(connected))

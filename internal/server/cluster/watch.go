@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Watch compares the settings of the nodes once in comparePeriod, and at the next watchPeriod if it is asked to.
+// Watch compares the nodes' settings every comparePeriod, or within watchPeriod if a comparison is requested.
 const (
 	comparePeriod = time.Minute
 	watchPeriod   = time.Second
@@ -22,8 +22,8 @@ type Comparison struct {
 	wanted  bool
 }
 
-// Agreed reports whether all nodes that can be reached have had the same value of a setting after a time. Otherwise
-// it asks for another comparison.
+// Agreed reports whether a comparison that began after the given time found the same value for key on all reachable
+// nodes. If not, it requests a new comparison.
 func (c *Comparison) Agreed(key string, after time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -36,7 +36,7 @@ func checkClaim(v string) (what, hint string) {
 	return "", ""
 }
 
-// checkPprof accepts loopback addresses only: profiles show memory.
+// checkPprof accepts only loopback addresses, because profiles reveal the contents of memory.
 func checkPprof(v string) (what, hint string) {
 	const try = "write a loopback address such as 127.0.0.1:6060"
 	if v == "" {
@@ -73,7 +73,8 @@ func checkHTTP(v string) (what, hint string) {
 // checkWeb accepts the URL of a web server.
 func checkWeb(v string) (what, hint string) {
 	u, err := url.Parse(v)
-	if v != "" && (err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "") {
+	valid := err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Host != ""
+	if v != "" && !valid {
 		return fault.Quote(v) + " is not the URL of a web server", "write one such as https://id.example.com/keys"
 	}
 	return "", ""
@@ -108,8 +109,9 @@ func checkName(v string) (what, hint string) {
 // checkOrigin accepts a web origin or one of the keywords.
 func checkOrigin(v string) (what, hint string) {
 	u, err := url.Parse(v)
-	if slices.Contains([]string{"*", "local", "same", "null"}, v) ||
-		(err == nil && u.Scheme != "" && u.Host != "" && v == u.Scheme+"://"+u.Host) {
+	isKeyword := slices.Contains([]string{"*", "local", "same", "null"}, v)
+	isOrigin := err == nil && u.Scheme != "" && u.Host != "" && v == u.Scheme+"://"+u.Host
+	if isKeyword || isOrigin {
 		return "", ""
 	}
 	return fault.Quote(v) + " is not an origin", "for example: https://app.example.org, without a path, or local, same or *"

@@ -47,16 +47,17 @@ type Config struct {
 	TLS            TLS            `section:"tls"` // for listeners without a section of their own
 	ACME           ACME           `section:"acme" reload:"restart"`
 	Log            Log            `section:"log"`
-	Broker         broker.Options `zero:"default"` // limits, queue and more; its Quotas include those of users and listeners
+	Broker         broker.Options `zero:"default"` // limits, queue and more, including the quotas of users and listeners
 	Retain         Retain         `section:"retain" reload:"restart"`
 	Quotas         broker.Quota   `section:"quotas"` // unless the listener or the user overrides them
 	HTTP           HTTP           `section:"http" reload:"restart"`
 
-	// Sections holds a pointer to each section of a part, by its name. Of finds them. Copies of a Config share them.
+	// Sections maps the name of each part's section to a pointer to its settings; see [Of]. Copies of a Config share
+	// these settings.
 	Sections map[string]any
 	// These two describe the store, for the daemon and all parts. A part sets them in Part.Finish.
-	Node        string // the name of this broker among those that share the store; "": it runs alone
-	StoredUsers bool   // it keeps users and roles
+	Node        string // this broker's name in its cluster; "": it runs alone
+	StoredUsers bool   // the store keeps users and roles
 
 	Source Source
 }
@@ -66,12 +67,13 @@ type Source struct {
 	File      string  // "": there is none
 	EmptyFile string  // the name of the file, if it has nothing but comments
 	Listeners []Fault // the place of each listener; none for the default ones
-	Parts     []Part  // those that it was read for
-	// QueueLimitsSet says which limits of a queue the user has set. Unlike a default, such a limit also binds a burst.
+	Parts     []Part  // the parts whose sections were read
+	// QueueLimitsSet says which queue limits the user has set explicitly. A burst may exceed a default limit, but not
+	// an explicit one.
 	QueueLimitsSet struct{ Messages, Bytes bool }
 }
 
-// Retain holds the opposite of broker.RetainOptions.Disabled.
+// Retain holds the setting retain.enabled, which the broker gets inverted as broker.RetainOptions.Disabled.
 type Retain struct {
 	// Whether messages can be retained. `false`: MQTT 5 clients that send one are disconnected (reason code 0x9A);
 	// messages of older clients are delivered and not retained.

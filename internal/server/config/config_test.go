@@ -50,7 +50,7 @@ func TestDataIsRelativeToTheFile(t *testing.T) {
 		}
 		c, faults := Load(x.file, []string{"MYELIN_DATA=" + x.env}, flags)
 		if len(faults) > 0 || c.Data != x.want {
-			t.Errorf("%+v: %q %v", x, c.Data, faults)
+			t.Errorf("%+v: got %q with the faults %v, want %q", x, c.Data, faults, x.want)
 		}
 	}
 	if _, faults := Load("", nil, []Flag{{"data", ""}}); len(faults) != 1 {
@@ -116,12 +116,12 @@ listeners:
 	next.Listeners = slices.Clone(got.Listeners)
 	next.Listeners[1].Access = &Access{Access: broker.Access{Deny: networks("10.6.6.6/32"), Rate: 100, RatePerAddr: 5}}
 	if changed := Changed(got, next); !slices.Equal(changed, []string{"access.allow", "access.deny"}) {
-		t.Errorf("changed: %v", changed)
+		t.Errorf("Changed = %v, want access.allow and access.deny", changed)
 	}
 	for _, bad := range []string{"10.0.0.0/33", "host", "fe80::1%eth0", "10.0.0"} {
 		write(t, file, "access:\n  allow: [10.0.0.1, \""+bad+"\"]\n")
 		if _, faults := Load(file, nil, nil); len(faults) != 1 || !strings.Contains(faults.Error(), bad) {
-			t.Errorf("%s: %v", bad, faults)
+			t.Errorf("%s: got %v, want one fault that names the value", bad, faults)
 		}
 	}
 }
@@ -187,7 +187,7 @@ listeners:
 	for _, bad := range []string{"socket:\n  mode: 0999", "quotas:\n  users:\n    a:\n      client_message_in: 1", "quotas:\n  users: a"} {
 		write(t, file, bad+"\n")
 		if _, faults := Load(file, nil, nil); len(faults) != 1 {
-			t.Errorf("%s: %v", bad, faults)
+			t.Errorf("%q: got %v, want one fault", bad, faults)
 		}
 	}
 }
@@ -336,17 +336,17 @@ func TestFilesAsPeopleWriteThem(t *testing.T) {
 	} {
 		got, faults := load(text)
 		if d := diff(want, got); d != "" || len(faults) > 0 {
-			t.Errorf("%q: %v\n%s", text, faults, d)
+			t.Errorf("%q: got the faults %v and these differences, want neither:\n%s", text, faults, d)
 		}
 	}
 	_, faults = load("# mine\ntls: {rsa_key_exchange: true} # K\xFCche\n")
 	if got := report(faults); !strings.Contains(got, "myelin.yaml:2: it is not UTF-8, but probably Windows-1252") ||
 		!strings.Contains(got, "iconv") {
-		t.Error(got)
+		t.Errorf("got %q, want a fault about Windows-1252 in line 2 that suggests iconv", got)
 	}
 	_, faults = load("queue: {max_messages: 'many'}\ntls: {rsa_key_exchange: 'yes'}\n")
 	if len(faults) != 2 {
-		t.Error(faults)
+		t.Errorf("got %v, want two faults", faults)
 	}
 }
 
@@ -370,7 +370,7 @@ func TestURLs(t *testing.T) {
 		"unix:///run/myelin.sock", "tls://:8883", "wss://h:1/mqtt",
 	} {
 		if what, _ := checkURL(good); what != "" {
-			t.Errorf("%s: %s", good, what)
+			t.Errorf("checkURL(%q) = %q, want no fault", good, what)
 		}
 	}
 	for _, bad := range []string{
@@ -380,7 +380,7 @@ func TestURLs(t *testing.T) {
 		"tls://h:1/x", "http://h:1", "tcp://h:x", "tcp://[::1:1883", "tcp:// h:1",
 	} {
 		if what, hint := checkURL(bad); what == "" || hint == "" {
-			t.Errorf("%q: %q, %q", bad, what, hint)
+			t.Errorf("checkURL(%q) = %q, %q; want a fault and a hint", bad, what, hint)
 		}
 	}
 }
@@ -391,7 +391,7 @@ func TestPprofOnLoopbackOnly(t *testing.T) {
 		":6060": false, "0.0.0.0:6060": false, "10.0.0.1:6060": false, "example.com:6060": false, "127.0.0.1": false, "[::]:1": false,
 	} {
 		if what, _ := checkPprof(v); (what == "") != good {
-			t.Errorf("%q: %q", v, what)
+			t.Errorf("checkPprof(%q) = %q, want valid: %t", v, what, good)
 		}
 	}
 }

@@ -112,7 +112,8 @@ func (l *loader) readSection(name string, key, val *yaml.Node) *section {
 	s := &section{at: l.at(key), places: map[string]Fault{}}
 	l.add(yamlfile.Walk(l.file, val, l.keys, name, func(k setting.Key, key, val *yaml.Node) {
 		l.add(yamlfile.Set(l.file, k, val, &s.cfg))
-		s.keys, s.places[k.Name] = append(s.keys, k), l.at(key)
+		s.keys = append(s.keys, k)
+		s.places[k.Name] = l.at(key)
 	}))
 	return s
 }

@@ -24,7 +24,8 @@ type First struct {
 //go:embed first.yaml.tmpl
 var firstText string
 
-// Text returns the file for a broker in a local network. The error is a Faults, which names the flags of `myelin init`.
+// Text generates a configuration file for a broker in a local network. If f is invalid, the error is a Faults that
+// names the flags of `myelin init`.
 func (f First) Text(parts ...Part) (string, error) {
 	l := newLoader("")
 	check := func(key, flag, value string) {

@@ -33,7 +33,7 @@ const URLs setting.Kind = "list of URLs"
 //go:embed documentation.txt
 var documentation string
 
-// Keys returns all settings, section by section. Those of the parts come last.
+// Keys returns all settings, section by section. The settings of the parts come last.
 func Keys(parts ...Part) []Key {
 	own := setting.Document(setting.Keys(reflect.TypeFor[Config]()), documentation)
 	all := Part{}.describe(append(own, boundKeys(own)...), new(Config))
@@ -72,8 +72,8 @@ func (p Part) describe(keys []setting.Key, zero any) (all []Key) {
 	return all
 }
 
-// boundKeys returns a key in section quotas for each field of broker.Bounds. It is written like the limit that it
-// lowers.
+// boundKeys returns a setting in the section quotas for each field of broker.Bounds. Each has the same name and format
+// as the setting in the section limits that it lowers.
 func boundKeys(keys []setting.Key) (all []setting.Key) {
 	quotas, _ := reflect.TypeFor[Config]().FieldByName("Quotas")
 	for _, k := range keys {
@@ -90,7 +90,7 @@ func boundKeys(keys []setting.Key) (all []setting.Key) {
 	return all
 }
 
-// In returns what the methods of setting.Key need to find the setting in c.
+// In returns a pointer to the struct in c that holds the setting, for use with the methods of setting.Key.
 func (k Key) In(c *Config) any { return c.holder(k.Key) }
 
 // DefaultText returns the default as it is written in a file. It is empty for the listeners.
@@ -104,7 +104,7 @@ var (
 	urlQuery    = regexp.MustCompile(`(://[^?\s]*)\?\S*[^\s,"]`) // a list or a quotation may go on after it
 )
 
-// HideInURLs returns a text whose URLs have neither a password nor a query, which often has a key.
+// HideInURLs masks the password and the query of each URL in text. A query often contains an API key.
 func HideInURLs(text string) string {
 	return urlQuery.ReplaceAllString(urlPassword.ReplaceAllString(text, "$1:hidden@"), "$1?hidden")
 }

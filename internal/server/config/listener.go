@@ -157,25 +157,29 @@ func (n Listener) secure() bool {
 func (l *loader) checkTLS(o Fault, n *Listener) {
 	t := n.TLS
 	bad := func(what, hint string) { l.fault(o, "listeners: "+fault.Quote(n.URL)+" "+what, hint) }
-	switch k, c, s := len(t.Key), len(t.Cert), len(t.OCSP); {
-	case c == 0 && (len(l.cfg.ACME.Domains) > 0 || t.Authority): // an issuer provides the certificates
-	case c == 0:
+	certs := len(t.Cert)
+	keys := len(t.Key)
+	responses := len(t.OCSP)
+	switch {
+	case certs == 0 && (len(l.cfg.ACME.Domains) > 0 || t.Authority): // an issuer provides the certificates
+	case certs == 0:
 		bad("has no certificate",
 			"give `cert` and `key` in a section `tls`, of the listener or for all, or with --tls-cert and --tls-key; "+
 				"or name `domains` in section `acme`; or let the broker issue one with --tls-authority")
 	case slices.Contains(t.Cert, "") || slices.Contains(t.Key, ""):
 		bad("has a certificate or a key without a name", "name the file")
-	case k > 0 && k != c:
-		bad(fmt.Sprintf("has %d certificates and %d keys", c, k),
+	case keys > 0 && keys != certs:
+		bad(fmt.Sprintf("has %d certificates and %d keys", certs, keys),
 			"give one key for each certificate, in the same order, or none if the keys are in the certificate files")
-	case s > 0 && s != c:
-		bad(fmt.Sprintf("has %d certificates and %d OCSP responses", c, s),
+	case responses > 0 && responses != certs:
+		bad(fmt.Sprintf("has %d certificates and %d OCSP responses", certs, responses),
 			`give one for each certificate, in the same order, "" where there is none`)
 	}
+	hasClientSettings := t.ClientCA != "" || len(t.CRL) > 0 || t.UsernameFrom != "" || t.ClientIDFrom != ""
 	switch {
 	case t.ClientCerts != "none" && t.ClientCA == "":
 		bad("asks clients for certificates, but trusts no authority", "name its file as `client_ca`")
-	case t.ClientCerts == "none" && (t.ClientCA != "" || len(t.CRL) > 0 || t.UsernameFrom != "" || t.ClientIDFrom != ""):
+	case t.ClientCerts == "none" && hasClientSettings:
 		bad("has settings for client certificates, but does not ask for one", "write required or optional for `client_certs`")
 	case len(t.Roles) > 0 && t.UsernameFrom == "":
 		bad("gives roles to the users that certificates name, but takes no names from them", "write `username_from: cn`")

@@ -40,10 +40,10 @@ func Load(file string, env []string, flags []Flag, parts ...Part) (Config, Fault
 	return l.cfg, l.sorted()
 }
 
-// Fault is one thing that is wrong with the settings. Without a text it is the place of a setting.
+// Fault is one error in the settings. A Fault without a text only records where a setting was given.
 type Fault = fault.Fault
 
-// Faults lists all errors: first the file's by line, then the environment's by name, then the flags' in their order.
+// Faults lists all errors: errors in the file by line, then in the environment by name, then in the flags in order.
 type Faults = fault.Faults
 
 // loader holds what Load has read so far.
@@ -51,7 +51,7 @@ type loader struct {
 	file       string
 	cfg        Config
 	keys       []setting.Key
-	env, flags []string         // the other names of keys
+	env, flags []string         // the variable and the flag for each entry of keys
 	places     map[string]Fault // where each key was last set
 	listeners  []listenerSource // none for the default listeners
 	users      []userSection
@@ -102,7 +102,8 @@ func (l *loader) readEnv(env []string) {
 		if v == "" || !strings.HasPrefix(name, envPrefix) || foreignEnv(name) {
 			continue // some launchers unset a variable by making it empty
 		}
-		switch i, at := slices.Index(l.env, name), (Fault{Where: name}); {
+		at := Fault{Where: name}
+		switch i := slices.Index(l.env, name); {
 		case i < 0:
 			l.fault(at, "no such setting", fault.Suggest(name, l.env, "`myelin serve --help` lists the names"))
 		case l.keys[i].Kind == URLs || l.keys[i].Kind == setting.Texts:
@@ -115,8 +116,8 @@ func (l *loader) readEnv(env []string) {
 	}
 }
 
-// foreignEnv reports whether a variable is not a setting. Package cli reads some itself, and the others are left to
-// whatever starts the program.
+// foreignEnv reports whether a MYELIN_ variable is known not to be a setting. Such a variable is either read by package
+// cli or belongs to the program's launcher.
 func foreignEnv(name string) bool {
 	switch name {
 	case "MYELIN_CONFIG", "MYELIN_CPUPROFILE", "MYELIN_PORT":
@@ -154,7 +155,7 @@ func (l *loader) checkListeners() {
 	}
 }
 
-// Changed names the keys that differ between two configurations, in general or for a listener that both have.
+// Changed returns the keys whose values differ between a and b, either globally or for a listener that is in both.
 func Changed(a, b Config) (names []string) {
 	pairs := [][2]*Config{{&a, &b}}
 	for _, x := range a.Listeners {
@@ -204,13 +205,13 @@ func (n Listener) Settings(c Config) Config {
 var serviceVariable = regexp.MustCompile(
 	`^\w+_(SERVICE_(HOST|PORT(_\w+)?)=|PORT=(tcp|udp|sctp)://|PORT_\d+_(TCP|UDP|SCTP)(_PROTO|_PORT|_ADDR)?=)`)
 
-// WithoutServices returns env without the variables that Kubernetes sets for services. Those of a service such as
-// myelin-mqtt look like settings.
+// WithoutServices returns env without the variables that Kubernetes sets for services. For a service with a name such
+// as myelin-mqtt, these variables would be mistaken for settings.
 func WithoutServices(env []string) []string {
 	return slices.DeleteFunc(slices.Clone(env), serviceVariable.MatchString)
 }
 
-// Getenv finds variables in an environment as os.Environ returns it.
+// Getenv returns a function that looks up a variable in env, which has the format of os.Environ.
 func Getenv(env []string) func(string) string {
 	return func(name string) (value string) {
 		for _, e := range env {

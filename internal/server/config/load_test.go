@@ -13,7 +13,7 @@ func TestServiceVariables(t *testing.T) {
 			env = append(env, service+"_"+v)
 		}
 		if _, faults := Load("", env, nil); len(faults) > 0 {
-			t.Errorf("service %s: %v", service, faults)
+			t.Errorf("service %s: got %v, want no faults", service, faults)
 		}
 	}
 	if _, faults := Load("", []string{"MYELIN_HTTP_PORT=8090"}, nil); len(faults) != 1 {

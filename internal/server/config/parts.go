@@ -11,29 +11,30 @@ import (
 
 // Part holds what a part of the program adds to the configuration. The zero value adds nothing.
 type Part struct {
-	// Section is the name of its section, and Settings is the zero value of that section's struct. The fields have
-	// comments and tags like those of Config.
+	// Section is the name of the part's section, and Settings is the zero value of that section's struct. Its fields
+	// use the same comments and tags as the fields of Config.
 	Section  string
 	Settings any
 	// Restart says that a reload cannot apply a change of the section.
 	Restart bool
 	// Documentation is the file documentation.txt of the part's folder, see setting.Document.
 	Documentation string
-	// Checks holds validations by the name in a field's `check` tag, in addition to those of this package.
+	// Checks holds additional validation functions, keyed by the name in a field's `check` tag.
 	Checks map[string]func(v string) (what, hint string)
-	// Lists are further sections, which only the file can have. Note tells the reference where they are described.
+	// Lists are further sections, which can be set only in the file. Note is a text for the generated reference that
+	// says where they are documented.
 	Lists []List
 	Note  string
-	// First is its text in the file that `myelin init` writes. Authenticates says that the part stores users, and
-	// that this text turns them on. Without such a part the listeners of that file accept only this machine.
+	// First is the part's text for the file that `myelin init` generates. Authenticates says that the part stores
+	// users, and that this text enables them. Without such a part, the generated file listens only on localhost.
 	First         string
 	Authenticates bool
-	// Finish finds settings that do not go together, and sets the fields of Config that follow from the section. places
-	// says where each key was set. It may be nil.
+	// Finish, if not nil, reports conflicting settings, and sets the fields of Config that are derived from the
+	// section. places says where each key was set.
 	Finish func(c *Config, places map[string]Fault) Faults
 }
 
-// List is a section with a structure of its own.
+// List is a section that a part parses itself, because it is not a flat set of keys.
 type List struct {
 	Name string
 	// Read returns a pointer to the value of the section, see Of.
@@ -52,7 +53,7 @@ func Of[T any](c Config) (section T) {
 	return section
 }
 
-// Lists returns the sections of the parts that only the file can have.
+// Lists returns the List sections of all parts.
 func (c Config) Lists() (all []List) {
 	for _, p := range c.Source.Parts {
 		all = append(all, p.Lists...)

@@ -11,7 +11,7 @@ import (
 type Entry struct {
 	At           Fault // only the location is set
 	Section, Key string
-	Values       []string // one, or those of a list
+	Values       []string // a single value, or the items of a list
 	List         bool
 }
 

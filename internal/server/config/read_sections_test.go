@@ -57,10 +57,10 @@ func TestReadSections(t *testing.T) {
 
 	write(t, name, "all: [\n")
 	if _, bad := ReadSections(name); len(bad) != 1 || !strings.Contains(bad[0].What, "not valid YAML") {
-		t.Error(bad)
+		t.Errorf("got %v, want one fault about invalid YAML", bad)
 	}
 	if _, bad := ReadSections(name + ".gone"); len(bad) != 1 || !strings.Contains(bad[0].What, "cannot read the file") {
-		t.Error(bad)
+		t.Errorf("got %v, want one fault about an unreadable file", bad)
 	}
 }
 

@@ -55,7 +55,8 @@ func checkHostURL(v string, u *url.URL) (what, hint string) {
 	return "", ""
 }
 
-// endpoint returns the address that two listeners cannot share. It is "" for port 0, which selects a free port.
+// endpoint returns the normalized address of a listener's URL, for detecting duplicates. It is "" for port 0, which
+// selects a free port.
 func endpoint(v string) string {
 	u, err := url.Parse(v)
 	switch {

@@ -54,7 +54,7 @@ func (d *daemon) accessRules() api.AccessRules {
 	return all
 }
 
-// accessUsers joins the users of the password file with those of the access rules.
+// accessUsers returns the users named in the password file or in the access rules, sorted by name.
 func (d *daemon) accessUsers() []api.AccessUser {
 	all := map[string]api.AccessUser{}
 	for _, name := range d.Authenticator.Users() {

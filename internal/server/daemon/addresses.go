@@ -23,7 +23,7 @@ type network struct {
 	err       error    // why addresses are missing
 }
 
-// readNetwork asks the system. It leaves out public IPv6 addresses, because most of them last only a day.
+// readNetwork returns the addresses of this machine. It omits public IPv6 addresses, because most last only a day.
 func readNetwork() network {
 	interfaces, err := net.Interfaces()
 	if err != nil {
@@ -53,11 +53,11 @@ func readNetwork() network {
 	return n
 }
 
-// machineAddresses returns the addresses that can be read. watchAddresses logs why others are missing.
+// machineAddresses returns the addresses of this machine. It ignores errors, which watchAddresses logs.
 func machineAddresses() []string { return readNetwork().addresses }
 
-// problem says why devices may not find this machine. It returns the zero value if nothing is wrong. former are the
-// addresses that the machine had before, if they are known. Devices were told the first one.
+// problem says why devices may not find this machine, or returns the zero value. former lists the machine's earlier
+// addresses, if they are known; devices were configured with former[0].
 func (n network) problem(former []string) accounts.AddressProblem {
 	if n.err != nil {
 		return accounts.AddressProblem{
@@ -74,7 +74,7 @@ func (n network) problem(former []string) accounts.AddressProblem {
 	if len(former) == 0 || slices.Contains(n.addresses, former[0]) {
 		return accounts.AddressProblem{}
 	}
-	// Without a new address nothing has replaced the former one: its network may just come up later than another.
+	// Report a change only if there is a new address. Otherwise the old address's interface may just not be up yet.
 	for _, address := range n.addresses {
 		if !slices.Contains(former, address) {
 			return accounts.AddressProblem{
@@ -87,15 +87,16 @@ func (n network) problem(former []string) accounts.AddressProblem {
 	return accounts.AddressProblem{}
 }
 
-// usesMachineAddresses reports whether devices are told the addresses of the machine, and not hosts from the
-// configuration.
+// usesMachineAddresses reports whether the settings shown for devices use the machine's addresses instead of hosts from
+// the configuration.
 func usesMachineAddresses(c config.Config) bool {
 	const anyAddress = "*"
 	return len(c.TLS.Names) == 0 && slices.Contains(listenerHosts(c, []string{anyAddress}), anyAddress)
 }
 
-// addressProblem says why devices may not find this broker. The certificate of the broker's own authority remembers
-// the former addresses, also through a restart. Without an authority, only an error of the system is a problem.
+// addressProblem says why devices may not find this broker. A change of address is detected, even across a restart,
+// from the addresses in the certificate that the broker's own authority has issued. Without that authority, it reports
+// only a failure to read the addresses.
 func (d *daemon) addressProblem(n network) accounts.AddressProblem {
 	authority, ok := d.issuer.(*certs.Authority)
 	if ok && usesMachineAddresses(d.Started) {

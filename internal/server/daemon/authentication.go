@@ -33,7 +33,7 @@ func (d *daemon) openAuthentication() (stop func(), err error) {
 	return d.Authenticator.Close, nil
 }
 
-// authOptions completes section authentication with the listeners' own methods.
+// authOptions builds the authenticator's options from the authentication section and each listener's own methods.
 func authOptions(c config.Config) (auth.Options, error) {
 	o := c.Authentication
 	o.Listeners = map[string][]string{}
@@ -45,7 +45,8 @@ func authOptions(c config.Config) (auth.Options, error) {
 	var faults []error
 	certified := false
 	for _, l := range c.Listeners {
-		own, named := l.Authentication, l.NamesUsers()
+		own := l.Authentication
+		named := l.NamesUsers()
 		certified = certified || named
 		switch {
 		case slices.Contains(own, auth.Certificate) && !named:
@@ -73,8 +74,8 @@ func authOptions(c config.Config) (auth.Options, error) {
 	return o, errors.Join(append(faults, checkMethods(c)...)...)
 }
 
-// checkMethods finds methods without their settings, and settings that no method uses: they would seem to protect the
-// broker.
+// checkMethods reports authentication methods that lack their settings. It also reports settings that no method uses,
+// because they would give a false impression of protection.
 func checkMethods(c config.Config) (faults []error) {
 	a := c.Authentication
 	for _, x := range []struct {

@@ -61,7 +61,7 @@ func CreateKeys(ctx context.Context, c config.Config) (created bool, err error) 
 	return err == nil, err
 }
 
-// JoinAuthority reconciles the authority of a single broker with that of the cluster that it joins.
+// JoinAuthority reconciles the certificate authorities of a standalone broker and of the cluster that it joins.
 func JoinAuthority(ctx context.Context, broker, cluster store.Catalog) error {
 	return certs.JoinAuthority(ctx, authorityRecords{broker}, authorityRecords{cluster})
 }
@@ -75,7 +75,8 @@ func (d *daemon) addAuthority(r *accounts.Reach, machine []string) {
 	}
 }
 
-// ownCertificate returns the certificate from the broker's own authority, or nil, and that of the authority as PEM.
+// ownCertificate returns the server certificate that the broker's own authority has issued, and the authority's root
+// certificate as PEM. It returns nil and "" if the broker has no authority.
 func (d *daemon) ownCertificate() (server *x509.Certificate, root string) {
 	if a, ok := d.issuer.(*certs.Authority); ok {
 		return a.Issued()
@@ -83,13 +84,13 @@ func (d *daemon) ownCertificate() (server *x509.Certificate, root string) {
 	return nil, ""
 }
 
-// authorityPEM is api.Options.Authority.
+// authorityPEM returns the root certificate of the broker's own authority as PEM, or "".
 func (d *daemon) authorityPEM() string {
 	_, root := d.ownCertificate()
 	return root
 }
 
-// ownFingerprint is api.Options.Fingerprint.
+// ownFingerprint returns the fingerprint of the server certificate from the broker's own authority, or "".
 func (d *daemon) ownFingerprint() string {
 	own, _ := d.ownCertificate()
 	if own == nil {

@@ -10,14 +10,14 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 )
 
-// loadRules reads the file of access rules; nil: there is none. The tests in the file must pass.
+// loadRules reads the file of access rules, and runs its tests. It returns nil if no file is configured.
 func loadRules(c config.Config) (*acl.Policy, error) {
 	if c.Authorization.Policy == "" {
 		return nil, nil
 	}
 	p, faults := acl.Load(c.Authorization.Policy, c.Authorization.Format)
 	if len(faults) == 0 && c.StoredUsers {
-		faults = p.RunMatched() // readRules runs the others
+		faults = p.RunMatched() // readRules runs the remaining tests with the stored roles
 	} else if len(faults) == 0 {
 		faults = p.Run()
 	}
@@ -47,8 +47,8 @@ func unknownRoles(p *acl.Policy, c config.Config) (faults fault.Faults) {
 // hasAccessRules reports whether there can be access rules: in a file, in stored roles, in tokens, or from an
 // authentication service.
 func hasAccessRules(c config.Config) bool {
-	return c.Authorization.Policy != "" || c.StoredUsers ||
-		(c.Authentication.JWT.Rules != "" && c.UsesMethod(auth.JWT)) || c.UsesMethod(auth.Service)
+	inTokens := c.Authentication.JWT.Rules != "" && c.UsesMethod(auth.JWT)
+	return c.Authorization.Policy != "" || c.StoredUsers || inTokens || c.UsesMethod(auth.Service)
 }
 
 // openRules makes the broker's Authorizer.
@@ -61,8 +61,8 @@ func (d *daemon) openRules(c config.Config) error {
 	return err
 }
 
-// lookEvery is how often the file of access rules is checked for changes.
-const lookEvery = 2 * time.Second
+// checkRulesEvery is how often the file of access rules is checked for changes.
+const checkRulesEvery = 2 * time.Second
 
 // followRules reads the file of access rules again when it has changed. A file with an error changes nothing, and is
 // tried again at the next check.

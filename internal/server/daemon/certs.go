@@ -30,7 +30,8 @@ func (d *daemon) openCerts() (stop func(), err error) {
 	return func() {}, err
 }
 
-// openIssuer returns what provides the certificates that no file has, or nil.
+// openIssuer returns the source of certificates for listeners without a certificate file: ACME, the broker's own
+// authority, or nil.
 func openIssuer(c config.Config, log *slog.Logger) (certs.Issuer, error) {
 	switch acme := len(c.ACME.Domains) > 0; {
 	case acme && c.TLS.Authority:
@@ -88,7 +89,8 @@ func openCerts(cfg config.Config, issuer certs.Issuer, log *slog.Logger) (all []
 	return all, web, faults.Err()
 }
 
-// certFaults returns the faults of a set of certificates. name is the place of those without a file.
+// certFaults returns the faults in err, an error from loading certificates. Faults that name no file get name as their
+// location.
 func certFaults(name string, err error) (all fault.Faults) {
 	var fs fault.Faults
 	errors.As(err, &fs)
@@ -119,7 +121,8 @@ func certOptions(l config.Listener, issuer certs.Issuer, log *slog.Logger) certs
 		Name:           l.URL,
 	}
 	if l.URL[0] == 'w' {
-		o.Protocols, o.OtherProtocols = []string{"http/1.1"}, false // the WebSocket handshake needs it
+		o.Protocols = []string{"http/1.1"} // the WebSocket handshake needs it
+		o.OtherProtocols = false
 	}
 	if issued(l) {
 		o.Issuer = issuer
@@ -163,8 +166,8 @@ func addCertificates(ls []broker.Listener, c config.Config, all []listenerCerts)
 	}
 }
 
-// prepareCerts reads the certificates of the listeners in a new configuration. A listener that stays keeps its set.
-// commit puts them into effect.
+// prepareCerts reads the certificates of the listeners in a new configuration. An existing listener keeps its
+// certs.Set. Calling commit puts the new certificates into effect.
 func (d *daemon) prepareCerts(next config.Config) (all []listenerCerts, commit func(), err error) {
 	var faults fault.Faults
 	var prepared []*certs.Prepared
@@ -173,7 +176,8 @@ func (d *daemon) prepareCerts(next config.Config) (all []listenerCerts, commit f
 		if l.TLS == nil {
 			continue
 		}
-		s, o := listenerCerts{url: l.URL}, certOptions(l, d.issuer, d.Log)
+		s := listenerCerts{url: l.URL}
+		o := certOptions(l, d.issuer, d.Log)
 		if i := slices.IndexFunc(unused, func(x listenerCerts) bool { return x.url == l.URL }); i < 0 {
 			s.set, err = certs.Open(o)
 		} else {

@@ -16,8 +16,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/part"
 )
 
-// Check finds every fault of a configuration and of the files that it names. The start, a reload and `myelin config
-// check` all use it.
+// Check reports all errors in a configuration and in the files that it names. It runs at startup, at each reload, and
+// for `myelin config check`.
 func Check(cfg config.Config, parts []part.Part, env []string, warnings io.Writer) error {
 	var faults []error
 	add := func(err error) { faults = append(faults, err) }

@@ -43,13 +43,13 @@ type Process struct {
 	Parts           []part.Part
 	// LoginLink, if not nil, receives a one-time login link to the web page once the broker listens.
 	LoginLink io.Writer
-	// Welcome puts the addresses and the fingerprint of the certificate before that link.
+	// Welcome prints the broker's addresses and the fingerprint of its certificate before the login link.
 	Welcome bool
-	// QuietStart leaves the routine lines of the start out of a log on Stderr, so that a person finds the welcome.
+	// QuietStart suppresses routine log lines on Stderr during startup, so that the welcome text is easy to see.
 	QuietStart bool
-	// First says that this start has written the configuration file.
+	// First says that the configuration file was generated during this startup.
 	First bool
-	// Unread is a configuration file that the user may have meant, but has not named.
+	// Unread names a configuration file that was found but not used, because the user did not specify it.
 	Unread string
 }
 
@@ -70,7 +70,7 @@ func Serve(ctx context.Context, p Process, c config.Config, load func() (config.
 	switch cause := context.Cause(run); {
 	case cause != nil && ctx.Err() == nil:
 		return cause
-	case cause != nil && errors.Is(err, context.Canceled): // while a node was waiting for the others
+	case cause != nil && errors.Is(err, context.Canceled): // while a node was waiting for its cluster
 		return nil
 	}
 	return err
@@ -136,7 +136,8 @@ func serve(ctx context.Context, p Process, c config.Config, load func() (config.
 	return nil
 }
 
-// services returns all that runs beside the broker, in the order of the start. ready tunes the garbage collector.
+// services returns all services in the order in which they start. ready is called once the data is loaded, to tune the
+// garbage collector.
 func (d *daemon) services(ctx context.Context, ready func()) []service {
 	return slices.Concat([]service{
 		{"the certificates", d.openCerts},
@@ -146,13 +147,13 @@ func (d *daemon) services(ctx context.Context, ready func()) []service {
 		{"the authority", func() (func(), error) { return d.runAuthority(ctx) }},
 		{"the watcher of addresses", func() (func(), error) { return background.Start(ctx, d.watchAddresses), nil }},
 	}, d.ofParts(ctx, func(s part.Service) starter { return s.Start }), []service{
-		{"the garbage collector", func() (func(), error) { ready(); return keepTidy(d.Env, d.Started.Node != ""), nil }},
+		{"the garbage collector", func() (func(), error) { ready(); return manageHeap(d.Env, d.Started.Node != ""), nil }},
 		{"the profiling server", d.servePprof},
 		{"the HTTP server", func() (func(), error) { return d.openWeb(ctx) }},
 		{"ACME", d.runACME},
 		{"the certificate watcher", d.watchCerts},
 	}, d.ofParts(ctx, func(s part.Service) starter { return s.Run }), []service{
-		{"a reload", func() (func(), error) { return func() { d.following() }, nil }}, // it starts when the listeners are open
+		{"a reload", func() (func(), error) { return func() { d.stopReloads() }, nil }}, // it starts when the listeners are open
 		{"the watcher of authentication files", d.watchAuthentication},
 		{"systemd", func() (func(), error) { return d.notifySystemd(ctx), nil }},
 	})
@@ -173,12 +174,12 @@ func (d *daemon) openBroker(ctx context.Context) (stop func(), err error) {
 	if err := takeSockets(o.Listeners, c, d.Env); err != nil {
 		return nil, err
 	}
-	d.following = func() {}
+	d.stopReloads = func() {}
 	o.Events.Started = func() {
 		d.notify("READY=1", d.status())
 		d.printLoginLink()
 		d.level.Set(Levels()[c.Log.Level]) // ends a quiet start
-		d.following = d.followReloads(ctx)
+		d.stopReloads = d.followReloads(ctx)
 	}
 	closed, err := d.newBroker(ctx, o)
 	if err != nil {
@@ -234,9 +235,9 @@ type daemon struct {
 	load      func() (config.Config, error)
 	manager   *systemd.Manager // nil: none
 	signals   <-chan os.Signal
-	// following stops the goroutine that reloads on SIGHUP.
-	following func()
-	serving   bool
+	// stopReloads stops the goroutine that reloads on SIGHUP.
+	stopReloads func()
+	serving     bool
 	// linkTo gets a link to the web page; nil: the user has not requested one.
 	linkTo           io.Writer
 	welcomes         bool // see Process.Welcome

@@ -42,7 +42,7 @@ func tuneGC(env []string, node bool) (ready, undo func()) {
 	}, SetGCPercent(env, percent)
 }
 
-// SetGCPercent sets the growth of the heap between collections, unless the environment says otherwise.
+// SetGCPercent sets the garbage collection target percentage, unless env sets GOGC. undo restores the previous value.
 func SetGCPercent(env []string, percent int) (undo func()) {
 	if fixedGC(env) {
 		return func() {}
@@ -51,10 +51,11 @@ func SetGCPercent(env []string, percent int) (undo func()) {
 	return func() { debug.SetGCPercent(old) }
 }
 
-// fixedGC reports whether the environment says how much the heap may grow.
+// fixedGC reports whether env sets GOGC.
 func fixedGC(env []string) bool { return config.Getenv(env)("GOGC") != "" }
 
-// settleHeap releases memory if the start has made the heap large. allocated is the total of all allocations before it.
+// settleHeap returns memory to the system if startup has made the heap large. allocated is MemStats.TotalAlloc from
+// before startup.
 func settleHeap(allocated uint64) {
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
@@ -64,21 +65,23 @@ func settleHeap(allocated uint64) {
 }
 
 const (
-	adjustEvery = 250 * time.Millisecond // how often keepTidy calls growthPercent
+	adjustEvery = 250 * time.Millisecond // how often manageHeap calls growthPercent
 	tidyEvery   = 8                      // and after how many of these calls it looks for unused memory
 	tidySlack   = 4 << 20                // the smallest amount that is worth a collection
 )
 
-// maxGarbage is the most that growthPercent allows; less on a small machine. A node of a cluster copies each message
-// many times on its way through the log, and may leave nodeFactor times as much garbage as a single broker.
+// maxGarbage limits the extra heap growth that growthPercent allows; it is scaled down on a small machine. A cluster
+// node copies each message many times on its way through the log, so it is allowed nodeFactor times as much.
 const maxGarbage, nodeFactor = 32 << 20, 4
 
-// A heap of largeHeap bytes or more grows only by largePercent. Its collections are rare all the same.
+// A heap of at least largeHeap bytes may grow by only largePercent between collections, which are still rare at that
+// size.
 const largeHeap, largePercent = 128 << 20, 33
 
-// growthPercent returns the growth of the heap between collections. Messages for durable sessions and for a cluster
-// leave garbage, and a small heap would be collected dozens of times a second. So it may grow by what was allocated in
-// the last adjustEvery. The result changes in large steps, because each change stops the program for a moment.
+// growthPercent returns the GC percentage for a live heap of the given size. Messages for durable sessions and for a
+// cluster produce garbage, so a small heap would be collected dozens of times a second. The heap may therefore grow by
+// allocated, the bytes allocated in the last adjustEvery, up to most. The result changes in large steps, because each
+// change briefly stops the program.
 func growthPercent(live, allocated, most uint64) int {
 	percent := uint64(gcPercent)
 	if live >= largeHeap {
@@ -90,10 +93,10 @@ func growthPercent(live, allocated, most uint64) int {
 	return int(percent)
 }
 
-// keepTidy adjusts the collector, and returns memory to the system after a surge, until stop is called.
+// manageHeap adjusts the collector, and returns memory to the system after a surge, until stop is called.
 // The collector does not run while nothing is allocated, so a broker that has just accepted a million clients would
-// keep twice the memory it needs. keepTidy does nothing if GOGC is set.
-func keepTidy(env []string, node bool) (stop func()) {
+// keep twice the memory it needs. manageHeap does nothing if GOGC is set.
+func manageHeap(env []string, node bool) (stop func()) {
 	if fixedGC(env) {
 		return func() {}
 	}

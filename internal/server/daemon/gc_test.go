@@ -100,8 +100,8 @@ func TestHeapWatchReads(t *testing.T) {
 }
 
 func TestKeepTidyStops(t *testing.T) {
-	keepTidy(nil, false)()
-	keepTidy([]string{"GOGC=400"}, true)()
+	manageHeap(nil, false)()
+	manageHeap([]string{"GOGC=400"}, true)()
 }
 
 func TestSetGCPercent(t *testing.T) {

@@ -15,7 +15,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 )
 
-// hostsOf returns the hosts of a listener: the one in its URL, or the machine's if it listens on all addresses.
+// hostsOf returns the hosts at which a listener on host can be reached: host itself, or the addresses in machine if it
+// listens on all interfaces.
 func hostsOf(host string, machine []string) []string {
 	if host == "" || net.ParseIP(host).IsUnspecified() {
 		return machine
@@ -41,8 +42,9 @@ func certifiedNames(c config.Config, machine []string) []string {
 	return usable(slices.Concat(c.TLS.Names, listenerHosts(c, nil), machine, own))
 }
 
-// deviceHosts returns those of them that devices are told, at least one. Addresses come first, because small devices
-// cannot resolve all names. tls.names replaces the machine's own, which are unreachable in a container.
+// deviceHosts returns the hosts to show in the settings for devices; there is at least one. IP addresses come first,
+// because small devices cannot resolve all names. If tls.names is set, it replaces the machine's own addresses, which
+// in a container are unreachable from outside.
 func deviceHosts(c config.Config, machine []string) []string {
 	hosts := c.TLS.Names
 	if len(hosts) == 0 {
@@ -66,7 +68,7 @@ func remoteHost(c config.Config, machine []string) string {
 	return "localhost"
 }
 
-// usable returns the names that a certificate can have, each once and in its usual spelling.
+// usable returns the names that are valid in a certificate, normalized and without duplicates.
 func usable(names []string) (all []string) {
 	for _, n := range names {
 		if a, err := netip.ParseAddr(n); err == nil {
@@ -79,7 +81,8 @@ func usable(names []string) (all []string) {
 	return all
 }
 
-// reach returns how devices reach the first listeners with and without TLS. Those of a network come before local ones.
+// reach returns the hosts and ports of the first TLS listener and the first plain TCP listener. It uses loopback
+// listeners only if no such listener is on a network.
 func (d *daemon) reach() (r accounts.Reach) {
 	machine := readNetwork()
 	r.Problem = d.addressProblem(machine)
@@ -108,7 +111,7 @@ func (d *daemon) reach() (r accounts.Reach) {
 	return r
 }
 
-// publicAddress is reach for the API.
+// publicAddress returns the hosts and ports that devices connect to, in the form of the API, or nil if there are none.
 func (d *daemon) publicAddress() *api.Reach {
 	r := d.reach()
 	if len(r.Hosts) == 0 {

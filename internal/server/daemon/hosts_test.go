@@ -23,7 +23,7 @@ func TestDeviceHosts(t *testing.T) {
 		got := deviceHosts(c, machine)
 		certified := certifiedNames(c, machine)
 		if strings.Join(got, " ") != x.want {
-			t.Errorf("%+v: got %v", x, got)
+			t.Errorf("%+v: got %v, want %s", x, got, x.want)
 		}
 		for _, h := range slices.Concat(got, machine) {
 			if !slices.Contains(certified, h) {

@@ -19,7 +19,8 @@ const (
 	logFlush    = time.Second            // the longest wait for the last lines
 )
 
-// Log is the log of a service. A reader that is slow, stalls or ends loses lines, and does not stop the service.
+// Log is the log of a service. If the reader of the log is slow, stalls or exits, lines are dropped instead of blocking
+// the service.
 type Log struct {
 	*slog.Logger
 	queue *logQueue
@@ -31,7 +32,8 @@ func NewLog(w io.Writer, format string, level slog.Leveler) *Log {
 	return &Log{NewLogger(q, format, level), q}
 }
 
-// Close writes the last lines. If the reader stalls, a goroutine stays in its write until the process ends.
+// Close flushes the log, waiting at most logFlush. If the reader has stalled, a goroutine stays blocked in a write
+// until the process ends.
 func (l *Log) Close() {
 	loglimit.Close(l.Logger)
 	l.queue.mu.Lock()
@@ -42,16 +44,17 @@ func (l *Log) Close() {
 	}
 }
 
-// logQueue passes lines to a writer that may block or fail.
+// logQueue passes lines to a writer that may block or fail. Only drain writes to it. At most one drain runs at a time,
+// exactly while written is not nil. mu guards the fields below it, and is never held during a write.
 type logQueue struct {
 	to       io.Writer
 	notice   slog.Handler  // writes directly to the writer
 	lost     atomic.Uint64 // lines since the start
-	reported uint64        // those that the log has mentioned; used by drain only
+	reported uint64        // lost lines that the log has mentioned; used by drain only
 
 	mu      sync.Mutex
 	lines   [][]byte
-	size    int           // of lines, and of those that drain has taken
+	size    int           // bytes in lines, plus the bytes that drain is writing
 	written chan struct{} // closed when drain ends; nil: it does not run
 	paid    time.Time     // when the waits so far will have taken 1/logShare of the time
 }

@@ -5,7 +5,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 )
 
-// options completes the broker's options in a configuration. The caller adds what does not come from a file.
+// options derives the broker's options from a configuration. The caller adds runtime objects, such as the logger.
 func options(c config.Config) broker.Options {
 	o := c.Broker
 	o.DataDir = c.Data

@@ -78,7 +78,7 @@ func TestLimitsAreConverted(t *testing.T) {
 	}
 	o := options(c)
 	if o.MaxKeepAlive != 60 || o.TopicAliasMaximum != -1 || o.Queue.MaxBytes != -1 || o.SysInterval != -1 || o.Queue.TotalBytes != 0 {
-		t.Errorf("options: %+v", o)
+		t.Errorf("got %+v, want MaxKeepAlive 60, Queue.TotalBytes 0, and -1 for TopicAliasMaximum, Queue.MaxBytes and SysInterval", o)
 	}
 	if got, want := o.Quotas[0].Bounds, (broker.Bounds{MaxSessionExpiry: 3600, MaxWillSize: 7}); got != want {
 		t.Errorf("quota: %+v, want %+v", got, want)

@@ -22,10 +22,10 @@ func (d *daemon) newServices() {
 	}
 }
 
-// starter is part.Service.Start or Run.
+// starter is the type of part.Service.Start and part.Service.Run.
 type starter = func(context.Context) (stop func(), err error)
 
-// ofParts returns one step of the start for each part that has it.
+// ofParts returns a service for each part whose start function, selected by step, is not nil.
 func (d *daemon) ofParts(ctx context.Context, step func(part.Service) starter) (all []service) {
 	for _, s := range d.Services {
 		if start := step(s); start != nil {
@@ -35,7 +35,8 @@ func (d *daemon) ofParts(ctx context.Context, step func(part.Service) starter) (
 	return all
 }
 
-// newBroker lets the parts complete the options, and opens the broker unless a part does. Call closed after its end.
+// newBroker lets the parts adjust the options, and then opens the broker, through a part's OpenBroker if there is one.
+// Call closed after the broker has stopped.
 func (d *daemon) newBroker(ctx context.Context, o broker.Options) (closed func(), err error) {
 	for _, s := range d.Services {
 		if s.Options != nil {
@@ -65,7 +66,7 @@ func (d *daemon) useCatalog(catalog store.Catalog) error {
 	return nil
 }
 
-// afterClosing returns a context that ends after ctx, when the parts no longer need the broker.
+// afterClosing returns a context that ends once ctx has ended and the Closing functions of all parts have returned.
 func (d *daemon) afterClosing(ctx context.Context) (_ context.Context, release func()) {
 	later, end := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() {

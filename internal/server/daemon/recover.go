@@ -8,8 +8,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/part"
 )
 
-// ServeAndRecover is Serve, but it starts again after an error from which a part recovers in this way. If the run
-// before has not ended in time, it still locks the data directory, and that start fails.
+// ServeAndRecover runs the broker until ctx ends, and restarts it after any error that a part can recover from by a
+// restart. If the previous run has not stopped in time, it still locks the data directory, and the restart fails.
 func ServeAndRecover(ctx context.Context, p Process, c config.Config, load func() (config.Config, error)) error {
 	for {
 		err := Serve(ctx, p, c, load)

@@ -22,9 +22,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/systemd"
 )
 
-// HangUps returns the SIGHUPs that the process receives from now on. They are caught until the process ends: an
-// uncaught one would kill it while it starts or stops. Further ones are dropped while one waits. SIGPIPE is caught
-// too, so that the process outlives the reader of its log.
+// HangUps returns a channel that receives SIGHUP. The signal stays caught until the process ends, because it would
+// otherwise kill the process during startup or shutdown. Further signals are dropped while one is pending. HangUps also
+// catches SIGPIPE, so that the process survives if the reader of its log exits.
 func HangUps() <-chan os.Signal {
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // child processes would inherit signal.Ignore
 	c := make(chan os.Signal, 1)
@@ -32,11 +32,11 @@ func HangUps() <-chan os.Signal {
 	return c
 }
 
-// followReloads reloads at each signal and each request of the API, and follows the access rules. One goroutine does
-// all of this.
+// followReloads starts the one goroutine that performs all reloads: on a signal, on an API request, and when the file
+// of access rules changes.
 func (d *daemon) followReloads(ctx context.Context) (stop func()) {
 	return background.Start(context.Background(), func(following context.Context) {
-		t := time.NewTicker(lookEvery)
+		t := time.NewTicker(checkRulesEvery)
 		defer t.Stop()
 		for {
 			select {
@@ -53,7 +53,7 @@ func (d *daemon) followReloads(ctx context.Context) (stop func()) {
 	})
 }
 
-// reloadOnRequest is api.Options.ReloadNow. During the start it waits until the listeners are open.
+// reloadOnRequest reloads the configuration for an API request. During startup it waits until the listeners are open.
 func (d *daemon) reloadOnRequest(ctx context.Context) (result api.Reloaded, err error) {
 	done := make(chan struct{})
 	request := func(running context.Context) {
@@ -118,7 +118,7 @@ func (d *daemon) reload() (api.Reloaded, error) {
 	return d.report(u), nil
 }
 
-// prepare reads and checks everything, as the start and `myelin config check` do. Nothing changes.
+// prepare reads and validates a new configuration and its files, without applying anything.
 func (d *daemon) prepare(next config.Config) (u *update, err error) {
 	if err := d.checkChange(next); err != nil {
 		return nil, err
@@ -149,7 +149,7 @@ func (d *daemon) prepare(next config.Config) (u *update, err error) {
 	return u, errors.Join(faults...)
 }
 
-// checkChange refuses a configuration that cannot replace the one in effect, although a start might accept it.
+// checkChange returns an error if next cannot be applied by a reload, even though it may be valid after a restart.
 func (d *daemon) checkChange(next config.Config) error {
 	now := d.Current.Load()
 	if faults := emptyFile(next); faults != nil && now.Source.EmptyFile == "" {
@@ -223,9 +223,9 @@ func (d *daemon) report(u *update) api.Reloaded {
 	return result
 }
 
-// reject logs and returns why the configuration stays as it was. Files that are watched on their own are still read: a
-// deleted user is disconnected despite other errors. open: the rejected configuration requires authentication, and the
-// one in effect does not.
+// reject logs and returns the errors of a failed reload. It still rereads the files that are watched separately, so a
+// deleted user is disconnected despite other errors. open says that the rejected configuration requires authentication
+// while the current one does not, which adds a warning.
 func (d *daemon) reject(err error, open bool) fault.Faults {
 	all := fault.Of(err)
 	for _, f := range fault.Of(d.refresh()) {
@@ -245,7 +245,8 @@ func (d *daemon) reject(err error, open bool) fault.Faults {
 	return all
 }
 
-// refresh reads the files of the configuration in effect again, each on its own. One with an error changes nothing.
+// refresh rereads each file that the current configuration names. A file with an error keeps its previous content, and
+// does not affect the other files.
 func (d *daemon) refresh() error {
 	faults := []error{d.Authenticator.Reload(), d.refreshCerts()}
 	d.Broker.RevalidateClients()
@@ -273,7 +274,7 @@ func intersect(a, b []string) []string {
 	return names
 }
 
-// reloads takes the requests of the API for reloads, and records the results of all.
+// reloads passes reload requests from the API to followReloads, and records the outcome of every reload.
 type reloads struct {
 	requests chan func(running context.Context) // see followReloads
 
@@ -286,7 +287,7 @@ type reloads struct {
 type reloadState struct {
 	since  time.Time    // when it took effect
 	tried  time.Time    // when a reload was last rejected; zero: not since then
-	faults fault.Faults // of that
+	faults fault.Faults // why that reload was rejected
 
 	needsRestart []string // see api.Reloaded
 }

@@ -19,8 +19,8 @@ const (
 	loginsName = "login.key"
 )
 
-// verifySideFiles logs those files that are not as the last run has left them. Their readers cannot tell, because each
-// of them may rightly be absent.
+// verifySideFiles checks the files in the data directory that are not part of the store, and logs any that were changed
+// or removed since the last run. The code that reads them cannot detect a loss, because each file is optional.
 func (d *daemon) verifySideFiles() (stop func(), err error) {
 	if d.Started.Durability == "memory" {
 		return func() {}, nil

@@ -11,8 +11,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/metrics"
 )
 
-// Web describes the HTTP server of a command that runs without a broker. It has the same settings, tokens and control
-// socket as that of a broker.
+// Web describes the HTTP server of a command that runs without a broker. Its settings, tokens and control socket work
+// as they do for a broker.
 type Web struct {
 	Config  config.Config // for the data directory and section http
 	Address string        // if `http.listen` is auto
@@ -23,13 +23,13 @@ type Web struct {
 	Metrics func(*metrics.Scrape)
 }
 
-// CheckWeb reads the certificate of such a server.
+// CheckWeb checks the certificate of an HTTP server that runs without a broker.
 func CheckWeb(c config.Config, log *slog.Logger) error {
 	_, _, err := openCerts(c, nil, log)
 	return err
 }
 
-// ServeWeb starts such a server.
+// ServeWeb starts an HTTP server that runs without a broker.
 func ServeWeb(ctx context.Context, w Web) (stop func(), err error) {
 	c := w.Config
 	log := w.Log.Logger
@@ -57,5 +57,5 @@ func ServeWeb(ctx context.Context, w Web) (stop func(), err error) {
 	}, nil
 }
 
-// LimitMemory sets the memory limit of such a command from its control group.
+// LimitMemory sets the Go memory limit from the control group, for a command that runs without a broker.
 func LimitMemory(env []string) (undo func()) { return limitMemory(config.Config{}, env, os.DirFS("/")) }

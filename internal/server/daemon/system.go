@@ -17,7 +17,8 @@ import (
 // hintProc is the hint for a file of /proc that cannot be read.
 const hintProc = "let the program read /proc: mount it, and remove ProcSubset from the systemd unit"
 
-// WarnOfSystem logs what a program without a broker cannot learn from the system, and what it lacks as a result.
+// WarnOfSystem logs a warning if the memory limit or the time zone cannot be determined. It is for programs without a
+// broker.
 func WarnOfSystem(log *slog.Logger, env []string) {
 	if runtime.GOOS == "linux" {
 		warnOfUnknownGroup(log, env, os.DirFS("/"))
@@ -25,7 +26,7 @@ func WarnOfSystem(log *slog.Logger, env []string) {
 	warnOfUnknownZone(log, env)
 }
 
-// warnBrokerOfSystem logs what the broker cannot learn from the system, and what it lacks as a result.
+// warnBrokerOfSystem logs a warning if the available memory, the boot ID or the time zone cannot be determined.
 func warnBrokerOfSystem(log *slog.Logger, c config.Config, env []string, root fs.FS) {
 	if runtime.GOOS == "linux" {
 		warnOfUnknownMemory(log, c, env, root)
@@ -34,7 +35,8 @@ func warnBrokerOfSystem(log *slog.Logger, c config.Config, env []string, root fs
 	warnOfUnknownZone(log, env)
 }
 
-// warnOfUnknownMemory logs if a limit should follow the memory of the control group or the machine, and cannot.
+// warnOfUnknownMemory logs a warning if a default limit depends on the memory of the control group or the machine, and
+// that amount cannot be read.
 func warnOfUnknownMemory(log *slog.Logger, c config.Config, env []string, root fs.FS) {
 	if c.Broker.MaxMemory != 0 {
 		return

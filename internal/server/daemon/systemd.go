@@ -79,7 +79,7 @@ func takeSockets(to []broker.Listener, c config.Config, env []string) error {
 	}
 	for i, l := range c.Listeners {
 		for k, s := range sockets {
-			if s.Listener != nil && ((l.Systemd == s.Name && l.Systemd != "") || (l.Systemd == "" && sameAddress(l.URL, s.Addr()))) {
+			if s.Listener != nil && ownsSocket(l, s) {
 				to[i].Open = s.Listener
 				sockets[k].Listener = nil
 				break
@@ -101,6 +101,14 @@ func takeSockets(to []broker.Listener, c config.Config, env []string) error {
 		return fault.WithHint(err, "write a listener with its address, or with `systemd: NAME`")
 	}
 	return nil
+}
+
+// ownsSocket reports whether the socket s is meant for the listener l.
+func ownsSocket(l config.Listener, s systemd.Socket) bool {
+	if l.Systemd != "" {
+		return l.Systemd == s.Name
+	}
+	return sameAddress(l.URL, s.Addr())
 }
 
 // sameAddress reports whether a socket has the address of a listener.

@@ -76,7 +76,7 @@ func TestSameAddress(t *testing.T) {
 		{"tcp://:1883", &net.UnixAddr{Name: "/run/m.sock", Net: "unix"}, false},
 	} {
 		if got := sameAddress(x.url, x.at); got != x.want {
-			t.Errorf("%s and %s: %v", x.url, x.at, got)
+			t.Errorf("sameAddress(%s, %s) = %v, want %v", x.url, x.at, got, x.want)
 		}
 	}
 }

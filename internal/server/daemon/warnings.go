@@ -14,8 +14,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/part"
 )
 
-// Warnings returns what is valid in a configuration that has passed Check, but probably not meant. The start and a
-// reload log the same.
+// Warnings returns the settings in c that are valid but probably unintended. c must have passed Check. The same
+// warnings are logged at startup and at each reload.
 func Warnings(c config.Config, parts []part.Part) fault.Faults {
 	rules, _ := loadRules(c) // Check has reported the errors
 	all := slices.Concat(emptyFile(c), openListeners(c), doubtfulRules(c, rules))
@@ -35,13 +35,13 @@ func emptyFile(c config.Config) fault.Faults {
 	return fault.Faults{{Where: c.Source.EmptyFile, What: "the file has no settings", Hint: "restore it, or write `{}` for the defaults"}}
 }
 
-// openListeners returns a warning for each listener that other machines can reach, if it has no method and requires no
-// certificate. The method anonymous says that this is meant.
+// openListeners returns a warning for each listener that other machines can reach and that has neither an
+// authentication method nor required client certificates. Listing the method "anonymous" silences the warning.
 func openListeners(c config.Config) (all fault.Faults) {
 	for i, at := range c.Source.Listeners {
 		l := c.Listeners[i]
-		if !l.Local() && !c.StoredUsers && len(l.Settings(c).Authentication.Methods) == 0 &&
-			(l.TLS == nil || l.TLS.ClientCerts != "required") {
+		requiresCertificate := l.TLS != nil && l.TLS.ClientCerts == "required"
+		if !l.Local() && !c.StoredUsers && len(l.Settings(c).Authentication.Methods) == 0 && !requiresCertificate {
 			all = append(all, at.With("listener "+l.URL+" accepts clients from other machines without authentication",
 				"begin with `myelin serve --init`, or `sudo myelin init --service` for the service; "+
 					"or write `methods` in section authentication, with anonymous if this is meant"))
@@ -85,14 +85,16 @@ func oversizedRetain(c config.Config, memory budget.Memory) (all fault.Faults) {
 	return all
 }
 
-// warnOfRetainLimits logs oversizedRetain for the memory limit in force, which may be that of a container.
+// warnOfRetainLimits logs a warning if the limits for retained messages exceed the effective memory limit, which may
+// come from a container.
 func (d *daemon) warnOfRetainLimits(c config.Config) {
 	for _, f := range oversizedRetain(c, cmp.Or(budget.Memory(c.Broker.MaxMemory), budget.OfProgram())) {
 		d.Log.Warn("retained messages may exceed the memory limit", "err", f.String(), "hint", f.Hint)
 	}
 }
 
-// warnOfOpenListeners logs the listeners that lack authentication, and a file that may have lost it.
+// warnOfOpenListeners logs the listeners that lack authentication. It also warns of an empty configuration file, which
+// may have lost its authentication settings.
 func (d *daemon) warnOfOpenListeners(c config.Config) {
 	for _, f := range emptyFile(c) {
 		d.Log.Warn("the defaults apply", "err", f.String(), "hint", f.Hint)

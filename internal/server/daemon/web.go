@@ -89,9 +89,11 @@ func (d *daemon) openWeb(ctx context.Context) (stop func(), err error) {
 	return s.Close, httpEndpoints{c, webDefault, d.web, d.Log, d.Env, machineAddresses}.open(ctx, s)
 }
 
-// serveEarly is part.Host.ServeEarly.
+// serveEarly starts the HTTP server before the broker exists, with only the named part active. It implements
+// part.Host.ServeEarly.
 func (d *daemon) serveEarly(ctx context.Context, name string, own func(*api.Options), scrape func(*metrics.Scrape)) (func(), error) {
-	c, extend := d.Started, part.Extensions(d.parts, name, own)
+	c := d.Started
+	extend := part.Extensions(d.parts, name, own)
 	s := api.New(api.Options{
 		Logger: d.Log, Tokens: TokenFile(c), Public: publicPaths(c.HTTP.Open), PublicURL: c.HTTP.PublicURL, Version: d.Version,
 	}, extend...)
@@ -156,8 +158,9 @@ func (e httpEndpoints) open(ctx context.Context, s *api.Server) error {
 	return nil
 }
 
-// pageURL returns the URL of the web page, for a browser on this machine. With the broker's own authority it has
-// the host that devices are told, so that it works on other machines, too. remote asks for such a host in any case.
+// pageURL returns the URL of the web page for a server listening at a. If the server listens on all interfaces, the
+// host is normally localhost. It is an address that other machines can reach if remote is set, or if the page's
+// certificate comes from the broker's own authority.
 func (e httpEndpoints) pageURL(scheme string, a net.Addr, remote bool) string {
 	at, ok := a.(*net.TCPAddr)
 	if !ok {
@@ -215,8 +218,8 @@ func (d *daemon) lastReload() api.Reload {
 	return r
 }
 
-// control serves the control socket if there is a data directory. The socket closes before the directory does. Without
-// it the program still works.
+// control serves the control socket if there is a data directory. The socket is closed when ctx ends, before the
+// directory is released. A failure is only logged, because the program works without the socket.
 func (e httpEndpoints) control(ctx context.Context, s *api.Server) {
 	if e.Durability == "memory" {
 		return

@@ -45,7 +45,7 @@ func TestRemotePageURL(t *testing.T) {
 		e := httpEndpoints{machine: func() []string { return c.machine }}
 		e.TLS.Names = c.names
 		if got := e.pageURL("http", net.TCPAddrFromAddrPort(netip.MustParseAddrPort(c.listen)), true); got != "http://"+c.want {
-			t.Errorf("%+v: got %s", c, got)
+			t.Errorf("%+v: got %s, want http://%s", c, got, c.want)
 		}
 	}
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 )
 
-// The tests that write the reference of the metrics and check the alerts use these names. They import the parts, and so
-// they are in test/parts.
+// The names in this file are exported for the tests that generate the metrics reference and check the alerts. These
+// tests import the parts, so they live in test/parts.
 
 // Collector returns the collector that Handler uses.
 func (o Options) Collector() prometheus.Collector { return collector(o.collect) }
@@ -18,7 +18,8 @@ type Declaration struct {
 	Labels           []string
 }
 
-// DeclareOwn returns what declares the metrics of the broker, then those of some parts, then those of the program.
+// DeclareOwn returns a function that declares the metrics of the broker, the given parts and the program, in that
+// order.
 func DeclareOwn(parts ...func(*Scrape)) func(*Scrape) {
 	return func(s *Scrape) {
 		s.broker(new(broker.Stats), 0, Options{})

@@ -16,8 +16,8 @@ type Octaves struct{ From, To int }
 // Latency has the buckets for durations in this program: 122 µs to 16 s.
 var Latency = Octaves{-13, 4}
 
-// histogramMetric is a histogram with native and classic buckets. The broker's buckets are those of a native
-// histogram; every eighth bound is that of a classic bucket.
+// histogramMetric is a Prometheus histogram with both native and classic buckets. The broker counts in native buckets;
+// every eighth boundary is also the boundary of a classic bucket.
 type histogramMetric struct {
 	desc    *prometheus.Desc
 	labels  []*dto.LabelPair
@@ -58,13 +58,14 @@ func (m *histogramMetric) classic(x *dto.Histogram) {
 	}
 }
 
-// native writes the buckets as runs of adjacent ones. Each count is the difference from the previous one. The first
-// bucket includes everything down to zero.
+// native writes the native buckets as spans of adjacent buckets with delta-encoded counts. The lowest bucket becomes
+// the zero bucket.
 func (m *histogramMetric) native(x *dto.Histogram) {
 	x.Schema = new(int32(histogram.Schema))
 	x.ZeroThreshold = new(math.Ldexp(1, histogram.First/histogram.PerOctave))
 	x.ZeroCount = new(uint64(0))
-	next, last := 0, int64(0) // the key after the last bucket, and that bucket's count
+	next := 0        // the key after the previous bucket
+	last := int64(0) // the count of the previous bucket
 	for _, b := range m.h.Buckets {
 		if b.Key == histogram.First {
 			x.ZeroCount = &b.N

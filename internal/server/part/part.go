@@ -1,5 +1,5 @@
-// Package part says what a feature of the program brings: settings, a service, API operations, metrics and commands.
-// The features are in internal/parts. Package main lists them, and packages cli and daemon go through that list.
+// Package part defines what a feature adds to the program: settings, a service, API operations, metrics and commands.
+// The features are in internal/parts. Package main lists them, and packages cli and daemon iterate over that list.
 //
 // Start reading at Part, then at Service.
 package part
@@ -21,13 +21,14 @@ import (
 // Part is one feature of the program. Each field but the name may be empty.
 type Part struct {
 	Name string
-	// Settings are its sections of the configuration.
+	// Settings describes the part's sections of the configuration.
 	Settings config.Part
-	// Check finds the faults of its settings and of the files that they name. It opens nothing, and may log warnings.
+	// Check reports errors in the part's settings and in the files that they name. It opens nothing, and may log
+	// warnings.
 	Check func(c config.Config, env []string, log *slog.Logger) error
-	// Warnings returns what is valid in its settings, but probably not meant.
+	// Warnings returns the part's settings that are valid but probably unintended.
 	Warnings func(config.Config) fault.Faults
-	// CheckChange refuses a configuration that a start would accept, but a reload cannot apply.
+	// CheckChange returns an error if next cannot be applied by a reload, even though it may be valid after a restart.
 	CheckChange func(started, next config.Config) error
 
 	// New returns the service for one run of the daemon. It starts nothing, and the host has no broker yet.
@@ -35,27 +36,29 @@ type Part struct {
 	// Recovers reports whether a new run of the daemon can repair the error that has ended the last one.
 	Recovers func(error) bool
 
-	// Operations is Service.Extend for a part that does not run. `myelin ctl` gets its commands from it.
+	// Operations adds the part's API operations without running the part. `myelin ctl` derives its commands from them.
 	Operations func(*api.Options)
 	// Metrics declares each metric that Service.Metrics can add, for the reference and the shipped dashboards.
 	Metrics func(*metrics.Scrape)
 	// Ctl adapts commands of `myelin ctl`, by the names of their operations.
 	Ctl map[string]Ctl
-	// Standalone is for a part that also runs without a broker. It returns the data folder that a configuration file of
-	// such a run names, or "" for other files. Without a file it returns the default folder.
+	// Standalone is set by a part that can also run without a broker. It returns the data folder named in such a run's
+	// configuration file, or "" if file is another kind of file. If file is empty, it returns the default folder.
 	Standalone func(file string) string
-	// Commands returns its own commands of `myelin`.
+	// Commands returns the subcommands that the part adds to `myelin`.
 	Commands func(Program) []*cobra.Command
 
 	// The rest is for commands that work on the data directory of a stopped broker.
 
-	// CheckData reports the damage in its files. at is that directory, or a copy of its store.
+	// CheckData reports damage in the part's files in the directory data. at is where to read the store: data itself,
+	// or a copy.
 	CheckData func(ctx context.Context, data, at string, report func(disk.Fault)) error
-	// BackUp makes a backup of a directory that the store refuses with disk.ErrInCluster, and describes it.
+	// BackUp backs up a data directory that the store refuses with disk.ErrInCluster. It writes a summary to out, and
+	// warnings to notes.
 	BackUp func(ctx context.Context, data, to string, out, notes io.Writer) error
-	// Tokens returns the API tokens that it has stored.
+	// Tokens returns the API tokens that the part has stored.
 	Tokens func(ctx context.Context, data string) ([]api.ListedToken, error)
-	// RemoveToken removes one of them.
+	// RemoveToken removes a stored API token by name.
 	RemoveToken func(ctx context.Context, data, name string) error
 }
 
@@ -71,7 +74,7 @@ type Program struct {
 // Ctl adds flags to the command of an operation. The command collects the parameters in params.
 type Ctl func(c *cobra.Command, o api.Operation, params map[string]any) Around
 
-// Around is what such a command does instead of calling its operation.
+// Around wraps the execution of a ctl command. It runs in place of the operation, and uses Call to invoke it.
 type Around func(*api.Caller, Call) error
 
 // Call runs an operation with the parameters of a command, and prints its answer.
@@ -88,8 +91,8 @@ func Settings(parts []Part) (all []config.Part) {
 // Operations returns the table of everything that the API can do with these parts.
 func Operations(parts []Part) []api.Operation { return api.Table(Extensions(parts, "", nil)...) }
 
-// Extensions returns the arguments of api.New for a server in which only one part runs, with the given name and Extend.
-// The operations of the others answer that they cannot work.
+// Extensions returns the arguments of api.New for a server in which only the named part runs; extend is that part's
+// Service.Extend. The operations of all other parts respond that they are unavailable.
 func Extensions(parts []Part, name string, extend func(*api.Options)) (all []func(*api.Options)) {
 	for _, p := range parts {
 		if p.Name == name {

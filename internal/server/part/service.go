@@ -19,8 +19,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/metrics"
 )
 
-// Service is a part during one run of the daemon. The daemon calls the functions in the order of these fields, and each
-// for the parts in the order of their list. It stops them in reverse. Each field may be empty.
+// Service holds a part's hooks for one run of the daemon. The daemon calls the hooks in the order of these fields. It
+// calls each hook for all parts in the order of the list of parts, and stops them in reverse order. Any field may be
+// empty.
 type Service struct {
 	// Name is logged if the service does not stop in time.
 	Name string
@@ -35,33 +36,34 @@ type Service struct {
 	OpenBroker func(context.Context, broker.Options) (stop func(), err error)
 	// UseCatalog is called when the store is open, before the broker asks about any user.
 	UseCatalog func() error
-	// Files are its files beside the store. The daemon logs those that are not as the last run has left them.
+	// Files lists the part's files in the data directory. The daemon logs any that were changed or removed since the
+	// last run.
 	Files []File
 	// Start runs when the broker is open, before the HTTP server and the listeners. ctx ends when the shutdown begins.
 	Start func(ctx context.Context) (stop func(), err error)
-	// Extend adds its operations to the HTTP server.
+	// Extend adds the part's operations to the HTTP server.
 	Extend func(*api.Options)
-	// Metrics adds its metrics to a scrape.
+	// Metrics adds the part's metrics to a scrape.
 	Metrics func(*metrics.Scrape)
-	// Run is like Start, but the HTTP server answers already.
+	// Run is called once the HTTP server is serving, before the listeners open. ctx ends when the shutdown begins.
 	Run func(ctx context.Context) (stop func(), err error)
 
-	// Prepare reads its files for a reload, and changes nothing. If the reload succeeds, commit is called.
+	// Prepare reads the part's files for a reload, and changes nothing. If the reload succeeds, commit is called.
 	Prepare func(next config.Config) (commit func(), err error)
 	// Reloaded is called when the broker has a new configuration.
 	Reloaded func(next config.Config)
-	// Shared returns those of its settings that should be the same on all nodes.
+	// Shared returns the part's settings that should be the same on all nodes.
 	Shared func() map[string]string
 
-	// Closing is called when the shutdown begins. The broker works until it returns.
+	// Closing is called when the shutdown begins. The broker keeps running until Closing returns.
 	Closing func()
 }
 
-// File is a file of the data directory that lies beside the store.
+// File is a file in the data directory that is not part of the store.
 type File struct {
 	Name   string
 	Effect string // what its loss means for the user
-	// Database says that it changes all the time, so that only its presence is checked.
+	// Database marks a file that changes constantly, so only its presence is checked.
 	Database bool
 }
 
@@ -113,7 +115,7 @@ func Find[T any](h *Host) *T {
 	return new(T)
 }
 
-// Settings returns the settings of this broker. Those that need a restart have their values from the start.
+// Settings returns the settings in effect. A setting that needs a restart shows the value that it had at startup.
 func (h *Host) Settings() []api.Setting {
 	h.readInitial.Do(func() { h.initial = h.Started.Initial() })
 	all := []api.Setting{}
@@ -139,9 +141,13 @@ func (h *Host) Values(sections ...string) map[string]string {
 	return all
 }
 
-// keys lists the settings only once, because the nodes of a cluster ask each other for their values every second.
+// keys returns all setting keys. It caches them, because the nodes of a cluster ask each other for their settings every
+// second.
 func (h *Host) keys() []config.Key {
-	h.listKeys.Do(func() { h.allKeys, h.defaults = config.Keys(h.Started.Source.Parts...), h.Started.Defaults() })
+	h.listKeys.Do(func() {
+		h.allKeys = config.Keys(h.Started.Source.Parts...)
+		h.defaults = h.Started.Defaults()
+	})
 	return h.allKeys
 }
 

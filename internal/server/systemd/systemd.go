@@ -33,8 +33,8 @@ func Open(env func(string) string, pid int) *Manager {
 	return m
 }
 
-// isForProcess reports whether a variable with a process number, or none, is for this process. It may have been
-// inherited from a parent.
+// isForProcess reports whether value, a process ID from the environment, is empty or equals pid. Any other value was
+// inherited from a parent process.
 func isForProcess(value string, pid int) bool { return value == "" || value == strconv.Itoa(pid) }
 
 // Watchdog returns how long the program may be silent before systemd kills it, or 0 for no limit.

@@ -2,5 +2,5 @@
 
 package mesh
 
-// fileBirth tells a file from its copies only on Linux.
+// fileBirth returns "", because the creation time of a file is used only on Linux.
 func fileBirth(string) string { return "" }

@@ -16,7 +16,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// trust says how far a node can rely on its files. vote.go has what follows from it.
+// trust says how far a node can rely on its files. Higher values are worse. vote.go explains how it affects voting.
 type trust int
 
 const (
@@ -27,7 +27,7 @@ const (
 	damaged
 )
 
-// finding is what a node learns from its files before JetStream starts. The zero value finds no fault.
+// finding is the result of checking a node's files before JetStream starts. The zero value means that they are intact.
 type finding struct {
 	trust trust
 	why   error      // of the worst fault
@@ -52,7 +52,7 @@ func groupDir(dir, group string) string {
 
 // groupsIn returns the Raft groups that have a folder.
 func groupsIn(dir string) (names []string) {
-	folders, _ := os.ReadDir(groupDir(dir, "")) // the mark names those that are missing
+	folders, _ := os.ReadDir(groupDir(dir, "")) // examine finds missing groups through the mark
 	for _, folder := range folders {
 		if folder.IsDir() {
 			names = append(names, folder.Name())
@@ -61,8 +61,8 @@ func groupsIn(dir string) (names []string) {
 	return names
 }
 
-// examine reads all files of JetStream, and compares them with the node's mark. It changes nothing. An error means
-// that they cannot be read for another reason than damage.
+// examine reads all files of JetStream, and compares them with the progress recorded in k. It changes nothing. Damage
+// is reported in f; an error means that something else prevented the check.
 func examine(dir string, k mark, known map[string]node) (f finding, err error) {
 	groups := map[string]progress{}
 	for _, group := range groupsIn(dir) {
@@ -79,7 +79,8 @@ func examine(dir string, k mark, known map[string]node) (f finding, err error) {
 	return f, nil
 }
 
-// examineGroup returns the damage of a Raft group. It adds lesser faults to f.
+// examineGroup checks the files of one Raft group against its recorded progress had. It returns an error if they are
+// damaged, and adds lesser faults to f.
 func (f *finding) examineGroup(root, group string, had progress, known map[string]node) error {
 	dir := groupDir(root, group)
 	end, snapshot, err := readSnapshot(dir)
@@ -127,8 +128,9 @@ func (f *finding) examineGroup(root, group string, had progress, known map[strin
 	return f.examineStream(streamDir(root), snapshot, truncated, had.Whole)
 }
 
-// examineStream checks that the stream has all that its Raft log has replaced by a snapshot, unless it was truncated.
-// NATS does not sync the rest, but adds it again from that log. A stream that is not whole was still being copied.
+// examineStream checks that the stream contains every block that the Raft snapshot covers, except for blocks before the
+// position truncated. Later blocks may be missing: NATS does not sync them, but restores them from the Raft log. whole
+// is false if the stream was still being copied, so gaps are expected.
 func (f *finding) examineStream(dir string, snapshot []byte, truncated uint64, whole bool) error {
 	var synced, have uint64
 	if state, err := server.DecodeStreamState(snapshot); err == nil {
@@ -158,8 +160,9 @@ func (f *finding) examineStream(dir string, snapshot []byte, truncated uint64, w
 	return checkDescription(dir)
 }
 
-// trimStream lets NATS find the true end of the stream. With an index that is ahead of the blocks, it may skip the
-// positions of those that a power cut has taken, and this node would give other positions to all later ones.
+// trimStream removes the stream's index and, if cut is not nil, everything from cut on, so that NATS finds the true end
+// of the stream. After a power failure the index may be ahead of the blocks. NATS could then skip the positions of the
+// lost blocks, and this node would number all later blocks differently from the other nodes.
 func trimStream(root string, cut *fileError) error {
 	dir := streamDir(root)
 	if err := os.Remove(filepath.Join(dir, "msgs", "index.db")); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -183,7 +186,7 @@ func trimStream(root string, cut *fileError) error {
 	return os.Truncate(cut.path, int64(cut.offset))
 }
 
-// setAside moves the files of JetStream to a new folder in another one.
+// setAside moves the files of JetStream from dir to a new subfolder of aside.
 func setAside(dir, aside string) error {
 	if isEmpty(dir) {
 		return os.MkdirAll(aside, 0o700) // it also shows that the node is recovering

@@ -14,7 +14,8 @@ const (
 	maxCampaigns = 3                      // after that Raft's own timers decide, which suit slow machines
 )
 
-// candidacy says that a node misses the leader of a Raft group, and how well it could replace it.
+// candidacy announces that a node no longer hears from the leader of a Raft group. Its fields rank the node as a
+// replacement.
 type candidacy struct {
 	ID        string `json:"id"`
 	Peers     int    `json:"peers"`
@@ -26,7 +27,7 @@ type candidacy struct {
 	electing bool // Raft knows that there is no leader
 }
 
-// candidacy returns nil if the group has a leader that sends heartbeats.
+// candidacy returns this node's candidacy for the group g, or nil if the group has a leader that sends heartbeats.
 func (v *view) candidacy(g server.RaftzGroup) *candidacy {
 	if g.Leader == g.ID || time.Since(v.peers[g.Leader].received) < suspectAfter {
 		return nil
@@ -53,8 +54,9 @@ func (c *candidacy) outranks(other *candidacy) bool {
 		cmp.Compare(c.LastIndex, other.LastIndex), cmp.Compare(other.ID, c.ID)) > 0
 }
 
-// detector starts an election before Raft's timeout, once a quorum misses the leader. NATS has no pre-vote, so a node
-// that acted alone would depose a healthy leader. The detector affects only when elections happen, not who can win.
+// detector starts an election ahead of Raft's timeout, once a quorum has stopped hearing from the leader. It needs the
+// quorum because NATS has no pre-vote, so a node that acted alone would depose a healthy leader. The detector affects
+// only when elections happen, not who can win.
 type detector struct {
 	since     time.Time // the start of the agreement, of the term or of the last campaign
 	term      uint64
@@ -92,9 +94,10 @@ func (d *detector) due(now time.Time, own *candidacy, rivals []*candidacy) bool 
 	return true
 }
 
-// prompt sends a Raft heartbeat if this node leads and its commits stand still. A follower asks to catch up, and
-// confirms what it has caught up on, only at the leader's next message. That would take up to 400 ms each time.
-func (m *Mesh) prompt(old, v *view) {
+// heartbeatIfStalled sends an extra Raft heartbeat if this node is the leader and commits have stalled. A follower
+// requests missing entries, and acknowledges them, only when the leader's next message arrives. Each of these steps
+// would otherwise take up to 400 ms.
+func (m *Mesh) heartbeatIfStalled(old, v *view) {
 	if g := v.raft; g.Leader == g.ID && g.Committed < g.PIndex && g.Committed == old.raft.Committed {
 		if n := lookupRaftNode(m.server, v.logGroup); n != nil {
 			n.SendHeartbeat()
@@ -102,8 +105,8 @@ func (m *Mesh) prompt(old, v *view) {
 	}
 }
 
-// campaign must not use CampaignImmediately. That counts the votes of nodes without data, which could elect a leader
-// that lacks committed blocks.
+// campaign starts an election in a Raft group. It must not use CampaignImmediately, which counts the votes of nodes
+// without data and so could elect a leader that lacks committed blocks.
 func (m *Mesh) campaign(group string) {
 	if n := lookupRaftNode(m.server, group); n != nil {
 		_ = n.Campaign() // fails only if this node has become the leader

@@ -22,8 +22,9 @@ func isEmpty(dir string) bool { return !exists(filepath.Join(dir, server.JetStre
 // lacksData reports whether a node waits with an empty or damaged directory.
 func (b beat) lacksData() bool { return b.Empty && b.Stored == nil }
 
-// restartWithJetStream replaces the server. One that enables JetStream while it has routes answers their requests as
-// if it were alone, until it has joined the cluster.
+// restartWithJetStream replaces the NATS server with a new one that has JetStream enabled. Enabling JetStream on the
+// running server is not safe: until it had joined the cluster, it would answer other nodes' requests as if it were
+// alone.
 func (m *Mesh) restartWithJetStream(ctx context.Context) error {
 	m.restarting.Lock()
 	defer m.restarting.Unlock()
@@ -38,8 +39,9 @@ type inProcess struct{ atomic.Pointer[server.Server] }
 // InProcessConn implements nats.InProcessConnProvider.
 func (p *inProcess) InProcessConn() (net.Conn, error) { return p.Load().InProcessConn() }
 
-// mayVote returns the reason why an empty node must stay out of elections, if there is one. It may join a cluster whose
-// majority has data. It may found one when it has heard from all founders, because any of them could have data.
+// mayVote returns nil if a node without data may take part in elections, and otherwise the reason. The node may join a
+// cluster in which a majority has data. It may help to found a new cluster only after hearing from all founders,
+// because any founder could have data. listed is the length of Options.Join, and founders is the number of founders.
 func (v *view) mayVote(listed, founders int) error {
 	found := 1 + len(v.peers)
 	switch founded, err := v.checkData(); {
@@ -54,8 +56,8 @@ func (v *view) mayVote(listed, founders int) error {
 	return errNoCluster
 }
 
-// checkData reports whether a node in view has joined a cluster. If so, it returns an error unless a majority of the
-// members, and of the copies of the log, is in view with its data.
+// checkData reports whether any reachable node has already joined a cluster. If so, it also returns an error unless a
+// majority of the members and a majority of the log's replicas are reachable and have their data.
 func (v *view) checkData() (founded bool, err error) {
 	var members, nodes, copies int
 	var empty []string
@@ -93,8 +95,8 @@ func (v *view) stranded() error {
 	for _, b := range v.peers {
 		if b.lacksData() {
 			_, err := v.checkData()
-			return cmp.Or(v.outlived, err)
+			return cmp.Or(v.otherCluster, err)
 		}
 	}
-	return v.outlived
+	return v.otherCluster
 }

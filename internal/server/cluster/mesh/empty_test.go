@@ -113,6 +113,6 @@ func TestObstacleNamesAFailedHandshake(t *testing.T) {
 	check(t, err)
 	m.setProbes([]probeResult{{address: "b:1", err: errHandshake}, {address: "c:1", err: errors.New("refused")}})
 	if reason, _, _ := m.Obstacle(); reason != "at b:1 the TLS handshake failed" {
-		t.Errorf("got %q", reason)
+		t.Errorf("got the obstacle %q, want only the failed handshake at b:1", reason)
 	}
 }

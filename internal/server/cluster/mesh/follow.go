@@ -23,8 +23,8 @@ const (
 )
 
 // Follow calls apply for each committed block after a position, in order and without gaps. Positions begin with 1.
-// apply may keep the block. Follow outlasts faults of the network and of other nodes. It returns an error when ctx
-// ends, apply fails or the node stops, and sets truncated if the log no longer has the next block.
+// apply may keep the block. Follow continues through failures of the network and of other nodes. It returns an error
+// when ctx ends, apply fails or the node stops, and sets truncated if the log no longer has the next block.
 func (m *Mesh) Follow(ctx context.Context, after uint64, apply func(position uint64, block []byte) error) (truncated bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -90,7 +90,7 @@ type tail struct {
 	conn  *nats.Conn
 	apply func(uint64, []byte) error
 	next  uint64
-	ahead *nats.Msg // an announced block that waits for those before it
+	ahead *nats.Msg // an announced block that waits for earlier blocks to be fetched
 	inbox string
 	timer *time.Timer // starts the next fetch
 

@@ -30,8 +30,8 @@ var (
 	errHandshake = errors.New("the TLS handshake failed")
 )
 
-// Obstacle returns why Join still waits, or "". connected names the nodes that can be reached. absent says what is
-// wrong with each of the others, by name, or by address if the name is unknown.
+// Obstacle returns why Join is still waiting, or "". connected lists the reachable nodes. absent maps each unreachable
+// node to its problem; the key is the node's name, or its address if the name is unknown.
 func (m *Mesh) Obstacle() (reason string, connected []string, absent map[string]string) {
 	v := m.view.Load()
 	names := map[string]string{}
@@ -47,11 +47,11 @@ func (m *Mesh) Obstacle() (reason string, connected []string, absent map[string]
 	reason = *m.obstacle.Load()
 	var handshake error
 	for _, p := range m.probes {
-		// Once the members are known, any other address is another way to write one of theirs, or is outdated.
+		// Once the members are known, any other address is either an alias of a member or outdated.
 		if p.err != nil && (names[p.address] != "" || len(names) < minNodes) {
 			absent[cmp.Or(names[p.address], p.address)] = p.err.Error()
 		}
-		if errors.Is(p.err, errHandshake) && v.outlived == nil {
+		if errors.Is(p.err, errHandshake) && v.otherCluster == nil {
 			handshake = fmt.Errorf("at %s %w", p.address, p.err)
 		}
 	}
@@ -76,7 +76,7 @@ func (m *Mesh) setProbes(probes []probeResult) {
 	m.probes = probes
 }
 
-// checkName looks for a running node with this node's name. Raft would take the two for one voter.
+// checkName returns an error if another running node has this node's name. Raft would treat the two as one voter.
 func (m *Mesh) checkName(ctx context.Context) error {
 	for _, p := range m.probeAll(ctx) {
 		if p.name == m.Name() {
@@ -100,7 +100,8 @@ func (m *Mesh) join(ctx context.Context) error {
 	return m.roster.save()
 }
 
-// await repeats a step until it finds no obstacle, and reports those that it finds.
+// await calls step until it returns nil. Meanwhile it publishes the latest error through Obstacle, and logs it
+// periodically.
 func (m *Mesh) await(ctx context.Context, step func() (obstacle error)) error {
 	reported := time.Now()
 	defer m.setProbes(nil)
@@ -206,7 +207,7 @@ func (m *Mesh) probeAll(ctx context.Context) []probeResult {
 	return results
 }
 
-// probe returns the name with which the node at an address greets other nodes.
+// probe connects to address, and returns the node name from the server's greeting.
 func probe(ctx context.Context, address string, config *tls.Config) (string, error) {
 	dialer := net.Dialer{Timeout: probeTimeout}
 	conn, err := dialer.DialContext(ctx, "tcp", address)

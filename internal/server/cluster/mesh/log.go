@@ -59,10 +59,10 @@ func (m *Mesh) Append(block []byte) {
 	}
 }
 
-// Resend receives a value when proposed blocks were probably lost. Not every loss is detected.
+// Resend returns a channel that signals when proposed blocks were probably lost. Not every loss is detected.
 func (m *Mesh) Resend() <-chan struct{} { return m.resend }
 
-// LogSize returns the position of the first block that the log has, and the bytes of all. It tries until ctx ends.
+// LogSize returns the position of the log's first block, and the log's size in bytes. It retries until ctx ends.
 func (m *Mesh) LogSize(ctx context.Context) (first uint64, bytes int64, err error) {
 	err = m.retry(ctx, "ask for the size of the log", func() error {
 		info, err := m.logInfo(ctx)

@@ -20,12 +20,13 @@ import (
 
 const (
 	markFile = "mark.json"
-	// markPeriod is how often the mark becomes a new file, which is synced. Other writes have no sync.
+	// markPeriod is how often the mark file is replaced and synced. Writes in between overwrite it without a sync.
 	markPeriod = 2 * time.Second
 )
 
-// mark says what a node had on its disk a moment ago. A log that was cut short looks like any other, but is shorter
-// than its mark. A mark that a power cut has left behind only says less.
+// mark records how far a node's Raft logs had got a moment ago. It detects lost data: a truncated log looks valid, but
+// is shorter than the mark says. A mark that is out of date after a power failure is harmless, because it only expects
+// less.
 type mark struct {
 	File   string              `json:"file"` // see fileBirth; a copy of the directory has another one
 	LogID  string              `json:"log_id"`
@@ -61,7 +62,7 @@ func progressOf(g server.RaftzGroup) progress {
 
 const sealFormat = `{"sum":"%08x",`
 
-// seal returns a struct as JSON whose first field is a checksum of the others.
+// seal encodes a struct as a JSON object whose first field is a checksum of the rest.
 func seal(v any) ([]byte, error) {
 	content, err := json.Marshal(v)
 	if err != nil {
@@ -70,7 +71,8 @@ func seal(v any) ([]byte, error) {
 	return append(fmt.Appendf(nil, sealFormat, crc32.ChecksumIEEE(content[1:])), content[1:]...), nil
 }
 
-// unseal is the reverse of seal. Older releases write no checksum.
+// unseal verifies the checksum in content and decodes the JSON into v. It accepts content without a checksum, as older
+// releases write it.
 func unseal(content []byte, v any) error {
 	var sum uint32
 	if _, err := fmt.Fscanf(bytes.NewReader(content), sealFormat, &sum); err == nil {
@@ -81,7 +83,8 @@ func unseal(content []byte, v any) error {
 	return json.Unmarshal(content, v)
 }
 
-// readMark returns an empty mark if the directory has none. copied reports that it was written to another file.
+// readMark reads the mark in dir, or returns an empty mark if there is none. copied reports that the file is a copy of
+// the file that the node wrote.
 func readMark(dir string) (k mark, copied bool, err error) {
 	path := filepath.Join(dir, markFile)
 	content, err := readFile(path)
@@ -104,7 +107,8 @@ type marker struct {
 	created time.Time
 }
 
-// keepMark writes the mark after each new view, apart from watch, which must not wait for the disk.
+// keepMark writes the mark after each new view. It runs in its own goroutine, so that watch does not wait for these
+// writes.
 func (m *Mesh) keepMark(from mark) {
 	w := marker{mark: from, dir: m.options.Dir}
 	leftovers, _ := filepath.Glob(filepath.Join(w.dir, "."+markFile+".*")) // of a crash
@@ -159,7 +163,7 @@ func (w *marker) writeTo(f *os.File) (err error) {
 	return err
 }
 
-// encode fills whole sectors, so that the file rarely changes its size.
+// encode returns the content of the mark file, padded to whole sectors so that its size rarely changes.
 func (w *marker) encode() ([]byte, error) {
 	content, err := seal(w.mark)
 	return append(content, bytes.Repeat([]byte(" "), sector-len(content)%sector)...), err

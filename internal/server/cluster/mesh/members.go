@@ -76,8 +76,8 @@ func (m *Mesh) Remove(ctx context.Context, name string) error {
 	})
 }
 
-// removable returns the ID of a member, or the reason why it must stay. The running nodes must be able to commit the
-// change, and to go on if none of the others returns.
+// removable returns the ID of the named member, or the reason why it cannot be removed. The running nodes must be able
+// to commit the removal, and to carry on even if no stopped node ever returns.
 func (v *view) removable(name string) (string, error) {
 	var found string
 	var down []string
@@ -132,7 +132,8 @@ func (m *Mesh) maintain() {
 	}
 }
 
-// restoreQuorum undoes what a node of an older release may have done to the meta group, see votingDomain.
+// restoreQuorum resets the size of the meta group to its number of members. A node of an older release may have lowered
+// it; see votingDomain.
 func (m *Mesh) restoreQuorum() error {
 	n := lookupRaftNode(m.server, metaGroup)
 	if n == nil || !n.Leader() || n.MembershipChangeInProgress() {
@@ -144,9 +145,11 @@ func (m *Mesh) restoreQuorum() error {
 	return nil
 }
 
-// resize acts only on the leader of the meta group, which knows the current members, and only while all are running.
-// After a removal the log may be configured for more replicas than it has, so resize also looks when the number of
-// members differs from checked.
+// resize adjusts the number of the log's replicas to the number of members. It acts only on the leader of the meta
+// group, which knows the current members, and only while all members are running.
+//
+// checked is the number of members at the last successful check. A change in that number also triggers a check, because
+// after a removal the log may be configured for more replicas than it has.
 func (m *Mesh) resize(v *view, checked *int) error {
 	if !v.complete() || (len(v.replicas) == v.wantedReplicas() && len(v.members) == *checked) || !m.server.JetStreamIsLeader() {
 		return nil

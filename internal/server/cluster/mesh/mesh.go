@@ -1,15 +1,16 @@
 // Package mesh connects the nodes of a cluster. It provides one replicated log and messages from node to node. It
-// embeds a NATS server for both, and is the only package that knows NATS.
+// embeds a NATS server for both, and is the only package that depends on NATS.
 //
-// Start with [New]. server.go configures NATS, routes.go completes its connections, and join.go waits for the
-// cluster. damage.go checks the node's files against its mark (mark.go), and vote.go and empty.go keep it from voting
-// with what it lacks. log.go and follow.go use a JetStream stream as the log.
-// In watch.go the nodes exchange heartbeats, from which each derives its view of the cluster.
-// detector.go and timers.go shorten the time without a leader. throttle.go helps a follower to catch up.
-// strangers.go keeps the nodes of different clusters apart. stopped.go reads the log of a stopped node.
+// Start with [New]. server.go configures NATS, routes.go opens missing connections, and join.go waits for the cluster.
+// damage.go checks the node's files against its recorded progress (mark.go). vote.go and empty.go keep a node that has
+// lost data from voting. log.go and follow.go use a JetStream stream as the log.
 //
-// There are two Raft groups. All nodes are in JetStream's meta group, which defines the members. Three or five of them
-// are in the group of the log.
+// In watch.go the nodes exchange heartbeats, from which each derives its view of the cluster. detector.go and timers.go
+// shorten the time without a leader. throttle.go helps a follower to catch up. strangers.go keeps the nodes of
+// different clusters apart. stopped.go reads the log of a stopped node.
+//
+// There are two Raft groups. All nodes are in JetStream's meta group, which defines the members. Three or five nodes
+// are also in the group of the log.
 package mesh
 
 import (
@@ -44,7 +45,7 @@ type Options struct {
 	Aside     string       // receives that copy if it is damaged; on the same file system
 	Damage    error        // if not nil, the reason why that copy counts as damaged, whatever its files show
 	Listen    string       // host:port for the other nodes
-	Advertise string       // host:port at which the others reach this node, if it differs from Listen
+	Advertise string       // host:port at which other nodes reach this node, if it differs from Listen
 	Join      []string     // host:port of nodes, with or without this one
 	TLS       *tls.Config  // from TLSFromSecret or TLSFromFiles; nil only on loopback
 	Rescue    string       // tells the operator how to bring the data of this node into another cluster
@@ -61,10 +62,10 @@ type Mesh struct {
 	server  *server.Server
 	roster  *roster
 
-	allegiance allegiance
+	affiliation affiliation
 
 	password   string     // of the server's accounts
-	restarting sync.Mutex // keeps watch away from server, see restartWithJetStream
+	restarting sync.Mutex // keeps watch from using server while restartWithJetStream replaces it
 	local      inProcess
 
 	logConn, messageConn, beatConn, systemConn *nats.Conn
@@ -88,7 +89,7 @@ type Mesh struct {
 	view      atomic.Pointer[view]
 	obstacle  atomic.Pointer[string]
 
-	mu     sync.Mutex
+	mu     sync.Mutex        // guards the fields below
 	beats  map[string]beat   // the last heartbeat of each other node, by ID
 	queues map[string]*queue // by kind
 	probes []probeResult     // the last ones, until the node has joined
@@ -126,7 +127,7 @@ func newMesh(o Options, roster *roster) (*Mesh, error) {
 		queues:   map[string]*queue{},
 	}
 	m.options.TLS = m.withLabel(o.TLS)
-	m.allegiance.strangers = map[string]time.Time{}
+	m.affiliation.strangers = map[string]time.Time{}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.found.Store(&finding{})
 	m.view.Store(&view{})
@@ -135,8 +136,8 @@ func newMesh(o Options, roster *roster) (*Mesh, error) {
 }
 
 // Join starts the node. It blocks until the log exists and the node can use it, or ctx ends. Meanwhile it logs what it
-// waits for, and Obstacle tells it. A new cluster forms when the nodes in Options.Join are running, and at least three.
-// After an error the node has stopped.
+// is waiting for, which Obstacle also returns. A new cluster forms once all nodes in Options.Join are running and there
+// are at least three nodes. If Join returns an error, the node has stopped.
 func (m *Mesh) Join(ctx context.Context) error {
 	for _, step := range []func(context.Context) error{m.checkRemoved, m.checkName, m.examineFiles, m.start, m.startJetStream, m.join} {
 		if err := step(ctx); err != nil {
@@ -164,7 +165,8 @@ func (m *Mesh) Close() {
 // Name returns the name of this node.
 func (m *Mesh) Name() string { return m.options.Name }
 
-// Failed receives one error if the node can no longer take part in the log, as with a full disk.
+// Failed returns a channel that receives one error if the node can no longer take part in the log, for example because
+// its disk is full.
 func (m *Mesh) Failed() <-chan error { return m.failed }
 
 func (m *Mesh) fail(err error) {

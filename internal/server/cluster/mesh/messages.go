@@ -35,8 +35,8 @@ func (m *Mesh) Send(node, kind string, data []byte) error {
 	return nil
 }
 
-// Request is Send that waits for the handler's answer or error. node may be this node. If the message or the answer is
-// lost, Request waits until ctx ends.
+// Request sends up to 24 MiB to a node's handler for kind, and returns the handler's answer or error. node may be this
+// node. If the message or the answer is lost, Request waits until ctx ends.
 func (m *Mesh) Request(ctx context.Context, node, kind string, data []byte) ([]byte, error) {
 	if err := checkSize(data); err != nil {
 		return nil, fmt.Errorf("ask node %s: %w", node, err)
@@ -53,8 +53,9 @@ func (m *Mesh) Request(ctx context.Context, node, kind string, data []byte) ([]b
 	return answer.Data, nil
 }
 
-// Handle sets the handler of a kind, which is a word in lower case. It is called for one message at a time, and may
-// keep data. Up to 64 MiB wait for it. Beyond that, messages are dropped and requests fail.
+// Handle sets the handler for a kind of message. kind is a word in lower case. The handler is called for one message at
+// a time, and may keep data. Up to 64 MiB of messages are queued for it; beyond that, messages are dropped and requests
+// fail.
 func (m *Mesh) Handle(kind string, handler func(data []byte) (answer []byte, err error)) error {
 	if kind == "" || strings.ContainsAny(kind, ".*> \t\r\n") {
 		return fmt.Errorf("message kind %q is not a word", kind)
@@ -112,7 +113,8 @@ func respond(request *nats.Msg, data []byte, err error) {
 	_ = request.RespondMsg(answer) // an answer may be lost like any message
 }
 
-// messageSubject encodes the name, which may contain dots and wildcards.
+// messageSubject returns the NATS subject for messages to a node. The node's name is hex-encoded, because it may
+// contain dots and wildcards.
 func messageSubject(node, kind string) string {
 	return "to" + hex.EncodeToString([]byte(node)) + "." + kind
 }

@@ -21,8 +21,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
 )
 
-// NATS drops what it cannot read, and does not report that. So this file reads its formats, which are not part of its
-// API; see checkedNATS.
+// NATS silently drops data that it cannot read. To detect damage, this file parses the file formats of NATS, which are
+// not part of its API; see checkedNATS.
 const (
 	idSize       = 8
 	sumSize      = 8
@@ -40,7 +40,7 @@ const (
 
 var (
 	errChecksum = errors.New("a checksum is wrong")
-	// errTorn is also what a crash leaves of a write.
+	// errTorn means that a record is incomplete, as after a crash during a write.
 	errTorn = errors.New("a record is incomplete")
 )
 
@@ -62,7 +62,7 @@ func readFile(path string) ([]byte, error) {
 	return content, nil
 }
 
-// sumOf returns the sum that NATS computes with the name of a store or file.
+// sumOf computes the checksum of parts as NATS does, keyed with the name of a store or file.
 func sumOf(name string, parts ...[]byte) []byte {
 	key := sha256.Sum256([]byte(name))
 	h, _ := highwayhash.New64(key[:]) // the key has the right size
@@ -132,7 +132,8 @@ func eachRecord(dir, subject string, visit func(record) error) (last bool, err e
 	return false, nil
 }
 
-// parseRecord returns the first record of b, in a store whose messages all have one subject. A torn one takes all of b.
+// parseRecord parses the first record in b, and returns it with its size. name is the key for checksums, and subject is
+// the subject of all messages in the store. The size of a torn record is len(b).
 func parseRecord(name, subject string, b []byte) (r record, size int, err error) {
 	if len(b) < recordHeader {
 		return r, len(b), errTorn
@@ -230,8 +231,8 @@ func checkDescription(dir string) error {
 	return err
 }
 
-// checkVote checks the file with the term and the vote of a Raft group. It has no checksum, but the node has been in
-// a term before.
+// checkVote checks the file that holds a Raft group's term and vote. The file has no checksum, so checkVote tests that
+// the term is plausible given before, a term that the node is known to have reached.
 func checkVote(dir string, before uint64) error {
 	const maxLeap = 1 << 16 // more elections than a day has
 	path := filepath.Join(dir, "tav.idx")
@@ -248,8 +249,8 @@ func checkVote(dir string, before uint64) error {
 	return nil
 }
 
-// checkPeers checks the file with the members of a Raft group, which has no checksum either. It may name a node that
-// is not known yet, but none whose ID almost equals a known one.
+// checkPeers checks the file that lists a Raft group's members. The file has no checksum. Unknown IDs are allowed, but
+// an ID that differs from a known ID in a single byte counts as damage.
 func checkPeers(dir string, known map[string]node) error {
 	path := filepath.Join(dir, "peers.idx")
 	b, err := readFile(path)

@@ -15,7 +15,8 @@ import (
 // NATS derives the ID of a server from its name. So an empty node that takes the name of a removed one gives its server
 // another name, and is a new member for Raft.
 
-// generationMark is a no-break space, which NATS allows in a name, and Options.Check does not.
+// generationMark separates the node's name from its generation in the name of a NATS server. It is a no-break space,
+// which NATS allows in a name but Options.Check does not.
 const generationMark = "\u00a0"
 
 func (m *Mesh) serverName() string {
@@ -25,7 +26,7 @@ func (m *Mesh) serverName() string {
 	return m.Name()
 }
 
-// nodeName returns the name of the node that has a server.
+// nodeName extracts the name of a node from the name of its NATS server.
 func nodeName(serverName string) string {
 	name, _, _ := strings.Cut(serverName, generationMark)
 	return name
@@ -61,7 +62,7 @@ func (m *Mesh) learnRemovals(b beat) {
 	}
 }
 
-// expel removes a node that NATS has admitted again in the moment before it learned of its removal.
+// expel removes a node again if NATS has readmitted it before the node learned of its own removal.
 func (m *Mesh) expel(v *view) error {
 	for id := range v.own.Nodes {
 		if v.own.Removed[id] != "" && m.server.JetStreamIsLeader() {

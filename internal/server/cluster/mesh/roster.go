@@ -16,8 +16,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// roster is what a node remembers besides the log. Raft stores only the IDs of members. With their addresses, any
-// majority finds together after a restart, whatever Join says.
+// roster is a node's persistent list of the members and their addresses. Raft stores only the members' IDs. With the
+// addresses, any majority can reconnect after a restart, regardless of Options.Join.
 type roster struct {
 	path   string
 	damage error // why the file was not used
@@ -69,7 +69,8 @@ func readRoster(dir string) (r *roster, err error) {
 		return nil, fmt.Errorf("read %s: %w", r.path, readable.Cause(err))
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		r.state, r.damage = rosterState{}, &fileError{path: r.path, err: readable.Cause(err)}
+		r.state = rosterState{}
+		r.damage = &fileError{path: r.path, err: readable.Cause(err)}
 	}
 	return r, nil
 }

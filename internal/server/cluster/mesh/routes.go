@@ -23,10 +23,12 @@ import (
 
 const routeInterval = time.Second
 
-// routeAccounts returns the name of each route between two nodes. The route of the log is NATS' pool, and has none.
+// routeAccounts returns the account of each route between two nodes. The log uses the pooled route of NATS, whose
+// account is "".
 func routeAccounts() []string { return []string{"", messageAccount, beatAccount, systemAccount} }
 
-// keepRoutes opens the routes that are missing in two rounds in a row. NATS opens most routes sooner.
+// keepRoutes periodically opens missing routes. It acts only when a node's routes are missing in two consecutive
+// checks, because NATS usually opens them by itself.
 func (m *Mesh) keepRoutes() {
 	var before map[node][]string
 	for clock.Sleep(m.ctx, routeInterval) == nil {
@@ -85,7 +87,8 @@ func missingRoutes(s *server.Server, nodes []node) map[node][]string {
 	return missing
 }
 
-// openRoutes first checks that the node answers at its address, because NATS repeats each failed handshake for ever.
+// openRoutes opens a route to n for each account. It first checks that the node answers at its address, because NATS
+// retries a failed handshake forever.
 func (m *Mesh) openRoutes(s *server.Server, n node, accounts []string) error {
 	name, err := probe(m.ctx, n.Address, m.options.TLS)
 	if err != nil || name != n.Name {

@@ -10,9 +10,10 @@ import (
 
 const (
 	scrubPeriod = 30 * time.Second
-	// scrubShare makes the pause so many times as long as the reading, if that is longer.
+	// scrubShare is the minimum ratio of the pause between two scrubs to the duration of a scrub.
 	scrubShare = 200
-	// confirmations is how often a fault must show, because NATS changes the files while they are read.
+	// confirmations is how many times in a row a fault must be seen, because NATS changes the files while they are
+	// read.
 	confirmations = 3
 )
 
@@ -31,7 +32,8 @@ func (m *Mesh) scrub() {
 	}
 }
 
-// findDamage returns a fault that stays the same, with a pause between the attempts.
+// findDamage examines the files several times, sleeping for pause after each time. It returns a fault only if every
+// attempt finds the same one.
 func (m *Mesh) findDamage(pause time.Duration) (fault error) {
 	for range confirmations {
 		k, _, _ := readMark(m.options.Dir) // without it, fewer faults show

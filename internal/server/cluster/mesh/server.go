@@ -30,14 +30,15 @@ const (
 	routesPerNode  = 4
 )
 
-// A server without a leader lowers the quorum of the meta group if it sees servers without JetStream. It disregards
-// those of another domain. Older releases have no domain, and see all.
+// These JetStream domains separate voting nodes from waiting nodes. A server without a leader lowers the quorum of the
+// meta group if it sees servers without JetStream, but it ignores servers in another domain. Older releases set no
+// domain, and so see all servers.
 const (
 	votingDomain  = "voting"
 	waitingDomain = "waiting"
 )
 
-// accounts is text because server.Options cannot enable JetStream for an account.
+// accounts configures the NATS accounts. It is text because server.Options cannot enable JetStream for an account.
 const accounts = `
 accounts {
 	log      { users: [{user: log, password: %[1]q}], jetstream: enabled }
@@ -182,7 +183,7 @@ func (m *Mesh) serverOptions(password string) (*server.Options, error) {
 	return o, o.ProcessConfigString(fmt.Sprintf(accounts, password))
 }
 
-// addresses returns the addresses in Join and those of the other known members.
+// addresses returns the addresses in Options.Join together with the addresses of the other known members.
 func (m *Mesh) addresses() []string {
 	addresses := slices.Clone(m.options.Join)
 	for _, n := range m.roster.get().Nodes {
@@ -194,8 +195,9 @@ func (m *Mesh) addresses() []string {
 	return slices.Compact(addresses)
 }
 
-// routeURLs returns at least three routes. Nodes without data elect a leader only with as many votes as they have
-// routes, so two of them cannot found a cluster. NATS counts a route to the node itself, but does not use it.
+// routeURLs returns the routes to configure, padded to at least three with routes to this node, which NATS counts but
+// does not use. Nodes without data need as many votes as they have routes to elect a leader, so the padding keeps two
+// nodes from founding a cluster.
 func (m *Mesh) routeURLs() []*url.URL {
 	addresses := m.addresses()
 	for len(addresses) < minNodes && m.options.Listen != anyLocalPort {
@@ -235,8 +237,8 @@ const (
 	orphanPhrase    = "detected orphaned stream"
 )
 
-// fatalPhrases tell why JetStream has stopped, which watch would also notice. No call tells a failed write of the
-// stream apart from a replica that lags, except by its text.
+// fatalPhrases returns the phrases that NATS logs when JetStream fails. watch also notices that JetStream has stopped,
+// but not why. Only the text distinguishes a failed write to the stream from a lagging replica.
 func fatalPhrases() []string {
 	return []string{"critical write error", "will be disabled", "disabling jetstream"}
 }

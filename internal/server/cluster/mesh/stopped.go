@@ -12,15 +12,16 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// aloneTime is how long a node may take to lead its log alone. It never does if it was copying the log when it stopped.
+// aloneTime is how long ReadStopped waits for the node to become the sole leader of its log. That never happens if the
+// node was still copying the log when it stopped.
 const aloneTime = time.Minute
 
-// anyLocalPort is Options.Listen for a server that is not part of a cluster.
+// anyLocalPort is the listen address of a temporary server that is not part of a cluster.
 const anyLocalPort = "127.0.0.1:0"
 
 var errEndOfLog = errors.New("the end of the log")
 
-// NodeIn returns the name of the node that has this Options.Dir.
+// NodeIn returns the name of the node whose log is stored in dir.
 func NodeIn(dir string) (string, error) {
 	r, err := readRoster(dir)
 	if err != nil {

@@ -21,37 +21,39 @@ import (
 // and refuses a stranger: a node with another log. Without TLS it can only ignore the stranger's heartbeats.
 
 const (
-	// labelName marks the last certificate of a node's chain, which only carries its name and its log. No other field
-	// of a handshake lets both ends say something that changes while NATS runs. Older releases ignore the label.
+	// labelName is the common name of the label: an extra certificate at the end of a node's chain that carries only
+	// the node's name and log ID. No other field of the handshake lets both ends send a value that changes while NATS
+	// runs. Older releases ignore the label.
 	labelName = "Myelin node"
-	// strangerTime is how long a node remembers a stranger. Each of the two dials the other more often.
+	// strangerTime is how long a node remembers a refused node of another cluster. Both redial more often than this.
 	strangerTime = 10 * time.Second
 )
 
 var errStranger = errors.New("it belongs to another cluster")
 
-// allegiance is what a node knows about its cluster before it has joined, and about the nodes of other clusters.
-type allegiance struct {
+// affiliation tracks which cluster a node belongs to before it has joined, and which nodes of other clusters it has
+// refused. mu guards all fields.
+type affiliation struct {
 	mu        sync.Mutex
 	joins     string               // the log that the node is about to join
 	founder   bool                 // no node had a log when this one began to vote
-	founders  []string             // until it knows its log, only these nodes can have that; nil: any node can
+	founders  []string             // while the log ID is unknown, only these nodes may announce it; nil: any node may
 	strangers map[string]time.Time // when each was last refused, by name
 }
 
 // Founded reports whether this node has founded the cluster in this run, together with other nodes without a log.
 func (m *Mesh) Founded() bool {
-	m.allegiance.mu.Lock()
-	defer m.allegiance.mu.Unlock()
-	return m.allegiance.founder
+	m.affiliation.mu.Lock()
+	defer m.affiliation.mu.Unlock()
+	return m.affiliation.founder
 }
 
-// chooseCluster binds a node without a log to the cluster in view, before it begins to vote.
+// chooseCluster commits a node that has no log yet to the cluster that it sees in v. Call it before the node votes.
 func (m *Mesh) chooseCluster(v *view) {
 	if m.LogID() != "" {
 		return
 	}
-	a := &m.allegiance
+	a := &m.affiliation
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.joins = v.peers[v.leader].LogID
@@ -65,14 +67,14 @@ func (m *Mesh) chooseCluster(v *view) {
 
 // ownLog returns the log that this node has or is about to join, or "".
 func (m *Mesh) ownLog() string {
-	m.allegiance.mu.Lock()
-	defer m.allegiance.mu.Unlock()
-	return cmp.Or(m.LogID(), m.allegiance.joins)
+	m.affiliation.mu.Lock()
+	defer m.affiliation.mu.Unlock()
+	return cmp.Or(m.LogID(), m.affiliation.joins)
 }
 
 // checkLog returns errStranger if another node has the log of another cluster. logID is "" if it has none.
 func (m *Mesh) checkLog(name, logID string) error {
-	a := &m.allegiance
+	a := &m.affiliation
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if logID != "" && a.joins == "" && slices.Contains(a.founders, name) {
@@ -94,15 +96,16 @@ func (m *Mesh) checkLog(name, logID string) error {
 
 // strangers returns the sorted names of the nodes that were refused lately.
 func (m *Mesh) strangers() []string {
-	a := &m.allegiance
+	a := &m.affiliation
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	maps.DeleteFunc(a.strangers, func(_ string, refused time.Time) bool { return time.Since(refused) > strangerTime })
 	return slices.Sorted(maps.Keys(a.strangers))
 }
 
-// outlived returns what a node says that finds strangers and no leader, or nil without strangers.
-func (m *Mesh) outlived() error {
+// otherClusterError returns the error for a node that has no leader and finds nodes of another cluster. It returns nil
+// if no such node was refused recently.
+func (m *Mesh) otherClusterError() error {
 	names := m.strangers()
 	if len(names) == 0 {
 		return nil
@@ -111,7 +114,8 @@ func (m *Mesh) outlived() error {
 		strings.Join(names, ", "), cmp.Or(m.options.Rescue, `see "When the majority is lost" in docs/tasks/cluster.md`))
 }
 
-// withLabel returns a configuration that also presents and checks the label. config may be nil.
+// withLabel extends config to send this node's name and log ID in each handshake, and to refuse nodes of other
+// clusters. It returns nil if config is nil.
 func (m *Mesh) withLabel(config *tls.Config) *tls.Config {
 	if config == nil {
 		return nil
@@ -134,7 +138,8 @@ func (m *Mesh) withLabel(config *tls.Config) *tls.Config {
 	})
 }
 
-// newLabel returns a certificate whose key means nothing. The node's signature of the handshake covers it.
+// newLabel returns a certificate that carries a node's name and log ID. Its key is a dummy: the label is authenticated
+// by the node's signature over the handshake.
 func newLabel(name, logID string) ([]byte, error) {
 	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 	label := &x509.Certificate{Subject: pkix.Name{CommonName: labelName, OrganizationalUnit: []string{name}, SerialNumber: logID}}

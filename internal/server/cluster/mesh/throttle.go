@@ -10,17 +10,17 @@ import (
 // The blocks then become fewer and larger.
 const (
 	throttleInterval = 500 * time.Millisecond
-	throttleSamples  = 4 // for so many intervals a follower must lag before it asks, so that a short stall slows nothing down
+	throttleSamples  = 4 // intervals that a follower must lag before it asks for a pause, so that a short stall has no effect
 	minThrottle      = time.Millisecond
 	maxThrottle      = 500 * time.Millisecond
 	maxBacklog       = 2 * time.Second // a follower that needs longer for the entries it lacks is not current
 
-	// maxReplay is how many entries the leader keeps for a replica that is down. The replica gets older blocks with one
-	// sync.
+	// maxReplay is how many Raft entries the leader keeps for a replica that is down. Older blocks reach the replica
+	// through a snapshot, which needs only one sync.
 	maxReplay = 500
 )
 
-// throttle finds the pause that this node needs.
+// throttle computes how long writers must pause after each block for this node to keep up with the log.
 type throttle struct {
 	sampled      time.Time
 	own, leaders uint64          // the last Raft indexes at that time
@@ -52,7 +52,7 @@ func (p *throttle) update(now time.Time, own, leaders uint64, writers int) time.
 		enough := slices.Min(p.costs) * time.Duration(writers)
 		switch {
 		case enough > maxThrottle:
-			p.pause = 0 // the others go on without this node
+			p.pause = 0 // the cluster carries on without this node
 		case p.backlog() > 5*maxBacklog:
 			p.pause = min(4*enough, maxThrottle)
 		default:

@@ -64,14 +64,14 @@ func TLSFromSecret(fileContent []byte) (*tls.Config, error) {
 	}), nil
 }
 
-// TLSFromFiles returns a configuration for mutual TLS 1.3 that follows a set with certs.Options.Peers. Every valid
-// certificate of its authorities counts as a node.
+// TLSFromFiles returns a configuration for mutual TLS 1.3 that uses the current certificates of set, which must be
+// opened with certs.Options.Peers. Any valid certificate from the set's authorities is accepted as a node.
 func TLSFromFiles(set *certs.Set) *tls.Config {
 	return mutualTLS(func() (*tls.Certificate, error) { return set.Own(), nil }, set.VerifyPeer)
 }
 
-// mutualTLS returns a configuration for both ends of a connection. Each handshake calls own, and verify with at least
-// one certificate.
+// mutualTLS returns a configuration for both ends of a connection. Each handshake calls own to get this node's
+// certificate, and verify to check the peer's chain, which is never empty.
 func mutualTLS(own func() (*tls.Certificate, error), verify func(chain []*x509.Certificate) error) *tls.Config {
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,

@@ -14,20 +14,23 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// Raft is safe only while each node remembers what it has confirmed. So a node starts without JetStream, and exchanges
-// heartbeats until they show that its vote can do no harm:
+// Raft is safe only while each node remembers what it has acknowledged. So a node starts without JetStream, and
+// exchanges heartbeats until they show that its vote can do no harm:
 //
-//   - An intact node needs a majority in view. They would have seen it further ahead if its disk had gone back.
-//   - Any other node votes when a majority has the whole log without it. A flawed or damaged one then sets its files
-//     aside.
-//   - If too many nodes are in doubt for that, they wait for all members, and start in the order of their logs.
+//   - A node with intact files waits until it can reach a majority. If its disk had been rolled back, these nodes would
+//     remember that it was further ahead.
+//   - Any other node waits until a majority has the whole log without it. If its files are flawed or damaged, it then
+//     sets them aside.
+//   - If too many nodes are in doubt for such a majority, they wait for all members, and then start one by one, the
+//     most complete log first.
 
 // tornPatience is how long a node with a torn entry waits for the missing nodes, before it counts as intact.
 const tornPatience = 20 * time.Second
 
 var errNoLeader = errors.New("no leader of the log can be reached: a majority of the nodes must run, with their data")
 
-// stored is what a node has found in its directory, unless that is empty or damaged.
+// stored describes the log that a node found on its disk at startup. A node whose directory is empty or damaged has
+// none.
 type stored struct {
 	End      logEnd `json:"end"`
 	Doubtful bool   `json:"doubtful,omitempty"`
@@ -99,8 +102,8 @@ func (m *Mesh) startJetStream(ctx context.Context) error {
 			m.setFinding(f)
 		}
 		obstacle := a.obstacle(v, f.trust, time.Now())
-		if obstacle != nil && v.outlived != nil {
-			return v.outlived
+		if obstacle != nil && v.otherCluster != nil {
+			return v.otherCluster
 		}
 		if obstacle != nil && f.why != nil {
 			return fmt.Errorf("this node does not vote, because its files are %s (%w): %w", f.trust, f.why, obstacle)
@@ -134,7 +137,8 @@ func (t trust) String() string {
 	return [...]string{"intact", "incomplete", "in doubt", "damaged", "damaged"}[t]
 }
 
-// prepareFiles makes the first change to the directory. A flawed log stays if the others need it.
+// prepareFiles readies the directory for JetStream, and is the first step that modifies it. It sets a flawed or damaged
+// log aside, unless needed says that the cluster has no majority without this log.
 func (m *Mesh) prepareFiles(needed bool) error {
 	f := m.found.Load()
 	dir := m.options.Dir
@@ -152,7 +156,7 @@ func (m *Mesh) prepareFiles(needed bool) error {
 	return os.RemoveAll(filepath.Join(dir, markFile))
 }
 
-// checkSeen returns an error if another node remembers that this one had more.
+// checkSeen returns an error if a peer remembers this node's log being longer than it is now.
 func (v *view) checkSeen() error {
 	for _, b := range v.peers {
 		if had := b.Seen[v.own.ID]; v.own.Stored != nil && b.LogID == v.own.LogID && had > v.own.Stored.End.Index {
@@ -168,7 +172,7 @@ type admission struct {
 
 	goal   logEnd    // the leader's term and index when it came into view
 	since  time.Time // when a majority came into view
-	needed bool      // the others are no majority without this node
+	needed bool      // there is no majority without this node
 }
 
 // obstacle returns why the node must not vote yet.
@@ -207,8 +211,8 @@ func (a *admission) obstacle(v *view, t trust, now time.Time) error {
 	return errors.New("it waits until the other nodes have a leader without it, or all nodes run")
 }
 
-// othersHaveAll reports whether a majority of the copies has all that was committed before this node started. Then no
-// election depends on what this node has forgotten.
+// othersHaveAll reports whether a majority of the replicas has everything that was committed before this node started.
+// If so, no election depends on entries that this node may have lost.
 func (a *admission) othersHaveAll(v *view) bool {
 	if v.leader == "" {
 		return false
@@ -225,8 +229,9 @@ func (a *admission) othersHaveAll(v *view) bool {
 	return have > len(v.replicas)/2
 }
 
-// isNext reports whether this node has the best log of those in doubt, and the others are no majority without it. If
-// all nodes are in view, the first majority that forms in this way needs the vote of the best log.
+// isNext reports whether this node should be the next of the nodes in doubt to start voting: it has the most complete
+// log among them, and the nodes that already vote are not a majority. If all nodes are reachable, this order ensures
+// that the first majority includes the most complete log.
 func (v *view) isNext(majority int) bool {
 	voters := 0
 	for _, b := range v.peers {
@@ -251,7 +256,7 @@ func (b beat) end() logEnd {
 	return logEnd{cmp.Or(b.LastTerm, b.Term), b.Index}
 }
 
-// observeSeen notes how far the other members have got.
+// observeSeen records the commit index of each other member. For absent members it keeps the values in before.
 func (v *view) observeSeen(before map[string]uint64) {
 	v.own.Seen = map[string]uint64{}
 	for id, had := range before {
@@ -261,7 +266,8 @@ func (v *view) observeSeen(before map[string]uint64) {
 	}
 	for id, b := range v.peers {
 		hasLeft := v.leader != "" && !slices.Contains(v.replicas, id)
-		if b.LogID == v.own.LogID && (b.Committed > 0 || hasLeft || (!b.Empty && b.Stored == nil)) {
+		startedWithoutData := !b.Empty && b.Stored == nil
+		if b.LogID == v.own.LogID && (b.Committed > 0 || hasLeft || startedWithoutData) {
 			v.own.Seen[id] = b.Committed
 		}
 	}

@@ -25,7 +25,7 @@ const (
 	resendPeriod     = 150 * time.Millisecond // a new leader may begin to receive this long after its election
 )
 
-// beat is a heartbeat: what a node tells all others about itself.
+// beat is a heartbeat, in which a node broadcasts its state.
 type beat struct {
 	node
 	ID       string          `json:"id"`
@@ -44,7 +44,7 @@ type beat struct {
 	Pause   time.Duration     `json:"pace,omitempty"`    // see throttle
 	Empty   bool              `json:"empty,omitempty"`   // JetStream does not run yet, see vote.go
 
-	// Nor these.
+	// Older nodes do not send these either.
 	Stored    *stored           `json:"stored,omitempty"`
 	LastTerm  uint64            `json:"last_term,omitempty"` // of the last Raft entry
 	Committed uint64            `json:"committed,omitempty"` // see progress
@@ -74,10 +74,11 @@ type view struct {
 	current   bool // see Mesh.Current
 	isolated  bool // Raft takes this node for the leader, but it does not hear a majority
 
-	outlived error // the node finds another cluster, and no leader of its own
+	otherCluster error // the node finds another cluster, and no leader of its own
 }
 
-// sendBeats runs apart from watch, which waits for Raft's locks and thus for the disk.
+// sendBeats sends heartbeats until the node stops. It has its own goroutine, because watch can block on Raft's locks
+// and thus on the disk.
 func (m *Mesh) sendBeats() {
 	for clock.Sleep(m.ctx, beatInterval) == nil {
 		m.sendBeat()
@@ -97,7 +98,7 @@ func (m *Mesh) receiveBeat(msg *nats.Msg) {
 	}
 	if m.checkLog(b.Name, b.LogID) != nil {
 		// Only nodes without TLS get here. This one stops before NATS can replace its log.
-		if err := m.view.Load().outlived; err != nil && b.Leads && !m.empty.Load() {
+		if err := m.view.Load().otherCluster; err != nil && b.Leads && !m.empty.Load() {
 			m.fail(err)
 		}
 		return
@@ -127,7 +128,7 @@ func (m *Mesh) watch() {
 		m.view.Store(v)
 		signal(m.observed)
 		m.reportThrottle(old, v)
-		m.prompt(old, v)
+		m.heartbeatIfStalled(old, v)
 		if err := v.stranded(); err != nil && old.stranded() == nil && *m.obstacle.Load() == "" { // until then Join logs it
 			m.logger.Warn("waiting for the cluster", "reason", err.Error())
 		}
@@ -168,22 +169,26 @@ func signal(c chan<- struct{}) {
 func (m *Mesh) observe(old *view) *view {
 	v := &view{replicas: old.replicas, groups: map[string]progress{}}
 	v.own = beat{ID: m.server.Node(), node: node{m.Name(), cmp.Or(m.options.Advertise, m.options.Listen)}}
-	v.own.LogID, v.own.Removed, v.own.Empty = m.LogID(), m.roster.get().Removed, m.empty.Load()
+	v.own.LogID = m.LogID()
+	v.own.Removed = m.roster.get().Removed
+	v.own.Empty = m.empty.Load()
 	v.own.Stored = m.stored.Load()
 	v.peers, v.connecting = m.reachable()
 	if name, group := m.raftGroup(systemAccount); name != "" {
-		v.own.Meta, v.groups[name] = v.candidacy(group), progressOf(group)
+		v.own.Meta = v.candidacy(group)
+		v.groups[name] = progressOf(group)
 	}
 	m.observeLog(v)
 	if v.leader == "" {
-		v.outlived = m.outlived()
+		v.otherCluster = m.otherClusterError()
 	}
 	m.observeMembers(v)
 	v.observeSeen(old.own.Seen)
 	return v
 }
 
-// reachable returns the nodes that are fully connected and send heartbeats, and whether there are routes to others.
+// reachable returns the nodes that are fully connected and send heartbeats. connecting reports whether some other node
+// has a route but is not reachable yet.
 func (m *Mesh) reachable() (peers map[string]beat, connecting bool) {
 	routes := map[string]int{}
 	hosts := map[string]string{}
@@ -229,7 +234,9 @@ func (m *Mesh) observeLog(v *view) {
 	v.own.Index = group.PIndex
 	if v.logGroup != "" {
 		p := progressOf(group)
-		v.groups[v.logGroup], v.own.LastTerm, v.own.Committed = p, p.End.Term, p.Committed
+		v.groups[v.logGroup] = p
+		v.own.LastTerm = p.End.Term
+		v.own.Committed = p.Committed
 	}
 	if group.PIndex > 0 { // JetStream chooses the first leader
 		v.own.Log = v.candidacy(group)
@@ -253,7 +260,8 @@ func (m *Mesh) observeLog(v *view) {
 			v.replicas = b.Replicas
 		}
 	}
-	follows := group.Leader == v.leader && group.PTerm == v.term && !group.CatchingUp && !group.Paused && !group.Observer
+	active := !group.CatchingUp && !group.Paused && !group.Observer
+	follows := active && group.Leader == v.leader && group.PTerm == v.term
 	v.current = v.leader != "" && (follows || !slices.Contains(v.replicas, v.own.ID))
 }
 

@@ -61,8 +61,8 @@ func (g *Group) Answer(h Handler) {
 	g.calls.handler = h
 }
 
-// Call passes a question to the Handler of a node, at most once, and returns the answer as it comes. The caller closes
-// it.
+// Call delivers question to a node's Handler at most once, and returns a reader that streams the answer. The caller
+// must close the reader.
 func (g *Group) Call(ctx context.Context, node string, question []byte) io.ReadCloser {
 	return &caller{g: g, ctx: ctx, node: node, next: callRequest{ID: rand.Text(), From: g.net.Name(), Question: question}}
 }

@@ -7,21 +7,22 @@ import (
 	"time"
 )
 
-// A candidate decides once in a round. It counts rounds, so that the time in which it was suspended does not count.
+// A candidate makes one decision per round. It counts rounds instead of measuring time, so that time spent suspended
+// does not count.
 const (
 	round        = time.Second
 	doubtRounds  = 5   // before it starts although an absent node may run the monitor, or have a better history
 	failedRounds = 30  // before it tries again to start the monitor
 	yieldRounds  = 120 // for which a second monitor may go on to end its alerts
 
-	handOverTime = 2500 * time.Millisecond // for which a node that stops offers its history
-	copyRest     = 4                       // a copy takes at most one in so many parts of the time,
-	maxCopyRest  = 10 * time.Second        // but the next one follows within this time
+	handOverTime       = 2500 * time.Millisecond // for which a node that stops offers its history
+	copyIntervalFactor = 4                       // the interval between copies, as a multiple of the duration of a copy
+	maxCopyInterval    = 10 * time.Second        // the upper limit of that interval
 )
 
 // Options describe the monitor of a node.
 type Options struct {
-	// Dir is the monitor's folder. Its subfolder cluster belongs to this package.
+	// Dir is the monitor's folder. Its subfolder "cluster" belongs to this package.
 	Dir string
 	// Files has the patterns of the files that are copied, for path.Match. The first is a file that every history has.
 	Files []string
@@ -33,9 +34,9 @@ type Options struct {
 
 // Monitor is a running monitor.
 type Monitor interface {
-	// Hold calls read. Meanwhile files only grow, or are replaced as a whole.
+	// Hold calls read, and ensures that files are only appended to or replaced as a whole until it returns.
 	Hold(read func())
-	// Alerting reports whether an alert that was notified after a time still fires.
+	// Alerting reports whether any alert that was sent after since is still firing.
 	Alerting(since time.Time) bool
 	// Stop returns when the monitor has closed its files.
 	Stop()
@@ -48,13 +49,13 @@ type candidate struct {
 
 	vacant, yielding, failed int       // rounds without a runner, as a second monitor, and until the next start
 	sawRunner                bool      // the cluster is past its start
-	united                   time.Time // when this node last had a majority and no rival
+	uncontestedAt            time.Time // when this node last had a majority and no rival
 	nextCopy                 time.Time
 	unreadable               string // the node from which the last copy has failed
 }
 
-// Serve runs the monitor whenever it is this node's turn, and copies its folder at other times. When ctx ends, it
-// hands the history over. Watch must run until then.
+// Serve runs the monitor whenever this node is chosen for it, and otherwise keeps a copy of the running monitor's
+// folder. When ctx ends, it hands the history over to another node. Watch must run until Serve returns.
 func (g *Group) Serve(ctx context.Context, o Options) error {
 	f, err := openFolder(o, g.log)
 	if err != nil {
@@ -90,10 +91,12 @@ func (c *candidate) hasMajority() bool { return len(c.net.Peers())+1 > len(c.net
 
 func (c *candidate) isRival(s status) bool { return s.Runs && s.Name != c.net.Name() }
 
-// run is a round in which the monitor runs here.
+// run performs one round while the monitor runs on this node. It yields to a node with a better history, stops if this
+// node is drained, or else raises the score of the history.
 func (c *candidate) run(own status, v view) {
 	best := v.best(func(s status) bool {
-		return s.Name == own.Name || s.Runs || (s.able() && s.Score > own.Score && s.Name != c.unreadable)
+		hasBetterHistory := s.able() && s.Score > own.Score && s.Name != c.unreadable
+		return s.Name == own.Name || s.Runs || hasBetterHistory
 	})
 	if best.Name != own.Name {
 		c.set(func(s *status) {
@@ -101,7 +104,7 @@ func (c *candidate) run(own status, v view) {
 			s.Yields = true
 		})
 		c.yielding++
-		if c.yielding > yieldRounds || !c.files.monitor.Alerting(c.united) {
+		if c.yielding > yieldRounds || !c.files.monitor.Alerting(c.uncontestedAt) {
 			c.stop("node " + best.Name + " has a better history")
 		}
 		return
@@ -116,14 +119,15 @@ func (c *candidate) run(own status, v view) {
 	case own.Drained && v.has(func(s status) bool { return s.ready() && current(s.Score, own.Score) }):
 		c.stop("this node is drained")
 	case c.hasMajority():
-		c.united = time.Now().Add(-forgetSilent) // the loss of a majority shows so much later
+		c.uncontestedAt = time.Now().Add(-forgetSilent) // it takes this long to notice the loss of a majority
 		c.files.advance(withMajority)
 	default:
 		c.files.advance(withoutMajority)
 	}
 }
 
-// standBy is a round in which the monitor does not run here.
+// standBy performs one round while the monitor does not run on this node. It copies the runner's history or, if there
+// is no runner and this node is the best candidate, starts the monitor.
 func (c *candidate) standBy(ctx context.Context, own status, v view) {
 	c.failed--
 	if c.failed == 0 {
@@ -138,7 +142,7 @@ func (c *candidate) standBy(ctx context.Context, own status, v view) {
 		c.sawRunner = true
 		if begun := time.Now(); source.Open && source.Score >= own.Score && !begun.Before(c.nextCopy) {
 			c.copyFrom(ctx, source.Name)
-			c.nextCopy = begun.Add(min(copyRest*time.Since(begun), maxCopyRest))
+			c.nextCopy = begun.Add(min(copyIntervalFactor*time.Since(begun), maxCopyInterval))
 		}
 		return
 	}
@@ -148,7 +152,8 @@ func (c *candidate) standBy(ctx context.Context, own status, v view) {
 	}
 	hasBest := own.Score == v[0].Score || c.copyFrom(ctx, v[0].Name)
 	allAnswer := len(v) >= len(c.net.Roles()) && !v.has(func(s status) bool { return s.Configured && !s.Open })
-	if (hasBest && c.hasMajority() && (c.sawRunner || allAnswer)) || c.vacant > doubtRounds {
+	safe := hasBest && c.hasMajority() && (c.sawRunner || allAnswer)
+	if safe || c.vacant > doubtRounds {
 		c.start(ctx)
 	}
 }
@@ -168,7 +173,8 @@ func (c *candidate) copyFrom(ctx context.Context, node string) (ok bool) {
 	return err == nil
 }
 
-// start announces the start, and then asks the others again. Of two nodes that do so at once, one sees the other.
+// start starts the monitor on this node, unless another node runs it. It announces itself first and then polls its
+// peers, so that if two nodes start at once, at least one sees the other and backs off.
 func (c *candidate) start(ctx context.Context) {
 	c.set(func(s *status) { s.Runs = true })
 	c.poll(ctx)
@@ -189,7 +195,7 @@ func (c *candidate) start(ctx context.Context) {
 	c.vacant = 0
 	c.yielding = 0
 	c.sawRunner = true
-	c.united = time.Now()
+	c.uncontestedAt = time.Now()
 	c.log.Info("the monitor runs on this node", "majority", c.hasMajority())
 }
 

@@ -24,8 +24,8 @@ const (
 	stampFile   = "cluster/stamp.json"
 	journalFile = "cluster/journal.jsonl" // patches that are complete, and may be partly applied
 	partialDir  = "cluster/.kept"         // names with a dot are temporary
-	dividedDir  = "cluster/kept-divided"  // the last history that lost after a short division of the cluster
-	keptPrefix  = "cluster/kept-"         // other histories that lost; they are never removed
+	dividedDir  = "cluster/kept-divided"  // the last history that was replaced after a short partition
+	keptPrefix  = "cluster/kept-"         // other histories that were replaced; they are never removed
 )
 
 // folder is the monitor's folder on this node. Other nodes call diff; all else runs in the goroutine of Serve.
@@ -93,8 +93,8 @@ func (f *folder) load() error {
 	return f.setStamp(s)
 }
 
-// changedSinceStamp reports whether a program that knows no stamps has used the history, such as an earlier version.
-// A jump of the clock can only cause a history to be kept needlessly.
+// changedSinceStamp reports whether the history was modified by a program that does not update the stamp, such as an
+// earlier version. At worst, a clock jump causes a history to be set aside needlessly.
 func (f *folder) changedSinceStamp() bool {
 	stamped, err := os.Stat(f.path(stampFile))
 	if err != nil {
@@ -112,7 +112,7 @@ func (f *folder) setStamp(s *stamp) error {
 	return atomicfile.Replace(f.path(stampFile), func(w *os.File) error { return json.NewEncoder(w).Encode(s) })
 }
 
-// advance raises the score. The monitor goes on even if the disk fails.
+// advance adds points to the score of the history. A write error is only logged, so that the monitor keeps running.
 func (f *folder) advance(points int64) {
 	if err := f.setStamp(f.stamp.Load().plus(points)); err != nil {
 		f.log.Error("cannot store the progress of the monitor's history", "err", err)
@@ -135,7 +135,8 @@ func (f *folder) start() error {
 	return err
 }
 
-// stop stops the monitor. If its history is wanted, it gets a higher score than all copies, which lack its end.
+// stop stops the monitor. If wanted is set, it raises the score of this history above all copies, because they lack its
+// latest data.
 func (f *folder) stop(wanted bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -146,13 +147,14 @@ func (f *folder) stop(wanted bool) {
 	}
 }
 
-// keep sets the history aside, unless the one that will replace it continues it.
+// keep saves a copy of this node's history before the history with the stamp next replaces it. It does nothing if the
+// new history is a continuation of this one.
 func (f *folder) keep(next *stamp) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	own := f.stamp.Load()
 	to := f.path(dividedDir)
-	if own.score() == 0 || own == f.kept || next.lacks(own) <= moment {
+	if own.score() == 0 || own == f.kept || next.lacks(own) <= crashLoss {
 		return nil
 	}
 	err := os.MkdirAll(f.path(partialDir), 0o700)

@@ -1,8 +1,9 @@
-// Package standby runs the monitor on one node of a cluster, the runner, and keeps copies of its folder on the others.
+// Package standby runs the monitor on one node of a cluster, the runner, and keeps copies of its folder on the other
+// nodes.
 //
-// It uses neither the log nor its leader, because the monitor must also run without a majority. Each node asks all
-// others for their status (group.go), and decides for itself whether to run, stop or copy (candidate.go). Nodes that
-// are separated each get a runner. When they meet again, the history with the higher score stays (stamp.go).
+// It uses neither the log nor its leader, because the monitor must also run without a majority. Each node polls the
+// status of its peers (group.go), and decides for itself whether to run, stop or copy (candidate.go). During a network
+// partition, each side gets a runner. When the partition heals, the history with the higher score wins (stamp.go).
 //
 // A standby fetches the blocks that differ (patch.go), and applies them through a journal (update.go). Any node can
 // call the runner (call.go).
@@ -46,11 +47,12 @@ const (
 	pollPeriod  = 250 * time.Millisecond
 	pollTime    = time.Second
 	requestTime = 30 * time.Second
-	// A node that does not answer is forgotten after these times, depending on whether it is still connected.
+	// A node that does not answer is forgotten after forgetLost if it is disconnected, and otherwise after
+	// forgetSilent.
 	forgetLost, forgetSilent = 2 * time.Second, 5 * time.Second
 )
 
-// What a node does for the monitor.
+// The roles of a node with respect to the monitor; see Group.Role.
 const (
 	Runs    = "runs"
 	Standby = "standby" // it has a current copy
@@ -93,7 +95,7 @@ func (v view) has(matches func(status) bool) bool { return slices.ContainsFunc(v
 
 func named(name string) func(status) bool { return func(s status) bool { return s.Name == name } }
 
-// Group is a node's part in running the monitor. Nodes without a monitor have one, too.
+// Group coordinates with the other nodes about where the monitor runs. Every node has a Group, even without a monitor.
 type Group struct {
 	net      Network
 	log      *slog.Logger
@@ -107,8 +109,8 @@ type Group struct {
 	peers map[string]status
 }
 
-// New returns a Group that answers other nodes. The caller runs Watch. If the node has a monitor configured, the
-// others wait some seconds for its Serve or Withdraw.
+// New returns a Group that answers requests from other nodes. The caller must run Watch. configured says that this node
+// has a monitor; the other nodes then wait a few seconds for it to call Serve or Withdraw.
 func New(net Network, configured bool, log *slog.Logger) (*Group, error) {
 	g := &Group{
 		net: net, log: log, wake: make(chan struct{}, 1), calls: calls{open: map[string]*call{}},
@@ -125,10 +127,10 @@ func (g *Group) Watch(ctx context.Context) {
 	}
 }
 
-// Withdraw tells the others that this node has no monitor any more.
+// Withdraw tells the other nodes that this node no longer has a monitor.
 func (g *Group) Withdraw() { g.set(func(s *status) { s.Configured = false }) }
 
-// SetDrained makes the node leave the monitor to others, or ends that.
+// SetDrained sets whether the node is drained. A drained node runs the monitor only if no other node can.
 func (g *Group) SetDrained(drained bool) {
 	g.set(func(s *status) { s.Drained = drained })
 	select {
@@ -142,7 +144,7 @@ func (g *Group) Configured() bool {
 	return g.view().has(func(s status) bool { return s.Configured })
 }
 
-// Elsewhere returns the runner if it is another node, or "".
+// Elsewhere returns the name of the node that runs the monitor, or "" if that is this node or no node.
 func (g *Group) Elsewhere() string {
 	if name := g.view().best(status.runs).Name; name != g.net.Name() {
 		return name
@@ -180,7 +182,8 @@ func (g *Group) view() view {
 	defer g.mu.Unlock()
 	own := g.own
 	if f := g.folder.Load(); f != nil {
-		own.Open, own.Score = true, f.stamp.Load().score()
+		own.Open = true
+		own.Score = f.stamp.Load().score()
 	}
 	v := slices.AppendSeq(view{own}, maps.Values(g.peers))
 	slices.SortFunc(v, func(a, b status) int { return cmp.Or(cmp.Compare(b.Score, a.Score), cmp.Compare(a.Name, b.Name)) })
@@ -201,7 +204,7 @@ func (g *Group) serveCopy(has map[string]sums) (*patch, error) {
 	return nil, errors.New("the node has no history open")
 }
 
-// poll asks all peers for their status. Those that are starting or have an earlier version do not answer.
+// poll asks all peers for their status. Peers that are starting or run an earlier version do not answer.
 func (g *Group) poll(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, pollTime)
 	defer cancel()
@@ -227,7 +230,7 @@ func (g *Group) poll(ctx context.Context) {
 	})
 }
 
-// ask sends a request that may take long. It gives up when the node is forgotten.
+// ask sends a request that may take a long time. It gives up early if the node stops answering status polls.
 func (g *Group) ask(ctx context.Context, node, kind string, in, out any) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTime)
 	var watching sync.WaitGroup

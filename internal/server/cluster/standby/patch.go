@@ -26,7 +26,8 @@ func sumOf(data []byte) uint64 {
 	return binary.BigEndian.Uint64(sum[:])
 }
 
-// patch has the blocks that a standby lacks. Unless More is set, they complete its copy of the folder at one time.
+// patch holds file blocks that a standby lacks. If More is set, further patches follow. Otherwise the patch completes a
+// consistent snapshot of the folder.
 type patch struct {
 	Stamp  stamp
 	Sizes  map[string]int64 // of all files
@@ -42,7 +43,7 @@ type block struct {
 	Data  []byte
 }
 
-// hashed is a file as it was last read.
+// hashed caches the block hashes of a file, with the file's metadata at the time of hashing.
 type hashed struct {
 	info fs.FileInfo
 	sums sums
@@ -66,7 +67,7 @@ func (x file) block(i int, buf []byte) ([]byte, error) {
 	return buf, err
 }
 
-// names lists the files that are copied. Unlike fs.Glob, it does not take a folder that it cannot read for empty.
+// names lists the files that are copied. Unlike fs.Glob, it returns an error for an unreadable folder.
 func (f *folder) names() (all []string, err error) {
 	for _, pattern := range f.Files {
 		dir := path.Dir(pattern)
@@ -105,8 +106,8 @@ func (f *folder) each(visit func(file) error) error {
 	return err
 }
 
-// hash returns the sums of a file, and reads all of it only if it has changed. Times of files are coarse, so the
-// first block counts, too: the database has its transaction number there.
+// hash returns the block hashes of a file, from the cache if the file is unchanged. Modification times are coarse, so
+// it also compares the first block, where the database keeps its transaction number.
 func (f *folder) hash(x file) (all sums, err error) {
 	old, known := f.hashed[x.name]
 	known = known && os.SameFile(old.info, x.info) && old.info.Size() == x.info.Size() && old.info.ModTime().Equal(x.info.ModTime())
@@ -190,7 +191,7 @@ func (p *patch) check(patterns []string) error {
 	return nil
 }
 
-// note adds the blocks to the sums of a standby.
+// note updates has, a standby's block hashes, as if the patch had been applied.
 func (p *patch) note(has map[string]sums) error {
 	for _, b := range p.Blocks {
 		switch s := has[b.File]; {

@@ -7,13 +7,13 @@ import (
 	"time"
 )
 
-// The score of a history measures the time that it covers. A round with a majority counts more, so that the larger
-// part of a divided cluster wins. A rising term would instead let a stale node beat a long history.
+// The score of a history measures the time that it covers. A round with a majority earns more points, so that the
+// larger side of a partition wins. An increasing term number, as in Raft, would let a stale node beat a long history.
 const (
 	withMajority    = 4
 	withoutMajority = 1
 
-	moment        = 3 * withMajority  // what a sudden death may lose
+	crashLoss     = 3 * withMajority  // the score that a crash may lose
 	maxLag        = 30 * withMajority // of a current copy
 	shortDivision = 3600 * withoutMajority
 )
@@ -23,7 +23,7 @@ const (
 	maxTurns = 32
 )
 
-// stamp says where a history comes from, and how good it is. It is immutable.
+// stamp records the lineage and the score of a history. It is immutable.
 type stamp struct {
 	Format int
 	Turns  []turn // the latest is last; none: there is no history
@@ -61,7 +61,8 @@ func (s stamp) plus(points int64) *stamp {
 	return &s
 }
 
-// lacks returns the part of another history's score that s does not have.
+// lacks returns how many points the history other has gained since it diverged from s. It returns math.MaxInt64 if the
+// two have no turn in common.
 func (s stamp) lacks(other *stamp) int64 {
 	for _, t := range slices.Backward(other.Turns) {
 		if i := slices.IndexFunc(s.Turns, func(own turn) bool { return own.ID == t.ID }); i >= 0 {

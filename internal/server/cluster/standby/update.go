@@ -14,11 +14,11 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/atomicfile"
 )
 
-// sparePatches is how many patches a copy may take beyond twice the size of the folder.
+// sparePatches is the number of extra patches allowed in one copy, beyond enough to transfer the folder twice.
 const sparePatches = 8
 
-// update makes the folder a copy of another one, whose diff it calls through fetch. The patches go to a journal
-// first, so that the loss of either node leaves the old history or the new one.
+// update makes the folder a copy of another node's folder. fetch gets the next patch from that node. The patches go to
+// a journal first, so that a crash of either node leaves either the old history or the new one.
 func (f *folder) update(fetch func(has map[string]sums, p *patch) error) error {
 	has, sizes, err := f.inventory()
 	if err != nil {
@@ -74,7 +74,8 @@ func (f *folder) inventory() (has map[string]sums, sizes map[string]int64, err e
 	sizes = map[string]int64{}
 	return has, sizes, f.each(func(x file) error {
 		s, err := f.hash(x)
-		has[x.name], sizes[x.name] = slices.Clone(s), x.info.Size()
+		has[x.name] = slices.Clone(s)
+		sizes[x.name] = x.info.Size()
 		return err
 	})
 }
