@@ -22,8 +22,8 @@ import { readPieces } from './stream.js'
  */
 
 /**
- * A query of a view: get('/clients', { match: 'a*' }). Parameters in the path are named like the others. A parameter
- * that is undefined, null or empty is left out.
+ * Builds a query for a view, such as get('/clients', { match: 'a*' }). `params` fills both the placeholders in the
+ * path and the query string. A query parameter that is undefined, null or empty is left out.
  *
  * @template {keyof paths} P
  * @param {P} path
@@ -42,7 +42,7 @@ export const get = (path, params = {}) => ({ path: address(path, params), option
 export const maybe = (query) => ({ path: query.path, optional: true })
 
 /**
- * A query for something that may not exist. The view then gets undefined. It shows any other error instead of the view.
+ * Marks a query whose subject may not exist. On a 404 the view gets undefined. Any other error replaces the view.
  *
  * @template T
  * @param {Query<T>} query
@@ -61,7 +61,8 @@ export const ifExists = (query) => ({ ...query, harmless: [404] })
 export const ifAvailable = (query) => ({ ...query, harmless: [403, 409] })
 
 /**
- * A query that the view does not wait for: it gets undefined until there is an answer, and if there is an error.
+ * Marks a query as non-blocking: the view is drawn without waiting for it. The view gets undefined until the answer
+ * arrives, or if the query fails.
  *
  * @template T
  * @param {Query<T>} query
@@ -75,7 +76,7 @@ export function address(path, params) {
   let filled = path
   for (const [key, value] of Object.entries(params)) {
     const within = path.includes(`{${key}}`)
-    // In a path these mean folders, however they are encoded. The API then takes the parameter from the query.
+    // These values cannot be path segments, however they are encoded. The API then reads the query string instead.
     const folder = value === '.' || value === '..' || value === '/'
     if (within) filled = filled.replace(`{${key}}`, () => (folder ? '-' : encodeURIComponent(String(value))))
     if (within ? folder : (value ?? '') !== '') rest.set(key, String(value))
@@ -86,7 +87,7 @@ export function address(path, params) {
 /** The parameters for a period. @param {number} from in milliseconds @param {number} to */
 export const between = (from, to) => ({ from: new Date(from).toISOString(), to: new Date(to).toISOString() })
 
-/** Where the API is, also behind a proxy that serves the page in a folder. */
+/** The base URL of the API. It is relative to the page, so that it works behind a proxy with a path prefix. */
 export const base = new URL('api/v1', document.baseURI).href
 
 const storageKey = 'myelin-token'
@@ -98,11 +99,12 @@ export const token = {
 
 /** How far the server's clock is ahead of the browser's, in milliseconds. */
 let ahead = 0
-/** The server's time, now or at a time of the browser's clock. Ages are computed with it. */
+/** Converts a time on the browser's clock, by default the present, to the server's clock. Use it to compute ages. */
 export const now = (at = Date.now()) => new Date(at + ahead)
 
 /**
- * Sends a request with the visitor's token. It throws a Problem if the answer is an error, with status 0 if there is none.
+ * Sends a request with the visitor's token. Throws a Problem on an error response, or a Problem with status 0 if the
+ * server does not respond.
  *
  * @param {string} path with parameters
  * @param {RequestInit} [init]
@@ -123,12 +125,12 @@ export async function request(path, init) {
 }
 
 /**
- * Sends and receives JSON. It throws a Problem as request does.
+ * Sends a JSON request and returns the parsed response. Throws a Problem if the request fails.
  *
  * @param {string} method
  * @param {string} path with parameters
  * @param {unknown} [body]
- * @param {(value: any) => void} [grows] gets what is known before the answer is complete, if the operation can say it
+ * @param {(value: any) => void} [grows] called with each partial result, if the operation streams its progress
  * @returns {Promise<any>}
  */
 export async function send(method, path, body, grows) {
@@ -140,7 +142,7 @@ export async function send(method, path, body, grows) {
 }
 
 /**
- * Reads an answer that has a line for each change.
+ * Reads a response of JSON lines, calls `grows` with each parsed line, and returns the last line as text.
  *
  * @param {Response} answer
  * @param {(value: any) => void} grows

@@ -1,4 +1,4 @@
-// The frame: it reads the address, shows the view that the address names, and keeps its data current.
+// The application shell: it shows the view that the URL names, and keeps the view's data current.
 import { address, explain, now, problem, send, token } from './api.js'
 import { concernQueries, concerns } from './concerns.js'
 import { destinations, leadsToLocations, viewAt } from './destinations.js'
@@ -17,14 +17,18 @@ import { rail, tabs } from './rail.js'
 /** @import { Page, View } from './view.js' */
 
 const roles = ['open', 'read', 'operate', 'admin']
-/** Characters of a path. A device may choose a name of 64 KB, and the server would refuse the whole stream. */
+/**
+ * The maximum length of a watched path. A device name can have 64 KB, which would make the server refuse the whole
+ * stream.
+ */
 const longestPath = 2000
 const agentsPath = '/monitor/agents'
 
 /** @type {Answer<'/session'> | undefined} */
 let visitor
 /**
- * The view, its queries, and their last answers. Those are shown until the answers to a changed filter arrive.
+ * The current view, its queries, and their last answers. After a filter changes, the last answers stay visible until
+ * new ones arrive.
  *
  * @type {{ name: string, view: View, queries: Record<string, Query<any>>, last: Record<string, any> } | undefined}
  */
@@ -52,7 +56,7 @@ const watch = connect((message) => {
   schedule()
 })
 
-/** Draws once for all that changes together. */
+/** Whether a redraw is already scheduled, so that simultaneous changes cause only one. */
 let waiting = false
 function schedule() {
   if (waiting) return
@@ -91,7 +95,7 @@ async function open() {
   }
 }
 
-/** Watches what the view needs now. */
+/** Subscribes to the API paths that the current view and the navigation need, and drops all other answers. */
 function follow(retry = false) {
   if (!shown || !visitor || visitor.role === 'open') return watch([])
   shown.queries = shown.view.needs(at, memory)
@@ -167,7 +171,7 @@ function hasAgents() {
   return locations.some((it) => it.state !== 'here')
 }
 
-/** The number of problems on Now. */
+/** Returns the number of problems that the Now view lists. */
 function countConcerns() {
   const known = Object.entries(concernQueries).filter(([, { path }]) => answers.get(path)?.status === 200)
   const bodies = known.map(([name, { path }]) => [name, answers.get(path)?.body])
@@ -176,7 +180,10 @@ function countConcerns() {
 
 const notices = Object.assign(document.createElement('div'), { className: 'notices', role: 'status' })
 
-/** While a dialog is open, nothing outside of it can be seen well or read aloud. */
+/**
+ * Draws the notice. It goes inside an open dialog, because everything outside is dimmed and hidden from screen
+ * readers.
+ */
 function showNotice() {
   const place = document.querySelector('dialog[open]') ?? document.body
   if (notices.parentElement !== place) place.append(notices)
@@ -248,7 +255,7 @@ function say(text, bad = false) {
   schedule()
 }
 
-/** The end of the rail. @param {Answer<'/session'>} who */
+/** The footer of the navigation rail. @param {Answer<'/session'>} who */
 const foot = (who) => [
   who.status_page && h('a', { href: 'status' }, 'Status page'),
   !who.broker && who.role === 'admin' && h('a', { href: '#/settings' }, 'Another browser'),
@@ -333,7 +340,7 @@ function forgetLogin() {
   meet()
 }
 
-/** Asks who the visitor is, until there is an answer. */
+/** Fetches the visitor's session, retrying until the server answers, and then opens the view. */
 async function meet() {
   try {
     /** @type {Answer<'/session'>} */ const who = await send('GET', '/session')
@@ -360,7 +367,7 @@ async function meet() {
   await open()
 }
 
-/** Exchanges the code of a link for a session. */
+/** Exchanges the code in a login link for a session token. */
 async function useCode() {
   const code = new URLSearchParams(location.hash.slice(1)).get('code')
   if (!code) return

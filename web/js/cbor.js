@@ -1,6 +1,6 @@
 // Reads CBOR (RFC 8949), which many devices send instead of JSON.
 
-/** A number or bytes as they were written. */
+/** A decoded number or byte string, with the exact text to display for it. */
 export class Literal {
   /** @param {string} text @param {number} [value] */
   constructor(text, value) {
@@ -12,7 +12,7 @@ export class Literal {
 const deepest = 32
 
 /**
- * Decodes one item that fills all bytes. It throws an error if they are something else.
+ * Decodes a CBOR item. Throws unless the bytes hold exactly one valid item.
  *
  * @param {Uint8Array} bytes
  * @returns {unknown} objects, arrays, texts, truth values, null, and Literal for the rest

@@ -1,4 +1,5 @@
-// What needs attention, with one entry for each cause. Now has a row for each, and the rail counts them.
+// Collects what needs attention, as one concern for each cause. The Now view lists the concerns, and the navigation
+// rail shows their number.
 import { get, maybe } from './api.js'
 import { parseJSON, secondsSince } from './format.js'
 import { brokerFaults, faultQueries, forwardFaults } from './parts/broker-faults.js'
@@ -13,7 +14,8 @@ import { brokerFaults, faultQueries, forwardFaults } from './parts/broker-faults
 /** @typedef {'critical' | 'warning' | 'unknown' | 'quiet'} Urgency */
 
 /**
- * Without a fault, a cause, strangers and an outage, it is the problem of one probe.
+ * One thing that needs attention. If `fault`, `cause`, `strangers` and `outage` are all absent, the concern is the
+ * problem of a single probe.
  *
  * @typedef {object} Concern
  * @property {string} key
@@ -21,15 +23,15 @@ import { brokerFaults, faultQueries, forwardFaults } from './parts/broker-faults
  * @property {Problem[]} problems of the probes that have noticed it
  * @property {Fault} [fault] of the broker, or of a forward
  * @property {Cause} [cause] of some devices
- * @property {Stranger[]} [strangers] clients that cannot connect, and are no devices
+ * @property {Stranger[]} [strangers] clients that cannot connect and are not known devices
  * @property {Outage} [outage] devices went offline together
- * @property {string} [dismissal] what the browser remembers if it is dismissed; absent: it cannot be
+ * @property {string} [dismissal] the key under which the browser stores a dismissal; absent if not dismissible
  */
 
 const urgencies = ['critical', 'warning', 'unknown', 'quiet']
 const fewNames = 3
 
-/** The frame watches these on every view. */
+/** The queries from which concerns are computed. They are watched whichever view is open. */
 export const concernQueries = {
   problems: maybe(get('/monitor/problems')),
   devices: maybe(get('/devices', { show: 'attention', flat: true, limit: 1 })),
@@ -38,7 +40,7 @@ export const concernQueries = {
 }
 
 /**
- * All concerns, the worst first. Those that this browser has dismissed are only counted.
+ * Returns the concerns to show, most urgent first, and the number of concerns dismissed in this browser.
  *
  * @param {Partial<Answers<typeof concernQueries>>} answers
  * @param {Date} now
@@ -77,7 +79,7 @@ export function concerns(answers, now) {
   const outage = devices?.outage
   const alerted = outage && all.find((it) => covers(it.cause?.common, outage))
   if (alerted) alerted.outage = outage
-  else if (outage && outage.cause !== 'disconnected') all.push(ofOutage(outage)) // those may just sleep
+  else if (outage && outage.cause !== 'disconnected') all.push(ofOutage(outage)) // cleanly disconnected devices may be asleep
   all.sort((a, b) => urgencies.indexOf(a.urgency) - urgencies.indexOf(b.urgency))
   const hidden = dismissals(now)
   const shown = all.filter((it) => !hidden.has(it.dismissal ?? ''))
@@ -91,10 +93,19 @@ export function urgencyOf(it) {
   return it.severity === 'critical' || !it.severity ? 'critical' : 'warning'
 }
 
-/** A probe that cannot even listen has a problem of its own. @param {Problem} it */
+/**
+ * Whether a probe fails because devices are silent, rather than because it cannot connect or subscribe.
+ *
+ * @param {Problem} it
+ */
 const missesDevices = (it) => it.state !== 'stale' && (!it.phase || it.phase === 'response')
 
-/** Whether some devices are most of an outage. @param {Outage | undefined} some @param {Outage} outage */
+/**
+ * Whether `some` overlaps the outage in time and has at least half as many devices.
+ *
+ * @param {Outage | undefined} some
+ * @param {Outage} outage
+ */
 const covers = (some, outage) =>
   some &&
   2 * some.count >= outage.count &&
@@ -130,7 +141,12 @@ function ofTrouble(cause) {
   }
 }
 
-/** These devices have no alert, so the row is grey. @param {Outage} outage @returns {Concern} */
+/**
+ * The concern for an outage. Its devices have no alert, so its row is grey.
+ *
+ * @param {Outage} outage
+ * @returns {Concern}
+ */
 const ofOutage = (outage) => ({
   key: 'outage',
   urgency: 'unknown',
@@ -139,7 +155,11 @@ const ofOutage = (outage) => ({
   dismissal: `outage ${outage.from}`,
 })
 
-/** Numbers in the text of a refusal may be ports. @param {{ text: string } | undefined} problem */
+/**
+ * The text of a refusal without digits, so that refusals that differ only in a port are grouped.
+ *
+ * @param {{ text: string } | undefined} problem
+ */
 const reasonOf = (problem) => problem?.text.replace(/\d+/g, '') ?? ''
 
 /** One concern for each reason to refuse clients. @param {Cause[]} causes @param {Stranger[]} all @returns {Concern[]} */
@@ -160,7 +180,14 @@ function ofRefusals(causes, all) {
   })
 }
 
-/** A row returns when another client joins it, unless there are many. @param {string} key @param {string[]} names @param {number} count */
+/**
+ * The key under which a dismissal is stored. For a few clients it includes their names, so that the row reappears
+ * when another client is affected.
+ *
+ * @param {string} key
+ * @param {string[]} names
+ * @param {number} count
+ */
 const dismissalOf = (key, names, count) =>
   JSON.stringify([key, ...(count <= fewNames ? names.map((it) => it.slice(0, 200)).sort() : [])])
 

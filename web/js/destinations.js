@@ -1,4 +1,4 @@
-// Where each view is: the destinations in the rail, their tabs, and the addresses that have moved.
+// The structure of the navigation: the entries of the rail, their tabs, and redirects for old addresses.
 
 /** @import { Answer } from './api.js' */
 /** @typedef {Answer<'/session'> & { agents?: boolean }} Visitor agents: probes also run at other locations */
@@ -8,7 +8,7 @@
  *
  * @typedef {object} Destination
  * @property {string} label
- * @property {string} icon a path of SVG, in a square of 16
+ * @property {string} icon an SVG path in a 16 by 16 box
  * @property {string} [view] its view, if it has no tabs
  * @property {Record<string, string>} [tabs] labels by view; the first that the visitor can use opens
  * @property {string[]} [below] views that it links to
@@ -60,7 +60,7 @@ const ofBroker = [
   },
 ]
 
-/** A monitor without a broker has its probes on Now. @type {Destination[]} */
+/** The navigation of a monitor without a broker. Its probes are listed in the Now view. @type {Destination[]} */
 const ofMonitor = [
   { ...now, below: ['probes', ...belowProbes] },
   devices,
@@ -79,7 +79,12 @@ const ofMonitor = [
 /** @param {Visitor} it */
 const isAdmin = (it) => it.role === 'admin'
 
-/** Who sees a tab, if not everybody does. Its address works for the others, and says why it is empty. @type {Record<string, (it: Visitor) => unknown>} */
+/**
+ * Conditions for showing a tab; an unlisted tab is always shown. A hidden tab's address still works, and its view
+ * explains why it is empty.
+ *
+ * @type {Record<string, (it: Visitor) => unknown>}
+ */
 const shownTo = {
   wire: isAdmin,
   alerts: (it) => it.monitor,
@@ -99,7 +104,12 @@ const viewsOf = ({ view, tabs = {}, below = [] }) => [...(view ? [view] : []), .
 
 const allViews = new Set(ofBroker.flatMap(viewsOf))
 
-/** Whether the way to Locations belongs beside a view. @param {Visitor} visitor @param {string} open */
+/**
+ * Whether the navigation may link to Locations while the view `open` is shown.
+ *
+ * @param {Visitor} visitor
+ * @param {string} open
+ */
 export const leadsToLocations = (visitor, open) =>
   visitor.monitor && (!visitor.broker || ofBroker.some(({ tabs }) => tabs?.locations && open in tabs))
 
@@ -110,7 +120,8 @@ export function viewAt(path) {
 }
 
 /**
- * The destinations of a visitor while a view is open. `tabs` are set only for the destination of which it is a tab.
+ * Returns the rail entries that the visitor can use. `open` is the current view; `tabs` is set only on the entry that
+ * has it as a tab.
  *
  * @param {Visitor} visitor
  * @param {string} open

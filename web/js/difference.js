@@ -8,7 +8,8 @@ import { bytesOf, formats } from './parts/payload.js'
 const deepest = 32 // levels of JSON that are compared
 
 /**
- * The decoded fields that differ, or the lines of a text. The field of a single line or of binary data is empty.
+ * Compares two payloads field by field, or line by line for plain text. For a single line or binary data, `field` is
+ * empty.
  *
  * @param {Sent} before
  * @param {Sent} after
@@ -21,7 +22,7 @@ export function difference(before, after) {
     .map((field) => ({ field, before: old.get(field), after: current.get(field) }))
 }
 
-/** The parts of a payload as texts, by their place. @param {Sent} sent */
+/** Flattens a payload into a map from field path or line number to text. @param {Sent} sent */
 function fieldsOf(sent) {
   /** @type {Map<string, string>} */
   const all = new Map()

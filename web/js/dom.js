@@ -1,10 +1,10 @@
-// Draws elements from descriptions. A view describes all that it shows each time that its data changes, and draw changes
-// only what differs, so that focus, scroll positions and typed text stay.
+// A small virtual DOM. A view describes its whole content whenever its data changes, and draw applies only the
+// differences, so that focus, scroll positions and typed text are preserved.
 
 /** @typedef {Record<string, unknown>} Props */
 /** @typedef {string | number | boolean | null | undefined | Description | any[]} Content */
 
-/** What an element should be. */
+/** A virtual element: the tag, properties and content that a DOM element should have. */
 export class Description {
   /**
    * @param {string} tag
@@ -29,9 +29,9 @@ export class Description {
  * Describes an element: h('p.lead', { id: 'x' }, 'text', h('b', 'more')). Classes follow the tag after dots. The
  * properties may be left out.
  *
- * A function is a listener for the event of its name, and a name that starts with "--" is a CSS property. `made` is
- * called once with the new element. What the element has as a property is set as such, and the rest are attributes.
- * Text is always text and never parsed, since devices choose their own names.
+ * A function value becomes a listener for the event of that name, and a name that starts with "--" sets a CSS
+ * property. `made` is called once with the new element. Any other name sets the DOM property if there is one, and
+ * otherwise the attribute. Text is never parsed as HTML, since devices choose their own names.
  *
  * @param {string} tag
  * @param {(Props | Content)[]} rest
@@ -54,7 +54,7 @@ export function h(tag, ...rest) {
  */
 export const svg = (tag, attributes = {}, ...content) => new Description(tag, attributes, content, true)
 
-/** As `made`, it scrolls a new element into view. @param {Element} element */
+/** Scrolls a new element into view. Pass it as the `made` property. @param {Element} element */
 export const reveal = (element) => requestAnimationFrame(() => element.scrollIntoView({ block: 'nearest' }))
 
 /** @typedef {{ node: Element | Text, from: Description | string }} Drawn */
@@ -62,7 +62,7 @@ export const reveal = (element) => requestAnimationFrame(() => element.scrollInt
 const drawnIn = new WeakMap()
 
 /**
- * Makes the content of an element what is described.
+ * Updates the children of `parent` to match `content`, reusing existing nodes where possible.
  *
  * @param {Element} parent
  * @param {Content[]} content
@@ -213,14 +213,19 @@ function setProperty(element, name, value) {
   const type = typeof element[name]
   if (value === undefined || value === null || (value === false && type !== 'boolean')) {
     element[name] = type === 'boolean' ? false : type === 'string' ? '' : undefined
-    // An empty attribute can have a meaning: that of href is a link to this page.
+    // An empty attribute can have a meaning: an empty href links to this page.
     element.removeAttribute(name === 'htmlFor' ? 'for' : name)
   } else {
     element[name] = value
   }
 }
 
-/** The properties list and form of an element are elements, and can only be read. @param {Element} element @param {string} name */
+/**
+ * Whether to set `name` as a DOM property rather than an attribute. The properties `list` and `form` are read-only.
+ *
+ * @param {Element} element
+ * @param {string} name
+ */
 const isProperty = (element, name) =>
   name in element &&
   !(element instanceof SVGElement) &&
@@ -228,7 +233,7 @@ const isProperty = (element, name) =>
   name !== 'list' &&
   name !== 'form'
 
-/** ariaLabel and aria-label are the same. @param {string} name */
+/** Converts a name such as ariaLabel to its attribute, aria-label. @param {string} name */
 const attribute = (name) => (/^aria[A-Z]/.test(name) ? `aria-${name.slice(4).toLowerCase()}` : name)
 
 /**

@@ -1,5 +1,5 @@
-// Encrypts and decrypts payloads in the browser, as docs/reference/encryption.md describes it. Keys stay in the
-// browser's database, which does not give out their secrets. Browsers do this only on localhost and over HTTPS.
+// Encrypts and decrypts payloads in the browser, as described in docs/reference/encryption.md. Keys are stored in
+// IndexedDB and cannot be exported. Browsers offer Web Crypto only on localhost and over HTTPS.
 import { parseJSON } from './format.js'
 
 /** @typedef {Uint8Array<ArrayBuffer>} Bytes */
@@ -9,7 +9,7 @@ import { parseJSON } from './format.js'
 export const possible = globalThis.isSecureContext && Boolean(globalThis.crypto?.subtle)
 
 const sealedHead = [0x83, 0x40, 0xa2, 0x04, 0x48]
-const pageSender = 2 ** 30 // the senders of programs are lower
+const pageSender = 2 ** 30 // other programs use lower sender numbers
 const grace = 300 // seconds for which a revoked key is still accepted
 const algorithms = /** @type {Record<string, { code: number, bytes: number }>} */ ({
   'AES-128-GCM': { code: 1, bytes: 16 },
@@ -39,7 +39,7 @@ function join(...parts) {
   return joined
 }
 
-/** Big endian. @param {number} value @param {number} length */
+/** Encodes a number as `length` big-endian bytes. @param {number} value @param {number} length */
 const number = (value, length) =>
   Array.from({ length }, (_, i) => Math.floor(value / 256 ** (length - 1 - i)) % 256)
 
@@ -73,7 +73,7 @@ export async function forget(name) {
   await load()
 }
 
-/** Adds the file of a device from `myelin key`. @param {string} text */
+/** Imports a device's key file, as created by `myelin key`. @param {string} text */
 export async function add(text) {
   const file = parseJSON(text)
   if (typeof file?.name !== 'string' || !file.private_key || !file.authority)
@@ -99,13 +99,19 @@ export async function add(text) {
   return device
 }
 
-/** A key that the browser does not give out. @param {BufferSource} bytes @param {string | HmacImportParams} algorithm @param {KeyUsage[]} uses */
+/**
+ * Imports raw bytes as a non-extractable key.
+ *
+ * @param {BufferSource} bytes
+ * @param {string | HmacImportParams} algorithm
+ * @param {KeyUsage[]} uses
+ */
 const importKey = (bytes, algorithm, ...uses) => crypto.subtle.importKey('raw', bytes, algorithm, false, uses)
 
 /** @param {Bytes} bytes */
 const secret = (bytes) => importKey(bytes, 'HKDF', 'deriveBits')
 
-// Which key counts.
+// Choosing the key for a topic.
 
 /** @param {string} filter @param {string} topic */
 export function matches(filter, topic) {
@@ -123,7 +129,12 @@ function covers(a, b) {
   return wide.length === narrow.length
 }
 
-/** The most specific filter, also if its keys were taken from the device. @param {Device} device @param {string} topic */
+/**
+ * Returns the device's most specific filter that matches the topic, even if its keys were revoked.
+ *
+ * @param {Device} device
+ * @param {string} topic
+ */
 function filterFor(device, topic) {
   if (topic.startsWith('myelin/keys/')) return undefined
   return [...device.keys.map((it) => it.topics), ...device.revoked]
@@ -143,7 +154,7 @@ function keysFor(device, topic) {
 /** Whether a key has replaced the one before it because a device was revoked. @param {Key[]} keys @param {number} i */
 const revokes = (keys, i) => i > 0 && keys[i - 1].until === keys[i].from + grace
 
-/** The device that encrypts messages to a topic, perhaps without a key any more. @param {string} topic */
+/** Returns the device whose keys apply to a topic. Those keys may have been revoked. @param {string} topic */
 export const writer = (topic) =>
   all.find((it) => keysFor(it, topic).length) ?? all.find((it) => filterFor(it, topic) !== undefined)
 
@@ -185,7 +196,7 @@ function parameters(iv, counter, topic) {
 const mark = async (topic) => new Uint8Array(await crypto.subtle.digest('SHA-256', utf8(topic))).slice(0, 2)
 
 /**
- * Decrypts a payload. An error says why that is not possible.
+ * Decrypts a payload. Throws an error with the reason if it cannot.
  *
  * @param {string} topic
  * @param {Bytes} payload
@@ -217,7 +228,8 @@ export async function open(topic, payload) {
 /** @param {number} bits at most 48 */
 const random = (bits) => numberOf(crypto.getRandomValues(new Uint8Array(6))) % 2 ** bits
 
-// Each page is a random sender with a random first number, so no nonce depends on the clock or on what is stored.
+// Each page load picks a random sender number and a random first counter, so no nonce depends on the clock or on
+// stored state.
 const series = { sender: pageSender + random(30), next: random(47) }
 
 /**
@@ -252,7 +264,12 @@ export async function seal(device, topic, payload) {
 
 const x25519Head = [0x30, 0x2e, 2, 1, 0, 0x30, 5, 6, 3, 0x2b, 0x65, 0x6e, 4, 0x22, 4, 0x20] // PKCS #8
 
-/** Lets a device open its key messages, if the browser has X25519. @param {Device} device @param {Bytes} bytes */
+/**
+ * Imports the private key with which a device decrypts key messages, if the browser supports X25519.
+ *
+ * @param {Device} device
+ * @param {Bytes} bytes
+ */
 async function addOwnKey(device, bytes) {
   try {
     device.own = await crypto.subtle.importKey('pkcs8', join(x25519Head, bytes), 'X25519', false, [
@@ -270,7 +287,12 @@ async function shared(own, other) {
   return new Uint8Array(await crypto.subtle.deriveBits({ name: 'X25519', public: key }, own, 256))
 }
 
-/** HMAC, which is what HKDF consists of. @param {Bytes} key @param {(ArrayLike<number> | ArrayBuffer)[]} text */
+/**
+ * Computes HMAC-SHA-256, the building block of HKDF.
+ *
+ * @param {Bytes} key
+ * @param {(ArrayLike<number> | ArrayBuffer)[]} text
+ */
 async function hmac(key, ...text) {
   const hash = { name: 'HMAC', hash: 'SHA-256' }
   // An empty key is the same as one of zeros, which all browsers accept.
@@ -308,7 +330,13 @@ async function openHPKE(device, info, message) {
   return new Uint8Array(await crypto.subtle.decrypt({ name: 'AES-GCM', iv }, aes, message.slice(32)))
 }
 
-/** Takes new keys from the key message of a device. Older and foreign ones change nothing. @param {Device} device @param {Bytes} message */
+/**
+ * Replaces a device's keys from a key message. Returns false, and changes nothing, if the message is outdated or not
+ * signed by the device's authority.
+ *
+ * @param {Device} device
+ * @param {Bytes} message
+ */
 export async function update(device, message) {
   const [body, signature] = [message.slice(0, -64), message.slice(-64)]
   const grant = numberOf(body.slice(3, 11))

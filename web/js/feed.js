@@ -1,5 +1,5 @@
-// Keeps the answers of some GET requests current. It reads one stream of server-sent events, and asks again and again
-// where a proxy holds the stream back.
+// Keeps the answers to a set of GET requests current. It reads one stream of server-sent events, and falls back to
+// polling if a proxy buffers the stream.
 import { readPieces } from './stream.js'
 
 /** @typedef {{ path: string, status: number, body: any }} Event */
@@ -18,9 +18,13 @@ export class Feed {
   #token = ''
   #stop = new AbortController()
   #failures = 0
-  /** The last answers to polls. The browser may not store them. @type {Map<string, { tag: string, body: any }>} */
+  /**
+   * The last polled answers with their ETags, kept here because the browser may not cache them.
+   *
+   * @type {Map<string, { tag: string, body: any }>}
+   */
   #polled = new Map()
-  #polls = 0 // that are left
+  #polls = 0 // polls left before the next attempt to stream
   #mayStream = true
   #heard = Date.now()
 
@@ -34,7 +38,7 @@ export class Feed {
   }
 
   /**
-   * Sets what is watched.
+   * Sets the paths to watch and the token to send, and reconnects if either has changed.
    *
    * @param {Iterable<string>} paths
    * @param {string} token
@@ -146,7 +150,13 @@ export class Feed {
   }
 }
 
-/** Behind a proxy with a password, only the problem has the status 401. @param {Response} answer @param {any} body */
+/**
+ * The real status of an answer. Behind a proxy with a password, a 401 arrives as a 403 with the real status in the
+ * body.
+ *
+ * @param {Response} answer
+ * @param {any} body
+ */
 const statusOf = (answer, body) => (answer.status === 403 ? (body.status ?? 403) : answer.status)
 
 /** @param {number} time @param {AbortSignal} stopped */

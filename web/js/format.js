@@ -87,8 +87,8 @@ export const moment = (date, now) =>
 const invisible = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]|\u034f|\u115f|\u1160|\u17b4|\u17b5|\u3164|\uffa0/gu
 
 /**
- * A name that a device or a user chose: control and direction characters become visible, and a long one is cut. Use it for
- * all text that comes from clients, in an element of the class "name".
+ * Makes an untrusted name safe to display: replaces control and direction characters, and truncates long text. Use it
+ * for all text that comes from clients, in an element of the class "name".
  *
  * @param {string} text
  * @param {number} [most] length in characters
@@ -109,7 +109,7 @@ export const withoutColors = (text) => text.replace(/\x1b\[[\d;]*m/g, '')
 /** A payload as one line. @param {string} text @param {number} most characters */
 export const oneLine = (text, most) => name(withoutColors(text).replace(/\s+/g, ' '), most)
 
-/** The value of a text, or undefined if it is not JSON. @param {string | null} text */
+/** Parses JSON, and returns undefined if the text is invalid. @param {string | null} text */
 export function parseJSON(text) {
   try {
     return JSON.parse(text ?? '')
@@ -118,6 +118,6 @@ export function parseJSON(text) {
   }
 }
 
-/** A text of the API with a capital letter and a full stop. @param {string} text */
+/** Formats a message from the API as a sentence, with a capital letter and a full stop. @param {string} text */
 export const asSentence = (text) =>
   text.replace(/^[a-z](?=[a-z]* )/, (first) => first.toUpperCase()).replace(/[^.?…]$/, '$&.')

@@ -9,7 +9,7 @@ import { Feed } from './feed.js'
 /** @import { Message } from './feed.js' */
 
 /**
- * Starts to watch nothing. The result changes what is watched.
+ * Creates this tab's feed, which passes its messages to `tell`. Returns a function that sets the paths to watch.
  *
  * @param {(message: Message) => void} tell
  * @returns {(paths: string[], retry?: boolean) => void}

@@ -1,4 +1,4 @@
-// The ways to other views: the rail with the destinations, and the tabs of the one that is open.
+// The navigation: the rail of destinations, and the tabs of the current destination.
 import { h, svg } from './dom.js'
 import { logo } from './parts/logo.js'
 

@@ -1,5 +1,5 @@
 /**
- * Reads a stream of text that consists of pieces, such as lines. The result is what follows the last separator.
+ * Reads a response as a stream, and splits its text at `separator`. Returns the text after the last separator.
  *
  * @param {Response} answer
  * @param {string} separator

@@ -4,20 +4,20 @@
 /** @import { Query, Params } from './api.js' */
 
 /**
- * What the frame gives to a view.
+ * The state and services that the application shell passes to a view.
  *
  * @typedef {object} Page
  * @property {URLSearchParams} at parameters in the address: filters, the period, the chosen item
  * @property {Date} now the server's time; the view is drawn again at least every 10 seconds
- * @property {Record<string, any>} memory what the view keeps while it is open, and that is not worth an address
+ * @property {Record<string, any>} memory state that lasts while the view is open, and is not in the URL
  * @property {(view: string, params?: Params) => string} link address of a view
  * @property {(params: Params) => void} choose changes parameters of this view in the address
- * @property {(what: 'broker' | 'monitor' | 'cluster' | 'stored_users') => boolean} has whether the program runs this
+ * @property {(what: 'broker' | 'monitor' | 'cluster' | 'stored_users') => boolean} has whether this feature is running
  * @property {(role: 'read' | 'operate' | 'admin') => boolean} may whether the visitor has this role; a button that needs it is left out otherwise
  * @property {() => void} draw draws the view again, after a change of memory
  * @property {(values: Record<string, any>) => void} remember changes the memory, and draws the view again
  * @property {<T = any>(method: string, path: string, body?: unknown, grows?: (value: T) => void) => Promise<T | undefined>} act sends a request; an error is shown, under its field if the form has it, and the result is then undefined; grows gets what is known before the answer is complete
- * @property {(text: string) => void} say shows for a moment what was done
+ * @property {(text: string) => void} say shows a brief notice
  */
 
 /**
@@ -26,8 +26,8 @@
  */
 
 /**
- * Checks the types of a view. `needs` names the queries whose answers `draw` gets. Each change of an answer draws the
- * view again, so draw only describes what there is to see.
+ * Declares a view; the function exists only for type checking. `needs` returns the queries whose answers `draw`
+ * receives. `draw` runs whenever an answer changes, so it should only describe the content.
  *
  * @template {Record<string, Query<any>>} Q
  * @param {object} it

@@ -70,7 +70,8 @@ export class Chart extends HTMLElement {
 }
 
 /**
- * The parts of a row without gaps, from and before an index. A missing value or NaN is a gap.
+ * Splits values into stretches without gaps, and returns their index ranges as [start, end). A missing value or NaN
+ * is a gap.
  *
  * @param {(number | undefined)[]} values
  */

@@ -4,8 +4,8 @@ import { writeScale } from './series.js'
 /** @import { Surface } from './canvas.js' */
 
 /**
- * How many runs took how long, over time: a column for each step, a row for each duration, and a stronger colour for
- * more runs. `limits` are the upper ends of the rows.
+ * A heat map of probe durations: a column for each time step, a row for each range of durations, and a stronger
+ * colour for more runs. `limits` holds the upper bound of each row.
  *
  * @typedef {{ columns: number[][], limits: number[], format: (value: number) => string }} HeatData
  * @extends {Chart<HeatData>}
@@ -43,7 +43,12 @@ class Heat extends Chart {
   }
 }
 
-/** A single run must be visible beside a thousand. @param {number} runs @param {number} most */
+/**
+ * Returns the opacity of a cell. The scale is logarithmic, so that one run stays visible beside a thousand.
+ *
+ * @param {number} runs
+ * @param {number} most
+ */
 export const strength = (runs, most) =>
   0.25 + (0.75 * Math.log1p(runs - 1)) / Math.max(1, Math.log1p(most - 1))
 

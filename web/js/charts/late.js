@@ -3,14 +3,14 @@ import { Chart } from './canvas.js'
 /** @import { Surface } from './canvas.js' */
 /** @typedef {Surface & { x: (doublings: number) => number, floor: number }} Plot */
 
-/** The scale in doublings: from 1/256 of the time that a device may be silent to 32 times as long. */
+/** The ends of the axis, as powers of two: from 1/256 to 32 times the silence that a device is allowed. */
 const low = -8
 const high = 5
 const perDoubling = 4
 
 /**
- * How long devices have been silent, as a share of the time that they may be. Those right of the line are overdue. A
- * few devices are dots with names, many are columns with a logarithmic height.
+ * A chart of how long devices have been silent, relative to their allowed silence. Devices to the right of the line
+ * are overdue. A few devices are drawn as dots, and many as a histogram with a logarithmic height.
  *
  * @typedef {{ late: number, all: number, dots: { name: string, share: number }[], columns?: number[] }} LateData
  * @extends {Chart<LateData>}
@@ -80,7 +80,7 @@ class Late extends Chart {
         return undefined
       }
       let spot = free()
-      // A full stack goes on beside itself.
+      // When a stack of dots is full, continue in the next column.
       while (!spot && !late && at < x(0) - size) {
         at += size
         spot = free()

@@ -6,8 +6,8 @@ import { isBinary } from './scale.js'
 /** @typedef {{ points: LinePoint[], color: string, until?: number }} Line color: a token of tokens.css; until: it ends early */
 
 /**
- * A few values over time on one scale, which need not begin at zero. Pointing at the chart, or the arrow keys, read
- * all of them at one moment. A value holds until the next one.
+ * A line chart of several series on one scale, which need not begin at zero. The pointer or the arrow keys select a
+ * moment at which to read all series. Each value holds until the next point.
  *
  * @typedef {object} LinesData
  * @property {number} from
@@ -79,7 +79,7 @@ class Lines extends Pointed {
 /** @param {LinePoint[]} points */
 const hasTwoStates = (points) => isBinary(points.flatMap(({ low, high }) => [low, high]))
 
-/** The ends of a scale, and round numbers on it. @param {LinePoint[]} points */
+/** Returns the range of the value axis and its tick marks. @param {LinePoint[]} points */
 export function scale(points) {
   if (hasTwoStates(points)) return { low: -0.1, high: 1.1, ticks: [0, 1] }
   let low = Math.min(...points.map((point) => point.low))

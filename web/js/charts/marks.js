@@ -2,16 +2,17 @@ import { Chart } from './canvas.js'
 
 /** @import { Surface } from './canvas.js' */
 
-/** Values of a slot that are no share. */
+/** Special slot values. All other values are a fraction of failed runs. */
 export const nothing = -1
 export const maintenance = -2
 
 /**
- * Runs over time, drawn as a nerve fibre: a thin line, with a low sheath where runs succeeded and a tall mark for
- * failures. Where nothing ran there is only the line.
+ * A timeline of probe runs: a thin line, with a low band where runs succeeded and a tall mark for failures. Where
+ * nothing ran there is only the line.
  *
- * `slots` has, for each step of time, the share of the runs that failed (0 to 1), nothing or maintenance. The sheath
- * has a gap after `every` slots, so that the gaps are a scale: an hour in a day, ten minutes in an hour.
+ * Each entry of `slots` is the fraction of failed runs in one time step (0 to 1), or the constant `nothing` or
+ * `maintenance`. The band has a gap after each `every` slots, which serves as a scale: an hour in a day, ten minutes
+ * in an hour.
  *
  * @typedef {{ slots: number[], every: number }} MarksData
  * @extends {Chart<MarksData>}
@@ -43,7 +44,8 @@ class Marks extends Chart {
 }
 
 /**
- * Slots that are drawn as one: a sheath reaches to the next gap, and each failure stands alone.
+ * Groups slots into the shapes to draw. Equal slots without failures merge up to the next gap; each failure stays
+ * separate.
  *
  * @param {number[]} slots
  * @param {number} every
@@ -60,7 +62,8 @@ function pieces(slots, every) {
 }
 
 /**
- * Joins slots where there is little room. Each shows its worst, so no failure disappears.
+ * Merges adjacent slots so that their number does not exceed `most`. A merged slot takes the worst value, so that no
+ * failure disappears.
  *
  * @param {MarksData} data
  * @param {number} most

@@ -7,8 +7,8 @@ import { ticks } from './scale.js'
 /**
  * Values over time with a scale. Pointing at the chart, or the arrow keys, read one value.
  *
- * `at` has the time of each value in milliseconds, and `from` and `to` are the ends of the axis. A value holds since
- * the one before it, because it was measured over that time. NaN is a gap.
+ * `at` has the time of each value in milliseconds, and `from` and `to` are the ends of the axis. Each value was
+ * measured over the interval since the previous value. NaN is a gap.
  *
  * @typedef {object} RatesData
  * @property {number} from

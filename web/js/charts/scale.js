@@ -2,7 +2,7 @@
 import { clock, day } from '../format.js'
 
 /**
- * Round values between 0 and top, about as many as asked for, and none at the edges.
+ * Returns roughly `about` round tick values between 0 and `top`, excluding both ends.
  *
  * @param {number} top
  * @param {number} about
@@ -17,7 +17,11 @@ export function ticks(top, about) {
   return all
 }
 
-/** Whether values are the two states of a door or a switch. Those are drawn as steps. @param {number[]} values */
+/**
+ * Whether all values are 0 or 1, as for a door or a switch. Such series are drawn as steps.
+ *
+ * @param {number[]} values
+ */
 export const isBinary = (values) => values.length > 0 && values.every((it) => it === 0 || it === 1)
 
 const minute = 60e3
@@ -45,7 +49,11 @@ export function times(from, to, most) {
   return all
 }
 
-/** The step for a period as the API writes it, so that a chart has at most 180. @param {number} long in milliseconds */
+/**
+ * Chooses the API's step, such as "5m", so that a chart of the period has at most 180 points.
+ *
+ * @param {number} long in milliseconds
+ */
 export function stepFor(long) {
   const minutes = [1, 2, 5, 15, 60, 120, 360].find((n) => long / (n * minute) <= 180) ?? 1440
   return minutes < 60 ? `${minutes}m` : `${minutes / 60}h`

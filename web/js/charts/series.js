@@ -5,9 +5,9 @@ import { ticks } from './scale.js'
 /** @typedef {(number | undefined)[]} Values a missing one is a gap */
 
 /**
- * Values over time on a scale that begins at zero: bands between two rows of values, areas on top of each other, and
- * lines. The names of colours are those of tokens.css. The scale stands in the element's left part, which is as wide as
- * the CSS property --gutter, or in the chart if there is none.
+ * A time chart whose scale begins at zero. It draws bands between two series, stacked areas, and lines. Colours are
+ * token names from tokens.css. The scale's labels go into a left margin of the width --gutter, or inside the chart if
+ * that CSS property is not set.
  *
  * @typedef {object} SeriesData
  * @property {{ low: Values, high: Values, strength: number }[]} [bands]
@@ -30,7 +30,12 @@ class Series extends Chart {
     pen.fillStyle = color('line')
     for (const tick of marks) pen.fillRect(gutter, Math.round(y(tick)), width, 1)
 
-    /** The points of a part. A value stands in the middle of its step. @param {Values} values @param {[number, number]} part */
+    /**
+     * The outline of a stretch without gaps. Each value is centred in its step.
+     *
+     * @param {Values} values
+     * @param {[number, number]} part
+     */
     const outline = (values, [from, to]) => [
       [x(from, values.length), y(values[from] ?? 0)],
       ...values.slice(from, to).map((v, i) => [x(from + i + 0.5, values.length), y(v ?? 0)]),
@@ -89,7 +94,12 @@ export function writeScale({ pen, color }, gutter, marks) {
   }
 }
 
-/** Rows of values on top of each other. A step without any value is a gap. @param {Values[]} rows @returns {Values[]} */
+/**
+ * Stacks series by returning their running sums. A step without any value is a gap.
+ *
+ * @param {Values[]} rows
+ * @returns {Values[]}
+ */
 export function pile(rows) {
   const measured = (rows[0] ?? []).map((_, i) => rows.some((row) => row[i] !== undefined))
   /** @type {Values} */
@@ -100,7 +110,7 @@ export function pile(rows) {
   })
 }
 
-/** The end of the scale. @param {Values[]} rows */
+/** The top of the value axis, slightly above the largest value. @param {Values[]} rows */
 const highest = (rows) => {
   let top = 0
   for (const row of rows) for (const v of row) if (v !== undefined && v > top) top = v

@@ -1,7 +1,7 @@
 import { clock, day } from '../format.js'
 
 /**
- * Reads the charts of a sheet at one moment.
+ * The time axis of a sheet, and a function for each chart that formats its value at a step.
  *
  * @typedef {object} SheetData
  * @property {number} from start of the axis of time, in milliseconds
@@ -11,9 +11,9 @@ import { clock, day } from '../format.js'
  */
 
 /**
- * Charts under each other on one axis of time, like the channels of a recorder. Pointing, or the arrow keys, read all
- * of them at one moment: the values appear in the elements of the class "value", one for each row. Dragging chooses a
- * period, which the event "zoom" has as its detail. The event "pick" says which step of which row was clicked.
+ * A stack of charts that share one time axis. The pointer or the arrow keys select a moment, and each chart's value
+ * appears in its element of the class "value". Dragging fires a "zoom" event with the selected period. Clicking fires
+ * a "pick" event with the row and the step.
  */
 class Sheet extends HTMLElement {
   #cursor = document.createElement('div')

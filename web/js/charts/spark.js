@@ -3,7 +3,7 @@ import { Chart, parts, tintedLine } from './canvas.js'
 /** @import { Surface } from './canvas.js' */
 
 /**
- * One value over time without a scale, beside the number that it explains. NaN is a gap.
+ * A sparkline: a small chart of one value over time, without a scale. NaN is a gap.
  *
  * @typedef {{ values: number[], bad?: boolean }} SparkData
  * @extends {Chart<SparkData>}

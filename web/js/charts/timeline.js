@@ -1,4 +1,4 @@
-// Turns the columns of the API into slots for marks.
+// Converts the API's timeline into slots for the chart in marks.js.
 import { maintenance, nothing } from './marks.js'
 
 /** @import { Answer } from '../api.js' */
@@ -18,6 +18,6 @@ export const slotsOf = (line, steps) =>
     return line?.excluded?.[i] ? maintenance : nothing
   })
 
-/** The worst of several rows of slots. @param {number[][]} rows */
+/** Combines several rows of slots by taking the worst value at each step. @param {number[][]} rows */
 export const worst = (rows) =>
   (rows[0] ?? []).map((_, i) => Math.max(...rows.map((row) => row[i] ?? nothing)))

@@ -6,8 +6,8 @@ import { isBinary } from './scale.js'
 /** @typedef {{ from: number, to: number }} Gap */
 
 /**
- * One value of a device over time, without a scale: a line for a number, and a mark for each change of a text. Several of
- * them stand below each other, and share their axis and their cursor.
+ * A chart of one device value over time, without a scale. A number is drawn as a line, and a text as a mark at each
+ * change. Several traces are stacked, and share their time axis and cursor.
  *
  * @typedef {object} TraceData
  * @property {number} from
@@ -15,7 +15,7 @@ import { isBinary } from './scale.js'
  * @property {number[][]} points time and value
  * @property {number} low
  * @property {number} high
- * @property {number[]} [changes] times; it is a text if they are set
+ * @property {number[]} [changes] when the value changed; set only for a text value
  * @property {Gap[]} gaps in order
  * @property {number} [cursor]
  * @property {(at: number | undefined) => void} read
@@ -53,7 +53,7 @@ class Trace extends Pointed {
 const asSteps = (points) =>
   points.flatMap((point, i) => (i ? [[point[0], points[i - 1][1]], point] : [point]))
 
-/** Cuts points where a gap lies between two of them. @param {number[][]} points @param {Gap[]} gaps in order */
+/** Splits the points into separate lines at each gap. @param {number[][]} points @param {Gap[]} gaps in order */
 export function runs(points, gaps) {
   /** @type {number[][][]} */
   const all = []

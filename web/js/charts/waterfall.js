@@ -1,4 +1,4 @@
-// One run: each phase where it stood in time, and below it the packets that were sent and received.
+// The waterfall chart of one probe run: a bar for each phase, with the phase's packets below it.
 import { h } from '../dom.js'
 import { ms, name, plural } from '../format.js'
 
@@ -6,8 +6,9 @@ import { ms, name, plural } from '../format.js'
 /** @typedef {Omit<Answer<'/monitor/runs/{key}'>, 'usual_ms'> & { usual_ms?: Record<string, number> }} Run */
 /** @typedef {NonNullable<Run['trace']>[number]} Packet */
 /**
- * A phase of a run, with times in milliseconds since its start. `took` is missing if it never ended, `begin` if it was
- * not reached, and `usual` if there is nothing to compare with. A phase that `runs` has taken so long until now.
+ * A phase of a run, with times in milliseconds since the run's start. `took` is missing if the phase never ended,
+ * `begin` if it was not reached, and `usual` if there is nothing to compare with. If `runs` is true, the phase is
+ * still in progress and `took` is its duration so far.
  *
  * @typedef {{ phase: string, begin?: number, took?: number, usual?: number, failed: boolean, runs?: boolean, packets: Packet[] }} Row
  */
@@ -78,7 +79,7 @@ export function rowsOf(run, elapsed) {
   const arrival = rows.find((row) => row.begin !== undefined && ['delivery', 'response'].includes(row.phase))
   for (const packet of trace) {
     const [kind] = packet.text.split(' ', 1)
-    // While a message arrives, its publisher waits for the acknowledgement: the time alone does not tell them apart.
+    // Delivery overlaps the publisher's wait for its acknowledgement, so assign packets by type rather than by time.
     const arrives = packet.sent
       ? ['PUBACK', 'PUBREC', 'PUBCOMP'].includes(kind)
       : ['PUBLISH', 'PUBREL'].includes(kind)
@@ -93,7 +94,8 @@ export function rowsOf(run, elapsed) {
 }
 
 /**
- * The end of the scale: a phase that took much longer than usual is cut, or it would flatten the others.
+ * Returns the end of the time axis. A phase that took far longer than usual is cut off, so that the other bars stay
+ * readable.
  *
  * @param {Row[]} rows
  */
@@ -146,8 +148,8 @@ function bar({ phase, begin = 0, took, usual, failed, runs }, end) {
 }
 
 /**
- * The kind of a packet and what matters in it, from the line of the log that describes it. Names that others chose stand
- * in quotes and stay as they are.
+ * Splits a packet's log line into the packet type and a readable summary. Quoted names, such as topics, are left
+ * unchanged.
  *
  * @param {Pick<Packet, 'text' | 'sent' | 'size'>} packet
  */

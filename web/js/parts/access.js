@@ -26,7 +26,7 @@ export const unavailable = (page) =>
       )
 
 /**
- * Sends a request, and says that it is done. The result tells a dialog whether to close.
+ * Sends a request, and shows the message `done` on success. Returns whether it succeeded, so that a dialog can close.
  *
  * @param {Page} page
  * @param {string} done

@@ -12,14 +12,18 @@ import { ago } from './time.js'
 /** @typedef {{ messages?: number, topics?: Topic[], suggestions?: { action: string, filter: string }[] }} Denied */
 /** @typedef {{ id: string, name: string, user?: string, stored?: boolean, denied?: Denied }} Device */
 
-/** A new rule helps only where no other one decides. @param {Topic} it */
+/**
+ * Whether a topic was denied only because no rule matched. A new rule cannot override an explicit denial.
+ *
+ * @param {Topic} it
+ */
 const withoutRule = (it) => !it.rule || it.rule === 'no rule'
 
-/** The order stays while the device repeats them. @param {Topic[]} all */
+/** Sorts denied topics by name, so that the list stays still while the device retries. @param {Topic[]} all */
 const inOrder = (all) =>
   all.toSorted((a, b) => a.topic.localeCompare(b.topic) || a.action.localeCompare(b.action))
 
-/** A topic, and what the device wants with it. @param {Topic} it */
+/** Shows a topic, and whether the device tried to publish, subscribe or set a will. @param {Topic} it */
 const topicUse = ({ action, topic, will }) => [
   h('code.name', name(topic)),
   ' ',
@@ -60,7 +64,12 @@ export function deniedTopics(it, page) {
   )
 }
 
-/** Offers rules for what a device was denied, and saves those that the visitor chooses. @param {Page} page @param {string} id */
+/**
+ * Opens a dialog that proposes rules for a device's denied topics, and saves the chosen rules.
+ *
+ * @param {Page} page
+ * @param {string} id
+ */
 export async function allowDenied(page, id) {
   /** @type {Device | undefined} */
   const device = await page.act('GET', address('/devices/{device}', { device: id }))

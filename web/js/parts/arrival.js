@@ -13,9 +13,9 @@ import { cause } from './trouble.js'
 /** @typedef {Answer<'/ends'>['items'][number]} End */
 
 const mostShown = 5 // clients
-const recent = 10 * 60_000 // ms in which the failure of another client may be that of this device
+const recent = 10 * 60_000 // ms for which another refused client is suggested as possibly this device
 
-/** The queries whose answers arrival takes. @param {string} user */
+/** The queries that the function `arrival` needs. @param {string} user */
 export const arrivalNeeds = (user) => ({
   clients: later(get('/clients', { user, state: 'connected', limit: mostShown })),
   ends: later(get('/ends', { limit: 200 })),
@@ -31,7 +31,7 @@ export const arrivalNeeds = (user) => ({
 export function arrival(user, answers, page) {
   const { clients, ends, listeners, seen } = answers
   if (!clients || !ends) return h('p.soft', '…')
-  const since = seen?.at ? Date.parse(seen.at) : 0 // what went wrong before a success is over
+  const since = seen?.at ? Date.parse(seen.at) : 0 // ignore failures before the last successful login
   const own = ends.items.find((it) => it.user === user && Date.parse(it.at) >= since)
   const other = ends.items.find(
     (it) =>
@@ -101,7 +101,12 @@ const ended = (it, page) =>
     attempt(it, page),
   )
 
-/** A connection that failed before its user name was known, or with another one. @param {End} it @param {Page} page */
+/**
+ * Shows a refused connection that may be this device, although its user name is different or unknown.
+ *
+ * @param {End} it
+ * @param {Page} page
+ */
 const stranger = (it, page) =>
   h(
     'p',
@@ -113,7 +118,7 @@ const stranger = (it, page) =>
     attempt(it, page),
   )
 
-/** When, from where, and why. @param {End} it @param {Page} page */
+/** Shows the time, the address and the cause of a failed connection. @param {End} it @param {Page} page */
 const attempt = (it, page) => [
   ago(it.at, page.now),
   ', at ',

@@ -17,13 +17,13 @@ import { time } from './time.js'
  * @property {boolean} critical
  * @property {string[]} [causes]
  * @property {Content} advice
- * @property {string} [effect] on what the views of devices show
- * @property {string} [probe] the one that alerts for it
+ * @property {string} [effect] how the fault affects what the device views show
+ * @property {string} [probe] the probe that raises an alert for this fault
  */
 
 const mostCauses = 5
 
-/** The frame watches these on every view. */
+/** The queries from which faults are computed. They are watched whichever view is open. */
 export const faultQueries = {
   state: maybe(get('/store')),
   stats: maybe(get('/stats')),
@@ -103,7 +103,7 @@ export function brokerFaults({ state, stats, listeners, nodes }, now) {
   return all
 }
 
-/** A node that is drained is no fault. @param {Member} it */
+/** Whether a cluster node is down. A draining or drained node does not count. @param {Member} it */
 export const isDown = (it) => it.state !== 'ready' && !it.state.startsWith('drain')
 
 /** @param {Member[]} all */
@@ -135,7 +135,7 @@ function nodeFaults(all) {
 }
 
 /**
- * The faults of the broker that could be taken for those of a device.
+ * Shows a note for each broker fault that could be mistaken for a fault of a device.
  *
  * @param {Partial<Answers<typeof faultQueries>>} answers
  * @param {Date} now
@@ -183,7 +183,7 @@ export const openListeners = ({ items }) =>
       ]
     : 'No listener is open.'
 
-/** What stands below the title of a fault. @param {Fault} it */
+/** Shows the causes of a fault and the advice for it. @param {Fault} it */
 export const faultText = ({ causes = [], advice }) => [
   causes.slice(0, mostCauses).map((text) => h('p.cause.name', name(text, 400))),
   causes.length > mostCauses && h('p', `The log has ${causes.length - mostCauses} more.`),

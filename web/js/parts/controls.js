@@ -35,14 +35,18 @@ export function select(all, props, choose) {
 /** A drop-down list beside its label. @param {string} label @param {string} value @param {Parameters<typeof select>[0]} all @param {(value: string) => void} choose */
 export const choice = (label, value, all, choose) => h('label.choice', label, select(all, { value }, choose))
 
-/** A listener that takes the values of a form, which the browser then does not send. @param {(values: FormData) => unknown} [take] */
+/**
+ * Returns a submit listener that prevents the browser's own submission and passes the form's values to `take`.
+ *
+ * @param {(values: FormData) => unknown} [take]
+ */
 export const onSubmit = (take) => (/** @type {Event} */ event) => {
   event.preventDefault()
   take?.(new FormData(/** @type {HTMLFormElement} */ (event.target)))
 }
 
 /**
- * A text field whose value stands in the address.
+ * A text field whose value comes from a URL parameter.
  *
  * @param {Page} page
  * @param {string} key of the parameter, and the class of the field

@@ -1,4 +1,4 @@
-// A device in words and shapes, as its row and its page show it.
+// Displays a device's state, for its row in a list and for its own page.
 import { h, svg } from '../dom.js'
 import { age, count, name, percent } from '../format.js'
 import { state } from './state.js'
@@ -24,7 +24,12 @@ const words = {
 /** @param {Condition} it */
 export const isOnline = (it) => it.state === 'online' || it.state === 'heard'
 
-/** Offline is grey unless an alert was asked for, because many devices sleep. @param {Condition} it @returns {State} */
+/**
+ * Chooses a device's state icon. Offline is grey unless an alert is set, because many devices sleep.
+ *
+ * @param {Condition} it
+ * @returns {State}
+ */
 function shapeOf(it) {
   if (it.attention) return it.attention === 'alert' ? 'failing' : 'warning'
   if (it.state === 'disabled') return 'maintenance'
@@ -37,7 +42,12 @@ const wordOf = (it) =>
     ? `${count(it.children_online ?? 0)} of ${count(it.children ?? 0)} online`
     : (words[it.state] ?? it.state)
 
-/** How long the state has lasted, if that says something. @param {Condition} it @param {Date} now */
+/**
+ * Formats how long the state has lasted, or returns '' if a duration makes no sense for it.
+ *
+ * @param {Condition} it
+ * @param {Date} now
+ */
 function lasts(it, now) {
   if (!it.since || it.group || it.state === 'never' || it.state === 'disabled') return ''
   return it.state === 'heard' ? `${age(it.since, now)} ago` : age(it.since, now)
@@ -59,7 +69,7 @@ export const valueText = ({ value = '', meaning, unit }) =>
 /** A text of the API as a sentence. @param {string} text */
 export const sentence = (text) => name(text, 400).replace(/(?<![.…])$/, '.')
 
-/** An address without its port, which says nothing. @param {string} [address] */
+/** Strips the port from a client's address. @param {string} [address] */
 export const host = (address = '') => address.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1')
 
 /** @param {Line} line */
@@ -67,11 +77,11 @@ export const gapsOf = (line) =>
   (line.gaps ?? []).map((it) => ({ ...it, from: Date.parse(it.from), to: Date.parse(it.to) }))
 
 /**
- * Connections over time, as a nerve fibre: a sheath while online, the bare line while offline, and a tall mark where a
- * connection broke. The line is dotted where the history does not reach.
+ * Draws a device's connection timeline: a thick band while online, a thin line while offline, and a tall mark where a
+ * connection broke. The line is dotted where there is no history.
  *
  * @param {Line} line
- * @param {boolean} alert whether the last gap has caused one
+ * @param {boolean} alert whether the last gap has raised an alert
  */
 export function fibre(line, alert) {
   const [from, to] = [Date.parse(line.from), Date.parse(line.to)]

@@ -4,7 +4,7 @@ import { button, onSubmit } from './controls.js'
 /** @import { Content } from '../dom.js' */
 
 /**
- * Opens a dialog with a form. It says what will happen before it asks. Escape and Cancel leave it.
+ * Opens a modal dialog with a form that explains an action and asks for confirmation. Escape and Cancel close it.
  *
  * @param {object} it
  * @param {string} it.title

@@ -21,7 +21,7 @@ for (const type of ['submit', 'input']) document.addEventListener(type, () => cl
 export const formInUse = () => used
 
 /**
- * Shows a problem under the control that has the name of its field. The result is false if the form shows none.
+ * Shows a problem below the form control that `problem.field` names. Returns false if no such control is visible.
  *
  * @param {HTMLFormElement | null} form
  * @param {Problem} problem

@@ -1,4 +1,4 @@
-// Publishers, topics and subscribers in three columns, joined by bands as wide as the messages are many.
+// A Sankey diagram of publishers, topics and subscribers. The width of a band is proportional to its traffic.
 import { h, svg } from '../dom.js'
 import { brief, bytes, name, plural, rate } from '../format.js'
 import { shape } from './state.js'
@@ -50,7 +50,13 @@ function picture(flows, options) {
     { x: (width - middle) / 2, wide: middle },
     { x: width - side, wide: side },
   ]
-  /** The larger sum of the bands that enter a row and of those that leave it. @param {number} c column @param {number} i row @param {(band: Band) => number} measure */
+  /**
+   * The total of a row's incoming bands or of its outgoing bands, whichever is larger.
+   *
+   * @param {number} c column
+   * @param {number} i row
+   * @param {(band: Band) => number} measure
+   */
   const through = (c, i, measure) => {
     const between = [[], flows.published, flows.delivered, []]
     const into = between[c].filter((band) => band.to === i)
@@ -107,7 +113,7 @@ function picture(flows, options) {
 const idOf = (column, index) => `${column} ${index}`
 
 /**
- * Bands leave a row in the order in which they arrive, so that they cross little.
+ * Draws the bands between two columns. A row's bands are ordered by their other end, to reduce crossings.
  *
  * @param {Box[]} left
  * @param {Box[]} right
@@ -173,7 +179,13 @@ function node(box, options) {
   )
 }
 
-/** How many there are, and what goes in and out. @param {Column} column @param {Row} row @param {Options} options */
+/**
+ * The caption of a row: its number of clients or topics, and its rates.
+ *
+ * @param {Column} column
+ * @param {Row} row
+ * @param {Options} options
+ */
 function about(column, row, options) {
   const [into, out] = options.by === 'bytes' ? [row.bytes_in, row.bytes_out] : [row.rate_in, row.rate_out]
   const what = column === 'topics' ? 'topic' : 'client'
@@ -187,7 +199,7 @@ function about(column, row, options) {
   return [members, flows].filter(Boolean).join(' · ')
 }
 
-/** What a client loses, in words. @param {Column} column @param {Row} row */
+/** Shows the percentage of a client's messages that are lost or refused. @param {Column} column @param {Row} row */
 function loss(column, row) {
   if (!(row.lost > 0) || column === 'topics') return false
   const all = row.lost + (column === 'publishers' ? row.rate_out : row.rate_in)
@@ -200,7 +212,12 @@ function loss(column, row) {
   )
 }
 
-/** Where three columns have no room, each topic says in words who is on its sides. @param {Flows} flows @param {Options} options */
+/**
+ * The layout for narrow screens: a list of topics, each with its publishers and subscribers.
+ *
+ * @param {Flows} flows
+ * @param {Options} options
+ */
 function list(flows, options) {
   /** @param {Band[]} all @param {'from' | 'to'} mine @param {'from' | 'to'} theirs @param {Column} column @param {number} i */
   const side = (all, mine, theirs, column, i) => {

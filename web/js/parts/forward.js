@@ -1,4 +1,4 @@
-// The words for bridges and sinks.
+// Labels and messages for bridges and sinks.
 import { name } from '../format.js'
 
 /** @import { Answer } from '../api.js' */

@@ -4,7 +4,7 @@ import { h } from '../dom.js'
 /** @typedef {{ path?: [string, string][], lead?: Content, actions?: Content }} More path: links to the views above */
 
 /**
- * The top of a view: where one is, its name, what can be done, and one line about it.
+ * The header of a view: breadcrumbs, title, action buttons and a line of introduction.
  *
  * @param {Content} title
  * @param {More} [more]
@@ -12,9 +12,9 @@ import { h } from '../dom.js'
 export const head = (title, more) => header(h('h1.name', title), more)
 
 /**
- * The top of a view that is a tab. The frame has drawn the title of the destination above it.
+ * The header of a view that is a tab. It has a subheading, because the shell already shows the main title.
  *
- * @param {Content} sentence how things are; it may be empty
+ * @param {Content} sentence a summary of the current state; may be empty
  * @param {More} [more]
  */
 export const tabHead = (sentence, more) => header(sentence && h('h2.name', sentence), more)
@@ -38,7 +38,7 @@ const header = (title, { path, lead, actions } = {}) =>
 export const section = (title, ...content) => h('section', h('h2', title), content)
 
 /**
- * A choice of one word, such as the period.
+ * A group of radio buttons, such as for choosing the period.
  *
  * @param {string} label for screen readers
  * @param {string} chosen

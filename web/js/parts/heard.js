@@ -1,4 +1,4 @@
-// A device as a probe hears it.
+// Shows when a probe last heard from a device.
 import { address } from '../api.js'
 import { h } from '../dom.js'
 import { age, name } from '../format.js'
@@ -29,7 +29,8 @@ export function lastHeard(it, page) {
 }
 
 /**
- * A button that makes a probe forget a missing device. One without a topic is known only to an agent.
+ * A button that makes a probe forget a missing device. A device without a topic is known only to an agent, and gets
+ * no button.
  *
  * @param {{ device: string, state: string, probe?: string, topic?: string }} it
  * @param {Page} page

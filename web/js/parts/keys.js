@@ -10,7 +10,7 @@ import { dialog } from './dialog.js'
 /** @import { Sent } from './payload.js' */
 /** @typedef {{ sent: Sent, note?: Content }} Clear a payload as it is shown, and what to say about it */
 
-/** Shows the keys of this browser, and adds some. @param {Page} page */
+/** Opens a dialog to list, add and remove this browser's keys. @param {Page} page */
 export function keys(page) {
   let problem = ''
   dialog({
@@ -65,12 +65,13 @@ export function keys(page) {
 export const encrypted = (sent) => isSealed(fromBase64((sent.payload_base64 ?? '').slice(0, 8)))
 
 /**
- * The clear payload of an encrypted message, as soon as it is known.
+ * Returns the payload to display, decrypted if possible. Decryption is asynchronous: the encrypted payload is
+ * returned until it finishes, and then the view is redrawn.
  *
  * @param {string} topic
  * @param {Sent} sent
  * @param {Page} page
- * @param {string} [place] in the memory; each message that is shown at the same time needs its own
+ * @param {string} [place] the key in page.memory; messages that are shown together need different keys
  * @returns {Clear}
  */
 export function clear(topic, sent, page, place = 'clear') {

@@ -8,14 +8,18 @@ import { probeTitle } from './probe-name.js'
 export const probeLink = (page, probe, most) =>
   h('a.name', { href: page.link('probe', { probe }) }, probeTitle(probe, most))
 
-/** The first step of the path above a probe. @param {Page} page @returns {[string, string]} */
+/** The first breadcrumb above a probe. @param {Page} page @returns {[string, string]} */
 export const toProbes = (page) =>
   page.has('broker') ? ['Probes', page.link('probes')] : ['Now', page.link('now')]
 
 /** @param {Page} page @param {string} id of a device, as the API has it */
 export const deviceAddress = (page, id) => page.link('device', { name: id })
 
-/** Names often differ only at their ends, so the longest name of a user is shown whole. @param {{ name: string }} it */
+/**
+ * A device's display name. Up to 256 characters are kept, because names often differ only at the end.
+ *
+ * @param {{ name: string }} it
+ */
 export const deviceName = (it) => name(it.name, 256)
 
 /** @param {Page} page @param {{ id: string, name: string }} it */

@@ -1,6 +1,6 @@
 import { svg } from '../dom.js'
 
-/** A nerve fibre with its sheath, as the runs of a probe are drawn. */
+/** The logo: a nerve fibre with its myelin sheath. */
 export const logo = () =>
   svg(
     'svg',

@@ -39,7 +39,11 @@ export function formats(sent) {
   return all
 }
 
-/** Objects and arrays of JSON. Numbers stay as they were written. @param {string} text */
+/**
+ * Parses a JSON object or array, keeping the source text of numbers. Returns undefined for anything else.
+ *
+ * @param {string} text
+ */
 function parse(text) {
   if (!/^\s*[[{]/.test(text)) return undefined
   try {
@@ -54,8 +58,8 @@ function parse(text) {
 
 /**
  * @param {Format} format
- * @param {unknown} value as formats has it
- * @param {Fields} [fields] not for text and hex: the server follows their numbers
+ * @param {unknown} value the decoded payload, as returned by `formats`
+ * @param {Fields} [fields] makes numbers clickable for charting; ignored for text and hex
  */
 export function payload(format, value, fields) {
   if (format === 'hex') return h('pre.payload', { tabIndex: 0 }, dump(/** @type {Uint8Array} */ (value)))
@@ -64,7 +68,7 @@ export function payload(format, value, fields) {
   return h('pre.payload', { tabIndex: 0 }, tree(value, '', '', left, fields), left.parts <= 0 && '\n…')
 }
 
-/** Line breaks stay. @param {string} text */
+/** Makes untrusted text safe to display, but keeps its line breaks. @param {string} text */
 export const visible = (text) =>
   text
     .slice(0, longest)
@@ -72,7 +76,11 @@ export const visible = (text) =>
     .map((line) => name(line.replaceAll('\t', '    '), longest))
     .join('\n')
 
-/** Whether the server reads a number in a value: see internal/base/reading. @param {unknown} value */
+/**
+ * Whether the server can interpret a value as a number to chart. See internal/base/reading.
+ *
+ * @param {unknown} value
+ */
 function drawable(value) {
   if (value instanceof Literal) return Number.isFinite(value.value)
   if (typeof value !== 'string') return typeof value === 'boolean'
@@ -122,7 +130,7 @@ function tree(value, indent, path, left, fields) {
   ]
 }
 
-/** Eight bytes a line, with their letters. More would not fit on a phone. @param {Uint8Array} bytes */
+/** Formats a hex dump with eight bytes per line, so that it fits on a phone. @param {Uint8Array} bytes */
 function dump(bytes) {
   const lines = []
   for (let at = 0; at < Math.min(bytes.length, longest / 8); at += 8) {

@@ -19,7 +19,7 @@ import { column, tableHead, tableRow } from './table.js'
 
 const foldFrom = 20 // probes
 
-/** What join needs. */
+/** The queries that the function `join` needs. */
 export const probeQueries = () => ({
   probes: maybe(get('/monitor/probes')),
   day: maybe(get('/monitor/timeline', { back: '24h', step: '15m', by: 'probe' })),
@@ -48,7 +48,12 @@ export function join(items, day, figures) {
   }))
 }
 
-/** The probes without those that are a device's bell. @param {Probe[]} all @param {Page} page */
+/**
+ * The probes to list. On a broker, the probes created by a device's "Alert me" button are left out.
+ *
+ * @param {Probe[]} all
+ * @param {Page} page
+ */
 export const listed = (all, page) => all.filter((it) => !page.has('broker') || !isBell(it.places[0]))
 
 /** @param {Probe[]} all @param {Page} page */
@@ -107,7 +112,8 @@ const times = (now) =>
   )
 
 /**
- * A group of probes. Where there are many, a group is one row until it is opened, and the failing ones stand above.
+ * The table rows for a group of probes. If `folds` is set, the group is one row until it is expanded, and its failing
+ * probes are listed separately at the top.
  *
  * @param {string} label
  * @param {Probe[]} members
@@ -162,7 +168,12 @@ const row = (probe, page) =>
     cells([probe], probeTitle(probe.name)),
   )
 
-/** The worst values of some probes. @param {Probe[]} probes @param {string} label */
+/**
+ * The statistics cells of a row. For several probes, each cell shows the worst value.
+ *
+ * @param {Probe[]} probes
+ * @param {string} label
+ */
 function cells(probes, label) {
   const places = probes.flatMap((probe) => probe.places)
   const ran = probes.some((probe) => probe.slots.some((share) => share >= 0))
@@ -187,7 +198,11 @@ function cells(probes, label) {
   ]
 }
 
-/** Only a broker can store probes. @param {Page} page */
+/**
+ * A link for adding a probe. It appears only on a broker, because a standalone monitor cannot store probes.
+ *
+ * @param {Page} page
+ */
 const addProbe = (page) =>
   page.has('broker') && page.may('admin') && [h('a', { href: page.link('add-probe') }, 'Add a probe'), ' · ']
 

@@ -1,4 +1,4 @@
-// What people call the probes that the broker makes for itself.
+// Display names for the probes that the broker creates automatically.
 import { name } from '../format.js'
 
 /** @type {Record<string, string>} */
@@ -6,8 +6,8 @@ const transports = { tcp: '', tls: ', TLS', ws: ', WebSocket', wss: ', WebSocket
 const everywhere = ['', '0.0.0.0', '[::]']
 
 /**
- * "Port 1883" for the probe of a listener, "History" for the history, and otherwise the name. The name itself stays, since
- * results, silences and metrics are stored under it.
+ * Returns a probe's display name: "Port 1883" for a listener's probe, "History" for the history, and otherwise its
+ * real name. The probes are not renamed, because results, silences and metrics are stored under the real name.
  *
  * @param {string} probe
  * @param {number} [most] characters of the name that are shown
@@ -22,13 +22,13 @@ export function probeTitle(probe, most) {
 /** Whether the broker has made a probe for a listener or a forward. @param {string} probe */
 export const isBuiltIn = (probe) => /^(round trip by|forward) /.test(probe)
 
-/** The device that the name of a bell stands for. @param {string} probe */
+/** Extracts the watched device from the name of an "Alert me" probe. @param {string} probe */
 export function watchedBy(probe) {
   const [, type = 'user', device] = /^device (?:(client|zigbee):)?(.+)$/s.exec(probe) ?? []
   return device ? { id: `${type}:${device}`, name: device } : undefined
 }
 
-/** Whether "Alert me" has stored a probe. @param {{ probe: string, kind: string }} it */
+/** Whether a probe was created by a device's "Alert me" button. @param {{ probe: string, kind: string }} it */
 export const isBell = ({ probe, kind }) => watchedBy(probe) !== undefined && watchesDevices(kind)
 
 /** @param {string} kind of a probe */

@@ -29,7 +29,7 @@ const shapes = /** @type {const} */ ({
   quiet: 'maintenance',
 })
 
-/** A row of Now. @param {string} key @param {Urgency} urgency @param {Words} words */
+/** One problem in the list of the Now view. @param {string} key @param {Urgency} urgency @param {Words} words */
 export const problemRow = (key, urgency, { title, text, actions }) =>
   h(
     'article.problem',
@@ -93,7 +93,7 @@ async function run(it, page) {
   page.say(summary(it.probe, all))
 }
 
-/** Some locations in a sentence. @param {string[]} all */
+/** Joins location names for use in a sentence, as in "a, b, and 3 more". @param {string[]} all */
 function whereOf(all) {
   const shown = all.slice(0, most).map((it) => name(it, 40) || 'this monitor')
   if (all.length > most) shown.push(`${all.length - most} more`)

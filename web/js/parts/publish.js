@@ -26,11 +26,16 @@ function remember(message) {
     localStorage.setItem(key, JSON.stringify([message, ...others].slice(0, most)))
 }
 
-/** Asks for a message and publishes it. The browser keeps the last ones. @param {Page} page @param {string} topic */
+/**
+ * Opens a dialog to publish a message. The browser remembers recent unencrypted messages.
+ *
+ * @param {Page} page
+ * @param {string} topic
+ */
 export function publish(page, topic) {
   /** @type {Message} */
   let message = (!topic && last()[0]) || { topic, payload: '', qos: 1, retain: false }
-  let version = 0 // a new one fills the form again
+  let version = 0 // incrementing it refills the form
   dialog({
     title: 'Publish a message',
     action: 'Publish',

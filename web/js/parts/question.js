@@ -1,4 +1,4 @@
-// A question to the API that stands in the address, and its answer.
+// One-off API requests, typically with parameters from the URL, and the display of their answers.
 import { now, send } from '../api.js'
 import { h } from '../dom.js'
 import { onSubmit } from './controls.js'
@@ -8,13 +8,13 @@ import { onSubmit } from './controls.js'
 /** @import { Page } from '../view.js' */
 
 /**
- * Asks a question once, and again when its form is sent or `basis` changes. The last answer to the same question stays
- * until the next one arrives, and no question is asked twice at a time.
+ * Sends a GET request and caches its answer in page.memory. The request is repeated when its form is submitted or
+ * `basis` changes, but never while it is in flight. The previous answer is returned until the new one arrives.
  *
  * @param {Page} page
  * @param {string} path with parameters
  * @param {unknown} [basis] what the answer depends on
- * @param {string} [key] where the memory has it, if a view asks several questions
+ * @param {string} [key] the key in page.memory, if a view makes several such requests
  * @returns {{ answer?: any, at?: Date }} the answer or a Problem, and when it arrived
  */
 export function ask(page, path, basis, key = 'question') {
@@ -30,10 +30,20 @@ export function ask(page, path, basis, key = 'question') {
   return next
 }
 
-/** A basis that changes regularly, for an answer that is too costly for the stream. @param {number} seconds @param {Page} page */
+/**
+ * A `basis` for `ask` that changes periodically. Use it to poll an answer that is too costly to stream.
+ *
+ * @param {number} seconds
+ * @param {Page} page
+ */
 export const every = (seconds, page) => Math.floor(page.now.getTime() / 1000 / seconds)
 
-/** A listener that puts the question of a form into the address. @param {Page} page @param {(form: FormData) => Params} read */
+/**
+ * Returns a submit listener that copies a form's values into the URL and repeats the request.
+ *
+ * @param {Page} page
+ * @param {(form: FormData) => Params} read
+ */
 export const onAsk = (page, read) =>
   onSubmit((form) => {
     if (page.memory.question) page.memory.question.again = true

@@ -9,7 +9,12 @@ export const rulesText = (json) =>
     )
     .join('\n')
 
-/** A value in one line. What is not one of these words is quoted, as in JSON. @param {unknown} value @returns {string} */
+/**
+ * Formats a value as one line of YAML. Everything except an action keyword is written as JSON.
+ *
+ * @param {unknown} value
+ * @returns {string}
+ */
 const yaml = (value) =>
   Array.isArray(value)
     ? `[${value.map((it) => JSON.stringify(it)).join(', ')}]`

@@ -3,7 +3,7 @@ import { address, send } from '../api.js'
 /** @import { Answer, Problem } from '../api.js' */
 
 /**
- * What a run has brought at a location. Without a run, the location could not make one.
+ * The result of running a probe at one location. If the run could not be made, `problem` is set instead of `run`.
  *
  * @typedef {{ location: string, run?: Answer<'/monitor/runs/{key}'>, problem?: Problem }} Outcome
  */
@@ -14,7 +14,7 @@ const most = 20 // locations
  * Runs a probe once at each of some locations, at the same time.
  *
  * @param {string} probe
- * @param {string[]} locations those beyond the first 20 are left out
+ * @param {string[]} locations only the first 20 are used
  * @returns {Promise<Outcome[]>}
  */
 export const runNow = (probe, locations) =>
@@ -29,5 +29,5 @@ export const runNow = (probe, locations) =>
     }),
   )
 
-/** Whether the probe works there. @param {Outcome} it */
+/** Whether the run succeeded. @param {Outcome} it */
 export const works = ({ run }) => run?.class === 'ok'

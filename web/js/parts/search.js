@@ -6,7 +6,7 @@ import { h } from '../dom.js'
 const typing = 250 // ms without a key, before the filter is used
 
 /**
- * A field for a filter in the address. It waits until the visitor has stopped typing.
+ * A search field bound to a URL parameter. The URL is updated once the visitor pauses typing.
  *
  * @param {Page} page
  * @param {{ label: string, placeholder?: string, filter?: string, also?: Params, mono?: boolean }} field

@@ -16,7 +16,14 @@ export const secret = (text, page) =>
     h('div.buttons', h('button', { type: 'button', click: copy(text, page) }, 'Copy')),
   )
 
-/** A link that copies a text, which stands near it in `pre` or `code`. @param {string} text @param {Page} page @param {string} label @param {Props} [props] */
+/**
+ * A link that copies a text. Without clipboard access, it selects the nearby `pre` or `code` element instead.
+ *
+ * @param {string} text
+ * @param {Page} page
+ * @param {string} label
+ * @param {Props} [props]
+ */
 export const copyButton = (text, page, label, props) =>
   h('button.link', { type: 'button', click: copy(text, page), ...props }, label)
 
@@ -42,7 +49,7 @@ export const deviceSettings = (it, page) => [
   notes(it),
 ]
 
-/** The text for the device, with its notes. @param {Login} it */
+/** The configuration text to paste into the device, with its notes. @param {Login} it */
 export const pasteText = (it) => [h('div.secret', h('pre', { tabIndex: 0 }, it.settings)), notes(it)]
 
 /** @param {Login} it */
@@ -52,7 +59,13 @@ const notes = (it) =>
     it.notes.map((note) => h('li', note)),
   )
 
-/** The values for a form of the device. @param {Login} it @param {Page} page @param {Content} [replace] a button for a password that is not known */
+/**
+ * The connection settings to enter on the device, each with a copy button.
+ *
+ * @param {Login} it
+ * @param {Page} page
+ * @param {Content} [replace] a button for a password that is not known
+ */
 export function loginFields({ host, port, tls, user, password, ca }, page, replace) {
   /** @param {string} label @param {Content} value @param {Content} action */
   const row = (label, value, action) =>
@@ -82,7 +95,7 @@ export function loginFields({ host, port, tls, user, password, ca }, page, repla
   )
 }
 
-/** The topics that it may use. @param {Login} it */
+/** Lists the topics that the device may use. @param {Login} it */
 function topics({ publish, subscribe, except }) {
   /** @param {string} label @param {string[]} filters */
   const row = (label, filters) =>

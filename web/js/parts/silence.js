@@ -10,7 +10,8 @@ import { probeTitle } from './probe-name.js'
 const times = { '1h': '1 hour', '8h': '8 hours', '24h': '1 day', '7d': '7 days' }
 
 /**
- * Asks how long to silence a probe, and does it. Without a probe and an alert it asks for them, too.
+ * Opens a dialog that silences a probe's alerts for a chosen time. Without `about`, it also asks which probes and
+ * alerts to silence.
  *
  * @param {Page} page
  * @param {{ probe?: string, alert?: string }} [about]

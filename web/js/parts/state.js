@@ -1,9 +1,13 @@
-// A state is a shape, a word and a colour, in this order.
+// State indicators. Each conveys its state first by shape, then by a word, and only last by colour.
 import { h, svg } from '../dom.js'
 
 /** @typedef {'ok' | 'failing' | 'warning' | 'silent' | 'offline' | 'maintenance'} State */
 
-/** Drawn with lines, so that one rule of CSS colours them. @type {Record<State, { word: string, path: string, filled?: boolean }>} */
+/**
+ * The word and icon of each state. Icons use strokes, so that one CSS rule colours them.
+ *
+ * @type {Record<State, { word: string, path: string, filled?: boolean }>}
+ */
 const states = {
   ok: { word: 'works', path: 'M8 5a3 3 0 1 0 0 6a3 3 0 1 0 0-6z', filled: true },
   failing: { word: 'fails', path: 'M2 2h12v12H2zM5.3 5.3l5.4 5.4M10.7 5.3l-5.4 5.4' },
@@ -28,17 +32,22 @@ export const shape = (which) =>
     svg('path', { d: states[which].path }),
   )
 
-/** The state with its word, or another one that says more. @param {State} which @param {string} [word] */
+/**
+ * A state's icon followed by a label, by default the state's own word.
+ *
+ * @param {State} which
+ * @param {string} [word]
+ */
 export const state = (which, word = states[which].word) =>
   h('span.state', { class: which }, shape(which), word)
 
-/** The state where the text beside it says the same: the word is for screen readers. @param {State} which */
+/** A state's icon alone, with a label only for screen readers. @param {State} which */
 export const mark = (which) =>
   h('span.state.alone', { class: which }, shape(which), h('span.unseen', `${states[which].word} `))
 
 /** @type {Record<string, State>} */
 const ofAPI = { ok: 'ok', failing: 'failing', alert: 'warning', paused: 'maintenance' }
 
-/** The state that stands for one of the API. @param {string} name @param {string} [severity] of its alert */
+/** Maps a state name from the API to a display state. @param {string} name @param {string} [severity] of its alert */
 export const stateOf = (name, severity) =>
   name === 'alert' && severity === 'critical' ? 'failing' : (ofAPI[name] ?? 'silent')

@@ -10,7 +10,8 @@ import { button, field, onSubmit } from './controls.js'
 /** @import { Page } from '../view.js' */
 
 /**
- * A query that only an administrator of a broker with a monitor and a store gets an answer to.
+ * Marks a query for stored probes or receivers. The view gets undefined unless the visitor is an administrator and
+ * the broker has both a monitor and a store.
  *
  * @template T
  * @param {Query<T>} query
@@ -18,7 +19,7 @@ import { button, field, onSubmit } from './controls.js'
  */
 export const ifStored = (query) => ({ ...query, harmless: [403, 404, 409] })
 
-/** Why there is no such answer. @param {Page} page */
+/** Explains why stored probes and receivers are unavailable. @param {Page} page */
 export const notStored = (page) =>
   page.may('admin')
     ? h(
@@ -52,14 +53,14 @@ export const secretInput = (key, label, props) =>
 /**
  * A form that offers to save exactly the values that were tested. Each change needs a new test.
  *
- * With `edit` it fills the fields, asks for the secrets again, and replaces the entry. Values that have no field stay as
- * they are, unless another kind is chosen in page.memory.kind; the form then says that they go.
+ * With `edit`, the form is prefilled, asks for the secrets again, and replaces the entry. Stored values without a
+ * field are kept, unless page.memory.kind selects another kind; the form then warns that they will be removed.
  *
  * @param {Page} page
  * @param {object} it
  * @param {string} it.what such as probe or receiver
  * @param {string} it.path
- * @param {string[]} it.taken names of the stored ones
+ * @param {string[]} it.taken the names of the entries already stored
  * @param {Edit} [it.edit]
  * @param {Content} it.fields each is named like its parameter
  * @param {(values: FormData) => Record<string, unknown>} it.body
@@ -139,7 +140,7 @@ const focusFirstField = (form) =>
   })
 
 /**
- * Returns the fields with the values of an entry.
+ * Returns a copy of the form fields, prefilled with the values of the entry being edited.
  *
  * @param {Content} content
  * @param {Edit} edit
@@ -177,7 +178,12 @@ export function durationParam(ms) {
   return `${ms / size}${unit}`
 }
 
-/** Puts a stored entry into the form of this view: the parameter edit names it. @param {Page} page @param {string} entry */
+/**
+ * A button that loads a stored entry into the form, by setting the URL parameter `edit`.
+ *
+ * @param {Page} page
+ * @param {string} entry
+ */
 export const editButton = (page, entry) =>
   button('Edit', () => {
     page.remember({ kind: undefined })

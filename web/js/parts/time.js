@@ -5,10 +5,10 @@ import { age, clock, moment } from '../format.js'
 const stamp = (date, format) =>
   h('time', { dateTime: date.toISOString(), title: date.toUTCString() }, format(date))
 
-/** A time as people say it. @param {string | Date} at @param {Date} now */
+/** A local time, with the date unless it is today. @param {string | Date} at @param {Date} now */
 export const time = (at, now) => stamp(new Date(at), (date) => moment(date, now))
 
-/** The same with seconds, for lists of events. @param {string | Date} at */
+/** A local time with seconds, for lists of events. @param {string | Date} at */
 export const exact = (at) => stamp(new Date(at), (date) => clock(date, true))
 
 /** "14 min ago". @param {string | Date} at @param {Date} now */

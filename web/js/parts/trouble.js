@@ -14,7 +14,7 @@ const losesNow = (it, now) => it.kind === 'lost' && secondsSince(it.last, now) <
 /** @param {Trouble} it @param {Date} now @returns {State} */
 export const troubleState = (it, now) => (losesNow(it, now) ? 'failing' : 'warning')
 
-/** What is wrong, to follow the name of the client. @param {Trouble} it @param {Date} now */
+/** A phrase to follow the client's name, such as "cannot connect". @param {Trouble} it @param {Date} now */
 export function verb(it, now) {
   if (it.kind === 'lost') return losesNow(it, now) ? 'loses messages' : 'lost messages'
   if (it.kind === 'refused') return 'cannot connect'
@@ -35,7 +35,7 @@ const reasons = {
   'no member': 'No member of the shared subscription could take them.',
 }
 
-/** Why, in a sentence. @param {Trouble} it */
+/** The cause of a client's trouble, as a sentence. @param {Trouble} it */
 export const why = (it) =>
   it.reason === 'queue full' && !it.connected
     ? 'It is offline, and its queue is full.'
@@ -46,7 +46,7 @@ export const why = (it) =>
 /** Why a connection was refused or has ended. @param {{ reason: string, text?: string, seen?: string }} it */
 export const cause = ({ reason, text, seen }) => seen || text || reason
 
-/** How much, and since when. @param {Trouble} it @param {Date} now */
+/** The number of affected messages or occurrences, and when they began. @param {Trouble} it @param {Date} now */
 export const extent = (it, now) => [
   it.kind === 'lost' || it.kind === 'rejected' ? plural(it.count, 'message') : plural(it.count, 'time'),
   ' since ',

@@ -1,4 +1,4 @@
-// The question why a client gets no messages, which `myelin ctl why` asks too.
+// Explains why a client gets no messages, as `myelin ctl why` does.
 import { address } from '../api.js'
 import { h } from '../dom.js'
 import { count, name } from '../format.js'
@@ -31,7 +31,12 @@ export function whyThisClient(client, filters, page) {
   )
 }
 
-/** The form for any identifier, since a client that never connected is in no list. It opens the page of that client. @param {Page} page */
+/**
+ * A form that accepts any client ID, because a client that never connected is in no list. It opens that client's
+ * page.
+ *
+ * @param {Page} page
+ */
 export function whyAnyClient(page) {
   if (!page.may('admin')) return null
   const submit = onSubmit((form) => (location.hash = page.link('device', values(form))))
@@ -40,7 +45,7 @@ export function whyAnyClient(page) {
   return h('section.why', { key: 'why' }, form('Why does it get nothing?', submit, page, { client }))
 }
 
-/** The values are not trimmed, because a blank may be the cause. @param {FormData} form */
+/** Reads the form's values without trimming them, because a stray space may be the cause. @param {FormData} form */
 const values = (form) => Object.fromEntries([...form].map(([key, value]) => [key, String(value)]))
 
 /**
@@ -104,10 +109,13 @@ const cause = (it, page) => [
   it.hint && h('p.hint.name', h('b', 'What to do: '), withCode(it.hint)),
 ]
 
-/** A name in double quotes, or a command in backticks. Both may contain the marks of the other, and a command quoted backticks. */
+/**
+ * Matches a name in double quotes or a command in backticks. Either may contain the other's delimiter, and a command
+ * may contain backticks inside single quotes.
+ */
 const code = /("(?:\\.|[^"\\])*"|`(?:'[^']*'|\\.|[^`'\\])*`)/
 
-/** Sets the names and commands of a text apart, so that their blanks can be seen. @param {string} text */
+/** Renders the quoted names and commands in a text as code, so that their spaces are visible. @param {string} text */
 export const withCode = (text) =>
   name(text, 4000)
     .split(code)

@@ -72,7 +72,7 @@ const fileRules = (rules, answer) =>
 const asked = ['action', 'topic', 'client', 'user', 'qos', 'retain']
 
 /**
- * The answer to the question in the address. It follows each change of the rules.
+ * Asks the API to explain the access decision for the URL's parameters, and asks again when the rules change.
  *
  * @param {Rules} rules
  * @param {Page} page
@@ -149,7 +149,7 @@ function verdict(answer, rules, page) {
   )
 }
 
-/** Whether a label of a decision means this rule. @param {Rule} it @param {string} label */
+/** Whether `label`, the rule named in a decision, refers to the rule `it`. @param {Rule} it @param {string} label */
 const same = (it, label) => label === it.place || label.endsWith(`(${it.place})`)
 
 /** @param {Rule[]} all @param {Explanation | Problem | undefined} answer */

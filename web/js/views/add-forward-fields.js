@@ -6,10 +6,14 @@ import { checkbox } from '../parts/controls.js'
 
 /** The parameters that have a value on each line. */
 const lists = ['topics', 'fetch', 'except', 'tags', 'texts', 'columns', 'update_by', 'fields']
-/** The parameters whose spaces count. */
+/** The parameters that must not be trimmed. */
 const verbatim = ['password', 'key']
 
-/** The parameters of a form. Empty ones are there, too, so that an edit can clear them. @param {FormData} values */
+/**
+ * Converts the form to API parameters. Empty values are included, so that an edit can clear them.
+ *
+ * @param {FormData} values
+ */
 export function parameters(values) {
   const kind = values.get('kind')
   /** @type {Record<string, unknown>} */
@@ -69,7 +73,7 @@ const address = (example) => text('address', 'Address', { required: true, placeh
  * The fields that say where the messages go.
  *
  * @param {string} kind
- * @param {boolean} withDatabase InfluxDB has version 1
+ * @param {boolean} withDatabase whether to use the login of InfluxDB 1
  * @returns {Content}
  */
 export function destinationFields(kind, withDatabase) {

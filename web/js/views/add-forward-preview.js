@@ -1,4 +1,4 @@
-// Shows what the bridge or sink in the form would make of a message.
+// Previews what the bridge or sink in the form would send for a message.
 import { explain, send } from '../api.js'
 import { h } from '../dom.js'
 import { age, count, name, plural } from '../format.js'
@@ -11,13 +11,13 @@ import { parameters } from './add-forward-fields.js'
 /** @typedef {components['schemas']['PreviewedMessage']} Message */
 
 const afterTyping = 300
-/** The pause before it looks again for a message that matches. */
+/** Milliseconds between retries while no message matches. */
 const whileNone = 3000
-/** The preview needs neither these nor a connection. */
+/** The parameters that are left out of a preview request, which makes no connection. */
 const unsent = ['name', 'password', 'authorization', 'headers', 'key', 'ca', 'cert']
 
 /**
- * Asks for a new preview after a pause, unless it is called again meanwhile.
+ * Requests a new preview after a pause. Another call during the pause supersedes this one.
  *
  * @param {Page} page
  * @param {Element} within an element of the form
@@ -102,7 +102,11 @@ export function preview(kind, page) {
   )
 }
 
-/** Its controls have no names, because they are no parameters of the forward. @param {Page} page */
+/**
+ * The fields for typing a sample message. They have no names, so that they are not sent as parameters of the forward.
+ *
+ * @param {Page} page
+ */
 function typedMessage(page) {
   /** @param {'topic' | 'payload'} key */
   const control = (key) =>

@@ -116,7 +116,7 @@ function settings(kind, edited, page) {
   )
 }
 
-/** The parameters that have their fields outside of "More options", or only a default there. */
+/** The parameters whose presence does not expand "More options" when a forward is edited. */
 const basic =
   'name kind address topics fetch username org bucket database table new_topic retain secrets unused'
 

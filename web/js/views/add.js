@@ -134,7 +134,7 @@ async function add(values, page) {
 }
 
 /**
- * Lets a new zigbee2mqtt use another base topic, and adds that to its settings.
+ * Allows a new Zigbee2MQTT user to use a custom base topic, and adds that topic to the settings shown.
  *
  * @param {Login} added
  * @param {string} base

@@ -81,7 +81,7 @@ function others(all) {
 /** @param {string | undefined} severity */
 const kind = (severity) => (severity === 'warning' ? 'warning' : 'failing')
 
-/** Firing alerts come first, then pending ones, then those without notifications. @param {Alert} it */
+/** The sort rank of an alert: firing first, then pending, then silenced or otherwise suppressed. @param {Alert} it */
 const rank = (it) =>
   (it.quiet ? 4 : it.state === 'firing' ? 0 : 2) + (kind(it.severity) === 'failing' ? 0 : 1)
 
@@ -138,7 +138,7 @@ function who(it, page) {
 /** The objective with the least budget comes first. @param {Objective} a @param {Objective} b */
 const worst = (a, b) => a.budget_left - b.budget_left || b.burn_rate - a.burn_rate
 
-/** The error budget as a tank: what is left, and how fast it empties. @param {Objective} it */
+/** Shows an objective with a gauge of its remaining error budget, and its burn rate. @param {Objective} it */
 function objective(it) {
   const spent = it.budget_left <= 0
   const seconds = ((it.budget_left / 100) * it.window) / it.burn_rate
@@ -198,11 +198,12 @@ const firstDay = () => {
 /** @typedef {{ from: number, to?: number, severity?: string }} Period */
 
 /**
- * When each alert fired, the latest first. Events come newest first.
+ * Groups events into the periods in which each alert fired, with the most recent alert first. `events` must be
+ * ordered newest first.
  *
  * @param {Event[]} events
- * @param {Alert[]} alerts those that are not over
- * @param {number} begin of the first day
+ * @param {Alert[]} alerts the active alerts
+ * @param {number} begin the start of the first day shown, in milliseconds
  */
 function lanes(events, alerts, begin) {
   /** @type {Map<string, { rule: string, probe: string, periods: Period[] }>} */
@@ -366,7 +367,7 @@ async function end(it, page) {
   if (done) page.say('The silence has ended. Alerts that still fire are sent now.')
 }
 
-/** Of a repeated window only the next one. @param {Maintenance[]} all */
+/** Keeps only the next occurrence of each recurring maintenance window. @param {Maintenance[]} all */
 const next = (all) =>
   all.filter(
     (it, i) =>
@@ -393,7 +394,7 @@ const planned = (it, page) =>
   )
 
 /**
- * The first items of a list, and a button for the others.
+ * Shows the first `most` items of a list, with a button that reveals the rest.
  *
  * @template T
  * @param {string} what

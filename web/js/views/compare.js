@@ -52,7 +52,7 @@ async function read(event, page) {
   page.draw()
 }
 
-/** Windows PowerShell writes UTF-16. @param {ArrayBuffer} content */
+/** Decodes a file as UTF-8, or as the UTF-16 that Windows PowerShell writes. @param {ArrayBuffer} content */
 function text(content) {
   const [first, second] = new Uint8Array(content)
   return new TextDecoder(first === 0xff && second === 0xfe ? 'utf-16le' : 'utf-8').decode(content)

@@ -67,7 +67,14 @@ export function userFacts(it, page) {
   )
 }
 
-/** The broker keeps no password, so the settings can be copied only with a new one. @param {Device} it @param {User | undefined} user @param {Page} page */
+/**
+ * Shows a device's connection settings. The broker cannot recover a password, so the complete settings can be copied
+ * only after a new password is created.
+ *
+ * @param {Device} it
+ * @param {User | undefined} user
+ * @param {Page} page
+ */
 export function settings({ settings: login, kind_title: kind }, user, page) {
   if (!login) return null
   const renewed = page.memory.renewed?.user === login.user ? page.memory.renewed : undefined

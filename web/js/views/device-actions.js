@@ -1,4 +1,4 @@
-// What can be done with a device: with its client, and with its stored user.
+// The actions on a device's page, for its client and for its stored user.
 import { address } from '../api.js'
 import { h } from '../dom.js'
 import { bytes, name, plural } from '../format.js'
@@ -16,7 +16,7 @@ import { publish } from '../parts/publish.js'
  * @param {object} it
  * @param {Device} [it.device]
  * @param {{ client_id: string, connected?: boolean }} [it.client] if it is connected or has a session
- * @param {string} [it.id] its client ID, also otherwise
+ * @param {string} [it.id] the client ID, even if there is no session
  * @param {User} [it.user]
  * @param {Page} page
  */
@@ -38,7 +38,7 @@ export function actions({ device, client, id, user }, page) {
   ]
 }
 
-/** A topic on which the device listens, or the beginning of one. @param {Device} it */
+/** Suggests a topic, or a topic prefix, for sending a command to the device. @param {Device} it */
 function commandTopic(it) {
   if (it.type === 'zigbee') return `${it.topic}/set`
   const filter = it.subscriptions[0]?.filter ?? it.settings?.subscribe?.[0] ?? `${it.name}/`

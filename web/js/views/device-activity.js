@@ -70,7 +70,14 @@ export function activity(it, page) {
   )
 }
 
-/** The history is exported by topic, so it suggests the levels that the shown messages share. @param {Device} it @param {Entry[]} shown @param {Page} page */
+/**
+ * Opens the export dialog. The history is exported by topic rather than by device, so the dialog suggests a filter
+ * that covers the messages shown.
+ *
+ * @param {Device} it
+ * @param {Entry[]} shown
+ * @param {Page} page
+ */
 function exportMessages(it, shown, page) {
   const [first = [it.topic ?? it.name], ...others] = shown.flatMap(({ topic }) =>
     topic ? [topic.split('/')] : [],
@@ -105,7 +112,7 @@ const sent = svg(
   svg('path', { d: 'M8 13V3M4.5 6.5L8 3l3.5 3.5' }),
 )
 
-/** A long topic wraps between its levels, and JSON between its fields. @param {string} text */
+/** Inserts line-break opportunities after slashes and commas, for long topics and JSON. @param {string} text */
 const wrapping = (text) => text.split(/(?<=[/,])/).map((part) => [part, h('wbr')])
 
 /** A payload without its line breaks. @param {{ payload?: string, payload_base64?: string, size?: number }} it */

@@ -113,7 +113,13 @@ const askForReceiver = (it, page) =>
     run: () => (location.hash = page.link('receivers')),
   })
 
-/** The probes that hear it, but for that of its alert. @param {Device} device @param {Heard[]} all @param {Page} page */
+/**
+ * Lists the probes that hear the device, except the probe behind its own alert.
+ *
+ * @param {Device} device
+ * @param {Heard[]} all
+ * @param {Page} page
+ */
 export function heardBy(device, all, page) {
   const own = all.filter((it) => it.device === device.name && it.probe !== device.alert?.probe)
   return (

@@ -23,7 +23,11 @@ import { howLong } from './device-waiting.js'
 const fewSubscriptions = 20
 const shortest = 60_000 // ms that the charts show at least
 
-/** The address of a client opens them, unless it asks a question. @param {URLSearchParams} at */
+/**
+ * Whether to show the connection details. By default they are open if the URL has a client ID but no topic.
+ *
+ * @param {URLSearchParams} at
+ */
 export const showsDetails = (at) =>
   at.has('details') ? at.get('details') === '1' : at.has('id') && !at.has('topic')
 
@@ -86,7 +90,7 @@ const trouble = (it, page) =>
   )
 
 /**
- * Returns a limit of the client, unless a burst has outgrown it.
+ * Returns the named limit of a client, or undefined if there is none or a burst has exceeded it.
  * @param {Client} it @param {string} setting @param {number} used
  */
 function limitOf(it, setting, used) {

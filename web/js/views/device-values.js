@@ -112,7 +112,12 @@ function charts(it, timeline, page) {
   ]
 }
 
-/** The axis leaves out what the history does not reach, so that the first hour has a chart, too. @param {Timeline} timeline */
+/**
+ * The start of the time axis. It skips the time before the history begins, so that even the first hour gives a useful
+ * chart.
+ *
+ * @param {Timeline} timeline
+ */
 function beginning({ from, to, line, values }) {
   const [first] = line ? gapsOf(line) : []
   if (!first?.unknown || first.from > Date.parse(from)) return Date.parse(from)
@@ -120,7 +125,12 @@ function beginning({ from, to, line, values }) {
   return Math.max(Date.parse(from), Math.min(first.to, Date.parse(to) - shortest, ...earliest))
 }
 
-/** An end of a scale, with enough digits to tell it from the other. @param {number} value @param {number} range */
+/**
+ * Formats the minimum or maximum of a scale, with enough digits to tell the two apart.
+ *
+ * @param {number} value
+ * @param {number} range
+ */
 function short(value, range) {
   const digits = Math.ceil(Math.log10(Math.abs(value) / range)) + 2
   return String(+value.toPrecision(Math.min(8, Math.max(3, digits))))

@@ -29,14 +29,14 @@ import { waiting } from './device-waiting.js'
 /** @typedef {Answers<ReturnType<typeof needs>>} All */
 
 /**
- * What the answer about a device has told, and further queries need.
+ * Facts from the device's answer that decide which further queries the view needs.
  *
  * @typedef {{ wanted: string, client?: string, user?: string, heard?: string, parent?: string, arriving?: boolean, unlisted?: boolean }} Found
  */
 
 const fewChildren = 20
 
-/** The device that the address names. `id` is a client ID. @param {URLSearchParams} at */
+/** The device that the URL names, by client ID (`id`) or by `name`. @param {URLSearchParams} at */
 const wantedIn = (at) => (at.has('id') ? `client:${at.get('id')}` : (at.get('name') ?? ''))
 
 /** @param {URLSearchParams} at @param {Record<string, any>} memory */
@@ -178,7 +178,12 @@ const lead = (it, page) => [
   it.address && h('span.name', name(host(it.address))),
 ]
 
-/** Denied topics have their place beside what it may do, for those who see that. @param {Device} it @param {Page} page */
+/**
+ * Shows the device's current problem. Denied topics are left out if the section on permissions already lists them.
+ *
+ * @param {Device} it
+ * @param {Page} page
+ */
 function problem(it, page) {
   const { attention, problem } = it
   if (!problem || (attention === 'denied' && it.denied?.topics?.length)) return null
@@ -225,8 +230,8 @@ const children = (it, list, page) =>
   )
 
 /**
- * What is known about a name that is no device: a client that has gone or was refused, one of Myelin's own, or a user
- * from a file.
+ * The page for a name that is not a known device: a departed or refused client, one of Myelin's own clients, or a
+ * user from a file.
  *
  * @param {User | undefined} user @param {Found} found @param {All} answers @param {Page} page
  */

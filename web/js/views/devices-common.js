@@ -1,4 +1,4 @@
-// What the devices in trouble have in common. It hints at one cause.
+// Shows what the devices in trouble have in common, which may point to a shared cause.
 import { h } from '../dom.js'
 import { count, moment, name } from '../format.js'
 import { linkButton } from '../parts/controls.js'

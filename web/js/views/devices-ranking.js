@@ -1,4 +1,4 @@
-// The orders of the list that compare connections and sessions: who sends, gets or holds the most.
+// The sort orders of the device list that rank clients by traffic, queues or sessions.
 import { get } from '../api.js'
 import { h } from '../dom.js'
 import { age, bytes, count, name, rate } from '../format.js'
@@ -11,7 +11,11 @@ import { column, table, tableRow } from '../parts/table.js'
 /** @import { Page } from '../view.js' */
 /** @typedef {Answer<'/clients'>['items'][number]} Client */
 
-/** The name of each order, the title of its column, and its number. @type {Record<string, [string, string, (it: Client, now: Date) => string]>} */
+/**
+ * For each sort order: its label, its column title, and a function that formats a client's value.
+ *
+ * @type {Record<string, [string, string, (it: Client, now: Date) => string]>}
+ */
 const rankings = {
   rate_in: ['Sends fastest', 'From it', (it) => rate(it.rate_in ?? 0)],
   rate_out: ['Receives fastest', 'To it', (it) => rate(it.rate_out ?? 0)],

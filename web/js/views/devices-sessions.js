@@ -8,7 +8,7 @@ import { dialog } from '../parts/dialog.js'
 
 const ages = { '2160h': '90 days', '720h': '30 days', '168h': '7 days', '24h': '1 day' }
 
-/** It counts them first. @param {Page} page */
+/** Opens a dialog that counts the old sessions, and ends them on confirmation. @param {Page} page */
 export function endOldSessions(page) {
   let age = '720h'
   /** @type {{ count: number, bytes: number } | undefined} */
@@ -53,7 +53,7 @@ export function endOldSessions(page) {
       ]
     },
     async run() {
-      if (!gone) return false // it still counts
+      if (!gone) return false // the count has not arrived yet
       if (!gone.count) return true
       const done = await page.act('DELETE', `/sessions?away_for=${age}`)
       if (done) page.say(`${plural(done.count, 'session')} ended.`)

@@ -1,4 +1,4 @@
-// The list of all devices: stored users, clients, those behind a gateway, and those that only a probe hears.
+// The list of all devices: stored users, clients, devices behind a gateway, and devices that only a probe hears.
 import { address, get, later } from '../api.js'
 import { h, svg } from '../dom.js'
 import { asSentence, count, name, plural, span } from '../format.js'
@@ -33,7 +33,7 @@ const orders = {
   waiting: 'Most waiting',
 }
 
-/** Values in the addresses of earlier releases. @type {Record<string, string>} */
+/** Maps URL values from earlier releases to their current names. @type {Record<string, string>} */
 const earlier = {
   connected: 'online',
   away: 'offline',
@@ -42,7 +42,7 @@ const earlier = {
   queued: 'waiting',
 }
 
-/** What removes all filters from the address. */
+/** URL parameters that clear all filters. */
 const unfiltered = { match: '', show: '', state: '', parent: '', probe: '', role: '', from: '', to: '' }
 
 /** @template {string} K @param {Record<K, string>} all @param {string | null} wanted @returns {K} the first, if there is no such one */
@@ -53,7 +53,7 @@ function oneOf(all, wanted) {
 
 /** The parameters of the list. @param {URLSearchParams} at */
 function selection(at) {
-  const period = at.has('to') // without it, `from` is the first row in an address of an earlier release
+  const period = at.has('to') // without `to`, `from` is a row offset from an earlier release
   return {
     match: at.get('match'),
     show: oneOf(shows, at.get('show') ?? at.get('state')),
@@ -71,7 +71,7 @@ function selection(at) {
 /** @param {URLSearchParams} at */
 const isRanking = (at) => Object.hasOwn(rankingNames, at.get('sort') ?? '')
 
-/** What leads to the first page. @param {Page} page */
+/** URL parameters that return to the first page. @param {Page} page */
 const firstPage = (page) => ({ offset: '', cursor: '', ...(!page.at.has('to') && { from: '' }) })
 
 /** @param {Page} page @param {Record<string, string>} params */
@@ -124,7 +124,8 @@ export default view({
 })
 
 /**
- * The API lists only a few children of each parent. If all devices fit on one page, this adds the others.
+ * Adds the children that the API left out of `list`, if all devices fit on one page. The API lists only a few
+ * children of each parent.
  *
  * @param {List} list @param {List | undefined} flat @param {Page} page @returns {List}
  */
@@ -192,7 +193,12 @@ function search({ counts }, page) {
   )
 }
 
-/** The orders that compare traffic and queues appear on request. @param {Page} page */
+/**
+ * The drop-down for the sort order. The orders for traffic and queues are collapsed into one entry until it is
+ * chosen.
+ *
+ * @param {Page} page
+ */
 function orderChoice(page) {
   const { show, sort } = selection(page.at)
   const value = isRanking(page.at) ? String(page.at.get('sort')) : sort
@@ -208,7 +214,12 @@ function orderChoice(page) {
   )
 }
 
-/** The filters that a link has set. @param {List} list @param {Page} page */
+/**
+ * Describes the active filters that have no control of their own, with a button to clear them.
+ *
+ * @param {List} list
+ * @param {Page} page
+ */
 function only({ items }, page) {
   const { parent, probe, role, from, to } = selection(page.at)
   /** @param {string} text */
@@ -234,8 +245,8 @@ function only({ items }, page) {
 }
 
 /**
- * The same rows with their values and their day, by their ids. The broker reads its history for them, so the page asks
- * seldom if there are many.
+ * Fetches the latest values and 24-hour timelines of the listed devices, and returns the rows by ID. The broker has
+ * to read its history for this, so a long list is refreshed less often.
  *
  * @param {List} list
  * @param {Page} page
@@ -320,7 +331,7 @@ const bell = svg(
   svg('path', { d: 'M2.5 12h11L12 9.5V6a4 4 0 0 0-8 0v3.5zM6.5 14.5h3' }),
 )
 
-/** What it is, in a few words. @param {Row} it @param {boolean} nested @param {Page} page */
+/** A short description to show beside a device's name. @param {Row} it @param {boolean} nested @param {Page} page */
 function about(it, nested, page) {
   if (it.group) return `shared by ${plural(it.children ?? 0, 'client')}`
   if (it.children) return [it.kind_title, plural(it.children, 'device')].filter(Boolean).join(', ')
@@ -388,7 +399,12 @@ function pages({ offset, total }, page) {
   )
 }
 
-/** A user of the password file or of the access rules is no device, but its clients are. @param {List} list @param {Page} page */
+/**
+ * Lists the users from the password file and the access rules. Such a user is not a device, though its clients are.
+ *
+ * @param {List} list
+ * @param {Page} page
+ */
 function fileUsers({ counts }, page) {
   if (!page.may('admin') || counts.all > 1000) return null // a search finds them
   const path = address('/access/users', { match: page.at.get('match'), limit: 100 })

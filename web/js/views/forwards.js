@@ -19,9 +19,9 @@ import { view } from '../view.js'
 /** @typedef {Answer<'/forwards/{forward}/rejected'>} Rejected */
 
 const mostShown = 100
-/** The reasons for drops that are no loss. */
+/** Reasons for dropping a message that are intentional, and do not count as loss. */
 const onPurpose = ['no_value', 'loop']
-/** A message that has waited for longer means that its forward is behind, in milliseconds. */
+/** A forward counts as behind once a message has waited longer than this, in milliseconds. */
 const lateAfter = 10_000
 
 export default view({
@@ -206,7 +206,7 @@ const deleteQueue = ({ name: forward, backlog, rejected }, page) =>
   })
 
 /**
- * The stored forwards whose names the file has taken.
+ * Lists the stored forwards that are unused because the configuration file has a forward of the same name.
  *
  * @param {Answer<'/stored-forwards'>['items']} stored
  * @param {Forward[]} running

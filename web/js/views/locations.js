@@ -25,7 +25,7 @@ export default view({
     const byLocation = Map.groupBy(probes.items, (it) => it.location)
     /** @param {Agent} it */
     const bad = (it) => failing(byLocation.get(it.location) ?? [])
-    // What is wrong is visible without scrolling.
+    // Put locations with problems first, so that they are visible without scrolling.
     const columns = agents.items.toSorted(
       (a, b) => Number(silent.includes(b)) - Number(silent.includes(a)) || bad(b) - bad(a),
     )

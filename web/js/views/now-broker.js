@@ -1,4 +1,4 @@
-// The lower half of a broker's Now: where devices connect, who is online, and the broker's own figures.
+// The lower half of the Now view on a broker: where devices connect, which are online, and the broker's statistics.
 import '../charts/spark.js'
 import { h } from '../dom.js'
 import { count, name, plural, rate } from '../format.js'
@@ -21,7 +21,7 @@ import { sentence, whoIs } from './now-concerns.js'
 /** @typedef {Answer<'/devices'>} Devices */
 /** @typedef {Answer<'/listeners'>} Listeners */
 
-/** Up to so many devices are listed by name. */
+/** The maximum number of devices that are listed by name. */
 export const mostNames = 60
 
 /** @param {string} label @param {Content} value @param {Content} [end] */
@@ -38,7 +38,12 @@ const copyable = (label, text, page, note) =>
 /** @param {Content} title @param {Content} aside */
 const titled = (title, aside) => h('header', h('h2', title), aside)
 
-/** What the first device needs to know. @param {Listeners | undefined} listeners @param {Page} page */
+/**
+ * Shows the address, ports and certificate that a device needs to connect.
+ *
+ * @param {Listeners | undefined} listeners
+ * @param {Page} page
+ */
 export function connectTo(listeners, page) {
   if (!listeners?.items.length) return null
   const { hosts = [], tls_port: tls, plain_port: plain, authority } = listeners.reach ?? {}
@@ -67,7 +72,13 @@ export function connectTo(listeners, page) {
   )
 }
 
-/** Whether a first device has tried. Its first refusal is worth a line here. @param {Stranger | undefined} last @param {Page} page */
+/**
+ * Shows the latest refused connection, or that nothing has tried to connect. It is used until the first device
+ * exists.
+ *
+ * @param {Stranger | undefined} last
+ * @param {Page} page
+ */
 export function lastAttempt(last, page) {
   return h(
     'p.attempt.soft',
@@ -122,7 +133,12 @@ const names = (all, page) =>
     }),
   )
 
-/** Only an administrator sees roles. @param {NonNullable<Devices['roles']>} all @param {Page} page */
+/**
+ * A table of device counts by role. Only an administrator sees the roles.
+ *
+ * @param {NonNullable<Devices['roles']>} all
+ * @param {Page} page
+ */
 const byRole = (all, page) =>
   table('', ['Role', 'Need attention', column('Offline', 'number'), column('Online', 'number')], all, (it) =>
     tableRow(
@@ -202,7 +218,12 @@ function share(good, all, word) {
   return `${all === 2 ? 'Both' : `All ${count(all)}`} ${word}`
 }
 
-/** A home has no message in most seconds. Then the rate is that of the last step. @param {Answer<'/history'>['received']} line */
+/**
+ * The message rate with a sparkline. On a quiet broker the current rate is usually 0, so it falls back to the last
+ * step's average.
+ *
+ * @param {Answer<'/history'>['received']} line
+ */
 const messages = ({ now, past }) =>
   h(
     'span.rate',

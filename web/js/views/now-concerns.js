@@ -39,7 +39,7 @@ export function concernRow(it, bells, page) {
 }
 
 /**
- * An alert lasts for a while after its device has returned.
+ * Describes the problem of an "Alert me" probe, whose alert can last for a while after its device has returned.
  *
  * @param {Concern} it @param {Set<string>} bells @param {Page} page @returns {Words | undefined}
  */
@@ -62,7 +62,13 @@ function wordsOf({ fault, cause, strangers, outage }, page) {
   return outage && wentOffline(outage, page)
 }
 
-/** Who was notified, and by which probe unless it is a device's bell. @param {Concern} it @param {Set<string>} bells @param {Page} page */
+/**
+ * Says who was notified. It also names the probe, unless "Alert me" created it.
+ *
+ * @param {Concern} it
+ * @param {Set<string>} bells
+ * @param {Page} page
+ */
 function noticed({ problems, cause }, bells, page) {
   const worst =
     problems.find((it) => it.undelivered?.length) ?? problems.find((it) => !it.quiet) ?? problems[0]
@@ -86,7 +92,13 @@ function some(names, all) {
 /** @param {string | undefined} since @param {Page} page */
 const lasting = (since, page) => (since ? ` for ${age(since, page.now)}` : '')
 
-/** One device that is offline or silent, with those behind it if it is a gateway. @param {Cause} cause @param {Page} page @returns {Words} */
+/**
+ * Describes one offline or silent device. For a gateway, it also mentions the devices behind it.
+ *
+ * @param {Cause} cause
+ * @param {Page} page
+ * @returns {Words}
+ */
 function missingOne({ first }, page) {
   const { since, usual_period: period, children } = first
   const silent = first.state === 'silent'
@@ -109,7 +121,12 @@ function missingOne({ first }, page) {
   }
 }
 
-/** "1,204 meters", if the role is such a noun. @param {number} n @param {string} [role] that they have */
+/**
+ * Counts devices by their role, as in "1,204 meters", if the role's name looks like a noun.
+ *
+ * @param {number} n
+ * @param {string} [role] that they have
+ */
 const devicesOf = (n, role) =>
   role && n >= 10 && /^[a-z]+(er|or)$/.test(role) ? `${count(n)} ${name(role, 40)}s` : plural(n, 'device')
 
@@ -162,7 +179,7 @@ function inCommon(common, page) {
   ]
 }
 
-/** What one device does, and what several do. @type {Record<string, [string, string]>} */
+/** The singular and plural phrase for each kind of trouble. @type {Record<string, [string, string]>} */
 const troubles = {
   refused: ['cannot connect', 'cannot connect'],
   unstable: ['is disconnected often', 'are disconnected often'],
@@ -192,21 +209,26 @@ function troubled({ attention, count: n, names, first }, page) {
   }
 }
 
-/** For a device with a denied topic. @param {Cause['first']} device @param {Page} page */
+/** The "Allow…" button for a device with a denied topic. @param {Cause['first']} device @param {Page} page */
 const allowButton = ({ id, problem }, page) =>
   problem?.topic &&
   page.may('admin') &&
   page.has('stored_users') &&
   linkButton('Allow…', () => allow(page, id))
 
-/** The dialog is not a part of the first view. @param {Page} page @param {string} id */
+/**
+ * Opens the dialog for allowing topics. Its module is loaded on demand, to keep the first page load small.
+ *
+ * @param {Page} page
+ * @param {string} id
+ */
 async function allow(page, id) {
   const module = await import('../parts/allow.js').catch(() => page.say('Myelin does not answer.'))
   await module?.allowDenied(page, id)
 }
 
 /**
- * Clients that cannot connect and are no devices, with the devices that are refused for the same reason.
+ * Describes refused clients that are not known devices, together with any devices refused for the same reason.
  *
  * @param {Stranger[]} all
  * @param {Cause | undefined} devices
@@ -236,7 +258,11 @@ function refused(all, devices, page) {
   }
 }
 
-/** Many devices have the same default user, so only the host tells them apart. @param {Stranger} it */
+/**
+ * Names a refused client together with its host, because many devices share a default user name.
+ *
+ * @param {Stranger} it
+ */
 function nameWithHost(it) {
   const who = it.user ?? it.client_id
   return who ? `${name(who, 30)} at ${it.host}` : it.host
@@ -245,7 +271,11 @@ function nameWithHost(it) {
 /** @param {Stranger} it */
 export const whoIs = (it) => (it.client_id ? named(it.client_id) : ['A client at ', named(it.host)])
 
-/** What the broker saw, and then the guess. @param {{ text: string, usually?: string } | undefined} problem */
+/**
+ * Formats a problem as the broker observed it, followed by its usual cause.
+ *
+ * @param {{ text: string, usually?: string } | undefined} problem
+ */
 export const sentence = (problem) =>
   problem && [
     h('span.name', name(problem.text.replace(/\.?$/, '.'), 300)),

@@ -1,4 +1,4 @@
-// The sentence with which Now begins, and the line below it.
+// The headline of the Now view, and the line below it.
 import { count, name, plural } from '../format.js'
 import { isBuiltIn, watchedBy } from '../parts/probe-name.js'
 
@@ -6,11 +6,12 @@ import { isBuiltIn, watchedBy } from '../parts/probe-name.js'
 /** @import { Probe, ProbeState } from '../parts/probe-list.js' */
 
 /**
- * The broker's own trouble comes first, then that of the devices, and then that of the user's probes.
+ * Returns the headline and its second line for a broker. Broker problems take priority, then device problems, then
+ * problems of user-defined probes.
  *
  * @param {Concern[]} shown
- * @param {Pick<Probe, 'state'>[]} probes without the bells of devices
- * @param {Set<string>} bells the names of those
+ * @param {Pick<Probe, 'state'>[]} probes all probes except the "Alert me" probes
+ * @param {Set<string>} bells the names of the "Alert me" probes
  * @returns {[string, string]}
  */
 export function brokerVerdict(shown, probes, bells) {
@@ -28,7 +29,7 @@ export function brokerVerdict(shown, probes, bells) {
   return [tested ? 'Everything works.' : 'The broker works.', 'No device needs attention.']
 }
 
-/** The probe of a concern that is about nothing else. @param {Concern} it */
+/** The probe that a concern is about, unless a broker fault or a device explains the concern. @param {Concern} it */
 const probeOf = (it) => ((it.fault ?? it.cause) ? undefined : it.problems.at(0)?.probe)
 
 /** "freezer and 3 more need attention." @param {string} first @param {number} all */
@@ -56,7 +57,7 @@ function ofDevices(shown, bells) {
 }
 
 /**
- * How the probes of a monitor without a broker are, in one sentence.
+ * Summarizes the probes of a monitor without a broker in one sentence.
  *
  * @param {Pick<Probe, 'state' | 'places'>[]} probes
  * @param {Pick<Problem, 'state' | 'quiet'>[]} problems

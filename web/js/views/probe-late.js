@@ -69,7 +69,7 @@ const traits = {
   since: 'fell silent together at',
 }
 
-/** A part of some devices. @param {number} part percent @param {number} all */
+/** Formats a percentage of devices as "3 of 10" or "All 10". @param {number} part percent @param {number} all */
 const some = (part, all) =>
   part === 100 ? `All ${count(all)}` : `${count(Math.round((part / 100) * all))} of ${count(all)}`
 
@@ -103,7 +103,10 @@ const shared = ({ shared, silent, devices }, page) =>
     ),
   )
 
-/** Missing devices stay as they come, the most overdue first. The others would change places with each message. */
+/**
+ * Sorts missing devices first, in the API's order of most overdue first. The rest are sorted by name, so that they do
+ * not move with each message.
+ */
 const order = (/** @type {Device} */ a, /** @type {Device} */ b) =>
   Number(missing(b)) - Number(missing(a)) || (missing(a) ? 0 : a.device < b.device ? -1 : 1)
 

@@ -119,7 +119,11 @@ export default view({
   },
 })
 
-/** The cause without its class and phase, which the last runs have. @param {string} [message] */
+/**
+ * Strips the class and phase from a failure message, because the list of runs already shows them.
+ *
+ * @param {string} [message]
+ */
 const causeOf = (message) => message?.replace(/^\w+ in phase \w+: /, '')
 
 /** @param {Probe} it @param {Page} page */
@@ -178,7 +182,12 @@ function actions(it, page) {
   ]
 }
 
-/** Runs the probe everywhere it runs, first where it fails. @param {Probe} it @param {Page} page */
+/**
+ * Runs the probe at its locations, giving priority to locations where it is failing.
+ *
+ * @param {Probe} it
+ * @param {Page} page
+ */
 async function run(it, page) {
   page.remember({ running: true })
   const places = it.places.toSorted((a, b) => Number(b.state === 'failing') - Number(a.state === 'failing'))
@@ -224,7 +233,13 @@ function justRan({ memory, remember }) {
   )
 }
 
-/** Asks whether the runs of the shown period do not count. @param {Probe} it @param {Page} page @param {number} long */
+/**
+ * Opens a dialog to exclude the runs of the shown period from the availability.
+ *
+ * @param {Probe} it
+ * @param {Page} page
+ * @param {number} long
+ */
 const exclude = (it, page, long) =>
   dialog({
     title: `Exclude runs of ${it.probe}`,
@@ -282,7 +297,12 @@ function figures(items) {
   )
 }
 
-/** 0 stands for a step without a successful run. @param {number[] | undefined} values @param {number} steps */
+/**
+ * Replaces each 0, which marks a step without a successful run, with a gap.
+ *
+ * @param {number[] | undefined} values
+ * @param {number} steps
+ */
 const gaps = (values, steps) => Array.from({ length: steps }, (_, i) => values?.[i] || undefined)
 
 /** @param {number | undefined} value */
@@ -359,7 +379,14 @@ async function openRun(probe, location, from, long, page) {
   page.say('The history has no run of this time any more.')
 }
 
-/** Each run as a mark. @param {Probe} it @param {Timeline['groups'][number]} group @param {Timeline} line @returns {Row} */
+/**
+ * The chart row that shows the successes and failures at one location.
+ *
+ * @param {Probe} it
+ * @param {Timeline['groups'][number]} group
+ * @param {Timeline} line
+ * @returns {Row}
+ */
 function runsRow(it, group, line) {
   const place = it.places.find(({ location }) => location === group.of)
   const text = line.groups.length > 1 || it.places.length > 1 ? name(group.of || 'here') : 'Runs'
@@ -384,7 +411,7 @@ function runsRow(it, group, line) {
   }
 }
 
-/** Gaps in the sheath: ten minutes, an hour, a day. @param {number} step */
+/** The number of steps between the timeline's scale gaps: ten minutes, an hour or a day. @param {number} step */
 const everyOf = (step) => Math.max(1, (step < 5 * 60e3 ? 10 * 60e3 : step < hour ? hour : 24 * hour) / step)
 
 /** @param {Timeline} all @param {Timeline} [past] @returns {Row} */
@@ -422,8 +449,8 @@ function durationRow({ groups: [line], steps }, past) {
 }
 
 /**
- * The phases on top of each other are as high as a run is long. A message arrives while its publisher waits for the
- * acknowledgement, so only the rest of the delivery stands on top. The end of the connection is not part of a run.
+ * The chart row of stacked phase durations, which add up to the duration of a run. Delivery overlaps the publisher's
+ * wait for its acknowledgement, so only the remainder of the delivery is stacked. Disconnecting does not count.
  *
  * @param {Timeline} all
  * @returns {Row}
@@ -472,7 +499,12 @@ const spreadRow = ({ groups: [line], spread_ms: limits = [] }) => ({
 
 const lineColors = ['publish', 'tls', 'connect', 'dns']
 
-/** The median at the slowest locations. @param {Timeline} places @returns {Row} */
+/**
+ * The chart row with the median duration at each of the slowest locations.
+ *
+ * @param {Timeline} places
+ * @returns {Row}
+ */
 export function placesRow({ groups, steps }) {
   /** The median of the steps that have a duration. @param {number[]} [all] */
   const middle = (all = []) => {

@@ -37,10 +37,10 @@ const kinds = {
   mqtt: ['MQTT', 'mqtts://broker.example', 'Password'],
 }
 
-/** The kinds that have a usual address, and always need their secret. */
+/** The kinds of receiver that have a default URL, and always need a secret. */
 const services = ['pagerduty', 'telegram']
 
-/** Where to get what the fields ask for. @type {Record<string, string>} */
+/** Instructions for obtaining the values that the form asks for, by kind. @type {Record<string, string>} */
 const advice = {
   telegram:
     'In Telegram, @BotFather makes a bot and gives you its token. Send the bot a message; getUpdates of the Bot API then shows the number of your chat.',

@@ -21,7 +21,7 @@ export default view({
   style: true,
   needs: (at, memory) => ({
     run: get('/monitor/runs/{key}', { key: at.get('key') ?? '' }),
-    // The runs elsewhere are known when the time of this one is.
+    // Runs at other locations can be requested only once this run's time is known.
     ...(Boolean(memory.beside) && { beside: maybe(get('/monitor/runs', memory.beside)) }),
   }),
   draw({ run: answer, beside }, page) {
@@ -55,7 +55,8 @@ export default view({
 })
 
 /**
- * The server forgets the packets of a good run when the next one ends. The view keeps them while it is open.
+ * Returns the run with its packets, which the view caches while it is open. The server discards the packets of a
+ * successful run when the next run ends.
  *
  * @param {Run} run
  * @param {Record<string, any>} memory

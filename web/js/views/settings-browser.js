@@ -64,7 +64,11 @@ const offer = ({ url, expires, qr }, fingerprint) =>
 /** Scanners need four light modules around a code. */
 const margin = 4
 
-/** It is black on white in both themes, because some scanners read no other. @param {string[]} rows */
+/**
+ * Draws a QR code. It is black on white in both themes, because some scanners cannot read inverted codes.
+ *
+ * @param {string[]} rows
+ */
 function qrCode(rows) {
   const size = rows.length + 2 * margin
   const dark = rows.flatMap((row, y) =>

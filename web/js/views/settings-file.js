@@ -17,7 +17,12 @@ import { time } from '../parts/time.js'
 /** @param {Setting} it */
 const isChanged = (it) => it.value !== (it.default ?? '')
 
-/** The settings that the owner has chosen. A file with most of the values of `myelin init` comes from there. @param {Setting[]} all */
+/**
+ * The settings that the owner has changed. If most values match what `myelin init` generates, the generated values
+ * count as the defaults.
+ *
+ * @param {Setting[]} all
+ */
 function chosenByOwner(all) {
   const preset = all.filter((it) => it.initial)
   const isFromInit = 2 * preset.filter((it) => it.value === it.initial).length > preset.length
@@ -107,7 +112,13 @@ async function reload(page) {
 /** @param {string[]} all */
 const keys = (all) => all.map((key, i) => [i > 0 && ', ', h('code.name', key)])
 
-/** What the last reload has done. The broker remembers errors and restarts, also those of a signal. @param {Config} config @param {Page} page */
+/**
+ * Shows the result of the last reload. Errors and pending restarts come from the broker, so they also cover a reload
+ * by signal.
+ *
+ * @param {Config} config
+ * @param {Page} page
+ */
 function outcome(config, page) {
   /** @type {{ done?: { changed: string[] }, problem?: Problem }} */
   const { done, problem } = page.memory.reload ?? {}

@@ -156,7 +156,11 @@ function backup(store, page) {
   )
 }
 
-/** The browser follows a link that works once, and so writes the archive straight to its disk. @param {Page} page */
+/**
+ * Downloads a backup through a single-use link, so that the browser streams the archive straight to disk.
+ *
+ * @param {Page} page
+ */
 async function download(page) {
   page.remember({ backup: { preparing: true } })
   try {

@@ -20,7 +20,7 @@ export const addressKinds = {
   will: 'Will messages',
 }
 
-const frame = 100 // ms between two pictures of a test that runs
+const frame = 100 // ms between redraws while a test runs
 
 export default view({
   title: 'Test an address',

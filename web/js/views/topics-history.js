@@ -30,7 +30,13 @@ export const properties = (it) =>
     ),
   )
 
-/** The list stands still while one of its messages is open. @param {string} topic @param {Message[]} latest @param {Page} page */
+/**
+ * Lists a topic's latest messages. The list is frozen while a message is expanded.
+ *
+ * @param {string} topic
+ * @param {Message[]} latest
+ * @param {Page} page
+ */
 export function lastMessages(topic, latest, page) {
   /** @type {{ topic: string, all: Message[], index: number } | undefined} */
   const open = page.memory.reading?.topic === topic ? page.memory.reading : undefined

@@ -1,4 +1,4 @@
-// Which message of a topic is the last one, and whether that is the retained one.
+// Determines a topic's latest message, and whether that message is the retained message.
 import { bytesOf } from '../parts/payload.js'
 
 /** @import { Sent } from '../parts/payload.js' */

@@ -81,7 +81,13 @@ export function message(topic, answers, page) {
   )
 }
 
-/** A retained message that a later one has not replaced. @param {string} topic @param {Message} it @param {Page} page */
+/**
+ * Shows a topic's retained message when it is not the latest message.
+ *
+ * @param {string} topic
+ * @param {Message} it
+ * @param {Page} page
+ */
 function stillRetained(topic, it, page) {
   const { sent, note } = clear(topic, it, page, 'retained')
   const { chosen, value } = formatOf(sent, page)
@@ -94,7 +100,7 @@ function stillRetained(topic, it, page) {
   )
 }
 
-/** The levels above are quieter than the last one. @param {string} topic */
+/** Formats a topic name, with all levels but the last dimmed. @param {string} topic */
 function title(topic) {
   const cut = topic.lastIndexOf('/') + 1
   return [cut > 0 && h('span.soft', name(topic.slice(0, cut), 300)), name(topic.slice(cut), 300)]
@@ -117,7 +123,7 @@ function formatOf(sent, page) {
 }
 
 /**
- * The number that the chart shows: the chosen one, or the first of the payload.
+ * The numeric field to chart: the field chosen in the URL, or else the first in the payload.
  *
  * @param {string} topic
  * @param {Record<string, any>} answers

@@ -1,4 +1,4 @@
-// What the broker's history has of the chosen topic: a chart, with export and replay.
+// The recorded history of the chosen topic: a chart, with export and replay.
 import { address, explain, send } from '../api.js'
 import { number, valueAt } from '../charts/lines.js'
 import { h } from '../dom.js'
@@ -38,7 +38,7 @@ export function lastRecorded(topic, page) {
 /**
  * @param {string} topic
  * @param {string | undefined} usual the number to show unless one is chosen
- * @param {Content} liveChart it replaces that of the history on request, for a comparison, or if the history has no number
+ * @param {Content} liveChart shown instead on request, for a comparison, or if the history has no numbers
  * @param {Page} page
  */
 export function recorded(topic, usual, liveChart, page) {
@@ -74,7 +74,8 @@ export function recorded(topic, usual, liveChart, page) {
 }
 
 /**
- * Asks for the numbers once a minute. A query of the view would make the broker read the whole period again and again.
+ * Fetches a topic's recorded numbers, at most once a minute. A streamed query would make the broker reread the whole
+ * period constantly.
  *
  * @param {Selection} selection
  * @param {Page} page
@@ -97,7 +98,12 @@ function load(selection, page) {
   return next
 }
 
-/** What the history lacks in the period, also if there is nothing to draw. @param {Numbers} answer @param {Page} page */
+/**
+ * Lists the gaps in the history for the period, even if there is no chart.
+ *
+ * @param {Numbers} answer
+ * @param {Page} page
+ */
 function missing({ gaps = [], incomplete }, page) {
   if (!gaps.length) return incomplete && h('p.soft', `Incomplete: ${incomplete}.`)
   const latest = gaps.slice(-listedGaps).map(({ from, to, count, at_least, reason }) => {

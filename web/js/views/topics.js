@@ -100,14 +100,19 @@ export default view({
   },
 })
 
-/** Numbers of other topics in the same chart. @param {URLSearchParams} at @returns {{ of: string, field: string }[]} */
+/**
+ * The fields of other topics that the URL adds to the chart for comparison.
+ *
+ * @param {URLSearchParams} at
+ * @returns {{ of: string, field: string }[]}
+ */
 export function charts(at) {
   const all = parseJSON(at.get('with'))
   if (!Array.isArray(all)) return []
   return all.filter((it) => typeof it?.of === 'string' && typeof it?.field === 'string').slice(0, 3)
 }
 
-/** The broker's own figures do not count as topics. @param {Topic} it */
+/** Whether an entry counts as a topic in the totals, which $SYS does not. @param {Topic} it */
 const ofDevices = (it) => it.topic !== '$SYS'
 
 /** @param {List} top @param {boolean} encrypts whether any device has keys @param {Page} page */
@@ -134,7 +139,12 @@ const heading = (top, encrypts, page) =>
     ],
   })
 
-/** Takes new keys of this browser's devices from their retained messages. @param {Record<string, any>} answers @param {Page} page */
+/**
+ * Updates the encryption keys in this browser from the retained key messages.
+ *
+ * @param {Record<string, any>} answers
+ * @param {Page} page
+ */
 function takeKeys(answers, page) {
   for (const device of devices()) {
     const message = answers[`keys ${device.name}`]?.items[0]?.payload_base64
@@ -157,12 +167,12 @@ const advice = (hasTopics) =>
       )
 
 /**
- * Adds the topics that only the history has to a list. It adds none to a part of a list, which may lack them only for
- * want of room.
+ * Merges topics that exist only in the history into a list. A truncated list gets no new rows, because a topic may be
+ * missing from it only for lack of room.
  *
  * @param {List} list
  * @param {Recorded | undefined} recorded
- * @param {string} [place] the levels above the list; undefined: it has whole topics
+ * @param {string} [place] the topic prefix of this tree level; undefined for a flat list
  * @returns {List & { items: Topic[] }}
  */
 function withRecorded(list, recorded, place) {
@@ -287,7 +297,7 @@ function row(it, label, depth, branch, page) {
   )
 }
 
-/** Where the message is below the tree, it comes into view. */
+/** Scrolls the message into view if the layout has placed it below the tree. */
 function reveal() {
   const message = document.querySelector('.topics .message')
   if (message && message.getBoundingClientRect().top > innerHeight * 0.6) message.scrollIntoView()
@@ -306,7 +316,7 @@ function toggle(below, page) {
   const open = opened(page.memory)
   if (open.includes(below)) page.memory.open = open.filter((it) => !it.startsWith(below))
   else {
-    // The first levels stay open the longest.
+    // At the limit, the level that was opened longest ago is closed.
     page.memory.open = [below, ...open].slice(0, mostOpen)
   }
   page.memory.shown = below.slice(0, -1)

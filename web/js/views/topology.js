@@ -63,7 +63,7 @@ export default view({
 /** The choices that stay when a row is opened or closed. @param {Page} page */
 const kept = (page) => ({ by: page.at.get('by'), probes: page.at.get('probes') })
 
-/** Draws again when there is more or less room. @param {Element} element @param {Page} page */
+/** Redraws the view whenever the element's width changes. @param {Element} element @param {Page} page */
 function measure(element, page) {
   new ResizeObserver(() => {
     if (!element.clientWidth || page.memory.width === element.clientWidth) return
@@ -95,14 +95,20 @@ function label(column, row, page) {
   return column !== 'topics' && row.members === 1 ? clientName(page, row.name) : row.name
 }
 
-/** A single client or topic has its own view, and several are shown in this one. @param {Column} column @param {Row} row @param {Page} page */
+/**
+ * The link for a row. A single client or topic leads to its own view, and a group expands within this view.
+ *
+ * @param {Column} column
+ * @param {Row} row
+ * @param {Page} page
+ */
 function target(column, row, page) {
   if (row.name.length > 1000) return undefined
   if (row.members === 1 && row.name)
     return column === 'topics'
       ? { href: page.link('topics', { topic: row.name }), title: 'Show the topic' }
       : { href: page.link('device', { name: `client:${row.name}` }), title: 'Show the device' }
-  // What the others are depends on what is shown.
+  // The row "others" depends on the group that is open, so it cannot be expanded from within a group.
   if (!row.name && page.at.get('open')) return undefined
   return {
     href: page.link('topology', { open: column, row: row.name, ...kept(page) }),

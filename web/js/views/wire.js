@@ -22,10 +22,10 @@ import { view } from '../view.js'
  */
 /** @typedef {{ offset: number, length: number, level?: number, name: string, value: string, meaning?: string }} Field */
 
-/** Packets that the page keeps, and those that it shows. */
+/** How many packets the page keeps in memory, and how many it shows. */
 const kept = 5000
 const rows = 300
-/** More packets a second would only be a blur. */
+/** The maximum rate of packets to request. A faster list would be unreadable. */
 const perSecond = 500
 const drawnEvery = 200 // ms
 /** Bytes of packets that can be saved. */
@@ -93,7 +93,7 @@ class Watch {
     const running = new AbortController()
     this.running = running
     this.redraw()
-    // The view has no end of its own: the stream ends with the address that began it.
+    // Views have no teardown hook, so stop the stream when the URL leaves this view.
     addEventListener('hashchange', () => location.hash.startsWith('#/wire') || running.abort(), {
       signal: running.signal,
     })
@@ -228,7 +228,7 @@ function list(watch, page) {
   )
 }
 
-/** With milliseconds. @param {string} text */
+/** Formats a time of day with milliseconds. @param {string} text */
 const time = (text) => {
   const at = new Date(text)
   return `${clock(at, true)}.${String(at.getMilliseconds()).padStart(3, '0')}`
