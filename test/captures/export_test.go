@@ -68,7 +68,7 @@ func summaries(t *testing.T, file []byte) (lines []string) {
 	d := wire.NewDecoder(wire.Options{
 		Ports:  wire.DefaultPorts(),
 		Packet: func(x *wire.Packet) { lines = append(lines, inspect.Summary(x)) },
-		Note:   func(_ *wire.Conversation, _ time.Time, text string) { t.Error(text) },
+		Note:   func(_ *wire.Conversation, _ time.Time, text string) { t.Errorf("got the note %q, want none", text) },
 	})
 	r, err := capture.NewReader(bytes.NewReader(file))
 	for err == nil {

@@ -60,7 +60,8 @@ func TestAllPackets(t *testing.T) {
 		}
 		for i, c := range got.ended {
 			if c.Version != versions[i] || c.Guessed || c.ID != "exercise-"+versions[i].String() || c.Ended != wire.ByClose {
-				t.Errorf("conversation %+v", c)
+				t.Errorf("got conversation %+v, want version %v (not guessed) and ID exercise-%v, ended by a close",
+					c, versions[i], versions[i])
 			}
 		}
 	}
@@ -131,7 +132,7 @@ func TestLostFrames(t *testing.T) {
 		t.Errorf("%d packets, want %d; faults %q", len(got.packets), len(want), got.faults)
 	}
 	if len(got.notes) != 1 || got.notes[0] != "the capture lacks 1448 bytes from the client" {
-		t.Errorf("notes %q", got.notes)
+		t.Errorf("got notes %q, want only one, about 1448 missing bytes from the client", got.notes)
 	}
 }
 

@@ -283,7 +283,7 @@ func TestSmallDisk(t *testing.T) {
 	live.next()
 	pub.message("zero", 0)
 	if m, ok := live.next().(*packet.Publish); !ok || string(m.Payload()) != "zero" {
-		t.Errorf("got %v", m)
+		t.Errorf("got %v, want a PUBLISH with the payload \"zero\"", m)
 	}
 	unsubscribe()
 	acked = pub.fill(acked)
@@ -300,7 +300,7 @@ func TestSmallDisk(t *testing.T) {
 	again := 1
 	for ; again < 1000; again++ {
 		if code := pub.publish(fmt.Sprint(again, " again")); code != packet.Success {
-			t.Fatalf("PUBACK %v", code)
+			t.Fatalf("message %d: got PUBACK %v, want Success", again, code)
 		}
 	}
 	p.cmd.Process.Kill()
@@ -311,7 +311,7 @@ func TestSmallDisk(t *testing.T) {
 	for first := true; n < again; {
 		m, ok := s.next().(*packet.Publish)
 		if !ok {
-			t.Fatalf("got %v", m)
+			t.Fatalf("after %d of %d new messages: got another type of packet, want PUBLISH", n, again)
 		}
 		s.send(&packet.Ack{Kind: packet.PUBACK, ID: m.ID})
 		if strings.HasSuffix(string(m.Payload()), "again") {

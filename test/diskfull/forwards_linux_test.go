@@ -121,7 +121,7 @@ func TestForwardsOnFullDisk(t *testing.T) {
 	}
 	awaitState("0")
 	if code := near.connect(packet.V5, "large", true).publish(strings.Repeat("x", 101)); code.Failed() {
-		t.Fatal(code)
+		t.Fatalf("got PUBACK %v for the large message, want success", code)
 	}
 	near.publishNumbers(0, n)
 

@@ -292,7 +292,7 @@ func TestStall(t *testing.T) {
 		from, to := b.ends(d)
 		send(t, from, []byte("01234567"))
 		if got := get(t, to, 4); string(got) != "0123" {
-			t.Errorf("came %q", got)
+			t.Errorf("got %q before the stall, want \"0123\"", got)
 		}
 		send(t, to, []byte("back"))
 		get(t, from, 4)
@@ -328,7 +328,7 @@ func TestHalve(t *testing.T) {
 			pieces = append(pieces, string(buf[:n]))
 		}
 		if got := strings.Join(pieces, ""); got != "0123456789abcdef" {
-			t.Errorf("came %q", got)
+			t.Errorf("got %q, want \"0123456789abcdef\"", got)
 		}
 		if len(pieces) < 5 || pieces[0] != "012" {
 			t.Errorf("came in the pieces %q", pieces)
@@ -355,7 +355,7 @@ func TestDuplicate(t *testing.T) {
 			t.Fatalf("byte %d: came %d bytes\n%x\nwant\n%x", at, len(got), got, want)
 		}
 		if n := b.p.Stats().Faults[Duplicate]; n != 1 {
-			t.Errorf("%d duplicates", n)
+			t.Errorf("got %d duplicates, want 1", n)
 		}
 		b.p.Close()
 	}
@@ -370,7 +370,7 @@ func TestNoPackets(t *testing.T) {
 		send(t, client, []byte(text))
 		client.CloseWrite()
 		if got := all(t, broker); string(got) != text {
-			t.Errorf("came %q", got)
+			t.Errorf("got %q, want %q", got, text)
 		}
 		b.p.Close()
 	}
@@ -382,7 +382,7 @@ func TestCorrupt(t *testing.T) {
 		from, to := b.ends(d)
 		send(t, from, []byte("0123456789"))
 		if got := get(t, to, 10); string(got) != "1123456\xC889" {
-			t.Errorf("came %q", got)
+			t.Errorf("got %q, want %q", got, "1123456\xC889")
 		}
 	})
 }

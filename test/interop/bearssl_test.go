@@ -15,7 +15,8 @@ func TestBearSSL(t *testing.T) {
 		const subscribe, subscribed = "\x82\x0b\x00\x01\x00\x06open/a\x00", "\x90\x03\x00\x01\x00"
 		want := welcome + subscribed + messages
 
-		got, err := overSocket(t, s.listeners["plain"], hello+subscribe+messages, compile(t, "bearssl", "-lbearssl"), strconv.Itoa(len(want)))
+		got, err := overSocket(t, s.listeners["plain"], hello+subscribe+messages,
+			compile(t, "bearssl", "-lbearssl"), strconv.Itoa(len(want)))
 		if err != nil || got != want {
 			t.Errorf("got %d bytes, want %d: %v", len(got), len(want), err)
 		}

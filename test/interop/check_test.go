@@ -25,7 +25,7 @@ func TestCheckOwn(t *testing.T) {
 				t.Run(name+"/"+v, func(t *testing.T) {
 					t.Parallel()
 					if broken := runCheck(t, url, v); len(broken) > 0 {
-						t.Errorf("broken: %q", broken)
+						t.Errorf("the check reports %q as broken, want nothing broken", broken)
 					}
 				})
 			}

@@ -116,7 +116,8 @@ func (s *security) compare(plugin string, withTool bool) {
 	if err := os.WriteFile(filepath.Join(s.dir, "myelin.yaml"), text, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s.start(exec.Command(bin, "serve", "--config", "myelin.yaml", "--data", "data", "--authentication-slow-down", "0", "--http-listen", "off"))
+	s.start(exec.Command(bin, "serve", "--config", "myelin.yaml", "--data", "data",
+		"--authentication-slow-down", "0", "--http-listen", "off"))
 	s.run(bin, "ctl", "access", "import", "myelin-users.jsonl", "--data", "data")
 	s.judge(theirs, s.ask(), notes)
 }

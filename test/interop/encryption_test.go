@@ -42,7 +42,7 @@ func TestEncryption(t *testing.T) {
 	}
 	for _, v := range vectors {
 		if got := decrypt(t, secret, v[1], "home/kitchen", v[2]); got != "21.5" {
-			t.Errorf("%s: %q", v[2], got)
+			t.Errorf("%s decrypts to %q, want \"21.5\"", v[2], got)
 		}
 	}
 
@@ -82,7 +82,7 @@ func TestEncryption(t *testing.T) {
 				t.Fatal(err)
 			}
 			if got := decrypt(t, stored.Keys[len(stored.Keys)-1].Secret, a.String(), topic, hex.EncodeToString(sealed)); got != text {
-				t.Errorf("%s, %d bytes: %.20q", a, 2*n, got)
+				t.Errorf("%s, %d bytes: decrypted %.20q, want %.20q", a, 2*n, got, text)
 			}
 		}
 	}

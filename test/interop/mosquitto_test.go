@@ -270,7 +270,7 @@ func TestMosquittoShared(t *testing.T) {
 				continue
 			}
 			if seen[line] {
-				t.Fatalf("twice: %q", line)
+				t.Fatalf("got %q twice, want it once", line)
 			}
 			seen[line] = true
 		}

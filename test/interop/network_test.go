@@ -70,8 +70,8 @@ func newStation(t *testing.T, name string) *station {
 		t.Cleanup(func() { proxy.Close() })
 		s.urls = append(s.urls, "tcp://"+addr)
 		s.proxies = append(s.proxies, proxy)
-		// Version 2.0.11 loses the order of messages when its window is full. It reads acknowledgements more slowly than
-		// it sends the messages of several publishers, so a reader needs a large window.
+		// Version 2.0.11 loses the order of messages when its window is full. It reads acknowledgements more slowly
+		// than it sends the messages of several publishers, so a reader needs a large window.
 		if name == "M" {
 			host, number, _ := net.SplitHostPort(addr)
 			const settings = "\nallow_anonymous true\nmax_queued_messages 0\nmax_inflight_messages 30000\nset_tcp_nodelay true\n"
@@ -125,7 +125,7 @@ func (s *station) restart(t *testing.T, node int) {
 	must(t, n.accepts(n.tcp))
 }
 
-// takeOver kills the node of a cluster that runs its bridge. It returns how long another one takes to connect to the far
+// takeOver kills the cluster node that runs the bridge. It returns how long another node takes to connect to the far
 // end, and to raise the number of messages that have arrived there.
 func (s *station) takeOver(t *testing.T, arrived *atomic.Int64) (node int, took time.Duration) {
 	wait.Within(t, recovery, "the node of the bridge", func() bool {
@@ -339,7 +339,9 @@ func TestBridgeAfterKillOfMosquitto(t *testing.T) {
 			for round := range max(*kills/5, 1) {
 				var got sync.Map
 				expect := func(s *station, topics ...string) *mqtt.Client {
-					c := s.client(t, fmt.Sprint(topics, round), "n/#", func(m *mqtt.Received) { got.Store(s.name+m.Topic+string(m.Payload), true) })
+					c := s.client(t, fmt.Sprint(topics, round), "n/#", func(m *mqtt.Received) {
+						got.Store(s.name+m.Topic+string(m.Payload), true)
+					})
 					for _, topic := range topics {
 						wait.Within(t, recovery, topic+" at "+s.name, func() bool {
 							_, ok := got.Load(fmt.Sprint(s.name, topic, round))

@@ -54,7 +54,7 @@ func TestOpenAPI(t *testing.T) {
 	}
 	if ok, wrong := v.ValidateDocument(); !ok {
 		for _, e := range wrong {
-			t.Errorf("%s: %s", e.Message, e.Reason)
+			t.Errorf("the OpenAPI document is invalid: %s: %s", e.Message, e.Reason)
 			for _, s := range e.SchemaValidationErrors {
 				t.Errorf("  %s: %s", s.FieldPath, s.Reason)
 			}
@@ -83,7 +83,7 @@ func TestOpenAPI(t *testing.T) {
 		r.Body, _ = r.GetBody() // it was sent
 		if ok, wrong := v.ValidateHttpRequestResponse(r, a); !ok {
 			for _, e := range wrong {
-				t.Errorf("%s %s: %s: %s", method, path, e.Message, e.Reason)
+				t.Errorf("%s %s does not match the OpenAPI document: %s: %s", method, path, e.Message, e.Reason)
 				for _, s := range e.SchemaValidationErrors {
 					t.Errorf("  %s: %s", s.FieldPath, s.Reason)
 				}

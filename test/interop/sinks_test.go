@@ -304,7 +304,7 @@ sinks:
 		return db.sql(`SELECT payload, encode(raw, 'escape') FROM mqtt_messages WHERE topic = E'all/\n'`)
 	})
 	if got := b.ctl("forward", "rejected", "mapped"); !strings.Contains(got, "23514") || !strings.Contains(got, "22P02") {
-		t.Errorf("rejected:\n%s", got)
+		t.Errorf("got rejected messages:\n%s\nwant the error codes 23514 and 22P02", got)
 	}
 	awaitText(t, ",3]", func() string { return influxQL(influx, "SELECT count(n) FROM new..mqtt") })
 

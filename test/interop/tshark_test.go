@@ -149,7 +149,7 @@ func runInspect(t *testing.T, args ...string) (all []wirePacket) {
 		case "packet":
 			all = append(all, wirePacket{o.Type, o.Topic, o.Length, o.Codes})
 		case "note":
-			t.Error(o.Text)
+			t.Errorf("got the note %q, want none", o.Text)
 		}
 	}
 	return all

@@ -217,6 +217,7 @@ func TestDescriptionIsServed(t *testing.T) {
 	}
 	a, body := apitest.Ask(t, http.MethodGet, "http://"+newWorld(t).URL+api.Prefix+"/openapi.json")
 	if a.StatusCode != http.StatusOK || body != string(want) || !strings.Contains(a.Header.Get("Content-Type"), "json") {
-		t.Errorf("%s, %d bytes", a.Status, len(body))
+		t.Errorf("got %s with %d bytes of %q, want 200 with the JSON document of %d bytes",
+			a.Status, len(body), a.Header.Get("Content-Type"), len(want))
 	}
 }

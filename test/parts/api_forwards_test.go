@@ -58,7 +58,7 @@ func TestForwardOperations(t *testing.T) {
 	}
 	if f := await(func(f forwards.Forward) bool { return f.State == "waiting" }); f.Backlog != 2 || f.Hint != "plug it in" ||
 		f.Oldest.IsZero() {
-		t.Errorf("%+v", f)
+		t.Errorf("got %+v, want a backlog of 2, the hint \"plug it in\" and the time of the oldest message", f)
 	}
 	why("home/a", "forward waiting")
 	why("home/camera", "excepted")
@@ -85,7 +85,7 @@ func TestForwardOperations(t *testing.T) {
 	why("home/b", "subscribed")
 	if all := must[forwards.RejectedMessages](w, "forward-rejected", sink).Items; all[0].Payload != "first" ||
 		all[1].Reason != "not a number" {
-		t.Errorf("%+v", all)
+		t.Errorf("got rejected messages %+v, want one with the payload \"first\", then one with the reason \"not a number\"", all)
 	}
 	answer.Store(new(error))
 	if must[forwards.Retried](w, "forward-retry", sink).Retried != 3 {
@@ -95,7 +95,7 @@ func TestForwardOperations(t *testing.T) {
 	w.Refused(http.StatusConflict, "forward-skip", sink)
 	text := must[forwards.ForwardPreviews](w, "forward-test", params{"topic": "home/a", "payload": "21"}).Text()
 	if !strings.Contains(text, "21") || strings.Contains(text, "\x1b") {
-		t.Errorf("%q", text)
+		t.Errorf("got the preview %q, want the payload 21 and no escape character", text)
 	}
 	w.Refused(http.StatusConflict, "forward-delete", sink)
 	must[api.Done](w, "forward-pause", sink)
@@ -141,7 +141,7 @@ func TestLargeRejectionsAndDrops(t *testing.T) {
 		time.Sleep(5 * time.Millisecond)
 	}
 	if list := must[forwards.RejectedMessages](w, "forward-rejected", params{"forward": "large"}); !strings.Contains(list.Note(), " of 8") {
-		t.Errorf("%d of %d: %q", len(list.Items), list.Total, list.Note())
+		t.Errorf("got %d of %d messages with the note %q, want \" of 8\" in the note", len(list.Items), list.Total, list.Note())
 	}
 }
 
@@ -168,7 +168,7 @@ func TestTroubleOfAForward(t *testing.T) {
 			got = f.What + "; " + f.Hint
 		}
 		if !strings.Contains(got, x.want) || (got == "") != (x.want == "") {
-			t.Errorf("%+v: got %q", x, got)
+			t.Errorf("%+v: got trouble %q, want %q", x.Forward, got, x.want)
 		}
 	}
 }

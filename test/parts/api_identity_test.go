@@ -35,11 +35,11 @@ func TestIdentityOperations(t *testing.T) {
 		l := must[users.DeviceLogin](w, "user-add", params{"user": "my-" + k.Kind, "kind": k.Kind})
 		secrets = append(secrets, l.Password)
 		if l.CA == "" || !strings.Contains(l.Settings, l.Password) || !strings.Contains(l.Settings, "8883") {
-			t.Errorf("%s: %+v", k.Kind, l)
+			t.Errorf("%s: got %+v, want a CA, and settings with the password and port 8883", k.Kind, l)
 		}
 		fields := "host      192.0.2.1\nport      8883  (TLS)\nuser      " + l.User + "\npassword  " + l.Password
 		if !strings.HasPrefix(l.Text(), fields) || len(l.Subscribe) == 0 || !strings.Contains(l.Text(), "\npublish   "+l.Publish[0]) {
-			t.Errorf("%s prints\n%s", k.Kind, l.Text())
+			t.Errorf("%s prints\n%s\nwant topics to publish and subscribe to, after\n%s", k.Kind, l.Text(), fields)
 		}
 	}
 	const rules = "[{allow: both, topics: [a]}]"
@@ -53,17 +53,17 @@ func TestIdentityOperations(t *testing.T) {
 	must[users.Allowance](w, "user-allow", params{"user": "my-other", "action": "publish", "topic": "b"})
 	u = must[api.AccessUser](w, "user-disable", params{"user": "my-other"})
 	if !u.Disabled || len(u.Roles) != 2 || u.Attributes["site"] != "oslo" {
-		t.Errorf("disabled: %+v", u)
+		t.Errorf("user-disable: got %+v, want a disabled user with 2 roles and site=oslo", u)
 	}
 	if u := must[api.AccessUser](w, "user-enable", params{"user": "my-other"}); u.Disabled {
-		t.Errorf("enabled: %+v", u)
+		t.Errorf("user-enable: got %+v, want an enabled user", u)
 	}
 	secrets = append(secrets, must[users.DeviceLogin](w, "user-password", params{"user": "my-other"}).Password)
 	must[api.RemovedName](w, "user-remove", params{"user": "my-other"})
 	must[api.RemovedName](w, "role-remove", params{"role": "r"})
 	got := must[api.Page[users.StoredRole]](w, "role-list", params{"limit": 4})
 	if len(got.Items) != 4 || got.Next == "" || got.Items[0].Name != "app" {
-		t.Errorf("roles: %+v", got)
+		t.Errorf("got %+v, want 4 roles starting with app, and a next page", got)
 	}
 
 	var names []string
@@ -74,7 +74,7 @@ func TestIdentityOperations(t *testing.T) {
 		}
 	}
 	if got := strings.Join(names, " "); got != "my-app my-esphome my-home-assistant my-shelly my-tasmota my-zigbee2mqtt" {
-		t.Errorf("users: %s", got)
+		t.Errorf("got users %s, want my-app my-esphome my-home-assistant my-shelly my-tasmota my-zigbee2mqtt", got)
 	}
 
 	token := must[api.NewToken](w, "token-add", params{"name": "shop", "role": "operate"}).Token
@@ -101,12 +101,12 @@ func TestIdentityOperations(t *testing.T) {
 	}
 	large := export.String() + strings.Repeat("\n", 2*bodyLimit)
 	if got := must[users.Import](w, "access-import", params{"file": large}); got.Unchanged != 13 || got.Added+got.Changed > 0 {
-		t.Errorf("import: %+v", got)
+		t.Errorf("access-import: got %+v, want 13 unchanged and none added or changed", got)
 	}
 
 	trail := must[api.Page[users.AuditEntry]](w, "audit", params{"user": "my-other"}).Items
 	if len(trail) != 7 || trail[0].After != "" || trail[6].Before != "" {
-		t.Errorf("audit: %+v", trail)
+		t.Errorf("got audit trail %+v, want 7 entries, from the removal back to the creation", trail)
 	}
 	told := w.Log.String() + fmt.Sprint(must[api.Page[users.AuditEntry]](w, "audit", nil))
 	for _, secret := range append(secrets, token, "$sha256$") {
@@ -187,7 +187,7 @@ func TestEachNameReachesItsUser(t *testing.T) {
 		rule := must[users.Allowance](w, "user-allow", params{"user": name, "action": "publish", "topic": "a/#"})
 		must[users.RoleChange](w, "role-set", params{"role": rule.Role, "rules": "[]"})
 		if u := must[api.AccessUser](w, "user-disable", params{"user": name}); u.Name != name || !u.Disabled {
-			t.Errorf("%q: disabled %+v", name, u)
+			t.Errorf("user-disable: got %+v, want the disabled user %q", u, name)
 		}
 		must[api.RemovedName](w, "user-remove", params{"user": name})
 	}

@@ -31,6 +31,6 @@ func TestLeaf(t *testing.T) {
 		}
 	})
 	if got := must[forwards.Leaf](w, "leaf", nil); got.Name != "oslo" || got.State != "down" || got.Queued != 1 {
-		t.Errorf("got %+v", got)
+		t.Errorf("got %+v, want the leaf oslo, down, with 1 message queued", got)
 	}
 }

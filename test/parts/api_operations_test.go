@@ -78,7 +78,7 @@ func TestOperations(t *testing.T) {
 	}
 	if d := must[api.ClientDetail](w, "client", map[string]any{"client_id": "here/1 é"}); d.User != "user-of-here/1 é" ||
 		d.Subscriptions != 3 || d.Version != "5.0" {
-		t.Errorf("%+v", d)
+		t.Errorf("got %+v, want the user \"user-of-here/1 é\", 3 subscriptions and version 5.0", d)
 	}
 
 	w.checkTraffic("here/1 é")
@@ -120,16 +120,16 @@ func TestOperations(t *testing.T) {
 	r := must[api.Page[api.Retained]](w, "retained", map[string]any{"filter": "r/#"}).Items
 	if len(r) != 3 || r[0].Base64 != "/wA=" || r[0].Expiry < 900 || r[1].Size != 5000 ||
 		r[1].Payload != nil || r[2].Payload == nil || *r[2].Payload != "21.5" {
-		t.Errorf("%+v", r)
+		t.Errorf("got %+v, want 3 messages: base64 /wA= with an expiry of at least 900, size 5000 with the payload omitted, and 21.5", r)
 	}
 	if p := must[api.Page[api.Retained]](w, "retained", map[string]any{"limit": 2}); len(p.Items) != 2 ||
 		must[api.Page[api.Retained]](w, "retained", map[string]any{"cursor": p.Next}).Items[0].Topic != "r/text" {
-		t.Errorf("pages: %+v", p)
+		t.Errorf("got the first page %+v, want 2 items and a next page that starts with r/text", p)
 	}
 	for _, dry := range []bool{true, false} {
 		if g := must[api.Removed](w, "clear-retained", map[string]any{"filter": "r/+", "dry_run": dry}); g.Count != 3 ||
 			g.Bytes != 5006 || g.DryRun != dry {
-			t.Errorf("%+v", g)
+			t.Errorf("clear-retained: got %+v, want 3 messages, 5006 bytes and DryRun %v", g, dry)
 		}
 		if n := w.Broker.Stats().Retained; n != map[bool]int{true: 3, false: 0}[dry] {
 			t.Errorf("dry run %t: %d are left", dry, n)
@@ -148,7 +148,7 @@ func TestOperations(t *testing.T) {
 	}
 	for _, dry := range []bool{true, false} {
 		if g := must[api.Removed](w, "purge", map[string]any{"holds": 30, "dry_run": dry}); g.Count != 2 {
-			t.Errorf("%+v", g)
+			t.Errorf("purge with dry_run=%v: got %+v, want a count of 2", dry, g)
 		}
 	}
 	if n := w.Broker.Stats().Sessions; n != 2 {
@@ -160,11 +160,11 @@ func TestOperations(t *testing.T) {
 		return len(must[api.Page[api.End]](w, "ends", map[string]any{"client": "here/1 é"}).Items) == 1
 	})
 	if l := must[api.Page[api.Listener]](w, "listeners", nil).Items; len(l) != 1 || l[0].URL != w.Broker.Addresses()[0] {
-		t.Errorf("%+v", l)
+		t.Errorf("got listeners %+v, want only %s", l, w.Broker.Addresses()[0])
 	}
 	must[api.Page[api.Limit]](w, "limits", nil)
 	if h := must[trendspart.History](w, "history", nil); h.Steps != 60 || len(h.Clients.Past) != 60 || h.Clients.Now != -1 {
-		t.Errorf("%+v", h)
+		t.Errorf("got %+v, want 60 steps, 60 values in Clients.Past and -1 in Clients.Now", h)
 	}
 	if _, err := call[trendspart.History](w, "history", map[string]any{"back": "32d"}); apitest.Status(err) != http.StatusBadRequest {
 		t.Errorf("history of 32 days: %v", err)
@@ -374,7 +374,7 @@ func TestClientTraffic(t *testing.T) {
 	apitest.Eventually(t, func() bool { return must[api.Stats](w, "stats", nil).Connected == 1 })
 	d := must[api.ClientDetail](w, "client", map[string]any{"client_id": "busy"})
 	if d.PublishIn+d.PublishOut+d.PayloadIn+d.PayloadOut != 0 {
-		t.Errorf("away: %+v", d.Client)
+		t.Errorf("got %+v for the disconnected client, want its publish and payload counters at 0", d.Client)
 	}
 }
 

@@ -42,16 +42,16 @@ func TestOperationsOfHistory(t *testing.T) {
 	w := newWorld(t, withHistory)
 	in := map[string]any{"filter": "b", "from": "2026-12-23", "to": "2026-12-24", "prefix": "again"}
 	if all := must[history.RecordedList](w, "messages", in).Items; len(all) != 3 || all[1].Base64 == "" || len(all[1].Properties) != 6 {
-		t.Errorf("messages: %.500v", all)
+		t.Errorf("got messages %.500v, want 3, the second in base64 with 6 properties", all)
 	}
 	if all := must[api.Page[history.RecordedTopic]](w, "message-topics", in).Items; len(all) != 1 {
-		t.Errorf("topics: %v", all)
+		t.Errorf("got topics %v, want 1 topic", all)
 	}
 	if all := must[history.RecordedNumbers](w, "message-numbers", in); all.Count != 3 || len(all.Fields[0].Points) != 2 {
-		t.Errorf("numbers: %v", all)
+		t.Errorf("got numbers %+v, want a count of 3, and 2 points in the first field", all)
 	}
 	if done := must[history.Replayed](w, "replay-messages", in); done != (history.Replayed{Count: 3, Filter: "again/b"}) {
-		t.Errorf("replay: %v", done)
+		t.Errorf("replay-messages: got %+v, want a count of 3 and the filter again/b", done)
 	}
 }
 
@@ -64,7 +64,7 @@ func TestPagesOfHistory(t *testing.T) {
 	for len(got) == 0 || in["cursor"] != "" {
 		page := must[history.RecordedList](w, "messages", in)
 		if len(page.Items) != 1 || len(got) > 9 {
-			t.Fatal(page)
+			t.Fatalf("got page %+v after %d items, want 1 message per page and at most 10 items in all", page, len(got))
 		}
 		got = append(got, page.Items[0].Topic+page.Items[0].At.Format(" 05.000"))
 		in["cursor"] = page.Next
@@ -72,7 +72,7 @@ func TestPagesOfHistory(t *testing.T) {
 	for len(got) == 4 || in["cursor"] != "" {
 		page := must[api.Page[history.RecordedTopic]](w, "message-topics", in)
 		if len(page.Items) != 1 || len(got) > 9 {
-			t.Fatal(page)
+			t.Fatalf("got page %+v after %d items, want 1 topic per page and at most 10 items in all", page, len(got))
 		}
 		got = append(got, page.Items[0].Topic)
 		in["cursor"] = page.Next

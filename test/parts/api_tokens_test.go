@@ -49,7 +49,8 @@ func TestTokens(t *testing.T) {
 			a, body := apitest.Ask(t, o.Method, url, "Authorization: Bearer "+secret)
 			forbidden := a.StatusCode == http.StatusForbidden
 			if forbidden != (role < min(o.Need, api.Admin)) || a.StatusCode == http.StatusUnauthorized {
-				t.Errorf("%s as %s: %s %s", o.Name, role, a.Status, body)
+				t.Errorf("%s as %s: got %s %s, want no 401, and 403 exactly for the roles below %s",
+					o.Name, role, a.Status, body, min(o.Need, api.Admin))
 			}
 		}
 	}
@@ -74,7 +75,7 @@ func TestTokens(t *testing.T) {
 		t.Helper()
 		a, _ := apitest.Ask(t, "GET", "http://"+w.URL+api.Prefix+"/stats", "Authorization: Bearer "+secrets[role])
 		if got := a.StatusCode != http.StatusUnauthorized; got != want {
-			t.Errorf("%s, as %s: %s", what, role, a.Status)
+			t.Errorf("%s, as %s: admitted = %v (%s), want %v", what, role, got, a.Status, want)
 		}
 	}
 	kept, err := os.ReadFile(file)
@@ -131,6 +132,6 @@ func TestAudit(t *testing.T) {
 		}
 	}
 	if strings.Count(got, "msg=audit") != 2 || strings.Contains(got, "hidden") {
-		t.Errorf("got\n%s", got)
+		t.Errorf("got the log\n%s\nwant 2 audit lines, without the payload \"hidden\"", got)
 	}
 }

@@ -78,7 +78,7 @@ func TestRules(t *testing.T) {
 				t.Errorf("%s fires in no test", r.Alert)
 			}
 			for _, fault := range faults(r.Expr, all) {
-				t.Errorf("%s: %s", r.Alert, fault)
+				t.Errorf("invalid expression in the alert %s: %s", r.Alert, fault)
 			}
 		}
 	}
@@ -124,7 +124,7 @@ func testDashboard(t *testing.T, name string, all map[string]*dto.MetricFamily) 
 		for _, x := range p.Targets {
 			n++
 			for _, fault := range faults(x.Expr, all) {
-				t.Errorf("%s: %s", p.Title, fault)
+				t.Errorf("invalid expression in the panel %s: %s", p.Title, fault)
 			}
 		}
 	}

@@ -56,7 +56,7 @@ func fetchMetrics(t *testing.T, o metrics.Options, accept string) (contentType, 
 	w := httptest.NewRecorder()
 	metrics.Handler(o).ServeHTTP(w, r)
 	if w.Code != 200 {
-		t.Fatalf("status %d: %s", w.Code, w.Body)
+		t.Fatalf("got status %d, want 200: %s", w.Code, w.Body)
 	}
 	return w.Header().Get("Content-Type"), w.Body.String()
 }
@@ -116,7 +116,7 @@ func TestBrokenScrape(t *testing.T) {
 		metrics.Handler(o).ServeHTTP(broken{httptest.NewRecorder()}, r)
 	}
 	if log.Len() > 0 {
-		t.Errorf("%.500s", &log)
+		t.Errorf("got the log %.500q, want nothing logged", &log)
 	}
 }
 
@@ -136,7 +136,7 @@ func gather(t *testing.T, more ...func(*metrics.Scrape)) map[string]*dto.MetricF
 		t.Fatal(err)
 	}
 	for _, p := range problems {
-		t.Errorf("%s: %s", p.Metric, p.Text)
+		t.Errorf("the linter rejects the metric %s: %s", p.Metric, p.Text)
 	}
 	byName := map[string]*dto.MetricFamily{}
 	for _, m := range all {

@@ -91,7 +91,7 @@ func TestOnlyAnAgentThatHasReportedIsOwn(t *testing.T) {
 	} {
 		w.Connect(id)
 		if got := hidden.Get(w.Broker).IsOwnClient(id); got != want {
-			t.Errorf("%s: got %v", id, got)
+			t.Errorf("IsOwnClient(%q) = %v, want %v", id, got, want)
 		}
 	}
 	apitest.Eventually(t, func() bool { return w.Broker.Stats().Connected == 4 && must[api.Stats](w, "stats", nil).Connected == 3 })

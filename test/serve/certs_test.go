@@ -153,7 +153,7 @@ func serveTLS(t *testing.T, io string) {
 			t.Fatal(err)
 		}
 		if m := <-got; m != payload {
-			t.Errorf("%q came", m)
+			t.Errorf("got %q, want %q", m, payload)
 		}
 	}
 	say("before")

@@ -266,7 +266,7 @@ func aRestartForgetsNothing(t *testing.T, s *site) {
 	var before devices.DeviceDetail
 	must(api.Local(s.dataOf(0)).Call(s.ctx, operation("device"), values{"device": "zigbee"}, &before))
 	if before.LastSeen.IsZero() {
-		t.Fatalf("%+v", before)
+		t.Fatalf("got %+v before the restart, want LastSeen to be set", before)
 	}
 	s.restart(map[string]string{"sys-clients": "false"})
 	describe := func(d devices.DeviceDetail) string { return fmt.Sprint(d.State, d.LastSeen, d.Cause, d.Address) }

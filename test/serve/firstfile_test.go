@@ -40,7 +40,7 @@ func writeFirstFile(t *testing.T) string {
 func TestFirstFileFitsASmallMachine(t *testing.T) {
 	c, faults := loadConfig(writeFirstFile(t), nil, []config.Flag{{Name: "limits-memory", Value: "64MiB"}})
 	if got := append(faults, daemon.Warnings(c, parts.All())...); len(got) > 0 {
-		t.Error(got)
+		t.Errorf("got faults and warnings %v, want none", got)
 	}
 }
 
@@ -48,7 +48,7 @@ func TestFirstFileFitsASmallMachine(t *testing.T) {
 func TestFirstFileHasRoomForAHome(t *testing.T) {
 	c, faults := loadConfig(writeFirstFile(t), nil, nil)
 	if len(faults) > 0 {
-		t.Fatal(faults)
+		t.Fatalf("got faults %v, want none", faults)
 	}
 	keys := config.Keys(c.Source.Parts...)
 	for _, x := range []struct {

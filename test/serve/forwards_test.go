@@ -124,7 +124,7 @@ func TestTwoForwardsWithOneName(t *testing.T) {
 		c, _ := loadConfig(file, nil, nil)
 		err := daemon.Check(c, parts.All(), nil, io.Discard)
 		if all := fault.Of(err); len(all) != 1 || all[0].Where != file || !strings.Contains(all[0].String()+all[0].Hint, want) {
-			t.Errorf("%s: %+v", text, all)
+			t.Errorf("%s: got %+v, want one fault in %s that contains %q", text, all, file, want)
 		}
 	}
 }

@@ -200,6 +200,6 @@ func aUserIsDisabledAndRemoved(t *testing.T, s *site) {
 		t.Error("the new user has a session of the removed one")
 	}
 	if wills := s.wills(); len(wills) > 0 {
-		t.Errorf("published: %v", wills)
+		t.Errorf("got wills %v, want none published", wills)
 	}
 }

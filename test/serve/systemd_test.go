@@ -79,6 +79,6 @@ func TestServeNotifiesSystemd(t *testing.T) {
 	stop()
 	hear("STOPPING=1", "STATUS=Shutting down", "EXTEND_TIMEOUT_USEC=14000000")
 	if c := <-code; c != nil {
-		t.Errorf("%v:\n%s", c, &log)
+		t.Errorf("the broker stopped with %v, want no error; log:\n%s", c, &log)
 	}
 }

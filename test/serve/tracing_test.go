@@ -63,6 +63,7 @@ func TestTracing(t *testing.T) {
 	}
 	if first.TraceID != trace || first.ParentSpanID != parent || first.Name != "publish home/a" ||
 		second.TraceID != trace || second.ParentSpanID != first.SpanID || second.Name != "deliver home/a" {
-		t.Errorf("%+v, %+v", first, second)
+		t.Errorf("got spans %+v and %+v, want \"publish home/a\" under span %v and its child \"deliver home/a\", both in trace %v",
+			first, second, parent, trace)
 	}
 }

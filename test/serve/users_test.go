@@ -319,7 +319,7 @@ func aDeletedUserLeavesNothing(t *testing.T, s *site) {
 		t.Error("a new password, or a start without its line, has cost a session")
 	}
 	if wills := s.wills(); len(wills) > 0 {
-		t.Errorf("published %v", wills)
+		t.Errorf("got wills %v, want none published", wills)
 	}
 }
 

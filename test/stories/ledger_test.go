@@ -439,7 +439,8 @@ func (m *model) forget(killed bool) {
 			c.optional = true
 		case c.state == waiting:
 			volatile := (c.session != nil && c.session.ended) || (c.group != nil && len(c.group.members) == 0) || c.volatile
-			c.optional = c.optional || (killed && (volatile || (c.qos == 0 && !c.will) || (slices.Contains(c.levels, 0) && c.made != m.step)))
+			atMostOnce := (c.qos == 0 && !c.will) || (slices.Contains(c.levels, 0) && c.made != m.step)
+			c.optional = c.optional || (killed && (volatile || atMostOnce))
 		case killed && c.state == sent && c.sentWith == 1 && c.to.link == nil: // it is back in the queue
 			c.state = waiting
 			c.repeat = true

@@ -73,7 +73,7 @@ func TestOutbox(t *testing.T) {
 		}
 	}
 	if len(o.list) != 0 {
-		t.Errorf("left: %+v", o.list)
+		t.Errorf("got %+v still in flight, want nothing", o.list)
 	}
 	refused := o.add(7, 3, packet.AtLeastOnce, 10)
 	if _, acked, _, err := o.answer(packet.PUBACK, refused.id, packet.QuotaExceeded); acked || err == nil {
@@ -95,7 +95,7 @@ func TestOutboxIdentifiers(t *testing.T) {
 		add()
 	}
 	if want := []uint16{1, 2, 3, 4, 5, 2, 4}; !slices.Equal(ids, want) {
-		t.Errorf("identifiers %v", ids)
+		t.Errorf("got identifiers %v, want %v", ids, want)
 	}
 }
 
@@ -114,7 +114,7 @@ func TestPublisherResends(t *testing.T) {
 	p.handle(before, &packet.Ack{Kind: packet.PUBREC, ID: 2})
 	p.handle(before, &packet.Ack{Kind: packet.PUBACK, ID: 1})
 	if got := strs(sent()); !slices.Equal(got, []string{"PUBREL m2 Success (0x00)"}) {
-		t.Errorf("sent %q", got)
+		t.Errorf("sent %q, want only a successful PUBREL for m2", got)
 	}
 	after, sent := pipe(t, packet.V5)
 	p.resume(after, true)
@@ -167,13 +167,13 @@ func TestSubscriberReceivesOnce(t *testing.T) {
 	publish(before, 5, 1)
 	publish(before, 5, 1)
 	if got, want := strs(sent()), []string{"PUBREC m5 Success (0x00)", "PUBREC m5 Success (0x00)"}; !slices.Equal(got, want) {
-		t.Errorf("answers %q", got)
+		t.Errorf("got answers %q, want %q", got, want)
 	}
 	after, sent := pipe(t, packet.V5)
 	publish(after, 5, 1)
 	s.handle(after, &packet.Ack{Kind: packet.PUBREL, ID: 5})
 	if g.counts != [faults]int{} {
-		t.Errorf("faults %v", g.told)
+		t.Errorf("got faults %v, want none", g.told)
 	}
 	publish(after, 5, 1) // its PUBREL has come: the application sees it again
 	if g.counts[duplicate] != 1 {
@@ -185,10 +185,10 @@ func TestSubscriberReceivesOnce(t *testing.T) {
 	}
 	publish(after, 6, 2)
 	if owed, _ := g.missing(); owed != 0 {
-		t.Errorf("owed %d", owed)
+		t.Errorf("got %d messages owed, want 0", owed)
 	}
 	if got := sent(); len(got) != 5 {
-		t.Errorf("answers %q", strs(got))
+		t.Errorf("got answers %q, want 5 answers", strs(got))
 	}
 }
 
@@ -218,7 +218,7 @@ func TestKeeperJudges(t *testing.T) {
 	for _, seq := range []uint64{2, 4} {
 		k.judge(all, retained(seq))
 		if g.counts != [faults]int{} {
-			t.Errorf("message %d: %v", seq, g.told)
+			t.Errorf("message %d: got faults %v, want none", seq, g.told)
 		}
 	}
 	k.judge(all, retained(1))

@@ -97,11 +97,11 @@ func TestLedgerFindsLoss(t *testing.T) {
 		}
 	}
 	if owed, _ := b.missing(); owed != 4 {
-		t.Errorf("owed %d", owed)
+		t.Errorf("got %d messages owed, want 4", owed)
 	}
 	b.want(map[fault]int{lost: 4})
 	if _, _, rows := b.rows(); rows[[2]packet.QoS{2, 2}].lost != 2 || rows[[2]packet.QoS{1, 1}].lost != 1 {
-		t.Errorf("rows %+v", rows)
+		t.Errorf("got rows %+v, want 2 messages lost at QoS 2 and 1 at QoS 1", rows)
 	}
 }
 
@@ -190,7 +190,7 @@ func TestLedgerReportsTheRound(t *testing.T) {
 	b.get(1, 1, 1, 2, 3, 5)
 	b.close()
 	if told := strings.Join(b.told[lost], "\n"); !strings.Contains(told, "message 4 of topic/q1, sent at QoS 1 in round 5") {
-		t.Errorf("told %s", told)
+		t.Errorf("got the report %q, want it to name message 4 of topic/q1, sent at QoS 1 in round 5", told)
 	}
 }
 

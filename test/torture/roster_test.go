@@ -25,6 +25,6 @@ func TestForgetfulBroker(t *testing.T) {
 	r.Stop()
 	got := fmt.Sprint(r.Check())
 	if !strings.Contains(got, "main:mark") && !strings.Contains(got, "deadline") { // the latter on a very slow machine
-		t.Errorf("got %v", got)
+		t.Errorf("got %v, want an error that mentions main:mark or a deadline", got)
 	}
 }
