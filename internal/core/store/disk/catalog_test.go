@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -110,6 +112,30 @@ func TestCatalogBeforeSync(t *testing.T) {
 			t.Errorf("after a sync with the result %v: %+v, %v", fault, r, err)
 		}
 	}
+}
+
+// TestCatalogSyncSurvivesTheTimer lets the store's timer fire while a change waits behind a slow commit.
+func TestCatalogSyncSurvivesTheTimer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs := vfs.NewCrashableMem()
+		var slow atomic.Bool
+		slowFS := beforeLogSync(fs, func() error {
+			if slow.Swap(false) {
+				time.Sleep(2500 * time.Millisecond)
+			}
+			return nil
+		})
+		e := open(t, Options{Dir: "data", FS: slowFS, Durability: Async, SaveInterval: time.Second}, storetest.Limits{})
+		defer shut(e)
+		c := e.Catalog()
+		storetest.Change(t, c, "", storetest.Put("a", "1", 0))
+		slow.Store(true)
+		e.send(t, message(t, "state", "on", 0, true))
+		time.Sleep(1500 * time.Millisecond) // the timer has begun the slow sync
+		storetest.Change(t, c, "", storetest.Put("a", "2", 1))
+		_, afterCrash := openCatalog(t, fs.CrashClone(vfs.CrashCloneCfg{}))
+		storetest.Follow(t, afterCrash, "").Expect(t, "a=2@2")
+	})
 }
 
 func TestCatalogOnFullDisk(t *testing.T) {

@@ -51,7 +51,7 @@ func (e *Engine) tick() {
 		g := e.open
 		g.delay -= time.Second
 		awaited := e.awaitedByDestination(g)
-		g.flush = e.unsynced || g.delay < time.Second || awaited
+		g.flush = g.flush || e.unsynced || g.delay < time.Second || awaited
 		g.lazy = g.lazy || (!g.due && awaited)
 		g.due = g.due || g.flush || len(e.dead) > 0
 		e.mu.Unlock()
