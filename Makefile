@@ -58,7 +58,7 @@ release-check: release ## make the release again with another umask, time zone a
 run: build ## build, then serve MQTT on localhost:1883 and WebSocket on localhost:8083/mqtt, monitor both, and print a link to the web page
 	./bin/myelin serve --data bin/myelin-data --monitor-self --login-link
 
-home: build ## a home full of devices, with the broker, its monitor and the web page, see docs/start/home.md
+home: build ## a home full of devices, with the broker, its monitor and the web page, see docs/tasks/home.md
 	$(STATIC_GO) build -o bin/home ./examples/home
 	./bin/home
 

@@ -173,6 +173,8 @@ func (x *checker) failure(err error) error {
 	switch {
 	case x.fault != nil:
 		return x.fault
+	case errors.Is(err, checks.ErrNoChecks):
+		return misuse("--skip excludes all selected checks", "%v", err)
 	case errors.As(err, &name):
 		hint := "`myelin check --list` lists them"
 		var names []string

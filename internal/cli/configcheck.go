@@ -33,7 +33,7 @@ func checkCommand(p Process) *cobra.Command {
 		Short: "Report every error in the configuration",
 		Long: "Read the configuration file, the environment, and every file that they name, as `myelin serve` and a " +
 			"reload do, and report every error with its place and a hint. It takes the same flags for settings.\n\n" +
-			"As root it checks as the user that runs the broker: that of the systemd unit myelin.service, if it uses " +
+			"As root it checks as the user that runs the broker: the user of the systemd unit myelin.service, if it uses " +
 			"the same file, or else the owner of the data directory. Files that this user cannot read are errors, " +
 			"and so are folders that the unit hides or protects.",
 		Example: "  myelin config check --config myelin.yaml\n" +

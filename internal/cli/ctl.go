@@ -257,7 +257,7 @@ func ParamFlag(c *cobra.Command, a api.Param, params map[string]any) {
 			}
 			return nil, strconv.ErrSyntax
 		})
-	case a.Kind == reflect.TypeFor[int](), a.Kind == reflect.TypeFor[int64]():
+	case a.Kind == reflect.TypeFor[int](), a.Kind == reflect.TypeFor[*int](), a.Kind == reflect.TypeFor[int64]():
 		if a.Name == "limit" {
 			doc = "maximum number; 0: all"
 		}

@@ -26,8 +26,8 @@ import (
 func tokenCommand(p Process) *cobra.Command {
 	c := &cobra.Command{
 		Use: "token",
-		Long: "Manage tokens for the HTTP API. A running broker with identity.enabled keeps them in its store, for all nodes. " +
-			"Otherwise add writes to a file, which a running broker reads when it changes. Both have only hashes. " +
+		Long: "Manage tokens for the HTTP API. A running broker with identity.enabled keeps the tokens in its store, for all nodes. " +
+			"Otherwise add writes to a file, and a running broker notices the change. Only hashes of the tokens are stored. " +
 			"list and remove also find the stored tokens of a stopped broker.\n\n" +
 			"Roles: read may look; operate may also disconnect clients, end sessions, remove retained messages and " +
 			"publish; admin may do everything; provision manages the stored users that --users and --grants select.",

@@ -30,11 +30,11 @@ func initCommand(p Process) *cobra.Command {
 		Short: "Write the configuration and the keys of a broker for a local network",
 		Long: "Write " + firstFile + ", or the file of --config, for a broker in a local network. An existing file is never changed.\n\n" +
 			"The broker then has TLS on port 8883, with a certificate of its own authority. The keys go into a new data directory. " +
-			"Clients need a password, and only those that are marked plain may use port 1883. " +
+			"Clients need a password, and only users that are marked plain may use port 1883. " +
 			"The web page is on port 8090. There is no default password.\n\n" +
 			"`myelin serve --init` does the same if there is no such file, and then runs the broker.\n\n" +
 			"--service sets up the service of the Debian package instead, and restarts it. It replaces " + serviceFile +
-			" only while that has the settings of the package. With --from, the service takes over a stopped broker, " +
+			" only if that file still has the settings of the package. With --from, the service takes over a stopped broker, " +
 			"with its configuration, users, keys and messages.",
 		Example: "  myelin init\n" +
 			"  myelin init --config fleet.yaml --name broker.lan --tls-only --key ecdsa\n" +

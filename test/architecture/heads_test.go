@@ -67,6 +67,63 @@ func TestHidesSwap(t *testing.T) {
 	}
 }
 
+// TestStatementsAreSimple checks that the product assigns one value on a line, and that every && within an || has
+// brackets. A swap and the head of a loop may assign two values.
+func TestStatementsAreSimple(t *testing.T) {
+	for folder, files := range packages(t) {
+		if within(folder, "test") {
+			continue
+		}
+		for _, f := range files.code {
+			for _, n := range denseNodes(f.syntax) {
+				t.Errorf("%s: assign one value on a line, and put brackets around && within ||", f.at(n.Pos()))
+			}
+		}
+	}
+}
+
+func TestDenseNodes(t *testing.T) {
+	for code, want := range map[string]int{
+		"a, b = f()":                  0,
+		"a, b = b, a":                 0,
+		"for i, n := 0, 3; i < n; {}": 0,
+		"x = a || (b && c)":           0,
+		"a, b = 1, 2":                 1,
+		"for { a, b, c := b, c, a }":  1,
+		"x = a && b || c":             1,
+	} {
+		if got := len(denseNodes(parseStatement(t, code))); got != want {
+			t.Errorf("%s: got %d findings, want %d", code, got, want)
+		}
+	}
+}
+
+// denseNodes returns the assignments and conditions that TestStatementsAreSimple forbids.
+func denseNodes(root ast.Node) (found []ast.Node) {
+	isAnd := func(x ast.Expr) bool {
+		binary, ok := x.(*ast.BinaryExpr)
+		return ok && binary.Op == token.LAND
+	}
+	inLoopHead := map[ast.Stmt]bool{}
+	for n := range ast.Preorder(root) {
+		switch n := n.(type) {
+		case *ast.ForStmt:
+			inLoopHead[n.Init] = true
+			inLoopHead[n.Post] = true
+		case *ast.AssignStmt:
+			allowedPair := len(n.Rhs) == 2 && (inLoopHead[n] || types.ExprString(n.Lhs[0]) == types.ExprString(n.Rhs[1]))
+			if len(n.Rhs) > 1 && !allowedPair {
+				found = append(found, n)
+			}
+		case *ast.BinaryExpr:
+			if n.Op == token.LOR && (isAnd(n.X) || isAnd(n.Y)) {
+				found = append(found, n)
+			}
+		}
+	}
+	return found
+}
+
 func parseStatement(t *testing.T, code string) ast.Stmt {
 	t.Helper()
 	f, err := parser.ParseFile(token.NewFileSet(), "", "package p; func f() { "+code+" }", 0)

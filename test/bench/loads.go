@@ -22,7 +22,7 @@ type Load struct {
 	Users   int  // how many have a password
 	Rules   bool // access rules apply to them
 	History bool // Myelin keeps all messages
-	Init    bool // Myelin has the file of `myelin init`
+	Init    bool // Myelin has the generated configuration
 	Keep    bool // sessions have to outlive the broker's process, as far as it can do that
 
 	FarEnd   string // the name of the broker that this one has a bridge to

@@ -30,7 +30,7 @@ var homeKinds = []struct{ kind, state, command string }{
 	{"other", "devices/NAME/state", "devices/NAME/set"},
 }
 
-// home is a broker that runs with the file of `init`, and its devices.
+// home is a broker that runs with the generated configuration, and its devices.
 type home struct {
 	*server
 	t         *testing.T

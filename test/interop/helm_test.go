@@ -100,8 +100,8 @@ func TestChartOfRelease(t *testing.T) {
 	}
 }
 
-// TestChartRuns follows docs/tasks/kubernetes.md: it installs one node with the file of init, grows it to three, and
-// restarts each pod in turn, while two clients exchange messages through the Service.
+// TestChartRuns follows docs/tasks/kubernetes.md: it installs one node with the generated configuration, grows it to
+// three, and restarts each pod in turn, while two clients exchange messages through the Service.
 func TestChartRuns(t *testing.T) {
 	isolate(t, func() {
 		k := newKubelet(t)

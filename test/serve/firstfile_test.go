@@ -22,7 +22,7 @@ import (
 	"github.com/myelin-mqtt/myelin/test/parts"
 )
 
-// writeFirstFile writes the file of `myelin init` with free ports on loopback, and returns its name.
+// writeFirstFile writes the generated configuration with free ports on loopback, and returns its name.
 func writeFirstFile(t *testing.T) string {
 	t.Helper()
 	text, err := config.First{Key: "ecdsa"}.Text(part.Settings(parts.All())...)
@@ -76,7 +76,7 @@ func TestFirstFileHasRoomForAHome(t *testing.T) {
 	}
 }
 
-// firstBroker is a server with the file of `myelin init`.
+// firstBroker is a server with the generated configuration.
 type firstBroker struct {
 	ctx   context.Context
 	data  string

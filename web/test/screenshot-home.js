@@ -1,4 +1,4 @@
-// Writes the picture of docs/start/home.md: who sends what to whom in the home of `make home`.
+// Writes the picture of docs/tasks/home.md: who sends what to whom in the home of `make home`.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'

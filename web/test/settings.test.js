@@ -63,7 +63,7 @@ test('the settings of a new broker, whose certificate is only accepted', async (
   const file = join(program.folder, 'myelin.yaml')
   const first = await readFile(file, 'utf8')
 
-  await t.test('it shows what differs from the file of init, and all on request', async () => {
+  await t.test('it shows what differs from the generated configuration, and all on request', async () => {
     await openView(page, 'settings')
     await showsAll(page, `listeners tls://127.0.0.1:${program.mqtt}`, file)
     await showsAll(page, 'Its certificate is valid until', 'On the disk before they are acknowledged')

@@ -11,7 +11,7 @@ secret: ""
 # Further files beside the configuration, such as rules.yaml, by name.
 files: {}
 
-# The name under which clients reach the Service. With it, first.yaml, which is the file of `myelin init`, replaces config.
+# The name under which clients reach the Service. If it is set, the generated configuration (first.yaml) replaces config.
 # Upgrades keep the first.yaml that the release began with.
 init: ""
 

@@ -63,5 +63,8 @@ func (a Anchor) LeadsTo(b Anchor) bool {
 		return false
 	}
 	elapsed := b.Time - a.Time
-	return near(elapsed, b.Up-a.Up) && (a.Wall == 0 || near(elapsed, b.Wall-a.Wall))
+	onlyWallClock := a.Boot == "" && a.Wall != 0
+	uptimeAgrees := onlyWallClock || near(elapsed, b.Up-a.Up)
+	wallAgrees := a.Wall == 0 || near(elapsed, b.Wall-a.Wall)
+	return uptimeAgrees && wallAgrees
 }

@@ -110,3 +110,13 @@ func TestClockThatFellBehind(t *testing.T) {
 		t.Errorf("it is not trusted after it was set: %+v", a)
 	}
 }
+
+func TestAnchorsWithoutUptime(t *testing.T) {
+	const hour = int64(time.Hour)
+	first := Anchor{Time: hour, Wall: hour}
+	for later, want := range map[Anchor]bool{{Time: 2 * hour, Wall: 2 * hour}: true, {Time: 2 * hour, Wall: 3 * hour}: false} {
+		if got := first.LeadsTo(later); got != want {
+			t.Errorf("%+v leads to %+v: got %t, want %t", first, later, got, want)
+		}
+	}
+}

@@ -25,7 +25,11 @@ var wordWithDigit = regexp.MustCompile(`\S*\d\S*`)
 func failureFingerprint(r *probe.Result) string {
 	parts := r.Silent
 	if len(parts) == 0 {
-		parts = []string{r.Class.String(), r.Phase.String(), fmt.Sprint(r.Code), wordWithDigit.ReplaceAllString(r.Hint, "")}
+		code := "<nil>" // stored fingerprints depend on this text
+		if r.Code != nil {
+			code = fmt.Sprint(*r.Code)
+		}
+		parts = []string{r.Class.String(), r.Phase.String(), code, wordWithDigit.ReplaceAllString(r.Hint, "")}
 		condition, _, _ := strings.Cut(r.Message, ": ")
 		if r.Class == probe.FailAssertion && r.Hint == "" { // it says which condition is false
 			parts = append(parts, condition)

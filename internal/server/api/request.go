@@ -204,6 +204,9 @@ func setField(field reflect.Value, v string) (err error) {
 		*x, err = strconv.ParseBool(v)
 	case *int:
 		*x, err = strconv.Atoi(v)
+	case **int: // a number for which 0 differs from the default
+		*x = new(int)
+		**x, err = strconv.Atoi(v)
 	case *int64:
 		*x, err = strconv.ParseInt(v, 10, 64)
 	case *time.Duration:

@@ -15,16 +15,16 @@ import (
 type subscribeIn struct {
 	clientIn
 	Filter string `json:"filter" use:"argreq" doc:"Topic filter."`
-	QoS    int    `json:"qos" def:"1" doc:"Quality of service: 0, 1 or 2. The access rules may lower it."`
+	QoS    *int   `json:"qos" def:"1" doc:"Quality of service: 0, 1 or 2. The access rules may lower it."`
 	Create bool   `json:"create" doc:"Create the session if there is none, so that messages wait for a client that has never connected."`
 	User   string `json:"user" doc:"The user of a session that is created. An existing one must belong to this user."`
 }
 
 func subscribe(ctx context.Context, s *Server, in *subscribeIn) (Done, error) {
-	if in.QoS < 0 || in.QoS > 2 {
-		return Done{}, BadRequest(fmt.Sprintf("qos: %d is not 0, 1 or 2", in.QoS), "")
+	if *in.QoS < 0 || *in.QoS > 2 {
+		return Done{}, BadRequest(fmt.Sprintf("qos: %d is not 0, 1 or 2", *in.QoS), "")
 	}
-	err := hidden.Get(s.o.Broker).Subscribe(ctx, in.ID, in.Filter, packet.QoS(in.QoS), in.User, in.Create)
+	err := hidden.Get(s.o.Broker).Subscribe(ctx, in.ID, in.Filter, packet.QoS(*in.QoS), in.User, in.Create)
 	if errors.Is(err, broker.ErrNoSession) {
 		return Done{}, NotFound(fmt.Sprintf("the client %q has no session", in.ID), "to create one, add --create, and --user with its user")
 	}

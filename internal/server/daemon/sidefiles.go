@@ -27,7 +27,7 @@ func (d *daemon) verifySideFiles() (stop func(), err error) {
 	}
 	const fromBackup = "stop the broker and copy the file from a backup, or go on without it"
 	d.verifyFile(intact.Verify, tokensName, "API tokens may be lost, or valid again",
-		"check `myelin token list`; remove the tokens that you have revoked, and add those that are missing")
+		"check `myelin ctl token list`; remove the tokens that you have revoked, and add those that are missing")
 	var databases []part.File
 	for _, s := range d.Services {
 		for _, f := range s.Files {

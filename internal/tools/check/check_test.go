@@ -393,7 +393,7 @@ func TestChoose(t *testing.T) {
 	}{
 		{[]string{"retained"}, nil, "retained retain-handling retain-as-published"},
 		{[]string{"retained", "ping"}, []string{"retain-handling"}, "ping retained retain-as-published"},
-		{[]string{"ping"}, []string{"connection"}, "nothing is left of ping"},
+		{[]string{"ping"}, []string{"connection"}, "nothing is left to check"},
 		{[]string{"pong"}, nil, `there is no check "pong"`},
 		{nil, []string{"pong"}, `there is no check "pong"`},
 	} {

@@ -1,9 +1,9 @@
 package check
 
 import (
+	"errors"
 	"fmt"
 	"slices"
-	"strings"
 )
 
 // row describes a check.
@@ -121,13 +121,16 @@ func choose(only, skip []string) ([]row, error) {
 		return (len(only) > 0 && !slices.ContainsFunc(only, r.is)) || slices.ContainsFunc(skip, r.is)
 	})
 	if len(rows) == 0 {
-		return nil, fmt.Errorf("nothing is left of %s", strings.Join(only, ", "))
+		return nil, ErrNoChecks
 	}
 	return rows, nil
 }
 
 // is reports whether name matches the check's name or its group.
 func (r row) is(name string) bool { return r.name == name || r.group == name }
+
+// ErrNoChecks means that Options.Skip excludes all selected checks.
+var ErrNoChecks = errors.New("nothing is left to check")
 
 // NameError reports an unknown check or group in Options.Only or Skip.
 type NameError struct{ Name string }

@@ -316,8 +316,8 @@ function toggle(below, page) {
   const open = opened(page.memory)
   if (open.includes(below)) page.memory.open = open.filter((it) => !it.startsWith(below))
   else {
-    // At the limit, the level that was opened longest ago is closed.
-    page.memory.open = [below, ...open].slice(0, mostOpen)
+    // At the limit, the level that was opened longest ago is closed, unless it is above the new level.
+    page.memory.open = [...new Set([below, ...above(below), ...open])].slice(0, mostOpen)
   }
   page.memory.shown = below.slice(0, -1)
 }

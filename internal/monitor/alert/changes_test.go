@@ -1,0 +1,17 @@
+package alert
+
+import (
+	"testing"
+
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+)
+
+func TestFingerprintFollowsTheReasonCode(t *testing.T) {
+	refused := &probe.Result{Code: new(uint8(0x86))}
+	for code, want := range map[uint8]bool{0x86: true, 0x87: false} {
+		same := failureFingerprint(&probe.Result{Code: &code}) == failureFingerprint(refused)
+		if same != want {
+			t.Errorf("codes 0x86 and %#x have the same fingerprint: got %t, want %t", code, same, want)
+		}
+	}
+}
