@@ -1,5 +1,5 @@
 // Package forward passes the messages of an embedded broker on to another system, and loses none while that system or
-// the program is down. It is the loop of the sinks of `myelin serve`. Start with Run.
+// the program is down. The sinks of `myelin serve` use the same delivery loop. Start with Run.
 package forward
 
 import (
@@ -36,8 +36,8 @@ type Message = forward.Message
 type Mark = forward.Mark
 
 // Reject marks an error as the fault of a message in the batch. Run then halves the batch until it finds that message,
-// sets it aside with a log line, and goes on with the others. After 1,000 rejections in a row it waits instead. See
-// Queue.Rejected.
+// sets it aside with a log line, and continues with the remaining messages. After 1,000 rejections in a row, Run stops
+// setting messages aside and retries instead. See Queue.Rejected.
 func Reject(err error) error {
 	if err == nil {
 		return nil
@@ -46,14 +46,14 @@ func Reject(err error) error {
 }
 
 // Run calls write with the messages that match the filters, in order, in one batch of up to 1,000 messages or 1 MiB at
-// a time. If write returns nil, the batch leaves the queue. After an error it comes again, with growing pauses; see
-// also Reject. So a message arrives at least once. write must not change the messages, nor keep the slice.
+// a time. If write returns nil, the batch leaves the queue. After an error the batch is retried with growing pauses, so
+// each message arrives at least once; see also Reject. write must not change the messages or keep the slice.
 //
-// The queue is the session "$forward/" + name. It collects from the first call on, also messages with QoS 0, and also
-// while Run does not run. It holds 1 GiB; then the broker's queue policy applies. With a DataDir it survives a restart.
-// A name has up to 64 letters, digits and ._- and must be used by one call at a time.
+// The queue is the session "$forward/" + name. From the first call on, it collects all matching messages, including QoS
+// 0, even while Run is not running. It holds 1 GiB; then the broker's queue policy applies. With a DataDir it survives
+// a restart. A name has up to 64 letters, digits and ._- and must be used by one call at a time.
 //
-// Run returns ctx.Err() when ctx ends, and broker.ErrClosed when the broker does. It waits for write to return.
+// Run returns ctx.Err() when ctx ends, and broker.ErrClosed when the broker closes. It waits for write to return.
 func Run(ctx context.Context, b *broker.Broker, name string, filters []string, write func([]Message) error) error {
 	if write == nil {
 		return fmt.Errorf("forward %q: it needs a function", name)
@@ -72,7 +72,7 @@ type Queue struct {
 	write  atomic.Pointer[func([]Message) error] // nil unless Run runs
 }
 
-// Open returns the queue with a name, and creates it if necessary. It collects messages from then on. See Run.
+// Open returns the named queue, and creates it if necessary. The queue collects messages from then on. See Run.
 func Open(ctx context.Context, b *broker.Broker, name string, filters []string) (_ *Queue, err error) {
 	if err := check(name, filters); err != nil {
 		return nil, fmt.Errorf("forward %q: %w", name, err)
@@ -95,7 +95,8 @@ func Open(ctx context.Context, b *broker.Broker, name string, filters []string) 
 	return nil, fmt.Errorf("forward %q: %w", name, err)
 }
 
-// Run is the function Run for an open queue. A second call fails while the first one runs.
+// Run calls write with batches of the queue's messages until ctx ends or the broker closes. The package-level Run has
+// the details. A second call fails while the first is running.
 func (q *Queue) Run(ctx context.Context, write func([]Message) error) error {
 	if !q.write.CompareAndSwap(nil, &write) {
 		return fmt.Errorf("forward %q: it is running already", q.inner.Name())
@@ -119,8 +120,8 @@ func (q *Queue) Run(ctx context.Context, write func([]Message) error) error {
 //	At      time.Time // of the rejection
 type Rejected = forward.Rejected
 
-// Rejected returns the oldest messages that are set aside, up to 1,000 or 2 MiB. They have a limit of their own, which
-// is as large as that of the queue.
+// Rejected returns the oldest messages that are set aside, up to 1,000 or 2 MiB. Rejected messages are stored
+// separately, and may take as much space as the queue itself.
 func (q *Queue) Rejected(ctx context.Context) ([]Rejected, error) { return q.inner.Rejected(ctx) }
 
 // Retry puts all messages that are set aside at the end of the queue, and returns their number.

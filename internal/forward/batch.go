@@ -18,33 +18,34 @@ import (
 
 // BatchOptions configure Queue.Batches. The session must have Patient filters.
 type BatchOptions struct {
-	// Messages and Bytes limit a batch, apart from its first message. Defaults: 1,000 and 1 MiB. A batch has at
-	// most half of the window.
+	// Messages and Bytes limit the size of a batch, but its first message always fits. The defaults are 1,000 and 1
+	// MiB. A batch takes at most half of the window, which holds the messages that are fetched but not acknowledged.
 	Messages, Bytes int
-	// Wait is how long a batch that is not full waits for more messages. With 0 it has those that have arrived while
-	// the last one was written.
+	// Wait is how long a batch that is not full waits for more messages. If Wait is 0, a batch consists of the messages
+	// that arrived while the previous batch was being written.
 	Wait time.Duration
-	// Committed passes on only messages that a crash of this broker cannot take back, so that their publishers do not
-	// repeat them. Messages with QoS 0 then take up to a second.
+	// Committed delays each message until the broker has stored it durably, so that a crash cannot make its publisher
+	// repeat a message that was already forwarded. Messages with QoS 0 then take up to a second.
 	Committed bool
-	// Wants is called once for each message when it arrives. Those that it does not want are only acknowledged. It may
-	// be nil.
+	// Wants is called once for each message when it arrives. If it returns false, the message is acknowledged without
+	// being written. Wants may be nil.
 	Wants func(*Message) bool
 	// Hurry is called once a second. If it returns true, a batch stops waiting for more messages or for its next
 	// attempt. It may be nil.
 	Hurry func() bool
-	// LookAhead lets later messages show whether a message or the destination is at fault; see Refusal. Without
-	// Rehearse they overtake it.
+	// LookAhead allows later messages to be tried after a Refusal, to find out whether the message or the destination
+	// is at fault. Unless Rehearse is set, the later messages overtake the refused message.
 	LookAhead bool
-	// Rehearse returns nil if the destination would take a message now. The message is still written in its turn. It
-	// may be nil.
+	// Rehearse makes a dry run, and returns nil if the destination would accept the message now. The message is still
+	// written in its turn. Rehearse may be nil.
 	Rehearse func(context.Context, *Message) error
-	// Yields reports whether a message that Wants has not seen would bring the destination anything. It has no
-	// effect. Only such a message is tried from beyond the window. nil: all do.
+	// Yields reports whether writing a message would send anything to the destination. It selects test messages from
+	// beyond the window, which Wants has not seen yet, and must have no side effects. If nil, every message qualifies.
 	Yields func(*Message) bool
 }
 
-// windowBytes limits the messages that a worker has fetched and not acknowledged; less on a small machine.
+// windowBytes limits the size of the messages that a worker has fetched but not acknowledged. The limit is scaled down
+// on a small machine.
 const windowBytes = 8 << 20
 
 // ErrNoRoom is returned by a writer that gives up a batch because the disk is full.
@@ -53,11 +54,14 @@ var ErrNoRoom = errors.New("the disk has no room for the messages")
 // Batches calls write for the messages of the queue, in order and one batch at a time, until ctx ends or the session is
 // lost. After a crash or a lost session, messages can come again; see Mark. write must not change them.
 //
-// If write returns nil, the batch is acknowledged. After a Rejection it is halved until the message at fault is found
-// and set aside. After a Refusal the evidence decides. After ErrNoRoom it is dropped. After any other error it is tried
-// again, for ever.
+// The result of write decides what happens to the batch:
+//   - nil: the batch is acknowledged.
+//   - A Rejection: the batch is halved until the message at fault is found and set aside.
+//   - A Refusal, with LookAhead: later messages show whether a message is at fault; see blame.go.
+//   - ErrNoRoom: the batch is dropped.
+//   - Any other error: the batch is retried indefinitely.
 func (q *Queue) Batches(ctx context.Context, o BatchOptions, write func(context.Context, []Message) error) error {
-	// The policy of a full queue cannot reach the window, so most of the queue is outside.
+	// The policy for a full queue cannot drop messages from the window, so the window is a small part of the queue.
 	bytes := int(max(min(budget.OfProgram().Share(windowBytes), q.spec.MaxQueued/4), 2))
 	o.Messages = cmp.Or(o.Messages, 1000)
 	o.Bytes = min(cmp.Or(o.Bytes, 1<<20), bytes/2)
@@ -103,6 +107,8 @@ func (q *Queue) Batches(ctx context.Context, o BatchOptions, write func(context.
 	}
 }
 
+// batcher is the state of one call of Queue.Batches. One goroutine fetches messages into the inbox, which inboxMu
+// guards. The caller's goroutine moves them to the batch and writes them; it alone uses batch and the fields below it.
 type batcher struct {
 	*Queue
 	BatchOptions
@@ -222,7 +228,7 @@ func (b *batcher) collect(ctx context.Context) error {
 	}
 }
 
-// take moves messages from the inbox to the batch, whose bytes size counts. It reports whether the batch is full.
+// take moves messages from the inbox to the batch, and adds their bytes to *size. It reports whether the batch is full.
 func (b *batcher) take(size *int) (full bool, err error) {
 	b.inboxMu.Lock()
 	some := b.inbox
@@ -232,7 +238,8 @@ func (b *batcher) take(size *int) (full bool, err error) {
 	taken := 0
 	for ; taken < len(some) && !full; taken++ {
 		x := &some[taken]
-		if full = len(b.batch) > 0 && *size+len(x.Msg.Bytes()) > b.Bytes; full {
+		full = len(b.batch) > 0 && *size+len(x.Msg.Bytes()) > b.Bytes
+		if full {
 			break
 		}
 		last := len(b.batch)
@@ -255,7 +262,8 @@ func (b *batcher) take(size *int) (full bool, err error) {
 	return full, b.acknowledge(unwanted)
 }
 
-// hold returns what was fetched, or the message in it if it is a record that Retry has published.
+// hold converts a fetched message into an entry of the batch. If Retry has queued the message, hold unwraps the
+// original message from its record.
 func hold(x *store.Fetched, now time.Time) held {
 	m := newMessage(x.Msg, x.Stamp)
 	m.Retain = x.Retain
@@ -271,7 +279,7 @@ func hold(x *store.Fetched, now time.Time) held {
 	return held{Message: m, id: x.ID, lsn: x.LSN, arrived: now, size: len(x.Msg.Bytes()), queued: store.MessageSize(x.Msg)}
 }
 
-// release returns the identifier of a message that is about to be acknowledged.
+// release subtracts a message from the fetched bytes, and returns the identifier with which to acknowledge it.
 func (b *batcher) release(h *held) uint16 {
 	b.fetched.Add(-h.queued)
 	return h.id
@@ -284,8 +292,8 @@ func (b *batcher) acknowledge(ids []uint16) error {
 	return b.reader.Ack(ids...)
 }
 
-// awaitCommit waits for the last of some messages, if the options ask for that. Presence messages always wait: no
-// "offline" would follow an "online" that a crash has taken back.
+// awaitCommit waits until the messages are stored durably, if BatchOptions.Committed is set. It always waits for
+// presence messages, because no "offline" would follow an "online" that was lost in a crash.
 func (b *batcher) awaitCommit(ctx context.Context, some []held) error {
 	if !slices.ContainsFunc(some, func(h held) bool { return b.Committed || strings.HasPrefix(h.Topic, store.PresencePrefix) }) {
 		return nil
@@ -320,7 +328,8 @@ func (b *batcher) step(ctx context.Context) error {
 	return b.attempt(ctx, b.run(0, b.writeSize))
 }
 
-// run returns the messages for one write that begins at an index of the batch. It ends before a refused one.
+// run returns up to limit consecutive messages for one write, starting at b.batch[from]. It stops before the next
+// message that has been refused.
 func (b *batcher) run(from, limit int) []held {
 	end := from + 1
 	bytes := b.batch[from].size
@@ -333,7 +342,7 @@ func (b *batcher) run(from, limit int) []held {
 	return b.batch[from:end]
 }
 
-// attempt writes messages of the batch, and draws the conclusions.
+// attempt writes some messages once and handles the result, as described at Queue.Batches.
 func (b *batcher) attempt(ctx context.Context, some []held) error {
 	for i := range some {
 		b.messages = append(b.messages, some[i].Message)
@@ -381,7 +390,7 @@ func (b *batcher) attempt(ctx context.Context, some []held) error {
 	return ctx.Err()
 }
 
-// finish marks messages that have left the queue.
+// finish marks messages as ready to be acknowledged, and reports that the destination works.
 func (b *batcher) finish(some []held) {
 	for i := range some {
 		some[i].done = true
@@ -407,7 +416,8 @@ func (b *batcher) acknowledgeDone() error {
 			ids = append(ids, b.release(&b.batch[i]))
 		}
 	}
-	if first := slices.IndexFunc(b.batch, func(h held) bool { return !h.done }); first > 0 { // so the others need not move
+	// Cut off the finished messages at the front first, so that the remaining messages need not move.
+	if first := slices.IndexFunc(b.batch, func(h held) bool { return !h.done }); first > 0 {
 		clear(b.batch[:first])
 		b.batch = b.batch[first:]
 	}
@@ -421,7 +431,7 @@ func (b *batcher) drop(h *held, why string) {
 	b.TraceDrop(h.Topic, h.Payload, why)
 }
 
-// Outdated returns the reason to drop a message that the worker got at this time, or "".
+// Outdated returns "expired" or "too_old" if m should be dropped, and otherwise "". arrived is when the worker got m.
 func (q *Queue) Outdated(m *Message, arrived time.Time) string {
 	switch {
 	case m.HasExpiry && time.Since(arrived) >= time.Duration(m.Expiry)*time.Second:

@@ -93,7 +93,7 @@ func TestTheWindowIsPartOfTheQueue(t *testing.T) {
 			x.BacklogBytes -= 300
 		}
 		if x.BacklogBytes != small.MaxQueued || x.Drops["queue_full"] != 20 {
-			t.Errorf("got %+v", x)
+			t.Errorf("got %+v, want a backlog of %d bytes and 20 drops for queue_full", x, small.MaxQueued)
 		}
 	})
 }

@@ -31,7 +31,7 @@ const (
 	// badTopicAfter is the number of consecutive messages of a topic that must be set aside before the topic counts as
 	// bad. For a bad topic, one refusal after a success sets a message aside, so a broken device costs few requests.
 	badTopicAfter = 3
-	// maxBadTopics limits the topics for which those messages are counted. At the limit, all counts start again.
+	// maxBadTopics limits the topics in blame.asideInARow. At the limit, all counts start again.
 	maxBadTopics = 1000
 	// flakyStrikes replaces enoughStrikes while the destination is flaky, because good messages then get strikes by
 	// chance. The shortcuts of giveUpAfter and badTopicAfter do not apply either.
@@ -46,8 +46,8 @@ const (
 	// lookAhead is how many messages the window holds, so that there are test messages behind a long run of bad ones.
 	// A small machine uses fewer.
 	lookAhead = 8192
-	// selectiveFor is how long after a strike a new refusal is examined at once. At other times a refusal is first taken
-	// for a short outage, and the sink pauses.
+	// selectiveFor is how long after a strike a new refusal is examined at once. At other times the sink first assumes
+	// a short outage, and pauses.
 	selectiveFor = time.Minute
 	// maxFailedTests and maxTestTime limit the failing test messages of a round, and thus the load on a destination
 	// that is down.
@@ -56,7 +56,7 @@ const (
 	// fewHeld is the batch size below which test messages are so scarce that a new message ends a pause.
 	fewHeld = 8
 	// peekAfter is the number of pauses, about half a minute in total, after which the sink also tries messages beyond
-	// the window. maxPeeks limits those messages in each round. See peek.go.
+	// the window. maxPeeks limits how many it tries in each round. See peek.go.
 	peekAfter = 7
 	maxPeeks  = 8
 	// maxRetryAfter limits how long a refused message waits at the destination's request; see retry.After. The other

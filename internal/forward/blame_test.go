@@ -116,7 +116,7 @@ func TestAnOutageSetsNothingAsideAndKeepsTheOrder(t *testing.T) {
 		}
 		time.Sleep(5 * time.Minute)
 		if x := s.status(); x.State != Waiting || x.Backlog != 101 || x.Rejected != 0 {
-			t.Errorf("%+v", x)
+			t.Errorf("got %+v, want state waiting, a backlog of 101 and no rejections", x)
 		}
 		for retries := s.status().Retries; s.status().Retries == retries; { // until a pause begins
 			time.Sleep(100 * time.Millisecond)
@@ -143,7 +143,7 @@ func TestALoneMessageWaitsForEvidence(t *testing.T) {
 			t.Errorf("%d attempts in two minutes", n)
 		}
 		if x := s.status(); x.State != Waiting || x.Rejected != 0 || !strings.Contains(x.Hint, "forward skip sink") {
-			t.Errorf("%+v", x)
+			t.Errorf("got %+v, want state waiting, no rejections and a hint to skip the message", x)
 		}
 		s.send("a/1", "good")
 		d.await(t, time.Second, "good")
@@ -172,7 +172,7 @@ func TestManyRefusedMessagesStopNothing(t *testing.T) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		if d.requests > 6 {
-			t.Errorf("a topic with a precedent costs %d requests", d.requests)
+			t.Errorf("a topic that is known to be bad costs %d requests", d.requests)
 		}
 	})
 }
@@ -285,7 +285,7 @@ func TestAForwardWithoutProgressSaysSo(t *testing.T) {
 		s.send("a/1", "1")
 		time.Sleep(2 * stallAfter)
 		if x := s.status(); !strings.Contains(x.Warning.What, "none has got through") {
-			t.Errorf("%+v", x)
+			t.Errorf("got %+v, want a warning that no message has got through", x)
 		}
 		close(answer)
 		wait.Until(t, "the end of the warning", func() bool { return s.status().Warning.What == "" })
@@ -336,7 +336,7 @@ func TestRetryAfterHoldsUpOnlyItsMessage(t *testing.T) {
 		}
 		for i := 0; s.status().Backlog > 0; i++ {
 			if i == enoughStrikes+1 {
-				t.Fatalf("got %+v", s.status())
+				t.Fatalf("got %+v, want an empty queue after %d good messages", s.status(), i)
 			}
 			s.send("a/other", fmt.Sprint("late", i))
 			d.await(t, longestPause+time.Second, fmt.Sprint("late", i))
@@ -431,7 +431,7 @@ func loseTheNodeOfASink(t *testing.T, seed uint64) {
 	send("outage")
 	time.Sleep(2 * time.Second)
 	if x := sites[0].status(); x.Node != "node1" || x.State != Waiting || x.Rejected > 0 {
-		t.Fatalf("got %+v", x)
+		t.Fatalf("got %+v, want state waiting on node1 and no rejections", x)
 	}
 	d.set(nil)
 	sites[0].retry()

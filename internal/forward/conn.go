@@ -16,8 +16,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Conn is an MQTT 5 connection to the session of a forward, for a bridge, which passes on the packet identifiers and
-// the handshakes of both sides. It has no keep alive. One goroutine may read while another one writes.
+// Conn is an MQTT 5 connection to the session of a forward. A bridge needs it to relay packet identifiers and
+// acknowledgements between the two brokers. It has no keep alive. One goroutine may read while another writes.
 type Conn struct {
 	// Connack is the broker's answer to the CONNECT.
 	Connack *packet.Connack
@@ -32,16 +32,16 @@ type Conn struct {
 	once   sync.Once
 }
 
-// Packet is a packet from the broker. It stays valid.
+// Packet is a packet from the broker. Later reads do not overwrite its memory.
 type Packet struct {
 	packet.Packet
-	// Stamp belongs to a PUBLISH that has waited in the queue, which has QoS 1 or 2. It is zero otherwise.
+	// Stamp is set for a PUBLISH that comes from the queue, and therefore has QoS 1 or 2. It is zero otherwise.
 	Stamp stampframe.Stamp
 
 	firstPosition uint64 // see Message
 }
 
-// readSize is the least room for a read.
+// readSize is the minimum number of bytes by which a full read buffer grows.
 const readSize = 64 << 10
 
 // connect connects to a session. window is the number of messages in flight to the worker. The connection closes with
@@ -52,7 +52,8 @@ func connect(ctx context.Context, f session, id string, window uint16) (*Conn, e
 		return nil, err
 	}
 	c := &Conn{conn: nc}
-	// A CONNECT that is left behind could take the session from the next connection. So the wait outlasts ctx.
+	// An abandoned CONNECT could take the session from the next connection. So when ctx ends, wait another second for
+	// the CONNACK.
 	answered := context.AfterFunc(ctx, func() { _ = nc.SetDeadline(time.Now().Add(time.Second)) })
 	k := packet.Connect{
 		ClientID: id, SessionExpiry: math.MaxUint32, ReceiveMax: window, RequestProblemInfo: true,
@@ -82,7 +83,7 @@ func connect(ctx context.Context, f session, id string, window uint16) (*Conn, e
 	return nil, fmt.Errorf("connect to the session %s: %w", id, err)
 }
 
-// Read returns the packets of one read, which may be none. A DISCONNECT is an error.
+// Read reads from the connection once and returns the complete packets, if any. It reports a DISCONNECT as an error.
 func (c *Conn) Read() (all []Packet, err error) {
 	all = c.early
 	c.early = nil
@@ -125,7 +126,8 @@ func (c *Conn) read() (all []Packet, _ error) {
 	}
 }
 
-// missing returns about how many bytes the beginning of a packet lacks, or 0 if that is not known yet.
+// missing estimates how many more bytes are needed to complete a partial packet. It returns 0 if the length is not
+// known yet.
 func missing(begun []byte) int {
 	if len(begun) < 2 {
 		return 0
@@ -164,7 +166,7 @@ func (p Packet) Message() Message {
 	return m
 }
 
-// unwrap returns the message in a record that Retry has published.
+// unwrap extracts the original message from a record that Retry has published. It returns p if the record is damaged.
 func unwrap(p *packet.Publish, stamp stampframe.Stamp) Packet {
 	r, ok := restore(p.Payload())
 	if !ok {

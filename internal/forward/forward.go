@@ -26,18 +26,20 @@ type Spec struct {
 	Destination string
 	// Filters are the subscriptions of the session. See Patient.
 	Filters []store.ForwardFilter
-	// Except are filters for messages that the worker leaves out. They only explain it.
+	// Except lists filters for the messages that the worker leaves out. The queue does not apply them; the worker does.
 	Except []string
-	// MaxQueued limits the bytes of the queue, and those of the rejected messages. 0: Options.MaxQueued.
+	// MaxQueued limits the bytes in the queue and, separately, the bytes of the rejected messages. If it is 0,
+	// Options.MaxQueued applies.
 	MaxQueued int64
-	// MaxAge is the age from which a message is dropped. 0: none.
+	// MaxAge is the age at which a waiting message is dropped. 0 means no limit.
 	MaxAge time.Duration
 	// EachNode gives each node of a cluster a session and a worker of its own. Otherwise one node runs the forward.
 	EachNode bool
-	// Holds marks the history. Its worker keeps messages unacknowledged for long on purpose, so their age is no sign of
-	// trouble, and the broker refuses no message because of its queue.
+	// Holds is set for the history, whose worker deliberately leaves messages unacknowledged for a long time. Old
+	// messages are then no sign of trouble, and the broker never refuses a message because of this queue.
 	Holds bool
-	// Settings is compared with reflect.DeepEqual. Set.Apply leaves a forward running if they are the same.
+	// Settings is the forward's configuration. Set.Apply leaves a forward running if the old and new values are equal
+	// according to reflect.DeepEqual.
 	Settings any
 
 	// Work passes messages on until ctx ends, or until it fails. Then it is called again after a pause.
@@ -45,23 +47,25 @@ type Spec struct {
 	// Adapt compares the worker's notes with the settings before the session gets its filters. It returns the new
 	// notes, and the topics whose retained messages an edit requires to be queued again. It may be nil.
 	Adapt func(notes []string) (updated, topics []string)
-	// Reach tests the way from this node to the destination, and returns how many steps of it have worked. It changes
-	// nothing there, and may run beside Work. A cluster moves a forward that waits to a node that gets further. nil: it
-	// stays.
+	// Reach tests the connection from this node to the destination, and returns how many steps of the test succeeded.
+	// It changes nothing at the destination, and may run concurrently with Work. A cluster moves a waiting forward to a
+	// node that passes more steps. If Reach is nil, the forward is not moved.
 	Reach func(context.Context) (steps int, _ error)
-	// Preview describes what the forward would send for a message that its filters match. "": nothing. It may be nil.
+	// Preview describes what the forward would send for a message that matches its filters, or returns "" if it would
+	// send nothing. Preview may be nil.
 	Preview func(*Message) (string, error)
 
-	// Embedded says that a Go program runs it, so `myelin ctl` does not know it.
+	// Embedded is set if a Go program runs the forward, so that `myelin ctl` cannot manage it.
 	Embedded bool
-	// Stored says that it comes from the catalog. It is removed only on purpose, so that causes no warning.
+	// Stored is set if the forward comes from the catalog. Removing such a forward is always deliberate, and causes no
+	// warning.
 	Stored bool
 
-	// SessionID and NotePrefix keep the names of an earlier release. Both are normally empty.
+	// SessionID and NotePrefix override the default names, for data from an earlier release. Both are normally empty.
 	SessionID, NotePrefix string
 }
 
-// Patient returns subscriptions through which all messages wait in the queue, and are sent with QoS 1.
+// Patient returns subscriptions that queue every matching message, even with QoS 0, and deliver it with QoS 1.
 func Patient(filters []string) []store.ForwardFilter {
 	all := make([]store.ForwardFilter, len(filters))
 	for i, f := range filters {
@@ -70,11 +74,12 @@ func Patient(filters []string) []store.ForwardFilter {
 	return all
 }
 
-// CheckName returns an error unless a forward can have a name.
+// CheckName returns an error if name is not a valid name for a forward.
 func CheckName(name string) error {
 	valid := name != "" && len(name) <= 64 && name != "." && name != ".."
 	for _, r := range name {
-		valid = valid && (('a' <= r && r <= 'z') || ('A' <= r && r <= 'Z') || ('0' <= r && r <= '9') || r == '.' || r == '_' || r == '-')
+		alphanumeric := ('a' <= r && r <= 'z') || ('A' <= r && r <= 'Z') || ('0' <= r && r <= '9')
+		valid = valid && (alphanumeric || r == '.' || r == '_' || r == '-')
 	}
 	if !valid {
 		return fault.WithHint(fmt.Errorf("%s is no name for a forward", fault.Quote(name)), "use up to 64 letters, digits and ._-")
@@ -82,7 +87,7 @@ func CheckName(name string) error {
 	return nil
 }
 
-// Reached returns the sentence for the first step of a test.
+// Reached returns the sentence with which a connection test reports that it has reached the server.
 func Reached(server string, withTLS bool) string {
 	if withTLS {
 		return "Reached " + server + ", with TLS"
@@ -90,7 +95,7 @@ func Reached(server string, withTLS bool) string {
 	return "Reached " + server
 }
 
-// Message is a message of a queue. Its QoS and Retain are those of its publisher.
+// Message is a message from a queue. QoS and Retain have the values that the publisher set.
 type Message struct {
 	packet.Message
 	// Time is when the first broker has accepted the message; see TimeProperty.
@@ -129,18 +134,19 @@ func newMessage(p *packet.Publish, s store.Stamp) (m Message) {
 // TimeProperty is the user property with which a bridge passes on the Time of a message, in Unix milliseconds.
 const TimeProperty = "myelin-time"
 
-// Mark is a place in a queue. A destination that stores it with the messages can skip those that it has already.
+// Mark is a place in a queue. A destination that stores its mark together with the messages can skip duplicates.
 type Mark struct {
 	Position uint64
 	Millis   int64 // when this broker has accepted the message, by its wall clock
 }
 
-// Covers reports whether a destination with the mark m has the message with the mark of. The position alone would
-// swallow new messages after a restore from a backup.
+// Covers reports whether a destination that has reached m already has the message with the given mark. It compares the
+// times as well as the positions, because positions are reused after a restore from a backup.
 func (m Mark) Covers(of Mark) bool { return of.Position <= m.Position && of.Millis <= m.Millis }
 
-// Advance returns the mark of a destination after it has written a message. Stamps are not quite in order, so it keeps
-// the latest, unless the clock was set back. A message that m covers changes nothing.
+// Advance returns a destination's new mark after it has written a message. Timestamps can be slightly out of order, so
+// Advance keeps the later time, unless the clock was set back by an hour or more. If m already covers the message,
+// Advance returns m.
 func (m Mark) Advance(written Mark) Mark {
 	if m.Covers(written) {
 		return m
@@ -151,8 +157,8 @@ func (m Mark) Advance(written Mark) Mark {
 	return written
 }
 
-// Refusal marks an error of a destination that has seen the messages: it has answered, hung up, or kept silent. Either
-// can be at fault, whatever the answer says, so Queue.Batches looks for evidence.
+// Refusal marks an error that occurred after the messages reached the destination: it answered with an error, hung up,
+// or timed out. A message or the destination may be at fault, so Queue.Batches tries to find out which.
 func Refusal(err error) error { return refusal{err} }
 
 type refusal struct{ error }

@@ -158,19 +158,19 @@ func TestMessagesWaitThroughARestart(t *testing.T) {
 		s.publish(1, "4")
 		wait.Until(t, "the outage", func() bool { return s.status().State == Waiting })
 		if n := s.o.Broker.Stats().Connected; n != 1 {
-			t.Errorf("%d clients", n)
+			t.Errorf("got %d connected clients, want 1", n)
 		}
 		incarnation := s.runners()[0].Incarnation()
 		ended := time.Now()
 		if x := s.status(); x.Backlog != 4 || x.Error != "away" || x.Oldest.Before(began.Add(-2*time.Second)) {
-			t.Errorf("%+v", x)
+			t.Errorf("got %+v, want a backlog of 4 recent messages and the error 'away'", x)
 		}
 		s.stop()
 
 		s = start(t, o) // without the forward
 		s.publish(1, "lost")
 		if s.status().State != Removed || s.status().Backlog != 4 {
-			t.Errorf("%+v", s.status())
+			t.Errorf("got %+v, want state removed and a backlog of 4", s.status())
 		}
 		d.away.Store(false)
 		must(t, s.Apply([]Spec{d.spec("a/#")}))
@@ -179,7 +179,7 @@ func TestMessagesWaitThroughARestart(t *testing.T) {
 		for i, m := range all {
 			if m.Client != "sensor" || m.Time.Before(began) || m.Time.After(ended) ||
 				m.QoS != []packet.QoS{0, 0, 2, 1}[i] || mark.Covers(m.Mark) {
-				t.Errorf("%+v", m)
+				t.Errorf("got %+v, want the original client, time and QoS, and a mark after %v", m, mark)
 			}
 			mark = mark.Advance(m.Mark)
 		}
@@ -225,7 +225,7 @@ func TestRejectSkipAndRetry(t *testing.T) {
 		_, err := s.Skip(ctx, "sink")
 		must(t, err)
 		if s.status().State != Paused || len(d.got) > 0 {
-			t.Errorf("%+v", s.status())
+			t.Errorf("got %+v, want state paused and no deliveries", s.status())
 		}
 		must(t, s.Pause(ctx, "sink", false))
 		later := d.expect(t, "1 2 4 5")[3]
@@ -233,14 +233,14 @@ func TestRejectSkipAndRetry(t *testing.T) {
 		aside, err := q.Rejected(ctx)
 		must(t, err)
 		if len(aside) != 2 || aside[0].Message.Topic != "a/0" || aside[1].Reason != "not this one" {
-			t.Errorf("%+v", aside)
+			t.Errorf("got %+v, want 2 rejected messages: a/0, then one with the destination's reason", aside)
 		}
 		d.rejects.Store("")
 		n, err := q.Retry(ctx)
 		must(t, err)
 		m := d.expect(t, "0 3")[1]
 		if n != 2 || m.Topic != "a/3" || !m.Time.Equal(aside[1].Time) || m.Client == "" || later.Mark.Covers(m.Mark) {
-			t.Errorf("%d, %+v", n, m)
+			t.Errorf("got %d retried messages and %+v, want 2 and a/3 with its original time and client and a new mark", n, m)
 		}
 		wait.Until(t, "empty queues", func() bool { return s.status().Backlog+s.status().Rejected == 0 })
 	})
@@ -268,7 +268,7 @@ func TestAForwardHasItsOwnLimit(t *testing.T) {
 		must(t, s.Pause(t.Context(), "sink", false))
 		d.expect(t, "4 5")
 		if s.status().Drops["queue_full"] != 3 {
-			t.Errorf("%+v", s.status())
+			t.Errorf("got %+v, want 3 drops for queue_full", s.status())
 		}
 	})
 }
@@ -308,7 +308,7 @@ func TestClientsCannotReachAForward(t *testing.T) {
 		ctx := t.Context()
 		for _, id := range []string{"$forward/sink", "$forward/new"} {
 			if _, err := s.dial(id); err == nil {
-				t.Errorf("%s connects", id)
+				t.Errorf("a client connected as %s, want a refusal", id)
 			}
 		}
 		r, _ := s.c.Publish(ctx, &client.Message{Topic: "$forward/sink/retry", QoS: 1})
@@ -327,7 +327,7 @@ func TestAWrongSettingLosesNothing(t *testing.T) {
 		s.publish(0, strings.Repeat("x ", maxStreak+5))
 		wait.Until(t, "the forward to wait", func() bool { return s.status().State == Waiting && s.status().Backlog == 5 })
 		if x := s.status(); x.Rejected != maxStreak || len(x.Drops) > 0 {
-			t.Errorf("%+v", x)
+			t.Errorf("got %+v, want %d rejections and no drops", x, maxStreak)
 		}
 	})
 }
@@ -345,7 +345,7 @@ func TestAnotherNodeTakesOver(t *testing.T) {
 		inprocess.Settle() // until node2 knows of the message, its backlog is 0, too
 		wait.Until(t, "the acknowledgement", func() bool { return sites[1].status().Backlog == 0 })
 		if x := sites[1].status(); x.Node != "node1" || first.Client != "sensornode3" || time.Since(first.Time).Abs() > time.Minute {
-			t.Errorf("%+v, %+v", x, first)
+			t.Errorf("got status %+v and message %+v, want node1 and a recent message from sensornode3", x, first)
 		}
 		if err := sites[1].Pause(t.Context(), "sink", true); !errors.Is(err, store.ErrElsewhere) {
 			t.Errorf("another node pauses it: %v", err)
@@ -408,7 +408,7 @@ func TestAClosedBrokerCausesNoWarning(t *testing.T) {
 		time.Sleep(3 * checkPeriod)
 		s.Close()
 		if strings.Contains(log.String(), "WARN") {
-			t.Error(log.String())
+			t.Errorf("got this log, want no warning:\n%s", log.String())
 		}
 	})
 }

@@ -9,10 +9,15 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// A node whose forward waits tests its way to the destination with Spec.Reach, and asks the other nodes to do the same.
-// One that gets further offers to run the forward. The first node then tests again, because the destination may have
-// returned for all. If it still falls short, it stops its worker after the next failed attempt, when no write is under
-// way, and invites the other node. All nodes make the same test, so the forward stays while they fare alike.
+// This file moves a forward to another node of the cluster if only that node can reach the destination:
+//
+//  1. The node whose forward waits runs Spec.Reach, and asks the other nodes to run it too.
+//  2. A node that passes more steps of this test offers to run the forward.
+//  3. The first node tests again, because the destination may have come back for all nodes.
+//  4. If it still passes fewer steps, it stops its worker after the next failed attempt, when no write is under way,
+//     and invites the other node.
+//
+// As long as all nodes get the same result, the forward stays where it is.
 
 // The kinds of a store.ForwardNotice.
 const (
@@ -22,14 +27,15 @@ const (
 )
 
 const (
-	// askAfter is how long a forward waits before its node asks the others, and askPeriod how often it asks again.
+	// askAfter is how long a forward waits before its node asks the other nodes for offers. askPeriod is the interval
+	// at which the node asks again.
 	askAfter  = 5 * time.Second
 	askPeriod = 30 * time.Second
 	// reachTime limits a call of Spec.Reach.
 	reachTime = 5 * time.Second
-	// offerTime is how long an offer holds. Each question renews it.
+	// offerTime is how long an offer is valid. The offer is renewed each time the node asks again.
 	offerTime = askPeriod + 3*reachTime
-	// inviteTime is how long an invited node takes the forward without courtesy.
+	// inviteTime is how long an invitation lets a node take the forward at once, without waiting for graceChecks.
 	inviteTime = 5 * time.Second
 	// maxNotices limits the notices that wait while a node makes a test.
 	maxNotices = 16
@@ -43,7 +49,7 @@ type handover struct {
 	volunteer  string // the node that has offered to run the forward
 	offered    time.Time
 	stopWorker func() // nil while no worker runs
-	heir       string // the volunteer, once the worker has stopped for it
+	successor  string // the volunteer, once the worker has stopped for it
 	invited    time.Time
 }
 
@@ -66,7 +72,7 @@ func (s *Set) receive(n store.ForwardNotice) {
 	}
 }
 
-// compareNodes asks, answers and accepts offers until ctx ends.
+// compareNodes runs this node's side of the handover until ctx ends: it asks for offers, makes offers and accepts them.
 func (q *Queue) compareNodes(ctx context.Context) {
 	tick := time.NewTicker(checkPeriod)
 	defer tick.Stop()
@@ -102,12 +108,12 @@ func (q *Queue) reach(ctx context.Context) (steps int, _ error) {
 	return q.spec.Reach(ctx)
 }
 
-// notify sends a notice to a node, or to all others for "".
+// notify sends a notice to a node, or to all other nodes if node is "".
 func (q *Queue) notify(node, kind string, steps int) {
 	hidden.Get(q.Broker).NotifyForward(node, store.ForwardNotice{Forward: q.Name(), Kind: kind, Steps: steps})
 }
 
-// ask asks the other nodes whether they get further, unless this one passes the whole test.
+// ask tests the connection to the destination. If the test fails, it asks the other nodes whether they can do better.
 func (q *Queue) ask(ctx context.Context) {
 	steps, err := q.reach(ctx)
 	if err != nil && ctx.Err() == nil {
@@ -115,7 +121,8 @@ func (q *Queue) ask(ctx context.Context) {
 	}
 }
 
-// offer answers a question if this node may run forwards, and gets further than the one that asks.
+// offer offers to take the forward over if this node may run forwards, and passes more steps of Spec.Reach than the
+// node that asked.
 func (q *Queue) offer(ctx context.Context, question store.ForwardNotice) {
 	if q.session.Welcome() != nil {
 		return
@@ -126,7 +133,8 @@ func (q *Queue) offer(ctx context.Context, question store.ForwardNotice) {
 	}
 }
 
-// consider accepts the first offer for a question if this node still does not get as far.
+// consider accepts another node's offer if this node still passes fewer steps of Spec.Reach. It ignores further offers
+// that follow shortly after an accepted one.
 func (q *Queue) consider(ctx context.Context, offer store.ForwardNotice) {
 	h := &q.handover
 	if !q.stuck() || h.offeredWithin(askPeriod/2) {
@@ -143,8 +151,9 @@ func (q *Queue) consider(ctx context.Context, offer store.ForwardNotice) {
 	q.nudge()
 }
 
-// Down reports that the destination is away or refuses the forward. err may have a hint, and must not have a secret.
-// A worker calls it between two attempts, because its context ends here if another node is to take over.
+// Down reports that the destination is unreachable or refuses the forward. err may carry a hint, and must not contain a
+// secret. A worker calls Down only between attempts, because Down cancels the worker's context if another node is to
+// take over.
 func (q *Queue) Down(err error) {
 	select {
 	case <-q.session.Closed(): // the destination is not at fault, and the forward is about to stop
@@ -157,18 +166,18 @@ func (q *Queue) Down(err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.stopWorker != nil && h.offered.After(since) && time.Since(h.offered) < offerTime {
-		h.heir = h.volunteer
+		h.successor = h.volunteer
 		h.offered = time.Time{}
 		h.stopWorker()
 	}
 }
 
-// handOn leaves the forward to another node. The worker has ended.
-func (q *Queue) handOn(heir string) {
+// handOn releases the session and invites another node to run the forward. The worker must have stopped.
+func (q *Queue) handOn(successor string) {
 	q.session.Leave()
 	q.enter(Elsewhere)
-	q.notify(heir, noticeInvite, 0)
-	q.Log.Warn("forward moves to a node that can reach its destination", "to", heir, "err", q.Status().Error,
+	q.notify(successor, noticeInvite, 0)
+	q.Log.Warn("forward moves to a node that can reach its destination", "to", successor, "err", q.Status().Error,
 		"hint", "check the network and the credentials of this node")
 }
 
@@ -178,19 +187,19 @@ func (h *handover) offeredWithin(d time.Duration) bool {
 	return time.Since(h.offered) < d
 }
 
-// setWorker sets the function that ends the context of the worker, or nil.
+// setWorker registers the function that stops the worker. stop is nil when no worker runs.
 func (h *handover) setWorker(stop func()) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.stopWorker = stop
 }
 
-// takeHeir returns the node for which the worker has stopped, once. Otherwise it returns "".
-func (h *handover) takeHeir() (node string) {
+// takeSuccessor returns and clears the name of the node that is to take the forward over, or "" if there is none.
+func (h *handover) takeSuccessor() (node string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	node = h.heir
-	h.heir = ""
+	node = h.successor
+	h.successor = ""
 	return node
 }
 

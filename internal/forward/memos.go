@@ -9,8 +9,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 )
 
-// A memo is like a note, for facts that are many, or that change while the worker reads its queue. Each is a retained
-// message on a topic that is closed to clients, so the limits of retained messages apply.
+// Memos store a worker's state. Unlike notes (see notes.go), they can be numerous and can change while the worker reads
+// its queue. Each memo is a retained message on a topic that is closed to clients, so the limits of retained messages
+// apply.
 
 // Memo is a fact that a worker has stored.
 type Memo struct {

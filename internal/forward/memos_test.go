@@ -20,7 +20,7 @@ func TestAllNodesHaveTheMemos(t *testing.T) {
 			wait.Until(t, "the memo", func() bool { return len(next.Memos("a/+")) == 1 })
 			all := next.Memos("#")
 			if all[0].Key != "a/b" || string(all[0].Value()) != "value" {
-				t.Errorf("got %q: %q", all[0].Key, all[0].Value())
+				t.Errorf("got memo %q with %q, want a/b with 'value'", all[0].Key, all[0].Value())
 			}
 			must(t, next.RemoveMemos(t.Context(), all))
 			wait.Until(t, "the removal", func() bool { return len(q.Memos("#")) == 0 })

@@ -15,16 +15,16 @@ import (
 // A note is a fact that a worker has to remember. The notes are part of the record of the session, so they are stored,
 // replicated, backed up and lost together with it.
 //
-// Before data directory 6 and cluster 7, each note was a subscription that no message matches. These count until the
-// record has notes, and a cluster writes them while one of its nodes is older.
+// Before version 6 of the data directory and version 7 of the cluster, each note was stored as a subscription that no
+// message matches. That form is read until the record has notes, and a cluster still writes it while any node is older.
 
 const (
 	notePrefix = "$SYS/forward/"
-	// ownPrefix begins the notes of this package.
+	// ownPrefix is the prefix of the notes that this package keeps for itself.
 	ownPrefix       = "$SYS/queue/"
 	pausedNote      = ownPrefix + "paused"
 	incarnationNote = ownPrefix + "id/"
-	// noteSeparator is in no topic filter.
+	// noteSeparator separates the notes in the session's record. It cannot occur in a topic filter.
 	noteSeparator = "\x00"
 )
 
@@ -35,20 +35,22 @@ func (q *Queue) Notes() []string {
 
 func (q *Queue) paused() bool { return len(notesOf(q.Broker, q.id, pausedNote)) > 0 }
 
-// Incarnation returns a random text that lasts as long as the session. Marks count only together with it.
+// Incarnation returns a random identifier that changes when the session is created anew. Marks are comparable only
+// within one incarnation.
 func (q *Queue) Incarnation() string { return IncarnationOf(q.Broker, q.id) }
 
-// IncarnationOf is Queue.Incarnation for any session, also of another node. It returns "" if there is none.
+// IncarnationOf returns the random identifier that a forward's session got when it was created, or "" if there is none.
+// The session may belong to another node.
 func IncarnationOf(b *broker.Broker, session string) string {
 	return append(notesOf(b, session, incarnationNote), "")[0]
 }
 
-// IncarnationIn is Queue.Incarnation for a stored session with these store.Connection.Notes and topic filters.
+// IncarnationIn extracts the incarnation from a stored session, given its store.Connection.Notes and its topic filters.
 func IncarnationIn(record string, filters []string) string {
 	return append(notesIn(record, filters, incarnationNote), "")[0]
 }
 
-// notesOf returns the rest of the notes that begin with a prefix.
+// notesOf returns the session's notes that begin with prefix, with the prefix removed.
 func notesOf(b *broker.Broker, id, prefix string) []string {
 	subscribed := subscribedNotes(b, id) // first, because they may be moving to the record
 	return notesIn(hidden.Get(b).ForwardNotes(id), subscribed, prefix)
@@ -67,8 +69,8 @@ func notesIn(record string, filters []string, prefix string) (some []string) {
 	return some
 }
 
-// store gives the session its filters, and then the notes of the worker and those of this package. So a session that
-// has an incarnation is complete. The caller holds mu.
+// store saves the session's filters, then the worker's notes together with the paused flag and the incarnation. Because
+// of this order, a session that has an incarnation is complete. The caller holds mu.
 func (q *Queue) store(ctx context.Context, ofWorker []string, paused bool) error {
 	var notes []string
 	for _, text := range slices.Compact(slices.Sorted(slices.Values(ofWorker))) {
@@ -101,12 +103,12 @@ func (q *Queue) store(ctx context.Context, ofWorker []string, paused bool) error
 	return err
 }
 
-// isNote reports whether a filter of a forward collects no messages.
+// isNote reports whether a forward's topic filter is really a note, stored in the old form of a subscription.
 func isNote(filter string) bool {
 	return strings.HasPrefix(filter, notePrefix) || strings.HasPrefix(filter, ownPrefix) || strings.HasPrefix(filter, "$SYS/leaf/v1/")
 }
 
-// subscribedNotes returns the notes that are subscriptions, in order.
+// subscribedNotes returns, in order, the notes that are stored in the old form of subscriptions.
 func subscribedNotes(b *broker.Broker, id string) (notes []string) {
 	_ = b.SubscriptionsOf(id, func(s broker.SubscriptionInfo) bool { // without a session there are none
 		if isNote(s.Filter) {

@@ -66,7 +66,7 @@ func TestNotesFollowAForwardToAnotherNode(t *testing.T) {
 		nodes[0].Network.Cut(true)
 		time.Sleep(10 * time.Second)
 		if x := s.status(); x.Node != "node2" || x.State != Paused {
-			t.Errorf("got %+v", x)
+			t.Errorf("got %+v, want state paused on node2", x)
 		}
 		s.expectOldNotes(0)
 	})

@@ -7,8 +7,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// If the destination refuses the whole window, only the messages beyond it can show who is at fault. They stay in the
-// queue. One that gets through is acknowledged in its turn.
+// If the destination refuses the whole window, only the messages beyond it can show who is at fault. Peeking at these
+// messages leaves them in the queue. A message that gets through is acknowledged when the window reaches it.
 
 const (
 	// peekRange is how many messages after the window are candidates for a test message.

@@ -16,7 +16,7 @@ import (
 
 // Queue is the session of a forward, as its worker sees it. Its methods are safe for concurrent use.
 type Queue struct {
-	// Broker has the session, and Log has the name of the forward.
+	// Broker is the broker that holds the session. Log adds the forward's name to each line.
 	Broker *broker.Broker
 	Log    *slog.Logger
 	// Node is the name of the broker in its cluster, or "".
@@ -59,7 +59,7 @@ type session interface {
 // Name returns the name of the forward.
 func (q *Queue) Name() string { return q.spec.Name }
 
-// nudge ends the present pause of the worker, or its next one.
+// nudge ends the worker's current pause. If the worker is not pausing, its next pause is skipped.
 func (q *Queue) nudge() {
 	select {
 	case q.nudged <- struct{}{}:
@@ -70,7 +70,7 @@ func (q *Queue) nudge() {
 // Now returns the time of the broker's own clock, which does not jump when the wall clock is set.
 func (q *Queue) Now() time.Time { return q.session.Now() }
 
-// InTheWay reports whether this is the queue of the history, and keeps the disk full.
+// InTheWay reports whether q is the history's queue and its backlog is what keeps the disk full.
 func (q *Queue) InTheWay() bool {
 	return q.id == store.HistoryID && hidden.Get(q.Broker).Forwards().HistoryInTheWay.Load()
 }
@@ -79,8 +79,8 @@ func (q *Queue) InTheWay() bool {
 func (q *Queue) Except() []string { return q.spec.Except }
 
 // Connect connects to the session. window is the number of messages in flight to the worker. A worker has one
-// connection at a time, which closes with ctx; it calls Close all the same. While it has none, messages wait and expire
-// like those of an absent client.
+// connection at a time, and must call Close even though the connection ends with ctx. Without a connection, messages
+// wait and expire as they do for an offline client.
 //
 // In a cluster a new connection proves that this node still runs the forward.
 func (q *Queue) Connect(ctx context.Context, window uint16) (c *Conn, _ error) {
@@ -96,7 +96,8 @@ func (q *Queue) Connect(ctx context.Context, window uint16) (c *Conn, _ error) {
 	return c, nil
 }
 
-// attach gives the session to the connection or the reader that open makes, until detach.
+// attach makes sure that this node holds the session, and calls open to create a connection or a reader. If that
+// succeeds, the queue counts as connected until detach is called.
 func (q *Queue) attach(ctx context.Context, open func() error) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -114,7 +115,7 @@ func (q *Queue) detach() {
 	q.connected = false
 }
 
-// keep holds the session, unless the worker has a connection.
+// keep makes sure that the session exists and belongs to this node. It does nothing while the worker is connected.
 func (q *Queue) keep(ctx context.Context) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -130,7 +131,7 @@ func (q *Queue) hold(ctx context.Context) error {
 	return q.take(ctx)
 }
 
-// take takes the session, and gives it the filters. The caller holds mu.
+// take claims the session for this node, and stores the current filters and notes in it. The caller holds mu.
 func (q *Queue) take(ctx context.Context) error {
 	if !q.session.Held() { // until it has the session, a node may not know the latest notes
 		if err := q.session.QueueRetained(ctx, nil); err != nil {
@@ -160,8 +161,8 @@ func SessionOf(name, node string) string {
 
 var errConnected = errors.New("the worker is connected to its session")
 
-// SetNotes replaces the notes of the worker. Each must be able to end a topic filter. The worker must not have a
-// connection, as for the next two methods.
+// SetNotes replaces the worker's notes. Each note must be valid as the end of a topic filter. Like QueueRetained and
+// ReleaseIDs, it fails while the worker is connected.
 func (q *Queue) SetNotes(ctx context.Context, notes []string) error {
 	return q.edit(func() error { return q.store(ctx, notes, q.paused()) })
 }
@@ -194,7 +195,7 @@ func (q *Queue) collects() (yes bool) {
 	return yes
 }
 
-// retire makes the session collect no more messages. Those that it has stay, and so do its notes.
+// retire stops the session from collecting messages. Its queued messages and its notes stay.
 func (q *Queue) retire(ctx context.Context) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -23,8 +23,9 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// A rejected message is published, with its reason, to the topic of a second session. To retry it, the same record is
-// published to a topic of the first one, whose worker restores it.
+// A forward keeps its rejected messages in a second session. Each message is wrapped in a record with the reason, and
+// published to that session's topic. To retry the message, the record is published to a topic of the main session,
+// whose worker unwraps it.
 
 const (
 	// maxStreak is how many messages a forward rejects in a row before it waits.
@@ -45,13 +46,13 @@ type Rejected struct {
 	position uint64 // see FirstPosition
 }
 
-// storedRejected adds what only the stored JSON has.
+// storedRejected is the JSON form in which a Rejected is stored. It includes the unexported position.
 type storedRejected struct {
 	Rejected
 	Position uint64 `json:"position,omitempty"`
 }
 
-// ErrUnmatched is the reason to set aside a message that has waited through an edit of the filters.
+// ErrUnmatched is the reason for setting aside a queued message that no longer matches the filters after an edit.
 var ErrUnmatched = fault.WithHint(errors.New("the filters of the forward no longer match the topic of this message"),
 	"to deliver such messages, add a filter for them, and use `myelin ctl forward retry`")
 
@@ -62,7 +63,7 @@ func (q *Queue) base() string {
 	return q.id
 }
 
-// asideID is the client identifier of the second session, and its topic.
+// asideID returns the client identifier of the session for rejected messages. It is also that session's topic.
 func (q *Queue) asideID() string    { return q.base() + asideSuffix }
 func (q *Queue) retryTopic() string { return q.base() + "/retry" }
 
@@ -90,7 +91,7 @@ func (q *Queue) Reject(ctx context.Context, m *Message, why error) error {
 	return nil
 }
 
-// command names the way to do something with the forward, for a hint.
+// command returns the `myelin ctl` command for verb, or the Go method if the forward is embedded. It is used in hints.
 func (q *Queue) command(verb string) string {
 	if q.spec.Embedded {
 		return "Queue." + strings.ToUpper(verb[:1]) + verb[1:]
@@ -102,8 +103,9 @@ func rejected(m *Message, reason string) Rejected {
 	return Rejected{m.Message, m.Time, m.Client, reason, time.Now(), FirstPosition(m)}
 }
 
-// encode returns the record of a message: a line of JSON, and then the payload as it is. Before data directory 6 and
-// cluster 7, which came with the notes, the payload was in the JSON.
+// encode returns the stored record of a rejected message: a line of JSON, followed by the raw payload. Before version 6
+// of the data directory and version 7 of the cluster, the payload was inside the JSON. encode keeps to that form until
+// the session's record has notes, which came with the same versions.
 func (q *Queue) encode(r Rejected) ([]byte, error) {
 	if hidden.Get(q.Broker).ForwardNotes(q.id) == "" {
 		return json.Marshal(storedRejected{r, r.position})
@@ -114,7 +116,7 @@ func (q *Queue) encode(r Rejected) ([]byte, error) {
 	return slices.Concat(line, []byte("\n"), payload), err
 }
 
-// decode reads both forms of a record. The payload may share its memory.
+// decode parses the record of a rejected message, in the old or the new form. The payload may share memory with record.
 func decode(record []byte) (r Rejected, _ error) {
 	line, payload, follows := bytes.Cut(record, []byte("\n"))
 	var stored storedRejected
@@ -154,8 +156,9 @@ func (q *Queue) setAside(ctx context.Context, m Rejected) error {
 	return err
 }
 
-// readAside calls f with the oldest records, some at a time, and removes as many as it returns. It stops early if
-// maxListed of them or maxListedBytes stay. The caller holds asideMu.
+// readAside passes the records of up to limit rejected messages to f, oldest first and in groups. f returns how many
+// records to remove from the front of each group. Reading stops early once the records that f has kept reach maxListed
+// or maxListedBytes. The caller holds asideMu.
 func (q *Queue) readAside(ctx context.Context, limit int, f func(records [][]byte) (remove int, _ error)) error {
 	left := min(limit, q.countAside())
 	kept := 0
@@ -179,7 +182,8 @@ func (q *Queue) readAside(ctx context.Context, limit int, f func(records [][]byt
 		records := make([][]byte, len(all))
 		ids := make([]uint16, len(all))
 		for i, x := range all {
-			records[i], ids[i] = x.Msg.Payload(), x.ID
+			records[i] = x.Msg.Payload()
+			ids[i] = x.ID
 		}
 		remove, err := f(records)
 		acked := r.Ack(ids[:remove]...)
@@ -200,14 +204,15 @@ func (q *Queue) countAside() int {
 	return s.Queued + s.Inflight
 }
 
-// listing is the last answer of Rejected. The page asks every second, and each connection writes to the disk.
+// listing caches the last result of Queue.Rejected. The web page asks for it every second, and each read of the session
+// would write to the disk.
 type listing struct {
 	all      []Rejected
 	messages int
 	bytes    int64
 }
 
-// These limit the messages that Rejected returns, and those that Retry moves at a time.
+// These constants limit how much Rejected returns, and how much Retry moves at a time.
 const (
 	maxListed      = 1000
 	maxListedBytes = 2 << 20
@@ -264,7 +269,7 @@ func (q *Queue) Retry(ctx context.Context) (n int, err error) {
 	return n, err
 }
 
-// fitting returns how many records the queue has room for. An empty queue takes any.
+// fitting returns how many of the records fit into the queue. The first record always fits into an empty queue.
 func (q *Queue) fitting(records [][]byte) int {
 	s, _ := q.Broker.Session(q.id)
 	for i, record := range records {

@@ -96,7 +96,7 @@ func TestBothFormsOfARecordAreRead(t *testing.T) {
 		listed, err := q.Rejected(t.Context())
 		must(t, err)
 		if len(listed) != 2 || string(listed[0].Message.Payload) != payload || string(listed[1].Message.Payload) != "old" {
-			t.Fatalf("%.300s", fmt.Sprint(listed))
+			t.Fatalf("got %.300s, want the message in the new format, then the message in the old format", fmt.Sprint(listed))
 		}
 		d.rejects.Store("")
 		s.retry()
@@ -118,7 +118,7 @@ func TestARestartEndsAStreakAndLosesNothing(t *testing.T) {
 		s.publish(1, "x 1")
 		d.expect(t, "1")
 		if x := s.status(); x.Rejected != maxStreak+2 || len(x.Drops) > 0 {
-			t.Errorf("%+v", x)
+			t.Errorf("got %+v, want %d rejections and no drops", x, maxStreak+2)
 		}
 	})
 }

@@ -28,7 +28,7 @@ const (
 	Removed   State = "removed"   // the configuration no longer has it
 )
 
-// Status describes a forward. Its counters begin with the process, and are those of this node.
+// Status describes a forward. Its counters cover only this node, since the start of the process.
 type Status struct {
 	Name, Kind, Destination string
 	SessionID               string
@@ -54,7 +54,7 @@ type Status struct {
 // Limited reports whether MaxQueued applies. A leaf has no limit of its own.
 func (s *Status) Limited() bool { return s.MaxQueued < math.MaxInt64 && s.State != Removed }
 
-// report is what a worker tells about itself.
+// report collects the status and the counters that a worker reports. mu guards the fields below it.
 type report struct {
 	log *slog.Logger
 
@@ -81,7 +81,7 @@ func (r *report) state() (state State, since time.Time) {
 	return state, since
 }
 
-// enter returns the state before.
+// enter switches to the given state, and returns the previous state.
 func (r *report) enter(state State) (was State) {
 	r.update(func(s *Status) {
 		if was = s.State; was != state {
@@ -92,7 +92,7 @@ func (r *report) enter(state State) (was State) {
 	return was
 }
 
-// due reports whether a line about something belongs into the log, which it does once in a period.
+// due limits the rate of log lines. It returns true at most once per period for each subject.
 func (r *report) due(about string, period time.Duration) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -110,10 +110,11 @@ func (r *report) Up() {
 	}
 }
 
-// down makes the forward wait because of an error.
+// down records err, switches to the state Waiting, and logs a warning at a limited rate.
 func (r *report) down(err error) {
 	f := r.Trouble(err)
-	if (r.enter(Waiting) != Waiting && r.due("down", 10*time.Second)) || r.due("still down", 10*time.Minute) {
+	justWentDown := r.enter(Waiting) != Waiting
+	if (justWentDown && r.due("down", 10*time.Second)) || r.due("still down", 10*time.Minute) {
 		r.due("still down", 0)
 		r.log.Warn("forward waits, and keeps its messages", "err", f.What, "hint", f.Hint)
 	}
@@ -142,7 +143,8 @@ func (r *report) Forwarded(n int) {
 	})
 }
 
-// EndStreak lets further messages be rejected, because their cause does not seem to be a wrong setting.
+// EndStreak resets the count of consecutive rejections, so that more messages may be set aside. It is called when the
+// rejections do not seem to come from a wrong setting.
 func (r *report) EndStreak() { r.update(func(*Status) { r.streak = 0 }) }
 
 // Received counts messages from the destination.
@@ -153,7 +155,10 @@ func (r *report) Retried() { r.update(func(s *Status) { s.Retries++ }) }
 
 // Dropped counts a message that is lost. reason is one of a few words, such as too_old.
 func (r *report) Dropped(reason, topic string) {
-	r.update(func(s *Status) { s.Drops[reason], s.DroppedAt = s.Drops[reason]+1, time.Now() })
+	r.update(func(s *Status) {
+		s.Drops[reason]++
+		s.DroppedAt = time.Now()
+	})
 	if r.due(reason, time.Minute) {
 		r.log.Warn("forward drops a message, and counts further ones", "why", reason, "topic", phrase.Shorten(topic, 200))
 	}
@@ -162,7 +167,7 @@ func (r *report) Dropped(reason, topic string) {
 // Discarded counts a message that is dropped on purpose. It writes no log line.
 func (r *report) Discarded(reason string) { r.update(func(s *Status) { s.Drops[reason]++ }) }
 
-// ReplacedTime counts a reading that is written with the time of its arrival, because its clock is not set.
+// ReplacedTime counts a reading that is written with its arrival time, because the device's clock is not set.
 func (r *report) ReplacedTime(topic string) {
 	r.update(func(s *Status) { s.UnsetClocks++ })
 	if r.due("unset clock", time.Hour) {
@@ -226,16 +231,17 @@ func (q *Queue) noticeDrops() map[string]uint64 {
 	return drops
 }
 
-// stallAfter is how long a forward may have a backlog without progress before it says so.
+// stallAfter is how long a forward may have a backlog without progress before its status shows a warning.
 const stallAfter = time.Minute
 
-// stalls reports whether a forward that seems to work has made no progress since moved, although it has to.
+// stalls reports whether an apparently healthy forward has had a backlog without progress for longer than stallAfter.
+// moved is when the destination last accepted a message.
 func (s *Status) stalls(moved time.Time) bool {
 	working := s.State == Up || s.State == Idle || s.State == Starting
 	return working && !s.Holds && !s.Oldest.IsZero() && min(time.Since(moved), time.Since(s.Oldest), time.Since(s.Since)) > stallAfter
 }
 
-// brokerDrops returns how many messages the broker has dropped from the two sessions, by reason and in all.
+// brokerDrops returns how many queued or rejected messages the broker has dropped, by reason and in total.
 func (q *Queue) brokerDrops() (drops map[string]uint64, all uint64) {
 	drops = q.session.Drops()
 	for _, n := range q.aside.Drops() {
@@ -263,7 +269,7 @@ const (
 // backoff makes the pauses between failures longer and longer. The zero value begins with FirstPause.
 type backoff struct{ failures int }
 
-// next returns the pause after a failure. It grants a wish of the destination up to longestPause.
+// next returns the pause after a failure. It honours the destination's Retry-After up to longestPause.
 func (b *backoff) next(failure error) time.Duration {
 	pause := retry.Spread(retry.Pause(FirstPause, longestPause, b.failures))
 	b.failures++

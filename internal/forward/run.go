@@ -11,14 +11,15 @@ import (
 )
 
 const (
-	// checkPeriod is how often a node asks for a forward that it does not have, or checks that it still has it.
+	// checkPeriod is how often a node tries to take a forward's session, or checks that it still holds the session.
 	checkPeriod = time.Second
-	// courtesy is how long a node leaves a free session to the node that had it, which may be between two connections.
-	courtesy = 2
-	// editTime limits a change of the session.
+	// graceChecks is the number of checks for which a node leaves a free session alone, because the previous holder
+	// may only be reconnecting.
+	graceChecks = 2
+	// editTime is the timeout for a change to the session.
 	editTime = 20 * time.Second
-	// retireAfter is how many checks a forward of a cluster must be without a node before one that does not know it
-	// makes it stop collecting. The nodes that know it may be restarting.
+	// retireAfter is the number of checks for which no node of a cluster may have run a forward, before a node that
+	// lacks its configuration stops it from collecting. The delay is long because the other nodes may be restarting.
 	retireAfter = 600
 )
 
@@ -49,12 +50,12 @@ func (q *Queue) Run(ctx context.Context) {
 		defer background.Start(ctx, q.compareNodes)()
 	}
 	mine := q.session.Held()
-	free := courtesy
+	free := graceChecks // consecutive checks at which no node had the session
 	for {
-		heir := q.handover.takeHeir()
-		if heir != "" && stop != nil {
+		successor := q.handover.takeSuccessor()
+		if successor != "" && stop != nil {
 			halt()
-			q.handOn(heir)
+			q.handOn(successor)
 			mine = false
 			if clock.Sleep(ctx, checkPeriod) != nil { // until then, this node may seem to have the session
 				return
@@ -66,7 +67,7 @@ func (q *Queue) Run(ctx context.Context) {
 		} else {
 			free++
 		}
-		if free > 0 && free <= courtesy && err == nil && !q.handover.isInvited() {
+		if free > 0 && free <= graceChecks && err == nil && !q.handover.isInvited() {
 			err = store.ErrElsewhere
 		}
 		if err == nil {
@@ -78,7 +79,8 @@ func (q *Queue) Run(ctx context.Context) {
 			}
 			cancel()
 		}
-		switch mine = err == nil; {
+		mine = err == nil
+		switch {
 		case ctx.Err() != nil:
 			return
 		case !mine:
@@ -129,7 +131,7 @@ func (q *Queue) work(ctx context.Context) {
 	}
 }
 
-// retireWhenLeft makes a forward stop collecting when no node has run it for long.
+// retireWhenLeft stops a forward from collecting messages once no node has run it for retireAfter checks.
 func (q *Queue) retireWhenLeft(ctx context.Context) {
 	free := 0
 	for range clock.Ticks(ctx.Done(), checkPeriod) {

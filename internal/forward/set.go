@@ -27,7 +27,7 @@ type Options struct {
 	Logger *slog.Logger
 	// Node is the name of the broker in its cluster, or "".
 	Node string
-	// MaxQueued is the default of Spec.MaxQueued. 0: DefaultMaxQueued.
+	// MaxQueued is the default of Spec.MaxQueued. If it is 0, DefaultMaxQueued applies.
 	MaxQueued int64
 }
 
@@ -51,7 +51,7 @@ type runner struct {
 	stop func() // it waits; nil while nothing runs
 }
 
-// NewSet returns a Set without forwards. They stop when ctx ends. Call Close before the broker closes.
+// NewSet returns an empty Set. Its forwards will stop when ctx ends. Call Close before the broker closes.
 func NewSet(ctx context.Context, o Options) *Set {
 	s := &Set{o: o, all: map[string]*runner{}}
 	s.life, s.end = context.WithCancel(ctx)
@@ -110,19 +110,24 @@ func (o *Options) open(spec Spec) (*Queue, error) {
 		hidden.Get(o.Broker).Forwards().SetHistoryExcept(spec.Except)
 	}
 	asideBytes := spec.MaxQueued
-	if o.Node == "" { // to a single broker they are session.Irreplaceable, and may fill a queue to twice its limit
+	// A single broker treats rejected messages as session.Irreplaceable, which may fill a queue to twice its limit.
+	if o.Node == "" {
 		asideBytes = max(asideBytes/2, 1)
 	}
-	if spec.Work == nil && o.Node == "" { // it has its limit, and clients may have the identifier once it is deleted
+	// The main session of a removed forward is not reserved. It already has its limit, and clients may use its
+	// identifier once it is deleted.
+	if spec.Work == nil && o.Node == "" {
 		return q, q.aside.Reserve(asideBytes)
 	}
 	return q, errors.Join(q.session.Reserve(q.status.MaxQueued), q.aside.Reserve(asideBytes))
 }
 
-// Apply makes these forwards run, and no others. Their names must differ. A forward keeps its queue by name. One that
-// is no longer there stops collecting, and keeps its messages until Delete.
+// Apply starts, restarts and stops workers so that exactly the given forwards run. Their names must be unique, and a
+// forward keeps its queue as long as it keeps its name. A forward that is missing from specs stops collecting, but
+// keeps its messages until Delete.
 //
-// When Apply returns, the forwards of a single broker collect messages. Those of a cluster do as soon as it works.
+// On a single broker, the forwards collect messages when Apply returns. In a cluster, they start to collect as soon as
+// the cluster is available.
 func (s *Set) Apply(specs []Spec) error {
 	s.changing.Lock()
 	defer s.changing.Unlock()
@@ -135,8 +140,8 @@ func (s *Set) Apply(specs []Spec) error {
 		s.mu.Lock()
 		old := s.all[spec.Name]
 		s.mu.Unlock()
-		if old != nil && old.stop != nil && (old.spec.Work == nil) == (spec.Work == nil) &&
-			reflect.DeepEqual(old.spec.Settings, spec.Settings) {
+		running := old != nil && old.stop != nil
+		if running && (old.spec.Work == nil) == (spec.Work == nil) && reflect.DeepEqual(old.spec.Settings, spec.Settings) {
 			continue
 		}
 		ran := false
@@ -151,7 +156,7 @@ func (s *Set) Apply(specs []Spec) error {
 	return errors.Join(faults...)
 }
 
-// removed returns the forwards that are known or stored, and are not among these.
+// removed returns the forwards that exist in the Set or as sessions of the broker, but are missing from specs.
 func (s *Set) removed(specs []Spec) (gone []Spec) {
 	for _, r := range s.runners() {
 		gone = append(gone, r.spec)
@@ -167,7 +172,7 @@ func (s *Set) removed(specs []Spec) (gone []Spec) {
 		case ofNode && node == s.o.Node:
 			x.Name = name
 			x.EachNode = true
-		case ofNode && eachNode: // it is that of another node
+		case ofNode && eachNode: // the session belongs to another node
 			continue
 		case eachNode: // from the time before the cluster
 			x.Name = name + "@"
@@ -182,7 +187,8 @@ func (s *Set) removed(specs []Spec) (gone []Spec) {
 	})
 }
 
-// start replaces old, which may be nil. ran means that this node has run it until now. The caller holds changing.
+// start starts the forward for spec in place of old, which may be nil. ran says whether this node was running old. The
+// caller holds s.changing.
 func (s *Set) start(spec Spec, old *runner, ran bool) error {
 	q, err := s.o.open(spec)
 	if err != nil {
@@ -231,7 +237,8 @@ func (s *Set) start(spec Spec, old *runner, ran bool) error {
 // The errors of commands.
 var (
 	ErrNotFound = errors.New("no such forward")
-	// ErrRefused is the kind of all errors that come from the state of a forward. store.ErrElsewhere is not one.
+	// ErrRefused is wrapped by the errors for commands that a forward's state does not allow, except for
+	// store.ErrElsewhere.
 	ErrRefused = errors.New("not possible")
 
 	errRemoved = fmt.Errorf("%w: the configuration does not have this forward", ErrRefused)
@@ -239,7 +246,7 @@ var (
 	errEmpty   = fmt.Errorf("%w: no message waits", ErrRefused)
 )
 
-// Statuses describes all forwards, in the order of their names. It leaves out those that another node has deleted.
+// Statuses describes all forwards, sorted by name. It omits forwards that another node has deleted.
 func (s *Set) Statuses() (all []Status) {
 	for _, r := range s.runners() {
 		status := r.Status()
@@ -268,7 +275,8 @@ func (s *Set) find(name string) (*runner, error) {
 	return nil, fmt.Errorf("%s: %w", fault.Quote(name), ErrNotFound)
 }
 
-// interrupt stops a worker for a change. In a cluster it returns store.ErrElsewhere unless this node has the forward.
+// interrupt stops a forward's worker, calls change, and starts the worker again. In a cluster it returns
+// store.ErrElsewhere unless this node has the forward.
 func (s *Set) interrupt(name string, change func(*Queue) error) error {
 	s.changing.Lock()
 	defer s.changing.Unlock()
@@ -285,8 +293,8 @@ func (s *Set) interrupt(name string, change func(*Queue) error) error {
 	return err
 }
 
-// Pause stops the worker of a forward, or lets it go on. The forward still collects messages. It lasts through
-// restarts.
+// Pause pauses or resumes a forward's worker. A paused forward still collects messages, and stays paused after a
+// restart.
 func (s *Set) Pause(ctx context.Context, name string, paused bool) error {
 	return s.interrupt(name, func(q *Queue) error {
 		err := q.edit(func() error { return q.store(ctx, q.Notes(), paused) })

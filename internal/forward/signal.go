@@ -8,8 +8,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// Signal queues a message of letters and digits for the worker alone. It follows all that the broker has accepted
-// before, and a full queue may drop it. The worker must know IsSignal.
+// Signal queues a control message that only the worker receives. text must consist of letters and digits. The signal
+// arrives after all messages that the broker has accepted so far, but a full queue may drop it. The worker must
+// recognize it with IsSignal.
 func (q *Queue) Signal(ctx context.Context, text string) error {
 	return hidden.Get(q.Broker).Requeue(ctx, q.retryTopic(), []byte(text))
 }

@@ -36,7 +36,7 @@ func TestSysValuesWaitInTheQueue(t *testing.T) {
 		d.away.Store(false)
 		start(t, o, d.spec(bridgeStates))
 		if m := d.expect(t, "1 0")[0]; !m.Retain || m.Mark.Position == 0 || m.Time.After(restarted) {
-			t.Errorf("got %+v", m)
+			t.Errorf("got %+v, want a retained message with a queue position, from before the restart", m)
 		}
 	})
 }
@@ -48,7 +48,7 @@ func TestSysValuesKeepToTheLimitOfTheQueue(t *testing.T) {
 		s := start(t, broker.Options{DataDir: t.TempDir(), SysInterval: time.Second}, spec)
 		time.Sleep(30 * time.Second)
 		if x := s.status(); x.Backlog == 0 || x.BacklogBytes > spec.MaxQueued || len(x.Drops) == 0 {
-			t.Errorf("got %+v", x)
+			t.Errorf("got %+v, want some drops and a backlog of 1 to %d bytes", x, spec.MaxQueued)
 		}
 	})
 }
@@ -93,7 +93,7 @@ func TestAForwardGetsTheSysValuesOfItsNode(t *testing.T) {
 		time.Sleep(time.Minute)
 		all := d.expect(t, "1 0")
 		if slices.ContainsFunc(all, func(m Message) bool { return !m.Retain || m.Mark.Position == 0 }) {
-			t.Errorf("got %+v", all)
+			t.Errorf("got %+v, want only retained messages with queue positions", all)
 		}
 	})
 }

@@ -7,9 +7,9 @@ import (
 )
 
 const (
-	// silentAfter is how long after its last value a sink begins to report the messages that it leaves out.
+	// silentAfter is how long a sink must have written no value before it reports the messages that it leaves out.
 	silentAfter = 15 * time.Minute
-	// logUnwrittenAfter is the number of such messages from which the log has a line. A single one is normal.
+	// logUnwrittenAfter is how many messages must lack a value before the sink logs a warning. A few are normal.
 	logUnwrittenAfter = 10
 )
 
@@ -33,8 +33,8 @@ func (t tally) hint() string {
 	return "`myelin ctl forward test " + phrase.ShellWord(t.lastTopic) + " PAYLOAD` shows what the sink makes of a message"
 }
 
-// describe adds to a status that the sink writes nothing. A condition that no message fulfils gets only a remark,
-// because that is the normal state of a sink for alarms.
+// describe adds a warning to s if the sink leaves out all its messages. If the cause is the `where` condition, it adds
+// only a remark, because that is normal for a sink that forwards alarms.
 func (u *unwritten) describe(s *Status) {
 	switch {
 	case time.Since(u.lastWrite) < silentAfter:

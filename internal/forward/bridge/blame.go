@@ -23,7 +23,8 @@ func namesFault(code packet.Reason) bool {
 	return code == packet.TopicNameInvalid || code == packet.PacketTooLarge || code == packet.PayloadFormatInvalid
 }
 
-// namesTopic reports whether a text has a whole topic. One with a single level could be any word, and does not count.
+// namesTopic reports whether text mentions the topic name as a whole word. It returns false for a topic with a single
+// level, which could be an ordinary word.
 func namesTopic(text, name string) bool {
 	const around = " \t\n\"'`()[]<>=:;,"
 	for at := 0; strings.Contains(name, "/"); at++ {
@@ -41,7 +42,8 @@ func namesTopic(text, name string) bool {
 	return false
 }
 
-// culprit returns the one message that can have ended the connection, or nil. named means that the DISCONNECT says so.
+// culprit returns the only message that can have ended the connection, or nil if there is no such message. named
+// reports whether the DISCONNECT itself points to that message.
 func (f *flow) culprit(g goodbye) (_ *transfer, named bool) {
 	var mentioned []*transfer
 	for _, t := range f.unanswered {
@@ -55,7 +57,7 @@ func (f *flow) culprit(g goodbye) (_ *transfer, named bool) {
 	}
 	for _, t := range f.unanswered {
 		if t.alone && (f.pongs > 0 || f.flowed) { // the connection has worked before it
-			return t, namesFault(g.code) && !f.hearing.mixed
+			return t, namesFault(g.code) && !f.inquiry.mixed
 		}
 	}
 	return nil, false

@@ -43,7 +43,7 @@ func TestRoute(t *testing.T) {
 		}
 	}
 	if _, got := route(all, In, "x/1/2"); got != "a/1/b/2" {
-		t.Errorf("got %q", got)
+		t.Errorf("got %q, want a/1/b/2", got)
 	}
 }
 
@@ -60,17 +60,17 @@ func TestRulesInBothDirections(t *testing.T) {
 		here.expect("stays", "waits", "same", "same")
 		run(t, l)
 		if m := there.expect("waits"); m.Topic != "first" || m.QoS != 1 {
-			t.Errorf("got %+v", m)
+			t.Errorf("got %+v, want topic 'first' and QoS 1", m)
 		}
 		if m := there.expect("same", "same"); m.Topic != "site/x" || (m.QoS == 2) != (o.Version == "") {
-			t.Errorf("got %+v", m)
+			t.Errorf("got %+v, want topic site/x, with QoS 2 only for the default version", m)
 		}
 		for _, name := range []string{"site/private", "site/x"} {
 			hub.publish(name, 1, "same") // no echo, although it looks like one
 		}
 		hub.publish("site/y", 1, "last")
 		if m := here.expect("same", "last"); m.Topic != "a/y" {
-			t.Errorf("got %+v", m)
+			t.Errorf("got %+v, want topic a/y", m)
 		}
 		edge.publish("a/z", 1, "end")
 		there.expect("same", "same", "last", "end")
@@ -98,7 +98,7 @@ func TestWhatMustNotArriveLate(t *testing.T) {
 	}
 	edge.publish("now", 2, "live")
 	if m := there.expect("live"); m.QoS != 0 || l.report().Drops["too_old"] != 2 {
-		t.Errorf("got %+v", m)
+		t.Errorf("got %+v and drops %v, want QoS 0 and 2 drops for too_old", m, l.report().Drops)
 	}
 	l.drained()
 }
@@ -141,7 +141,7 @@ func TestOnlyTheProtocolMakesItStepDown(t *testing.T) {
 	l := edge.bridge(Settings{Out: rules("#")}, f.url)
 	run(t, l)()
 	if all := seen[*packet.Connect](f); stepOf(all[len(all)-1]) != withProperty {
-		t.Errorf("got %v", all)
+		t.Errorf("got %v, want the last CONNECT to use MQTT 5.0 with Myelin's property", all)
 	}
 
 	f = newSite(t, broker.Options{Authenticator: denies("")}).front(passAll)
@@ -150,7 +150,7 @@ func TestOnlyTheProtocolMakesItStepDown(t *testing.T) {
 	wait.Until(t, "three attempts", func() bool { return len(seen[*packet.Connect](f)) > 2 })
 	if s := l.report(); s.State != forward.Waiting || !strings.Contains(s.Hint, "password") ||
 		slices.ContainsFunc(seen[*packet.Connect](f), func(k *packet.Connect) bool { return stepOf(k) != withProperty }) {
-		t.Errorf("got %+v", s)
+		t.Errorf("got %+v, want state waiting, a hint about the password, and no fallback to another protocol", s)
 	}
 }
 
@@ -212,7 +212,7 @@ func TestRetainedMessages(t *testing.T) {
 		stop := run(t, l)
 		l.drained()
 		if got := edge.retained("both") + hub.retained("both") + edge.retained("theirs"); got != "locallocalremote" {
-			t.Errorf("got %s", got)
+			t.Errorf("got %s, want locallocalremote", got)
 		}
 		stop()
 		there := hub.watch("#")
@@ -227,7 +227,7 @@ func TestRetainedMessages(t *testing.T) {
 		check(t, hub.ClearRetained(t.Context(), []string{"both", "theirs"}))
 		run(t, l)
 		if got := hub.retained("both") + hub.retained("theirs"); got != "localremote" {
-			t.Errorf("got %s", got)
+			t.Errorf("got %s, want localremote", got)
 		}
 	})
 }
@@ -255,7 +255,7 @@ func TestLimitsByHand(t *testing.T) {
 		t.Errorf("20 messages in %v", time.Since(began))
 	}
 	if all := l.rejected(); len(all) != 1 || !strings.Contains(all[0].Reason, "14 bytes") {
-		t.Errorf("got %+v", all)
+		t.Errorf("got %+v, want one message rejected for its 14 bytes", all)
 	}
 }
 
@@ -325,7 +325,7 @@ func TestARefusedMessageIsSetAsideAndCanBeRetried(t *testing.T) {
 	there.expect("good")
 	l.drained()
 	if all := l.rejected(); len(all) != 2 || !strings.Contains(all[0].Reason, "no longer match") || all[1].Message.Topic != "a/secret" {
-		t.Fatalf("got %+v", all)
+		t.Fatalf("got %+v, want 2 rejected messages: one that no longer matches, then a/secret", all)
 	}
 	l.set.Close()
 	l = edge.bridge(Settings{Out: rules("a/secret=a/open", "#")}, hub.url)
@@ -364,7 +364,7 @@ func TestOneMessageBlocksNothing(t *testing.T) {
 				there.expectNumbers(60)
 				l.drained()
 				if all := l.rejected(); len(all) != 1 || string(all[0].Message.Payload) != "poison" {
-					t.Errorf("got %+v", all)
+					t.Errorf("got %+v, want only the poison message rejected", all)
 				}
 			})
 		}
@@ -420,7 +420,7 @@ func TestARingEnds(t *testing.T) {
 	awaitLoops(t, 1, links...)
 	check(t, c.Publish(t.Context(), packet.Message{Topic: "answer", Payload: []byte("!"), QoS: 2, User: question.User}))
 	if m := atA.expect("?", "!"); len(property(m, viaProperty)) != 3 {
-		t.Errorf("got %+v", m)
+		t.Errorf("got %+v, want 3 loop marks", m)
 	}
 	awaitLoops(t, 2, links...)
 }
@@ -432,7 +432,7 @@ func TestAGrowingPrefixEnds(t *testing.T) {
 	a.publish("t", 1, "")
 	awaitLoops(t, 1, links...)
 	if m := atA.expect(make([]string, 9)...); m.Topic != strings.Repeat("p/", maxMarks)+"t" {
-		t.Errorf("got %s", m.Topic)
+		t.Errorf("got %s, want topic t with %d prefixes", m.Topic, maxMarks)
 	}
 }
 
@@ -442,14 +442,14 @@ func TestARingThrough311IsReported(t *testing.T) {
 	a.publish("t", 1, "again")
 	wait.Until(t, "the report", func() bool { return strings.Contains(l.report().Error, "probably a loop") })
 	if s := l.report(); len(s.Drops) > 0 || s.State != forward.Up {
-		t.Errorf("got %+v", s)
+		t.Errorf("got %+v, want state up and no drops", s)
 	}
 }
 
 // Other releases compare their marks with ours.
 func TestMarksStayTheSame(t *testing.T) {
 	if got := fmt.Sprintf("%x", mark(digest([]byte("21.5")), "a/b", "id")); got != "3f12eb2fdcdd04ab" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want 3f12eb2fdcdd04ab", got)
 	}
 }
 

@@ -20,11 +20,12 @@ import (
 
 const (
 	dialTimeout = 15 * time.Second
-	// window311 is the number of messages in flight to a far end that cannot announce its own.
+	// window311 is the default number of messages in flight to a far end with MQTT 3.1.1, which cannot announce a
+	// limit.
 	window311 = 20
 )
 
-// step is a way to connect. Its text is stored.
+// step is a protocol variant that the bridge can connect with. The values are stored, so they must not change.
 type step string
 
 const (
@@ -52,12 +53,13 @@ type line struct {
 	clientID string
 }
 
-// stepNote begins the note of the step. Other addresses may need another one.
+// stepNote returns the prefix of the note that records which protocol variant has worked. The prefix includes a hash of
+// the URLs, because another server may need another variant.
 func (l *Link) stepNote() string {
 	return fmt.Sprintf("%s%x/", stepNote, mark(0, strings.Join(l.URLs, " "), ""))
 }
 
-// connectRemote connects with the step that has worked before, or finds the best one.
+// connectRemote connects with the protocol variant that has worked before, or else finds the best variant that works.
 func (l *Link) connectRemote(ctx context.Context, server dial.Target, id string, notes []string) (*line, error) {
 	if known := step(noted(notes, l.stepNote())); slices.Contains(l.steps, known) {
 		remote, err := l.try(ctx, server, id, known)
@@ -79,7 +81,8 @@ func (l *Link) connectRemote(ctx context.Context, server dial.Target, id string,
 	return second, err
 }
 
-// stepDown returns the first connection that succeeds. doubtful means that a better one was closed without a reason.
+// stepDown tries the protocol variants from best to worst, and returns the first connection that succeeds. doubtful
+// reports whether the far end closed an earlier attempt without giving a reason.
 func (l *Link) stepDown(ctx context.Context, server dial.Target, id string) (remote *line, doubtful bool, err error) {
 	for _, s := range l.steps {
 		remote, err = l.try(ctx, server, id, s)
@@ -102,10 +105,12 @@ func refusesProtocol(err error) bool {
 // closedSilently reports whether the far end has closed or reset a connection. An alert of TLS does not count.
 func closedSilently(err error) bool {
 	op, _ := errors.AsType[*net.OpError](err)
-	return errors.As(err, new(lost)) && (errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || (op != nil && op.Op == "read"))
+	closed := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+	reset := op != nil && op.Op == "read"
+	return errors.As(err, new(lost)) && (closed || reset)
 }
 
-// try makes one connection.
+// try makes one attempt to connect and log in, with the protocol variant s.
 func (l *Link) try(ctx context.Context, server dial.Target, id string, s step) (*line, error) {
 	password, config, err := l.Credentials()
 	if err != nil {
@@ -159,7 +164,7 @@ func withHint(refusal error) error {
 }
 
 func (l *Link) connectPacket(id string, s step, password []byte) *packet.Connect {
-	longer := 0 // what a topic can be at the far end
+	longer := 0 // how many bytes longer a topic can be at the far end
 	for _, r := range l.rules[In] {
 		longer = max(longer, len(r.Remote)-len(r.Local))
 	}
@@ -180,7 +185,8 @@ func (l *Link) connectPacket(id string, s step, password []byte) *packet.Connect
 	return k
 }
 
-// limit adds what the settings know about the far end to what it has announced.
+// limit combines the limits that the far end has announced with the bridge's settings, and stores the result in p. It
+// fails if the rules need QoS 1 and the far end does not support it.
 func (l *Link) limit(p *peer) error {
 	p.window = min(p.window, cmp.Or(l.MaxInflight, p.window))
 	p.maxPayload = min(p.maxPayload, cmp.Or(l.MaxSize, p.maxPayload))

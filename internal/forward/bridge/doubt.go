@@ -10,52 +10,61 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// When the far end hangs up, either it or a message is at fault. A message is set aside only on evidence:
+// When the far end hangs up, either the far end or a message is at fault. The message in question is the suspect. It is
+// set aside only in these cases:
 //
-//   - A DISCONNECT says that it is the cause; see blame.go.
-//   - It has ended maxStrikes connections on its own, and the far end has accepted another message on the last of them.
-//     For that a later message, the witness, goes ahead of it.
-//   - Its topic has a precedent, see precedent.go, and others get through. Otherwise it waits for a witness, too.
+//   - A DISCONNECT names the suspect as the cause; see blame.go.
+//   - The suspect has ended maxStrikes connections while it was alone in flight, and the far end accepted another
+//     message on the last connection. To find that out, a later message is sent first, as a test message.
+//   - Its topic is known to be bad (see bad_topics.go), and other messages get through. If none has done so recently,
+//     the suspect waits for a test message here too.
+//
+// A tick is the interval at which the flows are checked, Link.pause.
 
 const (
-	// maxStrikes is the number of connections in a row that a message may end. A weak line fails a few times during
-	// the same message by chance, and that must neither change the order nor set the message aside.
+	// maxStrikes is the number of consecutive connections that a message may end before it is set aside. It is high
+	// because an unreliable network can fail several times during the same message by chance.
 	maxStrikes = 10
-	// witnessTime is the number of pauses for which a suspect waits for a witness, before it is tried without one.
-	witnessTime = 120
-	// lately is how long an accepted message shows that the far end works, if the suspect has a precedent.
-	lately = time.Minute
+	// maxTestWait is the number of ticks for which a suspect waits for a test message, before it is sent anyway.
+	maxTestWait = 120
+	// worksFor is how long the far end is assumed to work after it has accepted a message. In that time, messages to
+	// bad topics are set aside without a test message.
+	worksFor = time.Minute
 )
 
-// doubt finds a message that makes the far end hang up. It outlasts the connections.
+// doubt collects evidence across connections to find a message that makes the far end hang up. There is one suspect at
+// a time, described by strikes, needsTest, asideReason and asideFailed. Only the goroutine of Link.work uses a
+// doubt.
 type doubt struct {
-	messages int  // how many of the first ones in the queue were in flight when a connection ended
-	again    bool // they go one at a time
+	messages int  // how many messages at the front of the queue were in flight when a connection ended
+	again    bool // these messages are now sent one at a time
 
-	suspect      key
-	strikes      int
-	needsWitness bool
-	guilt        error // why the suspect is to be set aside, or nil
-	reprieved    bool  // it could not be set aside
+	suspect     key
+	strikes     int
+	needsTest   bool
+	asideReason error // why the suspect is to be set aside, or nil
+	asideFailed bool  // it could not be set aside
 
-	// The connections that witnesses have ended since the far end last accepted a message.
+	// failedMessages and failedTopics count the connections that test messages have ended since the far end last
+	// accepted a message.
 	failedMessages map[key]int
 	failedTopics   map[uint64]int
 
-	// finished are messages behind a suspect that only lack their acknowledgement. They are not sent or counted again.
+	// finished holds the messages behind a suspect that are delivered but not yet acknowledged to the local broker.
+	// They are not sent or counted again.
 	finished map[key]bool
 
-	acceptedAt    time.Time // zero after a failure that no precedent explains
-	crowd         int       // how many messages of barred topics have to make room for a witness
+	acceptedAt    time.Time // when the far end last accepted a message; zero after a failure that no bad topic explains
+	toEvict       int       // how many messages of barred topics must be set aside to make room for a test message
 	acceptedTopic []byte
-	precedents    precedents
+	badTopics     badTopics
 }
 
-// hearing is the part of the doubt that lasts for one connection.
-type hearing struct {
-	witness *transfer
-	waited  int  // pauses
-	mixed   bool // a message with QoS 0 has left, so a DISCONNECT may be about that
+// inquiry is the state of the search for a bad message that lasts for only one connection.
+type inquiry struct {
+	testMessage *transfer
+	waited      int  // ticks that the suspect has waited for a test message
+	mixed       bool // a message with QoS 0 has left, so a DISCONNECT may be about that
 }
 
 // key identifies a message of the queue across connections.
@@ -63,7 +72,8 @@ type key [2]uint64
 
 func (t *transfer) key() key { return key{t.stamp.Position, uint64(t.ID)} }
 
-// begin makes a new connection prove with a ping that it works, before it sends the first message in doubt.
+// begin prepares a new connection. If any messages are under suspicion, they wait until a ping has shown that the
+// connection works.
 func (d *doubt) begin(out *flow) {
 	if d.messages == 0 {
 		return
@@ -75,54 +85,55 @@ func (d *doubt) begin(out *flow) {
 	}
 }
 
-// isolates reports whether no other message may be in flight with this one.
+// isolates reports whether t must be the only message in flight.
 func (d *doubt) isolates(t *transfer) bool {
-	return (d.strikes > 0 && d.suspect == t.key()) || d.precedents.find(t) != nil
+	return (d.strikes > 0 && d.suspect == t.key()) || d.badTopics.find(t) != nil
 }
 
-// holdsBack reports whether the next message has to wait for the answers to others, or for a witness.
+// holdsBack reports whether t, the next message, must wait for outstanding acknowledgements or for a test message.
 func (d *doubt) holdsBack(out *flow, t *transfer) bool {
-	return d.isolates(t) && d.verdict(t, out.now) == nil && (len(out.unanswered) > 0 || d.awaitsWitness(out, t))
+	return d.isolates(t) && d.reasonToSetAside(t, out.now) == nil && (len(out.unanswered) > 0 || d.awaitsTest(out, t))
 }
 
-func (d *doubt) awaitsWitness(out *flow, t *transfer) bool {
-	suspected := d.needsWitness && d.suspect == t.key()
-	hearingGoesOn := !out.flowed && out.hearing.waited < witnessTime && d.crowd == 0
-	if suspected && hearingGoesOn {
+func (d *doubt) awaitsTest(out *flow, t *transfer) bool {
+	suspected := d.needsTest && d.suspect == t.key()
+	stillWaiting := !out.flowed && out.inquiry.waited < maxTestWait && d.toEvict == 0
+	if suspected && stillWaiting {
 		return true
 	}
-	return !d.heedsPrecedents(out.now) && d.precedents.bar(t, out.now) != nil
+	return !d.skipsBadTopics(out.now) && d.badTopics.bar(t, out.now) != nil
 }
 
-// heedsPrecedents reports whether the far end seems to work, or whether only a verdict can make room for a witness.
-func (d *doubt) heedsPrecedents(now time.Time) bool {
-	return now.Sub(d.acceptedAt) < lately || d.crowd > 0
+// skipsBadTopics reports whether messages to bad topics may be set aside without a test message. They may if the far
+// end has recently accepted a message, or if they leave no room in the window for a test message.
+func (d *doubt) skipsBadTopics(now time.Time) bool {
+	return now.Sub(d.acceptedAt) < worksFor || d.toEvict > 0
 }
 
-// isCrowded reports whether the window has only messages of barred topics, while others wait behind it.
+// isCrowded reports whether messages of barred topics fill the window while more messages wait in the queue.
 func (d *doubt) isCrowded(out *flow) bool {
-	const settled = 4 // pauses, after which the window has what it can take
-	return out.hearing.waited >= settled && out.link.q.Status().Backlog > len(out.queue) &&
+	const settled = 4 // ticks after which the window is as full as it can get
+	return out.inquiry.waited >= settled && out.link.q.Status().Backlog > len(out.queue) &&
 		!slices.ContainsFunc(out.queue, func(t *transfer) bool {
-			p := d.precedents.find(t)
-			return !t.done && (p == nil || p.convictions < maxConvictions)
+			p := d.badTopics.find(t)
+			return !t.done && (p == nil || p.failures < barAfter)
 		})
 }
 
-// callWitness is called after each pause. If the suspect waits for a witness, it sends the later message that is most
-// likely to be accepted.
-func (d *doubt) callWitness(out *flow) {
-	if out.next == len(out.queue) || !d.awaitsWitness(out, out.queue[out.next]) || len(out.unanswered) > 0 || !out.hasRoom() {
+// sendTestMessage runs on each tick. If the suspect is waiting for a test message, it sends the later message that the
+// far end is most likely to accept.
+func (d *doubt) sendTestMessage(out *flow) {
+	if out.next == len(out.queue) || !d.awaitsTest(out, out.queue[out.next]) || len(out.unanswered) > 0 || !out.hasRoom() {
 		return
 	}
-	out.hearing.waited++
+	out.inquiry.waited++
 	if d.isCrowded(out) {
-		d.crowd = len(out.queue)/4 + 1
+		d.toEvict = len(out.queue)/4 + 1
 		return
 	}
 	suspect := out.queue[out.next]
 	later := slices.DeleteFunc(slices.Clone(out.queue[out.next+1:]), func(t *transfer) bool {
-		return t.done || t.ID == out.lent || d.precedents.bar(t, out.now) != nil
+		return t.done || t.ID == out.lent || d.badTopics.bar(t, out.now) != nil
 	})
 	if len(later) == 0 {
 		return
@@ -133,7 +144,7 @@ func (d *doubt) callWitness(out *flow) {
 		}
 		return d.failedTopics[t.topicKey()]
 	}
-	out.hearing.witness = slices.MinFunc(later, func(a, b *transfer) int {
+	out.inquiry.testMessage = slices.MinFunc(later, func(a, b *transfer) int {
 		return cmp.Or(
 			d.failedMessages[a.key()]-d.failedMessages[b.key()],
 			failures(a)-failures(b),
@@ -141,55 +152,56 @@ func (d *doubt) callWitness(out *flow) {
 		)
 	})
 	out.cautious = max(out.cautious, 1)
-	out.send(out.hearing.witness)
+	out.send(out.inquiry.testMessage)
 }
 
-// verdict returns why a message is set aside and not sent, or nil.
-func (d *doubt) verdict(t *transfer, now time.Time) error {
-	if d.guilt != nil && d.suspect == t.key() {
-		return d.guilt
+// reasonToSetAside returns the reason to set t aside, or nil if t may be sent.
+func (d *doubt) reasonToSetAside(t *transfer, now time.Time) error {
+	if d.asideReason != nil && d.suspect == t.key() {
+		return d.asideReason
 	}
-	if !d.heedsPrecedents(now) {
+	if !d.skipsBadTopics(now) {
 		return nil
 	}
-	return d.precedents.bar(t, now)
+	return d.badTopics.bar(t, now)
 }
 
-// reprieve lets a message be sent again that could not be set aside.
-func (d *doubt) reprieve(t *transfer) {
-	d.closeCase()
+// setAsideFailed allows t to be sent again after an attempt to set it aside has failed.
+func (d *doubt) setAsideFailed(t *transfer) {
+	d.clearSuspicion()
 	d.suspect = t.key()
-	d.reprieved = true
-	d.crowd = 0
-	d.precedents.forget(t)
+	d.asideFailed = true
+	d.toEvict = 0
+	d.badTopics.forget(t)
 }
 
-func (d *doubt) closeCase() {
+func (d *doubt) clearSuspicion() {
 	d.strikes = 0
-	d.needsWitness = false
-	d.guilt = nil
-	d.reprieved = false
+	d.needsTest = false
+	d.asideReason = nil
+	d.asideFailed = false
 }
 
 // accepted notes that the far end has taken a message.
 func (d *doubt) accepted(out *flow, t *transfer) {
-	d.acceptedAt, d.acceptedTopic = out.now, append(d.acceptedTopic[:0], t.Topic()...)
+	d.acceptedAt = out.now
+	d.acceptedTopic = append(d.acceptedTopic[:0], t.Topic()...)
 	d.failedMessages = nil
 	d.failedTopics = nil
-	d.precedents.forget(t)
+	d.badTopics.forget(t)
 }
 
 // passed notes that the first message of the queue is done.
 func (d *doubt) passed(t *transfer) {
 	d.messages = max(d.messages-1, 0)
-	d.crowd = max(d.crowd-1, 0)
+	d.toEvict = max(d.toEvict-1, 0)
 	delete(d.finished, t.key())
 	if d.suspect == t.key() {
-		d.closeCase()
+		d.clearSuspicion()
 	}
 }
 
-// end learns from the end of a connection. It reports whether a next one is worth having at once.
+// end updates the evidence after a connection has ended with err. It reports whether to reconnect without backing off.
 func (d *doubt) end(out *flow, err error) bool {
 	d.noteFinished(out)
 	if !blamesMessage(err, out.to) || len(out.unanswered) == 0 {
@@ -200,38 +212,38 @@ func (d *doubt) end(out *flow, err error) bool {
 	d.again = d.messages > 0 || namesFault(g.code)
 	d.messages = cmp.Or(d.messages, out.next)
 	t, named := out.culprit(g)
-	if t != nil && !named && d.precedents.find(t) == nil {
+	if t != nil && !named && d.badTopics.find(t) == nil {
 		d.acceptedAt = time.Time{}
 	}
 	switch {
 	case t == nil:
 		return false
-	case t == out.hearing.witness:
-		d.witnessFailed(t)
+	case t == out.inquiry.testMessage:
+		d.testFailed(t)
 		return false
 	}
 	if d.suspect != t.key() {
-		d.closeCase()
+		d.clearSuspicion()
 		d.suspect = t.key()
 	}
 	d.strikes++
-	p := d.precedents.find(t)
+	p := d.badTopics.find(t)
 	switch {
 	case named:
-		d.convict(t, fmt.Errorf("it has ended the connection: %w", err))
-	case p != nil && d.heedsPrecedents(time.Now()):
-		d.convict(t, fmt.Errorf("it has ended a connection, like the last message to its topic: %w", err))
+		d.markBad(t, fmt.Errorf("it has ended the connection: %w", err))
+	case p != nil && d.skipsBadTopics(time.Now()):
+		d.markBad(t, fmt.Errorf("it has ended a connection, like the last message to its topic: %w", err))
 	case out.flowed && (p != nil || d.strikes >= maxStrikes):
-		d.convict(t, fmt.Errorf("it has ended %d connections in a row, while others get through: %w", d.strikes, err))
+		d.markBad(t, fmt.Errorf("it has ended %d connections in a row, while others get through: %w", d.strikes, err))
 	default:
-		d.needsWitness = p != nil || d.strikes >= maxStrikes-1
-		return !d.reprieved && (d.strikes < maxStrikes || out.hearing.waited >= witnessTime)
+		d.needsTest = p != nil || d.strikes >= maxStrikes-1
+		return !d.asideFailed && (d.strikes < maxStrikes || out.inquiry.waited >= maxTestWait)
 	}
-	return !d.reprieved
+	return !d.asideFailed
 }
 
 func (d *doubt) noteFinished(out *flow) {
-	if d.strikes == 0 && out.hearing.witness == nil {
+	if d.strikes == 0 && out.inquiry.testMessage == nil {
 		return
 	}
 	if d.finished == nil || len(d.finished) > 2*maxInflight { // messages may have expired meanwhile
@@ -244,21 +256,23 @@ func (d *doubt) noteFinished(out *flow) {
 	}
 }
 
-// witnessFailed gives the next connection to the suspect, and the one after that to another witness.
-func (d *doubt) witnessFailed(t *transfer) {
+// testFailed records that the test message t has ended a connection. The next connection tries the suspect again,
+// and the connection after that tries another test message.
+func (d *doubt) testFailed(t *transfer) {
 	if d.failedMessages == nil || len(d.failedMessages) > 2*maxInflight { // messages may have expired meanwhile
 		d.failedMessages = map[key]int{}
 		d.failedTopics = map[uint64]int{}
 	}
 	d.failedMessages[t.key()]++
 	d.failedTopics[t.topicKey()]++
-	d.needsWitness = false
+	d.needsTest = false
 }
 
-func (d *doubt) convict(t *transfer, why error) {
-	d.guilt = why
-	d.needsWitness = false
+// markBad marks the suspect t to be set aside, and counts that against its topic.
+func (d *doubt) markBad(t *transfer, why error) {
+	d.asideReason = why
+	d.needsTest = false
 	if string(d.acceptedTopic) != string(t.Topic()) { // or else the topic is not the cause
-		d.precedents.convict(t, why, time.Now())
+		d.badTopics.addFailure(t, why, time.Now())
 	}
 }

@@ -92,7 +92,7 @@ func TestAGoodMessageBehindManyBadOnes(t *testing.T) {
 	}
 }
 
-func TestAReasonNeedsNoWitness(t *testing.T) {
+func TestAReasonNeedsNoTestMessage(t *testing.T) {
 	t.Parallel()
 	for _, habit := range []verdict{nameTheFault, nameTheTopic} {
 		edge := newSite(t, broker.Options{})
@@ -102,7 +102,7 @@ func TestAReasonNeedsNoWitness(t *testing.T) {
 		run(t, l)
 		l.drained()
 		if all := l.rejected(); len(all) != 1 || !strings.Contains(all[0].Reason, "disconnected") {
-			t.Errorf("got %+v", all)
+			t.Errorf("got %+v, want one message rejected because of the DISCONNECT", all)
 		}
 	}
 }
@@ -131,7 +131,7 @@ func TestAFarEndThatHangsUpAtEveryMessage(t *testing.T) {
 	}
 }
 
-func TestAWitnessThatIsRefusedIsSetAsideOnce(t *testing.T) {
+func TestATestMessageThatIsRefusedIsSetAsideOnce(t *testing.T) {
 	edge, hub := twoSites(t)
 	l := edge.bridge(Settings{Out: rules("#"), MaxSize: 4}, hub.picky(hangUp, isDeep).url)
 	edge.publish(deep, 1, "x")
@@ -141,14 +141,14 @@ func TestAWitnessThatIsRefusedIsSetAsideOnce(t *testing.T) {
 	before := l.Status().Connects
 	wait.Until(t, "further attempts", func() bool { return l.Status().Connects > before+3 })
 	if all := l.rejected(); len(all) != 1 || all[0].Message.Topic != "a" {
-		t.Errorf("got %+v", all)
+		t.Errorf("got %+v, want one rejected message, with topic a", all)
 	}
 }
 
 func TestAMessageThatCannotBeSetAsideIsSentAgain(t *testing.T) {
 	out, in := newFlows(t, packet.Connack{})
 	out.reject = func(*forward.Message, error) error { return errors.New("no room") }
-	out.link.doubt = doubt{suspect: key{0, 7}, strikes: maxStrikes, guilt: errWithheld}
+	out.link.doubt = doubt{suspect: key{0, 7}, strikes: maxStrikes, asideReason: errWithheld}
 	check(t, feed("\x32\x07\x00\x01t\x00\x07\x00a", out, in))
 	check(t, out.check())
 	out.advance()
@@ -158,20 +158,20 @@ func TestAMessageThatCannotBeSetAsideIsSentAgain(t *testing.T) {
 }
 
 func TestABarredTopicIsTriedNowAndThen(t *testing.T) {
-	var p precedents
+	var p badTopics
 	now := time.Now()
 	m := publishOf(t, deep, "1234")
-	for range maxConvictions {
+	for range barAfter {
 		if p.bar(m, now) != nil {
 			t.Fatal("it is barred too early")
 		}
-		p.convict(m, errWithheld, now)
+		p.addFailure(m, errWithheld, now)
 	}
 	for _, pause := range []time.Duration{firstBar, 2 * firstBar} {
 		if p.bar(m, now.Add(pause-1)) == nil || p.bar(m, now.Add(pause)) != nil {
 			t.Errorf("it is not barred for %v", pause)
 		}
-		p.convict(m, errWithheld, now)
+		p.addFailure(m, errWithheld, now)
 	}
 	if p.bar(publishOf(t, deep, "123"), now) != nil || p.bar(publishOf(t, "other", "1234"), now) != nil {
 		t.Error("a smaller message or another topic is barred")
@@ -182,16 +182,16 @@ func TestABarredTopicIsTriedNowAndThen(t *testing.T) {
 	}
 }
 
-// barTopic gives a topic its convictions.
+// barTopic records enough failures to bar a topic.
 func (l *Link) barTopic(t *testing.T, name string) {
-	for range maxConvictions {
-		l.doubt.precedents.convict(publishOf(t, name, "x"), errWithheld, time.Now())
+	for range barAfter {
+		l.doubt.badTopics.addFailure(publishOf(t, name, "x"), errWithheld, time.Now())
 	}
 }
 
 func TestABarredTopicWaitsWhileNothingGetsThrough(t *testing.T) {
 	for name, outage := range map[string]func(*doubt, *flow, *flow){
-		"silence": func(d *doubt, _, _ *flow) { d.acceptedAt = time.Now().Add(-lately) },
+		"silence": func(d *doubt, _, _ *flow) { d.acceptedAt = time.Now().Add(-worksFor) },
 		"another message ends a connection": func(d *doubt, out, _ *flow) {
 			other := publishOf(t, "other", "x")
 			other.alone = true
@@ -211,7 +211,7 @@ func TestABarredTopicWaitsWhileNothingGetsThrough(t *testing.T) {
 		}
 		check(t, feed("\x40\x02\x00\x08", in, out))
 		if aside != 1 {
-			t.Errorf("%s: %d are set aside after a witness", name, aside)
+			t.Errorf("%s: %d are set aside after a test message", name, aside)
 		}
 	}
 }

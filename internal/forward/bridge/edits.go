@@ -40,13 +40,14 @@ func (l *Link) mapping(d Direction) *mapping {
 	return m
 }
 
-// note encodes a mapping. A note must not have wildcards.
+// note encodes the mapping as a note. It uses base64 because a note must not contain wildcards.
 func (m *mapping) note() string {
 	text, _ := json.Marshal(m) // it has only texts
 	return mappingNote(m.direction) + base64.RawURLEncoding.EncodeToString(text)
 }
 
-// mappingBeforeEdit returns the mapping in the notes, or nil if they have none or the present one.
+// mappingBeforeEdit returns the mapping that is stored in the notes. It returns nil if none is stored, or if it equals
+// the current mapping.
 func (l *Link) mappingBeforeEdit(d Direction, notes []string) *mapping {
 	if slices.Contains(notes, l.mapping(d).note()) {
 		return nil
@@ -75,8 +76,8 @@ func (m *mapping) target(name string) string {
 	return other
 }
 
-// adapt is forward.Spec.Adapt, and covers the outgoing direction. It looks only at the topics of the earlier filters,
-// because the session itself queues the retained messages that a new filter adds.
+// adapt implements forward.Spec.Adapt: it finds the outgoing retained messages that an edit has added or renamed. It
+// looks only at the earlier filters, because the session itself queues the retained messages of a new filter.
 func (l *Link) adapt(notes []string) (updated, topics []string) {
 	now := l.mapping(Out)
 	updated = append(without(notes, mappingNote(Out)), now.note())
@@ -112,19 +113,20 @@ func (m *mapping) mayAddOrRename(before *mapping, filter string) bool {
 	return false
 }
 
-// recopy is the time after an edit in which the far end sends the retained messages of whole filters. These include
-// topics that the edit has not changed.
+// recopy tracks the retained messages that the far end sends again after an edit. The far end sends them for whole
+// filters, so they include topics that the edit has not changed.
 type recopy struct {
 	*retainedBurst
 	before *mapping
 }
 
-// isNeedlessCopy reports whether the bridge leaves out a retained message from the far end. local is its topic here.
+// isNeedlessCopy reports whether to skip a retained message from the far end. local is its topic in the local broker.
 func (l *Link) isNeedlessCopy(m *forward.Message, local string) bool {
-	contested := l.contest.isFirst(m.Topic)
+	contested := l.conflicts.isFirst(m.Topic)
 	recopied := l.recopy.isFirst(m.Topic)
 	if recopied && l.recopy.before.target(m.Topic) == local {
-		// Nothing tells a copy from a message that has waited at the far end, so another payload has to cross.
+		// A retained copy looks like a message that was queued at the far end, so skip it only if the payload is the
+		// same.
 		return l.retainsPayload(local, m.Payload)
 	}
 	return contested && l.retains(local)

@@ -10,13 +10,14 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// A filter that the far end refuses costs only its own messages. The bridge warns, and asks again on the same
-// connection.
+// If the far end refuses a subscription, the rest of the bridge keeps working. The bridge logs a warning, and retries
+// the subscription on the same connection.
 
 const (
 	// maxFilters is the number of filters in a SUBSCRIBE that AWS accepts.
 	maxFilters = 8
-	// firstAsk and rarestAsk are the numbers of pauses before the bridge asks again: 4 seconds, and 10 minutes.
+	// firstAsk and rarestAsk are the shortest and the longest interval between retries of a refused subscription, in
+	// ticks. They equal 4 seconds and 10 minutes.
 	firstAsk, rarestAsk = 16, 2400
 )
 
@@ -26,7 +27,7 @@ type refusal struct {
 	code packet.Reason
 }
 
-// refusals are those of one connection.
+// refusals tracks the refused subscriptions of one connection, which are retried in rounds.
 type refusals struct {
 	all    []refusal
 	next   int // the first one that this round has not asked for
@@ -44,7 +45,7 @@ func filtersOf(all []refusal) (filters []string) {
 	return filters
 }
 
-// subscribe sends a SUBSCRIBE. It asks for the retained messages of new filters, and of those in edited.
+// subscribe sends a SUBSCRIBE. It requests retained messages for new filters and for the filters listed in edited.
 func (p *peer) subscribe(id uint16, some []packet.Subscription, edited []string) {
 	const retainedIfNew = 1 << packet.RetainHandlingShift
 	request := &packet.Subscribe{ID: id}
@@ -61,7 +62,7 @@ func (p *peer) subscribe(id uint16, some []packet.Subscription, edited []string)
 	p.send(request)
 }
 
-// readSuback sorts the subscriptions of a SUBSCRIBE by its answer.
+// readSuback splits the requested subscriptions into granted and refused, according to the SUBACK.
 func readSuback(a *packet.Suback, asked []packet.Subscription) (granted []string, refused []refusal, _ error) {
 	if len(a.Codes) != len(asked) {
 		return nil, nil, fmt.Errorf("the SUBACK has %d reason codes for %d filters", len(a.Codes), len(asked))
@@ -76,7 +77,7 @@ func readSuback(a *packet.Suback, asked []packet.Subscription) (granted []string
 	return granted, refused, nil
 }
 
-// reportRefusals puts the refused filters into the status and the warning, and returns that.
+// reportRefusals records the refused filters in the status. It sets the forward's warning, and returns that warning.
 func (l *Link) reportRefusals(all []refusal) (warning fault.Fault) {
 	var codes []string
 	for _, r := range all {
@@ -94,7 +95,7 @@ func (l *Link) reportRefusals(all []refusal) (warning fault.Fault) {
 	return warning
 }
 
-// askAgain is called after each pause for the incoming flow. It asks for some of the refused filters when that is due.
+// askAgain runs on each tick of the incoming flow. When a retry is due, it subscribes again to some refused filters.
 func (f *flow) askAgain(out *flow) error {
 	r := &f.refused
 	if r.asked != nil && f.from.withholds(&r.answer) {
@@ -114,12 +115,13 @@ func (f *flow) askAgain(out *flow) error {
 	for _, x := range r.all[r.next:min(r.next+maxFilters, len(r.all))] {
 		r.asked = append(r.asked, x.Subscription)
 	}
-	r.answer, out.lent = awaited{pings: f.from.pings}, out.unusedID()
+	r.answer = awaited{pings: f.from.pings}
+	out.lent = out.unusedID()
 	f.from.subscribe(out.lent, r.asked, nil)
 	return nil
 }
 
-// unusedID returns a packet identifier that no message has at the receiver.
+// unusedID returns a packet identifier that is not in use on the connection to the receiver.
 func (f *flow) unusedID() uint16 {
 	id := uint16(1)
 	for id < math.MaxUint16 && (f.unanswered[id] != nil || f.incomplete[id] || f.released[id] != nil) {
@@ -149,7 +151,7 @@ func (f *flow) onSuback(a *packet.Suback, out *flow) error {
 	}
 	if len(granted) > 0 {
 		l.q.Log.Info(l.farEnd+" grants subscriptions that it had refused", "filters", granted)
-		l.contest = l.newContest(granted, 0)
+		l.conflicts = l.trackConflicts(granted, 0)
 	}
 	l.reportRefusals(r.all)
 	return nil

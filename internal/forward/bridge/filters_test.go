@@ -21,7 +21,7 @@ func TestAFilterOverTheQuotaIsAskedForAgain(t *testing.T) {
 			run(t, l)
 			wait.Until(t, "the warning", func() bool { return strings.Contains(l.report().Warning.What, `"9"`) })
 			if w := l.report().Warning; strings.Contains(w.What, `"0"`) || !strings.Contains(w.Hint, "number of subscriptions") {
-				t.Errorf("got %+v", w)
+				t.Errorf("got %+v, want a warning without filter 0, and a hint about the number of subscriptions", w)
 			}
 			hub.publish("0", 1, "in")
 			here.expect("in")
@@ -34,7 +34,7 @@ func TestAFilterOverTheQuotaIsAskedForAgain(t *testing.T) {
 			hub.publish("9", 1, "granted")
 			here.expect("out", "granted")
 			if s := l.Status(); s.Connects != 1 || len(s.DeniedFilters) > 0 {
-				t.Errorf("got %+v", s)
+				t.Errorf("got %+v, want one connection and no denied filters", s)
 			}
 		})
 	}

@@ -13,15 +13,19 @@ import (
 )
 
 const (
-	// maxUnsent is the number of bytes for a receiver above which messages wait, or are dropped at QoS 0.
+	// maxUnsent limits the bytes that are buffered for a receiver. Above it, messages wait, or are dropped if they have
+	// QoS 0.
 	maxUnsent = 8 << 20
 	// cautiousFor is the number of messages that go one at a time after a refusal, so that none overtakes another.
 	cautiousFor = 32
-	// staleAfter is the number of pauses in a row after which the receiver's limits are read again.
+	// staleAfter is the number of ticks for which a receiver may keep refusing before the bridge reconnects to read its
+	// limits again.
 	staleAfter = 240
 )
 
-// flow forwards the messages of one direction, as long as both connections last.
+// flow forwards the messages of one direction from the sender to the receiver, as long as both connections last. A
+// message with QoS 1 or 2 stays in queue until it and all earlier messages are done, so the sender gets its
+// acknowledgements in order. Only the goroutine of Link.work uses a flow.
 type flow struct {
 	maxUnsent int // less than the constant on a small machine
 
@@ -56,7 +60,7 @@ type flow struct {
 
 	refusing bool // and has refused one since
 
-	hearing hearing // of the outgoing flow
+	inquiry inquiry // of the outgoing flow
 
 	loggedLoop time.Time
 }
@@ -134,7 +138,8 @@ func (f *flow) onPublish(p *packet.Publish, stamp stampframe.Stamp) error {
 	return nil
 }
 
-// advance sends the messages that the receiver has room for, and acknowledges those that are done, in order.
+// advance sends the messages that the receiver has room for, and acknowledges finished messages to the sender, in
+// order.
 //
 // A dropped message is acknowledged with success, too. The receiver may know its packet identifier from an earlier
 // connection, and then needs the PUBREL.
@@ -160,7 +165,9 @@ func (f *flow) advance() {
 			f.link.doubt.passed(t)
 		}
 		f.queue[0] = nil
-		f.queue, f.next, f.bytes = f.queue[1:], max(f.next-1, 0), f.bytes-len(t.Bytes())
+		f.queue = f.queue[1:]
+		f.next = max(f.next-1, 0)
+		f.bytes -= len(t.Bytes())
 	}
 }
 
@@ -183,12 +190,21 @@ func (f *flow) mustWait(t *transfer) bool {
 	return f.unanswered[t.ID] != nil || t.ID == f.lent || (f.direction == Out && f.link.doubt.holdsBack(f, t))
 }
 
+// hasRoom reports whether the flow may send another message now.
 func (f *flow) hasRoom() bool {
-	return len(f.unanswered)+len(f.incomplete) < f.to.window && !f.paused && (f.cautious == 0 || len(f.unanswered) == 0) &&
-		len(f.to.unsent) <= f.maxUnsent && f.to.pongs >= f.pongs && !f.turn.After(f.now) && (f.direction == In || f.link.contest == nil)
+	switch {
+	case len(f.unanswered)+len(f.incomplete) >= f.to.window,
+		f.paused,
+		f.cautious != 0 && len(f.unanswered) > 0, // messages go one at a time
+		len(f.to.unsent) > f.maxUnsent,
+		f.to.pongs < f.pongs, // a ping must first show that the connection works
+		f.turn.After(f.now):  // the rate limit
+		return false
+	}
+	return f.direction == In || f.link.conflicts == nil
 }
 
-// onSent notes that a message is on its way with a QoS.
+// onSent records that t has been sent with the given QoS, and charges it to the rate limit.
 func (f *flow) onSent(t *transfer, qos packet.QoS) {
 	if rate := f.link.Rate; rate > 0 && f.direction == Out {
 		if earliest := f.now.Add(-collectFor); f.turn.Before(earliest) { // a late timer costs no turn
@@ -199,13 +215,16 @@ func (f *flow) onSent(t *transfer, qos packet.QoS) {
 	if qos == 0 {
 		t.done = true
 		f.accepted++
-		f.hearing.mixed = true
+		f.inquiry.mixed = true
 		return
 	}
 	if f.direction == Out && f.link.doubt.isolates(t) {
 		f.cautious = max(f.cautious, 1)
 	}
-	t.sent, t.alone, t.answer, f.unanswered[t.ID] = true, f.cautious > 0, awaited{pings: f.to.pings}, t
+	t.sent = true
+	t.alone = f.cautious > 0
+	t.answer = awaited{pings: f.to.pings}
+	f.unanswered[t.ID] = t
 }
 
 // report counts the messages that the receiver has accepted.
@@ -238,9 +257,10 @@ func (f *flow) onAnswer(a *packet.Ack) {
 		if f.direction == Out {
 			f.link.doubt.accepted(f, t)
 		}
-		if t == f.hearing.witness && a.Kind == packet.PUBACK { // it comes again in its turn, so that the last value stays the last
+		if t == f.inquiry.testMessage && a.Kind == packet.PUBACK {
+			// The test message is sent again in its turn, so that the newest value of its topic arrives last.
 			t.sent = false
-			f.hearing.witness = nil
+			f.inquiry.testMessage = nil
 			f.link.q.EndStreak()
 		} else {
 			t.done = true
@@ -318,12 +338,13 @@ func (f *flow) check() error {
 			return fmt.Errorf("%s %w", f.to.name, errWithheld)
 		}
 	}
-	f.link.doubt.callWitness(f)
+	f.link.doubt.sendTestMessage(f)
 	return f.retry()
 }
 
-// retry ends the pause after a refusal: at once at first, and then less often. It returns an error if the receiver may
-// have lowered a limit, which only a new CONNACK would show.
+// retry runs on each tick, and resumes a flow that a refusal has paused: on every tick at first, later less often. It
+// returns an error if the refusals last so long that the receiver may have lowered a limit, which only a new CONNACK
+// would show.
 func (f *flow) retry() error {
 	const slowly = 16
 	if !f.paused {

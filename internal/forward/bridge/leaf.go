@@ -11,14 +11,15 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// The names of a leaf as a forward. They are stored.
+// The names under which a leaf runs as a forward. They are stored, so they must not change.
 const (
 	leafName  = "leaf"
 	leafID    = "$leaf"
 	leafNotes = "$SYS/leaf/v1/"
 )
 
-// Leaf is the preset of a bridge for the section leaf. docs/reference/bridges.md says how it differs from others.
+// Leaf holds the settings of the configuration section `leaf`. A leaf is a bridge with preset options;
+// docs/reference/bridges.md lists the differences.
 type Leaf struct {
 	Join       []string // URLs of the cluster's nodes
 	Name       string   // client identifier in the cluster

@@ -1,12 +1,13 @@
-// Package bridge connects a broker to another one, the far end, with MQTT 5.0 or 3.1.1. A leaf is one preset of it.
+// Package bridge connects a broker to another broker, the far end, with MQTT 5.0 or 3.1.1. A leaf is a bridge with
+// preset options.
 //
-// A Link is a client of both, with a durable session on each side. It stores no message itself. It passes each PUBLISH
-// on with its packet identifier, and passes the acknowledgements back. The handshakes of QoS 1 and 2 thus run between
-// the two brokers' stores, and survive whatever those survive. Package client cannot do this, because it chooses
+// A Link is a client of both brokers, with a durable session on each side. It stores no message itself. It passes each
+// PUBLISH on with its packet identifier, and passes the acknowledgements back. The handshakes of QoS 1 and 2 thus run
+// between the two brokers' stores, and are as durable as the stores. Package client cannot do this, because it chooses
 // packet identifiers itself.
 //
 // Start with Link.work. connect.go finds the protocol, session.go prepares the two sessions, flow.go forwards the
-// messages of one direction, and message.go decides about each.
+// messages of one direction, and message.go decides what happens to each message.
 package bridge
 
 import (
@@ -30,8 +31,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Acknowledgements to the local broker wait for further ones, because a small window of the far end makes them come in
-// small groups, and each write wakes that broker.
+// Acknowledgements to the local broker are collected and written together, because each write wakes that broker. A far
+// end with a small window would otherwise cause many small writes.
 const (
 	collectFor   = 5 * time.Millisecond
 	collectBytes = maxInflight // a quarter of the window
@@ -40,7 +41,7 @@ const (
 // Environment is what a Link needs besides its settings.
 type Environment struct {
 	Broker *broker.Broker
-	// Credentials is called for each connection. Both results may be nil.
+	// Credentials is called for each connection. The password and the TLS configuration may be nil.
 	Credentials func() (password []byte, t *tls.Config, err error)
 	MaxPacket   int    // size of the largest packet that the local broker accepts
 	Host        string // the name of the machine
@@ -53,19 +54,19 @@ type Link struct {
 	rules   [2][]Rule // by Direction
 	servers []dial.Target
 	steps   []step
-	leaf    *Leaf     // nil for other bridges
-	farEnd  string    // for people
-	states  [2]string // payloads for down and up
-	pause   time.Duration
+	leaf    *Leaf         // nil for other bridges
+	farEnd  string        // for people
+	states  [2]string     // payloads for down and up
+	pause   time.Duration // between connections, and between the ticks on which the flows are checked
 
 	// These belong to the goroutine of work.
-	q       *forward.Queue
-	attempt int
-	state   string // as the local broker has it
-	doubt   doubt
-	contest *retainedBurst // see newContest
-	recopy  recopy
-	echoes  echoes
+	q         *forward.Queue
+	attempt   int
+	state     string // as the local broker has it
+	doubt     doubt
+	conflicts *retainedBurst // see trackConflicts
+	recopy    recopy
+	echoes    echoes
 
 	mu           sync.Mutex
 	status       Status
@@ -86,7 +87,7 @@ func New(s Settings, env Environment) *Link {
 	return l
 }
 
-// Spec returns the forward.
+// Spec returns the description with which a forward.Set runs the bridge.
 func (l *Link) Spec() forward.Spec {
 	s := forward.Spec{
 		Name: l.Name, Kind: "bridge", MaxQueued: l.MaxQueued, MaxAge: l.MaxAge, Settings: l.Settings, Work: l.work, Preview: l.preview,
@@ -143,8 +144,9 @@ func (l *Link) work(ctx context.Context, q *forward.Queue) error {
 	}
 }
 
-// serve connects to both brokers, and forwards messages until that fails. The local session has a connection only
-// while the line is up, so that its messages otherwise wait and expire like those of any absent client.
+// serve connects to both brokers, and forwards messages until that fails. useful reports whether the connection made
+// progress. The local session is connected only while the far end is, so during an outage its messages wait and expire
+// as they do for any offline client.
 func (l *Link) serve(ctx context.Context, server dial.Target) (useful bool, err error) {
 	notes := l.q.Notes()
 	id := cmp.Or(l.ClientID, noted(notes, clientNote), l.Host+"."+l.Name)
@@ -163,7 +165,7 @@ func (l *Link) serve(ctx context.Context, server dial.Target) (useful bool, err 
 	if err != nil {
 		return false, err
 	}
-	l.contest = l.newContest(paired.fresh, time.Since(began))
+	l.conflicts = l.trackConflicts(paired.fresh, time.Since(began))
 	l.recopy = recopy{}
 	if paired.before != nil {
 		l.recopy = recopy{newRetainedBurst(paired.fresh, time.Since(began)), paired.before}
@@ -195,7 +197,9 @@ func (l *Link) serve(ctx context.Context, server dial.Target) (useful bool, err 
 
 	out := l.newFlow(ctx, Out, local, remote.peer)
 	in := l.newFlow(ctx, In, remote.peer, local)
-	out.echoing, in.echoing, out.began = remote.step == plain311, remote.step == plain311, began
+	out.echoing = remote.step == plain311
+	in.echoing = remote.step == plain311
+	out.began = began
 	in.refused.all = paired.refused
 	l.doubt.begin(out)
 	err = exchange(ctx, out, in)
@@ -209,7 +213,8 @@ func (l *Link) isItself(remote *line) bool {
 	return remote.brokerID == hidden.Get(l.Broker).Identity() && l.leaf == nil
 }
 
-// connectLocal also proves that this node of a cluster still runs the bridge.
+// connectLocal connects to the bridge's session in the local broker. In a cluster, success also proves that this node
+// still runs the bridge.
 func (l *Link) connectLocal(ctx context.Context, clientID string) (*peer, error) {
 	life, end := context.WithCancel(context.WithoutCancel(ctx)) // the last acknowledgements are written after ctx has ended
 	defer context.AfterFunc(ctx, end)()
@@ -229,7 +234,7 @@ func (l *Link) connectLocal(ctx context.Context, clientID string) (*peer, error)
 	return p, nil
 }
 
-// setState publishes the state in the local broker.
+// setState publishes in the local broker whether the bridge is up.
 func (l *Link) setState(ctx context.Context, clientID string, up bool) {
 	state := l.states[0]
 	if up {
@@ -240,8 +245,9 @@ func (l *Link) setState(ctx context.Context, clientID string, up bool) {
 	}
 	l.state = state
 	hidden.Get(l.Broker).SetBridgeState(clientID, up)
-	if s, _ := l.Broker.Session(l.sessionID()); l.StateTopic == "" || strings.HasPrefix(l.StateTopic, "$SYS/") ||
-		(!up && s.Connected && s.Node != l.q.Node) { // another node has taken over
+	s, _ := l.Broker.Session(l.sessionID())
+	takenOver := !up && s.Connected && s.Node != l.q.Node // by another node
+	if l.StateTopic == "" || strings.HasPrefix(l.StateTopic, "$SYS/") || takenOver {
 		return
 	}
 	if !up && l.retainsPayload(l.StateTopic, []byte(state)) { // each attempt to connect comes here
@@ -260,7 +266,8 @@ func (l *Link) setState(ctx context.Context, clientID string, up bool) {
 	}
 }
 
-// exchange passes packets on in both directions. It never waits for one broker, which might itself wait to be read.
+// exchange relays packets in both directions. It never blocks on a write to one broker, because that broker might
+// itself be blocked until the bridge reads from it.
 func exchange(ctx context.Context, out, in *flow) error {
 	local := out.from
 	remote := out.to
@@ -273,7 +280,8 @@ func exchange(ctx context.Context, out, in *flow) error {
 		out.advance()
 		in.advance()
 		toLocal := local.writer()
-		if toLocal != nil && !overdue && len(out.queue) > 0 && len(local.unsent) == out.pubacks && out.pubacks < collectBytes {
+		onlyFewPubacks := len(local.unsent) == out.pubacks && out.pubacks < collectBytes
+		if toLocal != nil && !overdue && len(out.queue) > 0 && onlyFewPubacks {
 			toLocal = nil
 			collected.set(collectFor)
 		}
@@ -302,8 +310,8 @@ func exchange(ctx context.Context, out, in *flow) error {
 			if out.link.recopy.hasEnded() {
 				out.link.recopy = recopy{}
 			}
-			if out.link.contest.hasEnded() {
-				out.link.contest = nil
+			if out.link.conflicts.hasEnded() {
+				out.link.conflicts = nil
 			}
 			out.link.echoes.expire(time.Now())
 			err = cmp.Or(remote.keepAlive(), local.keepAlive(), out.check(), in.check(), in.askAgain(out))
@@ -314,7 +322,7 @@ func exchange(ctx context.Context, out, in *flow) error {
 	return err
 }
 
-// alarm is a timer that keeps its time once it is set.
+// alarm is a timer that ignores further calls of set while it is armed.
 type alarm struct {
 	*time.Timer
 	armed bool

@@ -10,20 +10,21 @@ import (
 )
 
 const (
-	// viaProperty is the user property with a mark. Each crossing adds one.
+	// viaProperty is the user property that carries a loop mark. Each bridge that a message crosses adds a mark.
 	viaProperty = "myelin-via"
 	maxMarks    = 16
-	// memory is how long an echo is expected, and the period in which repeats count.
-	memory     = 10 * time.Second
+	// loopWindow is how long the bridge expects an echo, and the period over which it counts identical messages.
+	loopWindow = 10 * time.Second
 	maxRepeats = 100
 )
 
-// digest is the part of a mark that stands for the payload.
+// digest returns the hash of a payload, for use in a loop mark.
 func digest(payload []byte) uint64 {
 	return uint64(crc32.ChecksumIEEE(payload))<<32 | uint64(crc32.Checksum(payload, crc32.MakeTable(crc32.Castagnoli)))
 }
 
-// mark stands for a message in a broker. Other releases compare it with theirs, so it must not change.
+// mark returns the loop mark of a message: a hash of its payload's digest, its topic and the broker that it is in.
+// Marks are compared across releases, so the hash must not change.
 func mark(digest uint64, name, brokerID string) uint64 {
 	const basis, prime = 0xcbf29ce484222325, 0x100000001b3 // of FNV-1a
 	h := digest ^ basis
@@ -37,8 +38,9 @@ func mark(digest uint64, name, brokerID string) uint64 {
 
 func isMark(u packet.UserProperty) bool { return u.Key == viaProperty }
 
-// circles reports whether a message has one of two marks, or too many.
-func circles(properties []packet.UserProperty, here, there uint64) bool {
+// isLooping reports whether a message is in a loop: it already carries the mark of the sender (here) or the receiver
+// (there), or it has maxMarks marks.
+func isLooping(properties []packet.UserProperty, here, there uint64) bool {
 	marks := 0
 	for _, u := range properties {
 		if !isMark(u) {
@@ -53,10 +55,10 @@ func circles(properties []packet.UserProperty, here, there uint64) bool {
 	return false
 }
 
-// echoes has the times at which messages were sent that a far end without No Local will return.
+// echoes holds the send times of outgoing messages, by hash. A far end without No Local sends these messages back.
 type echoes map[uint64][]time.Time
 
-// take reports whether a message is such an echo, and forgets one.
+// take reports whether an echo with the hash h is expected, and if so removes its oldest entry.
 func (e echoes) take(h uint64) bool {
 	sent := e[h]
 	if len(sent) > 0 {
@@ -67,22 +69,22 @@ func (e echoes) take(h uint64) bool {
 
 func (e echoes) expire(now time.Time) {
 	for h, sent := range e {
-		if e[h] = slices.DeleteFunc(sent, func(at time.Time) bool { return now.Sub(at) > memory }); len(e[h]) == 0 {
+		if e[h] = slices.DeleteFunc(sent, func(at time.Time) bool { return now.Sub(at) > loopWindow }); len(e[h]) == 0 {
 			delete(e, h)
 		}
 	}
 }
 
-// repeats counts equal messages where no mark can end a loop.
+// repeats counts identical messages, to detect a loop on connections without loop marks.
 type repeats struct {
 	since  time.Time
 	counts map[uint64]int
 }
 
-// suspicious counts a message, and returns true when that one reaches the limit.
+// suspicious counts a message with the hash h, and reports whether its count has just reached maxRepeats.
 func (r *repeats) suspicious(h uint64, now time.Time) bool {
 	const maxCounted = 4096
-	if now.Sub(r.since) > memory {
+	if now.Sub(r.since) > loopWindow {
 		r.since = now
 		r.counts = map[uint64]int{}
 	}

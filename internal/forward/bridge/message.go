@@ -13,7 +13,8 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// route returns the rule for a message, or nil, and its topic on the other side. excepted means that it never crosses.
+// route returns the rule that matches a topic, or nil, and the corresponding topic on the other side. excepted reports
+// whether the topic is excluded from forwarding.
 func (l *Link) route(d Direction, name string) (r *Rule, other string, excepted bool) {
 	if l.leaf != nil && d == Out { // also what has waited for a former filter
 		return new(Rule), l.leaf.Prefix + name, false
@@ -42,7 +43,8 @@ func (t *transfer) message() forward.Message {
 	return forward.Packet{Packet: t.Publish, Stamp: t.stamp}.Message()
 }
 
-// send passes a message on, unless the receiver must not get it. Then the message is done, or has to be tried again.
+// send forwards t, unless it must be skipped, dropped or set aside. In these cases t is marked as done, or is postponed
+// if setting it aside fails.
 func (f *flow) send(t *transfer) {
 	l := f.link
 	m := t.message()
@@ -54,23 +56,31 @@ func (f *flow) send(t *transfer) {
 		f.refuse(t, NoFilter, forward.ErrUnmatched)
 	case r == nil:
 		f.refuse(t, NoFilter, errors.New("no rule of the bridge gives it a topic on the other side; `except` discards such messages"))
-	case f.direction == Out && l.doubt.verdict(t, f.now) != nil:
+	case f.direction == Out && l.doubt.reasonToSetAside(t, f.now) != nil:
 		f.report() // it ends a series of rejections
-		f.setAside(t, l.doubt.verdict(t, f.now))
+		f.setAside(t, l.doubt.reasonToSetAside(t, f.now))
 		if !t.done {
-			l.doubt.reprieve(t)
+			l.doubt.setAsideFailed(t)
 		}
 	case l.q.Outdated(&m, t.arrived) == Expired.String():
 		f.drop(t, Expired)
-	case l.q.Outdated(&m, t.arrived) != "", r.MaxAge > 0 && f.now.Sub(m.Time) > r.MaxAge,
-		valueOr(r.QoS, 1) == 0 && !(m.Retain && f.to.retains) && m.Mark.Millis != 0 && m.Mark.Millis < f.began.UnixMilli():
+	case l.q.Outdated(&m, t.arrived) != "", r.MaxAge > 0 && f.now.Sub(m.Time) > r.MaxAge, f.missedAtQoS0(r, &m):
 		f.drop(t, TooOld)
 	default:
 		f.cross(t, &m, name, min(t.QoS(), valueOr(r.QoS, min(f.from.usualQoS, f.to.usualQoS)), f.to.maxQoS))
 	}
 }
 
-// cross sends a message under another name, if it fits and is not in a loop.
+// missedAtQoS0 reports whether m was queued before this connection began, although its rule has QoS 0. A message that
+// the receiver will retain is exempt.
+func (f *flow) missedAtQoS0(r *Rule, m *forward.Message) bool {
+	if valueOr(r.QoS, 1) != 0 || (m.Retain && f.to.retains) {
+		return false
+	}
+	return m.Mark.Millis != 0 && m.Mark.Millis < f.began.UnixMilli()
+}
+
+// cross sends a message to the receiver under the topic name, unless it exceeds the receiver's limits or is in a loop.
 func (f *flow) cross(t *transfer, m *forward.Message, name string, qos packet.QoS) {
 	l := f.link
 	to := f.to
@@ -115,8 +125,9 @@ func (f *flow) cross(t *transfer, m *forward.Message, name string, qos packet.Qo
 	}
 }
 
-// properties adds the mark and the time to a message that will be called name, and returns how many it has added. A
-// leaf passes messages on as they are.
+// properties adds the loop mark and the original time to the user properties of m, where needed. name is the topic at
+// the receiver, and sum the payload's digest. It returns how many properties it added, and whether m is in a loop. A
+// leaf adds nothing.
 func (f *flow) properties(m *forward.Message, name string, sum uint64) (added int, looping bool) {
 	l := f.link
 	if l.leaf != nil {
@@ -132,15 +143,16 @@ func (f *flow) properties(m *forward.Message, name string, sum uint64) (added in
 		if f.direction == Out && m.Retain && (m.Client == "" || m.Client == l.sessionID()) { // a copy starts a new journey
 			m.User = slices.DeleteFunc(m.User, isMark)
 		}
-		looping = circles(m.User, here, mark(sum, name, f.to.brokerID))
+		looping = isLooping(m.User, here, mark(sum, name, f.to.brokerID))
 		add(viaProperty, strconv.FormatUint(here, 16))
 	}
 	if waited && !slices.ContainsFunc(m.User, func(u packet.UserProperty) bool { return u.Key == forward.TimeProperty }) {
 		add(forward.TimeProperty, strconv.FormatInt(m.Time.UnixMilli(), 10))
 	}
-	if unmarked := !l.LoopMarks || min(f.from.version, f.to.version) < packet.V5; unmarked && !waited && f.repeats.suspicious(here, f.now) {
+	unmarked := !l.LoopMarks || min(f.from.version, f.to.version) < packet.V5
+	if unmarked && !waited && f.repeats.suspicious(here, f.now) {
 		trouble := l.q.Trouble(fault.New(
-			fmt.Sprintf("probably a loop: the same message to %.200q has crossed %d times in %v", m.Topic, maxRepeats, memory),
+			fmt.Sprintf("probably a loop: the same message to %.200q has crossed %d times in %v", m.Topic, maxRepeats, loopWindow),
 			"if the bridges form a ring, open it, or use MQTT 5.0 with loop marks on all of them"))
 		if dueForLog(&f.loggedLoop) {
 			l.q.Log.Warn(trouble.What, "hint", trouble.Hint)
@@ -149,7 +161,8 @@ func (f *flow) properties(m *forward.Message, name string, sum uint64) (added in
 	return added, looping
 }
 
-// refuse handles a message that the receiver will never take. Only the queue of a bridge can set it aside.
+// refuse handles a message that the receiver will never accept. A message from a bridge's outgoing queue is set aside.
+// Incoming messages, messages with QoS 0 and a leaf's messages are dropped.
 func (f *flow) refuse(t *transfer, why Reason, err error) {
 	if f.direction == In || f.link.leaf != nil || t.QoS() == 0 {
 		f.drop(t, why)

@@ -22,7 +22,8 @@ import (
 const (
 	// maxInflight is the Receive Maximum of a Link.
 	maxInflight = 1024
-	// maxHeld limits the bytes that a broker can make a Link hold in one place. It exceeds the largest packet.
+	// maxHeld limits the bytes that a broker can cause a Link to keep in any one buffer or queue. The largest packet
+	// fits.
 	maxHeld = 2 * packet.MaxSize
 	// chunk is the size of a write. Reads are at least as large.
 	chunk = 16 << 10
@@ -59,13 +60,13 @@ type limits struct {
 	retains                                  bool
 }
 
-// batch has the packets of one read. After an error no more follow.
+// batch holds the packets of one read. A batch with an error is the last of its connection.
 type batch struct {
 	packets []forward.Packet
 	err     error
 }
 
-// newPeer starts to read and write. hangUp must end both.
+// newPeer returns a peer and starts its reading and writing goroutines. hangUp must unblock both read and w.
 func newPeer(name string, v packet.Version, read func() ([]forward.Packet, error), w io.Writer, hangUp func()) *peer {
 	p := &peer{
 		name: name, version: v, hangUp: hangUp, heard: time.Now(), pinged: time.Now(),
@@ -76,7 +77,7 @@ func newPeer(name string, v packet.Version, read func() ([]forward.Packet, error
 	return p
 }
 
-// lost is the end of a connection that the broker or the network has caused.
+// lost is the error for a connection that the broker or the network has ended.
 type lost struct {
 	error
 	by *peer
@@ -84,7 +85,7 @@ type lost struct {
 
 func (e lost) Unwrap() error { return e.error }
 
-// goodbye is a DISCONNECT, or a CONNACK that refuses.
+// goodbye is the error for a DISCONNECT, or for a CONNACK that refuses the connection.
 type goodbye struct {
 	code packet.Reason
 	text string
@@ -107,7 +108,8 @@ func (p *peer) accept(a *packet.Connack) error {
 	}
 	p.brokerID = text("myelin_identity")
 	p.usualQoS = 2
-	p.connack, p.limits = a, limits{
+	p.connack = a
+	p.limits = limits{
 		window: int(valueOr(a.ReceiveMax, maxInflight)), maxPacket: int(min(valueOr(a.MaxPacket, packet.MaxSize), packet.MaxSize)),
 		maxPayload: limit("max_payload_size"), maxLevels: limit("max_topic_levels"),
 		maxQoS: valueOr(a.MaxQoS, 2), retains: valueOr(a.RetainAvailable, true),
@@ -195,8 +197,10 @@ func parse(b []byte, v packet.Version, maxPacket int) (packets []forward.Packet,
 			return packets, b, err
 		}
 		p, _, err := packet.Parse(b, maxPacket, v)
-		if t := packet.FrameType(b); (t == packet.PUBACK || t == packet.PUBREC) && n > header+2 &&
-			packet.Reason(b[header+2]) == packet.PacketTooLarge { // Mosquitto sends it, although the standard does not allow that
+		t := packet.FrameType(b)
+		isAckWithCode := (t == packet.PUBACK || t == packet.PUBREC) && n > header+2
+		if isAckWithCode && packet.Reason(b[header+2]) == packet.PacketTooLarge {
+			// Mosquitto sends this code, although the standard does not allow it here.
 			p = &packet.Ack{Kind: t, ID: binary.BigEndian.Uint16(b[header:]), Code: packet.PacketTooLarge}
 			err = nil
 		} else if t == packet.CONNACK && v == packet.V5 && n == header+2 { // from a broker that does not know 5.0
@@ -216,7 +220,8 @@ func parse(b []byte, v packet.Version, maxPacket int) (packets []forward.Packet,
 	}
 }
 
-// write leaves it to read to report an error, because the broker may have sent the reason.
+// write is the peer's writing goroutine. After an error it stops silently, and the reading goroutine reports the
+// failure, because the broker may have sent a reason.
 func (p *peer) write(w io.Writer) {
 	for {
 		select {
@@ -271,13 +276,14 @@ func (p *peer) ping() {
 	p.send(&packet.Pingreq{})
 }
 
-// awaited is an answer that a broker owes.
+// awaited tracks an acknowledgement that a broker has yet to send.
 type awaited struct {
 	pings   int       // peer.pings when the question was sent
 	reached time.Time // when a later PINGREQ was found answered
 }
 
-// withholds reports whether the broker has had a question for two keep alive intervals. A slow line does not count.
+// withholds reports whether the acknowledgement a is overdue by one and a half keep alive intervals. The time starts
+// when the broker answers a ping that was sent after the request, so a slow network does not count.
 func (p *peer) withholds(a *awaited) bool {
 	if a.reached.IsZero() && p.pongs > a.pings {
 		a.reached = time.Now()
@@ -287,7 +293,7 @@ func (p *peer) withholds(a *awaited) bool {
 
 var errWithheld = errors.New("answers pings, but withholds an acknowledgement")
 
-// await returns the next packet of a type. It keeps the others for takeEarly.
+// await waits for the next packet of type t. It keeps packets of other types for takeEarly.
 func (p *peer) await(ctx context.Context, t packet.Type) (packet.Packet, error) {
 	const maxPackets = 1 << 20
 	answer := awaited{pings: p.pings}

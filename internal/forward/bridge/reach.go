@@ -12,14 +12,15 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// The steps of the way to the far end. A proxy or a firewall can accept a connection that leads nowhere.
+// The results of a connection test, from worst to best. Being connected is not enough, because a proxy or a firewall
+// can accept a connection that leads nowhere.
 const (
 	unreached = iota
 	connected
 	answered
 )
 
-// reach is forward.Spec.Reach. The best address counts.
+// reach implements forward.Spec.Reach. It tests all addresses of the far end, and returns the best result.
 func (l *Link) reach(ctx context.Context) (int, error) {
 	steps := make([]int, len(l.servers))
 	faults := make([]error, len(l.servers))
@@ -37,8 +38,8 @@ func (l *Link) reach(ctx context.Context) (int, error) {
 	return steps[best], faults[best]
 }
 
-// refusalMemory is how long a refused login counts against a node. Since reach does not log in, a bridge finds the
-// node with the right password by moving to each node once in this time.
+// refusalMemory is how long a refused login lowers a node's result in reach. Because reach does not log in, a bridge
+// can find the node with the right password only by moving to each node in turn within this time.
 const refusalMemory = 10 * time.Minute
 
 // noteLogin records the result of an attempt to connect.

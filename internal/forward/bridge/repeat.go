@@ -11,7 +11,8 @@ import (
 // A repeat with QoS 1 that crosses the PUBACK counts as a new message. The far end may then use the packet identifier
 // again while that copy is still in the queue, so an identifier alone does not make a repeat.
 
-// absorbRepeat reports whether a message with QoS 1 or 2 repeats one that this connection has brought already.
+// absorbRepeat reports whether an incoming message with QoS 1 or 2 is a retransmission on the same connection, which
+// the caller must ignore. It repeats the PUBREC if necessary.
 func (f *flow) absorbRepeat(t *transfer) bool {
 	if f.direction == Out {
 		return false
@@ -35,8 +36,8 @@ func (t *transfer) repeats(old *transfer) bool {
 	return t.QoS() == 2 || (t.Dup() && bytes.Equal(t.Topic(), old.Topic()) && bytes.Equal(t.Payload(), old.Payload()))
 }
 
-// settle notes that a message leaves the queue, and reports whether the sender waits for its acknowledgement. It does
-// not if it has given the identifier to a later message.
+// settle records that t leaves the queue, and reports whether the sender still expects an acknowledgement. The result
+// is false if the sender has reused the packet identifier for a later message.
 func (f *flow) settle(t *transfer) bool {
 	if f.direction == Out {
 		return true

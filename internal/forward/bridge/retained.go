@@ -18,7 +18,8 @@ type retainedBurst struct {
 	end     time.Time
 }
 
-// newRetainedBurst returns nil without filters. handshake is how long the far end has taken to pair.
+// newRetainedBurst starts to track a burst, or returns nil if there are no filters. handshake is how long it took to
+// set up the session; a slower far end may leave longer gaps in its burst.
 func newRetainedBurst(filters []string, handshake time.Duration) *retainedBurst {
 	if len(filters) == 0 {
 		return nil
@@ -39,12 +40,13 @@ func (b *retainedBurst) isFirst(name string) bool {
 
 func (b *retainedBurst) hasEnded() bool { return b == nil || time.Now().After(b.end) }
 
-// newContest returns the burst for the rules of both directions whose topics both sides may retain, or nil. The local
-// message wins such a contest: the bridge drops the message of the far end, and sends the local ones after the burst.
-// A contest that the end of a connection has interrupted begins again.
-func (l *Link) newContest(fresh []string, handshake time.Duration) *retainedBurst {
-	if l.contest != nil {
-		fresh = slices.Concat(fresh, l.contest.filters)
+// trackConflicts starts to track the far end's retained messages for two-way rules under which the local broker retains
+// messages too. It returns nil if there is no such rule. If both sides retain a topic, the local message wins: the
+// bridge drops the far end's message, and sends its own after the burst. If the previous connection ended during such a
+// burst, its filters are tracked again.
+func (l *Link) trackConflicts(fresh []string, handshake time.Duration) *retainedBurst {
+	if l.conflicts != nil {
+		fresh = slices.Concat(fresh, l.conflicts.filters)
 	}
 	var contested []string
 	for _, r := range l.Both {
@@ -65,7 +67,7 @@ func (l *Link) retains(filter string) (yes bool) {
 	return yes
 }
 
-// retainsPayload reports whether the retained message of a local topic has a payload.
+// retainsPayload reports whether the local broker retains exactly this payload for the topic name.
 func (l *Link) retainsPayload(name string, payload []byte) (yes bool) {
 	_ = l.Broker.Retained(name, "", func(r broker.RetainedInfo) bool { // an invalid topic has no message
 		yes = bytes.Equal(r.Message().Payload, payload)

@@ -8,7 +8,7 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// filters returns the filter of the side that a message leaves, and that of the other side.
+// filters returns the rule's filters for the sending side and the receiving side of direction d.
 func (r *Rule) filters(d Direction) (from, to string) {
 	if d == Out {
 		return r.Local, r.Remote
@@ -16,7 +16,7 @@ func (r *Rule) filters(d Direction) (from, to string) {
 	return r.Remote, r.Local
 }
 
-// route returns the first rule for a message, or nil, and its topic on the other side.
+// route returns the first rule that matches a topic, and the topic on the other side. The rule is nil if none matches.
 func route(rules []Rule, d Direction, name string) (*Rule, string) {
 	for i := range rules {
 		from, to := rules[i].filters(d)
@@ -33,7 +33,8 @@ func route(rules []Rule, d Direction, name string) (*Rule, string) {
 	return nil, ""
 }
 
-// rename fills the wildcards of to with what those of from match in a topic.
+// rename translates the topic name from one filter to another. The levels that match the wildcards in the first filter
+// replace the wildcards in the second.
 func rename(from, to, name string) string {
 	var room [8]string
 	parts := room[:0]
@@ -77,8 +78,8 @@ func matchesAny(filters []string, name string) bool {
 	return slices.ContainsFunc(filters, func(f string) bool { return topic.Match(f, name) })
 }
 
-// subscriptions returns what incoming rules need at the far end, without the filters that another one covers. usual is
-// the QoS of a rule without one.
+// subscriptions returns the subscriptions that the incoming rules need at the far end. It omits a filter that another
+// filter covers. usual is the QoS for rules that specify none.
 func subscriptions(rules []Rule, usual packet.QoS) (all []packet.Subscription) {
 	for _, r := range rules {
 		s := packet.Subscription{Filter: r.Remote, Options: packet.SubOptions(valueOr(r.QoS, usual))}
@@ -97,7 +98,7 @@ func subscriptions(rules []Rule, usual packet.QoS) (all []packet.Subscription) {
 	return all
 }
 
-// partlyOverlapping returns two filters of the result of subscriptions that match the same topic, if there are any.
+// partlyOverlapping returns two filters that can match the same topic, or two empty strings if there are none.
 func partlyOverlapping(all []packet.Subscription) (a, b string) {
 	for i, x := range all {
 		for _, y := range all[:i] {

@@ -11,7 +11,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// The notes of a bridge; see forward.Queue.Notes. They are stored, so later releases must understand them.
+// The prefixes of a bridge's notes; see forward.Queue.Notes. Notes are stored, so later releases must understand them.
 const (
 	joinedNote = "joined/" // and a client identifier: both sessions agree on their packet identifiers
 	filterNote = "in/"     // and a filter: the far end may have this subscription
@@ -20,7 +20,7 @@ const (
 	stepNote   = "step/"   // and a hash of the URLs, a slash and the step that has worked
 )
 
-// noted returns the rest of the first note with a prefix, or "".
+// noted returns the first note that begins with prefix, with the prefix removed, or "" if there is none.
 func noted(notes []string, prefix string) string {
 	for _, note := range notes {
 		if rest, ok := strings.CutPrefix(note, prefix); ok {
@@ -34,7 +34,7 @@ func without(notes []string, prefix string) []string {
 	return slices.DeleteFunc(slices.Clone(notes), func(note string) bool { return strings.HasPrefix(note, prefix) })
 }
 
-// notes returns the notes. Try has no queue, and so none.
+// notes returns the bridge's stored notes. It returns nil during Try, which runs without a queue.
 func (l *Link) notes() []string {
 	if l.q == nil {
 		return nil
@@ -61,7 +61,8 @@ type pairing struct {
 	before  *mapping // of incoming topics; nil unless an edit has changed the mapping of a session that both sides have
 }
 
-// pair brings the two sessions into agreement. old are the notes from before the connection.
+// pair synchronizes the local and the remote session after connecting: their packet identifiers, subscriptions and
+// retained messages. old holds the notes from before the connection.
 func (l *Link) pair(ctx context.Context, remote *line, old []string) (p pairing, err error) {
 	joined := slices.Contains(old, joinedNote+remote.clientID)
 	present := remote.connack.SessionPresent
@@ -130,7 +131,8 @@ func (l *Link) pair(ctx context.Context, remote *line, old []string) (p pairing,
 	return p, l.save(ctx, append(notes, incoming.note()))
 }
 
-// resume makes up for a session that one side has lost.
+// resume frees stale packet identifiers if either side has lost its session. joined says whether the local session was
+// paired before, and present whether the far end still has its session.
 func (l *Link) resume(ctx context.Context, remote *line, joined, present bool) (err error) {
 	if joined && !present && !l.CleanSession {
 		l.q.Log.Warn(l.farEnd+" no longer has the session; messages that waited there are lost", "client", remote.clientID)

@@ -69,10 +69,10 @@ type Rule struct {
 	MaxAge time.Duration `key:"max_age" range:"1s.."`
 }
 
-// EmptyRule explains what an unquoted # leaves of a filter.
+// EmptyRule is the hint for an empty filter, which is usually caused by an unquoted # in YAML.
 const EmptyRule = `an unquoted # begins a comment in YAML; write "#"`
 
-// Check returns what is wrong. The Where of each fault is its key, such as out[2].
+// Check validates the settings. The Where field of each fault names the key, such as out[2].
 func (s *Settings) Check() (faults fault.Faults) {
 	bad := func(key, hint, format string, args ...any) {
 		faults = append(faults, fault.Fault{Where: key, What: fmt.Sprintf(format, args...), Hint: hint})

@@ -33,7 +33,7 @@ func (r Reason) String() string {
 	return [...]string{"denied", "too_large", "invalid", "expired", "slow", "no_filter", "too_old", "loop"}[r]
 }
 
-// Status describes a Link in the terms of `myelin ctl forward leaf`. Its counters begin with the Link.
+// Status describes a Link, as `myelin ctl forward leaf` shows it. The counters start when the Link is created.
 type Status struct {
 	Name          string
 	Up            bool
@@ -78,6 +78,7 @@ func (l *Link) setDown(server string, err error) {
 		s.Up = false
 		s.Server = server
 		s.Problem = err.Error()
-		s.Flows[Out].Problem, s.Flows[In].Problem = "", ""
+		s.Flows[Out].Problem = ""
+		s.Flows[In].Problem = ""
 	})
 }

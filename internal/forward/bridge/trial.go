@@ -14,14 +14,15 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/forward"
 )
 
-// Try connects to the first address of a bridge, logs in and subscribes. It passes no message on. It has another client
-// identifier, a clean session and no will, so a running bridge and its session at the far end stay as they are. passed
-// has a sentence for each step that has worked.
+// Try tests a bridge's settings: it connects to the first address, logs in and subscribes, but forwards no messages. It
+// uses a different client identifier, a clean session and no will, so it does not disturb a running bridge. passed has
+// a sentence for each step that succeeded.
 func Try(ctx context.Context, s Settings, env Environment) (passed []string, err error) {
 	s.CleanSession = true
 	s.Will = false
 	l := New(s, env)
-	server, id := l.servers[0], cmp.Or(l.ClientID, l.Host+"."+l.Name)+".test-"+rand.Text()[:4]
+	server := l.servers[0]
+	id := cmp.Or(l.ClientID, l.Host+"."+l.Name) + ".test-" + rand.Text()[:4]
 	reached := forward.Reached(server.Address(), server.Scheme == "tls" || server.Scheme == "wss")
 	remote, _, err := l.stepDown(ctx, server, id)
 	if err != nil {

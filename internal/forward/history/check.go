@@ -10,8 +10,8 @@ import (
 	"path/filepath"
 )
 
-// Check reads each block of each file in a folder, and calls damaged with the name of each file that has a fault, or
-// that only the keys of its ledger have. It changes nothing, so a broker may use the folder meanwhile.
+// Check reads all history files in dir, and calls damaged for each file that is corrupt, or that is listed in the
+// ledger but missing. ledger holds the ledger's keys. Check changes nothing, so a broker may be using the folder.
 func Check(ctx context.Context, dir string, ledger []string, damaged func(name string, err error)) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -25,7 +25,8 @@ func Check(ctx context.Context, dir string, ledger []string, damaged func(name s
 		if !ok || ctx.Err() != nil {
 			continue
 		}
-		found[f.name], oldest = true, min(cmp.Or(oldest, f.end), f.end)
+		found[f.name] = true
+		oldest = min(cmp.Or(oldest, f.end), f.end)
 		if err := d.check(filepath.Join(dir, e.Name())); err != nil && !errors.Is(err, fs.ErrNotExist) { // it may have been pruned
 			damaged(e.Name(), err)
 		}

@@ -25,27 +25,28 @@ import (
 // other nodes, copy_merge.go finds the places of their messages, copy_files.go changes the folder, and copy_account.go
 // knows what the history still lacks.
 
-// Cluster connects a Store with those of the other nodes.
+// Cluster connects a Store to the histories of the other nodes.
 type Cluster interface {
-	// Others returns the names of the other members. It returns none until they can be asked.
+	// Others returns the names of the other nodes. The list is empty until this node is ready to ask them.
 	Others() []string
-	// Ask returns what Store.Answer of a node returns.
+	// Ask sends a question to a node, and returns the result of Store.Answer there.
 	Ask(ctx context.Context, node string, q Question) (Answer, error)
 	// KeepFree returns the bytes that a copy must leave on the disk.
 	KeepFree() int64
 }
 
-// ErrOldVersion is the error of Cluster.Ask for a node that knows no questions.
+// ErrOldVersion is returned by Cluster.Ask if the node runs a version that cannot share its history.
 var ErrOldVersion = errors.New("its version cannot give a copy")
 
 const (
-	// patience is how long a new history expects its copy after the last progress, if obstacles remain.
-	patience = 30 * time.Second
-	// A node asks the others whether their histories have changed in pollPeriod, or sooner while it lacks messages.
+	// copyGrace is how long after the last progress a new history still expects its copy to succeed, despite errors.
+	copyGrace = 30 * time.Second
+	// pollPeriod is how often a node asks the other nodes whether their histories have changed. After a failure it asks
+	// sooner, starting with firstRetry.
 	pollPeriod, firstRetry = 15 * time.Second, 250 * time.Millisecond
-	// comparePeriod is how often it compares histories that seem unchanged.
+	// comparePeriod is how often a node compares histories even though they seem unchanged.
 	comparePeriod = time.Hour
-	// pollTime limits a question that needs no work, and askTime all others.
+	// pollTime is the timeout for asking a node for its state. askTime is the timeout for all other questions.
 	pollTime, askTime = 2 * time.Second, 2 * time.Minute
 )
 
@@ -56,7 +57,7 @@ type copies struct {
 	revision string                   // changes whenever the history changes, other than by recording and pruning
 	source   string                   // the node that has messages which this one lacks, or ""
 	obstacle string                   // why the last comparisons have failed
-	expected time.Time                // until then an obstacle seems to pass
+	expected time.Time                // until this time, an obstacle is assumed to be temporary
 	floor    int64                    // messages before this time were pruned
 	facts    map[string]facts         // of files, by their names
 	signals  map[string]chan struct{} // that catchUp waits for, by their payloads
@@ -75,16 +76,16 @@ func (c *copies) pruned(oldest *file, rest []file) {
 	}
 }
 
-// copier copies for one run of the worker.
+// copier copies missing messages from the other nodes. Each run of the history's worker has its own copier.
 type copier struct {
 	*Store
 	Settings
 	q        *forward.Queue
-	wish     atomic.Pointer[func()] // see betweenFiles
+	pending  atomic.Pointer[func()] // see betweenFiles
 	compared map[string]comparison  // the last one with each node that has succeeded
 	logged   string                 // the last obstacle in the log
 	retired  []string               // paths of files that only running queries need
-	copied   int                    // messages that the log does not have yet
+	copied   int                    // messages copied since the last log line
 }
 
 type comparison struct {
@@ -100,8 +101,11 @@ func (s *Store) startCopying(ctx context.Context, q *forward.Queue, settings Set
 		return c, func() {}
 	}
 	s.mu.Lock()
-	s.copies.queue, s.copies.revision, s.copies.expected = q, rand.Text(), time.Now().Add(patience)
-	if s.copies.account.Since != 0 { // it saves makeRoom the wait for a file
+	s.copies.queue = q
+	s.copies.revision = rand.Text()
+	s.copies.expected = time.Now().Add(copyGrace)
+	// A new history reserves numbers for the copies now, so that makeRoom need not wait for a file later.
+	if s.copies.account.Since != 0 {
 		s.end += room
 	}
 	s.mu.Unlock()
@@ -131,7 +135,7 @@ func (c *copier) run(ctx context.Context) {
 	}
 }
 
-// compareAll compares the history with those that it may differ from.
+// compareAll polls the other nodes, and copies missing messages from each node whose history may differ.
 func (c *copier) compareAll(ctx context.Context) error {
 	nodes := c.o.Cluster.Others()
 	if len(nodes) == 0 {
@@ -141,7 +145,8 @@ func (c *copier) compareAll(ctx context.Context) error {
 	err := c.writeOffFiles(ctx)
 	if err == nil {
 		answers, faults := c.poll(ctx, nodes)
-		for _, node := range slices.SortedFunc(maps.Keys(answers), func(a, b string) int { return byWorth(answers[a], answers[b]) }) {
+		order := func(a, b string) int { return establishedFirst(answers[a], answers[b]) }
+		for _, node := range slices.SortedFunc(maps.Keys(answers), order) {
 			faults[node] = c.compareIfDue(ctx, node, answers[node])
 		}
 		for _, node := range nodes {
@@ -159,8 +164,8 @@ func (c *copier) compareAll(ctx context.Context) error {
 	return err
 }
 
-// byWorth puts a history first that has all that was recorded before.
-func byWorth(a, b Answer) int {
+// establishedFirst sorts established histories before new histories, which may lack old messages.
+func establishedFirst(a, b Answer) int {
 	switch {
 	case a.New == b.New:
 		return 0
@@ -193,18 +198,21 @@ func (c *copier) poll(ctx context.Context, nodes []string) (map[string]Answer, m
 	return answers, faults
 }
 
-// ExpectsCopy reports whether the history is new, and seems about to get what the other nodes have.
+// ExpectsCopy reports whether the history is new, and is expected to receive the other nodes' messages soon.
 func (s *Store) ExpectsCopy() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c := &s.copies
 	if c.expected.IsZero() { // the worker has not started yet
-		c.expected = time.Now().Add(patience)
+		c.expected = time.Now().Add(copyGrace)
 	}
-	return (c.account.Since != 0 || !s.loaded) && ((c.queue != nil && c.obstacle == "") || time.Now().Before(c.expected))
+	isNew := c.account.Since != 0 || !s.loaded
+	copying := c.queue != nil && c.obstacle == ""
+	return isNew && (copying || time.Now().Before(c.expected))
 }
 
-// noteObstacle tells the operator why a history that lacks messages does not get them.
+// noteObstacle records why the last comparison failed, or clears the reason if err is nil. It logs a warning if the
+// failure keeps an incomplete history from being copied.
 func (c *copier) noteObstacle(err error) {
 	c.mu.Lock()
 	c.copies.obstacle = ""
@@ -247,25 +255,25 @@ func (c *copier) compareIfDue(ctx context.Context, node string, theirs Answer) e
 	return nil
 }
 
-// source is another node during a comparison.
+// source is the state of a comparison with one other node.
 type source struct {
 	node  string
 	offer Answer
-	// doubts are the own gaps that it has not been asked about. There equal counts prove nothing, because each node may
-	// have lost another file.
+	// doubts lists the local gaps that this source has not been asked about. Within them, equal counts prove nothing,
+	// because each node may have lost a different file.
 	doubts []Gap
-	// A wrong clock puts messages into a period that is compared before theirs. So the first pass postpones a piece
-	// whose predecessor is missing, and the last one takes what is left.
+	// postponed is set if the first pass has skipped a piece because the preceding message is missing here. That
+	// happens when a wrong clock has dated messages too early. A second pass, with lastPass set, then copies the rest.
 	postponed, lastPass bool
 }
 
-// awaitsPredecessor reports whether a piece may wait for the message before it.
+// awaitsPredecessor reports whether p may be postponed until the message that precedes it has been copied.
 func (x *source) awaitsPredecessor(p *Piece) bool {
 	n := len(p.Earlier)
 	return !x.lastPass && n > 0 && p.Earlier[n-1].Key.Millis >= x.offer.Floor
 }
 
-// compare copies the messages that only another node has. gaps are those that this history had before.
+// compare copies the messages that the source has and this node lacks. gaps lists the local gaps before the copy.
 func (c *copier) compare(ctx context.Context, x *source, gaps []Gap) (err error) {
 	c.mu.Lock()
 	floor := c.copies.floor
@@ -319,7 +327,9 @@ func (c *copier) comparePeriod(ctx context.Context, x *source, from, to int64) e
 		}
 		return c.comparePeriod(ctx, x, theirs.Middle, to)
 	}
-	q.Kind, q.Messages, q.Bytes = askPiece, int(c.o.Memory.Share(fileMessages)), c.fileLimit()
+	q.Kind = askPiece
+	q.Messages = int(c.o.Memory.Share(fileMessages))
+	q.Bytes = c.fileLimit()
 	for {
 		a, err := c.ask(ctx, x, q)
 		if err != nil || a.Piece == nil {
@@ -335,7 +345,7 @@ func (c *copier) comparePeriod(ctx context.Context, x *source, from, to int64) e
 	}
 }
 
-// fileLimit returns the bytes of the messages in a copied file.
+// fileLimit returns the maximum total size of the messages in a copied file.
 func (c *copier) fileLimit() int64 { return min(c.o.Memory.Share(fileBytes), c.MaxSize/4) }
 
 // catchUp returns when the worker has seen all messages that the cluster has accepted before the call. It sends a
@@ -386,11 +396,11 @@ func (s *Store) signaled(text []byte) {
 	}
 }
 
-// betweenFiles calls f while all recorded messages are in files. It holds Store.mu then.
+// betweenFiles waits until all recorded messages have been written to files, and then calls f with Store.mu held.
 func (c *copier) betweenFiles(ctx context.Context, f func()) error {
-	c.wish.Store(&f)
-	defer c.wish.Store(nil)
-	for c.grant(); c.waits(); c.grant() {
+	c.pending.Store(&f)
+	defer c.pending.Store(nil)
+	for c.runPending(); c.waits(); c.runPending() {
 		if err := clock.Sleep(ctx, 20*time.Millisecond); err != nil {
 			return err
 		}
@@ -401,15 +411,16 @@ func (c *copier) betweenFiles(ctx context.Context, f func()) error {
 	return nil
 }
 
-// waits reports whether the worker should write its file now.
-func (c *copier) waits() bool { return c.wish.Load() != nil }
+// waits reports whether betweenFiles is waiting, in which case the worker should write its file now.
+func (c *copier) waits() bool { return c.pending.Load() != nil }
 
-// grant fulfils the wish of betweenFiles if it can. The worker calls it after each file.
-func (c *copier) grant() {
+// runPending runs the function that was passed to betweenFiles, if all recorded messages are in files. The worker calls
+// it after each file.
+func (c *copier) runPending() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if f := c.wish.Load(); f != nil && len(c.recent) == 0 {
+	if f := c.pending.Load(); f != nil && len(c.recent) == 0 {
 		(*f)()
-		c.wish.Store(nil)
+		c.pending.Store(nil)
 	}
 }

@@ -17,23 +17,26 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
 )
 
-// accountName is the file of the account, in the folder of the history.
+// accountName is the name of the file in the history's folder that stores the state of copying.
 const accountName = "copies.json"
 
-// account says how copying has changed what a history lacks. It belongs to the files, and so lies beside them, also in
-// a backup. Its lists are never changed in place.
+// account is the stored state of copying: which gaps have been filled from other nodes, and which remain. It is stored
+// next to the history files, so that a backup includes it. Its slices are never modified in place.
 type account struct {
-	// Since is when the history began empty, in Unix milliseconds. It is 0 once it has what the others had before.
+	// Since is when the history started empty, in Unix milliseconds. It is reset to 0 once the older messages have been
+	// copied from the other nodes.
 	Since int64 `json:"since,omitempty"`
-	// Settled are gaps of the ledger that do not count any more. Gaps has what is left of them, and all others.
+	// Settled lists the ledger's gaps that copying has filled, fully or in part. Gaps lists their unfilled parts, and
+	// the gaps that are not in the ledger.
 	Settled []Gap `json:"settled,omitempty"`
 	Gaps    []Gap `json:"gaps,omitempty"`
-	// The files New are about to replace the file Old.
+	// Old and New name the files of a replacement in progress: the files in New are about to replace the file Old.
 	Old string   `json:"old,omitempty"`
 	New []string `json:"new,omitempty"`
 }
 
-// clockSlack is how many milliseconds the times may differ at which two nodes count the loss of the same message.
+// clockSlack is the tolerance, in milliseconds, between the times at which two nodes record the loss of the same
+// message.
 const clockSlack = 2000
 
 // loadAccount reads the account, and reports whether there is one. The caller holds changing.
@@ -67,7 +70,8 @@ func (s *Store) beginEmpty() error {
 	return s.changeAccount(func(a *account) { a.Since = time.Now().UnixMilli() })
 }
 
-// changeAccount changes the account, unless it cannot be saved. The caller holds changing.
+// changeAccount applies change to the account and saves it. If saving fails, the account stays as it was. The caller
+// holds s.changing.
 func (s *Store) changeAccount(change func(*account)) error {
 	s.mu.Lock()
 	a := s.copies.account
@@ -88,11 +92,12 @@ func (s *Store) changeAccount(change func(*account)) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.copies.account, s.copies.revision = a, rand.Text()
+	s.copies.account = a
+	s.copies.revision = rand.Text()
 	return nil
 }
 
-// unjoinedGaps returns the gaps that the ledger and the account have, in order.
+// unjoinedGaps returns the gaps from the ledger and the account, sorted by time, without merging neighbours.
 func (s *Store) unjoinedGaps() []Gap {
 	losses := s.knownLosses()
 	s.mu.Lock()
@@ -108,7 +113,7 @@ func (s *Store) unjoinedGaps() []Gap {
 	return all
 }
 
-// Lacks says why the history may lack messages that another node has, or returns "". It does not wait for a file.
+// Lacks explains why the history may lack messages that another node has, or returns "". It never waits for the disk.
 func (s *Store) Lacks() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -132,8 +137,8 @@ func (s *Store) Lacks() string {
 	return why
 }
 
-// writeOffFiles turns the files that are missing or damaged into gaps of the account, so that copies can take their
-// places. What can be read stays.
+// writeOffFiles records missing and damaged files as gaps in the account, so that copies from other nodes can replace
+// them. It keeps the readable messages of a damaged file.
 func (c *copier) writeOffFiles(ctx context.Context) error {
 	c.changing.Lock()
 	c.mu.Lock()
@@ -141,7 +146,9 @@ func (c *copier) writeOffFiles(ctx context.Context) error {
 	gaps := c.gapsOfFiles()
 	c.mu.Unlock()
 	err := c.changeAccount(func(a *account) {
-		a.Old, a.New = "", nil // an interrupted replacement has left them
+		// An interrupted replacement may have left these names.
+		a.Old = ""
+		a.New = nil
 		a.Gaps = slices.Concat(a.Gaps, slices.DeleteFunc(slices.Clone(gaps), func(g Gap) bool { return slices.Contains(a.Gaps, g) }))
 	})
 	if err == nil && len(gaps) > 0 {
@@ -167,7 +174,8 @@ func (c *copier) writeOffFiles(ctx context.Context) error {
 	return err
 }
 
-// settle notes that the history has all that another node has offered. Of its gaps, only what both lack is left.
+// settle records that everything in another node's offer has been copied. It shrinks the local gaps to the periods that
+// the other node lacks too.
 func (c *copier) settle(gaps []Gap, offer Answer, theirs []Gap) error {
 	if offer.New { // it cannot tell what it lacks
 		return nil
@@ -224,8 +232,8 @@ func (g Gap) within(others []Gap) (parts []Gap) {
 	return parts
 }
 
-// settleAlone ends the wait of a new history when all other nodes are new, too. If the ledger has older files, the last
-// node that had them is gone.
+// settleAlone stops a new history from waiting for a copy when all other nodes are new too. Older files in the ledger
+// become gaps, because no node has them any more.
 func (c *copier) settleAlone() error {
 	c.mu.Lock()
 	since := c.copies.account.Since
@@ -247,5 +255,8 @@ func (c *copier) settleAlone() error {
 	}
 	c.changing.Lock()
 	defer c.changing.Unlock()
-	return c.changeAccount(func(a *account) { a.Since, a.Gaps = 0, slices.Concat(a.Gaps, join(lost)) })
+	return c.changeAccount(func(a *account) {
+		a.Since = 0
+		a.Gaps = slices.Concat(a.Gaps, join(lost))
+	})
 }

@@ -16,10 +16,11 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 )
 
-// maxRetired limits the files that were replaced, and wait for the end of a query.
+// maxRetired limits the number of replaced files that are kept because a running query may need them.
 const maxRetired = 16
 
-// retiredPath is where a running query finds a file that was replaced. The next start removes it.
+// retiredPath returns the path at which running queries find f after it has been replaced. The next start of the broker
+// removes any such file that is left.
 func (s *Store) retiredPath(f *file) string { return filepath.Join(s.o.Dir, "."+f.name+".old") }
 
 // openFile opens a file, even if it was replaced since the query began.
@@ -31,8 +32,8 @@ func (s *Store) openFile(f *file) (*os.File, error) {
 	return content, err
 }
 
-// replace writes a file for each part, in the place of old, which may be nil. Queries and a crash see all of that or
-// nothing.
+// replace writes a file for each part, and removes old, which may be nil. The change is atomic, both for queries and
+// across a crash.
 func (c *copier) replace(ctx context.Context, old *file, parts [][]*Record, written time.Time) error {
 	for c.removeRetired(); len(c.retired) >= maxRetired; c.removeRetired() {
 		if err := clock.Sleep(ctx, 10*time.Millisecond); err != nil {
@@ -74,7 +75,8 @@ func (c *copier) replace(ctx context.Context, old *file, parts [][]*Record, writ
 	})
 }
 
-// packParts returns the files for replace. Each has the mark, because it may be the newest.
+// packParts encodes each part as a file in memory. Every file records the current queue position, because any file may
+// end up as the newest.
 func (c *copier) packParts(old *file, parts [][]*Record, written time.Time) (files []file, contents [][]byte, _ error) {
 	c.mu.Lock()
 	p := c.progress
@@ -97,7 +99,7 @@ func (c *copier) packParts(old *file, parts [][]*Record, written time.Time) (fil
 	return files, contents, nil
 }
 
-// writeParts changes the folder for replace. The caller holds changing.
+// writeParts writes the new files to disk and retires old, which may be nil. The caller holds c.changing.
 func (c *copier) writeParts(old *file, files []file, contents [][]byte) (err error) {
 	var names []string
 	needed := c.o.Cluster.KeepFree()

@@ -11,13 +11,14 @@ import (
 	"time"
 )
 
-// The numbers of a history grow, but may jump. A copied message needs a free number at its place.
+// Message numbers increase, but need not be consecutive. A copied message needs an unused number at its position, so
+// makeRoom frees ranges of numbers.
 const (
-	room       = 1 << 32 // that makeRoom frees
-	roomOfFile = 1 << 17 // that it frees between the later files, too
+	room       = 1 << 32 // numbers freed at the insertion point
+	roomOfFile = 1 << 17 // numbers freed between each pair of later files
 )
 
-// placed is a message that the history lacks, and the number of the own message that it follows.
+// placed is a message to be copied, with the number of the local message after which it belongs.
 type placed struct {
 	*Record
 	after uint64
@@ -26,10 +27,11 @@ type placed struct {
 	latest int64
 }
 
-// errEarly means that the history lacks the message before a piece, too.
+// errEarly reports that a piece cannot be placed yet, because the message that precedes it is also missing.
 var errEarly = errors.New("the piece comes too early")
 
-// unpackPiece returns the messages of a piece from a time on, in order.
+// unpackPiece decodes a piece and returns its messages in order. It skips messages older than from, in Unix
+// milliseconds.
 func unpackPiece(p *Piece, from int64) ([]*Record, error) {
 	content := bytes.NewReader(p.Content)
 	d := newDecoder()
@@ -98,7 +100,8 @@ func (c *copier) noteSource(node string) {
 func (c *copier) noteProgress() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.copies.obstacle, c.copies.expected = "", time.Now().Add(patience)
+	c.copies.obstacle = ""
+	c.copies.expected = time.Now().Add(copyGrace)
 }
 
 // each calls use for the messages of the files that touch a period, in order.
@@ -118,7 +121,8 @@ func (v *view) each(ctx context.Context, period *Query, use func(*Record)) error
 	return nil
 }
 
-// wholeMessages is messages for a file that must have no fault. The next comparison writes off one that has.
+// wholeMessages returns all messages of f, or an error if f is damaged or missing. The next comparison turns such a
+// file into a gap.
 func (v *view) wholeMessages(f *file) ([]*Record, error) {
 	some, err := v.messages(f)
 	if err == nil && (len(some) == 0 || !v.isIntact(f)) {
@@ -127,9 +131,11 @@ func (v *view) wholeMessages(f *file) ([]*Record, error) {
 	return some, err
 }
 
-// place returns those messages of another node that the history lacks. Each stays between its neighbours that both
-// have. The time decides among messages that only one of them has. If waits is set, it returns errEarly
-// when the history lacks both the first message and those before it.
+// place returns the messages of another node's piece that are missing here, each with the position to insert it at.
+// Timestamps may be out of order, so the messages that both nodes have serve as anchors: a missing message stays
+// between the same anchors. Between two anchors, the timestamps decide.
+//
+// If waits is set and both the piece's first message and its predecessor are missing, place returns errEarly.
 func (v *view) place(ctx context.Context, theirs []*Record, p *Piece, waits bool) ([]placed, error) {
 	from, to := periodOf(theirs)
 	if n := len(p.Earlier); n > 0 {
@@ -181,7 +187,8 @@ func (v *view) place(ctx context.Context, theirs []*Record, p *Piece, waits bool
 	return lacking, err
 }
 
-// latestTimes returns placed.latest for each message. later follow them.
+// latestTimes returns, for each message, the lowest timestamp among that message and all that follow it. later holds
+// the keys of messages that follow the whole slice.
 func latestTimes(some []*Record, later []Key) []int64 {
 	all := make([]int64, len(some))
 	earliest := int64(math.MaxInt64)
@@ -195,14 +202,18 @@ func latestTimes(some []*Record, later []Key) []int64 {
 	return all
 }
 
-// match returns the own number of each of their messages, or 0 for one that the history lacks. They lie between the
-// numbers before and behind.
+// match looks up another node's messages in the local history. own[i] is the local number of message i, or 0 if it is
+// missing. before and behind are the local numbers of the messages that precede and follow the piece, or 0 and
+// math.MaxUint64 if they are not found.
 func (v *view) match(ctx context.Context, period *Query, theirs []*Record, p *Piece) (own []uint64, before, behind uint64, _ error) {
 	var k keyer
-	first, following := make(map[Key]int32, len(theirs)), make([]int32, len(theirs)) // lists of equal ones; indexes plus 1
+	// Messages with equal keys form a linked list. Each link is an index plus 1, and 0 ends the list.
+	first := make(map[Key]int32, len(theirs))
+	following := make([]int32, len(theirs))
 	for i, r := range slices.Backward(theirs) {
 		key := k.of(r)
-		first[key], following[i] = int32(i+1), first[key]
+		following[i] = first[key]
+		first[key] = int32(i + 1)
 	}
 	var last Key
 	skip := map[Key]int{}
@@ -211,7 +222,8 @@ func (v *view) match(ctx context.Context, period *Query, theirs []*Record, p *Pi
 		later[key] = true
 	}
 	for _, x := range p.Earlier {
-		skip[x.Key], last = x.Count, x.Key
+		skip[x.Key] = x.Count
+		last = x.Key
 	}
 	own = make([]uint64, len(theirs))
 	behind = math.MaxUint64
@@ -227,7 +239,8 @@ func (v *view) match(ctx context.Context, period *Query, theirs []*Record, p *Pi
 			}
 		case first[key] > 0:
 			i := first[key] - 1
-			own[i], first[key] = r.Number, following[i]
+			own[i] = r.Number
+			first[key] = following[i]
 		case later[key]:
 			behind = min(behind, r.Number)
 		}
@@ -235,8 +248,9 @@ func (v *view) match(ctx context.Context, period *Query, theirs []*Record, p *Pi
 	return own, before, behind, err
 }
 
-// insert takes one step: it adds the first messages, those that go into the same file or between the same two, or it
-// prepares that. next is the number of the first message after the files.
+// insert adds the leading messages of lacking that belong in the same file, or between the same two files, and returns
+// their number. If it must first flush the messages in memory or free some numbers, it does only that and returns 0;
+// the caller then tries again. next is the number of the first message after the files.
 func (c *copier) insert(ctx context.Context, v *view, next uint64, lacking []placed, written time.Time) (added int, err error) {
 	files := v.all
 	after := lacking[0].after
@@ -258,7 +272,12 @@ func (c *copier) insert(ctx context.Context, v *view, next uint64, lacking []pla
 		inLater, err = v.wholeMessages(&later[0])
 	}
 	if err == nil && len(inLater) > 0 && inLater[0].Number <= after {
-		old, inOld, later, inLater, written = &later[0], inLater, later[1:], nil, later[0].written
+		// The messages belong inside this file, so it is rewritten.
+		old = &later[0]
+		inOld = inLater
+		written = old.written
+		later = later[1:]
+		inLater = nil
 		if len(later) > 0 {
 			inLater, err = v.wholeMessages(&later[0])
 		}
@@ -291,7 +310,7 @@ func (c *copier) insert(ctx context.Context, v *view, next uint64, lacking []pla
 	return added, nil
 }
 
-// cut numbers some messages, and divides them into files.
+// cut gives the messages consecutive numbers, starting at number, and splits them into parts that each fit into a file.
 func (c *copier) cut(some []*Record, number uint64) (parts [][]*Record) {
 	for i, r := range some {
 		r.Number = number + uint64(i)
@@ -304,8 +323,8 @@ func (c *copier) cut(some []*Record, number uint64) (parts [][]*Record) {
 	return parts
 }
 
-// makeRoom raises all numbers from the lowest on, except for those of one file, which may be nil. It begins with the
-// newest file, so the order holds at any moment.
+// makeRoom frees message numbers by raising all numbers from lowest on. It skips the file except, which may be nil. It
+// rewrites the newest file first, so the files are in order at every moment.
 func (c *copier) makeRoom(ctx context.Context, lowest uint64, except *file) error {
 	var v *view
 	err := c.betweenFiles(ctx, func() {

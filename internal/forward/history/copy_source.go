@@ -12,17 +12,17 @@ import (
 	"time"
 )
 
-// The kinds of questions.
+// The kinds of Question, each with the fields of Answer that it fills.
 const (
 	askState = "state" // Revision and New
-	askOffer = "offer" // those, and End, Floor, Begin and Last
+	askOffer = "offer" // Revision, New, End, Floor, Begin and Last
 	askCount = "count" // Count, Middle, and Begin and Last of the period
 	askPiece = "piece" // Piece
 	askGaps  = "gaps"  // Gaps
 )
 
-// Question is what one node asks the history of another. It travels as JSON, like Answer, so the names of their fields
-// must stay.
+// Question is a request to another node's history. Question and Answer are sent as JSON, so their field names must not
+// change.
 type Question struct {
 	Kind     string
 	Revision string // of the offer
@@ -56,10 +56,10 @@ type Piece struct {
 	Content []byte // a file
 	End     uint64 // the number of the last message
 	Written int64  // in Unix seconds
-	// Earlier are the messages before the piece that equal one in it. The last element stands for the message directly
-	// before it.
+	// Earlier counts the messages before the piece that have the same key as a message in it. The last element is
+	// always for the message directly before the piece.
 	Earlier []Repeats
-	// Later are the next messages after the piece whose times alone would put them into it.
+	// Later holds the keys of messages that follow the piece although they are dated before its latest message.
 	Later []Key
 }
 
@@ -69,7 +69,8 @@ type Repeats struct {
 	Count int
 }
 
-// Key stands for a message on all nodes. Messages with the same time and content differ only in their order.
+// Key identifies a message across nodes by its time and a checksum. Messages with equal keys can be told apart only by
+// their order.
 type Key struct {
 	Millis int64
 	Sum    uint64
@@ -105,7 +106,8 @@ func (s *Store) Answer(ctx context.Context, q Question) (a Answer, err error) {
 		if err := s.catchUp(ctx, queue); err != nil {
 			return a, err
 		}
-		q.Revision, a = revision, s.offer(q)
+		q.Revision = revision
+		a = s.offer(q)
 	case askCount:
 		a, err = s.count(ctx, q)
 	case askPiece:
@@ -143,14 +145,15 @@ func (s *Store) offer(q Question) Answer {
 		if a.Floor == 0 && (f.written.Unix() < q.Expiry || (size > q.Bytes && i < len(s.files)-1)) {
 			a.Floor = min(a.Begin, f.lastMillis()+1)
 		}
-		a.Begin, a.Last = min(a.Begin, f.from.UnixMilli()), max(a.Last, f.lastMillis())
+		a.Begin = min(a.Begin, f.from.UnixMilli())
+		a.Last = max(a.Last, f.lastMillis())
 	}
 	return a
 }
 
 func (f *file) lastMillis() int64 { return f.to.Add(time.Second).UnixMilli() - 1 }
 
-// view is the history at one moment. The messages in memory are its last file, which has no name.
+// view is a snapshot of the history. The messages that are still in memory appear as a last file with an empty name.
 type view struct {
 	*Store
 	all     []file
@@ -178,7 +181,7 @@ func periodOf(some []*Record) (from, to int64) {
 	return from, to
 }
 
-// messages returns those of a file that can be read, in order. The caller must not change them.
+// messages returns the readable messages of f, in order. The caller must not modify them.
 func (v *view) messages(f *file) ([]*Record, error) {
 	if f.name == "" {
 		return v.inQueue, nil
@@ -197,13 +200,14 @@ func (v *view) messages(f *file) ([]*Record, error) {
 	return all, err
 }
 
-// facts are what reading a file has shown. Its name has only seconds, which many files of a busy history share.
+// facts caches the message count and the exact time range of a file. The times in the file's name are whole seconds,
+// which is too coarse for a busy history.
 type facts struct {
 	count    uint64
 	from, to int64 // in Unix milliseconds; to is 0 if only the index was read
 }
 
-// learn notes the facts of a file with these messages.
+// learn caches the message count and the time range of f, given all its messages.
 func (s *Store) learn(f *file, all []*Record) {
 	from, to := periodOf(all)
 	s.mu.Lock()
@@ -224,7 +228,7 @@ func (v *view) period(f *file) (from, to int64) {
 	return f.from.UnixMilli(), f.lastMillis()
 }
 
-// touches is Query.touches with the facts of the file.
+// touches reports whether f may contain messages that q selects. It uses the file's exact time range if that is cached.
 func (v *view) touches(q *Query, f *file) bool {
 	if !q.touches(f) {
 		return false
@@ -262,14 +266,14 @@ func (s *Store) isIntact(f *file) bool {
 	return !f.missing && !s.damaged[f.name]
 }
 
-// count counts the messages of a period, and finds the times of the first and the last. They tell histories of other
-// brokers apart whose counts happen to be equal. It unpacks only the files at the ends.
+// count counts the messages of a period, and finds the times of the first and the last. The times distinguish different
+// histories whose counts happen to be equal. Only the files at the ends of the period are unpacked.
 func (s *Store) count(ctx context.Context, q Question) (a Answer, _ error) {
 	period := Query{From: q.From, To: q.To}
 	err := s.query(ctx, func(files []file, recent []*Record) error {
 		v := newView(s, files, recent)
 		var begins []int64
-		var first, last *file // of those with messages in the period
+		var first, last *file // among the files with messages in the period
 		for i := 0; i < len(v.all) && ctx.Err() == nil; i++ {
 			f := &v.all[i]
 			if !period.touches(f) {
@@ -301,9 +305,10 @@ func (s *Store) count(ctx context.Context, q Question) (a Answer, _ error) {
 	return a, err
 }
 
-// isWithin reports whether a question counts all messages of a file.
+// isWithin reports whether f is an intact file that lies entirely within the range of q.
 func (v *view) isWithin(f *file, q Question) bool {
-	return f.name != "" && f.end <= q.End && q.From <= f.from.UnixMilli() && f.lastMillis() <= q.To && v.isIntact(f)
+	inPeriod := q.From <= f.from.UnixMilli() && f.lastMillis() <= q.To
+	return f.name != "" && f.end <= q.End && inPeriod && v.isIntact(f)
 }
 
 func (v *view) countIn(f *file, q Question) (uint64, error) {
@@ -314,7 +319,7 @@ func (v *view) countIn(f *file, q Question) (uint64, error) {
 	return x.count, err
 }
 
-// factsIn describes the messages of a file that a question counts.
+// factsIn returns the count and the time range of the messages of f that lie within the range of q.
 func (v *view) factsIn(f *file, q Question) (facts, error) {
 	v.mu.Lock()
 	known := v.copies.facts[f.name]
@@ -332,7 +337,7 @@ func (v *view) factsIn(f *file, q Question) (facts, error) {
 	return x, err
 }
 
-// countAll reads the index of a file once.
+// countAll returns the number of messages in f. It reads the file's index if necessary, and caches the result.
 func (v *view) countAll(f *file) (uint64, error) {
 	v.mu.Lock()
 	n := cmp.Or(f.count, v.copies.facts[f.name].count)
@@ -399,7 +404,8 @@ func fitting(some []*Record, messages int, bytes int64) int {
 	return len(some)
 }
 
-// earlier returns Piece.Earlier for some messages of the file with an index. head precedes them there.
+// earlier computes Piece.Earlier for a piece from the file v.all[index]. some holds the piece's messages, and head the
+// messages before them in that file.
 func (v *view) earlier(ctx context.Context, index int, head, some []*Record) (all []Repeats, err error) {
 	for ; len(head) == 0 && index > 0 && err == nil; index-- {
 		head, err = v.messages(&v.all[index-1])
@@ -445,7 +451,8 @@ func (v *view) earlier(ctx context.Context, index int, head, some []*Record) (al
 	return append(all, Repeats{last, repeats[last]}), nil
 }
 
-// later returns Piece.Later for some messages of the file with an index. tail follows them there.
+// later computes Piece.Later for a piece from the file v.all[index]. some holds the piece's messages, and tail the
+// messages after them in that file.
 func (v *view) later(index int, some, tail []*Record) (all []Key, err error) {
 	const atMost = 1000
 	_, to := periodOf(some)

@@ -225,7 +225,7 @@ func TestAnInterruptedCopyGoesOn(t *testing.T) {
 		m := c.members[2]
 		lacks := func(why string) {
 			t.Helper()
-			time.Sleep(patience + pollPeriod)
+			time.Sleep(copyGrace + pollPeriod)
 			if m.store.Load().ExpectsCopy() {
 				t.Error("the node would never be ready")
 			}
@@ -262,7 +262,7 @@ func TestAHistoryThatCannotWriteExpectsNoCopy(t *testing.T) {
 		want = append(want, c.publish(25, 50)...)
 		m.crammed.Store(true)
 		m.start()
-		time.Sleep(patience + pollPeriod)
+		time.Sleep(copyGrace + pollPeriod)
 		if s := m.store.Load(); s.ExpectsCopy() || !strings.Contains(s.Lacks(), "the disk is full") {
 			t.Fatalf("the node would never be ready, or does not say why it lacks its copy: %q", s.Lacks())
 		}

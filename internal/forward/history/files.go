@@ -18,7 +18,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/forward"
 )
 
-// file is what the name of a file says, and its size: FROM-TO-END-WRITTEN.history.
+// file describes a history file. Most fields come from its name, which has the form FROM-TO-END-WRITTEN.history.
 type file struct {
 	name     string
 	from, to time.Time // the seconds of its earliest and its latest message
@@ -152,7 +152,7 @@ func (s *Store) open(f *file, d *decoder, use func(*os.File, *index)) error {
 	return nil
 }
 
-// miss marks a file that is gone, unless it was pruned.
+// miss marks a file as missing and logs that, unless the file was pruned.
 func (s *Store) miss(name string) {
 	s.mu.Lock()
 	if i := slices.IndexFunc(s.files, func(f file) bool { return f.name == name && !f.missing }); i >= 0 {
@@ -163,7 +163,7 @@ func (s *Store) miss(name string) {
 	s.reportMissing()
 }
 
-// reportMissing logs the missing files that the log does not have yet.
+// reportMissing logs the missing files that have not been logged yet.
 func (s *Store) reportMissing() {
 	var found []file
 	s.mu.Lock()
@@ -199,7 +199,8 @@ func (s *Store) report(f *file, err error) {
 	}
 }
 
-// write moves the messages in memory to a new file. batch has them all, and perhaps excluded ones.
+// write moves the messages in memory to a new file. batch holds the same messages as the queue delivered them, and may
+// include excluded messages.
 func (s *Store) write(incarnation string, batch []forward.Message, now time.Time) error {
 	s.changing.Lock()
 	defer s.changing.Unlock()
@@ -275,8 +276,8 @@ func (s *Store) sizeLimit(c Settings) int64 {
 	return c.MaxSize
 }
 
-// prune deletes the oldest files while they are too old, or all are too large. The newest one has the mark, so it stays
-// whatever its size.
+// prune deletes the oldest files until none is too old and the total size is within the limit. The newest file is never
+// deleted for its size, because it records the queue position.
 func (s *Store) prune(c Settings, now time.Time) {
 	s.changing.Lock()
 	defer s.changing.Unlock()
@@ -321,7 +322,7 @@ func (s *Store) prune(c Settings, now time.Time) {
 	}
 }
 
-// removeOldest deletes the first file. It leaves the list first, so that no query takes it for a missing one.
+// removeOldest deletes the oldest file. It first removes the file from s.files, so that no query reports it as missing.
 func (s *Store) removeOldest() error {
 	s.mu.Lock()
 	oldest := s.files[0]

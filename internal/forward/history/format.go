@@ -50,7 +50,7 @@ type Record struct {
 	Number uint64 // grows in the order of arrival, from 1 on
 }
 
-// progress says how far the files have got in a queue.
+// progress is the queue position up to which messages have been written to files.
 type progress struct {
 	incarnation string
 	mark        forward.Mark
@@ -66,7 +66,7 @@ type block struct {
 	runs                  []run
 }
 
-// run stands for consecutive messages of a block.
+// run describes consecutive messages in a block that have the same topic.
 type run struct {
 	topic string
 	count uint64
@@ -104,7 +104,7 @@ func appendDetails(b []byte, r *Record) []byte {
 	return b
 }
 
-// byTopic returns messages in the order of their topics. Those of one topic keep their order.
+// byTopic returns the messages sorted by topic. The sort is stable.
 func byTopic(all []*Record) []*Record {
 	groups := map[string]*[]*Record{}
 	var group *[]*Record
@@ -125,8 +125,8 @@ func byTopic(all []*Record) []*Record {
 	return sorted
 }
 
-// effortFor returns how hard to compress messages. A file that has filled within a minute is one of many, and its
-// processor time counts for more than its size.
+// effortFor chooses the compression level for a file. If the file filled within a minute, the broker is busy, and speed
+// matters more than size.
 func effortFor(all []*Record) zstd.EncoderLevel {
 	const many = 1000
 	if len(all) > many && all[len(all)-1].Millis-all[0].Millis < time.Minute.Milliseconds() {
@@ -152,7 +152,8 @@ func encode(all []*Record, p progress) ([]byte, error) {
 		for last := new(Record); len(all) > 0 && len(column[payloads])+len(column[details]) < blockSize; last, all = all[0], all[1:] {
 			r := all[0]
 			if r.Topic != last.Topic {
-				if len(column[payloads]) >= blockSize/4 { // a query for one topic then unpacks little of others
+				// Start a new block, so that a query for one topic unpacks few messages of other topics.
+				if len(column[payloads]) >= blockSize/4 {
 					break
 				}
 				runs = append(runs, run{topic: r.Topic})
@@ -163,7 +164,8 @@ func encode(all []*Record, p progress) ([]byte, error) {
 			}
 			column[numbers] = binary.AppendVarint(column[numbers], int64(r.Number-last.Number))
 			column[times] = binary.AppendVarint(column[times], r.Millis-last.Millis)
-			column[details], column[payloads] = appendDetails(column[details], r), appendText(column[payloads], r.Payload)
+			column[details] = appendDetails(column[details], r)
+			column[payloads] = appendText(column[payloads], r.Payload)
 		}
 		offset := len(file)
 		plain := 0
@@ -235,7 +237,7 @@ func (s *scanner) text() []byte {
 	return text
 }
 
-// details reads what appendDetails has written. It shares the client identifier of r if that stays the same.
+// details decodes the output of appendDetails into r. To save an allocation, it keeps r.Client if that is unchanged.
 func (s *scanner) details(r *Record) {
 	flags := s.upTo(2*hasCorrelation - 1)
 	if client := s.text(); string(client) != r.Client {
@@ -245,7 +247,8 @@ func (s *scanner) details(r *Record) {
 	if flags&isText != 0 {
 		r.PayloadFormat = 1
 	}
-	r.ContentType, r.ResponseTopic = string(s.text()), string(s.text())
+	r.ContentType = string(s.text())
+	r.ResponseTopic = string(s.text())
 	if correlation := s.text(); flags&hasCorrelation != 0 {
 		r.Correlation = correlation
 	}
@@ -316,7 +319,8 @@ func (d *decoder) index(f io.ReaderAt, size int64) (index, error) {
 	return parseIndex(plain, b.offset, d.only)
 }
 
-// parseIndex reads the index of blocks that have so many bytes together. only is decoder.only.
+// parseIndex decodes a file's index. size is the expected total size of the blocks. If only is not nil, runs are kept
+// just for the blocks that it lists.
 func parseIndex(plain []byte, size int64, only map[uint64]bool) (x index, _ error) {
 	s := scanner{rest: plain}
 	x.progress = progress{string(s.text()), forward.Mark{Position: s.unsigned(), Millis: s.signed()}}
@@ -342,7 +346,7 @@ func parseIndex(plain []byte, size int64, only map[uint64]bool) (x index, _ erro
 	return x, nil
 }
 
-// parseBlock appends the messages of a block that a query selects. They refer to plain.
+// parseBlock appends the messages of a block that q selects. The messages share memory with plain.
 func parseBlock(all []Record, plain []byte, runs []run, q *Query) ([]Record, error) {
 	s := scanner{rest: plain}
 	var column [columns]scanner

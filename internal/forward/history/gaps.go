@@ -13,7 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// Gap is a period of which the history lacks messages. The catalog has it as JSON.
+// Gap is a period in which the history lacks messages. It is stored in the catalog as JSON.
 type Gap struct {
 	From    int64  `json:"from"` // in Unix milliseconds; both belong to the period
 	To      int64  `json:"to"`
@@ -22,16 +22,18 @@ type Gap struct {
 	Reason  string `json:"reason"`
 }
 
-// The reasons for a gap, beside those of broker.DropReason.
+// The reasons for a gap, in addition to the values of broker.DropReason.
 const (
 	MissingFile = "missing file"
 	DamagedFile = "damaged file"
 )
 
-// loss is a gap that one broker has counted. In a cluster, a node also counts what it withholds from other histories.
+// loss is a gap that one broker has counted. In a cluster, a node also counts the messages that it drops on their way
+// to another node's history.
 type loss struct {
 	Gap
-	// Open says that no message was kept since. If the broker ends now, it may not have saved the last losses.
+	// Open is true while no message has been recorded since the gap began. If the broker stops in this state, the saved
+	// count may be too low.
 	Open    bool   `json:"open,omitempty"`
 	session string // of the history that lacks the messages
 }
@@ -40,15 +42,17 @@ const (
 	// joinWithin is the time in milliseconds within which two losses belong to one gap, even if messages between them
 	// were kept.
 	joinWithin = 10_000
-	// maxLosses is the number of gaps from which a process only extends those that it has.
+	// maxLosses limits the gaps that a process tracks. Beyond it, further losses extend existing gaps where possible.
 	maxLosses = 1000
 )
 
-// Dropped is for broker.Events.Dropped. It counts a message that a history has lost, unless a filter of except leaves
-// it out.
+// Dropped handles broker.Events.Dropped. It counts a message that a history has lost, unless the topic matches a filter
+// in except.
 func (s *Store) Dropped(session, name string, why broker.DropReason, except []string) {
-	if why == broker.DropRefused || why == broker.DropSessionEnded || // its publisher was told, or an operator has asked for it
-		forward.IsSignal(name) || slices.ContainsFunc(except, func(f string) bool { return name != "" && topic.Match(f, name) }) {
+	if why == broker.DropRefused || why == broker.DropSessionEnded { // the publisher was told, or an operator asked for the drop
+		return
+	}
+	if forward.IsSignal(name) || slices.ContainsFunc(except, func(f string) bool { return name != "" && topic.Match(f, name) }) {
 		return
 	}
 	now := time.Now().UnixMilli()
@@ -57,7 +61,8 @@ func (s *Store) Dropped(session, name string, why broker.DropReason, except []st
 	defer s.changed()
 	for i := len(s.losses) - 1; i >= 0; i-- {
 		l := &s.losses[i]
-		if l.session == session && l.Reason == why.String() && (l.Open || now-l.To < joinWithin || len(s.losses) >= maxLosses) {
+		extendable := l.Open || now-l.To < joinWithin || len(s.losses) >= maxLosses
+		if l.session == session && l.Reason == why.String() && extendable {
 			l.To = max(l.To, now)
 			l.Count++
 			l.Open = true
@@ -105,7 +110,7 @@ func (s *Store) giveUp(ctx context.Context, session string) {
 	}
 }
 
-// endGaps ends the open gaps before a message that was kept. The caller holds mu.
+// endGaps closes the open gaps that end before millis, the time of a recorded message. The caller holds mu.
 func (s *Store) endGaps(millis int64) {
 	s.losing = false
 	for i := range s.losses {
@@ -118,7 +123,8 @@ func (s *Store) endGaps(millis int64) {
 	}
 }
 
-// Gaps returns the gaps that touch the period of a query, in order. It knows of damage in the files that were read.
+// Gaps returns the gaps that overlap the period of q, in order. A damaged file appears only once its damage has been
+// found.
 func (s *Store) Gaps(q Query) []Gap {
 	all := s.unjoinedGaps()
 	s.mu.Lock()
@@ -151,8 +157,8 @@ func (f *file) gap() Gap {
 	return Gap{From: f.from.UnixMilli(), To: f.lastMillis(), AtLeast: true, Reason: DamagedFile}
 }
 
-// join makes one gap of neighbours that have the same reason. Several nodes may have counted them. Each damaged
-// file stays a gap of its own.
+// join merges neighbouring gaps with the same reason, which different nodes may have counted. Gaps of damaged files are
+// not merged.
 func join(sorted []Gap) []Gap {
 	all := sorted[:0]
 	for _, g := range sorted {
@@ -168,9 +174,9 @@ func join(sorted []Gap) []Gap {
 	return all
 }
 
-// Periods returns the periods of which the history lacks messages, and those of which it has all, in Unix
-// milliseconds. The latter leave out what settle leaves of the gaps of another node, so no gap of that node touches
-// them after it has copied from this one.
+// Periods returns the periods in which the history lacks messages, and the periods that it covers completely, in Unix
+// milliseconds. The covered periods keep a margin of clockSlack around each gap. So a node that has copied from this
+// history has no gaps left in them.
 func (s *Store) Periods() (gaps, covered [][2]int64) {
 	all := s.unjoinedGaps()
 	s.mu.Lock()

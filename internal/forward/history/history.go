@@ -1,8 +1,9 @@
 // Package history keeps messages in compressed files, and finds them again.
 //
-// It is a forward whose queue is its log: messages stay unacknowledged, and in memory, until they fill a file. A file
-// never changes, and has the mark of its last message, so a crash needs no repair. What the history lacks is a Gap.
-// Start with Store.Spec and Store.Read. The nodes of a cluster copy what they lack from each other, see copy.go.
+// The history is a forward that uses its queue as a write-ahead log: messages stay unacknowledged, and in memory, until
+// they fill a file. A file never changes, and records the queue position of its last message, so a crash needs no
+// repair. A period with missing messages is a Gap. Start with Store.Spec and Store.Read. The nodes of a cluster copy
+// missing messages from each other; see copy.go.
 package history
 
 import (
@@ -77,7 +78,7 @@ type Store struct {
 	audited  string          // the incarnation whose ledger was compared with the folder
 	expiry   time.Time       // what is older was pruned
 	losses   []loss          // that this process has counted
-	losing   bool            // one of them may be open
+	losing   bool            // an entry of losses may be open
 	copies   copies
 }
 
@@ -89,7 +90,7 @@ func New(o Options) *Store {
 	}
 }
 
-// Spec returns the forward that fills the store. Only its Work uses s.
+// Spec returns the forward that fills the store. s may be nil if the forward is never run.
 func (s *Store) Spec(c Settings) forward.Spec {
 	configured := time.Now()
 	return forward.Spec{
@@ -105,15 +106,16 @@ func (s *Store) Spec(c Settings) forward.Spec {
 	}
 }
 
-// excludes reports whether a message is left out although Topics match it. since has the Unix milliseconds from which
-// filters apply.
+// excludes reports whether the history leaves m out, because it matches a filter in except or is a replay. since gives
+// the time from which each filter applies, in Unix milliseconds.
 func excludes(m *forward.Message, except []string, since map[string]int64) bool {
 	return slices.ContainsFunc(except, func(f string) bool { return topic.Match(f, m.Topic) && m.Mark.Millis >= since[f] }) ||
 		(m.Client == "" && slices.ContainsFunc(m.User, func(u packet.UserProperty) bool { return u.Key == ReplayProperty }))
 }
 
-// dateFilters returns since when each filter of except applies. Messages that the queue has from before are part of the
-// history already. The queue has a note MILLIS/FILTER for each filter, and one without a filter.
+// dateFilters returns the time from which each filter in except applies. A new filter must not exclude messages that
+// are already queued, because they are already part of the history. The times are stored as notes of the form
+// MILLIS/FILTER. An extra note "0" shows that the history has run before, even without filters.
 func dateFilters(ctx context.Context, q *forward.Queue, except []string, configured time.Time) (map[string]int64, error) {
 	old := q.Notes()
 	known := map[string]int64{}
@@ -161,7 +163,7 @@ func (s *Store) work(ctx context.Context, q *forward.Queue, c Settings, configur
 		Wait: fileTime, Committed: true, Wants: in.wants, Hurry: func() bool { return s.inTheWay(q) || copier.waits() },
 	}, func(ctx context.Context, batch []forward.Message) error {
 		defer s.prune(c, q.Now())
-		defer copier.grant()
+		defer copier.runPending()
 		in.skips = 0
 		err := s.write(in.incarnation(), batch, q.Now())
 		if err != nil && s.inTheWay(q) { // it would wait for the room that its own queue takes
@@ -172,11 +174,11 @@ func (s *Store) work(ctx context.Context, q *forward.Queue, c Settings, configur
 	})
 }
 
-// maxSkips limits the runs of acknowledged messages within a batch. The broker stores the list of them with each
-// further one.
+// maxSkips limits how many runs of excluded messages within a batch are acknowledged early. Each run is costly, because
+// the broker stores the whole list of runs again.
 const maxSkips = 64
 
-// intake takes the messages of one reader of the queue.
+// intake decides which messages of the queue are recorded. Each run of the worker has its own intake.
 type intake struct {
 	*Store
 	Settings
@@ -193,8 +195,11 @@ func (in *intake) wants(m *forward.Message) bool {
 		in.signaled(m.Payload)
 		return false
 	}
-	m.HasExpiry, m.Expiry = false, 0                                                        // it has arrived in time
-	maps.DeleteFunc(in.since, func(_ string, at int64) bool { return at <= m.Mark.Millis }) // whatever the clock does later
+	// The message has arrived in time, so it must not expire while it waits for its file.
+	m.HasExpiry = false
+	m.Expiry = 0
+	// Once a filter applies, it keeps applying even if the clock is set back.
+	maps.DeleteFunc(in.since, func(_ string, at int64) bool { return at <= m.Mark.Millis })
 	if excludes(m, in.Except, in.since) {
 		m.Payload = nil
 		if !in.skipping && in.skips < maxSkips {

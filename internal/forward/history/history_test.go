@@ -219,7 +219,7 @@ func TestPrune(t *testing.T) {
 		total = x.disk
 		s.prune(Settings{Keep: x.keep, MaxSize: x.size}, began.Add(6*time.Hour))
 		if got := payloadsOf(read(t, New(s.o), everything("#"))); got != x.want {
-			t.Errorf("%+v: got %s", x, got)
+			t.Errorf("%+v: got %s, want %s", x, got, x.want)
 		}
 	}
 }

@@ -27,11 +27,11 @@ import (
 type Catalog interface {
 	// All returns the records by their keys. The caller may change the map.
 	All() map[string]string
-	// Change writes records, also on a nearly full disk. It removes those that are empty.
+	// Change writes records, even on a nearly full disk. An empty value deletes its record.
 	Change(ctx context.Context, records map[string]string) error
 }
 
-// ledger is what a Store needs to find its records.
+// ledger gives a Store access to the list of its files and gaps in the catalog.
 type ledger struct {
 	Catalog
 	broker  *broker.Broker
@@ -40,8 +40,8 @@ type ledger struct {
 	started int64  // in Unix milliseconds
 }
 
-// The catalog keeps the audit entries of a limited number of changes, so the ledger saves rarely: after a burst, once
-// in a savePeriod.
+// The ledger is saved rarely, because each save uses up one of the catalog's limited audit entries. After saveBurst
+// saves in quick succession, it is saved only once per savePeriod.
 const (
 	saveBurst  = 100
 	savePeriod = 5 * time.Minute
@@ -60,7 +60,7 @@ func (s *Store) KeepLedger(c Catalog, b *broker.Broker, node string) (stop func(
 	})
 }
 
-// changed makes the ledger follow.
+// changed schedules a save of the ledger.
 func (s *Store) changed() {
 	select {
 	case s.unsaved <- struct{}{}:
@@ -114,7 +114,7 @@ func (s *Store) save(ctx context.Context) (wrote bool, _ error) {
 	return true, l.Change(ctx, changes)
 }
 
-// records returns the records that this broker is responsible for. Those that it wants to remove are empty.
+// records returns the ledger records that this broker is responsible for. An empty value marks a record to delete.
 func (s *Store) records(l *ledger, stored map[string]string) map[string]string {
 	s.mu.Lock()
 	files := s.files
@@ -151,7 +151,7 @@ func (s *Store) records(l *ledger, stored map[string]string) map[string]string {
 	return all
 }
 
-// incarnations returns those of all histories that have a queue.
+// incarnations returns the incarnation of each existing history queue, on any node.
 func (l *ledger) incarnations() []string {
 	all := []string{}
 	for _, id := range l.broker.Forwards() {
@@ -162,7 +162,8 @@ func (l *ledger) incarnations() []string {
 	return all
 }
 
-// lossesByKey returns the stored losses of all histories, and the later state of those that this process has counted.
+// lossesByKey returns the losses of all histories by their ledger keys. For the losses that this process has counted,
+// the current state replaces the stored state.
 func (s *Store) lossesByKey(l *ledger, stored map[string]string) map[string]loss {
 	all := map[string]loss{}
 	for key, value := range stored {
@@ -208,7 +209,7 @@ func (s *Store) knownLosses() (own []loss) {
 	return own
 }
 
-// awaitsLedger returns a function that reports whether the ledger has yet to get a gap that this process has counted.
+// awaitsLedger returns a predicate that reports whether a gap has not been saved in the ledger yet.
 func (s *Store) awaitsLedger() func(Gap) bool {
 	var unsaved []Gap
 	if l := s.ledger.Load(); l != nil {

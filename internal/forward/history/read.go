@@ -15,7 +15,7 @@ type Query struct {
 	Filter   string
 	From, To int64     // in Unix milliseconds; both belong to the period
 	After    uint64    // only messages with a higher Number
-	Also     *TopicSet // topics that are selected beside those of Filter
+	Also     *TopicSet // topics to select in addition to the matches of Filter
 
 	senders *Senders // if set, it selects in place of Filter
 }
@@ -37,13 +37,13 @@ func (q *Query) touches(f *file) bool {
 	return f.end > q.After && f.from.UnixMilli() <= q.To && f.to.Add(time.Second).UnixMilli() > q.From
 }
 
-// visit calls inFile for each file that may have selected messages, and then inMemory for each selected message that is
-// in no file, until one of them returns false. It does not see messages that arrive meanwhile.
+// visit calls inFile for each file that may contain selected messages, and then inMemory for each selected message that
+// is not in a file yet. It stops when either function returns false, and does not see messages that arrive meanwhile.
 func (s *Store) visit(ctx context.Context, q *Query, inFile func(*file, *decoder) (bool, error), inMemory func(*Record) bool) error {
 	return s.query(ctx, func(files []file, recent []*Record) error { return q.visit(ctx, files, recent, inFile, inMemory) })
 }
 
-// query calls read with what the history has now, when the other queries leave room for it.
+// query calls read with a snapshot of the files and the messages in memory. It waits if too many queries are running.
 func (s *Store) query(ctx context.Context, read func([]file, []*Record) error) error {
 	select {
 	case s.readers <- struct{}{}: // each holds up to a file in memory

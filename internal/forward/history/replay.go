@@ -14,7 +14,7 @@ import (
 // messages out, unless a client has published them.
 const ReplayProperty = "myelin-replay"
 
-// TimeLayout writes the time of a Record.
+// TimeLayout is the layout for formatting the time of a Record.
 const TimeLayout = "2006-01-02T15:04:05.000Z07:00"
 
 // Time returns when the broker accepted the message.

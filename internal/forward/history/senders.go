@@ -11,20 +11,23 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// Senders select the messages of some devices. A message has to be in one of the sets.
+// Senders selects the messages of certain devices. A message is selected if it matches any of the sets.
 type Senders struct {
 	Clients map[string]bool // messages that these clients have published
-	Topics  map[string]bool // messages with these topics, which may be those of presence messages
+	Topics  map[string]bool // messages with these topics, which may include presence topics
 	Users   map[string]bool // presence messages of these users
 	all     bool            // every message, also one whose topic no filter matches
 }
 
 func (x *Senders) has(r *Record) bool {
-	return x.all || x.Clients[r.Client] || x.Topics[r.Topic] ||
-		(len(x.Users) > 0 && strings.HasPrefix(r.Topic, store.PresencePrefix) && x.Users[userOf(r)])
+	if x.all || x.Clients[r.Client] || x.Topics[r.Topic] {
+		return true
+	}
+	return len(x.Users) > 0 && strings.HasPrefix(r.Topic, store.PresencePrefix) && x.Users[userOf(r)]
 }
 
-// hashes returns those of their keys in a summary, and whether they have topics that no summary knows.
+// hashes returns the sorted hashes under which a file's summary lists these senders. otherTopics reports whether x also
+// selects ordinary topics, which summaries do not list.
 func (x *Senders) hashes() (all []uint32, otherTopics bool) {
 	for _, set := range []map[string]bool{x.Clients, x.Users} {
 		for key := range set {
@@ -42,14 +45,15 @@ func (x *Senders) hashes() (all []uint32, otherTopics bool) {
 	return all, otherTopics
 }
 
-// mayBeIn reports whether a block may have their messages, as far as its topics tell.
+// mayBeIn reports whether the topics of block b suggest that it contains selected messages. If summarized is true,
+// clients and users are ignored, because the file's summary covers them.
 func (x *Senders) mayBeIn(b block, summarized bool) bool {
 	return (!summarized && len(x.Clients) > 0) || slices.ContainsFunc(b.runs, func(r run) bool {
 		return x.Topics[r.topic] || (!summarized && len(x.Users) > 0 && strings.HasPrefix(r.topic, store.PresencePrefix))
 	})
 }
 
-// Period limits ReadBack.
+// Period is the range of times and message numbers that ReadBack reads.
 type Period struct {
 	From, To      time.Time
 	After, Before uint64 // only messages with a Number in between; 0: no limit
@@ -60,7 +64,11 @@ type Period struct {
 func (s *Store) ReadBack(ctx context.Context, p Period, of *Senders, yield func(*Record) bool) error {
 	q := Query{From: p.From.UnixMilli(), To: p.To.UnixMilli(), After: p.After, senders: of}
 	offer := func(r *Record) bool {
-		return (p.Before != 0 && r.Number >= p.Before) || !q.covers(r) || !of.has(r) || yield(r)
+		tooNew := p.Before != 0 && r.Number >= p.Before
+		if tooNew || !q.covers(r) || !of.has(r) {
+			return true
+		}
+		return yield(r)
 	}
 	return s.query(ctx, func(files []file, recent []*Record) error {
 		for _, r := range slices.Backward(recent) {
@@ -88,7 +96,7 @@ func (s *Store) ReadBack(ctx context.Context, p Period, of *Senders, yield func(
 	})
 }
 
-// readSenders returns the messages of a file that the senders of a query have.
+// readSenders returns the messages of f that q.senders selects. It uses the file's summary to skip blocks.
 func (s *Store) readSenders(f *file, d *decoder, q *Query) (found []Record, _ error) {
 	hashes, otherTopics := q.senders.hashes()
 	var blocks map[uint64]bool

@@ -17,14 +17,14 @@ import (
 //	summary  summaryMagic; size of the rest in 4 bytes, little-endian; CRC-32 of the entries, likewise; entries
 //	entry    difference of a key's hash from the one before, number of a block
 //
-// The keys of a message are the identifier of its publisher. Those of a presence message are its topic and its user.
+// The key of a message is its publisher's client identifier. A presence message has two keys: its topic and its user.
 const (
 	summaryMagic = "\x5b\x2a\x4d\x18"
 	zstdMagic    = "\x28\xb5\x2f\xfd"
 	summaryHead  = len(summaryMagic) + 4 + 4
 )
 
-// hashOf returns the 24 bits that stand for a key. Keys of different kinds may be equal; that only costs time.
+// hashOf returns the 24-bit hash of a key. A collision only makes a query unpack a block in vain.
 func hashOf(key string) uint32 { return crc32.ChecksumIEEE([]byte(key)) >> 8 }
 
 // summary collects the entries for a new file: a hash in the upper half, and a block in the lower.
@@ -65,7 +65,8 @@ func (s summary) appendTo(file []byte) []byte {
 	return append(binary.LittleEndian.AppendUint32(file, crc32.ChecksumIEEE(entries)), entries...)
 }
 
-// cutSummary returns the entries at the beginning of what findIndex has found, and whether there is a summary.
+// cutSummary extracts the summary's entries from b, which holds a file's summary and index. found is false for an older
+// file without a summary.
 func cutSummary(b []byte) (entries []byte, found bool, _ error) {
 	if bytes.HasPrefix(b, []byte(zstdMagic)) {
 		return nil, false, nil

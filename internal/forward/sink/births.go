@@ -16,21 +16,22 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/forward"
 )
 
-// A sink learns the aliases of Sparkplug from the births in its queue. After a restart it has the last birth, which the
-// broker retains. But devices send a new one when they reconnect, so messages that have waited need an earlier one.
-// For these the sink keeps memos, whose key is the topic of a birth and the place in the queue from which it holds.
+// A sink learns Sparkplug aliases from the birth messages in its queue. After a restart it can read the latest birth,
+// of which the broker retains a copy. But devices send a new birth when they reconnect, so queued messages may need an
+// earlier birth. The sink therefore stores aliases as memos. A memo's key is the birth's topic, followed by the place
+// in the queue from which the aliases apply.
 
 const (
-	// maxLearned limits births.learned. What it forgets is recalled again.
+	// maxLearned limits the size of births.learned. Entries that are evicted are looked up again when needed.
 	maxLearned = 10_000
 	// maxMemos limits the memos about one node or device.
 	maxMemos = 16
 )
 
-// births is what a sink knows of aliases. Only broker is used outside its worker.
+// births tracks the Sparkplug aliases that a sink knows. All fields except broker belong to the worker's goroutine.
 type births struct {
 	table   *sparkplug.Table
-	learned map[string]lesson // by the topic of a birth
+	learned map[string]knownBirth // by the topic of a birth
 	broker  atomic.Pointer[broker.Broker]
 	queue   *forward.Queue
 	work    context.Context // ends with the worker
@@ -38,8 +39,9 @@ type births struct {
 	wasFull bool
 }
 
-// lesson says that the table has the birth that held at a time, and at a place in the queue.
-type lesson struct {
+// knownBirth identifies the birth that the alias table holds for a topic, by a time and a queue position at which that
+// birth was valid.
+type knownBirth struct {
 	at    time.Time
 	place string
 
@@ -52,11 +54,11 @@ func placeOf(m forward.Mark) string { return fmt.Sprintf("%015d-%020d", m.Millis
 
 func birthOf(m forward.Memo) string { return strings.TrimSuffix(m.Key, "/"+path.Base(m.Key)) }
 
-// begin forgets the births, because the queue may repeat messages from before them. It also removes the memos about
-// those whose copy an operator has cleared.
+// begin resets the known births when a worker starts, because the queue may redeliver older messages. It also removes
+// the memos of births whose retained copy an operator has cleared.
 func (b *births) begin(ctx context.Context, q *forward.Queue) {
 	b.table = &sparkplug.Table{MaxBytes: int(budget.OfProgram().Share(sparkplug.MaxTable))}
-	b.learned = map[string]lesson{}
+	b.learned = map[string]knownBirth{}
 	b.queue = q
 	b.work = ctx
 	b.broker.Store(q.Broker)
@@ -65,9 +67,9 @@ func (b *births) begin(ctx context.Context, q *forward.Queue) {
 	b.forget(slices.DeleteFunc(q.Memos("#"), func(m forward.Memo) bool { return b.hasCopy(birthOf(m)) }))
 }
 
-// follow teaches the table the birth that holds for the next message of the queue. That birth need not have reached
-// this worker: a full queue may have dropped it, or an earlier worker has taken it. It returns false if the
-// table may have the wrong one.
+// follow loads the birth that applies to m, the next message of the queue, into the alias table. This worker may never
+// have seen that birth, if a full queue dropped it or an earlier worker consumed it. follow returns false if the table
+// may hold the wrong birth.
 func (b *births) follow(t sparkplug.Topic, m *forward.Message) bool {
 	birth := t.Birth()
 	switch {
@@ -77,13 +79,13 @@ func (b *births) follow(t sparkplug.Topic, m *forward.Message) bool {
 		b.recallMemo(birth, m.Mark)
 		return !b.mayHaveMissed(birth)
 	}
-	b.learn(birth, lesson{at: m.Time, place: placeOf(m.Mark)})
+	b.learn(birth, knownBirth{at: m.Time, place: placeOf(m.Mark)})
 	b.remember(birth, m.Mark)
 	return true
 }
 
-// mayHaveMissed reports whether the aliases may have changed with a birth that the queue has dropped. That is so if it
-// has dropped any message since the birth in the table, and the broker's copy has other aliases than that birth.
+// mayHaveMissed reports whether the queue may have dropped a birth that changed the aliases. This is the case if the
+// queue has dropped any message since the known birth, and the broker's retained birth has different aliases.
 func (b *births) mayHaveMissed(birth string) bool {
 	known := b.learned[birth]
 	if !b.wasFull && !b.queue.DroppedAt().After(known.at) {
@@ -102,14 +104,15 @@ func (b *births) mayHaveMissed(birth string) bool {
 	return known.changed
 }
 
-func (b *births) learn(birth string, l lesson) {
+func (b *births) learn(birth string, l knownBirth) {
 	if len(b.learned) == maxLearned {
 		clear(b.learned)
 	}
 	b.learned[birth] = l
 }
 
-// recall teaches a table the birth that the broker retains, if it came after a time and before a message.
+// recall loads the broker's retained birth into table, provided that the birth arrived between the given time and m. It
+// reports whether it did.
 func (b *births) recall(table *sparkplug.Table, m *forward.Message, after time.Time) (found bool) {
 	t, _ := sparkplug.ParseTopic(m.Topic)
 	from := b.broker.Load()
@@ -126,14 +129,14 @@ func (b *births) recall(table *sparkplug.Table, m *forward.Message, after time.T
 	return found
 }
 
-// hasCopy reports whether the broker retains a birth. Otherwise nothing would show that the sink has missed one, so its
-// memos could be outdated.
+// hasCopy reports whether the broker retains a copy of a birth. Without a copy the sink cannot notice a missed birth,
+// so it cannot trust its memos.
 func (b *births) hasCopy(birth string) bool {
 	return b.queue.Broker.RetainedLevel(sparkplug.Certificates+birth).Message != nil
 }
 
-// holding returns the index of the memo that holds at a place, or -1.
-func holding(all []forward.Memo, place string) int {
+// memoAt returns the index of the last memo at or before the given place in the queue, or -1.
+func memoAt(all []forward.Memo, place string) int {
 	i := len(all) - 1
 	for i >= 0 && path.Base(all[i].Key) > place {
 		i--
@@ -141,10 +144,11 @@ func holding(all []forward.Memo, place string) int {
 	return i
 }
 
-// recallMemo teaches the table the memo that holds at a mark, unless the table has that birth or a later one.
+// recallMemo loads the stored aliases that apply at the given mark, unless the table already has the same birth or a
+// later birth.
 func (b *births) recallMemo(birth string, at forward.Mark) {
 	all := b.queue.Memos(birth + "/+")
-	i := holding(all, placeOf(at))
+	i := memoAt(all, placeOf(at))
 	if i < 0 {
 		return
 	}
@@ -152,12 +156,13 @@ func (b *births) recallMemo(birth string, at forward.Mark) {
 	place := path.Base(all[i].Key)
 	if (place > known.place || !b.table.Knows(birth)) && b.hasCopy(birth) {
 		b.table.Import(birth, all[i].Value())
-		b.learn(birth, lesson{at: known.at, place: place})
+		b.learn(birth, knownBirth{at: known.at, place: place})
 	}
 }
 
-// remember stores what the table knows of a birth from a mark on, if that has changed. It removes the memos that no
-// waiting message needs. If it cannot store the new one, it removes all, because they would give wrong names.
+// remember stores a birth's aliases as a memo that applies from the given mark, if they have changed. It removes the
+// memos that no queued message needs. If the new memo cannot be stored, it removes all memos of the birth, because they
+// would give wrong names.
 func (b *births) remember(birth string, from forward.Mark) {
 	q := b.queue
 	place := placeOf(from)
@@ -165,19 +170,19 @@ func (b *births) remember(birth string, from forward.Mark) {
 	outdated := len(all)
 	if from.Millis != 0 && b.hasCopy(birth) {
 		now := b.table.Export(birth)
-		if i := holding(all, place); i >= 0 && bytes.Equal(all[i].Value(), now) {
+		if i := memoAt(all, place); i >= 0 && bytes.Equal(all[i].Value(), now) {
 			return
 		}
 		err := q.AddMemo(b.work, birth+"/"+place, now)
 		if err == nil {
 			oldest := placeOf(forward.Mark{Millis: max(q.Status().Oldest.Add(-time.Second).UnixMilli(), 0)})
-			outdated = max(holding(all, oldest), len(all)+1-maxMemos, 0)
+			outdated = max(memoAt(all, oldest), len(all)+1-maxMemos, 0)
 		}
 	}
 	b.forget(all[:outdated])
 }
 
-// forget removes memos, unless the worker has ended. Then the birth stays in the queue for the next one.
+// forget removes memos. It does nothing if the worker has ended, because the next worker will process the birth again.
 func (b *births) forget(some []forward.Memo) {
 	if len(some) == 0 || b.work.Err() != nil {
 		return

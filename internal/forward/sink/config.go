@@ -24,12 +24,13 @@ import (
 type Config struct {
 	settings
 	stored bool           // see ReadStored
-	broker *broker.Broker // the same
+	broker *broker.Broker // see ReadStored
 	file   string
 	lines  map[string]int // by paths such as postgres.columns.watts and topics.0; "" is the entry itself
 }
 
-// settings are the keys of a sink. Their comments, and those of the destinations, are part of docs/reference/sinks.md.
+// settings holds the configuration keys of a sink. The field comments here and in the destinations' settings are part
+// of docs/reference/sinks.md.
 type settings struct {
 	// Name is the name by which the sink keeps its queue.
 	Name string `key:"name,digits"`
@@ -124,8 +125,8 @@ func (c Config) read(filler *yamlfile.Filler, entry *yaml.Node) (*sink, fault.Fa
 
 const hashHint = `an unquoted # starts a comment in YAML: write "#" with its quotes`
 
-// survey notes the lines and the destination of an entry. It finds the faults that Fill would miss, or would report
-// with a text that may be a secret.
+// survey records the line numbers of an entry's keys, and its kind of destination. It reports the faults that
+// Filler.Fill would miss, or whose error message from Fill could reveal a secret.
 func (c *Config) survey(entry *yaml.Node) (faults fault.Faults) {
 	add := func(path, what, hint string) { faults = append(faults, c.fault(path, what, hint)) }
 	if entry.Kind != yaml.MappingNode {
@@ -148,12 +149,15 @@ func (c *Config) survey(entry *yaml.Node) (faults fault.Faults) {
 				}
 				c.lines[path] = line
 				below[path+"."] = child
+				isTopics := parent == "topics." || path == "topics"
+				isExcept := parent == "except." || path == "except"
+				needsMapping := (known[path] != nil && path != "prometheus") || path == "http.header"
 				switch null := yamlfile.IsNull(child); {
-				case null && (parent == "topics." || parent == "except." || path == "topics" || path == "except"):
+				case null && (isTopics || isExcept):
 					add(path, "the filter is empty", hashHint)
-				case child.Kind == yaml.MappingNode && (parent == "topics." || path == "topics"):
+				case child.Kind == yaml.MappingNode && isTopics:
 					add(path, "expected a filter, got keys with values", yamlfile.BracesHint)
-				case !null && child.Kind == yaml.ScalarNode && ((known[path] != nil && path != "prometheus") || path == "http.header"):
+				case !null && child.Kind == yaml.ScalarNode && needsMapping:
 					add(path, "expected keys with values", "write lines such as `key: value`; see docs/reference/sinks.md")
 				}
 			}
@@ -170,7 +174,7 @@ func (c *Config) survey(entry *yaml.Node) (faults fault.Faults) {
 	return faults
 }
 
-// fault returns a fault at the line of a setting, or at that of the section which lacks it.
+// fault returns a fault that points to the line of a setting, or to the enclosing section if the setting is missing.
 func (c *Config) fault(path, what, hint string) fault.Fault {
 	who := "sinks"
 	key := path
@@ -201,7 +205,7 @@ func (c *Config) place(getenv func(string) string) secret.Place {
 	return secret.Place{Getenv: getenv, Folder: filepath.Dir(c.file)}
 }
 
-// Digest returns a text that differs if the settings of the sinks do.
+// Digest returns a hash of the sinks' settings, for detecting changes.
 func Digest(all []Config) string {
 	h := sha256.New()
 	for _, c := range all {

@@ -13,7 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/forward"
 )
 
-// asText returns a text as it is, a time in RFC 3339, nothing for null, and other values as JSON.
+// asText formats a value: a string unchanged, a time in RFC 3339, nil as "", and anything else as JSON.
 func asText(v any) (string, error) {
 	switch v := v.(type) {
 	case nil:
@@ -27,7 +27,7 @@ func asText(v any) (string, error) {
 	return string(b), err
 }
 
-// asJSON encodes a value. Its error is a rejection.
+// asJSON encodes a value as JSON. Any error is marked with forward.Rejection.
 func asJSON(v any) ([]byte, error) {
 	if hasBinary(v) {
 		return nil, forward.Rejection(errBinary)
@@ -37,7 +37,7 @@ func asJSON(v any) ([]byte, error) {
 
 var errBinary = fault.New("a value is not UTF-8, so JSON cannot hold it", "use toBase64(text)")
 
-// hasBinary reports whether a value has a string whose bytes JSON would replace.
+// hasBinary reports whether v contains a string that is not valid UTF-8, which JSON encoding would corrupt.
 func hasBinary(v any) bool {
 	switch v := v.(type) {
 	case string:
@@ -54,7 +54,7 @@ func hasBinary(v any) bool {
 	return false
 }
 
-// shownAsJSON is asJSON for people. It replaces bytes that are not UTF-8.
+// shownAsJSON encodes a value as JSON for display. It replaces bytes that are not valid UTF-8.
 func shownAsJSON(v any) ([]byte, error) {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)

@@ -7,7 +7,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 )
 
-// wordings put the errors of the expression language, which speak of Go, in the terms of a payload.
+// wordings lists replacements that remove Go's terminology from the errors of the expression language.
 var wordings = []struct {
 	pattern *regexp.Regexp
 	instead string
@@ -23,14 +23,15 @@ var wordings = []struct {
 	{regexp.MustCompile(`runtime error: `), ""},
 }
 
-// goType matches the name of a type. It also matches quotations and functions, which have to stay.
+// goType matches the name of a Go type in an error. It also matches quoted text and function calls, so that type names
+// inside them are not replaced.
 var goType = regexp.MustCompile(`"[^"]*"|\w+\(\)|(?:map\[[^\]]*\]|\[\])+(?:interface \{\}|[\w.]+)|<nil>|interface \{\}|` +
 	`\b(?:string|int|int64|float64|bool|nil|time\.Time|time\.Duration|json\.Number)\b`)
 
 // errorEnds is how many bytes stay at each end of a long error.
 const errorEnds = 200
 
-// plainly rewrites an error of an expression for its author.
+// plainly rewrites an expression's error so that it can be understood without knowing Go.
 func plainly(err error) string {
 	text := err.Error()
 	if len(text) > 2*errorEnds { // it quotes a payload

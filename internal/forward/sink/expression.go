@@ -17,7 +17,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 )
 
-// formula is the expression of a setting, in which what a payload lacks is null, as in SQL.
+// formula is the compiled expression of a setting. A field that the payload lacks evaluates to null, as in SQL.
 type formula struct {
 	path    string // of its setting
 	source  string
@@ -40,10 +40,10 @@ func (s *sink) environment() types.Map {
 	return env
 }
 
-// known lists these names for a hint.
+// known lists the names that expressions can use, for a hint.
 func (s *sink) known() string { return strings.Join(slices.Sorted(maps.Keys(s.environment())), ", ") }
 
-// expression compiles a setting. It returns nil after a fault.
+// expression compiles the expression of a setting. On failure it records a fault and returns nil.
 func (s *sink) expression(path, source string) *formula {
 	e, err := s.compileExpression(path, source)
 	if err != nil {
@@ -68,7 +68,7 @@ func (s *sink) compileExpression(path, source string) (*formula, error) {
 	return &formula{path: path, source: source, needs: needs, program: program}, nil
 }
 
-// uses finds out what an expression uses: the payload in its two forms, the time, and functions or ranges.
+// uses records whether an expression uses the decoded payload, the payload as text, the time, and functions or ranges.
 type uses struct{ payload, text, time, functions bool }
 
 // Visit implements ast.Visitor.
@@ -85,7 +85,7 @@ func (u *uses) Visit(node *ast.Node) {
 	}
 }
 
-// optional is like expression, and returns nil for an empty setting.
+// optional compiles the expression of an optional setting. It returns nil if the setting is empty or invalid.
 func (s *sink) optional(path, source string) *formula {
 	if source == "" {
 		return nil
@@ -93,7 +93,7 @@ func (s *sink) optional(path, source string) *formula {
 	return s.expression(path, source)
 }
 
-// of evaluates the expression. Its error is a rejection.
+// of evaluates the expression for r. Any error is marked with forward.Rejection.
 func (e *formula) of(r *record) (any, error) {
 	facts, err := r.facts(e.needs)
 	if err != nil {
@@ -137,7 +137,7 @@ func (m mapping) usesTime(names []string) bool {
 	return false
 }
 
-// of returns the values in the order of the names.
+// of evaluates all expressions for r, and returns the values in the order of m.names.
 func (m mapping) of(r *record) (all []any, err error) {
 	all = make([]any, len(m.values))
 	for i := 0; i < len(all) && err == nil; i++ {
@@ -146,7 +146,7 @@ func (m mapping) of(r *record) (all []any, err error) {
 	return all, err
 }
 
-// texts is like of, and returns the values as texts.
+// texts evaluates all expressions for r, and returns the values as strings in the order of m.names.
 func (m mapping) texts(r *record) (all []string, err error) {
 	values, err := m.of(r)
 	for i := 0; i < len(values) && err == nil; i++ {
@@ -187,7 +187,8 @@ func (s *sink) template(path, text string) (t template) {
 	}
 }
 
-// fill returns the text for a message. encode gets the number of a placeholder and its value, which may be empty.
+// fill expands the template for r. It calls encode to escape each value, which may be empty; i is the placeholder's
+// index.
 func (t template) fill(r *record, encode func(i int, value string) string) (string, error) {
 	var b strings.Builder
 	for i, e := range t.values {
@@ -207,7 +208,7 @@ func (t template) fill(r *record, encode func(i int, value string) string) (stri
 	return b.String() + t.texts[len(t.values)], nil
 }
 
-// percent encodes control characters, and those in special, as in a URL.
+// percent percent-encodes control characters and the characters listed in special.
 func percent(text, special string) string {
 	needs := func(r rune) bool { return r < ' ' || r == 0x7f || strings.ContainsRune(special, r) }
 	if !strings.ContainsFunc(text, needs) {

@@ -36,8 +36,8 @@ func fields(payload []byte) (numbers, skipped []reading.Field, _ error) {
 	return unique(numbers), skipped, nil
 }
 
-// skips returns a line for each field that has no number. They are comments for both InfluxDB and Prometheus. It
-// leaves out those with the name of a tag or a text.
+// skips returns a comment line for each non-numeric field of a payload, in a syntax that suits both InfluxDB and
+// Prometheus. It omits fields that are configured under `tags` or `texts`.
 func (s *sink) skips(payload []byte) string {
 	_, skipped, _ := fields(payload) // the caller has seen the error
 	var b strings.Builder

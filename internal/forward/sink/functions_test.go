@@ -86,7 +86,7 @@ func TestErrorsNameTheExpression(t *testing.T) {
 	}
 	got := evaluate(t, "topic - user", "")
 	if !strings.Contains(got, "it mixes text and object") {
-		t.Error(got)
+		t.Errorf("got %v, want an error about mixing text and object", got)
 	}
 }
 

@@ -133,7 +133,7 @@ func (s *sink) wrongPlaceholder(t template) string {
 	}
 }
 
-// encode escapes the value of a placeholder for its place.
+// encode escapes the value of placeholder i for the URL's path or query, depending on where the placeholder is.
 func (a address) encode(i int, value string) string {
 	if strings.Contains(strings.Join(a.texts[:i+1], ""), "?") {
 		return url.QueryEscape(value)
@@ -144,7 +144,7 @@ func (a address) encode(i int, value string) string {
 // maxURL is the length that web servers usually accept.
 const maxURL = 8000
 
-// of returns the URL for a message. No value can lead to another part of the server.
+// of returns the URL for a message. It rejects values such as "..", which could lead to another path on the server.
 func (a address) of(r *record) (string, error) {
 	astray := false
 	rest, err := a.fill(r, func(i int, value string) string {
@@ -168,10 +168,10 @@ type webhook struct {
 	unfinished map[forward.Mark]*progress // of messages with several records; the writers share it
 }
 
-// maxUnfinished limits webhook.unfinished. What it forgets is posted again.
+// maxUnfinished limits the size of webhook.unfinished. If an entry is evicted, its records are posted again.
 const maxUnfinished = 10_000
 
-// progress is what the attempts for a message have achieved.
+// progress tracks which records of a message have been posted, across attempts.
 type progress struct {
 	refusals int
 	posted   big.Int // a bit for each record
@@ -193,7 +193,7 @@ func (w *webhook) write(ctx context.Context, q *forward.Queue, all []*record) er
 	if whole {
 		err = w.request(ctx, q, all)
 	}
-	if !whole || (p.refusals == 1 && mayBeItsFault(ctx, err)) {
+	if !whole || (p.refusals == 1 && mayContinueAfter(ctx, err)) {
 		err = w.requestEach(ctx, q, all, p)
 	}
 	if err == nil || forward.IsRejection(err) {
@@ -209,8 +209,9 @@ func (w *webhook) write(ctx context.Context, q *forward.Queue, all []*record) er
 	return err
 }
 
-// requestEach posts the records of a message that have not arrived yet. The first refusal ends the first attempt, so
-// that a short outage keeps the order. After that, later records overtake, because the message may be set aside next.
+// requestEach posts the remaining records of a message, one per request. The first attempt stops at a refusal, so that
+// a short outage does not change the order. Later attempts continue past refused records, because the message may be
+// set aside next.
 func (w *webhook) requestEach(ctx context.Context, q *forward.Queue, all []*record, p *progress) error {
 	var refusal, rejection error
 	for n := range all {
@@ -223,7 +224,7 @@ func (w *webhook) requestEach(ctx context.Context, q *forward.Queue, all []*reco
 			p.posted.SetBit(&p.posted, i, 1)
 		case forward.IsRejection(err):
 			rejection = cmp.Or(rejection, err)
-		case p.refusals > 0 && mayBeItsFault(ctx, err):
+		case p.refusals > 0 && mayContinueAfter(ctx, err):
 			refusal = cmp.Or(refusal, err)
 		default:
 			if ctx.Err() != nil { // the server may keep silent about this one each time
@@ -235,8 +236,9 @@ func (w *webhook) requestEach(ctx context.Context, q *forward.Queue, all []*reco
 	return cmp.Or(refusal, rejection)
 }
 
-// mayBeItsFault reports whether the server has refused a request, and another one can follow at once.
-func mayBeItsFault(ctx context.Context, err error) bool {
+// mayContinueAfter reports whether err is a refusal that may concern only this request, so that the next request can
+// follow at once.
+func mayContinueAfter(ctx context.Context, err error) bool {
 	return forward.IsRefusal(err) && retry.Requested(err) == 0 && ctx.Err() == nil
 }
 

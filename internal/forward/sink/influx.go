@@ -50,10 +50,13 @@ func newInflux(s *sink) destination {
 	if !measurementName.MatchString(lines.measurement) {
 		s.wrong("influxdb.measurement", "it has other characters than letters, digits and ._-", "the topic and its named levels are tags")
 	}
-	switch second := c.Org != "" || c.Bucket != "" || c.Token != none; {
-	case second && (c.Database != "" || c.Username != "" || c.Password != none):
+	hasV1 := c.Database != "" || c.Username != "" || c.Password != none
+	hasV2 := c.Org != "" || c.Bucket != "" || c.Token != none
+	completeV2 := c.Org != "" && c.Bucket != "" && c.Token != none
+	switch {
+	case hasV1 && hasV2:
 		s.wrong("influxdb", "it mixes the settings of two versions", versions)
-	case second && (c.Org == "" || c.Bucket == "" || c.Token == none), !second && c.Database == "":
+	case hasV2 && !completeV2, !hasV2 && c.Database == "":
 		s.wrong("influxdb", "a setting is missing", versions)
 	case c.Password != none && c.Username == "":
 		s.wrong("influxdb.password", "username is missing", versions)
@@ -88,7 +91,7 @@ func newInflux(s *sink) destination {
 		arrange: func(all []*record) { placePoints(all, s.each != nil) },
 		name:    u.JoinPath(cmp.Or(c.Database, c.Bucket)).String(),
 		numeric: true,
-		// A message that a crash takes back comes again with another time, and would be a second point.
+		// A message that is lost in a crash is published again with another time, and would become a second point.
 		batch: forward.BatchOptions{Committed: true},
 		rehearse: func(ctx context.Context, w writer, _ *forward.Queue, all []*record) error {
 			return w.(*influx).rehearse(ctx, all)
@@ -121,7 +124,8 @@ type influx struct {
 	recent *recentPoints
 }
 
-// maxBody is the size from which a request gets no further lines. Lines can be far longer than their payloads.
+// maxBody is the body size at which a request is sent and a new one begins. The limit of a batch is not enough, because
+// lines can be far longer than their payloads.
 const maxBody = 4 << 20
 
 func (x *influx) write(ctx context.Context, _ *forward.Queue, all []*record) (err error) {
@@ -144,7 +148,8 @@ func (x *influx) write(ctx context.Context, _ *forward.Queue, all []*record) (er
 	return nil
 }
 
-// rehearse writes the points of a message, which overwrite themselves when they come again.
+// rehearse tests the server by writing the points of a message. That is harmless, because the real write later
+// overwrites them with the same values.
 func (x *influx) rehearse(ctx context.Context, all []*record) error {
 	for _, r := range all {
 		if line, _ := x.lines.append(nil, r, r.point.nanos); len(line) > 0 {
@@ -201,7 +206,8 @@ func (w lineWriter) append(b []byte, r *record, nanos int64) ([]byte, error) {
 	return append(strconv.AppendInt(append(b, ' '), nanos, 10), '\n'), nil
 }
 
-// unwritable are the characters, besides line breaks, on whose escapes InfluxDB and VictoriaMetrics do not agree.
+// unwritable lists the characters, besides line breaks, that are percent-encoded because InfluxDB and VictoriaMetrics
+// escape them differently.
 const unwritable = `\"`
 
 var textEscapes = strings.NewReplacer(`\`, `\\`, `"`, `\"`)

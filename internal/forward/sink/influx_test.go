@@ -68,7 +68,7 @@ func TestLinesKeepNumbers(t *testing.T) {
 		x := rapid.Float64().Draw(t, "x")
 		payload, _ := json.Marshal(map[string]any{names.Draw(t, "outer"): map[string]any{names.Draw(t, "inner"): x}})
 		if got := checkLine(t, s, "a/"+names.Draw(t, "level"), string(payload)); len(got) != 1 || got[0] != x {
-			t.Fatalf("%s gives %v", payload, got)
+			t.Fatalf("%s: got %v, want [%v]", payload, got, x)
 		}
 	})
 }

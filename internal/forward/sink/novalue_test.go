@@ -27,7 +27,7 @@ func TestMessagesWithoutValueAreCountedOnce(t *testing.T) {
 	s.publish("a", "text", "1", `{"t":nan}`, "\x08\x80")
 	got := s.drained()
 	if got.Forwarded != 1 || got.Drops[noValue] != 3 || !got.DroppedAt.IsZero() {
-		t.Errorf("%+v", got)
+		t.Errorf("got %+v, want 1 forwarded, 3 drops for no_value, and a zero DroppedAt", got)
 	}
 }
 
@@ -60,7 +60,7 @@ func TestWithdrawnValuesDisappear(t *testing.T) {
 	}
 	got := s.drained()
 	if got.Drops[noValue] != 3 {
-		t.Errorf("%+v", got)
+		t.Errorf("got %+v, want 3 drops for no_value", got)
 	}
 }
 
@@ -73,7 +73,7 @@ func TestAnEmptyPayloadWithdrawsAllOfItsTopic(t *testing.T) {
 		s.drained()
 		got := s.scrape()
 		if len(got) != 1 {
-			t.Errorf("%s: %v", keys, got)
+			t.Errorf("%s: got %v, want one series", keys, got)
 		}
 	}
 }
@@ -89,7 +89,7 @@ func TestRetainedStatesAreThereAtTheStart(t *testing.T) {
 	s.until(func(x forward.Status) bool { return x.Forwarded == 1 })
 	got := fmt.Sprint(s.scrape())
 	if got != "map[a/door value:1 a/hall value:22]" {
-		t.Error(got)
+		t.Errorf("got %v, want only a/door at 1 and a/hall at 22", got)
 	}
 	s.apply("[]")
 	if len(s.scrape()) != 0 {

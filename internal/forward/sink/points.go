@@ -19,12 +19,12 @@ import (
 
 const (
 	nanosInMilli = 1_000_000
-	// placeStep spreads messages with several records over a millisecond. It is above maxRecords, and prime, so that
-	// its multiples do not repeat.
+	// placeStep is the distance in nanoseconds between the points of consecutive messages that have several records. It
+	// exceeds maxRecords, and is prime so that its multiples spread over the whole millisecond.
 	placeStep = 10_007
 )
 
-// slot is where InfluxDB keeps a point.
+// slot is a series and a timestamp. InfluxDB keeps only one point for each slot.
 type slot struct {
 	series uint64 // a hash of the topic and the tags
 	nanos  int64
@@ -36,7 +36,8 @@ type point struct {
 	reading uint64 // a hash of the values; 0 unless the timestamp comes from that hash
 }
 
-// placePoints sets the point of each record of one message. several says that the sink has the setting each.
+// placePoints assigns the InfluxDB timestamp to each record of one message. several is true if the sink has the setting
+// `each`.
 func placePoints(all []*record, several bool) {
 	var order []slot
 	sharing := map[slot][]*record{}
@@ -96,16 +97,17 @@ func hashOf(before uint64, data []byte, texts []string) uint64 {
 	return binary.BigEndian.Uint64(h.Sum(b[:0]))
 }
 
-// recentPoints remembers which readings have the latest slots. A device that sends hundreds of messages with the same
-// second would otherwise lose a reading now and then, when two hashes give the same digits.
+// recentPoints remembers which reading occupies each recently written slot, to resolve hash collisions. Without it, a
+// device that sends hundreds of messages with the same timestamp would occasionally lose a reading.
 type recentPoints struct {
 	newer, older map[slot]uint64
 }
 
-// maxRecentPoints limits each of the two maps.
+// maxRecentPoints limits the size of recentPoints.newer and of recentPoints.older.
 const maxRecentPoints = 14_000
 
-// claim returns the timestamp of a point, or the next one that no other recent reading has.
+// claim reserves a timestamp for p and returns it. If a different recent reading has p's timestamp, claim picks a free
+// one within the same millisecond.
 func (x *recentPoints) claim(p point) int64 {
 	if p.reading == 0 {
 		return p.nanos

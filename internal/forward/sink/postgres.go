@@ -41,8 +41,8 @@ func newPostgres(s *sink) destination {
 	c := s.Postgres
 	t := newTable(s)
 	u, err := url.Parse(c.URL)
-	if err != nil || (u.Scheme != "postgres" && u.Scheme != "postgresql") || u.Opaque != "" || u.Fragment != "" ||
-		strings.Contains(u.Path, "@") {
+	isPostgres := err == nil && (u.Scheme == "postgres" || u.Scheme == "postgresql")
+	if !isPostgres || u.Opaque != "" || u.Fragment != "" || strings.Contains(u.Path, "@") {
 		s.wrong("postgres.url", "expected a URL with postgres://", "for example postgres://myelin@db.example/home")
 		return destination{}
 	}
@@ -106,8 +106,9 @@ func (c postgresSettings) config(p secret.Place, u url.URL, query string) (*pgco
 	return config, err
 }
 
-// postgres writes each message once. One transaction moves the mark from its expected value, and copies the batch. If
-// its outcome is unknown, the next connection reads the mark.
+// postgres is the writer for PostgreSQL. To write each message exactly once, it stores its queue position, the mark, in
+// the same transaction as the rows. The transaction fails if another writer has moved the mark. If the outcome of a
+// commit is unknown, the next connection reads the mark to find out.
 type postgres struct {
 	table
 	config *pgconn.Config
@@ -132,7 +133,8 @@ func (p *postgres) write(ctx context.Context, q *forward.Queue, all []*record) e
 	return p.store(ctx, q, all, false)
 }
 
-// store writes messages. A rehearsal undoes its transaction.
+// store writes records in one transaction, and connects first if necessary. If rehearsal is set, it rolls the
+// transaction back.
 func (p *postgres) store(ctx context.Context, q *forward.Queue, all []*record, rehearsal bool) (err error) {
 	if p.conn == nil || p.conn.IsClosed() {
 		err = p.connect(ctx, q)
@@ -230,11 +232,13 @@ func (p *postgres) create(ctx context.Context, name, columns string) error {
 	return err
 }
 
-// begin starts a transaction that survives a crash of the server. A writer that hangs loses its lock on the mark.
+// begin is the SQL that starts a durable transaction. Its timeouts keep a hung writer from holding the lock on the
+// mark.
 const begin = `BEGIN; SET LOCAL statement_timeout = '50s'; SET LOCAL idle_in_transaction_session_timeout = '20s';
 	SELECT set_config('synchronous_commit', 'local', true) WHERE current_setting('synchronous_commit') = 'off'`
 
-// insert writes the messages that the mark does not cover. raw: see table.values.
+// insert writes the records that are newer than the stored mark, and advances the mark. raw puts even JSON payloads
+// into the column `raw`. A rehearsal ignores the mark and rolls back.
 func (p *postgres) insert(ctx context.Context, all []*record, raw, rehearsal bool) error {
 	var rows [][][]byte
 	mark := p.mark
@@ -297,7 +301,7 @@ func (p *postgres) insert(ctx context.Context, all []*record, raw, rehearsal boo
 	return forward.Refusal(err)
 }
 
-// setZone makes the server read a text for a column of type timestamptz in the sink's zone, during this transaction.
+// setZone sets the transaction's time zone to the sink's, so that the server applies it to timestamps without a zone.
 func (p *postgres) setZone(ctx context.Context) error {
 	zone := p.zone
 	switch {

@@ -131,7 +131,7 @@ func TestValuesStayData(t *testing.T) {
 			u, err := url.Parse(got)
 			if err != nil || u.Host != "h.example" || u.Path != "/p/"+text+"/end" || strings.Count(u.EscapedPath(), "/") != 3 ||
 				len(u.Query()) != 2 || u.Query().Get("q") != text {
-				t.Fatalf("%q gives %s", text, got)
+				t.Fatalf("%q: got %s, want the value escaped within one path level and one query parameter", text, got)
 			}
 		} else if strings.Trim(text, `/\`) != "" && !strings.Contains(text, ".") {
 			t.Fatalf("%q: %v", text, err)

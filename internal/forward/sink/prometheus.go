@@ -17,7 +17,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/forward"
 )
 
-// ValuesPath is where the HTTP server has the Values.
+// ValuesPath is the HTTP path at which Values is served.
 const ValuesPath = "/metrics/values"
 
 // Limits of Values.
@@ -27,20 +27,21 @@ const (
 	seriesLife     = time.Hour
 )
 
-// Values has the latest numbers of all sinks for Prometheus. The zero value is ready to use.
+// Values holds the latest numbers of all Prometheus sinks, and serves them over HTTP. The zero value is ready to use.
 type Values struct {
 	mu     sync.Mutex
 	topics map[string]map[string]sample // by labels and field
 	count  int                          // of the samples
 }
 
-// series has a field, and the labels of its topic and its tags as the text format writes them.
+// series identifies a Prometheus series by a payload field and its labels, which are already formatted for output.
 type series struct{ labels, field string }
 
 // topicLabel returns the label for a topic, without the quote that ends it.
 func topicLabel(name string) string { return `topic="` + labelEscapes.Replace(name) }
 
-// labels returns them for a record. A tag that is null is left out.
+// labels formats the Prometheus labels of a record: its topic, and its tags that are not null. tags holds the tag
+// names.
 func labels(r *record, tags []string) string {
 	text := topicLabel(r.seriesTopic()) + `"`
 	for i, value := range r.tags {
@@ -125,7 +126,7 @@ func newPrometheus(s *sink) destination {
 	}
 }
 
-// gauges is the part that one sink has in the Values.
+// gauges is the writer through which one sink updates the shared Values.
 type gauges struct {
 	*Values
 	tags  []string
@@ -141,7 +142,8 @@ func (g *gauges) close() {
 	}
 }
 
-// restore sets the series of the retained messages, as if these came now. The queue has all that is newer.
+// restore initializes the series from the retained messages, as if they had just arrived. Newer values follow from the
+// queue.
 func (g *gauges) restore(s *sink, q *forward.Queue) {
 	var retained []broker.RetainedInfo
 	for _, f := range s.filters {
@@ -173,7 +175,7 @@ func (g *gauges) write(_ context.Context, q *forward.Queue, all []*record) error
 	return nil
 }
 
-// take applies a message to the series. Its errors are rejections.
+// take updates the series from a record. Any error is marked with forward.Rejection.
 func (g *gauges) take(q *forward.Queue, r *record) error {
 	numbers, skipped, err := fields(r.Payload)
 	if err != nil {
@@ -189,7 +191,8 @@ func (g *gauges) take(q *forward.Queue, r *record) error {
 	return nil
 }
 
-// set stores the numbers of a message, and withdraws what it has skipped. It reports whether there was room for all.
+// set stores the numbers of a record, and removes the series of its non-numeric fields. It reports whether all numbers
+// fit within maxSeries.
 func (g *gauges) set(r *record, numbers, skipped []reading.Field) (fit bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -227,7 +230,7 @@ func (g *gauges) set(r *record, numbers, skipped []reading.Field) (fit bool) {
 	return fit
 }
 
-// outranks reports whether a sample is newer than a record that comes after it.
+// outranks reports whether x should be kept because it was measured later than r, although r arrived after it.
 func (x sample) outranks(r *record) bool {
 	limit, yields := r.yieldsUntil()
 	return yields && x.measured.After(r.at) && !x.measured.After(limit)
@@ -256,7 +259,8 @@ func (g *gauges) withdraw(r *record, key string, skipped []reading.Field) {
 	}
 }
 
-// withdrawnBy returns a test for the samples that are at or below one of the fields of a record.
+// withdrawnBy returns a predicate for the samples that r invalidates: the samples of its skipped fields and of fields
+// nested in them, unless they are newer than r.
 func withdrawnBy(r *record, skipped []reading.Field) func(sample) bool {
 	paths := make(map[string]bool, len(skipped))
 	for _, f := range skipped {

@@ -83,7 +83,8 @@ func (p *publisher) write(ctx context.Context, q *forward.Queue, all []*record) 
 	return nil
 }
 
-// copyOf returns the message to publish, or nil if its payload is null. An empty one would delete a retained message.
+// copyOf returns the message to publish for r. It returns nil if the payload expression gives null, because publishing
+// an empty payload would delete a retained message.
 func (p *publisher) copyOf(r *record) (_ *packet.Message, err error) {
 	m := r.Message.Message // with its properties, so that bridges still see their marks against loops
 	m.QoS = packet.QoS(p.QoS)
@@ -151,7 +152,8 @@ func (s *sink) outputs() (all []string) {
 	return all
 }
 
-// takes reports whether a sink may get a message that matches one of the filters. It cannot judge where.
+// takes reports whether the sink could receive a message that matches one of the given filters. It ignores the sink's
+// `where` condition.
 func (s *sink) takes(outputs []string) bool {
 	return slices.ContainsFunc(outputs, func(out string) bool {
 		return !slices.ContainsFunc(s.Except, func(except string) bool { return topic.Covers(except, out) }) &&
@@ -159,7 +161,7 @@ func (s *sink) takes(outputs []string) bool {
 	})
 }
 
-// loops returns a fault for the first sink that feeds itself, directly or through others.
+// loops returns a fault for the first sink that would receive its own output, directly or through other sinks.
 func loops(sinks []*sink) fault.Faults {
 	sinks = slices.DeleteFunc(slices.Clone(sinks), func(s *sink) bool { return s.Kind != "publish" })
 	feeds := map[*sink][]*sink{}
@@ -177,7 +179,8 @@ func loops(sinks []*sink) fault.Faults {
 						"publish to topics that `topics` does not match, or list them in `except`")}
 				}
 				if way[next] == "" {
-					way[next], todo = further, append(todo, next)
+					way[next] = further
+					todo = append(todo, next)
 				}
 			}
 		}

@@ -13,7 +13,8 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// record is a point, a row or a request. A message gives one, or several with each and with Sparkplug.
+// record is the unit that a sink writes: a point, a row or a request. A message normally yields one record, but can
+// yield several with the setting `each` or with Sparkplug.
 type record struct {
 	*forward.Message // its payload is the result of data, or the item
 	*source
@@ -33,11 +34,11 @@ type source struct {
 	original  *forward.Message
 	sparkplug bool           // it is decoded as Sparkplug B
 	names     []string       // of all named levels of the sink
-	places    map[string]int // of those in the first filter that matches
+	places    map[string]int // the index of each named level in the first filter that matches
 	vars      map[string]any // see facts
 }
 
-// Limits of what a message can give. Each record can repeat the whole payload.
+// Limits on the output of a single message. The size needs a limit because each record can repeat the whole payload.
 const (
 	maxRecords = 10_000
 	maxOutput  = 32 << 20 // bytes
@@ -45,10 +46,10 @@ const (
 
 var errTooMuch = reject("the message gives over %d points or rows, or over %d MiB", maxRecords, maxOutput>>20)
 
-// errUnwanted is for a message that gives no record because of where.
+// errUnwanted reports that the `where` condition has left a message or a record out.
 var errUnwanted = reject("the message does not fulfil where")
 
-// records returns the records of a message. Its errors are rejections.
+// records converts a message into the records to write. Any error is marked with forward.Rejection.
 func (s *sink) records(m *forward.Message) (all []*record, _ error) {
 	matching := slices.IndexFunc(s.filters, func(f filter) bool { return topic.Match(f.plain, m.Topic) })
 	if matching < 0 {
@@ -114,15 +115,15 @@ func (s *sink) records(m *forward.Message) (all []*record, _ error) {
 // clockSlack is how far the clock of a device may be ahead, and still be believed.
 const clockSlack = time.Minute
 
-// yieldsUntil is for destinations that keep only the latest value. A record yields to a newer value, unless the time of
-// that value is after limit, and so comes from a wrong clock. A record never yields if it comes in its turn and has no
-// time of its own.
+// yieldsUntil tells a destination that keeps only the latest value whether r may be out of date. If yields is true, r
+// must not replace a stored value with a later time, unless that time is after limit and thus comes from a wrong clock.
+// yields is false if r was not delayed and has no timestamp of its own.
 func (r *record) yieldsUntil() (limit time.Time, yields bool) {
 	queued := time.UnixMilli(max(r.Time.UnixMilli(), r.Mark.Millis)) // a retry queues it again
 	return queued.Add(clockSlack), !r.at.Equal(r.Time) || queued.After(r.Time)
 }
 
-// ofOneMessage reports whether the records of a write are those of a single message.
+// ofOneMessage reports whether all the records come from a single message.
 func ofOneMessage(all []*record) bool { return len(all) > 0 && all[len(all)-1].index == len(all)-1 }
 
 // ownSize returns the bytes that a record adds to its message.
@@ -150,7 +151,7 @@ func (x *source) level(name string) (string, bool) {
 	return level, true
 }
 
-// items returns the elements of each.
+// items evaluates the setting `each` for r, and returns the elements of the resulting list.
 func (s *sink) items(r *record) ([]any, error) {
 	v, err := s.each.of(r)
 	if v == nil {
@@ -170,10 +171,10 @@ func (s *sink) items(r *record) ([]any, error) {
 	return items, nil
 }
 
-// errNull is for a record whose item or data is null.
+// errNull reports that a record is skipped because its list element, or the result of the setting `data`, is null.
 var errNull = errors.New("it is null")
 
-// complete applies the settings to a record.
+// complete evaluates the settings `where`, `time`, `tags`, `texts` and `data` for r, and stores the results in r.
 func (s *sink) complete(r *record) (err error) {
 	if s.where != nil {
 		v, err := s.where.of(r)
@@ -200,10 +201,10 @@ func (s *sink) complete(r *record) (err error) {
 	return s.replacePayload(r)
 }
 
-// reshapes reports whether the destination gets something else than the payload.
+// reshapes reports whether the setting `each` or `data` replaces the payload.
 func (s *sink) reshapes() bool { return s.each != nil || s.data != nil }
 
-// replacePayload makes the result of data, or else the item, the payload that the destination gets.
+// replacePayload replaces the payload of r with the result of the setting `data`, or else with its element of `each`.
 func (s *sink) replacePayload(r *record) (err error) {
 	v := r.item
 	if s.data != nil {
@@ -220,10 +221,10 @@ func (s *sink) replacePayload(r *record) (err error) {
 	return err
 }
 
-// itemName is the variable that a sink with each has.
+// itemName is the variable through which expressions access the current element of the setting `each`.
 const itemName = "item"
 
-// variables returns the names that all expressions have, with values of their types.
+// variables returns the variables that every expression can use, each with a sample value that shows its type.
 func variables() map[string]any {
 	return map[string]any{
 		"payload": new(any), "text": "", "topic": "", "size": 0, "user": map[string]any{}, "time": time.Time{}, "client": "",

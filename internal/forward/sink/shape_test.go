@@ -73,7 +73,7 @@ func TestAnElementIsPostedOnce(t *testing.T) {
 	s := start(t, "- {name: s, topics: [a], each: payload, http: {url: '"+web.URL+"'}}")
 	s.publish("a", "[1,2,3]", "[]")
 	if got := s.drained(); got.Forwarded != 1 || got.Drops[noValue] != 1 {
-		t.Errorf("%+v", got)
+		t.Errorf("got %+v, want 1 forwarded and 1 drop for no_value", got)
 	}
 	web.expect(t, "/ application/json 1", "/ application/json 2", "/ application/json 3")
 	if len(slices.Compact(web.keys)) != 3 {
@@ -107,7 +107,7 @@ func TestAnElementWithoutAURLHoldsBackNoOther(t *testing.T) {
 	s := start(t, "- {name: s, topics: [a], each: payload, http: {url: '"+web.URL+"/{item.id}'}}")
 	s.publish("a", `[{},{"id":1}]`)
 	if got := s.drained(); got.Rejected != 1 {
-		t.Errorf("%+v", got)
+		t.Errorf("got %+v, want 1 rejected", got)
 	}
 	web.expect(t, `/1 application/json {"id":1}`)
 }

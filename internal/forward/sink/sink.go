@@ -1,8 +1,9 @@
 // Package sink writes messages to InfluxDB, PostgreSQL and web services, serves their numbers to Prometheus, and
-// publishes changed copies. Each sink is a forward on Queue.Batches.
+// publishes changed copies. Each sink is a forward that uses Queue.Batches.
 //
-// Read in config.go reads the section sinks, and Specs turns it into forwards. Each destination has a file and a row in
-// kinds. expression.go has what they can ask about a message, and tolerance.go adapts it to what devices send.
+// Read, in config.go, parses the configuration section `sinks`, and Specs turns the result into forwards. Each kind of
+// destination has its own file and an entry in kinds. expression.go compiles the expressions in the settings, and
+// tolerance.go makes them tolerate missing values.
 package sink
 
 import (
@@ -23,7 +24,8 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// kinds has a function for each destination. It checks the settings, reports with sink.wrong, and opens nothing.
+// kinds returns the constructor for each kind of destination. A constructor checks the settings and reports faults with
+// sink.wrong. It opens no file or connection.
 func kinds() map[string]func(*sink) destination {
 	return map[string]func(*sink) destination{
 		"influxdb": newInflux, "prometheus": newPrometheus, "postgres": newPostgres, "http": newHTTP, "publish": newPublish,
@@ -42,11 +44,12 @@ type destination struct {
 	local      bool // it is in this process, so all nodes reach it alike
 	withdraws  bool // a message without numbers still changes it
 	latestOnly bool // it keeps only present values, so it gets no historical samples
-	// arrange completes the records of one message. It may be nil.
+	// arrange makes final adjustments to the records of one message before they are written. It may be nil.
 	arrange func([]*record)
 	// begin runs before the worker takes its first message, and end after the worker. It may be nil.
 	begin func(*forward.Queue) (end func())
-	// rehearse is forward.BatchOptions.Rehearse for a writer from open. It may be nil.
+	// rehearse tests whether the destination would accept the records; see forward.BatchOptions.Rehearse. It may be
+	// nil.
 	rehearse func(context.Context, writer, *forward.Queue, []*record) error
 }
 
@@ -57,7 +60,7 @@ type writer interface {
 	close()
 }
 
-// writeTime limits a write, with the connection that it may need.
+// writeTime is the timeout for a write, including the time to connect.
 const writeTime = time.Minute
 
 // sink is a compiled Config.
@@ -76,7 +79,7 @@ type sink struct {
 	faults       fault.Faults
 }
 
-// filter is an entry of topics.
+// filter is a parsed entry of the setting `topics`.
 type filter struct {
 	plain  string         // with + for the names
 	places map[string]int // of the named levels
@@ -103,7 +106,8 @@ func compile(c Config, values *Values) *sink {
 	}
 	slices.Sort(s.names)
 	s.names = slices.Compact(s.names)
-	s.where, s.when = s.optional("where", c.Where), s.optional("time", c.Time)
+	s.where = s.optional("where", c.Where)
+	s.when = s.optional("time", c.Time)
 	if s.where != nil && !s.where.mayBeCondition() {
 		s.wrong("where", "it is neither true nor false", "write a condition, such as payload.leak == true")
 	}
@@ -121,8 +125,10 @@ var labelName = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_]*$`)
 
 // compileShape compiles the settings that say which records a message gives.
 func (s *sink) compileShape() {
-	s.each, s.data = s.optional("each", s.Each), s.optional("data", s.Data)
-	s.tags, s.texts = s.mapping("tags", s.Tags), s.mapping("texts", s.Texts)
+	s.each = s.optional("each", s.Each)
+	s.data = s.optional("data", s.Data)
+	s.tags = s.mapping("tags", s.Tags)
+	s.texts = s.mapping("texts", s.Texts)
 	if s.Each != "" && slices.Contains(s.names, itemName) {
 		s.wrong("each", "a level is called "+itemName+", like its elements", "choose another name for the level")
 	}
@@ -153,7 +159,9 @@ func (s *sink) addFilter(path, text string) {
 		case variables()[m[1]] != nil, slices.Contains(slices.Collect(maps.Keys(f.places)), m[1]):
 			s.wrong(path, "the name "+m[1]+" is taken", "choose another name for the level")
 		default:
-			levels[i], f.places[m[1]], s.names = "+", i, append(s.names, m[1])
+			levels[i] = "+"
+			f.places[m[1]] = i
+			s.names = append(s.names, m[1])
 		}
 	}
 	f.plain = strings.Join(levels, "/")
@@ -187,7 +195,7 @@ func Check(all []Config, getenv func(string) string) error {
 	return faults.Err()
 }
 
-// Specs returns the forwards for the result of Read. Those for Prometheus write to values.
+// Specs returns a forward for each configured sink. Prometheus sinks write their numbers to values.
 func Specs(all []Config, getenv func(string) string, values *Values) (specs []forward.Spec) {
 	for _, c := range all {
 		s := compile(c, values)
@@ -215,21 +223,22 @@ func Specs(all []Config, getenv func(string) string, values *Values) (specs []fo
 // noValue is the reason to discard a message in which a numeric destination finds no number.
 const noValue = "no_value"
 
-// counter counts the messages that a sink leaves out. A forward.Queue is one.
+// counter counts the messages that a sink leaves out. forward.Queue implements it.
 type counter interface {
 	Discarded(reason string)
 	LackedValue(topic string)
 	FailedCondition(topic string)
 }
 
-// wants reports whether the writer gets a message. It counts those without a value, because each passes here once. It
-// wants a message for which a setting fails, so that the write rejects it with the reason.
+// wants reports whether m should be passed to the writer. It is called once per message, so it also counts the messages
+// that are left out. If an expression fails for m, wants returns true, so that the write rejects m with the reason.
 func (s *sink) wants(q counter, m *forward.Message) bool {
 	s.resolveAliases(m)
 	if s.excepts(m) {
 		return false
 	}
-	if s.where == nil && !s.reshapes() && !s.isSparkplug(m) && !(s.numeric && reading.LacksNumbers(m.Payload)) {
+	unprocessed := s.where == nil && !s.reshapes() && !s.isSparkplug(m)
+	if unprocessed && !(s.numeric && reading.LacksNumbers(m.Payload)) {
 		return true
 	}
 	all, err := s.records(m)
@@ -253,7 +262,7 @@ func (s *sink) hasValue(r *record) bool {
 	return !s.numeric || slices.ContainsFunc(r.texts, func(text string) bool { return text != "" }) || !reading.LacksNumbers(r.Payload)
 }
 
-// maxPreviews is how many records of a message describe shows.
+// maxPreviews limits the records that the preview of a message shows.
 const maxPreviews = 100
 
 func (s *sink) describe(m *forward.Message) (string, error) {

@@ -76,7 +76,7 @@ func TestHTTP(t *testing.T) {
 	s.publish("a/no", "1")
 	s.publish("a/b c", "{}", "bad", "moved", "\xff", "1")
 	if got := s.drained(); got.Rejected != 1 || got.Forwarded != 4 {
-		t.Errorf("%+v", got)
+		t.Errorf("got %+v, want 1 rejected and 4 forwarded", got)
 	}
 	web.expect(t, "/b%20c application/json {}", "/new text/plain; charset=utf-8 moved", "/b%20c application/octet-stream \xff",
 		"/b%20c application/json 1")
@@ -101,7 +101,7 @@ func TestNoAnswerBlamesTheServerAlone(t *testing.T) {
 			s := start(t, "- {name: s, topics: [a], http: {url: '"+web.URL+"'}}")
 			s.publish("a", "Client sent an HTTP request to an HTTPS server", "1", "1", "1")
 			if got := s.drained(); got.Rejected != 1 || got.Forwarded != 3 {
-				t.Errorf("%+v", got)
+				t.Errorf("got %+v, want 1 rejected and 3 forwarded", got)
 			}
 		})
 	}
@@ -114,13 +114,13 @@ func TestBatchesWaitThroughAReload(t *testing.T) {
 	s := start(t, "- {name: s, topics: [a], http: {url: 'http://"+away+"', batch: true}}")
 	s.publish("a", "1", "text", `{"a":2}`)
 	if got := s.until(func(x forward.Status) bool { return x.State == forward.Waiting }); !strings.Contains(got.Hint, "running") {
-		t.Errorf("%+v", got)
+		t.Errorf("got %+v, want a hint that asks whether the server is running", got)
 	}
 	web := serve(t, nil)
 	s.apply("- {name: s, topics: [a, b], http: {url: '" + web.URL + "', batch: true}}")
 	s.drained()
 	if got := strings.ReplaceAll(strings.Join(web.got, ""), "]/ application/json [", ","); got != `/ application/json [1,"text",{"a":2}]` {
-		t.Error(got)
+		t.Errorf("got %v, want the three payloads in order, in JSON arrays", got)
 	}
 }
 
@@ -150,7 +150,7 @@ func TestFaultsOfTheServer(t *testing.T) {
 		s.publish("a", x[1])
 		got := s.until(func(x forward.Status) bool { return x.State == forward.Waiting && x.Backlog > 0 })
 		if got.Backlog != 1 || !strings.Contains(got.Error+got.Hint, x[2]) || strings.Contains(fmt.Sprint(got), "hunt") {
-			t.Errorf("%v: %+v", x, got)
+			t.Errorf("%v: got %+v, want a backlog of 1, %q in the error or hint, and no secret", x, got, x[2])
 		}
 		s.set.Close()
 	}
@@ -183,11 +183,11 @@ func TestInfluxDB2(t *testing.T) {
 	s.publish("a", slices.Concat(slices.Repeat([]string{"1"}, 50), []string{`{"conflict":1}`, "2"})...)
 	got := s.until(func(x forward.Status) bool { return x.State == forward.Waiting })
 	if got.Backlog != 52 || got.Hint != "check the token" || strings.Contains(fmt.Sprint(got), "hunter2") {
-		t.Errorf("%+v", got)
+		t.Errorf("got %+v, want a backlog of 52, the hint to check the token, and no secret", got)
 	}
 	must(t, os.WriteFile(token, []byte("\ufeffright\r\n"), 0o600))
 	if got := s.drained(); got.Rejected != 1 || len(points) != 51 {
-		t.Errorf("%d points; %+v", len(points), got)
+		t.Errorf("got %d points and %+v, want 51 points and 1 rejected", len(points), got)
 	}
 }
 
@@ -211,7 +211,7 @@ func TestPublishFeedsPrometheus(t *testing.T) {
 	s.publish("in/\"\\\n", `{"t":1}`, `{}`, `{"t":2.25}`)
 	s.until(func(x forward.Status) bool { return x.Forwarded == 2 })
 	if got := s.scrape(); len(got) != 1 || got["out/\"\\\n value"] != 4.5 {
-		t.Error(got)
+		t.Errorf("got %v, want one series, for the copy, with the value 4.5", got)
 	}
 	s.apply("[]")
 	if got := s.scrape(); len(got) != 0 {
@@ -227,7 +227,7 @@ func TestSeriesAreLimited(t *testing.T) {
 	s.publish("b", many)
 	s.publish("a", "[2]")
 	if got, all := s.drained(), s.scrape(); got.Drops["too_many_series"] != 1 || len(all) != maxSeries || all["a 0"] != 2 {
-		t.Errorf("%d series; %+v", len(all), got)
+		t.Errorf("got %d series, a[0] = %v and %+v, want %d, 2 and one drop for too_many_series", len(all), all["a 0"], got, maxSeries)
 	}
 	s.values.mu.Lock()
 	for _, samples := range s.values.topics {

@@ -11,27 +11,28 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// A later birth can give an alias another meaning before a message is written. So wants, which sees the messages in
-// order, replaces a payload of Sparkplug with its moments. They are stored if the message is set aside.
+// A later birth can change the meaning of an alias before a message is written. So sink.wants, which sees the messages
+// in order, decodes each Sparkplug payload at once. It replaces the payload with a JSON list of moments, each holding
+// the metrics of one timestamp. A message that is set aside keeps this form.
 
-// momentsType is the content type of such a payload.
+// momentsType is the content type of a Sparkplug payload that has been decoded to JSON.
 const momentsType = "application/vnd.myelin.sparkplug+json"
 
-// sampled has the metrics of one moment.
+// sampled holds the Sparkplug metrics that share one timestamp.
 type sampled struct {
 	Millis     int64           `json:"time"` // 0: unknown
 	Metrics    json.RawMessage `json:"metrics"`
 	Historical bool            `json:"historical,omitempty"`
 }
 
-// part is a message, or a moment of one.
+// part is a whole message, or the metrics of a Sparkplug message that share one timestamp.
 type part struct {
 	*forward.Message
 	sampled    time.Time // zero unless the payload has a timestamp
 	historical bool      // see sparkplug.Metric
 }
 
-// isSparkplug reports whether the sink decodes a message as Sparkplug B. One that only passes payloads on does not.
+// isSparkplug reports whether the sink decodes m as Sparkplug B. A sink that never looks into payloads decodes nothing.
 func (s *sink) isSparkplug(m *forward.Message) bool {
 	if !s.numeric && !s.readsPayload {
 		return false
@@ -58,7 +59,8 @@ func (s *sink) endsSeries(m *forward.Message) bool {
 	return len(parts) == 0 || !parts[0].historical
 }
 
-// seriesTopic returns the topic that tells series apart. The birth and the data of a metric are one series.
+// seriesTopic returns the topic that identifies the series of r. Sparkplug births and deaths use the topic of the data
+// messages, so that a metric stays in one series.
 func (r *record) seriesTopic() string {
 	if !r.sparkplug {
 		return r.Topic
@@ -70,7 +72,8 @@ func (r *record) seriesTopic() string {
 	return r.Topic
 }
 
-// resolveAliases replaces the payload of a Sparkplug message. If that fails, parts rejects it later.
+// resolveAliases replaces a Sparkplug payload with JSON in which the aliases are resolved. On failure it leaves m
+// unchanged, and the message is rejected when it is written.
 func (s *sink) resolveAliases(m *forward.Message) {
 	if !s.isSparkplug(m) || m.ContentType == momentsType {
 		return
@@ -94,7 +97,8 @@ func (s *sink) resolveAliases(m *forward.Message) {
 	}
 }
 
-// parts returns a message as it is, or the moments of a Sparkplug message with their metrics as JSON.
+// parts splits a Sparkplug message into one part per timestamp, with the metrics as JSON. Any other message is a single
+// part.
 func (s *sink) parts(m *forward.Message) (all []part, err error) {
 	if !s.isSparkplug(m) {
 		return []part{{Message: m}}, nil
@@ -120,7 +124,8 @@ func (s *sink) parts(m *forward.Message) (all []part, err error) {
 	return all, nil
 }
 
-// decode returns the moments of a message, the oldest first. It fails if a metric needs a birth that is not known.
+// decode returns the metrics of a Sparkplug message grouped by timestamp, oldest first. It fails if a metric needs a
+// birth that is not known.
 func (b *births) decode(table *sparkplug.Table, m *forward.Message) (all []sampled, _ error) {
 	decoded, err := table.Decode(m.Topic, m.Payload)
 	if err == nil && slices.ContainsFunc(decoded.Metrics, needsBirth) {

@@ -134,7 +134,7 @@ func TestAMessageWithoutABirthIsSetAside(t *testing.T) {
 	p.send(dataTopic, 1000, metric("", 1, 0, 1))
 	p.send(birthTopic, 2000, metric("New", 1, 0, 2))
 	if got := p.drained(); got.Rejected != 1 || !strings.Contains(got.Hint, "sparkplug: true") || len(p.queue.Memos("#")) > 0 {
-		t.Errorf("%+v", got)
+		t.Errorf("got %+v, want 1 rejected, a hint to set sparkplug: true, and no memos", got)
 	}
 	_, err := p.queue.Retry(t.Context())
 	must(t, err)
@@ -218,7 +218,7 @@ func TestSamplesFromAnUnsetClockAllStay(t *testing.T) {
 	got, err := one(t, "topics: ['spBv1.0/#'], "+influxKeys).describe(message(dataTopic, payload))
 	must(t, err)
 	if !strings.Contains(got, " t=1 1767225600000070049\n") || !strings.Contains(got, " t=2 1767225600000070050\n# takes") {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want two consecutive points at the time of arrival, and a remark about that", got)
 	}
 	p := startPlant(t, broker.Options{}, serve(t, nil).URL)
 	p.publish(dataTopic, payload)

@@ -18,12 +18,14 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/yamlfile"
 )
 
-// ReadStored reads a sink that comes from the API. The entry must have only texts for secrets, and no key that names a
-// file. pasted takes the place of the keys for TLS, and is not nil. A fault begins with the path of its key.
-// The broker may be nil; it lets a preview find Sparkplug births before the sink runs.
+// ReadStored parses a sink that was created through the API. Its secrets must be literal strings, and no key may name a
+// file. pasted is its TLS configuration, and must not be nil. Each error begins with the path of the key at fault. b
+// may be nil; it lets a preview find Sparkplug births before the sink runs.
 func ReadStored(entry *yaml.Node, pasted *tls.Config, b *broker.Broker) (Config, error) {
 	c := Config{stored: true, broker: b}
-	c.InfluxDB.pasted, c.HTTP.pasted, c.Postgres.pasted = pasted, pasted, pasted
+	c.InfluxDB.pasted = pasted
+	c.HTTP.pasted = pasted
+	c.Postgres.pasted = pasted
 	s, faults := c.read(new(yamlfile.Filler), entry)
 	if faults != nil {
 		return c, faults
@@ -31,7 +33,7 @@ func ReadStored(entry *yaml.Node, pasted *tls.Config, b *broker.Broker) (Config,
 	return s.Config, Check([]Config{s.Config}, nil)
 }
 
-// Loop returns an error if the copies of one of the sinks could come back to it.
+// Loop returns an error if a publish sink could receive its own output, directly or through other sinks.
 func Loop(all []Config) error {
 	var sinks []*sink
 	for _, c := range all {
@@ -66,8 +68,8 @@ func checkStoredURL(u *url.URL) error {
 	return nil
 }
 
-// withoutDefaults has each key with which the driver would open a file, or fail for a variable. The driver has no way
-// to make a configuration without a look at the environment.
+// withoutDefaults is a connection string that overrides each default which could make the driver open a file or fail.
+// It is needed because the driver always consults the environment when it builds a configuration.
 const withoutDefaults = "host=localhost port=5432 user=none password=none sslmode=disable sslcertmode=allow sslrootcert='' sslcert='' " +
 	"sslkey='' sslnegotiation=postgres connect_timeout=15 target_session_attrs=any min_protocol_version=3.0 max_protocol_version=3.0 " +
 	"channel_binding=prefer require_auth='' krbsrvname='' krbspn=''"

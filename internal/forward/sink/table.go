@@ -23,7 +23,7 @@ type table struct {
 	mapping         mapping
 }
 
-// ownColumns are those of a table that the sink creates.
+// ownColumns defines the columns of the default table, which the sink creates itself.
 const ownColumns = `"time" timestamptz NOT NULL, topic text NOT NULL, payload jsonb, raw bytea`
 
 func newTable(s *sink) table {
@@ -74,7 +74,7 @@ func (t table) insertSQL() string {
 	return "INSERT INTO " + t.quoted + " AS stored (" + t.columns + ") VALUES (" + strings.Join(parameters, ", ") + ")" + t.update
 }
 
-// own reports whether the table has ownColumns.
+// own reports whether the table has the default columns, because none are configured.
 func (t table) own() bool { return len(t.mapping.names) == 0 }
 
 func (t table) names() []string {
@@ -84,7 +84,7 @@ func (t table) names() []string {
 	return t.mapping.names
 }
 
-// values returns the row for a message. raw puts even JSON into the column raw.
+// values returns the column values for r. If raw is set, even a JSON payload goes into the column `raw`.
 func (t table) values(r *record, raw bool) ([]any, error) {
 	switch {
 	case !t.own():
@@ -95,13 +95,13 @@ func (t table) values(r *record, raw bool) ([]any, error) {
 	return []any{r.at.UTC(), r.Topic, json.RawMessage(r.Payload), nil}, nil
 }
 
-// hasZero reports whether JSON has the one character that jsonb refuses.
+// hasZero reports whether JSON text contains an escaped NUL character, which jsonb refuses.
 func hasZero(text []byte) bool {
 	zero := []byte(`\u0000`)
 	return bytes.Contains(text, zero) && bytes.Contains(bytes.ReplaceAll(text, []byte(`\\`), nil), zero)
 }
 
-// rawBytes is like a string, and saves the copy.
+// rawBytes is a byte slice that is encoded as a string, without the copy that a conversion would make.
 type rawBytes []byte
 
 // MarshalText implements encoding.TextMarshaler.
@@ -120,7 +120,8 @@ type columnType struct {
 	array bool
 }
 
-// row returns the values of a row as PostgreSQL's text, with nil for NULL. raw: see values.
+// row returns the column values for r in PostgreSQL's text format, with nil for NULL. If raw is set, even a JSON
+// payload goes into the column `raw`.
 func (t table) row(r *record, types []columnType, raw bool) ([][]byte, error) {
 	values, err := t.values(r, raw)
 	if err != nil {

@@ -31,10 +31,11 @@ func (s *sink) compileZone() {
 	s.zone = zone
 }
 
-// leastTimestamp is in September 2001. A smaller number counts from the start of a device, or from 2000.
+// leastTimestamp is the smallest number that is accepted as a Unix time, in September 2001. A smaller number is assumed
+// to be a device's uptime, or to count from the year 2000.
 const leastTimestamp = 1e9
 
-// readTime gives a record the time that a value stands for. zone applies to a text that states none.
+// readTime parses v as a time, and makes it the time of r. zone applies if v is a date without a time zone.
 func (r *record) readTime(v any, zone *time.Location) error {
 	text, _ := asText(v) // a value without a text is no time either
 	count, notNumber := strconv.ParseFloat(text, 64)
@@ -72,8 +73,8 @@ func (r *record) setOwnTime(at time.Time, unsetClock bool) {
 	}
 }
 
-// sinceEpoch reads a number of seconds, milliseconds, microseconds or nanoseconds, whichever gives a year before 2262.
-// count is the value of the text. The result is zero if no unit fits.
+// sinceEpoch parses a Unix time in seconds, milliseconds, microseconds or nanoseconds, using the first unit that gives
+// a year before 2262. count is text parsed as a float. The result is zero if no unit fits.
 func sinceEpoch(text string, count float64) time.Time {
 	for unit := int64(1e9); unit >= 1 && count >= 0; unit /= 1000 {
 		if count*float64(unit) >= math.MaxInt64 {
@@ -91,7 +92,8 @@ func sinceEpoch(text string, count float64) time.Time {
 	return time.Time{}
 }
 
-// parseDate reads a date with a time of day. It returns the zero time for another text.
+// parseDate parses a date with a time of day, or returns the zero time. zoneless reports whether the text had no time
+// zone, so that zone was used.
 func parseDate(text string, zone *time.Location) (_ time.Time, zoneless bool) {
 	text = strings.Replace(text, " ", "T", 1)
 	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05Z0700"} {
@@ -103,8 +105,8 @@ func parseDate(text string, zone *time.Location) (_ time.Time, zoneless bool) {
 	return at, err == nil
 }
 
-// nearestOccurrence is for the hour that comes twice when summer time ends. Of the instants at which the clock shows
-// the same as at, it returns the one that is nearest to the arrival of the message.
+// nearestOccurrence resolves a local time in the hour that repeats when daylight saving time ends. It returns the
+// occurrence that is closer to the message's arrival. Other times are returned unchanged.
 func nearestOccurrence(at, arrival time.Time) time.Time {
 	_, offset := at.Zone()
 	for _, distance := range []time.Duration{-3 * time.Hour, 3 * time.Hour} {

@@ -14,7 +14,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/reading"
 )
 
-// The names of the functions that tolerance inserts. A source cannot spell them.
+// The names of the functions that tolerance inserts. The parentheses keep users from calling them in an expression.
 const (
 	memberFunction    = "(member)"
 	operatorFunction  = "(operator)"
@@ -26,7 +26,7 @@ const (
 	sortedFunction    = "(sorted)"
 )
 
-// tolerance rewrites the operations that would fail for null.
+// tolerance rewrites the syntax tree of an expression so that operations on null do not fail.
 type tolerance struct{ variables int }
 
 // Visit implements ast.Visitor.
@@ -63,7 +63,8 @@ func (t *tolerance) Visit(node *ast.Node) {
 	}
 }
 
-// builtin adapts the arguments of a function to what devices send.
+// builtin rewrites a call of a built-in function so that it tolerates null and loosely typed arguments, such as numbers
+// in strings.
 func (t *tolerance) builtin(node *ast.Node, n *ast.BuiltinNode) {
 	if len(n.Arguments) == 0 || n.Name == "type" { // type accepts null
 		return
@@ -167,8 +168,9 @@ func encodable(a ...any) (any, error) {
 	return v, nil
 }
 
-// sortedByKey sorts the result of toPairs, a[1], and returns what the function with the name a[0] would return. The
-// library's order is random, but a second attempt to write a message must give the same elements in the same order.
+// sortedByKey implements keys, values and toPairs with results sorted by key. a[0] is the function's name, and a[1]
+// holds the unsorted pairs. The library's order is random, but a retried message must give its elements in the same
+// order.
 func sortedByKey(a ...any) (any, error) {
 	pairs, ok := a[1].([][2]any)
 	if !ok {
@@ -189,10 +191,10 @@ func sortedByKey(a ...any) (any, error) {
 	return list, nil
 }
 
-// toNumber is asNumber for an expression.
+// toNumber is the expression function that converts a string or a boolean to a number, where possible.
 func toNumber(a ...any) (any, error) { return asNumber(a[0]), nil }
 
-// asNumber returns the number for which a text or a boolean stands, and any other value as it is.
+// asNumber converts a numeric string or a boolean to a number. It returns any other value unchanged.
 func asNumber(v any) any {
 	switch v.(type) {
 	case string, bool:
@@ -203,7 +205,7 @@ func asNumber(v any) any {
 	return v
 }
 
-// complete returns its argument, or null for a list that has null.
+// complete returns its argument, or null if the argument is a list that contains null.
 func complete(a ...any) (any, error) {
 	if list, _ := a[0].([]any); slices.Contains(list, nil) {
 		return nil, nil
@@ -236,10 +238,12 @@ func member(a ...any) (any, error) {
 // isList reports whether a value is a list.
 func isList(v reflect.Value) bool { return v.Kind() == reflect.Slice || v.Kind() == reflect.Array }
 
-// operate applies the operator a[0]. A calculation with null gives null. A comparison is false for null, and between a
-// number and what is none, such as "unavailable".
+// operate applies the operator a[0] to a[1] and a[2]. Arithmetic with null gives null. A comparison is false if an
+// operand is null, or if only one operand is a number, as in "unavailable" > 5.
 func operate(a ...any) (any, error) {
-	operator, x, y := a[0].(string), rounded(a[1]), rounded(a[2])
+	operator := a[0].(string)
+	x := rounded(a[1])
+	y := rounded(a[2])
 	_, left := number(x)
 	_, right := number(y)
 	switch null := x == nil || y == nil; {
@@ -267,7 +271,7 @@ func operate(a ...any) (any, error) {
 	return runtime.Divide(asNumber(x), asNumber(y)), nil
 }
 
-// rounded returns a whole number beyond 64 bits as a float, and any other value as it is.
+// rounded converts an integer that exceeds 64 bits to a float. It returns any other value unchanged.
 func rounded(v any) any {
 	if digits, ok := v.(json.Number); ok {
 		if x, err := digits.Float64(); err == nil {

@@ -21,7 +21,8 @@ func Try(ctx context.Context, c Config) (passed []string, _ error) {
 	return compile(c, new(Values)).test(ctx, secret.Place{})
 }
 
-// test is Try for any sink, with a writer of its own.
+// test checks the connection to the destination with a separate writer, and delivers nothing. passed has a sentence for
+// each step that succeeded.
 func (s *sink) test(ctx context.Context, place secret.Place) (passed []string, _ error) {
 	w, err := s.open(place)
 	if err != nil {
@@ -42,7 +43,7 @@ func (*publisher) try(context.Context) ([]string, error) {
 // noPoints matches how some versions of InfluxDB refuse an empty write, after they have checked the rights.
 var noPoints = regexp.MustCompile(`answered 400 .*(requires points|write was empty)`)
 
-// try writes no points, for which the server still checks the login and the database.
+// try sends an empty write, which still makes the server check the login and the database.
 func (x *influx) try(ctx context.Context) ([]string, error) {
 	err := x.post(ctx, x.url, "text/plain; charset=utf-8", "", nil)
 	u, _ := webURL(x.url) // newInflux has made it
@@ -56,7 +57,7 @@ func (x *influx) try(ctx context.Context) ([]string, error) {
 	return nil, err
 }
 
-// try asks only for the options of the server, because any request to the URL itself might trigger something.
+// try sends an OPTIONS request to the server's root, because any request to the webhook's URL might trigger an action.
 func (w *webhook) try(ctx context.Context) ([]string, error) {
 	a, err := poster.Send(ctx, w.client, poster.Request{Method: http.MethodOptions, URL: w.to.server, Agent: "myelin", MaxAnswer: 1000})
 	switch {
@@ -68,7 +69,7 @@ func (w *webhook) try(ctx context.Context) ([]string, error) {
 	return []string{forward.Reached(a.Host, a.Scheme == "https")}, nil
 }
 
-// try prepares the tables in a transaction that it never commits, and lets the server plan a row.
+// try prepares the tables in a transaction that it never commits, and checks the INSERT statement with EXPLAIN.
 func (p *postgres) try(ctx context.Context) (passed []string, err error) {
 	p.conn, err = pgconn.ConnectConfig(ctx, p.config)
 	if err != nil {

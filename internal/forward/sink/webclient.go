@@ -27,7 +27,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/forward"
 )
 
-// certificates are the files for TLS, with the keys that probes have.
+// certificates names the files for TLS. The configuration keys are the same as for probes.
 type certificates struct {
 	CA   string `key:"ca"`
 	Cert string `key:"cert"`
@@ -73,7 +73,7 @@ type webClient struct {
 	secrets secrets
 }
 
-// newWebClient returns a client whose errors have neither the values of the headers nor the other secrets.
+// newWebClient returns an HTTP client. It redacts the header values and the additional secrets from its errors.
 func newWebClient(p secret.Place, c webTLS, header map[string]string, hints map[int]string, others ...string) (*webClient, error) {
 	for name, value := range header {
 		if !httpguts.ValidHeaderFieldName(name) || !httpguts.ValidHeaderFieldValue(value) {
@@ -92,7 +92,7 @@ func newWebClient(p secret.Place, c webTLS, header map[string]string, hints map[
 
 func (p *webClient) close() { p.client.CloseIdleConnections() }
 
-// post sends a request. key is its Idempotency-Key, or "". Errors have the host of the URL, and no more of it.
+// post sends a POST request. key is its Idempotency-Key, or "". Errors reveal only the host of the URL.
 func (p *webClient) post(ctx context.Context, to, contentType, key string, body []byte) error {
 	var connected atomic.Bool
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
@@ -130,7 +130,8 @@ func needsTLS(a poster.Answer) bool {
 	return a.Scheme == "http" && a.Code == http.StatusBadRequest && plainToTLS.Match(a.Body)
 }
 
-// networkHint suggests what to do about an error of a connection. The hints of package dial speak of MQTT brokers.
+// networkHint suggests a remedy for a connection error. Most hints of package dial do not fit, because they assume an
+// MQTT broker.
 func networkHint(err error) string {
 	_, certificate := errors.AsType[*tls.CertificateVerificationError](err)
 	_, name := errors.AsType[*net.DNSError](err)
@@ -150,11 +151,11 @@ func networkHint(err error) string {
 	return ""
 }
 
-// secrets are texts that an error must not have, the longest first.
+// secrets lists the strings to redact from errors, longest first.
 type secrets []string
 
-// newSecrets also covers the longer parts of the texts, because a server may quote only the token of "Bearer TOKEN" or
-// a piece of a path, and may escape the signs between them.
+// newSecrets returns the strings to redact: the given texts, and their longer parts. The parts are needed because a
+// server may quote only the token of "Bearer TOKEN" or a piece of a path, or may escape the separators.
 func newSecrets(texts ...string) (all secrets) {
 	for _, text := range texts {
 		all = append(all, text, url.QueryEscape(text))

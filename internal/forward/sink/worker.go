@@ -9,10 +9,10 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/forward"
 )
 
-// reopenAfter is the age from which a refusal closes a writer, so that the next one reads the secrets again.
+// reopenAfter is how long a writer must have been open before a refusal closes it. Reopening reads the secrets again.
 const reopenAfter = time.Second
 
-// listBytes limits a batch of a sink with each. A few bytes of a payload can give a record.
+// listBytes limits the size of a batch for a sink with the setting `each`, where a few bytes can yield a whole record.
 const listBytes = 32 << 10
 
 // worker passes the messages of a queue to a writer.
@@ -23,7 +23,8 @@ type worker struct {
 	opened time.Time
 }
 
-// work is forward.Spec.Work.
+// work delivers the queue's messages to the destination until ctx ends or the session is lost. It implements
+// forward.Spec.Work.
 func (s *sink) work(ctx context.Context, q *forward.Queue, place secret.Place) error {
 	s.births.begin(ctx, q)
 	if s.begin != nil {
@@ -54,7 +55,7 @@ func (s *sink) work(ctx context.Context, q *forward.Queue, place secret.Place) e
 	})
 }
 
-// write writes records, and reports those whose time it has replaced.
+// write passes records to the writer, and counts the records whose device has no clock set.
 func (w *worker) write(ctx context.Context, q *forward.Queue, all []*record) error {
 	err := w.writer.write(ctx, q, all)
 	if err != nil {
@@ -72,7 +73,8 @@ func (w *worker) write(ctx context.Context, q *forward.Queue, all []*record) err
 	return nil
 }
 
-// use calls f with the records of messages, while the writer is open.
+// use converts messages into records, opens the writer if necessary, and calls f with a timeout. It closes the writer
+// after a failure that reopening might cure.
 func (w *worker) use(ctx context.Context, messages []forward.Message, f func(context.Context, []*record) error) (err error) {
 	all := make([]*record, 0, len(messages))
 	for i := range messages {
