@@ -21,7 +21,7 @@ type activityIn struct {
 	api.Paging
 }
 
-// DeviceEvent is a message of a device or for it, or a change of its connection.
+// DeviceEvent is a message from or to a device, or a change in its connection.
 type DeviceEvent struct {
 	At       time.Time `json:"at"`
 	Kind     string    `json:"kind" doc:"message, connected, disconnected or refused."`
@@ -82,7 +82,7 @@ func connectionEvent(at time.Time, client string, connected bool, address, cause
 	return DeviceEvent{At: at.UTC(), Kind: "disconnected", ClientID: client, Cause: cause, Text: cause, Broken: isBroken(cause)}
 }
 
-// eventOf describes a message of the history.
+// eventOf converts a message from the history into an event of the device.
 func (x *subject) eventOf(m *recorder.Record) (e DeviceEvent) {
 	switch {
 	case strings.HasPrefix(m.Topic, store.PresencePrefix):
@@ -129,7 +129,8 @@ func (a *API) activity(request context.Context, s *api.Server, in *activityIn) (
 	return page, err
 }
 
-// readActivity returns one event more than a page has, if there is one.
+// readActivity reads a device's events from the history, newest first. It returns up to in.Limit+1 events, so that the
+// caller can tell whether another page follows.
 func (a *API) readActivity(ctx context.Context, h *recorder.Store, x *subject, in *activityIn, before uint64) (all []DeviceEvent, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, longRead)
 	defer cancel()
@@ -161,7 +162,8 @@ func (a *API) readActivity(ctx context.Context, h *recorder.Store, x *subject, i
 	return all, err
 }
 
-// refusalEvents joins refusals that follow each other for the same reason. They come newest first.
+// refusalEvents converts refusals, given newest first, into events. Consecutive refusals with the same reason become
+// one event.
 func refusalEvents(refusals []api.End) (all []DeviceEvent) {
 	var older time.Time
 	for _, x := range refusals {
@@ -177,7 +179,8 @@ func refusalEvents(refusals []api.End) (all []DeviceEvent) {
 	return all
 }
 
-// mergeEvents returns a page of events of the history, which keep their order, and of others.
+// mergeEvents merges events from the history with events from other sources into one page, newest first. The events
+// from the history keep their order.
 func mergeEvents(recorded, others []DeviceEvent, from activityCursor, limit int) (page api.Page[DeviceEvent]) {
 	others = slices.DeleteFunc(others, func(e DeviceEvent) bool { return from.Millis != 0 && e.At.UnixMilli() >= from.Millis })
 	slices.SortStableFunc(others, func(a, b DeviceEvent) int { return b.At.Compare(a.At) })

@@ -14,7 +14,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
-// API answers the part's operations. The zero value knows the devices of probes, and the sessions of a broker.
+// API serves the operations on devices. The zero value works, but lists only the broker's sessions and the devices that
+// probes watch.
 type API struct {
 	// Each of these may be nil.
 	monitor *monitor.API

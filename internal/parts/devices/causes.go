@@ -11,8 +11,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
-// DeviceCause stands for the devices that need attention for one reason. For an alert, that is their gateway, the
-// outage or their probe.
+// DeviceCause is a group of devices that need attention for the same reason. Devices with an alert are grouped by their
+// gateway, by a common outage, or by their probe.
 type DeviceCause struct {
 	Attention string        `json:"attention"`
 	Reason    string        `json:"reason,omitempty" doc:"That of their problem, unless attention is alert."`
@@ -24,7 +24,7 @@ type DeviceCause struct {
 	Common    *DevicesAlike `json:"common,omitempty" doc:"What they have in common, if they are at least 3."`
 }
 
-// sharedCause is what devices share a DeviceCause for.
+// sharedCause is the key by which devices are grouped into a DeviceCause.
 type sharedCause struct {
 	attention judge.Attention
 	reason    string // of the problem, or the name of the probe
@@ -33,7 +33,7 @@ type sharedCause struct {
 	kind      cause.Kind
 }
 
-// causeOf returns that of a device that needs attention. outage is in ascending order.
+// causeOf returns why device i needs attention. outage lists the devices of a common outage, in ascending order.
 func (r *roster) causeOf(i int32, outage []int32) sharedCause {
 	e := &r.all[i]
 	_, inOutage := slices.BinarySearch(outage, i)
@@ -51,7 +51,8 @@ func (r *roster) causeOf(i int32, outage []int32) sharedCause {
 	return sharedCause{attention: judge.Alerted, reason: e.probe.Probe}
 }
 
-// causes groups the troubled among all devices, the worst first. All lists are in ascending order.
+// causes groups the troubled devices by cause, and returns the worst groups first. The three slices hold indexes into
+// r.all, in ascending order.
 func (r *roster) causes(troubled, outage, all []int32, admin bool) (found []DeviceCause) {
 	groups := map[sharedCause][]int32{}
 	for _, i := range troubled {

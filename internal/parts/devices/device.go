@@ -53,7 +53,7 @@ type DeviceClient struct {
 	Discards  bool      `json:"discards,omitempty"`
 }
 
-// DeviceSubscription is a subscription of one of its clients.
+// DeviceSubscription is a subscription of one of a device's clients.
 type DeviceSubscription struct {
 	ClientID string `json:"client_id"`
 	Filter   string `json:"filter"`
@@ -70,7 +70,8 @@ func errNoDevice(name string) error {
 	return api.NotFound("there is no device "+fault.Quote(name), "`myelin ctl device list` lists them")
 }
 
-// find returns a device, and the roster that has it.
+// find looks a device up by its id or name, and also returns the roster that contains it. It rebuilds the cached roster
+// if the device is too new to be in it.
 func (a *API) find(ctx context.Context, s *api.Server, text string) (*roster, *entry, error) {
 	for _, age := range []time.Duration{0, -1} {
 		r, err := a.roster(ctx, s, age)
@@ -87,7 +88,8 @@ func (a *API) find(ctx context.Context, s *api.Server, text string) (*roster, *e
 	return nil, nil, errNoDevice(text)
 }
 
-// update returns a device of a large roster, which may be old, with the connection and the queue that it has now.
+// update returns a copy of e with its current connection state and queue length, because a large roster may be out of
+// date. It returns e itself if there is nothing to refresh.
 func (a *API) update(b *broker.Broker, r *roster, e *entry) *entry {
 	if len(r.all) < smallRoster || e.group || (e.source != fromUser && e.source != fromClient) {
 		return e
@@ -136,7 +138,7 @@ func (a *API) update(b *broker.Broker, r *roster, e *entry) *entry {
 	return &now
 }
 
-// isNew reports whether there is a user or a session that a roster lacks.
+// isNew reports whether text names a user or a session that has appeared since r was built.
 func (a *API) isNew(b *broker.Broker, r *roster, text string) bool {
 	_, name, _ := strings.Cut(text, ":")
 	for _, name := range []string{name, text} {
@@ -153,7 +155,7 @@ func (a *API) isNew(b *broker.Broker, r *roster, text string) bool {
 	return false
 }
 
-// members returns the device itself, or the first clients of a group.
+// members returns up to maxClients clients of a group, clients with problems first. For a single device it returns e.
 func (r *roster) members(e *entry) []*entry {
 	if e.group {
 		return r.first(e.children(), maxClients, sortKey("problems", false))
@@ -184,7 +186,9 @@ func (a *API) device(ctx context.Context, s *api.Server, in *deviceIn) (DeviceDe
 	}
 	if e.user != nil && a.users != nil {
 		if u := a.table.User(e.user.Name); u != nil { // the roster may be some seconds old
-			d.Stored, d.Roles, d.Attributes = true, u.Roles, accounts.Attributes(u)
+			d.Stored = true
+			d.Roles = u.Roles
+			d.Attributes = accounts.Attributes(u)
 		}
 		if login, err := a.users.Login(e.user.Name); err == nil { // it may just have been removed
 			d.Settings = &login

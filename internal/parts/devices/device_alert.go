@@ -9,7 +9,7 @@ type DeviceAlert struct {
 	Silent int64  `json:"silent,omitempty" doc:"How long the device may be offline or silent, in seconds."`
 }
 
-// DeviceWatch has parameters of add-probe.
+// DeviceWatch holds the parameters with which the operation add-probe creates a probe for a device.
 type DeviceWatch struct {
 	Name      string `json:"name"`
 	Kind      string `json:"kind"`
@@ -17,7 +17,7 @@ type DeviceWatch struct {
 	Device    string `json:"device"`
 }
 
-// addAlert adds the stored probe of a device, and how one is stored.
+// addAlert adds to d the stored probe that watches the device, if any, and the parameters for creating such a probe.
 func (a *API) addAlert(d *DeviceDetail, e *entry) {
 	if a.monitor == nil || a.monitor.Watchlist == nil || a.runningMonitor() == nil || e.source == fromProbe {
 		return

@@ -12,7 +12,7 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// DeviceDenials are what a device has tried lately, and what the access rules still forbid.
+// DeviceDenials lists the topics that a device has recently tried to use, and that the access rules still deny.
 type DeviceDenials struct {
 	Messages    uint64             `json:"messages,omitempty" doc:"The number of its messages that were denied lately."`
 	Topics      []DeviceDenial     `json:"topics"`
@@ -25,20 +25,21 @@ type DeviceDenial struct {
 	Will bool `json:"will,omitempty" doc:"It is the topic of its last will, so the device cannot connect."`
 }
 
-// DeviceSuggestion has parameters for user-allow.
+// DeviceSuggestion is a suggested access rule, in the form of parameters for the operation user-allow.
 type DeviceSuggestion struct {
 	Action string `json:"action"`
 	Filter string `json:"filter"`
 }
 
-// denials returns nil if nothing is denied.
+// denials returns a device's denied topics, with suggestions for allowing them. It returns nil if nothing is denied.
 func (a *API) denials(ctx context.Context, s *api.Server, r *roster, e *entry, report deviceReport) *DeviceDenials {
 	d := new(DeviceDenials)
 	wills := map[string]bool{}
 	for _, x := range report.Refusals {
 		wills[x.Will] = true
 	}
-	own, open := map[string]bool{}, map[string][]string{} // client identifiers; topics that no rule denies, by action
+	own := map[string]bool{}      // the device's client identifiers
+	open := map[string][]string{} // by action, the topics that are denied only because no rule allows them
 	for _, x := range report.Denied {
 		own[x.ClientID] = true
 		if slices.ContainsFunc(d.Topics, func(o DeviceDenial) bool { return o.Action == x.Action && o.Topic == x.Topic }) {
@@ -67,8 +68,8 @@ func (a *API) denials(ctx context.Context, s *api.Server, r *roster, e *entry, r
 	return d
 }
 
-// branchOf returns a filter for the common levels of several topics. For a single topic it has the levels up to the one
-// that names the device. It returns "" if there are no such levels.
+// branchOf returns a filter of the form PREFIX/# that covers the topics. The prefix consists of their common leading
+// levels. For a single topic, it ends at the level that names the device. The result is "" if there is no safe prefix.
 func branchOf(topics []string, isName func(level string) bool) string {
 	if len(topics) == 0 {
 		return ""
@@ -97,14 +98,14 @@ func branchOf(topics []string, isName func(level string) bool) string {
 }
 
 const (
-	// othersPast is how far back the history is asked who sends to a branch.
+	// othersPast is how far back the history is searched for other clients that publish under a suggested filter.
 	othersPast = 7 * 24 * time.Hour
-	// maxAskedUsers limits the users of each role whose rights are compared with a branch.
+	// maxAskedUsers limits how many users of each role have their rights compared with a suggested filter.
 	maxAskedUsers = 200
 )
 
-// othersSend reports whether other clients than own send to a branch, or other users have their topics there. If it
-// cannot find out, it says that they do.
+// othersSend reports whether filter covers topics of other devices: a client that is not in own publishes there, or
+// another user has the right to. If the history cannot be read, it returns true to be safe.
 func (a *API) othersSend(ctx context.Context, b *broker.Broker, r *roster, e *entry, own map[string]bool, filter string) bool {
 	for _, x := range b.RecentActivity().Activities {
 		if x.Kind == broker.MessagePublished && x.ClientID != "" && !own[x.ClientID] && topic.Match(filter, x.Topic) {
@@ -130,8 +131,8 @@ func (a *API) othersSend(ctx context.Context, b *broker.Broker, r *roster, e *en
 	return found || err != nil
 }
 
-// othersOwn reports whether the rules give another user topics in a branch. Those that may publish anywhere do not
-// count.
+// othersOwn reports whether the access rules let another user publish to topics under filter. The right to publish
+// everywhere does not count.
 func (a *API) othersOwn(r *roster, e *entry, filter string) bool {
 	if a.users == nil || a.users.Accounts == nil {
 		return false
@@ -140,8 +141,10 @@ func (a *API) othersOwn(r *roster, e *entry, filter string) bool {
 	asked := map[string]int{}
 	for i := range r.all {
 		o := &r.all[i]
-		if o.source != fromUser || o.name == e.User || o.name == e.name ||
-			(asked[o.role()] >= maxAskedUsers && !slices.Contains(levels, o.name)) {
+		if o.source != fromUser || o.name == e.User || o.name == e.name {
+			continue
+		}
+		if asked[o.role()] >= maxAskedUsers && !slices.Contains(levels, o.name) {
 			continue
 		}
 		asked[o.role()]++

@@ -99,6 +99,6 @@ func TestPagesOfActivity(t *testing.T) {
 		cursor = page.Next
 	}
 	if strings.Join(got, "") != "a432b1" {
-		t.Error(got)
+		t.Errorf("got %v, want the events in the order a432b1", got)
 	}
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
-// source says what a device is.
+// source says how a device is known: as a stored user, as a client, through zigbee2mqtt or through a probe.
 type source uint8
 
 const (
@@ -31,7 +31,8 @@ const (
 
 var sourceNames = [...]string{"user", "client", "zigbee", "heard", ""}
 
-// entry is a device, or a group of clients. There may be a million, so what few of them have is in rare.
+// entry is a device, or a group of clients. There may be a million entries, so the fields that few devices need are
+// kept in a separate struct, rare.
 type entry struct {
 	snapshot.Client // its session or its last connection; Since is when its state began
 
@@ -42,9 +43,9 @@ type entry struct {
 	rare      *rare          // see more
 	lastSeen  int64          // in Unix seconds
 	toldSince int64
-	began     int64 // its connection, if it has one
+	began     int64 // when the current connection began, or 0
 	text      textSpan
-	parent    int32 // its index, plus 1
+	parent    int32 // the parent's index in roster.all plus 1, or 0
 
 	source    source
 	told      judge.State // see judge.Facts
@@ -59,7 +60,7 @@ type rare struct {
 	problem  *DeviceProblem
 	topic    string
 	children []int32
-	gateway  string // the base topic of zigbee2mqtt, if it is that
+	gateway  string // the base topic, if this device is a zigbee2mqtt gateway
 	cutOff   bool   // its gateway is offline
 
 	kind       cause.Kind // of the problem
@@ -73,6 +74,7 @@ type rare struct {
 	missedFrom      int64
 }
 
+// more returns e.rare, and allocates it if necessary.
 func (e *entry) more() *rare {
 	if e.rare == nil {
 		e.rare = new(rare)
@@ -93,21 +95,23 @@ func (e *entry) isOnline() bool { return e.state == judge.Online || e.state == j
 
 // visibleTo reports whether a caller may know of the device. Only administrators can list the stored users.
 func (e *entry) visibleTo(admin bool) bool {
-	return e.source != dropped && (admin || e.source != fromUser || e.group || e.ID != "" || e.probe != nil)
+	onlyStored := e.source == fromUser && !e.group && e.ID == "" && e.probe == nil
+	return e.source != dropped && (admin || !onlyStored)
 }
 
-// roster has all devices at one moment. They do not change after join has returned it.
+// roster is a snapshot of all devices. Its entries do not change once API.join has built it, so requests can share it
+// without a lock. Devices refer to each other by their index in all.
 type roster struct {
 	at         time.Time
 	all        []entry
 	texts      []byte           // see addText
 	users      map[string]int32 // indices, by name
-	others     map[string]int32 // of the devices behind zigbee2mqtt, and of those that only probes know, by id
+	others     map[string]int32 // indices of Zigbee devices and of devices that only probes know, by id
 	clients    map[string]int32 // by client identifier; nil until client needs it
 	incomplete string           // why it may lack something
 	strangers  []judge.Finding  // refusals of clients that are no devices, the latest first
 
-	summaries [2]func() summary // for others, and for administrators
+	summaries [2]func() summary // for ordinary callers, and for administrators
 	pages     pages
 }
 
@@ -139,8 +143,8 @@ func (r *roster) client(id string) int32 {
 	return -1
 }
 
-// find returns the device with an id, or else with a name. The identifier of a client finds its user, and the name of a
-// user that is not stored finds one of its clients.
+// find returns the device whose id or name is text, or nil. A client identifier also finds the stored user that owns
+// it. The name of a user that is not stored finds one of that user's clients.
 func (r *roster) find(text string, admin bool) *entry {
 	kind, name, _ := strings.Cut(text, ":")
 	for _, x := range [][2]string{{kind, name}, {"user", text}, {"client", text}, {"zigbee", text}, {"heard", text}} {
@@ -169,22 +173,22 @@ func (r *roster) lookUp(kind, name string) int32 {
 	return -1
 }
 
-// joined shares a roster among requests. The zero value is ready.
+// joined caches a roster, so that requests can share it. The zero value is ready to use.
 type joined struct {
 	mu     sync.Mutex // held while a roster is made; guards the fields below
 	roster *roster
 	until  time.Time
-	timer  *time.Timer              // frees the memory
-	zigbee map[string]*zigbeeMemory // by base topic
+	timer  *time.Timer             // frees the memory
+	zigbee map[string]*zigbeeCache // by base topic
 	nodes  map[string]*otherNode
 }
 
-// A large roster is used for restOfRoster times as long as it took to make, so that any number of open pages takes
-// little of the broker's time.
+// A roster with at least smallRoster devices is reused for rosterReuseFactor times as long as it took to build, up to
+// lifeOfRoster. That limits the broker's load, however many web pages are open.
 const (
-	smallRoster  = 2000
-	restOfRoster = 50
-	lifeOfRoster = 30 * time.Second
+	smallRoster       = 2000
+	rosterReuseFactor = 50
+	lifeOfRoster      = 30 * time.Second
 )
 
 func (j *joined) forget() {
@@ -196,8 +200,8 @@ func (j *joined) forget() {
 	}
 }
 
-// roster returns all devices. A small roster has at most the given age. A large one may be some seconds old, unless age
-// is negative.
+// roster returns a snapshot of all devices. A small roster is rebuilt once it reaches the given age. A large roster is
+// cached for longer, up to lifeOfRoster. A negative age always forces a rebuild.
 func (a *API) roster(ctx context.Context, s *api.Server, age time.Duration) (*roster, error) {
 	if a.visits != nil {
 		select {
@@ -214,12 +218,13 @@ func (a *API) roster(ctx context.Context, s *api.Server, age time.Duration) (*ro
 	}
 	defer j.timer.Reset(lifeOfRoster)
 	if j.isOutdated(age) {
-		ctx := context.WithoutCancel(ctx) // others wait for it, too
+		ctx := context.WithoutCancel(ctx) // other requests wait for this roster too
 		reports, incomplete := a.reports(ctx, s)
 		begun := time.Now()
 		j.roster = nil // its memory can be used again
 		j.roster = a.join(ctx, s, reports)
-		j.roster.incomplete, j.until = incomplete, time.Now().Add(min(restOfRoster*time.Since(begun), lifeOfRoster))
+		j.roster.incomplete = incomplete
+		j.until = time.Now().Add(min(rosterReuseFactor*time.Since(begun), lifeOfRoster))
 	}
 	return j.roster, nil
 }
@@ -235,7 +240,7 @@ func (j *joined) isOutdated(age time.Duration) bool {
 	return time.Now().After(j.until)
 }
 
-// join makes a roster. The order of its steps matters: each adds to what those before it know.
+// join builds a roster from all sources. The order of the steps matters, because each builds on the earlier steps.
 func (a *API) join(ctx context.Context, s *api.Server, reports []nodeReport) *roster {
 	r := &roster{at: time.Now(), others: map[string]int32{}}
 	if s.Broker() != nil {
@@ -316,7 +321,7 @@ func (a *API) addClients(r *roster, s *api.Server) (gateways map[string]*visit) 
 	return gateways
 }
 
-// clientJoin gives clients to their users.
+// clientJoin holds the temporary state for assigning clients to their users while a roster is built.
 type clientJoin struct {
 	*roster
 	table   *identity.Table
@@ -326,10 +331,10 @@ type clientJoin struct {
 	unvisited []int32 // some absent sessions of stored users of which no connection is known
 }
 
-// maxUnvisited limits those, because each is looked up on the disk.
+// maxUnvisited limits the length of clientJoin.unvisited, because each of these sessions is looked up on the disk.
 const maxUnvisited = 500
 
-// addSession adds a session. last may be nil.
+// addSession adds the client of a session to the roster. last is its last known connection, or nil.
 func (j *clientJoin) addSession(c *snapshot.Client, last *visit) {
 	e := entry{Client: *c, session: true}
 	switch {
@@ -364,7 +369,7 @@ func (j *clientJoin) addVisit(v *visit) {
 	j.visits[j.addClient(entry{Client: c, cause: v.Cause, lastSeen: c.Since}, u)] = v
 }
 
-// staysListed reports whether a client without a session is a device by itself.
+// staysListed reports whether a client that has no session any more is still listed as a device of its own.
 func (j *clientJoin) staysListed(v *visit) bool {
 	return v.Steady && j.at.Sub(time.UnixMilli(v.Ended)) < store.KeepOffline
 }
@@ -390,15 +395,16 @@ func (j *clientJoin) addClient(e entry, u *identity.User) int32 {
 	return i
 }
 
-// A device that changes its client identifier has two connections until the broker notices the end of the first. So a
-// client that has left only counts as a further device if it was there for long beside another, or if the user has
-// many.
+// A device that changes its client identifier briefly has two connections, until the broker notices the end of the
+// first. So a user's former client counts as a separate device only if it overlapped with the latest client for
+// longOverlap, or if the user has at least manySessions sessions.
 const (
 	longOverlap  = 10 * time.Minute
 	manySessions = 3
 )
 
-// settle makes one device of the clients of a user, or a group.
+// settle decides whether a user's clients are one device that has changed its identifier, or several devices. It merges
+// them in the first case, and makes a group in the second.
 func (j *clientJoin) settle(user string, some []int32) {
 	span := func(i int32) (from, to int64) {
 		if v := j.visits[i]; v != nil {
@@ -433,7 +439,9 @@ func (j *clientJoin) settle(user string, some []int32) {
 		return true
 	})
 	if len(some) == 1 {
-		if e, last := &j.all[some[0]], &j.all[latest]; !e.Connected && (e.told == judge.Never || last.lastSeen > e.lastSeen) {
+		e := &j.all[some[0]]
+		last := &j.all[latest]
+		if !e.Connected && (e.told == judge.Never || last.lastSeen > e.lastSeen) {
 			e.told = last.told
 			e.Since = last.Since
 			e.lastSeen = last.lastSeen

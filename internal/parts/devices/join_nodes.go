@@ -18,8 +18,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
-// All nodes of a cluster have the same sessions and users. Each knows only its own visits, refusals and losses, and the
-// node that answers asks the others for theirs.
+// All nodes of a cluster share the sessions and users, but each knows only its own connections, refusals and losses. So
+// the node that answers a request collects reports from the other nodes.
 
 // nodeReport is what only one node knows. It travels as JSON, so the names of its fields must stay.
 type nodeReport struct {
@@ -31,7 +31,7 @@ type nodeReport struct {
 	Noted    int64 // the cursor for further visits
 }
 
-// deviceReport is the same for the page of one device.
+// deviceReport holds the details that a node knows about a single device, for that device's page.
 type deviceReport struct {
 	Denied   []api.Denied
 	Refusals []api.End
@@ -102,7 +102,8 @@ func ownReport(s *api.Server) (x nodeReport) {
 	return x
 }
 
-// reports returns those of all nodes, and takes over their visits. The caller holds joined.mu.
+// reports collects a report from each node, and merges the nodes' visits into a.visits. incomplete is a remark that
+// names the nodes that did not answer. The caller holds joined.mu.
 func (a *API) reports(ctx context.Context, s *api.Server) (all []nodeReport, incomplete string) {
 	if s.Broker() == nil {
 		return nil, ""
@@ -157,7 +158,8 @@ func (a *API) askNode(ctx context.Context, s *api.Server, name string, n *otherN
 	}
 }
 
-// ownDeviceReport describes a user, or only one of its clients, and some sessions.
+// ownDeviceReport returns this node's denials and refusals for the user or client that the question names, and the last
+// CONNECT of each session that it lists.
 func ownDeviceReport(ctx context.Context, s *api.Server, question url.Values) deviceReport {
 	x := deviceReport{Starts: map[string]start{}}
 	user := question.Get("user")
@@ -173,7 +175,7 @@ func ownDeviceReport(ctx context.Context, s *api.Server, question url.Values) de
 	return x
 }
 
-// deviceReport joins those of all nodes that answer.
+// deviceReport asks all nodes about a device, and merges the answers.
 func (a *API) deviceReport(ctx context.Context, s *api.Server, r *roster, e *entry) deviceReport {
 	if e.source != fromUser && e.source != fromClient {
 		return deviceReport{}

@@ -22,7 +22,7 @@ type watcher struct {
 	device string        // the id of its device if it is a watch, or ""
 }
 
-// probeName returns the name of the probe that "Alert me" stores for a device.
+// probeName returns the name of the probe that the web page's "Alert me" creates for a device.
 func probeName(e *entry) string {
 	if e.source == fromUser {
 		return monitor.WatchPrefix + e.name
@@ -50,7 +50,8 @@ func (a *API) addProbes(r *roster, b *broker.Broker) {
 	elsewhere := map[string]bool{}
 	isLocal := a.addressesOf(b)
 	for _, x := range m.States() {
-		local[x.Probe], elsewhere[x.Probe] = isLocal(x.Target), x.Elsewhere
+		local[x.Probe] = isLocal(x.Target)
+		elsewhere[x.Probe] = x.Elsewhere
 	}
 	watches := a.monitor.Watches()
 	type hearing struct {
@@ -58,7 +59,7 @@ func (a *API) addProbes(r *roster, b *broker.Broker) {
 		device, state string
 		heard, since  int64
 	}
-	var all []hearing // the probe waits while they are listed, so they are joined afterwards
+	var all []hearing // processed afterwards, because the probe is blocked while its devices are listed
 	w := new(watcher)
 	here := m.Location()
 	m.Devices(monitor.Device{}, 1, func(of series.Series, d *probe.DeviceState) bool {
@@ -111,7 +112,7 @@ func (a *API) addressesOf(b *broker.Broker) func(target string) bool {
 	}
 }
 
-// watched returns the device that a probe knows by a name. It adds one if there is none.
+// watched returns the entry for a device that a probe reports under the given name. It adds an entry if there is none.
 func (r *roster) watched(by *watcher, name string) *entry {
 	if by.local || by.device != "" {
 		if i := r.named(by, name); i >= 0 {
@@ -127,7 +128,7 @@ func (r *roster) watched(by *watcher, name string) *entry {
 	return &r.all[i]
 }
 
-// named returns the index of the device of this broker that a probe means, or -1.
+// named returns the index of the user, Zigbee device or client that a probe reports under the given name, or -1.
 func (r *roster) named(by *watcher, name string) int32 {
 	kind, _, _ := strings.Cut(by.device, ":")
 	if i, ok := r.users[name]; ok && (kind == "" || kind == "user") {
@@ -142,7 +143,8 @@ func (r *roster) named(by *watcher, name string) int32 {
 	return r.client(name)
 }
 
-// hear adds what a probe knows of the device. A connection or a gateway tells the state better than a probe on a topic.
+// hear adds a probe's observation to e. The probe decides the state only for a device that is known in no other way,
+// because a connection or a gateway is more reliable.
 func (e *entry) hear(by *watcher, state string, last, since int64, now time.Time) {
 	isWatch := by.device != ""
 	isLate := isWatch || now.Sub(time.Unix(since, 0)) >= by.limit
@@ -181,7 +183,8 @@ func (e *entry) hear(by *watcher, state string, last, since int64, now time.Time
 	}
 }
 
-// describeWatched adds what costs too much for all devices: the topics and the usual periods that the probes know.
+// describeWatched fills in the topic and the usual message interval of each row from its probe. This is too expensive
+// to do for a whole roster.
 func (a *API) describeWatched(rows []*DeviceRow) {
 	wanted := map[[2]string]*DeviceRow{}
 	for _, x := range rows {

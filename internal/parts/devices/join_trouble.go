@@ -55,7 +55,8 @@ func addReports(r *roster, b *broker.Broker, reports []nodeReport) {
 	}
 }
 
-// addFinding gives a finding to its device. client is the index of the device with its client identifier, or -1.
+// addFinding attaches a finding to the device that it concerns. client is the index of the device with the finding's
+// client identifier, or -1.
 func (r *roster) addFinding(f judge.Finding, client int32) {
 	device := client
 	if f.Trouble == judge.IsRefused {
@@ -70,7 +71,7 @@ func (r *roster) addFinding(f judge.Finding, client int32) {
 	}
 }
 
-// refusedDevice returns the index of the device that was refused, or -1 for a stranger.
+// refusedDevice returns the index of the device that was refused, or -1 if the refused client is not a known device.
 func (r *roster) refusedDevice(f *judge.Finding, client int32) int32 {
 	i, stored := r.users[f.User]
 	if !stored || r.all[i].group {
@@ -87,7 +88,8 @@ func (r *roster) refusedDevice(f *judge.Finding, client int32) int32 {
 	return i
 }
 
-// addRefusalsAtHosts gives each watched device that is offline the stranger that is refused at its last address.
+// addRefusalsAtHosts links each watched device that is offline to an unknown client that is refused at the device's
+// last address. That client may be the same device with wrong credentials.
 func (r *roster) addRefusalsAtHosts() {
 	byHost := map[string][]judge.Finding{}
 	for _, f := range r.strangers {

@@ -20,30 +20,31 @@ const (
 	availability = "/availability"
 )
 
-// Any client that may publish a list can make up gateways and devices.
+// These limits are needed because any client that may publish a device list can invent gateways and devices.
 const (
 	maxGateways = 20
-	maxZigbee   = 5000 // devices of one
+	maxZigbee   = 5000 // devices per gateway
 )
 
-// zigbeePast is how far back the history is asked when a device was last heard.
+// zigbeePast is how far back the history is searched for the last message of a Zigbee device.
 const zigbeePast = 31 * 24 * time.Hour
 
-// zigbeeMemory spares each roster the parsing of a long list, and the reading of old messages.
-type zigbeeMemory struct {
+// zigbeeCache caches a gateway's parsed device list and the times of its devices' last messages between rosters.
+type zigbeeCache struct {
 	list, info edition
 	devices    []zigbeeDevice
 	heard      map[string]int64 // Unix seconds, by topic
 	after      uint64           // heard has the history up to this number
 }
 
-// edition tells the retained messages of a topic apart.
+// edition identifies a version of a retained message by its time and size.
 type edition struct {
 	since int64
 	size  int
 }
 
-// editionOf returns the edition of a message, which may be nil. Its time has whole seconds, so a young one may change.
+// editionOf returns the version of m, which may be nil. young reports that m is so recent that a replacement could have
+// the same version, because times have only whole seconds.
 func editionOf(m *broker.RetainedInfo, now time.Time) (e edition, young bool) {
 	if m == nil {
 		return e, false
@@ -55,7 +56,7 @@ func retained(b *broker.Broker, name string) *broker.RetainedInfo {
 	return b.RetainedLevel(name).Message
 }
 
-// baseOf returns the base topic of the zigbee2mqtt that has a will with this topic, or "".
+// baseOf extracts the base topic of zigbee2mqtt from the topic of its will. It returns "" for any other will.
 func baseOf(will string) string {
 	if !strings.HasSuffix(will, "/"+gatewayState) || len(will) > maxText {
 		return ""
@@ -63,17 +64,17 @@ func baseOf(will string) string {
 	return strings.Clone(strings.TrimSuffix(will, gatewayState))
 }
 
-// saysOnline reads a state of zigbee2mqtt, which is a word or an object.
+// saysOnline reports whether a state message of zigbee2mqtt says "online", as plain text or in a JSON object.
 func saysOnline(payload []byte) bool {
 	var x struct{ State string }
 	return string(payload) == "online" || (json.Unmarshal(payload, &x) == nil && x.State == "online")
 }
 
-// addZigbee adds the devices behind each zigbee2mqtt. gateways has their last visits, by base topic.
+// addZigbee adds the devices of each zigbee2mqtt gateway. gateways holds each gateway's last connection, by base topic.
 func (a *API) addZigbee(ctx context.Context, r *roster, b *broker.Broker, gateways map[string]*visit) {
 	others := slices.DeleteFunc(slices.Sorted(maps.Keys(gateways)), func(base string) bool { return base == zigbeeBase })
 	before := a.joined.zigbee
-	a.joined.zigbee = map[string]*zigbeeMemory{}
+	a.joined.zigbee = map[string]*zigbeeCache{}
 	for _, base := range append(others, zigbeeBase) { // the last one takes a user that no other has taken
 		list := retained(b, base+"bridge/devices")
 		info := retained(b, base+"bridge/info")
@@ -83,8 +84,9 @@ func (a *API) addZigbee(ctx context.Context, r *roster, b *broker.Broker, gatewa
 		z := before[base]
 		ofList, youngList := editionOf(list, r.at)
 		ofInfo, youngInfo := editionOf(info, r.at)
-		if z == nil || z.list != ofList || z.info != ofInfo || youngList || youngInfo {
-			z = &zigbeeMemory{list: ofList, info: ofInfo, devices: readList(list, info), heard: map[string]int64{}}
+		changed := z == nil || z.list != ofList || z.info != ofInfo
+		if changed || youngList || youngInfo {
+			z = &zigbeeCache{list: ofList, info: ofInfo, devices: readList(list, info), heard: map[string]int64{}}
 		}
 		a.joined.zigbee[base] = z
 		a.hearZigbee(ctx, b, base, z)
@@ -92,12 +94,13 @@ func (a *API) addZigbee(ctx context.Context, r *roster, b *broker.Broker, gatewa
 	}
 }
 
-// addNetwork adds the devices behind one zigbee2mqtt. gateway is the index of that, or -1.
-func (r *roster) addNetwork(b *broker.Broker, base string, z *zigbeeMemory, gateway int32) {
+// addNetwork adds the devices of one zigbee2mqtt gateway. gateway is the gateway's index in the roster, or -1.
+func (r *roster) addNetwork(b *broker.Broker, base string, z *zigbeeCache, gateway int32) {
 	reachable := true
 	var lostAt int64
 	if gateway >= 0 {
-		r.all[gateway].more().gateway, reachable = base, r.all[gateway].Connected
+		r.all[gateway].more().gateway = base
+		reachable = r.all[gateway].Connected
 		lostAt = r.all[gateway].lastSeen
 	} else if m := retained(b, base+gatewayState); m != nil {
 		reachable = saysOnline(m.Message().Payload)
@@ -132,24 +135,30 @@ func (r *roster) addNetwork(b *broker.Broker, base string, z *zigbeeMemory, gate
 	}
 }
 
-// gateway returns the index of the zigbee2mqtt with a base topic, or -1. It is the client of its last visit, which may
-// be nil, or else a user of its kind.
+// gateway returns the index of the zigbee2mqtt gateway with the given base topic, or -1. It looks for the client of
+// last, the gateway's last connection, which may be nil. For the default base topic, it falls back to a stored user of
+// the kind zigbee2mqtt.
 func (r *roster) gateway(base string, last *visit) int32 {
 	found := int32(-1)
 	for i := range r.all {
-		switch e := &r.all[i]; {
-		case e.source == dropped || e.group || e.parent != 0 || (e.rare != nil && e.rare.gateway != ""):
-		case last != nil && e.ID == last.Client:
+		e := &r.all[i]
+		taken := e.rare != nil && e.rare.gateway != ""
+		if e.source == dropped || e.group || e.parent != 0 || taken {
+			continue
+		}
+		if last != nil && e.ID == last.Client {
 			return int32(i)
-		case base == zigbeeBase && e.user != nil && e.user.Kind == "zigbee2mqtt" && (found < 0 || e.Connected):
+		}
+		isFallback := base == zigbeeBase && e.user != nil && e.user.Kind == "zigbee2mqtt"
+		if isFallback && (found < 0 || e.Connected) {
 			found = int32(i)
 		}
 	}
 	return found
 }
 
-// hearZigbee finds the last message of each device.
-func (a *API) hearZigbee(ctx context.Context, b *broker.Broker, base string, z *zigbeeMemory) {
+// hearZigbee updates z.heard with the time of each device's last message.
+func (a *API) hearZigbee(ctx context.Context, b *broker.Broker, base string, z *zigbeeCache) {
 	hear := func(name string, at time.Time) { z.heard[name] = max(z.heard[name], at.Unix()) }
 	of := recorder.Senders{Topics: map[string]bool{}}
 	for _, d := range z.devices {

@@ -31,7 +31,7 @@ type listIn struct {
 	Cursor string `query:"cursor" doc:"Start of the page: the value of next in the previous page."`
 }
 
-// Check implements the check of api.Op.
+// Check validates the paging parameters. api.Op calls it before the operation runs.
 func (in *listIn) Check() error {
 	if in.Offset < 0 {
 		return api.BadRequest("offset: must not be negative", "")
@@ -49,7 +49,7 @@ type DeviceList struct {
 	Incomplete string `json:"incomplete,omitempty" doc:"Why something may be missing."`
 }
 
-// DeviceCounts are numbers of devices.
+// DeviceCounts counts devices by state.
 type DeviceCounts struct {
 	All       int `json:"all"`
 	Attention int `json:"attention"`
@@ -77,13 +77,13 @@ func (l DeviceList) Note() string {
 	return strings.TrimSuffix(l.Outage.sentence()+"; "+l.Incomplete, "; ")
 }
 
-// selection is what the parameters of a list select, apart from show.
+// selection is the parsed form of a list request's filters, except for the parameter `show`.
 type selection struct {
 	*listIn
 	search   search
 	parent   int32 // as in entry
 	from, to int64
-	cutOff   bool // the times are those of an outage, so devices that merely went to sleep then are left out
+	cutOff   bool // from and to lie within an outage, so devices that merely went to sleep then are left out
 }
 
 func (in *listIn) selection(r *roster, admin bool) (selection, error) {
@@ -109,19 +109,32 @@ func (in *listIn) selection(r *roster, admin bool) (selection, error) {
 	return s, cmp.Or(err1, err2)
 }
 
-// selectsAll reports whether no parameter selects devices.
+// selectsAll reports whether the request has no filter, apart from the parameter `show`.
 func (in *listIn) selectsAll() bool { return in.Match+in.Parent+in.Role+in.Probe+in.From+in.To == "" }
 
 func (s *selection) has(e *entry) bool {
-	return (s.parent == 0 || e.parent == s.parent) &&
-		((s.From == "" && s.To == "") || (e.hasLeft() && s.from <= e.Since && e.Since <= s.to)) &&
-		!(s.cutOff && e.leftInOrder()) &&
-		(s.Role == "" || (e.user != nil && slices.Contains(e.user.Roles, s.Role))) &&
-		(s.Probe == "" || (e.probe != nil && alert.Like(s.Probe, e.probe.Probe))) &&
-		(s.Match == "" || s.search.finds(e))
+	if s.parent != 0 && e.parent != s.parent {
+		return false
+	}
+	if s.From != "" || s.To != "" {
+		leftInPeriod := e.hasLeft() && s.from <= e.Since && e.Since <= s.to
+		if !leftInPeriod {
+			return false
+		}
+	}
+	if s.cutOff && e.leftCleanly() {
+		return false
+	}
+	if s.Role != "" && (e.user == nil || !slices.Contains(e.user.Roles, s.Role)) {
+		return false
+	}
+	if s.Probe != "" && (e.probe == nil || !alert.Like(s.Probe, e.probe.Probe)) {
+		return false
+	}
+	return s.Match == "" || s.search.finds(e)
 }
 
-// hasLeft reports whether Since is when the device went offline or silent.
+// hasLeft reports whether the device is offline or silent, and e.Since says since when.
 func (e *entry) hasLeft() bool {
 	return (e.state == judge.Offline || e.state == judge.Silent) && e.Since != 0
 }
@@ -138,7 +151,7 @@ func (in *listIn) shows(e *entry) bool {
 	return true
 }
 
-// shownChildren is how many children follow their parent.
+// shownChildren is how many children a nested list shows below each parent.
 const shownChildren = 3
 
 func (a *API) list(ctx context.Context, s *api.Server, in *listIn) (DeviceList, error) {
@@ -172,7 +185,7 @@ func (a *API) list(ctx context.Context, s *api.Server, in *listIn) (DeviceList, 
 	return list, err
 }
 
-// pages are the last answers from a roster. A stream asks for the same one each second.
+// pages caches the list pages that were built from a roster, because a stream requests the same page every second.
 type pages struct {
 	mu  sync.Mutex
 	all map[question]page
@@ -190,7 +203,8 @@ type page struct {
 
 const maxPages = 16
 
-// sharedList is list, but makes each page only once. The caller may change its rows.
+// sharedList returns a page of the list and the entries of its rows, from the cache if possible. The caller may modify
+// the rows.
 func (r *roster) sharedList(in *listIn, admin bool) (_ DeviceList, _ []*entry, err error) {
 	r.pages.mu.Lock()
 	defer r.pages.mu.Unlock()
@@ -238,7 +252,10 @@ func (r *roster) list(in *listIn, admin bool) (list DeviceList, entries []*entry
 		if !e.group {
 			list.Counts.add(e)
 		}
-		if (nested && e.parent != 0) || (!nested && (e.group || !in.shows(e))) {
+		if nested && e.parent != 0 { // a child is shown below its parent
+			continue
+		}
+		if !nested && (e.group || !in.shows(e)) {
 			continue
 		}
 		list.Total++
@@ -251,7 +268,8 @@ func (r *roster) list(in *listIn, admin bool) (list DeviceList, entries []*entry
 	for _, p := range withoutFirst(places, skip) {
 		top.Add(p)
 	}
-	places, list.Offset = top.Sorted(), list.Offset+min(skip, len(places))
+	list.Offset += min(skip, len(places))
+	places = top.Sorted()
 	if list.Offset+len(places) < list.Total {
 		list.Next = api.FormatCursor(places[len(places)-1])
 	}

@@ -82,7 +82,7 @@ func TestBrokenConnectionsCountFirst(t *testing.T) {
 		}
 	}
 	if x := r.summary(true).Outage; x == nil || x.Count != 30 {
-		t.Errorf("%+v", x)
+		t.Errorf("got %+v, want an outage of 30 devices", x)
 	}
 }
 
@@ -112,7 +112,7 @@ func TestDevicesThatSleepAreNoOutage(t *testing.T) {
 		r.all[i].Since = r.at.Unix() - int64(3*i)
 	}
 	if x := r.summary(true).Outage; x != nil {
-		t.Errorf("%+v", x)
+		t.Errorf("got %+v, want no outage", x)
 	}
 }
 
@@ -132,7 +132,7 @@ func TestPagesHaveEachDeviceOnce(t *testing.T) {
 			in.Cursor = page.Next
 		}
 		if len(got) != 120 || !slices.Equal(got, want) {
-			t.Errorf("%s: %v", order, got)
+			t.Errorf("%s: got %v, want the 120 devices %v", order, got, want)
 		}
 	}
 	if list := r.mustList(t, listIn{Limit: 50, Offset: 1 << 30}, true); len(list.Items) > 0 || list.Next != "" {

@@ -14,7 +14,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Without a history, the values of a device come from its retained messages, and from those that it sends while its
+// Without a history, a device's values come from its retained messages, and from the messages that it sends while its
 // page is open.
 
 const (
@@ -41,7 +41,7 @@ type liveFeed struct {
 	messages []recorder.Record // the oldest first
 }
 
-// follow returns the messages of a device since it was first followed, newest first.
+// follow starts or continues to collect a device's messages, and returns the messages collected so far, newest first.
 func (l *live) follow(b *broker.Broker, x *subject) (all []recorder.Record) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -108,7 +108,8 @@ func (l *live) end() {
 	l.wanted.Store(nil)
 }
 
-// recentTopics returns a function for the topics to which a client has lately published retained messages.
+// recentTopics returns a function that lists, by client identifier, the topics of recently published retained messages.
+// The function computes its result only once.
 func (a *API) recentTopics(b *broker.Broker) func() map[string][]string {
 	return sync.OnceValue(func() map[string][]string {
 		all := map[string][]string{}
@@ -121,8 +122,8 @@ func (a *API) recentTopics(b *broker.Broker) func() map[string][]string {
 	})
 }
 
-// addRetained adds the retained messages of a device: those that it has published lately, and those on the topics that
-// the rules name after its user.
+// addRetained adds a device's retained messages to a chart. It looks at the topics to which the device has recently
+// published, and at the topics in its access rules that contain its user name.
 func (a *API) addRetained(b *broker.Broker, x *subject, c *chart, recent func() map[string][]string) {
 	var filters []string
 	if x.topic != "" {

@@ -12,7 +12,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
-// place is the position of a device in a sorted list, and in JSON a cursor.
+// place is the position of a device in a sorted list. Its JSON form serves as the paging cursor.
 type place struct {
 	Key    int64  `json:"k"` // descending
 	Name   string `json:"n"`
@@ -27,7 +27,7 @@ func (p place) compare(o place) int {
 	return cmp.Or(compareNames(p.Name, o.Name), cmp.Compare(p.Source, o.Source))
 }
 
-// compareNames orders names without regard to case, unless they differ only in that.
+// compareNames compares names case-insensitively, and uses case only to break a tie.
 func compareNames(a, b string) int {
 	restA := a
 	restB := b
@@ -43,7 +43,8 @@ func compareNames(a, b string) int {
 	return cmp.Or(cmp.Compare(len(restA), len(restB)), strings.Compare(a, b))
 }
 
-// sortKey returns the function for place.Key. In a nested list a parent has the problems of its children.
+// sortKey returns the function that computes place.Key for a sort order. In a nested list, a parent is ranked by the
+// worst problem of itself and its children.
 func sortKey(order string, nested bool) func(*entry) int64 {
 	switch order {
 	case "name":
@@ -72,7 +73,7 @@ func sortKey(order string, nested bool) func(*entry) int64 {
 	}
 }
 
-// first returns the first n of some devices.
+// first returns the n devices with the highest keys among the given indexes, in sorted order.
 func (r *roster) first(some []int32, n int, key func(*entry) int64) (all []*entry) {
 	top := api.TopN[place]{N: n, Compare: place.compare}
 	for _, i := range some {
@@ -84,16 +85,20 @@ func (r *roster) first(some []int32, n int, key func(*entry) int64) (all []*entr
 	return all
 }
 
-// withoutFirst returns the places that follow the first n, in no order. It reorders all, and takes linear time: sorting
-// a fleet would cost more than the rest of a page.
+// withoutFirst returns the places that would follow the first n in sorted order, unsorted. It reorders its argument
+// with quickselect in linear time, because sorting a large fleet would dominate the cost of a page.
 func withoutFirst(all []place, n int) []place {
 	for from, to := 0, len(all); from < n && n < to; {
 		pivot := all[from+rand.IntN(to-from)]
-		less, equal := from, from // the ends of the places before the pivot, and of those like it
+		// all[from:less] sorts before the pivot, and all[less:equal] equals it.
+		less := from
+		equal := from
 		for i := from; i < to; i++ {
-			switch p, order := all[i], all[i].compare(pivot); {
+			p := all[i]
+			switch order := p.compare(pivot); {
 			case order < 0:
-				all[i], all[equal] = all[equal], all[less]
+				all[i] = all[equal]
+				all[equal] = all[less]
 				all[less] = p
 				less++
 				equal++

@@ -18,7 +18,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/part"
 )
 
-// Part returns the part for the list in main. It must follow the part monitor, whose API it takes from api.Hooks.
+// Part describes the devices feature for the list of parts in package main. It must come after the monitor's part,
+// whose API it uses.
 func Part() part.Part {
 	return part.Part{
 		Name: "devices", New: newService, Operations: func(o *api.Options) { new(API).Extend(o) },
@@ -26,7 +27,8 @@ func Part() part.Part {
 	}
 }
 
-// listCommand leaves no device out, because a terminal has no button for more.
+// listCommand makes `ctl device list` request a flat list. A nested list hides some children, and a terminal has no
+// button to show them.
 func listCommand(c *cobra.Command, o api.Operation, params map[string]any) part.Around {
 	params["flat"] = true
 	c.Flags().Lookup("flat").Hidden = true
@@ -34,9 +36,9 @@ func listCommand(c *cobra.Command, o api.Operation, params map[string]any) part.
 }
 
 const (
-	// fileName is the file of the visits in the data directory.
+	// fileName is the file in the data directory that records each client's last connection.
 	fileName = "last-seen.jsonl"
-	// saveStep is the time between two writes to it. A longer one spares an SD card.
+	// saveStep is the interval at which the last connections are saved. It is long, to reduce the wear on an SD card.
 	saveStep = 5 * time.Minute
 	// maxVisits limits the absent clients that are remembered, besides one for each stored user.
 	maxVisits = 250_000
@@ -52,7 +54,7 @@ func newService(h *part.Host) part.Service {
 	return part.Service{Name: "the list of devices", Start: s.start, Extend: s.extend}
 }
 
-// extend adds the operations, and answers the watches of the monitor.
+// extend adds the API operations, and lets the monitor's probes ask whether a watched device is present.
 func (s *service) extend(o *api.Options) {
 	s.Extend(o)
 	if s.monitor != nil {
@@ -62,9 +64,10 @@ func (s *service) extend(o *api.Options) {
 	}
 }
 
-// start follows the connections.
+// start begins to record when clients connect and disconnect, and to save these records periodically.
 func (s *service) start(context.Context) (stop func(), err error) {
-	s.users, s.history = &part.Find[users.Service](s.Host).API, part.Find[history.API](s.Host)
+	s.users = &part.Find[users.Service](s.Host).API
+	s.history = part.Find[history.API](s.Host)
 	s.table = s.Identities
 	s.reach = s.Reach
 	s.presence = s.Started.Broker.SysClients

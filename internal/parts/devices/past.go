@@ -13,7 +13,8 @@ import (
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 )
 
-// Reading the history ends after these times, and the answer says so.
+// The timeouts for reading the history. After a timeout, the answer uses what was read, and may be marked as
+// incomplete.
 const (
 	shortRead = 2 * time.Second
 	longRead  = 15 * time.Second
@@ -35,25 +36,25 @@ func (a *API) recorded() *recorder.Store {
 	return a.history.Messages()
 }
 
-// recordsPresence reports whether the history has the connections.
+// recordsPresence reports whether the history records presence messages, which show when clients were connected.
 func (a *API) recordsPresence() bool {
 	return a.presence && a.recorded() != nil && a.history.Keeps(store.PresenceTopic("device"))
 }
 
-// stay is a time in which a device was online, in Unix milliseconds.
+// stay is a period during which a device was online, in Unix milliseconds.
 type stay struct {
 	from, to int64
 	cause    string // of its end
 }
 
-// subject is a device whose past is read.
+// subject is a device that is being looked up in the history, with the results so far.
 type subject struct {
 	*entry
-	clients map[string]bool // that it has had
-	topic   string          // of its messages, if they are not those of its clients
+	clients map[string]bool // the client identifiers that the device has used
+	topic   string          // if set, the device's messages are selected by this topic instead of by client
 	stays   []stay
-	traced  bool  // its stays are known
-	known   int64 // since when
+	traced  bool  // stays has been read from the history
+	known   int64 // the time from which stays is complete, in Unix milliseconds
 }
 
 func (r *roster) subject(e *entry) *subject {
@@ -72,7 +73,8 @@ func (r *roster) subject(e *entry) *subject {
 	return x
 }
 
-// addPresence adds what selects its connections.
+// addPresence extends a history query so that it selects the device's presence messages. It returns the key by which
+// these messages are matched to the device, or "" if there are none.
 func (x *subject) addPresence(to *recorder.Senders) (key string) {
 	switch x.source {
 	case fromUser:
@@ -89,7 +91,7 @@ func (x *subject) addPresence(to *recorder.Senders) (key string) {
 	return key
 }
 
-// addMessages adds what selects its messages.
+// addMessages extends a history query so that it selects the messages that the device has published.
 func (x *subject) addMessages(to *recorder.Senders) {
 	if x.topic != "" {
 		to.Topics[x.topic] = true
@@ -109,7 +111,8 @@ func newSenders() *recorder.Senders {
 	return &recorder.Senders{Clients: map[string]bool{}, Topics: map[string]bool{}, Users: map[string]bool{}}
 }
 
-// trace reads the connections of some devices since a time, with the client identifiers that they have had.
+// trace reads from the history when the devices were online since the given time, and which client identifiers they
+// used.
 func (a *API) trace(ctx context.Context, some []*subject, from time.Time) error {
 	h := a.recorded()
 	if h == nil {
@@ -146,7 +149,8 @@ func (a *API) trace(ctx context.Context, some []*subject, from time.Time) error 
 	return traceZigbee(ctx, h, zigbee, from)
 }
 
-// addConnection takes a presence message. x may be nil.
+// addConnection records the client identifier of a presence message and, if the connection has ended, its period. x may
+// be nil.
 func (x *subject) addConnection(p *store.Presence) {
 	if x == nil {
 		return
@@ -159,7 +163,8 @@ func (x *subject) addConnection(p *store.Presence) {
 	}
 }
 
-// traceZigbee reads the availability of some devices, back to the last message before a time.
+// traceZigbee reads from the history when Zigbee devices were online. It goes back to the last availability message
+// before from, which gives the state at the start of the period.
 func traceZigbee(ctx context.Context, h *recorder.Store, some []*subject, from time.Time) error {
 	of := newSenders()
 	byTopic := map[string]*subject{}
@@ -192,7 +197,8 @@ func traceZigbee(ctx context.Context, h *recorder.Store, some []*subject, from t
 	})
 }
 
-// tooSlow turns the end of the time for reading into a remark. ctx is that of the request.
+// tooSlow converts a timeout while reading the history into a remark that the answer is incomplete. ctx is the
+// request's context. Other errors are returned unchanged.
 func tooSlow(ctx context.Context, err error) (incomplete string, _ error) {
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
 		return "reading the history took too long, so older messages are missing", nil
@@ -200,7 +206,7 @@ func tooSlow(ctx context.Context, err error) (incomplete string, _ error) {
 	return "", err
 }
 
-// DeviceLine says when a device was offline.
+// DeviceLine is the timeline of a device's availability, with the periods in which it was offline.
 type DeviceLine struct {
 	From   time.Time   `json:"from"`
 	To     time.Time   `json:"to"`
@@ -217,10 +223,10 @@ type DeviceGap struct {
 	Unknown bool      `json:"unknown,omitempty" doc:"The history does not reach this time."`
 }
 
-// maxGaps limits the gaps of a line.
+// maxGaps limits the number of gaps in a DeviceLine. Beyond it, nearby gaps are merged.
 const maxGaps = 100
 
-// line returns nil if the connections are not known.
+// line returns the device's availability in a period, or nil if its connections are not known.
 func (x *subject) line(from, to time.Time) *DeviceLine {
 	if !x.traced {
 		return nil
@@ -231,7 +237,10 @@ func (x *subject) line(from, to time.Time) *DeviceLine {
 	cause := ""
 	var up, down int64
 	gap := func(until int64) {
-		if known := min(x.known, until); at < known && (cause == "" || x.source == fromZigbee) && !(x.hasLeft() && x.Since*1000 <= at) {
+		known := min(x.known, until)
+		unexplained := cause == "" || x.source == fromZigbee
+		alreadyOffline := x.hasLeft() && x.Since*1000 <= at
+		if at < known && unexplained && !alreadyOffline {
 			l.Gaps = append(l.Gaps, DeviceGap{From: time.UnixMilli(at).UTC(), To: time.UnixMilli(known).UTC(), Unknown: true})
 			at = known
 		}

@@ -34,8 +34,8 @@ func (a *API) usualPeriod(ctx context.Context, x *subject) time.Duration {
 	return periodOf(ages[busiest])
 }
 
-// periodOf returns the period of messages with these ages, the newest first, or 0 if they show none. The messages that
-// a sleeping device sends at one waking count as one.
+// periodOf estimates the usual interval between messages from their ages, which are given newest first. It returns 0 if
+// there is too little data. A burst, such as a sleeping device sends when it wakes, counts as one message.
 func periodOf(ages []time.Duration) time.Duration {
 	const fewest = 4 // wakings
 	if len(ages) < fewest {

@@ -56,7 +56,7 @@ func timeOf(unix int64) time.Time {
 	return time.Unix(unix, 0).UTC()
 }
 
-// role returns the first role of its user, or "".
+// role returns the first role of the device's stored user, or "".
 func (e *entry) role() string {
 	if e.user == nil || len(e.user.Roles) == 0 {
 		return ""
@@ -97,7 +97,9 @@ func (r *roster) row(e *entry, admin bool) DeviceRow {
 	if e.user == nil || !admin {
 		return x
 	}
-	x.User, x.Kind, x.Role = e.user.Name, e.user.Kind, e.role()
+	x.User = e.user.Name
+	x.Kind = e.user.Kind
+	x.Role = e.role()
 	if k, err := accounts.FindKind(x.Kind); err == nil && k.Name != "other" && k.Name != "app" {
 		x.KindTitle = k.Title
 	}

@@ -6,13 +6,14 @@ import (
 	"unicode/utf8"
 )
 
-// The names, addresses and attributes of a fleet lie all over the memory, and a search would mostly wait for them. So a
-// roster copies them into one text, in lower case and each on a line.
+// The names, addresses and attributes of a fleet are scattered in memory, so a search would mostly wait for cache
+// misses. A roster therefore copies them into one buffer, roster.texts, in lower case and one per line.
 
-// textSpan is the part of that text for one device. What only administrators may find begins at stored.
+// textSpan locates a device's searchable text in roster.texts. Only administrators may search the part that begins at
+// the offset stored.
 type textSpan struct{ from, stored, to int }
 
-// usualText is the number of bytes that a device needs there.
+// usualText is the typical size of a device's searchable text in bytes, for preallocating the buffer.
 const usualText = 56
 
 func (r *roster) addText(e *entry) (span textSpan) {

@@ -8,7 +8,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
-// Stranger is a client that is refused, and that is no device.
+// Stranger is a refused client that is not a known device.
 type Stranger struct {
 	ClientID  string        `json:"client_id,omitempty" doc:"Absent if it has none, or has used several."`
 	User      string        `json:"user,omitempty"`
@@ -19,8 +19,8 @@ type Stranger struct {
 
 const maxStrangers = 100
 
-// strangersOf joins refusals, which have the latest first. Many clients choose a new identifier for each attempt, so
-// those with one user name at one host are the same.
+// strangersOf groups refusals, given newest first, into strangers. Many clients choose a new identifier for each
+// attempt, so refusals are grouped by user name, host and reason.
 func strangersOf(refusals []judge.Finding, now time.Time) []Stranger {
 	type key struct{ user, host, seen string }
 	var joined []judge.Finding
@@ -48,7 +48,7 @@ func strangersOf(refusals []judge.Finding, now time.Time) []Stranger {
 	return firstStrangers(all)
 }
 
-// firstStrangers returns at most maxStrangers. Those that need attention come first.
+// firstStrangers returns up to maxStrangers strangers, beginning with the strangers that need attention.
 func firstStrangers(all []Stranger) (first []Stranger) {
 	for _, attention := range []bool{true, false} {
 		for _, x := range all {

@@ -13,7 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/parts/monitor"
 )
 
-// summary describes all devices, whichever a list selects.
+// summary describes the whole fleet, regardless of a list's filters.
 type summary struct {
 	Roles  []DeviceRole  `json:"roles,omitempty" doc:"The 20 most frequent first roles. Only for administrators."`
 	Causes []DeviceCause `json:"causes,omitempty" doc:"Why devices need attention, the worst first; at most 20."`
@@ -64,7 +64,7 @@ const (
 	maxCounted   = 20   // roles, and causes
 	fewestAlike  = 3    // fewer devices are not compared
 	smallOutage  = 10   // fewer devices are an outage only if they are half of all
-	maxCompared  = 1000 // devices, and as many others
+	maxCompared  = 1000 // the approximate sample size for each side of a comparison
 	most         = 0.75
 	outageWithin = 24 * time.Hour
 )
@@ -113,7 +113,7 @@ func (r *roster) summarize(admin bool) (s summary) {
 	outage := r.outage(left, len(devices))
 	if outage != nil {
 		s.Outage = r.compare(outage, devices, admin)
-		s.Outage.cutOff = !slices.ContainsFunc(outage, func(i int32) bool { return r.all[i].leftInOrder() })
+		s.Outage.cutOff = !slices.ContainsFunc(outage, func(i int32) bool { return r.all[i].leftCleanly() })
 	}
 	s.Causes = r.causes(troubled, outage, devices, admin)
 	s.Strangers = strangersOf(r.strangers, r.at)
@@ -123,13 +123,14 @@ func (r *roster) summarize(admin bool) (s summary) {
 	return s
 }
 
-// leftInOrder reports whether the device said goodbye, or the broker sent it away.
-func (e *entry) leftInOrder() bool { return e.cause != "" && !isBroken(e.cause) }
+// leftCleanly reports whether the device's last connection ended in an orderly way, rather than through a fault.
+func (e *entry) leftCleanly() bool { return e.cause != "" && !isBroken(e.cause) }
 
-// outage returns those of some devices that left together, if they are many of all. Devices that were cut off count
-// before any number that said goodbye, or that a stop of the broker has sent away.
+// outage returns the devices in left that went offline together, or nil if they are too few for a fleet of the size
+// all. It first considers only broken connections, so that a larger number of orderly disconnects, such as at a
+// broker's shutdown, cannot hide an outage.
 func (r *roster) outage(left []int32, all int) []int32 {
-	cutOff := slices.DeleteFunc(slices.Clone(left), func(i int32) bool { return r.all[i].leftInOrder() })
+	cutOff := slices.DeleteFunc(slices.Clone(left), func(i int32) bool { return r.all[i].leftCleanly() })
 	for _, candidates := range [][]int32{cutOff, left} {
 		if some := r.together(candidates); len(some) >= smallOutage || (len(some) >= fewestAlike && 2*len(some) >= all) {
 			return some
@@ -138,7 +139,7 @@ func (r *roster) outage(left []int32, all int) []int32 {
 	return nil
 }
 
-// together returns those of some devices that left together.
+// together returns the subset of the given devices that went offline at about the same time, or nil.
 func (r *roster) together(some []int32) []int32 {
 	left := slices.DeleteFunc(slices.Clone(some), func(i int32) bool { return !r.all[i].hasLeft() })
 	var times []int64
@@ -152,7 +153,8 @@ func (r *roster) together(some []int32) []int32 {
 	return slices.DeleteFunc(left, func(i int32) bool { return r.all[i].Since < from || r.all[i].Since > to })
 }
 
-// compare returns what some of all devices have in common. Both lists are in ascending order.
+// compare returns the traits that distinguish a subset of the devices from the rest. Both slices hold indexes into
+// r.all, in ascending order.
 func (r *roster) compare(some, all []int32, admin bool) *DevicesAlike {
 	x := &DevicesAlike{Count: len(some)}
 	if together := r.together(some); float64(len(together)) >= most*float64(len(some)) {
@@ -162,7 +164,8 @@ func (r *roster) compare(some, all []int32, admin bool) *DevicesAlike {
 			from = min(from, r.all[i].Since)
 			to = max(to, r.all[i].Since)
 		}
-		x.From, x.To = timeOf(from), timeOf(to)
+		x.From = timeOf(from)
+		x.To = timeOf(to)
 	}
 	x.Cause = r.ofMost(some, func(e *entry) string { return e.cause })
 	if admin {
@@ -183,7 +186,7 @@ func (r *roster) compare(some, all []int32, admin bool) *DevicesAlike {
 	return x
 }
 
-// ofMost returns the value that most of some devices have, or "".
+// ofMost returns the value that at least three quarters of the given devices share, or "".
 func (r *roster) ofMost(some []int32, value func(*entry) string) string {
 	have := map[string]int{}
 	for _, i := range some {
@@ -196,7 +199,8 @@ func (r *roster) ofMost(some []int32, value func(*entry) string) string {
 	return ""
 }
 
-// sample returns the traits of some of the devices. The choice depends on their texts, so that all nodes make the same.
+// sample returns the traits of a sample of the given devices. It samples by a hash of each device's searchable text, so
+// that all nodes choose the same devices.
 func (r *roster) sample(some []int32, admin bool) (all []map[string][]string) {
 	step := uint32(len(some)/maxCompared + 1)
 	for _, i := range some {
@@ -215,7 +219,8 @@ func (r *roster) sample(some []int32, admin bool) (all []map[string][]string) {
 			of["location"] = []string{e.probe.Location}
 		}
 		if e.user != nil && admin {
-			of["role"], of["attribute"] = e.user.Roles, []string{}
+			of["role"] = e.user.Roles
+			of["attribute"] = []string{}
 			for _, x := range e.user.Attributes {
 				of["attribute"] = append(of["attribute"], x.Name+"="+x.Value)
 			}
@@ -225,7 +230,7 @@ func (r *roster) sample(some []int32, admin bool) (all []map[string][]string) {
 	return all
 }
 
-// hashOf is FNV-1a, without the low bits, which follow the last digit of a name.
+// hashOf returns the FNV-1a hash of name without its lowest 8 bits, which depend too directly on the last character.
 func hashOf(name []byte) uint32 {
 	h := uint32(2166136261)
 	for i := range len(name) {

@@ -31,7 +31,8 @@ type DeviceTimeline struct {
 const (
 	maxValues     = 6
 	longestPeriod = 366 * day
-	// After exactMessages, a chart takes at most sampledMessages more of each topic, at equal distances.
+	// A chart uses every message until it has exactMessages. After that it takes at most sampledMessages more from each
+	// topic, evenly spaced in time.
 	exactMessages, sampledMessages = 20_000, 3000
 )
 
@@ -52,9 +53,11 @@ func (a *API) timeline(request context.Context, s *api.Server, in *timelineIn) (
 	if h := a.recorded(); h != nil {
 		ctx, cancel := context.WithTimeout(request, longRead)
 		defer cancel()
-		t.History, c.step = true, max(in.Period.Milliseconds()/maxPoints, 1)
+		t.History = true
+		c.step = max(in.Period.Milliseconds()/maxPoints, 1)
 		t.Incomplete, err = tooSlow(request, a.readChart(ctx, h, x, c, t.From, now))
-		t.Line, t.Incomplete = x.line(t.From, now), cmp.Or(t.Incomplete, a.history.Incomplete(h, t.From, now))
+		t.Line = x.line(t.From, now)
+		t.Incomplete = cmp.Or(t.Incomplete, a.history.Incomplete(h, t.From, now))
 	} else {
 		for _, m := range a.live.follow(s.Broker(), x) {
 			c.add(&m)
@@ -68,8 +71,8 @@ func (a *API) timeline(request context.Context, s *api.Server, in *timelineIn) (
 	return t, err
 }
 
-// readChart reads the connections and the messages of a period. If it has no values, the chart gets the last ones
-// before.
+// readChart reads a device's connections and messages in a period. If the period contains no values, the chart gets the
+// latest values from before the period.
 func (a *API) readChart(ctx context.Context, h *recorder.Store, x *subject, c *chart, from, to time.Time) error {
 	if err := a.trace(ctx, []*subject{x}, from); err != nil {
 		return err
@@ -83,7 +86,11 @@ func (a *API) readChart(ctx context.Context, h *recorder.Store, x *subject, c *c
 	distance := to.Sub(from).Milliseconds() / sampledMessages
 	err := h.ReadBack(ctx, recorder.Period{From: from, To: to}, of, func(m *recorder.Record) bool {
 		last, known := taken[m.Topic]
-		if (!known && len(taken) < maxSeries*10) || (known && (c.messages < exactMessages || last-m.Millis >= distance)) {
+		wanted := len(taken) < maxSeries*10 // a new topic needs room
+		if known {
+			wanted = c.messages < exactMessages || last-m.Millis >= distance
+		}
+		if wanted {
 			taken[m.Topic] = m.Millis
 			c.add(m)
 		}

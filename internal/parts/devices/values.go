@@ -47,7 +47,7 @@ func (v DeviceValue) spelledOut() DeviceValue {
 	return v
 }
 
-// DeviceSeries is such a field over time.
+// DeviceSeries holds the values over time of one field in a device's messages.
 type DeviceSeries struct {
 	DeviceValue
 	Numeric bool        `json:"numeric,omitempty"`
@@ -60,7 +60,7 @@ type DeviceSeries struct {
 	count int
 	rank  int    // the lowest matters most
 	older string // the text of the oldest message so far
-	last  int64  // the time of that
+	last  int64  // the time of the oldest message so far
 }
 
 const (
@@ -69,20 +69,21 @@ const (
 	maxValueBytes = 100
 )
 
-// chart collects the fields of a device. It takes the messages of each topic newest first.
+// chart collects a series for each field in a device's messages. The messages of each topic must be added newest first.
 type chart struct {
 	step     int64 // between two points, in milliseconds; 0: only the latest values are kept
 	series   map[[2]string]*DeviceSeries
 	messages int
 }
 
-// isAnnouncement reports whether a topic has a description or a log of a device.
+// isAnnouncement reports whether a topic carries discovery data or debug output, rather than values.
 func isAnnouncement(topic string) bool {
-	return (strings.HasPrefix(topic, "homeassistant/") && strings.HasSuffix(topic, "/config")) || strings.HasSuffix(topic, "/debug") ||
+	isHomeAssistantConfig := strings.HasPrefix(topic, "homeassistant/") && strings.HasSuffix(topic, "/config")
+	return isHomeAssistantConfig || strings.HasSuffix(topic, "/debug") ||
 		strings.Contains(topic, "/discover") || strings.HasSuffix(topic, "/announce")
 }
 
-// isCommand reports whether a topic has commands for a device, which are no values of their sender.
+// isCommand reports whether a topic carries commands to a device. Commands are not shown as values of their sender.
 func isCommand(topic string) bool {
 	levels := strings.Split(topic, "/")
 	isVerb := func(level string) bool { return level == "set" || level == "get" || level == "command" }
@@ -123,7 +124,8 @@ func (c *chart) add(m *recorder.Record) {
 	}
 }
 
-// textOf returns a field as people read it, or "" if they cannot.
+// textOf formats a field's value for display, or returns "" if it cannot be displayed. numeric reports whether the
+// value is a number.
 func textOf(f reading.Field, value any) (text string, numeric bool) {
 	switch v := value.(type) {
 	case nil:
@@ -143,7 +145,8 @@ func textOf(f reading.Field, value any) (text string, numeric bool) {
 	return phrase.Shorten(strconv.FormatFloat(f.Number, 'f', -1, 64), maxValueBytes), f.Skipped == ""
 }
 
-// nameOf returns the end of the path of a field, or else the last level of the topic that says something.
+// nameOf returns the display name of a value: the last element of the field's path or, if there is no path, the last
+// meaningful level of the topic.
 func nameOf(topic, path string) string {
 	if path != "" {
 		last := path[strings.LastIndexByte(path, '.')+1:]
@@ -176,14 +179,17 @@ func (s *DeviceSeries) add(at, step int64, text string, number float64) {
 		s.Min = new(number)
 		s.Max = new(number)
 	default:
-		*s.Min, *s.Max = min(*s.Min, number), max(*s.Max, number)
+		*s.Min = min(*s.Min, number)
+		*s.Max = max(*s.Max, number)
 		if n < maxPoints/10 || int64(s.Points[n-1][0])-at >= step { // a new device has a chart at once
 			s.Points = append(s.Points, []float64{float64(at), number})
 		}
 	}
 }
 
-// valueSubject is roster.subject for values. Those of zigbee2mqtt's devices are not its own.
+// valueSubject returns the subject with which to look up a device's values in the history. For a zigbee2mqtt gateway it
+// selects only the state topic, because the other messages belong to the Zigbee devices. topic is where a probe hears
+// the device.
 func (r *roster) valueSubject(e *entry, topic string) *subject {
 	x := r.subject(e)
 	if e.rare != nil && e.rare.gateway != "" {
@@ -194,7 +200,7 @@ func (r *roster) valueSubject(e *entry, topic string) *subject {
 	return x
 }
 
-// readLatest gives each chart a few of the latest messages of its device that are older than a time.
+// readLatest adds to each chart the last few messages that its device sent before the given time.
 func (a *API) readLatest(ctx context.Context, charts map[*subject]*chart, before time.Time) error {
 	const enough = 30
 	h := a.recorded()
@@ -228,7 +234,7 @@ func (a *API) readLatest(ctx context.Context, charts map[*subject]*chart, before
 	})
 }
 
-// spans returns the time from a message to the latest one.
+// spans returns how much older m is than the newest value in the chart.
 func (c *chart) spans(m *recorder.Record) (d time.Duration) {
 	for _, s := range c.series {
 		d = max(d, s.At.Sub(m.Time()))
@@ -248,7 +254,8 @@ func (a *API) addValues(request context.Context, s *api.Server, r *roster, entri
 	for i, e := range entries {
 		if !e.group {
 			subjects[i] = r.valueSubject(e, rows[i].Topic)
-			charts[subjects[i]], all = new(chart), append(all, subjects[i])
+			charts[subjects[i]] = new(chart)
+			all = append(all, subjects[i])
 		}
 	}
 	ctx, cancel := context.WithTimeout(request, shortRead)

@@ -39,13 +39,14 @@ func unitAt(payload iter.Seq2[reading.Field, any], path string) string {
 	return ""
 }
 
-// The meanings of the booleans contact of zigbee2mqtt, and output of Shelly.
+// The words that are shown for two boolean fields: `contact` of zigbee2mqtt, and `output` of Shelly.
 var (
 	contactWords = map[string]string{"true": "closed", "false": "open"}
 	outputWords  = map[string]string{"true": "on", "false": "off"}
 )
 
-// interpret adds what the latest value means. zigbee is nil unless the device is behind zigbee2mqtt.
+// interpret sets the unit, the meaning and the low-battery flag of the latest value. zigbee is nil unless the device is
+// behind zigbee2mqtt.
 func (s *DeviceSeries) interpret(zigbee *zigbeeDefinition) {
 	if zigbee != nil {
 		s.Unit = cmp.Or(s.Unit, zigbee.Units[s.field])

@@ -8,13 +8,14 @@ import (
 
 // The names that Tasmota, Shelly, ESPHome and zigbee2mqtt use, in lower case.
 var (
-	// mainNames say what a device is for, the most important first.
+	// mainNames lists the fields that show a device's main purpose, most important first.
 	mainNames = strings.Fields(`contact water_leak smoke gas occupancy presence motion state output power apower position brightness
 		temperature local_temperature current_heating_setpoint humidity energy today total tc rh co2 pressure illuminance action battery`)
-	// minorNames are measured on the side.
+	// minorNames lists secondary measurements.
 	minorNames = strings.Fields(`voltage current apparentpower reactivepower factor yesterday period tf device_temperature
 		power_outage_count battery_low`)
-	// housekeepingNames, and all fields in housekeepingObjects, are about the device itself.
+	// housekeepingNames lists the fields that describe the device's own operation, such as its uptime. All fields
+	// inside housekeepingObjects count as housekeeping too.
 	housekeepingNames = strings.Fields(`time timestamp ts minute_ts last_seen uptime uptimesec heap sleep sleepmode loadavg mqttcount
 		linkquality rssi lwt status online availability id totalstarttime tempunit pressureunit unit units update_available`)
 	housekeepingObjects = strings.Fields("wifi berry update info1 info2 info3 by_minute")
@@ -22,7 +23,8 @@ var (
 	switchStates = strings.Fields("on off open close closed")
 )
 
-// The rank of a main value is its index in mainNames. These ranks follow.
+// The ranks of the fields that are not in mainNames. Lower ranks are shown first; a main field's rank is its index in
+// mainNames.
 const (
 	rankNumber = 100 + iota
 	rankText
@@ -58,7 +60,7 @@ func byRank(a, b DeviceSeries) int {
 	return cmp.Or(a.rank-b.rank, min(b.count, 3)-min(a.count, 3), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.field, b.field))
 }
 
-// best returns the n fields that say the most. zigbee is nil unless the device is behind zigbee2mqtt.
+// best returns the n most informative series. zigbee is nil unless the device is behind zigbee2mqtt.
 func (c *chart) best(n int, zigbee *zigbeeDefinition) []DeviceSeries {
 	all := []DeviceSeries{}
 	for _, s := range c.series {
@@ -87,7 +89,8 @@ func (c *chart) best(n int, zigbee *zigbeeDefinition) []DeviceSeries {
 	return all[:min(len(all), n)]
 }
 
-// withoutRepeatedTexts keeps the latest of the texts that have one name. Tasmota sends POWER on three topics.
+// withoutRepeatedTexts keeps only the most recent of several text series with the same name. Tasmota, for example,
+// sends POWER on three topics.
 func withoutRepeatedTexts(all []DeviceSeries) []DeviceSeries {
 	slices.SortFunc(all, func(a, b DeviceSeries) int { return cmp.Or(b.At.Compare(a.At), cmp.Compare(a.Topic, b.Topic)) })
 	seen := map[[2]string]bool{}
@@ -99,7 +102,7 @@ func withoutRepeatedTexts(all []DeviceSeries) []DeviceSeries {
 	})
 }
 
-// brief returns the values for a row of the list. Beside a main value, minor ones are left out.
+// brief returns up to three values for a row of the list. It omits minor values if the device has a main value.
 func (c *chart) brief(zigbee *zigbeeDefinition) (values []DeviceValue) {
 	best := c.best(3, zigbee)
 	for _, s := range best {

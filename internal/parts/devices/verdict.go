@@ -24,7 +24,7 @@ type DeviceProblem struct {
 	isDenied bool // the access rules have denied Topic
 }
 
-// shownTo leaves out a denied topic, unless the caller is an administrator. p may be nil.
+// shownTo returns p as the caller may see it: a denied topic is shown only to administrators. p may be nil.
 func (p *DeviceProblem) shownTo(admin bool) *DeviceProblem {
 	if p == nil || admin || !p.isDenied {
 		return p
@@ -34,7 +34,7 @@ func (p *DeviceProblem) shownTo(admin bool) *DeviceProblem {
 	return &shown
 }
 
-// facts returns what the steps of join have collected.
+// facts returns what is known about the device, as input for judge.Device.
 func (e *entry) facts() judge.Facts {
 	f := judge.Facts{
 		Told: e.told, Since: e.toldSince, LastSeen: e.lastSeen, BehindGateway: e.source == fromZigbee, End: cause.OfPresence(e.cause),
@@ -55,7 +55,8 @@ func (e *entry) facts() judge.Facts {
 	return f
 }
 
-// applyVerdict sets the state of a device, and why it needs attention. Until then Since belongs to told.
+// applyVerdict sets the state of a device, and why it needs attention. Before the call, e.Since is the start of the
+// reported state e.told. Afterwards it is the start of e.state.
 func (e *entry) applyVerdict(now time.Time) {
 	e.toldSince = e.Since
 	f := e.facts()

@@ -16,8 +16,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// visit is the last connection of a client. It never changes. Its JSON is the format of the file, and of the answer to
-// other nodes.
+// visit records the last connection of a client. It is immutable once stored. Its JSON form is written to disk and sent
+// to other nodes.
 type visit struct {
 	Client  string `json:"c"`
 	User    string `json:"u,omitempty"`
@@ -28,18 +28,19 @@ type visit struct {
 	Cause   string `json:"r,omitempty"`
 	// Steady means that the client has chosen its identifier, and has been connected for a minute.
 	Steady bool `json:"s,omitempty"`
-	// Passing means that only its stored user is worth remembering, because the identifier may never return.
+	// Passing means that the client identifier may never be used again, so the visit is kept only under its stored
+	// user.
 	Passing bool `json:"p,omitempty"`
-	// Gateway is the base topic of zigbee2mqtt with a final slash, if the client is that.
+	// Gateway is set if the client is zigbee2mqtt. It holds the base topic, with a final slash.
 	Gateway string `json:"z,omitempty"`
 
 	noted int64 // when this node has learned of it; 0: from another node
 }
 
-// keyOfUser returns a key that no client identifier and no topic can be.
+// keyOfUser returns a map key for a user name that cannot collide with a client identifier or a topic.
 func keyOfUser(name string) string { return "\x00" + name }
 
-// key returns the place of the visit.
+// key returns the key of v in visits.all: its client identifier, or a key for its user if v.Passing is set.
 func (v *visit) key() string {
 	if v.Passing {
 		return keyOfUser(v.User)
@@ -52,11 +53,12 @@ func (v *visit) follows(o *visit) bool {
 	return o == nil || max(v.Began, v.Ended) > max(o.Began, o.Ended)
 }
 
-// maxText is the length of the longest client identifier and user name that a visit has.
+// maxText limits the bytes that are kept of a client identifier, a user name or a similar text.
 const maxText = 256
 
-// visits remembers when clients have left. Of those that are connected it keeps only the ones that have not been saved
-// yet, so a fleet that is online takes no memory. It is safe for concurrent use.
+// visits remembers each client's last connection. An open connection is kept only until it has been saved, unless it
+// belongs to a gateway, so a fleet that is online takes no memory. visits is safe for concurrent use; mu guards the
+// fields below it.
 type visits struct {
 	table  *identity.Table // nil: there are no stored users
 	limit  int
@@ -83,7 +85,7 @@ func storedUser(table *identity.Table, name string) *identity.User {
 
 func isAssigned(clientID string) bool { return strings.HasPrefix(clientID, snapshot.AssignedPrefix) }
 
-// note takes the beginning or the end of a connection.
+// note records the beginning or the end of a connection.
 func (s *visits) note(x snapshot.Visit) {
 	if ownclient.Is(x.ClientID) {
 		return
@@ -113,7 +115,7 @@ func (s *visits) note(x snapshot.Visit) {
 	}
 }
 
-// watch makes each visit of a client worth remembering, however short it is.
+// watch makes sure that every connection of a client is remembered, however short it is.
 func (s *visits) watch(clientID string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -129,7 +131,8 @@ func (s *visits) visitOf(x snapshot.Visit) *visit {
 		Began: x.Began.UnixMilli(), Cause: phrase.Cut(x.Reason, maxText), Gateway: baseOf(x.Will),
 	}
 	if !x.Ended.IsZero() {
-		v.Ended, v.Steady = x.Ended.UnixMilli(), !isAssigned(x.ClientID) && x.Ended.Sub(x.Began) >= store.ShortVisit
+		v.Ended = x.Ended.UnixMilli()
+		v.Steady = !isAssigned(x.ClientID) && x.Ended.Sub(x.Began) >= store.ShortVisit
 	}
 	if u := storedUser(s.table, x.User); u != nil {
 		v.User = u.Name
@@ -138,19 +141,21 @@ func (s *visits) visitOf(x snapshot.Visit) *visit {
 	return v
 }
 
-// put stores a visit. own says that other nodes are told of it. The caller holds mu.
+// put stores a visit. If own is true, the visit is also reported to the other nodes. The caller holds mu.
 func (s *visits) put(v *visit, own bool) {
 	if own {
 		s.noted = max(s.noted+1, time.Now().UnixNano())
 		v.noted = s.noted
 	}
-	s.all[v.key()], s.unsaved[v.key()] = v, true
+	s.all[v.key()] = v
+	s.unsaved[v.key()] = true
 	if len(s.all) > max(s.limit, s.shrunk)+s.limit/4 {
 		s.shrink(time.Now())
 	}
 }
 
-// learn takes visits that have ended, unless it knows later ones.
+// learn stores each of the given visits, unless a later visit of the same client is known. If own is true, the visits
+// are also reported to the other nodes.
 func (s *visits) learn(some []*visit, own bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -161,12 +166,15 @@ func (s *visits) learn(some []*visit, own bool) {
 	}
 }
 
-// readPresence learns from the presence messages. They know what a crash or a failed node has taken along.
+// readPresence recovers visits from the retained presence messages, which survive a crash or the failure of a node.
 func (s *visits) readPresence(b *broker.Broker) {
 	var found []*visit
 	_ = b.Retained(store.AllPresence, "", func(m broker.RetainedInfo) bool { // the filter is valid
 		p, ok := store.ReadPresence(m.Message().Payload)
-		if !ok || p.IsOnline() || ownclient.Is(p.Client) || (s.table != nil && s.table.Removal(p.User) != nil) {
+		if !ok || p.IsOnline() || ownclient.Is(p.Client) {
+			return true
+		}
+		if s.table != nil && s.table.Removal(p.User) != nil {
 			return true
 		}
 		v := s.visitOf(snapshot.Visit{
@@ -215,8 +223,8 @@ func (s *visits) copy() map[string]*visit {
 	return maps.Clone(s.all)
 }
 
-// endedAfter returns up to limit visits that this node has noted after a time, in that order. Of those that last it
-// only has gateways.
+// endedAfter returns up to limit visits that this node recorded after the cursor noted, oldest first. It includes open
+// connections only for gateways.
 func (s *visits) endedAfter(noted int64, limit int) (some []*visit) {
 	s.mu.Lock()
 	for _, v := range s.all {
@@ -229,7 +237,8 @@ func (s *visits) endedAfter(noted int64, limit int) (some []*visit) {
 	return some[:min(len(some), limit)]
 }
 
-// takeUnsaved returns the visits that have changed, and forgets those among them that last.
+// takeUnsaved returns the visits that need to be saved. It then drops the open connections among them from memory,
+// except for gateways. Connections that have only just begun are left for the next call.
 func (s *visits) takeUnsaved(now time.Time) (some []*visit) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -264,8 +273,8 @@ func (s *visits) shrink(now time.Time) {
 	s.shrunk = len(s.all)
 }
 
-// worthKeeping returns a new map without the visits of removed users, those that are too old, and the oldest of too
-// many. A stored user always keeps its last one.
+// worthKeeping returns a new map with the visits to keep. It drops the visits of removed users, expired visits, and the
+// oldest visits beyond s.limit. A stored user's last visit is always kept.
 func (s *visits) worthKeeping(all map[string]*visit, now time.Time) map[string]*visit {
 	var ends []int64
 	for _, v := range all {
@@ -282,7 +291,9 @@ func (s *visits) worthKeeping(all map[string]*visit, now time.Time) map[string]*
 	for _, v := range all {
 		if v.Ended != 0 && v.Ended < oldest && !v.Passing {
 			last := *v
-			last.Passing, last.Steady, v = true, false, &last
+			last.Passing = true
+			last.Steady = false
+			v = &last
 		}
 		removed := v.UserID != 0 && s.table != nil && s.table.Removed(v.User, v.UserID)
 		if !removed && (!v.Passing || v.UserID != 0) && v.follows(kept[v.key()]) {

@@ -18,14 +18,16 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// visitFile keeps the visits through a restart. It has one in each line, and only grows until half of its lines are
-// outdated. So a device that stays connected causes one write, and one that comes and goes at most one for each save.
+// visitFile stores the visits across restarts, one per line. Visits are appended, and the file is compacted when half
+// of its lines are outdated. So a device that stays connected causes one write, and a device that keeps reconnecting
+// causes at most one per save.
 type visitFile struct {
 	name string // "": there is no data directory
 	log  *slog.Logger
 
-	lines, needed int      // all, and those that it had when it was last read
-	failed        []*visit // could not be written
+	lines  int      // lines in the file
+	needed int      // lines that were not outdated when the file was last read
+	failed []*visit // could not be written
 }
 
 const (
@@ -33,7 +35,7 @@ const (
 	spareLines = 1000
 )
 
-// load gives s the visits of the file. Those that a crash has cut off end when this run has started.
+// load reads the file's visits into s. A connection that a crash has left open is taken to have ended at started.
 func (f *visitFile) load(s *visits, started time.Time) {
 	all, err := f.read()
 	if err != nil {
@@ -47,8 +49,10 @@ func (f *visitFile) load(s *visits, started time.Time) {
 			v.Ended = started.UnixMilli()
 			v.Cause = store.BrokerFailed
 		}
-		switch known := s.all[key]; {
-		case known == nil || (known.Ended != 0 && known.Began <= v.Ended && known.Ended <= v.Ended+1000 && !cutOff):
+		known := s.all[key]
+		fileIsCurrent := known != nil && known.Ended != 0 && known.Began <= v.Ended && known.Ended <= v.Ended+1000
+		switch {
+		case known == nil || (fileIsCurrent && !cutOff):
 			s.put(v, true)
 			if !cutOff {
 				delete(s.unsaved, key)
@@ -151,7 +155,8 @@ func (f *visitFile) compact(s *visits, now time.Time) {
 	f.lines = len(kept)
 }
 
-// writeVisits begins with a new line, because a crash or a full disk may have cut the last one off.
+// writeVisits writes visits as lines of JSON. It starts with a newline, because a crash or a full disk may have left
+// the previous line incomplete.
 func writeVisits(to io.Writer, some []*visit) error {
 	w := bufio.NewWriterSize(to, 64<<10)
 	_ = w.WriteByte('\n') // Flush returns the error

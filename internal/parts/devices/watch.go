@@ -12,9 +12,11 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
-// The watch of a device is a stored probe. It listens to no topic, but asks here for the verdict that the list shows.
+// A watch is a stored probe for a single device. It does not subscribe to a topic, but asks this package for the same
+// state that the device list shows.
 
-// sight tells the watch of a device, which has this id, whether the device is there.
+// sight reports to a probe whether the device with the given id is present, and if not, why. limit is how long the
+// probe allows the device to be absent.
 func (a *API) sight(ctx context.Context, s *api.Server, id string, limit time.Duration) (probe.Sighting, error) {
 	kind, name, _ := strings.Cut(id, ":")
 	if kind == "client" {
@@ -56,7 +58,8 @@ func (a *API) sight(ctx context.Context, s *api.Server, id string, limit time.Du
 // login is the connection with which a watched device was last seen.
 type login struct{ clientID, user string }
 
-// isStillConnected spares a healthy device the roster, which is expensive for a fleet.
+// isStillConnected reports whether a watched device is connected with the same login as at the last check. This
+// shortcut avoids building a roster, which is expensive for a large fleet.
 func (a *API) isStillConnected(s *api.Server, id string) bool {
 	stored, known := a.connectedAs.Load(id)
 	if !known {

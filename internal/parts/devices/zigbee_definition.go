@@ -14,7 +14,7 @@ type zigbeeDefinition struct {
 	Units  zigbeeUnits `json:"exposes"`
 }
 
-// definition returns nil unless the device is behind zigbee2mqtt.
+// definition returns zigbee2mqtt's description of the device's model, or nil if it is not a Zigbee device.
 func (e *entry) definition() *zigbeeDefinition {
 	if e.rare == nil {
 		return nil

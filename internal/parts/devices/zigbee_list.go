@@ -20,15 +20,16 @@ type zigbeeDevice struct {
 	untracked bool // zigbee2mqtt does not check its availability, so a retained one is out of date
 }
 
-// maxEntries is how many entries of the list and of the settings are read. Entries that are no devices count, too.
+// maxEntries limits the entries that are read from zigbee2mqtt's device list and settings, including invalid entries.
 const maxEntries = 2 * maxZigbee
 
-// zigbeeOptions are the options of all devices, or of one.
+// zigbeeOptions holds zigbee2mqtt's options, either the global options or a single device's.
 type zigbeeOptions struct {
 	Availability json.RawMessage `json:"availability"` // true, false, or an object
 }
 
-// tracks reports whether the availability is checked. usual applies if the options do not say.
+// tracks reports whether zigbee2mqtt checks availability with these options. usual is the default if the option is not
+// set.
 func (o zigbeeOptions) tracks(usual bool) bool {
 	switch string(o.Availability) {
 	case "", "null":
@@ -78,7 +79,8 @@ func readList(list, info *broker.RetainedInfo) []zigbeeDevice {
 	return parseList(list.Message().Payload, info.Message().Payload)
 }
 
-// parseList decodes one entry at a time, so that the limits apply before memory is taken.
+// parseList parses zigbee2mqtt's device list and its settings, info. It decodes one entry at a time, so that the limits
+// apply before memory is allocated.
 func parseList(list, info []byte) (devices []zigbeeDevice) {
 	var settings struct {
 		Config struct {

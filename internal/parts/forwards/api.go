@@ -20,7 +20,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
-// API answers the part's operations. The zero value answers for a part that is switched off.
+// API serves the operations on bridges, sinks and other forwards. The zero value behaves as if there were none.
 type API struct {
 	Set  *forward.Set // the bridges, sinks and the history
 	Leaf *bridge.Link // nil: the broker is not a leaf
@@ -62,7 +62,7 @@ func (a *API) operations() []api.Operation {
 		"Show the line from this leaf to its cluster, and how many messages wait.", a.leafStatus))
 }
 
-// Forward describes a bridge, a sink or the history. Its counters begin with the process that runs it.
+// Forward describes a bridge, a sink or the history. Its counters restart with the process that runs it.
 type Forward struct {
 	Name         string            `json:"name"`
 	Kind         string            `json:"kind,omitempty" doc:"bridge, leaf, history, or the kind of a sink."`
@@ -132,8 +132,8 @@ func (a *API) forwards(ctx context.Context, s *api.Server, _ *api.None) (api.Pag
 	return api.Page[Forward]{Items: all}, nil
 }
 
-// List describes the forwards of a set, which may be nil. Only the node that runs one knows its state, so the other
-// nodes are asked.
+// List describes the forwards of set, which may be nil. In a cluster it gets each forward's state from the node that
+// runs the forward.
 func List(ctx context.Context, s *api.Server, set *forward.Set) (all []Forward) {
 	if set == nil {
 		return nil
@@ -145,7 +145,7 @@ func List(ctx context.Context, s *api.Server, set *forward.Set) (all []Forward) 
 	return all
 }
 
-// nodeOf returns the other node that runs the forward of a request, or "".
+// nodeOf returns the node that runs the forward named in a request, or "" if this node should answer.
 func (a *API) nodeOf(s *api.Server, r *http.Request) string {
 	if name := r.PathValue("forward"); name != "" && a.Set != nil {
 		if q, err := a.Set.Queue(name); err == nil {
@@ -155,7 +155,8 @@ func (a *API) nodeOf(s *api.Server, r *http.Request) string {
 	return ""
 }
 
-// atItsNode describes a forward as the node that runs it does. answers has those of the nodes that were asked before.
+// atItsNode returns a forward's description from the node that runs it, or the local description if that node does not
+// answer. answers caches the replies by node.
 func atItsNode(ctx context.Context, s *api.Server, status *forward.Status, answers map[string][]Forward) Forward {
 	if node := s.OtherNode(ctx, status.Node); node != "" {
 		if _, asked := answers[node]; !asked {
@@ -168,7 +169,7 @@ func atItsNode(ctx context.Context, s *api.Server, status *forward.Status, answe
 	return describeForward(status)
 }
 
-// forwardsAt returns nil if the node does not answer.
+// forwardsAt asks a node for its forwards. It returns nil if the node does not answer.
 func forwardsAt(ctx context.Context, s *api.Server, node string) []Forward {
 	var page api.Page[Forward]
 	if s.AskNode(ctx, node, api.Prefix+forwardsPath, 2*time.Second, &page) != nil {
@@ -181,7 +182,8 @@ type forwardIn struct {
 	Forward string `path:"forward" doc:"Name of the bridge or sink, or history."`
 }
 
-// forwardOp is op for one forward.
+// forwardOp returns an API operation that looks up the forward named in the path and calls f with it. It converts the
+// errors of f to HTTP problems.
 func forwardOp[Out any](
 	a *API, name, method, path string, need api.Role, doc string, f func(context.Context, *forward.Set, *forward.Queue) (Out, error),
 ) api.Operation {
@@ -276,7 +278,7 @@ type RejectedMessages struct {
 	Total int `json:"total" doc:"All that are set aside. The list ends after 1,000 messages or about 2 MiB."`
 }
 
-// Note says if the list is incomplete.
+// Note returns a remark if the list is incomplete, and otherwise "".
 func (p RejectedMessages) Note() string {
 	if len(p.Items) >= p.Total {
 		return ""

@@ -13,15 +13,17 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
-// The shipped rules for Prometheus have the same times.
+// The thresholds at which a forward needs an operator. The Prometheus alert rules that ship with Myelin use the same
+// values.
 const (
 	// longWait is how long a forward or its oldest message may wait.
 	longWait = 15 * time.Minute
-	// recentDrop is how long a lost message counts.
+	// recentDrop is how long a forward is reported as troubled after it has lost a message.
 	recentDrop = 10 * time.Minute
 )
 
-// Check returns why a forward needs an operator, with a hint, or nil. It is the monitor's probe of the forward.
+// Check returns an error with a hint if the named forward needs an operator's attention. The monitor uses it as a
+// probe.
 func Check(ctx context.Context, s *api.Server, set *forward.Set, name string) error {
 	q, err := set.Queue(name)
 	if err != nil {

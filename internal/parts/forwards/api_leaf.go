@@ -9,7 +9,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
-// Leaf describes the line from a leaf to its cluster.
+// Leaf describes the connection from a leaf to its cluster.
 type Leaf struct {
 	Name          string     `json:"name" doc:"The client identifier in the cluster."`
 	State         string     `json:"state" doc:"up or down."`

@@ -16,13 +16,14 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// Source offers recent messages that match a filter, in any order. It may give up when ctx ends.
+// Source supplies sample messages for a preview. It calls offer for recent messages that match filter, in any order,
+// and may stop early when ctx ends.
 type Source func(ctx context.Context, filter string, offer Offer)
 
-// Offer takes a message with its publisher and its time. It does not keep m.
+// Offer receives a sample message from a Source, with its publisher and its time. It does not keep m.
 type Offer func(m *broker.Message, client string, at time.Time)
 
-// AddSource lets previews use the messages of another part. It must precede the first request.
+// AddSource registers another source of sample messages for previews. It must be called before the first request.
 func (s *Service) AddSource(source Source) { s.sources = append(s.sources, source) }
 
 // Limits of a preview.
@@ -78,7 +79,7 @@ func (s *Service) preview(ctx context.Context, in *previewIn) (PreviewedMessages
 	answer := PreviewedMessages{Messages: []PreviewedMessage{}}
 	c, err := s.compile(forPreview(Entry{Settings: in.Settings, Secrets: Secrets{Webhook: in.Webhook}}))
 	if err != nil {
-		return answer, unfit(err)
+		return answer, invalidEntry(err)
 	}
 	found, err := s.messagesFor(ctx, &c.spec, in)
 	answer.Topics = len(found.topics)
@@ -98,7 +99,8 @@ func (s *Service) preview(ctx context.Context, in *previewIn) (PreviewedMessages
 	return answer, err
 }
 
-// messagesFor returns the message of a request, or else the newest real ones.
+// messagesFor returns the messages to preview: the message given in the request, or else the newest real messages that
+// match the forward.
 func (s *Service) messagesFor(ctx context.Context, spec *forward.Spec, in *previewIn) (newest, error) {
 	if in.Topic != "" {
 		if err := checkTopic(in.Topic); err != nil {
@@ -121,7 +123,7 @@ func (s *Service) messagesFor(ctx context.Context, spec *forward.Spec, in *previ
 	return found, nil
 }
 
-// retained is a Source.
+// retained offers the retained messages that match filter as samples for a preview.
 func (s *Service) retained(ctx context.Context, filter string, offer Offer) {
 	seen := 0
 	_ = s.Broker.Retained(filter, "", func(r broker.RetainedInfo) bool { // the filter is valid
@@ -133,7 +135,7 @@ func (s *Service) retained(ctx context.Context, filter string, offer Offer) {
 	})
 }
 
-// newest keeps the last message of the topics that have had one most recently.
+// newest collects the latest message of each of the maxSamples most recently active topics.
 type newest struct {
 	except   []string
 	messages []*forward.Message // newest first

@@ -32,7 +32,8 @@ func (a *API) storedOperations() []api.Operation {
 	}
 }
 
-// storedOp is api.Op for a function that needs the shelf.
+// storedOp returns an API operation on stored forwards, for administrators. The operation fails if the broker has no
+// data directory to store them in.
 func storedOp[In, Out any](a *API, name, method, path, doc string, f func(*Service, context.Context, *In) (Out, error)) api.Operation {
 	return api.Op(name, method, path, api.Admin, doc, func(ctx context.Context, _ *api.Server, in *In) (out Out, err error) {
 		if a.service == nil || a.service.shelf == nil {
@@ -46,8 +47,8 @@ func storedOp[In, Out any](a *API, name, method, path, doc string, f func(*Servi
 	})
 }
 
-// unfit returns the problem for an entry that does not compile.
-func unfit(err error) api.Problem {
+// invalidEntry converts the error for an invalid entry into an HTTP problem.
+func invalidEntry(err error) api.Problem {
 	p := api.BadRequest(err.Error(), fault.Of(err)[0].Hint)
 	if errors.Is(err, errInFile) {
 		p.Status = http.StatusConflict
@@ -109,7 +110,7 @@ const trialTime = 20 * time.Second
 func (s *Service) tryEntry(ctx context.Context, e *Entry) (Trial, error) {
 	c, err := s.check(e)
 	if err != nil {
-		return Trial{}, unfit(err)
+		return Trial{}, invalidEntry(err)
 	}
 	text, err := asYAML(*e)
 	if err != nil {
@@ -120,7 +121,8 @@ func (s *Service) tryEntry(ctx context.Context, e *Entry) (Trial, error) {
 	passed, err := c.try(ctx)
 	t := Trial{Passed: append([]string{}, passed...), YAML: text}
 	if err != nil {
-		t.Problem, t.Hint = api.Shorten(err.Error()), fault.Of(err)[0].Hint
+		t.Problem = api.Shorten(err.Error())
+		t.Hint = fault.Of(err)[0].Hint
 	}
 	return t, nil
 }
@@ -132,7 +134,7 @@ type addIn struct {
 
 func (s *Service) addEntry(ctx context.Context, in *addIn) (api.Stored, error) {
 	if _, err := s.check(&in.Entry); err != nil {
-		return api.Stored{}, unfit(err)
+		return api.Stored{}, invalidEntry(err)
 	}
 	replaced := api.Replacing(s.shelf.ByName()[in.Name].Secrets.names(), in.Secrets.names())
 	if err := s.shelf.Put(ctx, users.ActorOf(api.SenderOf(ctx)), in.Name, record{Entry: in.Entry}, in.Replace); err != nil {
@@ -167,7 +169,8 @@ func (r RemovedEntry) Text() string {
 	return text + "; no message was waiting for it\n"
 }
 
-// removeEntry runs on the node that has the forward, so the forward has stopped when its queue is deleted.
+// removeEntry removes a stored forward, and deletes its queue if that is empty or in.Discard is set. It runs on the
+// forward's own node, so the worker has stopped before the queue is deleted.
 func (s *Service) removeEntry(ctx context.Context, in *removeIn) (RemovedEntry, error) {
 	r := RemovedEntry{Removed: in.Forward}
 	if err := s.shelf.Remove(ctx, users.ActorOf(api.SenderOf(ctx)), in.Forward); err != nil {
@@ -175,7 +178,7 @@ func (s *Service) removeEntry(ctx context.Context, in *removeIn) (RemovedEntry, 
 	}
 	s.applyShelf()
 	q, _ := s.Set.Queue(in.Forward)
-	if q == nil || q.Status().State != forward.Removed { // the queue is that of a forward in the file
+	if q == nil || q.Status().State != forward.Removed { // the queue belongs to a forward in the configuration file
 		return r, nil
 	}
 	status := q.Status()
@@ -187,6 +190,7 @@ func (s *Service) removeEntry(ctx context.Context, in *removeIn) (RemovedEntry, 
 		s.Log.Warn("the queue of a removed forward stays", "forward", in.Forward, "err", err)
 		return r, nil
 	}
-	r.Kept, r.Deleted = 0, r.Kept
+	r.Deleted = r.Kept
+	r.Kept = 0
 	return r, nil
 }

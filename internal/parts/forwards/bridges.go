@@ -22,7 +22,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 )
 
-// bridgeSpecs returns the forwards of the section bridges.
+// bridgeSpecs returns a forward for each entry of the configuration section `bridges`.
 func bridgeSpecs(s *Service, c config.Config) (all []forward.Spec, _ error) {
 	var faults fault.Faults
 	for _, b := range config.Of[[]Bridge](c) {
@@ -42,12 +42,14 @@ func bridgeSpecs(s *Service, c config.Config) (all []forward.Spec, _ error) {
 	return all, faults.Err()
 }
 
-// comparableBridge returns a bridge without its place in the file, and without a secret.
+// comparableBridge returns the settings that are compared to detect a change to b. It omits the password and the
+// position in the file.
 func comparableBridge(b Bridge) any {
 	return []any{b.Settings, b.CA, b.Cert, b.Key, b.PKCS12, b.KeyPasswordFile, b.KeyPasswordEnv, b.ServerName, b.ALPN, b.Insecure}
 }
 
-// sharedBridges returns what the nodes of a cluster should agree on. Their files may have different names.
+// sharedBridges returns a hash of the bridge settings that all nodes of a cluster should share. It leaves out
+// credentials and file names, which may differ between nodes.
 func sharedBridges(c config.Config) string {
 	if len(config.Of[[]Bridge](c)) == 0 {
 		return ""
@@ -79,7 +81,7 @@ func hostName() string {
 	return "myelin"
 }
 
-// checkUsesTLS checks the addresses of a bridge that has settings for TLS.
+// checkUsesTLS returns an error if any of the addresses does not use TLS.
 func checkUsesTLS(urls []string) error {
 	if t, found := withoutTLS(urls); found {
 		return fault.New(fmt.Sprintf("%s does not use TLS, but the bridge has settings for it", t), "write mqtts://")
@@ -121,9 +123,9 @@ func bridgeCredentials(b Bridge) (password []byte, t *tls.Config, err error) {
 	return password, t, nil
 }
 
-// keepID gives a single broker the identity of its last run, so that it knows the messages that a ring returns
-// after a restart. The host name counts too: copies of one disk image must not take each other's messages for their
-// own.
+// keepID gives a single broker an identity that survives restarts, so that it still recognizes its own messages when
+// they return through a ring of bridges. The identity includes the host name, so that machines cloned from one disk
+// image differ.
 func (s *Service) keepID() {
 	if s.Started.Node != "" || s.Started.Durability == "memory" {
 		return

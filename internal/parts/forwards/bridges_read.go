@@ -47,7 +47,9 @@ type bridgeEntry struct {
 
 // sameBridge reports whether two bridges differ at most in their places in the file.
 func sameBridge(a, b Bridge) bool {
-	a.At, a.Secrets, b.Secrets = b.At, secret.Place{}, secret.Place{}
+	a.At = b.At
+	a.Secrets = secret.Place{}
+	b.Secrets = secret.Place{}
 	return reflect.DeepEqual(a, b)
 }
 
@@ -87,7 +89,8 @@ func (l *bridgeReader) read(list *yaml.Node) {
 		setting.SetDefaults(setting.Keys(reflect.TypeOf(x)), &x)
 		before := len(l.faults)
 		l.add(filler.Fill(l.file, n, &x))
-		x.Out, x.In = l.readRules(&filler, "out", &x.OutRules), l.readRules(&filler, "in", &x.InRules)
+		x.Out = l.readRules(&filler, "out", &x.OutRules)
+		x.In = l.readRules(&filler, "in", &x.InRules)
 		x.Both = l.readRules(&filler, "both", &x.BothRules)
 		x.At = l.at(n)
 		x.Secrets = secret.Place{Folder: filepath.Dir(l.file), Getenv: l.getenv}
@@ -108,7 +111,7 @@ func (l *bridgeReader) read(list *yaml.Node) {
 	}
 }
 
-// items returns the items of a list, or a single value as one.
+// items returns the items of a YAML list. It treats a single value as a list of one item.
 func items(n *yaml.Node) []*yaml.Node {
 	if n = cmp.Or(n.Alias, n); n.Kind == yaml.SequenceNode || n.IsZero() {
 		return n.Content
@@ -124,7 +127,8 @@ func (l *bridgeReader) findEmptyRules(key string, list *yaml.Node) {
 	}
 }
 
-// readRules reads filters, and mappings with local, remote or both.
+// readRules reads a bridge's list of rules. Each rule is a topic filter, or a mapping with the key `local`, `remote` or
+// both.
 func (l *bridgeReader) readRules(filler *yamlfile.Filler, key string, list *yaml.Node) (rules []bridge.Rule) {
 	l.findEmptyRules(key, list)
 	for _, n := range items(list) {
@@ -142,7 +146,8 @@ func (l *bridgeReader) readRules(filler *yamlfile.Filler, key string, list *yaml
 		default:
 			l.fault(n, key+": expected a filter, got "+yamlfile.Describe(n), `write "a/#", or {local: "a/#", remote: "site/a/#"}`)
 		}
-		r.Local, r.Remote = cmp.Or(r.Local, r.Remote), cmp.Or(r.Remote, r.Local)
+		r.Local = cmp.Or(r.Local, r.Remote)
+		r.Remote = cmp.Or(r.Remote, r.Local)
 		rules = append(rules, r)
 	}
 	return rules

@@ -1,2 +1,3 @@
-// Package forwards is the part that runs bridges, sinks and the line of a leaf. internal/forward does the work.
+// Package forwards connects bridges, sinks and leaves to the server's configuration, API and metrics. Package
+// internal/forward does the forwarding itself.
 package forwards

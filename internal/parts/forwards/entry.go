@@ -12,15 +12,16 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
-// Entry is a bridge or sink that comes from the API, and in JSON its stored form. It has only settings that read no
-// file and no environment variable, so a new key of the file stays closed until it is added here and in keysOf.
+// Entry is a bridge or sink that is created through the API and stored as JSON. It allows only settings that read no
+// file and no environment variable. A new configuration key is therefore unavailable in the API until it is added here
+// and in keysOf.
 type Entry struct {
 	Name string `json:"name" use:"argreq" doc:"Name of the bridge or sink. It keeps its queue by that name."`
 	Settings
 	Secrets
 }
 
-// Settings are those of an Entry that an administrator may see again.
+// Settings holds the fields of an Entry that are not secret, which an administrator can read back.
 type Settings struct {
 	Kind    string   `json:"kind" use:"req" enum:"bridge,influxdb,postgres,http,prometheus,publish" doc:"Where the messages go."`
 	Address address  `json:"address,omitempty" doc:"URL of the server, for bridge, influxdb and postgres."`
@@ -71,13 +72,13 @@ type Secrets struct {
 	Key           api.SecretParam `json:"key,omitempty" doc:"The key of the client certificate, as PEM without a password."`
 }
 
-// names returns the sorted names of those that are set.
+// names returns the sorted names of the secrets that are set.
 func (s Secrets) names() []string { return slices.Sorted(maps.Keys(fieldsOf(s))) }
 
-// address is a URL. One that is refused may have a password.
+// address is a URL from a request. It may wrongly contain a password, so it is never logged in full.
 type address string
 
-// String returns the part that the log can have.
+// String returns only the scheme and the host, which are safe to log.
 func (a address) String() string {
 	u, err := url.Parse(string(a))
 	if err != nil || u.Host == "" || strings.Contains(u.Path+u.RawQuery+u.Fragment, "@") {
@@ -93,13 +94,14 @@ func fieldsOf(v any) (all map[string]any) {
 	return all
 }
 
-// record is an Entry on the shelf.
+// record is an Entry as read from the catalog. unreadable is set if this release cannot decode it.
 type record struct {
 	Entry
 	unreadable error
 }
 
-// UnmarshalJSON implements json.Unmarshaler. An entry with a field of a later release must not run without that field.
+// UnmarshalJSON implements json.Unmarshaler. An unknown field makes the record unreadable, so that an entry from a
+// later release does not run with some of its settings ignored.
 func (r *record) UnmarshalJSON(text []byte) error {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.DisallowUnknownFields()

@@ -20,14 +20,15 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/forward/sink"
 )
 
-// compiled is an Entry that has passed the checks of the file's entries, and the stricter ones of stored entries.
+// compiled is a validated Entry that is ready to run.
 type compiled struct {
 	spec  forward.Spec
 	sinks []sink.Config // itself, unless it is a bridge
 	try   func(context.Context) (passed []string, _ error)
 }
 
-// keysOf returns the fields that an entry can have, with their keys in the file. "" marks one that is handled apart.
+// keysOf maps each API field that e's kind allows to its key in the configuration file. The key is "" for a field that
+// needs special handling.
 func keysOf(e *Entry) map[string]string {
 	const (
 		all     = "name=name kind except=except max_age=max_age max_queued=max_queued "
@@ -55,7 +56,8 @@ func keysOf(e *Entry) map[string]string {
 	return keys
 }
 
-// compile checks an entry, and opens nothing. An error begins with the field that is wrong, if one is.
+// compile validates an entry and prepares its forward, without connecting. An error about a field begins with the
+// field's name.
 func (s *Service) compile(e *Entry) (c compiled, _ error) {
 	keys := keysOf(e)
 	document, err := asInFile(e, keys)
@@ -112,7 +114,8 @@ func asInFile(e *Entry, keys map[string]string) (map[string]any, error) {
 	return document, nil
 }
 
-// splitAll returns the values of lines by their names. It fails if a line lacks one of them, or repeats a name.
+// splitAll splits each line into a name and a value at separator. ok is false if a name or a value is empty, or if a
+// name is repeated.
 func splitAll(lines []string, separator string) (_ map[string]string, ok bool) {
 	all := map[string]string{}
 	for _, line := range lines {
@@ -127,7 +130,7 @@ func splitAll(lines []string, separator string) (_ map[string]string, ok bool) {
 	return all, true
 }
 
-// byField returns a fault that begins with a key of the file as one that begins with its field.
+// byField rewrites a fault so that it names the API field instead of the configuration file's key.
 func byField(f fault.Fault, keys map[string]string) error {
 	path, what, _ := strings.Cut(f.What, ": ")
 	fields := map[string]string{"out": "topics", "both": "topics", "in": "fetch"}
@@ -145,7 +148,7 @@ func byField(f fault.Fault, keys map[string]string) error {
 	return fault.New(f.What, f.Hint)
 }
 
-// pastedTLS returns the configuration for the certificates of an entry. Its errors quote none of them.
+// pastedTLS builds a TLS configuration from the PEM texts in an entry. Its errors never quote these texts.
 func (e *Entry) pastedTLS() (*tls.Config, error) {
 	const hint = "paste the text from -----BEGIN to the end of the file"
 	c := &tls.Config{ServerName: e.ServerName, InsecureSkipVerify: e.Insecure, MinVersion: tls.VersionTLS12}
@@ -173,7 +176,7 @@ func (e *Entry) pastedTLS() (*tls.Config, error) {
 	return c, nil
 }
 
-// header returns the headers of a webhook by their names. It fails as splitAll does.
+// header returns a webhook's headers by name. ok is false if a line is malformed or a name is repeated.
 func (e *Entry) header() (_ map[string]string, ok bool) {
 	lines := slices.DeleteFunc(strings.Split(string(e.Headers), "\n"), func(line string) bool { return strings.TrimSpace(line) == "" })
 	if e.Authorization != "" {
@@ -229,7 +232,8 @@ func (s *Service) compileBridge(e *Entry, document map[string]any, pasted *tls.C
 	return compiled{spec: bridge.New(settings, env).Spec(), try: try}, nil
 }
 
-// checkBridge finds what only a stored bridge cannot have, and what the reader of the file would explain by its keys.
+// checkBridge applies the extra restrictions on stored bridges. It also catches mistakes that the configuration reader
+// would report in terms of the file's keys, which would confuse a user of the API.
 func checkBridge(e *Entry) error {
 	wrong := dial.CheckRemote("address", string(e.Address), "broker")
 	switch {
@@ -254,7 +258,7 @@ func checkBridge(e *Entry) error {
 	return nil
 }
 
-// rulesOf returns the lists out, in and both of a bridge.
+// rulesOf converts the topics of a stored bridge into the rule lists `out`, `in` and `both` of the configuration file.
 func rulesOf(e *Entry) map[string]any {
 	lists := map[string]any{}
 	add := func(key, filter string) {
@@ -276,7 +280,8 @@ func rulesOf(e *Entry) map[string]any {
 	return lists
 }
 
-// forPreview returns an entry whose name and login need not be complete yet, because they change no message.
+// forPreview returns a copy of e with placeholders for its name, address and login. They do not affect the messages, so
+// a preview works before they are filled in.
 func forPreview(e Entry) *Entry {
 	e.Name = "preview"
 	e.Secrets = Secrets{Webhook: e.Webhook}

@@ -7,7 +7,8 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// asYAML returns a checked entry as a section of the configuration file. Files stand for its secrets and certificates.
+// asYAML formats a valid entry as a section of the configuration file. Its secrets and certificates are replaced by
+// references to files.
 func asYAML(e Entry) (string, error) {
 	keys := keysOf(&e)
 	document, err := asInFile(&e, keys)

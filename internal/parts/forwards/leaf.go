@@ -50,7 +50,7 @@ type LeafSettings struct {
 // Addresses returns the URLs in Join.
 func (l LeafSettings) Addresses() []string { return config.SplitAddresses(l.Join...) }
 
-// checkLeaf finds what a leaf would refuse.
+// checkLeaf validates the configuration section `leaf`.
 func checkLeaf(c config.Config) error {
 	l := config.Of[LeafSettings](c)
 	switch joins := len(l.Addresses()) > 0; {
@@ -116,7 +116,7 @@ func leafCredentials(l LeafSettings) (password []byte, t *tls.Config, err error)
 	return password, t, nil
 }
 
-// onePassword returns the password in a text.
+// onePassword removes trailing line breaks from text, and checks that the rest is a password on a single line.
 func onePassword(text []byte) ([]byte, error) {
 	switch text = bytes.TrimRight(text, "\r\n"); {
 	case len(text) == 0 || len(text) > 65535:
@@ -127,7 +127,7 @@ func onePassword(text []byte) ([]byte, error) {
 	return text, nil
 }
 
-// leafSpecs returns the forward of the section leaf. That section changes only with a restart.
+// leafSpecs returns the forward for the configuration section `leaf`, if any. Changes to that section need a restart.
 func leafSpecs(s *Service, c config.Config) ([]forward.Spec, error) {
 	if s == nil {
 		return nil, checkLeaf(c)

@@ -10,7 +10,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/metrics"
 )
 
-// Metrics adds the metrics of the forwards, and those of a leaf.
+// Metrics adds the metrics of all forwards to s, and the leaf metrics if the broker is a leaf.
 func (a *API) Metrics(s *metrics.Scrape) {
 	if a.Leaf != nil {
 		addLeafMetrics(s, a.Leaf.Status())

@@ -14,7 +14,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/part"
 )
 
-// Part returns the part for the list in main.
+// Part describes the forwards feature for the list of parts in package main.
 func Part() part.Part {
 	return part.Part{
 		Name: "forwards",

@@ -52,7 +52,8 @@ func newService(h *part.Host) part.Service {
 	}
 }
 
-// Add runs the forwards of another part, too. specs is called at the start and after each reload.
+// Add registers forwards that another part defines, such as the history. specs is called at the start and after each
+// reload.
 func (s *Service) Add(specs func(config.Config) ([]forward.Spec, error)) error {
 	if s.Host == nil || s.Set != nil {
 		return errors.New("a part with forwards must precede the part forwards in the list of parts")
@@ -89,7 +90,8 @@ func (s *Service) allSpecs(c config.Config) ([]forward.Spec, error) {
 	return all, err
 }
 
-// ownSpecs returns the forwards of this part's sections. It checks them, and opens nothing. s is nil during a check.
+// ownSpecs validates the configured leaf, bridges and sinks, and returns their forwards without starting them. s is nil
+// if the configuration is only being checked.
 func ownSpecs(s *Service, c config.Config) (all []forward.Spec, err error) {
 	for _, kind := range []func(*Service, config.Config) ([]forward.Spec, error){leafSpecs, bridgeSpecs, sinkSpecs} {
 		specs, wrong := kind(s, c)
@@ -102,7 +104,7 @@ func ownSpecs(s *Service, c config.Config) (all []forward.Spec, err error) {
 	return all, err
 }
 
-// CheckName refuses the forward of another part if a bridge, a sink or the leaf has its name.
+// CheckName returns an error if a configured bridge, sink or leaf has the same name as x.
 func CheckName(c config.Config, x forward.Spec) error {
 	own, _ := ownSpecs(nil, c) // check reports the errors
 	return checkName(c, own, x)
@@ -117,8 +119,8 @@ func checkName(c config.Config, others []forward.Spec, x forward.Spec) error {
 	return nil
 }
 
-// nameTwice returns the fault of two forwards with one name, at the last place in the file that has it. The leaf and
-// the history have their names without one.
+// nameTwice returns the error for two forwards with the same name. The error points to the last bridge or sink with
+// that name in the file; the names of the leaf and the history are implicit.
 func nameTwice(c config.Config, name, kind, otherKind string) error {
 	var at fault.Faults
 	for _, b := range config.Of[[]Bridge](c) {
@@ -142,8 +144,8 @@ func nameTwice(c config.Config, name, kind, otherKind string) error {
 // maxQueuedInMemory is the usual limit of a forward's queue with `durability: memory`.
 const maxQueuedInMemory = 256 << 20
 
-// start runs before the listeners open, so that the forwards keep the very first message. They end as soon as
-// the shutdown begins.
+// start starts the forwards. It runs before the listeners open, so that no message is missed. The forwards stop as soon
+// as the shutdown begins.
 func (s *Service) start(ctx context.Context) (stop func(), err error) {
 	c := s.Started
 	s.keepID()
@@ -175,7 +177,8 @@ func (s *Service) start(ctx context.Context) (stop func(), err error) {
 func (s *Service) applyFile(c config.Config, specs []forward.Spec) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.inFile, s.fileSinks = specs, config.Of[[]sink.Config](c)
+	s.inFile = specs
+	s.fileSinks = config.Of[[]sink.Config](c)
 	return s.Set.Apply(slices.Concat(s.inFile, s.storedSpecs()))
 }
 
@@ -191,7 +194,7 @@ func (s *Service) reload(c config.Config) {
 	}
 }
 
-// sinkSpecs returns the forwards of the section sinks, which config.Load has checked.
+// sinkSpecs returns the forwards for the configuration section `sinks`, which config.Load has checked.
 func sinkSpecs(s *Service, c config.Config) ([]forward.Spec, error) {
 	if s == nil {
 		return sink.Specs(config.Of[[]sink.Config](c), nil, nil), nil

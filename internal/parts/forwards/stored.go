@@ -23,7 +23,7 @@ const (
 	maxStoredBytes = 64 << 10 // with the certificates
 )
 
-// errInFile refuses a stored forward whose name is taken.
+// errInFile is the error for a stored forward whose name is reserved, or is used in the configuration file.
 var errInFile = errors.New("the name belongs to the broker's configuration")
 
 func (s *Service) openShelf() error {
@@ -37,7 +37,7 @@ func (s *Service) openShelf() error {
 	return nil
 }
 
-// followShelf applies the changes that other nodes make, until ctx ends.
+// followShelf applies the changes that other nodes make to the stored forwards, until ctx ends.
 func (s *Service) followShelf(ctx context.Context) {
 	for {
 		select {
@@ -75,7 +75,9 @@ func (s *Service) storedSpecs() (specs []forward.Spec) {
 	sinks := slices.Clone(s.fileSinks)
 	for name, r := range records {
 		c, err := s.compileRecord(name, r)
-		all[name], states[name], sinks = c, err, append(sinks, c.sinks...)
+		all[name] = c
+		states[name] = err
+		sinks = append(sinks, c.sinks...)
 	}
 	looping := sink.Loop(sinks) != nil // after a change of the file, or two changes at once
 	sinks = slices.Clone(s.fileSinks)
@@ -101,7 +103,7 @@ func (s *Service) storedSpecs() (specs []forward.Spec) {
 	return specs
 }
 
-// storedStates returns why each stored forward passes nothing on, or nil for one that runs.
+// storedStates maps the name of each stored forward to the reason why it cannot run, or to nil if it runs.
 func (s *Service) storedStates() map[string]error {
 	if states := s.states.Load(); states != nil {
 		return *states
@@ -109,7 +111,8 @@ func (s *Service) storedStates() map[string]error {
 	return nil
 }
 
-// compileRecord is compile for what the shelf has, or is to get. The caller holds mu.
+// compileRecord validates a stored or new entry, including that its name is available, and prepares its forward. The
+// caller holds mu.
 func (s *Service) compileRecord(name string, r record) (compiled, error) {
 	if name == "history" || name == "leaf" || slices.ContainsFunc(s.inFile, func(x forward.Spec) bool { return x.Name == name }) {
 		return compiled{}, fault.WithHint(fmt.Errorf("name: %w", errInFile), "choose another name, or change it there")
@@ -121,7 +124,8 @@ func (s *Service) compileRecord(name string, r record) (compiled, error) {
 	return s.compile(&r.Entry)
 }
 
-// check compiles an entry as it would run beside the others. It would replace the stored one of its name.
+// check validates an entry before it is stored, and makes sure that it forms no loop with the other sinks. It ignores a
+// stored entry of the same name, which e would replace.
 func (s *Service) check(e *Entry) (compiled, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -145,7 +149,8 @@ func (s *Service) check(e *Entry) (compiled, error) {
 
 var namedLevel = regexp.MustCompile(`\{\w+\}`)
 
-// collecting returns a forward for an entry that cannot run. It keeps its messages, and says why it waits.
+// collecting returns a placeholder forward for an entry that cannot run. The placeholder keeps queueing messages, and
+// reports cause as its error.
 func collecting(name string, r record, cause error) forward.Spec {
 	var filters []string
 	for _, f := range r.Topics {
@@ -166,7 +171,7 @@ func collecting(name string, r record, cause error) forward.Spec {
 	}
 }
 
-// addOrigins says of each forward where it is set.
+// addOrigins marks each forward as stored, or as coming from the configuration file.
 func (s *Service) addOrigins(all []Forward) {
 	states := s.storedStates()
 	file := s.Started.Source.File

@@ -64,7 +64,7 @@ func TestRecordsThatDoNotCompile(t *testing.T) {
 			t.Errorf("%s: %v", x.Name, err)
 		}
 		if x.Name != "damaged" && (len(x.Filters) != 1 || !x.Matches("a/b")) {
-			t.Errorf("%s collects %v", x.Name, x.Filters)
+			t.Errorf("%s: got filters %v, want one filter that matches a/b", x.Name, x.Filters)
 		}
 	}
 }

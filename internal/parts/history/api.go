@@ -23,7 +23,7 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// API answers the part's operations. The zero value answers for a part that is switched off.
+// API serves the operations on the message history. The zero value answers that there is no history.
 type API struct {
 	// Messages returns the history. It can be nil, or return nil.
 	Messages func() *recorder.Store
@@ -71,7 +71,7 @@ type Recorded struct {
 
 func recordedOf(r *recorder.Record) Recorded { return recordedUpTo(r, len(r.Payload)) }
 
-// recordedUpTo describes a message with at most so many bytes of its payload.
+// recordedUpTo converts a message for the API, and cuts its payload after limit bytes.
 func recordedUpTo(r *recorder.Record, limit int) Recorded {
 	x := Recorded{
 		At: r.Time(), Topic: r.Topic, Client: r.Client, QoS: int(r.QoS), Retain: r.Retain, Size: len(r.Payload),
@@ -124,7 +124,7 @@ type messagesIn struct {
 	api.Paging
 }
 
-// recordedCursor keeps the period, which would otherwise move while the pages are read.
+// recordedCursor is the paging cursor for messages. It fixes the period, which would otherwise move between pages.
 type recordedCursor struct {
 	After    uint64
 	From, To int64
@@ -318,7 +318,7 @@ type RecordedNumbers struct {
 	Gaps       []RecordedGap          `json:"gaps,omitempty" doc:"The gaps that touch the period."`
 }
 
-// After exactNumbers messages, a chart takes at most sampledNumbers more, at equal distances.
+// A chart uses the first exactNumbers messages, and then at most sampledNumbers more, evenly spaced in time.
 const exactNumbers, sampledNumbers = 20_000, 30_000
 
 const maxLastPayload = 64 << 10

@@ -20,7 +20,7 @@ type RecordedGap struct {
 	Reason  string    `json:"reason" doc:"Such as disk full, queue full, missing file or damaged file."`
 }
 
-// incompleteHeader has RecordedList.Incomplete for an export, whose lines are all messages.
+// incompleteHeader is the HTTP header that says why an export may lack messages. The body can hold only messages.
 const incompleteHeader = "Myelin-Incomplete"
 
 // gaps returns the gaps that touch the period of a query. incomplete says why the history may lack messages of that
@@ -57,7 +57,7 @@ func (a *API) Incomplete(h *recorder.Store, from, to time.Time) string {
 	return why
 }
 
-// describeGaps sums up gaps that are in order.
+// describeGaps summarizes gaps in one sentence. They must be sorted by time, and there must be at least one.
 func describeGaps(all []RecordedGap) string {
 	sum := all[0]
 	reasons := []string{sum.Reason}

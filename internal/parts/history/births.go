@@ -27,8 +27,8 @@ func neededBirths(ctx context.Context, h *recorder.Store, q recorder.Query) (rec
 	return births, err
 }
 
-// read is like Store.Read, and makes sure that the table knows the birth that held for each message. That birth may be
-// outside the filter or the period, or only among the retained messages of the broker.
+// read calls yield for each message that q selects, after loading the Sparkplug birth that applies to the message. That
+// birth may lie outside the query's filter or period, or exist only as a retained message.
 func (t *table) read(ctx context.Context, h *recorder.Store, q recorder.Query, yield func(*recorder.Record) bool) error {
 	t.births = &sparkplug.Table{MaxBytes: int(budget.OfProgram().Share(sparkplug.MaxTable))}
 	learn := func(r *recorder.Record) bool {
@@ -51,7 +51,7 @@ func (t *table) read(ctx context.Context, h *recorder.Store, q recorder.Query, y
 	})
 }
 
-// learnRetainedBirth turns to the broker's copy if the history has no birth for a message.
+// learnRetainedBirth loads the Sparkplug birth that the broker retains, if the history has no birth for r.
 func (t *table) learnRetainedBirth(r *recorder.Record) {
 	parsed, ok := sparkplug.ParseTopic(r.Topic)
 	if !ok || t.births.Knows(parsed.Birth()) {

@@ -11,8 +11,8 @@ import (
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 )
 
-// checkFiles reports the damaged and the missing files of the history in a data directory. at is that directory, or
-// the copy of its store that a running broker has made.
+// checkFiles reports the damaged and missing history files in the data directory. The list of expected files comes from
+// the store in the directory at, which is either the data directory or a running broker's snapshot.
 func checkFiles(ctx context.Context, data, at string, report func(disk.Fault)) error {
 	return recorder.Check(ctx, filepath.Join(data, disk.HistoryDir), storedLedger(ctx, at), func(name string, err error) {
 		report(disk.Fault{File: filepath.Join(disk.HistoryDir, name), What: err.Error()})

@@ -33,7 +33,7 @@ func messagesCommand(c *cobra.Command, list api.Operation, params map[string]any
 	}
 }
 
-// exportCommand adds a note to an export that lacks messages.
+// exportCommand wraps the export command so that it prints a note if messages may be missing.
 func exportCommand(c *cobra.Command, export api.Operation, params map[string]any) part.Around {
 	return func(caller *api.Caller, call part.Call) error {
 		if err := call(c.Context(), export); err != nil {
@@ -71,7 +71,8 @@ func messageOperation(c *cobra.Command, list api.Operation, params map[string]an
 	return o, nil
 }
 
-// noteGaps says if an export lacks messages. Only the list has room for that.
+// noteGaps prints a note if an export may lack messages. It asks the list operation, because the body of an export has
+// no place for that information.
 func noteGaps(ctx context.Context, caller *api.Caller, params map[string]any, notes io.Writer) error {
 	list, _ := api.Find(api.Table(new(API).Extend), "messages")
 	var answer RecordedList

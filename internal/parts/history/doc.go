@@ -1,2 +1,3 @@
-// Package history is the part that keeps messages for later. internal/forward/history does the work.
+// Package history connects the message history to the server's configuration, API and commands. Package
+// internal/forward/history stores the messages.
 package history

@@ -9,7 +9,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// ledgerRecords is the recorder.Catalog in the broker's catalog.
+// ledgerRecords implements recorder.Catalog on top of the broker's catalog.
 type ledgerRecords struct {
 	catalog store.Catalog
 	mu      sync.Mutex

@@ -14,14 +14,15 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/cluster"
 )
 
-// nodePath is where a node asks the history of another. Only nodes reach it.
+// nodePath is the HTTP path at which a node answers questions about its history. Only other nodes can reach it.
 const nodePath = "/node/history"
 
 // otherNodes implements recorder.Cluster with the requests that the servers of the nodes relay.
 type otherNodes struct {
 	node   *cluster.Node
 	server atomic.Pointer[api.Server] // nil while the node starts
-	// started says that the node does not wait for its first copy. It stays ready if a reload adds the history.
+	// started is set once the node no longer waits for its first copy of the history. It is never cleared, so the node
+	// stays ready if a reload adds the history.
 	started atomic.Bool
 }
 
@@ -69,7 +70,8 @@ func (s *service) routeForNodes(server *api.Server) {
 	s.others.server.Store(server)
 }
 
-// describe tells the cluster whether this node can be spared.
+// describe reports how complete this node's history is, so that the cluster can tell whether it could do without the
+// node. withPeriods adds the gaps and the covered periods.
 func (s *service) describe(withPeriods bool) cluster.History {
 	h := s.active()
 	lacks := ""

@@ -15,7 +15,8 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// Part returns the part for the list in main. It must precede the part forwards, which runs its queue.
+// Part describes the history feature for the list of parts in package main. It must come before the part `forwards`,
+// which runs the history's queue.
 func Part() part.Part {
 	return part.Part{
 		Name: "history",
@@ -62,7 +63,7 @@ func checkFilter(v string) (what, hint string) {
 	return "", ""
 }
 
-// finish refuses a history without a place for its files.
+// finish rejects a configuration that enables the history without a data directory.
 func finish(c *config.Config, places map[string]fault.Fault) fault.Faults {
 	if len(config.Of[Settings](*c).Topics) == 0 || c.Durability != "memory" {
 		return nil
@@ -80,10 +81,10 @@ func check(c config.Config, _ []string, _ *slog.Logger) error {
 	return forwards.CheckName(c, unopened.Spec(recorder.Settings(h)))
 }
 
-// warnings returns a warning for each filter that seems to be mistyped, and for a history that keeps less than it seems
-// to.
+// warnings reports probable mistakes in the history's settings: mistyped filters, no topics, or a very short `keep`.
 func warnings(c config.Config) fault.Faults {
-	file, h := fault.Fault{Where: c.Source.File}, config.Of[Settings](c)
+	file := fault.Fault{Where: c.Source.File}
+	h := config.Of[Settings](c)
 	all := forwards.DoubtFilters(file, "the history", false, h.Topics, h.Except)
 	switch usual := config.Of[Settings](config.Default(c.Source.Parts...)); {
 	case len(h.Topics) == 0 && (h.Keep != usual.Keep || h.MaxSize != usual.MaxSize || len(h.Except) > 0):

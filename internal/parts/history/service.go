@@ -48,7 +48,8 @@ func newService(h *part.Host) part.Service {
 func (s *service) settings() Settings { return config.Of[Settings](*s.Current.Load()) }
 
 func (s *service) extend(o *api.Options) {
-	s.Messages, s.Forwards = s.active, part.Find[forwards.Service](s.Host).Set
+	s.Messages = s.active
+	s.Forwards = part.Find[forwards.Service](s.Host).Set
 	s.Keeps = s.keeps
 	part.Find[forwards.Service](s.Host).AddSource(s.lastMessages)
 	s.Extend(o)
@@ -57,8 +58,8 @@ func (s *service) extend(o *api.Options) {
 	}
 }
 
-// lastMessages is a forwards.Source. The history is read forwards, so it goes back in steps, and ends when it has read
-// enough.
+// lastMessages offers recent messages from the history as samples for a preview. Store.Read goes from old to new, so
+// lastMessages reads ever older periods until it has enough messages.
 func (s *service) lastMessages(ctx context.Context, filter string, offer forwards.Offer) {
 	const enough, atMost = 100, 20_000
 	h := s.active()
@@ -70,7 +71,8 @@ func (s *service) lastMessages(ctx context.Context, filter string, offer forward
 			return
 		}
 		from := now.Add(-back).UnixMilli()
-		_ = h.Read(ctx, recorder.Query{Filter: filter, From: from, To: to}, func(r *recorder.Record) bool { // others may have messages
+		// Errors are ignored, because the preview has other sources.
+		_ = h.Read(ctx, recorder.Query{Filter: filter, From: from, To: to}, func(r *recorder.Record) bool {
 			offer(&r.Message, r.Client, r.Time())
 			read++
 			return read < atMost
@@ -91,8 +93,8 @@ func (s *service) specs(c config.Config) ([]forward.Spec, error) {
 	return []forward.Spec{s.store.Spec(recorder.Settings(h))}, nil
 }
 
-// prepare creates the history even if the configuration has none, because a reload may add one. It precedes the
-// broker, which may drop a message for it while it opens.
+// prepare creates the history's store even if no history is configured, because a reload may add one. It runs before
+// the broker opens, so that messages that the broker drops while opening are counted.
 func (s *service) prepare(o *broker.Options) {
 	o.Events.Dropped = s.countGap
 	if c := s.Started; c.Durability != "memory" {
@@ -133,7 +135,7 @@ func (s *service) start(context.Context) (stop func(), err error) {
 	return s.closeLedger, nil
 }
 
-// countGap is broker.Events.Dropped.
+// countGap handles broker.Events.Dropped. It records a gap if the dropped message was meant for a history.
 func (s *service) countGap(clientID, topic string, why broker.DropReason) {
 	if s.store != nil && (store.IsHistoryOfNode(clientID) || (clientID == store.HistoryID && s.active() != nil)) {
 		s.store.Dropped(clientID, topic, why, s.settings().Except)

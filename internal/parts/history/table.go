@@ -70,7 +70,7 @@ func (t *table) addColumns(r *recorder.Record) {
 // sample has the values of one row.
 type sample struct {
 	payload []byte
-	at      time.Time // zero: that of the message
+	at      time.Time // if zero, the message's time applies
 }
 
 // samples returns one sample, or one for each timestamp of a Sparkplug message.
@@ -100,7 +100,8 @@ func values(payload []byte) iter.Seq2[string, float64] {
 	}
 }
 
-// titleOf begins with a word of its own, so that a title is neither a formula nor that of a message's column.
+// titleOf returns the column title for a field. Every title begins with "value", so it cannot be taken for a
+// spreadsheet formula or collide with a fixed column.
 func titleOf(f reading.Field) string {
 	if f.Depth == 0 {
 		return "value"
@@ -112,7 +113,7 @@ func (t *table) header() []string {
 	return append([]string{"at", "topic", "client_id", "qos", "retain", "payload", "payload_base64"}, t.titles...)
 }
 
-// rows yields the rows of a message. Only the first has its payload.
+// rows yields the CSV rows of a message. Only the first row includes the payload.
 func (t *table) rows(r *recorder.Record) iter.Seq[[]string] {
 	return func(yield func([]string) bool) {
 		if len(t.titles) == 0 {
@@ -144,11 +145,11 @@ func (t *table) valueCells(payload []byte) []string {
 	return cells
 }
 
-// signedNumber matches a number with a sign that fills a part of a text, such as the last part of 21.5;-3.
+// signedNumber matches a signed number at the end of a cell, such as the -3 in "21.5;-3".
 var signedNumber = regexp.MustCompile(`[-+][\d.,]+([;\t\n]|$)`)
 
-// payloadCells returns a payload as a text, or else in base64: if it could control a terminal, or if a spreadsheet
-// that splits at other signs than commas would find a formula in it.
+// payloadCells returns a payload either as text or encoded in base64. It uses base64 if the text could control a
+// terminal, or could contain a formula for a spreadsheet that splits cells at characters other than commas.
 func payloadCells(payload []byte) (text, encoded string) {
 	text = string(payload)
 	isUnsafe := func(c rune) bool {

@@ -77,7 +77,7 @@ func TestFileName(t *testing.T) {
 		strings.Repeat("x", 500):  "=" + strings.Repeat("x", 100) + ".csv",
 	} {
 		if got := attachment(filter, "csv"); got != "attachment; filename"+want {
-			t.Errorf("%q: got %s", filter, got)
+			t.Errorf("%q: got %s, want attachment; filename%s", filter, got, want)
 		}
 	}
 }
