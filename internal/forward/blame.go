@@ -172,15 +172,18 @@ func (b *blame) next(batch []held, now time.Time) (action, int) {
 	if failed >= b.allowedFailedTests(batch, now) || outOfTime {
 		return takePause, -1
 	}
+	// A rehearsal only helps if the first message can be tried again afterwards. While that message waits for its
+	// Retry-After, the other messages are written.
+	rehearses := b.rehearses && !b.postponed(&batch[0], now)
 	switch i := b.testMessage(batch, now); {
-	case b.rehearses && b.knownGood != nil && failed == 0:
+	case rehearses && b.knownGood != nil && failed == 0:
 		return rehearseKnownGood, -1
 	case b.mayPeek(batch, now) && (i < 0 || failed > 0):
 		b.round.peeks++
 		return peekAhead, -1
 	case i < 0:
 		return takePause, -1
-	case b.rehearses:
+	case rehearses:
 		b.attempts++
 		batch[i].tried = b.attempts
 		return rehearseOne, i

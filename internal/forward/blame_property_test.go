@@ -165,11 +165,9 @@ func TestBlameKeepsItsInvariants(t *testing.T) {
 			}
 		}
 
-		// Once the destination works, each Retry-After has passed and good messages arrive, every waiting message is
-		// written or set aside.
+		// Once the destination works and good messages arrive, every waiting message is written or set aside.
 		m.failureRate = 0
 		m.retryAfter = 0
-		m.now = m.now.Add(maxRetryAfter)
 		last := m.lastID
 		for steps := 0; len(m.batch) > 0 && m.batch[0].id <= last; steps++ {
 			if steps == 5000 {

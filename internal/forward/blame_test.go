@@ -321,7 +321,6 @@ func (d *moody) count() int {
 func TestRetryAfterHoldsUpOnlyItsMessage(t *testing.T) {
 	eachMood(t, func(t *testing.T, d *moody) {
 		d.wish = 6 * time.Minute
-		d.rehearses = false
 		s := start(t, broker.Options{}, d.spec())
 		for i := range 3 {
 			s.send("a/limited", "bad")
