@@ -21,6 +21,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/event"
 	"github.com/myelin-mqtt/myelin/internal/core/overload"
 	"github.com/myelin-mqtt/myelin/internal/core/ownclient"
+	"github.com/myelin-mqtt/myelin/internal/core/pace"
 	"github.com/myelin-mqtt/myelin/internal/core/qos"
 	"github.com/myelin-mqtt/myelin/internal/core/recent"
 	"github.com/myelin-mqtt/myelin/internal/core/reconnect"
@@ -147,6 +148,7 @@ func New(o Options) (*Broker, error) {
 	})
 	b.registry.init()
 	b.memoryQueues.init(&o)
+	b.pacing.Watch = pace.Watch{MinRate: o.Queue.MinRate, ReviewEvery: loadPeriod, IdleFor: b.memoryQueues.idleFor}
 	b.pacing.noteQueueLimit(o.Queue.MaxMessages)
 	b.pacing.noteQueueLimit((o.Queue.TotalMessages + 15) / 16) // see session.Share
 	b.expirer.wake = make(chan struct{}, 1)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/myelin-mqtt/myelin/internal/core/pace"
 	"github.com/myelin-mqtt/myelin/internal/core/route"
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
@@ -37,15 +38,15 @@ func (b *Broker) Publish(ctx context.Context, m Message) error {
 	if err != nil {
 		return fmt.Errorf("publish to %q: %w", m.Topic, err)
 	}
-	how, err := b.awaitSubscribers(ctx, p, holdInput)
+	how, err := b.awaitSubscribers(ctx, p, pace.HoldInput)
 	if err != nil {
 		return err
 	}
 	if err := b.publishAndWait(ctx, store.Inbound{}, p); err != nil {
 		return err
 	}
-	if how == holdAcks {
-		_, _ = b.awaitSubscribers(ctx, p, holdAcks) // the message is published, whatever ends the wait
+	if how == pace.HoldAcks {
+		_, _ = b.awaitSubscribers(ctx, p, pace.HoldAcks) // the message is published, whatever ends the wait
 	}
 	return nil
 }

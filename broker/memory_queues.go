@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/core/pace"
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/transport"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -320,7 +321,7 @@ func (w *worker) review(x *holder) (stuck int64) {
 		x.moved.Store(w.nowNano)
 	}
 	idle := time.Duration(x.idleFor(w.nowNano))
-	x.hoards = idle >= 2*paceLimit || w.b.pacing.lags(s.ClientID()) || (s.member && w.groupLags(s))
+	x.hoards = idle >= 2*pace.Period || w.b.pacing.Lags(s.ClientID()) || (s.member && w.groupLags(s))
 	h.update(s)
 	for s.hoards(w.opts) && w.mustShrink(x) {
 		lost, _ := s.out.Send.DropOldest()
@@ -335,7 +336,7 @@ func (w *worker) review(x *holder) (stuck int64) {
 
 // groupLags reports whether publishers have given up on a shared subscription of the session. The caller holds s.mu.
 func (w *worker) groupLags(s *session) bool {
-	return slices.ContainsFunc(s.subs.All(), func(x sess.Subscription) bool { return isShared(x.Filter()) && w.b.pacing.lags(x.Filter()) })
+	return slices.ContainsFunc(s.subs.All(), func(x sess.Subscription) bool { return isShared(x.Filter()) && w.b.pacing.Lags(x.Filter()) })
 }
 
 // mustShrink reports whether a queue has to give room to others. A queue that has lost nothing so far shrinks only if

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/core/pace"
 	"github.com/myelin-mqtt/myelin/internal/core/route"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -17,86 +18,19 @@ import (
 //  1. It holds back the publisher's acknowledgements, which closes its window.
 //  2. It takes no more of its messages. That is for windows that are larger than the room in the queue.
 //
-// This file decides who waits. pace_fill.go measures the queues, pace_watch.go finds the subscribers that are too slow
-// to wait for, and pace_parked.go keeps reading the acknowledgements of a client whose messages wait.
-
-// brake is how much a publisher is slowed down.
-type brake uint8
-
-const (
-	noBrake brake = iota
-	holdAcks
-	holdInput
-)
-
-// The marks of a queue, in percent.
-const (
-	watchFrom     = store.BacklogFrom // the broker measures the subscriber's rate
-	holdAcksFrom  = 40
-	holdInputFrom = 80
-	holdAllFrom   = store.FullFrom // publishers that are not in a burst wait, too
-)
-
-// deadlockAfter is how long a client whose own queue is full waits for a queue that does not move.
-const deadlockAfter = 2 * time.Second
-
-// publisher is what decides whether the sender of a message waits.
-type publisher struct {
-	bursts bool
-	own    int // how full its own queue is, in percent
-}
-
-// brakeAt returns the brake for a queue that has not moved for the time idle. A client whose own queue fills may be
-// answering its messages, and others may wait for it. So it keeps its acknowledgements, may use the reserve of a
-// cluster, and gives way in a deadlock.
-func (p publisher) brakeAt(f *store.Fill, idle time.Duration) brake {
-	answers := p.own >= holdAcksFrom
-	level := f.Expected
-	if !answers {
-		level = max(level, f.WithReserve)
-	}
-	switch {
-	case p.own >= holdInputFrom && idle >= deadlockAfter:
-		return noBrake
-	case level >= holdAllFrom, p.bursts && level >= holdInputFrom:
-		return holdInput
-	case p.bursts && !answers && f.Percent >= holdAcksFrom:
-		return holdAcks
-	}
-	return noBrake
-}
-
-// burstMeter tells a burst from occasional messages. It counts the messages that meet a filling queue, and its value
-// is the time at which they are forgotten.
-type burstMeter struct{ until atomic.Int64 }
-
-const (
-	burstSpacing = int64(100 * time.Millisecond) // a publisher may keep this up
-	burstLength  = 10 * burstSpacing             // after ten messages at once
-)
-
-func (m *burstMeter) bursts(now int64) bool { return m.until.Load()-now >= burstLength }
-
-// count counts a message.
-func (m *burstMeter) count(now int64) {
-	m.until.Store(min(max(m.until.Load(), now)+burstSpacing, now+2*burstLength))
-}
-
-// waited notes a wait, which does not end a burst.
-func (m *burstMeter) waited(now int64) {
-	if m.bursts(now) {
-		m.until.Store(now + 2*burstLength)
-	}
-}
+// This file applies the brakes that package pace chooses. pace_fill.go measures the queues, and pace_parked.go keeps
+// reading the acknowledgements of a client whose messages wait.
 
 // pacing is what the broker knows about filling queues and their publishers.
 type pacing struct {
-	queueWatch
-	perMessage atomic.Int64 // the part of wholeQueue that a message takes in the shortest queue
-	publishers sync.Map     // *conn to *pacedConn, for those that have met a filling queue
-	program    burstMeter   // of all calls of Broker.Publish
-	waiting    atomic.Int64 // publishers
-	parked     atomic.Int64 // bytes
+	pace.Watch
+	reviewing  sync.Mutex      // keeps two reviews from overlapping
+	mu         sync.Mutex      // guards changes of perMessage
+	perMessage atomic.Int64    // the part of wholeQueue that a message takes in the shortest queue
+	publishers sync.Map        // *conn to *pacedConn, for those that have met a filling queue
+	program    pace.BurstMeter // of all calls of Broker.Publish
+	waiting    atomic.Int64    // publishers
+	parked     atomic.Int64    // bytes
 }
 
 // Measuring a queue takes its lock. So while no queue is above the first mark, a loop samples only the queues of one
@@ -128,18 +62,19 @@ func (w *worker) mustSample(p *packet.Publish, e *route.Entry[*session]) bool {
 		return false
 	}
 	w.unseen += w.weight(p)
-	alert := w.b.pacing.alert.Load()
+	alert := w.b.pacing.Alert()
 	return w.unseen >= sampleEvery || (alert != 0 && e.CalmAt != alert) ||
-		(w.b.cluster != nil && w.b.cluster.Underway() >= holdInputFrom)
+		(w.b.cluster != nil && w.b.cluster.Underway() >= pace.HoldInputFrom)
 }
 
 // sample measures the queues of a message, and reports whether one is above the first mark.
 func (w *worker) sample(o *store.Offer, e *route.Entry[*session]) (filling bool) {
 	x := &w.b.pacing
 	w.unseen = w.firstUnseen()
-	e.CalmAt = x.alert.Load()
+	e.CalmAt = x.Alert()
 	w.measureQueues(o, e)
-	filling = w.watchQueues(o)
+	w.fills = x.Note(w.fills, o, w.nowNano)
+	filling = len(w.fills) > 0
 	if filling {
 		e.CalmAt = 0
 	}
@@ -157,7 +92,7 @@ func (x *pacing) pollPeriod() time.Duration {
 
 // pacedConn belongs to the loop of its connection.
 type pacedConn struct {
-	meter  burstMeter
+	meter  pace.BurstMeter
 	timer  *time.Timer // nil until it has to wait
 	polls  bool        // it counts in pacing.waiting
 	offer  store.Offer // the last message whose acknowledgement was held back
@@ -181,7 +116,7 @@ func offerOf(p *packet.Publish, from string) store.Offer {
 // pace slows a client down as far as the subscribers of its message need. waits means that the packet b will be
 // handled again later.
 func (c *conn) pace(w *worker, p *packet.Publish, e *route.Entry[*session], b []byte) (waits bool, err error) {
-	if w.b.pacing.alert.Load() != 0 || int64(len(w.run))*w.weight(p) >= longRun {
+	if w.b.pacing.Alert() != 0 || int64(len(w.run))*w.weight(p) >= longRun {
 		if err := c.endBatch(w); err != nil {
 			return false, err
 		}
@@ -193,29 +128,30 @@ func (c *conn) pace(w *worker, p *packet.Publish, e *route.Entry[*session], b []
 	}
 	pc := c.pacedConn()
 	switch how := c.brake(w, pc); {
-	case p.QoS() == 0 && !pc.meter.bursts(w.nowNano):
+	case p.QoS() == 0 && !pc.meter.InBurst(w.nowNano):
 		// The client does not notice a wait. It may send its next message on a new connection, which would overtake.
-	case how == holdInput:
+	case how == pace.HoldInput:
 		c.poll(w, pc)
 		return true, c.postpone(w, b)
-	case how == holdAcks && p.QoS() > 0:
+	case how == pace.HoldAcks && p.QoS() > 0:
 		pc.offer, pc.offer.Topic = o, append(pc.offer.Topic[:0], o.Topic...)
 		c.flags |= flagHoldsAcks
 		c.poll(w, pc)
 	}
-	pc.meter.count(w.nowNano)
+	pc.meter.Count(w.nowNano)
 	return false, nil
 }
 
 // brake returns the brake for the queues that sample has found.
-func (c *conn) brake(w *worker, pc *pacedConn) brake {
-	return w.brakeFor(pc.meter.bursts(w.nowNano), w.ownFill(c.s), c.s.ClientID())
+func (c *conn) brake(w *worker, pc *pacedConn) pace.Brake {
+	publisher := pace.Publisher{InBurst: pc.meter.InBurst(w.nowNano), OwnFill: w.ownFill(c.s)}
+	return w.b.pacing.Brake(w.fills, c.s.ClientID(), publisher, w.nowNano)
 }
 
 // poll wakes the connection when it is time for the next sample.
 func (c *conn) poll(w *worker, pc *pacedConn) {
 	x := &c.b.pacing
-	pc.meter.waited(w.nowNano)
+	pc.meter.Waited(w.nowNano)
 	if pc.polls {
 		return
 	}
@@ -240,7 +176,7 @@ func (c *conn) releaseAcks(w *worker, sig uint32) error {
 	if c.flags&flagHoldsAcks == 0 {
 		return nil
 	}
-	if !draining && w.sample(&pc.offer, w.find(pc.offer.Topic)) && c.brake(w, pc) == holdAcks {
+	if !draining && w.sample(&pc.offer, w.find(pc.offer.Topic)) && c.brake(w, pc) == pace.HoldAcks {
 		c.poll(w, pc)
 		return nil
 	}
@@ -266,30 +202,31 @@ func (c *conn) endPacing(w *worker) {
 
 // programBrake is the brake for a message of Broker.Publish. The call may come from the function of any in-process
 // subscription, so the fullest of them counts as its own queue.
-func (w *worker) programBrake(p *packet.Publish) brake {
+func (w *worker) programBrake(p *packet.Publish) pace.Brake {
 	o := offerOf(p, "")
 	if !w.sample(&o, w.find(p.Topic())) {
-		return noBrake
+		return pace.NoBrake
 	}
 	x := &w.b.pacing
-	how := w.brakeFor(x.program.bursts(w.nowNano), x.fullestInProcess(), "")
-	if how != noBrake {
-		x.program.waited(w.nowNano)
+	publisher := pace.Publisher{InBurst: x.program.InBurst(w.nowNano), OwnFill: x.FullestInProcess()}
+	how := x.Brake(w.fills, "", publisher, w.nowNano)
+	if how != pace.NoBrake {
+		x.program.Waited(w.nowNano)
 	}
-	if how != holdInput {
-		x.program.count(w.nowNano)
+	if how != pace.HoldInput {
+		x.program.Count(w.nowNano)
 	}
 	return how
 }
 
 // awaitSubscribers blocks a call of Broker.Publish while its message meets a brake of at least this strength. It
 // returns the brake that is left.
-func (b *Broker) awaitSubscribers(ctx context.Context, p *packet.Publish, from brake) (brake, error) {
+func (b *Broker) awaitSubscribers(ctx context.Context, p *packet.Publish, from pace.Brake) (pace.Brake, error) {
 	if !b.options().paces() {
-		return noBrake, nil
+		return pace.NoBrake, nil
 	}
 	for polled := false; ; polled = true {
-		how, err := b.brakeOnProgram(p, polled || from == holdAcks)
+		how, err := b.brakeOnProgram(p, polled || from == pace.HoldAcks)
 		if how < from || err != nil {
 			return how, err
 		}
@@ -306,16 +243,16 @@ func (b *Broker) awaitSubscribers(ctx context.Context, p *packet.Publish, from b
 }
 
 // brakeOnProgram calls programBrake if the message needs it, or has needed it before.
-func (b *Broker) brakeOnProgram(p *packet.Publish, again bool) (brake, error) {
+func (b *Broker) brakeOnProgram(p *packet.Publish, again bool) (pace.Brake, error) {
 	b.apiCalls.RLock()
 	defer b.apiCalls.RUnlock()
 	if b.isClosed() {
-		return noBrake, ErrClosed
+		return pace.NoBrake, ErrClosed
 	}
 	w := b.borrow()
 	defer b.giveBack(w)
 	if again || w.mustSample(p, w.find(p.Topic())) {
 		return w.programBrake(p), nil
 	}
-	return noBrake, nil
+	return pace.NoBrake, nil
 }

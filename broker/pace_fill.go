@@ -10,7 +10,7 @@ import (
 func (w *worker) measureQueues(o *store.Offer, e *route.Entry[*session]) {
 	w.measureOwnQueues(o, e)
 	if w.b.cluster != nil {
-		o.Crowd = int(w.b.pacing.count.Load())
+		o.Crowd = w.b.pacing.Len()
 		w.fills = w.b.cluster.Fills(*o, w.fills)
 	}
 }
@@ -91,7 +91,7 @@ func (w *worker) queueFill(s *session, size int) store.Fill {
 func (w *worker) storedTotals() sess.Totals {
 	if !w.hasTotals {
 		all := w.b.store.Stats()
-		w.totals = sess.Totals{Messages: int64(all.Queued), Bytes: all.QueuedBytes, Crowd: int(w.b.pacing.count.Load())}
+		w.totals = sess.Totals{Messages: int64(all.Queued), Bytes: all.QueuedBytes, Crowd: w.b.pacing.Len()}
 		w.hasTotals = true
 	}
 	return w.totals
@@ -105,4 +105,23 @@ func (w *worker) ownFill(s *session) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return w.queueFill(s, 0).Percent
+}
+
+// reviewQueues measures the queues with a backlog again, and logs the subscribers that are slow.
+func (b *Broker) reviewQueues() {
+	x := &b.pacing
+	if x.Len() == 0 {
+		return
+	}
+	x.reviewing.Lock()
+	defer x.reviewing.Unlock()
+	w := b.borrow()
+	defer b.giveBack(w)
+	measure := func(o store.Offer) []store.Fill {
+		w.measureQueues(&o, w.find(o.Topic))
+		return w.fills
+	}
+	for _, warning := range x.Review(measure, w.nowNano) {
+		b.log.Warn(warning.Text, "client", warning.Client, "min_rate", x.MinRate)
+	}
 }

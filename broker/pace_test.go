@@ -11,7 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/core/pace"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/test/need"
 	"github.com/myelin-mqtt/myelin/test/wait"
@@ -62,14 +62,7 @@ func (r *running) lost() uint64 {
 func (r *running) awaitBrake(percent int) {
 	r.t.Helper()
 	wait.Until(r.t, "a filling queue", func() bool {
-		r.pacing.mu.Lock()
-		defer r.pacing.mu.Unlock()
-		for _, q := range r.pacing.filling {
-			if q.waited != 0 && q.Expected >= percent {
-				return true
-			}
-		}
-		return r.lost() > 0
+		return r.pacing.FullestBraking() >= percent || r.lost() > 0
 	})
 }
 
@@ -92,40 +85,6 @@ func (r *running) subscriber(id, filter string, q packet.QoS, expiry uint32) *pe
 	p, _ := r.connect(packet.Connect{ClientID: id, SessionExpiry: expiry, ReceiveMax: 5})
 	p.subscribe(filter, packet.SubOptions(q))
 	return p
-}
-
-func TestBrakeAt(t *testing.T) {
-	for name, x := range map[string]struct {
-		publisher
-		percent, expected int
-		idle              time.Duration
-		want              brake
-	}{
-		"room":                       {publisher{true, 0}, 39, 39, 0, noBrake},
-		"first mark":                 {publisher{true, 0}, 40, 40, 0, holdAcks},
-		"second mark":                {publisher{true, 0}, 80, 80, time.Minute, holdInput},
-		"much is on its way":         {publisher{true, 0}, 0, 80, 0, holdInput},
-		"a device":                   {publisher{false, 0}, 94, 94, 0, noBrake},
-		"a crowd of devices":         {publisher{false, 0}, 95, 95, 0, holdInput},
-		"it may be answering":        {publisher{true, 40}, 79, 79, 0, noBrake},
-		"it answers too much":        {publisher{true, 80}, 80, 80, time.Second, holdInput},
-		"both wait for each other":   {publisher{true, 80}, 99, 99, deadlockAfter, noBrake},
-		"only the other one is full": {publisher{true, 79}, 99, 99, deadlockAfter, holdInput},
-	} {
-		if got := x.brakeAt(&store.Fill{Percent: x.percent, Expected: x.expected}, x.idle); got != x.want {
-			t.Errorf("%s: brake %d, want %d", name, got, x.want)
-		}
-	}
-}
-
-// Two clients that answer each other would both wait, long before one of them gives way.
-func TestOnlyAnswersUseTheReserve(t *testing.T) {
-	f := &store.Fill{Percent: 55, Expected: 55, WithReserve: 95}
-	for own, want := range map[int]brake{0: holdInput, 55: noBrake} {
-		if got := (publisher{own: own}).brakeAt(f, 0); got != want {
-			t.Errorf("own queue at %d%%: brake %d, want %d", own, got, want)
-		}
-	}
 }
 
 func TestBurstWaitsForSubscriber(t *testing.T) {
@@ -166,7 +125,7 @@ func TestBurstWaitsForSubscriber(t *testing.T) {
 				sub := r.subscriber("sub", x.filter, x.taken, x.expiry)
 				script, _ := r.connect(packet.Connect{ClientID: "script", Version: x.version, CleanStart: true})
 				script.flood("a", x.sent, 0, 400, x.padding)
-				r.awaitBrake(holdInputFrom)
+				r.awaitBrake(pace.HoldInputFrom)
 				sub.takeNumbered(0, 400)
 				for range 400 * int(x.sent) {
 					expect[*packet.Ack](script)
@@ -190,7 +149,7 @@ func TestBurstWithDefaultLimits(t *testing.T) {
 			all = message("b", "", 0, 0).Append(all, script.v)
 		}
 		script.write(all)
-		r.awaitBrake(holdAcksFrom)
+		r.awaitBrake(pace.HoldAcksFrom)
 		sub.takeNumbered(0, n)
 	})
 }
@@ -219,14 +178,14 @@ func TestDeviceIsNotDelayedByBurst(t *testing.T) {
 	r := startPacing(t, Options{Queue: QueueOptions{MaxMessages: 1000}})
 	r.subscriber("sub", "a", 1, 0)
 	r.client("script").flood("a", 1, 0, 1000, 0)
-	r.awaitBrake(holdInputFrom)
+	r.awaitBrake(pace.HoldInputFrom)
 	device := r.client("device")
 	for range 25 { // more than a burst may begin with
 		device.publishAcked(message("a", "21.5", 1, 1))
 		r.testNow.Add(int64(time.Second / 4))
 	}
-	if r.lost() > 0 || r.pacing.lags("sub") {
-		t.Errorf("%d messages are lost, and the subscriber lags: %v", r.lost(), r.pacing.lags("sub"))
+	if r.lost() > 0 || r.pacing.Lags("sub") {
+		t.Errorf("%d messages are lost, and the subscriber lags: %v", r.lost(), r.pacing.Lags("sub"))
 	}
 }
 
@@ -242,7 +201,7 @@ func TestCrowdOfDevicesWaits(t *testing.T) {
 			device.send(message("a", "x", 1, 1))
 		}
 	}
-	r.awaitBrake(holdAllFrom)
+	r.awaitBrake(pace.HoldAllFrom)
 	sub.expectPayloads(slices.Repeat([]string{"x"}, 40)...)
 }
 
@@ -254,8 +213,8 @@ func TestPublisherGivesUpOnSlowSubscriber(t *testing.T) {
 				slow := r.subscriber("slow", "a", 1, 0)
 				script := r.client("script")
 				script.flood("a", 1, 0, 300, 0)
-				r.awaitBrake(holdInputFrom)
-				for second := range int(paceLimit / time.Second) {
+				r.awaitBrake(pace.HoldInputFrom)
+				for second := range int(pace.Period / time.Second) {
 					slow.takeNumbered(second*perSecond, (second+1)*perSecond)
 					if r.lost() > 0 {
 						t.Fatalf("messages are lost after %d seconds", second)
@@ -281,7 +240,7 @@ func TestSubscriberAtMinRateLosesNothing(t *testing.T) {
 	r := startPacing(t, Options{Loops: 1, Queue: QueueOptions{MaxMessages: 100, MinRate: rate}})
 	sub := r.subscriber("sub", "a", 1, 0)
 	r.client("script").flood("a", 1, 0, 1000, 0)
-	r.awaitBrake(holdInputFrom)
+	r.awaitBrake(pace.HoldInputFrom)
 	for second := range seconds {
 		r.pacing.reviewing.Lock()         // a review must not see the new time without the messages of that second
 		r.testNow.Add(int64(time.Second)) // first, or the subscriber would use up the second that is allowed for jitter
@@ -318,7 +277,7 @@ func TestPublisherWaitsOnlyForItsSubscribers(t *testing.T) {
 	stopped, _ := r.connect(packet.Connect{ClientID: "stopped", Username: "a", HasUsername: true, ReceiveMax: 1})
 	stopped.subscribe("#", 1)
 	r.client("script").flood("a", 1, 0, 100, 0)
-	r.awaitBrake(holdInputFrom)
+	r.awaitBrake(pace.HoldInputFrom)
 	other := r.client("other")
 	for range 100 {
 		other.publishAcked(message("forbidden", "x", 1, 1))
@@ -427,7 +386,7 @@ func TestProgramWaitsForSubscriber(t *testing.T) {
 		}
 		done <- err
 	}()
-	r.awaitBrake(holdAcksFrom)
+	r.awaitBrake(pace.HoldAcksFrom)
 	sub.takeNumbered(0, 400)
 	if err := <-done; err != nil {
 		t.Fatal(err)
@@ -451,7 +410,7 @@ func TestBurstWaitsForInProcessSubscriber(t *testing.T) {
 			}
 			script, _ := r.connect(packet.Connect{ClientID: "script", Version: packet.V311, CleanStart: true})
 			script.flood("a", 1, 0, x.n, 0)
-			r.awaitBrake(holdAcksFrom)
+			r.awaitBrake(pace.HoldAcksFrom)
 			for i := range x.n {
 				if payload := <-got; payload != strconv.Itoa(i) {
 					t.Fatalf("got message %s, want %d", payload, i)
