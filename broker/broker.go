@@ -23,8 +23,10 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/ownclient"
 	"github.com/myelin-mqtt/myelin/internal/core/pace"
 	"github.com/myelin-mqtt/myelin/internal/core/qos"
+	"github.com/myelin-mqtt/myelin/internal/core/quota"
 	"github.com/myelin-mqtt/myelin/internal/core/recent"
 	"github.com/myelin-mqtt/myelin/internal/core/reconnect"
+	"github.com/myelin-mqtt/myelin/internal/core/reserve"
 	"github.com/myelin-mqtt/myelin/internal/core/route"
 	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
@@ -70,10 +72,10 @@ type Broker struct {
 	// The limits. Each guards itself, too.
 	slots         clientSlots
 	reconnects    reconnect.Limiter
-	accounts      accounts
+	accounts      quota.Accounts
 	quotaExpiries quotaExpiries
-	largePackets  largePackets
-	largeMessages largeMessages
+	largePackets  reserve.Packets[*conn]
+	largeMessages reserve.Messages[*conn]
 	memoryQueues  memoryQueues
 	pacing        pacing
 	load          overload.Meter

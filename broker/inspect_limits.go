@@ -3,6 +3,7 @@ package broker
 import (
 	"reflect"
 
+	"github.com/myelin-mqtt/myelin/internal/core/quota"
 	"github.com/myelin-mqtt/myelin/internal/core/transport"
 )
 
@@ -73,7 +74,7 @@ func (b *Broker) LimitsOf(clientID string) (all []LimitInfo) {
 	}
 	for i := range t.perSecond {
 		for k, x := range t.perSecond[i].list() {
-			put(quotaNames[i][k], int64(x))
+			put(quota.Names[i][k], int64(x))
 		}
 	}
 	return all

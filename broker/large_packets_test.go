@@ -21,13 +21,6 @@ func bytesOf(m packet.Message, id uint16, v packet.Version) []byte {
 	return pub(m, id).Append(nil, v)
 }
 
-// partial returns how many large packets have memory, and how many wait for it.
-func (r *running) partial() (holders, waiting int) {
-	r.largePackets.mu.Lock()
-	defer r.largePackets.mu.Unlock()
-	return len(r.largePackets.arriving), len(r.largePackets.waiting)
-}
-
 // TestTooLargeMessageOfOldClient checks that a large image does not end the connection of an MQTT 3.x client, which
 // would send it again forever.
 func TestTooLargeMessageOfOldClient(t *testing.T) {
@@ -113,9 +106,9 @@ func TestPartialPacketsShareMemory(t *testing.T) {
 		second := r.client("second")
 		small := r.client("small")
 		first.raw(b[:size/2])
-		wait.Until(t, "the first to have room", func() bool { holders, _ := r.partial(); return holders == 1 })
+		wait.Until(t, "the first to have room", func() bool { holders, _ := r.largePackets.Usage(); return holders == 1 })
 		second.raw(b[:size/2])
-		wait.Until(t, "the second to wait", func() bool { _, waiting := r.partial(); return waiting == 1 })
+		wait.Until(t, "the second to wait", func() bool { _, waiting := r.largePackets.Usage(); return waiting == 1 })
 		small.quiet()
 		first.raw(b[size/2:])
 		expect[*packet.Ack](first)
@@ -123,9 +116,9 @@ func TestPartialPacketsShareMemory(t *testing.T) {
 		expect[*packet.Ack](second)
 		third := r.client("third")
 		third.raw(b[:size/2])
-		wait.Until(t, "the third to have room", func() bool { holders, _ := r.partial(); return holders == 1 })
+		wait.Until(t, "the third to have room", func() bool { holders, _ := r.largePackets.Usage(); return holders == 1 })
 		third.c.Close()
-		wait.Until(t, "the room to be free", func() bool { holders, _ := r.partial(); return holders == 0 })
+		wait.Until(t, "the room to be free", func() bool { holders, _ := r.largePackets.Usage(); return holders == 0 })
 	})
 }
 
@@ -169,19 +162,13 @@ func TestSlowPacketMakesRoom(t *testing.T) {
 	slow := r.client("slow")
 	next := r.client("next")
 	slow.raw(b[:100])
-	wait.Until(t, "the first to have room", func() bool { holders, _ := r.partial(); return holders == 1 })
+	wait.Until(t, "the first to have room", func() bool { holders, _ := r.largePackets.Usage(); return holders == 1 })
 	go next.c.Write(b)
-	wait.Until(t, "the second to wait", func() bool { _, waiting := r.partial(); return waiting == 1 })
-	if c := r.largePackets.slowest(r.now()); c != nil {
-		t.Error("there was no time at all")
+	wait.Until(t, "the second to wait", func() bool { _, waiting := r.largePackets.Usage(); return waiting == 1 })
+	if c, found := r.largePackets.Slowest(r.now()); found {
+		t.Errorf("the client at %s counts as slow at once, want no slow client yet", c.io.RemoteAddr())
 	}
-	r.largePackets.mu.Lock()
-	for c, a := range r.largePackets.arriving {
-		a.since -= int64(time.Minute)
-		r.largePackets.arriving[c] = a
-	}
-	r.largePackets.waiting[0].since -= int64(time.Minute)
-	r.largePackets.mu.Unlock()
+	r.testNow.Store(r.now() + int64(time.Minute))
 	if d := expect[*packet.Disconnect](slow); d.Code != packet.QuotaExceeded {
 		t.Errorf("got %v", d)
 	}
@@ -203,17 +190,19 @@ func TestLargeMessagesWaitForTheStore(t *testing.T) {
 		small := r.client("small")
 		inStore := func() (end func(error)) {
 			end = x.await(t, "publish")[0]
-			wait.Until(t, "the message to be counted", func() bool { return r.largeMessages.bytes.Load() == size })
+			wait.Until(t, "the message to be counted", func() bool {
+				bytes, _ := r.largeMessages.Usage()
+				return bytes == size
+			})
 			return end
 		}
 		sendAndWait := func(p *peer) {
 			p.raw(b[:100])
-			wait.Until(t, "the packet to have room", func() bool { holders, _ := r.partial(); return holders == 1 })
+			wait.Until(t, "the packet to have room", func() bool { holders, _ := r.largePackets.Usage(); return holders == 1 })
 			p.raw(b[100:])
 			wait.Until(t, "the packet to wait", func() bool {
-				r.largeMessages.mu.Lock()
-				defer r.largeMessages.mu.Unlock()
-				return len(r.largeMessages.waiting) == 1
+				_, waiting := r.largeMessages.Usage()
+				return waiting == 1
 			})
 		}
 		x.holdBack("publish")

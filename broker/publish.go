@@ -3,6 +3,7 @@ package broker
 import (
 	"bytes"
 	"errors"
+	"slices"
 
 	"github.com/myelin-mqtt/myelin/internal/core/event"
 	"github.com/myelin-mqtt/myelin/internal/core/route"
@@ -192,7 +193,7 @@ func (c *conn) answerPublish(w *worker, p *packet.Publish, v sess.Verdict, out o
 	case v.Ack == 0:
 	case out == pending:
 		if size := len(p.Payload()); size > smallPacket {
-			w.b.largeMessages.add(c, c.s.in.NextToken(), size)
+			w.b.largeMessages.Add(c, c.s.in.NextToken(), size)
 		}
 		c.s.in.Wait(v.Ack, p.ID) // until onCommitted
 	case out == unmatched && c.ver >= packet.V5:
@@ -227,7 +228,9 @@ func (c *conn) onCommitted(w *worker) error {
 	if results == nil || c.s.in == nil { // without in, they belong to an earlier connection
 		return nil
 	}
-	w.b.largeMessages.release(c, results)
+	w.b.largeMessages.Release(c, func(token uint64) bool {
+		return slices.ContainsFunc(results, func(r storeResult) bool { return r.token == token })
+	})
 	var fatal error
 	for _, r := range results {
 		code := packet.Success

@@ -2,9 +2,7 @@ package broker
 
 import (
 	"slices"
-	"sync"
 	"time"
-	"weak"
 
 	"github.com/myelin-mqtt/myelin/internal/core/quota"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -61,49 +59,22 @@ const (
 	Disconnect
 )
 
-// account counts what a client, a user or a listener has used.
-type account [4]quota.Bucket
-
-// The buckets of an account, in the order of Rates.
-const (
-	messagesIn = iota
-	bytesIn
-	messagesOut
-	bytesOut
-)
-
-// The accounts of a client, in the order of Quota's fields.
-const (
-	ofClient = iota
-	ofUser
-	ofListener
-	scopes
-)
-
-var quotaNames = [scopes][4]string{
-	{"client_messages_in", "client_bytes_in", "client_messages_out", "client_bytes_out"},
-	{"user_messages_in", "user_bytes_in", "user_messages_out", "user_bytes_out"},
-	{"listener_messages_in", "listener_bytes_in", "listener_messages_out", "listener_bytes_out"},
-}
-
 // compiledQuota is a Quota in the form that the message path needs.
 type compiledQuota struct {
 	Bounds    // including those of Options
-	perSecond [scopes]Rates
-	rates     [scopes][4]quota.Rate
-	uses      [scopes]bool
+	perSecond [quota.Scopes]Rates
+	rates     quota.Limits
 	hasRates  bool // at least one rate is limited
 	over      OverQuota
 }
 
 func (o *Options) compileQuota(q *Quota) *compiledQuota {
-	t := &compiledQuota{over: q.Over, Bounds: o.effectiveBounds(q.Bounds), perSecond: [scopes]Rates{q.Client, q.User, q.Listener}}
+	t := &compiledQuota{over: q.Over, Bounds: o.effectiveBounds(q.Bounds), perSecond: [quota.Scopes]Rates{q.Client, q.User, q.Listener}}
 	for i, r := range t.perSecond {
 		for j, x := range r.list() {
 			t.rates[i][j] = quota.Per(x)
-			t.uses[i] = t.uses[i] || x > 0
+			t.hasRates = t.hasRates || x > 0
 		}
-		t.hasRates = t.hasRates || t.uses[i]
 	}
 	return t
 }
@@ -173,7 +144,7 @@ func (o *Options) rolesEpoch() uint32 {
 // loops that deliver to the client use it under the lock of the session.
 type meter struct {
 	*compiledQuota
-	accounts   [scopes]*account
+	quota.Meter
 	opts       *Options // it was made for these options, user name and epoch
 	user       string
 	rolesEpoch uint32
@@ -181,73 +152,6 @@ type meter struct {
 	// window is the size of the session's window, saved while that is closed because the client has received more than
 	// its quota. 0: the window is open.
 	window uint16
-}
-
-// charge counts a packet. It returns how long it takes until the client is within its quota again.
-func (m *meter) charge(messages, bytes int, in bool, now int64) (debt time.Duration) {
-	kind := messagesOut
-	if in {
-		kind = messagesIn
-	}
-	for i, a := range m.accounts {
-		if a != nil {
-			debt = max(debt, a[kind].Charge(m.rates[i][kind], messages, now), a[kind+1].Charge(m.rates[i][kind+1], bytes, now))
-		}
-	}
-	return debt
-}
-
-// debt returns how long it takes until the client is within its quota again, and the name of the quota that it exceeds
-// most.
-func (m *meter) debt(in bool, now int64) (debt time.Duration, name string) {
-	kind := messagesOut
-	if in {
-		kind = messagesIn
-	}
-	for i, a := range m.accounts {
-		for k := kind; a != nil && k < kind+2; k++ {
-			if d := a[k].Debt(m.rates[i][k], now); d > debt {
-				debt = d
-				name = quotaNames[i][k]
-			}
-		}
-	}
-	return debt, name
-}
-
-// accounts are those that connections share, by scope and name. An account exists while a connection uses it.
-type accounts struct {
-	mu          sync.Mutex
-	all         map[accountKey]weak.Pointer[account]
-	nextCleanup int // number of accounts at which unused ones are removed
-}
-
-type accountKey struct {
-	scope int
-	name  string
-}
-
-func (x *accounts) get(scope int, name string) *account {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	key := accountKey{scope, name}
-	if a := x.all[key].Value(); a != nil {
-		return a
-	}
-	if len(x.all) >= x.nextCleanup {
-		for k, p := range x.all {
-			if p.Value() == nil {
-				delete(x.all, k)
-			}
-		}
-		x.nextCleanup = 2*len(x.all) + 64
-	}
-	if x.all == nil {
-		x.all = map[accountKey]weak.Pointer[account]{}
-	}
-	a := new(account)
-	x.all[key] = weak.Make(a)
-	return a
 }
 
 // meter returns the connection's meter.
@@ -259,15 +163,7 @@ func (c *conn) meter(w *worker) *meter {
 	}
 	m := &meter{compiledQuota: w.opts.quotaFor(who), opts: w.opts, user: who.Username, rolesEpoch: rules}
 	if m.hasRates {
-		for i, name := range [scopes]string{who.ID, who.Username, who.Listener} {
-			switch {
-			case !m.uses[i] || (i == ofUser && name == ""):
-			case i == ofClient:
-				m.accounts[i] = new(account)
-			default:
-				m.accounts[i] = c.b.accounts.get(i, name)
-			}
-		}
+		m.Meter = c.b.accounts.NewMeter(&m.rates, who.Username, who.Listener)
 	}
 	c.s.mu.Lock()
 	if who.meter != nil {
@@ -289,7 +185,7 @@ func (c *conn) handleMetered(w *worker, b []byte, hdr int) error {
 	if typ == packet.PUBLISH {
 		messages = 1
 		if m.over != Slow {
-			if debt, name := m.debt(true, w.nowNano); debt > 0 {
+			if debt, name := m.Debt(quota.In, w.nowNano); debt > 0 {
 				if m.over == Disconnect {
 					w.b.stats.OverQuota.Add(1)
 					return c.endConnection(w, packet.MessageRateTooHigh, "over its quota "+name)
@@ -306,34 +202,34 @@ func (c *conn) handleMetered(w *worker, b []byte, hdr int) error {
 	if err != nil || refused || c.state != stOnline { // it will be handled again, or was not accepted
 		return err
 	}
-	debt := m.charge(messages, max(len(b), w.oversize), true, w.nowNano)
+	debt := m.Charge(quota.In, messages, max(len(b), w.oversize), w.nowNano)
 	refusesNext := m.over == Disconnect || (m.over == RefuseMessages && c.ver >= packet.V5)
 	if debt == 0 || (refusesNext && typ >= packet.PUBLISH && typ <= packet.PUBCOMP) {
 		return nil
 	}
 	if c.evicted() {
 		if debt > takeoverCredit {
-			_, name := m.debt(true, w.nowNano)
+			_, name := m.Debt(quota.In, w.nowNano)
 			c.calls.takeover.dropRest(DropQuota, name)
 		}
 		return nil
 	}
 	w.b.stats.Slowed.Add(1)
-	c.logOverQuota(w, m, true)
+	c.logOverQuota(w, m, quota.In)
 	c.flags |= flagOverQuota
 	c.io.WakeAfter(w.turn, debt)
 	return c.pause()
 }
 
 // logOverQuota logs once that a client is over its quota.
-func (c *conn) logOverQuota(w *worker, m *meter, in bool) {
+func (c *conn) logOverQuota(w *worker, m *meter, d quota.Direction) {
 	if m.logged {
 		return
 	}
 	m.logged = true
-	_, name := m.debt(in, w.nowNano)
+	_, name := m.Debt(d, w.nowNano)
 	what := "client is over its quota, slowing it down"
-	if !in {
+	if d == quota.Out {
 		what = "client is over its quota, delaying messages to it and dropping those with QoS 0"
 	}
 	c.b.log.Warn(what, "client", c.s.ClientID(), "user", c.sharedClient().Username, "address", c.io.RemoteAddr(), "quota", name)
@@ -347,8 +243,8 @@ func (c *conn) resumeWithinQuota(w *worker) {
 	m := c.meter(w)
 	var in, out time.Duration
 	if m.hasRates {
-		in, _ = m.debt(true, w.nowNano)
-		out, _ = m.debt(false, w.nowNano)
+		in, _ = m.Debt(quota.In, w.nowNano)
+		out, _ = m.Debt(quota.Out, w.nowNano)
 	}
 	if c.flags&flagOverQuota != 0 {
 		if in > 0 {
@@ -368,7 +264,7 @@ func (c *conn) resumeWithinQuota(w *worker) {
 	case closed && out == 0:
 		w.pump(c.s)
 	case closed:
-		c.logOverQuota(w, m, false)
+		c.logOverQuota(w, m, quota.Out)
 		c.io.WakeAfter(w.turn, out)
 	}
 }
@@ -395,7 +291,7 @@ func (w *worker) overQuota(s *session) bool {
 // resumeWithinQuota opens it. The caller holds s.mu.
 func (w *worker) chargeOut(s *session, bytes int) {
 	m := s.meter()
-	if m == nil || m.charge(1, bytes, false, w.nowNano) == 0 || m.window != 0 {
+	if m == nil || m.Charge(quota.Out, 1, bytes, w.nowNano) == 0 || m.window != 0 {
 		return
 	}
 	m.window = s.out.Send.Max

@@ -1,0 +1,77 @@
+package reserve
+
+import (
+	"sync"
+	"sync/atomic"
+)
+
+// Messages counts the large messages that the store has yet to write, because the store needs several copies of each.
+// The zero value is ready for concurrent use.
+type Messages[C Client] struct {
+	bytes atomic.Int64 // the sum of sizes; it changes under mu
+
+	mu      sync.Mutex
+	sizes   map[C]map[uint64]int64 // by publisher, and by the token of the message
+	waiting []C
+}
+
+// MustWait reports whether the messages exceed limit bytes. If so, c gets MemoryFree when a message is released.
+func (r *Messages[C]) MustWait(c C, limit int64) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.bytes.Load() <= limit {
+		return false
+	}
+	r.waiting = append(r.waiting, c)
+	return true
+}
+
+// Add counts a message of c until its token is released.
+func (r *Messages[C]) Add(c C, token uint64, size int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.sizes == nil {
+		r.sizes = map[C]map[uint64]int64{}
+	}
+	if r.sizes[c] == nil {
+		r.sizes[c] = map[uint64]int64{}
+	}
+	r.bytes.Add(int64(size) - r.sizes[c][token])
+	r.sizes[c][token] = int64(size)
+}
+
+// Release stops counting each message of c for whose token done returns true. If it releases any message, it wakes all
+// waiting clients.
+func (r *Messages[C]) Release(c C, done func(token uint64) bool) {
+	if r.bytes.Load() == 0 { // a broker with only small messages takes no lock
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	sizes := r.sizes[c]
+	var freed int64
+	for token, size := range sizes {
+		if done(token) {
+			freed += size
+			delete(sizes, token)
+		}
+	}
+	if len(sizes) == 0 {
+		delete(r.sizes, c)
+	}
+	if freed == 0 {
+		return
+	}
+	r.bytes.Add(-freed)
+	for _, other := range r.waiting {
+		other.MemoryFree()
+	}
+	r.waiting = nil
+}
+
+// Usage returns the size of all counted messages, and the number of waiting clients.
+func (r *Messages[C]) Usage() (bytes int64, waiting int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.bytes.Load(), len(r.waiting)
+}
