@@ -466,7 +466,7 @@ func (c *conn) onGone(w *worker, err error) {
 	if c.flags&(flagLargePacket|flagAwaitsMemory) != 0 {
 		c.releaseLargePacket(w)
 	}
-	w.b.largeMessages.Release(c, func(uint64) bool { return true })
+	w.b.largeMessages.ReleaseAll(c)
 	if c.flags&flagDiscarding != 0 {
 		w.b.discarded.Delete(c)
 	}

@@ -3,7 +3,6 @@ package broker
 import (
 	"bytes"
 	"errors"
-	"slices"
 
 	"github.com/myelin-mqtt/myelin/internal/core/event"
 	"github.com/myelin-mqtt/myelin/internal/core/route"
@@ -228,9 +227,7 @@ func (c *conn) onCommitted(w *worker) error {
 	if results == nil || c.s.in == nil { // without in, they belong to an earlier connection
 		return nil
 	}
-	w.b.largeMessages.Release(c, func(token uint64) bool {
-		return slices.ContainsFunc(results, func(r storeResult) bool { return r.token == token })
-	})
+	w.b.largeMessages.Release(c, tokensOf(results))
 	var fatal error
 	for _, r := range results {
 		code := packet.Success

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"iter"
 	"slices"
 	"sync"
 
@@ -28,6 +29,16 @@ type storeCalls struct {
 type storeResult struct {
 	token uint64
 	err   error
+}
+
+func tokensOf(results []storeResult) iter.Seq[uint64] {
+	return func(yield func(uint64) bool) {
+		for _, r := range results {
+			if !yield(r.token) {
+				return
+			}
+		}
+	}
 }
 
 type pendingCall struct {

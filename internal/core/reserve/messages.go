@@ -1,6 +1,8 @@
 package reserve
 
 import (
+	"iter"
+	"maps"
 	"sync"
 	"sync/atomic"
 )
@@ -40,21 +42,36 @@ func (r *Messages[C]) Add(c C, token uint64, size int) {
 	r.sizes[c][token] = int64(size)
 }
 
-// Release stops counting each message of c for whose token done returns true. If it releases any message, it wakes all
-// waiting clients.
-func (r *Messages[C]) Release(c C, done func(token uint64) bool) {
+// Release stops counting the messages of c that have the given tokens. It ignores unknown tokens.
+func (r *Messages[C]) Release(c C, tokens iter.Seq[uint64]) {
 	if r.bytes.Load() == 0 { // a broker with only small messages takes no lock
 		return
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.release(c, tokens)
+}
+
+// ReleaseAll stops counting all messages of c.
+func (r *Messages[C]) ReleaseAll(c C) {
+	if r.bytes.Load() == 0 {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.release(c, maps.Keys(r.sizes[c]))
+}
+
+// release removes messages of c, and wakes all waiting clients if that frees memory. The caller holds mu.
+func (r *Messages[C]) release(c C, tokens iter.Seq[uint64]) {
 	sizes := r.sizes[c]
+	if sizes == nil {
+		return
+	}
 	var freed int64
-	for token, size := range sizes {
-		if done(token) {
-			freed += size
-			delete(sizes, token)
-		}
+	for token := range tokens {
+		freed += sizes[token]
+		delete(sizes, token)
 	}
 	if len(sizes) == 0 {
 		delete(r.sizes, c)
