@@ -33,77 +33,84 @@ func (b *Broker) amendAbsent(a amendment) error {
 func (b *Broker) changeAbsent(a amendment) error {
 	b.apiCalls.RLock()
 	defer b.apiCalls.RUnlock()
-	switch {
-	case b.isClosed():
+	if b.isClosed() {
 		return ErrClosed
-	case b.cluster != nil:
-		return b.amendInCluster(a)
 	}
-	s := b.registry.lookup(a.clientID)
-	if s == nil {
-		return b.createSession(a)
-	}
-	if !b.registry.tryAcquire(s, &b.expirer.owner) {
+	return b.shape.amendAbsent(a)
+}
+
+func (x single) amendAbsent(a amendment) error {
+	err := x.b.withSession(a.clientID, ifMissing(a.create), func(s *session) error {
+		if s.store == nil {
+			return x.createSession(s, a)
+		}
+		return x.amendSession(s, a)
+	})
+	if err == ErrConnected {
 		return errAmendAgain
 	}
-	defer b.registry.release(s, false)
-	defer b.schedule(s) // the expirer may have skipped it meanwhile
+	return err
+}
+
+// amendSession changes an existing session. The caller owns the session.
+func (x single) amendSession(s *session, a amendment) error {
+	b := x.b
 	if _, expired := b.timers(s).Due(b.now()); expired {
 		return errAmendAgain
 	}
 	s.ensureLive()
 	defer s.dropIdleState()
-	x := absentClient{subs: len(s.subs.All()) + len(s.suspended), old: s.subs.Find(a.filter), pending: s.retainedJobs.find(a.filter) != nil}
+	client := absentClient{subs: len(s.subs.All()) + len(s.suspended), old: s.subs.Find(a.filter), pending: s.retainedJobs.find(a.filter) != nil}
 	if suspended, is := s.suspended[a.filter]; is {
-		x.old = &suspended
+		client.old = &suspended
 	}
 	known := false
 	if clients, ok := b.store.(store.ClientKeeper); ok {
-		x.owner, x.last, known = clients.LastClient(a.clientID)
+		client.owner, client.last, known = clients.LastClient(a.clientID)
 	}
 	if !known {
 		return errors.New("cannot read the user of the session")
 	}
-	change, err := b.decideAmendment(a, &x)
+	change, err := b.decideAmendment(a, &client)
 	if err != nil {
 		return err
 	}
-	if a.remove && x.old == nil {
+	if a.remove && client.old == nil {
 		return a.refusal(nil, packet.NoSubscriptionExisted)
 	}
-	return b.applyAmendment(s, &change)
+	return x.applyAmendment(s, &change)
 }
 
 // newClient describes a client that has never connected.
-func (b *Broker) newClient(a amendment) (x absentClient, _ error) {
+func (b *Broker) newClient(a amendment) (client absentClient, _ error) {
 	if !a.create {
-		return x, ErrNoSession
+		return client, ErrNoSession
 	}
 	u := b.userOf(&Client{ID: a.clientID, Username: a.user, Proof: store.NamedUser{}})
-	x.last = store.Connection{Username: a.user, UserID: u.id}
+	client.last = store.Connection{Username: a.user, UserID: u.id}
 	if b.options().Authenticator != nil { // or any client may take the session
-		x.owner = a.user
+		client.owner = a.user
 	}
-	return x, nil
+	return client, nil
 }
 
 // decideAmendment asks the limits and the access rules, with what is stored about the client. They are asked again
 // when it connects.
-func (b *Broker) decideAmendment(a amendment, x *absentClient) (store.Amendment, error) {
-	change := store.Amendment{Sub: a.subscription(x.old), Remove: a.remove, Session: store.ClaimRequest{
-		ClientID: a.clientID, User: x.owner, Connection: x.last,
-		Expiry: sess.LimitExpiry(neverExpires, b.storedExpiryLimit(a.clientID, x.owner, &x.last)),
+func (b *Broker) decideAmendment(a amendment, client *absentClient) (store.Amendment, error) {
+	change := store.Amendment{Sub: a.subscription(client.old), Remove: a.remove, Session: store.ClaimRequest{
+		ClientID: a.clientID, User: client.owner, Connection: client.last,
+		Expiry: sess.LimitExpiry(neverExpires, b.storedExpiryLimit(a.clientID, client.owner, &client.last)),
 	}}
 	if a.remove {
 		return change, nil
 	}
-	who := b.storedClient(a.clientID, &x.last)
-	who.Username = cmp.Or(who.Username, x.owner)
+	who := b.storedClient(a.clientID, &client.last)
+	who.Username = cmp.Or(who.Username, client.owner)
 	who.authorizerDone = func() {}
 	if err := a.checkUser(who); err != nil {
 		return change, err
 	}
-	if state := b.stateOfUser(user{who.Username, x.last.UserID}); state == UserMissing || state == UserDeleted {
+	if state := b.stateOfUser(user{who.Username, client.last.UserID}); state == UserMissing || state == UserDeleted {
 		return change, &packet.Error{Code: packet.NotAuthorized, Text: "there is no user " + strconv.Quote(who.Username)}
 	}
 	if _, unknown := who.Grant.(UnknownGrant); unknown {
@@ -113,7 +120,7 @@ func (b *Broker) decideAmendment(a amendment, x *absentClient) (store.Amendment,
 	defer b.giveBack(w)
 	limits := &w.opts.quotaFor(who).Bounds
 	f := packet.Subscription{Filter: a.filter, Options: change.Sub.Options}
-	full := limits.MaxSubscriptions > 0 && x.subs >= limits.MaxSubscriptions && x.old == nil
+	full := limits.MaxSubscriptions > 0 && client.subs >= limits.MaxSubscriptions && client.old == nil
 	switch code, wait := w.decideFilter(&f, limits, full, func() *Client { return who }); {
 	case wait:
 		return change, errAmendAgain
@@ -121,12 +128,13 @@ func (b *Broker) decideAmendment(a amendment, x *absentClient) (store.Amendment,
 		return change, a.refusal(w, code)
 	}
 	change.Sub.Options = f.Options
-	change.Sub.RetainedPending = f.Options.QoS() > 0 && bringsRetained(&f, x.old == nil || x.pending)
+	change.Sub.RetainedPending = f.Options.QoS() > 0 && bringsRetained(&f, client.old == nil || client.pending)
 	return change, nil
 }
 
 // applyAmendment changes a session of a single broker. The caller owns it, and has called ensureLive.
-func (b *Broker) applyAmendment(s *session, change *store.Amendment) error {
+func (x single) applyAmendment(s *session, change *store.Amendment) error {
+	b := x.b
 	result := make(publishResult, 1)
 	done := change.Apply(s.store, result)
 	if !done { // no deadline applies, because the memory must agree with the store
@@ -158,19 +166,16 @@ func (b *Broker) applyAmendment(s *session, change *store.Amendment) error {
 	return nil
 }
 
-// createSession creates a session of a single broker, with its first subscription.
-func (b *Broker) createSession(a amendment) error {
-	x, err := b.newClient(a)
+// createSession stores a new session with its first subscription. The caller owns the session.
+func (x single) createSession(s *session, a amendment) error {
+	b := x.b
+	client, err := b.newClient(a)
 	if err != nil {
 		return err
 	}
-	change, err := b.decideAmendment(a, &x)
+	change, err := b.decideAmendment(a, &client)
 	if err != nil {
 		return err
-	}
-	s := b.registry.tryCreate(a.clientID, &b.expirer.owner)
-	if s == nil {
-		return errAmendAgain
 	}
 	k := &forwardClaim{answer: make(chan openedSession, 1)}
 	b.store.Claim(change.Session, k)
@@ -180,53 +185,38 @@ func (b *Broker) createSession(a amendment) error {
 	case <-b.closed:
 	}
 	if opened.err != nil {
-		b.registry.release(s, true)
 		return opened.err
 	}
 	s.setStore(opened.s)
 	s.expiry.Store(change.Session.Expiry)
-	b.registry.bind(s, b.userTag(x.owner))
-	b.registry.setUser(s, user{a.user, x.last.UserID})
-	b.restorePermission(s, &x.last)
+	b.registry.bind(s, b.userTag(client.owner))
+	b.registry.setUser(s, user{a.user, client.last.UserID})
+	b.restorePermission(s, &client.last)
 	s.store.Detach(change.Session.Expiry, false, nil, 0)
 	s.ensureLive()
-	err = b.applyAmendment(s, &change)
+	err = x.applyAmendment(s, &change)
 	b.startAway(s, b.now())
-	b.registry.release(s, false)
 	return err
 }
 
-// tryCreate adds a session that o owns. It returns nil if the client identifier has one.
-func (r *registry) tryCreate(id string, o *conn) *session {
-	sh := r.shard(id)
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
-	if sh.sessions.Get(id) != nil {
-		return nil
-	}
-	s := newSession(id)
-	s.owner = o
-	sh.sessions.Put(s)
-	return s
-}
-
-func (b *Broker) amendInCluster(a amendment) (err error) {
+func (x node) amendAbsent(a amendment) (err error) {
+	b := x.b
 	s, exists := b.cluster.Session(a.clientID)
 	subs := b.cluster.Subscriptions(a.clientID)
-	x := absentClient{owner: s.Owner, last: s.LastConnection, subs: len(subs)}
+	client := absentClient{owner: s.Owner, last: s.LastConnection, subs: len(subs)}
 	if i := slices.IndexFunc(subs, func(sub store.Sub) bool { return sub.Filter == a.filter }); i >= 0 {
-		x.old = new(sess.NewSubscription(a.filter, subs[i].ID, subs[i].Options))
-		x.pending = subs[i].RetainedPending
+		client.old = new(sess.NewSubscription(a.filter, subs[i].ID, subs[i].Options))
+		client.pending = subs[i].RetainedPending
 	}
 	switch {
 	case s.Node != "":
 		return errAmendAgain
 	case !exists:
-		if x, err = b.newClient(a); err != nil {
+		if client, err = b.newClient(a); err != nil {
 			return err
 		}
 	}
-	change, err := b.decideAmendment(a, &x)
+	change, err := b.decideAmendment(a, &client)
 	if err != nil {
 		return err
 	}

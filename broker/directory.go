@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -93,7 +94,7 @@ func (d localSessions) disconnect(clientID string, code packet.Reason) bool {
 }
 
 func (d localSessions) end(clientID string) error {
-	return d.endIf(d.b.registry.lookup(clientID), func() bool { return true })
+	return d.endIf(clientID, func(*session) bool { return true })
 }
 
 func (d localSessions) forwards() []string {
@@ -113,34 +114,19 @@ func (d localSessions) review(ctx context.Context) time.Duration {
 }
 
 func (d localSessions) disown(o orphan) error {
-	s := d.b.registry.lookup(o.clientID)
-	return d.endIf(s, func() bool { return d.b.registry.user(s) == o.user })
+	return d.endIf(o.clientID, func(s *session) bool { return d.b.registry.user(s) == o.user })
 }
 
-// endIf ends the session of an absent client if still returns true. No client can take the session meanwhile. s may be
-// nil.
-func (d localSessions) endIf(s *session, still func() bool) error {
-	b := d.b
-	b.apiCalls.RLock()
-	defer b.apiCalls.RUnlock()
-	if b.isClosed() {
-		return ErrClosed
-	}
-	if s == nil {
-		return ErrNoSession
-	}
-	// The expirer's owner can be shared, because it does the same. A client that connects now waits.
-	if !b.registry.tryAcquire(s, &b.expirer.owner) {
-		return ErrConnected
-	}
-	if !still() {
-		b.schedule(s) // the expirer may have skipped it meanwhile
-		b.registry.release(s, false)
-		return ErrNoSession
-	}
-	w := b.borrow()
-	b.discardSession(w, s, nil)
-	b.registry.release(s, true)
-	b.giveBack(w)
-	return nil
+// endIf ends the session of an absent client if matches returns true. No client can take the session meanwhile.
+func (d localSessions) endIf(clientID string, matches func(*session) bool) (err error) {
+	errClosed := d.b.withWorker(func(w *worker) {
+		err = d.b.withSession(clientID, failIfMissing, func(s *session) error {
+			if !matches(s) {
+				return ErrNoSession
+			}
+			d.b.discardSession(w, s, nil)
+			return nil
+		})
+	})
+	return cmp.Or(errClosed, err)
 }

@@ -19,8 +19,6 @@ type expirer struct {
 	due          sess.Deadlines[*session]
 	scannedUntil int64         // all deadlines until then are in due, in Unix nanoseconds
 	wake         chan struct{} // buffered, for one wake-up
-	// owner stands for the expirer in the registry while it works on a session. It has no connection.
-	owner conn
 }
 
 // horizon is how far ahead deadlines are kept, and scanPeriod how often the sessions are scanned.
@@ -141,10 +139,17 @@ func (b *Broker) runExpirer(ctx context.Context) {
 
 // expire publishes the will of a session without a connection, or ends the session, if that is due.
 func (b *Broker) expire(s *session) {
-	if !b.registry.tryAcquire(s, &b.expirer.owner) {
-		return // the client has reconnected
-	}
 	w := b.borrow()
+	defer b.giveBack(w)
+	// An error means that the client has reconnected, or that the session has already ended.
+	_ = b.withSession(s.ClientID(), failIfMissing, func(s *session) error {
+		b.runDueTimers(w, s)
+		return nil
+	})
+}
+
+// runDueTimers publishes the will and ends the session, as far as each is due. The caller owns the session.
+func (b *Broker) runDueTimers(w *worker, s *session) {
 	now := w.nowNano
 	timers := b.timers(s)
 	will, ended := timers.Due(now)
@@ -166,11 +171,7 @@ func (b *Broker) expire(s *session) {
 	if ended { // [MQTT-4.1.0-2]
 		b.stats.SessionsExpired.Add(1)
 		b.discardSession(w, s, nil)
-	} else { // the client has reconnected for a while, or more is due later
-		b.schedule(s)
 	}
-	b.registry.release(s, ended)
-	b.giveBack(w)
 }
 
 // expireRetained removes the retained messages that have expired, in portions.

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
-	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/core/qos"
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
@@ -177,77 +176,34 @@ func (f *Forward) edit(ctx context.Context, change func(*editing) error) error {
 	b := f.b
 	b.apiCalls.RLock()
 	defer b.apiCalls.RUnlock()
-	limit := b.forwards.MaxQueued(f.id)
 	switch {
 	case b.isClosed():
 		return ErrClosed
-	case limit == 0:
+	case b.forwards.MaxQueued(f.id) == 0:
 		return errors.New("the client identifier " + f.id + " is not reserved")
 	}
-	for ; ctx.Err() == nil; time.Sleep(time.Millisecond) { // the last connection may be about to end
-		switch s := b.registry.lookup(f.id); {
-		case s == nil:
-			k, st, err := f.claim(ctx)
-			if err != nil {
-				return err
-			}
-			if b.cluster != nil {
-				f.held.Store(k)
-				if err = change(&editing{Session: k.session, State: st}); err == store.ErrSessionLost {
-					continue // a CONNECT that the worker had given up was still on its way
-				}
-				return err
-			}
-			k.session.Detach(neverExpires, false, nil, 0)
-			err = b.adopt(&store.StoredSession{
-				ClientID: f.id, Session: k.session, Connection: f.connection(), Expiry: neverExpires, Detached: b.now() / 1e9,
-			})
-			if err != nil {
-				return err
-			}
-		case b.cluster == nil && b.registry.tryAcquire(s, &b.expirer.owner):
-			defer b.registry.release(s, false)
-			if f.storedLimit != limit {
-				f.storedLimit = limit
-				s.store.Identify(f.connection())
-			}
-			e := &editing{Session: s.store, local: s}
-			for _, x := range s.subs.All() {
-				e.Subs = append(e.Subs, store.Sub{Filter: x.Filter(), Options: x.Options})
-			}
-			if s.liveState != nil && s.in != nil {
-				e.Inbound = slices.Collect(s.in.Recv.IDs)
-			}
-			return change(e)
+	for {
+		if err := b.registry.awaitAbsent(ctx, f.id); err != nil { // the last connection may be about to end
+			return err
+		}
+		if again, err := b.shape.editForward(ctx, f, change); !again {
+			return err
 		}
 	}
-	return ctx.Err()
 }
 
 var errForwardEnded = errors.New("the session has been ended")
 
-// acquire makes the caller the owner of the session in the registry. In a cluster it is new, and has no store.
+// acquire waits until the session is free, and makes the caller its owner in the registry.
 func (f *Forward) acquire(ctx context.Context) (*session, error) {
-	b := f.b
-	for ; ctx.Err() == nil; time.Sleep(time.Millisecond) { // the last connection may be about to end
-		s := b.registry.lookup(f.id)
-		owned := false
-		switch {
-		case b.cluster != nil:
-			s = newSession(f.id)
-			s.forward = true
-			s.expiry.Store(neverExpires)
-			owned = b.registry.tryAdd(s, &b.expirer.owner)
-		case s == nil:
-			return nil, errForwardEnded
-		default:
-			owned = b.registry.tryAcquire(s, &b.expirer.owner)
+	for {
+		if err := f.b.registry.awaitAbsent(ctx, f.id); err != nil {
+			return nil, err
 		}
-		if owned {
-			return s, nil
+		if s, err := f.b.shape.ownForward(f); err != ErrConnected {
+			return s, err
 		}
 	}
-	return nil, ctx.Err()
 }
 
 // connection returns what the store keeps about the forward.

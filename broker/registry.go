@@ -14,6 +14,8 @@ import (
 type registry struct {
 	seed   maphash.Seed
 	shards [1 << shardBits]shard
+	// broker is the owner of the sessions that the broker itself works on. Its io is nil.
+	broker conn
 }
 
 // shardBits is the number of the lowest bits of a hash that select the shard.
@@ -22,8 +24,9 @@ const shardBits = 6
 type shard struct {
 	mu       sync.Mutex
 	sessions *ids.Set[*session]
-	waiting  map[*session][]*conn // connections that wait for the session's owner to leave
-	users    map[*session]user    // of durable sessions, if they can be deleted; sessions have no room for them
+	waiting  map[*session][]*conn     // connections that wait for the session's owner to leave
+	released map[string]chan struct{} // by client identifier; see nextRelease
+	users    map[*session]user        // of durable sessions, if they can be deleted; sessions have no room for them
 }
 
 func (r *registry) init() {
@@ -31,6 +34,7 @@ func (r *registry) init() {
 	for i := range r.shards {
 		r.shards[i].sessions = ids.New[*session](r.seed)
 		r.shards[i].waiting = map[*session][]*conn{}
+		r.shards[i].released = map[string]chan struct{}{}
 		r.shards[i].users = map[*session]user{}
 	}
 }
@@ -146,31 +150,6 @@ func (r *registry) acquire(id string, o *conn) *session {
 	return nil
 }
 
-// tryAcquire makes o the owner of s, unless s has an owner or was replaced.
-func (r *registry) tryAcquire(s *session, o *conn) bool {
-	sh := r.shard(s.ClientID())
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
-	if sh.sessions.Get(s.ClientID()) != s || s.owner != nil {
-		return false
-	}
-	s.owner = o
-	return true
-}
-
-// tryAdd adds a new session with its owner, unless its client identifier has one.
-func (r *registry) tryAdd(s *session, o *conn) bool {
-	sh := r.shard(s.ClientID())
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
-	if sh.sessions.Get(s.ClientID()) != nil {
-		return false
-	}
-	s.owner = o
-	sh.sessions.Put(s)
-	return true
-}
-
 // replace puts a new session in the place of one that has ended. The owner and the waiting connections stay.
 func (r *registry) replace(old, s *session) {
 	sh := r.shard(old.ClientID())
@@ -200,6 +179,10 @@ func (r *registry) release(s *session, ended bool) {
 	defer sh.mu.Unlock()
 	line := sh.waiting[s]
 	s.owner = nil
+	if released := sh.released[s.ClientID()]; released != nil {
+		close(released)
+		delete(sh.released, s.ClientID())
+	}
 	if ended {
 		delete(sh.users, s)
 	}

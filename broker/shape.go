@@ -8,6 +8,8 @@ import (
 // shape is what differs between a single broker and a node of a cluster, where the store has the sessions. See single
 // below, and node in cluster.go.
 type shape interface {
+	forwardHost
+
 	// available returns an error while the store cannot be reached.
 	available() error
 	// requireSingle returns an error that names the action, unless the broker is a single one.
@@ -27,6 +29,8 @@ type shape interface {
 	// is none. gone means that this broker forgets the session. If done is false, the store has yet to record that, and
 	// calls waiter, which may be nil.
 	leave(w *worker, s *session, reason string, waiter store.Completer) (done, gone bool)
+	// amendAbsent changes a subscription of a client that is not connected.
+	amendAbsent(a amendment) error
 	// cutOff reports whether a session was evicted because this broker cannot serve it.
 	cutOff(s *session) bool
 	// willRevoked is called when the access rules have removed a will.

@@ -40,7 +40,7 @@ func (c *conn) signal(bit uint32) {
 
 // evict asks the owner of a session to release it. The caller holds the registry's lock.
 func (c *conn) evict() {
-	if c.io != nil { // the expirer has no connection, and releases the session soon
+	if c.io != nil { // the broker itself has no connection, and releases the session soon
 		c.signal(sigEvict)
 	}
 }
