@@ -70,12 +70,6 @@ func (*handler) Flushed(tt *transport.Turn) { tt.Local.(*worker).counts.Flushed(
 
 // Inflight returns the number of QoS 1 and 2 messages that were sent and are not fully acknowledged, for all sessions.
 func (b *Broker) Inflight() (n int) {
-	b.registry.eachSession(func(s *session) {
-		s.mu.Lock()
-		if s.liveState != nil {
-			n += s.out.Send.Live()
-		}
-		s.mu.Unlock()
-	})
+	b.registry.eachSession(func(s *session) { n += s.view().inflight })
 	return n
 }

@@ -125,9 +125,7 @@ func (w *worker) checkedEvent(from *session, p *packet.Publish, to *route.Entry[
 func (w *worker) routedEvent(m *publication) event.Event {
 	e := messageEvent(event.Routed, cmp.Or(m.from, m.willOf), m.msg)
 	if m.from != nil {
-		m.from.mu.Lock()
-		e.Conn = m.from.connection()
-		m.from.mu.Unlock()
+		e.Conn = m.from.view().io
 	}
 	r := &w.route
 	name := m.msg.Topic()

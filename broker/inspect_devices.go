@@ -50,33 +50,24 @@ func (d localSessions) eachClient(f func(*snapshot.Client)) {
 // outline completes x from a session that c owns. c may be nil. It returns false for a session that has only just
 // begun, or that is ending with its connection.
 func (b *Broker) outline(x *snapshot.Client, s *session, c *conn) bool {
-	since := s.awaySince.Load()
-	s.mu.Lock()
-	io := s.connection()
-	stored := s.store != nil
-	x.Connected = s.reachable()
-	if x.Connected {
-		since = s.since
+	v := s.viewWithBacklog()
+	x.Connected = v.reachable
+	x.Waiting = v.queued + v.inflight
+	if v.since != 0 {
+		x.Since = b.wallSecond(v.since).Unix()
 	}
-	queued, inflight, _ := s.backlog()
-	s.mu.Unlock()
-	x.Since = b.wallSecond(since).Unix()
-	x.Waiting = queued + inflight
-	if since == 0 {
-		x.Since = 0
-	}
-	if !x.Connected || io == nil || c == nil || c.io != io {
+	if v.io == nil || c == nil || c.io != v.io {
 		if c != nil {
 			x.User = b.registry.user(s).name
 		}
-		return x.Connected || stored
+		return x.Connected || v.store != nil
 	}
 	x.Messages = c.messages.Load()
 	if who := c.client.Load(); who != nil {
 		x.User = who.Username
 		x.Address = who.Address
 	} else {
-		x.Address = io.RemoteAddr()
+		x.Address = v.io.RemoteAddr()
 	}
 	return true
 }
@@ -150,9 +141,7 @@ func (d localSessions) waiting(clientID string, limit int) (all []*packet.Publis
 	if s == nil {
 		return nil
 	}
-	s.mu.Lock()
-	queue, can := s.store.(store.Previewer)
-	s.mu.Unlock()
+	queue, can := s.view().store.(store.Previewer)
 	for can && len(all) < limit {
 		m, _ := queue.Preview(len(all))
 		if m == nil {

@@ -96,10 +96,8 @@ func (b *Broker) Queues(order QueueOrder, limit int) QueueReport {
 
 // queueSize returns the messages of the session. The caller need not own it.
 func (s *session) queueSize() SessionQueue {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	queued, inflight, bytes := s.backlog()
-	return SessionQueue{ClientID: s.ClientID(), Messages: queued + inflight, Bytes: bytes, Connected: s.reachable()}
+	v := s.viewWithBacklog()
+	return SessionQueue{ClientID: s.ClientID(), Messages: v.queued + v.inflight, Bytes: v.bytes, Connected: v.reachable}
 }
 
 // UnacknowledgedMessage is a message that was sent to a client, which has not acknowledged it.

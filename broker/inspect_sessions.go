@@ -3,7 +3,6 @@ package broker
 import (
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/core/event"
@@ -50,13 +49,7 @@ func (b *Broker) ClientMessages(f func(clientID string, in, out uint64)) {
 		if m.c == nil || m.c.io == nil {
 			return true
 		}
-		var out uint64
-		m.s.mu.Lock()
-		if m.s.liveState != nil {
-			out = m.s.liveState.messages
-		}
-		m.s.mu.Unlock()
-		f(m.s.ClientID(), m.c.messages.Load(), out)
+		f(m.s.ClientID(), m.c.messages.Load(), m.s.view().sentMessages)
 		return true
 	})
 }
@@ -66,22 +59,17 @@ func (b *Broker) Session(clientID string) (SessionInfo, bool) { return b.directo
 
 // info describes a session that c owns. c may be nil.
 func (b *Broker) info(s *session, c *conn) SessionInfo {
-	i := SessionInfo{ClientID: s.ClientID()}
-	since := s.awaySince.Load()
-	s.mu.Lock()
-	io := s.connection()
-	i.Expiry = b.limitedExpiry(s, s.store != nil && s.forward)
-	i.Connected = s.reachable()
-	if i.Connected {
-		since = s.since
-		i.Version = s.ver
-		i.PublishOut = s.messages
-		i.PayloadOut = s.payload
+	v := s.viewWithBacklog()
+	i := SessionInfo{
+		ClientID: s.ClientID(), Connected: v.reachable, Since: b.wallSecond(v.since), Expiry: b.limitedExpiry(s, v.forward),
+		Subscriptions: v.subscriptions, Queued: v.queued, Inflight: v.inflight, Bytes: v.bytes,
 	}
-	i.Subscriptions = len(s.subs.All())
-	i.Queued, i.Inflight, i.Bytes = s.backlog()
-	s.mu.Unlock()
-	i.Since = b.wallSecond(since)
+	if v.reachable {
+		i.Version = v.version
+		i.PublishOut = v.sentMessages
+		i.PayloadOut = v.sentPayload
+	}
+	io := v.io
 	if io == nil {
 		i.Username = b.registry.user(s).name
 		return i
@@ -101,25 +89,6 @@ func (b *Broker) info(s *session, c *conn) SessionInfo {
 		}
 	}
 	return i
-}
-
-// backlog returns the messages of the session and their bytes. The caller holds s.mu, so that none of them moves from
-// the store to the window meanwhile.
-func (s *session) backlog() (queued, inflight int, bytes int64) {
-	if s.store != nil {
-		n, size := s.store.Queued()
-		queued = n
-		bytes = int64(size)
-	}
-	if s.liveState == nil {
-		return queued, 0, bytes
-	}
-	for _, m := range s.held.messages() {
-		queued++
-		bytes += store.MessageSize(m)
-	}
-	send := &s.out.Send
-	return queued + send.Queued(), send.Live(), bytes + int64(send.Bytes+send.QueueBytes)
 }
 
 // SubscriptionInfo describes a subscription.
@@ -177,15 +146,6 @@ func (b *Broker) SharedMembers(filter string) (members []string) {
 	members = b.directory.members(filter, f)
 	slices.Sort(members)
 	return members
-}
-
-// sorted returns the subscriptions ordered by filter. The caller need not own the session.
-func (s *session) sorted() []sess.Subscription {
-	s.mu.Lock()
-	subs := slices.Clone(s.subs.All())
-	s.mu.Unlock()
-	slices.SortFunc(subs, func(a, b sess.Subscription) int { return strings.Compare(a.Filter(), b.Filter()) })
-	return subs
 }
 
 var (

@@ -61,16 +61,6 @@ func (o *ownClients) disconnect(c *conn, in, out uint64) {
 	c.b.stats.Connected.Add(-1)
 }
 
-// sentMessages returns the messages to a client since it connected.
-func (s *session) sentMessages() uint64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.liveState == nil {
-		return 0
-	}
-	return s.messages
-}
-
 // StatsOfDevices is Stats without Myelin's own clients in the numbers of clients, sessions, subscriptions and messages.
 // Bytes on the network, packets and losses still include them.
 func (p forProgram) StatsOfDevices() Stats {
@@ -84,7 +74,7 @@ func (p forProgram) StatsOfDevices() Stats {
 	st.ConnectedMax = o.othersMax
 	o.mu.Unlock()
 	for c, s := range connected {
-		share.add(c, c.messages.Load(), s.sentMessages())
+		share.add(c, c.messages.Load(), s.view().sentMessages)
 		b.subtractSession(&st, s.ClientID())
 	}
 	for _, id := range b.directory.forwards() {

@@ -57,9 +57,7 @@ func (c *conn) mayPark(w *worker, x *parkedInput, b []byte) bool {
 	case x.bytes+size > room/2, c.b.pacing.parked.Load()+size > room:
 		return false
 	}
-	c.s.mu.Lock()
-	defer c.s.mu.Unlock()
-	return c.s.out.Send.Live() > 0
+	return c.s.view().inflight > 0
 }
 
 func (c *conn) countParked(x *parkedInput, bytes int) {

@@ -178,10 +178,7 @@ var errDelayed = errors.New("commit is delayed")
 
 // Delayed implements store.DelayObserver. The store repeats the call for a later connection.
 func (s *session) Delayed(tok uint64) {
-	s.mu.Lock()
-	connected := s.connection() != nil
-	s.mu.Unlock()
-	if connected {
+	if s.view().io != nil {
 		s.Done(tok, errDelayed)
 	}
 }

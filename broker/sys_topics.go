@@ -51,11 +51,9 @@ func (b *Broker) countInflight() (n int) {
 		}
 	})
 	for _, s := range owned {
-		s.mu.Lock()
-		if s.connection() != nil && !s.forward {
-			n += s.out.Send.Live()
+		if v := s.view(); v.io != nil && !v.forward {
+			n += v.inflight
 		}
-		s.mu.Unlock()
 	}
 	return n
 }
