@@ -65,7 +65,7 @@ func (x single) amendSession(s *session, a amendment) error {
 		client.old = &suspended
 	}
 	known := false
-	if clients, ok := b.store.(store.ClientKeeper); ok {
+	if clients := b.optional.clients; clients != nil {
 		client.owner, client.last, known = clients.LastClient(a.clientID)
 	}
 	if !known {

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-
-	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
 // ErrInMemory is returned by Backup if the broker keeps everything in memory.
@@ -23,8 +21,8 @@ func (b *Broker) Backup(ctx context.Context, dir string) error {
 	if err := b.shape.requireSingle("be backed up while it runs"); err != nil {
 		return err
 	}
-	s, ok := b.store.(store.Backuper)
-	if !ok {
+	s := b.optional.backuper
+	if s == nil {
 		return ErrInMemory
 	}
 	if err := s.Backup(ctx, dir); err != nil { // without a lock: it may take long, and closing the store waits for it

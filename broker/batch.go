@@ -4,7 +4,6 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/event"
 	"github.com/myelin-mqtt/myelin/internal/core/route"
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
-	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -139,8 +138,8 @@ func (c *conn) abandon(p *packet.Publish, v sess.Verdict) {
 // storeRun is storeMessage for a run. It shortens the run to the messages that the store has answered for: all but the
 // last are pending, and the results are those of the last.
 func (w *worker) storeRun(m *publication) (done, bypass bool, err error) {
-	e, ok := w.b.store.(store.RunPublisher)
-	if !ok || m.msg.QoS() == 0 {
+	e := w.b.optional.runs
+	if e == nil || m.msg.QoS() == 0 {
 		m.run = m.run[:1]
 		done, bypass, err = w.storeMessage(m)
 		m.run[0].kept = m.kept

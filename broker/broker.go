@@ -52,6 +52,7 @@ type Broker struct {
 	// The parts. Each guards itself.
 	net          *transport.Server
 	store        store.Engine
+	optional     optionalStore
 	cluster      store.Cluster // the store, if the broker is a node of a cluster
 	table        *route.Table[*session]
 	sys          *route.Retained[*packet.Publish]
@@ -161,6 +162,7 @@ func New(o Options) (*Broker, error) {
 		closeLog()
 		return nil, fmt.Errorf("open store: %w", err)
 	}
+	b.optional = optionalInterfaces(b.store)
 	b.started = b.clock.Now() // opening the store may have set the clock
 	b.net, err = transport.New(&handler{b}, transport.Options{
 		Driver: driver(o.IO), Loops: o.Loops, ConnectTimeout: o.ConnectTimeout, Logger: o.Logger,

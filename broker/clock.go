@@ -46,7 +46,7 @@ func (b *Broker) checkClock() {
 		return
 	}
 	b.log.Warn("the system clock was set, which does not affect sessions, limits and timeouts", "by", x.Jump.Round(time.Second).String())
-	if k, ok := b.store.(timeKeeper); ok {
+	if k := b.optional.time; k != nil {
 		k.KeepTime()
 	}
 	b.registry.eachConnected(func(c *conn) { c.signal(sigCredentialsExpired) }) // credentials expire by the wall clock

@@ -7,7 +7,6 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
-	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -197,7 +196,7 @@ func (b *Broker) sweepMessages(ctx context.Context) {
 	for range clock.Ticks(ctx.Done(), time.Minute) {
 		b.expireRetained(ctx)
 		b.forgetPresence()
-		if s, ok := b.store.(store.Sweeper); ok {
+		if s := b.optional.sweeper; s != nil {
 			s.DropExpired()
 		}
 	}

@@ -164,8 +164,8 @@ func (f *Forward) Dial() (net.Conn, error) { return f.b.dialPrivate(f.b.forwardL
 
 // AwaitCommit waits until a crash cannot take back the messages up to that with this Stamp.LSN.
 func (f *Forward) AwaitCommit(ctx context.Context, lsn uint64) error {
-	k, ok := f.b.store.(store.Committer)
-	if !ok {
+	k := f.b.optional.committer
+	if k == nil {
 		return nil
 	}
 	return awaitStore(ctx, func(c store.Completer) bool { return k.AwaitCommit(lsn, c) })
@@ -185,7 +185,7 @@ func (f *Forward) Oldest() (at time.Time) {
 		at = m.Published
 		return false
 	})
-	if p, ok := f.b.store.(store.Peeker); ok && at.IsZero() {
+	if p := f.b.optional.peeker; p != nil && at.IsZero() {
 		if m := p.Oldest(f.id); m != nil {
 			at = f.b.wallSecond(m.At)
 		}

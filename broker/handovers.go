@@ -11,7 +11,6 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/core/route"
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
-	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
@@ -149,7 +148,7 @@ func (b *Broker) stepInBackground(ctx context.Context, x *handover) {
 	x.step(w)
 	b.giveBack(w)
 	written := make(commitSignal, 1)
-	if e, ok := b.store.(store.Buffering); ok && !x.finished && e.Behind(b.options().partialBytes()/storeShare, written) {
+	if e := b.optional.buffering; e != nil && !x.finished && e.Behind(b.options().partialBytes()/storeShare, written) {
 		select {
 		case <-written:
 		case <-ctx.Done():

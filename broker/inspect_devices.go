@@ -91,7 +91,7 @@ func (p forProgram) NeverConnected(clientID string) bool {
 	if p.b.cluster != nil {
 		s, _ := p.b.cluster.Session(clientID)
 		last = s.LastConnection
-	} else if keeper, ok := p.b.store.(store.ClientKeeper); ok {
+	} else if keeper := p.b.optional.clients; keeper != nil {
 		_, last, _ = keeper.LastClient(clientID)
 	}
 	return last.Username != "" && last.Listener == ""

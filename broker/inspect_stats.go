@@ -3,7 +3,6 @@ package broker
 import (
 	"github.com/myelin-mqtt/myelin/internal/base/histogram"
 	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
-	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
 // Stats are the broker's figures at one moment.
@@ -120,7 +119,7 @@ func (b *Broker) Stats() Stats {
 	r.Load, r.LoadReason = b.load.Level(), b.load.Reason()
 	r.LoopLag, r.Memory = b.load.Last()
 	r.MostClients, _ = b.maxClients()
-	if c, ok := b.store.(store.CommitReporter); ok {
+	if c := b.optional.commits; c != nil {
 		x := c.Commits()
 		r.Commits = x.Took
 		r.Committed = x.Messages

@@ -1,10 +1,6 @@
 package broker
 
-import (
-	"sync/atomic"
-
-	"github.com/myelin-mqtt/myelin/internal/core/store"
-)
+import "sync/atomic"
 
 // Further large messages wait while the store has more than Options.MaxPartialBytes / storeShare bytes of them.
 const storeShare = 16
@@ -47,8 +43,8 @@ func (c *conn) outrunsStore(w *worker) bool {
 
 // storeIsBehind reports whether too many bytes wait to be written. If so, c gets sigMemoryFree later.
 func (c *conn) storeIsBehind(w *worker) bool {
-	e, ok := w.b.store.(store.Buffering)
-	return ok && e.Behind(w.opts.partialBytes()/storeShare, &storeWaiter{c: c})
+	e := w.b.optional.buffering
+	return e != nil && e.Behind(w.opts.partialBytes()/storeShare, &storeWaiter{c: c})
 }
 
 // storeWaiter wakes a client once: when the store has caught up, or has found the disk full.

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/core/overload"
-	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
 // loadPeriod is how often the broker measures its load.
@@ -64,7 +63,7 @@ func (b *Broker) updateLoad(inUse func() int64) {
 // memoryNeeded returns the memory in use, without the caches of the store if memory is short.
 func (b *Broker) memoryNeeded(inUse func() int64) int64 {
 	return b.load.MemoryNeeded(inUse, b.options().MaxMemory, func() {
-		if c, ok := b.store.(store.Cacher); ok {
+		if c := b.optional.cacher; c != nil {
 			c.ReleaseCaches()
 		}
 	})

@@ -31,8 +31,8 @@ func (q *quotaExpiries) of(s *session) uint32 {
 // reviewQuotaExpiries finds the limits again, if the options or the roles have changed.
 func (b *Broker) reviewQuotaExpiries(ctx context.Context) {
 	q, o := &b.quotaExpiries, b.options()
-	clients, ok := b.store.(store.ClientKeeper)
-	if !ok || (q.opts == o && q.rolesEpoch == o.rolesEpoch()) {
+	clients := b.optional.clients
+	if clients == nil || (q.opts == o && q.rolesEpoch == o.rolesEpoch()) {
 		return
 	}
 	q.opts, q.rolesEpoch = o, o.rolesEpoch()

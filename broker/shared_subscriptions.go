@@ -121,8 +121,8 @@ func storesFor(g *route.Group[*session], sub *route.Sub[*session]) bool {
 // spool gives a session that ends with its connection a queue in the store, for storesFor.
 func (c *conn) spool() {
 	s := c.s
-	k, ok := c.b.store.(store.Keeper)
-	if !ok || s.store != nil {
+	k := c.b.optional.keeper
+	if k == nil || s.store != nil {
 		return
 	}
 	r := store.ClaimRequest{ClientID: s.ClientID()}

@@ -28,8 +28,8 @@ func (c *conn) newWill(m *packet.Publish) *store.Will {
 // while the CONNACK has to wait for that.
 func (c *conn) keepWill(s *session) bool {
 	will := s.lastWill()
-	k, ok := c.b.store.(store.Keeper)
-	if !ok || will == nil || s.store != nil {
+	k := c.b.optional.keeper
+	if k == nil || will == nil || s.store != nil {
 		return true
 	}
 	if will.stored == nil {
