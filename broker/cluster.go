@@ -3,6 +3,7 @@ package broker
 import (
 	"bytes"
 	"errors"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/core/event"
 	"github.com/myelin-mqtt/myelin/internal/core/qos"
@@ -33,15 +34,6 @@ func (o *Options) rules() store.Rules {
 	}
 }
 
-// storeRules returns the rules that the store follows. Those of a cluster may differ from the options.
-func (b *Broker) storeRules() store.Rules {
-	if b.cluster == nil {
-		return b.options().rules()
-	}
-	inForce, _ := b.cluster.Rules()
-	return inForce
-}
-
 // node is the shape of a broker in a cluster.
 type node struct{ b *Broker }
 
@@ -49,6 +41,25 @@ func (x node) available() error     { return x.b.cluster.Available() }
 func (node) routesInStore() bool    { return true }
 func (node) cutOff(s *session) bool { return s.inCluster().CutOff() }
 func (node) willRevoked(s *session) { s.inCluster().DropWill() }
+
+func (node) takeoverTime() time.Duration { return clusterTakeoverTime }
+func (x node) identity() string          { return x.b.cluster.ID() }
+func (x node) largestStored() int        { return x.b.cluster.SmallestMemory().LargestStored() }
+
+func (x node) rules() store.Rules {
+	inForce, _ := x.b.cluster.Rules()
+	return inForce
+}
+
+func (x node) lastConnection(clientID string) store.Connection {
+	s, _ := x.b.cluster.Session(clientID)
+	return s.LastConnection
+}
+
+func (x node) appendClusterFills(fills []store.Fill, o store.Offer) []store.Fill {
+	o.Crowd = x.b.pacing.Len()
+	return x.b.cluster.Fills(o, fills)
+}
 
 func (node) requireSingle(action string) error {
 	return errors.New("a node of a cluster cannot " + action)

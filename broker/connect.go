@@ -210,7 +210,7 @@ func (c *conn) checkConnect(w *worker, u *pendingConnect) (packet.Reason, string
 		return packet.ClientIdentifierNotValid, "the client identifier belongs to the broker"
 	case c.b.draining.Load():
 		return packet.ServerUnavailable, "server shuts down"
-	case c.b.redirection.Load() != nil && (!c.isForward() || c.b.cluster != nil):
+	case c.b.redirection.Load() != nil && (!c.isForward() || c.b.shape.redirectsForwards()):
 		return c.b.redirection.Load().code(), errRedirecting.Error()
 	case c.b.load.Level() >= Busy && !c.isForward() && !c.b.hasQueue(u.id): // their backlog may be what fills the memory
 		return packet.ServerBusy, "server is busy: " + c.b.load.Reason()

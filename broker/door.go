@@ -56,13 +56,7 @@ func (p forProgram) RecheckUsers(changed func(username string) bool) {
 
 // Identity returns a random text by which bridges know this broker, so that they can end loops. All nodes of a cluster
 // have the same one. That of a single broker lasts until Close, unless SetIdentity has set it.
-func (p forProgram) Identity() string {
-	b := p.b
-	if b.cluster != nil {
-		return b.cluster.ID()
-	}
-	return *b.identity.Load()
-}
+func (p forProgram) Identity() string { return p.b.shape.identity() }
 
 // SetIdentity gives a single broker the Identity of an earlier run. Call it before Serve.
 func (p forProgram) SetIdentity(identity string) { p.b.identity.Store(&identity) }
@@ -109,7 +103,7 @@ func (p forProgram) RetainOwn(ctx context.Context, payload []byte, topics ...str
 }
 
 // QueuePolicy returns what a full queue does. In a cluster it may differ from the options.
-func (p forProgram) QueuePolicy() sess.Policy { return p.b.storeRules().Queue.Policy }
+func (p forProgram) QueuePolicy() sess.Policy { return p.b.shape.rules().Queue.Policy }
 
 // PipeForwards lets the forwards of a broker with the goroutine driver run in the virtual time of a test.
 func (p forProgram) PipeForwards() { p.b.forwardListener().UsePipes() }

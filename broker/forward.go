@@ -95,26 +95,17 @@ func (f *Forward) Logger() *slog.Logger { return f.b.log }
 // Welcome returns an error while this broker should run no forward: it is a node that is cut off or drained.
 // A drained node keeps its history running, so that the other nodes can still copy from it.
 func (f *Forward) Welcome() error {
-	if f.b.cluster != nil && f.b.redirection.Load() != nil && !store.IsHistoryOfNode(f.id) {
+	if f.b.shape.redirectsForwards() && !store.IsHistoryOfNode(f.id) {
 		return errRedirecting
 	}
 	return f.b.shape.available()
 }
 
 // NotifyForward is store.Cluster.Notify. A single broker does nothing.
-func (p forProgram) NotifyForward(node string, n store.ForwardNotice) {
-	if p.b.cluster != nil {
-		p.b.cluster.Notify(node, n)
-	}
-}
+func (p forProgram) NotifyForward(node string, n store.ForwardNotice) { p.b.shape.notify(node, n) }
 
 // OnForwardNotice is store.Cluster.OnNotice. A single broker gets no notices.
-func (p forProgram) OnForwardNotice(f func(store.ForwardNotice)) error {
-	if p.b.cluster == nil {
-		return nil
-	}
-	return p.b.cluster.OnNotice(f)
-}
+func (p forProgram) OnForwardNotice(f func(store.ForwardNotice)) error { return p.b.shape.onNotice(f) }
 
 // Tap reports MessageSetAside or MessageDropped to the taps of the broker.
 func (f *Forward) Tap(kind TapKind, topic string, payload []byte, reason string) {

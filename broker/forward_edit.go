@@ -129,17 +129,11 @@ func (f *Forward) ReleaseIDs(ctx context.Context) error {
 }
 
 // ForwardNotes returns the store.Connection.Notes of a forward, also of one that another node has.
-func (p forProgram) ForwardNotes(id string) string {
-	if p.b.cluster != nil {
-		s, _ := p.b.cluster.Session(id)
-		return s.LastConnection.Notes
-	}
-	return p.Forward(id).connection().Notes
-}
+func (p forProgram) ForwardNotes(id string) string { return p.b.shape.notesOf(id) }
 
 // SetForwardNotes replaces the notes of a forward in one edit. It fails until all nodes of a cluster can read notes.
 func (p forProgram) SetForwardNotes(ctx context.Context, id, notes string) error {
-	if p.b.cluster != nil && !p.b.cluster.KeepsNotes() {
+	if !p.b.shape.keepsNotes() {
 		return errors.ErrUnsupported
 	}
 	f := p.Forward(id)
@@ -156,13 +150,7 @@ func (p forProgram) SetForwardNotes(ctx context.Context, id, notes string) error
 }
 
 // Held reports whether this node has the forward by its last edit. A single broker has all that have a session.
-func (f *Forward) Held() bool {
-	if f.b.cluster == nil {
-		return f.b.registry.lookup(f.id) != nil
-	}
-	k := f.held.Load()
-	return k != nil && !k.evicted.Load()
-}
+func (f *Forward) Held() bool { return f.b.shape.holdsForward(f) }
 
 // Leave lets other nodes take the forward.
 func (f *Forward) Leave() {
@@ -214,10 +202,8 @@ func (f *Forward) connection() store.Connection {
 }
 
 func (f *Forward) claim(ctx context.Context) (_ *forwardClaim, st store.State, _ error) {
-	if f.b.cluster != nil {
-		if err := f.b.cluster.AllowForwards(ctx); err != nil {
-			return nil, st, err
-		}
+	if err := f.b.shape.allowForwards(ctx); err != nil {
+		return nil, st, err
 	}
 	k := &forwardClaim{answer: make(chan openedSession, 1), ready: make(chan struct{}, 1)}
 	f.b.store.Claim(store.ClaimRequest{ClientID: f.id, Expiry: neverExpires, Connection: f.connection()}, k)

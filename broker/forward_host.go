@@ -4,7 +4,10 @@ import (
 	"context"
 	"slices"
 
+	"github.com/myelin-mqtt/myelin/internal/base/hidden"
+	"github.com/myelin-mqtt/myelin/internal/core/route"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
 )
 
 // forwardHost is the part of shape that concerns forwards. A single broker always has its forwards in the registry. In
@@ -14,6 +17,24 @@ type forwardHost interface {
 	editForward(ctx context.Context, f *Forward, change func(*editing) error) (again bool, err error)
 	// ownForward makes the caller the owner of the session in the registry, or returns ErrConnected.
 	ownForward(f *Forward) (*session, error)
+	// allowForwards waits until the store can keep forwards.
+	allowForwards(ctx context.Context) error
+	// loadForward fills the session that ownForward has returned with the state from a claim.
+	loadForward(f *Forward, s *session, k *forwardClaim, st *store.State) error
+	// holdsForward reports whether the forward belongs to this broker at present.
+	holdsForward(f *Forward) bool
+	// redirectsForwards reports whether forwards should move to another node, because this node is being drained.
+	redirectsForwards() bool
+
+	// keepsNotes reports whether the store can keep the notes of a forward, and notesOf returns the notes.
+	keepsNotes() bool
+	notesOf(id string) string
+	// notify sends a notice to another node, and onNotice sets the function that receives such notices.
+	notify(node string, n store.ForwardNotice)
+	onNotice(f func(store.ForwardNotice)) error
+	// queueSys queues a $SYS value for the forwards with a patient filter. If it returns false, the caller has to deliver
+	// the value to these forwards directly.
+	queueSys(w *worker, p *packet.Publish, e *route.Entry[*session]) bool
 }
 
 func (x single) editForward(ctx context.Context, f *Forward, change func(*editing) error) (again bool, err error) {
@@ -78,3 +99,33 @@ func (x node) ownForward(f *Forward) (*session, error) {
 	s.expiry.Store(neverExpires)
 	return s, nil
 }
+
+func (single) loadForward(*Forward, *session, *forwardClaim, *store.State) error { return nil }
+
+func (x node) loadForward(f *Forward, s *session, k *forwardClaim, st *store.State) error {
+	f.held.Store(k)
+	s.setStore(k.session)
+	return x.b.restore(s, st)
+}
+
+func (x single) holdsForward(f *Forward) bool { return x.b.registry.lookup(f.id) != nil }
+
+func (node) holdsForward(f *Forward) bool {
+	k := f.held.Load()
+	return k != nil && !k.evicted.Load()
+}
+
+func (x single) notesOf(id string) string { return hidden.Get(x.b).Forward(id).connection().Notes }
+func (x node) notesOf(id string) string   { return x.lastConnection(id).Notes }
+
+func (single) allowForwards(context.Context) error      { return nil }
+func (single) redirectsForwards() bool                  { return false }
+func (single) keepsNotes() bool                         { return true }
+func (single) notify(string, store.ForwardNotice)       {}
+func (single) onNotice(func(store.ForwardNotice)) error { return nil }
+
+func (x node) allowForwards(ctx context.Context) error    { return x.b.cluster.AllowForwards(ctx) }
+func (x node) redirectsForwards() bool                    { return x.b.redirection.Load() != nil }
+func (x node) keepsNotes() bool                           { return x.b.cluster.KeepsNotes() }
+func (x node) notify(node string, n store.ForwardNotice)  { x.b.cluster.Notify(node, n) }
+func (x node) onNotice(f func(store.ForwardNotice)) error { return x.b.cluster.OnNotice(f) }

@@ -59,10 +59,8 @@ func (r *forwardReader) open(ctx context.Context, f *Forward) (err error) {
 	}
 	var st store.State
 	r.claim, st, err = f.claim(ctx)
-	if err == nil && b.cluster != nil {
-		f.held.Store(r.claim)
-		r.s.setStore(r.claim.session)
-		err = b.restore(r.s, &st)
+	if err == nil {
+		err = b.shape.loadForward(f, r.s, r.claim, &st)
 	}
 	if err == nil && len(r.s.subs.All()) == 0 { // the claim has created it
 		return errForwardEnded

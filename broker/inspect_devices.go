@@ -87,13 +87,7 @@ func (d clusterSessions) eachClient(f func(*snapshot.Client)) {
 // NeverConnected reports whether an operator has created the session of a user, and no client has used it yet. It may
 // read from the disk.
 func (p forProgram) NeverConnected(clientID string) bool {
-	var last store.Connection
-	if p.b.cluster != nil {
-		s, _ := p.b.cluster.Session(clientID)
-		last = s.LastConnection
-	} else if keeper := p.b.optional.clients; keeper != nil {
-		_, last, _ = keeper.LastClient(clientID)
-	}
+	last := p.b.shape.lastConnection(clientID)
 	return last.Username != "" && last.Listener == ""
 }
 

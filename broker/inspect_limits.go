@@ -18,7 +18,7 @@ type LimitInfo struct {
 // Limits returns the limits for all clients together.
 func (b *Broker) Limits() []LimitInfo {
 	o := b.options()
-	r := b.storeRules()
+	r := b.shape.rules()
 	st := b.store.Stats()
 	all := []LimitInfo{
 		{"limits.max_connections", int64(o.MaxConnections), b.slots.taken.Load()},
@@ -42,7 +42,7 @@ func (b *Broker) SlowClientBacklog() (messages, bytes int64) {
 
 // QueueLimits returns the limits of the queue of each session, as LimitsOf does.
 func (b *Broker) QueueLimits() (all []LimitInfo) {
-	q := b.storeRules().Queue
+	q := b.shape.rules().Queue
 	if q.Messages > 0 {
 		all = append(all, LimitInfo{Name: "queue.max_messages", Limit: int64(q.Messages)})
 	}

@@ -139,7 +139,7 @@ type Denial struct {
 // message of a topic in each second. A node of a cluster knows what its own clients have done.
 func (b *Broker) RecentActivity() ActivityReport {
 	r := b.recent.Activity(b.started)
-	r.QueuesQoS0 = b.storeRules().QueueQoS0
+	r.QueuesQoS0 = b.shape.rules().QueueQoS0
 	return r
 }
 

@@ -77,14 +77,7 @@ func (w *worker) deliverOversized(sub *route.Sub[*session], ids []uint32, m *pub
 
 // largestSafePayload returns the size up to which no payload is refused as too large, or 0 if there is no limit.
 func (w *worker) largestSafePayload() int {
-	stored := 0
-	switch {
-	case w.b.cluster != nil:
-		stored = w.b.cluster.SmallestMemory().LargestStored()
-	case w.opts.Durability != "memory":
-		stored = w.opts.budget().LargestStored()
-	}
-	return sess.Limits{Bytes: w.opts.MaxPayloadSize}.Lower(0, stored).Bytes
+	return sess.Limits{Bytes: w.opts.MaxPayloadSize}.Lower(0, w.b.shape.largestStored()).Bytes
 }
 
 // dropOversized gives up the oversized messages of a durable session whose connection has ended. They would otherwise

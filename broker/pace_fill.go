@@ -8,15 +8,6 @@ import (
 
 // measureQueues puts into w.fills how full the queues of a message's connected subscribers are.
 func (w *worker) measureQueues(o *store.Offer, e *route.Entry[*session]) {
-	w.measureOwnQueues(o, e)
-	if w.b.cluster != nil {
-		o.Crowd = w.b.pacing.Len()
-		w.fills = w.b.cluster.Fills(*o, w.fills)
-	}
-}
-
-// measureOwnQueues is measureQueues without what a cluster has.
-func (w *worker) measureOwnQueues(o *store.Offer, e *route.Entry[*session]) {
 	w.fills = w.fills[:0]
 	w.hasTotals = false
 	w.beginReadCheck(o.Topic)
@@ -40,6 +31,7 @@ func (w *worker) measureOwnQueues(o *store.Offer, e *route.Entry[*session]) {
 			w.fills = append(w.fills, group.Fill)
 		}
 	}
+	w.fills = w.b.shape.appendClusterFills(w.fills, *o)
 }
 
 // fillOf returns how full the queue of a subscriber is with a message. ok is false if the message does not go there, if
@@ -56,7 +48,7 @@ func (w *worker) fillOf(sub *route.Sub[*session], o *store.Offer) (f store.Fill,
 		return f, false
 	case s.io == nil:
 		return w.queueFill(s, o.Size), true
-	case o.QoS == 0 || sub.QoS == 0 || w.b.cluster != nil:
+	case o.QoS == 0 || sub.QoS == 0 || w.b.shape.routesInStore():
 		return f, false
 	}
 	return w.queueFill(s, o.AllCopies(o.Size, len(s.subs.All()))), true
@@ -79,7 +71,7 @@ func (w *worker) queueFill(s *session, size int) store.Fill {
 		n += storedMessages
 		bytes += storedBytes
 	}
-	if w.b.cluster != nil && s.io != nil { // it counts a message until its acknowledgement
+	if w.b.shape.routesInStore() && s.io != nil { // it counts a message until its acknowledgement
 		n += s.out.Send.Live()
 		bytes += s.out.Send.Bytes
 	}

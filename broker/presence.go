@@ -61,11 +61,11 @@ func (w *worker) publishPresence(p *packet.Publish) {
 	w.withholdPresence(m)
 }
 
-// recoverPresence ends the connections of a single broker that a crash or a backup has left online.
-func (b *Broker) recoverPresence() {
-	if b.cluster != nil {
-		return
-	}
+// recoverPresence does nothing, because the store of a cluster publishes the presence messages.
+func (node) recoverPresence() {}
+
+func (x single) recoverPresence() {
+	b := x.b
 	w := b.borrow()
 	defer b.giveBack(w)
 	b.eachPresence(func(m *packet.Publish) { w.sayOffline(m, store.BrokerFailed) })

@@ -98,7 +98,7 @@ func (b *Broker) recover() error {
 	if n > 0 {
 		b.log.Info("sessions recovered", "sessions", n, "took", time.Since(started))
 	}
-	b.recoverPresence()
+	b.shape.recoverPresence()
 	b.forgetPresence()
 	b.warnOfRetainedExcess()
 	return errors.Join(append(faults, err)...)
@@ -106,7 +106,7 @@ func (b *Broker) recover() error {
 
 // warnOfRetainedExcess logs that an upgrade or a lower limit has left more retained messages than are allowed now.
 func (b *Broker) warnOfRetainedExcess() {
-	if r, s := b.storeRules(), b.store.Stats(); r.TooManyRetained(s) {
+	if r, s := b.shape.rules(), b.store.Stats(); r.TooManyRetained(s) {
 		b.log.Warn("the stored retained messages exceed their limit: they stay, but new and larger ones are not retained",
 			"messages", s.Retained, "bytes", s.RetainedBytes, "max_messages", r.MaxRetained, "max_bytes", r.MaxRetainedBytes,
 			"hint", "raise limits.memory, or set retain.max_messages and retain.max_bytes")

@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"time"
+
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
@@ -14,6 +16,20 @@ type shape interface {
 	available() error
 	// requireSingle returns an error that names the action, unless the broker is a single one.
 	requireSingle(action string) error
+	// identity returns the text by which bridges recognize this broker or its cluster.
+	identity() string
+	// rules returns the rules that the store follows. The rules of a cluster may differ from this node's options.
+	rules() store.Rules
+	// largestStored returns the size of the largest payload that the store accepts, or 0 if there is no limit.
+	largestStored() int
+	// lastConnection returns what the store knows about the last connection of a client. It may read from the disk.
+	lastConnection(clientID string) store.Connection
+	// appendClusterFills appends how full the queues are that a cluster has for a message.
+	appendClusterFills(fills []store.Fill, o store.Offer) []store.Fill
+	// recoverPresence publishes "offline" for each client that a crash or a backup has left online.
+	recoverPresence()
+	// takeoverTime returns how long a new connection waits at most for the old connection of its session.
+	takeoverTime() time.Duration
 	// admit may refuse a client before it asks for its session.
 	admit(w *worker, c *conn) error
 	// completeClaim adds what the store has to know about the connection.
@@ -51,6 +67,27 @@ func (single) requireSingle(string) error { return nil }
 func (single) admit(*worker, *conn) error { return nil }
 func (single) cutOff(*session) bool       { return false }
 func (single) routesInStore() bool        { return false }
+
+func (single) takeoverTime() time.Duration { return takeoverTime }
+func (x single) identity() string          { return *x.b.identity.Load() }
+func (x single) rules() store.Rules        { return x.b.options().rules() }
+
+func (single) appendClusterFills(fills []store.Fill, _ store.Offer) []store.Fill { return fills }
+
+func (x single) largestStored() int {
+	o := x.b.options()
+	if o.Durability == "memory" {
+		return 0
+	}
+	return o.budget().LargestStored()
+}
+
+func (x single) lastConnection(clientID string) (last store.Connection) {
+	if clients := x.b.optional.clients; clients != nil {
+		_, last, _ = clients.LastClient(clientID)
+	}
+	return last
+}
 
 // willRevoked does nothing, because the access rules are asked again after a restart.
 func (single) willRevoked(*session) {}

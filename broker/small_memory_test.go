@@ -178,7 +178,7 @@ func TestNodesWithDifferentMemoryRetainTheSame(t *testing.T) {
 		for i := range all {
 			x.retain(fmt.Sprint(i), size)
 		}
-		fit := int(x.nodes[0].storeRules().MaxRetainedBytes / (size + 1))
+		fit := int(x.nodes[0].shape.rules().MaxRetainedBytes / (size + 1))
 		x.expectRetained("at first", fit, uint64(all-fit))
 		x.restart()
 		x.retain("new", size)

@@ -10,11 +10,11 @@ import (
 // The values of setSys wait in the queues of forwards with a patient filter, like other messages with QoS 0. No other
 // session gets them from the store, and the store does not retain them.
 
-// queueSys reports whether the store deals with these forwards. If not, they get the value like clients.
-func (w *worker) queueSys(p *packet.Publish, e *route.Entry[*session]) bool {
-	if w.b.cluster != nil {
-		return w.b.cluster.QueueSys(p, w.b.runningForwards())
-	}
+func (x node) queueSys(_ *worker, p *packet.Publish, _ *route.Entry[*session]) bool {
+	return x.b.cluster.QueueSys(p, x.runningForwards())
+}
+
+func (single) queueSys(w *worker, p *packet.Publish, e *route.Entry[*session]) bool {
 	var targets []store.Target
 	var to []*session
 	for i := range e.Subs {
@@ -38,9 +38,9 @@ func (w *worker) queueSys(p *packet.Publish, e *route.Entry[*session]) bool {
 }
 
 // runningForwards returns the client identifiers of the forwards that this node of a cluster has taken and not left.
-func (b *Broker) runningForwards() (ids []string) {
-	for _, x := range b.forwardByID.Range {
-		if f := x.(*Forward); f.held.Load() != nil {
+func (x node) runningForwards() (ids []string) {
+	for _, value := range x.b.forwardByID.Range {
+		if f := value.(*Forward); f.held.Load() != nil {
 			ids = append(ids, f.id)
 		}
 	}

@@ -71,7 +71,7 @@ func (w *worker) setSys(name, value string) {
 	}
 	b.sys.Set(name, p)
 	e := w.routes.Find(p.Topic())
-	queued := w.queueSys(p, e)
+	queued := b.shape.queueSys(w, p, e)
 	w.beginMessage(p, 0)
 	for i := range e.Subs { // without the store, because the next value will come soon
 		if queued && e.Subs[i].Opts&route.Patient != 0 {

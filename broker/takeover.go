@@ -50,10 +50,7 @@ func (c *conn) dropsRest() bool { return c.evicted() && c.calls.takeover.drops }
 // continueTakeover ends the connection unless it has input and time left.
 func (c *conn) continueTakeover(w *worker) error {
 	t := c.calls.takeover
-	limit := min(takeoverTime, w.opts.ConnectTimeout/2)
-	if c.b.cluster != nil {
-		limit = min(limit, clusterTakeoverTime)
-	}
+	limit := min(c.b.shape.takeoverTime(), w.opts.ConnectTimeout/2)
 	waited := time.Since(t.began)
 	if t.lost || c.b.shape.cutOff(c.s) || !c.hasInput(t) || (t.drops && waited >= limit) {
 		return c.yieldSession(w)
