@@ -6,10 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
-	"net/url"
-	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -28,7 +24,6 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/reconnect"
 	"github.com/myelin-mqtt/myelin/internal/core/reserve"
 	"github.com/myelin-mqtt/myelin/internal/core/route"
-	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/transport"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -51,6 +46,7 @@ type Broker struct {
 
 	// The parts. Each guards itself.
 	net          *transport.Server
+	listeners    listenerSet
 	store        store.Engine
 	optional     optionalStore
 	cluster      store.Cluster // the store, if the broker is a node of a cluster
@@ -108,9 +104,6 @@ type Broker struct {
 	draining atomic.Bool
 	drained  chan struct{} // closed when the connections have ended
 
-	mu        sync.Mutex // guards the fields below
-	listeners []*transport.Listener
-	retired   []*snapshot.SharedTraffic // of closed listeners, so that the totals never fall
 }
 
 var (
@@ -174,6 +167,7 @@ func New(o Options) (*Broker, error) {
 		defer closeLog()
 		return nil, errors.Join(fmt.Errorf("start connection layer: %w", err), b.store.Close(context.Background()))
 	}
+	b.listeners = listenerSet{net: b.net, log: b.log}
 	if err := b.recover(); err != nil {
 		b.Close()
 		return nil, fmt.Errorf("recover sessions: %w", err)
@@ -191,56 +185,7 @@ func driver(io string) string {
 func (b *Broker) options() *Options { return b.opts.Load() }
 
 // Listen opens another listener. It returns its URL with the port that is in use.
-func (b *Broker) Listen(l Listener) (string, error) { return b.listen(l, false) }
-
-// ipv6PortTaken reports whether l is on localhost and another listener uses its port on ::1.
-func ipv6PortTaken(l Listener, all []Listener) bool {
-	u, err := url.Parse(l.URL)
-	return err == nil && strings.EqualFold(u.Hostname(), "localhost") && u.Port() != "0" && slices.ContainsFunc(all, func(o Listener) bool {
-		other, err := url.Parse(o.URL)
-		return err == nil && other.Host == net.JoinHostPort("::1", u.Port())
-	})
-}
-
-// listen is Listen. With onlyIPv4, localhost means 127.0.0.1 but not ::1.
-func (b *Broker) listen(l Listener, onlyIPv4 bool) (string, error) {
-	ln, err := b.openListener(&listenerState{Listener: l, onlyIPv4: onlyIPv4}, l.Access)
-	if err != nil {
-		return "", err
-	}
-	b.mu.Lock()
-	b.listeners = append(b.listeners, ln)
-	b.mu.Unlock()
-	b.logListening(ln)
-	return address(ln), nil
-}
-
-func (b *Broker) openListener(s *listenerState, a Access) (*transport.Listener, error) {
-	return b.net.Listen(s.URL, transport.ListenOptions{
-		OnlyIPv4: s.onlyIPv4, Access: transport.Access(a), Socket: transport.Socket(s.Socket), Data: s, TLS: s.TLS, Open: s.Open,
-	})
-}
-
-func (b *Broker) logListening(ln *transport.Listener) {
-	text := []any{"url", address(ln)}
-	if ln.Localhost() {
-		text = append(text, "addresses", fmt.Sprint(ln.Addrs()))
-	}
-	b.log.Info("listening", text...)
-}
-
-// address returns the listener's URL with the port that is in use.
-func address(ln *transport.Listener) string {
-	u, err := url.Parse(ln.URL())
-	if err != nil || u.Scheme == "unix" {
-		return ln.URL()
-	}
-	u.Host = ln.Addr().String()
-	if ln.Localhost() {
-		u.Host = "localhost:" + u.Port()
-	}
-	return u.String()
-}
+func (b *Broker) Listen(l Listener) (string, error) { return b.listeners.listen(l, false) }
 
 // Addresses returns the URLs of the open listeners.
 func (b *Broker) Addresses() []string {
@@ -266,7 +211,7 @@ func (b *Broker) Serve(ctx context.Context) error {
 	defer b.Close()
 	all := b.options().Listeners
 	for _, l := range all {
-		if _, err := b.listen(l, ipv6PortTaken(l, all)); err != nil {
+		if _, err := b.listeners.listen(l, ipv6PortTaken(l, all)); err != nil {
 			return err
 		}
 	}

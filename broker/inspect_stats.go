@@ -131,7 +131,7 @@ func (b *Broker) Stats() Stats {
 		}
 	}
 	var closed []Traffic
-	r.Listeners, closed = b.listenerStats()
+	r.Listeners, closed = b.listeners.stats()
 	snapshot.Total(&r, closed)
 	if b.nodeCertificate != nil {
 		end, faulty := b.nodeCertificate()

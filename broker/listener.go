@@ -5,11 +5,7 @@ import (
 	"io/fs"
 	"net"
 	"net/netip"
-	"sync/atomic"
 	"time"
-
-	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
-	"github.com/myelin-mqtt/myelin/internal/core/transport"
 )
 
 // Listener is an address where the broker accepts connections.
@@ -108,20 +104,6 @@ type Socket struct {
 	Owner string `key:"owner"`
 }
 
-// listenerState is a Listener that is open.
-type listenerState struct {
-	Listener
-	onlyIPv4  bool        // localhost does not include ::1
-	closed    atomic.Bool // it refuses clients, see SetListeners
-	connected atomic.Int64
-	traffic   snapshot.SharedTraffic
-	// former holds its earlier sockets, which a failed SetListeners has closed. Their clients are still connected.
-	// Broker.mu guards it.
-	former []*transport.Listener
-}
-
-func stateOf(ln *transport.Listener) *listenerState { return ln.Data().(*listenerState) }
-
 // ListenerInfo describes an open listener.
 type ListenerInfo struct {
 	URL         string // with the port that is in use
@@ -129,37 +111,4 @@ type ListenerInfo struct {
 }
 
 // Listeners returns the open listeners.
-func (b *Broker) Listeners() []ListenerInfo {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	all := make([]ListenerInfo, len(b.listeners))
-	for i, l := range b.listeners {
-		all[i] = ListenerInfo{URL: address(l), Connections: l.Open()}
-		for _, former := range stateOf(l).former {
-			all[i].Connections += former.Open()
-		}
-	}
-	return all
-}
-
-// listenerStats returns the figures of the open listeners, and the traffic of the closed ones.
-func (b *Broker) listenerStats() (all []ListenerStats, closed []Traffic) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for _, x := range b.retired {
-		closed = append(closed, x.Load())
-	}
-	all = make([]ListenerStats, len(b.listeners))
-	for i, ln := range b.listeners {
-		l := stateOf(ln)
-		all[i] = ListenerStats{URL: address(ln), Connected: l.connected.Load(), Traffic: l.traffic.Load()}
-		if l.CertificateEnd != nil {
-			all[i].CertificateEnd = l.CertificateEnd()
-		}
-		if l.RevocationEnd != nil {
-			all[i].RevocationEnd = l.RevocationEnd()
-		}
-		all[i].CertificateFault = l.CertificateFault != nil && l.CertificateFault()
-	}
-	return all, closed
-}
+func (b *Broker) Listeners() []ListenerInfo { return b.listeners.describe() }

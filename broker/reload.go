@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-
-	"github.com/myelin-mqtt/myelin/internal/core/transport"
 )
 
 // Reload applies new options to the running broker. It returns the names of the settings that have changed, and of
@@ -105,14 +103,6 @@ func (b *Broker) applyAccess(o *Options, next []Listener) (changed bool) {
 		changed = changed || !reflect.DeepEqual(a, l.Access)
 		l.Access = a
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	find = accessFinder(next)
-	for _, ln := range b.listeners {
-		ln.SetAccess(transport.Access(find(ln.URL(), Access(ln.Access()))))
-		for _, former := range stateOf(ln).former {
-			former.SetAccess(ln.Access())
-		}
-	}
+	b.listeners.setAccess(next)
 	return changed
 }

@@ -23,19 +23,21 @@ var errListenerClosed = errors.New("the listener is closed")
 // also says that one could not be opened again. A listener with a socket in Open cannot be closed. Do not call
 // SetListeners at the same time as itself, Listen or Reload.
 func (b *Broker) SetListeners(next []Listener, apply func()) error {
-	c, err := b.planListeners(next)
+	c, err := b.listeners.plan(next)
 	if err != nil {
 		return err
 	}
 	if err := c.openSockets(); err != nil {
-		return errors.Join(err, c.undo())
+		errUndo := c.undo()
+		if errUndo != nil {
+			b.RevalidateClients() // disconnects the clients of a listener that is lost
+		}
+		return errors.Join(err, errUndo)
 	}
 	for _, ln := range c.closing {
-		b.retire(ln)
+		b.listeners.retire(ln)
 	}
-	b.mu.Lock()
-	b.listeners = c.all
-	b.mu.Unlock()
+	b.listeners.replace(c.all)
 	o := *b.options()
 	o.Listeners = slices.Clone(next)
 	o.ruleChanges++
@@ -47,7 +49,7 @@ func (b *Broker) SetListeners(next []Listener, apply func()) error {
 	b.RevalidateClients()
 	for _, ln := range c.opened {
 		stateOf(ln).closed.Store(false)
-		b.logListening(ln)
+		b.listeners.logListening(ln)
 	}
 	return nil
 }
@@ -79,7 +81,7 @@ func (c *conn) refuseMixedRules(w *worker) error {
 
 // listenerChange is a call of SetListeners.
 type listenerChange struct {
-	b       *Broker
+	set     *listenerSet
 	next    []Listener
 	all     []*transport.Listener // of next; nil: not open yet
 	closing []*transport.Listener // not in next
@@ -87,11 +89,9 @@ type listenerChange struct {
 	opened  []*transport.Listener
 }
 
-// planListeners pairs the open listeners with those of next, in their order.
-func (b *Broker) planListeners(next []Listener) (*listenerChange, error) {
-	b.mu.Lock()
-	c := &listenerChange{b: b, next: next, all: make([]*transport.Listener, len(next)), closing: slices.Clone(b.listeners)}
-	b.mu.Unlock()
+// plan pairs the open listeners with those of next, in their order.
+func (ls *listenerSet) plan(next []Listener) (*listenerChange, error) {
+	c := &listenerChange{set: ls, next: next, all: make([]*transport.Listener, len(next)), closing: ls.all()}
 	for i, l := range next {
 		k := slices.IndexFunc(c.closing, func(ln *transport.Listener) bool {
 			return stateOf(ln).same(l) && stateOf(ln).onlyIPv4 == ipv6PortTaken(l, next)
@@ -123,7 +123,7 @@ func (c *listenerChange) openSockets() error {
 		}
 		s := &listenerState{Listener: l, onlyIPv4: ipv6PortTaken(l, c.next)}
 		s.closed.Store(true)
-		ln, err := c.b.openListener(s, l.Access)
+		ln, err := c.set.openSocket(s, l.Access)
 		if err != nil {
 			return err
 		}
@@ -134,36 +134,15 @@ func (c *listenerChange) openSockets() error {
 
 // undo closes the new listeners, and opens the sockets again that had to make room. Their clients are still connected.
 func (c *listenerChange) undo() (faults error) {
-	b := c.b
 	for _, ln := range c.opened {
 		_ = ln.Close() // it has accepted no client
 	}
 	for _, old := range c.yielded {
-		s := stateOf(old)
-		ln, err := b.openListener(s, Access(old.Access()))
-		if err != nil {
-			b.retire(old)
-			b.RevalidateClients()
+		if err := c.set.reopen(old); err != nil {
 			faults = errors.Join(faults, fmt.Errorf("open the previous listener again: %w", err))
-			continue
 		}
-		b.mu.Lock()
-		b.listeners[slices.Index(b.listeners, old)], s.former = ln, append(s.former, old)
-		b.mu.Unlock()
 	}
 	return faults
-}
-
-// retire closes a listener for good. The next call of RevalidateClients disconnects its clients.
-func (b *Broker) retire(ln *transport.Listener) {
-	s := stateOf(ln)
-	s.closed.Store(true)
-	_ = ln.Close() // it refuses clients in any case
-	b.mu.Lock()
-	b.listeners = slices.DeleteFunc(b.listeners, func(x *transport.Listener) bool { return x == ln })
-	b.retired = append(b.retired, &s.traffic)
-	b.mu.Unlock()
-	b.log.Info("no longer listening", "url", address(ln))
 }
 
 // portOf returns the port in a listener's URL, or the path of a Unix socket.
