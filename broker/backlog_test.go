@@ -3,6 +3,7 @@ package broker
 import (
 	"testing"
 
+	"github.com/myelin-mqtt/myelin/internal/core/held"
 	"github.com/myelin-mqtt/myelin/internal/core/qos"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -39,7 +40,7 @@ func TestBacklogHasEachMessage(t *testing.T) {
 	defer b.Close()
 	for name, put := range map[string]func(*session){
 		"leaving the store": func(s *session) { s.store = hastyQueue{s: s, m: m} },
-		"held":              func(s *session) { s.ensureHeld().stored = []store.Delivery{{Msg: m}} },
+		"held":              func(s *session) { s.ensureHeld().AddDirect(held.Direct[sendOptions]{Msg: m, QoS: 1}) },
 	} {
 		holder := func() *session {
 			s := newSession("x")

@@ -164,7 +164,7 @@ func (s *session) memory() int64 {
 		n = max(n, int64(s.io.Queued()))
 	}
 	if s.held != nil {
-		n += int64(s.held.bytes)
+		n += int64(s.held.Bytes())
 	}
 	return n + int64(send.QueueBytes) + int64(send.Queued())*int64(s.queuedCost())
 }

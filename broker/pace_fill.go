@@ -59,8 +59,9 @@ func (w *worker) queueFill(s *session, size int) store.Fill {
 	n := s.out.Send.Queued()
 	bytes := s.out.Send.QueueBytes
 	if h := s.held; h != nil {
-		n = n + h.reliable + len(h.stored)
-		bytes += h.bytes
+		reliable, _ := h.Reliable()
+		n += reliable + h.Stored()
+		bytes += h.Bytes()
 	}
 	limits := w.b.memoryQueues.fit(w.opts, s)
 	if s.store != nil {

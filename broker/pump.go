@@ -124,7 +124,7 @@ func (w *worker) pumpStore(s *session) {
 			w.releaseHeld(s, false)
 		}
 		room := min(s.out.Send.Room(), len(w.next))
-		if room == 0 || s.out.Send.Queued() > 0 || (s.held != nil && s.held.blocked()) {
+		if room == 0 || s.out.Send.Queued() > 0 || (s.held != nil && s.held.Blocked()) {
 			return
 		}
 		if s.sentStoredQoS0 && s.io.Queued() > burstRoom { // no window limits messages with QoS 0

@@ -235,11 +235,11 @@ func (w *worker) hasRetainedRoom(s *session, j *retainedJob, q packet.QoS, size 
 	l := w.opts.limits()
 	queued, bytes := s.store.Queued()
 	n, bytes := queued+send.Live()+send.Queued(), bytes+send.Bytes+send.QueueBytes // a cluster counts them all
-	if h := s.held; h != nil && len(h.stored) > 0 && !l.Spare(n+len(h.stored), bytes+h.bytes, size) {
+	if h := s.held; h != nil && h.Stored() > 0 && !l.Spare(n+h.Stored(), bytes+h.Bytes(), size) {
 		if n > 0 {
 			return false
 		}
-		if h.forRetained { // only the held messages are in the way
+		if h.WaitsForRetained() { // only the held messages are in the way
 			w.stopWaiting(s)
 			return w.hasRetainedRoom(s, j, q, size)
 		}
@@ -272,18 +272,15 @@ func (c *conn) sendRetained(w *worker, j *retainedJob, name string) bool {
 	}
 	w.retainedLimiter.sent(j.qos, len(m.Payload()))
 	if s.held != nil {
-		s.held.brought = true
+		s.held.Found(queued)
 	}
 	if queued {
-		if s.held != nil {
-			s.held.replays++
-		}
 		w.unlock(s)
 		s.store.QueueRetained(name, store.Target{SubID: j.id, QoS: j.qos, Flags: qos.Retain | qos.Replay})
 		return true
 	}
 	q := min(j.qos, m.QoS())
-	first := s.held.sendsFirst(m, q, noLSN, w.now)
+	first := s.held.SendsFirst(m, q, noLSN, w.now)
 	m = cmp.Or(first, m)
 	w.beginMessage(m, w.remainingExpiry(m))
 	f := sendOptions{qos: min(q, m.QoS()), flags: qos.Retain, subID: j.id, copies: copies{kept: m}, burst: true}
@@ -315,7 +312,7 @@ func (s *session) hasOlderValues() bool {
 		waiting += stored
 	}
 	if s.held != nil {
-		waiting -= s.held.replays
+		waiting -= s.held.Replays()
 	}
 	return waiting > 0
 }

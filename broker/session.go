@@ -8,6 +8,7 @@ import (
 	"unsafe"
 
 	"github.com/myelin-mqtt/myelin/internal/core/event"
+	"github.com/myelin-mqtt/myelin/internal/core/held"
 	"github.com/myelin-mqtt/myelin/internal/core/route"
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
@@ -48,13 +49,13 @@ type session struct {
 type liveState struct {
 	io           *transport.Conn // nil: not connected
 	out          sess.Out
-	permission   *readPermission // which messages the client may read; nil: all
-	aliases      *sess.Aliases   // the topic aliases of this connection
-	held         *heldMessages   // nil: no message waits for another
-	retainedJobs *retainedJob    // retained messages that the last connection did not finish
-	results      []storeResult   // the store's results for messages that the client has published
-	hasResults   atomic.Bool     // results is not empty
-	storeReady   atomic.Bool     // the store has called Ready since storeHasMore was set
+	permission   *readPermission          // which messages the client may read; nil: all
+	aliases      *sess.Aliases            // the topic aliases of this connection
+	held         *held.Queue[sendOptions] // nil: no message waits for another
+	retainedJobs *retainedJob             // retained messages that the last connection did not finish
+	results      []storeResult            // the store's results for messages that the client has published
+	hasResults   atomic.Bool              // results is not empty
+	storeReady   atomic.Bool              // the store has called Ready since storeHasMore was set
 
 	// Only the owner uses these.
 	in        *sess.In // nil until it is needed
@@ -278,7 +279,7 @@ func (b *Broker) discardSession(w *worker, s *session, c store.Completer) (done 
 				w.lose(m, DropSessionEnded)
 			}
 		}
-		for _, m := range s.held.messages() {
+		for _, m := range s.held.Messages() {
 			w.lose(m, DropSessionEnded)
 		}
 		s.out = sess.Out{}

@@ -52,7 +52,7 @@ func (s *session) viewWithBacklog() sessionView {
 	if s.liveState == nil {
 		return v
 	}
-	for _, m := range s.held.messages() {
+	for _, m := range s.held.Messages() {
 		v.queued++
 		v.bytes += store.MessageSize(m)
 	}

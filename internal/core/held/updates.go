@@ -1,12 +1,13 @@
-package broker
+package held
 
 import "github.com/myelin-mqtt/myelin/packet"
 
-// heldUpdates lists by topic the held messages that wait for retained ones. A message is listed until it is sent, so
-// the lists stay right when one SUBSCRIBE is finished and the next one begins.
-type heldUpdates map[string]*topicUpdates
+// updatesByTopic indexes the messages that were held for a SUBSCRIBE. A message stays in the index until it is sent, so
+// the index remains valid when one SUBSCRIBE is finished and the next begins.
+type updatesByTopic map[string]*topicUpdates
 
-// topicUpdates are the held messages of one topic. Each list is in the order of sending, and not both are empty.
+// topicUpdates are the held messages of one topic. Each list is in the order of sending. At least one list has a
+// message.
 type topicUpdates struct {
 	direct, stored []update
 	retained       int // how many of the messages have changed the retained message
@@ -20,9 +21,9 @@ type update struct {
 	tail    uint64 // stored messages with lower LSNs are older
 }
 
-func (all *heldUpdates) add(u update) {
+func (all *updatesByTopic) add(u update) {
 	if *all == nil {
-		*all = heldUpdates{}
+		*all = updatesByTopic{}
 	}
 	t := (*all)[string(u.message.Topic())]
 	if t == nil {
@@ -37,7 +38,7 @@ func (all *heldUpdates) add(u update) {
 }
 
 // remove forgets a message that is sent. It ignores a message that was held for another reason.
-func (all heldUpdates) remove(u update) {
+func (all updatesByTopic) remove(u update) {
 	t := all[string(u.message.Topic())]
 	if t == nil {
 		return
