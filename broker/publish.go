@@ -70,41 +70,79 @@ func (c *conn) onPublish(w *worker, b []byte, hdr int) error {
 		}
 	}
 	w.countPublish(w.countsFor(c.io), p)
-	tooLarge := w.opts.MaxPayloadSize > 0 && len(p.Payload()) > w.opts.MaxPayloadSize
-	shed := w.dropQoS0 && p.QoS() == 0 // set by worker.begin
-	if !v.Duplicate && access == Allow && w.oversize == 0 && !bridgeState && !tooLarge && !shed && w.overQuotaName == "" {
-		if w.opts.hooked {
-			return c.collectHooked(w, p, v)
-		}
-		return c.collect(w, p, e, v)
+	handling := w.handlingOf(p, v, access, bridgeState)
+	switch {
+	case handling != handleNormally:
+		return c.answerUndistributed(w, p, v, handling)
+	case w.opts.hooked:
+		return c.collectHooked(w, p, v)
 	}
+	return c.collect(w, p, e, v)
+}
+
+// publishHandling says what the broker does with a valid PUBLISH.
+type publishHandling uint8
+
+const (
+	handleNormally publishHandling = iota
+	handleDuplicate
+	handleBridgeState
+	refuseDenied
+	refuseLargePacket
+	refuseLargePayload
+	refuseOverloaded
+	refuseOverQuota
+)
+
+// handlingOf returns the first reason not to distribute a message, or handleNormally.
+func (w *worker) handlingOf(p *packet.Publish, v sess.Verdict, access Decision, bridgeState bool) publishHandling {
+	switch {
+	case v.Duplicate:
+		return handleDuplicate
+	case access != Allow:
+		return refuseDenied
+	case w.oversize > 0: // set by conn.discard
+		return refuseLargePacket
+	case bridgeState:
+		return handleBridgeState
+	case w.opts.MaxPayloadSize > 0 && len(p.Payload()) > w.opts.MaxPayloadSize:
+		return refuseLargePayload
+	case w.dropQoS0 && p.QoS() == 0: // set by worker.begin
+		return refuseOverloaded
+	case w.overQuotaName != "": // set by handleMetered
+		return refuseOverQuota
+	}
+	return handleNormally
+}
+
+// answerUndistributed answers a PUBLISH whose handling is not handleNormally.
+func (c *conn) answerUndistributed(w *worker, p *packet.Publish, v sess.Verdict, handling publishHandling) error {
 	if err := c.endRunBefore(w, p, v); err != nil {
 		return err
 	}
-	switch {
-	case v.Duplicate: // [MQTT-4.3.3-10]
+	switch handling {
+	case handleDuplicate: // [MQTT-4.3.3-10]
 		if tok, pending := c.s.in.PendingCommit(p.ID); pending {
 			c.s.in.WaitForCommit(v.Ack, p.ID, tok)
 		} else {
 			c.ack(w, v.Ack, p.ID, packet.Success)
 		}
-		return nil
-	case access != Allow:
-		return c.denyPublish(w, p, v)
-	case w.oversize > 0: // set by conn.discard
-		return c.ackTooLarge(w, p, v)
-	case bridgeState:
+	case handleBridgeState:
 		return c.onBridgeState(w, p, v)
-	case tooLarge:
+	case refuseDenied:
+		return c.denyPublish(w, p, v)
+	case refuseLargePacket:
+		return c.ackTooLarge(w, p, v)
+	case refuseLargePayload:
 		w.b.recordRefusal(c.s, p, DropTooLarge, "limits.max_payload_size", "bytes", len(p.Payload()))
 		c.ackDropped(w, p, v, packet.QuotaExceeded)
-		return nil
-	case shed:
+	case refuseOverloaded:
 		w.b.recordRefusal(c.s, p, DropOverload, "")
-		return nil
+	case refuseOverQuota:
+		w.b.recordRefusal(c.s, p, DropQuota, w.overQuotaName)
+		return c.refuseMessage(w, p, v, store.ErrQuota)
 	}
-	w.b.recordRefusal(c.s, p, DropQuota, w.overQuotaName) // set by handleMetered
-	return c.refuseMessage(w, p, v, store.ErrQuota)
+	return nil
 }
 
 // parsePublish parses the packet, and ends the connection if the standard or the CONNACK does not allow it.
