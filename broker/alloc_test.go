@@ -245,7 +245,7 @@ func TestDropsDoNotAllocate(t *testing.T) {
 	r.leaveSession("sub", "a")
 	m := message("a", "x", 1, 1)
 	if n := testing.AllocsPerRun(100, func() { r.storeDropped("sub", m, store.Expired) }); n > 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("got %v allocations, want 0", n)
 	}
 }
 

@@ -36,7 +36,7 @@ func TestAuthenticatorIsAskedAsynchronously(t *testing.T) {
 		expect[*packet.Connack](s)
 		expect[*packet.Suback](s)
 		if m := expect[*packet.Publish](s); string(m.Payload()) != "hello" {
-			t.Errorf("got %v", m)
+			t.Errorf("got %v, want the payload hello", m)
 		}
 		if c := who.Load(); c == nil || c.Username != "Ada" || c.ID != "a" || c.Version != packet.V5 ||
 			!strings.HasPrefix(c.Address, "127.0.0.1:") {
@@ -49,7 +49,7 @@ func TestAuthenticatorIsAskedAsynchronously(t *testing.T) {
 				message("t", "evil", 0, 0))
 			a := expect[*packet.Connack](p)
 			if a.Code != packet.BadUserNameOrPassword {
-				t.Errorf("%v: got %v", v, a)
+				t.Errorf("%v: got %v, want BadUserNameOrPassword", v, a)
 			}
 			p.closed()
 		}
@@ -101,11 +101,11 @@ func TestEnhancedAuthentication(t *testing.T) {
 		}
 		p := connect("TEST", "hello")
 		if a := expect[*packet.Auth](p); a.Code != packet.ContinueAuthentication || a.Method != "TEST" || string(a.Data) != "what?" {
-			t.Fatalf("got %v", a)
+			t.Fatalf("got %v, want ContinueAuthentication with the method TEST and the challenge", a)
 		}
 		step(p, packet.ContinueAuthentication, "this")
 		if a := expect[*packet.Connack](p); a.Code != packet.Success || a.AuthMethod != "TEST" || string(a.AuthData) != "welcome" {
-			t.Fatalf("got %v", a)
+			t.Fatalf("got %v, want Success with the method TEST and the data welcome", a)
 		}
 		p.quiet()
 		// Re-authentication of a connected client [MQTT-4.12.1-1].
@@ -114,18 +114,18 @@ func TestEnhancedAuthentication(t *testing.T) {
 		p.quiet()
 		step(p, packet.ContinueAuthentication, "this")
 		if a := expect[*packet.Auth](p); a.Code != packet.Success {
-			t.Fatalf("got %v", a)
+			t.Fatalf("got %v, want Success", a)
 		}
 		p.quiet()
 		step(p, packet.Reauthenticate, "wrong")
 		if d := expect[*packet.Disconnect](p); d.Code != packet.NotAuthorized {
-			t.Errorf("got %v", d)
+			t.Errorf("got %v, want NotAuthorized", d)
 		}
 		p.closed()
 
 		p = connect("OTHER", "")
 		if a := expect[*packet.Connack](p); a.Code != packet.BadAuthenticationMethod {
-			t.Errorf("got %v", a)
+			t.Errorf("got %v, want BadAuthenticationMethod", a)
 		}
 		p.closed()
 
@@ -133,7 +133,7 @@ func TestEnhancedAuthentication(t *testing.T) {
 		expect[*packet.Auth](p)
 		step(p, packet.ContinueAuthentication, "that")
 		if a := expect[*packet.Connack](p); a.Code != packet.NotAuthorized {
-			t.Errorf("got %v", a)
+			t.Errorf("got %v, want NotAuthorized", a)
 		}
 		p.closed()
 
@@ -141,7 +141,7 @@ func TestEnhancedAuthentication(t *testing.T) {
 		expect[*packet.Auth](p)
 		p.send(message("t", "early", 0, 0))
 		if a := expect[*packet.Connack](p); a.Code != packet.ProtocolError {
-			t.Errorf("got %v", a)
+			t.Errorf("got %v, want ProtocolError", a)
 		}
 		p.closed()
 	})
@@ -193,7 +193,7 @@ func TestAuthorizer(t *testing.T) {
 		p := r.client("p")
 		s.send(&packet.Subscribe{ID: 9, Filters: []packet.Subscription{{Filter: "late/#"}, {Filter: "no"}, {Filter: "#", Options: 2}}})
 		if x := expect[*packet.Suback](s); x.Codes[0] != 0 || x.Codes[1] != packet.NotAuthorized || x.Codes[2] != packet.GrantedQoS2 {
-			t.Fatalf("got %v", x)
+			t.Fatalf("got %v, want QoS 0, NotAuthorized and QoS 2", x)
 		}
 		for i := range 3 {
 			p.send(message("no", "x", packet.QoS(i), 1))
@@ -216,7 +216,7 @@ func TestAuthorizer(t *testing.T) {
 		old, _ := r.connect(packet.Connect{Version: packet.V311, ClientID: "old", CleanStart: true})
 		old.raw(packet.AppendPublish(nil, message("no", "x", 1, 5), packet.V311, packet.PublishOpts{QoS: 1, ID: 5}))
 		if x := expect[*packet.Ack](old); x.ID != 5 {
-			t.Errorf("got %v", x)
+			t.Errorf("got %v, want packet identifier 5", x)
 		}
 		if n := r.Stats().Dropped["denied"]; n != 4 {
 			t.Errorf("%d denied, want 4", n)
@@ -260,7 +260,7 @@ func TestAllowedIsRememberedForItsQoS(t *testing.T) {
 		p.send(message("a", "x", 0, 0))
 	}
 	if code := p.publish(packet.Message{Topic: "a"}); code != packet.NotAuthorized {
-		t.Errorf("QoS 1: %v", code)
+		t.Errorf("QoS 1: %v, want NotAuthorized", code)
 	}
 	p.send(pub(packet.Message{Topic: "a", Payload: []byte("x"), Retain: true}, 0))
 	p.quiet()
@@ -280,7 +280,7 @@ func TestUnknownDecisionDenies(t *testing.T) {
 	}
 	r := start(t, Options{SysInterval: -1, Authorizer: accessFunc(unknown)})
 	if code := r.client("p").publish(packet.Message{Topic: "a"}); code != packet.NotAuthorized {
-		t.Errorf("got %v", code)
+		t.Errorf("got %v, want NotAuthorized", code)
 	}
 	if n := r.Stats().Dropped[DropDenied.String()]; n != 1 {
 		t.Errorf("%d denied, want 1", n)
@@ -318,7 +318,7 @@ func TestAccessRulesAreAskedOnce(t *testing.T) {
 		answered.Add(1)
 		f()
 		if a := expect[*packet.Ack](s); a.ID != 9 {
-			t.Errorf("got %v", a)
+			t.Errorf("got %v, want packet identifier 9", a)
 		}
 	})
 }

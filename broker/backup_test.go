@@ -81,7 +81,7 @@ func TestBackup(t *testing.T) {
 			c := r.client("c")
 			c.subscribe("kept", 1)
 			if m := expect[*packet.Publish](c); string(m.Payload()) != "yes" {
-				t.Errorf("retained: %s", m.Payload())
+				t.Errorf("retained: %s, want yes", m.Payload())
 			}
 		})
 	}
@@ -127,6 +127,6 @@ func TestQueues(t *testing.T) {
 		t.Errorf("by bytes: %v", q.Top)
 	}
 	if q := r.Queues(ByBytes, 0); q.Holders != 4 || len(q.Top) != 0 {
-		t.Errorf("none: %v", q)
+		t.Errorf("none: %v, want 4 holders and an empty Top", q)
 	}
 }

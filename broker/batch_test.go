@@ -121,7 +121,7 @@ func TestRunIsRefusedHalfway(t *testing.T) {
 	p.send(all...)
 	for _, x := range p.untilPing() {
 		if a := x.(*packet.Ack); a.ID > 4 {
-			t.Errorf("got %v", a)
+			t.Errorf("got %v, want no packet identifier above 4", a)
 		}
 	}
 	if got := live.untilPing(); len(got) != 4 {

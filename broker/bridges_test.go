@@ -33,7 +33,7 @@ func TestBridgeState(t *testing.T) {
 			s := r.client(fmt.Sprint("s", v))
 			s.subscribe(fmt.Sprintf(stateAt, "+"), 1)
 			if m := expect[*packet.Publish](s); string(m.Topic()) != fmt.Sprintf(stateAt, id) || string(m.Payload()) != "1" || !m.Retain() {
-				t.Errorf("%v: got %v", v, m)
+				t.Errorf("%v: got %v, want the retained state 1 of the bridge", v, m)
 			}
 			p.c.Close()
 			if m := expect[*packet.Publish](s); string(m.Topic()) != fmt.Sprintf(stateAt, id) || string(m.Payload()) != "0" {
@@ -62,13 +62,13 @@ func TestBridgeStateOfOthers(t *testing.T) {
 		p, _ := r.connect(packet.Connect{ClientID: x.id, CleanStart: true})
 		p.send(pub(packet.Message{Topic: x.topic, Payload: []byte(x.payload), QoS: 1, Retain: true}, 1))
 		if a := expect[*packet.Ack](p); a.Code != packet.NotAuthorized {
-			t.Errorf("%+v: %v", x, a.Code)
+			t.Errorf("%+v: got %v, want NotAuthorized", x, a.Code)
 		}
 		q := r.dial(packet.V5)
 		q.send(&packet.Connect{Version: packet.V5, ClientID: x.id, CleanStart: true,
 			Will: &packet.Will{Message: packet.Message{Topic: x.topic, Payload: []byte(x.payload)}}})
 		if a := expect[*packet.Connack](q); a.Code != packet.NotAuthorized {
-			t.Errorf("will %+v: %v", x, a.Code)
+			t.Errorf("will %+v: %v, want NotAuthorized", x, a.Code)
 		}
 	}
 }
@@ -80,7 +80,7 @@ func TestBridgeStateNeedsTheRight(t *testing.T) {
 	p := r.client("a")
 	p.send(pub(packet.Message{Topic: name, Payload: []byte("1"), QoS: 1, Retain: true}, 1))
 	if a := expect[*packet.Ack](p); a.Code != packet.NotAuthorized {
-		t.Error(a.Code)
+		t.Errorf("got %v, want NotAuthorized", a.Code)
 	}
 }
 
@@ -97,10 +97,10 @@ func TestBridgeStatesAreBounded(t *testing.T) {
 	}
 	r.bridges.Store(maxBridges - 1)
 	if code := say("last"); code != packet.Success {
-		t.Error(code)
+		t.Errorf("got %v, want Success", code)
 	}
 	if code := say("one more"); code != packet.NotAuthorized {
-		t.Error(code)
+		t.Errorf("got %v, want NotAuthorized", code)
 	}
 	if code := say("last"); code != packet.Success {
 		t.Errorf("a state that is known: %v", code)
@@ -144,12 +144,12 @@ func TestOldDevices(t *testing.T) {
 		p := r.dial(packet.V311)
 		p.raw([]byte("\x10\x8D\x80\x80\x00\x00\x04MQTT\x04\x02\x00\x00\x00\x01a"))
 		if a := expect[*packet.Connack](p); a.Code != packet.Success {
-			t.Fatal(a.Code)
+			t.Fatalf("got %v, want Success", a.Code)
 		}
 		p.raw([]byte("\x82\x86\x80\x00\x00\x01\x00\x01t\x01" + "\x30\x84\x00\x00\x01tx"))
 		expect[*packet.Suback](p)
 		if m := expect[*packet.Publish](p); string(m.Payload()) != "x" {
-			t.Errorf("got %v", m)
+			t.Errorf("got %v, want the payload 'x'", m)
 		}
 	})
 }

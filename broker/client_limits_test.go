@@ -66,7 +66,7 @@ func TestLimitsOf(t *testing.T) {
 		}
 	}
 	if all := r.LimitsOf("away"); all != nil {
-		t.Errorf("%v", all)
+		t.Errorf("got %v, want no limits for an absent client", all)
 	}
 }
 
@@ -151,7 +151,7 @@ func TestBoundsAfterReload(t *testing.T) {
 	p.subscribe("a", 0)
 	p.send(&packet.Subscribe{ID: 2, Filters: []packet.Subscription{{Filter: "b"}}})
 	if a := expect[*packet.Suback](p); a.Codes[0] != packet.QuotaExceeded {
-		t.Errorf("%v", a.Codes)
+		t.Errorf("got %v, want QuotaExceeded", a.Codes)
 	}
 }
 

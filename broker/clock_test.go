@@ -50,7 +50,7 @@ func TestClockIsSet(t *testing.T) {
 			other, _ := r.connect(packet.Connect{ClientID: "other", KeepAlive: 30})
 			m1 := packet.Message{Topic: "a", Retain: true, HasExpiry: true, Expiry: 60}
 			if code := other.publish(m1); code != packet.Success {
-				t.Fatal(code)
+				t.Fatalf("got %v, want Success", code)
 			}
 
 			m.jump(r, by)
@@ -132,6 +132,6 @@ func TestCredentialsEndByTheWallClock(t *testing.T) {
 	expect[*packet.Pingresp](p)
 	m.jump(r, 3*time.Hour)
 	if d := expect[*packet.Disconnect](p); d.Code != packet.MaximumConnectTime {
-		t.Errorf("got %v", d.Code)
+		t.Errorf("got %v, want MaximumConnectTime", d.Code)
 	}
 }

@@ -88,7 +88,7 @@ func TestSparkplugInCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	if topic, _ := next(); topic != birth {
-		t.Fatal(topic)
+		t.Fatalf("got %v, want %q", topic, birth)
 	}
 	edge.Close()
 	if topic, payload := next(); topic != death || len(payload) != 7 { // the key, and six bytes of milliseconds

@@ -37,7 +37,7 @@ func TestUsernameAsClientID(t *testing.T) {
 		p.send(&packet.Connect{Version: packet.V5, ClientID: x.id, CleanStart: true, Username: x.user, HasUsername: x.user != ""})
 		a := expect[*packet.Connack](p)
 		if a.Code != x.want || a.AssignedClientID != x.assigned {
-			t.Errorf("%s: %v, assigned %q", x.name, a.Code, a.AssignedClientID)
+			t.Errorf("%s: got %v, assigned %q, want %v and %q", x.name, a.Code, a.AssignedClientID, x.want, x.assigned)
 		}
 		if _, there := r.Session(x.user); there != (x.want == packet.Success) {
 			t.Errorf("%s: the session of %q: %v", x.name, x.user, there)
@@ -55,7 +55,7 @@ func TestAssignedIdentifiersAreUnpredictable(t *testing.T) {
 		_, a := r.connect(packet.Connect{CleanStart: true})
 		id := a.AssignedClientID
 		if len(id) < 20 || seen[id[:12]] || seen[id[12:]] {
-			t.Fatalf("%q after %v", id, seen)
+			t.Fatalf("got %q after %v, want a random identifier of at least 20 bytes", id, seen)
 		}
 		seen[id[:12]] = true
 		seen[id[12:]] = true
@@ -110,7 +110,7 @@ func TestOneLineForARefusal(t *testing.T) {
 			p.c.Close()
 			wait.Until(t, "ended", func() bool { return r.Stats().Connected == 0 && r.Stats().Refused+r.Stats().BadPackets == 1 })
 			if n := strings.Count(r.logs.String(), "\n") - before; n != 1 {
-				t.Errorf("%d lines:\n%s", n, r.logs)
+				t.Errorf("got %d lines, want 1:\n%s", n, r.logs)
 			}
 			if refused := r.Stats().Refused == 1; refused == x.packet || refused != (len(events) == 1) {
 				t.Errorf("refused %v, %d events", refused, len(events))
@@ -130,7 +130,7 @@ func TestConnackThatExceedsTheMaximum(t *testing.T) {
 			p := r.dial(packet.V5)
 			p.send(&packet.Connect{Version: packet.V5, ClientID: fmt.Sprint(i), SessionExpiry: 1, MaxPacket: 5})
 			if a := expect[*packet.Connack](p); a.Code != packet.PacketTooLarge {
-				t.Errorf("got %v", a)
+				t.Errorf("got %v, want PacketTooLarge", a)
 			}
 			p.closed()
 			p.c.Close()
@@ -189,7 +189,7 @@ func TestConnectionEndsWhileSessionOpens(t *testing.T) {
 				p.send(&packet.Connect{Version: packet.V5, ClientID: id, SessionExpiry: 50, RequestProblemInfo: true,
 					Will: &packet.Will{Message: packet.Message{Topic: "will"}}})
 				if a := expect[*packet.Connack](p); a.Code != packet.ServerUnavailable {
-					t.Errorf("got %v", a)
+					t.Errorf("got %v, want ServerUnavailable", a)
 				}
 				p.closed()
 				if n := r.Stats().Refused; n != uint64(i+1) {
@@ -262,7 +262,7 @@ func TestSessionCannotBeOpened(t *testing.T) {
 	p.send(&packet.Connect{Version: packet.V5, ClientID: "old", SessionExpiry: 100,
 		Will: &packet.Will{Message: packet.Message{Topic: "will"}}})
 	if a := expect[*packet.Connack](p); a.Code != packet.ServerUnavailable {
-		t.Errorf("got %v", a)
+		t.Errorf("got %v, want ServerUnavailable", a)
 	}
 	p.closed()
 	w.quiet()
@@ -300,14 +300,14 @@ func TestConnectTimeoutReportsCause(t *testing.T) {
 			p := r.dial(packet.V5)
 			p.send(&packet.Connect{Version: packet.V5, ClientID: "x", RequestProblemInfo: true})
 			if a := expect[*packet.Connack](p); a.Code != packet.ServerUnavailable || a.ReasonString != "not authenticated in time" {
-				t.Errorf("got %v", a)
+				t.Errorf("got %v, want ServerUnavailable, because it was not authenticated in time", a)
 			}
 			p.closed()
 			p.c.Close()
 			r.stop()
 			var o *closeError
 			if !errors.As(why, &o) || o.code != packet.ServerUnavailable {
-				t.Errorf("event: %v", why)
+				t.Errorf("event: %v, want a closeError with ServerUnavailable", why)
 			}
 		})
 	})

@@ -40,7 +40,7 @@ func TestTraffic(t *testing.T) {
 			{In: [3]uint64{1, 0, 0}, BytesIn: [3]uint64{4, 0, 0}},
 		}
 		if diff := cmp.Diff(want, []Traffic{s.Listeners[0].Traffic, s.Listeners[1].Traffic, s.Own}); diff != "" {
-			t.Error(diff)
+			t.Errorf("traffic differs (-want +got):\n%s", diff)
 		}
 		if s.Listeners[0].Connected != 1 || s.Listeners[1].Connected != 1 {
 			t.Errorf("%d and %d clients, want 1 each", s.Listeners[0].Connected, s.Listeners[1].Connected)
@@ -109,13 +109,13 @@ func TestRefusalsHaveReasons(t *testing.T) {
 	t.Parallel()
 	r := start(t, Options{SysInterval: -1, RefuseEmptyClientID: true})
 	if n, ok := r.Stats().RefusedFor["client identifier not valid"]; n != 0 || !ok {
-		t.Fatalf("%v", r.Stats().RefusedFor)
+		t.Fatalf("got %v, want a count of 0 for invalid client identifiers", r.Stats().RefusedFor)
 	}
 	p := r.dial(packet.V5)
 	p.send(&packet.Connect{Version: packet.V5, CleanStart: true})
 	expect[*packet.Connack](p)
 	if n := r.Stats().RefusedFor["client identifier not valid"]; n != 1 {
-		t.Errorf("%v", r.Stats().RefusedFor)
+		t.Errorf("got %v, want a count of 1 for invalid client identifiers", r.Stats().RefusedFor)
 	}
 }
 

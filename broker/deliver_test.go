@@ -137,14 +137,14 @@ func TestQueueFullIsReported(t *testing.T) {
 	mu.Lock()
 	defer mu.Unlock()
 	if want := slices.Repeat([]string{"sub a queue full"}, 3); !slices.Equal(all, want) {
-		t.Errorf("got %q", all)
+		t.Errorf("got %q, want %q", all, want)
 	}
 	if n := strings.Count(r.logs.String(), "message dropped"); n != 1 {
-		t.Errorf("%d lines:\n%s", n, r.logs)
+		t.Errorf("got %d lines, want 1:\n%s", n, r.logs)
 	}
 	if l := r.RecentLosses("sub"); len(l) != 1 || l[0].Messages != 3 || l[0].Why != DropQueueFull ||
 		l[0].Topic != "a" || l[0].Refused || l[0].Last.Before(l[0].First) {
-		t.Errorf("losses: %+v", l)
+		t.Errorf("losses: %+v, want 3 messages of topic a lost to a full queue", l)
 	}
 }
 
@@ -176,7 +176,7 @@ func TestRecordOfQoS2FailsOnce(t *testing.T) {
 				s, _ = r.connect(durable("s"))
 				if name == "received2" {
 					if k := expect[*packet.Ack](s); k.Kind != packet.PUBREL {
-						t.Errorf("got %v", k)
+						t.Errorf("got %v, want PUBREL", k)
 					}
 					s.send(&packet.Ack{Kind: packet.PUBCOMP, ID: 1})
 				}
@@ -206,6 +206,6 @@ func TestStoredSubIDs(t *testing.T) {
 	ids := expect[*packet.Publish](a).SubIDs(nil)
 	slices.Sort(ids)
 	if !slices.Equal(ids, []uint32{1, 200}) { // in any order
-		t.Errorf("got %v", ids)
+		t.Errorf("got %v, want the subscription identifiers 1 and 200", ids)
 	}
 }

@@ -33,7 +33,7 @@ func TestFormerNames(t *testing.T) {
 	g.strike("eve")
 	r.Review()
 	if d := expect[*packet.Disconnect](eve); d.Code != packet.NotAuthorized {
-		t.Errorf("got %v", d)
+		t.Errorf("got %v, want NotAuthorized", d)
 	}
 	r.Rejudge()
 	ada.quiet()
@@ -95,6 +95,6 @@ func TestHistogram(t *testing.T) {
 	}
 	if h.Count != 3 || h.Sum != 2.25 || len(h.Buckets) != 2 ||
 		h.Buckets[0] != (Bucket{Key: -16, N: 1}) || h.Buckets[1] != (Bucket{Key: 0, N: 2}) {
-		t.Errorf("got %+v", h)
+		t.Errorf("got %+v, want count 3, sum 2.25 and the buckets {-16 1} and {0 2}", h)
 	}
 }

@@ -15,7 +15,7 @@ func TestDivide(t *testing.T) {
 		for _, limit := range []int{16, 64, 256, 1024, 4096, 65536, 1 << 20, 1 << 30} {
 			d := divide(limit, 10, o)
 			if d.clients < 8 || d.clients >= d.sockets || d.scarceFrom >= limit || d.scarceFrom < limit*7/8 {
-				t.Errorf("%s, %d: %+v", durability, limit, d)
+				t.Errorf("%s, %d: got %+v, want 8 <= clients < sockets, and scarceFrom in the last eighth", durability, limit, d)
 			}
 			if n := 10 + d.sockets + d.store + o.ReservedFiles; limit >= 256 && n > limit {
 				t.Errorf("%s, %d: %d descriptors are given away", durability, limit, n)
@@ -55,7 +55,7 @@ func TestFull(t *testing.T) {
 					p := r.dial(v)
 					p.send(&packet.Connect{Version: v, ClientID: "late", CleanStart: true})
 					if a := expect[*packet.Connack](p); a.Code != want {
-						t.Errorf("%v: CONNACK %v", v, a.Code)
+						t.Errorf("%v: got CONNACK %v, want %v", v, a.Code, want)
 					}
 					p.closed()
 				}

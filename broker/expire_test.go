@@ -57,7 +57,7 @@ func TestExpirerSleeps(t *testing.T) {
 		time.Sleep(2*time.Hour - 3*time.Minute)
 		synctest.Wait()
 		if !slices.Equal(ended, []string{"s0", "s1"}) {
-			t.Errorf("ended: %v", ended)
+			t.Errorf("ended: %v, want s0 and s1", ended)
 		}
 		sub.Close()
 		cancel()
@@ -120,12 +120,12 @@ func TestDueBeforeReconnect(t *testing.T) {
 		t.Error("the session is gone")
 	}
 	if m := expect[*packet.Publish](w); string(m.Topic()) != "will/a" {
-		t.Errorf("got %v", m)
+		t.Errorf("got %v, want the topic 'will/a'", m)
 	}
 	if _, ack := r.connect(packet.Connect{ClientID: "b", SessionExpiry: 1000}); ack.SessionPresent {
 		t.Error("an expired session is there")
 	}
 	if m := expect[*packet.Publish](w); string(m.Topic()) != "will/b" {
-		t.Errorf("got %v", m)
+		t.Errorf("got %v, want the topic 'will/b'", m)
 	}
 }

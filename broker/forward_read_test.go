@@ -38,6 +38,6 @@ func TestAReaderOnAFullDisk(t *testing.T) {
 	}
 	check(reader.Ack(all[0].ID, all[1].ID))
 	if s, _ := r.Session(f.id); s.Queued+s.Inflight > 0 {
-		t.Errorf("got %+v", s)
+		t.Errorf("got %+v, want no message queued or in flight", s)
 	}
 }

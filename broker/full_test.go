@@ -88,7 +88,7 @@ func TestDiskIsFull(t *testing.T) {
 		} {
 			p.send(m)
 			if a := expect[*packet.Ack](p); a.Code != packet.QuotaExceeded || a.ID != m.ID {
-				t.Errorf("%d: got %v", i, a)
+				t.Errorf("%d: got %v, want QuotaExceeded for identifier %d", i, a, m.ID)
 			}
 		}
 		for q := range packet.QoS(2) {
@@ -101,12 +101,12 @@ func TestDiskIsFull(t *testing.T) {
 		p.send(pub(packet.Message{Topic: "r", Payload: []byte("zero"), Retain: true}, 0), message("a", "zero", 0, 0))
 		for range 2 {
 			if m := expect[*packet.Publish](live); string(m.Payload()) != "zero" {
-				t.Errorf("got %v", m)
+				t.Errorf("got %v, want the payload 'zero'", m)
 			}
 		}
 		s, _ := r.connect(durable("s"))
 		if got := s.payloads(r); !slices.Equal(got, []string{"one", "two"}) {
-			t.Errorf("delivered %q", got)
+			t.Errorf("delivered %q, want one and two", got)
 		}
 		n, _ := r.connect(durable("new"))
 		n.subscribe("a", 1)
@@ -117,7 +117,7 @@ func TestDiskIsFull(t *testing.T) {
 			t.Errorf("retained is %v, want the message with QoS 0", m)
 		}
 		if d := r.Stats().Dropped; d["disk full"] != 0 || d["refused"] != 6 {
-			t.Errorf("dropped %v", d)
+			t.Errorf("dropped %v, want 6 refused and none for a full disk", d)
 		}
 		fs.SetLimit(64 << 20)
 		r.waitForStore("ok")
@@ -151,10 +151,10 @@ func TestDiskIsFullQoS0(t *testing.T) {
 	p := r.client("p")
 	p.send(message("a", "zero", 0, 0))
 	if m := expect[*packet.Publish](s); string(m.Payload()) != "zero" {
-		t.Errorf("got %v", m)
+		t.Errorf("got %v, want the payload 'zero'", m)
 	}
 	if n := r.Stats().Dropped["disk full"]; n != 1 {
-		t.Errorf("%d dropped", n)
+		t.Errorf("got %d dropped, want 1", n)
 	}
 }
 
@@ -188,10 +188,10 @@ func stuck(t *testing.T, io string, v packet.Version) {
 	k := expect[*packet.Connack](late)
 	if v == packet.V5 {
 		if x := expect[*packet.Ack](one); x.Code != packet.QuotaExceeded {
-			t.Errorf("got %v", x)
+			t.Errorf("got %v, want QuotaExceeded", x)
 		}
 		if x := expect[*packet.Disconnect](two); x.Code != packet.QuotaExceeded {
-			t.Errorf("got %v", x)
+			t.Errorf("got %v, want QuotaExceeded", x)
 		}
 		if a.Codes[0] != packet.QuotaExceeded || k.Code != packet.QuotaExceeded {
 			t.Errorf("SUBACK %v, CONNACK %v", a, k)
@@ -213,7 +213,7 @@ func stuck(t *testing.T, io string, v packet.Version) {
 	got := s.payloads(r)
 	slices.Sort(got) // messages with different QoS have no order
 	if !slices.Equal(got, []string{"new", "stuck", "yes"}) {
-		t.Errorf("delivered %q", got)
+		t.Errorf("delivered %q, want new, stuck and yes", got)
 	}
 }
 
@@ -231,7 +231,7 @@ func TestDiskIsStuckQoS1(t *testing.T) {
 	p.send(message("a", "z", 1, 2)) // refused immediately, after the other one
 	for id := range uint16(2) {
 		if a := expect[*packet.Ack](p); a.Code != packet.QuotaExceeded || a.ID != id+1 {
-			t.Errorf("got %v", a)
+			t.Errorf("got %v, want QuotaExceeded for identifier %d", a, id+1)
 		}
 	}
 	old.closed()
@@ -241,6 +241,6 @@ func TestDiskIsStuckQoS1(t *testing.T) {
 	p.publishAcked(message("a", "last", 1, 1))
 	s, _ := r.connect(durable("s"))
 	if got := s.payloads(r); got[len(got)-1] != "last" {
-		t.Errorf("delivered %q", got)
+		t.Errorf("delivered %q, want the payload last at the end", got)
 	}
 }

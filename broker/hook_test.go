@@ -114,7 +114,7 @@ func TestSparkplug(t *testing.T) {
 	for _, name := range []string{node, device, "spBv1.0/g/NDATA/n", "spBv1.0/g/DBIRTH/n", "spBv1.0/NBIRTH/x/n"} {
 		edge.send(message(name, "born", 0, 0))
 		if m := host.expectMessage(name, "born"); m.Retain() {
-			t.Errorf("got %v", m)
+			t.Errorf("got %v, want no RETAIN flag", m)
 		}
 	}
 	if code := edge.publish(packet.Message{Topic: sparkplug.Certificates + node, QoS: 1, Retain: true}); code != packet.NotAuthorized {
@@ -135,14 +135,14 @@ func TestSparkplug(t *testing.T) {
 	}
 	late.quiet()
 	if !got[sparkplug.Certificates+node] || !got[sparkplug.Certificates+device] {
-		t.Errorf("certificates: %v", got)
+		t.Errorf("certificates: %v, want the retained births of the node and the device", got)
 	}
 	// Without the option these are ordinary topics.
 	if code := late.publish(packet.Message{Topic: "spBv1.0/g/NBIRTH/other", QoS: 1}); code != packet.NoMatchingSubscribers {
-		t.Error(code)
+		t.Errorf("got %v, want NoMatchingSubscribers", code)
 	}
 	if code := r.client("pub").publish(packet.Message{Topic: "$sparkplug/x", QoS: 1}); code.Failed() {
-		t.Error(code)
+		t.Errorf("got %v, want a success code", code)
 	}
 	late.expectMessage("$sparkplug/x", "")
 }

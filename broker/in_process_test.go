@@ -24,7 +24,7 @@ func TestInProcess(t *testing.T) {
 			t.Fatal(err)
 		}
 		if m := <-got; string(m.Payload) != "retained" || !m.Retain {
-			t.Errorf("got %+v", m)
+			t.Errorf("got %+v, want the retained message", m)
 		}
 		p := r.client("p")
 		p.send(pub(packet.Message{Topic: "a/b", Payload: []byte("x"), QoS: 2, ContentType: "text",
@@ -33,14 +33,14 @@ func TestInProcess(t *testing.T) {
 			t.Errorf("an in-process subscriber counts: %v", x)
 		}
 		if m := <-got; m.Topic != "a/b" || m.QoS != 2 || m.ContentType != "text" || len(m.User) != 1 {
-			t.Errorf("got %+v", m)
+			t.Errorf("got %+v, want topic a/b with QoS 2, its content type and one user property", m)
 		}
 		p.subscribe("b", 1)
 		if err := r.Publish(ctx, Message{Topic: "b", Payload: []byte("y"), QoS: 1}); err != nil {
 			t.Fatal(err)
 		}
 		if x := expect[*packet.Publish](p); string(x.Payload()) != "y" || x.QoS() != 1 {
-			t.Errorf("got %v", x)
+			t.Errorf("got %v, want the payload y with QoS 1", x)
 		}
 		s.Close()
 		if err := r.Publish(ctx, Message{Topic: "a/b"}); err != nil {

@@ -31,7 +31,7 @@ func TestActivityOfAClient(t *testing.T) {
 		t.Errorf("%d activities, the first is %+v", len(all), all[0])
 	}
 	if subs := r.activitiesOf(ClientSubscribed); len(subs) != 1 || subs[0].Topic != long[:RememberedBytes-1] {
-		t.Errorf("got %+v", subs)
+		t.Errorf("got %+v, want one subscription with a truncated filter", subs)
 	}
 }
 

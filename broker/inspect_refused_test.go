@@ -32,7 +32,7 @@ func TestRefusedSubscriptions(t *testing.T) {
 		{Filter: "1/2/3/4", Code: packet.TopicFilterInvalid}, {Filter: "secret", Code: packet.NotAuthorized, Rule: "the rule"},
 	}
 	if !slices.Equal(got, want) || r.RefusedSubscriptions("other") != nil {
-		t.Errorf("got %+v", got)
+		t.Errorf("got %+v, want %+v, and none for another client", got, want)
 	}
 	const maxRefused = 1024
 	for range maxRefused {

@@ -84,11 +84,11 @@ func TestSessionsAreSeen(t *testing.T) {
 		i, ok := r.Session("here")
 		if !ok || !i.Connected || i.Username != "ann" || i.Version != packet.V5 || i.Subscriptions != 2 ||
 			!strings.HasPrefix(i.Address, "127.0.0.1:") || r.now()/1e9-i.Since.Unix() > 60 {
-			t.Errorf("%+v", i)
+			t.Errorf("got %+v, want ann recently connected from 127.0.0.1 with MQTT 5 and 2 subscriptions", i)
 		}
 		i, ok = r.Session("away")
 		if !ok || i.Connected || i.Queued != 1 || i.Bytes != 6 || i.Subscriptions != 1 || i.Address != "" || i.Expiry == 0 {
-			t.Errorf("%+v", i)
+			t.Errorf("got %+v, want an absent durable session with 1 subscription and 1 message of 6 bytes", i)
 		}
 		if _, ok := r.Session("nobody"); ok {
 			t.Error("there is somebody")
@@ -118,7 +118,7 @@ func TestSessionsAreSeen(t *testing.T) {
 		}
 		first := func(s string) bool { return strings.HasPrefix(s, "here a ") }
 		if i := slices.IndexFunc(got, first); len(got) != 3 || i < 0 || i == 2 || !strings.HasPrefix(got[i+1], "here b/# ") {
-			t.Errorf("%q", got)
+			t.Errorf("got %q, want 3 subscriptions, with a directly before b/#", got)
 		}
 
 		if err := r.EndSession("here"); !errors.Is(err, ErrConnected) {
@@ -131,7 +131,7 @@ func TestSessionsAreSeen(t *testing.T) {
 			t.Error(err)
 		}
 		if st := r.Stats(); st.Sessions != 2 || st.Queued != 0 || st.Subscriptions != 2 {
-			t.Errorf("%+v", st)
+			t.Errorf("got %+v, want 2 sessions, 2 subscriptions and nothing queued", st)
 		}
 		if _, a := r.connect(durable("away")); a.SessionPresent {
 			t.Error("the session is still present")
@@ -159,10 +159,10 @@ func TestRecentFailures(t *testing.T) {
 	wait.Until(t, "three ends", func() bool { return len(r.RecentFailures("")) == 3 })
 	if e := r.RecentFailures("bad"); len(e) != 2 || (e[0].Code != packet.ProtocolError &&
 		e[0].Code != packet.MalformedPacket) || e[0].Text == "" {
-		t.Errorf("%+v", e)
+		t.Errorf("got %+v, want 2 failures, the latest a protocol violation with a text", e)
 	}
 	if e := r.RecentFailures(""); e[0].ClientID != "kicked" || e[0].Code != packet.AdministrativeAction {
-		t.Errorf("%+v", e)
+		t.Errorf("got %+v, want the AdministrativeAction for kicked first", e)
 	}
 	const maxFailures = 1024
 	for i := range maxFailures + 5 {

@@ -64,7 +64,8 @@ func TestUnacknowledgedMessagesAreKnown(t *testing.T) {
 			t.Errorf("dropped %.30q, want %.10q", got, name)
 		}
 		m := <-lost
-		if string(m.Topic()) != name || r.wallSecond(m.At).Before(began.Add(-time.Second)) || (name == "observed" && len(m.Payload()) == 0) {
+		lacksPayload := name == "observed" && len(m.Payload()) == 0
+		if string(m.Topic()) != name || r.wallSecond(m.At).Before(began.Add(-time.Second)) || lacksPayload {
 			t.Errorf("an observer got %.40v from %v, want %.10q", m, r.wallSecond(m.At), name)
 		}
 	}

@@ -48,7 +48,7 @@ func TestTooLargeMessageOfOldClient(t *testing.T) {
 			}
 			p.raw(bytesOf(packet.Message{Topic: "t", Payload: []byte("small")}, 0, v))
 			if m := expect[*packet.Publish](s); string(m.Payload()) != "small" {
-				t.Errorf("%v: got %v", v, m)
+				t.Errorf("%v: got %v, want the payload 'small'", v, m)
 			}
 			if n := r.stats.drops[DropTooLarge].Swap(0); n != 9 {
 				t.Errorf("%v: %d messages are counted", v, n)
@@ -76,7 +76,7 @@ func TestTooLargeMessageInPieces(t *testing.T) {
 				p.raw([]byte{x})
 			}
 			if a := expect[*packet.Ack](p); a.ID != uint16(i+1) {
-				t.Errorf("got %v", a)
+				t.Errorf("got %v, want packet identifier %d", a, i+1)
 			}
 		}
 		p.raw([]byte("\x32\xFF\x01\x00\xFF")) // the topic is longer than the packet
@@ -91,7 +91,7 @@ func TestTooLargeMessageOfNewClient(t *testing.T) {
 	p := r.client("p")
 	p.raw(bytesOf(large("t", 1, 1000), 1, packet.V5))
 	if d := expect[*packet.Disconnect](p); d.Code != packet.PacketTooLarge {
-		t.Errorf("got %v", d)
+		t.Errorf("got %v, want PacketTooLarge", d)
 	}
 }
 
@@ -170,7 +170,7 @@ func TestSlowPacketMakesRoom(t *testing.T) {
 	}
 	r.testNow.Store(r.now() + int64(time.Minute))
 	if d := expect[*packet.Disconnect](slow); d.Code != packet.QuotaExceeded {
-		t.Errorf("got %v", d)
+		t.Errorf("got %v, want QuotaExceeded", d)
 	}
 	expect[*packet.Ack](next)
 }

@@ -39,7 +39,7 @@ func TestCrowdShutsNobodyOut(t *testing.T) {
 	g.wait.Store(int64(2 * time.Second))
 	wait.Until(t, "a crowd", func() bool { return r.Stats().Load == Crowded })
 	if s := r.Stats(); !strings.Contains(s.LoadReason, "wait 2s for their credentials") || r.Ready() != nil {
-		t.Errorf("%q, ready: %v", s.LoadReason, r.Ready())
+		t.Errorf("got %q, ready: %v, want a ready broker that reports the wait for credentials", s.LoadReason, r.Ready())
 	}
 	r.client("late")
 	g.wait.Store(0)
@@ -61,7 +61,7 @@ func TestOverload(t *testing.T) {
 			p := r.dial(v)
 			p.send(&packet.Connect{Version: v, ClientID: "late", CleanStart: true})
 			if a := expect[*packet.Connack](p); a.Code != packet.ServerBusy && (v == packet.V5 || a.Code != packet.ServerUnavailable) {
-				t.Errorf("%v: %v", v, a.Code)
+				t.Errorf("%v: got %v, want ServerBusy, or ServerUnavailable before MQTT 5", v, a.Code)
 			}
 		}
 		if _, _, err := r.Reload(Options{IO: io, SysInterval: -1}); err != nil { // without a memory limit
@@ -77,11 +77,11 @@ func TestOverload(t *testing.T) {
 		p.send(message("a", "lost", 0, 0), message("a", "kept", 1, 1))
 		for range 2 { // the message and the PUBACK, in any order
 			if m, ok := p.next().(*packet.Publish); ok && string(m.Payload()) != "kept" {
-				t.Errorf("got %q", m.Payload())
+				t.Errorf("got %q, want kept", m.Payload())
 			}
 		}
 		if s := r.Stats(); s.Dropped[DropOverload.String()] != 1 || s.LoadReason == "" {
-			t.Errorf("%v, %q", s.Dropped, s.LoadReason)
+			t.Errorf("got %v, %q, want 1 drop for overload and a reason", s.Dropped, s.LoadReason)
 		}
 	})
 }

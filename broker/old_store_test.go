@@ -35,7 +35,7 @@ func TestOldStore(t *testing.T) {
 			}
 			p, code := comes("kitchen", "alice")
 			if code != packet.Success {
-				t.Fatal(code)
+				t.Fatalf("got %v, want Success", code)
 			}
 			// by QoS, because QoS 2 messages wait for the disk and may be overtaken
 			var got [3][]string
@@ -71,17 +71,17 @@ func TestOldStore(t *testing.T) {
 			watch.subscribe("kitchen/#", 0)
 			p.send(again)
 			if a := expect[*packet.Ack](p); a.Kind != packet.PUBREC || a.ID != 99 {
-				t.Errorf("%v", a)
+				t.Errorf("got %v, want a PUBREC for identifier 99", a)
 			}
 			p.send(&packet.Ack{Kind: packet.PUBREL, ID: 99})
 			if a := expect[*packet.Ack](p); a.Kind != packet.PUBCOMP {
-				t.Errorf("%v", a)
+				t.Errorf("got %v, want PUBCOMP", a)
 			}
 			watch.quiet()
 			for topic, payload := range map[string]string{"alarm": "fire", "home/garden/lamp": "on", "home/kitchen/temp": "\xff\x00\x01"} {
 				watch.subscribe(topic, 0)
 				if m := expect[*packet.Publish](watch); string(m.Payload()) != payload || !m.Retain() {
-					t.Errorf("%s is %q", topic, m.Payload())
+					t.Errorf("%s is %q, want the retained payload %q", topic, m.Payload(), payload)
 				}
 			}
 		})

@@ -14,7 +14,7 @@ func TestOptionErrors(t *testing.T) {
 		ConnectTimeout: -1, MaxSubscriptions: -1}
 	_, err := New(o)
 	if err == nil {
-		t.Fatal("taken")
+		t.Fatal("New accepted invalid options, want an error")
 	}
 	for _, name := range []string{"TopicAliasMaximum", "TopicAliasOutbound", "Retain.MaxMessages", "Retain.MaxBytes",
 		"Shared", "Queue.MaxMessages",

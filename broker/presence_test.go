@@ -361,7 +361,7 @@ func TestPresenceUnderTakeoversAndKills(t *testing.T) {
 				for _, s := range kept {
 					before, known := last[s.Client]
 					if s.State == before.State || (!known && s.State != "online") || s.Counter <= before.Counter {
-						t.Fatalf("%#v follows %#v", s, before)
+						t.Fatalf("%#v follows %#v, want alternating states that begin with online, and a rising counter", s, before)
 					}
 					last[s.Client] = s
 				}

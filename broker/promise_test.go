@@ -182,7 +182,7 @@ func TestPromiseNothing(t *testing.T) {
 	p.send(&packet.Disconnect{})
 	p.closed()
 	if m := expect[*packet.Publish](w); string(m.Topic()) != "t/1" {
-		t.Errorf("got %v", m)
+		t.Errorf("got %v, want the topic 't/1'", m)
 	}
 }
 
@@ -200,7 +200,7 @@ func TestPromiseDelivery(t *testing.T) {
 		p.send(message("t", "x", q, uint16(q)))
 		end := s.await(t, "publish")[0]
 		if m := expect[*packet.Publish](w); m.QoS() != q {
-			t.Errorf("got %v", m)
+			t.Errorf("got %v, want QoS %d", m, q)
 		}
 		p.silent()
 		end(nil)
@@ -242,7 +242,7 @@ func testPromiseTakeover(t *testing.T, io string, clean, ends bool) {
 	}
 	p.silent()
 	if n := r.Stats().Connected; n != 1 {
-		t.Errorf("%d connected", n)
+		t.Errorf("got %d connected, want 1", n)
 	}
 	q.subscribe("t", 1)
 	r.client("pub").publish(packet.Message{Topic: "t", Payload: []byte("x")})
@@ -327,7 +327,7 @@ func TestPromiseRecordedTwice(t *testing.T) {
 	p.silent()
 	end(nil)
 	if a := expect[*packet.Ack](p); a.Kind != packet.PUBREL || a.Code.Failed() {
-		t.Errorf("got %v", a)
+		t.Errorf("got %v, want a successful PUBREL", a)
 	}
 }
 

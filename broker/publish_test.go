@@ -33,15 +33,15 @@ func TestQueueRefusesThePublisher(t *testing.T) {
 		}
 		p.send(message("t", "3", 2, 2))
 		if a := expect[*packet.Ack](p); a.Kind != packet.PUBREC || a.Code != packet.QuotaExceeded {
-			t.Errorf("got %v", a)
+			t.Errorf("got %v, want a PUBREC with QuotaExceeded", a)
 		}
 		p.send(&packet.Ack{Kind: packet.PUBREL, ID: 2}) // the identifier is free [MQTT-4.3.3-9]
 		if a := expect[*packet.Ack](p); a.Code != packet.PacketIdentifierNotFound {
-			t.Errorf("got %v", a)
+			t.Errorf("got %v, want PacketIdentifierNotFound", a)
 		}
 		for i := range 2 { // nobody gets a refused message
 			if m := expect[*packet.Publish](other); string(m.Payload()) != fmt.Sprint(i) {
-				t.Errorf("got %v", m)
+				t.Errorf("got %v, want the payload %d", m, i)
 			}
 		}
 		other.quiet()
@@ -68,7 +68,7 @@ func TestQueueOfQoS0(t *testing.T) {
 	s, _ = r.connect(packet.Connect{ClientID: "s", SessionExpiry: 100})
 	for i, q := range []packet.QoS{0, 1, 0} {
 		if m := expect[*packet.Publish](s); string(m.Payload()) != fmt.Sprint(i+1) || m.QoS() != q {
-			t.Errorf("got %v", m)
+			t.Errorf("got %v, want the payload %d with QoS %d", m, i+1, q)
 		}
 	}
 }
@@ -90,7 +90,7 @@ func TestGiantTopics(t *testing.T) {
 		for _, name := range []string{deep, long} {
 			p.send(message(name, "hello", 1, 1))
 			if a := expect[*packet.Ack](p); a.Code.Failed() {
-				t.Errorf("%v", a)
+				t.Errorf("got %v, want a success code", a)
 			}
 			if m := expect[*packet.Publish](s); string(m.Topic()) != name || m.QoS() != 1 {
 				t.Errorf("got a topic of %d bytes at QoS %d", len(m.Topic()), m.QoS())
@@ -142,7 +142,7 @@ func TestRefuseKeepsItsPromise(t *testing.T) {
 	r.leaveSession("s", "x", "$share/g/x")
 	p := r.client("p")
 	if code := p.publish(packet.Message{Topic: "x", Payload: []byte("m")}); code != packet.Success {
-		t.Fatalf("got %v", code)
+		t.Fatalf("got %v, want Success", code)
 	}
 	if err := r.Publish(t.Context(), Message{Topic: "x", QoS: 1}); !errors.Is(err, ErrQuota) {
 		t.Errorf("the program is told %v", err)
@@ -190,7 +190,7 @@ func repeatBeforeCommit(t *testing.T, io string, v packet.Version, err error) {
 	switch {
 	case err == nil:
 		if k := expect[*packet.Ack](p); k.Kind != packet.PUBREC || k.Code != packet.Success {
-			t.Errorf("got %v", k)
+			t.Errorf("got %v, want a PUBREC with Success", k)
 		}
 	case v < packet.V5:
 		p.closed() // MQTT 3.x cannot be told
@@ -199,13 +199,13 @@ func repeatBeforeCommit(t *testing.T, io string, v packet.Version, err error) {
 		expect[*packet.Ack](p)
 	default:
 		if k := expect[*packet.Ack](p); k.Kind != packet.PUBREC || !k.Code.Failed() {
-			t.Errorf("got %v", k)
+			t.Errorf("got %v, want a PUBREC with an error code", k)
 		}
 		p.raw(one) // a new message
 		expect[*packet.Ack](p)
 	}
 	if got := s.payloads(r); !slices.Equal(got, []string{"x"}) {
-		t.Errorf("delivered %q", got)
+		t.Errorf("delivered %q, want only x", got)
 	}
 }
 
@@ -258,7 +258,7 @@ func TestLateFailureOfAnEarlierConnection(t *testing.T) {
 		end(errDisk)
 		s.send(&packet.Ack{Kind: packet.PUBREC, ID: 1})
 		if k := expect[*packet.Ack](s); k.Kind != packet.PUBREL {
-			t.Errorf("got %v", k)
+			t.Errorf("got %v, want PUBREL", k)
 		}
 		s.quiet()
 	})

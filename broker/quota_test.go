@@ -36,7 +36,7 @@ func TestQuotaSlows(t *testing.T) {
 		}
 		if log := r.logs.String(); strings.Count(log, "over its quota") != 1 ||
 			!strings.Contains(log, "client=fast") || !strings.Contains(log, "quota=client_messages_in") {
-			t.Errorf("log:\n%s", log)
+			t.Errorf("want one line that the client fast is over client_messages_in, got the log:\n%s", log)
 		}
 	})
 }
@@ -53,12 +53,12 @@ func TestQuotaRefuses(t *testing.T) {
 		codes[expect[*packet.Ack](p).Code]++
 	}
 	if codes[packet.QuotaExceeded] < 3 || codes[packet.Success] < 2 {
-		t.Errorf("%v", codes)
+		t.Errorf("got %v, want at least 3 QuotaExceeded and 2 Success", codes)
 	}
 	p.send(message("a", "", 0, 0))
 	p.quiet()
 	if n := r.Stats().Dropped[DropQuota.String()]; n != uint64(codes[packet.QuotaExceeded])+1 {
-		t.Errorf("%d dropped, %v", n, codes)
+		t.Errorf("got %d dropped, %v, want one drop more than QuotaExceeded codes", n, codes)
 	}
 	if !strings.Contains(r.logs.String(), "quota=client_messages_in") {
 		t.Errorf("the quota is not named: %s", r.logs)
@@ -72,7 +72,7 @@ func TestQuotaDisconnects(t *testing.T) {
 	p := r.client("p")
 	p.send(message("a", strings.Repeat("x", 1000), 0, 0), message("a", "", 0, 0))
 	if d := expect[*packet.Disconnect](p); d.Code != packet.MessageRateTooHigh {
-		t.Errorf("%v", d.Code)
+		t.Errorf("got %v, want MessageRateTooHigh", d.Code)
 	}
 	if s := r.Stats(); s.OverQuota != 1 || s.PublishIn != 1 {
 		t.Errorf("%d disconnected, %d messages", s.OverQuota, s.PublishIn)
@@ -100,7 +100,7 @@ func TestQuotaDisconnectsEverybody(t *testing.T) {
 		}
 	}
 	if s := r.Stats(); s.OverQuota != 2 {
-		t.Errorf("%d disconnected", s.OverQuota)
+		t.Errorf("got %d disconnected, want 2", s.OverQuota)
 	}
 }
 
@@ -161,7 +161,7 @@ func TestQuotaOfUsers(t *testing.T) {
 	a.quiet()
 	b.send(message("x", "", 0, 0))
 	if d := expect[*packet.Disconnect](b); d.Code != packet.MessageRateTooHigh {
-		t.Errorf("%v", d.Code)
+		t.Errorf("got %v, want MessageRateTooHigh", d.Code)
 	}
 	c.send(message("x", "", 1, 1))
 	expect[*packet.Ack](c)

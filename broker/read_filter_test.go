@@ -148,7 +148,7 @@ func TestReadDecisionsAreRemembered(t *testing.T) {
 		r.remember(x<<2|2, true)
 	}
 	if len(r.decisions) != maxDecisions {
-		t.Errorf("%d places", len(r.decisions))
+		t.Errorf("got %d places, want %d", len(r.decisions), maxDecisions)
 	}
 }
 

@@ -37,7 +37,7 @@ func TestCredentialsExpire(t *testing.T) {
 			})})
 		p, _ := r.connect(packet.Connect{Version: packet.V5, ClientID: "new", CleanStart: true, RequestProblemInfo: true})
 		if d := expect[*packet.Disconnect](p); d.Code != packet.MaximumConnectTime {
-			t.Errorf("got %v", d)
+			t.Errorf("got %v, want MaximumConnectTime", d)
 		}
 		p.closed()
 		p, _ = r.connect(packet.Connect{Version: packet.V311, ClientID: "old", CleanStart: true})
@@ -49,13 +49,13 @@ func TestCredentialsExpire(t *testing.T) {
 		p.send(&packet.Auth{Code: packet.Reauthenticate, Method: "X"}, message("2", "", 0, 0))
 		expect[*packet.Auth](p)
 		if d := expect[*packet.Disconnect](p); d.Code != packet.MaximumConnectTime {
-			t.Errorf("got %v", d)
+			t.Errorf("got %v, want MaximumConnectTime", d)
 		}
 		p.closed()
 		mu.Lock()
 		defer mu.Unlock()
 		if seen["1"] != "first" || seen["2"] != "second" {
-			t.Error(seen)
+			t.Errorf("got %v, want first for topic 1 and second for topic 2", seen)
 		}
 	})
 }
@@ -80,13 +80,13 @@ func TestReauthenticationForgetsWhatWasAllowed(t *testing.T) {
 		p, _ := r.connect(packet.Connect{ClientID: "p", CleanStart: true, HasAuthMethod: true, AuthMethod: "m", AuthData: []byte("admin")})
 		for range 3 { // its route is cached then
 			if code := p.publish(packet.Message{Topic: "a"}); code.Failed() {
-				t.Fatalf("got %v", code)
+				t.Fatalf("got %v, want a success code", code)
 			}
 		}
 		p.send(&packet.Auth{Code: packet.Reauthenticate, Method: "m", Data: []byte("guest")})
 		expect[*packet.Auth](p)
 		if code := p.publish(packet.Message{Topic: "a"}); code != packet.NotAuthorized {
-			t.Errorf("got %v", code)
+			t.Errorf("got %v, want NotAuthorized", code)
 		}
 	})
 }

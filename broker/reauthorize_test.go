@@ -39,7 +39,7 @@ func TestReauthorize(t *testing.T) {
 		p.publish(packet.Message{Topic: "a/2"})
 		p.publish(packet.Message{Topic: "b"})
 		if m := expect[*packet.Publish](s); string(m.Topic()) != "b" {
-			t.Errorf("got %v", m)
+			t.Errorf("got %v, want the topic 'b'", m)
 		}
 		s.quiet()
 
@@ -50,7 +50,7 @@ func TestReauthorize(t *testing.T) {
 		}
 		for range 2 {
 			if m := expect[*packet.Publish](back); string(m.Topic()) != "b" {
-				t.Errorf("got %v", m)
+				t.Errorf("got %v, want the topic 'b'", m)
 			}
 		}
 		back.quiet()
@@ -94,11 +94,11 @@ func TestAuthorizerLowersQoS(t *testing.T) {
 	p := r.client("p")
 	s.send(&packet.Subscribe{ID: 1, Filters: []packet.Subscription{{Filter: "a", Options: 2}}})
 	if x := expect[*packet.Suback](s); x.Codes[0] != packet.GrantedQoS0 {
-		t.Fatalf("got %v", x)
+		t.Fatalf("got %v, want GrantedQoS0", x)
 	}
 	p.publish(packet.Message{Topic: "a"})
 	if m := expect[*packet.Publish](s); m.QoS() != 0 {
-		t.Errorf("got %v", m)
+		t.Errorf("got %v, want QoS 0", m)
 	}
 }
 

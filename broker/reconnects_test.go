@@ -47,14 +47,14 @@ func TestTwoClientsWithOneIdentifier(t *testing.T) {
 		reconnected("both")
 		second := r.client("both")
 		if d := expect[*packet.Disconnect](first); d.Code != packet.SessionTakenOver {
-			t.Errorf("%v", d.Code)
+			t.Errorf("got %v, want SessionTakenOver", d.Code)
 		}
 		second.quiet()
 		log := r.logs.String()
 		if !strings.Contains(log, "disconnecting each other") ||
 			!strings.Contains(log, "address="+second.c.LocalAddr().String()) ||
 			!strings.Contains(log, "other="+first.c.LocalAddr().String()) {
-			t.Errorf("log:\n%s", log)
+			t.Errorf("want a warning about takeovers with both addresses, got the log:\n%s", log)
 		}
 		if n := r.Stats().Flapping; n != 1 { // "alone" has disconnected no other client
 			t.Errorf("%d had to wait", n)

@@ -106,18 +106,18 @@ func TestRestart(t *testing.T) {
 			}
 		}
 		if !slices.Equal(got[1], []string{"one", "three"}) || !slices.Equal(got[2], []string{"two"}) {
-			t.Errorf("got %q", got)
+			t.Errorf("got %q, want one and three with QoS 1, and two with QoS 2", got)
 		}
 		p := r.client("p")
 		p.publishAcked(message("q/4", "four", 1, 1))
 		p.publishAcked(message("gone", "nobody", 1, 2))
 		if m := expect[*packet.Publish](a); string(m.Payload()) != "four" {
-			t.Errorf("got %s", m.Payload())
+			t.Errorf("got %s, want the payload 'four'", m.Payload())
 		}
 		a.quiet()
 		p.subscribe("r/#", 1)
 		if m := expect[*packet.Publish](p); string(m.Payload()) != "kept" || !m.Retain() {
-			t.Errorf("got %v", m)
+			t.Errorf("got %v, want the retained payload kept", m)
 		}
 		p.quiet()
 	})
@@ -137,23 +137,23 @@ func TestRestartQoS2(t *testing.T) {
 		recorded = m.ID
 		a.send(pubrec(m.ID))
 		if x := expect[*packet.Ack](a); x.Kind != packet.PUBREL {
-			t.Errorf("got %v", x)
+			t.Errorf("got %v, want PUBREL", x)
 		}
 		p.publishAcked(message("q/2", "sent", 2, 2))
 		sent = expect[*packet.Publish](a).ID
 		p.send(message("q/3", "inbound", 2, 3))
 		if x := expect[*packet.Ack](p); x.Kind != packet.PUBREC {
-			t.Errorf("got %v", x)
+			t.Errorf("got %v, want PUBREC", x)
 		}
 	}, func(r *running, _ bool) {
 		p, _ := r.connect(packet.Connect{ClientID: "p", SessionExpiry: 1000})
 		p.send(message("q/3", "inbound", 2, 3)) // a duplicate
 		if x := expect[*packet.Ack](p); x.Kind != packet.PUBREC || x.Code.Failed() {
-			t.Errorf("got %v", x)
+			t.Errorf("got %v, want a successful PUBREC", x)
 		}
 		p.send(pubrel(3))
 		if x := expect[*packet.Ack](p); x.Kind != packet.PUBCOMP || x.Code.Failed() {
-			t.Errorf("got %v", x)
+			t.Errorf("got %v, want a successful PUBCOMP", x)
 		}
 		p.publishAcked(message("q/4", "new", 2, 3))
 		a, _ := r.connect(packet.Connect{ClientID: "a", SessionExpiry: 1000})
@@ -266,7 +266,7 @@ func TestStoreFails(t *testing.T) {
 	for i := range uint16(3) {
 		p.send(message("q/2", "two", 1, i+2))
 		if x := expect[*packet.Ack](p); !x.Code.Failed() {
-			t.Errorf("got %v", x)
+			t.Errorf("got %v, want an error code", x)
 		}
 	}
 	m, err := packet.NewPublish(&packet.Message{Topic: "q/3", QoS: 1}, 0)
@@ -278,16 +278,16 @@ func TestStoreFails(t *testing.T) {
 	c := r.dial(packet.V5)
 	c.send(&packet.Connect{Version: packet.V5, ClientID: "c", SessionExpiry: 10})
 	if x := expect[*packet.Connack](c); x.Code != packet.ServerUnavailable {
-		t.Errorf("CONNACK %v", x.Code)
+		t.Errorf("CONNACK %v, want ServerUnavailable", x.Code)
 	}
 	q := r.client("q")
 	q.subscribe("live", 1)
 	p.send(message("live", "goes on", 1, 9))
 	if x := expect[*packet.Publish](q); string(x.Payload()) != "goes on" {
-		t.Errorf("got %v", x)
+		t.Errorf("got %v, want the payload 'goes on'", x)
 	}
 	if x := expect[*packet.Ack](p); x.Code.Failed() {
-		t.Errorf("got %v", x)
+		t.Errorf("got %v, want a success code", x)
 	}
 }
 
@@ -315,7 +315,7 @@ func TestStoreFailsQoS2(t *testing.T) {
 	broken.Store(true)
 	p.send(message("q/1", "one", 2, 1))
 	if d := expect[*packet.Disconnect](p); d.Code != packet.UnspecifiedError {
-		t.Errorf("got %v", d)
+		t.Errorf("got %v, want UnspecifiedError", d)
 	}
 	p.closed()
 	for _, percent := range []int{0, 100} {

@@ -27,7 +27,7 @@ func TestSessionsBelongToUsers(t *testing.T) {
 			t.Helper()
 			p, a := r.connect(as(user, clean))
 			if a.Code != packet.Success || a.SessionPresent != present {
-				t.Fatalf("%q: %v", user, a)
+				t.Fatalf("%q: got %v, want Success and session present %v", user, a, present)
 			}
 			return p
 		}
@@ -37,7 +37,7 @@ func TestSessionsBelongToUsers(t *testing.T) {
 			c := as(user, clean)
 			p.send(&c)
 			if a := expect[*packet.Connack](p); a.Code != packet.NotAuthorized {
-				t.Fatalf("%q: %v", user, a)
+				t.Fatalf("%q: got %v, want NotAuthorized", user, a)
 			}
 			p.closed()
 		}

@@ -26,7 +26,7 @@ func TestReload(t *testing.T) {
 	p := r.client("p")
 	p.raw(append([]byte{0x30, 0xff, 0x7f}, make([]byte, 100)...)) // announces 16 KiB
 	if d := expect[*packet.Disconnect](p); d.Code != packet.PacketTooLarge {
-		t.Errorf("got %v", d)
+		t.Errorf("got %v, want PacketTooLarge", d)
 	}
 	q := r.dial(packet.V5)
 	q.raw([]byte{0x10, 0xff, 0x7f})
@@ -46,7 +46,7 @@ func TestReloadKeepsTheAccessRules(t *testing.T) {
 	}
 	p := r.client("p")
 	if code := p.publish(packet.Message{Topic: "secret/door"}); code != packet.NotAuthorized {
-		t.Errorf("got %v", code)
+		t.Errorf("got %v, want NotAuthorized", code)
 	}
 }
 
@@ -65,17 +65,17 @@ func TestReloadKeepsPromises(t *testing.T) {
 		p.raw(x)
 		for range 2 {
 			if a := expect[*packet.Ack](p); a.Code.Failed() {
-				t.Errorf("got %v", a)
+				t.Errorf("got %v, want a success code", a)
 			}
 		}
 		q, a := r.connect(packet.Connect{ClientID: "q", CleanStart: true})
 		if *a.ReceiveMax != 1 || *a.MaxPacket != 100 || *a.AliasMax != 0 {
-			t.Errorf("got %v", a)
+			t.Errorf("got %v, want receive maximum 1, packet size 100 and no aliases", a)
 		}
 		q.send(message("a", "1", 2, 1), message("a", "2", 2, 2))
 		expect[*packet.Ack](q)
 		if d := expect[*packet.Disconnect](q); d.Code != packet.ReceiveMaximumExceeded {
-			t.Errorf("got %v", d)
+			t.Errorf("got %v, want ReceiveMaximumExceeded", d)
 		}
 	})
 }

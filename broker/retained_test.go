@@ -150,7 +150,7 @@ func TestManyRetained(t *testing.T) {
 			for s.send(&packet.Pingreq{}); s.next().Type() != packet.PINGRESP; { // until the last acknowledgements are handled
 			}
 			if n := r.Stats().Dropped; len(n) != 0 {
-				t.Fatalf("dropped: %v", n)
+				t.Fatalf("dropped: %v, want none", n)
 			}
 			live.c.Close()
 			s.c.Close()

@@ -64,7 +64,7 @@ func TestRevalidateClients(t *testing.T) {
 		welcome := func(p *peer) *peer {
 			t.Helper()
 			if a := expect[*packet.Connack](p); a.Code != packet.Success {
-				t.Fatalf("got %v", a)
+				t.Fatalf("got %v, want Success", a)
 			}
 			return p
 		}
@@ -79,14 +79,14 @@ func TestRevalidateClients(t *testing.T) {
 		g.strike("late")
 		r.RevalidateClients()
 		if d := expect[*packet.Disconnect](eve); d.Code != packet.NotAuthorized {
-			t.Errorf("got %v", d)
+			t.Errorf("got %v, want NotAuthorized", d)
 		}
 		eve.closed()
 		old.closed()
 		close(g.hold)
 		welcome(late) // the Authenticator accepts it before the change
 		if d := expect[*packet.Disconnect](late); d.Code != packet.NotAuthorized {
-			t.Errorf("got %v", d)
+			t.Errorf("got %v, want NotAuthorized", d)
 		}
 		ada.quiet()
 		nobody.quiet()
@@ -115,11 +115,11 @@ func TestAddressesAfterReload(t *testing.T) {
 		p.quiet()
 		reload(Listener{URL: "tcp://127.0.0.1:0", Access: deny})
 		if d := expect[*packet.Disconnect](p); d.Code != packet.NotAuthorized {
-			t.Errorf("got %v", d)
+			t.Errorf("got %v, want NotAuthorized", d)
 		}
 		late.raw([]byte{13, 0, 4, 'M', 'Q', 'T', 'T', 5, 2, 0, 0, 0, 0, 0})
 		if a := expect[*packet.Connack](late); a.Code != packet.NotAuthorized {
-			t.Errorf("got %v", a)
+			t.Errorf("got %v, want NotAuthorized", a)
 		}
 		reload(Listener{URL: "tcp://127.0.0.1:1"})
 		r.dial(packet.V5).closed()

@@ -34,7 +34,7 @@ func drain(t *testing.T, io string, disconnect bool) {
 	go func() { r.stop(); close(done) }()
 	if disconnect {
 		if d := expect[*packet.Disconnect](five); d.Code != packet.ServerShuttingDown {
-			t.Errorf("got %v", d)
+			t.Errorf("got %v, want ServerShuttingDown", d)
 		}
 	}
 	five.closed()
@@ -102,7 +102,7 @@ func TestWillsOfTheEndReachTheProgram(t *testing.T) {
 		select {
 		case m := <-got:
 			if string(m.Payload) != "w" {
-				t.Errorf("got %v", m)
+				t.Errorf("got %v, want the payload 'w'", m)
 			}
 		case <-time.After(patience):
 			t.Error("no will")

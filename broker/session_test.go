@@ -82,7 +82,7 @@ func TestResultForAnIdleSession(t *testing.T) {
 	if p, a := r.connect(durable("x")); !a.SessionPresent {
 		t.Error("the session is gone")
 	} else if code := p.publish(packet.Message{Topic: "elsewhere"}); code.Failed() {
-		t.Errorf("published: %v", code)
+		t.Errorf("published: %v, want a success code", code)
 	}
 }
 
@@ -106,7 +106,7 @@ func TestResultForAnEarlierConnection(t *testing.T) {
 			end(err)
 			p.quiet()
 			if code := p.publish(packet.Message{Topic: "t"}); code != packet.Success {
-				t.Errorf("published: %v", code)
+				t.Errorf("published: %v, want Success", code)
 			}
 			r.stop()
 		}

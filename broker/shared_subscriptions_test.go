@@ -48,7 +48,7 @@ func TestEndOfASessionAfterPubrec(t *testing.T) {
 	expect[*packet.Ack](s) // PUBREL
 	s.leave(r)
 	if d := r.Stats().Dropped; len(d) != 0 {
-		t.Errorf("dropped %v", d)
+		t.Errorf("dropped %v, want none", d)
 	}
 }
 
@@ -87,7 +87,7 @@ func TestLeastInflightSpreadsABatch(t *testing.T) {
 			}
 			for id := range maps.Keys(members) {
 				if n := got[id]; n < 20 || n > 32 {
-					t.Errorf("103 messages: %v", got)
+					t.Errorf("103 messages: %v, want 20 to 32 for each member", got)
 					break
 				}
 			}

@@ -20,7 +20,7 @@ func TestStoreAnswersInAnotherOrder(t *testing.T) {
 		ends[0](nil)
 		expect[*packet.Suback](p)
 		if u := expect[*packet.Unsuback](p); u.Codes[0] != packet.Success {
-			t.Errorf("got %v", u)
+			t.Errorf("got %v, want Success", u)
 		}
 		if n := r.Stats().Subscriptions; n != 0 {
 			t.Errorf("%d subscriptions left", n)
@@ -40,7 +40,7 @@ func TestStoreIsDoneAtOnceBehindACall(t *testing.T) {
 	end(nil)
 	expect[*packet.Suback](p)
 	if u := expect[*packet.Unsuback](p); u.Codes[0] != packet.Success {
-		t.Errorf("got %v", u)
+		t.Errorf("got %v, want Success", u)
 	}
 }
 

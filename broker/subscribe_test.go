@@ -38,7 +38,7 @@ func TestLimitOfSubscriptions(t *testing.T) {
 		}
 		p.quiet()
 		if n := r.Stats().Subscriptions; n != 2 {
-			t.Errorf("%d subscriptions", n)
+			t.Errorf("got %d subscriptions, want 2", n)
 		}
 	}
 }
@@ -62,7 +62,7 @@ func TestManyFiltersInAPacket(t *testing.T) {
 	p.send(sub)
 	expect[*packet.Suback](p)
 	if s := r.Stats().Subscriptions; s != n {
-		t.Errorf("%d subscriptions", s)
+		t.Errorf("got %d subscriptions, want %d", s, n)
 	}
 	p.send(un)
 	expect[*packet.Unsuback](p)
@@ -84,6 +84,6 @@ func TestOneLineForARefusedSubscribe(t *testing.T) {
 	p.send(sub)
 	expect[*packet.Suback](p)
 	if n := strings.Count(r.logs.String(), "\n") - before; n != 1 {
-		t.Errorf("%d lines", n)
+		t.Errorf("got %d lines, want 1", n)
 	}
 }

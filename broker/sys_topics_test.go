@@ -23,7 +23,7 @@ func TestSysReachesDurableSessions(t *testing.T) {
 		tt.setSys("$SYS/broker/test", "1")
 		r.giveBack(tt)
 		if m := expect[*packet.Publish](s); string(m.Payload()) != "1" {
-			t.Errorf("got %v", m)
+			t.Errorf("got %v, want the payload '1'", m)
 		}
 	}
 }

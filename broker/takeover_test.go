@@ -38,7 +38,7 @@ func TestTakeoverStorm(t *testing.T) {
 					p.c.Write((&packet.Ack{Kind: packet.PUBACK, ID: x.ID}).Append(nil, p.v))
 				case *packet.Disconnect:
 					if x.Code != packet.SessionTakenOver {
-						t.Errorf("got %v", x)
+						t.Errorf("got %v, want SessionTakenOver", x)
 					}
 					displaced.Add(1)
 				}
@@ -55,7 +55,7 @@ func TestTakeoverStorm(t *testing.T) {
 			for i := range messages {
 				pubs.send(message("t", fmt.Sprint(i), 1, uint16(i%1000+1)))
 				if a := expect[*packet.Ack](pubs); a.Code.Failed() {
-					t.Errorf("PUBACK %v", a)
+					t.Errorf("PUBACK %v, want a success code", a)
 				}
 			}
 			close(stop)
@@ -147,7 +147,7 @@ func TestLogNamesBothDevices(t *testing.T) {
 	}
 	line := regexp.MustCompile(`disconnecting each other.* client=SONOFF address=127.0.0.11:\d+ other=127.0.0.12:\d+`)
 	if log := r.logs.String(); !line.MatchString(log) {
-		t.Errorf("log:\n%s", log)
+		t.Errorf("want a warning about takeovers with both addresses, got the log:\n%s", log)
 	}
 }
 
@@ -162,7 +162,7 @@ func TestLimitLog(t *testing.T) {
 	}
 	r.stop()
 	if log := r.logs.String(); strings.Count(log, "connection refused") != 2 || !strings.Contains(log, "left_out=4 ") {
-		t.Errorf("log:\n%s", log)
+		t.Errorf("want 2 lines about refusals and left_out=4, got the log:\n%s", log)
 	}
 }
 

@@ -39,7 +39,7 @@ func TestDelayedWillIsAuthorizedWhenDue(t *testing.T) {
 			got[string(expect[*packet.Publish](s).Topic())] = true
 		}
 		if !got["w/kept"] || !got["w/late"] {
-			t.Errorf("got %v", got)
+			t.Errorf("got %v, want w/kept and w/late", got)
 		}
 		wait.Until(t, "the will to be revoked", func() bool { return r.Stats().DeniedPublishes == 1 })
 		s.quiet()
@@ -73,7 +73,7 @@ func TestStoredWillIsAuthorized(t *testing.T) {
 		s := r.client("s")
 		s.subscribe("w/#", 1)
 		if m := expect[*packet.Publish](s); string(m.Topic()) != "w/kept" {
-			t.Errorf("got %v", m)
+			t.Errorf("got %v, want the topic 'w/kept'", m)
 		}
 		wait.Until(t, "the will to be revoked", func() bool { return r.Stats().DeniedPublishes == 1 })
 		s.quiet()
@@ -94,7 +94,7 @@ func TestWillOfATemporarySession(t *testing.T) {
 			p, _ := r.connect(packet.Connect{ClientID: id, CleanStart: true,
 				Will: &packet.Will{Message: packet.Message{Topic: "state/" + id, Payload: []byte("off"), QoS: 1, Retain: true}}})
 			if code := p.publish(packet.Message{Topic: "state/" + id, Payload: []byte("on"), Retain: true}); code != packet.Success {
-				t.Fatal(code)
+				t.Fatalf("got %v, want Success", code)
 			}
 			if leaves {
 				p.send(&packet.Disconnect{})
@@ -103,7 +103,7 @@ func TestWillOfATemporarySession(t *testing.T) {
 		}
 		// When this is acknowledged, everything before is on the disk.
 		if code := r.client("other").publish(packet.Message{Topic: "last", Payload: []byte("x"), Retain: true}); code != packet.Success {
-			t.Fatal(code)
+			t.Fatalf("got %v, want Success", code)
 		}
 	}, func(r *running, _ bool) {
 		wait.Until(t, "the will", func() bool {
@@ -149,10 +149,10 @@ func TestWillsObeyTheAccessRules(t *testing.T) {
 			Will: &packet.Will{Message: packet.Message{Topic: "open/door", Payload: []byte("x")}}})
 		p.c.Close()
 		if m := expect[*packet.Publish](s); string(m.Topic()) != "open/door" {
-			t.Errorf("got %v", m)
+			t.Errorf("got %v, want the topic 'open/door'", m)
 		}
 		if n := r.Stats().Retained; n != 0 {
-			t.Errorf("%d retained", n)
+			t.Errorf("got %d retained, want 0", n)
 		}
 	}
 }

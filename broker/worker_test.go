@@ -98,14 +98,14 @@ func TestExpensiveDecisionsTakeTurns(t *testing.T) {
 			if name == "subscribe" {
 				for i, code := range expect[*packet.Suback](busy).Codes {
 					if code.Failed() != (i%100 == 7) {
-						t.Errorf("filter %d: %v", i, code)
+						t.Errorf("filter %d: %v, want a failure only for filters 7, 107 and so on", i, code)
 					}
 				}
 			}
 			busy.send(&packet.Pingreq{})
 			expect[*packet.Pingresp](busy)
 			if n := d.busy.Load(); n != many {
-				t.Errorf("%d decisions", n)
+				t.Errorf("got %d decisions, want %d", n, many)
 			}
 		})
 	}
