@@ -21,7 +21,8 @@ func (c *conn) onAck(w *worker, typ packet.Type, b []byte, hdr int) error {
 		return c.onPubrel(w, id)
 	}
 	w.acks = append(w.acks, sess.Ack{Type: typ, Code: code, ID: id})
-	if len(w.acks) == maxAcks || w.wants(event.PacketIn) { // a reader sees the effect of each packet before the next
+	// A reader of packet events must see the effect of each packet before the next packet.
+	if len(w.acks) == maxAcks || w.wants(event.PacketIn) {
 		c.takeAcks(w)
 	}
 	return nil
@@ -55,8 +56,7 @@ func (c *conn) takeAcks(w *worker) {
 	}
 	w.acks = w.acks[:0]
 	w.finished = w.finished[:0]
-	waits := done && (s.out.Send.Queued() > 0 || s.out.Send.Pending() || s.held != nil ||
-		(s.store != nil && (s.storeHasMore || s.storeReady.Load())))
+	waits := done && s.hasWaiting()
 	if done && s.member {
 		s.updateLoad()
 	}
@@ -70,7 +70,16 @@ func (c *conn) takeAcks(w *worker) {
 	}
 }
 
-// finishStored tells the store about w.finished. completePublishes must follow, when no session is locked.
+// hasWaiting reports whether messages may be waiting to be sent, in memory or in the store. The caller holds s.mu.
+func (s *session) hasWaiting() bool {
+	if s.out.Send.Queued() > 0 || s.out.Send.Pending() || s.held != nil {
+		return true
+	}
+	return s.store != nil && (s.storeHasMore || s.storeReady.Load())
+}
+
+// finishStored tells the store that the messages in w.finished have been acknowledged. The caller must call
+// completePublishes afterwards, once it has unlocked the session.
 func (w *worker) finishStored(q store.Session) {
 	if f, ok := q.(store.Finisher); ok {
 		w.completed = f.Finish(w.finished, w.completed)
@@ -114,22 +123,22 @@ func (c *conn) onPubrel(w *worker, id uint16) error {
 	return nil
 }
 
-// answerAck sends a PUBACK, PUBREC, PUBREL or PUBCOMP to the client whose turn it is.
+// answerAck queues a PUBACK, PUBREC, PUBREL or PUBCOMP for the client that the worker is currently serving.
 func (w *worker) answerAck(typ packet.Type, v packet.Version, id uint16, code packet.Reason) {
 	w.answers = packet.AppendAck(w.answers, typ, v, id, code)
 	w.counts.Out[typ]++
 }
 
-// recordPublish lets the store record the packet identifier of a QoS 2 message. pumpWindow sends the message after
-// that. The caller holds s.mu.
+// recordPublish asks the store to record the packet identifier of an outgoing QoS 2 message. pumpWindow sends the
+// message once the identifier is stored. The caller holds s.mu.
 func (w *worker) recordPublish(s *session, id uint16, lsn uint64) {
 	if s.store.RecordPublish(lsn, id, &qos2Recorder{w.b, s, s.io}, uint64(id)) {
 		s.out.Send.Hold(id, qos.Sent)
 	}
 }
 
-// recordPubrec lets the store record the PUBREC of a message. Unless it is done, qos2Recorder sends the PUBREL later.
-// The caller holds s.mu.
+// recordPubrec asks the store to record the PUBREC of a message, and reports whether the store finished at once. If
+// not, qos2Recorder sends the PUBREL later. The caller holds s.mu.
 func (w *worker) recordPubrec(s *session, id uint16) (done bool) {
 	return s.store.RecordPubrec(id, &qos2Recorder{w.b, s, s.io}, uint64(id)|pubrecToken)
 }
@@ -158,7 +167,10 @@ func (s *session) recordUnacknowledged() {
 	if !s.keepsIDs() {
 		return
 	}
-	overtaken, last := false, uint64(0) // retained messages and those of shared subscriptions may go first
+	// Retained messages and messages of shared subscriptions may have been sent ahead of older messages. In that case
+	// the store also has to record the order of sending.
+	overtaken := false
+	var last uint64
 	for x := range s.storedInFlight {
 		overtaken = overtaken || x.LSN < last
 		last = x.LSN
@@ -225,10 +237,11 @@ func (o *qos2Recorder) Done(tok uint64, err error) {
 		}
 	}
 	s.mu.Unlock()
-	w.pump(s) // the results come in any order, the messages leave in theirs
+	// The store's results arrive in any order, so pump has to decide which message is next.
+	w.pump(s)
 }
 
-// Delayed implements store.DelayObserver. While the disk has no room, QoS 0 messages do not wait for it.
+// Delayed implements store.DelayObserver. It sends the held messages, so that a full disk does not block QoS 0.
 func (o *qos2Recorder) Delayed(uint64) {
 	w := o.b.borrow()
 	defer o.b.giveBack(w)

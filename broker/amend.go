@@ -14,15 +14,16 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// An amendment changes a subscription on a client's behalf. Only the owner of a session may change it. So the loop of a
-// connected client makes the change, by the steps of a SUBSCRIBE or UNSUBSCRIBE without a packet identifier. See
-// amend_absent.go for other clients.
+// An amendment is a request to add or remove a subscription on a client's behalf.
+//
+// Only the owner of a session may change the session. So if the client is connected, its event loop handles the
+// amendment like a SUBSCRIBE or UNSUBSCRIBE. amend_absent.go covers clients that are not connected.
 type amendment struct {
 	clientID, filter string
 	qos              packet.QoS
 	remove           bool
-	create           bool
-	user             string // "": any
+	create           bool   // create the session if it does not exist
+	user             string // if not empty, the session must belong to this user
 }
 
 // amendCall is an amendment that waits for the loop of a connection.
@@ -32,8 +33,9 @@ type amendCall struct {
 }
 
 const (
-	amendPause    = 5 * time.Millisecond
-	amendPatience = 5 * time.Second // for a session that changes its owner
+	amendPause = 5 * time.Millisecond
+	// amendTimeout limits how long an amendment is retried after errAmendAgain.
+	amendTimeout = 5 * time.Second
 
 	retainedIfNew packet.SubOptions = 1 << 4 // Retain Handling 1
 	retainedBits  packet.SubOptions = 3 << 4
@@ -49,7 +51,7 @@ func (p forProgram) Subscribe(ctx context.Context, clientID, filter string, q pa
 	return p.b.amend(ctx, amendment{clientID: clientID, filter: filter, qos: q, user: user, create: create})
 }
 
-// Unsubscribe is the reverse of Subscribe. The session stays.
+// Unsubscribe removes a subscription from a durable session. It does not end the session.
 func (p forProgram) Unsubscribe(ctx context.Context, clientID, filter string) error {
 	return p.b.amend(ctx, amendment{clientID: clientID, filter: filter, remove: true})
 }
@@ -64,7 +66,7 @@ func (b *Broker) amend(ctx context.Context, a amendment) error {
 	if strings.HasPrefix(a.clientID, ForwardPrefix) || b.forwards.MaxQueued(a.clientID) > 0 || b.directory.isForward(a.clientID) {
 		return &packet.Error{Code: packet.ClientIdentifierNotValid, Text: "the client identifier belongs to the broker"}
 	}
-	for end := time.Now().Add(amendPatience); ; time.Sleep(amendPause) {
+	for end := time.Now().Add(amendTimeout); ; time.Sleep(amendPause) {
 		var err error
 		if c := b.registry.connected(a.clientID); c != nil {
 			err = b.amendConnected(ctx, c, a)
@@ -80,7 +82,7 @@ func (b *Broker) amend(ctx context.Context, a amendment) error {
 	}
 }
 
-// isProtocolText reports whether a packet can carry a text. [MQTT-1.5.4-1], [MQTT-1.5.4-2]
+// isProtocolText reports whether s is a valid MQTT string. [MQTT-1.5.4-1], [MQTT-1.5.4-2]
 func isProtocolText(s string) bool {
 	return len(s) < 1<<16 && utf8.ValidString(s) && !strings.Contains(s, "\x00")
 }
@@ -106,7 +108,7 @@ func (b *Broker) amendConnected(ctx context.Context, c *conn, a amendment) error
 	return errAmendAgain
 }
 
-// onAmendment makes the change that waits for this connection.
+// onAmendment applies the pending amendment for this connection, if there is one.
 func (c *conn) onAmendment(w *worker) error {
 	v, ok := c.b.amendments.LoadAndDelete(c)
 	if !ok {
@@ -121,7 +123,8 @@ func (c *conn) onAmendment(w *worker) error {
 		a.result <- refusal
 		return nil
 	}
-	return c.callStore(w, func(uint64) bool { return true }, func(*worker, error) error { // after the call before
+	// Calls complete in order, so this empty call waits until the amendment is stored.
+	return c.callStore(w, func(uint64) bool { return true }, func(*worker, error) error {
 		if len(codes) > 0 && codes[0].Failed() {
 			a.result <- &packet.Error{Code: packet.UnspecifiedError, Text: "the subscription cannot be stored"}
 		} else {
@@ -131,8 +134,8 @@ func (c *conn) onAmendment(w *worker) error {
 	})
 }
 
-// beginAmendment passes an amendment to the store. codes will have the result of a subscription. err ends the
-// connection.
+// beginAmendment checks an amendment and passes it to the store. For a new subscription, codes holds the result once
+// the store has finished. refusal says why the amendment was not accepted. If err is not nil, the connection must end.
 func (c *conn) beginAmendment(w *worker, a amendment) (codes []packet.Reason, refusal, err error) {
 	if c.state != stOnline {
 		return nil, errAmendAgain, nil
@@ -187,7 +190,7 @@ func (a *amendment) checkUser(who *Client) error {
 	return nil
 }
 
-// refusal explains the reason code for the filter.
+// refusal returns an error that explains why the amendment was refused with the given reason code.
 func (a *amendment) refusal(w *worker, code packet.Reason) error {
 	text := "the broker has no shared subscriptions"
 	switch code {

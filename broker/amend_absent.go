@@ -13,7 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// absentClient is what decides about the amendment of a session without a connection.
+// absentClient holds the facts needed to check an amendment for a client that is not connected.
 type absentClient struct {
 	owner   string
 	last    store.Connection
@@ -60,7 +60,11 @@ func (x single) amendSession(s *session, a amendment) error {
 	}
 	s.ensureLive()
 	defer s.dropIdleState()
-	client := absentClient{subs: len(s.subs.All()) + len(s.suspended), old: s.subs.Find(a.filter), pending: s.retainedJobs.find(a.filter) != nil}
+	client := absentClient{
+		subs:    len(s.subs.All()) + len(s.suspended),
+		old:     s.subs.Find(a.filter),
+		pending: s.retainedJobs.find(a.filter) != nil,
+	}
 	if suspended, is := s.suspended[a.filter]; is {
 		client.old = &suspended
 	}
@@ -88,14 +92,15 @@ func (b *Broker) newClient(a amendment) (client absentClient, _ error) {
 	}
 	u := b.userOf(&Client{ID: a.clientID, Username: a.user, Proof: store.NamedUser{}})
 	client.last = store.Connection{Username: a.user, UserID: u.id}
-	if b.options().Authenticator != nil { // or any client may take the session
+	// Without an Authenticator, any client may take the session.
+	if b.options().Authenticator != nil {
 		client.owner = a.user
 	}
 	return client, nil
 }
 
-// decideAmendment asks the limits and the access rules, with what is stored about the client. They are asked again
-// when it connects.
+// decideAmendment checks an amendment against the limits and the access rules, and returns the change to store. It uses
+// the stored facts about the client, so the checks are repeated when the client connects.
 func (b *Broker) decideAmendment(a amendment, client *absentClient) (store.Amendment, error) {
 	change := store.Amendment{Sub: a.subscription(client.old), Remove: a.remove, Session: store.ClaimRequest{
 		ClientID: a.clientID, User: client.owner, Connection: client.last,
@@ -132,7 +137,8 @@ func (b *Broker) decideAmendment(a amendment, client *absentClient) (store.Amend
 	return change, nil
 }
 
-// applyAmendment changes a session of a single broker. The caller owns it, and has called ensureLive.
+// applyAmendment applies a change to the store and then to the session in memory. The caller owns the session, and has
+// called ensureLive.
 func (x single) applyAmendment(s *session, change *store.Amendment) error {
 	b := x.b
 	result := make(publishResult, 1)

@@ -13,8 +13,8 @@ type Authenticator interface {
 	Auth(r *AuthRequest, done func(AuthAnswer))
 }
 
-// DelayReporter is an Authenticator that can tell how long clients currently wait for an answer. The broker asks
-// several times a second, and uses it for its Load.
+// DelayReporter is an Authenticator that can tell how long clients currently wait for an answer. The broker calls Wait
+// several times a second to determine its Load.
 type DelayReporter interface {
 	Authenticator
 	Wait() time.Duration
@@ -35,8 +35,8 @@ type AuthRequest struct {
 
 // AuthAnswer is the answer to an AuthRequest.
 type AuthAnswer struct {
-	// Code is packet.Success, a failure, or packet.ContinueAuthentication. The latter sends Data to the client, and
-	// waits for its AUTH packet [MQTT-4.12.0-2].
+	// Code is packet.Success, a failure, or packet.ContinueAuthentication. With ContinueAuthentication the broker sends
+	// Data to the client, and waits for the client's next AUTH packet [MQTT-4.12.0-2].
 	Code packet.Reason
 	// Data is sent in the AUTH or CONNACK packet of an enhanced authentication.
 	Data []byte
@@ -95,18 +95,18 @@ type Authorizer interface {
 	Epoch() uint32
 }
 
-// UnknownGrant is the Grant of a client that has not connected since the broker was started, if its Grant is lost.
-// An Authorizer gets it when the will of such a client is due. The will was allowed when the client connected.
+// UnknownGrant takes the place of a Client.Grant that was lost in a restart of the broker. An Authorizer sees it when
+// the will of a client is due before that client has reconnected. The will was allowed when the client last connected.
 type UnknownGrant struct{}
 
-// RoleProvider is an Authorizer that knows the roles of users, for Quota.Roles. They may only change together with
-// Epoch.
+// RoleProvider is an Authorizer that knows the roles of users, which Quota.Roles refers to. Epoch must change whenever
+// a user's roles change.
 type RoleProvider interface {
 	Authorizer
 	Roles(username string) []string
 }
 
-// AccessRequest is a question to an Authorizer. The fields below Retain are part of the answer.
+// AccessRequest is a question to an Authorizer. The Authorizer may set Rule, Once and Work as part of its answer.
 type AccessRequest struct {
 	Client *Client
 	Action Action
@@ -121,6 +121,7 @@ type AccessRequest struct {
 	Rule string
 	// Once makes the answer apply to this message only.
 	Once bool
-	// Work is the number of rules that were checked. A client that causes much work has to take turns with others.
+	// Work is the number of rules that were checked. If a client causes much work, the broker serves other clients
+	// before it continues with this client.
 	Work int
 }

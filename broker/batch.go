@@ -7,19 +7,20 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// A client that sends much has many packets of one kind in each read. They are checked one by one, and then take
-// effect together, so that the store and each session are locked once for all of them. A batch ends before any other
-// packet takes effect, and at the end of the input.
+// One read from a busy client often contains many packets of the same type. The broker checks these packets one by
+// one and then applies them as a batch, so that it locks the store and each session only once. A batch ends before a
+// packet of another type is applied, and at the end of the input.
 
-// batch has packets of the client whose input is handled: either messages or acknowledgements.
+// batch holds packets of the current client that have been checked but not yet applied. It contains either messages or
+// acknowledgements, never both.
 type batch struct {
-	// A run is messages that go the same way: they have the same QoS and subscribers.
+	// run holds consecutive messages that have the same QoS and the same subscribers.
 	run   []received
-	entry *route.Entry[*session] // of the first of them
+	entry *route.Entry[*session] // the subscribers of the run
 	acks  []sess.Ack
 }
 
-// received is a client's message in a run.
+// received is one PUBLISH in a run, which is a series of messages that are distributed together.
 type received struct {
 	packet.Publish // a view into the input
 	copies
@@ -32,7 +33,7 @@ const (
 	maxAcks = 256
 )
 
-// joinsBatch reports whether a packet may be handled before the batch has taken effect.
+// joinsBatch reports whether a packet of this type may be handled without applying the current batch first.
 func (b *batch) joinsBatch(typ packet.Type) bool {
 	if len(b.acks) > 0 {
 		return typ == packet.PUBACK || typ == packet.PUBREC || typ == packet.PUBCOMP
@@ -40,7 +41,7 @@ func (b *batch) joinsBatch(typ packet.Type) bool {
 	return typ == packet.PUBLISH || len(b.run) == 0
 }
 
-// endBatch lets the collected packets take effect.
+// endBatch applies the messages or acknowledgements that have been collected in the batch.
 func (c *conn) endBatch(w *worker) error {
 	switch {
 	case len(w.run) > 0:
@@ -73,27 +74,44 @@ func (c *conn) collect(w *worker, p *packet.Publish, e *route.Entry[*session], v
 	w.run = w.run[:n]
 	w.entry = e
 	x := &w.run[n-1]
-	x.Publish, x.copies, x.verdict = *p, copies{topic: e.Name()}, v
+	x.Publish = *p
+	x.copies = copies{topic: e.Name()}
+	x.verdict = v
 	if n == maxRun || w.work+n*len(e.Subs)/deliveriesPerWork > maxWorkPerFeed || (v.Ack != 0 && c.s.in.Recv.Full()) {
 		return c.publishRun(w)
 	}
 	return nil
 }
 
-// mayRun reports whether a message needs nothing of its own but a place in the queues of its subscribers.
+// mayRun reports whether a message may be distributed together with other messages in a run. A message that needs
+// individual treatment may not, for example if it is large or retained, or goes to a shared subscription.
 func (c *conn) mayRun(w *worker, p *packet.Publish, e *route.Entry[*session]) bool {
-	return e.Cached() && len(e.Groups) == 0 && !p.Retain() && len(p.Payload())+len(p.Props()) < refPayloadSize &&
-		!w.wants(event.Routed) && !w.opts.metered && w.b.cluster == nil && (p.QoS() < 2 || !c.s.durable())
+	if !e.Cached() || len(e.Groups) > 0 {
+		return false
+	}
+	if p.Retain() || len(p.Payload())+len(p.Props()) >= refPayloadSize {
+		return false
+	}
+	if w.wants(event.Routed) || w.opts.metered || w.b.cluster != nil {
+		return false
+	}
+	return p.QoS() < 2 || !c.s.durable() // a durable session stores the identifier of each QoS 2 message
 }
 
-// continuesRun reports whether a message goes the same way as the run. Access rules and the history may tell topics
-// apart.
+// continuesRun reports whether a message has the same QoS and the same recipients as the current run.
 func (w *worker) continuesRun(p *packet.Publish, e *route.Entry[*session]) bool {
-	return p.QoS() == w.run[0].QoS() &&
-		(e == w.entry || (e.SameList(&w.entry.Result) && !w.b.filters() && !(e.Forward && w.b.forwards.History.Load())))
+	if p.QoS() != w.run[0].QoS() {
+		return false
+	}
+	if e == w.entry {
+		return true
+	}
+	// The topics differ. Even with the same subscribers, a ReadFilter or the history may treat them differently.
+	return e.SameList(&w.entry.Result) && !w.b.filters() && !(e.Forward && w.b.forwards.History.Load())
 }
 
-// endRunBefore ends the run because of a message that does not belong to it.
+// endRunBefore publishes the current run, because the next message p cannot join the run. If that ends the connection,
+// p is abandoned.
 func (c *conn) endRunBefore(w *worker, p *packet.Publish, v sess.Verdict) error {
 	access := w.access
 	err := c.publishRun(w)
@@ -104,7 +122,8 @@ func (c *conn) endRunBefore(w *worker, p *packet.Publish, v sess.Verdict) error 
 	return err
 }
 
-// publishRun publishes the messages of the run. An error means that the connection has ended at one of them.
+// publishRun publishes the messages of the run. If a message ends the connection, publishRun abandons the remaining
+// messages and returns the error.
 func (c *conn) publishRun(w *worker) (err error) {
 	all := w.run
 	w.run = all[:0]
@@ -128,15 +147,17 @@ func (c *conn) publishRun(w *worker) (err error) {
 	return err
 }
 
-// abandon forgets a message that follows one which has ended the connection. The client will send it again.
+// abandon frees the packet identifier of a message that is not published because an earlier message has ended the
+// connection. The client will send the message again.
 func (c *conn) abandon(p *packet.Publish, v sess.Verdict) {
 	if v.Ack != 0 && !v.Duplicate && !v.Code.Failed() {
 		c.s.in.Acked(v.Ack, p.ID, packet.UnspecifiedError)
 	}
 }
 
-// storeRun is storeMessage for a run. It shortens the run to the messages that the store has answered for: all but the
-// last are pending, and the results are those of the last.
+// storeRun passes the messages of a run to the store, and shortens m.run to the messages that the store has processed.
+// The results describe the last of these messages, and mean the same as in storeMessage. All earlier messages are
+// pending.
 func (w *worker) storeRun(m *publication) (done, bypass bool, err error) {
 	e := w.b.optional.runs
 	if e == nil || m.msg.QoS() == 0 {
@@ -148,7 +169,8 @@ func (w *worker) storeRun(m *publication) (done, bypass bool, err error) {
 	all := w.keptRun[:len(m.run)]
 	for i := range all {
 		x := &m.run[i]
-		if i > 0 && m.entry.Forward && len(w.targets) > 0 { // they have the stamp of the first
+		// The later messages reuse the stamp of the first message.
+		if i > 0 && m.entry.Forward && len(w.targets) > 0 {
 			all[i] = w.keepWithStamp(&x.Publish, &x.copies)
 		} else {
 			all[i] = w.keepForStore(m, &x.Publish, &x.copies)

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"bytes"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,17 +20,18 @@ const (
 	maxBridges = 1024
 )
 
-// isBridgeState reports whether this is such a message from the client.
+// isBridgeState reports whether a topic and a payload are a valid connection state of the bridge with this client
+// identifier: "0" or "1" on $SYS/broker/connection/ID/state.
 func isBridgeState(clientID string, name, payload []byte) bool {
-	return len(payload) == 1 && (payload[0] == '0' || payload[0] == '1') &&
-		len(name) == len(bridgePrefix)+len(clientID)+len(bridgeSuffix) &&
-		string(name[:len(bridgePrefix)]) == bridgePrefix &&
-		string(name[len(bridgePrefix):len(bridgePrefix)+len(clientID)]) == clientID &&
-		string(name[len(bridgePrefix)+len(clientID):]) == bridgeSuffix &&
-		!strings.ContainsAny(clientID, "/+#")
+	if len(payload) != 1 || (payload[0] != '0' && payload[0] != '1') {
+		return false
+	}
+	id, hasPrefix := bytes.CutPrefix(name, []byte(bridgePrefix))
+	id, hasSuffix := bytes.CutSuffix(id, []byte(bridgeSuffix))
+	return hasPrefix && hasSuffix && string(id) == clientID && !strings.ContainsAny(clientID, "/+#")
 }
 
-// onBridgeState handles such a message.
+// onBridgeState handles a PUBLISH in which a bridge reports its connection state.
 func (c *conn) onBridgeState(w *worker, p *packet.Publish, v sess.Verdict) error {
 	if !w.setBridgeState(p) {
 		w.access.Rule = "too many bridges"
@@ -41,7 +43,7 @@ func (c *conn) onBridgeState(w *worker, p *packet.Publish, v sess.Verdict) error
 	return nil
 }
 
-// setBridgeState retains and publishes the state with the broker's own topics. It returns false if there are too many
+// setBridgeState retains and publishes the state of a bridge as a $SYS value. It returns false if there are too many
 // bridges.
 func (w *worker) setBridgeState(p *packet.Publish) bool {
 	name := string(p.Topic())
@@ -56,8 +58,8 @@ func (w *worker) setBridgeState(p *packet.Publish) bool {
 	return true
 }
 
-// asBridge adds the options to an MQTT 3.x bridge's subscriptions that MQTT 5 bridges ask for: No Local and Retain As
-// Published.
+// asBridge sets No Local and Retain As Published on the subscriptions of an MQTT 3.x bridge. An MQTT 5 bridge requests
+// these options itself.
 func asBridge(filters []packet.Subscription) {
 	for i := range filters {
 		f := &filters[i]
@@ -72,9 +74,9 @@ func isLeaf(k *packet.Connect) bool {
 	return slices.Contains(k.User, packet.UserProperty{Key: "myelin", Value: "leaf"})
 }
 
-// limitsForLeaf returns the limits for which a CONNACK has no property, if the client says that it is a leaf or a
-// bridge, and the Identity. Without them a leaf could not tell a payload that is too large from a full disk, and would
-// send it again forever.
+// limitsForLeaf returns extra CONNACK properties for a client that declares itself a leaf or a bridge, and nil for any
+// other client. They carry the broker's identity, and the limits that MQTT has no property for. Without the limits, a
+// leaf could not tell an oversized payload from a full disk, and would resend the message forever.
 func (c *conn) limitsForLeaf(w *worker) []packet.UserProperty {
 	if !isLeaf(&c.connect.Connect) {
 		return nil

@@ -33,7 +33,7 @@ import (
 type Broker struct {
 	// New sets these, and they never change.
 	//lint:ignore U1000 hidden.Get calls its method.
-	programDoor
+	hiddenMethods
 	log             *slog.Logger
 	closeLog        func()
 	clock           *clock.Clock
@@ -44,29 +44,29 @@ type Broker struct {
 	forwardListener func() *transport.Listener
 	ctlListener     func() *transport.Listener
 
-	// The parts. Each guards itself.
-	net          *transport.Server
-	listeners    listenerSet
-	store        store.Engine
-	optional     optionalStore
-	cluster      store.Cluster // the store, if the broker is a node of a cluster
-	table        *route.Table[*session]
-	sys          *route.Retained[*packet.Publish]
-	registry     registry
-	absent       absentSessions // in a cluster
-	handovers    handovers
-	expirer      expirer
-	withheld     withheldPresence
-	own          ownClients
-	checkUsers   chan struct{}  // wakes runOrphans; buffered, for one wake-up
-	forwards     store.Forwards // those that are reserved, or have a session here
-	forwardByID  sync.Map       // of *Forward
-	discarded    sync.Map       // PUBLISHes that are being skipped: *conn to *discardedPublish
-	amendments   sync.Map       // from *conn to *amendCall
-	windows      qos.Pool
-	readCheckers sync.Pool // of *worker, see forbidden
+	// The components. Each is safe for concurrent use.
+	net             *transport.Server
+	listeners       listenerSet
+	store           store.Engine
+	optional        optionalStore
+	cluster         store.Cluster // the store, if the broker is a node of a cluster
+	table           *route.Table[*session]
+	sys             *route.Retained[*packet.Publish]
+	registry        registry
+	absent          absentSessions // in a cluster
+	handovers       handovers
+	expirer         expirer
+	withheld        withheldPresence
+	own             ownClients
+	reviewRequested chan struct{}  // wakes runSessionReview; buffered, for one wake-up
+	forwards        store.Forwards // the forwards that are reserved or have a session here
+	forwardByID     sync.Map       // of *Forward
+	discarded       sync.Map       // PUBLISHes that are being skipped: *conn to *discardedPublish
+	amendments      sync.Map       // from *conn to *amendCall
+	windows         qos.Pool
+	readCheckers    sync.Pool // of *worker, see forbidden
 
-	// The limits. Each guards itself, too.
+	// The limits. Each is safe for concurrent use.
 	slots         clientSlots
 	reconnects    reconnect.Limiter
 	accounts      quota.Accounts
@@ -77,7 +77,7 @@ type Broker struct {
 	pacing        pacing
 	load          overload.Meter
 
-	// The diagnostics, likewise.
+	// The diagnostics. Each is safe for concurrent use.
 	events    event.Stream
 	recent    *recent.Memory
 	stats     stats
@@ -95,7 +95,7 @@ type Broker struct {
 	bridges         atomic.Int32           // the number of bridge states in sys
 	testNow         atomic.Int64           // set by tests that stop the clock; 0: it runs
 
-	// The start and the shutdown, in their order. Each step happens once.
+	// The steps of the start and the shutdown, in the order in which they happen. Each step happens once.
 	served   atomic.Bool
 	running  atomic.Bool // the listeners are open
 	closing  sync.Once
@@ -127,7 +127,7 @@ func New(o Options) (*Broker, error) {
 	}
 	b := &Broker{
 		log: o.Logger, closeLog: closeLog, table: route.NewTable[*session](), sys: new(route.Retained[*packet.Publish]),
-		closed: make(chan struct{}), drained: make(chan struct{}), checkUsers: make(chan struct{}, 1), clock: clock.New(),
+		closed: make(chan struct{}), drained: make(chan struct{}), reviewRequested: make(chan struct{}, 1), clock: clock.New(),
 		nodeCertificate: hidden.Get(&o).NodeCertificate,
 	}
 	if o.wallClock != nil {
@@ -196,10 +196,11 @@ func (b *Broker) Addresses() []string {
 	return urls
 }
 
-// Serve opens the listeners of the options and runs the broker until ctx is done. Then it stops accepting connections,
-// ends those that exist, and closes what is left after Options.ShutdownGrace. It normally returns when all goroutines
-// of the broker have ended. If an Authorizer, an event function or the disk blocks one of them, Serve logs that and
-// returns a few seconds after the grace time. It can be called once.
+// Serve opens Options.Listeners and runs the broker until ctx is done. Then it stops accepting connections, disconnects
+// the clients, and closes any connections that remain after Options.ShutdownGrace. Serve can be called only once.
+//
+// Serve normally returns when all goroutines of the broker have ended. If an Authorizer, an event function or the disk
+// blocks a goroutine, Serve logs an error and returns a few seconds after the grace time.
 func (b *Broker) Serve(ctx context.Context) error {
 	if b.isClosed() {
 		return ErrClosed
@@ -218,7 +219,7 @@ func (b *Broker) Serve(ctx context.Context) error {
 	b.running.Store(true)
 	b.emit(event.Event{Kind: event.Started})
 	stop := background.Start(context.Background(),
-		b.runExpirer, b.runOrphans, b.runHandovers, b.publishSys, b.sweepMessages, b.watchLoad, b.watchClock)
+		b.runExpirer, b.runSessionReview, b.runHandovers, b.publishSys, b.sweepMessages, b.watchLoad, b.watchClock)
 	select {
 	case <-ctx.Done():
 	case <-b.closed:
@@ -240,7 +241,7 @@ func (b *Broker) Serve(ctx context.Context) error {
 // used up the grace time. Everything that was acknowledged is stored already.
 const closeTime = time.Second
 
-// drain ends all connections, and waits for that during the grace time.
+// drain disconnects all clients, waits up to Options.ShutdownGrace for their connections to end, and closes the store.
 func (b *Broker) drain() {
 	grace := b.options().ShutdownGrace
 	end := time.Now().Add(grace)

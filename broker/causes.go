@@ -29,7 +29,7 @@ func (c *conn) refusalCause(err error, code packet.Reason) *cause.Cause {
 // refuseIdentifier refuses a client whose identifier belongs to another user.
 func (c *conn) refuseIdentifier(w *worker) error {
 	u := c.connect
-	u.cause = &cause.Cause{Kind: cause.IdentifierInUse, Rival: c.b.holderOf(u.id).Peer}
+	u.cause = &cause.Cause{Kind: cause.IdentifierInUse, Rival: c.b.lastClientWith(u.id).Peer}
 	if s := c.b.registry.lookup(u.id); s != nil && u.cause.Rival.User == "" { // it has not connected since the start
 		u.cause.Rival.User = c.b.registry.user(s).name
 	}
@@ -57,7 +57,7 @@ func (c *conn) endKind(w *worker, err error) cause.Kind {
 	return cause.KeepAlive
 }
 
-// endText says why a connection has ended, without the code.
+// endText describes why a connection has ended. The text does not include the reason code.
 func (c *conn) endText(w *worker, err error) string {
 	closed, byBroker := errors.AsType[*closeError](err)
 	switch {
@@ -82,8 +82,8 @@ func cutPacket(w *worker) packet.Type {
 	return packet.FrameType(head)
 }
 
-// holderOf returns the client that has an identifier, or had it last.
-func (b *Broker) holderOf(clientID string) (h judge.Holder) {
+// lastClientWith returns the client that currently uses a client identifier, or that used it last.
+func (b *Broker) lastClientWith(clientID string) (h judge.Holder) {
 	h.Admitted, h.Peer = b.recent.LastAdmission(clientID)
 	s, _ := b.Session(clientID)
 	if !s.Connected {
@@ -97,10 +97,11 @@ func (b *Broker) holderOf(clientID string) (h judge.Holder) {
 	return h
 }
 
-// Endings is RecentFailures with all facts.
+// Endings returns the recent failed connections of a client, including the causes that RecentFailures omits.
 func (p forProgram) Endings(clientID string) recent.Endings { return p.b.recent.Endings(clientID) }
 
-// JudgeConnections is judge.Connections for the clients of this broker, or of its cluster.
+// JudgeConnections diagnoses failed connections of this broker or its cluster. See judge.Connections for the
+// parameters.
 func (p forProgram) JudgeConnections(endings recent.Endings, from time.Time) []judge.Finding {
-	return judge.Connections(endings, from, p.b.holderOf)
+	return judge.Connections(endings, from, p.b.lastClientWith)
 }

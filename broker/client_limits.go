@@ -23,7 +23,7 @@ type Bounds struct {
 	MaxSessionExpiry  uint32
 }
 
-// effectiveBounds returns the lower of each limit in o and own.
+// effectiveBounds combines the bounds of a quota with the global limits in o. For each limit, the lower value applies.
 func (o *Options) effectiveBounds(own Bounds) Bounds {
 	for f, v := range reflect.ValueOf(&own).Elem().Fields() {
 		if all := reflect.ValueOf(o).Elem().FieldByName(f.Name); v.IsZero() || (!all.IsZero() && numberIn(all) < numberIn(v)) {
@@ -80,14 +80,16 @@ func (c *conn) grantLimits(w *worker, u *pendingConnect) (packet.Reason, string)
 		c.receiveMax = own.ReceiveMaximum
 		c.aliasMax = uint16(own.TopicAliasMaximum)
 	}
-	u.window, u.windowBytes = min(own.MaxInflight, u.ReceiveMax), int32(min(own.MaxInflightBytes, 1<<30)) // [MQTT-3.3.4-9]
-	if c.isForward() {                                                                                    // its worker decides
+	u.window = min(own.MaxInflight, u.ReceiveMax) // [MQTT-3.3.4-9]
+	u.windowBytes = int32(min(own.MaxInflightBytes, 1<<30))
+	if c.isForward() { // the worker of a forward chooses its own limits
 		u.agreedExpiry = neverExpires
 		u.agreedKeepAlive = u.KeepAlive
-		u.window, u.windowBytes = u.ReceiveMax, max(u.windowBytes, int32(c.b.options().budget().Share(forwardWindow)))
+		u.window = u.ReceiveMax
+		u.windowBytes = max(u.windowBytes, int32(c.b.options().budget().Share(forwardWindow)))
 	}
 	return packet.Success, ""
 }
 
-// forwardWindow is how many bytes a forward can have in flight at least; less on a small machine.
+// forwardWindow is the minimum size of a forward's send window, in bytes. It is scaled down if memory is small.
 const forwardWindow = 8 << 20

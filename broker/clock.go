@@ -16,10 +16,11 @@ func (b *Broker) now() int64 {
 	return b.clock.Now()
 }
 
-// wall converts a result of now to the wall clock's time.
+// wall converts a time of the broker's clock, in Unix nanoseconds, to wall-clock time.
 func (b *Broker) wall(at int64) time.Time { return b.clock.Wall(at) }
 
-// wallSecond is wall for a time in Unix seconds. It returns the same second each time, unless the wall clock is set.
+// wallSecond converts a time of the broker's clock, in Unix seconds, to wall-clock time. The result for a given
+// argument changes only if the wall clock is set.
 func (b *Broker) wallSecond(at uint32) time.Time {
 	return b.wall(int64(at)*1e9 + 5e8).Truncate(time.Second)
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// In a cluster the store has all sessions, and the broker only those whose clients are connected to it. It takes a
-// session from the store at the CONNECT, and forgets it when the connection ends. The store finds the subscribers that
-// get a message with QoS 1 or 2, and the broker those with QoS 0.
+// In a cluster the store holds all sessions, and a broker holds only the sessions of its connected clients. The broker
+// claims a session at the CONNECT, and forgets the session when the connection ends. The store routes deliveries with
+// QoS 1 or 2, and the broker routes deliveries with QoS 0.
 
 // storeNode returns what the store of a cluster needs from the broker.
 func (b *Broker) storeNode(o *Options) store.Node {
@@ -34,7 +34,7 @@ func (o *Options) rules() store.Rules {
 	}
 }
 
-// node is the shape of a broker in a cluster.
+// node implements shape for a broker that is part of a cluster.
 type node struct{ b *Broker }
 
 func (x node) available() error     { return x.b.cluster.Available() }
@@ -83,7 +83,7 @@ func (node) identify(s *session, c store.Connection) { s.store.Identify(c) }
 
 func (x node) completeClaim(w *worker, c *conn, r *store.ClaimRequest) {
 	r.Connection = c.storedConnection(w)
-	if _, ok := w.opts.Authenticator.(UserKeeper); ok && !r.Clean { // runOrphans may be late
+	if _, ok := w.opts.Authenticator.(UserKeeper); ok && !r.Clean { // runSessionReview may be late
 		old, _ := x.b.cluster.Session(r.ClientID)
 		r.Clean = x.b.stateOfUser(x.b.storedUser(r.ClientID, old.Owner, old.OwnerID)) == UserDeleted
 	}
@@ -102,8 +102,9 @@ func (k *storeSink) Evict() { k.c.signal(sigEvict) }
 // HungUp implements store.ClusterSink.
 func (k *storeSink) HungUp() bool { return k.c.io.HungUp() }
 
-// admit refuses a CONNECT whose client has hung up, if it would evict a client that has not. A node that has
-// stalled finds several attempts of one client, and reads them in any order.
+// admit refuses a CONNECT on a connection that the client has already closed, if the CONNECT would evict a live
+// connection. This happens after a node has stalled: it finds several attempts of one client, and reads them in any
+// order.
 func (node) admit(w *worker, c *conn) error {
 	if owner := c.b.registry.connected(c.connect.id); owner != nil && c.io.HungUp() && !owner.io.HungUp() {
 		return c.refuseConnect(w, packet.ServerUnavailable, "the client has hung up, and has another connection")
@@ -150,8 +151,8 @@ func (b *Broker) forgetSession(s *session) {
 	b.forgetSubscriptions(s)
 }
 
-// answerPing sends a PINGRESP when the client's earlier packets have taken effect. Clients use it to learn that,
-// for example after a retained message with QoS 0. The ping of an idle client does not use the log.
+// answerPing sends a PINGRESP once the client's earlier packets have taken effect. Clients rely on this order, for
+// example to confirm a retained message with QoS 0. The ping of an idle client does not go through the cluster's log.
 func (node) answerPing(w *worker, c *conn) error {
 	published := c.flags&flagPublishStored != 0
 	c.flags &^= flagPublishStored
@@ -169,8 +170,8 @@ func (node) answerPing(w *worker, c *conn) error {
 	})
 }
 
-// distributeInCluster is distribute for a node of a cluster. A message that goes through the store comes back to
-// deliverArrivals, on every node.
+// distributeInCluster sends a message to its subscribers on all nodes. The message is either relayed directly or passed
+// to the store, which later calls deliverArrivals on every node.
 func (w *worker) distributeInCluster(m *publication) (outcome, error) {
 	if w.relay == nil {
 		w.relay = w.b.cluster.NewRelay()
@@ -226,7 +227,8 @@ func (w *worker) deliverArrival(a *store.Arrival, m *publication) {
 	w.beginMessage(m.msg, expiry)
 	for i := range m.entry.Subs {
 		sub := &m.entry.Subs[i]
-		if a.Logged && sub.Opts&route.Durable != 0 { // only in-process subscriptions are not
+		// In a cluster, all subscriptions are durable except in-process subscriptions.
+		if a.Logged && sub.Opts&route.Durable != 0 {
 			continue
 		}
 		if sub.To.forward && w.viaStore(sub, m.msg) { // the message is too large for the log, and the cluster has counted it

@@ -10,10 +10,11 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// The store of a cluster keeps delayed wills and those of failed nodes, and it ends sessions. It knows neither the
-// access rules and the hook nor the limits of the session expiry, which each node has for itself. So it asks a node
-// when a will is due. A node reviews all sessions whenever the limits change, and ends those that have been absent for
-// too long. With an older format the store cannot ask, so the review also removes the wills that the rules deny.
+// The store of a cluster ends sessions, and keeps delayed wills and the wills of clients on failed nodes. But only the
+// nodes know the access rules, the publish hook and the limits of the session expiry. So the store asks a node when a
+// will is due. Whenever the limits change, a node reviews all sessions and ends a session whose client has been absent
+// for too long. A store with an older format cannot ask about wills, so the review then also removes the wills that the
+// rules deny.
 
 // judgeWill implements store.Node.JudgeWill.
 func (b *Broker) judgeWill(s *store.SessionInfo, last bool) (m *packet.Publish, decided bool) {
@@ -63,7 +64,7 @@ func (d clusterSessions) review(ctx context.Context) (next time.Duration) {
 	return next
 }
 
-// limitedExpiry is Broker.limitedExpiry for a session in the store.
+// limitedExpiry returns the expiry interval of a stored session in seconds, capped by the current limits.
 func (d clusterSessions) limitedExpiry(s *store.SessionInfo) uint32 {
 	if s.Forward {
 		return s.Expiry
@@ -71,7 +72,8 @@ func (d clusterSessions) limitedExpiry(s *store.SessionInfo) uint32 {
 	return sess.LimitExpiry(s.Expiry, d.b.storedExpiryLimit(s.ClientID, s.Owner, &s.LastConnection))
 }
 
-// reviewWill removes the will of a session if the rules deny it. It returns false if that has to be repeated.
+// reviewWill removes the will of a session if the access rules deny it. It returns false if the caller has to try again
+// later.
 func (b *Broker) reviewWill(s *store.SessionInfo) (done bool) {
 	w := b.borrow()
 	will := b.willIn(s)
@@ -84,7 +86,8 @@ func (b *Broker) reviewWill(s *store.SessionInfo) (done bool) {
 	return err == nil || errors.Is(err, store.ErrConnected)
 }
 
-// revokeIfDenied is reviewWill for a delayed will whose connection ends. The review may come after its delay.
+// revokeIfDenied removes the delayed will of a disconnecting client if the access rules deny the will. This cannot be
+// left to the next review of all sessions, because the will may be due before then.
 func (b *Broker) revokeIfDenied(w *worker, s *session) {
 	if !b.cluster.JudgesWills() && w.reauthorizeWill(s.will, s.will.client, func() {}) == Deny {
 		b.reportWillRevoked(w, s.will)

@@ -15,20 +15,20 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// conn is one network connection. Other goroutines than its owner in transport may only call the methods whose comments
-// say so.
+// conn is one network connection. It is owned by the goroutine that package transport runs it on. Other goroutines may
+// call a method only if the method's comment allows it.
 type conn struct {
 	// These never change.
 	b  *Broker
 	io *transport.Conn
 
-	// The owner sets these before the CONNACK, which promises the limits.
+	// The owner sets these fields before it sends the CONNACK, which announces the limits to the client.
 	maxPacket  uint32
 	receiveMax uint16
 	aliasMax   uint16
 	ver        packet.Version
 
-	// Only the owner uses these. Their order leaves no gaps.
+	// Only the owner uses these fields. They are ordered to avoid padding.
 	state        state
 	code         packet.Reason // why the connection ends
 	paced        bool          // it has a pacedConn
@@ -78,18 +78,19 @@ const (
 	flagLargePacket                            // memory is reserved for a large packet
 	flagAwaitsMemory                           // paused until there is memory for a large packet, or in the store
 	flagDiscarding                             // a PUBLISH that is too large is being skipped
-	flagRetry                                  // the first packet of the input has waited, and has had its event
+	flagRetry                                  // the next packet is being retried, and its event was already emitted
 	flagAwaitsAcks                             // paused until the store has the client's messages
 	flagPublishStored                          // a message has gone to the store since the last PINGREQ
 	flagHoldsAcks                              // its acknowledgements wait for a subscriber
 	flagParked                                 // its messages wait for a subscriber, see pace_parked.go
 )
 
-// closeError ends a connection on the broker's decision. Everything that the client has to be told has been sent.
+// closeError is the error with which the broker itself closes a connection. Any final packet for the client has already
+// been queued.
 type closeError struct {
 	code    packet.Reason
 	text    string
-	counter *atomic.Uint64 // counts the refused connection; nil: the counter of its code does
+	counter *atomic.Uint64 // counts the refused connection; nil: use the counter for code
 }
 
 func (e *closeError) Error() string {
@@ -137,7 +138,8 @@ func (h *handler) Feed(tt *transport.Turn, tc *transport.Conn, in []byte) (used 
 	return used, err
 }
 
-// handleInput is Feed, except that it may leave a batch.
+// handleInput handles the complete packets at the front of in, and returns the number of bytes consumed. The caller
+// must call endBatch afterwards.
 func (c *conn) handleInput(w *worker, in []byte) (used int, err error) {
 	if c.flags&flagDiscarding != 0 {
 		if used, err = c.discard(w, in); err != nil || c.flags&flagDiscarding != 0 {
@@ -145,7 +147,8 @@ func (c *conn) handleInput(w *worker, in []byte) (used int, err error) {
 		}
 	}
 	for written := used; ; {
-		if used-written >= smallPacket && w.opts.MaxOutboundBytes < 2*len(in) { // or a quick subscriber would seem slow
+		// Write early if the input could fill an out-queue. Otherwise a fast subscriber would seem slow.
+		if used-written >= smallPacket && w.opts.MaxOutboundBytes < 2*len(in) {
 			if err := c.endBatch(w); err != nil {
 				return used, err
 			}
@@ -251,14 +254,14 @@ const (
 	maxPendingAcks = 4096
 )
 
-// pauseIfCongested stops reading from a client that does not read the broker's answers, and from one that sends faster
-// than the store can work. This bounds what waits for one client.
+// pauseIfCongested stops reading from a client that does not read the broker's answers, or that sends faster than the
+// store can write. This bounds the memory that one client can occupy.
 func (c *conn) pauseIfCongested(w *worker) error {
 	if c.state != stOnline || c.dropsRest() {
 		return nil
 	}
 	queued := c.io.Queued()
-	if queued >= smallHolding && w.opts.MaxMemory > 0 { // answers that it does not read take memory, too
+	if queued >= smallBacklog && w.opts.MaxMemory > 0 { // answers that it does not read take memory, too
 		c.s.mu.Lock()
 		w.b.memoryQueues.update(c.s)
 		c.s.mu.Unlock()
@@ -281,9 +284,13 @@ func (c *conn) pauseIfCongested(w *worker) error {
 
 // congestionOver reports whether a congested client may be read from again.
 func (c *conn) congestionOver(w *worker) bool {
-	return (c.io.Queued() < w.opts.MaxOutboundBytes || c.evicted()) &&
-		(c.calls == nil || len(c.calls.pending) < maxStoreCalls/2) &&
-		(c.s.in == nil || c.s.in.Waiting() < maxPendingAcks/2)
+	if c.io.Queued() >= w.opts.MaxOutboundBytes && !c.evicted() {
+		return false
+	}
+	if c.calls != nil && len(c.calls.pending) >= maxStoreCalls/2 {
+		return false
+	}
+	return c.s.in == nil || c.s.in.Waiting() < maxPendingAcks/2
 }
 
 // wakeWhenDrained wakes the connection when its out-queue is empty. If the queue is empty already, the client waits for
@@ -355,7 +362,8 @@ func (c *conn) failMalformed(w *worker, b []byte, err error) error {
 	code := packet.MalformedPacket
 	text := err.Error()
 	if e, ok := errors.AsType[*packet.Error](err); ok {
-		code, text = e.Code, e.Text // without the code, which is reported separately
+		code = e.Code
+		text = e.Text // without the code, which is reported separately
 	}
 	switch {
 	case c.state != stNew:
@@ -369,7 +377,7 @@ func (c *conn) failMalformed(w *worker, b []byte, err error) error {
 	return c.fail(w, code, text)
 }
 
-// The reasons for a client that has chosen the wrong port.
+// The error texts for a client that has connected to the wrong port.
 const (
 	textHTTP = "an HTTP or WebSocket request where MQTT is expected; use mqtt:// or mqtts://, or a port with WebSocket"
 	textTLS  = "a TLS handshake on a port without TLS; switch TLS off in the client, or use a port with TLS"
@@ -473,7 +481,7 @@ func (c *conn) onGone(w *worker, err error) {
 	if c.paced {
 		c.endPacing(w)
 	}
-	c.endsAt(w, time.Time{})
+	c.setAccessEnd(w, time.Time{})
 	was := c.state
 	c.state = stClosed
 	switch {
@@ -509,7 +517,8 @@ func (c *conn) describe() *Client {
 	return i
 }
 
-// sharedClient returns the same Client each time, which has room for what the broker remembers about it.
+// sharedClient returns the connection's cached Client, and creates it if necessary. Unlike the result of describe, this
+// Client persists, so it can hold the quota meter and the callback for the Authorizer.
 func (c *conn) sharedClient() *Client {
 	if i := c.client.Load(); i != nil && i.authorizerDone != nil {
 		return i

@@ -63,13 +63,14 @@ type pendingConnect struct {
 	oldSession    endProgress
 	willStored    bool
 	replaced      bool // a clean start has discarded a stored session with subscriptions
-	shared        bool // others have a reference to this struct, so it is not reused
+	shared        bool // another goroutine may refer to this struct, so it is not reused
 
-	cause   *cause.Cause    // of its refusal, if the reason code does not tell it
+	// cause is why the client was refused, if the reason code does not tell.
+	cause   *cause.Cause
 	resends map[string]bool // see authorizeResends
 }
 
-// accepted is the answer where there is no Authenticator. It is never written to.
+// accepted is the answer that every client gets if there is no Authenticator. It is read-only.
 var accepted AuthAnswer
 
 const otherUsersSession = "the session of this client identifier belongs to another user"
@@ -160,7 +161,8 @@ func (c *conn) identify(w *worker, u *pendingConnect) (packet.Reason, string) {
 		if u.Username == "" {
 			return packet.NotAuthorized, "the listener uses user names as client identifiers, and the client has sent none"
 		}
-		u.id, u.assigned = u.Username, u.ClientID == "" && u.mayOmitID() && !c.b.options().RefuseEmptyClientID
+		u.id = u.Username
+		u.assigned = u.ClientID == "" && u.mayOmitID() && !c.b.options().RefuseEmptyClientID
 	}
 	return packet.Success, ""
 }
@@ -192,7 +194,8 @@ func (c *conn) identifyByCertificate(u *pendingConnect,
 	return packet.Success, ""
 }
 
-// checkConnect refuses what no client may ask for, and assigns a client identifier if necessary.
+// checkConnect makes the checks of a CONNECT that do not depend on the user, and assigns a client identifier if
+// necessary. It returns packet.Success, or the code and the text of a refusal.
 func (c *conn) checkConnect(w *worker, u *pendingConnect) (packet.Reason, string) {
 	switch {
 	case u.ClientID != "": // of any length: MQTT 3.1 allows 23 bytes, but devices send more
@@ -212,7 +215,8 @@ func (c *conn) checkConnect(w *worker, u *pendingConnect) (packet.Reason, string
 		return packet.ServerUnavailable, "server shuts down"
 	case c.b.redirection.Load() != nil && (!c.isForward() || c.b.shape.redirectsForwards()):
 		return c.b.redirection.Load().code(), errRedirecting.Error()
-	case c.b.load.Level() >= Busy && !c.isForward() && !c.b.hasQueue(u.id): // their backlog may be what fills the memory
+	// A busy broker still admits clients with queued messages, because their backlog may be what fills the memory.
+	case c.b.load.Level() >= Busy && !c.isForward() && !c.b.hasQueue(u.id):
 		return packet.ServerBusy, "server is busy: " + c.b.load.Reason()
 	case u.HasAuthMethod && w.opts.Authenticator == nil: // [MQTT-4.12.0-1]
 		return packet.BadAuthenticationMethod, "authentication method " + strconv.Quote(u.AuthMethod) + " is not supported"
@@ -225,14 +229,15 @@ func (c *conn) checkConnect(w *worker, u *pendingConnect) (packet.Reason, string
 	return u.checkWillSize(&w.opts.defaultQuota.Bounds)
 }
 
-// hasQueue reports whether messages wait in the durable session of a client identifier. Whether the client may have
-// that session is decided later, as always.
+// hasQueue reports whether a client identifier has a durable session with undelivered messages. It does not check
+// whether the client may use that session.
 func (b *Broker) hasQueue(clientID string) bool {
 	s, _ := b.directory.session(clientID)
 	return s.Expiry > 0 && s.Queued+s.Inflight > 0
 }
 
-// connecting reports whether advanceConnect has to be called when the connection is woken.
+// connecting reports whether the broker is still processing the CONNECT, and needs no packet from the client to
+// continue.
 func (c *conn) connecting() bool {
 	return c.state >= stAuthenticating && c.state <= stOpeningSession && c.state != stAwaitingAuth
 }
@@ -276,7 +281,7 @@ func (c *conn) advanceConnect(w *worker) error {
 	return nil
 }
 
-// advanceOrPause calls advanceConnect for a packet that Feed handles.
+// advanceOrPause continues the handshake after a CONNECT or AUTH packet, and pauses the input if a step has to wait.
 func (c *conn) advanceOrPause(w *worker) error {
 	err := c.advanceConnect(w)
 	if err == transport.ErrPaused {
@@ -331,7 +336,8 @@ func (c *conn) authenticated(w *worker) (next state, err error) {
 	return stAuthorizingWill, nil
 }
 
-// failure returns the code for the client if the Authenticator has not accepted it.
+// failure returns the reason code for a client that the Authenticator has rejected: code if it is an error code, and
+// otherwise NotAuthorized.
 func failure(code packet.Reason) packet.Reason {
 	if code.Failed() {
 		return code

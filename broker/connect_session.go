@@ -15,7 +15,7 @@ import (
 // The second half of a CONNECT: the client is admitted, and gets its session and the CONNACK. See connect.go for the
 // order of the steps.
 
-// endProgress is how far the store has got with ending the session that a CONNECT replaces.
+// endProgress says whether the store has finished deleting the old session that a CONNECT replaces.
 type endProgress uint8
 
 const (
@@ -32,14 +32,14 @@ type openedSession struct {
 }
 
 var (
-	// abandonedOpen is in the place of the store's answer if the connection has not waited for it.
+	// abandonedOpen is the value of pendingConnect.claimAnswer if the connection has ended before the store answered.
 	abandonedOpen openedSession
 
 	errOldSessionStays = errors.New("the old session cannot be discarded")
 )
 
-// requestSession asks the registry for the session. If another connection has it, that one is disconnected, and this
-// one waits.
+// requestSession asks the registry for the session. If another connection owns the session, that connection is evicted
+// and c has to wait.
 func (c *conn) requestSession() {
 	u := c.connect
 	if s := c.b.registry.acquire(u.id, c); s != nil {
@@ -65,9 +65,11 @@ func (c *conn) openSession(w *worker) error {
 	return c.claimSession(w, s, userStored)
 }
 
-// settleOldSession does what is due before the client continues its session: the expirer may be late, after a restart
-// for example. It replaces a session that has expired, that a deleted user has left, or that the client does not want.
-// userStored means that the store knows whose session it is.
+// settleOldSession returns the session that a connecting client will use. It replaces s with a new session if s has
+// expired, if its user was deleted, or if the client asks for a clean start. It also publishes an overdue will, because
+// the expirer may be late, for example after a restart.
+//
+// userStored reports whether the store already knows the user of the session.
 func (c *conn) settleOldSession(w *worker, s *session) (_ *session, userStored bool, err error) {
 	u := c.connect
 	willDue, expired := c.b.timers(s).Due(w.nowNano)
@@ -101,7 +103,7 @@ func (c *conn) settleOldSession(w *worker, s *session) (_ *session, userStored b
 	return fresh, false, nil
 }
 
-// claimSession asks the store for the session, and gives it the will.
+// claimSession asks the store to open the session, and passes the client's will along.
 func (c *conn) claimSession(w *worker, s *session, userStored bool) error {
 	u := c.connect
 	r := store.ClaimRequest{ClientID: u.id, Clean: u.CleanStart, Expiry: u.agreedExpiry}
@@ -128,9 +130,9 @@ func (c *conn) claimSession(w *worker, s *session, userStored bool) error {
 	return nil
 }
 
-// storeSink is what the store calls about a session.
+// storeSink receives the store's callbacks for one session.
 type storeSink struct {
-	c *conn // that has asked for the session
+	c *conn // the connection that has claimed the session
 	s *session
 }
 
@@ -172,7 +174,8 @@ func (c *conn) goOnline(w *worker) error {
 	}
 	s := u.session.Load()
 	resumed := a.st != nil
-	if s.store == nil { // else it is the same store.Session, which others may be reading
+	// If s.store is set, it already equals a.s. Do not write it again, because other goroutines may be reading it.
+	if s.store == nil {
 		s.setStore(a.s)
 		if resumed { // only in a cluster: a single broker has all stored sessions
 			if err := c.b.restore(s, a.st); err != nil {
@@ -190,7 +193,7 @@ func (c *conn) goOnline(w *worker) error {
 	if u.Username != "" || u.grant != nil || u.proof != nil {
 		c.client.Store(c.describe())
 	}
-	c.endsAt(w, c.accessEnd(u.credentialsEnd))
+	c.setAccessEnd(w, c.accessEnd(u.credentialsEnd))
 	c.revalidateIfMissed(u)
 	c.connect = nil
 	w.recycle(u)
@@ -207,8 +210,8 @@ func (c *conn) goOnline(w *worker) error {
 	return nil
 }
 
-// successConnack returns the CONNACK of success. It has the properties that differ from the protocol's defaults, and
-// always the Maximum Packet Size.
+// successConnack returns the CONNACK for an accepted client. It includes the properties that differ from the protocol's
+// defaults. The worker reuses the packet in the next call.
 func (c *conn) successConnack(w *worker) *packet.Connack {
 	u := c.connect
 	a := &w.connack
@@ -247,7 +250,7 @@ func (c *conn) successConnack(w *worker) *packet.Connack {
 	return a
 }
 
-// sendConnack sends the CONNACK of success [MQTT-3.2.0-1].
+// sendConnack sends the CONNACK to an accepted client [MQTT-3.2.0-1].
 func (c *conn) sendConnack(w *worker, sessionPresent bool) {
 	a := c.successConnack(w)
 	a.SessionPresent = sessionPresent // [MQTT-3.2.2-2], [MQTT-3.2.2-3]
@@ -256,8 +259,8 @@ func (c *conn) sendConnack(w *worker, sessionPresent bool) {
 	*a = packet.Connack{}
 }
 
-// attach connects the session to this connection: messages go to it from now on, beginning with those that the last
-// connection has not acknowledged.
+// attach binds the session to this connection and starts to deliver messages. Messages that the previous connection did
+// not acknowledge are sent first.
 func (c *conn) attach(w *worker, s *session) {
 	u := c.connect
 	s.expiry.Store(u.agreedExpiry)
@@ -300,7 +303,8 @@ func (c *conn) attach(w *worker, s *session) {
 	s.out.Burst = 0
 	s.sentStoredQoS0 = false
 	s.updateLoad()
-	c.retainedJobs, s.retainedJobs = s.retainedJobs, nil
+	c.retainedJobs = s.retainedJobs
+	s.retainedJobs = nil
 	if c.retainedJobs != nil {
 		c.retainedJobs.wakePending = nil // it was for the last connection
 	}

@@ -17,11 +17,11 @@ type stats struct {
 	lastLogged [event.DropReasons]atomic.Int64 // when the last loss that affects no session was logged, by Broker.now
 }
 
-// counts are the counters of one turn.
+// counts are the counters that a worker accumulates during one turn of its event loop.
 type counts struct {
 	snapshot.Turn
-	listener   *transport.Listener   // the one that was counted for last
-	ofListener *snapshot.TurnTraffic // its place in ByListener
+	listener   *transport.Listener   // the listener of the last call of countsFor
+	ofListener *snapshot.TurnTraffic // that listener's element of ByListener
 
 	messages, payload uint64 // from the client whose input is handled
 }
@@ -37,7 +37,7 @@ func (w *worker) countsFor(c *transport.Conn) *snapshot.TurnTraffic {
 	return w.counts.ofListener
 }
 
-// findCounts makes the listener of a connection the current one.
+// findCounts looks up the counters for the listener of a connection, and caches them in w.counts.
 func (w *worker) findCounts(c *transport.Conn) {
 	ln := c.Listener()
 	for len(w.counts.ByListener) <= ln.Number() {

@@ -10,7 +10,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// sendOptions are how one session gets a message.
+// sendOptions describe how a message is sent to one session.
 type sendOptions struct {
 	copies
 	subIDs *[]uint32 // if there are several subscription identifiers
@@ -20,15 +20,15 @@ type sendOptions struct {
 	qos    packet.QoS
 	flags  uint8 // of a qos.Slot
 	kind   sess.Kind
-	burst  bool // the broker chooses when to send it, so it does not show that the client is slow
-	bypass bool // it belongs into the session's queue, but the store cannot take it
+	burst  bool // the broker sends the message as part of a burst, so a long out-queue does not mean a slow client
+	bypass bool // the message belongs in the session's stored queue, but the store cannot take it
 }
 
 func (f *sendOptions) retain() bool { return f.flags&qos.Retain != 0 }
 func (f *sendOptions) dup() bool    { return f.flags&qos.Resend != 0 } // [MQTT-3.3.1-1]
 
-// deliver sends a message or a run to one session, without the store. beginMessage must have been called. It returns
-// false if the session has no connection, or if its client may not read the message.
+// deliver sends the messages of m directly to one session, bypassing the store. beginMessage must have been called. It
+// returns false if the session has no connection, or if its client may not read the messages.
 func (w *worker) deliver(sub *route.Sub[*session], ids []uint32, m *publication, group uint32) (ok bool) {
 	f := sendOptions{copies: m.copies, kind: m.kind, subID: sub.ID, subIDs: several(ids), group: group}
 	f.bypass = m.bypass && group == 0 && w.viaStore(sub, m.msg)
@@ -51,16 +51,21 @@ func (w *worker) deliver(sub *route.Sub[*session], ids []uint32, m *publication,
 	return ok
 }
 
-// deliverWith is deliver with options. Only stored messages with an LSN below tail are older than this one.
+// deliverWith sends a message directly to one session, with the given options. It returns false if the session is
+// unreachable or may not read the message. Stored messages count as older than p only if their LSN is below tail.
 func (w *worker) deliverWith(s *session, p *packet.Publish, f *sendOptions, tail uint64) bool {
 	s.mu.Lock()
 	defer w.unlock(s)
 	return w.deliverLocked(s, p, f, tail)
 }
 
-// deliverLocked is deliverWith for a caller that holds s.mu.
+// deliverLocked sends, queues or holds a message for one session. It returns false if the session is unreachable or may
+// not read the message. Stored messages count as older than p only if their LSN is below tail. The caller holds s.mu.
 func (w *worker) deliverLocked(s *session, p *packet.Publish, f *sendOptions, tail uint64) bool {
-	if !s.reachable() || (w.readCheck.on && !w.mayReadLocked(s, p.Topic())) || (s.revoking > 0 && !w.matchesSubscription(s, p)) {
+	if !s.reachable() || (w.readCheck.on && !w.mayReadLocked(s, p.Topic())) {
+		return false
+	}
+	if s.revoking > 0 && !w.matchesSubscription(s, p) { // a cluster may still route by a revoked subscription
 		return false
 	}
 	before := w.counts.Out[packet.PUBLISH]
@@ -72,7 +77,7 @@ func (w *worker) deliverLocked(s *session, p *packet.Publish, f *sendOptions, ta
 		w.deliverInProcess(s, p, f)
 	case f.qos == 0 && !f.burst && !w.opts.metered && s.io.Queued()+len(p.Payload()) <= w.outboundLimit(s):
 		s.out.Burst = 0
-		if !w.send(s, p, f) { // the short way through sendOrQueue
+		if !w.send(s, p, f) { // a fast path with the same effect as sendOrQueue
 			w.lose(p, DropTooLarge)
 		}
 	default:
@@ -113,14 +118,15 @@ func (w *worker) sendOrQueue(s *session, p *packet.Publish, f *sendOptions) {
 	}
 }
 
-// queue is sendOrQueue while the window is full. It returns a packet identifier if the message is to be sent now.
+// queue adds a message to the session's queue in memory, and drops messages if the queue overflows. It returns a packet
+// identifier if the message can be sent at once, and otherwise 0. The caller holds s.mu.
 func (w *worker) queue(s *session, p *packet.Publish, f *sendOptions) uint16 {
 	l := w.b.memoryQueues.limits(w.opts, s)
 	free := w.b.memoryQueues.freeBurstRoom(w.opts, &l, s)
 	id, lost := s.out.Deliver(w.slot(p, f), &l, free, f.kind, w.now)
 	w.b.memoryQueues.update(s)
-	if s.holder != nil {
-		s.holder.noteQueued(p, lost)
+	if s.slow != nil {
+		s.slow.noteQueued(p, lost)
 	}
 	for i := range lost {
 		why := s.fullReason()
@@ -132,17 +138,18 @@ func (w *worker) queue(s *session, p *packet.Publish, f *sendOptions) uint16 {
 	return id
 }
 
-// burstRoom is the number of bytes in the out-queue above which the broker waits for the socket, before it sends more
-// retained messages or stored ones with QoS 0.
+// burstRoom limits bursts of retained messages and of stored QoS 0 messages. The broker pauses such a burst while the
+// client's out-queue holds more than this many bytes.
 const burstRoom = 256 << 10
 
-// isSlow reports whether a client with this many bytes in its out-queue loses a QoS 0 message. What the broker has put
-// there at once does not count: messages in flight, a burst, or one large message. The caller holds s.mu.
+// isSlow reports whether a client's out-queue, which holds queued bytes, is so long that QoS 0 messages are dropped.
+// Messages in flight, a burst from the broker and a single large message do not count. The caller holds s.mu.
 func (w *worker) isSlow(s *session, queued int) bool {
 	return queued-int(s.out.Burst)-s.out.Send.Bytes > w.outboundLimit(s)
 }
 
-// noteBurst updates s.out.Burst for a QoS 0 message that was added to queued bytes. The caller holds s.mu.
+// noteBurst updates s.out.Burst, the part of the out-queue that isSlow ignores, after a QoS 0 message of the given size
+// was sent. queued is the length of the out-queue before that message. The caller holds s.mu.
 func (w *worker) noteBurst(s *session, queued, size int, burst bool) {
 	if burst {
 		size += burstRoom + min(queued-burstRoom, w.opts.MaxOutboundBytes)
@@ -156,13 +163,14 @@ type lostMessage struct {
 	why DropReason
 }
 
-// lose notes a message for unlock.
+// lose records a dropped message. The loss is reported when the worker unlocks the session.
 func (w *worker) lose(m *packet.Publish, why DropReason) {
 	w.lost = append(w.lost, lostMessage{m, why})
 	w.unsettled = true
 }
 
-// drop ends the handshake of a message that is not sent. id is 0 if it has none. The caller holds s.mu.
+// drop removes a message from the window and the store, and records its loss. id is the packet identifier, or 0. The
+// caller holds s.mu.
 func (w *worker) drop(s *session, id uint16, x *qos.Slot, why DropReason) {
 	s.out.Send.Drop(id)
 	if s.store != nil && x.Flags&qos.Durable != 0 {
@@ -171,7 +179,8 @@ func (w *worker) drop(s *session, id uint16, x *qos.Slot, why DropReason) {
 	w.lose(x.Msg, why)
 }
 
-// unlock releases s.mu, and deals with the messages that the session has lost or declined meanwhile.
+// unlock releases s.mu. Then it reports the messages that were dropped under the lock, and passes declined messages of
+// shared subscriptions on to other members.
 func (w *worker) unlock(s *session) {
 	s.mu.Unlock()
 	if w.unsettled {
@@ -240,20 +249,22 @@ func (w *worker) send(s *session, p *packet.Publish, f *sendOptions) bool {
 	return true
 }
 
-// countSent follows a PUBLISH of this size for pacing and memoryQueues. The caller holds s.mu.
+// countSent records a sent PUBLISH of the given size, so that the client's speed and memory can be tracked. The caller
+// holds s.mu.
 func (w *worker) countSent(s *session, f *sendOptions, size int) {
 	queued := f.qos > 0 || f.flags&qos.Durable != 0
 	if queued && !f.dup() {
 		s.taken += sess.Progress(size)
 	}
 	s.sent += uint32(size)
-	if s.sent%smallHolding < uint32(size) && w.opts.MaxMemory > 0 {
+	if s.sent%smallBacklog < uint32(size) && w.opts.MaxMemory > 0 {
 		w.b.memoryQueues.update(s)
 	}
 }
 
-// encodeHead encodes the packet without its payload for one session only, because it has subscription identifiers
-// [MQTT-3.3.4-4] or a topic alias [MQTT-3.3.2-11].
+// encodeHead encodes a PUBLISH without its payload into w.head. It is for packets that sessions cannot share, because
+// they have subscription identifiers [MQTT-3.3.4-4] or a topic alias [MQTT-3.3.2-11]. It returns false if the packet is
+// too large for the client.
 func (w *worker) encodeHead(s *session, p *packet.Publish, f *sendOptions) bool {
 	o := packet.PublishOpts{QoS: f.qos, Retain: f.retain(), Dup: f.dup(), ID: f.id, Expiry: w.expiry, NoPayload: true}
 	switch {
@@ -286,8 +297,8 @@ func (w *worker) encodeHead(s *session, p *packet.Publish, f *sendOptions) bool 
 	return true
 }
 
-// deliverInProcess calls the reader of a session by its type. A call through the interface would move the options of
-// every delivery to the heap.
+// deliverInProcess passes a message to the in-process reader of a session. It uses a type switch, because a call
+// through the interface would make the options of every delivery escape to the heap.
 func (w *worker) deliverInProcess(s *session, p *packet.Publish, f *sendOptions) {
 	switch r := s.inProcess().(type) {
 	case *Subscription:

@@ -72,19 +72,20 @@ func (b *Broker) Rejudge() { b.Reauthorize() }
 // Deprecated: use RevalidateClients.
 func (b *Broker) Review() { b.RevalidateClients() }
 
-// RecheckUsers is RevalidateClients and Reauthorize for the clients whose user name changed reports.
+// RecheckUsers checks the credentials and the subscriptions of connected clients again, if changed returns true for
+// their user name.
 //
 // Deprecated: use RevalidateClients and Reauthorize.
 func (b *Broker) RecheckUsers(changed func(username string) bool) {
 	hidden.Get(b).RecheckUsers(changed)
 }
 
-// SetBridgeState publishes whether a bridge of this broker with a client identifier is connected.
+// SetBridgeState publishes the connection state of one of this broker's bridges under $SYS.
 //
 // Deprecated: only `myelin serve` needs it.
 func (b *Broker) SetBridgeState(clientID string, up bool) { hidden.Get(b).SetBridgeState(clientID, up) }
 
-// Identity returns a random text by which bridges know this broker. All nodes of a cluster have the same one.
+// Identity returns a random string by which bridges recognize this broker. All nodes of a cluster share it.
 //
 // Deprecated: only `myelin serve` needs it.
 func (b *Broker) Identity() string { return hidden.Get(b).Identity() }
@@ -104,7 +105,8 @@ func DescriptorLimit() int { return transport.MaxFiles() }
 // Deprecated: use Limits.
 func (b *Broker) Descriptors() (limit, clients int) { return hidden.Get(b).Descriptors() }
 
-// NewNode is New for a node of a cluster, whose store open returns. Other modules cannot name its types.
+// NewNode creates a broker that is a node of a cluster. It calls open to get the cluster's store. Other modules cannot
+// use it, because its types are internal.
 //
 // Deprecated: only `myelin serve` needs it.
 func NewNode(o Options, open func(store.Node) (store.Cluster, error)) (*Broker, error) {
@@ -112,13 +114,14 @@ func NewNode(o Options, open func(store.Node) (store.Cluster, error)) (*Broker, 
 	return New(o)
 }
 
-// Forward returns the forward with a client identifier, which must begin with $. It is the same one each time.
+// Forward returns the forward with the given client identifier, which must begin with $. Repeated calls return the
+// same value.
 //
 // Deprecated: use package forward.
 func (b *Broker) Forward(id string) *Forward { return hidden.Get(b).Forward(id) }
 
-// ForwardFilter is a subscription of a Forward, with a Filter and a QoS. Patient makes messages with QoS 0 wait, too.
-// Retained queues the retained messages that match when the filter is new.
+// ForwardFilter is a subscription of a Forward, with a Filter and a QoS. If Patient is set, messages with QoS 0 are
+// queued too. If Retained is set, the matching retained messages are queued when the filter is first added.
 //
 // Deprecated: use package forward.
 type ForwardFilter = store.ForwardFilter
@@ -128,8 +131,8 @@ type ForwardFilter = store.ForwardFilter
 // Deprecated: only `myelin serve` needs it.
 var ErrElsewhere = store.ErrElsewhere
 
-// StampsProperty is the user property of a CONNECT that asks for stamps. Each stored message then follows a frame with
-// the first byte StampFrame.
+// StampsProperty is the user property with which a CONNECT asks for stamps. The broker then sends a Stamp before each
+// stored message, in a frame whose first byte is StampFrame.
 //
 // Deprecated: use package forward.
 const (

@@ -10,7 +10,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// descriptors is how the file descriptors of the process are divided. Each connection needs one.
+// descriptors says how the file descriptors of the process are divided between the store and the connections.
 type descriptors struct {
 	limit      int // how many the process may have
 	store      int // kept open by the store's database
@@ -20,14 +20,14 @@ type descriptors struct {
 }
 
 const (
-	// storeFiles is how many files the store needs in addition to those that its database keeps open: logs,
-	// directories, and files for compactions and backups.
+	// storeFiles is how many file descriptors the store needs beyond its database's open files: for logs, directories,
+	// compactions and backups.
 	storeFiles = 24
-	// fewestSockets is the number for connections if the limit is too low for everything else.
+	// fewestSockets is the minimum number of descriptors for connections, however low the limit of the process is.
 	fewestSockets = 16
 )
 
-// divide divides the descriptors up to limit, of which some are in use.
+// divide allocates the file descriptors of a process that may open limit files, and already has used files open.
 func divide(limit, used int, o *Options) descriptors {
 	reserved := o.ReservedFiles + 2*len(o.Listeners) + 2*max(o.Loops, runtime.GOMAXPROCS(0))
 	d := descriptors{limit: limit}
@@ -54,7 +54,7 @@ var (
 	errNoDescriptors  = errors.New("there are not enough file descriptors for another client")
 )
 
-// maxClients returns how many clients may be connected, and the error for one more.
+// maxClients returns how many clients may be connected, and the error with which further clients are refused.
 func (b *Broker) maxClients() (int64, error) {
 	if m := b.options().MaxConnections; m > 0 && m <= b.files.clients {
 		return int64(m), errMaxConnections
@@ -92,7 +92,7 @@ func (c *conn) reserveSlot(w *worker, u *pendingConnect) error {
 	return c.connectFailed(&closeError{code: packet.ServerBusy, text: full.Error(), counter: counter})
 }
 
-// releaseSlot is called when the connection ends.
+// releaseSlot stops counting the client when its connection ends.
 func (c *conn) releaseSlot() {
 	if c.hasSlot {
 		c.hasSlot = false
@@ -113,7 +113,7 @@ func (b *Broker) logFull(now time.Time) {
 	p.logged = now
 }
 
-// full returns an error if there are too many clients for one more.
+// full returns an error if the broker has reached its maximum number of clients.
 func (b *Broker) full() error {
 	if limit, why := b.maxClients(); b.slots.taken.Load() >= limit {
 		return why

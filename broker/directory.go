@@ -22,7 +22,7 @@ type directory interface {
 	eachClient(f func(*snapshot.Client))
 	waiting(clientID string, limit int) []*packet.Publish
 	session(clientID string) (SessionInfo, bool)
-	// subscriptions returns those of a session, ordered by filter, and whether the session exists.
+	// subscriptions returns the subscriptions of a session, ordered by filter, and whether the session exists.
 	subscriptions(clientID string) ([]sess.Subscription, bool)
 	// members returns the client identifiers of the members of a shared subscription, in any order.
 	members(filter string, parsed topic.Filter) []string
@@ -30,13 +30,12 @@ type directory interface {
 	end(clientID string) error
 	forwards() []string
 	isForward(clientID string) bool
-	// eachUser calls f for the stored sessions whose users can be deleted, and perhaps for others. f must not call the
-	// registry.
-	eachUser(f func(orphan))
-	// disown ends the session of an absent client, unless the session has another user by now.
-	disown(o orphan) error
-	// review applies the access rules and the limit of the session expiry to what the store does on its own. It returns
-	// when it has to be called again, or 0.
+	// eachUser calls f at least for every stored session whose user can be deleted. f must not call the registry.
+	eachUser(f func(userSession))
+	// endUserSession ends the session of an absent client, unless the session has another user by now.
+	endUserSession(o userSession) error
+	// review applies the current access rules and expiry limits to the stored sessions. It returns the time until the
+	// next review is due, or 0 if none is needed.
 	review(ctx context.Context) (next time.Duration)
 }
 
@@ -103,17 +102,17 @@ func (d localSessions) forwards() []string {
 
 func (d localSessions) isForward(clientID string) bool { return d.b.forwards.MaxQueued(clientID) > 0 }
 
-func (d localSessions) eachUser(f func(orphan)) {
-	d.b.registry.eachUser(func(clientID string, u user) { f(orphan{clientID: clientID, user: u}) })
+func (d localSessions) eachUser(f func(userSession)) {
+	d.b.registry.eachUser(func(clientID string, u user) { f(userSession{clientID: clientID, user: u}) })
 }
 
-// review leaves it to the expirer to decide when something is due.
+// review recomputes the expiry limits of the sessions. It returns 0, because the expirer tracks the deadlines.
 func (d localSessions) review(ctx context.Context) time.Duration {
 	d.b.reviewQuotaExpiries(ctx)
 	return 0
 }
 
-func (d localSessions) disown(o orphan) error {
+func (d localSessions) endUserSession(o userSession) error {
 	return d.endIf(o.clientID, func(s *session) bool { return d.b.registry.user(s) == o.user })
 }
 

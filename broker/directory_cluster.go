@@ -13,7 +13,7 @@ import (
 // clusterSessions is the directory of the sessions in the store of a cluster.
 type clusterSessions struct {
 	b     *Broker
-	local localSessions // those whose clients are connected to this node
+	local localSessions // the sessions whose clients are connected to this node
 }
 
 func (d clusterSessions) count() int { return d.local.count() + d.b.cluster.Absent() }
@@ -72,18 +72,19 @@ func (d clusterSessions) isForward(clientID string) bool {
 	return s.Forward
 }
 
-func (d clusterSessions) eachUser(f func(orphan)) {
+func (d clusterSessions) eachUser(f func(userSession)) {
 	d.walkStore(0, func(s store.SessionInfo) bool {
-		f(orphan{clientID: s.ClientID, user: d.b.storedUser(s.ClientID, s.Owner, s.OwnerID), storedID: s.OwnerID})
+		f(userSession{clientID: s.ClientID, user: d.b.storedUser(s.ClientID, s.Owner, s.OwnerID), storedID: s.OwnerID})
 		return true
 	})
 }
 
-func (d clusterSessions) disown(o orphan) error {
+func (d clusterSessions) endUserSession(o userSession) error {
 	return d.b.cluster.Disown(o.clientID, o.storedID, true)
 }
 
-// walkStore is registry.walk for the store of a cluster.
+// walkStore calls f for the cluster's sessions, starting at from, until f returns false. It returns the position at
+// which it stopped, or 0 at the end.
 func (d clusterSessions) walkStore(from SessionCursor, f func(store.SessionInfo) bool) (next SessionCursor) {
 	for {
 		some := d.b.cluster.Sessions(uint64(from), 256)
@@ -126,8 +127,8 @@ func (d clusterSessions) storedSubscriptions(clientID string) (subs []sess.Subsc
 	return subs
 }
 
-// absentSessions stand in for sessions of the cluster that lose messages while they are not on this node. They remember
-// which losses were logged.
+// absentSessions holds placeholders for sessions of the cluster that lose messages while they are not on this node. A
+// placeholder only records which losses have been logged.
 type absentSessions struct {
 	mu   sync.Mutex
 	byID map[string]*session

@@ -22,7 +22,7 @@ func (c *conn) mayDiscard(err error, in []byte) bool {
 	return c.ver < packet.V5 && c.state == stOnline && packet.FrameType(in) == packet.PUBLISH && packet.IsTooLarge(err)
 }
 
-// beginDiscard starts to skip a packet. It uses nothing of in until the whole topic has arrived.
+// beginDiscard starts to skip an oversized PUBLISH. It consumes no input until the whole topic has arrived.
 func (c *conn) beginDiscard(w *worker, in []byte) (used int, err error) {
 	head, n, err := packet.PublishHead(in)
 	switch {
@@ -43,8 +43,8 @@ func (c *conn) beginDiscard(w *worker, in []byte) (used int, err error) {
 	return n + used, err
 }
 
-// discard skips more of the packet. It handles the PUBLISH before it uses the last byte, so that the packet can be
-// handled again if it has to wait.
+// discard skips more of an oversized PUBLISH. It consumes the last byte only after the PUBLISH has been handled, so
+// that a packet that has to wait can be retried.
 func (c *conn) discard(w *worker, in []byte) (used int, err error) {
 	v, _ := w.b.discarded.Load(c)
 	x := v.(*discardedPublish)

@@ -51,8 +51,9 @@ func (x *detachWaiter) Done(_ uint64, err error) {
 	}
 }
 
-// detach separates the session from the connection, because of err. The session stays until its expiry, or is
-// discarded. If it returns false, the store has yet to record that, and calls waiter, which may be nil.
+// detach separates the session from a connection that has ended with err. The session is either discarded or kept until
+// it expires. detach returns false if the store has yet to record the change. The store then calls waiter, unless
+// waiter is nil.
 func (c *conn) detach(w *worker, err error, waiter store.Completer) bool {
 	s := c.s
 	s.mu.Lock()
@@ -88,8 +89,8 @@ func (c *conn) detach(w *worker, err error, waiter store.Completer) bool {
 	return done
 }
 
-// startAway begins the time without a connection: the session's timers run from now, in Unix nanoseconds, and memory
-// that only connections need is freed.
+// startAway marks the client of a session as absent since now, in Unix nanoseconds. It starts the session's timers, and
+// frees the memory that only a connection needs.
 func (b *Broker) startAway(s *session, now int64) {
 	s.awaySince.Store(uint32((now + 1e9 - 1) / 1e9))
 	s.dropIdleState()

@@ -26,7 +26,7 @@ type publication struct {
 
 	willOf *session // the session whose will it is
 
-	// For the store. completer gets token if the outcome is pending.
+	// These fields are passed to the store. If the outcome is pending, the store later calls completer with token.
 	inbound   store.Inbound
 	completer store.Completer
 	token     uint64
@@ -38,7 +38,7 @@ func (m *publication) isFrom(s *session) bool { return s == m.from || s == m.wil
 // count returns the number of messages.
 func (m *publication) count() int { return max(1, len(m.run)) }
 
-// outcome is what has become of a publication that was not refused.
+// outcome is the result of distributing a message that was accepted.
 type outcome uint8
 
 const (
@@ -50,11 +50,14 @@ const (
 // refPayloadSize is the size from which payloads are queued by reference instead of being copied.
 const refPayloadSize = 4096
 
-// distribute sends a message to everyone who has subscribed to it. Sessions that outlive their connections, and
-// retained messages, come first: the store has to accept the message for them. If it refuses, no subscriber gets the
-// message, and distribute returns the store's error. For a run, the outcome is that of its last message.
+// distribute sends a message to all its subscribers.
+//
+// If the message is retained or goes to durable sessions, the store has to accept it first. If the store refuses, no
+// subscriber gets the message, and distribute returns the store's error. If m holds several messages, the outcome
+// describes the last message.
 func (w *worker) distribute(m *publication) (outcome, error) {
-	if w.b.cluster != nil { // not a method of shape, through which m would move to the heap
+	// This branch is not a method of shape, because an interface call would make m escape to the heap.
+	if w.b.cluster != nil {
 		return w.distributeInCluster(m)
 	}
 	p := m.msg
@@ -105,14 +108,15 @@ func (w *worker) distribute(m *publication) (outcome, error) {
 		}
 	}
 
-	matched, direct := p.Retain() || len(w.targets) > 0, !m.inbound.Presence // see deliverWithheld
+	matched := p.Retain() || len(w.targets) > 0
+	direct := !m.inbound.Presence // deliverWithheld delivers presence messages later
 	for i := 0; direct && i < len(m.entry.Subs); i++ {
 		if w.deliverToSubscriber(&m.entry.Subs[i], m) {
 			matched = true
 		}
 	}
 	if outdated {
-		w.deliverToNewcomers(m, direct)
+		w.deliverToNewSubscribers(m, direct)
 	}
 	if direct && len(w.picked) > 0 {
 		taken := w.deliverToMembers(m)
@@ -127,7 +131,7 @@ func (w *worker) distribute(m *publication) (outcome, error) {
 	return delivered, nil
 }
 
-// beginMessage prepares the worker to send a message, of whose expiry interval this much is left.
+// beginMessage prepares the worker to send p. expiry is the rest of the message's expiry interval, in seconds.
 func (w *worker) beginMessage(p *packet.Publish, expiry uint32) {
 	w.enc.Reset(p, expiry)
 	w.expiry = expiry
@@ -150,8 +154,11 @@ func (w *worker) findTargets(m *publication) {
 	}
 }
 
-// storeMessage gives the message to the store, with w.targets. bypass means that the store cannot take a message that
-// its publisher will not send again. It is delivered directly to those who are connected.
+// storeMessage passes a message to the store, for the sessions in w.targets. done is false if the store will call the
+// completer later.
+//
+// bypass is true if the store cannot take the message and the publisher will not send it again. The caller then
+// delivers the message directly to the connected subscribers.
 func (w *worker) storeMessage(m *publication) (done, bypass bool, err error) {
 	for {
 		done, err = w.b.store.Publish(w.keepForStore(m, m.msg, &m.copies), w.targets, m.inbound, m.completer, m.token)
@@ -168,10 +175,10 @@ func (w *worker) storeMessage(m *publication) (done, bypass bool, err error) {
 	return done, false, err
 }
 
-// deliverToNewcomers delivers a retained message to those who have subscribed while it was stored. They would otherwise
-// miss it: they came too late for the first search, and too early to find the message retained. Without direct it
-// serves only those who get it from the store.
-func (w *worker) deliverToNewcomers(m *publication, direct bool) {
+// deliverToNewSubscribers delivers a retained message to clients that subscribed while it was being stored. They would
+// otherwise miss it: they subscribed after it was routed, but before it was retained. If direct is false, only
+// subscribers that get the message from the store are served.
+func (w *worker) deliverToNewSubscribers(m *publication, direct bool) {
 	served := make(map[*session]bool, len(m.entry.Subs))
 	for _, sub := range m.entry.Subs {
 		served[sub.To] = true
@@ -202,7 +209,8 @@ func (w *worker) viaStore(sub *route.Sub[*session], p *packet.Publish) bool {
 	return sub.Queues(uint8(p.QoS()), p.Retain(), w.opts.Queue.QoS0)
 }
 
-// keepForStore is keep for a message of m that the store gets.
+// keepForStore returns a copy of p for the store. If a forward subscribes to the topic, the copy is stamped with its
+// time of arrival and its publisher.
 func (w *worker) keepForStore(m *publication, p *packet.Publish, c *copies) *packet.Publish {
 	if m.entry.Forward && len(w.targets) > 0 {
 		return w.keepStamped(p, c, m.from)
@@ -216,12 +224,15 @@ func (w *worker) addTarget(sub *route.Sub[*session], m *publication) {
 		return
 	}
 	sub, ids := m.entry.For(sub, m.isFrom(sub.To))
-	if sub != nil && w.viaStore(sub, m.msg) && !sub.To.ended() && w.mayRead(sub.To, m.msg.Topic()) && !w.historyOmits(sub, m) {
+	if sub == nil || !w.viaStore(sub, m.msg) || sub.To.ended() {
+		return
+	}
+	if w.mayRead(sub.To, m.msg.Topic()) && !w.historyOmits(sub, m) {
 		w.targets = append(w.targets, targetOf(sub, ids, m.msg, 0))
 	}
 }
 
-// targetOf returns how a subscriber gets a message from the store. group is 0 unless it is a member.
+// targetOf describes a delivery to one subscriber for the store. group is the tag of the shared subscription, or 0.
 func targetOf(sub *route.Sub[*session], ids []uint32, p *packet.Publish, group uint32) store.Target {
 	q, flags := sendsWith(sub, p, group)
 	return store.Target{To: sub.To.store, SubID: sub.ID, SubIDs: several(ids), Group: group, QoS: q, Flags: flags}
@@ -239,7 +250,7 @@ func sendsWith(sub *route.Sub[*session], p *packet.Publish, group uint32) (_ pac
 	return packet.QoS(q), flags
 }
 
-// several returns subscription identifiers that outlive the call, or nil unless there are several.
+// several returns a pointer to ids if there is more than one subscription identifier, and otherwise nil.
 func several(ids []uint32) *[]uint32 {
 	if len(ids) > 1 {
 		return new(ids)
@@ -247,8 +258,9 @@ func several(ids []uint32) *[]uint32 {
 	return nil
 }
 
-// deliverToSubscriber delivers a message to one session, unless the store does. With m.bypass the store does not, and
-// sessions without a connection lose the message.
+// deliverToSubscriber delivers a message to one session, unless the session gets the message from the store. If
+// m.bypass is set, the store has not taken the message, so a session without a connection loses it. The result reports
+// whether the subscriber counts as a recipient.
 func (w *worker) deliverToSubscriber(sub *route.Sub[*session], m *publication) bool {
 	var ids []uint32
 	if m.isFrom(sub.To) || m.entry.More != nil {

@@ -20,7 +20,7 @@
 //
 // # Listeners
 //
-// A [Listener] speaks TCP, TLS, WebSocket or a Unix socket. [Broker.Serve] opens those of the options, and
+// A [Listener] speaks TCP, TLS, WebSocket or a Unix socket. [Broker.Serve] opens Options.Listeners, and
 // [Broker.Listen] opens more. To share a port with an HTTP server, let that server pass one path on to a WebSocket
 // listener, as the example of Listener does.
 //

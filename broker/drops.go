@@ -37,7 +37,8 @@ const (
 	DropUnreadable DropReason = event.DropUnreadable
 	// DropSubscriber: an in-process subscriber is too slow.
 	DropSubscriber DropReason = event.DropSubscriber
-	// DropDiskFull: the disk is full, so a message with QoS 0 was not retained or queued, or the history lacks one.
+	// DropDiskFull: the disk is full, so a message with QoS 0 was not retained or queued, or a message was not added to
+	// the history.
 	DropDiskFull DropReason = event.DropDiskFull
 	// DropQuota: its publisher or its subscriber is over a quota.
 	DropQuota DropReason = event.DropQuota
@@ -63,26 +64,27 @@ func (b *Broker) recordDrop(s *session, m *packet.Publish, why DropReason) {
 	b.countDrop(event.Lost, s, m, why, "")
 }
 
-// recordOversized is recordDrop for a message that is too large for the store.
+// recordOversized records that a session has lost a message because the message is too large for the store.
 func (b *Broker) recordOversized(s *session, m *packet.Publish) {
 	b.countForwardDrop(s, DropTooLarge)
 	b.countDrop(event.Lost, s, m, DropTooLarge, "limits.memory", "bytes", len(m.Bytes()))
 }
 
-// recordRefusal is recordDrop for a message that is not accepted from its publisher s. blame is the access rule, quota
-// or setting that caused it, or empty. That and more are added to the log line.
+// recordRefusal records that a message from the publisher s was not accepted. blame names the responsible access rule,
+// quota or setting, and may be empty. more holds further attributes for the log line.
 func (b *Broker) recordRefusal(s *session, m *packet.Publish, why DropReason, blame string, more ...any) {
 	b.countDrop(event.Refused, s, m, why, blame, more...)
 }
 
-// recordDenial is recordRefusal for a message that an access rule forbids.
+// recordDenial records that an access rule has forbidden a message from the publisher s.
 func (b *Broker) recordDenial(s *session, m *packet.Publish, rule string) {
 	b.stats.DeniedPublishes.Add(1)
 	b.recordRefusal(s, m, DropDenied, rule)
 }
 
-// recordStoreRefusal records a message that the store has refused. The loss belongs to the session whose full queue has
-// caused it, or else to the publisher. m is nil if the refusal comes later.
+// recordStoreRefusal records a message that the store has refused. If a subscriber's full queue was the cause, the loss
+// is attributed to that subscriber, and otherwise to the publisher. m is nil if the store refused the message
+// asynchronously.
 func (b *Broker) recordStoreRefusal(from *session, m *packet.Publish, err error) {
 	if q, ok := errors.AsType[*store.QuotaError](err); ok {
 		if s := b.sessionOf(q.ClientID); s != nil && s != from {

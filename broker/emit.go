@@ -16,12 +16,12 @@ import (
 //		w.emit(sentEvent(s, p, w.head))
 //	}
 //
-// This file makes the events of packets and messages, and report.go those of connections and subscriptions.
+// This file builds the events for packets and messages. report.go builds the events for connections and subscriptions.
 
 func (w *worker) wants(k event.Kind) bool { return w.readers.Want(k) }
 func (w *worker) emit(e event.Event)      { w.readers.Emit(e) }
 
-// emit is worker.emit for code without a worker.
+// emit sends an event to its readers. Code that has a worker uses worker.emit instead.
 func (b *Broker) emit(e event.Event) { b.events.Readers().Emit(e) }
 
 // event returns an event about the client. Until the CONNACK only the owner of c may call it.
@@ -52,7 +52,7 @@ func (c *conn) packetEvent(k event.Kind, b []byte) event.Event {
 	return e
 }
 
-// receivedEvent is about a packet that is about to be handled.
+// receivedEvent returns the event for an incoming packet that has not been handled yet.
 func (c *conn) receivedEvent(b []byte, hdr int) event.Event {
 	e := c.packetEvent(event.PacketIn, b)
 	if packet.FrameType(b) != packet.PUBLISH || c.state != stOnline {
@@ -68,7 +68,7 @@ func (c *conn) receivedEvent(b []byte, hdr int) event.Event {
 	return e
 }
 
-// unreadableEvent is about bytes that are not a packet.
+// unreadableEvent returns the event for input that is not a valid packet.
 func (c *conn) unreadableEvent(b []byte, err error) event.Event {
 	e := c.packetEvent(event.PacketIn, b[:min(len(b), 1024)])
 	e.Err = err
@@ -96,32 +96,33 @@ func messageEvent(k event.Kind, s *session, p *packet.Publish) event.Event {
 	return e
 }
 
-// A worker emits Checked for its first exactNotes messages of each second, then for one of each topic, and for at most
-// maxNotes. Any other message costs a comparison.
+// Checked events are sampled, to keep them cheap. In each second, a worker emits an event for each of its first
+// sampleCheckedFrom messages. After that it emits one event per topic, up to a total of maxChecked.
 const (
-	exactNotes = 128
-	maxNotes   = 1024
+	sampleCheckedFrom = 128
+	maxChecked        = 1024
 )
 
-// wantsChecked is wants for the Checked event of a message with this route.
+// wantsChecked reports whether the sampling allows a Checked event for a message with this route.
 func (w *worker) wantsChecked(to *route.Entry[*session]) bool {
-	return to.Mark != w.now && w.notes < maxNotes
+	return to.Mark != w.now && w.checkedEvents < maxChecked
 }
 
-// checkedEvent counts towards maxNotes. from may be nil.
+// checkedEvent returns the event for a message that has passed all checks, and counts it towards maxChecked. from may
+// be nil.
 func (w *worker) checkedEvent(from *session, p *packet.Publish, to *route.Entry[*session]) event.Event {
-	w.notes++
-	if w.notes >= exactNotes {
+	w.checkedEvents++
+	if w.checkedEvents >= sampleCheckedFrom {
 		to.Mark = w.now
 	}
 	e := messageEvent(event.Checked, from, p)
-	e.Sampled = w.notes >= exactNotes
-	e.Incomplete = w.notes == maxNotes
+	e.Sampled = w.checkedEvents >= sampleCheckedFrom
+	e.Incomplete = w.checkedEvents == maxChecked
 	return e
 }
 
-// routedEvent says who gets a message. beginReadCheck must have been called, and w.picked has the members of shared
-// subscriptions.
+// routedEvent returns the event that lists the recipients of a message. The caller must have called beginReadCheck, and
+// put the chosen members of shared subscriptions in w.picked.
 func (w *worker) routedEvent(m *publication) event.Event {
 	e := messageEvent(event.Routed, cmp.Or(m.from, m.willOf), m.msg)
 	if m.from != nil {
@@ -170,7 +171,7 @@ func (w *worker) reaches(s *session, topic []byte) bool {
 	return s.connection() != nil && w.mayReadLocked(s, topic)
 }
 
-// publishedEvent is about message i of a publication.
+// publishedEvent returns the Published event for message i of the publication.
 func (m *publication) publishedEvent(i int) event.Event {
 	if i == 0 {
 		return messageEvent(event.Published, m.from, m.msg)
@@ -178,14 +179,15 @@ func (m *publication) publishedEvent(i int) event.Event {
 	return messageEvent(event.Published, m.from, &m.run[i].Publish)
 }
 
-// sentEvent is about a message for a connected session. head is the packet without its payload. The caller holds s.mu.
+// sentEvent returns the event for a message that is sent to a connected session. head is the packet without its
+// payload. The caller holds s.mu.
 func sentEvent(s *session, p *packet.Publish, head []byte) event.Event {
 	e := s.io.Data.(*conn).packetEvent(event.Sent, head)
 	e.Message = p
 	return e
 }
 
-// storedEvent is about the store's answer for a message of the client.
+// storedEvent returns the event for the store's result for a message that the client has published.
 func (c *conn) storedEvent(r storeResult) event.Event {
 	e := c.event(event.Stored)
 	e.Token = r.token

@@ -16,9 +16,9 @@ type Client struct {
 	Username string
 	// FromCertificate means that Username comes from the client's certificate; see Listener.Identify.
 	FromCertificate bool
-	// Grant is AuthAnswer.Grant.
+	// Grant is the value that the Authenticator returned in AuthAnswer.Grant.
 	Grant any
-	// Proof is AuthAnswer.Proof.
+	// Proof is the value that the Authenticator returned in AuthAnswer.Proof.
 	Proof any
 	// Address is the client's network address, and Listener the URL of the listener that it has connected to.
 	Address, Listener string
@@ -45,8 +45,8 @@ type Events struct {
 	Started func()
 	// Connected is called after a successful CONNACK. resumed means that there was a session.
 	Connected func(c *Client, resumed bool)
-	// Disconnected is called when the connection of such a client has ended. code is that of the DISCONNECT, whichever
-	// side sent it, and err says more.
+	// Disconnected is called when the connection of an accepted client has ended. code is the reason code of the
+	// DISCONNECT, whichever side sent it, and err gives details.
 	Disconnected func(c *Client, code packet.Reason, err error)
 	// Refused is called for a connection that ends without a successful CONNACK.
 	Refused func(address string, code packet.Reason, err error)
@@ -59,7 +59,7 @@ type Events struct {
 	Dropped func(clientID string, topic string, why DropReason)
 }
 
-// listenTo makes the functions that are set read a stream.
+// listenTo subscribes each function that is not nil to its events in the stream.
 func (x Events) listenTo(s *event.Stream) {
 	on := func(set bool, f func(event.Event), kinds ...event.Kind) {
 		if set {

@@ -10,9 +10,9 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// expirer ends sessions that have expired, and publishes wills whose delay is over. It only keeps the deadlines of the
-// next hour in memory, and scans all sessions for others every half hour: sessions that wait for a week cost it
-// nothing.
+// expirer ends sessions that have expired, and publishes wills whose delay is over. It keeps only the deadlines of the
+// next hour in memory, and scans all sessions every half hour to find them. So a session that expires in a week costs
+// no memory here.
 type expirer struct {
 	mu           sync.Mutex // guards the fields up to scannedUntil
 	due          sess.Deadlines[*session]
@@ -26,8 +26,8 @@ const (
 	scanPeriod = horizon / 2
 )
 
-// limitedExpiry returns how long a session outlives its connection. It may have begun under another limit, or in
-// another broker.
+// limitedExpiry returns the expiry interval of a session in seconds, capped by the current limits. The cap is needed
+// because the session may have begun under other limits, or in another broker. A forward is never capped.
 func (b *Broker) limitedExpiry(s *session, forward bool) uint32 {
 	expiry := s.expiry.Load()
 	if forward {
@@ -36,7 +36,7 @@ func (b *Broker) limitedExpiry(s *session, forward bool) uint32 {
 	return sess.LimitExpiry(sess.LimitExpiry(expiry, b.options().MaxSessionExpiry), b.quotaExpiries.of(s))
 }
 
-// timers returns those of a session without an owner, in Unix nanoseconds.
+// timers returns when an absent client's session ends and when its will is due, in Unix nanoseconds.
 func (b *Broker) timers(s *session) sess.Timers {
 	t := sess.Timers{End: sess.EndAt(int64(s.awaySince.Load())*1e9, 1e9, b.limitedExpiry(s, s.forward))}
 	if s.liveState != nil && s.will != nil {
@@ -147,7 +147,7 @@ func (b *Broker) expire(s *session) {
 	})
 }
 
-// runDueTimers publishes the will and ends the session, as far as each is due. The caller owns the session.
+// runDueTimers publishes the will if it is due, and ends the session if it has expired. The caller owns the session.
 func (b *Broker) runDueTimers(w *worker, s *session) {
 	now := w.nowNano
 	timers := b.timers(s)

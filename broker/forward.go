@@ -21,7 +21,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// ForwardPrefix begins client identifiers and topics that are closed to clients.
+// ForwardPrefix is the prefix of client identifiers and topics that clients may not use.
 const ForwardPrefix = store.ForwardPrefix
 
 // Forward is a durable session of the broker itself, whose messages a worker passes on. It differs from other
@@ -51,8 +51,8 @@ func (b *Broker) Forwards() []string {
 	return ids
 }
 
-// Reserve takes the client identifier away from clients for as long as the broker runs, and sets the limit of the queue
-// in bytes. It fails if a client has subscriptions or messages under that identifier.
+// Reserve prevents clients from using the forward's client identifier for as long as the broker runs, and limits the
+// queue to maxQueued bytes. It fails if a client has subscriptions or messages under that identifier.
 func (f *Forward) Reserve(maxQueued int64) error {
 	if s, ok := f.b.Session(f.id); ok && !f.b.directory.isForward(f.id) {
 		if s.Subscriptions+s.Queued+s.Inflight > 0 {
@@ -69,13 +69,13 @@ func (f *Forward) Reserve(maxQueued int64) error {
 	return nil
 }
 
-// isHistory reports whether a session of a single broker is the history.
+// isHistory reports whether s is the forward that records the message history of a single broker.
 func (b *Broker) isHistory(s *session) bool {
 	return s.forward && s.ClientID() == store.HistoryID && b.forwards.History.Load()
 }
 
-// historyOmits reports whether a subscriber is that history, and leaves a message out. In its queue the message would
-// cost a write to the disk.
+// historyOmits reports whether the subscriber is the message history, and the history excludes the topic of m. Skipping
+// such a message here saves a write to the disk.
 func (w *worker) historyOmits(sub *route.Sub[*session], m *publication) bool {
 	if sub.Opts&route.Forward == 0 || !w.b.isHistory(sub.To) {
 		return false
@@ -92,8 +92,8 @@ func (f *Forward) Closed() <-chan struct{} { return f.b.closed }
 // Logger returns the broker's logger.
 func (f *Forward) Logger() *slog.Logger { return f.b.log }
 
-// Welcome returns an error while this broker should run no forward: it is a node that is cut off or drained.
-// A drained node keeps its history running, so that the other nodes can still copy from it.
+// Welcome returns nil if the forward may run on this broker. It returns an error on a node that is cut off from its
+// cluster or is being drained. A drained node still runs its history, so that the other nodes can copy from it.
 func (f *Forward) Welcome() error {
 	if f.b.shape.redirectsForwards() && !store.IsHistoryOfNode(f.id) {
 		return errRedirecting
@@ -101,10 +101,10 @@ func (f *Forward) Welcome() error {
 	return f.b.shape.available()
 }
 
-// NotifyForward is store.Cluster.Notify. A single broker does nothing.
+// NotifyForward sends a notice about a forward to another node of the cluster. On a single broker it does nothing.
 func (p forProgram) NotifyForward(node string, n store.ForwardNotice) { p.b.shape.notify(node, n) }
 
-// OnForwardNotice is store.Cluster.OnNotice. A single broker gets no notices.
+// OnForwardNotice sets the function that receives notices from other nodes. A single broker gets no notices.
 func (p forProgram) OnForwardNotice(f func(store.ForwardNotice)) error { return p.b.shape.onNotice(f) }
 
 // Tap reports MessageSetAside or MessageDropped to the taps of the broker.
@@ -116,13 +116,13 @@ func (f *Forward) Tap(kind TapKind, topic string, payload []byte, reason string)
 	f.b.emit(e)
 }
 
-// sendStamp sends the stamp of a stored message. The caller holds s.mu.
+// sendStamp sends the frame that tells a forward when and from whom a stored message arrived. The caller holds s.mu.
 func (w *worker) sendStamp(s *session, x *qos.Slot) {
 	w.head = stampframe.Append(w.head[:0], x.Msg, x.LSN, w.b.wallSecond(x.Msg.At))
 	s.io.AppendInput(w.turn, w.head, nil)
 }
 
-// keepStamped is keep for a message that a forward gets.
+// keepStamped returns a copy of p for a forward, stamped with the current time and the publisher. from may be nil.
 func (w *worker) keepStamped(p *packet.Publish, c *copies, from *session) *packet.Publish {
 	w.prepareStamp(from)
 	return w.keepWithStamp(p, c)
@@ -137,9 +137,10 @@ func (w *worker) prepareStamp(from *session) {
 	w.head = stamp.Append(w.head[:0])
 }
 
-// keepWithStamp is keep with the stamp in w.head.
+// keepWithStamp copies p together with the stamp in w.head. It stores the copy in c.kept and returns it.
 func (w *worker) keepWithStamp(p *packet.Publish, c *copies) *packet.Publish {
-	at, nano := w.now, w.nowFraction()
+	at := w.now
+	nano := w.nowFraction()
 	if c.kept != nil {
 		at = c.kept.At
 		nano = c.kept.Nano
@@ -153,7 +154,7 @@ func (w *worker) keepWithStamp(p *packet.Publish, c *copies) *packet.Publish {
 // forward.
 func (f *Forward) Dial() (net.Conn, error) { return f.b.dialPrivate(f.b.forwardListener) }
 
-// AwaitCommit waits until a crash cannot take back the messages up to that with this Stamp.LSN.
+// AwaitCommit waits until all messages up to the given Stamp.LSN are committed, so that they survive a crash.
 func (f *Forward) AwaitCommit(ctx context.Context, lsn uint64) error {
 	k := f.b.optional.committer
 	if k == nil {
@@ -162,7 +163,8 @@ func (f *Forward) AwaitCommit(ctx context.Context, lsn uint64) error {
 	return awaitStore(ctx, func(c store.Completer) bool { return k.AwaitCommit(lsn, c) })
 }
 
-// Publish is Broker.Publish for a topic below ForwardPrefix, with QoS 2. It also works while the disk is full.
+// Publish publishes a payload with QoS 2 to a topic below ForwardPrefix, and waits until it is stored. It also works
+// while the disk is full.
 func (f *Forward) Publish(ctx context.Context, topic string, payload []byte) error {
 	return hidden.Get(f.b).Requeue(ctx, topic, payload)
 }
@@ -172,7 +174,8 @@ func (f *Forward) Now() time.Time { return time.Unix(0, f.b.now()) }
 
 // Oldest returns the second in which the oldest message of the queue arrived, or the zero time.
 func (f *Forward) Oldest() (at time.Time) {
-	_ = f.b.UnacknowledgedMessages(f.id, func(m UnacknowledgedMessage) bool { // a store in memory has handed them over
+	// Check the window first, because a store in memory no longer has the messages that are in flight.
+	_ = f.b.UnacknowledgedMessages(f.id, func(m UnacknowledgedMessage) bool {
 		at = m.Published
 		return false
 	})
@@ -204,7 +207,8 @@ func (b *Broker) countForwardDrop(s *session, why DropReason) {
 	}
 }
 
-// forwardEnded forgets the notes of an ended session, and gives its identifier back to clients unless it is reserved.
+// forwardEnded cleans up after the session of a forward has ended. It clears the forward's notes, and lets clients use
+// the identifier again unless it is reserved. It ignores other sessions.
 func (b *Broker) forwardEnded(s *session) {
 	if !s.forward {
 		return
@@ -222,7 +226,8 @@ func (c *conn) isForward() bool { return c.io.Listener().URL() == store.ForwardL
 // isForward reports whether Forward.Dial has made the client's connection.
 func (c *Client) isForward() bool { return c.Listener == store.ForwardListener }
 
-// mayUseID reports whether a connection may have a client identifier, as far as forwards are concerned.
+// mayUseID reports whether the connection may use a client identifier. Forwards must use reserved identifiers, and
+// ordinary clients must not.
 func (c *conn) mayUseID(id string) bool {
 	if c.b.forwards.MaxQueued(id) > 0 {
 		return c.isForward()

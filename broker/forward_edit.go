@@ -14,10 +14,10 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// The methods of Forward that change its session. They create it if necessary, and wait until it has no connection.
-// They must not be called concurrently.
+// This file has the methods of Forward that change its session. They create the session if necessary, and wait until it
+// has no connection. They must not be called concurrently.
 
-// editing is the session of a forward while it is changed.
+// editing gives access to the session of a forward during an edit.
 type editing struct {
 	store.Session
 	store.State
@@ -94,7 +94,8 @@ func (f *Forward) QueueRetained(ctx context.Context, filters []string) error {
 		for _, name := range slices.Compact(names) {
 			f.queueRetained(e, name, wildcards)
 		}
-		return awaitStore(ctx, func(c store.Completer) bool { return e.Unsubscribe(nil, c, 0) }) // it waits for the calls before
+		// Calls complete in order, so this empty call waits until the messages are stored.
+		return awaitStore(ctx, func(c store.Completer) bool { return e.Unsubscribe(nil, c, 0) })
 	})
 }
 
@@ -128,7 +129,7 @@ func (f *Forward) ReleaseIDs(ctx context.Context) error {
 	})
 }
 
-// ForwardNotes returns the store.Connection.Notes of a forward, also of one that another node has.
+// ForwardNotes returns the notes that are stored with a forward, even if the forward runs on another node.
 func (p forProgram) ForwardNotes(id string) string { return p.b.shape.notesOf(id) }
 
 // SetForwardNotes replaces the notes of a forward in one edit. It fails until all nodes of a cluster can read notes.
@@ -141,7 +142,8 @@ func (p forProgram) SetForwardNotes(ctx context.Context, id, notes string) error
 		c := f.connection()
 		c.Notes = notes
 		e.Identify(c)
-		err := awaitStore(ctx, func(c store.Completer) bool { return e.Subscribe(nil, c, 0) }) // it waits for the call before
+		// Calls complete in order, so this empty call waits until the notes are stored.
+		err := awaitStore(ctx, func(c store.Completer) bool { return e.Subscribe(nil, c, 0) })
 		if err == nil && e.local != nil {
 			f.notes.Store(notes)
 		}
@@ -149,7 +151,8 @@ func (p forProgram) SetForwardNotes(ctx context.Context, id, notes string) error
 	})
 }
 
-// Held reports whether this node has the forward by its last edit. A single broker has all that have a session.
+// Held reports whether this broker currently holds the forward. A node of a cluster holds a forward from an edit until
+// it leaves or loses the forward. A single broker holds every forward that has a session.
 func (f *Forward) Held() bool { return f.b.shape.holdsForward(f) }
 
 // Leave lets other nodes take the forward.
@@ -159,7 +162,7 @@ func (f *Forward) Leave() {
 	}
 }
 
-// edit calls change as the owner of the session, and again if it loses the session meanwhile.
+// edit takes ownership of the forward's session and calls change. It retries if the session is lost meanwhile.
 func (f *Forward) edit(ctx context.Context, change func(*editing) error) error {
 	b := f.b
 	b.apiCalls.RLock()
@@ -219,12 +222,13 @@ func (f *Forward) claim(ctx context.Context) (_ *forwardClaim, st store.State, _
 	}
 }
 
-// forwardClaim is the store.ClusterSink of a forward without a connection.
+// forwardClaim receives the store's callbacks for a session that is claimed without a connection. It implements
+// store.ClusterSink.
 type forwardClaim struct {
 	answer  chan openedSession
 	ready   chan struct{} // wakes a forwardReader; buffered, for one wake-up
 	session store.Session
-	givenUp atomic.Bool // the first of claim and Claimed sets it
+	givenUp atomic.Bool // set by claim when it gives up, or by Claimed, whichever comes first
 	evicted atomic.Bool
 }
 

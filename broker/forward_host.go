@@ -32,8 +32,8 @@ type forwardHost interface {
 	// notify sends a notice to another node, and onNotice sets the function that receives such notices.
 	notify(node string, n store.ForwardNotice)
 	onNotice(f func(store.ForwardNotice)) error
-	// queueSys queues a $SYS value for the forwards with a patient filter. If it returns false, the caller has to deliver
-	// the value to these forwards directly.
+	// queueSys queues a $SYS value for the forwards that queue messages with QoS 0. If it returns false, the caller has
+	// to deliver the value to these forwards directly.
 	queueSys(w *worker, p *packet.Publish, e *route.Entry[*session]) bool
 }
 

@@ -12,23 +12,23 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// forwardReader implements store.ForwardReader. It owns the session in place of a connection. What it has fetched is in
-// the window of the session, where the next reader or connection finds it.
+// forwardReader implements store.ForwardReader. It owns the session in place of a connection. Fetched messages stay in
+// the session's window until they are acknowledged, so the next reader or connection can deliver them again.
 type forwardReader struct {
 	b        *Broker
 	s        *session
 	claim    *forwardClaim
 	maxBytes int
-	traced   *transport.Conn // tells taps the readers apart, and is never used
+	traced   *transport.Conn // a dummy connection that identifies this reader in tap events
 	inbox    []store.Fetched // for the next Fetch; guarded by s.mu
-	lastSize int             // of the inbox at the last Fetch; likewise
+	lastSize int             // the length of the last inbox that had messages; guarded by s.mu
 }
 
 // readerTime limits the wait for the store when a reader begins or ends.
 const readerTime = 10 * time.Second
 
-// ReadForward begins to read the queue of a forward. The reader fetches no further messages while this many, or these
-// bytes, are not acknowledged. The Forward must not be edited until the reader is closed.
+// ReadForward returns a reader for the queue of a forward. messages and bytes limit how much the reader may have
+// fetched without acknowledging it. The Forward must not be edited until the reader is closed.
 func (p forProgram) ReadForward(ctx context.Context, id string, messages uint16, bytes int) (store.ForwardReader, error) {
 	ctx, cancel := context.WithTimeout(ctx, readerTime)
 	defer cancel()
@@ -79,7 +79,8 @@ func (r *forwardReader) use(f func(*worker)) error {
 	})
 }
 
-// resume prepares the window to be fetched again. A bridge with the same name may have left QoS 2 handshakes in it.
+// resume makes the unacknowledged messages in the window available to Fetch again, and sets the size of the window. It
+// also completes any QoS 2 handshakes that an earlier bridge with the same name has left open.
 func (r *forwardReader) resume(w *worker, messages uint16) {
 	s := r.s
 	send := &r.s.out.Send
@@ -122,12 +123,12 @@ func (r *forwardReader) Fetch(ctx context.Context) (all []store.Fetched, err err
 	return nil, store.ErrSessionLost
 }
 
-// fill moves messages to the inbox while the window has room. The caller holds s.mu, as for the next ones.
+// fill moves messages to the inbox while the window has room. The caller holds s.mu.
 func (r *forwardReader) fill(w *worker) {
 	s := r.s
 	send := &r.s.out.Send
 	for id, x, ok := send.Next(); ok; id, x, ok = send.Next() {
-		r.hand(w, id, &x)
+		r.addToInbox(w, id, &x)
 	}
 	if s.countedMessages != 0 {
 		r.b.memoryQueues.update(s)
@@ -137,7 +138,7 @@ func (r *forwardReader) fill(w *worker) {
 		n, s.storeHasMore = s.store.Next(w.next[:min(send.Room(), len(w.next))], w.now)
 		for _, d := range w.next[:n] {
 			x := qos.Slot{Msg: d.Msg, LSN: d.LSN, QoS: 1, Flags: d.Flags&^qos.Resend | qos.Durable}
-			r.hand(w, send.Send(x), &x)
+			r.addToInbox(w, send.Send(x), &x)
 		}
 		clear(w.next[:n])
 	}
@@ -148,14 +149,14 @@ func (r *forwardReader) hasRoom() bool {
 	return send.Room() > 0 && send.Queued() == 0 && send.Bytes < r.maxBytes
 }
 
-// deliver takes a message that the store does not queue, because the disk is full or the cluster's format is too old.
-// It never overtakes stored ones.
+// deliver accepts a message that the store did not queue, because the disk is full or the cluster's format is too old.
+// It drops the message rather than let it overtake stored messages. The caller holds s.mu.
 func (r *forwardReader) deliver(w *worker, p *packet.Publish, f *sendOptions) {
 	r.fill(w)
 	switch {
 	case r.hasRoom() && r.s.store.Tail() == 0:
 		x := qos.Slot{Msg: w.keep(p, &f.copies), QoS: 1, Flags: f.flags}
-		r.hand(w, r.s.out.Send.Send(x), &x)
+		r.addToInbox(w, r.s.out.Send.Send(x), &x)
 	case f.bypass:
 		w.lose(p, DropDiskFull)
 	default:
@@ -164,8 +165,9 @@ func (r *forwardReader) deliver(w *worker, p *packet.Publish, f *sendOptions) {
 	wake(r.claim.ready)
 }
 
-// hand adds a message of the window to the inbox. Diagnostics see it as a PUBLISH with QoS 1.
-func (r *forwardReader) hand(w *worker, id uint16, x *qos.Slot) {
+// addToInbox makes a message in the window available to Fetch. Diagnostics see it as a PUBLISH with QoS 1. The caller
+// holds s.mu.
+func (r *forwardReader) addToInbox(w *worker, id uint16, x *qos.Slot) {
 	m := r.describe(w, x)
 	m.ID = id
 	if r.inbox == nil {
@@ -184,8 +186,9 @@ func (r *forwardReader) hand(w *worker, id uint16, x *qos.Slot) {
 func (r *forwardReader) describe(w *worker, x *qos.Slot) store.Fetched {
 	m := store.Fetched{Msg: x.Msg, Expiry: w.remainingExpiry(x.Msg), Retain: x.Flags&qos.Retain != 0}
 	if x.Flags&qos.Durable != 0 {
-		m.LSN, m.Stamp = x.LSN, store.StampIn(x.Msg.Note(), x.LSN, 0)
-		if m.Stamp.Millis == 0 { // only then the clock is read
+		m.LSN = x.LSN
+		m.Stamp = store.StampIn(x.Msg.Note(), x.LSN, 0)
+		if m.Stamp.Millis == 0 { // read the clock only for a message without a stamp
 			m.Stamp.Millis = r.b.wallSecond(x.Msg.At).UnixMilli()
 		}
 	}
@@ -196,7 +199,7 @@ func (r *forwardReader) emit(w *worker, k event.Kind, head []byte, m *packet.Pub
 	w.emit(event.Event{Kind: k, ClientID: r.s.ClientID(), Conn: r.traced, Version: packet.V5, Head: head, Message: m})
 }
 
-// finish removes messages from the window and from the store.
+// finish removes messages from the window and from the store. The caller holds s.mu.
 func (r *forwardReader) finish(w *worker, ids []uint16) {
 	for _, id := range ids {
 		if w.wants(event.PacketIn) {

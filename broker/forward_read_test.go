@@ -12,8 +12,8 @@ import (
 func TestAReaderOnAFullDisk(t *testing.T) {
 	r, fs := startSmallDisk(t, Options{})
 	ctx := t.Context()
-	door := hidden.Get(r.Broker)
-	f := door.Forward("$forward/f")
+	program := hidden.Get(r.Broker)
+	f := program.Forward("$forward/f")
 	check := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -22,7 +22,7 @@ func TestAReaderOnAFullDisk(t *testing.T) {
 	}
 	check(f.Reserve(1 << 20))
 	check(f.Subscribe(ctx, []store.ForwardFilter{{Filter: "a", QoS: 1, Patient: true}}))
-	reader, err := door.ReadForward(ctx, f.id, 2, 1<<20)
+	reader, err := program.ReadForward(ctx, f.id, 2, 1<<20)
 	check(err)
 	defer reader.Close()
 	check(r.Publish(ctx, packet.Message{Topic: "a", Payload: []byte("stored")}))

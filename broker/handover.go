@@ -12,17 +12,20 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// handover is one search through the messages of a session.
+// handover is one pass over the messages of a session, which moves messages of shared subscriptions to other members of
+// their groups. It proceeds in steps, first through memory and then through the store. One goroutine uses it at a time.
+//
+// A message either has to leave the session, or is only offered: it moves if a connected member has room to spare.
 type handover struct {
 	from   *session // nil: the messages are in no queue
 	stored store.Session
-	groups []*route.Group[*session] // of which it is a member, or was until it ended
-	holder sess.Holder
+	groups []*route.Group[*session] // the groups that the session is a member of, or was until it ended
+	state  sess.Holder
 	// endedGroups are the tags of the groups that have ended with the session. A new group of the same name does not
 	// get their messages.
 	endedGroups []uint32
 
-	room       map[*route.Group[*session]]groupRoom // remembers takes; nil unless messages are offered
+	room       map[*route.Group[*session]]groupRoom // the cache of hasSpareRoom; nil unless messages are offered
 	offers     map[uint32]bool                      // by tag: a member has room for offered messages; 0 stands for any group
 	onlyOffers bool                                 // an earlier search has moved all that had to leave
 
@@ -33,30 +36,32 @@ type handover struct {
 	blocked  bool // a connected member had no room
 }
 
-// readHolder finds out what the session is now.
-func (x *handover) readHolder(b *Broker) {
+// readSource reads the current state and the groups of the session that the messages come from.
+func (x *handover) readSource(b *Broker) {
 	s := x.from
 	s.mu.Lock()
 	subs := slices.Clone(s.subs.All())
-	x.stored, x.holder = s.store, sess.Holder{Ended: s.ended(), Connected: s.connection() != nil}
+	x.stored = s.store
+	x.state = sess.Holder{Ended: s.ended(), Connected: s.connection() != nil}
 	s.mu.Unlock()
-	if b.shape.routesInStore() { // which hands on for all others
-		x.holder = sess.Holder{Connected: true}
+	if b.shape.routesInStore() { // the store itself moves the messages of absent and ended sessions
+		x.state = sess.Holder{Connected: true}
 	}
 	x.groups = b.groupsOf(subs)
 }
 
-// maxOldTag is the highest tag of messages from older releases, whose group is not certain.
+// maxOldTag is the highest group tag that older releases have stored. Such a tag does not identify a group reliably.
 const maxOldTag = math.MaxUint16
 
-// fate decides about a message.
+// fate decides whether a message stays in the session, has to leave, or is offered to other members. group is the tag
+// of its shared subscription, and sent says whether the message was already sent to the client.
 func (x *handover) fate(group uint32, q packet.QoS, sent bool) sess.Fate {
-	h := x.holder
+	h := x.state
 	h.Member = group <= maxOldTag || slices.ContainsFunc(x.groups, func(g *route.Group[*session]) bool { return g.Tag() == group })
 	return h.Fate(q, sent)
 }
 
-// groupOf returns the group that a message belongs to, or nil if that has ended.
+// groupOf returns the group that a message belongs to, or nil if the group no longer exists.
 func (x *handover) groupOf(w *worker, d *store.Delivery) *route.Group[*session] {
 	if slices.Contains(x.endedGroups, d.Group) {
 		return nil
@@ -77,25 +82,27 @@ func (x *handover) groupOf(w *worker, d *store.Delivery) *route.Group[*session] 
 // groupRoom says whether the connected members of a group can take offered messages.
 type groupRoom struct{ connected, spare bool }
 
-// takes reports whether a connected member of a group has room to spare.
-func (x *handover) takes(w *worker, g *route.Group[*session]) bool {
+// hasSpareRoom reports whether a connected member of a group has room to spare.
+func (x *handover) hasSpareRoom(w *worker, g *route.Group[*session]) bool {
 	r, known := x.room[g]
 	for i, members := 0, g.Members(); !known && !r.spare && i < len(members); i++ {
 		if members[i].To.load.Load() >= 0 {
 			r = groupRoom{true, !w.lacksRoom(&choice{Choice: route.Choice{Offered: true}, group: g}, &members[i], 0)}
 		}
 	}
-	x.room[g], x.blocked = r, x.blocked || (r.connected && !r.spare)
+	x.room[g] = r
+	x.blocked = x.blocked || (r.connected && !r.spare)
 	return r.spare
 }
 
-// step moves the messages in memory, or a part of those in the store.
+// step does the next part of the handover. The first step moves the messages in memory, and each later step moves one
+// batch of stored messages. The last step sets x.finished.
 func (x *handover) step(w *worker) {
-	x.readHolder(w.b)
+	x.readSource(w.b)
 	x.offers = map[uint32]bool{}
-	if !x.holder.Connected && !x.holder.Ended {
+	if !x.state.Connected && !x.state.Ended {
 		for _, g := range x.groups {
-			x.offers[g.Tag()] = x.takes(w, g)
+			x.offers[g.Tag()] = x.hasSpareRoom(w, g)
 			x.offers[0] = x.offers[0] || x.offers[g.Tag()]
 		}
 	}
@@ -118,14 +125,15 @@ func (x *handover) step(w *worker) {
 	}
 }
 
-// moves reports whether a member is looked for. See fate for the parameters.
+// moves reports whether the handover should look for another member for a message. group is the tag of its shared
+// subscription, and sent says whether the message was already sent to the client.
 func (x *handover) moves(group uint32, q packet.QoS, sent bool) bool {
 	fate := x.fate(group, q, sent)
 	return fate == sess.Leaves || (fate == sess.Offered && x.offers[group])
 }
 
-// moveSlots moves messages that are in flight or queued in memory. It chooses the members without the lock, and then
-// takes those messages that are still there.
+// moveSlots moves messages that are in flight or queued in memory. Only one session may be locked at a time, so it
+// chooses the new members without the lock, and then moves only the messages that are still in the session.
 func (x *handover) moveSlots(w *worker) {
 	s := x.from
 	type key struct {
@@ -166,7 +174,7 @@ func (x *handover) moveSlots(w *worker) {
 		return true
 	}
 	s.mu.Lock()
-	if s.liveState != nil && (s.io != nil) == x.holder.Connected {
+	if s.liveState != nil && (s.io != nil) == x.state.Connected {
 		s.out.Send.DropFunc(take)
 		w.b.memoryQueues.update(s)
 		s.updateLoad()
@@ -185,7 +193,7 @@ func (x *handover) moveSlots(w *worker) {
 	x.carryOut(w, &p)
 }
 
-// plan says where messages go. moves and members have the same length.
+// plan lists the messages that a handover will move. members[i] is the destination of moves[i].
 type plan struct {
 	moves   []store.Move
 	members []picked // without a member, the message is dropped
@@ -202,7 +210,8 @@ func (p *plan) keep(f func(*store.Move) bool) {
 	n := 0
 	for i := range p.moves {
 		if f(&p.moves[i]) {
-			p.moves[n], p.members[n] = p.moves[i], p.members[i]
+			p.moves[n] = p.moves[i]
+			p.members[n] = p.members[i]
 			n++
 		}
 	}
@@ -210,7 +219,8 @@ func (p *plan) keep(f func(*store.Move) bool) {
 	p.members = p.members[:n]
 }
 
-// add chooses a member for a message. It leaves out one that is Offered and finds none.
+// add chooses a member for a message, and appends the move to the plan. It skips a message that is only offered if no
+// member has room. taken means that the store has already handed the message out.
 func (x *handover) add(w *worker, p *plan, d store.Delivery, taken bool, fate sess.Fate) {
 	move := store.Move{Delivery: d, Taken: taken}
 	k := picked{}
@@ -242,10 +252,10 @@ func (x *handover) add(w *worker, p *plan, d store.Delivery, taken bool, fate se
 	p.members = append(p.members, k)
 }
 
-// maxChoices is how often a member is chosen for a message, if each disconnects at that very moment.
+// maxChoices limits the attempts to find a member for a message when the chosen members keep disconnecting.
 const maxChoices = 16
 
-// carryOut moves the messages of a plan, and chooses again for those whose member has gone meanwhile.
+// carryOut moves the messages of a plan. If a chosen member has left meanwhile, it chooses another member.
 func (x *handover) carryOut(w *worker, p *plan) {
 	for try := 1; len(p.moves) > 0; try++ {
 		w.b.store.HandOn(x.stored, p.moves)
@@ -266,7 +276,7 @@ func (x *handover) carryOut(w *worker, p *plan) {
 				arrived = w.deliverHandedOn(k, move.Msg, left)
 			}
 			switch {
-			case !move.Done && !move.Taken: // it is still in the queue, or its holder has sent it
+			case !move.Done && !move.Taken: // the message is still in its old queue, or was sent from there
 				if k.stored && k.member.To.ended() {
 					w.b.handovers.check(x.from)
 				}
@@ -300,12 +310,13 @@ func (w *worker) deliverHandedOn(k *picked, m *packet.Publish, expiry uint32) bo
 	return w.deliverWith(k.member.To, m, &f, math.MaxUint64)
 }
 
-// handOnTaken gives messages that a session will not send to other members. s is nil if they are in no queue.
+// handOnTaken passes messages of shared subscriptions on to other members, because s will not send them. s is nil if
+// the messages were never queued.
 func (w *worker) handOnTaken(s *session, taken []store.Delivery) {
 	x := &handover{from: s}
 	p := w.b.newPlan()
 	if s != nil {
-		x.readHolder(w.b)
+		x.readSource(w.b)
 	}
 	for _, d := range taken {
 		x.add(w, &p, d, true, sess.Leaves)

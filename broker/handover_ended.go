@@ -8,11 +8,12 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// A member may end with a whole burst in its queue. Reading that from the disk would stop the other clients of its
-// loop, so the store keeps the queue under another name, and the goroutine of the handovers empties it.
+// The session of a group member may end with a long queue. Reading that queue from the disk would stall the other
+// clients of the event loop. So the store keeps the queue under another name, and runHandovers empties it in the
+// background.
 
-// setQueueAside takes a long queue away from a session that ends, and reports whether it did. The store then calls c,
-// which may be nil, when the end of the session is recorded.
+// setQueueAside detaches a long queue from an ending session, so that its messages can be moved in the background. It
+// reports whether it did so. In that case the store calls c, unless c is nil, once the end of the session is recorded.
 func (b *Broker) setQueueAside(s *session, c store.Completer) bool {
 	queue, ok := s.store.(store.Remainder)
 	if !ok || !queue.SetAside(c) {
@@ -35,7 +36,8 @@ func (b *Broker) setQueueAside(s *session, c store.Completer) bool {
 	return true
 }
 
-// continueRemainder takes one step with the first of those queues, and ends the queue when it is done.
+// continueRemainder moves some messages from the oldest queue that setQueueAside has detached. It deletes the queue
+// when no messages are left to move.
 func (b *Broker) continueRemainder(ctx context.Context) {
 	h := &b.handovers
 	h.mu.Lock()
@@ -58,7 +60,8 @@ func (b *Broker) continueRemainder(ctx context.Context) {
 	h.remainders = h.remainders[1:]
 }
 
-// endStored removes a session from the store. See Broker.discardSession for c and done.
+// endStored removes a session from the store. If done is false, the store has yet to record the removal, and then calls
+// c unless c is nil.
 func (w *worker) endStored(s *session, c store.Completer) (done bool) {
 	rest, done := s.store.End(c, 0)
 	if rest != nil { // the store could not read them before

@@ -14,21 +14,23 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// handovers moves messages of shared subscriptions away from sessions that cannot deliver them. Package session decides
-// which: see Holder. A goroutine does the work, because it may have to read the disk.
+// handovers moves messages of shared subscriptions away from sessions that cannot deliver them. session.Holder decides
+// which messages move. The work is done in a separate goroutine, because it may have to read the disk.
 type handovers struct {
 	changes atomic.Uint64 // counts the members that have come or gone
 	waiting atomic.Bool   // messages may wait until a member has room
 	wake    chan struct{} // buffered, for one wake-up
 
-	mu         sync.Mutex
-	holders    map[*session]bool               // false: only its offered messages have to move
-	remainders []*handover                     // see handover_ended.go
-	groups     map[*route.Group[*session]]bool // all their absent members are holders
+	mu         sync.Mutex                      // guards the fields below
+	sources    map[*session]bool               // the sessions to search; false: only for offered messages
+	remainders []*handover                     // the queues of ended sessions; see handover_ended.go
+	groups     map[*route.Group[*session]]bool // the groups whose absent members have to be searched
 }
 
 func (h *handovers) init() {
-	h.wake, h.holders, h.groups = make(chan struct{}, 1), map[*session]bool{}, map[*route.Group[*session]]bool{}
+	h.wake = make(chan struct{}, 1)
+	h.sources = map[*session]bool{}
+	h.groups = map[*route.Group[*session]]bool{}
 }
 
 func (h *handovers) wakeUp() { wake(h.wake) }
@@ -41,13 +43,13 @@ func (h *handovers) left(s *session) {
 
 func (h *handovers) check(s *session) {
 	h.mu.Lock()
-	h.holders[s] = true
+	h.sources[s] = true
 	h.mu.Unlock()
 	h.wakeUp()
 }
 
-// recheck is called after a member has got a message. changes is from before it was chosen, and sawFull means that it
-// was chosen because another one had no room.
+// recheck schedules a handover if s, which has just been given a message, may not be the best member for it. changes is
+// the value of h.changes before s was chosen. sawFull means that another member was skipped because its queue was full.
 func (h *handovers) recheck(s *session, changes uint64, sawFull bool) {
 	if h.changes.Load() != changes {
 		h.check(s)
@@ -56,17 +58,19 @@ func (h *handovers) recheck(s *session, changes uint64, sawFull bool) {
 	}
 }
 
-// offer is check for a session whose messages only move when a member has room. Its queue is not searched until then.
+// offer schedules a handover that moves the messages of s once a connected member has room. The queue of s is not
+// searched until then.
 func (h *handovers) offer(s *session) {
 	h.mu.Lock()
-	if !h.holders[s] {
-		h.holders[s] = false
+	if !h.sources[s] {
+		h.sources[s] = false
 	}
 	h.mu.Unlock()
 	h.wakeUp()
 }
 
-// joined is called after a member has connected or subscribed, or may read more than before. g may be nil.
+// joined schedules handovers from the absent members of g. It is called when a member has connected or subscribed, or
+// has gained access rights. g may be nil.
 func (h *handovers) joined(g *route.Group[*session]) {
 	h.changes.Add(1)
 	if g == nil || !g.Durable() {
@@ -78,33 +82,36 @@ func (h *handovers) joined(g *route.Group[*session]) {
 	h.wakeUp()
 }
 
-// roomFreed is called when nothing waits for a member any more.
+// roomFreed resumes the handovers that wait for room. It is called when the queue of a member has become empty.
 func (h *handovers) roomFreed() {
 	if h.waiting.Load() {
 		h.wakeUp()
 	}
 }
 
-// takeWork adds the sessions that have to be checked to holders.
-func (h *handovers) takeWork(holders map[*session]bool) {
+// takeWork adds all sessions that are scheduled for a handover to the given map, and clears the schedule.
+func (h *handovers) takeWork(sources map[*session]bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	maps.Copy(holders, h.holders)
+	maps.Copy(sources, h.sources)
 	for g := range h.groups {
 		for _, sub := range g.Members() {
 			if sub.To.load.Load() == route.Offline {
-				holders[sub.To] = true
+				sources[sub.To] = true
 			}
 		}
 	}
-	h.holders, h.groups = map[*session]bool{}, map[*route.Group[*session]]bool{}
+	h.sources = map[*session]bool{}
+	h.groups = map[*route.Group[*session]]bool{}
 }
 
-// idlePause is how long the goroutine rests after it has found no room. Any busy member wakes it.
+// idlePause is how long runHandovers sleeps after it has found no member with room. Without the pause, busy members
+// would wake it constantly.
 const idlePause = 5 * time.Millisecond
 
 func (b *Broker) runHandovers(ctx context.Context) {
-	h, holders := &b.handovers, map[*session]bool{} // false: only its offered messages are left
+	h := &b.handovers
+	sources := map[*session]bool{} // false: the session has only offered messages left
 	for {
 		select {
 		case <-ctx.Done():
@@ -113,21 +120,21 @@ func (b *Broker) runHandovers(ctx context.Context) {
 		}
 		b.continueRemainder(ctx)
 		h.waiting.Store(true)
-		h.takeWork(holders)
+		h.takeWork(sources)
 		moved := false
 		room := map[*route.Group[*session]]groupRoom{}
-		for s, fresh := range holders {
+		for s, fresh := range sources {
 			x := handover{from: s, room: room, onlyOffers: !fresh}
 			b.handOn(ctx, &x)
 			moved = moved || x.moved
-			holders[s] = false
+			sources[s] = false
 			if !x.blocked {
-				delete(holders, s)
+				delete(sources, s)
 			}
 		}
-		h.waiting.Store(len(holders) > 0)
+		h.waiting.Store(len(sources) > 0)
 		switch {
-		case len(holders) == 0:
+		case len(sources) == 0:
 		case moved: // the members may have sent what they got
 			h.wakeUp()
 		case clock.Sleep(ctx, idlePause) != nil:
@@ -142,7 +149,7 @@ func (b *Broker) handOn(ctx context.Context, x *handover) {
 	}
 }
 
-// stepInBackground takes one step, and waits if the store has much to write.
+// stepInBackground runs one step of a handover, and then waits if the store is behind with its writes.
 func (b *Broker) stepInBackground(ctx context.Context, x *handover) {
 	w := b.borrow() // for one step, so that the members get their messages meanwhile
 	x.step(w)

@@ -39,8 +39,8 @@ func (s *session) ensureHeld() *held.Queue[sendOptions] {
 	return s.held
 }
 
-// hold keeps a message that does not come from the store, if the message has to wait. If hold returns false, the caller
-// sends the message. Only stored messages with an LSN below tail count as older.
+// hold delays a message that does not come from the store, if the message would overtake older messages. If hold
+// returns false, the caller sends the message. Stored messages count as older only if their LSN is below tail.
 func (w *worker) hold(s *session, p *packet.Publish, f *sendOptions, tail uint64) bool {
 	if f.qos > 0 && f.group != 0 { // another member of the group may have to take the message
 		return false
@@ -89,8 +89,8 @@ func (w *worker) holdsTooMuch(s *session) bool {
 	return s.held.Exceeds(w.b.memoryQueues.fitSocket(w.opts, s))
 }
 
-// stopWaiting sends the held messages, because there are too many. It first sends the older messages that the store can
-// return at once.
+// stopWaiting sends the held messages early, because they exceed their limit. To keep the order as far as possible, it
+// first sends any older messages that the store has ready.
 func (w *worker) stopWaiting(s *session) {
 	s.held.StopWaitingForRetained()
 	if s.store != nil {

@@ -30,7 +30,7 @@ func (w *worker) olderSent(s *session, subscribe mark) bool {
 	return h.OlderSent(heldSession{s})
 }
 
-// retainedSent lets the new messages follow, unless more retained messages are due.
+// retainedSent releases the messages that were held during a SUBSCRIBE, unless more retained messages are due.
 func (c *conn) retainedSent(w *worker) {
 	s := c.s
 	if c.retainedJobs != nil || c.awaitsSubscription() {

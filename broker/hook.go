@@ -10,7 +10,7 @@ import (
 
 // Options.OnPublish and Options.Sparkplug see a message or will when it has passed all checks.
 
-// collectHooked is collect for a broker with one of these options.
+// collectHooked applies Options.OnPublish and Options.Sparkplug to a message, and then publishes or refuses it.
 func (c *conn) collectHooked(w *worker, p *packet.Publish, v sess.Verdict) error {
 	m, code, why := w.hook(c.sharedClient(), p)
 	if code.Failed() || (w.opts.Sparkplug && sparkplug.IsBirth(m.Topic())) {
@@ -27,7 +27,8 @@ func (c *conn) collectHooked(w *worker, p *packet.Publish, v sess.Verdict) error
 	return c.collect(w, m, w.find(m.Topic()), v)
 }
 
-// hookWill returns the will as it is published, or nil if it is refused.
+// hookWill applies Options.OnPublish and Options.Sparkplug to a will. It returns the message to publish, or nil if the
+// will is refused.
 func (w *worker) hookWill(s *session, will *sessionWill) *packet.Publish {
 	m, code, why := w.hook(will.client, will.Msg)
 	switch {
@@ -40,7 +41,8 @@ func (w *worker) hookWill(s *session, will *sessionWill) *packet.Publish {
 	return m
 }
 
-// hook returns the message that takes the place of p, or the code and the cause of its refusal.
+// hook passes p to Options.OnPublish and returns the message to publish. If the message is refused, hook returns a
+// reason code and an explanation instead.
 func (w *worker) hook(from *Client, p *packet.Publish) (_ *packet.Publish, _ packet.Reason, why string) {
 	if w.opts.OnPublish != nil {
 		m := p.Message()
@@ -52,7 +54,8 @@ func (w *worker) hook(from *Client, p *packet.Publish) (_ *packet.Publish, _ pac
 		if err != nil {
 			return nil, packet.ImplementationSpecificError, "OnPublish made it invalid: " + err.Error()
 		}
-		changed.ID, p = p.ID, changed
+		changed.ID = p.ID
+		p = changed
 	}
 	if w.opts.isClosedTopic(p.Topic()) {
 		return nil, packet.NotAuthorized, fmt.Sprintf("%q is one of the %s", p.Topic(), closedTopics)
@@ -60,7 +63,7 @@ func (w *worker) hook(from *Client, p *packet.Publish) (_ *packet.Publish, _ pac
 	return p, packet.Success, ""
 }
 
-// refusalCode returns a code that a PUBACK or PUBREC may have. [MQTT-3.4.2-1]
+// refusalCode returns code if a PUBACK or PUBREC may carry it, and otherwise UnspecifiedError. [MQTT-3.4.2-1]
 func refusalCode(code packet.Reason) packet.Reason {
 	switch code {
 	case packet.ImplementationSpecificError, packet.NotAuthorized, packet.TopicNameInvalid, packet.QuotaExceeded,

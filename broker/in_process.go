@@ -51,7 +51,7 @@ func (b *Broker) Publish(ctx context.Context, m Message) error {
 	return nil
 }
 
-// publishAndWait publishes messages of the program to one topic, and waits for the store.
+// publishAndWait publishes messages on behalf of the program, and waits until the store has them.
 func (b *Broker) publishAndWait(ctx context.Context, in store.Inbound, all ...*packet.Publish) error {
 	results := make(publishResult, len(all))
 	closed := b.withWorker(func(w *worker) {
@@ -84,7 +84,8 @@ func (b *Broker) publishAndWait(ctx context.Context, in store.Inbound, all ...*p
 	return nil
 }
 
-// publishKept publishes a message that has no publisher and will not be changed.
+// publishKept publishes a message that does not come from a client. p is not copied, and must not be changed
+// afterwards.
 func (w *worker) publishKept(p *packet.Publish, in store.Inbound, c store.Completer) (outcome, error) {
 	e := w.find(p.Topic())
 	if w.wantsChecked(e) {
@@ -162,7 +163,8 @@ func (b *Broker) Subscribe(filter string, o SubscribeOptions, f func(*Message)) 
 			l.deliverRetained(f)
 		}
 		for !l.isClosed() {
-			last := !l.lasts() // before the queue is read, which then has the wills of the shutdown
+			// Check this before reading the queue, so that the wills published during a shutdown are still delivered.
+			last := !l.isActive()
 			if m := l.next(); m != nil {
 				f(m)
 				continue
@@ -191,8 +193,8 @@ func (l *Subscription) isClosed() bool {
 	}
 }
 
-// lasts reports whether neither the subscription nor the broker was closed.
-func (l *Subscription) lasts() bool {
+// isActive reports whether both the subscription and the broker are still open.
+func (l *Subscription) isActive() bool {
 	select {
 	case <-l.done:
 		return false
@@ -221,7 +223,7 @@ func (l *Subscription) next() *Message {
 		}
 		now := uint32(b.now() / 1e9)
 		left, expired := x.Msg.Left(now)
-		if expired && x.Msg.At != now { // an interval of 0 lets a message go to those who are connected
+		if expired && x.Msg.At != now { // a message with an interval of 0 still goes to connected subscribers
 			b.recordDrop(s, x.Msg, DropExpired)
 			continue
 		}
@@ -247,7 +249,7 @@ func (l *Subscription) deliverFrom(c *route.Cursor[*packet.Publish], f func(*Mes
 	b := l.b
 	for more, alive := true, true; more && alive; {
 		more = c.Next(1024, func(_ string, p *packet.Publish) bool {
-			alive = l.lasts()
+			alive = l.isActive()
 			p, _ = b.withheld.visible(p)
 			if p == nil {
 				return alive
@@ -262,8 +264,8 @@ func (l *Subscription) deliverFrom(c *route.Cursor[*packet.Publish], f func(*Mes
 	}
 }
 
-// Close ends the subscription and waits for f to return. f must not call it. Messages that still wait go to the other
-// members of a shared subscription, or count as DropSessionEnded.
+// Close ends the subscription and waits for its callback to return, so the callback must not call Close. Messages that
+// are still queued go to the other members of a shared subscription, or count as DropSessionEnded.
 func (l *Subscription) Close() {
 	l.once.Do(func() {
 		l.leave()
@@ -272,7 +274,7 @@ func (l *Subscription) Close() {
 	l.wg.Wait()
 }
 
-// leave ends the deliveries to the queue.
+// leave unsubscribes, so that no more messages are queued.
 func (l *Subscription) leave() {
 	l.s.mu.Lock()
 	l.s.load.Store(route.Never)
@@ -280,7 +282,7 @@ func (l *Subscription) leave() {
 	l.b.table.Unsubscribe(l.filter, l.s)
 }
 
-// end deals with the messages that f will not get.
+// end unsubscribes and empties the queue. Each message goes to another member of its group, or is counted as dropped.
 func (l *Subscription) end() {
 	b := l.b
 	s := l.s
@@ -307,7 +309,7 @@ func (l *Subscription) handOn() {
 	})
 }
 
-// deliver queues a message for f. The session has no window, so all its messages wait. The caller holds its lock.
+// deliver queues a message for the subscription's callback. The caller holds the lock of the session.
 func (l *Subscription) deliver(w *worker, p *packet.Publish, f *sendOptions) {
 	if l.s.ended() {
 		return

@@ -58,20 +58,20 @@ func TestActivityOfABusyBroker(t *testing.T) {
 	complete := func() bool { x := r.RecentActivity(); return x.TopicsSince.Equal(x.ClientsSince) }
 
 	nextSecond()
-	for range 10 * maxNotes {
+	for range 10 * maxChecked {
 		note("busy")
 	}
 	note("rare")
-	if n := len(r.activitiesOf(MessagePublished)); n != RememberedMessages+1 || w.notes != exactNotes+1 || !complete() {
-		t.Errorf("a busy topic: %d messages are remembered after %d notes; complete: %t", n, w.notes, complete())
+	if n := len(r.activitiesOf(MessagePublished)); n != RememberedMessages+1 || w.checkedEvents != sampleCheckedFrom+1 || !complete() {
+		t.Errorf("a busy topic: %d messages are remembered after %d notes; complete: %t", n, w.checkedEvents, complete())
 	}
 	for i := range 3 * recent.MaxActive {
-		if i%(2*maxNotes) == 0 {
+		if i%(2*maxChecked) == 0 {
 			nextSecond()
 		}
 		note(fmt.Sprint(i))
-		if w.notes > maxNotes {
-			t.Fatalf("%d notes in a second", w.notes)
+		if w.checkedEvents > maxChecked {
+			t.Fatalf("%d notes in a second", w.checkedEvents)
 		}
 	}
 	if n := len(r.activitiesOf(MessagePublished)); n != recent.MaxActive || complete() {

@@ -9,7 +9,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// The list of devices needs little of each session, but of all at once, and it knows clients that have left.
+// This file serves the list of devices, which needs a few facts about every session, and also tracks clients that have
+// left.
 
 // EachClient calls f for each session, in no order. It allocates far less than Sessions, and knows the user of an
 // absent client. f must not keep its argument.
@@ -40,16 +41,16 @@ func (d localSessions) eachClient(f func(*snapshot.Client)) {
 		sh.mu.Unlock()
 		for _, m := range some {
 			x = snapshot.Client{ID: m.s.ClientID(), User: m.user}
-			if d.b.outline(&x, m.s, m.c) {
+			if d.b.describeClient(&x, m.s, m.c) {
 				f(&x)
 			}
 		}
 	}
 }
 
-// outline completes x from a session that c owns. c may be nil. It returns false for a session that has only just
-// begun, or that is ending with its connection.
-func (b *Broker) outline(x *snapshot.Client, s *session, c *conn) bool {
+// describeClient fills in x from the session s and its owner c, which may be nil. It returns false for a session that
+// has only just begun, or that is ending with its connection.
+func (b *Broker) describeClient(x *snapshot.Client, s *session, c *conn) bool {
 	v := s.viewWithBacklog()
 	x.Connected = v.reachable
 	x.Waiting = v.queued + v.inflight
@@ -91,7 +92,7 @@ func (p forProgram) NeverConnected(clientID string) bool {
 	return last.Username != "" && last.Listener == ""
 }
 
-// LastStart is recent.Memory.LastStart.
+// LastStart returns when a client last connected, and whether it asked for a clean start.
 func (p forProgram) LastStart(clientID string) (at time.Time, clean bool) {
 	return p.b.recent.LastStart(clientID)
 }
@@ -110,7 +111,9 @@ func (p forProgram) WatchVisits(f func(snapshot.Visit)) (stop func()) {
 		if e.Kind == event.Admitted {
 			v.Will = e.Topic
 		} else {
-			v.Began, v.Ended, v.Reason = b.wallSecond(c.s.since), now, c.endReason(e.Err) // c still owns the session
+			v.Began = b.wallSecond(c.s.since) // c still owns the session
+			v.Ended = now
+			v.Reason = c.endReason(e.Err)
 		}
 		f(v)
 	}, event.Admitted, event.Disconnected)

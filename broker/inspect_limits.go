@@ -9,8 +9,8 @@ import (
 
 // LimitInfo is a limit of the broker and how much of it is used.
 type LimitInfo struct {
-	// Name is that of the setting. "descriptors" are the file descriptors of the process, and "descriptors.clients" the
-	// clients that they are enough for.
+	// Name is the name of the setting. Two limits are not settings: "descriptors" counts the file descriptors of the
+	// process, and "descriptors.clients" counts the clients that these descriptors allow.
 	Name        string
 	Limit, Used int64 // Limit is 0 if there is none
 }
@@ -40,7 +40,8 @@ func (b *Broker) SlowClientBacklog() (messages, bytes int64) {
 	return b.memoryQueues.messages.Load(), b.memoryQueues.bytes.Load()
 }
 
-// QueueLimits returns the limits of the queue of each session, as LimitsOf does.
+// QueueLimits returns the limits that apply to the queue of each session. Settings without a limit are omitted, and
+// Used is not set.
 func (b *Broker) QueueLimits() (all []LimitInfo) {
 	q := b.shape.rules().Queue
 	if q.Messages > 0 {
@@ -52,7 +53,7 @@ func (b *Broker) QueueLimits() (all []LimitInfo) {
 	return all
 }
 
-// LimitsOf returns the limits of a connected client, from Options and its Quota. The names are those of the settings.
+// LimitsOf returns the limits of a connected client, from Options and its Quota. Each limit is named after its setting.
 // Settings without a limit are omitted, and Used is not set.
 func (b *Broker) LimitsOf(clientID string) (all []LimitInfo) {
 	c := b.registry.connected(clientID)

@@ -19,7 +19,7 @@ import (
 //	Message func() *packet.Message
 type RetainedInfo = snapshot.RetainedInfo
 
-// RetainedLevel is a level of the topics that have retained messages.
+// RetainedLevel is a node in the tree of topics that have retained messages.
 // Its method Place returns its position among its siblings, for Broker.RetainedLevels.
 //
 //	Topic   string        // the topic name up to this level
@@ -27,7 +27,7 @@ type RetainedInfo = snapshot.RetainedInfo
 //	Message *RetainedInfo // the message of this topic itself; nil: there is none
 type RetainedLevel = snapshot.RetainedLevel
 
-// SessionQueue tells how many messages a session has: those that are queued, and those in flight to its client.
+// SessionQueue counts the messages of a session that are queued or in flight to its client.
 //
 //	ClientID  string
 //	Messages  int
@@ -52,21 +52,23 @@ const (
 	ByMessages QueueOrder = snapshot.ByMessages
 )
 
-// Retained calls f for the retained messages that match a filter, ordered by topic, until f returns false. It begins
-// after the topic after, or with the first if that is empty. An empty filter selects all topics except $SYS, including
-// others that begin with $. A filter below $SYS finds the messages of Options.SysClients.
+// Retained calls f for the retained messages that match a filter, ordered by topic, until f returns false. If after is
+// not empty, only later topics are listed.
+//
+// An empty filter selects every topic outside $SYS, even if the topic begins with $. A filter below $SYS finds the
+// messages of Options.SysClients.
 func (b *Broker) Retained(filter, after string, f func(RetainedInfo) bool) error {
 	return b.retained().Each(filter, after, f)
 }
 
-// RetainedLevels returns up to limit levels of topic names, including $SYS. above is the beginning of the names up to a
-// separator, or empty for the first levels. The list begins behind the level whose Place is after, or at the start if
-// that is empty. A level whose messages have expired may be listed with 0 Topics.
+// RetainedLevels lists up to limit children of a node in the tree of retained topics, which includes $SYS. above is the
+// topic prefix up to a separator, or empty for the top level. To continue a list, pass the Place of its last level as
+// after. A level whose messages have expired may be listed with 0 Topics.
 func (b *Broker) RetainedLevels(above, after string, limit int) []RetainedLevel {
 	return b.retained().Levels(above, after, limit)
 }
 
-// RetainedLevel describes one of these levels.
+// RetainedLevel describes one node in the tree of retained topics.
 func (b *Broker) RetainedLevel(topic string) RetainedLevel { return b.retained().Level(topic) }
 
 func (b *Broker) retained() snapshot.Retained {
@@ -79,7 +81,7 @@ func (b *Broker) ClearRetained(ctx context.Context, topics []string) error {
 	for i, t := range topics {
 		m := Message{Topic: t, Retain: true}
 		if i == len(topics)-1 {
-			m.QoS = packet.AtLeastOnce // when it is stored, so are the others
+			m.QoS = packet.AtLeastOnce // once the last message is stored, so are all earlier messages
 		}
 		if err := b.Publish(ctx, m); err != nil {
 			return err
@@ -94,7 +96,7 @@ func (b *Broker) Queues(order QueueOrder, limit int) QueueReport {
 	return snapshot.Queues(b.directory.eachQueue, order, limit)
 }
 
-// queueSize returns the messages of the session. The caller need not own it.
+// queueSize counts the messages of the session that are queued or in flight. The caller need not own the session.
 func (s *session) queueSize() SessionQueue {
 	v := s.viewWithBacklog()
 	return SessionQueue{ClientID: s.ClientID(), Messages: v.queued + v.inflight, Bytes: v.bytes, Connected: v.reachable}

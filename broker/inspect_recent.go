@@ -41,13 +41,13 @@ type ActivityKind = recent.ActivityKind
 // The kinds of activities, and their fields.
 const (
 	// ClientConnected has Username, Address, CleanStart, Resumed, Replaced, Expiry and KeepAlive. Topic and WillDelay
-	// are those of the will.
+	// describe the will.
 	ClientConnected ActivityKind = recent.ClientConnected
 	// ClientDisconnected has Address, Code, Text, Expiry and Messages. Code is Success after a normal DISCONNECT.
 	ClientDisconnected ActivityKind = recent.ClientDisconnected
 	// ClientSubscribed has the filter of a new subscription in Topic, and QoS.
 	ClientSubscribed ActivityKind = recent.ClientSubscribed
-	// ClientResubscribed is the same for a filter that the session had already.
+	// ClientResubscribed has the filter of a subscription that already existed in Topic, and QoS.
 	ClientResubscribed ActivityKind = recent.ClientResubscribed
 	// ClientUnsubscribed has the filter in Topic. Code is NotAuthorized if the access rules have suspended it, and
 	// AdministrativeAction if an operator has removed it.
@@ -59,7 +59,7 @@ const (
 	MessagePublished ActivityKind = recent.MessagePublished
 )
 
-// ActivityReport is what the broker remembers.
+// ActivityReport lists the recent activities of clients.
 //
 //	Activities []Activity // the oldest first
 //	// Each client that has connected since ClientsSince is remembered, and each topic that had a message since
@@ -117,9 +117,9 @@ type LostMessage = recent.LostMessage
 type RefusedSubscription = recent.RefusedSubscription
 
 const (
-	// RememberedMessages is how many messages of one topic RecentActivity has.
+	// RememberedMessages is the maximum number of messages per topic that RecentActivity returns.
 	RememberedMessages = recent.MessagesPerTopic
-	// RememberedLosses is how many combinations of client and reason RecentLosses has.
+	// RememberedLosses is the maximum number of entries that RecentLosses returns, one for each client and reason.
 	RememberedLosses = recent.MaxLosses
 	// RememberedBytes is how many bytes of a client's text the broker keeps in its lists of recent events.
 	RememberedBytes = recent.TextBytes
@@ -148,7 +148,7 @@ func (b *Broker) RecentActivity() ActivityReport {
 func (b *Broker) RecentFailures(clientID string) []Failure { return b.recent.Failures(clientID) }
 
 // RecentLosses returns the messages that a client has lost, the latest loss first. An empty clientID selects all
-// clients. The broker remembers 1024 combinations of client and reason, and forgets those that began first.
+// clients. The broker remembers 1024 combinations of client and reason, and forgets the oldest combination first.
 func (b *Broker) RecentLosses(clientID string) []Loss { return b.recent.Losses(clientID) }
 
 // LostMessages returns the latest lost or refused messages for which f returns true, newest first. The broker remembers
@@ -176,7 +176,7 @@ func (b *Broker) Denials(username string) (all []Denial) {
 	return all
 }
 
-// newMemory returns the reader that remembers the events.
+// newMemory returns a recorder of recent events that is subscribed to the broker's event stream.
 func (b *Broker) newMemory() *recent.Memory {
 	return recent.New(&b.events, recent.Options{
 		Now: b.now, Wall: b.wall, WallSecond: b.wallSecond, Filters: b.filters,

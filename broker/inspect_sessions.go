@@ -25,7 +25,8 @@ type SessionInfo struct {
 	Inflight      int   // messages that were sent but not fully acknowledged
 	Bytes         int64 // topics and payloads of both
 
-	// The rest describes the connection. It is zero if there is none, but Username stays if a UserKeeper knows it.
+	// The remaining fields describe the connection, and are zero if there is none. As an exception, Username is also
+	// set for an absent client if a UserKeeper knows the user.
 	Username, Address, Listener string
 	Version                     packet.Version
 	Outbound                    int          // bytes that wait to be written to the client
@@ -42,8 +43,8 @@ func (b *Broker) Sessions(from SessionCursor, f func(SessionInfo) bool) (next Se
 	return b.directory.walk(from, f)
 }
 
-// ClientMessages calls f with the messages from and to each connected client since it connected. It is faster than
-// Sessions.
+// ClientMessages calls f for each connected client, with the number of messages that the client has sent and received
+// on its connection. It is faster than Sessions.
 func (b *Broker) ClientMessages(f func(clientID string, in, out uint64)) {
 	b.registry.walk(0, func(m visitedSession) bool {
 		if m.c == nil || m.c.io == nil {
@@ -75,7 +76,8 @@ func (b *Broker) info(s *session, c *conn) SessionInfo {
 		return i
 	}
 	i.Outbound = io.Queued()
-	i.Address, i.Listener = io.RemoteAddr(), io.Listener().URL()
+	i.Address = io.RemoteAddr()
+	i.Listener = io.Listener().URL()
 	if c != nil && c.io == io {
 		i.PublishIn = c.messages.Load()
 		i.PayloadIn = c.payload.Load()
@@ -99,9 +101,11 @@ type SubscriptionInfo struct {
 	Options  packet.SubOptions
 }
 
-// Subscriptions calls f for the subscriptions of the sessions from a cursor on, until f returns false. Those of one
-// session are ordered by filter. To continue, pass the results to the next call: next is the cursor, 0 at the end, and
-// last is the last filter of that session for which f returned true. The first call uses 0 and "".
+// Subscriptions calls f for the subscriptions of all sessions, until f returns false. The subscriptions of one session
+// are ordered by filter.
+//
+// Pass 0 and "" to start at the beginning. To continue, pass the results as from and behind. next is the session at
+// which the call stopped, or 0 at the end. last is the last filter of that session for which f returned true.
 func (b *Broker) Subscriptions(from SessionCursor, behind string, f func(SubscriptionInfo) bool) (next SessionCursor, last string) {
 	next = b.directory.walkSubscriptions(from, func(at SessionCursor, clientID string, subs []sess.Subscription) bool {
 		last = ""
@@ -136,8 +140,8 @@ func (b *Broker) SubscriptionsOf(clientID string, f func(SubscriptionInfo) bool)
 	return nil
 }
 
-// SharedMembers returns the client identifiers of the members of a shared subscription, in their order. The filter
-// begins with $share.
+// SharedMembers returns the sorted client identifiers of the members of a shared subscription. The filter begins with
+// $share.
 func (b *Broker) SharedMembers(filter string) (members []string) {
 	f, err := topic.ParseFilter(filter)
 	if err != nil || f.Share == "" {

@@ -93,8 +93,8 @@ type ListenerStats = snapshot.ListenerStats
 type (
 	// Traffic counts messages (In, Out) and the bytes of their payloads (BytesIn, BytesOut). The index is the QoS.
 	Traffic = snapshot.Traffic
-	// Histogram has the Count and the Sum of values, and those of their Buckets that are not empty. Each bound is
-	// higher than the last one by the eighth root of two, as in Prometheus' native histograms with schema 3.
+	// Histogram holds the Count and the Sum of some values, and their non-empty Buckets. Each bound is the previous
+	// bound times the eighth root of two, as in Prometheus' native histograms with schema 3.
 	Histogram = histogram.Snapshot
 	// Bucket has N values up to 2^(Key/8) that do not fit into a lower bucket.
 	Bucket = histogram.Bucket
@@ -116,7 +116,8 @@ func (b *Broker) Stats() Stats {
 	r.DiskFree = st.Free
 	r.RefusedFor["connection limit"] += b.slots.refusedBySetting.Load()
 	r.RefusedFor["descriptor limit"] = b.slots.refusedByDescriptors.Load()
-	r.Load, r.LoadReason = b.load.Level(), b.load.Reason()
+	r.Load = b.load.Level()
+	r.LoadReason = b.load.Reason()
 	r.LoopLag, r.Memory = b.load.Last()
 	r.MostClients, _ = b.maxClients()
 	if c := b.optional.commits; c != nil {

@@ -2,7 +2,7 @@ package broker
 
 import "time"
 
-// Started returns when the memory of RecentActivity began.
+// Started returns when the broker was created. RecentActivity knows nothing before that time.
 func (p forProgram) Started() time.Time { return p.b.wall(p.b.started) }
 
 // Unsent returns how many bytes wait in the broker's socket for a client; SessionInfo.Outbound does not include them.

@@ -2,14 +2,16 @@ package broker
 
 import "sync/atomic"
 
-// Further large messages wait while the store has more than Options.MaxPartialBytes / storeShare bytes of them.
+// storeShare limits the data that the store has yet to write to Options.MaxPartialBytes / storeShare bytes. Above that
+// limit, further large messages wait.
 const storeShare = 16
 
-// maxStoreWaits is how many commits a large packet waits for. Streams of smaller ones may keep the store behind.
+// maxStoreWaits is the maximum number of commits that a large packet waits for. Without this limit, a steady stream of
+// small messages could delay the packet forever.
 const maxStoreWaits = 8
 
-// finishLargePacket is called before a large packet is handled. It gives back its memory, or pauses the client if the
-// store has to catch up first.
+// finishLargePacket releases the memory reservation of a large packet that is about to be handled. If the store has to
+// catch up first, it pauses the client instead.
 func (c *conn) finishLargePacket(w *worker) error {
 	if w.b.largeMessages.MustWait(c, w.opts.partialBytes()/storeShare) || c.waitsForCommit(w) {
 		w.b.largePackets.Arrived(c)
@@ -31,8 +33,9 @@ func (c *conn) waitsForCommit(w *worker) bool {
 	return false
 }
 
-// outrunsStore reports whether a client has to wait because its messages have put the store behind. No window limits
-// those with QoS 0, or the bytes of others. Asking takes a lock, so a loop asks only once for each smallPacket.
+// outrunsStore reports whether a client has to wait because it publishes faster than the store can write. The receive
+// window does not prevent that, because it limits neither QoS 0 messages nor bytes. Asking the store takes a lock, so a
+// worker asks only once per smallPacket bytes.
 func (c *conn) outrunsStore(w *worker) bool {
 	if w.stored < smallPacket || w.counts.messages == 0 {
 		return false

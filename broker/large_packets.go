@@ -30,7 +30,7 @@ func (c *conn) releaseLargePacket(w *worker) {
 	w.b.largePackets.Release(c, w.opts.partialBytes(), w.nowNano)
 }
 
-// partialBytes returns the memory for large packets.
+// partialBytes returns the memory limit for all large packets that are still arriving.
 func (o *Options) partialBytes() int64 { return o.fit(o.MaxPartialBytes, DefaultMaxPartialBytes) }
 
 // disconnectSlowest disconnects the slowest sender of a large packet, if other clients have waited too long for memory.
@@ -40,7 +40,7 @@ func (b *Broker) disconnectSlowest() {
 	}
 }
 
-// largePacketTooSlow ends the connection because others wait for the memory of its packet.
+// largePacketTooSlow ends the connection because other clients are waiting for the memory of its incomplete packet.
 func (c *conn) largePacketTooSlow(w *worker) error {
 	return c.endConnection(w, packet.QuotaExceeded,
 		"a large packet arrives slowly, and other clients wait for its memory (limits.max_partial_bytes)")

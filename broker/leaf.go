@@ -9,24 +9,26 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// LeafSession is the Forward "$leaf", without a limit of its own. Its methods must not be called concurrently.
+// LeafSession is the durable session "$leaf", in which a leaf queues its outgoing messages. It has no queue limit of
+// its own. Its methods must not be called concurrently.
 //
 // Deprecated: use package forward.
 type LeafSession struct{ f *Forward }
 
-// NewLeafSession gives access to the session. Subscribe creates it. b must not be a node of a cluster.
+// NewLeafSession returns a handle for the leaf session of b. The session itself is created by Subscribe. b must not be
+// a node of a cluster.
 //
 // Deprecated: use package forward.
 func NewLeafSession(b *Broker) *LeafSession { return &LeafSession{b.Forward(store.LeafID)} }
 
-// Reserve is Forward.Reserve.
+// Reserve prevents clients from using the identifier of the session; see Forward.Reserve.
 func (l *LeafSession) Reserve() error { return l.f.Reserve(math.MaxInt64) }
 
-// Reserved reports whether Reserve was called, or the broker still has the session from when it was a leaf. Dial,
-// Subscribe and Release require that.
+// Reserved reports whether Reserve was called, or the session remains from an earlier run as a leaf. Dial, Subscribe
+// and Release require a reserved session.
 func (l *LeafSession) Reserved() bool { return l.f.b.forwards.MaxQueued(l.f.id) > 0 }
 
-// Dial is Forward.Dial.
+// Dial returns an in-process MQTT 5 connection for the session; see Forward.Dial.
 func (l *LeafSession) Dial() (net.Conn, error) { return l.f.Dial() }
 
 // Subscribe replaces the subscriptions, and queues the retained messages that only the new ones match. It waits until
@@ -42,5 +44,5 @@ func (l *LeafSession) Subscribe(ctx context.Context, filters []string) error {
 	return l.f.Subscribe(ctx, subs)
 }
 
-// Release is Forward.ReleaseIDs.
+// Release frees the packet identifiers of all QoS 2 messages that wait for a PUBREL.
 func (l *LeafSession) Release(ctx context.Context) error { return l.f.ReleaseIDs(ctx) }

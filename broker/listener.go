@@ -21,9 +21,9 @@ type Listener struct {
 	Access Access
 	// Socket sets the permissions of a Unix socket.
 	Socket Socket
-	// TLS is required for tls and wss, and not allowed for others. Use its GetConfigForClient to replace certificates
-	// while the broker runs. A client with a verified certificate is disconnected when that expires, with reason code
-	// 0xA0.
+	// TLS is required for tls and wss, and not allowed for other schemes. Use its GetConfigForClient to replace
+	// certificates while the broker runs. When the verified certificate of a client expires, the client is disconnected
+	// with reason code 0xA0.
 	TLS *tls.Config
 	// Identify returns the identity that the certificate of a client stands for, before the Authenticator is asked. A
 	// user name replaces the one in the CONNECT. A client identifier is assigned to clients that send none; a client
@@ -69,8 +69,8 @@ type Access struct {
 	// MaxConnsPerAddr is the number of connections from an address (IPv6: from a network of 64 bits) to a listener. 0:
 	// no limit.
 	MaxConnsPerAddr int `key:"max_connections_per_address" range:"0..1073741824"`
-	// MaxConnectingPerAddr is the number of those that have no CONNACK yet. Leave room for many devices behind one
-	// router that return at the same time. 0: no limit except MaxConnecting.
+	// MaxConnectingPerAddr is the number of connections from one address that have no CONNACK yet. Leave room for many
+	// devices behind one router that return at the same time. 0: no limit except MaxConnecting.
 	MaxConnectingPerAddr int `key:"max_connecting_per_address" range:"0..1073741824"`
 	// Rate limits the new connections per second to a listener. A second's worth may arrive in one burst; further ones
 	// are closed. 0: no limit.
@@ -81,7 +81,7 @@ type Access struct {
 	// or 2, which contains the client's address. Headers from other addresses are invalid.
 	Proxies []netip.Prefix `key:"proxies"`
 	// HTTPProxies lists the addresses and networks of proxies that read WebSocket upgrades and append the client's
-	// address to `X-Forwarded-For`. That header is ignored from other addresses, and from those that are also in
+	// address to `X-Forwarded-For`. That header is ignored from other addresses, and from addresses that are also in
 	// `proxies`. Never list a proxy that passes TCP through: its clients could choose their address.
 	HTTPProxies []netip.Prefix `key:"http_proxies"`
 	// Origins lists the origins (`https://app.example.org`) whose web pages may connect over WebSocket. `local`: pages
@@ -89,7 +89,7 @@ type Access struct {
 	// serve` a loopback listener without authentication accepts only `local`, and one with client certificates only
 	// `same`, because browsers send certificates automatically. Programs other than browsers are not affected.
 	Origins []string `key:"origins" check:"origin"`
-	// Paths lists further paths for WebSocket connections, besides that of the listener's URL. A `*` after the last
+	// Paths lists further paths for WebSocket connections, besides the path in the listener's URL. A `*` after the last
 	// slash matches anything: `/*` is every path.
 	Paths []string `key:"paths" check:"path"`
 }

@@ -31,8 +31,8 @@ type listenerState struct {
 	closed    atomic.Bool // it refuses clients, see SetListeners
 	connected atomic.Int64
 	traffic   snapshot.SharedTraffic
-	// former holds its earlier sockets, which a failed SetListeners has closed. Their clients are still connected.
-	// listenerSet.mu guards it.
+	// former holds the listener's earlier sockets, which a failed SetListeners has closed. Their clients are still
+	// connected. listenerSet.mu guards the field.
 	former []*transport.Listener
 }
 
@@ -41,7 +41,10 @@ func stateOf(ln *transport.Listener) *listenerState { return ln.Data().(*listene
 // ipv6PortTaken reports whether l is on localhost and another listener uses its port on ::1.
 func ipv6PortTaken(l Listener, all []Listener) bool {
 	u, err := url.Parse(l.URL)
-	return err == nil && strings.EqualFold(u.Hostname(), "localhost") && u.Port() != "0" && slices.ContainsFunc(all, func(o Listener) bool {
+	if err != nil || !strings.EqualFold(u.Hostname(), "localhost") || u.Port() == "0" {
+		return false
+	}
+	return slices.ContainsFunc(all, func(o Listener) bool {
 		other, err := url.Parse(o.URL)
 		return err == nil && other.Host == net.JoinHostPort("::1", u.Port())
 	})

@@ -17,9 +17,8 @@ type Load = overload.Level
 const (
 	// Normal: everyone may connect.
 	Normal Load = overload.Normal
-	// Crowded: clients that connect have to wait for a TLS handshake, for their password to be checked, or for their
-	// turn to send a CONNECT. None are refused yet. Otherwise ten thousand strangers who connect and send nothing could
-	// keep everyone else out.
+	// Crowded: new clients have to wait for a TLS handshake, for their password to be checked, or for their turn to
+	// send a CONNECT. No client is refused yet, because a flood of silent connections could then lock everyone out.
 	Crowded Load = overload.Crowded
 	// Busy: new connections are refused with reason code 0x89.
 	Busy Load = overload.Busy
@@ -40,17 +39,17 @@ func (b *Broker) watchLoad(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-b.memoryQueues.alarm:
-			b.reviewHolders(inUse())
+			b.trimSlowClients(inUse())
 		case <-ticker.C:
 			b.reviewQueues()
-			b.reviewHolders(inUse())
+			b.trimSlowClients(inUse())
 			b.updateLoad(inUse)
 			b.logFull(time.Now())
 		}
 	}
 }
 
-// updateLoad gives the meter a sample.
+// updateLoad measures the lag, the memory and the waiting connections, and updates the load level.
 func (b *Broker) updateLoad(inUse func() int64) {
 	o := b.options()
 	s := overload.Sample{Lag: b.net.Lag(), Memory: b.memoryNeeded(inUse), Budget: o.MaxMemory, Connects: b.net.ConnectLoad()}
@@ -60,7 +59,7 @@ func (b *Broker) updateLoad(inUse func() int64) {
 	b.load.Update(s, b.log)
 }
 
-// memoryNeeded returns the memory in use, without the caches of the store if memory is short.
+// memoryNeeded returns the memory in use. If memory is short, it first releases the caches of the store.
 func (b *Broker) memoryNeeded(inUse func() int64) int64 {
 	return b.load.MemoryNeeded(inUse, b.options().MaxMemory, func() {
 		if c := b.optional.cacher; c != nil {

@@ -15,35 +15,38 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// memoryQueues limits what waits in memory for clients that are slower than their publishers, for all of them together.
-// Each client has a share of the room. A client that hoards loses what exceeds its share, and its connection if that is
-// the only way to free memory. The unused part of the room serves as the burst room.
+// memoryQueues limits the total memory of messages that wait for slow clients. It does not cover the queues of durable
+// sessions, which the store limits itself.
 //
-// The queues of durable sessions are in the store, which limits them itself.
+// Each slow client has a share of the limit. If no publisher waits for a client, the client loses the messages beyond
+// its share. It is disconnected if there is no other way to free memory. Bursts may use the memory that is left.
+//
+// Invariants: messages and bytes are the sums of countedMessages and countedBytes over all sessions, and used is the
+// sum of slowClient.bytes over clients.
 type memoryQueues struct {
-	messages, bytes atomic.Int64 // of the queues
-	held            atomic.Int64 // the memory of the holders: queues, windows and output
-	room            atomic.Int64 // the limit of held; 0: there is none
-	alarmAt         atomic.Int64 // the value of held that wakes watchLoad
+	messages, bytes atomic.Int64 // the totals of all queues in memory
+	used            atomic.Int64 // the memory of all slow clients: queues, windows and output
+	room            atomic.Int64 // the limit for used; 0: there is none
+	alarmAt         atomic.Int64 // the value of used that wakes watchLoad
 	alarm           chan struct{}
 
-	mu      sync.Mutex // no other lock is taken while it is held
-	holders map[*holder]bool
-	byName  map[string]*holder
-	crowd   atomic.Int32 // the length of holders
+	mu          sync.Mutex // guards the maps; no other lock is taken while it is held
+	clients     map[*slowClient]bool
+	byName      map[string]*slowClient
+	clientCount atomic.Int32 // len(clients)
 }
 
-// holder is a session for which much waits in memory. The lock of the session guards its fields.
-type holder struct {
-	s      *session
-	bytes  int64 // what held has counted
-	hoards bool  // publishers have given up waiting for it
+// slowClient tracks a session that has a backlog in memory. The lock of the session guards its fields.
+type slowClient struct {
+	s     *session
+	bytes int64 // this session's part of memoryQueues.used
+	lags  bool  // publishers no longer wait for this client
 
 	overflowed bool    // its queue has dropped a message for lack of room
 	properties float32 // the average bytes of the properties of its queued messages
 
 	io       *transport.Conn // the connection that window belongs to
-	window   int32           // the limit of its window, without that of memory
+	window   int32           // the original byte limit of the window, before recount lowered it
 	outbound int             // see outboundLimit
 
 	progress uint32       // what its client had taken at the last review
@@ -51,20 +54,22 @@ type holder struct {
 }
 
 const (
-	// smallHolding is the memory that a connection may hold without being counted.
-	smallHolding = 16 << 10
-	// A client whose buffers have not moved for evictAfter is disconnected if it has more than its share of the room,
-	// and evictFrom percent of MaxMemory are in use.
+	// smallBacklog is the memory that a connection may hold without being counted.
+	smallBacklog = 16 << 10
+	// A client is disconnected if it has made no progress for evictAfter, uses more than its share of the memory, and
+	// at least evictFrom percent of MaxMemory is in use.
 	evictAfter = time.Second / 2
 	evictFrom  = 60
 )
 
 func (h *memoryQueues) init(o *Options) {
-	h.alarm, h.holders, h.byName = make(chan struct{}, 1), map[*holder]bool{}, map[string]*holder{}
+	h.alarm = make(chan struct{}, 1)
+	h.clients = map[*slowClient]bool{}
+	h.byName = map[string]*slowClient{}
 	h.setRoom(o)
 }
 
-// setRoom gives the clients a quarter of the memory.
+// setRoom limits the memory of all slow clients to a quarter of MaxMemory.
 func (h *memoryQueues) setRoom(o *Options) { h.room.Store(max(o.MaxMemory/4, 0)) }
 
 // share returns the memory that a session may hold, or 0 if there is no limit. The caller holds s.mu.
@@ -74,29 +79,29 @@ func (h *memoryQueues) share(s *session) int {
 	if room == 0 {
 		return 0
 	}
-	if s.holder != nil {
-		own = s.holder.bytes
+	if s.slow != nil {
+		own = s.slow.bytes
 	}
-	return max(sess.Share(room, h.held.Load(), own, int(h.crowd.Load())), 4*smallHolding)
+	return max(sess.Share(room, h.used.Load(), own, int(h.clientCount.Load())), 4*smallBacklog)
 }
 
-// fit returns the limits within which a session's queue in memory leaves room for the others. The payloads may have
-// half of its share. The caller holds s.mu.
+// fit returns the limits of a session's queue in memory, lowered so that other sessions have room too. Topics and
+// payloads may take half of the session's share. The caller holds s.mu.
 func (h *memoryQueues) fit(o *Options, s *session) sess.Limits {
 	l := s.queueLimits(o)
 	share := h.share(s)
 	if o.Queue.TotalBytes == 0 {
 		l.TotalBytes = DefaultTotalBytes
 	}
-	all := sess.Totals{Messages: h.messages.Load(), Bytes: h.bytes.Load(), Crowd: int(h.crowd.Load())}
+	all := sess.Totals{Messages: h.messages.Load(), Bytes: h.bytes.Load(), Crowd: int(h.clientCount.Load())}
 	return l.Within(all, s.out.Send.Queued(), s.out.Send.QueueBytes).Lower(share/4/s.queuedCost(), share/2)
 }
 
-// freeBurstRoom returns the memory into which the queue of a session may grow. The last quarter of the room is kept for
-// queues within their limits. The caller holds s.mu.
+// freeBurstRoom returns how much memory a session's queue may use beyond its limits during a burst. The last quarter of
+// the memory for slow clients is reserved for queues that stay within their limits. The caller holds s.mu.
 func (h *memoryQueues) freeBurstRoom(o *Options, l *sess.Limits, s *session) sess.Room {
 	room := int64(o.burstMemory) / 4
-	free := sess.Room{Messages: math.MaxInt32, Bytes: room - h.held.Load(), Overhead: int64(s.queuedCost())}
+	free := sess.Room{Messages: math.MaxInt32, Bytes: room - h.used.Load(), Overhead: int64(s.queuedCost())}
 	if free.Bytes < room/4 {
 		return sess.Room{}
 	}
@@ -105,28 +110,30 @@ func (h *memoryQueues) freeBurstRoom(o *Options, l *sess.Limits, s *session) ses
 
 // queuedCost returns the memory of a queued message apart from its topic and payload. The caller holds s.mu.
 func (s *session) queuedCost() int {
-	if s.holder == nil {
+	if s.slow == nil {
 		return sess.MemoryOverhead
 	}
-	return sess.MemoryOverhead + int(s.holder.properties)
+	return sess.MemoryOverhead + int(s.slow.properties)
 }
 
-// noteQueued follows a message that was offered to the queue. The caller holds the lock of the session.
-func (x *holder) noteQueued(p *packet.Publish, lost []sess.Loss) {
+// noteQueued updates the client's statistics after p was offered to its queue. lost lists the messages that the queue
+// dropped as a result. The caller holds the lock of the session.
+func (x *slowClient) noteQueued(p *packet.Publish, lost []sess.Loss) {
 	x.properties += (float32(len(p.Props())) - x.properties) / float32(max(x.s.out.Send.Queued(), 1))
 	if slices.ContainsFunc(lost, func(l sess.Loss) bool { return !l.Expired && l.Slot.QoS > 0 }) {
 		x.overflowed = true
 	}
 }
 
-// fitSocket is fit for the bytes that wait for the socket.
+// fitSocket returns the byte limit of a session's out-queue: MaxOutboundBytes, but at most half of the session's share
+// of the memory. The caller holds s.mu.
 func (h *memoryQueues) fitSocket(o *Options, s *session) int {
 	return sess.Limits{Bytes: o.MaxOutboundBytes}.Lower(0, h.share(s)/2).Bytes
 }
 
 // limits returns the limits at which a session's queue drops messages. The caller holds s.mu.
 func (h *memoryQueues) limits(o *Options, s *session) sess.Limits {
-	if s.hoards(o) {
+	if s.limitedToShare(o) {
 		return h.fit(o, s)
 	}
 	return s.queueLimits(o)
@@ -142,21 +149,22 @@ func (s *session) queueLimits(o *Options) sess.Limits {
 	return l
 }
 
-// hoards reports whether a session is limited to its share, because no publisher waits for it.
-// The caller holds s.mu.
-func (s *session) hoards(o *Options) bool {
-	return !o.paces() || (s.holder != nil && s.holder.hoards)
+// limitedToShare reports whether a session loses the messages beyond its share of the memory. That is the case if no
+// publisher waits for the session. The caller holds s.mu.
+func (s *session) limitedToShare(o *Options) bool {
+	return !o.paces() || (s.slow != nil && s.slow.lags)
 }
 
 // outboundLimit returns the bytes in the out-queue above which a client loses QoS 0 messages. The caller holds s.mu.
 func (w *worker) outboundLimit(s *session) int {
-	if x := s.holder; x != nil && x.outbound > 0 {
+	if x := s.slow; x != nil && x.outbound > 0 {
 		return min(x.outbound, w.opts.MaxOutboundBytes)
 	}
 	return w.opts.MaxOutboundBytes
 }
 
-// memory estimates what waits for a session. The window and the out-queue share their messages. The caller holds s.mu.
+// memory estimates the bytes that the session's undelivered messages occupy. The window and the out-queue hold the same
+// messages, so only the larger of the two counts. The caller holds s.mu.
 func (s *session) memory() int64 {
 	send := &s.out.Send
 	n := int64(send.Bytes)
@@ -169,7 +177,8 @@ func (s *session) memory() int64 {
 	return n + int64(send.QueueBytes) + int64(send.Queued())*int64(s.queuedCost())
 }
 
-// update counts what waits for s now, and fits its window to its share. The caller holds s.mu.
+// update brings the totals up to date with the current backlog of s, and adjusts the session's window to its share of
+// the memory. The caller holds s.mu.
 func (h *memoryQueues) update(s *session) {
 	n := int32(s.out.Send.Queued())
 	bytes := int32(min(s.out.Send.QueueBytes, math.MaxInt32))
@@ -181,28 +190,29 @@ func (h *memoryQueues) update(s *session) {
 	}
 	s.countedMessages = n
 	s.countedBytes = bytes
-	if n > 0 && s.holder == nil {
+	if n > 0 && s.slow == nil {
 		h.add(s)
 	}
-	if s.holder != nil || h.room.Load() > 0 {
+	if s.slow != nil || h.room.Load() > 0 {
 		h.recount(s)
 	}
 }
 
-// recount is the part of update that counts the memory.
+// recount measures the memory of a session, and adjusts the limits of its window and its out-queue. The caller holds
+// s.mu.
 func (h *memoryQueues) recount(s *session) {
 	memory := s.memory()
-	if s.holder == nil {
-		if memory < smallHolding {
+	if s.slow == nil {
+		if memory < smallBacklog {
 			return
 		}
 		h.add(s)
 	}
-	x := s.holder
-	if memory/smallHolding != x.bytes/smallHolding {
+	x := s.slow
+	if memory/smallBacklog != x.bytes/smallBacklog {
 		grown := memory - x.bytes
 		x.bytes = memory
-		if h.held.Add(grown) > h.alarmAt.Load() && grown > 0 && h.room.Load() > 0 {
+		if h.used.Add(grown) > h.alarmAt.Load() && grown > 0 && h.room.Load() > 0 {
 			wake(h.alarm)
 		}
 	}
@@ -216,7 +226,7 @@ func (h *memoryQueues) recount(s *session) {
 	}
 }
 
-// wake notifies the reader of a channel with room for one value.
+// wake signals a buffered channel without blocking. It does nothing if a signal is already pending.
 func wake(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -224,34 +234,35 @@ func wake(c chan<- struct{}) {
 	}
 }
 
-// add makes a session a holder. The caller holds s.mu.
+// add starts to track a session as a slow client. The caller holds s.mu.
 func (h *memoryQueues) add(s *session) {
-	s.holder = &holder{s: s}
+	s.slow = &slowClient{s: s}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.holders[s.holder], h.byName[s.ClientID()] = true, s.holder
-	h.crowd.Store(int32(len(h.holders)))
+	h.clients[s.slow] = true
+	h.byName[s.ClientID()] = s.slow
+	h.clientCount.Store(int32(len(h.clients)))
 }
 
-// remove ends a holder. The caller holds the lock of its session.
-func (h *memoryQueues) remove(x *holder) {
-	if s := x.s; s.liveState != nil && s.holder == x {
-		s.holder = nil
+// remove stops tracking a slow client, and restores the limit of its window. The caller holds the lock of the session.
+func (h *memoryQueues) remove(x *slowClient) {
+	if s := x.s; s.liveState != nil && s.slow == x {
+		s.slow = nil
 		if x.io != nil && x.io == s.io {
 			s.out.Send.MaxBytes = x.window
 		}
 	}
-	h.held.Add(-x.bytes)
+	h.used.Add(-x.bytes)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	delete(h.holders, x)
+	delete(h.clients, x)
 	if h.byName[x.s.ClientID()] == x {
 		delete(h.byName, x.s.ClientID())
 	}
-	h.crowd.Store(int32(len(h.holders)))
+	h.clientCount.Store(int32(len(h.clients)))
 }
 
-// idleFor returns for how many nanoseconds much has waited for a client that has taken none of it.
+// idleFor returns for how many nanoseconds a client has made no progress on its backlog, or 0 if it has no backlog.
 func (h *memoryQueues) idleFor(clientID string, now int64) int64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -261,54 +272,55 @@ func (h *memoryQueues) idleFor(clientID string, now int64) int64 {
 	return 0
 }
 
-func (x *holder) idleFor(now int64) int64 { return now - cmp.Or(x.moved.Load(), now) }
+func (x *slowClient) idleFor(now int64) int64 { return now - cmp.Or(x.moved.Load(), now) }
 
-// hoard is a holder that could be disconnected.
-type hoard struct {
+// stuckClient is a slow client that makes no progress, and may be disconnected to free its memory.
+type stuckClient struct {
 	s     *session
 	bytes int64
 }
 
-// reviewHolders takes from the hoarders what exceeds their shares. If memory is short all the same, it disconnects the
-// largest of those that take nothing. inUse is the memory of the whole program.
-func (b *Broker) reviewHolders(inUse int64) {
+// trimSlowClients drops the messages beyond each slow client's share of the memory. If memory is still short, it
+// disconnects clients that make no progress, largest backlog first. inUse is the memory of the whole program.
+func (b *Broker) trimSlowClients(inUse int64) {
 	h := &b.memoryQueues
 	h.setRoom(b.options())
 	room := h.room.Load()
-	defer func() { h.alarmAt.Store(max(room, h.held.Load()+room/8)) }()
-	if h.crowd.Load() == 0 {
+	defer func() { h.alarmAt.Store(max(room, h.used.Load()+room/8)) }()
+	if h.clientCount.Load() == 0 {
 		return
 	}
 	h.mu.Lock()
-	all := slices.Collect(maps.Keys(h.holders))
+	all := slices.Collect(maps.Keys(h.clients))
 	h.mu.Unlock()
 	w := b.borrow()
 	defer b.giveBack(w)
-	var stuck []hoard
+	var stuck []stuckClient
 	for _, x := range all {
-		if bytes := w.review(x); bytes > room/int64(len(all)) {
-			stuck = append(stuck, hoard{x.s, bytes})
+		if bytes := w.trimToShare(x); bytes > room/int64(len(all)) {
+			stuck = append(stuck, stuckClient{x.s, bytes})
 		}
 	}
 	if room == 0 || inUse < w.opts.MaxMemory/100*evictFrom {
 		return
 	}
-	slices.SortFunc(stuck, func(x, y hoard) int { return cmp.Compare(y.bytes, x.bytes) })
-	for excess := h.held.Load() - room; excess > 0 && len(stuck) > 0; stuck = stuck[1:] {
+	slices.SortFunc(stuck, func(x, y stuckClient) int { return cmp.Compare(y.bytes, x.bytes) })
+	for excess := h.used.Load() - room; excess > 0 && len(stuck) > 0; stuck = stuck[1:] {
 		if c := b.registry.connected(stuck[0].s.ClientID()); c != nil {
-			c.signal(sigHoards)
+			c.signal(sigBacklogTooLarge)
 			excess -= stuck[0].bytes
 		}
 	}
 }
 
-// review shortens the queue of a hoarder to its share. It returns the memory of a connection that takes nothing, or 0.
-func (w *worker) review(x *holder) (stuck int64) {
+// trimToShare shortens the queue of a slow client to its share of the memory, unless publishers wait for the client. It
+// returns the client's memory if the client is connected but makes no progress, and otherwise 0.
+func (w *worker) trimToShare(x *slowClient) (stuck int64) {
 	h := &w.b.memoryQueues
 	s := x.s
 	s.mu.Lock()
 	defer w.unlock(s)
-	if s.liveState == nil || s.holder != x || (s.out.Send.Queued() == 0 && s.memory() < smallHolding) {
+	if s.liveState == nil || s.slow != x || (s.out.Send.Queued() == 0 && s.memory() < smallBacklog) {
 		h.remove(x)
 		return 0
 	}
@@ -321,9 +333,9 @@ func (w *worker) review(x *holder) (stuck int64) {
 		x.moved.Store(w.nowNano)
 	}
 	idle := time.Duration(x.idleFor(w.nowNano))
-	x.hoards = idle >= 2*pace.Period || w.b.pacing.Lags(s.ClientID()) || (s.member && w.groupLags(s))
+	x.lags = idle >= 2*pace.Period || w.b.pacing.Lags(s.ClientID()) || (s.member && w.groupLags(s))
 	h.update(s)
-	for s.hoards(w.opts) && w.mustShrink(x) {
+	for s.limitedToShare(w.opts) && w.mustShrink(x) {
 		lost, _ := s.out.Send.DropOldest()
 		w.drop(s, 0, &lost, s.fullReason())
 		h.update(s)
@@ -334,29 +346,32 @@ func (w *worker) review(x *holder) (stuck int64) {
 	return x.bytes
 }
 
-// groupLags reports whether publishers have given up on a shared subscription of the session. The caller holds s.mu.
+// groupLags reports whether the session belongs to a shared subscription that is too slow for publishers to wait for.
+// The caller holds s.mu.
 func (w *worker) groupLags(s *session) bool {
 	return slices.ContainsFunc(s.subs.All(), func(x sess.Subscription) bool { return isShared(x.Filter()) && w.b.pacing.Lags(x.Filter()) })
 }
 
-// mustShrink reports whether a queue has to give room to others. A queue that has lost nothing so far shrinks only if
-// the room is exhausted. A queue that only exceeds its own limits keeps its messages. The caller holds the lock of the
-// session.
-func (w *worker) mustShrink(x *holder) bool {
+// mustShrink reports whether a queue has to drop a message to make room for other clients. A queue that has never
+// overflowed shrinks only if the shared limits are exhausted. A queue that exceeds only its own configured limits keeps
+// its messages. The caller holds the lock of the session.
+func (w *worker) mustShrink(x *slowClient) bool {
 	h := &w.b.memoryQueues
 	own := x.s.queueLimits(w.opts)
 	fit := h.fit(w.opts, x.s)
 	room := h.room.Load()
-	exhausted := (room > 0 && h.held.Load() > room) || fit.Over(h.messages.Load()-1, h.bytes.Load(), 0)
+	exhausted := (room > 0 && h.used.Load() > room) || fit.Over(h.messages.Load()-1, h.bytes.Load(), 0)
 	if !x.overflowed && !exhausted {
 		return false
 	}
 	n := x.s.out.Send.Queued()
 	bytes := x.s.out.Send.QueueBytes
-	return n > 1 && ((fit.Messages != own.Messages && n > fit.Messages) || (fit.Bytes != own.Bytes && bytes > fit.Bytes))
+	tooManyMessages := fit.Messages != own.Messages && n > fit.Messages
+	tooManyBytes := fit.Bytes != own.Bytes && bytes > fit.Bytes
+	return n > 1 && (tooManyMessages || tooManyBytes)
 }
 
-// fullReason returns why a message is dropped that does not fit into the queue. The caller holds s.mu.
+// fullReason returns the DropReason for an overflow of the session's queue. The caller holds s.mu.
 func (s *session) fullReason() DropReason {
 	if s.inProcess() != nil {
 		return DropSubscriber

@@ -152,7 +152,7 @@ func (r *running) passTimeUntilAck(p *peer) {
 	expect[*packet.Ack](p)
 }
 
-func TestLargestHoarderLosesFirst(t *testing.T) {
+func TestLargestBacklogLosesFirst(t *testing.T) {
 	t.Parallel()
 	r := startWithRoom(t, Options{Queue: QueueOptions{MinRate: -1}})
 	script := r.client("script")
@@ -173,7 +173,7 @@ func TestLargestHoarderLosesFirst(t *testing.T) {
 }
 
 // A window always takes one message, so only the end of a connection can free that memory.
-func TestLargestHoarderIsDisconnected(t *testing.T) {
+func TestLargestBacklogIsDisconnected(t *testing.T) {
 	t.Parallel()
 	r := startWithRoom(t, Options{})
 	script := r.client("script")
@@ -183,11 +183,11 @@ func TestLargestHoarderIsDisconnected(t *testing.T) {
 		script.publishAcked(message(id, string(make([]byte, size)), 1, 1))
 		expect[*packet.Publish](stalled[id])
 	}
-	r.reviewHolders(0)
+	r.trimSlowClients(0)
 	r.testNow.Add(int64(evictAfter))
-	r.reviewHolders(0)
+	r.trimSlowClients(0)
 	stalled["large"].quiet() // there is enough memory
-	r.reviewHolders(r.options().MaxMemory)
+	r.trimSlowClients(r.options().MaxMemory)
 	if d := expect[*packet.Disconnect](stalled["large"]); d.Code != packet.QuotaExceeded {
 		t.Errorf("got %v, want the reason code 0x97", d)
 	}

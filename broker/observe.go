@@ -13,9 +13,9 @@ type Observation struct {
 	// ClientID is the publisher of a message that was Published or Refused, and otherwise the subscriber. It is empty
 	// if the broker or the program published the message, and if the loss affects no particular session.
 	ClientID string
-	// Message is valid until the function returns. If a lost message was only on the disk, it is nil, or in a cluster
-	// has no payload. It also has none if it was sent before Observe was called, and its session ends without having
-	// acknowledged it.
+	// Message is valid until the observer returns. For a lost message it may be incomplete. If the message was only on
+	// the disk, Message is nil, or in a cluster lacks its payload. The payload is also missing if the message was sent
+	// before Observe was called, and was still unacknowledged when its session ended.
 	Message *packet.Publish
 }
 

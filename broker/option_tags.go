@@ -9,7 +9,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/setting"
 )
 
-// checkRanges returns an error for each exported number in a struct that is outside the range in its tag go.
+// checkRanges returns an error for each exported integer field of s that is outside the range in its "go" tag.
 func checkRanges(prefix string, s reflect.Value) (faults []error) {
 	for f, v := range s.Fields() {
 		lowest, highest := setting.Key{Kind: setting.Count}.Range(cmp.Or(f.Tag.Get("go"), "0.."))

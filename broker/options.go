@@ -82,9 +82,9 @@ type Options struct {
 	// MaxConnections is the number of clients on all listeners. Further ones are refused (MQTT 5: reason code 0x89). 0,
 	// or a number that is too high: as many as file descriptors allow.
 	MaxConnections int `key:"limits.max_connections" range:"0..1073741824" reload:"restart"`
-	// ReservedFiles is how many file descriptors the broker leaves to the rest of the program, in addition to those
-	// that are open when New is called. What its store needs is reserved anyway. Default: 32, but at most an eighth of
-	// the limit.
+	// ReservedFiles is how many file descriptors the broker leaves to the rest of the program, in addition to the files
+	// that are open when New is called. The descriptors for the store are reserved separately. Default: 32, but at most
+	// an eighth of the limit.
 	ReservedFiles int `reload:"-"`
 	// ConnectTimeout is the time until a new connection must have sent its complete CONNECT.
 	ConnectTimeout time.Duration `key:"limits.connect_timeout" default:"10s" range:"10ms..1h" reload:"restart"`
@@ -92,19 +92,20 @@ type Options struct {
 	// have only a fifth of ConnectTimeout. At the limit, new ones wait. 0: 10000, but at most a quarter of the file
 	// descriptors.
 	MaxConnecting int `key:"limits.max_connecting" range:"0..1073741824" reload:"restart"`
-	// MaxConnectingBytes is the memory for the data of such connections. One that needs more than is left is closed.
+	// MaxConnectingBytes is the memory for the data of all connections without a CONNACK. A connection that needs more
+	// than is left is closed.
 	MaxConnectingBytes int64 `key:"limits.max_connecting_bytes,bytes" default:"64MiB" range:"64KiB..1024GiB" reload:"restart"`
-	// MaxHandshakes limits the simultaneous TLS handshakes, about 50 KB each. Others wait.
+	// MaxHandshakes limits the simultaneous TLS handshakes, about 50 KB each. Further handshakes wait.
 	MaxHandshakes int `key:"limits.max_handshakes" default:"1024" range:"1..1048576" reload:"restart"`
 	// MaxPacketSize is the largest packet from a client, with its fixed header. MQTT 5 clients learn it, and are
 	// disconnected if they exceed it. A larger message from an older client is acknowledged and dropped, because the
 	// client would send it again forever.
 	MaxPacketSize int `key:"limits.max_packet_size,bytes" default:"16MiB" range:"16..268435455" go:"0..268435460"`
 	// MaxPayloadSize is the largest payload of a message from a client. A message with a larger one is acknowledged
-	// (MQTT 5: reason code 0x97) and dropped. 0: no limit except that of the packet.
+	// (MQTT 5: reason code 0x97) and dropped. 0: only the packet size is limited.
 	MaxPayloadSize int `key:"limits.max_payload_size,bytes" range:"0..268435455"`
-	// MaxPartialBytes is the memory for incomplete packets over 64 KiB from all clients. Others wait; one always has
-	// room.
+	// MaxPartialBytes is the memory for incomplete packets over 64 KiB from all clients. Further packets wait, but a
+	// single packet always has room.
 	MaxPartialBytes int64 `key:"limits.max_partial_bytes,bytes" default:"128MiB" range:"64KiB..1024GiB"`
 	// MaxConnectSize is the largest packet from a client that has no CONNACK yet. MaxPacketSize also applies.
 	MaxConnectSize int `key:"limits.max_connect_packet,bytes" default:"128KiB" range:"16..268435455"`
@@ -117,8 +118,8 @@ type Options struct {
 	// MaxInflight limits the unacknowledged QoS 1 and 2 messages from the broker to a client. The client's own receive
 	// maximum can be lower.
 	MaxInflight uint16 `key:"limits.max_inflight" default:"1024" range:"1..65535"`
-	// MaxInflightBytes limits the bytes of those messages, topics and payloads together. One message may always be in
-	// flight, whatever its size.
+	// MaxInflightBytes limits the bytes of the unacknowledged messages to a client, topics and payloads together. One
+	// message may always be in flight, whatever its size.
 	MaxInflightBytes int `key:"limits.max_inflight_bytes,bytes" default:"4MiB" range:"1KiB..1024GiB"`
 	// TopicAliasMaximum limits the topic aliases that an MQTT 5 client may set. -1: none.
 	TopicAliasMaximum int `key:"limits.topic_alias_maximum" default:"64" range:"0..65535" go:"-1..65535"`
@@ -127,7 +128,7 @@ type Options struct {
 	// MaxTopicLevels limits the levels of a topic name or topic filter. 0: no limit.
 	MaxTopicLevels int `key:"limits.max_topic_levels" range:"0..65536"`
 	// MaxWillSize is the largest payload of a will. Clients with a larger one are refused (MQTT 5: reason code 0x95).
-	// 0: no limit except that of the CONNECT.
+	// 0: only the size of the CONNECT is limited.
 	MaxWillSize int `key:"limits.max_will_size,bytes" range:"0..268435455"`
 	// MaxReconnects is the burst of connections that a client identifier may make in addition to one per second. After
 	// that, each connection is delayed by a second. At twice the number they are refused (MQTT 5: reason code 0x9F). A
@@ -179,8 +180,8 @@ type Options struct {
 	// If it is negative, the disk counts as full only when a write fails.
 	MinFreeDisk int64 `key:"disk.min_free,bytes" range:"0..1048576GiB" go:".." reload:"restart"`
 	// SaveInterval is the longest time until retained and queued QoS 0 messages are on the disk. No client waits for
-	// them, so they are collected, which spares an SD card. A crash can lose those of this time. It has no effect in a
-	// cluster. -1: they are written at once.
+	// them, so they are written in batches, which spares an SD card. A crash can lose the messages of one interval. It
+	// has no effect in a cluster. -1: they are written at once.
 	SaveInterval time.Duration `key:"disk.save_interval,seconds" default:"1m" range:"0..24h" go:".." reload:"restart"`
 
 	// SysInterval says how often the topics under $SYS/broker/ are updated. A configuration takes whole seconds. -1:
@@ -223,7 +224,7 @@ type Options struct {
 	// Default: slog.Default().
 	Logger *slog.Logger `reload:"-"`
 	// LimitLog keeps misbehaving clients from filling the log: a line that a client causes again and again is written
-	// once, and then once an hour with the number of those left out ("left_out").
+	// once, and then once an hour with the number of omitted lines ("left_out").
 	LimitLog bool `reload:"-"`
 	// LogConnections logs each client that connects or disconnects, at the level `info`. Without it, the log has only
 	// connections with a problem.
@@ -245,11 +246,12 @@ type Options struct {
 	hooked         bool          // see hook.go
 	roles          RoleProvider  // nil if no quota has roles
 	readFilter     ReadFilter    // the Authorizer, if it is a ReadFilter
-	// memoryStoreBytes is the default of Queue.TotalBytes in memory. It follows the MaxMemory of the start.
+	// memoryStoreBytes is the default of Queue.TotalBytes for a store in memory. It is derived from MaxMemory at the
+	// start, and Reload does not change it.
 	memoryStoreBytes int
 	queueGrowth      sess.Growth // the limits of Queue that were not set at the start
 	ruleChanges      ruleChanges
-	optionsDoor
+	hiddenOptions
 	// wrapStore lets tests put something between the broker and its store.
 	wrapStore func(store.Engine) store.Engine
 	// Version is published as $SYS/broker/version. Default: "myelin".
@@ -268,8 +270,9 @@ type QueueOptions struct {
 	// longest queue; the other policies spare connected clients. Messages in memory for slow clients without a durable
 	// session have a limit of their own, equally high; there the longest queues lose first. -1: no limit.
 	TotalMessages int `key:"total_messages" default:"10000000" range:"0..1099511627776" go:"-1.."`
-	// TotalBytes limits the bytes of those messages, topics and payloads together. On disk the free space also limits
-	// them. 0: no limit on disk; in memory 1GiB, but at most a quarter of `limits.memory`.
+	// TotalBytes limits the bytes of the messages that wait for all durable sessions, topics and payloads together. On
+	// disk the free space also limits them. 0: no limit on disk; in memory 1GiB, but at most a quarter of
+	// `limits.memory`.
 	//
 	// -1 means no limit in memory either.
 	TotalBytes int `key:"total_bytes,bytes" range:"0..1048576GiB" go:"-1.."`
@@ -282,7 +285,7 @@ type QueueOptions struct {
 	//
 	// -1 means the same as 0.
 	MinRate int `key:"min_rate" range:"0..1000000" go:"-1..1000000"`
-	// QoS0 says whether QoS 0 messages also wait for absent clients. Those from shared subscriptions never do.
+	// QoS0 says whether QoS 0 messages also wait for absent clients. Messages of shared subscriptions never do.
 	QoS0 bool `key:"qos0"`
 }
 
@@ -412,10 +415,11 @@ func (o *Options) setDefaults() {
 // paces reports whether publishers wait for subscribers.
 func (o *Options) paces() bool { return o.Queue.MinRate > 0 }
 
-// budget returns the memory that caches and buffers follow.
+// budget returns the memory limit by which caches and buffers are sized.
 func (o *Options) budget() budget.Memory { return budget.Memory(o.MaxMemory) }
 
-// fit returns the limit for a buffer of all connections. A default shrinks with the budget.
+// fit returns the effective value of a limit that all connections share. If the limit has its default value, it is
+// scaled down to the memory budget.
 func (o *Options) fit(limit, byDefault int64) int64 {
 	if limit == byDefault {
 		return o.budget().Share(limit)
@@ -423,8 +427,8 @@ func (o *Options) fit(limit, byDefault int64) int64 {
 	return limit
 }
 
-// retainLimits returns o.Retain with the defaults that follow from the memory limit. A value that is set wins, even if
-// it does not fit, and the default number of messages grows with a larger MaxBytes.
+// retainLimits returns o.Retain with defaults derived from the memory limit. An explicit value is kept even if it
+// exceeds the memory. A larger MaxBytes also raises the default of MaxMessages.
 func (o *Options) retainLimits() RetainOptions {
 	r := o.Retain
 	if room := o.budget().ForRetained(); room > 0 {
@@ -434,7 +438,7 @@ func (o *Options) retainLimits() RetainOptions {
 	return r
 }
 
-// limits returns the queue limits as the session package has them: 0 is no limit.
+// limits converts the queue options to session.Limits, in which 0 means no limit.
 func (o *Options) limits() sess.Limits {
 	return sess.Limits{
 		Messages: max(o.Queue.MaxMessages, 0), Bytes: max(o.Queue.MaxBytes, 0), Policy: sess.Policy(o.Queue.Policy), Growth: o.queueGrowth,

@@ -22,9 +22,11 @@ func (w *worker) isOversized(m *publication) bool {
 	return w.opts.Durability != "memory" && m.inbound.Kind(m.msg) != sess.Irreplaceable
 }
 
-// storeOversized is storeMessage for such a message. If a subscriber would lose the message, a publisher that can be
-// told is refused. Otherwise the store gets the message without its payload and targets. That removes the outdated
-// retained message, and records the packet identifier of QoS 2.
+// storeOversized handles a message that is too large for the store.
+//
+// It returns store.ErrTooLarge if a subscriber would lose the message and the publisher can be told so. Otherwise it
+// stores the message without payload or targets, which removes an outdated retained message and records the packet
+// identifier at QoS 2.
 func (w *worker) storeOversized(m *publication) (done bool, err error) {
 	p := m.msg
 	canBeTold := p.QoS() > 0 && (m.from == nil || m.from.ver >= packet.V5)
@@ -47,7 +49,8 @@ func (w *worker) storeOversized(m *publication) (done bool, err error) {
 	return done, nil
 }
 
-// needsStore reports whether a target other than the history can get a message only from the store.
+// needsStore reports whether any recipient can get the message only from the store, because it is absent or is a
+// forward. The message history does not count.
 func (w *worker) needsStore(m *publication) bool {
 	targets := make(map[store.Session]bool, len(w.targets))
 	for _, t := range w.targets {
@@ -63,8 +66,8 @@ func (w *worker) needsStore(m *publication) bool {
 
 func (s *session) isConnectedClient() bool { return !s.forward && s.load.Load() >= 0 }
 
-// deliverOversized delivers such a message to a subscriber that would have got it from the store, or counts the loss.
-// It is sent outside of any group, because handing it on to another member would store it.
+// deliverOversized sends a message that is too large for the store directly to a durable subscriber, or counts the
+// loss. The message is not marked as shared, because a handover to another member would store it.
 func (w *worker) deliverOversized(sub *route.Sub[*session], ids []uint32, m *publication) {
 	s := sub.To
 	if s.ended() || !w.mayRead(s, m.msg.Topic()) || w.historyOmits(sub, m) {
@@ -75,7 +78,7 @@ func (w *worker) deliverOversized(sub *route.Sub[*session], ids []uint32, m *pub
 	}
 }
 
-// largestSafePayload returns the size up to which no payload is refused as too large, or 0 if there is no limit.
+// largestSafePayload returns the largest payload size that the broker always accepts, or 0 if there is no limit.
 func (w *worker) largestSafePayload() int {
 	return sess.Limits{Bytes: w.opts.MaxPayloadSize}.Lower(0, w.b.shape.largestStored()).Bytes
 }

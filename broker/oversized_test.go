@@ -76,7 +76,7 @@ func TestOversizedMessageEndsWithTheConnection(t *testing.T) {
 			x.connect(0, packet.Connect{ClientID: "camera"}).send(picture(q, false))
 			expect[*packet.Publish](stalled)
 			x.drop(stalled)
-			if held := r.memoryQueues.held.Load(); held != 0 || r.stats.drops[DropTooLarge].Load() != 1 {
+			if held := r.memoryQueues.used.Load(); held != 0 || r.stats.drops[DropTooLarge].Load() != 1 {
 				t.Errorf("QoS %d: %d bytes are held, want none and a count", q, held)
 			}
 			back := x.reader("stalled", "", 3600)

@@ -7,8 +7,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/ownclient"
 )
 
-// ownClients follows the connections of probes and of ctl, so that their share can be taken out of Stats. It reads the
-// counters that each connection has anyway, and so costs a message nothing.
+// ownClients tracks the connections of Myelin's own probes and of `myelin ctl`, so that they can be subtracted from
+// Stats. It reads the existing counters of each connection, and so adds no cost per message.
 type ownClients struct {
 	mu        sync.Mutex
 	connected map[*conn]*session
@@ -16,10 +16,10 @@ type ownClients struct {
 	othersMax int64    // the most other clients at any time
 }
 
-// ownShare is what own clients have added to the counters.
+// ownShare is the part of the broker's counters that Myelin's own clients have caused.
 type ownShare struct{ connects, in, out uint64 }
 
-// add counts the messages of a connection. Stats has none of a private listener.
+// add counts a connection and its messages. It skips the messages of a private listener, which Stats does not include.
 func (x *ownShare) add(c *conn, in, out uint64) {
 	x.connects++
 	if !isPrivate(c.io.Listener().URL()) {
@@ -32,10 +32,11 @@ func (b *Broker) isOwnClient(clientID string) bool {
 	return ownclient.Is(clientID) || ownclient.IsAgent(clientID, func(topic string) bool { return b.store.RetainedMessage(topic) != nil })
 }
 
-// IsOwnClient reports whether a client is one of Myelin's own, which includes the agents that have reported here.
+// IsOwnClient reports whether a client is part of Myelin. That includes agents that have published a report to this
+// broker.
 func (p forProgram) IsOwnClient(clientID string) bool { return p.b.isOwnClient(clientID) }
 
-// connect notes a client that Counters.Connected includes.
+// connect counts a newly connected client, and tracks it if it is one of Myelin's own.
 func (o *ownClients) connect(c *conn) {
 	own := c.b.isOwnClient(c.s.ClientID())
 	o.mu.Lock()
@@ -50,7 +51,7 @@ func (o *ownClients) connect(c *conn) {
 	o.othersMax = max(o.othersMax, c.b.stats.Connected.Load()-int64(len(o.connected)))
 }
 
-// disconnect notes the end of a connection that has sent and received so many messages.
+// disconnect counts the end of a connection. in and out are the numbers of messages from and to the client.
 func (o *ownClients) disconnect(c *conn, in, out uint64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -61,8 +62,8 @@ func (o *ownClients) disconnect(c *conn, in, out uint64) {
 	c.b.stats.Connected.Add(-1)
 }
 
-// StatsOfDevices is Stats without Myelin's own clients in the numbers of clients, sessions, subscriptions and messages.
-// Bytes on the network, packets and losses still include them.
+// StatsOfDevices returns the broker's figures, with Myelin's own clients subtracted from the numbers of clients,
+// sessions, subscriptions and messages. Network bytes, packets and losses still include these clients.
 func (p forProgram) StatsOfDevices() Stats {
 	b := p.b
 	o := &p.b.own
@@ -90,8 +91,9 @@ func (p forProgram) StatsOfDevices() Stats {
 	return st
 }
 
-// subtractSession takes a session out of figures that are a moment older. In a cluster they have all queues, but only
-// the subscriptions of this node, and no session that another node holds.
+// subtractSession removes one session from the figures in st. The figures may be slightly out of date, so each result
+// is clamped at 0. In a cluster, st counts the queues of all nodes, but not the subscriptions and sessions that other
+// nodes hold.
 func (b *Broker) subtractSession(st *Stats, clientID string) {
 	i, ok := b.Session(clientID)
 	if !ok {

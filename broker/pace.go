@@ -21,24 +21,26 @@ import (
 // This file applies the brakes that package pace chooses. pace_fill.go measures the queues, and pace_parked.go keeps
 // reading the acknowledgements of a client whose messages wait.
 
-// pacing is what the broker knows about filling queues and their publishers.
+// pacing holds the state for slowing publishers down while the queues of their subscribers fill.
 type pacing struct {
 	pace.Watch
 	reviewing  sync.Mutex      // keeps two reviews from overlapping
 	mu         sync.Mutex      // guards changes of perMessage
 	perMessage atomic.Int64    // the part of wholeQueue that a message takes in the shortest queue
-	publishers sync.Map        // *conn to *pacedConn, for those that have met a filling queue
-	program    pace.BurstMeter // of all calls of Broker.Publish
-	waiting    atomic.Int64    // publishers
-	parked     atomic.Int64    // bytes
+	publishers sync.Map        // *conn to *pacedConn, for clients that have published to a filling queue
+	program    pace.BurstMeter // counts all calls of Broker.Publish
+	waiting    atomic.Int64    // the number of publishers that wait
+	parked     atomic.Int64    // the bytes of all parked packets
 }
 
-// Measuring a queue takes its lock. So while no queue is above the first mark, a loop samples only the queues of one
-// message each time that its messages could have filled a small part of a queue.
+// Measuring a queue takes its lock, so queues are only sampled while all are below pace.HoldAcksFrom. A worker adds up
+// how much of a queue its messages could have filled, on a scale where wholeQueue is a full queue. It takes a sample
+// whenever the sum reaches sampleEvery.
 const (
 	wholeQueue  = 1 << 32
 	sampleEvery = wholeQueue / 64
-	// longRun is the part of a queue from which a run must take effect before the next sample.
+	// longRun is the weight from which a batch of messages must be published before a sample, so that the sample
+	// includes the batch.
 	longRun = wholeQueue / 16
 )
 
@@ -51,7 +53,7 @@ func (x *pacing) noteQueueLimit(messages int) {
 	}
 }
 
-// weight returns the largest part of a queue that a message can take.
+// weight returns the largest fraction of any queue that p can fill, on a scale where wholeQueue is a full queue.
 func (w *worker) weight(p *packet.Publish) int64 {
 	return max(w.b.pacing.perMessage.Load(), store.MessageSize(p)*w.opts.perByte)
 }
@@ -61,16 +63,22 @@ func (w *worker) mustSample(p *packet.Publish, e *route.Entry[*session]) bool {
 	if !w.opts.paces() {
 		return false
 	}
-	w.unseen += w.weight(p)
+	w.unsampled += w.weight(p)
 	alert := w.b.pacing.Alert()
-	return w.unseen >= sampleEvery || (alert != 0 && e.CalmAt != alert) ||
-		(w.b.cluster != nil && w.b.cluster.Underway() >= pace.HoldInputFrom)
+	if w.unsampled >= sampleEvery {
+		return true
+	}
+	if alert != 0 && e.CalmAt != alert { // some queue is filling, and it may belong to this topic
+		return true
+	}
+	return w.b.cluster != nil && w.b.cluster.Underway() >= pace.HoldInputFrom
 }
 
-// sample measures the queues of a message, and reports whether one is above the first mark.
+// sample measures the queues that a message goes to, and reports whether any is full enough to slow the publisher down.
+// It leaves these queues in w.fills.
 func (w *worker) sample(o *store.Offer, e *route.Entry[*session]) (filling bool) {
 	x := &w.b.pacing
-	w.unseen = w.firstUnseen()
+	w.unsampled = w.sampleOffset()
 	e.CalmAt = x.Alert()
 	w.measureQueues(o, e)
 	w.fills = x.Note(w.fills, o, w.nowNano)
@@ -81,16 +89,17 @@ func (w *worker) sample(o *store.Offer, e *route.Entry[*session]) (filling bool)
 	return filling
 }
 
-// firstUnseen returns a random start for w.unseen. Otherwise a loop might always see the same topic of a cycle.
-func (w *worker) firstUnseen() int64 { return int64(w.random() % (sampleEvery / 2)) }
+// sampleOffset returns a random initial value for w.unsampled. With a fixed interval, a publisher that cycles through
+// its topics might always be sampled at the same topic.
+func (w *worker) sampleOffset() int64 { return int64(w.random() % (sampleEvery / 2)) }
 
-// pollPeriod returns how long a publisher waits before it samples the queues again. So subscribers need not know of
-// publishers, and a crowd that waits does not keep the loops busy.
+// pollPeriod returns how long a waiting publisher sleeps before it samples the queues again. Publishers poll so that
+// subscribers need not track them. The period grows with the number of waiting publishers, to limit the load.
 func (x *pacing) pollPeriod() time.Duration {
 	return min(max(5*time.Millisecond, time.Duration(x.waiting.Load())*100*time.Microsecond), time.Second/2)
 }
 
-// pacedConn belongs to the loop of its connection.
+// pacedConn is the pacing state of one publisher. Only the event loop of the connection uses it.
 type pacedConn struct {
 	meter  pace.BurstMeter
 	timer  *time.Timer // nil until it has to wait
@@ -113,8 +122,8 @@ func offerOf(p *packet.Publish, from string) store.Offer {
 	return store.Offer{Topic: p.Topic(), QoS: p.QoS(), Size: int(store.MessageSize(p)), Publisher: from}
 }
 
-// pace slows a client down as far as the subscribers of its message need. waits means that the packet b will be
-// handled again later.
+// pace slows a publisher down if the subscribers of p cannot keep up. If waits is true, the packet b has been postponed
+// and will be handled again later.
 func (c *conn) pace(w *worker, p *packet.Publish, e *route.Entry[*session], b []byte) (waits bool, err error) {
 	if w.b.pacing.Alert() != 0 || int64(len(w.run))*w.weight(p) >= longRun {
 		if err := c.endBatch(w); err != nil {
@@ -134,7 +143,9 @@ func (c *conn) pace(w *worker, p *packet.Publish, e *route.Entry[*session], b []
 		c.poll(w, pc)
 		return true, c.postpone(w, b)
 	case how == pace.HoldAcks && p.QoS() > 0:
-		pc.offer, pc.offer.Topic = o, append(pc.offer.Topic[:0], o.Topic...)
+		topicCopy := append(pc.offer.Topic[:0], o.Topic...)
+		pc.offer = o
+		pc.offer.Topic = topicCopy
 		c.flags |= flagHoldsAcks
 		c.poll(w, pc)
 	}
@@ -142,7 +153,7 @@ func (c *conn) pace(w *worker, p *packet.Publish, e *route.Entry[*session], b []
 	return false, nil
 }
 
-// brake returns the brake for the queues that sample has found.
+// brake returns how much to slow the client down, given the queues that sample has left in w.fills.
 func (c *conn) brake(w *worker, pc *pacedConn) pace.Brake {
 	publisher := pace.Publisher{InBurst: pc.meter.InBurst(w.nowNano), OwnFill: w.ownFill(c.s)}
 	return w.b.pacing.Brake(w.fills, c.s.ClientID(), publisher, w.nowNano)
@@ -164,8 +175,8 @@ func (c *conn) poll(w *worker, pc *pacedConn) {
 	}
 }
 
-// releaseAcks sends the acknowledgements that were held back, if a sample is due and they need not wait any longer.
-// A client whose messages wait gets them, so that it sees progress.
+// releaseAcks samples the queues again after the poll timer has fired, and sends the delayed acknowledgements unless
+// the brake is still HoldAcks. A client whose input is held also gets its acknowledgements, so that it sees progress.
 func (c *conn) releaseAcks(w *worker, sig uint32) error {
 	draining := c.b.draining.Load()
 	if !c.paced || (sig&sigPoll == 0 && !draining) {
@@ -200,8 +211,8 @@ func (c *conn) endPacing(w *worker) {
 	c.dropParked(w, pc)
 }
 
-// programBrake is the brake for a message of Broker.Publish. The call may come from the function of any in-process
-// subscription, so the fullest of them counts as its own queue.
+// programBrake returns how much to slow down a call of Broker.Publish. The call may come from the callback of any
+// in-process subscription, so the fullest such subscription counts as the publisher's own queue.
 func (w *worker) programBrake(p *packet.Publish) pace.Brake {
 	o := offerOf(p, "")
 	if !w.sample(&o, w.find(p.Topic())) {
@@ -219,8 +230,8 @@ func (w *worker) programBrake(p *packet.Publish) pace.Brake {
 	return how
 }
 
-// awaitSubscribers blocks a call of Broker.Publish while its message meets a brake of at least this strength. It
-// returns the brake that is left.
+// awaitSubscribers blocks a call of Broker.Publish until the brake for p is weaker than from. It returns the brake that
+// then applies.
 func (b *Broker) awaitSubscribers(ctx context.Context, p *packet.Publish, from pace.Brake) (pace.Brake, error) {
 	if !b.options().paces() {
 		return pace.NoBrake, nil
@@ -242,7 +253,8 @@ func (b *Broker) awaitSubscribers(ctx context.Context, p *packet.Publish, from p
 	}
 }
 
-// brakeOnProgram calls programBrake if the message needs it, or has needed it before.
+// brakeOnProgram returns the brake for a message of Broker.Publish, or NoBrake if no sample is due. again forces a
+// sample.
 func (b *Broker) brakeOnProgram(p *packet.Publish, again bool) (pace.Brake, error) {
 	b.apiCalls.RLock()
 	defer b.apiCalls.RUnlock()

@@ -6,7 +6,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// measureQueues puts into w.fills how full the queues of a message's connected subscribers are.
+// measureQueues measures the queues of the connected subscribers of a message, and stores the results in w.fills.
 func (w *worker) measureQueues(o *store.Offer, e *route.Entry[*session]) {
 	w.fills = w.fills[:0]
 	w.hasTotals = false
@@ -34,8 +34,8 @@ func (w *worker) measureQueues(o *store.Offer, e *route.Entry[*session]) {
 	w.fills = w.b.shape.appendClusterFills(w.fills, *o)
 }
 
-// fillOf returns how full the queue of a subscriber is with a message. ok is false if the message does not go there, if
-// no publisher waits for this subscriber, or if the cluster has the queue. sub may be nil.
+// fillOf returns how full a subscriber's queue would be after adding a message. ok is false if the subscriber does not
+// get the message, if publishers never wait for this subscriber, or if the cluster holds the queue. sub may be nil.
 func (w *worker) fillOf(sub *route.Sub[*session], o *store.Offer) (f store.Fill, ok bool) {
 	if sub == nil || sub.To.forward || sub.To.load.Load() < 0 {
 		return f, false
@@ -54,7 +54,7 @@ func (w *worker) fillOf(sub *route.Sub[*session], o *store.Offer) (f store.Fill,
 	return w.queueFill(s, o.AllCopies(o.Size, len(s.subs.All()))), true
 }
 
-// queueFill returns how full the queue of a session is with a message of this size. The caller holds s.mu.
+// queueFill returns how full a session's queue would be after adding a message of this size. The caller holds s.mu.
 func (w *worker) queueFill(s *session, size int) store.Fill {
 	n := s.out.Send.Queued()
 	bytes := s.out.Send.QueueBytes
@@ -80,7 +80,8 @@ func (w *worker) queueFill(s *session, size int) store.Fill {
 	return store.Fill{Of: s.ClientID(), Percent: percent, Expected: percent, Taken: s.taken, InProcess: s.io == nil}
 }
 
-// storedTotals returns what all queues of the store have. It asks once for each call of measureQueues.
+// storedTotals returns the total size of all queues in the store. The result is cached until the next call of
+// measureQueues.
 func (w *worker) storedTotals() sess.Totals {
 	if !w.hasTotals {
 		all := w.b.store.Stats()

@@ -10,10 +10,10 @@ import (
 // message that has to wait, the client's own queue would overflow, and two such clients would wait for each other. So
 // the broker parks its messages, unacknowledged, and reads on.
 
-// maxParked is the memory for the parked messages of all clients. One may have half of it.
+// maxParked limits the bytes of the parked packets of all clients. A single client may use half of the limit.
 const maxParked = 64 << 20
 
-// parkedInput has the PUBLISH packets of a client that wait, in their order.
+// parkedInput holds the PUBLISH packets of a client that have been read but postponed, in order of arrival.
 type parkedInput struct {
 	blocks    [][]byte // each has whole packets
 	bytes     int64
@@ -47,7 +47,8 @@ func (c *conn) postpone(w *worker, b []byte) error {
 	return nil
 }
 
-// mayPark reports whether a packet can wait in memory, and whether the broker expects acknowledgements behind it.
+// mayPark reports whether to buffer a postponed packet and keep reading. The packet must be a PUBLISH that fits into
+// the buffer, and the broker must be expecting acknowledgements from the client.
 func (c *conn) mayPark(w *worker, x *parkedInput, b []byte) bool {
 	room := w.opts.budget().Share(maxParked)
 	size := int64(len(b))
@@ -80,19 +81,20 @@ func (x *parkedInput) first() (b []byte, hdr int) {
 func (c *conn) removeParked(x *parkedInput, size int) {
 	x.blocks[0] = x.blocks[0][size:]
 	if len(x.blocks[0]) == 0 {
-		x.blocks[0], x.blocks = nil, x.blocks[1:]
+		x.blocks[0] = nil
+		x.blocks = x.blocks[1:]
 	}
 	c.countParked(x, -size)
 }
 
-// unpark handles parked messages until one has to wait again. What it waits for wakes the connection.
+// unpark handles parked messages until a message has to wait again. The connection is woken when that wait ends.
 func (c *conn) unpark(w *worker) error {
 	x := &c.pacedConn().parked
 	x.replaying = true
 	w.publishFollows = false
 	defer func() { x.replaying = false }()
 	for handled := 0; x.bytes > 0 && c.flags&flagAwaitsAuthorizer == 0; {
-		if handled >= parkedBlock || w.work > maxWorkPerFeed { // let others have their turn
+		if handled >= parkedBlock || w.work > maxWorkPerFeed { // yield to other clients
 			c.io.Wake()
 			break
 		}
@@ -113,7 +115,8 @@ func (c *conn) unpark(w *worker) error {
 	return c.endBatch(w)
 }
 
-// dropParked forgets the parked messages of a connection that has ended. Its client sends those with QoS 1 or 2 again.
+// dropParked discards the parked messages of a connection that is ending. Only messages with QoS 0 count as lost,
+// because the client resends the rest.
 func (c *conn) dropParked(w *worker, pc *pacedConn) {
 	for x := &pc.parked; x.bytes > 0; {
 		b, hdr := x.first()

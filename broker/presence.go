@@ -11,10 +11,10 @@ import (
 )
 
 // Presence messages say who is online; see Options.SysClients. A single broker publishes them while the connection owns
-// its session, so those of the next connection come later. In a cluster the store publishes them. No client waits for
-// them.
+// its session, so the messages of successive connections stay in order. In a cluster the store publishes them. A client
+// never has to wait for its presence message.
 
-// hasPresence reports whether a connection with a session gets presence messages. The program's own clients do not.
+// hasPresence reports whether the broker publishes presence messages about this client. Myelin's own clients have none.
 func (c *conn) hasPresence(w *worker, s *session) bool {
 	return w.opts.SysClients && !isPrivate(c.io.Listener().URL()) && !ownclient.Is(s.ClientID())
 }
@@ -45,16 +45,18 @@ func (x single) sayOnline(w *worker, c *conn) {
 	w.publishPresence(store.Online(name, x.b.store.RetainedMessage(name), who.ID, who.Username, who.Address, x.b.wall(w.nowNano)))
 }
 
-// sayOffline does nothing unless last says that its client is online.
+// sayOffline publishes an "offline" message for a client, if its last presence message says that it is online.
 func (w *worker) sayOffline(last *packet.Publish, reason string) {
 	if p := store.Offline(last, reason, w.b.wall(w.nowNano)); p != nil {
 		w.publishPresence(p)
 	}
 }
 
-// publishPresence publishes like a will, which neither a full queue nor a full disk refuses.
+// publishPresence publishes a presence message. Like a will, the message is accepted even if a queue or the disk is
+// full.
 func (w *worker) publishPresence(p *packet.Publish) {
-	p.At, p.Nano = w.now, w.nowFraction()
+	p.At = w.now
+	p.Nano = w.nowFraction()
 	m := publication{msg: p, copies: copies{kept: p}, entry: w.find(p.Topic()), kind: sess.Irreplaceable}
 	// An "offline" that is only retained may wait for another write to the disk, because a crash has the same result.
 	m.inbound = store.Inbound{Presence: true, Unawaited: !store.SaysOnline(p) && m.entry.Durable == 0 && len(m.entry.Groups) == 0}
@@ -71,8 +73,8 @@ func (x single) recoverPresence() {
 	b.eachPresence(func(m *packet.Publish) { w.sayOffline(m, store.BrokerFailed) })
 }
 
-// forgetPresence removes the messages that are left when the option was turned off. Those that say "online" are from
-// other nodes, which still have it.
+// forgetPresence removes leftover presence messages if Options.SysClients is off. It keeps "online" messages, because
+// they come from other nodes on which the option is still on.
 func (b *Broker) forgetPresence() {
 	if b.options().SysClients {
 		return

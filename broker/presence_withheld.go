@@ -8,9 +8,10 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// No "offline" would follow an "online" that a crash has taken back, so no subscriber gets an "online" before its
-// commit. The store holds it back in its queues. For all other subscribers of a single broker it waits here, with the
-// later messages of its client. A cluster delivers only what is in its log.
+// No subscriber may get an "online" message before it is committed. If a crash lost the message, no "offline" would
+// ever follow. The store enforces this rule for its own queues. For the other subscribers of a single broker, the
+// message waits here together with later messages about the same client. A cluster delivers only committed messages
+// anyway.
 
 // withheldPresence has the presence messages that wait for a commit. mu may be taken under the lock of a session.
 type withheldPresence struct {
@@ -18,10 +19,10 @@ type withheldPresence struct {
 	topics map[string]*withheldTopic
 }
 
-// withheldTopic has those of one client.
+// withheldTopic holds the presence messages about one client that wait for a commit. withheldPresence.mu guards it.
 type withheldTopic struct {
 	name      string
-	released  *packet.Publish // the message before them; may be nil
+	released  *packet.Publish // the last message that subscribers may see; may be nil
 	messages  []*withheldMessage
 	releasing bool // a goroutine delivers them
 }
@@ -31,11 +32,11 @@ type withheldMessage struct {
 	b       *Broker
 	topic   *withheldTopic
 	members []picked
-	steps   int // how many are missing of these two: distribute has returned, and the store is done
+	steps   int // counts down from 2: once when distribute returns, and once when the store is done
 }
 
-// withholdPresence gives a message to the store, and delivers it when it is due. The caller is the only one who
-// publishes on its topic.
+// withholdPresence passes a presence message to the store, and delays its delivery until all "online" messages up to it
+// are committed. No other goroutine may publish to the topic meanwhile.
 func (w *worker) withholdPresence(m publication) {
 	x := &withheldMessage{publication: m, b: w.b, steps: 2}
 	x.completer = ignoreResult{}
@@ -53,14 +54,15 @@ func (w *worker) withholdPresence(m publication) {
 	}
 }
 
-// Done implements store.Completer. A store that has failed still lets subscribers know who is online.
+// Done implements store.Completer. It releases the message even if the store has failed.
 func (x *withheldMessage) Done(uint64, error) {
 	w := x.b.borrow()
 	defer x.b.giveBack(w)
 	w.advanceWithheld(x, 1)
 }
 
-// advanceWithheld records steps of a message, and delivers those of its topic that are due, in their order.
+// advanceWithheld subtracts completed steps from x.steps. It then delivers, in order, the messages of the topic that
+// have no steps left.
 func (w *worker) advanceWithheld(x *withheldMessage, steps int) {
 	all := &w.b.withheld
 	t := x.topic
@@ -73,7 +75,8 @@ func (w *worker) advanceWithheld(x *withheldMessage, steps int) {
 	t.releasing = true
 	for len(t.messages) > 0 && t.messages[0].steps == 0 {
 		next := t.messages[0]
-		t.messages[0], t.messages = nil, t.messages[1:]
+		t.messages[0] = nil
+		t.messages = t.messages[1:]
 		t.released = next.msg
 		all.mu.Unlock()
 		w.deliverWithheld(next)
@@ -88,7 +91,8 @@ func (w *worker) advanceWithheld(x *withheldMessage, steps int) {
 	}
 }
 
-// deliverWithheld is the second half of distribute. It includes those who have subscribed meanwhile.
+// deliverWithheld delivers a released presence message to the subscribers that do not get it from the store. That
+// includes clients that subscribed while the message was withheld.
 func (w *worker) deliverWithheld(x *withheldMessage) {
 	m := &x.publication
 	m.entry = w.find(m.msg.Topic())
@@ -100,7 +104,7 @@ func (w *worker) deliverWithheld(x *withheldMessage) {
 	w.deliverToMembers(m)
 }
 
-// add is called before the store gets the message.
+// add appends x to the withheld messages of its topic. It must be called before the store gets the message.
 func (p *withheldPresence) add(x *withheldMessage) {
 	name := string(x.msg.Topic())
 	before := x.b.store.RetainedMessage(name)
@@ -116,8 +120,8 @@ func (p *withheldPresence) add(x *withheldMessage) {
 	x.topic.messages = append(x.topic.messages, x)
 }
 
-// visible returns the retained message that a new subscriber gets directly in place of m, which the caller has read
-// from the store. That is m, unless its topic has withheld messages. Both messages may be nil.
+// visible returns the version of the retained message m that a new subscriber may see. That is normally m itself. If
+// the topic has withheld messages, it is the last released message. Both m and the result may be nil.
 func (p *withheldPresence) visible(m *packet.Publish) (_ *packet.Publish, withheld bool) {
 	if m == nil || !store.IsPresence(m.Topic()) {
 		return m, false

@@ -14,8 +14,8 @@ func isPrivate(listener string) bool {
 	return listener == store.ForwardListener || listener == ownclient.CtlListener
 }
 
-// DialCtl returns a connection for a client that the API has admitted. It has no user name, and may use all topics.
-// It has no presence message. In all else it is a client like others.
+// DialCtl returns an in-process connection for a client that the API has admitted. The client has no user name and no
+// presence message, and may use all topics. Otherwise it is an ordinary client.
 func (p forProgram) DialCtl() (net.Conn, error) { return p.b.dialPrivate(p.b.ctlListener) }
 
 // dialPrivate returns a connection to a private listener, unless the broker is closed.

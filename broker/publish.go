@@ -20,8 +20,8 @@ import (
 //     sessions that outlive their connections and for retained messages, and delivers it to everyone else.
 //  3. If the store is done when its call returns, or has nothing to do, conn.ack sends the PUBACK or PUBREC.
 //  4. Otherwise the outcome is pending. The session remembers that the acknowledgement is due (In.Wait), and the client
-//     is served further. The store writes the message to the disk together with others, and calls session.Done from its
-//     own goroutine, which leaves the result in the session and wakes the connection.
+//     is served further. The store writes a group of messages to the disk, and calls session.Done from its own
+//     goroutine. Done leaves the result in the session and wakes the connection.
 //  5. onWake calls onCommitted. It marks the message as stored (In.Commit), and sendReadyAcks sends every
 //     acknowledgement that no earlier one holds back: they leave in the order of the PUBLISHes.
 //
@@ -29,7 +29,7 @@ import (
 
 var sysPrefix = []byte("$SYS/")
 
-// closedTopics takes the place of an access rule in the log.
+// closedTopics is logged as the deciding rule when a client tries to use one of the broker's own topics.
 const closedTopics = "topics that belong to the broker"
 
 // onPublish handles a PUBLISH from a client.
@@ -167,11 +167,12 @@ func (c *conn) parsePublish(w *worker, p *packet.Publish, b []byte, hdr int) err
 	return nil
 }
 
-// mayPublish asks the Authorizer. It remembers the last topic that was allowed, by the address of its route entry,
-// until the access rules change.
+// mayPublish asks the Authorizer whether the client may publish p. It caches the last allowed topic until the access
+// rules change. The address of the route entry identifies the topic.
 func (c *conn) mayPublish(w *worker, p *packet.Publish, e *route.Entry[*session]) Decision {
 	epoch := w.opts.Authorizer.Epoch()
-	if c.allowedTopic == e && e != nil && e.Cached() && c.allowedEpoch == epoch && p.QoS() <= c.allowedQoS && !p.Retain() {
+	sameTopic := c.allowedTopic == e && e != nil && e.Cached()
+	if sameTopic && c.allowedEpoch == epoch && p.QoS() <= c.allowedQoS && !p.Retain() {
 		return Allow
 	}
 	name := e.Name()
@@ -182,18 +183,21 @@ func (c *conn) mayPublish(w *worker, p *packet.Publish, e *route.Entry[*session]
 	q.Retain = p.Retain()
 	d := w.authorize(q, q.Client.authorizerDone)
 	if d == Allow && !q.Once && e.Cached() && !p.Retain() {
-		c.allowedTopic, c.allowedEpoch, c.allowedQoS = e, epoch, p.QoS()
+		c.allowedTopic = e
+		c.allowedEpoch = epoch
+		c.allowedQoS = p.QoS()
 	}
 	return d
 }
 
-// publishAndAck publishes a client's message or run, and acknowledges it as soon as the store allows.
+// publishAndAck distributes a client's messages in m, and acknowledges each as soon as the store allows.
 func (c *conn) publishAndAck(w *worker, m *publication, v sess.Verdict) error {
 	m.from = c.s
 	m.completer = ignoreResult{}
 	m.inbound.Unawaited = v.Ack == 0
 	if v.Ack != 0 {
-		m.completer, m.token = c.s, c.s.in.NextToken() // nothing calls Wait before answerPublish
+		m.completer = c.s
+		m.token = c.s.in.NextToken() // stays the next token, because nothing calls Wait before answerPublish
 		if v.Ack == packet.PUBREC && c.s.durable() {
 			m.inbound = store.Inbound{From: c.s.store, ID: m.msg.ID}
 		}
@@ -209,13 +213,14 @@ func (c *conn) publishAndAck(w *worker, m *publication, v sess.Verdict) error {
 			out = pending
 		}
 		if err := c.answerPublish(w, &x.Publish, x.verdict, out, err); err != nil {
-			return err // a refused message is alone
+			return err // a refused message is the only message of its run
 		}
 	}
 	return nil
 }
 
-// answerPublish tells a client what distribute has done with its message, now or after the commit.
+// answerPublish acknowledges or refuses a PUBLISH according to the results of distribute. If the outcome is pending,
+// the acknowledgement is sent after the commit.
 func (c *conn) answerPublish(w *worker, p *packet.Publish, v sess.Verdict, out outcome, err error) error {
 	if out == pending {
 		c.flags |= flagPublishStored
@@ -241,7 +246,7 @@ func (c *conn) answerPublish(w *worker, p *packet.Publish, v sess.Verdict, out o
 	return nil
 }
 
-// ack acknowledges a PUBLISH. If earlier acknowledgements still wait for the store, it leaves after them.
+// ack acknowledges a PUBLISH. If earlier acknowledgements are still waiting, the new one is queued behind them.
 func (c *conn) ack(w *worker, typ packet.Type, id uint16, code packet.Reason) {
 	in := c.s.in
 	if in.Waiting() > 0 || c.flags&flagHoldsAcks != 0 {
@@ -318,10 +323,11 @@ func (c *conn) waitsForPubrec(tok uint64) bool {
 	return waits && typ == packet.PUBREC && c.s.durable()
 }
 
-// refuseDelayed refuses a message that waits for room on the disk. It may still be stored and delivered later. At QoS 2
-// that rules out a refusal: the client would use the packet identifier for another message, which would be taken for a
-// duplicate of this one [MQTT-4.3.3-9]. Then refuseDelayed returns false, and the connection has to end: the client
-// will send the message again with the same identifier.
+// refuseDelayed refuses a message that is waiting for space on the disk. The message may still be delivered later.
+//
+// A QoS 2 message therefore cannot be refused: the client would reuse the packet identifier, and its new message would
+// look like a duplicate [MQTT-4.3.3-9]. In that case refuseDelayed returns false. The caller must end the connection,
+// so that the client resends the message with the same identifier.
 func (c *conn) refuseDelayed(w *worker, tok uint64) bool {
 	switch typ, waits := c.s.in.AckFor(tok); {
 	case !waits:
@@ -390,7 +396,7 @@ func (c *conn) ackDropped(w *worker, p *packet.Publish, v sess.Verdict, code pac
 	}
 }
 
-// newInbound returns the receiving half of a session. Its tokens differ from those of all others.
+// newInbound returns the state for the incoming messages of a session. Each result has its own range of store tokens.
 func (b *Broker) newInbound() *sess.In { return sess.NewIn(b.tokens.Add(1) << 32) }
 
 // inbound returns the receiving half of the session, and creates it if necessary.

@@ -8,8 +8,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// pump sends what waits for the session, as far as its window allows: first what an earlier connection has not
-// finished, then the queue in memory, then the store's.
+// pump sends the session's waiting messages until its window is full. Unacknowledged messages of an earlier connection
+// go first, then the queue in memory, and then the queue in the store.
 func (w *worker) pump(s *session) {
 	s.mu.Lock()
 	if s.connection() != nil {
@@ -31,7 +31,8 @@ func (w *worker) pump(s *session) {
 	w.unlock(s)
 }
 
-// pumpWindow sends unacknowledged messages again, and those queued in memory. The caller holds s.mu.
+// pumpWindow resends unacknowledged messages, and then sends the messages that are queued in memory. The caller holds
+// s.mu.
 func (w *worker) pumpWindow(s *session) {
 	for {
 		id, x, ok := s.out.Send.Next()
@@ -72,8 +73,8 @@ func (w *worker) stillEntitled(s *session, m *packet.Publish, group uint32) bool
 	return w.matchesSubscription(s, m)
 }
 
-// deny drops a message that the client may not get. If it belongs to a group, unlock hands it on. The caller holds
-// s.mu.
+// deny removes a message that the client may not read. A message of a shared subscription goes to another member when
+// the session is unlocked, and any other message is dropped. The caller holds s.mu.
 func (w *worker) deny(s *session, id uint16, x *qos.Slot) {
 	if x.Flags&qos.Shared == 0 {
 		w.drop(s, id, x, DropDenied)
@@ -84,7 +85,7 @@ func (w *worker) deny(s *session, id uint16, x *qos.Slot) {
 	w.unsettled = true
 }
 
-// deliveryOf returns a message in memory as the store has it. Its LSN is noLSN unless it is from there.
+// deliveryOf converts a slot to a store.Delivery. The LSN is noLSN if the message did not come from the store.
 func deliveryOf(x *qos.Slot) store.Delivery {
 	d := store.Delivery{Msg: x.Msg, LSN: noLSN, Group: x.Group, QoS: x.QoS, Flags: x.Flags}
 	if x.Flags&qos.Durable != 0 {
@@ -148,7 +149,7 @@ func (w *worker) pumpStore(s *session) {
 	}
 }
 
-// mustWait reports whether a stored message has to wait its turn behind others in memory. The caller holds s.mu.
+// mustWait reports whether a stored message might overtake messages that wait in memory. The caller holds s.mu.
 func (s *session) mustWait(d *store.Delivery) bool {
 	return s.held != nil || (d.QoS == 0 && s.hasUnsent())
 }
@@ -162,8 +163,9 @@ func (s *session) awaitSocket() {
 	s.io.NotifyDrained()
 }
 
-// keepsIDs reports whether stored messages are sent with the store's packet identifiers, which outlast a restart. Other
-// sessions also send messages that have none, and their clients do not come back with an old one.
+// keepsIDs reports whether the session sends stored messages with the packet identifiers that the store has assigned,
+// which survive a restart. Only durable sessions of clients do. Other sessions also send messages without such an
+// identifier, and never need an identifier again after a restart.
 func (s *session) keepsIDs() bool { return s.durable() && !s.forward }
 
 // sendStored sends a message from the store. The caller holds s.mu.

@@ -8,7 +8,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Quota limits some clients, or all.
+// Quota limits the rates and sizes for a group of clients, or for all clients.
 type Quota struct {
 	// Users, Roles and Listeners (their URLs) select the clients. An empty list selects all. Roles need an Authorizer
 	// that is a RoleProvider, or a Client.Grant with a method `Roles() []string`. For each client the first Quota in
@@ -26,15 +26,15 @@ type Quota struct {
 	Bounds
 }
 
-// Rates count PUBLISH packets, and bytes of all packets.
+// Rates are limits per second. The message rates count PUBLISH packets, and the byte rates count all packets.
 type Rates struct {
 	// MessagesIn limits the messages per second from the clients. A second's worth may arrive in one burst. 0: no
 	// limit.
 	MessagesIn float64 `key:"messages_in,whole" range:"0..1099511627776"`
 	// BytesIn limits the bytes per second from the clients, in the same way.
 	BytesIn float64 `key:"bytes_in,bytes" range:"0..1024GiB"`
-	// MessagesOut limits the messages per second to the clients. Others wait in the client's queue; those of QoS 0 are
-	// dropped.
+	// MessagesOut limits the messages per second to the clients. Further messages wait in the client's queue, or are
+	// dropped if they have QoS 0.
 	MessagesOut float64 `key:"messages_out,whole" range:"0..1099511627776"`
 	// BytesOut limits the bytes of messages per second to the clients, in the same way.
 	BytesOut float64 `key:"bytes_out,bytes" range:"0..1024GiB"`
@@ -52,8 +52,8 @@ type OverQuota uint8
 const (
 	// Slow stops reading from the client until it is within its quota again.
 	Slow OverQuota = iota
-	// RefuseMessages refuses its QoS 1 and 2 messages with reason code 0x97, and drops those with QoS 0. MQTT 3.x
-	// clients cannot be told, and are slowed down instead.
+	// RefuseMessages refuses the client's QoS 1 and 2 messages with reason code 0x97, and drops its QoS 0 messages.
+	// MQTT 3.x clients cannot be told, and are slowed down instead.
 	RefuseMessages
 	// Disconnect ends its connection with reason code 0x96.
 	Disconnect
@@ -61,7 +61,7 @@ const (
 
 // compiledQuota is a Quota in the form that the message path needs.
 type compiledQuota struct {
-	Bounds    // including those of Options
+	Bounds    // combined with the limits of Options
 	perSecond [quota.Scopes]Rates
 	rates     quota.Limits
 	hasRates  bool // at least one rate is limited
@@ -132,7 +132,7 @@ func rolesOf(grant any) []string {
 	return nil
 }
 
-// rolesEpoch changes with the roles of users, if a quota depends on them.
+// rolesEpoch returns a number that changes whenever the roles of users change. It is 0 if no quota depends on roles.
 func (o *Options) rolesEpoch() uint32 {
 	if o.roles == nil {
 		return 0
@@ -140,8 +140,9 @@ func (o *Options) rolesEpoch() uint32 {
 	return o.roles.Epoch()
 }
 
-// meter measures one connection. Its owner creates it, and replaces it when options, user name or roles change. Other
-// loops that deliver to the client use it under the lock of the session.
+// meter measures the traffic of one connection against its quota. The connection's owner creates the meter, and
+// replaces it when the options, the user name or the roles change. Other event loops that deliver to the client use it
+// under the lock of the session.
 type meter struct {
 	*compiledQuota
 	quota.Meter
@@ -149,8 +150,8 @@ type meter struct {
 	user       string
 	rolesEpoch uint32
 	logged     bool // the log has a line that the client is over its quota
-	// window is the size of the session's window, saved while that is closed because the client has received more than
-	// its quota. 0: the window is open.
+	// window saves the size of the send window while that window is closed because the client is over its outgoing
+	// quota. It is 0 while the window is open.
 	window uint16
 }
 
@@ -174,7 +175,8 @@ func (c *conn) meter(w *worker) *meter {
 	return m
 }
 
-// handleMetered is handlePacket for a client with a quota.
+// handleMetered handles one packet and charges it to the client's quota. A client that is over its quota is paused,
+// refused or disconnected, according to Quota.Over.
 func (c *conn) handleMetered(w *worker, b []byte, hdr int) error {
 	m := c.meter(w)
 	if !m.hasRates || c.dropsRest() {
@@ -281,7 +283,8 @@ func (s *session) meter() *meter {
 	return nil
 }
 
-// overQuota reports whether a client has received too much to get a QoS 0 message now. The caller holds s.mu.
+// overQuota reports whether a client is over its outgoing quota, so that its QoS 0 messages are dropped. The caller
+// holds s.mu.
 func (w *worker) overQuota(s *session) bool {
 	m := s.meter()
 	return m != nil && m.window != 0

@@ -8,34 +8,36 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// A client gets the session expiry of its quota when it connects. This file applies a quota to the sessions that have
-// begun before it, or in another broker.
+// A quota limits the session expiry of a client when the client connects. This file also applies the limit to sessions
+// that are older than the quota, or that began in another broker.
 
-// quotaExpiries has the limits of the sessions of a single broker that a quota shortens, because sessions have no room
-// for them.
+// quotaExpiries records the expiry limit of each session that a quota shortens, on a single broker. The limits are kept
+// here to keep the session struct small.
 type quotaExpiries struct {
 	limits sync.Map // from *session to uint32
 
-	// The last review has used these. Only runOrphans reads and writes them.
+	// The options and the roles that the last review has used. Only runSessionReview accesses these fields.
 	opts       *Options
 	rolesEpoch uint32
 }
 
-// of returns the limit of a session in seconds, or 0.
+// of returns the expiry limit of a session in seconds, or 0 if no quota shortens the session.
 func (q *quotaExpiries) of(s *session) uint32 {
 	v, _ := q.limits.Load(s)
 	limit, _ := v.(uint32)
 	return limit
 }
 
-// reviewQuotaExpiries finds the limits again, if the options or the roles have changed.
+// reviewQuotaExpiries recomputes the expiry limits of all sessions, if the options or the roles have changed.
 func (b *Broker) reviewQuotaExpiries(ctx context.Context) {
-	q, o := &b.quotaExpiries, b.options()
+	q := &b.quotaExpiries
+	o := b.options()
 	clients := b.optional.clients
 	if clients == nil || (q.opts == o && q.rolesEpoch == o.rolesEpoch()) {
 		return
 	}
-	q.opts, q.rolesEpoch = o, o.rolesEpoch()
+	q.opts = o
+	q.rolesEpoch = o.rolesEpoch()
 	lowest := o.lowestExpiryLimit()
 	if lowest == o.MaxSessionExpiry {
 		q.limits.Clear()
@@ -44,7 +46,7 @@ func (b *Broker) reviewQuotaExpiries(ctx context.Context) {
 	b.registry.eachSession(func(s *session) {
 		expiry := s.expiry.Load()
 		limit := expiry
-		if expiry > lowest && ctx.Err() == nil { // the others need no read from the disk
+		if expiry > lowest && ctx.Err() == nil { // read from the disk only if a limit could apply
 			if owner, last, ok := clients.LastClient(s.ClientID()); ok {
 				limit = sess.LimitExpiry(expiry, b.storedExpiryLimit(s.ClientID(), owner, &last))
 			}
@@ -70,7 +72,8 @@ func (o *Options) lowestExpiryLimit() uint32 {
 	return lowest
 }
 
-// storedExpiryLimit returns the MaxSessionExpiry for a stored session, or 0. last is zero if it is not known.
+// storedExpiryLimit returns the MaxSessionExpiry for a stored session, or 0 if there is no limit. last describes the
+// client's last connection, and is zero if that is unknown.
 func (b *Broker) storedExpiryLimit(clientID, owner string, last *store.Connection) uint32 {
 	o := b.options()
 	switch {
@@ -82,8 +85,9 @@ func (b *Broker) storedExpiryLimit(clientID, owner string, last *store.Connectio
 	return o.expiryLimitFor(b.storedClient(clientID, last))
 }
 
-// expiryLimitFor returns the MaxSessionExpiry for a stored client, or 0. If the store lacks its listener, user or
-// grant, several quotas may be its own. Then the longest limit applies, so that no session ends early.
+// expiryLimitFor returns the MaxSessionExpiry for a stored client, or 0 if there is no limit. If the client's listener,
+// user or grant is unknown, several quotas could match. The longest of their limits then applies, so that no session
+// ends early.
 func (o *Options) expiryLimitFor(c *Client) uint32 {
 	_, unknownRoles := c.Grant.(UnknownGrant)
 	unknownListener := c.Listener == ""
@@ -96,8 +100,10 @@ func (o *Options) expiryLimitFor(c *Client) uint32 {
 			break
 		}
 		q := &o.Quotas[i]
-		possible := (unknownUser || selects(q.Users, c.Username)) && (unknownListener || selects(q.Listeners, c.Listener)) &&
-			(unknownRoles || selects(q.Roles, roles...))
+		userMatches := unknownUser || selects(q.Users, c.Username)
+		listenerMatches := unknownListener || selects(q.Listeners, c.Listener)
+		roleMatches := unknownRoles || selects(q.Roles, roles...)
+		possible := userMatches && listenerMatches && roleMatches
 		if limit := compiled.MaxSessionExpiry; possible && (limit == 0 || limit > longest) {
 			longest = limit
 		}

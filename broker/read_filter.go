@@ -14,17 +14,18 @@ import (
 // asks before it repeats an unacknowledged message that no subscription matches any more.
 type ReadFilter interface {
 	Authorizer
-	// Filters may only change together with Epoch.
+	// Filters reports whether each delivery has to be checked. Epoch must change whenever the result changes.
 	Filters() bool
 }
 
-// GrantKeeper is a ReadFilter whose grants can be stored with a session. Without it, all messages are queued for a
-// client with a Grant after a restart and in a cluster, and those that it may not read are dropped at their delivery.
+// GrantKeeper is a ReadFilter whose grants can be stored with a session. Without a GrantKeeper, a client's Grant is
+// unknown after a restart and in a cluster. The broker then queues all messages for the client, and drops forbidden
+// messages only when it delivers them.
 type GrantKeeper interface {
 	ReadFilter
 	// FormatGrant returns a Client.Grant as text, or "" if it cannot.
 	FormatGrant(grant any) string
-	// ParseGrant returns the grant for such a text, or nil.
+	// ParseGrant parses a result of FormatGrant. It returns nil if the text is invalid.
 	ParseGrant(text string) any
 }
 
@@ -43,7 +44,7 @@ type readPermission struct {
 
 	rules     uint32   // the epoch of the access rules that made the decisions
 	decisions []uint64 // hashes of topics, with the lowest bit set for "allowed"; 0 is free
-	last      uint64   // the last decision, kept apart because a message for many clients needs one of each
+	last      uint64   // the latest decision, which saves a lookup in decisions
 }
 
 const (
@@ -98,7 +99,8 @@ func (w *worker) mayReadLocked(s *session, topic []byte) bool {
 	return allowed
 }
 
-// mayRead is mayReadLocked for callers that do not hold s.mu.
+// mayRead reports whether the client of a session may read the topic that was passed to beginReadCheck. The caller must
+// not hold s.mu.
 func (w *worker) mayRead(s *session, topic []byte) bool {
 	if !w.readCheck.on {
 		return true
@@ -108,7 +110,7 @@ func (w *worker) mayRead(s *session, topic []byte) bool {
 	return w.mayReadLocked(s, topic)
 }
 
-// place returns the slot that has the topic, or else a free one. It returns nil if there is none.
+// place returns the cache slot for the hash of a topic. If the topic is not cached, it returns a free slot or nil.
 func (r *readPermission) place(topic uint64) (free *uint64) {
 	at := topic >> 2 & uint64(len(r.decisions)-1)
 	for i := range uint64(min(len(r.decisions), probes)) {
@@ -144,11 +146,12 @@ func (r *readPermission) remember(topic uint64, allowed bool) {
 	if allowed {
 		topic |= 1
 	}
-	*x, r.last = topic, topic
+	*x = topic
+	r.last = topic
 }
 
-// newReadPermission returns nil unless the Authorizer filters messages, or mayResend may have to ask it. The caller
-// holds c.s.mu.
+// newReadPermission returns an empty cache of the client's read permissions. It returns nil if no cache is needed,
+// because the Authorizer will be asked neither about new messages nor about resent messages. The caller holds c.s.mu.
 func (c *conn) newReadPermission(w *worker) *readPermission {
 	if f := w.opts.readFilter; f == nil || (!f.Filters() && !c.s.out.Send.Pending()) {
 		return nil
@@ -163,7 +166,7 @@ func (c *conn) updateReadPermission(w *worker) {
 	c.s.mu.Unlock()
 }
 
-// inProcess returns what reads the session in place of a connection, or nil.
+// inProcess returns the in-process reader of the session, or nil if there is none.
 func (a *liveState) inProcess() localReader {
 	if a.permission == nil {
 		return nil
@@ -171,7 +174,7 @@ func (a *liveState) inProcess() localReader {
 	return a.permission.local
 }
 
-// filters reports whether the Authorizer denies single messages.
+// filters reports whether the Authorizer has to be asked before each delivery.
 func (b *Broker) filters() bool {
 	f := b.options().readFilter
 	return f != nil && f.Filters()
@@ -201,7 +204,7 @@ func (c *conn) hasWill() bool {
 	return c.connect.Will != nil
 }
 
-// storedClient is the reverse of storedConnection.
+// storedClient reconstructs a Client from the stored record of its last connection.
 func (b *Broker) storedClient(clientID string, x *store.Connection) *Client {
 	who := &Client{
 		ID: clientID, Username: x.Username, FromCertificate: x.FromCertificate,
@@ -231,7 +234,7 @@ func (b *Broker) restorePermission(s *session, x *store.Connection) {
 	}
 }
 
-// forbidden implements store.Node.Forbidden. A session stands in for each reader, and remembers its decisions.
+// forbidden implements store.Node.Forbidden. It caches the decisions for each reader in a placeholder session.
 func (b *Broker) forbidden(topic []byte, readers []*store.Reader) []*store.Reader {
 	w, ok := b.readCheckers.Get().(*worker) // not borrowed, because the store may ask before the loops exist
 	if !ok {

@@ -41,8 +41,8 @@ func certificateEnd(cs *tls.ConnectionState) (last time.Time) {
 	return last
 }
 
-// endsAt sets when the credentials expire.
-func (c *conn) endsAt(w *worker, at time.Time) {
+// setAccessEnd sets the timer that ends the connection when its credentials expire. The zero time cancels the timer.
+func (c *conn) setAccessEnd(w *worker, at time.Time) {
 	if c.auth != nil && c.auth.timer != nil {
 		c.auth.timer.Stop()
 		c.auth.timer = nil
@@ -66,7 +66,7 @@ func (c *conn) expired(w *worker) bool {
 	}
 	ends := c.auth.ends
 	if ends.After(c.b.wall(w.nowNano)) {
-		c.endsAt(w, ends)
+		c.setAccessEnd(w, ends)
 		return false
 	}
 	return true
@@ -140,10 +140,11 @@ func (c *conn) reauthenticated(w *worker) error {
 	who.Grant = a.Grant
 	who.Proof = a.Proof
 	if a.Username != "" {
-		who.Username, who.FromCertificate = a.Username, who.FromCertificate && a.Username == who.Username
+		who.FromCertificate = who.FromCertificate && a.Username == who.Username
+		who.Username = a.Username
 	}
 	c.client.Store(&who)
-	c.endsAt(w, c.accessEnd(a.Expires))
+	c.setAccessEnd(w, c.accessEnd(a.Expires))
 	c.revalidateIfMissed(c.connect)
 	c.connect = nil
 	c.sendAuth(w, packet.Success, a)

@@ -30,15 +30,16 @@ func (w *worker) accessRequest(who *Client, a Action, name string, q packet.QoS)
 	return &w.access
 }
 
-// maxWorkPerFeed is the work that a client may cause before other clients get their turn, in rules that the Authorizer
-// checks. It takes about 200 µs.
+// maxWorkPerFeed is how much work one client may cause before the event loop turns to other clients. The unit is the
+// check of one access rule. The whole amount takes about 200 µs.
 const maxWorkPerFeed = 10_000
 
-// deliveriesPerWork is how many deliveries count as one rule. They take longer than that, but each turn writes to a
-// subscriber only once, so shorter turns would need many more writes.
+// deliveriesPerWork is how many deliveries count as one unit of maxWorkPerFeed. This understates their cost on purpose:
+// a turn writes to each subscriber once, so shorter turns would need many more writes.
 const deliveriesPerWork = 8
 
-// maxReauthorizeWork is the work in one turn of a loop to authorize subscriptions again, for all clients together.
+// maxReauthorizeWork limits the work that one turn of an event loop spends on reauthorizing subscriptions, for all
+// clients together.
 const maxReauthorizeWork = 50 * maxWorkPerFeed
 
 // authorize asks the Authorizer and counts its work.
@@ -64,7 +65,7 @@ func (w *worker) rulesEpoch() uint32 {
 	return w.opts.Authorizer.Epoch()
 }
 
-// withGrantedQoS returns o with the lower QoS that was granted.
+// withGrantedQoS returns o with its QoS lowered to at most q.
 func withGrantedQoS(o packet.SubOptions, q packet.QoS) packet.SubOptions {
 	if q < o.QoS() {
 		return o&^3 | packet.SubOptions(q)
@@ -79,8 +80,9 @@ type revocation struct {
 	low  bool // only the QoS is lowered
 }
 
-// reauthorizeSubscriptions asks the Authorizer for the subscriptions of a session that this connection owns, and
-// suspends those that it denies. It returns false if the Authorizer needs time; then done will be called.
+// reauthorizeSubscriptions checks the subscriptions of s with the Authorizer again. It suspends denied subscriptions,
+// and resumes subscriptions that are allowed again. c must own s. If the Authorizer has no answer yet, the result is
+// false, and done is called later.
 func (c *conn) reauthorizeSubscriptions(w *worker, s *session, done func()) bool {
 	if w.opts.Authorizer == nil {
 		return true
@@ -152,7 +154,7 @@ func (c *conn) revoke(w *worker, s *session, taken []revocation) {
 	c.logRevocations(s, taken[0], len(gone), len(low))
 }
 
-// reauthorize asks the Authorizer for the subscriptions and the will of a connected client.
+// reauthorize checks the subscriptions and the will of a connected client with the Authorizer again.
 func (c *conn) reauthorize(w *worker) {
 	if w.opts.Authorizer == nil {
 		return
@@ -166,7 +168,8 @@ func (c *conn) reauthorize(w *worker) {
 	defer func() { w.revalidationWork += w.work }()
 	if will := c.s.lastWill(); will != nil {
 		will.allowedEpoch = neverAllowed // the client may have authenticated as another user
-		// A denial changes nothing until the will is due. But the Authorizer may have no time for its answer then.
+		// A denial has no effect until the will is due. Ask now anyway, so that the Authorizer has its answer ready
+		// then.
 		switch decision := w.reauthorizeWill(will, c.sharedClient(), again); {
 		case decision == Later:
 			return
@@ -207,7 +210,7 @@ func (w *worker) matchesSubscription(s *session, m *packet.Publish) bool {
 	return false
 }
 
-// isMember is matchesSubscription for the message of a shared subscription with this tag.
+// isMember reports whether the session still belongs to the shared subscription with this tag. The caller holds s.mu.
 func (w *worker) isMember(s *session, group uint32) bool {
 	if w.waitingGroups == nil {
 		w.waitingGroups = map[uint32]bool{}
@@ -221,11 +224,14 @@ func (w *worker) isMember(s *session, group uint32) bool {
 	return w.waitingGroups[group]
 }
 
-// afterPump is called when queued messages were sent. If none are left, later messages need no check by
-// matchesSubscription. The caller holds s.mu.
+// afterPump clears s.recheckFilters once all waiting messages have been sent, because later messages are routed by the
+// current subscriptions. The caller holds s.mu.
 func (w *worker) afterPump(s *session) {
-	if s.recheckFilters && s.revoking == 0 && s.held == nil && s.out.Send.Queued() == 0 && !s.out.Send.Pending() &&
-		(s.store == nil || s.store.Tail() == 0) {
+	if !s.recheckFilters || s.revoking > 0 {
+		return
+	}
+	memoryEmpty := s.held == nil && s.out.Send.Queued() == 0 && !s.out.Send.Pending()
+	if memoryEmpty && (s.store == nil || s.store.Tail() == 0) {
 		s.recheckFilters = false
 	}
 }

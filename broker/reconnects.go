@@ -31,7 +31,8 @@ func (c *conn) throttle(w *worker) error {
 // countReconnect counts the connection, logs clients that reconnect all the time, and returns how long this one has to
 // wait, or reconnect.TooOften.
 func (c *conn) countReconnect(w *worker) (wait time.Duration) {
-	id, user := c.connect.id, c.userTag(w)
+	id := c.connect.id
+	user := c.userTag(w)
 	other := c.b.registry.connected(id)
 	disruptive := other != nil || c.b.load.Level() >= Crowded
 	before, often, wait := c.b.reconnects.Count(

@@ -17,16 +17,18 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// openStore opens the store that the options select, and chooses the shape and the directory that go with it.
+// openStore opens the store that the options select, and sets b.shape and b.directory accordingly.
 func (b *Broker) openStore(o *Options) (e store.Engine, err error) {
 	if open := hidden.Get(o).OpenCluster; open != nil {
-		b.shape, b.directory = node{b}, clusterSessions{b, localSessions{b}}
+		b.shape = node{b}
+		b.directory = clusterSessions{b, localSessions{b}}
 		if b.cluster, err = open(b.storeNode(o)); err != nil {
 			return nil, err
 		}
 		return b.cluster, offerCatalog(o, b.cluster)
 	}
-	b.shape, b.directory = single{b}, localSessions{b}
+	b.shape = single{b}
+	b.directory = localSessions{b}
 	now := func() uint32 { return uint32(b.now() / 1e9) }
 	retain := o.retainLimits()
 	if o.Durability == "memory" {
@@ -106,7 +108,8 @@ func (b *Broker) recover() error {
 
 // warnOfRetainedExcess logs that an upgrade or a lower limit has left more retained messages than are allowed now.
 func (b *Broker) warnOfRetainedExcess() {
-	if r, s := b.shape.rules(), b.store.Stats(); r.TooManyRetained(s) {
+	r := b.shape.rules()
+	if s := b.store.Stats(); r.TooManyRetained(s) {
 		b.log.Warn("the stored retained messages exceed their limit: they stay, but new and larger ones are not retained",
 			"messages", s.Retained, "bytes", s.RetainedBytes, "max_messages", r.MaxRetained, "max_bytes", r.MaxRetainedBytes,
 			"hint", "raise limits.memory, or set retain.max_messages and retain.max_bytes")
@@ -116,7 +119,8 @@ func (b *Broker) warnOfRetainedExcess() {
 // adopt creates a session from what the store has kept. Its timers run from the end of its last connection.
 func (b *Broker) adopt(st *store.StoredSession) error {
 	s := newSession(st.ClientID)
-	s.store, s.userTag = st.Session, b.userTag(st.User)
+	s.store = st.Session
+	s.userTag = b.userTag(st.User)
 	s.forward = st.Connection.MaxQueued > 0
 	if s.forward {
 		b.forwards.Set(st.ClientID, st.Connection.MaxQueued)
@@ -189,7 +193,7 @@ func (b *Broker) restore(s *session, st *store.State) error {
 	return nil
 }
 
-// closeStore closes the store, which writes what is left.
+// closeStore closes the store, and allows it the time grace to write pending data.
 func (b *Broker) closeStore(grace time.Duration) {
 	ctx, cancel := context.WithTimeout(context.Background(), grace)
 	defer cancel()
@@ -198,5 +202,6 @@ func (b *Broker) closeStore(grace time.Duration) {
 	}
 }
 
-// ackWait is how long a message for connected subscribers may wait for their acknowledgements instead of the disk.
+// ackWait is how long the store may delay writing a message for connected subscribers. If they all acknowledge the
+// message within this time, it need not be written.
 const ackWait = time.Millisecond

@@ -19,8 +19,8 @@ type Redirection struct {
 	Rate int
 }
 
-// Redirect refuses new clients and disconnects the others one by one, until stop is called. Then the broker accepts
-// clients again, and Redirect may be called again. Connected clients get a DISCONNECT only with
+// Redirect refuses new clients and gradually disconnects the connected clients, until stop is called. Then the broker
+// accepts clients again, and Redirect may be called again. Connected clients get a DISCONNECT only with
 // Options.ShutdownDisconnect.
 func (b *Broker) Redirect(r Redirection) (stop func()) {
 	if r.Rate <= 0 {
@@ -55,7 +55,8 @@ func (r *Redirection) code() packet.Reason {
 	return packet.UseAnotherServer
 }
 
-// serverReference returns the server that goes with a reason code, or "".
+// serverReference returns the next server to redirect a client to, or "" if code is not the code of a current
+// redirection.
 func (b *Broker) serverReference(code packet.Reason) string {
 	r := b.redirection.Load()
 	if r == nil || code != r.code() || len(r.Servers) == 0 {
@@ -64,7 +65,8 @@ func (b *Broker) serverReference(code packet.Reason) string {
 	return r.Servers[b.redirected.Add(1)%uint64(len(r.Servers))]
 }
 
-// sendAway ends the connection of a client that should connect again. Some clients never do that after a DISCONNECT.
+// sendAway ends the connection of a client that should reconnect. It sends a DISCONNECT only with
+// Options.ShutdownDisconnect, because some clients never reconnect after that packet.
 func (c *conn) sendAway(w *worker, code packet.Reason, text string) error {
 	if !w.opts.ShutdownDisconnect {
 		return c.close(code, text)

@@ -7,14 +7,14 @@ func (c *conn) refuseConnect(w *worker, code packet.Reason, text string) error {
 	return c.refuseConnectFor(w, code, text, text)
 }
 
-// refuseConnectFor is refuseConnect with another text for the log, which may name things that the client should not
-// learn.
+// refuseConnectFor refuses a CONNECT with separate texts for the client and for the log. The log may contain details
+// that the client should not learn.
 func (c *conn) refuseConnectFor(w *worker, code packet.Reason, toClient, toLog string) error {
 	c.sendFailedConnack(w, code, toClient)
 	return c.connectFailed(&closeError{code: code, text: toLog})
 }
 
-// sendFailedConnack sends a CONNACK with a failure, if the client's version has one for it.
+// sendFailedConnack sends a CONNACK with an error code, unless the client's protocol version cannot express that error.
 func (c *conn) sendFailedConnack(w *worker, code packet.Reason, text string) {
 	if c.ver >= packet.V5 {
 		a := packet.Connack{Code: code, ServerReference: c.b.serverReference(code)}
@@ -47,7 +47,7 @@ func (c *conn) sendFailedConnack(w *worker, code packet.Reason, text string) {
 	}
 }
 
-// connectFailed is the way out for every connection that ends without a successful CONNACK. It gives back the session,
+// connectFailed must be called for every connection that ends without a successful CONNACK. It releases the session,
 // reports the refusal, and returns err.
 func (c *conn) connectFailed(err error) error {
 	c.state = stClosed

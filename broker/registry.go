@@ -8,9 +8,11 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/ids"
 )
 
-// registry has all sessions by client identifier, and their owners. A session has at most one owner, normally its
-// connection. If another connection wants the session, the owner is asked to leave, and the new connection waits until
-// it has. So two connections never use a session at the same time. [MQTT-3.1.4-3]
+// registry maps client identifiers to sessions, and tracks their owners. It is safe for concurrent use.
+//
+// A session has at most one owner, normally its connection. If another connection wants the session, the owner is
+// evicted, and the new connection waits until the session is released. So two connections never use a session at the
+// same time. [MQTT-3.1.4-3]
 type registry struct {
 	seed   maphash.Seed
 	shards [1 << shardBits]shard
@@ -26,7 +28,7 @@ type shard struct {
 	sessions *ids.Set[*session]
 	waiting  map[*session][]*conn     // connections that wait for the session's owner to leave
 	released map[string]chan struct{} // by client identifier; see nextRelease
-	users    map[*session]user        // of durable sessions, if they can be deleted; sessions have no room for them
+	users    map[*session]user        // the deletable users of durable sessions; kept here so that sessions stay small
 }
 
 func (r *registry) init() {
@@ -53,8 +55,8 @@ func (r *registry) shard(id string) *shard {
 	return &r.shards[maphash.String(r.seed, id)%uint64(len(r.shards))]
 }
 
-// userTag returns a hash that stands for a user name, because sessions have no room for the name. Its seed is random,
-// so that a client cannot search for a name with another user's tag. The tags of users are odd.
+// userTag returns a hash of a user name, which sessions store instead of the name to save memory. The seed is random,
+// so that a client cannot search for a name with another user's tag. The tags of real users are odd.
 func (b *Broker) userTag(name string) uint32 {
 	if name == "" {
 		return noUser
@@ -62,7 +64,8 @@ func (b *Broker) userTag(name string) uint32 {
 	return uint32(b.hash(name)>>32) | 1
 }
 
-// The tags that stand for no user.
+// Special user tags. noUser is the tag of an empty user name. anyUser is for a client that is not authenticated because
+// the broker has no Authenticator; such a client may take any session.
 const (
 	noUser  uint32 = 0
 	anyUser uint32 = 2
@@ -99,7 +102,7 @@ func (r *registry) setUser(s *session, u user) {
 	}
 }
 
-// user returns what setUser has recorded.
+// user returns the user of a durable session, or the zero value if none is recorded.
 func (r *registry) user(s *session) user {
 	sh := r.shard(s.ClientID())
 	sh.mu.Lock()
@@ -107,7 +110,7 @@ func (r *registry) user(s *session) user {
 	return sh.users[s]
 }
 
-// eachUser calls f for all that setUser has recorded. f must not call the registry.
+// eachUser calls f for each session that has a recorded user. f must not call the registry.
 func (r *registry) eachUser(f func(clientID string, u user)) {
 	for i := range r.shards {
 		sh := &r.shards[i]
@@ -119,7 +122,7 @@ func (r *registry) eachUser(f func(clientID string, u user)) {
 	}
 }
 
-// ownedByOther reports whether the session is connected and belongs to another user. That client is not evicted.
+// ownedByOther reports whether the session of a client identifier is in use and belongs to a different user.
 func (r *registry) ownedByOther(id string, user uint32) bool {
 	sh := r.shard(id)
 	sh.mu.Lock()
@@ -128,8 +131,8 @@ func (r *registry) ownedByOther(id string, user uint32) bool {
 	return s != nil && s.owner != nil && s.belongsToOther(user)
 }
 
-// acquire makes o the owner of a client identifier's session. It returns nil if there is another owner. That one is
-// asked to leave, and o will be granted the session.
+// acquire makes o the owner of a client identifier's session, which it creates if necessary. If the session already has
+// an owner, acquire evicts that owner and returns nil. o is then granted the session later.
 func (r *registry) acquire(id string, o *conn) *session {
 	sh := r.shard(id)
 	sh.mu.Lock()
@@ -155,7 +158,8 @@ func (r *registry) replace(old, s *session) {
 	sh := r.shard(old.ClientID())
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	s.owner, old.owner = old.owner, nil
+	s.owner = old.owner
+	old.owner = nil
 	sh.setWaiting(s, sh.waiting[old])
 	sh.setWaiting(old, nil)
 	delete(sh.users, old)
@@ -206,7 +210,8 @@ func (r *registry) release(s *session, ended bool) {
 	}
 }
 
-// stopWaiting removes o from those that wait. It returns false if o was granted the session before.
+// stopWaiting removes o from the connections that wait for a session. It returns false if o has already been granted
+// the session.
 func (r *registry) stopWaiting(id string, o *conn) bool {
 	sh := r.shard(id)
 	sh.mu.Lock()

@@ -6,13 +6,12 @@ import (
 	"slices"
 )
 
-// SessionCursor is a position in the list of all sessions. It is valid until the broker ends. 0 is the beginning.
-// Sessions do not change their position, so one that exists all the time is listed exactly once, even if others come
-// and go.
+// SessionCursor is a position in the list of all sessions. It is valid until the broker ends. 0 is the beginning. A
+// session never changes its position, so it is listed exactly once even if other sessions begin or end meanwhile.
 type SessionCursor uint64
 
-// place returns the position of the session with this hash. The sessions are ordered by shard, and within a shard as in
-// its set, so that each step locks only a small part.
+// place returns the position of the session whose identifier has this hash. Positions are ordered by shard first, and
+// then like the shard's set, so that a walk needs to lock only a small part of the registry at a time.
 func place(hash uint64) SessionCursor { return SessionCursor(bits.RotateLeft64(hash, -shardBits)) }
 
 func (p SessionCursor) hash() uint64 { return bits.RotateLeft64(uint64(p), shardBits) }
@@ -42,8 +41,8 @@ func (r *registry) walk(from SessionCursor, f func(m visitedSession) bool) (next
 	}
 }
 
-// page appends the sessions of one part of a shard, from a position on. There are a few hundred if the broker has a
-// million. next is the position of the next part.
+// page appends one page of sessions, starting at from, and returns the position of the next page. A page lies within
+// one shard. It holds a few hundred sessions if the broker has a million.
 func (r *registry) page(to []visitedSession, from SessionCursor) (_ []visitedSession, next SessionCursor) {
 	h := from.hash()
 	shard := h % uint64(len(r.shards))

@@ -6,9 +6,11 @@ import (
 	"slices"
 )
 
-// Reload applies new options to the running broker. It returns the names of the settings that have changed, and of
-// those that differ but need a restart. Events, OnPublish and Logger never change. Authenticator and Authorizer stay if
-// o has none. A connection keeps the limits that its CONNACK promised. To open and close listeners, use SetListeners.
+// Reload applies new options to the running broker. It returns the names of the changed settings in two lists: the
+// settings that were applied, and the settings that need a restart.
+//
+// Events, OnPublish and Logger never change. Authenticator and Authorizer stay if o has none. A connection keeps the
+// limits that its CONNACK announced. To open and close listeners, use SetListeners.
 func (b *Broker) Reload(o Options) (applied, needRestart []string, err error) {
 	if err := o.Validate(); err != nil {
 		return nil, nil, fmt.Errorf("check options: %w", err)
@@ -71,7 +73,7 @@ func keepProgramOptions(from, to *Options) {
 	to.ruleChanges = from.ruleChanges
 	to.OnPublish = from.OnPublish
 	to.wrapStore = from.wrapStore
-	to.optionsDoor = from.optionsDoor
+	to.hiddenOptions = from.hiddenOptions
 	to.dataFS = from.dataFS
 	to.tuneDisk = from.tuneDisk
 	to.memoryStoreBytes = from.memoryStoreBytes
@@ -92,8 +94,8 @@ func accessFinder(next []Listener) func(url string, now Access) Access {
 	}
 }
 
-// applyAccess sets the Access of the listeners in o, and of those that are open, to that in next. It reports whether
-// anything in o has changed.
+// applyAccess copies the Access of each listener in next to the listener with the same URL, both in o and among the
+// open listeners. It reports whether o has changed.
 func (b *Broker) applyAccess(o *Options, next []Listener) (changed bool) {
 	o.Listeners = slices.Clone(o.Listeners)
 	find := accessFinder(next)

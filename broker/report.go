@@ -19,7 +19,8 @@ import (
 
 // reportAdmitted reports a CONNECT that is about to get a successful CONNACK.
 func (c *conn) reportAdmitted(w *worker, resumed bool) {
-	u, e := c.connect, c.event(event.Admitted)
+	u := c.connect
+	e := c.event(event.Admitted)
 	e.Expiry = u.agreedExpiry
 	e.Connect = event.Connect{KeepAlive: u.agreedKeepAlive, CleanStart: u.CleanStart, Resumed: resumed, Replaced: u.replaced}
 	if u.Will != nil {
@@ -59,7 +60,8 @@ func (c *conn) reportDisconnected(w *worker, err error) {
 	w.emit(e)
 }
 
-// countDisconnected counts a connection that has released its session, and was sent so many messages.
+// countDisconnected updates the counters after a connection has released its session. sent is the number of messages
+// that were sent to the client.
 func (c *conn) countDisconnected(w *worker, sent uint64) {
 	stateOf(c.io.Listener()).connected.Add(-1)
 	if !c.isForward() {
@@ -163,7 +165,8 @@ func (c *conn) reportFilter(w *worker, k event.Kind, filter string, code packet.
 	w.emit(e)
 }
 
-// reportRefusedFilters records and logs the refused filters of a SUBSCRIBE, except those that the access rules forbid.
+// reportRefusedFilters records and logs the refused filters of a SUBSCRIBE. Filters that the access rules forbid are
+// left to reportDeniedFilter.
 func (c *conn) reportRefusedFilters(w *worker, p *packet.Subscribe, codes []packet.Reason) {
 	refused := 0
 	first := 0

@@ -7,8 +7,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/qos"
 )
 
-// The functions in this file report what is no fault of a client, but what its owner may look for. Like those in
-// report.go, they decide nothing.
+// The functions in this file report events that are not errors, but may help to debug a client. They do not affect what
+// the broker does.
 
 // logConnection logs the event Connected or Disconnected, if the options ask for that.
 func (c *conn) logConnection(w *worker, e *event.Event) {
@@ -25,7 +25,8 @@ func (c *conn) logConnection(w *worker, e *event.Event) {
 	}
 }
 
-// logPrefix logs a topic or a filter that has a prefix of EMQX, once for each prefix and connection.
+// logPrefix warns if a topic or a filter begins with a prefix that has a special meaning in EMQX but not here. It logs
+// each prefix once per connection.
 func logPrefix[T string | []byte](c *conn, name T) {
 	const firstBit = 1 << 24 // no DropReason uses it, or the next three
 	if p, ok := dialect.PrefixOf(name); ok && c.s.firstOnConnection(firstBit<<p) {
@@ -34,7 +35,7 @@ func logPrefix[T string | []byte](c *conn, name T) {
 	}
 }
 
-// maxUnacknowledged limits the events Unacknowledged of one connection.
+// maxUnacknowledged is the maximum number of Unacknowledged events for one connection.
 const maxUnacknowledged = 16
 
 // reportUnacknowledged reports the oldest messages with QoS 1 that the client will get again if it resumes its session.

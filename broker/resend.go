@@ -26,9 +26,12 @@ func (w *worker) mayResend(s *session, m *packet.Publish, group uint32) bool {
 	return w.authorize(q, func() {}) == Allow
 }
 
-// authorizeResends prepares mayResend for an Authorizer that is no ReadFilter, and must not be called with a lock. The
-// client gets a message again if it may subscribe to its topic, and no suspended subscription matches. authorizeResends
-// returns false if the Authorizer needs time; then done will be called.
+// authorizeResends decides in advance which unacknowledged messages may be resent although no subscription matches
+// them. A message may be resent if the client may subscribe to its topic, and no suspended subscription matches it.
+// This step is for an Authorizer that is not a ReadFilter, because mayResend cannot ask such an Authorizer under a
+// lock.
+//
+// If the Authorizer has no answer yet, the result is false, and done is called later.
 func (c *conn) authorizeResends(w *worker, s *session, done func()) bool {
 	if w.opts.Authorizer == nil || w.opts.readFilter != nil || s.liveState == nil {
 		return true
@@ -55,9 +58,11 @@ func (c *conn) authorizeResends(w *worker, s *session, done func()) bool {
 	return true
 }
 
-// withhold ends the handshake of a message that is not sent again. The client may have a QoS 2 message already, and
-// would take the next one with that identifier for a duplicate. So it gets the PUBREL, and no other member of a group
-// gets the message [MQTT-4.8.2-4]. The caller holds s.mu.
+// withhold gives up an unacknowledged message that the client may no longer read. The caller holds s.mu.
+//
+// At QoS 2 the client may already have the message, and would mistake the next message with that identifier for a
+// duplicate. So the client still gets the PUBREL, and the message does not go to another member of its group
+// [MQTT-4.8.2-4].
 func (w *worker) withhold(s *session, id uint16, x *qos.Slot) {
 	if x.QoS < 2 {
 		w.deny(s, id, x)

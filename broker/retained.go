@@ -36,9 +36,8 @@ const (
 	retainedAhead = 256 // messages in the session's queue above which a job waits
 )
 
-// retainedLimiter limits how many retained messages a loop sends per millisecond, to all its clients, so that new
-// messages need not wait for the processor. A few thousand may go at once. A message with QoS 1 or 2 counts three
-// times, and a large one more often.
+// retainedLimiter is a token bucket that limits how fast an event loop sends retained messages, so that they do not
+// delay new messages. A message costs one token, or three with QoS 1 or 2, plus one token per retainedBytes of payload.
 type retainedLimiter struct {
 	at   int64 // Unix nanoseconds
 	left int   // how many more may be sent
@@ -115,7 +114,7 @@ func (b *Broker) addRetained(first, j *retainedJob) *retainedJob {
 	return first
 }
 
-// without removes a job from the list that begins with j, and returns the first job that is left.
+// without removes the job gone from the list that begins with j, and returns the new head of the list.
 func (j *retainedJob) without(gone *retainedJob) *retainedJob {
 	delete(j.byFilter, gone.filter)
 	if gone.next == nil {
@@ -134,7 +133,7 @@ func (j *retainedJob) without(gone *retainedJob) *retainedJob {
 	return j.next
 }
 
-// finishRetainedJob continues with the next job.
+// finishRetainedJob removes the first job from c.retainedJobs, and records that it is complete.
 func (c *conn) finishRetainedJob() {
 	j := c.retainedJobs
 	if c.s.durable() && j.qos > 0 {
@@ -144,8 +143,9 @@ func (c *conn) finishRetainedJob() {
 	c.recordRetainedQueued()
 }
 
-// recordRetainedQueued tells the store which subscriptions have got their retained messages, so that those are not sent
-// again after a restart. That waits while the store changes a subscription, which could be one of them.
+// recordRetainedQueued tells the store which subscriptions have received their retained messages, so that the messages
+// are not sent again after a restart. It does nothing while a SUBSCRIBE or UNSUBSCRIBE is pending, because that packet
+// might change the same subscriptions.
 func (c *conn) recordRetainedQueued() {
 	a := c.calls
 	if a == nil || c.changesSubscriptions() {
@@ -159,7 +159,7 @@ func (c *conn) recordRetainedQueued() {
 	a.retainedQueued = nil
 }
 
-// find returns the job for a filter if it is j or a later one, or nil. j may be nil.
+// find returns the job for a filter in the list that begins with j, or nil. j may be nil.
 func (j *retainedJob) find(filter string) *retainedJob {
 	if j != nil && j.filter != filter {
 		return j.byFilter[filter]
@@ -167,7 +167,7 @@ func (j *retainedJob) find(filter string) *retainedJob {
 	return j
 }
 
-// stop ends the job for a filter that the client has unsubscribed from, if it is j or a later one [MQTT-3.10.4-2].
+// stop cancels the job for a filter in the list that begins with j, after an unsubscription [MQTT-3.10.4-2].
 func (j *retainedJob) stop(filter string) {
 	if j = j.find(filter); j != nil {
 		j.done = true
@@ -195,7 +195,7 @@ func (c *conn) continueRetained(w *worker) {
 		j.topics = j.topics[:0]
 		switch {
 		case !j.done && fetched:
-			c.io.Wake() // let others have their turn
+			c.io.Wake() // yield to other clients
 			return
 		case j.done:
 			c.finishRetainedJob()
@@ -212,7 +212,8 @@ func (b *Broker) fetchRetained(j *retainedJob) {
 	}
 	j.done = !j.cursor.Next(retainedNodes, read)
 	if j.done && j.sys && store.MatchesPresence(j.filter) {
-		j.sys, j.cursor = false, b.store.Retained(j.filter)
+		j.sys = false
+		j.cursor = b.store.Retained(j.filter)
 		j.done = !j.cursor.Next(retainedNodes, read)
 	}
 }
@@ -234,7 +235,9 @@ func (w *worker) hasRetainedRoom(s *session, j *retainedJob, q packet.QoS, size 
 	}
 	l := w.opts.limits()
 	queued, bytes := s.store.Queued()
-	n, bytes := queued+send.Live()+send.Queued(), bytes+send.Bytes+send.QueueBytes // a cluster counts them all
+	// Include the messages in memory, because a cluster counts them towards the limits of the queue.
+	n := queued + send.Live() + send.Queued()
+	bytes += send.Bytes + send.QueueBytes
 	if h := s.held; h != nil && h.Stored() > 0 && !l.Spare(n+h.Stored(), bytes+h.Bytes(), size) {
 		if n > 0 {
 			return false
@@ -292,18 +295,22 @@ func (c *conn) sendRetained(w *worker, j *retainedJob, name string) bool {
 	return true
 }
 
-// retainedFor returns the retained message that a job sends for a topic or nil, and whether it goes through the store.
+// retainedFor returns the retained message that a job should send for a topic, or nil. queued reports whether the
+// message has to go through the session's queue in the store.
 func (w *worker) retainedFor(s *session, j *retainedJob, name string) (m *packet.Publish, queued bool) {
 	m, stored := w.b.currentRetained(name)
 	visible, withheld := w.b.withheld.visible(m)
-	// A subscriber that gets all new messages from the store would miss one that is withheld.
-	if m != nil && stored && s.durable() && (min(j.qos, m.QoS()) > 0 || (withheld && w.opts.Queue.QoS0)) {
+	if m == nil || !stored || !s.durable() {
+		return visible, false
+	}
+	// A subscriber that gets all new messages from the store would miss a withheld message.
+	if min(j.qos, m.QoS()) > 0 || (withheld && w.opts.Queue.QoS0) {
 		return m, true
 	}
 	return visible, false
 }
 
-// hasOlderValues reports whether new messages wait in a queue, where a retained one with QoS 0 would overtake them. The
+// hasOlderValues reports whether the session has queued messages that a retained message with QoS 0 would overtake. The
 // caller holds s.mu.
 func (s *session) hasOlderValues() bool {
 	waiting := s.out.Send.Queued()

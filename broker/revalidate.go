@@ -7,11 +7,11 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Revalidator is an Authenticator that can tell whether a client that it has accepted would still be accepted. It does
-// not get the credentials again, but the Proof that it left in its answer.
+// Revalidator is an Authenticator that can tell whether a connected client would still be accepted. Instead of the
+// credentials, it gets the Proof from its original answer.
 type Revalidator interface {
 	Authenticator
-	// StillValid must return immediately, and must not keep c.
+	// StillValid reports whether the client would still be accepted. It must return immediately, and must not keep c.
 	StillValid(c *Client) bool
 }
 

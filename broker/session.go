@@ -17,9 +17,11 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// session is what the broker knows about a client identifier, connected or not. The subscription table refers to it.
-// There may be a million sessions whose clients are not connected, so everything that these do not need is in
-// liveState.
+// session is the state of one client identifier, whether or not its client is connected. There may be a million absent
+// clients, so the struct is kept small, and everything that they do not need is in liveState.
+//
+// A session has at most one owner; see registry. Other goroutines may deliver messages to the session under mu, and
+// read it through view.
 type session struct {
 	mu          sync.Mutex    // guards liveState, its fields and the subscriptions; never held together with another session's
 	*liveState                // nil if the client is not connected, and nothing is queued or in flight
@@ -44,8 +46,8 @@ type session struct {
 	owner   *conn
 }
 
-// liveState is what a session needs while it is connected or has something in memory. The owner creates and removes it.
-// The session's lock guards all fields, except those that only the owner uses.
+// liveState is the part of a session that exists only while the client is connected or has state in memory. The
+// session's owner creates and removes it. The session's lock guards all fields, unless a comment says otherwise.
 type liveState struct {
 	io           *transport.Conn // nil: not connected
 	out          sess.Out
@@ -73,17 +75,17 @@ type liveState struct {
 	revoking       uint8  // calls of the store that remove forbidden subscriptions
 	since          uint32 // when the connection began, in Unix seconds
 
-	countedMessages, countedBytes int32   // what memoryQueues has counted for this session
-	holder                        *holder // nil while little waits for it
+	countedMessages, countedBytes int32       // what memoryQueues has counted for this session
+	slow                          *slowClient // nil unless the session has a backlog in memory
 
-	// These wrap around. They show how quick the client is.
+	// These counters measure how fast the client is. They wrap around.
 	sent  uint32 // bytes of PUBLISH packets
 	taken uint32 // the sess.Progress of messages that have left the queue
 
 	messages, payload uint64 // sent on this connection
 }
 
-// setStore sets the session's place in the store. Only the owner may call it.
+// setStore sets the handle of the session in the store. Only the owner may call it.
 func (s *session) setStore(to store.Session) {
 	s.mu.Lock()
 	s.store = to
@@ -108,8 +110,14 @@ func (s *session) dropIdleState() {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if a.io == nil && a.permission == nil && a.retainedJobs == nil && a.held == nil && a.will == nil && a.revoking == 0 &&
-		len(a.suspended) == 0 && a.out.Idle() && (a.in == nil || a.in.Idle()) {
+	if a.io != nil || a.permission != nil || a.will != nil {
+		return
+	}
+	hasSubscriptionState := a.retainedJobs != nil || a.revoking > 0 || len(a.suspended) > 0
+	if hasSubscriptionState || a.held != nil {
+		return
+	}
+	if a.out.Idle() && (a.in == nil || a.in.Idle()) {
 		s.liveState = nil
 	}
 }
@@ -122,7 +130,7 @@ func (s *session) connection() *transport.Conn {
 	return s.liveState.io
 }
 
-// reachable reports whether messages can be delivered without the store. The caller holds mu.
+// reachable reports whether the session has a connection or an in-process reader. The caller holds mu.
 func (s *session) reachable() bool {
 	return s.liveState != nil && (s.liveState.io != nil || s.liveState.inProcess() != nil)
 }
@@ -154,7 +162,8 @@ func (s *session) lastWill() *sessionWill {
 // dropped, because no acknowledgement is waiting.
 func (s *session) Done(tok uint64, err error) { s.addResults([]store.Completion{{Token: tok}}, err) }
 
-// addResults is Done for several messages.
+// addResults records err as the store's result for several messages of the client, and wakes the connection. It may be
+// called from any goroutine.
 func (s *session) addResults(all []store.Completion, err error) {
 	s.mu.Lock()
 	a := s.liveState
@@ -194,7 +203,8 @@ func (w *worker) takeResults(s *session) []storeResult {
 	done := s.results
 	s.results = nil
 	if cap(done) <= 4 { // a slow publisher allocates nothing, and an idle one holds little
-		w.results, s.results = append(w.results[:0], done...), done[:0]
+		w.results = append(w.results[:0], done...)
+		s.results = done[:0]
 		return w.results
 	}
 	return done
@@ -214,7 +224,8 @@ func (s *session) ClientID() string { return unsafe.String(s.idText, int(s.idLen
 // ended reports whether the session has ended.
 func (s *session) ended() bool { return s.load.Load() <= route.Never }
 
-// durable reports whether the store has the whole session.
+// durable reports whether the session is kept in the store. A stored queue just for shared subscriptions does not
+// count.
 func (s *session) durable() bool { return s.store != nil && !s.spooled }
 
 // wake is called by the store when messages are queued. The loop that owns the connection will fetch them.

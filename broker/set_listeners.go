@@ -54,10 +54,11 @@ func (b *Broker) SetListeners(next []Listener, apply func()) error {
 	return nil
 }
 
-// ruleChanges counts each start and each end of apply in SetListeners.
+// ruleChanges is a sequence number that SetListeners increments before and after it replaces the rules. It is odd while
+// the rules are changing.
 type ruleChanges uint32
 
-// rulesChanging reports whether apply is running, so that old and new rules are mixed.
+// rulesChanging reports whether SetListeners is replacing the rules, so that old and new rules may be mixed.
 func (n ruleChanges) rulesChanging() bool { return n%2 == 1 }
 
 // awaitRules delays a CONNECT while SetListeners changes the rules of its listener.
@@ -79,17 +80,17 @@ func (c *conn) refuseMixedRules(w *worker) error {
 	return c.refuseConnect(w, packet.ServerUnavailable, "the configuration has changed during the handshake")
 }
 
-// listenerChange is a call of SetListeners.
+// listenerChange holds the progress of one call of SetListeners, so that the call can be undone.
 type listenerChange struct {
 	set     *listenerSet
 	next    []Listener
-	all     []*transport.Listener // of next; nil: not open yet
-	closing []*transport.Listener // not in next
-	yielded []*transport.Listener // those of closing whose socket was closed early, because a new listener needs the port
+	all     []*transport.Listener // the socket for each element of next; nil: not open yet
+	closing []*transport.Listener // the open listeners that are not in next
+	yielded []*transport.Listener // the part of closing that was closed early to free a port
 	opened  []*transport.Listener
 }
 
-// plan pairs the open listeners with those of next, in their order.
+// plan compares the open listeners with next, and determines which listeners stay, close or have to be opened.
 func (ls *listenerSet) plan(next []Listener) (*listenerChange, error) {
 	c := &listenerChange{set: ls, next: next, all: make([]*transport.Listener, len(next)), closing: ls.all()}
 	for i, l := range next {
@@ -127,12 +128,14 @@ func (c *listenerChange) openSockets() error {
 		if err != nil {
 			return err
 		}
-		c.all[i], c.opened = ln, append(c.opened, ln)
+		c.all[i] = ln
+		c.opened = append(c.opened, ln)
 	}
 	return nil
 }
 
-// undo closes the new listeners, and opens the sockets again that had to make room. Their clients are still connected.
+// undo closes the new listeners, and reopens the old listeners that were closed to free their ports. The clients of the
+// old listeners stay connected throughout.
 func (c *listenerChange) undo() (faults error) {
 	for _, ln := range c.opened {
 		_ = ln.Close() // it has accepted no client

@@ -7,8 +7,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// shape is what differs between a single broker and a node of a cluster, where the store has the sessions. See single
-// below, and node in cluster.go.
+// shape holds the operations that differ between a single broker and a node of a cluster. It is implemented by single
+// below, and by node in cluster.go.
 type shape interface {
 	forwardHost
 
@@ -24,7 +24,7 @@ type shape interface {
 	largestStored() int
 	// lastConnection returns what the store knows about the last connection of a client. It may read from the disk.
 	lastConnection(clientID string) store.Connection
-	// appendClusterFills appends how full the queues are that a cluster has for a message.
+	// appendClusterFills appends the fill levels of the cluster's queues that a message would go to.
 	appendClusterFills(fills []store.Fill, o store.Offer) []store.Fill
 	// recoverPresence publishes "offline" for each client that a crash or a backup has left online.
 	recoverPresence()
@@ -41,9 +41,9 @@ type shape interface {
 	abandon(s *session, opened store.Session)
 	// sayOnline publishes the presence message of a client that has got its CONNACK.
 	sayOnline(w *worker, c *conn)
-	// leave is called when the connection of a session has ended. reason is for the presence message, or empty if there
-	// is none. gone means that this broker forgets the session. If done is false, the store has yet to record that, and
-	// calls waiter, which may be nil.
+	// leave detaches or ends a session whose connection has ended. reason is the text for the presence message, or
+	// empty if no such message is published. gone reports whether this broker forgets the session. If done is false,
+	// the store has yet to record the change, and then calls waiter unless waiter is nil.
 	leave(w *worker, s *session, reason string, waiter store.Completer) (done, gone bool)
 	// amendAbsent changes a subscription of a client that is not connected.
 	amendAbsent(a amendment) error
@@ -55,11 +55,11 @@ type shape interface {
 	// routesInStore reports whether a subscription takes effect in the store, which also chooses the members of shared
 	// subscriptions.
 	routesInStore() bool
-	// decline hands on messages of shared subscriptions that a session has taken and may not read.
+	// decline passes messages of shared subscriptions on to other members, because s may not read them.
 	decline(w *worker, s *session, taken []store.Delivery)
 }
 
-// single is the shape of a broker that has all its sessions.
+// single implements shape for a broker that is not part of a cluster.
 type single struct{ b *Broker }
 
 func (single) available() error           { return nil }

@@ -10,7 +10,8 @@ import (
 // A message of a shared subscription belongs to its group until a member has acknowledged it. This file chooses the
 // member whose queue gets it, and handover.go moves it to another one.
 
-// choice is a message for which a member is chosen. beginReadCheck must have been called for it.
+// choice holds the inputs for choosing which member of a shared subscription gets a message. beginReadCheck must have
+// been called for the message's topic.
 type choice struct {
 	route.Choice
 	group   *route.Group[*session]
@@ -19,12 +20,12 @@ type choice struct {
 	planned map[*session]backlog // what the members are about to get; may be nil
 }
 
-// backlog is what waits for a session.
+// backlog counts the messages and bytes that wait for a session.
 type backlog struct{ messages, bytes int }
 
 // pick returns the member that gets a message, or nil.
 func (w *worker) pick(c *choice) *route.Sub[*session] {
-	// Looking at a queue takes its lock. Most of the time the first member has room, so the others are not asked.
+	// Checking a queue takes its lock. The first choice usually has room, so check the other queues only if it is full.
 	strategy := route.Strategy(w.opts.Shared)
 	sub := c.group.Pick(strategy, c.key, func(sub *route.Sub[*session]) int { return w.rank(c, sub, c.Offered) })
 	if sub == nil || c.Offered || !w.isFull(c, sub) {
@@ -33,7 +34,8 @@ func (w *worker) pick(c *choice) *route.Sub[*session] {
 	return c.group.Pick(strategy, c.key, func(sub *route.Sub[*session]) int { return w.rank(c, sub, true) })
 }
 
-// rank returns the rank of a member for route.Pick. Without checkRoom, its queue counts as not full.
+// rank returns the rank of a member for route.Group.Pick. If checkRoom is false, the member's queue is assumed to have
+// room.
 func (w *worker) rank(c *choice, sub *route.Sub[*session], checkRoom bool) int {
 	load := int(sub.To.load.Load())
 	if load == route.Never || (load < 0 && (c.Offered || c.msg.QoS() == 0)) { // spares the access rules
@@ -50,7 +52,7 @@ func (w *worker) rank(c *choice, sub *route.Sub[*session], checkRoom bool) int {
 	return c.Rank(m)
 }
 
-// grows reports whether the full queue of a member would take a message into the burst room.
+// grows reports whether the full queue of a member may exceed its limit to take the message as part of a burst.
 func (w *worker) grows(c *choice, sub *route.Sub[*session]) bool {
 	s := sub.To
 	if storesFor(c.group, sub) {
@@ -69,14 +71,19 @@ func (w *worker) grows(c *choice, sub *route.Sub[*session]) bool {
 
 // isFull reports whether the queue of a member has no room for a message.
 func (w *worker) isFull(c *choice, sub *route.Sub[*session]) bool {
-	s, stored := sub.To, storesFor(c.group, sub)
-	if !c.Offered && (c.msg.QoS() == 0 || sub.QoS == 0 || (!stored && c.planned == nil && s.load.Load() < waitingLoad)) {
-		return false
+	stored := storesFor(c.group, sub)
+	if !c.Offered {
+		if c.msg.QoS() == 0 || sub.QoS == 0 { // the message would not be queued
+			return false
+		}
+		if !stored && c.planned == nil && sub.To.load.Load() < waitingLoad { // the queue is empty
+			return false
+		}
 	}
 	return w.lacksRoom(c, sub, int(store.MessageSize(c.msg)))
 }
 
-// lacksRoom is isFull without its shortcuts, for a message of this size.
+// lacksRoom measures the queue of a member, and reports whether it is too full for a message of this size.
 func (w *worker) lacksRoom(c *choice, sub *route.Sub[*session], size int) bool {
 	s := sub.To
 	b := c.planned[s]
@@ -94,8 +101,8 @@ func (w *worker) lacksRoom(c *choice, sub *route.Sub[*session], size int) bool {
 	return limits.Full(b.messages, b.bytes, size)
 }
 
-// addBacklog adds what waits for a member in memory, and sets the limits of that queue. It returns
-// false if a member that gets QoS 0 has to wait for its socket.
+// addBacklog adds the member's queue in memory to b, and stores the limits of that queue in limits. It returns false if
+// the member subscribes with QoS 0 and its out-queue has to drain first.
 func (w *worker) addBacklog(s *session, b *backlog, limits *sess.Limits, qos0 bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -112,13 +119,14 @@ func (w *worker) addBacklog(s *session, b *backlog, limits *sess.Limits, qos0 bo
 	return true
 }
 
-// storesFor reports whether a member gets the messages of a group from the store. While one member is durable, all do:
-// a crash must not take a message that it could have got.
+// storesFor reports whether a member gets the messages of its group through the store. If any member is durable, the
+// other members use the store too. Otherwise a crash could lose a message that the durable member could have received.
 func storesFor(g *route.Group[*session], sub *route.Sub[*session]) bool {
 	return sub.Opts&route.Durable != 0 || (sub.Opts&route.Spooled != 0 && g.Durable())
 }
 
-// spool gives a session that ends with its connection a queue in the store, for storesFor.
+// spool gives a session that is not durable a queue in the store, for the messages of its shared subscriptions.
+// storesFor explains why.
 func (c *conn) spool() {
 	s := c.s
 	k := c.b.optional.keeper
@@ -129,7 +137,9 @@ func (c *conn) spool() {
 	var kept store.KeptWill
 	will := s.lastWill()
 	if will != nil {
-		r.Will, r.User, kept = will.Will, c.describe().Username, will.stored
+		r.Will = will.Will
+		r.User = c.describe().Username
+		kept = will.stored
 	}
 	q := k.KeepQueue(r, kept, &storeSink{c, s})
 	if q == nil {
@@ -153,7 +163,8 @@ type picked struct {
 	sawFull bool
 }
 
-// pickMember chooses a member for a new message. If it gets the message from the store, it becomes a target.
+// pickMember chooses the member of g that gets a new message, and appends it to w.picked. A member that gets the
+// message from the store is also added to w.targets.
 func (w *worker) pickMember(g *route.Group[*session], m *publication) {
 	c := choice{group: g, msg: m.msg, key: w.random()}
 	if w.opts.Shared == Sticky && m.from != nil {
@@ -163,7 +174,8 @@ func (w *worker) pickMember(g *route.Group[*session], m *publication) {
 	k.member = w.pick(&c)
 	k.sawFull = c.SawFull
 	if sub := k.member; sub != nil && m.msg.QoS() > 0 && sub.QoS > 0 && storesFor(g, sub) {
-		k.stored, w.targets = true, append(w.targets, targetOf(sub, nil, m.msg, g.Tag()))
+		k.stored = true
+		w.targets = append(w.targets, targetOf(sub, nil, m.msg, g.Tag()))
 		if l := sub.To.load.Load(); l >= 0 { // an estimate until its own loop updates the load
 			sub.To.load.CompareAndSwap(l, l+1)
 		}

@@ -10,7 +10,8 @@ import (
 
 const sparkplugPrefix = "$sparkplug/"
 
-// retainBirth publishes a retained copy of a birth. It goes first, so the store has it when the birth is acknowledged.
+// retainBirth publishes a retained copy of an NBIRTH or DBIRTH message. It is called before the original is published,
+// so the copy is stored by the time the original is acknowledged.
 func (w *worker) retainBirth(birth *packet.Publish) {
 	m := birth.Message()
 	m.Topic = sparkplug.Certificates + m.Topic
@@ -23,7 +24,8 @@ func (w *worker) retainBirth(birth *packet.Publish) {
 	}
 }
 
-// stampDeath gives an NDEATH the present time. As a will it has that of its CONNECT.
+// stampDeath sets the timestamp of an NDEATH will to the current time, in place of the time of the CONNECT. It returns
+// any other will unchanged.
 func (w *worker) stampDeath(will *packet.Publish) *packet.Publish {
 	if t, ok := sparkplug.ParseTopic(string(will.Topic())); !ok || t.Type != "NDEATH" {
 		return will

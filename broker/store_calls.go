@@ -8,8 +8,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// storeCalls are a connection's calls of the store for anything but a PUBLISH: subscription changes and PUBRELs. The
-// answers to the client leave in the order of the calls.
+// storeCalls tracks a connection's pending store operations other than PUBLISH: subscription changes and PUBRELs. The
+// client gets its answers in the order of the calls.
 type storeCalls struct {
 	mu      sync.Mutex
 	results []storeResult // left by other goroutines, guarded by mu
@@ -56,8 +56,8 @@ func (c *conn) ensureCalls() *storeCalls {
 	return c.calls
 }
 
-// callStore begins a call of the store, and runs then when it and all calls before it are done: immediately, or in a
-// later turn.
+// callStore starts a store operation by calling begin. Once this operation and all earlier operations have finished,
+// the callback then is run. That may happen before callStore returns.
 func (c *conn) callStore(w *worker, begin func(tok uint64) (done bool), then func(w *worker, err error) error) error {
 	a := c.ensureCalls()
 	a.lastToken++
@@ -79,7 +79,7 @@ func (c *conn) Done(tok uint64, err error) {
 	c.signal(sigStoreDone)
 }
 
-// finishStoreCalls continues the calls that the store has finished.
+// finishStoreCalls runs the callbacks of the store operations that have finished, in the order of the calls.
 func (c *conn) finishStoreCalls(w *worker) error {
 	a := c.calls
 	a.mu.Lock()

@@ -17,7 +17,8 @@ import (
 
 // onSubscribe handles a SUBSCRIBE. [MQTT-3.8.4-1], [MQTT-3.8.4-5]
 func (c *conn) onSubscribe(w *worker, b []byte, hdr int) error {
-	if c.awaitsAcks() && c.b.shape.routesInStore() { // so that its own messages count as older, see mark
+	// Wait until the client's earlier messages are stored, so that they count as older than the SUBSCRIBE; see mark.
+	if c.awaitsAcks() && c.b.shape.routesInStore() {
 		c.flags |= flagInputPaused | flagAwaitsAcks
 		return errRetryPacket
 	}
@@ -47,7 +48,8 @@ func (c *conn) onSubscribe(w *worker, b []byte, hdr int) error {
 	for i := range p.Filters {
 		f := &p.Filters[i]
 		if i < len(begun) {
-			codes[i], f.Options = begun[i].code, begun[i].options
+			codes[i] = begun[i].code
+			f.Options = begun[i].options
 		} else {
 			// Each continuation parses the packet again. So a long one may do more before it yields.
 			if w.work > maxWorkPerFeed+10*len(p.Filters) {
@@ -89,14 +91,14 @@ func (c *conn) onSubscribe(w *worker, b []byte, hdr int) error {
 	return c.storeSubscriptions(w, &p, codes, subs, rules)
 }
 
-// subToStore returns a granted subscription as the store gets it.
+// subToStore converts a granted subscription to a store.Sub.
 func (c *conn) subToStore(f *packet.Subscription, id uint32) store.Sub {
 	pending := f.Options.QoS() > 0 && bringsRetained(f, c.s.subs.Find(f.Filter) == nil)
 	return store.Sub{Filter: f.Filter, ID: id, Options: f.Options, RetainedPending: pending}
 }
 
-// storeSubscriptions answers a SUBSCRIBE when the store has subs. rules is the epoch of the access rules that have
-// allowed them.
+// storeSubscriptions writes subs to the store, and answers the SUBSCRIBE once they are stored. rules is the epoch of
+// the access rules that allowed the subscriptions.
 func (c *conn) storeSubscriptions(w *worker, p *packet.Subscribe, codes []packet.Reason, subs []store.Sub, rules uint32) error {
 	var since mark
 	if c.b.shape.routesInStore() {
@@ -175,12 +177,13 @@ func (c *conn) fits(w *worker, answer interface{ Length(packet.Version) int }) e
 	return nil
 }
 
-// maySubscribe decides on one filter. It returns the granted QoS or the reason for the refusal, or wait if the
-// Authorizer needs time. newFilters are those before it in the same packet.
+// maySubscribe checks one filter of a SUBSCRIBE. It returns the granted QoS or the reason for the refusal. wait is true
+// if the Authorizer has no answer yet. newFilters holds the filters that the same packet has already added.
 func (c *conn) maySubscribe(w *worker, f *packet.Subscription, newFilters map[string]bool) (code packet.Reason, wait bool) {
 	limits := c.bounds(w)
-	full := limits.MaxSubscriptions > 0 && len(c.s.subs.All())+len(c.s.suspended)+len(newFilters) >= limits.MaxSubscriptions &&
-		c.s.subs.Find(f.Filter) == nil && !c.s.isSuspended(f.Filter) && !newFilters[f.Filter]
+	atLimit := limits.MaxSubscriptions > 0 && len(c.s.subs.All())+len(c.s.suspended)+len(newFilters) >= limits.MaxSubscriptions
+	// A filter that replaces an existing subscription needs no room.
+	full := atLimit && c.s.subs.Find(f.Filter) == nil && !c.s.isSuspended(f.Filter) && !newFilters[f.Filter]
 	code, wait = w.decideFilter(f, limits, full, c.sharedClient)
 	if code == packet.NotAuthorized {
 		c.reportDeniedFilter(w, f.Filter)
@@ -188,7 +191,9 @@ func (c *conn) maySubscribe(w *worker, f *packet.Subscription, newFilters map[st
 	return code, wait
 }
 
-// decideFilter is maySubscribe without a connection. full means that the session has no room for this filter.
+// decideFilter checks a filter against the limits and the access rules, and returns the granted QoS or the reason for
+// the refusal. full means that the session has no room for the subscription. wait is true if the Authorizer has no
+// answer yet.
 func (w *worker) decideFilter(f *packet.Subscription, limits *Bounds, full bool, who func() *Client) (code packet.Reason, wait bool) {
 	filter, err := topic.ParseFilter(f.Filter)
 	switch {
@@ -215,8 +220,8 @@ func (w *worker) decideFilter(f *packet.Subscription, limits *Bounds, full bool,
 	return packet.Reason(f.Options.QoS()), false // [MQTT-3.8.4-7]
 }
 
-// subscribed adds the granted subscriptions, sends the SUBACK, and begins to send retained messages. since is zero
-// unless the subscriptions have taken effect in the store.
+// subscribed adds the granted subscriptions, sends the SUBACK, and begins to send retained messages. In a cluster,
+// since marks where the subscriptions took effect among the client's messages. Otherwise it is zero.
 func (c *conn) subscribed(w *worker, p *packet.Subscribe, codes []packet.Reason, since mark) {
 	s := c.s
 	if s.permission == nil && w.opts.readFilter != nil { // the Authorizer may have begun to filter messages since the CONNECT
@@ -264,8 +269,8 @@ func (c *conn) subscribed(w *worker, p *packet.Subscribe, codes []packet.Reason,
 	c.continueSuspensions()
 }
 
-// expectRetained makes new messages wait if a SUBSCRIBE brings retained ones. The caller has yet to make it take
-// effect.
+// expectRetained starts to hold new messages back if a SUBSCRIBE asks for retained messages. It must be called before
+// the subscriptions take effect.
 func (c *conn) expectRetained(p *packet.Subscribe, codes []packet.Reason) mark {
 	for i := range p.Filters {
 		if f := &p.Filters[i]; !codes[i].Failed() && bringsRetained(f, c.s.subs.Find(f.Filter) == nil) {
@@ -275,14 +280,14 @@ func (c *conn) expectRetained(p *packet.Subscribe, codes []packet.Reason) mark {
 	return mark{}
 }
 
-// bringsRetained reports whether the client gets retained messages for a subscription. fresh means that it had none
-// with this filter. [MQTT-3.3.1-9], [MQTT-3.3.1-10], [MQTT-3.3.1-11]
+// bringsRetained reports whether the client gets retained messages for a subscription. fresh means that the filter is
+// new to the session. [MQTT-3.3.1-9], [MQTT-3.3.1-10], [MQTT-3.3.1-11]
 func bringsRetained(f *packet.Subscription, fresh bool) bool {
 	return !isShared(f.Filter) && (f.Options.RetainHandling() == 0 || (f.Options.RetainHandling() == 1 && fresh))
 }
 
-// keepSubscription adds a subscription to the session, or replaces the one with the same filter. fresh means that there
-// was none. [MQTT-3.8.4-3]
+// keepSubscription adds a subscription to the session, replacing any subscription with the same filter. It reports
+// whether the filter is new. [MQTT-3.8.4-3]
 func (s *session) keepSubscription(sub sess.Subscription, f topic.Filter) (fresh bool) {
 	delete(s.suspended, sub.Filter())
 	s.mu.Lock()
@@ -295,12 +300,12 @@ func (s *session) keepSubscription(sub sess.Subscription, f topic.Filter) (fresh
 	return fresh
 }
 
-// routeSub returns a subscription as the route package has it.
+// routeSub returns the entry in the routing table for a subscription of s.
 func (s *session) routeSub(id uint32, o packet.SubOptions) route.Sub[*session] {
 	return route.Sub[*session]{To: s, ID: id, QoS: uint8(o.QoS()), Opts: s.routeFlags(o)}
 }
 
-// routeFlags returns the options of a subscription as the route package has them.
+// routeFlags converts the options of a subscription to the flags of package route.
 func (s *session) routeFlags(o packet.SubOptions) (bits uint8) {
 	if o.NoLocal() {
 		bits |= route.NoLocal
@@ -335,7 +340,7 @@ func (c *conn) onUnsubscribe(w *worker, b []byte, hdr int) error {
 	return c.unsubscribe(w, &p)
 }
 
-// unsubscribe removes subscriptions, from the store first.
+// unsubscribe removes subscriptions, first from the store and then from memory.
 func (c *conn) unsubscribe(w *worker, p *packet.Unsubscribe) error {
 	if !c.s.durable() {
 		c.unsubscribed(w, p)

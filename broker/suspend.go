@@ -9,7 +9,7 @@ import (
 // A subscription that the access rules no longer allow is suspended. It leaves the table and session.subs, so the path
 // of a message never meets it. The session and the store keep it, and it takes effect again when the rules allow it.
 
-// storedSub returns a subscription as the store has it.
+// storedSub converts a subscription to a store.Sub.
 func storedSub(x *sess.Subscription, suspended bool) store.Sub {
 	return store.Sub{Filter: x.Filter(), ID: x.ID, Options: x.Options, Suspended: suspended}
 }
@@ -45,8 +45,8 @@ func (c *conn) changesSubscriptions() bool {
 	return c.calls != nil && c.calls.subscribes+c.calls.unsubscribes > 0
 }
 
-// suspendInStore suspends subscriptions in the store. Until that is done a cluster still finds them, so each message is
-// checked.
+// suspendInStore suspends subscriptions in the store. A cluster keeps routing messages to them until the store has
+// finished, so s.revoking makes the broker check each delivery meanwhile.
 func (c *conn) suspendInStore(s *session, subs []store.Sub) {
 	s.mu.Lock()
 	s.revoking++
@@ -78,7 +78,8 @@ func (x *revokeWaiter) Done(uint64, error) {
 	s.mu.Unlock()
 }
 
-// continueSuspensions does what has waited for the client's own changes of its subscriptions.
+// continueSuspensions stores and rechecks the suspended subscriptions, if that work was postponed because a SUBSCRIBE
+// or UNSUBSCRIBE was pending.
 func (c *conn) continueSuspensions() {
 	if c.calls == nil || !c.calls.suspensionsWait || c.changesSubscriptions() {
 		return
@@ -94,8 +95,8 @@ func (c *conn) continueSuspensions() {
 	}
 }
 
-// resumeSubscriptions lets the suspended subscriptions take effect that the Authorizer allows again. It returns false
-// if the Authorizer needs time; then done will be called.
+// resumeSubscriptions reactivates each suspended subscription that the Authorizer now allows. If the Authorizer has no
+// answer yet, the result is false, and done is called later.
 func (c *conn) resumeSubscriptions(w *worker, s *session, done func()) bool {
 	if s.liveState == nil || len(s.suspended) == 0 {
 		return true

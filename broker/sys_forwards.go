@@ -7,8 +7,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// The values of setSys wait in the queues of forwards with a patient filter, like other messages with QoS 0. No other
-// session gets them from the store, and the store does not retain them.
+// A forward that queues messages with QoS 0 also queues $SYS values. No other session gets these values from the store,
+// and the store does not retain them.
 
 func (x node) queueSys(_ *worker, p *packet.Publish, _ *route.Entry[*session]) bool {
 	return x.b.cluster.QueueSys(p, x.runningForwards())
@@ -37,7 +37,7 @@ func (single) queueSys(w *worker, p *packet.Publish, e *route.Entry[*session]) b
 	return true
 }
 
-// runningForwards returns the client identifiers of the forwards that this node of a cluster has taken and not left.
+// runningForwards returns the client identifiers of the forwards that this node has claimed and not yet released.
 func (x node) runningForwards() (ids []string) {
 	for _, value := range x.b.forwardByID.Range {
 		if f := value.(*Forward); f.held.Load() != nil {

@@ -10,13 +10,14 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// publishSys updates the $SYS topics, and publishes those that have changed.
+// publishSys publishes the changed $SYS values once per Options.SysInterval, until ctx is done.
 func (b *Broker) publishSys(ctx context.Context) {
 	interval := b.options().SysInterval
 	if interval < 0 {
 		return
 	}
-	sys, s := snapshot.Sys{Version: b.options().Version}, b.Stats()
+	sys := snapshot.Sys{Version: b.options().Version}
+	s := b.Stats()
 	b.refreshSys(&sys, &s)
 	for range clock.Ticks(ctx.Done(), interval) {
 		s = b.Stats()
@@ -27,7 +28,8 @@ func (b *Broker) publishSys(ctx context.Context) {
 
 // refreshSys updates all topics once.
 func (b *Broker) refreshSys(sys *snapshot.Sys, s *Stats) {
-	sys.Inflight, sys.Forwards = b.countInflight(), b.countForwards(*s)
+	sys.Inflight = b.countInflight()
+	sys.Forwards = b.countForwards(*s)
 	w := b.borrow()
 	defer b.giveBack(w)
 	sys.Each(s, time.Duration(b.clock.Now()-b.started), w.setSys)
@@ -58,7 +60,8 @@ func (b *Broker) countInflight() (n int) {
 	return n
 }
 
-// setSys publishes a value if it has changed. It does not count as a message.
+// setSys retains and publishes the value of a $SYS topic, if the value has changed. The statistics do not count it as a
+// published message.
 func (w *worker) setSys(name, value string) {
 	b := w.b
 	if old, ok := b.sys.Get(name); ok && string(old.Payload()) == value {

@@ -6,11 +6,11 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// A sensor may publish, disconnect and return while its first connection is still paused. So a connection handles the
-// packets that have arrived before it gives its session to another connection. If that takes too long, it drops the
-// remaining messages with a count, and only looks for a DISCONNECT, which cancels the will. [MQTT-3.1.2-10]
+// A sensor may publish, disconnect and reconnect while its first connection is still paused. So a connection first
+// handles the packets that have already arrived, and only then gives up its session. If that takes too long, it drops
+// and counts the remaining messages, and only looks for a DISCONNECT, which cancels the will. [MQTT-3.1.2-10]
 
-// takeover is the state of a connection with flagEvicted.
+// takeover is the state of a connection that has to hand its session over to a new connection.
 type takeover struct {
 	began    time.Time
 	timer    *time.Timer // nil until the first check has found input
@@ -25,11 +25,12 @@ type takeover struct {
 const (
 	// takeoverTime is how long the new connection waits at most. The last quarter is for dropping messages.
 	takeoverTime = 3 * time.Second
-	// clusterTakeoverTime ends before another node takes the session by force.
+	// clusterTakeoverTime replaces takeoverTime in a cluster. It is shorter than the time after which another node
+	// takes the session by force.
 	clusterTakeoverTime = 800 * time.Millisecond
 	// takeoverPoll is how often the connection checks whether input is left.
 	takeoverPoll = 5 * time.Millisecond
-	// takeoverCredit is how far the remaining messages may run ahead of a quota.
+	// takeoverCredit is how much quota debt the old connection may build up before its remaining messages are dropped.
 	takeoverCredit = 10 * time.Second
 )
 
@@ -47,12 +48,14 @@ func (c *conn) evicted() bool { return c.flags&flagEvicted != 0 }
 // dropsRest reports whether a takeover drops the remaining messages of the connection.
 func (c *conn) dropsRest() bool { return c.evicted() && c.calls.takeover.drops }
 
-// continueTakeover ends the connection unless it has input and time left.
+// continueTakeover lets an evicted connection work through its remaining input. It ends the connection when the input
+// or the time has run out.
 func (c *conn) continueTakeover(w *worker) error {
 	t := c.calls.takeover
 	limit := min(c.b.shape.takeoverTime(), w.opts.ConnectTimeout/2)
 	waited := time.Since(t.began)
-	if t.lost || c.b.shape.cutOff(c.s) || !c.hasInput(t) || (t.drops && waited >= limit) {
+	timedOut := t.drops && waited >= limit
+	if t.lost || c.b.shape.cutOff(c.s) || !c.hasInput(t) || timedOut {
 		return c.yieldSession(w)
 	}
 	if waited >= limit/4*3 {
@@ -79,8 +82,8 @@ func (c *conn) yieldSession(w *worker) error {
 	return c.disconnect(w, packet.SessionTakenOver, "another connection with this client identifier")
 }
 
-// hasInput reports whether packets have arrived that were not handled yet. If the system cannot tell that, the
-// connection goes on until a takeoverPoll brings no message.
+// hasInput reports whether packets have arrived that were not handled yet. If the operating system cannot tell, it
+// assumes that there is input until one takeoverPoll passes without a message.
 func (c *conn) hasInput(t *takeover) bool {
 	before := t.messages
 	t.messages = c.messages.Load()
@@ -110,8 +113,8 @@ func (c *conn) stopWaiting(w *worker) {
 	}
 }
 
-// dropPacket is handlePacket while dropsRest is true. A dropped packet gets no answer, so a client that resumes its
-// session sends a message with QoS 1 or 2 again.
+// dropPacket handles a packet while a takeover discards the remaining input. Only DISCONNECT, PUBACK and PUBCOMP still
+// take effect. A PUBLISH gets no answer, so a client that resumes its session resends it at QoS 1 or 2.
 func (c *conn) dropPacket(w *worker, b []byte, hdr int) error {
 	switch typ := packet.FrameType(b); typ {
 	case packet.DISCONNECT:

@@ -9,23 +9,24 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TapEvent is a control packet that the broker has received or sent, or what it does with a message in between. Its
-// slices are valid until the function that got it returns.
+// TapEvent describes a control packet that the broker has received or sent, or a step in the handling of a message. Its
+// slices are valid only until the callback returns.
 type TapEvent struct {
 	Kind TapKind
 	// Connection identifies the connection. It can be compared, and is zero for messages of the program itself.
 	Connection TapConnection
-	// Client describes the client as far as it is known: before its CONNECT, only Address and Listener are.
+	// Client describes the client. Before the CONNECT, only Address and Listener are set.
 	Client Client
 	// Head and Payload together are the packet. Payload is nil for a packet that is not a PUBLISH to a client. A packet
 	// that is too large lacks its end.
 	Head, Payload []byte
-	// Topic is that of a PUBLISH, even if the packet has only a topic alias.
+	// Topic is the topic name of a PUBLISH, even if the packet has only a topic alias.
 	Topic []byte
-	// Token joins MessageRouted and MessageStored of one message on one connection. 0: the message has QoS 0.
+	// Token is the same in the MessageRouted and MessageStored events of one message on one connection. It is 0 at QoS
+	// 0.
 	Token uint64
-	// To has the first recipients of a MessageRouted, at most 100. Recipients is the number of all. Subscriptions of
-	// the program itself are left out.
+	// To lists up to 100 recipients of a MessageRouted, and Recipients is their total number. In-process subscriptions
+	// are left out.
 	To         []Recipient
 	Recipients int
 	// Absent has the first sessions that miss a MessageRouted, at most 100: their clients are away, and the message or
@@ -34,7 +35,7 @@ type TapEvent struct {
 	// Elsewhere has the first subscribers that are not connected to this node of a cluster, at most 100. The access
 	// rules may still exclude them.
 	Elsewhere []RemoteSubscriber
-	// QoS and Retain are those of the message of a MessageRouted.
+	// QoS and Retain describe the message of a MessageRouted.
 	QoS    packet.QoS
 	Retain bool
 	// Will means that the message of a MessageRouted is the will of Client, of which only ID is known.
@@ -52,7 +53,7 @@ const (
 	PacketReceived TapKind = iota
 	// PacketSent: the packet is queued for the client. The system may still be sending it.
 	PacketSent
-	// MessageRouted: the recipients of a published message are known. Topic and Payload are those of the message.
+	// MessageRouted: the recipients of a published message are known. Topic and Payload describe the message.
 	MessageRouted
 	// MessageStored: the store has written a message that was published with QoS 1 or 2, or has refused it. A message
 	// that need not be stored has no such event.
@@ -81,7 +82,7 @@ type Recipient = event.Recipient
 //	Node string // empty if the client is away, and for a shared subscription
 type RemoteSubscriber = event.RemoteSubscriber
 
-// maxRecipients is the length of TapEvent.To.
+// maxRecipients is the maximum length of each list of subscribers in a TapEvent.
 const maxRecipients = 100
 
 // Tap calls f for all packets of all clients, and for the path of their messages, until stop is called; calls that have
@@ -112,8 +113,12 @@ func newTapEvent(e *event.Event) *TapEvent {
 	case event.Routed:
 		p := e.Message
 		r := e.Route
-		x.Payload, x.QoS, x.Retain, x.Will = p.Payload(), p.QoS(), p.Retain(), r.Will
-		x.To, x.Recipients = r.To[:min(len(r.To), maxRecipients)], len(r.To)
+		x.Payload = p.Payload()
+		x.QoS = p.QoS()
+		x.Retain = p.Retain()
+		x.Will = r.Will
+		x.To = r.To[:min(len(r.To), maxRecipients)]
+		x.Recipients = len(r.To)
 		x.Absent = r.Absent
 		x.Elsewhere = r.Elsewhere
 	case event.SetAside, event.Abandoned:

@@ -14,11 +14,11 @@ import (
 // at RevalidateClients. Both methods must return immediately, and must not call the broker.
 type UserKeeper interface {
 	Authenticator
-	// UserID returns a short text that tells the user of a client from earlier and later users of the same name, or ""
-	// if the user cannot be deleted. It is stored with the session. For a session that was stored without one, c has no
-	// Proof.
+	// UserID returns a short string that distinguishes the client's user from earlier and later users of the same name,
+	// or "" if the user cannot be deleted. The broker stores the ID with the session. If a stored session lacks an ID,
+	// the broker calls UserID with a Client that has no Proof.
 	UserID(c *Client) string
-	// UserState says what has become of such a user.
+	// UserState returns the current state of the user with this name and UserID.
 	UserState(username, id string) UserState
 }
 
@@ -33,7 +33,8 @@ const (
 	UserMissing
 	// UserDeleted ends the user's sessions.
 	UserDeleted
-	// UserDisabled is UserMissing, except that the broker only asks again at RevalidateClients.
+	// UserDisabled keeps the user's sessions but suppresses their wills. Unlike with UserMissing, the broker asks again
+	// only at RevalidateClients.
 	UserDisabled
 )
 
@@ -80,33 +81,34 @@ func (c *conn) userIsGone(w *worker) bool {
 // denyForUser records why a will is denied, for the log.
 func (w *worker) denyForUser() { w.access = AccessRequest{Rule: "its user no longer exists"} }
 
-// requestReview makes runOrphans look at the sessions again.
-func (b *Broker) requestReview() { wake(b.checkUsers) }
+// requestReview schedules another check of all sessions by runSessionReview.
+func (b *Broker) requestReview() { wake(b.reviewRequested) }
 
 const (
-	reviewPeriod  = 2 * time.Second // between two searches, while users are missing or something has failed
-	orphanPause   = 20              // the pause after a search, as a multiple of its duration
-	orphansAtOnce = 64              // sessions that end in parallel; in a cluster, each waits for the log
+	reviewPeriod = 2 * time.Second // between two searches, while users are missing or something has failed
+	reviewPause  = 20              // the pause after a search, as a multiple of its duration
+	parallelEnds = 64              // sessions that end in parallel; in a cluster, each waits for the log
 )
 
-// runOrphans ends the sessions of deleted users, and lets the directory review the others.
-func (b *Broker) runOrphans(ctx context.Context) {
+// runSessionReview ends the sessions of deleted users, and applies the current rules and limits to the remaining
+// sessions. It repeats this on request or when a review is due, until ctx is done.
+func (b *Broker) runSessionReview(ctx context.Context) {
 	for {
 		began := time.Now()
-		orphans, missing := b.findOrphans()
+		sessions, missing := b.sessionsOfDeletedUsers()
 		next := b.directory.review(ctx)
-		pause := time.After(orphanPause * time.Since(began))
+		pause := time.After(reviewPause * time.Since(began))
 		var again, due <-chan time.Time
 		if next > 0 {
 			due = time.After(next)
 		}
-		if !b.disownAll(ctx, orphans) || missing {
+		if !b.endUserSessions(ctx, sessions) || missing {
 			again = time.After(reviewPeriod)
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-b.checkUsers:
+		case <-b.reviewRequested:
 		case <-again:
 		case <-due:
 		}
@@ -118,43 +120,45 @@ func (b *Broker) runOrphans(ctx context.Context) {
 	}
 }
 
-// orphan is a session whose user was deleted.
-type orphan struct {
+// userSession identifies a stored session and the user that it belongs to.
+type userSession struct {
 	clientID string
 	user     user
 	storedID string // in a cluster, the Connection.UserID of the session
 }
 
-// findOrphans returns the sessions that need directory.disown, and whether some have missing users.
-func (b *Broker) findOrphans() (orphans []orphan, missing bool) {
+// sessionsOfDeletedUsers returns the sessions whose users have been deleted. missing reports whether the user of any
+// session is in the state UserMissing.
+func (b *Broker) sessionsOfDeletedUsers() (sessions []userSession, missing bool) {
 	if _, ok := b.options().Authenticator.(UserKeeper); !ok {
 		return nil, false
 	}
-	b.directory.eachUser(func(o orphan) {
+	b.directory.eachUser(func(o userSession) {
 		state := b.stateOfUser(o.user)
 		missing = missing || state == UserMissing
 		if state == UserDeleted {
-			orphans = append(orphans, o)
+			sessions = append(sessions, o)
 		}
 	})
-	return orphans, missing
+	return sessions, missing
 }
 
-// disownAll returns false if some of the sessions stay, for example because their clients are still connected.
-func (b *Broker) disownAll(ctx context.Context, orphans []orphan) bool {
+// endUserSessions ends the given sessions. It returns false if any session remains, for example because its client is
+// still connected.
+func (b *Broker) endUserSessions(ctx context.Context, sessions []userSession) bool {
 	var failed atomic.Bool
-	for some := range slices.Chunk(orphans, orphansAtOnce) {
+	for some := range slices.Chunk(sessions, parallelEnds) {
 		if ctx.Err() != nil {
 			return false
 		}
 		var wg sync.WaitGroup
 		for _, o := range some {
 			wg.Go(func() {
-				err := b.directory.disown(o)
+				err := b.directory.endUserSession(o)
 				if err != nil {
 					failed.Store(true)
 				}
-				b.logDisowned(o, err)
+				b.logUserSessionEnd(o, err)
 			})
 		}
 		wg.Wait()
@@ -166,9 +170,9 @@ func (b *Broker) logDeleted(clientID string, u user) {
 	b.log.Info("session ended, because its user was deleted", "client", clientID, "user", u.name)
 }
 
-// logDisowned logs the result of directory.disown. A client that is still connected is no fault: it is being
-// disconnected.
-func (b *Broker) logDisowned(o orphan, err error) {
+// logUserSessionEnd logs the result of ending a deleted user's session. It ignores ErrConnected, because such a client
+// is already being disconnected.
+func (b *Broker) logUserSessionEnd(o userSession, err error) {
 	switch {
 	case err == nil:
 		b.logDeleted(o.clientID, o.user)

@@ -21,11 +21,11 @@ const (
 	sigCredentialsExpired                    // the credentials may have expired
 	sigRevalidate                            // the rules about who may connect have changed
 	sigMemoryFree                            // memory is reserved for a large packet
-	sigLargePacketTooSlow                    // others wait for the memory of this client's packet
+	sigLargePacketTooSlow                    // other clients wait for the memory of this client's packet
 	sigWillStored                            // the store has the will of a session that ends with its connection
 	sigRedirect                              // see Broker.Redirect
 	sigPoll                                  // it is time to sample the queues that it waits for
-	sigHoards                                // memory is short, and much waits for this client
+	sigBacklogTooLarge                       // memory is short, and this client is not reading its large backlog
 	sigAmend                                 // Broker.amendments has a call for this connection
 )
 
@@ -162,7 +162,7 @@ func (c *conn) endIfAsked(w *worker, sig uint32) error {
 	if sig&sigLargePacketTooSlow != 0 && c.flags&flagLargePacket != 0 {
 		return c.largePacketTooSlow(w)
 	}
-	if sig&sigHoards != 0 {
+	if sig&sigBacklogTooLarge != 0 {
 		return c.endConnection(w, packet.QuotaExceeded, "memory is short (limits.memory), and the client does not take what waits for it")
 	}
 	if sig&sigCredentialsExpired != 0 && c.expired(w) {

@@ -64,8 +64,9 @@ func (c *Client) withoutConnection() *Client {
 	}
 }
 
-// approveWill returns the message to publish for a will that is due, after the access rules and the hook. It returns
-// Later if the Authorizer has no answer yet. With last, that counts as Deny. s may be nil.
+// approveWill applies the access rules and the publish hook to a will that is due, and returns the message to publish.
+// If the Authorizer has no answer yet, the decision is Later, or Deny if last says that this is the final attempt. s
+// may be nil.
 func (w *worker) approveWill(s *session, will *sessionWill, last bool) (*packet.Publish, Decision) {
 	d := w.reauthorizeWill(will, will.client, func() {})
 	if d == Later && !last {
@@ -83,7 +84,8 @@ func (w *worker) approveWill(s *session, will *sessionWill, last bool) (*packet.
 		return nil, Deny
 	}
 	m := *approved
-	m.At, m.Nano = w.now, w.nowFraction() // its expiry interval begins now
+	m.At = w.now // the expiry interval of a will begins now
+	m.Nano = w.nowFraction()
 	w.ownCounts().Received(&m)
 	return &m, Allow
 }
@@ -125,8 +127,8 @@ func (b *Broker) publishWill(w *worker, s *session, last bool) Decision {
 	return Allow
 }
 
-// reauthorizeWill asks the Authorizer whether the will may be published, unless the same rules have allowed it before.
-// The will of a user that is gone may not.
+// reauthorizeWill asks the Authorizer whether the will may be published, unless the current rules have already allowed
+// it. The will is always denied if its user is missing, disabled or deleted.
 func (w *worker) reauthorizeWill(will *sessionWill, who *Client, done func()) Decision {
 	if _, ok := w.opts.Authenticator.(UserKeeper); ok && w.b.stateOfUser(w.b.userOf(who)) != UserExists {
 		w.denyForUser()

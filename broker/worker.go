@@ -12,26 +12,26 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// worker is what a loop needs to handle packets: scratch memory and a cache of routes. Goroutines of the broker borrow
-// one to deliver messages. It belongs to a transport.Turn, so one goroutine uses it at a time, and it has no lock. Its
-// fields are grouped by how long they are valid.
+// worker holds the scratch memory and the route cache of an event loop. Other goroutines of the broker borrow a worker
+// to deliver messages. Only one goroutine uses a worker at a time, so it has no lock. The fields are grouped by how
+// long they are valid.
 type worker struct {
-	// From one call of the transport to the next.
+	// These fields persist between calls from the transport.
 	b                *Broker
 	routes           *route.Cache[*session]
 	relay            store.Relay // nil until a cluster needs it
 	counts           counts
 	retainedLimiter  retainedLimiter
 	seed             uint64          // of random
-	notes            uint32          // Checked events of this second, see maxNotes
-	unseen           int64           // see mustSample
+	checkedEvents    uint32          // Checked events of this second, see maxChecked
+	unsampled        int64           // see mustSample
 	stored           int             // bytes, see outrunsStore
 	beganAt          int64           // when this turn of the loop began, in Unix nanoseconds
 	revalidationWork int             // since then; see maxReauthorizeWork
 	topics           []byte          // see keepTopic
 	spareConnect     *pendingConnect // see newPendingConnect
 
-	// During one call, which is for one client; see begin.
+	// These fields are valid during one call from the transport, which serves one client; see begin.
 	turn     *transport.Turn
 	opts     *Options
 	readers  event.Readers
@@ -42,15 +42,15 @@ type worker struct {
 	answers  []byte // flush appends them to the client's out-queue
 	batch
 
-	// While one packet is handled.
+	// These fields are valid while one packet is handled.
 	pub            packet.Publish
 	publishFollows bool   // the next packet is a PUBLISH
 	oversize       int    // the size of a PUBLISH that was skipped; 0: it is complete
 	overQuotaName  string // set while a PUBLISH is refused because of this quota
 	access         AccessRequest
 
-	// While one message is distributed.
-	enc       *packet.Encoder // ownEnc, or that of a message in the run
+	// These fields are valid while one message is distributed.
+	enc       *packet.Encoder // ownEnc, or the encoder of a message in the run
 	ownEnc    packet.Encoder
 	expiry    uint32         // the rest of its expiry interval
 	epoch     uint64         // of the subscriptions, see find
@@ -61,14 +61,14 @@ type worker struct {
 	totals    sess.Totals    // see storedTotals
 	hasTotals bool
 
-	// While the lock of one session is held; see unlock.
+	// These fields are valid while the lock of one session is held; see unlock.
 	unsettled      bool // afterUnlock has work
 	lost           []lostMessage
 	declined       []store.Delivery      // see deny
 	waitingFilters *topic.Tree[struct{}] // see matchesSubscription
 	waitingGroups  map[uint32]bool       // see isMember
 
-	// Within one function, to save it an allocation.
+	// These buffers each save a function an allocation.
 	head      []byte                  // see send
 	id        [1]uint32               // see encodeHead
 	next      [32]store.Delivery      // see pumpStore
@@ -95,9 +95,11 @@ func (w *worker) find(name []byte) *route.Entry[*session] {
 	return w.routes.Find(name)
 }
 
-// begin begins a call from the transport.
+// begin prepares the worker for a call from the transport. It loads the current options, time and load level.
 func (w *worker) begin(tt *transport.Turn) {
-	w.turn, w.opts, w.readers = tt, w.b.options(), w.b.events.Readers()
+	w.turn = tt
+	w.opts = w.b.options()
+	w.readers = w.b.events.Readers()
 	w.work = 0
 	if w.beganAt != tt.Now {
 		w.beganAt = tt.Now
@@ -110,15 +112,16 @@ func (w *worker) begin(tt *transport.Turn) {
 	}
 	if now := uint32(w.nowNano / 1e9); now != w.now {
 		w.now = now
-		w.notes = 0
+		w.checkedEvents = 0
 		w.routes.Sweep(1024) // unused entries would keep ended sessions in memory
 	}
 }
 
-// keptInput is the size of the largest packet that a worker keeps in memory.
+// keptInput is the size of the largest packet that a worker may still refer to after a call. References to larger
+// packets are cleared, so that their memory can be freed.
 const keptInput = 64 << 10
 
-// finish ends a call from the transport. It sends the answers to c, and counts what came from it.
+// finish ends a call from the transport. It sends the pending answers to c, and updates the counters of c.
 func (w *worker) finish(c *conn) {
 	w.flush(c)
 	if n := &w.counts; n.messages > 0 {

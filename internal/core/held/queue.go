@@ -61,7 +61,8 @@ type Direct[O any] struct {
 type Queue[O any] struct {
 	direct []Direct[O]
 	stored []store.Delivery
-	// popped is the number of messages that have left direct. So popped+i numbers direct[i], and never changes for it.
+	// popped is the number of messages that have been popped from direct. So popped+i is a stable sequence number for
+	// direct[i].
 	popped int
 	// reached is an LSN. The store has returned all messages below it.
 	reached uint64
@@ -71,7 +72,8 @@ type Queue[O any] struct {
 	reliable      int // the number of direct messages with QoS 1 or 2
 	reliableBytes int // their topics and payloads
 
-	// forRetained makes the messages from the mark since on wait for the retained messages of a SUBSCRIBE.
+	// forRetained is set while a SUBSCRIBE is in progress. Messages at or after the mark in since then wait for the
+	// retained messages.
 	forRetained bool
 	since       Mark[O]
 	searching   bool // the broker may find more retained messages

@@ -10,8 +10,8 @@ import "github.com/myelin-mqtt/myelin/packet"
 //  3. EndSearch records that no more retained messages follow.
 //  4. FinishSubscribe releases the newer messages as soon as all retained messages have been sent.
 
-// Mark is where a SUBSCRIBE falls among the messages of a Queue: the number of a direct message, and an LSN. Messages
-// at or after either came later.
+// Mark is the position of a SUBSCRIBE among the messages of a Queue. A direct message is newer than the SUBSCRIBE if
+// its sequence number is at least direct. A stored message is newer if its LSN is at least lsn.
 type Mark[O any] struct {
 	queue  *Queue[O]
 	direct int

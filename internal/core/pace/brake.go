@@ -36,7 +36,7 @@ type Publisher struct {
 	OwnFill int  // how full the publisher's own queue is, in percent
 }
 
-// brakeAt returns the brake that one queue puts on the publisher. The subscriber has taken nothing for the time idle.
+// brakeAt returns the brake that one queue puts on the publisher. idle is how long the subscriber has made no progress.
 //
 // A publisher whose own queue fills may be answering the messages in that queue, and other clients may wait for the
 // answers. So such a publisher gets its acknowledgements, may use the reserve of a cluster, and is released in a

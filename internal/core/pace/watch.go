@@ -19,8 +19,8 @@ type Watch struct {
 	MinRate int
 	// ReviewEvery is the time between two calls of Review.
 	ReviewEvery time.Duration
-	// IdleFor returns for how many nanoseconds a subscriber has taken nothing from its backlog. That time counts towards
-	// the subscriber's first period.
+	// IdleFor returns for how many nanoseconds a subscriber has taken nothing from its backlog. That time counts
+	// towards the subscriber's first period.
 	IdleFor func(name string, now int64) int64
 
 	// These fields change under mu, and are read without it.

@@ -15,8 +15,8 @@ type Rate struct {
 	capacity int64   // nanoseconds to fill an empty bucket
 }
 
-// Per returns a rate in tokens per second. 0 means no limit. A bucket has room for the tokens of one second, and for at
-// least one.
+// Per returns a rate of the given number of tokens per second. 0 means no limit. A bucket holds one second's worth of
+// tokens, but at least one token.
 func Per(second float64) Rate {
 	if second <= 0 {
 		return Rate{}
@@ -28,13 +28,13 @@ func Per(second float64) Rate {
 // Limits reports whether there is a limit.
 func (r Rate) Limits() bool { return r.capacity != 0 }
 
-// longest limits debts, so that sums do not overflow.
+// longest is the maximum debt of a bucket, in nanoseconds. It keeps sums from overflowing.
 const longest = int64(24 * time.Hour)
 
 // Bucket holds tokens. The zero value is full.
 type Bucket struct{ full atomic.Int64 }
 
-// Charge takes n tokens, even if there are fewer. It returns how long it takes until the missing ones are made up for,
+// Charge takes n tokens, and goes into debt if the bucket has too few. It returns the time until the debt is paid off,
 // or 0.
 func (b *Bucket) Charge(r Rate, n int, now int64) (debt time.Duration) {
 	if !r.Limits() {
@@ -50,7 +50,8 @@ func (b *Bucket) Charge(r Rate, n int, now int64) (debt time.Duration) {
 	}
 }
 
-// Take takes a token if there is one. If the clock is set back, the bucket is empty at worst.
+// Take takes a token, and reports whether one was available. Setting the clock back can empty the bucket, but causes no
+// debt.
 func (b *Bucket) Take(r Rate, now int64) bool {
 	if !r.Limits() {
 		return true
@@ -74,7 +75,7 @@ func (b *Bucket) Take(r Rate, now int64) bool {
 // Full reports whether the bucket is full.
 func (b *Bucket) Full(now int64) bool { return b.full.Load() <= now }
 
-// Debt returns how long it takes until missing tokens are made up for, or 0.
+// Debt returns the time until the bucket is out of debt, or 0.
 func (b *Bucket) Debt(r Rate, now int64) time.Duration {
 	if !r.Limits() {
 		return 0
