@@ -6,10 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
-	"net/url"
-	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,11 +17,13 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/event"
 	"github.com/myelin-mqtt/myelin/internal/core/overload"
 	"github.com/myelin-mqtt/myelin/internal/core/ownclient"
+	"github.com/myelin-mqtt/myelin/internal/core/pace"
 	"github.com/myelin-mqtt/myelin/internal/core/qos"
+	"github.com/myelin-mqtt/myelin/internal/core/quota"
 	"github.com/myelin-mqtt/myelin/internal/core/recent"
 	"github.com/myelin-mqtt/myelin/internal/core/reconnect"
+	"github.com/myelin-mqtt/myelin/internal/core/reserve"
 	"github.com/myelin-mqtt/myelin/internal/core/route"
-	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/transport"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -35,7 +33,7 @@ import (
 type Broker struct {
 	// New sets these, and they never change.
 	//lint:ignore U1000 hidden.Get calls its method.
-	programDoor
+	hiddenMethods
 	log             *slog.Logger
 	closeLog        func()
 	clock           *clock.Clock
@@ -46,38 +44,40 @@ type Broker struct {
 	forwardListener func() *transport.Listener
 	ctlListener     func() *transport.Listener
 
-	// The parts. Each guards itself.
-	net          *transport.Server
-	store        store.Engine
-	cluster      store.Cluster // the store, if the broker is a node of a cluster
-	table        *route.Table[*session]
-	sys          *route.Retained[*packet.Publish]
-	registry     registry
-	absent       absentSessions // in a cluster
-	handovers    handovers
-	expirer      expirer
-	withheld     withheldPresence
-	own          ownClients
-	checkUsers   chan struct{}  // wakes runOrphans; buffered, for one wake-up
-	forwards     store.Forwards // those that are reserved, or have a session here
-	forwardByID  sync.Map       // of *Forward
-	discarded    sync.Map       // PUBLISHes that are being skipped: *conn to *discardedPublish
-	amendments   sync.Map       // from *conn to *amendCall
-	windows      qos.Pool
-	readCheckers sync.Pool // of *worker, see forbidden
+	// The components. Each is safe for concurrent use.
+	net             *transport.Server
+	listeners       listenerSet
+	store           store.Engine
+	optional        optionalStore
+	cluster         store.Cluster // the store, if the broker is a node of a cluster
+	table           *route.Table[*session]
+	sys             *route.Retained[*packet.Publish]
+	registry        registry
+	absent          absentSessions // in a cluster
+	handovers       handovers
+	expirer         expirer
+	withheld        withheldPresence
+	own             ownClients
+	reviewRequested chan struct{}  // wakes runSessionReview; buffered, for one wake-up
+	forwards        store.Forwards // the forwards that are reserved or have a session here
+	forwardByID     sync.Map       // of *Forward
+	discarded       sync.Map       // PUBLISHes that are being skipped: *conn to *discardedPublish
+	amendments      sync.Map       // from *conn to *amendCall
+	windows         qos.Pool
+	readCheckers    sync.Pool // of *worker, see forbidden
 
-	// The limits. Each guards itself, too.
+	// The limits. Each is safe for concurrent use.
 	slots         clientSlots
 	reconnects    reconnect.Limiter
-	accounts      accounts
+	accounts      quota.Accounts
 	quotaExpiries quotaExpiries
-	largePackets  largePackets
-	largeMessages largeMessages
+	largePackets  reserve.Packets[*conn]
+	largeMessages reserve.Messages[*conn]
 	memoryQueues  memoryQueues
 	pacing        pacing
 	load          overload.Meter
 
-	// The diagnostics, likewise.
+	// The diagnostics. Each is safe for concurrent use.
 	events    event.Stream
 	recent    *recent.Memory
 	stats     stats
@@ -95,7 +95,7 @@ type Broker struct {
 	bridges         atomic.Int32           // the number of bridge states in sys
 	testNow         atomic.Int64           // set by tests that stop the clock; 0: it runs
 
-	// The start and the shutdown, in their order. Each step happens once.
+	// The steps of the start and the shutdown, in the order in which they happen. Each step happens once.
 	served   atomic.Bool
 	running  atomic.Bool // the listeners are open
 	closing  sync.Once
@@ -104,9 +104,6 @@ type Broker struct {
 	draining atomic.Bool
 	drained  chan struct{} // closed when the connections have ended
 
-	mu        sync.Mutex // guards the fields below
-	listeners []*transport.Listener
-	retired   []*snapshot.SharedTraffic // of closed listeners, so that the totals never fall
 }
 
 var (
@@ -130,7 +127,7 @@ func New(o Options) (*Broker, error) {
 	}
 	b := &Broker{
 		log: o.Logger, closeLog: closeLog, table: route.NewTable[*session](), sys: new(route.Retained[*packet.Publish]),
-		closed: make(chan struct{}), drained: make(chan struct{}), checkUsers: make(chan struct{}, 1), clock: clock.New(),
+		closed: make(chan struct{}), drained: make(chan struct{}), reviewRequested: make(chan struct{}, 1), clock: clock.New(),
 		nodeCertificate: hidden.Get(&o).NodeCertificate,
 	}
 	if o.wallClock != nil {
@@ -147,6 +144,7 @@ func New(o Options) (*Broker, error) {
 	})
 	b.registry.init()
 	b.memoryQueues.init(&o)
+	b.pacing.Watch = pace.Watch{MinRate: o.Queue.MinRate, ReviewEvery: loadPeriod, IdleFor: b.memoryQueues.idleFor}
 	b.pacing.noteQueueLimit(o.Queue.MaxMessages)
 	b.pacing.noteQueueLimit((o.Queue.TotalMessages + 15) / 16) // see session.Share
 	b.expirer.wake = make(chan struct{}, 1)
@@ -157,6 +155,7 @@ func New(o Options) (*Broker, error) {
 		closeLog()
 		return nil, fmt.Errorf("open store: %w", err)
 	}
+	b.optional = optionalInterfaces(b.store)
 	b.started = b.clock.Now() // opening the store may have set the clock
 	b.net, err = transport.New(&handler{b}, transport.Options{
 		Driver: driver(o.IO), Loops: o.Loops, ConnectTimeout: o.ConnectTimeout, Logger: o.Logger,
@@ -168,6 +167,7 @@ func New(o Options) (*Broker, error) {
 		defer closeLog()
 		return nil, errors.Join(fmt.Errorf("start connection layer: %w", err), b.store.Close(context.Background()))
 	}
+	b.listeners = listenerSet{net: b.net, log: b.log}
 	if err := b.recover(); err != nil {
 		b.Close()
 		return nil, fmt.Errorf("recover sessions: %w", err)
@@ -185,56 +185,7 @@ func driver(io string) string {
 func (b *Broker) options() *Options { return b.opts.Load() }
 
 // Listen opens another listener. It returns its URL with the port that is in use.
-func (b *Broker) Listen(l Listener) (string, error) { return b.listen(l, false) }
-
-// ipv6PortTaken reports whether l is on localhost and another listener uses its port on ::1.
-func ipv6PortTaken(l Listener, all []Listener) bool {
-	u, err := url.Parse(l.URL)
-	return err == nil && strings.EqualFold(u.Hostname(), "localhost") && u.Port() != "0" && slices.ContainsFunc(all, func(o Listener) bool {
-		other, err := url.Parse(o.URL)
-		return err == nil && other.Host == net.JoinHostPort("::1", u.Port())
-	})
-}
-
-// listen is Listen. With onlyIPv4, localhost means 127.0.0.1 but not ::1.
-func (b *Broker) listen(l Listener, onlyIPv4 bool) (string, error) {
-	ln, err := b.openListener(&listenerState{Listener: l, onlyIPv4: onlyIPv4}, l.Access)
-	if err != nil {
-		return "", err
-	}
-	b.mu.Lock()
-	b.listeners = append(b.listeners, ln)
-	b.mu.Unlock()
-	b.logListening(ln)
-	return address(ln), nil
-}
-
-func (b *Broker) openListener(s *listenerState, a Access) (*transport.Listener, error) {
-	return b.net.Listen(s.URL, transport.ListenOptions{
-		OnlyIPv4: s.onlyIPv4, Access: transport.Access(a), Socket: transport.Socket(s.Socket), Data: s, TLS: s.TLS, Open: s.Open,
-	})
-}
-
-func (b *Broker) logListening(ln *transport.Listener) {
-	text := []any{"url", address(ln)}
-	if ln.Localhost() {
-		text = append(text, "addresses", fmt.Sprint(ln.Addrs()))
-	}
-	b.log.Info("listening", text...)
-}
-
-// address returns the listener's URL with the port that is in use.
-func address(ln *transport.Listener) string {
-	u, err := url.Parse(ln.URL())
-	if err != nil || u.Scheme == "unix" {
-		return ln.URL()
-	}
-	u.Host = ln.Addr().String()
-	if ln.Localhost() {
-		u.Host = "localhost:" + u.Port()
-	}
-	return u.String()
-}
+func (b *Broker) Listen(l Listener) (string, error) { return b.listeners.listen(l, false) }
 
 // Addresses returns the URLs of the open listeners.
 func (b *Broker) Addresses() []string {
@@ -245,10 +196,11 @@ func (b *Broker) Addresses() []string {
 	return urls
 }
 
-// Serve opens the listeners of the options and runs the broker until ctx is done. Then it stops accepting connections,
-// ends those that exist, and closes what is left after Options.ShutdownGrace. It normally returns when all goroutines
-// of the broker have ended. If an Authorizer, an event function or the disk blocks one of them, Serve logs that and
-// returns a few seconds after the grace time. It can be called once.
+// Serve opens Options.Listeners and runs the broker until ctx is done. Then it stops accepting connections, disconnects
+// the clients, and closes any connections that remain after Options.ShutdownGrace. Serve can be called only once.
+//
+// Serve normally returns when all goroutines of the broker have ended. If an Authorizer, an event function or the disk
+// blocks a goroutine, Serve logs an error and returns a few seconds after the grace time.
 func (b *Broker) Serve(ctx context.Context) error {
 	if b.isClosed() {
 		return ErrClosed
@@ -260,14 +212,14 @@ func (b *Broker) Serve(ctx context.Context) error {
 	defer b.Close()
 	all := b.options().Listeners
 	for _, l := range all {
-		if _, err := b.listen(l, ipv6PortTaken(l, all)); err != nil {
+		if _, err := b.listeners.listen(l, ipv6PortTaken(l, all)); err != nil {
 			return err
 		}
 	}
 	b.running.Store(true)
 	b.emit(event.Event{Kind: event.Started})
 	stop := background.Start(context.Background(),
-		b.runExpirer, b.runOrphans, b.runHandovers, b.publishSys, b.sweepMessages, b.watchLoad, b.watchClock)
+		b.runExpirer, b.runSessionReview, b.runHandovers, b.publishSys, b.sweepMessages, b.watchLoad, b.watchClock)
 	select {
 	case <-ctx.Done():
 	case <-b.closed:
@@ -289,7 +241,7 @@ func (b *Broker) Serve(ctx context.Context) error {
 // used up the grace time. Everything that was acknowledged is stored already.
 const closeTime = time.Second
 
-// drain ends all connections, and waits for that during the grace time.
+// drain disconnects all clients, waits up to Options.ShutdownGrace for their connections to end, and closes the store.
 func (b *Broker) drain() {
 	grace := b.options().ShutdownGrace
 	end := time.Now().Add(grace)

@@ -16,10 +16,11 @@ func (b *Broker) now() int64 {
 	return b.clock.Now()
 }
 
-// wall converts a result of now to the wall clock's time.
+// wall converts a time of the broker's clock, in Unix nanoseconds, to wall-clock time.
 func (b *Broker) wall(at int64) time.Time { return b.clock.Wall(at) }
 
-// wallSecond is wall for a time in Unix seconds. It returns the same second each time, unless the wall clock is set.
+// wallSecond converts a time of the broker's clock, in Unix seconds, to wall-clock time. The result for a given
+// argument changes only if the wall clock is set.
 func (b *Broker) wallSecond(at uint32) time.Time {
 	return b.wall(int64(at)*1e9 + 5e8).Truncate(time.Second)
 }
@@ -46,7 +47,7 @@ func (b *Broker) checkClock() {
 		return
 	}
 	b.log.Warn("the system clock was set, which does not affect sessions, limits and timeouts", "by", x.Jump.Round(time.Second).String())
-	if k, ok := b.store.(timeKeeper); ok {
+	if k := b.optional.time; k != nil {
 		k.KeepTime()
 	}
 	b.registry.eachConnected(func(c *conn) { c.signal(sigCredentialsExpired) }) // credentials expire by the wall clock

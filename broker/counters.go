@@ -17,11 +17,11 @@ type stats struct {
 	lastLogged [event.DropReasons]atomic.Int64 // when the last loss that affects no session was logged, by Broker.now
 }
 
-// counts are the counters of one turn.
+// counts are the counters that a worker accumulates during one turn of its event loop.
 type counts struct {
 	snapshot.Turn
-	listener   *transport.Listener   // the one that was counted for last
-	ofListener *snapshot.TurnTraffic // its place in ByListener
+	listener   *transport.Listener   // the listener of the last call of countsFor
+	ofListener *snapshot.TurnTraffic // that listener's element of ByListener
 
 	messages, payload uint64 // from the client whose input is handled
 }
@@ -37,7 +37,7 @@ func (w *worker) countsFor(c *transport.Conn) *snapshot.TurnTraffic {
 	return w.counts.ofListener
 }
 
-// findCounts makes the listener of a connection the current one.
+// findCounts looks up the counters for the listener of a connection, and caches them in w.counts.
 func (w *worker) findCounts(c *transport.Conn) {
 	ln := c.Listener()
 	for len(w.counts.ByListener) <= ln.Number() {
@@ -70,12 +70,6 @@ func (*handler) Flushed(tt *transport.Turn) { tt.Local.(*worker).counts.Flushed(
 
 // Inflight returns the number of QoS 1 and 2 messages that were sent and are not fully acknowledged, for all sessions.
 func (b *Broker) Inflight() (n int) {
-	b.registry.eachSession(func(s *session) {
-		s.mu.Lock()
-		if s.liveState != nil {
-			n += s.out.Send.Live()
-		}
-		s.mu.Unlock()
-	})
+	b.registry.eachSession(func(s *session) { n += s.view().inflight })
 	return n
 }

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -21,7 +22,7 @@ type directory interface {
 	eachClient(f func(*snapshot.Client))
 	waiting(clientID string, limit int) []*packet.Publish
 	session(clientID string) (SessionInfo, bool)
-	// subscriptions returns those of a session, ordered by filter, and whether the session exists.
+	// subscriptions returns the subscriptions of a session, ordered by filter, and whether the session exists.
 	subscriptions(clientID string) ([]sess.Subscription, bool)
 	// members returns the client identifiers of the members of a shared subscription, in any order.
 	members(filter string, parsed topic.Filter) []string
@@ -29,13 +30,12 @@ type directory interface {
 	end(clientID string) error
 	forwards() []string
 	isForward(clientID string) bool
-	// eachUser calls f for the stored sessions whose users can be deleted, and perhaps for others. f must not call the
-	// registry.
-	eachUser(f func(orphan))
-	// disown ends the session of an absent client, unless the session has another user by now.
-	disown(o orphan) error
-	// review applies the access rules and the limit of the session expiry to what the store does on its own. It returns
-	// when it has to be called again, or 0.
+	// eachUser calls f at least for every stored session whose user can be deleted. f must not call the registry.
+	eachUser(f func(userSession))
+	// endUserSession ends the session of an absent client, unless the session has another user by now.
+	endUserSession(o userSession) error
+	// review applies the current access rules and expiry limits to the stored sessions. It returns the time until the
+	// next review is due, or 0 if none is needed.
 	review(ctx context.Context) (next time.Duration)
 }
 
@@ -93,7 +93,7 @@ func (d localSessions) disconnect(clientID string, code packet.Reason) bool {
 }
 
 func (d localSessions) end(clientID string) error {
-	return d.endIf(d.b.registry.lookup(clientID), func() bool { return true })
+	return d.endIf(clientID, func(*session) bool { return true })
 }
 
 func (d localSessions) forwards() []string {
@@ -102,45 +102,30 @@ func (d localSessions) forwards() []string {
 
 func (d localSessions) isForward(clientID string) bool { return d.b.forwards.MaxQueued(clientID) > 0 }
 
-func (d localSessions) eachUser(f func(orphan)) {
-	d.b.registry.eachUser(func(clientID string, u user) { f(orphan{clientID: clientID, user: u}) })
+func (d localSessions) eachUser(f func(userSession)) {
+	d.b.registry.eachUser(func(clientID string, u user) { f(userSession{clientID: clientID, user: u}) })
 }
 
-// review leaves it to the expirer to decide when something is due.
+// review recomputes the expiry limits of the sessions. It returns 0, because the expirer tracks the deadlines.
 func (d localSessions) review(ctx context.Context) time.Duration {
 	d.b.reviewQuotaExpiries(ctx)
 	return 0
 }
 
-func (d localSessions) disown(o orphan) error {
-	s := d.b.registry.lookup(o.clientID)
-	return d.endIf(s, func() bool { return d.b.registry.user(s) == o.user })
+func (d localSessions) endUserSession(o userSession) error {
+	return d.endIf(o.clientID, func(s *session) bool { return d.b.registry.user(s) == o.user })
 }
 
-// endIf ends the session of an absent client if still returns true. No client can take the session meanwhile. s may be
-// nil.
-func (d localSessions) endIf(s *session, still func() bool) error {
-	b := d.b
-	b.apiCalls.RLock()
-	defer b.apiCalls.RUnlock()
-	if b.isClosed() {
-		return ErrClosed
-	}
-	if s == nil {
-		return ErrNoSession
-	}
-	// The expirer's owner can be shared, because it does the same. A client that connects now waits.
-	if !b.registry.tryAcquire(s, &b.expirer.owner) {
-		return ErrConnected
-	}
-	if !still() {
-		b.schedule(s) // the expirer may have skipped it meanwhile
-		b.registry.release(s, false)
-		return ErrNoSession
-	}
-	w := b.borrow()
-	b.discardSession(w, s, nil)
-	b.registry.release(s, true)
-	b.giveBack(w)
-	return nil
+// endIf ends the session of an absent client if matches returns true. No client can take the session meanwhile.
+func (d localSessions) endIf(clientID string, matches func(*session) bool) (err error) {
+	errClosed := d.b.withWorker(func(w *worker) {
+		err = d.b.withSession(clientID, failIfMissing, func(s *session) error {
+			if !matches(s) {
+				return ErrNoSession
+			}
+			d.b.discardSession(w, s, nil)
+			return nil
+		})
+	})
+	return cmp.Or(errClosed, err)
 }

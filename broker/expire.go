@@ -7,20 +7,17 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
-	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// expirer ends sessions that have expired, and publishes wills whose delay is over. It only keeps the deadlines of the
-// next hour in memory, and scans all sessions for others every half hour: sessions that wait for a week cost it
-// nothing.
+// expirer ends sessions that have expired, and publishes wills whose delay is over. It keeps only the deadlines of the
+// next hour in memory, and scans all sessions every half hour to find them. So a session that expires in a week costs
+// no memory here.
 type expirer struct {
 	mu           sync.Mutex // guards the fields up to scannedUntil
 	due          sess.Deadlines[*session]
 	scannedUntil int64         // all deadlines until then are in due, in Unix nanoseconds
 	wake         chan struct{} // buffered, for one wake-up
-	// owner stands for the expirer in the registry while it works on a session. It has no connection.
-	owner conn
 }
 
 // horizon is how far ahead deadlines are kept, and scanPeriod how often the sessions are scanned.
@@ -29,8 +26,8 @@ const (
 	scanPeriod = horizon / 2
 )
 
-// limitedExpiry returns how long a session outlives its connection. It may have begun under another limit, or in
-// another broker.
+// limitedExpiry returns the expiry interval of a session in seconds, capped by the current limits. The cap is needed
+// because the session may have begun under other limits, or in another broker. A forward is never capped.
 func (b *Broker) limitedExpiry(s *session, forward bool) uint32 {
 	expiry := s.expiry.Load()
 	if forward {
@@ -39,7 +36,7 @@ func (b *Broker) limitedExpiry(s *session, forward bool) uint32 {
 	return sess.LimitExpiry(sess.LimitExpiry(expiry, b.options().MaxSessionExpiry), b.quotaExpiries.of(s))
 }
 
-// timers returns those of a session without an owner, in Unix nanoseconds.
+// timers returns when an absent client's session ends and when its will is due, in Unix nanoseconds.
 func (b *Broker) timers(s *session) sess.Timers {
 	t := sess.Timers{End: sess.EndAt(int64(s.awaySince.Load())*1e9, 1e9, b.limitedExpiry(s, s.forward))}
 	if s.liveState != nil && s.will != nil {
@@ -141,10 +138,17 @@ func (b *Broker) runExpirer(ctx context.Context) {
 
 // expire publishes the will of a session without a connection, or ends the session, if that is due.
 func (b *Broker) expire(s *session) {
-	if !b.registry.tryAcquire(s, &b.expirer.owner) {
-		return // the client has reconnected
-	}
 	w := b.borrow()
+	defer b.giveBack(w)
+	// An error means that the client has reconnected, or that the session has already ended.
+	_ = b.withSession(s.ClientID(), failIfMissing, func(s *session) error {
+		b.runDueTimers(w, s)
+		return nil
+	})
+}
+
+// runDueTimers publishes the will if it is due, and ends the session if it has expired. The caller owns the session.
+func (b *Broker) runDueTimers(w *worker, s *session) {
 	now := w.nowNano
 	timers := b.timers(s)
 	will, ended := timers.Due(now)
@@ -166,11 +170,7 @@ func (b *Broker) expire(s *session) {
 	if ended { // [MQTT-4.1.0-2]
 		b.stats.SessionsExpired.Add(1)
 		b.discardSession(w, s, nil)
-	} else { // the client has reconnected for a while, or more is due later
-		b.schedule(s)
 	}
-	b.registry.release(s, ended)
-	b.giveBack(w)
 }
 
 // expireRetained removes the retained messages that have expired, in portions.
@@ -196,7 +196,7 @@ func (b *Broker) sweepMessages(ctx context.Context) {
 	for range clock.Ticks(ctx.Done(), time.Minute) {
 		b.expireRetained(ctx)
 		b.forgetPresence()
-		if s, ok := b.store.(store.Sweeper); ok {
+		if s := b.optional.sweeper; s != nil {
 			s.DropExpired()
 		}
 	}

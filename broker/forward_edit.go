@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
-	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/core/qos"
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
@@ -15,10 +14,10 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// The methods of Forward that change its session. They create it if necessary, and wait until it has no connection.
-// They must not be called concurrently.
+// This file has the methods of Forward that change its session. They create the session if necessary, and wait until it
+// has no connection. They must not be called concurrently.
 
-// editing is the session of a forward while it is changed.
+// editing gives access to the session of a forward during an edit.
 type editing struct {
 	store.Session
 	store.State
@@ -95,7 +94,8 @@ func (f *Forward) QueueRetained(ctx context.Context, filters []string) error {
 		for _, name := range slices.Compact(names) {
 			f.queueRetained(e, name, wildcards)
 		}
-		return awaitStore(ctx, func(c store.Completer) bool { return e.Unsubscribe(nil, c, 0) }) // it waits for the calls before
+		// Calls complete in order, so this empty call waits until the messages are stored.
+		return awaitStore(ctx, func(c store.Completer) bool { return e.Unsubscribe(nil, c, 0) })
 	})
 }
 
@@ -129,18 +129,12 @@ func (f *Forward) ReleaseIDs(ctx context.Context) error {
 	})
 }
 
-// ForwardNotes returns the store.Connection.Notes of a forward, also of one that another node has.
-func (p forProgram) ForwardNotes(id string) string {
-	if p.b.cluster != nil {
-		s, _ := p.b.cluster.Session(id)
-		return s.LastConnection.Notes
-	}
-	return p.Forward(id).connection().Notes
-}
+// ForwardNotes returns the notes that are stored with a forward, even if the forward runs on another node.
+func (p forProgram) ForwardNotes(id string) string { return p.b.shape.notesOf(id) }
 
 // SetForwardNotes replaces the notes of a forward in one edit. It fails until all nodes of a cluster can read notes.
 func (p forProgram) SetForwardNotes(ctx context.Context, id, notes string) error {
-	if p.b.cluster != nil && !p.b.cluster.KeepsNotes() {
+	if !p.b.shape.keepsNotes() {
 		return errors.ErrUnsupported
 	}
 	f := p.Forward(id)
@@ -148,7 +142,8 @@ func (p forProgram) SetForwardNotes(ctx context.Context, id, notes string) error
 		c := f.connection()
 		c.Notes = notes
 		e.Identify(c)
-		err := awaitStore(ctx, func(c store.Completer) bool { return e.Subscribe(nil, c, 0) }) // it waits for the call before
+		// Calls complete in order, so this empty call waits until the notes are stored.
+		err := awaitStore(ctx, func(c store.Completer) bool { return e.Subscribe(nil, c, 0) })
 		if err == nil && e.local != nil {
 			f.notes.Store(notes)
 		}
@@ -156,14 +151,9 @@ func (p forProgram) SetForwardNotes(ctx context.Context, id, notes string) error
 	})
 }
 
-// Held reports whether this node has the forward by its last edit. A single broker has all that have a session.
-func (f *Forward) Held() bool {
-	if f.b.cluster == nil {
-		return f.b.registry.lookup(f.id) != nil
-	}
-	k := f.held.Load()
-	return k != nil && !k.evicted.Load()
-}
+// Held reports whether this broker currently holds the forward. A node of a cluster holds a forward from an edit until
+// it leaves or loses the forward. A single broker holds every forward that has a session.
+func (f *Forward) Held() bool { return f.b.shape.holdsForward(f) }
 
 // Leave lets other nodes take the forward.
 func (f *Forward) Leave() {
@@ -172,82 +162,39 @@ func (f *Forward) Leave() {
 	}
 }
 
-// edit calls change as the owner of the session, and again if it loses the session meanwhile.
+// edit takes ownership of the forward's session and calls change. It retries if the session is lost meanwhile.
 func (f *Forward) edit(ctx context.Context, change func(*editing) error) error {
 	b := f.b
 	b.apiCalls.RLock()
 	defer b.apiCalls.RUnlock()
-	limit := b.forwards.MaxQueued(f.id)
 	switch {
 	case b.isClosed():
 		return ErrClosed
-	case limit == 0:
+	case b.forwards.MaxQueued(f.id) == 0:
 		return errors.New("the client identifier " + f.id + " is not reserved")
 	}
-	for ; ctx.Err() == nil; time.Sleep(time.Millisecond) { // the last connection may be about to end
-		switch s := b.registry.lookup(f.id); {
-		case s == nil:
-			k, st, err := f.claim(ctx)
-			if err != nil {
-				return err
-			}
-			if b.cluster != nil {
-				f.held.Store(k)
-				if err = change(&editing{Session: k.session, State: st}); err == store.ErrSessionLost {
-					continue // a CONNECT that the worker had given up was still on its way
-				}
-				return err
-			}
-			k.session.Detach(neverExpires, false, nil, 0)
-			err = b.adopt(&store.StoredSession{
-				ClientID: f.id, Session: k.session, Connection: f.connection(), Expiry: neverExpires, Detached: b.now() / 1e9,
-			})
-			if err != nil {
-				return err
-			}
-		case b.cluster == nil && b.registry.tryAcquire(s, &b.expirer.owner):
-			defer b.registry.release(s, false)
-			if f.storedLimit != limit {
-				f.storedLimit = limit
-				s.store.Identify(f.connection())
-			}
-			e := &editing{Session: s.store, local: s}
-			for _, x := range s.subs.All() {
-				e.Subs = append(e.Subs, store.Sub{Filter: x.Filter(), Options: x.Options})
-			}
-			if s.liveState != nil && s.in != nil {
-				e.Inbound = slices.Collect(s.in.Recv.IDs)
-			}
-			return change(e)
+	for {
+		if err := b.registry.awaitAbsent(ctx, f.id); err != nil { // the last connection may be about to end
+			return err
+		}
+		if again, err := b.shape.editForward(ctx, f, change); !again {
+			return err
 		}
 	}
-	return ctx.Err()
 }
 
 var errForwardEnded = errors.New("the session has been ended")
 
-// acquire makes the caller the owner of the session in the registry. In a cluster it is new, and has no store.
+// acquire waits until the session is free, and makes the caller its owner in the registry.
 func (f *Forward) acquire(ctx context.Context) (*session, error) {
-	b := f.b
-	for ; ctx.Err() == nil; time.Sleep(time.Millisecond) { // the last connection may be about to end
-		s := b.registry.lookup(f.id)
-		owned := false
-		switch {
-		case b.cluster != nil:
-			s = newSession(f.id)
-			s.forward = true
-			s.expiry.Store(neverExpires)
-			owned = b.registry.tryAdd(s, &b.expirer.owner)
-		case s == nil:
-			return nil, errForwardEnded
-		default:
-			owned = b.registry.tryAcquire(s, &b.expirer.owner)
+	for {
+		if err := f.b.registry.awaitAbsent(ctx, f.id); err != nil {
+			return nil, err
 		}
-		if owned {
-			return s, nil
+		if s, err := f.b.shape.ownForward(f); err != ErrConnected {
+			return s, err
 		}
 	}
-	return nil, ctx.Err()
 }
 
 // connection returns what the store keeps about the forward.
@@ -258,10 +205,8 @@ func (f *Forward) connection() store.Connection {
 }
 
 func (f *Forward) claim(ctx context.Context) (_ *forwardClaim, st store.State, _ error) {
-	if f.b.cluster != nil {
-		if err := f.b.cluster.AllowForwards(ctx); err != nil {
-			return nil, st, err
-		}
+	if err := f.b.shape.allowForwards(ctx); err != nil {
+		return nil, st, err
 	}
 	k := &forwardClaim{answer: make(chan openedSession, 1), ready: make(chan struct{}, 1)}
 	f.b.store.Claim(store.ClaimRequest{ClientID: f.id, Expiry: neverExpires, Connection: f.connection()}, k)
@@ -277,12 +222,13 @@ func (f *Forward) claim(ctx context.Context) (_ *forwardClaim, st store.State, _
 	}
 }
 
-// forwardClaim is the store.ClusterSink of a forward without a connection.
+// forwardClaim receives the store's callbacks for a session that is claimed without a connection. It implements
+// store.ClusterSink.
 type forwardClaim struct {
 	answer  chan openedSession
 	ready   chan struct{} // wakes a forwardReader; buffered, for one wake-up
 	session store.Session
-	givenUp atomic.Bool // the first of claim and Claimed sets it
+	givenUp atomic.Bool // set by claim when it gives up, or by Claimed, whichever comes first
 	evicted atomic.Bool
 }
 

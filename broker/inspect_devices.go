@@ -9,7 +9,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// The list of devices needs little of each session, but of all at once, and it knows clients that have left.
+// This file serves the list of devices, which needs a few facts about every session, and also tracks clients that have
+// left.
 
 // EachClient calls f for each session, in no order. It allocates far less than Sessions, and knows the user of an
 // absent client. f must not keep its argument.
@@ -40,43 +41,34 @@ func (d localSessions) eachClient(f func(*snapshot.Client)) {
 		sh.mu.Unlock()
 		for _, m := range some {
 			x = snapshot.Client{ID: m.s.ClientID(), User: m.user}
-			if d.b.outline(&x, m.s, m.c) {
+			if d.b.describeClient(&x, m.s, m.c) {
 				f(&x)
 			}
 		}
 	}
 }
 
-// outline completes x from a session that c owns. c may be nil. It returns false for a session that has only just
-// begun, or that is ending with its connection.
-func (b *Broker) outline(x *snapshot.Client, s *session, c *conn) bool {
-	since := s.awaySince.Load()
-	s.mu.Lock()
-	io := s.connection()
-	stored := s.store != nil
-	x.Connected = s.reachable()
-	if x.Connected {
-		since = s.since
+// describeClient fills in x from the session s and its owner c, which may be nil. It returns false for a session that
+// has only just begun, or that is ending with its connection.
+func (b *Broker) describeClient(x *snapshot.Client, s *session, c *conn) bool {
+	v := s.viewWithBacklog()
+	x.Connected = v.reachable
+	x.Waiting = v.queued + v.inflight
+	if v.since != 0 {
+		x.Since = b.wallSecond(v.since).Unix()
 	}
-	queued, inflight, _ := s.backlog()
-	s.mu.Unlock()
-	x.Since = b.wallSecond(since).Unix()
-	x.Waiting = queued + inflight
-	if since == 0 {
-		x.Since = 0
-	}
-	if !x.Connected || io == nil || c == nil || c.io != io {
+	if v.io == nil || c == nil || c.io != v.io {
 		if c != nil {
 			x.User = b.registry.user(s).name
 		}
-		return x.Connected || stored
+		return x.Connected || v.store != nil
 	}
 	x.Messages = c.messages.Load()
 	if who := c.client.Load(); who != nil {
 		x.User = who.Username
 		x.Address = who.Address
 	} else {
-		x.Address = io.RemoteAddr()
+		x.Address = v.io.RemoteAddr()
 	}
 	return true
 }
@@ -96,17 +88,11 @@ func (d clusterSessions) eachClient(f func(*snapshot.Client)) {
 // NeverConnected reports whether an operator has created the session of a user, and no client has used it yet. It may
 // read from the disk.
 func (p forProgram) NeverConnected(clientID string) bool {
-	var last store.Connection
-	if p.b.cluster != nil {
-		s, _ := p.b.cluster.Session(clientID)
-		last = s.LastConnection
-	} else if keeper, ok := p.b.store.(store.ClientKeeper); ok {
-		_, last, _ = keeper.LastClient(clientID)
-	}
+	last := p.b.shape.lastConnection(clientID)
 	return last.Username != "" && last.Listener == ""
 }
 
-// LastStart is recent.Memory.LastStart.
+// LastStart returns when a client last connected, and whether it asked for a clean start.
 func (p forProgram) LastStart(clientID string) (at time.Time, clean bool) {
 	return p.b.recent.LastStart(clientID)
 }
@@ -125,7 +111,9 @@ func (p forProgram) WatchVisits(f func(snapshot.Visit)) (stop func()) {
 		if e.Kind == event.Admitted {
 			v.Will = e.Topic
 		} else {
-			v.Began, v.Ended, v.Reason = b.wallSecond(c.s.since), now, c.endReason(e.Err) // c still owns the session
+			v.Began = b.wallSecond(c.s.since) // c still owns the session
+			v.Ended = now
+			v.Reason = c.endReason(e.Err)
 		}
 		f(v)
 	}, event.Admitted, event.Disconnected)
@@ -150,9 +138,7 @@ func (d localSessions) waiting(clientID string, limit int) (all []*packet.Publis
 	if s == nil {
 		return nil
 	}
-	s.mu.Lock()
-	queue, can := s.store.(store.Previewer)
-	s.mu.Unlock()
+	queue, can := s.view().store.(store.Previewer)
 	for can && len(all) < limit {
 		m, _ := queue.Preview(len(all))
 		if m == nil {

@@ -3,13 +3,14 @@ package broker
 import (
 	"reflect"
 
+	"github.com/myelin-mqtt/myelin/internal/core/quota"
 	"github.com/myelin-mqtt/myelin/internal/core/transport"
 )
 
 // LimitInfo is a limit of the broker and how much of it is used.
 type LimitInfo struct {
-	// Name is that of the setting. "descriptors" are the file descriptors of the process, and "descriptors.clients" the
-	// clients that they are enough for.
+	// Name is the name of the setting. Two limits are not settings: "descriptors" counts the file descriptors of the
+	// process, and "descriptors.clients" counts the clients that these descriptors allow.
 	Name        string
 	Limit, Used int64 // Limit is 0 if there is none
 }
@@ -17,7 +18,7 @@ type LimitInfo struct {
 // Limits returns the limits for all clients together.
 func (b *Broker) Limits() []LimitInfo {
 	o := b.options()
-	r := b.storeRules()
+	r := b.shape.rules()
 	st := b.store.Stats()
 	all := []LimitInfo{
 		{"limits.max_connections", int64(o.MaxConnections), b.slots.taken.Load()},
@@ -39,9 +40,10 @@ func (b *Broker) SlowClientBacklog() (messages, bytes int64) {
 	return b.memoryQueues.messages.Load(), b.memoryQueues.bytes.Load()
 }
 
-// QueueLimits returns the limits of the queue of each session, as LimitsOf does.
+// QueueLimits returns the limits that apply to the queue of each session. Settings without a limit are omitted, and
+// Used is not set.
 func (b *Broker) QueueLimits() (all []LimitInfo) {
-	q := b.storeRules().Queue
+	q := b.shape.rules().Queue
 	if q.Messages > 0 {
 		all = append(all, LimitInfo{Name: "queue.max_messages", Limit: int64(q.Messages)})
 	}
@@ -51,7 +53,7 @@ func (b *Broker) QueueLimits() (all []LimitInfo) {
 	return all
 }
 
-// LimitsOf returns the limits of a connected client, from Options and its Quota. The names are those of the settings.
+// LimitsOf returns the limits of a connected client, from Options and its Quota. Each limit is named after its setting.
 // Settings without a limit are omitted, and Used is not set.
 func (b *Broker) LimitsOf(clientID string) (all []LimitInfo) {
 	c := b.registry.connected(clientID)
@@ -73,7 +75,7 @@ func (b *Broker) LimitsOf(clientID string) (all []LimitInfo) {
 	}
 	for i := range t.perSecond {
 		for k, x := range t.perSecond[i].list() {
-			put(quotaNames[i][k], int64(x))
+			put(quota.Names[i][k], int64(x))
 		}
 	}
 	return all

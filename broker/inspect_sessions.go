@@ -3,7 +3,6 @@ package broker
 import (
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/core/event"
@@ -26,7 +25,8 @@ type SessionInfo struct {
 	Inflight      int   // messages that were sent but not fully acknowledged
 	Bytes         int64 // topics and payloads of both
 
-	// The rest describes the connection. It is zero if there is none, but Username stays if a UserKeeper knows it.
+	// The remaining fields describe the connection, and are zero if there is none. As an exception, Username is also
+	// set for an absent client if a UserKeeper knows the user.
 	Username, Address, Listener string
 	Version                     packet.Version
 	Outbound                    int          // bytes that wait to be written to the client
@@ -43,20 +43,14 @@ func (b *Broker) Sessions(from SessionCursor, f func(SessionInfo) bool) (next Se
 	return b.directory.walk(from, f)
 }
 
-// ClientMessages calls f with the messages from and to each connected client since it connected. It is faster than
-// Sessions.
+// ClientMessages calls f for each connected client, with the number of messages that the client has sent and received
+// on its connection. It is faster than Sessions.
 func (b *Broker) ClientMessages(f func(clientID string, in, out uint64)) {
 	b.registry.walk(0, func(m visitedSession) bool {
 		if m.c == nil || m.c.io == nil {
 			return true
 		}
-		var out uint64
-		m.s.mu.Lock()
-		if m.s.liveState != nil {
-			out = m.s.liveState.messages
-		}
-		m.s.mu.Unlock()
-		f(m.s.ClientID(), m.c.messages.Load(), out)
+		f(m.s.ClientID(), m.c.messages.Load(), m.s.view().sentMessages)
 		return true
 	})
 }
@@ -66,28 +60,24 @@ func (b *Broker) Session(clientID string) (SessionInfo, bool) { return b.directo
 
 // info describes a session that c owns. c may be nil.
 func (b *Broker) info(s *session, c *conn) SessionInfo {
-	i := SessionInfo{ClientID: s.ClientID()}
-	since := s.awaySince.Load()
-	s.mu.Lock()
-	io := s.connection()
-	i.Expiry = b.limitedExpiry(s, s.store != nil && s.forward)
-	i.Connected = s.reachable()
-	if i.Connected {
-		since = s.since
-		i.Version = s.ver
-		i.PublishOut = s.messages
-		i.PayloadOut = s.payload
+	v := s.viewWithBacklog()
+	i := SessionInfo{
+		ClientID: s.ClientID(), Connected: v.reachable, Since: b.wallSecond(v.since), Expiry: b.limitedExpiry(s, v.forward),
+		Subscriptions: v.subscriptions, Queued: v.queued, Inflight: v.inflight, Bytes: v.bytes,
 	}
-	i.Subscriptions = len(s.subs.All())
-	i.Queued, i.Inflight, i.Bytes = s.backlog()
-	s.mu.Unlock()
-	i.Since = b.wallSecond(since)
+	if v.reachable {
+		i.Version = v.version
+		i.PublishOut = v.sentMessages
+		i.PayloadOut = v.sentPayload
+	}
+	io := v.io
 	if io == nil {
 		i.Username = b.registry.user(s).name
 		return i
 	}
 	i.Outbound = io.Queued()
-	i.Address, i.Listener = io.RemoteAddr(), io.Listener().URL()
+	i.Address = io.RemoteAddr()
+	i.Listener = io.Listener().URL()
 	if c != nil && c.io == io {
 		i.PublishIn = c.messages.Load()
 		i.PayloadIn = c.payload.Load()
@@ -103,25 +93,6 @@ func (b *Broker) info(s *session, c *conn) SessionInfo {
 	return i
 }
 
-// backlog returns the messages of the session and their bytes. The caller holds s.mu, so that none of them moves from
-// the store to the window meanwhile.
-func (s *session) backlog() (queued, inflight int, bytes int64) {
-	if s.store != nil {
-		n, size := s.store.Queued()
-		queued = n
-		bytes = int64(size)
-	}
-	if s.liveState == nil {
-		return queued, 0, bytes
-	}
-	for _, m := range s.held.messages() {
-		queued++
-		bytes += store.MessageSize(m)
-	}
-	send := &s.out.Send
-	return queued + send.Queued(), send.Live(), bytes + int64(send.Bytes+send.QueueBytes)
-}
-
 // SubscriptionInfo describes a subscription.
 type SubscriptionInfo struct {
 	ClientID string
@@ -130,9 +101,11 @@ type SubscriptionInfo struct {
 	Options  packet.SubOptions
 }
 
-// Subscriptions calls f for the subscriptions of the sessions from a cursor on, until f returns false. Those of one
-// session are ordered by filter. To continue, pass the results to the next call: next is the cursor, 0 at the end, and
-// last is the last filter of that session for which f returned true. The first call uses 0 and "".
+// Subscriptions calls f for the subscriptions of all sessions, until f returns false. The subscriptions of one session
+// are ordered by filter.
+//
+// Pass 0 and "" to start at the beginning. To continue, pass the results as from and behind. next is the session at
+// which the call stopped, or 0 at the end. last is the last filter of that session for which f returned true.
 func (b *Broker) Subscriptions(from SessionCursor, behind string, f func(SubscriptionInfo) bool) (next SessionCursor, last string) {
 	next = b.directory.walkSubscriptions(from, func(at SessionCursor, clientID string, subs []sess.Subscription) bool {
 		last = ""
@@ -167,8 +140,8 @@ func (b *Broker) SubscriptionsOf(clientID string, f func(SubscriptionInfo) bool)
 	return nil
 }
 
-// SharedMembers returns the client identifiers of the members of a shared subscription, in their order. The filter
-// begins with $share.
+// SharedMembers returns the sorted client identifiers of the members of a shared subscription. The filter begins with
+// $share.
 func (b *Broker) SharedMembers(filter string) (members []string) {
 	f, err := topic.ParseFilter(filter)
 	if err != nil || f.Share == "" {
@@ -177,15 +150,6 @@ func (b *Broker) SharedMembers(filter string) (members []string) {
 	members = b.directory.members(filter, f)
 	slices.Sort(members)
 	return members
-}
-
-// sorted returns the subscriptions ordered by filter. The caller need not own the session.
-func (s *session) sorted() []sess.Subscription {
-	s.mu.Lock()
-	subs := slices.Clone(s.subs.All())
-	s.mu.Unlock()
-	slices.SortFunc(subs, func(a, b sess.Subscription) int { return strings.Compare(a.Filter(), b.Filter()) })
-	return subs
 }
 
 var (

@@ -3,7 +3,6 @@ package broker
 import (
 	"github.com/myelin-mqtt/myelin/internal/base/histogram"
 	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
-	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
 // Stats are the broker's figures at one moment.
@@ -94,8 +93,8 @@ type ListenerStats = snapshot.ListenerStats
 type (
 	// Traffic counts messages (In, Out) and the bytes of their payloads (BytesIn, BytesOut). The index is the QoS.
 	Traffic = snapshot.Traffic
-	// Histogram has the Count and the Sum of values, and those of their Buckets that are not empty. Each bound is
-	// higher than the last one by the eighth root of two, as in Prometheus' native histograms with schema 3.
+	// Histogram holds the Count and the Sum of some values, and their non-empty Buckets. Each bound is the previous
+	// bound times the eighth root of two, as in Prometheus' native histograms with schema 3.
 	Histogram = histogram.Snapshot
 	// Bucket has N values up to 2^(Key/8) that do not fit into a lower bucket.
 	Bucket = histogram.Bucket
@@ -117,10 +116,11 @@ func (b *Broker) Stats() Stats {
 	r.DiskFree = st.Free
 	r.RefusedFor["connection limit"] += b.slots.refusedBySetting.Load()
 	r.RefusedFor["descriptor limit"] = b.slots.refusedByDescriptors.Load()
-	r.Load, r.LoadReason = b.load.Level(), b.load.Reason()
+	r.Load = b.load.Level()
+	r.LoadReason = b.load.Reason()
 	r.LoopLag, r.Memory = b.load.Last()
 	r.MostClients, _ = b.maxClients()
-	if c, ok := b.store.(store.CommitReporter); ok {
+	if c := b.optional.commits; c != nil {
 		x := c.Commits()
 		r.Commits = x.Took
 		r.Committed = x.Messages
@@ -132,7 +132,7 @@ func (b *Broker) Stats() Stats {
 		}
 	}
 	var closed []Traffic
-	r.Listeners, closed = b.listenerStats()
+	r.Listeners, closed = b.listeners.stats()
 	snapshot.Total(&r, closed)
 	if b.nodeCertificate != nil {
 		end, faulty := b.nodeCertificate()

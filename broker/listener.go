@@ -5,11 +5,7 @@ import (
 	"io/fs"
 	"net"
 	"net/netip"
-	"sync/atomic"
 	"time"
-
-	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
-	"github.com/myelin-mqtt/myelin/internal/core/transport"
 )
 
 // Listener is an address where the broker accepts connections.
@@ -25,9 +21,9 @@ type Listener struct {
 	Access Access
 	// Socket sets the permissions of a Unix socket.
 	Socket Socket
-	// TLS is required for tls and wss, and not allowed for others. Use its GetConfigForClient to replace certificates
-	// while the broker runs. A client with a verified certificate is disconnected when that expires, with reason code
-	// 0xA0.
+	// TLS is required for tls and wss, and not allowed for other schemes. Use its GetConfigForClient to replace
+	// certificates while the broker runs. When the verified certificate of a client expires, the client is disconnected
+	// with reason code 0xA0.
 	TLS *tls.Config
 	// Identify returns the identity that the certificate of a client stands for, before the Authenticator is asked. A
 	// user name replaces the one in the CONNECT. A client identifier is assigned to clients that send none; a client
@@ -73,8 +69,8 @@ type Access struct {
 	// MaxConnsPerAddr is the number of connections from an address (IPv6: from a network of 64 bits) to a listener. 0:
 	// no limit.
 	MaxConnsPerAddr int `key:"max_connections_per_address" range:"0..1073741824"`
-	// MaxConnectingPerAddr is the number of those that have no CONNACK yet. Leave room for many devices behind one
-	// router that return at the same time. 0: no limit except MaxConnecting.
+	// MaxConnectingPerAddr is the number of connections from one address that have no CONNACK yet. Leave room for many
+	// devices behind one router that return at the same time. 0: no limit except MaxConnecting.
 	MaxConnectingPerAddr int `key:"max_connecting_per_address" range:"0..1073741824"`
 	// Rate limits the new connections per second to a listener. A second's worth may arrive in one burst; further ones
 	// are closed. 0: no limit.
@@ -85,7 +81,7 @@ type Access struct {
 	// or 2, which contains the client's address. Headers from other addresses are invalid.
 	Proxies []netip.Prefix `key:"proxies"`
 	// HTTPProxies lists the addresses and networks of proxies that read WebSocket upgrades and append the client's
-	// address to `X-Forwarded-For`. That header is ignored from other addresses, and from those that are also in
+	// address to `X-Forwarded-For`. That header is ignored from other addresses, and from addresses that are also in
 	// `proxies`. Never list a proxy that passes TCP through: its clients could choose their address.
 	HTTPProxies []netip.Prefix `key:"http_proxies"`
 	// Origins lists the origins (`https://app.example.org`) whose web pages may connect over WebSocket. `local`: pages
@@ -93,7 +89,7 @@ type Access struct {
 	// serve` a loopback listener without authentication accepts only `local`, and one with client certificates only
 	// `same`, because browsers send certificates automatically. Programs other than browsers are not affected.
 	Origins []string `key:"origins" check:"origin"`
-	// Paths lists further paths for WebSocket connections, besides that of the listener's URL. A `*` after the last
+	// Paths lists further paths for WebSocket connections, besides the path in the listener's URL. A `*` after the last
 	// slash matches anything: `/*` is every path.
 	Paths []string `key:"paths" check:"path"`
 }
@@ -108,20 +104,6 @@ type Socket struct {
 	Owner string `key:"owner"`
 }
 
-// listenerState is a Listener that is open.
-type listenerState struct {
-	Listener
-	onlyIPv4  bool        // localhost does not include ::1
-	closed    atomic.Bool // it refuses clients, see SetListeners
-	connected atomic.Int64
-	traffic   snapshot.SharedTraffic
-	// former holds its earlier sockets, which a failed SetListeners has closed. Their clients are still connected.
-	// Broker.mu guards it.
-	former []*transport.Listener
-}
-
-func stateOf(ln *transport.Listener) *listenerState { return ln.Data().(*listenerState) }
-
 // ListenerInfo describes an open listener.
 type ListenerInfo struct {
 	URL         string // with the port that is in use
@@ -129,37 +111,4 @@ type ListenerInfo struct {
 }
 
 // Listeners returns the open listeners.
-func (b *Broker) Listeners() []ListenerInfo {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	all := make([]ListenerInfo, len(b.listeners))
-	for i, l := range b.listeners {
-		all[i] = ListenerInfo{URL: address(l), Connections: l.Open()}
-		for _, former := range stateOf(l).former {
-			all[i].Connections += former.Open()
-		}
-	}
-	return all
-}
-
-// listenerStats returns the figures of the open listeners, and the traffic of the closed ones.
-func (b *Broker) listenerStats() (all []ListenerStats, closed []Traffic) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for _, x := range b.retired {
-		closed = append(closed, x.Load())
-	}
-	all = make([]ListenerStats, len(b.listeners))
-	for i, ln := range b.listeners {
-		l := stateOf(ln)
-		all[i] = ListenerStats{URL: address(ln), Connected: l.connected.Load(), Traffic: l.traffic.Load()}
-		if l.CertificateEnd != nil {
-			all[i].CertificateEnd = l.CertificateEnd()
-		}
-		if l.RevocationEnd != nil {
-			all[i].RevocationEnd = l.RevocationEnd()
-		}
-		all[i].CertificateFault = l.CertificateFault != nil && l.CertificateFault()
-	}
-	return all, closed
-}
+func (b *Broker) Listeners() []ListenerInfo { return b.listeners.describe() }

@@ -6,17 +6,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// measureQueues puts into w.fills how full the queues of a message's connected subscribers are.
+// measureQueues measures the queues of the connected subscribers of a message, and stores the results in w.fills.
 func (w *worker) measureQueues(o *store.Offer, e *route.Entry[*session]) {
-	w.measureOwnQueues(o, e)
-	if w.b.cluster != nil {
-		o.Crowd = int(w.b.pacing.count.Load())
-		w.fills = w.b.cluster.Fills(*o, w.fills)
-	}
-}
-
-// measureOwnQueues is measureQueues without what a cluster has.
-func (w *worker) measureOwnQueues(o *store.Offer, e *route.Entry[*session]) {
 	w.fills = w.fills[:0]
 	w.hasTotals = false
 	w.beginReadCheck(o.Topic)
@@ -40,10 +31,11 @@ func (w *worker) measureOwnQueues(o *store.Offer, e *route.Entry[*session]) {
 			w.fills = append(w.fills, group.Fill)
 		}
 	}
+	w.fills = w.b.shape.appendClusterFills(w.fills, *o)
 }
 
-// fillOf returns how full the queue of a subscriber is with a message. ok is false if the message does not go there, if
-// no publisher waits for this subscriber, or if the cluster has the queue. sub may be nil.
+// fillOf returns how full a subscriber's queue would be after adding a message. ok is false if the subscriber does not
+// get the message, if publishers never wait for this subscriber, or if the cluster holds the queue. sub may be nil.
 func (w *worker) fillOf(sub *route.Sub[*session], o *store.Offer) (f store.Fill, ok bool) {
 	if sub == nil || sub.To.forward || sub.To.load.Load() < 0 {
 		return f, false
@@ -56,19 +48,20 @@ func (w *worker) fillOf(sub *route.Sub[*session], o *store.Offer) (f store.Fill,
 		return f, false
 	case s.io == nil:
 		return w.queueFill(s, o.Size), true
-	case o.QoS == 0 || sub.QoS == 0 || w.b.cluster != nil:
+	case o.QoS == 0 || sub.QoS == 0 || w.b.shape.routesInStore():
 		return f, false
 	}
 	return w.queueFill(s, o.AllCopies(o.Size, len(s.subs.All()))), true
 }
 
-// queueFill returns how full the queue of a session is with a message of this size. The caller holds s.mu.
+// queueFill returns how full a session's queue would be after adding a message of this size. The caller holds s.mu.
 func (w *worker) queueFill(s *session, size int) store.Fill {
 	n := s.out.Send.Queued()
 	bytes := s.out.Send.QueueBytes
 	if h := s.held; h != nil {
-		n = n + h.reliable + len(h.stored)
-		bytes += h.bytes
+		reliable, _ := h.Reliable()
+		n += reliable + h.Stored()
+		bytes += h.Bytes()
 	}
 	limits := w.b.memoryQueues.fit(w.opts, s)
 	if s.store != nil {
@@ -79,7 +72,7 @@ func (w *worker) queueFill(s *session, size int) store.Fill {
 		n += storedMessages
 		bytes += storedBytes
 	}
-	if w.b.cluster != nil && s.io != nil { // it counts a message until its acknowledgement
+	if w.b.shape.routesInStore() && s.io != nil { // it counts a message until its acknowledgement
 		n += s.out.Send.Live()
 		bytes += s.out.Send.Bytes
 	}
@@ -87,11 +80,12 @@ func (w *worker) queueFill(s *session, size int) store.Fill {
 	return store.Fill{Of: s.ClientID(), Percent: percent, Expected: percent, Taken: s.taken, InProcess: s.io == nil}
 }
 
-// storedTotals returns what all queues of the store have. It asks once for each call of measureQueues.
+// storedTotals returns the total size of all queues in the store. The result is cached until the next call of
+// measureQueues.
 func (w *worker) storedTotals() sess.Totals {
 	if !w.hasTotals {
 		all := w.b.store.Stats()
-		w.totals = sess.Totals{Messages: int64(all.Queued), Bytes: all.QueuedBytes, Crowd: int(w.b.pacing.count.Load())}
+		w.totals = sess.Totals{Messages: int64(all.Queued), Bytes: all.QueuedBytes, Crowd: w.b.pacing.Len()}
 		w.hasTotals = true
 	}
 	return w.totals
@@ -105,4 +99,23 @@ func (w *worker) ownFill(s *session) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return w.queueFill(s, 0).Percent
+}
+
+// reviewQueues measures the queues with a backlog again, and logs the subscribers that are slow.
+func (b *Broker) reviewQueues() {
+	x := &b.pacing
+	if x.Len() == 0 {
+		return
+	}
+	x.reviewing.Lock()
+	defer x.reviewing.Unlock()
+	w := b.borrow()
+	defer b.giveBack(w)
+	measure := func(o store.Offer) []store.Fill {
+		w.measureQueues(&o, w.find(o.Topic))
+		return w.fills
+	}
+	for _, warning := range x.Review(measure, w.nowNano) {
+		b.log.Warn(warning.Text, "client", warning.Client, "min_rate", x.MinRate)
+	}
 }

@@ -2,15 +2,13 @@ package broker
 
 import (
 	"slices"
-	"sync"
 	"time"
-	"weak"
 
 	"github.com/myelin-mqtt/myelin/internal/core/quota"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Quota limits some clients, or all.
+// Quota limits the rates and sizes for a group of clients, or for all clients.
 type Quota struct {
 	// Users, Roles and Listeners (their URLs) select the clients. An empty list selects all. Roles need an Authorizer
 	// that is a RoleProvider, or a Client.Grant with a method `Roles() []string`. For each client the first Quota in
@@ -28,15 +26,15 @@ type Quota struct {
 	Bounds
 }
 
-// Rates count PUBLISH packets, and bytes of all packets.
+// Rates are limits per second. The message rates count PUBLISH packets, and the byte rates count all packets.
 type Rates struct {
 	// MessagesIn limits the messages per second from the clients. A second's worth may arrive in one burst. 0: no
 	// limit.
 	MessagesIn float64 `key:"messages_in,whole" range:"0..1099511627776"`
 	// BytesIn limits the bytes per second from the clients, in the same way.
 	BytesIn float64 `key:"bytes_in,bytes" range:"0..1024GiB"`
-	// MessagesOut limits the messages per second to the clients. Others wait in the client's queue; those of QoS 0 are
-	// dropped.
+	// MessagesOut limits the messages per second to the clients. Further messages wait in the client's queue, or are
+	// dropped if they have QoS 0.
 	MessagesOut float64 `key:"messages_out,whole" range:"0..1099511627776"`
 	// BytesOut limits the bytes of messages per second to the clients, in the same way.
 	BytesOut float64 `key:"bytes_out,bytes" range:"0..1024GiB"`
@@ -54,56 +52,29 @@ type OverQuota uint8
 const (
 	// Slow stops reading from the client until it is within its quota again.
 	Slow OverQuota = iota
-	// RefuseMessages refuses its QoS 1 and 2 messages with reason code 0x97, and drops those with QoS 0. MQTT 3.x
-	// clients cannot be told, and are slowed down instead.
+	// RefuseMessages refuses the client's QoS 1 and 2 messages with reason code 0x97, and drops its QoS 0 messages.
+	// MQTT 3.x clients cannot be told, and are slowed down instead.
 	RefuseMessages
 	// Disconnect ends its connection with reason code 0x96.
 	Disconnect
 )
 
-// account counts what a client, a user or a listener has used.
-type account [4]quota.Bucket
-
-// The buckets of an account, in the order of Rates.
-const (
-	messagesIn = iota
-	bytesIn
-	messagesOut
-	bytesOut
-)
-
-// The accounts of a client, in the order of Quota's fields.
-const (
-	ofClient = iota
-	ofUser
-	ofListener
-	scopes
-)
-
-var quotaNames = [scopes][4]string{
-	{"client_messages_in", "client_bytes_in", "client_messages_out", "client_bytes_out"},
-	{"user_messages_in", "user_bytes_in", "user_messages_out", "user_bytes_out"},
-	{"listener_messages_in", "listener_bytes_in", "listener_messages_out", "listener_bytes_out"},
-}
-
 // compiledQuota is a Quota in the form that the message path needs.
 type compiledQuota struct {
-	Bounds    // including those of Options
-	perSecond [scopes]Rates
-	rates     [scopes][4]quota.Rate
-	uses      [scopes]bool
+	Bounds    // combined with the limits of Options
+	perSecond [quota.Scopes]Rates
+	rates     quota.Limits
 	hasRates  bool // at least one rate is limited
 	over      OverQuota
 }
 
 func (o *Options) compileQuota(q *Quota) *compiledQuota {
-	t := &compiledQuota{over: q.Over, Bounds: o.effectiveBounds(q.Bounds), perSecond: [scopes]Rates{q.Client, q.User, q.Listener}}
+	t := &compiledQuota{over: q.Over, Bounds: o.effectiveBounds(q.Bounds), perSecond: [quota.Scopes]Rates{q.Client, q.User, q.Listener}}
 	for i, r := range t.perSecond {
 		for j, x := range r.list() {
 			t.rates[i][j] = quota.Per(x)
-			t.uses[i] = t.uses[i] || x > 0
+			t.hasRates = t.hasRates || x > 0
 		}
-		t.hasRates = t.hasRates || t.uses[i]
 	}
 	return t
 }
@@ -161,7 +132,7 @@ func rolesOf(grant any) []string {
 	return nil
 }
 
-// rolesEpoch changes with the roles of users, if a quota depends on them.
+// rolesEpoch returns a number that changes whenever the roles of users change. It is 0 if no quota depends on roles.
 func (o *Options) rolesEpoch() uint32 {
 	if o.roles == nil {
 		return 0
@@ -169,85 +140,19 @@ func (o *Options) rolesEpoch() uint32 {
 	return o.roles.Epoch()
 }
 
-// meter measures one connection. Its owner creates it, and replaces it when options, user name or roles change. Other
-// loops that deliver to the client use it under the lock of the session.
+// meter measures the traffic of one connection against its quota. The connection's owner creates the meter, and
+// replaces it when the options, the user name or the roles change. Other event loops that deliver to the client use it
+// under the lock of the session.
 type meter struct {
 	*compiledQuota
-	accounts   [scopes]*account
+	quota.Meter
 	opts       *Options // it was made for these options, user name and epoch
 	user       string
 	rolesEpoch uint32
 	logged     bool // the log has a line that the client is over its quota
-	// window is the size of the session's window, saved while that is closed because the client has received more than
-	// its quota. 0: the window is open.
+	// window saves the size of the send window while that window is closed because the client is over its outgoing
+	// quota. It is 0 while the window is open.
 	window uint16
-}
-
-// charge counts a packet. It returns how long it takes until the client is within its quota again.
-func (m *meter) charge(messages, bytes int, in bool, now int64) (debt time.Duration) {
-	kind := messagesOut
-	if in {
-		kind = messagesIn
-	}
-	for i, a := range m.accounts {
-		if a != nil {
-			debt = max(debt, a[kind].Charge(m.rates[i][kind], messages, now), a[kind+1].Charge(m.rates[i][kind+1], bytes, now))
-		}
-	}
-	return debt
-}
-
-// debt returns how long it takes until the client is within its quota again, and the name of the quota that it exceeds
-// most.
-func (m *meter) debt(in bool, now int64) (debt time.Duration, name string) {
-	kind := messagesOut
-	if in {
-		kind = messagesIn
-	}
-	for i, a := range m.accounts {
-		for k := kind; a != nil && k < kind+2; k++ {
-			if d := a[k].Debt(m.rates[i][k], now); d > debt {
-				debt = d
-				name = quotaNames[i][k]
-			}
-		}
-	}
-	return debt, name
-}
-
-// accounts are those that connections share, by scope and name. An account exists while a connection uses it.
-type accounts struct {
-	mu          sync.Mutex
-	all         map[accountKey]weak.Pointer[account]
-	nextCleanup int // number of accounts at which unused ones are removed
-}
-
-type accountKey struct {
-	scope int
-	name  string
-}
-
-func (x *accounts) get(scope int, name string) *account {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	key := accountKey{scope, name}
-	if a := x.all[key].Value(); a != nil {
-		return a
-	}
-	if len(x.all) >= x.nextCleanup {
-		for k, p := range x.all {
-			if p.Value() == nil {
-				delete(x.all, k)
-			}
-		}
-		x.nextCleanup = 2*len(x.all) + 64
-	}
-	if x.all == nil {
-		x.all = map[accountKey]weak.Pointer[account]{}
-	}
-	a := new(account)
-	x.all[key] = weak.Make(a)
-	return a
 }
 
 // meter returns the connection's meter.
@@ -259,15 +164,7 @@ func (c *conn) meter(w *worker) *meter {
 	}
 	m := &meter{compiledQuota: w.opts.quotaFor(who), opts: w.opts, user: who.Username, rolesEpoch: rules}
 	if m.hasRates {
-		for i, name := range [scopes]string{who.ID, who.Username, who.Listener} {
-			switch {
-			case !m.uses[i] || (i == ofUser && name == ""):
-			case i == ofClient:
-				m.accounts[i] = new(account)
-			default:
-				m.accounts[i] = c.b.accounts.get(i, name)
-			}
-		}
+		m.Meter = c.b.accounts.NewMeter(&m.rates, who.Username, who.Listener)
 	}
 	c.s.mu.Lock()
 	if who.meter != nil {
@@ -278,7 +175,8 @@ func (c *conn) meter(w *worker) *meter {
 	return m
 }
 
-// handleMetered is handlePacket for a client with a quota.
+// handleMetered handles one packet and charges it to the client's quota. A client that is over its quota is paused,
+// refused or disconnected, according to Quota.Over.
 func (c *conn) handleMetered(w *worker, b []byte, hdr int) error {
 	m := c.meter(w)
 	if !m.hasRates || c.dropsRest() {
@@ -289,7 +187,7 @@ func (c *conn) handleMetered(w *worker, b []byte, hdr int) error {
 	if typ == packet.PUBLISH {
 		messages = 1
 		if m.over != Slow {
-			if debt, name := m.debt(true, w.nowNano); debt > 0 {
+			if debt, name := m.Debt(quota.In, w.nowNano); debt > 0 {
 				if m.over == Disconnect {
 					w.b.stats.OverQuota.Add(1)
 					return c.endConnection(w, packet.MessageRateTooHigh, "over its quota "+name)
@@ -306,34 +204,34 @@ func (c *conn) handleMetered(w *worker, b []byte, hdr int) error {
 	if err != nil || refused || c.state != stOnline { // it will be handled again, or was not accepted
 		return err
 	}
-	debt := m.charge(messages, max(len(b), w.oversize), true, w.nowNano)
+	debt := m.Charge(quota.In, messages, max(len(b), w.oversize), w.nowNano)
 	refusesNext := m.over == Disconnect || (m.over == RefuseMessages && c.ver >= packet.V5)
 	if debt == 0 || (refusesNext && typ >= packet.PUBLISH && typ <= packet.PUBCOMP) {
 		return nil
 	}
 	if c.evicted() {
 		if debt > takeoverCredit {
-			_, name := m.debt(true, w.nowNano)
+			_, name := m.Debt(quota.In, w.nowNano)
 			c.calls.takeover.dropRest(DropQuota, name)
 		}
 		return nil
 	}
 	w.b.stats.Slowed.Add(1)
-	c.logOverQuota(w, m, true)
+	c.logOverQuota(w, m, quota.In)
 	c.flags |= flagOverQuota
 	c.io.WakeAfter(w.turn, debt)
 	return c.pause()
 }
 
 // logOverQuota logs once that a client is over its quota.
-func (c *conn) logOverQuota(w *worker, m *meter, in bool) {
+func (c *conn) logOverQuota(w *worker, m *meter, d quota.Direction) {
 	if m.logged {
 		return
 	}
 	m.logged = true
-	_, name := m.debt(in, w.nowNano)
+	_, name := m.Debt(d, w.nowNano)
 	what := "client is over its quota, slowing it down"
-	if !in {
+	if d == quota.Out {
 		what = "client is over its quota, delaying messages to it and dropping those with QoS 0"
 	}
 	c.b.log.Warn(what, "client", c.s.ClientID(), "user", c.sharedClient().Username, "address", c.io.RemoteAddr(), "quota", name)
@@ -347,8 +245,8 @@ func (c *conn) resumeWithinQuota(w *worker) {
 	m := c.meter(w)
 	var in, out time.Duration
 	if m.hasRates {
-		in, _ = m.debt(true, w.nowNano)
-		out, _ = m.debt(false, w.nowNano)
+		in, _ = m.Debt(quota.In, w.nowNano)
+		out, _ = m.Debt(quota.Out, w.nowNano)
 	}
 	if c.flags&flagOverQuota != 0 {
 		if in > 0 {
@@ -368,7 +266,7 @@ func (c *conn) resumeWithinQuota(w *worker) {
 	case closed && out == 0:
 		w.pump(c.s)
 	case closed:
-		c.logOverQuota(w, m, false)
+		c.logOverQuota(w, m, quota.Out)
 		c.io.WakeAfter(w.turn, out)
 	}
 }
@@ -385,7 +283,8 @@ func (s *session) meter() *meter {
 	return nil
 }
 
-// overQuota reports whether a client has received too much to get a QoS 0 message now. The caller holds s.mu.
+// overQuota reports whether a client is over its outgoing quota, so that its QoS 0 messages are dropped. The caller
+// holds s.mu.
 func (w *worker) overQuota(s *session) bool {
 	m := s.meter()
 	return m != nil && m.window != 0
@@ -395,7 +294,7 @@ func (w *worker) overQuota(s *session) bool {
 // resumeWithinQuota opens it. The caller holds s.mu.
 func (w *worker) chargeOut(s *session, bytes int) {
 	m := s.meter()
-	if m == nil || m.charge(1, bytes, false, w.nowNano) == 0 || m.window != 0 {
+	if m == nil || m.Charge(quota.Out, 1, bytes, w.nowNano) == 0 || m.window != 0 {
 		return
 	}
 	m.window = s.out.Send.Max

@@ -23,19 +23,21 @@ var errListenerClosed = errors.New("the listener is closed")
 // also says that one could not be opened again. A listener with a socket in Open cannot be closed. Do not call
 // SetListeners at the same time as itself, Listen or Reload.
 func (b *Broker) SetListeners(next []Listener, apply func()) error {
-	c, err := b.planListeners(next)
+	c, err := b.listeners.plan(next)
 	if err != nil {
 		return err
 	}
 	if err := c.openSockets(); err != nil {
-		return errors.Join(err, c.undo())
+		errUndo := c.undo()
+		if errUndo != nil {
+			b.RevalidateClients() // disconnects the clients of a listener that is lost
+		}
+		return errors.Join(err, errUndo)
 	}
 	for _, ln := range c.closing {
-		b.retire(ln)
+		b.listeners.retire(ln)
 	}
-	b.mu.Lock()
-	b.listeners = c.all
-	b.mu.Unlock()
+	b.listeners.replace(c.all)
 	o := *b.options()
 	o.Listeners = slices.Clone(next)
 	o.ruleChanges++
@@ -47,15 +49,16 @@ func (b *Broker) SetListeners(next []Listener, apply func()) error {
 	b.RevalidateClients()
 	for _, ln := range c.opened {
 		stateOf(ln).closed.Store(false)
-		b.logListening(ln)
+		b.listeners.logListening(ln)
 	}
 	return nil
 }
 
-// ruleChanges counts each start and each end of apply in SetListeners.
+// ruleChanges is a sequence number that SetListeners increments before and after it replaces the rules. It is odd while
+// the rules are changing.
 type ruleChanges uint32
 
-// rulesChanging reports whether apply is running, so that old and new rules are mixed.
+// rulesChanging reports whether SetListeners is replacing the rules, so that old and new rules may be mixed.
 func (n ruleChanges) rulesChanging() bool { return n%2 == 1 }
 
 // awaitRules delays a CONNECT while SetListeners changes the rules of its listener.
@@ -77,21 +80,19 @@ func (c *conn) refuseMixedRules(w *worker) error {
 	return c.refuseConnect(w, packet.ServerUnavailable, "the configuration has changed during the handshake")
 }
 
-// listenerChange is a call of SetListeners.
+// listenerChange holds the progress of one call of SetListeners, so that the call can be undone.
 type listenerChange struct {
-	b       *Broker
+	set     *listenerSet
 	next    []Listener
-	all     []*transport.Listener // of next; nil: not open yet
-	closing []*transport.Listener // not in next
-	yielded []*transport.Listener // those of closing whose socket was closed early, because a new listener needs the port
+	all     []*transport.Listener // the socket for each element of next; nil: not open yet
+	closing []*transport.Listener // the open listeners that are not in next
+	yielded []*transport.Listener // the part of closing that was closed early to free a port
 	opened  []*transport.Listener
 }
 
-// planListeners pairs the open listeners with those of next, in their order.
-func (b *Broker) planListeners(next []Listener) (*listenerChange, error) {
-	b.mu.Lock()
-	c := &listenerChange{b: b, next: next, all: make([]*transport.Listener, len(next)), closing: slices.Clone(b.listeners)}
-	b.mu.Unlock()
+// plan compares the open listeners with next, and determines which listeners stay, close or have to be opened.
+func (ls *listenerSet) plan(next []Listener) (*listenerChange, error) {
+	c := &listenerChange{set: ls, next: next, all: make([]*transport.Listener, len(next)), closing: ls.all()}
 	for i, l := range next {
 		k := slices.IndexFunc(c.closing, func(ln *transport.Listener) bool {
 			return stateOf(ln).same(l) && stateOf(ln).onlyIPv4 == ipv6PortTaken(l, next)
@@ -123,47 +124,28 @@ func (c *listenerChange) openSockets() error {
 		}
 		s := &listenerState{Listener: l, onlyIPv4: ipv6PortTaken(l, c.next)}
 		s.closed.Store(true)
-		ln, err := c.b.openListener(s, l.Access)
+		ln, err := c.set.openSocket(s, l.Access)
 		if err != nil {
 			return err
 		}
-		c.all[i], c.opened = ln, append(c.opened, ln)
+		c.all[i] = ln
+		c.opened = append(c.opened, ln)
 	}
 	return nil
 }
 
-// undo closes the new listeners, and opens the sockets again that had to make room. Their clients are still connected.
+// undo closes the new listeners, and reopens the old listeners that were closed to free their ports. The clients of the
+// old listeners stay connected throughout.
 func (c *listenerChange) undo() (faults error) {
-	b := c.b
 	for _, ln := range c.opened {
 		_ = ln.Close() // it has accepted no client
 	}
 	for _, old := range c.yielded {
-		s := stateOf(old)
-		ln, err := b.openListener(s, Access(old.Access()))
-		if err != nil {
-			b.retire(old)
-			b.RevalidateClients()
+		if err := c.set.reopen(old); err != nil {
 			faults = errors.Join(faults, fmt.Errorf("open the previous listener again: %w", err))
-			continue
 		}
-		b.mu.Lock()
-		b.listeners[slices.Index(b.listeners, old)], s.former = ln, append(s.former, old)
-		b.mu.Unlock()
 	}
 	return faults
-}
-
-// retire closes a listener for good. The next call of RevalidateClients disconnects its clients.
-func (b *Broker) retire(ln *transport.Listener) {
-	s := stateOf(ln)
-	s.closed.Store(true)
-	_ = ln.Close() // it refuses clients in any case
-	b.mu.Lock()
-	b.listeners = slices.DeleteFunc(b.listeners, func(x *transport.Listener) bool { return x == ln })
-	b.retired = append(b.retired, &s.traffic)
-	b.mu.Unlock()
-	b.log.Info("no longer listening", "url", address(ln))
 }
 
 // portOf returns the port in a listener's URL, or the path of a Unix socket.

@@ -1,17 +1,35 @@
 package broker
 
 import (
+	"time"
+
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// shape is what differs between a single broker and a node of a cluster, where the store has the sessions. See single
-// below, and node in cluster.go.
+// shape holds the operations that differ between a single broker and a node of a cluster. It is implemented by single
+// below, and by node in cluster.go.
 type shape interface {
+	forwardHost
+
 	// available returns an error while the store cannot be reached.
 	available() error
 	// requireSingle returns an error that names the action, unless the broker is a single one.
 	requireSingle(action string) error
+	// identity returns the text by which bridges recognize this broker or its cluster.
+	identity() string
+	// rules returns the rules that the store follows. The rules of a cluster may differ from this node's options.
+	rules() store.Rules
+	// largestStored returns the size of the largest payload that the store accepts, or 0 if there is no limit.
+	largestStored() int
+	// lastConnection returns what the store knows about the last connection of a client. It may read from the disk.
+	lastConnection(clientID string) store.Connection
+	// appendClusterFills appends the fill levels of the cluster's queues that a message would go to.
+	appendClusterFills(fills []store.Fill, o store.Offer) []store.Fill
+	// recoverPresence publishes "offline" for each client that a crash or a backup has left online.
+	recoverPresence()
+	// takeoverTime returns how long a new connection waits at most for the old connection of its session.
+	takeoverTime() time.Duration
 	// admit may refuse a client before it asks for its session.
 	admit(w *worker, c *conn) error
 	// completeClaim adds what the store has to know about the connection.
@@ -23,10 +41,12 @@ type shape interface {
 	abandon(s *session, opened store.Session)
 	// sayOnline publishes the presence message of a client that has got its CONNACK.
 	sayOnline(w *worker, c *conn)
-	// leave is called when the connection of a session has ended. reason is for the presence message, or empty if there
-	// is none. gone means that this broker forgets the session. If done is false, the store has yet to record that, and
-	// calls waiter, which may be nil.
+	// leave detaches or ends a session whose connection has ended. reason is the text for the presence message, or
+	// empty if no such message is published. gone reports whether this broker forgets the session. If done is false,
+	// the store has yet to record the change, and then calls waiter unless waiter is nil.
 	leave(w *worker, s *session, reason string, waiter store.Completer) (done, gone bool)
+	// amendAbsent changes a subscription of a client that is not connected.
+	amendAbsent(a amendment) error
 	// cutOff reports whether a session was evicted because this broker cannot serve it.
 	cutOff(s *session) bool
 	// willRevoked is called when the access rules have removed a will.
@@ -35,11 +55,11 @@ type shape interface {
 	// routesInStore reports whether a subscription takes effect in the store, which also chooses the members of shared
 	// subscriptions.
 	routesInStore() bool
-	// decline hands on messages of shared subscriptions that a session has taken and may not read.
+	// decline passes messages of shared subscriptions on to other members, because s may not read them.
 	decline(w *worker, s *session, taken []store.Delivery)
 }
 
-// single is the shape of a broker that has all its sessions.
+// single implements shape for a broker that is not part of a cluster.
 type single struct{ b *Broker }
 
 func (single) available() error           { return nil }
@@ -47,6 +67,27 @@ func (single) requireSingle(string) error { return nil }
 func (single) admit(*worker, *conn) error { return nil }
 func (single) cutOff(*session) bool       { return false }
 func (single) routesInStore() bool        { return false }
+
+func (single) takeoverTime() time.Duration { return takeoverTime }
+func (x single) identity() string          { return *x.b.identity.Load() }
+func (x single) rules() store.Rules        { return x.b.options().rules() }
+
+func (single) appendClusterFills(fills []store.Fill, _ store.Offer) []store.Fill { return fills }
+
+func (x single) largestStored() int {
+	o := x.b.options()
+	if o.Durability == "memory" {
+		return 0
+	}
+	return o.budget().LargestStored()
+}
+
+func (x single) lastConnection(clientID string) (last store.Connection) {
+	if clients := x.b.optional.clients; clients != nil {
+		_, last, _ = clients.LastClient(clientID)
+	}
+	return last
+}
 
 // willRevoked does nothing, because the access rules are asked again after a restart.
 func (single) willRevoked(*session) {}
