@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // authFunc is an Authenticator that answers from another goroutine.
@@ -221,19 +222,15 @@ func TestAuthorizer(t *testing.T) {
 		if n := r.Stats().Dropped["denied"]; n != 4 {
 			t.Errorf("%d denied, want 4", n)
 		}
-		// An allowed topic is remembered until the rules change.
-		for range 3 {
-			p.send(message("again", "", 0, 0))
+		// An allowed topic is remembered until the rules change, but only while the cache of routes has the topic.
+		wait.Until(t, "five messages that need no answer of the Authorizer", func() bool {
+			before := a.asked.Load()
+			for range 5 {
+				p.send(message("again", "", 0, 0))
+			}
 			p.quiet()
-		}
-		before := a.asked.Load()
-		for range 5 {
-			p.send(message("again", "", 0, 0))
-		}
-		p.quiet()
-		if n := a.asked.Load() - before; n != 0 {
-			t.Errorf("asked %d times for a topic that is allowed", n)
-		}
+			return a.asked.Load() == before
+		})
 		a.mu.Lock()
 		a.deny["again"] = true
 		a.mu.Unlock()

@@ -23,7 +23,7 @@ type RetainedInfo = snapshot.RetainedInfo
 // Its method Place returns its position among its siblings, for Broker.RetainedLevels.
 //
 //	Topic   string        // the topic name up to this level
-//	Topics  int           // number of retained messages of this topic and of those below it
+//	Topics  int           // number of retained messages at or below this topic
 //	Message *RetainedInfo // the message of this topic itself; nil: there is none
 type RetainedLevel = snapshot.RetainedLevel
 

@@ -22,17 +22,17 @@ import (
 //	Text     string
 //	// Expiry is the session's expiry interval, and WillDelay the will's delay, both in seconds.
 //	Expiry, WillDelay uint32
-//	Messages          int // that the client has published on the connection
+//	Messages          int // number of messages that the client published on the connection
 //	KeepAlive         uint16
 //	QoS               packet.QoS
-//	// Resumed means that the client has continued a session, and Replaced that it has discarded one with subscriptions;
-//	// a node of a cluster does not know that.
+//	// Resumed means that the client continued a session. Replaced means that it discarded a session that had
+//	// subscriptions, which a cluster node cannot detect.
 //	CleanStart, Resumed, Replaced bool
 //	Retain, Empty, Dup            bool
 //	PacketID                      uint16
 //	Checksum                      uint32 // of the payload; 0 if it is unknown
-//	Sampled                       bool   // later messages of this topic and second are not remembered
-//	Filtered                      bool   // the access rules then denied single messages; for all kinds
+//	Sampled                       bool   // later messages on this topic in the same second were not recorded
+//	Filtered                      bool   // at the time, the access rules could deny individual messages; set for all kinds
 type Activity = recent.Activity
 
 // ActivityKind is what a client has done.
@@ -62,14 +62,14 @@ const (
 // ActivityReport lists the recent activities of clients.
 //
 //	Activities []Activity // the oldest first
-//	// Each client that has connected since ClientsSince is remembered, and each topic that had a message since
-//	// TopicsSince.
+//	// The report covers every client that has connected since ClientsSince, and every topic that has had a message
+//	// since TopicsSince.
 //	ClientsSince, TopicsSince time.Time
 //	RulesChanged              time.Time // the last change of the access rules, or the start
 //	// QueuesQoS0 means that messages with QoS 0 wait for absent clients.
 //	QueuesQoS0 bool
-//	// Unacknowledged are messages with QoS 1 that a subscriber had not acknowledged when its connection ended, the
-//	// latest first. They have At and ClientID of that connection, Topic and Checksum.
+//	// Unacknowledged lists the QoS 1 messages that a subscriber had not acknowledged when its connection ended, the
+//	// latest first. At and ClientID describe the end of the connection; Topic and Checksum describe the message.
 //	Unacknowledged []Activity
 type ActivityReport = recent.ActivityReport
 
@@ -88,13 +88,13 @@ type Failure = recent.Failure
 // Loss describes messages that one client has lost for one reason.
 //
 //	ClientID string
-//	// Refused reports whether the client published the messages, and the broker did not accept them. Otherwise it
-//	// should have received them.
+//	// Refused is true if the client published the messages and the broker did not accept them. It is false if the
+//	// client is a subscriber that should have received them.
 //	Refused  bool
-//	Why      DropReason
+//	Why      event.DropReason
 //	Topic    string // of the last message, at most 256 bytes; empty if it was only on the disk
 //	Messages uint64
-//	// First and Last are the seconds of the first and the last loss.
+//	// First and Last are the times of the first and the last loss, to the second.
 //	First, Last time.Time
 type Loss = recent.Loss
 

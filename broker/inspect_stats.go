@@ -10,12 +10,12 @@ import (
 //	Connected, ConnectedMax int64  // clients now, and the most at any time
 //	Connects, Refused       uint64 // successful CONNACKs, and connections without one
 //	Takeovers               uint64
-//	// Connecting is the number of connections that have not got their CONNACK yet. Crowded counts those that were
-//	// closed early, because too many had sent nothing.
+//	// Connecting is the number of connections that have not got their CONNACK yet. Crowded counts the connections that
+//	// were closed early because too many connections had sent nothing.
 //	Connecting            int64
 //	Crowded               uint64
 //	Sessions              int    // with or without a connection
-//	Subscriptions, Shared int    // all, and those that are shared
+//	Subscriptions, Shared int    // all subscriptions, and shared subscriptions only
 //	Retained, Queued      int    // messages
 //	RetainedBytes         int64  // topics and payloads
 //	QueuedBytes           int64  // topics and payloads
@@ -28,27 +28,27 @@ import (
 //	BadPackets            uint64 // malformed packets and protocol errors
 //	// Listeners are the figures of each listener.
 //	Listeners []ListenerStats
-//	// Own are the messages of the broker itself, such as wills, and of the program that embeds it.
+//	// Own counts the messages of the broker itself, such as wills, and of the program that embeds it.
 //	Own Traffic
 //	// Direct and Later are the times from the arrival of a message until it was written to a subscriber, in seconds.
-//	// Direct has the messages that were sent on immediately. Later has those that waited for the store or for the
-//	// subscriber, while it was connected.
-//	Direct, Later Histogram
+//	// Direct covers messages that were passed on immediately. Later covers messages that waited for the store or for a
+//	// connected subscriber.
+//	Direct, Later histogram.Snapshot
 //	// Commits are the times that the store needed to write a group of messages to the disk, in seconds, and Committed
 //	// the numbers of messages in these groups. Both are empty without a data directory.
-//	Commits, Committed Histogram
+//	Commits, Committed histogram.Snapshot
 //	// MostClients is how many clients may be connected: Options.MaxConnections, or fewer if there are not enough file
 //	// descriptors.
 //	MostClients int64
 //	// Sockets are the connections in any state, and Handshakes the successful TLS handshakes.
 //	Sockets    int64
 //	Handshakes uint64
-//	// RefusedFor counts refused connections by reason, and has all reasons. Dropped counts lost messages by DropReason,
-//	// and has only those that occurred.
+//	// RefusedFor counts refused connections by reason, including reasons with a count of 0. Dropped counts lost
+//	// messages by DropReason, and lists only reasons that have occurred.
 //	RefusedFor, Dropped map[string]uint64
 //	SessionsExpired     uint64
-//	// DeniedPublishes and DeniedSubscriptions are the messages, wills and topic filters that the Authorizer has denied.
-//	// Revoked are subscriptions that it had allowed before.
+//	// DeniedPublishes and DeniedSubscriptions count the messages, wills and topic filters that the Authorizer has
+//	// denied. Revoked counts subscriptions that it first allowed and later denied.
 //	DeniedPublishes, DeniedSubscriptions, Revoked uint64
 //	// Slowed is how often the broker stopped reading from a client that was over its quota, and OverQuota how many
 //	// clients were disconnected for that. Messages that were refused or dropped for it are in Dropped.
@@ -57,17 +57,18 @@ import (
 //	Flapping uint64
 //	// Load is the load level, and LoadReason explains it unless it is Normal. Memory is the memory in use, in bytes;
 //	// see Options.MaxMemory.
-//	Load       Load
+//	Load       overload.Level
 //	LoadReason string
 //	Memory     int64
-//	// Store is "ok", "full" if the disk is full or cannot be written to, so that messages that have to be stored are
-//	// refused, or "failed" if none will be acknowledged until a restart.
+//	// Store is the state of the store: "ok", "full" or "failed". "full" means that the disk is full or cannot be
+//	// written to, so messages that have to be stored are refused. "failed" means that no such message will be
+//	// acknowledged until a restart.
 //	Store string
 //	// CertificateEnd is when the first certificate of a listener expires. It is zero if there is none, or if the time
 //	// is not known.
 //	CertificateEnd time.Time
-//	// LoopLag is how long the slowest loop took to begin with new work, a moment ago. Each message waits that long. It
-//	// is 0 if the broker is not served.
+//	// LoopLag is the latest measurement of how long the slowest event loop takes to pick up new work. Each message
+//	// waits that long. It is 0 if the broker is not serving connections.
 //	LoopLag time.Duration
 //	// CertificateFaults is the number of listeners that use old certificates because their files have an error now.
 //	CertificateFaults int

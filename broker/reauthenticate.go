@@ -134,8 +134,8 @@ func (c *conn) reauthenticated(w *worker) error {
 	}
 	c.allowedTopic = nil // the user may have changed
 	who := *c.describe()
-	if !slices.Equal(rolesOf(who.Grant), rolesOf(a.Grant)) {
-		who.meter = nil // another quota may apply
+	if who.meter != nil && !slices.Equal(rolesOf(who.Grant), rolesOf(a.Grant)) {
+		who.meter.opts = nil // another quota may apply, so conn.meter has to replace the meter
 	}
 	who.Grant = a.Grant
 	who.Proof = a.Proof

@@ -90,3 +90,32 @@ func TestReauthenticationForgetsWhatWasAllowed(t *testing.T) {
 		}
 	})
 }
+
+// roleByData grants the role that a client sends as its authentication data.
+type roleByData struct{}
+
+type grantedRole string
+
+func (r grantedRole) Roles() []string { return []string{string(r)} }
+
+func (roleByData) Auth(r *AuthRequest, done func(AuthAnswer)) {
+	done(AuthAnswer{Grant: grantedRole(r.Data)})
+}
+
+// A quota closes the window of a client that has received too much. New roles must not leave the window closed.
+func TestNewRolesReopenTheWindow(t *testing.T) {
+	t.Parallel()
+	limited := Quota{Roles: []string{"limited"}, Client: Rates{MessagesOut: 1}}
+	r := startStill(t, Options{Authenticator: roleByData{}, Quotas: []Quota{limited}})
+	sub, _ := r.connect(packet.Connect{ClientID: "sub", HasAuthMethod: true, AuthMethod: "m", AuthData: []byte("limited")})
+	sub.subscribe("a", 1)
+	pub := r.client("pub")
+	for range 3 {
+		pub.publish(packet.Message{Topic: "a", QoS: 1})
+	}
+	expect[*packet.Publish](sub)
+	expect[*packet.Publish](sub)
+	sub.send(&packet.Auth{Code: packet.Reauthenticate, Method: "m", Data: []byte("free")})
+	expect[*packet.Auth](sub)
+	expect[*packet.Publish](sub)
+}
