@@ -91,7 +91,7 @@ type Failure = recent.Failure
 //	// Refused is true if the client published the messages and the broker did not accept them. It is false if the
 //	// client is a subscriber that should have received them.
 //	Refused  bool
-//	Why      event.DropReason
+//	Why      DropReason
 //	Topic    string // of the last message, at most 256 bytes; empty if it was only on the disk
 //	Messages uint64
 //	// First and Last are the times of the first and the last loss, to the second.

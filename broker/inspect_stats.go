@@ -33,10 +33,10 @@ import (
 //	// Direct and Later are the times from the arrival of a message until it was written to a subscriber, in seconds.
 //	// Direct covers messages that were passed on immediately. Later covers messages that waited for the store or for a
 //	// connected subscriber.
-//	Direct, Later histogram.Snapshot
+//	Direct, Later Histogram
 //	// Commits are the times that the store needed to write a group of messages to the disk, in seconds, and Committed
 //	// the numbers of messages in these groups. Both are empty without a data directory.
-//	Commits, Committed histogram.Snapshot
+//	Commits, Committed Histogram
 //	// MostClients is how many clients may be connected: Options.MaxConnections, or fewer if there are not enough file
 //	// descriptors.
 //	MostClients int64
@@ -57,7 +57,7 @@ import (
 //	Flapping uint64
 //	// Load is the load level, and LoadReason explains it unless it is Normal. Memory is the memory in use, in bytes;
 //	// see Options.MaxMemory.
-//	Load       overload.Level
+//	Load       Load
 //	LoadReason string
 //	Memory     int64
 //	// Store is the state of the store: "ok", "full" or "failed". "full" means that the disk is full or cannot be
