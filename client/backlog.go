@@ -21,11 +21,11 @@ const (
 	stallTime = time.Second
 )
 
-// backlog counts the received messages that handlers have not finished, and the callers that wait for the server.
-// Client.mu guards it.
+// backlog holds the counts that decide whether the reader pauses: the received messages that handlers have not
+// finished, and the callers that are waiting for the server. Client.mu guards it.
 //
-// The reader normally pauses when the inbox is full. But the answer that a caller waits for may arrive only after more
-// messages, and the caller may be a handler. To avoid a deadlock, the reader keeps reading while a caller waits, up to
+// The reader normally pauses when the inbox is full. That can deadlock: a handler may be waiting for an answer from the
+// server, while that answer is stuck behind unread messages. So the reader keeps reading while any caller waits, up to
 // the limits that Options.Inbox describes.
 type backlog struct {
 	callers       int   // calls that wait for the server
@@ -52,18 +52,20 @@ func (b *backlog) add(a arrival, n int) {
 	}
 }
 
-// qos0AtLimit reports whether the QoS 0 messages have used up their memory; mu is held.
+// qos0AtLimit reports whether the inbox is full and its QoS 0 messages have reached their memory limit; mu is held.
 func (c *Client) qos0AtLimit() bool {
 	return c.unhandled >= c.o.Inbox && c.backlog.qos0Bytes >= int64(c.o.Inbox)*bytesPerSlot
 }
 
-// reliableAtLimit reports whether the QoS 1 and 2 messages exceed the Receive Maximum and have used up their memory; mu
-// is held. This never happens with a server that respects the Receive Maximum.
+// reliableAtLimit reports whether the QoS 1 and 2 messages in the backlog have reached their memory limit, and also
+// outnumber the client's Receive Maximum. This never happens with a server that respects the Receive Maximum. mu is
+// held.
 func (c *Client) reliableAtLimit() bool {
 	return c.backlog.reliable > int(c.o.ReceiveMaximum) && c.backlog.reliableBytes >= int64(c.o.Inbox)*bytesPerSlot
 }
 
-// sheds reports whether a QoS 0 message is dropped, and counts it if so; mu is held.
+// sheds reports whether the QoS 0 message m must be dropped to keep the reader going; see endStall. If so, it counts m
+// as dropped. mu is held.
 func (c *Client) sheds(m *Received) bool {
 	b := &c.backlog
 	if !b.shedding || b.callers == 0 || !c.qos0AtLimit() {
@@ -93,8 +95,9 @@ func (c *Client) endWait() {
 	c.mu.Unlock()
 }
 
-// awaitServer unlocks mu until the next broadcast, and meanwhile counts the caller as waiting for the server, so that
-// the reader keeps reading. Use it to wait for a packet or for room in the connection; mu is held.
+// awaitServer waits for the next broadcast. Use it instead of awaitChange when progress depends on the server, as when
+// waiting for a packet or for room to write. It registers the caller in the backlog, so that the reader keeps reading.
+// mu is held, and is released during the wait.
 func (c *Client) awaitServer(ctx context.Context) error {
 	if c.backlog.jammed {
 		return ErrInboxFull
@@ -108,8 +111,10 @@ func (c *Client) awaitServer(ctx context.Context) error {
 	return nil
 }
 
-// addCaller counts a caller that waits for the server; mu is held. Only the first caller wakes a paused reader: a
-// broadcast wakes the callers too, so two callers would otherwise wake each other forever.
+// addCaller records that one more caller is waiting for the server; mu is held.
+//
+// If the reader is paused, the first caller wakes it with a broadcast. Later callers must not broadcast: a broadcast
+// also wakes the waiting callers, so two of them would wake each other forever.
 func (c *Client) addCaller() {
 	c.backlog.callers++
 	if c.backlog.callers == 1 && c.paused.Load() {
@@ -117,8 +122,8 @@ func (c *Client) addCaller() {
 	}
 }
 
-// awaitRoom blocks the reader while too many messages wait for handlers, or too many acknowledgements for the
-// connection.
+// awaitRoom blocks the reader while too many messages are waiting for handlers, or too many acknowledgements are
+// waiting to be written.
 func (c *Client) awaitRoom(conn *connection) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -174,9 +179,9 @@ func (c *Client) mustPause() bool {
 	return c.qos0AtLimit() && !b.shedding
 }
 
-// endStall breaks the deadlock in which a handler waits for the server while the reader waits for the handler. It
-// starts to drop QoS 0 messages or, if the QoS 1 and 2 messages are at their limit, fails the waiting calls; mu is
-// held.
+// endStall breaks a deadlock in which a handler waits for the server while the reader waits for that handler. Normally
+// it lets the reader continue by dropping new QoS 0 messages. If the backlog of QoS 1 and 2 messages is at its limit,
+// it instead fails the waiting calls with ErrInboxFull. mu is held.
 func (c *Client) endStall() {
 	b := &c.backlog
 	if !c.reliableAtLimit() {
@@ -196,8 +201,9 @@ type windowWatch struct {
 	since      time.Time        // when a check last saw progress
 }
 
-// watchWindow returns the windowWatch for a request. The watch is active only if a handler is running and an
-// overlapping subscription may raise the QoS of the response above 0 [MQTT-3.3.4-2].
+// watchWindow returns the windowWatch for a request. The watch is inactive unless the response could get stuck, which
+// requires two things. A handler must be running. And another subscription with QoS 1 or 2 must match responseTopic,
+// which may raise the QoS of the response above 0 [MQTT-3.3.4-2].
 func (c *Client) watchWindow(responseTopic string) windowWatch {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -212,9 +218,10 @@ func (c *Client) watchWindow(responseTopic string) windowWatch {
 	return windowWatch{}
 }
 
-// windowIsStuck reports whether the server's window appears to be full of messages that wait for a handler. The client
-// knows only an upper bound of the window's size, and no bound before MQTT 5.0, so a long time without an
-// acknowledgement also counts.
+// windowIsStuck reports whether the server seems unable to send, because a blocked handler has left too many messages
+// unacknowledged. That is certain once their count reaches the client's Receive Maximum. But the server may use a lower
+// limit, and there is no Receive Maximum before MQTT 5.0. So the window also counts as stuck if several messages are
+// waiting and none has been acknowledged for Options.AckTimeout.
 func (c *Client) windowIsStuck(w *windowWatch) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -339,8 +339,9 @@ func (c *Client) notify(done func(Receipt, error), r Receipt, err error) {
 	}
 }
 
-// warn logs a failure that may repeat often. isReported is true if a callback also tells the program of the failure. If
-// it is false, the first failure of each kind is logged even without Options.Log.
+// warn logs a failure that may repeat often. The parameter isReported says whether the program also learns of the
+// failure through a callback. If not, the failure could go unnoticed, so the first warning with each text is logged
+// even when Options.Log is unset.
 func (c *Client) warn(isReported bool, text string, attributes ...any) {
 	log := c.log
 	if !isReported {
@@ -367,7 +368,8 @@ func (c *Client) awaitChange(done <-chan struct{}) bool {
 	}
 }
 
-// broadcast wakes the goroutines in awaitChange. Call it after every change that one may wait for; mu is held.
+// broadcast wakes all goroutines blocked in awaitChange. Call it after any state change that they may be waiting for;
+// mu is held.
 func (c *Client) broadcast() {
 	if c.changed != nil {
 		close(c.changed)

@@ -33,12 +33,12 @@ func (c *Client) Flush(ctx context.Context) error {
 	return nil
 }
 
-// DisconnectWith immediately sends d and closes the client. Use it for example to request the will message with
-// packet.DisconnectWithWillMessage, or to change the Session Expiry Interval.
+// DisconnectWith immediately sends the DISCONNECT packet d and closes the client. Use it, for example, to request the
+// will message with packet.DisconnectWithWillMessage, or to change the Session Expiry Interval.
 //
-// It waits for the server to close the connection: up to Options.AckTimeout, and no longer than a second after ctx has
-// ended. It returns an error if it could not send d in that time, or if the connection broke first and has a will.
-// Without a connection it only closes the client.
+// It waits up to Options.AckTimeout for the server to close the connection. Once ctx has ended, it waits at most one
+// more second. It returns an error if d could not be sent in that time. If the connection breaks before d is sent, that
+// is an error only when a will is set. Without a connection, DisconnectWith only closes the client.
 func (c *Client) DisconnectWith(ctx context.Context, d *packet.Disconnect) error {
 	c.mu.Lock()
 	conn := c.conn
@@ -69,7 +69,8 @@ func (conn *connection) queueDisconnect(d *packet.Disconnect) {
 	}
 }
 
-// awaitEnd waits for the end of a client that is disconnecting, and reports whether it came in time.
+// awaitEnd waits until a disconnecting client has closed. It gives up and returns false after Options.AckTimeout, or
+// once ctx has been done for disconnectGrace.
 func (c *Client) awaitEnd(ctx context.Context) bool {
 	c.beginWait() // the reader may have to read more messages before it sees the end of the connection
 	defer c.endWait()

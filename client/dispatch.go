@@ -121,9 +121,9 @@ func (c *Client) handle() {
 	}
 }
 
-// stillWants reports whether a message should reach its handlers although the client has ended. That is the case if the
-// client ended with its connection and the server will not resend the message. Otherwise stillWants counts the message
-// as dropped.
+// stillWants reports whether a queued message should still go to its handlers after the client has ended. It should if
+// the client ended because it lost its connection, and the server will never resend the message. Any other message is
+// counted as dropped.
 func (c *Client) stillWants(a arrival) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -136,9 +136,11 @@ func (c *Client) stillWants(a arrival) bool {
 	return false
 }
 
-// awaitHandlers waits for handlers after the client has ended: for all queued messages if they are still delivered,
-// and with a Store for the running handler, so that its message is recorded. It gives up after AckTimeout, because
-// the handler may itself be waiting in Close.
+// awaitHandlers waits for the handlers to finish after the client has ended. If queued messages are still being
+// delivered, it waits for all of them. Otherwise it waits only if there is a Store, so that the running handler's
+// message gets recorded.
+//
+// It gives up after AckTimeout without progress, because the handler may itself be blocked in Close.
 func (c *Client) awaitHandlers() {
 	inTime := true
 	c.mu.Lock()

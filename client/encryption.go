@@ -24,8 +24,9 @@ type Encryption interface {
 	Open(topic string, payload []byte, retained bool) ([]byte, error)
 }
 
-// ReplayMemory is an Encryption that recognizes repeated messages after a restart of the program. If Options.Store is a
-// *File, the client calls Remember with the name of a file in its folder.
+// ReplayMemory is an Encryption that records received messages in a file, so that it recognizes replayed messages even
+// after the program restarts. The client uses this feature if Options.Store is a *File, and places the record in that
+// store's folder.
 type ReplayMemory interface {
 	Encryption
 	// Remember loads the record of received messages from file, and adds to that record until the returned Closer is
@@ -36,8 +37,9 @@ type ReplayMemory interface {
 	Done(topic string, payload []byte, retained bool)
 }
 
-// WillChecker is an Encryption that can tell when subscribers would no longer accept an encrypted will. A will cannot
-// be replaced during a connection, so the client then reconnects, unless Options.NoReconnect is set.
+// WillChecker is an Encryption that can tell when an encrypted will is outdated, meaning that subscribers would reject
+// it. MQTT cannot replace a will during a connection. So the client reconnects to replace an outdated will, unless
+// Options.NoReconnect is set.
 type WillChecker interface {
 	Encryption
 	// WillOutdated reports whether a result of SealWill must be replaced. It is called after each successful Open,
@@ -61,7 +63,8 @@ func (c *Client) checkResponseKey(requestTopic, responseTopic string) error {
 
 var errNewWill = errors.New("the will must be encrypted with a new key")
 
-// checkWill ends the connection if its will is outdated. The DISCONNECT makes the server discard the will.
+// checkWill ends the connection if its encrypted will is outdated, so that the client reconnects with a new will. It
+// sends a DISCONNECT first, which makes the server discard the old will.
 func (c *Client) checkWill() {
 	checker, ok := c.o.Encryption.(WillChecker)
 	if !ok || c.o.Will == nil || c.o.NoReconnect {
@@ -120,8 +123,8 @@ func (c *Client) processed(m *Received) {
 	m.sealed = nil
 }
 
-// withPayload returns a copy of m with the given payload, marked as binary. If payload is empty or is m's own payload,
-// the copy is unchanged.
+// withPayload returns a copy of m that carries the given payload, marked as binary. If payload is empty, or is the same
+// slice as m.Payload, it returns an unmodified copy.
 func withPayload(m *Message, payload []byte) *Message {
 	x := *m
 	if len(payload) > 0 && (len(m.Payload) != len(payload) || &payload[0] != &m.Payload[0]) {

@@ -118,8 +118,9 @@ func (f *File) Commit(records []Record) error {
 	return f.err
 }
 
-// encode encodes as many records as fit in one group, but at least one, and returns their number. It also applies them
-// to f.state, which is therefore invalid if the write then fails.
+// encode encodes the leading records into f.buf as one group of the log, and returns how many it encoded: as many as
+// fit, but at least one. It also applies these records to f.state before they are written, so f.state is invalid if the
+// write fails.
 func (f *File) encode(records []Record) (n int) {
 	b := append(f.buf[:0], make([]byte, groupHeader)...)
 	for n < len(records) && (n == 0 || len(b) < maxGroup) {

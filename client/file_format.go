@@ -171,7 +171,7 @@ func (p *recordReader) fail(err error) {
 	p.err = cmp.Or(p.err, err)
 }
 
-// checksum adds b to the running CRC-32C checksum before, and returns the result.
+// checksum continues a CRC-32C checksum with the bytes b. The parameter before is the checksum of the preceding bytes.
 func checksum(before uint32, b []byte) uint32 {
 	return crc32.Update(before, crc32.MakeTable(crc32.Castagnoli), b)
 }

@@ -102,7 +102,8 @@ func (e *entry) bytes() int64 {
 
 func uvarintLen(v uint64) int64 { return int64(bits.Len64(v|1)+6) / 7 }
 
-// packet reads the packet of e, or returns nil if e is released. It is valid until the next use of w.
+// packet reads the stored packet of e from the log. It returns nil if e is marked as released. The returned bytes are
+// valid until the next use of w.
 func (e *entry) packet(w *window) ([]byte, error) {
 	if e.released {
 		return nil, nil

@@ -105,8 +105,9 @@ func (s *logScan) apply(records []byte) error {
 	return nil
 }
 
-// checkTornWrite checks the bytes after an invalid group. Each group is written only after the previous one is on disk.
-// So a valid group further on proves damage; otherwise the invalid group is an unfinished write.
+// checkTornWrite decides whether the invalid group at s.off is an interrupted write or real damage. A group is written
+// only after the previous group is on disk, so a crash can tear only the last group. If a valid group follows, the log
+// is therefore damaged, and checkTornWrite returns a *FileDamageError.
 func (s *logScan) checkTornWrite() error {
 	mark := binary.LittleEndian.AppendUint32(nil, s.key.mark)
 	for off := s.off + 1; off <= s.size-groupHeader; {

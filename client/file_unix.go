@@ -31,7 +31,7 @@ func lockFile(path string) (io.Closer, error) {
 	return nil, &os.PathError{Op: "lock", Path: path, Err: err}
 }
 
-// syncFolder makes changes to the names in a folder durable.
+// syncFolder flushes a folder's entries to disk, so that files created or renamed in it survive a crash.
 func syncFolder(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {

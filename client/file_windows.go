@@ -27,5 +27,5 @@ func lockFile(path string) (io.Closer, error) {
 	return os.NewFile(uintptr(h), path), nil
 }
 
-// syncFolder does nothing, because NTFS journals changes to names itself.
+// syncFolder does nothing on Windows, because NTFS already journals the creation and renaming of files.
 func syncFolder(string) error { return nil }

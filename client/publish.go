@@ -116,8 +116,8 @@ func (c *Client) copyMessage(m *Message) *packet.Publish {
 	return p
 }
 
-// recycle keeps a message for reuse; mu is held. With a Store it does not, because the Store may have kept its
-// bytes.
+// recycle keeps the finished packet p so that its memory can be reused; mu is held. It does nothing if the client has a
+// Store, which may still refer to the packet's bytes.
 func (c *Client) recycle(p *packet.Publish) {
 	if c.o.Store == nil && len(c.sparePublishes) < maxSparePublishes && cap(p.Bytes()) <= maxSpareSize {
 		c.sparePublishes = append(c.sparePublishes, p)
@@ -296,9 +296,11 @@ func (c *Client) appendPublish(p *packet.Publish, o packet.PublishOpts) {
 	c.stats.PacketsOut++
 }
 
-// sendable checks whether a queued message can be sent now, and returns what remains of its expiry interval. again is
-// true for a retransmission, which never expires: the server may know its packet identifier, so the handshake must be
-// completed.
+// sendable returns an error if the queued message p has expired or exceeds the server's limits. Otherwise it returns
+// the seconds left of the message's expiry interval.
+//
+// The parameter again marks a retransmission. A retransmission never expires: the server may already know its packet
+// identifier, so the handshake must be completed.
 func (c *Client) sendable(p *packet.Publish, again bool) (uint32, error) {
 	if _, has := p.Expiry(); has {
 		left, expired := p.Left(uint32(c.clock.Now() / 1e9))
@@ -312,7 +314,7 @@ func (c *Client) sendable(p *packet.Publish, again bool) (uint32, error) {
 	return 0, c.conn.allows(p)
 }
 
-// pendingOf returns the message seq, or nil if its handshake is complete; mu is held.
+// pendingOf returns the pending message with sequence number seq, or nil if its handshake is complete; mu is held.
 func (c *Client) pendingOf(seq uint64) *pending {
 	if seq < c.firstPending || seq-c.firstPending >= uint64(c.pending.n) {
 		return nil
@@ -429,8 +431,9 @@ func (c *Client) startSession() {
 	c.opened = nil
 }
 
-// maxGap is the largest plausible gap between the sequence numbers of stored messages. The range of packet identifiers
-// and the size of the queue limit how many newer messages can complete before an older message does.
+// maxGap is the largest plausible gap between the sequence numbers of two stored messages. A gap forms when newer
+// messages complete before an older one. It cannot grow indefinitely, because packet identifiers and queue space are
+// limited.
 const maxGap = 1 << 24
 
 // restore loads the session from the Store.

@@ -58,7 +58,8 @@ func (c *Client) read(conn *connection) error {
 	}
 }
 
-// rejectPacket sends a DISCONNECT that names the protocol error, if the version has one, and closes the connection.
+// rejectPacket closes the connection because of an invalid packet, and returns err. With MQTT 5.0 it first tells the
+// server of a protocol error in a DISCONNECT.
 func (c *Client) rejectPacket(conn *connection, err error) error {
 	if e, ok := errors.AsType[*packet.Error](err); ok && conn.version >= packet.V5 {
 		_ = conn.SetWriteDeadline(time.Now().Add(time.Second))
@@ -246,7 +247,8 @@ func (c *Client) onPublish(conn *connection, b []byte, hdr int, at time.Time) er
 	return nil
 }
 
-// received returns storage for the next message. With Options.Lend it is reused.
+// received returns the Received to fill in for the next message. With Options.Lend it reuses an earlier value instead
+// of allocating.
 func (c *Client) received(conn *connection) *Received {
 	if !c.o.Lend {
 		return new(Received)
@@ -313,8 +315,9 @@ func (c *Client) acknowledge(m *Received) {
 	}
 }
 
-// ready marks the message at place as acknowledged, and sends all acknowledgements that are next in order.
-// [MQTT-4.6.0-2], [MQTT-4.6.0-3]
+// ready marks a received message as ready to be acknowledged. The parameter place is the message's position in the
+// order of arrival. Acknowledgements must keep that order [MQTT-4.6.0-2], [MQTT-4.6.0-3], so they are sent only up to
+// the first message that is not ready yet.
 func (c *Client) ready(conn *connection, place uint32) {
 	i := place - c.firstToAck
 	if i >= uint32(c.toAck.n) {

@@ -42,8 +42,8 @@ func (c *Client) renewRefused(conn *connection) {
 	}
 }
 
-// renewals builds one SUBSCRIBE call per group for the subscriptions that isDue selects. It leaves out filters for
-// which a call is already waiting for an answer; mu is held.
+// renewals builds the SUBSCRIBE calls that renew subscriptions, one call per group. It includes each subscription for
+// which isDue returns true, unless an unanswered call already names the same filter. mu is held.
 func (c *Client) renewals(isDue func(*subscribed) bool) map[*group]*call {
 	asked := map[string]bool{}
 	for _, x := range c.calls {
@@ -74,7 +74,8 @@ func (c *Client) sendRenewal(conn *connection, x *call) {
 	}
 }
 
-// endRenewal records the result of a renewal. x has no reason codes if it could not be sent; mu is held.
+// endRenewal records the result of the call x, which tried to renew subscriptions, and schedules a retry for any that
+// failed. x.codes is nil if the call could not be sent. mu is held.
 func (c *Client) endRenewal(x *call, err error) {
 	isNews := false
 	for i, filter := range x.filters {

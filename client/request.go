@@ -23,13 +23,15 @@ type requests struct {
 	v3          map[string]*conversation
 }
 
-// responseKind is the key of a response topic. Requests with the same prefix and QoS share one topic.
+// responseKind is the map key under which the client stores a response topic. Requests that need the same topic prefix
+// and QoS for their responses share one response topic.
 type responseKind struct {
 	prefix string
 	qos    packet.QoS
 }
 
-// conversation serializes requests to one topic before MQTT 5.0.
+// conversation ensures that only one request to a topic is pending at a time. It is needed before MQTT 5.0, where no
+// Correlation Data ties a response to its request.
 type conversation struct {
 	turn chan struct{}
 	wait chan *Received
@@ -80,7 +82,8 @@ func (c *Client) Request(ctx context.Context, m *Message) (*Received, error) {
 	return c.exchange(ctx, &ask, to, answer)
 }
 
-// exchange publishes the request m and waits for the response on answer. The parameter to is the response topic.
+// exchange publishes the request m and waits for the response to arrive on the answer channel. The parameter to names
+// the response topic.
 func (c *Client) exchange(ctx context.Context, m *Message, to string, answer <-chan *Received) (*Received, error) {
 	failed := make(chan error, 1)
 	err := c.PublishAsync(ctx, m, func(r Receipt, err error) {
@@ -200,9 +203,11 @@ func (c *Client) responsePrefix() string {
 	return prefix
 }
 
-// responseQoS returns the QoS for the response to a new request: 0 while a handler is running, otherwise 1; mu is held.
-// The running handler may be the caller of Request. The messages that wait for it could then fill the server's window,
-// and only a QoS 0 response would get through.
+// responseQoS returns the QoS for the response to a new request; mu is held. It is normally 1, but 0 while a handler is
+// running.
+//
+// The reason is that the handler may itself be blocked in Request. Unacknowledged messages then pile up until the
+// server stops sending at QoS 1, and only a QoS 0 response gets through.
 func (c *Client) responseQoS() packet.QoS {
 	if c.handling {
 		return 0
@@ -291,10 +296,14 @@ func (c *Client) requestV3(ctx context.Context, m *Message) (*Received, error) {
 	return c.exchange(ctx, m, to, answer)
 }
 
-// Respond subscribes to requests and publishes the result of f as response, unless it is nil. It sets the topic and
-// Correlation Data of the response. Before MQTT 5.0 the response is sent to ResponseTopicV3 of the request's topic,
-// and messages on such topics are not treated as requests. f is also called for messages without a Response Topic;
-// its result is then ignored. An encrypted request gets no response on a topic without a key.
+// Respond subscribes to filter and answers the requests that arrive. For each request it calls f and publishes the
+// returned message as the response, after setting its topic and Correlation Data.
+//
+// No response is sent if f returns nil, or if an MQTT 5.0 message has no Response Topic; f is called even then. An
+// encrypted request gets no response if the response topic has no encryption key.
+//
+// Before MQTT 5.0 the response goes to ResponseTopicV3 of the request's topic. Messages on such response topics are not
+// treated as requests.
 func (c *Client) Respond(ctx context.Context, filter Subscription, f func(*Received) *Message) error {
 	_, err := c.Subscribe(ctx, func(m *Received) {
 		// With a wildcard filter the client also receives its own responses. Answering them would never end.

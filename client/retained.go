@@ -42,7 +42,8 @@ func (c *Client) SubscribeRetained(ctx context.Context, h Handler, subs ...Subsc
 	return x.messages, err
 }
 
-// add keeps a copy of p if it is retained and its topic, name, matches one of the subscriptions; Client.mu is held.
+// add collects a copy of p if p is a retained message that matches one of the subscriptions. The parameter name is the
+// topic of p. Client.mu is held.
 func (x *collection) add(p *packet.Publish, name string) {
 	if p.Retain() && slices.ContainsFunc(x.subs, func(s Subscription) bool { return topic.Match(s.Filter, name) }) {
 		m := new(Message)

@@ -54,8 +54,8 @@ func (conn *connection) fail(err error) {
 	conn.Close()
 }
 
-// run connects, reads and reconnects until the client ends, and returns the last error. It sends nil to first after
-// the first successful connection.
+// run connects, reads and reconnects until the client ends, and returns the last error. It signals the initial
+// successful connection by sending nil on the given channel.
 func (c *Client) run(first chan<- error) error {
 	pauses := 0 // backoff pauses since the last stable connection
 	for attempt := 1; ; {
@@ -101,7 +101,8 @@ func (c *Client) run(first chan<- error) error {
 	}
 }
 
-// endsWith reports whether err is final, and if so ends the client.
+// endsWith decides whether the client gives up, rather than reconnects, after the connection error err. If so, it ends
+// the client and returns true.
 func (c *Client) endsWith(err error) bool {
 	c.mu.Lock()
 	leaving := c.leaving || c.ended
@@ -247,7 +248,8 @@ func (c *Client) handshake(ctx context.Context, conn *connection, clean bool) er
 	}
 }
 
-// writePacket writes a packet without the writer: during the handshake, or just before the connection is closed.
+// writePacket writes p directly to the connection, bypassing the writer goroutine. It is used during the handshake, and
+// just before the connection is closed.
 func (c *Client) writePacket(conn *connection, p packet.Packet) error {
 	b := p.Append(nil, conn.version)
 	c.traceOut(b, conn.version)

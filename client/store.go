@@ -78,8 +78,8 @@ type Record struct {
 	ClientID string
 }
 
-// Apply applies a record to the state, for a Store that also keeps it in memory. It keeps the slices in r. Records
-// about unknown messages are ignored.
+// Apply updates the state with the record r. It is meant for Store implementations that hold their State in memory. The
+// slices in r are retained, not copied. Records about unknown messages are ignored.
 func (s *State) Apply(r Record) {
 	at, found := slices.BinarySearchFunc(s.Out, r.Seq, func(k Kept, seq uint64) int { return cmp.Compare(k.Seq, seq) })
 	switch r.Kind {
@@ -115,8 +115,8 @@ func (s *State) Apply(r Record) {
 	}
 }
 
-// deleteAt removes element i. Acknowledged messages are usually among the oldest, so it moves whichever side is
-// shorter.
+// deleteAt removes element i from s. It shifts either the elements before i or those after i, whichever are fewer. That
+// makes the usual case cheap: removing an acknowledged message near the front.
 func deleteAt[T any](s []T, i int) []T {
 	if i >= len(s)/2 {
 		return slices.Delete(s, i, i+1)

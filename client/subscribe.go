@@ -99,7 +99,7 @@ func (c *Client) Unsubscribe(ctx context.Context, filters ...string) error {
 	return err
 }
 
-// ask sends a call when there is a connection and waits for the answer.
+// ask sends a SUBSCRIBE or UNSUBSCRIBE as soon as there is a connection, and waits for the server's reason codes.
 func (c *Client) ask(ctx context.Context, x *call) ([]packet.Reason, error) {
 	c.mu.Lock()
 	if c.ended || c.leaving {

@@ -16,11 +16,11 @@ const (
 	maxDeclined = 1024
 )
 
-// unclaimed holds QoS 1 and 2 messages for which the program has not called Subscribe yet. Client.mu guards it.
+// unclaimed holds received QoS 1 and 2 messages that have no handler yet. Client.mu guards it.
 //
-// A server sends the queue of a resumed session right after the CONNACK, when the client has no handlers for the
-// subscriptions that an earlier client made. These messages are not acknowledged, so the server keeps them for the next
-// connection.
+// Such messages arrive when a new client resumes an old session: the server sends the session's queue right after the
+// CONNACK, before the program has called Subscribe. The client does not acknowledge unclaimed messages, so the server
+// keeps them for the next connection.
 type unclaimed struct {
 	inherited bool      // the session was created by an earlier client
 	messages  []arrival // received on the current connection, in order
@@ -70,8 +70,9 @@ func (c *Client) decline(filters []string) {
 	u.declined = slices.Delete(u.declined, 0, max(0, len(u.declined)-maxDeclined))
 }
 
-// reviewUnclaimed makes the reader call claim before it processes the next packet; mu is held. The caller sends a
-// SUBSCRIBE or UNSUBSCRIBE, so a packet will come.
+// reviewUnclaimed asks the reader to recheck the unclaimed messages; mu is held. The reader does so, in claim, when the
+// next packet arrives. A packet is sure to arrive, because the caller is sending a SUBSCRIBE or UNSUBSCRIBE that the
+// server must answer.
 func (c *Client) reviewUnclaimed() {
 	u := &c.unclaimed
 	if len(u.messages) == 0 {
@@ -111,9 +112,9 @@ func (c *Client) claim(conn *connection) {
 	}
 }
 
-// setAside takes the unclaimed messages out of the order of acknowledgements, and logs a warning. Otherwise one message
-// for a forgotten subscription would block all later acknowledgements. A message that is claimed afterwards is
-// acknowledged out of order, contrary to [MQTT-4.6.0-2].
+// setAside stops the unclaimed messages from holding up later acknowledgements, and logs a warning. Acknowledgements
+// are sent in order, so a single message that never gets a handler would otherwise block all that follow. If such a
+// message does get a handler later, it is acknowledged out of order, contrary to [MQTT-4.6.0-2].
 func (c *Client) setAside() {
 	c.mu.Lock()
 	defer c.unlock()

@@ -19,7 +19,8 @@ func (c *Client) wakeWriter() {
 	}
 }
 
-// outgoing returns c.out for appending a packet, and wakes the writer if it was empty; mu is held.
+// outgoing returns the write buffer, for the caller to append a packet. If the buffer is empty, it also wakes the
+// writer. mu is held.
 func (c *Client) outgoing() []byte {
 	if len(c.out) == 0 {
 		c.wakeWriter()
@@ -33,7 +34,8 @@ func (c *Client) sendPacket(p packet.Packet) {
 	c.stats.PacketsOut++
 }
 
-// record adds a record for the Store, if any. It is committed before packets encoded later are sent; mu is held.
+// record queues r for the Store, if the client has one; mu is held. Any packet encoded after this call is sent only
+// once r has been committed.
 func (c *Client) record(r Record) {
 	if c.o.Store == nil {
 		return
@@ -171,16 +173,18 @@ func (c *Client) flush(b *batch) bool {
 	return more
 }
 
-// writeStep is the maximum size of one write. Connections other than plain TCP must accept it within the write
-// timeout.
+// writeStep is the maximum number of bytes passed to one Write call. Except on plain TCP, the whole Write must complete
+// within the write timeout.
 const writeStep = 1 << 20
 
-// slowWrite is the duration at which a write counts as slowed down by the server. Such a server is alive, but may not
-// have read the last PINGREQ yet, so a slow write restarts the timeout for the PINGRESP.
+// slowWrite is how long a write must take to count as slow. A slow write shows that the server is alive but behind with
+// reading, so it may not have seen the last PINGREQ yet. The client therefore restarts the PINGRESP timeout after a
+// slow write.
 const slowWrite = time.Second
 
-// writeOut writes b, and closes the connection after an error. It uses a write deadline to detect a server that has
-// stopped reading, because a PINGREQ could not be sent to such a server either.
+// writeOut writes b to the connection, and closes the connection on error. A write deadline detects a server that has
+// stopped reading. The keep-alive check cannot detect that, because its PINGREQ would be stuck behind the blocked
+// write.
 func (c *Client) writeOut(conn *connection, b []byte) error {
 	c.traceOut(b, conn.version)
 	patience := int64(conn.keepAlive + c.o.AckTimeout)
@@ -232,8 +236,9 @@ func (conn *connection) closeWrite() {
 	conn.Close()
 }
 
-// commit returns when batch n and all earlier batches of records are stored. The first caller commits for all that
-// wait, so a publisher does not wait for a writer that is blocked by the network.
+// commit blocks until the Store holds all batches of records up to and including batch n. If no commit is in progress,
+// the caller itself commits all queued records. A publisher therefore does not depend on the writer goroutine, which
+// may be blocked on the network.
 func (c *Client) commit(n uint64) error {
 	c.mu.Lock()
 	for c.committedBatch < n && c.committing {
@@ -345,7 +350,8 @@ type aliases struct {
 	misses int
 }
 
-// replaceAfter is the number of lookups that find no alias before the client tries to reassign an unused alias.
+// replaceAfter limits how often topic aliases are reassigned once all are taken. After this many lookups have found no
+// alias, the client makes one attempt to reassign an alias that has not been used recently.
 const replaceAfter = 8
 
 // lookup returns the alias for a topic, or 0 if it has none. known reports that the server already has the alias.

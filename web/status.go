@@ -110,7 +110,7 @@ func (p StatusPage) Verdict() string {
 	return "All services work."
 }
 
-// Find returns the service with a title.
+// Find returns the service with the given title, and reports whether it exists.
 func (p StatusPage) Find(title string) (StatusService, bool) {
 	for _, g := range p.Groups {
 		for _, s := range g.Services {

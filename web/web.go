@@ -30,8 +30,8 @@ type file struct {
 	plain, zipped []byte // zipped is nil if it is not smaller
 }
 
-// Handler serves the page's static files. They contain no data, so they need no authentication. The files are
-// compressed on the first request, so a broker whose page is never opened does not pay for that.
+// Handler serves the web page's static files. The files contain no broker data, so they need no authentication. They
+// are compressed on the first request rather than at startup, which saves the work if nobody opens the page.
 func Handler() http.Handler {
 	prepared := sync.OnceValue(prepareAll)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -68,7 +68,7 @@ func (b *brokerProcess) configure(m monitoring) error {
 
 func (b *brokerProcess) path(name string) string { return filepath.Join(b.folder, name) }
 
-// start returns when the broker accepts connections.
+// start launches the broker process and waits until it accepts connections.
 func (b *brokerProcess) start(ctx context.Context) error {
 	log, err := os.OpenFile(b.path("broker.log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -113,7 +113,8 @@ func (b *brokerProcess) kill() {
 	<-b.ended
 }
 
-// stop lets the broker finish. Ctrl-C in a terminal has already reached it.
+// stop shuts the broker down gracefully. It waits before sending an interrupt, because Ctrl-C in a terminal also
+// reaches the broker directly. If the broker does not exit, stop kills it.
 func (b *brokerProcess) stop() {
 	for range 2 {
 		select {
@@ -130,7 +131,7 @@ func (b *brokerProcess) stop() {
 	}
 }
 
-// page returns a link to the web page that logs in once.
+// page returns a single-use login link to the broker's web page.
 func (b *brokerProcess) page() (string, error) {
 	out, err := exec.Command(b.program, "ctl", "open", "--json", "--data", b.path("broker")).Output()
 	var link struct{ URL string }

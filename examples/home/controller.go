@@ -160,7 +160,8 @@ func (x *controller) complete(n int) error {
 	return nil
 }
 
-// publish sends a command or a retained message. It takes effect once, however often the connection breaks.
+// publish sends a command or a retained message. It uses QoS 2, so the message takes effect exactly once even if the
+// connection breaks.
 func (x *controller) publish(topic, payload string, retain bool) {
 	m := &client.Message{Topic: topic, Payload: []byte(payload), QoS: 2, Retain: retain}
 	if err := x.c.PublishAsync(context.Background(), m, nil); err != nil {

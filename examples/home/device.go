@@ -12,8 +12,9 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// device is a thing in the home with a connection of its own. It publishes its state, retained, on home/ROOM/KIND, and
-// whether it is online on online/ROOM/KIND. Commands arrive on home/ROOM/KIND/set, and requests on home/ROOM/KIND/get.
+// device is a simulated appliance with its own MQTT connection. It publishes its state as a retained message on
+// home/ROOM/KIND, and its online status on online/ROOM/KIND. It receives commands on home/ROOM/KIND/set, and requests
+// on home/ROOM/KIND/get.
 type device struct {
 	room, kind string
 	state      func() any         // what it publishes, as JSON
@@ -60,7 +61,8 @@ func (d *device) plugIn(ctx context.Context) {
 	}()
 }
 
-// pullPlug ends the device. The broker does not get a DISCONNECT, nor even the end of the connection.
+// pullPlug stops the device as a power cut would. The broker receives no DISCONNECT, and does not even see the
+// connection close.
 func (d *device) pullPlug() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -218,7 +220,8 @@ func (d *device) receive(m *client.Received) {
 	wake(d.changed)
 }
 
-// publish does not wait for the acknowledgement, so that a device goes on measuring while its line is cut.
+// publish sends m without waiting for the acknowledgement, so that the device keeps measuring while its network is
+// down.
 func (d *device) publish(ctx context.Context, c *client.Client, m *client.Message) {
 	if err := c.PublishAsync(ctx, m, nil); err != nil && ctx.Err() == nil {
 		d.home.say(d.name(), "%v", err)

@@ -15,7 +15,7 @@ import (
 	"github.com/myelin-mqtt/myelin/client"
 )
 
-// story runs a home, breaks it, and checks what happens.
+// story is a scripted scenario that starts the simulated home, causes failures, and checks how the home reacts.
 type story struct {
 	out    io.Writer
 	failed int
@@ -258,7 +258,8 @@ func (s *story) displayed(ctx context.Context, texts ...string) error {
 	return nil
 }
 
-// notified checks that a recipient's latest notices about the given probes have the given state.
+// notified checks the monitor's notifications to one recipient. For each of the probes, the latest notification must
+// report the given state.
 func (s *story) notified(who, state string, probes ...string) error {
 	got := s.notices.about(who, state)
 	for _, p := range probes {

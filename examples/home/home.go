@@ -15,7 +15,7 @@ import (
 	"github.com/myelin-mqtt/myelin/client"
 )
 
-// home is everything with a connection: the devices and the controller.
+// home holds the MQTT clients of the simulated home: the devices and the controller.
 type home struct {
 	server    string        // URL of the broker
 	folder    string        // for keys, and for readings that wait for a connection
@@ -30,7 +30,7 @@ type home struct {
 	out io.Writer
 }
 
-// open starts the home. It works until ctx ends; then close waits for its end.
+// open starts the controller and the devices, which run until ctx ends. Call close afterwards to wait for them to stop.
 func (h *home) open(ctx context.Context) error {
 	var err error
 	if h.controller, err = startController(ctx, h); err != nil {
@@ -98,7 +98,8 @@ func (h *home) say(who, format string, args ...any) {
 	fmt.Fprintf(h.out, "%s  %-16s %s\n", time.Now().Format("15:04:05"), who, printable(fmt.Sprintf(format, args...)))
 }
 
-// printable returns a text without characters that could confuse a terminal. Anybody may have published it.
+// printable replaces the characters in text that could confuse a terminal. Use it for received text, which anybody may
+// have published.
 func printable(text string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsPrint(r) {
@@ -113,7 +114,8 @@ func (h *home) remember() error { return os.WriteFile(h.serverFile(), []byte(h.s
 
 func (h *home) serverFile() string { return filepath.Join(h.folder, "server") }
 
-// running returns the home that runs with this folder, as the display and the phone see it.
+// running finds the home that is already running in folder, so that the display or the phone can connect to it. Only
+// the folder and the broker's address are set in the result.
 func running(folder string) (*home, error) {
 	h := &home{folder: folder}
 	server, err := os.ReadFile(h.serverFile())

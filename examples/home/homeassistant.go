@@ -81,7 +81,8 @@ func (d *device) entities() map[string]entity {
 	}
 }
 
-// measurement is a sensor whose class is also its key in the state of the device.
+// measurement describes a sensor to Home Assistant. The parameter class is the device class, such as "temperature". It
+// also names the field of the device's JSON state that holds the reading.
 func (d *device) measurement(class, unit, stateClass string) entity {
 	return entity{
 		"platform":            "sensor",

@@ -79,7 +79,8 @@ type heaterState struct {
 	Action      string  `json:"action"` // heating, idle or off
 }
 
-// heater controls the temperature of a room. Commands are a temperature, heat or off.
+// heater returns the device that heats the named room. It accepts three commands: "heat", "off", or a target
+// temperature.
 func (h *house) heater(name string) *device {
 	r := h.rooms[name]
 	return &device{
@@ -164,8 +165,8 @@ type meterState struct {
 	Energy  float64 `json:"energy"` // kWh
 }
 
-// meter measures the electricity. Someone pays for each reading, so none may be lost, although the signal in the cellar
-// is bad.
+// meter returns the electricity meter, which sits in the cellar and has a poor signal. Its readings are used for
+// billing, so none may be lost.
 func (h *house) meter() *device {
 	last := time.Now()
 	return &device{

@@ -7,13 +7,13 @@ import (
 	"github.com/myelin-mqtt/myelin/encryption"
 )
 
-// Topics whose payloads are encrypted: all of the bedroom, and what the phone gets as an answer.
+// Filters for the topics whose payloads are encrypted: all bedroom topics, and the responses to the phone.
 const (
 	bedroom = "home/bedroom/#"
 	answers = "response/phone/#"
 )
 
-// keyHolders are the clients with keys, and the topics that each of them can read.
+// keyHolders maps the name of each client that has encryption keys to the topic filters that it can decrypt.
 func keyHolders() map[string][]string {
 	return map[string][]string{
 		"bedroom-heater":      {bedroom, answers},

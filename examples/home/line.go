@@ -23,7 +23,7 @@ func (l *line) cut() {
 	}
 }
 
-// mend repairs the line. Connections that have lost packets end.
+// mend repairs the line. Any connection that lost packets while the line was cut is then closed.
 func (l *line) mend() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -55,8 +55,9 @@ func (l *line) dial(ctx context.Context, network, address string) (net.Conn, err
 	return device, nil
 }
 
-// carry copies bytes until a connection ends or the cut line loses data. The other side sees the connection end only
-// after the line is repaired.
+// carry forwards bytes in one direction between two connections, and closes both when either ends. If data arrives
+// while the line is cut, carry drops the data and stops forwarding. It closes nothing until the line is repaired, so
+// neither side is told of the cut.
 func (l *line) carry(to, from net.Conn) {
 	defer to.Close()
 	defer from.Close()

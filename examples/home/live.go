@@ -63,7 +63,7 @@ func live(ctx context.Context, s settings, out io.Writer) error {
 	return nil
 }
 
-// welcome says where to look. b is nil if the home uses another broker.
+// welcome prints the link to the web page and some commands to try. b is nil if the home uses an external broker.
 func welcome(out io.Writer, b *brokerProcess) error {
 	fmt.Fprint(out, "The home runs. ")
 	if b != nil {
@@ -94,7 +94,8 @@ func welcome(out io.Writer, b *brokerProcess) error {
 	return err
 }
 
-// day lets the door open and the signal in the cellar break, again and again.
+// day simulates everyday events in a loop until ctx ends: the meter loses its signal for a while, and the front door
+// opens and closes.
 func (h *home) day(ctx context.Context) {
 	meter := h.devices["cellar-meter"]
 	for ctx.Err() == nil {

@@ -19,7 +19,8 @@ type notice struct {
 	Summary string `json:"summary"`
 }
 
-// notices receives what the monitor sends: to the family by MQTT, and to the heating service by HTTP.
+// notices collects the monitor's notifications for two recipients. The family is notified over MQTT, and the heating
+// service over HTTP.
 type notices struct {
 	url string // of the heating service
 
@@ -50,7 +51,7 @@ func openService(ctx context.Context, notify func(notice)) (*notices, error) {
 	return x, nil
 }
 
-// follow receives the messages to the family until c is closed.
+// follow subscribes to the alerts meant for the family, and records them until c is closed.
 func (x *notices) follow(ctx context.Context, c *client.Client) error {
 	firing := map[string]bool{} // by probe
 	_, err := c.Subscribe(ctx, func(m *client.Received) {
@@ -79,7 +80,8 @@ func (x *notices) add(to string, n notice) {
 	x.last = append(x.last, n)
 }
 
-// about returns the sorted names of the probes whose latest notice to a recipient has the given state.
+// about looks at each probe's latest notice to the given recipient. It returns the sorted names of the probes whose
+// notice reports the given state.
 func (x *notices) about(to, state string) (probes []string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

@@ -51,7 +51,8 @@ func (p phone) ask(ctx context.Context, room string, patience time.Duration) (st
 	return printable(string(answer.Payload)), nil
 }
 
-// set changes the temperature that a heater keeps. The command waits for a heater that sleeps.
+// set changes the target temperature of a room's heater. If the heater is asleep, the broker queues the command until
+// it wakes.
 func (p phone) set(ctx context.Context, room, temperature string) error {
 	if err := checkRoom(room); err != nil {
 		return err

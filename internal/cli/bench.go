@@ -74,13 +74,15 @@ func benchCommand(p Process) *cobra.Command {
 	return c
 }
 
-// flagsSetByLoad returns the connection flags that a load sets itself. They are refused only on the command line,
-// because the environment and the configuration file may set them for other commands.
+// flagsSetByLoad returns the connection flags that `myelin bench` rejects, because each workload chooses these settings
+// itself. They are rejected only on the command line. In the environment or the configuration file, they may be meant
+// for other commands.
 func flagsSetByLoad() []string {
 	return []string{"reconnect", "disable-clean-session", "session-expiry-interval"}
 }
 
-// oneLoad accepts at most one argument, the name of a load. It also refuses the flags that a load sets itself.
+// oneLoad validates the command line of `myelin bench`. It allows at most one argument, the name of a workload, and
+// rejects the flags in flagsSetByLoad.
 func oneLoad(c *cobra.Command, args []string) error {
 	for _, n := range flagsSetByLoad() {
 		if f := c.Flags().Lookup(n); f.Changed {

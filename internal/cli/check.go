@@ -59,9 +59,11 @@ func serverCheckCommand(p Process) *cobra.Command {
 	return c
 }
 
-// HideForeign hides the connection flags that checks and probes set themselves, along with the flags named in more.
-// Using a hidden flag on the command line is an error, with why as the reason. The environment and the configuration
-// file may still set these flags for other commands.
+// HideForeign hides the connection flags that do not apply to a check or probe command, because the command chooses
+// these settings itself. The parameter more names further flags to hide.
+//
+// Giving a hidden flag on the command line is an error; the parameter why supplies the explanation. The environment and
+// the configuration file may still set these flags for other commands.
 func HideForeign(c *cobra.Command, why string, more ...string) {
 	names := append(more, "disable-clean-session", "session-expiry-interval", "reconnect", "receive-maximum", "max-inflight",
 		"maximum-packet-size", "topic-alias-maximum", "topic-aliases", "property", "debug")

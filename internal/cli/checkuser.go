@@ -26,9 +26,11 @@ func lookupUser(name string) (*user.User, error) {
 	return &user.User{Uid: name, Gid: name, Username: name}, nil // as in containers
 }
 
-// serviceUser guesses which user runs the broker with the given configuration, from the systemd unit or else from the
-// owner of the data directory. It returns "" if it cannot tell. It also returns "" unless this process is root, because
-// any other user may be running a broker of their own.
+// serviceUser guesses which system user runs the broker with the given configuration. It tries the user in the systemd
+// unit, then the owner of the data directory, and returns "" if it cannot tell.
+//
+// It guesses only when run as root. For anybody else it returns "", because they may be running their own broker rather
+// than the service.
 func serviceUser(root fs.FS, file string, cfg config.Config) string {
 	if os.Geteuid() != 0 {
 		return ""

@@ -27,8 +27,8 @@ func ownerOf(dir string) string {
 	return strconv.FormatUint(uint64(s.Uid), 10)
 }
 
-// runAs runs this command line again as the named user, which shows exactly what that user may read. If this process
-// already runs as that user, runAs does nothing and done is false.
+// runAs runs this command line again as the named user, so that the command has exactly that user's file permissions.
+// If this process already runs as that user, runAs does nothing and done is false.
 func runAs(c *cobra.Command, p Process, name string) (done bool, err error) {
 	u, err := lookupUser(name)
 	if err != nil || u.Uid == strconv.Itoa(os.Geteuid()) {

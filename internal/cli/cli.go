@@ -199,7 +199,7 @@ func commands(p Process) (all []*cobra.Command) {
 	return append(append(all, docsCommand(p)), helpTopics()...)
 }
 
-// partCommands returns the commands that the parts add.
+// partCommands returns the commands contributed by the program's optional components, p.Parts.
 func partCommands(p Process) (all []*cobra.Command) {
 	program := part.Program{Args: p.Args, Env: p.Env, Stderr: p.Stderr, Version: p.Build.withDefaults().Version, Parts: p.Parts}
 	for _, x := range p.Parts {

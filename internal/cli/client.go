@@ -54,8 +54,8 @@ func (f *clientFlags) tester() Tester {
 	return t
 }
 
-// Options returns the client options for connecting to the server. It fails if several servers are given; verb is a
-// past participle for that error message, such as "checked".
+// Options returns the client options for connecting to the server. If several servers are given, it fails with "one
+// server can be VERB at a time". The parameter verb fills that gap, for example with "checked".
 func (t Tester) Options(verb string) (client.Options, error) {
 	t.flags.urls = t.URLs
 	o, err := t.flags.options()
@@ -100,8 +100,8 @@ func newClient(c *cobra.Command, p Process, run func(ctx context.Context, f *cli
 	return f
 }
 
-// complete validates the command line, and fills in unset flags from the environment and the configuration file. A
-// subcommand of `myelin ctl` uses neither source, because they describe a different server.
+// complete validates the command line, and fills in unset flags from the environment and the configuration file. For a
+// subcommand of `myelin ctl` it only validates, because those defaults are meant for a different server.
 func (f *clientFlags) complete() error {
 	if f.ctl != nil {
 		return checkCommandLine(f.command)
@@ -146,7 +146,7 @@ func (f *clientFlags) connect(ctx context.Context, o client.Options) (*client.Cl
 	return c, nil
 }
 
-// withConnectHint adds a hint to a connection error that suggests that the peer does not speak MQTT.
+// withConnectHint adds a hint to a connection error if the likely cause is that the peer does not speak MQTT.
 func withConnectHint(err error) error {
 	code, _ := classify(err)
 	var hint string
@@ -180,8 +180,8 @@ func (f *clientFlags) leave(c *client.Client) {
 // whyClosed returns the reason why a client has ended.
 func whyClosed(c *client.Client) error { return cmp.Or(c.Err(), client.ErrClosed) }
 
-// within returns a context that is cancelled with the cause errTimeUp after wait, the value of -W. A wait of 0 means no
-// limit.
+// within applies the time limit of the -W flag to ctx. When the duration wait has passed, the returned context is
+// cancelled with the cause errTimeUp. A duration of 0 means no limit.
 func within(ctx context.Context, wait time.Duration) (context.Context, context.CancelFunc) {
 	if wait == 0 {
 		return ctx, func() {}

@@ -221,7 +221,8 @@ func parseTLSVersion(s string) (string, error) {
 	return v, nil
 }
 
-// parseSessionExpiry reads seconds. The largest number means that the session never expires, as do -1 and ∞.
+// parseSessionExpiry parses a session expiry interval in seconds. The inputs -1, ∞ and 4294967295 all mean that the
+// session never expires, and give the result -1.
 func parseSessionExpiry(s string) (time.Duration, error) {
 	if n, err := strconv.ParseInt(s, 10, 64); s == "∞" || (err == nil && (n == -1 || n == math.MaxUint32)) {
 		return -1, nil

@@ -156,8 +156,8 @@ func (f *clientFlags) address() (string, error) {
 	return scheme + "://" + host + path, nil
 }
 
-// splitTopic removes the topic from a URL for TCP or TLS, and returns both. In URLs for WebSocket and Unix sockets, the
-// path has another meaning.
+// splitTopic splits a URL such as mqtt://host/a/b into the server's URL and the topic in its path. WebSocket and Unix
+// socket URLs are returned whole with an empty topic, because their path is part of the server's address.
 func splitTopic(u string) (server, topic string) {
 	scheme, rest, ok := strings.Cut(u, "://")
 	if !ok || slices.Contains([]string{"ws", "wss", "unix"}, strings.ToLower(scheme)) {
@@ -297,8 +297,8 @@ func (f *clientFlags) setWill(o *client.Options) error {
 	return checkTopic(o.Will.Topic, "--will-topic")
 }
 
-// setProperties applies the -D flags to CONNECT, the will, DISCONNECT, and any packets that the command has registered
-// in f.sinks.
+// setProperties applies the MQTT 5 properties given with -D. It handles the properties of CONNECT, the will and
+// DISCONNECT itself. A command supports further packet types by registering them in f.sinks.
 func (f *clientFlags) setProperties(o *client.Options) error {
 	will := cmp.Or(o.Will, &packet.Will{})
 	sinks := map[string]map[string]sink{

@@ -41,8 +41,8 @@ type flagSetting struct {
 // layer holds the flag settings from one source, which all have the same precedence.
 type layer []flagSetting
 
-// fill sets the flags that are not on the command line from the environment and the file. Afterwards Changed reports
-// whether a flag was set anywhere.
+// fill gives each flag that is missing from the command line its value from the environment or the configuration file,
+// if any. Afterwards, a flag's Changed field is true whichever of the three sources set it.
 func fill(c *cobra.Command, p Process) error {
 	if err := checkCommandLine(c); err != nil {
 		return err
@@ -64,7 +64,8 @@ func fill(c *cobra.Command, p Process) error {
 	return nil
 }
 
-// checkCommandLine rejects flags that belong in a file, and flags that exclude each other.
+// checkCommandLine returns an error if the command line has two mutually exclusive flags, or a secret flag that may be
+// set only in the environment or a file.
 func checkCommandLine(c *cobra.Command) error {
 	for _, f := range ChangedFlags(c) {
 		if f.Annotations[annotRefused] != nil {
@@ -88,7 +89,8 @@ func Dashed(f *pflag.Flag) string {
 	return "--" + f.Name
 }
 
-// apply sets the flags of a layer, unless a layer of higher precedence has set or excluded them.
+// apply sets the command's flags to the values in l. It skips any flag that a source of higher precedence has already
+// set, or that conflicts with such a flag.
 func (l layer) apply(c *cobra.Command) (faults fault.Faults) {
 	taken := map[string]bool{}
 	c.Flags().Visit(func(f *pflag.Flag) { taken[f.Name] = true })
@@ -112,7 +114,7 @@ func (l layer) apply(c *cobra.Command) (faults fault.Faults) {
 	return faults
 }
 
-// put assigns the values to g.flag, which must belong to set. It returns a fault for the first invalid value.
+// put assigns g.values to g.flag, which must be in the given flag set. It returns a fault for the first invalid value.
 func (g flagSetting) put(set *pflag.FlagSet) fault.Faults {
 	if v, ok := g.flag.Value.(*value); len(g.values) > 1 && (!ok || !v.list) {
 		return fault.Faults{g.at.With(fileKey(g.flag)+": expected one value, got a list", "write one")}
@@ -147,8 +149,8 @@ func settable(c *cobra.Command) (flags []*pflag.Flag) {
 	return flags
 }
 
-// envLayers reads flag settings from the environment. own holds the settings for this command only, such as
-// MYELIN_PUB_QOS, and general holds the settings for all commands, such as MYELIN_QOS.
+// envLayers reads flag settings from the environment. The first layer holds the variables for this command only, such
+// as MYELIN_PUB_QOS. The second layer holds the variables for all commands, such as MYELIN_QOS.
 func envLayers(c *cobra.Command, p Process) (own, general layer, faults fault.Faults) {
 	values := map[string]string{}
 	for _, e := range config.WithoutServices(p.Env) {
@@ -271,8 +273,8 @@ func fileLayers(c *cobra.Command, p Process, name string) (section, all layer, f
 	return section, all, faults
 }
 
-// tryOn validates the values against the named flag of each command, and returns a fault only if every command rejects
-// them. Flags with the same name can mean different things in different commands.
+// tryOn checks that at least one of the commands accepts g.values for the named flag, and returns a fault otherwise.
+// One command is enough, because flags with the same name can take different values in different commands.
 func (g flagSetting) tryOn(commands []*cobra.Command, name string) (faults fault.Faults) {
 	for _, c := range commands {
 		g.flag = c.Flags().Lookup(name)
@@ -292,8 +294,8 @@ func likely(name string, names []string) string {
 	return fault.Suggest(name, names, "docs/reference/cli.md lists the flags, which are the keys with _ for -")
 }
 
-// serverEnv returns the environment without the variables for client commands, which would be errors in the server's
-// configuration.
+// serverEnv returns the environment from which the broker reads its settings. It removes the MYELIN_ variables meant
+// for client commands, because the broker would reject them as unknown.
 func serverEnv(p Process) []string {
 	if !slices.ContainsFunc(p.Env, func(e string) bool { return strings.HasPrefix(e, envPrefix) }) {
 		return p.Env // without building the client commands

@@ -76,8 +76,8 @@ func checkCommand(p Process) *cobra.Command {
 	return c
 }
 
-// checkWritable returns an error if the systemd unit makes the data or log directory read-only. Outside a unit it
-// checks nothing, because the broker may run elsewhere.
+// checkWritable returns an error if systemd's sandbox makes the data or log directory read-only. It checks only when
+// this process runs in a systemd unit. Otherwise the broker may see a different file system than this process does.
 func checkWritable(cfg config.Config, env []string) error {
 	if config.Getenv(env)("INVOCATION_ID") == "" {
 		return nil

@@ -79,8 +79,8 @@ func importFile(c *cobra.Command, parts []part.Part, file string, o mosquitto.Op
 	return checkImported(c.ErrOrStderr(), parts, o.Output)
 }
 
-// createAll creates either all of the files or none of them. A file with secrets is readable only by its owner; every
-// other file gets the mode usual.
+// createAll creates either all of the files or none of them. A file with secrets is readable only by its owner. The
+// parameter usual gives the permissions of the other files.
 func createAll(files []mosquitto.File, usual os.FileMode) error {
 	for i, f := range files {
 		mode := usual
@@ -97,8 +97,9 @@ func createAll(files []mosquitto.File, usual os.FileMode) error {
 	return nil
 }
 
-// checkImported validates a newly imported configuration, and writes the outcome to w. Missing files that it refers to
-// are only reported: the configuration may be for another machine, and the broker does not start without them.
+// checkImported validates a newly imported configuration, and writes the outcome to w. If the configuration refers to
+// missing files, that is reported but is not an error: the configuration may be meant for another machine. This is
+// safe, because the broker refuses to start while the files are missing.
 func checkImported(w io.Writer, parts []part.Part, file string) error {
 	cfg, faults := config.Load(file, nil, nil, part.Settings(parts)...)
 	if len(faults) > 0 {

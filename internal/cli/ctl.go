@@ -52,8 +52,8 @@ func (x *brokerLocator) with(c *cobra.Command, p Process) {
 
 func (x *brokerLocator) variable(name string) string { return config.Getenv(x.env)(name) }
 
-// standaloneData returns the data directory that a part uses when it runs without a broker with the given configuration
-// file. It returns "" if no part has such a directory.
+// standaloneData returns the data directory of a component that can run without a broker, such as the monitor. The
+// parameter file names that component's configuration file. The result is "" if none of the parts has such a directory.
 func standaloneData(parts []part.Part, file string) (dir string) {
 	for _, p := range parts {
 		if p.Standalone != nil {
@@ -63,7 +63,8 @@ func standaloneData(parts []part.Part, file string) (dir string) {
 	return dir
 }
 
-// standaloneHere returns the data folder of a part that runs without a broker in the working directory, or "".
+// standaloneHere looks for a standalone component, such as the monitor, that is running in the working directory. It
+// returns the component's data directory, or "" if none answers.
 func standaloneHere(ctx context.Context, parts []part.Part) string {
 	if dir := standaloneData(parts, ""); dir != "" && control.Answers(ctx, dir) {
 		return dir
@@ -71,8 +72,10 @@ func standaloneHere(ctx context.Context, parts []part.Part) string {
 	return ""
 }
 
-// caller returns a client for the broker's API. If no data directory was given and a standalone monitor supports the
-// operation, the client may instead talk to a monitor that runs in the working directory.
+// caller returns the API client with which to call the operation o. The client normally talks to the broker.
+//
+// It talks to a standalone monitor instead if --config names a monitor's file. With the default data directory, it also
+// prefers a monitor that is running in the working directory, provided that monitors support o.
 func (x *brokerLocator) caller(ctx context.Context, o api.Operation) (*api.Caller, error) {
 	if x.url == "" {
 		if dir := standaloneData(x.parts, x.file); dir != "" && x.file != "" && x.data == "" {
@@ -341,8 +344,8 @@ func call(ctx context.Context, caller *api.Caller, o api.Operation, params map[s
 	}
 }
 
-// printNote prints the note attached to an API answer, unless it equals last. It returns the most recently printed
-// note, to be passed as last in the next call.
+// printNote prints the note attached to an API answer, unless that would repeat the previous note. The parameter last
+// holds the previous note, and the result is the value to pass in the next call.
 func printNote(to io.Writer, answer any, last string) string {
 	n, ok := answer.(interface{ Note() string })
 	if !ok || n.Note() == "" || n.Note() == last {

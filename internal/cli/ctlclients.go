@@ -72,7 +72,7 @@ func refusedByAPI(err error) bool {
 }
 
 // whyNotConnected adds a hint to the error from the first connection attempt. If the server refused the credentials,
-// the hint suggests `myelin ctl pub` or `myelin ctl sub`, which need none.
+// the hint suggests `myelin ctl pub` or `myelin ctl sub`, which work without an MQTT login.
 func (f *clientFlags) whyNotConnected(err error) error {
 	if fromAPI, ok := errors.AsType[*hinted](err); ok && f.ctl != nil {
 		return fromAPI

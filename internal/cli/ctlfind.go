@@ -13,8 +13,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 )
 
-// findRunning sets --data of a ctl command to the directory of the broker or monitor that this user is running. It is a
-// fallback for when the command line, the environment, the working directory and the system service identify no broker.
+// findRunning looks for a broker or monitor that the current user is running, and points the ctl command's --data flag
+// at its directory. This is the last resort. It applies only if no broker was found through the command line, the
+// environment, the working directory or the system service.
 func findRunning(c *cobra.Command, p Process) error {
 	given := func(name string) bool { f := c.Flags().Lookup(name); return f != nil && f.Value.String() != "" }
 	getenv := config.Getenv(p.Env)

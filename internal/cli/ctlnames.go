@@ -2,7 +2,8 @@ package cli
 
 import "slices"
 
-// The commands of ctl are NOUN VERB. A verb that lists, shows, adds, sets or removes its noun has exactly that name.
+// A ctl command has the form NOUN VERB, as in `user add`. The common actions always use the same verbs: list, show,
+// add, set and remove.
 
 // The groups in the help of ctl.
 const (
@@ -13,13 +14,13 @@ const (
 	brokerGroup   = "The broker:"
 )
 
-// noun is a command of ctl that groups verbs.
+// noun describes a group of ctl commands, such as "user" in `myelin ctl user add`.
 type noun struct {
 	name, group, short string
 	verbs              []verb
 }
 
-// verb is the command for an operation of the API.
+// verb describes a ctl command that calls one API operation, such as "add" in `myelin ctl user add`.
 type verb struct {
 	name      string // empty if a similar command has replaced this one, and only the old name remains
 	operation string
@@ -28,8 +29,8 @@ type verb struct {
 	argument string // a parameter that this command requires as its argument
 }
 
-// plainVerbs returns the operations whose commands sit directly below ctl, without a noun. It maps each name to its
-// line in the help. pub and sub have no noun either, but are added separately.
+// plainVerbs lists the API operations that are called as `myelin ctl VERB`, without a noun. It maps each name to its
+// one-line description in the help. The pub and sub commands also lack a noun, but are added elsewhere.
 func plainVerbs() map[string]string {
 	return map[string]string{
 		"why":   "Explain why a client cannot connect, or misses messages",

@@ -97,7 +97,7 @@ func (p *printer) flush() error {
 // longList is the length in characters above which a list is printed with one item per line.
 const longList = 100
 
-// one prints an answer that is not a list: one line per field, followed by its lists as tables.
+// one prints an API answer that is a single object. It prints one line per field, and then any nested lists as tables.
 func (p *printer) one(v reflect.Value) error {
 	if p.json {
 		return ClosedPipe(WriteJSON(p.out, v.Interface()))
@@ -154,8 +154,10 @@ type column struct {
 	index      []int
 }
 
-// columnsOf returns the fields of the struct type t to print. Fields tagged show:"json" are never printed. If table is
-// true, it also omits fields tagged "below", and fields tagged "wide" unless they are named keepWide.
+// columnsOf returns the printable fields of the struct type t. It always omits fields tagged show:"json".
+//
+// If the parameter table is true, the fields must fit in one row, so it also omits fields tagged "below" or "wide". The
+// parameter keepWide names one "wide" field to include anyway.
 func columnsOf(t reflect.Type, table bool, keepWide string) (all []column) {
 	for _, f := range reflect.VisibleFields(t) {
 		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
@@ -193,7 +195,7 @@ func (c column) cell(row reflect.Value) string {
 	return (time.Duration(n) * time.Second).String()
 }
 
-// sizeText formats a size with at least two digits.
+// sizeText formats a byte count in binary units, such as "512", "1.5KiB" or "23MiB".
 func sizeText(n int64) string {
 	if n < 1<<10 {
 		return strconv.FormatInt(n, 10)

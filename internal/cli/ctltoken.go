@@ -100,7 +100,8 @@ func removeToken(t tokenPlace, args []string) error {
 	return nil
 }
 
-// keeper returns the part that stores tokens. Call it only if t.data is set, which guarantees that the part exists.
+// keeper returns the component in t.parts that manages stored API tokens. It panics if there is none. Call it only if
+// t.data is set, which guarantees that the component exists.
 func (t tokenPlace) keeper() part.Part {
 	return t.parts[slices.IndexFunc(t.parts, func(p part.Part) bool { return p.Tokens != nil })]
 }
@@ -174,8 +175,11 @@ func tokenEdit(p Process, use, short string, args int, do func(t tokenPlace, arg
 	return c
 }
 
-// tokens finds out where the broker keeps its tokens. A remote broker is used only if --url is on the command line.
-// MYELIN_CTL_URL is ignored, because it may be set for other commands that need the very token being created.
+// tokens finds out where the broker keeps its API tokens. It contacts a remote broker only if --url is on the command
+// line.
+//
+// It ignores MYELIN_CTL_URL. A user may have set that variable for other commands before creating the first token, and
+// a remote call would fail without a token.
 func (x *brokerLocator) tokens(c *cobra.Command) (t tokenPlace, err error) {
 	t.c = c
 	t.parts = x.parts

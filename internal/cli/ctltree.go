@@ -19,8 +19,8 @@ const annotStandalone = "standalone"
 // annotPresentName is set on a command with an obsolete name. Its value is the current name, as "NOUN VERB".
 const annotPresentName = "present name"
 
-// notePresentName prints the current form of a command that was called by an obsolete name. The meaning can be
-// surprising: `retained clear` runs `retained list` with the filter "clear".
+// notePresentName tells a user who typed an obsolete command name which command actually runs. The note matters because
+// an old form can mislead: `retained clear` clears nothing, but runs `retained list` with the filter "clear".
 func notePresentName(c *cobra.Command, args []string) {
 	if name := c.Annotations[annotPresentName]; name != "" {
 		line := strings.Join(append([]string{"myelin ctl", name}, args...), " ")
@@ -68,8 +68,9 @@ func ctlCommand(p Process) *cobra.Command {
 	return c
 }
 
-// neededNouns returns only the noun that follows "ctl" in args, or all nouns if there is none. Building fewer commands
-// makes the program start faster.
+// neededNouns returns the groups of ctl commands that must be built for this command line. If args begins with "ctl
+// NOUN", that is only the named group; otherwise it is all groups. Building fewer commands makes the program start
+// faster.
 func neededNouns(args []string) []noun {
 	all := nouns()
 	for _, n := range all {
@@ -131,8 +132,8 @@ func (t ctlTree) addNoun(n noun) {
 	}
 }
 
-// nounCommand returns the parent command for a noun, without its verbs. Some nouns were complete commands in earlier
-// releases, such as `client ID`, and keep that meaning when no verb follows.
+// nounCommand builds the command `myelin ctl NOUN`, to which the caller adds the verbs as subcommands. In earlier
+// releases some nouns worked without a verb, as in `ctl client ID`. The returned command still accepts that old form.
 func (t ctlTree) nounCommand(n noun) *cobra.Command {
 	if n.name == "token" {
 		return tokenCommand(t.Process)

@@ -59,8 +59,9 @@ func (r *answerWatcher) run(ctx context.Context) error {
 	}
 }
 
-// draw queries the broker and returns the lines to display, starting with a header that shows the time. If the broker
-// is unreachable, it returns the previous answer, last, with the error in the header.
+// draw queries the broker and returns the lines to display, starting with a header that shows the time. The parameter
+// last holds the lines from the previous call. If the broker is unreachable, draw returns these lines again, with the
+// error in the header.
 func (r *answerWatcher) draw(ctx context.Context, last []string) ([]string, error) {
 	var b bytes.Buffer
 	head := time.Now().Format(time.TimeOnly) + "  every " + r.every.String()

@@ -247,7 +247,8 @@ func manText(b *strings.Builder, text string) {
 	}
 }
 
-// roff escapes text: backslashes, dashes, and characters that would begin a request at the start of a line.
+// roff escapes text for a manual page. It escapes backslashes, dashes, and any character at the start of a line that
+// roff would take for a formatting command.
 func roff(s string) string {
 	return strings.NewReplacer("\\", "\\e", "-", "\\-", "\n.", "\n\\&.", "\n'", "\n\\&'").Replace("\n" + s)[1:]
 }

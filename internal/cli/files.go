@@ -14,14 +14,14 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
 )
 
-// readAll reads r to the end. It fails if the number of bytes exceeds the limit most.
+// readAll reads r to the end. It fails if the input is too large; the parameter most gives the limit in bytes.
 func readAll(r io.Reader, most int) ([]byte, error) {
 	b, err := readable.All(r, most)
 	return b, fileError(err)
 }
 
-// ReadLimited reads the named file. It fails if the size in bytes exceeds the limit most. The name "-" has no special
-// meaning.
+// ReadLimited reads the named file. It fails if the file is too large; the parameter most gives the limit in bytes. The
+// name "-" is an ordinary file name, not standard input.
 func ReadLimited(name string, most int) ([]byte, error) {
 	b, err := readable.File(name, most)
 	return b, fileError(err)

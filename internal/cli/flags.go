@@ -156,8 +156,8 @@ func (g FlagGroup) Toggle(p *bool, name, short, doc string) *pflag.Flag {
 	return g.add(boolValue(p, true), name, short, doc)
 }
 
-// boolValue returns a boolean flag value that is stored in *p. If present is false, the flag is inverted: giving it
-// sets *p to false.
+// boolValue returns a boolean flag value that is stored in *p. The parameter present is the value to store when the
+// user gives the flag: true for a normal flag, false for a flag that turns something off.
 func boolValue(p *bool, present bool) *value {
 	return &value{
 		kind: "bool",
@@ -173,8 +173,8 @@ func boolValue(p *bool, present bool) *value {
 	}
 }
 
-// wordValue returns a flag value for a fixed set of words, without a default. The help lists the words; parse may
-// accept other spellings too.
+// wordValue returns the value for a flag that takes one of the given words and has no default. The words are shown in
+// the help. Input is checked by the parse function, which may also accept other spellings.
 func wordValue[T any](p *T, parse func(string) (T, error), words ...string) *value {
 	return &value{kind: strings.Join(words, "|"), words: words, set: parseInto(p, parse)}
 }

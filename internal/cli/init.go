@@ -109,9 +109,11 @@ func createKeys(c *cobra.Command, s *settings) (data string) {
 	return ""
 }
 
-// unreadFile detects a myelin.yaml in the working directory that serve was not told to read, and returns its name, or
-// else "". It returns an error if ignoring the file is unsafe: the file enables stored users, and the broker would
-// serve the same data directory without asking for passwords.
+// unreadFile detects that serve is about to ignore a myelin.yaml in the working directory, because no configuration
+// file was specified. It returns the name of the ignored file, or "" if there is none.
+//
+// It returns an error if ignoring the file would turn off authentication. That happens if the file enables stored users
+// for a data directory, and the broker would now open the same directory without them.
 func unreadFile(s *settings, cfg config.Config) (string, error) {
 	if fi, err := os.Stat(firstFile); s.file != "" || err != nil || !fi.Mode().IsRegular() {
 		return "", nil
@@ -160,8 +162,8 @@ func (f *firstStart) write(file string, parts []part.Part) error {
 	return nil
 }
 
-// prepare implements `serve --init`: it selects the configuration file, and generates it if it is missing. asked says
-// whether --init was given, and wrote whether the file was generated.
+// prepare implements `serve --init`: it selects the configuration file, and generates the file if it is missing. The
+// parameter asked is true if --init was given. The result reports whether a file was generated.
 func (f *firstStart) prepare(c *cobra.Command, s *settings, asked bool) (wrote bool, err error) {
 	chosen := slices.ContainsFunc([]string{"name", "tls-only", "key"}, c.Flags().Changed)
 	if !asked {

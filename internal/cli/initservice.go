@@ -30,14 +30,15 @@ const (
 	serviceCache = "myelin-acme"        // in serviceData, for the acme.cache of an adopted broker
 )
 
-// serviceSetup does the work of `myelin init --service`. It changes nothing before it has checked the new file.
+// serviceSetup implements `myelin init --service`. It validates the new configuration file before it makes any change
+// to the service.
 type serviceSetup struct {
 	p    Process // without settings in its environment, because the service does not get them
 	user string  // the user that the systemd unit runs as
 }
 
-// setUpService configures the systemd service and restarts it. If from is empty, it generates a new configuration.
-// Otherwise the service takes over the stopped broker at that path.
+// setUpService configures the systemd service and restarts it. The parameter from is the path of a stopped broker whose
+// configuration and data the service takes over. If that path is empty, a new configuration is generated instead.
 func setUpService(ctx context.Context, p Process, first config.First, from string) error {
 	s, err := findService(p)
 	if err != nil {
@@ -94,7 +95,8 @@ func (s serviceSetup) load(file string) (config.Config, error) {
 	return (&settings{file: file, env: s.p.Env, parts: s.p.Parts}).load()
 }
 
-// begin installs a newly generated configuration. The service keeps its data, and creates the keys when it starts.
+// begin sets up the service with a newly generated configuration. Existing data is kept. The TLS keys are not created
+// here; the service creates them when it starts.
 func (s serviceSetup) begin(ctx context.Context, first config.First) error {
 	first.Data = serviceData
 	text, err := first.Text(part.Settings(s.p.Parts)...)
@@ -104,8 +106,8 @@ func (s serviceSetup) begin(ctx context.Context, first config.First) error {
 	return s.configure(ctx, text, func() error { return nil })
 }
 
-// adopt moves the configuration and the data of a stopped broker to the service. The path from names that broker's
-// folder or configuration file.
+// adopt moves the configuration and the data of a stopped broker to the service. The last parameter is the path of that
+// broker's folder or configuration file.
 func (s serviceSetup) adopt(ctx context.Context, from string) (err error) {
 	if fi, err := os.Stat(from); err == nil && fi.IsDir() {
 		from = filepath.Join(from, firstFile)
@@ -158,9 +160,11 @@ func (s serviceSetup) adopt(ctx context.Context, from string) (err error) {
 	return nil
 }
 
-// adoptCache rewrites the configuration text so that acme.cache lies in the service's data directory, because the
-// service cannot write next to its configuration file. It also opens the old cache folder for the caller to copy. cache
-// is nil if that folder does not exist, or is copied anyway as part of the data directory.
+// adoptCache prepares to move a broker's ACME certificate cache into the service's data directory. The move is needed
+// because the service cannot write next to its configuration file.
+//
+// It returns the configuration text with acme.cache updated, and the old cache folder for the caller to copy. The
+// folder is nil if it does not exist, or if it lies in the old data directory, which is copied anyway.
 func adoptCache(text string, cfg config.Config) (next string, cache *os.Root, err error) {
 	if name, ok := below(cfg.Data, cfg.ACME.Cache); ok {
 		next, err = config.WithACMECache(text, filepath.Join(serviceData, name))
@@ -201,8 +205,9 @@ func copyCache(ctx context.Context, cache *os.Root) error {
 	return nil
 }
 
-// configure replaces the configuration if the service can use the new one, and prepare succeeds. The file changes
-// last, so that an interrupted command can be repeated.
+// configure installs text as the service's configuration. It checks that the service can use the text, calls prepare,
+// and then replaces the configuration file. Any error stops it. The file is replaced last so that an interrupted
+// command can be run again.
 func (s serviceSetup) configure(ctx context.Context, text string, prepare func() error) error {
 	err := atomicfile.Replace(pendingFile, func(f *os.File) error {
 		_, err := f.WriteString(text)
@@ -245,7 +250,8 @@ func (s serviceSetup) replaceData(ctx context.Context, from string) error {
 	return nil
 }
 
-// welcome prints what `serve --init` prints, for the service that has just started.
+// welcome prints the getting-started message for the service that has just started. It is the same message as for
+// `serve --init`.
 func (s serviceSetup) welcome(ctx context.Context) error {
 	cfg, err := s.load(serviceFile)
 	if err != nil {

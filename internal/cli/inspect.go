@@ -411,8 +411,8 @@ func (i *inspection) follows(c *wire.Conversation) bool {
 	return i.follower == nil || i.follower.Follows(c)
 }
 
-// warnOfHidden warns about problems that --filter or --follow would hide, once for each kind. Such a problem may be the
-// reason why the packets that the user is looking for are missing.
+// warnOfHidden warns about problems in a conversation that the user would not see because of --filter or --follow. Such
+// a problem may explain why expected packets are missing. Each kind of problem is reported once.
 func (i *inspection) warnOfHidden(c *wire.Conversation) {
 	filtered := i.matches != nil && !i.summary && !i.stats
 	alreadyShown := i.follows(c) && !filtered

@@ -32,7 +32,8 @@ func (i *inspection) reportSkipped() {
 	}
 }
 
-// namePorts names the first ports, as in "the ports 1884, 8084 and 8884".
+// namePorts formats a list of ports for a message, as in "the ports 1884, 8084 and 8884". It names at most five, and
+// counts the rest.
 func namePorts(ports []uint16) string {
 	const maxNamed = 5
 	var names []string

@@ -102,8 +102,8 @@ func deviceKeyCommand() *cobra.Command {
 	return c
 }
 
-// changeCommand sets up c to apply change to the key authority, and then to publish the updated keys to the devices
-// unless --offline is set.
+// changeCommand sets up c as a command that modifies encryption keys. When run, the command opens the key authority and
+// passes it to the change function. It then publishes the updated keys to the devices, unless --offline is set.
 func changeCommand(p Process, c *cobra.Command, change func(a *encryption.Authority, args []string) error) *cobra.Command {
 	var file authorityFlag
 	var offline bool
@@ -126,8 +126,9 @@ func changeCommand(p Process, c *cobra.Command, change func(a *encryption.Author
 	return c
 }
 
-// refuseRevoked returns an error if all keys of the device have been revoked. The device's key file may have been
-// stolen, and a new grant to the same public key would make the stolen file work again.
+// refuseRevoked keeps a revoked device from being granted access again: it returns an error if all of the device's keys
+// have been revoked. The device's key file may have been stolen. A new grant would use the same public key, and so make
+// the stolen file work again.
 func refuseRevoked(a *encryption.Authority, device string) error {
 	if slices.ContainsFunc(a.Devices(), func(g encryption.Grantee) bool { return g.Name == device && len(g.Topics) == 0 }) {
 		return withHint(fmt.Errorf("%s was revoked, and every copy of its old file would get the key", device),
@@ -203,7 +204,7 @@ func publishKeysCommand(p Process) *cobra.Command {
 	return changeCommand(p, c, func(*encryption.Authority, []string) error { return nil })
 }
 
-// publishKeys publishes the key message of each device.
+// publishKeys sends each device its encryption keys in a retained message.
 func publishKeys(ctx context.Context, f *clientFlags, a *encryption.Authority) error {
 	o, err := f.options()
 	if err != nil {

@@ -11,9 +11,11 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// propertySep joins the words of a -D flag into one argument. As in Mosquitto's clients, -D takes three words (`-D
-// publish content-type text/plain`), or four for user-property, but a pflag flag takes only one. No real argument can
-// contain this byte.
+// propertySep is the separator used to join the words of a -D flag into one argument. It is NUL, which no real argument
+// can contain.
+//
+// The words must be joined because pflag allows only one value per flag. As in Mosquitto's clients, -D takes three
+// words (`-D publish content-type text/plain`), or four for user-property.
 const propertySep = "\x00"
 
 // property is an MQTT 5 property given with the -D flag.
@@ -57,7 +59,8 @@ func foldProperties(c *cobra.Command, args []string) []string {
 	return out
 }
 
-// openFlag reports whether arg ends in a flag that takes the next argument as its value, and returns that flag's name.
+// openFlag reports whether arg is a flag that takes the next argument as its value, and returns the flag's name. In a
+// cluster of short flags, such as -vt, this applies to the last flag.
 func openFlag(c *cobra.Command, arg string) (name string, open bool) {
 	if long, ok := strings.CutPrefix(arg, "--"); ok {
 		f := c.Flags().Lookup(long)
@@ -142,7 +145,8 @@ func numberSink[T integer](p *T, most T) sink {
 	return func(x property) error { return numberInto(p, 0, most)(x.value) }
 }
 
-// optionalSink returns a sink that stores a number in *p and sets *present, for a property where 0 differs from absent.
+// optionalSink returns a sink that stores a numeric property in *p and sets *present to true. Use it when a value of 0
+// must be distinguished from an absent property.
 func optionalSink(p *uint32, present *bool) sink {
 	return func(x property) error {
 		*present = true

@@ -214,7 +214,8 @@ type ackLine struct {
 	Error  string        `json:"error,omitempty"`
 }
 
-// lost handles a client that has ended early. It records the results that have already arrived, and then returns why.
+// lost is called when the client ends before publishing is complete. It records the results that have already arrived,
+// and then returns the error that it was given.
 func (x *publisher) lost(m *client.Message, why error) error {
 	for len(x.results) > 0 {
 		if err := x.settle(m, <-x.results); err != nil {

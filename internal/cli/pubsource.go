@@ -103,9 +103,11 @@ type payload struct {
 	err   error
 }
 
-// start calls next in a goroutine and sends the payloads on the returned channel, s.delay apart. It reads one payload
-// ahead, and closes the channel after the last. stop ends the goroutine, unless it is blocked reading standard input,
-// in which case it may last until the program exits.
+// start launches a goroutine that reads payloads by calling next, and sends them on the returned channel at intervals
+// of s.delay. The goroutine reads one payload ahead, and closes the channel after the last payload.
+//
+// The stop function ends the goroutine. However, a goroutine that is blocked reading standard input may remain until
+// the program exits.
 func (s *sourceFlags) start(next func() ([]byte, error)) (_ <-chan payload, stop func()) {
 	out := make(chan payload)
 	ctx, stop := context.WithCancel(context.Background())

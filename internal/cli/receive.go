@@ -132,8 +132,10 @@ func (r *receiver) batch(ctx context.Context, m *client.Received, in intake) (do
 	return done, err
 }
 
-// take buffers the output for one message, or skips the message. done reports that no more messages are needed. The
-// first non-retained message, which ends --retained-only, is neither printed nor acknowledged.
+// take buffers the output for one message, or skips the message. It returns true if no more messages are needed.
+//
+// With --retained-only, the first non-retained message ends the command. That message is neither printed nor
+// acknowledged.
 func (r *receiver) take(ctx context.Context, m *client.Received) (done bool, err error) {
 	taken := true
 	defer func() {
@@ -169,9 +171,10 @@ func (r *receiver) take(ctx context.Context, m *client.Received) (done bool, err
 	return r.printed == r.limit, nil
 }
 
-// sweep implements --remove-retained. If m is retained, sweep asks the server to delete it. echo reports that m is
-// instead the confirmation of an earlier deletion: an empty message on the same topic. With --retained-only, the
-// command ends once all deletions are confirmed and no more retained messages arrive.
+// sweep implements --remove-retained. If m is retained, sweep asks the server to delete it. The server later echoes
+// each deletion as an empty message on the same topic; sweep returns true if m is such an echo.
+//
+// With --retained-only, the command ends once all deletions have been echoed and no more retained messages arrive.
 func (r *receiver) sweep(ctx context.Context, m *client.Received) (echo bool, err error) {
 	switch {
 	case m.Retain && len(m.Payload) > 0:

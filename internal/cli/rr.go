@@ -131,8 +131,9 @@ func (x *rr) run(ctx context.Context, f *clientFlags) error {
 	return cmp.Or(err, f.disconnect(c))
 }
 
-// encryptAnswers checks, if --keys is set, that both requests and answers will be encrypted. With MQTT 5 it first picks
-// a default response topic below the request topic, so that the same key can cover both.
+// encryptAnswers returns an error if --keys is set but requests or answers would not be encrypted. With MQTT 5, it
+// first chooses a response topic if the user gave none. It chooses a subtopic of the request topic, so that one
+// encryption key can cover both topics.
 func (x *rr) encryptAnswers(f *clientFlags, c *client.Client) error {
 	if f.device == nil {
 		return nil

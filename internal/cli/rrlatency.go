@@ -14,9 +14,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 )
 
-// measure sends requests one after the other, and reports the round-trip times: from before the request is passed to
-// the client until the read that returned the answer. The first request, which prepares the subscription, is not
-// counted.
+// measure sends requests one at a time and reports their round-trip times. A round trip starts just before the request
+// is passed to the client, and ends when the answer is read from the network. The first request is not counted, because
+// it also sets up the subscription.
 func (x *rr) measure(ctx context.Context, f *clientFlags, a *asker, m *client.Message) error {
 	if err := a.ask(ctx, m, func(*client.Received) error { return nil }); err != nil {
 		return err

@@ -17,7 +17,7 @@ import (
 // maxAnswer is the maximum output of the --serve command for one request, in bytes.
 const maxAnswer = 16 << 20
 
-// answer answers requests until a signal or the server ends it.
+// answer subscribes to requests and responds to them. It runs until the command is interrupted or the client is closed.
 func (x *rr) answer(ctx context.Context, f *clientFlags) error {
 	if _, err := parseFilter(x.message.Topic); err != nil {
 		return misuse("such as -t 'calc/+'", "--topic: %v", err)

@@ -15,9 +15,9 @@ import (
 // graceKey is the context key for a command's shutdown grace period. The value is an *atomic.Int64 of nanoseconds.
 type graceKey struct{}
 
-// stoppable calls run and returns its exit code. Once ctx is cancelled, it waits at most grace and then abandons run.
-// This is needed because a context cannot interrupt a write to a full pipe, the opening of a named pipe, or a long
-// computation.
+// stoppable calls the function run and returns its exit code. After ctx is cancelled, the function has the grace period
+// to finish; then stoppable returns without it. The limit is needed because a context cannot interrupt a write to a
+// full pipe, the opening of a named pipe, or a long computation.
 func stoppable(ctx context.Context, grace time.Duration, run func(context.Context) int) int {
 	var limit atomic.Int64
 	limit.Store(int64(grace))

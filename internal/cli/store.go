@@ -117,8 +117,9 @@ func (d *dataDir) config() (config.Config, error) {
 	return c, nil
 }
 
-// loadToFind loads the configuration, but ignores errors in settings that come from the environment. The broker may
-// share that environment, as in a container, and complete it with flags or a file that this command does not see.
+// loadToFind loads the configuration in order to locate the data directory. It ignores errors in settings that come
+// from environment variables. Such settings may look invalid only because they are incomplete: in a container, for
+// example, the broker combines the same variables with flags or a file that this command does not see.
 func (d *dataDir) loadToFind() (config.Config, error) {
 	c, err := d.load()
 	faults, _ := errors.AsType[config.Faults](err)
@@ -201,8 +202,8 @@ func askBackup(ctx context.Context, c *api.Caller, to string) error {
 	return err
 }
 
-// withUnusedDir calls f with a data directory that no broker is using. If a broker is running on dir, it is asked for a
-// temporary copy. Otherwise f gets dir itself.
+// withUnusedDir calls f with a data directory that no broker is using. Normally that is dir itself. If a broker is
+// running on dir, the broker is asked to make a temporary copy, and f gets the copy.
 func withUnusedDir(ctx context.Context, dir string, notes io.Writer, f func(dir string) error) (err error) {
 	c, is, err := running(ctx, dir)
 	if err != nil {

@@ -148,8 +148,11 @@ func storeDumpCommand(p Process) *cobra.Command {
 	return c
 }
 
-// dump writes the store to out as JSON lines. It also reports unreadable data to notes, for users who redirect the
-// output to a file. Unless secrets is true, it leaves out the catalog and reports only the number of omitted lines.
+// dump writes the contents of the store as JSON lines. Unreadable data is also reported on the notes writer, so that
+// the user sees it even when the output is redirected.
+//
+// The catalog of users, roles, tokens and keys is included only if the parameter secrets is true. Otherwise a note says
+// how many lines were omitted.
 func dump(ctx context.Context, dir string, parts disk.Parts, secrets bool, out, notes io.Writer) error {
 	v, err := disk.OpenDamaged(dir, nil)
 	if err != nil {
@@ -205,7 +208,8 @@ func faultText(f disk.Fault) string {
 	return fmt.Sprintf("fault: %s\n", f.What)
 }
 
-// missing returns an error saying that the output may be incomplete if v has found damage, and nil otherwise.
+// missing returns nil unless v has found damage in the store. In that case it returns an error that warns of incomplete
+// output.
 func missing(v *disk.View) error {
 	if err := v.Damage(); err != nil {
 		return fmt.Errorf("the output may be incomplete: %w", err)

@@ -231,8 +231,8 @@ func (s *sub) run(ctx context.Context, f *clientFlags) error {
 	return err
 }
 
-// reportReconnects reports when the connection breaks and when it is back, and calls stop if the server refuses the
-// client when it reconnects.
+// reportReconnects makes the client print a line to w when its connection breaks, and when it is restored. If the
+// server refuses a reconnection, the stop function is called.
 func reportReconnects(o *client.Options, w io.Writer, stop context.CancelCauseFunc) {
 	next := o.OnState
 	broken := false

@@ -81,8 +81,9 @@ func sandboxFlags(settings []unitSetting) (flags []string, ok bool) {
 	return flags, true
 }
 
-// writableFlags returns systemd-run flags that make the named directories below parent writable. It uses
-// ReadWritePaths, because StateDirectory and similar settings would let systemd modify or delete the directories.
+// writableFlags returns systemd-run flags that make some subdirectories of parent writable. Their names are separated
+// by spaces. The flags use ReadWritePaths rather than StateDirectory or similar settings, with which systemd itself
+// might modify or delete the directories.
 func writableFlags(parent, names string) (flags []string) {
 	for name := range strings.FieldsSeq(names) {
 		flags = append(flags, "--property=ReadWritePaths=-"+path.Join(parent, name))

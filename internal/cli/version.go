@@ -28,8 +28,8 @@ func (b Build) withDefaults() Build {
 	return Build{Version: cmp.Or(b.Version, "devel"), Commit: cmp.Or(b.Commit, "unknown")}
 }
 
-// buildOf extracts the version and commit from Go's build information. After `go install ...@version` only the version
-// is recorded; the commit is then the hash at the end of a pseudo-version, or else the tag.
+// buildOf extracts the version and commit from Go's build information. A binary from `go install ...@version` records
+// no commit. In that case Commit is set to the hash in the pseudo-version or, for a tagged release, to the tag.
 func buildOf(info *debug.BuildInfo) (b Build) {
 	if v := info.Main.Version; v != "(devel)" {
 		b = Build{Version: v, Commit: v}

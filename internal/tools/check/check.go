@@ -113,9 +113,9 @@ func (r *Report) Broken() (names []string) {
 	return names
 }
 
-// Run performs the checks. It calls each, if set, with every finding, in order. If the server cannot be reached or
-// refuses all connections, it returns an error, which may be a *raw.RefusedError. If ctx ends, the report contains
-// the findings so far.
+// Run performs the checks and returns their report. If the callback is not nil, it receives every finding in order. If
+// the server cannot be reached or refuses all connections, Run returns an error, which may be a *raw.RefusedError. If
+// ctx ends, the report contains the findings so far.
 func Run(ctx context.Context, o Options, each func(Finding)) (*Report, error) {
 	rows, err := choose(o.Only, o.Skip)
 	if err != nil {
@@ -182,7 +182,8 @@ func (e *env) negotiate(ctx context.Context) error {
 	return last
 }
 
-// measureQuiet measures the latency of the server, and derives how long to wait to be sure that nothing arrives.
+// measureQuiet sets Options.Quiet, if it is unset, from the round-trip time of a ping. Quiet is how long a check waits
+// before it concludes that no packet is coming.
 func (e *env) measureQuiet(ctx context.Context, c *raw.Conn) {
 	if e.o.Quiet > 0 {
 		return

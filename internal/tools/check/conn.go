@@ -5,8 +5,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// conn is an MQTT connection used by a check. Its methods wrap the methods of raw.Conn as steps: they record an error
-// in the trial, and do nothing once the trial has failed.
+// conn is an MQTT connection used by a check. It wraps raw.Conn so that checks need no error handling: a method that
+// fails records its error in the trial, and all later calls do nothing.
 type conn struct {
 	t   *trial
 	raw *raw.Conn // only a step may send or receive with it
@@ -22,7 +22,8 @@ func (t *trial) connect(k packet.Connect) *conn {
 	return &conn{t, fetch(t, func() (*raw.Conn, error) { return t.client.Connect(t.ctx, k) })}
 }
 
-// tryConnect opens a connection and sends k without generating a client identifier. The caller checks the CONNACK.
+// tryConnect opens a connection and sends the CONNECT packet k. Unlike connect, it does not fill in an empty client
+// identifier, and a refusal does not fail the check. The caller must inspect the CONNACK.
 func (t *trial) tryConnect(k packet.Connect) *conn {
 	return &conn{t, fetch(t, func() (*raw.Conn, error) { return t.client.TryConnect(t.ctx, k) })}
 }
@@ -120,8 +121,8 @@ func (c *conn) release(id uint16) {
 	c.t.step(func() error { return c.raw.Release(c.t.ctx, id) })
 }
 
-// fetchMessage runs f as a step and returns its message. If the trial has failed, it returns a valid placeholder,
-// because a zero packet.Publish cannot be read.
+// fetchMessage calls f, unless the check has already ended, and returns the message from f. Once the check has ended,
+// it returns a dummy message instead. A zero packet.Publish would not do, because its methods are not safe to call.
 func (t *trial) fetchMessage(f func() (*packet.Publish, error)) *packet.Publish {
 	m := fetch(t, f)
 	if !t.ok() {
@@ -147,7 +148,7 @@ func (c *conn) expect(payload string) *packet.Publish {
 	return c.t.fetchMessage(func() (*packet.Publish, error) { return c.raw.Expect(c.t.ctx, payload) })
 }
 
-// expectSilence fails the check if a message arrives. The parameter otherwise describes that failure.
+// expectSilence fails the check if a message arrives. The argument is the text to report in that case.
 func (c *conn) expectSilence(otherwise string) {
 	c.t.step(func() error { return c.raw.ExpectSilence(c.t.ctx, otherwise) })
 }
@@ -161,8 +162,8 @@ func (c *conn) drain() (all []*packet.Publish) {
 	return all
 }
 
-// awaitClose fails the check unless the server closes the connection. cause names the reason why it should, for the
-// report.
+// awaitClose fails the check unless the server closes the connection. The parameter cause describes, for the report,
+// what should have made the server close it.
 func (c *conn) awaitClose(cause string) *raw.EndError {
 	return fetch(c.t, func() (*raw.EndError, error) { return c.raw.AwaitClose(c.t.ctx, cause) })
 }
@@ -181,7 +182,8 @@ func (c *conn) abort() {
 	}
 }
 
-// leave sends d, and gives the server time to close the connection, so that the next step cannot overtake d.
+// leave sends the DISCONNECT packet d and gives the server time to close the connection. The wait keeps the check's
+// next packet, on another connection, from being processed before d.
 func (c *conn) leave(d *packet.Disconnect) {
 	c.send(d)
 	_ = c.t.try(func() { c.awaitClose("DISCONNECT") }) // the server does not have to close it

@@ -44,8 +44,9 @@ func versionUnknown(t *trial) {
 	t.setDetail("%s, %s", answer, end.How())
 }
 
-// refusedConnect checks that the server refuses an invalid CONNECT. The function change corrupts the bytes after the
-// fixed header. end describes how the server closed the connection, and is nil if it sent a CONNACK instead.
+// refusedConnect checks that the server refuses an invalid CONNECT. It builds a valid packet, and lets the callback
+// corrupt the bytes after the fixed header. The returned EndError describes how the server closed the connection. It is
+// nil if the server answered with a CONNACK instead.
 func refusedConnect(t *trial, v packet.Version, what string, change func([]byte)) (c *conn, end *raw.EndError) {
 	k := packet.Connect{ClientID: t.id(), CleanStart: true, KeepAlive: 60, RequestProblemInfo: true}
 	b := k.Append(nil, v)
@@ -104,7 +105,8 @@ func connackLimits(t *trial) {
 	}
 }
 
-// limit adds a CONNACK limit to the finding, unless n is nil. name is its label in Detail, and value its key in Values.
+// limit adds one of the server's announced limits, *n, to the finding. It does nothing if n is nil. The parameter name
+// labels the limit in Finding.Detail, and the parameter value is its map key in Finding.Values.
 func limit[T uint16 | uint32 | packet.QoS](t *trial, name, value string, n *T, unit string) {
 	if n != nil {
 		t.also("%s %d%s", name, *n, unit)

@@ -37,8 +37,8 @@ func noConnect(t *trial) {
 	expectDisconnect(t, c, "PINGREQ as the first packet")
 }
 
-// firstConnect checks that an invalid CONNECT closes the connection. The function change corrupts the bytes after the
-// fixed header.
+// firstConnect checks that an invalid CONNECT closes the connection. The callback makes the packet invalid by
+// corrupting the bytes after the fixed header.
 func firstConnect(t *trial, what string, change func([]byte)) {
 	c, _ := refusedConnect(t, t.version, what, change)
 	expectDisconnect(t, c, what)
@@ -84,8 +84,8 @@ func nullCharacter(t *trial) {
 	violate(t, "U+0000 in a topic name", publishOf(t.topic("a\x00b"), t.version, 1))
 }
 
-// unknownAlias checks that the server rejects an undefined topic alias. If the server allows no aliases, the alias also
-// exceeds its maximum.
+// unknownAlias checks that the server rejects a topic alias that was never defined. The check also applies to a server
+// that allows no aliases, since that server must reject every alias.
 func unknownAlias(t *trial) {
 	t.needV5()
 	violate(t, "an undefined topic alias", publishRaw("", []byte{3, byte(packet.PropTopicAlias), 0, 1}, 1))

@@ -107,7 +107,8 @@ func longestPayload(t *trial) {
 	}
 }
 
-// room returns the maximum payload for a PUBLISH like m. announced reports that the server has set a limit.
+// room returns the size of the largest payload that fits in a PUBLISH with the topic and QoS of m. The bool is true if
+// the limit comes from the server's Maximum Packet Size, and false if it is the protocol's own.
 func (t *trial) room(m *packet.Message) (n int, announced bool) {
 	highest := packet.MaxSize
 	if p := t.connack.MaxPacket; p != nil {
@@ -159,16 +160,21 @@ func maxLevels(t *trial) {
 	})
 }
 
-// topicRoom returns the maximum length of a topic after the check's prefix, according to the server's Maximum
-// Packet Size.
+// topicRoom returns how many bytes can be appended to the check's topic prefix before a PUBLISH exceeds the server's
+// Maximum Packet Size.
 func (t *trial) topicRoom() int {
 	n, _ := t.room(&packet.Message{Topic: t.topic(""), QoS: t.qos(1)})
 	return n - 1 // the payload
 }
 
-// longest finds the longest topic that the server delivers, measured in unit (bytes or levels). The check's prefix
-// takes up base units, and name(n) builds a suffix of n units. The protocol limits the suffix to high units, and the
-// server's Maximum Packet Size limits it to room.
+// longest finds the longest topic that the server delivers. It tries topics that consist of the check's prefix and a
+// suffix of varying length. The parameters are:
+//
+//   - unit: what lengths are measured in, "bytes" or "levels"
+//   - base: the length of the prefix
+//   - high: the longest suffix that the protocol allows
+//   - room: the longest suffix that fits in the server's Maximum Packet Size
+//   - name: a function that builds a suffix of a given length
 func longest(t *trial, unit string, base, high, room int, name func(int) string) {
 	if !available(t.connack.WildcardAvailable) {
 		t.conclude(Skipped, "without wildcards")

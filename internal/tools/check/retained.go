@@ -11,7 +11,8 @@ func (c *conn) retain(topic, payload string) {
 	c.publish(&packet.Message{Topic: topic, Payload: []byte(payload), QoS: c.t.qos(1), Retain: true})
 }
 
-// expectRetained checks which retained message a new subscription receives. An empty payload means none.
+// expectRetained checks that a new subscription to topic receives a retained message with the given payload. If payload
+// is empty, it checks that no message arrives.
 func (t *trial) expectRetained(topic, payload string) {
 	c := t.subscriber(t.qos(1), topic)
 	if payload == "" {

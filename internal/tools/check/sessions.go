@@ -107,8 +107,8 @@ func sessionReceive(t *trial) {
 	sub.expectSilence("a message of QoS 2 arrives twice")
 }
 
-// sessionExpires reconnects before and after the expiry interval [MQTT-4.1.0-2], and changes the interval with
-// DISCONNECT.
+// sessionExpires checks that a session survives within its expiry interval and is gone afterwards [MQTT-4.1.0-2]. It
+// also checks that a DISCONNECT can change the interval.
 func sessionExpires(t *trial) {
 	t.needV5()
 	const seconds = 2

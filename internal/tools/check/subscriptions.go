@@ -123,7 +123,8 @@ func replace(t *trial) {
 	sub.expectSilence("a second copy")
 }
 
-// unsubscribe ends an existing subscription and one that does not exist.
+// unsubscribe checks that UNSUBSCRIBE ends a subscription, and that the server answers correctly for a filter that was
+// never subscribed.
 func unsubscribe(t *trial) {
 	pub, sub := t.pubSubPair(t.qos(1), t.topic("t"))
 	sub.subscribe(t.qos(1), t.topic("other"))

@@ -49,7 +49,7 @@ func (t *trial) conclude(s Status, format string, args ...any) {
 	t.fail(&verdict{s, fmt.Sprintf(format, args...)})
 }
 
-// require ends the check as Broken unless kept is true. The formatted text describes the violation.
+// require ends the check with the status Broken if the condition is false. The formatted text describes the violation.
 func (t *trial) require(kept bool, format string, args ...any) {
 	if !kept {
 		t.conclude(Broken, format, args...)
@@ -76,7 +76,8 @@ func fetch[T any](t *trial, f func() (*T, error)) *T {
 	return new(T)
 }
 
-// try calls steps and returns any error that occurs in it, instead of letting that error end the check.
+// try runs the given function and returns the error of any step that fails inside it. That error does not end the
+// check.
 func (t *trial) try(steps func()) (err error) {
 	ended := !t.ok()
 	steps() // even if the check has ended, so that they assign their empty results
@@ -87,15 +88,15 @@ func (t *trial) try(steps func()) (err error) {
 	return err
 }
 
-// during calls steps, and prefixes any error that occurs in it with situation.
+// during runs the given function. If a step fails inside it, the description of the situation is prefixed to the error.
 func (t *trial) during(situation string, steps func()) {
 	if err := t.try(steps); err != nil {
 		t.fail(fmt.Errorf("%s: %w", situation, err))
 	}
 }
 
-// mayClose calls steps, during which the server may close the connection without failing the check. It returns how the
-// connection was closed, or nil if it stayed open.
+// mayClose runs the given function, and allows the server to close the connection meanwhile without failing the check.
+// It returns how the connection was closed, or nil if it stayed open.
 func (t *trial) mayClose(steps func()) *raw.EndError {
 	err := t.try(steps)
 	end, closed := errors.AsType[*raw.EndError](err)

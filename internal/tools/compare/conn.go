@@ -42,7 +42,8 @@ func (c *linkConn) Read(p []byte) (int, error) {
 	}
 }
 
-// received counts n bytes, and reports whether they reach the device's program.
+// received accounts for n bytes read from the socket, and reports whether to pass them on to the device. It returns
+// false if a simulated failure loses the bytes, or if the device has closed the connection.
 func (c *linkConn) received(n int) bool {
 	l := c.link
 	l.mu.Lock()

@@ -5,8 +5,8 @@ import "time"
 // batteryCapacity is the capacity assumed in estimates of battery life, in mAh. It is roughly two AA cells.
 const batteryCapacity = 2400
 
-// Radio describes how much current a radio needs. It stays awake for a while after each transfer, because more could
-// follow; that costs more than the transfer itself.
+// Radio describes the power consumption of a device's radio. A radio stays awake for a while after each transfer in
+// case more data follows, and this waiting uses more energy than the transfer itself.
 type Radio struct {
 	Name       string    `json:"name"`
 	Asleep     Parameter `json:"asleep"`

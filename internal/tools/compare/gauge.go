@@ -29,8 +29,8 @@ func (g *gauge) value() int {
 	return g.n
 }
 
-// wait blocks until ok returns true for the gauge's value. The parameter what names the condition in the error if ctx
-// is cancelled first.
+// wait blocks until the predicate ok accepts the gauge's value. If ctx is cancelled first, it returns an error. The
+// string argument describes the awaited condition for that error.
 func (g *gauge) wait(ctx context.Context, what string, ok func(int) bool) error {
 	for {
 		g.mu.Lock()

@@ -103,8 +103,8 @@ func (q *commandQueue) add(payload []byte) {
 // beat simulates the end of a keep-alive period, which wakes all waiting requests.
 func (q *commandQueue) beat() { q.changes.add(1) }
 
-// after returns the commands after the first n. If there are none and wait is true, it first blocks until a command is
-// added or a keep-alive period ends.
+// after returns all queued commands except the first n. If there are none and the parameter wait is true, it blocks
+// until a command is added or a keep-alive period ends.
 func (q *commandQueue) after(ctx context.Context, n int, wait bool) [][]byte {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -168,8 +168,8 @@ func (s *httpService) streamCommands(w http.ResponseWriter, r *http.Request, n i
 	}
 }
 
-// abortIfGone aborts the handler if the device has closed its connection. Otherwise net/http would complete the
-// response, and the extra bytes would count against HTTP.
+// abortIfGone aborts the HTTP handler if the device has closed its connection. If the handler returned normally,
+// net/http would still send the end of the response, which would unfairly inflate the traffic measured for HTTP.
 func abortIfGone(r *http.Request) {
 	if r.Context().Err() != nil {
 		panic(http.ErrAbortHandler)
@@ -219,8 +219,8 @@ func (d *httpDevice) listen(ctx context.Context, command func([]byte)) {
 	}
 }
 
-// receive makes one request for new commands, and calls the callback for each. *have is the number of commands received
-// so far, which receive updates.
+// receive makes one request for new commands, and passes each command to the callback. The parameter have points to the
+// count of commands received so far, and receive keeps that count up to date.
 func (d *httpDevice) receive(ctx context.Context, have *int, command func([]byte)) error {
 	streams := d.service.transport.web == events
 	url := d.service.base + "/" + commands
@@ -279,7 +279,8 @@ func (d *httpDevice) do(r *http.Request) (*http.Response, error) {
 	return a, nil
 }
 
-// report repeats the request until the server confirms it. The server may then get a reading twice, as at QoS 1.
+// report posts a reading to the server, and retries until the server confirms it. As with MQTT's QoS 1, a retry may
+// deliver the reading twice.
 func (d *httpDevice) report(ctx context.Context, payload []byte) error {
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { d.link.sending() }})
 	for {
@@ -298,11 +299,13 @@ func (d *httpDevice) report(ctx context.Context, payload []byte) error {
 	}
 }
 
-// reconnected returns at once: the next request connects.
+// reconnected returns at once. An HTTP device has no reconnection to wait for, because its next request opens a new
+// connection.
 func (d *httpDevice) reconnected(context.Context) error { return nil }
 
-// answered is called after each response. If the transport uses a new connection for each request, it waits for the
-// connection to close, so that the closing packets are counted before the next pause.
+// answered is called after each HTTP response. If the transport uses a new connection for each request, answered closes
+// the connection and waits until it is gone. The closing packets are then counted with this request, before the
+// simulated radio goes to sleep.
 func (d *httpDevice) answered(ctx context.Context) {
 	if d.service.transport.web == requestNew {
 		d.hangUp(ctx)
@@ -317,8 +320,8 @@ func (d *httpDevice) close(ctx context.Context) {
 	d.hangUp(ctx)
 }
 
-// hangUp closes the device's connections and waits until they have ended. It retries, because net/http marks a
-// connection as idle only some time after its last response.
+// hangUp closes the device's connections and waits until they have ended. It has to retry: net/http closes only idle
+// connections, and a connection becomes idle a little after its last response.
 func (d *httpDevice) hangUp(ctx context.Context) {
 	for {
 		d.client.CloseIdleConnections()

@@ -117,7 +117,7 @@ func (l *link) wake() {
 	}
 }
 
-// pause simulates an idle period of length d. It really sleeps for at most l.longestPause.
+// pause advances the simulated time by an idle period of length d. The actual sleep is capped at l.longestPause.
 func (l *link) pause(ctx context.Context, d time.Duration) {
 	_ = clock.Sleep(ctx, min(d, l.longestPause)) // the next step notices the end of the context
 	l.mu.Lock()
@@ -133,7 +133,8 @@ func (l *link) breakNext(b breakage) {
 	l.next = b
 }
 
-// sending is called by a device that is connected and about to send a reading.
+// sending activates the failure that breakNext has scheduled, if any. A connected device calls it just before it sends
+// a reading.
 func (l *link) sending() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -61,7 +61,7 @@ func (s *mqttService) close() {
 	<-s.served // what failed was reported by the devices
 }
 
-// ready waits until the broker has every acknowledgement.
+// ready waits until the devices have acknowledged every message that the broker has sent them.
 func (s *mqttService) ready(ctx context.Context, _ int) error {
 	for s.broker.Inflight() > 0 {
 		if clock.Sleep(ctx, rest) != nil {

@@ -117,7 +117,8 @@ func quantile(sorted []time.Duration, q float64) float64 {
 	return float64(sorted[int(q*float64(len(sorted)-1)+0.5)]) / float64(time.Millisecond)
 }
 
-// Broken returns how the result contradicts the guarantee of its transport, or an empty string.
+// Broken describes how the result violates the delivery guarantee of its transport, for example by losing messages. It
+// returns "" if the guarantee was kept.
 func (r *Result) Broken() string {
 	switch {
 	case r.Lost > 0 && r.Guarantee != AtMostOnce:

@@ -51,8 +51,8 @@ func newSecurity(postQuantum bool) (*security, error) {
 	}, nil
 }
 
-// device returns a TLS client configuration with its own session cache, or nil if s is nil. negotiated is called during
-// each handshake.
+// device returns the TLS configuration for one device, with its own session cache. It returns nil if s is nil. The
+// callback receives the connection state during each handshake.
 func (s *security) device(negotiated func(tls.ConnectionState)) *tls.Config {
 	if s == nil {
 		return nil

@@ -6,8 +6,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// segments returns how many TCP segments a connection has sent and received, and whether more will follow. It returns
-// 0 and false if the system does not count them.
+// segments returns the total number of TCP segments that c has sent and received. The bool is true while the connection
+// has not fully closed, so that the count may still grow. If the system does not count segments, the result is 0 and
+// false.
 func segments(c net.Conn) (n int64, open bool) {
 	t, isTCP := c.(*net.TCPConn)
 	if !isTCP {

@@ -31,8 +31,8 @@ type device interface {
 	close(ctx context.Context)
 }
 
-// start starts the service of a transport. reading is called with each reading that reaches the server's program, on
-// any goroutine.
+// start starts the server side of a transport. The callback receives each sensor reading that reaches the server
+// application, and may be called on any goroutine.
 func start(ctx context.Context, t Transport, secure *security, reading func([]byte)) (service, error) {
 	ln, err := (&net.ListenConfig{KeepAlive: noProbes}).Listen(ctx, "tcp", "127.0.0.1:0")
 	if err != nil {

@@ -9,9 +9,11 @@ import (
 	"strings"
 )
 
-// Table formats the results of one job and one TLS setting as a text table, grouped by delivery guarantee. If radio is
-// true or the job has no messages, the table shows battery life, where it can be estimated, instead of connections,
-// latencies and losses.
+// Table formats results as a text table, grouped by delivery guarantee. The results must share one job and one TLS
+// setting.
+//
+// The last columns normally show connections, latencies and losses. They show battery life instead if the parameter
+// radio is true or the job sends no messages, provided that an estimate is possible.
 func Table(j Job, results []*Result, radio bool) string {
 	if len(results) == 0 {
 		return ""

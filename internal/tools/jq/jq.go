@@ -79,8 +79,8 @@ func Compile(expr string) (*Filter, error) {
 	return &Filter{code: code, patience: Patience}, nil
 }
 
-// Run evaluates the expression and calls emit with each result as JSON on one line. The slice is valid until the
-// next call. Run stops at the first error.
+// Run evaluates the expression on input, and calls emit with each result as one line of JSON. The bytes passed to emit
+// are valid only until emit is called again. Run stops at the first error.
 func (f *Filter) Run(ctx context.Context, input any, emit func([]byte) error) (err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, f.patience, ErrPatience)
 	defer cancel()

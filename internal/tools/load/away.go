@@ -56,7 +56,7 @@ func (f *flow) comeBack(ctx context.Context) error {
 	return err
 }
 
-// kept returns how many of the messages for returning sessions have arrived.
+// kept returns how many messages the offline sessions have received from the broker's queues since they reconnected.
 func (f *flow) kept() (n uint64) {
 	for _, s := range f.subs {
 		n += s.kept.Load()

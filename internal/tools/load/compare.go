@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// Ratio holds the ratio of one metric, such as p99 latency, between two brokers in each round of a load.
+// Ratio compares two brokers on one metric of one load, such as p99 latency. For each round, it holds the first
+// broker's value divided by the second broker's value.
 type Ratio struct {
 	Load   string    `json:"load"`
 	What   string    `json:"what"`

@@ -42,7 +42,8 @@ func (q *flights) waiting() int { return int(q.end - q.written) }
 // open returns the number of unacknowledged messages, whether written or not.
 func (q *flights) open() int { return int(q.end-q.first) - q.early }
 
-// writable returns how many messages may be written if at most quota may be unacknowledged.
+// writable returns how many of the waiting messages may be written now. The parameter quota is the maximum number of
+// messages that may be written but unacknowledged.
 func (q *flights) writable(quota int) int {
 	span := int(q.written - q.first)
 	return max(min(q.waiting(), quota-span+q.early, ids-span), 0)

@@ -216,8 +216,8 @@ func (f *flow) subscriber(i int) role {
 	return r
 }
 
-// finish closes all connections and counts errors. whole reports that the run was completed, so that missing
-// messages count as lost. No client runs afterwards.
+// finish closes all connections and counts the faults of the run. No client is running when it returns. The parameter
+// whole is true if the run was completed; only then do missing messages count as lost.
 func (f *flow) finish(ctx context.Context, whole bool) {
 	f.endLoops()
 	faults := &f.res.Faults

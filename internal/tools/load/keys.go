@@ -140,7 +140,8 @@ func Plans(name string, text []byte, settings []Setting) (plans []Plan, faults f
 	return plans, once(faults)
 }
 
-// once removes repeated faults, because an invalid default affects every load.
+// once removes duplicates from faults. Duplicates arise because an invalid shared setting is reported once for every
+// load that uses it.
 func once(faults fault.Faults) (all fault.Faults) {
 	for _, f := range faults {
 		if !slices.Contains(all, f) {

@@ -60,8 +60,8 @@ func newLink(c *plain) *link {
 	return k
 }
 
-// canTakeOver reports whether an event loop can take over c. It returns false if the plan's messages may exceed the
-// broker's limits, so that the full client stays in use and reports the error.
+// canTakeOver reports whether an event loop can take over the socket of c. It refuses if the plan's messages may exceed
+// the broker's maximum packet size or QoS. The regular client then stays in use, and reports such messages as errors.
 func canTakeOver(c Conn, p *Plan) bool {
 	own, ok := c.(*plain)
 	if !ok || own.State() != client.Connected {
@@ -106,7 +106,7 @@ func (k *link) fail(cause error) {
 	}
 }
 
-// disconnect closes the connection, with a DISCONNECT if the socket takes it.
+// disconnect tries to send a DISCONNECT without blocking, and then closes the connection.
 func (k *link) disconnect() {
 	if !k.closed {
 		_, _ = k.socket.write((&packet.Disconnect{}).Append(k.unsent, k.version))

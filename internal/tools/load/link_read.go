@@ -9,8 +9,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// headBytes is how much of an incomplete packet is kept: enough for topic, properties and stamp. Nothing looks at the
-// rest of a payload, so only its length is remembered.
+// headBytes is how many leading bytes of a partly received packet are buffered. They are enough for the topic, the
+// properties and the stamp that starts the payload. The rest of the payload is never examined, so it is only counted.
 const headBytes = 4 << 10
 
 // input collects the messages and acknowledgements from one socket read, so that they can be recorded in batches.
@@ -26,8 +26,9 @@ type input struct {
 	idAt, idEnd, payloadAt int
 }
 
-// continues reports whether the PUBLISH b has the next sequence number and otherwise the same headers as the current
-// series of messages. Comparing bytes is much cheaper than parsing the packet.
+// continues reports whether the PUBLISH packet b extends the current series of consecutive messages. It does if it has
+// the next sequence number, and its other header fields match the series, apart from the packet identifier. This is a
+// fast path: comparing bytes is much cheaper than parsing b.
 func (in *input) continues(b []byte) bool {
 	if in.n == 0 || len(b) != len(in.model) {
 		return false

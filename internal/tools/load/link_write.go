@@ -62,7 +62,8 @@ func (k *link) encode() []byte {
 	return b
 }
 
-// appendLike appends message n to b by copying the packet model and patching its sequence number and packet identifier.
+// appendLike appends message n to b, using an already encoded PUBLISH, model, as a template. It copies the template's
+// headers and patches the sequence number and the packet identifier.
 func (k *link) appendLike(b, model []byte, n uint64) []byte {
 	plan := &k.loop.f.plan
 	from := len(b)
@@ -77,8 +78,8 @@ func (k *link) appendLike(b, model []byte, n uint64) []byte {
 	return b
 }
 
-// appendMessage appends message n as a PUBLISH. The payload after the stamp is whatever earlier messages have left in
-// the buffer, which saves copying it.
+// appendMessage appends message n to b as a PUBLISH packet. Unless the plan asks for random payloads, it writes only
+// the stamp at the start of the payload. To save time, the remaining payload bytes keep whatever was in the buffer.
 func (k *link) appendMessage(b []byte, n uint64, t timing) []byte {
 	p := k.pub
 	plan := &k.loop.f.plan

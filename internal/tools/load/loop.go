@@ -84,8 +84,8 @@ func (f *flow) endLoops() {
 	f.loops = nil
 }
 
-// run runs the event loop. When the worker has finished sending or ctx is cancelled, it calls sent. It keeps receiving
-// until flow.endLoops stops it.
+// run runs the event loop until flow.endLoops stops it. The callback is invoked when sending ends, because the worker
+// has finished or ctx is cancelled. The loop keeps receiving after that.
 func (l *loop) run(ctx context.Context, sent func()) {
 	var ready []int32
 	for sending := true; ; {
@@ -109,8 +109,8 @@ func (l *loop) run(ctx context.Context, sent func()) {
 	}
 }
 
-// send sends all messages that may be sent now. next is when to call it again, and more is false once the worker has
-// finished.
+// send sends all messages that may be sent now. It returns the time at which to call it again, and whether the worker
+// has more to send.
 func (l *loop) send(ctx context.Context) (next int64, more bool) {
 	if !l.f.plan.Open() {
 		return never, l.w.refill(ctx)
@@ -122,7 +122,8 @@ func (l *loop) send(ctx context.Context) (next int64, more bool) {
 	return next, more
 }
 
-// wait blocks until a socket is ready or the run's clock reaches next. It appends the keys of the ready links to ready.
+// wait blocks until a socket is ready, or until the deadline next on the run's clock. It appends the indexes of the
+// ready links to the given slice and returns the result.
 func (l *loop) wait(next int64, sending bool, ready []int32) []int32 {
 	d := min(time.Duration(next-l.f.clock()), maxSleep)
 	l.asleep.Store(true)

@@ -72,8 +72,8 @@ func (f *flow) measure(ctx context.Context) error {
 	return err
 }
 
-// watch reports progress each second until the time is up or the workers are done. It stores a reading in *first at the
-// end of the warm-up, and in *last at the end of the measurement.
+// watch reports progress each second until the time is up or the workers are done. It takes two snapshots of the
+// counters: *first when the warm-up ends, and *last when the measurement ends.
 func (f *flow) watch(ctx context.Context, done <-chan struct{}, first, last *reading) (err error) {
 	phase := PhaseWarmUp
 	from := f.from.Load()
@@ -130,7 +130,8 @@ func (f *flow) watch(ctx context.Context, done <-chan struct{}, first, last *rea
 	}
 }
 
-// early returns why the workers ended before the time was over, or nil if they sent the planned number.
+// early is called when the workers have stopped before the planned duration is over. It returns nil if they stopped
+// because they had sent Plan.Count messages, and otherwise an error with the cause.
 func (f *flow) early(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -165,7 +166,8 @@ func (f *flow) readFlow() (reading, error) {
 	return r, err
 }
 
-// interval reports the progress since the reading before, and returns the new reading.
+// interval reports the progress made since the given snapshot of the counters. It returns a new snapshot for the next
+// call.
 func (f *flow) interval(phase string, before reading) reading {
 	s := f.sums()
 	i := Interval{
@@ -192,8 +194,11 @@ func (f *flow) halt() {
 	}
 }
 
-// writeOff keeps lost messages from stalling a closed-loop load: it frees the window of each publisher that has made no
-// progress for the grace period. At QoS 1 and 2 it fails if no publisher has made progress for twice that time.
+// writeOff keeps lost messages from stalling a closed-loop load, in which a publisher waits for earlier messages before
+// it sends more. If a publisher has made no progress for the grace period, writeOff gives up on its outstanding
+// messages so that it can send again.
+//
+// At QoS 1 and 2, writeOff returns an error if the whole run has made no progress for two grace periods.
 func (f *flow) writeOff() error {
 	if f.plan.Open() {
 		return nil

@@ -22,7 +22,8 @@ type ops struct {
 	failed atomic.Uint64
 }
 
-// maxInitialFailures is how many operations may fail, before any has succeeded, until the run is aborted.
+// maxInitialFailures is the limit on failed operations at the start of a run. If it is reached before any operation has
+// succeeded, the run is aborted.
 const maxInitialFailures = 10
 
 func (o *ops) run(ctx context.Context) (err error) {

@@ -33,8 +33,10 @@ func Kinds() []Kind {
 	return []Kind{Connect, Publish, Subscribe, P2P, FanOut, FanIn, Shared, Idle, Offline, Request}
 }
 
-// Plan describes one load. Plans creates it with the defaults of its kind. Each field is a flag of `myelin bench` and a
-// key in a scenario file. Its comment is the flag's help, and the tag flag holds the placeholder and the short name.
+// Plan describes one load. Use the function Plans to create a Plan with the right defaults.
+//
+// Each field is both a flag of `myelin bench` and a key in a scenario file. The field's comment is the flag's help
+// text. Its "flag" struct tag holds the placeholder for the value and the flag's short name.
 type Plan struct {
 	// kind of load: connect, publish, subscribe, p2p, fan-out, fan-in, shared, idle, offline or request
 	Load Kind `key:"load" default:"p2p" words:"connect publish subscribe p2p fan-out fan-in shared idle offline request" flag:"LOAD"`
@@ -90,7 +92,7 @@ func (p *Plan) Messages() bool {
 // to complete.
 func (p *Plan) Open() bool { return p.Rate > 0 }
 
-// maxWindow is the highest window or credit.
+// maxWindow is the largest allowed value of Plan.Window and Plan.Credit.
 const maxWindow = 65536
 
 // credit returns how many of a publisher's messages may be sent but not yet delivered.
@@ -209,7 +211,8 @@ func (p *Plan) check(fault func(key, what, hint string)) {
 	}
 }
 
-// matchesOnlyItsTopic reports whether Filter gives each topic of a p2p load one subscription.
+// matchesOnlyItsTopic reports whether a filter built from the template p.Filter matches its own topic, but not the
+// other topics of the load. In a point-to-point load, each topic must have exactly one subscription.
 func (p *Plan) matchesOnlyItsTopic() bool {
 	f := p.filter("x", 1, 2)
 	return topic.Match(f, "x/1/2") && !topic.Match(f, "x/1/3") && !topic.Match(f, "x/3/2")
@@ -240,7 +243,8 @@ func (p *Plan) topicsPerPublisher() int {
 	return max(p.Topics, 1)
 }
 
-// streams returns the number of pairs of publisher and topic. Messages are ordered within each.
+// streams returns the number of message streams. A stream consists of one publisher's messages on one topic, which must
+// arrive in order.
 func (p *Plan) streams() int { return p.Publishers * p.topicsPerPublisher() }
 
 // sequences returns the number of streams that all receivers together have to track.

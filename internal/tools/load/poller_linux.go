@@ -46,7 +46,8 @@ func (p *poller) control(op, fd, key int, events uint32) error {
 	return os.NewSyscallError("epoll_ctl", unix.EpollCtl(p.epoll, op, fd, &unix.EpollEvent{Events: events, Fd: int32(key)}))
 }
 
-// adopt duplicates c's socket and registers it with the poller under key. The duplicate stays open when c is closed.
+// adopt duplicates the socket of c and registers the duplicate with the poller. The parameter key identifies the socket
+// in the results of wait. The duplicate stays open when c is closed.
 func (p *poller) adopt(c syscall.Conn, key int) (socket, error) {
 	raw, err := c.SyscallConn()
 	if err != nil {
@@ -73,8 +74,8 @@ func (p *poller) watchWrites(s socket, key int, on bool) error {
 	return p.control(unix.EPOLL_CTL_MOD, int(s), key, events)
 }
 
-// wait appends the keys of the ready sockets to ready. If none is ready, it blocks for at most d, or until wake is
-// called.
+// wait appends the key of each ready socket to the given slice, and returns the result. If no socket is ready, it
+// blocks for at most d, or until wake is called.
 func (p *poller) wait(d time.Duration, ready []int32) []int32 {
 	if 0 < d && d < time.Millisecond { // epoll counts in milliseconds
 		t := unix.NsecToTimespec(int64(d))

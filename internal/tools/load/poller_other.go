@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// hasPoller is false, so every load uses package client, and nothing below is called.
+// hasPoller is false because this system has no event loop. Every load uses package client instead, so the stubs in
+// this file are never called.
 const hasPoller = false
 
 type poller struct{}

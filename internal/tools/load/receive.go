@@ -105,7 +105,7 @@ func (r *receiver) mine(stream uint32) bool {
 }
 
 // place records a message's sequence number, and classifies the message as in order, late or duplicate. It also returns
-// how many numbers the message skipped.
+// the size of any gap in the sequence just before this message.
 func (r *receiver) place(s stamp) (verdict, uint64) {
 	f := r.f
 	switch f.plan.Load {

@@ -16,8 +16,9 @@ const (
 
 func newHistogram() *hdrhistogram.Histogram { return hdrhistogram.New(shortest, longest, 3) }
 
-// Times contains two latencies for each message: Corrected is measured from when it was due, and Raw from when it
-// was passed to the client. In a closed loop both are equal.
+// Times holds two latency histograms for the same messages. Corrected measures from the time when a message was
+// scheduled to be sent, and Raw from the time when it was actually passed to the client. The two differ only in a load
+// with a fixed rate.
 type Times struct {
 	Corrected, Raw *hdrhistogram.Histogram
 }
@@ -74,7 +75,8 @@ func newRecorder(parts int, open bool) *recorder {
 	return r
 }
 
-// add records a latency n times in one of the histograms. Values above an hour count as an hour.
+// add records the same latency for n messages. The parameter at selects which of the recorder's histograms to use.
+// Latencies are capped at one hour.
 func (r *recorder) add(at, n int, corrected, raw int64) {
 	p := &r.parts[at%len(r.parts)]
 	corrected = min(max(corrected, 1), longest)

@@ -153,7 +153,8 @@ func (r *Result) Failed() error {
 	return nil
 }
 
-// Behind returns why the generator did not achieve the rate of an open loop, or "".
+// Behind describes how the load generator fell behind the fixed rate in the plan. It returns "" if the generator kept
+// up, or if the plan has no fixed rate.
 func (r *Result) Behind() string {
 	if !r.Plan.Open() || r.Lag == nil || r.Err != nil {
 		return ""
@@ -167,5 +168,5 @@ func (r *Result) Behind() string {
 	return ""
 }
 
-// lagLimit is the delay of the generator above which measurements are unreliable.
+// lagLimit is how late the load generator may send its messages before the measurements count as unreliable.
 const lagLimit = 5 * time.Millisecond

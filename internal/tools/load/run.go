@@ -135,7 +135,8 @@ func (b *bench) begin() {
 	}
 }
 
-// role returns the role of a connection that lasts for the run. The letter stands for the kind of client.
+// role returns the settings for a connection that stays open for the whole run. Its client identifier ends in the given
+// letter, which marks the kind of client, and the index i.
 func (b *bench) role(letter string, i int) role {
 	return role{id: fmt.Sprintf("bench-%08x-%s%d", b.nonce, letter, i), lost: b.lost}
 }
@@ -143,15 +144,16 @@ func (b *bench) role(letter string, i int) role {
 // clock returns the nanoseconds since the start of the run.
 func (b *bench) clock() int64 { return int64(time.Since(b.epoch)) }
 
-// measured reports whether the time due lies within the measurement period.
+// measured reports whether a message that is due at the given time falls within the measurement period.
 func (b *bench) measured(due int64) bool {
 	from := b.from.Load()
 	to := b.to.Load()
 	return from >= 0 && due >= from && (to == 0 || due < to)
 }
 
-// admit reserves up to n messages against Plan.Count, and returns how many may be sent. Messages that are due during
-// the warm-up are not counted.
+// admit enforces Plan.Count, the limit on the total number of messages. The caller asks to send n messages, and admit
+// reserves and returns as many as the limit still allows. Messages that are due during the warm-up do not count toward
+// the limit.
 func (b *bench) admit(due int64, n int) int {
 	if b.plan.Count == 0 || due < b.from.Load() {
 		return n
@@ -181,8 +183,8 @@ func (b *bench) lost(err error) {
 // maxParallel limits how many connections are opened or closed at once. It is below the listen backlog of any broker.
 const maxParallel = 64
 
-// Parallel calls do for each i from 0 to n-1, with limited concurrency, and spreads the calls evenly over the duration
-// ramp. It returns the first error.
+// Parallel calls the function do for each i from 0 to n-1, with limited concurrency, and returns the first error. The
+// parameter ramp is the period over which the calls are evenly spread.
 func Parallel(ctx context.Context, n int, ramp time.Duration, do func(ctx context.Context, i int) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -250,8 +252,8 @@ func (b *bench) closeAll(ctx context.Context, conns []Conn) {
 	})
 }
 
-// every emits an Interval each second, and a final one when stop is called. It calls fill to set the statistics of
-// each.
+// every starts reporting progress in the background. It emits an Interval each second, and a final Interval when stop
+// is called. The callback fills in the statistics of each Interval.
 func (b *bench) every(phase string, fill func(*Interval)) (stop func()) {
 	last := time.Since(b.epoch)
 	report := func() {

@@ -17,8 +17,8 @@ const (
 	maxLoads    = 1000 // in one scenario
 )
 
-// scenario parses a YAML file with the keys of one load, or with a list `loads` and common defaults beside it. It
-// returns the settings of each load.
+// scenario parses a YAML scenario file and returns the settings of each load in it. The file either describes a single
+// load, or lists several under `loads`. In the second form, the other top-level settings are defaults for all loads.
 func scenario(name string, text []byte) (loads [][]Setting, faults fault.Faults) {
 	root, faults := yamlfile.Parse(name, text, MaxScenario)
 	if root == nil {

@@ -24,10 +24,12 @@ type sequence struct {
 // span is the half-open range [from, to) of sequence numbers.
 type span struct{ from, to uint64 }
 
-// maxGaps limits the gaps remembered for a stream. Beyond it, the older half counts as lost.
+// maxGaps limits how many gaps in a stream's sequence numbers are remembered. When there are more, the older half of
+// the gaps is forgotten, and their messages count as lost.
 const maxGaps = 1 << 12
 
-// see records the arrival of message n. skipped is the number of messages that it overtook.
+// see records and classifies the arrival of message n. If the message opens a new gap in the sequence, the second
+// result is the number of messages in that gap.
 func (s *sequence) see(n uint64) (v verdict, skipped uint64) {
 	if n >= s.next {
 		skipped = n - s.next

@@ -29,8 +29,9 @@ func (p timetable) count(now int64) uint64 {
 	return n
 }
 
-// part returns one worker's share of the timetable. The rate is scaled by owns/all, the worker's fraction of the
-// publishers. The first message is delayed by start slots, so that the workers take turns.
+// part returns the timetable for one worker. The parameter owns is the number of this worker's publishers, and the
+// parameter all is the total number; the worker gets that fraction of the rate. Its first message is due at position
+// start of the full timetable, so that the workers do not all send at the same moment.
 func (p timetable) part(start, owns, all int) timetable {
 	return timetable{
 		rate:  p.rate * float64(owns) / float64(all),

@@ -29,7 +29,8 @@ type worker struct {
 // never is later than any time of a run.
 const never = math.MaxInt64
 
-// run sends through clients until the flow stops or the planned number is reached.
+// run sends the worker's messages until the flow stops or Plan.Count messages have been sent. It is used when the
+// connections are regular clients, not driven by an event loop.
 func (w *worker) run(ctx context.Context) {
 	if w.f.plan.Open() {
 		for next, more := int64(0), true; more; next, more = w.sendDue(ctx, w.f.clock()) {
@@ -97,8 +98,8 @@ const (
 	overtime = 100 * time.Millisecond
 )
 
-// sendDue sends the next message if it is due. next is when to call it again, and more is false once the worker has
-// finished.
+// sendDue sends the next message if it is due. It returns the time at which to call it again, and whether the worker
+// has more to send.
 func (w *worker) sendDue(ctx context.Context, now int64) (next int64, more bool) {
 	f := w.f
 	if ctx.Err() != nil || len(w.pubs) == 0 {

@@ -123,7 +123,8 @@ func parseField(s string, strict bool) (p Field, n int, err error) {
 	return p, i + 1, nil
 }
 
-// parseWidth parses the digits from position i. It stops counting above maxWidth.
+// parseWidth parses the decimal number that starts at s[i], and returns it with the index after its last digit. Any
+// number above maxWidth is returned as maxWidth+1.
 func parseWidth(s string, i int) (width, next int) {
 	for ; i < len(s) && s[i] >= '0' && s[i] <= '9'; i++ {
 		width = min(width*10+int(s[i]-'0'), maxWidth+1)
@@ -131,8 +132,8 @@ func parseWidth(s string, i int) (width, next int) {
 	return width, i
 }
 
-// Append appends the formatted message to b. clean escapes control characters in fields. The error is ErrNotJSON or
-// nil.
+// Append appends the formatted message to b. If the parameter clean is true, control characters in the fields are
+// escaped. The only possible error is ErrNotJSON.
 func (f *Format) Append(b []byte, m *client.Received, clean bool) ([]byte, error) {
 	for i := range f.fields {
 		p := &f.fields[i]
@@ -188,8 +189,8 @@ func (p *Field) append(b []byte, m *client.Received, clean bool) []byte {
 	return p.Pad(b, at, width, p.Zero && !p.Left && width > 0 && strings.IndexByte(numberVerb, p.Verb) >= 0)
 }
 
-// Pad pads the text b[at:], whose current width is given, to the field's minimum width. It pads with zeros if zeros is
-// true, and otherwise with spaces.
+// Pad pads the text b[at:] to the field's minimum width. The parameter width is the text's current width. The padding
+// consists of spaces, or of '0' characters if zeros is true.
 func (p *Field) Pad(b []byte, at, width int, zeros bool) []byte {
 	with := " "
 	if zeros {

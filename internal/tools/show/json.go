@@ -228,8 +228,8 @@ func properties(m *client.Received) map[string]any {
 	return v
 }
 
-// appendMosquitto appends the JSON object that mosquitto_sub prints for %j or, if bare is set, for %J, which
-// contains the payload as JSON.
+// appendMosquitto appends the JSON object that mosquitto_sub prints for a message. If bare is false, the payload is a
+// quoted string, as for the format %j. If bare is true, the payload is embedded as JSON, as for %J.
 func appendMosquitto(b []byte, m *client.Received, bare bool) []byte {
 	b = append(b, `{"tst":"`...)
 	b = append(m.At.AppendFormat(b, "2006-01-02T15:04:05.000000-0700"), '"')

@@ -11,8 +11,9 @@ import (
 // timeVerbs are the letters that may follow @ in a format.
 const timeVerbs = "aAbBcCdDeFgGhHIjklmMnNpPrRsStTuUVwWxXyYzZ"
 
-// AppendTime appends the result of strftime for %verb in the C locale, or the nanoseconds for N. Like strftime, it
-// appends an unknown conversion as it is.
+// AppendTime appends one part of the time t to b. The parameter verb is a conversion letter of strftime, such as 'Y'
+// for the year, or 'N' for nanoseconds. The C locale is used. An unknown letter is appended literally after a '%', as
+// strftime does.
 func AppendTime(b []byte, verb byte, t time.Time) []byte {
 	switch {
 	case verb == 'N':

@@ -69,7 +69,8 @@ func (t *Table) second(now time.Time) int64 {
 	return max(int64(now.Sub(t.begun)/time.Second), 0)
 }
 
-// perSecond returns the rate in a window, or since the start of the table if that is shorter.
+// perSecond returns the average number of events per second in w. If the table is younger than the window's length, it
+// averages over the table's age instead.
 func (t *Table) perSecond(w window, now time.Time) float64 {
 	age := now.Sub(t.begun)
 	span := min(age, (windowSeconds-1)*time.Second+age%time.Second)
@@ -99,7 +100,7 @@ func (t *Table) sorted(o Order, now time.Time) []*row {
 // windowSeconds is the period for computing rates.
 const windowSeconds = 10
 
-// window counts events in the last seconds.
+// window counts the events of the last windowSeconds seconds.
 type window struct {
 	slots [windowSeconds]uint32
 	last  int64 // the second of the newest slot
