@@ -45,13 +45,14 @@ func Reject(err error) error {
 	return forward.Rejection(err)
 }
 
-// Run calls write with the messages that match the filters, in order, in one batch of up to 1,000 messages or 1 MiB at
-// a time. If write returns nil, the batch leaves the queue. After an error the batch is retried with growing pauses, so
-// each message arrives at least once; see also Reject. write must not change the messages or keep the slice.
+// Run passes the messages that match the filters to write, in order and one batch at a time. A batch holds up to 1,000
+// messages or 1 MiB. If write returns nil, the batch leaves the queue. After an error the batch is retried with growing
+// pauses, so each message arrives at least once; see also Reject. write must not change the messages or keep the slice.
 //
-// The queue is the session "$forward/" + name. From the first call on, it collects all matching messages, including QoS
-// 0, even while Run is not running. It holds 1 GiB; then the broker's queue policy applies. With a DataDir it survives
-// a restart. A name has up to 64 letters, digits and ._- and must be used by one call at a time.
+// The messages wait in a queue, which is the session "$forward/" + name. Once Run has been called, the queue collects
+// all matching messages, including QoS 0, even while Run is not running. When the queue reaches 1 GiB, the broker's
+// queue policy applies. If the broker has a DataDir, the queue survives a restart. A name consists of up to 64 letters,
+// digits and the characters "._-". Only one call at a time may use a given name.
 //
 // Run returns ctx.Err() when ctx ends, and broker.ErrClosed when the broker closes. It waits for write to return.
 func Run(ctx context.Context, b *broker.Broker, name string, filters []string, write func([]Message) error) error {

@@ -16,7 +16,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// BatchOptions configure Queue.Batches. The session must have Patient filters.
+// BatchOptions configure Queue.Batches. Batches requires that the forward's filters were built with the function
+// Patient.
 type BatchOptions struct {
 	// Messages and Bytes limit the size of a batch, but its first message always fits. The defaults are 1,000 and 1
 	// MiB. A batch takes at most half of the window, which holds the messages that are fetched but not acknowledged.
@@ -143,8 +144,9 @@ type held struct {
 	doubt
 }
 
-// Waking a worker costs as much as delivering a message. So a worker pauses after it has fetched fewer than trickle
-// messages. The pause is a tenth of BatchOptions.Wait, and at most maxFetchPause.
+// These constants make a worker fetch messages in groups when traffic is light, because waking the worker costs as much
+// as delivering a message. If a fetch returns only a few messages (fewer than the constant trickle), the worker pauses
+// before the next fetch. The pause is a tenth of BatchOptions.Wait, and at most maxFetchPause.
 const (
 	trickle       = 256
 	maxFetchPause = 20 * time.Millisecond
@@ -178,7 +180,8 @@ func (b *batcher) fetch(ctx context.Context) error {
 	}
 }
 
-// watchHurry ends the waits of the writer while Hurry returns true.
+// watchHurry polls BatchOptions.Hurry once a second until ctx ends. Whenever Hurry returns true, watchHurry signals the
+// writing goroutine to stop waiting.
 func (b *batcher) watchHurry(ctx context.Context) {
 	for range clock.Ticks(ctx.Done(), time.Second) {
 		if !b.Hurry() {
@@ -279,7 +282,8 @@ func hold(x *store.Fetched, now time.Time) held {
 	return held{Message: m, id: x.ID, lsn: x.LSN, arrived: now, size: len(x.Msg.Bytes()), queued: store.MessageSize(x.Msg)}
 }
 
-// release subtracts a message from the fetched bytes, and returns the identifier with which to acknowledge it.
+// release subtracts the size of h from the count of fetched bytes. It returns the packet identifier with which to
+// acknowledge h.
 func (b *batcher) release(h *held) uint16 {
 	b.fetched.Add(-h.queued)
 	return h.id
@@ -292,8 +296,9 @@ func (b *batcher) acknowledge(ids []uint16) error {
 	return b.reader.Ack(ids...)
 }
 
-// awaitCommit waits until the messages are stored durably, if BatchOptions.Committed is set. It always waits for
-// presence messages, because no "offline" would follow an "online" that was lost in a crash.
+// awaitCommit waits until the broker has stored the given messages durably, if BatchOptions.Committed is set. Presence
+// messages are awaited even without that option. Otherwise the destination could receive an "online" message that the
+// broker then forgets in a crash, and the matching "offline" would never follow.
 func (b *batcher) awaitCommit(ctx context.Context, some []held) error {
 	if !slices.ContainsFunc(some, func(h held) bool { return b.Committed || strings.HasPrefix(h.Topic, store.PresencePrefix) }) {
 		return nil
@@ -320,7 +325,9 @@ func (b *batcher) deliver(ctx context.Context) error {
 	}
 }
 
-// step makes one attempt, or pauses. Its error ends Batches.
+// step does the next piece of work on the batch. Normally that is one attempt to write messages. If the first message
+// has been refused, step continues the search for the cause instead, which may involve a pause. Queue.Batches stops if
+// step returns an error.
 func (b *batcher) step(ctx context.Context) error {
 	if b.batch[0].refusals > 0 {
 		return b.inquire(ctx)

@@ -41,7 +41,7 @@ const (
 	flakyFor = 10 * time.Minute
 )
 
-// How hard a sink looks for evidence.
+// These constants limit the time and the requests that a sink spends on finding out why a write was refused.
 const (
 	// lookAhead is how many messages the window holds, so that there are test messages behind a long run of bad ones.
 	// A small machine uses fewer.
@@ -95,7 +95,7 @@ type blame struct {
 	round round
 }
 
-// doubt is the evidence against one message.
+// doubt holds the evidence that a particular message, rather than the destination, is the cause of refused writes.
 type doubt struct {
 	refusals  int       // how often the message was refused when written alone
 	tried     uint64    // blame.attempts after the message's last attempt, or 0
@@ -194,8 +194,9 @@ func (b *blame) next(batch []held, now time.Time) (action, int) {
 	}
 }
 
-// dueForRetry returns the index of the refused message to try again now, or -1. Each round begins with the first
-// message, and all refused messages are retried after a success, so that they are overtaken as seldom as possible.
+// dueForRetry returns the index of the refused message to try again now, or -1. Each round begins by retrying the first
+// message of the batch. In addition, every refused message is retried after any successful write. This keeps the
+// delivery as close to queue order as possible.
 func (b *blame) dueForRetry(batch []held, now time.Time) int {
 	if !b.triedInRound(&batch[0]) && !b.postponed(&batch[0], now) {
 		return 0
@@ -212,9 +213,12 @@ func (b *blame) dueForRetry(batch []held, now time.Time) int {
 	return -1
 }
 
-// testMessage returns the index of a message that this round has not tried, or -1. To keep the messages of each topic
-// in order, it prefers a topic that has not failed, and then follows the queue. In the second half of a long round it
-// prefers the message tried least recently, so that every message gets its turn.
+// testMessage chooses a message with which to test whether the destination works. It returns the index of a message
+// that this round has not tried, or -1.
+//
+// To keep each topic in order, it prefers a message whose topic has not failed, and otherwise picks the earliest
+// message. Once half of maxFailedTests have failed in this round, it picks the least recently tried message instead of
+// the earliest, so that every message gets its turn.
 func (b *blame) testMessage(batch []held, now time.Time) int {
 	best := -1
 	failed := map[string]bool{}
@@ -237,9 +241,11 @@ func (b *blame) testMessage(batch []held, now time.Time) int {
 	return best
 }
 
-// allowedFailedTests returns how many test messages may fail in this round. The limit is 0 at first, because most
-// outages are short, and then 1, 3, 7 and so on. A selective destination is offered the whole window at once, so that
-// the next success counts against all the bad messages in it.
+// allowedFailedTests returns how many test messages may fail in this round. The limit is 0 in the first round, because
+// most outages are short. In later rounds it grows to 1, 3, 7 and so on.
+//
+// If the destination is known to refuse only certain messages, the first round may try all fetched messages. A single
+// success is then evidence against all the messages that have failed.
 func (b *blame) allowedFailedTests(batch []held, now time.Time) int {
 	if b.selective(batch, now) && b.round.pauses == 0 {
 		return lookAhead
@@ -261,8 +267,9 @@ func (b *blame) maySplit(batch []held, now time.Time) bool {
 	return b.round.pauses > 0 || b.selective(batch, now)
 }
 
-// mayGiveUp reports whether one strike has to be enough, because no further evidence can come. While the window has
-// room, all messages need a strike, because a message without one could be the sign of an outage.
+// mayGiveUp reports whether a message may be set aside after only one strike, because no further evidence can be
+// gathered. That is the case if no more messages can be fetched, or if every message in the batch has a strike. (A
+// message without a strike could be the sign of an outage.) The result is always false while the destination is flaky.
 func (b *blame) mayGiveUp(batch []held, now time.Time) bool {
 	return !b.flaky(now) && (b.round.windowFull || allStruck(batch))
 }
@@ -289,14 +296,16 @@ func (b *blame) selective(batch []held, now time.Time) bool {
 	return recentStrike || b.delaysOnlyFirst(batch)
 }
 
-// delaysOnlyFirst reports whether the first message has a Retry-After although other messages have got through.
+// delaysOnlyFirst reports whether the destination's Retry-After seems to apply only to the first message of the batch.
+// The sign of this is that other messages have been accepted since the first was refused.
 func (b *blame) delaysOnlyFirst(batch []held) bool {
 	h := &batch[0]
 	return !h.notBefore.IsZero() && (b.succeededSince(h) || h.strikes > 0)
 }
 
-// asksForPause reports whether the last refusal had a Retry-After that seems to apply to all messages. To check that,
-// each round after the first may try one test message, or two if other messages have got through before.
+// asksForPause reports whether the destination seems to want all writes to pause. The last refusal must have included a
+// Retry-After. Because a Retry-After might concern only a single message, some test messages must have failed too: none
+// in the first round, one in later rounds, or two if delaysOnlyFirst is true.
 func (b *blame) asksForPause(batch []held) bool {
 	allowed := min(b.round.pauses, 1)
 	if b.delaysOnlyFirst(batch) {
@@ -305,8 +314,8 @@ func (b *blame) asksForPause(batch []held) bool {
 	return retry.Requested(b.round.failure) > 0 && b.round.failedTests >= allowed
 }
 
-// postponed reports whether h must still wait for its Retry-After. It need not wait if it keeps messages that would get
-// through out of the window.
+// postponed reports whether h must still wait for the time that the destination requested with Retry-After. The request
+// is ignored if h blocks the queue, that is, if the destination accepts other messages but no more can be fetched.
 func (b *blame) postponed(h *held, now time.Time) bool {
 	blocksQueue := b.round.windowFull && b.succeededSince(h)
 	return !h.notBefore.IsZero() && now.Before(h.notBefore) && !blocksQueue
@@ -335,7 +344,7 @@ func (b *blame) wantsNewMessage(batch []held) bool {
 	return b.delaysOnlyFirst(batch) && !b.asksForPause(batch)
 }
 
-// rehearsed records the result of rehearsing m.
+// rehearsed records the result of a rehearsal, a trial write that shows whether the destination would accept m.
 func (b *blame) rehearsed(m *Message, err error, now time.Time) {
 	if err != nil {
 		b.round.failedTests++

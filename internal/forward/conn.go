@@ -44,8 +44,8 @@ type Packet struct {
 // readSize is the minimum number of bytes by which a full read buffer grows.
 const readSize = 64 << 10
 
-// connect connects to a session. window is the number of messages in flight to the worker. The connection closes with
-// ctx.
+// connect opens an MQTT connection to a forward's session. The parameter window limits how many unacknowledged messages
+// the broker sends. The connection closes when ctx ends.
 func connect(ctx context.Context, f session, id string, window uint16) (*Conn, error) {
 	nc, err := f.Dial()
 	if err != nil {

@@ -96,7 +96,8 @@ func (q *Queue) compareNodes(ctx context.Context) {
 	}
 }
 
-// stuck reports whether this node has the forward, and has waited for its destination for a while.
+// stuck reports whether this node runs the forward and has been unable to deliver to the destination for at least
+// askAfter.
 func (q *Queue) stuck() bool {
 	state, since := q.state()
 	return state == Waiting && time.Since(since) >= askAfter && q.session.Held()
@@ -121,8 +122,8 @@ func (q *Queue) ask(ctx context.Context) {
 	}
 }
 
-// offer offers to take the forward over if this node may run forwards, and passes more steps of Spec.Reach than the
-// node that asked.
+// offer answers a node that cannot reach the forward's destination. This node offers to take the forward over if it is
+// allowed to run forwards, and if its own connection test (Spec.Reach) gets further than the asking node's test did.
 func (q *Queue) offer(ctx context.Context, question store.ForwardNotice) {
 	if q.session.Welcome() != nil {
 		return
@@ -133,8 +134,9 @@ func (q *Queue) offer(ctx context.Context, question store.ForwardNotice) {
 	}
 }
 
-// consider accepts another node's offer if this node still passes fewer steps of Spec.Reach. It ignores further offers
-// that follow shortly after an accepted one.
+// consider decides whether to accept another node's offer to take the forward over. It repeats the connection test
+// (Spec.Reach), and accepts if this node completes fewer steps of the test than the offering node did. After an offer
+// is accepted, further offers are ignored for a short time.
 func (q *Queue) consider(ctx context.Context, offer store.ForwardNotice) {
 	h := &q.handover
 	if !q.stuck() || h.offeredWithin(askPeriod/2) {

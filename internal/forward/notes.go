@@ -69,8 +69,9 @@ func notesIn(record string, filters []string, prefix string) (some []string) {
 	return some
 }
 
-// store saves the session's filters, then the worker's notes together with the paused flag and the incarnation. Because
-// of this order, a session that has an incarnation is complete. The caller holds mu.
+// store saves the forward's state in its session. It saves the filters first, and then the worker's notes together with
+// the paused flag and the incarnation. Because the incarnation is saved last, its presence shows that the session was
+// set up completely. The caller holds mu.
 func (q *Queue) store(ctx context.Context, ofWorker []string, paused bool) error {
 	var notes []string
 	for _, text := range slices.Compact(slices.Sorted(slices.Values(ofWorker))) {

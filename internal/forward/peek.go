@@ -17,8 +17,9 @@ const (
 	peekStride = 2654435761
 )
 
-// peek tries a message beyond the window as a test message, if it finds one. The first peek of a round takes the
-// newest message of the queue, and later peeks are scattered over peekRange.
+// peek tests the destination with a queued message that has not been fetched yet, if it finds such a message. The first
+// peek of a round uses the newest message of the queue. Later peeks use messages at scattered positions within
+// peekRange.
 func (b *batcher) peek(ctx context.Context) error {
 	index := store.Newest
 	if b.blame.round.peeks > 1 {

@@ -78,11 +78,11 @@ func (q *Queue) InTheWay() bool {
 // Except returns Spec.Except.
 func (q *Queue) Except() []string { return q.spec.Except }
 
-// Connect connects to the session. window is the number of messages in flight to the worker. A worker has one
-// connection at a time, and must call Close even though the connection ends with ctx. Without a connection, messages
-// wait and expire as they do for an offline client.
+// Connect opens an MQTT connection to the forward's session. The parameter window limits how many unacknowledged
+// messages the broker sends. A worker may have only one connection at a time. The connection ends when ctx ends, but
+// the worker must still call Close. Without a connection, messages wait and expire as they do for an offline client.
 //
-// In a cluster a new connection proves that this node still runs the forward.
+// In a cluster, a successful Connect proves that this node still runs the forward.
 func (q *Queue) Connect(ctx context.Context, window uint16) (c *Conn, _ error) {
 	err := q.attach(ctx, func() (err error) {
 		c, err = connect(ctx, q.session, q.id, window)
@@ -122,8 +122,8 @@ func (q *Queue) keep(ctx context.Context) error {
 	return q.hold(ctx)
 }
 
-// hold creates the session again if an operator has ended it. In a cluster it takes the session for this node. The
-// caller holds mu.
+// hold makes sure that the forward's session exists, and recreates the session if an operator has deleted it. In a
+// cluster, hold also claims the session for this node. The caller holds mu.
 func (q *Queue) hold(ctx context.Context) error {
 	if q.connected || (q.session.Held() && q.Incarnation() != "") {
 		return nil
@@ -172,7 +172,8 @@ func (q *Queue) QueueRetained(ctx context.Context, filters []string) error {
 	return q.edit(func() error { return q.session.QueueRetained(ctx, filters) })
 }
 
-// ReleaseIDs frees the packet identifiers of the QoS 2 messages that the worker has published without their PUBREL.
+// ReleaseIDs frees the packet identifiers of unfinished QoS 2 handshakes, in which the worker has sent the PUBLISH but
+// not the PUBREL.
 func (q *Queue) ReleaseIDs(ctx context.Context) error {
 	return q.edit(func() error { return q.session.ReleaseIDs(ctx) })
 }

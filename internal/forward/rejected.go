@@ -67,8 +67,9 @@ func (q *Queue) base() string {
 func (q *Queue) asideID() string    { return q.base() + asideSuffix }
 func (q *Queue) retryTopic() string { return q.base() + "/retry" }
 
-// Reject sets a message aside. After that the worker acknowledges it. If Reject fails, the worker treats that as a
-// fault of the destination, and sends the message again later. So a wrong setting loses nothing.
+// Reject sets m aside among the forward's rejected messages. If Reject succeeds, the worker should acknowledge m. If
+// Reject fails, the worker must treat that as a failure of the destination, and send m again later. This way no message
+// is lost, even if a wrong setting causes every message to be rejected.
 func (q *Queue) Reject(ctx context.Context, m *Message, why error) error {
 	if errors.Is(why, ErrUnmatched) { // however many these are, the messages behind them must get their turn
 		q.EndStreak()
@@ -103,9 +104,11 @@ func rejected(m *Message, reason string) Rejected {
 	return Rejected{m.Message, m.Time, m.Client, reason, time.Now(), FirstPosition(m)}
 }
 
-// encode returns the stored record of a rejected message: a line of JSON, followed by the raw payload. Before version 6
-// of the data directory and version 7 of the cluster, the payload was inside the JSON. encode keeps to that form until
-// the session's record has notes, which came with the same versions.
+// encode returns the stored form of a rejected message: a line of JSON, followed by the raw payload.
+//
+// Before version 6 of the data directory and version 7 of the cluster, the payload was inside the JSON. The same
+// versions began to store notes in the session's record. So encode writes the old form until it finds notes there,
+// which show that the new form is supported.
 func (q *Queue) encode(r Rejected) ([]byte, error) {
 	if hidden.Get(q.Broker).ForwardNotes(q.id) == "" {
 		return json.Marshal(storedRejected{r, r.position})
@@ -244,8 +247,8 @@ func (q *Queue) Rejected(ctx context.Context) (all []Rejected, err error) {
 	return all, err
 }
 
-// Retry puts the rejected messages at the end of the queue, and returns their number. Any node can do that. It
-// also ends a pause of the worker on this node.
+// Retry puts the rejected messages at the end of the queue, and returns how many it has moved. It may be called on any
+// node. If the worker is pausing between attempts on this node, Retry wakes it.
 func (q *Queue) Retry(ctx context.Context) (n int, err error) {
 	if q.spec.Work == nil {
 		return 0, errRemoved
@@ -295,8 +298,8 @@ func restore(record []byte) (r Rejected, ok bool) {
 	return r, err == nil
 }
 
-// skip sets the first message of the queue aside, and stores it in skipped. The worker must not run. It speaks MQTT,
-// because the message may be in the middle of a bridge's handshake.
+// skip sets the first message of the queue aside, and copies that message to *skipped. The worker must be stopped. skip
+// reads the queue over an MQTT connection, because a bridge may have left the message's QoS handshake unfinished.
 func (q *Queue) skip(ctx context.Context, skipped *Rejected) error {
 	if q.spec.Holds {
 		return errHolds

@@ -134,7 +134,7 @@ func (r *report) Trouble(err error) fault.Fault {
 // maxReason limits the text of an error, which may quote a destination.
 const maxReason = 1000
 
-// Forwarded counts messages that the destination has taken. That ends a streak of rejections.
+// Forwarded counts n messages that the destination has accepted. It also resets the count of consecutive rejections.
 func (r *report) Forwarded(n int) {
 	r.update(func(s *Status) {
 		s.Forwarded += uint64(n)
@@ -253,7 +253,8 @@ func (q *Queue) brokerDrops() (drops map[string]uint64, all uint64) {
 	return drops, all
 }
 
-// TraceDrop tells a trace that the worker drops a message of the queue. It acknowledges the message afterwards.
+// TraceDrop reports to any running message trace that the worker is dropping a queued message. The worker acknowledges
+// the message after this call.
 func (q *Queue) TraceDrop(topic string, payload []byte, reason string) {
 	q.session.Tap(broker.MessageDropped, topic, payload, strings.ReplaceAll(reason, "_", " "))
 }

@@ -23,7 +23,7 @@ const (
 	retireAfter = 600
 )
 
-// Open returns the queue of a forward without a Set. It collects messages from then on.
+// Open returns the queue of a standalone forward, which no Set manages. The queue starts to collect messages at once.
 func Open(ctx context.Context, o Options, spec Spec) (*Queue, error) {
 	q, err := o.open(spec)
 	if err == nil {
@@ -104,7 +104,8 @@ func (q *Queue) Run(ctx context.Context) {
 	}
 }
 
-// work calls the worker again and again, until ctx ends or the forward is to move.
+// work runs the worker, and restarts it whenever it returns. work stops when ctx ends or when another node is to take
+// the forward over.
 func (q *Queue) work(ctx context.Context) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -131,7 +132,8 @@ func (q *Queue) work(ctx context.Context) {
 	}
 }
 
-// retireWhenLeft stops a forward from collecting messages once no node has run it for retireAfter checks.
+// retireWhenLeft periodically checks whether any node is running the forward. After retireAfter consecutive checks have
+// found no such node, it stops the forward from collecting messages. It returns when ctx ends.
 func (q *Queue) retireWhenLeft(ctx context.Context) {
 	free := 0
 	for range clock.Ticks(ctx.Done(), checkPeriod) {

@@ -187,8 +187,8 @@ func (s *Set) removed(specs []Spec) (gone []Spec) {
 	})
 }
 
-// start starts the forward for spec in place of old, which may be nil. ran says whether this node was running old. The
-// caller holds s.changing.
+// start starts the forward that spec describes. The parameter old is the runner being replaced, or nil. The parameter
+// ran says whether that runner was active on this node. The caller holds s.changing.
 func (s *Set) start(spec Spec, old *runner, ran bool) error {
 	q, err := s.o.open(spec)
 	if err != nil {

@@ -17,7 +17,7 @@ const (
 	maxBadTopics         = 4096
 )
 
-// badTopic records that the latest messages to a topic have ended connections.
+// badTopic is the record for a topic whose latest messages have made the remote broker close the connection.
 type badTopic struct {
 	failures int
 	smallest int   // of their payloads; a smaller one is always tried, because the size may be the cause

@@ -42,8 +42,8 @@ func namesTopic(text, name string) bool {
 	return false
 }
 
-// culprit returns the only message that can have ended the connection, or nil if there is no such message. named
-// reports whether the DISCONNECT itself points to that message.
+// culprit returns the message that caused the remote broker to disconnect, or nil if no single message can be
+// identified. The result named is true if the DISCONNECT packet itself identifies the message.
 func (f *flow) culprit(g goodbye) (_ *transfer, named bool) {
 	var mentioned []*transfer
 	for _, t := range f.unanswered {

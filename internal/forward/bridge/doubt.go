@@ -60,7 +60,7 @@ type doubt struct {
 	badTopics     badTopics
 }
 
-// inquiry is the state of the search for a bad message that lasts for only one connection.
+// inquiry holds the per-connection state of the search for a message that makes the remote broker disconnect.
 type inquiry struct {
 	testMessage *transfer
 	waited      int  // ticks that the suspect has waited for a test message
@@ -104,8 +104,9 @@ func (d *doubt) awaitsTest(out *flow, t *transfer) bool {
 	return !d.skipsBadTopics(out.now) && d.badTopics.bar(t, out.now) != nil
 }
 
-// skipsBadTopics reports whether messages to bad topics may be set aside without a test message. They may if the far
-// end has recently accepted a message, or if they leave no room in the window for a test message.
+// skipsBadTopics reports whether messages to bad topics may be set aside without first checking, with a test message,
+// that the far end works. The check is unnecessary if the far end has recently accepted a message. It is impossible if
+// messages to bad topics fill the window, so that no test message can be fetched.
 func (d *doubt) skipsBadTopics(now time.Time) bool {
 	return now.Sub(d.acceptedAt) < worksFor || d.toEvict > 0
 }
@@ -191,7 +192,8 @@ func (d *doubt) accepted(out *flow, t *transfer) {
 	d.badTopics.forget(t)
 }
 
-// passed notes that the first message of the queue is done.
+// passed updates the evidence when t, the first message of the queue, has been dealt with. If t was the suspect, the
+// suspicion is cleared.
 func (d *doubt) passed(t *transfer) {
 	d.messages = max(d.messages-1, 0)
 	d.toEvict = max(d.toEvict-1, 0)

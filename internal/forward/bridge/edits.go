@@ -14,7 +14,8 @@ import (
 // topics, it keeps a note for each direction with the mapping under which it last copied. A bridge without such a note
 // is new or comes from an earlier release, and copies only for new filters.
 
-// mapping has the settings that decide which retained messages cross in one direction, and under which topics.
+// mapping holds the settings that decide which retained messages a bridge copies in one direction, and how their topics
+// are renamed.
 type mapping struct {
 	Filters [][2]string `json:"filters"` // the local and the remote filter of each rule
 	Except  []string    `json:"except,omitempty"`
@@ -63,7 +64,8 @@ func (l *Link) mappingBeforeEdit(d Direction, notes []string) *mapping {
 	return m
 }
 
-// target returns the topic under which the other side retains a message, or "".
+// target returns the topic that a retained message gets at the receiving broker, given its topic at the sending broker.
+// It returns "" if the bridge would not forward the message as retained.
 func (m *mapping) target(name string) string {
 	_, other := route(m.rules, m.direction, name)
 	local := name
@@ -76,8 +78,9 @@ func (m *mapping) target(name string) string {
 	return other
 }
 
-// adapt implements forward.Spec.Adapt: it finds the outgoing retained messages that an edit has added or renamed. It
-// looks only at the earlier filters, because the session itself queues the retained messages of a new filter.
+// adapt finds the retained messages to send after the bridge's settings were edited: messages that are newly forwarded,
+// or forwarded under a new topic. It considers only filters that existed before the edit, because subscribing to a new
+// filter already queues that filter's retained messages. It implements forward.Spec.Adapt.
 func (l *Link) adapt(notes []string) (updated, topics []string) {
 	now := l.mapping(Out)
 	updated = append(without(notes, mappingNote(Out)), now.note())

@@ -65,7 +65,7 @@ type flow struct {
 	loggedLoop time.Time
 }
 
-// transfer is a message on its way.
+// transfer is a message that the bridge is relaying from one broker to the other.
 type transfer struct {
 	*packet.Publish
 	stamp      stampframe.Stamp
@@ -84,7 +84,8 @@ func (l *Link) newFlow(ctx context.Context, d Direction, from, to *peer) *flow {
 	}
 }
 
-// dispatch handles packets from the broker that is the sender of one flow and the receiver of the other.
+// dispatch passes each packet that was read from one broker to the flow that it concerns. The parameter sends is the
+// flow of messages from that broker, and receives is the flow of messages to that broker.
 func dispatch(b batch, sends, receives *flow) error {
 	sends.now = time.Now()
 	for _, x := range b.packets {
@@ -342,9 +343,11 @@ func (f *flow) check() error {
 	return f.retry()
 }
 
-// retry runs on each tick, and resumes a flow that a refusal has paused: on every tick at first, later less often. It
-// returns an error if the refusals last so long that the receiver may have lowered a limit, which only a new CONNACK
-// would show.
+// retry resumes a flow that was paused because the receiver refused a message. It is called on every tick, but resumes
+// the flow less and less often while the refusals continue.
+//
+// If the refusals last a long time, retry returns an error to force a reconnect. The receiver may have lowered one of
+// its limits, and only a new CONNACK would show that.
 func (f *flow) retry() error {
 	const slowly = 16
 	if !f.paused {

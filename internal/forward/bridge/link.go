@@ -117,7 +117,8 @@ func (l *Link) sessionID() string {
 	return broker.ForwardPrefix + l.Name
 }
 
-// work tries the addresses in turn. It returns after a round in which no connection has achieved anything.
+// work runs the bridge, connecting to each of the remote broker's addresses in turn. It returns once it has tried all
+// addresses without making progress on any.
 func (l *Link) work(ctx context.Context, q *forward.Queue) error {
 	l.q = q
 	l.state = ""

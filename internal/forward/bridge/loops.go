@@ -23,8 +23,9 @@ func digest(payload []byte) uint64 {
 	return uint64(crc32.ChecksumIEEE(payload))<<32 | uint64(crc32.Checksum(payload, crc32.MakeTable(crc32.Castagnoli)))
 }
 
-// mark returns the loop mark of a message: a hash of its payload's digest, its topic and the broker that it is in.
-// Marks are compared across releases, so the hash must not change.
+// mark returns a loop mark, which records that a message has passed through a broker. The mark is a hash of the
+// payload's digest, the topic name and the broker's ID. Different releases compare each other's marks, so the hash must
+// not change.
 func mark(digest uint64, name, brokerID string) uint64 {
 	const basis, prime = 0xcbf29ce484222325, 0x100000001b3 // of FNV-1a
 	h := digest ^ basis
@@ -55,7 +56,8 @@ func isLooping(properties []packet.UserProperty, here, there uint64) bool {
 	return false
 }
 
-// echoes holds the send times of outgoing messages, by hash. A far end without No Local sends these messages back.
+// echoes helps a bridge recognize its own messages when they come back from a remote broker that lacks the No Local
+// option. It maps the hash of each outgoing message to the times at which the message was sent.
 type echoes map[uint64][]time.Time
 
 // take reports whether an echo with the hash h is expected, and if so removes its oldest entry.

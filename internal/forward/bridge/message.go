@@ -71,8 +71,8 @@ func (f *flow) send(t *transfer) {
 	}
 }
 
-// missedAtQoS0 reports whether m was queued before this connection began, although its rule has QoS 0. A message that
-// the receiver will retain is exempt.
+// missedAtQoS0 reports whether m should be skipped because its rule has QoS 0 and m was queued before this connection
+// began. It returns false for a message that the receiver will retain.
 func (f *flow) missedAtQoS0(r *Rule, m *forward.Message) bool {
 	if valueOr(r.QoS, 1) != 0 || (m.Retain && f.to.retains) {
 		return false

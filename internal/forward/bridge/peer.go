@@ -175,7 +175,8 @@ func (p *peer) read(next func() ([]forward.Packet, error)) {
 	}
 }
 
-// reader returns a function that makes one read, and returns the packets that it completes.
+// reader returns a function that reads packets from r. Each call reads from r once, and returns the packets that are
+// now complete.
 func reader(r io.Reader, v packet.Version, maxPacket int) func() ([]forward.Packet, error) {
 	var buf []byte
 	return func() (packets []forward.Packet, err error) {
@@ -240,7 +241,7 @@ func (p *peer) write(w io.Writer) {
 	}
 }
 
-// writer returns the channel that takes p.unsent, or nil if that is empty.
+// writer returns the channel for handing p.unsent to the writing goroutine. It returns nil if there is nothing to send.
 func (p *peer) writer() chan<- []byte {
 	if len(p.unsent) == 0 {
 		return nil

@@ -38,8 +38,9 @@ func (l *Link) reach(ctx context.Context) (int, error) {
 	return steps[best], faults[best]
 }
 
-// refusalMemory is how long a refused login lowers a node's result in reach. Because reach does not log in, a bridge
-// can find the node with the right password only by moving to each node in turn within this time.
+// refusalMemory is how long Link.reach reports a worse result after the far end has refused this node's login. The
+// worse result lets the bridge move to another node, which may have the right password. reach itself never logs in, so
+// the bridge has to try the nodes in turn, and must get through them within this time.
 const refusalMemory = 10 * time.Minute
 
 // noteLogin records the result of an attempt to connect.
@@ -54,9 +55,11 @@ func (l *Link) noteLogin(err error) {
 	}
 }
 
-// knock sends a CONNECT with a protocol level that does not exist, which a broker answers with a refusal
-// [MQTT-3.1.2-2]. Unlike Try it never logs in: a far end that derives the client identifier from the user or the
-// certificate would end the session of the bridge.
+// knock checks that an MQTT broker answers at the given address, without logging in. It sends a CONNECT with a
+// nonexistent protocol level, which a broker must refuse [MQTT-3.1.2-2].
+//
+// A real login, as in Try, could take over the running bridge's session, because some brokers derive the client
+// identifier from the user name or the certificate.
 func (l *Link) knock(ctx context.Context, server dial.Target) (steps int, _ error) {
 	const levelAt, unknownLevel = 8, 100
 	_, config, err := l.Credentials()

@@ -40,10 +40,13 @@ func (b *retainedBurst) isFirst(name string) bool {
 
 func (b *retainedBurst) hasEnded() bool { return b == nil || time.Now().After(b.end) }
 
-// trackConflicts starts to track the far end's retained messages for two-way rules under which the local broker retains
-// messages too. It returns nil if there is no such rule. If both sides retain a topic, the local message wins: the
-// bridge drops the far end's message, and sends its own after the burst. If the previous connection ended during such a
-// burst, its filters are tracked again.
+// trackConflicts prepares for topics on which both brokers have a retained message. In such a conflict the local
+// message wins. The bridge drops the far end's message, and sends the local message once the far end's burst of
+// retained messages is over.
+//
+// The result tracks that burst for each newly subscribed two-way rule that matches local retained messages. It is nil
+// if there is no such rule. If the previous connection ended during a burst, the filters of that burst are tracked
+// again.
 func (l *Link) trackConflicts(fresh []string, handshake time.Duration) *retainedBurst {
 	if l.conflicts != nil {
 		fresh = slices.Concat(fresh, l.conflicts.filters)

@@ -131,8 +131,9 @@ func (l *Link) pair(ctx context.Context, remote *line, old []string) (p pairing,
 	return p, l.save(ctx, append(notes, incoming.note()))
 }
 
-// resume frees stale packet identifiers if either side has lost its session. joined says whether the local session was
-// paired before, and present whether the far end still has its session.
+// resume frees stale packet identifiers if either broker has lost the bridge's session. The parameter joined says
+// whether the local session has been paired with a remote session before. The parameter present says whether the remote
+// session still exists.
 func (l *Link) resume(ctx context.Context, remote *line, joined, present bool) (err error) {
 	if joined && !present && !l.CleanSession {
 		l.q.Log.Warn(l.farEnd+" no longer has the session; messages that waited there are lost", "client", remote.clientID)

@@ -16,8 +16,8 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// Settings are an entry of the section bridges, without its credentials. The comments of its keys are part of
-// docs/reference/bridges.md.
+// Settings describe one entry of the configuration section `bridges`, without the credentials. The field comments are
+// part of docs/reference/bridges.md.
 type Settings struct {
 	// Name is the name of the bridge and of its queue.
 	Name string `key:"name,digits"`
@@ -61,7 +61,8 @@ type Settings struct {
 	MaxQueued int64         `key:"max_queued,bytes" range:"1KiB.."`
 }
 
-// Rule says which messages cross. Its filters have the same wildcards in the same order.
+// Rule selects messages for a bridge to forward. Its local and remote filters must have the same wildcards in the same
+// order.
 type Rule struct {
 	Local  string        `key:"local,digits"`
 	Remote string        `key:"remote,digits"`

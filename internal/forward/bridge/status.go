@@ -2,7 +2,7 @@ package bridge
 
 import "time"
 
-// Direction is the way that a message takes.
+// Direction says whether a message travels to or from the remote broker.
 type Direction int
 
 // The directions.

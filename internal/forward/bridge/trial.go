@@ -15,7 +15,7 @@ import (
 )
 
 // Try tests a bridge's settings: it connects to the first address, logs in and subscribes, but forwards no messages. It
-// uses a different client identifier, a clean session and no will, so it does not disturb a running bridge. passed has
+// uses a different client identifier, a clean session and no will, so it does not disturb a running bridge. It returns
 // a sentence for each step that succeeded.
 func Try(ctx context.Context, s Settings, env Environment) (passed []string, err error) {
 	s.CleanSession = true

@@ -50,7 +50,7 @@ const (
 	pollTime, askTime = 2 * time.Second, 2 * time.Minute
 )
 
-// copies is what a Store knows about its copying. Store.mu guards it.
+// copies holds a Store's state for copying missing messages from other nodes. Store.mu guards it.
 type copies struct {
 	account  account
 	queue    *forward.Queue           // nil while the worker does not run
@@ -348,8 +348,9 @@ func (c *copier) comparePeriod(ctx context.Context, x *source, from, to int64) e
 // fileLimit returns the maximum total size of the messages in a copied file.
 func (c *copier) fileLimit() int64 { return min(c.o.Memory.Share(fileBytes), c.MaxSize/4) }
 
-// catchUp returns when the worker has seen all messages that the cluster has accepted before the call. It sends a
-// signal through the queue, and repeats it because a full queue drops it.
+// catchUp waits until the worker has seen every message that the cluster accepted before the call. To detect this, it
+// puts a signal at the end of the queue and waits for the worker to reach it. The signal is sent repeatedly, because a
+// full queue may drop it.
 func (s *Store) catchUp(ctx context.Context, q *forward.Queue) error {
 	text := rand.Text()
 	arrived := make(chan struct{}, 1)
@@ -378,7 +379,8 @@ func (s *Store) catchUp(ctx context.Context, q *forward.Queue) error {
 	}
 }
 
-// stalled returns an error while the worker cannot write its file. It takes no messages then.
+// stalled returns an error if the history's worker is unable to write its file, and has therefore stopped accepting
+// messages.
 func stalled(q *forward.Queue) error {
 	if s := q.Status(); s.State == forward.Waiting {
 		return fmt.Errorf("the history of %s waits: %s", q.Node, s.Error)

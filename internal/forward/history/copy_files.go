@@ -75,8 +75,8 @@ func (c *copier) replace(ctx context.Context, old *file, parts [][]*Record, writ
 	})
 }
 
-// packParts encodes each part as a file in memory. Every file records the current queue position, because any file may
-// end up as the newest.
+// packParts encodes each group of messages as a history file in memory. The queue position is read from the newest
+// file, and any of these files may end up as the newest. So all of them record the current position.
 func (c *copier) packParts(old *file, parts [][]*Record, written time.Time) (files []file, contents [][]byte, _ error) {
 	c.mu.Lock()
 	p := c.progress
@@ -138,7 +138,8 @@ func (c *copier) writeParts(old *file, files []file, contents [][]byte) (err err
 	return nil
 }
 
-// undoReplace removes the new files of a replacement that a crash has interrupted while the old one was still there.
+// undoReplace rolls back a file replacement that a crash has interrupted. If the old file still exists, undoReplace
+// removes the new files.
 func (s *Store) undoReplace(a *account) error {
 	if _, ok := parseName(a.Old); !ok {
 		return nil

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// Message numbers increase, but need not be consecutive. A copied message needs an unused number at its position, so
-// makeRoom frees ranges of numbers.
+// These constants set how many sequence numbers makeRoom frees. The sequence numbers of messages increase, but need not
+// be consecutive. A message copied from another node can be inserted only where a number is unused.
 const (
 	room       = 1 << 32 // numbers freed at the insertion point
 	roomOfFile = 1 << 17 // numbers freed between each pair of later files
@@ -52,7 +52,7 @@ func unpackPiece(p *Piece, from int64) ([]*Record, error) {
 	return inOrder(found), nil
 }
 
-// merge adds the messages of a piece that the history lacks.
+// merge adds to the local history any messages in p that are missing from it.
 func (c *copier) merge(ctx context.Context, x *source, p *Piece) error {
 	theirs, err := unpackPiece(p, x.offer.Floor)
 	if err != nil || len(theirs) == 0 {
@@ -104,7 +104,7 @@ func (c *copier) noteProgress() {
 	c.copies.expected = time.Now().Add(copyGrace)
 }
 
-// each calls use for the messages of the files that touch a period, in order.
+// each finds the files that overlap the given period, and passes their messages to the function use, in order.
 func (v *view) each(ctx context.Context, period *Query, use func(*Record)) error {
 	for i := range v.all {
 		if !v.touches(period, &v.all[i]) {
@@ -187,8 +187,8 @@ func (v *view) place(ctx context.Context, theirs []*Record, p *Piece, waits bool
 	return lacking, err
 }
 
-// latestTimes returns, for each message, the lowest timestamp among that message and all that follow it. later holds
-// the keys of messages that follow the whole slice.
+// latestTimes returns one timestamp for each message: element i is the minimum timestamp in some[i:] and in the
+// parameter later. That parameter identifies further messages, which come after the whole slice.
 func latestTimes(some []*Record, later []Key) []int64 {
 	all := make([]int64, len(some))
 	earliest := int64(math.MaxInt64)
@@ -202,9 +202,9 @@ func latestTimes(some []*Record, later []Key) []int64 {
 	return all
 }
 
-// match looks up another node's messages in the local history. own[i] is the local number of message i, or 0 if it is
-// missing. before and behind are the local numbers of the messages that precede and follow the piece, or 0 and
-// math.MaxUint64 if they are not found.
+// match finds the local sequence numbers of another node's messages. own[i] is the number of theirs[i], or 0 if that
+// message is missing here. The result before is the number of the message that precedes the piece, or 0 if it is not
+// found. The result behind is the number of the message that follows the piece, or math.MaxUint64 if it is not found.
 func (v *view) match(ctx context.Context, period *Query, theirs []*Record, p *Piece) (own []uint64, before, behind uint64, _ error) {
 	var k keyer
 	// Messages with equal keys form a linked list. Each link is an index plus 1, and 0 ends the list.
@@ -248,9 +248,12 @@ func (v *view) match(ctx context.Context, period *Query, theirs []*Record, p *Pi
 	return own, before, behind, err
 }
 
-// insert adds the leading messages of lacking that belong in the same file, or between the same two files, and returns
-// their number. If it must first flush the messages in memory or free some numbers, it does only that and returns 0;
-// the caller then tries again. next is the number of the first message after the files.
+// insert adds missing messages to the history, and returns how many it has added. One call handles only the messages at
+// the start of the slice that belong in the same file, or between the same two files. The parameter next is the
+// sequence number of the first message that is not in a file yet.
+//
+// Sometimes insert must first flush the messages in memory, or free some sequence numbers. It then does only that and
+// returns 0, and the caller tries again.
 func (c *copier) insert(ctx context.Context, v *view, next uint64, lacking []placed, written time.Time) (added int, err error) {
 	files := v.all
 	after := lacking[0].after
@@ -310,7 +313,8 @@ func (c *copier) insert(ctx context.Context, v *view, next uint64, lacking []pla
 	return added, nil
 }
 
-// cut gives the messages consecutive numbers, starting at number, and splits them into parts that each fit into a file.
+// cut splits messages into groups that each fit into a file. It also gives the messages consecutive sequence numbers,
+// starting with the given number.
 func (c *copier) cut(some []*Record, number uint64) (parts [][]*Record) {
 	for i, r := range some {
 		r.Number = number + uint64(i)
@@ -323,8 +327,9 @@ func (c *copier) cut(some []*Record, number uint64) (parts [][]*Record) {
 	return parts
 }
 
-// makeRoom frees message numbers by raising all numbers from lowest on. It skips the file except, which may be nil. It
-// rewrites the newest file first, so the files are in order at every moment.
+// makeRoom frees sequence numbers so that copied messages can be inserted. It raises the numbers in every file that
+// ends at or after the number lowest. If the parameter except is not nil, only the files after that file are
+// renumbered. The newest file is rewritten first, so the files are in order at every moment.
 func (c *copier) makeRoom(ctx context.Context, lowest uint64, except *file) error {
 	var v *view
 	err := c.betweenFiles(ctx, func() {

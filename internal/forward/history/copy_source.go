@@ -51,7 +51,7 @@ type Answer struct {
 	Gaps  []Gap
 }
 
-// Piece has consecutive messages of a history.
+// Piece is a series of consecutive messages that one node's history sends to another.
 type Piece struct {
 	Content []byte // a file
 	End     uint64 // the number of the last message
@@ -76,7 +76,7 @@ type Key struct {
 	Sum    uint64
 }
 
-// keyer computes keys.
+// keyer computes the Key of a message, reusing a buffer.
 type keyer struct{ text []byte }
 
 func (k *keyer) of(r *Record) Key {
@@ -89,7 +89,7 @@ func (k *keyer) of(r *Record) Key {
 
 var errChanged = errors.New("its history has changed meanwhile")
 
-// Answer answers another node.
+// Answer responds to another node's question about this history.
 func (s *Store) Answer(ctx context.Context, q Question) (a Answer, err error) {
 	s.mu.Lock()
 	queue := s.copies.queue
@@ -130,7 +130,8 @@ func (s *Store) Answer(ctx context.Context, q Question) (a Answer, err error) {
 	return a, err
 }
 
-// offer describes the newest part of the history that fits the limits of a question.
+// offer tells another node which range of this history it can copy. The range covers the newest messages that fit
+// within the age and size limits in q.
 func (s *Store) offer(q Question) Answer {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -215,7 +216,7 @@ func (s *Store) learn(f *file, all []*Record) {
 	s.copies.facts[f.name] = facts{uint64(len(all)), from, to}
 }
 
-// period returns the narrowest known times between which the messages of a file lie.
+// period returns the time range of the messages in f, as precisely as it is known.
 func (v *view) period(f *file) (from, to int64) {
 	if f.name == "" {
 		return f.from.UnixMilli(), f.to.UnixMilli()
@@ -259,7 +260,7 @@ func (x *index) count() (n uint64) {
 	return n
 }
 
-// isIntact reports whether no fault of a file is known.
+// isIntact reports whether f is free of known damage.
 func (s *Store) isIntact(f *file) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -404,8 +405,8 @@ func fitting(some []*Record, messages int, bytes int64) int {
 	return len(some)
 }
 
-// earlier computes Piece.Earlier for a piece from the file v.all[index]. some holds the piece's messages, and head the
-// messages before them in that file.
+// earlier computes Piece.Earlier for a piece from the file v.all[index]. The parameter some holds the piece's messages.
+// The parameter head holds the messages that precede the piece in that file.
 func (v *view) earlier(ctx context.Context, index int, head, some []*Record) (all []Repeats, err error) {
 	for ; len(head) == 0 && index > 0 && err == nil; index-- {
 		head, err = v.messages(&v.all[index-1])
@@ -451,8 +452,8 @@ func (v *view) earlier(ctx context.Context, index int, head, some []*Record) (al
 	return append(all, Repeats{last, repeats[last]}), nil
 }
 
-// later computes Piece.Later for a piece from the file v.all[index]. some holds the piece's messages, and tail the
-// messages after them in that file.
+// later computes Piece.Later for a piece from the file v.all[index]. The parameter some holds the piece's messages. The
+// parameter tail holds the messages that follow the piece in that file.
 func (v *view) later(index int, some, tail []*Record) (all []Key, err error) {
 	const atMost = 1000
 	_, to := periodOf(some)

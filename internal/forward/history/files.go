@@ -128,7 +128,7 @@ func (s *Store) list() error {
 	return nil
 }
 
-// open calls use with a file and its index. It skips a file that is gone or damaged.
+// open opens f, reads its index, and passes both to the function use. A missing or damaged file is skipped.
 func (s *Store) open(f *file, d *decoder, use func(*os.File, *index)) error {
 	content, err := s.openFile(f)
 	switch {
@@ -199,8 +199,8 @@ func (s *Store) report(f *file, err error) {
 	}
 }
 
-// write moves the messages in memory to a new file. batch holds the same messages as the queue delivered them, and may
-// include excluded messages.
+// write moves the messages that are buffered in memory to a new file. The parameter batch holds these messages in the
+// form in which the queue delivered them. It may also contain messages that the history excludes.
 func (s *Store) write(incarnation string, batch []forward.Message, now time.Time) error {
 	s.changing.Lock()
 	defer s.changing.Unlock()

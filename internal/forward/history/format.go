@@ -216,7 +216,7 @@ func (s *scanner) signed() int64 {
 	return int64(v>>1) ^ -int64(v&1)
 }
 
-// upTo reads a number that has a limit.
+// upTo reads a number that must not exceed limit.
 func (s *scanner) upTo(limit int64) int64 {
 	v := s.unsigned()
 	if v > uint64(limit) {
@@ -319,8 +319,8 @@ func (d *decoder) index(f io.ReaderAt, size int64) (index, error) {
 	return parseIndex(plain, b.offset, d.only)
 }
 
-// parseIndex decodes a file's index. size is the expected total size of the blocks. If only is not nil, runs are kept
-// just for the blocks that it lists.
+// parseIndex decodes a file's index. size is the expected total size of the blocks. If the parameter only is not nil,
+// the result includes the runs of just the blocks in that set.
 func parseIndex(plain []byte, size int64, only map[uint64]bool) (x index, _ error) {
 	s := scanner{rest: plain}
 	x.progress = progress{string(s.text()), forward.Mark{Position: s.unsigned(), Millis: s.signed()}}

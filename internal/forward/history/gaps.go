@@ -81,7 +81,8 @@ func (s *Store) Dropped(session, name string, why broker.DropReason, except []st
 	s.losing = true
 }
 
-// giveUp turns the messages that are not in a file yet into a gap. It saves the gap before they leave the queue.
+// giveUp abandons the messages that have not been written to a file, and records their period as a gap in the history.
+// The gap is saved before the messages leave the queue.
 func (s *Store) giveUp(ctx context.Context, session string) {
 	s.mu.Lock()
 	g := Gap{From: s.recent[0].Millis, Count: uint64(len(s.recent)), Reason: broker.DropDiskFull.String()}
@@ -175,8 +176,9 @@ func join(sorted []Gap) []Gap {
 }
 
 // Periods returns the periods in which the history lacks messages, and the periods that it covers completely, in Unix
-// milliseconds. The covered periods keep a margin of clockSlack around each gap. So a node that has copied from this
-// history has no gaps left in them.
+// milliseconds. Nodes may record the same gap with slightly different times, so the covered periods leave a margin of
+// clockSlack around each gap. Thanks to the margin, a node that has copied from this history has no gaps within the
+// covered periods.
 func (s *Store) Periods() (gaps, covered [][2]int64) {
 	all := s.unjoinedGaps()
 	s.mu.Lock()

@@ -106,16 +106,18 @@ func (s *Store) Spec(c Settings) forward.Spec {
 	}
 }
 
-// excludes reports whether the history leaves m out, because it matches a filter in except or is a replay. since gives
-// the time from which each filter applies, in Unix milliseconds.
+// excludes reports whether m is left out of the history, because it is a replay or matches one of the given filters.
+// The parameter since maps each filter to the time at which it takes effect, in Unix milliseconds.
 func excludes(m *forward.Message, except []string, since map[string]int64) bool {
 	return slices.ContainsFunc(except, func(f string) bool { return topic.Match(f, m.Topic) && m.Mark.Millis >= since[f] }) ||
 		(m.Client == "" && slices.ContainsFunc(m.User, func(u packet.UserProperty) bool { return u.Key == ReplayProperty }))
 }
 
-// dateFilters returns the time from which each filter in except applies. A new filter must not exclude messages that
-// are already queued, because they are already part of the history. The times are stored as notes of the form
-// MILLIS/FILTER. An extra note "0" shows that the history has run before, even without filters.
+// dateFilters returns the time at which each of the given exclusion filters takes effect. The times keep a new filter
+// from excluding messages that were queued earlier, which already count as part of the history.
+//
+// The times are stored as notes of the form MILLIS/FILTER. An extra note "0" shows that the history has run before,
+// even if it had no filters.
 func dateFilters(ctx context.Context, q *forward.Queue, except []string, configured time.Time) (map[string]int64, error) {
 	old := q.Notes()
 	known := map[string]int64{}
@@ -174,8 +176,8 @@ func (s *Store) work(ctx context.Context, q *forward.Queue, c Settings, configur
 	})
 }
 
-// maxSkips limits how many runs of excluded messages within a batch are acknowledged early. Each run is costly, because
-// the broker stores the whole list of runs again.
+// maxSkips limits how often, within one batch, a stretch of excluded messages is acknowledged ahead of the messages
+// around it. Each such stretch is costly, because the broker stores the whole list of stretches again.
 const maxSkips = 64
 
 // intake decides which messages of the queue are recorded. Each run of the worker has its own intake.
@@ -188,8 +190,8 @@ type intake struct {
 	skipping    bool
 }
 
-// wants keeps a message in memory, unless a file has it or it is excluded. It reports whether the message must stay in
-// the queue until the next file is written.
+// wants buffers m for the next history file, unless m is excluded or has already been written. It reports whether m
+// must stay in the queue until the next file is written.
 func (in *intake) wants(m *forward.Message) bool {
 	if forward.IsSignal(m.Topic) {
 		in.signaled(m.Payload)

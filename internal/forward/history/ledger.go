@@ -48,8 +48,9 @@ const (
 	saveTime   = 2 * time.Second // limits an attempt
 )
 
-// KeepLedger records the files and the gaps in a catalog until stop is called, which must be before the broker closes.
-// node is the name of the broker in its cluster, or "". Without a ledger, a Store knows only the gaps of its process.
+// KeepLedger starts to maintain the ledger, a list of the history's files and gaps, in the catalog c. Call stop before
+// the broker closes. node is the name of the broker in its cluster, or "". Without a ledger, a Store knows only the
+// gaps that have occurred since the process started.
 func (s *Store) KeepLedger(c Catalog, b *broker.Broker, node string) (stop func()) {
 	s.ledger.Store(&ledger{c, b, node, forward.SessionOf(Name, node), time.Now().UnixMilli()})
 	return background.Start(context.Background(), func(ctx context.Context) {
@@ -88,7 +89,8 @@ func (s *Store) saveChanges(ctx context.Context) {
 	}
 }
 
-// pause returns the time between two saves. It grows with the age of an open gap.
+// pause returns how long to wait between two saves of the ledger. While messages are being lost, the wait grows with
+// the duration of the loss, up to savePeriod.
 func (s *Store) pause() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -20,7 +20,7 @@ type Query struct {
 	senders *Senders // if set, it selects in place of Filter
 }
 
-// TopicSet has names of topics.
+// TopicSet is a set of topic names.
 type TopicSet map[string]bool
 
 // Has reports whether the set has a topic. s may be nil.
@@ -118,8 +118,8 @@ func (s *Store) readBlock(found []Record, f *file, content *os.File, d *decoder,
 	return found
 }
 
-// Topics calls yield at least once for each selected topic. It reads only the indexes, so it also finds topics of the
-// hour before and after the period.
+// Topics calls yield at least once for each topic that q selects. It reads only the files' indexes, not the times of
+// single messages. So it may also report topics that were used up to an hour before or after the period of q.
 func (s *Store) Topics(ctx context.Context, q Query, yield func(topic string)) error {
 	return s.visit(ctx, &q, func(f *file, d *decoder) (bool, error) {
 		return true, s.open(f, d, func(_ *os.File, x *index) {

@@ -10,8 +10,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// ReplayProperty is the user property of a replayed message. It has the time of the original. The history leaves such
-// messages out, unless a client has published them.
+// ReplayProperty names the user property that marks a replayed message. Its value is the time of the original message.
+// The history does not record messages with this property, unless a client has published them.
 const ReplayProperty = "myelin-replay"
 
 // TimeLayout is the layout for formatting the time of a Record.

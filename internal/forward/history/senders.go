@@ -59,8 +59,9 @@ type Period struct {
 	After, Before uint64 // only messages with a Number in between; 0: no limit
 }
 
-// ReadBack calls yield for the messages of some senders, newest first, until it returns false. yield must not change
-// the Record, and may keep only a copy of it. It may remove senders that it has seen enough of.
+// ReadBack calls yield for each message from the given senders, newest first, until yield returns false. yield must not
+// change the Record, and must copy it to keep it. yield may remove a sender from the set once it needs no more of that
+// sender's messages.
 func (s *Store) ReadBack(ctx context.Context, p Period, of *Senders, yield func(*Record) bool) error {
 	q := Query{From: p.From.UnixMilli(), To: p.To.UnixMilli(), After: p.After, senders: of}
 	offer := func(r *Record) bool {

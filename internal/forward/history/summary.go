@@ -27,7 +27,8 @@ const (
 // hashOf returns the 24-bit hash of a key. A collision only makes a query unpack a block in vain.
 func hashOf(key string) uint32 { return crc32.ChecksumIEEE([]byte(key)) >> 8 }
 
-// summary collects the entries for a new file: a hash in the upper half, and a block in the lower.
+// summary collects the summary entries for a new file. Each entry has a key's hash in its upper 32 bits, and a block
+// number in its lower 32 bits.
 type summary []uint64
 
 func (s *summary) add(r *Record, block uint64) {
@@ -42,7 +43,8 @@ func (s *summary) add(r *Record, block uint64) {
 	}
 }
 
-// userOf returns the user in a presence message, or "". It decodes only messages that have escapes.
+// userOf returns the user name in a presence message, or "". For speed, it runs the JSON decoder only if the message
+// contains escape sequences.
 func userOf(r *Record) string {
 	if bytes.IndexByte(r.Payload, '\\') < 0 {
 		_, rest, _ := bytes.Cut(r.Payload, []byte(`,"user":"`))
@@ -81,8 +83,8 @@ func cutSummary(b []byte) (entries []byte, found bool, _ error) {
 	return b[summaryHead:end], true, nil
 }
 
-// blocksWith returns the numbers of the blocks that may have keys with these hashes, which are sorted. known is false
-// if the file has no summary that can be read.
+// blocksWith uses a file's summary to find the blocks that may contain any of the given key hashes. The hashes must be
+// sorted. The result known is false if the file has no readable summary.
 func (d *decoder) blocksWith(f io.ReaderAt, size int64, hashes []uint32) (blocks map[uint64]bool, known bool) {
 	b, err := findIndex(f, size)
 	if err != nil {

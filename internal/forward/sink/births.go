@@ -39,8 +39,8 @@ type births struct {
 	wasFull bool
 }
 
-// knownBirth identifies the birth that the alias table holds for a topic, by a time and a queue position at which that
-// birth was valid.
+// knownBirth records which Sparkplug birth message the alias table currently holds for a topic. The birth is identified
+// by a time and a queue position at which it was in effect.
 type knownBirth struct {
 	at    time.Time
 	place string
@@ -67,9 +67,9 @@ func (b *births) begin(ctx context.Context, q *forward.Queue) {
 	b.forget(slices.DeleteFunc(q.Memos("#"), func(m forward.Memo) bool { return b.hasCopy(birthOf(m)) }))
 }
 
-// follow loads the birth that applies to m, the next message of the queue, into the alias table. This worker may never
-// have seen that birth, if a full queue dropped it or an earlier worker consumed it. follow returns false if the table
-// may hold the wrong birth.
+// follow prepares the alias table for m, the next message of the queue, by loading the Sparkplug birth that applies to
+// m. This is needed because the worker may never have seen that birth: a full queue may have dropped it, or an earlier
+// worker may have consumed it. follow returns false if the table may hold the wrong birth.
 func (b *births) follow(t sparkplug.Topic, m *forward.Message) bool {
 	birth := t.Birth()
 	switch {

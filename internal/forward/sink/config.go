@@ -20,7 +20,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/yamlfile"
 )
 
-// Config is an entry of the section sinks.
+// Config is an entry of the configuration section `sinks`.
 type Config struct {
 	settings
 	stored bool           // see ReadStored
@@ -84,7 +84,8 @@ func (*noSettings) UnmarshalYAML(n *yaml.Node) error {
 	return errors.New("it has no settings: write `prometheus: {}`")
 }
 
-// Read reads the section sinks of a file, and finds all faults that do not depend on other files or the environment.
+// Read parses the section `sinks` of a configuration file. It reports all faults that can be found without reading
+// other files or the environment.
 func Read(file string, list *yaml.Node) (all []Config, faults fault.Faults) {
 	if yamlfile.IsNull(list) {
 		return nil, nil
@@ -125,8 +126,9 @@ func (c Config) read(filler *yamlfile.Filler, entry *yaml.Node) (*sink, fault.Fa
 
 const hashHint = `an unquoted # starts a comment in YAML: write "#" with its quotes`
 
-// survey records the line numbers of an entry's keys, and its kind of destination. It reports the faults that
-// Filler.Fill would miss, or whose error message from Fill could reveal a secret.
+// survey makes a first pass over a sink's YAML entry, and records the kind of destination and the line number of each
+// key. It reports two sorts of faults: faults that Filler.Fill would miss, and faults for which Fill's error message
+// could reveal a secret.
 func (c *Config) survey(entry *yaml.Node) (faults fault.Faults) {
 	add := func(path, what, hint string) { faults = append(faults, c.fault(path, what, hint)) }
 	if entry.Kind != yaml.MappingNode {

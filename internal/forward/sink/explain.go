@@ -28,7 +28,7 @@ var wordings = []struct {
 var goType = regexp.MustCompile(`"[^"]*"|\w+\(\)|(?:map\[[^\]]*\]|\[\])+(?:interface \{\}|[\w.]+)|<nil>|interface \{\}|` +
 	`\b(?:string|int|int64|float64|bool|nil|time\.Time|time\.Duration|json\.Number)\b`)
 
-// errorEnds is how many bytes stay at each end of a long error.
+// errorEnds is how many bytes are kept at the start and at the end when a long error message is shortened.
 const errorEnds = 200
 
 // plainly rewrites an expression's error so that it can be understood without knowing Go.

@@ -113,7 +113,7 @@ func (e *formula) mayBeCondition() bool {
 	return expression.Open(e.program.Node()) || e.program.Node().Type().Kind() == reflect.Bool
 }
 
-// mapping is a setting with an expression for each of its names.
+// mapping is a compiled setting that maps names to expressions.
 type mapping struct {
 	names  []string // sorted
 	values []*formula

@@ -10,11 +10,11 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/forward"
 )
 
-// maxFields limits the numbers of one payload.
+// maxFields limits how many numeric fields are read from one payload.
 const maxFields = 10_000
 
-// fields returns the numbers in a payload, sorted by name, and the fields that it skips. If two numbers have the same
-// name, the one that is less deeply nested wins. Its errors are rejections.
+// fields returns the numeric fields of a payload, sorted by name, and separately the fields that were skipped. If two
+// numeric fields have the same name, the less deeply nested field wins. Any error is marked with forward.Rejection.
 func fields(payload []byte) (numbers, skipped []reading.Field, _ error) {
 	all, err := reading.Fields(payload)
 	if err != nil {

@@ -93,7 +93,7 @@ type address struct {
 	template        // path and query
 }
 
-// address parses a URL, which may be a secret. Its errors do not quote it.
+// address parses a URL that may contain placeholders. Errors never quote the URL, because it may be a secret.
 func (s *sink) address(text string) (a address, _ error) {
 	const hint = "placeholders such as {room} can fill the path and the query; credentials belong in header"
 	scheme, rest, _ := strings.Cut(text, "://")
@@ -120,8 +120,9 @@ func (s *sink) address(text string) (a address, _ error) {
 
 var plainName = regexp.MustCompile(`^[A-Za-z_.]{1,24}$`)
 
-// wrongPlaceholder describes the first fault of a URL's template. It quotes only a plain name from the configuration
-// file, because anything else may be a part of a secret.
+// wrongPlaceholder describes the first invalid placeholder in a URL template. The description quotes the placeholder
+// only if it is a simple name and the URL is written directly in the configuration file. Any other text might be part
+// of a secret.
 func (s *sink) wrongPlaceholder(t template) string {
 	switch i := slices.Index(t.values, nil); {
 	case i < 0:
@@ -209,9 +210,9 @@ func (w *webhook) write(ctx context.Context, q *forward.Queue, all []*record) er
 	return err
 }
 
-// requestEach posts the remaining records of a message, one per request. The first attempt stops at a refusal, so that
-// a short outage does not change the order. Later attempts continue past refused records, because the message may be
-// set aside next.
+// requestEach posts the records of a message that have not been posted yet, one per request. The first attempt stops at
+// the first refused record, so that a short outage does not change the order. Later attempts continue past refused
+// records, so that the acceptable records are delivered before the message is set aside.
 func (w *webhook) requestEach(ctx context.Context, q *forward.Queue, all []*record, p *progress) error {
 	var refusal, rejection error
 	for n := range all {

@@ -124,8 +124,8 @@ type influx struct {
 	recent *recentPoints
 }
 
-// maxBody is the body size at which a request is sent and a new one begins. The limit of a batch is not enough, because
-// lines can be far longer than their payloads.
+// maxBody is the body size at which a write to InfluxDB is split into a further request. Limiting the size of a batch
+// is not enough, because the lines of the line protocol can be far longer than the payloads they come from.
 const maxBody = 4 << 20
 
 func (x *influx) write(ctx context.Context, _ *forward.Queue, all []*record) (err error) {

@@ -36,8 +36,8 @@ type point struct {
 	reading uint64 // a hash of the values; 0 unless the timestamp comes from that hash
 }
 
-// placePoints assigns the InfluxDB timestamp to each record of one message. several is true if the sink has the setting
-// `each`.
+// placePoints assigns an InfluxDB timestamp to each record of one message. The parameter several is true if the sink
+// has the setting `each`, with which a message can yield several records.
 func placePoints(all []*record, several bool) {
 	var order []slot
 	sharing := map[slot][]*record{}
@@ -84,7 +84,8 @@ func placeByValues(group []*record) {
 	}
 }
 
-// hashOf extends a hash. Stored points depend on the result, so it must be the same in every release.
+// hashOf combines an earlier hash with data and texts into a new hash. The timestamps of stored points depend on the
+// result, so the algorithm must be the same in every release.
 func hashOf(before uint64, data []byte, texts []string) uint64 {
 	b := binary.BigEndian.AppendUint64(make([]byte, 0, 256), before)
 	for _, text := range texts {

@@ -192,8 +192,8 @@ func (p *postgres) prepare(ctx context.Context) error {
 	return err
 }
 
-// survey finds the types of the columns, and the way to write rows. COPY is faster than INSERT, but it cannot write to
-// a view or under row-level security, and it ignores rules.
+// survey looks up the table's column types, and chooses between COPY and INSERT for writing rows. COPY is faster, but
+// cannot write to a view or under row-level security, and ignores the table's rules.
 func (p *postgres) survey(ctx context.Context) error {
 	shape, err := p.conn.Prepare(ctx, "", "SELECT "+p.columns+" FROM "+p.quoted, nil) // it is not run, so it needs no right to read
 	if err != nil {
@@ -213,8 +213,8 @@ func (p *postgres) survey(ctx context.Context) error {
 	return r.Err
 }
 
-// create creates a table, unless it exists. IF NOT EXISTS would need the right to create one, and still fails while
-// another sink creates the table.
+// create creates a table unless it already exists. It avoids CREATE TABLE IF NOT EXISTS, which needs the CREATE
+// privilege even for an existing table, and which fails if another sink creates the table at the same time.
 func (p *postgres) create(ctx context.Context, name, columns string) error {
 	const find = "SELECT 1 WHERE to_regclass($1) IS NOT NULL"
 	found := p.exec(ctx, find, name)

@@ -230,7 +230,8 @@ func (g *gauges) set(r *record, numbers, skipped []reading.Field) (fit bool) {
 	return fit
 }
 
-// outranks reports whether x should be kept because it was measured later than r, although r arrived after it.
+// outranks reports whether the stored sample x should be kept rather than replaced by r. That is the case if r was
+// measured before x, even though r arrived later.
 func (x sample) outranks(r *record) bool {
 	limit, yields := r.yieldsUntil()
 	return yields && x.measured.After(r.at) && !x.measured.After(limit)
@@ -259,8 +260,9 @@ func (g *gauges) withdraw(r *record, key string, skipped []reading.Field) {
 	}
 }
 
-// withdrawnBy returns a predicate for the samples that r invalidates: the samples of its skipped fields and of fields
-// nested in them, unless they are newer than r.
+// withdrawnBy returns a predicate that reports whether r makes a stored sample obsolete. A sample is obsolete if its
+// field is one of the skipped (non-numeric) fields of r, or is nested in such a field. A sample that is newer than r is
+// never obsolete.
 func withdrawnBy(r *record, skipped []reading.Field) func(sample) bool {
 	paths := make(map[string]bool, len(skipped))
 	for _, f := range skipped {

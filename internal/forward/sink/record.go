@@ -29,7 +29,7 @@ type record struct {
 	tags, texts []string  // in the order of their names; "" for null
 }
 
-// source is what the expressions know about a message. Its records share it.
+// source holds the data about a message that expressions can use. All records of the message share one source.
 type source struct {
 	original  *forward.Message
 	sparkplug bool           // it is decoded as Sparkplug B
@@ -115,9 +115,11 @@ func (s *sink) records(m *forward.Message) (all []*record, _ error) {
 // clockSlack is how far the clock of a device may be ahead, and still be believed.
 const clockSlack = time.Minute
 
-// yieldsUntil tells a destination that keeps only the latest value whether r may be out of date. If yields is true, r
-// must not replace a stored value with a later time, unless that time is after limit and thus comes from a wrong clock.
-// yields is false if r was not delayed and has no timestamp of its own.
+// yieldsUntil helps a destination that keeps only the latest value to decide whether r may replace the stored value.
+//
+// The boolean result is true if r may be out of date, because r was delayed or carries its own timestamp. In that case
+// r must not replace a value with a later time. The exception is a stored time after limit, which must come from a
+// wrong clock.
 func (r *record) yieldsUntil() (limit time.Time, yields bool) {
 	queued := time.UnixMilli(max(r.Time.UnixMilli(), r.Mark.Millis)) // a retry queues it again
 	return queued.Add(clockSlack), !r.at.Equal(r.Time) || queued.After(r.Time)
@@ -126,7 +128,7 @@ func (r *record) yieldsUntil() (limit time.Time, yields bool) {
 // ofOneMessage reports whether all the records come from a single message.
 func ofOneMessage(all []*record) bool { return len(all) > 0 && all[len(all)-1].index == len(all)-1 }
 
-// ownSize returns the bytes that a record adds to its message.
+// ownSize returns the size in bytes of the data that r does not share with its message.
 func (r *record) ownSize() (size int) {
 	if r.Message != r.original {
 		size = len(r.Payload)
@@ -137,7 +139,8 @@ func (r *record) ownSize() (size int) {
 	return size
 }
 
-// level returns a named level of the topic, or false if its filter lacks the name.
+// level returns the topic level that matches a named wildcard, such as {room}, in the sink's filter. It returns false
+// if the filter has no wildcard of that name.
 func (x *source) level(name string) (string, bool) {
 	place, named := x.places[name]
 	if !named {

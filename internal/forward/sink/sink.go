@@ -123,7 +123,7 @@ func compile(c Config, values *Values) *sink {
 
 var labelName = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_]*$`)
 
-// compileShape compiles the settings that say which records a message gives.
+// compileShape compiles the settings that control how a message is converted into records.
 func (s *sink) compileShape() {
 	s.each = s.optional("each", s.Each)
 	s.data = s.optional("data", s.Data)
@@ -220,7 +220,7 @@ func Specs(all []Config, getenv func(string) string, values *Values) (specs []fo
 	return specs
 }
 
-// noValue is the reason to discard a message in which a numeric destination finds no number.
+// noValue is the discard reason for a message without numeric values, if the destination stores only numbers.
 const noValue = "no_value"
 
 // counter counts the messages that a sink leaves out. forward.Queue implements it.

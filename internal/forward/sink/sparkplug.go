@@ -46,8 +46,8 @@ func isDeath(name string) bool {
 	return t.IsDeath()
 }
 
-// endsSeries reports whether a message says that its topic has no values any more: it is empty, or it is the death of
-// a Sparkplug node or device that no newer birth has overtaken.
+// endsSeries reports whether m signals that its topic no longer has any values. An empty payload does so. A Sparkplug
+// death message does too, unless a newer birth has superseded it.
 func (s *sink) endsSeries(m *forward.Message) bool {
 	if len(m.Payload) == 0 {
 		return true

@@ -18,9 +18,11 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/yamlfile"
 )
 
-// ReadStored parses a sink that was created through the API. Its secrets must be literal strings, and no key may name a
-// file. pasted is its TLS configuration, and must not be nil. Each error begins with the path of the key at fault. b
-// may be nil; it lets a preview find Sparkplug births before the sink runs.
+// ReadStored parses a sink that was created through the API. The sink's secrets must be literal strings, and no setting
+// may refer to a file. Each error begins with the path of the invalid setting.
+//
+// The parameter pasted is the sink's TLS configuration, and must not be nil. The broker b, which may be nil, lets a
+// preview find Sparkplug births before the sink runs.
 func ReadStored(entry *yaml.Node, pasted *tls.Config, b *broker.Broker) (Config, error) {
 	c := Config{stored: true, broker: b}
 	c.InfluxDB.pasted = pasted
@@ -74,8 +76,8 @@ const withoutDefaults = "host=localhost port=5432 user=none password=none sslmod
 	"sslkey='' sslnegotiation=postgres connect_timeout=15 target_session_attrs=any min_protocol_version=3.0 max_protocol_version=3.0 " +
 	"channel_binding=prefer require_auth='' krbsrvname='' krbspn=''"
 
-// storedConfig returns a configuration that has nothing from PG* variables and from the files of PostgreSQL's clients.
-// The URL has passed checkStoredURL.
+// storedConfig returns the connection configuration for a sink that was created through the API. It ignores the PG*
+// environment variables and PostgreSQL's client configuration files. u must have passed checkStoredURL.
 func (c postgresSettings) storedConfig(u *url.URL, sslmode string) (*pgconn.Config, error) {
 	config, err := pgconn.ParseConfig(withoutDefaults)
 	if err != nil {

@@ -63,7 +63,8 @@ func (r *record) readTime(v any, zone *time.Location) error {
 	return nil
 }
 
-// setOwnTime gives a record the time that its device has stated, or the time of arrival if its clock is not set.
+// setOwnTime sets the time of r to the timestamp that the device has sent. If the device's clock is not set, the
+// message's arrival time is used instead.
 func (r *record) setOwnTime(at time.Time, unsetClock bool) {
 	r.at = at
 	r.ownTime = !unsetClock
@@ -73,8 +74,9 @@ func (r *record) setOwnTime(at time.Time, unsetClock bool) {
 	}
 }
 
-// sinceEpoch parses a Unix time in seconds, milliseconds, microseconds or nanoseconds, using the first unit that gives
-// a year before 2262. count is text parsed as a float. The result is zero if no unit fits.
+// sinceEpoch parses text as a Unix time. It tries seconds, milliseconds, microseconds and nanoseconds, and uses the
+// first unit that gives a year before 2262. It returns the zero time if no unit fits. The parameter count is the same
+// value as text, already parsed as a float.
 func sinceEpoch(text string, count float64) time.Time {
 	for unit := int64(1e9); unit >= 1 && count >= 0; unit /= 1000 {
 		if count*float64(unit) >= math.MaxInt64 {
@@ -92,8 +94,8 @@ func sinceEpoch(text string, count float64) time.Time {
 	return time.Time{}
 }
 
-// parseDate parses a date with a time of day, or returns the zero time. zoneless reports whether the text had no time
-// zone, so that zone was used.
+// parseDate parses a date with a time of day, and returns the zero time on failure. If the text names no time zone, the
+// given zone is used and zoneless is true.
 func parseDate(text string, zone *time.Location) (_ time.Time, zoneless bool) {
 	text = strings.Replace(text, " ", "T", 1)
 	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05Z0700"} {

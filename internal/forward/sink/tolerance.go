@@ -117,14 +117,15 @@ func call(node *ast.Node, name string, arguments ...ast.Node) {
 	ast.Patch(node, &ast.CallNode{Callee: &ast.IdentifierNode{Value: name}, Arguments: arguments})
 }
 
-// truth makes a condition false if it is null.
+// truth rewrites the condition n so that a null result counts as false.
 func truth(n *ast.Node) {
 	if expression.Open(*n) {
 		ast.Patch(n, &ast.BinaryNode{Operator: "==", Left: *n, Right: &ast.BoolNode{Value: true}})
 	}
 }
 
-// passNull makes a node null if one of its operands is. It rewrites `f(a)` to `open(let x = a; x == nil ? nil : f(x))`.
+// passNull rewrites an expression so that it evaluates to null if any of the given operands is null. For example,
+// `f(a)` becomes `open(let x = a; x == nil ? nil : f(x))`.
 func (t *tolerance) passNull(node *ast.Node, operands ...*ast.Node) {
 	guarded := *node
 	for _, operand := range operands {
@@ -143,23 +144,27 @@ func (t *tolerance) passNull(node *ast.Node, operands ...*ast.Node) {
 	}
 }
 
-// mayBeNull reports whether a node depends on the message, or looks for an element that a list may lack.
+// mayBeNull reports whether the expression n might evaluate to null. That is possible if n depends on the message, or
+// if n calls a lookup function such as `first` or `find`.
 func mayBeNull(n ast.Node) bool {
 	f, ok := n.(*ast.BuiltinNode)
 	return expression.Open(n) || (ok && slices.Contains([]string{"first", "last", "find", "findLast", "get"}, f.Name))
 }
 
-// open returns its argument. It hides the type from the compiler, whose code for that type would fail for null.
+// open returns its argument unchanged. Wrapping a value in open hides the value's type from the expression compiler,
+// which would otherwise generate type-specific code that fails on null.
 func open(a ...any) (any, error) { return a[0], nil }
 
-// decodable returns its argument, and fails for JSON that is beyond the limits of a payload.
+// decodable guards the decoding of JSON in an expression. It returns its argument unchanged, or an error if the JSON
+// exceeds the limits that apply to payloads.
 func decodable(a ...any) (any, error) {
 	text, _ := a[0].(string)
 	_, err := reading.Fields([]byte(text))
 	return a[0], err
 }
 
-// encodable returns its argument with the types of JSON, and fails if JSON cannot hold it.
+// encodable converts its argument to the Go types that represent JSON values. It fails if JSON cannot represent the
+// argument.
 func encodable(a ...any) (any, error) {
 	v := withJSONTypes(a[0])
 	if hasBinary(v) {
@@ -168,9 +173,9 @@ func encodable(a ...any) (any, error) {
 	return v, nil
 }
 
-// sortedByKey implements keys, values and toPairs with results sorted by key. a[0] is the function's name, and a[1]
-// holds the unsorted pairs. The library's order is random, but a retried message must give its elements in the same
-// order.
+// sortedByKey implements the expression functions `keys`, `values` and `toPairs`, with results sorted by key. a[0] is
+// the function's name, and a[1] holds the unsorted pairs. The library's own versions return a random order, but a
+// message must give the same result each time it is retried.
 func sortedByKey(a ...any) (any, error) {
 	pairs, ok := a[1].([][2]any)
 	if !ok {

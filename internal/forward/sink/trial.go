@@ -15,14 +15,14 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/forward"
 )
 
-// Try connects a sink from ReadStored to its destination, and logs in. It delivers nothing. passed has a sentence for
-// each step that has worked.
+// Try tests a sink by connecting to its destination and logging in, without delivering any message. It returns a
+// sentence for each step that succeeded. c must come from ReadStored.
 func Try(ctx context.Context, c Config) (passed []string, _ error) {
 	return compile(c, new(Values)).test(ctx, secret.Place{})
 }
 
-// test checks the connection to the destination with a separate writer, and delivers nothing. passed has a sentence for
-// each step that succeeded.
+// test checks the connection to the destination with a separate writer, without delivering any message. It returns a
+// sentence for each step that succeeded.
 func (s *sink) test(ctx context.Context, place secret.Place) (passed []string, _ error) {
 	w, err := s.open(place)
 	if err != nil {
@@ -40,7 +40,8 @@ func (*publisher) try(context.Context) ([]string, error) {
 	return []string{"The copies cannot form a loop"}, nil
 }
 
-// noPoints matches how some versions of InfluxDB refuse an empty write, after they have checked the rights.
+// noPoints matches the error with which some versions of InfluxDB refuse an empty write. They send this error only
+// after the permission check has passed.
 var noPoints = regexp.MustCompile(`answered 400 .*(requires points|write was empty)`)
 
 // try sends an empty write, which still makes the server check the login and the database.

@@ -154,8 +154,9 @@ func networkHint(err error) string {
 // secrets lists the strings to redact from errors, longest first.
 type secrets []string
 
-// newSecrets returns the strings to redact: the given texts, and their longer parts. The parts are needed because a
-// server may quote only the token of "Bearer TOKEN" or a piece of a path, or may escape the separators.
+// newSecrets returns the strings to redact from errors: each of the given texts, and each fragment of a text that is
+// long enough. Fragments are needed because a server may not quote a secret exactly. It may quote only the token of
+// "Bearer TOKEN" or one segment of a path, or it may escape the separators.
 func newSecrets(texts ...string) (all secrets) {
 	for _, text := range texts {
 		all = append(all, text, url.QueryEscape(text))

@@ -9,10 +9,12 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/forward"
 )
 
-// reopenAfter is how long a writer must have been open before a refusal closes it. Reopening reads the secrets again.
+// reopenAfter limits how often a writer is reopened. After a refused write, the worker reopens the writer in order to
+// reread the secrets, but only if the writer has been open for this long.
 const reopenAfter = time.Second
 
-// listBytes limits the size of a batch for a sink with the setting `each`, where a few bytes can yield a whole record.
+// listBytes limits the size of a batch for a sink with the setting `each`. The limit is low because such a sink creates
+// a record for every list element, so a small payload can yield many records.
 const listBytes = 32 << 10
 
 // worker passes the messages of a queue to a writer.

@@ -11,14 +11,14 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/cluster"
 )
 
-// API answers the part's operations. The zero value answers for a part that is switched off.
+// API serves the HTTP operations on the cluster. The zero value is for a broker that is not in a cluster.
 type API struct {
 	Node *cluster.Node
 	// Waiting stands in for the node and its broker until it has joined.
 	Waiting *cluster.Waiting
 }
 
-// Extend adds the part to an HTTP server.
+// Extend adds the cluster operations to an HTTP server.
 func (a *API) Extend(o *api.Options) {
 	o.Operations = append(o.Operations, a.operations()...)
 	if w := a.Waiting; w != nil {

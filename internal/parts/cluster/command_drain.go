@@ -34,8 +34,8 @@ func drainCommand(c *cobra.Command, o api.Operation, params map[string]any) part
 	}
 }
 
-// run drains the node named in params, or by default the node that caller is connected to. start sends the drain
-// request and prints its result.
+// run drains the node named in params. By default it drains the node that the API client is connected to. The function
+// start must send the drain request and print the result.
 func (d *drainer) run(ctx context.Context, caller *api.Caller, params map[string]any, start func(context.Context) error) error {
 	if params["node"] == nil {
 		here, err := findNode(ctx, caller, func(n Node) bool { return n.Here })

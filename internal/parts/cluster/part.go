@@ -12,7 +12,7 @@ import (
 
 const partName = "cluster"
 
-// Part returns the part for the list in main.
+// Part describes the cluster feature for the list of parts in package main.
 func Part() part.Part {
 	return part.Part{
 		Name: partName,
@@ -30,8 +30,8 @@ func checkChange(started, next config.Config) error {
 	return part.CheckSocket("cluster.listen", config.Of[Settings](started).Listen, config.Of[Settings](next).Listen)
 }
 
-// recovers reports whether err means that the node's files are damaged. After a restart, the node fetches new copies
-// from the other nodes.
+// recovers reports whether a restart can cure err. That is true if the node's files are damaged, because a restarted
+// node fetches new copies from the other nodes.
 func recovers(err error) bool {
 	return errors.Is(err, cluster.ErrMustRecover) || errors.Is(err, mesh.ErrDamaged)
 }

@@ -45,7 +45,8 @@ func differences(a, b store.Rules) (ofA, ofB []api.Setting) {
 	return ofA, ofB
 }
 
-// growthOf returns a remark for a limit that a burst may exceed, and otherwise "".
+// growthOf returns the suffix " (more in a burst)" if the named setting is a queue limit that may be exceeded during a
+// burst. Otherwise it returns "".
 func growthOf(r store.Rules, setting string) string {
 	if (setting == "queue.max_messages" && r.Queue.Growth.Messages) || (setting == "queue.max_bytes" && r.Queue.Growth.Bytes) {
 		return " (more in a burst)"

@@ -229,8 +229,9 @@ func (s *Service) fail(err error) {
 	s.Fail(err)
 }
 
-// While a node waits for its cluster, it reports its status to systemd every waitingStatusEvery, and extends its start
-// timeout by waitingExtension. A restart by systemd would not help it.
+// These constants keep systemd from restarting a node that is waiting for its cluster, since a restart would not help.
+// At each interval of waitingStatusEvery, the node reports its status and extends the start timeout by
+// waitingExtension.
 const (
 	waitingStatusEvery = time.Second
 	waitingExtension   = time.Minute

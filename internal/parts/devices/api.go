@@ -34,7 +34,7 @@ type API struct {
 	live   live
 }
 
-// Extend adds the part to an HTTP server.
+// Extend adds the device operations to an HTTP server.
 func (a *API) Extend(o *api.Options) {
 	for _, x := range o.Offers {
 		if m, ok := x.(*monitor.API); ok {

@@ -51,8 +51,9 @@ func (r *roster) causeOf(i int32, outage []int32) sharedCause {
 	return sharedCause{attention: judge.Alerted, reason: e.probe.Probe}
 }
 
-// causes groups the troubled devices by cause, and returns the worst groups first. The three slices hold indexes into
-// r.all, in ascending order.
+// causes groups the devices that need attention by cause, and returns the worst groups first. The three slices list the
+// devices that need attention, the devices in a common outage, and the devices to compare each group with. Each slice
+// holds indexes into r.all, in ascending order.
 func (r *roster) causes(troubled, outage, all []int32, admin bool) (found []DeviceCause) {
 	groups := map[sharedCause][]int32{}
 	for _, i := range troubled {

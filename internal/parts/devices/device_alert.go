@@ -2,7 +2,7 @@ package devices
 
 import "github.com/myelin-mqtt/myelin/internal/server/api"
 
-// DeviceAlert is the stored probe of a device.
+// DeviceAlert describes the stored probe that raises alerts for a device.
 type DeviceAlert struct {
 	Probe  string `json:"probe"`
 	Kind   string `json:"kind" doc:"online or silence."`

@@ -104,8 +104,9 @@ const (
 	maxAskedUsers = 200
 )
 
-// othersSend reports whether filter covers topics of other devices: a client that is not in own publishes there, or
-// another user has the right to. If the history cannot be read, it returns true to be safe.
+// othersSend reports whether filter matches topics that belong to devices other than e. A topic counts if another
+// client publishes to it, or if another user is allowed to. The parameter own is the set of e's client identifiers. If
+// the history cannot be read, othersSend returns true to be safe.
 func (a *API) othersSend(ctx context.Context, b *broker.Broker, r *roster, e *entry, own map[string]bool, filter string) bool {
 	for _, x := range b.RecentActivity().Activities {
 		if x.Kind == broker.MessagePublished && x.ClientID != "" && !own[x.ClientID] && topic.Match(filter, x.Topic) {

@@ -143,8 +143,9 @@ func (r *roster) client(id string) int32 {
 	return -1
 }
 
-// find returns the device whose id or name is text, or nil. A client identifier also finds the stored user that owns
-// it. The name of a user that is not stored finds one of that user's clients.
+// find looks up a device by its id or name, and returns nil if there is none. If text is the client identifier of a
+// stored user, find returns that user's device. If text names a user that is not stored, find returns one of that
+// user's clients.
 func (r *roster) find(text string, admin bool) *entry {
 	kind, name, _ := strings.Cut(text, ":")
 	for _, x := range [][2]string{{kind, name}, {"user", text}, {"client", text}, {"zigbee", text}, {"heard", text}} {
@@ -183,8 +184,9 @@ type joined struct {
 	nodes  map[string]*otherNode
 }
 
-// A roster with at least smallRoster devices is reused for rosterReuseFactor times as long as it took to build, up to
-// lifeOfRoster. That limits the broker's load, however many web pages are open.
+// These constants control how long a large roster, one with at least smallRoster devices, is cached. The cache time is
+// the roster's build time multiplied by rosterReuseFactor, and at most lifeOfRoster. That limits the broker's load,
+// however many web pages are open.
 const (
 	smallRoster       = 2000
 	rosterReuseFactor = 50
@@ -265,8 +267,8 @@ func (a *API) join(ctx context.Context, s *api.Server, reports []nodeReport) *ro
 	return r
 }
 
-// addClients adds the sessions, the clients that have left, and the stored users. It returns the last visit of
-// zigbee2mqtt for each base topic.
+// addClients adds to r the broker's sessions, the clients that have left, and the stored users. It returns the last
+// connection of each zigbee2mqtt gateway, keyed by the gateway's base topic.
 func (a *API) addClients(r *roster, s *api.Server) (gateways map[string]*visit) {
 	var left map[string]*visit
 	if a.visits != nil {
@@ -395,9 +397,10 @@ func (j *clientJoin) addClient(e entry, u *identity.User) int32 {
 	return i
 }
 
-// A device that changes its client identifier briefly has two connections, until the broker notices the end of the
-// first. So a user's former client counts as a separate device only if it overlapped with the latest client for
-// longOverlap, or if the user has at least manySessions sessions.
+// These constants decide whether two clients of the same user are separate devices. A short overlap of their
+// connections proves nothing: when a device reconnects with a new client identifier, the broker takes a while to notice
+// that the old connection is dead. So the clients count as separate only if they overlapped for longOverlap, or if the
+// user has at least manySessions sessions.
 const (
 	longOverlap  = 10 * time.Minute
 	manySessions = 3

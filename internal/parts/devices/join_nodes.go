@@ -44,7 +44,7 @@ type start struct {
 	Clean bool
 }
 
-// otherNode is what this node remembers of another.
+// otherNode holds the state that this node keeps about another node of the cluster.
 type otherNode struct {
 	noted int64
 	retry time.Time // it has not answered, and is not asked until then
@@ -158,8 +158,9 @@ func (a *API) askNode(ctx context.Context, s *api.Server, name string, n *otherN
 	}
 }
 
-// ownDeviceReport returns this node's denials and refusals for the user or client that the question names, and the last
-// CONNECT of each session that it lists.
+// ownDeviceReport returns what this node knows about the device that the query parameters identify. The report contains
+// the denied topics and refused connections of the device's user or client, and the last CONNECT of each session listed
+// in the query.
 func ownDeviceReport(ctx context.Context, s *api.Server, question url.Values) deviceReport {
 	x := deviceReport{Starts: map[string]start{}}
 	user := question.Get("user")

@@ -40,7 +40,8 @@ func (a *API) runningMonitor() *monitor.Monitor {
 	return nil
 }
 
-// addProbes adds what the probes hear. b is nil in a monitor without a broker.
+// addProbes adds to r the device states that the monitor's probes have observed. b is nil in a monitor without a
+// broker.
 func (a *API) addProbes(r *roster, b *broker.Broker) {
 	m := a.runningMonitor()
 	if m == nil {
@@ -84,7 +85,7 @@ func unixOf(t time.Time) int64 {
 	return t.Unix()
 }
 
-// addressesOf returns a function that reports whether a URL leads to the broker, which may be nil.
+// addressesOf returns a function that reports whether a URL points to the broker b. b may be nil.
 func (a *API) addressesOf(b *broker.Broker) func(target string) bool {
 	var ports, hosts []string
 	if b != nil {
@@ -143,8 +144,9 @@ func (r *roster) named(by *watcher, name string) int32 {
 	return r.client(name)
 }
 
-// hear adds a probe's observation to e. The probe decides the state only for a device that is known in no other way,
-// because a connection or a gateway is more reliable.
+// hear adds a probe's observation of a device to the device's entry e. The observation sets the state only if the probe
+// is the sole source of information about the device. The broker's connections and a gateway's reports are more
+// reliable.
 func (e *entry) hear(by *watcher, state string, last, since int64, now time.Time) {
 	isWatch := by.device != ""
 	isLate := isWatch || now.Sub(time.Unix(since, 0)) >= by.limit

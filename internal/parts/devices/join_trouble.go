@@ -88,8 +88,8 @@ func (r *roster) refusedDevice(f *judge.Finding, client int32) int32 {
 	return i
 }
 
-// addRefusalsAtHosts links each watched device that is offline to an unknown client that is refused at the device's
-// last address. That client may be the same device with wrong credentials.
+// addRefusalsAtHosts looks for watched devices that may be offline because their credentials are wrong. If the broker
+// has refused an unknown client from an offline device's last address, that refusal is linked to the device.
 func (r *roster) addRefusalsAtHosts() {
 	byHost := map[string][]judge.Finding{}
 	for _, f := range r.strangers {

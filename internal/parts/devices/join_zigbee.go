@@ -20,7 +20,8 @@ const (
 	availability = "/availability"
 )
 
-// These limits are needed because any client that may publish a device list can invent gateways and devices.
+// These constants limit how much Zigbee data is accepted. Without limits, any client that is allowed to publish a
+// device list could invent any number of gateways and devices.
 const (
 	maxGateways = 20
 	maxZigbee   = 5000 // devices per gateway
@@ -43,8 +44,9 @@ type edition struct {
 	size  int
 }
 
-// editionOf returns the version of m, which may be nil. young reports that m is so recent that a replacement could have
-// the same version, because times have only whole seconds.
+// editionOf returns the version of the retained message m, which may be nil. The result young is true if m is too
+// recent for the version to be reliable. Times have a resolution of one second, so a message that replaces m right away
+// could get the same version.
 func editionOf(m *broker.RetainedInfo, now time.Time) (e edition, young bool) {
 	if m == nil {
 		return e, false
@@ -135,9 +137,9 @@ func (r *roster) addNetwork(b *broker.Broker, base string, z *zigbeeCache, gatew
 	}
 }
 
-// gateway returns the index of the zigbee2mqtt gateway with the given base topic, or -1. It looks for the client of
-// last, the gateway's last connection, which may be nil. For the default base topic, it falls back to a stored user of
-// the kind zigbee2mqtt.
+// gateway returns the index of the zigbee2mqtt gateway with the given base topic, or -1. The parameter last is the
+// gateway's most recent connection, or nil; its client identifier is used to find the device. If that fails and base is
+// the default base topic, a stored user of the kind zigbee2mqtt is chosen instead.
 func (r *roster) gateway(base string, last *visit) int32 {
 	found := int32(-1)
 	for i := range r.all {

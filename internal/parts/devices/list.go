@@ -134,7 +134,7 @@ func (s *selection) has(e *entry) bool {
 	return s.Match == "" || s.search.finds(e)
 }
 
-// hasLeft reports whether the device is offline or silent, and e.Since says since when.
+// hasLeft reports whether the device is offline or silent, with the start of that state recorded in e.Since.
 func (e *entry) hasLeft() bool {
 	return (e.state == judge.Offline || e.state == judge.Silent) && e.Since != 0
 }

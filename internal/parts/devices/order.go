@@ -44,7 +44,7 @@ func compareNames(a, b string) int {
 }
 
 // sortKey returns the function that computes place.Key for a sort order. In a nested list, a parent is ranked by the
-// worst problem of itself and its children.
+// worst problem that it or any of its children has.
 func sortKey(order string, nested bool) func(*entry) int64 {
 	switch order {
 	case "name":
@@ -85,8 +85,9 @@ func (r *roster) first(some []int32, n int, key func(*entry) int64) (all []*entr
 	return all
 }
 
-// withoutFirst returns the places that would follow the first n in sorted order, unsorted. It reorders its argument
-// with quickselect in linear time, because sorting a large fleet would dominate the cost of a page.
+// withoutFirst drops the n places that sort first, and returns the rest in no particular order. It rearranges the given
+// slice. It uses quickselect, which takes linear time, because fully sorting a large fleet would dominate the cost of a
+// page.
 func withoutFirst(all []place, n int) []place {
 	for from, to := 0, len(all); from < n && n < to; {
 		pivot := all[from+rand.IntN(to-from)]

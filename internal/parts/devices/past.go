@@ -163,8 +163,8 @@ func (x *subject) addConnection(p *store.Presence) {
 	}
 }
 
-// traceZigbee reads from the history when Zigbee devices were online. It goes back to the last availability message
-// before from, which gives the state at the start of the period.
+// traceZigbee reads from the history when the given Zigbee devices were online. To learn each device's state at the
+// start of the period, it also reads the last availability message before the period.
 func traceZigbee(ctx context.Context, h *recorder.Store, some []*subject, from time.Time) error {
 	of := newSenders()
 	byTopic := map[string]*subject{}

@@ -8,7 +8,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
-// DeviceRow is a device in the list. Only administrators get what comes from the stored users.
+// DeviceRow is one row of the device list. Fields that come from stored users are filled in only for administrators.
 type DeviceRow struct {
 	ID    string `json:"id" wide:"1" doc:"Its type, a colon and its name. Names alone need not be unique."`
 	Name  string `json:"name"`

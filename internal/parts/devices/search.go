@@ -9,8 +9,8 @@ import (
 // The names, addresses and attributes of a fleet are scattered in memory, so a search would mostly wait for cache
 // misses. A roster therefore copies them into one buffer, roster.texts, in lower case and one per line.
 
-// textSpan locates a device's searchable text in roster.texts. Only administrators may search the part that begins at
-// the offset stored.
+// textSpan holds the offsets of a device's searchable text in roster.texts. Anyone may search texts[from:stored], but
+// only administrators may search texts[stored:to].
 type textSpan struct{ from, stored, to int }
 
 // usualText is the typical size of a device's searchable text in bytes, for preallocating the buffer.

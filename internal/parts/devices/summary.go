@@ -40,7 +40,7 @@ type DevicesAlike struct {
 	cutOff bool          // an outage of devices that were cut off
 }
 
-// DeviceTrait is something that sets some devices apart.
+// DeviceTrait is a property that distinguishes a group of devices from the rest.
 type DeviceTrait struct {
 	Kind    string  `json:"kind" doc:"attribute, role, network, user, or location (of the probe)."`
 	Value   string  `json:"value"`
@@ -126,9 +126,11 @@ func (r *roster) summarize(admin bool) (s summary) {
 // leftCleanly reports whether the device's last connection ended in an orderly way, rather than through a fault.
 func (e *entry) leftCleanly() bool { return e.cause != "" && !isBroken(e.cause) }
 
-// outage returns the devices in left that went offline together, or nil if they are too few for a fleet of the size
-// all. It first considers only broken connections, so that a larger number of orderly disconnects, such as at a
-// broker's shutdown, cannot hide an outage.
+// outage detects a common outage. Given the offline devices and the size of the fleet, it returns the devices that went
+// offline together, or nil if they are too few.
+//
+// It first considers only broken connections. Otherwise a larger wave of orderly disconnects, such as at a broker's
+// shutdown, could hide the outage.
 func (r *roster) outage(left []int32, all int) []int32 {
 	cutOff := slices.DeleteFunc(slices.Clone(left), func(i int32) bool { return r.all[i].leftCleanly() })
 	for _, candidates := range [][]int32{cutOff, left} {

@@ -187,9 +187,9 @@ func (s *DeviceSeries) add(at, step int64, text string, number float64) {
 	}
 }
 
-// valueSubject returns the subject with which to look up a device's values in the history. For a zigbee2mqtt gateway it
-// selects only the state topic, because the other messages belong to the Zigbee devices. topic is where a probe hears
-// the device.
+// valueSubject returns what to search the history for in order to find the values of device e. For a zigbee2mqtt
+// gateway it selects only the state topic, because the gateway's other messages belong to its Zigbee devices. For a
+// device known only through a probe of this broker, it selects the given topic.
 func (r *roster) valueSubject(e *entry, topic string) *subject {
 	x := r.subject(e)
 	if e.rare != nil && e.rare.gateway != "" {
@@ -242,7 +242,8 @@ func (c *chart) spans(m *recorder.Record) (d time.Duration) {
 	return d
 }
 
-// addValues adds the latest values and the last day to the rows of a page.
+// addValues fills in each row with the device's latest values and its availability over the last 24 hours. The returned
+// string is a remark if the data is incomplete, and otherwise "".
 func (a *API) addValues(request context.Context, s *api.Server, r *roster, entries []*entry, rows []DeviceRow) (string, error) {
 	if s.Broker() == nil {
 		return "", nil

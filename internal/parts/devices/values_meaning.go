@@ -39,7 +39,8 @@ func unitAt(payload iter.Seq2[reading.Field, any], path string) string {
 	return ""
 }
 
-// The words that are shown for two boolean fields: `contact` of zigbee2mqtt, and `output` of Shelly.
+// These are the display words for the true and false values of two fields: zigbee2mqtt's `contact` and Shelly's
+// `output`.
 var (
 	contactWords = map[string]string{"true": "closed", "false": "open"}
 	outputWords  = map[string]string{"true": "on", "false": "off"}

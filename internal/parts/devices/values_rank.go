@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// The names that Tasmota, Shelly, ESPHome and zigbee2mqtt use, in lower case.
+// These are well-known names of values in the messages of Tasmota, Shelly, ESPHome and zigbee2mqtt, in lower case.
 var (
 	// mainNames lists the fields that show a device's main purpose, most important first.
 	mainNames = strings.Fields(`contact water_leak smoke gas occupancy presence motion state output power apower position brightness

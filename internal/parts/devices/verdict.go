@@ -55,8 +55,9 @@ func (e *entry) facts() judge.Facts {
 	return f
 }
 
-// applyVerdict sets the state of a device, and why it needs attention. Before the call, e.Since is the start of the
-// reported state e.told. Afterwards it is the start of e.state.
+// applyVerdict decides the device's final state, e.state, and why the device needs attention. It also changes the
+// meaning of e.Since. Before the call, e.Since is when the reported state (e.told) began. Afterwards it is when e.state
+// began.
 func (e *entry) applyVerdict(now time.Time) {
 	e.toldSince = e.Since
 	f := e.facts()

@@ -223,8 +223,8 @@ func (s *visits) copy() map[string]*visit {
 	return maps.Clone(s.all)
 }
 
-// endedAfter returns up to limit visits that this node recorded after the cursor noted, oldest first. It includes open
-// connections only for gateways.
+// endedAfter returns the visits that this node has recorded since the given cursor, oldest first and up to the given
+// limit. Connections that are still open are left out, unless they belong to gateways.
 func (s *visits) endedAfter(noted int64, limit int) (some []*visit) {
 	s.mu.Lock()
 	for _, v := range s.all {

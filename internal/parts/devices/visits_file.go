@@ -35,7 +35,8 @@ const (
 	spareLines = 1000
 )
 
-// load reads the file's visits into s. A connection that a crash has left open is taken to have ended at started.
+// load reads the file's visits into s. After a crash, the file may list connections that never ended. They get the
+// given start time of the broker as their end time.
 func (f *visitFile) load(s *visits, started time.Time) {
 	all, err := f.read()
 	if err != nil {

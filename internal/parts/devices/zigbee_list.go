@@ -28,8 +28,8 @@ type zigbeeOptions struct {
 	Availability json.RawMessage `json:"availability"` // true, false, or an object
 }
 
-// tracks reports whether zigbee2mqtt checks availability with these options. usual is the default if the option is not
-// set.
+// tracks reports whether these options make zigbee2mqtt check the availability of a device. If the options do not say,
+// it returns the given default.
 func (o zigbeeOptions) tracks(usual bool) bool {
 	switch string(o.Availability) {
 	case "", "null":
@@ -59,8 +59,9 @@ func (all *deviceOptions) UnmarshalJSON(text []byte) error {
 	return nil
 }
 
-// eachEntry calls read for the first maxEntries entries of a JSON list or object. read must take one entry from the
-// decoder. A text that is invalid, or does not begin with the bracket, has no entries.
+// eachEntry calls the function read once for each entry of a JSON array or object, up to maxEntries times. Each call
+// must consume one entry from the decoder. eachEntry does nothing if text is invalid or does not begin with the given
+// bracket.
 func eachEntry(text []byte, bracket json.Delim, read func(*json.Decoder)) {
 	entries := json.NewDecoder(bytes.NewReader(text))
 	if first, _ := entries.Token(); first != bracket || !json.Valid(text) {
@@ -71,7 +72,8 @@ func eachEntry(text []byte, bracket json.Delim, read func(*json.Decoder)) {
 	}
 }
 
-// readList returns the devices in the list of zigbee2mqtt. info has its settings, and may be nil.
+// readList returns the devices in zigbee2mqtt's retained device list. The parameter info is the retained message with
+// zigbee2mqtt's settings, or nil.
 func readList(list, info *broker.RetainedInfo) []zigbeeDevice {
 	if info == nil {
 		return parseList(list.Message().Payload, nil)

@@ -8,7 +8,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
-// API answers the part's operations. The zero value is ready. It costs nothing between requests.
+// API serves the HTTP operations for diagnosis. The zero value is ready to use. An idle API puts no load on the broker.
 type API struct {
 	// Forwards lets the operation "why" answer questions about bridges and sinks. It may be nil.
 	Forwards *forward.Set
@@ -19,7 +19,7 @@ type API struct {
 	taps    atomic.Int32 // viewers of tap and trace
 }
 
-// Extend adds the part to an HTTP server.
+// Extend adds the diagnosis operations to an HTTP server.
 func (a *API) Extend(o *api.Options) {
 	o.Operations = append(o.Operations, a.operations()...)
 	a.traffic.broker = o.Broker

@@ -37,7 +37,7 @@ type FlowRow struct {
 	Waiting  int     `json:"waiting" doc:"Messages in the queues of a subscriber that loses some."`
 }
 
-// FlowBand joins two rows, which are given by their index from 0.
+// FlowBand is the traffic between two rows of Flows. The rows are identified by their zero-based indexes.
 type FlowBand struct {
 	From  int     `json:"from"`
 	To    int     `json:"to"`

@@ -19,7 +19,7 @@ type PublisherInfo struct {
 	Period float64   `json:"usual_period" doc:"Average seconds between its messages. Those within half a second count as one."`
 }
 
-// PublisherList is a list of publishers. It is empty while messages are sampled.
+// PublisherList is a list of publishers. It is empty while only a sample of the broker's messages is being observed.
 type PublisherList struct {
 	api.Page[PublisherInfo]
 	Sample

@@ -36,7 +36,7 @@ const (
 	maxTaps      = 10 // at a time, both together
 )
 
-// tapStream returns the answer of a tap or a trace, which ends after the period.
+// tapStream returns the streaming HTTP response for a tap or trace request. The stream ends after the given period.
 func (a *API) tapStream(
 	ctx context.Context, period time.Duration, asJSON bool, write func(context.Context, io.Writer),
 ) (api.Stream, error) {
@@ -95,7 +95,8 @@ func (a *API) tapPackets(ctx context.Context, s *api.Server, in *tapIn) (api.Str
 	return x, err
 }
 
-// writePackets writes the packets of a tap until ctx ends, the size is reached or the client is gone.
+// writePackets writes the packets that a tap captures to w. It stops when ctx ends, when the size limit is reached, or
+// when the HTTP client disconnects.
 func writePackets(ctx context.Context, w io.Writer, b *broker.Broker, in *tapIn, choice tap.Choice, filter *inspect.Filter) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()

@@ -110,8 +110,8 @@ type topicRow struct {
 	kept           broker.RetainedLevel
 }
 
-// merge returns one page of topics from two sources. busy holds the topics with recent traffic. quiet yields the topics
-// with retained messages in sorted order, starting after the given position.
+// merge returns one page of topics from two sources. The parameter busy holds the topics with recent traffic. The
+// function quiet yields the topics with retained messages in sorted order, starting after a given position.
 func (t *topicLister) merge(
 	c *traffic.Collector, busy []traffic.Topic, quiet func(after string, yield func(broker.RetainedLevel) bool),
 ) (page api.Page[TopicInfo]) {

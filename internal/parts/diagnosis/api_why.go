@@ -20,7 +20,7 @@ type whyIn struct {
 	Publisher string `query:"publisher" doc:"Client identifier of the sender."`
 }
 
-// factsPath is where a node tells another what it knows about a question.
+// factsPath is the HTTP path at which a node serves diagnostic facts to the other nodes.
 const factsPath = "/facts"
 
 func (a *API) why(ctx context.Context, s *api.Server, in *whyIn) (diagnose.Delivery, error) {

@@ -80,8 +80,8 @@ func (a *API) whyForward(ctx context.Context, s *api.Server, in diagnose.Questio
 	return d, true
 }
 
-// addRejected adds a reason to d if the forward f has set aside messages that match filter. aside may hold only the
-// oldest of the messages that were set aside.
+// addRejected adds a reason to the diagnosis d if the forward f has set aside messages that match filter. The parameter
+// aside lists the messages that f has set aside. The list may be cut short after the oldest messages.
 func addRejected(d *diagnose.Delivery, f *forwards.Forward, aside []forward.Rejected, filter string) {
 	incomplete := len(aside) < f.Rejected
 	aside = slices.DeleteFunc(aside, func(r forward.Rejected) bool { return !topic.Match(filter, r.Message.Topic) })

@@ -14,7 +14,7 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// Part returns the part for the list in main.
+// Part describes the diagnosis feature for the list of parts in package main.
 func Part() part.Part {
 	return part.Part{
 		Name:     "diagnosis",

@@ -28,12 +28,12 @@ type API struct {
 	service *Service // nil: it has no configuration, and stores nothing
 }
 
-// Extend adds the part to an HTTP server.
+// Extend adds the operations on forwards to an HTTP server.
 func (a *API) Extend(o *api.Options) {
 	o.Operations = append(o.Operations, a.operations()...)
 }
 
-// forwardsPath begins the paths of the operations on bridges, sinks and history.
+// forwardsPath is the common URL prefix of the operations on bridges, sinks and the history.
 const forwardsPath = "/forwards"
 
 func (a *API) operations() []api.Operation {
@@ -155,8 +155,8 @@ func (a *API) nodeOf(s *api.Server, r *http.Request) string {
 	return ""
 }
 
-// atItsNode returns a forward's description from the node that runs it, or the local description if that node does not
-// answer. answers caches the replies by node.
+// atItsNode fetches a forward's description from the node that runs the forward. If that node does not respond, it
+// returns the local description. The map caches each node's response between calls.
 func atItsNode(ctx context.Context, s *api.Server, status *forward.Status, answers map[string][]Forward) Forward {
 	if node := s.OtherNode(ctx, status.Node); node != "" {
 		if _, asked := answers[node]; !asked {
@@ -296,7 +296,7 @@ func rejectedMessages(ctx context.Context, _ *forward.Set, q *forward.Queue) (pa
 	return page, err
 }
 
-// Retried counts the messages that are in the queue again.
+// Retried reports how many rejected messages were put back into the queue.
 type Retried struct {
 	Retried int `json:"retried"`
 }
@@ -338,7 +338,8 @@ func (p ForwardPreviews) Fails() bool {
 	return slices.ContainsFunc(p.Forwards, func(f ForwardPreview) bool { return f.Error != "" })
 }
 
-// indented returns what a forward would send, or why it would reject the message, for a terminal.
+// indented formats a preview for a terminal. It shows either the output that a forward would send, or the reason why
+// the forward would reject the message.
 func indented(sends, rejection string) string {
 	text := cmp.Or(sends, "nothing: its conditions leave the message out")
 	if rejection != "" {

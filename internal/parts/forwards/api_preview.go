@@ -53,7 +53,7 @@ type PreviewedMessage struct {
 	Error   string    `json:"error,omitempty" doc:"Why it would reject the message."`
 }
 
-// PreviewedMessages has the newest message of up to 10 topics.
+// PreviewedMessages holds previews for up to 10 topics, using the newest message of each topic.
 type PreviewedMessages struct {
 	Messages []PreviewedMessage `json:"messages" doc:"Newest first."`
 	Topics   int                `json:"topics,omitempty" doc:"Matching topics that it has found. It does not look at all messages, so there may be more."`
@@ -171,7 +171,7 @@ func (n *newest) offer(m *broker.Message, client string, at time.Time) {
 	n.messages = n.messages[:min(len(n.messages), maxSamples)]
 }
 
-// newMessage returns a message as a queue would have it.
+// newMessage converts m to the form in which a forward's queue would deliver it.
 func newMessage(m broker.Message, client string, at time.Time) *forward.Message {
 	at = at.Truncate(time.Millisecond)
 	return &forward.Message{Message: m, Time: at, Client: client, Mark: forward.Mark{Millis: at.UnixMilli()}}

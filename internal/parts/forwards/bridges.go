@@ -123,9 +123,9 @@ func bridgeCredentials(b Bridge) (password []byte, t *tls.Config, err error) {
 	return password, t, nil
 }
 
-// keepID gives a single broker an identity that survives restarts, so that it still recognizes its own messages when
-// they return through a ring of bridges. The identity includes the host name, so that machines cloned from one disk
-// image differ.
+// keepID gives a standalone broker an ID that survives restarts. The broker needs the ID to recognize its own messages
+// when they come back through a ring of bridges. The ID includes the host name, so that machines cloned from one disk
+// image get different IDs.
 func (s *Service) keepID() {
 	if s.Started.Node != "" || s.Started.Durability == "memory" {
 		return

@@ -16,7 +16,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/forward/bridge"
 )
 
-// Bridge is an entry of the section bridges.
+// Bridge is an entry of the configuration section `bridges`.
 type Bridge struct {
 	bridge.Settings
 	// Password is a text, `{file: NAME}` or `{env: NAME}`. It is read for each connection.
@@ -36,7 +36,7 @@ type Bridge struct {
 	Secrets secret.Place // finds the passwords
 }
 
-// bridgeEntry is a Bridge with its rules as the file has them.
+// bridgeEntry is a Bridge whose rules are still in the form used by the configuration file.
 type bridgeEntry struct {
 	Bridge
 	// OutRules, InRules and BothRules list the topics that leave, that come in, and that cross in both directions.
@@ -53,7 +53,7 @@ func sameBridge(a, b Bridge) bool {
 	return reflect.DeepEqual(a, b)
 }
 
-// bridgeReader reads the section bridges.
+// bridgeReader parses the configuration section `bridges`.
 type bridgeReader struct {
 	file    string
 	getenv  func(string) string

@@ -12,9 +12,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
-// Entry is a bridge or sink that is created through the API and stored as JSON. It allows only settings that read no
-// file and no environment variable. A new configuration key is therefore unavailable in the API until it is added here
-// and in keysOf.
+// Entry is a bridge or sink that is created through the API and stored as JSON. Its fields are an allowlist: they
+// include only settings that read no file and no environment variable. To make a new setting available in the API, add
+// it here and in keysOf.
 type Entry struct {
 	Name string `json:"name" use:"argreq" doc:"Name of the bridge or sink. It keeps its queue by that name."`
 	Settings

@@ -27,8 +27,8 @@ type compiled struct {
 	try   func(context.Context) (passed []string, _ error)
 }
 
-// keysOf maps each API field that e's kind allows to its key in the configuration file. The key is "" for a field that
-// needs special handling.
+// keysOf returns the API fields that are allowed for an entry of e's kind. The map gives each field's name in the
+// configuration file, or "" if the field needs special handling.
 func keysOf(e *Entry) map[string]string {
 	const (
 		all     = "name=name kind except=except max_age=max_age max_queued=max_queued "
@@ -232,8 +232,8 @@ func (s *Service) compileBridge(e *Entry, document map[string]any, pasted *tls.C
 	return compiled{spec: bridge.New(settings, env).Spec(), try: try}, nil
 }
 
-// checkBridge applies the extra restrictions on stored bridges. It also catches mistakes that the configuration reader
-// would report in terms of the file's keys, which would confuse a user of the API.
+// checkBridge applies the extra restrictions on stored bridges. It also repeats some checks of the configuration
+// reader, because that reader's errors use the setting names of the file, which would confuse a user of the API.
 func checkBridge(e *Entry) error {
 	wrong := dial.CheckRemote("address", string(e.Address), "broker")
 	switch {

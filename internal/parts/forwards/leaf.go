@@ -17,7 +17,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 )
 
-// LeafSettings join a single broker to a cluster or another broker, over a line that may fail.
+// LeafSettings configure a leaf: a standalone broker that connects to a cluster or another broker over an unreliable
+// network.
 type LeafSettings struct {
 	// URLs at which the cluster accepts clients, such as `mqtts://node1.example.org`, see docs/tasks/leaf.md. Commas
 	// separate them. Empty: the broker is not a leaf.

@@ -62,7 +62,7 @@ func (s *Service) Add(specs func(config.Config) ([]forward.Spec, error)) error {
 	return nil
 }
 
-// Watch makes the service call f whenever a stored forward has come, changed or gone.
+// Watch makes the service call f whenever a stored forward is added, changed or removed.
 func (s *Service) Watch(f func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -120,7 +120,8 @@ func checkName(c config.Config, others []forward.Spec, x forward.Spec) error {
 }
 
 // nameTwice returns the error for two forwards with the same name. The error points to the last bridge or sink with
-// that name in the file; the names of the leaf and the history are implicit.
+// that name in the configuration file. It cannot point to the leaf or the history, because their names are not written
+// in the file.
 func nameTwice(c config.Config, name, kind, otherKind string) error {
 	var at fault.Faults
 	for _, b := range config.Of[[]Bridge](c) {

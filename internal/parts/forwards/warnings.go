@@ -27,8 +27,8 @@ func warnings(c config.Config) (all fault.Faults) {
 	return append(all, DoubtFilters(fault.Fault{Where: c.Source.File}, "the leaf", false, leaf.Out, leaf.In)...)
 }
 
-// DoubtFilters returns a warning for each filter that seems to be mistyped. named says whether the filters may contain
-// named levels such as {room}.
+// DoubtFilters returns a warning for each filter that seems to be mistyped. If the parameter named is true, the filters
+// may contain named levels such as {room}.
 func DoubtFilters(at fault.Fault, who string, named bool, lists ...[]string) (all fault.Faults) {
 	for _, f := range slices.Compact(slices.Concat(lists...)) {
 		what, hint := acl.LintFilter(f)

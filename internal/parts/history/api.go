@@ -33,7 +33,7 @@ type API struct {
 	Forwards *forward.Set
 }
 
-// Extend adds the part to an HTTP server.
+// Extend adds the history operations to an HTTP server.
 func (a *API) Extend(o *api.Options) {
 	o.Operations = append(o.Operations, a.operations()...)
 }
@@ -124,7 +124,8 @@ type messagesIn struct {
 	api.Paging
 }
 
-// recordedCursor is the paging cursor for messages. It fixes the period, which would otherwise move between pages.
+// recordedCursor is the paging cursor for messages. It stores the query's time range, so that a range relative to the
+// current time does not shift between pages.
 type recordedCursor struct {
 	After    uint64
 	From, To int64
@@ -318,7 +319,8 @@ type RecordedNumbers struct {
 	Gaps       []RecordedGap          `json:"gaps,omitempty" doc:"The gaps that touch the period."`
 }
 
-// A chart uses the first exactNumbers messages, and then at most sampledNumbers more, evenly spaced in time.
+// These constants limit the messages that a chart uses. Every message is used until the count reaches exactNumbers.
+// After that, up to sampledNumbers further messages are picked at even time intervals.
 const exactNumbers, sampledNumbers = 20_000, 30_000
 
 const maxLastPayload = 64 << 10

@@ -11,7 +11,7 @@ import (
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 )
 
-// RecordedGap is a period of which the history lacks messages.
+// RecordedGap is a period for which messages are missing from the history.
 type RecordedGap struct {
 	From    time.Time `json:"from"`
 	To      time.Time `json:"to"`
@@ -20,7 +20,8 @@ type RecordedGap struct {
 	Reason  string    `json:"reason" doc:"Such as disk full, queue full, missing file or damaged file."`
 }
 
-// incompleteHeader is the HTTP header that says why an export may lack messages. The body can hold only messages.
+// incompleteHeader is the HTTP header that says why an export may lack messages. A header is used because the body can
+// hold only messages.
 const incompleteHeader = "Myelin-Incomplete"
 
 // gaps returns the gaps that touch the period of a query. incomplete says why the history may lack messages of that

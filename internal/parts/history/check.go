@@ -11,8 +11,9 @@ import (
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 )
 
-// checkFiles reports the damaged and missing history files in the data directory. The list of expected files comes from
-// the store in the directory at, which is either the data directory or a running broker's snapshot.
+// checkFiles reports the damaged and missing history files in the data directory. It reads the list of expected files
+// from the broker's store. The parameter at is the directory of that store: either the data directory itself or a
+// running broker's snapshot.
 func checkFiles(ctx context.Context, data, at string, report func(disk.Fault)) error {
 	return recorder.Check(ctx, filepath.Join(data, disk.HistoryDir), storedLedger(ctx, at), func(name string, err error) {
 		report(disk.Fault{File: filepath.Join(disk.HistoryDir, name), What: err.Error()})

@@ -13,7 +13,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/tools/show"
 )
 
-// messagesCommand gives `ctl message list` the flags with which it exports or replays what it would list.
+// messagesCommand adds flags to `ctl message list` for exporting or replaying the selected messages instead of listing
+// them.
 func messagesCommand(c *cobra.Command, list api.Operation, params map[string]any) part.Around {
 	cli.ParamFlag(c, api.Param{Name: "format", Doc: "export all messages of the period", Values: []string{"csv", "jsonl"}}, params)
 	cli.ParamFlag(c, api.Param{Name: "replay", Doc: "publish all messages of the period again below this prefix"}, params)

@@ -9,7 +9,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 )
 
-// attachment returns the Content-Disposition of an export. The name of its file has the words of the topic filter.
+// attachment returns the Content-Disposition header for an export. The file name is built from the words in the topic
+// filter.
 func attachment(filter, extension string) string {
 	const maxName = 100 // bytes
 	words := strings.FieldsFunc(filter, func(c rune) bool { return c != '-' && !unicode.In(c, unicode.L, unicode.M, unicode.N) })

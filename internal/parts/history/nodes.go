@@ -17,7 +17,7 @@ import (
 // nodePath is the HTTP path at which a node answers questions about its history. Only other nodes can reach it.
 const nodePath = "/node/history"
 
-// otherNodes implements recorder.Cluster with the requests that the servers of the nodes relay.
+// otherNodes implements recorder.Cluster by sending requests to the other nodes' API servers.
 type otherNodes struct {
 	node   *cluster.Node
 	server atomic.Pointer[api.Server] // nil while the node starts
@@ -50,7 +50,8 @@ func (o *otherNodes) Ask(ctx context.Context, node string, q recorder.Question) 
 	return a, err
 }
 
-// routeForNodes lets the history ask the other nodes, and answer them.
+// routeForNodes connects the history to the API server, so that it can send requests to other nodes and serve their
+// requests.
 func (s *service) routeForNodes(server *api.Server) {
 	server.HandleForNodes("GET "+nodePath, api.Read, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var q recorder.Question

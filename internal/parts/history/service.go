@@ -58,8 +58,8 @@ func (s *service) extend(o *api.Options) {
 	}
 }
 
-// lastMessages offers recent messages from the history as samples for a preview. Store.Read goes from old to new, so
-// lastMessages reads ever older periods until it has enough messages.
+// lastMessages offers recent messages from the history as samples for a preview. Store.Read cannot read backwards, so
+// lastMessages reads the most recent period first, and then earlier periods until it has enough messages.
 func (s *service) lastMessages(ctx context.Context, filter string, offer forwards.Offer) {
 	const enough, atMost = 100, 20_000
 	h := s.active()

@@ -18,13 +18,14 @@ import (
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 )
 
-// Limits of the columns for values.
+// These constants limit the columns that a CSV export creates for values in payloads.
 const (
 	maxColumns  = 200
 	maxSurveyed = 100_000 // messages that are read to find them, while the caller waits for the first line
 )
 
-// table makes the rows of an export in CSV: the columns of a message, and then one for each value in the payloads.
+// table builds the rows of a CSV export. A row starts with fixed columns that describe the message, followed by a
+// column for each numeric field found in the payloads.
 type table struct {
 	titles []string       // of the values, in the order in which they first appear
 	places map[string]int // in titles
@@ -148,8 +149,9 @@ func (t *table) valueCells(payload []byte) []string {
 // signedNumber matches a signed number at the end of a cell, such as the -3 in "21.5;-3".
 var signedNumber = regexp.MustCompile(`[-+][\d.,]+([;\t\n]|$)`)
 
-// payloadCells returns a payload either as text or encoded in base64. It uses base64 if the text could control a
-// terminal, or could contain a formula for a spreadsheet that splits cells at characters other than commas.
+// payloadCells returns a payload either as text or encoded in base64. It uses base64 if the text is unsafe in one of
+// two ways: the text could control a terminal, or a spreadsheet could find a formula in it. The second check allows for
+// spreadsheets that split cells at characters other than commas.
 func payloadCells(payload []byte) (text, encoded string) {
 	text = string(payload)
 	isUnsafe := func(c rune) bool {

@@ -122,8 +122,8 @@ func lastResults(states []monitor.State) map[string]map[string]*probe.Result {
 	return all
 }
 
-// workOf returns the probes that run at an agent. It uses the agent's report, or its results if these are newer or
-// there is no report.
+// workOf returns the probes that run at an agent, with their states. The states come from the agent's status report. A
+// probe's latest result is used instead if it is newer than the report, or if the agent has sent no report.
 func workOf(a remote.Status, last map[string]*probe.Result) (all []AgentWork) {
 	for _, w := range a.Work {
 		if r := last[w.Probe]; r != nil && r.Scheduled.After(w.Last) {

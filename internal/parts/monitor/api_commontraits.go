@@ -177,8 +177,9 @@ func traitsOf(m *monitor.Monitor, states []monitor.State, b *broker.Broker, some
 	return all
 }
 
-// addClient adds the user name and network of the MQTT client that is named like the device, if the broker knows such a
-// client. ends maps client IDs to the address of their last broken connection.
+// addClient looks for an MQTT client with the same name as the device. If the broker knows such a client, addClient
+// adds the client's user name and network to x. The parameter ends maps each client ID to the address of its last
+// broken connection.
 func (x *traits) addClient(b *broker.Broker, device string, ends map[string]string) {
 	for _, id := range []string{device, device[strings.LastIndexByte(device, '/')+1:]} {
 		i, _ := b.Session(id)
@@ -192,8 +193,8 @@ func (x *traits) addClient(b *broker.Broker, device string, ends map[string]stri
 	}
 }
 
-// heardByAgents returns traits for the working devices of probes that run only at agents. Agents report only the number
-// of these devices. probes is a name pattern; "" matches every probe.
+// heardByAgents returns traits for the working devices that only agents monitor. Agents report how many such devices
+// each probe has, but no details. The parameter probes is a pattern for probe names; "" matches every probe.
 func heardByAgents(states []monitor.State, probes string) (all []traits) {
 	for _, x := range states {
 		for _, p := range x.Places {

@@ -12,8 +12,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
-// Figure summarizes the runs of a time step. Times are in milliseconds and sizes in bytes. They cover the runs that
-// completed the phase.
+// Figure summarizes the probe runs in one time step. Durations are in milliseconds and sizes in bytes. Both are
+// computed only from runs that completed the measured phase.
 type Figure struct {
 	Of           string            `json:"of,omitempty" wide:"1" doc:"The group: the probe, location or label value that by selects; several are separated by commas."`
 	By           map[string]string `json:"by,omitempty" wide:"1" doc:"The same, by name."`
@@ -58,7 +58,7 @@ type figuresIn struct {
 	Step  time.Duration `query:"step" def:"0s" doc:"Length of a step in whole minutes. Steps of hours start on the hour, steps of days at midnight UTC. 0: one step for the whole period."`
 }
 
-// Names of sizes, which can be used instead of a phase.
+// These are the names of size measurements, which a request can give in place of a phase name.
 const (
 	publishSize   = "publish_size"
 	subscribeSize = "subscribe_size"

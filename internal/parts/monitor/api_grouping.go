@@ -18,7 +18,8 @@ type grouping struct {
 // separator separates the parts of a group's key, so that keys are sorted by part.
 const separator = "\x00"
 
-// newGrouping parses names that are separated by commas. Each is probe, location, or a label of one of the series.
+// newGrouping returns a grouping of the given series. The parameter by is a comma-separated list of what to group by.
+// Each item is "probe", "location", or the name of a label that at least one of the series has.
 func newGrouping(m Monitoring, all []series.Series, by string) (*grouping, error) {
 	g := &grouping{keys: map[series.Series]string{}}
 	if by == "" {
@@ -55,7 +56,8 @@ func newGrouping(m Monitoring, all []series.Series, by string) (*grouping, error
 // key returns the key of the group of a series.
 func (g *grouping) key(x series.Series) string { return g.keys[x] }
 
-// of returns the name of a group, and its parts by name.
+// of returns the display name of the group with the given key. It also returns the group's value for each grouping
+// criterion, such as probe or location.
 func (g *grouping) of(key string) (text string, values map[string]string) {
 	parts := strings.Split(key, separator)
 	values = make(map[string]string, len(parts))

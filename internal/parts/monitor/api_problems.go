@@ -77,7 +77,8 @@ func (p *ProblemInfo) rank() int {
 	return 3
 }
 
-// problemWith returns the problem of a probe with these firing alerts. It returns false if there is none.
+// problemWith describes what is wrong with a probe, given its state and its firing alerts. It returns false if nothing
+// is wrong.
 func problemWith(x *monitor.State, firing []alert.Alert, now time.Time, quiet func(alert.Key) bool) (ProblemInfo, bool) {
 	places := placesOf(x, now)
 	p := ProblemInfo{Probe: x.Probe, Description: x.Description, Labels: x.Labels, Quiet: x.Maintained, Locations: []string{}}

@@ -117,8 +117,8 @@ func storedInfo(m Monitoring, r *probe.Result) RunInfo {
 }
 
 // phaseAt returns the name of the phase that a run was in at the given offset from its start. Phases can overlap,
-// because a message is delivered while its publisher waits for the acknowledgement; the shortest phase then wins. If
-// the offset is after all completed phases, phaseAt returns the argument last.
+// because a message is delivered while its publisher waits for the acknowledgement. In that case phaseAt chooses the
+// shortest phase. The parameter last is the name to return if the offset lies after all completed phases.
 func phaseAt(r *probe.Result, last string, at time.Duration) string {
 	var found *probe.Span
 	after := true

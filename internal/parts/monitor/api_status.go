@@ -19,7 +19,7 @@ type Status struct {
 	Incidents []Incident    `json:"incidents" doc:"The last 100 incidents, newest first."`
 }
 
-// ServiceInfo is a probe at all its locations, as a service of the status page.
+// ServiceInfo describes a service on the status page. A service is one probe, summarized over all its locations.
 type ServiceInfo struct {
 	Group        string    `json:"group" doc:"The label group of the probe."`
 	Probe        string    `json:"probe"`

@@ -279,7 +279,7 @@ func inFlags(err error) error {
 	return cli.Failure("usage", faults, "")
 }
 
-// runs runs the probe on schedule. A run that could not begin in time is skipped, and counted.
+// runs executes the probe repeatedly, on schedule. A run that could not begin in time is skipped and counted.
 func (x *probeRun) runs(ctx context.Context, p *probe.Probe) error {
 	var failed *probe.Result
 	begin := time.Now()

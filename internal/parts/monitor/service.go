@@ -208,8 +208,8 @@ func (s *service) liveHost(data string) *monitor.Host {
 }
 
 // standIn returns a placeholder host for validating a monitor's file before the broker's addresses are known. The
-// placeholder's probes never run. As a consequence, a rule can refer to listener probes only by a pattern, such as
-// `round trip by *`.
+// placeholder's probes never run. Listener probes are named after the real addresses, so a rule passes validation only
+// if it refers to them by a pattern, such as `round trip by *`.
 func standIn() *monitor.Host {
 	const target = "tcp://broker.invalid"
 	return &monitor.Host{Broker: monitor.Broker{Target: target}, Listeners: []monitor.Listener{{Name: "*", Target: target}}}

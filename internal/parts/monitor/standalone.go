@@ -33,7 +33,8 @@ const monitorPercent = 400
 // both can run on one machine.
 const monitorWeb = "127.0.0.1:8091"
 
-// readHTTP parses the section http of the monitor's file, which is the same as in the broker's configuration.
+// readHTTP parses the section `http` of the monitor's file. The section has the same format as in the broker's
+// configuration.
 func (x *runner) readHTTP(n *yaml.Node) (any, fault.Faults) {
 	c, faults := config.Section(x.File, "http", n)
 	return c.HTTP, faults

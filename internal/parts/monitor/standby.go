@@ -90,8 +90,8 @@ func (t monitorTurn) Alerting(since time.Time) bool {
 	return false
 }
 
-// namesInCluster returns the listener URLs with this machine's host address removed. Probes are named after these URLs,
-// so they keep their history when the monitor moves to another node.
+// namesInCluster returns the listener URLs with this machine's host address removed, for use in probe names. The names
+// then stay the same when the monitor moves to another node, so the probes keep their history.
 func namesInCluster(listeners []string) (names []string) {
 	for _, name := range listeners {
 		u, err := url.Parse(name)

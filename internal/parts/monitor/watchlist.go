@@ -16,8 +16,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
-// Watchlist stores probes and alert receivers in the catalog. It does not validate them; callers must check them with
-// the monitor first. It does not require stored users. Its methods are safe for concurrent use.
+// Watchlist stores probes and alert receivers in the catalog. Callers must validate both with the monitor before
+// storing them. A Watchlist works even if stored users are disabled. Its methods are safe for concurrent use.
 type Watchlist struct {
 	Probes    accounts.Shelf[monitor.StoredProbe]
 	Receivers accounts.Shelf[monitor.Receiver]

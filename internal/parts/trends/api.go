@@ -10,12 +10,12 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
-// API answers the part's operations. The zero value answers for a part that is switched off.
+// API serves the broker's statistics over time through HTTP. The zero value responds that the feature is switched off.
 type API struct {
 	Keeper *trends.Keeper
 }
 
-// Extend adds the part to an HTTP server.
+// Extend adds the operations on trends to an HTTP server.
 func (a *API) Extend(o *api.Options) {
 	o.Operations = append(o.Operations, a.operations()...)
 }
@@ -97,7 +97,7 @@ func (a *API) history(_ context.Context, s *api.Server, in *historyIn) (History,
 	return h, nil
 }
 
-// stepFor returns a round step length that divides the period back into at most 200 steps.
+// stepFor returns a round step length that divides the given duration into at most 200 steps.
 func stepFor(back time.Duration) time.Duration {
 	for _, step := range []time.Duration{time.Minute, 5 * time.Minute, 10 * time.Minute, 30 * time.Minute, time.Hour} {
 		if back/step <= 200 {

@@ -12,7 +12,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/part"
 )
 
-// Part returns the part for the list in main.
+// Part describes the trends feature for the list of parts in package main.
 func Part() part.Part { return part.Part{Name: "trends", New: newService, Operations: new(API).Extend} }
 
 // fileName is the file of the figures in the data directory.

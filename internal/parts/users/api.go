@@ -14,14 +14,15 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
-// API answers the part's operations. The zero value answers for a part that is switched off.
+// API serves the HTTP operations on stored users, roles and tokens. The zero value is for a broker that stores no
+// users.
 type API struct {
 	Accounts *accounts.Service
 	// Reach says how devices reach the broker. It may be nil.
 	Reach func() accounts.Reach
 }
 
-// Extend adds the part to an HTTP server.
+// Extend adds the operations on stored users to an HTTP server.
 func (a *API) Extend(o *api.Options) {
 	o.Operations = append(o.Operations, a.operations()...)
 	o.StoredToken = a.storedToken
@@ -101,8 +102,8 @@ func ActorOf(who api.Sender) accounts.Actor {
 	return accounts.Actor{Name: who.Name, Address: who.Address, Scope: who.Scope}
 }
 
-// ProblemOf converts an error of package accounts that the request has caused into an api.Problem with a 4xx status. It
-// returns other errors unchanged.
+// ProblemOf converts an error from package accounts into an api.Problem with a 4xx status, if the request is at fault.
+// It returns other errors unchanged.
 func ProblemOf(err error) error {
 	for kind, status := range map[error]int{
 		accounts.ErrInvalid: http.StatusBadRequest, accounts.ErrNotFound: http.StatusNotFound, accounts.ErrConflict: http.StatusConflict,
@@ -177,7 +178,8 @@ func enableUser(ctx context.Context, e editor, in *userIn) (api.AccessUser, erro
 	return e.after(in.User, e.SetUser(ctx, e.by, in.User, 0, accounts.Fields{Disabled: new(false)}))
 }
 
-// after describes a user after a change.
+// after builds the response to a change of the named user. err is the result of the change, and is returned as it is.
+// If the change failed or the user no longer exists, the response contains only the name.
 func (e editor) after(name string, err error) (api.AccessUser, error) {
 	if u := e.Table().User(name); u != nil && err == nil {
 		return storedUser(u), nil
@@ -185,7 +187,7 @@ func (e editor) after(name string, err error) (api.AccessUser, error) {
 	return api.AccessUser{Name: name}, err
 }
 
-// storedUsers calls add for each stored user that wanted accepts. It implements api.Hooks.StoredUsers.
+// storedUsers calls add for each stored user that satisfies the given predicate. It implements api.Hooks.StoredUsers.
 func (a *API) storedUsers(wanted func(name string, roles []string) bool, add func(api.AccessUser)) {
 	if a.Accounts == nil {
 		return

@@ -37,8 +37,8 @@ func (a *API) downloaded(ctx context.Context, who api.Sender, file string) error
 	return a.Accounts.Downloaded(ctx, ActorOf(who), file)
 }
 
-// audit returns a page of the audit trail. The changes of one version are never split across pages, so an import can
-// make a page longer than the limit.
+// audit returns a page of the audit trail. Changes that were stored together, as one version, always appear on the same
+// page. An import makes many changes at once, so its page can exceed the limit.
 func audit(_ context.Context, e editor, in *auditIn) (page api.Page[AuditEntry], err error) {
 	before, err := strconv.ParseUint(cmp.Or(in.Cursor, "0"), 10, 64)
 	if err != nil {

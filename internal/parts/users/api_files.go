@@ -10,8 +10,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
-// importLimit returns the maximum size of an import's request body. A body of this size is read only from an
-// administrator.
+// importLimit returns the maximum size of an import's request body. Only administrators may send a body this large.
 func importLimit() int64 {
 	size, _ := accounts.ImportLimit()
 	return int64(size) * 3 / 2 // quotes are escaped
@@ -73,8 +72,8 @@ func importUsers(ctx context.Context, e editor, in *importIn) (Import, error) {
 	return answer, err
 }
 
-// Confirm marks the import's generated passwords as shown, provided that the whole response was sent and the caller is
-// still connected. Otherwise the next import replaces them.
+// Confirm records that the caller has been shown the passwords that the import generated. It does so only if the whole
+// response was sent and the caller is still connected. The next import replaces any passwords that were never shown.
 func (x Import) Confirm(ctx context.Context, w http.ResponseWriter) {
 	if x.batch == "" {
 		return

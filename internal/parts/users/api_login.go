@@ -51,12 +51,12 @@ func (l DeviceLogin) Text() string {
 	return text
 }
 
-// Login returns the settings of a stored user, without its password.
+// Login returns the settings that a device needs to connect as the named stored user, except for the password.
 func (a *API) Login(name string) (DeviceLogin, error) {
 	return editor{Service: a.Accounts, reach: a.Reach}.login(name, "")
 }
 
-// login returns the settings of a user.
+// login returns the settings that a device needs to connect as the named user.
 func (e editor) login(name, password string) (DeviceLogin, error) {
 	u := e.Table().User(name)
 	if u == nil {

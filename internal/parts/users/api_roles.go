@@ -42,7 +42,7 @@ type setRoleIn struct {
 	versionIn
 }
 
-// RoleChange is the effect of new rules.
+// RoleChange describes the effect of changing a role's access rules.
 type RoleChange struct {
 	Role     string              `json:"role"`
 	Stored   bool                `json:"stored" doc:"False after a dry run."`

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Seen is the last connection of a user that was accepted.
+// Seen describes a user's last successful connection.
 type Seen struct {
 	At       time.Time `json:"at,omitzero" doc:"Absent: none is known."`
 	ClientID string    `json:"client_id,omitempty"`

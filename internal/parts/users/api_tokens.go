@@ -74,8 +74,8 @@ func (e editor) notInTokenFile(name string) error {
 	}
 }
 
-// storedToken returns the sender that a stored token with the given hash stands for. The comparison need not take
-// constant time, because its timing can reveal only hashes.
+// storedToken looks up a stored API token by its hash, and returns the identity that the token authenticates. The
+// comparison need not take constant time, because its timing can reveal only hashes, not tokens.
 func (a *API) storedToken(hash [sha256.Size]byte) (api.Sender, bool) {
 	if a.Accounts == nil {
 		return api.Sender{}, false

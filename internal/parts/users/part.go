@@ -10,7 +10,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/part"
 )
 
-// Part returns the part for the list in main.
+// Part describes the stored users feature for the list of parts in package main.
 func Part() part.Part {
 	return part.Part{
 		Name: "users",
@@ -56,8 +56,8 @@ func check(c config.Config, _ []string, _ *slog.Logger) error {
 	return nil
 }
 
-// checkChange refuses a reload that changes the identity section. The section decides who may connect, so it is not
-// safe to defer it to a restart while other changes take effect.
+// checkChange refuses a reload that changes the configuration section `identity`. Such a change needs a restart.
+// Applying the rest of the reload without it would be unsafe, because the section decides who may connect.
 func checkChange(started, next config.Config) error {
 	if config.Of[Settings](started) != config.Of[Settings](next) {
 		return fault.New("section identity has changed", part.RestartHint)
