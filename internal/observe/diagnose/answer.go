@@ -53,7 +53,8 @@ func (d *Delivery) Add(v Verdict, r DeliveryReason) {
 	d.sortReasons()
 }
 
-// sortReasons sorts the reasons by severity, with the leading reasons first, and updates Gets.
+// sortReasons sorts the reasons by severity and updates d.Gets. Reasons with the leads flag come first, whatever their
+// severity.
 func (d *Delivery) sortReasons() {
 	rank := func(r DeliveryReason) int {
 		if r.leads {

@@ -36,7 +36,7 @@ func (x *inquiry) resolveUser() {
 	})
 }
 
-// troubleWithTopics adds the messages that were dropped, and the last subscription that was refused.
+// troubleWithTopics adds reasons for the client's dropped messages and for its last refused subscription.
 func (x *inquiry) troubleWithTopics() {
 	const askAgain = "ask again with that topic"
 	for _, f := range x.Losses {

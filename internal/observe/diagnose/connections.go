@@ -18,8 +18,8 @@ import (
 
 // This file finds the reasons that lie in a client's connections and session.
 
-// sharedIdentifier adds a reason if connections with the same client identifier have taken over from each other. who
-// names the client in the text, such as "the subscriber".
+// sharedIdentifier adds a reason if the client was disconnected because another connection used the same client
+// identifier. The parameter who is the phrase for the client in the reason's text, such as "the subscriber".
 func (x *inquiry) sharedIdentifier(h *clientPast, who string) {
 	if x.displacement(h, who) {
 		return
@@ -76,7 +76,7 @@ func (x *inquiry) missedBetweenConnections(m broker.Activity) bool {
 	return x.subscriber.endBefore(m.At) != nil
 }
 
-// areTwoPrograms reports whether a connection that has replaced another comes from another program.
+// areTwoPrograms reports whether the connection old and its replacement, next, appear to come from different programs.
 func (x *inquiry) areTwoPrograms(old, next connection) bool {
 	a := old.begin
 	b := next.begin
@@ -104,7 +104,8 @@ func (x *inquiry) cannotConnect() {
 	}
 }
 
-// endedByBroker describes the client's connections that the broker has ended. h must contain at least one.
+// endedByBroker returns a reason that says how often the broker has disconnected the client, and why it last did so.
+// The history h must contain at least one such disconnection.
 func endedByBroker(h *clientPast, reason, who string) DeliveryReason {
 	all := h.ends(time.Time{}, isEndedByBroker)
 	end := all[len(all)-1]
@@ -144,7 +145,8 @@ func (x *inquiry) noSession() DeliveryReason {
 	return r
 }
 
-// neverSeen says what is known about a client without a history.
+// neverSeen returns the text for a client of which the broker remembers no connection. The text points out possible
+// mix-ups, such as a client with a similar identifier.
 func (x *inquiry) neverSeen(id string) string {
 	text := "it has not connected since " + clock(x.ClientsSince)
 	for _, a := range slices.Backward(x.Activities) {
@@ -161,8 +163,9 @@ func (x *inquiry) neverSeen(id string) string {
 	return text
 }
 
-// sessionEnded describes how the subscriber's session ended. existed is a time at which the session still existed, and
-// lost is a phrase that says what the subscriber has lost with it.
+// sessionEnded returns a reason that describes how the subscriber's session ended. The parameter existed identifies the
+// session: it is any time at which the session existed. The parameter lost begins the reason's text, and says what the
+// subscriber has lost as a result.
 func (x *inquiry) sessionEnded(existed time.Time, lost string) DeliveryReason {
 	const persist = "connect without clean start (clean session), and in MQTT 5 with a session expiry interval"
 	last, next := x.subscriber.sessionEnd(existed)

@@ -93,9 +93,11 @@ func repeats(m, earlier *broker.Activity) bool {
 	}
 }
 
-// isEarlierReport reports whether m is a separate message that merely has the same payload: the next message from its
-// publisher in twins is not a repetition of m. Without this check, two sources that keep sending the same value would
-// form one long chain of duplicates instead of pairs.
+// isEarlierReport reports whether m is an independent message, although it has the same payload as the duplicates in
+// twins. It looks in twins for the next message from m's publisher, and returns true if that message does not repeat m.
+//
+// The check matters when two publishers keep sending the same value. Their messages should count as separate pairs of
+// duplicates, not as one long chain.
 func isEarlierReport(m *broker.Activity, twins []broker.Activity) bool {
 	for _, next := range slices.Backward(twins) {
 		if next.ClientID == m.ClientID {
@@ -230,8 +232,9 @@ func (x *inquiry) sentAgain() {
 	}
 }
 
-// separateFilters returns the quoted filters that each get their own copy of a message to the topic name: every
-// matching shared subscription, and the first matching ordinary subscription.
+// separateFilters returns the subscriber's filters that each cause a separate delivery of a message on the named topic.
+// These are all matching shared subscriptions and the first matching ordinary subscription. The filters are quoted for
+// display.
 func (x *inquiry) separateFilters(name string) (all []string) {
 	plain := false
 	for _, s := range x.subs.Matching {

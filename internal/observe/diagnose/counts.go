@@ -8,7 +8,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/recent"
 )
 
-// Counts begin at the start of the broker. A count says "at least" if the memory that it comes from may lack entries.
+// Counts cover the time since the broker started. If the broker may have forgotten some of the events, the count is
+// shown with "at least".
 
 // atLeast marks a count, such as "3 times", as a lower bound if it is incomplete.
 func atLeast(incomplete bool, count string) string {
@@ -36,13 +37,13 @@ func (x *inquiry) lacksMessages() bool {
 // lacksLosses reports whether some lost or refused messages may be missing from f.Lost.
 func (f *Facts) lacksLosses() bool { return f.ForgotLosses || len(f.Silent) > 0 }
 
-// lacksEnds reports whether the history may be missing a disconnection after since.
+// lacksEnds reports whether the history may be missing a disconnection that happened after the given time.
 func (h *clientPast) lacksEnds(since time.Time) bool {
 	hasOlder := slices.ContainsFunc(h.connections, func(c connection) bool { return c.end != nil && c.end.At.Before(since) })
 	return h.silentNode || (h.truncated() && !hasOlder)
 }
 
-// lacksRequests reports whether the history may be missing a SUBSCRIBE after since.
+// lacksRequests reports whether the history may be missing a SUBSCRIBE that was sent after the given time.
 func (h *clientPast) lacksRequests(since time.Time) bool {
 	// The broker forgets first and repeated subscriptions separately, so an old one says nothing about the other kind.
 	hasLater := slices.ContainsFunc(h.requests, func(a broker.Activity) bool { return a.At.After(since) })

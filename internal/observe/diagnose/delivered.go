@@ -8,11 +8,12 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 )
 
-// A delivery is only reported if nothing that the broker may have forgotten could have prevented it. The texts say
-// "written to the connection", because not every system tells whether bytes have left the socket.
+// An answer reports a delivery only if it is certain. If the broker may have forgotten an event that prevented the
+// delivery, no delivery is reported. The texts say "written to the connection", because not every operating system
+// tells whether bytes have left the socket.
 
-// unhindered reports whether it is certain that neither a loss nor an access rule kept a message from the subscriber.
-// by is the PUBLISH or SUBSCRIBE that caused the delivery.
+// unhindered reports whether a message for the subscriber was certainly neither dropped nor blocked by an access rule.
+// The argument is the PUBLISH or SUBSCRIBE that triggered the delivery.
 func (x *inquiry) unhindered(by *broker.Activity) bool {
 	lost := len(x.Lost) > 0 && x.mayConcernLast(x.Lost[0].At)
 	cut := len(by.Topic) > broker.RememberedBytes-utf8.UTFMax // it may be another topic with the same beginning

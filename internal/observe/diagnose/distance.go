@@ -9,8 +9,8 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// Scores for the similarity of a filter and a topic. A score below related is the number of leading levels that the two
-// have in common.
+// These scores rate the similarity of a filter and a topic. Scores lower than the constant related have no name: they
+// count the leading levels that the filter and the topic have in common.
 const (
 	related  = 500  // they have the same names in another arrangement
 	misspelt = 1000 // they differ by a typing mistake
@@ -133,8 +133,8 @@ func sortedLevels(levels []string) []string {
 	return slices.DeleteFunc(slices.Sorted(slices.Values(levels)), func(level string) bool { return level == "" })
 }
 
-// isTypo reports whether two words differ by one letter, or by two that have changed places. Words that differ by a
-// digit, and short ones, usually name different things.
+// isTypo reports whether a and b look like the same word with a typing error: they differ by one letter, or two letters
+// are swapped. Short words and words that differ by a digit do not count, because they usually name different things.
 func isTypo(a, b string) bool {
 	x := []rune(a)
 	y := []rune(b)

@@ -88,7 +88,8 @@ func Explain(b *broker.Broker, q Question, f *Facts, now time.Time) Delivery {
 	return x.Delivery
 }
 
-// conclude says what is known to work, for a client that has a matching subscription.
+// conclude adds the final reasons for a client that has a matching subscription. They report what is known to work,
+// such as the last delivery, or else that no delivery is known.
 func (x *inquiry) conclude() {
 	if r, ok := x.delivered(); ok {
 		v := Yes
@@ -132,8 +133,9 @@ func (x *inquiry) markResolved(delivered time.Time) {
 	}
 }
 
-// silentNodes adds a reason that names the nodes that did not answer. The reason is listed first if the client was last
-// connected to such a node, or if the answer relies on the absence of an event, which a silent node may have seen.
+// silentNodes adds a reason that names the cluster nodes that did not respond. This reason is listed first in two
+// cases. Either the client was last connected to one of these nodes, or the main finding is that something never
+// happened, such as "nothing published". A silent node may have seen it happen.
 func (x *inquiry) silentNodes() {
 	if len(x.Silent) == 0 {
 		return

@@ -22,10 +22,11 @@ type Question struct {
 	Publisher string // may be empty
 }
 
-// beginning returns the part of a topic or an identifier that the broker remembers.
+// beginning truncates a topic or a client identifier to the length that the broker keeps in its records.
 func beginning(text string) string { return phrase.Cut(text, broker.RememberedBytes) }
 
-// same reports whether known equals text, allowing for the broker having truncated known.
+// same reports whether a string from the broker's records (known) matches text. The broker truncates long strings, so
+// the truncated form of text matches too.
 func same(known, text string) bool { return known == text || known == beginning(text) }
 
 // about reports whether the topic or filter of the question covers the given topic name.
@@ -90,8 +91,8 @@ const (
 	maxRetained = 10_000 // topics that are compared
 )
 
-// Gather returns what a broker knows about a question. forbidden returns the access rule that keeps a topic from the
-// connected client, or "".
+// Gather returns what the broker b knows about the question q. The callback forbidden is given a topic name. It returns
+// the access rule that stops the connected client from receiving that topic, or "" if there is none.
 func Gather(b *broker.Broker, q Question, forbidden func(name string) string) Facts {
 	f := Facts{ActivityReport: b.RecentActivity(), Refused: b.RefusedSubscriptions(q.Client)}
 	started := hidden.Get(b).Started().Add(time.Second) // two conversions to the wall clock differ slightly
@@ -146,8 +147,8 @@ func Gather(b *broker.Broker, q Question, forbidden func(name string) string) Fa
 	return f
 }
 
-// findUnnamed sets f.Unnamed to the losses that satisfy matters and whose individual messages the broker no longer
-// remembers in full. It also sets LossesSince and ForgotLosses.
+// findUnnamed finds losses for which the broker has a count, but no longer has a record of every lost message. It adds
+// such a loss to f.Unnamed if the callback matters returns true. It also sets f.LossesSince and f.ForgotLosses.
 func (f *Facts) findUnnamed(b *broker.Broker, matters func(*broker.Loss) bool) {
 	all := b.RecentLosses("")
 	single := b.LostMessages(func(broker.LostMessage) bool { return true })

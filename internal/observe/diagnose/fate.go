@@ -56,7 +56,8 @@ func (x *inquiry) subscriptionAt(at time.Time) fate {
 	return subscribed
 }
 
-// changeBefore returns the last activity before at that added or removed a matching subscription, or nil.
+// changeBefore returns the last activity before the given time that added or removed a matching subscription. It
+// returns nil if there is none.
 func (x *inquiry) changeBefore(at time.Time) *broker.Activity {
 	for i, a := range slices.Backward(x.subscriber.filters) {
 		if a.At.Before(at) && x.fits(a.Topic) {

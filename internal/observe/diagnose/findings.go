@@ -13,12 +13,13 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/recent"
 )
 
-// This file turns the findings of package judge into reasons. The list of devices and `trouble` show the same words and
-// counts.
+// This file turns the findings of package judge into reasons. The device list and the `trouble` command use those
+// findings too, so they show the same wording and counts.
 
 const ownIdentifiers = "give each device a client identifier of its own"
 
-// findings evaluates the connection failures since from that satisfy match. The latest finding comes first.
+// findings evaluates the connection failures since the given time, and returns the findings, latest first. It considers
+// only the failures for which match returns true.
 func (f *Facts) findings(from time.Time, match func(*recent.Ending) bool) []judge.Finding {
 	endings := recent.Endings{Forgotten: f.FailuresForgotten}
 	for _, x := range f.Failures {
@@ -96,8 +97,8 @@ func describeRefusal(f *judge.Finding, who string) DeliveryReason {
 // hintFor returns the usual explanation for c or, if there is none, advice based on its reason code.
 func hintFor(c cause.Cause) string { return cmp.Or(c.Words().Guess(), endHint(c.Code)) }
 
-// identifierInUse adds a remark if the broker refuses another user who presents the identifier of the connected client.
-// The question may be about either device.
+// identifierInUse adds a remark if a second device, with a different user, was refused because the connected client
+// already has its identifier. The remark is needed because the person asking may mean either device.
 func (x *inquiry) identifierInUse() {
 	for _, f := range x.refusalsOf(x.subscriber) {
 		if f.Cause.Kind != cause.IdentifierInUse || f.ClientID != x.Client {
@@ -135,7 +136,8 @@ func (x *inquiry) displacement(h *clientPast, who string) bool {
 	return true
 }
 
-// refusedAtItsHost adds a reason if the broker refuses a client at the last address of the offline subscriber.
+// refusedAtItsHost adds a reason if the subscriber is offline and the broker is refusing connections from the
+// subscriber's last address. The parameter end is the subscriber's disconnection.
 func (x *inquiry) refusedAtItsHost(end *broker.Activity) {
 	refusals := x.findings(x.now.Add(-recently), func(e *recent.Ending) bool { return e.Refused })
 	if f := judge.RefusedAt(refusals, end.Address, end.At); f != nil {

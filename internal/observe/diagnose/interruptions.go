@@ -8,7 +8,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// The end of a connection can lose messages of which the broker has no record. The answer is then not "yes".
+// When a connection ends, messages can be lost without the broker noticing. After such an interruption, the answer must
+// not claim that the client gets all messages.
 
 // interruption returns a recent disconnection in which messages of the topic may have been lost, or nil.
 func (x *inquiry) interruption() *broker.Activity {

@@ -57,8 +57,9 @@ func (x *inquiry) lastMessage() broker.Activity {
 	return x.messages[len(x.messages)-1]
 }
 
-// missed returns the topic's messages that satisfy f. The verdict is No if they include the last message, and otherwise
-// Some, because the client may have received later messages.
+// missed returns the topic's messages that the subscriber has missed, as selected by f, and a verdict. The verdict is
+// No if the topic's latest message is among them. Otherwise it is Some, because the subscriber may have received later
+// messages.
 func (x *inquiry) missed(f func(*broker.Activity) bool) (all []broker.Activity, v Verdict) {
 	all = slices.DeleteFunc(slices.Clone(x.messages), func(m broker.Activity) bool { return !f(&m) })
 	if len(all) > 0 && all[len(all)-1] == x.lastMessage() {
@@ -87,7 +88,8 @@ func (x *inquiry) missedQoS0() {
 	x.Add(v, r)
 }
 
-// missedBeforeSubscription adds the messages that came when the client had no matching subscription.
+// missedBeforeSubscription adds a reason for messages that were published while the client had no matching
+// subscription.
 func (x *inquiry) missedBeforeSubscription() {
 	since := x.subscribedSince()
 	missed := func(want fate) ([]broker.Activity, Verdict) {
@@ -218,7 +220,7 @@ func lossHint(why broker.DropReason) string {
 	return "docs/concepts/delivery.md explains the reasons"
 }
 
-// losses adds messages to the topic that the subscriber has lost.
+// losses adds reasons for the topic's messages that the broker dropped instead of delivering them to the subscriber.
 func (x *inquiry) losses() {
 	for _, lost := range byReason(x.Lost, func(m broker.LostMessage) bool { return !m.Refused }) {
 		why := lost[0].Why
@@ -253,8 +255,8 @@ func unnamedLoss(l *broker.Loss) DeliveryReason {
 	}
 }
 
-// includeLast reports whether lost certainly includes the topic's last message. lost holds the subscriber's losses for
-// a single drop reason, latest first.
+// includeLast reports whether the topic's last message is certainly among the given lost messages. These must be the
+// subscriber's losses for a single drop reason, latest first.
 func (x *inquiry) includeLast(lost []broker.LostMessage) bool {
 	m := x.lastMessage()
 	n := len(x.messages)

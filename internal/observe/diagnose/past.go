@@ -55,7 +55,8 @@ func pastOf(id string, f *Facts) *clientPast {
 	return h
 }
 
-// end adds the end of a connection. In a cluster, the next connection may have begun before it.
+// end records the disconnection a. It finds the matching open connection by its address, because in a cluster the
+// client's next connection may begin before the previous one ends.
 func (h *clientPast) end(a *broker.Activity) {
 	for i, c := range slices.Backward(h.connections) {
 		if c.end == nil && c.begin.Address == a.Address {
@@ -86,8 +87,8 @@ func (h *clientPast) holder() judge.Holder {
 
 func (h *clientPast) causeOf(end *broker.Activity) cause.Cause { return causeOf(end, h.failures) }
 
-// causeOf looks up in failures why a connection ended. The cause has no Kind if the connection ended normally or the
-// broker has forgotten the failure.
+// causeOf returns the cause of the disconnection end, which it looks up in the list of failures. The result has no Kind
+// if the connection ended normally, or if the broker has forgotten the failure.
 func causeOf(end *broker.Activity, failures []recent.Ending) cause.Cause {
 	for i := range failures {
 		if x := &failures[i]; !x.Refused && x.Address == end.Address && x.Code == end.Code && same(end.ClientID, x.ClientID) {
@@ -97,7 +98,8 @@ func causeOf(end *broker.Activity, failures []recent.Ending) cause.Cause {
 	return cause.Cause{Code: end.Code, Text: end.Text}
 }
 
-// ends returns the client's disconnections at or after since that satisfy f, oldest first.
+// ends returns the client's disconnections for which f returns true, oldest first. It ignores disconnections before the
+// given time.
 func (h *clientPast) ends(since time.Time, f func(*broker.Activity) bool) (all []*broker.Activity) {
 	for _, c := range h.connections {
 		if c.end != nil && !c.end.At.Before(since) && f(c.end) {
@@ -143,7 +145,8 @@ func (h *clientPast) sessionEnd(existed time.Time) (last, next *broker.Activity)
 	return last, nil
 }
 
-// flags returns the flags of `myelin ctl user explain` for the client, which may have left.
+// flags returns the command-line flags that identify this client to `myelin ctl user explain`. They include the user
+// name, if known, so that the command also works while the client is offline.
 func (h *clientPast) flags() string {
 	text := " --client " + phrase.ShellWord(h.id)
 	if begin := h.last().begin; begin != nil && begin.Username != "" {

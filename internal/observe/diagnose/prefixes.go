@@ -62,8 +62,9 @@ func (x *inquiry) prefixes() {
 	x.Add(v, r)
 }
 
-// prefixedFilter returns a filter of the subscriber that would match the topic without its prefix, or "". The broker
-// may have refused it, or the session may have ended.
+// prefixedFilter looks for a filter of the subscriber that would match the topic if the filter's EMQX prefix were
+// removed. It returns "" if there is none. The search includes refused subscriptions and the subscriptions of an ended
+// session.
 func (x *inquiry) prefixedFilter() string {
 	all := slices.Clone(x.subs.prefixed)
 	for _, s := range x.Refused {

@@ -14,7 +14,8 @@ import (
 
 // This file finds the reasons that lie with the publisher.
 
-// isPublisher reports whether a client may be the publisher of the question.
+// isPublisher reports whether id is the publisher that the question names. If the question names none, any client
+// matches.
 func (x *inquiry) isPublisher(id string) bool { return x.Publisher == "" || same(id, x.Publisher) }
 
 // verdictOnTrouble returns the verdict for a problem that a publisher had at the given time: Some if a message has
@@ -120,7 +121,7 @@ func (x *inquiry) verdictOnDisconnects(h *clientPast, ends []*broker.Activity) V
 	return Some
 }
 
-// wills adds why the last will for the topic was not published.
+// wills adds reasons that explain why a will message for the topic was not published.
 func (x *inquiry) wills() {
 	for i, a := range slices.Backward(x.Activities) {
 		if a.Kind != broker.ClientConnected || a.Topic == "" || !x.about(a.Topic) || !x.isPublisher(a.ClientID) {
@@ -201,7 +202,8 @@ func (x *inquiry) explainWill(r *DeliveryReason, m *broker.Activity) {
 	}
 }
 
-// otherTopics returns the last message of each other topic that the publisher may have meant, the latest first.
+// otherTopics finds other topics that the publisher may have used by mistake. It returns the last message of each,
+// latest first.
 func (x *inquiry) otherTopics() (all []broker.Activity) {
 	for _, a := range slices.Backward(x.Activities) {
 		if a.Kind != broker.MessagePublished || !x.isPublisher(a.ClientID) || x.subs.match(a.Topic) || x.about(a.Topic) {

@@ -84,7 +84,7 @@ const (
 	subscribeAgain = "; once they allow it, the client must subscribe again"
 )
 
-// notSubscribed adds why the client has no matching subscription.
+// notSubscribed adds a reason that explains why the client has no matching subscription.
 func (x *inquiry) notSubscribed() {
 	h := x.subscriber
 	subs := x.subs
@@ -127,9 +127,11 @@ func (x *inquiry) notSubscribed() {
 	}
 }
 
-// noRequest returns a clause that says since when the client has sent no SUBSCRIBE, or "" if it sent one on its last
-// connection. The broker remembers a client's latest subscription at least as long as its connections, but it may
-// forget a refused SUBSCRIBE.
+// noRequest returns a clause for a reason's text, saying that no SUBSCRIBE is known since the client connected at a
+// certain time. It returns "" if the client sent a SUBSCRIBE on its last connection.
+//
+// The clause is reliable for accepted subscriptions, because the broker remembers the latest one at least as long as
+// the client's connections. A refused SUBSCRIBE, however, may have been forgotten.
 func (x *inquiry) noRequest() string {
 	var last time.Time
 	if all := x.subscriber.requests; len(all) > 0 {
@@ -166,7 +168,7 @@ func (x *inquiry) unsubscribed(a *broker.Activity) DeliveryReason {
 	}
 }
 
-// lastSubscribed returns when the client has subscribed to a filter, or zero.
+// lastSubscribed returns when the client last subscribed to filter, or the zero time if that is not known.
 func (h *clientPast) lastSubscribed(filter string) time.Time {
 	for _, a := range slices.Backward(h.filters) {
 		if a.Kind == broker.ClientSubscribed && same(a.Topic, filter) {
@@ -207,8 +209,8 @@ func (x *inquiry) noSubscription() DeliveryReason {
 	return r
 }
 
-// refusedSubscription adds a reason for the last refused subscription to the topic. had is the last change of a
-// matching subscription, or nil; refusals before it are ignored.
+// refusedSubscription adds a reason for the last refused subscription to the topic. The argument is the last change to
+// a matching subscription, or nil. Refusals older than that change are ignored.
 func (x *inquiry) refusedSubscription(had *broker.Activity) {
 	for _, s := range x.Refused {
 		if had != nil && had.At.After(s.At) {

@@ -16,7 +16,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/poster"
 )
 
-// Parent is the span that a publisher has put into a message.
+// Parent identifies a parent span, such as the span that a publisher names in a message's traceparent property.
 type Parent struct {
 	Trace, Span string // hexadecimal
 	Sampled     bool
@@ -61,7 +61,7 @@ type Span struct {
 // Kind is the role of a span.
 type Kind int
 
-// The kinds, with the numbers of the protocol.
+// The span kinds. Their numeric values are defined by OTLP.
 const (
 	Server   Kind = 2
 	Producer Kind = 4
@@ -109,8 +109,8 @@ func (e *Exporter) Add(s Span) bool {
 	}
 }
 
-// Run sends spans until ctx ends, and then flushes the queue. It calls failed with each error and the number of spans
-// that were lost to it.
+// Run sends spans until ctx ends, and then flushes the queue. It reports each error to the callback failed, along with
+// the number of spans that were lost.
 func (e *Exporter) Run(ctx context.Context, failed func(err error, spans int)) {
 	tick := time.NewTicker(maxWait)
 	defer tick.Stop()

@@ -66,7 +66,9 @@ func (e *Exporter) post(ctx context.Context, text []byte) ([]byte, error) {
 	return nil, err
 }
 
-// rejected returns how many of the sent spans a successful answer rejects, and why. They must not be sent again.
+// rejected parses the body of a successful response, in which the collector may still reject part of the batch. It
+// returns the number of rejected spans and the collector's reason. Rejected spans must not be sent again. The parameter
+// sent is the size of the batch.
 func rejected(answer []byte, sent int) (int, error) {
 	var x struct {
 		PartialSuccess struct {

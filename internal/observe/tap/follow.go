@@ -7,7 +7,8 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 )
 
-// maxSteps is how many steps may wait for the function that Follow calls. Further ones are dropped and counted.
+// maxSteps is the capacity of the queue of steps for Follow's callback. When the queue is full, new steps are dropped
+// and counted.
 const maxSteps = 8192
 
 // Follow calls f with each step of the messages that match filter, until f returns false or ctx ends. missed is the

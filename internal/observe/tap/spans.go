@@ -95,7 +95,7 @@ func attributes(m *Message, client string) map[string]any {
 	}
 }
 
-// finish adds the span of the broker.
+// finish ends and exports the span that covers the broker's work on a message. Later calls for that message do nothing.
 func (x *Spans) finish(o *openSpans, s *Step) {
 	if o.done {
 		return
@@ -109,7 +109,8 @@ func (x *Spans) finish(o *openSpans, s *Step) {
 	x.add(o.broker)
 }
 
-// deliver adds the span of a subscriber.
+// deliver exports the span that covers the delivery to one subscriber. The parameter fault is the span's error text, if
+// any.
 func (x *Spans) deliver(o *openSpans, s *Step, fault string) {
 	o.waiting--
 	parent := o.broker.Parent
@@ -120,7 +121,8 @@ func (x *Spans) deliver(o *openSpans, s *Step, fault string) {
 	})
 }
 
-// sweep ends messages that were not acknowledged for a long time, and the oldest one if there are too many.
+// sweep gives up on messages that have gone unacknowledged for longer than followedFor. If too many messages are still
+// being tracked, it also gives up on the oldest.
 func (x *Spans) sweep(now time.Time) {
 	var oldest *Message
 	for m := range x.open {

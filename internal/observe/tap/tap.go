@@ -147,7 +147,8 @@ func (t *Tap) Observe(e *broker.TapEvent) {
 	c.shown = true
 }
 
-// putConnect queues the CONNECT of a connection, once nothing more will be learned about its client. mu is held.
+// putConnect queues the CONNECT packet that was held back for c, if the viewer's choice selects it. Call it once the
+// details of the client are final. The caller holds mu.
 func (t *Tap) putConnect(c *connection) {
 	if c.connect == nil {
 		return
@@ -170,7 +171,8 @@ func connectFault(b []byte) *dissect.Fault {
 	return fault
 }
 
-// withConnectFields adds what a CONNECT says about its client. The broker may know it under another name later.
+// withConnectFields returns a copy of the client with the identifier, user name and protocol version from the CONNECT
+// packet b. The broker may later assign the client a different name.
 func withConnectFields(who broker.Client, b []byte) broker.Client {
 	_, hdr, err := packet.Frame(b, 0)
 	var p packet.Connect
@@ -245,7 +247,8 @@ func (t *Tap) Run(ctx context.Context, o *wire.Options, idle func(missed uint64)
 	}
 }
 
-// conversation returns a conversation with what the broker knows about the client.
+// conversation creates the wire.Conversation for a client's connection, and fills in the client's addresses,
+// identifier, user name and protocol version.
 func conversation(o *wire.Options, who *broker.Client) *wire.Conversation {
 	address, _ := netip.ParseAddrPort(who.Address) // invalid for a Unix socket
 	server := netip.AddrPortFrom(netip.IPv6Loopback(), 1883)

@@ -221,8 +221,8 @@ func (t *Tracer) begin(m *Message, name, payload []byte, now time.Time) {
 	t.equal[m.hash] = append(t.equal[m.hash], m)
 }
 
-// forget removes expired messages, and then the oldest until at most n are left. The acknowledgements of a removed
-// message that is in flight are still reported. The caller holds mu.
+// forget stops tracing expired messages. It then drops the oldest messages until at most n are left. If a dropped
+// message is in flight, its acknowledgements are still reported. The caller holds mu.
 func (t *Tracer) forget(now time.Time, n int) {
 	old := 0
 	for ; old < len(t.messages) && (len(t.messages)-old > n || now.Sub(t.messages[old].Begin) > followedFor); old++ {
@@ -306,7 +306,8 @@ func (t *Tracer) stored(e *broker.TapEvent, now time.Time) {
 	}
 }
 
-// giveUp handles a message that a forward has not passed on.
+// giveUp reports a step of the given kind when a forward has abandoned a message instead of sending it to its
+// destination.
 func (t *Tracer) giveUp(e *broker.TapEvent, kind StepKind, now time.Time) {
 	h := t.hash(e.Topic, e.Payload)
 	t.mu.Lock()
@@ -317,8 +318,8 @@ func (t *Tracer) giveUp(e *broker.TapEvent, kind StepKind, now time.Time) {
 	}
 }
 
-// find returns the oldest message with the given hash whose delivery to client is in the state at, or nil. The caller
-// holds mu.
+// find returns the oldest message that has the given hash and whose delivery to client is at the given stage. It
+// returns nil if there is none. The caller holds mu.
 func (t *Tracer) find(hash uint64, client string, at progress) *Message {
 	for _, m := range t.equal[hash] {
 		if now, ok := m.to[client]; ok && now == at {
@@ -367,7 +368,7 @@ func (t *Tracer) sent(e *broker.TapEvent, now time.Time) {
 	t.step(Step{Message: m, Kind: Sent, At: now, Client: e.Client.ID, QoS: q, ID: id})
 }
 
-// answered handles an acknowledgement of either side.
+// answered handles an acknowledgement packet from the client or from the broker.
 func (t *Tracer) answered(e *broker.TapEvent, typ packet.Type, now time.Time) {
 	id, code, err := packet.ParseAck(e.Head, headerSize(e.Head), e.Client.Version)
 	if err != nil {
@@ -407,7 +408,8 @@ func (t *Tracer) answered(e *broker.TapEvent, typ packet.Type, now time.Time) {
 	t.step(s)
 }
 
-// ended forgets the exchanges of a connection. A message that was not acknowledged is sent again on the next one.
+// ended discards the Tracer's state for a closed connection. It marks messages that the client has not acknowledged as
+// resent, because the broker sends them again on the client's next connection.
 func (t *Tracer) ended(e *broker.TapEvent) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -71,7 +71,8 @@ func (f *flows) smallest(now time.Time, random uint64) (found int) {
 	return found
 }
 
-// group adds the counts w of a pair that is not tracked individually to the pair's group.
+// group adds the counts w to the group that the client-topic pair p belongs to. It is used for pairs that are not
+// tracked individually.
 func (f *flows) group(now time.Time, p pair, w window) {
 	key := pair{Pattern(p.client), general(p.topic)}
 	if len(key.topic) > maxPair {

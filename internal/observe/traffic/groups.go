@@ -25,8 +25,9 @@ func groupClients(names []string) map[string]string {
 	return groups
 }
 
-// groupCounted maps each name to itself, unless its pattern is also in names. In that case similar names have already
-// been counted together under the pattern, and the name is mapped to the pattern too.
+// groupCounted maps each name to the name of its group. Normally each name is a group by itself. However, the list may
+// also contain patterns, such as "sensor-*", under which similar names were already counted together. A name whose
+// pattern is in the list joins that pattern's group.
 func groupCounted(names []string, pattern func(string) string) map[string]string {
 	groups := make(map[string]string, len(names))
 	for _, name := range names {
@@ -100,8 +101,8 @@ func mergeBy(all []filter, levels func(f *filter) []string) []filter {
 	return out
 }
 
-// mergeSiblings merges filters that differ in only one level, by replacing that level with +. least is the minimum
-// number of such filters for a merge.
+// mergeSiblings merges filters that differ in only one level, by replacing that level with +. The parameter least is
+// the minimum number of such filters needed for a merge.
 func mergeSiblings(all []filter, least int) []filter {
 	siblings := map[uint64]int{}
 	for _, f := range all {

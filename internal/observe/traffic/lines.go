@@ -11,10 +11,11 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// MaxJSON is the size of the largest payload whose numbers are followed, in bytes.
+// MaxJSON is the size in bytes of the largest payload from which numeric values are extracted for charts.
 const MaxJSON = 64 << 10
 
-// lines holds the time series of the numbers in the payloads of followed topics, and the topics' last messages.
+// lines holds the data that is collected for followed topics: a time series for each numeric field in their payloads,
+// and their most recent messages.
 type lines struct {
 	filters  map[string]time.Time // when each was last asked for
 	lines    map[lineName]*Line
@@ -132,7 +133,7 @@ func (l *lines) add(now time.Time, e *Event) {
 // Chart holds a time series for each numeric field in the payloads of one topic, in order of first appearance.
 type Chart []Line
 
-// Add adds the numbers of a payload.
+// Add appends the value of each numeric field in payload to that field's time series.
 func (c *Chart) Add(at time.Time, topic string, payload []byte) {
 	for _, n := range numbersIn(payload) {
 		i := slices.IndexFunc(*c, func(l Line) bool { return l.Field == n.field })
@@ -161,7 +162,7 @@ func (l *Line) add(now time.Time, v float64) {
 	l.Points = append(l.Points, Point{now, v, v, v})
 }
 
-// thin merges points that are closer than the step.
+// thin merges points that are less than l.step apart in time.
 func (l *Line) thin() {
 	kept := l.Points[:1]
 	for _, p := range l.Points[1:] {
@@ -182,10 +183,10 @@ type number struct {
 	value float64
 }
 
-// maxNumbers is how many numbers of a payload are followed.
+// maxNumbers is the maximum number of numeric fields that are read from one payload.
 const maxNumbers = 32
 
-// numbersIn returns the first numbers in a payload.
+// numbersIn returns the numeric fields of a payload, up to maxNumbers of them.
 func numbersIn(payload []byte) (all []number) {
 	if len(payload) > MaxJSON {
 		return nil

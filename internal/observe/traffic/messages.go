@@ -7,7 +7,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Limits of the messages that are kept of a topic.
+// These constants limit the recent messages that are kept for a topic.
 const (
 	maxMessages     = 20
 	maxMessageBytes = 8 << 10 // of a payload
@@ -25,11 +25,12 @@ type Message struct {
 	Sparkplug []byte
 }
 
-// Messages returns the last messages of a topic, oldest first, and keeps collecting for a few minutes. ok is false if
-// too many filters are already followed.
+// Messages returns the recent messages of a topic, oldest first, and keeps collecting them for a few minutes. ok is
+// false if too many filters are already followed.
 //
-// The first call starts the list with the last message seen. It uses retained, which may be nil, in its place if the
-// two have the same payload or if no message was seen.
+// The first call for a topic starts the list with the last message that the Collector saw. The parameter retained is
+// the topic's retained message, or nil. The list starts with the retained message instead if the two messages have the
+// same payload, or if the Collector saw no message.
 func (c *Collector) Messages(now time.Time, name string, retained *Message) (all []Message, ok bool) {
 	if !c.lines.follow(now, name) {
 		return nil, false
@@ -55,8 +56,8 @@ func (c *Collector) Messages(now time.Time, name string, retained *Message) (all
 	return slices.Clone(c.messages[name]), true
 }
 
-// isFullCopyOf reports whether cut may be a truncated copy of m: the sizes are equal, and m's payload starts with the
-// payload of cut.
+// isFullCopyOf reports whether the argument may be a truncated copy of m. That is so if both have the same original
+// size, and the argument's payload is a prefix of m's payload.
 func (m *Message) isFullCopyOf(cut *Value) bool {
 	return m.Size == cut.Size && slices.Equal(m.Payload[:min(len(m.Payload), len(cut.Payload))], cut.Payload)
 }

@@ -127,8 +127,8 @@ func (c *Collector) Picture(now time.Time, column Column, open *string, hide fun
 	return p.paint()
 }
 
-// topicSet is the set of topics of some edges. The exact topics of a group's edge are not known, so such an edge
-// matches every topic that fits the group's pattern.
+// topicSet is the set of topics that occur in a list of edges. An edge that stands for a group has only a pattern
+// instead of exact topics. The set then contains every topic that fits the pattern.
 type topicSet struct{ exact, general, groups map[string]bool }
 
 func (t topicSet) add(e *edge) {
@@ -144,7 +144,7 @@ func (t topicSet) has(e *edge) bool {
 	return t.exact[e.topic] || (e.group != nil && t.general[e.topic]) || t.groups[general(e.topic)]
 }
 
-// name returns the name of the edge in a column.
+// name returns the edge's topic or client, whichever the column c shows.
 func (e *edge) name(c Column) string {
 	if c == Topics {
 		return e.topic
@@ -186,7 +186,8 @@ func newPainter(c *Collector, now time.Time, published, delivered []edge) *paint
 	return p
 }
 
-// weight is the size by which rows are sorted. Losses come first.
+// weight returns the value by which rows are ranked. A lost message weighs far more than any other, so rows with losses
+// rank first.
 func (c counts) weight() float64 { return c.messages + 1e9*c.lost }
 
 // divide groups the names, and gives each of the largest groups a row. The remaining groups share the row "".
@@ -218,7 +219,8 @@ func (d *division) split(c Column) {
 	d.limit()
 }
 
-// limit finds the groups that have a row of their own.
+// limit assigns each name to one of at most MaxRows rows. The largest groups get a row each, and the other groups share
+// the row "".
 func (d *division) limit() {
 	sizes := map[string]float64{}
 	bound := MaxRows
@@ -258,7 +260,7 @@ func (d *division) known(row string) bool {
 	return false
 }
 
-// paint adds everything up by row.
+// paint builds the Picture by summing the traffic of each row.
 func (p *painter) paint() Picture {
 	var out Picture
 	var index [3]map[string]int
@@ -293,7 +295,8 @@ func (p *painter) paint() Picture {
 	return out
 }
 
-// rows returns the rows of a column without their rates, and sets their indexes.
+// rows returns the sorted rows of column c, with their rates not yet filled in. It records the position of each row in
+// index, by name.
 func (p *painter) rows(c Column, index map[string]int) []Row {
 	d := &p.columns[c]
 	sizes := map[string]float64{}
@@ -323,7 +326,8 @@ func (p *painter) rows(c Column, index map[string]int) []Row {
 // magnitude returns the binary order of magnitude of size. Sorting by it keeps rows in place while rates fluctuate.
 func magnitude(size float64) float64 { return math.Floor(math.Log2(size)) }
 
-// estimate sets Members to an estimate in the rows that contain names which were counted only in groups.
+// estimate sets Row.Members to an estimate where the exact count is unknown. That is the case if some of the row's
+// clients or topics were counted only as part of a group.
 func (p *painter) estimate(c Column, rows []Row, index map[string]int) {
 	d := &p.columns[c]
 	seen := map[string]*sketch{}

@@ -15,7 +15,8 @@ func (s *sketch) add(name string) {
 	s[at] = max(s[at], uint8(bits.LeadingZeros64(h|uint64(len(s)))+1))
 }
 
-// hash is FNV-1a, mixed because its high bits vary little.
+// hash returns the FNV-1a hash of name, after an extra mixing step. Without that step the high bits would vary too
+// little.
 func hash(name string) uint64 {
 	h := uint64(14695981039346656037)
 	for i := range len(name) {

@@ -2,11 +2,12 @@ package traffic
 
 import "github.com/myelin-mqtt/myelin/internal/base/sparkplug"
 
-// maxDecodedBytes is the size of the longest JSON that is kept with a message of Sparkplug B.
+// maxDecodedBytes is the maximum size of the JSON form that is kept with a Sparkplug B message.
 const maxDecodedBytes = 32 << 10
 
 // RecallBirth loads the metric aliases for a Sparkplug B topic from the retained copy of its last birth message. Call
-// it before the first call of Messages for the topic. retained returns the retained message of a topic, or nil.
+// RecallBirth before first calling Messages for the topic. The callback looks up the retained message of a topic, and
+// returns nil if there is none.
 func (c *Collector) RecallBirth(name string, retained func(name string) *Message) {
 	t, ok := sparkplug.ParseTopic(name)
 	if _, begun := c.messages[name]; begun || !ok {

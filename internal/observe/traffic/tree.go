@@ -167,9 +167,11 @@ func (t *tree) find(topic string) *node {
 	return at
 }
 
-// Topics returns the levels directly below a prefix, in any order, and the rates of the topics there that did not fit
-// into the tree. below ends with a separator, or is empty for the top level. For the next half minute, the topics below
-// the prefix have priority when the tree is full.
+// Topics lists the children of one level of the topic tree, in any order. The parameter below names that level: it is a
+// topic prefix that ends with "/", or "" for the root. The second result is the combined rate of the children for which
+// the tree had no room.
+//
+// For the next half minute, the topics under the prefix have priority when the tree is full.
 func (c *Collector) Topics(now time.Time, below string) (all []Topic, others Rates) {
 	at := c.root
 	begin := 0
@@ -203,7 +205,7 @@ func (c *Collector) topic(now time.Time, n *node) Topic {
 	return Topic{Name: n.name, Messages: n.total, Rates: c.perSecond(now, n.recent(now)), Last: n.last}
 }
 
-// Each calls f for the names of the topics at and below a level that had messages.
+// Each calls f with the name of each topic at or below the given level. It skips topics that have had no message.
 func (c *Collector) Each(level string, f func(name string)) {
 	var visit func(n *node)
 	visit = func(n *node) { // at most maxDepth levels

@@ -33,7 +33,7 @@ func (f *file) open() (err error) {
 
 func key(minute int) []byte { return binary.BigEndian.AppendUint32(nil, uint32(minute)) }
 
-// add stores encoded rows, keyed by minute, and removes the rows that are older than the minute before.
+// add stores encoded rows, keyed by minute, and deletes old rows. The parameter before is the oldest minute to keep.
 func (f *file) add(rows map[int][]byte, before int) error {
 	if len(rows) == 0 {
 		return nil

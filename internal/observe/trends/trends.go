@@ -17,7 +17,7 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 )
 
-// Value is one of the figures of a minute.
+// Value identifies one of the metrics that are recorded for each minute. It is an index into a Row.
 type Value int
 
 // Values. Their order is part of the stored format: add new ones at the end.
@@ -136,15 +136,15 @@ func (k *Keeper) Close() error {
 	return errors.Join(k.write(k.taken), k.store.close())
 }
 
-// Now returns the values between the last two calls of Take.
+// Now returns the most recent values, measured over the interval between the last two calls to Take.
 func (k *Keeper) Now() Row {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.now
 }
 
-// Read returns steps rows that each cover the duration step, starting at from. A row for which nothing was measured has
-// only NaN.
+// Read returns consecutive rows, beginning at the given time. The parameter steps is the number of rows, and step is
+// the duration that each row covers. A row without measurements contains only NaN.
 func (k *Keeper) Read(from time.Time, step time.Duration, steps int) ([]Row, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -241,8 +241,8 @@ func difference(a, b broker.Stats, since time.Duration) Row {
 // pair holds two snapshots of a histogram.
 type pair struct{ before, now broker.Histogram }
 
-// percentile returns the given quantile, such as 0.95, of the values counted between the two snapshots of all pairs. It
-// returns NaN if no values were counted.
+// percentile returns a quantile, such as 0.95, over one or more histograms combined. Each pair holds two snapshots of a
+// histogram, and only the values recorded between them count. The result is NaN if there are no such values.
 func percentile(share float64, pairs ...pair) float64 {
 	counts := map[int]uint64{}
 	total := uint64(0)

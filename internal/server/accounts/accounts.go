@@ -1,7 +1,9 @@
-// Package accounts changes the stored users, roles and API tokens. It checks each change, writes it to the catalog of
-// the store with its audit entry, and lets it reach the connected clients. Package identity holds the result.
+// Package accounts changes the stored users, roles and API tokens. It validates each change, writes the change and an
+// audit entry to the store's catalog, and applies the change to the connected clients. Package identity holds the
+// resulting users, roles and tokens.
 //
-// Start reading at Service.change. users.go, roles.go and tokens.go have the changes, and kinds.go what devices need.
+// Start reading at Service.change. The operations are in users.go, roles.go and tokens.go. The kinds of devices are
+// defined in kinds.go.
 package accounts
 
 import (
@@ -71,7 +73,8 @@ func (c *changed) add(effect identity.Effect, records []store.Record) {
 	}
 }
 
-// Open fills the table from the catalog, keeps it up to date, and makes the rules use it.
+// Open returns a Service for catalog. It loads the stored users, roles and tokens into o.Table, and keeps that table up
+// to date. It also makes the access rules in o.Rules use the table.
 func Open(catalog store.Catalog, o Options) (*Service, error) {
 	s := &Service{o: o, catalog: catalog, wake: make(chan struct{}, 1)}
 	var newest uint64 // it may have removed a user, and so have left no record
@@ -227,8 +230,8 @@ func (s *Service) change(ctx context.Context, by Actor, dry bool, edit func(*dra
 	return refuse(ErrConflict, "try again", "%w", err)
 }
 
-// expect returns a conflict error if a record's current version differs from seen, the version that the caller last
-// saw. If seen is 0, any version is accepted.
+// expect detects concurrent changes to a record. It returns a conflict error if the record's current version (is)
+// differs from the version that the caller last saw (seen). A seen version of 0 skips the check.
 func expect(what, name string, is, seen uint64) error {
 	if seen != 0 && seen != is {
 		return refuse(ErrConflict, "look at it again", "%s %q: %w", what, name, store.ErrStale)

@@ -90,7 +90,8 @@ func (s *Service) Downloaded(ctx context.Context, by Actor, file string) error {
 	return err
 }
 
-// Audit calls f for the entries before a version, newest first, until f returns false. 0 begins with the newest.
+// Audit calls f for each entry of the audit trail, newest first, until f returns false. If the parameter before is not
+// 0, only entries with a lower version are visited.
 func (s *Service) Audit(before uint64, f func(Entry) bool) error {
 	return s.catalog.Audit(before, func(version uint64, text []byte) bool {
 		e := Entry{Version: version}

@@ -84,8 +84,9 @@ func (d *draft) putUser(old, u *identity.User) {
 	}
 }
 
-// putRemoval records that a user was removed, which bars its name. The user's certificate or token remains valid, and
-// could otherwise be used to connect as an unknown user, with the roles of the listener or issuer.
+// putRemoval records that the user u was removed, so that logins under its name are refused. The record is needed
+// because the user's certificate or token remains valid. Its holder could otherwise connect as an unknown user, and get
+// the roles that the listener or the issuer grants.
 func (d *draft) putRemoval(u *identity.User) {
 	r := identity.Removal{Barred: []string{auth.Certificate, auth.JWT, auth.Service}}
 	if !auth.IsOfFile(u) {

@@ -43,7 +43,8 @@ func (s *Service) Roles() []*identity.Role {
 	return slices.SortedFunc(s.o.Table.Roles(), func(a, b *identity.Role) int { return strings.Compare(a.Name, b.Name) })
 }
 
-// Export writes the roles and then the users as lines of JSON, sorted by name. secrets adds the hashes of passwords.
+// Export writes the roles and then the users as lines of JSON, sorted by name. If secrets is true, it includes the
+// password hashes.
 func (s *Service) Export(to io.Writer, secrets bool) error {
 	w := bufio.NewWriterSize(to, 64<<10)
 	e := json.NewEncoder(w)

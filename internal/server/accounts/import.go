@@ -30,7 +30,8 @@ func ImportLimit() (size, lines int) {
 	return int(min(MaxImport, limit/8)), int(min(maxLines, limit/lineMemory))
 }
 
-// checkSize refuses a file that is too large, before memory is taken for it.
+// checkSize returns an error if a file is too large to import. It runs before the import allocates memory for the
+// file's contents.
 func checkSize(text []byte) error {
 	size, lines := ImportLimit()
 	n := 0
@@ -47,7 +48,8 @@ func checkSize(text []byte) error {
 // maxChosen limits the passwords in one import that have to be hashed. Each takes about 30 ms.
 const maxChosen = 500
 
-// checkChosen refuses too many passwords, before any of them is hashed.
+// checkChosen returns a fault if the items contain more than maxChosen plaintext passwords. It runs before any password
+// is hashed.
 func checkChosen(items []item) fault.Faults {
 	n := 0
 	for i := range items {
@@ -89,7 +91,7 @@ type Imported struct {
 	After                              Outlook     // only of a dry run
 }
 
-// importer is one attempt of an import.
+// importer holds the state of one attempt to import a file.
 type importer struct {
 	*draft
 	Imported

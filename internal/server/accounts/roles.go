@@ -64,7 +64,7 @@ func Warnings(faults fault.Faults) (all []string) {
 	return all
 }
 
-// logWarnings logs the denials of a stored role that probably match nothing.
+// logWarnings logs a warning for each deny rule of a stored role that probably matches nothing.
 func (s *Service) logWarnings(role string) {
 	for _, f := range s.o.Rules.LintRole(role) {
 		s.o.Logger.Warn("an access rule may match nothing", "role", role, "rule", f.Line, "err", f.What, "hint", f.Hint)
@@ -103,7 +103,7 @@ func (d *draft) holder(role string) string {
 	return ""
 }
 
-// allUsers yields the users as they are after the draft.
+// allUsers yields all users, with the draft's changes applied.
 func (d *draft) allUsers(yield func(*identity.User) bool) {
 	for _, u := range d.users {
 		if u != nil && !yield(u) {

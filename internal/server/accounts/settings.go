@@ -127,7 +127,8 @@ func tasmota(l *Login) (text string, notes []string) {
 	return text + "\n", append(notes, "Most Tasmota plugs lack TLS. Add those with --plain.")
 }
 
-// tasmotaFingerprint hashes ssh-rsa, the exponent and the modulus, each after its length.
+// tasmotaFingerprint returns the fingerprint of an RSA key as Tasmota computes it. It is the SHA-1 hash of three
+// length-prefixed fields: the string "ssh-rsa", the exponent and the modulus.
 func tasmotaFingerprint(key *rsa.PublicKey) [sha1.Size]byte {
 	var b []byte
 	for _, part := range [][]byte{[]byte("ssh-rsa"), big.NewInt(int64(key.E)).Bytes(), key.N.Bytes()} {
@@ -136,8 +137,9 @@ func tasmotaFingerprint(key *rsa.PublicKey) [sha1.Size]byte {
 	return sha1.Sum(b) //nolint:gosec // see the import
 }
 
-// yamlFields returns an mqtt section in YAML: the lines in first, followed by the user name under the key userKey, the
-// password and any client identifier.
+// yamlFields returns the "mqtt:" section of a device's YAML configuration. The parameter first holds the section's
+// opening lines. They are followed by the user name, the password and any client identifier. userKey is the YAML key
+// for the user name.
 func (l *Login) yamlFields(first, userKey string) string {
 	text := fmt.Sprintf("mqtt:\n%s  %s: %q\n  password: %q\n", first, userKey, l.User, l.Password)
 	if l.ClientID != "" {
@@ -166,7 +168,8 @@ func esphome(l *Login) (text string, notes []string) {
 	return text, notes
 }
 
-// maxShellyPrefix is the longest topic prefix that Shelly Gen1 devices are reported to use without truncating topics.
+// maxShellyPrefix is the maximum length of a topic prefix for Shelly Gen1 devices. They reportedly truncate topics if
+// the prefix is longer.
 const maxShellyPrefix = 31
 
 func shelly(l *Login) (text string, notes []string) {

@@ -40,8 +40,8 @@ type shelved[T any] struct {
 
 func (s *Shelf[T]) prefix() string { return s.Owner + "/" + s.Kind + "/" }
 
-// Follow loads the shelf's records from catalog and keeps them up to date. After each change, it sends on changed
-// without blocking.
+// Follow loads the shelf's records from catalog and keeps them up to date. After each change, it does a non-blocking
+// send on the given channel.
 func (s *Shelf[T]) Follow(catalog store.Catalog, changed chan<- struct{}, log *slog.Logger) error {
 	s.catalog = catalog
 	s.all = map[string]shelved[T]{}

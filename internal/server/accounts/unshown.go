@@ -12,8 +12,9 @@ import (
 // which is marked as unshown in the store before its first user is written. A later import replaces the passwords of
 // any batch that is still unshown.
 
-// generatePassword gives u, which must be a clone, a new password in this import's batch. Its previous password keeps
-// working until the new one is used, because the response that contained it may have arrived after all.
+// generatePassword gives u, which must be a clone, a new password that belongs to this import's batch. The user's
+// previous password keeps working until the new one is used. The reason is that an earlier import may have delivered
+// the previous password, even though its response seemed to be lost.
 func (m *importer) generatePassword(u *identity.User) {
 	if m.Batch == "" {
 		m.Batch = identity.NewBatch()

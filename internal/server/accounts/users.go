@@ -138,8 +138,8 @@ func password(chosen string) (generated, hash string, err error) {
 	return "", hash, invalid(err)
 }
 
-// AddUser adds a user with the password chosen. If chosen is empty, it generates a password and returns it. If kind is
-// set, the role of that kind is appended to the user's roles.
+// AddUser adds a user. The parameter chosen is the user's password; if it is empty, AddUser generates a password and
+// returns it. If kind names a kind of device, the role for that kind is appended to the user's roles.
 func (s *Service) AddUser(ctx context.Context, by Actor, name, kind, chosen string, f Fields) (generated string, err error) {
 	generated, hash, err := password(chosen)
 	if err != nil {
@@ -174,8 +174,8 @@ func (s *Service) Disable(ctx context.Context, by Actor, name string) error {
 	})
 }
 
-// NewPassword sets a user's password to chosen. If chosen is empty, it generates a password and returns it. The old
-// password keeps working until the new one is first used, unless revoke is set.
+// NewPassword changes a user's password. The parameter chosen is the new password; if it is empty, NewPassword
+// generates one and returns it. The old password keeps working until the new one is first used, unless revoke is set.
 func (s *Service) NewPassword(ctx context.Context, by Actor, name, chosen string, revoke bool) (generated string, err error) {
 	generated, hash, err := password(chosen)
 	if err != nil {
@@ -211,7 +211,8 @@ func (s *Service) changeUser(ctx context.Context, by Actor, name string, version
 	})
 }
 
-// RemoveUser removes a user. Its connections, sessions, queues and wills end, and so does the role that Allow has made.
+// RemoveUser removes a user, along with its connections, sessions, queues and wills. It also removes the personal role
+// that Allow created for the user, unless another user has that role.
 func (s *Service) RemoveUser(ctx context.Context, by Actor, name string) error {
 	return s.change(ctx, by, false, func(d *draft) error {
 		old, err := d.existing(name, 0)

@@ -19,8 +19,8 @@ type Visit struct {
 // recentUsers is the minimum number of users whose last visit is remembered.
 const recentUsers = 1024
 
-// visits holds the last visit of recent users, in two generations to bound its size. The key includes the user's ID, so
-// that a new user with the same name inherits no visit.
+// visits holds the last visit of each recent user. It bounds its size by keeping only two generations of entries. The
+// map key includes the user's ID, so that a new user does not inherit the visit of a removed user with the same name.
 type visits struct {
 	mu           sync.Mutex
 	newer, older map[visitor]Visit

@@ -34,7 +34,7 @@ type AccessCheck struct {
 	Methods  []string `json:"methods" doc:"In the order in which they are tried. Empty: all clients may connect, with any user name."`
 }
 
-// AccessRule is a rule. The first one that matches decides.
+// AccessRule describes one access rule. Rules are checked in order, and the first match decides.
 type AccessRule struct {
 	Name      string   `json:"name,omitempty"`
 	Place     string   `json:"place" doc:"File and line."`

@@ -45,7 +45,8 @@ func writeArchive(to io.Writer, dir, name string) error {
 	return archive.Close()
 }
 
-// addEntry begins a file or a folder, which only the user who unpacks it may read.
+// addEntry adds a file or folder to the archive, and returns the writer for its content. The entry's permissions make
+// it readable only by the user who unpacks it.
 func addEntry(archive *zip.Writer, name string, entry fs.DirEntry) (io.Writer, error) {
 	info, err := entry.Info()
 	if err != nil {
@@ -60,7 +61,7 @@ func addEntry(archive *zip.Writer, name string, entry fs.DirEntry) (io.Writer, e
 	return archive.CreateHeader(header)
 }
 
-// folderSize returns the bytes of all files in a directory and below it.
+// folderSize returns the total size in bytes of the files in dir and its subdirectories.
 func folderSize(dir string) (size int64, err error) {
 	err = fs.WalkDir(os.DirFS(dir), ".", func(_ string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {

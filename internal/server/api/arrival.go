@@ -44,7 +44,8 @@ func (s *Server) throughListener(ctx context.Context, ln net.Listener) context.C
 	return context.WithValue(ctx, arrivalKey{}, from)
 }
 
-// throughConn adds what is known about a connection.
+// throughConn returns the context for requests on the connection c. The context records the connection's TLS state, and
+// whether the peer is on this machine.
 func throughConn(ctx context.Context, c net.Conn) context.Context {
 	from := arrivalOf(ctx)
 	from.sameMachine = isLoopbackAddress(c.RemoteAddr())

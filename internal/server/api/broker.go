@@ -24,8 +24,8 @@ type purgeIn struct {
 	DryRun bool `query:"dry_run" doc:"Only show what would be removed."`
 }
 
-// purge ends the selected sessions of offline clients. It never ends the session of a forward, even if its destination
-// is unreachable.
+// purge ends the selected sessions of offline clients. It never ends the session of a forward, even while the forward
+// is offline because its destination is unreachable.
 func purge(ctx context.Context, s *Server, in *purgeIn) (Removed, error) {
 	gone := Removed{DryRun: in.DryRun, Some: []string{}}
 	if in.sessionFilter == (sessionFilter{}) {
@@ -126,7 +126,7 @@ func limits(_ context.Context, s *Server, _ *None) (page Page[Limit], err error)
 	return page, nil
 }
 
-// Memory is one use of memory.
+// Memory reports how much memory the broker uses for one purpose.
 type Memory struct {
 	What  string `json:"what"`
 	Bytes int64  `json:"bytes" unit:"bytes"`

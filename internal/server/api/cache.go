@@ -12,7 +12,7 @@ type cache[T any] struct {
 	timer *time.Timer
 }
 
-// keepFor keeps the value for this time from now. The caller holds mu.
+// keepFor resets the cache's timer, so that the value is freed after the given duration. The caller holds mu.
 func (c *cache[T]) keepFor(life time.Duration) {
 	if c.timer == nil {
 		c.timer = time.AfterFunc(life, c.forget)

@@ -40,7 +40,8 @@ func Remote(base, token string, t *http.Transport) *Caller {
 // maxAnswer bounds the size of an answer, in bytes.
 const maxAnswer = 1 << 30
 
-// Call runs an operation with the parameters in values, and decodes the JSON response. into must be a pointer.
+// Call runs the operation o with the given parameter values. It decodes the JSON response into the last argument, which
+// must be a pointer.
 func (c *Caller) Call(ctx context.Context, o Operation, values map[string]any, into any) error {
 	body, err := c.ask(ctx, o, values)
 	if err != nil {
@@ -107,7 +108,8 @@ func (c *Caller) ask(ctx context.Context, o Operation, values map[string]any) (i
 	return c.send(r, http.StatusOK)
 }
 
-// send sends a request, and returns the body of an answer with this status. The caller closes it.
+// send sends the request r and returns the response body, which the caller must close. It returns an error if the
+// response does not have the expected status.
 func (c *Caller) send(r *http.Request, status int) (io.ReadCloser, error) {
 	if c.token != "" {
 		r.Header.Set("Authorization", "Bearer "+c.token)
@@ -130,7 +132,7 @@ func (c *Caller) send(r *http.Request, status int) (io.ReadCloser, error) {
 	return nil, p
 }
 
-// Find returns the operation of a table that has this name.
+// Find looks up an operation by name in table.
 func Find(table []Operation, name string) (Operation, bool) {
 	for _, o := range table {
 		if o.Name == name {

@@ -68,7 +68,7 @@ func (x *connLimiter) idlest(c net.Conn) net.Conn {
 	return out
 }
 
-// closeNow closes a connection at once. A normal close could wait for TLS.
+// closeNow closes a connection immediately. It skips the TLS shutdown, which could block.
 func closeNow(c net.Conn) {
 	if t, ok := c.(*optionalTLS); ok {
 		c = t.Conn

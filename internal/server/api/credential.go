@@ -13,9 +13,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 )
 
-// recheckPeriod is how often the credential of a running request is checked again. A request may outlast its token or
-// login, so the server also checks before it runs an operation and before each write to a stream. The periodic check
-// ends a request that has nothing to send.
+// recheckPeriod is how often the server checks that the token or login of a running request is still valid. The server
+// also checks before it runs an operation and before each write to a stream. The periodic check is needed in addition,
+// to end a long request that has nothing to write.
 const recheckPeriod = time.Second
 
 var errCredentialEnded = errors.New("the token or the login has ended")

@@ -16,9 +16,10 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 )
 
-// A download takes two steps, because a browser streams a response to disk only when it follows a link, and then it
-// sends no token. The first request creates a backup in the data directory, reports any errors, and returns a one-time
-// link. The backup is removed when the link has been used or has expired.
+// Downloading a backup takes two requests. A browser streams a response to disk only when it follows a link, but it
+// sends no API token with such a request. So the first request, which carries the token, creates a backup in the data
+// directory, reports any errors, and returns a one-time link. The second request follows the link. The backup is
+// removed once the link has been used or has expired.
 const (
 	downloadPath = Prefix + "/store/download"
 	downloadDir  = ".download" // in the data directory

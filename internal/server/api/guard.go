@@ -34,7 +34,8 @@ func (r Role) includes(other Role) bool {
 	return r == other || r == Admin || (r != Provision && r > other)
 }
 
-// ParseRole parses the role of a token that has no scope.
+// ParseRole parses "read", "operate" or "admin". It does not accept the role Provision, which is only for tokens with a
+// scope.
 func ParseRole(s string) (Role, error) {
 	if i := slices.Index(roleNames[1:Provision], s); i >= 0 {
 		return Role(i + 1), nil
@@ -199,8 +200,10 @@ func (s *Server) requireRole(need Role, h http.Handler) http.Handler {
 	})
 }
 
-// isOpen reports whether r may access a path with the role Open without a token. From this machine, the health checks
-// are open on every listener. Other paths are not, because a proxy on this machine may rely on their protection.
+// isOpen reports whether the request r gets the role Open without presenting a token.
+//
+// Requests from this machine may use the health checks on every listener. That exception does not cover other paths,
+// because the request may come through a local proxy that relies on the server to protect them.
 func (s *Server) isOpen(r *http.Request) bool {
 	from := arrivalOf(r.Context())
 	path := r.URL.Path
@@ -215,7 +218,7 @@ func (s *Server) isOpen(r *http.Request) bool {
 
 func isHealth(path string) bool { return path == "/healthz" || path == "/readyz" }
 
-// permit returns a handler that calls h if the sender has the role need, and otherwise responds with 403.
+// permit returns a handler that calls h if the sender has the required role, and otherwise responds with 403.
 func permit(need Role, h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if who := SenderOf(r.Context()); !who.Role.includes(need) {

@@ -16,7 +16,7 @@ type openIn struct {
 	Remote bool `query:"remote" doc:"Give the link an address that other machines reach, such as a phone."`
 }
 
-// LoginLink is a link that logs in once.
+// LoginLink is a single-use link that logs a browser in.
 type LoginLink struct {
 	URL     string    `json:"url"`
 	Expires time.Time `json:"expires"`
@@ -39,8 +39,9 @@ func openPage(ctx context.Context, s *Server, in *openIn) (LoginLink, error) {
 	return link, err
 }
 
-// loginCode returns a code that logs in as the sender of a request. If the sender is a logged-in browser, the code
-// shares its session: the expiry stays the same, and logging out in either browser ends it for both.
+// loginCode returns a single-use code that logs a browser in as the sender of the request. If the sender is itself a
+// logged-in browser, both browsers share one session. The session's expiry stays the same, and logging out in either
+// browser logs out both.
 func (s *Server) loginCode(ctx context.Context, now time.Time) string {
 	c, hasToken := ctx.Value(credentialKey{}).(credential)
 	if !hasToken {
@@ -89,8 +90,9 @@ func (s *Server) pageOf(ctx context.Context) (string, error) {
 	return "", Problem{Status: http.StatusConflict, Detail: "the HTTP server has no listener", Hint: "set `listen` in section http"}
 }
 
-// remotePage returns a URL of the page that other machines reach. It prefers the one that the sender uses, because only
-// that is known to work through a container's or a router's ports.
+// remotePage returns a URL at which other machines can reach the web page. The argument is the URL that the sender of
+// the request used. That URL is preferred, because it is the only one known to work through the port mapping of a
+// container or router.
 func (s *Server) remotePage(used string) (string, error) {
 	if isRemote(used) {
 		return used, nil
@@ -106,7 +108,8 @@ func (s *Server) remotePage(used string) (string, error) {
 	}
 }
 
-// isRemote reports whether other machines can use the URL page: its host is neither loopback nor unspecified.
+// isRemote reports whether other machines can use the given URL, that is, whether its host is neither a loopback nor an
+// unspecified address.
 func isRemote(page string) bool {
 	u, err := url.Parse(page)
 	return err == nil && !isLoopback(u.Host) && !net.ParseIP(u.Hostname()).IsUnspecified()

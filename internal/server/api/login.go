@@ -59,7 +59,7 @@ type loginCode struct {
 	expires time.Time
 }
 
-// newCode returns a code that logs in once as this caller.
+// newCode returns a single-use code that logs a browser in as the given sender.
 func (l *logins) newCode(who Sender, now time.Time) string {
 	return l.codeFor(session{Name: who.Name, Role: who.Role.String(), Token: who.tokenHash}, now)
 }

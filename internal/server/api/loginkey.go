@@ -114,8 +114,8 @@ func (l *logins) follow(c store.Catalog) error {
 	})
 }
 
-// share merges this node's logouts and key into the catalog. If newKey is not nil, it replaces both with that key
-// instead. It works even if the disk is full.
+// share publishes this node's signing key and logouts by merging them into the catalog. If newKey is not nil, share
+// instead stores newKey as the signing key and discards the stored logouts. It works even if the disk is full.
 func (l *logins) share(ctx context.Context, newKey []byte) error {
 	if l.catalog == nil {
 		return nil

@@ -139,7 +139,7 @@ func (o Operation) HasBody() bool {
 	return slices.ContainsFunc(o.Params, func(p Param) bool { return p.In == "body" })
 }
 
-// describeOnly returns the OpenAPI document text without the paths that are not offered.
+// describeOnly filters an OpenAPI document, keeping only the paths in the given set.
 func describeOnly(text []byte, offered map[string]bool) []byte {
 	var all map[string]any
 	if json.Unmarshal(text, &all) != nil {
@@ -174,7 +174,7 @@ type SecretParam string
 // String hides the value.
 func (SecretParam) String() string { return "..." }
 
-// None stands for the parameters of an operation that has none.
+// None is the input type of an operation that has no parameters.
 type None struct{}
 
 // FileParam is a parameter that a command reads from a file. It is not logged.

@@ -5,7 +5,8 @@ import (
 	"slices"
 )
 
-// Table returns the operations of a server with these parts. The parts need not run.
+// Table returns the built-in operations plus the operations that the given parts add. The parts do not have to be
+// running.
 func Table(parts ...func(*Options)) []Operation {
 	var o Options
 	for _, extend := range parts {

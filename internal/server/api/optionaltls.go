@@ -16,8 +16,8 @@ func (s *Server) ServeTLS(ln net.Listener, config *tls.Config) {
 	s.Serve(optionalTLSListener{ln, config, s.o.Logger})
 }
 
-// lacksTLS reports whether a request has to be repeated with HTTPS. Programs on this machine and a proxy there need no
-// TLS, because their bytes cross no network.
+// lacksTLS reports whether r was sent as plain HTTP and must be repeated with HTTPS. Programs on this machine,
+// including a local proxy, may use plain HTTP, because their traffic crosses no network.
 func (s *Server) lacksTLS(r *http.Request) bool {
 	from := arrivalOf(r.Context())
 	if !from.skipsTLS() {
@@ -53,8 +53,9 @@ func (ln optionalTLSListener) Accept() (net.Conn, error) {
 	return &optionalTLS{Conn: c, config: ln.config, log: ln.log}, nil
 }
 
-// optionalTLS is a connection that has TLS if its first byte begins a handshake. The first Read decides that, so the
-// server's limits and deadlines apply to a silent peer, too.
+// optionalTLS is a connection that serves either TLS or plain text. It uses TLS if the first byte from the client is
+// the start of a TLS handshake. That check is deferred to the first Read, so that the server's limits and deadlines
+// also apply to a client that sends nothing.
 type optionalTLS struct {
 	net.Conn
 	config *tls.Config

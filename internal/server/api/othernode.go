@@ -64,8 +64,9 @@ func (s *Server) HandleForNodes(pattern string, need Role, h http.Handler) {
 	s.forNodes.Handle(pattern, permit(need, h))
 }
 
-// HandleAt adds a handler for GET requests that may belong to another node. If at returns the name of a node, the
-// request is relayed there. Otherwise h serves it locally.
+// HandleAt adds a handler for GET requests that another node may have to answer. The callback chooses the node for each
+// request. If it returns a node's name, the request is relayed to that node. If it returns "", h serves the request
+// locally.
 func (s *Server) HandleAt(pattern string, need Role, at func(*Server, *http.Request) string, h http.Handler) {
 	s.HandleForNodes(pattern, need, h)
 	s.Handle(pattern, need, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -148,8 +149,8 @@ func (s *Server) relay(node string, w http.ResponseWriter, r *http.Request, body
 	return nil
 }
 
-// AskNode sends a GET request for path to another node, and decodes the JSON response into answer. It gives up after
-// wait.
+// AskNode sends a GET request for path to another node, and decodes the JSON response into answer. The parameter wait
+// is the timeout.
 func (s *Server) AskNode(ctx context.Context, node, path string, wait time.Duration, answer any) error {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
@@ -188,7 +189,8 @@ func (s *Server) serveNode(ctx context.Context, from string, question []byte, an
 	return nil
 }
 
-// nodeWriter is the http.ResponseWriter for a relayed request. It has no buffer, and the call has its own deadline.
+// nodeWriter is the http.ResponseWriter for a request that another node has relayed. It needs no flushing, because it
+// is unbuffered. It needs no deadline either, because the call between the nodes has one.
 type nodeWriter struct {
 	to   io.Writer
 	head relayedHead

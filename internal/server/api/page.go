@@ -13,7 +13,7 @@ type Page[T any] struct {
 	Next  string `json:"next,omitempty" doc:"The cursor of the next page. Absent: this is the last."`
 }
 
-// avoidNull makes a page without items an empty list in JSON.
+// avoidNull ensures that the items of an empty page are encoded in JSON as [] instead of null.
 func (p *Page[T]) avoidNull() {
 	if p.Items == nil {
 		p.Items = []T{}
@@ -66,7 +66,7 @@ func (c ListCursor) Compare(o ListCursor) int {
 	return cmp.Or(cmp.Compare(o.Key, c.Key), cmp.Compare(c.ID, o.ID))
 }
 
-// TopN keeps the N values that sort first, out of any number. N must be positive.
+// TopN collects any number of values, but keeps only the first N in sort order. N must be positive.
 type TopN[T any] struct {
 	N       int
 	Compare func(a, b T) int

@@ -36,8 +36,8 @@ func (p Period) Times(now time.Time) (from, to time.Time, err error) {
 	return from, to, nil
 }
 
-// ReadTime parses text as an RFC 3339 time or a date. If text is empty, it returns the value of otherwise. name is the
-// name of the parameter, for error messages.
+// ReadTime parses text as an RFC 3339 time or a date. If text is empty, it returns the last argument as the default.
+// Error messages use name to identify the request parameter.
 func ReadTime(name, text string, otherwise time.Time) (time.Time, error) {
 	if text == "" {
 		return otherwise, nil

@@ -63,7 +63,8 @@ func (o Operation) wrongField(p Problem, in reflect.Value) string {
 	return quoted[0]
 }
 
-// BadRequest returns the problem for an invalid request. If one parameter is wrong, begin with its name.
+// BadRequest returns the Problem for an invalid request. If a single request parameter is wrong, the message should
+// begin with that parameter's name.
 func BadRequest(what, hint string) Problem {
 	return Problem{Status: http.StatusBadRequest, Detail: what, Hint: hint}
 }

@@ -49,8 +49,9 @@ func (l *answerLines) send(x any) {
 	_, _ = l.out.Write(l.sent) // fails only if the client or its token is gone
 }
 
-// ShowProgress periodically sends the result of look to the client, until stop is called. It does nothing unless the
-// client accepts JSONLines. look returns nil if there is nothing to show yet.
+// ShowProgress sends progress reports to the client until stop is called. It periodically calls the given function for
+// a report; the function returns nil if there is nothing to show yet. ShowProgress does nothing unless the client
+// accepts JSONLines.
 func ShowProgress(ctx context.Context, look func() any) (stop func()) {
 	l, ok := ctx.Value(linesKey{}).(*answerLines)
 	if !ok {

@@ -70,7 +70,7 @@ func (s *Server) serveOperation(o Operation) http.Handler {
 	})
 }
 
-// Confirmer is an answer that must know whether it has reached the caller.
+// Confirmer is implemented by results of operations that need to know whether they have reached the client.
 type Confirmer interface {
 	// Confirm is called after the answer was written to w.
 	Confirm(ctx context.Context, w http.ResponseWriter)

@@ -210,7 +210,9 @@ func (s *Server) handleOperations(all []Operation) {
 	}
 }
 
-// Handle adds a handler for callers with the role need. pattern has the syntax of http.ServeMux. Call it before Serve.
+// Handle adds a handler that only callers with the given role may use. The pattern has the syntax of http.ServeMux.
+// Call Handle before Serve.
+//
 // The body of a request is limited to 1 MiB. The response headers forbid caching and display in a browser; the handler
 // may change them.
 func (s *Server) Handle(pattern string, need Role, h http.Handler) {
@@ -235,12 +237,13 @@ func (s *Server) Started() time.Time { return s.started }
 // FileTokens returns the name of the token file and the tokens in it. The caller must not modify the slice.
 func (s *Server) FileTokens() (file string, all []Token) { return s.tokens.file, s.tokens.list() }
 
-// ShareLogins keeps the key of the browsers' sessions in a catalog, so that they work on every node. Call it before
-// Serve.
+// ShareLogins stores the signing key for browser sessions in the catalog c, so that a login is valid on every node.
+// Call it before Serve.
 func (s *Server) ShareLogins(c store.Catalog) error { return s.logins.follow(c) }
 
-// SetAddress sets the function that returns the URL of the web page. Each login link calls it, because the address of
-// the machine may change. remote asks for a URL that other machines reach, if there is one.
+// SetAddress sets the function that returns the URL of the web page. The function is called for each new login link,
+// because the machine's address may change. If its argument is true, the function should return a URL that other
+// machines can reach, if there is one.
 func (s *Server) SetAddress(url func(remote bool) string) { s.page.Store(&url) }
 
 // Serve answers requests on a listener until Close is called or the listener is closed. The server owns the
@@ -253,8 +256,8 @@ func (s *Server) Serve(ln net.Listener) {
 	})
 }
 
-// TakeOver makes this server answer on the listeners and connections of another one, which it then owns. Call it
-// instead of Serve.
+// TakeOver makes s handle the requests on the listeners and connections of another server. Afterwards s owns that
+// server. Call TakeOver instead of Serve.
 func (s *Server) TakeOver(from *Server) {
 	s.page.Store(from.page.Load())
 	s.predecessor = from
@@ -300,7 +303,8 @@ func serveDescription(all []Operation, broker bool) http.Handler {
 	})
 }
 
-// health answers ok, or 503 with the reason.
+// health returns the handler for a health check. The handler calls the given function, and responds with "ok" if it
+// returns nil, or else with status 503 and the error.
 func health(wrong func() error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		if err := wrong(); err != nil {

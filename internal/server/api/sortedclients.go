@@ -31,8 +31,8 @@ func sortKeys(r *rates) map[string]func(i *broker.SessionInfo) int64 {
 	}
 }
 
-// Sorting clients requires reading all sessions. The result is reused for listReuseFactor times as long as it took to
-// build, so that even many requests take little of the broker's time.
+// Sorting the clients requires reading all sessions, so the resulting list is cached. Its lifetime is the time that it
+// took to build, multiplied by listReuseFactor. Even frequent requests therefore use little of the broker's time.
 const (
 	listReuseFactor = 20
 	maxLists        = 8
@@ -85,8 +85,8 @@ func (l *clientLists) of(q listQuestion, build func() ([]ListCursor, error)) ([]
 	return rows, err
 }
 
-// sortedClients returns a page of the clients that satisfy meant, in sorted order. The sort keys come from a cache, so
-// they may be slightly older than the figures on the page.
+// sortedClients returns one page of a filtered and sorted list of clients. The sort keys come from a cache, so they may
+// be slightly older than the figures shown on the page.
 func (s *Server) sortedClients(
 	ctx context.Context, in *clientsIn, rates *rates, meant func(*broker.SessionInfo) bool,
 ) (page Page[Client], err error) {

@@ -16,7 +16,8 @@ type Replaced struct {
 	RemovedSecrets []string `json:"removed_secrets,omitempty" show:"json" doc:"The secrets of the replaced entry that were not given again."`
 }
 
-// Replacing returns the secrets whose names are in before but not in after.
+// Replacing compares the names of an entry's secrets before and after a replacement, and returns the names that were
+// dropped.
 func Replacing(before, after []string) Replaced {
 	return Replaced{slices.DeleteFunc(slices.Clone(before), func(name string) bool { return slices.Contains(after, name) })}
 }

@@ -28,7 +28,8 @@ const (
 // eventStream is the content type of server-sent events.
 const eventStream = "text/event-stream"
 
-// watched is an operation whose answer a stream repeats when it changes.
+// watched is an operation that an event stream polls. The stream sends the operation's result whenever that result
+// changes.
 type watched struct {
 	path string
 	last []byte
@@ -36,7 +37,8 @@ type watched struct {
 	took time.Duration // to compute the last answer
 }
 
-// stream sends server-sent events: each answer at once, and again whenever it has changed.
+// stream sends the results of the requested GET operations as server-sent events. Each result is sent immediately, and
+// again whenever it changes.
 func stream(ctx context.Context, s *Server, in *streamIn) (Stream, error) {
 	paths := strings.Fields(in.Watch)
 	if len(paths) == 0 || len(paths) > maxWatched {

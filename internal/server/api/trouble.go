@@ -54,7 +54,9 @@ func (e End) InWords() any {
 	return e
 }
 
-// inWords replaces the name of a reason code by plain words, if there are any. It keeps details that say more.
+// inWords returns the reason and the detail to display for a failed connection. If d has a plain-language description,
+// that description replaces the name of the reason code. The detail is then d's explanation or, failing that, the
+// original detail if it adds information.
 func (d Diagnosis) inWords(reason, detail string) (words, more string) {
 	if d.Seen == "" {
 		return reason, detail
@@ -85,7 +87,8 @@ func trouble(ctx context.Context, s *Server, in *troubleIn) (Page[Trouble], erro
 	return Page[Trouble]{Items: all[:min(len(all), max(0, in.Limit))]}, nil
 }
 
-// seesDenials reports whether the caller may see denied topics, which tell what the access rules are.
+// seesDenials reports whether the caller may see which topics were denied. Only admins may, because denials reveal the
+// access rules.
 func seesDenials(ctx context.Context) bool { return SenderOf(ctx).Role == Admin }
 
 // Trouble returns what needs attention about the clients of this node, the worst first.
@@ -118,8 +121,9 @@ func troubleOf(b *broker.Broker, id string, period time.Duration, withDenials bo
 	return all
 }
 
-// WithoutOwnClients removes the findings about probes and forwards, which report their own trouble. It keeps the
-// findings about a hub, which cannot report anything while it is refused.
+// WithoutOwnClients removes the findings about probes and forwards, because these clients report their problems
+// themselves. Findings about a hub are kept, because a hub cannot report anything while the broker refuses its
+// connection.
 func WithoutOwnClients(all []judge.Finding) []judge.Finding {
 	return slices.DeleteFunc(all, func(f judge.Finding) bool { return ownclient.Is(f.ClientID) && f.ClientID != probeid.Hub })
 }
@@ -137,8 +141,8 @@ func describeFinding(f *judge.Finding) Trouble {
 	return t
 }
 
-// LossesOf returns the messages that a client has lost, or all clients if id is empty. It leaves out messages that have
-// expired as their publishers wanted.
+// LossesOf returns findings about the messages lost since the given time. They cover the client id, or all clients if
+// id is empty. Expired messages are left out, because their publishers asked for the expiry.
 func LossesOf(b *broker.Broker, id string, from time.Time) (all []judge.Finding) {
 	for _, l := range b.RecentLosses(id) {
 		if l.Last.Before(from) || l.Why == broker.DropExpired || l.Why == broker.DropSessionEnded {

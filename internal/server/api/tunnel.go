@@ -77,8 +77,8 @@ func (w whileValid) Write(b []byte) (int, error) {
 	return w.to.Write(b)
 }
 
-// DialMQTT returns a connection on which the caller speaks MQTT with the broker, without a user name. ctx limits only
-// the attempt.
+// DialMQTT opens an MQTT connection to the broker, tunneled through the API. The MQTT client needs no user name. The
+// context applies only to opening the connection.
 func (c *Caller) DialMQTT(ctx context.Context) (net.Conn, error) {
 	var conn net.Conn
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) { conn = got.Conn }})

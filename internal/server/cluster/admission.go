@@ -138,7 +138,7 @@ func (n *Node) serveAdmit(request []byte) ([]byte, error) {
 	return json.Marshal(fault.Of(cmp.Or(r.check(n.engine), n.engine.CheckImportSize(r.Size))))
 }
 
-// check returns the reason why a cluster must not take the data.
+// check returns an error if the cluster must refuse to import the data that r describes.
 func (r *joinRequest) check(cluster *replicated.Engine) error {
 	keys, err := cluster.Catalog().Get(certs.KeysKey)
 	if err != nil {
@@ -160,8 +160,9 @@ func (r *joinRequest) check(cluster *replicated.Engine) error {
 var errWasMember = fault.New("it has the data of a single broker or a backup, but the cluster has had a node of this name before",
 	"to replace that node, start it with an empty data directory; to add the data of another broker, take a new name")
 
-// checkOrigin refuses a copy of the cluster's own data. A copy made by an older release does not record its origin, but
-// it may be recognized by the keys of its certificate authority.
+// checkOrigin returns an error if the joining broker's data is a copy of the cluster's own data. A copy normally
+// records its origin. A copy made by an older release does not, but may still be recognized by the keys of its
+// certificate authority.
 func (r *joinRequest) checkOrigin(cluster store.Catalog, authority string) error {
 	isCopy := authority != "" && r.Authority == authority
 	for _, id := range r.Origins {
@@ -178,9 +179,11 @@ func (r *joinRequest) checkOrigin(cluster store.Catalog, authority string) error
 		"start the node with an empty data directory; to get something out of the copy, start it as a single broker on other ports")
 }
 
-// checkUsers refuses users that the cluster has removed. If otherAuthority is set, the joining devices trust a
-// different certificate authority than the cluster's devices. Their users are then refused too, unless the operator has
-// confirmed the move by importing them first.
+// checkUsers returns an error if the joining broker has users that the cluster has removed.
+//
+// The parameter otherAuthority says that the broker's devices trust a different certificate authority than the
+// cluster's devices. In that case the broker's other users are refused too, unless the operator has confirmed the move
+// by first importing those users into the cluster.
 func (r *joinRequest) checkUsers(cluster store.Catalog, otherAuthority bool) error {
 	var removed, unknown names
 	for _, u := range r.Users {

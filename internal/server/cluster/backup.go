@@ -38,8 +38,8 @@ func (n *Node) Backup(ctx context.Context, dir string) error {
 	return nil
 }
 
-// KeepFree returns how many bytes a backup must leave free on the node's disk. It is more than the node's own minimum,
-// so that the backup fails before the node does.
+// KeepFree returns how many bytes a backup must leave free on the node's disk. This is more than the node itself needs,
+// so that a filling disk stops the backup before it affects the node.
 func (n *Node) KeepFree() int64 { return n.o.Data.minFree + n.o.Data.minFree/2 }
 
 // backupWorkspace is the extra disk space that a backup needs for its logs and compactions while it is written.

@@ -37,7 +37,8 @@ func (d *Data) AsideDir() string { return filepath.Join(d.dir, "cluster", "damag
 
 func (d *Data) notePath() string { return filepath.Join(d.dir, "cluster", noteFile) }
 
-// Damage returns why the node has to recover, as far as that was known at its start.
+// Damage returns an error that describes why the node must recover its state, or nil. It covers only damage that was
+// known at startup.
 func (d *Data) Damage() error {
 	switch {
 	case d.note != nil:
@@ -85,8 +86,8 @@ func readNote(path string) (n note) {
 	return n
 }
 
-// noteDamage writes a note if err reports a damaged state, so that the next start replaces the state, and wraps err in
-// ErrMustRecover. It returns other errors unchanged.
+// noteDamage checks whether err reports damage to the node's state. If so, it writes a note that makes the next start
+// replace the state, and returns err wrapped in ErrMustRecover. Other errors are returned unchanged.
 func (d *Data) noteDamage(err error) error {
 	damage, ok := errors.AsType[*replicated.DamageError](err)
 	if !ok {

@@ -18,9 +18,9 @@ var ErrNoNode = errors.New("the cluster has no such node")
 // reader is the role of a node that has no copy of the log, and so does not count towards a majority.
 const reader = "reader"
 
-// Drain makes the named node redirect its clients to other nodes, at rate clients per second. permanent tells the
-// clients that the node will not return. Drain returns once the redirection has begun. The node accepts clients again
-// after Resume or a restart.
+// Drain makes the named node redirect its clients to other nodes. The rate is in clients per second. If permanent is
+// true, the clients are told that the node will not return. Drain returns once the redirection has begun. The node
+// accepts clients again after Resume or a restart.
 func (n *Node) Drain(ctx context.Context, name string, rate int, permanent bool) error {
 	others, err := n.remaining(ctx, name)
 	if err != nil {

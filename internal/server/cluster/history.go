@@ -55,8 +55,8 @@ func (n *Node) awaitHistory() error {
 	return nil
 }
 
-// checkHistory returns an error if the node named by without is the last to have the whole message history, and another
-// node is still waiting for its copy.
+// checkHistory checks that the cluster can do without the named node. It returns an error if that node is the last one
+// with the whole message history, and another node is still waiting for a copy.
 func checkHistory(members []Member, without string) error {
 	waiting := slices.IndexFunc(members, func(m Member) bool { return m.History.Lacks != "" })
 	gives := slices.ContainsFunc(members, func(m Member) bool { return m.Name == without && m.History.Whole })
@@ -70,7 +70,7 @@ func checkHistory(members []Member, without string) error {
 		without, members[waiting].Name, members[waiting].History.Lacks)
 }
 
-// checkGaps returns an error if the node named by without may hold the only copy of some period of the history.
+// checkGaps returns an error if the named node may hold the only copy of some period of the message history.
 func checkGaps(members []Member, without string) error {
 	leaving := slices.IndexFunc(members, func(m Member) bool { return m.Name == without })
 	onlyCopy := members[leaving].History.Covers
@@ -91,7 +91,8 @@ func checkGaps(members []Member, without string) error {
 		without, when(onlyCopy[0][0]), when(onlyCopy[0][1]))
 }
 
-// endHistoryOf deletes the queue of a removed node's history, which would fill on all nodes and never be read.
+// endHistoryOf ends the session that queues messages for the history of a removed node. Nobody reads that queue any
+// more, so it would otherwise fill up on every node.
 func (n *Node) endHistoryOf(node string) error {
 	err := n.Broker.EndSession(store.HistoryOf(node))
 	if err == nil || errors.Is(err, broker.ErrNoSession) {

@@ -50,7 +50,7 @@ type Certificate struct {
 	Fault bool // the files have an error, so the node uses their previous content
 }
 
-// certificateFrom calls get, which may be nil.
+// certificateFrom returns get(), or the zero Certificate if get is nil.
 func certificateFrom(get func() Certificate) Certificate {
 	if get == nil {
 		return Certificate{}

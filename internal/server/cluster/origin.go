@@ -13,9 +13,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
 )
 
-// originPrefix begins the catalog keys that record the origins of the data: the identity of the cluster, and the
-// identity of each broker that was imported. Backups include these records, so data with any of these identities is
-// recognized as a copy of the cluster's own data.
+// originPrefix is the prefix of the catalog keys that record where the cluster's data came from. There is one record
+// for the cluster's own identity, and one for each imported broker. Backups include these records. If a joining
+// broker's data carries one of these identities, the cluster recognizes it as a copy of its own data.
 const originPrefix = "cluster/origin/"
 
 // recordOrigins adds the identities that a catalog lacks.

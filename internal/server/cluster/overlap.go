@@ -9,7 +9,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// names counts names, and keeps the first ones.
+// names summarizes a list of names by its length and its first few entries.
 type names struct {
 	count int
 	first []string

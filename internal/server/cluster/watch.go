@@ -22,8 +22,8 @@ type Comparison struct {
 	wanted  bool
 }
 
-// Agreed reports whether a comparison that began after the given time found the same value for key on all reachable
-// nodes. If not, it requests a new comparison.
+// Agreed reports whether all reachable nodes have the same value for the setting named by key. It relies only on a
+// comparison that began after the given time. When it returns false, it also requests a new comparison.
 func (c *Comparison) Agreed(key string, after time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -48,8 +48,8 @@ func (c *Comparison) set(began time.Time, members []Member) {
 	c.wanted = false
 }
 
-// Watch runs until ctx ends, or returns why the node has to stop. It keeps c up to date, and logs when the settings of
-// another node differ.
+// Watch periodically compares the settings of all nodes, stores the result in c, and logs any differences. It returns
+// nil when ctx ends. If the node has to stop before then, Watch returns the cause as an error.
 func (n *Node) Watch(ctx context.Context, c *Comparison) error {
 	defer n.setDrain(nil)
 	for logged := map[string]string{}; ; {

@@ -12,8 +12,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 )
 
-// checks returns the additional validations by the name in a field's `check` tag. Each returns an error text and a
-// hint, or "" if the value is valid.
+// checks returns the validation functions that a field can select with its `check` tag, by name. Each function returns
+// an error text and a hint, or "" if the value is valid.
 func checks() map[string]func(v string) (what, hint string) {
 	return map[string]func(v string) (what, hint string){
 		"data": checkData, "claim": checkClaim, "pprof": checkPprof, "http": checkHTTP, "web": checkWeb, "domain": checkDomain,
@@ -58,7 +58,7 @@ func IsLoopback(host string) bool {
 	return host == "localhost" || (err == nil && a.IsLoopback())
 }
 
-// checkHTTP accepts an address, auto and off.
+// checkHTTP accepts a listen address, or the keyword "auto" or "off".
 func checkHTTP(v string) (what, hint string) {
 	if v == "" || v == "auto" || v == "off" {
 		return "", ""

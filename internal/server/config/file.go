@@ -107,7 +107,8 @@ type section struct {
 	at     Fault
 }
 
-// readSection reads a section of a listener or user. It has the same keys as the general section.
+// readSection reads a section that applies to only one listener or user. Such a section accepts the same keys as the
+// top-level section of the same name.
 func (l *loader) readSection(name string, key, val *yaml.Node) *section {
 	s := &section{at: l.at(key), places: map[string]Fault{}}
 	l.add(yamlfile.Walk(l.file, val, l.keys, name, func(k setting.Key, key, val *yaml.Node) {

@@ -51,7 +51,8 @@ func Keys(parts ...Part) []Key {
 	return all
 }
 
-// describe applies the tags of this package to the settings of a struct. zero points to its zero value.
+// describe converts the settings of a struct to Keys, by interpreting the struct tags that this package defines. The
+// parameter zero points to a zero value of the struct.
 func (p Part) describe(keys []setting.Key, zero any) (all []Key) {
 	checks := checks()
 	maps.Copy(checks, p.Checks)
@@ -72,8 +73,8 @@ func (p Part) describe(keys []setting.Key, zero any) (all []Key) {
 	return all
 }
 
-// boundKeys returns a setting in the section quotas for each field of broker.Bounds. Each has the same name and format
-// as the setting in the section limits that it lowers.
+// boundKeys returns one setting in the "quotas" section for each field of broker.Bounds. Such a setting lowers the
+// corresponding setting in the "limits" section, and has the same name and format.
 func boundKeys(keys []setting.Key) (all []setting.Key) {
 	quotas, _ := reflect.TypeFor[Config]().FieldByName("Quotas")
 	for _, k := range keys {

@@ -77,8 +77,8 @@ func (l *loader) sorted() Faults {
 	return l.faults
 }
 
-// put sets one key from the environment or a flag. The first value from either replaces a list; further values are
-// appended.
+// put sets one key from an environment variable or a flag. If the setting is a list, the first value from that source
+// replaces the whole list, and further values from the same source are appended.
 func (l *loader) put(k setting.Key, v string, at Fault) {
 	switch {
 	case l.places[k.Name] == at:

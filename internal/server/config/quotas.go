@@ -23,7 +23,7 @@ func (l *loader) readUserQuotas(kind string, all *yaml.Node) {
 	}))
 }
 
-// userSection is a section of one user, or of a role.
+// userSection is a configuration section that applies to only one user or role.
 type userSection struct {
 	role bool
 	name string
@@ -68,7 +68,8 @@ func (l *loader) mergeQuotas() {
 	l.cfg.Broker.Quotas = all
 }
 
-// checkBounds reports quotas that are too small to work, or that have no effect because section limits is lower.
+// checkBounds reports quotas that are too small to work, and quotas that have no effect because the "limits" section
+// sets a lower value.
 func (l *loader) checkBounds(s *section) {
 	for _, k := range s.keys {
 		section, name := k.Section()

@@ -15,7 +15,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 )
 
-// openACME returns the issuer for section acme.
+// openACME returns the certificate issuer that the "acme" section configures.
 func openACME(cfg config.Config, log *slog.Logger) (certs.Issuer, error) {
 	a := cfg.ACME
 	if !slices.ContainsFunc(cfg.Listeners, issued) {

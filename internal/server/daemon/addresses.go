@@ -56,8 +56,9 @@ func readNetwork() network {
 // machineAddresses returns the addresses of this machine. It ignores errors, which watchAddresses logs.
 func machineAddresses() []string { return readNetwork().addresses }
 
-// problem says why devices may not find this machine, or returns the zero value. former lists the machine's earlier
-// addresses, if they are known; devices were configured with former[0].
+// problem describes why devices may be unable to reach this machine, or returns the zero value if all is well. The
+// argument lists the machine's earlier addresses, if known. The first of them is the address with which devices were
+// configured.
 func (n network) problem(former []string) accounts.AddressProblem {
 	if n.err != nil {
 		return accounts.AddressProblem{
@@ -94,9 +95,9 @@ func usesMachineAddresses(c config.Config) bool {
 	return len(c.TLS.Names) == 0 && slices.Contains(listenerHosts(c, []string{anyAddress}), anyAddress)
 }
 
-// addressProblem says why devices may not find this broker. A change of address is detected, even across a restart,
-// from the addresses in the certificate that the broker's own authority has issued. Without that authority, it reports
-// only a failure to read the addresses.
+// addressProblem describes why devices may be unable to reach this broker. To detect a change of address, it compares
+// the machine's addresses with those in the certificate from the broker's own authority. This works even across a
+// restart. If the broker has no such authority, the only problem reported is a failure to read the addresses.
 func (d *daemon) addressProblem(n network) accounts.AddressProblem {
 	authority, ok := d.issuer.(*certs.Authority)
 	if ok && usesMachineAddresses(d.Started) {

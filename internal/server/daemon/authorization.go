@@ -85,7 +85,8 @@ func (d *daemon) followRules() {
 	}
 }
 
-// readRules reads the file of access rules. take puts them into effect; call Broker.Reauthorize after it.
+// readRules reads the file of access rules, and returns a function that puts the rules into effect. After calling that
+// function, call Broker.Reauthorize.
 func (d *daemon) readRules(c config.Config) (take func(), err error) {
 	file := follow.File{Name: c.Authorization.Policy}
 	file.Read()

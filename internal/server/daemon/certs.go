@@ -89,8 +89,8 @@ func openCerts(cfg config.Config, issuer certs.Issuer, log *slog.Logger) (all []
 	return all, web, faults.Err()
 }
 
-// certFaults returns the faults in err, an error from loading certificates. Faults that name no file get name as their
-// location.
+// certFaults converts an error from loading certificates to a list of faults. The parameter name is used as the
+// location of any fault that does not mention a file.
 func certFaults(name string, err error) (all fault.Faults) {
 	var fs fault.Faults
 	errors.As(err, &fs)
@@ -148,8 +148,8 @@ func tlsVersions() map[string]uint16 {
 	return map[string]uint16{"1.2": tls.VersionTLS12, "1.3": tls.VersionTLS13}
 }
 
-// addCertificates adds the certificates to the broker's listeners. all has an entry for each listener with TLS, in
-// their order.
+// addCertificates sets up TLS on the broker's listeners ls. The last argument holds the certificates: one entry for
+// each listener that uses TLS, in the order of the listeners.
 func addCertificates(ls []broker.Listener, c config.Config, all []listenerCerts) {
 	for i, l := range c.Listeners {
 		if l.TLS == nil {

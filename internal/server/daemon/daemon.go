@@ -224,7 +224,7 @@ func Levels() map[string]slog.Level {
 	return map[string]slog.Level{"debug": slog.LevelDebug, "info": slog.LevelInfo, "warn": slog.LevelWarn, "error": slog.LevelError}
 }
 
-// daemon is a running broker and what a reload needs.
+// daemon holds a running broker, and the state that is needed to reload its configuration.
 type daemon struct {
 	part.Host
 	parts     []part.Part // each has one of Host.Services

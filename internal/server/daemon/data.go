@@ -51,7 +51,7 @@ func openData(h *part.Host) error {
 	return nil
 }
 
-// isEmpty reports whether a directory has no files, apart from what a new disk has.
+// isEmpty reports whether dir is empty, ignoring the lost+found folder of a new file system.
 func isEmpty(dir string) bool {
 	files, err := os.ReadDir(dir)
 	return err == nil && (len(files) == 0 || (len(files) == 1 && files[0].Name() == "lost+found"))

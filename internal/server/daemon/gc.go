@@ -13,22 +13,28 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 )
 
-// gcPercent starts a collection when the heap has grown by half; Go's default waits until it has doubled. The message
-// path leaves little garbage, so this costs no measurable CPU and saves a quarter of the resident memory. startPercent
-// applies while the data directory is read, and keeps the peak close to the memory needed afterwards. GOGC overrides
-// both.
+// These are the targets for the garbage collector. GOGC overrides both.
+//
+// With gcPercent, a collection starts when the heap has grown by half; Go's default waits until it has doubled. The
+// message path leaves little garbage, so this costs no measurable CPU and saves a quarter of the resident memory.
+//
+// startPercent applies while the data directory is read. It keeps the peak memory use during startup close to what the
+// broker needs afterwards.
 const (
 	gcPercent    = 50
 	startPercent = 25
 )
 
-// largeStart is the heap size from which it is worth releasing memory after the start.
+// largeStart is the minimum heap size at which it is worth returning memory to the system after startup.
 const largeStart = 64 << 20
 
-// tuneGC sets startPercent unless GOGC is set. Call ready after the start: it sets gcPercent and releases the memory
-// used for reading a large data directory, which an idle broker would otherwise hold for minutes. undo restores the
-// previous setting. A node of a cluster reads a small object for each queued message, so it starts with gcPercent,
-// which saves a third of the time.
+// tuneGC sets the GC percentage to startPercent for the duration of startup, unless GOGC is set. A cluster node (node
+// is true) uses gcPercent instead. It loads a small object for each queued message, and collecting less often cuts its
+// startup time by a third.
+//
+// Call the returned function ready once startup is complete. It switches to gcPercent, and releases the memory used for
+// reading a large data directory, which an idle broker would otherwise hold for minutes. The function undo restores the
+// original percentage.
 func tuneGC(env []string, node bool) (ready, undo func()) {
 	percent := startPercent
 	if node {
@@ -54,8 +60,8 @@ func SetGCPercent(env []string, percent int) (undo func()) {
 // fixedGC reports whether env sets GOGC.
 func fixedGC(env []string) bool { return config.Getenv(env)("GOGC") != "" }
 
-// settleHeap returns memory to the system if startup has made the heap large. allocated is MemStats.TotalAlloc from
-// before startup.
+// settleHeap returns memory to the system if startup has made the heap large. The argument is the value of
+// MemStats.TotalAlloc before startup.
 func settleHeap(allocated uint64) {
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
@@ -74,14 +80,18 @@ const (
 // node copies each message many times on its way through the log, so it is allowed nodeFactor times as much.
 const maxGarbage, nodeFactor = 32 << 20, 4
 
-// A heap of at least largeHeap bytes may grow by only largePercent between collections, which are still rare at that
-// size.
+// Once the heap reaches largeHeap bytes, it may grow by only largePercent between collections. At that size,
+// collections are rare even with this lower percentage.
 const largeHeap, largePercent = 128 << 20, 33
 
-// growthPercent returns the GC percentage for a live heap of the given size. Messages for durable sessions and for a
-// cluster produce garbage, so a small heap would be collected dozens of times a second. The heap may therefore grow by
-// allocated, the bytes allocated in the last adjustEvery, up to most. The result changes in large steps, because each
-// change briefly stops the program.
+// growthPercent returns the GC percentage for a live heap of the given size.
+//
+// Messages for durable sessions and for a cluster produce garbage, so with a fixed percentage a small heap would be
+// collected dozens of times a second. The percentage is therefore raised, to let the heap grow by up to min(allocated,
+// most) bytes between collections. The parameter allocated is the number of bytes allocated during the last adjustEvery
+// interval.
+//
+// The result changes only in large steps, because each change of the percentage briefly stops the program.
 func growthPercent(live, allocated, most uint64) int {
 	percent := uint64(gcPercent)
 	if live >= largeHeap {
@@ -93,9 +103,11 @@ func growthPercent(live, allocated, most uint64) int {
 	return int(percent)
 }
 
-// manageHeap adjusts the collector, and returns memory to the system after a surge, until stop is called.
-// The collector does not run while nothing is allocated, so a broker that has just accepted a million clients would
-// keep twice the memory it needs. manageHeap does nothing if GOGC is set.
+// manageHeap adjusts the garbage collector, and returns memory to the system after a surge, until stop is called. It
+// does nothing if GOGC is set.
+//
+// The memory has to be returned explicitly, because the collector does not run while nothing is allocated. A broker
+// that has just accepted a million clients would otherwise keep twice the memory it needs.
 func manageHeap(env []string, node bool) (stop func()) {
 	if fixedGC(env) {
 		return func() {}
@@ -144,8 +156,9 @@ type heapWatch struct {
 	left    uint64 // the slack that remained after the last release
 }
 
-// surplus reports whether a collection is worthwhile now. The slack must have grown by a sixteenth of the live heap.
-// Allocation must also be low, or the memory would be needed again at once.
+// surplus reports whether it is worth running a garbage collection now to release memory. The heap's unused memory must
+// have grown by more than a sixteenth of the live heap. The program must also be allocating little, or it would need
+// the released memory again at once.
 func (h *heapWatch) surplus(s heapState) bool {
 	grown := s.alloced - min(h.alloced, s.alloced)
 	h.alloced = s.alloced

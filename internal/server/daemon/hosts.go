@@ -15,8 +15,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 )
 
-// hostsOf returns the hosts at which a listener on host can be reached: host itself, or the addresses in machine if it
-// listens on all interfaces.
+// hostsOf returns the hosts at which clients can reach a listener that is bound to host. That is normally host itself.
+// If the listener is bound to all interfaces, hostsOf returns the machine's addresses, given in the second argument.
 func hostsOf(host string, machine []string) []string {
 	if host == "" || net.ParseIP(host).IsUnspecified() {
 		return machine
@@ -34,7 +34,8 @@ func listenerHosts(c config.Config, machine []string) (hosts []string) {
 	return hosts
 }
 
-// certifiedNames returns every name under which a client may reach a broker with its own authority.
+// certifiedNames returns the names for the server certificate that the broker's own authority issues: every name by
+// which a client may reach the broker.
 func certifiedNames(c config.Config, machine []string) []string {
 	host, _ := os.Hostname() // watchAddresses logs the error, and usable drops an empty name
 	short, _, _ := strings.Cut(host, ".")
@@ -58,7 +59,8 @@ func deviceHosts(c config.Config, machine []string) []string {
 	return append(slices.DeleteFunc(hosts, func(h string) bool { return !isAddress(h) }), names...)
 }
 
-// remoteHost returns a host under which other machines reach a server on all addresses, or else localhost.
+// remoteHost returns a name or address at which other machines can reach this machine, or "localhost" if there is none.
+// It is meant for a server that listens on all interfaces.
 func remoteHost(c config.Config, machine []string) string {
 	for _, h := range slices.Concat(deviceHosts(c, machine), machine) {
 		if h != "localhost" && !net.ParseIP(h).IsLoopback() {
@@ -81,8 +83,8 @@ func usable(names []string) (all []string) {
 	return all
 }
 
-// reach returns the hosts and ports of the first TLS listener and the first plain TCP listener. It uses loopback
-// listeners only if no such listener is on a network.
+// reach returns the hosts and ports of the first TLS listener and the first plain TCP listener. It falls back to
+// loopback listeners only if no TLS or TCP listener is reachable from the network.
 func (d *daemon) reach() (r accounts.Reach) {
 	machine := readNetwork()
 	r.Problem = d.addressProblem(machine)

@@ -44,8 +44,9 @@ func (l *Log) Close() {
 	}
 }
 
-// logQueue passes lines to a writer that may block or fail. Only drain writes to it. At most one drain runs at a time,
-// exactly while written is not nil. mu guards the fields below it, and is never held during a write.
+// logQueue passes log lines to a writer that may block or fail. Only the method drain uses that writer. At most one
+// call of drain runs at a time, and the field written is non-nil exactly while it runs. mu guards the fields declared
+// after it, and is never held during a write.
 type logQueue struct {
 	to       io.Writer
 	notice   slog.Handler  // writes directly to the writer
@@ -59,7 +60,8 @@ type logQueue struct {
 	paid    time.Time     // when the waits so far will have taken 1/logShare of the time
 }
 
-// Write queues one line. Unless the reader is behind, it waits until the line is written, so that a crash loses none.
+// Write queues one log line. It normally waits until the line is written, so that no line is lost in a crash. It does
+// not wait if the reader of the log has fallen behind.
 func (q *logQueue) Write(line []byte) (int, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -26,8 +26,8 @@ func limitMemory(c config.Config, env []string, root fs.FS) (undo func()) {
 	return func() { debug.SetMemoryLimit(old) }
 }
 
-// retainLimits returns the limits of retained messages. Without a memory limit the defaults follow the memory of the
-// machine. A cluster is an exception, because its nodes must agree on these limits.
+// retainLimits returns the limits for retained messages. If no memory limit is set, their defaults are derived from the
+// machine's memory. This is not done in a cluster, because all nodes must use the same limits.
 func retainLimits(c config.Config, root fs.FS) broker.RetainOptions {
 	r := c.Broker.Retain
 	limited := c.Broker.MaxMemory != 0 || budget.OfProgram() != math.MaxInt64

@@ -28,8 +28,10 @@ func options(c config.Config) broker.Options {
 	return o
 }
 
-// origins returns the origins whose pages may connect. The default keeps other sites from using a visitor's browser to
-// reach a loopback listener without authentication, or to present the visitor's client certificate.
+// origins returns the web origins whose pages may connect to the listener l. The last argument lists the configured
+// origins. If that list is empty, origins chooses a default that stops other sites from misusing a visitor's browser.
+// Such a site could otherwise reach a loopback listener that has no authentication, or connect with the visitor's
+// client certificate.
 func origins(l config.Listener, c config.Config, named []string) []string {
 	switch {
 	case len(named) > 0:

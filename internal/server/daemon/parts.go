@@ -25,7 +25,8 @@ func (d *daemon) newServices() {
 // starter is the type of part.Service.Start and part.Service.Run.
 type starter = func(context.Context) (stop func(), err error)
 
-// ofParts returns a service for each part whose start function, selected by step, is not nil.
+// ofParts returns the parts' services for one phase of startup. The callback step picks a part's start function for
+// that phase. Parts for which it returns nil are skipped.
 func (d *daemon) ofParts(ctx context.Context, step func(part.Service) starter) (all []service) {
 	for _, s := range d.Services {
 		if start := step(s); start != nil {
@@ -35,8 +36,8 @@ func (d *daemon) ofParts(ctx context.Context, step func(part.Service) starter) (
 	return all
 }
 
-// newBroker lets the parts adjust the options, and then opens the broker, through a part's OpenBroker if there is one.
-// Call closed after the broker has stopped.
+// newBroker lets the parts adjust the options, and then opens the broker. If a part provides OpenBroker, that function
+// opens the broker. Call the returned function after the broker has stopped.
 func (d *daemon) newBroker(ctx context.Context, o broker.Options) (closed func(), err error) {
 	for _, s := range d.Services {
 		if s.Options != nil {

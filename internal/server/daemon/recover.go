@@ -8,8 +8,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/part"
 )
 
-// ServeAndRecover runs the broker until ctx ends, and restarts it after any error that a part can recover from by a
-// restart. If the previous run has not stopped in time, it still locks the data directory, and the restart fails.
+// ServeAndRecover runs the broker until ctx ends. If the broker fails with an error that a part declares recoverable,
+// ServeAndRecover restarts the broker. The restart fails if the previous run did not stop in time, because that run
+// still holds the lock on the data directory.
 func ServeAndRecover(ctx context.Context, p Process, c config.Config, load func() (config.Config, error)) error {
 	for {
 		err := Serve(ctx, p, c, load)

@@ -223,9 +223,11 @@ func (d *daemon) report(u *update) api.Reloaded {
 	return result
 }
 
-// reject logs and returns the errors of a failed reload. It still rereads the files that are watched separately, so a
-// deleted user is disconnected despite other errors. open says that the rejected configuration requires authentication
-// while the current one does not, which adds a warning.
+// reject logs and returns the errors of a failed reload. It still rereads the files that are watched separately, so
+// that a deleted user is disconnected despite errors elsewhere.
+//
+// The parameter open is true if the rejected configuration would have turned authentication on. The log then warns that
+// clients can still connect without it.
 func (d *daemon) reject(err error, open bool) fault.Faults {
 	all := fault.Of(err)
 	for _, f := range fault.Of(d.refresh()) {

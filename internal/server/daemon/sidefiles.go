@@ -20,7 +20,8 @@ const (
 )
 
 // verifySideFiles checks the files in the data directory that are not part of the store, and logs any that were changed
-// or removed since the last run. The code that reads them cannot detect a loss, because each file is optional.
+// or removed since the last run. These files are optional, so the code that reads them cannot tell a lost file from one
+// that never existed.
 func (d *daemon) verifySideFiles() (stop func(), err error) {
 	if d.Started.Durability == "memory" {
 		return func() {}, nil
@@ -60,7 +61,8 @@ func (d *daemon) verifySideFiles() (stop func(), err error) {
 	}), nil
 }
 
-// verifyFile logs and returns the error of verify. effect says what that means for the user.
+// verifyFile calls verify on the named file in the data directory, and logs and returns any error. The parameter effect
+// is a phrase for the log that tells the user the consequence of the damage.
 func (d *daemon) verifyFile(verify func(string) error, name, effect, hint string) error {
 	name = filepath.Join(d.Started.Data, name)
 	err := verify(name)

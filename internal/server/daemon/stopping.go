@@ -10,7 +10,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 )
 
-// ErrUnfinished means that a service was still running a few seconds after the grace time. The log names it.
+// ErrUnfinished means that a service was still running a few seconds after the shutdown grace period ended. The log
+// names the service.
 var ErrUnfinished = errors.New("not everything has ended in time")
 
 // stopTime is the extra time after the grace time in which the remaining services must stop.
@@ -25,8 +26,8 @@ type stopping struct {
 	step  atomic.Pointer[string]
 }
 
-// within calls run. After ctx ends, it waits at most the grace time plus stopTime. The caller must then end the
-// process.
+// within calls run and returns its error. Once ctx ends, run has the shutdown grace period plus stopTime to finish. If
+// run takes longer, within returns ErrUnfinished, and the caller must end the process.
 func (s *stopping) within(ctx context.Context, cfg config.Config, run func() error) error {
 	s.grace.Store(int64(cfg.Broker.ShutdownGrace))
 	done := make(chan error, 1)

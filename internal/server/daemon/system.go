@@ -88,8 +88,8 @@ func warnOfUnknownZone(log *slog.Logger, env []string) {
 	}
 }
 
-// warnOfUnknownSpace logs if the file system of the data directory does not report its free space. The stores, the
-// history and the forwards then go on without the limits that follow from it.
+// warnOfUnknownSpace logs a warning if the file system of the data directory does not report its free space. The
+// stores, the history and the forwards then run without the limits that depend on free space.
 func warnOfUnknownSpace(log *slog.Logger, in vfs.FS, dir string) {
 	if _, err := in.GetDiskUsage(dir); err != nil {
 		log.Warn("the free space of the disk is unknown, so disk.min_free has no effect, and queues and the history may fill the disk",

@@ -20,7 +20,7 @@ import (
 // statusEvery is how often systemd is told how many clients there are.
 const statusEvery = 10 * time.Second
 
-// notify sends a state to systemd, if it has started the program.
+// notify sends a state notification to systemd. It does nothing unless systemd started the program.
 func (d *daemon) notify(state ...string) {
 	if err := d.manager.Notify(state...); err != nil {
 		d.Log.Warn("cannot notify systemd", "err", err)
@@ -70,8 +70,8 @@ func (d *daemon) status() string {
 	return text
 }
 
-// takeSockets gives the listeners the sockets that systemd has opened for them: by the name that a listener has in
-// `systemd`, else by its address.
+// takeSockets assigns the sockets that systemd has opened to the broker's listeners. A listener with a `systemd`
+// setting gets the socket of that name. Other listeners are matched by address.
 func takeSockets(to []broker.Listener, c config.Config, env []string) error {
 	sockets, err := systemd.Sockets(config.Getenv(env), os.Getpid())
 	if err != nil {

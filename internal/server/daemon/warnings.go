@@ -50,7 +50,7 @@ func openListeners(c config.Config) (all fault.Faults) {
 	return all
 }
 
-// doubtfulRules returns a warning for each denial that seems to match nothing. p may be nil.
+// doubtfulRules returns a warning for each deny rule in p that seems to match nothing. p may be nil.
 func doubtfulRules(c config.Config, p *acl.Policy) fault.Faults {
 	if p == nil {
 		return nil

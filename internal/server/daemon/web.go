@@ -129,8 +129,8 @@ type httpEndpoints struct {
 	machine       func() []string // see machineAddresses
 }
 
-// open makes the server listen on the control socket, which closes with ctx, and on the address in section http. After
-// an error the server is closed.
+// open makes s listen on the control socket and on the address from the "http" section of the configuration. The
+// control socket is closed when ctx ends. If open fails, it closes s.
 func (e httpEndpoints) open(ctx context.Context, s *api.Server) error {
 	e.control(ctx, s)
 	ln, err := e.listen()
@@ -158,9 +158,9 @@ func (e httpEndpoints) open(ctx context.Context, s *api.Server) error {
 	return nil
 }
 
-// pageURL returns the URL of the web page for a server listening at a. If the server listens on all interfaces, the
-// host is normally localhost. It is an address that other machines can reach if remote is set, or if the page's
-// certificate comes from the broker's own authority.
+// pageURL returns the URL of the web page for a server that listens at the address a. If the server listens on all
+// interfaces, the URL's host is normally localhost. An address that other machines can reach is used instead if remote
+// is true, or if the page's certificate comes from the broker's own authority.
 func (e httpEndpoints) pageURL(scheme string, a net.Addr, remote bool) string {
 	at, ok := a.(*net.TCPAddr)
 	if !ok {

@@ -17,8 +17,9 @@ func (d *daemon) welcome() string {
 	return Welcome(d.Started, d.Broker.Addresses(), own)
 }
 
-// Welcome returns the text that tells a user where devices connect and how to recognize the broker's certificate.
-// addresses are the URLs of the listeners. own is the certificate from the broker's own authority, or nil.
+// Welcome returns the text that tells a user where devices connect and how to recognize the broker's certificate. The
+// parameter addresses lists the URLs of the listeners. The last argument is the certificate from the broker's own
+// authority, or nil.
 func Welcome(c config.Config, addresses []string, own *x509.Certificate) string {
 	var b strings.Builder
 	b.WriteString("\nThe broker is ready. Devices connect to:\n\n")

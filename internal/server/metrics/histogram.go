@@ -10,7 +10,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/histogram"
 )
 
-// Octaves are the powers of two for which a histogram has classic buckets, for scrapers that request text.
+// Octaves is the range of a histogram's classic buckets, whose bounds are the powers of two from 2^From to 2^To.
+// Classic buckets are for scrapers that request the text format.
 type Octaves struct{ From, To int }
 
 // Latency has the buckets for durations in this program: 122 µs to 16 s.

@@ -65,7 +65,8 @@ func ServeOnce(w http.ResponseWriter, r *http.Request, log *slog.Logger, compres
 	}).ServeHTTP(w, r)
 }
 
-// response hides write errors from promhttp, which would log one for each metric when a client closes the connection.
+// response is a ResponseWriter that hides write errors from promhttp. Otherwise promhttp would log an error for every
+// metric when a client closes the connection.
 type response struct{ http.ResponseWriter }
 
 func (r response) Write(b []byte) (int, error) {

@@ -26,7 +26,7 @@ func (fill collector) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// Scrape holds the metrics of one answer.
+// Scrape collects the metrics for one response to Prometheus.
 type Scrape struct {
 	prefix  string // of their names
 	metrics []*Metric

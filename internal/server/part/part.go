@@ -74,7 +74,8 @@ type Program struct {
 // Ctl adds flags to the command of an operation. The command collects the parameters in params.
 type Ctl func(c *cobra.Command, o api.Operation, params map[string]any) Around
 
-// Around wraps the execution of a ctl command. It runs in place of the operation, and uses Call to invoke it.
+// Around wraps the execution of a ctl command. It is called instead of the command's API operation, and can run that
+// operation through its Call argument.
 type Around func(*api.Caller, Call) error
 
 // Call runs an operation with the parameters of a command, and prints its answer.
@@ -107,7 +108,8 @@ func Extensions(parts []Part, name string, extend func(*api.Options)) (all []fun
 // RestartHint is the hint for an error of CheckChange.
 const RestartHint = "restart the broker to apply this configuration"
 
-// CheckSocket refuses a reload that changes the address of a socket, which only a restart closes.
+// CheckSocket returns an error if a reload would change the address of an open socket, because only a restart can close
+// that socket. The arguments are the name of the setting, its value at startup, and its new value.
 func CheckSocket(key, started, next string) error {
 	if started != next && started != "" && started != "off" {
 		return fault.New(key+": the socket for "+started+" would stay open", RestartHint)

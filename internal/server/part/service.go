@@ -19,9 +19,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/metrics"
 )
 
-// Service holds a part's hooks for one run of the daemon. The daemon calls the hooks in the order of these fields. It
-// calls each hook for all parts in the order of the list of parts, and stops them in reverse order. Any field may be
-// empty.
+// Service holds a part's hooks for one run of the daemon. The daemon calls the hooks in the order of the fields below.
+// Each hook is called for every part, in the order in which the parts are listed. The parts are stopped in reverse
+// order. Any field may be empty.
 type Service struct {
 	// Name is logged if the service does not stop in time.
 	Name string
@@ -105,7 +105,8 @@ type Host struct {
 	initial     config.Config
 }
 
-// Find returns the State of another part. If the program lacks that part, it returns a zero value.
+// Find returns the Service.State of type *T, which lets one part use another. If no part has such a state, Find returns
+// a pointer to a zero T.
 func Find[T any](h *Host) *T {
 	for _, s := range h.Services {
 		if state, ok := s.State.(*T); ok {

@@ -19,8 +19,8 @@ type Manager struct {
 	watchdog time.Duration
 }
 
-// Open returns the manager named by the environment, or nil if none expects notifications. pid is the number of this
-// process.
+// Open returns the service manager that the environment names, or nil if no manager expects notifications. pid is the
+// ID of this process.
 func Open(env func(string) string, pid int) *Manager {
 	path := env("NOTIFY_SOCKET")
 	if !strings.HasPrefix(path, "/") && !strings.HasPrefix(path, "@") {
@@ -61,7 +61,8 @@ func (m *Manager) Notify(state ...string) error {
 	return nil
 }
 
-// Reloading returns the notification that a reload begins, before the next READY=1.
+// Reloading returns the notification that tells systemd that a reload has begun. Send READY=1 when the reload is
+// finished.
 func Reloading() []string {
 	return []string{"RELOADING=1", "MONOTONIC_USEC=" + strconv.FormatInt(monotonic().Microseconds(), 10)}
 }
@@ -75,7 +76,7 @@ type Socket struct {
 // firstSocket is the descriptor of the first socket.
 const firstSocket = 3
 
-// maxSockets limits the number from the environment. It is more than anyone needs.
+// maxSockets is a sanity limit on the number of sockets that the environment may announce.
 const maxSockets = 1024
 
 // Sockets returns the sockets that systemd has opened for this process. Call it only once.

@@ -79,8 +79,8 @@ func examine(dir string, k mark, known map[string]node) (f finding, err error) {
 	return f, nil
 }
 
-// examineGroup checks the files of one Raft group against its recorded progress had. It returns an error if they are
-// damaged, and adds lesser faults to f.
+// examineGroup checks the files of one Raft group against the progress that the node recorded earlier. It returns an
+// error if the files are damaged, and adds less serious faults to f.
 func (f *finding) examineGroup(root, group string, had progress, known map[string]node) error {
 	dir := groupDir(root, group)
 	end, snapshot, err := readSnapshot(dir)
@@ -128,9 +128,11 @@ func (f *finding) examineGroup(root, group string, had progress, known map[strin
 	return f.examineStream(streamDir(root), snapshot, truncated, had.Whole)
 }
 
-// examineStream checks that the stream contains every block that the Raft snapshot covers, except for blocks before the
-// position truncated. Later blocks may be missing: NATS does not sync them, but restores them from the Raft log. whole
-// is false if the stream was still being copied, so gaps are expected.
+// examineStream checks that the stream in dir contains every block that the Raft snapshot covers. Blocks after the
+// snapshot may be missing: NATS does not sync them, but restores them from the Raft log.
+//
+// The parameter truncated is the first position to expect, since earlier blocks were removed on purpose. The parameter
+// whole is false if the stream was still being copied, in which case gaps are allowed.
 func (f *finding) examineStream(dir string, snapshot []byte, truncated uint64, whole bool) error {
 	var synced, have uint64
 	if state, err := server.DecodeStreamState(snapshot); err == nil {
@@ -160,9 +162,11 @@ func (f *finding) examineStream(dir string, snapshot []byte, truncated uint64, w
 	return checkDescription(dir)
 }
 
-// trimStream removes the stream's index and, if cut is not nil, everything from cut on, so that NATS finds the true end
-// of the stream. After a power failure the index may be ahead of the blocks. NATS could then skip the positions of the
-// lost blocks, and this node would number all later blocks differently from the other nodes.
+// trimStream deletes the stream's index, so that NATS has to find the true end of the stream. If cut is not nil,
+// trimStream also truncates the stream at the file and offset that cut names.
+//
+// After a power failure, the index may list blocks that were lost. NATS could then skip their positions, and this node
+// would number all later blocks differently from the other nodes.
 func trimStream(root string, cut *fileError) error {
 	dir := streamDir(root)
 	if err := os.Remove(filepath.Join(dir, "msgs", "index.db")); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -19,7 +19,7 @@ import (
 // isEmpty reports whether JetStream has never run in a directory.
 func isEmpty(dir string) bool { return !exists(filepath.Join(dir, server.JetStreamStoreDir)) }
 
-// lacksData reports whether a node waits with an empty or damaged directory.
+// lacksData reports whether the sender of the heartbeat is waiting to join, and has an empty or damaged directory.
 func (b beat) lacksData() bool { return b.Empty && b.Stored == nil }
 
 // restartWithJetStream replaces the NATS server with a new one that has JetStream enabled. Enabling JetStream on the
@@ -39,9 +39,11 @@ type inProcess struct{ atomic.Pointer[server.Server] }
 // InProcessConn implements nats.InProcessConnProvider.
 func (p *inProcess) InProcessConn() (net.Conn, error) { return p.Load().InProcessConn() }
 
-// mayVote returns nil if a node without data may take part in elections, and otherwise the reason. The node may join a
-// cluster in which a majority has data. It may help to found a new cluster only after hearing from all founders,
-// because any founder could have data. listed is the length of Options.Join, and founders is the number of founders.
+// mayVote returns nil if a node without data may take part in elections, and otherwise the reason why not. The node may
+// join a cluster in which a majority has data. It may help to found a new cluster only after hearing from all founders,
+// because any founder could have data.
+//
+// The arguments are the number of addresses in Options.Join and the number of founders.
 func (v *view) mayVote(listed, founders int) error {
 	found := 1 + len(v.peers)
 	switch founded, err := v.checkData(); {
@@ -87,8 +89,8 @@ func (v *view) checkData() (founded bool, err error) {
 		`start the missing nodes, or see "When the majority is lost" in docs/tasks/cluster.md`, members, strings.Join(empty, ", "))
 }
 
-// Stranded returns an error while empty nodes wait for a majority that has data, or this node finds only another
-// cluster.
+// Stranded returns an error if the cluster is stuck in one of two ways. Either nodes without data are waiting to join,
+// but no majority with data is reachable; or this node finds only nodes of another cluster.
 func (m *Mesh) Stranded() error { return m.view.Load().stranded() }
 
 func (v *view) stranded() error {

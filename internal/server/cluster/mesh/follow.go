@@ -83,9 +83,9 @@ func copyMessages(ctx context.Context, conn *nats.Conn, subject string, to chan<
 	return sub.SetPendingLimits(maxQueuedBlocks, maxQueued)
 }
 
-// tail is the state of one call of Follow. The leader announces each block after its commit, and the tail fetches from
-// any replica what it has missed. Each block carries its position, so late and repeated answers do no harm. The tail
-// never waits for an answer, and repeats requests that were lost.
+// tail is the state of one call to Follow. The leader announces each block once it is committed. If the tail misses a
+// block, it requests the block from any replica. It never waits for a response, and repeats requests that were lost.
+// Late and duplicate responses do no harm, because each block carries its position.
 type tail struct {
 	conn  *nats.Conn
 	apply func(uint64, []byte) error
@@ -179,7 +179,8 @@ func positionOf(msg *nats.Msg) uint64 {
 	return position
 }
 
-// firstPosition returns where the log begins according to its leader, or 0 for any other answer.
+// firstPosition extracts the position of the log's first block from a stream info response. It returns 0 if msg is not
+// such a response, or if the log has no leader.
 func firstPosition(msg *nats.Msg) uint64 {
 	var info server.StreamInfo
 	if json.Unmarshal(msg.Data, &info) != nil || info.Cluster == nil || info.Cluster.Leader == "" {

@@ -39,8 +39,8 @@ func (m *Mesh) Majority() int { return max(len(m.view.Load().replicas), minNodes
 // Leads reports whether this node is the leader of the log. Around an election, two nodes may briefly believe so.
 func (m *Mesh) Leads() bool { return m.view.Load().own.Leads }
 
-// Current reports whether the log has a leader, and this node's copy of it, if any, is not catching up. Until then
-// Follow may read from other nodes, but this one does not count towards a majority.
+// Current reports whether the log has a leader and this node's copy of the log, if any, has caught up. While the copy
+// is catching up, Follow may read from other nodes, but this node does not count towards a majority.
 func (m *Mesh) Current() bool { return m.view.Load().current }
 
 // Append proposes a block of up to 24 MiB for the log. It does not wait for the commit. The block may be lost,
@@ -92,7 +92,8 @@ func (m *Mesh) Truncate(ctx context.Context, position uint64) error {
 	})
 }
 
-// createLog creates the stream. If it exists, JetStream refuses because the ID differs.
+// createLog creates the JetStream stream for the log, with a new random log ID. If the stream already exists, JetStream
+// refuses the request, because the existing stream has a different ID.
 func (m *Mesh) createLog(ctx context.Context) error {
 	return call(ctx, m.logConn, createSubject, server.StreamConfig{
 		Name:        streamName,

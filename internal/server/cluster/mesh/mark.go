@@ -24,9 +24,9 @@ const (
 	markPeriod = 2 * time.Second
 )
 
-// mark records how far a node's Raft logs had got a moment ago. It detects lost data: a truncated log looks valid, but
-// is shorter than the mark says. A mark that is out of date after a power failure is harmless, because it only expects
-// less.
+// mark is a recent record of how long a node's Raft logs are. It is used to detect lost data: a truncated log looks
+// valid by itself, but is shorter than the mark says. After a power failure the mark may be out of date. That is
+// harmless, because a log may be longer than its mark.
 type mark struct {
 	File   string              `json:"file"` // see fileBirth; a copy of the directory has another one
 	LogID  string              `json:"log_id"`
@@ -83,8 +83,8 @@ func unseal(content []byte, v any) error {
 	return json.Unmarshal(content, v)
 }
 
-// readMark reads the mark in dir, or returns an empty mark if there is none. copied reports that the file is a copy of
-// the file that the node wrote.
+// readMark reads the mark in dir, or returns an empty mark if there is none. The result copied is true if the mark file
+// is not the original that the node wrote, but a copy.
 func readMark(dir string) (k mark, copied bool, err error) {
 	path := filepath.Join(dir, markFile)
 	content, err := readFile(path)

@@ -53,8 +53,9 @@ func (m *Mesh) StepDown(ctx context.Context) error {
 	})
 }
 
-// Remove takes a stopped node out of the cluster, and waits until the log no longer depends on it. A majority must be
-// running, and at least three nodes. Only a node with an empty directory can take the name again.
+// Remove takes a stopped node out of the cluster, and waits until the log no longer depends on that node. At least
+// three nodes must be running, and they must form a majority. Afterwards, only a node with an empty directory can reuse
+// the name.
 func (m *Mesh) Remove(ctx context.Context, name string) error {
 	id, err := m.view.Load().removable(name)
 	if err != nil {
@@ -132,8 +133,8 @@ func (m *Mesh) maintain() {
 	}
 }
 
-// restoreQuorum resets the size of the meta group to its number of members. A node of an older release may have lowered
-// it; see votingDomain.
+// restoreQuorum resets the size that Raft assumes for the meta group to the actual number of members. A node running an
+// older release may have lowered that size, and with it the quorum; see votingDomain.
 func (m *Mesh) restoreQuorum() error {
 	n := lookupRaftNode(m.server, metaGroup)
 	if n == nil || !n.Leader() || n.MembershipChangeInProgress() {

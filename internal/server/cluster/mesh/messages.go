@@ -81,8 +81,8 @@ func (m *Mesh) Handle(kind string, handler func(data []byte) (answer []byte, err
 	return nil
 }
 
-// dispatch queues a message for its handler. All kinds share one subscription, so that a handler works at once: the
-// other nodes would learn of a new subscription only later.
+// dispatch queues an incoming message for the handler of its kind. All kinds share one NATS subscription, so that a
+// newly registered handler gets messages immediately. A separate subscription would take time to reach the other nodes.
 func (m *Mesh) dispatch(msg *nats.Msg) {
 	kind := msg.Subject[strings.LastIndexByte(msg.Subject, '.')+1:]
 	m.mu.Lock()

@@ -88,7 +88,7 @@ func blockName(dir string, number int) string {
 	return fmt.Sprint(filepath.Base(dir), "-", number)
 }
 
-// blockNumbers returns the numbers of the files that have the records of a store, in order.
+// blockNumbers lists the numbered files in which the store in dir keeps its records. It returns their numbers in order.
 func blockNumbers(dir string) (numbers []int, err error) {
 	files, err := os.ReadDir(filepath.Join(dir, "msgs"))
 	if errors.Is(err, fs.ErrNotExist) { // NATS replaces the folder when it deletes all records
@@ -104,8 +104,9 @@ func blockNumbers(dir string) (numbers []int, err error) {
 	return numbers, err
 }
 
-// eachRecord calls visit for the records of the store in dir, until one is unreadable or visit fails. It then returns
-// a *fileError with the place of that record. last reports that nothing follows the record.
+// eachRecord calls visit for each record of the store in dir. If a record is unreadable or visit fails, it stops and
+// returns a *fileError with the location of that record. The boolean result then reports whether the record was the
+// last in the store.
 func eachRecord(dir, subject string, visit func(record) error) (last bool, err error) {
 	numbers, err := blockNumbers(dir)
 	if err != nil {
@@ -165,7 +166,8 @@ func parseRecord(name, subject string, b []byte) (r record, size int, err error)
 	return r, size, nil
 }
 
-// parseEntry returns the term of a Raft entry, and the position before which it truncates the stream, or 0.
+// parseEntry returns the term of the Raft entry b. If the entry truncates the stream, the second result is the first
+// position that remains in the stream; otherwise it is 0.
 func parseEntry(b []byte) (term, first uint64) {
 	if len(b) < entryHeader {
 		return 0, 0
@@ -186,7 +188,8 @@ func parseEntry(b []byte) (term, first uint64) {
 	return term, first
 }
 
-// readSnapshot returns the latest snapshot of the Raft group in dir, and the entry up to which it reaches.
+// readSnapshot reads the latest snapshot of the Raft group in dir. It returns the last log entry that the snapshot
+// covers, and the snapshot's data.
 func readSnapshot(dir string) (end logEnd, data []byte, err error) {
 	files, err := os.ReadDir(filepath.Join(dir, "snapshots"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -231,8 +234,9 @@ func checkDescription(dir string) error {
 	return err
 }
 
-// checkVote checks the file that holds a Raft group's term and vote. The file has no checksum, so checkVote tests that
-// the term is plausible given before, a term that the node is known to have reached.
+// checkVote checks the file that holds a Raft group's term and vote. The file has no checksum, so checkVote tests
+// whether the stored term is plausible. The second argument is a term that the node is known to have reached. The
+// stored term must be neither lower than that nor vastly higher.
 func checkVote(dir string, before uint64) error {
 	const maxLeap = 1 << 16 // more elections than a day has
 	path := filepath.Join(dir, "tav.idx")

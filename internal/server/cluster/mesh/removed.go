@@ -44,7 +44,8 @@ func (m *Mesh) removedError() error {
 	return fmt.Errorf("node %s was removed from the cluster: to add it again, start it with an empty data directory", m.Name())
 }
 
-// learnRemovals takes the removed names from a heartbeat, unless it comes from another cluster.
+// learnRemovals records the names of the removed nodes that the heartbeat b lists. It ignores heartbeats from other
+// clusters.
 func (m *Mesh) learnRemovals(b beat) {
 	id := m.LogID()
 	if id != "" && id != b.LogID {

@@ -59,7 +59,7 @@ func loadRoster(dir, name string) (*roster, error) {
 	return r, nil
 }
 
-// readRoster returns an empty roster if the directory has none, or a damaged one.
+// readRoster reads the roster in dir. If the roster is missing or damaged, it returns an empty one.
 func readRoster(dir string) (r *roster, err error) {
 	r = &roster{path: filepath.Join(dir, "members.json")}
 	if r.saved, err = readable.File(r.path, readable.MaxList); err == nil {
@@ -107,7 +107,8 @@ func (s rosterState) removedNamesakes() (n int) {
 	return n
 }
 
-// succeedNamesakes makes this node the successor of the removed nodes with its name.
+// succeedNamesakes sets this node's generation to the number of removed nodes that had the same name. The node then
+// counts as a new member instead of a removed one.
 func (r *roster) succeedNamesakes() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

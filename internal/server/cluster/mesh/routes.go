@@ -17,9 +17,10 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 )
 
-// NATS does not always connect two nodes that do not list each other. A third node announces each new route once, and
-// not at all if it has dialed that route after an announcement or a loss. Only the side that has dialed a route
-// restores it, and a restart makes that side forget. So each node opens the routes that it lacks.
+// NATS does not always connect two nodes that are not in each other's configuration. They rely on a third node to
+// announce new routes. That node announces a route only once, and not at all if it dialed the route itself in response
+// to an announcement or a lost connection. Also, a lost route is restored only by the side that dialed it, and that
+// side forgets the route when it restarts. Each node therefore opens its missing routes itself.
 
 const routeInterval = time.Second
 

@@ -17,10 +17,11 @@ const (
 	confirmations = 3
 )
 
-// ErrDamaged means that the files of a running node are damaged. It mends them when it starts again.
+// ErrDamaged means that the files of a running node are damaged. The node repairs them at its next start.
 var ErrDamaged = errors.New("this node's copy of the log is damaged")
 
-// scrub examines the files while the node runs. A leader with a damaged file could not help another node to catch up.
+// scrub checks the node's files for damage while the node runs. Damage must be found early, because a leader with a
+// damaged file could not help another node to catch up.
 func (m *Mesh) scrub() {
 	for pause := scrubPeriod; clock.Sleep(m.ctx, pause) == nil; {
 		began := time.Now()
@@ -32,8 +33,8 @@ func (m *Mesh) scrub() {
 	}
 }
 
-// findDamage examines the files several times, sleeping for pause after each time. It returns a fault only if every
-// attempt finds the same one.
+// findDamage examines the node's files several times, with the given pause after each attempt. It returns a fault only
+// if every attempt finds the same one.
 func (m *Mesh) findDamage(pause time.Duration) (fault error) {
 	for range confirmations {
 		k, _, _ := readMark(m.options.Dir) // without it, fewer faults show

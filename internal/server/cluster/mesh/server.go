@@ -30,9 +30,9 @@ const (
 	routesPerNode  = 4
 )
 
-// These JetStream domains separate voting nodes from waiting nodes. A server without a leader lowers the quorum of the
-// meta group if it sees servers without JetStream, but it ignores servers in another domain. Older releases set no
-// domain, and so see all servers.
+// Voting nodes and waiting nodes use separate JetStream domains, to protect the quorum of the meta group. Waiting nodes
+// run without JetStream. If a NATS server has no leader and sees such nodes, it lowers the quorum, unless they are in
+// another domain. Nodes of older releases set no domain, and so still see all servers.
 const (
 	votingDomain  = "voting"
 	waitingDomain = "waiting"
@@ -90,7 +90,8 @@ func splitAddress(address string) (host string, port int) {
 
 func allInterfaces(host string) bool { return host == "" || net.ParseIP(host).IsUnspecified() }
 
-// withHost replaces the host of an address if it stands for all interfaces.
+// withHost returns address with its host replaced, if that host means all interfaces. Other addresses are returned
+// unchanged.
 func withHost(address, replacement string) string {
 	if host, port := splitAddress(address); allInterfaces(host) {
 		return net.JoinHostPort(replacement, strconv.Itoa(port))
@@ -195,9 +196,11 @@ func (m *Mesh) addresses() []string {
 	return slices.Compact(addresses)
 }
 
-// routeURLs returns the routes to configure, padded to at least three with routes to this node, which NATS counts but
-// does not use. Nodes without data need as many votes as they have routes to elect a leader, so the padding keeps two
-// nodes from founding a cluster.
+// routeURLs returns the routes to configure in NATS. If there are fewer than three, it pads the list with routes to
+// this node itself, which NATS counts but does not use.
+//
+// The padding keeps two nodes from founding a cluster alone. To elect a leader, nodes without data need as many votes
+// as they have configured routes.
 func (m *Mesh) routeURLs() []*url.URL {
 	addresses := m.addresses()
 	for len(addresses) < minNodes && m.options.Listen != anyLocalPort {
@@ -237,8 +240,9 @@ const (
 	orphanPhrase    = "detected orphaned stream"
 )
 
-// fatalPhrases returns the phrases that NATS logs when JetStream fails. watch also notices that JetStream has stopped,
-// but not why. Only the text distinguishes a failed write to the stream from a lagging replica.
+// fatalPhrases returns the phrases that NATS logs when JetStream fails. Searching the log is necessary for two reasons.
+// Mesh.watch notices that JetStream has stopped, but cannot tell why. And only the log distinguishes a failed write to
+// the stream from a replica that is merely lagging.
 func fatalPhrases() []string {
 	return []string{"critical write error", "will be disabled", "disabling jetstream"}
 }

@@ -6,9 +6,11 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// shutDown stops JetStream first, and then the rest of the server. Server.Shutdown removes the system account before it
-// stops JetStream. A Raft group that opens in between fails to start, and its store stays open for good.
-// Server.ShutdownJetStream has the right order, but delays the leader of the meta group by two seconds.
+// shutDown stops JetStream first, and then the rest of the server.
+//
+// Neither method that NATS offers is suitable by itself. Server.Shutdown removes the system account before it stops
+// JetStream. A Raft group that opens between these two steps fails to start, and its store is never closed.
+// Server.ShutdownJetStream uses the right order, but takes two seconds longer on the leader of the meta group.
 func shutDown(s *server.Server) {
 	stepdownRaftNodes(s)
 	shutdownJetStream(s)

@@ -12,8 +12,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// aloneTime is how long ReadStopped waits for the node to become the sole leader of its log. That never happens if the
-// node was still copying the log when it stopped.
+// aloneTime is how long ReadStopped waits for the node to become the sole leader of its log. The timeout is needed
+// because a node that was stopped while still copying the log never becomes the leader.
 const aloneTime = time.Minute
 
 // anyLocalPort is the listen address of a temporary server that is not part of a cluster.
@@ -30,12 +30,12 @@ func NodeIn(dir string) (string, error) {
 	return r.get().Name, r.damage
 }
 
-// ReadStopped calls apply for the blocks after a position that a stopped node has stored, whether or not it knew them
-// to be committed. A node that had no copy of the log has none. If that copy is damaged, ReadStopped reads what it
-// can, and returns an error.
+// ReadStopped reads the log of a stopped node, and calls apply for each block after the given position. This includes
+// blocks that the node had stored but did not know to be committed. A node without a copy of the log yields no blocks.
+// If the copy is damaged, ReadStopped reads what it can and returns an error.
 //
-// dir must be a copy of the node's Options.Dir that is thrown away afterwards. ReadStopped starts the node there, where
-// no other can reach it, and lets it commit all its entries alone.
+// dir must be a disposable copy of the node's Options.Dir. ReadStopped starts the node in that directory, isolated from
+// all other nodes, and lets it commit all its entries alone.
 func ReadStopped(ctx context.Context, dir string, after uint64, apply func(position uint64, block []byte) error) error {
 	if !exists(streamDir(dir)) {
 		return errors.New("this node has no copy of the log")
@@ -95,7 +95,8 @@ func readAlone(ctx context.Context, dir string, r *roster, after uint64, apply f
 	return err
 }
 
-// startWitness starts a server without JetStream. Raft does not begin before its server has a route to another one.
+// startWitness starts a second NATS server, without JetStream, for an isolated node to connect to. It is needed because
+// NATS does not start Raft until a server has a route to another server.
 func startWitness(ctx context.Context, config *tls.Config) (*server.Server, error) {
 	m := &Mesh{options: Options{Name: rand.Text(), Listen: anyLocalPort, TLS: config}, roster: new(roster)}
 	o, err := m.serverOptions(rand.Text())

@@ -65,14 +65,15 @@ func (m *Mesh) chooseCluster(v *view) {
 	}
 }
 
-// ownLog returns the log that this node has or is about to join, or "".
+// ownLog returns the ID of the log that this node uses or is about to join, or "" if there is none.
 func (m *Mesh) ownLog() string {
 	m.affiliation.mu.Lock()
 	defer m.affiliation.mu.Unlock()
 	return cmp.Or(m.LogID(), m.affiliation.joins)
 }
 
-// checkLog returns errStranger if another node has the log of another cluster. logID is "" if it has none.
+// checkLog returns errStranger if the named peer belongs to a different cluster, judging by its log ID. logID is "" if
+// the peer has no log yet.
 func (m *Mesh) checkLog(name, logID string) error {
 	a := &m.affiliation
 	a.mu.Lock()

@@ -5,9 +5,10 @@ import (
 	"time"
 )
 
-// A follower syncs its disk for each Raft entry, also while it catches up, and the leader waits only for a majority. So
-// a follower with a slower disk would fall behind without limit. It therefore asks all nodes to pause after each block.
-// The blocks then become fewer and larger.
+// These constants control throttling, which lets a follower with a slow disk keep up. A follower syncs its disk for
+// each Raft entry, even while catching up, and the leader waits only for a majority. A slow follower would therefore
+// fall ever further behind. To prevent this, it asks all nodes to pause after writing each block. The blocks then
+// become fewer and larger, and need fewer syncs.
 const (
 	throttleInterval = 500 * time.Millisecond
 	throttleSamples  = 4 // intervals that a follower must lag before it asks for a pause, so that a short stall has no effect
@@ -62,7 +63,8 @@ func (p *throttle) update(now time.Time, own, leaders uint64, writers int) time.
 	return p.pause
 }
 
-// backlog estimates how long this node needs to reach the leader. It is 0 unless the node has lagged for some time.
+// backlog estimates how long this node needs to catch up with the leader. It returns 0 unless the node has lagged for
+// some time.
 func (p *throttle) backlog() time.Duration {
 	if len(p.costs) < throttleSamples || p.own >= p.leaders {
 		return 0
@@ -89,8 +91,8 @@ func (m *Mesh) reportThrottle(old, v *view) {
 	}
 }
 
-// limitReplay replaces Raft's entries by a snapshot while a replica is down. NATS does that only after 8 MiB or two
-// minutes.
+// limitReplay compacts the Raft log into a snapshot while a replica is down, so that the replica has fewer entries to
+// replay when it returns. By itself, NATS would take a snapshot only after 8 MiB or two minutes.
 func (m *Mesh) limitReplay(v *view) error {
 	if !v.own.Leads || v.raft.WAL.Msgs < maxReplay || !slices.ContainsFunc(v.replicas, func(id string) bool { return !v.reaches(id) }) {
 		return nil

@@ -24,7 +24,8 @@ import (
 //   - If too many nodes are in doubt for such a majority, they wait for all members, and then start one by one, the
 //     most complete log first.
 
-// tornPatience is how long a node with a torn entry waits for the missing nodes, before it counts as intact.
+// tornPatience is how long a node waits for absent members if its log ends with a partly written entry. After this
+// time, the node's files count as intact.
 const tornPatience = 20 * time.Second
 
 var errNoLeader = errors.New("no leader of the log can be reached: a majority of the nodes must run, with their data")
@@ -36,7 +37,8 @@ type stored struct {
 	Doubtful bool   `json:"doubtful,omitempty"`
 }
 
-// Damage returns what was wrong with the files of this node when it started, if it has to replace them.
+// Damage returns the fault that was found in this node's files at startup, or nil if the files do not have to be
+// replaced.
 func (m *Mesh) Damage() error {
 	if f := m.found.Load(); f.trust >= flawed {
 		return f.why
@@ -132,13 +134,14 @@ func (m *Mesh) startJetStream(ctx context.Context) error {
 	})
 }
 
-// String describes files with this trust.
+// String returns a description of the condition of files at the trust level t.
 func (t trust) String() string {
 	return [...]string{"intact", "incomplete", "in doubt", "damaged", "damaged"}[t]
 }
 
-// prepareFiles readies the directory for JetStream, and is the first step that modifies it. It sets a flawed or damaged
-// log aside, unless needed says that the cluster has no majority without this log.
+// prepareFiles prepares the node's directory for JetStream. No earlier step modifies the directory. A flawed or damaged
+// log is normally moved aside. It is kept if the argument is true, which means that the cluster has no majority without
+// this log.
 func (m *Mesh) prepareFiles(needed bool) error {
 	f := m.found.Load()
 	dir := m.options.Dir
@@ -229,9 +232,9 @@ func (a *admission) othersHaveAll(v *view) bool {
 	return have > len(v.replicas)/2
 }
 
-// isNext reports whether this node should be the next of the nodes in doubt to start voting: it has the most complete
-// log among them, and the nodes that already vote are not a majority. If all nodes are reachable, this order ensures
-// that the first majority includes the most complete log.
+// isNext reports whether it is this node's turn to start voting. Nodes that are unsure of their files start one at a
+// time. This node is next if it has the most complete log among them, and the nodes that already vote are not yet a
+// majority. If all nodes are reachable, this order ensures that the first majority includes the most complete log.
 func (v *view) isNext(majority int) bool {
 	voters := 0
 	for _, b := range v.peers {
@@ -256,7 +259,8 @@ func (b beat) end() logEnd {
 	return logEnd{cmp.Or(b.LastTerm, b.Term), b.Index}
 }
 
-// observeSeen records the commit index of each other member. For absent members it keeps the values in before.
+// observeSeen records the commit index of each other member in v.own.Seen. The argument holds the previous values,
+// which are kept for members that are now absent.
 func (v *view) observeSeen(before map[string]uint64) {
 	v.own.Seen = map[string]uint64{}
 	for id, had := range before {

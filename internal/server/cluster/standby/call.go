@@ -13,8 +13,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 )
 
-// The network handles one request at a time, so a call runs in a goroutine, and the caller fetches its answer in
-// pieces.
+// The network handles only one request at a time, so a long call would block other requests. Each call therefore runs
+// in its own goroutine, and the caller fetches the answer in pieces.
 const (
 	maxCalls     = 256
 	pieceSize    = 4 << 10

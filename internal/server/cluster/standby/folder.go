@@ -18,7 +18,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
 )
 
-// What this package keeps in the monitor's folder.
+// These are the names of this package's own files and subfolders in the monitor's folder.
 const (
 	ownDir      = "cluster"
 	stampFile   = "cluster/stamp.json"
@@ -94,7 +94,8 @@ func (f *folder) load() error {
 }
 
 // changedSinceStamp reports whether the history was modified by a program that does not update the stamp, such as an
-// earlier version. At worst, a clock jump causes a history to be set aside needlessly.
+// earlier version. It compares the modification times of the files, so a clock jump can mislead it. At worst, the
+// history is then set aside needlessly.
 func (f *folder) changedSinceStamp() bool {
 	stamped, err := os.Stat(f.path(stampFile))
 	if err != nil {
@@ -135,8 +136,8 @@ func (f *folder) start() error {
 	return err
 }
 
-// stop stops the monitor. If wanted is set, it raises the score of this history above all copies, because they lack its
-// latest data.
+// stop stops the monitor. If the argument is true, stop also raises the score of this node's history. The history then
+// ranks above its copies on other nodes, which lack the latest data.
 func (f *folder) stop(wanted bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -147,8 +148,8 @@ func (f *folder) stop(wanted bool) {
 	}
 }
 
-// keep saves a copy of this node's history before the history with the stamp next replaces it. It does nothing if the
-// new history is a continuation of this one.
+// keep saves a backup of this node's history before another node's history replaces it. The argument is the stamp of
+// the incoming history. No backup is made if the incoming history is a continuation of the local one.
 func (f *folder) keep(next *stamp) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -80,7 +80,7 @@ func (s status) able() bool  { return s.Open && !s.Failed && !s.Stopping }
 func (s status) ready() bool { return s.able() && !s.Drained }
 func (s status) runs() bool  { return s.Runs }
 
-// view has the status of all nodes that answer, including this one. The best history is first.
+// view holds the status of each node that responds, including this node. The node with the best history comes first.
 type view []status
 
 // best returns the first node that matches, or the zero status.
@@ -109,8 +109,8 @@ type Group struct {
 	peers map[string]status
 }
 
-// New returns a Group that answers requests from other nodes. The caller must run Watch. configured says that this node
-// has a monitor; the other nodes then wait a few seconds for it to call Serve or Withdraw.
+// New returns a Group that answers requests from other nodes. The caller must run Watch. The parameter configured says
+// whether this node has a monitor. If so, the other nodes wait a few seconds for this node to call Serve or Withdraw.
 func New(net Network, configured bool, log *slog.Logger) (*Group, error) {
 	g := &Group{
 		net: net, log: log, wake: make(chan struct{}, 1), calls: calls{open: map[string]*call{}},

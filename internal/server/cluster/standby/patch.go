@@ -106,8 +106,9 @@ func (f *folder) each(visit func(file) error) error {
 	return err
 }
 
-// hash returns the block hashes of a file, from the cache if the file is unchanged. Modification times are coarse, so
-// it also compares the first block, where the database keeps its transaction number.
+// hash returns the block hashes of a file, from the cache if the file is unchanged. Modification times are too coarse
+// to reveal every change, so hash also compares the file's first block. The database keeps its transaction number in
+// that block.
 func (f *folder) hash(x file) (all sums, err error) {
 	old, known := f.hashed[x.name]
 	known = known && os.SameFile(old.info, x.info) && old.info.Size() == x.info.Size() && old.info.ModTime().Equal(x.info.ModTime())
@@ -124,7 +125,7 @@ func (f *folder) hash(x file) (all sums, err error) {
 	return all, nil
 }
 
-// diff returns the next patch for a standby that has blocks with these sums.
+// diff returns the next patch for a standby. The argument holds the hashes of the standby's blocks, by file name.
 func (f *folder) diff(has map[string]sums) (p *patch, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -191,7 +192,7 @@ func (p *patch) check(patterns []string) error {
 	return nil
 }
 
-// note updates has, a standby's block hashes, as if the patch had been applied.
+// note updates the given block hashes of a standby, as if the patch had been applied.
 func (p *patch) note(has map[string]sums) error {
 	for _, b := range p.Blocks {
 		switch s := has[b.File]; {

@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// The score of a history measures the time that it covers. A round with a majority earns more points, so that the
-// larger side of a partition wins. An increasing term number, as in Raft, would let a stale node beat a long history.
+// Each history has a score, which grows with the time that the history covers. A round earns more points if the node
+// can reach a majority, so that the history from the larger side of a partition wins. Histories are not ranked by an
+// increasing term number, as in Raft, because a stale node could then beat a node with a long history.
 const (
 	withMajority    = 4
 	withoutMajority = 1
@@ -35,7 +36,8 @@ type turn struct {
 	Score int64 // of the history at its end
 }
 
-// current reports whether a history with a score is close to the best one.
+// current reports whether a history is up to date, that is, whether its score is positive and within maxLag of the best
+// score.
 func current(score, best int64) bool { return score > 0 && score >= best-maxLag }
 
 // newStamp returns the stamp of a history that no other node has.
@@ -61,8 +63,8 @@ func (s stamp) plus(points int64) *stamp {
 	return &s
 }
 
-// lacks returns how many points the history other has gained since it diverged from s. It returns math.MaxInt64 if the
-// two have no turn in common.
+// lacks measures how much of another history is missing from s. It returns the points that the other history has gained
+// since the two diverged, or math.MaxInt64 if they have no turn in common.
 func (s stamp) lacks(other *stamp) int64 {
 	for _, t := range slices.Backward(other.Turns) {
 		if i := slices.IndexFunc(s.Turns, func(own turn) bool { return own.ID == t.ID }); i >= 0 {

@@ -14,7 +14,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/atomicfile"
 )
 
-// sparePatches is the number of extra patches allowed in one copy, beyond enough to transfer the folder twice.
+// sparePatches limits the patches in one attempt to copy the folder. An attempt may use enough patches to transfer the
+// folder twice, plus this many.
 const sparePatches = 8
 
 // update makes the folder a copy of another node's folder. fetch gets the next patch from that node. The patches go to
@@ -142,7 +143,7 @@ func (f *folder) finish(p *patch) error {
 	return f.setStamp(&p.Stamp)
 }
 
-// edit opens or creates a file for change.
+// edit opens or creates the named file, and passes it to the callback to be modified.
 func (f *folder) edit(name string, change func(*os.File) error) error {
 	if err := os.MkdirAll(filepath.Dir(f.path(name)), 0o700); err != nil {
 		return err
@@ -154,7 +155,8 @@ func (f *folder) edit(name string, change func(*os.File) error) error {
 	return errors.Join(change(w), w.Close())
 }
 
-// syncDirs makes the names of the files below a folder durable, if the file system can.
+// syncDirs syncs the given folder and its subfolders, so that their directory entries survive a crash, if the file
+// system supports that.
 func (f *folder) syncDirs(below string) error {
 	dirs := map[string]bool{}
 	for _, pattern := range f.Files {
