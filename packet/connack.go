@@ -1,7 +1,7 @@
 package packet
 
-// Connack is the answer to a CONNECT. Before 5.0 it consists of SessionPresent (not in 3.1) and the return code that
-// corresponds to Code. In 5.0, properties that are nil or empty are absent.
+// Connack is the answer to a CONNECT. In MQTT 5.0, properties that are nil or empty are not sent. Older versions send
+// only Code, converted to a return code; 3.1.1 also sends SessionPresent.
 type Connack struct {
 	SessionPresent bool
 	Code           Reason
@@ -106,8 +106,8 @@ func (c *Connack) set(ps *propReader) {
 // Type returns CONNACK.
 func (c *Connack) Type() Type { return CONNACK }
 
-// Append implements Packet. Before 5.0, a Code without a return code (see Reason.ReturnCode) is sent as "server
-// unavailable", although the standard prefers to close the connection without a CONNACK.
+// Append implements Packet. Before MQTT 5.0, Code is converted with Reason.ReturnCode. If there is no equivalent return
+// code, "server unavailable" is sent. In that case the standard prefers closing the connection without a CONNACK.
 func (c *Connack) Append(dst []byte, v Version) []byte { return appendTo(dst, CONNACK.first(), c, v) }
 
 // Length implements Packet.

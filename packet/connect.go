@@ -101,8 +101,8 @@ func (c *Connect) Parse(b []byte, hdr int, _ Version) error {
 	return r.end()
 }
 
-// levelBridge is a bit that bridges of Mosquitto and compatible brokers set in the protocol level. MQTT 5 has
-// subscription options for the same purpose.
+// levelBridge is a bit in the protocol level of a CONNECT. Mosquitto and compatible brokers set it to announce that the
+// connection is a bridge. With MQTT 5, a bridge uses subscription options instead.
 const levelBridge = 0x80
 
 // protocol reads the protocol name and level. [MQTT-3.1.2-1] [MQTT-3.1.2-2]

@@ -61,9 +61,10 @@ func (e *Encoder) Reset(p *Publish, expiry uint32) {
 	}
 }
 
-// Frame returns the whole packet in form f. Copy it for each receiver, then call PatchFlags on the copy, and PatchID if
-// idAt is not 0. idAt is the offset of the packet identifier, or 0 if the form has none. b is valid until Reset and
-// must not be modified.
+// Frame returns the whole packet in form f. b is valid until the next Reset and must not be modified. idAt is the
+// offset of the packet identifier in b, or 0 if the form has none.
+//
+// For each receiver, copy b and call PatchFlags on the copy. If idAt is not 0, also call PatchID.
 func (e *Encoder) Frame(f Form) (b []byte, idAt int) {
 	if e.whole>>f&1 == 0 {
 		e.Head(f)
@@ -247,9 +248,9 @@ func (o *PublishOpts) appendProps(dst []byte) []byte {
 	return dst
 }
 
-// appendProps appends the properties of the message that are passed on, unchanged and in order. The alias is removed,
-// and so are the Subscription Identifiers unless keepSubIDs is true; the expiry interval is updated. [MQTT-3.3.2-15]
-// [MQTT-3.3.2-18]
+// appendProps appends the properties of p that are forwarded to a receiver, in their original order. It omits the Topic
+// Alias, and omits the Subscription Identifiers unless keepSubIDs is true. It updates the Message Expiry Interval, and
+// copies all other properties unchanged. [MQTT-3.3.2-15] [MQTT-3.3.2-18]
 func appendProps(dst []byte, p *Publish, expiry uint32, keepSubIDs bool) []byte {
 	start := len(dst)
 	expiryAt := int(p.expiryAt) - int(p.propsAt)

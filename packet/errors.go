@@ -2,8 +2,8 @@ package packet
 
 import "strings"
 
-// Error says why a packet was rejected: the reason code to answer with, if the version has one, and a text for the log.
-// Errors are compared by value; errors.As gives access to the code.
+// Error says why a packet was rejected. It holds a text for the log, and the reason code to send to the peer if the
+// MQTT version supports reason codes. Errors are compared by value. Use errors.As to get the code.
 type Error struct {
 	Code Reason
 	Text string

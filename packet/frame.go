@@ -7,8 +7,9 @@ const MaxRemaining = 268_435_455
 // MaxRemaining.
 const MaxSize = 5 + MaxRemaining
 
-// fixedFlags holds the flags that the standard prescribes in the first byte of each packet type. PUBLISH, whose flags
-// vary, and the forbidden type 0 have a value that never matches, so that checkFlags looks at them.
+// fixedFlags holds the flags that the standard prescribes in the first byte of each packet type. A packet with other
+// flags is passed to checkFlags. The entry 0xFF matches no flags, and so forces that check for PUBLISH, whose flags
+// vary, and for the forbidden type 0.
 var fixedFlags = [16]byte{0: 0xFF, PUBLISH: 0xFF, PUBREL: 2, SUBSCRIBE: 2, UNSUBSCRIBE: 2}
 
 // FrameType returns the packet type from the first byte of b, which must not be empty.

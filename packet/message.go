@@ -127,7 +127,8 @@ func (m *Message) plain() bool {
 // props writes the properties that PUBLISH and the will have in common.
 func (m *Message) props(w *writer) { m.propsLeft(w, m.Expiry) }
 
-// propsLeft writes the properties of m, with left as the remaining expiry interval.
+// propsLeft writes the properties of m. The last argument is the remaining expiry interval, which is written instead of
+// m.Expiry.
 func (m *Message) propsLeft(w *writer, left uint32) {
 	if m.plain() {
 		return
@@ -170,8 +171,8 @@ func (p *Publish) Message() *Message {
 	return m
 }
 
-// Decode decodes the packet into m and overwrites it completely. Everything is copied, except that m.Topic is reused if
-// it is already equal.
+// Decode decodes the packet into m, overwriting every field. m shares no memory with the packet afterwards. If m.Topic
+// already equals the packet's topic, the string is kept to save an allocation.
 func (p *Publish) Decode(m *Message) { p.decode(m, clone(p.Payload())) }
 
 // View is like Decode, but m.Payload shares the memory of the packet.

@@ -74,7 +74,7 @@ type section uint16
 
 const inWill section = 1
 
-// in returns the section of the given packet types.
+// in returns the bit set that contains the given packet types.
 func in(types ...Type) (s section) {
 	for _, t := range types {
 		s |= 1 << t
@@ -122,8 +122,11 @@ var propTable = [...]propRule{
 	PropSharedAvailable:   {"Shared Subscription Available", kindBool, in(CONNACK)},
 }
 
-// propReader reads the properties of one section and checks them against propTable. next stores the current property in
-// id and either num (numbers), val (text and binary, not copied) or val and val2 (name and value of a user property).
+// propReader iterates over the properties of one section and checks them against propTable.
+//
+// Each call to the next method stores one property in the reader's fields. The identifier is in id. A numeric value is
+// in num. A text or binary value is in val, and is not copied. A user property has its name in val and its value in
+// val2.
 type propReader struct {
 	reader
 	in   section
@@ -135,7 +138,8 @@ type propReader struct {
 	val2 []byte
 }
 
-// props reads a whole section, which starts with its length.
+// props consumes a length-prefixed block of properties, and returns a reader for them. The argument determines which
+// properties are allowed.
 func (r *reader) props(in section) propReader {
 	n := r.varint()
 	b := r.take(n)

@@ -84,8 +84,9 @@ func (p *Publish) Parse(b []byte, hdr int, v Version) error {
 	return nil
 }
 
-// parseProps checks the properties, whose length is at offset i, and returns the offset after them. It does the same as
-// propReader, but faster, because every MQTT 5.0 message passes through it.
+// parseProps validates the packet's properties and returns the offset after them. i is the offset of their length
+// prefix. parseProps is a faster equivalent of propReader. Speed matters here, because every MQTT 5.0 message is parsed
+// this way.
 func (p *Publish) parseProps(b []byte, i int) (int, error) {
 	if i >= len(b) {
 		return 0, errShort
@@ -246,7 +247,7 @@ func (p *Publish) Payload() []byte { return p.b[p.payloadAt:len(p.b):len(p.b)] }
 // Props returns the encoded properties without their total length. It is empty in 3.x.
 func (p *Publish) Props() []byte { return p.b[p.propsAt:p.payloadAt] }
 
-// Bytes returns the whole encoded packet. Parse can read it again, given Version.
+// Bytes returns the whole encoded packet. To decode the bytes again, pass them to Parse together with p.Version().
 func (p *Publish) Bytes() []byte { return p.b[:len(p.b):len(p.b)] }
 
 // Version returns the version that Bytes is encoded in.
@@ -264,9 +265,9 @@ func (p *Publish) Dup() bool { return p.b[0]&8 != 0 }
 // Expiry returns the Message Expiry Interval in seconds. ok is false if there is none.
 func (p *Publish) Expiry() (sec uint32, ok bool) { return p.expiry, p.expiryAt != 0 }
 
-// Left returns how many seconds of the Message Expiry Interval of a kept message remain at the time now. expired is
-// true if none remain. A message without an interval never expires and has sec 0. A clock that is set back does not
-// extend the interval.
+// Left returns the seconds that remain of the message's Message Expiry Interval, and whether the message has expired.
+// The argument is the current time in seconds, on the same clock that was passed to Keep. A message without an interval
+// never expires, and yields 0, false. If the clock is set back, the result is at most the original interval.
 func (p *Publish) Left(now uint32) (sec uint32, expired bool) {
 	if p.expiryAt == 0 {
 		return 0, false
@@ -290,9 +291,9 @@ func (p *Publish) SetTopic(name []byte) {
 	p.name = unsafe.String(unsafe.SliceData(name), len(name))
 }
 
-// Form returns the wire format of the packet. If asIs is true, the bytes can be sent to other clients with only flags
-// and packet identifier changed. A Topic Alias or Subscription Identifier prevents that, because it is only valid on
-// its own connection.
+// Form returns the wire format of the packet. asIs reports whether the bytes can be forwarded to other clients with
+// only the flags and packet identifier changed. asIs is false if the packet has a Topic Alias or Subscription
+// Identifier, because these are valid only on the original connection.
 func (p *Publish) Form() (f Form, asIs bool) {
 	if p.b[0]&6 != 0 {
 		f = FormID
@@ -303,8 +304,8 @@ func (p *Publish) Form() (f Form, asIs bool) {
 	return f, p.Alias == 0 && !p.subID && p.name == ""
 }
 
-// Keep returns a copy of the packet that does not depend on the buffer. It is the only way to use a view after its
-// buffer has changed. now is the current second on the clock that will be passed to Left. If SetTopic has resolved an
+// Keep returns a copy of the packet that stays valid after the parsed buffer has changed; p itself does not. The
+// argument is the current time in seconds, and later calls to Left must use the same clock. If SetTopic has resolved an
 // alias, the copy contains the topic instead of the alias.
 func (p *Publish) Keep(now uint32) *Publish { return p.KeepWithNote(now, nil) }
 
@@ -377,8 +378,9 @@ func (p *Publish) opts() PublishOpts {
 	return PublishOpts{QoS: p.QoS(), Retain: p.Retain(), Dup: p.Dup(), ID: p.ID, Expiry: p.expiry}
 }
 
-// Append appends the packet, encoded for version v. In the packet's own version the bytes are unchanged, including
-// alias and Subscription Identifiers, unless SetTopic has resolved the alias.
+// Append appends the packet to dst, encoded for version v. If v equals p.Version(), the original bytes are copied
+// unchanged, including any Topic Alias and Subscription Identifiers. The exception is a packet whose alias SetTopic has
+// resolved, which is encoded again.
 func (p *Publish) Append(dst []byte, v Version) []byte {
 	if p.name == "" && (v >= V5) == (p.ver >= V5) {
 		return append(dst, p.b...)
@@ -413,9 +415,9 @@ func (p *Publish) String() string {
 	return l.String()
 }
 
-// Property returns the value of the first property with this identifier: two or four bytes for a number, the bytes of a
-// text or binary value without their length, or the encoded pair of a user property. It searches all properties, so do
-// not call it for every message.
+// Property returns the encoded value of the first property with this identifier. A number keeps its wire format. A text
+// or binary value comes without its length prefix. A user property is returned as its encoded name and value. Property
+// does a linear search, so do not call it for every message.
 func (p *Publish) Property(id PropID) (value []byte, ok bool) {
 	for x, v := range p.Properties() {
 		if x == id {
@@ -472,7 +474,8 @@ func (p *Publish) SubIDs(dst []uint32) []uint32 {
 	return dst
 }
 
-// propSize returns the size of the property at the start of b, including its identifier. Parse has checked it.
+// propSize returns the size of the property at the start of b, including its identifier. The property must have been
+// validated by Parse.
 func propSize(b []byte) int {
 	switch propTable[b[0]].kind {
 	case kindBool:

@@ -38,8 +38,8 @@ func (s *Suback) Parse(b []byte, hdr int, v Version) error {
 // Type returns SUBACK.
 func (s *Suback) Type() Type { return SUBACK }
 
-// Append implements Packet. In 3.1.1 every failure is sent as 0x80. 3.1 has no code for failures, so the answer is QoS
-// 0, the lowest it can grant.
+// Append implements Packet. In MQTT 3.1.1, every failure is sent as 0x80. MQTT 3.1 has no failure code, so a failure is
+// sent as a grant of the lowest QoS, 0.
 func (s *Suback) Append(dst []byte, v Version) []byte { return appendTo(dst, SUBACK.first(), s, v) }
 
 // Length implements Packet.

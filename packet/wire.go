@@ -10,8 +10,8 @@ import (
 // maxField is the size of the longest string or binary field, whose length is encoded in two bytes.
 const maxField = 65_535
 
-// varint decodes the variable byte integer at the start of b. used is 0 after an error: errShort if b ends too early,
-// another error if more bytes would not help.
+// varint decodes the variable byte integer at the start of b. It returns the value and the number of bytes read, which
+// is 0 on error. The error is errShort if b ends too early. Any other error means that the encoding is invalid.
 func varint(b []byte) (v, used int, err error) {
 	for i := range 4 {
 		if i >= len(b) {
@@ -65,8 +65,10 @@ const (
 	sevens = 0x7F * each
 )
 
-// plainASCII reports whether all eight bytes of x are ASCII and none is zero, '+' or '#'. Adding 0x7F to a byte below
-// 0x80 sets its top bit unless the byte is zero; '+' (0x2B) and '#' (0x23) differ in a single bit.
+// plainASCII reports whether all eight bytes of x are ASCII and none is zero, '+' or '#'.
+//
+// It tests all bytes at once, with two tricks. Adding 0x7F to an ASCII byte sets the top bit unless the byte is zero.
+// And '+' (0x2B) and '#' (0x23) differ in a single bit, so one test covers both.
 func plainASCII(x uint64) bool {
 	wild := (x | 0x08*each) ^ 0x2B*each
 	return x&top == 0 && (x+sevens)&(wild&sevens+sevens)&top == top
@@ -199,8 +201,9 @@ func clone(b []byte) []byte { return append(make([]byte, 0, len(b)), b...) }
 // body is implemented by packets to write everything after the fixed header.
 type body interface{ body(w *writer, v Version) }
 
-// writer appends fields to b, or only adds up their sizes in n if count is set. Both use the same code, so that lengths
-// always agree with contents.
+// writer encodes or measures the fields of a packet. Normally it appends them to b. If writer.count is set, it only
+// adds their sizes to n. Encoding and measuring thus share the same code, so that a computed length always matches the
+// encoded bytes.
 type writer struct {
 	b     []byte
 	n     int

@@ -53,7 +53,7 @@ func (f Filter) String() string {
 	return sharePrefix + f.Share + "/" + f.Filter
 }
 
-// HasWildcard reports whether filter contains + or #. It must not start with $share/NAME/.
+// HasWildcard reports whether filter contains + or #. The filter must not start with $share/NAME/.
 func HasWildcard(filter string) bool {
 	return strings.HasSuffix(filter, "#") || strings.IndexByte(filter, '+') >= 0
 }

@@ -1,6 +1,6 @@
 package topic
 
-// Covers reports whether each topic that matches the filter b also matches a. It treats $ like any other character.
+// Covers reports whether filter a matches every topic that filter b matches. It treats $ like any other character.
 func Covers(a, b string) bool {
 	for {
 		la, restA, moreA := Cut(a)

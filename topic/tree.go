@@ -60,7 +60,8 @@ func (t *Tree[V]) Set(key string, v V) (old V, had bool) {
 	return old, had
 }
 
-// Delete removes key, prunes the levels that are no longer needed, and returns its value.
+// Delete removes key and returns the value that was stored for it. Tree nodes that are no longer needed are removed
+// too.
 func (t *Tree[V]) Delete(key string) (old V, had bool) {
 	path := []*branch[V]{&t.root}
 	var levels []string
@@ -88,7 +89,8 @@ func (t *Tree[V]) Delete(key string) (old V, had bool) {
 	return old, true
 }
 
-// walk is a branch that still has to be visited, with the part of the search key below it.
+// walk is a pending step in a tree search: a branch to visit, and the levels of the name or filter that remain to be
+// matched there.
 type walk[V any] struct {
 	b    *branch[V]
 	rest string

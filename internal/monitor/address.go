@@ -42,8 +42,9 @@ func (e *AddressError) Error() string { return e.What }
 
 // Test runs one probe against the address. It needs no monitor, and the result is not stored.
 //
-// The address may belong to a server that the caller cannot reach directly. The result therefore lists the packets but
-// contains no other data from the server, and the test uses neither a monitor's secrets and files nor Unix sockets.
+// A user could pass the address of a server that only this machine can reach. To avoid leaking that server's data, the
+// result lists the packets but contains nothing else from the server. The test also never uses a monitor's secrets or
+// files, and never connects to a Unix socket.
 func (a Address) Test(ctx context.Context) (probe.Result, error) {
 	const such = "for example mqtt://broker.example:1883"
 	t, err := dial.Parse(a.Target)

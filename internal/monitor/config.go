@@ -215,7 +215,8 @@ func (r *reader) fault(n *yaml.Node, hint, what string, args ...any) {
 	r.faults = append(r.faults, fault.Fault{Where: r.name, Line: n.Line, What: fmt.Sprintf(what, args...), Hint: hint})
 }
 
-// fill fills a struct from a mapping, which may be absent, and reports whether it has no errors.
+// fill decodes the YAML mapping n into the destination struct, and records any faults. It reports whether decoding
+// succeeded. An absent mapping counts as success.
 func (r *reader) fill(n *yaml.Node, to any) bool {
 	if n.Kind == 0 {
 		return true
@@ -367,7 +368,8 @@ func (r *reader) compile(n *yaml.Node, e *entry, o probe.Options, source string)
 	return e
 }
 
-// defaultTimeout is the maximum default timeout of a run.
+// defaultTimeout is the timeout of a run if none is configured. A probe with a shorter interval uses its interval
+// instead.
 const defaultTimeout = 30 * time.Second
 
 // yamlText returns the YAML text of a node, for comparisons.

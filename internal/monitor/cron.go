@@ -67,7 +67,7 @@ func (w wallClock) offset(t time.Time) time.Duration {
 // aDay is longer than the UTC offset of any time zone.
 const aDay = 24 * time.Hour
 
-// skipped returns by how much clocks are set forward around t.
+// skipped returns how far the zone's clocks jump forward near the time t, as they do when daylight saving time starts.
 func (w wallClock) skipped(t time.Time) time.Duration {
 	return max(0, w.offset(t.Add(aDay))-w.offset(t.Add(-aDay)))
 }

@@ -14,9 +14,9 @@ type Device struct {
 	probe.DeviceState
 }
 
-// Devices returns up to limit devices for which wanted returns true, ordered by probe, location and name. The list
-// starts after the device behind; pass the zero Device to start at the beginning. For agents, only silent and offline
-// devices are known.
+// Devices returns one page of the devices that pass the filter function wanted. The page has at most limit devices,
+// ordered by probe, location and name. The parameter behind is the last device of the previous page, or the zero Device
+// for the first page. For an agent's location, only silent and offline devices are known.
 func (m *Monitor) Devices(behind Device, limit int, wanted func(series.Series, *probe.DeviceState) bool) (first []Device) {
 	type source struct {
 		of    series.Series
@@ -63,8 +63,9 @@ func (m *Monitor) Devices(behind Device, limit int, wanted func(series.Series, *
 	return first
 }
 
-// missing returns the silent or offline devices in r that satisfy wanted and whose names sort after behind. It returns
-// at most bound devices, and sets the Limit of each to limit.
+// missing returns one page of the devices that r reports as silent or offline, filtered by the function wanted. The
+// parameter behind is the last name of the previous page, and bound is the page size. The parameter limit is only
+// copied to each device's Limit field.
 func missing(
 	r *probe.Result, limit time.Duration, behind string, bound int, wanted func(*probe.DeviceState) bool,
 ) (all []probe.DeviceState) {

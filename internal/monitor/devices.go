@@ -45,7 +45,7 @@ func (m *Monitor) ForgetDevice(probeName, device string) error {
 	return nil
 }
 
-// recallDevices loads the saved devices of the probes in c that are new. It must be called before these probes run.
+// recallDevices loads the saved device list of each new probe in c. It must be called before these probes run.
 func (m *Monitor) recallDevices(c *Config) {
 	for _, e := range c.probes {
 		if m.allJobs()[e.Name] != nil || !e.ready.WatchesDevices() {
@@ -79,8 +79,9 @@ func (m *Monitor) saveDevicesOf(j *job) error {
 	return m.replaceDevices(j)
 }
 
-// saveDeviceChanges stores the changes that a run has found, before an alert can report them. Otherwise a crash would
-// forget a dead device, and resolve its alert. A run without changes writes nothing. Errors are only logged.
+// saveDeviceChanges writes a probe's changed devices to disk after a run. This must happen before an alert reports the
+// changes. Otherwise the monitor could forget a dead device in a crash, and wrongly resolve the device's alert. Nothing
+// is written if no device has changed. Errors are only logged.
 func (m *Monitor) saveDeviceChanges(j *job) {
 	if !j.ready.DevicesChanged() {
 		return

@@ -34,8 +34,9 @@ const hostLocation = "this machine"
 // to.
 func (c *Config) In(h *Host) (*Config, error) { return c.read(h) }
 
-// chooseData sets the folder for the results. If the file names no folder and the default folder has no database yet,
-// the monitor uses the host's folder, and so keeps the host's existing results and alerts.
+// chooseData chooses the folder for the results. Normally this is the configured or default folder. A monitor inside a
+// broker uses Host.Data instead, if no folder is configured and the default folder has no database yet. This preserves
+// the results and alerts that the broker already has.
 func (r *reader) chooseData() {
 	c := r.c
 	named := c.Data != ""

@@ -26,8 +26,8 @@ type link struct {
 	options client.Options
 }
 
-// fault turns err into a fault at the link's setting. It prefixes the section name if the link was configured in the
-// file rather than by a flag.
+// fault converts err to a fault that points to where the link was configured. If that is the file rather than a flag,
+// the message starts with the name of the file's section.
 func (l *link) fault(err error, hint string) fault.Fault {
 	if l.where.Line == 0 {
 		return l.where.With(err.Error(), hint)
@@ -56,7 +56,8 @@ func (r *reader) links(s *sections) {
 	}
 }
 
-// link adds a link that is configured in the file or, if n is absent, with a flag.
+// link adds a connection to the broker that agents and hub share. n is the link's section in the file, and is absent if
+// the link was given by a flag.
 func (r *reader) link(n *yaml.Node, section string, settings remote.Link) *link {
 	o, err := settings.Options(r.place())
 	l := link{where: fault.Fault{Where: r.name, Line: n.Line}, section: section, options: o}
@@ -73,8 +74,8 @@ func (r *reader) link(n *yaml.Node, section string, settings remote.Link) *link 
 // linkTestTimeout is the timeout for each test connection that Reach makes.
 const linkTestTimeout = 10 * time.Second
 
-// Reach tests the configured agent and hub connections. A monitor can start even if they fail, because it stores its
-// results until the connection works.
+// Reach tests the configured agent and hub connections. A failed test need not prevent the start, because a monitor
+// stores its results until the connection works.
 func (c *Config) Reach(ctx context.Context) error {
 	var faults fault.Faults
 	for _, l := range c.links {

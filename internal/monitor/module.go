@@ -16,7 +16,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
-// Module is a probe without a schedule. Each request to run it names the target, for example from Prometheus.
+// Module is a probe that runs on request instead of on a schedule. The requester, such as Prometheus, names the target
+// for each run.
 type Module struct {
 	probe.Check
 	// Targets lists the allowed targets. Target, if set, is allowed too and is the default. Without a list, every
@@ -24,7 +25,8 @@ type Module struct {
 	Targets []string `key:"targets"`
 }
 
-// credentials returns the name of a setting that must not be sent to arbitrary targets, or "".
+// credentials returns the name of the first confidential setting that the module uses, such as "password", or "" if
+// there is none. Such settings must not be sent to arbitrary targets.
 func (m *Module) credentials() string {
 	switch {
 	case m.Username+m.UsernameFile+m.UsernameEnv != "":
@@ -102,7 +104,8 @@ var ErrNoModule = errors.New("there is no such module")
 // ErrTarget is returned for a target that the module does not allow.
 var ErrTarget = errors.New("the module does not allow this target")
 
-// choose returns the target for a run. If the module has a list, it returns the matching entry.
+// choose validates a requested target and returns the target to probe. If the module lists Targets, the request must
+// match one of them, and an empty request selects the first. Otherwise any valid URL except a Unix socket is allowed.
 func (m *Module) choose(asked string) (string, error) {
 	if len(m.Targets) > 0 {
 		if asked == "" {
@@ -139,9 +142,11 @@ func normalizeTarget(target string) string {
 	return t.String()
 }
 
-// Try runs a module once and returns the result with its packets, without storing it. An empty target selects the
-// module's default target. A nonzero limit caps the duration of the run. module may also name a probe kind that needs
-// no further settings. Secrets in the packets are hidden.
+// Try runs the named module once and returns the result, without storing it. The result includes the packets, with
+// secrets hidden.
+//
+// Instead of a module's name, Try also accepts a probe kind that needs no further settings. An empty target selects the
+// module's default target. A nonzero limit caps the duration of the run.
 func (m *Monitor) Try(ctx context.Context, module, target string, limit time.Duration) (probe.Result, error) {
 	c := m.config()
 	x := c.modules[module]

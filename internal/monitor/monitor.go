@@ -249,7 +249,7 @@ func (m *Monitor) start(ctx context.Context, runs *sync.WaitGroup) (next time.Ti
 	return next
 }
 
-// maxMissed is the maximum number of runs of a probe that are recorded as missed at once.
+// maxMissed limits how many missed runs are recorded at a time for one probe.
 const maxMissed = 1000
 
 // missed returns the result of a run that did not start. mu is held.
@@ -287,9 +287,9 @@ func (m *Monitor) run(ctx context.Context, j *job, o probe.Occasion) {
 	}
 }
 
-// overdueResults returns results for the runs that became due while the run r was in progress. If r failed, these runs
-// fail with the same class, because a server that hangs is as bad as a server that is down. Otherwise they count as
-// missed. mu is held.
+// overdueResults creates results for the runs that could not start because an earlier run was still in progress. r is
+// the result of that earlier run. If r succeeded, the skipped runs count as missed. If r failed, they count as failures
+// of the same class, because a server that hangs is as bad as a server that is down. mu is held.
 func (m *Monitor) overdueResults(j *job, r *probe.Result) (all []probe.Result) {
 	for _, due := range j.overdue {
 		x := m.missed(j, due)
@@ -380,8 +380,8 @@ func (m *Monitor) Take(rs []probe.Result) error {
 	return nil
 }
 
-// report counts stored results and passes them to the listeners. here is true if the results come from this monitor
-// rather than from an agent.
+// report counts stored results and passes them to the listeners. The parameter here is true for this monitor's own
+// results, and false for an agent's.
 func (m *Monitor) report(all []probe.Result, here bool) {
 	m.mu.Lock()
 	m.tallies.add(all, m.jobs, here)

@@ -34,7 +34,7 @@ type notifierConfig interface {
 	Open(secret.Place) (alert.Notifier, error)
 }
 
-// notifierKinds returns an empty section for each kind of receiver, by its key.
+// notifierKinds maps the YAML key of each kind of receiver to an empty configuration of that kind.
 func notifierKinds() map[string]notifierConfig {
 	return map[string]notifierConfig{
 		"webhook":        &alert.Webhook{},
@@ -96,8 +96,8 @@ func defaultRule() *alert.Rule {
 	return &alert.Rule{Name: "down", When: "failed(3) >= 2", KeepFiringFor: time.Minute}
 }
 
-// alerts parses alerts, objectives and silences. If there are only receivers, it adds a default rule that fires
-// when two of three runs fail.
+// alerts parses the alert rules, objectives and silences. If the file has receivers but no rules, alerts adds a default
+// rule that fires when two of three runs fail.
 func (r *reader) alerts(s *sections) {
 	p := r.c.planOfProbes()
 	for i := 0; i < len(s.Notify) && !r.faults.Enough(); i++ {

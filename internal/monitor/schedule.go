@@ -9,8 +9,8 @@ import (
 	"github.com/robfig/cron/v3"
 )
 
-// schedule computes when a probe is due. The result is the same after a restart, and for two monitors at the same
-// location.
+// schedule computes when a probe is due. The times are deterministic: they do not change after a restart, and two
+// monitors at the same location compute the same times.
 type schedule struct {
 	every  time.Duration // 0 if cron is used
 	cron   cron.Schedule
@@ -19,7 +19,8 @@ type schedule struct {
 	seed   uint64
 }
 
-// newSchedule creates a schedule. It distributes probes over their interval by a hash of the name.
+// newSchedule creates the schedule of the named probe. The runs are offset by a hash of the name, so that probes with
+// the same interval do not all start together.
 func newSchedule(name string, every time.Duration, c cron.Schedule, jitter time.Duration) schedule {
 	s := schedule{every: every, cron: c, jitter: jitter, seed: hash(name)}
 	if every > 0 {
@@ -34,7 +35,7 @@ func hash(s string) uint64 {
 	return mix(h.Sum64())
 }
 
-// mix distributes similar numbers evenly (splitmix64).
+// mix is the splitmix64 hash function. It maps similar inputs to evenly spread outputs.
 func mix(x uint64) uint64 {
 	x ^= x >> 30
 	x *= 0xbf58476d1ce4e5b9
@@ -106,13 +107,15 @@ func (q *queue) Pop() any {
 	return j
 }
 
-// golden is the fractional part of the golden ratio in units of 2^-64. Its multiples divide an interval evenly,
-// whatever their number.
+// golden is the fractional part of the golden ratio, in units of 2^-64. For any n, its first n multiples (modulo 1) are
+// spread almost evenly between 0 and 1.
 const golden = 0x9E3779B97F4A7C15
 
-// spreadFraction returns the fraction of the interval by which a location delays its probes, in units of 2^-64. The
-// fraction depends only on the location's index in places, so appending a location does not shift the existing
-// locations. An unlisted location gets a hash of its name.
+// spreadFraction staggers the runs of different locations. It returns a location's delay as a fraction of the probe
+// interval, in units of 2^-64.
+//
+// The fraction depends only on the location's index in the places slice, so appending a location does not shift the
+// others. For an unlisted location, the fraction is a hash of the name.
 func spreadFraction(places []string, location string) uint64 {
 	if len(places) == 0 {
 		return 0

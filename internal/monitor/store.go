@@ -53,7 +53,7 @@ func (c *Config) ownProbe(p OwnProbe) *entry {
 	return e
 }
 
-// Unused maps the name of each stored probe or receiver that is not in effect to the reason.
+// Unused explains why stored probes and receivers are not in effect. Each map goes from a name to the reason.
 type Unused struct{ Probes, Receivers map[string]error }
 
 // ErrInFile is returned for a stored probe or receiver whose name is already used in the configuration file.

@@ -21,8 +21,10 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
-// StoredProbe is a probe that was created through the API. It is stored as JSON. It has only settings that read no file
-// and no environment variable, so the API cannot set a new field of probe.Check until the field is added here.
+// StoredProbe is a probe that was created through the API. It is stored as JSON.
+//
+// It repeats only those settings of probe.Check that read no file and no environment variable. Because it is a separate
+// type, a new field of probe.Check is not exposed to the API until the field is also added here.
 type StoredProbe struct {
 	Name      string        `json:"name"`
 	Kind      string        `json:"kind"`
@@ -53,8 +55,8 @@ type Broker struct {
 	Sight func(ctx context.Context, id string, limit time.Duration) (probe.Sighting, error)
 }
 
-// WatchPrefix is the name prefix of a watch, a probe that monitors a single device. The rest of the name is the user
-// name if the device is a stored user, and otherwise the device ID.
+// WatchPrefix starts the name of every watch. A watch is a probe that monitors a single device. The prefix is followed
+// by the device's user name if the device is a stored user, and otherwise by the device ID.
 const WatchPrefix = "device "
 
 // Watches returns the ID of the device that the probe watches, or "" if the probe is not a watch (see WatchPrefix).
@@ -190,8 +192,8 @@ func (c *Config) receiver(x Receiver) (alert.Route, error) {
 // maxName limits the characters in the name of a stored probe or receiver.
 const maxName = 100
 
-// checkStored returns an error if name is not valid for a stored probe or receiver, or if the monitor is an agent,
-// which can have neither.
+// checkStored checks that a probe or receiver may be stored under the given name. It fails if the name is invalid. It
+// always fails on an agent, because agents have no stored probes or receivers.
 func (c *Config) checkStored(name string) error {
 	odd := func(r rune) bool { return !unicode.IsPrint(r) || r == '*' } // in rules, * stands for any text
 	switch {

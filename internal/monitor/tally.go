@@ -25,7 +25,8 @@ type Tally struct {
 	CertificateEnd time.Time
 }
 
-// maxTallies limits the number of tallies, because agents choose their own locations.
+// maxTallies limits the number of tallies. There is one for each probe and location, and agents could report any number
+// of locations.
 const maxTallies = 100_000
 
 // tallies contains all tallies. Monitor.mu guards it.
@@ -34,7 +35,8 @@ type tallies struct {
 	late histogram.Snapshot // delays of runs compared to their schedule, in seconds
 }
 
-// add counts the results of known probes. here is true if the results come from this monitor rather than from an agent.
+// add counts the results of known probes. The parameter here is true for this monitor's own results, and false for an
+// agent's.
 func (t *tallies) add(rs []probe.Result, jobs map[string]*job, here bool) {
 	for i := range rs {
 		r := &rs[i]
@@ -88,8 +90,8 @@ func (t *tallies) set(jobs map[string]*job, location string) {
 	}
 }
 
-// Tallies returns all tallies, sorted by probe and location, and the delays of runs compared to their schedule in
-// seconds.
+// Tallies returns all tallies, sorted by probe and location. It also returns a histogram of how late the runs started,
+// in seconds.
 func (m *Monitor) Tallies() (all []Tally, late histogram.Snapshot) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -10,9 +10,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/wire/decrypt"
 )
 
-// certificateFault checks whether the server's certificate is valid at the given time and for the name that the client
-// requested, and describes any fault. It returns "" if there is no fault, the certificate cannot be parsed, or the
-// client has accepted it.
+// certificateFault explains why the client may have rejected the server's certificate. It checks that the certificate
+// is valid at the given time, and matches the server name that the client requested. It returns "" if both checks pass,
+// if the certificate cannot be parsed, or if the client has accepted the certificate.
 func (c *Conversation) certificateFault(at time.Time) string {
 	cert, err := x509.ParseCertificate(c.tls.Certificate)
 	if err != nil || c.tls.Stage() != decrypt.Offered {

@@ -172,7 +172,8 @@ func (c *Conversation) note(at time.Time, format string, args ...any) {
 	}
 }
 
-// begin records the time of the conversation's first packet or note, and assigns its number. Later calls do nothing.
+// begin marks the start of the conversation, at its first packet or note. It records the time and gives the
+// conversation a serial number. Later calls do nothing.
 func (c *Conversation) begin(at time.Time) {
 	if c.begun {
 		return
@@ -185,7 +186,8 @@ func (c *Conversation) begin(at time.Time) {
 	}
 }
 
-// relevant reports whether the connection is probably MQTT, or is meant to be.
+// relevant reports whether the connection is worth reporting: it uses an MQTT port, or has already produced a packet or
+// note.
 func (c *Conversation) relevant() bool { return c.onPort || c.begun }
 
 // flush empties all buffers. It delivers partial packets, and counts the remaining bytes as undecoded.

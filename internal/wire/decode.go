@@ -103,8 +103,8 @@ func (c *Conversation) deliver(p *Packet) {
 	}
 }
 
-// hides reports whether b must be hidden, and if so counts it as undecoded. The client's bytes after a malformed
-// CONNECT are hidden, because they may contain the password if the CONNECT's length was too short.
+// hides reports whether b must be kept out of the output, and if so counts b as undecoded. This applies to the client's
+// bytes after a malformed CONNECT. If the CONNECT's length field was too small, these bytes may contain the password.
 func (c *Conversation) hides(end int, b []byte) bool {
 	if c.hiding && end == c.client {
 		c.countUndecoded(mayBeSecret, len(b))

@@ -22,7 +22,8 @@ const (
 // memory counts the bytes of incomplete packets.
 type memory struct{ used int }
 
-// share returns the buffer limit for a stream: n normally, or shortKept while maxMemory is exceeded.
+// share returns how many bytes one stream may buffer. The limit is normally n. It drops to shortKept while all streams
+// together use more than maxMemory.
 func (m *memory) share(n int) int {
 	if m.used > maxMemory {
 		return shortKept
@@ -31,8 +32,8 @@ func (m *memory) share(n int) int {
 }
 
 // framer splits the byte stream of one side into packets. It is in one of three states. Normally it collects the next
-// packet in buf. While rest is positive, it discards the tail of a truncated packet. While lost is set, it searches for
-// a packet boundary.
+// packet in framer.buf. While framer.rest is positive, it discards the tail of a truncated packet. While framer.lost is
+// set, it searches for a packet boundary.
 type framer struct {
 	buf        []byte    // the beginning of an incomplete packet
 	size       int       // of that packet, if its end is not kept; otherwise 0
@@ -67,8 +68,8 @@ func (c *Conversation) packets(end int, at time.Time, b []byte) {
 	f.count(c.memory)
 }
 
-// split cuts packets from b, for a stream whose packet boundaries are known. It returns the bytes that it has not
-// processed, which follow a malformed header or the tail of a truncated packet.
+// split divides b into packets and delivers them. The stream's packet boundaries must be known. split stops early after
+// a malformed header, or after skipping the tail of a truncated packet. It then returns the unprocessed part of b.
 func (c *Conversation) split(end int, at time.Time, b []byte) (rest []byte) {
 	f := &c.streams[end]
 	if f.rest > 0 {

@@ -71,7 +71,7 @@ func (c *Conversation) newSession() *decrypt.Session {
 	return decrypt.NewSession(cmp.Or(c.options.Keys, &decrypt.Keys{}))
 }
 
-// replay processes the bytes that have waited for the layers to be recognized.
+// replay processes the bytes that were buffered while the connection's protocol layers were still unknown.
 func (c *Conversation) replay(at time.Time) {
 	first := c.start
 	c.start = [2][]byte{}
@@ -149,8 +149,9 @@ func (c *Conversation) tcpPayload(end int, at time.Time, b []byte) {
 	}
 }
 
-// wrongProtocol reports whether b is the start of the server's response and belongs to a different protocol than the
-// client speaks. If so, it records the problem and stops decoding. inner is true if b was decrypted from TLS.
+// wrongProtocol detects a server that answers in a different protocol than the client speaks. If b is the start of such
+// an answer, it records the problem, stops decoding and returns true. The parameter inner is true if b was decrypted
+// from TLS.
 func (c *Conversation) wrongProtocol(end int, at time.Time, b []byte, inner bool) bool {
 	answered := &c.answered[0]
 	if inner {
@@ -277,8 +278,8 @@ func (c *Conversation) gapOf(end int) *time.Time {
 	return &c.ServerGap
 }
 
-// widenGap extends an end's gap to the given time, because decoding has not resumed yet. It does nothing if the end has
-// no gap.
+// widenGap extends the recorded capture gap in one side's stream up to the given time. It is called while decoding has
+// not yet resumed after the gap. It does nothing if that stream has no gap.
 func (c *Conversation) widenGap(end int, at time.Time) {
 	if gap := c.gapOf(end); !gap.IsZero() && at.After(*gap) {
 		*gap = at

@@ -18,7 +18,8 @@ func onlyFromServer(t packet.Type) bool {
 	return t == packet.CONNACK || t == packet.SUBACK || t == packet.UNSUBACK || t == packet.PINGRESP
 }
 
-// learnRoles corrects which end is the client, if a packet shows it.
+// learnRoles corrects the guess of which side is the client, if packets of type t are sent only by clients or only by
+// servers.
 func (c *Conversation) learnRoles(end int, t packet.Type) {
 	if !c.sure && (onlyFromClient(t) || onlyFromServer(t)) {
 		c.sure = true
@@ -26,7 +27,7 @@ func (c *Conversation) learnRoles(end int, t packet.Type) {
 	}
 }
 
-// learnClient takes the facts about the client from CONNECT and CONNACK.
+// learnClient records the client's details from a CONNECT or CONNACK.
 func (c *Conversation) learnClient(p *Packet) {
 	switch x := p.Decoded.(type) {
 	case *packet.Connect:

@@ -90,8 +90,8 @@ func (p *Packet) Keep() *Packet {
 	return &k
 }
 
-// frameSize returns the sizes of the packet at the start of b and of its fixed header, even if the packet is
-// incomplete. Both are 0 if the length field is incomplete.
+// frameSize returns the total size and the fixed header size of the packet at the start of b. The packet may be
+// incomplete. Both sizes are 0 if its length field is incomplete.
 func frameSize(b []byte) (size, header int) {
 	size = packet.FrameSize(b)
 	if size == 0 {

@@ -10,8 +10,8 @@ import (
 )
 
 // Bytes decodes bytes that were copied from a program or a log. They may be MQTT packets, or a network frame that
-// contains packets. The packets get no timestamps, and their sender is inferred from the packet type. All calls belong
-// to one conversation.
+// contains packets. The packets get no timestamps, and their sender is inferred from the packet type. The packets of
+// all calls to Bytes are treated as a single conversation.
 func (d *Decoder) Bytes(b []byte) {
 	if d.pasted == nil {
 		d.pasted = NewConversation(&d.options, netip.AddrPort{}, netip.AddrPort{})

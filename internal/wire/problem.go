@@ -57,7 +57,8 @@ func (c *Conversation) report(at time.Time, p Problem) {
 	}
 }
 
-// Failed returns the first problem that is a fault of the connection, or nil.
+// Failed returns the first problem that shows a failure of the connection, or nil. It skips problems that only limit
+// what can be decoded.
 func (c *Conversation) Failed() *Problem {
 	if i := slices.IndexFunc(c.Problems, func(p Problem) bool { return !p.Limit }); i >= 0 {
 		return &c.Problems[i]
@@ -109,8 +110,8 @@ func foreignReset(client bool) Problem {
 		Advice: "a guess: two machines have this IP address, so give each its own; or a firewall or a second router sent the reset"}
 }
 
-// unestablished explains a connection whose TCP handshake did not complete. oneWay is true if other connections in the
-// capture have only one direction, so that the server's reply may simply not have been captured.
+// unestablished explains a connection whose TCP handshake did not complete. oneWay is true if other connections were
+// captured in one direction only. In that case the server may have sent a reply that the capture lacks.
 func unestablished(c *tcp.Conn, end tcp.End, oneWay bool) Problem {
 	switch {
 	case c.Refused == tcp.NoHost:
@@ -182,8 +183,8 @@ func (c *Conversation) WhySilent() string {
 	return "the server is stopped or overloaded"
 }
 
-// wrongAnswer returns a problem if b, the first bytes from the server, belongs to a different protocol than the client
-// speaks. secured is true if the client speaks TLS, and web is true if it speaks HTTP.
+// wrongAnswer returns a problem if the server answers in a different protocol than the client speaks. b holds the
+// server's first bytes. The parameters secured and web say whether the client speaks TLS and HTTP, respectively.
 func wrongAnswer(b []byte, secured, web bool) (p Problem, wrong bool) {
 	isTLS := b[0] == 21 || b[0] == 22 // an alert or a handshake
 	switch {

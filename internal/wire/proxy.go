@@ -14,8 +14,9 @@ const (
 	maxProxy    = 107 // bytes of a header of version 1
 )
 
-// proxyHeader reads a header of the PROXY protocol, version 1 or 2, with which a load balancer passes on the address of
-// a client. skip is its size, or 0 if there is none. more is true while b is too short.
+// proxyHeader parses a PROXY protocol header, version 1 or 2. A load balancer sends this header to pass on the client's
+// address. proxyHeader returns that address and the header's size, which is 0 if b has no such header. The last result
+// is true if more bytes are needed.
 func proxyHeader(b []byte) (client netip.AddrPort, skip int, more bool) {
 	begins := func(s string) bool { return string(b[:min(len(b), len(s))]) == s[:min(len(b), len(s))] }
 	switch {

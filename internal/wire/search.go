@@ -19,7 +19,7 @@ const (
 	ofControl  = 14 // for a packet other than PUBLISH and CONNECT
 )
 
-// These limits keep the work for each byte constant.
+// These limits bound the work that the search for a packet boundary does per byte of input.
 const (
 	maxChain      = 8       // packets that are examined from one place on
 	maxCandidates = 16      // places that wait for more bytes
@@ -37,9 +37,11 @@ var firstBytes = func() (valid [256]bool) {
 	return valid
 }()
 
-// search is the state of the search for a packet boundary, after a gap or a malformed header. Positions count from the
-// start of the search. Between calls, candidates and pieces are sorted by position, buf begins at the first candidate,
-// and all three are empty if there is no candidate.
+// search is the state of the search for a packet boundary, after a gap or a malformed header. A position is a byte
+// offset from where the search started.
+//
+// Between calls, the slices candidates and pieces are sorted by position, and buf begins at the first candidate. All
+// three slices are empty if there is no candidate.
 type search struct {
 	buf        []byte // from the first candidate on
 	base       int    // position of buf in the bytes of this search
@@ -61,9 +63,9 @@ type candidate struct {
 
 func (s *search) size() int { return len(s.buf) + pieceCost*len(s.pieces) }
 
-// find searches for a packet boundary, using the next bytes b of the stream. If it finds a boundary, it returns the
-// part of b that the caller still has to split into packets; otherwise it returns nil. boundary is true if b starts at
-// the beginning of a TCP segment.
+// find continues the search for a packet boundary with b, the next bytes of the stream. On success it returns the part
+// of b that the caller still has to split into packets. Otherwise it returns nil. The last argument says whether b
+// starts at the beginning of a TCP segment.
 func (c *Conversation) find(end int, at time.Time, b []byte, boundary bool) (rest []byte) {
 	s := &c.streams[end].search
 	old := len(s.buf)
@@ -109,7 +111,8 @@ func (c *Conversation) find(end int, at time.Time, b []byte, boundary bool) (res
 	return nil
 }
 
-// decide accepts or rejects the first candidate, without waiting for more bytes.
+// decide forces a decision on the earliest candidate for a packet boundary. It accepts or rejects the candidate without
+// waiting for more bytes.
 func (c *Conversation) decide(end int) {
 	s := &c.streams[end].search
 	x := s.candidates[0]
@@ -138,8 +141,8 @@ func (c *Conversation) trim(end int) {
 	}
 }
 
-// resume ends the search and decodes the buffered bytes, starting at the position from. Each piece keeps its capture
-// time.
+// resume ends the search for a packet boundary, and decodes the buffered bytes starting at the given position. The
+// bytes keep the capture times of the segments in which they arrived.
 func (c *Conversation) resume(end, from int) {
 	f := &c.streams[end]
 	s := f.search
@@ -154,12 +157,14 @@ func (c *Conversation) resume(end, from int) {
 	}
 }
 
-// chain examines whether b begins with a sequence of MQTT packets. found is true if there is enough evidence, and
-// possible is true unless the bytes rule it out. b ends at the end of a TCP segment; boundary is true if b also starts
-// at the beginning of a segment. last is true if no more bytes will follow.
+// chain tests whether b begins with a sequence of MQTT packets. The first result is true if there is enough evidence.
+// The second is false if the bytes rule out such a sequence.
 //
-// A single packet in the middle of a segment is never enough, because payloads and properties contain length-prefixed
-// strings that look like a topic.
+// b must end where a TCP segment ends. The parameter boundary is true if b also starts where a segment starts. The
+// parameter last is true if no more bytes will follow.
+//
+// A single packet in the middle of a segment is never enough evidence, because payloads and properties contain
+// length-prefixed strings that look like a topic.
 func chain(b []byte, boundary, last bool) (found, possible bool) {
 	sum := 0
 	packets := 0
@@ -190,9 +195,10 @@ func chain(b []byte, boundary, last bool) (found, possible bool) {
 	return sum+atBoundary >= enough, true
 }
 
-// evidence returns how strongly b looks like the beginning of a packet, in bits. size is the packet's size, or 0 if it
-// is not known yet. ok is false if no typical packet begins like b. If long is true and b is exactly one valid packet,
-// the limit maxExamined does not apply.
+// evidence scores how much b looks like the beginning of a packet, in bits of evidence. It also returns the packet's
+// size, or 0 if the size is not known yet. ok is false if no typical packet begins like b.
+//
+// Setting the parameter long lifts the size limit maxExamined, provided that b is exactly one valid packet.
 func evidence(b []byte, long bool) (bits, size int, ok bool) {
 	if _, _, err := packet.Frame(b, 0); err != nil {
 		return 0, 0, false

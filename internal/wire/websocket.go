@@ -49,8 +49,8 @@ func sideOf(client bool) int {
 	return 1
 }
 
-// feed returns the payload of the messages in the next bytes of one side, and how many bytes it could not decode. After
-// a problem the webSocket must not be used.
+// feed removes the WebSocket framing from b, the next bytes sent by one side. It returns the message payloads, and the
+// number of bytes that it could not decode. Once feed has returned a Problem, w must not be used again.
 func (w *webSocket) feed(fromClient bool, b []byte) (messages []byte, skipped int, p *Problem) {
 	side := sideOf(fromClient)
 	if !w.done[side] {
@@ -134,8 +134,9 @@ func (w *webSocket) handshake(fromClient bool, head []byte) *Problem {
 	return nil
 }
 
-// gap handles n missing bytes from one side. payload is n if the gap lies within one frame's payload, and otherwise
-// unknownSize. skipped is the number of buffered bytes that are discarded because of the gap.
+// gap handles n bytes that are missing from one side's stream. The first result is the number of payload bytes lost: n
+// if the gap lies within one frame's payload, and otherwise unknownSize. The second result is the number of buffered
+// bytes discarded because of the gap.
 func (w *webSocket) gap(fromClient bool, n int) (payload, skipped int) {
 	side := sideOf(fromClient)
 	if n != unknownSize && w.done[side] && !w.lost[side] && w.readers[side].Skip(n) {
@@ -151,9 +152,9 @@ func (w *webSocket) gap(fromClient bool, n int) (payload, skipped int) {
 // unknownSide is the side to pass to findFrame if the sender is unknown and the stream may not be WebSocket at all.
 const unknownSide = -1
 
-// findFrame returns the offset of a binary WebSocket frame from the given side, or -1. b comes from the middle of a
-// stream, so findFrame adds up evidence for each candidate: the MQTT packet in the frame, and the frame headers that
-// follow it.
+// findFrame searches b for the start of a binary WebSocket frame sent by the given side. It returns the offset, or -1.
+// b comes from the middle of a stream, where frame boundaries are unknown. Each possible frame is therefore judged by
+// whether it contains an MQTT packet, and whether more frame headers follow.
 func findFrame(b []byte, side int) int {
 	const ofHeader, ofSize, needed = 8, 8, 40
 	for i := range b {

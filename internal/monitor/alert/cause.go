@@ -10,8 +10,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
-// cause collects descriptions of the values that a condition reads while it is evaluated. They explain why an alert
-// fires.
+// cause explains why an alert fires. While a rule's condition is evaluated, a cause collects a description of each
+// value that the condition reads.
 type cause struct {
 	words  []string
 	counts []string // the entries of words that count failed runs
@@ -26,7 +26,7 @@ func (c *cause) note(text string, args ...any) {
 	}
 }
 
-// lastFailed is the prefix of the text that is used when a condition looks at the last run only.
+// lastFailed starts the description of a cause if the rule's condition examines only the last run.
 const lastFailed = "the last run failed"
 
 // failed records that k of the last n runs failed at a location.
@@ -81,7 +81,8 @@ func (r *Rule) hint(m *Message) string {
 	return ""
 }
 
-// cause describes why the rule's condition is true. noted holds the values that the condition has read.
+// cause describes why the rule's condition is true. The parameter noted contains the values that the condition has
+// read.
 func (r *Rule) cause(now time.Time, s *subject, noted *cause) string {
 	if namesCertificate.MatchString(r.When) {
 		if x := s.last(hasCertificate); x != nil {
@@ -116,8 +117,8 @@ func (r *Rule) cause(now time.Time, s *subject, noted *cause) string {
 	return because(failure, strings.Join(noted.words, "; "))
 }
 
-// runToQuote returns the run to quote in a message about the rule, or nil if no run is relevant. over is true if the
-// alert has ended.
+// runToQuote returns the run to quote in a message about the rule, or nil if no run is relevant. The parameter over is
+// true if the alert has ended.
 func (r *Rule) runToQuote(s *subject, over bool) *probe.Result {
 	newest := s.newest()
 	switch {

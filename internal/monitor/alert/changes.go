@@ -49,10 +49,10 @@ func (r *Rule) failedRun(s *subject) *probe.Result {
 	return nil
 }
 
-// changed records the latest failed run of a firing alert, and reports whether the receivers should be told that the
-// cause has changed. A different set of silent devices is reported at once, and a different failure on its second
-// consecutive run. A cause that has already been reported twice is flapping, and is reported again only after it has
-// persisted for flapSettleTime.
+// changed records the latest failed run of a firing alert, and reports whether to notify the receivers of a new cause.
+//
+// A change in the set of silent devices is reported at once. Any other new failure must occur in two consecutive runs.
+// A cause that has already been reported twice counts as flapping, and must persist for flapSettleTime.
 func (a *Alert) changed(run *probe.Result) bool {
 	if run == nil {
 		return false
@@ -79,8 +79,8 @@ func (a *Alert) changed(run *probe.Result) bool {
 	}
 }
 
-// told records that a message has reported the failure of run. run must be the run that was last passed to the changed
-// method.
+// told records that the receivers have been notified of a run's failure. The argument must be the same as in the last
+// call to a.changed.
 func (a *Alert) told(run *probe.Result) {
 	if run == nil {
 		return

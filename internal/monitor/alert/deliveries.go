@@ -35,7 +35,8 @@ func (e *Engine) Deliveries() []Delivery {
 	return slices.Clone(e.senders.done)
 }
 
-// Sent counts the notifications for a receiver since the start, by result. Each failed attempt counts.
+// Sent counts one receiver's notifications since the program started, by outcome. Each failed attempt is counted
+// separately.
 type Sent struct {
 	Delivered uint64
 	Again     uint64 // failed and tried again

@@ -109,8 +109,8 @@ func (m *Email) Send(ctx context.Context, ms []Message) error {
 	return Partly(Permanent(err), len(ms))
 }
 
-// reachedNobody reports whether no recipient has received x. It returns false for a Standing message, which contains
-// nothing new.
+// reachedNobody reports whether x contains news that no recipient has received yet. A Standing message only repeats a
+// known alert, so the result for it is always false.
 func (m *Email) reachedNobody(x Message) bool {
 	for _, ids := range m.delivered {
 		if slices.Contains(ids, idOf(&x)) {
@@ -147,8 +147,8 @@ func (m *Email) connect(ctx context.Context) (*smtp.Client, error) {
 	return c, nil
 }
 
-// trusts reports whether a server's certificate need not be verified: the connection does not leave this machine, and
-// carries no password. Postfix and Exim come with a self-signed certificate.
+// trusts reports whether to skip verifying the mail server's certificate. This is safe if the server is on this machine
+// and no password is sent. The exception exists because Postfix and Exim come with a self-signed certificate.
 func (m *Email) trusts(server net.Addr) bool {
 	a, ok := server.(*net.TCPAddr)
 	return ok && a.IP.IsLoopback() && m.Username == ""
@@ -223,8 +223,8 @@ func helloName(local net.Addr) string {
 	}
 }
 
-// letters returns the mails to send: one for all recipients, unless some have already received part of the
-// messages.
+// letters returns the e-mails needed to deliver ms. Normally one e-mail goes to all recipients. After a partial
+// delivery, recipients are grouped by the messages that they still lack, and each group gets its own e-mail.
 func (m *Email) letters(ms []Message) []letter {
 	var all []letter
 	for _, to := range m.recipients {

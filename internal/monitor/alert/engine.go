@@ -33,7 +33,7 @@ type Options struct {
 	Logger *slog.Logger
 }
 
-// WithResults returns options that read from h and record events there.
+// WithResults returns a copy of o that uses the history h, both to read past results and to record events.
 func (o Options) WithResults(h *series.Store) Options {
 	o.Past = func(name string, from, to time.Time) (series.Figures, error) {
 		return h.Sum(series.Query{Series: h.Of(name), From: from, To: to})
@@ -134,8 +134,8 @@ func (e *Engine) add(rs []probe.Result) (touched []*subject) {
 	return touched
 }
 
-// Run evaluates time-dependent rules and sends notifications until ctx ends. Messages that cannot be delivered
-// shortly after that are stored for the next start.
+// Run evaluates time-dependent rules and sends notifications until ctx ends. Pending messages then get a short time to
+// be delivered. Any that remain are stored for the next start.
 func (e *Engine) Run(ctx context.Context) {
 	e.senders.run(ctx)
 	all := time.Tick(tick)
@@ -159,13 +159,14 @@ func (e *Engine) EvaluateAll(now time.Time) {
 	e.evaluateSome(now, func(*Rule, *subject) bool { return true })
 }
 
-// changesWithTime reports whether a rule can change for a probe without new results. mu is held.
+// changesWithTime reports whether the mere passing of time can change the outcome of rule r for probe s. mu is held.
 func (e *Engine) changesWithTime(r *Rule, s *subject) bool {
 	a := e.alerts[Key{r.Name, s.name}]
 	return !r.slow && (r.timed || (a != nil && a.Firing()))
 }
 
-// evaluateSome evaluates, for all probes, the rules selected by which. which is called with mu held.
+// evaluateSome evaluates a subset of the rules for all probes. The callback selects the rules, and is called with mu
+// held.
 func (e *Engine) evaluateSome(now time.Time, which func(*Rule, *subject) bool) {
 	e.senders.resendEnds(now)
 	e.mu.Lock()
@@ -197,7 +198,8 @@ func (e *Engine) evaluate(now time.Time, s *subject, which func(*Rule, *subject)
 	}
 }
 
-// lacksRuns reports whether a rule may be false only because runs are missing, as after a restart. mu is held.
+// lacksRuns reports whether too few runs are known to end the active alert of rule r for probe s. After a restart, for
+// example, the rule's condition may be false only because runs are missing. mu is held.
 func (e *Engine) lacksRuns(r *Rule, s *subject, v verdict) bool {
 	a := e.alerts[Key{r.Name, s.name}]
 	switch {
@@ -288,8 +290,9 @@ func (e *Engine) apply(now time.Time, r *Rule, s *subject, v verdict) {
 	}
 }
 
-// dueMessage decides which message is due for a firing alert, and records the message in a. It returns the message's
-// state and receivers, or "" if no message is due. The state parameter is the result of alertStates.update; mu is held.
+// dueMessage decides whether a notification is due for a firing alert. If so, it marks the alert as notified, and
+// returns the state to announce and the receivers. Otherwise it returns "". The parameter state is the result of
+// alertStates.update. mu is held.
 func (e *Engine) dueMessage(now time.Time, r *Rule, a *Alert, failed *probe.Result, state string) (_ string, to []string) {
 	changed := a.changed(failed)
 	switch {
@@ -358,8 +361,8 @@ func (e *Engine) message(now time.Time, r *Rule, s *subject, state string, a Ale
 	return m
 }
 
-// standing returns a Standing message for each firing, unmuted alert in a group of the receiver named way, oldest
-// first.
+// standing returns a Standing message for each firing, unmuted alert in one of a receiver's groups, oldest first. The
+// parameter way is the receiver's name.
 func (e *Engine) standing(way string, g Grouping, group string) (all []Message) {
 	for _, m := range e.firing(way) {
 		if g.of(&m) == group && len(all) < maxWaiting && !e.Quiet(m.Key) {
@@ -370,8 +373,8 @@ func (e *Engine) standing(way string, g Grouping, group string) (all []Message) 
 	return all
 }
 
-// firing returns a Standing message for each firing alert that goes to the receiver named way, oldest first. It
-// includes alerts that were muted after they fired.
+// firing returns a Standing message for each of a receiver's firing alerts, oldest first. Alerts that were muted after
+// they fired are included. The parameter way is the receiver's name.
 func (e *Engine) firing(way string) (all []Message) {
 	now := time.Now()
 	for _, a := range e.Alerts() {
@@ -401,9 +404,9 @@ func (e *Engine) Alerts() []Alert {
 	return all
 }
 
-// notApplicable reports whether a condition that failed to evaluate should count as false. That is the case if the
-// probe has no runs yet. It is also the case if the condition uses a value that the probe does not measure, which is
-// normal for a rule that applies to all probes, unless the alert is already active. mu is held.
+// notApplicable reports whether to ignore the evaluation error err, and treat the rule's condition as false. There are
+// two such cases. In the first, the probe has no runs yet. In the second, no alert is active and the condition uses a
+// value that the probe does not measure. That is normal for a rule that covers all probes. mu is held.
 func (e *Engine) notApplicable(r *Rule, s *subject, why *cause, err error) bool {
 	if s.newest() == nil {
 		return true

@@ -13,7 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
 )
 
-// noteAlert records a message as an event, unless it contains nothing new, such as a reminder.
+// noteAlert records a message as an event. It skips reminders and other messages that contain nothing new.
 func (e *Engine) noteAlert(m *Message) {
 	x := series.Event{
 		Time: m.At, Kind: series.AlertEvent, State: m.State, Probe: m.Probe, Location: m.Location, Alert: m.Rule, Severity: m.Severity,
@@ -42,7 +42,8 @@ func (e *Engine) noteAlert(m *Message) {
 	e.o.Note(x)
 }
 
-// noteDelivery records the result of a delivery. why is the reason if it failed.
+// noteDelivery records the outcome of a delivery as an event. For a failed delivery, the parameter why gives the
+// reason.
 func (o *Options) noteDelivery(notifier string, m *Message, state, why string) {
 	text := m.State + ": " + m.Summary
 	if why != "" {

@@ -87,7 +87,8 @@ func (s *subject) awaited() bool {
 	return s.newest() == nil && !Stale(s.stale, s.seen, s.now)
 }
 
-// locations returns the sorted locations for whose results wanted returns true.
+// locations calls the predicate with the results of each location, and returns the sorted locations for which it is
+// true.
 func (s *subject) locations(wanted func([]probe.Result) bool) (places []string) {
 	for place, all := range s.recent {
 		if wanted(all) {
@@ -98,7 +99,7 @@ func (s *subject) locations(wanted func([]probe.Result) bool) (places []string) 
 	return places
 }
 
-// last returns the newest result for which wanted returns true, from all active locations, or nil.
+// last returns the newest result that satisfies the predicate, or nil. It searches all active locations.
 func (s *subject) last(wanted func(*probe.Result) bool) (newest *probe.Result) {
 	for _, all := range s.recent {
 		if !s.measured(all) {
@@ -116,7 +117,8 @@ func (s *subject) last(wanted func(*probe.Result) bool) (newest *probe.Result) {
 	return newest
 }
 
-// works reports whether the last run at a named location succeeded and is recent enough.
+// works reports whether the probe currently works at a location, given that location's results. The last run must be
+// recent and successful, and the location must have a name.
 func (s *subject) works(all []probe.Result) bool {
 	last := &all[len(all)-1]
 	return last.Location != "" && s.measured(all) && succeeded(last)
@@ -131,7 +133,8 @@ func streak(all []probe.Result) *probe.Result {
 	return &all[i]
 }
 
-// firstFailure returns the first of the consecutive failures that end with last, or nil if last is not a failure.
+// firstFailure returns the run that started the streak of failures leading up to the given run. It returns nil if the
+// given run did not fail.
 func (s *subject) firstFailure(last *probe.Result) *probe.Result {
 	if last == nil || succeeded(last) {
 		return nil
@@ -166,8 +169,8 @@ func (s *subject) newest() *probe.Result { return s.last(func(*probe.Result) boo
 
 func succeeded(r *probe.Result) bool { return r.Class == probe.OK }
 
-// failed counts the failures of a class in the last n runs. The class OK means any failure. Failures
-// during maintenance count only until a run succeeds.
+// failed counts the failures of class c in the last n runs. Pass probe.OK to count failures of every class. A failure
+// during maintenance is not counted if a later run succeeded.
 func failed(all []probe.Result, n int, c probe.Class) (k int) {
 	recovered := false
 	for i := len(all) - 1; i >= max(0, len(all)-n); i-- {
@@ -182,8 +185,9 @@ func failed(all []probe.Result, n int, c probe.Class) (k int) {
 	return k
 }
 
-// failedInMaintenance reports whether the probe is failing, but the last run at every failing location was during
-// maintenance. Only the next run can show whether the outage has outlasted the maintenance.
+// failedInMaintenance reports whether all of the probe's current failures happened during maintenance. It looks at the
+// last run of each location, and returns false if none of them failed. A true result means that only the next run can
+// show whether the outage has outlasted the maintenance.
 func (s *subject) failedInMaintenance() (only bool) {
 	for _, all := range s.recent {
 		if last := &all[len(all)-1]; s.measured(all) && !succeeded(last) {
@@ -202,8 +206,8 @@ const locationExpiry = 24 * time.Hour
 // unknownDays is the value of Facts.CertificateDays if no certificate is known.
 const unknownDays = 1 << 20
 
-// facts returns the probe's current Facts. As a condition calls their functions, the values returned and any error from
-// the history are recorded in the why parameter.
+// facts returns the probe's current Facts, for evaluating a condition. The functions in the Facts record what they
+// return in the given cause, along with any error from reading the history.
 func (s *subject) facts(past PastFigures, why *cause) *Facts {
 	count := func(n int, c probe.Class) (k int) {
 		where := ""
@@ -323,8 +327,8 @@ func named(phase string) string {
 	return "a run"
 }
 
-// short formats a duration with three significant digits, such as 27.2 ms or 1.5 s. From a minute on, it rounds to
-// seconds.
+// short formats a duration with three significant digits, such as 27.2 ms or 1.5 s. Durations of a minute or more are
+// rounded to seconds.
 func short(d time.Duration) string {
 	switch {
 	case d >= time.Minute:
@@ -335,8 +339,8 @@ func short(d time.Duration) string {
 	return fmt.Sprintf("%.3g ms", float64(d)/float64(time.Millisecond))
 }
 
-// phaseOf parses the name of a phase, and returns probe.Total if the name is unknown. Only a computed name can be
-// unknown, because Rule.Compile checks constant names.
+// phaseOf parses the name of a phase, and returns probe.Total if the name is unknown. That can happen only if a
+// condition computes the name at run time, because Rule.Compile rejects unknown constant names.
 func phaseOf(name string) (p probe.Phase) {
 	if p.UnmarshalText([]byte(name)) != nil {
 		return probe.Total
@@ -344,8 +348,8 @@ func phaseOf(name string) (p probe.Phase) {
 	return p
 }
 
-// Stale reports whether the last run of a probe is too old to describe its current state. after is the probe's
-// value in Plan.Stale.
+// Stale reports whether a probe's last run is too old to describe the probe's current state. The parameter after is the
+// maximum age, taken from Plan.Stale; 0 means no limit.
 func Stale(after time.Duration, last, now time.Time) bool { return after > 0 && now.Sub(last) > after }
 
 // returned returns the devices that have recovered in runs since the given time.

@@ -30,8 +30,9 @@ func withToken(header map[string]string, token secret.Value) map[string]string {
 	return header
 }
 
-// post sends an HTTP POST request. Rejections that a retry cannot solve are marked with Permanent, and a
-// Retry-After header with retry.After. Errors never contain the path of the URL, which may be a secret.
+// post sends an HTTP POST request. If a retry cannot help, the error is wrapped with Permanent. If the response has a
+// Retry-After header, the error is wrapped with retry.After. Errors never contain the path of the URL, which may be a
+// secret.
 func post(ctx context.Context, to, kind string, body []byte, header map[string]string) error {
 	a, err := poster.Send(ctx, &http.Client{CheckRedirect: poster.SameServer}, poster.Request{
 		URL: to, ContentType: kind, Agent: "myelin-monitor", Header: header, Body: body, MaxAnswer: 300,

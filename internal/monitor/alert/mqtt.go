@@ -54,8 +54,8 @@ func (q *MQTT) Send(ctx context.Context, ms []Message) error {
 	return sendEach(ms, func(m Message) error { return q.update(ctx, c, m) })
 }
 
-// update publishes the state of an alert. If the severity has changed and is part of the topic, update also resolves
-// the alert on the old topic.
+// update publishes the state of an alert. If the topic contains the severity, a change of severity moves the alert to
+// another topic. In that case update also marks the alert as resolved on the old topic.
 func (q *MQTT) update(ctx context.Context, c *client.Client, m Message) error {
 	before := m
 	before.Severity = cmp.Or(m.SeverityBefore, m.Severity)

@@ -61,7 +61,7 @@ func (e *Engine) Muted(k Key) Muted {
 func (e *Engine) Quiet(k Key) bool { return e.Muted(k).Reason != "" }
 
 // causes reports whether the named rule has a firing alert that explains the problems of probe s. If the rule applies
-// to s, only its alert for s counts. Otherwise its alert for any probe counts. mu is held.
+// to s, the alert must be about s itself. Otherwise the alert may be about any probe. mu is held.
 func (e *Engine) causes(rule string, s *subject) bool {
 	r := e.plan.rule(rule)
 	if r == nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/secret"
 )
 
-// maxNtfy is the maximum length of a text in bytes. From 4096 bytes on, ntfy creates an attachment, which many
-// servers reject.
+// maxNtfy is the maximum length of a text in bytes. ntfy turns a longer text into an attachment, which many servers
+// reject.
 const maxNtfy = 4095
 
 // Ntfy publishes to a topic of ntfy.

@@ -29,8 +29,9 @@ func (a ProbeObjective) Check() error {
 	return a.Objective.Check()
 }
 
-// counts counts total and bad runs. For excluded runs (during maintenance or purged) the duration is unknown, so
-// successful ones count as fast enough.
+// counts returns the number of runs and of bad runs in f, leaving out excluded runs (in maintenance or purged). The
+// duration histograms do not show which runs were excluded, so counts assumes that every successful excluded run was
+// fast enough.
 func (a ProbeObjective) counts(f *series.Figures) slo.Counts {
 	c := slo.Counts{Runs: f.Runs - f.ExcludedRuns, Bad: f.Errors() - f.ExcludedFailed}
 	if a.Within > 0 {

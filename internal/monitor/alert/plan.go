@@ -72,7 +72,8 @@ func (e *Engine) SetPlan(p Plan) {
 }
 
 // remove deletes the alerts that do not exist in the next plan. It returns Removed messages for the receivers that were
-// notified of an alert and will hear no more of it; mu is held.
+// notified of these alerts. A receiver that is dropped from the rule of a firing alert also gets such a message. mu is
+// held.
 func (e *Engine) remove(now time.Time, next *Plan) (all []Message) {
 	for k, a := range e.alerts {
 		labels, there := next.Probes[k.Probe]

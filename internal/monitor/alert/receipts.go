@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// resendAfter is how long to wait before resending a message whose delivery was given up. The receiver may have been
+// resendAfter is how long to wait after giving up on a message before trying it again. The receiver may have been
 // repaired by then.
 const resendAfter = time.Hour
 
@@ -22,8 +22,8 @@ type episode struct {
 
 func (a *Alert) episode() episode { return episode{a.Key, a.Fired.UnixNano()} }
 
-// receipt records the delivery state of one occurrence of an alert at one receiver. It is deleted once the message that
-// ends the alert has been delivered. senders.mu guards it.
+// receipt records what one receiver has been told about one occurrence of an alert. The receipt is deleted once the
+// alert's final message has been delivered. senders.mu guards it.
 type receipt struct {
 	Key
 	Fired time.Time `json:"fired"`
@@ -36,8 +36,8 @@ type receipt struct {
 	End  *Message  `json:"end,omitempty"` // the message that ends the alert, if its delivery was given up
 }
 
-// stampOf returns a fingerprint of a receiver's settings. The fingerprint is deliberately too short to identify a
-// secret in the settings.
+// stampOf returns a fingerprint of a receiver's settings, for detecting changes. The fingerprint is deliberately short,
+// so that it cannot be used to work out a secret in the settings.
 func stampOf(way Notifier) string {
 	settings, _ := json.Marshal(way) // they are texts
 	return fmt.Sprintf("%.2x", sha256.Sum256(settings))
@@ -60,8 +60,8 @@ func (x *sender) expect(m *Message) {
 	r.End = nil
 }
 
-// adapt adjusts m if no earlier message about the alert has reached the receiver: an update becomes a Firing message,
-// and an ending is marked as Missed; mu is held.
+// adapt rewrites m for a receiver that has not yet heard of the alert. If the alert is still active, m becomes a Firing
+// message. If the alert has ended, m is marked as Missed. mu is held.
 func (x *sender) adapt(m *Message) {
 	r := x.receipt(&m.Alert)
 	m.Missed = m.over() && r.Arrived.IsZero()
@@ -96,8 +96,8 @@ func (x *sender) lost(m Message, again time.Time) {
 	}
 }
 
-// scheduleResends schedules an immediate resend of every alert that the receiver has missed, or that was delivered
-// before the receiver's settings changed; mu is held.
+// scheduleResends schedules an immediate resend of the alerts that the receiver may not know about. These are the
+// alerts whose delivery failed, and the alerts delivered before the receiver's settings changed. mu is held.
 func (x *sender) scheduleResends(now time.Time) {
 	for _, r := range x.receipts {
 		if !r.Owed.IsZero() || r.Stamp != x.stamp {
@@ -131,8 +131,8 @@ func (s *senders) resendTo(a *Alert, now time.Time) (ways []string) {
 	return ways
 }
 
-// resendEnds requeues the final messages of alerts whose delivery was given up. It discards a message that is too old,
-// or whose alert has fired again.
+// resendEnds retries the end-of-alert messages that could not be delivered earlier. It discards a message that is too
+// old. It also discards a message if the alert has fired again, because the message would close the new alert.
 func (s *senders) resendEnds(now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -208,9 +208,11 @@ func (x *sender) guessReceipts(stored *state) {
 	}
 }
 
-// Arrived returns all pending and firing alerts with their actual delivery state. In each alert, To lists only the
-// receivers that got the last message, and Told is the time of the last successful delivery. undelivered lists the
-// remaining receivers of each alert, for which the message is queued, is being retried or was given up.
+// Arrived returns all pending and firing alerts with their actual delivery state. In each alert, the To field lists
+// only the receivers that got the last message, and the Told field is the time of the last successful delivery.
+//
+// The second result lists each alert's other receivers. For these, the message is queued, is being retried, or was
+// abandoned.
 func (e *Engine) Arrived() (alerts []Alert, undelivered map[Key][]string) {
 	alerts = e.Alerts()
 	undelivered = map[Key][]string{}

@@ -54,7 +54,7 @@ func (g Grouping) withDefaults() Grouping {
 	return g
 }
 
-// of returns the group of a message, such as "house=1, floor=2".
+// of returns the name of the group to which m belongs, such as "house=1, floor=2".
 func (g Grouping) of(m *Message) string {
 	parts := make([]string, len(g.By))
 	for i, name := range g.By {

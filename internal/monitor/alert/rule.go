@@ -52,7 +52,8 @@ type Rule struct {
 // MaxRuns is the maximum number of previous runs that a condition can use.
 const MaxRuns = 100
 
-// Compile validates the rule and prepares it for use. The error is a fault.Faults, in which Where is the field.
+// Compile validates the rule and prepares it for use. The error is a fault.Faults, and each fault's Where names the
+// invalid field of the rule.
 func (r *Rule) Compile() error {
 	var faults fault.Faults
 	bad := func(field, hint, what string, args ...any) {

@@ -46,12 +46,13 @@ type partly struct {
 
 func (p partly) Unwrap() error { return p.error }
 
-// Partly marks err as a partial failure. delivered is the number of messages at the start of the batch that were sent
-// successfully; only the remaining messages are retried.
+// Partly marks err as a partial failure. The parameter delivered is the number of messages at the start of the batch
+// that were sent successfully. Only the remaining messages are retried.
 func Partly(err error, delivered int) error { return partly{error: err, delivered: delivered} }
 
-// sendEach sends messages one by one. It skips Standing messages, because it is meant for receivers that track each
-// alert themselves. A permanently rejected message does not block the messages after it.
+// sendEach sends messages one by one. It is meant for receivers that track each alert themselves. Such receivers need
+// no repetition of known alerts, so Standing messages are skipped. A permanently rejected message does not block later
+// messages.
 func sendEach(ms []Message, send func(Message) error) error {
 	var refused error
 	var rejected []int
@@ -240,7 +241,7 @@ func (x *sender) queued() (n int) {
 	return n
 }
 
-// drop gives up the messages of one notification without an attempt to deliver it; mu is held.
+// drop discards the messages of one notification without trying to deliver them; mu is held.
 func (s *senders) drop(name, why string, ms ...Message) {
 	if len(ms) == 0 {
 		return
@@ -312,8 +313,8 @@ func (s *senders) serve(ctx context.Context, x *sender) {
 	}
 }
 
-// next returns a sender's next task and when it is due; do is nil if there is no task. gone reports whether the
-// receiver has been removed.
+// next returns a sender's next task and the time at which it is due. The task is nil if there is nothing to do. The
+// last result reports whether the receiver has been removed.
 func (s *senders) next(x *sender) (do func(context.Context), due time.Time, gone bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -424,8 +425,10 @@ func (s *senders) deliver(ctx context.Context, x *sender, key string, limit time
 }
 
 // noteAttempt records the outcome of a delivery attempt in the receipts. It also records an event for each message that
-// was delivered, was given up, or failed for the first time. stamp is the fingerprint of the receiver settings that
-// were used, and over reports whether to give up a failed message; mu is held.
+// was delivered, was abandoned, or failed for the first time.
+//
+// The parameter stamp is the fingerprint of the receiver settings used for the attempt. The callback reports whether to
+// abandon a failed message. mu is held.
 func (s *senders) noteAttempt(x *sender, stamp string, news []Message, err error, over func(Message) bool) {
 	p, _ := errors.AsType[partly](err)
 	now := time.Now()

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// SendTest sends a test message. For a receiver that tracks alerts, it also sends the end of the alert.
+// SendTest sends a test alert. If the receiver keeps track of open alerts, SendTest then sends a second message that
+// ends the alert.
 func SendTest(ctx context.Context, w Notifier) error {
 	ctx, cancel := context.WithTimeout(ctx, sendTime)
 	defer cancel()

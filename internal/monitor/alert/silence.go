@@ -84,7 +84,8 @@ func (e *Engine) Silence(s Silence) (Silence, error) {
 	return s, e.save()
 }
 
-// EndSilence ends a silence added by Silence. who is recorded in the event.
+// EndSilence ends a silence that Engine.Silence has added. The parameter who names the requester, and is recorded in
+// the event.
 func (e *Engine) EndSilence(id int, who string) (s Silence, err error) {
 	e.mu.Lock()
 	e.expire(time.Now())

@@ -27,7 +27,8 @@ type state struct {
 // maxState is the maximum size of the state file in bytes. A larger file is treated as damaged.
 const maxState = 512 << 20
 
-// load reads the state. It ignores a damaged file, because sending alerts twice is better than not at all.
+// load reads the state file. A damaged file is ignored, so that alerting still starts. Some alerts may then be sent
+// twice, which is better than sending none.
 func (e *Engine) load() (state, error) {
 	if e.o.File == "" {
 		return state{}, nil

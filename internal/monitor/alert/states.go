@@ -106,9 +106,11 @@ func (m *Message) over() bool {
 // alertStates contains the state of all alerts. It does not use a clock or a lock.
 type alertStates map[Key]*Alert
 
-// update records whether the condition of a rule is true for a probe. It returns the state to notify about, or ""
-// if there is none. While quiet is set, for example during maintenance, no notification is due; an alert that is
-// still active fires afterwards.
+// update advances the alert of a rule and probe after an evaluation. The parameter holds says whether the rule's
+// condition is true. update returns the state to announce, or "" if no notification is due.
+//
+// If the parameter quiet is true, as during maintenance, the alert neither fires nor sends reminders. It fires
+// afterwards if the condition is still true.
 func (b alertStates) update(now time.Time, r *Rule, probe string, severity string, holds, quiet bool) (state string, a Alert) {
 	k := Key{r.Name, probe}
 	x := b[k]

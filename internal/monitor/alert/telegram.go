@@ -20,7 +20,8 @@ import (
 // maxTelegram is the maximum length of a message. Telegram may count an emoji twice, as UTF-16 does.
 const maxTelegram = 4096
 
-// generalTopic is the number of a group's first topic. Telegram refuses the number, and uses that topic by default.
+// generalTopic is the ID of the first topic in a Telegram group. Telegram rejects this ID in a request. To post to that
+// topic, a request must omit the ID.
 const generalTopic = "1"
 
 var (
@@ -95,7 +96,7 @@ func (t *Telegram) addReason(err error) error {
 	return fmt.Errorf("%w (%s)", err, oneLine(strings.ReplaceAll(reason, key, "...")))
 }
 
-// telegramAdvice says how a message that Telegram has rejected can be sent.
+// telegramAdvice is the part of a Telegram error response that says how to resend the rejected message.
 type telegramAdvice struct {
 	Seconds int32 `json:"retry_after"`
 	Chat    int64 `json:"migrate_to_chat_id"` // of a group that has become a supergroup

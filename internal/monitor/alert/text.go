@@ -142,7 +142,8 @@ func (m *Message) cause() string {
 	return because(m.failure(), m.Cause)
 }
 
-// because combines an error with the values that the rule has measured.
+// because returns the text "failure (measured)": an error message, followed by the values that the rule has measured.
+// If either argument is empty, it returns the other.
 func because(failure, measured string) string {
 	if failure == "" || measured == "" {
 		return failure + measured
@@ -225,7 +226,8 @@ func (m *Message) hint() string {
 	return m.Hint
 }
 
-// sayServer calls say with a line that names the server and the locations from which it works or fails.
+// sayServer passes one line of text to the callback. The line names the server, and the locations at which the probe
+// succeeds or fails.
 func (m *Message) sayServer(say func(string, ...any)) {
 	r := m.Last
 	if r == nil || m.State == Removed {

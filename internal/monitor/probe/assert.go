@@ -8,9 +8,10 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/expression"
 )
 
-// Facts contains the variables for assertions: the duration of each phase and the received data. `payload` is the
-// decoded payload if it is JSON, and otherwise its text: `payload.rooms[0].temperature > 15`. `text matches "^ok"`
-// applies a regular expression.
+// Facts contains the variables that assertions can use: the duration of each phase and the received data.
+//
+// The variable `payload` is the decoded value of a JSON payload, or the text of any other payload. An example is
+// `payload.rooms[0].temperature > 15`. To apply a regular expression, write `text matches "^ok"`.
 type Facts struct {
 	DNS        time.Duration `expr:"dns"`
 	TCP        time.Duration `expr:"tcp"`
@@ -60,8 +61,8 @@ func newAssertion(source string) (*assertion, error) {
 	return &assertion{Condition: c}, nil
 }
 
-// check evaluates the condition, and returns an error if it does not hold. The error quotes the actual values unless
-// the assertion is discreet. The function there reports whether a variable was measured in this run.
+// check evaluates the condition, and returns an error if it is false. The error quotes the actual values unless
+// a.discreet is set. The callback reports whether a variable was measured in this run.
 func (a *assertion) check(f *Facts, there func(name string) bool) error {
 	for _, n := range a.Names() {
 		if !there(n) {

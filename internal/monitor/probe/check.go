@@ -8,9 +8,9 @@ import (
 
 // Check is the configuration of a probe. Each field's zero value is its default.
 //
-// Topics, messages, client identifier and user properties may contain placeholders, which are replaced in each run:
-// {run} by its number, {nonce} by a unique sequence of letters and digits, {time} by its start, {location} and
-// {name}.
+// Topics, messages, the client identifier and user properties may contain placeholders, which are replaced in each run.
+// {run} is the run's number, and {time} is its start time. {nonce} is a unique sequence of letters and digits.
+// {location} and {name} are the probe's location and name.
 type Check struct {
 	// Name, Description and Labels appear in results, alerts and status pages.
 	Name        string            `key:"name"`

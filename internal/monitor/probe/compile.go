@@ -85,8 +85,8 @@ type Probe struct {
 	listener deviceListener // for the kinds silence and online
 }
 
-// Compile validates a Check and returns a Probe. The error is a fault.Faults with all errors, in which Where is the
-// field in YAML, such as qos or assert[2], counted from 0.
+// Compile validates a Check and returns a Probe. The error is a fault.Faults that lists all problems. Each fault's
+// Where names a YAML field, such as qos or assert[2]. List indexes start at 0.
 func Compile(c Check, o Options) (*Probe, error) {
 	b := &builder{p: &Probe{Check: c, discreet: o.Discreet, oneDevice: o.OneDevice, sight: o.Sight}, o: o}
 	b.stamp() // before the files are read

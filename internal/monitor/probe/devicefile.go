@@ -137,8 +137,8 @@ func (p *Probe) ReadDevices(from io.Reader) error {
 	return nil
 }
 
-// readSection adds the devices in one section of a device file. Each device resumes with the duration of silence that
-// it had when it was written, because the file does not record the device's later messages. mu is held.
+// readSection loads the devices in one section of a device file. The time since the section was written does not count
+// as silence, because a device may have sent messages that the file does not record. mu is held.
 func (t *deviceTable) readSection(d *json.Decoder, head deviceHead) error {
 	t.setFilter(head.Filter)
 	if len(t.all) == 0 {
@@ -174,7 +174,8 @@ func (t *deviceTable) readSection(d *json.Decoder, head deviceHead) error {
 	}
 }
 
-// TakeDevices copies the known devices from before, the probe that p replaces. It does nothing if the kinds differ.
+// TakeDevices copies the known devices from the given probe, which p replaces. It does nothing if the two probes are of
+// different kinds.
 func (p *Probe) TakeDevices(before *Probe) {
 	if p.Kind != before.Kind {
 		return

@@ -60,8 +60,8 @@ func (d *DeviceState) Share(now time.Time) float64 {
 	return min(share, 1)
 }
 
-// ListDevices returns up to limit devices for which wanted returns true, sorted by name. The list starts after the name
-// given in behind.
+// ListDevices returns one page of the devices that pass the filter function wanted. The page has at most limit devices,
+// sorted by name. The parameter behind is the last name of the previous page.
 func (p *Probe) ListDevices(behind string, limit int, wanted func(*DeviceState) bool) []DeviceState {
 	t := &p.listener.table
 	now := time.Now()

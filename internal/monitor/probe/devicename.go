@@ -7,8 +7,9 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// cutSuffix splits a device filter into a valid MQTT filter and the levels that follow "#", which MQTT does not allow.
-// For example, it splits "zigbee2mqtt/#/availability" into "zigbee2mqtt/#" and "/availability".
+// cutSuffix splits a device filter after its "#". Unlike an MQTT filter, a device filter may have more levels there.
+// For example, "zigbee2mqtt/#/availability" is split into the MQTT filter "zigbee2mqtt/#" and the suffix
+// "/availability".
 func cutSuffix(filter string) (mqtt, suffix string) {
 	if i := strings.Index(filter, "#/"); i >= 0 {
 		return filter[:i+1], filter[i+1:]
@@ -16,7 +17,7 @@ func cutSuffix(filter string) (mqtt, suffix string) {
 	return filter, ""
 }
 
-// checkDeviceFilter validates a filter in which levels without wildcards may follow #.
+// checkDeviceFilter validates a device filter. This is an MQTT topic filter, except that literal levels may follow "#".
 func checkDeviceFilter(filter string) error {
 	mqtt, suffix := cutSuffix(filter)
 	if err := checkFilter(mqtt); err != nil || suffix == "" {
@@ -25,7 +26,8 @@ func checkDeviceFilter(filter string) error {
 	return topic.CheckName(suffix)
 }
 
-// isDevice reports whether a topic matches the filter. A # that has levels after it matches at least one level.
+// isDevice reports whether a received topic matches a device filter. Such a filter may have "#" in the middle, where it
+// matches one or more levels.
 func isDevice(filter, heard string) bool {
 	mqtt, suffix := cutSuffix(filter)
 	f, err := topic.ParseFilter(mqtt)

@@ -67,7 +67,7 @@ func (d *device) knownGaps(buffer []uint32) []uint32 {
 	return slices.DeleteFunc(append(buffer, d.gaps[:]...), func(ms uint32) bool { return ms == 0 })
 }
 
-// Return is a device that recovered after a run had reported it.
+// Return describes a device that has recovered after a run reported it as missing.
 type Return struct {
 	Device string        `json:"device"`
 	After  time.Duration `json:"after"`
@@ -85,7 +85,8 @@ const (
 	goneListed = 30 * 24 * time.Hour
 )
 
-// time returns the listening time at now. mu is held.
+// time reads the listening clock, which advances only while the probe can receive messages (see deviceTable). mu is
+// held.
 func (t *deviceTable) time(now time.Time) time.Duration {
 	if t.deducted.Before(t.since) {
 		t.deducted = t.since
@@ -97,8 +98,8 @@ func (t *deviceTable) time(now time.Time) time.Duration {
 	return t.listened + t.connected(now)
 }
 
-// SetMaintenance gives the probe a function that returns how much of a period is maintenance. That time does not count
-// as the silence or absence of a device.
+// SetMaintenance tells the probe about maintenance windows, during which devices do not count as silent or absent. The
+// callback returns how much of a given period is maintenance.
 func (p *Probe) SetMaintenance(within func(from, to time.Time) time.Duration) {
 	t := &p.listener.table
 	t.mu.Lock()
@@ -122,7 +123,8 @@ func (t *deviceTable) connected(now time.Time) time.Duration {
 	return max(0, now.Sub(t.since))
 }
 
-// begin starts the listening time for a new connection. named lists the required devices.
+// begin starts the listening clock (see deviceTable) when the probe has connected. The last argument lists the devices
+// that the configuration requires.
 func (t *deviceTable) begin(now time.Time, filter string, named []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -146,7 +148,7 @@ func (t *deviceTable) begin(now time.Time, filter string, named []string) {
 	}
 }
 
-// end stops the listening time.
+// end stops the listening clock, so that the time without a connection does not count as a device's silence.
 func (t *deviceTable) end(now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -210,9 +212,11 @@ func (t *deviceTable) remove(name string, d *device) {
 	t.gone = left
 }
 
-// stillMonitored reports whether a device that has been missing for the given time is still monitored. It forgets an
-// unlisted device that has been missing for longer than forgetAfter. It eventually deletes a forgotten device that has
-// no retained message. mu is held.
+// stillMonitored expires a missing device if necessary, and reports whether the device is still monitored. The
+// parameter missing is how long the device has been absent.
+//
+// A device expires in two steps. After forgetAfter it is marked as forgotten, unless the configuration lists it. Later
+// it is deleted from the table, unless it has a retained message. mu is held.
 func (t *deviceTable) stillMonitored(name string, d *device, now time.Time, missing, forgetAfter time.Duration) bool {
 	switch {
 	case !d.Gone && !d.named && forgetAfter > 0 && missing > forgetAfter:
@@ -234,8 +238,9 @@ func (t *deviceTable) makeRoom() bool {
 	return len(t.all) < maxDevices
 }
 
-// hear records a message from a device. It returns the device, or nil if there are too many, and the time since its
-// previous message. A retained message only shows that the device exists. mu is held.
+// hear records a message from a device. It returns the device and the time since the device's previous message. The
+// device is nil if it is new and the table is full. A retained message may be old, so it adds the device but does not
+// count as activity. mu is held.
 func (t *deviceTable) hear(name string, at time.Time, retained bool) (d *device, quiet time.Duration) {
 	d = t.all[name]
 	if d == nil {
@@ -274,7 +279,7 @@ func (t *deviceTable) revive(name string, d *device) {
 	}
 }
 
-// noteRecovery records the recovery of a reported device. mu is held.
+// noteRecovery records that a device is back, if a run had reported the device as missing. mu is held.
 func (t *deviceTable) noteRecovery(name string, d *device, after time.Duration) {
 	if d.Reported {
 		d.Reported = false
@@ -292,9 +297,11 @@ func (d *device) usual() time.Duration {
 	return time.Duration(known[len(known)/2]) * time.Millisecond
 }
 
-// reportChanges adds the number of devices and the changes since the last run to the run's result. again is the label
-// for recovered devices, such as "online again". It returns a text about the recovered devices to append to an error
-// message, and an error if there are too many devices. mu is held.
+// reportChanges adds two things to the run's result: the number of devices, and the changes since the last run. The
+// parameter again is the label for recovered devices, such as "online again".
+//
+// The returned text describes the recovered devices, and is meant to be appended to an error message. The error is
+// non-nil if there are too many devices. mu is held.
 func (t *deviceTable) reportChanges(r *Run, devices int, again string) (back string, err error) {
 	if t.tooMany = t.tooMany && devices >= maxDevices; t.tooMany {
 		err = &failure{
@@ -349,8 +356,8 @@ func listNames(names []string) string {
 	return List(names, maxNamed, func(name string) string { return name })
 }
 
-// List formats up to limit items with text and joins them with commas. If there are more items, it appends "and N
-// more".
+// List returns a comma-separated list of items, each formatted by the callback. Items beyond the limit are replaced by
+// "and N more".
 func List[T any](all []T, limit int, text func(T) string) string {
 	var first []string
 	for _, x := range all[:min(len(all), limit)] {

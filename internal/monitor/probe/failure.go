@@ -35,8 +35,8 @@ func (r *Run) fail(c Class, format string, args ...any) error {
 // longMessage is the maximum length of Result.Message in bytes. The message may quote text from the server.
 const longMessage = 500
 
-// failed records the error that ended the run. ctx is the caller's context, and limited is derived from ctx with the
-// run's timeout.
+// failed records the error that ended the run. ctx is the caller's context. The parameter limited is ctx with the run's
+// timeout added.
 func (r *Run) failed(err error, limited, ctx context.Context) {
 	if r.discreet {
 		err = dial.WithoutAnswer(err)

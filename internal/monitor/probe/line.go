@@ -49,7 +49,8 @@ func (c counted) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// establish makes a connection with open, which must call raw.Client.Dial or Open. It times and limits each phase.
+// establish opens a connection by calling the callback, which must use raw.Client.Dial or raw.Client.Open. It measures
+// each phase of connecting, and enforces each phase's timeout.
 func establish[C any](ctx context.Context, r *Run, open func(context.Context) (C, error)) (c C, err error) {
 	if err := r.resolve(ctx); err != nil {
 		return c, err

@@ -20,8 +20,9 @@ const (
 	backWithin = 5 * time.Minute
 )
 
-// online runs a probe of the kind "online". It checks that each device's retained state message, which is usually also
-// set by the device's will, says that the device is online. The connection stays open between runs.
+// online runs a probe of the kind "online". It checks that each device's retained state message says that the device is
+// online. A device usually has a will that replaces this message when its connection is lost. The probe's connection
+// stays open between runs.
 func online(ctx context.Context, r *Run) error {
 	p := r.Probe // kept beyond the run
 	fresh, err := r.keepListening(ctx, func(t *deviceTable, name string, at time.Time, m *packet.Publish) {
@@ -41,8 +42,8 @@ func online(ctx context.Context, r *Run) error {
 	return r.checkStates(&p.listener.table, time.Now())
 }
 
-// askForStates publishes the probe's message, to which devices answer with their state. It uses QoS 0, so that it
-// need not read from the connection, on which states are already arriving.
+// askForStates publishes the probe's message, which asks the devices to report their state. It uses QoS 0 to avoid
+// reading an acknowledgement, because the connection is already being read for state messages.
 func (r *Run) askForStates(ctx context.Context, c *raw.Conn) error {
 	m := r.message()
 	m.QoS = packet.AtMostOnce
@@ -205,8 +206,9 @@ func (r *Run) checkStates(t *deviceTable, now time.Time) error {
 	return nil
 }
 
-// timeAway returns how long a device has been offline. Adding up months of maintenance windows is slow, so maintenance
-// is deducted only while it can affect whether the device is reported or forgotten. The table is locked.
+// timeAway returns how long a device has been offline, not counting maintenance. As a shortcut, maintenance is not
+// deducted if the device is already reported and is not yet due to be forgotten. The deduction would change nothing
+// then, and adding up months of maintenance windows is slow. The table is locked.
 func (p *Probe) timeAway(t *deviceTable, d *device, now time.Time) time.Duration {
 	if d.Away == 0 || d.Gone {
 		return 0

@@ -28,8 +28,8 @@ func (p *Progress) Result() (Result, bool) {
 	return r, true
 }
 
-// update records the current state of the run. Only the run's own goroutine calls it. If the server refuses the MQTT
-// version, the second attempt overwrites the state of the first.
+// update records the current state of the run. Only the run's own goroutine may call update. If the run is repeated
+// with an older MQTT version, the second attempt overwrites the state of the first.
 func (p *Progress) update(r *Run) {
 	if p == nil {
 		return

@@ -70,8 +70,9 @@ func runQoS(ctx context.Context, r *Run) error {
 	return r.disconnect(ctx, sub)
 }
 
-// cut receives half of the messages, leaves the next message unacknowledged, aborts the subscriber's connection, and
-// returns a new connection. over reports whether publishing has failed.
+// cut simulates a broken subscriber connection. It receives half of the messages, leaves the next message
+// unacknowledged, and aborts the connection. It then returns a new connection. The callback reports whether publishing
+// has failed.
 func (r *Run) cut(ctx context.Context, t *tally, sub *raw.Conn, k packet.Connect, over func() bool) (*raw.Conn, error) {
 	sub.Unreleased = map[uint16]bool{}
 	half := func() bool { return t.received >= len(t.seen)/2 || over() }

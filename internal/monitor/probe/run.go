@@ -79,8 +79,8 @@ func (p *Probe) Run(ctx context.Context, o Occasion) Result {
 	return r
 }
 
-// refusesVersion reports whether the server may have rejected the MQTT version. Some servers only close the
-// connection.
+// refusesVersion reports whether the server may have rejected the MQTT version. A closed connection counts too, because
+// some servers hang up instead of sending an error.
 func refusesVersion(r *Result) bool {
 	if r.Code != nil && packet.Reason(*r.Code) == packet.UnsupportedProtocolVersion {
 		return true

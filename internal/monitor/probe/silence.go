@@ -56,8 +56,8 @@ func (t *deviceTable) noteMessage(name string, at time.Time, retained bool) {
 	}
 }
 
-// keepListening ensures that there is a connection and reports whether it is new. It returns an error if the
-// previous one was interrupted.
+// keepListening connects if the probe has no connection, and reports whether it made a new connection. It returns an
+// error if the connection has broken since the last run.
 func (r *Run) keepListening(ctx context.Context, hear messageHandler) (fresh bool, err error) {
 	e := &r.Probe.listener
 	e.mu.Lock()
@@ -186,8 +186,9 @@ func (r *Run) checkSilence(t *deviceTable, now time.Time) error {
 	return nil
 }
 
-// grace returns the extra silence that a device is allowed after the probe has reconnected. The probe may have missed a
-// message, and the next message may be a whole interval away. The result is at most silent.
+// grace returns how much longer than normal a device may be silent after the probe has reconnected. The probe may have
+// missed a message while disconnected, so it allows one more of the device's usual intervals. The argument caps the
+// result.
 func (d *device) grace(silent time.Duration) time.Duration {
 	if d.fresh || d.Reported {
 		return 0

@@ -109,7 +109,7 @@ func pad(text string, size int) []byte {
 	return append(b, bytes.Repeat([]byte{'.'}, size-len(b))...)
 }
 
-// publish sends messages and completes their handshakes. sent is when it started.
+// publish sends messages and completes their QoS handshakes. It returns the time at which sending started.
 func (r *Run) publish(ctx context.Context, c *raw.Conn, ms ...*packet.Message) (sent time.Time, err error) {
 	if ms, err = r.beginPublish(c, ms); err != nil {
 		return sent, err
@@ -153,9 +153,9 @@ func (r *Run) checkPayload(what string, got, want []byte) error {
 	return r.fail(FailResponse, "%s: received %.40q of %d bytes instead of %.40q of %d", what, got, len(got), want, len(want))
 }
 
-// await waits for a message that satisfies want and returns it. The time from since to the message's arrival is
-// recorded as the phase ph. Messages that do not satisfy want, or that arrived before since, are acknowledged and
-// ignored.
+// await waits for a message that satisfies the predicate, and returns the message. The wait is recorded as phase ph,
+// whose start time is the parameter since. Messages that arrived before that time, or that fail the predicate, are
+// acknowledged and ignored.
 func (r *Run) await(ctx context.Context, c *raw.Conn, ph Phase, since time.Time, want func(*packet.Publish) bool) (*packet.Publish, error) {
 	r.begin(c, ph)
 	c.Since = since
@@ -198,8 +198,8 @@ func (r *Run) await(ctx context.Context, c *raw.Conn, ph Phase, since time.Time,
 // mine reports whether a message belongs to this run and is not a retained copy.
 func (r *Run) mine(p *packet.Publish) bool { return !p.Retain() && r.marked(p) }
 
-// marked reports whether a message contains the nonce: in the user property or, without one, in the topic or
-// payload.
+// marked reports whether a message carries this run's nonce. If the message has the probe's user property, only that
+// property is compared. Otherwise the topic and payload are searched.
 func (r *Run) marked(p *packet.Publish) bool {
 	for k, v := range p.User() {
 		if string(k) == mark {
@@ -263,8 +263,8 @@ func (r *Run) values(path string, v any, depth int) {
 	}
 }
 
-// closeWait is how long to wait for the server to close the connection after DISCONNECT. A timeout is not a failure,
-// because the client must close it [MQTT-3.14.4-1].
+// closeWait is how long to wait for the server to close the connection after DISCONNECT. The run does not fail if the
+// server leaves the connection open, because closing it is the client's duty [MQTT-3.14.4-1].
 const closeWait = time.Second
 
 // disconnect sends DISCONNECT and measures how long the server takes to close the connection.
@@ -287,8 +287,8 @@ func (r *Run) disconnect(ctx context.Context, c *raw.Conn) error {
 // if a client without a Receive Maximum has more than 20 in flight.
 const inFlight = 20
 
-// flood publishes messages as fast as their handshakes allow, and adds the bytes of their payloads to size. It does not
-// use the Run, so that it can have its own goroutine.
+// flood publishes messages as fast as their QoS handshakes allow, and adds their payload sizes to *size. It shares no
+// state with the Run, so it may be called in a separate goroutine.
 func flood(ctx context.Context, c *raw.Conn, all []*packet.Message, size *int) (begin, end time.Time, err error) {
 	window := inFlight
 	if limit := c.Connack.ReceiveMax; limit != nil {

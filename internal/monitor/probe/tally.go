@@ -73,12 +73,12 @@ func (t *tally) refuse(err error) {
 
 func (t *tally) complete() bool { return t.received == len(t.seen) }
 
-// pollSlice is how long to listen on one of several connections before checking the next. Arrival times are not
-// affected.
+// pollSlice is how long to wait on each connection when polling several connections in turn. Polling does not distort
+// the measured arrival times of messages.
 const pollSlice = 10 * time.Millisecond
 
-// gather receives messages and counts them in t. It stops when enough returns true, or when publishing has finished and
-// no message has arrived for idleLimit.
+// gather receives messages and counts them in t until the callback returns true. It also stops if publishing has
+// finished and no message has arrived for idleLimit.
 func (r *Run) gather(ctx context.Context, t *tally, idleLimit time.Duration, enough func() bool, conns ...*raw.Conn) error {
 	for idle := time.Now(); !enough() && (t.publishing.Load() || time.Since(idle) < idleLimit); {
 		for _, c := range conns {
@@ -108,9 +108,11 @@ func (r *Run) quiet() time.Duration {
 	return max(100*time.Millisecond, 4*d)
 }
 
-// settle waits briefly for duplicates, and then returns a failure if messages were lost, reordered, or duplicated
-// against the rules of the QoS. It skips each check that an assertion covers, and checks the order only if there is one
-// connection. On success it records the Delivery phase, from begin to the last new message.
+// settle makes the final check of a run's numbered messages, after waiting briefly for duplicates. It returns a failure
+// if messages were lost, reordered, or duplicated in violation of their QoS. A check is skipped if one of the probe's
+// assertions covers it. The order is checked only if there is a single connection.
+//
+// On success, settle records the Delivery phase, which lasts from the given time until the last new message arrived.
 func (r *Run) settle(ctx context.Context, t *tally, begin time.Time, conns ...*raw.Conn) error {
 	if err := r.gather(ctx, t, r.quiet(), func() bool { return false }, conns...); err != nil {
 		return err

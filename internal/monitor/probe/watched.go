@@ -63,9 +63,11 @@ func (t *deviceTable) watched(name string, now time.Time) *device {
 	return d
 }
 
-// noteSighting updates the absence of a device from x. An absence ends only if the device is present, or has been
-// present since the absence began. A presence dated before the broker's start does not end a reported absence, because
-// the broker may have estimated that time after a crash. mu is held.
+// noteSighting updates a watched device from the broker's report x. An absence ends if the device is present now, or
+// was present at some time after the absence began.
+//
+// There is one exception. Once an absence has been reported, a last-seen time from before the broker's start does not
+// end it. The broker may have estimated that time after a crash. mu is held.
 func (t *deviceTable) noteSighting(name string, d *device, x *Sighting, now time.Time) {
 	const rounding = time.Second
 	since := x.Since.Add(-rounding)

@@ -116,8 +116,8 @@ func (a *Agent) open() error {
 // topic returns a topic below the agent's location.
 func (a *Agent) topic(about string) string { return root + a.beat.Location + about }
 
-// subscribe subscribes c to one of the agent's topics, unless c has subscribed already. If the broker refuses,
-// subscribe logs consequence as a warning and returns nil.
+// subscribe subscribes c to one of the agent's topics, unless c has subscribed already. A refusal by the broker is not
+// an error, and is only logged. The parameter consequence is the text of that warning.
 func (a *Agent) subscribe(ctx context.Context, c *client.Client, about string, handle client.Handler, consequence string) error {
 	if a.subscribed[about] == c {
 		return nil
@@ -162,7 +162,8 @@ func (a *Agent) close() error {
 	return errors.Join(a.c.Close(), a.file.Close())
 }
 
-// maxDetailed is the number of waiting results above which successful ones are sent without their packets.
+// maxDetailed is a threshold for the backlog of undelivered results. Above it, the agent omits the packets of
+// successful runs.
 const maxDetailed = 100
 
 // Ship sends results to the hub. It returns when they are stored on disk.
@@ -336,8 +337,9 @@ func (a *Agent) repeat() {
 // checkEvery is the interval for checking whether the hub has subscribed.
 const checkEvery = 2 * time.Second
 
-// await waits until the hub has subscribed to results for the first time. Before that, the broker would acknowledge
-// and discard them. Afterwards it queues them for the hub.
+// await waits until the hub has subscribed to results for the first time. Results published earlier would be lost,
+// because the broker would acknowledge and discard them. Once the subscription exists, the broker queues results for
+// the hub.
 func (a *Agent) await(ctx context.Context) error {
 	o := a.o
 	o.ClientID = probeid.AgentPrefix + a.beat.Location + "-look"
@@ -407,8 +409,8 @@ func (a *Agent) leave() {
 	a.report(ctx, true)
 }
 
-// compareClocks asks the hub for its time and records the offset. It uses a fixed response topic, so that access rules
-// can name it and all sessions share it.
+// compareClocks asks the hub for its time, and records the offset between the two clocks. The response topic is the
+// same in every session, so that access rules can name the topic.
 func (a *Agent) compareClocks(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, beatEvery/2)
 	defer cancel()
@@ -441,9 +443,10 @@ func (a *Agent) compareClocks(ctx context.Context) error {
 	}
 }
 
-// offset estimates how far the remote clock is ahead of the local clock. begin and end are the local times of a request
-// and its response; received and sent are the remote times. The uncertainty is half the round-trip delay, because the
-// delay in each direction is unknown.
+// offset estimates how far the remote clock is ahead of the local clock, from one request and its response. The
+// parameters begin and end are the local times at which the request left and the response arrived. The other two are
+// the remote times at which the request arrived and the response left. The uncertainty is half the round-trip delay,
+// because the delay in each direction is unknown.
 func offset(begin, received, sent, end time.Time) (ahead, uncertainty time.Duration) {
 	// Drop the monotonic readings, to compare wall clocks.
 	begin = begin.Round(0)

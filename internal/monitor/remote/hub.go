@@ -166,7 +166,8 @@ func (h *Hub) collect(ctx context.Context) {
 	}
 }
 
-// store stores the results of messages and acknowledges them. It returns false if it must be called again.
+// store saves the results contained in ms, and then acknowledges the messages. It returns false if saving failed, in
+// which case the caller must retry.
 func (h *Hub) store(ms []*client.Received) bool {
 	var all []probe.Result
 	for _, m := range ms {
@@ -203,8 +204,8 @@ func decodeReport(payload []byte, v any) error {
 	return json.Unmarshal(payload, v)
 }
 
-// read decodes the results of an agent. The location is taken from the topic, which the broker's access rules
-// protect, not from the payload.
+// read decodes the results of an agent. It ignores any location in the payload and uses the given location, which comes
+// from the topic. Only the topic can be trusted, because the broker's access rules check it.
 func (h *Hub) read(location string, b []byte) ([]probe.Result, error) {
 	if !h.allows(location) {
 		return nil, errors.New("the location is not accepted")
@@ -239,7 +240,8 @@ func (h *Hub) refuse(location string, err error) {
 	}
 }
 
-// subscribeMore subscribes to topics that the first release did not use. Older access rules may refuse them.
+// subscribeMore subscribes to the agents' probe lists and to their answers to run requests. A refusal is only logged,
+// because access rules written for the first release may not allow these topics.
 func (h *Hub) subscribeMore(ctx context.Context, c *client.Client) error {
 	_, err := c.Subscribe(ctx, h.beat, client.Filter(root+"+"+aboutWork, packet.AtMostOnce))
 	if err == nil || refused(err) {

@@ -103,7 +103,8 @@ type Beat struct {
 	Ended bool `json:"ended,omitempty"`
 }
 
-// retry calls try until it succeeds or ctx ends. After each error it calls failed and pauses.
+// retry calls the function try until it succeeds or ctx ends. After each failure, retry passes the error to the second
+// callback and pauses.
 func retry(ctx context.Context, pause time.Duration, try func(context.Context) error, failed func(error)) {
 	for ctx.Err() == nil {
 		err := try(ctx)

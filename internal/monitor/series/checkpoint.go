@@ -128,8 +128,8 @@ func (s *Store) addToSlot(tx *bbolt.Tx, at slot, fresh []row, of Series) error {
 	return s.zip.writeFigures(tx, at, f)
 }
 
-// stored holds one hour's statistics as they are in the database. The per-minute statistics expire before the hourly
-// sum; coarse is true once they have expired.
+// stored holds one hour's statistics as they are in the database. The per-minute statistics expire earlier than the
+// hourly sum. The field coarse is true if only the sum is left.
 type stored struct {
 	minutes hour
 	sum     Figures

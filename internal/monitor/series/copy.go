@@ -16,8 +16,8 @@ import (
 // File.
 const Logs = inboxName + "[0-9]*"
 
-// Hold blocks changes to the database while it calls read, so that read can make a consistent copy of the files. The
-// write-ahead logs may grow meanwhile. Append and queries are not blocked.
+// Hold runs the callback while changes to the database are blocked, so that the callback can make a consistent copy of
+// the files. Append and queries are not blocked, so the write-ahead logs may grow meanwhile.
 func (s *Store) Hold(read func()) {
 	s.folding.Lock()
 	defer s.folding.Unlock()
@@ -26,9 +26,9 @@ func (s *Store) Hold(read func()) {
 	read()
 }
 
-// Covered returns how much time the history in dir has statistics for, in whole hours. The history must be closed, and
-// is not modified. Covered returns 0 if there is no history, and otherwise at least a minute, because the write-ahead
-// logs may hold results.
+// Covered returns the total of all hours for which the history in dir has statistics. It returns 0 if there is no
+// history. A history without statistics counts as one minute, because its write-ahead logs may hold results. The
+// history must be closed, and is not modified.
 func Covered(dir string) (covered time.Duration, err error) {
 	name := filepath.Join(dir, File)
 	if info, err := os.Stat(name); errors.Is(err, fs.ErrNotExist) || (err == nil && info.Size() == 0) {

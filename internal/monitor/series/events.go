@@ -63,7 +63,7 @@ const (
 	eventMargin = 32       // overhead of an event in bytes
 )
 
-// noted is an event with its database key: time in microseconds and number.
+// noted is an event with its database key. The key consists of the time in microseconds and a sequence number.
 type noted struct {
 	key []byte
 	Event
@@ -131,8 +131,8 @@ func (s *Store) WriteEvents() error {
 	return nil
 }
 
-// sweepEvents removes events older than before, and the oldest ones if the total size is too large. size is the
-// current size.
+// sweepEvents removes the events that are older than the given time. It then removes more events, oldest first, while
+// their total size exceeds maxEvents. The parameter size is the total size before the sweep.
 func sweepEvents(tx *bbolt.Tx, before time.Time, size uint32) error {
 	c := tx.Bucket(bucketEvents).Cursor()
 	end := eventKey(before, 0)

@@ -75,8 +75,9 @@ func (f *Figures) Errors() (n uint64) {
 	return n
 }
 
-// Availability returns the fraction of runs that succeeded. raw counts all runs. adjusted ignores excluded runs, and is
-// 1 if all runs are excluded. ok is false if there are no runs.
+// Availability returns the fraction of runs that succeeded, in two variants. The raw fraction counts all runs. The
+// adjusted fraction ignores excluded runs, such as runs during maintenance, and is 1 if all runs are excluded. ok is
+// false if there are no runs.
 func (f *Figures) Availability() (raw, adjusted float64, ok bool) {
 	if f.Runs == 0 {
 		return 0, 0, false
@@ -96,8 +97,8 @@ func (f *Figures) exclude() (runs uint64) {
 	return runs
 }
 
-// counts and hists return the columns in which statistics are stored. Their order must not change; add new ones at
-// the end.
+// counts returns pointers to the counters of f, in the order in which they are stored. The method hists does the same
+// for the histograms. Neither order may change; add new entries at the end.
 func (f *Figures) counts() (c [3 + int(probe.Classes)]*uint64) {
 	c[0] = &f.Runs
 	c[1] = &f.Missed
@@ -124,8 +125,8 @@ type hour [60]*Figures
 // format is the first byte of an encoded hour.
 const format = 1
 
-// append encodes an hour by columns, because neighbouring values in a column are similar and compress well. A
-// column is one count or phase for all minutes. Empty columns take one bit.
+// append appends the encoded hour to b, column by column. A column holds one counter, or one phase's histogram, for all
+// minutes. Neighbouring values in a column are similar, so this layout compresses well. An empty column takes one bit.
 func (h *hour) append(b []byte) []byte {
 	var minutes uint64
 	var some []*Figures

@@ -147,9 +147,11 @@ func (h *Hist) average(f func(float64) float64) float64 {
 	return sum / float64(max(h.Count(), 1))
 }
 
-// append appends the encoded histogram to b. Durations change little from minute to minute, so the first bucket is
-// encoded relative to before, the first bucket of the previous histogram. A sparse histogram is encoded value by value,
-// and a dense histogram as pairs of bucket and count.
+// append appends the encoded histogram to b. A sparse histogram is encoded value by value, and a dense histogram as
+// pairs of bucket and count.
+//
+// The parameter before is the lowest bucket index of the previous histogram. The lowest index of h is stored as the
+// difference from that index, because durations change little from minute to minute.
 func (h *Hist) append(b []byte, before uint16) []byte {
 	n := h.Count()
 	last := int64(before)

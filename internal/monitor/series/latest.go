@@ -97,7 +97,7 @@ func (s *Store) findLatest(tx *bbolt.Tx) error {
 	})
 }
 
-// sweepLatest removes the entries of bucketLatest whose run lies before the hour end.
+// sweepLatest removes the entries of bucketLatest whose run is older than the given hour.
 func sweepLatest(tx *bbolt.Tx, end uint32) error {
 	var old [][]byte
 	err := tx.Bucket(bucketLatest).ForEach(func(k, v []byte) error {

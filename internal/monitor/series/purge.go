@@ -9,9 +9,11 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
-// Purge excludes the runs of a query from the adjusted availability, for example if the monitor itself caused the
-// failures. All other statistics keep them. The period is extended to whole minutes. If only hourly statistics are
-// left, hours that are not completely in the period are not changed. It returns the number of excluded runs.
+// Purge excludes the runs that q selects from the adjusted availability, and returns how many runs it excluded. This is
+// useful if the monitor itself caused the failures. The runs still count in all other statistics.
+//
+// The query's period is extended to whole minutes. Where only hourly statistics are left, an hour is purged only if it
+// lies completely within the period.
 func (s *Store) Purge(q Query) (runs uint64, err error) {
 	if err := s.Checkpoint(); err != nil { // move all results to the database
 		return 0, err

@@ -19,7 +19,7 @@ func (h *hour) quarters() *hour {
 	return all
 }
 
-// inQuarters reports whether the counts of quarters are sufficient for the query.
+// inQuarters reports whether the query can be answered from the counts for each quarter of an hour.
 func (w *walk) inQuarters() bool {
 	return w.Counts && w.step%quarter == 0 && w.From.Equal(w.From.Truncate(quarter)) && w.To.Equal(w.To.Truncate(quarter))
 }

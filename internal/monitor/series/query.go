@@ -27,7 +27,8 @@ type Query struct {
 // covers reports whether a time is in the period of the query.
 func (q *Query) covers(t time.Time) bool { return !t.Before(q.From) && t.Before(q.To) }
 
-// hours returns the half-open range of hours that the query overlaps. from equals end if the query's period is empty.
+// hours returns the range of hours [from, end) that the query overlaps. The range is empty if the query's period is
+// empty.
 func (q *Query) hours() (from, end uint32) {
 	if !q.To.After(q.From) {
 		return 0, 0
@@ -141,7 +142,7 @@ func (s *Store) Sum(q Query) (sum Figures, err error) {
 }
 
 // Groups merges the selected series into groups, and returns a Point for each group and time step that has data. The
-// function by returns the name of a series' group.
+// callback maps a series to the name of its group.
 func (s *Store) Groups(q Query, step time.Duration, by func(Series) string) (map[string][]Point, error) {
 	q, step = q.whole(step)
 	if q.To.Sub(q.From)/step > MaxPoints {
@@ -190,8 +191,9 @@ func (q Query) whole(step time.Duration) (Query, time.Duration) {
 	return q, step
 }
 
-// Walk divides the query's period into steps, and calls f with the statistics of each series in each step and the
-// step's index. The calls come in any order, and one step may be split over several calls. f must not keep x.
+// Walk divides the query's period into steps, and calls f for each series and step. f receives the series, the step's
+// index and the statistics x, which it must not keep. The calls come in any order, and one step's statistics may be
+// split over several calls.
 //
 // Steps are whole minutes and begin at q.From; a step of 0 covers the whole period. If only hourly statistics are left,
 // an hour is assigned to the step in which it begins.
@@ -229,8 +231,8 @@ func (w *walk) emit(series uint32, at time.Time, x *Figures) {
 	w.f(w.names[series], int(max(0, at.Sub(w.From))/w.step), x)
 }
 
-// within reports whether the span that starts at hour and lasts the given number of hours lies entirely within one step
-// of the query.
+// within reports whether a span of time lies entirely within one step of the query. The arguments are the span's first
+// hour and its length in hours.
 func (w *walk) within(hour, hours uint32) bool {
 	begin := startOf(hour)
 	last := begin.Add(time.Duration(hours)*time.Hour - time.Minute)
@@ -268,7 +270,8 @@ func (w *walk) sum(at slot, val []byte) error {
 	return nil
 }
 
-// hour processes an hour, or its quarters or minutes if it belongs to several steps.
+// hour emits the statistics of one stored hour. If the hour spans several steps of the query, it is emitted by quarter
+// or by minute.
 func (w *walk) hour(at slot, val []byte) (err error) {
 	if w.within(at.hour, 1) {
 		return w.sum(at, val)

@@ -78,9 +78,10 @@ var (
 
 // Store is the history of a monitor. Its methods may be called from any goroutine.
 //
-// A result moves from the pending batch to the leaving batch, and from there to the database. Each batch mirrors one
-// write-ahead log, which is deleted only after the batch has been committed. The lock order is folding, then appending
-// or noting, then mu.
+// A new result is added to the batch Store.pending. A checkpoint moves that batch to Store.leaving, and then commits it
+// to the database. Each batch mirrors one write-ahead log, which is deleted only after the commit.
+//
+// The mutexes must be locked in this order: Store.folding, then Store.appending or Store.noting, then Store.mu.
 type Store struct {
 	o   Options
 	db  *bbolt.DB
@@ -280,7 +281,7 @@ func (s *Store) Close() error {
 	return errors.Join(err, s.db.Close())
 }
 
-// id returns the number of a series; mu is held, or the store is not shared yet.
+// id returns the numeric ID of a series. mu is held, or the store is not shared yet.
 func (s *Store) id(of Series) uint32 {
 	id, known := s.ids[of]
 	if !known {

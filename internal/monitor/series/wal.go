@@ -82,9 +82,10 @@ func listWALs(dir string) (numbers []uint32, err error) {
 	return numbers, nil
 }
 
-// readWAL calls f for each result in a write-ahead log. It stops at an incomplete record, which a power failure can
-// leave, and returns the number of unread bytes. The size of a record is limited but the size of the log is not,
-// because a log keeps growing while checkpoints fail.
+// readWAL calls f for each result in a write-ahead log. A power failure can leave an incomplete record. readWAL stops
+// there, and returns the number of unread bytes.
+//
+// It limits the size of each record, but accepts a log of any size, because a log keeps growing while checkpoints fail.
 func readWAL(path string, f func(of Series, hour uint32, w row)) (torn int64, err error) {
 	file, err := os.Open(path)
 	if err != nil {

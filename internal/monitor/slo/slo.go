@@ -49,9 +49,11 @@ type Budget struct {
 	Left float64
 }
 
-// Budget returns the state of the error budget. c counts the runs in the objective's window, and covered is how much of
-// the window the history covers. The budget always applies to the whole window, so an outage soon after a new history
-// starts weighs no more than a later outage.
+// Budget returns the state of the error budget. c counts the runs in the objective's window. The parameter covered is
+// the part of the window for which there is history.
+//
+// The budget is sized for the whole window even if the history is shorter. An outage therefore costs the same share of
+// the budget in a new history as in an old one.
 func (o Objective) Budget(c Counts, covered time.Duration) Budget {
 	b := Budget{Good: 100 * (1 - c.rate())}
 	b.Met = b.Good >= o.Goal
@@ -65,7 +67,8 @@ func (o Objective) spent(c Counts, period time.Duration) float64 {
 	return o.Burn(c) * float64(period) / float64(o.Window)
 }
 
-// Burn returns the rate at which the budget is spent. At 1 the budget lasts exactly for the window.
+// Burn returns the burn rate: the share of bad runs divided by the share that the objective allows. At a rate of 1, the
+// budget runs out exactly at the end of the window.
 func (o Objective) Burn(c Counts) float64 { return c.rate() / o.allowed() }
 
 // Severity is the severity of an alert.
@@ -91,8 +94,8 @@ type burnRate struct {
 	severity    Severity
 }
 
-// burnRates returns the windows recommended in Google's SRE workbook for an objective over 30 days: 2 % of the budget
-// in an hour, 5 % in six hours, 10 % in one day and in three.
+// burnRates returns the alert thresholds that Google's SRE workbook recommends for a 30-day objective. They are 2 % of
+// the budget spent in one hour, 5 % in six hours, 10 % in one day, and 10 % in three days.
 func burnRates() []burnRate {
 	return []burnRate{
 		{time.Hour, 5 * time.Minute, 0.02, Critical},

@@ -31,8 +31,8 @@ func decompressor(start []byte) func(io.Reader) (io.Reader, error) {
 
 const convert = "convert it with `editcap FILE new.pcapng`, which comes with Wireshark"
 
-// foreignFormats lists file formats that are recognized but not supported. A file matches an entry if it has one of the
-// magic strings at the offset at.
+// foreignFormats lists file formats that are recognized but not supported. Each entry gives an offset in the file, and
+// the magic strings that identify the format at that offset.
 var foreignFormats = []struct {
 	at           int
 	magic        []string

@@ -55,8 +55,9 @@ func (c *Reader) readPcapHeader() error {
 // maxExtra is the maximum number of bytes that a pcap variant adds to each record header.
 const maxExtra = 12
 
-// fit parses the records in b on the assumption that each record header is longer by extra bytes. It returns the number
-// of plausible records, and whether all were plausible. This distinguishes pcap variants that share a magic number.
+// fit tests whether the records in b match a pcap variant. Several variants share a magic number, but differ in the
+// length of the record header. The parameter extra is the number of bytes that the variant adds to that header. fit
+// returns the number of plausible records, and whether all records were plausible.
 func (c *Reader) fit(b []byte, extra int) (records int, ok bool) {
 	const maxFrame = 256 << 10
 	for ; len(b) >= 16; records++ {

@@ -127,8 +127,8 @@ func (c *Reader) addInterface(b []byte) error {
 	return nil
 }
 
-// ticks returns the number of timestamp units per second for a pcapng if_tsresol value. The value is an exponent of 10,
-// or of 2 if its highest bit is set.
+// ticks converts a pcapng if_tsresol value to timestamp units per second. With n as the low seven bits of the value,
+// the result is 2^n if the highest bit is set, and otherwise 10^n.
 func ticks(resolution byte) (uint64, error) {
 	power := int(resolution & 0x7F)
 	if resolution&0x80 != 0 && power < 64 {
@@ -172,7 +172,8 @@ func (c *Reader) packetBlock(kind uint32, b []byte) (Record, error) {
 	}, nil
 }
 
-// simpleBlock returns a frame without a time. It belongs to the first interface.
+// simpleBlock decodes a pcapng Simple Packet Block. Such a block has no timestamp, and always belongs to the first
+// interface.
 func (c *Reader) simpleBlock(b []byte) (Record, error) {
 	if len(b) < 4 || len(c.ng) == 0 {
 		return Record{}, errBlock

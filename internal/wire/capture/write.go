@@ -22,7 +22,7 @@ func NewWriter(w io.Writer) (*Writer, error) {
 	return c, c.block(blockSection, []uint32{sectionMagic, version}, []byte(unknownLength))
 }
 
-// Write writes one frame. Data is the whole frame, unless Size is larger.
+// Write writes one frame. If r.Size exceeds len(r.Data), the frame is recorded as truncated.
 func (c *Writer) Write(r Record) error {
 	at := slices.Index(c.links, r.Link)
 	if at < 0 {

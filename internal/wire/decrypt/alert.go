@@ -36,9 +36,11 @@ func (s *Session) alert(d *side, body []byte) {
 	}
 }
 
-// detectAlert checks whether a record that cannot be decrypted is an alert. In TLS 1.2 the record type is visible. In
-// TLS 1.3 only the size identifies an alert, and a PINGREQ or DISCONNECT has the same size. The size therefore counts
-// only where no MQTT packet can occur: in place of the client's Finished, or of the server's first reply to it.
+// detectAlert sets s.Alert if a record that cannot be decrypted appears to be a TLS alert.
+//
+// In TLS 1.2 the record type is visible. In TLS 1.3 the only clue is the record's size, but an MQTT PINGREQ or
+// DISCONNECT has the same size. The size is therefore trusted only where these packets cannot occur: where the client's
+// Finished message is expected, and in the server's first reply to that message.
 func (s *Session) detectAlert(d *side, record []byte) {
 	const alertSize = headerSize + 2 + 1 + 16 // with the real type and the authentication tag
 	client := s.side(true)

@@ -17,9 +17,11 @@ type Finder struct {
 	next int // where a record begins in the next bytes, if the last header was one; otherwise 0
 }
 
-// Find returns the offset of a TLS record in b, the next segment of the stream, or -1 if the stream does not look like
-// TLS so far. It accepts a record header if the header starts the segment, the record ends exactly with the segment, or
-// another header follows the record.
+// Find searches b, the next segment of the stream, for the start of a TLS record. It returns the offset, or -1 if the
+// stream does not look like TLS so far.
+//
+// Random data can resemble a record header, so one of three conditions must also hold: the header is at the start of
+// the segment, the record ends where the segment ends, or another header follows the record.
 func (f *Finder) Find(b []byte) int {
 	header := func(i int) bool {
 		return i+headerSize <= len(b) && IsTLS(b[i:]) && recordSize(b[i:]) <= headerSize+maxBody

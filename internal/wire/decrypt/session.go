@@ -82,11 +82,11 @@ type side struct {
 // NewSession returns a Session that takes its keys from k.
 func NewSession(k *Keys) *Session { return &Session{keys: k, credit: maxSkipped * maxBody} }
 
-// Feed processes captured bytes from one side. It appends the resulting plaintext to plain and returns the extended
-// slice.
+// Feed processes captured bytes from one side. It appends the resulting plaintext to its first argument and returns the
+// extended slice.
 //
-// The bytes may also unblock buffered records from the other side, so call Feed for the other side afterwards, with b
-// set to nil.
+// The bytes may also make it possible to decrypt buffered records from the other side. To get that plaintext, call Feed
+// for the other side afterwards, with b set to nil.
 func (s *Session) Feed(plain []byte, fromClient bool, b []byte) []byte {
 	d := s.side(fromClient)
 	d.buf = append(d.buf, b...)
@@ -172,8 +172,9 @@ func (s *Session) side(client bool) *side {
 	return &s.sides[1]
 }
 
-// record processes one TLS record and returns its application data, if any. ready is false if the record must be tried
-// again when its keys are available. If urgent is true, the record is never deferred.
+// record processes one TLS record and returns its application data, if any. If the record's keys are not available yet,
+// the second result is false and the caller must try again later. Setting the parameter urgent forbids this
+// postponement.
 func (s *Session) record(d *side, b []byte, urgent bool) (text []byte, ready bool) {
 	switch {
 	case b[0] == recordCipher:
@@ -257,8 +258,9 @@ func (s *Session) content(d *side, kind byte, text []byte) []byte {
 	return text
 }
 
-// deriveKeys derives a side's next keys from the key log. With TLS 1.3 either secret may be missing: after a failed
-// handshake the log has only the handshake secret, and some programs log only the traffic secret.
+// deriveKeys derives a side's next decryption keys from the key log. TLS 1.3 has a handshake secret and a traffic
+// secret, and the log may lack either. After a failed handshake there is no traffic secret, and some programs never log
+// the handshake secret.
 func (s *Session) deriveKeys(d *side) (err error) {
 	c, _ := suiteOf(s.server.suite)
 	if s.server.version == tls.VersionTLS12 {

@@ -84,7 +84,7 @@ func directionOf13(s suite, secret []byte) (*direction, error) {
 	return d, err
 }
 
-// updated returns the direction after a KeyUpdate. [RFC 8446 7.2]
+// updated returns a new direction with the key that replaces d's key after a TLS KeyUpdate message. [RFC 8446 7.2]
 func (d *direction) updated() (*direction, error) {
 	secret, err := expandLabel(d.suite, d.secret, "traffic upd", len(d.secret))
 	if err != nil {

@@ -39,8 +39,8 @@ type Fault struct {
 func (f *Fault) String() string { return fmt.Sprintf("MQTT %v %s: %s", f.Version, f.Statement, f.Text) }
 
 // Packet returns the fields of the packet in b, for a connection that uses MQTT version v. For a malformed packet it
-// returns the fault and the fields before it. size is the full length of the packet; the payload of a PUBLISH may be
-// truncated.
+// returns the fault, and the fields that precede the fault. size is the full length of the packet. b may be shorter
+// than size if the payload of a PUBLISH was truncated.
 func Packet(b []byte, size int, v packet.Version) ([]Field, *Fault) {
 	d := &dissector{b: b, end: len(b), v: v, size: size}
 	if len(b) == 0 {
@@ -60,7 +60,7 @@ func Packet(b []byte, size int, v packet.Version) ([]Field, *Fault) {
 	return d.fields, d.fault
 }
 
-// dissector walks through a packet. After a fault it adds nothing.
+// dissector reads a packet and collects its fields. It stops collecting at the first fault.
 type dissector struct {
 	b       []byte
 	at, end int // the next byte, and the end of the current section
@@ -80,7 +80,8 @@ func (d *dissector) fail(at int, r rule, format string, args ...any) {
 	d.at = d.end
 }
 
-// take returns the next n bytes. If the section is too short, that is a fault.
+// take consumes and returns the next n bytes. It records a fault if fewer bytes remain in the current section of the
+// packet.
 func (d *dissector) take(n int, name string) []byte {
 	if d.fault != nil {
 		return nil
@@ -112,14 +113,14 @@ func (d *dissector) prefixed(name string) (at int, b []byte) {
 	return at, b
 }
 
-// add appends a field that extends from the offset at to the current position.
+// add appends a field that starts at the given offset and ends at the current position.
 func (d *dissector) add(at int, name, value, meaning string) {
 	if d.fault == nil {
 		d.fields = append(d.fields, Field{At: at, Size: d.at - at, Level: d.level, Name: name, Value: value, Meaning: meaning})
 	}
 }
 
-// number reads a number of n bytes. meaning may be nil.
+// number reads an n-byte integer field. The callback, which may be nil, describes what the value means.
 func (d *dissector) number(n int, name string, meaning func(uint32) string) (v uint32) {
 	at := d.at
 	for _, c := range d.take(n, name) {

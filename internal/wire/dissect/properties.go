@@ -56,8 +56,8 @@ func (d *dissector) properties(t packet.Type) (found []packet.PropID) {
 	return found
 }
 
-// property reads the value of a property. at is the offset of the property's identifier, which the resulting field
-// includes.
+// property reads the value of a property whose identifier has already been read. The first argument is the identifier's
+// offset, so that the resulting field can cover both identifier and value.
 func (d *dissector) property(at int, id packet.PropID, t packet.Type) {
 	name := id.String()
 	first := len(d.fields)

@@ -31,7 +31,8 @@ func Redact(b []byte, v packet.Version) {
 
 func overwrite(b []byte) { copy(b, bytes.Repeat([]byte{'*'}, len(b))) }
 
-// secretPart returns the value in the bytes of a field, without lengths and names.
+// secretPart returns the part of the encoded field b that must be redacted. It skips the length prefixes, any property
+// identifier, and the name of a user property.
 func secretPart(b []byte, name string) []byte {
 	skip := 2
 	switch name {

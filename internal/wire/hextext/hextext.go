@@ -25,8 +25,8 @@ func (e *Error) Error() string { return fmt.Sprintf("line %d: %s", e.Line, e.Tex
 // ErrEmpty means that the text has no bytes.
 var ErrEmpty = errors.New("no hexadecimal bytes in the text")
 
-// maxBytes limits the size of the result. Without a limit, the "*" repeat marker could expand a short dump without
-// bound.
+// maxBytes limits the size of the result. In a dump, a "*" line stands for any number of repeated lines, so even a
+// short text could expand to a huge size.
 const maxBytes = 64 << 20
 
 // maxLine limits the length of a line, because splitting a line into words takes many times its size in memory.
@@ -115,8 +115,9 @@ func (r *reader) add(line string) error {
 	return nil
 }
 
-// isDump reports whether the first number in a line is an offset rather than data, by checking it against the bytes
-// read so far. m holds the line's submatches for the dump expression.
+// isDump reports whether a line belongs to a hex dump, that is, whether its first number is an offset rather than data.
+// The main clue is whether that number equals the count of bytes read so far. m holds the line's submatches for the
+// regular expression named dump.
 func (r *reader) isDump(m []string) bool {
 	if m[2] != "" {
 		return true
@@ -188,8 +189,9 @@ func (r *reader) dumpLine(offset string, colon bool, rest string) error {
 	return nil
 }
 
-// dumpRow parses the hex bytes that follow a line's offset, up to the ASCII column. colon is true if the offset ended
-// in a colon. words reports whether every group has two bytes.
+// dumpRow parses the hex bytes that follow a line's offset, up to the ASCII column. The parameter colon is true if the
+// offset ended in a colon. The second result reports whether the bytes are all written in groups of two, as in "102a
+// 0004".
 func dumpRow(rest string, colon bool) (row []byte, words bool) {
 	words = true
 	for len(row) < 64 {

@@ -20,7 +20,7 @@ var (
 )
 
 // Tcpdump returns the frames in the output of tcpdump -x, -X, -xx or -XX. It returns no frames for any other text. If
-// the timestamps have no date, the first frame gets its date from the argument now.
+// the timestamps have no date, the given time supplies the date of the first frame.
 func Tcpdump(text string, now time.Time) (frames []Frame, err error) {
 	if !strings.Contains(text, "0x0000:  ") || !described.MatchString(text) {
 		return nil, nil

@@ -11,10 +11,10 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// promptly is the time within which the end of a connection counts as the reaction to a packet.
+// promptly is how soon after a packet a connection must close for the close to count as a reaction to that packet.
 const promptly = time.Second
 
-// course collects the facts from a conversation's packets that help to explain why it ended.
+// course collects facts from a conversation's packets. They are used later to explain why the conversation ended.
 type course struct {
 	refusal        packet.Reason // reason code of the CONNACK
 	disconnectCode packet.Reason // reason code of the server's DISCONNECT
@@ -85,7 +85,7 @@ func withReason(code, reason string) string {
 // origin returns the client's IP address, taken from the PROXY header if there is one.
 func origin(c *wire.Conversation) netip.Addr { return cmp.Or(c.Proxied, c.Client).Addr() }
 
-// diagnose explains why a conversation that has ended failed, judging by its packets. ok is false if the packets show
+// diagnose examines the packets of a finished conversation and explains why it failed. ok is false if the packets show
 // no failure.
 func (c *Conversation) diagnose() (p wire.Problem, ok bool) {
 	// Only a complete capture shows that a packet was not sent.

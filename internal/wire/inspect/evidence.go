@@ -12,7 +12,8 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// evidence records the protocol violations seen in a conversation. A diagnosis prefers them to any guess.
+// evidence records the protocol violations seen in a conversation. When a failure is diagnosed, a violation takes
+// precedence over causes that can only be guessed.
 type evidence struct {
 	malformed damage // the first packet in the latest burst of malformed packets
 	filter    string // describes the last invalid topic filter, unless the server has accepted it
@@ -28,8 +29,8 @@ type damage struct {
 	fault      string
 }
 
-// faultWindow is the time within which the end of a connection counts as the result of a protocol violation. It is
-// generous, because a busy server reacts slowly while the other side keeps sending.
+// faultWindow is how soon after a protocol violation a connection must close for the violation to count as the cause.
+// The window is generous, because a busy server reacts slowly while the other side keeps sending.
 const faultWindow = 5 * time.Second
 
 func (e *evidence) collect(x *wire.Packet) {
@@ -87,8 +88,8 @@ func (c *Conversation) invalidFilter() wire.Problem {
 	return p
 }
 
-// ending describes how the conversation ended: by a DISCONNECT packet if there was a relevant one, and otherwise by how
-// the TCP connection was closed.
+// ending describes how the conversation ended. It names the DISCONNECT packet if there was a relevant one. Otherwise it
+// says how the TCP connection was closed.
 func (c *Conversation) ending() string {
 	switch {
 	case c.disconnectCode.Failed():

@@ -117,8 +117,8 @@ func side(fromClient bool) int {
 	return 1
 }
 
-// resolve returns the bytes to export for a PUBLISH with a topic alias. If the output file does not define the alias,
-// the packet is re-encoded with its topic.
+// resolve returns the bytes to export for a PUBLISH with a topic alias. The packet that defined the alias may not have
+// been exported. In that case the PUBLISH is re-encoded with its topic name.
 func (c *exported) resolve(x *wire.Packet, m *packet.Publish) []byte {
 	topic := string(m.Topic())
 	known := c.aliases[side(x.FromClient)]
@@ -137,8 +137,8 @@ func (c *exported) resolve(x *wire.Packet, m *packet.Publish) []byte {
 	return m.Append(nil, x.Version)
 }
 
-// begin writes what must precede x, the first exported packet of a connection: the TCP handshake, the CONNECT and the
-// CONNACK. If x is the CONNECT or the CONNACK, begin stops before that packet.
+// begin writes the opening of a connection: the TCP handshake, the CONNECT and the CONNACK. x is the first packet to be
+// exported from the connection. If x is itself the CONNECT or the CONNACK, only what precedes x is written.
 func (e *Exporter) begin(c *exported, x *wire.Packet) error {
 	c.begun = true
 	c.ends = [2]netip.AddrPort{x.Conversation.Client, netip.AddrPortFrom(x.Conversation.Server.Addr(), mqttPort)}
@@ -170,8 +170,8 @@ func (e *Exporter) begin(c *exported, x *wire.Packet) error {
 	return e.send(c, x.Time, 1, c.connack, len(c.connack))
 }
 
-// send writes a packet in as many frames as it needs. size is its length on the wire, of which b may be only the
-// beginning.
+// send writes the MQTT packet b, split over as many frames as necessary. size is the packet's length on the wire, which
+// exceeds len(b) if the packet was truncated.
 func (e *Exporter) send(c *exported, at time.Time, from int, b []byte, size int) error {
 	for sent := 0; sent < size; sent += maxSegment {
 		n := min(maxSegment, size-sent)
@@ -194,7 +194,8 @@ const (
 	flagACK = 16
 )
 
-// frame writes an IP packet with a TCP segment. missing is how many bytes of its payload are not known.
+// frame writes an IP packet with a TCP segment. The parameter missing is the number of payload bytes that were sent but
+// are not available.
 func (e *Exporter) frame(c *exported, at time.Time, from int, flags byte, payload []byte, missing int) error {
 	segment := make([]byte, 20, 20+len(payload))
 	binary.BigEndian.PutUint16(segment, c.ends[from].Port())

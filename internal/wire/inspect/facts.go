@@ -59,8 +59,8 @@ func reasons(p packet.Packet) []packet.Reason {
 	return nil
 }
 
-// codeOnWire returns the name of a reason code, followed by its number as it appears in the packet. Before MQTT 5.0, a
-// refusing CONNACK carries a return code, whose number differs from the reason code's.
+// codeOnWire returns the name of a reason code, followed by the numeric value that was actually sent. That value can
+// differ from r, because a CONNACK before MQTT 5.0 uses return codes, which are numbered differently.
 func codeOnWire(x *wire.Packet, r packet.Reason) string {
 	if x.Type() != packet.CONNACK || x.Version >= packet.V5 || !r.Failed() {
 		return r.String()

@@ -107,7 +107,8 @@ func Summary(x *wire.Packet) string {
 	return x.Decoded.String()
 }
 
-// topicStart formats the captured part of the topic of a PUBLISH that was truncated before its payload.
+// topicStart formats the topic of a PUBLISH that was cut off before its payload. Only part of the topic may have been
+// captured.
 func topicStart(x *wire.Packet) string {
 	topic, whole := x.TopicStart()
 	switch {

@@ -107,9 +107,11 @@ func (r *Reconnects) End(c *Conversation) {
 	}
 }
 
-// addNewIdentifier counts the first connection of a client identifier toward the client's address, because many
-// libraries choose a new identifier for each attempt. It skips a healthy connection that stays open or overlaps with
-// earlier connections, which indicates several clients at one address.
+// addNewIdentifier handles the first connection with a new client identifier. Many libraries choose a new identifier
+// for each attempt, so the connection is counted as a reconnect from the client's address.
+//
+// A healthy connection is not counted if it stays open or overlaps with earlier connections. Both suggest that several
+// different clients share the address.
 func (r *Reconnects) addNewIdentifier(address clientKey, c *Conversation) {
 	x := r.clients[address]
 	sound := c.Failed() == nil
@@ -195,7 +197,8 @@ func (c *Conversation) encrypted() bool {
 	return c.ClientPackets.Packets == 0 && c.Undecoded[wire.Encrypted] > 0
 }
 
-// maxName limits the client identifiers that are compared, in bytes.
+// maxName is the maximum length in bytes of a client identifier that is used to recognize a reconnecting client.
+// Topics and filters quoted in a diagnosis are shortened to the same length.
 const maxName = 256
 
 // outcome returns the reason why a conversation ended, even if it ended normally.

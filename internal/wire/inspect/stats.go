@@ -69,8 +69,8 @@ func (s *Stats) Packet(x *wire.Packet) error {
 	return nil
 }
 
-// End counts the problems and undecoded bytes of a conversation that has ended. If all is true, the conversation is
-// counted in s.Conversations even if it had no packets.
+// End counts the problems and undecoded bytes of a conversation that has ended. If the last argument is true, the
+// conversation is counted in s.Conversations even if it had no packets.
 func (s *Stats) End(c *wire.Conversation, all bool) {
 	if all && !s.seen[c] {
 		s.Conversations++
@@ -108,7 +108,7 @@ func undecoded(causes map[string]int64) string {
 	return "not decoded: " + strings.Join(parts, ", ")
 }
 
-// overflowName is the name under which entries are counted together once a table is full.
+// overflowName names the catch-all entry of a table of counts. Once the table is full, all new names are counted there.
 const overflowName = "(others)"
 
 func addTo(m map[string]*Volume, name string, size int) {

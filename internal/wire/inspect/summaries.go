@@ -129,8 +129,8 @@ func (c *Conversation) silence(now time.Time) {
 	}
 }
 
-// End returns the summary of a conversation that has ended, and releases its state. It appends its diagnosis, if any,
-// to c.Problems.
+// End returns the summary of a conversation that has ended, and releases the state kept for the conversation. If the
+// packets show a failure, End appends the diagnosis to c.Problems.
 func (s *Summaries) End(c *wire.Conversation) *Conversation {
 	x := s.conversations[c]
 	if x == nil {

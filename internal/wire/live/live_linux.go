@@ -20,9 +20,9 @@ const (
 	cookedHeader = 20 // bytes before a frame of the link type capture.Linux2
 )
 
-// Run captures frames from the named interface until ctx ends, and calls frame for each. The name "any" selects all
-// interfaces. Run calls ready once the capture has started. It returns the number of frames that the kernel dropped
-// because the callback was too slow.
+// Run captures frames from the named interface until ctx ends. The name "any" selects all interfaces. The first
+// callback is called once the capture has started, and the second is called for each frame. Run returns the number of
+// frames that the kernel dropped because they were not processed fast enough.
 func Run(ctx context.Context, name string, ready func(), frame func(capture.Record)) (dropped int, err error) {
 	loopback, fd, err := open(name)
 	if err != nil {

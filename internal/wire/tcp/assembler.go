@@ -80,8 +80,9 @@ const (
 
 // Assembler puts the segments of TCP connections in order. It is not safe for concurrent use.
 //
-// Between calls, every connection in conns is in exactly one of the lists opening, order and old, and held is the total
-// size of the segments that are buffered in all connections.
+// Two invariants hold between calls. Every connection in Assembler.conns is in exactly one of the lists
+// Assembler.opening, Assembler.order and Assembler.old. Assembler.held is the total size of the buffered segments of
+// all connections.
 type Assembler struct {
 	handler Handler
 	conns   map[[2]netip.AddrPort]*Conn
@@ -98,7 +99,8 @@ func NewAssembler(h Handler) *Assembler {
 	return &Assembler{handler: h, conns: map[[2]netip.AddrPort]*Conn{}}
 }
 
-// Add processes the next captured segment. It returns its connection if the segment is a repeated SYN, otherwise nil.
+// Add processes the next captured segment. If the segment is a repeated SYN, Add returns the connection that the client
+// is trying to open. Otherwise it returns nil.
 func (a *Assembler) Add(s Segment, at time.Time) (repeated *Conn) {
 	a.expire(at)
 	if s.Refused != "" {
@@ -131,8 +133,8 @@ func (a *Assembler) Add(s Segment, at time.Time) (repeated *Conn) {
 	return repeated
 }
 
-// expire closes connections whose handshake has stalled, and connections that still lack data holeTime after both sides
-// sent FIN.
+// expire closes connections that have timed out. One case is a stalled handshake. In the other, both sides sent FIN
+// more than holeTime ago, but some data is still missing.
 func (a *Assembler) expire(at time.Time) {
 	for e := a.opening.Front(); e != nil; e = a.opening.Front() {
 		c := e.Value.(*Conn)
@@ -270,7 +272,7 @@ func (c *Conn) reusedBy(s Segment, from int) bool {
 	return c.closed || from == 1 || otherSequence
 }
 
-// checkEnd closes the connection when all data before both FINs was delivered.
+// checkEnd closes the connection once both sides have sent FIN and all their data has been delivered.
 func (a *Assembler) checkEnd(c *Conn, at time.Time) {
 	for i := range c.halves {
 		h := &c.halves[i]

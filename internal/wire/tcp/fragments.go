@@ -42,8 +42,8 @@ type fragmented struct {
 	since time.Time
 }
 
-// add stores the fragment b at the offset at; more is its More Fragments flag. If b completes the packet, add returns
-// the packet and true. A fragment that overlaps an earlier fragment is ignored.
+// add stores the IP fragment b at the given offset. The parameter more is the fragment's More Fragments flag. If b
+// completes the packet, add returns the packet and true. A fragment that overlaps an earlier fragment is ignored.
 func (f *fragments) add(now time.Time, id fragmentID, at int, more bool, b []byte) (whole []byte, ok bool) {
 	f.unused++
 	p := f.parts[id]

@@ -18,8 +18,8 @@ type Stranger struct {
 }
 
 // maxSenders limits the hardware addresses that are recorded for one end of a connection. An end has several addresses
-// if frames are captured on both sides of a router, or take several routes. Once the limit is reached, a new address is
-// no longer suspicious.
+// if its frames are captured on both sides of a router, or take several routes. Once the limit is reached, a reset from
+// an unrecorded address is no longer reported as a Stranger.
 const maxSenders = 4
 
 // noteSender records the hardware address of a segment's sender. It sets c.Stranger if the segment is a reset from a
@@ -35,7 +35,8 @@ func (c *Conn) noteSender(from int, s Segment) {
 	h.senders = append(h.senders, s.Sender)
 }
 
-// senderAt reads the hardware address of the frame's sender at an offset. An inner header overrides an outer one.
+// senderAt records the sender's hardware address, which is at the given offset in the header. A tunnelled frame may
+// have several such headers, and the innermost one wins.
 func (d *Decoder) senderAt(at int, header []byte) {
 	if len(header) >= at+len(d.sender) {
 		d.sender = MAC(header[at:])

@@ -16,8 +16,8 @@ const (
 	Prohibited Refusal = "administratively prohibited"
 )
 
-// icmp reads an ICMP or ICMPv6 message. A "destination unreachable" message quotes the beginning of the segment that it
-// refers to, which icmp records as a refused Segment.
+// icmp reads an ICMP or ICMPv6 message. A "destination unreachable" message quotes the beginning of the TCP segment
+// that could not be delivered. icmp records that segment with its Refused field set.
 func (d *Decoder) icmp(v6 bool, l layer) skip {
 	const fragmentationNeeded = 4
 	s := Segment{Refused: NoHost}
@@ -51,8 +51,8 @@ func (d *Decoder) icmp(v6 bool, l layer) skip {
 	return decoded
 }
 
-// refuse closes the connection whose SYN an ICMP message reports as undeliverable. An established connection is not
-// affected.
+// refuse handles a SYN that an ICMP message has reported as undeliverable. It closes the SYN's connection, unless the
+// connection is already established.
 func (a *Assembler) refuse(s Segment, at time.Time) {
 	if c := a.conns[[2]netip.AddrPort{s.From, s.To}]; c != nil && !c.Established && c.Accepted.IsZero() && c.halves[0].first == s.Seq {
 		c.Refused = s.Refused

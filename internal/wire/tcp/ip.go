@@ -64,8 +64,8 @@ func (d *Decoder) ipv6(l layer) skip {
 	return d.transport(l.b[6], netip.AddrFrom16([16]byte(l.b[8:])), netip.AddrFrom16([16]byte(l.b[24:])), l.after(40))
 }
 
-// fragment stores an IP fragment with the offset at and the More Fragments flag more. If the fragment completes its
-// packet, the packet is decoded.
+// fragment stores an IP fragment, and decodes the packet if it is now complete. The second and third arguments are the
+// fragment's offset and its More Fragments flag.
 func (d *Decoder) fragment(id fragmentID, at int, more bool, l layer) skip {
 	if l.missing > 0 {
 		return l.short()

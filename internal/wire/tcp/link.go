@@ -68,8 +68,8 @@ func (d *Decoder) link(t capture.LinkType, l layer) skip {
 	return skip{unknownLink, uint16(t)}
 }
 
-// cooked reads a Linux "cooked" capture header of size bytes. hardware, sender and protocol are the offsets of the
-// hardware type, the sender's address and the protocol.
+// cooked reads a Linux "cooked" capture header. The first three arguments are offsets in the header: of the hardware
+// type, the sender's address and the protocol. size is the header's length in bytes.
 func (d *Decoder) cooked(hardware, sender, protocol, size int, l layer) skip {
 	if len(l.b) < size {
 		return l.short()
@@ -87,7 +87,7 @@ func (d *Decoder) cooked(hardware, sender, protocol, size int, l layer) skip {
 	return d.etherType(l.u16(protocol), l.after(size))
 }
 
-// typeAt reads a header that ends with an EtherType at this offset.
+// typeAt reads the EtherType at the given offset in l, and decodes the payload that follows it.
 func (d *Decoder) typeAt(at int, l layer) skip {
 	if len(l.b) < at+2 {
 		return l.short()
@@ -146,7 +146,8 @@ func isSNAP(b []byte) bool {
 	return len(b) >= 6 && string(b[:5]) == "\xAA\xAA\x03\x00\x00" && (b[5] == 0 || b[5] == 0xF8)
 }
 
-// hdlc reads the address and the control field before PPP, which the peers may agree to leave out.
+// hdlc skips the HDLC address and control fields, and decodes the PPP frame after them. The two fields may be absent,
+// because the peers can agree to omit them.
 func (d *Decoder) hdlc(l layer) skip {
 	switch {
 	case len(l.b) < 2:
@@ -181,8 +182,8 @@ func (d *Decoder) ppp(l layer) skip {
 	return skip{unknownPPP, protocol}
 }
 
-// nflog finds the packet among the attributes of an NFLOG entry. The attributes use the byte order of the capturing
-// machine, which nflog infers from the first attribute's type, because types are small numbers.
+// nflog finds the packet among the attributes of an NFLOG entry. The attributes use the unknown byte order of the
+// capturing machine. Attribute types are small numbers, so nflog picks the byte order in which the first type is small.
 func (d *Decoder) nflog(l layer) skip {
 	const inet, bridge, inet6, payload = 2, 7, 10, 9
 	if len(l.b) < 8 {

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// half is one direction of a connection. Every byte before next has been delivered or reported as a gap. Sequence
-// numbers wrap around, so they are always compared by the sign of their 32-bit difference.
+// half is one direction of a connection. Every byte before the sequence number half.next has been delivered or reported
+// as a gap. Sequence numbers wrap around, so they are always compared by the sign of their 32-bit difference.
 type half struct {
 	known   bool   // next is valid
 	next    uint32 // sequence number of the next byte
@@ -31,7 +31,8 @@ type half struct {
 	lastTime time.Time
 }
 
-// chunk is the payload of a segment, in the form in which it is buffered until the earlier data has arrived.
+// chunk is the payload of a TCP segment. A chunk that arrives out of order is buffered until the earlier data has
+// arrived.
 type chunk struct {
 	seq     uint32
 	b       []byte
@@ -50,8 +51,8 @@ func (h *half) arrived() bool {
 	return len(h.waiting) > 0 && h.answers && int32(h.acked-h.waiting[0].seq) >= 0
 }
 
-// precedes reports whether x, a segment from the opposite direction, must wait because it may be the reply to a segment
-// that h still buffers.
+// precedes reports whether h has a buffered segment that must be delivered before x. x comes from the opposite
+// direction, and may be the reply to the buffered segment.
 func (h *half) precedes(x chunk) bool {
 	return len(h.waiting) > 0 && h.waiting[0].number <= x.number && (!h.hole() || h.arrived())
 }
@@ -91,8 +92,8 @@ func (a *Assembler) data(c *Conn, from int, x chunk) {
 	}
 }
 
-// unseen returns the number of bytes sent by c.Ends[from] that the peer has acknowledged but that have not been
-// delivered.
+// unseen returns how many bytes from c.Ends[from] have been acknowledged by the peer, but not yet passed to the
+// Handler.
 func (c *Conn) unseen(from int) int {
 	h := &c.halves[from]
 	if !h.known || !h.answers || !c.Seen[from] || !c.Established {
@@ -167,7 +168,8 @@ func (a *Assembler) drain(c *Conn) {
 	}
 }
 
-// checkHole gives up waiting for data that the other end has acknowledged: it arrived, but was not captured.
+// checkHole stops waiting for missing data if the receiver has acknowledged it. Such data reached the receiver without
+// being captured, so it will not be retransmitted.
 func (a *Assembler) checkHole(c *Conn, from int, at time.Time) {
 	h := &c.halves[from]
 	if !h.hole() || !h.arrived() {

@@ -40,15 +40,16 @@ type Decoder struct {
 const maxDepth = 16
 
 // layer is the unread rest of a frame, starting at the next header. Each Decoder method that takes a layer reads that
-// header and everything after it, and returns either the value decoded or the reason for skipping the frame.
+// header and everything after it. The method returns the reason for skipping the frame, or the zero skip (named
+// decoded) on success.
 type layer struct {
 	b       []byte
 	missing int // bytes that were not captured, at the end
 	depth   int // headers before it that count for maxDepth
 }
 
-// after returns what follows a header of n bytes. If the header is incomplete, it returns no bytes, so that the next
-// step reports it.
+// after returns l without its first n bytes, which hold a header. If l is shorter than that, the result is empty. The
+// code that reads the next header then reports the frame as too short.
 func (l layer) after(n int) layer {
 	if n < 0 || n > len(l.b) {
 		n = len(l.b)
@@ -57,14 +58,15 @@ func (l layer) after(n int) layer {
 	return l
 }
 
-// first returns l limited to its first n bytes. Bytes that were not captured are counted in the field missing.
+// first returns l limited to its first n bytes. If some of these bytes were not captured, layer.missing in the result
+// says how many.
 func (l layer) first(n int) layer {
 	l.missing = max(n-len(l.b), 0)
 	l.b = l.b[:min(n, len(l.b))]
 	return l
 }
 
-// short returns the reason for an incomplete header.
+// short returns the reason for skipping a frame that ends in the middle of a header.
 func (l layer) short() skip {
 	if l.missing > 0 {
 		return skip{reason: cut}

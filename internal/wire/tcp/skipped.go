@@ -20,7 +20,7 @@ var decoded skip
 
 type reason uint8
 
-// The reasons, the gravest first.
+// The reasons for skipping a frame, the most serious first.
 const (
 	unknownLink reason = iota + 1
 	encryptedWiFi

@@ -16,8 +16,8 @@ const (
 	portWireGuard  = 51820
 )
 
-// udp reads a UDP datagram and decodes the tunnel in it, if any. Other programs may use a tunnel's port, so the first
-// bytes of the payload must match as well.
+// udp reads a UDP datagram and decodes the tunnelled traffic in it, if any. A tunnel is recognized by both its port and
+// the first bytes of the payload, because other programs may use the same port.
 func (d *Decoder) udp(l layer) skip {
 	if len(l.b) < 8 {
 		return l.short()
