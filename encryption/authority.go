@@ -131,14 +131,14 @@ const (
 	grace = 5 * time.Minute
 )
 
-// Rotate replaces the key of a filter. Devices start sealing with the new key after a minute. They keep accepting the
-// old key for the duration overlap, since a device that was offline may still use it.
+// Rotate replaces the key of a filter. Devices start sealing with the new key after a minute. The parameter overlap
+// says how long they keep accepting the old key, which a device that was offline may still use.
 func (a *Authority) Rotate(filter string, overlap time.Duration) error {
 	return edit(a.file, &a.state, func(f *authorityFile) error { return f.rotate(filter, lead, max(overlap, 2*lead)) })
 }
 
-// rotate adds a key for filter that takes effect after the delay begin, and makes the older keys expire after the delay
-// end. A zero begin means a revocation.
+// rotate replaces the key of filter. The parameter begin is the delay until the new key takes effect; zero means that a
+// device is being revoked. The parameter end is the delay until the older keys expire.
 //
 // Devices infer from a key's expiry time whether it was revoked (see Key.revokes). An ordinary rotation must therefore
 // neither change the expiry of a revoked key nor set an expiry that looks like a revocation.

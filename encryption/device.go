@@ -160,9 +160,10 @@ func (d *Device) Encrypts(topic string) bool {
 	return filter != "" || err != nil
 }
 
-// SetBridge tells the device that a bridge between two brokers rewrites topics by replacing the leading text original,
-// which may be empty, with prefix. Payloads are then sealed and opened under their original topic. Call SetBridge
-// before using the Device.
+// SetBridge tells the device how a bridge between two brokers rewrites topics, so that payloads can be sealed and
+// opened under their original topic. The parameter original is the text that the bridge removes from the start of a
+// topic, and may be empty. The parameter prefix is the text that the bridge puts in its place. Call SetBridge before
+// using the Device.
 func (d *Device) SetBridge(prefix, original string) {
 	d.bridge.prefix = prefix
 	d.bridge.original = original
@@ -206,9 +207,11 @@ func (d *Device) keyFor(name string) (filter string, err error) {
 	return filter, err
 }
 
-// Seal encrypts a payload for a topic. It returns the payload itself if the topic has no key, or if the payload is
-// empty, since an empty message removes a retained one. It fails if the key was revoked, and before the device has
-// received its first keys, so that nothing is published unencrypted by mistake.
+// Seal encrypts a payload for a topic. If the topic has no key, the payload is returned unchanged. So is an empty
+// payload, which must stay empty in order to remove a retained message.
+//
+// To prevent publishing plain text by mistake, Seal fails if the topic's key was revoked or if the device has not
+// received any keys yet.
 func (d *Device) Seal(topic string, payload []byte) ([]byte, error) { return d.seal(topic, payload, 0) }
 
 // SealWill encrypts the payload of a will, which may be published long after it was sealed.
@@ -259,8 +262,9 @@ func (d *Device) WillOutdated(topic string, sealed []byte) bool {
 	return err != nil || i < 0 || !revokedAt(d.state.Keys[i:]).IsZero()
 }
 
-// current returns the key to seal with: the newest key of filter whose start time has passed. The device's clock may be
-// wrong, so the replacement for a revoked key always counts as started, and the newest key is used if none has started.
+// current returns the key to seal with, which is normally the newest key of filter whose start time has passed. Two
+// exceptions allow for a wrong clock on the device. A key that replaces a revoked key is used even before its start
+// time. And if all keys start in the future, the newest key is used.
 func (d *Device) current(filter string, now time.Time) *Key {
 	var last, begun *Key
 	for i := range d.state.Keys {
@@ -371,7 +375,7 @@ func (d *Device) updateKeys(message []byte) error {
 	return edit(d.file, &d.state, take)
 }
 
-// replaceKeys sets the keys, and remembers the filters that no longer have one.
+// replaceKeys replaces the device's keys. Filters that are left without a key are recorded in f.Revoked.
 func (f *deviceFile) replaceKeys(keys []Key) {
 	has := func(filter string) bool {
 		return slices.ContainsFunc(keys, func(k Key) bool { return k.Topics == filter })

@@ -71,8 +71,8 @@ func sealKeys(device string, number uint64, keys []Key, to hpke.PublicKey, signe
 	return append(b, ed25519.Sign(signer, signed(topic, b))...), nil
 }
 
-// openKeys verifies and decrypts a key message, and returns its sequence number and keys. It returns ErrOldGrant unless
-// the sequence number is greater than after.
+// openKeys verifies and decrypts a key message, and returns its sequence number and keys. The parameter after is the
+// highest sequence number that counts as outdated. For an outdated message, the error is ErrOldGrant.
 func openKeys(device string, message []byte, after uint64, own hpke.PrivateKey, signer ed25519.PublicKey) (uint64, []Key, error) {
 	topic := TopicOf(device)
 	end := len(message) - ed25519.SignatureSize

@@ -28,12 +28,16 @@ type Key struct {
 
 const secretBytes = 32
 
-// revokes reports whether k has replaced the previous key of its filter because a device was revoked. Key messages have
-// no field for this: only a revocation lets two keys overlap by exactly grace.
+// revokes reports whether k replaced the previous key of its filter because a device was revoked. Key messages do not
+// state the reason, so it is inferred from the times. The previous key expires exactly one grace period after the start
+// of k only in the case of a revocation.
 func (k *Key) revokes(previous *Key) bool { return previous.Until.Equal(k.From.Add(grace)) }
 
-// revokedAt returns when a device that had keys[0] was first revoked, or the zero time. keys are in the order of their
-// creation. A device gets all earlier keys of a filter, so each later revocation counts.
+// revokedAt returns the time at which keys[0] was revoked, or the zero time if it never was. The keys must be ordered
+// from oldest to newest.
+//
+// Revoking a later key of the same filter also revokes keys[0], because the revoked device was given all earlier keys
+// too. The earliest such revocation counts.
 func revokedAt(keys []Key) time.Time {
 	previous := &keys[0]
 	for i := 1; i < len(keys); i++ {

@@ -36,7 +36,7 @@ type record struct {
 	at            int64
 }
 
-// Kinds of records, with the meaning of number and value.
+// The kinds of records in the replay log. The comment on each kind says what the record's number and value fields hold.
 const (
 	recordLive     = 1 // a message: its number, and the hash of its topic
 	recordRetained = 2 // the same for a retained message

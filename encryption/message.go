@@ -148,7 +148,7 @@ func parse(b []byte) (h header, ciphertext []byte, err error) {
 	return h, nil, ErrChanged
 }
 
-// sealer encrypts and decrypts the messages of a sender with a key.
+// sealer encrypts and decrypts messages for one combination of sender and key.
 type sealer struct {
 	aead cipher.AEAD
 	iv   [nonceBytes]byte

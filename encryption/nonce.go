@@ -5,9 +5,10 @@ import (
 	"encoding/binary"
 )
 
-// series is a sender number with a range of message numbers. The two numbers determine the nonce, so no pair may be
-// used twice. Because a key file can be copied or restored, and a clock can be set back, a series starts at random and
-// is never written to disk.
+// series supplies the values from which nonces are built: one sender ID, and a range of message numbers. No combination
+// of sender and message number may be used twice. A series therefore starts at random and is never written to disk.
+// Neither a stored counter nor the time would be safe, since a key file can be copied or restored, and a clock can be
+// set back.
 //
 // Readers must remember every sender, and can order messages only within one sender. To keep the number of senders low,
 // processes share a series if the system offers shared memory that outlives them; see reserveShared.
@@ -23,7 +24,8 @@ func newSeries() series {
 	return series{sender: randomNumber(), next: binary.BigEndian.Uint64(b[:]) & (maxCounter >> 1), end: maxCounter + 1}
 }
 
-// number returns the header of the next message. offset is added to the sender.
+// number allocates the next message number, and returns the header for sealing that message with key. The parameter
+// offset is added to the sender ID in the header.
 func (d *Device) number(key *Key, offset uint32) header {
 	s := &d.series
 	if s.next == s.end {

@@ -44,8 +44,8 @@ func reserveShared(name string) (s series, ok bool) {
 	return s, err == nil
 }
 
-// privateMemory reports whether a file cannot return to an earlier state: it is not on a disk, and no other user can
-// write it.
+// privateMemory reports whether the open file fd is held in memory (tmpfs) and is accessible only to the current user.
+// Such a file cannot be rolled back to an earlier state, which would repeat nonces.
 func privateMemory(fd int) bool {
 	var system syscall.Statfs_t
 	if syscall.Fstatfs(fd, &system) != nil || system.Type != tmpfs {

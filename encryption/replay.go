@@ -108,11 +108,12 @@ func (x *replayGuard) outdated(m arrived) bool {
 	return m.counter < all[i].counter || slices.ContainsFunc(all, later)
 }
 
-// setLast records m as its sender's latest message on its topic, unless a newer message is known. ahead is true if m
-// has so far arrived only as a retained message.
+// setLast records m as its sender's latest message on its topic, unless a newer message is known. The parameter ahead
+// is true if m has so far arrived only as a retained message.
 //
-// If the newer message overtook m by arriving as a retained message, setLast forgets its number. Its queued copy is
-// then accepted after m, so that the reader ends up with the newest value.
+// A newer message can overtake m by arriving as a retained message, while a second copy is still queued behind m. In
+// that case setLast marks the newer message as not yet received. The queued copy is then accepted, so the reader ends
+// up with the newest value.
 func (x *replayGuard) setLast(m arrived, ahead bool) {
 	all := x.topics[m.topic]
 	for i := range all {
@@ -175,7 +176,7 @@ func (x *replayGuard) numbersOf(from sender) *seen {
 	return s
 }
 
-// forget removes the older half of each sender's numbers.
+// forget frees memory by dropping the older half of the message numbers stored for each sender.
 func (x *replayGuard) forget() {
 	x.blocks = 0
 	for _, s := range x.senders {

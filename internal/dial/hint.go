@@ -168,7 +168,8 @@ func hintTLS(err error) string {
 	return ""
 }
 
-// alert returns the TLS alert sent by the server, or 0 if there is none with a hint.
+// alert extracts from err the TLS alert that the server sent. It recognizes only alerts 40 to 120, which include all
+// alerts that have a hint, and returns 0 for any other error.
 func alert(err error) tls.AlertError {
 	e, ok := errors.AsType[*net.OpError](err)
 	if !ok || e.Op != "remote error" {

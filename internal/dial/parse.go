@@ -281,8 +281,10 @@ func (t Target) String() string {
 }
 
 // CheckRemote validates a broker address received through the API. It rejects Unix sockets and addresses that contain
-// credentials. Error messages start with field. owner, "monitor" or "broker", names the program whose configuration
-// file may use a Unix socket.
+// credentials.
+//
+// Two parameters are used only in error messages. The parameter field is the name of the API field. The parameter owner
+// is "monitor" or "broker", and tells the user in which program's configuration file a Unix socket is allowed.
 func CheckRemote(field, address, owner string) error {
 	const such = "for example mqtts://broker.example"
 	t, err := Parse(address)

@@ -121,8 +121,9 @@ func interleave(ips []netip.Addr) []netip.Addr {
 
 type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
 
-// race tries the addresses in order. It starts the next attempt when one fails or after stagger, and returns the
-// first connection. All attempts have ended when it returns.
+// race dials the addresses in order, with overlapping attempts, and returns the first connection that succeeds. The
+// next attempt starts as soon as an attempt fails or the stagger delay has passed. All attempts have ended when race
+// returns.
 func race(ctx context.Context, network string, addresses []string, dial dialFunc, report func(Event)) (net.Conn, error) {
 	type result struct {
 		conn net.Conn

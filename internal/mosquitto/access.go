@@ -155,8 +155,9 @@ func (c *conversion) finishShared() {
 	}
 }
 
-// finishAliases sets Myelin's topic alias limit key to the lowest value that any listener has for option. usual is
-// Mosquitto's default.
+// finishAliases translates a limit on topic aliases, which is per listener in Mosquitto but global in Myelin. It uses
+// the lowest value of any listener. The arguments are the name of Mosquitto's option, the name of Myelin's setting, and
+// Mosquitto's default value.
 func (c *conversion) finishAliases(option, key string, usual int64) {
 	of := func(l *listener) int64 {
 		if at, ok := l.own[option]; ok {
@@ -173,8 +174,9 @@ func (c *conversion) finishAliases(option, key string, usual int64) {
 	}
 }
 
-// lacksIntermediate reports whether the certificate file lacks an intermediate certificate that clients need and that
-// is in the authorities file. It also returns true if the certificate file cannot be read.
+// lacksIntermediate reports whether the server's certificate chain must be completed with an intermediate certificate
+// from the CA file. The arguments are the paths of the certificate file and the CA file. The result is also true if the
+// certificate file cannot be read.
 func lacksIntermediate(certificate, authorities string) bool {
 	chain := certificatesOf(certificate)
 	return len(chain) == 0 || (len(chain) == 1 && slices.ContainsFunc(certificatesOf(authorities), func(a *x509.Certificate) bool {

@@ -12,8 +12,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/mosquitto/dynsec"
 )
 
-// dynamicPlugin is the name of Mosquitto's dynamic security plugin. It is also the key under which a listener's
-// security options hold the line that names the plugin's file.
+// dynamicPlugin is the name of Mosquitto's dynamic security plugin. It also serves as a map key in a listener's
+// security options. The value under that key is the configuration line with the path of the plugin's file.
 const dynamicPlugin = "mosquitto_dynamic_security"
 
 // File is an additional file that the caller should write next to the generated configuration.
@@ -23,7 +23,8 @@ type File struct {
 	Secret bool // it has passwords or their hashes
 }
 
-// beside returns the path for an additional file: Output with its extension replaced by ending.
+// beside returns the path for an additional file next to the generated configuration. It replaces the extension of
+// o.Output with the given suffix.
 func (o Options) beside(ending string) string {
 	name := strings.TrimSuffix(o.Output, filepath.Ext(o.Output)) + ending
 	if abs, err := filepath.Abs(name); err == nil {

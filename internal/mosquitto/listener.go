@@ -12,8 +12,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 )
 
-// opened returns the listeners that Mosquitto would open. It omits the extra default listener that Mosquitto opens
-// merely because a listener option precedes the first `listener` line.
+// opened returns the listeners that Mosquitto would open, with one exception. If a listener option precedes the first
+// `listener` line, Mosquitto may open an extra listener on port 1883 as a side effect. That listener is left out.
 func (c *conversion) opened() []*listener {
 	all := c.listeners
 	switch cause := c.openingLine(); {
@@ -148,8 +148,9 @@ func (c *conversion) joinFamilies() {
 	c.open = kept
 }
 
-// openingLine returns the line that makes Mosquitto open a listener without a `listener` line. Its key is empty if
-// there is none.
+// openingLine returns the configuration line, such as `port` or `cafile`, that causes Mosquitto to open its default
+// listener. The default listener has no `listener` line of its own. If no line has this effect, the result is the zero
+// value.
 func (c *conversion) openingLine() line {
 	own := c.first.own
 	for _, key := range []string{
@@ -263,7 +264,8 @@ func (c *conversion) versions(l *listener) *obstacle {
 	return nil
 }
 
-// noteSocket notes the options of a listener that have no counterpart and do not protect anything.
+// noteSocket adds a note for each listener option that Myelin does not support and that can be dropped without
+// weakening security.
 func (c *conversion) noteSocket(l *listener) {
 	c.noteEach(l.own, "Myelin serves no files: use a web server", "http_dir")
 	c.noteEach(l.own, "the QoS is not limited: a policy can limit the QoS of topics (docs/tasks/authorization.md)", "max_qos")

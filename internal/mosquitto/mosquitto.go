@@ -200,8 +200,9 @@ func (c *conversion) set(key, value string, from line) { c.settings[key] = setti
 // inContainer is the configuration folder in the official container image.
 const inContainer = "/mosquitto/config"
 
-// path returns the path of a file or folder. A relative path starts at the folder of the configuration, where Mosquitto
-// is usually started. A path in the container image's configuration folder is also searched beside the configuration.
+// path resolves a file or directory name from the Mosquitto configuration. A relative name is resolved against the
+// configuration's directory, where Mosquitto is usually started. If a path under /mosquitto/config, the container
+// image's directory, does not exist, the file is also looked for next to the configuration.
 func (c *conversion) path(name string) string {
 	switch {
 	case !filepath.IsAbs(name):

@@ -18,8 +18,9 @@ type plugin struct {
 // sqlitePlugin is the plugin of Mosquitto 2.1 that stores sessions and messages.
 const sqlitePlugin = "mosquitto_persist_sqlite"
 
-// replaces returns the built-in option that is equivalent to the plugin, or "" if there is none. The plugin's only
-// option has the same name.
+// replaces returns the name of the built-in Mosquitto option that does the same job as the plugin: "password_file",
+// "acl_file", or "" for other plugins. These two plugins take a single option, which has the same name as the built-in
+// option.
 func (p *plugin) replaces() string {
 	return map[string]string{"mosquitto_password_file": "password_file", "mosquitto_acl_file": "acl_file"}[p.name]
 }

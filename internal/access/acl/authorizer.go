@@ -69,7 +69,7 @@ func (a *Authorizer) change(edit func(*state)) {
 	}
 }
 
-// Ruled reports whether there is a policy, or stored roles.
+// Ruled reports whether the Authorizer has a source of access rules: a policy or stored roles.
 func (a *Authorizer) Ruled() bool { s := a.now.Load(); return s.policy != nil || s.stored != nil }
 
 // Epoch implements broker.Authorizer.

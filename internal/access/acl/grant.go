@@ -32,7 +32,8 @@ const (
 	maxNamedRoles    = 200
 )
 
-// ParseGrant parses a JSON list of rules for one client. from names the source of the rules.
+// ParseGrant parses a JSON list of rules for one client. The first argument says where the rules came from, and becomes
+// the Name of the Policy.
 func ParseGrant(from string, text []byte) (*Policy, error) { return parseGranted(from, text, false) }
 
 // ParseGrantWithRoles parses the JSON rules in text, which may be nil, and adds the roles named in a client's
@@ -58,7 +59,8 @@ func ParseGrantWithRoles(from string, text []byte, roles []string) (any, error) 
 	return p, nil
 }
 
-// Roles returns the roles that a grant names. The broker selects quotas by them.
+// Roles returns the roles that were named in a client's credentials, if p holds that client's own rules. The broker
+// uses these roles to select quotas.
 func (p *Policy) Roles() []string { return p.named }
 
 // parseGranted parses the rules of a client, or of a stored role.

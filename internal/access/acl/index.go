@@ -89,9 +89,11 @@ func (p *pattern) literalPrefix() (levels []string) {
 	return levels
 }
 
-// find appends to lists the rules whose patterns can match f, a topic name or filter. Such a pattern starts like f,
-// up to the first wildcard in either. If the first wildcard is in f, the pattern is narrower than f, and only a
-// denying rule can match.
+// find looks up the rules that might match f, which is a topic name or filter. It appends their positions to lists, as
+// one or more slices.
+//
+// A rule is a candidate if its pattern and f have the same levels until either reaches a wildcard. If f reaches a
+// wildcard first, the pattern covers only part of f. In that case only denying rules are candidates.
 func (p *places) find(lists [][]int32, f string) [][]int32 {
 	if p.byPrefix == nil {
 		return appendNonEmpty(lists, p.all)
@@ -128,7 +130,8 @@ func appendNonEmpty(lists [][]int32, l []int32) [][]int32 {
 	return lists
 }
 
-// popLowest removes and returns the lowest position of the sorted lists, or -1 if they are empty.
+// popLowest finds the lowest rule position in any of the lists, removes it and returns it. Each list must be sorted.
+// The result is -1 if all lists are empty.
 func popLowest(lists [][]int32) int32 {
 	low := int32(-1)
 	for _, l := range lists {
@@ -144,7 +147,8 @@ func popLowest(lists [][]int32) int32 {
 	return low
 }
 
-// candidates appends to lists all rules that may decide about q. roles are the rules for the user's roles.
+// candidates looks up the rules that might match q, and appends slices of their positions to lists. It searches the
+// rules for everybody, for the user's roles (passed in the last argument), and for the user.
 func (x *index) candidates(lists [][]int32, q *Query, roles *rulesOf) [][]int32 {
 	for _, r := range [...]*rulesOf{x.everybody, roles, x.users[q.User]} {
 		switch {
@@ -158,7 +162,7 @@ func (x *index) candidates(lists [][]int32, q *Query, roles *rulesOf) [][]int32 
 	return lists
 }
 
-// maxLists bounds the lists that candidates appends.
+// maxLists is the maximum number of slices that one call of index.candidates appends.
 const maxLists = 3 * (maxLevels + 2)
 
 // newIndex returns the index of the rules.

@@ -66,8 +66,8 @@ func (r *rule) place() string {
 	return fmt.Sprint("line ", r.Line)
 }
 
-// openTopics maps a user name to the filters that the rules seen so far allow unconditionally, each with the first rule
-// that allows it. The name "" stands for everybody.
+// openTopics tracks which topic filters are already allowed unconditionally while Lint goes through the rules. The map
+// key is a user name, or "" for everybody. Each tree maps a filter to the first rule that allows it.
 type openTopics map[string]*topic.Tree[*rule]
 
 // newOpenTopics returns an openTopics with one empty tree for everybody and one for each user named in a denying rule.
@@ -103,8 +103,9 @@ func (o openTopics) add(r *rule) {
 	}
 }
 
-// shadow returns an earlier rule that shadows a denying rule by allowing one of its topics to one of its users,
-// together with a description of that topic. It returns nil if there is no such rule.
+// shadow checks whether the rule denial comes too late, because an earlier rule already allows one of the denied topics
+// to one of the affected users. If so, it returns the earlier rule and a description of the topic. Otherwise the
+// returned rule is nil.
 func (o openTopics) shadow(denial *rule) (before *rule, what string) {
 	for _, u := range append([]string{""}, denial.Users...) {
 		if o[u] == nil {

@@ -163,9 +163,9 @@ func (p *pattern) word(s string, placeholders *regexp.Regexp) (l level) {
 	return l
 }
 
-// fits reports whether the client's names can replace the placeholders of p. A name with a wildcard or a separator
-// would widen the pattern, an empty one would leave an empty level, and a leading $ would lead to topics that
-// wildcards do not match.
+// fits reports whether the values in w can safely replace the placeholders of p. Three kinds of value are unsafe. A
+// value with a wildcard or a slash would widen the pattern. An empty value would leave an empty level. A value that
+// puts $ at the start of the pattern would reach special topics, which wildcards do not match.
 func (p *pattern) fits(w *placeholderValues) bool {
 	badClient := p.client && !plain(w.client)
 	if badClient || (p.user && !plain(w.user)) || !w.hasAttributes(p.attributes) {
@@ -175,8 +175,9 @@ func (p *pattern) fits(w *placeholderValues) bool {
 	return first.kind != word || first.parts[0].what == none || w.value(&first.parts[0])[0] != '$'
 }
 
-// denied returns the pattern that a denying rule applies to this client. A client must not evade the rule through a
-// name that cannot fill a placeholder, so in that case the pattern is widened to every topic that could be meant.
+// denied returns the pattern to use when p belongs to a denying rule. That is normally p itself. If a value in w cannot
+// fill its placeholder, for example because it contains a slash, the result is a wider pattern that covers every topic
+// that could be meant. A client therefore cannot evade the rule by choosing such a name.
 func (p *pattern) denied(w *placeholderValues) *pattern {
 	badClient := p.client && strings.ContainsAny(w.client, "+#/\x00")
 	if badClient || (p.user && strings.ContainsAny(w.user, "+#/\x00")) || !w.hasAttributes(p.attributes) {
@@ -185,7 +186,8 @@ func (p *pattern) denied(w *placeholderValues) *pattern {
 	return p
 }
 
-// plain reports whether a name can be part of a level.
+// plain reports whether name can be inserted into a topic level: it is not empty, and contains no wildcard, slash or
+// NUL.
 func plain(name string) bool {
 	return name != "" && !strings.ContainsAny(name, "+#/\x00")
 }
@@ -205,8 +207,8 @@ func (l *level) is(s string, w *placeholderValues) bool {
 // dollar reports whether the level starts with $. Wildcards do not match such a first level [MQTT-4.7.2-1].
 func (l *level) dollar() bool { return l.kind == word && strings.HasPrefix(l.parts[0].text, "$") }
 
-// covers reports whether p matches every topic name that the filter f matches. A topic name is a filter that matches
-// only itself. f must be valid and without $share, and fits must be true.
+// covers reports whether p matches every topic name that the filter f matches. f may also be a plain topic name. It
+// must be valid and have no $share prefix. The caller must have checked that p.fits(w) is true.
 func (p *pattern) covers(f string, w *placeholderValues) bool {
 	last := len(p.levels) - 1
 	for i, more := 0, true; ; i++ {

@@ -189,7 +189,8 @@ func (p *Policy) rolesOf(user string) roleSet {
 	return roleSet{}
 }
 
-// factsOf returns the facts for q. The caller puts them back into the pool.
+// factsOf returns the input for evaluating conditions against q. The result comes from the pool p.facts, and the caller
+// must put it back after use.
 func (p *Policy) factsOf(q *Query) *facts {
 	f, _ := p.facts.Get().(*facts)
 	if f == nil {

@@ -20,8 +20,8 @@ import (
 // have roles that the file declares. Unknown roles in credentials are ignored, because an identity provider also serves
 // other programs.
 
-// UseStored adds stored users and roles to the rules. From then on, whatever no rule allows is denied. Call it again
-// whenever the rights of a user have changed, and then Broker.Reauthorize.
+// UseStored makes the Authorizer apply the stored users and roles in d. Afterwards, a request is denied unless a rule
+// allows it. Whenever a user's rights have changed, call UseStored again and then call Broker.Reauthorize.
 func (a *Authorizer) UseStored(d identity.Directory) { a.change(func(s *state) { s.stored = d }) }
 
 // With returns a copy of the Authorizer that takes its stored users and roles from d.
@@ -94,7 +94,8 @@ func (s *state) rolesOf(q *Query) iter.Seq[*Policy] {
 	}
 }
 
-// compiled returns the rules of a role. A role that cannot be read denies everything, because it may have denials.
+// compiled returns the rules of a stored role as a Policy. If the rules cannot be parsed, the Policy denies everything,
+// because ignoring the role could drop denying rules.
 func compiled(r *identity.Role) *Policy {
 	if p, ok := r.Compiled.Load().(*Policy); ok {
 		return p
@@ -172,7 +173,8 @@ func (p *Policy) PlaceOfRole(name string) string {
 	return p.Name + ":" + strconv.Itoa(p.lines.roles[name])
 }
 
-// ParseRole reads the rules of a role: a list in YAML or JSON, written like `rules` in a file. name is for the errors.
+// ParseRole parses the rules of a role. The text is a YAML or JSON list with the syntax of the `rules` section in a
+// policy file. The parameter name identifies the text in error messages.
 func ParseRole(name string, text []byte) ([]Rule, error) {
 	root, faults := yamlfile.Parse(name, text, 1)
 	if root != nil && root.Kind == yaml.MappingNode && len(root.Content) == 2 && root.Content[0].Value == "rules" {

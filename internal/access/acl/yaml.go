@@ -128,8 +128,10 @@ func (r *reader) fault(n *yaml.Node, what, hint string) {
 	r.faults = append(r.faults, fault.Fault{Where: r.name, Line: n.Line, What: what, Hint: hint})
 }
 
-// fill decodes a YAML mapping into a struct, and reports whether it succeeded. A key or list item without a value is an
-// error: the key may have been meant as a restriction, and an unquoted `null` may have been meant as a user name.
+// fill decodes a YAML mapping into a struct, and reports whether it succeeded.
+//
+// A null value in a mapping or list is an error, because ignoring it could change what a rule means. The author may
+// have forgotten the value of a restriction, or may have meant an unquoted `null` as a user name.
 func (r *reader) fill(n *yaml.Node, to any) bool {
 	if r.faults.Enough() {
 		return false
@@ -155,7 +157,7 @@ func (r *reader) fill(n *yaml.Node, to any) bool {
 
 func isNull(n *yaml.Node) bool { return n.ShortTag() == "!!null" }
 
-// isEmpty reports whether a value would be null without its quotes.
+// isEmpty reports whether n is a scalar that is empty or spells null, whether or not it is quoted.
 func isEmpty(n *yaml.Node) bool {
 	return n.Kind == yaml.ScalarNode && isNull(&yaml.Node{Kind: yaml.ScalarNode, Value: n.Value})
 }
@@ -266,7 +268,9 @@ func (r *reader) rule(n *yaml.Node) {
 	r.p.rules = append(r.p.rules, x)
 }
 
-// audience checks whom a rule applies to. An empty list is an error, because it would mean everybody.
+// audience validates the keys users, roles and anonymous of rule x. An empty list of users or roles is an error,
+// because the rule would then apply to everybody. The callback has reports whether a key is present, and the callback
+// bad records a fault.
 func (r *reader) audience(x *rule, has func(key string) bool, bad func(key, what, hint string)) {
 	const hint = "list some, or remove the line to apply the rule to everybody"
 	if has("users") && len(x.Users) == 0 {

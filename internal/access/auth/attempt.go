@@ -145,8 +145,8 @@ func (a *attempt) end(by string, x answer) {
 	}
 }
 
-// clientCode returns the reason code for the client. Some codes are allowed in a CONNACK only, but a client that
-// authenticates again gets a DISCONNECT.
+// clientCode adapts a reason code to the packet that will carry it. A failed reauthentication is answered with a
+// DISCONNECT, so in that case codes that are valid only in a CONNACK are replaced.
 func (a *attempt) clientCode(code packet.Reason) packet.Reason {
 	if a.r.Reauthenticate {
 		switch code {

@@ -131,8 +131,8 @@ func acceptAnonymous(r *request) answer {
 	return answer{}
 }
 
-// acceptCertificate accepts clients whose user name comes from their certificate, which TLS has verified. A certificate
-// alone says nothing about a user name that the client sends.
+// acceptCertificate accepts a client if its user name was derived from its verified TLS certificate. It does not accept
+// a user name that the client chose itself, because the certificate does not prove that name.
 func acceptCertificate(r *request) answer {
 	if r.Client.FromCertificate && r.user != "" {
 		return answer{verdict: yes}

@@ -105,7 +105,8 @@ type methodSet struct {
 	allowsEveryone bool                // everybody may connect everywhere
 }
 
-// fromListener is the source name of the grants that are made from Options.CertificateRoles.
+// fromListener is the name given to grants that are built from Options.CertificateRoles. It shows that their roles come
+// from the listener's configuration.
 const fromListener = "listener"
 
 // noMethod is the method name under which an attempt is counted if no method decided it.
@@ -222,7 +223,8 @@ func (auth *Authenticator) eachFile(f func(k fileMethod) error) error {
 	return errors.Join(errs...)
 }
 
-// faultsChanged remembers the errors of the files, and reports whether they differ from the last ones.
+// faultsChanged reports whether err, the result of reloading the files, differs from the error passed to the previous
+// call.
 func (auth *Authenticator) faultsChanged(err error) bool {
 	text := fault.Of(err).Error()
 	auth.mu.Lock()
@@ -235,8 +237,8 @@ func (auth *Authenticator) faultsChanged(err error) bool {
 // checkInterval is the time between two checks for changed files.
 const checkInterval = 2 * time.Second
 
-// Watch follows the files until ctx is done. It calls changed when users or keys have changed, because some
-// connected clients may no longer be allowed.
+// Watch reloads the authentication files whenever they change, until ctx is done. After loading new users or token keys
+// it invokes the callback, so that the caller can check whether connected clients are still allowed.
 func (auth *Authenticator) Watch(ctx context.Context, changed func()) {
 	for range clock.Ticks(ctx.Done(), checkInterval) {
 		before := auth.files()
@@ -259,7 +261,7 @@ func (auth *Authenticator) reloadChanged() {
 	}
 }
 
-// Count is the number of attempts that a method has decided with one result.
+// Count is the number of authentication attempts for one combination of method and result.
 type Count struct {
 	Method, Result string // Method is one of Names, or "none"; Result is accepted, refused or failed
 	N              uint64

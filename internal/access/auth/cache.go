@@ -56,8 +56,10 @@ func (c *cache[V]) get(key [32]byte) (none V) {
 	return none
 }
 
-// put caches a decision for the duration keep. It also sweeps out expired entries periodically, because their digests
-// are easier to crack than a password hash. If the cache is full, it evicts arbitrary entries.
+// put caches a decision. The parameter keep says for how long. If the cache is full, arbitrary entries are evicted.
+//
+// put also removes expired entries periodically. They should not linger in memory, because their digests are easier to
+// crack than a password hash.
 func (c *cache[V]) put(key [32]byte, value V, keep time.Duration) {
 	if keep <= 0 {
 		return

@@ -143,7 +143,8 @@ type absence struct {
 	lost  bool            // the whole file was lost, so the user may return with any identifier
 }
 
-// departureMemory is how long a departure is remembered after its sessions were due to end.
+// departureMemory is how long a user who disappeared from the password file is remembered, counted from the time when
+// the user's sessions were due to end.
 const departureMemory = 24 * time.Hour
 
 // noteUnusable records that the file could not be used.
@@ -190,8 +191,9 @@ func (d *departures) follow(next *users, keep time.Duration, now time.Time) (gon
 	return gone
 }
 
-// state reports whether u still exists, is missing or was deleted. ours says that u came from this broker's file, even
-// if this process never saw it there. news is true if this call is the first to find the user missing.
+// state reports whether u still exists, is missing or was deleted. The parameter ours is true if u is known to come
+// from this broker's password file, even if this process never saw u there. The parameter keep is how long a user must
+// be missing to count as deleted. The second result is true if this call is the first to find the user missing.
 func (d *departures) state(u fileUser, ours bool, keep time.Duration, now time.Time) (_ broker.UserState, news bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

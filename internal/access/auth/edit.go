@@ -27,7 +27,7 @@ type Change struct {
 	Hash string
 }
 
-// Kinds of hashes. PBKDF2 and SHA512 have their names from `mosquitto_passwd -H`.
+// The supported kinds of password hash. The values of PBKDF2 and SHA512 are the names that `mosquitto_passwd -H` uses.
 const (
 	Argon2id = "argon2id"
 	PBKDF2   = "sha512-pbkdf2"

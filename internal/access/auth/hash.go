@@ -30,7 +30,8 @@ const (
 	schemeSCRAM                  // $scram-sha-256$i=…,s=…$STORED KEY$SERVER KEY
 )
 
-// Costs of new hashes: 19 MiB and about 20 ms each, so that many clients can reconnect at once.
+// Cost parameters for new password hashes. Computing one hash takes only 19 MiB and about 20 ms, so that many clients
+// can reconnect at once.
 const (
 	argonMemory = 19 << 10 // KiB
 	argonPasses = 2

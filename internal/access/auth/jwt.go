@@ -52,7 +52,8 @@ type JWTOptions struct {
 	Roles string `key:"roles"`
 }
 
-// jwt is the method for tokens, which are the password of a CONNECT or the data of an enhanced authentication.
+// jwt is the method that authenticates clients by JSON Web Tokens. A client sends its token either as the password in
+// CONNECT or as the data of an enhanced authentication.
 type jwt struct {
 	o     JWTOptions
 	algs  []jose.SignatureAlgorithm

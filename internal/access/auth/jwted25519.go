@@ -12,7 +12,8 @@ import (
 // "Ed25519" and "EdDSA" are equivalent here.
 const ed25519Name jose.SignatureAlgorithm = "Ed25519"
 
-// plainAlgorithm returns the name of an algorithm in the configuration.
+// plainAlgorithm returns the name that the configuration uses for a signature algorithm. "Ed25519" becomes "EdDSA", and
+// other names are unchanged.
 func plainAlgorithm(a jose.SignatureAlgorithm) string {
 	if a == ed25519Name {
 		return string(jose.EdDSA)

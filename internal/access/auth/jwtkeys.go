@@ -24,8 +24,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
 )
 
-// tokenKey is a key for verifying tokens. Its type determines the algorithms, so a public key is never used as a
-// secret.
+// tokenKey is a key for verifying tokens. The type of the key determines which signature algorithms are accepted, so a
+// forged token cannot have a public key treated as an HMAC secret.
 type tokenKey struct {
 	id   string // the tokens' kid; "": none
 	algs []jose.SignatureAlgorithm
@@ -76,8 +76,8 @@ func newTokenKey(key any) (tokenKey, error) {
 	return k, nil
 }
 
-// parseTokenKeys parses a file with keys: PEM with public keys and certificates, a JWK or a JWK set, or a secret,
-// which is the whole file without the final line break.
+// parseTokenKeys parses a file of keys for verifying tokens. The file may contain public keys and certificates in PEM,
+// a JWK, a JWK set, or a shared secret. A secret consists of the whole file except the final line break.
 func parseTokenKeys(file []byte) ([]tokenKey, error) {
 	text, _ := readable.Text(file) // a secret need not be text
 	switch trimmed := bytes.TrimSpace(text); {
@@ -101,7 +101,8 @@ func parseTokenKeys(file []byte) ([]tokenKey, error) {
 // byte-order mark and a brace.
 var jsonObject = regexp.MustCompile(`^\{\s*["}]`)
 
-// publicText finds a public key in a result of bareASCII: PEM or RFC 4716, a JWK, OpenSSH's format, or XML.
+// publicText matches the text formats of public keys: PEM, RFC 4716, JWK, OpenSSH and XML. The input must first be
+// stripped of spaces and quotes by bareASCII.
 var publicText = regexp.MustCompile(
 	`--BEGIN\w*(PUBLICKEY|CERTIFICATE)|kty:(RSA|EC|OKP)|(ssh-rsa|ssh-ed25519|ecdsa-sha2-nistp\d+)AAAA|<RSAKeyValue`)
 
@@ -120,7 +121,8 @@ func isPublic(file []byte) bool {
 	return slices.ContainsFunc(forms, func(b []byte) bool { return publicText.MatchString(bareASCII(b)) || beginsWithPublicDER(b) })
 }
 
-// bareASCII returns the visible ASCII characters of b except quotes. They are the same in UTF-8, UTF-16 and UTF-32.
+// bareASCII returns only the visible ASCII characters of b, and also drops quotes. ASCII text thus gives the same
+// result whether it is encoded in UTF-8, UTF-16 or UTF-32.
 func bareASCII(b []byte) string {
 	return string(slices.DeleteFunc(slices.Clone(b), func(c byte) bool { return c <= ' ' || c > '~' || c == '"' || c == '\'' }))
 }
@@ -171,7 +173,8 @@ func parsePEM(text []byte) (keys []tokenKey, err error) {
 // maxKeys bounds the keys of a JWK set.
 const maxKeys = 1000
 
-// parseJWKs parses a JWK or a JWK set [RFC 7517]. Unusable keys of a set are ignored. secrets allows symmetric keys.
+// parseJWKs parses a JWK or a JWK set [RFC 7517]. It skips unusable keys in a set. Symmetric keys are accepted only if
+// the parameter secrets is true.
 func parseJWKs(text []byte, secrets bool) ([]tokenKey, error) {
 	var set struct {
 		Keys []json.RawMessage `json:"keys"`

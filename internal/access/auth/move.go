@@ -9,7 +9,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// removedID is the identifier of a user that counts as removed in every catalog.
+// removedID is a user identifier that no stored user ever has. Every catalog therefore treats a user with this
+// identifier as removed.
 const removedID = storedID + "0"
 
 // MovedUserID translates a session's user identifier (see broker.UserKeeper) when the session moves to another broker.

@@ -88,8 +88,11 @@ func (p *pool) wait() time.Duration {
 	return time.Duration(p.waited.Load())
 }
 
-// enqueue queues a job for an address, and returns at once. It returns false if the queue is full or the pool is
-// closed. If the queue is full, the last job of the address with the most jobs is dropped, unless that is this address.
+// enqueue queues a job on behalf of a client address, and reports whether the job was accepted. It does not wait for
+// the job. A closed pool accepts no jobs.
+//
+// If the pool is full, enqueue makes room by dropping the newest job of the address with the longest queue. If no other
+// queue is longer than this address's queue would become, the new job is rejected instead.
 func (p *pool) enqueue(from string, do func(late bool)) bool {
 	p.mu.Lock()
 	l := p.queues[from]

@@ -22,9 +22,11 @@ type (
 	byOldStored struct{ *identity.User } // its OldPassword
 )
 
-// StillValid implements broker.Revalidator. A client stays connected as long as its listener has the method that
-// accepted it, and that method still has its password or the key of its token. A service is not asked again; its
-// answer can say when it expires.
+// StillValid implements broker.Revalidator. A client may stay connected if two conditions hold. Its listener must still
+// offer the method that authenticated the client. And the client's password, or the key that signed its token, must
+// still be valid.
+//
+// An HTTP authentication service is not asked again. The service can instead set an expiry time in its original answer.
 func (auth *Authenticator) StillValid(c *broker.Client) bool {
 	d := auth.now.Load()
 	chain := d.methodsOf(c.Listener)
@@ -81,8 +83,9 @@ func (p *passwords) isCurrent(user string, h *hash) bool {
 	return is != nil && is.text == h.text
 }
 
-// isCurrent reports whether a key is still valid. A key from a URL is valid until the token expires, so that one
-// incomplete set does not disconnect everybody.
+// isCurrent reports whether clients whose tokens were verified with k may stay connected. For a key fetched from a URL,
+// they may stay until their tokens expire. Otherwise a single incomplete key set from the server could disconnect
+// everybody.
 func (m *jwt) isCurrent(k *tokenKey) bool {
 	if k.fetched {
 		return m.web != nil

@@ -161,7 +161,8 @@ func (s *service) question(r *request) any {
 	return q
 }
 
-// queue runs a job as soon as fewer than Requests are running. It returns false if too many wait.
+// queue runs job in the background, with at most ServiceOptions.Requests jobs running at a time. It returns false, and
+// drops the job, if too many jobs are waiting or the Authenticator is closed.
 func (s *service) queue(job func()) bool {
 	queued := s.jobs.Add(1) <= int64((1+maxWaitingRequests)*s.o.Requests) && s.web.run(func() {
 		s.running <- struct{}{}
@@ -177,7 +178,8 @@ func (s *service) queue(job func()) bool {
 
 const maxDecision = 256 << 10 // bytes
 
-// ask sends the request. keep is how long the answer may be cached.
+// ask sends body to the authentication service and returns the service's decision. The result keep is how long the
+// decision may be cached.
 func (s *service) ask(body []byte) (a answer, keep time.Duration, err error) {
 	if s.o.Protocol == supervisorProtocol {
 		return s.askSupervisor(body)

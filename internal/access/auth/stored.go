@@ -40,8 +40,9 @@ type storedUsers struct{ auth *Authenticator }
 func (storedUsers) name() string                  { return Identity }
 func (storedUsers) supports(enhanced string) bool { return enhanced == "" }
 
-// check verifies a stored user's password. The form of the password alone selects the fast or the slow hash, so that
-// timing does not reveal which users exist.
+// check verifies a stored user's password. A password that looks generated is checked with the fast hash, and any other
+// password with a slow hash. This choice does not depend on the user's record, so timing does not reveal which users
+// exist.
 func (m storedUsers) check(r *request, done func(answer)) {
 	s := &m.auth.stored
 	if s.Table == nil || r.user == "" || len(r.Password) == 0 || len(r.Password) > maxPassword {
@@ -83,7 +84,7 @@ func (m storedUsers) check(r *request, done func(answer)) {
 	m.auth.verify(r, hashes, known, pass, func(i int) answer { return s.accept(u, hashes[i].text == u.Password) })
 }
 
-// slowHashes parses the hashes of passwords that were not generated.
+// slowHashes parses the given password hashes. It skips the fast hashes that are used for generated passwords.
 func slowHashes(texts ...string) (all []*hash) {
 	for _, text := range texts {
 		if h, err := parseHash(text); err == nil {
@@ -133,15 +134,18 @@ func (s *Stored) bars(name, method string) bool {
 	return r != nil && slices.Contains(r.Barred, method)
 }
 
-// vouched is the Client.Proof of a client that was authenticated by a method other than Identity while stored users are
-// enabled. It ties the connection and its session to the user who had the name at that moment, because a token or
-// certificate may outlive the user.
+// vouched is a Client.Proof that also records which user held the client's user name at login. A token or certificate
+// can outlive its user, so the name alone is not enough to tie a connection and its session to a user.
+//
+// It is used when stored users are enabled and the client was authenticated by a method other than Identity.
 type vouched struct {
 	proof any    // the method's own proof
 	id    string // for broker.UserKeeper
 }
 
-// vouch returns the Client.Proof for a client that a method has accepted with this proof.
+// vouch returns the Client.Proof for a client that was just authenticated. The parameter proof is the value that the
+// authentication method produced. Where necessary, vouch wraps it in a vouched, to record which user currently has the
+// name.
 func (s *Stored) vouch(name, method string, proof any) any {
 	if s.Table == nil || name == "" || method == Identity {
 		return proof

@@ -13,7 +13,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/poster"
 )
 
-// The Supervisor of Home Assistant checks the users of Home Assistant for an add-on that has the permission auth_api.
+// Constants for checking logins with Home Assistant's Supervisor. An add-on needs the permission auth_api to use this
+// service.
 const (
 	supervisorProtocol = "home-assistant"
 	supervisorURL      = "http://supervisor/auth" // within the machine
@@ -51,11 +52,12 @@ func (s *service) askSupervisor(body []byte) (a answer, keep time.Duration, err 
 	return answer{verdict: yes, proof: byService{}, grant: grant}, s.o.Cache, err
 }
 
-// refusalReason returns why a user may not connect even though method accepted the credentials, or "" if it may.
+// refusalReason returns why a user may not connect even though method accepted the credentials. It returns "" if the
+// user may connect.
 //
-// Besides applying the stored user's settings, it refuses a name accepted by Home Assistant that is a different
-// spelling of a stored or removed name. Home Assistant trims names and ignores case, so a client could otherwise bypass
-// those settings.
+// It applies the stored user's settings, and makes one more check for logins through Home Assistant, which trims names
+// and ignores case. A different spelling of a stored or removed user's name is refused. Otherwise a client could log in
+// as "Alice" to bypass the settings for "alice".
 func (auth *Authenticator) refusalReason(name, method string, c *broker.Client) string {
 	s := &auth.stored
 	if why := s.refusalReason(name, method, c); why != "" {

@@ -189,8 +189,8 @@ func loadUsers(name string, key []byte) (*users, error) {
 	return u, nil
 }
 
-// BadLines returns the invalid and the replaced lines of a password file. It returns nil if the file cannot be used
-// at all.
+// BadLines returns a fault for each line of a password file that is invalid or is overridden by a later line for the
+// same user. It returns nil if the file cannot be used at all.
 func BadLines(file string) fault.Faults {
 	u, err := loadUsers(file, nil)
 	if err != nil {

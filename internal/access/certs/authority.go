@@ -65,9 +65,9 @@ const (
 // NewAuthority returns an Authority that has no certificate before Start.
 func NewAuthority(o AuthorityOptions) *Authority { return &Authority{o: o} }
 
-// Start loads or creates the keys and the server's certificate. It returns a task that keeps renewing the certificate
-// until its context is done, logging and retrying any failures. A value on changed makes the task read the records
-// again.
+// Start loads or creates the keys and the server's certificate. It returns a task for the caller to run. The task keeps
+// renewing the certificate until its context is done, and logs and retries any failures. Send on the channel changed to
+// make the task read the records again.
 func (a *Authority) Start(ctx context.Context, r Records, changed <-chan struct{}) (task func(context.Context)) {
 	wait := a.check(ctx, r)
 	if s := a.now.Load(); s != nil && hasRSA(s.server) == a.o.ECDSA {
@@ -144,8 +144,9 @@ func put(ctx context.Context, r Records, name string, value []byte, version uint
 	return r.Put(ctx, name, value, version)
 }
 
-// current returns the active certificate if k signed it. Otherwise it activates and returns the stored certificate, or
-// returns nil if k did not sign that either.
+// current returns an existing server certificate that was signed by the authority k, or nil if there is none. It
+// prefers the certificate that is already in use. Failing that, it tries the DER certificate in the parameter stored,
+// and puts that certificate into use.
 func (a *Authority) current(k *authorityKeys, stored []byte) *x509.Certificate {
 	if s := a.now.Load(); s != nil && s.root.Equal(k.root) {
 		return s.server.Leaf
@@ -158,8 +159,8 @@ func (a *Authority) current(k *authorityKeys, stored []byte) *x509.Certificate {
 	return c
 }
 
-// renewal reports whether the server needs a new certificate in place of old, which may be nil. until is the end
-// of the new certificate.
+// renewal reports whether the server's certificate is due for renewal, and returns the expiry time to give the new
+// certificate. The parameter old is the current certificate, or nil if there is none.
 func renewal(old *x509.Certificate, names []string, now time.Time) (until time.Time, due bool) {
 	lacksName := old == nil || slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(old.DNSNames, name) })
 	if now.Before(earliest()) {
@@ -210,8 +211,9 @@ func (a *Authority) keys(ctx context.Context, r Records, now time.Time) (*author
 // KeysKey is the catalog key under which the authority's private keys are stored.
 const KeysKey = RecordPrefix + keysRecord
 
-// JoinAuthority copies the authority keys of a standalone broker to the cluster that it joins, unless devices already
-// rely on the cluster's keys. Merely having keys is not enough, since an empty node may have just generated them.
+// JoinAuthority copies the authority keys of a standalone broker to the cluster that the broker joins. The cluster
+// keeps its own keys if devices already rely on them. Unused cluster keys may be overwritten, since an empty node may
+// have just generated them.
 func JoinAuthority(ctx context.Context, broker, cluster Records) error {
 	ours, version, err := broker.Get(keysRecord)
 	if version == 0 {
@@ -236,9 +238,11 @@ func JoinAuthority(ctx context.Context, broker, cluster Records) error {
 	}
 }
 
-// displaces reports whether the broker's keys (ours) should replace the cluster's keys (theirs). The side that has
-// users wins, and the cluster wins if both do. If neither does, the older keys win, because a device may have pinned
-// them.
+// displaces reports whether the broker's authority keys should replace the cluster's keys. The last two arguments are
+// the encoded keys of the broker and of the cluster.
+//
+// A cluster with users keeps its keys. If only the broker has users, the broker's keys win. If neither has users, the
+// older keys win, because a device may have pinned them.
 func displaces(broker, cluster Records, ours, theirs []byte) (bool, error) {
 	oursUsed, errOurs := broker.HasUsers()
 	theirsUsed, errTheirs := cluster.HasUsers()

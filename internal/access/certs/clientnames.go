@@ -87,8 +87,8 @@ func ParseTemplate(s string) (*Template, error) {
 	return t, nil
 }
 
-// Of returns the text for a certificate. It returns an error if a field is missing, is not printable text, or
-// contains a character that separates fields.
+// Of expands the template with the fields of certificate c. It returns an error if a field is missing, is not printable
+// text, or contains a character that the template uses to separate fields.
 func (t *Template) Of(c *x509.Certificate) (string, error) {
 	var b strings.Builder
 	for _, p := range t.parts {

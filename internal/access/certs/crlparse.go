@@ -33,7 +33,8 @@ func parseList(der []byte) (*x509.RevocationList, error) {
 	return r, nil
 }
 
-// signerOf returns the authority that has signed a list. The result has no key if no authority has the issuer's name.
+// signerOf finds the authority that signed the revocation list r. If no authority has the name of the list's issuer,
+// the result holds only that name and no public key.
 func signerOf(r *x509.RevocationList, authorities []*x509.Certificate) (_ issuer, err error) {
 	for _, a := range authorities {
 		if !bytes.Equal(a.RawSubject, r.RawIssuer) {

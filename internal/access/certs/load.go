@@ -174,8 +174,8 @@ func (l *loader) certificates(file string, text []byte) []*x509.Certificate {
 	return all
 }
 
-// pair loads a certificate, its key and its OCSP response. cert.Leaf is nil after an error. first is the certificate in
-// the chain that expires soonest, and until is when the OCSP response expires.
+// pair loads a certificate with its private key and OCSP response. After an error, cert.Leaf is nil. The second result
+// is the certificate in the chain that expires soonest. The third result is the expiry time of the OCSP response.
 func (l *loader) pair(p Pair) (cert tls.Certificate, first *x509.Certificate, until time.Time) {
 	text := l.read(p.Cert)
 	chain := l.certificates(p.Cert, text)

@@ -206,7 +206,7 @@ func (s *Set) Retry() error {
 	return s.reload(true, slog.New(slog.DiscardHandler))
 }
 
-// Prepared is a valid set of files for new options.
+// Prepared is a pending change to the options of a Set, with the files already read and validated. Commit applies it.
 type Prepared struct {
 	s    *Set
 	o    Options
@@ -232,8 +232,9 @@ func (p *Prepared) Commit() {
 	p.s.apply(p.next, p.seen)
 }
 
-// reload loads the files and puts them into effect if they are valid. A repeat of the previous errors is logged only if
-// asked is true. The caller holds mu.
+// reload loads the files and puts them into effect if they are valid. The parameter asked is true for an explicitly
+// requested reload, whose errors are always logged. Otherwise errors are logged only if they differ from the last
+// attempt. The caller holds mu.
 func (s *Set) reload(asked bool, log *slog.Logger) error {
 	p, seen, faults := load(s.o, time.Now())
 	if len(faults) > 0 {
@@ -283,9 +284,12 @@ func (s *Set) OnTrust(f func()) {
 	s.trusted = f
 }
 
-// setTicketKeys sets the snapshot's session ticket keys, adding a new key if one is due. It carries over the keys of
-// old, unless the rules for client certificates have changed: a resumed session skips certificate verification. The
-// keys and those rules are in the same tls.Config, so a ticket is never accepted under different rules.
+// setTicketKeys sets the snapshot's TLS session ticket keys. It normally carries over the keys of the old snapshot, and
+// adds a new key when a rotation is due.
+//
+// If the rules for client certificates have changed, the old keys are dropped. Otherwise a client could escape the new
+// rules by resuming a session, which skips certificate verification. Keys and rules are kept in the same tls.Config, so
+// they always change together.
 func (p *snapshot) setTicketKeys(now time.Time, old *snapshot) {
 	var keys [][32]byte
 	if old != nil && old.trust == p.trust {

@@ -16,7 +16,8 @@ import (
 	"time"
 )
 
-// backdated is how long before its creation a certificate is valid, for clients whose clocks are behind.
+// backdated is how far in the past the validity of a new certificate starts, so that clients whose clocks are behind
+// accept the certificate.
 const backdated = 24 * time.Hour
 
 // earliest returns a time that has certainly passed. An earlier reading means that the clock is not set, as on a

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// warnBefore is how long before the end of a certificate warnings begin.
+// warnBefore is how much advance warning is given before a certificate expires.
 const warnBefore = 14 * 24 * time.Hour
 
 // expiry describes when a certificate or revocation list expires, for use in warnings.

@@ -119,8 +119,8 @@ func (u *User) Value() []byte {
 
 var errFormat = errors.New("it is damaged, or a later version has written it")
 
-// parseUser decodes a user's record, calling profile for the profile line. To save memory, all other strings share one
-// allocation, of about 80 bytes for a typical device.
+// parseUser decodes a user's record. The callback decodes the line that holds the user's Profile. To save memory, the
+// user's other strings share one allocation, which is about 80 bytes for a typical device.
 func parseUser(name string, r store.Record, profile func(line []byte) *Profile) (*User, error) {
 	var f [6][]byte
 	attributes := r.Value

@@ -30,7 +30,7 @@ func (t *Table) RemovedNames(yield func(string) bool) {
 	t.removals.Range(func(name, _ any) bool { return yield(name.(string)) })
 }
 
-// RemovedSince reports whether a user with this name was removed after a version.
+// RemovedSince reports whether a user with this name was removed later than the given catalog version.
 func (t *Table) RemovedSince(name string, version uint64) bool {
 	r := t.Removal(name)
 	return r != nil && r.Version > version

@@ -153,7 +153,8 @@ func (t *Table) UnshownBatches(yield func(batch string, version uint64) bool) {
 // Version returns the catalog version up to which the table is current.
 func (t *Table) Version() uint64 { return t.version.Load() }
 
-// Reached records that all changes up to version have been applied. It must not overlap with a later call of Apply.
+// Reached records that the table contains all changes up to the given catalog version. It must return before Apply is
+// called with later changes.
 func (t *Table) Reached(version uint64) {
 	for old := t.version.Load(); old < version; old = t.version.Load() {
 		if t.version.CompareAndSwap(old, version) {

@@ -61,11 +61,12 @@ func isSyncUnsupported(err error) bool {
 		errors.Is(err, syscall.EINVAL) || errors.Is(err, syscall.EBADF)
 }
 
-// ReplaceLines replaces the named file with text, atomically if possible. prepare sets the new file's owner and mode.
+// ReplaceLines replaces the named file with text, atomically if possible. The callback prepare sets the new file's
+// owner and mode.
 //
-// If the file is itself a mount point, or its directory is not writable, it is overwritten in place. That is safe
-// against a full disk, but not against a power cut. It pads the file temporarily, so the file's format must ignore
-// empty lines.
+// If the file is itself a mount point, or its directory is not writable, the file is overwritten in place. Overwriting
+// is safe against a full disk, but not against a power cut. The file is temporarily padded with empty lines, so its
+// format must allow them.
 func ReplaceLines(name string, text []byte, prepare func(*os.File) error) error {
 	err := Replace(name, func(f *os.File) error {
 		errPrepare := prepare(f)
@@ -85,7 +86,8 @@ func ReplaceLines(name string, text []byte, prepare func(*os.File) error) error 
 	return errors.Join(overwrite(f, text), f.Close())
 }
 
-// overwrite writes text over the content of f. After each step f holds the old lines or the new ones.
+// overwrite replaces the content of f with text, in place. It pads the file with empty lines, so that between any two
+// system calls f holds either all the old lines or all the new lines.
 func overwrite(f *os.File, text []byte) error {
 	old, err := f.Stat()
 	if err != nil {

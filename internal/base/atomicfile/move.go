@@ -5,7 +5,8 @@ import (
 	"path/filepath"
 )
 
-// MoveInto moves a file or folder into a new subfolder of dir, which it creates if necessary. It replaces nothing.
+// MoveInto moves the named file or directory into a new, uniquely named subdirectory of dir, so that nothing is
+// overwritten. It creates dir if necessary.
 func MoveInto(dir, name string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err

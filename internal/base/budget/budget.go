@@ -24,8 +24,9 @@ func (m Memory) Share(full int64) int64 {
 // AlwaysStored is the payload size up to which a message can be stored regardless of the budget.
 const AlwaysStored = 1 << 20
 
-// LargestStored returns the largest payload that can be stored on disk, or 0 if there is no limit. Writing a message,
-// reading it and setting it aside take up to thirty times its size, in addition to the program itself.
+// LargestStored returns the size of the largest payload that may be stored on disk, or 0 if there is no limit. The
+// limit depends on the memory budget, because writing a message, reading it and setting it aside need up to thirty
+// times its size in memory. Part of the budget is also reserved for the program itself.
 func (m Memory) LargestStored() int {
 	const program = 32 << 20
 	if m <= 0 {
@@ -52,6 +53,6 @@ func (m Memory) ForRetained() int64 {
 // RetainedCost is the memory of a retained message apart from its topic and payload.
 const RetainedCost = 256
 
-// RetainedMessages returns the limit on the number of retained messages that corresponds to a limit of room bytes on
-// their topics and payloads.
+// RetainedMessages derives a limit on the number of retained messages from their size limit. The parameter room is the
+// total number of bytes allowed for their topics and payloads.
 func RetainedMessages(room int64) int { return int(min(max(room/RetainedCost, 1), 1<<30)) }

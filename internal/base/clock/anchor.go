@@ -25,9 +25,9 @@ func (c *Clock) Anchor() Anchor {
 	return a
 }
 
-// Continue resumes the Clock from a stored anchor: it sets the time to a.Time plus the time elapsed since then. The
-// result is never earlier than last, the latest time known to have passed. With the zero Anchor, the Clock starts from
-// the wall clock or last. Call Continue before using the Clock.
+// Continue resumes the Clock after a restart. It sets the time to the stored anchor's time plus the time elapsed since
+// then. With the zero Anchor, it uses the wall clock instead. The parameter last is the latest time known to have
+// passed; the Clock is never set earlier than that. Call Continue before using the Clock.
 //
 // If the machine has not rebooted, the elapsed time is exact. After a reboot it comes from the wall clock. If the wall
 // clock is behind the anchor, no time counts as elapsed, because keeping a session too long does less harm than ending

@@ -63,8 +63,8 @@ type Change struct {
 // time.
 const minJump = time.Second
 
-// Check takes suspensions into account, and returns what has changed since the last call. One goroutine should call it
-// about once per second.
+// Check detects whether the machine was suspended or the wall clock jumped since the last call, and returns what it
+// found. It advances the Clock by any time spent suspended. One goroutine should call Check about once per second.
 func (c *Clock) Check() Change {
 	var x Change
 	if slept := int64(suspended() - c.sleep); slept-c.slept.Load() >= int64(minJump/10) {

@@ -16,5 +16,6 @@ func read(id int32) time.Duration {
 // time.
 func suspended() time.Duration { return read(unix.CLOCK_MONOTONIC_RAW) - read(unix.CLOCK_UPTIME_RAW) }
 
-// sinceBoot returns nothing, so that the wall clock is used after a restart.
+// sinceBoot returns zero values, because this package does not identify boots on macOS. Clock.Continue then uses the
+// wall clock to measure how long the program was stopped.
 func sinceBoot() (boot string, up time.Duration) { return "", 0 }

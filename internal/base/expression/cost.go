@@ -6,7 +6,8 @@ import (
 	"unicode/utf8"
 )
 
-// resultOperation is the operation name under which encoding an expression's result is charged.
+// resultOperation names the final step of an evaluation in the memory accounting. That step is charged for the memory
+// needed to encode the expression's result.
 const resultOperation = "its result"
 
 // elementCost is about the memory of one element in a list or a map.
@@ -58,7 +59,8 @@ func occurrences(operands []any) int64 {
 	return int64(strings.Count(textAt(operands, 0), textAt(operands, 1)))
 }
 
-// limitedBy returns n, or operand i if that is a smaller count. A negative count means no limit.
+// limitedBy caps n at the value of operands[i], an optional maximum count. It returns n unchanged if that operand is
+// missing, negative or not a number.
 func limitedBy(operands []any, i int, n int64) int64 {
 	if i >= len(operands) {
 		return n

@@ -15,7 +15,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 )
 
-// maxValues is how many values the explanation of a condition names.
+// maxValues is the maximum number of values that are listed when a condition is explained.
 const maxValues = 6
 
 // part is a subexpression of a condition that can be evaluated on its own.
@@ -51,7 +51,8 @@ func partsOf(source string, facts any) *parts {
 	return p
 }
 
-// divide finds the operands that a condition tests. maxNodes limits its depth.
+// divide recursively splits a condition at its logical operators, and records the operands of each test in p. The
+// recursion is bounded, because an expression has at most maxNodes nodes.
 func (p *parts) divide(node ast.Node) {
 	switch n := node.(type) {
 	case *ast.UnaryNode:
@@ -84,7 +85,8 @@ func (p *parts) addOperand(n ast.Node) {
 	}
 }
 
-// compile compiles n as a separate expression. It reports false if n is meaningful only inside a predicate.
+// compile compiles the subexpression n on its own, and reports whether that succeeded. It fails for a part of a
+// predicate, such as `.t` in `all(payload.rooms, .t > 15)`.
 func (p *parts) compile(n ast.Node) (part, bool) {
 	program, err := compileComparing(n.String(), p.facts)
 	return part{n.String(), program}, err == nil

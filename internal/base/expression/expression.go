@@ -34,7 +34,8 @@ type Condition struct {
 	parts   func() *parts
 }
 
-// Call is a function call in a condition. Arguments contains constants, and nil for other expressions.
+// Call is a function call in a condition. Arguments has one element per argument: its value if it is a constant, and
+// nil otherwise.
 type Call struct {
 	Function  string
 	Arguments []any
@@ -162,8 +163,8 @@ func inserted(n *ast.IdentifierNode) bool { return strings.HasPrefix(n.Value, "(
 
 var durationLiteral = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|[\pL_][\pL\d_]*|\d+(?:\.\d+)?(?:ns|us|µs|ms|s|m|h)\b`)
 
-// durations converts literals such as 300ms to the syntax of the expression language. back converts a column in the
-// new text to one in the original.
+// durations rewrites duration literals in source, so that 300ms becomes duration("300ms"). The returned function maps a
+// column in the rewritten text to the corresponding column in source.
 func durations(source string) (text string, back func(column int) int) {
 	type step struct{ at, longer int }
 	var steps []step

@@ -102,7 +102,8 @@ func (m *metering) Visit(node *ast.Node) {
 
 func mayBeText(n ast.Node) bool { return Open(n) || n.Type().Kind() == reflect.String }
 
-// isInsertedSum reports whether a caller of Compile has replaced `a + b` with a call `f("+", a, b)`.
+// isInsertedSum reports whether n is a generated call of the form `f("+", a, b)`. A caller of Compile may rewrite `a +
+// b` to such a call.
 func isInsertedSum(n *ast.CallNode) bool {
 	function, ok := n.Callee.(*ast.IdentifierNode)
 	if !ok || !inserted(function) || len(n.Arguments) != 3 {

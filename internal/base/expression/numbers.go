@@ -103,10 +103,12 @@ func makeComparable(a ...any) (any, error) {
 
 var leadingNumber = regexp.MustCompile(`^[-+]?(?:\d+(?:[.,]\d*)?|\.\d+)(?:[eE][-+]?\d+)?`)
 
-// asNumber converts x to a number if x is a numeric string and other is a number. Otherwise it returns x unchanged.
+// asNumber prepares x for comparison with another operand. If x is a numeric string and the other operand is a number,
+// it converts x to a number. Otherwise it returns x unchanged.
 //
-// It fails if the intent is unclear: in an equality test such as "5 V" == 5, or if sum is true, which means that + has
-// concatenated strings.
+// It returns an error for two likely mistakes. The first is a test such as "5 V" == 5; the parameter equality says that
+// the comparison tests for equality. The second is a + that joined strings instead of adding numbers; the parameter sum
+// says that x is the result of a +.
 func asNumber(x, other any, equality, sum bool) (any, error) {
 	text, isText := x.(string)
 	switch other.(type) {

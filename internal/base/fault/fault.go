@@ -55,8 +55,8 @@ func (fs Faults) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-// Enough reports whether a reader should stop looking for faults: the file is probably of another kind, and millions of
-// faults would fill the memory.
+// Enough reports whether the list is so long that a parser should stop looking for more faults. A file with that many
+// faults is probably the wrong kind of file, and collecting millions of faults would exhaust memory.
 func (fs Faults) Enough() bool { return len(fs) >= 1000 }
 
 // Sort orders the faults of one file by line. Faults without a line come last.

@@ -31,7 +31,7 @@ type Histogram struct {
 var bounds = [PerOctave]float64{0.5, 0.5452538663326288, 0.5946035575013605, 0.6484197773255048,
 	0.7071067811865475, 0.7711054127039704, 0.8408964152537144, 0.9170040432046711}
 
-// Key returns the key of a value's bucket. The bucket with key k has values up to 2^(k/8).
+// Key returns the index of the bucket that v belongs to. The upper bound of bucket k is 2^(k/8).
 func Key(v float64) int {
 	if !(v > 0) {
 		return First

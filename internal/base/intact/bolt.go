@@ -105,7 +105,8 @@ func (t *tree) validPage(id uint64, from, to []byte, depth int) bool {
 	return t.validElements(io.NewSectionReader(t.file, int64(id*t.pageSize), int64((1+further)*t.pageSize)), page, from, to, depth)
 }
 
-// validElements checks the elements of a page. head is its beginning, which is in memory already.
+// validElements reports whether the elements of a page, and the pages below them, are valid. Their keys must lie in the
+// range [from, to). The parameter head holds the first bytes of the page, which the caller has already read.
 func (t *tree) validElements(page *io.SectionReader, head, from, to []byte, depth int) bool {
 	read := func(offset, size uint64) []byte { // nil if it is not within the page
 		if offset+size <= uint64(len(head)) {

@@ -22,7 +22,7 @@ var (
 	ErrNoNote = errors.New("its checksum cannot be stored")
 )
 
-// A checksum file contains one of these words if there is no checksum.
+// Markers that a checksum file can hold in place of a checksum. They record only whether the checked file exists.
 const (
 	absent  = "absent\n"
 	present = "present\n"

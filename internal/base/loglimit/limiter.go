@@ -26,8 +26,8 @@ const (
 	maxMessages = 500 // messages with their own limit; further messages share a limit
 )
 
-// limiter records which lines were logged, and counts the suppressed repeats. mu guards its state; reporting is locked
-// before mu.
+// limiter records which lines were logged, and counts the suppressed repeats. The mutex mu guards its state. Code that
+// needs both mutexes must lock the reporting mutex first.
 type limiter struct {
 	mu       sync.Mutex
 	kinds    map[kindKey]*kind
@@ -58,7 +58,7 @@ type kind struct {
 	others   *entry // all clients without their own entry, or nil
 }
 
-// ofNetwork holds the clients with the same address.
+// ofNetwork counts the clients from one network address that have caused one kind of log line.
 type ofNetwork struct {
 	named  int
 	once   int // number of them that have caused a single line
@@ -90,7 +90,8 @@ const (
 	othersOfAll     = "this and others"
 )
 
-// client reports whether to log a line about a client. extra, if set, is an attribute to add to the line.
+// client reports whether to log a line about a client. If the returned attribute is not empty, the caller adds it to
+// the line.
 func (l *limiter) client(about *subject, r *slog.Record, to slog.Handler) (extra slog.Attr, ok bool) {
 	key := kindKey{r.Message, about.class()}
 	from := about.source
@@ -169,7 +170,8 @@ func (l *limiter) addClient(k *kind, from source, r *slog.Record, to slog.Handle
 	k.clients[from] = l.add(e)
 }
 
-// tidy removes maps without entries.
+// tidy removes the given network from k if the network has no entries left. If k is then empty, tidy removes k from the
+// limiter.
 func (l *limiter) tidy(k *kind, network netip.Addr) {
 	if n := k.networks[network]; n != nil && n.named == 0 && n.others == nil {
 		delete(k.networks, network)
@@ -179,7 +181,8 @@ func (l *limiter) tidy(k *kind, network netip.Addr) {
 	}
 }
 
-// program reports whether to log a line about the program itself. extra, if set, is an attribute to add to the line.
+// program reports whether to log a line about the program itself. If the returned attribute is not empty, the caller
+// adds it to the line.
 func (l *limiter) program(r *slog.Record, to slog.Handler) (extra slog.Attr, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -221,7 +224,7 @@ func (l *limiter) program(r *slog.Record, to slog.Handler) (extra slog.Attr, ok 
 	return extra, true
 }
 
-// add adds an entry to pending.
+// add schedules e to have its number of suppressed lines reported after one period. It returns e.
 func (l *limiter) add(e *entry) *entry {
 	e.since = time.Now()
 	e.due = e.since.Add(period)
@@ -234,7 +237,7 @@ func (l *limiter) add(e *entry) *entry {
 	return e
 }
 
-// report logs the counts that are due.
+// report logs the number of suppressed lines for each entry whose reporting period has ended.
 func (l *limiter) report() {
 	l.reporting.Lock()
 	defer l.reporting.Unlock()
@@ -287,7 +290,7 @@ type count struct {
 	to   slog.Handler
 }
 
-// count returns the line for an entry and resets its count.
+// count builds the log line that says how many repeats of e were suppressed, and resets that counter.
 func (e *entry) count(now time.Time) count {
 	r := e.line.Clone()
 	r.Time = now

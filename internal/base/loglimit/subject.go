@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// subject is the client and the reason of a line, according to its attributes.
+// subject says which client a log line is about, and why the line was logged. Both are taken from the line's
+// attributes.
 type subject struct {
 	client bool // the line is about a client
 	source source

@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// innerFormula matches a formula that follows a semicolon, tab or line break within a cell. A spreadsheet that splits
-// the CSV file at such characters would run it. Quoting the cell does not help, because that spreadsheet sees the
-// quotes in the middle of a cell.
+// innerFormula matches the start of a formula after a semicolon, tab or line break within a CSV cell. Some spreadsheets
+// start a new cell at these characters, and would then run the formula. Quoting the cell does not prevent this: such a
+// spreadsheet does not split at commas, so it does not see the quote as the start of a cell.
 var innerFormula = regexp.MustCompile(`([;\t\r\n])("*[-+=@])`)
 
 // Cell escapes s for a CSV file, so that spreadsheets do not interpret it as a formula.

@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 )
 
-// Reason says why a field has no number.
+// Reason explains why the value of a field cannot be converted to a number.
 type Reason string
 
 // The reasons.

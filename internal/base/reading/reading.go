@@ -12,8 +12,9 @@ import (
 	"unicode/utf8"
 )
 
-// Limits on a payload. They are needed because a decoded value can take a hundred times the size of its text, and
-// because a key is repeated in the name of every value nested under it.
+// Limits that bound the memory needed to decode a payload. Limiting the payload's size would not be enough. A decoded
+// value can take a hundred times the size of its text, and an object key is repeated in the name of every value nested
+// under it.
 const (
 	MaxValues = 100_000 // including arrays and objects
 	MaxDepth  = 128
@@ -36,8 +37,9 @@ type Field struct {
 	Skipped    Reason // why the value is not a number; "" if it is
 }
 
-// maxText is the length beyond which a string cannot be a number or a valid name, even if it consists of escapes.
-// Fields substitutes longText for such a string instead of copying it.
+// maxText is the length of the longest string that Fields copies from a payload. A longer string is replaced by
+// longText. Nothing is lost, because such a string is too long for a number or a valid name, even after its escapes are
+// decoded.
 const maxText = 8 * MaxName
 
 var longText = strings.Repeat("x", MaxName+1)

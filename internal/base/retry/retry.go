@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// Pause returns an exponential backoff delay: first * 2^earlier, capped at limit. earlier is the number of consecutive
-// failures before the current failure.
+// Pause returns an exponential backoff delay. The parameter first is the delay after the first failure. The parameter
+// earlier is the number of consecutive failures before the current failure; each of them doubles the delay. The result
+// never exceeds limit.
 func Pause(first, limit time.Duration, earlier int) time.Duration {
 	earlier = max(earlier, 0)
 	if first > limit>>earlier {
@@ -21,7 +22,8 @@ func Pause(first, limit time.Duration, earlier int) time.Duration {
 // at once.
 func Spread(pause time.Duration) time.Duration { return pause - rand.N(max(pause, 0)/2+1) }
 
-// After wraps err to record that the receiver asked for a delay of wait before the next attempt.
+// After wraps err together with the delay that the receiver requested before the next attempt. Use Requested to
+// retrieve the delay.
 func After(err error, wait time.Duration) error { return after{err, wait} }
 
 // Requested returns the delay that was attached to err by After, or 0 if there is none.

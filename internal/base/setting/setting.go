@@ -119,7 +119,8 @@ func (k Key) kindOf(t reflect.Type) Kind {
 // Has reports whether the field's `key` tag contains the given option, such as "file".
 func (k Key) Has(option string) bool { return strings.Contains(k.Tag.Get("key")+",", ","+option+",") }
 
-// Range parses bounds such as "1KiB..4GiB". An end that is missing is open.
+// Range parses a range such as "1KiB..4GiB". An omitted bound means no limit, and is returned as math.MinInt64 or
+// math.MaxInt64.
 func (k Key) Range(text string) (lowest, highest int64) {
 	from, to, _ := strings.Cut(text, "..")
 	lowest, ok := k.parse(from)

@@ -142,8 +142,8 @@ func (k Key) unit(field reflect.Value) int64 {
 	return 1
 }
 
-// Number returns the setting's value as a plain count, in bytes, or in nanoseconds, regardless of how the field stores
-// it.
+// Number returns the value of a numeric setting in the given struct. A size is returned in bytes and a duration in
+// nanoseconds, whatever unit the field uses.
 func (k Key) Number(in any) int64 {
 	field := k.Value(in)
 	n := field.Convert(reflect.TypeFor[int64]()).Int() * k.unit(field)

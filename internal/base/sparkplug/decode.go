@@ -184,7 +184,9 @@ func (d *decoder) property(properties []byte, name string) []byte {
 	return nil
 }
 
-// name gives a metric its full name. Members of templates are found by name, since their aliases need not be unique.
+// name sets m.Name to the metric's full name. The parameter own is the name in the payload, and parent is the name of
+// the enclosing template instance, if any. A missing name is looked up by the metric's alias, except within a template,
+// where aliases need not be unique.
 func (d *decoder) name(m *Metric, parent string, own []byte) {
 	known, ok := d.birth.names[m.Alias]
 	switch {

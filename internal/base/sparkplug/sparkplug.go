@@ -62,8 +62,8 @@ func historicalFirst(a, b Metric) int {
 	return 1
 }
 
-// bdSeq returns the number that pairs an NDEATH with its NBIRTH, or "". It is a text, because the two messages may
-// give the number different types.
+// bdSeq returns the message's birth/death sequence number, or "" if there is none. This number pairs an NDEATH with its
+// NBIRTH. It is returned as a string for easy comparison, because the two messages may use different integer types.
 func (m Message) bdSeq() string {
 	for _, x := range m.Metrics {
 		if x.Name == "bdSeq" && x.Value != nil {

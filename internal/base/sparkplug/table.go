@@ -85,8 +85,9 @@ type Arrival struct {
 	At      time.Time
 }
 
-// LearnCopy adds the broker's retained copy of a birth message to the table, so that message can be decoded. It ignores
-// a birth that is newer than message, and reports whether it added the birth.
+// LearnCopy adds the broker's retained copy of a birth message to the table, and reports whether it did. The last
+// argument is the message that the caller wants to decode next. A birth that is newer than that message is ignored,
+// since its aliases may differ.
 func (t *Table) LearnCopy(topic Topic, birth, message Arrival) bool {
 	if birth.At.Sub(message.At) > time.Second {
 		return false

@@ -10,7 +10,7 @@ const (
 	fixed32 = 5
 )
 
-// The keys in a payload, in a metric, in a template and in a set of properties.
+// The protobuf field keys (field number and wire type) of Sparkplug's payloads, metrics, templates and property sets.
 const (
 	keyTimestamp = 1<<3 | varint
 	keyMetric    = 2<<3 | sized // also in a template

@@ -27,8 +27,9 @@ func Repeated(name string, n *yaml.Node, times int) fault.Faults {
 		"an alias or a default counts at each use, and long texts and mappings with thousands of keys count more")
 }
 
-// flatten returns a copy of doc in which the section named by table is a list instead of a mapping. This exempts the
-// section from the quadratic cost that Repeated charges for large mappings.
+// flatten exempts one top-level section of doc from the quadratic cost that Repeated charges for large mappings. It
+// returns a copy of doc in which that section is a list instead of a mapping. The parameter table is the section's
+// name.
 func flatten(doc *yaml.Node, table string) *yaml.Node {
 	root := *doc.Content[0]
 	i := slices.Index(root.Content, At(&root, table)) + 1
@@ -40,8 +41,9 @@ func flatten(doc *yaml.Node, table string) *yaml.Node {
 	return &root
 }
 
-// estimateValues estimates the number of keys and values in text without parsing it. marks counts the punctuation that
-// introduces a key or value; nodes also counts keys and values that have no such punctuation.
+// estimateValues estimates the size of a YAML document without parsing it. The first result counts the punctuation
+// marks that introduce a key or value. The second result estimates the total number of keys and values, with or without
+// such a mark.
 func estimateValues(text []byte) (marks, nodes int) {
 	var last, bracket byte // the latest mark, and the latest bracket
 	for i, c := range text {

@@ -10,9 +10,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 )
 
-// Pairs invokes the callback for every key of the mapping m. It reports duplicate keys but still visits them, since
-// their values may have further faults. The optional string what, such as "section limits", names the mapping in
-// faults.
+// Pairs invokes the callback for every key of the mapping m. A duplicate key is reported as a fault but is still
+// visited, since its value may have further faults. The third argument describes the mapping in error messages, for
+// example "section limits", and may be empty.
 func Pairs(name string, m *yaml.Node, what string, each func(key, val *yaml.Node)) (faults fault.Faults) {
 	const hint = "write lines such as `key: value`"
 	if what != "" {

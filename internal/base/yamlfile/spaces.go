@@ -18,9 +18,11 @@ const lookAlike = `[^\P{Zs} ]|[\x{200B}\x{FEFF}]`
 // inLine matches a tab or a space look-alike in a line's indentation, or a look-alike after its dash or first colon.
 var inLine = regexp.MustCompile(`^ *(\t|` + lookAlike + `)[\t\pZ]*[^#\s\pZ]|^[ -]*(?:-|[\w.-]+:)(` + lookAlike + `)`)
 
-// oddSpace searches for a tab or space look-alike that could explain a syntax error reported at line near. It returns
-// the line and the character, or zeros. The search starts one line early, because the YAML parser reports a nearby line
-// or the start of the block.
+// oddSpace searches for a tab or space look-alike that could explain a YAML syntax error. It returns the line number
+// and the character, or zeros if there is none.
+//
+// The parameter near is the line number that the parser reported. That may be a neighbouring line or the start of the
+// block, so the search runs from the preceding line to the end of the file.
 func oddSpace(file []byte, near int) (line int, r rune) {
 	for l := range bytes.Lines(file) {
 		line++

@@ -189,8 +189,9 @@ func (v *Client) clear(ctx context.Context) error {
 	return c.Ping(ctx)
 }
 
-// leaveAll disconnects, and gives the server a second to close the connections. Otherwise the removal of a retained
-// message could overtake its PUBLISH.
+// leaveAll sends DISCONNECT on all open connections, and waits up to a second for the server to close them. The wait
+// lets the server finish processing earlier packets. Without it, Cleanup might try to remove a retained message before
+// the server has stored that message.
 func (v *Client) leaveAll(ctx context.Context) {
 	brief, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()

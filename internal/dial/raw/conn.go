@@ -59,7 +59,8 @@ type arrival struct {
 	at time.Time
 }
 
-// maxReads is the number of reads that are buffered, so that arrival times stay correct while the caller is busy.
+// maxReads is how many chunks of received data can wait for the caller. This buffer lets reading continue while the
+// caller is busy, so that the recorded arrival times stay accurate.
 const maxReads = 64
 
 // maxBuffered is the maximum number of buffered packets that no caller has asked for.

@@ -119,7 +119,8 @@ func (c *conversion) narrower(at *node, about, why string) {
 	c.notes[Note{at.line, about, "narrower: " + why}] = true
 }
 
-// named returns the objects in the JSON array named list, indexed by the value of their field key.
+// named indexes a JSON array of objects by their names. The arguments are the parent object, the name of the array
+// within it, and the field that holds each object's name. Missing and duplicate names are recorded as faults.
 func (c *conversion) named(in *node, list, key string) map[string]*node {
 	all := map[string]*node{}
 	for _, n := range c.objects(in, list) {
@@ -135,7 +136,7 @@ func (c *conversion) named(in *node, list, key string) map[string]*node {
 	return all
 }
 
-// priority returns the "priority" field of n, or the default usual if it is missing.
+// priority returns the "priority" field of n. The second argument is the default for a missing field.
 func (c *conversion) priority(n *node, usual int) int {
 	const limit = 100_000
 	p, ok := field[float64](c, n, "priority")

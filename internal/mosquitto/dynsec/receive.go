@@ -58,8 +58,9 @@ func (c *conversion) spend(at *node, work int) bool {
 	return c.work <= maxWork
 }
 
-// receivable returns the rules to put in front of a client's subscribe rules, so that Myelin's single first-match check
-// has the effect of Mosquitto's separate checks on subscribing and receiving.
+// receivable translates the rules about which messages a client may receive. Mosquitto checks subscribing and receiving
+// separately, whereas Myelin has a single list in which the first match wins. To get the same effect, the caller puts
+// the returned rules in front of the client's subscribe rules.
 //
 // A rule that denies receiving is kept as it is. A rule that allows receiving only exempts its topics from later
 // denials, so it is replaced by its intersection with each subscribe rule.
@@ -101,8 +102,8 @@ func (c *conversion) receivable(at *node, roles []*role) (all []rule) {
 	return all
 }
 
-// reachable returns the subscribe rules that can take effect. It drops a subscribeLiteral that allows # if it follows a
-// denial of the pattern /#, because Mosquitto 2.0 applies that denial to #.
+// reachable returns the subscribe rules that can take effect. In Mosquitto 2.0, a rule that denies the pattern "/#"
+// also denies subscribing to "#". A later subscribeLiteral rule that allows "#" then has no effect, and is dropped.
 func (c *conversion) reachable(subscribe []rule) (rest []rule) {
 	denied := false
 	for _, r := range subscribe {
@@ -118,8 +119,8 @@ func (c *conversion) reachable(subscribe []rule) (rest []rule) {
 	return rest
 }
 
-// noteDenials adds a note for each subscribe denial that blocks messages in Myelin which the client could still get in
-// Mosquitto, by using another filter.
+// noteDenials adds a note for each subscribe denial that becomes stricter in Myelin. In Mosquitto, the client may still
+// get the denied messages by subscribing with another filter. Myelin blocks the messages themselves.
 func (c *conversion) noteDenials(at *node, subscribe []rule) {
 	for i, d := range subscribe {
 		if d.allow || !c.spend(at, len(subscribe)-i) {

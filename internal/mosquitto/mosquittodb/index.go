@@ -42,8 +42,9 @@ type session struct {
 	out    []delivery // in their order
 }
 
-// scan reads the whole file once, and checks each record. now is in Unix seconds. received is the time of arrival for
-// messages without one in the file. Damage is listed in the index.
+// scan reads the whole file once, checks each record, and returns an index that also lists any damage. The parameter
+// now is the current time in Unix seconds. The parameter received is the arrival time to assume for a message if the
+// file records none.
 func scan(ctx context.Context, f *file, now, received int64) (*index, error) {
 	x := &index{f: f, byID: map[string]*session{}}
 	for at := int64(headSize); at < f.size; {
@@ -75,8 +76,9 @@ func scan(ctx context.Context, f *file, now, received int64) (*index, error) {
 	return x, nil
 }
 
-// skipDamage returns the offset at which to continue after a damaged record. That is next if the record's length seems
-// correct; otherwise it searches for a record.
+// skipDamage returns the offset at which to continue after a damaged record. The two offset arguments are the start of
+// that record and the end that its header claims. If the claimed end is plausible, it is returned. Otherwise skipDamage
+// searches for the next record.
 func (x *index) skipDamage(ctx context.Context, at, next int64) (int64, error) {
 	x.skipped = true
 	if next > at+recordHead {

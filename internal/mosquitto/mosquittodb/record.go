@@ -57,8 +57,9 @@ const (
 	client6Size      = 20
 )
 
-// id decodes a message identifier as little-endian. Identifiers are only compared, so a file from a big-endian machine
-// still works. They then sort differently, and a message queued for several sessions may be stored more than once.
+// id decodes a message identifier as little-endian. A file from a big-endian machine can still be imported, because
+// identifiers are only compared with each other. The drawback is that its identifiers sort in the wrong order, so a
+// message queued for several sessions may be stored more than once.
 func id(b []byte) uint64 { return binary.LittleEndian.Uint64(b) }
 
 // unixTime decodes a Unix time of unknown byte order. It takes the smaller interpretation, because the wrong order
@@ -98,9 +99,9 @@ func (r *record) next(size int) (part []byte) {
 	return part
 }
 
-// message decodes a message record, and returns the message with its arrival and expiry times in Unix seconds. The
-// payload aliases the record's memory. received is the arrival time to assume if the file has none. expires is 0 if the
-// message does not expire.
+// message decodes a message record. It returns the message, its arrival time and its expiry time. Both times are in
+// Unix seconds, and an expiry time of 0 means never. The argument is the arrival time to assume if the file records
+// none. The payload shares memory with the record.
 func (r *record) message(received int64) (m packet.Message, at, expires int64, err error) {
 	b := r.fixed(messageSize)
 	size := binary.BigEndian.Uint32(b[16:])
@@ -127,8 +128,8 @@ func (r *record) message(received int64) (m packet.Message, at, expires int64, e
 	return m, at, expires, r.err
 }
 
-// Since version 2.1 the identifier of a message contains its time of arrival: 10 bits for the broker, 31 for the
-// seconds since idEpoch, 23 for their fraction. Before, messages were counted.
+// Since Mosquitto 2.1, a message identifier encodes the message's arrival time. It has 10 bits for the broker, 31 bits
+// for the seconds since idEpoch, and 23 bits for the fraction of a second. Earlier versions use a simple counter.
 const (
 	idEpoch = 1_637_168_273
 	firstID = 1_672_531_200 // 2023; a lower number is a count

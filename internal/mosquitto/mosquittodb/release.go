@@ -63,7 +63,8 @@ type sharedMessage struct {
 	id     uint64
 }
 
-// deliver queues the messages to which a session has subscribed.
+// deliver appends to the queue of session s the messages that match its subscriptions. The map records which messages
+// each shared subscription has already received, so that only one member gets each message.
 func (i *importer) deliver(s *session, messages []unreleased, shared map[sharedMessage]bool) error {
 	got := make([]delivery, len(messages))
 	for _, at := range s.subs {

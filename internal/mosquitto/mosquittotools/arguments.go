@@ -143,7 +143,8 @@ func (s *settings) check() error {
 	return nil
 }
 
-// addTopic adds a topic. For a publisher it replaces the previous one.
+// addTopic validates and stores a topic from the command line. mosquitto_sub accepts several topics; for the other
+// tools, the last topic wins.
 func (s *settings) addTopic(v string) error {
 	if s.name != "mosquitto_sub" {
 		s.topics = []string{v}

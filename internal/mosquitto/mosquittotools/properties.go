@@ -79,7 +79,8 @@ func (s *settings) addProperty(args []string) (words int, err error) {
 	return words, nil
 }
 
-// applyProperty sets a property. known reports whether the command exists, ok whether it has the property.
+// applyProperty sets property p for the packet type named by command, such as "connect". The first result reports
+// whether the packet type is known. The second result reports whether that packet type accepts the property.
 func (s *settings) applyProperty(command string, p property) (known, ok bool) {
 	d := &s.properties
 	switch command {

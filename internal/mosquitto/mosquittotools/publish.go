@@ -71,7 +71,8 @@ func (t *tool) loadPayload(ctx context.Context, m *client.Message) (err error) {
 	return nil
 }
 
-// send passes a message to the client. If it is refused, an error is printed later.
+// send publishes m without waiting for the acknowledgement. If the server later refuses the message, a warning is
+// printed.
 func (t *tool) send(ctx context.Context, m *client.Message) error {
 	t.sent++
 	n := t.sent
