@@ -5,8 +5,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Grower is implemented by a Session whose queue may grow beyond its limits, into the burst room. A single broker asks
-// it when choosing the member of a shared subscription.
+// Grower is implemented by a Session whose queue may exceed its limits by using the burst room, the spare capacity that
+// all queues share. A single broker calls Grows when it chooses which member of a shared subscription gets a message.
 type Grower interface {
 	// Grows reports whether the queue, when full, would still accept m by using the burst room.
 	Grows(m *packet.Publish) bool

@@ -59,7 +59,7 @@ const (
 	MaxAudit = 100_000
 )
 
-// ErrStale refuses a Change, because a record has another version than its Edit expects.
+// ErrStale is returned for a Change if the current version of a record differs from the version that its Edit expects.
 var ErrStale = errors.New("someone else has changed it meanwhile")
 
 // Cataloger is implemented by an Engine that has a Catalog.

@@ -108,9 +108,11 @@ type Offer struct {
 	Groups    int // the shared subscriptions that match
 }
 
-// AllCopies returns the most that messages like o can add to the queue of a session with the given number of
-// subscriptions. amount is a number of messages or of bytes, and the result has the same unit. The session gets one
-// copy for all its unshared subscriptions together, and may get another copy for each shared subscription.
+// AllCopies multiplies amount, a number of messages or bytes, by the most copies of the offered message that one
+// session can get. The parameter subscriptions is how many subscriptions that session has.
+//
+// A session gets one copy for all its unshared subscriptions together, and may get another copy for each shared
+// subscription.
 func (o *Offer) AllCopies(amount, subscriptions int) int {
 	copies := int64(min(1+o.Groups, max(subscriptions, 1)))
 	return int(min(copies*int64(amount), 1<<30))

@@ -23,8 +23,8 @@ const (
 	FullFrom    = 95 // all publishers to a queue wait when Fill.Expected reaches this
 )
 
-// GroupFill is the Fill of a shared subscription. It is as full as its emptiest member, and its Taken is the sum over
-// all members.
+// GroupFill combines the Fills of the members of a shared subscription. The group counts as being as full as its
+// emptiest member. The field Taken is summed over all members.
 type GroupFill struct {
 	Fill
 	Members int

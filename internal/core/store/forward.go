@@ -53,7 +53,7 @@ const (
 	PatientOptions = ForwardOptions | 2<<packet.RetainHandlingShift
 )
 
-// ForwardFlags returns the flags of package route for a subscription of a forward.
+// ForwardFlags converts the options of a forward's subscription to the flags that package route uses.
 func ForwardFlags(o packet.SubOptions) uint8 {
 	if o&PatientOptions == PatientOptions {
 		return route.Forward | route.Patient
@@ -91,7 +91,7 @@ func (f *Forwards) HistoryOmits(name string) bool {
 	return filters != nil && slices.ContainsFunc(*filters, func(filter string) bool { return topic.Match(filter, name) })
 }
 
-// find returns nil unless the session is a forward. f may be nil.
+// find returns the queue limit of the forward clientID, or nil if that session is not a forward. f may be nil.
 func (f *Forwards) find(clientID string) *forwardLimit {
 	if f == nil || clientID == "" || clientID[0] != '$' || f.limits.Load() == nil {
 		return nil
@@ -107,8 +107,8 @@ func (f *Forwards) MaxQueued(clientID string) int64 {
 	return 0
 }
 
-// Room returns how many bytes a forward's queue may hold in messages that Session.Next has not returned yet: its limit
-// minus the bytes in flight. The result is at least 1 for a forward, and 0 for any other session.
+// Room returns how many bytes may wait in a forward's queue. That is the forward's limit minus the bytes in flight,
+// which Session.Next has already returned. The result is at least 1 for a forward, and 0 for any other session.
 func (f *Forwards) Room(clientID string) int64 {
 	if l := f.find(clientID); l != nil {
 		return max(l.maxQueued-l.fetched.Load(), 1)
@@ -162,7 +162,7 @@ func (s Stamp) Append(b []byte) []byte {
 	return append(binary.AppendUvarint(b, s.Position), s.Publisher...)
 }
 
-// On returns a copy of m that carries the stamp. m must be a kept message, not a view.
+// On returns a copy of m that carries the stamp. m must own its bytes; it must not be a view of a reused buffer.
 func (s Stamp) On(m *packet.Publish) *packet.Publish {
 	var room [64]byte
 	return m.KeepWithNote(m.At, s.Append(room[:0]))
@@ -181,8 +181,8 @@ func ParseStamp(b []byte) (Stamp, bool) {
 	return Stamp{int64(millis), position, string(b[1+n+m:])}, true
 }
 
-// StampIn decodes the stamp in the note of a stored message. A missing position defaults to lsn, and a missing time to
-// millis. A copy of a retained message may have no stamp at all.
+// StampIn decodes the Stamp from the note of a stored message. If the note lacks the position or the time, StampIn uses
+// lsn or millis instead. Both may be missing, because a copy of a retained message may have no stamp at all.
 func StampIn(note []byte, lsn uint64, millis int64) Stamp {
 	s, _ := ParseStamp(note)
 	return Stamp{cmp.Or(s.Millis, millis), cmp.Or(s.Position, lsn), s.Publisher}
@@ -242,7 +242,7 @@ type Previewer interface {
 	Preview(index int) (_ *packet.Publish, lsn uint64)
 }
 
-// Newest is the index of the last message for a Previewer.
+// Newest is a special index that makes Previewer.Preview return the last message of the queue.
 const Newest = -1
 
 // HistoryID is the client identifier of the forward that fills the history of a single broker.
@@ -276,7 +276,7 @@ func (s *StoredSession) UpgradeLeaf() {
 	}
 }
 
-// ForwardListener takes the place of a listener's URL for a forward.
+// ForwardListener is the placeholder that a forward's Connection holds instead of a listener URL.
 const ForwardListener = "forward"
 
 // ForwardConnection returns the Connection of a forward.

@@ -2,8 +2,8 @@ package store
 
 import "cmp"
 
-// Outbound is a message in flight to the client whose packet identifier has been recorded. Next does not return it
-// again.
+// Outbound is a message in flight to a client. The store has recorded the message's packet identifier, so Session.Next
+// does not return the message again.
 type Outbound struct {
 	LSN uint64
 	ID  uint16

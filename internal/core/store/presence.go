@@ -15,9 +15,9 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// A presence message says whether a client is online. It is a retained message with QoS 1, and each one follows from
-// the one before, so the stores need no other state. The nodes of a cluster make these messages themselves: the bytes
-// that this file returns are part of the cluster's format.
+// A presence message says whether a client is online. It is a retained message with QoS 1. Each new presence message is
+// computed from the client's previous one, so the stores need no other state. Every node of a cluster builds these
+// messages itself, so their exact bytes are part of the cluster's format.
 
 const (
 	// PresencePrefix begins the topics of presence messages.

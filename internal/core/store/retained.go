@@ -76,8 +76,11 @@ func (r *RetainedMessages) RetainedSize() (messages int, bytes int64) {
 	return r.messages.Len(), r.bytes.Load()
 }
 
-// SetRetained retains m and reports stored, unless m would exceed a limit. In that case it removes the topic's previous
-// retained message, which is now outdated, and removed reports whether there was such a message.
+// SetRetained makes m the retained message of its topic, unless that would exceed a limit. The result stored reports
+// whether m was retained.
+//
+// If m does not fit, the topic's previous retained message is deleted, because it is now outdated. The result removed
+// reports whether that happened.
 func (r *RetainedMessages) SetRetained(m *packet.Publish) (stored, removed bool) {
 	topic := string(m.Topic())
 	if IsPresence(m.Topic()) {

@@ -72,9 +72,11 @@ func (r *roster) uncount(name string, m *packet.Publish) {
 // HasPresence reports whether there is any presence message.
 func (r *RetainedMessages) HasPresence() bool { return r.roster.messages.Len() > 0 }
 
-// TrimPresence removes the presence messages of offline clients that are too old or exceed the limits, and returns
-// their topics. Call it after SetRetained(m); it does nothing unless m is a presence message, whose time counts as the
-// present. The result does not depend on the order in which the messages were set.
+// TrimPresence removes presence messages of offline clients if the messages are too old or exceed the limits. It
+// returns the topics of the removed messages. The result does not depend on the order in which the messages were set.
+//
+// Call TrimPresence after SetRetained(m). It does nothing unless m is a presence message. The timestamp in m serves as
+// the current time.
 func (r *RetainedMessages) TrimPresence(m *packet.Publish) (removed []string) {
 	x := &r.roster
 	if !IsPresence(m.Topic()) {

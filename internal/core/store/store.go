@@ -24,8 +24,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// ErrQuota rejects a message because the queue of a session that must receive it is full, or all queues together are.
-// The publisher gets reason code 0x97.
+// ErrQuota is returned when a message is rejected for lack of room: either the queue of a session that must receive the
+// message is full, or the total limit of all queues is reached. The publisher gets reason code 0x97.
 var ErrQuota = errors.New("quota exceeded")
 
 // ErrTooLarge refuses a message that the store cannot write and read within the memory limit.
@@ -110,7 +110,8 @@ type RunPublisher interface {
 	PublishRun(all []*packet.Publish, to []Target, c Completer, firstToken uint64) (n int, done bool, err error)
 }
 
-// Finisher is implemented by a Session whose acknowledgements can complete calls of Publish.
+// Finisher is implemented by a Session if a pending Publish call can complete as soon as the subscribers have
+// acknowledged its message.
 type Finisher interface {
 	// Finish acknowledges deliveries, as Session.Ack does. It appends the calls of Publish that are thereby complete to
 	// done, and the caller must call their Completers with a nil error. This saves a switch to another goroutine.
@@ -207,7 +208,8 @@ func (in Inbound) Kind(m *packet.Publish) session.Kind {
 	return session.Unanswered
 }
 
-// Retains reports whether a store retains the message. disabled says that its options allow no retained messages.
+// Retains reports whether a store should keep m as a retained message. The parameter disabled is true if retained
+// messages are turned off in the store's options.
 func (in Inbound) Retains(m *packet.Publish, disabled bool) bool {
 	return m.Retain() && !in.Redelivery && (!disabled || in.Presence)
 }
@@ -255,8 +257,10 @@ type Will struct {
 	Granted           bool
 }
 
-// Keeper is implemented by an Engine that survives a crash. A session that ends with its connection is normally not
-// stored, but other clients depend on its will and on its messages of shared subscriptions, so a Keeper stores these.
+// Keeper is implemented by an Engine whose data survives a crash. It stores parts of sessions that end with their
+// connection. Such a session is normally not stored at all. But other clients depend on its will message and on its
+// messages from shared subscriptions, so a Keeper stores these two parts.
+//
 // After a crash, Recover yields such a session with an expiry of 0. The methods return nil if they cannot store
 // anything.
 type Keeper interface {
@@ -404,8 +408,9 @@ type Session interface {
 	Tail() uint64
 }
 
-// SharedAtOnce returns how many messages SharedDeliveries returns at most from a queue of this length. Each call may
-// have to look at the whole queue, and its messages are in memory together.
+// SharedAtOnce returns the maximum number of messages that one call of SharedDeliveries returns, given the length of
+// the queue. The number is a compromise. Small batches are slow, because each call may scan the whole queue. Large
+// batches need much memory.
 func SharedAtOnce(queued int) int { return min(max(256, queued/8), 4096) }
 
 // Delivery is a message returned by Next.

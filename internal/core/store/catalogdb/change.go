@@ -38,8 +38,9 @@ func Prepare(c store.Change) (store.Change, error) {
 	return c, nil
 }
 
-// Stage adds the rows of a prepared change to a batch, unless it is stale. The caller must commit the batch, or drop
-// it, before it stages another change.
+// Stage adds the rows of the change c to the batch b, and returns the catalog's new version. c must come from Prepare.
+// If a record does not have the version that c expects, the error is store.ErrStale. The caller must commit or discard
+// the batch before staging another change.
 func Stage(db pebble.Reader, b *pebble.Batch, c store.Change) (version uint64, err error) {
 	r, err := readRows(db)
 	if err != nil {

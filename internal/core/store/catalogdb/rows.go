@@ -14,10 +14,10 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// Prefix is the first byte of the keys of all rows.
+// Prefix is the byte with which every database key of the catalog begins.
 const Prefix = 'c'
 
-// Kind says what a row holds. It is the second byte of its key.
+// Kind says what a row holds. It is stored as the second byte of the row's database key.
 type Kind byte
 
 // The kinds of rows.
@@ -27,7 +27,8 @@ const (
 	KindVersion Kind = 'v' // value: the version of the last change, as a varint
 )
 
-// Row is a row of the database. Only a KindRecord has a Key, and a KindVersion has no Value.
+// Row is a decoded database row of the catalog. Key is empty unless the kind is KindRecord. Value is empty if the kind
+// is KindVersion.
 type Row struct {
 	Kind Kind
 	store.Record
@@ -52,7 +53,7 @@ func (r Row) Write(b *pebble.Batch) error {
 	return b.Set(r.key(), append(binary.AppendUvarint(nil, r.Version), r.Value...), nil)
 }
 
-// ParseRow decodes a row. Its Value is a part of value.
+// ParseRow decodes a row from its database key and value. r.Value is not a copy; it shares memory with the input.
 func ParseRow(key, value []byte) (r Row, err error) {
 	if len(key) < 2 {
 		return r, store.ErrDamaged
@@ -71,7 +72,8 @@ func ParseRow(key, value []byte) (r Row, err error) {
 	return r, nil
 }
 
-// Valid reports whether the row can be in a database.
+// Valid reports whether the row is well formed: its kind is known, it has a version, and its Key and Value fit its
+// kind.
 func (r Row) Valid() bool {
 	known := r.Kind == KindAudit || r.Kind == KindRecord || r.Kind == KindVersion
 	return known && r.Version > 0 && (r.Key != "") == (r.Kind == KindRecord) && (len(r.Value) == 0) == (r.Kind == KindVersion)
@@ -109,7 +111,7 @@ func (r *rows) seek(kind Kind, key string) (Row, bool) {
 	return r.current(r.it.SeekGE(Row{kind, store.Record{Key: key}}.key()), kind)
 }
 
-// first and next go through the records whose keys begin with a prefix.
+// first returns the first record whose key begins with prefix. Call next for the following records.
 func (r *rows) first(prefix string) (store.Record, bool) {
 	row, ok := r.seek(KindRecord, prefix)
 	return row.Record, ok && strings.HasPrefix(row.Key, prefix)

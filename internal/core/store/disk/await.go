@@ -83,14 +83,18 @@ func (g *group) hasQuickTargets(x *entry) bool {
 	return quick
 }
 
-// busyFactor lengthens the acknowledgement timer while messages arrive so often that each Publish checks the deadline
-// anyway. Short timers are expensive: whenever the program sleeps with a timer due within a few milliseconds, that
-// costs about a fifth as much as handling a message.
+// busyFactor is the factor by which the acknowledgement timer is lengthened under load. The timer is only a fallback
+// then, because the frequent calls of Publish check the deadline too.
+//
+// A long timer saves CPU time. Each time the program sleeps with a timer due within a few milliseconds, it spends about
+// a fifth of the cost of handling a message.
 const busyFactor = 10
 
-// checkAcks requests a commit of the open group if a message has waited for AckWait. Otherwise it makes sure that a
-// timer will check again. All messages that are waiting share one deadline; messages that arrive later get the next
-// deadline once the earlier messages are complete. The caller holds mu.
+// checkAcks requests a commit of the open group if a message has waited AckWait for its subscribers to acknowledge it.
+// Otherwise it makes sure that a timer will check again. The caller holds mu.
+//
+// There is only one deadline at a time. It covers the messages that were waiting when it was set. Once these are
+// complete, a new deadline is set for the messages that have arrived since.
 func (e *Engine) checkAcks() {
 	g := e.open
 	for g.settled < len(g.entries) && g.entries[g.settled].c == nil {

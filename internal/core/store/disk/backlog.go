@@ -38,7 +38,7 @@ const (
 	maxChunk = 2048
 )
 
-// deliveryOpts has the properties of a delivery.
+// deliveryOpts holds the options with which a message is delivered to one session, such as the QoS.
 type deliveryOpts struct {
 	subIDs   *[]uint32 // subscription identifiers, if there is more than one
 	subID    uint32
@@ -123,7 +123,8 @@ func (h *deliveryOpts) appendRest(b []byte) []byte {
 	return b
 }
 
-// read decodes the first byte, and reads what appendRest has written.
+// read decodes delivery options. The parameter head is the first byte of their encoding. The optional fields, which
+// appendRest wrote, come from the reader.
 func (h *deliveryOpts) read(head byte, in *reader) {
 	h.qos = packet.QoS(head & targetQoS)
 	h.flags = head >> targetFlags & (store.Retain | store.Shared)
@@ -154,7 +155,7 @@ func (h *deliveryOpts) read(head byte, in *reader) {
 	}
 }
 
-// push appends a message. Its number must be the highest.
+// push appends a message. r.lsn must be higher than that of every message in the backlog.
 func (l *backlog) push(r *ref) {
 	if l.n == 0 {
 		l.before = r.lsn
@@ -237,7 +238,7 @@ type place struct {
 // walk returns the position of the first message.
 func (l *backlog) walk() place { return place{l.first, l.at, l.before, l.n, l.idBefore} }
 
-// next returns the message at the position and moves on. The caller checks left first.
+// next returns the message at the position p, and advances p. The caller must first check that p.left is positive.
 func (p *place) next() ref {
 	if p.at == len(p.c.b) {
 		p.c = p.c.next

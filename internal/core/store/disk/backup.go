@@ -89,9 +89,11 @@ func (v *View) Backup(ctx context.Context, dir string) error {
 	})
 }
 
-// WriteBackup creates a backup in dir for dataDir, a data directory with a different kind of store. It builds a store
-// from the dump lines that the function lines yields, as Import does, and then copies the other files of dataDir. lines
-// may use the directory scratch, which is removed afterwards. minFree is the new store's Options.MinFreeBytes.
+// WriteBackup writes a backup of dataDir to dir. It is for a data directory whose store is of a different kind, such as
+// a cluster node's. It builds a new store from a dump, as Import does, and then copies the other files of dataDir.
+//
+// The callback yields the lines of the dump. It may put temporary files in the scratch directory, which is removed
+// afterwards. minFree is the new store's Options.MinFreeBytes.
 func WriteBackup(ctx context.Context, dir, dataDir string, minFree int64, lines func(scratch string, yield func(any) error) error) error {
 	return createAtomically(dir, dataDir, func(to string) error {
 		_, err := restoreLines(ctx, Options{Dir: to, MinFreeBytes: minFree}, func(yield func(any) error) error {
@@ -118,8 +120,9 @@ func linkOrCopy(in vfs.FS, from, to string) error {
 	return err
 }
 
-// createAtomically calls fill to create a directory next to dir, and renames it to dir when it is complete and synced.
-// Missing parent directories are created with the same owner as ownerDir.
+// createAtomically creates the directory dir so that it never exists half written. The callback fill creates a
+// temporary directory next to dir, which is then synced and renamed to dir. Missing parent directories are created with
+// the same owner as ownerDir.
 func createAtomically(dir, ownerDir string, fill func(to string) error) (err error) {
 	dir = filepath.Clean(dir)
 	there := false

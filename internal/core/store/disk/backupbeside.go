@@ -54,8 +54,8 @@ func besidePatterns() []string {
 	return []string{"tokens", "last-seen.jsonl", "monitor/alerts.json", "monitor/devices/*.jsonl"}
 }
 
-// copyBeside copies the files that the program keeps next to the store, from dir to the directory copied. The program
-// may be running: each file only grows or is replaced as a whole, so a copy is valid at any time.
+// copyBeside copies the files that the program keeps next to the store in dir. The parameter copied is the destination
+// directory. Copying is safe while the program runs, because each file is only appended to or replaced as a whole.
 // TestABackupHasTheFilesOfAllParts fails if a file is forgotten.
 func copyBeside(ctx context.Context, dir, copied string) error {
 	if err := copyHistory(ctx, dir, copied); err != nil {
@@ -120,7 +120,8 @@ func matchFiles(root *os.Root, pattern string) (names []string, _ error) {
 	return names, nil
 }
 
-// blockingLink returns the symbolic link in the path of a folder that cannot be followed within root, or "".
+// blockingLink looks at folder and its parents for a symbolic link that cannot be followed within root. It returns the
+// path of that link, or "" if there is none.
 func blockingLink(root *os.Root, folder string) string {
 	for ; folder != "."; folder = path.Dir(folder) {
 		if _, err := root.Stat(folder); err != nil && isLink(root, folder) {
@@ -188,8 +189,8 @@ func copyHistory(ctx context.Context, dir, copied string) error {
 	return errors.Join(chownAll(to, dir), syncDir(vfs.Default, to))
 }
 
-// takeFiles copies the files that are not in taken yet, and adds their names to taken. Files that no longer exist are
-// not an error.
+// takeFiles copies the listed files from one directory to another. The set taken holds the names already copied: these
+// files are skipped, and new names are added. A file that no longer exists is not an error.
 func takeFiles(ctx context.Context, from, to string, files []fs.DirEntry, taken map[string]bool) error {
 	for _, f := range files {
 		// A file whose name begins with a dot is still being written.
@@ -205,9 +206,12 @@ func takeFiles(ctx context.Context, from, to string, files []fs.DirEntry, taken 
 	return nil
 }
 
-// dropVanished reports whether every copied file, listed in taken, is still among files. If not, a node may have
-// rewritten its messages into new files. dropVanished then deletes the vanished files from the copy, along with any
-// JSON file that describes an unfinished replacement.
+// dropVanished deletes files from a copy of the history if their originals have vanished. That happens when a node
+// rewrites its messages into new files. It then also deletes the copied JSON files, which describe unfinished
+// replacements.
+//
+// The parameters are the directory of the copy, the current listing of the source, and the set of names copied so far.
+// The result whole is true if no file has vanished.
 func dropVanished(to string, files []fs.DirEntry, taken map[string]bool) (whole bool, _ error) {
 	vanished := maps.Clone(taken)
 	for _, f := range files {

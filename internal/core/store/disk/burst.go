@@ -10,7 +10,8 @@ import (
 // The burst room of this store is a share of the free disk space, and a share of the memory for the references to the
 // messages. Callers hold the engine's lock, unless a comment says otherwise.
 
-// memoryPerReference is the program's memory for each message in the burst room. A reference takes a quarter of it.
+// memoryPerReference is how many bytes of the program's memory are budgeted for each message in the burst room. The
+// queue's reference to the message uses only a quarter of that.
 const memoryPerReference = 28
 
 // freeBurstRoom returns the part of the burst room that no queue uses.

@@ -81,7 +81,8 @@ type result chan error
 // Done implements store.Completer.
 func (r result) Done(_ uint64, err error) { r <- err }
 
-// writeCatalog adds rows of the catalog to the open group, which is synced whatever the durability.
+// writeCatalog adds catalog rows to the open group and requests a commit. That commit is synced regardless of
+// Options.Durability. On a full disk the rows are refused, unless the parameter revokes is true.
 func (e *Engine) writeCatalog(rows *pebble.Batch, revokes bool, c store.Completer, tok uint64) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()

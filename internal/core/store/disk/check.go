@@ -96,7 +96,8 @@ func Check(ctx context.Context, dir string, in FS, fault func(Fault)) (Summary, 
 	return c.sum, ctx.Err()
 }
 
-// advise sets the hint for a damaged store. cause may be nil. dumps says whether the store can still be dumped.
+// advise sets the hint that tells the user what to do about a damaged store. The cause may be nil. The parameter dumps
+// is true if the store can still be dumped.
 func (c *checker) advise(cause error, dumps bool) {
 	remedy := remedyDump
 	if d, ok := errors.AsType[*DamageError](cause); ok && d.Incomplete {
@@ -285,8 +286,8 @@ func (c *checker) records(ctx context.Context) {
 	}
 }
 
-// belongs checks that a record belongs to a session, and adds it to count, which may be nil. If the session has ended,
-// the record counts as a leftover instead.
+// belongs returns an error if the database key refers to a session that never existed. If the session still exists, it
+// increments *count, unless count is nil. If the session has ended, it counts the record as a leftover.
 func (c *checker) belongs(key []byte, count *int) error {
 	switch sid := sidOf(key); {
 	case c.sessions[sid] == nil && (sid == 0 || sid > c.sid):
@@ -389,14 +390,14 @@ func (c *checker) unknownRecords() {
 	}
 }
 
-// expected is a message that a group's record of targets lists, and that must therefore be in the database.
+// expected is a message that the check must find in the database, because its group's targets record lists it.
 type expected struct {
 	lsn  uint64
 	size uint32
 }
 
-// messages checks the records of targets and the messages after them. It returns an error if it could not read all of
-// them.
+// messages checks the targets record and the messages of every group. It returns an error if it could not read them
+// all.
 func (c *checker) messages(ctx context.Context) error {
 	var want []expected // messages of the current group that have not been read yet
 	var end uint64      // the first number after the current group

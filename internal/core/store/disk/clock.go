@@ -19,8 +19,8 @@ import (
 // clockName is the file that relates the times in the records to the clocks of the machine. The database ignores it.
 const clockName = "clock"
 
-// continueClock sets the clock so that it continues after the latest time in the store. last is the latest time in all
-// records other than queued messages, in Unix seconds. The clock must not be in use yet.
+// continueClock sets the store's clock so that it resumes after the latest stored timestamp. The parameter last is the
+// latest timestamp outside the queued messages, in Unix seconds. The clock must not be in use yet.
 func (e *Engine) continueClock(last uint32) error {
 	newest, err := e.newestMessage()
 	if err != nil {

@@ -7,7 +7,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// The last byte of a message's key. The record of a group's targets precedes its first message.
+// The last byte of a key says whether the record holds a group's targets or a message. The values make the targets sort
+// before the group's first message.
 const (
 	kindTargets = 0
 	kindMessage = 1
@@ -32,14 +33,16 @@ func idKey(prefix byte, sid uint64, id uint16) []byte {
 
 func filterKey(sid uint64, filter string) []byte { return append(sidKey('u', sid), filter...) }
 
-// userKey returns the key of a session's user name. It looks like a subscription with an empty filter, which cannot
-// exist, so that it is deleted with the subscriptions.
+// userKey returns the database key under which a session's user name is stored. It has the form of a subscription key,
+// so that the name is deleted along with the subscriptions. Its filter is empty, so it cannot clash with a real
+// subscription.
 func userKey(sid uint64) []byte { return sidKey('u', sid) }
 
 func isUserKey(key []byte) bool { return len(key) == 9 && key[0] == 'u' }
 
-// connectionKey returns the key of a session's store.Connection. It looks like a subscription with an impossible
-// filter, so that it is deleted with the subscriptions.
+// connectionKey returns the database key under which a session's store.Connection is stored. It has the form of a
+// subscription key, so that the record is deleted along with the subscriptions. Its filter is invalid, so it cannot
+// clash with a real subscription.
 func connectionKey(sid uint64) []byte { return filterKey(sid, "\x00") }
 
 func isConnectionKey(key []byte) bool { return len(key) == 10 && key[0] == 'u' && key[9] == 0 }
@@ -69,8 +72,8 @@ func parseMessage(v []byte) (*packet.Publish, error) {
 	return m, nil
 }
 
-// appendTargets appends the record of a group's targets: the number of entries, and the targets of each entry that must
-// be written.
+// appendTargets appends the group's targets record to b. That record says how many entries the group has, and which
+// sessions receive each written message. The parameter live lists the indexes of the entries that must be written.
 func (g *group) appendTargets(b []byte, live []uint32) []byte {
 	b = binary.AppendUvarint(b, uint64(len(g.entries)))
 	b = binary.AppendUvarint(b, uint64(len(live)))
@@ -92,8 +95,8 @@ func appendTargets(b []byte, place uint64, size uint32, to []target) []byte {
 	return b
 }
 
-// eachTarget calls f for every target in a record. place is the index of the message in the group, n the number of
-// entries of the group, which is at least 1.
+// eachTarget decodes v, the targets record of a group, and calls f for every target. The argument place is the index of
+// the target's message within the group. eachTarget returns how many entries the group has, which is at least 1.
 func eachTarget(v []byte, f func(place uint64, size uint32, sid uint64, h deliveryOpts)) (n uint64, err error) {
 	r := reader{b: v}
 	n = r.uint()
@@ -178,8 +181,8 @@ func (r *reader) target() (sid uint64, t deliveryOpts) {
 // span is a range of numbers, including both ends.
 type span struct{ first, last uint64 }
 
-// appendCursor appends the progress of a session: the number up to which everything is finished, and finished ranges
-// after it. The caller holds mu.
+// appendCursor appends the session's cursor to b. The cursor says which messages the session has finished: all messages
+// up to a certain message number, plus a list of later ranges. The caller holds mu.
 func (q *queue) appendCursor(b []byte) []byte {
 	last := q.floor() - 1
 	b = binary.AppendUvarint(b, last)
@@ -196,7 +199,8 @@ func (q *queue) appendCursor(b []byte) []byte {
 	return b
 }
 
-// parseCursor decodes a cursor: everything up to last and in the ranges beyond is finished.
+// parseCursor decodes a cursor, which says which messages a session has finished. It returns the message number up to
+// which all messages are finished, and the later ranges that are finished too.
 func parseCursor(v []byte) (last uint64, beyond []span, err error) {
 	r := reader{b: v}
 	last = r.uint()

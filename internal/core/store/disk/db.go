@@ -37,8 +37,9 @@ func eachRecord(db *pebble.DB, keys *pebble.IterOptions, f func(key, val []byte)
 	return eachGroup(db, keys, func(key, val []byte) (uint64, error) { return 0, f(key, val) })
 }
 
-// eachGroup calls f for the selected records. If f returns a nonzero number of entries for a group's record, that
-// group's messages are skipped. eachGroup returns the first error of f, or a *readError.
+// eachGroup calls f for the records in the given key range. When f gets the targets record of a group, it can skip the
+// group's messages by returning how many entries the group has. If f returns 0, nothing is skipped. eachGroup returns
+// the first error of f, or a *readError.
 func eachGroup(db *pebble.DB, keys *pebble.IterOptions, f func(key, val []byte) (entries uint64, err error)) error {
 	it, err := db.NewIter(keys)
 	if err != nil {

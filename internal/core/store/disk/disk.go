@@ -210,8 +210,9 @@ type note struct {
 	delayed bool // only report a delay
 }
 
-// cachedBlocks is the room for table blocks in the cache of the database. The same cache also holds the data that the
-// database collects in memory: a growing table, and one that is being written or kept for reuse.
+// cachedBlocks is how many bytes of Pebble's cache are meant for table blocks. The cache must be larger than that,
+// because Pebble also charges its memtables to it: the active memtable, and a second that is being flushed or kept for
+// reuse.
 const cachedBlocks = 8 << 20
 
 // Open opens the store and reads everything except the messages.
@@ -283,10 +284,14 @@ func Open(o Options) (*Engine, error) {
 	return e, nil
 }
 
-// begin opens and reads the database in a goroutine of its own, because that may never return. If the disk is full,
-// Pebble keeps trying to write tables; begin then returns an error, and the database is closed when there is room
-// again. If the database cannot continue, it blocks its goroutines or ends them through logger.Fatalf. It cannot be
-// closed then, and the directory stays locked until the process ends.
+// begin opens and reads the database. It does so in a separate goroutine, so that it can return an error in the two
+// cases in which Pebble hangs.
+//
+// If the disk is full, Pebble keeps trying to write tables. The database is then closed in the background when there is
+// room again.
+//
+// After a fatal error, Pebble's goroutines are blocked, or ended by logger.Fatalf. The database cannot be closed then,
+// and the directory stays locked until the process ends.
 func (e *Engine) begin() error {
 	done := make(chan error, 1)
 	go func() { done <- e.openDB() }()

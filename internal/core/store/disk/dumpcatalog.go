@@ -78,7 +78,7 @@ type restoredCatalog struct {
 	last uint64 // the highest version so far
 }
 
-// catalogPortion is the number of bytes of rows that the engine gets at once.
+// catalogPortion is how many bytes of catalog rows a restore collects before it writes them to the engine.
 const catalogPortion = 1 << 20
 
 func (r *restorer) catalogRow(l *CatalogLine) error {

@@ -33,8 +33,9 @@ func (e *LineError) Error() string { return fmt.Sprintf("line %d: %v", e.Line, e
 // Unwrap returns the cause.
 func (e *LineError) Unwrap() error { return e.Err }
 
-// eachLine calls f for each line of a dump, with a pointer to the struct for its type. The dump may have a byte-order
-// mark, be encoded in UTF-16 with such a mark, and have empty lines and Windows line endings.
+// eachLine decodes each line of a dump, and calls f with a pointer to the result, such as a *SessionLine. It accepts a
+// byte-order mark, empty lines and Windows line endings. It also accepts UTF-16 if the dump begins with a byte-order
+// mark.
 func eachLine(dump io.Reader, f func(line any) error) error {
 	next := readable.CheckedLines(transform.NewReader(dump, unicode.BOMOverride(transform.Nop)), math.MaxInt, new(longLine).check)
 	for n := 1; ; n++ {

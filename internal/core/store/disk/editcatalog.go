@@ -7,7 +7,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// EditCatalog lets edit change the catalog of the store in dir, which must exist. No broker may be using dir.
+// EditCatalog opens the existing store in dir, and passes its catalog to the callback, which may change it. No broker
+// may be using dir.
 func EditCatalog(ctx context.Context, dir string, edit func(store.Catalog) error) (err error) {
 	e, err := Open(Options{Dir: dir, ReserveBytes: -1})
 	if err != nil {

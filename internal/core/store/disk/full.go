@@ -44,8 +44,9 @@ func (e *Engine) watch() {
 	}
 }
 
-// logFull logs that messages are rejected or accepted again. blocked remembers whether the reason was something other
-// than a full disk.
+// logFull logs that the store has begun to reject messages or, if full is false, that it accepts them again. Between
+// calls, *blocked remembers whether the cause was something other than a full disk, so that both log lines name the
+// same cause.
 func (e *Engine) logFull(full bool, blocked *bool) {
 	s := e.space
 	cause := s.cause.Load()
@@ -106,8 +107,8 @@ func (e *Engine) reportDelay(c store.Completer, tok uint64) {
 // stuck reports whether nothing can be committed: the disk is full, and the reserve is used up. The caller holds mu.
 func (e *Engine) stuck() bool { return e.stalled || e.space.log.Load() > 0 }
 
-// writeError returns the reason why sessions and subscriptions cannot be stored, or nil. They are small, and the
-// remaining space is reserved for them. The caller holds mu.
+// writeError returns the reason why sessions and subscriptions cannot be stored, or nil if they can. A nearly full disk
+// is no such reason, because these records are small and the remaining space is reserved for them. The caller holds mu.
 func (e *Engine) writeError() error {
 	switch {
 	case e.err != nil:
@@ -140,9 +141,11 @@ func (e *Engine) rejectIfStuck(c store.Completer, tok uint64) bool {
 	return true
 }
 
-// noRoom reports whether m must be rejected because the disk is full. Removing a retained message is still allowed,
-// because it frees space. Until a write fails, so is a QoS 1 or 2 message whose subscribers keep up, because it needs
-// space only briefly. The caller holds mu.
+// noRoom reports whether m must be rejected because the disk is full. The caller holds mu.
+//
+// Two kinds of message are still accepted on a full disk. The first removes a retained message, and so frees space. The
+// second is a QoS 1 or 2 message whose subscribers keep up, which needs space only briefly. The second exception ends
+// when a write fails.
 func (e *Engine) noRoom(m *packet.Publish, to []store.Target, in store.Inbound) bool {
 	switch {
 	case !e.space.full.Load():

@@ -80,8 +80,8 @@ const (
 	segBytes = 16 << 20
 )
 
-// full reports whether the segment should be closed before the message numbered next, because it has reached the given
-// number of messages or segBytes.
+// full reports whether the segment has reached its limit, which is either the given count of messages or segBytes. The
+// parameter next is the number that the next message will get.
 func (s *segment) full(next uint64, messages int) bool {
 	return next-s.first >= uint64(messages) || s.bytes >= segBytes
 }
@@ -96,7 +96,7 @@ func (e *Engine) newGroup() *group {
 	return g
 }
 
-// openSegment returns the segment for the group that starts with the number first. The caller holds mu.
+// openSegment returns the segment for a new group, given the number of the group's first message. The caller holds mu.
 func (e *Engine) openSegment(first uint64) *segment {
 	if n := len(e.segments); n > 0 {
 		s := e.segments[n-1]
@@ -161,7 +161,8 @@ func (e *Engine) targetDone(lsn uint64) {
 	}
 }
 
-// skipWrite completes a message of the open group whose targets have all finished. It is never written.
+// skipWrite completes the Publish call for x, a message of the open group, without writing the message to the disk. It
+// is called when no session needs the message any more.
 func (e *Engine) skipWrite(g *group, x *entry) {
 	switch {
 	case x.c == nil:
@@ -241,7 +242,8 @@ func (e *Engine) commitLoop() {
 	ended = true
 }
 
-// commitNext waits until the open group must be committed, and commits it. It returns false after the last one.
+// commitNext waits until the open group must be committed, and commits it. It returns false when no more commits will
+// follow, because the engine has closed or failed.
 func (e *Engine) commitNext() bool {
 	e.mu.Lock()
 	for !e.open.due && !e.closing && e.err == nil {
@@ -326,8 +328,9 @@ func (e *Engine) seal(g *group) (live []uint32) {
 	return live
 }
 
-// trimCache frees cached messages after g was committed. If all queues of a message are longer than the cache, the
-// message would be evicted before it is sent, so it is evicted at once. The caller holds mu.
+// trimCache frees cached messages after g was committed. A message of g stays cached only if at least one of its queues
+// is short enough to fit in the cache. In a longer queue, the message would be evicted anyway before its turn came. The
+// caller holds mu.
 func (e *Engine) trimCache(g *group) {
 	soon := func(t target) bool { return int64(t.q.n())*entryCost+int64(t.q.bytes()) <= e.o.CacheBytes }
 	for i := range g.entries {
@@ -406,7 +409,8 @@ func (e *Engine) commit(g *group, live []uint32) (synced bool, err error) {
 // syncs reports whether a group must be synced to the disk.
 func (e *Engine) syncs(g *group) bool { return (e.o.Durability == Fsync && g.sync) || g.flush }
 
-// encode adds the retained messages to the batch, and then the queued ones, preceded by the record of their targets.
+// encode adds the group's messages to its batch, in this order: the retained messages, the record that lists the
+// targets of the queued messages, and the queued messages.
 func (g *group) encode(live []uint32) error {
 	var buf []byte
 	for topic, m := range g.retained {

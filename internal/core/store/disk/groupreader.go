@@ -13,16 +13,16 @@ import (
 // maxPlainRange is the length at which a damaged range is no longer bisected, and its keys are looked up one by one.
 const maxPlainRange = 32
 
-// groupReader reads the groups' records of targets in order, working around damaged blocks. It passes every record to
-// the callback each, which returns the number of entries in that group.
+// groupReader reads the targets record of every group in order, working around damaged blocks. It passes the records to
+// a callback, which returns how many entries the group has.
 type groupReader struct {
 	db   *pebble.DB
 	next uint64 // the first number that was not read yet
 	each func(key, val []byte) (entries uint64, err error)
 }
 
-// readUpTo reads the groups that begin before end. It fails at a damaged block only if that may hide a group whose
-// messages were not deleted.
+// readUpTo reads the groups whose first message number is below end. A damaged block causes an error only if the block
+// may hide a group that still has messages.
 func (r *groupReader) readUpTo(end uint64) error {
 	if r.next >= end {
 		return nil
@@ -43,8 +43,9 @@ func (r *groupReader) readUpTo(end uint64) error {
 	return r.lookUpTo(end, damage)
 }
 
-// lookUpTo reads the groups that begin before end by looking up each key. It returns the error damage if a message may
-// exist whose group's record cannot be read.
+// lookUpTo reads the groups whose first message number is below end, using one lookup per key instead of an iterator.
+// If a message may exist but the record of its group is unreadable, lookUpTo returns the error that the caller passed
+// in.
 func (r *groupReader) lookUpTo(end uint64, damage error) error {
 	for r.next < end {
 		key := messageKey(r.next, kindTargets)

@@ -8,13 +8,13 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// halt blocks goroutines of the database that cannot continue.
+// halt blocks Pebble's goroutines after a fatal file error, to keep them from crashing the process. The process should
+// keep serving the clients that do not need the disk.
 //
-// If Pebble cannot create, write or sync its log, its manifest or its directory, it panics, either in its own
-// goroutines or with its locks in a state in which even a recovered panic ends the process. The process should
-// continue, though, for clients that do not need the disk. So Pebble never learns of such a failure: the engine fails,
-// and the operation does not return. This is safe, because nothing is acknowledged any more, and messages can still be
-// read.
+// Pebble panics if it cannot create, write or sync its log, its manifest or its directory. Recovering does not help:
+// the panic either happens in Pebble's own goroutines, or leaves its locks in a state that ends the process anyway. So
+// Pebble is never told of such an error. Instead, the engine is marked as failed, and the file operation never returns.
+// This is safe, because nothing is acknowledged any more, and messages can still be read.
 type halt struct {
 	once   sync.Once
 	halted chan struct{} // closed by the first failure, after which the database cannot be closed

@@ -12,9 +12,9 @@ import (
 //
 // Callers hold the engine's lock.
 
-// A connection first reserves only minReservation packet identifiers, so that many crashes in a row do not use them all
-// up. Each renewal doubles the reservation, up to maxReservation. Half of that is more than a group uses, so a steady
-// stream of messages needs no extra commit for renewals.
+// A connection first reserves only minReservation packet identifiers, so that many crashes in a row do not use up all
+// identifiers. Each renewal doubles the reservation, up to maxReservation. One commit group uses fewer than
+// maxReservation/2 identifiers, so under steady load a renewal needs no commit of its own.
 const (
 	minReservation = 1024
 	maxReservation = 4 * segSize
@@ -71,8 +71,8 @@ func (q *queue) assignID(r *ref) {
 	}
 }
 
-// refresh marks the last renewal as durable if its group has been committed. written is the highest committed message
-// number.
+// refresh marks the last renewal of the reservation as durable if the renewal has been committed. The argument is the
+// highest committed message number.
 func (x *reservation) refresh(written uint64) {
 	if x.renewedAt != 0 && x.renewedAt <= written {
 		x.safe = int32(x.left)
@@ -102,8 +102,9 @@ func (q *queue) numbering() numbering {
 	return n
 }
 
-// follow advances lastID to the identifier of a stored message that is newer than the session's record. It does nothing
-// if the session was connected, because its reservation already covers such messages.
+// follow updates lastID while the store is loaded. If the message lsn was stored after the session's record, its packet
+// identifier becomes lastID. That is skipped for a session that was connected, because the session's reserved
+// identifiers already cover such messages.
 func (n *numbering) follow(lsn uint64, id uint16) {
 	if id != 0 && lsn > n.savedAt && !n.reserves {
 		n.lastID = id

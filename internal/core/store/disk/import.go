@@ -38,10 +38,11 @@ func (c Contents) Retained(topic string) (received uint32, ok bool) {
 	return m.At, true
 }
 
-// Import adds the lines of a dump to the store in dir. If dir is empty or does not exist, it creates a store. No broker
-// may be using dir. The function lines yields pointers to SessionLine, QueuedLine and RetainedLine, in the order of
-// Dump. It must not yield sessions that exist already. Existing retained messages are replaced. After an error, or if
-// the process is killed, the store is unchanged.
+// Import adds the lines of a dump to the store in dir. If dir is empty or does not exist, Import creates a store. No
+// broker may be using dir. After an error, or if the process is killed, the store is unchanged.
+//
+// The callback yields pointers to SessionLine, QueuedLine and RetainedLine, in the same order as Dump. It must not
+// yield sessions that exist already. Existing retained messages are replaced.
 func Import(ctx context.Context, dir string, lines func(was Contents, yield func(line any) error) error) (n Restored, err error) {
 	switch manifest, err := atomicfs.ReadMarker(vfs.Default, dir, "manifest"); {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
@@ -56,8 +57,9 @@ func Import(ctx context.Context, dir string, lines func(was Contents, yield func
 	return n, err
 }
 
-// add imports into an existing store. It creates a second store with the lines, whose numbers continue after the
-// existing ones. Then the database takes over the records of that store in a single step.
+// add imports a dump into an existing store. It first writes the dump to a temporary store, whose session and message
+// numbers start after those of the existing store. The existing database then ingests the temporary store's records in
+// one atomic step.
 func add(ctx context.Context, dir string, lines func(was Contents, yield func(line any) error) error) (n Restored, err error) {
 	e, err := Open(Options{Dir: dir, ReserveBytes: -1})
 	if err != nil {
@@ -144,7 +146,7 @@ func exportTables(ctx context.Context, dir, to string, format sstable.TableForma
 	return tables, it.Error()
 }
 
-// lastNumbers returns the numbers that the latest session and the latest message have got.
+// lastNumbers returns the most recently assigned session number and message number.
 func (e *Engine) lastNumbers() (sid, lsn uint64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

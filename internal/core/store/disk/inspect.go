@@ -178,9 +178,11 @@ func inspect(dir string, in FS) (found findings, err error) {
 	return found, damage
 }
 
-// lacks returns an error if a file has lost data that was synced. least is the number of the first log that is still
-// needed. A power cut can leave a log full of null bytes, but cannot damage the file syncedName. So if both have
-// happened, the disk has lost its most recent writes.
+// lacks returns an error if a file has lost data that was synced. The parameter least is the number of the first log
+// that is still needed.
+//
+// A log full of null bytes is not an error by itself, because a power cut can cause that. But a power cut cannot damage
+// the file syncedName. So if that file is damaged too, the disk has lost its most recent writes.
 func (f *findings) lacks(in FS, dir string, least uint64) error {
 	if f.syncedErr != nil && f.zeroedLog != "" {
 		what := whatZeroed + ", and the file `" + syncedName + "` is damaged, too"
@@ -233,7 +235,8 @@ func (f *findings) addTorn(s *logScan, what string) {
 
 func logName(n uint64) string { return fmt.Sprintf("%06d.log", n) }
 
-// listLogs returns the numbers of the write-ahead logs, starting with least, in order.
+// listLogs returns the file numbers of the write-ahead logs in ascending order. It leaves out numbers below the given
+// minimum.
 func listLogs(dir string, in FS, least uint64) (all []uint64, err error) {
 	names, err := in.List(dir)
 	if err != nil {

@@ -26,8 +26,8 @@ type noLinks struct{ vfs.FS }
 // noFollowFlags opens a file for reading and writing without following a symbolic link or blocking on a pipe.
 const noFollowFlags = os.O_RDWR | syscall.O_NOFOLLOW | syscall.O_NONBLOCK
 
-// lockedFiles has the names of the files that this process has locked. The system would grant it a lock twice, and
-// release both when either file is closed.
+// lockedFiles holds the names of the files that this process has locked, so that it never locks a file twice. The
+// operating system would grant the second lock, and then release both locks when either descriptor is closed.
 var lockedFiles sync.Map
 
 // Unwrap implements vfs.FS.

@@ -7,10 +7,12 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// engineFS returns the file system of the operating system, with a faster allocation of logs. Pebble allocates space
-// for its log in large pieces, but without changing the size of the file, so that each sync must also write the new
-// size. Here, the size grows with each piece. The zeros after the last record mean the end of the log to Pebble, like
-// the old data in a log that it reuses. This saves a quarter of the time for a small commit.
+// engineFS returns the file system of the operating system, changed so that Pebble's logs sync faster. This saves a
+// quarter of the time of a small commit.
+//
+// Pebble preallocates log space in large pieces without changing the file's size, so each sync must also write the new
+// size. Here, preallocating extends the size too. The resulting zeros after the last record are harmless: Pebble treats
+// them as the end of the log, just like stale data in a reused log.
 func engineFS() FS { return sizedLogs{SystemFS()} }
 
 // sizedLogs is a file system in which the size of logs grows piece by piece.

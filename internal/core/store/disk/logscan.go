@@ -38,8 +38,8 @@ func (m *marks) put(b *pebble.Batch) (number uint64) {
 	return m.number
 }
 
-// parseMark reads the mark at the start of a record. It follows the header of the batch (12 bytes), and the kind and
-// length of the entry.
+// parseMark decodes the mark near the start of a log record. The mark comes after the 12-byte batch header and after
+// the kind and length of the batch's first entry.
 func parseMark(record []byte) (m mark, ok bool) {
 	const logData = 3
 	if len(record) < 14+markSize || record[12] != logData || record[13] != markSize {
@@ -72,7 +72,7 @@ type logChunk struct {
 	end            bool // marks the end of a closed log
 }
 
-// header returns the size of the header for a type, or 0 if this file cannot contain that type.
+// header returns the header size of a chunk of the given type, or 0 if this file cannot contain such chunks.
 func (s *logScan) header(typ byte) int {
 	switch {
 	case typ == 0 || typ > logTypes || (typ < endOfLog) != s.manifest:
@@ -90,8 +90,9 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // masked converts a checksum to the form in which it is stored.
 func masked(sum uint32) uint32 { return bits.RotateLeft32(sum, 17) + 0xa282ead8 }
 
-// parse reads the chunk at offset off of a block, which may belong to any log. span is the offset of its end according
-// to its header, or 0 if it has no valid header. ok reports whether the checksum is right.
+// parse decodes the chunk at b[off:]. The chunk need not belong to this log; num is the number of the log that wrote
+// it. The result span is the offset at which the chunk ends according to its header, or 0 if the header is invalid. ok
+// reports whether the checksum is right.
 func (s *logScan) parse(b []byte, off int) (c logChunk, num uint32, span int, ok bool) {
 	if len(b)-off < plainHeader {
 		return c, 0, 0, false
@@ -264,8 +265,8 @@ func (s *logScan) note(b []byte, off int) {
 	}
 }
 
-// signs searches block b, from offset off, for valid chunks that follow the log's first invalid chunk. next is the
-// offset where a chunk is expected, but chunks may be anywhere.
+// signs looks for evidence of damage after the log's first invalid chunk, by searching b[off:] for valid chunks. The
+// parameter next is the offset at which a chunk is expected, but other offsets are searched too.
 func (s *logScan) signs(b []byte, off, next int) {
 	for i := off; i+plainHeader <= len(b) && s.damage == ""; {
 		if s.header(b[i+6]) == 0 {
@@ -313,8 +314,8 @@ func (s *logScan) sign(b []byte, c *logChunk, expected bool) {
 	}
 }
 
-// flipped reports whether a chunk would be valid with one changed bit, or with another length. A crash does not cause
-// that.
+// flipped reports whether the invalid chunk in b would become valid if one bit or its length field were changed. Such a
+// defect indicates damage, because a write torn by a crash does not look like that.
 func (s *logScan) flipped(b []byte) bool {
 	if len(b) < plainHeader {
 		return false
@@ -380,7 +381,7 @@ func (s *logScan) oneBit(b []byte, n int) bool {
 	return false
 }
 
-// repaired reports whether b is a valid chunk of this log after byte i is changed by x.
+// repaired reports whether b would be a valid chunk of this log if b[i] were XORed with x.
 func (s *logScan) repaired(b []byte, i int, x byte) bool {
 	whole := slices.Clone(b)
 	whole[i] ^= x

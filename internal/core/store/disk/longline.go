@@ -19,7 +19,7 @@ const (
 	maxLine = 2*packet.MaxRemaining + shortFields
 )
 
-// longFields are the fields that can make a line longer than shortFields.
+// longFields lists the JSON fields of a dump that can be large. Only they can make a line exceed shortFields bytes.
 var longFields = []string{
 	"payload", "payload_base64", "user_properties", "will", "connection", "subscriptions", "outbound", "value", "value_base64",
 }

@@ -7,9 +7,10 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// presenceTargets filters the targets of a presence message. Such messages must not use up the reserve of a full disk,
-// and each "online" must be followed by its "offline". So while the disk is full, a slow subscriber loses "online", and
-// later loses the matching "offline" as well. The caller holds mu.
+// presenceTargets returns the targets that should get the presence message m. The caller holds mu.
+//
+// While the disk is full, slow subscribers do not get "online" messages, which would use up the disk's reserve. A
+// subscriber that missed an "online" does not get the matching "offline" either, so that the two always come in pairs.
 func (e *Engine) presenceTargets(m *packet.Publish, to []store.Target) []store.Target {
 	full := e.space.full.Load()
 	online := store.SaysOnline(m)

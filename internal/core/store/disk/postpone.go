@@ -32,7 +32,7 @@ func (e *Engine) postpone() {
 	g.saveWithin(e.o.SaveInterval)
 }
 
-// Behind implements store.Buffering. Up to maxPostponed bytes may always wait, whatever the limit.
+// Behind implements store.Buffering. A limit below maxPostponed is raised to maxPostponed.
 func (e *Engine) Behind(limit int64, c store.DelayObserver) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -89,16 +89,18 @@ const (
 	shortHeader, longHeader = 11, 19
 )
 
-// pager pads the groups that are committed by the timer, so that the next group does not cross a page boundary in the
-// log, which would make its sync write two pages. Only the committer uses it.
+// pager adds padding to Pebble's log to reduce the writes to the disk. Syncing a group that crosses a page boundary
+// writes two pages. So a group committed by the timer may be padded, to make the next group start on a new page. Only
+// the committing goroutine uses the pager.
 type pager struct {
 	begin, size int64 // where the last record began in the log, and its size without the header
 	header      int64 // as last seen; 0: unknown
 }
 
-// fill pads a lazy group to the end of its page if a second group of the same size would not fit there. Padding
-// therefore at most doubles the log. logEnd is the offset at which the group is expected to begin; a wrong value only
-// costs an extra page.
+// fill pads g to the end of its log page if another group of the same size would not fit in the rest of that page. The
+// padding is thus smaller than g, and at most doubles the log. Only groups with g.lazy set are padded.
+//
+// logEnd is the log offset at which g is expected to begin. A wrong value only costs an extra page.
 func (p *pager) fill(g *group, logEnd int64) {
 	if header := logEnd - p.begin - p.size; header == shortHeader || header == longHeader {
 		p.header = header

@@ -34,8 +34,8 @@ type queue struct {
 	hasSubs  bool // it may have subscriptions
 }
 
-// setID sets the client identifier. It is stored without a string header because identifiers are at most 65,535 bytes
-// long.
+// setID sets the client identifier. To save memory, the queue stores a pointer and a 16-bit length instead of a string.
+// That is enough, because identifiers are at most 65,535 bytes long.
 func (q *queue) setID(id string) {
 	q.text = unsafe.StringData(id)
 	q.size = uint16(len(id))
@@ -164,7 +164,7 @@ func (q *queue) recount(before, after footprint) {
 	q.e.excess = q.e.excess.Minus(before.excess).Plus(after.excess)
 }
 
-// waiting returns the number of the first queued message, or MaxUint64.
+// waiting returns the LSN of the first queued message, or MaxUint64 if the queue is empty.
 func (q *queue) waiting() uint64 {
 	if b := q.wait.Load(); b != nil {
 		return b.head()
@@ -172,7 +172,7 @@ func (q *queue) waiting() uint64 {
 	return math.MaxUint64
 }
 
-// save writes the record of the session with the open group.
+// save adds the session's record to the open group, so that the next commit writes it.
 func (q *queue) save() {
 	q.e.raiseFormat(idFormat)
 	q.e.open.batch.Set(sidKey('s', q.sid), q.appendRecord(nil), nil)
@@ -227,7 +227,7 @@ func (q *queue) handOut() int {
 	return i
 }
 
-// search returns the index in handedOut of the first number that is at least lsn.
+// search returns the index of the first entry in w.handedOut whose message number is at least lsn.
 func (w *window) search(lsn uint64) int {
 	if w.begin < len(w.handedOut) && w.handedOut[w.begin].lsn >= lsn { // clients acknowledge in order
 		return w.begin

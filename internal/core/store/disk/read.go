@@ -57,7 +57,7 @@ func (q *queue) passed(lsn uint64) {
 	}
 }
 
-// fetched returns the fetched message with a number, or nil.
+// fetched returns the prefetched message numbered lsn, or nil.
 func (w *window) fetched(lsn uint64) *fetched {
 	for i := range w.read {
 		if w.read[i].lsn == lsn {

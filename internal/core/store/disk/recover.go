@@ -14,8 +14,9 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// The versions of the stored keys and records. Each only adds to the one before, so an upgrade just raises the number.
-// An empty directory goes from plainFormat to the newest one in a single step.
+// The format versions of the stored keys and records. Each format only adds to the previous format, so an upgrade
+// changes nothing but the stored version number. An empty directory goes from plainFormat to the newest format in a
+// single step.
 const (
 	format        = idFormat
 	idFormat      = 6 // from the first session that is written on: packet identifiers
@@ -123,7 +124,7 @@ func (e *Engine) logNewFormat(from, to int) {
 	e.log.Info("the data directory gets a new format, which earlier versions cannot open", "from", from, "to", to)
 }
 
-// find returns the session with a number, or nil if it has ended.
+// find returns the session numbered sid, or nil if that session has ended.
 func (l *loading) find(sid uint64) *queue {
 	if i, exists := l.index(sid); exists {
 		return l.all[i]
@@ -143,7 +144,7 @@ func (l *loading) index(sid uint64) (i int, exists bool) {
 	return slices.BinarySearchFunc(l.all, sid, func(q *queue, sid uint64) int { return cmp.Compare(q.sid, sid) })
 }
 
-// scan calls each for every key with this prefix.
+// scan passes every record whose key begins with prefix to the callback.
 func (e *Engine) scan(prefix byte, each func(key, v []byte) error) error {
 	return eachRecord(e.db, withPrefix(prefix), func(key, v []byte) error { return inRecord(key, each(key, v)) })
 }
@@ -164,7 +165,7 @@ func sidOf(key []byte) uint64 {
 	return binary.BigEndian.Uint64(key[1:])
 }
 
-// idOf returns the packet identifier in a result of idKey.
+// idOf extracts the packet identifier from a database key that idKey has built.
 func idOf(key []byte) uint16 { return binary.BigEndian.Uint16(key[9:]) }
 
 func (l *loading) session(key, v []byte) error {
@@ -317,7 +318,7 @@ func (l *loading) group(s *segment, first uint64, v []byte) (n uint64, err error
 	})
 }
 
-// finished reports whether a number is in a finished range of the cursor.
+// finished reports whether the message lsn lies in one of the ranges that the session's cursor lists as finished.
 func (q *queue) finished(lsn uint64) bool {
 	if q.w == nil {
 		return false
@@ -369,7 +370,8 @@ type subscriptions struct {
 	it *pebble.Iterator
 }
 
-// of reads the subscriptions and the user name of the next session.
+// of reads the subscriptions, the user name and the last connection of q into st. It must be called in ascending order
+// of session numbers.
 func (s *subscriptions) of(q *queue, st *store.StoredSession) error {
 	for ; s.it.Valid(); s.it.Next() {
 		sid := sidOf(s.it.Key())
@@ -418,7 +420,7 @@ func (s *subscriptions) orphan(sid uint64) {
 	}
 }
 
-// Flags next to the subscription options, which use six bits.
+// These flags are stored together with the subscription options, above the six bits that the options use.
 const (
 	subSuspended = 0x40
 	subOwed      = 0x80
@@ -451,8 +453,9 @@ func parseSub(key, v []byte) (s store.Sub, err error) {
 	return s, nil
 }
 
-// stored describes the session for Recover. A session that was connected during a crash becomes disconnected. inFlight
-// caches in-flight messages by number, so that sessions share them. The caller must report the messages in unreadable.
+// stored returns the description of the session that Recover yields. A session that was connected during a crash is
+// marked as disconnected. The map inFlight caches in-flight messages by LSN, so that sessions share one copy. The
+// second result lists the messages that could not be read, which the caller must report.
 func (q *queue) stored(now int64, inFlight map[uint64]*packet.Publish) (_ *store.StoredSession, unreadable []fetched, _ error) {
 	e := q.e
 	e.mu.Lock()

@@ -40,7 +40,7 @@ func Restore(ctx context.Context, dir string, dump io.Reader) (n Restored, err e
 	return n, err
 }
 
-// restoreLines creates a store from the lines of a dump. The function lines yields them as pointers.
+// restoreLines creates a store from a dump. The callback yields the dump's lines, as pointers such as *SessionLine.
 func restoreLines(ctx context.Context, o Options, lines func(yield func(line any) error) error) (Restored, error) {
 	o.ReserveBytes = -1
 	o.restoring = true
@@ -85,8 +85,8 @@ type restored struct {
 	numbered    bool // its line has told lastID; older dumps do not
 }
 
-// idFor returns the packet identifier for a restored message: id from its line, or the session's next identifier if id
-// is 0.
+// idFor returns the packet identifier for a restored message. The argument is the identifier given in the dump. If it
+// is 0, the session's next identifier is used instead.
 func (s *restored) idFor(id uint16) uint16 {
 	if id == 0 {
 		id = qos.Advance(s.lastID, 1)
@@ -288,7 +288,7 @@ func (r *restorer) saveIDs() {
 	}
 }
 
-// publish stores the message of the preceding lines.
+// publish stores r.msg once for all the targets that were collected from the preceding lines of the dump.
 func (r *restorer) publish() error {
 	if len(r.to) == 0 {
 		return nil
@@ -316,8 +316,9 @@ func (r *restorer) publish() error {
 	return nil
 }
 
-// handOutLast marks all queued messages of a session as handed out, and returns the number of the last one.
-// Unacknowledged messages are queued again when the store is opened, except for recorded ones.
+// handOutLast marks all queued messages of q as handed out, as if Next had returned them, and returns the LSN of the
+// last one. This loses no message: when the store is next opened, each unacknowledged message is queued again, unless
+// it was recorded as in flight.
 func (e *Engine) handOutLast(q *queue) uint64 {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -346,7 +347,7 @@ func (r *restorer) retained(l *RetainedLine) error {
 	return nil
 }
 
-// store publishes a message after waiting until pending has room.
+// store publishes a message. It first waits if too much data is still unwritten.
 func (r *restorer) store(m *packet.Publish, to []store.Target, in store.Inbound) error {
 	if err := r.pending.wait(pendingBytes); err != nil {
 		return err
@@ -381,7 +382,7 @@ func (w *pending) begin(bytes uint64) {
 	w.bytes += bytes
 }
 
-// Done implements store.Completer. The token is the argument of begin.
+// Done implements store.Completer. The token is the number of bytes that pending.begin counted for the call.
 func (w *pending) Done(bytes uint64, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -390,7 +391,7 @@ func (w *pending) Done(bytes uint64, err error) {
 	w.moved.Signal()
 }
 
-// Delayed implements store.DelayObserver. The disk is full.
+// Delayed implements store.DelayObserver. A delay means that the disk is full, so the restore fails with store.ErrFull.
 func (w *pending) Delayed(uint64) { w.Done(0, store.ErrFull) }
 
 // wait waits until at most this many bytes are pending, and returns the first error.

@@ -93,7 +93,7 @@ func (q *queue) DropExpired() {
 	q.remove(expired)
 }
 
-// remove takes the messages with the sorted numbers in gone out of the queue, and marks them as finished.
+// remove takes messages out of the queue, and marks them as finished. The argument lists their LSNs in ascending order.
 func (q *queue) remove(gone []uint64) {
 	for ; len(gone) > 0 && gone[0] == q.waiting(); gone = gone[1:] {
 		q.finish(q.handOut())
@@ -126,8 +126,8 @@ func (q *queue) remove(gone []uint64) {
 	q.markDirty()
 }
 
-// joinRanges sorts messages, and joins finished ones that have no queued message between them. That keeps the cursor
-// short.
+// joinRanges sorts the given entries by LSN. It merges neighboring finished entries into one range if no queued message
+// lies between them. Fewer ranges make the session's stored cursor shorter.
 func joinRanges(all []handedOut, queued *backlog) []handedOut {
 	slices.SortFunc(all, func(a, b handedOut) int { return cmp.Compare(a.lsn, b.lsn) })
 	p := queued.walk()
@@ -152,8 +152,8 @@ func joinRanges(all []handedOut, queued *backlog) []handedOut {
 	return slices.Clone(joined)
 }
 
-// allQueues implements session.Queues for all queues except the history. It wraps one queue, from which DropOldest
-// drops if no queue is large.
+// allQueues implements session.Queues for all queues except the history. Its underlying queue is a fallback: DropOldest
+// drops from that queue if no queue is large enough to be ranked.
 type allQueues queue
 
 func (a *allQueues) Fill() (messages, bytes int64) {

@@ -301,7 +301,8 @@ func (q *queue) Subscribe(subs []store.Sub, c store.Completer, tok uint64) (done
 	return false
 }
 
-// RetainedQueued implements store.Session. It is stored together with the messages queued before it, or later.
+// RetainedQueued implements store.Session. The change to the subscription never becomes durable before the messages
+// that were queued ahead of this call.
 func (q *queue) RetainedQueued(sub store.Sub) {
 	e := q.e
 	e.mu.Lock()
@@ -398,7 +399,8 @@ func (q *queue) record(id uint16, o outbound, c store.Completer, tok uint64) (do
 	return false
 }
 
-// saveOutbound writes the state of the message in flight at index i with the open group. The caller holds mu.
+// saveOutbound adds the state of an in-flight message to the open group. i is the message's index in handedOut. The
+// caller holds mu.
 func (q *queue) saveOutbound(i int, id uint16, o outbound) {
 	if old := q.w.out[id]; old.lsn == o.lsn {
 		o.rank = cmp.Or(o.rank, old.rank)

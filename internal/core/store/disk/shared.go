@@ -49,7 +49,8 @@ func (q *queue) Leave() {
 	q.e.mu.Unlock()
 }
 
-// manyShared is how many messages of shared subscriptions a queue must have for SetAside to keep it.
+// manyShared is the threshold for SetAside, which keeps a queue only if it holds this many messages from shared
+// subscriptions.
 const manyShared = 4096
 
 // SetAside implements store.Remainder.
@@ -100,8 +101,9 @@ func (e *Engine) HandOn(from store.Session, moves []store.Move) {
 	}
 }
 
-// give removes moved messages from q. queued holds the moves that Next has not returned, by LSN; each is marked Done if
-// its message is still in the queue. The caller holds mu.
+// give removes from q the messages that are moving to other members of a shared subscription. The map, keyed by LSN,
+// holds the moves for messages that Next has not returned yet. Each of these moves is marked Done if its message is
+// still in the queue. The caller holds mu.
 func (q *queue) give(moves []store.Move, queued map[uint64]*store.Move) {
 	var gone []uint64
 	if b := q.wait.Load(); b != nil {

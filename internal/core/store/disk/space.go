@@ -102,7 +102,8 @@ func newSpace(life context.Context, o *Options, failed func(error)) *space {
 // delay.
 func (s *space) forgetHits() { s.hit.Store(math.MinInt32 * int64(time.Second)) }
 
-// orPart resolves the configured size n. Zero means the default def, capped at part. A negative value means 0.
+// orPart applies the default to a configured size n. It returns n if n is positive, min(def, part) if n is zero, and 0
+// if n is negative.
 func orPart(n, def, part int64) int64 {
 	if n == 0 {
 		return min(def, part)
@@ -122,8 +123,8 @@ const (
 	tableFile      // written by a compaction, which gets no reserve and can be aborted and repeated later
 )
 
-// giveUp is how long a compaction waits for space. Then it fails, and its output is deleted, because it takes the space
-// that everything else is waiting for.
+// giveUp is how long a compaction waits for disk space before it fails. The failure deletes the compaction's partial
+// output, which frees the space that other writes are waiting for.
 const giveUp = 2 * time.Second
 
 // retry repeats an operation that failed with err until it succeeds, or fails for a permanent reason. If the disk is
@@ -199,8 +200,9 @@ func (s *space) abortOpening(err error) {
 	}
 }
 
-// slow returns err after a delay that increases while operations keep failing, because the database repeats them at
-// once. The store rejects messages meanwhile.
+// slow delays the return of err, the error of a failed file operation. Without a delay, Pebble would retry the
+// operation in a tight loop. The delay grows while operations keep failing, and the store rejects messages during the
+// delay.
 func (s *space) slow(err error) error {
 	n := s.failures.failed(time.Now())
 	if n > 1 && !s.running.Load() {
@@ -280,8 +282,8 @@ func (s *space) createReserve() (err error) {
 	return nil
 }
 
-// update updates the free space and decides whether the disk is full. To avoid frequent changes, the disk stays full
-// until there is a quarter more than the minimum, and the reserve exists again.
+// update measures the free space and decides whether the disk counts as full. To avoid flapping, a full disk counts as
+// full until the free space exceeds the minimum by a quarter and the reserve file exists again.
 func (s *space) update() {
 	u, err := s.disk.GetDiskUsage(s.dir)
 	known := err == nil
@@ -488,8 +490,8 @@ func (f *roomFile) WriteAt(p []byte, at int64) (n int, err error) {
 	return n, err
 }
 
-// wrote handles the result err of a write. If the disk was full, it waits for space and calls rest to write the
-// remainder.
+// wrote handles err, the result of a write. If the disk was full, it waits for space and then uses the callback to
+// write the remaining bytes.
 func (f *roomFile) wrote(err error, rest func() error) error {
 	if err != nil && noSpace(err) {
 		err = f.s.retry(f.kind, err, rest)

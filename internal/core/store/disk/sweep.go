@@ -21,8 +21,9 @@ const sweepEvery = 5 * time.Second
 // A segment is thinned out when less than one in thinBelow messages is still needed.
 const thinBelow = 5
 
-// sparseBelow returns the number of unfinished targets below which the segment is thinned out. next is the number of
-// the first message of the open group.
+// sparseBelow returns the threshold for thinning out the segment, which means deleting its finished messages. The
+// segment qualifies when it has fewer unfinished targets than the threshold. The parameter next is the LSN of the open
+// group's first message.
 func (s *segment) sparseBelow(next uint64) int64 {
 	return cmp.Or(s.kept, int64(cmp.Or(s.end, next)-s.first)) / thinBelow
 }
@@ -55,7 +56,8 @@ func (e *Engine) sweep() error {
 	return nil
 }
 
-// sweepAtOnce is the number of subscriptions deleted while holding the lock once. They are read without the lock.
+// sweepAtOnce is how many subscriptions the sweeper deletes each time it takes the lock. It reads them without the
+// lock.
 const sweepAtOnce = 256
 
 // sweepFilters deletes all subscriptions of a session.
@@ -165,8 +167,8 @@ func (e *Engine) thin(segments []*segment) error {
 	return nil
 }
 
-// writeEmptyGroups writes one empty group in place of each run of deleted groups, so that the next start skips their
-// blocks, which may be damaged. The caller holds mu.
+// writeEmptyGroups replaces each run of deleted groups with one empty group that spans the same message numbers. The
+// next start then skips the whole range, and need not read its table blocks, which may be damaged. The caller holds mu.
 func (e *Engine) writeEmptyGroups(emptied []span) {
 	for _, r := range emptied {
 		const messages = 0
@@ -193,8 +195,8 @@ func (e *Engine) eachQueue(f func(q *queue)) {
 	}
 }
 
-// needs reports whether the session still needs a message of a segment. live caches the needed messages by session. The
-// caller holds mu.
+// needs reports whether the session still needs the message lsn of the segment s. The map caches, for each session, the
+// set of messages that it needs. The caller holds mu.
 func (q *queue) needs(lsn uint64, s *segment, live map[*queue]map[uint64]bool) bool {
 	if q == nil || q.ended {
 		return false
@@ -243,8 +245,10 @@ type listed struct {
 }
 
 // thinGroup rewrites the record of a group without the finished targets, and deletes messages that have no targets
-// left. Both are part of the open group, so that later changes to the segment come after them. by maps session numbers
-// to sessions, buf is reused. kept is the number of remaining messages. The caller holds mu.
+// left. These writes go into the open group, so that later changes to the segment come after them. The caller holds mu.
+//
+// The parameter by maps session numbers to sessions. thinGroup returns the scratch buffer buf for reuse, and how many
+// messages remain.
 func (e *Engine) thinGroup(
 	g groupRecord, s *segment, by map[uint64]*queue, live map[*queue]map[uint64]bool, buf []byte,
 ) (_ []byte, kept int64) {

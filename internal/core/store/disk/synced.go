@@ -73,8 +73,9 @@ func (x *extents) addLog(e extent) {
 	x.Logs[max(i, 0)] = e
 }
 
-// lacks returns an error for the first file that is missing or shorter than its synced size. found lists the actual
-// sizes: first the manifest, then the logs. least is the number of the first log that the database still needs.
+// lacks returns an error for the first file that is missing or shorter than its synced size. The parameter found lists
+// the actual sizes: first the manifest, then the logs. The parameter least is the number of the first log that the
+// database still needs.
 func (x *extents) lacks(in FS, dir string, found []extent, least uint64) error {
 	short := func(name string, has, had uint64) error {
 		what := fmt.Sprintf("it was cut short, overwritten or replaced by an older copy; %d bytes were written to it", had)
@@ -107,7 +108,7 @@ const (
 
 func manifestName(n uint64) string { return fmt.Sprintf("%s%06d", manifestPrefix, n) }
 
-// fileNumber returns the number between a prefix and a suffix, or 0 for another name.
+// fileNumber returns the number between prefix and suffix in a file name, or 0 if the name does not have that form.
 func fileNumber(name, prefix, suffix string) uint64 {
 	digits, hasPrefix := strings.CutPrefix(name, prefix)
 	digits, hasSuffix := strings.CutSuffix(digits, suffix)

@@ -45,8 +45,8 @@ type viewedSession struct {
 // ErrNoStore is returned if a directory does not contain a store.
 var ErrNoStore = errors.New("it holds no store")
 
-// OpenView opens the store in a directory. in may be nil for the file system of the operating system. The error may be
-// an *InUseError, a *FormatError or ErrNoStore. A View must not be used concurrently.
+// OpenView opens the store in dir. If the FS is nil, the operating system's file system is used. The error may be an
+// *InUseError, a *FormatError or ErrNoStore. A View must not be used concurrently.
 func OpenView(dir string, in FS) (*View, error) { return openKnown(dir, in, false) }
 
 // OpenDamaged is like OpenView, but also opens a store whose database files are missing or truncated.
@@ -154,7 +154,8 @@ func (v *View) Close() error {
 	return errors.Join(v.db.Close(), v.lock.Close())
 }
 
-// each calls f for all records with a prefix. If f returns an error, each passes it to bad and continues.
+// each calls f for all records whose key begins with prefix. An error from f is passed to the callback bad, and the
+// iteration continues.
 func (v *View) each(ctx context.Context, prefix byte, f func(key, val []byte) error, bad func(key []byte, err error)) error {
 	return eachRecord(v.db, withPrefix(prefix), func(key, val []byte) error {
 		if err := f(key, val); err != nil && ctx.Err() == nil { // an interrupted load leaves sessions out
@@ -247,7 +248,7 @@ func (v *View) count(ctx context.Context, bad func(key []byte, err error)) error
 	})
 }
 
-// errNoTargets is returned for a message that no record of targets names.
+// errNoTargets is returned for a stored message that is not listed in the targets record of any group.
 var errNoTargets = errors.New("the message is in no record of targets")
 
 // Holder is a session with the number and size of its unfinished messages.

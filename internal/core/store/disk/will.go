@@ -2,8 +2,8 @@ package disk
 
 import "github.com/myelin-mqtt/myelin/internal/core/store"
 
-// keptWill is the will of a session that ends with its connection. It is stored as a session with an expiry of 0, which
-// ends right after a crash, so that its will is published.
+// keptWill is the will message of a session that ends with its connection. It is stored as a session with an expiry of
+// 0. When the broker restarts after a crash, that session expires at once, which publishes the will.
 type keptWill struct {
 	e   *Engine
 	sid uint64

@@ -87,7 +87,8 @@ func (q *queue) DropExpired() {
 	})
 }
 
-// allQueues implements session.Queues. It wraps one queue, from which DropOldest drops if no queue is large.
+// allQueues implements session.Queues. Its underlying queue is a fallback: DropOldest drops from that queue if no queue
+// is large enough to be ranked.
 type allQueues queue
 
 func (a *allQueues) Fill() (messages, bytes int64) { return a.e.queued.Load(), a.e.queuedBytes.Load() }
@@ -137,8 +138,9 @@ func (q *queue) refuses(o session.Offer) error {
 	return nil
 }
 
-// QueueRetained implements store.Session. The message is looked up while the queue is locked. A newer message is
-// retained before it is queued, so it is either found here or queued afterwards.
+// QueueRetained implements store.Session. It looks up the retained message while holding the queue's lock, so that an
+// old message is never queued behind its replacement. Publish retains a message before queuing it, so a concurrent
+// replacement is either found by the lookup or queued afterwards.
 func (q *queue) QueueRetained(name string, t store.Target) bool {
 	m := q.e.RetainedMessage(name)
 	if m == nil {
@@ -222,8 +224,8 @@ func (q *queue) count(messages int, m *packet.Publish) {
 	e.largest.Update(q, was, store.QueueWeight(q.n(), q.bytes, after))
 }
 
-// remove calls classify for each queued message in order, and removes the message if gone is true. It stops when last
-// is true. The caller holds the lock.
+// remove calls classify for each queued message in order. The first result of classify says whether to remove the
+// message, and the second whether to stop after it. The caller holds the lock.
 func (q *queue) remove(classify func(*store.Delivery) (gone, last bool)) {
 	var kept, removed []store.Delivery
 	for i, last := q.head, false; i < len(q.items) && !last; i++ {

@@ -7,14 +7,14 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// The state must not depend on the access rules, which each node has for itself. So the node that writes a message to
-// the log asks its rules, and the record names the sessions that may not read it. The subscriber's node asks again
-// before it sends a message.
+// Each node has its own access rules, so the replicated state must not depend on them. Instead, the node that writes a
+// message to the log checks its own rules, and lists in the record the sessions that may not read the message. The
+// subscriber's node checks its rules too, before it sends the message.
 
 func (e *Engine) filters() bool { return e.o.Filters != nil && e.writes(plainFormat) && e.o.Filters() }
 
-// forbidden returns the sorted numbers of the sessions whose clients may not read m. The function sessions supplies the
-// sessions to check, and is called with e.mu held.
+// forbidden returns the sessions whose clients may not read m, as a sorted list of session numbers. The callback
+// supplies the sessions to check, and is called with e.mu held.
 func (e *Engine) forbidden(m *packet.Publish, sessions func(*state) []*session) (numbers []uint64) {
 	if !e.filters() {
 		return nil
@@ -119,9 +119,9 @@ func (st *state) noteUnchecked(will *packet.Publish) {
 	}
 }
 
-// withdrawForbidden checks queued wills and presence messages against the access rules, and withdraws them from clients
-// that may not read them. Before Recover it only saves them for later, because the access rules may depend on the
-// catalog.
+// withdrawForbidden checks already queued wills and presence messages against the access rules. If a client may not
+// read such a message, the message is removed from that client's queue. The check is postponed until Recover has been
+// called, because the access rules may depend on the catalog.
 func (e *Engine) withdrawForbidden(wills []unchecked) {
 	if len(wills) == 0 {
 		return

@@ -23,8 +23,9 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// A backup is the store of a single broker. This file turns the rows of the database into the lines of a dump, from
-// which package disk makes that store. It holds one message at a time, and one page of each queue.
+// The backup of a cluster has the same form as a single broker's store. The code in this file converts the database
+// rows to the lines of a dump, and package disk builds the store from these lines. Only one message, and one page of
+// each queue, is in memory at a time.
 
 var (
 	errNoState    = errors.New("the node has no state: it is new, or was copying that of another node")
@@ -57,7 +58,8 @@ func (e *Engine) Dump(ctx context.Context, yield func(line any) error) (err erro
 	return dump(ctx, snapshot, e.net.Name(), time.Now(), yield)
 }
 
-// completeSnapshot returns a snapshot in which all messages that the node has applied are in their queues.
+// completeSnapshot returns a database snapshot that is fit for a dump: every message that this node has applied so far
+// has reached the queues of its subscribers.
 func (e *Engine) completeSnapshot(ctx context.Context) (*pebble.Snapshot, error) {
 	e.mu.Lock()
 	position := e.state.Load().position
@@ -84,9 +86,9 @@ func (e *Engine) completeSnapshot(ctx context.Context) (*pebble.Snapshot, error)
 	}
 }
 
-// checkComplete returns errIncomplete if some messages in db have not reached their queues yet. That is the case if a
-// broadcast with a serial up to the given one is pending, or if an ended session still has to pass messages to other
-// members of a shared subscription.
+// checkComplete returns errIncomplete if some messages in db have not reached their queues yet. There are two such
+// cases. A broadcast whose serial is at most the given serial may still be pending. Or an ended session may still have
+// to move messages to other members of a shared subscription.
 func checkComplete(db pebble.Reader, serial uint64) error {
 	head, err := readHead(db)
 	if err != nil {

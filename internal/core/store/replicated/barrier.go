@@ -21,9 +21,9 @@ const (
 
 var errBehind = errors.New("the node has not reached that position")
 
-// barrier delays the completion of new subscriptions until the other nodes have applied them. Each node routes QoS 0
-// messages by its own state, and a client expects every message that is published after its SUBACK. Changes of the
-// catalog wait in the same way.
+// barrier delays the completion of a new subscription until the other nodes have applied it. A client expects every
+// message that is published after its SUBACK, but a node cannot route QoS 0 messages to a subscription that it does not
+// know yet. Changes of the catalog are delayed in the same way.
 type barrier struct {
 	wake chan struct{} // buffered, for one wake-up
 
@@ -40,7 +40,7 @@ func (b *barrier) hold(w waiter, position uint64) {
 	signal(b.wake)
 }
 
-// runBarrier completes the calls that are held back, until the engine ends.
+// runBarrier completes the calls that wait at the barrier. It runs until the engine stops.
 func (e *Engine) runBarrier() {
 	b := &e.barrier
 	var failedAt sync.Map // by node

@@ -29,7 +29,7 @@ type bulk struct {
 	rows codec
 }
 
-// tryAdd appends a row and returns true, unless the row's serial is not above b.last.
+// tryAdd appends a row if the serial in its key is greater than b.last. It reports whether the row was appended.
 func (b *bulk) tryAdd(key, value []byte) bool {
 	serial := binary.BigEndian.Uint64(key[len(key)-8:])
 	if serial <= b.last {
@@ -82,7 +82,8 @@ func (e *Engine) writeTable(path string, b *bulk) error {
 	return errors.Join(err, table.Close())
 }
 
-// dropUnsaved deletes the messages after the last serial of the state, and their index.
+// dropUnsaved deletes the messages that an interrupted checkpoint has left in the database, along with their index
+// rows. These are all messages above serial, which is the last serial of the saved state.
 func (e *Engine) dropUnsaved(serial uint64) error {
 	drop := func(key, _ []byte) error { return e.db.Delete(key, pebble.NoSync) }
 	return errors.Join(

@@ -77,8 +77,11 @@ func (e *Engine) announceCapacity(ctx context.Context) error {
 // isNear reports whether two sizes differ by an eighth at most.
 func isNear(a, b int64) bool { return max(a, b)-min(a, b) <= max(a, b)/8 }
 
-// affordableMessages returns how many messages this node's memory allows in the burst room. They may use a fifth of the
-// memory beyond a busy node's basic needs, but must not push the queues past tightMemory. The caller holds mu.
+// affordableMessages returns how many messages this node has memory for in the burst room, the spare capacity that all
+// queues share. The caller holds mu.
+//
+// The budget is a fifth of the memory that remains after a busy node's basic needs, but at least a sixteenth of all
+// memory. It is reduced if the queues would otherwise use more than tightMemory.
 func (e *Engine) affordableMessages(st *state) int64 {
 	const cost = messageCost + entryCost
 	const busyNode = 80 << 20
@@ -88,8 +91,11 @@ func (e *Engine) affordableMessages(st *state) int64 {
 	return min(share/cost, free/cost+st.excess.Messages)
 }
 
-// freeBurstRoom returns the part of the burst room that no queue uses. The memory of a node also counts while the node
-// is down, because it has to load the queues when it returns. Its free disk space is unknown then.
+// freeBurstRoom returns the part of the burst room that no queue uses. The node with the least memory or disk space
+// determines the size of the room.
+//
+// A node that is down still limits the room by its memory, because it must load the queues when it returns. Its free
+// disk space is unknown, and is ignored.
 func (st *state) freeBurstRoom() sess.Room {
 	room := sess.Room{Messages: math.MaxInt64, Bytes: math.MaxInt64, Overhead: sess.DiskOverhead}
 	for _, n := range st.nodes {
@@ -133,7 +139,8 @@ func (st *state) restartGrace() {
 	}
 }
 
-// grows reports whether a full queue would take a message with QoS 1 or 2 into the burst room.
+// grows reports whether the queue of s, when full, would use the burst room to accept a QoS 1 or 2 message of the given
+// size.
 func (st *state) grows(s *session, size int) bool {
 	o := sess.Offer{Size: size, QoS: 1, Free: st.freeBurstRoom()}
 	st.addTo(&o, s)
@@ -160,7 +167,7 @@ func (e *Engine) wantedRules() *store.Rules {
 	return &rules
 }
 
-// bursts writes or reads what format 8 adds to the head of the state.
+// bursts encodes or decodes the burst room fields of the state's head row. They were added in format 8.
 func (c *codec) bursts(st *state) {
 	number(c, &st.resumed)
 	c.growth(&st.rules.Queue.Growth)

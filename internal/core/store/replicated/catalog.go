@@ -10,8 +10,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store/catalogdb"
 )
 
-// catalog is the store.Catalog of an Engine. Its records are not in the state, but only in the database. Each change is
-// written there at once, with its place in the log, so the catalog may be ahead of the checkpoint.
+// catalog is the store.Catalog of an Engine. Its records are kept only in the database, not in the in-memory state.
+// Each change is written to the database at once, together with its log position. So the stored catalog may be newer
+// than the last checkpoint.
 type catalog struct {
 	*catalogdb.Table
 	e *Engine

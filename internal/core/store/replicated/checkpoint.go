@@ -10,7 +10,8 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// The first bytes of the database's keys. Each row refers only to rows that are sorted before it.
+// Each database key begins with one of these bytes, which gives the type of the row. They are ordered so that a row
+// refers only to rows that sort before it.
 const (
 	keyHead         = 'a' // the index follows
 	keyApplied      = 'b' // the place of the catalog's last change; the rows of catalogdb follow
@@ -85,12 +86,13 @@ func (u *unsaved) entry(s *session, serial uint64) {
 	}
 }
 
-// checkpoint calls write for each row that has changed. An empty value deletes the row. Nodes at the same position have
-// the same rows, whenever they made their checkpoints.
+// checkpoint reports what must be saved since the last checkpoint. It calls write for each changed row; an empty value
+// means that the row is deleted. Nodes at the same log position end up with the same rows, no matter when they made
+// their checkpoints.
 //
-// It calls stored for each message that is new in the database, has changed, may be evicted from memory, or is no
-// longer needed. stored must delete the row of a message that is no longer needed, and rewrite the row of a changed
-// message that is not in memory.
+// The callback stored is called for each message that is new in the database, has changed, may be evicted from memory,
+// or is no longer needed. If the message is no longer needed, the callback must delete its row. If the message has
+// changed but is not in memory, the callback must rewrite its row.
 func (st *state) checkpoint(write func(key, value []byte), stored func(*message)) {
 	c := new(codec)
 	row := func(key []byte) {

@@ -12,14 +12,17 @@ import (
 // node records the last acknowledgements, the packet identifiers in flight, and whether the client sent a DISCONNECT.
 const handoverTime = 1000
 
-// sameMoment is how many milliseconds after a claim another connection may begin and still be evicted by that claim.
-// With a larger gap, the claim comes from a node that was cut off or paused, and its client has since connected
-// elsewhere. This matters if the node has not seen the client hang up.
+// sameMoment is the time, in milliseconds, within which two connections of one client count as simultaneous. A claim
+// may evict a connection that began up to this long after the claim itself.
+//
+// If the connection began even later, the claim is outdated: its node was cut off or paused, and the client has since
+// connected elsewhere. This check is needed because that node may not have seen the client hang up.
 const sameMoment = 250
 
-// claim is a call of Engine.Claim in progress. It evicts another connection only if this node learned of that
-// connection before the claiming client hung up. So a CONNECT that a client has abandoned cannot take the session away
-// from the client's next connection.
+// claim is a call of Engine.Claim in progress.
+//
+// A client may give up on a CONNECT and connect again. The abandoned claim must not take the session from the new
+// connection. Therefore a claim evicts only connections that this node knew of before the claiming client hung up.
 type claim struct {
 	e        *Engine
 	request  store.ClaimRequest
@@ -134,7 +137,8 @@ func (c *claim) readInflight() {
 	c.sink.Claimed(c.handle, c.state, nil)
 }
 
-// Disown implements store.Cluster. It claims the session like a client without a will, and leaves again.
+// Disown implements store.Cluster. To discard the session's will message, it claims the session as if a client had
+// connected without a will, and then detaches at once.
 func (e *Engine) Disown(clientID, userID string, end bool) error {
 	if err := e.Available(); err != nil {
 		return err
@@ -185,7 +189,8 @@ func (k leavingSink) Claimed(s store.Session, st *store.State, err error) {
 	k.e.propose(detach, completion(func(err error) { k.ClusterSink.Claimed(s, st, err) }), 0)
 }
 
-// overdueHandovers removes and returns the claims that have waited long enough, or wait for a node that is gone.
+// overdueHandovers removes and returns the claims that should stop waiting for another node to release their session.
+// Either the wait has timed out, or that node is gone.
 func (e *Engine) overdueHandovers() (overdue []*claim) {
 	e.mu.Lock()
 	waiting := len(e.handovers)

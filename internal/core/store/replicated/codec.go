@@ -24,7 +24,7 @@ func (c *codec) fail(err error) {
 	}
 }
 
-// finish returns an error unless exactly all bytes were read.
+// finish returns an error if decoding has failed or has left bytes unread.
 func (c *codec) finish() error {
 	if len(c.b) > 0 {
 		c.fail(store.ErrDamaged)
@@ -126,8 +126,9 @@ func (c *codec) version(version *uint8, newest uint8) {
 	}
 }
 
-// more reports whether an optional field at the end of a record or row is present. When writing, it returns write; when
-// reading, it reports whether bytes remain. Format 1 has no optional fields.
+// more reports whether an optional field at the end of a record or row is present. When encoding, the caller decides
+// that with the parameter write. When decoding, the field is present if unread bytes remain. Format 1 has no optional
+// fields.
 func (c *codec) more(write bool) bool {
 	if c.reading {
 		return len(c.b) > 0

@@ -23,7 +23,7 @@ const (
 
 var errPortionFull = errors.New("the portion is full")
 
-// copies has the snapshots that other nodes are copying.
+// copies holds the database snapshots that other nodes are currently copying from this node.
 type copies struct {
 	mu   sync.Mutex
 	open map[uint64]*openCopy

@@ -16,8 +16,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// DamageError means that a node cannot rely on its state. It can start again with an empty Options.Dir, and copies the
-// state of another node then.
+// DamageError means that a node's stored state is unreliable. To recover, start the node again with an empty directory
+// as Options.Dir. It then copies the state from another node.
 type DamageError struct {
 	Err error
 	// Differs is set if the files are readable, but the other nodes have applied something else.
@@ -82,9 +82,11 @@ func Check(o Options) error {
 	return &DamageError{Err: err}
 }
 
-// reportLostCheckpoints logs a warning if the database at startup was older than the position this node had reported as
-// saved. The database alone cannot tell such a loss from a crash. The function is called just before the node applies
-// its own first block, when it has already reapplied the lost blocks.
+// reportLostCheckpoints logs a warning if the database had lost checkpoints when this node started. The database alone
+// does not reveal such a loss, because it looks the same after a crash. So the position loaded at startup is compared
+// with the position that this node had earlier reported as saved.
+//
+// The function is called just before the node applies its own first block. By then the lost blocks have been reapplied.
 func (e *Engine) reportLostCheckpoints(st *state) {
 	if n := st.node(st.self); n != nil && e.loaded > 0 && n.saved > e.loaded {
 		e.o.Logger.Warn("the state on the disk was damaged or an old copy, and this node has caught up with the others",

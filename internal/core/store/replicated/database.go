@@ -66,7 +66,7 @@ func databaseOptions(from Options, log pebbleLog) *pebble.Options {
 	return o
 }
 
-// eachRow calls f for each row starting at the key from, and stops at the first error.
+// eachRow calls f for each row, starting at the given key. It stops at the first error.
 func eachRow(db pebble.Reader, from []byte, f func(key, value []byte) error) error {
 	if len(from) == 0 {
 		from = nil // Pebble does not expect an empty bound
@@ -146,8 +146,8 @@ func (e *Engine) load() error {
 func (e *Engine) clearDatabase() error { return e.db.DeleteRange([]byte{0}, []byte{0xff}, pebble.Sync) }
 
 // save starts writing a checkpoint in the background. It first waits for the previous checkpoint, so a slow disk slows
-// down this node. If audit is set, it also waits for the write and has a digest of the state computed. Only the
-// goroutine that applies blocks may call it.
+// down this node. If audit is set, save also waits until the new checkpoint is written, and starts computing a digest
+// of the state. Only the goroutine that applies blocks may call save.
 func (e *Engine) save(audit bool) {
 	e.saving.Wait()
 	st := e.state.Load()

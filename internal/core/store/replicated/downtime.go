@@ -113,8 +113,9 @@ func (e *Engine) resumeTime(ctx context.Context) {
 	e.offset.Store(st.offset)
 }
 
-// askForOffsets asks all nodes for the cluster's time. For each node that knows the time, it returns the value of
-// state.offset that the answer implies. If any node is already running, it returns only running.
+// askForOffsets asks all nodes for the cluster's time. It returns each answer as an offset from the local clock, like
+// state.offset, keyed by node name. Nodes that do not know the time are left out. If any node is already running, the
+// results are nil and true.
 func (e *Engine) askForOffsets(ctx context.Context) (offsets map[string]int64, running bool) {
 	offsets = map[string]int64{}
 	answered := map[string]bool{}
@@ -163,8 +164,8 @@ func (e *Engine) askForTime(ctx context.Context, node string) (a timeAnswer, err
 	return a, c.finish()
 }
 
-// advance moves the cluster's time forward. The part of a gap beyond maxUptimeStep counts as downtime of the log: it is
-// added to each node's missed time instead of to the uptime.
+// advance moves the cluster's clock forward to the given time. At most maxUptimeStep of the elapsed time counts as
+// uptime. The log is assumed to have been down for the rest, which is added to node.missed of every node.
 func (st *state) advance(to int64) {
 	step := min(to-st.now, maxUptimeStep)
 	if skipped := to - st.now - step; skipped > 0 && st.format >= rulesFormat {
@@ -180,5 +181,5 @@ func (st *state) advance(to int64) {
 	}
 }
 
-// lostAt returns the time from which a client counts as absent if its node has failed.
+// lostAt returns the time of disconnection to record for s when the node that it was connected to has failed.
 func (st *state) lostAt(s *session) int64 { return max(s.since, st.now-s.node.missed) }

@@ -113,7 +113,8 @@ const (
 	callTime = 10 * time.Second
 )
 
-// Open loads the state of this node, and returns when it has caught up with the log, and the cluster takes clients.
+// Open loads the state of this node. It blocks until the node has caught up with the log and the cluster accepts
+// clients.
 func Open(ctx context.Context, net Network, o Options) (*Engine, error) {
 	e := &Engine{o: o, net: net, firstJoin: make(chan struct{}, 1), willsDue: make(chan struct{}, 1)}
 	e.life, e.stop = context.WithCancelCause(context.Background())
@@ -286,9 +287,11 @@ type completion func(error)
 // Done implements store.Completer.
 func (f completion) Done(_ uint64, err error) { f(err) }
 
-// propose adds a record to the log. It always returns false, which callers pass on as their result done. If the record
-// is refused, propose calls c at once. That is safe because only records with lists or messages can be too large, and
-// their callers hold no lock that c needs.
+// propose adds a record to the log, and reports the outcome to c. It always returns false, so that a method with a
+// "done" result can end with "return e.propose(...)".
+//
+// If the record is refused, c is called before propose returns. That cannot deadlock: only records with lists or
+// messages can be too large, and the callers that propose such records hold no lock that c needs.
 func (e *Engine) propose(r record, c store.Completer, tok uint64) bool {
 	if err := e.writer.add(r, c, tok); err != nil && c != nil {
 		c.Done(tok, err)

@@ -10,8 +10,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// A node first imports its data, and then asks for its rules. A new cluster opens when all its members have asked. So
-// no client can connect before its session has been imported, even if the importing node fails.
+// A starting node first imports its data, and then writes the rules that it wants to the log. A new cluster accepts
+// clients only after all its members have written their rules. So no client can connect before its session has been
+// imported, even if the importing node fails.
 
 // reportPeriod is how often a node logs which nodes it is waiting for.
 const reportPeriod = 5 * time.Second

@@ -7,13 +7,15 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// A message appears in a queue only when the log has it, and a node that is behind sees an outdated queue. So a node
-// cannot know which messages the other nodes have underway. To avoid overfilling a queue, every node follows two rules:
+// A published message is "underway" until it has passed through the log and appears in its queues. A node cannot see
+// the underway messages of other nodes, and a lagging node also sees outdated queues. To avoid overfilling a queue,
+// every node follows two rules:
 //
-//  1. Its messages underway take no more than its share of the free room that it sees, and its share of sharedReserve.
+//  1. It limits its underway messages to its share of the free room that it sees, and to its share of sharedReserve.
 //  2. It leaves room for everything that the first rule allows the other nodes.
 
-// sharedReserve is the percentage of a queue that is reserved for the messages that all other nodes have underway.
+// sharedReserve is the percentage of a queue that a node keeps free for messages from other nodes that are still on
+// their way through the log.
 const sharedReserve = 40
 
 // amount is a number of messages and their bytes.
@@ -28,8 +30,9 @@ type queueEstimate struct {
 	underway amount // from this node
 }
 
-// expected returns store.Fill.Expected for a message of the given size. The result reaches store.FullFrom when this
-// node's messages underway have used up its share of the queue.
+// expected computes store.Fill.Expected: how full the queue is likely to become, in percent, with a new message of the
+// given size. Each node may fill only a share of the queue with messages that are still on their way through the log.
+// The result reaches store.FullFrom when this node has used up its share.
 func (o *queueEstimate) expected(size int) int {
 	ownPart := store.FullFrom * (o.nodes - 1) * o.limits.Percent(o.underway.messages, o.underway.bytes, 0) / sharedReserve
 	return min(100, max(o.percentWith(o.nodes, size), ownPart))
@@ -44,8 +47,9 @@ func (o *queueEstimate) withReserve() int {
 	return min(100, full*o.percentWith(1, 0)/(full-reserved))
 }
 
-// percentWith returns how full the queue would be with this node's messages underway, multiplied by times, plus one
-// message of the given size.
+// percentWith predicts how full the queue will be, in percent. It adds up the queued messages, one new message of the
+// given size, and this node's messages that are still on their way through the log. The last amount is multiplied by
+// the parameter times.
 func (o *queueEstimate) percentWith(times, size int) int {
 	bytes := min(int64(times)*int64(o.underway.bytes), 1<<30)
 	return o.limits.Percent(o.queued.messages+times*o.underway.messages, o.queued.bytes+int(bytes), size)

@@ -150,8 +150,8 @@ func (e *Engine) checkpointDue(st *state, now int64) bool {
 	return int64(e.unsavedBytes) >= e.o.Memory.Share(checkpointBytes) || st.unsaved.bytes >= e.o.Memory.Share(checkpointQueued)
 }
 
-// updateCatalog applies the catalog changes of a block. current means that this node wrote the block, and has therefore
-// caught up with the log.
+// updateCatalog applies the catalog changes of a block. The parameter current is true if this node wrote the block,
+// which shows that the node has caught up with the log.
 func (e *Engine) updateCatalog(changes []loggedChange, current bool) error {
 	for _, c := range changes {
 		if err := e.catalog.apply(c); err != nil {
@@ -164,9 +164,11 @@ func (e *Engine) updateCatalog(changes []loggedChange, current bool) error {
 	return nil
 }
 
-// applyLocking takes the lock and applies a block to the state. If this node wrote the block, own is that block and its
-// waiters get the results; otherwise own is nil. accepted is false if the state ignored the block. released lists the
-// claims whose sessions have become free.
+// applyLocking takes the lock and applies a block to the state. The parameter own is nil unless this node wrote the
+// block. In that case it is the writer's copy, whose waiters get the results of the records.
+//
+// applyLocking reports whether the state accepted the block rather than ignoring it. It also returns the claims whose
+// sessions have become free.
 func (e *Engine) applyLocking(position uint64, sum uint32, h header, records []byte, own *block) (accepted bool, released []*claim) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -9,8 +9,8 @@ import (
 
 // handle gives one connection access to its session. It implements store.ClusterSession.
 //
-// A handle owns the session only while session.handle points to it. Its records carry its epoch, so they have no effect
-// once the session is lost.
+// A handle owns the session only while session.handle points to that handle. The log records that a handle writes carry
+// the epoch of its connection, so they are ignored once the connection has lost the session.
 type handle struct {
 	e       *Engine
 	state   *state
@@ -215,8 +215,8 @@ func (h *handle) Decline(d store.Delivery) {
 	h.propose(record{kind: kindHandOn, serial: d.LSN, forbidden: []uint64{h.session.number}}, nil, 0)
 }
 
-// Leave does nothing. The state itself passes the messages of shared subscriptions to other members, which is also why
-// End returns no messages.
+// Leave does nothing, because in a cluster the replicated state moves the messages of shared subscriptions to other
+// members without the broker's help. For the same reason, End returns no messages.
 func (h *handle) Leave() {}
 
 func (h *handle) End(c store.Completer, tok uint64) (shared []store.Delivery, done bool) {
@@ -228,8 +228,8 @@ func (h *handle) Flush(c store.Completer, tok uint64) (done bool) { return h.Uns
 
 func (h *handle) DropWill() { h.propose(record{kind: kindDropWill}, nil, 0) }
 
-// Abandon implements store.ClusterSession. It ends a session that this claim created, because the client never learned
-// of it, and only detaches from an older session.
+// Abandon implements store.ClusterSession. If this handle's claim created the session, Abandon ends the session,
+// because the client never learned of it. If the session existed before, Abandon only detaches from it.
 func (h *handle) Abandon() {
 	if h.epoch == h.session.number {
 		h.End(nil, 0)

@@ -16,11 +16,15 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// Each node adds up a hash of each block that it applies, and of the figures of its state after that block. The nodes
-// compare these sums at the same position, outside the log. A sum begins at an origin: the start of the log, or where a
-// node copied the state or got this release. A node takes over the sum of the oldest origin, so all soon have the same.
+// The nodes use a running hash to detect that their states have diverged. After applying a block, a node hashes the
+// block and the counters of its state, and adds the hash to a sum. The nodes compare their sums for the same log
+// position by direct requests.
 //
-// What goes into the sum is the same in all releases that answer hashKind.
+// The position at which a sum begins is its origin. That is the start of the log, or the position at which the node
+// copied the state or was upgraded to this release. Each node adopts the sum with the oldest origin, so all nodes soon
+// have the same sum.
+//
+// The input of the sum is the same in all releases that answer hashKind.
 const (
 	hashKind   = "hash"
 	hashPeriod = time.Second
@@ -59,8 +63,9 @@ type hashes struct {
 	saved       *runningHash // the row in the database, or nil
 }
 
-// begin starts the running hash at position. It continues from saved if that was saved at the same position. The
-// positions differ if an older release has applied blocks without updating the hash.
+// begin starts the running hash at the given log position. The parameter saved is the hash from the last checkpoint, or
+// nil. That hash is continued only if it belongs to the same position. It may be behind, because older releases apply
+// blocks without updating the hash.
 func (h *hashes) begin(position uint64, saved *runningHash) {
 	h.origin = position
 	h.offset = 0
@@ -245,8 +250,8 @@ func (e *Engine) adoptOrigin(own hashAnswer, others map[string]hashAnswer) (adop
 	return true
 }
 
-// vote compares this node's value with the values of the other nodes. It returns the nodes whose value differs, and
-// whether some other value has more votes than own.
+// vote compares this node's value with the values of the other nodes. It returns the nodes whose value differs. The
+// result outvoted is true if some other value is held by more nodes than this node's value.
 func vote[T comparable](own T, others map[string]T) (differing []string, outvoted bool) {
 	votes := map[T]int{own: 1}
 	for _, node := range sortedKeys(others) {

@@ -11,7 +11,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// importers is how many sessions are imported at a time, so that they share blocks.
+// importers is how many sessions are imported concurrently. Concurrency lets the records of many sessions share one
+// block of the log.
 const importers = 64
 
 // Import adds the sessions and retained messages of a single broker's store to the cluster, and empties the queues of
@@ -106,7 +107,8 @@ func (e *Engine) CheckImportSize(s store.Stats) error {
 	return nil
 }
 
-// CheckImportOf returns an error for the session of a leaf that still has messages, because a node cannot be a leaf.
+// CheckImportOf returns an error if s is a leaf broker's upstream queue and still holds messages. They could not be
+// sent after the import, because a cluster node cannot act as a leaf.
 func CheckImportOf(s *store.StoredSession) error {
 	if isLeaf(*s) && s.Messages() > 0 {
 		return errors.New("it has messages from its time as a leaf: start it as a leaf to forward them, " +
@@ -119,7 +121,8 @@ func isLeaf(s store.StoredSession) bool { return s.ClientID == store.LeafID && i
 
 func isForward(s store.StoredSession) bool { return s.Connection.MaxQueued > 0 }
 
-// ImportCatalog adds the records of a single broker's catalog whose keys the cluster does not have.
+// ImportCatalog copies the records of a single broker's catalog to the cluster. It skips keys that already exist in the
+// cluster.
 func (e *Engine) ImportCatalog(ctx context.Context, from store.Catalog) error {
 	var failed error
 	err := from.Follow("", func(records []store.Record) {
@@ -293,7 +296,7 @@ func (x *importer) queue(s *store.StoredSession) error {
 	return err
 }
 
-// blockingSink is a store.ClusterSink for a goroutine that waits.
+// blockingSink is a store.ClusterSink that signals its events on channels, so that a goroutine can wait for them.
 type blockingSink struct{ claimed, ready chan error }
 
 func newBlockingSink() *blockingSink { return &blockingSink{make(chan error, 1), make(chan error, 1)} }
@@ -307,7 +310,8 @@ func (s *blockingSink) Ready() {
 	}
 }
 
-// Evict does nothing. If the session is taken, the next record fails.
+// Evict does nothing. If another connection takes over the session, the sink's user finds out when its next log record
+// fails.
 func (s *blockingSink) Evict() {}
 
 func (s *blockingSink) HungUp() bool { return false }

@@ -29,8 +29,9 @@ func (e *Engine) Status() Status {
 // Audit makes all nodes compute a digest of their state at the same position. It appears in their Status later.
 func (e *Engine) Audit(ctx context.Context) error { return e.call(ctx, record{kind: kindAudit}) }
 
-// AwaitRelease waits until a node that is down has so few sessions left that a single block can release them. From
-// format 7 on this is unnecessary, and it returns at once.
+// AwaitRelease prepares for RemoveNode. If the named node is down, it waits until that node's remaining sessions are
+// few enough to be released in a single block. In format 7 and later no wait is needed, and AwaitRelease returns at
+// once.
 func (e *Engine) AwaitRelease(ctx context.Context, name string) error {
 	many := func() bool {
 		e.mu.Lock()

@@ -60,8 +60,8 @@ func (l *lane) work(r *record) int {
 	return 1
 }
 
-// tryAdd adds x to the lane if x.work is at least work, or if x must not overtake a waiting record. It reports whether
-// x was added.
+// tryAdd adds x to the lane if x has to wait, and reports whether it did. A record has to wait if its estimated cost
+// reaches the threshold in the parameter work, or if it must not overtake a record in the lane.
 func (l *lane) tryAdd(x pendingRecord, work int) bool {
 	if x.work < work && (len(l.waiting) == 0 || (!x.last && l.sources[x.source] == 0)) {
 		return false
@@ -78,8 +78,8 @@ func (l *lane) tryAdd(x pendingRecord, work int) bool {
 	return true
 }
 
-// release removes records from the front of the lane and passes them to the function to, until their total work reaches
-// the given amount.
+// release removes records from the front of the lane and passes each to the callback. It stops when their total
+// estimated cost reaches the parameter work.
 func (l *lane) release(work int, to func(pendingRecord)) {
 	for len(l.waiting) > 0 && work > 0 {
 		x := l.waiting[0]

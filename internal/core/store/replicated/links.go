@@ -48,7 +48,8 @@ func (e *Engine) watchLinks() {
 }
 
 // behindFailedLink returns the name of a node that this node cannot reach but that still writes to the log, or "" if
-// there is none. Between calls, unreachable remembers the last block of each node at the time it became unreachable.
+// there is none. The caller must pass the same map each time. The map remembers the last block of each node that has
+// become unreachable, so that a later call can detect new blocks.
 func (e *Engine) behindFailedLink(unreachable map[string]uint64) (node string) {
 	peers := e.net.Peers()
 	e.mu.Lock()
@@ -83,7 +84,8 @@ func (e *Engine) announcePauses() {
 	}
 }
 
-// restart begins a new stream to a node that has started again, and does not know what it has received before.
+// restart resets the stream of relayed messages to the given node. It is called when that node has restarted, and has
+// therefore forgotten which messages it received.
 func (f *relaying) restart(node string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -92,8 +94,8 @@ func (f *relaying) restart(node string) {
 	}
 }
 
-// announced records how many messages a node says, in a block, that it has relayed to this node. begun is the
-// identifier of a stream that starts with that block, or 0.
+// announced records another node's statement, read from a block, of how many messages it has relayed to this node. If a
+// new stream starts with that block, the parameter begun is the stream's identifier; otherwise it is 0.
 func (d *delivered) announced(node string, begun uint64, sent progress) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

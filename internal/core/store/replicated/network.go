@@ -2,7 +2,7 @@ package replicated
 
 import "context"
 
-// Network connects the nodes of a cluster. It has a replicated log, and messages from node to node. Package mesh
+// Network connects the nodes of a cluster. It provides a replicated log and direct messages between nodes. Package mesh
 // implements it. All methods are safe for concurrent use.
 type Network interface {
 	// Name returns the name of this node.

@@ -132,8 +132,9 @@ func (d *delivered) reaches(position uint64, limit time.Duration) bool {
 	return d.await(limit, func() bool { return d.position >= position })
 }
 
-// awaitPosition waits up to maxOrderWait for the log to be delivered up to position, and reports whether it was. It
-// does not wait while the position of an earlier timeout is still outstanding.
+// awaitPosition waits up to maxOrderWait until this node has delivered the log's messages up to position. It reports
+// whether the position was reached. After a timeout, later calls do not wait at all until delivery reaches the position
+// that timed out.
 func (d *delivered) awaitPosition(position uint64) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -161,7 +162,7 @@ func (d *delivered) addFrame(h frameHeader, messages int) (missing uint64) {
 	return missing
 }
 
-// awaitRelayed waits for the frames that a block of a node has announced.
+// awaitRelayed waits for relayed messages from the given node. That node has announced in a block that it sent them.
 func (e *Engine) awaitRelayed(node string, begun uint64, want progress) {
 	if want.stream == 0 {
 		return
@@ -179,8 +180,8 @@ func (e *Engine) awaitRelayed(node string, begun uint64, want progress) {
 	}
 }
 
-// early records the topics of relayed messages that were delivered before the log reached the position they should have
-// waited for.
+// early records the topics of relayed messages that were delivered too early. Such a message should have waited for
+// this node to reach a certain log position, but was delivered before that.
 type early struct {
 	position uint64
 	topics   map[string]bool

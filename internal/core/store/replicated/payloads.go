@@ -14,7 +14,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Neither a block nor Next waits for the disk. Readers fetch the messages that a connected client needs next.
+// Applying a block and calling Next never wait for the disk. Instead, reader goroutines prefetch the messages that a
+// connected client needs next.
 const (
 	readers   = 2
 	maxAhead  = 512       // messages for one session at a time
@@ -72,7 +73,8 @@ type fetched struct {
 
 func byEntry(a, b fetched) int { return cmp.Compare(a.entry, b.entry) }
 
-// readMessages calls f with the rows of n messages, whose serials ascend. A row is nil if it does not exist.
+// readMessages reads n messages from db, and calls f with the row of each. The row is nil if the message does not
+// exist. serial(i) must return the serial of the i-th message, and the serials must ascend.
 func readMessages(db pebble.Reader, n int, serial func(i int) uint64, f func(i int, row []byte) error) error {
 	if n == 0 {
 		return nil
@@ -140,7 +142,7 @@ func (h *handle) payload(m *message) *packet.Publish {
 	return m.publish
 }
 
-// keep replaces the handle's prefetched messages with all. The caller holds the engine's lock.
+// keep replaces the handle's prefetched messages with the given list. The caller holds the engine's lock.
 func (h *handle) keep(all []fetched) {
 	for _, x := range h.fetched {
 		h.state.fetchedBytes -= int64(x.of.bytes)

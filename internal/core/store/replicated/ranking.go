@@ -26,7 +26,7 @@ func (r *ranking) first() *session {
 	return r.sessions[0]
 }
 
-// set changes the key of a session. 0 removes it.
+// set changes the value by which s is ranked. A key of 0 removes s from the ranking.
 func (r *ranking) set(s *session, key int64) {
 	x := r.rankOf(s)
 	old := x.key

@@ -10,8 +10,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// The versions of blocks and of the database. All nodes must get the same result from a block, so a change of what a
-// record does needs a new version, too. See upgrade.go.
+// The format versions of blocks and of the database. A new version is needed when the encoding changes, and also when
+// the effect of a record changes, because all nodes must get the same result from a block. See upgrade.go.
 const (
 	oldestFormat   = 1
 	plainFormat    = 2 // see the functions named InFormat1
@@ -86,7 +86,7 @@ func formatError(found uint8) error {
 	return fmt.Errorf("it has format %d, and this program knows format %d: upgrade this node", found, format)
 }
 
-// kind says what a record does. The numbers are stored.
+// kind says what a record does. Its numeric values are stored in the log, so they must not change.
 type kind uint8
 
 const (

@@ -6,8 +6,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// The state knows neither the access rules nor a node's limit of the session expiry. The calls of this file tell it
-// what a node has decided. Each names the session's latest claim, so it has no effect after the client has returned.
+// The replicated state knows neither the access rules nor a node's limit on the session expiry. A node checks these
+// itself, and writes its decision to the log with the methods in this file. Each decision names the session's latest
+// claim, so it is ignored if the client has reconnected since.
 
 var errOldFormat = errors.New("some node of the cluster has an older version")
 

@@ -16,9 +16,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// Every node has to store what any node accepts. A node that is short of disk or memory refuses the messages that would
-// need more, and tells the other nodes. They refuse such messages too if the nodes with room are not a majority. All
-// nodes go on delivering.
+// Every node has to store every message that any node accepts. A node that is short of disk space or memory refuses
+// messages that would worsen the shortage, and informs the other nodes. The other nodes refuse such messages only when
+// the nodes with room are no longer a majority. All nodes continue to deliver messages.
 
 const (
 	roomPeriod = 200 * time.Millisecond
@@ -75,9 +75,11 @@ func (e *Engine) serveTight(node []byte) ([]byte, error) {
 	return nil, nil
 }
 
-// skipsHistory reports whether new messages should bypass s, the queue of a node's history, while room is scarce. They
-// should if the history's node is down or nearly out of room, because the queue would only grow. The histories of the
-// other nodes keep draining their queues, and fill the gap later. The caller holds Engine.mu.
+// skipsHistory reports whether new messages should bypass s while disk space or memory is scarce. s is the queue that
+// feeds one node's message history. The caller holds Engine.mu.
+//
+// The queue is bypassed if its node is down or nearly out of room, because the queue would then only grow. The other
+// nodes still record the messages in their histories, from which the gap is filled later.
 func (e *Engine) skipsHistory(s *session) bool {
 	if s.clientID == store.HistoryOf(e.net.Name()) {
 		return e.room.tight.Load()
@@ -121,8 +123,8 @@ func (e *Engine) watchRoom() {
 	}
 }
 
-// shortage returns an error if this node is short of disk space or memory. was is the previous result. To avoid
-// flapping, a shortage ends only when there is a quarter more room than the threshold.
+// shortage returns an error if this node is short of disk space or memory. The argument is the result of the previous
+// call. To avoid flapping, a shortage ends only when the room exceeds the threshold by a quarter.
 func (e *Engine) shortage(was error) error {
 	margin := func(of error, n int64) int64 {
 		if was == of {
@@ -193,9 +195,10 @@ func (e *Engine) shortageOfOthers() (full []string, why error) {
 	return full, why
 }
 
-// checkRoom returns an error if the message of r must be refused for lack of disk space or memory. A QoS 0 message is
-// not refused for its queues; it skips them, by way of r.forbidden. The queue of a history is likewise skipped, and
-// never causes a refusal.
+// checkRoom returns an error if the message in r must be refused for lack of disk space or memory.
+//
+// In two cases the message is accepted, but is kept out of a queue that has no room: if the message has QoS 0, and if
+// the queue feeds a history. checkRoom then adds the queue's session to r.forbidden.
 func (e *Engine) checkRoom(r *record) error {
 	why := e.room.refusal.Load()
 	if why == nil && !e.room.tight.Load() {

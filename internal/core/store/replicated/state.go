@@ -241,7 +241,8 @@ func (st *state) applyBlock(position uint64, h header, records []byte, result fu
 	return true
 }
 
-// needsSession reports whether r can be applied only while the connection with r.epoch has its session.
+// needsSession reports whether r is valid only as long as the connection that wrote it still owns its session. r.epoch
+// identifies that connection.
 func (r *record) needsSession() bool {
 	if r.epoch != 0 || r.kind == kindImportLastID || r.kind == kindOnline {
 		return true

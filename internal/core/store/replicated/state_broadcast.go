@@ -38,8 +38,8 @@ type broadcast struct {
 
 func bySerial(b *broadcast, serial uint64) int { return cmp.Compare(b.message.serial, serial) }
 
-// awaitsBroadcasts reports whether broadcasts are queued for s by later blocks. Connected clients and forwards get
-// every message at once.
+// awaitsBroadcasts reports whether adding a broadcast message to the queue of s may be deferred to a later block. That
+// is true only for absent clients. Connected clients and forwards get every message at once.
 func (s *session) awaitsBroadcasts() bool { return s.node == nil && !s.isForward() }
 
 func (t target) awaitsBroadcast() bool {

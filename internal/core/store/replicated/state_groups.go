@@ -27,7 +27,8 @@ func choiceFor(p *packet.Publish, publisher string, forbidden []uint64) *choice 
 	return &choice{size: int(store.MessageSize(p)), qos: p.QoS(), retain: p.Retain(), publisher: publisher, forbidden: forbidden}
 }
 
-// choice describes m for choosing a new member to move it to. If takers is not nil, only these members are considered.
+// choice returns the criteria for choosing another member of a shared subscription to receive m. If takers is not nil,
+// only the members in that list are considered.
 func (m *message) choice(takers []*session) *choice {
 	c := &choice{size: m.size(), qos: m.qos, retain: m.retain, forbidden: m.forbiddenTo(), takers: takers}
 	c.Offered = takers != nil
@@ -69,7 +70,8 @@ func (st *state) pick(g *group, turn *uint64, c *choice) *session {
 
 func (s *session) load() int { return s.queue.messages + len(s.inflight) }
 
-// member describes how a member gets a message with QoS 0.
+// member returns the client identifier and the subscription options with which s, a member of g, receives a QoS 0
+// message.
 func (g *group) member(s *session) store.Member {
 	sub := s.subs.get(g.name)
 	return store.Member{ClientID: s.clientID, SubID: sub.ID, Retain: sub.Options.RetainAsPublished()}
@@ -95,8 +97,8 @@ func (st *state) pickMember(g *group, c *choice) target {
 	return target{s, o}
 }
 
-// owns reports whether e was queued through the shared subscription g. Entries from older releases have a shorter tag
-// or none, so their topic must match too.
+// owns reports whether e was queued through the shared subscription g, judging by the entry's group tag. Older releases
+// stored a shorter tag or none, so for their entries the topic must also match the filter of g.
 func (g *group) owns(e entry) bool {
 	if e.flags&store.Shared == 0 {
 		return false
@@ -121,8 +123,8 @@ func (st *state) groupsOf(s *session) (groups []*group) {
 
 func byName(a, b *group) int { return cmp.Compare(a.name, b.name) }
 
-// groupOf returns the shared subscription through which e was queued, or nil if that subscription no longer exists. own
-// lists the groups of the entry's session.
+// groupOf returns the shared subscription through which e was queued, or nil if that subscription no longer exists. The
+// parameter own lists the groups that the entry's session belongs to.
 func (st *state) groupOf(e entry, own []*group) *group {
 	if i := slices.IndexFunc(own, func(g *group) bool { return g.owns(e) }); i >= 0 {
 		return own[i]
@@ -138,8 +140,8 @@ func (st *state) groupOf(e entry, own []*group) *group {
 	return found
 }
 
-// handOn gives an entry that was removed from a session to another member, or drops it. It releases the entry's
-// reference.
+// handOn queues the message of e for another member of its shared subscription, or drops the message if no member can
+// take it. The caller has already removed e from its session. handOn releases the entry's reference to the message.
 func (st *state) handOn(from *session, e entry, own []*group) {
 	m := e.message
 	t := target{}
@@ -165,8 +167,9 @@ func (st *state) take(s *session, serial uint64) entry {
 	return st.remove(s, serial)
 }
 
-// withdraw removes a message from a session that will not send it. A message of a shared subscription goes to another
-// member. forbidden means that the client may not read the message, so s is never chosen for it again.
+// withdraw removes a message that will not be sent from the session s. A message of a shared subscription goes to
+// another member. The parameter forbidden is true if the client may not read the message; s is then never chosen for
+// that message again.
 func (st *state) withdraw(s *session, serial uint64, forbidden bool) {
 	e := st.take(s, serial)
 	m := e.message
@@ -200,8 +203,9 @@ func (st *state) eachShared(s *session, f func(e entry, sent bool, take func() e
 	}
 }
 
-// leaveGroups is called when a client has disconnected. It passes on the client's messages from shared subscriptions
-// that it has unsubscribed from. The groups that it still belongs to are rebalanced at the end of the block.
+// leaveGroups redistributes the shared-subscription messages of a client that has disconnected. If the client has
+// unsubscribed from a group, that group's messages go to other members now. The client's remaining groups are
+// rebalanced at the end of the block.
 func (st *state) leaveGroups(s *session) {
 	if st.format == 1 || (s.queue.shared == 0 && len(s.inflight) == 0) {
 		return

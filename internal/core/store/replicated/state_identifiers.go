@@ -10,8 +10,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// The packet identifier of a message follows from its serial in the queue. So all nodes know it without a record, also
-// when the node that has sent it has failed.
+// The packet identifier of a message is computed from its serial in the queue. So all nodes know the identifier without
+// a log record, even if the node that sent the message has failed.
 
 // idBefore returns the packet identifier of the queue entry before serial, or 0 if serial is 0.
 func idBefore(serial uint64) uint16 { return qos.Advance(0, serial) }
@@ -50,8 +50,9 @@ func (st *state) markPossiblySent(s *session) {
 	}
 }
 
-// at returns the delivery options for the entry with the given serial. If the client may already have received the
-// message, the options include store.Resend and a fixed packet identifier, which stays the same if the serial changes.
+// at returns the delivery options for the queue entry with the given serial. A QoS 1 entry with a serial below
+// resendBelow may already have reached the client. Its options then include store.Resend and an explicit packet
+// identifier, so that the identifier survives if the entry gets a new serial.
 func (o deliveryOptions) at(serial, resendBelow uint64) deliveryOptions {
 	if serial < resendBelow && o.qos == 1 { // a message with QoS 2 is recorded before it is sent
 		o.id = o.packetID(serial)
@@ -60,8 +61,9 @@ func (o deliveryOptions) at(serial, resendBelow uint64) deliveryOptions {
 	return o
 }
 
-// sent records the packet identifier of a message, and its store.Outbound.Rank. If a full queue has dropped a QoS 2
-// message since the broker took it, the identifier is in use all the same.
+// sent records that a message is in flight with the given packet identifier and store.Outbound.Rank. A full queue may
+// have dropped the message after the broker fetched it for sending. For QoS 2 the identifier is recorded even then,
+// because it is still in use.
 func (st *state) sent(s *session, serial uint64, id, rank uint16, q packet.QoS) {
 	f, known := s.inflight[serial]
 	if !known {

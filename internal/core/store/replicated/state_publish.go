@@ -15,8 +15,8 @@ type target struct {
 	options deliveryOptions
 }
 
-// publish gives the message of a record to the subscriptions that exist at its place in the log. from is nil unless a
-// client has published it.
+// publish delivers the message in r to the subscriptions that exist at this point in the log. The parameter from is the
+// publisher's session, or nil if the message does not come from a client.
 func (st *state) publish(r *record, from *session, kind sess.Kind) error {
 	p := r.msg
 	a := store.Arrival{Msg: p, Logged: true}
@@ -64,9 +64,10 @@ func (st *state) publish(r *record, from *session, kind sess.Kind) error {
 // whether so many subscribers are absent that the message becomes a broadcast.
 type matched struct{ any, shared, broadcast bool }
 
-// match finds the recipients of a.Msg, and fills st.targets, a.Direct and a.Members. own is the publisher's session,
-// which does not get the message through subscriptions with No Local [MQTT-3.8.3-3]. For a broadcast, st.targets
-// includes every absent subscriber only if all is set.
+// match finds the recipients of a.Msg, and fills st.targets, a.Direct and a.Members.
+//
+// The parameter own is the publisher's session, whose subscriptions with No Local are skipped [MQTT-3.8.3-3]. If the
+// message becomes a broadcast, absent subscribers may be left out of st.targets, unless the parameter all is true.
 func (st *state) match(a *store.Arrival, own *session, forbidden []uint64, all bool) (result matched) {
 	found := st.matches.Find(a.Msg.Topic())
 	direct := len(st.effects.direct)

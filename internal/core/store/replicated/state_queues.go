@@ -176,8 +176,8 @@ func (a *allQueues) DropOldest() bool {
 	return true
 }
 
-// all yields the entries with their serials. The caller may remove and add entries meanwhile, and does not get the new
-// ones.
+// all yields the entries with their serials. The caller may remove and add entries during the iteration. Added entries
+// are not yielded.
 func (q *queue) all() iter.Seq2[uint64, entry] {
 	return func(yield func(uint64, entry) bool) {
 		for serial, end := q.first, q.end(); serial < end; serial = max(serial+1, q.first) {
@@ -188,8 +188,8 @@ func (q *queue) all() iter.Seq2[uint64, entry] {
 	}
 }
 
-// drop removes a queued message and reports it as lost. It does so even if the message was sent and may still be
-// acknowledged, because a crash would hide the loss if the report waited.
+// drop removes a queued message and reports it as lost. The report is made at once, even if the message was sent and
+// the client may still acknowledge it. If drop waited to find out, a crash could leave a real loss unreported.
 func (st *state) drop(s *session, serial uint64, why store.Reason) {
 	m := st.remove(s, serial).message
 	st.spend(removalWork)
@@ -215,7 +215,8 @@ func (st *state) push(s *session, m *message, o deliveryOptions) {
 	}
 }
 
-// remove takes an entry out of the queue. The caller gets its reference to the message, which is nil if there was none.
+// remove takes an entry out of the queue and returns it. The caller takes over the entry's reference to its message. If
+// no entry has the given serial, e.message is nil.
 func (st *state) remove(s *session, serial uint64) (e entry) {
 	q := &s.queue
 	if serial < q.first || serial >= q.end() || q.entries[serial-q.first].message == nil {
@@ -245,7 +246,8 @@ func (st *state) remove(s *session, serial uint64) (e entry) {
 	return e
 }
 
-// compact closes the gaps in the queues of absent clients, which would otherwise grow behind an old message.
+// compact closes the gaps that removed entries have left in the queues of absent clients. Otherwise gaps would
+// accumulate for as long as an old message stays at the front of a queue.
 func (st *state) compact() {
 	for s := range st.sparse { // each changes only itself
 		for serial := range s.queue.all() {

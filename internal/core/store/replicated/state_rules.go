@@ -7,7 +7,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// stage says how far a new cluster has got. The numbers are stored.
+// stage says how far the setup of a new cluster has progressed. Its numeric values are stored, so they must not change.
 type stage uint8
 
 const (
@@ -23,8 +23,8 @@ func (st *state) isOpen() bool {
 }
 
 // imposeRules sets the rules without the agreement of the other nodes. A node does this when it imports data into a new
-// cluster, and nodes of older releases do it at every start. From format 5 on, it has no effect once the cluster is
-// open.
+// cluster, and nodes of older releases do it at every start. In format 5 and later, imposeRules has no effect once the
+// cluster accepts clients.
 func (st *state) imposeRules(r *store.Rules) {
 	switch {
 	case st.format < rulesFormat:
@@ -36,7 +36,8 @@ func (st *state) imposeRules(r *store.Rules) {
 	st.setRules(*r)
 }
 
-// askRules records the rules that the block's node wants. A cluster without rules takes them.
+// askRules records r as the rules wanted by the node that wrote the current block. If the cluster has no rules yet, it
+// adopts r at once.
 func (st *state) askRules(r *store.Rules) {
 	st.writer.wants = r
 	if st.stage == blank {

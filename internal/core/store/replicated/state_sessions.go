@@ -61,7 +61,7 @@ type session struct {
 
 func (s *session) isForward() bool { return s.connection.MaxQueued > 0 }
 
-// runsElsewhere reports whether s is a forward that is claimed by a live node whose name differs from than.
+// runsElsewhere reports whether s is a forward that is running on a live node other than the named node.
 func (st *state) runsElsewhere(s *session, than string) bool {
 	return s.isForward() && s.node != nil && s.node.name != than && st.uptime-s.node.heard <= forwardLease
 }
@@ -91,9 +91,10 @@ func (st *state) addSession(s *session) {
 	st.byNumber = append(st.byNumber, s)
 }
 
-// claim gives a session to a new connection on the node that wrote the current block. seen is the state.serial that the
-// node knew when it made the claim; if a later connection has claimed the session, the result is errOvertaken.
-// [MQTT-3.1.4-3]
+// claim gives a session to a new connection on the node that wrote the current block. [MQTT-3.1.4-3]
+//
+// The parameter seen is the value that state.serial had on that node when it made the claim. If another connection has
+// claimed the session since then, the result is errOvertaken.
 func (st *state) claim(r *store.ClaimRequest, mode claimMode, seen uint64) error {
 	if s := st.sessions[r.ClientID]; s != nil && st.format >= rulesFormat { // a block may have had no time for it
 		if s.overdue() {
@@ -383,7 +384,7 @@ func (st *state) remainingGroups(s *session) (groups []*group) {
 const shortQueue = 16
 
 // discardQueue discards the queued messages of an ended session within the block's work budget, and reports whether the
-// queue is now empty. least is the number of messages to discard regardless of the budget.
+// queue is now empty. The parameter least is how many messages to discard even if the budget is used up.
 func (st *state) discardQueue(s *session, own []*group, least int) (done bool) {
 	for ; s.queue.messages > 0 && (least > 0 || st.hasBudget()); least-- {
 		st.discard(s, st.remove(s, s.queue.first), own)

@@ -5,9 +5,11 @@ import (
 	"slices"
 )
 
-// All nodes wait while they apply a block, so each block has a work budget, and later blocks do the rest in steps. All
-// nodes must stop at the same place, so they count the same work even where a local index saves some. The unit of work
-// is one message for one session.
+// A slow block would stall all nodes. So each block has a work budget, and work beyond the budget is deferred to later
+// blocks. The unit of work is one message for one session.
+//
+// All nodes must use up the budget at exactly the same point. Therefore a node counts the full work even if a local
+// index lets it skip a part.
 const (
 	// blockWork limits the work of a block's records. In formats 5 and 6 it also limits the work on deadlines that are
 	// due.
@@ -44,8 +46,9 @@ type pass uint64
 // grantBudget starts a fresh work budget for the next kind of deferred work.
 func (st *state) grantBudget() { st.limit = st.work + st.step }
 
-// grantDueBudget starts the work budget for deadlines that are due, which can publish messages. The budget is zero if
-// h.early is set or too many broadcasts are pending, so that a later block does the work.
+// grantDueBudget starts a fresh work budget for handling expired deadlines. That work may publish messages, such as
+// wills. If h.early is set or too many broadcasts are pending, the budget is zero, which leaves the work to a later
+// block.
 func (st *state) grantDueBudget(h header) {
 	switch {
 	case st.format < stepFormat:
@@ -64,7 +67,8 @@ func (st *state) grantDueBudget(h header) {
 // nothing.
 func (st *state) hasBudget() bool { return st.work < st.limit || st.format < rulesFormat }
 
-// hasStepBudget reports whether the current block may continue with work that is deferred only from format 7 on.
+// hasStepBudget reports whether the current block has budget left. It is used for the kinds of work that only format 7
+// and later can defer, so it always returns true in older formats.
 func (st *state) hasStepBudget() bool { return st.work < st.limit || st.format < stepFormat }
 
 // spend charges work to the current block's budget. It does nothing before format 7.
@@ -131,7 +135,8 @@ func (st *state) visit(p *pass, f func(*session) (done bool)) {
 	*p = 0
 }
 
-// steps writes or reads all but the broadcasts and the sessions, which have their own rows.
+// steps encodes or decodes the progress of the deferred work. Pending broadcasts and ended sessions are left out,
+// because they are stored in their own rows.
 func (c *codec) steps(x *steps) {
 	number(c, &x.round)
 	number(c, &x.roundUpTo)

@@ -154,12 +154,13 @@ func (st *state) unsubscribe(s *session, filter string) {
 	}
 }
 
-// longList is the break-even point between the two ways to unsubscribe: Table.Unsubscribe copies this many subscribers
-// in the time that leaveLongList needs for one filter.
+// longList is the number of subscribers at which the two ways to unsubscribe cost the same. Table.Unsubscribe copies
+// the filter's list of subscribers, whereas leaveLongList registers the session's other filters again. Registering one
+// filter takes as long as copying longList subscribers.
 const longList = 256
 
-// leaveLongList unsubscribes s from the filter left, at a cost that does not depend on the filter's number of
-// subscribers. It marks the session's old subscriber as ended, and registers a new subscriber for the remaining
+// leaveLongList unsubscribes s from the given filter, at a cost that does not depend on how many subscribers the filter
+// has. To do so, it marks the session's old subscriber as ended, and registers a new subscriber for the remaining
 // filters.
 func (st *state) leaveLongList(s *session, left string) {
 	old := s.subscriber
@@ -178,8 +179,8 @@ func isShared(filter string) bool { return strings.HasPrefix(filter, "$share/") 
 
 func (s *subscriber) ended() bool { return s.session != nil && s.session.ended }
 
-// listen adds change to the number of subscriptions to filter among the clients of another node. While that number is
-// above zero, matching QoS 0 messages are relayed to the node.
+// listen updates the count of subscriptions to filter that the clients of another node, n, have. The parameter change
+// is added to the count. While the count is above zero, matching QoS 0 messages are relayed to n.
 func (st *state) listen(n *node, filter string, change int) {
 	if n == nil || n.name == st.self || isShared(filter) {
 		return

@@ -9,8 +9,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Each node has its own values below $SYS/broker/, so they are not published in the log. A record queues one for a
-// forward that the node runs, and for no one else.
+// Each node has its own values below $SYS/broker/, so these messages are not published to the whole cluster. If a
+// forward on the node subscribes to such a message, a log record queues the message for that forward alone.
 
 // QueueSys implements store.Cluster.
 func (e *Engine) QueueSys(m *packet.Publish, forwards []string) bool {
@@ -41,9 +41,10 @@ func (e *Engine) proposeSys(m *packet.Publish, id string) {
 	}), 0)
 }
 
-// sysTarget returns the forward id as the target for m, a $SYS message of the node from. ok is false if the forward
-// runs on another node, or has no matching filter with route.Patient. A forward that is between two connections runs on
-// no node, and does get the message.
+// sysTarget returns the target for queuing m for the forward with the given id. m is a $SYS message of the given node.
+//
+// ok is false if the forward runs on a different node, or has no matching filter with the flag route.Patient. A forward
+// that currently runs on no node, because it is between two connections, does get the message.
 func (st *state) sysTarget(m *packet.Publish, id string, from *node) (_ target, ok bool) {
 	s := st.sessions[id]
 	if s == nil || (s.node != nil && s.node != from) {

@@ -15,9 +15,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// A cluster keeps its format until all its nodes can read the newest one. The first node that finds this writes its
-// next block in that format, and from that block on the state follows it. Until then the state must do exactly what a
-// node of the older release does; the functions named InFormat1 have what differs.
+// A cluster keeps its format until all its nodes can read the newest format. The first node to notice that they can
+// writes its next block in the new format, and that block upgrades the state. Until then, the state must behave exactly
+// as it does in the older release. Functions whose names end in InFormat1 implement the old behavior.
 
 // askPeriod is how often a node asks the other nodes for their format, and how long it waits for an answer.
 const askPeriod = time.Second
@@ -61,8 +61,8 @@ func (e *Engine) tryUpgrade(ctx context.Context) (behind string) {
 	return ""
 }
 
-// require returns an error unless the cluster has the wanted format or can be upgraded to it now. what names the
-// feature that needs the format, for the error message.
+// require returns an error unless the cluster has the wanted format or can be upgraded to it now. The last argument
+// names the feature that needs the format, for the error message.
 func (e *Engine) require(ctx context.Context, wanted uint8, what string) error {
 	if e.writes(wanted) {
 		return nil

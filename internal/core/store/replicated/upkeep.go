@@ -17,8 +17,9 @@ const (
 	blockCost  = 1 << 10  // what each block counts in addition to its size
 )
 
-// watchClients forces the claims whose handover takes too long. It also disconnects all clients when this node loses
-// its majority, so that they connect to another node.
+// watchClients looks for claims that have waited too long for another node to release a session, and takes these
+// sessions by force. It also disconnects all clients when this node loses contact with the majority, so that they
+// connect to another node.
 func (e *Engine) watchClients() {
 	cutOff := false
 	for range clock.Ticks(e.life.Done(), 50*time.Millisecond) {
@@ -77,9 +78,11 @@ func (e *Engine) tidy() {
 	}
 }
 
-// truncationPoint returns the position up to which this node should truncate the log, or 0. Normally only the leader
-// truncates, and it keeps the log for silent nodes while that is cheap. But the leader cannot see the other nodes'
-// disks, so any node that runs low on space truncates without waiting for silent nodes.
+// truncationPoint returns the position up to which this node should truncate the log, or 0 for no truncation.
+//
+// Normally only the leader truncates. It keeps the blocks that unresponsive nodes still need, as long as replaying them
+// is cheaper than copying the state. But the leader cannot see whether these blocks fill another node's disk. So a node
+// that runs low on space truncates the log itself, without regard for unresponsive nodes.
 func (e *Engine) truncationPoint(ctx context.Context) (uint64, error) {
 	majority := e.net.Majority()
 	leads := e.net.Leads()
@@ -113,8 +116,9 @@ func (e *Engine) truncationPoint(ctx context.Context) (uint64, error) {
 	return position, nil
 }
 
-// savedByLiving returns the position up to which all recently heard nodes have saved the state, or 0 if these nodes are
-// not a majority. silent lists the saved positions of the remaining nodes.
+// savedByLiving returns the log position up to which all live nodes have saved the state, or 0 if the live nodes are
+// not a majority. A node is live if it was heard from recently. The second result lists the saved positions of the
+// other nodes.
 func (st *state) savedByLiving(majority int) (position uint64, silent []uint64) {
 	var living []uint64
 	for _, n := range st.nodes {

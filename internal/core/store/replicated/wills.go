@@ -11,12 +11,13 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// The state knows neither the access rules nor the hook. So it only sets a will aside when that is due. One node asks
-// its broker, and writes the result to the log. The first such record publishes the will and removes it in one step,
-// so that happens once, even if the node fails and another one asks again.
+// The replicated state cannot decide whether a will may be published, because it knows neither the access rules nor the
+// hook. So when a will is due, the state only sets it aside. One node asks its broker, and writes the decision to the
+// log. The first such record publishes the will and removes it in one step. So the will is published only once, even if
+// that node fails and another node repeats the decision.
 //
-// A claim completes only when the due will of its client is gone. So a will never follows the messages of the next
-// connection, and a client has one due will at most.
+// A claim does not complete while its client has a due will. So a will never arrives after the messages of the next
+// connection, and a client has at most one due will.
 
 const (
 	// A node asks its broker about at most this many wills, or bytes of wills, before it waits for the log.
@@ -58,7 +59,7 @@ func (all *dueWills) remove(w *dueWill) {
 	}
 }
 
-// setWillAside keeps the will of a session until a node has decided about it.
+// setWillAside stores the due will of s until a node has decided whether it may be published.
 func (st *state) setWillAside(s *session, will *store.Will) {
 	if st.wills.byClient[s.clientID] != nil { // this is the will of a CONNECT that has got no answer
 		st.reportDrop(s, will.Msg, store.SessionEnded)
@@ -96,8 +97,8 @@ func (st *state) isActive(n *node) bool {
 	return n != nil && n.up && n.wants != nil && st.uptime-n.heard <= forwardLease
 }
 
-// decidesWills reports whether this node is responsible for the due wills that no claim is waiting for. That job falls
-// to the first active node.
+// decidesWills reports whether this node is the first active node. That node approves or refuses all due wills, except
+// for wills that a claim is waiting for.
 func (st *state) decidesWills() bool {
 	i := slices.IndexFunc(st.nodes, st.isActive)
 	return i < 0 || st.nodes[i].name == st.self
@@ -127,7 +128,7 @@ func (e *Engine) awaitWillOf(ctx context.Context, clientID string) {
 	}
 }
 
-// judgeWills decides about due wills until the engine ends.
+// judgeWills is the loop that approves or refuses the publication of due wills. It runs until the engine stops.
 func (e *Engine) judgeWills() {
 	var retry <-chan time.Time
 	for {
@@ -150,8 +151,9 @@ func (e *Engine) judgeWills() {
 	}
 }
 
-// nextWills returns the wills that this node has to decide on. Claims are waiting for wills[:claimed]. free lists the
-// claims that need not wait any longer, which nextWills removes from e.afterWills.
+// nextWills returns the due wills that this node has to approve or refuse. The wills that hold up a claim come first,
+// in wills[:claimed]. The result free lists the claims that no longer need to wait for a will; they are removed from
+// e.afterWills.
 func (e *Engine) nextWills() (wills []*dueWill, claimed int, free []*claim) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -183,7 +185,8 @@ func (e *Engine) nextWills() (wills []*dueWill, claimed int, free []*claim) {
 	return wills, claimed, free
 }
 
-// settleWills asks the broker about the wills, and waits until the state has its decisions.
+// settleWills asks the broker whether each will may be published, writes the decisions to the log, and waits until they
+// are applied. Claims are waiting for wills[:claimed], so claimWillTimeout applies to these wills.
 func (e *Engine) settleWills(wills []*dueWill, claimed int) {
 	applied := make(chan error, len(wills))
 	proposed := 0

@@ -182,7 +182,7 @@ func (w *writer) enter(x pendingRecord) {
 	}
 }
 
-// estimateWith sets the subscriptions from which the writer estimates the work of a message.
+// estimateWith makes the writer use the subscriptions of st to estimate how expensive a message is to apply.
 func (w *writer) estimateWith(st *state) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -278,7 +278,8 @@ func (w *writer) due(h header, o sendTrigger) (send [][]byte) {
 	return send
 }
 
-// unsentHeavyWork returns how much of the work in the blocks that are not sent yet has come through the lane.
+// unsentHeavyWork returns the estimated cost of the records that have left the lane but whose blocks have not been sent
+// yet.
 func (w *writer) unsentHeavyWork() (work int) {
 	for _, b := range w.blocks[w.inFlight:] {
 		work += b.heavy

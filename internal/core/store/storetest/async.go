@@ -98,7 +98,7 @@ func (e *Engine) run() {
 	}
 }
 
-// pick removes a job. The caller holds mu.
+// pick removes a random pending job and returns it, or returns nil if none is pending. The caller holds mu.
 func (e *Engine) pick() (job func()) {
 	n := len(e.jobs)
 	if n == 0 {

@@ -72,7 +72,8 @@ func (f *Follower) Take() string {
 	return all
 }
 
-// Expect checks that the records received since the last call of Take or Expect are want.
+// Expect checks the records received since the last call of Take or Expect. They must equal want, in the format of
+// Take.
 func (f *Follower) Expect(t testing.TB, want string) {
 	t.Helper()
 	if got := f.Take(); got != want {

@@ -83,7 +83,7 @@ func Run(t *testing.T, open func(t testing.TB, l Limits) store.Engine) {
 // patience is the maximum time to wait for an expected event.
 const patience = 20 * time.Second
 
-// kit is the engine of a test with helper methods.
+// kit bundles the engine under test with helper methods.
 type kit struct {
 	*testing.T
 	e      store.Engine
@@ -188,7 +188,7 @@ func expiry(sec uint32) opt {
 	}
 }
 
-// message returns a QoS 1 message that arrived at the second at.
+// message returns a QoS 1 message for the topic name. The parameter at is its time of arrival, in seconds.
 func (k *kit) message(name string, at uint32, opts ...opt) *packet.Publish {
 	k.Helper()
 	m := packet.Message{Topic: name, Payload: []byte("p"), QoS: 1}
@@ -259,7 +259,7 @@ func (k *kit) session(id string) *client {
 
 func (c *client) target() store.Target { return store.Target{To: c.s, QoS: 1} }
 
-// next reads up to n messages at the second now, and acknowledges them.
+// next reads up to n messages and acknowledges them. The parameter now is the current time, in seconds.
 func (c *client) next(n int, now uint32) (got []store.Delivery) {
 	c.k.Helper()
 	buf := make([]store.Delivery, n)
