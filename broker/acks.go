@@ -28,7 +28,8 @@ func (c *conn) onAck(w *worker, typ packet.Type, b []byte, hdr int) error {
 	return nil
 }
 
-// takeAcks handles the acknowledgements of the batch, and sends the messages that have waited for them.
+// takeAcks applies the acknowledgements that were collected in the batch. If that frees room in the client's window, it
+// then sends waiting messages.
 func (c *conn) takeAcks(w *worker) {
 	s := c.s
 	done := false
@@ -88,7 +89,8 @@ func (w *worker) finishStored(q store.Session) {
 	}
 }
 
-// completePublishes tells publishers about messages that need not be stored, because their subscribers have them.
+// completePublishes reports success to the publishers of the messages in w.completed. The subscribers have already
+// received these messages, so the publishers need not wait for the store to write them.
 func (w *worker) completePublishes() {
 	for rest := w.completed; len(rest) > 0; {
 		n := 1
@@ -143,8 +145,8 @@ func (w *worker) recordPubrec(s *session, id uint16) (done bool) {
 	return s.store.RecordPubrec(id, &qos2Recorder{w.b, s, s.io}, uint64(id)|pubrecToken)
 }
 
-// recordUnanswered repeats the calls of recordPublish and recordPubrec that the store did not finish for the last
-// connection. The caller holds s.mu.
+// recordUnanswered asks the store again to record the QoS 2 steps that were still unfinished when the previous
+// connection ended. See recordPublish and recordPubrec for these steps. The caller holds s.mu.
 func (w *worker) recordUnanswered(s *session) {
 	s.out.Send.Unacked(func(id uint16, x *qos.Slot) bool {
 		switch {
@@ -241,7 +243,8 @@ func (o *qos2Recorder) Done(tok uint64, err error) {
 	w.pump(s)
 }
 
-// Delayed implements store.DelayObserver. It sends the held messages, so that a full disk does not block QoS 0.
+// Delayed implements store.DelayObserver. It is called when a full disk delays the recording of a QoS 2 message.
+// Messages with QoS 0 may be held back behind that message, so Delayed sends all held messages now.
 func (o *qos2Recorder) Delayed(uint64) {
 	w := o.b.borrow()
 	defer o.b.giveBack(w)

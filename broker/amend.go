@@ -41,12 +41,15 @@ const (
 	retainedBits  packet.SubOptions = 3 << 4
 )
 
-// errAmendAgain means that the session has changed its owner, or that the Authorizer needs time.
+// errAmendAgain means that a subscription change cannot be applied now and should be retried. Either the session has a
+// new owner, or the Authorizer has not answered yet.
 var errAmendAgain = errors.New("the session is busy, or its client has moved to another node")
 
-// Subscribe adds a subscription to a durable session, as far as the limits and the access rules of its client allow.
-// If user is not empty, the session must belong to that user. create makes a session if there is none. In a cluster,
-// call it at the node of a connected client. A refusal is a *packet.Error with the reason code for a SUBACK.
+// Subscribe adds a subscription to a durable session on its client's behalf, subject to the client's limits and access
+// rules. If user is not empty, the session must belong to that user. If create is true, a missing session is created.
+//
+// In a cluster, if the client is connected, call Subscribe on the client's node. If the subscription is refused, the
+// error is a *packet.Error with a SUBACK reason code.
 func (p forProgram) Subscribe(ctx context.Context, clientID, filter string, q packet.QoS, user string, create bool) error {
 	return p.b.amend(ctx, amendment{clientID: clientID, filter: filter, qos: q, user: user, create: create})
 }
@@ -173,7 +176,8 @@ func (c *conn) beginAmendment(w *worker, a amendment) (codes []packet.Reason, re
 	return codes, nil, c.storeSubscriptions(w, p, codes, []store.Sub{c.subToStore(f, p.SubID)}, rules)
 }
 
-// subscription returns the subscription to ask for. It keeps the identifier and the options of old, which may be nil.
+// subscription builds the subscription that the amendment requests. The parameter old is the existing subscription with
+// the same filter, or nil. The result inherits its identifier and its options, except for the QoS and Retain Handling.
 func (a *amendment) subscription(old *sess.Subscription) store.Sub {
 	sub := store.Sub{Filter: a.filter, Options: retainedIfNew | packet.SubOptions(a.qos)}
 	if old != nil {

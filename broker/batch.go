@@ -155,9 +155,9 @@ func (c *conn) abandon(p *packet.Publish, v sess.Verdict) {
 	}
 }
 
-// storeRun passes the messages of a run to the store, and shortens m.run to the messages that the store has processed.
-// The results describe the last of these messages, and mean the same as in storeMessage. All earlier messages are
-// pending.
+// storeRun passes the consecutive messages in m.run to the store. The store may process only the first few, so storeRun
+// shortens m.run to the processed messages. The return values apply to the last processed message; see storeMessage for
+// their meaning. The messages before it are all waiting for their commit.
 func (w *worker) storeRun(m *publication) (done, bypass bool, err error) {
 	e := w.b.optional.runs
 	if e == nil || m.msg.QoS() == 0 {

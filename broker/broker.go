@@ -237,8 +237,9 @@ func (b *Broker) Serve(ctx context.Context) error {
 	return nil
 }
 
-// closeTime is how long the shutdown waits for the broker's own goroutines, and for the store if the connections have
-// used up the grace time. Everything that was acknowledged is stored already.
+// closeTime is how long a shutdown waits for the broker's own goroutines. The store also gets this much time to close
+// if the connections have used up the grace period. A short time is safe, because all acknowledged messages are already
+// stored.
 const closeTime = time.Second
 
 // drain disconnects all clients, waits up to Options.ShutdownGrace for their connections to end, and closes the store.

@@ -102,9 +102,9 @@ func (k *storeSink) Evict() { k.c.signal(sigEvict) }
 // HungUp implements store.ClusterSink.
 func (k *storeSink) HungUp() bool { return k.c.io.HungUp() }
 
-// admit refuses a CONNECT on a connection that the client has already closed, if the CONNECT would evict a live
-// connection. This happens after a node has stalled: it finds several attempts of one client, and reads them in any
-// order.
+// admit keeps an abandoned connection attempt from evicting the client's working connection. It refuses the CONNECT if
+// the client has already closed c and has another connection that is still open. This can happen after a node has
+// stalled, because the node then reads the client's accumulated attempts in any order.
 func (node) admit(w *worker, c *conn) error {
 	if owner := c.b.registry.connected(c.connect.id); owner != nil && c.io.HungUp() && !owner.io.HungUp() {
 		return c.refuseConnect(w, packet.ServerUnavailable, "the client has hung up, and has another connection")

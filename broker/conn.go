@@ -127,7 +127,7 @@ func (h *handler) Open(_ *transport.Turn, io *transport.Conn) {
 	io.Data = &conn{b: h.b, io: io}
 }
 
-// Feed implements transport.Handler. It handles the complete packets at the front of in.
+// Feed implements transport.Handler. It handles the complete packets at the start of the input.
 func (h *handler) Feed(tt *transport.Turn, tc *transport.Conn, in []byte) (used int, err error) {
 	c := tc.Data.(*conn)
 	w := tt.Local.(*worker)
@@ -138,8 +138,8 @@ func (h *handler) Feed(tt *transport.Turn, tc *transport.Conn, in []byte) (used 
 	return used, err
 }
 
-// handleInput handles the complete packets at the front of in, and returns the number of bytes consumed. The caller
-// must call endBatch afterwards.
+// handleInput handles the complete packets at the start of the input, and returns the number of bytes consumed. The
+// caller must call endBatch afterwards.
 func (c *conn) handleInput(w *worker, in []byte) (used int, err error) {
 	if c.flags&flagDiscarding != 0 {
 		if used, err = c.discard(w, in); err != nil || c.flags&flagDiscarding != 0 {
@@ -293,8 +293,8 @@ func (c *conn) congestionOver(w *worker) bool {
 	return c.s.in == nil || c.s.in.Waiting() < maxPendingAcks/2
 }
 
-// wakeWhenDrained wakes the connection when its out-queue is empty. If the queue is empty already, the client waits for
-// the store, which wakes the connection itself.
+// wakeWhenDrained arranges for a congested connection to be woken once its queued output has been written. It does
+// nothing if no output is queued. In that case the store is the cause of the congestion, and will wake the connection.
 func (c *conn) wakeWhenDrained() {
 	if c.io.Queued() > 0 {
 		c.io.NotifyDrained()

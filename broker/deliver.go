@@ -51,16 +51,22 @@ func (w *worker) deliver(sub *route.Sub[*session], ids []uint32, m *publication,
 	return ok
 }
 
-// deliverWith sends a message directly to one session, with the given options. It returns false if the session is
-// unreachable or may not read the message. Stored messages count as older than p only if their LSN is below tail.
+// deliverWith locks a session and sends p to it directly, with the given options. It returns false if the session is
+// unreachable or may not read the message.
+//
+// To preserve the order, p may have to wait for older messages in the store. These are the messages whose log sequence
+// number (LSN) is below tail.
 func (w *worker) deliverWith(s *session, p *packet.Publish, f *sendOptions, tail uint64) bool {
 	s.mu.Lock()
 	defer w.unlock(s)
 	return w.deliverLocked(s, p, f, tail)
 }
 
-// deliverLocked sends, queues or holds a message for one session. It returns false if the session is unreachable or may
-// not read the message. Stored messages count as older than p only if their LSN is below tail. The caller holds s.mu.
+// deliverLocked sends, queues or holds p for one session. It returns false if the session is unreachable or may not
+// read the message. The caller holds s.mu.
+//
+// To preserve the order, p may have to wait for older messages in the store. These are the messages whose log sequence
+// number (LSN) is below tail.
 func (w *worker) deliverLocked(s *session, p *packet.Publish, f *sendOptions, tail uint64) bool {
 	if !s.reachable() || (w.readCheck.on && !w.mayReadLocked(s, p.Topic())) {
 		return false
@@ -142,14 +148,16 @@ func (w *worker) queue(s *session, p *packet.Publish, f *sendOptions) uint16 {
 // client's out-queue holds more than this many bytes.
 const burstRoom = 256 << 10
 
-// isSlow reports whether a client's out-queue, which holds queued bytes, is so long that QoS 0 messages are dropped.
-// Messages in flight, a burst from the broker and a single large message do not count. The caller holds s.mu.
+// isSlow reports whether a client has so much unsent output that its QoS 0 messages must be dropped. The parameter
+// queued is the size of that output in bytes. Messages in flight, a burst from the broker and a single large message do
+// not count towards the limit. The caller holds s.mu.
 func (w *worker) isSlow(s *session, queued int) bool {
 	return queued-int(s.out.Burst)-s.out.Send.Bytes > w.outboundLimit(s)
 }
 
-// noteBurst updates s.out.Burst, the part of the out-queue that isSlow ignores, after a QoS 0 message of the given size
-// was sent. queued is the length of the out-queue before that message. The caller holds s.mu.
+// noteBurst keeps a burst or a single large message from making a client look slow. It updates s.out.Burst, the number
+// of unsent bytes that isSlow ignores. It is called after sending a QoS 0 message of the given size. The parameter
+// queued is the number of unsent bytes before that message. The caller holds s.mu.
 func (w *worker) noteBurst(s *session, queued, size int, burst bool) {
 	if burst {
 		size += burstRoom + min(queued-burstRoom, w.opts.MaxOutboundBytes)
@@ -211,8 +219,8 @@ func (w *worker) afterUnlock(s *session) {
 // send queues a PUBLISH for a connected session. It returns false if the packet exceeds the client's Maximum Packet
 // Size [MQTT-3.1.2-24].
 //
-// w.enc must have been reset with p. The caller holds s.mu from choosing the packet identifier on, so that messages
-// cannot overtake each other.
+// w.enc must have been reset with p. The caller must lock s.mu before choosing the packet identifier and hold it until
+// send returns, so that messages cannot overtake each other.
 func (w *worker) send(s *session, p *packet.Publish, f *sendOptions) bool {
 	payload := p.Payload()
 	if s.ver < packet.V5 || (f.subID == 0 && f.subIDs == nil && s.aliases == nil) {

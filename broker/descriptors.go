@@ -27,7 +27,8 @@ const (
 	fewestSockets = 16
 )
 
-// divide allocates the file descriptors of a process that may open limit files, and already has used files open.
+// divide decides how many file descriptors the store and the connections may use. The parameter limit is the maximum
+// for the process, and used is the number that are already open.
 func divide(limit, used int, o *Options) descriptors {
 	reserved := o.ReservedFiles + 2*len(o.Listeners) + 2*max(o.Loops, runtime.GOMAXPROCS(0))
 	d := descriptors{limit: limit}

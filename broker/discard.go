@@ -17,7 +17,9 @@ type discardedPublish struct {
 	head []byte // the packet without its payload
 }
 
-// mayDiscard reports whether to skip the packet at the front of in, for which packet.Frame has returned err.
+// mayDiscard reports whether the first packet of the input should be skipped instead of ending the connection. That
+// applies only to an oversized PUBLISH from a connected MQTT 3.x client. err is the error that packet.Frame returned
+// for the packet.
 func (c *conn) mayDiscard(err error, in []byte) bool {
 	return c.ver < packet.V5 && c.state == stOnline && packet.FrameType(in) == packet.PUBLISH && packet.IsTooLarge(err)
 }

@@ -47,7 +47,7 @@ const (
 	pending                  // the store will call the completer
 )
 
-// refPayloadSize is the size from which payloads are queued by reference instead of being copied.
+// refPayloadSize is the minimum size of a payload, in bytes, that is queued by reference instead of being copied.
 const refPayloadSize = 4096
 
 // distribute sends a message to all its subscribers.

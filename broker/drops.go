@@ -57,8 +57,9 @@ func DropReasons() []DropReason {
 	return all
 }
 
-// recordDrop counts a lost message and emits its event. For each reason it logs the first loss on a connection. If
-// s is nil, no particular session is affected, and it logs one loss per hour. The caller may hold any lock.
+// recordDrop counts a message that the session s has lost, and emits an event for the loss. Only the first loss per
+// connection and reason is logged. s is nil if the loss affects no particular session; such losses are logged once per
+// hour. The caller may hold any lock.
 func (b *Broker) recordDrop(s *session, m *packet.Publish, why DropReason) {
 	b.countForwardDrop(s, why)
 	b.countDrop(event.Lost, s, m, why, "")
@@ -70,8 +71,8 @@ func (b *Broker) recordOversized(s *session, m *packet.Publish) {
 	b.countDrop(event.Lost, s, m, DropTooLarge, "limits.memory", "bytes", len(m.Bytes()))
 }
 
-// recordRefusal records that a message from the publisher s was not accepted. blame names the responsible access rule,
-// quota or setting, and may be empty. more holds further attributes for the log line.
+// recordRefusal records that a message from the publisher s was not accepted. The parameter blame names the responsible
+// access rule, quota or setting, and may be empty. Any remaining arguments are added to the log line as attributes.
 func (b *Broker) recordRefusal(s *session, m *packet.Publish, why DropReason, blame string, more ...any) {
 	b.countDrop(event.Refused, s, m, why, blame, more...)
 }
@@ -110,7 +111,8 @@ func (b *Broker) countDrop(kind event.Kind, s *session, m *packet.Publish, why D
 	}
 }
 
-// firstOnConnection sets a bit of s.loggedDrops, and reports whether it was clear.
+// firstOnConnection reports whether a kind of problem occurs for the first time on the current connection, so that it
+// is logged only once. It remembers the occurrence by setting the given bit in s.loggedDrops.
 func (s *session) firstOnConnection(bit uint32) bool {
 	if s.loggedDrops.Load()&bit != 0 {
 		return false

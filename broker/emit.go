@@ -24,7 +24,8 @@ func (w *worker) emit(e event.Event)      { w.readers.Emit(e) }
 // emit sends an event to its readers. Code that has a worker uses worker.emit instead.
 func (b *Broker) emit(e event.Event) { b.events.Readers().Emit(e) }
 
-// event returns an event about the client. Until the CONNACK only the owner of c may call it.
+// event returns an event of kind k that is filled in with the client's details. Before the CONNACK is sent, only the
+// goroutine that owns c may call this method.
 func (c *conn) event(k event.Kind) event.Event {
 	who := c.describe()
 	return event.Event{Kind: k, ClientID: who.ID, Username: who.Username, Address: who.Address, Conn: c.io, Version: c.ver}

@@ -197,7 +197,7 @@ func (f *Forward) acquire(ctx context.Context) (*session, error) {
 	}
 }
 
-// connection returns what the store keeps about the forward.
+// connection returns the record that the store keeps for the forward. It contains the queue limit and the notes.
 func (f *Forward) connection() store.Connection {
 	c := store.ForwardConnection(f.b.forwards.MaxQueued(f.id))
 	c.Notes, _ = f.notes.Load().(string)

@@ -45,7 +45,8 @@ func (p forProgram) ReadForward(ctx context.Context, id string, messages uint16,
 	return r, nil
 }
 
-// open takes the session from the registry and from the store.
+// open makes the reader the owner of the forward's session. It acquires the session in the registry, and then claims it
+// in the store.
 func (r *forwardReader) open(ctx context.Context, f *Forward) (err error) {
 	b := r.b
 	b.apiCalls.RLock()
@@ -68,7 +69,7 @@ func (r *forwardReader) open(ctx context.Context, f *Forward) (err error) {
 	return err
 }
 
-// use calls f with the lock of the session, unless the broker is closed.
+// use calls f while holding the session's lock. If the broker is closed, f is not called.
 func (r *forwardReader) use(f func(*worker)) error {
 	return r.b.withWorker(func(w *worker) {
 		r.s.ensureLive()

@@ -219,8 +219,9 @@ func (p *plan) keep(f func(*store.Move) bool) {
 	p.members = p.members[:n]
 }
 
-// add chooses a member for a message, and appends the move to the plan. It skips a message that is only offered if no
-// member has room. taken means that the store has already handed the message out.
+// add chooses the group member that should receive the message d, and appends that move to the plan. If the move is
+// optional (fate is Offered) and no member has room, the message stays where it is. The parameter taken is true if the
+// message has already been fetched from the store.
 func (x *handover) add(w *worker, p *plan, d store.Delivery, taken bool, fate sess.Fate) {
 	move := store.Move{Delivery: d, Taken: taken}
 	k := picked{}
@@ -297,7 +298,8 @@ func (x *handover) carryOut(w *worker, p *plan) {
 	}
 }
 
-// deliverHandedOn gives a message to a member that does not get it from the store.
+// deliverHandedOn delivers a reassigned message of a shared subscription directly to the newly chosen member k. It is
+// used for members that do not receive their messages through the store.
 func (w *worker) deliverHandedOn(k *picked, m *packet.Publish, expiry uint32) bool {
 	w.beginMessage(m, expiry)
 	f := sendOptions{copies: copies{kept: m}, kind: sess.Irreplaceable, subID: k.member.ID, group: k.group.Tag()}

@@ -48,8 +48,11 @@ func (h *handovers) check(s *session) {
 	h.wakeUp()
 }
 
-// recheck schedules a handover if s, which has just been given a message, may not be the best member for it. changes is
-// the value of h.changes before s was chosen. sawFull means that another member was skipped because its queue was full.
+// recheck is called after the group member s was given a message. It schedules a handover if another member may turn
+// out to be a better choice.
+//
+// The parameter changes is the value that h.changes had before s was chosen, and reveals whether members have changed
+// since then. sawFull is true if another member was skipped because its queue was full.
 func (h *handovers) recheck(s *session, changes uint64, sawFull bool) {
 	if h.changes.Load() != changes {
 		h.check(s)

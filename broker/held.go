@@ -39,8 +39,9 @@ func (s *session) ensureHeld() *held.Queue[sendOptions] {
 	return s.held
 }
 
-// hold delays a message that does not come from the store, if the message would overtake older messages. If hold
-// returns false, the caller sends the message. Stored messages count as older only if their LSN is below tail.
+// hold delays a directly delivered message that would otherwise overtake older messages. If hold returns false, the
+// message was not delayed, and the caller must send it. A message in the store is older than p if its log sequence
+// number (LSN) is below tail.
 func (w *worker) hold(s *session, p *packet.Publish, f *sendOptions, tail uint64) bool {
 	if f.qos > 0 && f.group != 0 { // another member of the group may have to take the message
 		return false
@@ -108,8 +109,8 @@ func (w *worker) stopWaiting(s *session) {
 	}
 }
 
-// holdStored sends the held messages that are older than d, and keeps d if it has to wait. If holdStored returns false,
-// the caller sends d.
+// holdStored keeps the stored message d in order with the messages that are held back. It first sends the held messages
+// that are older than d. If d has to wait, it holds d back too and returns true. Otherwise the caller must send d.
 func (w *worker) holdStored(s *session, d *store.Delivery) bool {
 	if h := s.held; h != nil {
 		h.Reach(d.LSN)

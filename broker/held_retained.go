@@ -14,8 +14,8 @@ func (s *session) holdForRetained() mark {
 	return s.ensureHeld().BeginSubscribe(heldSession{s})
 }
 
-// olderSent reports whether all messages from before a SUBSCRIBE have been sent. It first sends the messages that have
-// only waited for an earlier SUBSCRIBE. The caller holds s.mu.
+// olderSent reports whether all messages that arrived before the given SUBSCRIBE have been sent. Some of them may still
+// be held back only because of an earlier SUBSCRIBE, so olderSent sends those messages first. The caller holds s.mu.
 func (w *worker) olderSent(s *session, subscribe mark) bool {
 	h := s.held
 	if h == nil || !h.WaitsForRetained() {

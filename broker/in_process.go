@@ -27,9 +27,11 @@ import (
 // ResponseTopic, Correlation and User.
 type Message = packet.Message
 
-// Publish publishes a message like a client. The access rules do not apply. It returns when the message is as durable
-// as one that was acknowledged to a client, or with an error if the message was refused. It waits for subscribers only
-// with QueueOptions.MinRate. If ctx ends earlier, the message may have been published.
+// Publish publishes a message as a client would, except that the access rules do not apply. It returns once the message
+// is stored as safely as a client's acknowledged message. It returns an error if the message is refused.
+//
+// Publish waits for slow subscribers only if QueueOptions.MinRate is set. If ctx ends while Publish is waiting, the
+// message may still have been published.
 func (b *Broker) Publish(ctx context.Context, m Message) error {
 	if strings.HasPrefix(m.Topic, ForwardPrefix) || (strings.HasPrefix(m.Topic, store.PresencePrefix) && b.options().SysClients) {
 		return fmt.Errorf("publish to %q: the topic belongs to the broker", m.Topic)
@@ -130,10 +132,12 @@ type SubscribeOptions struct {
 	NoRetained bool
 }
 
-// Subscribe calls f for every message that matches the filter, one at a time, from its own goroutine. f may keep and
-// change the message. The subscription is like a client with a clean session: it has a queue, in which a burst
-// waits. It ends with Close, or when the broker is closed and f has got the messages that were queued. The broker does
-// not wait for that, so f may be called after Broker.Close has returned.
+// Subscribe calls f for every message that matches the filter. The calls are made one at a time, from a goroutine that
+// belongs to the subscription. f may keep and change the message. As for a client with a clean session, messages wait
+// in a queue if they arrive faster than f handles them.
+//
+// Call Subscription.Close to end the subscription. Closing the broker also ends it, but only after f has received the
+// queued messages. Broker.Close does not wait for these calls, so f may still be called after it has returned.
 func (b *Broker) Subscribe(filter string, o SubscribeOptions, f func(*Message)) (*Subscription, error) {
 	if b.isClosed() {
 		return nil, ErrClosed

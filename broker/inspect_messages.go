@@ -61,9 +61,10 @@ func (b *Broker) Retained(filter, after string, f func(RetainedInfo) bool) error
 	return b.retained().Each(filter, after, f)
 }
 
-// RetainedLevels lists up to limit children of a node in the tree of retained topics, which includes $SYS. above is the
-// topic prefix up to a separator, or empty for the top level. To continue a list, pass the Place of its last level as
-// after. A level whose messages have expired may be listed with 0 Topics.
+// RetainedLevels lists up to limit children of a node in the tree of retained topics, which includes $SYS. The
+// parameter above selects the node: it is a topic prefix that ends with "/", or empty for the top level. To get the
+// next page, set the parameter after to the Place of the last level returned. A level whose messages have expired may
+// be listed with a Topics count of 0.
 func (b *Broker) RetainedLevels(above, after string, limit int) []RetainedLevel {
 	return b.retained().Levels(above, after, limit)
 }

@@ -143,8 +143,8 @@ func (b *Broker) RecentActivity() ActivityReport {
 	return r
 }
 
-// RecentFailures returns the last failures of a client, the latest first. An empty clientID selects all clients. The
-// broker remembers 1024 failures of all clients together.
+// RecentFailures returns the recent failed connections of a client, newest first. An empty clientID selects all
+// clients. The broker remembers the last 1024 failures in total, not per client.
 func (b *Broker) RecentFailures(clientID string) []Failure { return b.recent.Failures(clientID) }
 
 // RecentLosses returns the messages that a client has lost, the latest loss first. An empty clientID selects all
@@ -157,14 +157,14 @@ func (b *Broker) LostMessages(f func(LostMessage) bool) []LostMessage {
 	return b.recent.LostMessages(f)
 }
 
-// RefusedSubscriptions returns the last refused subscriptions of a client, the latest first. The broker remembers 1024
-// of all clients together.
+// RefusedSubscriptions returns the recently refused subscriptions of a client, newest first. The broker remembers the
+// last 1024 refusals in total, not per client.
 func (b *Broker) RefusedSubscriptions(clientID string) (all []RefusedSubscription) {
 	return b.recent.RefusedSubscriptions(clientID)
 }
 
-// Denials returns the last denials of a user's clients, the latest first, even if these clients are gone. The broker
-// remembers 1024 of all users together.
+// Denials returns the requests that the Authorizer has recently denied to a user's clients, newest first. It includes
+// clients that have since disconnected. The broker remembers the last 1024 denials in total, not per user.
 func (b *Broker) Denials(username string) (all []Denial) {
 	for _, x := range b.recent.Denials(username) {
 		action := Publish

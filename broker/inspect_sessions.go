@@ -36,9 +36,11 @@ type SessionInfo struct {
 	Node                        string       // in a cluster: the node that the client is connected to
 }
 
-// Sessions calls f for each session, beginning at a cursor, until f returns false. It returns the cursor of that
-// session, so that a later call can continue with it, or 0 at the end. The first call uses 0. The order has no meaning.
-// Sessions may begin and end meanwhile: no lock is held while f runs.
+// Sessions calls f for each session, in no particular order, until f returns false. Pass the cursor 0 to start at the
+// beginning. If f returns false, the result is the cursor of the session that f was given; pass it to a later call to
+// resume there. The result is 0 once all sessions have been visited.
+//
+// No lock is held while f runs, so sessions may begin and end during the call.
 func (b *Broker) Sessions(from SessionCursor, f func(SessionInfo) bool) (next SessionCursor) {
 	return b.directory.walk(from, f)
 }
@@ -58,7 +60,7 @@ func (b *Broker) ClientMessages(f func(clientID string, in, out uint64)) {
 // Session returns the session of a client identifier, and whether there is one.
 func (b *Broker) Session(clientID string) (SessionInfo, bool) { return b.directory.session(clientID) }
 
-// info describes a session that c owns. c may be nil.
+// info describes the session s. c is the connection that owns the session, or nil if there is none.
 func (b *Broker) info(s *session, c *conn) SessionInfo {
 	v := s.viewWithBacklog()
 	i := SessionInfo{
@@ -104,8 +106,9 @@ type SubscriptionInfo struct {
 // Subscriptions calls f for the subscriptions of all sessions, until f returns false. The subscriptions of one session
 // are ordered by filter.
 //
-// Pass 0 and "" to start at the beginning. To continue, pass the results as from and behind. next is the session at
-// which the call stopped, or 0 at the end. last is the last filter of that session for which f returned true.
+// The first two arguments say where to start. Pass 0 and "" for the beginning, or the two results of an earlier call to
+// resume. The first result is the session at which the call stopped, or 0 at the end. The second is the last filter of
+// that session for which f returned true.
 func (b *Broker) Subscriptions(from SessionCursor, behind string, f func(SubscriptionInfo) bool) (next SessionCursor, last string) {
 	next = b.directory.walkSubscriptions(from, func(at SessionCursor, clientID string, subs []sess.Subscription) bool {
 		last = ""

@@ -2,8 +2,8 @@ package broker
 
 import "sync/atomic"
 
-// storeShare limits the data that the store has yet to write to Options.MaxPartialBytes / storeShare bytes. Above that
-// limit, further large messages wait.
+// storeShare is the divisor that gives the limit for the store's unwritten data: Options.MaxPartialBytes / storeShare
+// bytes. While the store is above that limit, new large messages have to wait.
 const storeShare = 16
 
 // maxStoreWaits is the maximum number of commits that a large packet waits for. Without this limit, a steady stream of
@@ -44,7 +44,8 @@ func (c *conn) outrunsStore(w *worker) bool {
 	return c.storeIsBehind(w)
 }
 
-// storeIsBehind reports whether too many bytes wait to be written. If so, c gets sigMemoryFree later.
+// storeIsBehind reports whether the store has too much unwritten data. If so, c is woken with sigMemoryFree when the
+// wait for the store is over.
 func (c *conn) storeIsBehind(w *worker) bool {
 	e := w.b.optional.buffering
 	return e != nil && e.Behind(w.opts.partialBytes()/storeShare, &storeWaiter{c: c})

@@ -48,7 +48,7 @@ type Listener struct {
 	CertificateFault func() bool
 }
 
-// same reports whether two listeners differ only in what Reload can change.
+// same reports whether two listeners are equal, ignoring the settings that Reload can change.
 func (l Listener) same(o Listener) bool {
 	return l.URL == o.URL && l.Socket == o.Socket && l.UsernameAsClientID == o.UsernameAsClientID &&
 		(l.TLS == nil) == (o.TLS == nil)

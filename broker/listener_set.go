@@ -38,7 +38,7 @@ type listenerState struct {
 
 func stateOf(ln *transport.Listener) *listenerState { return ln.Data().(*listenerState) }
 
-// ipv6PortTaken reports whether l is on localhost and another listener uses its port on ::1.
+// ipv6PortTaken reports whether l listens on localhost while another listener in the list uses the same port on ::1.
 func ipv6PortTaken(l Listener, all []Listener) bool {
 	u, err := url.Parse(l.URL)
 	if err != nil || !strings.EqualFold(u.Hostname(), "localhost") || u.Port() == "0" {
@@ -132,7 +132,8 @@ func (ls *listenerSet) reopen(old *transport.Listener) error {
 	return nil
 }
 
-// setAccess gives each open listener the Access of the listener in next that has the same URL.
+// setAccess updates the access restrictions of the open listeners from a new configuration. Listeners are matched by
+// URL.
 func (ls *listenerSet) setAccess(next []Listener) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()

@@ -352,9 +352,9 @@ func (w *worker) groupLags(s *session) bool {
 	return slices.ContainsFunc(s.subs.All(), func(x sess.Subscription) bool { return isShared(x.Filter()) && w.b.pacing.Lags(x.Filter()) })
 }
 
-// mustShrink reports whether a queue has to drop a message to make room for other clients. A queue that has never
-// overflowed shrinks only if the shared limits are exhausted. A queue that exceeds only its own configured limits keeps
-// its messages. The caller holds the lock of the session.
+// mustShrink reports whether a slow client's queue has to drop a message because it exceeds its share of the limits
+// that all clients have in common. Exceeding only its own configured limits is not a reason to shrink. A queue that has
+// never overflowed is spared until the common limits are exhausted. The caller holds the lock of the session.
 func (w *worker) mustShrink(x *slowClient) bool {
 	h := &w.b.memoryQueues
 	own := x.s.queueLimits(w.opts)

@@ -25,8 +25,8 @@ func (w *worker) isOversized(m *publication) bool {
 // storeOversized handles a message that is too large for the store.
 //
 // It returns store.ErrTooLarge if a subscriber would lose the message and the publisher can be told so. Otherwise it
-// stores the message without payload or targets, which removes an outdated retained message and records the packet
-// identifier at QoS 2.
+// stores an empty message with the same topic and no recipients. That removes an outdated retained message, and records
+// the packet identifier of a QoS 2 message.
 func (w *worker) storeOversized(m *publication) (done bool, err error) {
 	p := m.msg
 	canBeTold := p.QoS() > 0 && (m.from == nil || m.from.ver >= packet.V5)

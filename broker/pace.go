@@ -44,7 +44,8 @@ const (
 	longRun = wholeQueue / 16
 )
 
-// noteQueueLimit makes the loops sample often enough for a queue of this many messages. 0: no limit.
+// noteQueueLimit records that some queue is limited to the given number of messages. A smaller queue fills sooner, so
+// the event loops then measure the queues more often. A value of 0 means no limit, and is ignored.
 func (x *pacing) noteQueueLimit(messages int) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -175,8 +176,9 @@ func (c *conn) poll(w *worker, pc *pacedConn) {
 	}
 }
 
-// releaseAcks samples the queues again after the poll timer has fired, and sends the delayed acknowledgements unless
-// the brake is still HoldAcks. A client whose input is held also gets its acknowledgements, so that it sees progress.
+// releaseAcks sends the acknowledgements that were withheld to slow a publisher down. When the poll timer has fired, it
+// measures the subscribers' queues again, and keeps withholding only if the brake is still HoldAcks. Under the stronger
+// brake HoldInput the acknowledgements are sent, so that the client sees progress.
 func (c *conn) releaseAcks(w *worker, sig uint32) error {
 	draining := c.b.draining.Load()
 	if !c.paced || (sig&sigPoll == 0 && !draining) {
@@ -211,8 +213,9 @@ func (c *conn) endPacing(w *worker) {
 	c.dropParked(w, pc)
 }
 
-// programBrake returns how much to slow down a call of Broker.Publish. The call may come from the callback of any
-// in-process subscription, so the fullest such subscription counts as the publisher's own queue.
+// programBrake returns how much to slow down a call of Broker.Publish. The result depends partly on how full the
+// publisher's own queue is. The caller could be the callback of any in-process subscription, so programBrake uses the
+// fullest queue among these subscriptions.
 func (w *worker) programBrake(p *packet.Publish) pace.Brake {
 	o := offerOf(p, "")
 	if !w.sample(&o, w.find(p.Topic())) {
@@ -230,8 +233,8 @@ func (w *worker) programBrake(p *packet.Publish) pace.Brake {
 	return how
 }
 
-// awaitSubscribers blocks a call of Broker.Publish until the brake for p is weaker than from. It returns the brake that
-// then applies.
+// awaitSubscribers blocks a call of Broker.Publish while the subscribers of p are too far behind. It waits until the
+// brake that their queues require is weaker than the given brake, and returns the weaker brake.
 func (b *Broker) awaitSubscribers(ctx context.Context, p *packet.Publish, from pace.Brake) (pace.Brake, error) {
 	if !b.options().paces() {
 		return pace.NoBrake, nil
@@ -253,8 +256,8 @@ func (b *Broker) awaitSubscribers(ctx context.Context, p *packet.Publish, from p
 	}
 }
 
-// brakeOnProgram returns the brake for a message of Broker.Publish, or NoBrake if no sample is due. again forces a
-// sample.
+// brakeOnProgram returns how much to slow down the call of Broker.Publish for p. The subscribers' queues are measured
+// only now and then, and the result is NoBrake in between. Set the parameter again to force a measurement.
 func (b *Broker) brakeOnProgram(p *packet.Publish, again bool) (pace.Brake, error) {
 	b.apiCalls.RLock()
 	defer b.apiCalls.RUnlock()

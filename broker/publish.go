@@ -316,8 +316,8 @@ func (c *conn) onCommitted(w *worker) error {
 	return c.endConnection(w, packet.UnspecifiedError, "it is not known whether a message is stored") // the store has logged why
 }
 
-// waitsForPubrec reports whether the token belongs to a QoS 2 message that the store records with its packet
-// identifier.
+// waitsForPubrec reports whether the store token tok belongs to a QoS 2 message of a durable session whose PUBREC is
+// still unsent. The store records the packet identifier of such a message.
 func (c *conn) waitsForPubrec(tok uint64) bool {
 	typ, waits := c.s.in.AckFor(tok)
 	return waits && typ == packet.PUBREC && c.s.durable()

@@ -163,9 +163,9 @@ func (s *session) awaitSocket() {
 	s.io.NotifyDrained()
 }
 
-// keepsIDs reports whether the session sends stored messages with the packet identifiers that the store has assigned,
-// which survive a restart. Only durable sessions of clients do. Other sessions also send messages without such an
-// identifier, and never need an identifier again after a restart.
+// keepsIDs reports whether the session uses the packet identifiers that the store has assigned to its messages. These
+// identifiers survive a restart. The result is true only for the durable sessions of clients. Other sessions do not
+// need stable identifiers, and also send messages to which the store has assigned none.
 func (s *session) keepsIDs() bool { return s.durable() && !s.forward }
 
 // sendStored sends a message from the store. The caller holds s.mu.

@@ -111,7 +111,7 @@ func (o *Options) quotaFor(c *Client) *compiledQuota {
 	return &o.defaultQuota
 }
 
-// selects reports whether a list of a Quota is empty, or has one of the names.
+// selects reports whether a Quota's list of names applies to any of the given names. An empty list applies to everyone.
 func selects(list []string, names ...string) bool {
 	return len(list) == 0 || slices.ContainsFunc(names, func(name string) bool { return slices.Contains(list, name) })
 }

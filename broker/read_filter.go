@@ -9,9 +9,10 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// ReadFilter is an Authorizer that can deny single messages to a subscriber. While Filters returns true, the broker
-// asks Access with the action Receive before it delivers a message, and drops what is denied. Otherwise it only
-// asks before it repeats an unacknowledged message that no subscription matches any more.
+// ReadFilter is an Authorizer that can withhold individual messages from a subscriber. While its Filters method returns
+// true, the broker calls Access with the action Receive before each delivery, and drops denied messages. While Filters
+// returns false, the broker makes that call in one case only: before resending an unacknowledged message that no longer
+// matches any subscription.
 type ReadFilter interface {
 	Authorizer
 	// Filters reports whether each delivery has to be checked. Epoch must change whenever the result changes.
@@ -150,8 +151,8 @@ func (r *readPermission) remember(topic uint64, allowed bool) {
 	r.last = topic
 }
 
-// newReadPermission returns an empty cache of the client's read permissions. It returns nil if no cache is needed,
-// because the Authorizer will be asked neither about new messages nor about resent messages. The caller holds c.s.mu.
+// newReadPermission returns an empty cache of the client's read permissions. It returns nil if neither new nor resent
+// messages have to be checked with the Authorizer. The caller holds c.s.mu.
 func (c *conn) newReadPermission(w *worker) *readPermission {
 	if f := w.opts.readFilter; f == nil || (!f.Filters() && !c.s.out.Send.Pending()) {
 		return nil

@@ -26,8 +26,8 @@ func (c *conn) accessEnd(credentials time.Time) time.Time {
 	return credentials
 }
 
-// certificateEnd returns when the last verified chain of a client's certificate expires, or the zero time if there is
-// none. A chain expires with the first of its certificates.
+// certificateEnd returns when a client's certificate stops being valid, or the zero time if it has no verified chain. A
+// chain is valid until any of its certificates expires. If there are several chains, the longest-lived chain counts.
 func certificateEnd(cs *tls.ConnectionState) (last time.Time) {
 	if cs == nil {
 		return last

@@ -11,10 +11,11 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// Reauthorize asks the Authorizer again for all subscriptions of connected clients. Call it after the access rules have
-// changed. Subscriptions that are now denied are suspended until they are allowed again, and what is queued for them is
-// not delivered. For other clients the Authorizer is asked when they reconnect. A will is decided by the rules that
-// apply when it is due. Reauthorize returns before the work is done.
+// Reauthorize checks all subscriptions of connected clients with the Authorizer again. Call it after the access rules
+// have changed. It returns before the checks are done.
+//
+// A subscription that is now denied is suspended until it is allowed again, and its queued messages are not delivered.
+// Absent clients are checked when they reconnect. A will is checked against the rules in force when it is due.
 func (b *Broker) Reauthorize() {
 	if b.options().Authorizer == nil {
 		return
@@ -34,8 +35,9 @@ func (w *worker) accessRequest(who *Client, a Action, name string, q packet.QoS)
 // check of one access rule. The whole amount takes about 200 µs.
 const maxWorkPerFeed = 10_000
 
-// deliveriesPerWork is how many deliveries count as one unit of maxWorkPerFeed. This understates their cost on purpose:
-// a turn writes to each subscriber once, so shorter turns would need many more writes.
+// deliveriesPerWork is how many deliveries count as one unit of work towards maxWorkPerFeed. The value deliberately
+// makes deliveries look cheaper than they are, so that the turns of the event loop stay long. Each turn writes once to
+// each subscriber, so shorter turns would need many more writes.
 const deliveriesPerWork = 8
 
 // maxReauthorizeWork limits the work that one turn of an event loop spends on reauthorizing subscriptions, for all
@@ -52,7 +54,7 @@ func (w *worker) authorize(q *AccessRequest, done func()) Decision {
 	return d
 }
 
-// decidingRule names the rule that has decided the last question.
+// decidingRule returns the name of the access rule behind the Authorizer's most recent answer to this worker.
 func (w *worker) decidingRule() string {
 	return cmp.Or(w.access.Rule, "the access rules")
 }
@@ -113,8 +115,8 @@ func (c *conn) reauthorizeSubscriptions(w *worker, s *session, done func()) bool
 	return c.resumeSubscriptions(w, s, done)
 }
 
-// revoke suspends subscriptions or lowers their QoS. If the store cannot record that, it is repeated when the session
-// is resumed.
+// revoke suspends the given subscriptions or lowers their QoS. If the store fails to record the change, the
+// subscriptions are revoked again when the session is resumed.
 func (c *conn) revoke(w *worker, s *session, taken []revocation) {
 	jobs := c.retainedJobs
 	if c.s == nil && s.liveState != nil {

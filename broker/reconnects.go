@@ -28,8 +28,8 @@ func (c *conn) throttle(w *worker) error {
 	return nil
 }
 
-// countReconnect counts the connection, logs clients that reconnect all the time, and returns how long this one has to
-// wait, or reconnect.TooOften.
+// countReconnect records a connection attempt, and logs a warning if the client reconnects constantly. It returns how
+// long the connection must be delayed, or reconnect.TooOften if it must be refused.
 func (c *conn) countReconnect(w *worker) (wait time.Duration) {
 	id := c.connect.id
 	user := c.userTag(w)
@@ -50,7 +50,8 @@ func (c *conn) countReconnect(w *worker) (wait time.Duration) {
 	return wait
 }
 
-// logTakeovers logs the addresses of two connections that replace each other, always in the same order.
+// logTakeovers warns that two connections with the same client identifier keep disconnecting each other. n is the
+// number of takeovers. The two addresses are sorted, so that repeated warnings look alike.
 func (c *conn) logTakeovers(other *conn, n int) {
 	a := c.io
 	b := other.io

@@ -193,7 +193,7 @@ func (b *Broker) restore(s *session, st *store.State) error {
 	return nil
 }
 
-// closeStore closes the store, and allows it the time grace to write pending data.
+// closeStore closes the store. The parameter grace limits how long the store may take to write pending data.
 func (b *Broker) closeStore(grace time.Duration) {
 	ctx, cancel := context.WithTimeout(context.Background(), grace)
 	defer cancel()

@@ -23,8 +23,8 @@ type visitedSession struct {
 	c  *conn
 }
 
-// walk calls f for the sessions from a position on, without holding a lock, until f returns false. It returns the
-// position of that session, or 0 at the end.
+// walk calls f for each session, starting at the given position, until f returns false. No lock is held while f runs.
+// The result is the position of the session for which f returned false, or 0 if all sessions were visited.
 func (r *registry) walk(from SessionCursor, f func(m visitedSession) bool) (next SessionCursor) {
 	var some []visitedSession
 	for {

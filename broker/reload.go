@@ -79,8 +79,9 @@ func keepProgramOptions(from, to *Options) {
 	to.memoryStoreBytes = from.memoryStoreBytes
 }
 
-// accessFinder returns a function that finds the new Access for a listener's URL, or returns the current one. If
-// several listeners have the same URL, it pairs them in their order.
+// accessFinder returns a function that looks up a listener's Access in a new configuration, by URL. If the URL is not
+// found, the function returns its second argument, the current Access. If several listeners have the same URL,
+// successive calls return their Access in order.
 func accessFinder(next []Listener) func(url string, now Access) Access {
 	left := slices.Clone(next)
 	return func(url string, now Access) Access {

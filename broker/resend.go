@@ -6,12 +6,13 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// mayResend reports whether the client may still read a message that an earlier connection has not acknowledged. The
-// caller holds s.mu.
+// mayResend reports whether the client may still read a message that it did not acknowledge on an earlier connection.
+// The caller holds s.mu.
 //
-// If no subscription matches the message, the access rules may have suspended it. But the client may also have
-// unsubscribed, and then the delivery must be completed [MQTT-3.10.4-3]. A ReadFilter is asked here, and any other
-// Authorizer in authorizeResends.
+// A message may no longer match any subscription for two reasons. Either the access rules have suspended the
+// subscription, or the client has unsubscribed. In the second case the delivery must be completed [MQTT-3.10.4-3], so
+// the Authorizer has to decide. mayResend asks a ReadFilter directly; authorizeResends asks any other Authorizer in
+// advance.
 func (w *worker) mayResend(s *session, m *packet.Publish, group uint32) bool {
 	if w.stillEntitled(s, m, group) {
 		return true

@@ -88,8 +88,8 @@ func (c *conn) mayContinueRetained(w *worker, j *retainedJob) bool {
 	return false
 }
 
-// addRetained appends a job to the list, and returns the first job. It replaces the job of an earlier SUBSCRIBE with
-// the same filter.
+// addRetained appends j to a linked list of jobs, and returns the new head of the list. The parameter first is the
+// current head, or nil. An earlier job for the same filter is removed.
 func (b *Broker) addRetained(first, j *retainedJob) *retainedJob {
 	j.sys = j.filter == "$SYS" || strings.HasPrefix(j.filter, "$SYS/")
 	if j.sys {
@@ -114,7 +114,7 @@ func (b *Broker) addRetained(first, j *retainedJob) *retainedJob {
 	return first
 }
 
-// without removes the job gone from the list that begins with j, and returns the new head of the list.
+// without removes the given job from the list whose head is j, and returns the new head.
 func (j *retainedJob) without(gone *retainedJob) *retainedJob {
 	delete(j.byFilter, gone.filter)
 	if gone.next == nil {
@@ -251,8 +251,10 @@ func (w *worker) hasRetainedRoom(s *session, j *retainedJob, q packet.QoS, size 
 }
 
 // sendRetained sends the retained message of a topic, with RETAIN set [MQTT-3.3.1-8]. It returns false if the client
-// has no room for it yet. It reads the message under the lock of the session or its queue. Since new messages are
-// retained before they are delivered, the client gets the newest one last.
+// has no room for the message yet.
+//
+// An outdated retained message cannot arrive after a newer message on the topic. That is because new messages are
+// retained before they are delivered, and sendRetained reads the message under the lock of the session or its queue.
 func (c *conn) sendRetained(w *worker, j *retainedJob, name string) bool {
 	s := c.s
 	s.mu.Lock()

@@ -30,9 +30,10 @@ func stillValid(a Authenticator, c *Client) bool {
 }
 
 // RevalidateClients disconnects the clients that would no longer be accepted, with reason code 0x87. Call it after the
-// rules about who may connect have changed. It asks the Authenticator, if that is a Revalidator, and checks
-// Listener.Access and Listener.Trusts. If it is a UserKeeper, the sessions of deleted users end. RevalidateClients
-// returns before the work is done.
+// rules about who may connect have changed. It returns before the work is done.
+//
+// Each client is checked against Listener.Access and Listener.Trusts. If the Authenticator implements Revalidator, it
+// is asked too. If the Authenticator implements UserKeeper, the sessions of deleted users are ended.
 func (b *Broker) RevalidateClients() {
 	auth := b.options().Authenticator
 	b.revalidations.Add(1) // first, so that clients still connecting notice it; see revalidateIfMissed

@@ -157,9 +157,9 @@ func (s *session) lastWill() *sessionWill {
 	return s.liveState.will
 }
 
-// Done implements store.Completer for the messages that the client has published. It may be called from any goroutine.
-// The result goes to the current connection, even if the message came on an earlier one. Without liveState it is
-// dropped, because no acknowledgement is waiting.
+// Done implements store.Completer. It receives the store's result for a message that the client has published, and may
+// be called from any goroutine. The result goes to the current connection, even if the message arrived on an earlier
+// connection. If the session has no liveState, no acknowledgement is waiting, and the result is ignored.
 func (s *session) Done(tok uint64, err error) { s.addResults([]store.Completion{{Token: tok}}, err) }
 
 // addResults records err as the store's result for several messages of the client, and wakes the connection. It may be
@@ -247,8 +247,9 @@ func (s *session) wake() {
 // waitingLoad is added to the load of a session whose messages wait in memory.
 const waitingLoad = 1 << 30
 
-// updateLoad tells shared subscriptions how busy a member is: load is the number of its unfinished messages, or
-// route.Offline, or route.Never if it has ended. The caller holds mu.
+// updateLoad recomputes s.load, which shared subscriptions use to choose among their members. The load is the number of
+// unfinished messages, plus waitingLoad if any are queued. An unreachable session gets route.Offline, and an ended
+// session keeps route.Never. The caller holds mu.
 func (s *session) updateLoad() {
 	switch {
 	case s.ended():

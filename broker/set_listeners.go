@@ -13,15 +13,17 @@ import (
 
 var errListenerClosed = errors.New("the listener is closed")
 
-// SetListeners replaces the listeners of a broker that is being served. A listener stays open, with its clients, if
-// next has one with the same URL, Socket and UsernameAsClientID; Reload changes its Access. The other listeners are
-// closed and their clients disconnected, and the rest of next is opened.
+// SetListeners replaces the listeners of a running broker with the given list. An open listener and its clients are
+// kept if the list has an entry with the same URL, Socket and UsernameAsClientID; use Reload to change its Access. All
+// other open listeners are closed, and their clients are disconnected. The remaining entries of the list are opened. A
+// listener whose socket was supplied in Listener.Open cannot be closed.
 //
-// It calls apply once nothing can fail, and admits no client meanwhile, so apply can replace the rules in several
-// steps. On a listener that stays, a CONNECT waits for the end of apply, and one that is being checked already is
-// refused with reason code 0x88. After an error apply is not called, and the listeners are as before, unless the error
-// also says that one could not be opened again. A listener with a socket in Open cannot be closed. Do not call
-// SetListeners at the same time as itself, Listen or Reload.
+// SetListeners calls the function apply once the change can no longer fail. No client is admitted while apply runs, so
+// apply can replace the rules in several steps. On a listener that is kept, a new CONNECT waits until apply returns. A
+// CONNECT that is already being checked is refused with reason code 0x88.
+//
+// If SetListeners fails, it does not call apply, and restores the previous listeners. If a listener cannot be reopened,
+// the error says so. Do not call SetListeners concurrently with itself, Listen or Reload.
 func (b *Broker) SetListeners(next []Listener, apply func()) error {
 	c, err := b.listeners.plan(next)
 	if err != nil {

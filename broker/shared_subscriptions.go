@@ -101,8 +101,8 @@ func (w *worker) lacksRoom(c *choice, sub *route.Sub[*session], size int) bool {
 	return limits.Full(b.messages, b.bytes, size)
 }
 
-// addBacklog adds the member's queue in memory to b, and stores the limits of that queue in limits. It returns false if
-// the member subscribes with QoS 0 and its out-queue has to drain first.
+// addBacklog adds the size of a group member's in-memory queue to b, and sets *limits to the limits of that queue. It
+// returns false if the member subscribes with QoS 0 and has too much unsent output to take another message.
 func (w *worker) addBacklog(s *session, b *backlog, limits *sess.Limits, qos0 bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -56,8 +56,8 @@ func (c *conn) ensureCalls() *storeCalls {
 	return c.calls
 }
 
-// callStore starts a store operation by calling begin. Once this operation and all earlier operations have finished,
-// the callback then is run. That may happen before callStore returns.
+// callStore starts a store operation by calling the function begin. It runs the second callback once this operation and
+// all earlier operations have finished, which may be before callStore returns.
 func (c *conn) callStore(w *worker, begin func(tok uint64) (done bool), then func(w *worker, err error) error) error {
 	a := c.ensureCalls()
 	a.lastToken++

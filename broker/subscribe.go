@@ -123,8 +123,8 @@ func (c *conn) awaitsSubscription() bool {
 // awaitsAcks reports whether a message of the client with QoS 1 or 2 waits for the store.
 func (c *conn) awaitsAcks() bool { return c.s != nil && c.s.in != nil && c.s.in.Waiting() > 0 }
 
-// begunSubscribe has the decisions on the first filters of a SUBSCRIBE that was interrupted to let other clients have
-// their turn.
+// begunSubscribe saves the progress of a SUBSCRIBE that was interrupted so that other clients could be served. It holds
+// the results for the filters that were already checked.
 type begunSubscribe struct {
 	rules   uint32 // the epoch of the access rules
 	results []filterResult
@@ -143,7 +143,9 @@ func filterResults(filters []packet.Subscription, codes []packet.Reason) []filte
 	return all
 }
 
-// begun returns the decisions that were made before the SUBSCRIBE was interrupted.
+// begun returns the results for the filters that were checked before the current SUBSCRIBE was interrupted. The
+// parameter rules is the current epoch of the access rules. If the epoch has changed, the results are outdated, and
+// begun returns nil.
 func (c *conn) begun(rules uint32) []filterResult {
 	if c.calls == nil || c.calls.partial.rules != rules {
 		return nil
@@ -220,8 +222,9 @@ func (w *worker) decideFilter(f *packet.Subscription, limits *Bounds, full bool,
 	return packet.Reason(f.Options.QoS()), false // [MQTT-3.8.4-7]
 }
 
-// subscribed adds the granted subscriptions, sends the SUBACK, and begins to send retained messages. In a cluster,
-// since marks where the subscriptions took effect among the client's messages. Otherwise it is zero.
+// subscribed adds the granted subscriptions, sends the SUBACK, and begins to send retained messages. In a cluster, the
+// parameter since is the position in the client's message stream at which the subscriptions took effect. On a single
+// broker it is zero.
 func (c *conn) subscribed(w *worker, p *packet.Subscribe, codes []packet.Reason, since mark) {
 	s := c.s
 	if s.permission == nil && w.opts.readFilter != nil { // the Authorizer may have begun to filter messages since the CONNECT

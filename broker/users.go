@@ -41,7 +41,7 @@ const (
 // user is the user of a session. It also serves as Client.Proof for a will that was loaded from the store.
 type user struct{ name, id string }
 
-// userOf returns the user of a client. Its id is empty if it cannot be deleted.
+// userOf returns the user of a client. The id field is empty for a user that cannot be deleted.
 func (b *Broker) userOf(c *Client) user {
 	if u, ok := c.Proof.(user); ok {
 		return u

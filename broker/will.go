@@ -24,8 +24,8 @@ func (c *conn) newWill(m *packet.Publish) *store.Will {
 	return &store.Will{Msg: m, Delay: c.connect.Will.Delay, Address: who.Address, Listener: who.Listener, Granted: who.Grant != nil}
 }
 
-// keepWill stores the will of a session that is not stored, so that it is published after a crash. It returns false
-// while the CONNACK has to wait for that.
+// keepWill writes the will to the store if the session itself exists only in memory. The will can then be published
+// after a crash. keepWill returns false while the write is pending, in which case the CONNACK has to wait.
 func (c *conn) keepWill(s *session) bool {
 	will := s.lastWill()
 	k := c.b.optional.keeper
@@ -65,8 +65,8 @@ func (c *Client) withoutConnection() *Client {
 }
 
 // approveWill applies the access rules and the publish hook to a will that is due, and returns the message to publish.
-// If the Authorizer has no answer yet, the decision is Later, or Deny if last says that this is the final attempt. s
-// may be nil.
+// If the Authorizer has no answer yet, the decision is Later. The parameter last marks the final attempt, in which a
+// missing answer counts as Deny. s may be nil.
 func (w *worker) approveWill(s *session, will *sessionWill, last bool) (*packet.Publish, Decision) {
 	d := w.reauthorizeWill(will, will.client, func() {})
 	if d == Later && !last {

@@ -111,8 +111,9 @@ func (q *Queue[O]) AddDirect(d Direct[O]) {
 // message, it calls Reach with that message's LSN and sends what Next releases.
 func (q *Queue[O]) Reach(lsn uint64) { q.reached = lsn }
 
-// OfferStored holds a message from the store if the message has to wait. If it returns false, the broker sends d at
-// once; a retained message in d may have been replaced, see SendsFirst. now is in Unix seconds.
+// OfferStored holds back the stored message d if it has to wait, and reports whether it did so. If the result is false,
+// the broker sends d at once. If d is a retained message, OfferStored may replace it with an older message of the same
+// topic; see SendsFirst. The time is in Unix seconds.
 func (q *Queue[O]) OfferStored(s Session, d *store.Delivery, now uint32) (isHeld bool) {
 	q.reached = d.LSN + 1
 	forRetained := q.storedWaits(d.LSN)

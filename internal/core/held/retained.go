@@ -142,8 +142,8 @@ func (q *Queue[O]) SendsFirst(m *packet.Publish, granted packet.QoS, lsn uint64,
 	return first
 }
 
-// arrivedBefore reports whether a is known to be older than b. A message is retained before it is delivered, so b may
-// not be held yet.
+// arrivedBefore reports whether message a has an earlier time of arrival than message b. It compares times rather than
+// positions in the Queue, because b may not be in the Queue yet: a message is retained before it is delivered.
 func arrivedBefore(a, b *packet.Publish) bool {
 	return a.At < b.At || (a.At == b.At && a.Nano < b.Nano)
 }

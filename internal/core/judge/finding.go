@@ -57,7 +57,7 @@ func (f *Finding) Reason() string {
 	return f.Cause.Code.String()
 }
 
-// Add adds the count of an earlier finding.
+// Add merges an earlier finding into f. It adds up the counts and keeps the earlier start time.
 func (f *Finding) Add(earlier *Finding) {
 	f.Count += earlier.Count
 	f.AtLeast = f.AtLeast || earlier.AtLeast

@@ -10,11 +10,12 @@ import (
 // is their normal behaviour.
 const longestOutage = 10 * time.Minute
 
-// Together returns the period in which a group of devices fell silent together: the minute in which most of them did,
-// extended by adjacent busy minutes. ok is false if times is empty or the period is too long for one outage.
+// Together returns the period in which a group of devices fell silent together. It finds the minute in which the most
+// devices fell silent, and adds adjacent minutes in which many others did. ok is false if there are no devices, or if
+// the period is too long for one outage.
 //
-// times holds when each device was last seen, in Unix seconds; Together sorts it in place. A device may really have
-// gone as much as uncertain later.
+// The slice times holds when each device was last seen, in Unix seconds; Together sorts it in place. The parameter
+// uncertain is how long a device may have remained present after it was last seen.
 func Together(times []int64, uncertain time.Duration) (from, to int64, ok bool) {
 	if len(times) == 0 {
 		return 0, 0, false

@@ -36,11 +36,12 @@ type Publisher struct {
 	OwnFill int  // how full the publisher's own queue is, in percent
 }
 
-// brakeAt returns the brake that one queue puts on the publisher. idle is how long the subscriber has made no progress.
+// brakeAt returns how much the subscriber's queue f slows the publisher down. The parameter idle is how long the
+// subscriber has made no progress.
 //
-// A publisher whose own queue fills may be answering the messages in that queue, and other clients may wait for the
-// answers. So such a publisher gets its acknowledgements, may use the reserve of a cluster, and is released in a
-// deadlock.
+// A publisher is treated more gently if its own queue is filling. It may be answering the messages in that queue, and
+// other clients may be waiting for the answers. Its acknowledgements are not withheld, and it may use the reserve of a
+// cluster. If it seems to be deadlocked with the subscriber, it is not slowed down at all.
 func (p Publisher) brakeAt(f *store.Fill, idle time.Duration) Brake {
 	mayBeAnswering := p.OwnFill >= HoldAcksFrom
 	level := f.Expected

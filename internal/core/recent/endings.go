@@ -87,7 +87,8 @@ func (m *Memory) addFailure(e *event.Event) {
 	}
 }
 
-// lastConnection returns when a client last connected, and the time of its last input before that. 0 means unknown.
+// lastConnection returns two times for a client: when its latest connection began, and when it last sent data on the
+// previous connection. A time is 0 if it is unknown.
 func (m *Memory) lastConnection(clientID string) (began, before int64) {
 	a := &m.activities
 	a.mu.Lock()

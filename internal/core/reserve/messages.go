@@ -17,7 +17,8 @@ type Messages[C Client] struct {
 	waiting []C
 }
 
-// MustWait reports whether the messages exceed limit bytes. If so, c gets MemoryFree when a message is released.
+// MustWait reports whether the unwritten messages total more than limit bytes. If so, c.MemoryFree is called when a
+// message is released.
 func (r *Messages[C]) MustWait(c C, limit int64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

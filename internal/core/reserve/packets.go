@@ -15,7 +15,8 @@ type Client interface {
 	MemoryFree()
 }
 
-// slowAfter is how long a client waits for memory before Slowest names a client that has to give up its memory.
+// slowAfter is how long a client must have waited for memory before the slowest sender has to give up its reservation;
+// see Slowest.
 const slowAfter = int64(10 * time.Second)
 
 // Packets reserves memory for packets that have arrived in part. The zero value is ready for concurrent use.

@@ -125,8 +125,9 @@ func (c *Cursor[M]) matchOrJump(name string) (match, jump bool) {
 	}
 }
 
-// jumpTo sets c.from to the next name that could match, given that the level of name at index begin differs from the
-// filter's level want. deeper is true if the filter has more levels after want.
+// jumpTo skips ahead after a topic name has failed to match the filter. It sets c.from to the next name that could
+// match. The parameter begin is the offset in name of the level that differs, and want is the filter's text for that
+// level. The flag deeper is true if the filter has further levels.
 func (c *Cursor[M]) jumpTo(name string, begin int, want string, deeper bool) {
 	c.from = append(append(c.from[:0], name[:begin]...), want...)
 	if text(c.from) > name {

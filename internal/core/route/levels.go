@@ -19,9 +19,11 @@ func (l *Level[M]) Place() string {
 	return l.Name + "/"
 }
 
-// Levels returns up to limit levels directly below the prefix above, which either ends with "/" or is empty for the top
-// level. To continue a listing, set after to the Place of the last level returned; otherwise leave it empty. Levels
-// does not visit the names further down, so its cost depends on the number of levels.
+// Levels returns up to limit children of a node in the topic tree. The parameter above selects the node: it is a topic
+// prefix that ends with "/", or empty for the top level. The parameter after is empty for the first page, and otherwise
+// the Place of the last level returned.
+//
+// Levels does not visit deeper topics, so its cost depends on the number of children.
 func (r *Retained[M]) Levels(above, after string, limit int) (all []Level[M]) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()

@@ -70,7 +70,7 @@ func (l *list[T]) extra() *extra[T] {
 	return l.more.extra
 }
 
-// has reports whether the session to subscribes to f. l must be the list of f's filter.
+// has reports whether the given session subscribes to f. l must be the subscriber list for f's filter.
 func (l *list[T]) has(f topic.Filter, to T) bool {
 	is := func(s Sub[T]) bool { return s.To == to }
 	if f.Shared() {
@@ -99,12 +99,13 @@ func (l *list[T]) add(s Sub[T], fresh bool) (nl *list[T], added int) {
 	return newList(append(l.subs(), s), l.extra()), 1
 }
 
-// forget removes the session to. It returns the resulting list, and the amount to subtract from the number of
+// forget removes the given session. It returns the resulting list, and the amount to subtract from the number of
 // subscribers.
 //
-// Removal copies the list, so a long list only counts ended sessions until there are enough of them. Then every session
-// for which gone returns true is removed at once. That can include sessions for which forget has yet to be called,
-// which are then counted twice; the next cleanup corrects the count.
+// Removal copies the list, which is expensive if the list is long. A long list therefore only counts its ended sessions
+// at first. Once there are enough, it removes all sessions that the function gone reports as ended. If forget is later
+// called for a session that was removed in this way, that session is counted twice. The next cleanup corrects the
+// count.
 func (l *list[T]) forget(to T, gone func(T) bool) (nl *list[T], removed int) {
 	if gone != nil && len(l.subs()) > shortList {
 		x := l.extra()
@@ -128,8 +129,8 @@ func (l *list[T]) forget(to T, gone func(T) bool) (nl *list[T], removed int) {
 	return nl, removed + more
 }
 
-// cleaned returns the list without the session to and without all ended sessions. more is the number of sessions
-// removed, minus the number that forget had already counted.
+// cleaned returns the list with the given session and all ended sessions removed. The second result corrects the
+// subscriber count: it is the number of sessions removed, minus the number that forget had already counted.
 func (l *list[T]) cleaned(to T) (nl *list[T], more int) {
 	x := l.extra()
 	dead := x.dead
@@ -235,8 +236,8 @@ func (x *extra[T]) indexGroups() {
 	}
 }
 
-// leave removes the session to from the named group. It returns the resulting list, and the amount to subtract from the
-// number of members.
+// leave removes the given session from the named group. It returns the resulting list, and the amount to subtract from
+// the number of members.
 func (l *list[T]) leave(name string, to T, gone func(T) bool, count *counters) (nl *list[T], removed int) {
 	g := l.group(name)
 	if g == nil || g.members.Load() == nil {

@@ -146,8 +146,9 @@ func (m *merger[T]) join(a *Sub[T], b Sub[T]) {
 	}
 }
 
-// joinOwn updates the session's entry in m.own when b is merged into a. mixed is true if the entry, own, already exists
-// because the earlier subscriptions disagreed about NoLocal.
+// joinOwn updates m.own, which says how a session receives the messages that it publishes itself. It is called when
+// subscription b is merged into subscription a. A session has an entry in m.own only if its subscriptions disagree
+// about NoLocal. The flag mixed is true if that entry already exists, and the parameter own is then its current value.
 func (m *merger[T]) joinOwn(own Own[T], mixed bool, a, b Sub[T]) {
 	switch {
 	case !mixed && a.Opts&NoLocal != 0:
@@ -176,8 +177,8 @@ func union[T comparable](a *Sub[T], b Sub[T]) {
 	a.Opts = a.Opts&b.Opts&NoLocal | (a.Opts|b.Opts)&^NoLocal
 }
 
-// withID appends id to a session's subscription identifiers, unless id is 0. The earlier identifiers are in ids if
-// there are several; a single earlier identifier is in first. Duplicates are kept.
+// withID appends id to the subscription identifiers in ids, unless id is 0. A session with only one identifier so far
+// has no slice yet. That identifier is passed in the parameter first, and is inserted before id. Duplicates are kept.
 func withID(ids []uint32, first, id uint32) []uint32 {
 	if id == 0 {
 		return ids

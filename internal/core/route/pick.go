@@ -68,7 +68,8 @@ func (c *Choice) Rank(m Member) int {
 // enough.
 const leastWindow = 64
 
-// stickyTries is how many other members Sticky tries for a key before it takes the next one that is online.
+// stickyTries is how many times the Sticky strategy rehashes a publisher whose preferred member is not online. After
+// that, it takes the next member that is online.
 const stickyTries = 8
 
 // Pick returns the index of the member that gets a message, or -1 if none of the n members can take it. turn counts the

@@ -1,8 +1,10 @@
 package route
 
-// For returns the subscription through which sub, an element of r.Subs, gets a message, or nil if the session does not
-// get the message. ids holds the identifiers of the matching subscriptions if there are several. own is true if the
-// session published the message itself, in which case subscriptions with No Local do not apply. [MQTT-3.8.3-3]
+// For returns the subscription to use when delivering a message to sub, which is an element of r.Subs. It returns nil
+// if the session does not get the message. If several subscription identifiers apply, they are returned in ids.
+//
+// The parameter own is true if the session published the message itself. Subscriptions with No Local are then ignored.
+// [MQTT-3.8.3-3]
 func (r *Result[T]) For(sub *Sub[T], own bool) (_ *Sub[T], ids []uint32) {
 	if own {
 		if sub.Opts&NoLocal != 0 {

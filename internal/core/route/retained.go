@@ -20,7 +20,8 @@ type item[M any] struct {
 	m    M
 }
 
-// shrinkFrom is the size that the map of names must have exceeded before it is worth reallocating when mostly empty.
+// shrinkFrom keeps small maps from being reallocated. A mostly empty map of names is replaced by a smaller map only if
+// it once held more than this many entries.
 const shrinkFrom = 1024
 
 // Set stores m for name, and returns the message that it replaces.

@@ -176,7 +176,8 @@ func (s *slots[T]) put(h uint32, n *node[T]) {
 	s.live++
 }
 
-// remove replaces the node in slot at by a tombstone. It returns the table to publish, or nil if no node is left.
+// remove replaces the node in the given slot with a tombstone. It returns the table that readers should use from now
+// on, or nil if no node is left.
 func (s *slots[T]) remove(h uint32, at *atomic.Pointer[node[T]], tombstone *node[T]) *slots[T] {
 	s.live--
 	if s.live == 0 {

@@ -82,8 +82,8 @@ func (w *walker[T]) below(k *kids[T], at int) {
 	}
 }
 
-// enter matches the label of n against the topic name, starting at the level with index at. known is true if the caller
-// has already matched the label's first level.
+// enter matches the label of n against the topic name. The parameter at is the index of the topic level where the
+// comparison starts. The flag known is true if the caller has already matched the label's first level.
 func (w *walker[T]) enter(n *node[T], at int, known bool) {
 	if n.tombstone() { // it was just removed
 		return

@@ -58,9 +58,11 @@ func (r Room) fits(a Amount) bool {
 // maxDiskRoom caps the disk space that all queues together may use for bursts, in bytes.
 const maxDiskRoom = 2 << 30
 
-// DiskRoom returns how many bytes of disk all queues together may use beyond their limits. excess is what they use now.
-// The result is only a quarter of the space that would be available without the excess, because a database needs
-// several times the size of its data. free is the free disk space, or negative if unknown.
+// DiskRoom returns how many bytes of disk all queues together may use beyond their limits. The parameter excess is how
+// much they currently use beyond their limits. The parameter free is the free disk space, or negative if unknown.
+//
+// A database needs several times the size of its data. The result is therefore only a quarter of the space that would
+// be available without the excess.
 func DiskRoom(free, minFree int64, excess Amount) int64 {
 	if free < 0 {
 		return maxDiskRoom / 4

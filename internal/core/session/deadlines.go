@@ -17,7 +17,7 @@ type deadline[S comparable] struct {
 // keptDeadlines is the capacity that an empty heap may keep.
 const keptDeadlines = 1024
 
-// Set sets the time of a session, and reports whether it is the earliest.
+// Set sets the deadline of a session, and reports whether it is now the earliest of all deadlines.
 func (d *Deadlines[S]) Set(s S, at int64) (first bool) {
 	if d.bySession == nil {
 		d.bySession = map[S]*deadline[S]{}

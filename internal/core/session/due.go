@@ -14,14 +14,14 @@ const NeverExpires = math.MaxUint32
 type Timers struct{ Will, End int64 }
 
 // WillAt returns when the will of a disconnected client is published: after the will's delay or at the end of the
-// session, whichever comes first (3.1.3.2.2). since is when the client left, and second is one second in the same unit.
-// [MQTT-3.1.2-8]
+// session, whichever comes first (3.1.3.2.2). The parameter since is when the client left, in any unit of time. The
+// parameter second is the number of such units per second. [MQTT-3.1.2-8]
 func WillAt(since, second int64, delay, expiry uint32) int64 {
 	return since + second*int64(min(delay, expiry))
 }
 
-// EndAt returns when the session of a disconnected client expires, or 0 if it never does. since is when the client
-// left, and second is one second in the same unit. [MQTT-4.1.0-2]
+// EndAt returns when the session of a disconnected client expires, or 0 if it never does. The parameter since is when
+// the client left, in any unit of time. The parameter second is the number of such units per second. [MQTT-4.1.0-2]
 func EndAt(since, second int64, expiry uint32) int64 {
 	if expiry == NeverExpires {
 		return 0

@@ -31,8 +31,8 @@ type Limits struct {
 	TotalMessages, TotalBytes int64
 }
 
-// Full reports whether a queue lacks room for a message of the given size. n is the number of queued messages, and have
-// is their size in bytes. An empty queue is never full.
+// Full reports whether a queue lacks room for a message of the given size. The first two arguments are the number of
+// queued messages and their size in bytes. An empty queue is never full.
 func (l *Limits) Full(n, have, size int) bool {
 	if l.Messages > 0 && n >= l.Messages {
 		return true
@@ -40,8 +40,9 @@ func (l *Limits) Full(n, have, size int) bool {
 	return l.Bytes > 0 && n > 0 && have > l.Bytes-size
 }
 
-// Percent returns how full a queue is, from 0 to 100, when a message of the given size arrives. n is the number of
-// queued messages, and have is their size in bytes. An empty queue takes any message, so it gives 0.
+// Percent returns how full a queue is, from 0 to 100, when a message of the given size arrives. The first two arguments
+// are the number of queued messages and their size in bytes. The result is 0 for an empty queue, which accepts any
+// message.
 func (l *Limits) Percent(n, have, size int) int {
 	var percent int64
 	if l.Messages > 0 {
@@ -53,8 +54,8 @@ func (l *Limits) Percent(n, have, size int) int {
 	return int(min(percent, 100))
 }
 
-// Over reports whether a message of the given size would exceed the limits for all sessions together. n is the number
-// of messages in all queues, and have is their size in bytes.
+// Over reports whether a message of the given size would exceed the limits for all sessions together. The first two
+// arguments are the number of messages in all queues and their size in bytes.
 func (l *Limits) Over(n, have int64, size int) bool {
 	if l.TotalMessages > 0 && n >= l.TotalMessages {
 		return true

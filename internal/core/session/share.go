@@ -8,9 +8,11 @@ type Totals struct {
 	Crowd           int // the queues that compete for the room
 }
 
-// Share returns how much of a shared limit one queue may use. crowd is the number of competing queues, used is their
-// total usage, and own is this queue's usage. A queue may take whatever is free. It is entitled to a small equal part
-// even if nothing is free, so that the largest queues must shrink.
+// Share returns how much of a shared limit one queue may use. The parameter crowd is the number of competing queues.
+// The parameters used and own are the current usage of all queues and of this queue.
+//
+// A queue may grow into whatever is free. Even if nothing is free, it is entitled to a small equal part of the limit.
+// The largest queues then have to shrink to make room.
 func Share(limit, used, own int64, crowd int) int {
 	part := limit / int64(max(crowd, 16))
 	return int(min(max(1, part, own+limit-used), math.MaxInt))
@@ -30,8 +32,8 @@ func (l Limits) Lower(messages, bytes int) Limits {
 	return l
 }
 
-// Within returns l with its limits for one queue capped at that queue's Share of the total limits. n is the number of
-// messages in the queue, and have is their size in bytes.
+// Within returns a copy of l whose per-queue limits are capped at one queue's Share of the total limits. The last two
+// arguments are the number of messages in that queue and their size in bytes.
 func (l Limits) Within(all Totals, n, have int) Limits {
 	if l.TotalMessages > 0 {
 		l = l.Lower(Share(l.TotalMessages, all.Messages, int64(n), all.Crowd), 0)

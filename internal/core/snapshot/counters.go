@@ -126,9 +126,11 @@ func (f *TurnTraffic) Received(p *packet.Publish) {
 	f.BytesIn[p.QoS()] += uint64(len(p.Payload()))
 }
 
-// Delayed records the latency of a message that is now sent from the store or from a queue. connected is the Unix
-// second in which the client connected. Messages that arrived up to that second are skipped, because they were waiting
-// for the client. So are messages read from disk, which lack their exact time of arrival.
+// Delayed records the latency of a message that is now sent from the store or from a queue. The parameter connected is
+// the Unix second in which the client connected.
+//
+// Two kinds of messages are not measured. Messages that arrived in or before that second were waiting for the client,
+// not for the broker. Messages read from disk lack their exact time of arrival.
 func (t *Turn) Delayed(m *packet.Publish, connected uint32, now int64) {
 	if m.Nano == 0 || m.At <= connected {
 		return

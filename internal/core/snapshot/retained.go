@@ -76,8 +76,9 @@ func (l *RetainedLevel) Place() string {
 	return l.Topic + "/"
 }
 
-// Levels returns up to limit levels directly below the prefix above, which either ends with "/" or is empty for the top
-// level. It includes the $SYS topics. To continue a listing, set after to the Place of the last level returned.
+// Levels returns up to limit children of a node in the topic tree, which includes $SYS. The parameter above selects the
+// node: it is a topic prefix that ends with "/", or empty for the top level. To get the next page, set the parameter
+// after to the Place of the last level returned.
 func (r Retained) Levels(above, after string, limit int) []RetainedLevel {
 	found := r.Store.RetainedLevels(above, after, limit)
 	if strings.HasPrefix(above, sysPrefix) {

@@ -118,7 +118,8 @@ func (g *addressFilter) enter(a netip.Addr, now int64) (admission, error) {
 	return counted, nil
 }
 
-// admitted must be called when a counted connection is admitted or ends before that.
+// admitted records that a connection from address a is no longer waiting for admission. It must be called for each
+// connection that enter has counted, either on admission or when the connection ends without being admitted.
 func (g *addressFilter) admitted(a netip.Addr) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -253,8 +253,9 @@ func (c *Conn) Silence(t *Turn) time.Duration {
 	return time.Duration(max(int32(t.tick-c.seen), 0)) * tickLen
 }
 
-// probes configures TCP keepalive to detect a dead peer in five minutes. It is used only for connections without a keep
-// alive of their own. A peer that has a keep alive may sleep for that long, and could not answer the probes.
+// probes configures TCP keepalive to detect a dead peer in five minutes. It is used only for connections without an
+// application-level keep alive. A peer with such a keep alive may sleep for the whole interval, and could not answer
+// TCP probes meanwhile.
 var probes = net.KeepAliveConfig{Enable: true, Idle: 2 * time.Minute, Interval: 20 * time.Second, Count: 9}
 
 // WakeAfter makes the owner call Handler.Woken after about d, or earlier. It replaces an earlier call. Only the owner
@@ -306,7 +307,7 @@ const tickLen = 250 * time.Millisecond
 // ticksIn converts a duration to ticks, rounded up.
 func ticksIn(d time.Duration) uint32 { return uint32((d + tickLen - 1) / tickLen) }
 
-// tickAt returns the number of the tick that contains now, counting from 1 at start. Both arguments are readings of the
+// tickAt converts the time now to a tick number. Tick 1 begins at the time start. Both arguments are readings of the
 // Server's clock.
 func tickAt(start, now int64) uint32 { return uint32((now-start)/int64(tickLen)) + 1 }
 

@@ -152,8 +152,9 @@ func (c *Conn) input(t *Turn, buf []byte, k int) {
 	c.handleFeedError(t, err, last)
 }
 
-// handleFeedError pauses or ends c according to err, the result of Feed. last is an error that the WebSocket layer
-// found after the data, or nil. It ends c once that data has been processed.
+// handleFeedError pauses or ends c according to err, the result of Feed. The parameter last is an error that the
+// WebSocket layer found after the data that was fed, or nil. Such an error ends c only once the preceding data has been
+// processed.
 func (c *Conn) handleFeedError(t *Turn, err, last error) {
 	switch {
 	case err == ErrPaused, err == ErrYield:

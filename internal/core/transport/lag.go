@@ -18,8 +18,9 @@ type lag struct {
 // seen ends a measurement.
 func (g *lag) seen(now int64) { g.last.Store(now - g.started.Swap(0)) }
 
-// Lag returns how long the slowest loop takes to react, which is how long each of its connections waits for its turn.
-// Each call starts a measurement and returns the result of the previous one, or its duration so far.
+// Lag returns how long the slowest event loop takes to pick up new work. Every connection of that loop is delayed by
+// this much. Lag does not wait: it uses each loop's previous measurement, and starts a new one. If a measurement is
+// still running, Lag uses the time elapsed so far.
 func (s *Server) Lag() time.Duration {
 	now := max(s.clock.Now()-s.start, 1)
 	var worst int64

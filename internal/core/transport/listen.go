@@ -353,7 +353,7 @@ func stale(path string) bool {
 // URL returns the URL that the listener was opened with.
 func (ln *Listener) URL() string { return ln.url }
 
-// Number returns the number of the listener. They are counted from 1 in the order in which they were opened.
+// Number returns the listener's sequence number. Listeners are numbered from 1 in the order in which they were opened.
 func (ln *Listener) Number() int { return ln.number }
 
 // Open returns the number of connections that the listener has accepted and that are not closed yet.

@@ -17,8 +17,8 @@ func (s *Server) PrivateListener(name string, data any) *Listener {
 	return ln
 }
 
-// UsePipes makes Connect use net.Pipe instead of sockets, which would stop the virtual time of testing/synctest. It
-// needs the goroutine driver.
+// UsePipes makes Connect use net.Pipe instead of sockets. Tests with testing/synctest need this, because virtual time
+// does not advance while a goroutine waits for a socket. Pipes work only with the goroutine driver.
 func (ln *Listener) UsePipes() { ln.pipes.Store(true) }
 
 // Connect makes a connection within the process, and returns the client's end. It must not be called during or after

@@ -27,9 +27,11 @@ const (
 	maxProxy2 = 4 << 10 // size of the longest accepted header of version 2
 )
 
-// proxyHeader decodes the header at the start of b. n is its size, or 0 while it is incomplete. from is the address of
-// the client. It is not valid if the header has no address, because the proxy has opened the connection for itself or
-// does not know the client.
+// proxyHeader decodes the PROXY header at the start of b. It returns the client's address and the size of the header.
+// The size is 0 while the header is incomplete.
+//
+// The address is invalid if the header contains none. That happens if the proxy has opened the connection for itself,
+// or does not know the client.
 func proxyHeader(b []byte) (from netip.AddrPort, n int, err error) {
 	switch {
 	case bytes.HasPrefix(b, []byte(proxyV2)[:min(len(b), len(proxyV2))]):

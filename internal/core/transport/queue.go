@@ -43,7 +43,7 @@ func (q *outq) add(t *Turn, p []byte) {
 	}
 }
 
-// addRef appends p without copying it. The argument in is the pooled buffer that holds p, or nil.
+// addRef appends p without copying it. The last argument is the pooled buffer that holds p, or nil if p is not pooled.
 func (q *outq) addRef(t *Turn, p []byte, in *buffer) {
 	q.n += len(p)
 	k := q.tail

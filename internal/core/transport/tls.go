@@ -388,8 +388,8 @@ func (l *tlsConn) unsent() bool {
 	return len(l.wire)+len(l.sending) > 0
 }
 
-// take decides whether close_notify must be sent now. last means that the queue is empty. The caller holds the mutex of
-// the connection.
+// take schedules a pending close_notify alert for sending, once no other output remains. The parameter last is true if
+// the output queue is empty. The caller holds the mutex of the connection.
 func (l *tlsConn) take(last bool) {
 	if l.owesCloseNotify && last {
 		l.owesCloseNotify = false

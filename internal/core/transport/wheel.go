@@ -13,7 +13,7 @@ type wheel struct {
 	spare   []uint64
 }
 
-// clamp limits the tick at to the range that the wheel currently covers.
+// clamp limits the given tick to the range that the wheel currently covers.
 func (w *wheel) clamp(at uint32) uint32 {
 	switch ahead := int32(at - w.now); {
 	case ahead < 1:
@@ -51,8 +51,8 @@ func (w *wheel) next() uint32 {
 	return 0
 }
 
-// step advances by one tick, but not beyond to, and returns the entries of that tick. They are valid until the next
-// call.
+// step advances the wheel by one tick and returns the entries that are due. They are valid until the next call. If the
+// wheel has already reached the given tick, step does nothing and returns false.
 func (w *wheel) step(to uint32) (ids []uint64, ok bool) {
 	behind := int32(to - w.now)
 	if behind <= 0 {

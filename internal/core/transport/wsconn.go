@@ -128,7 +128,8 @@ func (w *wsConn) take(last bool) {
 	}
 }
 
-// begin appends to bufs what must be sent before the n queued bytes. It starts a new frame if necessary.
+// begin appends to bufs the WebSocket framing that must precede the n bytes of queued output. If no data frame is in
+// progress, it starts a new one.
 func (w *wsConn) begin(bufs [][]byte, n int) [][]byte {
 	if w.left == 0 && n > 0 {
 		w.left = min(n, maxFrame)

@@ -186,7 +186,8 @@ func (r *Reader) header(b []byte) (used int, err error) {
 	return used, nil
 }
 
-// want returns the size of the header, as far as it is known.
+// want returns how many bytes of the current frame header are needed. That is 2 at first. Once those two bytes have
+// arrived, they determine the full size of the header.
 func (r *Reader) want() int {
 	if r.n < 2 {
 		return 2
@@ -343,7 +344,7 @@ func AppendHeader(dst []byte, n int) []byte {
 	return binary.BigEndian.AppendUint64(append(dst, 127), uint64(n))
 }
 
-// The first byte of a client's frame with a binary message, for AppendMasked.
+// Values for the first header byte of a binary WebSocket frame. Pass them to AppendMasked.
 const (
 	Binary = 0x80 | opBinary       // a complete message
 	Begin  = opBinary              // the first of several frames
