@@ -60,8 +60,8 @@ func (b *Broker) continueRemainder(ctx context.Context) {
 	h.remainders = h.remainders[1:]
 }
 
-// endStored removes a session from the store. If done is false, the store has yet to record the removal, and then calls
-// c unless c is nil.
+// endStored removes a session from the store. If done is false, the store will call c once it has recorded the
+// removal. The parameter c may be nil.
 func (w *worker) endStored(s *session, c store.Completer) (done bool) {
 	rest, done := s.store.End(c, 0)
 	if rest != nil { // the store could not read them before

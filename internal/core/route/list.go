@@ -6,9 +6,10 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// list has the subscribers of one filter or the members of one group. It is immutable after it was published, with two
-// exceptions that readers do not notice: subscribers may be appended to more.subs beyond the length that readers know,
-// and the writers' part of extra may change. A nil list is empty.
+// list has the subscribers of one filter or the members of one group. A nil list is empty.
+//
+// A list is immutable once readers can reach it, with two exceptions that readers do not notice. A writer may append to
+// the slice of subscribers beyond the length that readers know, and may change the fields that only writers use.
 type list[T comparable] struct {
 	one  [1]Sub[T] // used if more is nil, because most filters have only one subscriber
 	more *more[T]

@@ -26,7 +26,7 @@ const (
 	AllPresence = PresencePrefix + "+"
 )
 
-// Reasons for the end of a connection that both the broker and the engine of a cluster report.
+// Reasons for the end of a connection. Both the broker and the engine of a cluster use these texts.
 const (
 	// ConnectionLost means that the connection has ended without a DISCONNECT.
 	ConnectionLost = cause.ReasonLost

@@ -8,8 +8,8 @@ import (
 
 // Handler implements the protocol that is spoken over the connections of a [Server].
 //
-// Methods with a Conn are called by its owner, one after the other. Calls for different connections run concurrently.
-// No method may block.
+// The goroutine that owns a connection makes all calls for that connection, one at a time. Calls for different
+// connections run concurrently. No method may block.
 type Handler interface {
 	// NewLocal returns the handler's own state for one Turn, which is stored in Turn.Local.
 	NewLocal() any

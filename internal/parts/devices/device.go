@@ -226,7 +226,7 @@ func (d *DeviceDetail) addClient(b *broker.Broker, id string, startsClean, withQ
 	}
 }
 
-// Text returns the answer for a terminal.
+// Text formats the details of the device for a terminal.
 func (d DeviceDetail) Text() string {
 	var text strings.Builder
 	field := func(name string, values ...string) {

@@ -92,8 +92,8 @@ func Settings(parts []Part) (all []config.Part) {
 // Operations returns the table of everything that the API can do with these parts.
 func Operations(parts []Part) []api.Operation { return api.Table(Extensions(parts, "", nil)...) }
 
-// Extensions returns the arguments of api.New for a server in which only the named part runs; extend is that part's
-// Service.Extend. The operations of all other parts respond that they are unavailable.
+// Extensions returns the arguments of api.New for a server that runs only one part. The parameters name and extend are
+// the name and the Service.Extend of that part. The operations of all other parts respond that they are unavailable.
 func Extensions(parts []Part, name string, extend func(*api.Options)) (all []func(*api.Options)) {
 	for _, p := range parts {
 		if p.Name == name {

@@ -138,7 +138,7 @@ func (r *reader) uint() uint64 {
 	return x
 }
 
-// count reads a number of items, each of which takes at least one byte.
+// count reads the length of a list. It rejects a length above the number of remaining bytes.
 func (r *reader) count() int {
 	n := r.uint()
 	if n > uint64(len(r.b)) {

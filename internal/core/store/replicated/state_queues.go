@@ -94,7 +94,8 @@ func (st *state) addTo(o *sess.Offer, s *session) {
 	o.History = o.MaxQueued > 0 && st.format >= historyFormat && s.isHistory()
 }
 
-// enqueueAll queues a message within the limits. The result does not depend on the order of the sessions.
+// enqueueAll queues a message for each target, within the queue limits. The order of the targets does not affect the
+// result.
 func (st *state) enqueueAll(m *message, to []target, kind sess.Kind) {
 	o := st.offer(m.size(), kind)
 	st.work += len(to)
