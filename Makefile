@@ -156,7 +156,7 @@ HEAVY_CASES = TestCases/case/^(bad-|integrity-|identifiers-wrap|many-connections
 
 conformance-qemu-%: PROGRAM = test/platforms/qemu-$*.sh
 conformance-qemu-%:
-	$(CONFORMANCE) -parallel 6 -skip '$(HEAVY_CASES)'
+	$(CONFORMANCE) -parallel 12 -skip '$(HEAVY_CASES)'
 	$(CONFORMANCE) -parallel 1 -run '$(HEAVY_CASES)'
 
 conformance-cluster: build ## the same cases, with their clients spread over three nodes
