@@ -133,7 +133,7 @@ func (t ctlTree) addNoun(n noun) {
 }
 
 // nounCommand builds the command `myelin ctl NOUN`, to which the caller adds the verbs as subcommands. In earlier
-// releases some nouns worked without a verb, as in `ctl client ID`. The returned command still accepts that old form.
+// releases some nouns took a name without a verb. The returned command still accepts that old form.
 func (t ctlTree) nounCommand(n noun) *cobra.Command {
 	if n.name == "token" {
 		return tokenCommand(t.Process)
