@@ -33,19 +33,41 @@ func (e *Engine) Backup(ctx context.Context, dir string) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		var options []pebble.CheckpointOption
-		if e.o.Durability == Async { // otherwise the log contains everything already, and a flush might fail because of a full disk
-			options = append(options, pebble.WithFlushedWAL())
-		}
-		if err := e.db.Checkpoint(to, options...); err != nil {
+		if err := e.copyDatabase(to); err != nil {
 			return err
 		}
 		// Copy the history after the store, so that it has every message that has left the history's queue.
 		if err := copyBeside(ctx, e.o.Dir, to); err != nil {
 			return err
 		}
-		return errors.Join(recordExtents(vfs.Default, to), WriteAnchor(vfs.Default, to, e.o.Clock.Anchor()))
+		return WriteAnchor(vfs.Default, to, e.o.Clock.Anchor())
 	})
+}
+
+// copyAttempts is how often copyDatabase tries before it reports damage.
+const copyAttempts = 5
+
+// copyDatabase copies the running database to a new directory, and checks the copy.
+//
+// Pebble overwrites old logs. If the writer overtakes the reader in such a log, the copy has a gap before its last
+// records, which looks like damage. So a damaged copy is made again. Real damage shows in every copy.
+func (e *Engine) copyDatabase(dir string) error {
+	var options []pebble.CheckpointOption
+	if e.o.Durability == Async { // otherwise the log contains everything already, and a flush might fail because of a full disk
+		options = append(options, pebble.WithFlushedWAL())
+	}
+	for attempt := 1; ; attempt++ {
+		if err := e.db.Checkpoint(dir, options...); err != nil {
+			return err
+		}
+		err := recordExtents(vfs.Default, dir)
+		if !errors.As(err, new(*DamageError)) || attempt == copyAttempts {
+			return err
+		}
+		if err := os.RemoveAll(dir); err != nil {
+			return err
+		}
+	}
 }
 
 // Backup copies a store that no process uses. See Engine.Backup.
