@@ -37,7 +37,7 @@ func (c *Client) awaitsClaim(a arrival) bool {
 	if !u.inherited || !a.reliable || len(a.to.handlers) > 0 || a.to.respond != nil {
 		return false
 	}
-	// Nobody will claim a response: the client that sent the request is gone.
+	// No handler will claim a response: the client that sent the request is gone.
 	if c.isResponseTopic(name) {
 		return false
 	}

@@ -31,7 +31,7 @@ type file struct {
 }
 
 // Handler serves the web page's static files. The files contain no broker data, so they need no authentication. They
-// are compressed on the first request rather than at startup, which saves the work if nobody opens the page.
+// are compressed on the first request rather than at startup, which saves the work if the page is never opened.
 func Handler() http.Handler {
 	prepared := sync.OnceValue(prepareAll)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

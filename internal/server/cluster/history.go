@@ -91,7 +91,7 @@ func checkGaps(members []Member, without string) error {
 		without, when(onlyCopy[0][0]), when(onlyCopy[0][1]))
 }
 
-// endHistoryOf ends the session that queues messages for the history of a removed node. Nobody reads that queue any
+// endHistoryOf ends the session that queues messages for the history of a removed node. No node reads that queue any
 // more, so it would otherwise fill up on every node.
 func (n *Node) endHistoryOf(node string) error {
 	err := n.Broker.EndSession(store.HistoryOf(node))
