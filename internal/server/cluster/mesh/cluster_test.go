@@ -186,6 +186,19 @@ func (c *cluster) await(what string, condition func() bool) {
 	}
 }
 
+// awaitEqualLogs waits until each running node has all blocks. A commit needs only a majority.
+func (c *cluster) awaitEqualLogs() {
+	c.t.Helper()
+	c.await("equal logs", func() bool { // asks Raft, because the views may be older than the last block
+		ends := map[[2]uint64]int{}
+		for _, i := range c.running() {
+			_, g := c.nodes[i].raftGroup(logAccount)
+			ends[[2]uint64{g.PTerm, g.PIndex}]++
+		}
+		return len(ends) == 1
+	})
+}
+
 func (c *cluster) leader() (index int) {
 	c.t.Helper()
 	c.await("a leader", func() bool {

@@ -401,14 +401,7 @@ func TestReadStopped(t *testing.T) {
 	c.truncate(1)
 	c.commit(1, []byte("second"))
 	c.commit(1, []byte("last"))
-	c.await("equal logs", func() bool { // asks Raft, because the views may be older than the last block
-		ends := map[[2]uint64]int{}
-		for _, m := range c.nodes {
-			_, g := m.raftGroup(logAccount)
-			ends[[2]uint64{g.PTerm, g.PIndex}]++
-		}
-		return len(ends) == 1
-	})
+	c.awaitEqualLogs()
 	c.kill(0, 1, 2)
 	for i, o := range c.options {
 		var got [][]byte

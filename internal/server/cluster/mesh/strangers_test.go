@@ -66,6 +66,7 @@ func TestSurvivorStaysOutOfANewCluster(t *testing.T) {
 		}
 		c.start(0, 1, 2)
 		c.commit(0, []byte("kept"))
+		c.awaitEqualLogs()
 		c.kill(0, 1, 2)
 		for i := 1; i <= 3; i++ {
 			check(t, os.RemoveAll(c.options[i].Dir))
