@@ -153,12 +153,21 @@ func (r *joinRequest) check(cluster *replicated.Engine) error {
 	if cluster.WasMember(r.Name) {
 		return errWasMember
 	}
+	hasMessages := r.Size.Sessions > 0 || r.Size.Retained > 0
+	if cluster.IsOpen() && hasMessages && len(r.Origins) == 0 {
+		return errNoOrigin
+	}
 	otherAuthority := r.Authority != "" && authority != "" && r.Authority != authority
 	return r.checkUsers(cluster.Catalog(), otherAuthority)
 }
 
 var errWasMember = fault.New("it has the data of a single broker or a backup, but the cluster has had a node of this name before",
 	"to replace that node, start it with an empty data directory; to add the data of another broker, take a new name")
+
+// errNoOrigin refuses a restored dump or a backup by an older release. The cluster cannot tell whose data they hold.
+var errNoOrigin = fault.New("it does not say which broker it comes from, and may be an old copy of the cluster's own data",
+	"if it is such a copy, start the node with an empty data directory; "+
+		"if it is the data of another broker, start it once as a single broker, stop it, and join again")
 
 // checkOrigin returns an error if the joining broker's data is a copy of the cluster's own data. A copy normally
 // records its origin. A copy made by an older release does not, but may still be recognized by the keys of its

@@ -35,10 +35,14 @@ func recordOrigins(ctx context.Context, catalog store.Catalog, identities ...str
 
 // markAsOwn records the cluster's identity in the catalog. This fails without a majority, or while any node runs a
 // version without a catalog, so Watch retries it.
+//
+// markAsOwn also records the single broker that this node once was, because older releases did not do so at the import.
 func (n *Node) markAsOwn(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, answerTime)
 	defer cancel()
-	if err := recordOrigins(ctx, n.engine.Catalog(), n.engine.ID()); err != nil {
+	former, unreadable := n.o.Data.brokerIdentities()
+	unrecorded := recordOrigins(ctx, n.engine.Catalog(), append(former, n.engine.ID())...)
+	if err := errors.Join(unreadable, unrecorded); err != nil {
 		n.o.Logger.Debug("the cluster cannot mark its data yet", "err", err)
 	}
 }

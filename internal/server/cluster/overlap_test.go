@@ -121,3 +121,38 @@ func TestASurvivorJoinsAnotherCluster(t *testing.T) {
 		t.Errorf("got %+v and %v, want the user ada", got, err)
 	}
 }
+
+func TestDataOfUnknownOriginDoesNotJoin(t *testing.T) {
+	net := simulated.New("log")
+	first := t.TempDir()
+	check(t, os.WriteFile(filepath.Join(first, disk.IDFile), []byte("imported-by-an-older-release"), 0o600))
+	a := startNode(t, net.Join("a"), first, "auto")
+	a.markAsOwn(t.Context())
+
+	o := brokerOptions("auto")
+	o.DataDir = t.TempDir()
+	single, err := broker.New(o)
+	check(t, err)
+	serve(t, single)
+	connect(t, single, "valve").subscribe(1, "t").Abort()
+	connect(t, single, "app").publish(1, false, "open")
+	single.Close()
+	setIdentity := func(id string) { check(t, os.WriteFile(filepath.Join(o.DataDir, disk.IDFile), []byte(id), 0o600)) }
+	wantRefusal := func(node, want string) {
+		t.Helper()
+		data, err := OpenData(t.Context(), o.DataDir, 1)
+		check(t, err)
+		defer data.Close()
+		err = data.AskToJoin(t.Context(), net.Join(node), []string{"a"}, o.Logger)
+		if !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("got the error %v, want %q", err, want)
+		}
+	}
+
+	wantRefusal("b", "does not say which broker")
+	setIdentity("imported-by-an-older-release")
+	wantRefusal("c", "is a copy")
+	setIdentity("another")
+	startNode(t, net.Join("d"), o.DataDir, "auto")
+	connect(t, a.Broker, "valve").expect("open")
+}
