@@ -226,6 +226,13 @@ func (w *worker) isMember(s *session, group uint32) bool {
 	return w.waitingGroups[group]
 }
 
+// rechecksFilters returns s.recheckFilters. The caller must not hold s.mu.
+func (s *session) rechecksFilters() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.recheckFilters
+}
+
 // afterPump clears s.recheckFilters once all waiting messages have been sent, because later messages are routed by the
 // current subscriptions. The caller holds s.mu.
 func (w *worker) afterPump(s *session) {

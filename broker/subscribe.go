@@ -103,6 +103,10 @@ func (c *conn) storeSubscriptions(w *worker, p *packet.Subscribe, codes []packet
 	var since mark
 	if c.b.shape.routesInStore() {
 		since = c.expectRetained(p, codes)
+		// The store routes by the subscriptions before the session has them, and stillEntitled would deny these messages.
+		if since == (mark{}) && c.s.rechecksFilters() {
+			since = c.s.holdForRetained()
+		}
 	}
 	c.ensureCalls().subscribes++
 	return c.callStore(w, func(tok uint64) bool { return c.s.store.Subscribe(subs, c, tok) }, func(w *worker, err error) error {
