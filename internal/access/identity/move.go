@@ -13,12 +13,8 @@ import (
 // MovedValue returns the value to store when r is copied to another catalog. For a user, it clears the ID so that a new
 // ID is assigned.
 func MovedValue(r store.Record) []byte {
-	name, isUser := strings.CutPrefix(r.Key, UserKey(""))
-	if !isUser {
-		return r.Value
-	}
-	u, err := parseUser(name, r, parseProfile)
-	if err != nil { // Table.Apply reports it
+	u := UserOf(r)
+	if u == nil { // Table.Apply reports a damaged user
 		return r.Value
 	}
 	u.ID = 0
@@ -40,12 +36,8 @@ func IDIn(c store.Catalog, name string) (uint64, error) {
 
 // PasswordOf returns the hash of the password in the record of a user, or "".
 func PasswordOf(r store.Record) string {
-	name, isUser := strings.CutPrefix(r.Key, UserKey(""))
-	if !isUser {
-		return ""
-	}
-	u, err := parseUser(name, r, parseProfile)
-	if err != nil {
+	u := UserOf(r)
+	if u == nil {
 		return ""
 	}
 	return u.Password

@@ -151,6 +151,16 @@ func parseUser(name string, r store.Record, profile func(line []byte) *Profile) 
 	return u, nil
 }
 
+// UserOf decodes a user's record. It returns nil if the record is of another kind, empty or damaged.
+func UserOf(r store.Record) *User {
+	name, isUser := strings.CutPrefix(r.Key, UserKey(""))
+	if !isUser {
+		return nil
+	}
+	u, _ := parseUser(name, r, parseProfile)
+	return u
+}
+
 // profile parses a profile line, and returns nil if it is invalid. Equal lines yield the same *Profile.
 func (t *Table) profile(line []byte) *Profile {
 	if p := t.profiles[string(line)]; p != nil {

@@ -288,12 +288,11 @@ func FuzzImport(f *testing.F) {
 		f.Add([]byte(text))
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
-		items, _, _ := parseImport(text)
-		for _, x := range items {
+		parseImport(text, func(x *item) {
 			if x.line < 1 {
 				t.Errorf("%+v has no line", x)
 			}
-		}
+		})
 	})
 }
 

@@ -1,6 +1,7 @@
 package accounts
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -48,6 +49,15 @@ func newEntry(now time.Time, by Actor, steps []step) Entry {
 		}
 	}
 	return e
+}
+
+// describeUserChange describes how the user old became u. Either may be nil.
+func describeUserChange(old, u *identity.User) Change {
+	c := Change{Of: "user", Name: cmp.Or(old, u).Name, Before: describeUser(old), After: describeUser(u)}
+	if old != nil && u != nil && u.Password != old.Password {
+		c.After += ", new password"
+	}
+	return c
 }
 
 // describeUser summarizes a user for the audit trail. It returns "" if u is nil.

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"strings"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/access/auth"
@@ -16,8 +17,8 @@ import (
 type draft struct {
 	s       *Service
 	by      Actor
-	users   map[string]*identity.User // nil: removed
-	roles   map[string]*identity.Role // likewise
+	users   map[string]int            // the step of each changed user; only its record is kept, to save memory
+	roles   map[string]*identity.Role // nil: removed
 	steps   []step
 	revokes bool // it only takes access away, which neither a full disk nor a test may prevent
 }
@@ -29,15 +30,21 @@ type step struct {
 }
 
 func newDraft(s *Service, by Actor) *draft {
-	return &draft{s: s, by: by, users: map[string]*identity.User{}, roles: map[string]*identity.Role{}}
+	return &draft{s: s, by: by, users: map[string]int{}, roles: map[string]*identity.Role{}}
 }
 
 // User implements identity.Directory.
 func (d *draft) User(name string) *identity.User {
-	if u, changed := d.users[name]; changed {
-		return u
+	if at, changed := d.users[name]; changed {
+		return d.userAt(at)
 	}
 	return d.s.o.Table.User(name)
+}
+
+// userAt returns the user that a step writes, or nil if the step removes the user.
+func (d *draft) userAt(step int) *identity.User {
+	e := &d.steps[step]
+	return identity.UserOf(store.Record{Key: e.Key, Value: e.Value, Version: e.Expect})
 }
 
 // Role implements identity.Directory.
@@ -51,8 +58,8 @@ func (d *draft) Role(name string) *identity.Role {
 // putUser replaces the user old with u. old is nil to add a user, and u is nil to remove one. Call it at most once per
 // user and draft.
 func (d *draft) putUser(old, u *identity.User) {
-	name := cmp.Or(old, u).Name
-	e := store.Edit{Key: identity.UserKey(name)}
+	e := store.Edit{Key: identity.UserKey(cmp.Or(old, u).Name)}
+	name := strings.TrimPrefix(e.Key, identity.UserKey("")) // u.Name may keep a whole line of a file in memory
 	if u != nil {
 		e.Value = u.Value()
 	}
@@ -62,17 +69,12 @@ func (d *draft) putUser(old, u *identity.User) {
 			return
 		}
 	}
-	d.users[name] = u
 	if u == nil {
 		d.putRemoval(old)
 	}
-	d.steps = append(d.steps, step{e, func() Change {
-		c := Change{Of: "user", Name: name, Before: describeUser(old), After: describeUser(u)}
-		if old != nil && u != nil && u.Password != old.Password {
-			c.After += ", new password"
-		}
-		return c
-	}})
+	at := len(d.steps)
+	d.users[name] = at
+	d.steps = append(d.steps, step{e, func() Change { return describeUserChange(old, d.userAt(at)) }})
 	if fileID := cmp.Or(old, u).FileID; fileID != "" && (old == nil || u == nil) { // its sessions may still have that ID
 		key := identity.GoneKey(name, fileID)
 		if e := (store.Edit{Key: key, Expect: d.s.o.Table.Gone(key)}); u == nil {
@@ -121,8 +123,9 @@ func (d *draft) putRole(old *identity.Role, name, rules string) {
 // several parts.
 const partBytes = store.MaxChange - 1<<20
 
-// store writes the draft to the catalog.
+// store writes the draft to the catalog. It releases each part that is stored, after which the table has its users.
 func (d *draft) store(ctx context.Context) error {
+	d.users = nil
 	for rest := d.steps; len(rest) > 0; {
 		c := store.Change{Revokes: d.revokes}
 		size := 0
@@ -140,6 +143,7 @@ func (d *draft) store(ctx context.Context) error {
 		if _, err := d.s.catalog.Change(ctx, c); err != nil {
 			return err
 		}
+		clear(rest[:len(c.Edits)])
 		rest = rest[len(c.Edits):]
 	}
 	return nil

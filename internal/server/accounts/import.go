@@ -48,21 +48,39 @@ func checkSize(text []byte) error {
 // maxChosen limits the passwords in one import that have to be hashed. Each takes about 30 ms.
 const maxChosen = 500
 
-// checkChosen returns a fault if the items contain more than maxChosen plaintext passwords. It runs before any password
-// is hashed.
-func checkChosen(items []item) fault.Faults {
-	n := 0
-	for i := range items {
-		if items[i].chosen == "" {
-			continue
-		}
-		n++
-		if n > maxChosen {
-			return fault.Faults{atLine(items[i].line, "there are too many passwords to hash",
-				fmt.Sprintf("import at most %d at a time, or leave them out to have them generated", maxChosen))}
-		}
+// importFile is what a first reading has found in a file.
+type importFile struct {
+	text   []byte
+	export bool
+	roles  []*item
+	users  int
+	chosen int // passwords in plain text
+	faults fault.Faults
+}
+
+// surveyImport reads a file without keeping its users, and without hashing a password.
+func surveyImport(text []byte) *importFile {
+	f := &importFile{text: text}
+	export, faults := parseImport(text, f.count)
+	f.export = export
+	f.faults = append(faults, f.faults...)
+	return f
+}
+
+func (f *importFile) count(x *item) {
+	if x.rules != nil {
+		f.roles = append(f.roles, x)
+		return
 	}
-	return nil
+	f.users++
+	if x.chosen == "" {
+		return
+	}
+	f.chosen++
+	if f.chosen == maxChosen+1 {
+		f.faults = append(f.faults, atLine(x.line, "there are too many passwords to hash",
+			fmt.Sprintf("import at most %d at a time, or leave them out to have them generated", maxChosen)))
+	}
 }
 
 // item is a role or a user of a file that is imported.
@@ -105,19 +123,19 @@ func (s *Service) Import(ctx context.Context, by Actor, text []byte, prune, dry 
 	if err := checkSize(text); err != nil {
 		return result, err
 	}
-	items, export, faults := parseImport(text)
-	if len(items)+len(faults) == 0 {
+	file := surveyImport(text)
+	items := file.users + len(file.roles)
+	if items+len(file.faults) == 0 {
 		return result, refuse(ErrInvalid, "is it the right file?", "the file has no users and no roles")
 	}
-	if tooMany := checkChosen(items); tooMany != nil {
-		faults = append(faults, tooMany...)
-		faults.Sort()
-		return result, invalid(faults.Err())
+	if file.chosen > maxChosen {
+		file.faults.Sort()
+		return result, invalid(file.faults.Err())
 	}
 	err = s.change(ctx, by, dry, func(d *draft) error {
-		m := &importer{draft: d, seen: make(map[string]int, len(items))}
-		d.steps = make([]step, 0, len(items)+len(Kinds()))
-		all := m.takeAll(ctx, items, slices.Clone(faults))
+		m := &importer{draft: d, seen: make(map[string]int, items)}
+		d.steps = make([]step, 0, items+len(Kinds()))
+		all := m.takeAll(ctx, file)
 		if len(all) > 0 || ctx.Err() != nil {
 			all.Sort()
 			return cmp.Or(ctx.Err(), invalid(all.Err()))
@@ -126,7 +144,7 @@ func (s *Service) Import(ctx context.Context, by Actor, text []byte, prune, dry 
 			m.Warnings = append(m.Warnings, leftOutHint)
 		}
 		if prune {
-			m.prune(export)
+			m.prune(file.export)
 		}
 		result = m.Imported
 		if dry {
@@ -139,18 +157,26 @@ func (s *Service) Import(ctx context.Context, by Actor, text []byte, prune, dry 
 	return result, err
 }
 
-// takeAll puts all items into the draft, and appends any errors to faults. Roles go first, because users may refer to
+// takeAll puts all items into the draft, and returns all faults of the file. Roles go first, because users may refer to
 // them.
-func (m *importer) takeAll(ctx context.Context, items []item, faults fault.Faults) fault.Faults {
-	for _, roles := range []bool{true, false} {
-		for i := 0; i < len(items) && !faults.Enough() && ctx.Err() == nil; i++ {
-			if x := &items[i]; roles == (x.rules != nil) {
-				for _, f := range fault.Of(m.take(x)) {
-					faults = append(faults, atLine(x.line, f.What, f.Hint))
-				}
-			}
+func (m *importer) takeAll(ctx context.Context, file *importFile) fault.Faults {
+	faults := slices.Clone(file.faults)
+	take := func(x *item) {
+		if faults.Enough() || ctx.Err() != nil {
+			return
+		}
+		for _, f := range fault.Of(m.take(x)) {
+			faults = append(faults, atLine(x.line, f.What, f.Hint))
 		}
 	}
+	for _, role := range file.roles {
+		take(role)
+	}
+	parseImport(file.text, func(x *item) {
+		if x.rules == nil {
+			take(x)
+		}
+	})
 	return faults
 }
 

@@ -15,32 +15,37 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 )
 
-// parseImport reads a file in UTF-8, whose first line tells its format.
-func parseImport(text []byte) (items []item, export bool, faults fault.Faults) {
+// parseImport reads a file in UTF-8, whose first line tells its format. It calls take for each item, so that the
+// items of a large file are never in memory together.
+func parseImport(text []byte, take func(*item)) (export bool, faults fault.Faults) {
 	text = bytes.TrimPrefix(text, []byte("\ufeff"))
 	for l := range bytes.Lines(text) {
 		switch l = bytes.TrimSpace(l); {
 		case len(l) == 0 || l[0] == '#':
 			continue
 		case l[0] == '{' || l[0] == '[' || bytes.HasPrefix(l, []byte("//")):
-			items, faults = eachLine(text, parseExported)
-			if len(items) == 0 && regexp.MustCompile(`"(defaultACLAccess|clients|rolename)"\s*:`).Match(text) {
+			found := false
+			faults = eachLine(text, parseExported, func(x *item) {
+				found = true
+				take(x)
+			})
+			if !found && regexp.MustCompile(`"(defaultACLAccess|clients|rolename)"\s*:`).Match(text) {
 				faults = fault.Faults{atLine(1, "this is the file of Mosquitto's dynamic security, which has to be converted first",
 					"run `myelin config import dynamic-security.json --output users.jsonl`, read its notes, and import users.jsonl")}
 			}
-			return items, true, faults
+			return true, faults
 		case regexp.MustCompile(`^[^,;\t]*:\$`).Match(l):
-			items, faults = eachLine(text, parsePassword)
+			faults = eachLine(text, parsePassword, take)
 		default:
-			items, faults = parseTable(text)
+			faults = parseTable(text, take)
 		}
 		break
 	}
-	return items, false, faults
+	return false, faults
 }
 
 // eachLine parses the lines that are neither empty nor comments.
-func eachLine(text []byte, parse func([]byte) (item, error)) (items []item, faults fault.Faults) {
+func eachLine(text []byte, parse func([]byte) (item, error), take func(*item)) (faults fault.Faults) {
 	n := 0
 	for l := range bytes.Lines(text) {
 		n++
@@ -51,12 +56,12 @@ func eachLine(text []byte, parse func([]byte) (item, error)) (items []item, faul
 		x, err := parse(l)
 		x.line = n
 		if err == nil {
-			items = append(items, x)
+			take(&x)
 		} else if faults = append(faults, atLine(n, err.Error(), "")); faults.Enough() || len(l) == 1 {
 			break // a lone brace begins another kind of JSON
 		}
 	}
-	return items, faults
+	return faults
 }
 
 func parsePassword(l []byte) (item, error) {
@@ -106,7 +111,7 @@ func separator(text []byte) (comma rune, named bool) {
 }
 
 // parseTable reads CSV whose first row names the columns.
-func parseTable(text []byte) (items []item, faults fault.Faults) {
+func parseTable(text []byte, take func(*item)) (faults fault.Faults) {
 	if !bytes.Contains(text, []byte("\n")) {
 		text = bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))
 	}
@@ -122,11 +127,11 @@ func parseTable(text []byte) (items []item, faults fault.Faults) {
 	for !faults.Enough() {
 		row, err := r.Read()
 		if wrong, ok := errors.AsType[*csv.ParseError](err); ok {
-			return items, append(faults, atLine(above+wrong.Line, wrong.Err.Error(), ""))
+			return append(faults, atLine(above+wrong.Line, wrong.Err.Error(), ""))
 		} else if err == io.EOF {
 			break
 		} else if err != nil {
-			return items, append(faults, atLine(1, err.Error(), ""))
+			return append(faults, atLine(1, err.Error(), ""))
 		}
 		n, _ := r.FieldPos(0)
 		n += above
@@ -135,18 +140,18 @@ func parseTable(text []byte) (items []item, faults fault.Faults) {
 			skip = false
 		case columns == nil:
 			if columns, err = parseTitles(row); err != nil {
-				return nil, fault.Faults{atLine(n, err.Error(), titlesHint)}
+				return fault.Faults{atLine(n, err.Error(), titlesHint)}
 			}
 		default:
 			x := item{line: n, kindGivesRole: true}
 			if err := x.fill(columns, row); err != nil {
 				faults = append(faults, atLine(n, err.Error(), ""))
 			} else {
-				items = append(items, x)
+				take(&x)
 			}
 		}
 	}
-	return items, faults
+	return faults
 }
 
 const titlesHint = "the first row names the columns: user, and any of password, hash, kind, roles, client_id, plain, disabled, " +

@@ -105,8 +105,8 @@ func (d *draft) holder(role string) string {
 
 // allUsers yields all users, with the draft's changes applied.
 func (d *draft) allUsers(yield func(*identity.User) bool) {
-	for _, u := range d.users {
-		if u != nil && !yield(u) {
+	for _, at := range d.users {
+		if u := d.userAt(at); u != nil && !yield(u) {
 			return
 		}
 	}
