@@ -119,6 +119,26 @@ func (p forProgram) WatchVisits(f func(snapshot.Visit)) (stop func()) {
 	}, event.Admitted, event.Disconnected)
 }
 
+// EachOpenVisit calls f for each client that is connected to this broker. The visits lack Will and Durable.
+func (p forProgram) EachOpenVisit(f func(snapshot.Visit)) {
+	b := p.b
+	b.registry.eachSession(func(s *session) {
+		s.mu.Lock()
+		io := s.connection()
+		var since uint32
+		if io != nil {
+			since = s.since
+		}
+		s.mu.Unlock()
+		if io == nil || isPrivate(io.Listener().URL()) {
+			return
+		}
+		if who := io.Data.(*conn).client.Load(); who != nil {
+			f(snapshot.Visit{ClientID: who.ID, User: who.Username, Address: who.Address, Began: b.wallSecond(since)})
+		}
+	})
+}
+
 // Waiting returns the first messages in the stored queue of a client. It may read from the disk.
 func (p forProgram) Waiting(clientID string, limit int) (all []snapshot.Waiting) {
 	b := p.b

@@ -83,10 +83,17 @@ func (s *service) start(context.Context) (stop func(), err error) {
 		s.visits.readPresence(s.Broker)
 		file.load(s.visits, started)
 		close(s.visits.loaded)
-		for now := range clock.Ticks(ctx.Done(), saveStep) {
-			file.save(s.visits, now)
+		saved := started
+		save := func() {
+			now := time.Now()
+			s.visits.findLasting(s.Broker, now.Sub(saved))
+			file.save(s.visits, time.Now())
+			saved = now
 		}
-		file.save(s.visits, time.Now())
+		for range clock.Ticks(ctx.Done(), saveStep) {
+			save()
+		}
+		save()
 	})
 	return func() {
 		stopWatching()

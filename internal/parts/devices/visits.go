@@ -10,6 +10,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/access/identity"
+	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/core/ownclient"
 	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
@@ -110,9 +111,41 @@ func (s *visits) note(x snapshot.Visit) {
 	if (isAssigned(x.ClientID) && v.Gateway == "") || len(x.ClientID) > maxText {
 		v.Passing = true
 	}
+	hasUnstoredUser := v.User != "" && v.UserID == 0
+	isOrdinaryBeginning := v.Ended == 0 && old == nil && !v.Passing && v.Gateway == "" && !hasUnstoredUser
+	if isOrdinaryBeginning { // noteLasting finds it in the broker
+		return
+	}
 	if !v.Passing || v.UserID != 0 {
 		s.put(v, true)
 	}
+}
+
+// lasting is the age at which an open connection is saved. The end of a younger one will not say that it is steady.
+const lasting = store.ShortVisit + time.Second
+
+// noteLasting records an open connection that note has left out, so that the next save has it.
+func (s *visits) noteLasting(x snapshot.Visit) {
+	if ownclient.Is(x.ClientID) || isAssigned(x.ClientID) || len(x.ClientID) > maxText {
+		return
+	}
+	v := s.visitOf(x)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if old := s.all[v.Client]; old == nil || (old.Ended != 0 && v.follows(old)) {
+		s.put(v, true)
+	}
+}
+
+// findLasting records the broker's connections that have reached the age lasting in the given period before now.
+func (s *visits) findLasting(b *broker.Broker, period time.Duration) {
+	const rounding = 2 * time.Second
+	now := time.Now()
+	hidden.Get(b).EachOpenVisit(func(x snapshot.Visit) {
+		if age := now.Sub(x.Began); age >= lasting && age < lasting+period+rounding {
+			s.noteLasting(x)
+		}
+	})
 }
 
 // watch makes sure that every connection of a client is remembered, however short it is.
@@ -149,7 +182,7 @@ func (s *visits) put(v *visit, own bool) {
 	}
 	s.all[v.key()] = v
 	s.unsaved[v.key()] = true
-	if len(s.all) > max(s.limit, s.shrunk)+s.limit/4 {
+	if len(s.all) > max(s.limit, s.shrunk)*5/4 {
 		s.shrink(time.Now())
 	}
 }
@@ -248,7 +281,7 @@ func (s *visits) takeUnsaved(now time.Time) (some []*visit) {
 		case v == nil:
 		case v.Ended != 0:
 			some = append(some, v)
-		case now.Sub(time.UnixMilli(v.Began)) < store.ShortVisit+time.Second: // its end will not say that it is steady
+		case now.Sub(time.UnixMilli(v.Began)) < lasting:
 			young[key] = true
 		default:
 			steady := *v

@@ -9,12 +9,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/access/identity"
 	"github.com/myelin-mqtt/myelin/internal/base/probeid"
 	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
 )
 
 // tableOf returns a table with users of the role meter.
@@ -35,7 +37,9 @@ func tableOf(t testing.TB, names ...string) *identity.Table {
 func (s *visits) connect(client, user string, ago, lasted time.Duration) {
 	v := snapshot.Visit{ClientID: client, User: user, Began: time.Now().Add(-ago)}
 	s.note(v)
-	if lasted > 0 {
+	if lasted == 0 {
+		s.noteLasting(v)
+	} else {
 		v.Ended = v.Began.Add(lasted)
 		v.Reason = "disconnected"
 		s.note(v)
@@ -152,4 +156,25 @@ func TestAFailedSaveIsRepeated(t *testing.T) {
 	s.connect("second", "", time.Hour, time.Hour)
 	f.save(s, time.Now())
 	f.restart(time.Now()).expect(t, "first second")
+}
+
+func TestAnOpenConnectionIsSavedOnceAndTakesNoMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := startHome(t)
+		s := h.api.visits
+		c := h.connect("lamp", "")
+		defer c.Close()
+		const period = 45 * time.Second
+		for round, want := range []int{0, 1, 0} {
+			h.write(c, []byte{byte(packet.PINGREQ) << 4, 0})
+			time.Sleep(period)
+			if kept := s.copy(); len(kept) != 0 {
+				t.Errorf("round %d: got %v in memory, want nothing", round, kept)
+			}
+			s.findLasting(h.server.Broker(), period)
+			if saved := s.takeUnsaved(time.Now()); len(saved) != want {
+				t.Errorf("round %d: got %d visits to save, want %d", round, len(saved), want)
+			}
+		}
+	})
 }
