@@ -95,7 +95,7 @@ type Engine interface {
 	// ExpireRetained removes m, a retained message that has expired, unless another one has replaced it.
 	ExpireRetained(m *packet.Publish)
 	// Recover yields every session that was stored when the engine was opened. It must be called only once, before the
-	// first Claim. yield must not call the engine.
+	// first Claim. yield must not call the engine, and must copy the StoredSession to keep it.
 	Recover(yield func(*StoredSession) bool) error
 	// Stats returns the contents and the state of the store.
 	Stats() Stats

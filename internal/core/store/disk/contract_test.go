@@ -22,7 +22,7 @@ func after(t *testing.T, fs *vfs.MemFS) map[string]*store.StoredSession {
 	e := open(t, Options{Dir: "data", FS: fs.CrashClone(vfs.CrashCloneCfg{})}, storetest.Limits{})
 	t.Cleanup(func() { shut(e) })
 	all := map[string]*store.StoredSession{}
-	if err := e.Recover(func(s *store.StoredSession) bool { all[s.ClientID] = s; return true }); err != nil {
+	if err := e.Recover(func(s *store.StoredSession) bool { all[s.ClientID] = new(*s); return true }); err != nil {
 		t.Fatal(err)
 	}
 	return all

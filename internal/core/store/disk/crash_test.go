@@ -294,7 +294,7 @@ func (w *world) reopen(fs vfs.FS) {
 	shut(w.e)
 	w.e = e
 	seen := map[string]*store.StoredSession{}
-	if err := e.Recover(func(s *store.StoredSession) bool { seen[s.ClientID] = s; return true }); err != nil {
+	if err := e.Recover(func(s *store.StoredSession) bool { seen[s.ClientID] = new(*s); return true }); err != nil {
 		t.Fatal(err)
 	}
 	if len(seen) != len(w.sessions) {

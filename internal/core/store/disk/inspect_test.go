@@ -137,7 +137,7 @@ func content(t testing.TB, fs vfs.FS) (text string, said string, err error) {
 	}
 	defer shut(e)
 	var all []*store.StoredSession
-	if err := e.Recover(func(s *store.StoredSession) bool { all = append(all, s); return true }); err != nil {
+	if err := e.Recover(func(s *store.StoredSession) bool { all = append(all, new(*s)); return true }); err != nil {
 		return "", words.String(), err
 	}
 	slices.SortFunc(all, func(a, b *store.StoredSession) int { return strings.Compare(a.ClientID, b.ClientID) })

@@ -26,7 +26,7 @@ func TestLeave(t *testing.T) {
 		again := open(t, Options{Dir: "data", FS: fs.CrashClone(vfs.CrashCloneCfg{})}, storetest.Limits{})
 		defer shut(again)
 		all := map[string]*store.StoredSession{}
-		if err := again.Recover(func(s *store.StoredSession) bool { all[s.ClientID] = s; return true }); err != nil {
+		if err := again.Recover(func(s *store.StoredSession) bool { all[s.ClientID] = new(*s); return true }); err != nil {
 			t.Fatal(err)
 		}
 		return all

@@ -342,8 +342,9 @@ func (e *Engine) Recover(yield func(*store.StoredSession) bool) error {
 	subs := subscriptions{e: e, it: it}
 	now := e.o.Clock.Now() / 1e9
 	inFlight := map[uint64]*packet.Publish{}
+	st := new(store.StoredSession)
 	for _, q := range all {
-		st, unreadable, err := q.stored(now, inFlight)
+		unreadable, err := q.fillStored(st, now, inFlight)
 		for _, x := range unreadable {
 			q.unreadable(x.lsn, x.err)
 		}
@@ -453,10 +454,10 @@ func parseSub(key, v []byte) (s store.Sub, err error) {
 	return s, nil
 }
 
-// stored returns the description of the session that Recover yields. A session that was connected during a crash is
-// marked as disconnected. The map inFlight caches in-flight messages by LSN, so that sessions share one copy. The
-// second result lists the messages that could not be read, which the caller must report.
-func (q *queue) stored(now int64, inFlight map[uint64]*packet.Publish) (_ *store.StoredSession, unreadable []fetched, _ error) {
+// fillStored sets st to the session that Recover yields. A session that was connected during a crash
+// is marked as disconnected. The map inFlight caches in-flight messages by LSN, so that sessions share one copy. The
+// caller must report the messages that could not be read.
+func (q *queue) fillStored(st *store.StoredSession, now int64, inFlight map[uint64]*packet.Publish) (unreadable []fetched, _ error) {
 	e := q.e
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -464,12 +465,12 @@ func (q *queue) stored(now int64, inFlight map[uint64]*packet.Publish) (_ *store
 		q.detached = uint32(now)
 		q.arm(true)
 		if !e.requestCommit(nil, 0) {
-			return nil, nil, e.err
+			return nil, e.err
 		}
 		q.markPossiblySent()
 		q.save()
 	}
-	st := &store.StoredSession{
+	*st = store.StoredSession{
 		ClientID: q.ClientID(), Session: q, Expiry: q.expiry, Detached: int64(q.detached), Will: q.will(), WillArmed: q.armed(),
 		Inbound: q.inboundIDs(), LastID: q.lastID,
 	}
@@ -492,7 +493,7 @@ func (q *queue) stored(now int64, inFlight map[uint64]*packet.Publish) (_ *store
 			st.HasShared = st.HasShared || o.Delivery.Flags&store.Shared != 0
 			st.Out = append(st.Out, o)
 		case !pebble.IsCorruptionError(err):
-			return nil, nil, fmt.Errorf("read message %x: %w", messageKey(o.LSN, kindMessage), err)
+			return nil, fmt.Errorf("read message %x: %w", messageKey(o.LSN, kindMessage), err)
 		default:
 			unreadable = append(unreadable, fetched{lsn: o.LSN, err: err})
 			if q.w.handedOut[k].qos == 2 { // the client may hold the identifier, so it gets a PUBREL
@@ -501,5 +502,5 @@ func (q *queue) stored(now int64, inFlight map[uint64]*packet.Publish) (_ *store
 			}
 		}
 	}
-	return st, unreadable, nil
+	return unreadable, nil
 }
