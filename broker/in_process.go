@@ -244,9 +244,24 @@ func (l *Subscription) deliverRetained(f func(*Message)) {
 	if sys {
 		l.deliverFrom(l.b.sys.Cursor(filter), f)
 	}
-	if !sys || store.MatchesPresence(filter) {
+	if !sys || (store.MatchesPresence(filter) && l.awaitPresenceCommit()) {
 		l.deliverFrom(l.b.store.Retained(filter), f)
 	}
+}
+
+// awaitPresenceCommit waits for commitPresence. It returns false if the subscription or the broker is closed first.
+func (l *Subscription) awaitPresenceCommit() bool {
+	result := make(publishResult, 1)
+	if l.b.commitPresence(result) {
+		return true
+	}
+	select {
+	case <-result:
+		return true
+	case <-l.done:
+	case <-l.b.drained:
+	}
+	return false
 }
 
 func (l *Subscription) deliverFrom(c *route.Cursor[*packet.Publish], f func(*Message)) {

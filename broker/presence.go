@@ -2,9 +2,11 @@ package broker
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/myelin-mqtt/myelin/internal/core/cause"
 	"github.com/myelin-mqtt/myelin/internal/core/ownclient"
+	"github.com/myelin-mqtt/myelin/internal/core/route"
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -58,9 +60,17 @@ func (w *worker) publishPresence(p *packet.Publish) {
 	p.At = w.now
 	p.Nano = w.nowFraction()
 	m := publication{msg: p, copies: copies{kept: p}, entry: w.find(p.Topic()), kind: sess.Irreplaceable}
-	// An "offline" that is only retained may wait for another write to the disk, because a crash has the same result.
-	m.inbound = store.Inbound{Presence: true, Unawaited: !store.SaysOnline(p) && m.entry.Durable == 0 && len(m.entry.Groups) == 0}
+	m.inbound = store.Inbound{Presence: true, Unawaited: !w.b.awaitsPresence(m.entry, store.SaysOnline(p))}
 	w.withholdPresence(m)
+}
+
+// awaitsPresence reports whether a subscriber needs a presence message committed now. Otherwise the message waits for
+// another write to the disk. The history never needs the commit. Only durable subscribers need it for an "offline",
+// because the next start publishes that message again.
+func (b *Broker) awaitsPresence(e *route.Entry[*session], online bool) bool {
+	return len(e.Groups) > 0 || slices.ContainsFunc(e.Subs, func(sub route.Sub[*session]) bool {
+		return !b.isHistory(sub.To) && (online || sub.Opts&route.Durable != 0)
+	})
 }
 
 // recoverPresence does nothing, because the store of a cluster publishes the presence messages.

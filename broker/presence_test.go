@@ -245,6 +245,43 @@ func TestPresenceWaitsForItsCommit(t *testing.T) {
 	}
 }
 
+func TestPresenceWithoutSubscriberIsCommittedForTheFirst(t *testing.T) {
+	t.Parallel()
+	eachSite(t, []int{1}, func(t *testing.T, x *site) {
+		var slow atomic.Bool
+		var syncs atomic.Int32
+		synced := make(chan struct{})
+		x.disks[0] = errorfs.Wrap(x.disks[0], errorfs.InjectorFunc(func(op errorfs.Op) error {
+			if op.Kind == errorfs.OpFileSyncData && strings.HasSuffix(op.Path, ".log") && slow.Load() {
+				syncs.Add(1)
+				<-synced
+			}
+			return nil
+		}))
+		x.o.SysClients = true
+		x.o.SaveInterval = time.Hour
+		x.start()
+		finish := sync.OnceFunc(func() { close(synced) })
+		defer finish()
+		time.Sleep(3 * time.Second)
+		slow.Store(true)
+		x.drop(x.connect(0, packet.Connect{ClientID: "lamp"}))
+		x.connect(0, packet.Connect{ClientID: "lamp"})
+		time.Sleep(3 * time.Second)
+		if n := syncs.Load(); n != 0 {
+			t.Fatalf("got %d syncs without a subscriber, want none", n)
+		}
+		newcomer := x.connect(0, packet.Connect{ClientID: unseen(9, "").ClientID})
+		newcomer.subscribe(store.AllPresence, 1)
+		heard := x.listen(0)
+		expectSaid(t, x.collect(newcomer))
+		expectSaid(t, heard())
+		finish()
+		expectSaid(t, x.collect(newcomer), "lamp online")
+		expectSaid(t, heard(), "lamp online")
+	})
+}
+
 // A subscription within the process ends before the store has made its last commit.
 func TestPresenceOfShutdownWithinProcess(t *testing.T) {
 	t.Parallel()

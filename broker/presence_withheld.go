@@ -3,8 +3,10 @@ package broker
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/core/transport"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -12,6 +14,9 @@ import (
 // ever follow. The store enforces this rule for its own queues. For the other subscribers of a single broker, the
 // message waits here together with later messages about the same client. A cluster delivers only committed messages
 // anyway.
+//
+// If only the history subscribes, the store postpones the commit. A later subscriber requests the commit, and waits for
+// it before it reads the retained presence messages.
 
 // withheldPresence has the presence messages that wait for a commit. mu may be taken under the lock of a session.
 type withheldPresence struct {
@@ -33,12 +38,15 @@ type withheldMessage struct {
 	topic   *withheldTopic
 	members []picked
 	steps   int // counts down from 2: once when distribute returns, and once when the store is done
+
+	postponed bool   // an "online" that had no subscriber, and may not be committed
+	epoch     uint64 // of the routing table in which it had none
 }
 
 // withholdPresence passes a presence message to the store, and delays its delivery until all "online" messages up to it
 // are committed. No other goroutine may publish to the topic meanwhile.
 func (w *worker) withholdPresence(m publication) {
-	x := &withheldMessage{publication: m, b: w.b, steps: 2}
+	x := &withheldMessage{publication: m, b: w.b, steps: 2, epoch: w.epoch}
 	x.completer = ignoreResult{}
 	online := store.SaysOnline(m.msg)
 	if online {
@@ -47,6 +55,7 @@ func (w *worker) withholdPresence(m publication) {
 	w.b.withheld.add(x)
 	result, _ := w.distribute(&x.publication) // it delivers what the store cannot take
 	x.members = slices.Clone(w.picked)
+	x.postponed = online && m.inbound.Unawaited && result != pending
 	if online && result == pending {
 		w.advanceWithheld(x, 1)
 	} else {
@@ -75,9 +84,16 @@ func (w *worker) advanceWithheld(x *withheldMessage, steps int) {
 	t.releasing = true
 	for len(t.messages) > 0 && t.messages[0].steps == 0 {
 		next := t.messages[0]
+		if next.postponed && next.epoch != w.b.table.Epoch() { // it may have a subscriber now
+			all.awaitCommit(next)
+			continue
+		}
 		t.messages[0] = nil
 		t.messages = t.messages[1:]
 		t.released = next.msg
+		if next.postponed {
+			continue
+		}
 		all.mu.Unlock()
 		w.deliverWithheld(next)
 		all.mu.Lock()
@@ -89,6 +105,52 @@ func (w *worker) advanceWithheld(x *withheldMessage, steps int) {
 	if len(all.topics) == 0 {
 		all.topics = nil // a map does not shrink
 	}
+}
+
+// awaitCommit lets a postponed message wait for its commit after all. The caller holds p.mu, which awaitCommit releases
+// meanwhile.
+func (p *withheldPresence) awaitCommit(x *withheldMessage) {
+	x.postponed = false
+	x.steps = 1
+	p.mu.Unlock()
+	done := x.b.commitPresence(x)
+	p.mu.Lock()
+	if done {
+		x.steps = 0
+	}
+}
+
+// commitPresence commits the "online" messages that the store has postponed. Unless it is done, the store calls c.
+func (b *Broker) commitPresence(c store.Completer) (done bool) {
+	k := b.optional.committer
+	return k == nil || k.CommitPresence(c)
+}
+
+// presenceCommit is a call of commitPresence that wakes a connection.
+type presenceCommit struct {
+	io   *transport.Conn
+	done atomic.Bool
+}
+
+// Done implements store.Completer.
+func (x *presenceCommit) Done(uint64, error) {
+	x.done.Store(true)
+	x.io.Wake()
+}
+
+// presenceCommitted reports whether the presence messages from before a subscription are committed, if the subscription
+// matches any. If not, the connection will be woken when they are.
+func (c *conn) presenceCommitted(j *retainedJob) bool {
+	if j.done || !store.MatchesPresence(j.filter) {
+		return true
+	}
+	if j.presence == nil || j.presence.io != c.io { // a job can outlive its connection
+		j.presence = &presenceCommit{io: c.io}
+		if c.b.commitPresence(j.presence) {
+			j.presence.done.Store(true)
+		}
+	}
+	return j.presence.done.Load()
 }
 
 // deliverWithheld delivers a released presence message to the subscribers that do not get it from the store. That

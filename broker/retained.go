@@ -24,7 +24,8 @@ type retainedJob struct {
 	cursor      *route.Cursor[*packet.Publish]
 	topics      []string // read from the cursor but not delivered yet
 	prev, next  *retainedJob
-	wakePending *atomic.Bool // a timer will wake the connection; nil: it never had to wait
+	wakePending *atomic.Bool    // a timer will wake the connection; nil: it never had to wait
+	presence    *presenceCommit // see presenceCommitted
 
 	// Only the first job of a list has these.
 	last     *retainedJob
@@ -180,6 +181,9 @@ func (j *retainedJob) stop(filter string) {
 func (c *conn) continueRetained(w *worker) {
 	for c.retainedJobs != nil {
 		j := c.retainedJobs
+		if !c.presenceCommitted(j) {
+			return
+		}
 		fetched := false
 		if len(j.topics) == 0 && !j.done {
 			fetched = true

@@ -227,6 +227,8 @@ type Fetched struct {
 type Committer interface {
 	// AwaitCommit completes when the messages up to lsn are durable, which takes up to a second.
 	AwaitCommit(lsn uint64, c Completer) (done bool)
+	// CommitPresence completes when the "online" messages that were published as Inbound.Unawaited are durable.
+	CommitPresence(c Completer) (done bool)
 }
 
 // Peeker is implemented by an Engine that can show the head of a queue.

@@ -16,22 +16,24 @@ import (
 // group is a set of changes that are committed together. The open group is guarded by the engine's lock. Once it is
 // sealed, the data to be written does not change.
 type group struct {
-	first     uint64 // number of the first entry
-	entries   []entry
-	targets   []target // the targets of all entries, one after the other
-	batch     *pebble.Batch
-	number    uint64 // identifies the group in its mark, see marks
-	waiters   []note // completions of everything except messages
-	claims    []claimed
-	ended     []string // clients whose sessions end with this group
-	segment   *segment
-	bytes     int64 // of its messages that are in memory
-	due       bool  // the group must be committed soon
-	sync      bool  // a caller waits for it, or it must reach the disk soon
-	flush     bool  // sync even if the durability is Async
-	lazy      bool  // only tick has asked for the commit
-	gathers   bool  // its messages wait for more, see expectsMore
-	committed bool
+	first   uint64 // number of the first entry
+	entries []entry
+	targets []target // the targets of all entries, one after the other
+	batch   *pebble.Batch
+	number  uint64 // identifies the group in its mark, see marks
+	waiters []note // completions of everything except messages
+	claims  []claimed
+	ended   []string // clients whose sessions end with this group
+	segment *segment
+	bytes   int64 // of its messages that are in memory
+	due     bool  // the group must be committed soon
+	sync    bool  // a caller waits for it, or it must reach the disk soon
+	flush   bool  // sync even if the durability is Async
+	lazy    bool  // only tick has asked for the commit
+
+	postponedOnline bool // see postponePresence
+	gathers         bool // its messages wait for more, see expectsMore
+	committed       bool
 
 	settled int           // no caller waits for the entries before this index
 	watched int           // the entries before this index are late at lateAt

@@ -105,6 +105,7 @@ func (e *Engine) store(m *packet.Publish, to []store.Target, in store.Inbound, c
 	}
 	if in.Presence {
 		to = e.presenceTargets(m, to)
+		in.Unawaited = in.Unawaited && e.postponePresence(m)
 	}
 	o, err := e.offer(m, to, kind)
 	if err != nil {

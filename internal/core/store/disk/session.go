@@ -198,8 +198,10 @@ func (q *queue) awaitsCommit(lsn uint64, m *packet.Publish) bool {
 	if lsn <= e.written || e.err != nil {
 		return false
 	}
-	// No "offline" would follow an "online" that a crash has taken back.
-	if !q.lacksReservation() && (m == nil || !store.IsPresence(m.Topic())) {
+	// No "offline" would follow an "online" that a crash has taken back. The history waits for the commit by itself,
+	// before it writes a file.
+	presence := m != nil && store.IsPresence(m.Topic()) && q != e.history()
+	if !q.lacksReservation() && !presence {
 		return false
 	}
 	return e.requestCommit((*commitWaiter)(q), 0)
