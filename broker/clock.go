@@ -30,7 +30,7 @@ type timeKeeper interface{ KeepTime() }
 
 // watchClock notices when the machine was suspended or its clock was set.
 func (b *Broker) watchClock(ctx context.Context) {
-	for range clock.Ticks(ctx.Done(), time.Second) {
+	for range clock.AlignedTicks(ctx.Done(), time.Second) {
 		b.checkClock()
 		b.disconnectSlowest()
 	}

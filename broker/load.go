@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/core/overload"
 )
 
@@ -32,15 +33,16 @@ func (b *Broker) watchLoad(ctx context.Context) {
 	if f := b.options().memoryInUse; f != nil {
 		inUse = f
 	}
-	ticker := time.NewTicker(loadPeriod)
-	defer ticker.Stop()
+	timer := time.NewTimer(clock.Aligned(loadPeriod))
+	defer timer.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-b.memoryQueues.alarm:
 			b.trimSlowClients(inUse())
-		case <-ticker.C:
+		case <-timer.C:
+			timer.Reset(clock.Aligned(loadPeriod))
 			b.reviewQueues()
 			b.trimSlowClients(inUse())
 			b.updateLoad(inUse)

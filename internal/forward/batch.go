@@ -183,7 +183,7 @@ func (b *batcher) fetch(ctx context.Context) error {
 // watchHurry polls BatchOptions.Hurry once a second until ctx ends. Whenever Hurry returns true, watchHurry signals the
 // writing goroutine to stop waiting.
 func (b *batcher) watchHurry(ctx context.Context) {
-	for range clock.Ticks(ctx.Done(), time.Second) {
+	for range clock.AlignedTicks(ctx.Done(), time.Second) {
 		if !b.Hurry() {
 			continue
 		}

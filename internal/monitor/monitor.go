@@ -163,7 +163,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 	var runs sync.WaitGroup
 	stop := background.Start(context.WithoutCancel(ctx), func(context.Context) { m.collect() }, m.tend, m.tendDevices)
 	timer := time.NewTimer(0)
-	tick := time.Tick(time.Second)
+	tick := time.After(clock.Aligned(time.Second))
 	defer timer.Stop()
 	for ctx.Err() == nil {
 		select {
@@ -171,6 +171,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 		case <-m.wake:
 		case <-timer.C:
 		case <-tick:
+			tick = time.After(clock.Aligned(time.Second))
 			if x := m.clock.Check(); x == (clock.Change{}) {
 				continue
 			}
@@ -331,7 +332,11 @@ func (m *Monitor) tend(ctx context.Context) {
 		case <-write.C:
 			err := m.store.WriteEvents()
 			m.logFailure("write events to", err)
-			write.Reset(map[bool]time.Duration{true: writeEvery, false: writeAgain}[err == nil])
+			pause := writeEvery
+			if err != nil {
+				pause = writeAgain
+			}
+			write.Reset(clock.Aligned(pause))
 		case now := <-sweep:
 			m.logFailure("write a checkpoint of", m.store.Checkpoint())
 			m.logFailure("sweep", m.store.Sweep(now))

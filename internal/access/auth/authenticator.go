@@ -240,7 +240,7 @@ const checkInterval = 2 * time.Second
 // Watch reloads the authentication files whenever they change, until ctx is done. After loading new users or token keys
 // it invokes the callback, so that the caller can check whether connected clients are still allowed.
 func (auth *Authenticator) Watch(ctx context.Context, changed func()) {
-	for range clock.Ticks(ctx.Done(), checkInterval) {
+	for range clock.AlignedTicks(ctx.Done(), checkInterval) {
 		before := auth.files()
 		auth.reloadChanged()
 		if auth.files() != before {

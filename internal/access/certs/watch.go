@@ -19,7 +19,7 @@ func (s *Set) Watch(ctx context.Context) {
 	s.mu.Lock()
 	wait := s.interval()
 	s.mu.Unlock()
-	for clock.Sleep(ctx, wait) == nil {
+	for clock.Sleep(ctx, clock.Aligned(wait)) == nil {
 		wait = s.check()
 	}
 }

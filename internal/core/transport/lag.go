@@ -13,10 +13,20 @@ var errMeasureLag = errors.New("measure lag")
 type lag struct {
 	started atomic.Int64 // when the current measurement started, or 0
 	last    atomic.Int64 // result of the last measurement
+	ended   atomic.Int64 // when the last measurement ended
 }
 
+// A sleeping loop whose last lag was below shortLag is measured only once in idlePeriod, because that wakes it.
+const (
+	shortLag   = int64(10 * time.Millisecond)
+	idlePeriod = int64(2 * time.Second)
+)
+
 // seen ends a measurement.
-func (g *lag) seen(now int64) { g.last.Store(now - g.started.Swap(0)) }
+func (g *lag) seen(now int64) {
+	g.last.Store(now - g.started.Swap(0))
+	g.ended.Store(now)
+}
 
 // Lag returns how long the slowest event loop takes to pick up new work. Every connection of that loop is delayed by
 // this much. Lag does not wait: it uses each loop's previous measurement, and starts a new one. If a measurement is
@@ -29,7 +39,11 @@ func (s *Server) Lag() time.Duration {
 			worst = max(worst, now-asked)
 			continue
 		}
-		worst = max(worst, l.lag.last.Load())
+		last := l.lag.last.Load()
+		worst = max(worst, last)
+		if last < shortLag && now-l.lag.ended.Load() < idlePeriod && l.mail.isAsleep() {
+			continue
+		}
 		l.lag.started.Store(now)
 		l.mail.put(post{err: errMeasureLag})
 	}

@@ -86,6 +86,12 @@ func (m *mailbox) awake() {
 	m.mu.Unlock()
 }
 
+func (m *mailbox) isAsleep() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.asleep
+}
+
 // take returns the posted entries. Call done afterwards.
 func (m *mailbox) take() []post {
 	m.mu.Lock()

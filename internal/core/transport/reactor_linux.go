@@ -17,6 +17,8 @@ import (
 
 const bestDriver = "reactor"
 
+const acceptFlags = unix.SOCK_NONBLOCK | unix.SOCK_CLOEXEC
+
 // reactor is the driver with an epoll instance for each loop. The goroutine of the loop owns the connections. When it
 // has nothing to do, it waits for the epoll descriptor in Go's netpoller, so that no thread is blocked.
 type reactor struct{ s *Server }
@@ -353,7 +355,7 @@ func (d *reactor) drained(t *Turn, c *Conn) {
 	case c.eof || failed:
 		d.release(t, c)
 	default:
-		_ = unix.Shutdown(int(c.fd), unix.SHUT_WR)
+		sysCloseWrite(int(c.fd))
 	}
 }
 
@@ -395,7 +397,7 @@ func (d *reactor) release(t *Turn, c *Conn) {
 
 func (d *reactor) free(c *Conn) {
 	disownFD(c)
-	_ = unix.Close(int(c.fd))
+	sysClose(int(c.fd))
 	c.l.load.Add(-1)
 	d.s.release(c)
 	d.s.connWG.Done()
@@ -416,7 +418,7 @@ func (d *reactor) stop(l *loop, why error) {
 }
 
 // wake wakes the loop through its eventfd. The caller holds the mailbox's lock, so the descriptor is still open.
-func (d *reactor) wake(l *loop) { _, _ = unix.Write(l.ep.event, l.ep.one[:]) }
+func (d *reactor) wake(l *loop) { sysSignal(l.ep.event, &l.ep.one) }
 
 func (d *reactor) own(*Conn)               {}
 func (d *reactor) disown(*Conn)            {}
@@ -488,7 +490,7 @@ func (d *reactor) accept(ln *Listener, so *socket) {
 	take := func(fd uintptr) bool {
 		for !ln.isClosed() {
 			ln.awaitRoom()
-			nfd, sa, err := unix.Accept4(int(fd), unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC)
+			nfd, sa, err := sysAccept(int(fd))
 			switch err {
 			case nil:
 				failures = 0

@@ -3,6 +3,7 @@
 package transport
 
 import (
+	"encoding/binary"
 	"math/bits"
 	"syscall"
 	"unsafe"
@@ -11,7 +12,7 @@ import (
 )
 
 // Non-blocking calls use RawSyscall. With Syscall, the scheduler might take away the processor during the few
-// microseconds of a write, which costs a lot at low load.
+// microseconds of a write, which costs a lot at low load. Syscall also wakes the runtime's monitor thread.
 
 // vec is the array of iovecs in a Turn.
 type vec [maxPieces]syscall.Iovec
@@ -60,6 +61,45 @@ func sysWritev(fd int, bufs [][]byte, t *Turn) (int, error) {
 			return 0, e
 		}
 	}
+}
+
+// sysAccept accepts a connection. It reports the peer's address only for IP.
+func sysAccept(listener int) (fd int, peer unix.Sockaddr, _ error) {
+	if !socketCalls {
+		return unix.Accept4(listener, acceptFlags)
+	}
+	var from unix.RawSockaddrInet6 // the kernel truncates a longer address
+	size := uint32(unix.SizeofSockaddrInet6)
+	n, _, e := syscall.RawSyscall6(unix.SYS_ACCEPT4, uintptr(listener), uintptr(unsafe.Pointer(&from)), uintptr(unsafe.Pointer(&size)),
+		acceptFlags, 0, 0)
+	if e != 0 {
+		return -1, nil, e
+	}
+	port := int(binary.BigEndian.Uint16((*[2]byte)(unsafe.Pointer(&from.Port))[:]))
+	switch from.Family {
+	case unix.AF_INET:
+		peer = &unix.SockaddrInet4{Port: port, Addr: (*unix.RawSockaddrInet4)(unsafe.Pointer(&from)).Addr}
+	case unix.AF_INET6:
+		peer = &unix.SockaddrInet6{Port: port, Addr: from.Addr}
+	}
+	return int(n), peer, nil
+}
+
+// sysCloseWrite ends the output of a socket. If that fails, the next read fails too.
+func sysCloseWrite(fd int) {
+	if !socketCalls {
+		_ = unix.Shutdown(fd, unix.SHUT_WR)
+		return
+	}
+	_, _, _ = syscall.RawSyscall(unix.SYS_SHUTDOWN, uintptr(fd), unix.SHUT_WR, 0)
+}
+
+// sysClose closes a socket. That does not block, because SO_LINGER is off.
+func sysClose(fd int) { _, _, _ = syscall.RawSyscall(unix.SYS_CLOSE, uintptr(fd), 0, 0) }
+
+// sysSignal adds a number to an eventfd.
+func sysSignal(fd int, number *[8]byte) {
+	_, _, _ = syscall.RawSyscall(unix.SYS_WRITE, uintptr(fd), uintptr(unsafe.Pointer(number)), uintptr(len(number)))
 }
 
 // epollWait returns the number of available events without waiting.

@@ -43,3 +43,9 @@ func epollWait(epfd int, events []unix.EpollEvent) int {
 		}
 	}
 }
+
+func sysAccept(listener int) (int, unix.Sockaddr, error) { return unix.Accept4(listener, acceptFlags) }
+
+func sysCloseWrite(fd int)              { _ = unix.Shutdown(fd, unix.SHUT_WR) }
+func sysClose(fd int)                   { _ = unix.Close(fd) }
+func sysSignal(fd int, number *[8]byte) { _, _ = unix.Write(fd, number[:]) }

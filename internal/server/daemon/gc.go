@@ -121,7 +121,7 @@ func manageHeap(env []string, node bool) (stop func()) {
 		last := h.read()
 		percent := gcPercent
 		ticks := 0
-		for range clock.Ticks(ctx.Done(), adjustEvery) {
+		for range clock.AlignedTicks(ctx.Done(), adjustEvery) {
 			s := h.read()
 			most := uint64(budget.OfProgram().Share(maxGarbage))
 			if p := growthPercent(s.live, factor*(s.alloced-last.alloced), factor*most); p != percent {

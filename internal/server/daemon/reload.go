@@ -15,6 +15,7 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/access/auth"
 	"github.com/myelin-mqtt/myelin/internal/base/background"
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
@@ -36,7 +37,7 @@ func HangUps() <-chan os.Signal {
 // of access rules changes.
 func (d *daemon) followReloads(ctx context.Context) (stop func()) {
 	return background.Start(context.Background(), func(following context.Context) {
-		t := time.NewTicker(checkRulesEvery)
+		t := time.NewTimer(clock.Aligned(checkRulesEvery))
 		defer t.Stop()
 		for {
 			select {
@@ -45,6 +46,7 @@ func (d *daemon) followReloads(ctx context.Context) (stop func()) {
 			case request := <-d.reloads.requests:
 				request(ctx)
 			case <-t.C:
+				t.Reset(clock.Aligned(checkRulesEvery))
 				d.followRules()
 			case <-following.Done():
 				return

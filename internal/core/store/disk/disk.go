@@ -472,12 +472,16 @@ func (l logger) Fatalf(f string, args ...any) {
 func (e *Engine) openDB() (err error) {
 	defer catchPanic(&err, "")
 	in := SkipDamagedOptions(e.space.wrap(), e.o.Dir, e.log)
-	e.db, err = pebble.Open(e.o.Dir, &pebble.Options{
+	options := &pebble.Options{
 		FS: &trackedFS{&haltFS{in, e}, &e.syncTracker, e.space}, Cache: e.cache,
 		MemTableSize: uint64(e.o.MemTableBytes), MemTableStopWritesThreshold: 4,
 		FormatMajorVersion: databaseFormat, Logger: logger{e}, Lock: e.lock, MaxOpenFiles: e.o.MaxOpenFiles,
 		EventListener: &pebble.EventListener{DataCorruption: e.corrupt},
-	})
+	}
+	// The default scheduler wakes ten times a second to see whether more compactions may run at once. The limit is
+	// always one here, and the end of a compaction starts the next.
+	options.Experimental.CompactionScheduler = pebble.NewConcurrencyLimitSchedulerWithNoPeriodicGrantingForTest()
+	e.db, err = pebble.Open(e.o.Dir, options)
 	if err == nil {
 		if err = e.load(); err == nil {
 			return nil

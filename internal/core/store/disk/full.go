@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -18,7 +19,7 @@ const (
 
 // watch checks the free disk space and logs when the disk becomes full, and when it has room again.
 func (e *Engine) watch() {
-	t := time.NewTicker(watchEvery)
+	t := time.NewTimer(clock.Aligned(watchEvery))
 	defer t.Stop()
 	blocked := false
 	for reported := false; ; {
@@ -34,6 +35,7 @@ func (e *Engine) watch() {
 		case <-e.life.Done():
 			return
 		case <-t.C:
+			t.Reset(clock.Aligned(watchEvery))
 			if err := e.dirCheck.check(e.o.FS, e.o.Dir); err != nil && !e.failed.Load() {
 				e.fail(err)
 			}

@@ -46,7 +46,7 @@ func (e *Engine) Behind(limit int64, c store.DelayObserver) bool {
 // tick commits and syncs pending changes that no caller waits for. Without a sync they could stay in a buffer of the
 // process for ever.
 func (e *Engine) tick() {
-	for range clock.Ticks(e.life.Done(), time.Second) {
+	for range clock.AlignedTicks(e.life.Done(), time.Second) {
 		e.mu.Lock()
 		g := e.open
 		g.delay -= time.Second

@@ -29,7 +29,7 @@ func (s *segment) sparseBelow(next uint64) int64 {
 }
 
 func (e *Engine) sweepLoop() {
-	for range clock.Ticks(e.life.Done(), sweepEvery) {
+	for range clock.AlignedTicks(e.life.Done(), sweepEvery) {
 		if err := e.sweep(); err != nil {
 			e.log.Error("tidy the store", "err", damaged(err, e.o.Dir))
 		}
