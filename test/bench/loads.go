@@ -72,6 +72,8 @@ func Loads() []Load {
 		bridged(myelin),
 		bridged(mosquitto),
 		withInit(),
+		recorded(),
+		quiet(),
 	}, historyLoads(), long, userLoads())
 }
 
@@ -91,6 +93,8 @@ func deliveries() []Load {
 	durable := pairs(1, 256, 500)
 	paced.Rate = 10_000
 	durable.Durable = true
+	slow := paced
+	slow.Rate = 500
 	both := paced
 	both.Durable = true
 	wildcards := pairs(1, 256, 50)
@@ -110,8 +114,9 @@ func deliveries() []Load {
 		{Name: "shared-q1", Title: "256 B, 1000 to 5 that share", Goal: 0.7, Plan: fan(load.Shared, 1000, 5, 1, 256, 2)},
 		{Name: "wildcards", Title: "100,000 wildcard filters", Goal: 0.6, Plan: wildcards},
 		{Name: "paced", Title: "10,000 messages/s", Goal: 0.9, Plan: paced, Figures: latency},
+		{Name: "slow", Title: "500 messages/s", Goal: 0.9, Plan: slow},
 		{Name: "durable", Title: "durable sessions", Goal: 0.8, Plan: durable, Keep: true},
-		{Name: "durable-paced", Title: "durable sessions, 10,000/s", Goal: 1, Plan: both, Keep: true, Figures: latency},
+		{Name: "durable-paced", Title: "durable sessions, 10,000/s", Goal: 0.95, Plan: both, Keep: true, Figures: latency},
 		secured("secured", "TLS, users and rules", 0.6, pairs(1, 256, 500)),
 		secured("secured-paced", "TLS, users and rules, 10,000/s", 0.9, paced),
 	}

@@ -3,8 +3,10 @@
 package bench
 
 import (
+	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -28,6 +30,29 @@ func (p *process) peak() (int64, error) { return p.readBytes("status", "VmHWM") 
 
 // wrote returns the bytes that the broker has written so far, to files and to sockets.
 func (p *process) wrote() (int64, error) { return p.readBytes("io", "wchar") }
+
+// wroteToDisk returns the bytes of the pages that the broker has changed in files so far.
+func (p *process) wroteToDisk() (int64, error) { return p.readBytes("io", "write_bytes") }
+
+// wakeups returns how often the threads of the broker have been given a processor.
+func (p *process) wakeups() (sum int64, _ error) {
+	files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", p.pid())) // the pattern is valid
+	if len(files) == 0 {
+		return 0, errors.New("/proc has no schedstat of the broker")
+	}
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			return 0, err
+		}
+		var ran, waited, turns int64
+		if _, err := fmt.Sscan(string(text), &ran, &waited, &turns); err != nil {
+			return 0, fmt.Errorf("read %s: %w", file, err)
+		}
+		sum += turns
+	}
+	return sum, nil
+}
 
 func (p *process) readBytes(file, name string) (int64, error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", p.pid(), file))

@@ -72,10 +72,16 @@ func launch(ctx context.Context, b Broker, l Load, core int, root string) (_ *pr
 	if p.argv, err = b.Command(p.setup); err != nil {
 		return nil, err
 	}
-	if core >= 0 {
-		p.argv = append([]string{"taskset", "-c", strconv.Itoa(core)}, p.argv...)
-	}
+	p.argv = onCore(core, p.argv)
 	return p, p.start(ctx, startWithin)
+}
+
+// onCore returns a command that runs argv on a core, or on any if core is negative.
+func onCore(core int, argv []string) []string {
+	if core < 0 {
+		return argv
+	}
+	return append([]string{"taskset", "-c", strconv.Itoa(core)}, argv...)
 }
 
 // start starts the program and waits until it listens.

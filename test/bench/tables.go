@@ -50,7 +50,7 @@ func (r *Report) summary() string {
 	brokers := r.with(Product, Rival, Earlier, Floor)
 	var rows [][]string
 	for _, l := range r.Loads {
-		if l.Goal != 0 || l.Init {
+		if l.Goal != 0 || (l.Init && len(l.Figures) == 0) {
 			rows = append(rows, across(brokers, func(b Broker) string { return r.cost(l, b) }, l.Title))
 		}
 	}
@@ -151,7 +151,7 @@ func (r *Report) method() string {
 func (r *Report) front() string {
 	brokers := r.with(Product, Rival)
 	brokers = brokers[:min(len(brokers), 3)]
-	shown := []string{"p2p-q0", "p2p-q1", "p2p-64k", "secured", "init"}
+	shown := []string{"p2p-q0", "p2p-q1", "p2p-64k", "secured", "init", "recorded"}
 	if leads := r.leads(); len(leads) > 0 {
 		shown = append(shown, leads[0].load.Name)
 	}
