@@ -20,7 +20,7 @@ STATIC_GO    = CGO_ENABLED=0 $(SHARED_GO)
 TOOL = $(GO) tool -modfile=tools/go.mod
 
 .DEFAULT_GOAL := all
-.PHONY: all check build build-32 deb release release-check run home home-faults test test-long test-all test-machine test-arm test-windows test-chart test-race test-kafka test-386 fuzz fmt fmt-check lint conformance interop interop-deps interop-zigbee2mqtt web-deps test-web load-web screenshots torture cluster-torture bridge-torture cells siege chaos stories bench bench-long bench-cluster bench-client docs reference clean help
+.PHONY: all check build build-32 deb release release-check run home home-faults test test-long test-all test-machine test-million test-arm test-windows test-chart test-race test-kafka test-386 fuzz fmt fmt-check lint conformance interop interop-deps interop-zigbee2mqtt web-deps test-web load-web screenshots torture cluster-torture bridge-torture cells siege chaos stories bench bench-long bench-cluster bench-client docs reference clean help
 
 all: fmt-check lint test ## check the format, lint and test; run it before a commit
 
@@ -102,7 +102,10 @@ test-machine: ## the package and the image in a Debian guest, with power cuts; n
 	tools/apt-install.sh qemu-system-x86 qemu-utils mmdebstrap debian-archive-keyring e2fsprogs buildah ca-certificates
 	DEB_COMPRESSION=none $(MAKE) --no-print-directory release PLATFORMS=linux/amd64 VERSION=v0.0.2
 	CGO_ENABLED=0 $(SHARED_ENV) test/machine/files.sh
-	$(STATIC_GO) test -tags machine -count=1 -timeout 2h -v -run '$(MACHINE)' ./test/machine
+	$(STATIC_GO) test -tags machine -count=1 -timeout 4h -v -run '$(MACHINE)' ./test/machine $(MACHINE_FLAGS)
+
+test-million: ## a million connections in that guest; needs 14 GiB
+	@$(MAKE) --no-print-directory test-machine MACHINE=Crowd MACHINE_FLAGS='-connections 1000000'
 
 PLATFORM_TEST = $(STATIC_GO) test -tags platforms -count=1 -timeout 30m ./test/platforms
 

@@ -23,7 +23,7 @@ cp test/machine/testdata/*.sh bin/release/compose.yaml "$files"
 cp bin/release/myelin_*_amd64.deb "$files/bin"
 cp bin/release/myelin_*_image.tar "$files/image.tar"
 cp "$old" "$files/released"
-GOARCH=amd64 go build -tags machine -o "$files/devices" ./test/machine/devices
+GOARCH=amd64 go build -tags machine -o "$files" ./test/machine/devices ./test/machine/crowd
 rm -f bin/machine/files
 mke2fs -q -t ext4 -d "$files" bin/machine/files 400M >/dev/null
 

@@ -27,8 +27,11 @@ type guest struct {
 	scenario string
 	base     string // the folder of guest.sh
 	disk     string
-	log      *os.File  // gets all lines of the console
-	clock    time.Time // what the hardware clock shows at a boot; zero: the right time
+	log      *os.File      // gets all lines of the console
+	clock    time.Time     // what the hardware clock shows at a boot; zero: the right time
+	memory   int           // in MiB
+	limit    time.Duration // of a boot
+	setting  string        // NAME=VALUE for the scenario, or ""
 }
 
 func newGuest(t *testing.T, scenario string) *guest {
@@ -48,7 +51,7 @@ func newGuest(t *testing.T, scenario string) *guest {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = log.Close() })
-	return &guest{t: t, scenario: scenario, base: base, disk: disk, log: log}
+	return &guest{t: t, scenario: scenario, base: base, disk: disk, log: log, memory: 1024, limit: bootLimit}
 }
 
 // boot runs a function of the scenario, which must succeed. The guest then shuts down.
@@ -62,7 +65,7 @@ func (g *guest) boot(function string) {
 func (g *guest) bootAndWatch(function string, watch func(line string) (cut bool)) {
 	g.t.Helper()
 	began := time.Now()
-	ctx, cutPower := context.WithTimeout(g.t.Context(), bootLimit)
+	ctx, cutPower := context.WithTimeout(g.t.Context(), g.limit)
 	defer cutPower()
 	qemu := g.emulator(ctx, function)
 	output, err := qemu.StdoutPipe()
@@ -112,10 +115,13 @@ func (g *guest) emulator(ctx context.Context, function string) *exec.Cmd {
 	options += " mitigations=off cryptomgr.notests init_on_alloc=0" // these only save time
 	options += fmt.Sprintf(" systemd.setenv=SCENARIO=%s systemd.setenv=FUNCTION=%s systemd.setenv=BOOTED_AT=%d",
 		g.scenario, function, time.Now().Unix())
+	if g.setting != "" {
+		options += " systemd.setenv=" + g.setting
+	}
 	qemu := exec.CommandContext(ctx, "qemu-system-x86_64",
 		// The guest's clock counts instructions, so a busy host does not make the guest miss its time limits.
 		"-accel", "tcg", "-icount", "shift=0",
-		"-cpu", "qemu64,+rdrand", "-m", "1024", "-nodefaults", "-nic", "none", "-display", "none",
+		"-cpu", "qemu64,+rdrand", "-m", fmt.Sprint(g.memory), "-nodefaults", "-nic", "none", "-display", "none",
 		"-serial", "stdio", "-no-reboot", "-rtc", "clock=vm,base="+clock.UTC().Format("2006-01-02T15:04:05"),
 		"-kernel", filepath.Join(g.base, "kernel"), "-append", options,
 		// The host's cache outlives the emulator, so the host need not sync.

@@ -3,6 +3,8 @@
 package machine
 
 import (
+	"flag"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -82,4 +84,15 @@ func TestSmallMachine(t *testing.T) {
 
 func TestCompose(t *testing.T) {
 	newGuest(t, "compose").boot("compose")
+}
+
+var connections = flag.Int("connections", 2000, "how many connections TestCrowd holds")
+
+func TestCrowd(t *testing.T) {
+	g := newGuest(t, "crowd")
+	g.setting = fmt.Sprint("CONNECTIONS=", *connections)
+	g.memory += *connections * 13 / 1024 // most is for the kernel's two sockets
+	g.limit += time.Duration(*connections) * 10 * time.Millisecond
+	// A shutdown would spend minutes on closing the sockets of the clients.
+	g.bootAndWatch("crowd", func(line string) bool { return line == "the crowd has left" })
 }
