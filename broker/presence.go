@@ -60,17 +60,14 @@ func (w *worker) publishPresence(p *packet.Publish) {
 	p.At = w.now
 	p.Nano = w.nowFraction()
 	m := publication{msg: p, copies: copies{kept: p}, entry: w.find(p.Topic()), kind: sess.Irreplaceable}
-	m.inbound = store.Inbound{Presence: true, Unawaited: !w.b.awaitsPresence(m.entry, store.SaysOnline(p))}
+	m.inbound = store.Inbound{Presence: true, Unawaited: !w.b.awaitsPresence(m.entry)}
 	w.withholdPresence(m)
 }
 
-// awaitsPresence reports whether a subscriber needs a presence message committed now. Otherwise the message waits for
-// another write to the disk. The history never needs the commit. Only durable subscribers need it for an "offline",
-// because the next start publishes that message again.
-func (b *Broker) awaitsPresence(e *route.Entry[*session], online bool) bool {
-	return len(e.Groups) > 0 || slices.ContainsFunc(e.Subs, func(sub route.Sub[*session]) bool {
-		return !b.isHistory(sub.To) && (online || sub.Opts&route.Durable != 0)
-	})
+// awaitsPresence reports whether a presence message has a subscriber other than the history. If not, the message may
+// wait for another write to the disk.
+func (b *Broker) awaitsPresence(e *route.Entry[*session]) bool {
+	return len(e.Groups) > 0 || slices.ContainsFunc(e.Subs, func(sub route.Sub[*session]) bool { return !b.isHistory(sub.To) })
 }
 
 // recoverPresence does nothing, because the store of a cluster publishes the presence messages.

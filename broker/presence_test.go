@@ -191,6 +191,29 @@ func TestPresenceAfterCrash(t *testing.T) {
 	})
 }
 
+func TestACrashDoesNotProlongAConnection(t *testing.T) {
+	t.Parallel()
+	eachSite(t, []int{1}, func(t *testing.T, x *site) {
+		fs := vfs.NewCrashableMem()
+		x.o.SysClients = true
+		x.o.SaveInterval = time.Minute
+		x.disks[0] = fs
+		x.start()
+		lamp := x.connect(0, packet.Connect{ClientID: "lamp"})
+		time.Sleep(2 * time.Minute)
+		x.drop(lamp)
+		x.connect(0, packet.Connect{ClientID: "unsaved"})
+		x.settle()
+		crashed := fs.CrashClone(vfs.CrashCloneCfg{})
+		x.stop()
+		x.disks[0] = crashed
+		x.start()
+		heard := x.listen(0)
+		x.settle()
+		expectSaid(t, heard(), "lamp offline connection lost")
+	})
+}
+
 // No "offline" would follow an "online" that a crash has taken back.
 func TestPresenceWaitsForItsCommit(t *testing.T) {
 	t.Parallel()

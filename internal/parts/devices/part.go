@@ -86,7 +86,8 @@ func (s *service) start(context.Context) (stop func(), err error) {
 		saved := started
 		save := func() {
 			now := time.Now()
-			s.visits.findLasting(s.Broker, now.Sub(saved))
+			period := max(now.Sub(saved), now.Round(0).Sub(saved)) // only the wall clock runs during a suspension
+			s.visits.findLasting(s.Broker, period)
 			file.save(s.visits, time.Now())
 			saved = now
 		}

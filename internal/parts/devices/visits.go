@@ -113,11 +113,20 @@ func (s *visits) note(x snapshot.Visit) {
 	}
 	hasUnstoredUser := v.User != "" && v.UserID == 0
 	isOrdinaryBeginning := v.Ended == 0 && old == nil && !v.Passing && v.Gateway == "" && !hasUnstoredUser
-	if isOrdinaryBeginning { // noteLasting finds it in the broker
+	if isOrdinaryBeginning && s.isLoaded() { // noteLasting finds it in the broker
 		return
 	}
 	if !v.Passing || v.UserID != 0 {
 		s.put(v, true)
+	}
+}
+
+func (s *visits) isLoaded() bool {
+	select {
+	case <-s.loaded:
+		return true
+	default:
+		return false
 	}
 }
 

@@ -72,11 +72,13 @@ func isMissing(err error) bool {
 }
 
 // postponePresence reports whether the commit of a presence message may wait, and notes an "online" for CommitPresence.
-// On a full disk an "online" does not wait, because CommitPresence could then delay a subscriber for long. The caller
-// holds mu.
+// The caller holds mu.
+//
+// An "offline" waits only together with its "online". Otherwise a crash would make the connection seem to last until
+// the next start. On a full disk an "online" does not wait, because CommitPresence could delay a subscriber for long.
 func (e *Engine) postponePresence(m *packet.Publish) bool {
 	if !store.SaysOnline(m) {
-		return true
+		return e.open.retained[string(m.Topic())] != nil
 	}
 	if e.space.full.Load() || e.stuck() {
 		return false
