@@ -402,6 +402,12 @@ func TestReadStopped(t *testing.T) {
 	c.commit(1, []byte("second"))
 	c.commit(1, []byte("last"))
 	c.awaitEqualLogs()
+	c.await("no node copies the log", func() bool { // see aloneTime
+		return !slices.ContainsFunc(c.nodes, func(m *Mesh) bool {
+			_, g := m.raftGroup(logAccount)
+			return g.Paused || g.CatchingUp
+		})
+	})
 	c.kill(0, 1, 2)
 	for i, o := range c.options {
 		var got [][]byte
