@@ -1,8 +1,11 @@
 package cluster
 
 import (
+	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
+	"hash/crc32"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,6 +14,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/core/store/replicated"
+	"github.com/myelin-mqtt/myelin/internal/core/store/storetest"
 	"github.com/myelin-mqtt/myelin/test/simulated"
 	"github.com/myelin-mqtt/myelin/test/wait"
 )
@@ -78,6 +82,48 @@ func TestANodeRecoversItsState(t *testing.T) {
 		}
 		recoverNode(t, net.Join("c"), dir, "MANIFEST")
 	})
+}
+
+// misreading is a network whose log has "wrong" in the place of "right", with valid checksums.
+type misreading struct{ Network }
+
+func (m misreading) Follow(ctx context.Context, after uint64, apply func(uint64, []byte) error) (bool, error) {
+	return m.Network.Follow(ctx, after, func(position uint64, block []byte) error {
+		body := bytes.ReplaceAll(block[:len(block)-crc32.Size], []byte("right"), []byte("wrong"))
+		return apply(position, binary.BigEndian.AppendUint32(body, crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli))))
+	})
+}
+
+// TestADistrustedNodeIsReplaced follows docs/reference/cluster.md for states that differ while no majority agrees.
+func TestADistrustedNodeIsReplaced(t *testing.T) {
+	net := simulated.New("log")
+	a := startNode(t, net.Join("a"), t.TempDir(), "auto")
+	storetest.Change(t, a.engine.Catalog(), "", storetest.Put("user", "ada", 0))
+	connect(t, a.Broker, "s").subscribe(1, "t").Close(t.Context())
+	t.Run("it differs", func(t *testing.T) {
+		b := startNode(t, misreading{net.Join("b")}, t.TempDir(), "auto")
+		connect(t, a.Broker, "p").publish(1, true, "right")
+		wait.Until(t, "verify finds the difference", func() bool {
+			_, err := a.Verify(t.Context())
+			return errors.Is(err, ErrDiverged)
+		})
+		connect(t, b.Broker, "q").publish(1, false, "meanwhile")
+	})
+
+	b := startNode(t, net.Join("b"), t.TempDir(), "auto")
+	wait.NoError(t, "the nodes agree", func() error {
+		_, err := a.Verify(t.Context())
+		return err
+	})
+	connect(t, b.Broker, "p").publish(1, false, "afterwards")
+	s := connect(t, b.Broker, "s")
+	s.expect("right")
+	s.expect("meanwhile")
+	s.expect("afterwards")
+	connect(t, b.Broker, "late").subscribe(1, "t").expect("right")
+	if user, err := b.engine.Catalog().Get("user"); err != nil || string(user.Value) != "ada" {
+		t.Errorf("the new node has the user %q, %v; want ada", user.Value, err)
+	}
 }
 
 func TestVerifyNamesAStuckNode(t *testing.T) {
