@@ -103,7 +103,7 @@ func (c *conn) storeSubscriptions(w *worker, p *packet.Subscribe, codes []packet
 	var since mark
 	if c.b.shape.routesInStore() {
 		since = c.expectRetained(p, codes)
-		// The store routes by the subscriptions before the session has them, and stillEntitled would deny these messages.
+		// The store routes by the subscriptions before the session has them, so stillEntitled must wait.
 		if since == (mark{}) && c.s.rechecksFilters() {
 			since = c.s.holdForRetained()
 		}

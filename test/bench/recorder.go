@@ -24,8 +24,8 @@ func recorded() Load {
 	return l
 }
 
-// tryRecorded delivers a fixed number of messages, and counts the CPU time until all are recorded. A recorder that falls
-// behind thus saves its broker nothing.
+// tryRecorded delivers a fixed number of messages, and counts the CPU time until all are recorded. A recorder that
+// falls behind thus saves its broker nothing.
 func tryRecorded(x *trial) error {
 	if err := x.storeRole(); err != nil {
 		return err
