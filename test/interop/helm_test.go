@@ -165,3 +165,61 @@ func TestChartRuns(t *testing.T) {
 		outputOf(t, k.command(0, "/myelin", "ctl", "cluster", "verify"))
 	})
 }
+
+// TestChartClaims follows the steps of docs/tasks/kubernetes.md that delete a claim: it replaces a volume, removes the
+// last node, and adds that node again. A user and its queue must outlast them.
+func TestChartClaims(t *testing.T) {
+	isolate(t, func() {
+		k := newKubelet(t)
+		file := t.TempDir() + "/cluster.secret"
+		execute(t, "myelin", "cluster", "secret", file)
+		secret, err := os.ReadFile(file)
+		must(t, err)
+		k.secrets["keys"] = map[string]string{"cluster.secret": string(secret)}
+		four := render(t, "replicas=4,secret=keys,init=myelin")
+		k.apply(four)
+		k.awaitReady(0, 1, 2, 3)
+		ctl := func(pod int, line string) *exec.Cmd { return k.command(pod, strings.Fields("/myelin ctl "+line)...) }
+		var user struct{ Password, CA string }
+		must(t, json.Unmarshal([]byte(outputOf(t, ctl(0, "user add lamp --json"))), &user))
+		outputOf(t, ctl(0, "subscription add reader devices/lamp/step --qos 2 --create --user lamp"))
+		publish := func(pod int, payload string) { outputOf(t, ctl(pod, "pub --qos 2 devices/lamp/step "+payload)) }
+		publish(0, "installed")
+
+		k.preStop(0)
+		k.stop(0)
+		k.deleteClaims(0)
+		k.start(0)
+		k.awaitReady(0, 1, 2, 3)
+		publish(0, "replaced")
+
+		outputOf(t, ctl(0, "cluster drain myelin-3 --permanent --wait 2m"))
+		k.apply(render(t, "replicas=3,secret=keys,init=myelin"))
+		k.preStop(3)
+		k.stop(3)
+		wait.NoError(t, "the removal of the node", func() error { return ctl(0, "cluster remove myelin-3").Run() })
+		k.deleteClaims(3)
+		k.awaitReady(0, 1, 2)
+		publish(0, "removed")
+
+		k.apply(four)
+		k.awaitReady(0, 1, 2, 3)
+		publish(3, "added")
+
+		trusted := &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "myelin"}
+		trusted.RootCAs.AppendCertsFromPEM([]byte(user.CA))
+		arrived := make(chan string, 100)
+		c, err := mqtt.Dial(t.Context(), "mqtts://"+k.pods[3].address+":8883", mqtt.Options{
+			TLS: trusted, ClientID: "reader", Username: "lamp", Password: []byte(user.Password), SessionExpiry: time.Hour,
+			ConnectTimeout: wait.Patience, OnMessage: func(m *mqtt.Received) { arrived <- string(m.Payload) },
+		})
+		must(t, err)
+		defer c.Close()
+		for _, want := range []string{"installed", "replaced", "removed", "added"} {
+			if got := wait.Receive(t, "the message "+want, arrived); got != want {
+				t.Fatalf("got the message %q, want %q", got, want)
+			}
+		}
+		outputOf(t, ctl(0, "cluster verify"))
+	})
+}

@@ -290,3 +290,12 @@ func (k *kubelet) stop(i int) {
 	k.publishNames()
 	execute(k.t, "ip", "link", "delete", p.network)
 }
+
+// deleteClaims deletes the volumes that a stopped pod has from claims.
+func (k *kubelet) deleteClaims(i int) {
+	for _, m := range k.container().VolumeMounts {
+		if slices.ContainsFunc(k.set().Spec.VolumeClaimTemplates, func(o object) bool { return o.Metadata.Name == m.Name }) {
+			must(k.t, os.RemoveAll(k.root(i)+m.MountPath))
+		}
+	}
+}

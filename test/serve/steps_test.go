@@ -146,6 +146,56 @@ func TestStepsAfterAJoinWithTooManyMessages(t *testing.T) {
 	}
 }
 
+func TestStepsFromALeafToANode(t *testing.T) {
+	need.Long(t)
+	s := newSiteWithUsers(t, 3)
+	defer s.stop()
+	s.start()
+	s.ctl("user-add", values{"user": "far", "password": "secret", "kind": "app"})
+	s.queueFor("office")
+	leafOf := func(url, name, data string) *site {
+		leaf := s.newcomer("", data)
+		leaf.restart(map[string]string{
+			"leaf-join": url, "leaf-name": "leaf-" + name, "leaf-out": "to/office",
+			"leaf-user": "far", "leaf-password-file": passwordFile(t),
+		})
+		return leaf
+	}
+	refusedLeaf := func(name, hint string) (data string) {
+		data = t.TempDir()
+		leaf := leafOf(unreachableURL(), name, data)
+		leaf.queueFor(name)
+		leaf.publishTo("office", name+" 1", name+" 2")
+		leaf.stop()
+		s.newcomer(name, data).failsToStart(hint)
+		return data
+	}
+
+	data := refusedLeaf("oslo", "start it as a leaf to forward them")
+	leaf := leafOf(s.nodes[0].url, "oslo", data)
+	leaf.at(0).shows("forwards", nil, `"state":"up","backlog":0,`)
+	leaf.stop()
+	oslo := s.newcomer("oslo", data)
+	oslo.start()
+	defer oslo.stop()
+
+	data = refusedLeaf("bergen", "start it alone and run `myelin ctl client remove '$leaf'`")
+	alone := s.newcomer("", data)
+	alone.start()
+	command(t, "ctl", "client", "remove", "$leaf", "--data", data)
+	alone.stop()
+	bergen := s.newcomer("bergen", data)
+	bergen.start()
+	defer bergen.stop()
+
+	bergen.delivers("office", "open", "oslo 1", "oslo 2")
+	s.delivers("oslo", "open")
+	s.delivers("bergen", "open")
+	if s.knows("$leaf") {
+		t.Error("the cluster has the session $leaf")
+	}
+}
+
 // interruption is an input that calls a function and then fails.
 type interruption func()
 
