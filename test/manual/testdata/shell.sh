@@ -85,7 +85,7 @@ observe() {
 
 briefly() {
 	if [ "$1" = bench ]; then
-		"$PROGRAM" "$@" --warm-up 0s --duration 100ms --rate 100 --rounds 1
+		"$PROGRAM" "$@" --warm-up 0s --count 10 --duration 1m --rate 100 --rounds 1
 	else
 		"$PROGRAM" "$@" --count 3
 	fi
