@@ -72,7 +72,7 @@ TEST = $(SHARED_GO) test -ldflags '-s -w' -toolexec 'env GOGC=400' -vet=off -p $
 
 test: ## the tests of the module, without their long forms; of many similar cases they try a sample
 	@began=$$(date +%s); result=passed; \
-	CGO_ENABLED=0 $(TEST) $(if $(EXCEPT),$$($(GO) list $(PACKAGES) | grep -v '/$(EXCEPT)$$'),$(PACKAGES)) || result=FAILED; \
+	CGO_ENABLED=0 $(TEST) -timeout 30m $(if $(EXCEPT),$$($(GO) list $(PACKAGES) | grep -v '/$(EXCEPT)$$'),$(PACKAGES)) || result=FAILED; \
 	echo "The tests have $$result, in $$(($$(date +%s) - began)) seconds."; \
 	[ $$result = passed ]
 
