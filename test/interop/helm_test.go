@@ -183,7 +183,7 @@ func TestChartClaims(t *testing.T) {
 		var user struct{ Password, CA string }
 		must(t, json.Unmarshal([]byte(outputOf(t, ctl(0, "user add lamp --json"))), &user))
 		outputOf(t, ctl(0, "subscription add reader devices/lamp/step --qos 2 --create --user lamp"))
-		publish := func(pod int, payload string) { outputOf(t, ctl(pod, "pub --qos 2 devices/lamp/step "+payload)) }
+		publish := func(pod int, payload string) { outputOf(t, ctl(pod, "pub --qos 2 -t devices/lamp/step -m "+payload)) }
 		publish(0, "installed")
 
 		k.preStop(0)
