@@ -120,7 +120,8 @@ func (p *withheldPresence) awaitCommit(x *withheldMessage) {
 	}
 }
 
-// commitPresence commits the "online" messages that the store has postponed. Unless it is done, the store calls c.
+// commitPresence commits the "online" messages that the store has postponed. If done is false, the store calls c
+// after the commit.
 func (b *Broker) commitPresence(c store.Completer) (done bool) {
 	k := b.optional.committer
 	return k == nil || k.CommitPresence(c)

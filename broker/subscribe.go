@@ -103,7 +103,8 @@ func (c *conn) storeSubscriptions(w *worker, p *packet.Subscribe, codes []packet
 	var since mark
 	if c.b.shape.routesInStore() {
 		since = c.expectRetained(p, codes)
-		// The store routes by the subscriptions before the session has them, so stillEntitled must wait.
+		// The store delivers messages for a new subscription before the session has that subscription. Hold these
+		// messages until the SUBACK, because stillEntitled would deny them.
 		if since == (mark{}) && c.s.rechecksFilters() {
 			since = c.s.holdForRetained()
 		}
