@@ -20,6 +20,7 @@ type Clock struct {
 	start     atomic.Int64  // the Clock's time at origin
 	slept     atomic.Int64  // nanoseconds of suspension since origin, as of the last Check
 	offset    atomic.Int64  // wall clock minus Clock, as of the last Check
+	measured  atomic.Int64  // the last result of measureOffset
 	untrusted atomic.Bool   // the wall clock shows an earlier time than one that was recorded
 }
 
@@ -48,7 +49,21 @@ func (c *Clock) Elapsed() time.Duration { return time.Since(c.origin) + time.Dur
 
 // Wall converts a reading of the Clock to wall-clock time, using the current offset between the two clocks.
 func (c *Clock) Wall(at int64) time.Time {
-	return c.wall().Round(0).Add(time.Duration(at - c.Now())).UTC()
+	return time.Unix(0, at).Add(time.Duration(c.measureOffset())).UTC()
+}
+
+// measureOffset returns the wall clock minus the Clock. The thread may be descheduled between the readings of the two
+// clocks, so the readings give only a range. The previous result stands while it lies in that range.
+func (c *Clock) measureOffset() int64 {
+	previous := c.measured.Load()
+	before := c.Now()
+	wall := c.wall().UnixNano()
+	after := c.Now()
+	offset := min(max(previous, wall-after), wall-before)
+	if offset != previous {
+		c.measured.CompareAndSwap(previous, offset)
+	}
+	return offset
 }
 
 // Change is what has happened to the machine's clocks between two calls of Check.
@@ -70,7 +85,7 @@ func (c *Clock) Check() Change {
 	if slept := int64(suspended() - c.sleep); slept-c.slept.Load() >= int64(minJump/10) {
 		x.Slept = time.Duration(slept - c.slept.Swap(slept))
 	}
-	offset := c.wall().UnixNano() - c.Now()
+	offset := c.measureOffset()
 	if jump := time.Duration(offset - c.offset.Load()); jump.Abs() >= minJump {
 		x.Jump = jump
 		c.offset.Store(offset)

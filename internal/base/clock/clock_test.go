@@ -120,3 +120,26 @@ func TestAnchorsWithoutUptime(t *testing.T) {
 		}
 	}
 }
+
+// TestPauseBetweenReadings checks that a thread which is descheduled while it reads the clocks does not shift times.
+func TestPauseBetweenReadings(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var before, after time.Duration
+		c := NewWith(func() time.Time {
+			time.Sleep(before)
+			defer time.Sleep(after)
+			return time.Now()
+		})
+		at := c.Now()
+		want := c.Wall(at)
+		for _, pause := range []*time.Duration{&after, &before} {
+			*pause = 5 * time.Second
+			if got := c.Wall(at); !got.Equal(want) {
+				t.Errorf("got %v, want %v", got, want)
+			}
+			if got := c.Check().Jump; got != 0 {
+				t.Errorf("the pause counts as a jump of %v", got)
+			}
+		}
+	})
+}
