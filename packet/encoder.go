@@ -39,7 +39,6 @@ type Encoder struct {
 	heads  uint8 // set of forms whose head is encoded
 	whole  uint8 // set of forms whose frame includes the payload
 	large  bool  // a buffer is larger than maxIdle
-	frame  [forms][]byte
 	buf    [forms][]byte
 	head   [forms]uint32 // size of the head
 	idAt   [forms]uint32
@@ -52,9 +51,6 @@ func (e *Encoder) Reset(p *Publish, expiry uint32) {
 	e.expiry = expiry
 	e.heads = 0
 	e.whole = 0
-	if p == nil || e.large {
-		e.frame = [forms][]byte{} // it may refer to the last packet
-	}
 	if e.large {
 		e.buf = [forms][]byte{}
 		e.large = false
@@ -66,41 +62,43 @@ func (e *Encoder) Reset(p *Publish, expiry uint32) {
 //
 // For each receiver, copy b and call PatchFlags on the copy. If idAt is not 0, also call PatchID.
 func (e *Encoder) Frame(f Form) (b []byte, idAt int) {
-	if e.whole>>f&1 == 0 {
-		e.Head(f)
-		if e.whole>>f&1 == 0 {
-			e.buf[f] = append(e.buf[f], e.p.Payload()...)
-			e.frame[f] = e.buf[f]
-			e.whole |= 1 << f
-			e.large = e.large || cap(e.buf[f]) > maxIdle
-		}
+	_, idAt = e.Head(f)
+	if e.arrivedIn(f) {
+		return e.p.b, idAt
 	}
-	return e.frame[f], int(e.idAt[f])
+	if e.whole>>f&1 == 0 {
+		e.buf[f] = append(e.buf[f], e.p.Payload()...)
+		e.whole |= 1 << f
+		e.large = e.large || cap(e.buf[f]) > maxIdle
+	}
+	return e.buf[f], idAt
 }
 
 // Head returns the packet in form f up to its payload, for callers that send large payloads without copying them. The
 // results are used in the same way as the results of Frame.
 func (e *Encoder) Head(f Form) (b []byte, idAt int) {
 	if e.heads>>f&1 == 0 {
+		if e.arrivedIn(f) {
+			if f&FormID != 0 {
+				idAt = int(e.p.topicEnd)
+			}
+			return e.p.b[:e.p.payloadAt], idAt
+		}
 		e.encode(f)
 	}
-	return e.frame[f][:e.head[f]], int(e.idAt[f])
+	return e.buf[f][:e.head[f]], int(e.idAt[f])
+}
+
+// arrivedIn reports whether the received bytes can be sent in form f.
+func (e *Encoder) arrivedIn(f Form) bool {
+	have, asIs := e.p.Form()
+	return asIs && have == f && (e.p.expiryAt == 0 || e.p.expiry == e.expiry)
 }
 
 func (e *Encoder) encode(f Form) {
 	p := e.p
 	e.heads |= 1 << f
 	e.idAt[f] = 0
-	if have, asIs := p.Form(); asIs && have == f && (p.expiryAt == 0 || p.expiry == e.expiry) {
-		e.frame[f] = p.b
-		e.head[f] = p.payloadAt
-		if f&FormID != 0 {
-			e.idAt[f] = p.topicEnd
-		}
-		e.whole |= 1 << f
-		e.large = e.large || len(p.b) > maxIdle // so that Reset releases it
-		return
-	}
 	o := PublishOpts{Expiry: e.expiry, NoPayload: true}
 	v := V311
 	if f&FormID != 0 {
@@ -110,7 +108,6 @@ func (e *Encoder) encode(f Form) {
 		v = V5
 	}
 	e.buf[f] = appendPublish(e.buf[f][:0], p, v, &o, false)
-	e.frame[f] = e.buf[f]
 	e.head[f] = uint32(len(e.buf[f]))
 	e.large = e.large || cap(e.buf[f]) > maxIdle
 	if f&FormID != 0 {

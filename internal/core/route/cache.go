@@ -53,6 +53,7 @@ type Cache[T comparable] struct {
 	tags    []slotTags
 	weight  int // subscribers in all entries
 	hand    int // the next slot for Sweep
+	lastHit int // the slot to try first, because a busy publisher repeats its topic
 	walker  walker[T]
 	merger  merger[T]
 	scratch Entry[T]
@@ -84,10 +85,14 @@ func NewCache[T comparable](t *Table[T], slots int) *Cache[T] {
 // Find returns who gets a message with this topic name. The entry is valid until the next Find, and does not refer to
 // name. Find takes no lock, and allocates nothing if the name is cached.
 func (c *Cache[T]) Find(name []byte) *Entry[T] {
-	h := maphash.Bytes(c.t.seed, name)
 	epoch := c.t.epoch.Load() // before the search: if the table changes meanwhile, the result is outdated but not wrong
+	if e := c.entries[c.lastHit]; e != nil && e.epoch == epoch && e.name == string(name) {
+		return e
+	}
+	h := maphash.Bytes(c.t.seed, name)
 	i, known := c.slot(name, h)
 	if known && c.entries[i].epoch == epoch {
+		c.lastHit = i
 		return c.entries[i]
 	}
 	return c.miss(name, h, epoch, i, known)
