@@ -55,7 +55,9 @@ type UserPassword struct {
 }
 
 func importUsers(ctx context.Context, e editor, in *importIn) (Import, error) {
-	r, err := e.Import(ctx, e.by, []byte(in.File), in.Prune, in.DryRun)
+	text := []byte(in.File)
+	in.File = "..." // as the audit log shows it; a large file would stay in memory twice
+	r, err := e.Import(ctx, e.by, text, in.Prune, in.DryRun)
 	answer := Import{
 		Stored: !in.DryRun, Added: r.Added, Changed: r.Changed, Unchanged: r.Unchanged, Removed: r.Removed,
 		Passwords: make([]UserPassword, len(r.Passwords)), Reopened: r.Reopened, LeftOut: r.LeftOut, Warnings: r.Warnings,
