@@ -2,6 +2,7 @@ package broker
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -268,6 +269,7 @@ func TestPresenceWaitsForItsCommit(t *testing.T) {
 	}
 }
 
+// The history does not count as a subscriber.
 func TestPresenceWithoutSubscriberIsCommittedForTheFirst(t *testing.T) {
 	t.Parallel()
 	eachSite(t, []int{1}, func(t *testing.T, x *site) {
@@ -284,6 +286,12 @@ func TestPresenceWithoutSubscriberIsCommittedForTheFirst(t *testing.T) {
 		x.o.SysClients = true
 		x.o.SaveInterval = time.Hour
 		x.start()
+		history := forProgram{x.nodes[0].Broker}.Forward(store.HistoryID)
+		x.nodes[0].forwards.History.Store(true)
+		filters := []ForwardFilter{{Filter: store.AllPresence, QoS: 1}}
+		if err := errors.Join(history.Reserve(1<<20), history.Subscribe(t.Context(), filters)); err != nil {
+			t.Fatal(err)
+		}
 		finish := sync.OnceFunc(func() { close(synced) })
 		defer finish()
 		time.Sleep(3 * time.Second)
@@ -294,6 +302,9 @@ func TestPresenceWithoutSubscriberIsCommittedForTheFirst(t *testing.T) {
 		if n := syncs.Load(); n != 0 {
 			t.Fatalf("got %d syncs without a subscriber, want none", n)
 		}
+		if s, _ := x.nodes[0].Session(store.HistoryID); s.Queued != 3 {
+			t.Errorf("got %d messages for the history, want 3", s.Queued)
+		}
 		newcomer := x.connect(0, packet.Connect{ClientID: unseen(9, "").ClientID})
 		newcomer.subscribe(store.AllPresence, 1)
 		heard := x.listen(0)
@@ -302,6 +313,38 @@ func TestPresenceWithoutSubscriberIsCommittedForTheFirst(t *testing.T) {
 		finish()
 		expectSaid(t, x.collect(newcomer), "lamp online")
 		expectSaid(t, heard(), "lamp online")
+	})
+}
+
+// A subscriber that arrives between the routing of an "online" and its release gets the message, once it is committed.
+func TestSubscriptionOvertakesPostponedPresence(t *testing.T) {
+	t.Parallel()
+	eachSite(t, []int{1}, func(t *testing.T, x *site) {
+		fs := vfs.NewCrashableMem()
+		x.o.SysClients = true
+		x.o.SaveInterval = time.Hour
+		x.disks[0] = fs
+		x.start()
+		b := x.nodes[0]
+		time.Sleep(3 * time.Second)
+		w := b.borrow()
+		p := store.Online(store.PresenceTopic("lamp"), nil, "lamp", "", "", time.Now())
+		m := publication{msg: p, copies: copies{kept: p}, entry: w.find(p.Topic())}
+		m.inbound = store.Inbound{Presence: true, Unawaited: true}
+		heard := x.listen(0)
+		x.settle()
+		w.withholdPresence(m)
+		b.giveBack(w)
+		x.settle()
+		expectSaid(t, heard(), "lamp online")
+
+		crashed := fs.CrashClone(vfs.CrashCloneCfg{})
+		x.stop()
+		x.disks[0] = crashed
+		x.start()
+		heard = x.listen(0)
+		x.settle()
+		expectSaid(t, heard(), "lamp offline "+store.BrokerFailed)
 	})
 }
 

@@ -30,9 +30,9 @@ type group struct {
 	sync    bool  // a caller waits for it, or it must reach the disk soon
 	flush   bool  // sync even if the durability is Async
 	lazy    bool  // only tick has asked for the commit
+	gathers bool  // its messages wait for more, see expectsMore
 
 	postponedOnline bool // see postponePresence
-	gathers         bool // its messages wait for more, see expectsMore
 	committed       bool
 
 	settled int           // no caller waits for the entries before this index
