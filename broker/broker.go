@@ -224,14 +224,7 @@ func (b *Broker) Serve(ctx context.Context) error {
 	case <-ctx.Done():
 	case <-b.closed:
 	}
-	done := make(chan struct{})
-	go func() {
-		stop()
-		close(done)
-	}()
-	select {
-	case <-done:
-	case <-time.After(closeTime):
+	if !endsInTime(stop) {
 		b.log.Error("a goroutine of the broker has not ended, shutting down without it")
 	}
 	return nil
@@ -241,6 +234,21 @@ func (b *Broker) Serve(ctx context.Context) error {
 // if the connections have used up the grace period. A short time is safe, because all acknowledged messages are already
 // stored.
 const closeTime = time.Second
+
+// endsInTime runs f in a goroutine, and reports whether f returns within closeTime.
+func endsInTime(f func()) bool {
+	done := make(chan struct{})
+	go func() {
+		f()
+		close(done)
+	}()
+	select {
+	case <-done:
+		return true
+	case <-time.After(closeTime):
+		return false
+	}
+}
 
 // drain disconnects all clients, waits up to Options.ShutdownGrace for their connections to end, and closes the store.
 func (b *Broker) drain() {
@@ -262,7 +270,11 @@ func (b *Broker) drain() {
 	err := b.net.Close(ctx)
 	close(b.drained)
 	if errors.Is(err, transport.ErrStuck) {
-		b.log.Error("a connection has not ended in time, closing the store later", "err", err)
+		b.log.Error("a connection has not ended in time, closing the store later", "err", err,
+			"connections", b.net.Stats().Sockets, "hint", "if many connections remain, raise shutdown_grace")
+		if k := b.optional.committer; k != nil && !endsInTime(k.SavePostponed) { // the program may exit next
+			b.log.Error("the store has not written its postponed messages in time")
+		}
 		go func() {
 			_ = b.net.Close(context.Background()) // without a time limit
 			b.closeStore(closeTime)

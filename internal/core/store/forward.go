@@ -229,6 +229,8 @@ type Committer interface {
 	AwaitCommit(lsn uint64, c Completer) (done bool)
 	// CommitPresence completes when the "online" messages that were published as Inbound.Unawaited are durable.
 	CommitPresence(c Completer) (done bool)
+	// SavePostponed waits until all changes so far are committed, unless the disk has no room for them.
+	SavePostponed()
 }
 
 // Peeker is implemented by an Engine that can show the head of a queue.

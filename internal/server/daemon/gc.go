@@ -132,6 +132,9 @@ func manageHeap(env []string, node bool) (stop func()) {
 			ticks++
 			if ticks%tidyEvery == 0 && h.surplus(s) {
 				debug.FreeOSMemory()
+				if ctx.Err() != nil { // a large heap would delay the stop
+					return
+				}
 				debug.FreeOSMemory() // pooled objects survive one collection
 				h.left = h.read().slack()
 			}

@@ -26,7 +26,7 @@ func (e *Engine) Backup(ctx context.Context, dir string) error {
 		return err
 	}
 	defer e.users.Done()
-	e.savePostponed()
+	e.SavePostponed()
 	WarnOfSkippedLinks(e.log, e.o.Dir)
 	return createAtomically(dir, e.o.Dir, func(to string) (err error) {
 		defer catchPanic(&err, "")

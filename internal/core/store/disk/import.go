@@ -95,7 +95,7 @@ func add(ctx context.Context, dir string, lines func(was Contents, yield func(li
 		e.mu.Lock()
 		e.raiseFormat(idFormat)
 		e.mu.Unlock()
-		e.savePostponed()
+		e.SavePostponed()
 	}
 	if err := e.db.Flush(); err != nil {
 		return n, fmt.Errorf("flush the store: %w", err)

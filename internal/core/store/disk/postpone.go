@@ -156,8 +156,8 @@ func (g *group) saveRetained(topic []byte, m *packet.Publish) {
 	}
 }
 
-// savePostponed waits until all changes so far are committed, unless the disk has no room for them.
-func (e *Engine) savePostponed() {
+// SavePostponed implements store.Committer.
+func (e *Engine) SavePostponed() {
 	var p pending
 	p.moved.L = &p.mu
 	e.mu.Lock()
