@@ -15,6 +15,7 @@ import (
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // hidden is a part of each secret in these tests.
@@ -78,10 +79,17 @@ func (s *site) at(node int) *testNode {
 	return &testNode{t: s.t, dir: flags[slices.IndexFunc(flags, func(f config.Flag) bool { return f.Name == "data" })].Value}
 }
 
+// refuses checks the error of an operation at the first node. After the monitor has moved, a node answers 503 until it
+// has polled the others.
 func (s *watchedSite) refuses(name string, v values, status int, detail string) {
 	s.t.Helper()
-	_, err := s.at(0).ctl(name, v)
-	p, _ := errors.AsType[api.Problem](err)
+	var err error
+	var p api.Problem
+	wait.Until(s.t, "the node to reach the monitor", func() bool {
+		_, err = s.at(0).ctl(name, v)
+		p, _ = errors.AsType[api.Problem](err)
+		return p.Status != http.StatusServiceUnavailable
+	})
 	if p.Status != status || !strings.Contains(p.Detail, detail) || strings.Contains(p.Detail, hidden) {
 		s.t.Errorf("%s %v: %d %v, want %d %s", name, v, p.Status, err, status, detail)
 	}

@@ -43,8 +43,9 @@ END
 	find_messages beside
 
 	[ "$(property NRestarts)" = 0 ]
-	echo stopping
+	SECONDS=0
 	systemctl stop myelin
+	echo "stopped after $SECONDS s of the guest's clock"
 	[ "$(property Result)" = success ]
 	omits 'oom-kill\|atchdog\|level=ERROR' journal
 	journal | tail -n 20
