@@ -168,3 +168,30 @@ func (e *Engine) SavePostponed() {
 	e.mu.Unlock()
 	_ = p.wait(0) // what was acknowledged is on the disk all the same
 }
+
+// postponePresence reports whether the commit of a presence message may wait, and notes an "online" for CommitPresence.
+// The caller holds mu.
+//
+// An "offline" waits only together with its "online". Otherwise a crash would make the connection seem to last until
+// the next start. On a full disk an "online" does not wait, because CommitPresence could delay a subscriber for long.
+func (e *Engine) postponePresence(m *packet.Publish) bool {
+	if !store.SaysOnline(m) {
+		return e.open.retained[string(m.Topic())] != nil
+	}
+	if e.space.full.Load() || e.stuck() {
+		return false
+	}
+	e.open.postponedOnline = true
+	return true
+}
+
+// CommitPresence implements store.Committer.
+func (e *Engine) CommitPresence(c store.Completer) (done bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	uncommitted := e.open.postponedOnline || (e.committing != nil && e.committing.postponedOnline)
+	if uncommitted {
+		e.requestCommit(c, 0)
+	}
+	return !uncommitted
+}

@@ -9,9 +9,6 @@ import (
 	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-
-	"github.com/myelin-mqtt/myelin/internal/core/store"
-	"github.com/myelin-mqtt/myelin/packet"
 )
 
 // dirCheck detects that the data directory was deleted, moved or hidden by a mount while the store is using it. The
@@ -69,31 +66,4 @@ func (p *dirCheck) check(in vfs.FS, dir string) error {
 // isMissing reports whether err means that a file does not exist.
 func isMissing(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) || errors.Is(err, syscall.ESTALE)
-}
-
-// postponePresence reports whether the commit of a presence message may wait, and notes an "online" for CommitPresence.
-// The caller holds mu.
-//
-// An "offline" waits only together with its "online". Otherwise a crash would make the connection seem to last until
-// the next start. On a full disk an "online" does not wait, because CommitPresence could delay a subscriber for long.
-func (e *Engine) postponePresence(m *packet.Publish) bool {
-	if !store.SaysOnline(m) {
-		return e.open.retained[string(m.Topic())] != nil
-	}
-	if e.space.full.Load() || e.stuck() {
-		return false
-	}
-	e.open.postponedOnline = true
-	return true
-}
-
-// CommitPresence implements store.Committer.
-func (e *Engine) CommitPresence(c store.Completer) (done bool) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	uncommitted := e.open.postponedOnline || (e.committing != nil && e.committing.postponedOnline)
-	if uncommitted {
-		e.requestCommit(c, 0)
-	}
-	return !uncommitted
 }
