@@ -207,7 +207,7 @@ func (d *goroutines) turn(c *Conn) (over bool) {
 				break
 			}
 		}
-		if c.pause != running && c.connecting && c.x.g.dead() { // an admitted connection first handles its remaining input
+		if c.awaitsAdmission() && c.x.g.dead() && c.endsAtReset() {
 			c.fail(t, errReset)
 			over = true
 		}

@@ -11,3 +11,6 @@ func (c *Conn) HungUp() bool {
 
 // socketHasInput would poll the socket for unread input. On this system known is always false.
 func (c *Conn) socketHasInput() (unread, known bool) { return false, false }
+
+// socketBacklog returns 0, because this system may discard unread bytes at a reset.
+func (c *Conn) socketBacklog() uint32 { return 0 }

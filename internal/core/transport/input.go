@@ -78,6 +78,20 @@ func (c *Conn) noInput(t *Turn, err error) readResult {
 	return stopped
 }
 
+// endsAtReset reports whether a reset ends c at once, because c waits to be admitted and has sent nothing more. Any
+// other connection first handles its remaining input. The owner calls it after it has seen the reset.
+func (c *Conn) endsAtReset() bool {
+	if !c.awaitsAdmission() || c.tail != nil {
+		return false
+	}
+	if l := c.tls(); l != nil && len(l.rest) > 0 {
+		return false
+	}
+	return c.socketBacklog() == 0
+}
+
+func (c *Conn) awaitsAdmission() bool { return c.connecting && c.pause != running }
+
 func (c *Conn) writeFailed() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

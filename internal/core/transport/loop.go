@@ -190,7 +190,7 @@ func (c *Conn) run(t *Turn, err error) {
 	}
 	switch {
 	case err == nil:
-	case isPeerGone(err) && (!c.connecting || c.awaitsTLSInput()):
+	case isPeerGone(err) && !c.endsAtReset():
 		// The peer's last messages or its TLS alert may still be unread. Read them; noInput then ends c.
 		c.hup = true
 		d.readOn(t, c)

@@ -207,8 +207,7 @@ func (d *reactor) handle(t *Turn, e *epoll, ev *unix.EpollEvent) {
 	if ev.Events&(unix.EPOLLRDHUP|unix.EPOLLHUP|unix.EPOLLERR) != 0 {
 		c.hup = true
 	}
-	// Only a client that is still connecting fails at once. An admitted connection first handles its remaining input.
-	if ev.Events&unix.EPOLLERR != 0 && c.pause != running && c.connecting {
+	if ev.Events&unix.EPOLLERR != 0 && c.endsAtReset() {
 		c.fail(t, errReset)
 		return
 	}

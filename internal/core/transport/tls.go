@@ -191,9 +191,6 @@ func (l *tlsConn) handshaking() bool {
 	return l.hs != nil
 }
 
-// awaitsTLSInput reports whether c uses TLS and has not passed any data to the Handler yet.
-func (c *Conn) awaitsTLSInput() bool { return c.tls() != nil && !c.opened }
-
 // isFull reports whether too much data is waiting for the handshake. If so, the owner is notified when there is room
 // again.
 func (l *tlsConn) isFull() bool {
@@ -303,7 +300,7 @@ func (c *Conn) handshakeDone(t *Turn) {
 	l.eof = eof
 	l.safe = true
 	c.tlsInput(t, rest)
-	if c.pause != running && c.connecting && c.writeFailed() { // the drivers have seen this reset before the pause
+	if c.writeFailed() && c.endsAtReset() { // the drivers have seen this reset before the pause
 		c.fail(t, errReset)
 	}
 	if !c.ended && c.pause == running && !l.eof {

@@ -7,12 +7,8 @@ import "golang.org/x/sys/unix"
 func (c *Conn) Unsent() (n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	switch {
-	case c.closed: // the descriptor may belong to another connection by now
-	case c.x == nil || c.x.g == nil:
-		n = unsent(int(c.fd))
-	case c.x.g.rc != nil:
-		_ = c.x.g.rc.Control(func(fd uintptr) { n = unsent(int(fd)) }) // fails if the socket is closed
+	if !c.closed { // otherwise the descriptor may belong to another connection by now
+		_ = c.withDescriptor(func(fd uintptr) { n = unsent(int(fd)) }) // fails if the socket is closed
 	}
 	return n
 }
