@@ -50,14 +50,19 @@ func (c *conn) countReconnect(w *worker) (wait time.Duration) {
 	return wait
 }
 
-// logTakeovers warns that two connections with the same client identifier keep disconnecting each other. n is the
-// number of takeovers. The two addresses are sorted, so that repeated warnings look alike.
+// logTakeovers warns that connections with the same client identifier keep replacing each other. n is the number of
+// takeovers. The two addresses are sorted, so that repeated warnings look alike.
 func (c *conn) logTakeovers(other *conn, n int) {
 	a := c.io
 	b := other.io
 	if b.Peer().Addr().Less(a.Peer().Addr()) {
 		a, b = b, a
 	}
-	c.b.log.Warn("two connections with the same client identifier keep disconnecting each other: give each device its own",
-		"client", c.connect.id, "address", a.RemoteAddr(), "other", b.RemoteAddr(), "takeovers", n)
+	hint := "give each device its own identifier"
+	if a.Peer().Addr() == b.Peer().Addr() {
+		hint = "if two programs at this address have the identifier, give each its own; " +
+			"one device that sleeps without a DISCONNECT looks the same, and needs no change"
+	}
+	c.b.log.Warn("connections with the same client identifier keep replacing each other",
+		"client", c.connect.id, "address", a.RemoteAddr(), "other", b.RemoteAddr(), "takeovers", n, "hint", hint)
 }

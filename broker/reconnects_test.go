@@ -51,10 +51,10 @@ func TestTwoClientsWithOneIdentifier(t *testing.T) {
 		}
 		second.quiet()
 		log := r.logs.String()
-		if !strings.Contains(log, "disconnecting each other") ||
+		if !strings.Contains(log, "replacing each other") || !strings.Contains(log, "one device that sleeps") ||
 			!strings.Contains(log, "address="+second.c.LocalAddr().String()) ||
 			!strings.Contains(log, "other="+first.c.LocalAddr().String()) {
-			t.Errorf("want a warning about takeovers with both addresses, got the log:\n%s", log)
+			t.Errorf("want a warning about takeovers with both addresses and both causes, got the log:\n%s", log)
 		}
 		if n := r.Stats().Flapping; n != 1 { // "alone" has disconnected no other client
 			t.Errorf("%d had to wait", n)
