@@ -309,6 +309,9 @@ func call(ctx context.Context, caller *api.Caller, o api.Operation, params map[s
 		}
 		err := print.one(answer.Elem())
 		printNote(notes, answer.Interface(), "")
+		if err != nil && o.Method != http.MethodGet {
+			return answerLost(o.Name, err)
+		}
 		if v, ok := answer.Interface().(api.Verdict); ok && err == nil && o.Method != http.MethodGet && v.Fails() {
 			return Exit(exitFailure) // the answer says why
 		}
@@ -342,6 +345,21 @@ func call(ctx context.Context, caller *api.Caller, o api.Operation, params map[s
 		}
 		params["cursor"] = next
 	}
+}
+
+// answerLost explains that the answer of an operation could not be printed, although the broker has run the operation.
+func answerLost(operation string, err error) error {
+	if errors.Is(err, errPipe) { // the reader wants no more
+		return err
+	}
+	hint := ""
+	switch operation {
+	case "user-add", "user-password", "access-import":
+		hint = "generated passwords cannot be shown again; `myelin ctl user password NAME` gives a user a new one"
+	case "token-add":
+		hint = "the token cannot be shown again; remove it, and add it again"
+	}
+	return withHint(fmt.Errorf("the command has run, but its output is lost: %w", err), hint)
 }
 
 // printNote prints the note attached to an API answer, unless that would repeat the previous note. The parameter last

@@ -2,9 +2,12 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/myelin-mqtt/myelin/internal/server/api"
@@ -23,5 +26,25 @@ func TestInterruptedTap(t *testing.T) {
 	o, _ := api.Find(part.Operations(AllParts()), "tap")
 	if err := call(ctx, api.Remote(s.URL, "", new(http.Transport)), o, nil, false, io.Discard, io.Discard); err != nil {
 		t.Error(err)
+	}
+}
+
+type fullDisk struct{}
+
+func (fullDisk) Write([]byte) (int, error) { return 0, syscall.ENOSPC }
+
+func TestLostPasswordsAreExplained(t *testing.T) {
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, `{"stored": true, "passwords": [{"user": "lamp", "password": "secret"}]}`)
+	}))
+	defer s.Close()
+	o, _ := api.Find(part.Operations(AllParts()), "access-import")
+	caller := api.Remote(s.URL, "", new(http.Transport))
+	for _, asJSON := range []bool{false, true} {
+		err := call(t.Context(), caller, o, map[string]any{"file": "user"}, asJSON, fullDisk{}, io.Discard)
+		got, ok := errors.AsType[*hinted](CtlFailed(err))
+		if !ok || !strings.Contains(got.Error(), "has run") || !strings.Contains(got.hint, "ctl user password") {
+			t.Errorf("got %#v, want an error that says how to get new passwords", err)
+		}
 	}
 }

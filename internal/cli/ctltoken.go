@@ -51,10 +51,13 @@ func tokenCommand(p Process) *cobra.Command {
 		} else if x.Token, err = api.AddToken(t.file, args[0], r); errors.Is(err, fs.ErrNotExist) {
 			err = withHint(err, "start the broker once to create its data directory, or set the file with `http.tokens`")
 		}
-		if err == nil {
-			_, err = fmt.Fprintln(t.c.OutOrStdout(), x.Token)
+		if err != nil {
+			return err
 		}
-		return err
+		if _, err := fmt.Fprintln(t.c.OutOrStdout(), x.Token); err != nil {
+			return answerLost("token-add", err)
+		}
+		return nil
 	})
 	add.Example = "  myelin ctl token add grafana --role read >grafana.token"
 	add.Flags().StringVar(&role, "role", role, "`role`: read, operate, admin or provision")
