@@ -239,7 +239,7 @@ func (v *view) touches(q *Query, f *file) bool {
 }
 
 func wholeHistory() *Query {
-	return &Query{From: math.MinInt64, To: math.MaxInt64, senders: &Senders{all: true}}
+	return &Query{From: math.MinInt64, To: math.MaxInt64, senders: AllSenders()}
 }
 
 func inOrder(found []Record) []*Record {

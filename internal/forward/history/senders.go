@@ -19,6 +19,9 @@ type Senders struct {
 	all     bool            // every message, also one whose topic no filter matches
 }
 
+// AllSenders selects every message.
+func AllSenders() *Senders { return &Senders{all: true} }
+
 func (x *Senders) has(r *Record) bool {
 	if x.all || x.Clients[r.Client] || x.Topics[r.Topic] {
 		return true
@@ -29,6 +32,7 @@ func (x *Senders) has(r *Record) bool {
 // hashes returns the sorted hashes under which a file's summary lists these senders. otherTopics reports whether x also
 // selects ordinary topics, which summaries do not list.
 func (x *Senders) hashes() (all []uint32, otherTopics bool) {
+	otherTopics = x.all
 	for _, set := range []map[string]bool{x.Clients, x.Users} {
 		for key := range set {
 			all = append(all, hashOf(key))
@@ -48,7 +52,7 @@ func (x *Senders) hashes() (all []uint32, otherTopics bool) {
 // mayBeIn reports whether the topics of block b suggest that it contains selected messages. If summarized is true,
 // clients and users are ignored, because the file's summary covers them.
 func (x *Senders) mayBeIn(b block, summarized bool) bool {
-	return (!summarized && len(x.Clients) > 0) || slices.ContainsFunc(b.runs, func(r run) bool {
+	return x.all || (!summarized && len(x.Clients) > 0) || slices.ContainsFunc(b.runs, func(r run) bool {
 		return x.Topics[r.topic] || (!summarized && len(x.Users) > 0 && strings.HasPrefix(r.topic, store.PresencePrefix))
 	})
 }

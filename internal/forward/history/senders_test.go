@@ -60,6 +60,7 @@ func TestReadBack(t *testing.T) {
 		"[9 5 1]":         numbersBack(t, s, Period{}, Senders{Users: set("lamp")}),
 		"[5 1]":           numbersBack(t, s, Period{Before: 9}, Senders{Topics: set(store.PresenceTopic("id"))}),
 		"[11 7 3]":        numbersBack(t, s, Period{}, Senders{Topics: set("m")}),
+		"[6 5 4 3]":       numbersBack(t, s, Period{After: 2, Before: 7}, *AllSenders()),
 		"[]":              numbersBack(t, s, Period{}, Senders{Clients: set("lamp")}),
 	} {
 		if fmt.Sprint(got) != want {

@@ -54,6 +54,7 @@ type entry struct {
 	worst     judge.Attention // of it and its children
 	group     bool
 	session   bool
+	sleeps    bool // see visit.isWakeUp
 }
 
 type rare struct {
@@ -348,6 +349,7 @@ func (j *clientJoin) addSession(c *snapshot.Client, last *visit) {
 		e.Address = last.Address
 		e.Since = last.Ended / 1000
 		e.cause = last.Cause
+		e.sleeps = last.isWakeUp()
 	}
 	if !c.Connected {
 		e.lastSeen = e.Since
@@ -368,7 +370,7 @@ func (j *clientJoin) addVisit(v *visit) {
 		return
 	}
 	c := snapshot.Client{ID: v.Client, User: v.User, Address: v.Address, Since: v.Ended / 1000}
-	j.visits[j.addClient(entry{Client: c, cause: v.Cause, lastSeen: c.Since}, u)] = v
+	j.visits[j.addClient(entry{Client: c, cause: v.Cause, lastSeen: c.Since, sleeps: v.isWakeUp()}, u)] = v
 }
 
 // staysListed reports whether a client that has no session any more is still listed as a device of its own.
@@ -449,6 +451,7 @@ func (j *clientJoin) settle(user string, some []int32) {
 			e.Since = last.Since
 			e.lastSeen = last.lastSeen
 			e.cause = last.cause
+			e.sleeps = last.sleeps
 			e.Address = last.Address
 		}
 		j.users[user] = some[0]

@@ -116,6 +116,24 @@ func TestDevicesThatSleepAreNoOutage(t *testing.T) {
 	}
 }
 
+// Twenty sensors that wake each minute have all left within the last minute.
+func TestShortVisitsAreNoOutage(t *testing.T) {
+	for connected, wantOutage := range map[time.Duration]bool{time.Second: false, time.Hour: true} {
+		r := &roster{at: time.Now(), users: map[string]int32{}}
+		j := clientJoin{roster: r, several: map[string][]int32{}, visits: map[int32]*visit{}}
+		for i := range 20 {
+			left := r.at.Add(time.Duration(-3*i) * time.Second)
+			j.addVisit(&visit{
+				Client: fmt.Sprint("sensor", i), Began: left.Add(-connected).UnixMilli(), Ended: left.UnixMilli(),
+				Cause: "disconnected", Steady: true,
+			})
+		}
+		if got := r.summarize(true).Outage; (got != nil) != wantOutage {
+			t.Errorf("after connections of %v the outage is %+v, want one: %t", connected, got, wantOutage)
+		}
+	}
+}
+
 func TestPagesHaveEachDeviceOnce(t *testing.T) {
 	r := fleet(120)
 	ids := func(l DeviceList) []string { return each(l.Items, func(x DeviceRow) string { return x.ID }) }

@@ -45,6 +45,7 @@ func (a *API) recordsPresence() bool {
 type stay struct {
 	from, to int64
 	cause    string // of its end
+	unknown  int64  // how long before its end the broker may have been down; see markCrashes
 }
 
 // subject is a device that is being looked up in the history, with the results so far.
@@ -137,6 +138,9 @@ func (a *API) trace(ctx context.Context, some []*subject, from time.Time) error 
 			}
 			return true
 		})
+		if err == nil {
+			err = markCrashes(ctx, h, some, from)
+		}
 		begin := cmp.Or(h.Begin(), time.Now()).UnixMilli()
 		for _, x := range byKey {
 			x.known = begin
@@ -159,8 +163,34 @@ func (x *subject) addConnection(p *store.Presence) {
 		x.clients[p.Client] = true
 	}
 	if !p.IsOnline() {
-		x.stays = append(x.stays, stay{p.OnlineSince.UnixMilli(), p.Time.UnixMilli(), p.Reason})
+		x.stays = append(x.stays, stay{from: p.OnlineSince.UnixMilli(), to: p.Time.UnixMilli(), cause: p.Reason})
 	}
+}
+
+// markCrashes sets stay.unknown for the connections that a crash has ended. The broker reports their end at its next
+// start, so it is known to have run only until the history's last message before that start.
+func markCrashes(ctx context.Context, h *recorder.Store, some []*subject, from time.Time) error {
+	lastRunning := map[int64]int64{} // by the time of the start
+	for _, x := range some {
+		for i, s := range x.stays {
+			if s.cause != store.BrokerFailed {
+				continue
+			}
+			if _, found := lastRunning[s.to]; !found {
+				lastRunning[s.to] = from.UnixMilli()
+				before := recorder.Period{From: from, To: time.UnixMilli(s.to - 1)}
+				err := h.ReadBack(ctx, before, recorder.AllSenders(), func(m *recorder.Record) bool {
+					lastRunning[s.to] = m.Millis
+					return false
+				})
+				if err != nil {
+					return err
+				}
+			}
+			x.stays[i].unknown = s.to - max(lastRunning[s.to], s.from)
+		}
+	}
+	return nil
 }
 
 // traceZigbee reads from the history when the given Zigbee devices were online. To learn each device's state at the
@@ -220,7 +250,7 @@ type DeviceGap struct {
 	To      time.Time `json:"to"`
 	Cause   string    `json:"cause,omitempty"`
 	Broken  bool      `json:"broken,omitempty" doc:"The device did not say goodbye."`
-	Unknown bool      `json:"unknown,omitempty" doc:"The history does not reach this time."`
+	Unknown bool      `json:"unknown,omitempty" doc:"The history does not reach this time, or the broker may have been down."`
 }
 
 // maxGaps limits the number of gaps in a DeviceLine. Beyond it, nearby gaps are merged.
@@ -236,13 +266,16 @@ func (x *subject) line(from, to time.Time) *DeviceLine {
 	end := to.UnixMilli()
 	cause := ""
 	var up, down int64
+	unknownUntil := func(until int64) {
+		l.Gaps = append(l.Gaps, DeviceGap{From: time.UnixMilli(at).UTC(), To: time.UnixMilli(until).UTC(), Unknown: true})
+		at = until
+	}
 	gap := func(until int64) {
 		known := min(x.known, until)
 		unexplained := cause == "" || x.source == fromZigbee
 		alreadyOffline := x.hasLeft() && x.Since*1000 <= at
 		if at < known && unexplained && !alreadyOffline {
-			l.Gaps = append(l.Gaps, DeviceGap{From: time.UnixMilli(at).UTC(), To: time.UnixMilli(known).UTC(), Unknown: true})
-			at = known
+			unknownUntil(known)
 		}
 		if at < until {
 			l.Gaps = append(l.Gaps, DeviceGap{time.UnixMilli(at).UTC(), time.UnixMilli(until).UTC(), cause, isBroken(cause), false})
@@ -253,9 +286,13 @@ func (x *subject) line(from, to time.Time) *DeviceLine {
 	slices.SortFunc(x.stays, func(a, b stay) int { return cmp.Compare(a.from, b.from) })
 	for _, s := range x.stays {
 		gap(min(s.from, end))
-		if until := min(s.to, end); until > at {
+		if until := min(s.to-s.unknown, end); until > at {
 			up = up + until - at
 			at = until
+			cause = s.cause
+		}
+		if until := min(s.to, end); until > at {
+			unknownUntil(until)
 			cause = s.cause
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/server/accounts"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
@@ -16,7 +17,7 @@ type DeviceRow struct {
 	State string `json:"state" doc:"online, offline, heard (only its messages are known), silent (a probe finds it overdue), refused, never (it has not connected yet), unknown, or disabled."`
 
 	Since     time.Time      `json:"since,omitzero" doc:"When that state began. For heard and silent: its last message."`
-	LastSeen  time.Time      `json:"last_seen,omitzero" wide:"1" doc:"When it was last connected or heard. Absent while it is online."`
+	LastSeen  time.Time      `json:"last_seen,omitzero" wide:"1" doc:"When it was last connected or heard. Absent while it is online, and if a crash of the broker has ended its connection."`
 	Attention string         `json:"attention,omitempty" doc:"Why it needs attention: alert (a probe misses it), refused, lost, unstable or denied."`
 	Problem   *DeviceProblem `json:"problem,omitempty" show:"json"`
 	Cause     string         `json:"cause,omitempty" doc:"Why it went offline, as in a presence message."`
@@ -70,7 +71,7 @@ func (r *roster) row(e *entry, admin bool) DeviceRow {
 		Attention: e.attention.String(), Cause: e.cause, User: api.Shorten(e.User), ClientID: e.ID, Address: e.Address,
 		Group: e.group, Children: len(e.children()), Waiting: e.Waiting, Messages: e.Messages,
 	}
-	if e.state != judge.Online {
+	if e.state != judge.Online && e.cause != store.BrokerFailed { // after a crash, lastSeen is the next start
 		x.LastSeen = timeOf(e.lastSeen)
 	}
 	if e.rare != nil {

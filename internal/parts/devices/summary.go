@@ -89,7 +89,7 @@ func (r *roster) summarize(admin bool) (s summary) {
 		if e.attention != 0 {
 			troubled = append(troubled, int32(i))
 		}
-		if e.hasLeft() && e.Since > r.at.Add(-outageWithin).Unix() {
+		if e.hasLeft() && !e.sleeps && e.Since > r.at.Add(-outageWithin).Unix() {
 			left = append(left, int32(i))
 		}
 		if name := e.role(); admin && name != role.Role {

@@ -12,6 +12,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/access/identity"
 	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/core/cause"
 	"github.com/myelin-mqtt/myelin/internal/core/ownclient"
 	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
@@ -52,6 +53,11 @@ func (v *visit) key() string {
 // follows reports whether v is later than another visit, which may be nil.
 func (v *visit) follows(o *visit) bool {
 	return o == nil || max(v.Began, v.Ended) > max(o.Began, o.Ended)
+}
+
+// isWakeUp reports whether the connection was short and ended with a DISCONNECT, like that of a device that sleeps.
+func (v *visit) isWakeUp() bool {
+	return v.Cause == cause.ReasonDisconnected && v.Ended-v.Began < store.ShortVisit.Milliseconds()
 }
 
 // maxText limits the bytes that are kept of a client identifier, a user name or a similar text.
