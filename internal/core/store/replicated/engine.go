@@ -29,7 +29,7 @@ type Options struct {
 	Dir    string
 	FS     vfs.FS // nil: the disk
 	Logger *slog.Logger
-	// Members returns the names of the nodes that a new cluster waits for. It may be nil.
+	// Members returns the names of the nodes that a new cluster, or a change of its format, waits for. It may be nil.
 	Members func() []string
 	// Awaits is called with the reason why a node that has caught up does not accept clients yet. It may be nil.
 	Awaits func(reason string)

@@ -44,14 +44,11 @@ func (e *Engine) tryUpgrade(ctx context.Context) (behind string) {
 	if e.writes(format) || e.Available() != nil {
 		return ""
 	}
-	e.mu.Lock()
-	nodes := slices.Clone(e.state.Load().nodes)
-	e.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, askPeriod)
 	defer cancel()
-	for _, n := range nodes {
-		if answer, err := e.net.Request(ctx, n.name, "format", nil); err != nil || len(answer) != 1 || answer[0] < format {
-			return n.name
+	for _, node := range e.readersOfLog() {
+		if answer, err := e.net.Request(ctx, node, "format", nil); err != nil || len(answer) != 1 || answer[0] < format {
+			return node
 		}
 	}
 	e.mu.Lock()
@@ -59,6 +56,20 @@ func (e *Engine) tryUpgrade(ctx context.Context) (behind string) {
 	e.mu.Unlock()
 	_ = e.call(ctx, record{kind: kindRelayed}) // it changes nothing; after an error a later block does the same
 	return ""
+}
+
+// readersOfLog returns the nodes in the state, and the members that have not written to the log yet.
+func (e *Engine) readersOfLog() (names []string) {
+	if e.o.Members != nil {
+		names = e.o.Members()
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, n := range e.state.Load().nodes {
+		names = append(names, n.name)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // require returns an error unless the cluster has the wanted format or can be upgraded to it now. The last argument

@@ -2,10 +2,14 @@ package replicated
 
 import (
 	"bytes"
+	"context"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/test/simulated"
 )
 
 // oldNode does not answer the question for its format, like the release with format 1.
@@ -69,5 +73,37 @@ func TestTheClientsOfAReplacedNodeGoOfflineNow(t *testing.T) {
 			t.Fatalf("the presence message is %v", m)
 		}
 		c.must(c.start())
+	})
+}
+
+// A founder that has not written to the log yet may run an older release.
+func TestANewClusterAsksEachFounderForItsFormat(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := simulated.New("log")
+		early := newTestNode(t, cluster, "early")
+		late := newTestNode(t, cluster, "late")
+		members := func() []string { return []string{"early", "late"} }
+		var lateRuns atomic.Bool
+		early.tune = func(o *Options) {
+			o.Members = members
+			o.Import = func(_ context.Context, e *Engine) error {
+				if e.writes(format) && !lateRuns.Load() {
+					t.Error("the cluster has the newest format before all founders have answered")
+				}
+				return nil
+			}
+		}
+		late.tune = func(o *Options) { o.Members = members }
+		opened := make(chan error, 1)
+		go func() { opened <- early.start() }()
+		time.Sleep(30 * time.Second) // a starting node first waits for the clocks of its peers
+		lateRuns.Store(true)
+		late.must(late.start())
+		defer late.crash()
+		early.must(<-opened)
+		defer early.crash()
+		if !early.writes(format) {
+			t.Errorf("the cluster has format %d, want %d", early.writtenFormat(), format)
+		}
 	})
 }
