@@ -6,7 +6,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/internal/parts/devices"
@@ -40,7 +42,9 @@ func TestDowntimeAfterACrashIsUnknown(t *testing.T) {
 		if l.Line == nil || len(l.Values) == 0 {
 			return "no line, or no value"
 		}
-		if slices.ContainsFunc(l.Line.Gaps, func(g devices.DeviceGap) bool { return g.Unknown && g.From.Equal(l.Values[0].At) }) {
+		sinceMessage := func(g devices.DeviceGap) bool { return g.Unknown && g.From.Equal(l.Values[0].At) }
+		printed := "unknown from " + l.Values[0].At.Format(time.RFC3339)
+		if slices.ContainsFunc(l.Line.Gaps, sinceMessage) && strings.Contains(l.Text(), printed) {
 			return "unknown since its message"
 		}
 		return fmt.Sprint("the message came at ", l.Values[0].At, ", and the gaps are ", l.Line.Gaps)

@@ -119,12 +119,14 @@ func (t DeviceTimeline) Text() string {
 	}
 	_ = w.Flush() // a Builder takes everything
 	if t.Line != nil {
-		fmt.Fprintf(&text, "\nonline for %v %% of the time\n", t.Line.Online)
+		fmt.Fprintf(&text, "\nonline for %v %% of the time that is known\n", t.Line.Online)
 		for _, g := range t.Line.Gaps {
-			if !g.Unknown {
-				line := "offline from " + g.From.Format(time.RFC3339) + " to " + g.To.Format(time.RFC3339) + ": " + g.Cause
-				fmt.Fprintln(&text, phrase.Printable(strings.TrimSuffix(line, ": ")))
+			state := "offline"
+			if g.Unknown {
+				state = "unknown"
 			}
+			line := state + " from " + g.From.Format(time.RFC3339) + " to " + g.To.Format(time.RFC3339) + ": " + g.Cause
+			fmt.Fprintln(&text, phrase.Printable(strings.TrimSuffix(line, ": ")))
 		}
 	}
 	if t.Incomplete != "" {
