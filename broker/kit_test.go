@@ -323,6 +323,14 @@ func (r *running) waitUntilLoopIdle(p *peer) {
 	before := pings()
 	p.quiet() // behind everything else on the loop
 	wait.Until(p.t, "its own goroutine is through", func() bool { return pings() > before })
+	var own *conn
+	r.registry.eachConnected(func(c *conn) {
+		if c.io.RemoteAddr() == p.c.LocalAddr().String() {
+			own = c
+		}
+	})
+	// The client can have the answer before the writer has returned from its system call.
+	wait.Until(p.t, "the end of the last write", func() bool { return own.io.Queued() == 0 })
 }
 
 // quiet reports whether no connection has a pending signal. Loops wake each other, so an answered ping does not prove

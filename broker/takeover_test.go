@@ -145,7 +145,7 @@ func TestLogNamesBothDevices(t *testing.T) {
 		}
 		last = p
 	}
-	line := regexp.MustCompile(`disconnecting each other.* client=SONOFF address=127.0.0.11:\d+ other=127.0.0.12:\d+`)
+	line := regexp.MustCompile(`replacing each other.* client=SONOFF address=127.0.0.11:\d+ other=127.0.0.12:\d+ .*hint="give each`)
 	if log := r.logs.String(); !line.MatchString(log) {
 		t.Errorf("want a warning about takeovers with both addresses, got the log:\n%s", log)
 	}

@@ -148,6 +148,8 @@ func TestTapOrder(t *testing.T) {
 	p.subscribe("a", 0)
 	sub := r.client("sub")
 	sub.subscribe("a", 0)
+	r.waitUntilLoopIdle(p)
+	r.waitUntilLoopIdle(sub)
 	routed := make(chan TapEvent, 10)
 	ended := make(chan struct{})
 	defer r.Tap(func(e *TapEvent) {
