@@ -1,6 +1,6 @@
 # The package holds $CONNECTIONS connections with a subscription each. It has the generated configuration without the
 # limits on connections, the presence messages and the log line for each client. The grace period grows with the
-# connections, because the emulated kernel needs minutes to close a million sockets.
+# connections, because the guest needs two minutes of its clock to close a million sockets.
 
 memory() { awk "/^$1:/ { print int(\$2 / 1024) }" "/proc/$(property MainPID)/status"; }
 web() { curl -fsS --cacert myelin-ca.pem -H "Authorization: Bearer $token" "https://$address:8090$1"; }
@@ -16,7 +16,7 @@ crowd() {
 	cat >/etc/systemd/system/myelin.service.d/override.conf <<END
 [Service]
 Environment=MYELIN_LIMITS_MAX_CONNECTIONS=0 MYELIN_ACCESS_MAX_CONNECTIONS_PER_ADDRESS=0 MYELIN_ACCESS_RATE_PER_ADDRESS=0
-Environment=MYELIN_SYS_CLIENTS=false MYELIN_LOG_LEVEL=warn MYELIN_SHUTDOWN_GRACE=$((10 + CONNECTIONS / 300))s
+Environment=MYELIN_SYS_CLIENTS=false MYELIN_LOG_LEVEL=warn MYELIN_SHUTDOWN_GRACE=$((10 + CONNECTIONS / 5000))s
 END
 	sysctl --quiet fs.file-max=3000000
 	ulimit -n 1048576
