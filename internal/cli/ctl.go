@@ -309,13 +309,16 @@ func call(ctx context.Context, caller *api.Caller, o api.Operation, params map[s
 		}
 		err := print.one(answer.Elem())
 		printNote(notes, answer.Interface(), "")
-		if err != nil && o.Method != http.MethodGet {
+		if o.Method == http.MethodGet {
+			return err
+		}
+		if err != nil {
 			return answerLost(o.Name, err)
 		}
-		if v, ok := answer.Interface().(api.Verdict); ok && err == nil && o.Method != http.MethodGet && v.Fails() {
+		if v, ok := answer.Interface().(api.Verdict); ok && v.Fails() {
 			return Exit(exitFailure) // the answer says why
 		}
-		return err
+		return nil
 	}
 	paged := slices.ContainsFunc(o.Params, func(a api.Param) bool { return a.Name == "cursor" })
 	left := int64(100)
