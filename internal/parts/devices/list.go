@@ -83,15 +83,15 @@ type selection struct {
 	search   search
 	parent   int32 // as in entry
 	from, to int64
-	cutOff   bool // from and to lie within an outage, so devices that merely went to sleep then are left out
+	outage   *DevicesAlike // the outage within which from and to lie, or nil; only its devices are listed
 }
 
 func (in *listIn) selection(r *roster, admin bool) (selection, error) {
 	from, err1 := api.ReadTime("from", in.From, time.Unix(0, 0))
 	to, err2 := api.ReadTime("to", in.To, time.Unix(math.MaxInt32<<4, 0))
 	s := selection{listIn: in, search: r.search(in.Match, admin), from: from.Unix(), to: to.Unix()}
-	if x := r.summary(admin).Outage; x != nil {
-		s.cutOff = x.cutOff && !from.Before(x.From) && !to.After(x.To)
+	if x := r.summary(admin).Outage; x != nil && !from.Before(x.From) && !to.After(x.To) {
+		s.outage = x
 	}
 	if in.Role != "" && !admin {
 		return s, api.Problem{Status: http.StatusForbidden, Detail: "role: only administrators see the roles of devices"}
@@ -122,7 +122,7 @@ func (s *selection) has(e *entry) bool {
 			return false
 		}
 	}
-	if s.cutOff && e.leftCleanly() {
+	if s.outage != nil && s.outage.leavesOut(e) {
 		return false
 	}
 	if s.Role != "" && (e.user == nil || !slices.Contains(e.user.Roles, s.Role)) {

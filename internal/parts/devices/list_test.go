@@ -134,6 +134,22 @@ func TestShortVisitsAreNoOutage(t *testing.T) {
 	}
 }
 
+func TestTheTimesOfAnOrderlyOutageLeaveOutThoseThatSleep(t *testing.T) {
+	r := fleet(40)
+	for i := range r.all {
+		e := &r.all[i]
+		e.state = judge.Offline
+		e.Since = r.at.Unix() - 3600
+		e.cause = "disconnected"
+		e.sleeps = i < 15
+	}
+	x := r.summary(true).Outage
+	listed := r.mustList(t, listIn{Limit: 1, From: x.From.Format(time.RFC3339), To: x.To.Format(time.RFC3339)}, true).Total
+	if x.Count != 25 || listed != 25 {
+		t.Errorf("the outage has %d devices, and its times list %d, want 25", x.Count, listed)
+	}
+}
+
 func TestPagesHaveEachDeviceOnce(t *testing.T) {
 	r := fleet(120)
 	ids := func(l DeviceList) []string { return each(l.Items, func(x DeviceRow) string { return x.ID }) }

@@ -48,6 +48,9 @@ type DeviceTrait struct {
 	Others  float64 `json:"others_percent" doc:"Of the other devices."`
 }
 
+// leavesOut reports whether a device that went offline during the outage x does not belong to it.
+func (x *DevicesAlike) leavesOut(e *entry) bool { return e.sleeps || (x.cutOff && e.leftCleanly()) }
+
 func (x *DevicesAlike) sentence() string {
 	var traits []string
 	for _, t := range x.Traits {
