@@ -144,17 +144,9 @@ type held struct {
 	doubt
 }
 
-// These constants make a worker fetch messages in groups when traffic is light, because waking the worker costs as much
-// as delivering a message. If a fetch returns only a few messages (fewer than the constant trickle), the worker pauses
-// before the next fetch. The pause is a tenth of BatchOptions.Wait, and at most maxFetchPause.
-const (
-	trickle       = 256
-	maxFetchPause = 20 * time.Millisecond
-)
-
 // fetch fills the inbox until ctx ends or the session is lost.
 func (b *batcher) fetch(ctx context.Context) error {
-	pause := min(b.Wait/10, maxFetchPause)
+	pace := fetchPace{period: min(b.Wait/10, maxFetchPeriod)}
 	for {
 		all, err := b.reader.Fetch(ctx)
 		if err != nil {
@@ -174,7 +166,7 @@ func (b *batcher) fetch(ctx context.Context) error {
 		case b.arrived <- struct{}{}:
 		default:
 		}
-		if len(all) < trickle && pause > 0 {
+		if pause := pace.pauseAfter(len(all), time.Now()); pause > 0 {
 			_ = clock.Sleep(ctx, pause) // Fetch sees the end of ctx
 		}
 	}
