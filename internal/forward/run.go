@@ -98,7 +98,7 @@ func (q *Queue) Run(ctx context.Context) {
 			q.enter(Starting)
 			stop = background.Start(ctx, q.work)
 		}
-		if clock.Sleep(ctx, checkPeriod) != nil {
+		if clock.Sleep(ctx, clock.Aligned(checkPeriod)) != nil {
 			return
 		}
 	}
