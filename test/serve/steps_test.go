@@ -14,6 +14,7 @@ import (
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/cli"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 	"github.com/myelin-mqtt/myelin/internal/server/daemon"
 	"github.com/myelin-mqtt/myelin/test/need"
@@ -328,7 +329,26 @@ func TestStepsAfterAForwardWithABacklogIsRemoved(t *testing.T) {
 	s.delivers("pruned", "open", "1", "2", "while removed", "3")
 }
 
-// TestStepsToShutOutANode changes the authority on three of four nodes, as docs/reference/cluster.md describes.
+// leader returns the index of the node that leads the cluster.
+func (s *site) leader() (index int) {
+	s.t.Helper()
+	type member struct{ Name, Role string }
+	wait.NoError(s.t, "a leader", func() error {
+		var members struct{ Items []member }
+		if err := api.Local(s.dataOf(0)).Call(s.ctx, operation("cluster"), nil, &members); err != nil {
+			return err
+		}
+		index = slices.IndexFunc(members.Items, func(m member) bool { return m.Role == "leader" })
+		if index < 0 || len(members.Items) < len(s.nodes) {
+			return fmt.Errorf("the members are %v", members.Items)
+		}
+		return nil
+	})
+	return index
+}
+
+// TestStepsToShutOutANode changes the authority on three of four nodes, as docs/reference/cluster.md describes. The
+// other node is the leader, which a restarted node cannot reach.
 func TestStepsToShutOutANode(t *testing.T) {
 	need.Long(t)
 	all := newSiteWithUsers(t, 4)
@@ -344,11 +364,13 @@ func TestStepsToShutOutANode(t *testing.T) {
 			n.set("cluster-ca", pki.Join(filepath.Join(dir, "ca"), trusted...))
 		}
 	}
-	s := all.only(0, 3)
-	distrusted := all.only(3, 4)
-	install(s, old, old.File)
-	install(distrusted, old, old.File, next.File) // so it is the others that refuse
+	install(all, old, old.File)
 	all.start()
+	leader := all.leader()
+	distrusted := all.only(leader, leader+1)
+	s := &site{t: t, ctx: all.ctx, nodes: slices.Delete(slices.Clone(all.nodes), leader, leader+1)}
+	install(distrusted, old, old.File, next.File) // so it is the others that refuse
+	distrusted.reload()
 	distrusted.queueFor("lamp")
 
 	install(s, old, old.File, next.File)
@@ -360,12 +382,19 @@ func TestStepsToShutOutANode(t *testing.T) {
 	install(s, next, next.File)
 	s.reload()
 	s.publishTo("lamp", "3")
-	s.restartInTurn(nil)
+	for i, n := range s.nodes {
+		n.stop()
+		s.only(i, i+1).launch()
+		s.await("msg=starting", n)
+	}
+	s.awaitListeners()
 
 	type members struct {
 		Items []struct{ Name, State string }
 	}
-	answers(s, "cluster", nil, "[{n0 ready} {n1 ready} {n2 ready} {n3 unreachable}]", func(m members) string { return fmt.Sprint(m.Items) })
-	s.at(0).shows("cluster-remove", values{"node": "n3"}, `"done":true`)
+	name := fmt.Sprint("n", leader)
+	want := strings.Replace("[{n0 ready} {n1 ready} {n2 ready} {n3 ready}]", name+" ready", name+" unreachable", 1)
+	answers(s, "cluster", nil, want, func(m members) string { return fmt.Sprint(m.Items) })
+	s.at(0).shows("cluster-remove", values{"node": name}, `"done":true`)
 	s.delivers("lamp", "open", "1", "2", "3")
 }

@@ -97,6 +97,12 @@ func password(user string) auth.Change {
 }
 
 func (s *site) start() {
+	s.launch()
+	s.awaitListeners()
+}
+
+// launch starts the nodes without waiting for them.
+func (s *site) launch() {
 	for _, n := range s.nodes {
 		n.log = new(logged)
 		n.signals = make(chan os.Signal)
@@ -117,6 +123,9 @@ func (s *site) start() {
 			}
 		})
 	}
+}
+
+func (s *site) awaitListeners() {
 	for _, n := range s.nodes {
 		s.await("msg=listening url=tcp", n)
 		n.url = n.log.await(s.t, `msg=listening url=(tcp://[0-9.:]+)`)
