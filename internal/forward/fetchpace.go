@@ -3,10 +3,11 @@ package forward
 import "time"
 
 const (
-	// A fetch of at least backlogMessages is followed by the next fetch at once.
+	// A worker does not pause after a fetch of at least backlogMessages.
 	backlogMessages = 256
-	// A worker pauses once groupMessages have arrived within a period. A device that connects, publishes and leaves
-	// causes this many messages, so a lone visit completes a group that began long ago, and sets no timer.
+	// After groupMessages, a worker pauses for the rest of the period that began at the end of the previous group. If
+	// that period is over, the worker does not pause. A visit of a device has three messages: online, a reading and
+	// offline. So rare visits cause no pause.
 	groupMessages = 3
 	// The period is a tenth of BatchOptions.Wait, and at most maxFetchPeriod.
 	maxFetchPeriod = 20 * time.Millisecond
