@@ -348,7 +348,7 @@ func (s *site) leader() (index int) {
 }
 
 // TestStepsToShutOutANode changes the authority on three of four nodes, as docs/reference/cluster.md describes. The
-// other node is the leader, which a restarted node cannot reach.
+// node that they shut out is the leader, so the first node that restarts cannot become ready yet.
 func TestStepsToShutOutANode(t *testing.T) {
 	need.Long(t)
 	all := newSiteWithUsers(t, 4)
