@@ -55,11 +55,16 @@ func (b *Broker) Publish(ctx context.Context, m Message) error {
 
 // publishAndWait publishes messages on behalf of the program, and waits until the store has them.
 func (b *Broker) publishAndWait(ctx context.Context, in store.Inbound, all ...*packet.Publish) error {
+	return b.publishEachAndWait(ctx, all, func(int) store.Inbound { return in })
+}
+
+// publishEachAndWait is like publishAndWait, but asks inbound for the store.Inbound of each message, by its index.
+func (b *Broker) publishEachAndWait(ctx context.Context, all []*packet.Publish, inbound func(int) store.Inbound) error {
 	results := make(publishResult, len(all))
 	closed := b.withWorker(func(w *worker) {
-		for _, p := range all {
+		for i, p := range all {
 			w.ownCounts().Received(p)
-			out, err := w.publishKept(p, in, results)
+			out, err := w.publishKept(p, inbound(i), results)
 			if out != pending {
 				results <- err
 			}

@@ -136,7 +136,6 @@ type batcher struct {
 type held struct {
 	Message
 	id      uint16
-	lsn     uint64
 	arrived time.Time
 	size    int   // with its properties
 	queued  int64 // what it counts for the limit of the queue
@@ -263,6 +262,8 @@ func hold(x *store.Fetched, now time.Time) held {
 	m := newMessage(x.Msg, x.Stamp)
 	m.Retain = x.Retain
 	m.Expiry = x.Expiry
+	m.lsn = x.LSN
+	m.fetched = x.ID != 0 && x.Stamp.Millis != 0
 	if strings.HasPrefix(m.Topic, store.ForwardPrefix) {
 		if r, ok := restore(m.Payload); ok {
 			m.Message = r.Message
@@ -271,7 +272,7 @@ func hold(x *store.Fetched, now time.Time) held {
 			m.firstPosition = r.position
 		}
 	}
-	return held{Message: m, id: x.ID, lsn: x.LSN, arrived: now, size: len(x.Msg.Bytes()), queued: store.MessageSize(x.Msg)}
+	return held{Message: m, id: x.ID, arrived: now, size: len(x.Msg.Bytes()), queued: store.MessageSize(x.Msg)}
 }
 
 // release subtracts the size of h from the count of fetched bytes. It returns the packet identifier with which to

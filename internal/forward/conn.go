@@ -162,6 +162,8 @@ func (p Packet) Message() Message {
 	m.firstPosition = p.firstPosition
 	if p.Stamp.Millis != 0 {
 		m.QoS = p.Stamp.QoS
+		m.lsn = p.Stamp.LSN
+		m.fetched = true
 	}
 	return m
 }

@@ -106,6 +106,8 @@ type Message struct {
 	Mark Mark
 
 	firstPosition uint64 // 0 unless Retry has queued the message again
+	lsn           uint64 // identifies the message in the store
+	fetched       bool   // the store has handed the message to the worker; false for a peek, or if it was never stored
 }
 
 // FirstPosition returns the position at which a message first entered the queue. A retry does not change it.

@@ -25,7 +25,8 @@ import (
 
 // A forward keeps its rejected messages in a second session. Each message is wrapped in a record with the reason, and
 // published to that session's topic. To retry the message, the record is published to a topic of the main session,
-// whose worker unwraps it.
+// whose worker unwraps it. In both directions the store replaces the message in one step, so a crash cannot leave a
+// copy in each session.
 
 const (
 	// maxStreak is how many messages a forward rejects in a row before it waits.
@@ -80,7 +81,7 @@ func (q *Queue) Reject(ctx context.Context, m *Message, why error) error {
 		return fault.WithHint(fmt.Errorf("%d messages in a row were rejected; the next one: %w", maxStreak, why),
 			"correct the cause, and use "+q.command("retry"))
 	}
-	if err := q.setAside(ctx, rejected(m, q.Trouble(why).What)); err != nil {
+	if err := q.setAside(ctx, m, q.Trouble(why).What); err != nil {
 		return fmt.Errorf("set a rejected message aside: %w", err)
 	}
 	q.update(func(*Status) { q.streak++ })
@@ -132,8 +133,9 @@ func decode(record []byte) (r Rejected, _ error) {
 	return r, err
 }
 
-func (q *Queue) setAside(ctx context.Context, m Rejected) error {
-	record, err := q.encode(m)
+// setAside moves m to the rejected messages.
+func (q *Queue) setAside(ctx context.Context, m *Message, reason string) error {
+	record, err := q.encode(rejected(m, reason))
 	if err != nil {
 		return err
 	}
@@ -150,11 +152,16 @@ func (q *Queue) setAside(ctx context.Context, m Rejected) error {
 		q.aside.Leave()
 		q.asideLimited = err == nil
 	}
-	if err == nil {
+	if err != nil {
+		return err
+	}
+	if m.fetched {
+		err = hidden.Get(q.Broker).Replace(ctx, q.id, q.asideID(), store.Replacement{LSN: m.lsn, Payload: record})
+	} else {
 		err = hidden.Get(q.Broker).Requeue(ctx, q.asideID(), record)
 	}
 	if err == nil {
-		q.session.Tap(broker.MessageSetAside, m.Message.Topic, m.Message.Payload, m.Reason)
+		q.session.Tap(broker.MessageSetAside, m.Topic, m.Payload, reason)
 	}
 	return err
 }
@@ -162,7 +169,7 @@ func (q *Queue) setAside(ctx context.Context, m Rejected) error {
 // readAside passes the records of up to limit rejected messages to f, oldest first and in groups. f returns how many
 // records to remove from the front of each group. Reading stops early once the records that f has kept reach maxListed
 // or maxListedBytes. The caller holds asideMu.
-func (q *Queue) readAside(ctx context.Context, limit int, f func(records [][]byte) (remove int, _ error)) error {
+func (q *Queue) readAside(ctx context.Context, limit int, f func(records []store.Replacement) (remove int, _ error)) error {
 	left := min(limit, q.countAside())
 	kept := 0
 	keptBytes := 0
@@ -182,10 +189,10 @@ func (q *Queue) readAside(ctx context.Context, limit int, f func(records [][]byt
 			return err
 		}
 		all = all[:min(len(all), left)]
-		records := make([][]byte, len(all))
+		records := make([]store.Replacement, len(all))
 		ids := make([]uint16, len(all))
 		for i, x := range all {
-			records[i] = x.Msg.Payload()
+			records[i] = store.Replacement{LSN: x.LSN, Payload: x.Msg.Payload()}
 			ids[i] = x.ID
 		}
 		remove, err := f(records)
@@ -230,14 +237,14 @@ func (q *Queue) Rejected(ctx context.Context) (all []Rejected, err error) {
 		return slices.Clone(k.all), nil
 	}
 	size := 0
-	err = q.readAside(ctx, maxListed, func(records [][]byte) (int, error) {
+	err = q.readAside(ctx, maxListed, func(records []store.Replacement) (int, error) {
 		for ; len(records) > 0 && size < maxListedBytes; records = records[1:] {
-			r, err := decode(bytes.Clone(records[0])) // the caller may change it
+			r, err := decode(bytes.Clone(records[0].Payload)) // the caller may change it
 			if err != nil {
 				r.Reason = "the record is damaged"
 			}
 			all = append(all, r)
-			size += len(records[0])
+			size += len(records[0].Payload)
 		}
 		return 0, nil
 	})
@@ -257,9 +264,9 @@ func (q *Queue) Retry(ctx context.Context) (n int, err error) {
 	defer q.asideMu.Unlock()
 	defer q.nudge()
 	q.EndStreak()
-	err = q.readAside(ctx, math.MaxInt, func(records [][]byte) (int, error) {
-		fit := q.fitting(records)
-		if err := hidden.Get(q.Broker).Requeue(ctx, q.retryTopic(), records[:fit]...); err != nil {
+	err = q.readAside(ctx, math.MaxInt, func(records []store.Replacement) (int, error) {
+		fit, err := q.putBack(ctx, records)
+		if err != nil {
 			return 0, err
 		}
 		n += fit
@@ -272,11 +279,20 @@ func (q *Queue) Retry(ctx context.Context) (n int, err error) {
 	return n, err
 }
 
+// putBack moves the records of rejected messages to the queue as far as it has room, and returns how many it has moved.
+func (q *Queue) putBack(ctx context.Context, records []store.Replacement) (int, error) {
+	if q.Incarnation() == "" { // no session would get the records
+		return 0, fmt.Errorf("%w: the queue has been deleted; try again when the forward has created a new one", ErrRefused)
+	}
+	fit := q.fitting(records)
+	return fit, hidden.Get(q.Broker).Replace(ctx, q.asideID(), q.retryTopic(), records[:fit]...)
+}
+
 // fitting returns how many of the records fit into the queue. The first record always fits into an empty queue.
-func (q *Queue) fitting(records [][]byte) int {
+func (q *Queue) fitting(records []store.Replacement) int {
 	s, _ := q.Broker.Session(q.id)
 	for i, record := range records {
-		size := int64(len(q.retryTopic()) + len(record))
+		size := int64(len(q.retryTopic()) + len(record.Payload))
 		if s.Bytes > 0 && s.Bytes > q.spec.MaxQueued-size {
 			return i
 		}
@@ -321,8 +337,9 @@ func (q *Queue) skip(ctx context.Context, skipped *Rejected) error {
 			if !ok || p.QoS() == 0 {
 				continue
 			}
-			*skipped = rejected(new(x.Message()), "an operator has skipped it")
-			if err := q.setAside(ctx, *skipped); err != nil {
+			m := x.Message()
+			*skipped = rejected(&m, "an operator has skipped it")
+			if err := q.setAside(ctx, &m, skipped.Reason); err != nil {
 				return err
 			}
 			answer := packet.PUBACK

@@ -223,6 +223,12 @@ type Fetched struct {
 	Retain bool
 }
 
+// Replacement is the payload of a message that takes the place of the fetched message with the given LSN.
+type Replacement struct {
+	LSN     uint64
+	Payload []byte
+}
+
 // Committer is implemented by an Engine whose Session.Next may return messages that are not durable yet.
 type Committer interface {
 	// AwaitCommit completes when the messages up to lsn are durable, which takes up to a second.

@@ -186,15 +186,29 @@ type Inbound struct {
 	// Redelivery is set if the message was stored before and is now delivered to another session. It is not retained
 	// again.
 	Redelivery bool
-	// Will is set for a will, and WillOf is its session if that is stored. The will is removed, so that it is published
-	// only once.
-	Will   bool
-	WillOf Session
 	// Presence is set for a presence message. It is queued like a will, and is retained even if retained messages are
 	// disabled.
 	Presence bool
 	// Unawaited is set if no one waits for the message to be stored. The engine may complete the call before that.
 	Unawaited bool
+	// Will is set for a will, and WillOf is its session if that is stored. The will is removed, so that it is published
+	// only once.
+	Will   bool
+	WillOf Session
+	// Replaces is the message whose place this message takes, or nil.
+	Replaces *Original
+}
+
+// Original is a message that Session.Next has returned, and that another message replaces. The engine stores the new
+// message and removes the original in one step, so a crash leaves exactly one of them. If the original has already left
+// its session, the engine stores nothing. If the original has QoS 2 and was sent, the step has the effect of
+// Session.RecordPubrec, because the receiver may still need the PUBREL.
+//
+// The caller must acknowledge the original afterwards as usual, because a cluster with an old format only stores the
+// new message.
+type Original struct {
+	Session Session
+	LSN     uint64
 }
 
 // Kind classifies m for the queue limits. The kind decides whether a full queue may refuse or drop the message.

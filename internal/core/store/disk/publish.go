@@ -102,6 +102,8 @@ func (e *Engine) store(m *packet.Publish, to []store.Target, in store.Inbound, c
 		return true, ErrClosed
 	case kind != session.Irreplaceable && e.noRoom(m, to, in):
 		return true, e.refuse(m, len(to), retain)
+	case in.Replaces != nil && !isHandedOut(in.Replaces):
+		return true, nil
 	}
 	if in.Presence {
 		to = e.presenceTargets(m, to)
@@ -119,6 +121,9 @@ func (e *Engine) store(m *packet.Publish, to []store.Target, in store.Inbound, c
 	}
 	if from != nil {
 		from.hold(in.ID)
+	}
+	if in.Replaces != nil {
+		removeOriginal(in.Replaces)
 	}
 	if in.Unawaited {
 		c = nil
@@ -140,6 +145,36 @@ func (e *Engine) store(m *packet.Publish, to []store.Target, in store.Inbound, c
 		e.requestCommit(c, tok)
 	}
 	return in.Unawaited, nil
+}
+
+// isHandedOut reports whether the session still has a message that Next has returned. The caller holds mu.
+func isHandedOut(o *store.Original) bool {
+	q := o.Session.(*queue)
+	i := q.place(o.LSN)
+	return i >= 0 && !q.w.out[q.w.handedOut[i].pid].recorded
+}
+
+// removeOriginal ends the delivery of a message for which isHandedOut is true. The caller holds mu, and adds the
+// message that replaces the original to the same group.
+func removeOriginal(o *store.Original) {
+	q := o.Session.(*queue)
+	q.e.delayPublisher(o.LSN)
+	i := q.place(o.LSN)
+	x := q.w.handedOut[i]
+	if x.qos == packet.ExactlyOnce && x.pid != 0 {
+		q.saveOutbound(i, x.pid, outbound{lsn: o.LSN, recorded: true})
+	} else {
+		q.ack(o.LSN)
+	}
+}
+
+// delayPublisher makes the publisher of a message in the open group wait for the commit, even if all targets finish
+// earlier. A message that moves to another session needs that, because its copy must reach the disk. The caller holds
+// mu.
+func (e *Engine) delayPublisher(lsn uint64) {
+	if g, original := e.find(lsn); original != nil && g == e.open {
+		original.untilCommitted = true
+	}
 }
 
 // offer describes m for the limit checks of its target queues. It returns an error if a full queue refuses the message.

@@ -119,9 +119,7 @@ func (q *queue) give(moves []store.Move, queued map[uint64]*store.Move) {
 		if !x.Done {
 			continue
 		}
-		if g, original := q.e.find(x.LSN); original != nil && g == q.e.open {
-			original.untilCommitted = true // its publisher has to wait for the copy
-		}
+		q.e.delayPublisher(x.LSN)
 		if x.Taken {
 			q.ack(x.LSN)
 		}

@@ -232,6 +232,9 @@ func (e *Engine) now() int64 { return e.o.Now() / 1e6 }
 
 // Publish implements store.Engine.
 func (e *Engine) Publish(m *packet.Publish, _ []store.Target, from store.Inbound, c store.Completer, tok uint64) (done bool, err error) {
+	if from.Replaces != nil && e.writes(replaceFormat) {
+		return e.replace(from.Replaces, m, c, tok)
+	}
 	r := record{kind: kindPublish, msg: m, id: from.ID}
 	r.forbidden = e.forbidden(m, func(st *state) []*session { return st.candidates(m) })
 	if h, ok := from.From.(*handle); ok {

@@ -28,7 +28,8 @@ const (
 	stepFormat     = 7 // see state_steps.go
 	dueWillFormat  = 7 // see wills.go
 	burstFormat    = 8 // see burst.go
-	format         = burstFormat
+	replaceFormat  = 9 // see replace.go
+	format         = replaceFormat
 	frameFormat    = 1 // of relayed messages
 )
 
@@ -140,6 +141,9 @@ const (
 
 	// Added in format 8.
 	kindCapacity
+
+	// Added in format 9.
+	kindReplace // acts on the session that has the record's epoch
 )
 
 // claimMode says what a claim does if the session exists.
@@ -214,6 +218,9 @@ func (c *codec) record(r *record) {
 		c.amendment(pointee(c, &r.amendment))
 	case kindQueueSys:
 		c.text(&r.name)
+		c.publish(&r.msg)
+	case kindReplace:
+		number(c, &r.serial)
 		c.publish(&r.msg)
 	case kindSettleWill:
 		c.text(&r.name)

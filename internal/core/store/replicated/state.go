@@ -244,7 +244,7 @@ func (st *state) applyBlock(position uint64, h header, records []byte, result fu
 // needsSession reports whether r is valid only as long as the connection that wrote it still owns its session. r.epoch
 // identifies that connection.
 func (r *record) needsSession() bool {
-	if r.epoch != 0 || r.kind == kindImportLastID || r.kind == kindOnline {
+	if r.epoch != 0 || r.kind == kindImportLastID || r.kind == kindOnline || r.kind == kindReplace {
 		return true
 	}
 	return r.kind >= kindDetach && r.kind < kindForbid
@@ -313,6 +313,8 @@ func (st *state) apply(r *record) error {
 		return st.amend(r.amendment)
 	case kindQueueSys:
 		return st.queueSys(r)
+	case kindReplace:
+		return st.replace(s, r)
 	case kindExpireRetained:
 		if m := st.retained[r.name]; m != nil && m.serial == r.serial {
 			st.reportDrop(nil, m.publish, store.Expired)

@@ -143,6 +143,9 @@ func randomRecord(r *rand.Rand, st *state) record {
 			x.kind = kindCapacity
 		}
 	}
+	if st.format >= replaceFormat && x.kind == kindAck && r.IntN(2) == 0 {
+		x.kind = kindReplace
+	}
 	return x
 }
 

@@ -140,6 +140,9 @@ func (e *Engine) Publish(m *packet.Publish, to []store.Target, in store.Inbound,
 	if h, ok := in.WillOf.(*handle); ok {
 		in.WillOf = h.inner
 	}
+	if o := in.Replaces; o != nil {
+		in.Replaces = &store.Original{Session: o.Session.(*handle).inner, LSN: o.LSN}
+	}
 	l := late{e, c}
 	switch done, err := e.inner.Publish(m, own, in, l, tok); {
 	case err == store.ErrMemberEnded:

@@ -1,0 +1,145 @@
+package forward
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/hidden"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/inprocess"
+)
+
+// In these tests, a worker moves a message and then never acknowledges it. The store sees the same as after a crash at
+// that moment.
+
+// onEachStore runs a test on a single broker and on a cluster. The forward has no worker, so the test reads the queue.
+// The function reopen returns a site that knows only what is stored.
+func onEachStore(t *testing.T, filters []store.ForwardFilter, test func(t *testing.T, s *site, reopen func() *site)) {
+	t.Parallel()
+	spec := Spec{Name: "sink", Filters: filters, Work: func(ctx context.Context, _ *Queue) error {
+		<-ctx.Done()
+		return nil
+	}}
+	t.Run("single broker", func(t *testing.T) {
+		inprocess.Bubble(t, func(t *testing.T) {
+			o := broker.Options{DataDir: t.TempDir()}
+			s := start(t, o, spec)
+			test(t, s, func() *site {
+				s.stop()
+				return start(t, o, spec)
+			})
+		})
+	})
+	t.Run("cluster", func(t *testing.T) {
+		inprocess.Bubble(t, func(t *testing.T) {
+			s := attach(t, inprocess.PipedCluster(t, broker.Options{})[0], spec)
+			test(t, s, func() *site {
+				inprocess.Settle()
+				return s
+			})
+		})
+	})
+}
+
+// rejectFirst fetches the first message, rejects it as often as times says, and does not acknowledge it.
+func (s *site) rejectFirst(times int) {
+	s.t.Helper()
+	q := s.runners()[0]
+	r, err := hidden.Get(q.Broker).ReadForward(s.t.Context(), q.id, 1, 1<<20)
+	must(s.t, err)
+	defer r.Close()
+	all, err := r.Fetch(s.t.Context())
+	must(s.t, err)
+	h := hold(&all[0], time.Now())
+	for range times {
+		must(s.t, q.Reject(s.t.Context(), &h.Message, errors.New("not this one")))
+	}
+}
+
+func (s *site) expectCounts(backlog, rejected int) {
+	s.t.Helper()
+	if x := s.status(); x.Backlog != backlog || x.Rejected != rejected {
+		s.t.Errorf("%d messages are queued and %d are set aside, want %d and %d", x.Backlog, x.Rejected, backlog, rejected)
+	}
+}
+
+func TestARejectedMessageLeavesTheQueueInTheSameStep(t *testing.T) {
+	onEachStore(t, Patient([]string{"a/#"}), func(t *testing.T, s *site, reopen func() *site) {
+		s.publish(1, "bad good")
+		s.rejectFirst(1)
+		reopen().expectCounts(1, 1)
+	})
+}
+
+// A worker repeats a rejection whose outcome it has not learned in time.
+func TestARepeatedRejectionMakesNoCopy(t *testing.T) {
+	onEachStore(t, Patient([]string{"a/#"}), func(t *testing.T, s *site, reopen func() *site) {
+		s.publish(1, "bad good")
+		s.rejectFirst(2)
+		reopen().expectCounts(1, 1)
+	})
+}
+
+func TestARetriedMessageLeavesTheRejectedOnesInTheSameStep(t *testing.T) {
+	onEachStore(t, Patient([]string{"a/#"}), func(t *testing.T, s *site, reopen func() *site) {
+		s.publish(1, "bad")
+		s.rejectFirst(1)
+		q := s.runners()[0]
+		must(t, q.readAside(t.Context(), 1, func(records []store.Replacement) (int, error) {
+			_, err := q.putBack(t.Context(), records)
+			return 0, err
+		}))
+		reopen().expectCounts(1, 0)
+	})
+}
+
+// The far end of a bridge may know the packet identifier of the message, and must be told to release it.
+func TestARejectedMessageWithQoS2LeavesItsPubrel(t *testing.T) {
+	firstPacket := func(t *testing.T, c *Conn) Packet {
+		for {
+			all, err := c.Read()
+			must(t, err)
+			if len(all) > 0 {
+				return all[0]
+			}
+		}
+	}
+	onEachStore(t, []store.ForwardFilter{{Filter: "a/#", QoS: 2}}, func(t *testing.T, s *site, reopen func() *site) {
+		s.publish(2, "bad")
+		q := s.runners()[0]
+		c, err := q.Connect(t.Context(), 10)
+		must(t, err)
+		publish := firstPacket(t, c)
+		must(t, q.Reject(t.Context(), new(publish.Message()), errors.New("not this one")))
+		c.Close()
+
+		s = reopen()
+		c, err = s.runners()[0].Connect(t.Context(), 10)
+		must(t, err)
+		defer c.Close()
+		next := firstPacket(t, c)
+		if next.Type() != packet.PUBREL || next.Packet.(*packet.Ack).ID != publish.Packet.(*packet.Publish).ID {
+			t.Errorf("the session resumes with %v, want the PUBREL of the rejected message", next.Type())
+		}
+		if x := s.status(); x.Rejected != 1 {
+			t.Errorf("%d messages are set aside, want 1", x.Rejected)
+		}
+	})
+}
+
+func TestARetryIntoADeletedQueueLosesNothing(t *testing.T) {
+	onEachStore(t, Patient([]string{"a/#"}), func(t *testing.T, s *site, _ func() *site) {
+		s.publish(1, "bad")
+		s.rejectFirst(1)
+		q := s.runners()[0]
+		s.Close() // otherwise the forward creates its queue again
+		must(t, q.Broker.EndSession(q.id))
+		if n, err := q.Retry(t.Context()); !errors.Is(err, ErrRefused) || q.countAside() != 1 {
+			t.Errorf("the retry gives %d, %v, and leaves %d messages; want a refusal that leaves 1", n, err, q.countAside())
+		}
+	})
+}
