@@ -115,3 +115,36 @@ func TestRetriesGiveTheRowsOfOneCleanPass(t *testing.T) {
 		t.Errorf("PostgreSQL has %s rows, want %d; extra:\n%s\nmissing:\n%s", got, readings, extra, missing)
 	}
 }
+
+// TestKillsMakeNoCopyOfARejectedMessage kills the broker just after each rejection, before anything else is stored.
+func TestKillsMakeNoCopyOfARejectedMessage(t *testing.T) {
+	t.Parallel()
+	db := startPostgres(t)
+	db.sql(`CREATE TABLE levels (v float); GRANT INSERT ON levels TO myelin;` + marksOfTheGuide(t))
+	settings := func(value string) string {
+		return noWeb + fmt.Sprintf(`sinks:
+  - {name: rows, topics: [tank], postgres: {url: 'postgres://myelin@%s/postgres', password: hunter2, table: levels, columns: {v: %s}}}`,
+			db.tcp, value)
+	}
+	b := newSinkBroker(t, settings("float(payload.state)"))
+	awaitCounts := func(rejected int) {
+		awaitText(t, fmt.Sprintf(`"backlog":0,"rejected":%d,`, rejected), func() string { return b.ctl("forwards", "--json") })
+	}
+	b.start()
+	m := connectMeter(t, b)
+	const messages = 3
+	for i := range messages {
+		m.send("tank", fmt.Sprintf(`{"state":"low","level":%d}`, i))
+		awaitCounts(i + 1)
+		b.kill()
+		b.start()
+	}
+	b.kill()
+	b.configure(settings("payload.level"))
+	b.start()
+	awaitText(t, "{", func() string { return b.ctl("forward", "retry", "rows", "--json") })
+	awaitCounts(0)
+	if got := db.sql("SELECT string_agg(v::text, ' ' ORDER BY v) FROM levels"); got != "0 1 2" {
+		t.Errorf("the table has the values %q, want 0 1 2", got)
+	}
+}
