@@ -54,7 +54,7 @@ func (b *Broker) userOf(c *Client) user {
 
 // storedUser returns the user of a stored session, from its owner and its Connection.UserID.
 func (b *Broker) storedUser(clientID, owner, id string) user {
-	if id != "" {
+	if id != "" || owner == "" {
 		return user{owner, id}
 	}
 	return b.userOf(&Client{ID: clientID, Username: owner})

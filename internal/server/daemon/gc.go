@@ -22,7 +22,7 @@ import (
 // broker needs afterwards.
 const (
 	gcPercent    = 50
-	startPercent = 25
+	startPercent = 33
 )
 
 // largeStart is the minimum heap size at which it is worth returning memory to the system after startup.

@@ -174,6 +174,10 @@ func (l *loading) session(key, v []byte) error {
 	if err != nil {
 		return err
 	}
+	if len(l.all) == cap(l.all) { // append grows a long slice by only a quarter, which leaves four times as much garbage
+		l.all = slices.Grow(l.all, len(l.all))
+		l.ids = slices.Grow(l.ids, len(l.ids))
+	}
 	l.all = append(l.all, q)
 	l.ids = append(l.ids, n)
 	l.e.lsn = max(l.e.lsn, n.savedAt)
