@@ -204,8 +204,8 @@ type Inbound struct {
 // its session, the engine stores nothing. If the original has QoS 2 and was sent, the step has the effect of
 // Session.RecordPubrec, because the receiver may still need the PUBREL.
 //
-// The caller must acknowledge the original afterwards as usual, because a cluster with an old format only stores the
-// new message.
+// The caller must acknowledge the original afterwards as usual, because the store in memory and a cluster with an old
+// format only store the new message.
 type Original struct {
 	Session Session
 	LSN     uint64
