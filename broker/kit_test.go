@@ -151,7 +151,7 @@ func tryStartOn(t testing.TB, o Options, l Listener) (*running, error) {
 		cancel()
 		select {
 		case err := <-done:
-			if err != nil {
+			if err != nil && err != ErrClosed { // a test may call Close before Serve has begun
 				t.Errorf("serve: %v", err)
 			}
 		case <-time.After(2 * patience):

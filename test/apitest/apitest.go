@@ -105,7 +105,7 @@ func (w *World) startBroker(dir string) {
 	go func() { done <- b.Serve(w.T.Context()) }()
 	w.T.Cleanup(func() {
 		b.Close()
-		if err := <-done; err != nil {
+		if err := <-done; err != nil && err != broker.ErrClosed { // a short test may end before Serve has begun
 			w.T.Error(err)
 		}
 	})
