@@ -79,48 +79,6 @@ func (p forProgram) Forward(id string) *Forward {
 // Forwards returns the table of forwards that the program, the broker and the store share.
 func (p forProgram) Forwards() *store.Forwards { return &p.b.forwards }
 
-// Requeue publishes a payload with QoS 2 to a topic below ForwardPrefix. It also works while the disk is full.
-func (p forProgram) Requeue(ctx context.Context, topic string, payload []byte) error {
-	m, err := p.requeued(topic, payload)
-	if err != nil {
-		return err
-	}
-	return p.b.publishAndWait(ctx, store.Inbound{Redelivery: true}, m)
-}
-
-func (p forProgram) requeued(topic string, payload []byte) (*packet.Publish, error) {
-	return packet.NewPublish(&Message{Topic: topic, Payload: payload, QoS: packet.ExactlyOnce}, uint32(p.b.now()/1e9))
-}
-
-// Replace is like Requeue, but each payload takes the place of a message that the forward with the given identifier has
-// fetched; see store.Original. The caller must still acknowledge these messages. After an error, some of them may have
-// been replaced.
-func (p forProgram) Replace(ctx context.Context, id, topic string, replacements ...store.Replacement) (err error) {
-	var from store.Session
-	if s := p.b.registry.lookup(id); s != nil {
-		s.mu.Lock()
-		from = s.store
-		s.mu.Unlock()
-	}
-	if from == nil {
-		return store.ErrSessionLost
-	}
-	all := make([]*packet.Publish, len(replacements))
-	for i, r := range replacements {
-		all[i], err = p.requeued(topic, r.Payload)
-		if err != nil {
-			return err
-		}
-	}
-	err = p.b.publishEachAndWait(ctx, all, func(i int) store.Inbound {
-		return store.Inbound{Redelivery: true, Replaces: &store.Original{Session: from, LSN: replacements[i].LSN}}
-	})
-	if err == ctx.Err() && p.b.cluster == nil { // the store has replaced the messages, and only their commit is pending
-		return nil
-	}
-	return err
-}
-
 // RetainOwn retains a payload on topics below ForwardPrefix. An empty payload removes the retained messages.
 func (p forProgram) RetainOwn(ctx context.Context, payload []byte, topics ...string) (err error) {
 	all := make([]*packet.Publish, len(topics))

@@ -166,7 +166,16 @@ func (f *Forward) AwaitCommit(ctx context.Context, lsn uint64) error {
 // Publish publishes a payload with QoS 2 to a topic below ForwardPrefix, and waits until it is stored. It also works
 // while the disk is full.
 func (f *Forward) Publish(ctx context.Context, topic string, payload []byte) error {
-	return hidden.Get(f.b).Requeue(ctx, topic, payload)
+	m, err := f.b.forwardMessage(topic, payload)
+	if err != nil {
+		return err
+	}
+	return f.b.publishAndWait(ctx, store.Inbound{Redelivery: true}, m)
+}
+
+// forwardMessage returns a message with QoS 2 to a topic below ForwardPrefix.
+func (b *Broker) forwardMessage(topic string, payload []byte) (*packet.Publish, error) {
+	return packet.NewPublish(&Message{Topic: topic, Payload: payload, QoS: packet.ExactlyOnce}, uint32(b.now()/1e9))
 }
 
 // Now returns the time of the broker's own clock, which does not jump when the wall clock is set.

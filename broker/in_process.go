@@ -55,40 +55,40 @@ func (b *Broker) Publish(ctx context.Context, m Message) error {
 
 // publishAndWait publishes messages on behalf of the program, and waits until the store has them.
 func (b *Broker) publishAndWait(ctx context.Context, in store.Inbound, all ...*packet.Publish) error {
-	return b.publishEachAndWait(ctx, all, func(int) store.Inbound { return in })
-}
-
-// publishEachAndWait is like publishAndWait, but asks inbound for the store.Inbound of each message, by its index.
-func (b *Broker) publishEachAndWait(ctx context.Context, all []*packet.Publish, inbound func(int) store.Inbound) error {
-	results := make(publishResult, len(all))
+	results := make([]publishResult, len(all))
 	closed := b.withWorker(func(w *worker) {
 		for i, p := range all {
-			w.ownCounts().Received(p)
-			out, err := w.publishKept(p, inbound(i), results)
-			if out != pending {
-				results <- err
-			}
+			results[i] = w.publishOwn(p, in)
 		}
 	})
 	if closed != nil {
 		return closed
 	}
-	for _, p := range all {
-		var err error
-		if len(results) > 0 { // a result counts even if ctx has ended
-			err = <-results
-		} else {
-			select {
-			case err = <-results:
-			case <-ctx.Done():
-				return ctx.Err()
-			}
-		}
-		if err != nil && err != store.ErrUnmatched {
+	for i, p := range all {
+		switch err := results[i].wait(ctx); err {
+		case nil, store.ErrUnmatched:
+		case ctx.Err():
+			return err
+		default:
 			return fmt.Errorf("publish to %q: %w", p.Topic(), err)
 		}
 	}
 	return nil
+}
+
+// publishOwn publishes a message on behalf of the program. The result is store.ErrUnmatched if no subscription matches
+// a message that is not retained.
+func (w *worker) publishOwn(p *packet.Publish, in store.Inbound) publishResult {
+	result := make(publishResult, 1)
+	w.ownCounts().Received(p)
+	out, err := w.publishKept(p, in, result)
+	if out == unmatched {
+		err = store.ErrUnmatched
+	}
+	if out != pending {
+		result <- err
+	}
+	return result
 }
 
 // publishKept publishes a message that does not come from a client. p is not copied, and must not be changed
@@ -106,6 +106,19 @@ type publishResult chan error
 
 // Done implements store.Completer.
 func (result publishResult) Done(_ uint64, err error) { result <- err }
+
+// wait returns the result, or the error of ctx. A result that is ready counts even if ctx has ended.
+func (result publishResult) wait(ctx context.Context) error {
+	if len(result) > 0 {
+		return <-result
+	}
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
 
 func (b *Broker) isClosed() bool {
 	select {

@@ -127,6 +127,9 @@ func (x single) leave(w *worker, s *session, reason string, waiter store.Complet
 		s.will.at = sess.WillAt(w.nowNano, 1e9, s.will.Delay, expiry)
 	}
 	s.mu.Lock()
+	if s.forward {
+		s.dropReplaced()
+	}
 	s.recordUnacknowledged()
 	s.mu.Unlock()
 	done = s.store.Detach(expiry, s.will != nil, waiter, 0)

@@ -139,6 +139,7 @@ type held struct {
 	arrived time.Time
 	size    int   // with its properties
 	queued  int64 // what it counts for the limit of the queue
+	peeked  bool  // it is beyond the window; see peek.go
 	done    bool
 	doubt
 }
@@ -263,7 +264,7 @@ func hold(x *store.Fetched, now time.Time) held {
 	m.Retain = x.Retain
 	m.Expiry = x.Expiry
 	m.lsn = x.LSN
-	m.fetched = x.ID != 0 && x.Stamp.Millis != 0
+	m.stored = x.Stamp.Millis != 0
 	if strings.HasPrefix(m.Topic, store.ForwardPrefix) {
 		if r, ok := restore(m.Payload); ok {
 			m.Message = r.Message
@@ -368,6 +369,8 @@ func (b *batcher) attempt(ctx context.Context, some []held) error {
 		return err
 	case len(some) > 1 && (IsRejection(err) || (refused && b.blame.maySplit(b.batch, time.Now()))):
 		b.writeSize = len(some) / 2
+		return nil
+	case IsRejection(err) && some[0].peeked:
 		return nil
 	case IsRejection(err):
 		err = b.Reject(ctx, &some[0].Message, err)

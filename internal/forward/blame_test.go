@@ -18,17 +18,19 @@ import (
 	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
-// moody is a destination with one answer for all faults. It refuses each payload that begins with "bad".
+// moody is a destination with one answer for all faults. It refuses each payload that begins with "bad". Only the
+// payload "invalid" gets a clear rejection.
 type moody struct {
 	batch     int
 	rehearses bool          // it has a mark then, like a database
 	wish      time.Duration // as Retry-After
 
-	mu       sync.Mutex
-	fails    func() bool // for any request; it may be nil
-	requests int
-	mark     Mark
-	got      []string
+	mu         sync.Mutex
+	fails      func() bool // for any request; it may be nil
+	requests   int
+	rejections int
+	mark       Mark
+	got        []string
 }
 
 func (d *moody) set(fails func() bool) {
@@ -44,6 +46,10 @@ func (d *moody) request(all []Message, keep bool) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.requests++
+	if slices.ContainsFunc(all, func(m Message) bool { return string(m.Payload) == "invalid" }) {
+		d.rejections++
+		return Rejection(errors.New("not this one"))
+	}
 	bad := slices.ContainsFunc(all, func(m Message) bool { return strings.HasPrefix(string(m.Payload), "bad") })
 	if (d.fails != nil && d.fails()) || bad {
 		return Refusal(retry.After(errors.New("no"), d.wish))
@@ -398,6 +404,32 @@ func TestARefusedWindowStopsNothing(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The store cannot remove a message beyond the window, so a restart would find such a message in both sessions.
+func TestAMessageBeyondTheWindowIsSetAsideInItsTurn(t *testing.T) {
+	eachShape(t, func(t *testing.T, s *site, _ *destination) {
+		d := &moody{batch: 50, fails: always}
+		spec := d.spec()
+		spec.MaxQueued = 256 << 10
+		must(t, s.Apply([]Spec{spec}))
+		for range 30 {
+			s.send("a/camera", strings.Repeat(".", 3000))
+			inprocess.Settle()
+		}
+		s.send("a/door", "invalid")
+		time.Sleep(3 * time.Minute)
+		d.mu.Lock()
+		tried := d.rejections
+		d.mu.Unlock()
+		if tried == 0 {
+			t.Fatal("the sink has not looked beyond its window")
+		}
+		s.expectCounts(31, 0)
+		d.set(nil)
+		time.Sleep(time.Minute)
+		s.expectCounts(0, 1)
+	})
 }
 
 // The node that runs the sink is lost at any moment of an inquiry, and later comes back.

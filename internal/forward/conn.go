@@ -163,7 +163,7 @@ func (p Packet) Message() Message {
 	if p.Stamp.Millis != 0 {
 		m.QoS = p.Stamp.QoS
 		m.lsn = p.Stamp.LSN
-		m.fetched = true
+		m.stored = true
 	}
 	return m
 }

@@ -107,7 +107,7 @@ type Message struct {
 
 	firstPosition uint64 // 0 unless Retry has queued the message again
 	lsn           uint64 // identifies the message in the store
-	fetched       bool   // the store has handed the message to the worker; false for a peek, or if it was never stored
+	stored        bool   // false if the message has bypassed the store
 }
 
 // FirstPosition returns the position at which a message first entered the queue. A retry does not change it.

@@ -8,7 +8,8 @@ import (
 )
 
 // If the destination refuses the whole window, only the messages beyond it can show who is at fault. Peeking at these
-// messages leaves them in the queue. A message that gets through is acknowledged when the window reaches it.
+// messages leaves them in the queue. A message that gets through is acknowledged when the window reaches it. A
+// message that is rejected is tried again at that time, because the store can set aside only a fetched message.
 
 const (
 	// peekRange is how many messages after the window are candidates for a test message.
@@ -33,6 +34,7 @@ func (b *batcher) peek(ctx context.Context) error {
 	}
 	some := []held{hold(&found, time.Now())}
 	h := &some[0]
+	h.peeked = true
 	if b.ahead[h.Mark] || b.Outdated(&h.Message, h.arrived) != "" || (b.Yields != nil && !b.Yields(&h.Message)) {
 		return nil
 	}

@@ -50,6 +50,7 @@ type session interface {
 	Leave()
 	Dial() (net.Conn, error)
 	AwaitCommit(ctx context.Context, lsn uint64) error
+	Publish(ctx context.Context, topic string, payload []byte) error
 	Now() time.Time
 	Oldest() time.Time
 	Drops() map[string]uint64

@@ -57,6 +57,9 @@ type storedRejected struct {
 var ErrUnmatched = fault.WithHint(errors.New("the filters of the forward no longer match the topic of this message"),
 	"to deliver such messages, add a filter for them, and use `myelin ctl forward retry`")
 
+// errGone means that a message cannot be set aside, because the queue no longer has it.
+var errGone = fmt.Errorf("%w: the message has left the queue meanwhile", ErrRefused)
+
 func (q *Queue) base() string {
 	if q.spec.SessionID != "" {
 		return broker.ForwardPrefix + q.spec.SessionID
@@ -81,7 +84,11 @@ func (q *Queue) Reject(ctx context.Context, m *Message, why error) error {
 		return fault.WithHint(fmt.Errorf("%d messages in a row were rejected; the next one: %w", maxStreak, why),
 			"correct the cause, and use "+q.command("retry"))
 	}
-	if err := q.setAside(ctx, m, q.Trouble(why).What); err != nil {
+	err := q.setAside(ctx, m, q.Trouble(why).What)
+	if err == errGone { // an earlier attempt has set m aside, or a full queue has dropped and counted it
+		return nil
+	}
+	if err != nil {
 		return fmt.Errorf("set a rejected message aside: %w", err)
 	}
 	q.update(func(*Status) { q.streak++ })
@@ -155,13 +162,21 @@ func (q *Queue) setAside(ctx context.Context, m *Message, reason string) error {
 	if err != nil {
 		return err
 	}
-	if m.fetched {
-		err = hidden.Get(q.Broker).Replace(ctx, q.id, q.asideID(), store.Replacement{LSN: m.lsn, Payload: record})
-	} else {
-		err = hidden.Get(q.Broker).Requeue(ctx, q.asideID(), record)
+	if err := q.moveAside(ctx, m, record); err != nil {
+		return err
 	}
-	if err == nil {
-		q.session.Tap(broker.MessageSetAside, m.Topic, m.Payload, reason)
+	q.session.Tap(broker.MessageSetAside, m.Topic, m.Payload, reason)
+	return nil
+}
+
+// moveAside stores the record of m among the rejected messages, in place of m if m is stored.
+func (q *Queue) moveAside(ctx context.Context, m *Message, record []byte) error {
+	if !m.stored {
+		return hidden.Get(q.Broker).Requeue(ctx, q.asideID(), record)
+	}
+	moved, err := hidden.Get(q.Broker).Replace(ctx, q.id, q.asideID(), store.Replacement{LSN: m.lsn, Payload: record})
+	if err == nil && moved == 0 {
+		return errGone
 	}
 	return err
 }
@@ -265,11 +280,12 @@ func (q *Queue) Retry(ctx context.Context) (n int, err error) {
 	defer q.nudge()
 	q.EndStreak()
 	err = q.readAside(ctx, math.MaxInt, func(records []store.Replacement) (int, error) {
-		fit, err := q.putBack(ctx, records)
+		fit := q.fitting(records)
+		moved, err := q.putBack(ctx, records[:fit])
+		n += moved
 		if err != nil {
 			return 0, err
 		}
-		n += fit
 		if fit < len(records) {
 			full := fmt.Errorf("%w: the queue is full after %s", ErrRefused, phrase.Count(n, "message"))
 			return fit, fault.WithHint(full, "the others stay set aside; try again when the backlog is smaller")
@@ -279,13 +295,13 @@ func (q *Queue) Retry(ctx context.Context) (n int, err error) {
 	return n, err
 }
 
-// putBack moves the records of rejected messages to the queue as far as it has room, and returns how many it has moved.
+// putBack moves the records of rejected messages to the queue, and returns how many it has moved.
 func (q *Queue) putBack(ctx context.Context, records []store.Replacement) (int, error) {
-	if q.Incarnation() == "" { // no session would get the records
-		return 0, fmt.Errorf("%w: the queue has been deleted; try again when the forward has created a new one", ErrRefused)
+	moved, err := hidden.Get(q.Broker).Replace(ctx, q.asideID(), q.retryTopic(), records...)
+	if err == store.ErrUnmatched {
+		err = fmt.Errorf("%w: the queue has been deleted; try again when the forward has created a new one", ErrRefused)
 	}
-	fit := q.fitting(records)
-	return fit, hidden.Get(q.Broker).Replace(ctx, q.asideID(), q.retryTopic(), records[:fit]...)
+	return moved, err
 }
 
 // fitting returns how many of the records fit into the queue. The first record always fits into an empty queue.

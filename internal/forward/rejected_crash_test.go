@@ -3,6 +3,8 @@ package forward
 import (
 	"context"
 	"errors"
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -16,14 +18,19 @@ import (
 // In these tests, a worker moves a message and then never acknowledges it. The store sees the same as after a crash at
 // that moment.
 
-// onEachStore runs a test on a single broker and on a cluster. The forward has no worker, so the test reads the queue.
-// The function reopen returns a site that knows only what is stored.
-func onEachStore(t *testing.T, filters []store.ForwardFilter, test func(t *testing.T, s *site, reopen func() *site)) {
-	t.Parallel()
-	spec := Spec{Name: "sink", Filters: filters, Work: func(ctx context.Context, _ *Queue) error {
+// idleSpec describes a forward whose worker does nothing, so that a test can read the queue.
+func idleSpec(filters []store.ForwardFilter) Spec {
+	return Spec{Name: "sink", Filters: filters, Work: func(ctx context.Context, _ *Queue) error {
 		<-ctx.Done()
 		return nil
 	}}
+}
+
+// onEachStore runs a test with an idle forward on a single broker and on a cluster. The function reopen returns a site
+// that knows only what is stored.
+func onEachStore(t *testing.T, filters []store.ForwardFilter, test func(t *testing.T, s *site, reopen func() *site)) {
+	t.Parallel()
+	spec := idleSpec(filters)
 	t.Run("single broker", func(t *testing.T) {
 		inprocess.Bubble(t, func(t *testing.T) {
 			o := broker.Options{DataDir: t.TempDir()}
@@ -60,6 +67,17 @@ func (s *site) rejectFirst(times int) {
 	}
 }
 
+func firstPacket(t *testing.T, c *Conn) Packet {
+	t.Helper()
+	for {
+		all, err := c.Read()
+		must(t, err)
+		if len(all) > 0 {
+			return all[0]
+		}
+	}
+}
+
 func (s *site) expectCounts(backlog, rejected int) {
 	s.t.Helper()
 	if x := s.status(); x.Backlog != backlog || x.Rejected != rejected {
@@ -73,6 +91,25 @@ func TestARejectedMessageLeavesTheQueueInTheSameStep(t *testing.T) {
 		s.rejectFirst(1)
 		reopen().expectCounts(1, 1)
 	})
+}
+
+func TestAMessageInFlightAtARestartIsSetAside(t *testing.T) {
+	for _, qos := range []packet.QoS{1, 2} {
+		t.Run(fmt.Sprint(qos), func(t *testing.T) {
+			onEachStore(t, []store.ForwardFilter{{Filter: "a/#", QoS: 2}}, func(t *testing.T, s *site, reopen func() *site) {
+				s.publish(qos, "bad good")
+				c, err := s.runners()[0].Connect(t.Context(), 10)
+				must(t, err)
+				firstPacket(t, c)
+				c.Close()
+				s = reopen()
+				s.rejectFirst(1)
+				if n := s.status().Rejected; n != 1 {
+					t.Errorf("%d messages are set aside, want 1", n)
+				}
+			})
+		})
+	}
 }
 
 // A worker repeats a rejection whose outcome it has not learned in time.
@@ -99,15 +136,6 @@ func TestARetriedMessageLeavesTheRejectedOnesInTheSameStep(t *testing.T) {
 
 // The far end of a bridge may know the packet identifier of the message, and must be told to release it.
 func TestARejectedMessageWithQoS2LeavesItsPubrel(t *testing.T) {
-	firstPacket := func(t *testing.T, c *Conn) Packet {
-		for {
-			all, err := c.Read()
-			must(t, err)
-			if len(all) > 0 {
-				return all[0]
-			}
-		}
-	}
 	onEachStore(t, []store.ForwardFilter{{Filter: "a/#", QoS: 2}}, func(t *testing.T, s *site, reopen func() *site) {
 		s.publish(2, "bad")
 		q := s.runners()[0]
@@ -127,6 +155,80 @@ func TestARejectedMessageWithQoS2LeavesItsPubrel(t *testing.T) {
 		}
 		if x := s.status(); x.Rejected != 1 {
 			t.Errorf("%d messages are set aside, want 1", x.Rejected)
+		}
+	})
+}
+
+// A bridge acknowledges in order, so its connection can end before the acknowledgement of a rejected message.
+func TestARejectedMessageIsNotSentOnTheNextConnection(t *testing.T) {
+	for qos, want := range map[packet.QoS]packet.Type{1: packet.PUBLISH, 2: packet.PUBREL} {
+		t.Run(fmt.Sprint(qos), func(t *testing.T) {
+			onEachStore(t, []store.ForwardFilter{{Filter: "a/#", QoS: 2}}, func(t *testing.T, s *site, _ func() *site) {
+				s.publish(qos, "bad good")
+				q := s.runners()[0]
+				c, err := q.Connect(t.Context(), 10)
+				must(t, err)
+				must(t, q.Reject(t.Context(), new(firstPacket(t, c).Message()), errors.New("not this one")))
+				c.Close()
+				inprocess.Settle()
+
+				c, err = q.Connect(t.Context(), 10)
+				must(t, err)
+				defer c.Close()
+				next := firstPacket(t, c)
+				if next.Type() != want {
+					t.Fatalf("the session resumes with %v, want %v", next.Type(), want)
+				}
+				if p, ok := next.Packet.(*packet.Publish); ok && string(p.Payload()) != "good" {
+					t.Errorf("the session resumes with the message %q, want good", p.Payload())
+				}
+			})
+		})
+	}
+}
+
+func TestARejectedMessageLeavesTheQueueWhenItsReaderEnds(t *testing.T) {
+	onEachStore(t, Patient([]string{"a/#"}), func(t *testing.T, s *site, _ func() *site) {
+		s.publish(1, "bad good")
+		s.rejectFirst(1)
+		inprocess.Settle()
+		s.expectCounts(1, 1)
+	})
+}
+
+// In a cluster, a full queue also drops the messages that a worker has fetched.
+func TestADroppedMessageIsNotReportedAsSetAside(t *testing.T) {
+	inprocess.Bubble(t, func(t *testing.T) {
+		spec := idleSpec(Patient([]string{"a/#"}))
+		spec.MaxQueued = 1 << 20
+		s := attach(t, inprocess.PipedCluster(t, broker.Options{})[0], spec)
+		s.send("a/1", "bad")
+		q := s.runners()[0]
+		r, err := hidden.Get(q.Broker).ReadForward(t.Context(), q.id, 1, 1<<20)
+		must(t, err)
+		defer r.Close()
+		all, err := r.Fetch(t.Context())
+		must(t, err)
+		for range 30 {
+			s.send("a/1", strings.Repeat("x", 50_000))
+		}
+		h := hold(&all[0], time.Now())
+		if err := q.setAside(t.Context(), &h.Message, "not this one"); !errors.Is(err, errGone) {
+			t.Errorf("setting the message aside gives %v, want %v", err, errGone)
+		}
+		must(t, q.Reject(t.Context(), &h.Message, errors.New("not this one"))) // the worker goes on
+		if q.streak != 0 || q.countAside() != 0 {
+			t.Errorf("%d rejections are counted and %d messages are set aside, want none", q.streak, q.countAside())
+		}
+	})
+}
+
+// A worker must not acknowledge a message whose record no session has taken.
+func TestRequeueFailsWithoutASession(t *testing.T) {
+	onEachStore(t, Patient([]string{"a/#"}), func(t *testing.T, s *site, _ func() *site) {
+		q := s.runners()[0]
+		if err := hidden.Get(q.Broker).Requeue(t.Context(), q.asideID(), []byte("record")); !errors.Is(err, store.ErrUnmatched) {
+			t.Errorf("got %v, want %v", err, store.ErrUnmatched)
 		}
 	})
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"strings"
 
-	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
@@ -12,7 +11,7 @@ import (
 // arrives after all messages that the broker has accepted so far, but a full queue may drop it. The worker must
 // recognize it with IsSignal.
 func (q *Queue) Signal(ctx context.Context, text string) error {
-	return hidden.Get(q.Broker).Requeue(ctx, q.retryTopic(), []byte(text))
+	return q.session.Publish(ctx, q.retryTopic(), []byte(text))
 }
 
 // IsSignal reports whether a message that a worker gets with this topic comes from Queue.Signal.

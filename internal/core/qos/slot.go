@@ -41,6 +41,8 @@ const (
 	counted
 	// handedOut marks slots that Send or Next has returned on this connection.
 	handedOut
+	// Replaced marks messages that the store has moved to another session. They must not be sent again.
+	Replaced
 )
 
 // Slot is an outgoing message of QoS 1 or 2.

@@ -201,8 +201,8 @@ type Inbound struct {
 
 // Original is a message that Session.Next has returned, and that another message replaces. The engine stores the new
 // message and removes the original in one step, so a crash leaves exactly one of them. If the original has already left
-// its session, the engine stores nothing. If the original has QoS 2 and was sent, the step has the effect of
-// Session.RecordPubrec, because the receiver may still need the PUBREL.
+// its session, the engine stores nothing and reports ErrGone. If the original has QoS 2 and was sent, the step has the
+// effect of Session.RecordPubrec, because the receiver may still need the PUBREL.
 //
 // The caller must acknowledge the original afterwards as usual, because the store in memory and a cluster with an old
 // format only store the new message.
@@ -210,6 +210,10 @@ type Original struct {
 	Session Session
 	LSN     uint64
 }
+
+// ErrGone means that an Original has already left its session. It has been replaced before, or a full queue has dropped
+// it.
+var ErrGone = errors.New("the message has left its queue")
 
 // Kind classifies m for the queue limits. The kind decides whether a full queue may refuse or drop the message.
 func (in Inbound) Kind(m *packet.Publish) session.Kind {

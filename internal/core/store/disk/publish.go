@@ -103,7 +103,7 @@ func (e *Engine) store(m *packet.Publish, to []store.Target, in store.Inbound, c
 	case kind != session.Irreplaceable && e.noRoom(m, to, in):
 		return true, e.refuse(m, len(to), retain)
 	case in.Replaces != nil && !isHandedOut(in.Replaces):
-		return true, nil
+		return true, store.ErrGone
 	}
 	if in.Presence {
 		to = e.presenceTargets(m, to)

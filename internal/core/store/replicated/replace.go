@@ -24,7 +24,7 @@ func (st *state) replace(s *session, r *record) error {
 	}
 	original, inFlight := s.entryOf(r.serial)
 	if original.message == nil {
-		return nil
+		return store.ErrGone
 	}
 	if err := st.publish(&record{msg: r.msg}, nil, store.Inbound{}.Kind(r.msg)); err != nil {
 		return err
