@@ -127,6 +127,8 @@ func (w *worker) distribute(m *publication) (outcome, error) {
 		return pending, nil
 	case !matched:
 		return unmatched, nil
+	case m.inbound.Redelivery && len(w.targets) == 0: // only a stored session can take over a stored message
+		return unmatched, nil
 	}
 	return delivered, nil
 }

@@ -13,7 +13,7 @@ import (
 // original. The store removes the original at once. The window of the session keeps the original until the worker
 // acknowledges it or leaves, because the worker still uses its packet identifier.
 
-// Requeue is like Forward.Publish, but returns store.ErrUnmatched if no session subscribes to the topic.
+// Requeue is like Forward.Publish, but returns store.ErrUnmatched if no stored session subscribes to the topic.
 func (p forProgram) Requeue(ctx context.Context, topic string, payload []byte) error {
 	result, err := p.b.requeue(topic, payload, nil)
 	if err != nil {
@@ -84,6 +84,9 @@ func (s *session) markReplaced(lsns map[uint64]bool) {
 		if lsns[x.LSN] {
 			x.Flags |= qos.Replaced
 		}
+	}
+	if s.io == nil && s.inProcess() == nil { // the worker has already left
+		s.dropReplaced()
 	}
 }
 

@@ -187,6 +187,26 @@ func TestARejectedMessageIsNotSentOnTheNextConnection(t *testing.T) {
 	}
 }
 
+// A pause of the forward closes its connection, even in the middle of a rejection.
+func TestARejectionAfterTheEndOfItsConnection(t *testing.T) {
+	inprocess.Bubble(t, func(t *testing.T) {
+		s := start(t, broker.Options{DataDir: t.TempDir()}, idleSpec(Patient([]string{"a/#"})))
+		s.publish(1, "bad good")
+		q := s.runners()[0]
+		c, err := q.Connect(t.Context(), 10)
+		must(t, err)
+		m := firstPacket(t, c).Message()
+		c.Close()
+		inprocess.Settle()
+		must(t, q.Reject(t.Context(), &m, errors.New("not this one")))
+		s.expectCounts(1, 1)
+		skipped, err := s.Skip(t.Context(), "sink")
+		if got := string(skipped.Message.Payload); got != "good" || err != nil {
+			t.Errorf("the queue begins with %q (%v), want good", got, err)
+		}
+	})
+}
+
 func TestARejectedMessageLeavesTheQueueWhenItsReaderEnds(t *testing.T) {
 	onEachStore(t, Patient([]string{"a/#"}), func(t *testing.T, s *site, _ func() *site) {
 		s.publish(1, "bad good")
@@ -238,6 +258,9 @@ func TestARetryIntoADeletedQueueLosesNothing(t *testing.T) {
 		s.publish(1, "bad")
 		s.rejectFirst(1)
 		q := s.runners()[0]
+		observer, err := q.Broker.Subscribe(q.retryTopic(), broker.SubscribeOptions{}, func(*broker.Message) {}) // it stores nothing
+		must(t, err)
+		defer observer.Close()
 		s.Close() // otherwise the forward creates its queue again
 		must(t, q.Broker.EndSession(q.id))
 		if n, err := q.Retry(t.Context()); !errors.Is(err, ErrRefused) || q.countAside() != 1 {
