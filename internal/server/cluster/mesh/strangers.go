@@ -115,6 +115,17 @@ func (m *Mesh) otherClusterError() error {
 		strings.Join(names, ", "), cmp.Or(m.options.Rescue, `see "When the majority is lost" in docs/tasks/cluster.md`))
 }
 
+// possibleMembers counts the peers that may belong to this node's cluster. While the node finds another cluster, a peer
+// without a log does not count: it may be a node of that cluster that has yet to announce its log.
+func (v *view) possibleMembers() (n int) {
+	for _, b := range v.peers {
+		if b.LogID != "" || !v.seesStrangers {
+			n++
+		}
+	}
+	return n
+}
+
 // withLabel extends config to send this node's name and log ID in each handshake, and to refuse nodes of other
 // clusters. It returns nil if config is nil.
 func (m *Mesh) withLabel(config *tls.Config) *tls.Config {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/test/need"
 )
@@ -52,6 +53,17 @@ func TestHandshakeRefusesAnotherCluster(t *testing.T) {
 
 func nodeNamed(m *Mesh) node { return node{Name: m.Name()} }
 
+// The nodes of a new cluster learn the ID of their log one after another.
+func TestANodeWithoutALogMakesNoMajorityBesideAnotherCluster(t *testing.T) {
+	for peerLog, wantVote := range map[string]bool{"": false, "old": true} {
+		v := &view{seesStrangers: true, peers: map[string]beat{"b": {LogID: peerLog}}}
+		v.own = beat{ID: "a", LogID: "old", Stored: new(stored)}
+		if err := new(admission).obstacle(v, intact, time.Now()); (err == nil) != wantVote {
+			t.Errorf("beside a peer with the log %q the obstacle is %v, want a vote: %v", peerLog, err, wantVote)
+		}
+	}
+}
+
 func TestSurvivorStaysOutOfANewCluster(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
@@ -73,6 +85,9 @@ func TestSurvivorStaysOutOfANewCluster(t *testing.T) {
 			c.options[i].Join = []string{c.options[1].Listen, c.options[2].Listen, c.options[3].Listen}
 		}
 		c.start(1, 2, 3)
+		c.await("the heartbeats to name the new log", func() bool { // without TLS, a survivor that comes sooner may have to stop
+			return !slices.ContainsFunc(c.nodes[1:], func(m *Mesh) bool { return m.view.Load().own.LogID == "" })
+		})
 		survivor, stop := c.wait(0)
 		c.awaitObstacle("rescue it", survivor)
 		if !c.nodes[1].Founded() || survivor.Founded() {

@@ -194,7 +194,7 @@ func (a *admission) obstacle(v *view, t trust, now time.Time) error {
 	}
 	members := max(len(v.own.Nodes), minNodes)
 	majority := replicasFor(members)/2 + 1
-	if 1+len(v.peers) < majority {
+	if 1+v.possibleMembers() < majority {
 		a.since = time.Time{}
 		if v.own.LogID == "" {
 			return errNoCluster

@@ -74,7 +74,8 @@ type view struct {
 	current   bool // see Mesh.Current
 	isolated  bool // Raft takes this node for the leader, but it does not hear a majority
 
-	otherCluster error // the node finds another cluster, and no leader of its own
+	seesStrangers bool  // the node has refused nodes of another cluster lately
+	otherCluster  error // the node finds another cluster, and no leader of its own
 }
 
 // sendBeats sends heartbeats until the node stops. It has its own goroutine, because watch can block on Raft's locks
@@ -179,6 +180,7 @@ func (m *Mesh) observe(old *view) *view {
 		v.groups[name] = progressOf(group)
 	}
 	m.observeLog(v)
+	v.seesStrangers = len(m.strangers()) > 0
 	if v.leader == "" {
 		v.otherCluster = m.otherClusterError()
 	}
