@@ -57,7 +57,7 @@ type storedRejected struct {
 var ErrUnmatched = fault.WithHint(errors.New("the filters of the forward no longer match the topic of this message"),
 	"to deliver such messages, add a filter for them, and use `myelin ctl forward retry`")
 
-// errGone means that a message cannot be set aside, because the queue no longer has it.
+// errGone means that the message to set aside is not in the queue.
 var errGone = fmt.Errorf("%w: the message has left the queue meanwhile", ErrRefused)
 
 func (q *Queue) base() string {
