@@ -115,8 +115,8 @@ func (m *Mesh) otherClusterError() error {
 		strings.Join(names, ", "), cmp.Or(m.options.Rescue, `see "When the majority is lost" in docs/tasks/cluster.md`))
 }
 
-// possibleMembers counts the peers that may belong to this node's cluster. While the node finds another cluster, a peer
-// without a log does not count: it may be a node of that cluster that has yet to announce its log.
+// possibleMembers counts the peers that may belong to this node's cluster. A node of a new cluster announces its log
+// with a delay. So if this node has refused strangers lately, a peer that has announced no log does not count.
 func (v *view) possibleMembers() (n int) {
 	for _, b := range v.peers {
 		if b.LogID != "" || !v.seesStrangers {
