@@ -56,4 +56,4 @@ jobs:
         run: |
           gh release create "$GITHUB_REF_NAME" bin/release/* --verify-tag --title "Myelin $NUMBER" \
             --prerelease=${{ contains(github.ref_name, '-') }} \
-            --notes "[CHANGELOG.md]($GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/CHANGELOG.md) says what is new, and how to upgrade."
+            --notes "[CHANGELOG.md]($GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/CHANGELOG.md) says what is new. [Upgrade]($GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/docs/reference/upgrade.md) says what to do if you run an earlier version."

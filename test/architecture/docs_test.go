@@ -97,19 +97,21 @@ func TestHeadlineFigures(t *testing.T) {
 	}
 }
 
-// TestChangelogHasLinks: each change links to the page that describes the change.
-func TestChangelogHasLinks(t *testing.T) {
-	text, err := fs.ReadFile(repository, "CHANGELOG.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	changes := regexp.MustCompile(`(?m)^- .*`).FindAllString(string(text), -1)
-	if len(changes) == 0 {
-		t.Error("CHANGELOG.md has no changes, want a list")
-	}
-	for _, c := range changes {
-		if !markdownLink.MatchString(c) {
-			t.Errorf("CHANGELOG.md: %.50s... has no link, want one", c)
+// TestChangesHaveLinks: each item of the changelog and each step of an upgrade links to the page that describes it.
+func TestChangesHaveLinks(t *testing.T) {
+	for _, name := range []string{"CHANGELOG.md", "docs/reference/upgrade.md"} {
+		text, err := fs.ReadFile(repository, name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		changes := regexp.MustCompile(`(?m)^- .*`).FindAllString(string(text), -1)
+		if len(changes) == 0 {
+			t.Errorf("%s has no changes, want a list", name)
+		}
+		for _, c := range changes {
+			if !markdownLink.MatchString(c) {
+				t.Errorf("%s: %.50s... has no link, want one", name, c)
+			}
 		}
 	}
 }
