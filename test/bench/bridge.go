@@ -16,12 +16,16 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
+// bridgeAims has the aim for the CPU time of the sending broker, by the name of the far end.
+var bridgeAims = map[string]string{myelin: "0.4 of Mosquitto's", mosquitto: "1.25 times Mosquitto's"}
+
 // bridged returns the load of a broker that bridges all its messages to another one.
 func bridged(farEnd string) Load {
 	return Load{
 		Name: "bridge-" + strings.ToLower(farEnd), Title: "a bridge to " + farEnd + ", 100 B, QoS 1", Version: packet.V5,
 		Plan: load.Plan{Size: 100, Window: 1000, Count: 200_000}, FarEnd: farEnd, Keep: true, Once: true, Trial: tryBridge,
 		Figures: []Figure{{"cpu", "CPU time of the sending broker for a message, µs"}},
+		Aims:    aims{"cpu": bridgeAims[farEnd]},
 	}
 }
 

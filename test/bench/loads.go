@@ -31,6 +31,7 @@ type Load struct {
 
 	Goal    float64  // the most CPU time that Myelin may take for a delivery, as a share of FlashMQ's; only in the first table
 	Figures []Figure // its rows in the other tables
+	Aims    aims     // for some of these figures
 
 	Long  bool // it is not part of the main run
 	Alone bool // only Myelin runs it
@@ -42,6 +43,9 @@ type Figure struct {
 	Key   string // in Result.Figures
 	Title string // with its unit
 }
+
+// aims are the values that Myelin should not exceed, by Figure.Key. Only the screen shows them.
+type aims map[string]string
 
 // Connections bounds how many the load has open at a time.
 func (l *Load) Connections() int {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -16,6 +17,7 @@ const benchmarks = "docs/reference/benchmarks.md"
 // Publish puts the results into the documents of the repository at root. The main run, the long one and that with
 // users each have their own sections.
 func (r *Report) Publish(root string) error {
+	r = r.forDocuments()
 	document := filepath.Join(root, benchmarks)
 	if r.Loads[0].aboutUsers() {
 		return replace(document, "users", r.others()+r.logins()+r.method())
@@ -25,9 +27,20 @@ func (r *Report) Publish(root string) error {
 	}
 	return errors.Join(
 		replace(document, "summary", r.summary()),
-		replace(document, "details", r.others()+r.goals()+r.method()),
+		replace(document, "details", r.others()+r.rates()+r.method()),
 		replace(filepath.Join(root, "README.md"), "front", r.front()),
 		os.WriteFile(filepath.Join(root, "docs/images/benchmarks.svg"), []byte(r.chart()), 0o644))
+}
+
+// forDocuments returns a copy of the report without the aims and the earlier commit.
+func (r *Report) forDocuments() *Report {
+	c := *r
+	c.published = true
+	c.Brokers = r.with(Product, Rival, Floor)
+	c.Results = slices.DeleteFunc(slices.Clone(r.Results), func(x Result) bool {
+		return !slices.ContainsFunc(c.Brokers, func(b Broker) bool { return b.Name == x.Broker })
+	})
+	return &c
 }
 
 // replace puts text between the markers of a section in a file.

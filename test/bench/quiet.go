@@ -24,10 +24,11 @@ func quiet() Load {
 		Name: "quiet", Title: "the generated configuration with little to do", Plan: load.Plan{Clients: 400},
 		Users: 1, Rules: true, Init: true, Keep: true, Once: true, Trial: tryQuiet,
 		Figures: []Figure{
-			{"wakeups", "wake-ups a second without clients (aim: 30)"},
-			{"visit", "CPU time of a visit, µs (aim: twice Mosquitto's)"},
-			{"written", "bytes that a visit writes to the disk (aim: 2,000)"},
+			{"wakeups", "wake-ups a second without clients"},
+			{"visit", "CPU time of a visit without a will, µs"},
+			{"written", "bytes that such a visit writes to the disk"},
 		},
+		Aims: aims{"wakeups": "30", "visit": "twice Mosquitto's", "written": "2,000"},
 	}
 }
 

@@ -22,6 +22,8 @@ type Report struct {
 	Loads   []Load   `json:"-"`
 	Brokers []Broker `json:"-"` // Myelin is the first
 	Results []Result `json:"results"`
+
+	published bool // the tables go into the documents, and show no aims
 }
 
 // Env describes where and how results were measured.

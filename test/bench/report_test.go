@@ -8,6 +8,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -26,7 +27,8 @@ func TestNumber(t *testing.T) {
 func sample() *Report {
 	r := &Report{
 		Loads: []Load{
-			{Name: "p2p-q0", Title: "small", Goal: 0.5}, {Name: "b", Title: "<large>", Goal: 0.7, Figures: []Figure{{"cpu", "µs"}}},
+			{Name: "p2p-q0", Title: "small", Goal: 0.5},
+			{Name: "b", Title: "<large>", Goal: 0.7, Figures: []Figure{{"cpu", "µs"}}, Aims: aims{"cpu": "2"}},
 			{Name: "c", Title: "third", Goal: 1}, {Name: "d", Title: "fourth", Goal: 1},
 		},
 		Brokers: []Broker{{Name: "Myelin", Role: Product}, {Name: "old", Role: Earlier}, {Name: flashMQ, Version: "1.2"}, {Name: "slow"}},
@@ -66,7 +68,7 @@ func TestMarkdown(t *testing.T) {
 		"| small | 2.50 µs | 2.0× | 30× | 0.80× |\n", // not the ratio of the medians, which is 8
 		"| <large> | 2.50 µs | 0.80× | failed | - |\n",
 		"least well in *<large>* (FlashMQ 0.80×), *small* (FlashMQ 2.0×) and *third* (slow 3.0×).",
-		"| <large> | µs | 2.50 | 2 | failed | - |\n",
+		"| <large> | µs (aim: 2) | 2.50 | 2 | failed | - |\n",
 		"| small | 1,500 | 99 % | 0.50 | 0.50, reached |\n",
 		"| <large> | 1,500 | 99 % | 1.25 | 0.70, **missed** |\n",
 		"FlashMQ 1.2", "slow failed `b`: 1 messages lost.\n")
@@ -74,45 +76,90 @@ func TestMarkdown(t *testing.T) {
 	contains(t, r.Markdown(), "over old's", "| small | 1,500 | 99 % | 1.25 | 1.10, **missed** |\n")
 }
 
-// TestPublish writes into copies of the documents. Each run leaves the other's sections alone.
-func TestPublish(t *testing.T) {
-	const document, chart = "docs/reference/benchmarks.md", "docs/images/benchmarks.svg"
+const document, chart = "docs/reference/benchmarks.md", "docs/images/benchmarks.svg"
+
+func readDocument(t *testing.T, root, name string) string {
+	t.Helper()
+	b, err := os.ReadFile(filepath.Join(root, name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(b)
+}
+
+// copyDocuments copies the files that Publish writes, and returns the root of the copies.
+func copyDocuments(t *testing.T) string {
+	t.Helper()
 	root := t.TempDir()
-	r := sample()
-	if r.Publish(root) == nil {
-		t.Error("documents that do not exist are written")
-	}
-	read := func(root, name string) string {
-		b, err := os.ReadFile(filepath.Join(root, name))
-		if err != nil {
-			t.Fatal(err)
-		}
-		return string(b)
-	}
 	for _, name := range []string{"README.md", document, chart} {
 		file := filepath.Join(root, name)
-		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte(read("../..", name)), 0o600)); err != nil {
+		text := readDocument(t, "../..", name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte(text), 0o600)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	_, long, _ := strings.Cut(read(root, document), "<!-- end of details -->")
+	return root
+}
+
+// TestAimsStayOnTheScreen publishes the real loads of each part, with an earlier commit that has failed one of them.
+func TestAimsStayOnTheScreen(t *testing.T) {
+	screenOnly := regexp.MustCompile(`(?i)\b(aims?|goals?|forerunner)\b|\*\*missed|, reached`)
+	root := copyDocuments(t)
+	for _, part := range []options{{}, {long: true}, {users: true}} {
+		r := &Report{
+			Loads:   part.loads(),
+			Brokers: []Broker{{Name: myelin, Role: Product}, {Name: "forerunner", Role: Earlier}, {Name: flashMQ}, {Name: mosquitto}},
+		}
+		for _, l := range r.Loads {
+			for _, b := range r.Brokers {
+				r.Results = append(r.Results, Result{Load: l.Name, Broker: b.Name, Figures: figures{"cpu": 1}})
+			}
+		}
+		r.Results[1].Error = "no luck"
+		if err := r.Publish(root); err != nil {
+			t.Fatal(err)
+		}
+		contains(t, r.Markdown(), "forerunner failed")
+		if part.users {
+			contains(t, r.Markdown(), "of Mosquitto (aim: 0.60).", "| import, s (aim: 60) |")
+		}
+	}
+	for _, dir := range []string{root, "../.."} {
+		if found := screenOnly.FindAllString(readDocument(t, dir, document), -1); found != nil {
+			t.Errorf("%s has %q, want results and method only", filepath.Join(dir, document), found)
+		}
+	}
+}
+
+// TestPublish writes into copies of the documents. Each run leaves the other's sections alone.
+func TestPublish(t *testing.T) {
+	r := sample()
+	if r.Publish(t.TempDir()) == nil {
+		t.Error("documents that do not exist are written")
+	}
+	root := copyDocuments(t)
+	_, long, _ := strings.Cut(readDocument(t, root, document), "<!-- end of details -->")
 	if err := r.Publish(root); err != nil {
 		t.Fatal(err)
 	}
-	contains(t, read(root, document), r.summary(), r.goals(), long)
-	contains(t, read(root, "README.md"), ": small | 2.50 µs | 2.0× | 30× |\n", ": <large> | 2.50 µs | 0.80× |")
+	contains(t, readDocument(t, root, document), long,
+		"| CPU time of a delivery | Myelin | FlashMQ | slow |\n",
+		"| <large> | µs | 2.50 | 2 | failed |\n",
+		"| <large> | 1,500 | 99 % |\n")
+	contains(t, readDocument(t, root, "README.md"), "| one processor core | Myelin | FlashMQ 1.2 | slow |\n")
+	contains(t, readDocument(t, root, "README.md"), ": small | 2.50 µs | 2.0× | 30× |\n", ": <large> | 2.50 µs | 0.80× |")
 	var svg struct {
 		Texts []string `xml:"text"`
 	}
-	if err := xml.Unmarshal([]byte(read(root, chart)), &svg); err != nil || !slices.Contains(svg.Texts, "<large>") {
+	if err := xml.Unmarshal([]byte(readDocument(t, root, chart)), &svg); err != nil || !slices.Contains(svg.Texts, "<large>") {
 		t.Errorf("the chart has %q, %v", svg.Texts, err)
 	}
-	first, _, _ := strings.Cut(read(root, document), "<!-- long:")
+	first, _, _ := strings.Cut(readDocument(t, root, document), "<!-- long:")
 	r.Loads[0].Long = true
 	if err := r.Publish(root); err != nil {
 		t.Fatal(err)
 	}
-	contains(t, read(root, document), first, r.others()+r.method()+"<!-- end of long")
+	contains(t, readDocument(t, root, document), first, r.forDocuments().others()+r.method()+"<!-- end of long")
 	if replace(filepath.Join(root, document), "other", "") == nil {
 		t.Error("a section without markers is written")
 	}
@@ -191,6 +238,11 @@ func TestLoadsAreSound(t *testing.T) {
 		seen[l.Name] = true
 		if (l.Goal == 0 && len(l.Figures) == 0 && !l.Init) || (l.Goal != 0 && l.Long) {
 			t.Errorf("%s is in no table", l.Name)
+		}
+		for key := range l.Aims {
+			if !slices.ContainsFunc(l.Figures, func(f Figure) bool { return f.Key == key }) {
+				t.Errorf("%s has an aim for %q, but no such figure", l.Name, key)
+			}
 		}
 	}
 }

@@ -72,19 +72,20 @@ func historyLoads() []Load {
 		p.Rate = 2000
 		return p
 	}
-	one := func(name, title string, aim float64, plan load.Plan) Load {
+	one := func(name, title, aim string, plan load.Plan) Load {
 		return Load{
 			Name: name, Title: "history of all topics, " + title, Plan: plan, History: true, Alone: true, Once: true, Trial: tryHistory,
 			Figures: []Figure{
 				{"with", "CPU time of a delivery, µs"},
-				{"ratio", fmt.Sprintf("with / without the history (aim: %g)", aim)},
+				{"ratio", "with / without the history"},
 			},
+			Aims: aims{"ratio": aim},
 		}
 	}
 	return []Load{
-		one("history-q0", "QoS 0, 2,000/s", 1.3, paced(0)),
-		one("history-q1", "QoS 1, 2,000/s", 2, paced(1)),
-		one("history-full", "QoS 1, saturated", 4, pairs(1, 256, 500)),
+		one("history-q0", "QoS 0, 2,000/s", "1.3", paced(0)),
+		one("history-q1", "QoS 1, 2,000/s", "2", paced(1)),
+		one("history-full", "QoS 1, saturated", "4", pairs(1, 256, 500)),
 	}
 }
 

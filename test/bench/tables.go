@@ -9,9 +9,9 @@ import (
 	"strings"
 )
 
-// Markdown returns all tables.
+// Markdown returns all tables for the screen.
 func (r *Report) Markdown() string {
-	return r.summary() + r.others() + r.logins() + r.goals() + r.method()
+	return r.summary() + r.others() + r.logins() + r.rates() + r.method()
 }
 
 // table formats a Markdown table, unless it has no rows. Figures follow the first labels columns.
@@ -36,6 +36,14 @@ func across(brokers []Broker, cell func(Broker) string, labels ...string) []stri
 }
 
 func nameOf(b Broker) string { return b.Name }
+
+// nameAndVersion names a rival with the version that was measured, and any other broker by its name alone.
+func nameAndVersion(b Broker) string {
+	if b.Role != Rival || b.Version == "" {
+		return b.Name
+	}
+	return b.Name + " " + b.Version
+}
 
 // cost formats the CPU time of a delivery: Myelin's in microseconds, another broker's as a multiple of that.
 func (r *Report) cost(l Load, b Broker) string {
@@ -74,22 +82,40 @@ func (r *Report) others() string {
 	for _, l := range r.Loads {
 		title := l.Title
 		for _, f := range l.Figures {
-			rows = append(rows, across(brokers, func(b Broker) string { return r.figure(l, b, f.Key).format(number) }, title, f.Title))
+			value := func(b Broker) string { return r.figure(l, b, f.Key).format(number) }
+			rows = append(rows, across(brokers, value, title, r.withAim(f.Title, l.Aims[f.Key])))
 			title = ""
 		}
 	}
 	return table(2, across(brokers, nameOf, "load", "figure"), rows)
 }
 
+// withAim appends an aim to a text for the screen.
+func (r *Report) withAim(text, aim string) string {
+	if aim == "" || r.published {
+		return text
+	}
+	return text + " (aim: " + aim + ")"
+}
+
 // noWorse is the goal beside an earlier Myelin: its CPU time, and a tenth for noise.
 const noWorse = 1.1
 
-// goals compares Myelin with FlashMQ, or else with its earlier commit, and shows whether the generator kept it busy.
-func (r *Report) goals() string {
-	peer := slices.IndexFunc(r.Brokers, func(b Broker) bool { return b.Name == flashMQ })
-	if peer < 0 {
-		peer = slices.IndexFunc(r.Brokers, func(b Broker) bool { return b.Role == Earlier })
+// goalPeer returns the index of the broker to which the goals refer: FlashMQ, or else the earlier commit. It returns -1
+// if neither has run, or if the tables go into the documents.
+func (r *Report) goalPeer() int {
+	if r.published {
+		return -1
 	}
+	if peer := slices.IndexFunc(r.Brokers, func(b Broker) bool { return b.Name == flashMQ }); peer >= 0 {
+		return peer
+	}
+	return slices.IndexFunc(r.Brokers, func(b Broker) bool { return b.Role == Earlier })
+}
+
+// rates shows Myelin's deliveries per second, and whether the generator kept it busy. The screen also gets the goals.
+func (r *Report) rates() string {
+	peer := r.goalPeer()
 	head := []string{"load", "Myelin's deliveries/s", "its core busy"}
 	if peer >= 0 {
 		head = append(head, "its CPU time over "+r.Brokers[peer].Name+"'s", "goal")
@@ -169,5 +195,5 @@ func (r *Report) front() string {
 			figure("lost", "acknowledged messages lost by `kill -9`")
 		}
 	}
-	return table(1, across(brokers, nameOf, "one processor core"), append(rows, others...))
+	return table(1, across(brokers, nameAndVersion, "one processor core"), append(rows, others...))
 }

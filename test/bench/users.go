@@ -32,39 +32,42 @@ func userLoads() []Load {
 			Users: 10_000, Plan: load.Plan{Clients: 10_000}, Trial: tryLogins,
 			Figures: []Figure{
 				{"cpu", "CPU of a login, µs"},
-				{"back", "from the start until all are connected, s (aim: 3)"},
-				{"refused", "refused (aim: 0)"},
+				{"back", "from the start until all are connected, s"},
+				{"refused", "refused"},
 			},
+			Aims: aims{"back": "3", "refused": "0"},
 		},
 		{
 			Name: "users-roles", Title: "256 B, QoS 1, with access rules", Users: 1, Plan: pairs(1, 256, 500), Alone: true, Trial: tryRoles,
 			Figures: []Figure{
 				{"stored", "CPU of a delivery with a stored role, µs"},
 				{"file", "with the same rules in a file, µs"},
-				{"ratio", "stored / file (aim: 1.03)"},
+				{"ratio", "stored / file"},
 			},
+			Aims: aims{"ratio": "1.03"},
 		},
 		{
 			Name: "users-million", Title: "1,000,000 stored users", Users: 1_000_000, Alone: true, Once: true, Trial: tryMillion,
 			Figures: []Figure{
-				{"import", "import, s (aim: 60)"},
+				{"import", "import, s"},
 				{"peak", "the most during the import," + mb},
-				{"restart", "restart after kill -9, s (aim: 5)"},
-				{"bytes", "resident bytes each (aim: 300)"},
-				{"add", "CPU of one more user, ms (aim: 1)"},
+				{"restart", "restart after kill -9, s"},
+				{"bytes", "resident bytes each"},
+				{"add", "CPU of one more user, ms"},
 			},
+			Aims: aims{"import": "60", "restart": "5", "bytes": "300", "add": "1"},
 		},
 	}
 }
 
 // loginGoal is the most CPU time that Myelin may take for a login, as a share of Mosquitto's.
-const loginGoal = 0.6
+const loginGoal = "0.60"
 
 // logins compares the CPU time of a login with that of the rivals.
 func (r *Report) logins() (text string) {
 	for _, b := range r.with(Rival) {
 		if c := r.factor(userLoads()[0], b); c.ok {
-			text += fmt.Sprintf("A login takes %.2f of the CPU time of %s (aim: %.2f).\n\n", 1/c.value, b.Name, loginGoal)
+			text += fmt.Sprintf("A login takes %.2f of the CPU time of %s.\n\n", 1/c.value, r.withAim(b.Name, loginGoal))
 		}
 	}
 	return text

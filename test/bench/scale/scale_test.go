@@ -1,16 +1,38 @@
 package main
 
 import (
+	"fmt"
 	"math"
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 )
 
 func TestTheDocumentHasTheTable(t *testing.T) {
 	text, err := os.ReadFile("../../../docs/reference/scale.md")
 	if want := table(); !strings.Contains(string(text), want) {
 		t.Errorf("docs/reference/scale.md (%v) lacks this table:\n%s", err, want)
+	}
+}
+
+func TestCostsAreThoseOfTheBenchmarks(t *testing.T) {
+	text, err := os.ReadFile("../../../docs/reference/benchmarks.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{
+		fmt.Sprintf("| resident bytes each | %s |", phrase.Grouped(fmt.Sprint(connectionBytes))),
+		fmt.Sprintf("handshake with CONNECT, µs | %s |", phrase.Grouped(fmt.Sprint(handshakeTime*1e6))),
+		fmt.Sprintf("| %g |\n", serveMessage*1e6),
+		fmt.Sprintf("| a message and its acknowledgement | %d bytes |", messageBytes),
+		fmt.Sprintf("| applying them | %g µs |", applyMessage*1e6),
+		fmt.Sprintf("with its subscription | %g µs |", applyConnect*1e6),
+	} {
+		if !strings.Contains(string(text), want) {
+			t.Errorf("docs/reference/benchmarks.md lacks %q: copy its figure to simulate.go", want)
+		}
 	}
 }
 

@@ -12,15 +12,15 @@ const (
 	toOtherDevice     = 0.05 // of its messages; the others go to its customer's application
 )
 
-// Measured costs, in bytes and seconds. docs/reference/scale.md says where they come from.
+// Measured costs, in bytes and seconds. They come from docs/reference/benchmarks.md.
 const (
-	sessionBytes    = 1940 // resident, at the peak
-	connectionBytes = 4770
+	sessionBytes    = 1940 // the growth of a node up to its peak, divided by its sessions
+	connectionBytes = 5620
 	messageBytes    = 303
 	serveMessage    = 67e-6 // all that the busiest node does for it
 	applyMessage    = 6.9e-6
 	applyConnect    = 17.3e-6
-	handshakeTime   = 1167e-6
+	handshakeTime   = 537e-6
 )
 
 // A cell. Node 0 leads.
