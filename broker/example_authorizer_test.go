@@ -10,10 +10,14 @@ import (
 	"github.com/myelin-mqtt/myelin/client"
 )
 
-// ownFolder is an Authorizer that lets each user publish and subscribe below users/NAME/.
+// ownFolder is an Authorizer that lets each user publish and subscribe below users/NAME/. To allow all
+// topics except some, use a ReadFilter.
 type ownFolder struct{}
 
 func (ownFolder) Access(q *broker.AccessRequest, _ func()) broker.Decision {
+	if strings.ContainsAny(q.Client.Username, "+#/") {
+		return broker.Deny // a user named + could subscribe to users/+/#, and read every folder
+	}
 	if strings.HasPrefix(q.Topic, "users/"+q.Client.Username+"/") {
 		return broker.Allow
 	}
@@ -46,7 +50,16 @@ func ExampleAuthorizer() {
 		_, err := c.Publish(context.Background(), &client.Message{Topic: topic, QoS: 1})
 		fmt.Println(topic, "is allowed:", err == nil)
 	}
+
+	wildcard, err := client.Dial(context.Background(), address, client.Options{Username: "+"})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer wildcard.Disconnect(context.Background())
+	_, err = wildcard.Subscribe(context.Background(), func(*client.Received) {}, client.Filter("users/+/#", 0))
+	fmt.Println("users/+/# is allowed:", err == nil)
 	// Output:
 	// users/ada/lamp is allowed: true
 	// users/bob/lamp is allowed: false
+	// users/+/# is allowed: false
 }
