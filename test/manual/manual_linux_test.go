@@ -31,15 +31,38 @@ var elsewhere = []string{
 
 var namespaces = []string{"--map-root-user", "--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"}
 
-func TestPages(t *testing.T) {
+func needShell(t *testing.T) {
+	t.Helper()
 	need.Long(t)
 	need.NoRace(t)
-	for _, name := range []string{"bash", "unshare", "ip", "curl", "jq", "openssl", "python3"} {
+	for _, name := range []string{"bash", "unshare", "ip", "curl", "jq", "openssl", "python3", "make"} {
 		need.Program(t, name)
 	}
 	if out, err := exec.Command("unshare", append(namespaces, "true")...).CombinedOutput(); err != nil {
 		need.Lack(t, "cannot make namespaces:", err, string(out))
 	}
+}
+
+func TestReadme(t *testing.T) {
+	needShell(t)
+	t.Parallel()
+	home := filepath.Join(t.TempDir(), "home")
+	if _, err := program.Go("build", "-ldflags", "-s -w", "-o", home, "../../examples/home"); err != nil {
+		t.Fatal(err)
+	}
+	out, err := follow(t, "README", read(t, "../../README.md"), "HOME_PROGRAM="+home)
+	if err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	for _, want := range []string{"\nhome/kitchen 21.5\n", "MqttUser lamp"} {
+		if !strings.Contains(out, want) {
+			t.Errorf("got no %q in the output:\n%s", want, out)
+		}
+	}
+}
+
+func TestPages(t *testing.T) {
+	needShell(t)
 	starting, _ := filepath.Glob("../../docs/start/*.md")
 	tasks, _ := filepath.Glob("../../docs/tasks/*.md")
 	if len(starting) == 0 || len(tasks) == 0 {
@@ -77,7 +100,7 @@ func TestStalePagesFail(t *testing.T) {
 }
 
 // follow runs the script of a page, and returns its output.
-func follow(t *testing.T, name, page string) (string, error) {
+func follow(t *testing.T, name, page string, env ...string) (string, error) {
 	dir := t.TempDir()
 	root, err := filepath.Abs("../..")
 	if err != nil {
@@ -92,6 +115,7 @@ func follow(t *testing.T, name, page string) (string, error) {
 	defer cancel()
 	c := exec.CommandContext(ctx, "unshare", append(slices.Clone(namespaces), "bash", file)...)
 	c.Env = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "PROGRAM=" + program.Path(t), "REPOSITORY=" + root}
+	c.Env = append(c.Env, env...)
 	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	out, err := c.CombinedOutput()
 	return string(out), err

@@ -2,6 +2,37 @@
 # What a page expects before its first command. One without a function gets first_broker. A function named after is
 # called after each command of myelin.
 
+# The real Makefile runs, with programs that the test has built. .ci/run begins with the real `make test`.
+page_README() {
+	mkdir bin
+	ln -s "$PROGRAM" bin/myelin
+	ln -s /proc/$$/fd/5 bin/home
+	bin/myelin() { if [ "$1" = sub ]; then "$PROGRAM" "$@" -W 30; else myelin "$@"; fi; }
+	make() {
+		local real=(env make --file "$REPOSITORY/Makefile" GO=true "$1")
+		if [ "$1" = test ]; then
+			"${real[@]}" --dry-run >/dev/null
+			return
+		fi
+		"${real[@]}" --dry-run | grep -e '-o bin/myelin ' >/dev/null # a fresh clone has no program yet
+		stop_broker
+		setsid "${real[@]}" >"/mnt/logs/make-$1" 2>&1 &
+		broker=$!
+		until grep -qs '#code=' "/mnt/logs/make-$1"; do
+			kill -0 "$broker"
+			sleep 0.05
+		done
+	}
+	# Like Ctrl-C, this ends make and all that make has started.
+	stop_broker() {
+		[ -n "$broker" ] || return 0
+		kill -- -"$broker"
+		wait "$broker" || true
+		eventually sh -c '! curl -s http://127.0.0.1:8090/healthz'
+		broker=
+	}
+}
+
 page_first-device() { :; }
 
 # test/machine follows this page with the real package and the real Docker.

@@ -8,7 +8,7 @@ broker=
 # begin prepares the machine for a page.
 begin() {
 	ip link set lo up
-	exec 3<"$PROGRAM" 4<"$REPOSITORY" # they may lie below /mnt
+	exec 3<"$PROGRAM" 4<"$REPOSITORY" 5<"${HOME_PROGRAM:-/dev/null}" # they may lie below /mnt
 	mount -t tmpfs none /mnt
 	PROGRAM=/proc/$$/fd/3 REPOSITORY=/proc/$$/fd/4
 	mkdir -p /mnt/{home,logs,backup,srv,lib,etc}

@@ -9,12 +9,8 @@ import (
 	"testing"
 )
 
-// checkedNATS is the version of nats-server that this package was checked with. For another one:
-//   - Compare the functions and variables that timers.go, stop.go and routes.go link to. The linker checks no types.
-//   - Compare the formats of its files with records.go.
-//   - Look for new faults that NATS reports only in its log, and add them to server.go.
-//   - Read its release notes on Raft and on the removal of peers.
-//   - Run the tests of this package with -count=20, and `make cluster-torture`, which includes a rolling upgrade.
+// checkedNATS is the version of nats-server that this package was checked with. "The holds on NATS" in ARCHITECTURE.md
+// lists what to check for another version.
 const checkedNATS = "v2.15.3"
 
 func TestNATSWasChecked(t *testing.T) {
