@@ -132,13 +132,7 @@ func writeCluster(s *site) {
 	s.notes.Runs = s.firstRuns("n1")
 
 	// The late round must fit between two checkpoints of the second node.
-	before := s.state("n2")
-	wait.NoError(s.T, "a checkpoint of n2", func() error {
-		if bytes.Equal(s.state("n2"), before) {
-			return errors.New("the files have not changed")
-		}
-		return nil
-	})
+	s.awaitCheckpoint("n2")
 	writeSituations(late, nodes...)
 	nodes[1].end(syscall.SIGKILL)
 	if bytes.Contains(s.state("n2"), []byte(late+"/")) {
@@ -152,6 +146,17 @@ func writeCluster(s *site) {
 	})
 	nodes[0].end(syscall.SIGKILL)
 	nodes[2].end(syscall.SIGKILL)
+}
+
+// awaitCheckpoint waits for the next checkpoint of a node.
+func (s *site) awaitCheckpoint(node string) {
+	before := s.state(node)
+	wait.NoError(s.T, "a checkpoint of "+node, func() error {
+		if bytes.Equal(s.state(node), before) {
+			return errors.New("the files have not changed")
+		}
+		return nil
+	})
 }
 
 // state returns the files of a node's checkpoints.

@@ -1,5 +1,5 @@
-// Package released holds what the releases, commits 1b3d19d, 2f447d3, d4ae2cf1 and 807f36e5, promise to users and
-// their programs.
+// Package released holds what the releases, commits 1b3d19d, 2f447d3, d4ae2cf1, 807f36e5 and a62f70ce, promise to
+// users and their programs.
 //
 // # Names
 //
@@ -13,11 +13,13 @@
 // The archives in testdata/COMMIT have files that the program of that commit wrote: as a broker, as three nodes of a
 // cluster with a monitor, as a leaf with its hub, and with `myelin key`. From d4ae2cf1 on, a further broker and a
 // further cluster have stored users, forwards and a history. From 807f36e5 on, the homes of a broker and of a cluster
-// have stored forwards, probes and receivers, an authority, presence messages and last-seen.jsonl.
+// have stored forwards, probes and receivers, an authority, presence messages and last-seen.jsonl. From a62f70ce on,
+// a further cluster has queues that a burst took beyond their limit, and messages that a sink set aside and retried.
 //
 // Each server was ended with SIGKILL. The tests start today's program on the files, and check that each message arrives
-// once and in order. sessions_test.go says what the clients left, data_test.go, services_test.go and home_test.go how
-// the servers ran, and keys_test.go what was sealed. All keys, passwords and secrets were made for these tests.
+// once and in order. sessions_test.go says what the clients left, keys_test.go what was sealed, and data_test.go,
+// services_test.go, home_test.go and burst_test.go how the servers ran. All keys, passwords and secrets were made for
+// these tests.
 //
 // The functions named write in these files made the archives, and they are never made again. For a new release, add
 // it to releases in archive_test.go, build its program, and run

@@ -98,7 +98,10 @@ func writeHome(s *site, serve func() []*server) {
 	s.write("myelin.yaml", fmt.Appendf(nil, homeFile, true))
 	servers = serve()
 	writeHomeRound(late, servers)
-	servers[0].visit("heater")  // it stays connected
+	// A presence message without a subscriber may wait for a later write to the disk.
+	watcher := servers[0].visit("watcher").subscribe("$SYS/clients/heater", 0, 0)
+	servers[0].visit("heater") // it stays connected
+	watcher.next()
 	time.Sleep(2 * time.Second) // for its presence message to reach the disk
 	for _, n := range servers {
 		n.noteAnswers(homeQuestions)

@@ -102,7 +102,8 @@ func writeForwards(b *server, from conn, round string, d *destinations) {
 
 func checkForwards(b *server, from conn, d *destinations) {
 	for _, round := range []string{early, late} {
-		checkSink(b, round, d.hook)
+		b.ctl("forward", "retry", round)
+		checkPosts(b, round, d.hook)
 	}
 
 	b.awaitAnswer(`"state":"paused"`, "forwards")
@@ -115,13 +116,12 @@ func checkForwards(b *server, from conn, d *destinations) {
 	d.office.expect(d.atFar, through(append(slices.Concat(outgoing(early), outgoing(late)), last))...)
 }
 
-// checkSink checks that the backlog arrives, and then the rejected messages, each with its publisher and its time.
-func checkSink(b *server, round string, h *hook) {
+// checkPosts checks that the backlog arrives, and then the retried messages, each with its publisher and its time.
+func checkPosts(b *server, round string, h *hook) {
 	var want, got []string
 	for _, m := range slices.Concat(waiting(round), rejected(round)) {
 		want = append(want, string(m.Payload))
 	}
-	b.ctl("forward", "retry", round)
 	for _, p := range h.await(b.site, round, want[len(want)-1]) {
 		got = append(got, p.Text)
 		if age := p.At.Sub(b.notes.Time); p.Client != "from" || age < 0 || age > time.Hour {
