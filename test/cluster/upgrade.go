@@ -12,7 +12,7 @@ import (
 
 // previousRevision is the version with whose nodes and directories this one must work. It is a commit because a clone
 // may lack tags.
-const previousRevision = "807f36e5"
+const previousRevision = "a62f70ce"
 
 var errNoRevision = errors.New("git cannot find the revision, as in a shallow clone")
 

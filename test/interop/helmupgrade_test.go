@@ -10,7 +10,7 @@ import (
 )
 
 // releasedChart is the commit with the chart that users have installed.
-const releasedChart = "807f36e5"
+const releasedChart = "a62f70ce"
 
 // TestChartInAPIServer installs and upgrades the chart in a real API server.
 func TestChartInAPIServer(t *testing.T) {

@@ -91,17 +91,17 @@ set_up_home() {
 
 # leave_messages TEXT stores a retained state of the lamp, and a command in the queue of its session.
 leave_messages() {
-	device lamp pub -t stat/lamp/POWER -m "state $1" -r "${@:2}"
-	device lamp sub -t cmnd/lamp/POWER -c -i lamp -E "${@:2}"
-	device hass pub -t cmnd/lamp/POWER -m "command $1" "${@:2}"
+	device lamp pub -t stat/lamp/POWER -m "state $1" -r
+	device lamp sub -t cmnd/lamp/POWER -c -i lamp -E
+	device hass pub -t cmnd/lamp/POWER -m "command $1"
 }
 
 # find_messages TEXT receives both messages. Mosquitto's client may end before it has acknowledged the command, so the
 # last line ends the session.
 find_messages() {
-	says "^state $1$" device hass sub -t stat/lamp/POWER -C 1 -W 120 "${@:2}"
-	says "^command $1$" device lamp sub -t cmnd/lamp/POWER -c -i lamp -C 1 -W 120 "${@:2}"
-	device lamp sub -t cmnd/lamp/POWER -i lamp -E "${@:2}"
+	says "^state $1$" device hass sub -t stat/lamp/POWER -C 1 -W 120
+	says "^command $1$" device lamp sub -t cmnd/lamp/POWER -c -i lamp -C 1 -W 120
+	device lamp sub -t cmnd/lamp/POWER -i lamp -E
 }
 
 # shellcheck source=/dev/null
