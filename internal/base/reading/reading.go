@@ -1,5 +1,5 @@
-// Package reading decodes payloads, and finds the numbers in them. Sinks and charts use it, so that they agree on what
-// a device has reported. It is as tolerant as devices require, and limits the memory that a payload can take.
+// Package reading decodes payloads, and finds the values in them. Sinks, charts and probes use it, so that they agree
+// on what a device has reported. It is as tolerant as devices require, and limits the memory that a payload can take.
 package reading
 
 import (

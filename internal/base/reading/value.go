@@ -1,0 +1,190 @@
+package reading
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"iter"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+)
+
+// LowBattery is the highest level of a low battery, in percent.
+const LowBattery = 20
+
+// MaxUnit is the length of the longest unit, in bytes.
+const MaxUnit = 16
+
+// Value is the value of a quantity in one message.
+type Value struct {
+	Quantity
+	Path    string // in the payload
+	Text    string
+	Number  float64 // valid if Numeric is set
+	Numeric bool    // false for states such as true and ON
+
+	format  format
+	payload iter.Seq2[Field, any]
+}
+
+// Report returns the values in a message. It omits what has no text, such as null. It fails if the payload exceeds the
+// limits.
+func Report(topic string, payload []byte) (iter.Seq[Value], error) {
+	s := sourceOf(topic)
+	if s.format == command {
+		return func(func(Value) bool) {}, nil
+	}
+	fields, err := Values(payload)
+	if err != nil {
+		return nil, err
+	}
+	return func(yield func(Value) bool) {
+		for f, decoded := range fields {
+			q, isValue := s.quantity(f.Path)
+			text, numeric := textOf(f, decoded)
+			if !isValue || text == "" {
+				continue
+			}
+			if !yield(Value{Quantity: q, Path: f.Path, Text: text, Number: f.Number, Numeric: numeric, format: s.format, payload: fields}) {
+				return
+			}
+		}
+	}, nil
+}
+
+// textOf formats a decoded value, or returns "" if the value has no text. numeric reports whether it is a number.
+func textOf(f Field, decoded any) (text string, numeric bool) {
+	switch v := decoded.(type) {
+	case nil:
+		return "", false
+	case bool:
+		return strconv.FormatBool(v), false
+	case int, int64, json.Number: // a float would change the last digits of an identifier
+		text = fmt.Sprint(v)
+		numeric = true
+	case string:
+		text = strings.TrimSpace(v)
+		_, err := strconv.ParseFloat(text, 64) // Number also converts ON and OFF
+		numeric = err == nil
+	default:
+		if f.Skipped != "" {
+			return "", false
+		}
+		text = strconv.FormatFloat(f.Number, 'f', -1, 64)
+		numeric = true
+	}
+	if !utf8.ValidString(text) || len(text) > MaxName {
+		return "", false
+	}
+	return text, numeric && f.Skipped == ""
+}
+
+// These are the units that the firmware does not let its owner change, by the end of a field.
+var (
+	tasmotaUnits = map[string]string{
+		"ENERGY.Power": "W", "ENERGY.ApparentPower": "VA", "ENERGY.ReactivePower": "var", "ENERGY.Voltage": "V", "ENERGY.Current": "A",
+		"ENERGY.Frequency": "Hz", "ENERGY.Total": "kWh", "ENERGY.Today": "kWh", "ENERGY.Yesterday": "kWh", "ENERGY.Period": "Wh",
+		"Humidity": "%", "Dimmer": "%", "Illuminance": "lx", "CarbonDioxide": "ppm",
+	}
+	shellyUnits = map[string]string{
+		"apower": "W", "act_power": "W", "total_act_power": "W", "voltage": "V", "current": "A", "freq": "Hz", "aenergy.total": "Wh",
+		"tC": "°C", "tF": "°F", "rh": "%", "lux": "lx", "brightness": "%", "current_pos": "%", "battery.V": "V",
+	}
+)
+
+// Unit returns the unit that the payload states, or that is fixed in Tasmota or Shelly. Otherwise it returns "". It may
+// search the whole payload.
+func (v Value) Unit() string {
+	object := v.Path[:strings.LastIndexByte(v.Path, '.')+1]
+	envelope := ""
+	if v.format == tasmotaStatus {
+		envelope = strings.TrimSuffix(v.Path, v.Field)
+	}
+	switch v.Path[len(object):] {
+	case "Temperature", "DewPoint":
+		if unit := v.unitAt(envelope + "TempUnit"); unit == "C" || unit == "F" {
+			return "°" + unit
+		}
+	case "Pressure", "SeaPressure":
+		return v.unitAt(envelope + "PressureUnit")
+	case "value":
+		return cmp.Or(v.unitAt(object+"unit"), v.unitAt(object+"units"))
+	}
+	switch {
+	case strings.HasSuffix(v.Field, shellyBattery):
+		return "%"
+	case v.format == tasmotaReport || v.format == tasmotaStatus:
+		return fixedUnit(tasmotaUnits, strings.TrimRight(v.Field, ".0123456789")) // each channel has the same unit
+	case v.format == shellyNotification || v.format == shellyStatus:
+		return fixedUnit(shellyUnits, v.Field)
+	}
+	return ""
+}
+
+func fixedUnit(units map[string]string, field string) string {
+	for field != "" && units[field] == "" {
+		_, field, _ = strings.Cut(field, ".")
+	}
+	return units[field]
+}
+
+func (v Value) unitAt(path string) string {
+	if unit, _ := v.decodedAt(path).(string); len(unit) <= MaxUnit {
+		return unit
+	}
+	return ""
+}
+
+// decodedAt returns another value of the same payload, or nil.
+func (v Value) decodedAt(path string) any {
+	for f, decoded := range v.payload {
+		if f.Path == path {
+			return decoded
+		}
+	}
+	return nil
+}
+
+// alarmFields are exact names, because similar ones mean other things: alarm is often a setting, and water_warning
+// belongs to soil sensors.
+var alarmFields = strings.Fields(`water_leak water_leak_alarm_1 water_leak_alarm_2 smoke smoke_alarm_1 smoke_alarm_2
+	gas gas_alarm_1 gas_alarm_2 carbon_monoxide carbon_monoxide_alarm_1 carbon_monoxide_alarm_2`)
+
+// AlarmFields returns the fields in which zigbee2mqtt reports a leak, smoke, gas or carbon monoxide.
+func AlarmFields() []string { return slices.Clone(alarmFields) }
+
+// IsDetector reports whether the quantity has the name of an alarm.
+func (q Quantity) IsDetector() bool {
+	name := q.Name()
+	return slices.Contains(alarmFields, name) || name == "flood" // Shelly's word for a leak
+}
+
+// IsAlarm reports whether the value says that there is a leak, smoke, gas or carbon monoxide. A number never does,
+// because meters also report gas.
+func (v Value) IsAlarm() bool { return v.isOn() && v.IsDetector() }
+
+func (v Value) isOn() bool {
+	return strings.EqualFold(v.Text, "true") || strings.EqualFold(v.Text, "on")
+}
+
+// OnMains reports whether the value is the battery level of a Shelly that has external power. Such a device reports
+// 0 % if it has no battery.
+func (v Value) OnMains() bool {
+	component, isLevel := strings.CutSuffix(v.Path, shellyBattery)
+	return isLevel && v.decodedAt(component+"external.present") == true
+}
+
+// IsLowBattery reports whether the value says that a battery is low. A plain `battery` may be in volts, so inPercent
+// tells whether the caller knows its unit.
+func (v Value) IsLowBattery(inPercent bool) bool {
+	switch v.Name() {
+	case "battery_low":
+		return v.isOn()
+	case "battery", "battery_level":
+		inPercent = inPercent || v.Name() == "battery_level" || strings.HasPrefix(v.Filter, "shellies/") || v.Unit() == "%"
+		return inPercent && v.Numeric && v.Number <= LowBattery && !v.OnMains()
+	}
+	return false
+}
