@@ -1,6 +1,6 @@
 // The application shell: it shows the view that the URL names, and keeps the view's data current.
 import { address, explain, now, problem, send, token } from './api.js'
-import { concernQueries, concerns } from './concerns.js'
+import { concernQueries, concerns, countOf } from './concerns.js'
 import { destinations, leadsToLocations, viewAt } from './destinations.js'
 import { draw, h } from './dom.js'
 import { age, asSentence, clock } from './format.js'
@@ -171,11 +171,11 @@ function hasAgents() {
   return locations.some((it) => it.state !== 'here')
 }
 
-/** Returns the number of problems that the Now view lists. */
+/** Returns how many devices and other things need attention. */
 function countConcerns() {
   const known = Object.entries(concernQueries).filter(([, { path }]) => answers.get(path)?.status === 200)
   const bodies = known.map(([name, { path }]) => [name, answers.get(path)?.body])
-  return concerns(Object.fromEntries(bodies), now()).shown.length
+  return countOf(concerns(Object.fromEntries(bodies), now()).shown)
 }
 
 const notices = Object.assign(document.createElement('div'), { className: 'notices', role: 'status' })

@@ -86,6 +86,16 @@ export function concerns(answers, now) {
   return { shown, dismissed: all.length - shown.length }
 }
 
+/** The number of devices and refused clients that a concern is about. @param {Concern} it */
+export const devicesIn = (it) => (it.cause?.count ?? 0) + (it.strangers?.length ?? 0)
+
+/**
+ * Counts what needs attention as the headline of Now does: each device or client, and each other concern.
+ *
+ * @param {Concern[]} shown
+ */
+export const countOf = (shown) => shown.reduce((sum, it) => sum + (devicesIn(it) || 1), 0)
+
 /** @param {Problem} it @returns {Urgency} */
 export function urgencyOf(it) {
   if (it.quiet) return 'quiet'

@@ -33,6 +33,9 @@ export class Description {
  * property. `made` is called once with the new element. Any other name sets the DOM property if there is one, and
  * otherwise the attribute. Text is never parsed as HTML, since devices choose their own names.
  *
+ * A control with a `change` listener shows its described `value` or `checked` after each drawing. Any other control
+ * keeps what the visitor has entered until its description changes.
+ *
  * @param {string} tag
  * @param {(Props | Content)[]} rest
  */
@@ -178,6 +181,19 @@ function setProps(element, old, wanted) {
   for (const name of new Set([...Object.keys(old), ...Object.keys(wanted)])) {
     if (name !== 'key' && name !== 'made' && old[name] !== wanted[name]) set(element, name, wanted[name])
   }
+  if (wanted.change) restoreChoice(element, wanted)
+}
+
+/**
+ * Makes a control show the described choice. The visitor may have made a choice that the view has not accepted, and a
+ * select loses its choice when its options change.
+ *
+ * @param {any} element
+ * @param {Props} wanted
+ */
+function restoreChoice(element, wanted) {
+  const name = element instanceof HTMLSelectElement ? 'value' : 'checked'
+  if (wanted[name] !== undefined && element[name] !== wanted[name]) element[name] = wanted[name]
 }
 
 /**

@@ -1,5 +1,6 @@
 // The navigation: the rail of destinations, and the tabs of the current destination.
 import { h, svg } from './dom.js'
+import { count } from './format.js'
 import { logo } from './parts/logo.js'
 
 /** @import { destinations } from './destinations.js' */
@@ -35,7 +36,7 @@ const entry = ({ label, icon, first, current }, problems) =>
       svg('svg', { viewBox: '0 0 16 16', class: 'shape', 'aria-hidden': 'true' }, svg('path', { d: icon })),
       label,
       problems > 0 &&
-        h('span.count', String(problems), h('span.unseen', problems === 1 ? ' problem' : ' problems')),
+        h('span.count', count(problems), h('span.unseen', problems === 1 ? ' problem' : ' problems')),
     ),
   )
 

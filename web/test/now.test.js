@@ -9,15 +9,21 @@ import { myelin, Program, until } from './program.js'
 
 /** @import { Page } from 'puppeteer-core' */
 
-/** Waits until there are so many rows, and the rail and the title agree. @param {Page} page @param {number} wanted */
-const hasRows = (page, wanted) =>
+/**
+ * Waits until there are so many rows.
+ *
+ * @param {Page} page
+ * @param {number} wanted
+ * @param {number} [counted] the number in the rail and the title, if a row is about several devices
+ */
+const hasRows = (page, wanted, counted = wanted) =>
   until(`Now has ${wanted} rows`, async () => {
     const [rows, rail, title] = await page.evaluate(() => [
       document.querySelectorAll('.problem').length,
       parseInt(document.querySelector('.rail .count')?.textContent ?? '0'),
       Number(/^\((\d+)\)/.exec(document.title)?.[1] ?? 0),
     ])
-    assert.deepEqual([rows, rail, title], [wanted, wanted, wanted], await textOf(page))
+    assert.deepEqual([rows, rail, title], [wanted, counted, counted], await textOf(page))
     return true
   })
 
@@ -184,7 +190,7 @@ test('a home', async (t) => {
     await gateway.end()
     await until('both probes fail', async () => (await ask('/monitor/problems')).items.length === 2)
     await showsAll(page, 'zigbee has been offline', 'The state of its 2 devices is unknown')
-    await hasRows(page, 1)
+    await hasRows(page, 1, 2)
     await click(page, '.problem a', 'zigbee')
     await page.waitForSelector('main.device')
   })
@@ -229,7 +235,7 @@ test('a fleet', async (t) => {
       'Noticed by meters.',
     )
     await showsAll(page, '50 of 70 devices are online')
-    await hasRows(page, 1)
+    await hasRows(page, 1, 20)
     await looksRight(page, 'now-fleet')
     await click(page, 'a', 'Show devices')
     await showsAll(page, 'meter-19')

@@ -61,6 +61,9 @@ func (e *entry) facts() judge.Facts {
 func (e *entry) applyVerdict(now time.Time) {
 	e.toldSince = e.Since
 	f := e.facts()
+	if e.user != nil && e.user.Disabled && !e.Connected { // the owner wants it to be refused
+		f.Findings = nil
+	}
 	v := judge.Device(&f, now)
 	e.state = v.State
 	e.Since = v.Since

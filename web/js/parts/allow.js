@@ -103,7 +103,7 @@ export async function allowDenied(page, id) {
         name: 'topic',
         value: i,
         checked: true,
-        change: () => choose('exact', redraw),
+        input: () => choose('exact', redraw), // with `change`, each drawing would tick it again
       }),
       h('span', topicUse(it)),
     )

@@ -26,10 +26,10 @@ export const checkbox = (label, props, kind) =>
  */
 export function select(all, props, choose) {
   const entries = Array.isArray(all) ? all.map((it) => [it, it]) : Object.entries(all)
-  const choices = entries.map(([value, text]) => h('option', { value }, text))
+  const choices = entries.map(([value, text]) => h('option', { key: value, value }, text))
   /** @param {Event} event */
   const change = (event) => choose?.(/** @type {HTMLSelectElement} */ (event.target).value)
-  return h('select', { ...props, change }, choices)
+  return h('select', { ...props, change: choose && change }, choices)
 }
 
 /** A drop-down list beside its label. @param {string} label @param {string} value @param {Parameters<typeof select>[0]} all @param {(value: string) => void} choose */

@@ -93,7 +93,7 @@ function fields(kind, edited, page) {
     input('name', 'Name', { required: true, maxLength: 100, placeholder: 'cloud' }),
     field(
       'What to test',
-      select(choices, { name: 'kind' }, (value) => page.remember({ kind: value })),
+      select(choices, { name: 'kind', value: kind }, (value) => page.remember({ kind: value })),
     ),
     input('target', 'Address', {
       required: secret('target'),

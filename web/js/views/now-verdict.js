@@ -1,4 +1,5 @@
 // The headline of the Now view, and the line below it.
+import { devicesIn } from '../concerns.js'
 import { count, name, plural } from '../format.js'
 import { isBuiltIn, watchedBy } from '../parts/probe-name.js'
 
@@ -18,12 +19,15 @@ export function brokerVerdict(shown, probes, bells) {
   const troubled = shown.flatMap((it) => probeOf(it) ?? []).filter((probe) => !bells.has(probe))
   const custom = troubled.filter((probe) => !isBuiltIn(probe))
   const faulty = shown.some((it) => it.fault) || custom.length < troubled.length
+  const outage = shown.find((it) => it.outage && !it.cause)?.outage
   const [title, ...others] = [
     faulty ? 'The broker needs attention.' : '',
     ofDevices(shown, bells),
+    outage ? `${count(outage.count)} devices went offline together.` : '',
     custom.length ? `The probe ${needAttention(custom[0], custom.length)}` : '',
   ].filter(Boolean)
-  if (title) return [title, faulty || custom.length ? others.join(' ') : 'The broker itself is working.']
+  if (!faulty && !custom.length) others.push('The broker itself is working.')
+  if (title) return [title, others.join(' ')]
   const ran = probes.filter((it) => it.state !== 'new') // a new sink brings a probe, which runs within a minute
   const tested = ran.length > 0 && ran.every((it) => it.state === 'ok')
   return [tested ? 'Everything works.' : 'The broker works.', 'No device needs attention.']
@@ -44,16 +48,13 @@ function ofDevices(shown, bells) {
     .flatMap((it) => probeOf(it) ?? [])
     .filter((probe) => bells.has(probe))
     .flatMap((probe) => watchedBy(probe)?.name ?? [])
-    .filter((device) => !causes.some((it) => it.names.includes(device)))
   const [first] = [
     ...causes.map((it) => (it.first.attention ? it.first.name : it.names[0])),
     ...alerted,
     ...strangers.map((it) => it.client_id ?? `A client at ${it.host}`),
   ]
-  const all = causes.reduce((sum, it) => sum + it.count, alerted.length + strangers.length)
-  if (all) return needAttention(first, all)
-  const outage = shown.find((it) => it.outage)?.outage
-  return outage ? `${count(outage.count)} devices went offline together.` : ''
+  const all = shown.reduce((sum, it) => sum + devicesIn(it), alerted.length)
+  return all ? needAttention(first, all) : ''
 }
 
 /**

@@ -105,7 +105,7 @@ function fields(kind, page) {
     input('name', 'Name', { required: true, maxLength: 100, placeholder: 'phone' }),
     field(
       'Kind',
-      select(titles, { name: 'kind' }, (value) => page.remember({ kind: value })),
+      select(titles, { name: 'kind', value: kind }, (value) => page.remember({ kind: value })),
     ),
     h(
       'div.more',

@@ -1,4 +1,5 @@
 import { draw, h, svg } from '../../js/dom.js'
+import { checkbox, select } from '../../js/parts/controls.js'
 import { equal } from './equal.js'
 
 /** An empty element of the page. */
@@ -106,6 +107,35 @@ export default {
     const parent = place()
     draw(parent, h('select', { value: 'b' }, h('option', 'a'), h('option', 'b')))
     equal(parent.querySelector('select')?.value, 'b')
+  },
+
+  'a select keeps its choice when an option is added before it'() {
+    for (const choose of [() => {}, undefined]) {
+      const parent = place()
+      draw(parent, select(['b', 'c'], { value: 'c' }, choose))
+      draw(parent, select(['a', 'b', 'c'], { value: 'c' }, choose))
+      equal(parent.querySelector('select')?.value, 'c')
+    }
+  },
+
+  'a choice that the view has not accepted is taken back, and one in a form stays'() {
+    /** @param {(() => void) | undefined} change */
+    function afterChoosing(change) {
+      const parent = place()
+      const controls = [select(['a', 'b'], { value: 'a' }, change), checkbox('', { checked: false, change })]
+      draw(parent, controls)
+      const menu = /** @type {HTMLSelectElement} */ (parent.querySelector('select'))
+      const box = /** @type {HTMLInputElement} */ (parent.querySelector('input'))
+      menu.value = 'b'
+      box.click()
+      draw(parent, controls)
+      return [menu.value, box.checked]
+    }
+    equal(
+      afterChoosing(() => {}),
+      ['a', false],
+    )
+    equal(afterChoosing(undefined), ['b', true])
   },
 
   'content: text is never parsed, and nothing is shown for what is missing'() {
