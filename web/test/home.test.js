@@ -16,7 +16,13 @@ test('a home of 32 devices', async (t) => {
 
   await t.test('the list has all devices, with the values that matter', async () => {
     await openView(page, 'devices', 'sort=name')
-    await showsAll(page, 'Power 40 · POWER ON', 'output on · apower 60', 'Aqara MCCGQ11LM', 'occupancy true')
+    await showsAll(
+      page,
+      'Power 40 W · POWER ON',
+      'output on · apower 60 W',
+      'Aqara MCCGQ11LM',
+      'occupancy true',
+    )
     await showsAll(page, 'contact open · battery 91 %', 'temperature 23.5 °C', 'battery low: 8 %')
     assert.match(await textOf(page), /soil .* TV .* washer .* Back door .* bath .* Desk lamp/)
     await lacks(/Waiting|ApparentPower/)
@@ -24,6 +30,31 @@ test('a home of 32 devices', async (t) => {
     assert.equal(await page.$eval('.search select', (it) => it.length), 4)
     await page.select('.search select', 'messages')
     await page.waitForSelector('option[value=rate_in]')
+  })
+
+  await t.test('an alarm is red and first, without a rule', async () => {
+    const report = (/** @type {boolean} */ water_leak) =>
+      home.clients.zigbee.publish('zigbee2mqtt/leak', JSON.stringify({ battery: 95, water_leak }))
+    report(true)
+    await openView(page, 'devices', 'sort=name')
+    await showsAll(page, 'Alarm: water leak · battery 95')
+    await openView(page, 'device', 'name=leak')
+    await showsAll(page, 'water_leak true Alarm')
+    await openView(page, 'now')
+    await showsAll(page, 'leak reports an alarm: water leak.')
+    assert.match(await page.$eval('.names li', (it) => it.innerText), /^leak: water leak/)
+    report(false)
+  })
+
+  await t.test('a device has all its values, and each leads to its own chart', async () => {
+    await openView(page, 'device', 'name=washer')
+    await showsAll(page, 'Power 188 W')
+    await lacks(/RSSI 70/)
+    await click(page, 'button', 'All 10 values')
+    await showsAll(page, 'RSSI 70')
+    await click(page, '.value a[href$="ENERGY.Power"]')
+    await page.waitForSelector('.recorded select')
+    assert.equal(await page.$eval('.recorded select', (it) => it.value), 'ENERGY.Power')
   })
 
   await t.test('commands are no values, and a log has no colour codes', async () => {

@@ -49,7 +49,7 @@ func (a *API) Extend(o *api.Options) {
 		api.Op("device", get, "/devices/{device}", api.Read,
 			"Show one device: its state, its clients, what waits for it, and what it may do.", a.device),
 		api.Op("device-timeline", get, "/devices/{device}/timeline", api.Read,
-			"Show when a device was offline, and up to six of its values over time.", a.timeline),
+			"Show when a device was offline, and its main values over time.", a.timeline),
 		api.Op("device-activity", get, "/devices/{device}/activity", api.Read,
 			"List the messages and connections of a device, newest first.", a.activity),
 	} {

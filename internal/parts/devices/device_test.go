@@ -33,8 +33,8 @@ func TestSuggestions(t *testing.T) {
 
 func TestValues(t *testing.T) {
 	for want, messages := range map[string][]string{
-		"POWER=ON Power=74": {
-			`stat/a/POWER ON`, `tele/a/STATE {"Time":"12:00","Heap":25,"POWER":"OFF","Wifi":{"RSSI":80}}`,
+		"Power=74 POWER=ON": {
+			`stat/a/POWER ON`, `tele/a/STATE {"Time":"12:00","Hostname":"a","IPAddress":"::1","POWER":"OFF","Wifi":{"RSSI":80}}`,
 			`tele/a/SENSOR {"ENERGY":{"Power":74}}`, "tele/a/LWT Online",
 		},
 		"door=closed temperature=6.8": {
@@ -49,7 +49,8 @@ func TestValues(t *testing.T) {
 			topic, payload, _ := strings.Cut(m, " ")
 			c.add(&recorder.Record{Message: packet.Message{Topic: topic, Payload: []byte(payload)}, Millis: int64(100 - i)})
 		}
-		if got := strings.Join(each(c.best(6, nil), func(s DeviceSeries) string { return s.Name + "=" + s.Value }), " "); got != want {
+		texts := each(best(c.ranked(nil), 6), func(s DeviceSeries) string { return s.Name + "=" + s.Value })
+		if got := strings.Join(texts, " "); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
@@ -60,7 +61,7 @@ func TestAChartKeepsItsExtremes(t *testing.T) {
 	for at := int64(3000); at > 0; at-- {
 		c.add(&recorder.Record{Message: packet.Message{Topic: "t", Payload: fmt.Append(nil, at%1001)}, Millis: at})
 	}
-	s := c.best(1, nil)[0]
+	s := c.ranked(nil)[0]
 	if len(s.Points) > 330 || s.Points[0][0] > 10 || *s.Min != 0 || *s.Max != 1000 || s.Value != "998" {
 		t.Errorf("%d points from %v, between %v and %v, the last is %s", len(s.Points), s.Points[0], *s.Min, *s.Max, s.Value)
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -130,7 +131,7 @@ func (a *API) addRetained(b *broker.Broker, x *subject, c *chart, recent func() 
 		filters = []string{x.topic}
 	} else if x.source == fromUser && a.users != nil && len(x.clients) > 0 {
 		filters = slices.DeleteFunc(a.users.Accounts.TopicsOf(x.user).Publish, func(f string) bool {
-			return !slices.Contains(strings.Split(f, "/"), x.name) || isCommand(f)
+			return !slices.Contains(strings.Split(f, "/"), x.name) || reading.IsCommand(f)
 		})
 	}
 	for id := range x.clients {

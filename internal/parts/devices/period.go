@@ -34,16 +34,50 @@ func (a *API) usualPeriod(ctx context.Context, x *subject) time.Duration {
 	return periodOf(ages[busiest])
 }
 
+// regularPeriod returns the usual interval between updates, which are given newest first. It returns 0 unless three of
+// four intervals are close to it, because events such as those of a door have a median, too.
+func regularPeriod(updates []time.Time, now time.Time) time.Duration {
+	var ages []time.Duration
+	for _, at := range updates {
+		ages = append(ages, now.Sub(at))
+	}
+	periods := periodsOf(ages)
+	if periods == nil {
+		return 0
+	}
+	usual := periods[len(periods)/2]
+	punctual := 0
+	for _, period := range periods {
+		if (period - usual).Abs() <= usual/5 {
+			punctual++
+		}
+	}
+	if 4*punctual < 3*len(periods) {
+		return 0
+	}
+	return usual
+}
+
 // periodOf estimates the usual interval between messages from their ages, which are given newest first. It returns 0 if
-// there is too little data. A burst, such as a sleeping device sends when it wakes, counts as one message.
+// there is too little data.
 func periodOf(ages []time.Duration) time.Duration {
+	periods := periodsOf(ages)
+	if periods == nil {
+		return 0
+	}
+	return periods[len(periods)/2]
+}
+
+// periodsOf returns the sorted intervals between messages, or nil if there is too little data. A burst, such as a
+// sleeping device sends when it wakes, counts as one message.
+func periodsOf(ages []time.Duration) []time.Duration {
 	const fewest = 4 // wakings
 	if len(ages) < fewest {
-		return 0
+		return nil
 	}
 	observed := ages[len(ages)-1] - ages[0]
 	if observed < ages[0] { // all may be from one waking
-		return 0
+		return nil
 	}
 	var pause, passed time.Duration // half of the time passes in pauses of at least this length
 	for _, pause = range sortedDistances(ages) {
@@ -59,10 +93,9 @@ func periodOf(ages []time.Duration) time.Duration {
 		}
 	}
 	if len(wakings) < fewest {
-		return 0
+		return nil
 	}
-	periods := sortedDistances(wakings)
-	return periods[len(periods)/2]
+	return sortedDistances(wakings)
 }
 
 func sortedDistances(ages []time.Duration) (distances []time.Duration) {

@@ -16,6 +16,7 @@ import (
 type timelineIn struct {
 	deviceIn
 	Period time.Duration `query:"period" def:"24h" doc:"How far back it reaches, up to 366d."`
+	All    bool          `query:"all" doc:"Show all values, also settings and such as the uptime; at most 200."`
 }
 
 // DeviceTimeline has the connections and the values of a device on one time axis.
@@ -24,7 +25,8 @@ type DeviceTimeline struct {
 	To         time.Time      `json:"to"`
 	History    bool           `json:"history" doc:"The broker keeps a history. Otherwise there are only retained messages, and those that came since the last request."`
 	Line       *DeviceLine    `json:"line,omitempty" doc:"Absent if the history does not have its connections."`
-	Values     []DeviceSeries `json:"values" doc:"At most six."`
+	Values     []DeviceSeries `json:"values" doc:"At most six, unless all is set. Alarms come first."`
+	Total      int            `json:"total" doc:"Number of all values."`
 	Incomplete string         `json:"incomplete,omitempty" doc:"Why something may be missing."`
 }
 
@@ -67,7 +69,16 @@ func (a *API) timeline(request context.Context, s *api.Server, in *timelineIn) (
 		c.step = 0
 		a.addRetained(s.Broker(), x, c, a.recentTopics(s.Broker()))
 	}
-	t.Values = c.best(maxValues, e.definition())
+	t.Values = c.ranked(e.definition())
+	t.Total = len(t.Values)
+	if !in.All {
+		t.Values = best(t.Values, maxValues)
+	}
+	if e.source != fromZigbee {
+		for i, v := range t.Values {
+			t.Values[i].Usual = api.Seconds(regularPeriod(v.updates, now).Round(time.Second))
+		}
+	}
 	return t, err
 }
 
@@ -115,9 +126,13 @@ func (t DeviceTimeline) Text() string {
 			span = fmt.Sprint(*v.Min, "\t", *v.Max)
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n",
-			phrase.Printable(v.Name), phrase.Printable(v.Value), span, v.At.UTC().Format(time.RFC3339), phrase.Printable(v.Topic))
+			phrase.Printable(v.Name), phrase.Printable(v.spelledOut().Value), span,
+			v.At.UTC().Format(time.RFC3339), phrase.Printable(v.Topic))
 	}
 	_ = w.Flush() // a Builder takes everything
+	if t.Total > len(t.Values) {
+		fmt.Fprintf(&text, "\n--all shows all %d values\n", t.Total)
+	}
 	if t.Line != nil {
 		fmt.Fprintf(&text, "\nonline for %v %% of the time that is known\n", t.Line.Online)
 		for _, g := range t.Line.Gaps {

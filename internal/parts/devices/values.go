@@ -3,13 +3,8 @@ package devices
 import (
 	"cmp"
 	"context"
-	"encoding/json"
-	"fmt"
-	"slices"
-	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/base/reading"
@@ -18,16 +13,21 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
-// DeviceValue is the latest value of a field in the messages of a device.
+// DeviceValue is the newest value of a quantity that a device reports.
 type DeviceValue struct {
-	Name  string    `json:"name" doc:"The field, or for a payload that is only a value a level of its topic."`
+	Name  string    `json:"name" doc:"The field, or for a payload that is only a value a level of its topic. Equal names begin with the part in which their topics or fields differ."`
 	Value string    `json:"value"`
 	Topic string    `json:"topic"`
 	At    time.Time `json:"at"`
 
-	Unit    string `json:"unit,omitempty" show:"json" doc:"Only if the payload or the list of zigbee2mqtt states it."`
-	Meaning string `json:"meaning,omitempty" show:"json" doc:"What true or false stands for, such as closed."`
+	Path   string `json:"path,omitempty" show:"json" doc:"Where the payload on this topic has the value."`
+	Filter string `json:"filter" show:"json" doc:"For a rule: matches all topics on which the device reports the value."`
+	Field  string `json:"field,omitempty" show:"json" doc:"For a rule: the path without a vendor's envelope. Absent if the value is the whole payload."`
+
+	Unit    string `json:"unit,omitempty" show:"json" doc:"Only if the payload or the list of zigbee2mqtt states it, or if it is fixed in Tasmota or Shelly."`
+	Meaning string `json:"meaning,omitempty" show:"json" doc:"What the value stands for, such as closed for true."`
 	Low     bool   `json:"low,omitempty" show:"json" doc:"The value says that the battery is low."`
+	Alarm   bool   `json:"alarm,omitempty" show:"json" doc:"The value says that there is smoke, gas, carbon monoxide or a leak."`
 }
 
 // InWords returns the row that a terminal shows.
@@ -40,14 +40,28 @@ func (s DeviceSeries) InWords() any {
 }
 
 func (v DeviceValue) spelledOut() DeviceValue {
-	v.Value = strings.TrimSpace(cmp.Or(v.Meaning, v.Value) + " " + v.Unit)
+	v.Value = strings.TrimSpace(cmp.Or(v.Meaning, v.Value+" "+v.Unit))
+	var remarks []string
+	if v.Alarm {
+		remarks = append(remarks, "ALARM")
+	}
 	if v.Low {
-		v.Value += " (low)"
+		remarks = append(remarks, "low")
+	}
+	switch age := time.Since(v.At); {
+	case v.At.IsZero():
+	case age >= 2*day:
+		remarks = append(remarks, phrase.Count(int(age/day), "day")+" ago")
+	case age >= time.Hour:
+		remarks = append(remarks, phrase.Count(int(age/time.Hour), "hour")+" ago")
+	}
+	if remarks != nil {
+		v.Value += " (" + strings.Join(remarks, ", ") + ")"
 	}
 	return v
 }
 
-// DeviceSeries holds the values over time of one field in a device's messages.
+// DeviceSeries holds the values of one quantity over time.
 type DeviceSeries struct {
 	DeviceValue
 	Numeric bool        `json:"numeric,omitempty"`
@@ -55,25 +69,29 @@ type DeviceSeries struct {
 	Max     *float64    `json:"max,omitempty"`
 	Points  [][]float64 `json:"points,omitempty" show:"json" doc:"Of a number: up to about 300 pairs of Unix milliseconds and the value, in order."`
 	Changes []int64     `json:"changes,omitempty" show:"json" doc:"Of a text: up to about 300 times at which it changed, in Unix milliseconds."`
+	Usual   int64       `json:"usual_period,omitempty" show:"json" doc:"The time between its updates in seconds, if they are regular. Absent behind zigbee2mqtt, which repeats old values."`
 
-	field string // the path in the payload
-	count int
-	rank  int    // the lowest matters most
-	older string // the text of the oldest message so far
-	last  int64  // the time of the oldest message so far
+	updates  []time.Time // the latest, newest first
+	mayBeLow bool        // a low battery, if its level is in percent
+	rank     int         // the lowest matters most
+	older    string      // the text of the oldest message so far
+	last     int64       // the time of the oldest message so far
 }
 
 const (
 	maxSeries     = 200 // of a device
 	maxPoints     = 300
+	maxUpdates    = 50
 	maxValueBytes = 100
 )
 
-// chart collects a series for each field in a device's messages. The messages of each topic must be added newest first.
+// chart collects a series for each quantity in a device's messages. If it has a step, the messages must be added newest
+// first.
 type chart struct {
 	step     int64 // between two points, in milliseconds; 0: only the latest values are kept
-	series   map[[2]string]*DeviceSeries
+	series   map[reading.Quantity]*DeviceSeries
 	messages int
+	newest   time.Time // of all values
 }
 
 // isAnnouncement reports whether a topic carries discovery data or debug output, rather than values.
@@ -83,87 +101,38 @@ func isAnnouncement(topic string) bool {
 		strings.Contains(topic, "/discover") || strings.HasSuffix(topic, "/announce")
 }
 
-// isCommand reports whether a topic carries commands to a device. Commands are not shown as values of their sender.
-func isCommand(topic string) bool {
-	levels := strings.Split(topic, "/")
-	isVerb := func(level string) bool { return level == "set" || level == "get" || level == "command" }
-	isCall := strings.HasSuffix(topic, "/rpc") && !strings.HasSuffix(topic, "/events/rpc")
-	return isCall || slices.Contains(levels, "cmnd") || slices.ContainsFunc(levels[max(1, len(levels)-2):], isVerb)
-}
-
 func (c *chart) add(m *recorder.Record) {
 	c.messages++
-	if len(m.Payload) == 0 || len(m.Payload) > traffic.MaxJSON || isAnnouncement(m.Topic) || isCommand(m.Topic) {
+	if len(m.Payload) > traffic.MaxJSON || isAnnouncement(m.Topic) {
 		return
 	}
-	fields, err := reading.Values(m.Payload)
+	values, err := reading.Report(m.Topic, m.Payload)
 	if err != nil {
 		return
 	}
-	for f, value := range fields {
-		text, numeric := textOf(f, value)
-		if text == "" {
+	if c.series == nil {
+		c.series = map[reading.Quantity]*DeviceSeries{}
+	}
+	at := m.Time()
+	for v := range values {
+		s := c.series[v.Quantity]
+		if s == nil && len(c.series) == maxSeries {
 			continue
 		}
-		s := c.series[[2]string{m.Topic, f.Path}]
-		if s == nil && len(c.series) < maxSeries {
-			latest := DeviceValue{Name: nameOf(m.Topic, f.Path), Value: text, Topic: m.Topic, At: m.Time()}
-			latest.Unit = statedUnit(fields, f.Path)
-			s = &DeviceSeries{DeviceValue: latest, Numeric: numeric, field: f.Path, older: text}
-			if c.series == nil {
-				c.series = map[[2]string]*DeviceSeries{}
-			}
-			c.series[[2]string{m.Topic, f.Path}] = s
+		if s == nil || (c.step == 0 && at.After(s.At)) { // retained messages come in the order of their topics
+			s = newSeries(v, m)
+			c.series[v.Quantity] = s
 		}
-		if s != nil {
-			s.count++
+		if at.After(c.newest) {
+			c.newest = at
 		}
-		if s != nil && c.step > 0 && numeric == s.Numeric {
-			s.add(m.Millis, c.step, text, f.Number)
+		if c.step > 0 && len(s.updates) < maxUpdates {
+			s.updates = append(s.updates, at)
+		}
+		if c.step > 0 && v.Numeric == s.Numeric {
+			s.add(m.Millis, c.step, v.Text, v.Number)
 		}
 	}
-}
-
-// textOf formats a field's value for display, or returns "" if it cannot be displayed. numeric reports whether the
-// value is a number.
-func textOf(f reading.Field, value any) (text string, numeric bool) {
-	switch v := value.(type) {
-	case nil:
-		return "", false
-	case bool:
-		return strconv.FormatBool(v), false
-	case int, int64, json.Number: // a float would change the last digits of an identifier
-		return phrase.Shorten(fmt.Sprint(v), maxValueBytes), f.Skipped == ""
-	case string:
-		v = strings.TrimSpace(v)
-		if !utf8.ValidString(v) || len(v) > reading.MaxName {
-			return "", false
-		}
-		_, err := strconv.ParseFloat(v, 64) // ON and OFF stand for numbers, too
-		return phrase.Shorten(v, maxValueBytes), f.Skipped == "" && err == nil
-	}
-	return phrase.Shorten(strconv.FormatFloat(f.Number, 'f', -1, 64), maxValueBytes), f.Skipped == ""
-}
-
-// nameOf returns the display name of a value: the last element of the field's path or, if there is no path, the last
-// meaningful level of the topic.
-func nameOf(topic, path string) string {
-	if path != "" {
-		last := path[strings.LastIndexByte(path, '.')+1:]
-		if _, err := strconv.Atoi(last); err == nil {
-			return path
-		}
-		return last
-	}
-	levels := strings.Split(topic, "/")
-	last := len(levels) - 1
-	if last > 1 && (levels[last] == "state" || levels[last] == "value") {
-		last--
-	}
-	if _, err := strconv.Atoi(levels[last]); err == nil && last > 0 { // a channel, as in relay/0
-		return phrase.Shorten(levels[last-1]+"/"+levels[last], maxValueBytes)
-	}
-	return phrase.Shorten(cmp.Or(levels[last], topic), maxValueBytes)
 }
 
 func (s *DeviceSeries) add(at, step int64, text string, number float64) {
@@ -200,9 +169,10 @@ func (r *roster) valueSubject(e *entry, topic string) *subject {
 	return x
 }
 
-// readLatest adds to each chart the last few messages that its device sent before the given time.
+// readLatest adds to each chart the last messages that its device sent before the given time: those of an hour, but no
+// more than 200.
 func (a *API) readLatest(ctx context.Context, charts map[*subject]*chart, before time.Time) error {
-	const enough = 30
+	const enough = 200
 	h := a.recorded()
 	of := newSenders()
 	byClient := map[string]*subject{}
@@ -225,21 +195,13 @@ func (a *API) readLatest(ctx context.Context, charts map[*subject]*chart, before
 			if c := charts[x]; c != nil && c.messages < enough {
 				c.add(m)
 				// Messages that are much older than its latest are not worth further files.
-				if c.messages == enough || (len(c.series) > 0 && c.messages > 1 && c.spans(m) > time.Hour) {
+				if c.messages == enough || c.newest.Sub(m.Time()) > time.Hour {
 					x.removeMessages(of)
 				}
 			}
 		}
 		return len(of.Clients)+len(of.Topics) > 0
 	})
-}
-
-// spans returns how much older m is than the newest value in the chart.
-func (c *chart) spans(m *recorder.Record) (d time.Duration) {
-	for _, s := range c.series {
-		d = max(d, s.At.Sub(m.Time()))
-	}
-	return d
 }
 
 // addValues fills in each row with the device's latest values and its availability over the last 24 hours. The returned

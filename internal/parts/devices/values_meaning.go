@@ -2,42 +2,13 @@ package devices
 
 import (
 	"cmp"
-	"iter"
-	"strconv"
+	"slices"
 	"strings"
 
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/base/reading"
+	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 )
-
-const (
-	maxUnitBytes = 16
-	lowBattery   = 20 // percent
-)
-
-// statedUnit returns the unit that a payload states for one of its fields, or "". A unit is never guessed from a name.
-func statedUnit(payload iter.Seq2[reading.Field, any], path string) string {
-	object := path[:strings.LastIndexByte(path, '.')+1]
-	switch path[len(object):] {
-	case "Temperature", "DewPoint":
-		if unit := unitAt(payload, "TempUnit"); unit == "C" || unit == "F" {
-			return "°" + unit
-		}
-	case "Pressure", "SeaPressure":
-		return unitAt(payload, "PressureUnit")
-	case "value":
-		return cmp.Or(unitAt(payload, object+"unit"), unitAt(payload, object+"units"))
-	}
-	return ""
-}
-
-func unitAt(payload iter.Seq2[reading.Field, any], path string) string {
-	for f, value := range payload {
-		if unit, isText := value.(string); isText && f.Path == path && len(unit) <= maxUnitBytes {
-			return unit
-		}
-	}
-	return ""
-}
 
 // These are the display words for the true and false values of two fields: zigbee2mqtt's `contact` and Shelly's
 // `output`.
@@ -46,32 +17,82 @@ var (
 	outputWords  = map[string]string{"true": "on", "false": "off"}
 )
 
-// interpret sets the unit, the meaning and the low-battery flag of the latest value. zigbee is nil unless the device is
-// behind zigbee2mqtt.
-func (s *DeviceSeries) interpret(zigbee *zigbeeDefinition) {
-	if zigbee != nil {
-		s.Unit = cmp.Or(s.Unit, zigbee.Units[s.field])
+// newSeries returns a series whose newest value is v, from the message m.
+func newSeries(v reading.Value, m *recorder.Record) *DeviceSeries {
+	latest := DeviceValue{
+		Name: phrase.Shorten(v.Name(), maxValueBytes), Value: phrase.Shorten(v.Text, maxValueBytes), Topic: m.Topic, At: m.Time(),
+		Path: v.Path, Filter: v.Filter, Field: v.Field, Unit: v.Unit(), Low: v.IsLowBattery(false), Alarm: v.IsAlarm(),
 	}
 	switch {
-	case s.field == "contact" && zigbee != nil:
-		s.Meaning = contactWords[s.Value]
-	case s.Name == "output":
-		s.Meaning = outputWords[s.Value]
-	case strings.HasSuffix(s.field, "battery.percent"):
-		s.Name = "battery"
-		s.Unit = "%"
+	case v.OnMains():
+		latest.Meaning = "external power"
+	case latest.Name == "output":
+		latest.Meaning = outputWords[v.Text]
 	}
-	mayBeVolts := s.Name == "battery" && s.Unit != "%" && zigbee == nil && !strings.HasPrefix(s.Topic, "shellies/")
-	s.Low = s.mayBeLowBattery() && !mayBeVolts
+	return &DeviceSeries{DeviceValue: latest, Numeric: v.Numeric, mayBeLow: v.IsLowBattery(true), older: v.Text}
 }
 
-func (s *DeviceSeries) mayBeLowBattery() bool {
-	switch s.Name {
-	case "battery_low":
-		return s.Value == "true"
-	case "battery", "battery_level":
-		level, err := strconv.ParseFloat(s.Value, 64)
-		return err == nil && level <= lowBattery
+// interpret adds what is known about the values of a device behind zigbee2mqtt.
+func (s *DeviceSeries) interpret(exposed zigbeeField) {
+	s.Unit = cmp.Or(s.Unit, exposed.unit)
+	s.Low = s.mayBeLow
+	if cmp.Or(exposed.name, s.Field) == "contact" {
+		s.Meaning = contactWords[s.Value]
 	}
-	return false
+}
+
+// distinguish gives different names to series that have the same name.
+func distinguish(all []DeviceSeries) {
+	for _, same := range namesakes(all) {
+		for i, part := range differences(same) {
+			same[i].Name = strings.TrimSpace(phrase.Shorten(part, maxValueBytes) + " " + same[i].Name)
+		}
+	}
+	for _, same := range namesakes(all) { // as for the topic a/b, and the field b on the topic a
+		for _, s := range same {
+			s.Name = strings.TrimSpace(s.Filter + " " + s.Field)
+		}
+	}
+}
+
+// namesakes returns the groups of series that share a name.
+func namesakes(all []DeviceSeries) (groups [][]*DeviceSeries) {
+	byName := map[string][]*DeviceSeries{}
+	for i, s := range all {
+		byName[s.Name] = append(byName[s.Name], &all[i])
+	}
+	for _, group := range byName {
+		if len(group) > 1 {
+			groups = append(groups, group)
+		}
+	}
+	return groups
+}
+
+// differences returns, for each series, the levels of its topic and the keys of its field that the others do not all
+// share at the beginning or the end.
+func differences(some []*DeviceSeries) (texts []string) {
+	var all [][]string
+	for _, s := range some {
+		words := slices.Concat(strings.Split(s.Filter, "/"), strings.Split(s.Field, "."))
+		all = append(all, slices.DeleteFunc(words, func(word string) bool { return word == "" || word == "+" || word == s.Name }))
+	}
+	for range 2 { // once from each end
+		for beginAlike(all) {
+			for i := range all {
+				all[i] = all[i][1:]
+			}
+		}
+		for _, words := range all {
+			slices.Reverse(words)
+		}
+	}
+	for _, words := range all {
+		texts = append(texts, strings.Join(words, " "))
+	}
+	return texts
+}
+
+func beginAlike(all [][]string) bool {
+	return !slices.ContainsFunc(all, func(words []string) bool { return len(words) == 0 || words[0] != all[0][0] })
 }

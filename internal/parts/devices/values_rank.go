@@ -4,109 +4,112 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
 )
 
 // These are well-known names of values in the messages of Tasmota, Shelly, ESPHome and zigbee2mqtt, in lower case.
 var (
-	// mainNames lists the fields that show a device's main purpose, most important first.
-	mainNames = strings.Fields(`contact water_leak smoke gas occupancy presence motion state output power apower position brightness
-		temperature local_temperature current_heating_setpoint humidity energy today total tc rh co2 pressure illuminance action battery`)
+	// mainNames lists the fields that show a device's main purpose, most important first. Detectors precede them.
+	mainNames = strings.Fields(`contact occupancy presence motion state output power apower position brightness soil_moisture
+		temperature local_temperature current_heating_setpoint occupied_heating_setpoint humidity energy today total tc rh co2
+		pressure illuminance action battery`)
 	// minorNames lists secondary measurements.
 	minorNames = strings.Fields(`voltage current apparentpower reactivepower factor yesterday period tf device_temperature
 		power_outage_count battery_low`)
 	// housekeepingNames lists the fields that describe the device's own operation, such as its uptime. All fields
 	// inside housekeepingObjects count as housekeeping too.
 	housekeepingNames = strings.Fields(`time timestamp ts minute_ts last_seen uptime uptimesec heap sleep sleepmode loadavg mqttcount
-		linkquality rssi lwt status online availability id totalstarttime tempunit pressureunit unit units update_available`)
-	housekeepingObjects = strings.Fields("wifi berry update info1 info2 info3 by_minute")
+		linkquality rssi lwt status online availability id totalstarttime tempunit pressureunit unit units update_available
+		hostname ipaddress ip mac version source`)
+	housekeepingObjects = strings.Fields("wifi berry update info1 info2 info3 by_minute external sys eth ble cloud mqtt ws")
 
 	switchStates = strings.Fields("on off open close closed")
 )
 
-// The ranks of the fields that are not in mainNames. Lower ranks are shown first; a main field's rank is its index in
-// mainNames.
+// Lower ranks are shown first.
 const (
-	rankNumber = 100 + iota
-	rankText
-	rankMinor        // plus the index in minorNames
+	rankAlarm    = iota
+	rankDetector // that reports no alarm
+	rankMain     // plus the index in mainNames
+
+	rankNumber       = 100
+	rankText         = 101
+	rankMinor        = 102 // plus the index in minorNames
 	rankHousekeeping = 200
+	rankSetting      = 201
 )
 
-func rankOf(s *DeviceSeries) int {
-	name := strings.ToLower(s.Name)
-	path := strings.Split(strings.ToLower(s.field), ".")
+// rankOf ranks a series that still has the name of its quantity. exposed is what zigbee2mqtt says about the field.
+func rankOf(s *DeviceSeries, exposed zigbeeField) int {
+	name := strings.ToLower(cmp.Or(exposed.name, s.Name))
+	path := strings.Split(strings.ToLower(s.Field), ".")
 	isInPath := func(object string) bool { return slices.Contains(path, object) }
 	switch {
+	case s.Alarm:
+		return rankAlarm
+	case exposed.role == roleSetting:
+		return rankSetting
 	case slices.Contains(housekeepingNames, name) || slices.ContainsFunc(housekeepingObjects, isInPath):
 		return rankHousekeeping
 	case slices.Contains(minorNames, name):
 		return rankMinor + slices.Index(minorNames, name)
-	case s.field == "" && slices.Contains(switchStates, strings.ToLower(s.Value)):
+	case reading.Quantity{Field: name}.IsDetector():
+		return rankDetector
+	case s.Field == "" && slices.Contains(switchStates, strings.ToLower(s.Value)):
 		name = "state"
-	case s.field == "": // ESPHome has names such as porch_temperature
+	case s.Field == "": // ESPHome has names such as porch_temperature
 		name = name[strings.LastIndexByte(name, '_')+1:]
 	}
-	withoutChannel := strings.TrimRight(name, "0123456789")
-	if i := slices.IndexFunc(mainNames, func(main string) bool { return main == name || main == withoutChannel }); i >= 0 {
-		return i
-	}
-	if s.Numeric {
+	withoutChannel := strings.TrimRight(name, ".0123456789")
+	switch i := slices.IndexFunc(mainNames, func(main string) bool { return main == name || main == withoutChannel }); {
+	case i >= 0:
+		return rankMain + i
+	case exposed.role == roleAside:
+		return rankSetting
+	case s.Numeric:
 		return rankNumber
 	}
 	return rankText
 }
 
-func byRank(a, b DeviceSeries) int {
-	return cmp.Or(a.rank-b.rank, min(b.count, 3)-min(a.count, 3), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.field, b.field))
-}
-
-// best returns the n most informative series. zigbee is nil unless the device is behind zigbee2mqtt.
-func (c *chart) best(n int, zigbee *zigbeeDefinition) []DeviceSeries {
+// ranked returns all series, the most informative first. zigbee is nil unless the device is behind zigbee2mqtt.
+func (c *chart) ranked(zigbee *zigbeeDefinition) []DeviceSeries {
 	all := []DeviceSeries{}
 	for _, s := range c.series {
 		slices.Reverse(s.Points)
 		slices.Reverse(s.Changes)
-		s.interpret(zigbee)
-		s.rank = rankOf(s)
+		var exposed zigbeeField
+		if zigbee != nil {
+			exposed = zigbee.Fields.find(s.Field)
+			s.interpret(exposed)
+		}
+		s.rank = rankOf(s, exposed)
 		all = append(all, *s)
 	}
-	all = withoutRepeatedTexts(all)
-	slices.SortFunc(all, byRank)
-	seen := map[string]bool{}
-	for i, s := range all {
-		if seen[s.Name] { // one name must not take all places
-			all[i].rank = max(s.rank, rankNumber)
-		}
-		seen[s.Name] = true
-	}
-	slices.SortFunc(all, byRank)
-	if i := slices.IndexFunc(all, func(s DeviceSeries) bool { return s.rank == rankHousekeeping }); i > 0 {
-		all = all[:i]
-	}
-	if i := slices.IndexFunc(all, func(s DeviceSeries) bool { return s.mayBeLowBattery() }); i >= n {
-		all[n-1] = all[i]
-	}
-	return all[:min(len(all), n)]
+	distinguish(all)
+	slices.SortFunc(all, func(a, b DeviceSeries) int {
+		return cmp.Or(a.rank-b.rank, cmp.Compare(a.Filter, b.Filter), cmp.Compare(a.Field, b.Field))
+	})
+	return all
 }
 
-// withoutRepeatedTexts keeps only the most recent of several text series with the same name. Tasmota, for example,
-// sends POWER on three topics.
-func withoutRepeatedTexts(all []DeviceSeries) []DeviceSeries {
-	slices.SortFunc(all, func(a, b DeviceSeries) int { return cmp.Or(b.At.Compare(a.At), cmp.Compare(a.Topic, b.Topic)) })
-	seen := map[[2]string]bool{}
-	return slices.DeleteFunc(all, func(s DeviceSeries) bool {
-		key := [2]string{s.Name, strings.TrimSuffix(s.field, s.Name)}
-		twice := seen[key] && !s.Numeric
-		seen[key] = true
-		return twice
-	})
+// best returns up to n of the ranked series. Housekeeping and settings appear only if there is nothing better. A low
+// battery takes the last place, unless an alarm has it.
+func best(ranked []DeviceSeries, n int) []DeviceSeries {
+	isNeedless := func(s DeviceSeries) bool { return s.rank >= rankHousekeeping && s.rank > ranked[0].rank }
+	some := slices.DeleteFunc(slices.Clone(ranked), isNeedless)
+	if i := slices.IndexFunc(some, func(s DeviceSeries) bool { return s.mayBeLow }); i >= n && !some[n-1].Alarm {
+		some[n-1] = some[i]
+	}
+	return some[:min(len(some), n)]
 }
 
 // brief returns up to three values for a row of the list. It omits minor values if the device has a main value.
 func (c *chart) brief(zigbee *zigbeeDefinition) (values []DeviceValue) {
-	best := c.best(3, zigbee)
-	for _, s := range best {
-		if s.rank < rankMinor || s.Low || best[0].rank >= rankNumber {
+	some := best(c.ranked(zigbee), 3)
+	for _, s := range some {
+		if s.rank < rankMinor || s.Low || some[0].rank >= rankNumber {
 			values = append(values, s.DeviceValue)
 		}
 	}

@@ -4,23 +4,28 @@ import (
 	"cmp"
 	"strings"
 	"testing"
+	"time"
 
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// showsInList checks the values in the row of a device. Each message is a topic, a blank and a payload.
+// showsInList checks the values in the row of a device. Each message is a topic, a blank and a payload. The newest
+// comes first.
 func showsInList(t *testing.T, zigbee *zigbeeDefinition, want string, messages ...string) {
 	t.Helper()
 	var c chart
-	for _, m := range messages {
+	for i, m := range messages {
 		topic, payload, _ := strings.Cut(m, " ")
-		c.add(&recorder.Record{Message: packet.Message{Topic: topic, Payload: []byte(payload)}})
+		c.add(&recorder.Record{Message: packet.Message{Topic: topic, Payload: []byte(payload)}, Millis: int64(-i)})
 	}
 	texts := each(c.brief(zigbee), func(v DeviceValue) string {
-		text := v.Name + " " + cmp.Or(v.Meaning, v.Value) + v.Unit
+		text := v.Name + " " + cmp.Or(v.Meaning, v.Value+v.Unit)
 		if v.Low {
 			text += " low"
+		}
+		if v.Alarm {
+			text += " alarm"
 		}
 		return text
 	})
@@ -30,9 +35,9 @@ func showsInList(t *testing.T, zigbee *zigbeeDefinition, want string, messages .
 }
 
 func TestListShowsWhatADeviceIsFor(t *testing.T) {
-	showsInList(t, nil, "Power 40, POWER ON, Today 0.3", `tele/plug/STATE {"Heap":25,"POWER":"ON"}`,
+	showsInList(t, nil, "Power 40W, POWER ON, Today 0.3kWh", `tele/plug/STATE {"Heap":25,"POWER":"ON"}`,
 		`tele/plug/SENSOR {"ENERGY":{"ApparentPower":48,"Current":0.2,"Factor":0.9,"Power":40,"Today":0.3,"Total":1.5}}`)
-	showsInList(t, nil, "output on, apower 60, total 12.5", `s/events/rpc {"params":{"switch:0":{"apower":60,"output":true}}}`,
+	showsInList(t, nil, "output on, apower 60W, total 12.5Wh", `s/events/rpc {"params":{"switch:0":{"apower":60,"output":true}}}`,
 		`s/status/switch:0 {"aenergy":{"by_minute":[1,2,3],"total":12.5},"apower":60,"output":true}`)
 	showsInList(t, nil, "relay/0 on, power 7", "shellies/a/relay/0 on", "shellies/a/relay/0/power 7", "shellies/a/online true")
 	showsInList(t, nil, "pool_temperature 21, ph 7", "pool/sensor/ph/state 7", "pool/sensor/pool_temperature/state 21")
@@ -68,14 +73,61 @@ func TestDoorsAndBatteries(t *testing.T) {
 	showsInList(t, zigbee, "temperature 20, humidity 50, battery 12 low", climate)
 	showsInList(t, nil, "temperature 20, humidity 50, battery 12", climate) // these may be volts
 	showsInList(t, nil, "battery 9% low", `s/status/devicepower:0 {"battery":{"percent":9}}`)
+	showsInList(t, nil, "battery external power", `s/status/devicepower:0 {"battery":{"percent":0},"external":{"present":true}}`)
 }
 
 func TestATerminalShowsUnitsAndMeanings(t *testing.T) {
 	for want, v := range map[string]DeviceValue{
 		"5 % (low)": {Value: "5", Unit: "%", Low: true}, "open": {Value: "false", Meaning: "open"},
+		"true (ALARM, 3 hours ago)": {Value: "true", Alarm: true, At: time.Now().Add(-200 * time.Minute)},
+		"7 (2 days ago)":            {Value: "7", At: time.Now().Add(-50 * time.Hour)},
+		"7":                         {Value: "7", At: time.Now().Add(-30 * time.Minute)},
 	} {
 		if got := v.InWords().(DeviceValue).Value; got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
+	}
+}
+
+func TestAValueIsTheNewestOfItsQuantity(t *testing.T) {
+	const oldMeter = `stat/plug/STATUS10 {"StatusSNS":{"ENERGY":{"Power":0}}}`
+	showsInList(t, nil, "Power 1840W, POWER ON", `tele/plug/SENSOR {"ENERGY":{"Power":1840}}`, "stat/plug/POWER ON",
+		oldMeter, oldMeter, `stat/plug/STATUS11 {"StatusSTS":{"POWER":"OFF"}}`, `stat/plug/STATUS {"Status":{"Power":0}}`)
+	showsInList(t, nil, "Power 0W", oldMeter, `tele/plug/SENSOR {"ENERGY":{"Power":1840}}`)
+	showsInList(t, nil, "output off, apower 5W", `s/events/rpc {"src":"s","params":{"switch:0":{"output":false}}}`,
+		`s/status/switch:0 {"apower":5,"output":true}`)
+}
+
+func TestEqualNamesStayApart(t *testing.T) {
+	showsInList(t, nil, "back state closed, front state open", `hub/back {"state":"closed"}`, `hub/front {"state":"open"}`)
+	showsInList(t, nil, "DS18B20-1 Temperature 4, DS18B20-2 Temperature -18",
+		`tele/a/SENSOR {"DS18B20-1":{"Temperature":4},"DS18B20-2":{"Temperature":-18}}`)
+	showsInList(t, nil, "a ph 7, b ph 8", "pool/a/ph/state 7", "pool/b/ph/state 8")
+	showsInList(t, nil, "pool ph 8, pool/ph 7", "pool/ph 7", `pool {"ph":8}`)
+	showsInList(t, nil, "state ON", `lamp {"state":"ON","update":{"state":"idle"}}`)
+}
+
+func TestAlarmsComeFirst(t *testing.T) {
+	zigbee := new(zigbeeDefinition)
+	showsInList(t, zigbee, "water_leak true alarm, smoke false, contact closed", `z/a {"contact":true,"smoke":false,"water_leak":true}`)
+	showsInList(t, zigbee, "carbon_monoxide true alarm, gas true alarm, smoke true alarm",
+		`z/a {"battery":1,"carbon_monoxide":true,"gas":true,"smoke":true}`)
+	showsInList(t, nil, "smoke true alarm, battery 90%", `s/status/devicepower:0 {"battery":{"percent":90}}`,
+		`s/status/smoke:0 {"alarm":true}`)
+	showsInList(t, zigbee, "gas 1", `z/meter {"gas":1}`)
+}
+
+func TestExposesTellValuesFromSettings(t *testing.T) {
+	list := parseList([]byte(`[{"friendly_name":"a","definition":{"exposes":[
+		{"type":"switch","features":[{"name":"state","property":"state_l1","access":7}]},
+		{"property":"countdown","access":7},{"property":"brightness","access":7,"category":"config"},
+		{"property":"action","access":1,"category":"diagnostic"},{"property":"faults","access":1,"category":"diagnostic"},
+		{"type":"composite","property":"night","access":7,"features":[{"property":"temperature","unit":"°C"}]},
+		{"type":"numeric","property":"gas","access":1},{"property":"flow","access":1}]}},
+		{"friendly_name":"b","definition":{"exposes":[{"type":"binary","property":"gas","access":1}]}}]`), nil)
+	showsInList(t, &list[0].Definition, "state_l1 ON, action single, flow 2",
+		`z/a {"action":"single","brightness":9,"countdown":0,"faults":0,"flow":2,"night":{"temperature":17},"state_l1":"ON"}`)
+	if list[0].Definition.hasDetector() || !list[1].Definition.hasDetector() {
+		t.Error("want a detector only where gas is binary")
 	}
 }

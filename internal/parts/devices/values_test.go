@@ -2,22 +2,39 @@ package devices
 
 import (
 	"testing"
+	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/base/reading"
+	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
+	"github.com/myelin-mqtt/myelin/packet"
 )
 
-func TestValuesKeepTheirDigits(t *testing.T) {
-	for _, want := range []string{"1688888483063664642", "-7", "21.5", "123456789012345678901"} {
-		fields, err := reading.Values([]byte(`{"id":` + want + `}`))
-		if err != nil {
-			t.Fatal(err)
+func TestRetainedValuesInAnyOrder(t *testing.T) {
+	var c chart
+	c.add(&recorder.Record{Message: packet.Message{Topic: "stat/plug/POWER", Payload: []byte("OFF")}, Millis: 1000})
+	c.add(&recorder.Record{Message: packet.Message{Topic: "tele/plug/STATE", Payload: []byte(`{"POWER":"ON"}`)}, Millis: 3000})
+	c.add(&recorder.Record{Message: packet.Message{Topic: "stat/plug/RESULT", Payload: []byte(`{"POWER":"OFF"}`)}, Millis: 2000})
+	got := c.brief(nil)
+	if len(got) != 1 || got[0].Value != "ON" || got[0].At.Unix() != 3 || got[0].Filter != "+/plug/+" || got[0].Field != "POWER" {
+		t.Errorf("got %+v, want only the newest POWER", got)
+	}
+}
+
+func TestOnlyRegularValuesHaveAPeriod(t *testing.T) {
+	now := time.Now()
+	for name, c := range map[string]struct {
+		ages []int // in seconds
+		want time.Duration
+	}{
+		"a sensor with one outage": {[]int{10, 310, 610, 910, 1210, 2110, 2410, 2710}, 5 * time.Minute},
+		"a door":                   {[]int{10, 700, 1900, 2700, 4800, 5400, 7000, 8000}, 0},
+		"a new sensor":             {[]int{10, 310}, 0},
+	} {
+		var updates []time.Time
+		for _, age := range c.ages {
+			updates = append(updates, now.Add(-time.Duration(age)*time.Second))
 		}
-		got := ""
-		for f, value := range fields {
-			got, _ = textOf(f, value)
-		}
-		if got != want {
-			t.Errorf("got %q, want %q", got, want)
+		if got := regularPeriod(updates, now); got != c.want {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 	}
 }

@@ -175,6 +175,7 @@ const maxShellyPrefix = 31
 func shelly(l *Login) (text string, notes []string) {
 	text = fmt.Sprintf("Server: %s\nUsername: %s\nPassword: %s\nMQTT prefix (Gen2 and later): shellies/%[2]s\n",
 		l.address(), l.User, l.Password)
+	text += "Generic status update over MQTT (Gen2 and later): on\n" // otherwise it reports only what changes
 	notes = []string{"Enable MQTT on the device's web page, enter these, and restart it."}
 	switch {
 	case l.Plain:

@@ -1,13 +1,15 @@
 // Displays a device's state, for its row in a list and for its own page.
 import { h, svg } from '../dom.js'
-import { age, count, name, percent } from '../format.js'
+import { age, count, name, percent, secondsSince } from '../format.js'
 import { state } from './state.js'
+import { ago } from './time.js'
 
 /** @import { Answer } from '../api.js' */
 /** @import { State } from './state.js' */
 /** @typedef {Answer<'/devices'>['items'][number]} Row */
 /** @typedef {Partial<Row> & { state: string }} Condition what decides the words for its state */
 /** @typedef {NonNullable<Row['day']>} Line */
+/** @typedef {NonNullable<Row['latest']>[number]} Value */
 
 /** @type {Record<string, string>} */
 const words = {
@@ -62,9 +64,33 @@ export function longState(it, now) {
   return state(shapeOf(it), [wordOf(it), time].filter(Boolean).join(it.state === 'heard' ? ' ' : ' for '))
 }
 
-/** A value with its unit, or the word that it stands for. @param {NonNullable<Row['latest']>[number]} it */
+/** A value with its unit, or the word that it stands for. @param {Value} it */
 export const valueText = ({ value = '', meaning, unit }) =>
   name(meaning ?? (unit ? `${value} ${unit}` : value), 40)
+
+/** What an alarm reports: "water leak". @param {Value} it */
+export const alarmText = (it) => name(it.name.replaceAll('_', ' '), 40)
+
+/** The values of a row that report an alarm. @param {Row | undefined} it */
+export const alarmsOf = (it) => it?.latest?.filter((value) => value.alarm) ?? []
+
+const oldAfter = 3600 // seconds
+
+/** Values for a row of a list. Each old one has its age. @param {Value[]} all @param {Date} now */
+export const valueList = (all, now) =>
+  all.map((it, i) => [
+    i > 0 && ' · ',
+    labelled(it),
+    secondsSince(it.at, now) >= oldAfter && [' ', h('small.soft.reading', '(', ago(it.at, now), ')')],
+  ])
+
+/** @param {Value} it */
+function labelled(it) {
+  if (it.alarm) return state('failing', `Alarm: ${alarmText(it)}`)
+  if (it.low)
+    return state('warning', it.name.endsWith('_low') ? 'battery low' : `battery low: ${valueText(it)}`)
+  return h('span.reading', h('span.soft.name', name(it.name, 40)), ' ', h('span.name', valueText(it)))
+}
 
 /** A text of the API as a sentence. @param {string} text */
 export const sentence = (text) => name(text, 400).replace(/(?<![.…])$/, '.')

@@ -4,12 +4,13 @@ import { address, explain } from '../api.js'
 import { number } from '../charts/lines.js'
 import { times } from '../charts/scale.js'
 import { h } from '../dom.js'
-import { asSentence, moment, name } from '../format.js'
+import { asSentence, count, moment, name } from '../format.js'
+import { linkButton } from '../parts/controls.js'
 import { fibre, gapsOf, isOnline, valueText } from '../parts/device.js'
 import { options } from '../parts/head.js'
 import { ask, every } from '../parts/question.js'
 import { state } from '../parts/state.js'
-import { time } from '../parts/time.js'
+import { ago } from '../parts/time.js'
 import { block } from './device-block.js'
 
 /** @import { Answer } from '../api.js' */
@@ -24,19 +25,17 @@ const shortest = 5 * 60_000 // ms on the axis
 /** @param {Device} it @param {Page} page */
 export function values(it, page) {
   const period = Object.keys(periods).find((one) => one.toLowerCase() === page.at.get('period')) ?? 'Day'
-  const path = address('/devices/{device}/timeline', { device: it.id, period: periods[period] })
+  const all = page.at.get('values') === 'all' || undefined
+  const path = address('/devices/{device}/timeline', { device: it.id, period: periods[period], all })
   const basis = `${every(period === 'Day' ? 10 : 60, page)} ${it.state} ${Boolean(it.messages)}`
   const { answer } = ask(page, path, basis, 'timeline')
   /** @type {Timeline | undefined} */
   const timeline = answer?.values && answer
-  const newest = Math.max(0, ...(timeline?.values.map((value) => Date.parse(value.at)) ?? []))
   const { cursor } = page.memory
-  const when = cursor
-    ? `at ${moment(new Date(cursor), page.now)}`
-    : !isOnline(it) && newest > 0 && ['as of ', time(new Date(newest), page.now)]
+  const when = cursor && `at ${moment(new Date(cursor), page.now)}`
   return block(
     'values',
-    ['Latest values ', h('small.soft', when)],
+    ['Latest values ', h('small.soft', when || '')],
     timeline?.history !== false &&
       options('Period', period, Object.keys(periods), (one) => page.choose({ period: one.toLowerCase() })),
     timeline ? charts(it, timeline, page) : h('p.note', answer ? explain(answer) : '…'),
@@ -45,7 +44,7 @@ export function values(it, page) {
 
 /** @param {Device} it @param {Timeline} timeline @param {Page} page */
 function charts(it, timeline, page) {
-  const { line, values, history, incomplete } = timeline
+  const { line, values, total, history, incomplete } = timeline
   const [from, to] = [beginning(timeline), Date.parse(timeline.to)]
   const gaps = line ? gapsOf(line).filter((gap) => !gap.unknown) : []
   /** @type {number | undefined} */
@@ -59,26 +58,29 @@ function charts(it, timeline, page) {
   }
   /** @param {Timeline['values'][number]} series */
   function row(series) {
-    const { name: label, topic, numeric, min = 0, max = 0, points = [], changes = [] } = series
+    const { name: label, topic, path, numeric, min = 0, max = 0, points = [], changes = [] } = series
     const value = valueText(series)
     return h(
       'div.value',
-      { key: JSON.stringify([topic, label]) },
+      { key: JSON.stringify([series.filter, series.field]), class: series.alarm ? 'alarm' : '' },
       h(
         'p',
-        h('a.small.soft.name', { href: page.link('topics', { topic }) }, name(label, 40)),
+        h('a.small.soft.name', { href: page.link('topics', { topic, field: path }) }, name(label, 40)),
         h(
           'b.name',
           { class: `${isOnline(it) ? '' : 'soft'} ${value.length > 7 ? 'long' : ''}` },
           cursor && numeric ? number(points.findLast(([at]) => at <= cursor)?.[1]) || '–' : value,
         ),
+        series.alarm && state('failing', 'Alarm'),
         series.low && state('warning', 'low'),
+        h('small.soft', { class: cursor && numeric ? 'covered' : '' }, ago(series.at, page.now)),
       ),
       h(
         'p.range.soft',
         numeric && max > min && [h('span', short(max, max - min)), h('span', short(min, max - min))],
       ),
       history &&
+        (points.length > 0 || changes.length > 0) &&
         h('m-trace', {
           ariaLabel: `${name(label, 40)} over time${numeric ? '. The arrow keys read the values.' : ''}`,
           data: { ...axis, points, low: min, high: max, changes: numeric ? undefined : changes },
@@ -104,6 +106,18 @@ function charts(it, timeline, page) {
           .filter(({ share }) => share > 0.05 && share < 0.85)
           .map(({ share, text }) => h('span', { '--at': `${share * 100}%` }, text)),
         h('span.end', 'now'),
+      ),
+    total > values.length &&
+      h(
+        'p.note',
+        { key: 'all' },
+        linkButton(`All ${count(total)} values`, () => page.choose({ values: 'all' })),
+      ),
+    page.at.has('values') &&
+      h(
+        'p.note',
+        { key: 'all' },
+        linkButton('Only the main values', () => page.choose({ values: '' })),
       ),
     !values.length &&
       h('p.note', history ? 'It has sent no value in this period.' : 'It has sent no value yet.'),

@@ -4,13 +4,12 @@ import { h, svg } from '../dom.js'
 import { asSentence, count, name, plural, span } from '../format.js'
 import { faultNotes, faultQueries, openListeners } from '../parts/broker-faults.js'
 import { button, linkButton, onSubmit, select } from '../parts/controls.js'
-import { fibre, host, isOnline, shortState, valueText } from '../parts/device.js'
+import { alarmsOf, fibre, host, isOnline, shortState, valueList } from '../parts/device.js'
 import { forgetButton } from '../parts/heard.js'
 import { head } from '../parts/head.js'
 import { deviceAddress, deviceLink, probeLink } from '../parts/links.js'
 import { ask, every } from '../parts/question.js'
 import { searchField } from '../parts/search.js'
-import { state } from '../parts/state.js'
 import { column, table, tableRow } from '../parts/table.js'
 import { whyAnyClient } from '../parts/why.js'
 import { view } from '../view.js'
@@ -343,20 +342,16 @@ function about(it, nested, page) {
 
 /** @param {Row} it @param {Row | undefined} more the same with its values @param {Page} page */
 function latest(it, more, page) {
-  if (it.attention && it.problem && isOnline(it)) return h('span.name.warn', name(it.problem.text, 200))
+  const alarmed = alarmsOf(more).length > 0
+  if (it.attention && it.problem && isOnline(it) && !alarmed)
+    return h('span.name.warn', name(it.problem.text, 200))
   if (it.type === 'heard' && !more?.latest) return topicLink(it, page)
   if (!more || it.group) return ''
   // Without a history, the messages of earlier connections are not known.
   const none =
     it.state === 'never' || (!it.messages && (more.day ? it.state !== 'offline' : it.state === 'refused'))
   if (!more.latest) return none && h('span.soft', 'No message yet')
-  return more.latest.map((value, i) => [i > 0 && ' · ', labelled(value)])
-}
-
-/** @param {NonNullable<Row['latest']>[number]} it */
-function labelled(it) {
-  if (it.low) return state('warning', it.value === 'true' ? 'battery low' : `battery low: ${valueText(it)}`)
-  return h('span.reading', h('span.soft.name', name(it.name, 40)), ' ', h('span.name', valueText(it)))
+  return valueList(more.latest, page.now)
 }
 
 /** @param {Row} it @param {Page} page */

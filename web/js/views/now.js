@@ -5,6 +5,7 @@ import { plural } from '../format.js'
 import { button, linkButton } from '../parts/controls.js'
 import { join, listed, probeList, probeQueries } from '../parts/probe-list.js'
 import { view } from '../view.js'
+import { alarmsAmong, withAlarms } from './now-alarms.js'
 import { brokerColumn, connectTo, lastAttempt, mostNames, whoIsOnline } from './now-broker.js'
 import { concernRow } from './now-concerns.js'
 import { brokerVerdict, otherProbes, verdict } from './now-verdict.js'
@@ -45,7 +46,9 @@ export default view({
       const problems = answers.problems?.items ?? []
       return [heading(verdict(all, problems), otherProbes(all, problems)), rows, probeList(all, page)]
     }
-    const [title, lead] = brokerVerdict(shown, probes, bells)
+    const few = (!wanted.many && named?.items) || []
+    const alarms = alarmsAmong(few, page)
+    const [title, lead] = withAlarms(brokerVerdict(shown, probes, bells), shown.length > 0, few, alarms)
     const add = page.may('admin') && page.has('stored_users')
     if (devices?.counts.all === 0)
       return h(
@@ -68,7 +71,7 @@ export default view({
         'div.columns',
         { key: 'columns' },
         devices
-          ? whoIsOnline(devices, named?.items, page)
+          ? whoIsOnline(devices, few, alarms, page)
           : h('p.soft', 'The list of devices is not available.'),
         brokerColumn(answers, probes, page),
       ),

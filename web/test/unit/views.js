@@ -1,6 +1,7 @@
 import { scale } from '../../js/charts/lines.js'
 import { draw } from '../../js/dom.js'
 import { concerns } from '../../js/concerns.js'
+import { valueList } from '../../js/parts/device.js'
 import { withCode } from '../../js/parts/why.js'
 import { join } from '../../js/parts/probe-list.js'
 import { brokerVerdict, verdict } from '../../js/views/now-verdict.js'
@@ -11,6 +12,14 @@ import wire from '../../js/views/wire.js'
 import { equal } from './equal.js'
 
 export default {
+  'a list shows the age of a value from one hour on'() {
+    const value = { name: 'Power', value: '0', unit: 'W', topic: 't', filter: 't' }
+    const all = ['2026-12-20T07:01:00Z', '2026-12-20T05:00:00Z'].map((at) => ({ ...value, at }))
+    const place = document.createElement('div')
+    draw(place, valueList(all, new Date('2026-12-20T08:00:00Z')))
+    equal(place.textContent, 'Power 0 W · Power 0 W (3 h ago)')
+  },
+
   'a broker without an open listener says so'() {
     const [{ urgency, fault }] = concerns({ listeners: { items: [] } }, new Date()).shown
     equal([urgency, fault?.title], ['critical', 'No listener is open'])
