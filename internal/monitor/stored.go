@@ -35,7 +35,8 @@ type StoredProbe struct {
 	Message   string        `json:"message,omitempty"`
 	Retained  bool          `json:"retained,omitempty"`
 	Silent    time.Duration `json:"silent,omitempty"`
-	Device    string        `json:"device,omitempty"` // see probe.Options.OneDevice
+	Device    string        `json:"device,omitempty"`  // see probe.Options.OneDevice
+	Address   string        `json:"address,omitempty"` // the IEEE address of a watched Zigbee device
 	Username  string        `json:"username,omitempty"`
 	Password  string        `json:"password,omitempty"`
 	Insecure  bool          `json:"insecure,omitempty"`

@@ -72,6 +72,7 @@ func firstStart(t *testing.T, key string) (b *broker, add func(name, kind string
 	}
 	b = &broker{tcp: addr}
 	file := filepath.Join(t.TempDir(), "myelin.yaml")
+	b.config = file
 	err = b.serve([]string{addr}, "--init", "--config", file, "--key", key, "--listen", "tls://"+addr, "--http-listen", "off")
 	if err != nil {
 		t.Fatal(err, b.log)

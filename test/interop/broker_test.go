@@ -28,10 +28,11 @@ const recovery = 2 * time.Minute
 
 // broker is a running program under test.
 type broker struct {
-	name string      // for the names of subtests
-	tcp  string      // host:port
-	ws   string      // ws://host:port/path, or "" if it has no such listener
-	tls  *tls.Config // of paho.golang's connections; nil: tcp has none
+	config string      // the file of firstStart
+	name   string      // for the names of subtests
+	tcp    string      // host:port
+	ws     string      // ws://host:port/path, or "" if it has no such listener
+	tls    *tls.Config // of paho.golang's connections; nil: tcp has none
 
 	data string // its data directory
 	cmd  *exec.Cmd

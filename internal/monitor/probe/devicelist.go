@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/topic"
 )
 
 // DeviceState is the state of a device.
@@ -101,6 +103,9 @@ func (p *Probe) ListDevices(behind string, limit int, wanted func(*DeviceState) 
 	for i := range first {
 		first[i].Usual = t.all[first[i].Device].usual()
 		first[i].Topic = topicOf(t.filter, first[i].Device)
+		if p.oneDevice != "" && !topic.HasWildcard(t.filter) { // its name is not its topic
+			first[i].Topic = t.filter
+		}
 	}
 	return first
 }

@@ -17,6 +17,7 @@ type Sight func(context.Context) (Sighting, error)
 type Sighting struct {
 	Present bool      // the device is connected, or its gateway reports it as online
 	At      time.Time // when the state was observed; zero means now
+	Name    string    // the device's current name; empty means Options.OneDevice
 
 	// The remaining fields describe a device that is not present.
 	Since       time.Time // start of the absence; zero if unknown
@@ -117,7 +118,7 @@ func (r *Run) reportWatch(t *deviceTable, d *device, x *Sighting) error {
 	if x.OnlySilent {
 		state = "silent"
 	}
-	text := d.absenceSentence(r.oneDevice, state, time.Now())
+	text := d.absenceSentence(cmp.Or(x.Name, r.oneDevice), state, time.Now())
 	if x.Seen != "" {
 		text += ": " + x.Seen
 	}

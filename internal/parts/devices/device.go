@@ -28,15 +28,17 @@ type DeviceDetail struct {
 	Queue         []DeviceEvent        `json:"queue,omitempty" doc:"The first ten messages that wait for it. It needs the role operate."`
 	Discards      bool                 `json:"discards,omitempty" doc:"Messages do not wait for it, or it discards them when it connects."`
 
+	Alert    *DeviceAlert `json:"alert,omitempty" doc:"The stored probe that watches only this device."`
+	WatchFor string       `json:"watch_for,omitempty" doc:"What its watch finds, or would find: offline or silent."`
+
 	// The rest is for administrators.
 	Stored     bool               `json:"stored,omitempty" doc:"Its user is stored. This and the fields below are only for administrators."`
 	Roles      []string           `json:"roles,omitempty"`
 	Attributes map[string]string  `json:"attributes,omitempty"`
 	Settings   *users.DeviceLogin `json:"settings,omitempty" doc:"What it needs to connect, without the password, and what it may do."`
 	Denied     *DeviceDenials     `json:"denied,omitempty"`
-	Alert      *DeviceAlert       `json:"alert,omitempty" doc:"The stored probe that watches only this device."`
-	Watch      *DeviceWatch       `json:"watch,omitempty" doc:"The parameters of add-probe for such a probe, where watch-device does not apply."`
-	CanWatch   bool               `json:"can_watch,omitempty" doc:"Such a probe can be stored."`
+	Watch      *DeviceWatch       `json:"watch,omitempty" doc:"The parameters of add-probe for its watch. watch-device needs only its id."`
+	CanWatch   bool               `json:"can_watch,omitempty" doc:"Its watch can be stored."`
 }
 
 // DeviceClient is a session of a device.
@@ -181,6 +183,7 @@ func (a *API) device(ctx context.Context, s *api.Server, in *deviceIn) (DeviceDe
 	if d.Usual == 0 {
 		d.Usual = api.Seconds(a.usualPeriod(ctx, r.subject(e)).Round(time.Second))
 	}
+	a.addAlert(&d, r, e, role == api.Admin)
 	if role != api.Admin {
 		return d, nil
 	}
@@ -195,7 +198,6 @@ func (a *API) device(ctx context.Context, s *api.Server, in *deviceIn) (DeviceDe
 		}
 	}
 	d.Denied = a.denials(ctx, s, r, e, report)
-	a.addAlert(&d, e)
 	return d, nil
 }
 
@@ -260,6 +262,9 @@ func (d DeviceDetail) Text() string {
 	field("address", d.Address)
 	field("topic", d.Topic)
 	field("probe", d.Probe)
+	if d.Alert != nil {
+		field("alert when", d.Alert.sentence(d.WatchFor))
+	}
 	if d.Usual > 0 {
 		field("usual period", (time.Duration(d.Usual) * time.Second).String())
 	}

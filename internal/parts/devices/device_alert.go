@@ -1,12 +1,25 @@
 package devices
 
-import "github.com/myelin-mqtt/myelin/internal/server/api"
+import (
+	"fmt"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/server/api"
+)
 
 // DeviceAlert describes the stored probe that raises alerts for a device.
 type DeviceAlert struct {
 	Probe  string `json:"probe"`
 	Kind   string `json:"kind" doc:"online or silence."`
 	Silent int64  `json:"silent,omitempty" doc:"How long the device may be offline or silent, in seconds."`
+}
+
+// sentence returns what the watch waits for. state is "offline" or "silent".
+func (x *DeviceAlert) sentence(state string) string {
+	if x.Silent == 0 {
+		return "it is " + state
+	}
+	return fmt.Sprintf("it is %s for %v", state, time.Duration(x.Silent)*time.Second)
 }
 
 // DeviceWatch holds the parameters with which the operation add-probe creates a probe for a device.
@@ -17,21 +30,23 @@ type DeviceWatch struct {
 	Device    string `json:"device"`
 }
 
-// addAlert adds to d the stored probe that watches the device, if any, and the parameters for creating such a probe.
-func (a *API) addAlert(d *DeviceDetail, e *entry) {
-	if a.monitor == nil || a.monitor.Watchlist == nil || a.runningMonitor() == nil || e.source == fromProbe {
+// addAlert adds to d the stored probe that watches the device, if any. For an administrator it also adds the parameters
+// for creating such a probe.
+func (a *API) addAlert(d *DeviceDetail, r *roster, e *entry, admin bool) {
+	stored := a.storedProbes()
+	if stored == nil || a.runningMonitor() == nil || e.isAtOtherBroker() {
 		return
 	}
-	for _, p := range a.monitor.Watchlist.Probes.All() {
-		if p.Name == probeName(e) {
-			d.Alert = &DeviceAlert{p.Name, p.Kind, api.Seconds(p.Silent)}
-		}
+	w := a.watchOf(r, e)
+	if p, exists := stored[w.Name]; exists {
+		d.Alert = &DeviceAlert{p.Name, p.Kind, api.Seconds(p.Silent)}
 	}
-	d.CanWatch = true
-	switch e.source {
-	case fromClient:
-		d.Watch = &DeviceWatch{Name: probeName(e), Kind: "silence", Device: e.name}
-	case fromZigbee:
-		d.Watch = &DeviceWatch{Name: probeName(e), Kind: "silence", Device: e.name, Subscribe: e.rare.topic}
+	d.WatchFor = "silent"
+	if e.tellsOffline() {
+		d.WatchFor = "offline"
+	}
+	d.CanWatch = admin
+	if admin && (e.source == fromClient || e.source == fromZigbee) {
+		d.Watch = &DeviceWatch{Name: w.Name, Kind: w.Kind, Device: w.Device, Subscribe: w.Subscribe}
 	}
 }

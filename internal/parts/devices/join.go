@@ -67,6 +67,9 @@ type rare struct {
 	kind       cause.Kind // of the problem
 	definition *zigbeeDefinition
 
+	ieeeAddress     string // of a Zigbee device
+	hasAvailability bool   // its gateway says whether it is online
+
 	// See judge.Facts.
 	end             *cause.Cause // nil if the broker has forgotten it
 	findings        []judge.Finding
@@ -108,6 +111,7 @@ type roster struct {
 	texts      []byte           // see addText
 	users      map[string]int32 // indices, by name
 	others     map[string]int32 // indices of Zigbee devices and of devices that only probes know, by id
+	renamed    map[string]int32 // see followRenames
 	clients    map[string]int32 // by client identifier; nil until client needs it
 	incomplete string           // why it may lack something
 	strangers  []judge.Finding  // refusals of clients that are no devices, the latest first

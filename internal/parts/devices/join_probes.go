@@ -22,14 +22,6 @@ type watcher struct {
 	device string        // the id of its device if it is a watch, or ""
 }
 
-// probeName returns the name of the probe that the web page's "Alert me" creates for a device.
-func probeName(e *entry) string {
-	if e.source == fromUser {
-		return monitor.WatchPrefix + e.name
-	}
-	return monitor.WatchPrefix + e.id()
-}
-
 // runningMonitor returns the monitor, or nil.
 func (a *API) runningMonitor() *monitor.Monitor {
 	if a.monitor != nil && a.monitor.Running != nil {
@@ -38,6 +30,14 @@ func (a *API) runningMonitor() *monitor.Monitor {
 		}
 	}
 	return nil
+}
+
+// storedProbes returns the stored probes by their names, or nil if none can be stored.
+func (a *API) storedProbes() map[string]monitor.StoredProbe {
+	if a.monitor == nil || a.monitor.Watchlist == nil {
+		return nil
+	}
+	return a.monitor.Watchlist.Probes.ByName()
 }
 
 // addProbes adds to r the device states that the monitor's probes have observed. b is nil in a monitor without a
@@ -54,7 +54,8 @@ func (a *API) addProbes(r *roster, b *broker.Broker) {
 		local[x.Probe] = isLocal(x.Target)
 		elsewhere[x.Probe] = x.Elsewhere
 	}
-	watches := a.monitor.Watches()
+	stored := a.storedProbes()
+	r.followRenames(stored)
 	type hearing struct {
 		by            *watcher
 		device, state string
@@ -68,7 +69,7 @@ func (a *API) addProbes(r *roster, b *broker.Broker) {
 			return false
 		}
 		if of != w.Series {
-			w = &watcher{Series: of, limit: d.Limit, local: local[of.Probe], device: watches[of.Probe]}
+			w = &watcher{Series: of, limit: d.Limit, local: local[of.Probe], device: stored[of.Probe].Watches()}
 		}
 		all = append(all, hearing{w, d.Device, d.State, unixOf(d.Heard), unixOf(d.Since)})
 		return false
@@ -131,6 +132,9 @@ func (r *roster) watched(by *watcher, name string) *entry {
 
 // named returns the index of the user, Zigbee device or client that a probe reports under the given name, or -1.
 func (r *roster) named(by *watcher, name string) int32 {
+	if i, ok := r.renamed[by.device]; ok {
+		return i
+	}
 	kind, _, _ := strings.Cut(by.device, ":")
 	if i, ok := r.users[name]; ok && (kind == "" || kind == "user") {
 		return i

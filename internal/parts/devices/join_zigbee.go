@@ -10,7 +10,6 @@ import (
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
-	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 )
 
 // The topics of zigbee2mqtt.
@@ -27,15 +26,11 @@ const (
 	maxZigbee   = 5000 // devices per gateway
 )
 
-// zigbeePast is how far back the history is searched for the last message of a Zigbee device.
-const zigbeePast = 31 * 24 * time.Hour
-
 // zigbeeCache caches a gateway's parsed device list and the times of its devices' last messages between rosters.
 type zigbeeCache struct {
 	list, info edition
 	devices    []zigbeeDevice
-	heard      map[string]int64 // Unix seconds, by topic
-	after      uint64           // heard has the history up to this number
+	signs      signsOfLife
 }
 
 // edition identifies a version of a retained message by its time and size.
@@ -86,12 +81,17 @@ func (a *API) addZigbee(ctx context.Context, r *roster, b *broker.Broker, gatewa
 		z := before[base]
 		ofList, youngList := editionOf(list, r.at)
 		ofInfo, youngInfo := editionOf(info, r.at)
-		changed := z == nil || z.list != ofList || z.info != ofInfo
-		if changed || youngList || youngInfo {
-			z = &zigbeeCache{list: ofList, info: ofInfo, devices: readList(list, info), heard: map[string]int64{}}
+		if z == nil {
+			z = new(zigbeeCache)
+		}
+		if z.list != ofList || z.info != ofInfo || youngList || youngInfo {
+			z.list = ofList
+			z.info = ofInfo
+			z.devices = readList(list, info)
+			z.signs.follow(base, z.devices, list.Since)
 		}
 		a.joined.zigbee[base] = z
-		a.hearZigbee(ctx, b, base, z)
+		a.hearZigbee(ctx, b, base, &z.signs)
 		r.addNetwork(b, base, z, r.gateway(base, gateways[base]))
 	}
 }
@@ -117,15 +117,18 @@ func (r *roster) addNetwork(b *broker.Broker, base string, z *zigbeeCache, gatew
 			continue
 		}
 		e.rare.definition = &z.devices[n].Definition
-		e.lastSeen = z.heard[e.rare.topic]
-		switch m := retained(b, e.rare.topic+availability); {
+		e.rare.ieeeAddress = d.Address
+		e.lastSeen = z.signs.heard(e.rare.topic)
+		m := retained(b, e.rare.topic+availability)
+		e.rare.hasAvailability = m != nil && !d.untracked
+		switch {
 		case !reachable:
 			e.Since = lostAt
-		case d.Disabled:
-		case m != nil && !d.untracked && saysOnline(m.Message().Payload):
+		case d.Disabled || !e.rare.hasAvailability:
+		case saysOnline(m.Message().Payload):
 			e.told = judge.Online
 			e.Since = m.Since.Unix()
-		case m != nil && !d.untracked:
+		default:
 			e.told = judge.Offline
 			e.Since = m.Since.Unix()
 		}
@@ -157,35 +160,4 @@ func (r *roster) gateway(base string, last *visit) int32 {
 		}
 	}
 	return found
-}
-
-// hearZigbee updates z.heard with the time of each device's last message.
-func (a *API) hearZigbee(ctx context.Context, b *broker.Broker, base string, z *zigbeeCache) {
-	hear := func(name string, at time.Time) { z.heard[name] = max(z.heard[name], at.Unix()) }
-	of := recorder.Senders{Topics: map[string]bool{}}
-	for _, d := range z.devices {
-		of.Topics[base+d.Name] = true
-		if m := retained(b, base+d.Name); m != nil {
-			hear(m.Topic, m.Since)
-		}
-	}
-	h := a.recorded()
-	if h == nil || !a.history.Keeps(base+"device") {
-		for _, x := range b.RecentActivity().Activities {
-			if x.Kind == broker.MessagePublished && of.Topics[x.Topic] {
-				hear(x.Topic, x.At)
-			}
-		}
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, shortRead)
-	defer cancel()
-	now := time.Now()
-	period := recorder.Period{From: now.Add(-zigbeePast), To: now, After: z.after}
-	_ = h.ReadBack(ctx, period, &of, func(m *recorder.Record) bool { // what it could not read stays unknown
-		hear(m.Topic, m.Time())
-		z.after = max(z.after, m.Number)
-		delete(of.Topics, m.Topic)
-		return len(of.Topics) > 0
-	})
 }

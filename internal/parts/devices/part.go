@@ -3,6 +3,7 @@ package devices
 import (
 	"context"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -11,7 +12,6 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/budget"
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/base/hidden"
-	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/parts/history"
 	"github.com/myelin-mqtt/myelin/internal/parts/users"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
@@ -23,7 +23,7 @@ import (
 func Part() part.Part {
 	return part.Part{
 		Name: "devices", New: newService, Operations: func(o *api.Options) { new(API).Extend(o) },
-		Ctl: map[string]part.Ctl{"device-list": listCommand},
+		Ctl: map[string]part.Ctl{"device-list": listCommand, "watch-device": watchCommand},
 	}
 }
 
@@ -32,6 +32,13 @@ func Part() part.Part {
 func listCommand(c *cobra.Command, o api.Operation, params map[string]any) part.Around {
 	params["flat"] = true
 	c.Flags().Lookup("flat").Hidden = true
+	return func(_ *api.Caller, call part.Call) error { return call(c.Context(), o) }
+}
+
+// watchCommand hides the flag --user of `ctl device watch`, whose argument names a user just as well.
+func watchCommand(c *cobra.Command, o api.Operation, _ map[string]any) part.Around {
+	c.Use = strings.Replace(c.Use, "[DEVICE]", "DEVICE", 1)
+	c.Flags().Lookup("user").Hidden = true
 	return func(_ *api.Caller, call part.Call) error { return call(c.Context(), o) }
 }
 
@@ -54,14 +61,10 @@ func newService(h *part.Host) part.Service {
 	return part.Service{Name: "the list of devices", Start: s.start, Extend: s.extend}
 }
 
-// extend adds the API operations, and lets the monitor's probes ask whether a watched device is present.
+// extend adds the API operations, and lets the monitor ask about watched devices.
 func (s *service) extend(o *api.Options) {
 	s.Extend(o)
-	if s.monitor != nil {
-		s.monitor.Sight = func(ctx context.Context, id string, limit time.Duration) (probe.Sighting, error) {
-			return s.sight(ctx, s.Web, id, limit)
-		}
-	}
+	s.answerMonitor(func() *api.Server { return s.Web })
 }
 
 // start begins to record when clients connect and disconnect, and to save these records periodically.

@@ -8,12 +8,24 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
+	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
 // A watch is a stored probe for a single device. It does not subscribe to a topic, but asks this package for the same
 // state that the device list shows.
+
+// answerMonitor sets the functions with which the monitor asks about watched devices. The server is made later.
+func (a *API) answerMonitor(server func() *api.Server) {
+	if a.monitor == nil {
+		return
+	}
+	a.monitor.Sight = func(ctx context.Context, id string, limit time.Duration) (probe.Sighting, error) {
+		return a.sight(ctx, server(), id, limit)
+	}
+	a.monitor.IEEEAddress = func(ctx context.Context, id string) (string, error) { return a.ieeeAddress(ctx, server(), id) }
+}
 
 // sight reports to a probe whether the device with the given id is present, and if not, why. limit is how long the
 // probe allows the device to be absent.
@@ -29,7 +41,7 @@ func (a *API) sight(ctx context.Context, s *api.Server, id string, limit time.Du
 	if err != nil {
 		return probe.Sighting{}, err
 	}
-	i := r.lookUp(kind, name)
+	i := r.watchedAs(id)
 	if i < 0 {
 		return probe.Sighting{BrokerStart: a.started, Seen: "the broker does not know it any more"}, nil
 	}
@@ -43,16 +55,62 @@ func (a *API) sight(ctx context.Context, s *api.Server, id string, limit time.Du
 	words := verdict.Words(&f)
 	x := probe.Sighting{Present: f.Told == judge.Online, BrokerStart: a.started, Seen: verdict.Detail(&f)}
 	x.OnlySilent = f.Told == judge.Unknown
-	x.Hint = cmp.Or(words.Guess(), "`myelin ctl device show "+phrase.ShellWord(id)+"` has the details")
+	x.Hint = cmp.Or(words.Guess(), "`myelin ctl device show "+phrase.ShellWord(e.id())+"` has the details")
 	if since, alive := f.Absence(); since != 0 {
 		x.Since = timeOf(since + 1) // it was rounded down
 		x.Alive = alive
 	}
 	if e.source == fromZigbee {
 		x.At = r.at
+		x.Name = e.name
 	}
 	x.Covered = f.CutOff && e.parent != 0 && r.all[e.parent-1].isWatchedWithin(limit)
 	return x, nil
+}
+
+// followRenames fills r.renamed: it maps the id under which a watch was stored to the Zigbee device that has the
+// watch's IEEE address under another name. If no device has the address, the watch stays with its name, so that it
+// passes to a device that replaces a broken one.
+func (r *roster) followRenames(stored map[string]monitor.StoredProbe) {
+	r.renamed = map[string]int32{}
+	lost := map[string][]string{} // the ids, by address
+	for _, p := range stored {
+		i, isListed := r.others[p.Watches()]
+		if p.Address != "" && (!isListed || r.all[i].rare.ieeeAddress != p.Address) {
+			lost[p.Address] = append(lost[p.Address], p.Watches())
+		}
+	}
+	for i := 0; i < len(r.all) && len(lost) > 0; i++ {
+		if e := &r.all[i]; e.source == fromZigbee {
+			for _, id := range lost[e.rare.ieeeAddress] {
+				r.renamed[id] = int32(i)
+			}
+		}
+	}
+}
+
+// watchedAs returns the index of the device for which a watch was stored under the given id, or -1.
+func (r *roster) watchedAs(id string) int32 {
+	if i, ok := r.renamed[id]; ok {
+		return i
+	}
+	kind, name, _ := strings.Cut(id, ":")
+	return r.lookUp(kind, name)
+}
+
+// ieeeAddress returns the address of the Zigbee device that a watch with the given id watches, or "".
+func (a *API) ieeeAddress(ctx context.Context, s *api.Server, id string) (string, error) {
+	if !strings.HasPrefix(id, "zigbee:") {
+		return "", nil
+	}
+	r, err := a.roster(ctx, s, 0)
+	if err != nil {
+		return "", err
+	}
+	if i := r.watchedAs(id); i >= 0 {
+		return r.all[i].rare.ieeeAddress, nil
+	}
+	return "", nil
 }
 
 // login is the connection with which a watched device was last seen.

@@ -12,7 +12,6 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/monitor/remote"
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
-	"github.com/myelin-mqtt/myelin/internal/server/accounts"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
@@ -24,11 +23,11 @@ type API struct {
 	Placement Placement
 	// Watchlist holds the stored probes and receivers. It is nil if they cannot be stored.
 	Watchlist *Watchlist
-	// Accounts holds the users whose devices can be watched. It may be nil.
-	Accounts *accounts.Service
 	// Sight looks up the state of a watched device; see monitor.Broker. The devices part sets it before the monitor
 	// runs.
 	Sight func(ctx context.Context, id string, limit time.Duration) (probe.Sighting, error)
+	// IEEEAddress returns the address of a watched Zigbee device, or "" for another device. The devices part sets it.
+	IEEEAddress func(ctx context.Context, id string) (string, error)
 
 	standalone bool // the program has no broker
 	published  bool // other machines may see the status page

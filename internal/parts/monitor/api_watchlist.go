@@ -25,8 +25,6 @@ func (a *API) watchlistOperations() []api.Operation {
 		watchlistOp(a, "test-probe", post, "/monitor/stored-probes/test", "Run a probe once, without storing it.", testProbe),
 		watchlistOp(a, "add-probe", post, "/monitor/stored-probes",
 			"Store a probe. It runs from now on, and alerts when it fails.", addProbe),
-		watchlistOp(a, "watch-device", post, "/monitor/stored-probes/device",
-			"Store a probe that alerts when the device of a stored user has been gone for too long.", watchDevice),
 		watchlistOp(a, "remove-probe", del, "/monitor/stored-probes/{probe}", "Remove a stored probe. Its history stays.", removeProbe),
 		watchlistOp(a, "receivers", get, "/monitor/receivers",
 			"List the receivers of alerts, stored ones and those of the file.", receivers),
@@ -46,24 +44,29 @@ type watcher struct {
 	by      accounts.Actor
 }
 
-// watchlistOp creates an administrator's API operation that calls f with the watchlist and the running monitor. Any
-// changes that f makes are in effect before the response is sent.
+// watchlistOp creates an administrator's API operation that calls f as withWatchlist does.
 func watchlistOp[In, Out any](a *API, name, method, path, doc string, f func(context.Context, watcher, *In) (Out, error)) api.Operation {
-	return api.Op(name, method, path, api.Admin, doc, func(ctx context.Context, _ *api.Server, in *In) (out Out, err error) {
-		m, err := a.monitoring()
-		if err != nil {
-			return out, err
-		}
-		if a.Watchlist == nil {
-			return out, api.Problem{
-				Status: http.StatusConflict, Detail: "only a broker with a data directory can store probes and receivers",
-				Hint: "write them into the monitor's file, and reload",
-			}
-		}
-		defer m.Service.Refresh()
-		out, err = f(ctx, watcher{a.Watchlist, m.Service, a, users.ActorOf(api.SenderOf(ctx))}, in)
-		return out, users.ProblemOf(err)
+	return api.Op(name, method, path, api.Admin, doc, func(ctx context.Context, _ *api.Server, in *In) (Out, error) {
+		return withWatchlist(ctx, a, func(w watcher) (Out, error) { return f(ctx, w, in) })
 	})
+}
+
+// withWatchlist calls f with the watchlist and the running monitor. Any changes that f makes are in effect when
+// withWatchlist returns.
+func withWatchlist[Out any](ctx context.Context, a *API, f func(watcher) (Out, error)) (out Out, err error) {
+	m, err := a.monitoring()
+	if err != nil {
+		return out, err
+	}
+	if a.Watchlist == nil {
+		return out, api.Problem{
+			Status: http.StatusConflict, Detail: "only a broker with a data directory can store probes and receivers",
+			Hint: "write them into the monitor's file, and reload",
+		}
+	}
+	defer m.Service.Refresh()
+	out, err = f(watcher{a.Watchlist, m.Service, a, users.ActorOf(api.SenderOf(ctx))})
+	return out, users.ProblemOf(err)
 }
 
 // validationProblem converts the validation error for a probe or receiver into an API problem.
@@ -197,31 +200,30 @@ func (w watcher) putProbe(ctx context.Context, p monitor.StoredProbe, replace bo
 	if _, err := w.monitor.CheckProbe(p); err != nil {
 		return AddedProbe{}, validationProblem(err)
 	}
+	if w.part.IEEEAddress != nil {
+		var err error
+		if p.Address, err = w.part.IEEEAddress(ctx, p.Watches()); err != nil {
+			return AddedProbe{}, err
+		}
+	}
 	before := storedProbeOf(w.Probes.ByName()[p.Name], nil)
 	after := storedProbeOf(p, nil)
 	return AddedProbe{after, api.Replacing(before.Secrets, after.Secrets)}, w.Probes.Put(ctx, w.by, p.Name, p, replace)
 }
 
-type watchIn struct {
-	User     string `json:"user" use:"argreq" doc:"Name of the stored user."`
-	Interval string `json:"interval,omitempty" def:"30s" doc:"Time between two runs."`
-	Silent   string `json:"silent,omitempty" doc:"How long the device may be gone. Empty: 1h for the kinds other and app, and otherwise not at all."`
-	replaceIn
-}
+// ProbeParams are the parameters of the operation add-probe.
+type ProbeParams = newProbeIn
 
-func watchDevice(ctx context.Context, w watcher, in *watchIn) (AddedProbe, error) {
-	if w.part.Accounts == nil {
-		return AddedProbe{}, api.NotFound("this broker stores no users",
-			"add a probe of the kind online or silence for the device's topic")
-	}
-	p, err := deviceProbe(w.part.Accounts.Table(), in.User)
-	times, err2 := (&newProbeIn{Interval: in.Interval, Silent: in.Silent}).probe()
-	if err := cmp.Or(err, err2); err != nil {
-		return AddedProbe{}, err
-	}
-	p.Interval = times.Interval
-	p.Silent = cmp.Or(times.Silent, p.Silent)
-	return w.putProbe(ctx, p, in.Replace)
+// StoreProbe stores the probe that the function describe returns, as the operation add-probe does. It does not call
+// describe if no probe can be stored.
+func (a *API) StoreProbe(ctx context.Context, replace bool, describe func() (ProbeParams, error)) (AddedProbe, error) {
+	return withWatchlist(ctx, a, func(w watcher) (AddedProbe, error) {
+		in, err := describe()
+		if err != nil {
+			return AddedProbe{}, err
+		}
+		return addProbe(ctx, w, &addProbeIn{in, replaceIn{replace}})
+	})
 }
 
 func removeProbe(ctx context.Context, w watcher, in *probeIn) (api.RemovedName, error) {

@@ -46,11 +46,10 @@ func (w *world) storeProbes(file string) *Watchlist {
 	}
 	list, err := openWatchlist(w.Catalog, quiet)
 	check(err)
-	w.part.Accounts, err = accounts.Open(w.Catalog, accounts.Options{
+	w.users.Accounts, err = accounts.Open(w.Catalog, accounts.Options{
 		Table: identity.NewTable(), Rules: acl.NewAuthorizer(nil), Logger: quiet, InPasswordFile: func(string) string { return "" },
 	})
 	check(err)
-	w.users.Accounts = w.part.Accounts
 	c, err := monitor.Read(filepath.Join(w.T.TempDir(), "m.yaml"), []byte(file),
 		monitor.Options{Store: storeAt{list, w.Broker.Addresses()[0]}})
 	check(err)
@@ -120,8 +119,7 @@ alerts: [{name: bad, when: failed(5) > 2, to: [ops]}, {name: expiry, when: certi
 	if left := must[api.Page[StoredProbe]](w, "stored-probes", nil).Items; len(left) != 1 || len(w.monitor.Monitor.Notifiers()) != 1 {
 		t.Errorf("left are %+v and %v", left, w.monitor.Monitor.Notifiers())
 	}
-	// TestHome of test/serve tries watch-device, which needs the list of devices.
-	w.Tried(func(o api.Operation) bool { return ofWatchlist(o) && o.Name != "watch-device" })
+	w.Tried(ofWatchlist)
 }
 
 func TestProblemNamesTheWrongField(t *testing.T) {

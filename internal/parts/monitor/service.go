@@ -18,7 +18,6 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
 	"github.com/myelin-mqtt/myelin/internal/parts/cluster"
 	"github.com/myelin-mqtt/myelin/internal/parts/forwards"
-	"github.com/myelin-mqtt/myelin/internal/parts/users"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/server/cluster/standby"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
@@ -71,7 +70,6 @@ func (s *service) extend(o *api.Options) {
 	s.forwards = part.Find[forwards.Service](s.Host).Set
 	part.Find[forwards.Service](s.Host).Watch(s.runner.refresh)
 	s.Running = s.runner.current.Load
-	s.Accounts = part.Find[users.Service](s.Host).Accounts
 	if node := part.Find[cluster.Service](s.Host).Node; node != nil {
 		s.group = node.Monitor
 		s.Placement = node.Monitor

@@ -6,14 +6,10 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
-	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/access/identity"
-	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/server/accounts"
-	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
 // Watchlist stores probes and alert receivers in the catalog. Callers must validate both with the monitor before
@@ -65,33 +61,4 @@ func auditProbe(p monitor.StoredProbe) string {
 
 func auditReceiver(x monitor.Receiver) string {
 	return strings.TrimSuffix(x.Kind+" at "+x.Server(), " at ")
-}
-
-// Watches returns the ids of the watched devices, by the names of their probes.
-func (a *API) Watches() map[string]string {
-	if a.Watchlist == nil {
-		return nil
-	}
-	all := map[string]string{}
-	for _, p := range a.Watchlist.Probes.All() {
-		if id := p.Watches(); id != "" {
-			all[p.Name] = id
-		}
-	}
-	return all
-}
-
-// deviceProbe returns a probe that watches the device of a stored user. A device of an unknown kind may connect only
-// now and then, so by default it may be absent for an hour.
-func deviceProbe(users *identity.Table, user string) (monitor.StoredProbe, error) {
-	u := users.User(user)
-	if u == nil {
-		return monitor.StoredProbe{}, api.NotFound("there is no stored user "+fault.Quote(user), "`myelin ctl user list` lists them")
-	}
-	p := monitor.StoredProbe{Name: monitor.WatchPrefix + user, Kind: "online", Device: user}
-	if u.Kind == "" || u.Kind == "other" || u.Kind == "app" {
-		p.Kind = "silence"
-		p.Silent = time.Hour
-	}
-	return p, nil
 }

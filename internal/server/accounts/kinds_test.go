@@ -147,6 +147,14 @@ func TestZigbee2MQTTSaysWhatASecondOneNeeds(t *testing.T) {
 	}
 }
 
+func TestZigbee2MQTTChecksAvailability(t *testing.T) {
+	k := open(t, "")
+	k.must(k.user("zigbee", "zigbee2mqtt", Fields{}))
+	if text := k.settings("zigbee").Text; !strings.HasSuffix(text, "\navailability:\n  enabled: true\n") {
+		t.Errorf("got %q, want settings that turn on availability", text)
+	}
+}
+
 func TestReleasedNamesGetANote(t *testing.T) {
 	k := open(t, "")
 	k.must(cmp.Or(k.user("Porch", "esphome", Fields{}), k.user("1", "tasmota", Fields{}), k.user("porch", "esphome", Fields{})))

@@ -207,6 +207,7 @@ func zigbee2mqtt(l *Login) (text string, notes []string) {
 		text += "  ca: /app/data/myelin-ca.pem\n"
 		notes = append(notes, saveCA+" Put the file beside configuration.yaml, and set ca to its path.")
 	}
+	text += "availability:\n  enabled: true\n" // otherwise only its silence shows that a device is dead
 	return text, append(notes, "A second zigbee2mqtt needs a base_topic of its own. To allow one: myelin ctl user allow "+
 		shellWord(l.User)+" publish 'BASE_TOPIC/#', and the same with subscribe.")
 }

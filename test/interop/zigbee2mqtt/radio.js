@@ -1,15 +1,25 @@
-// Replaces the radio of zigbee2mqtt by one with an empty network. All else is the real program.
+// Replaces the radio of zigbee2mqtt. All else is the real program. The network has the devices of database.db. On
+// SIGUSR2, the device with the network address 1 reports a temperature.
 const { EventEmitter } = require("node:events");
+const { Zcl } = require("zigbee-herdsman");
 const { Adapter } = require("zigbee-herdsman/dist/adapter");
 
-Adapter.create = async () =>
-  Object.assign(new EventEmitter(), {
-    start: async () => "reset",
-    stop: async () => {},
-    supportsBackup: async () => false,
-    getCoordinatorIEEE: async () => "0x0000000000000001",
-    getCoordinatorVersion: async () => ({ type: "none", meta: { revision: 1 } }),
-    getNetworkParameters: async () => ({ panID: 1, extendedPanID: "0x0000000000000001", channel: 11, nwkUpdateID: 0 }),
-    // It answers the questions for its endpoints and for their clusters alike.
-    sendZdo: async () => [0, { endpointList: [1], profileId: 260, deviceId: 5, inClusterList: [], outClusterList: [] }],
-  });
+const radio = Object.assign(new EventEmitter(), {
+  start: async () => "resumed",
+  stop: async () => {},
+  supportsBackup: async () => false,
+  getCoordinatorIEEE: async () => "0x0000000000000001",
+  getCoordinatorVersion: async () => ({ type: "none", meta: { revision: 1 } }),
+  getNetworkParameters: async () => ({ panID: 1, extendedPanID: "0x0000000000000001", channel: 11, nwkUpdateID: 0 }),
+  // It answers the questions for its endpoints and for their clusters alike.
+  sendZdo: async () => [0, { endpointList: [1], profileId: 260, deviceId: 5, inClusterList: [], outClusterList: [] }],
+});
+Adapter.create = async () => radio;
+
+let sequence = 0;
+process.on("SIGUSR2", () => {
+  const data = Buffer.from([0x18, ++sequence, 0x0a, 0x00, 0x00, 0x29, 0x66, 0x08]); // a report of 21.5 degrees
+  const header = Zcl.Header.fromBuffer(data);
+  const clusterID = Zcl.Clusters.msTemperatureMeasurement.ID;
+  radio.emit("zclPayload", { clusterID, header, data, address: 1, endpoint: 1, destinationEndpoint: 1, groupID: 0, linkquality: 90 });
+});

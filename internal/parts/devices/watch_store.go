@@ -1,0 +1,121 @@
+package devices
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/core/judge"
+	"github.com/myelin-mqtt/myelin/internal/monitor"
+	monitorapi "github.com/myelin-mqtt/myelin/internal/parts/monitor"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
+)
+
+type watchIn struct {
+	Device   string `json:"device,omitempty" use:"arg" doc:"Name or id of a listed device."`
+	User     string `json:"user,omitempty" doc:"Instead of device: the name of a stored user."`
+	Silent   string `json:"silent,omitempty" doc:"How long the device may be gone, or with value how long that may not be updated. Empty: 25h for Zigbee without availability, not at all for a user of a known kind, and otherwise 1h."`
+	Interval string `json:"interval,omitempty" doc:"Time between two runs. Empty: 30s, and 10s for a rule on values."`
+	Replace  bool   `json:"replace,omitempty" doc:"Replace the device's watch, or its rule with the same value and kind of condition."`
+}
+
+// Check validates the combination of the parameters. api.Op calls it before the operation runs.
+func (in *watchIn) Check() error {
+	switch {
+	case in.Device == "" && in.User == "":
+		return api.BadRequest("device is missing", "`myelin ctl device list` lists them")
+	case in.Device != "" && in.User != "":
+		return api.BadRequest("user: it stands instead of device", "give only one of them")
+	}
+	return nil
+}
+
+func (a *API) watchDevice(ctx context.Context, s *api.Server, in *watchIn) (monitorapi.AddedProbe, error) {
+	m := cmp.Or(a.monitor, new(monitorapi.API))
+	return m.StoreProbe(ctx, in.Replace, func() (none monitorapi.ProbeParams, _ error) {
+		if in.User != "" {
+			if storedUser(a.table, in.User) == nil {
+				return none, api.NotFound("there is no stored user "+fault.Quote(in.User), "`myelin ctl user list` lists them")
+			}
+			in.Device = "user:" + in.User
+		}
+		r, e, err := a.find(ctx, s, in.Device)
+		if err != nil {
+			return none, err
+		}
+		if e.isAtOtherBroker() {
+			return none, api.BadRequest("device: "+fault.Quote(e.name)+" is at another broker",
+				"the probe "+fault.Quote(e.probe.Probe)+" watches it there")
+		}
+		p := a.watchOf(r, e)
+		p.Interval = cmp.Or(in.Interval, "30s")
+		p.Silent = cmp.Or(in.Silent, p.Silent)
+		return p, nil
+	})
+}
+
+// isAtOtherBroker reports whether the device is known only to a probe of another broker.
+func (e *entry) isAtOtherBroker() bool { return e.source == fromProbe && !e.probe.local }
+
+// tellsOffline reports whether a connection, a gateway or a state message shows when the device is offline. Otherwise
+// only its silence shows that it is gone.
+func (e *entry) tellsOffline() bool {
+	switch e.source {
+	case fromZigbee:
+		return e.rare.hasAvailability
+	case fromProbe:
+		return e.told == judge.Online || e.told == judge.Offline
+	}
+	return true
+}
+
+// watchOf returns the watch for a device, with the default limit. A device of an unknown kind may connect only now and
+// then, so it may be absent for an hour. A sensor on a battery may report only once a day.
+func (a *API) watchOf(r *roster, e *entry) monitorapi.ProbeParams {
+	p := monitorapi.ProbeParams{Name: monitor.WatchPrefix + e.id(), Kind: "silence", Device: e.name, Silent: "1h"}
+	switch e.source {
+	case fromUser:
+		p.Name = monitor.WatchPrefix + e.name
+		if kind := e.user.Kind; kind != "" && kind != "other" && kind != "app" {
+			p.Kind = "online"
+			p.Silent = ""
+		}
+	case fromZigbee:
+		p.Subscribe = e.rare.topic
+		p.Device = a.zigbeeWatchName(r, e)
+		p.Name = monitor.WatchPrefix + "zigbee:" + p.Device
+		if !e.tellsOffline() {
+			p.Silent = "25h"
+		}
+	case fromProbe: // the broker does not know the device, so the watch listens to its topic
+		p.Subscribe = a.topicOf(r, e)
+		if e.tellsOffline() {
+			p.Kind = "online"
+		}
+	}
+	return p
+}
+
+// zigbeeWatchName returns the name under which the watch of a Zigbee device is or will be stored. A renamed device has
+// its watch under its former name, and a device that has taken that name gets one under its IEEE address.
+func (a *API) zigbeeWatchName(r *roster, e *entry) string {
+	stored := a.storedProbes()
+	name := e.name
+	for id, i := range r.renamed {
+		p, exists := stored[monitor.WatchPrefix+id] // the roster may be some seconds old
+		switch {
+		case exists && r.all[i].id() == e.id():
+			return p.Device
+		case exists && id == e.id():
+			name = cmp.Or(e.rare.ieeeAddress, name)
+		}
+	}
+	return name
+}
+
+// topicOf returns the topic on which a probe hears the device.
+func (a *API) topicOf(r *roster, e *entry) string {
+	row := r.row(e, false)
+	a.describeWatched([]*DeviceRow{&row})
+	return row.Topic
+}
