@@ -10,6 +10,8 @@ import (
 // ownClients tracks the connections of Myelin's own probes and of `myelin ctl`, so that they can be subtracted from
 // Stats. It reads the existing counters of each connection, and so adds no cost per message.
 type ownClients struct {
+	claims ownclient.Claims
+
 	mu        sync.Mutex
 	connected map[*conn]*session
 	ended     ownShare // of the connections that have ended
@@ -29,12 +31,16 @@ func (x *ownShare) add(c *conn, in, out uint64) {
 }
 
 func (b *Broker) isOwnClient(clientID string) bool {
-	return ownclient.Is(clientID) || ownclient.IsAgent(clientID, func(topic string) bool { return b.store.RetainedMessage(topic) != nil })
+	isRetained := func(topic string) bool { return b.store.RetainedMessage(topic) != nil }
+	return b.own.claims.IsOwn(clientID) || ownclient.IsAgent(clientID, isRetained)
 }
 
 // IsOwnClient reports whether a client is part of Myelin. That includes agents that have published a report to this
 // broker.
 func (p forProgram) IsOwnClient(clientID string) bool { return p.b.isOwnClient(clientID) }
+
+// Claims returns the client identifiers that the probes of this process have claimed.
+func (p forProgram) Claims() *ownclient.Claims { return &p.b.own.claims }
 
 // connect counts a newly connected client, and tracks it if it is one of Myelin's own.
 func (o *ownClients) connect(c *conn) {

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/myelin-mqtt/myelin/internal/core/cause"
-	"github.com/myelin-mqtt/myelin/internal/core/ownclient"
 	"github.com/myelin-mqtt/myelin/internal/core/route"
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
@@ -18,7 +17,7 @@ import (
 
 // hasPresence reports whether the broker publishes presence messages about this client. Myelin's own clients have none.
 func (c *conn) hasPresence(w *worker, s *session) bool {
-	return w.opts.SysClients && !isPrivate(c.io.Listener().URL()) && !ownclient.Is(s.ClientID())
+	return w.opts.SysClients && !isPrivate(c.io.Listener().URL()) && !c.b.own.claims.IsOwn(s.ClientID())
 }
 
 // endReason returns the reason of an "offline" message.

@@ -273,6 +273,9 @@ func (r *reader) top(n *yaml.Node) {
 	r.c.grouping = s.Grouping
 	r.c.store = r.o.Store
 	r.c.probeOptions = probe.Options{Getenv: r.o.Getenv, Folder: filepath.Dir(r.name), Location: r.c.Location}
+	if r.o.Host != nil {
+		r.c.probeOptions.Claim = r.o.Host.Claim
+	}
 	if r.c.MaxRunning < 0 {
 		r.fault(n, "", "most_running: %d is not a valid number of runs", r.c.MaxRunning)
 	}

@@ -22,6 +22,8 @@ type Host struct {
 	Interval  time.Duration
 	// Data is the folder in which the broker keeps the results of the listener probes. It may be empty.
 	Data string
+	// Claim learns the client identifiers that the file gives to probes. It may be nil.
+	Claim probe.Claim
 }
 
 // Listener is a listener of a Host. Target is its URL as seen from the same machine.

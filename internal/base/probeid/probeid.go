@@ -2,6 +2,7 @@
 package probeid
 
 import (
+	"crypto/rand"
 	"hash/crc32"
 	"strconv"
 	"strings"
@@ -23,6 +24,9 @@ const (
 	NonceLength = 12
 	checkLength = 5
 )
+
+// NewNonce returns a random nonce for a run.
+func NewNonce() string { return strings.ToLower(rand.Text()[:NonceLength]) }
 
 // New returns a probe's client identifier, built from the nonce of the run and the client's number within the run. For
 // numbers up to 9999 it has at most 23 letters and digits, which every broker accepts.

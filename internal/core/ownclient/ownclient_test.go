@@ -1,6 +1,7 @@
 package ownclient
 
 import (
+	"strconv"
 	"testing"
 
 	"github.com/myelin-mqtt/myelin/internal/base/probeid"
@@ -34,6 +35,19 @@ func TestIsTopic(t *testing.T) {
 	} {
 		if got := IsTopic(topic); got != want {
 			t.Errorf("IsTopic(%q) = %v, want %v", topic, got, want)
+		}
+	}
+}
+
+func TestABusyProbeDisplacesOnlyItsOwnClaims(t *testing.T) {
+	var c Claims
+	c.Add("listener", "pump")
+	for run := range 100 {
+		c.Add("busy", "run-"+strconv.Itoa(run))
+	}
+	for id, want := range map[string]bool{"pump": true, "pump2": false, "run-0": false, "run-99": true, NewCtl(): true} {
+		if got := c.IsOwn(id); got != want {
+			t.Errorf("IsOwn(%q) = %v, want %v", id, got, want)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/base/probeid"
 	"github.com/myelin-mqtt/myelin/internal/base/secret"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -42,7 +43,8 @@ func (q *MQTT) topicOf(m *Message) string {
 
 // Send implements Notifier.
 func (q *MQTT) Send(ctx context.Context, ms []Message) error {
-	o := client.Options{CleanStart: true, Username: q.Username, NoReconnect: true}
+	// With the identifier of a probe, a Myelin broker does not take this client for a device.
+	o := client.Options{ClientID: probeid.New(probeid.NewNonce(), 1), CleanStart: true, Username: q.Username, NoReconnect: true}
 	if q.Password.Text != "" {
 		o.Password = []byte(q.Password.Text)
 	}

@@ -53,7 +53,13 @@ type Options struct {
 	OneDevice string
 	// Sight, if set, makes the probe ask this function for the state of OneDevice instead of connecting to a server.
 	Sight Sight
+	// Claim, if set, is called before each CONNECT of a probe that has a ClientID.
+	Claim Claim
 }
+
+// Claim announces that a probe is about to use a client identifier at a target. address is the host and the port that
+// have answered.
+type Claim func(probe, clientID, target, address string)
 
 // Probe is a compiled Check. It can be run any number of times, also concurrently.
 type Probe struct {
@@ -62,6 +68,7 @@ type Probe struct {
 	kind        kind
 	target      dial.Target
 	shown       string // target without secrets
+	claim       Claim  // may be nil
 	net         dial.Options
 	version     packet.Version // version for the first attempt
 	mayFallBack bool           // fall back to 3.1.1 if necessary
@@ -88,7 +95,7 @@ type Probe struct {
 // Compile validates a Check and returns a Probe. The error is a fault.Faults that lists all problems. Each fault's
 // Where names a YAML field, such as qos or assert[2]. List indexes start at 0.
 func Compile(c Check, o Options) (*Probe, error) {
-	b := &builder{p: &Probe{Check: c, discreet: o.Discreet, oneDevice: o.OneDevice, sight: o.Sight}, o: o}
+	b := &builder{p: &Probe{Check: c, discreet: o.Discreet, oneDevice: o.OneDevice, sight: o.Sight, claim: o.Claim}, o: o}
 	b.stamp() // before the files are read
 	b.p.Target = cmp.Or(o.Target, c.Target)
 	b.protocol()

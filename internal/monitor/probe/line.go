@@ -161,6 +161,9 @@ func (r *Run) connect(ctx context.Context, k packet.Connect) (*raw.Conn, error) 
 	if k.ClientID == "" {
 		k.ClientID = r.client.NewID()
 	}
+	if r.ClientID != "" && r.claim != nil {
+		r.claim(r.Name, k.ClientID, r.shown, r.Result.Address)
+	}
 	k.KeepAlive = uint16(r.KeepAlive / time.Second)
 	k.User = r.marks()
 	r.begin(c, Connect)

@@ -3,7 +3,6 @@ package probe
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"crypto/tls"
 	"fmt"
 	"math"
@@ -127,7 +126,7 @@ func (p *Probe) start(o Occasion) *Run {
 	if o.Scheduled.IsZero() {
 		o.Scheduled = now
 	}
-	r := &Run{Probe: p, began: now, nonce: strings.ToLower(rand.Text()[:probeid.NonceLength]), version: p.version}
+	r := &Run{Probe: p, began: now, nonce: probeid.NewNonce(), version: p.version}
 	if p.fellBack.Load() {
 		r.version = packet.V311
 	}

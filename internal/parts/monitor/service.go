@@ -190,7 +190,7 @@ func splitByAuthentication(c config.Config, addresses []string) (open, closed []
 
 // liveHost describes the broker to its monitor. The listeners must be open.
 func (s *service) liveHost(data string) *monitor.Host {
-	h := &monitor.Host{Broker: s.runner.store.Broker(), Interval: s.settings.SelfInterval, Data: data}
+	h := &monitor.Host{Broker: s.runner.store.Broker(), Interval: s.settings.SelfInterval, Data: data, Claim: s.claim}
 	if !s.settings.Self {
 		return h
 	}
