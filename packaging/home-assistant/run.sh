@@ -26,6 +26,7 @@ login() (
 		myelin ctl user password "$1" --json >"$file.new" && mv "$file.new" "$file" || exit
 	fi
 	rm -f "$file.new"
+	# The Supervisor accepts only 3.1 and 3.1.1 for a service. Home Assistant moves to MQTT 5 by itself.
 	jq -e --arg host "$host" '{host: $host, port: 1883, ssl: false, protocol: "3.1.1", username: .user, password}' "$file"
 )
 
