@@ -116,13 +116,16 @@ func aLampComesAndGoes(t *testing.T, s *site) {
 				return fmt.Sprint(d.ID, " ", d.State, " ", d.Cause, " ", d.Waiting, " ", queue, " ", d.Settings.Publish, " ", d.Discards)
 			})
 	}
-	answers(s, "device-activity", values{"device": "lamp"}, "disconnected message connected disconnected message connected ",
+	answers(s, "device-activity", values{"device": "lamp"},
+		"command command disconnected message connected disconnected message connected ",
 		func(a devices.DeviceActivity) (text string) {
 			for _, e := range a.Items {
 				text += e.Kind + " "
 			}
 			return text
 		})
+	answers(s, "device-activity", values{"device": "lamp", "show": "messages", "limit": 1}, "from home: OFF true",
+		func(a devices.DeviceActivity) string { return fmt.Sprint(a.Items[0].Text, " ", a.Next != "") })
 	answers(s, "device-timeline", values{"device": "lamp"}, "watts=9 of 2, mode=boost of 1, disconnected",
 		func(l devices.DeviceTimeline) (text string) {
 			for _, v := range l.Values {

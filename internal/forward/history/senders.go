@@ -13,26 +13,31 @@ import (
 
 // Senders selects the messages of certain devices. A message is selected if it matches any of the sets.
 type Senders struct {
-	Clients map[string]bool // messages that these clients have published
-	Topics  map[string]bool // messages with these topics, which may include presence topics
-	Users   map[string]bool // presence messages of these users
-	all     bool            // every message, also one whose topic no filter matches
+	Clients map[string]bool         // messages that these clients have published
+	Topics  map[string]bool         // messages with these topics, which may include presence topics
+	Users   map[string]bool         // presence messages of these users
+	Match   func(topic string) bool // messages with the topics that it accepts; may be nil
+	all     bool                    // every message, also one whose topic no filter matches
 }
 
 // AllSenders selects every message.
 func AllSenders() *Senders { return &Senders{all: true} }
 
 func (x *Senders) has(r *Record) bool {
-	if x.all || x.Clients[r.Client] || x.Topics[r.Topic] {
+	if x.all || x.Clients[r.Client] || x.hasTopic(r.Topic) {
 		return true
 	}
 	return len(x.Users) > 0 && strings.HasPrefix(r.Topic, store.PresencePrefix) && x.Users[userOf(r)]
 }
 
+func (x *Senders) hasTopic(name string) bool {
+	return x.Topics[name] || (x.Match != nil && x.Match(name))
+}
+
 // hashes returns the sorted hashes under which a file's summary lists these senders. otherTopics reports whether x also
 // selects ordinary topics, which summaries do not list.
 func (x *Senders) hashes() (all []uint32, otherTopics bool) {
-	otherTopics = x.all
+	otherTopics = x.all || x.Match != nil
 	for _, set := range []map[string]bool{x.Clients, x.Users} {
 		for key := range set {
 			all = append(all, hashOf(key))
@@ -53,7 +58,7 @@ func (x *Senders) hashes() (all []uint32, otherTopics bool) {
 // clients and users are ignored, because the file's summary covers them.
 func (x *Senders) mayBeIn(b block, summarized bool) bool {
 	return x.all || (!summarized && len(x.Clients) > 0) || slices.ContainsFunc(b.runs, func(r run) bool {
-		return x.Topics[r.topic] || (!summarized && len(x.Users) > 0 && strings.HasPrefix(r.topic, store.PresencePrefix))
+		return x.hasTopic(r.topic) || (!summarized && len(x.Users) > 0 && strings.HasPrefix(r.topic, store.PresencePrefix))
 	})
 }
 

@@ -20,6 +20,8 @@ type Choice struct {
 	Topic   string // topic filter, for messages, their acknowledgements, and subscriptions
 	// Payloads shows the payloads of messages and wills. If it is false, they are replaced with asterisks.
 	Payloads bool
+	// Hide, if set, leaves out the clients with the identifiers that it accepts. It must take no lock.
+	Hide func(clientID string) bool
 }
 
 // Check returns an error if no packet can match.
@@ -43,6 +45,9 @@ func (c *Choice) Check() error {
 
 func (c *Choice) wantsClient(who *broker.Client) bool {
 	if c.Client != "" && c.Client != who.ID {
+		return false
+	}
+	if c.Hide != nil && c.Hide(who.ID) {
 		return false
 	}
 	if c.User != "" && c.User != who.Username {

@@ -17,23 +17,25 @@ import (
 
 type activityIn struct {
 	deviceIn
-	Show string `query:"show" def:"all" enum:"all,messages,connections" doc:"Only messages, or only connections and refusals."`
+	Show string `query:"show" def:"all" enum:"all,messages,connections" doc:"Only messages and commands, or only connections and refusals."`
 	api.Paging
 }
 
 // DeviceEvent is a message from or to a device, or a change in its connection.
 type DeviceEvent struct {
 	At       time.Time `json:"at"`
-	Kind     string    `json:"kind" doc:"message, connected, disconnected or refused."`
-	ClientID string    `json:"client_id,omitempty" wide:"1"`
+	Kind     string    `json:"kind" doc:"message, command (a message of another client to it), connected, disconnected or refused."`
+	ClientID string    `json:"client_id,omitempty" wide:"1" doc:"For a command: its sender, if that is a client."`
 	Topic    string    `json:"topic,omitempty"`
-	Text     string    `json:"text,omitempty" doc:"The beginning of a payload that is text, where it connected from, or why it left or was refused."`
+	Text     string    `json:"text,omitempty" doc:"The beginning of a payload that is text, with the sender of a command; where it connected from, or why it left or was refused."`
 
 	Payload *string `json:"payload,omitempty" show:"json" doc:"The first 1024 bytes of the payload, if it is UTF-8."`
 	Base64  string  `json:"payload_base64,omitempty" show:"json" doc:"The same in base64, if it is not."`
 	Size    int     `json:"size,omitempty" unit:"bytes" wide:"1"`
 	QoS     int     `json:"qos,omitempty" wide:"1"`
 	Retain  bool    `json:"retain,omitempty" wide:"1"`
+
+	Values []DeviceValue `json:"values,omitempty" show:"json" doc:"Up to three main values of a message whose payload has fields."`
 
 	Address    string `json:"address,omitempty" wide:"1"`
 	OfflineFor int64  `json:"offline_for,omitempty" unit:"seconds" wide:"1" doc:"Seconds for which it was offline before it connected, if that is known."`
@@ -91,9 +93,20 @@ func (x *subject) eventOf(m *recorder.Record) (e DeviceEvent) {
 	case x.source == fromZigbee && m.Topic != x.topic:
 		e = connectionEvent(m.Time(), "", saysOnline(m.Payload), "", "")
 	default:
-		e = messageEvent(m.Time(), m.Client, &m.Message)
+		e = x.sentEvent(m)
 	}
 	e.number = m.Number
+	return e
+}
+
+// sentEvent converts a message of the device into an event, with its main values.
+func (x *subject) sentEvent(m *recorder.Record) DeviceEvent {
+	e := messageEvent(m.Time(), m.Client, &m.Message)
+	var c chart
+	c.add(m)
+	e.Values = slices.DeleteFunc(c.brief(x.definition()), func(v DeviceValue) bool {
+		return e.Payload != nil && v.Value == strings.TrimSpace(*e.Payload) // the payload is only this value
+	})
 	return e
 }
 
@@ -113,10 +126,13 @@ func (a *API) activity(request context.Context, s *api.Server, in *activityIn) (
 	if h := a.recorded(); h != nil {
 		page.History = true
 		recorded, err = a.readActivity(request, h, x, in, from.Number)
+		if err == nil && in.Show != "connections" {
+			recorded, err = addCommands(request, h, x, a.commandFilters(s.Broker(), x), recorded, in.Limit+1, from.Number)
+		}
 		page.Incomplete, err = tooSlow(request, err)
 	} else if in.Show != "connections" {
 		for _, m := range a.live.follow(s.Broker(), x) {
-			others = append(others, messageEvent(m.Time(), m.Client, &m.Message))
+			others = append(others, x.sentEvent(&m))
 		}
 	}
 	if in.Show != "messages" {

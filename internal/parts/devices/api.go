@@ -51,7 +51,7 @@ func (a *API) Extend(o *api.Options) {
 		api.Op("device-timeline", get, "/devices/{device}/timeline", api.Read,
 			"Show when a device was offline, and its main values over time.", a.timeline),
 		api.Op("device-activity", get, "/devices/{device}/activity", api.Read,
-			"List the messages and connections of a device, newest first.", a.activity),
+			"List the messages, commands and connections of a device, newest first.", a.activity),
 		api.Op("watch-device", http.MethodPost, "/monitor/stored-probes/device", api.Admin,
 			"Alert when a device is gone, or when one of its values is out of bounds or not updated. "+
 				"It stores a probe, which remove-probe removes.", a.watchDevice),

@@ -160,7 +160,7 @@ func (a *API) isNew(b *broker.Broker, r *roster, text string) bool {
 // members returns up to maxClients clients of a group, clients with problems first. For a single device it returns e.
 func (r *roster) members(e *entry) []*entry {
 	if e.group {
-		return r.first(e.children(), maxClients, sortKey("problems", false))
+		return r.first(e.children(), maxClients, r.sortKey("problems"))
 	}
 	return []*entry{e}
 }
@@ -290,7 +290,7 @@ func (d DeviceDetail) Text() string {
 		})...)
 	}
 	if d.Settings != nil && d.Settings.Settings != "" {
-		text.WriteString("\n" + d.Settings.Settings)
+		text.WriteString("\n" + d.Settings.PasteText())
 	}
 	return text.String()
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/internal/core/cause"
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
-	"github.com/myelin-mqtt/myelin/internal/core/ownclient"
 	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
@@ -51,7 +50,6 @@ type entry struct {
 	told      judge.State // see judge.Facts
 	state     judge.State // applyVerdict sets this and attention
 	attention judge.Attention
-	worst     judge.Attention // of it and its children
 	group     bool
 	session   bool
 	sleeps    bool // see visit.isWakeUp
@@ -118,6 +116,7 @@ type roster struct {
 
 	summaries [2]func() summary // for ordinary callers, and for administrators
 	pages     pages
+	recent    func() lastMessages // nil without a broker
 }
 
 func (r *roster) add(e entry) int32 {
@@ -251,6 +250,7 @@ func (j *joined) isOutdated(age time.Duration) bool {
 func (a *API) join(ctx context.Context, s *api.Server, reports []nodeReport) *roster {
 	r := &roster{at: time.Now(), others: map[string]int32{}}
 	if s.Broker() != nil {
+		r.recent = sync.OnceValue(func() lastMessages { return lastMessagesOf(s.Broker()) })
 		gateways := a.addClients(r, s)
 		addReports(r, s.Broker(), reports)
 		a.addZigbee(ctx, r, s.Broker(), gateways)
@@ -258,12 +258,7 @@ func (a *API) join(ctx context.Context, s *api.Server, reports []nodeReport) *ro
 	a.addProbes(r, s.Broker())
 	r.addRefusalsAtHosts()
 	for i := range r.all {
-		e := &r.all[i]
-		e.applyVerdict(r.at)
-		e.worst = max(e.worst, e.attention)
-		if e.parent != 0 {
-			r.all[e.parent-1].worst = max(r.all[e.parent-1].worst, e.attention)
-		}
+		r.all[i].applyVerdict(r.at)
 	}
 	r.clients = nil
 	for i := range r.summaries {
@@ -297,16 +292,17 @@ func (a *API) addClients(r *roster, s *api.Server) (gateways map[string]*visit) 
 	r.users = make(map[string]int32, users)
 	r.texts = make([]byte, 0, cap(r.all)*usualText)
 	j := clientJoin{roster: r, table: a.table, several: map[string][]int32{}, visits: map[int32]*visit{}}
+	isOwn := hidden.Get(s.Broker()).IsOwnClient
 	hidden.Get(s.Broker()).EachClient(func(c *snapshot.Client) {
-		if v := left[c.ID]; v != nil {
-			delete(left, c.ID)
-			j.addSession(c, v)
-		} else if !ownclient.Is(c.ID) {
-			j.addSession(c, nil)
+		if !isOwn(c.ID) {
+			j.addSession(c, left[c.ID])
 		}
+		delete(left, c.ID)
 	})
 	for _, v := range left {
-		j.addVisit(v)
+		if !isOwn(v.Client) {
+			j.addVisit(v)
+		}
 	}
 	for _, i := range j.unvisited {
 		if e := &r.all[i]; hidden.Get(s.Broker()).NeverConnected(e.ID) {

@@ -1,9 +1,6 @@
 package devices
 
 import (
-	"net/netip"
-	"net/url"
-	"slices"
 	"strings"
 	"time"
 
@@ -12,6 +9,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
+	monitorpart "github.com/myelin-mqtt/myelin/internal/parts/monitor"
 )
 
 // watcher is a probe that listens to devices.
@@ -49,7 +47,7 @@ func (a *API) addProbes(r *roster, b *broker.Broker) {
 	}
 	local := map[string]bool{}
 	elsewhere := map[string]bool{}
-	isLocal := a.addressesOf(b)
+	isLocal := monitorpart.PointsTo(b, a.reach)
 	for _, x := range m.States() {
 		local[x.Probe] = isLocal(x.Target)
 		elsewhere[x.Probe] = x.Elsewhere
@@ -84,34 +82,6 @@ func unixOf(t time.Time) int64 {
 		return 0
 	}
 	return t.Unix()
-}
-
-// addressesOf returns a function that reports whether a URL points to the broker b. b may be nil.
-func (a *API) addressesOf(b *broker.Broker) func(target string) bool {
-	var ports, hosts []string
-	if b != nil {
-		for _, listener := range b.Addresses() {
-			if u, err := url.Parse(listener); err == nil {
-				ports = append(ports, u.Port())
-				hosts = append(hosts, u.Hostname())
-			}
-		}
-	}
-	asked := a.reach == nil
-	return func(target string) bool {
-		u, err := url.Parse(target)
-		if err != nil || !slices.Contains(ports, u.Port()) {
-			return false
-		}
-		if ip, _ := netip.ParseAddr(u.Hostname()); ip.IsLoopback() || u.Hostname() == "localhost" {
-			return true
-		}
-		if !asked { // it lists the interfaces of the machine
-			hosts = append(hosts, a.reach().Hosts...)
-			asked = true
-		}
-		return slices.Contains(hosts, u.Hostname())
-	}
 }
 
 // watched returns the entry for a device that a probe reports under the given name. It adds an entry if there is none.

@@ -18,13 +18,13 @@ import (
 type listIn struct {
 	Match  string `query:"match" doc:"Only those with this text in their name, client identifier, user, address, role or an attribute such as site=north, ignoring case."`
 	Show   string `query:"show" def:"all" enum:"all,attention,online,offline" doc:"Only those that need attention, are online or heard, or are neither."`
-	Sort   string `query:"sort" def:"problems" enum:"problems,name,last_seen,waiting,messages" doc:"Order. Times and numbers are sorted from the highest."`
+	Sort   string `query:"sort" def:"problems" enum:"problems,name,last_seen,waiting,messages" doc:"Order. Times and numbers are sorted from the highest. With last_seen, devices that are online come first, by their last message."`
 	Parent string `query:"parent" doc:"Only the clients of this user, or the devices behind this gateway."`
 	Role   string `query:"role" doc:"Only those with this role. It needs the role admin."`
 	Probe  string `query:"probe" doc:"Only those that this probe watches; * matches any part of a name."`
 	From   string `query:"from" doc:"Only those that have gone offline or silent at this time or later, such as 2026-12-20T08:00:00Z."`
 	To     string `query:"to" doc:"Only those that have done so at this time or earlier. Within an outage of broken connections, those that disconnected are left out."`
-	Flat   bool   `query:"flat" doc:"List each device by itself. Otherwise, unless devices are selected, up to three children follow their parent."`
+	Flat   bool   `query:"flat" doc:"List each device by itself. Otherwise, unless devices are selected, up to three children follow their parent. With problems first, a device that needs attention stands alone."`
 	Values bool   `query:"values" doc:"Add the latest values and the last 24 hours of each device. This reads the history."`
 	Limit  int    `query:"limit" def:"50" doc:"Maximum number, 1 to 1000."`
 	Offset int    `query:"offset" doc:"Number of rows to skip. A cursor replaces it."`
@@ -154,6 +154,19 @@ func (in *listIn) shows(e *entry) bool {
 // shownChildren is how many children a nested list shows below each parent.
 const shownChildren = 3
 
+// lifts reports whether a device is listed among the problems at the top. No healthy device stands before a problem,
+// so such a device does not follow its parent, and its children do not follow it.
+func (in *listIn) lifts(e *entry) bool { return in.Sort == "problems" && e.attention != judge.Fine }
+
+// childrenBelow returns the children that follow a parent in a nested list, and how many the list leaves out.
+func (r *roster) childrenBelow(parent *entry, in *listIn) (shown []*entry, more int) {
+	children := slices.DeleteFunc(slices.Clone(parent.children()), func(i int32) bool { return in.lifts(&r.all[i]) })
+	if len(children) > 0 && !in.lifts(parent) {
+		shown = r.first(children, shownChildren, r.sortKey(in.Sort))
+	}
+	return shown, len(children) - len(shown)
+}
+
 func (a *API) list(ctx context.Context, s *api.Server, in *listIn) (DeviceList, error) {
 	r, err := a.roster(ctx, s, 0)
 	if err != nil {
@@ -236,7 +249,7 @@ func (r *roster) list(in *listIn, admin bool) (list DeviceList, entries []*entry
 		skip = 0
 	}
 	nested := all && in.Show == "all" && !in.Flat
-	key := sortKey(in.Sort, nested)
+	key := r.sortKey(in.Sort)
 	top := api.TopN[place]{N: in.Limit, Compare: place.compare}
 	add := top.Add
 	places := []place(nil)
@@ -252,7 +265,7 @@ func (r *roster) list(in *listIn, admin bool) (list DeviceList, entries []*entry
 		if !e.group {
 			list.Counts.add(e)
 		}
-		if nested && e.parent != 0 { // a child is shown below its parent
+		if nested && e.parent != 0 && !in.lifts(e) { // a child is shown below its parent
 			continue
 		}
 		if !nested && (e.group || !in.shows(e)) {
@@ -279,11 +292,12 @@ func (r *roster) list(in *listIn, admin bool) (list DeviceList, entries []*entry
 	}
 	for _, p := range places {
 		show(&r.all[p.index])
-		if children := r.all[p.index].children(); nested && children != nil {
-			for _, c := range r.first(children, shownChildren, key) {
+		if nested {
+			children, more := r.childrenBelow(&r.all[p.index], in)
+			for _, c := range children {
 				show(c)
 			}
-			list.Items[len(list.Items)-1].More = max(0, len(children)-shownChildren)
+			list.Items[len(list.Items)-1].More = more
 		}
 	}
 	list.summary = r.summary(admin)

@@ -8,6 +8,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
@@ -43,9 +44,8 @@ func compareNames(a, b string) int {
 	return cmp.Or(cmp.Compare(len(restA), len(restB)), strings.Compare(a, b))
 }
 
-// sortKey returns the function that computes place.Key for a sort order. In a nested list, a parent is ranked by the
-// worst problem that it or any of its children has.
-func sortKey(order string, nested bool) func(*entry) int64 {
+// sortKey returns the function that computes place.Key for a sort order.
+func (r *roster) sortKey(order string) func(*entry) int64 {
 	switch order {
 	case "name":
 		return func(*entry) int64 { return 0 }
@@ -54,23 +54,45 @@ func sortKey(order string, nested bool) func(*entry) int64 {
 	case "messages":
 		return func(e *entry) int64 { return int64(e.Messages) }
 	case "last_seen":
-		return func(e *entry) int64 {
-			if e.state == judge.Online {
-				return math.MaxInt32 << 8
-			}
-			return e.lastSeen
-		}
+		return r.lastSeenKey
 	}
 	return func(e *entry) int64 {
-		why := e.attention
-		if nested {
-			why = e.worst
-		}
 		if e.isOnline() {
-			return 2 * int64(why)
+			return 2 * int64(e.attention)
 		}
-		return 2*int64(why) + 1
+		return 2*int64(e.attention) + 1
 	}
+}
+
+// lastSeenKey ranks the devices that are online by their last message, and the others below them.
+func (r *roster) lastSeenKey(e *entry) int64 {
+	const online = math.MaxInt32 << 8 // above all times
+	if e.state != judge.Online {
+		return e.lastSeen
+	}
+	last := max(e.lastSeen, e.began)
+	if r.recent == nil {
+		return online + last
+	}
+	last = max(last, r.recent().byClient[e.ID])
+	if e.source == fromZigbee {
+		last = max(last, r.recent().byTopic[e.rare.topic])
+	}
+	return online + last
+}
+
+// lastMessages holds the times of the latest messages that the broker remembers, in Unix seconds.
+type lastMessages struct{ byClient, byTopic map[string]int64 }
+
+func lastMessagesOf(b *broker.Broker) lastMessages {
+	last := lastMessages{map[string]int64{}, map[string]int64{}}
+	for _, x := range b.RecentActivity().Activities { // the oldest first
+		if x.Kind == broker.MessagePublished && x.ClientID != "" {
+			last.byClient[x.ClientID] = x.At.Unix()
+			last.byTopic[x.Topic] = x.At.Unix()
+		}
+	}
+	return last
 }
 
 // first returns the n devices with the highest keys among the given indexes, in sorted order.

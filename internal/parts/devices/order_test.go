@@ -3,7 +3,11 @@ package devices
 import (
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
+
+	"github.com/myelin-mqtt/myelin/internal/core/judge"
+	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
 )
 
 func TestWithoutFirstLeavesWhatSortingWould(t *testing.T) {
@@ -33,5 +37,48 @@ func TestNamesSortWithoutRegardToCase(t *testing.T) {
 				t.Errorf("%s does not come before %s", a, b)
 			}
 		}
+	}
+}
+
+func namesOf(list DeviceList) string {
+	return strings.Join(each(list.Items, func(x DeviceRow) string { return x.Name + strings.Repeat("+", x.More) }), " ")
+}
+
+func TestNoHealthyDeviceStandsBeforeAProblem(t *testing.T) {
+	for name, c := range map[string]struct {
+		gateway judge.Attention
+		sort    string
+		want    string
+	}{
+		"a healthy gateway":  {judge.Fine, "problems", "e plug gateway a b c+"},
+		"a troubled gateway": {judge.Alerted, "problems", "e gateway++++ plug"},
+		"another order":      {judge.Alerted, "name", "gateway a b c++ plug"},
+	} {
+		r := fleet(0)
+		gateway := r.add(entry{name: "gateway", source: fromClient, state: judge.Online, attention: c.gateway})
+		for _, child := range []string{"a", "b", "c", "d"} {
+			r.adopt(gateway, r.add(entry{name: child, source: fromZigbee, state: judge.Online}))
+		}
+		r.adopt(gateway, r.add(entry{name: "e", source: fromZigbee, state: judge.Offline, attention: judge.Alerted}))
+		r.add(entry{name: "plug", source: fromClient, state: judge.Online, attention: judge.Alerted})
+		r.summaries[0] = func() summary { return summary{} }
+		if got := namesOf(r.mustList(t, listIn{Limit: 50, Sort: c.sort}, false)); got != c.want {
+			t.Errorf("%s: got %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+func TestLastSeenSortsOnlineDevicesByTheirLastMessage(t *testing.T) {
+	r := fleet(0)
+	r.recent = func() lastMessages {
+		return lastMessages{byClient: map[string]int64{"b": 300, "d": 500}, byTopic: map[string]int64{"zigbee2mqtt/c": 400}}
+	}
+	for name, began := range map[string]int64{"a": 200, "b": 100, "d": 100} {
+		r.add(entry{Client: snapshot.Client{ID: name}, name: name, source: fromClient, state: judge.Online, began: began})
+	}
+	r.add(entry{name: "c", source: fromZigbee, state: judge.Online, rare: &rare{topic: "zigbee2mqtt/c"}})
+	r.add(entry{name: "gone", source: fromClient, state: judge.Offline, lastSeen: 600})
+	if got, want := namesOf(r.mustList(t, listIn{Limit: 50, Sort: "last_seen"}, false)), "d c b a gone"; got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }

@@ -75,6 +75,7 @@ func (s *service) start(context.Context) (stop func(), err error) {
 	s.reach = s.Reach
 	s.presence = s.Started.Broker.SysClients
 	s.visits = newVisits(s.table, int(budget.OfProgram().Share(maxVisits)))
+	s.visits.claims = hidden.Get(s.Broker).Claims()
 	file := visitFile{log: s.Log}
 	if s.Started.Durability != "memory" {
 		file.name = filepath.Join(s.Started.Data, fileName)

@@ -35,7 +35,7 @@ type DeviceRow struct {
 	Group          bool   `json:"group,omitempty" wide:"1" doc:"It is a user with several clients. They count as devices, and it does not."`
 	Children       int    `json:"children,omitempty" wide:"1"`
 	ChildrenOnline int    `json:"children_online,omitempty" wide:"1"`
-	More           int    `json:"more,omitempty" show:"json" doc:"How many further children of its parent the list leaves out."`
+	More           int    `json:"more,omitempty" show:"json" doc:"How many further children the list leaves out: those of its parent if it follows that, and otherwise its own."`
 
 	Bell  bool   `json:"bell,omitempty" wide:"1" doc:"A probe watches it."`
 	Probe string `json:"probe,omitempty" wide:"1"`

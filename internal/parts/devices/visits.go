@@ -67,6 +67,7 @@ const maxText = 256
 // belongs to a gateway, so a fleet that is online takes no memory. visits is safe for concurrent use; mu guards the
 // fields below it.
 type visits struct {
+	claims *ownclient.Claims
 	table  *identity.Table // nil: there are no stored users
 	limit  int
 	loaded chan struct{} // closed when it has what the last run has left
@@ -80,7 +81,10 @@ type visits struct {
 }
 
 func newVisits(table *identity.Table, limit int) *visits {
-	return &visits{table: table, limit: limit, loaded: make(chan struct{}), all: map[string]*visit{}, unsaved: map[string]bool{}}
+	return &visits{
+		table: table, limit: limit, claims: new(ownclient.Claims),
+		loaded: make(chan struct{}), all: map[string]*visit{}, unsaved: map[string]bool{},
+	}
 }
 
 func storedUser(table *identity.Table, name string) *identity.User {
@@ -94,7 +98,7 @@ func isAssigned(clientID string) bool { return strings.HasPrefix(clientID, snaps
 
 // note records the beginning or the end of a connection.
 func (s *visits) note(x snapshot.Visit) {
-	if ownclient.Is(x.ClientID) {
+	if s.claims.IsOwn(x.ClientID) {
 		return
 	}
 	v := s.visitOf(x)
@@ -141,7 +145,7 @@ const lasting = store.ShortVisit + time.Second
 
 // noteLasting records an open connection that note has left out, so that the next save has it.
 func (s *visits) noteLasting(x snapshot.Visit) {
-	if ownclient.Is(x.ClientID) || isAssigned(x.ClientID) || len(x.ClientID) > maxText {
+	if s.claims.IsOwn(x.ClientID) || isAssigned(x.ClientID) || len(x.ClientID) > maxText {
 		return
 	}
 	v := s.visitOf(x)
@@ -219,7 +223,7 @@ func (s *visits) readPresence(b *broker.Broker) {
 	var found []*visit
 	_ = b.Retained(store.AllPresence, "", func(m broker.RetainedInfo) bool { // the filter is valid
 		p, ok := store.ReadPresence(m.Message().Payload)
-		if !ok || p.IsOnline() || ownclient.Is(p.Client) {
+		if !ok || p.IsOnline() || s.claims.IsOwn(p.Client) {
 			return true
 		}
 		if s.table != nil && s.table.Removal(p.User) != nil {

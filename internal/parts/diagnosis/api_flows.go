@@ -24,7 +24,7 @@ type Flows struct {
 	Delivered   []FlowBand `json:"delivered" show:"json" doc:"Messages from topics to subscribers."`
 }
 
-// FlowRow is a client, a topic, or a group of either. Rates are averages over the last minute.
+// FlowRow is a client, a topic, or a group of either. Rates are averages over the last minute at most.
 type FlowRow struct {
 	Name     string  `json:"name" doc:"Client identifier, or topic name. For several, a star stands for what differs, or it is a topic filter. Empty: all others."`
 	Members  int     `json:"members" doc:"Number of clients or topics."`

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/internal/observe/tap"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/wire"
@@ -27,6 +28,8 @@ type tapIn struct {
 	Rate     int           `query:"rate" def:"5000" doc:"Show at most so many packets a second, up to 5000. Further ones are counted."`
 	Period   time.Duration `query:"period" def:"10m" doc:"End after this time, at most 1h."`
 	Size     int64         `query:"size" def:"100000000" unit:"bytes" doc:"End after so many bytes of packets, at most 1 GB."`
+
+	HideProbes bool `query:"hide_probes" doc:"Leave out Myelin's own clients: probes, the history, sinks, bridges and ctl."`
 }
 
 // Limits of tap and trace.
@@ -69,6 +72,9 @@ func (a *API) tapPackets(ctx context.Context, s *api.Server, in *tapIn) (api.Str
 	choice := tap.Choice{Client: in.Client, User: in.User, Address: in.Address, Topic: in.Topic, Payloads: in.Payloads}
 	if err := choice.Check(); err != nil {
 		return api.Stream{}, api.BadRequest(err.Error(), "")
+	}
+	if in.HideProbes {
+		choice.Hide = hidden.Get(s.Broker()).Claims().IsOwn
 	}
 	if in.Size <= 0 || in.Size > maxTapSize {
 		return api.Stream{}, api.BadRequest("size: must be 1 to 1000000000 bytes", "")

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	mqtt "github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/base/probeid"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/wire"
 	"github.com/myelin-mqtt/myelin/internal/wire/capture"
@@ -82,6 +83,21 @@ func TestTap(t *testing.T) {
 	}
 	if !strings.Contains(w.Log.String(), "msg=audit") || !strings.Contains(w.Log.String(), "operation=tap") {
 		t.Errorf("the audit log does not name the tap:\n%s", w.Log)
+	}
+}
+
+func TestTapHidesOwnClientsOnRequest(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	all := w.Follow("tap", nil)
+	devices := w.Follow("tap", map[string]any{"hide_probes": true})
+	probe := probeid.New("abcdefgh2345", 1)
+	w.Connect(probe, "#")
+	w.Connect("lamp", "lamp/set")
+	all.Has(t, probe, "lamp/set")
+	devices.Has(t, "lamp/set")
+	if strings.Contains(devices.String(), probe) {
+		t.Errorf("got the packets of a probe:\n%s", devices)
 	}
 }
 

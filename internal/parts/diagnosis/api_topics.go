@@ -19,7 +19,7 @@ import (
 type TopicInfo struct {
 	Topic    string    `json:"topic" doc:"The topic name up to this level."`
 	Topics   int       `json:"topics" doc:"Number of topics with this beginning, itself included: those with a retained message or a recent one."`
-	Rate     float64   `json:"rate" doc:"Messages per second to these topics, as the average of the last minute."`
+	Rate     float64   `json:"rate" doc:"Messages per second to these topics, as the average since collected_since, and of the last minute at most."`
 	Retained bool      `json:"retained" doc:"The topic itself has a retained message."`
 	Since    time.Time `json:"since,omitzero" doc:"When the last message of the topic itself was published. Absent: none is known."`
 	Client   string    `json:"client_id,omitempty" wide:"1" doc:"The client that published it, if known."`
@@ -36,13 +36,18 @@ type Sample struct {
 }
 
 func sampleNote(s Sample) string {
-	switch {
-	case time.Since(s.Begin) < time.Second:
+	age := time.Since(s.Begin)
+	if age < time.Second {
 		return "rates are collected from now on: repeat the command, or use --watch"
-	case s.Sampled > 1:
-		return fmt.Sprintf("rates are estimates from one of %d messages", s.Sampled)
 	}
-	return ""
+	var notes []string
+	if age < traffic.Period {
+		notes = append(notes, fmt.Sprintf("rates cover only the last %v", age.Truncate(time.Second)))
+	}
+	if s.Sampled > 1 {
+		notes = append(notes, fmt.Sprintf("rates are estimates from one of %d messages", s.Sampled))
+	}
+	return strings.Join(notes, "; ")
 }
 
 // TopicList is a list of topics.

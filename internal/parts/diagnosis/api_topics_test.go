@@ -188,3 +188,12 @@ func TestWaitingTrafficIsLimited(t *testing.T) {
 		t.Error("nothing is collected after the queue was emptied")
 	}
 }
+
+func TestRatesNameTheirPeriod(t *testing.T) {
+	for age, want := range map[time.Duration]bool{20 * time.Second: true, 2 * time.Minute: false} {
+		note := sampleNote(Sample{Begin: time.Now().Add(-age), Sampled: 1})
+		if strings.HasPrefix(note, "rates cover only the last ") != want {
+			t.Errorf("after %v: got the note %q, want one about the period: %v", age, note, want)
+		}
+	}
+}

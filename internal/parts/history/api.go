@@ -60,7 +60,7 @@ func (a *API) operations() []api.Operation {
 type Recorded struct {
 	At         time.Time                   `json:"at" doc:"When the broker accepted it."`
 	Topic      string                      `json:"topic"`
-	Client     string                      `json:"client_id,omitempty" wide:"1" doc:"The client that published it, if any."`
+	Client     string                      `json:"client_id,omitempty" doc:"The client that published it, if any."`
 	QoS        int                         `json:"qos"`
 	Retain     bool                        `json:"retain" wide:"1"`
 	Size       int                         `json:"size" unit:"bytes" doc:"Bytes of the payload."`

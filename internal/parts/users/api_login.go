@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/server/accounts"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
@@ -44,11 +45,20 @@ func (l DeviceLogin) Text() string {
 	field("publish", cmp.Or(strings.Join(l.Publish, "  "), "to no topic"))
 	field("subscribe", cmp.Or(strings.Join(l.Subscribe, "  "), "to no topic"))
 	field("except", strings.Join(l.Except, "  "))
-	text += "\n" + l.Settings + "\n" + strings.Join(l.Notes, "\n") + "\n"
+	text += "\n" + l.PasteText() + "\n" + strings.Join(l.Notes, "\n") + "\n"
 	if strings.Contains(text, "myelin-ca.pem") {
 		text += "\n" + l.CA
 	}
 	return text
+}
+
+// PasteText returns the settings for a terminal. If they lack the password, it first says so.
+func (l DeviceLogin) PasteText() string {
+	if l.Password != "" || !strings.Contains(l.Settings, accounts.NoPassword) {
+		return l.Settings
+	}
+	command := "myelin ctl user password " + phrase.Printable(phrase.ShellWord(l.User))
+	return "Put the device's password in place of " + accounts.NoPassword + ", or get a new one: " + command + "\n\n" + l.Settings
 }
 
 // Login returns the settings that a device needs to connect as the named stored user, except for the password.

@@ -35,6 +35,9 @@ type Login struct {
 	Plain                    bool // it is to connect without TLS
 }
 
+// NoPassword stands in the settings for a password that the broker cannot show.
+const NoPassword = "PASSWORD"
+
 // Settings are what a person enters into a device.
 type Settings struct {
 	Host  string
@@ -46,7 +49,7 @@ type Settings struct {
 
 // Settings returns the settings with which a device of this kind connects as l.
 func (k Kind) Settings(l Login) Settings {
-	l.Password = cmp.Or(l.Password, "PASSWORD") // one that was chosen is not shown
+	l.Password = cmp.Or(l.Password, NoPassword) // one that was chosen is not shown
 	if l.Plain = l.TLSPort == 0 || (l.Plain && l.PlainPort != 0); l.Plain && l.PlainPort == 0 {
 		return Settings{Notes: []string{"The broker has no TCP listener that other machines can reach."}}
 	}
