@@ -68,6 +68,17 @@ export const secondsSince = (at, now) => (now.getTime() - new Date(at).getTime()
 /** How long ago a time was: "14 min". @param {string | number | Date} at @param {Date} now */
 export const age = (at, now) => span(secondsSince(at, now))
 
+/**
+ * The period that the rates of topics and flows cover. The broker counts only while a view asks for them.
+ *
+ * @param {string} since when it began to count
+ * @param {Date} now
+ */
+export function ratePeriod(since, now) {
+  const seconds = Math.max(1, Math.floor(secondsSince(since, now)))
+  return seconds < 60 ? `the last ${span(seconds)}` : 'the last minute'
+}
+
 /** "14:32" in local time. @param {Date} date @param {boolean} [seconds] */
 export const clock = (date, seconds = false) =>
   date.toLocaleTimeString('en-GB', {

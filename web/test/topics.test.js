@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { asker, click, looksRight, openView, showsAll, textOf, visit } from './browser.js'
+import { connect } from './mqtt.js'
 import { Program } from './program.js'
 
 test('the view Topics', async (t) => {
@@ -16,7 +17,7 @@ test('the view Topics', async (t) => {
 
   await t.test('finds topics by words and by filters', async () => {
     await openView(page, 'topics', 'filter=%2B/cellar/%23')
-    await showsAll(page, 'home/cellar/lamp')
+    await showsAll(page, 'home/cellar/lamp', 'average of the last')
     await page.locator('input[type=search]').fill('lamp kitchen')
     await showsAll(page, 'home/Kitchen/lamp/name')
     await page.waitForFunction(() => !document.body.innerText.includes('cellar'))
@@ -39,6 +40,12 @@ test('the view Topics', async (t) => {
       'Content Type application/json',
     )
     assert.doesNotMatch(await textOf(page), /level 3 →/)
+    const panel = await connect(program.mqtt, 'wall-panel')
+    panel.publish('home/Kitchen/lamp', '{"state":"OFF"}')
+    await panel.end()
+    await page.waitForFunction(() =>
+      document.querySelector('.history li')?.textContent?.includes('from wall-panel'),
+    )
     await click(page, '.history li:last-child > button')
     await showsAll(page, 'paused', 'timer: 5')
     await looksRight(page, 'topics')

@@ -103,6 +103,14 @@ export const gapsOf = (line) =>
   (line.gaps ?? []).map((it) => ({ ...it, from: Date.parse(it.from), to: Date.parse(it.to) }))
 
 /**
+ * What the share of time online refers to, if a part of the drawn period is unknown, as after a crash of the broker.
+ *
+ * @param {Line} line
+ */
+export const onlineBasis = (line) =>
+  gapsOf(line).some((it) => it.unknown && it.from > Date.parse(line.from)) ? ' of the known time' : ''
+
+/**
  * Draws a device's connection timeline: a thick band while online, a thin line while offline, and a tall mark where a
  * connection broke. The line is dotted where there is no history.
  *
@@ -122,7 +130,11 @@ export function fibre(line, alert) {
   const shortest = (to - from) / 250 // a brief connection must be visible
   return svg(
     'svg',
-    { class: 'fibre', role: 'img', ariaLabel: `Time online: ${percent(line.online_percent ?? 0)}` },
+    {
+      class: 'fibre',
+      role: 'img',
+      ariaLabel: `Time online: ${percent(line.online_percent ?? 0)}${onlineBasis(line)}`,
+    },
     gaps.map((it) => piece(it.unknown ? 'unknown' : 'offline', it.from, it.to)),
     begins.map(
       (begin, i) => begin < ends[i] && piece('online', Math.min(begin, ends[i] - shortest), ends[i]),

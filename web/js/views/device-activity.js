@@ -1,9 +1,10 @@
-// The messages and the connections of a device, the newest first.
+// The messages, the commands and the connections of a device, the newest first.
 import { address, explain } from '../api.js'
 import { h, svg } from '../dom.js'
 import { asSentence, bytes, name, oneLine, plural, span } from '../format.js'
+import { namedClientLink } from '../parts/client-name.js'
 import { field, linkButton, select } from '../parts/controls.js'
-import { host, sentence } from '../parts/device.js'
+import { host, sentence, valueList } from '../parts/device.js'
 import { dialog } from '../parts/dialog.js'
 import { download } from '../parts/download.js'
 import { options } from '../parts/head.js'
@@ -52,7 +53,9 @@ export function activity(it, page) {
     items &&
       h(
         'ol',
-        items.map((entry) => h('li', time(entry.at, page.now), line(entry, it, page))),
+        withKeys(items).map(([key, entry]) =>
+          h('li', { key }, time(entry.at, page.now), line(entry, it, page)),
+        ),
       ),
     answer?.detail
       ? h('p.note', explain(answer))
@@ -69,6 +72,15 @@ export function activity(it, page) {
     ),
   )
 }
+
+/**
+ * Gives each entry a key of its own, so that an opened payload stays with its message when newer ones arrive.
+ *
+ * @param {Entry[]} entries
+ * @returns {[string, Entry][]}
+ */
+const withKeys = (entries) =>
+  entries.map((it, i) => [`${it.at} ${entries.findLastIndex(({ at }) => at === it.at) - i}`, it])
 
 /**
  * Opens the export dialog. The history is exported by topic rather than by device, so the dialog suggests a filter
@@ -112,6 +124,12 @@ const sent = svg(
   svg('path', { d: 'M8 13V3M4.5 6.5L8 3l3.5 3.5' }),
 )
 
+const received = svg(
+  'svg',
+  { viewBox: '0 0 16 16', class: 'shape', role: 'img', ariaLabel: 'To the device' },
+  svg('path', { d: 'M8 3v10M4.5 9.5L8 13l3.5-3.5' }),
+)
+
 /** Inserts line-break opportunities after slashes and commas, for long topics and JSON. @param {string} text */
 const wrapping = (text) => text.split(/(?<=[/,])/).map((part) => [part, h('wbr')])
 
@@ -121,22 +139,27 @@ export const payloadLine = ({ payload, payload_base64: binary, size = 0 }) =>
     ? h('code.name', wrapping(oneLine(payload, longestPayload)), size > longestPayload && '…')
     : h('span.soft', binary ? `${bytes(size)}, not text` : 'empty')
 
+/** @param {Entry} it @param {Page} page */
+const topicLink = ({ topic = '' }, page) =>
+  h('a.mono.soft.name', { href: page.link('topics', { topic }) }, wrapping(name(topic, 120)))
+
+/** A message with fields shows its main values, and its payload on request. @param {Entry} it @param {Page} page */
+function message(it, page) {
+  if (!it.values) return h('p.sent', topicLink(it, page), ' ', payloadLine(it))
+  const values = valueList(it.values, new Date(it.at)) // the row has the time, so no value needs its age
+  return h('div.sent', topicLink(it, page), h('details', h('summary', values), payloadLine(it)))
+}
+
 /** @param {Entry} it @param {Device} device @param {Page} page */
 function line(it, device, page) {
-  if (it.kind === 'message')
+  if (it.kind === 'message') return [sent, message(it, page)]
+  if (it.kind === 'command') {
+    const sender = it.client_id && [' from ', namedClientLink(page, it.client_id)]
     return [
-      sent,
-      h(
-        'p.sent',
-        h(
-          'a.mono.soft.name',
-          { href: page.link('topics', { topic: it.topic }) },
-          wrapping(name(it.topic ?? '', 120)),
-        ),
-        ' ',
-        payloadLine(it),
-      ),
+      received,
+      h('p.sent', h('span', h('b', 'Command'), sender), ' ', topicLink(it, page), ' ', payloadLine(it)),
     ]
+  }
   const from = it.address && [' from ', h('span.name', name(host(it.address)))]
   const as = it.client_id && it.client_id !== device.name && [' as ', h('span.name', name(it.client_id, 60))]
   if (it.kind === 'connected')

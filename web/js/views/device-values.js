@@ -6,7 +6,7 @@ import { times } from '../charts/scale.js'
 import { h } from '../dom.js'
 import { asSentence, count, moment, name } from '../format.js'
 import { linkButton } from '../parts/controls.js'
-import { fibre, gapsOf, isOnline, valueText } from '../parts/device.js'
+import { fibre, gapsOf, isOnline, onlineBasis, valueText } from '../parts/device.js'
 import { options } from '../parts/head.js'
 import { ask, every } from '../parts/question.js'
 import { state } from '../parts/state.js'
@@ -92,7 +92,12 @@ function charts(it, timeline, page) {
       h(
         'div.value',
         { key: 'online' },
-        h('p', h('small.soft', 'Time online'), h('b', `${Math.floor(line.online_percent)} %`)),
+        h(
+          'p',
+          h('small.soft', 'Time online'),
+          h('b', `${Math.floor(line.online_percent)} %`),
+          onlineBasis(line) && h('small.soft', onlineBasis(line)),
+        ),
         h('p.range'),
         fibre({ ...line, from: new Date(from).toISOString() }, it.attention === 'alert'),
       ),

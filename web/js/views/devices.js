@@ -129,12 +129,22 @@ export default view({
  * @param {List} list @param {List | undefined} flat @param {Page} page @returns {List}
  */
 function unfold(list, flat, page) {
-  const unfolded = list.counts.all <= perPage && !list.offset && list.items.some((it) => it.more)
+  const unfolded =
+    list.counts.all <= perPage && !list.offset && list.items.some((it) => it.more && isNested(it, page))
   if (unfolded !== page.memory.unfolded) page.remember({ unfolded })
   if (!unfolded || !flat) return list
-  const children = Map.groupBy(flat.items, (it) => it.parent)
-  const parents = list.items.filter((it) => !it.parent)
-  return { ...list, items: parents.flatMap((it) => [it, ...(children.get(it.id) ?? [])]) }
+  const nested = flat.items.filter((it) => isNested(it, page))
+  const children = Map.groupBy(nested, (it) => it.parent)
+  const parents = list.items.filter((it) => !isNested(it, page))
+  // A parent with `more` stands among the problems, without its children.
+  return { ...list, items: parents.flatMap((it) => (it.more ? [it] : [it, ...(children.get(it.id) ?? [])])) }
+}
+
+/** Whether a row follows its parent. @param {Row} it @param {Page} page */
+function isNested(it, page) {
+  const { match, show, sort, parent, probe, role, to } = selection(page.at)
+  const isLifted = sort === 'problems' && it.attention
+  return Boolean(it.parent) && !isLifted && show === 'all' && !(match || parent || probe || role || to)
 }
 
 /** @param {Answer<'/listeners'> | undefined} listeners @param {Page} page */
@@ -296,24 +306,24 @@ function deviceTable(list, page) {
       days && h('td.day', more?.day && fibre(more.day, it.attention === 'alert')),
       counted && h('td.number', number ? count(number) : ''),
     ]
+    const parent = isNested(it, page) ? it.parent : it.id
     return [
       row(it, page, cells),
-      it.parent && it.more ? rest(it.parent, it.more, cells.filter(Boolean).length + 2, page) : null,
+      parent && it.more ? rest(parent, it.more, cells.filter(Boolean).length + 2, page) : null,
     ]
   })
 }
 
 /** @param {Row} it @param {Page} page @param {Content} cells */
 function row(it, page, cells) {
-  const { match, show, parent, probe, role, to } = selection(page.at)
-  const nested = it.parent && show === 'all' && !(match || parent || probe || role || to)
+  const nested = isNested(it, page)
   return tableRow(
     { key: it.id, class: nested ? 'child' : '' },
     [
       deviceLink(page, it),
       it.bell && page.has('broker') && bell,
       ' ',
-      h('small.soft.name', about(it, Boolean(nested), page)),
+      h('small.soft.name', about(it, nested, page)),
     ],
     h(
       'td.how',

@@ -3,7 +3,7 @@ import { difference } from '../difference.js'
 import { h } from '../dom.js'
 import { bytes, count, name, oneLine, withoutColors } from '../format.js'
 import { clear } from '../parts/keys.js'
-import { namedClientLink } from '../parts/client-name.js'
+import { clientName, namedClientLink } from '../parts/client-name.js'
 import { bytesOf, formats, payload } from '../parts/payload.js'
 import { exact } from '../parts/time.js'
 
@@ -63,7 +63,11 @@ export function lastMessages(topic, latest, page) {
             'button',
             { type: 'button', ariaExpanded: String(chosen), click },
             exact(it.at),
-            h('span', changes(all[index + 1], it)),
+            h(
+              'span',
+              changes(all[index + 1], it),
+              it.client_id && h('small.soft.name', `from ${name(clientName(page, it.client_id), 60)}`),
+            ),
           ),
           chosen && details(topic, it, page),
         )

@@ -1,7 +1,18 @@
 import { get, later } from '../api.js'
 import { h } from '../dom.js'
 import { devices, fromBase64, possible, update } from '../encryption.js'
-import { bytes, count, name, oneLine, parseJSON, plural, rate, secondsSince, span } from '../format.js'
+import {
+  bytes,
+  count,
+  name,
+  oneLine,
+  parseJSON,
+  plural,
+  rate,
+  ratePeriod,
+  secondsSince,
+  span,
+} from '../format.js'
 import { button, linkButton } from '../parts/controls.js'
 import { tabHead } from '../parts/head.js'
 import { encrypted, keys } from '../parts/keys.js'
@@ -129,7 +140,7 @@ const heading = (top, encrypts, page) =>
       ),
       h(
         'span',
-        `${rate(top.items.filter(ofDevices).reduce((sum, it) => sum + it.rate, top.others_rate))}, average of the last minute`,
+        `${rate(top.items.filter(ofDevices).reduce((sum, it) => sum + it.rate, top.others_rate))}, average of ${ratePeriod(top.collected_since, page.now)}`,
       ),
       top.sampled > 1 && h('span', `estimated from one of ${count(top.sampled)} messages`),
     ],

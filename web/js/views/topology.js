@@ -1,6 +1,6 @@
 import { get } from '../api.js'
 import { h } from '../dom.js'
-import { bytes, count, name, rate, secondsSince } from '../format.js'
+import { bytes, count, name, rate, ratePeriod, secondsSince } from '../format.js'
 import { clientName } from '../parts/client-name.js'
 import { checkbox, choice } from '../parts/controls.js'
 import { flow } from '../parts/flow.js'
@@ -23,7 +23,7 @@ export default view({
     return [
       tabHead(opened ? (row ? name(row, 80) : `other ${opened}`) : 'Who sends what to whom', {
         path: opened ? [['All traffic', page.link('topology', kept(page))]] : undefined,
-        lead: lead(flows, by),
+        lead: lead(flows, by, page.now),
         actions: [
           checkbox(
             'Show Myelin’s own clients',
@@ -71,8 +71,8 @@ function measure(element, page) {
   }).observe(element)
 }
 
-/** @param {Flows} flows @param {'messages' | 'bytes'} by */
-function lead({ publishers, subscribers, sampled }, by) {
+/** @param {Flows} flows @param {'messages' | 'bytes'} by @param {Date} now */
+function lead({ publishers, subscribers, sampled, collected_since: since }, by, now) {
   const field = by === 'bytes' ? 'bytes' : 'rate'
   const into = publishers.reduce((sum, it) => sum + it[`${field}_out`], 0)
   const out = subscribers.reduce((sum, it) => sum + it[`${field}_in`], 0)
@@ -80,7 +80,7 @@ function lead({ publishers, subscribers, sampled }, by) {
   return [
     h('span', `${text(into)} in`),
     h('span', `${text(out)} out`),
-    h('span', 'average of the last minute'),
+    h('span', `average of ${ratePeriod(since, now)}`),
     sampled > 1 && h('span', `estimated from one of ${count(sampled)} messages`),
   ]
 }
@@ -119,14 +119,15 @@ function target(column, row, page) {
 /** @param {Flows} flows @param {Page} page */
 function nothing(flows, page) {
   const seconds = secondsSince(flows.collected_since, page.now)
-  if (page.at.get('open') && seconds >= 10) return h('p.empty', 'Nothing has passed here in the last minute.')
+  const period = ratePeriod(flows.collected_since, page.now)
+  if (page.at.get('open') && seconds >= 10) return h('p.empty', `Nothing has passed here in ${period}.`)
   return h(
     'div.empty',
     h(
       'p',
       seconds < 10
         ? 'Waiting for messages. They are counted only while this view is open.'
-        : 'No message has passed in the last minute.',
+        : `No message has passed in ${period}.`,
     ),
     h('p', 'Devices appear here as soon as they send or get one.'),
   )

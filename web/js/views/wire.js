@@ -158,10 +158,19 @@ const filters = ['client', 'user', 'address', 'topic', 'filter']
 function question(page, watch) {
   const submit = onSubmit((form) => {
     const what = Object.fromEntries(filters.map((key) => [key, String(form.get(key)).trim()]))
-    page.choose({ ...what, payloads: form.get('payloads') ? 'true' : '' })
+    const hidesOwn = !form.get('probes') && !what.client && !what.user
+    page.choose({
+      ...what,
+      payloads: form.get('payloads') ? 'true' : '',
+      probes: form.get('probes') ? 1 : '',
+    })
     page.memory.watch.stop()
     page.memory.watch = new Watch(page.draw)
-    page.memory.watch.start({ ...what, payloads: form.get('payloads') ? true : undefined })
+    page.memory.watch.start({
+      ...what,
+      payloads: form.get('payloads') ? true : undefined,
+      hide_probes: hidesOwn,
+    })
   })
   return h(
     'form.question',
@@ -172,6 +181,11 @@ function question(page, watch) {
     addressField(page, 'topic', 'Topic filter', 'all'),
     addressField(page, 'filter', 'Condition', 'type == PUBLISH && qos > 0'),
     checkbox('with payloads', { name: 'payloads', checked: page.at.get('payloads') === 'true' }, 'retain'),
+    checkbox(
+      'with Myelin’s own clients',
+      { name: 'probes', checked: Boolean(page.at.get('probes')) },
+      'retain',
+    ),
     h('button.main', watch.running ? 'Watch again' : 'Watch'),
     watch.running && button('Stop', () => watch.stop()),
     watch.packets.length > 0 && [
