@@ -30,6 +30,7 @@ type loader struct {
 	faults   fault.Faults
 	warnings []string
 	expiries []expiry
+	weak     map[*x509.Certificate]string // see snapshot
 
 	authorities []*x509.Certificate // from Options.Chain
 }
@@ -37,7 +38,7 @@ type loader struct {
 // load reads and validates all files named in o. p is nil if there are faults. seen is the state of the files just
 // before they were read.
 func load(o Options, now time.Time) (p *snapshot, seen follow.Files, faults fault.Faults) {
-	l := loader{o: o, now: now}
+	l := loader{o: o, now: now, weak: map[*x509.Certificate]string{}}
 	p = &snapshot{}
 	c := &tls.Config{
 		MinVersion: max(o.MinVersion, tls.VersionTLS12), MaxVersion: o.MaxVersion, NextProtos: o.Protocols,
@@ -86,6 +87,7 @@ func load(o Options, now time.Time) (p *snapshot, seen follow.Files, faults faul
 	p.config = c
 	p.warnings = l.warnings
 	p.expiries = l.expiries
+	p.weak = l.weak
 	return p, l.seen, nil
 }
 
@@ -247,6 +249,11 @@ func (l *loader) lint(file string, chain []*x509.Certificate) {
 	}
 	if len(leaf.DNSNames)+len(leaf.IPAddresses) == 0 && !l.o.Peers {
 		l.warn("%s: %s has no host name or address among its alternative names: most clients will refuse it", file, name(leaf))
+	}
+	if weak := weakSignature(chain); weak != "" {
+		l.weak[leaf] = weak
+		l.warn("%s: %s: most clients will refuse it; have it signed with SHA-256", file, weak)
+		return // package x509 cannot check such a signature
 	}
 	for i, c := range chain[:len(chain)-1] {
 		if c.CheckSignatureFrom(chain[i+1]) != nil {

@@ -14,6 +14,7 @@ import (
 	"cmp"
 	"crypto/rand"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"log/slog"
 	"slices"
@@ -133,7 +134,8 @@ type snapshot struct {
 	otherProtocols bool        // see Options.OtherProtocols
 	user, id       *Template
 	server         []Certificate
-	issuer         Issuer // provides the certificates; if nil, server lists them
+	issuer         Issuer                       // provides the certificates; if nil, server lists them
+	weak           map[*x509.Certificate]string // by the first certificate of a chain, see weakSignature
 	warnings       []string
 	expiries       []expiry    // causes of future warnings
 	until          time.Time   // when the first OCSP response expires; zero: there is none
@@ -166,6 +168,7 @@ func Open(o Options) (*Set, error) {
 			if acme, ok := p.issuer.(*ACME); ok && isChallenge(h.SupportedProtos) {
 				return acme.challengeConfig(), nil
 			}
+			p.noteFlaws(h)
 			known := func(protocol string) bool { return slices.Contains(p.config.NextProtos, protocol) }
 			if p.otherProtocols && len(h.SupportedProtos) > 0 && !slices.ContainsFunc(h.SupportedProtos, known) {
 				c := p.config.Clone()

@@ -48,6 +48,7 @@ type Cause struct {
 	Topic string        `json:",omitempty"` // the will's topic, for WillDenied
 	Rule  string        `json:",omitempty"` // the access rule that denied the will
 	Rival Peer          `json:",omitzero"`  // the other client, for IdentifierInUse and TakenOver
+	Flaw  string        `json:",omitempty"` // why the client may refuse the broker's certificate, see FlawNoter
 }
 
 // Peer identifies a client by user name and address. Unknown fields are empty.

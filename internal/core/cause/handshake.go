@@ -1,5 +1,7 @@
 package cause
 
+import "errors"
+
 // The ways in which a connection fails before its CONNECT.
 const (
 	// LeftAfterHandshake means that the client closed the connection after the TLS handshake. Both a health check and a
@@ -26,6 +28,32 @@ const (
 	ConnectionLimit  Kind = "connection limit" // on the number or the rate of connections
 	Crowded          Kind = "crowded"          // too many clients are connecting at once
 )
+
+// FlawNoter is implemented by the connection below a TLS handshake. The code that chooses the broker's certificate
+// calls NoteFlaw with a sentence that says why this client may refuse it.
+type FlawNoter interface{ NoteFlaw(flaw string) }
+
+// FlawError ends the connection of a client that may have refused the broker's certificate for a known flaw.
+type FlawError struct {
+	Err  error
+	Flaw string
+}
+
+func (e *FlawError) Error() string { return e.Err.Error() + "; " + e.Flaw }
+func (e *FlawError) Unwrap() error { return e.Err }
+
+// FlawOf returns the flaw of the first FlawError in the tree of err, or "".
+func FlawOf(err error) string {
+	if e, ok := errors.AsType[*FlawError](err); ok {
+		return e.Flaw
+	}
+	return ""
+}
+
+// MayRefuseCertificate reports whether clients that refuse the broker's certificate end their connections in this way.
+func (k Kind) MayRefuseCertificate() bool {
+	return k == LeftAfterHandshake || k == LeftInHandshake || k == UnknownAuthority || k == CertificateRejected
+}
 
 // handshakeWords describes a failure before the CONNECT. ok is false if c is another kind of failure.
 func handshakeWords(c Cause) (_ Words, ok bool) {
@@ -83,6 +111,13 @@ func handshakeWords(c Cause) (_ Words, ok bool) {
 		w.Seen = c.Text
 	default:
 		return Words{}, false
+	}
+	if c.Flaw == "" {
+		return w, true
+	}
+	w.Seen += "; " + c.Flaw
+	if c.Kind == LeftInHandshake || c.Kind == CertificateRejected { // the other kinds have a likelier cause
+		w.Usually = "the client refuses the certificate for that reason"
 	}
 	return w, true
 }

@@ -201,6 +201,7 @@ func (c *Conn) feed(t *Turn, b []byte) (used int, err error) {
 			return 0, errStrayProxy
 		}
 		c.opened = true
+		c.takeFlaw() // the client has accepted the certificate
 		c.l.s.open.Add(1)
 		c.l.s.h.Open(t, c)
 	}

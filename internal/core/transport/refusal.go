@@ -30,6 +30,15 @@ var (
 
 // explain returns the error for Handler.Refused when c ends with err before Open. The owner calls it.
 func (c *Conn) explain(err error) error {
+	err = c.classify(err)
+	if flaw := c.takeFlaw(); flaw != "" && cause.KindOf(err).MayRefuseCertificate() {
+		return &cause.FlawError{Err: err, Flaw: flaw}
+	}
+	return err
+}
+
+// classify gives a cause.Kind to the error with which c has ended.
+func (c *Conn) classify(err error) error {
 	if _, ok := errors.AsType[cause.Error](err); ok {
 		return err
 	}

@@ -208,3 +208,22 @@ func TestAnAlertIsFoundInAnyPieces(t *testing.T) {
 		}
 	}
 }
+
+func TestARefusalHasTheFlawOfTheCertificate(t *testing.T) {
+	const flaw = "it has another name"
+	server := serverTLS()
+	server.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		hello.Conn.(cause.FlawNoter).NoteFlaw(flaw)
+		return serverTLS(), nil
+	}
+	eachVersion(t, "another name", func(t *testing.T, o Options, client *tls.Config) {
+		r := newRefuser(t, o, "tls", server)
+		client.ServerName = "other.example"
+		if tls.Client(r.dial(t), client).Handshake() == nil {
+			t.Fatal("the client has accepted the certificate")
+		}
+		if err := wait.Receive(t, "refusal", r.refused); cause.FlawOf(err) != flaw || cause.KindOf(err) != cause.CertificateRejected {
+			t.Errorf("got %v, want a rejected certificate and %q", err, flaw)
+		}
+	})
+}

@@ -45,6 +45,7 @@ type tlsConn struct {
 	wire    []byte     // ciphertext in the order of encryption
 	sending []byte     // the part that the writer is sending, which precedes wire
 	hs      *handshake // nil after the owner has handled the end of the handshake
+	flaw    *string    // see NoteFlaw; nil once the client has sent data
 }
 
 // handshake is the state of a running handshake.
@@ -84,6 +85,28 @@ func (c *Conn) TLS() *tls.ConnectionState {
 		return nil
 	}
 	return new(l.tc.ConnectionState())
+}
+
+// NoteFlaw implements cause.FlawNoter.
+func (l *tlsConn) NoteFlaw(flaw string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.flaw = &flaw
+}
+
+// takeFlaw returns and forgets the argument of NoteFlaw, or "". c need not have TLS.
+func (c *Conn) takeFlaw() (flaw string) {
+	l := c.tls()
+	if l == nil {
+		return ""
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.flaw != nil {
+		flaw = *l.flaw
+	}
+	l.flaw = nil
+	return flaw
 }
 
 // errAgain means that no data is available now. A tls.Conn can continue after a temporary error.
