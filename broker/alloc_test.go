@@ -72,6 +72,7 @@ type pattern struct {
 	run     int    // messages in one read; 0 means 1
 	size    int    // of the payload; 0 means 256
 	filter  bool   // the access rules filter what subscribers get
+	broke   bool   // the previous connections of the subscribers broke
 }
 
 func newFlow(tb testing.TB, x pattern) *flow {
@@ -83,6 +84,9 @@ func newFlow(tb testing.TB, x pattern) *flow {
 	f := &flow{feeder: feeder{r: r, h: &handler{r.Broker}}, q: x.q, id: 1, run: max(x.run, 1)}
 	for i := range x.targets {
 		id := fmt.Sprint("sub", i)
+		if x.broke { // the next connection replaces this one
+			r.connect(packet.Connect{Version: x.sub, ClientID: id, CleanStart: true})
+		}
 		s, _ := r.connect(packet.Connect{Version: x.sub, ClientID: id, CleanStart: true, SessionExpiry: x.expiry})
 		s.send(&packet.Subscribe{ID: 1, SubID: x.subID,
 			Filters: []packet.Subscription{{Filter: "bench/topic", Options: packet.SubOptions(x.q)}}})
@@ -162,6 +166,7 @@ func TestAllocations(t *testing.T) {
 		{name: "q2 run", q: 2, pub: 5, sub: 5, targets: 2, run: 100, size: 1},
 		{name: "q1 large", q: 1, pub: 5, sub: 5, targets: 2, size: refPayloadSize},
 		{name: "q1 access rules", q: 1, pub: 5, sub: 5, targets: 2, filter: true},
+		{name: "q0 recorded", pub: 4, sub: 4, targets: 1, broke: true},
 		{name: "q1 durable", q: 1, pub: 5, sub: 5, targets: 1, expiry: 100},
 	} {
 		t.Run(x.name, func(t *testing.T) {
@@ -209,6 +214,7 @@ func TestSizes(t *testing.T) {
 func BenchmarkFeed(b *testing.B) {
 	for _, x := range []pattern{
 		{name: "p2p-q0-v4", pub: 4, sub: 4, targets: 1},
+		{name: "p2p-q0-v4recorded", pub: 4, sub: 4, targets: 1, broke: true},
 		{name: "p2p-q0-v5", pub: 5, sub: 5, targets: 1},
 		{name: "p2p-q0-v5props", pub: 5, sub: 5, props: true, targets: 1},
 		{name: "p2p-q0-v5subid", pub: 5, sub: 5, subID: 7, targets: 1},

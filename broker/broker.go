@@ -82,6 +82,7 @@ type Broker struct {
 	recent    *recent.Memory
 	stats     stats
 	takeovers reconnect.Takeovers
+	recorders recent.Recorders[*session]
 
 	// Single values that any goroutine may read and change.
 	opts            atomic.Pointer[Options]

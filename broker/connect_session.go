@@ -272,13 +272,14 @@ func (c *conn) attach(w *worker, s *session) {
 	if s.in != nil {
 		s.in.Resume(c.receiveMax, c.aliasMax)
 	}
+	marks := c.startRecording(w)
 
 	s.mu.Lock()
 	s.ver = c.ver
 	s.maxPacket = u.MaxPacket
 	s.bridge = u.Bridge
 	s.stamps = s.forward && slices.ContainsFunc(u.User, func(p packet.UserProperty) bool { return p.Key == stampframe.Property })
-	s.loggedDrops.Store(0)
+	s.marks.Store(marks)
 	if n := min(int(u.AliasMax), w.opts.TopicAliasOutbound); n > 0 {
 		s.aliases = &sess.Aliases{Max: uint16(n)}
 	}

@@ -247,6 +247,9 @@ func (w *worker) send(s *session, p *packet.Publish, f *sendOptions) bool {
 	if w.opts.metered {
 		w.chargeOut(s, len(w.head)+len(payload))
 	}
+	if s.marks.Load()&markRecorded != 0 {
+		w.recordSent(s, p, f)
+	}
 	w.counts.Out[packet.PUBLISH]++
 	n := w.countsFor(s.io)
 	n.Out[f.qos]++

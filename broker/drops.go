@@ -112,12 +112,12 @@ func (b *Broker) countDrop(kind event.Kind, s *session, m *packet.Publish, why D
 }
 
 // firstOnConnection reports whether a kind of problem occurs for the first time on the current connection, so that it
-// is logged only once. It remembers the occurrence by setting the given bit in s.loggedDrops.
+// is logged only once. It remembers the occurrence by setting the given bit in s.marks.
 func (s *session) firstOnConnection(bit uint32) bool {
-	if s.loggedDrops.Load()&bit != 0 {
+	if s.marks.Load()&bit != 0 {
 		return false
 	}
-	before := s.loggedDrops.Or(bit)
+	before := s.marks.Or(bit)
 	return before&bit == 0
 }
 

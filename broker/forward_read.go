@@ -99,7 +99,7 @@ func (r *forwardReader) resume(w *worker, messages uint16) {
 	send.Resume(messages, nil)
 	s.permission = &readPermission{local: r}
 	s.since = w.now
-	s.loggedDrops.Store(0)
+	s.marks.Store(0)
 }
 
 // Fetch implements store.ForwardReader.

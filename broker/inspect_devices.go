@@ -114,6 +114,9 @@ func (p forProgram) WatchVisits(f func(snapshot.Visit)) (stop func()) {
 			v.Began = b.wallSecond(c.s.since) // c still owns the session
 			v.Ended = now
 			v.Reason = c.endReason(e.Err)
+			v.Silence = time.Duration(e.Silence) * time.Second
+			v.Published = e.Messages > 0
+			v.Subscribes = e.Subscribes
 		}
 		f(v)
 	}, event.Admitted, event.Disconnected)

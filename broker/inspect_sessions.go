@@ -87,7 +87,7 @@ func (b *Broker) info(s *session, c *conn) SessionInfo {
 			i.Username = who.Username
 		}
 	}
-	for d, logged := DropReason(0), s.loggedDrops.Load(); d < event.DropReasons; d++ {
+	for d, logged := DropReason(0), s.marks.Load(); d < event.DropReasons; d++ {
 		if logged&(1<<d) != 0 {
 			i.Dropped = append(i.Dropped, d)
 		}

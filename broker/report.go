@@ -55,6 +55,8 @@ func (c *conn) reportDisconnected(w *worker, err error) {
 	e.Expiry = c.s.expiry.Load()
 	e.Messages = uint32(min(c.messages.Load()+w.counts.messages, math.MaxInt32))
 	e.Silence = uint16(min(c.io.Silence(w.turn)/time.Second, math.MaxUint16))
+	e.Subscribes = len(c.s.subs.All()) > 0
+	e.LastSent = c.stopRecording(w)
 	c.logConnection(w, &e)
 	c.reportUnacknowledged(w)
 	w.emit(e)
@@ -106,7 +108,7 @@ func (h *handler) Refused(l *transport.Listener, addr string, why error) {
 	}
 	b := h.b
 	e := event.Event{Kind: event.ConnectRefused, Address: addr, Code: packet.UnspecifiedError, Err: why, Text: why.Error()}
-	e.Cause = &cause.Cause{Kind: cause.KindOf(why)}
+	e.Cause = &cause.Cause{Kind: cause.KindOf(why), Flaw: cause.FlawOf(why)}
 	if e.Cause.Kind.Harmless() { // it gets no line in the log, and does not count as a refusal
 		b.recent.Read(e)
 		return
@@ -190,7 +192,7 @@ func (c *conn) reportDeniedFilter(w *worker, filter string) {
 	c.b.stats.DeniedSubscriptions.Add(1)
 	logPrefix(c, filter)
 	c.reportFilter(w, event.FilterRefused, filter, packet.NotAuthorized, w.decidingRule())
-	if c.s.firstOnConnection(1 << 31) { // no DropReason uses this bit
+	if c.s.firstOnConnection(markDeniedFilter) {
 		c.b.log.Warn("subscription denied, further denials are only counted",
 			"client", c.s.ClientID(), "user", c.sharedClient().Username,
 			"address", c.io.RemoteAddr(), "filter", filter, "rule", w.decidingRule())

@@ -28,8 +28,7 @@ func (c *conn) logConnection(w *worker, e *event.Event) {
 // logPrefix warns if a topic or a filter begins with a prefix that has a special meaning in EMQX but not here. It logs
 // each prefix once per connection.
 func logPrefix[T string | []byte](c *conn, name T) {
-	const firstBit = 1 << 24 // no DropReason uses it, or the next three
-	if p, ok := dialect.PrefixOf(name); ok && c.s.firstOnConnection(firstBit<<p) {
+	if p, ok := dialect.PrefixOf(name); ok && c.s.firstOnConnection(markFirstPrefix<<p) {
 		c.b.log.Warn("prefix of EMQX has no effect", "client", c.s.ClientID(), "address", c.io.RemoteAddr(), "topic", string(name),
 			"why", p.String()+" is an ordinary level here", "hint", p.Advice())
 	}

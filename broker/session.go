@@ -23,10 +23,10 @@ import (
 // A session has at most one owner; see registry. Other goroutines may deliver messages to the session under mu, and
 // read it through view.
 type session struct {
-	mu          sync.Mutex    // guards liveState, its fields and the subscriptions; never held together with another session's
-	*liveState                // nil if the client is not connected, and nothing is queued or in flight
-	load        atomic.Int32  // see updateLoad
-	loggedDrops atomic.Uint32 // a bit for each DropReason that was logged on this connection
+	mu         sync.Mutex    // guards liveState, its fields and the subscriptions; never held together with another session's
+	*liveState               // nil if the client is not connected, and nothing is queued or in flight
+	load       atomic.Int32  // see updateLoad
+	marks      atomic.Uint32 // bits that last for one connection, see markRecorded
 
 	subs sess.Subscriptions // the owner writes them under mu, and reads them without
 
@@ -84,6 +84,13 @@ type liveState struct {
 
 	messages, payload uint64 // sent on this connection
 }
+
+// Bits of session.marks. The lowest bits say which DropReasons were logged.
+const (
+	markRecorded     = 1 << 23 // the messages to the client are recorded, see last_sent.go
+	markFirstPrefix  = 1 << 24 // this and the next six: a dialect.Prefix was logged
+	markDeniedFilter = 1 << 31 // a denied subscription was logged
+)
 
 // setStore sets the handle of the session in the store. Only the owner may call it.
 func (s *session) setStore(to store.Session) {

@@ -3,6 +3,8 @@
 package event
 
 import (
+	"time"
+
 	"github.com/myelin-mqtt/myelin/internal/core/cause"
 	"github.com/myelin-mqtt/myelin/internal/core/transport"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -19,7 +21,7 @@ const (
 	Admitted       // a CONNACK of success is about to be sent: Connect, Expiry, and the will's Topic
 	Connected      // the CONNACK was sent: Connect.Resumed
 	ConnectRefused // a connection ends without a successful CONNACK: Code, Err, Text, Detail
-	Disconnected   // a connected client leaves its session: Code, Err, Text, Failed, Expiry, Messages
+	Disconnected   // a connected client leaves its session: Code, Err, Text, Failed, Expiry, Messages, Silence, Subscribes, LastSent
 	Closed         // the last event of any connection: Err
 	SessionEnded   // only ClientID is set
 
@@ -62,6 +64,7 @@ type Event struct {
 	Retain     bool
 	Why        DropReason
 	Failed     bool   // the client has sent no normal DISCONNECT
+	Subscribes bool   // the session has a subscription
 	Sampled    bool   // later messages on this topic get no event during this second
 	Incomplete bool   // some other messages get no event during this second
 	Expiry     uint32 // session expiry interval, in seconds
@@ -77,7 +80,24 @@ type Event struct {
 	Head, Payload []byte
 	Token         uint64 // the same in the Routed and Stored events of one message
 	Route         *Route
+	LastSent      *LastSent // nil if the messages to the client were not recorded; a reader may keep it
 }
+
+// LastSent describes what the broker last sent on a connection that has ended. Nodes exchange it as JSON.
+type LastSent struct {
+	Quiet time.Duration // from the last message, or else from the beginning of the connection, to its end
+
+	// The other fields describe the last message of a kind that the connection had not survived before. Topic is empty
+	// if there is no such message.
+	Topic   string        `json:",omitempty"` // at most 256 bytes
+	Size    int           `json:",omitempty"` // of the payload
+	Retain  bool          `json:",omitempty"` // the flag as the client got it
+	Several bool          `json:",omitempty"` // other messages were sent within a second
+	Before  time.Duration `json:",omitempty"` // from the message to the end of the connection
+}
+
+// LargeMessage is the payload size from which a message may exceed the buffer of a small device.
+const LargeMessage = 256
 
 // Connect holds the parameters with which the broker accepted a CONNECT.
 type Connect struct {

@@ -102,8 +102,9 @@ func judgeRefusals(refusals []recent.Ending, holder Holder) *Finding {
 // counting connections that ended because the device went to sleep.
 func judgeBreaks(breaks []recent.Ending, holder Holder) *Finding {
 	f := judgeTakeovers(breaks, holder)
-	if f == nil && len(breaks)-countSleeps(breaks) > FewBreaks {
+	if f == nil && countFaults(breaks) > FewBreaks {
 		f = findingOf(IsUnstable, breaks)
+		f.Pattern = patternOf(breaks)
 	}
 	if f != nil {
 		f.Connected = holder.Connected

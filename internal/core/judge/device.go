@@ -84,7 +84,7 @@ func Device(f *Facts, now time.Time) Verdict {
 			v.Finding = x
 		}
 	}
-	if refusal := f.refusal(now); refusal != nil {
+	if refusal := f.Refusal(now); refusal != nil {
 		v.State = Refused
 		v.Since = refusal.Since.Unix()
 		if attention := refusal.Attention(now); attention >= v.Attention {
@@ -110,9 +110,9 @@ func Device(f *Facts, now time.Time) Verdict {
 	return v
 }
 
-// refusal merges the device's current refusals into one Finding. There can be several, because a device may use a new
+// Refusal merges the device's current refusals into one Finding. There can be several, because a device may use a new
 // client identifier for each attempt. It returns nil if the device has stopped trying, or has connected since.
-func (f *Facts) refusal(now time.Time) (all *Finding) {
+func (f *Facts) Refusal(now time.Time) (all *Finding) {
 	for _, x := range f.Findings {
 		switch {
 		case x.Trouble != IsRefused || f.Told == Online:

@@ -33,10 +33,11 @@ type Finding struct {
 	AtLeast     bool   // Count is a lower bound, because the broker may have forgotten earlier events
 	Since, Last time.Time
 
-	Cause  cause.Cause      // of the last connection
-	Detail string           // of a refusal, see recent.Failure
-	Drop   event.DropReason // of the messages
-	Topic  string           // of the last message
+	Cause   cause.Cause      // of the last connection
+	Pattern cause.Words      `json:",omitzero"` // what the ends of an unstable client have in common, see patternOf
+	Detail  string           // of a refusal, see recent.Failure
+	Drop    event.DropReason // of the messages
+	Topic   string           // of the last message
 }
 
 // IsDenial reports whether the access rules have denied messages of the client.
@@ -105,6 +106,10 @@ func (f *Finding) Words() cause.Words {
 		hosts := []string{cause.Host(f.Address), cause.Host(f.Cause.Rival.Address)}
 		words.Seen = "connections from " + min(hosts[0], hosts[1]) + " and " + max(hosts[0], hosts[1]) +
 			" have the same client identifier, and have replaced each other " + f.Counted("time")
+		words.Usually = "" // the fact is the cause
+	case f.Pattern.Seen != "":
+		words.Seen = "its connection broke " + f.Counted("time") + ", " + f.Pattern.Seen + "; the last time: " + words.Seen
+		words.Usually = f.Pattern.Usually
 	default:
 		words.Seen = "its connection broke " + f.Counted("time") + "; the last time: " + words.Seen
 	}

@@ -26,17 +26,20 @@ func seen(endings recent.Endings, holder Holder) string {
 
 func TestSleep(t *testing.T) {
 	for name, x := range map[string]struct {
-		began  []int // seconds ago
-		awake  int
-		sleeps bool
+		began      []int // seconds ago
+		awake      int
+		subscribes bool
+		sleeps     bool
 	}{
-		"by a timer":             {[]int{100, 203, 298, 400}, 50, true},
-		"it has missed a turn":   {[]int{100, 200, 400, 500}, 50, true},
-		"it returns at once":     {[]int{100, 190, 280, 370}, 88, false},
-		"it stays for long":      {[]int{600, 1200, 1800, 2400}, 500, false},
-		"no rhythm":              {[]int{100, 500, 1500, 1750}, 50, false},
-		"briefly, at any time":   {[]int{100, 500, 1500, 1750}, 5, true},
-		"a burst before a pause": {[]int{100, 700, 702, 704, 706}, 1, false},
+		"by a timer":             {[]int{100, 203, 298, 400}, 50, false, true},
+		"it has missed a turn":   {[]int{100, 200, 400, 500}, 50, false, true},
+		"it returns at once":     {[]int{100, 190, 280, 370}, 88, false, false},
+		"it stays for long":      {[]int{600, 1200, 1800, 2400}, 500, false, false},
+		"no rhythm":              {[]int{100, 500, 1500, 1790}, 50, false, false},
+		"briefly, at any time":   {[]int{100, 500, 1500, 1750}, 5, false, true},
+		"a burst before a pause": {[]int{100, 700, 702, 704, 706}, 1, false, false},
+		"a plug that hangs":      {[]int{100, 160, 220, 280}, 10, true, false},
+		"it asks for commands":   {[]int{100, 700, 1300, 1900}, 10, true, true},
 	} {
 		var endings recent.Endings
 		for i, began := range x.began {
@@ -44,6 +47,7 @@ func TestSleep(t *testing.T) {
 			end.Began = ago(began)
 			end.Awake = time.Duration(x.awake) * time.Second
 			end.Messages = 1
+			end.Subscribes = x.subscribes
 			if i+1 < len(x.began) {
 				end.Rested = end.Began.Sub(ago(x.began[i+1])) - end.Awake
 			}
@@ -52,6 +56,19 @@ func TestSleep(t *testing.T) {
 		if got := seen(endings, Holder{}); (got == "") != x.sleeps {
 			t.Errorf("%s: got %q, want a finding: %t", name, got, !x.sleeps)
 		}
+		if got := EndedInSleep(endings.All[1:]); got && !x.sleeps {
+			t.Errorf("%s: the second last connection ended in sleep, want a fault", name)
+		}
+		if got := EndedInSleep(endings.All); !got && x.sleeps {
+			t.Errorf("%s: the last connection ended in a fault, want sleep", name)
+		}
+	}
+}
+
+func TestAFactIsNotRepeatedAsAGuess(t *testing.T) {
+	f := Finding{Trouble: IsUnstable, Count: 5, Cause: cause.Cause{Kind: cause.TakenOver, Rival: cause.Peer{Address: "192.0.2.2"}}}
+	if got := f.Words(); got.Usually != "" {
+		t.Errorf("got %q, want no usual cause", got)
 	}
 }
 

@@ -4,31 +4,94 @@ import (
 	"slices"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/core/cause"
 	"github.com/myelin-mqtt/myelin/internal/core/recent"
 )
 
-// A device on a battery wakes, publishes, and switches itself off without a DISCONNECT. A device with a poor link stays
-// for longer, or tries again sooner.
+// A device on a battery wakes, publishes, and switches itself off, often without a DISCONNECT. A device with a poor
+// link stays for longer, or tries again sooner. The broker cannot see sleep, so this is a guess, and only this file
+// makes it.
 
-// sleepPattern describes the connections of a device that sleeps: each lasts at most longestWake, and they are at least
-// shortestRest apart.
-type sleepPattern struct{ longestWake, shortestRest time.Duration }
+// SleepGuess is the usual cause of connections that look like those of a device that sleeps.
+const SleepGuess = "it sleeps between its messages, and sends no DISCONNECT"
 
-// countSleeps returns how many of a client's broken connections ended only because the device went to sleep. breaks
-// must be sorted with the latest first.
-func countSleeps(breaks []recent.Ending) (naps int) {
-	h := sleepPattern{30 * time.Second, 3 * time.Minute} // a door sensor wakes at any time
-	if isPeriodic(breaks) {
-		h = sleepPattern{2 * time.Minute, 30 * time.Second}
+// Stay describes a connection that has ended. Its durations count to the client's last input.
+type Stay struct {
+	Awake  time.Duration
+	Rested time.Duration // since the connection before; 0 if that is unknown
+
+	Disconnected bool       // it ended with a normal DISCONNECT
+	End          cause.Kind // how it ended otherwise
+
+	Published, Subscribes bool
+	Periodic              bool // the client connects at regular intervals
+}
+
+// LooksLikeSleep reports whether the device has probably ended the connection to sleep.
+func (s Stay) LooksLikeSleep() bool {
+	if s.Disconnected {
+		return s.Awake < time.Minute
 	}
-	for _, x := range breaks {
-		brief := !x.Began.IsZero() && x.Awake <= h.longestWake
-		rested := x.Rested == 0 || x.Rested >= h.shortestRest
-		if x.Cause.Kind.Vanished() && x.Messages > 0 && brief && rested {
-			naps++
+	longestWake := 30 * time.Second // a door sensor wakes at any time
+	shortestRest := 3 * time.Minute
+	if s.Periodic {
+		longestWake = 2 * time.Minute
+	}
+	if s.Periodic && !s.Subscribes { // a device that waits for commands and is gone so often has probably hung
+		shortestRest = 30 * time.Second
+	}
+	return s.End.Vanished() && s.Published && s.Awake <= longestWake && s.Rested >= shortestRest
+}
+
+// EndedInSleep reports whether the device has probably ended its last broken connection to sleep. breaks are those of
+// one client, the latest first.
+func EndedInSleep(breaks []recent.Ending) bool {
+	isOld := func(x recent.Ending) bool { return breaks[0].At.Sub(x.At) > time.Hour }
+	if i := slices.IndexFunc(breaks, isOld); i >= 0 {
+		breaks = breaks[:i]
+	}
+	return len(breaks) > 0 && looksLikeSleep(breaks, 0, isPeriodic(breaks))
+}
+
+// countFaults returns how many of a client's broken connections sleep does not explain. breaks has the latest first.
+func countFaults(breaks []recent.Ending) (faults int) {
+	periodic := isPeriodic(breaks)
+	for i := range breaks {
+		if !looksLikeSleep(breaks, i, periodic) {
+			faults++
 		}
 	}
-	return naps
+	return faults
+}
+
+// looksLikeSleep applies Stay.LooksLikeSleep to breaks[i].
+func looksLikeSleep(breaks []recent.Ending, i int, periodic bool) bool {
+	x := &breaks[i]
+	s := Stay{
+		Awake: x.Awake, Rested: restAround(breaks, i), End: x.Cause.Kind,
+		Published: x.Messages > 0, Subscribes: x.Subscribes, Periodic: periodic,
+	}
+	return !x.Began.IsZero() && s.LooksLikeSleep()
+}
+
+// restAround returns the rest before breaks[i], or the rest after it if the former is unknown. It consults the
+// neighbours in the list, because a node knows only the rest since the client's last connection to that node.
+func restAround(breaks []recent.Ending, i int) time.Duration {
+	before := func(i int) time.Duration {
+		rest := breaks[i].Rested
+		if i+1 == len(breaks) || breaks[i].Began.IsZero() || breaks[i+1].Began.IsZero() {
+			return rest
+		}
+		sinceBreak := breaks[i].Began.Sub(breaks[i+1].Began) - breaks[i+1].Awake
+		if rest == 0 {
+			return sinceBreak
+		}
+		return min(rest, sinceBreak)
+	}
+	if rest := before(i); rest != 0 || i == 0 {
+		return rest
+	}
+	return before(i - 1)
 }
 
 // isPeriodic reports whether the connections began at regular intervals, as if started by a timer. The device may have

@@ -6,6 +6,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/core/cause"
 	"github.com/myelin-mqtt/myelin/internal/core/event"
+	"github.com/myelin-mqtt/myelin/packet"
 )
 
 // Ending is a Failure with the facts that package judge needs. Nodes exchange it as JSON.
@@ -19,7 +20,15 @@ type Ending struct {
 	Awake    time.Duration `json:",omitempty"` // how long the connection lasted
 	Rested   time.Duration `json:",omitempty"` // from the previous connection's end to Began; 0 if unknown
 	Messages uint32        `json:",omitempty"` // number of messages that the client published
+
+	// A node of an earlier release leaves these out.
+	KeepAlive  time.Duration   `json:",omitempty"`
+	Subscribes bool            `json:",omitempty"`
+	LastSent   *event.LastSent `json:",omitempty"` // nil if the messages to the client were not recorded
 }
+
+// Silence returns the time from the last input to the end of a connection whose beginning is known.
+func (x *Ending) Silence() time.Duration { return x.At.Sub(x.Began) - x.Awake }
 
 // Endings are the failures that one or more brokers remember.
 type Endings struct {
@@ -62,7 +71,7 @@ func (m *Memory) Failures(clientID string) (all []Failure) {
 // addFailure records the failed connection that e reports. Call it before adding e to the client's activities, which it
 // searches for the end of the previous connection.
 func (m *Memory) addFailure(e *event.Event) {
-	x := Ending{Messages: e.Messages, Failure: Failure{
+	x := Ending{Messages: e.Messages, Subscribes: e.Subscribes, LastSent: e.LastSent, Failure: Failure{
 		At: m.wallNow(), ClientID: e.ClientID, Username: cut(e.Username), Address: e.Address,
 		Refused: e.Kind != event.Disconnected, Code: e.Code, Text: cut(e.Text), Detail: cut(e.Detail),
 	}}
@@ -73,11 +82,13 @@ func (m *Memory) addFailure(e *event.Event) {
 	x.Cause.Text = x.Text
 	x.Cause.Topic = cut(x.Cause.Topic)
 	x.Cause.Rival.User = cut(x.Cause.Rival.User)
-	if began, before := m.lastConnection(e.ClientID); began != 0 && !x.Refused {
+	if connect, previous := m.lastConnection(e.ClientID); connect.at != 0 && !x.Refused {
+		began := connect.at
+		x.KeepAlive = time.Duration(connect.keepAlive) * time.Second
 		x.Began = m.o.Wall(began)
 		x.Awake = time.Duration(m.o.Now()-began) - time.Duration(e.Silence)*time.Second
-		if before != 0 {
-			x.Rested = time.Duration(began - before)
+		if previous.at != 0 {
+			x.Rested = time.Duration(began-previous.at) + time.Duration(previous.keepAlive)*time.Second
 		}
 	}
 	if x.Cause.Kind.Harmless() {
@@ -87,23 +98,30 @@ func (m *Memory) addFailure(e *event.Event) {
 	}
 }
 
-// lastConnection returns two times for a client: when its latest connection began, and when it last sent data on the
-// previous connection. A time is 0 if it is unknown.
-func (m *Memory) lastConnection(clientID string) (began, before int64) {
+// BrokeRecently reports whether the client's previous connection ended within the last hour, without a normal
+// DISCONNECT.
+func (m *Memory) BrokeRecently(clientID string) bool {
+	_, end := m.lastConnection(clientID)
+	return end.code != packet.Success && m.o.Now()-end.at < int64(time.Hour)
+}
+
+// lastConnection returns the beginning of a client's latest connection, and the end of the connection before it. Each
+// is zero if it is unknown. The latest connection must not have its end recorded yet.
+func (m *Memory) lastConnection(clientID string) (begin, previousEnd activity) {
 	a := &m.activities
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	list := a.clients.find(cut(clientID))
 	if list == nil {
-		return 0, 0
+		return begin, previousEnd
 	}
 	for _, x := range slices.Backward(*list) {
 		switch {
-		case x.kind == ClientConnected && began == 0:
-			began = x.at
+		case x.kind == ClientConnected && begin.at == 0:
+			begin = x
 		case x.kind == ClientDisconnected:
-			return began, x.at - int64(x.keepAlive)*int64(time.Second)
+			return begin, x
 		}
 	}
-	return began, 0
+	return begin, previousEnd
 }

@@ -26,6 +26,10 @@ type Visit struct {
 	Will                    string    // the will's topic; set only while the connection lasts
 	Reason                  string    // why the connection ended, as in a presence message
 	Durable                 bool      // the session outlives the connection
+
+	// These fields are set when the connection has ended.
+	Silence               time.Duration // from the client's last input to Ended
+	Published, Subscribes bool
 }
 
 // Waiting is a message in a queue.

@@ -11,7 +11,7 @@ func (x *inquiry) explainClient() {
 		x.cannotConnect()
 	}
 	if f := x.instability(x.subscriber); f != nil && !x.displacement(x.subscriber, "the client") {
-		r := DeliveryReason{Reason: "unstable", Text: f.Words().Seen, Hint: hintFor(f.Cause), Count: int(f.Count), Last: f.Last}
+		r := describeInstability(f)
 		r.leads = !x.has("connection refused")
 		x.Add(Some, r)
 	}
@@ -78,7 +78,7 @@ func (x *inquiry) presence() {
 	case end != nil:
 		x.Add(No, DeliveryReason{
 			Reason: "absent", Text: "the client is offline; its last connection " + howEnded(end), Last: end.At,
-			Hint: h.causeOf(end).Words().Guess(),
+			Hint: h.guessAt(end),
 		})
 	case x.hasSession:
 		x.Add(No, DeliveryReason{Reason: "absent", Text: "the client is offline; " + x.neverSeen(x.Client), Last: x.session.Since})

@@ -110,7 +110,7 @@ func endedByBroker(h *clientPast, reason, who string) DeliveryReason {
 	all := h.ends(time.Time{}, isEndedByBroker)
 	end := all[len(all)-1]
 	return DeliveryReason{
-		Reason: reason, Hint: hintFor(h.causeOf(end)), Count: len(all), Last: end.At,
+		Reason: reason, Hint: cmp.Or(h.guessAt(end), endHint(end.Code)), Count: len(all), Last: end.At,
 		Text: fmt.Sprintf("the broker has disconnected %s %s; the last reason was %s",
 			who, atLeast(h.lacksEnds(time.Time{}), times(len(all))), codeAndText(end.Code, end.Text)),
 	}
@@ -249,7 +249,9 @@ func (x *inquiry) cameBack(h *clientPast, reason, who string, f func(*broker.Act
 		Text: fmt.Sprintf("%s is online again, but was disconnected %s within the last hour; the last of these connections %s",
 			who, atLeast(incomplete, times(len(ends))), howEnded(last)),
 	}
-	if last.Code == packet.UnspecifiedError {
+	if last.Code == packet.UnspecifiedError && h.sleeps() {
+		r.Hint = h.guessAt(last)
+	} else if last.Code == packet.UnspecifiedError {
 		r.Hint = "look at the client's network and its log; `myelin inspect` shows which side ends the connection"
 	}
 	x.Add(remark, r)

@@ -58,9 +58,11 @@ func (x *inquiry) delivered() (DeliveryReason, bool) {
 		ok = x.unhindered(&asked)
 		r.Text = fmt.Sprintf("the broker has written the retained message of %s, published at %s, to the client's connection",
 			quote(x.retained.Topic), clock(x.retained.Since))
-		if kept, _ := x.retainedMessage(); len(x.requestsFor(&kept)) > 0 {
+		kept, _ := x.retainedMessage()
+		if len(x.requestsFor(&kept)) > 0 {
 			x.howOften(&r, &kept)
 		}
+		x.explainWill(&r, &kept)
 	}
 	if begin := x.subscriber.last().begin; begin != nil && r.Last.Before(begin.At) && !x.wasAway(r.Last) && !x.resentLast() {
 		return r, false // it went to an earlier connection, which may have broken before

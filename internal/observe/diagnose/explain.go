@@ -74,6 +74,8 @@ func Explain(b *broker.Broker, q Question, f *Facts, now time.Time) Delivery {
 	x.refusals()
 	x.invalidMessages()
 	x.publisher()
+	x.commonEnds()
+	x.retainedWill()
 	x.wills()
 	x.copies()
 	if len(x.subs.Matching) > 0 {

@@ -122,6 +122,29 @@ func (x *inquiry) instability(h *clientPast) *judge.Finding {
 	return &all[0]
 }
 
+func describeInstability(f *judge.Finding) DeliveryReason {
+	words := f.Words()
+	return DeliveryReason{
+		Reason: "unstable", Text: words.Seen, Hint: cmp.Or(words.Guess(), endHint(f.Cause.Code)), Count: int(f.Count), Last: f.Last,
+	}
+}
+
+// commonEnds adds a reason if the broken connections of the subscriber or the publisher have something in common. The
+// other reasons for a topic say only that they broke.
+func (x *inquiry) commonEnds() {
+	if f := x.instability(x.subscriber); f != nil && f.Pattern.Seen != "" {
+		r := describeInstability(f)
+		r.leads = x.now.Sub(f.Last) <= justNow && !x.has("connection refused")
+		x.Add(remark, r)
+	}
+	id := cmp.Or(x.Publisher, x.lastMessage().ClientID)
+	if f := x.instability(pastOf(id, x.Facts)); f != nil && f.Pattern.Seen != "" && id != x.Client {
+		r := describeInstability(f)
+		r.Text = "the publisher " + id + ": " + r.Text
+		x.Add(remark, r)
+	}
+}
+
 // displacement adds a reason if two hosts keep taking over the same client identifier from each other. It reports
 // whether it added the reason.
 func (x *inquiry) displacement(h *clientPast, who string) bool {

@@ -85,6 +85,31 @@ func (h *clientPast) holder() judge.Holder {
 	return judge.Holder{Peer: peer, Connected: last.end == nil, Admitted: last.begin.At}
 }
 
+// sleeps reports whether the client's last broken connection looks like that of a device that sleeps.
+func (h *clientPast) sleeps() bool {
+	ofOthers := func(x recent.Ending) bool { return x.Refused || x.ClientID != h.id }
+	return judge.EndedInSleep(slices.DeleteFunc(slices.Clone(h.failures), ofOthers))
+}
+
+// guessAt returns the usual cause of the disconnection end, or "".
+func (h *clientPast) guessAt(end *broker.Activity) string {
+	c := h.causeOf(end)
+	if c.Kind.Vanished() && h.sleeps() {
+		return cause.Words{Usually: judge.SleepGuess}.Guess()
+	}
+	return c.Words().Guess()
+}
+
+// willOf returns the connection whose will was the message m. ok is false if m may be an ordinary message.
+func (h *clientPast) willOf(m *broker.Activity) (c connection, ok bool) {
+	for _, c := range slices.Backward(h.connections) {
+		if c.begin != nil && c.begin.At.Before(m.At) {
+			return c, c.begin.Topic == m.Topic && c.end != nil && c.end.Code != packet.Success && !m.At.Before(c.end.At)
+		}
+	}
+	return connection{}, false
+}
+
 func (h *clientPast) causeOf(end *broker.Activity) cause.Cause { return causeOf(end, h.failures) }
 
 // causeOf returns the cause of the disconnection end, which it looks up in the list of failures. The result has no Kind

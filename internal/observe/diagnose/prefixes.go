@@ -15,7 +15,7 @@ import (
 func (f *Facts) findDelayed(b *broker.Broker, q *Question) {
 	delays := func(name string) bool {
 		p, ok := dialect.PrefixOf(name)
-		return ok && p == dialect.Delayed && q.about(dialect.Meant(name))
+		return ok && p == dialect.Delayed && dialect.Means(name, q.about)
 	}
 	for _, a := range f.Activities {
 		if a.Kind == broker.MessagePublished && delays(a.Topic) {
@@ -75,7 +75,7 @@ func (x *inquiry) prefixedFilter() string {
 			all = append(all, a.Topic)
 		}
 	}
-	if i := slices.IndexFunc(all, func(filter string) bool { return x.fits(dialect.Meant(filter)) }); i >= 0 {
+	if i := slices.IndexFunc(all, func(filter string) bool { return dialect.Means(filter, x.fits) }); i >= 0 {
 		return all[i]
 	}
 	return ""

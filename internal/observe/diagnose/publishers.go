@@ -115,7 +115,7 @@ func (x *inquiry) verdictOnDisconnects(h *clientPast, ends []*broker.Activity) V
 		return x.verdictOnTrouble(last.At)
 	}
 	// A sensor may sleep without a DISCONNECT, and is not due yet.
-	if n := len(ends); n > 1 && x.instability(h) == nil && x.now.Sub(last.At) < 2*last.At.Sub(ends[n-2].At) {
+	if n := len(ends); n > 1 && h.sleeps() && x.now.Sub(last.At) < 2*last.At.Sub(ends[n-2].At) {
 		return remark
 	}
 	return Some
@@ -183,12 +183,30 @@ func (x *inquiry) endedWill(c connection, next *broker.Activity) {
 	}
 }
 
+// retainedWill adds a reason if the topic's retained message is the will of a client that is online again. New
+// subscribers then take the client for offline.
+func (x *inquiry) retainedWill() {
+	m, ok := x.retainedMessage()
+	if !ok || m.ClientID == "" {
+		return
+	}
+	h := pastOf(m.ClientID, x.Facts)
+	if _, isWill := h.willOf(&m); !isWill || !h.holder().Connected {
+		return
+	}
+	x.Add(remark, DeliveryReason{
+		Reason: "will retained", Last: m.At, leads: x.verdict() > No,
+		Text: fmt.Sprintf("the retained message of %s is the will of %s, which has been online again since %s and has not replaced it",
+			quote(m.Topic), m.ClientID, clock(h.holder().Admitted)),
+		Hint: `let the device publish a retained message, such as "online", to that topic each time it connects`,
+	})
+}
+
 // explainWill extends r if the delivered message m was a will. It also warns if a newer connection with the same will
 // topic is still online, since the will may then be out of date.
 func (x *inquiry) explainWill(r *DeliveryReason, m *broker.Activity) {
-	old := pastOf(m.ClientID, x.Facts).last()
-	hadWill := old.begin != nil && old.begin.Topic == m.Topic
-	if !hadWill || old.end == nil || old.end.Code == packet.Success || m.At.Before(old.end.At) {
+	old, ok := pastOf(m.ClientID, x.Facts).willOf(m)
+	if !ok {
 		return
 	}
 	r.Text += "; it was the will of " + m.ClientID

@@ -35,7 +35,7 @@ func SubscriptionsTo(b *broker.Broker, q Question) (subs Subscriptions) {
 func (subs *Subscriptions) add(q *Question, s broker.SubscriptionInfo) {
 	subs.count++
 	subs.last = s.Filter
-	if meant := dialect.Meant(s.Filter); meant != "" && q.fits(meant) {
+	if dialect.Means(s.Filter, q.fits) {
 		subs.prefixed = append(subs.prefixed, s.Filter)
 	}
 	if q.fits(s.Filter) {

@@ -247,7 +247,7 @@ func (d DeviceDetail) Text() string {
 	}
 	field("device", d.ID)
 	field("state", d.State+at(" since ", d.Since))
-	field("cause", d.Cause)
+	field("cause", d.causeWithGuess())
 	field("last seen", at("", d.LastSeen))
 	if d.Problem != nil {
 		field("problem", d.Problem.Text, d.Problem.Topic)

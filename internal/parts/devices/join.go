@@ -52,7 +52,7 @@ type entry struct {
 	attention judge.Attention
 	group     bool
 	session   bool
-	sleeps    bool // see visit.isWakeUp
+	sleeps    bool // a guess, see judge.Stay
 }
 
 type rare struct {

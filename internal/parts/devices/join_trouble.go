@@ -45,13 +45,25 @@ func addReports(r *roster, b *broker.Broker, reports []nodeReport) {
 			}
 		}
 	}
-	for _, x := range slices.Backward(endings.All) {
-		if i := wanted[x.ClientID]; i >= 0 && !x.Refused && x.At.Sub(timeOf(r.all[i].lastSeen)).Abs() < 2*time.Second {
-			r.all[i].more().end = new(x.Cause)
+	breaks := map[int32][]recent.Ending{}
+	for _, x := range endings.All {
+		if i := wanted[x.ClientID]; i >= 0 && !x.Refused {
+			breaks[i] = append(breaks[i], x)
 		}
+	}
+	for i, some := range breaks {
+		r.all[i].addBreaks(some)
 	}
 	for _, f := range findings {
 		r.addFinding(f, wanted[f.ClientID])
+	}
+}
+
+// addBreaks notes how the device's last connection ended, if it broke. breaks has the latest first.
+func (e *entry) addBreaks(breaks []recent.Ending) {
+	if breaks[0].At.Sub(timeOf(e.lastSeen)).Abs() < 2*time.Second {
+		e.more().end = new(breaks[0].Cause)
+		e.sleeps = e.sleeps || judge.EndedInSleep(breaks)
 	}
 }
 

@@ -20,7 +20,8 @@ type DeviceRow struct {
 	LastSeen  time.Time      `json:"last_seen,omitzero" wide:"1" doc:"When it was last connected or heard. Absent while it is online, and if a crash of the broker has ended its connection."`
 	Attention string         `json:"attention,omitempty" doc:"Why it needs attention: alert (a probe misses it), refused, lost, unstable or denied."`
 	Problem   *DeviceProblem `json:"problem,omitempty" show:"json"`
-	Cause     string         `json:"cause,omitempty" doc:"Why it went offline, as in a presence message."`
+	Cause     string         `json:"cause,omitempty" doc:"Why it went offline, as in a presence message. If its state is refused: why it is refused."`
+	Asleep    bool           `json:"probably_asleep,omitempty" show:"json" doc:"Its last connection broke within a day, as those of a device that sleeps do. It is a guess."`
 
 	Kind      string `json:"kind,omitempty" wide:"1"`
 	KindTitle string `json:"kind_title,omitempty" show:"json"`
@@ -48,6 +49,22 @@ type DeviceRow struct {
 
 	Latest []DeviceValue `json:"latest,omitempty" below:"1" doc:"Up to three of its latest values, if values is set."`
 	Day    *DeviceLine   `json:"day,omitempty" show:"json" doc:"Its last 24 hours, if values is set and the history has its connections."`
+}
+
+// InWords returns the row that a terminal shows.
+func (x DeviceRow) InWords() any {
+	x.Cause = x.causeWithGuess()
+	if x.Attention == judge.Unstable.String() && x.State != judge.Refused.String() {
+		x.Cause = x.Problem.Text
+	}
+	return x
+}
+
+func (x DeviceRow) causeWithGuess() string {
+	if x.Asleep {
+		return x.Cause + " (probably asleep)"
+	}
+	return x.Cause
 }
 
 func timeOf(unix int64) time.Time {
@@ -78,6 +95,14 @@ func (r *roster) row(e *entry, admin bool) DeviceRow {
 		x.Problem = e.rare.problem.shownTo(admin)
 		x.Topic = e.rare.topic
 	}
+	if e.state == judge.Refused {
+		facts := e.facts()
+		if refusal := facts.Refusal(r.at); refusal != nil {
+			x.Cause = refusal.Words().Seen
+		}
+	}
+	justLeft := e.state == judge.Offline && r.at.Sub(x.Since) < outageWithin
+	x.Asleep = justLeft && e.sleeps && isBroken(e.cause) && e.attention == judge.Fine
 	if d := e.definition(); d != nil {
 		x.Model = d.title()
 	}

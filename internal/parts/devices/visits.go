@@ -13,6 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/core/cause"
+	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/core/ownclient"
 	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
@@ -36,6 +37,10 @@ type visit struct {
 	// Gateway is set if the client is zigbee2mqtt. It holds the base topic, with a final slash.
 	Gateway string `json:"z,omitempty"`
 
+	// Asleep means that the connection broke, and that the device has probably gone to sleep.
+	Asleep bool `json:"w,omitempty"`
+
+	heard int64 // the client's last input on a connection that has ended, in Unix milliseconds; 0 if it is unknown
 	noted int64 // when this node has learned of it; 0: from another node
 }
 
@@ -55,9 +60,29 @@ func (v *visit) follows(o *visit) bool {
 	return o == nil || max(v.Began, v.Ended) > max(o.Began, o.Ended)
 }
 
-// isWakeUp reports whether the connection was short and ended with a DISCONNECT, like that of a device that sleeps.
+// isWakeUp reports whether the connection looks like that of a device that sleeps.
 func (v *visit) isWakeUp() bool {
-	return v.Cause == cause.ReasonDisconnected && v.Ended-v.Began < store.ShortVisit.Milliseconds()
+	stay := judge.Stay{Awake: time.Duration(v.Ended-v.Began) * time.Millisecond, Disconnected: v.Cause == cause.ReasonDisconnected}
+	return v.Asleep || stay.LooksLikeSleep()
+}
+
+// succeed sets the fields of a new visit that depend on the previous one, which may be nil. x is the source of v.
+func (v *visit) succeed(previous *visit, x snapshot.Visit) {
+	if previous != nil {
+		v.heard = cmp.Or(previous.heard, previous.Ended)
+	}
+	if v.Ended == 0 {
+		return
+	}
+	lastInput := x.Ended.Add(-x.Silence)
+	stay := judge.Stay{
+		Awake: lastInput.Sub(x.Began), End: cause.OfPresence(x.Reason).Kind, Published: x.Published, Subscribes: x.Subscribes,
+	}
+	if v.heard != 0 {
+		stay.Rested = x.Began.Sub(time.UnixMilli(v.heard))
+	}
+	v.Asleep = stay.LooksLikeSleep()
+	v.heard = lastInput.UnixMilli()
 }
 
 // maxText limits the bytes that are kept of a client identifier, a user name or a similar text.
@@ -106,6 +131,7 @@ func (s *visits) note(x snapshot.Visit) {
 	defer s.mu.Unlock()
 	v.Steady = v.Steady || s.watched[v.Client]
 	old := s.all[v.Client]
+	v.succeed(cmp.Or(old, s.all[keyOfUser(v.User)]), x)
 	if old != nil && old.UserID == v.UserID {
 		v.Steady = v.Steady || old.Steady
 		if v.Ended != 0 { // only the beginning has the will
@@ -152,6 +178,7 @@ func (s *visits) noteLasting(x snapshot.Visit) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if old := s.all[v.Client]; old == nil || (old.Ended != 0 && v.follows(old)) {
+		v.succeed(old, x)
 		s.put(v, true)
 	}
 }

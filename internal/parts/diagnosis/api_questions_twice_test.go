@@ -202,6 +202,10 @@ func TestWhyOfPrefixes(t *testing.T) {
 	}
 	checkAnswers(t, []wholeAnswer{
 		{name: "queue", play: using("$queue/a", "a"), reasons: "prefix of EMQX, no subscription", fact: `\$share/GROUP`},
+		{name: "named queue", play: using("$queue/jobs/a", "a"), reasons: "prefix of EMQX, no subscription"},
+		{name: "old queue", play: using("$q/a", "a"), reasons: "prefix of EMQX, no subscription", fact: `\$share/GROUP`},
+		{name: "stream", play: using("$stream/log/a", "a"), reasons: "prefix of EMQX, no subscription", fact: `history`},
+		{name: "old stream", play: using("$s/0/a", "a"), reasons: "prefix of EMQX, no subscription", fact: `history`},
 		{name: "exclusive", play: using("$exclusive/+", "a"), reasons: "prefix of EMQX, no subscription", fact: `only one`},
 		{name: "denied filter", rules: onlyA, play: using("$queue/a", "a"), reasons: "prefix of EMQX, no subscription"},
 		{name: "another filter", play: using("$queue/b/c", "a"), reasons: "no subscription"},

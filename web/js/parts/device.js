@@ -61,7 +61,8 @@ export const shortState = (it, now) => [state(shapeOf(it), wordOf(it)), ' ', h('
 /** "Offline for 42 min". @param {Condition} it @param {Date} now */
 export function longState(it, now) {
   const time = it.state === 'refused' ? '' : lasts(it, now)
-  return state(shapeOf(it), [wordOf(it), time].filter(Boolean).join(it.state === 'heard' ? ' ' : ' for '))
+  const text = [wordOf(it), time].filter(Boolean).join(it.state === 'heard' ? ' ' : ' for ')
+  return state(shapeOf(it), it.probably_asleep ? `${text}, probably asleep` : text)
 }
 
 /** A value with its unit, or the word that it stands for. @param {Value} it */
