@@ -134,6 +134,8 @@ type entry struct {
 	// their results share one disk write per interval.
 	together   bool
 	ofListener bool // it tests a listener of the Host, and is not written in the file
+
+	deviceID string // of the device that a watch or a rule is about, or ""
 }
 
 // window is a maintenance window. Failures in it do not count for the adjusted availability and cause no alerts.
@@ -321,13 +323,16 @@ func (r *reader) probe(defaults, n *yaml.Node) *entry {
 		}
 		r.defaultsReported = true
 	}
-	usual := e.timing
+	usual := *e
 	r.fill(n, e)
 	// A probe's own cron replaces a default interval, and the other way round.
 	if e.Cron != usual.Cron && e.Interval == usual.Interval {
 		e.Interval = 0
 	} else if e.Interval != usual.Interval && e.Cron == usual.Cron {
 		e.Cron = ""
+	}
+	if e.IsRule() {
+		e.dropDefaultTiming(&usual)
 	}
 	if i := slices.IndexFunc(r.c.probes, func(x *entry) bool { return e.Public != "" && x.Public == e.Public }); i >= 0 {
 		r.fault(n, "choose another one", "%.100s: public: the probe %.100s has the same title", e.Name, r.c.probes[i].Name)
@@ -355,6 +360,9 @@ func (r *reader) probe(defaults, n *yaml.Node) *entry {
 // text, which a reload compares to detect changes.
 func (r *reader) compile(n *yaml.Node, e *entry, o probe.Options, source string) *entry {
 	before := len(r.faults)
+	if e.IsRule() {
+		r.ruleTiming(n, e)
+	}
 	e.schedule = r.schedule(n, e).delayedBy(spreadFraction(r.c.Spread, r.c.Location))
 	if every := e.schedule.every; e.Timeout == 0 && every > 0 {
 		e.Timeout = min(every, defaultTimeout) // so that a run ends before the next one is due

@@ -16,8 +16,18 @@ type Device struct {
 
 // Devices returns one page of the devices that pass the filter function wanted. The page has at most limit devices,
 // ordered by probe, location and name. The parameter behind is the last device of the previous page, or the zero Device
-// for the first page. For an agent's location, only silent and offline devices are known.
-func (m *Monitor) Devices(behind Device, limit int, wanted func(series.Series, *probe.DeviceState) bool) (first []Device) {
+// for the first page. For an agent's location, only silent and offline devices are known. Rules are left out,
+// because they say nothing about a device's presence.
+func (m *Monitor) Devices(behind Device, limit int, wanted func(series.Series, *probe.DeviceState) bool) []Device {
+	return m.devices(behind, limit, wanted, false)
+}
+
+// DevicesAndMatches is like Devices, but includes the devices that match a rule at this location.
+func (m *Monitor) DevicesAndMatches(behind Device, limit int, wanted func(series.Series, *probe.DeviceState) bool) []Device {
+	return m.devices(behind, limit, wanted, true)
+}
+
+func (m *Monitor) devices(behind Device, limit int, wanted func(series.Series, *probe.DeviceState) bool, rules bool) (first []Device) {
 	type source struct {
 		of    series.Series
 		ready *probe.Probe
@@ -26,7 +36,7 @@ func (m *Monitor) Devices(behind Device, limit int, wanted func(series.Series, *
 	var sources []source
 	m.mu.Lock()
 	for _, j := range m.jobs {
-		if !j.ready.WatchesDevices() {
+		if !j.ready.WatchesDevices() || (j.IsRule() && !rules) {
 			continue
 		}
 		sources = append(sources, source{series.Series{Probe: j.Name, Location: m.c.Location}, j.ready, nil})

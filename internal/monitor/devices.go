@@ -13,6 +13,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/base/atomicfile"
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
 // Information about devices is stored in one file for each probe, below the folder of the history.
@@ -61,10 +62,10 @@ func (m *Monitor) recallDevices(c *Config) {
 	}
 }
 
-// saveDevices stores the devices of all probes. Errors are only logged.
-func (m *Monitor) saveDevices() {
+// saveDevices stores the devices of the probes that the callback selects. Errors are only logged.
+func (m *Monitor) saveDevices(wanted func(*probe.Probe) bool) {
 	for _, j := range m.allJobs() {
-		if !j.ready.KnowsDevices() {
+		if !wanted(j.ready) {
 			continue
 		}
 		if err := m.saveDevicesOf(j); err != nil {
@@ -121,9 +122,9 @@ func (m *Monitor) appendDevices(j *job) error {
 func (m *Monitor) tendDevices(ctx context.Context) {
 	m.sweepDevices()
 	for range clock.Ticks(ctx.Done(), saveDevicesEvery) {
-		m.saveDevices()
+		m.saveDevices((*probe.Probe).NeedsRewrite)
 	}
-	m.saveDevices()
+	m.saveDevices((*probe.Probe).KnowsDevices)
 }
 
 // sweepDevices removes old files of removed probes.

@@ -22,7 +22,7 @@ const (
 )
 
 // followed matches the other files of their own, which test/manual checks.
-var followed = regexp.MustCompile(`^# (freezer|battery|cellar|attic)\.yaml\n`)
+var followed = regexp.MustCompile(`^# (cellar|attic)\.yaml\n`)
 
 // readGuide reads the documents about the monitor's file.
 func readGuide(t *testing.T) string {

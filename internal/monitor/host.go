@@ -80,6 +80,7 @@ func (r *reader) compileForHost(n *yaml.Node, e *entry, target, source string) *
 	e.Insecure = true // the certificate need not name the loopback address
 	o := r.c.probeOptions
 	login := r.c.host.Broker
+	o.Identify = login.DeviceAt
 	if login.Username != "" && cmp.Or(e.Username, e.UsernameFile, e.UsernameEnv, e.PasswordFile, e.PasswordEnv) == "" {
 		e.Username = login.Username
 		o.Password = []byte(login.Password)

@@ -46,11 +46,22 @@ type job struct {
 	due  time.Time // next run, zero if there is none
 	runs uint64
 	busy bool // a run is in progress
+	// early is set until the first run of a rule, which does not wait for the schedule, because only a run connects.
+	early bool
 	// overdue contains the scheduled times that passed during the current run.
 	overdue []time.Time
 	here    Place // state at this location; Last is nil before the first run
 
 	appendable bool // the job has written its file of devices, so the file's end is intact; guarded by savingDevices
+}
+
+// advance moves due to the next run. The run after an early one leaves that one time to finish.
+func (j *job) advance(now time.Time) {
+	if j.early {
+		j.early = false
+		j.due = now.Add(j.Interval / 2)
+	}
+	j.due = j.schedule.next(j.due)
 }
 
 // New creates a monitor that writes its results to store, which the caller must close. The listeners are called one at
@@ -99,6 +110,10 @@ func (m *Monitor) SetConfig(c *Config) {
 		}
 		if e.runsAt(c.Location) {
 			j.due = e.schedule.next(now)
+		}
+		if e.runsAt(c.Location) && e.IsRule() {
+			j.early = true
+			j.due = now.UTC().Round(0)
 		}
 		if before := old[e.Name]; before != nil {
 			j.runs = before.runs
@@ -218,7 +233,7 @@ func (m *Monitor) start(ctx context.Context, runs *sync.WaitGroup) (next time.Ti
 		}
 		for n := 0; !j.due.IsZero() && !j.due.After(now); n++ {
 			due := j.due
-			j.due = j.schedule.next(due)
+			j.advance(now)
 			nextIsDueToo := !j.due.IsZero() && !j.due.After(now)
 			switch {
 			case ctx.Err() != nil:

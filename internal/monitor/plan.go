@@ -73,12 +73,17 @@ func (c *Config) planOfProbes() alert.Plan {
 		Probes:    map[string]map[string]string{},
 		About:     map[string]string{},
 		Stale:     map[string]time.Duration{},
+		Devices:   map[string]string{},
 		RunsAt:    c.runsAt,
+	}
+	if c.host != nil {
+		p.Page = c.host.Broker.Page
 	}
 	gaps := map[string]time.Duration{} // by cron expression: many probes may share one
 	for _, e := range c.probes {
 		p.Probes[e.Name] = e.Labels
 		p.About[e.Name] = e.Description
+		p.Devices[e.Name] = e.deviceID
 		gap, known := gaps[e.Cron]
 		if e.Cron == "" || !known {
 			gap = e.schedule.longestGap(time.Now())
@@ -138,6 +143,7 @@ func (r *reader) alerts(s *sections) {
 	if len(p.Notifiers) > 0 && len(s.Alerts)+len(s.Objectives) == 0 {
 		r.rule(&yaml.Node{}, defaultRule(), &p)
 	}
+	r.c.addValueRule(&p)
 	r.checkUnless(s.Alerts, &p)
 	for i := 0; i < len(s.Silences) && !r.faults.Enough(); i++ {
 		var x alert.Silence

@@ -107,6 +107,9 @@ func (c *Config) withStored(s Stored, own Broker) (*Config, Unused) {
 	}
 	everyone := slices.Sorted(maps.Keys(p.Notifiers))
 	for _, r := range c.plan.Rules {
+		if r.OnValues() { // it is made anew, for the stored probes too
+			continue
+		}
 		if c.toAll[r.Name] {
 			r = new(*r)
 			r.To = everyone
@@ -127,12 +130,11 @@ func (c *Config) withStored(s Stored, own Broker) (*Config, Unused) {
 		if !forAll {
 			r.Probes = unruled
 		}
-		for slices.Contains(p.RuleNames(), r.Name) {
-			r.Name = "stored " + r.Name
-		}
+		r.Name = freeRuleName(p, r.Name)
 		_ = r.Compile() // its condition is constant
 		p.Rules = append(p.Rules, r)
 	}
+	all.addValueRule(p)
 	return &all, unused
 }
 

@@ -3,6 +3,7 @@ package monitor
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/url"
@@ -40,11 +41,40 @@ type StoredProbe struct {
 	Username  string        `json:"username,omitempty"`
 	Password  string        `json:"password,omitempty"`
 	Insecure  bool          `json:"insecure,omitempty"`
+
+	// Only the kind value has these settings, so a release that would ignore them does not run the probe. For that
+	// kind, Device is an ID in the list of devices.
+	Field    []string      `json:"field,omitempty"`
+	Above    *float64      `json:"above,omitempty"`
+	Below    *float64      `json:"below,omitempty"`
+	Is       string        `json:"is,omitempty"`
+	For      time.Duration `json:"for,omitempty"`
+	Severity string        `json:"severity,omitempty"`
+}
+
+// check returns the settings of the probe, without its password and its device.
+func (p StoredProbe) check() probe.Check {
+	return probe.Check{
+		Name: p.Name, Kind: p.Kind, Target: p.Target, Publish: p.Publish, Subscribe: p.Subscribe, Message: p.Message,
+		Retained: p.Retained, Silent: p.Silent, Username: p.Username, Insecure: p.Insecure,
+		Field: p.Field, Above: p.Above, Below: p.Below, Is: p.Is, For: p.For, Severity: p.Severity,
+	}
+}
+
+// Condition returns the words of a rule, such as "Temperature is above -15 for 10 min", or "" for another probe.
+func (p StoredProbe) Condition() string { return new(p.check()).Condition() }
+
+// nameInID returns the name in the ID of a device, such as plug in user:plug.
+func nameInID(id string) string {
+	if kind, name, _ := strings.Cut(id, ":"); slices.Contains([]string{"user", "client", "zigbee", "heard"}, kind) {
+		return name
+	}
+	return id
 }
 
 // storedKinds returns the kinds that a StoredProbe can have.
 func storedKinds() []string {
-	return append(AddressKinds(), "subscribe", "request", "tls", "silence", "online")
+	return append(AddressKinds(), "subscribe", "request", "tls", "silence", "online", probe.KindValue)
 }
 
 // Broker holds the address and credentials with which probes connect to the broker in this process. The credentials are
@@ -54,6 +84,10 @@ type Broker struct {
 	// Sight looks up the state of the device with the given ID for a probe that watches the device. limit is how long
 	// the device may be absent. Sight may be nil.
 	Sight func(ctx context.Context, id string, limit time.Duration) (probe.Sighting, error)
+	// DeviceAt returns the ID of the device that matches a rule under a name and on a topic, or "". It may be nil.
+	DeviceAt func(ctx context.Context, name, topic string) string
+	// Page is the address at which people reach the broker's web page, or "".
+	Page string
 }
 
 // WatchPrefix starts the name of every watch. A watch is a probe that monitors a single device. The prefix is followed
@@ -84,8 +118,9 @@ func (c *Config) storedProbe(p StoredProbe, own Broker) (*entry, error) {
 		return nil, fault.New("kind: a stored probe cannot be "+fault.Quote(p.Kind), "use one of "+strings.Join(storedKinds(), ", "))
 	}
 	o := probe.Options{Discreet: p.Target != "", OneDevice: p.Device}
-	if id := p.Watches(); id != "" && own.Sight != nil {
-		o.Sight = func(ctx context.Context) (probe.Sighting, error) { return own.Sight(ctx, id, p.Silent) }
+	watched := p.Watches()
+	if watched != "" && own.Sight != nil {
+		o.Sight = func(ctx context.Context) (probe.Sighting, error) { return own.Sight(ctx, watched, p.Silent) }
 		// A watch does not connect; its target is only displayed.
 		own.Target = cmp.Or(own.Target, "tcp://localhost")
 	}
@@ -95,6 +130,7 @@ func (c *Config) storedProbe(p StoredProbe, own Broker) (*entry, error) {
 		}
 		p.Target = own.Target
 		p.Insecure = true
+		o.Identify = own.DeviceAt
 		if p.Username+p.Password == "" {
 			p.Username = own.Username
 			p.Password = own.Password
@@ -103,11 +139,12 @@ func (c *Config) storedProbe(p StoredProbe, own Broker) (*entry, error) {
 	if p.Password != "" {
 		o.Password = []byte(p.Password)
 	}
-	e := &entry{timing: timing{Interval: p.Interval}, Check: probe.Check{
-		Name: p.Name, Kind: p.Kind, Target: p.Target, Publish: p.Publish, Subscribe: p.Subscribe, Message: p.Message,
-		Retained: p.Retained, Silent: p.Silent, Username: p.Username, Insecure: p.Insecure,
-	}}
-	if p.Device != "" {
+	e := &entry{timing: timing{Interval: p.Interval}, Check: p.check(), deviceID: watched}
+	if e.IsRule() {
+		e.deviceID = p.Device
+		o.DeviceID = p.Device
+		o.OneDevice = nameInID(p.Device)
+	} else if p.Device != "" {
 		e.Devices = []string{p.Device}
 	}
 	// Agents know only the probes in the file.
@@ -115,7 +152,8 @@ func (c *Config) storedProbe(p StoredProbe, own Broker) (*entry, error) {
 		e.Locations = []string{c.Location}
 	}
 	r := &reader{c: c}
-	e = r.compile(&yaml.Node{}, e, o, fmt.Sprintf("%#v", p))
+	source, _ := json.Marshal(p) // compile refuses what JSON cannot hold
+	e = r.compile(&yaml.Node{}, e, o, string(source))
 	for i, f := range r.faults { // a fault begins with its setting; only a file needs the name of the probe
 		if rest, ok := strings.CutPrefix(f.What, p.Name+": interval: "); ok {
 			r.faults[i].What = "interval: " + rest

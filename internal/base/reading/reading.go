@@ -21,6 +21,9 @@ const (
 	MaxName   = 256 // bytes
 )
 
+// ReplayProperty names the user property that marks a replayed message, whose values are not current.
+const ReplayProperty = "myelin-replay"
+
 var (
 	errSyntax  = errors.New("the payload has another format")
 	errTooWide = fmt.Errorf("the payload has over %d values, which is too many to decode", MaxValues)

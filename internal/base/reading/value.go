@@ -176,6 +176,12 @@ func (v Value) OnMains() bool {
 	return isLevel && v.decodedAt(component+"external.present") == true
 }
 
+// IsBattery reports whether the quantity has the name of a battery's level or warning.
+func (q Quantity) IsBattery() bool {
+	name := q.Name()
+	return name == "battery" || name == "battery_level" || name == "battery_low"
+}
+
 // IsLowBattery reports whether the value says that a battery is low. A plain `battery` may be in volts, so inPercent
 // tells whether the caller knows its unit.
 func (v Value) IsLowBattery(inPercent bool) bool {

@@ -7,12 +7,13 @@ import (
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
 // ReplayProperty names the user property that marks a replayed message. Its value is the time of the original message.
 // The history does not record messages with this property, unless a client has published them.
-const ReplayProperty = "myelin-replay"
+const ReplayProperty = reading.ReplayProperty
 
 // TimeLayout is the layout for formatting the time of a Record.
 const TimeLayout = "2006-01-02T15:04:05.000Z07:00"

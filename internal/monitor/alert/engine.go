@@ -191,7 +191,7 @@ func (e *Engine) evaluate(now time.Time, s *subject, which func(*Rule, *subject)
 		switch {
 		case err != nil: // keep the state of an alert whose rule cannot be evaluated
 			e.o.Logger.Error("cannot evaluate alert rule", "alert", r.Name, "probe", s.name, "err", err)
-		case !v.holds && e.lacksRuns(r, s, v): // the alert keeps its state
+		case v.unknown, !v.holds && e.lacksRuns(r, s, v): // the alert keeps its state
 		default:
 			e.apply(now, r, s, v)
 		}
@@ -224,12 +224,19 @@ type verdict struct {
 	holds                     bool
 	severity, cause, location string // as in Alert, if the rule holds
 	emptyPeriod               bool   // the condition has looked at a period without runs
+
+	// For a ValueRule:
+	unknown  bool          // the last run does not tell
+	matching *probe.Result // the run that has found the matches
 }
 
 // evaluateRule returns the verdict of a rule for a probe; mu is held.
 func (e *Engine) evaluateRule(r *Rule, s *subject) (verdict, error) {
 	if r.objective != nil {
 		return record{*r.objective, &e.o, s.name, s.now}.verdict()
+	}
+	if r.onValues {
+		return s.valueVerdict(), nil
 	}
 	var why cause
 	empty := false
@@ -265,14 +272,16 @@ func (e *Engine) apply(now time.Time, r *Rule, s *subject, v verdict) {
 		if !x.Firing() || x.Fired.Equal(now) {
 			x.Location = v.location
 		}
-		if first := s.firstFailure(r.runToQuote(s, false)); x.Since.Equal(now) && first != nil {
+		if r.onValues {
+			x.noteMatches(v.matching)
+		} else if first := s.firstFailure(r.runToQuote(s, false)); x.Since.Equal(now) && first != nil {
 			x.Began = first.Start
 		}
 		if x.Firing() && muted.Reason == BySilence {
 			x.Silenced = true
 		}
 		if x.Firing() && !quiet {
-			state, to = e.dueMessage(now, r, x, r.failedRun(s), state)
+			state, to = e.dueMessage(now, r, x, cmp.Or(v.matching, r.failedRun(s)), state)
 		}
 		a = *x
 		// A new receiver gets the severity that the other receivers were last sent.
@@ -294,7 +303,12 @@ func (e *Engine) apply(now time.Time, r *Rule, s *subject, v verdict) {
 // returns the state to announce and the receivers. Otherwise it returns "". The parameter state is the result of
 // alertStates.update. mu is held.
 func (e *Engine) dueMessage(now time.Time, r *Rule, a *Alert, failed *probe.Result, state string) (_ string, to []string) {
-	changed := a.changed(failed)
+	var changed bool
+	if r.onValues {
+		changed = a.matchesChanged()
+	} else {
+		changed = a.changed(failed)
+	}
 	switch {
 	case a.ToldSeverity == "warning" && a.Severity == "critical": // also if it became worse while it was muted
 		state = Firing
@@ -344,6 +358,14 @@ func (e *Engine) message(now time.Time, r *Rule, s *subject, state string, a Ale
 	}
 	m.Cause = oneLine(m.Cause)
 	s.now = now
+	m.leadToDevice(&e.plan)
+	if a.Finding != nil {
+		if state == Resolved {
+			m.addEnds(s.newest())
+		}
+		m.Summary = m.brief()
+		return m
+	}
 	m.Unmeasured = s.locations(func(all []probe.Result) bool { return !s.measured(all) })
 	m.Working = s.locations(s.works)
 	if last := r.runToQuote(s, m.over()); last != nil {

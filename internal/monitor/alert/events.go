@@ -28,7 +28,9 @@ func (e *Engine) noteAlert(m *Message) {
 	case m.State == Reminder, m.State == Firing && m.SeverityBefore == m.Severity:
 		return
 	case m.over():
-		add(took, "it lasted %s", took)
+		if m.Finding == nil {
+			add(took, "it lasted %s", took)
+		}
 		e.o.Note(x)
 		return
 	case m.State == Firing && m.SeverityBefore != "":

@@ -74,15 +74,26 @@ func (q *MQTT) update(ctx context.Context, c *client.Client, m Message) error {
 	return q.publish(ctx, c, &m)
 }
 
-// publish sends one message. If it is too large for the broker, details of the last run are omitted.
+// publish sends one message. If it is too large for the broker, details of the last run or the matches are omitted.
 func (q *MQTT) publish(ctx context.Context, c *client.Client, m *Message) error {
 	err := q.publishWhole(ctx, c, m)
-	if !errors.Is(err, client.ErrTooLong) || m.Last == nil {
+	if !errors.Is(err, client.ErrTooLong) || (m.Last == nil && m.Finding == nil) {
 		return err
 	}
 	short := *m
-	r := m.Last
-	short.Last = &probe.Result{
+	short.Finding = nil
+	short.Ended = nil
+	if m.Last != nil {
+		short.Last = briefRun(m.Last)
+	}
+	if err = q.publishWhole(ctx, c, &short); errors.Is(err, client.ErrTooLong) {
+		return Permanent(err)
+	}
+	return err
+}
+
+func briefRun(r *probe.Result) *probe.Result {
+	return &probe.Result{
 		Probe:     r.Probe,
 		Location:  r.Location,
 		Scheduled: r.Scheduled,
@@ -94,10 +105,6 @@ func (q *MQTT) publish(ctx context.Context, c *client.Client, m *Message) error 
 		Message:   shorten(r.Message, 200),
 		Hint:      shorten(r.Hint, 200),
 	}
-	if err = q.publishWhole(ctx, c, &short); errors.Is(err, client.ErrTooLong) {
-		return Permanent(err)
-	}
-	return err
 }
 
 func (q *MQTT) publishWhole(ctx context.Context, c *client.Client, m *Message) error {

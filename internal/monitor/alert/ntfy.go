@@ -37,6 +37,9 @@ func (n *Ntfy) Send(ctx context.Context, ms []Message) error {
 		header["Tags"] = "rotating_light"
 		header["Priority"] = "urgent"
 	}
+	if link := ms[len(ms)-1].Link; link != "" && len(latest(ms)) == 1 {
+		header["Click"] = link
+	}
 	text := bodyWithin(ms, maxNtfy, func(s string) int { return len(s) })
 	return post(ctx, n.URL.Text, "text/plain; charset=utf-8", []byte(strings.ToValidUTF8(text, "?")), withToken(header, n.Token))
 }

@@ -48,6 +48,9 @@ func (d *PagerDuty) event(m Message) map[string]any {
 	if m.Last != nil {
 		source = cmp.Or(m.Last.Target, source)
 	}
+	if m.Finding != nil {
+		source = m.deviceNames()
+	}
 	return map[string]any{
 		"routing_key":  d.Key.Text,
 		"event_action": action,

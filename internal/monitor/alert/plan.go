@@ -20,6 +20,10 @@ type Plan struct {
 	// means forever.
 	Stale    map[string]time.Duration
 	Silences []Silence
+	// Devices maps the name of a probe that is about one device to the ID of that device.
+	Devices map[string]string
+	// Page is the address of the web page, or empty if it is unknown.
+	Page string
 	// RunsAt reports whether a probe runs at a location. It is nil if this is unknown.
 	RunsAt func(probe, location string) bool
 }

@@ -46,8 +46,11 @@ const (
 	LabelProbe = "probe"
 )
 
+// usualWait is the default of Grouping.Wait, and the longest wait of an urgent message.
+const usualWait = 10 * time.Second
+
 func (g Grouping) withDefaults() Grouping {
-	g.Wait = cmp.Or(g.Wait, 10*time.Second)
+	g.Wait = cmp.Or(g.Wait, usualWait)
 	if g.Interval == 0 && g.By != nil {
 		g.Interval = 5 * time.Minute
 	}

@@ -43,6 +43,7 @@ type Rule struct {
 
 	condition *expression.Condition
 	objective *ProbeObjective // replaces the condition
+	onValues  bool            // replaces the condition; see ValueRule
 	slow      bool            // uses the history
 	timed     bool            // depends on the time
 	failures  bool            // counts failed runs

@@ -229,6 +229,9 @@ func (s *senders) queue(x *sender, m Message) {
 			g.due = next
 		}
 	}
+	if soon := time.Now().Add(min(x.route.Wait, usualWait)); m.isUrgent() && g.failed == 0 && soon.Before(g.due) {
+		g.due = soon
+	}
 	g.news = append(g.news, m)
 	x.notify()
 }

@@ -42,6 +42,8 @@ type Alert struct {
 	// Silenced is set if a silence has muted the alert since its last message. A reminder is sent when the silence
 	// ends.
 	Silenced bool `json:"silenced,omitempty"`
+	// Finding is set for an alert on values, and has at least one match.
+	Finding *probe.Finding `json:"finding,omitempty"`
 
 	failure      string    // fingerprint of the last failed run
 	failureSince time.Time // start of the first consecutive run with this fingerprint
@@ -91,6 +93,11 @@ type Message struct {
 	Unmeasured []string `json:"unmeasured,omitempty"`
 	// Returned lists the devices that have recovered since the last message, if the alert has ended.
 	Returned []probe.Return `json:"returned,omitempty"`
+	// Ended lists the last matches of a resolved alert on values.
+	Ended []probe.Match `json:"ended,omitempty"`
+	// DeviceID identifies the watched device, or the newest one that matches. Link is the address of its page.
+	DeviceID string `json:"device_id,omitempty"`
+	Link     string `json:"link,omitempty"`
 	// Last is the latest run related to the alert, nil if there is none.
 	Last *probe.Result `json:"last,omitempty"`
 

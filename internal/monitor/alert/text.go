@@ -108,7 +108,15 @@ func (m *Message) word() string {
 	return strings.ToUpper(word)
 }
 
-func (m *Message) name() string { return fmt.Sprintf("%s (%s)", m.Probe, m.Rule) }
+func (m *Message) name() string {
+	switch {
+	case m.Finding == nil:
+		return fmt.Sprintf("%s (%s)", m.Probe, m.Rule)
+	case m.over():
+		return m.deviceNames()
+	}
+	return fmt.Sprintf("%s (%s)", m.deviceNames(), shorten(m.Finding.Matches[0].Words, maxBrief))
+}
 
 // maxBrief is the maximum length of the cause in a title, in characters.
 const maxBrief = 160
@@ -116,6 +124,8 @@ const maxBrief = 160
 // brief returns the headline of the message: what is broken and why or, for a resolved alert, how long it lasted.
 func (m *Message) brief() string {
 	switch {
+	case m.Finding != nil:
+		return m.valueBrief()
 	case m.State == Resolved:
 		return fmt.Sprintf("%s, after %v", m.name(), m.lasted())
 	case m.over() || m.cause() == "":
@@ -166,6 +176,9 @@ const maxReturned = 20
 
 // Text returns the message in a few lines: what is broken, since when, why, from which location, and what to do.
 func (m *Message) Text() string {
+	if m.Finding != nil {
+		return m.valueText()
+	}
 	lines := []string{m.word() + ": " + m.name()}
 	say := func(text string, args ...any) { lines = append(lines, oneLine(fmt.Sprintf(text, args...))) }
 	if m.Summary != "" && m.Summary != m.brief() {
@@ -174,17 +187,7 @@ func (m *Message) Text() string {
 	if m.Description != "" {
 		lines = append(lines, m.Probe+": "+m.Description)
 	}
-	if m.Missed {
-		say("it began and ended before a message reached you")
-	}
-	switch since := m.began().UTC().Format(inUTC); m.State {
-	case Resolved:
-		say("it lasted %v, from %s to %s", m.lasted(), since, m.ended().UTC().Format(inUTC))
-	case Firing:
-		say("since %s", since)
-	default:
-		say("since %s, for %v", since, m.lasted())
-	}
+	m.sayTimes(say)
 	switch {
 	case m.cause() == "" || m.State == Removed:
 	case m.over():
@@ -209,10 +212,26 @@ func (m *Message) Text() string {
 	if hint := m.hint(); hint != "" {
 		say("try: %s", hint)
 	}
+	m.sayDevice(say)
 	if m.Runbook != "" {
 		say("%s", m.Runbook)
 	}
 	return strings.Join(lines, "\n")
+}
+
+// sayTimes passes the lines about the beginning and the end of the problem to the callback.
+func (m *Message) sayTimes(say func(string, ...any)) {
+	if m.Missed {
+		say("it began and ended before a message reached you")
+	}
+	switch since := m.began().UTC().Format(inUTC); m.State {
+	case Resolved:
+		say("it lasted %v, from %s to %s", m.lasted(), since, m.ended().UTC().Format(inUTC))
+	case Firing:
+		say("since %s", since)
+	default:
+		say("since %s, for %v", since, m.lasted())
+	}
 }
 
 // hint returns the suggestion for this message.

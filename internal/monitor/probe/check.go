@@ -24,8 +24,8 @@ type Check struct {
 
 	// Publish is the topic for publishing. The default is a unique topic below `myelin-probe/` for each run.
 	Publish string `key:"publish"`
-	// Subscribe is the topic filter for subscribing. The default is the topic for publishing. For the kinds `silence`
-	// and `online`, further levels may follow `#`.
+	// Subscribe is the topic filter for subscribing. The default is the topic for publishing. For the kinds `silence`,
+	// `online` and `value`, further levels may follow `#`.
 	Subscribe string `key:"subscribe"`
 	// Message, MessageFile and MessageJSON define the payload: a text, the content of a file, or a text that must
 	// be valid JSON after replacing placeholders. The default is the nonce.
@@ -59,6 +59,18 @@ type Check struct {
 	// Offline is the condition for a state message that means offline, for the kind `online`. The default recognizes
 	// the words of common devices.
 	Offline string `key:"offline"`
+	// Field lists the paths of the values that the kind `value` judges, such as `ENERGY.Power`. Without it, the value
+	// is the whole payload.
+	Field []string `key:"field"`
+	// Above, Below and Is say which values match. Above and Below together find a value outside a range. With Silent in
+	// their place, a value matches if it is not updated for that time.
+	Above *float64 `key:"above"`
+	Below *float64 `key:"below"`
+	Is    string   `key:"is"`
+	// For is how long a value must be above, below or equal before it matches. By default it matches at once.
+	For time.Duration `key:"for"`
+	// Severity is `critical` or `warning`, for the alert of the kind `value`. The default is `critical`.
+	Severity string `key:"severity"`
 	// Retained makes the kind `subscribe` wait for a retained message.
 	Retained bool `key:"retained"`
 

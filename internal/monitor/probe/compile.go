@@ -2,6 +2,7 @@ package probe
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"math"
@@ -49,8 +50,11 @@ type Options struct {
 	// Discreet keeps data from the server out of the result, except for MQTT packets without their payload. Set it if
 	// the target comes from an untrusted source.
 	Discreet bool
-	// OneDevice, if set, makes a silence or online probe attribute every matching topic to the device of this name.
-	OneDevice string
+	// OneDevice, if set, makes a silence, online or value probe attribute every matching topic to the device of this
+	// name. DeviceID is its ID in the list of devices, for the matches of a rule.
+	OneDevice, DeviceID string
+	// Identify, if set, returns the ID of the device that matches a rule under a name and on a topic, or "".
+	Identify func(ctx context.Context, name, topic string) string
 	// Sight, if set, makes the probe ask this function for the state of OneDevice instead of connecting to a server.
 	Sight Sight
 	// Claim, if set, is called before each CONNECT of a probe that has a ClientID.
@@ -86,19 +90,29 @@ type Probe struct {
 	ownTopic    bool                  // the topic is unique to the run
 	asks        bool                  // the kind online publishes its message to ask the devices for their state
 	stamp       string
+	created     time.Time
 	device      *encryption.Device // nil: payloads are not encrypted
 	keysAt      atomic.Int64       // when the device asked for new keys, Unix time in ns
 
-	listener deviceListener // for the kinds silence and online
+	listener deviceListener // for the kinds silence, online and value
+
+	// For rules:
+	scope    string // identifies the values that the rule covers
+	deviceID string // see Options
+	identify func(ctx context.Context, name, topic string) string
 }
 
 // Compile validates a Check and returns a Probe. The error is a fault.Faults that lists all problems. Each fault's
 // Where names a YAML field, such as qos or assert[2]. List indexes start at 0.
 func Compile(c Check, o Options) (*Probe, error) {
 	b := &builder{p: &Probe{Check: c, discreet: o.Discreet, oneDevice: o.OneDevice, sight: o.Sight, claim: o.Claim}, o: o}
+	b.p.deviceID = o.DeviceID
+	b.p.identify = o.Identify
+	b.p.created = time.Now()
 	b.stamp() // before the files are read
 	b.p.Target = cmp.Or(o.Target, c.Target)
 	b.protocol()
+	b.rule()
 	b.target()
 	b.topics()
 	b.payload()

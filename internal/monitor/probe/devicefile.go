@@ -19,6 +19,7 @@ type deviceHead struct {
 	Kind     string        `json:"kind"`
 	Filter   string        `json:"filter"`
 	Listened time.Duration `json:"listened"`
+	Rule     ruleFacts     `json:"rule,omitzero"`
 }
 
 type deviceLine struct {
@@ -31,7 +32,15 @@ type deviceLine struct {
 const deviceVersion = 1
 
 // WatchesDevices reports whether the probe's kind monitors devices.
-func (p *Probe) WatchesDevices() bool { return p.Kind == "silence" || p.Kind == "online" }
+func (p *Probe) WatchesDevices() bool { return p.Kind == "silence" || p.Kind == "online" || p.IsRule() }
+
+// tableKind tells which probes can use each other's devices.
+func (p *Probe) tableKind() string {
+	if p.IsRule() && p.Silent > 0 {
+		return KindValue + " silent"
+	}
+	return p.Kind
+}
 
 // KnowsDevices reports whether there are devices to store.
 func (p *Probe) KnowsDevices() bool {
@@ -41,50 +50,84 @@ func (p *Probe) KnowsDevices() bool {
 	return t.filter != ""
 }
 
-// durableState is the part of a device's state that a crash must not lose.
-type durableState struct{ known, unheard, reported, gone bool }
+// spareLines is how many more lines than devices may be appended to the file of a rule.
+const spareLines = 1000
 
-func (d *device) durableState() durableState {
-	return durableState{known: true, unheard: d.Unheard, reported: d.Reported, gone: d.Gone}
+// NeedsRewrite reports whether the regular save should write all devices. A rule appends all that a crash must not
+// lose, so its file is rewritten only to shrink it.
+func (p *Probe) NeedsRewrite() bool {
+	t := &p.listener.table
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.filter != "" && (!p.IsRule() || t.appended > len(t.all)+spareLines)
 }
 
-// DevicesChanged reports whether a device has appeared, failed, returned or been forgotten since the last write.
+// durableState is the part of a device's state that a crash must not lose.
+type durableState struct {
+	known, unheard, reported, gone bool
+	step                           uint8
+	good, over                     bool // of an observation
+	replaced                       bool // the file has an earlier observation of the quantity
+}
+
+func (d *device) durableState() durableState {
+	s := durableState{known: true, unheard: d.Unheard, reported: d.Reported, gone: d.Gone, step: d.step}
+	if d.Value != nil {
+		s.good = d.Value.GoodAt != 0
+		s.over = d.Value.Over
+	}
+	return s
+}
+
+// hasChanged reports whether the file lacks the device's durableState.
+func (d *device) hasChanged() bool {
+	now := d.durableState()
+	return d.stored != now && (d.stored.known || !now.over)
+}
+
+// DevicesChanged reports whether a device has appeared, failed, returned or been forgotten since the last write, or
+// whether its absence has grown by a step.
 func (p *Probe) DevicesChanged() bool {
 	t := &p.listener.table
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, d := range t.all {
-		if d.stored != d.durableState() {
+		if d.hasChanged() {
 			return true
 		}
 	}
-	return t.emptyReported != t.emptyStored
+	return t.emptyReported != t.emptyStored || t.rule.ruleFacts != t.rule.stored
 }
 
 // WriteDevices writes the known devices for ReadDevices. The probe continues to receive messages meanwhile.
 func (p *Probe) WriteDevices(to io.Writer) error {
-	return p.writeSection(to, func(*device) bool { return true })
+	return p.writeSection(to, true)
 }
 
 // AppendDevices writes only the devices that have changed since the last write. Its output must be appended to a file
 // written by WriteDevices.
 func (p *Probe) AppendDevices(to io.Writer) error {
-	return p.writeSection(to, func(d *device) bool { return d.stored != d.durableState() })
+	return p.writeSection(to, false)
 }
 
-func (p *Probe) writeSection(to io.Writer, wanted func(*device) bool) error {
+func (p *Probe) writeSection(to io.Writer, whole bool) error {
 	t := &p.listener.table
 	w := bufio.NewWriter(to)
 	e := json.NewEncoder(w)
 	t.mu.Lock()
 	var names []string
 	for name, d := range t.all {
-		if wanted(d) {
+		if whole || d.hasChanged() {
 			names = append(names, name)
 		}
 	}
 	t.emptyStored = t.emptyReported
-	head := deviceHead{deviceVersion, p.Name, p.Kind, t.filter, t.time(time.Now())}
+	t.rule.stored = t.rule.ruleFacts
+	t.appended += len(names)
+	if whole {
+		t.appended = 0
+	}
+	head := deviceHead{deviceVersion, p.Name, p.tableKind(), t.filter, t.time(time.Now()), t.rule.ruleFacts}
 	t.mu.Unlock()
 	if err := e.Encode(head); err != nil {
 		return err
@@ -96,7 +139,7 @@ func (p *Probe) writeSection(to io.Writer, wanted func(*device) bool) error {
 		for _, name := range some {
 			if d := t.all[name]; d != nil {
 				d.stored = d.durableState()
-				lines = append(lines, deviceLine{Name: name, device: *d, Gaps: d.knownGaps(nil)})
+				lines = append(lines, deviceLine{Name: name, device: d.clone(), Gaps: d.knownGaps(nil)})
 			}
 		}
 		t.mu.Unlock()
@@ -127,10 +170,10 @@ func (p *Probe) ReadDevices(from io.Reader) error {
 		if head.Version != deviceVersion {
 			return fmt.Errorf("read the devices: unsupported version %d", head.Version)
 		}
-		if head.Probe != p.Name || head.Kind != p.Kind { // written by another probe
+		if head.Probe != p.Name || head.Kind != p.tableKind() { // written by another probe
 			return nil
 		}
-		if err := t.readSection(d, head); err != nil {
+		if err := t.readSection(d, head, p.IsRule()); err != nil {
 			return err
 		}
 	}
@@ -139,8 +182,9 @@ func (p *Probe) ReadDevices(from io.Reader) error {
 
 // readSection loads the devices in one section of a device file. The time since the section was written does not count
 // as silence, because a device may have sent messages that the file does not record. mu is held.
-func (t *deviceTable) readSection(d *json.Decoder, head deviceHead) error {
+func (t *deviceTable) readSection(d *json.Decoder, head deviceHead, isRule bool) error {
 	t.setFilter(head.Filter)
+	t.rule.ruleFacts = head.Rule
 	if len(t.all) == 0 {
 		t.all = map[string]*device{}
 		t.listened = max(head.Listened, 0)
@@ -157,7 +201,11 @@ func (t *deviceTable) readSection(d *json.Decoder, head deviceHead) error {
 		if err != nil {
 			return fmt.Errorf("read the devices, after %d: %w", len(t.all), err)
 		}
-		if l.Name == "" || (t.all[l.Name] == nil && !t.makeRoom()) {
+		if l.Name == "" || isRule != (l.Value != nil) || (t.all[l.Name] == nil && !t.makeRoom()) {
+			continue
+		}
+		if isRule && l.Value.Over {
+			delete(t.all, l.Name)
 			continue
 		}
 		l.Heard = max(l.Heard, 0)
@@ -177,7 +225,7 @@ func (t *deviceTable) readSection(d *json.Decoder, head deviceHead) error {
 // TakeDevices copies the known devices from the given probe, which p replaces. It does nothing if the two probes are of
 // different kinds.
 func (p *Probe) TakeDevices(before *Probe) {
-	if p.Kind != before.Kind {
+	if p.tableKind() != before.tableKind() {
 		return
 	}
 	t := &p.listener.table
@@ -191,8 +239,9 @@ func (p *Probe) TakeDevices(before *Probe) {
 	t.all = make(map[string]*device, len(old.all))
 	t.gone = slices.Clone(old.gone)
 	for name, d := range old.all {
-		t.all[name] = new(*d)
+		t.all[name] = new(d.clone())
 	}
+	t.rule.ruleFacts = old.rule.ruleFacts
 	t.joined = slices.Clone(old.joined)
 	t.returned = slices.Clone(old.returned)
 	t.removed = slices.Clone(old.removed)

@@ -28,6 +28,8 @@ type DeviceState struct {
 	Limit time.Duration
 	// Topic is the topic on which the device publishes. It is empty for a device that only an agent knows.
 	Topic string
+	// Words describes the values of a device that matches a rule.
+	Words string
 }
 
 // States of devices.
@@ -37,6 +39,8 @@ const (
 	DeviceOnline  = "online"  // according to its state message
 	DeviceOffline = "offline" // according to its state message, or it never sent one
 	DeviceLeft    = "gone"    // forgotten, by an operator or after ForgetAfter
+
+	DeviceMatching = "matching" // a rule objects to one of its values
 )
 
 // Missing reports whether the device is silent or offline.
@@ -65,6 +69,9 @@ func (d *DeviceState) Share(now time.Time) float64 {
 // ListDevices returns one page of the devices that pass the filter function wanted. The page has at most limit devices,
 // sorted by name. The parameter behind is the last name of the previous page.
 func (p *Probe) ListDevices(behind string, limit int, wanted func(*DeviceState) bool) []DeviceState {
+	if p.IsRule() {
+		return p.listMatches(behind, limit, wanted)
+	}
 	t := &p.listener.table
 	now := time.Now()
 	t.mu.Lock()
@@ -116,12 +123,15 @@ var (
 	ErrListedDevice = errors.New("the probe's configuration requires this device")
 )
 
-// Forget makes the probe ignore a device until the device sends a message again or reports that it is online.
+// Forget makes the probe ignore a device until the device sends a message again or reports that it is online. A rule
+// ignores the device until its value is good.
 func (p *Probe) Forget(name string) error {
 	t := &p.listener.table
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch d := t.all[name]; {
+	case p.IsRule():
+		return p.forgetValues(t, name)
 	case slices.Contains(p.Devices, name):
 		return fmt.Errorf("forget %.100q: %w", name, ErrListedDevice)
 	case d == nil:

@@ -35,6 +35,9 @@ type deviceTable struct {
 	removed  []string // devices that were forgotten since the last run
 	unclear  string   // the last state message that was not understood
 	last     []string // names in the last result
+
+	appended int // devices that were appended to the file since it was written whole
+	rule     ruleTable
 }
 
 // device is a known device, or one required by the configuration. Its exported fields are stored.
@@ -47,13 +50,24 @@ type device struct {
 	Longer   bool          `json:"longer,omitempty"`   // was offline before it became known
 	Retained bool          `json:"retained,omitempty"` // had a retained message, so there should be one
 	Unheard  bool          `json:"unheard,omitempty"`  // not even a retained message was received
+	Value    *observation  `json:"value,omitempty"`    // only in the table of a rule
 
 	named   bool         // listed in the configuration
 	fresh   bool         // sent a message on the current connection
 	seen    bool         // a live or retained message arrived on the current connection
 	gaps    [7]uint32    // last intervals between messages in ms, oldest first; 0 if unknown
 	unclear bool         // its state message was not understood
+	step    uint8        // see noteAbsence
 	stored  durableState // as last written to the file
+}
+
+// clone returns a copy that shares no memory with d.
+func (d *device) clone() device {
+	c := *d
+	if d.Value != nil {
+		c.Value = new(*d.Value)
+	}
+	return c
 }
 
 // addGap records an interval between two messages, and drops the oldest recorded interval.

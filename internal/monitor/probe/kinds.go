@@ -101,6 +101,13 @@ func kinds() map[string]kind {
 			names:         []string{"devices", "granted_qos"},
 			needsSettings: true,
 		},
+		KindValue: {
+			about:         "alert when a value of a device crosses a limit, has a certain state, or is not updated",
+			run:           value,
+			phases:        []Phase{Subscribe},
+			names:         []string{"granted_qos"},
+			needsSettings: true,
+		},
 		"online": {
 			about:         "check that the retained state message of each device says that it is online",
 			run:           online,

@@ -140,14 +140,15 @@ func (p *Probe) saysOffline(text string) (bool, error) {
 		return false, nil
 	}
 	if o, ok := v.(map[string]any); ok {
-		v = cmp.Or(o["state"], o["status"], o["online"], v)
+		v = cmp.Or(o["state"], o["status"], o["online"], o["value"], v)
 	}
 	// Common wills are offline (Tasmota, ESPHome, zigbee2mqtt, Home Assistant), false (Shelly), disconnected and lost
-	// (Homie), connection lost (ESPEasy) and 0 (mqtt-smarthome). A sleeping Homie device counts as online.
+	// (Homie), connection lost (ESPEasy) and 0 (mqtt-smarthome). Frigate says stopped when it shuts down, and
+	// Z-Wave JS UI says dead of a node. A device that sleeps (Homie) or is asleep (Z-Wave) counts as online.
 	switch strings.ToLower(strings.TrimSpace(fmt.Sprint(v))) {
-	case "offline", "false", "0", "disconnected", "lost", "connection lost", "unavailable", "not_available", "dead", "down":
+	case "offline", "false", "0", "disconnected", "lost", "connection lost", "unavailable", "not_available", "dead", "down", "stopped":
 		return true, nil
-	case "online", "true", "1", "2", "connected", "ready", "init", "sleeping", "alert", "available", "alive", "up":
+	case "online", "true", "1", "2", "connected", "ready", "init", "sleeping", "alert", "available", "alive", "up", "asleep", "awake":
 		return false, nil
 	}
 	return false, fmt.Errorf("%.40q", text)
@@ -178,6 +179,7 @@ func (r *Run) checkStates(t *deviceTable, now time.Time) error {
 			offline = append(offline, name)
 			d.Reported = true
 		}
+		t.noteAbsence(d, away, r.Silent, now)
 	}
 	r.Result.Values["devices_offline"] = float64(len(offline))
 	back, err := t.reportChanges(r, there, "online again")

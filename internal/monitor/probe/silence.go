@@ -11,8 +11,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// deviceListener contains what a probe of the kind silence or online keeps between runs: a connection that receives
-// messages continuously, and the known devices.
+// deviceListener contains what a probe of the kind silence, online or value keeps between runs: a connection that
+// receives messages continuously, and the known devices.
 type deviceListener struct {
 	table deviceTable
 
@@ -59,16 +59,14 @@ func (t *deviceTable) noteMessage(name string, at time.Time, retained bool) {
 // keepListening connects if the probe has no connection, and reports whether it made a new connection. It returns an
 // error if the connection has broken since the last run.
 func (r *Run) keepListening(ctx context.Context, hear messageHandler) (fresh bool, err error) {
+	if err := r.takeEnd(); err != nil {
+		r.enter(Response)
+		return false, err
+	}
 	e := &r.Probe.listener
 	e.mu.Lock()
 	running := e.running
-	ended := e.ended
-	e.ended = nil
 	e.mu.Unlock()
-	if ended != nil {
-		r.enter(Response)
-		return false, fmt.Errorf("since the last run: %w", ended)
-	}
 	if !running {
 		if err := r.listen(ctx, e, hear); err != nil {
 			return false, err
@@ -76,6 +74,19 @@ func (r *Run) keepListening(ctx context.Context, hear messageHandler) (fresh boo
 	}
 	r.enter(Response)
 	return !running, nil
+}
+
+// takeEnd returns an error if the connection has broken since the last run.
+func (r *Run) takeEnd() error {
+	e := &r.Probe.listener
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	ended := e.ended
+	e.ended = nil
+	if ended == nil {
+		return nil
+	}
+	return fmt.Errorf("since the last run: %w", ended)
 }
 
 // takeDecryptError returns a failure if a message that arrived since the last run could not be decrypted.
@@ -106,7 +117,11 @@ func (r *Run) listen(ctx context.Context, e *deviceListener, hear messageHandler
 	if e.running { // a concurrent run was faster
 		return nil
 	}
-	e.table.begin(time.Now(), filter, r.Devices)
+	if r.IsRule() {
+		e.table.begin(time.Now(), ruleFilter, nil)
+	} else {
+		e.table.begin(time.Now(), filter, r.Devices)
+	}
 	r.kept = true
 	listening, stop := context.WithCancel(context.Background())
 	e.stop = stop
@@ -168,6 +183,7 @@ func (r *Run) checkSilence(t *deviceTable, now time.Time) error {
 			silent = append(silent, name)
 			d.Reported = true
 		}
+		t.noteSilence(d, quiet, r.Silent, now)
 		there++
 	}
 	r.Result.Values["devices_silent"] = float64(len(silent))

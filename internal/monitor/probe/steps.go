@@ -13,6 +13,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/encryption"
 	"github.com/myelin-mqtt/myelin/internal/base/probeid"
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	"github.com/myelin-mqtt/myelin/internal/dial/raw"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -235,7 +236,8 @@ func (r *Run) noteBody(b []byte) {
 	f.Text = string(b)
 	f.Payload = decodePayload(f.Text)
 	if r.device == nil {
-		r.values("payload", f.Payload, 0)
+		r.values("payload", f.Payload, 0, false) // first, so that states cannot take the room of numbers
+		r.values("payload", f.Payload, 0, true)
 	}
 }
 
@@ -247,19 +249,21 @@ func decodePayload(text string) (v any) {
 	return v
 }
 
-// values records the numbers in a JSON value by their path.
-func (r *Run) values(path string, v any, depth int) {
-	switch v := v.(type) {
-	case float64:
-		if len(r.Result.Values) < maxValues {
-			r.Result.Values[path] = v
-		}
-	case map[string]any:
-		for _, k := range slices.Sorted(maps.Keys(v)) {
+// values records the numbers in a JSON value by their path. With states, it also records what stands for a number,
+// such as true, "ON" and "21.5".
+func (r *Run) values(path string, v any, depth int, states bool) {
+	if object, is := v.(map[string]any); is {
+		for _, k := range slices.Sorted(maps.Keys(object)) {
 			if depth < 4 && !strings.Contains(k, ".") {
-				r.values(path+"."+k, v[k], depth+1)
+				r.values(path+"."+k, object[k], depth+1, states)
 			}
 		}
+		return
+	}
+	_, isNumber := v.(float64)
+	x, skipped := reading.Number(v)
+	if skipped == "" && (isNumber || states) && len(r.Result.Values) < maxValues {
+		r.Result.Values[path] = x
 	}
 }
 

@@ -40,20 +40,19 @@ func watch(ctx context.Context, r *Run) error {
 	t := &r.Probe.listener.table
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.since = cmp.Or(t.since, r.created) // the broker has watched the device before the first run
 	d := t.watched(r.oneDevice, now)
 	t.noteSighting(r.oneDevice, d, &x, now)
 	gone := t.time(now) - d.Listened - now.Sub(cmp.Or(x.At, now))
 	if !x.Present && !x.Covered && gone > r.Silent {
 		d.Reported = true
 	}
+	t.noteAbsence(d, t.time(now)-d.Listened, r.Silent, now)
 	return r.reportWatch(t, d, &x)
 }
 
-// watched returns the only device of a watch, and starts the listening time if necessary. mu is held.
+// watched returns the only device of a watch. mu is held.
 func (t *deviceTable) watched(name string, now time.Time) *device {
-	if t.since.IsZero() {
-		t.since = now
-	}
 	t.filter = cmp.Or(t.filter, "-") // a table without a filter is not stored
 	d := t.all[name]
 	if d == nil {

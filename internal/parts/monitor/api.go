@@ -28,6 +28,8 @@ type API struct {
 	Sight func(ctx context.Context, id string, limit time.Duration) (probe.Sighting, error)
 	// IEEEAddress returns the address of a watched Zigbee device, or "" for another device. The devices part sets it.
 	IEEEAddress func(ctx context.Context, id string) (string, error)
+	// DeviceAt finds the device that matches a rule; see monitor.Broker. The devices part sets it too.
+	DeviceAt func(ctx context.Context, name, topic string) (id string)
 
 	standalone bool // the program has no broker
 	published  bool // other machines may see the status page

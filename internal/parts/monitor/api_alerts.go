@@ -31,6 +31,7 @@ type AlertInfo struct {
 	Reason string    `json:"quiet_reason,omitempty" wide:"1" doc:"Why no notifications are sent: silence, maintenance or alert (another one explains it)."`
 	Until  time.Time `json:"quiet_until,omitzero" wide:"1" doc:"End of the silence."`
 	By     string    `json:"quiet_alert,omitempty" wide:"1" doc:"Name of the alert that explains it."`
+	Concerned
 }
 
 func alerts(_ context.Context, m Monitoring, _ *api.None) (page api.Page[AlertInfo], err error) {
@@ -50,6 +51,7 @@ func alerts(_ context.Context, m Monitoring, _ *api.None) (page api.Page[AlertIn
 			Until:    why.Until,
 			By:       why.Cause,
 		}
+		x.Concerned = m.concernedBy(a.Probe, a.Finding)
 		if a.Firing() {
 			x.State = alert.Firing
 			x.Notified = a.To

@@ -17,16 +17,17 @@ type DeviceInfo struct {
 	Device   string    `json:"device"`
 	Probe    string    `json:"probe"`
 	Location string    `json:"location"`
-	State    string    `json:"state" doc:"heard or silent, online or offline, or gone: forget-device or forget_after has removed it, and it is no longer counted."`
+	State    string    `json:"state" doc:"heard or silent, online or offline, matching (a probe of the kind value), or gone: forget-device or forget_after has removed it, and it is no longer counted."`
 	Heard    time.Time `json:"heard,omitzero" doc:"Time of its last message, without retained copies."`
 	Offline  time.Time `json:"offline_since,omitzero" doc:"When it went offline, or when the monitor first noticed that."`
 	Usual    int64     `json:"usual_period,omitempty" unit:"seconds" doc:"The median time between its last messages, in seconds."`
 	Limit    int64     `json:"limit,omitempty" unit:"seconds" doc:"How long it may be silent or offline, in seconds."`
 	Topic    string    `json:"topic,omitempty" wide:"1" doc:"Where it sends its messages. Absent if only an agent knows it."`
+	Words    string    `json:"words,omitempty" doc:"For the state matching: its values and their limits."`
 }
 
 func deviceInfo(d *monitor.Device) DeviceInfo {
-	return DeviceInfo{
+	x := DeviceInfo{
 		Device:   d.Device,
 		Probe:    d.Probe,
 		Location: d.Location,
@@ -36,7 +37,12 @@ func deviceInfo(d *monitor.Device) DeviceInfo {
 		Usual:    api.Seconds(d.Usual + time.Second/2),
 		Limit:    api.Seconds(d.Limit),
 		Topic:    d.Topic,
+		Words:    d.Words,
 	}
+	if d.State == probe.DeviceMatching {
+		x.Offline = time.Time{}
+	}
+	return x
 }
 
 type devicesIn struct {
@@ -57,7 +63,7 @@ func devices(_ context.Context, m Monitoring, in *devicesIn) (page api.Page[Devi
 	behind.Location = from[1]
 	behind.Device = from[2]
 	match := strings.ToLower(in.Match)
-	all := m.Monitor.Devices(behind, in.Limit+1, func(of series.Series, d *probe.DeviceState) bool {
+	all := m.Monitor.DevicesAndMatches(behind, in.Limit+1, func(of series.Series, d *probe.DeviceState) bool {
 		switch {
 		case in.Probe != "" && !alert.Like(in.Probe, of.Probe),
 			in.Location != "" && in.Location != of.Location,

@@ -31,6 +31,7 @@ type ProbeDetails struct {
 	Days        *int              `json:"certificate_days,omitempty" doc:"Days until then."`
 	Rules       []RuleInfo        `json:"rules" doc:"Alert rules and objectives that apply to it."`
 	Places      []PlaceInfo       `json:"places"`
+	RuleStatus
 }
 
 // RuleInfo is an alert rule or an objective.
@@ -88,6 +89,7 @@ func probeDetails(_ context.Context, m Monitoring, in *probeIn) (ProbeDetails, e
 		Assert:      d.Assert,
 		Rules:       []RuleInfo{},
 		Places:      []PlaceInfo{},
+		RuleStatus:  m.ruleStatuses()(d.Probe),
 	}
 	for _, p := range places {
 		y := PlaceInfo{Location: p.Location, State: p.state, Since: p.Since, Message: p.message(), End: d.Certificates[p.Location]}

@@ -20,12 +20,13 @@ type ProbeState struct {
 	Availability *float64          `json:"availability" doc:"Percentage of the runs in the last 24 hours that succeeded, without maintenance. 100 if there were none."`
 	Total        float64           `json:"total_ms" doc:"Duration of the last run in milliseconds, if it succeeded."`
 	Days         *int              `json:"certificate_days,omitempty" wide:"1" doc:"Days until the server's certificate expires, at the last run."`
-	Message      string            `json:"message,omitempty" doc:"Why the last run failed, or since when the probe is stale."`
+	Message      string            `json:"message,omitempty" doc:"Why the last run failed, since when the probe is stale, or what the kind value has found."`
 	Description  string            `json:"description,omitempty" wide:"1"`
 	Kind         string            `json:"kind" wide:"1"`
 	Target       string            `json:"target" wide:"1"`
 	Labels       map[string]string `json:"labels,omitempty" wide:"1"`
 	Maintained   bool              `json:"maintained" wide:"1" doc:"It is in maintenance: no notifications are sent."`
+	RuleStatus
 }
 
 // InWords returns the state as a table row, in which the availability is blank if the probe has not run for a day. JSON
@@ -48,6 +49,7 @@ func probes(ctx context.Context, m Monitoring, _ *api.None) (page api.Page[Probe
 	if err != nil || ctx.Err() != nil {
 		return page, errors.Join(err, ctx.Err())
 	}
+	statusOf := m.ruleStatuses()
 	for _, x := range m.Monitor.States() {
 		one := ProbeState{
 			Probe:       x.Probe,
@@ -56,6 +58,7 @@ func probes(ctx context.Context, m Monitoring, _ *api.None) (page api.Page[Probe
 			Target:      x.Target,
 			Labels:      x.Labels,
 			Maintained:  x.Maintained,
+			RuleStatus:  statusOf(x.Probe),
 		}
 		for _, p := range placesOf(&x, now) {
 			y := one
@@ -66,6 +69,9 @@ func probes(ctx context.Context, m Monitoring, _ *api.None) (page api.Page[Probe
 			if p.Last != nil {
 				y.Last = p.Last.Scheduled
 				y.Days = daysUntil(p.Last.CertificateEnd, p.Last.Start)
+			}
+			if p.state == stateOK && x.Kind == probe.KindValue {
+				y.Message = p.Last.Message
 			}
 			if p.state == stateOK {
 				took, _ := p.Last.Took(probe.Total)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/monitor/alert"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
@@ -30,6 +31,7 @@ type ProblemInfo struct {
 	At          time.Time         `json:"notified_at,omitzero" wide:"1" doc:"When a notification last arrived."`
 	Quiet       bool              `json:"quiet" wide:"1" doc:"No notifications are sent, because the probe is in maintenance, or each of its alerts is silenced or explained by another one."`
 	Alerts      []string          `json:"alerts,omitempty" wide:"1" doc:"Names of the firing alerts."`
+	Concerned
 }
 
 const (
@@ -48,9 +50,12 @@ func problems(_ context.Context, m Monitoring, _ *api.None) (page api.Page[Probl
 	now := time.Now()
 	for _, x := range m.Monitor.States() {
 		if p, is := problemWith(&x, firing[x.Probe], now, m.Alerts.Quiet); is {
+			var finding *probe.Finding
 			for _, a := range firing[x.Probe] {
+				finding = cmp.Or(finding, a.Finding)
 				p.Undelivered = append(p.Undelivered, undelivered[a.Key]...)
 			}
+			p.Concerned = m.concernedBy(x.Probe, finding)
 			slices.Sort(p.Undelivered)
 			p.Undelivered = slices.Compact(p.Undelivered)
 			p.Notified = slices.DeleteFunc(p.Notified, func(way string) bool { return slices.Contains(p.Undelivered, way) })

@@ -13,6 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/parts/users"
 	"github.com/myelin-mqtt/myelin/internal/server/accounts"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
@@ -100,12 +101,19 @@ type StoredProbe struct {
 	Publish   string   `json:"publish,omitempty" wide:"1"`
 	Subscribe string   `json:"subscribe,omitempty"`
 	Silent    float64  `json:"silent_ms,omitempty" wide:"1" doc:"How long a device may be silent or offline."`
-	Device    string   `json:"device,omitempty" wide:"1" doc:"The user whose device it watches."`
+	Device    string   `json:"device,omitempty" wide:"1" doc:"The user whose device it watches. For the kind value: the ID of its device."`
 	Username  string   `json:"username,omitempty" wide:"1"`
 	Retained  bool     `json:"retained,omitempty" wide:"1"`
 	Insecure  bool     `json:"insecure,omitempty" wide:"1"`
 	Secrets   []string `json:"secrets,omitempty" wide:"1" doc:"The parameters whose stored values are not shown, or only in part."`
 	Unused    string   `json:"unused,omitempty" doc:"Why it does not run. Absent: it runs."`
+	Field     []string `json:"field,omitempty" wide:"1"`
+	Above     *float64 `json:"above,omitempty" wide:"1"`
+	Below     *float64 `json:"below,omitempty" wide:"1"`
+	Is        string   `json:"is,omitempty" wide:"1"`
+	For       float64  `json:"for_ms,omitempty" wide:"1" doc:"How long a value must be above, below or equal before it matches."`
+	Severity  string   `json:"severity,omitempty" wide:"1" doc:"Absent: critical."`
+	RuleStatus
 }
 
 func storedProbeOf(p monitor.StoredProbe, unused error) StoredProbe {
@@ -115,6 +123,8 @@ func storedProbeOf(p monitor.StoredProbe, unused error) StoredProbe {
 		Silent: api.Milliseconds(p.Silent), Device: p.Device, Username: p.Username, Retained: p.Retained, Insecure: p.Insecure,
 		Secrets: namesOf(map[string]bool{"target": target != p.Target, "payload": p.Message != "", "password": p.Password != ""}),
 		Unused:  api.ProblemOf(unused).Detail,
+		Field:   p.Field, Above: p.Above, Below: p.Below, Is: p.Is, For: api.Milliseconds(p.For), Severity: p.Severity,
+		RuleStatus: RuleStatus{Condition: p.Condition()},
 	}
 }
 
@@ -126,36 +136,55 @@ func namesOf(set map[string]bool) []string {
 
 func storedProbes(_ context.Context, w watcher, _ *api.None) (page api.Page[StoredProbe], _ error) {
 	unused := w.monitor.Refresh().Probes
+	statusOf := Monitoring{Monitor: w.monitor.Monitor, Alerts: w.monitor.Alerts}.ruleStatuses()
 	for _, p := range w.Probes.All() {
-		page.Items = append(page.Items, storedProbeOf(p, unused[p.Name]))
+		x := storedProbeOf(p, unused[p.Name])
+		if x.Unused == "" {
+			x.RuleStatus = statusOf(p.Name)
+		}
+		page.Items = append(page.Items, x)
 	}
 	return page, nil
 }
 
 type newProbeIn struct {
 	Name      string          `json:"name" use:"argreq" doc:"Name of the probe."`
-	Kind      string          `json:"kind,omitempty" def:"roundtrip" enum:"roundtrip,connect,publish,subscribe,request,qos,retained,session,shared,will,tls,silence,online" doc:"What to test."`
+	Kind      string          `json:"kind,omitempty" def:"roundtrip" enum:"roundtrip,connect,publish,subscribe,request,qos,retained,session,shared,will,tls,silence,online,value" doc:"What to test."`
 	Target    serverURL       `json:"target,omitempty" doc:"URL of the server, such as mqtts://broker.example. Empty: this broker."`
-	Interval  string          `json:"interval,omitempty" def:"1m" doc:"Time between two runs."`
+	Interval  string          `json:"interval,omitempty" doc:"Time between two runs. Empty: 1m, or 10s for the kind value."`
 	Publish   string          `json:"publish,omitempty" doc:"Topic to publish to. Empty: one for each run."`
 	Subscribe string          `json:"subscribe,omitempty" doc:"Topic filter to subscribe to. Empty: the topic that it publishes to."`
 	Payload   string          `json:"payload,omitempty" doc:"The message to publish."`
 	Retained  bool            `json:"retained,omitempty" doc:"For the kind subscribe: take the retained message."`
-	Silent    string          `json:"silent,omitempty" doc:"For the kinds silence and online: how long a device may be silent or offline, such as 10m."`
-	Device    string          `json:"device,omitempty" doc:"For the kinds silence and online: all topics belong to this one device."`
+	Silent    string          `json:"silent,omitempty" doc:"For the kinds silence and online: how long a device may be silent or offline, such as 10m. For the kind value: how long a value may go without an update."`
+	Device    string          `json:"device,omitempty" doc:"For the kinds silence, online and value: all topics belong to this one device."`
 	Username  string          `json:"username,omitempty" doc:"User name. Empty: none, or at this broker that of its monitor."`
 	Password  api.SecretParam `json:"password,omitempty" doc:"Password."`
 	Insecure  bool            `json:"insecure,omitempty" doc:"Accept any certificate."`
+	Field     []string        `json:"field,omitempty" doc:"For the kind value: path of a value, such as ENERGY.Power. Empty: the whole payload. * goes with is alarm, or is low battery."`
+	Above     string          `json:"above,omitempty" doc:"For the kind value: alert if the value is above this number."`
+	Below     string          `json:"below,omitempty" doc:"For the kind value: alert if the value is below this number."`
+	Is        string          `json:"is,omitempty" doc:"For the kind value: alert if the value is this, such as true."`
+	For       string          `json:"for,omitempty" doc:"With above, below or is: how long that must last, such as 10m. Empty: alert at once."`
+	Severity  string          `json:"severity,omitempty" doc:"For the kind value: critical or warning. Empty: critical."`
 }
 
 func (in *newProbeIn) probe() (monitor.StoredProbe, error) {
 	interval, err := duration("interval", in.Interval)
 	silent, err2 := duration("silent", in.Silent)
+	lasting, err3 := duration("for", in.For)
+	above, err4 := limit("above", in.Above)
+	below, err5 := limit("below", in.Below)
+	usual := time.Minute
+	if in.Kind == probe.KindValue {
+		usual = monitor.RuleInterval
+	}
 	return monitor.StoredProbe{
-		Name: in.Name, Kind: in.Kind, Target: string(in.Target), Interval: cmp.Or(interval, time.Minute), Publish: in.Publish,
+		Name: in.Name, Kind: in.Kind, Target: string(in.Target), Interval: cmp.Or(interval, usual), Publish: in.Publish,
 		Subscribe: in.Subscribe, Message: in.Payload, Retained: in.Retained, Silent: silent, Device: in.Device,
 		Username: in.Username, Password: string(in.Password), Insecure: in.Insecure,
-	}, cmp.Or(err, err2)
+		Field: in.Field, Above: above, Below: below, Is: in.Is, For: lasting, Severity: in.Severity,
+	}, cmp.Or(err, err2, err3, err4, err5)
 }
 
 func testProbe(ctx context.Context, w watcher, in *newProbeIn) (RunInfo, error) {

@@ -95,7 +95,7 @@ func (x *probeRun) registerProbe(c *cobra.Command) {
 	g := cli.NewGroup(c, "What is tested")
 	k.Kind = "roundtrip"
 	x.qos = 1
-	g.Choice(&k.Kind, probe.Kinds(), "kind", "", "`kind` of probe; --kinds lists them")
+	g.Choice(&k.Kind, commandKinds(), "kind", "", "`kind` of probe; --kinds lists them")
 	g.Toggle(&x.kinds, "kinds", "", "list the kinds of probes")
 	g.File(&x.file, "file", "f", "YAML `file` that describes the probe, instead of flags; a URL overrides its target")
 	g.Text(&k.Publish, "topic", "t", "`topic` to publish to (default: unique to the run)")
@@ -135,6 +135,11 @@ func (x *probeRun) registerRuns(g cli.FlagGroup) {
 	g.Exclude("json", "nagios", "watch")
 }
 
+// commandKinds returns the kinds that the command runs. A rule has no result but its alert, so it needs a monitor.
+func commandKinds() []string {
+	return slices.DeleteFunc(probe.Kinds(), func(kind string) bool { return kind == probe.KindValue })
+}
+
 // threshold is the limit for the duration of a phase.
 type threshold struct {
 	phase probe.Phase
@@ -165,7 +170,7 @@ func readTimeout(s string) (threshold, error) {
 func (x *probeRun) run(ctx context.Context, t cli.Tester) error {
 	x.Tester = t
 	if x.kinds {
-		for _, k := range probe.Kinds() {
+		for _, k := range commandKinds() {
 			if _, err := fmt.Fprintf(x.Out, "%-11s %s\n", k, probe.About(k)); err != nil {
 				return err
 			}
@@ -184,6 +189,9 @@ func (x *probeRun) run(ctx context.Context, t cli.Tester) error {
 		return x.setupFailed(err)
 	}
 	defer p.Close()
+	if p.IsRule() {
+		return x.setupFailed(cli.Usage("only the monitor runs the kind value", "`myelin ctl probe check` tries such a rule"))
+	}
 	if x.screen = x.watch && x.Colour; !x.screen {
 		return x.runs(ctx, p)
 	}

@@ -56,6 +56,9 @@ func auditProbe(p monitor.StoredProbe) string {
 			text += fmt.Sprintf(", %s %q", x[0], x[1])
 		}
 	}
+	if condition := p.Condition(); condition != "" {
+		text += ", when " + condition
+	}
 	return text
 }
 

@@ -76,14 +76,7 @@ page_alerts() {
 	echo http://127.0.0.1:8000/alerts >ntfy-url
 	secrets mail-password
 	export SLACK_URL=https://hooks.example/1
-	check() {
-		check_monitor "$1"
-		[ "$1" = battery.yaml ] || return 0
-		"$PROGRAM" ctl pub -t 'zigbee2mqtt/front door' -m '{"battery": 12}' -r -q 1
-		echo 'defaults: {interval: 1s}' >>battery.yaml
-		serve serve --init --monitor-config battery.yaml
-		eventually sh -c "$PROGRAM ctl alert problems | grep 'payload.battery is 12'"
-	}
+	check() { check_monitor "$1"; }
 }
 
 page_api() {

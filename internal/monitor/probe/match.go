@@ -1,0 +1,235 @@
+package probe
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"hash/fnv"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
+)
+
+const (
+	// MaxListed is the number of matches that a Finding lists.
+	MaxListed = 20
+	// maxInSentence is the number of matches that a sentence describes.
+	maxInSentence = 3
+	// endedListed is how long runs list a match that has ended. One run would not do: it may be a run by hand, whose
+	// result reaches no alert.
+	endedListed = time.Minute
+
+	// NoValueSeen describes a rule that has never received a value that it covers.
+	NoValueSeen = "no value seen yet"
+)
+
+// Match is a value of a device that a rule objects to.
+type Match struct {
+	Device   string    `json:"device"`
+	DeviceID string    `json:"device_id,omitempty"` // in the list of devices, if known
+	Topic    string    `json:"topic"`
+	Field    string    `json:"field,omitempty"`
+	Value    string    `json:"value,omitempty"`
+	Words    string    `json:"words"` // such as "Temperature is -9.5 °C, above -15"
+	Since    time.Time `json:"since"`
+	Until    time.Time `json:"until,omitzero"` // set once the match has ended
+
+	noted time.Time // when the match was ended
+}
+
+// String returns the device and the words.
+func (m Match) String() string { return m.Device + ": " + m.Words }
+
+// Finding is what a rule has found.
+type Finding struct {
+	Severity string `json:"severity"`
+	// Seen is false if the rule has never received a value that it covers.
+	Seen bool `json:"seen"`
+	// Devices counts the devices that match. Matches lists the newest matches first, and may omit the older ones.
+	Devices int     `json:"devices"`
+	Matches []Match `json:"matches,omitempty"`
+	// Since is when the oldest match began.
+	Since time.Time `json:"since,omitzero"`
+	// Fingerprint changes when a match begins or ends.
+	Fingerprint string `json:"fingerprint,omitempty"`
+	// Ended lists the matches that have just ended, newest first.
+	Ended []Match `json:"ended,omitempty"`
+}
+
+// Sentence describes the newest matches. It is empty if the rule has seen values, and none matches.
+func (f *Finding) Sentence() string {
+	if len(f.Matches) == 0 && !f.Seen {
+		return NoValueSeen
+	}
+	var parts []string
+	for _, m := range f.Matches[:min(len(f.Matches), maxInSentence)] {
+		parts = append(parts, m.String())
+	}
+	if len(f.Matches) > maxInSentence {
+		parts = append(parts, "and more")
+	}
+	if f.Devices > 1 {
+		return fmt.Sprintf("%d devices: %s", f.Devices, strings.Join(parts, "; "))
+	}
+	return strings.Join(parts, "; ")
+}
+
+// Finding returns the present state of a rule, with at most limit matches.
+func (p *Probe) Finding(limit int) *Finding {
+	t := &p.listener.table
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return p.finding(t, limit)
+}
+
+// finding implements Finding. The table is locked.
+func (p *Probe) finding(t *deviceTable, limit int) *Finding {
+	f := &Finding{Severity: p.Severity, Seen: t.rule.Seen == p.scope}
+	var matched []*device
+	names := map[string]bool{}
+	sum := uint64(0) // does not depend on the order
+	for key, d := range t.all {
+		if d.Value.Matched {
+			matched = append(matched, d)
+			names[d.Value.Device] = true
+			h := fnv.New64a()
+			_, _ = h.Write([]byte(key)) // never fails
+			sum += h.Sum64()
+		}
+	}
+	if len(matched) == 0 {
+		return f
+	}
+	slices.SortFunc(matched, func(a, b *device) int {
+		if a.Away != b.Away {
+			return cmp.Compare(b.Away, a.Away)
+		}
+		return cmp.Or(cmp.Compare(a.Value.Topic, b.Value.Topic), cmp.Compare(a.Value.Field, b.Value.Field))
+	})
+	f.Devices = len(names)
+	f.Since = time.UnixMilli(matched[len(matched)-1].Away).UTC()
+	f.Fingerprint = strconv.FormatUint(sum, 16)
+	for _, d := range matched[:min(len(matched), limit)] {
+		f.Matches = append(f.Matches, p.matchOf(d))
+	}
+	return f
+}
+
+// report adds the rule's Finding to the result, and discards what was collected for this run. The table is locked.
+func (r *Run) report(t *deviceTable, now time.Time) {
+	f := r.finding(t, MaxListed)
+	t.rule.ended = slices.DeleteFunc(t.rule.ended, func(m Match) bool { return now.Sub(m.noted) > endedListed })
+	f.Ended = slices.Clone(t.rule.ended)
+	r.Result.Finding = f
+	r.Result.Message = f.Sentence()
+	r.Result.Values["devices_matching"] = float64(f.Devices)
+	if t.rule.unread > 0 {
+		r.Result.Values["messages_too_large"] = float64(t.rule.unread)
+	}
+	t.rule.unread = 0
+	t.rule.cleared = nil
+	t.removed = nil
+}
+
+// identifyDevices adds the IDs of the devices to the matches in the result. It asks once for each match.
+func (r *Run) identifyDevices(ctx context.Context, t *deviceTable) {
+	if r.identify == nil {
+		return
+	}
+	for i := range r.Result.Finding.Matches {
+		m := &r.Result.Finding.Matches[i]
+		t.mu.Lock()
+		d := t.all[keyOf(reading.Quantity{Filter: reading.FilterOf(m.Topic), Field: m.Field})]
+		isNew := d != nil && !d.Value.identified
+		t.mu.Unlock()
+		if !isNew || m.DeviceID != "" {
+			continue
+		}
+		m.DeviceID = r.identify(ctx, m.Device, m.Topic) // it may list the devices of this probe
+		t.mu.Lock()
+		d.Value.ID = m.DeviceID
+		d.Value.identified = true
+		t.mu.Unlock()
+	}
+}
+
+// keyOf returns the key of a quantity in the table. No topic contains U+0000 [MQTT-4.7.3-2].
+func keyOf(q reading.Quantity) string { return q.Filter + "\x00" + q.Field }
+
+// listMatches returns a state for each device that matches the rule, in the manner of ListDevices.
+func (p *Probe) listMatches(behind string, limit int, wanted func(*DeviceState) bool) (all []DeviceState) {
+	matches := p.Finding(maxDevices).Matches
+	slices.SortStableFunc(matches, func(a, b Match) int { return cmp.Compare(a.Device, b.Device) })
+	for _, m := range matches {
+		s := DeviceState{Device: m.Device, State: DeviceMatching, Since: m.Since, Topic: m.Topic, Words: m.Words}
+		if n := len(all); n > 0 && all[n-1].Device == m.Device {
+			all[n-1].Words += "; " + m.Words
+		} else if m.Device > behind && n < limit && wanted(&s) {
+			all = append(all, s)
+		}
+	}
+	return all
+}
+
+func (p *Probe) matchOf(d *device) Match {
+	o := d.Value
+	return Match{
+		Device:   o.Device,
+		DeviceID: cmp.Or(p.deviceID, o.ID),
+		Topic:    o.Topic,
+		Field:    o.Field,
+		Value:    o.Bad,
+		Words:    p.badWords(o),
+		Since:    time.UnixMilli(d.Away).UTC(),
+	}
+}
+
+// badWords says what is wrong with a value.
+func (p *Probe) badWords(o *observation) string {
+	name := label(o.quantity())
+	if p.Silent > 0 {
+		if o.Field == "" {
+			name = p.subject()
+		}
+		return fmt.Sprintf("no %s has come for %s", name, exactly(p.Silent))
+	}
+	var limit string
+	x, _ := reading.Number(o.Bad)
+	state := o.withUnit(o.Bad)
+	switch {
+	case o.Bad == "" && p.hasAnyField():
+		state = map[string]string{IsAlarm: "true", IsLowBattery: "low"}[p.Is]
+	case o.Bad == "":
+		state = p.badValues()
+	case p.hasLimit():
+		limit = p.crossed(x)
+	case p.Is == IsLowBattery && p.hasAnyField() && name != "battery_low":
+		state = o.Bad + " %"
+		limit = "which is low"
+	}
+	if o.GoodAt != 0 {
+		name += " was "
+		state += " for " + roughly(time.Duration(o.GoodAt-o.BadAt)*time.Millisecond)
+	} else {
+		name += " is "
+	}
+	if limit != "" {
+		state += ", " + limit
+	}
+	return name + state
+}
+
+// goodWords describes the value that has ended a match.
+func (p *Probe) goodWords(o *observation) string {
+	return label(o.quantity()) + " is " + cmp.Or(o.withUnit(o.Good), "back to normal")
+}
+
+func (o *observation) withUnit(text string) string {
+	if text == "" || o.Unit == "" {
+		return text
+	}
+	return text + " " + o.Unit
+}

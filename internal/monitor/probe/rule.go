@@ -1,0 +1,302 @@
+package probe
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
+)
+
+// A rule is a probe of the kind "value". This file checks its settings, judges one value, and has its words.
+
+const (
+	// KindValue is the kind of a rule.
+	KindValue = "value"
+	// AnyField, as the only Field, selects the fields by their meaning. Is must then be IsAlarm or IsLowBattery.
+	AnyField     = "*"
+	IsAlarm      = "alarm"
+	IsLowBattery = "low battery"
+)
+
+// maxFields limits the fields of a rule.
+const maxFields = 100
+
+// chargedBattery is the level, in percent, that a low battery must exceed to recover. The level of a weak battery rises
+// and falls with the temperature.
+const chargedBattery = reading.LowBattery + 10
+
+// IsRule reports whether the probe judges the values of devices.
+func (c *Check) IsRule() bool { return c.Kind == KindValue }
+
+func (c *Check) hasLimit() bool { return c.Above != nil || c.Below != nil }
+
+func (c *Check) hasAnyField() bool { return slices.Contains(c.Field, AnyField) }
+
+// rule checks the settings of a rule, or that another kind has none of them.
+func (b *builder) rule() {
+	p := b.p
+	if !p.IsRule() {
+		b.refuse("requires the kind value", "`kind: value` with `field` and `silent` finds a value that is not updated", []setting{
+			{"field", len(p.Field) > 0}, {"above", p.Above != nil}, {"below", p.Below != nil}, {"is", p.Is != ""}, {"for", p.For != 0},
+			{"severity", p.Severity != ""},
+		})
+		return
+	}
+	b.refuse("does not apply to the kind value", "", []setting{
+		{"publish", p.Publish != ""}, {"message", p.Message+p.MessageFile+p.MessageJSON != ""}, {"devices", len(p.Devices) > 0},
+		{"listen", p.Listen != 0},
+	})
+	if p.Subscribe == "" {
+		b.fault("subscribe", "for example tele/+/SENSOR", "the kind value requires the topic of the values")
+	}
+	p.Severity = cmp.Or(p.Severity, "critical")
+	if p.Severity != "critical" && p.Severity != "warning" {
+		b.fault("severity", "use warning or critical", "unknown severity %.100q", p.Severity)
+	}
+	p.scope = fmt.Sprintf("%q %q", p.Subscribe, p.Field)
+	if p.hasAnyField() {
+		p.scope += " " + p.Is
+	}
+	b.ruleFields()
+	b.ruleCondition()
+}
+
+// setting tells whether a key of a Check is set.
+type setting struct {
+	key   string
+	isSet bool
+}
+
+// refuse adds a fault for each of the settings that is set.
+func (b *builder) refuse(why, hint string, all []setting) {
+	for _, s := range all {
+		if s.isSet {
+			b.fault(s.key, hint, "%s", why)
+		}
+	}
+}
+
+func (b *builder) ruleFields() {
+	p := b.p
+	hasMeaning := p.Is == IsAlarm || p.Is == IsLowBattery
+	switch {
+	case len(p.Field) > maxFields:
+		b.fault("field", "", "a rule has at most %d fields", maxFields)
+	case slices.ContainsFunc(p.Field, func(f string) bool { return f == "" || len(f) > reading.MaxName }):
+		b.fault("field", "leave it out if the value is the whole payload", "must have 1 to %d bytes", reading.MaxName)
+	case p.hasAnyField() && (len(p.Field) > 1 || !hasMeaning):
+		b.fault("field", "or name the field, such as ENERGY.Power",
+			"%s stands alone, and requires `is: %s` or `is: %s`", AnyField, IsAlarm, IsLowBattery)
+	case !p.hasAnyField() && strings.Contains(strings.Join(p.Field, ""), AnyField):
+		b.fault("field", "list each field, such as DS18B20-1.Temperature", "has no wildcards")
+	}
+}
+
+func (b *builder) ruleCondition() {
+	p := b.p
+	const hint = "add a rule for each condition"
+	isFinite := func(x *float64) bool { return x == nil || (!math.IsNaN(*x) && !math.IsInf(*x, 0)) }
+	switch {
+	case !p.hasLimit() && p.Is == "" && p.Silent == 0:
+		b.fault("kind", "for example `above: -15`, `is: true` or `silent: 15m`", "the kind value requires above, below, is or silent")
+	case p.Is != "" && p.hasLimit():
+		b.fault("is", hint, "cannot be combined with above or below")
+	case p.Silent != 0 && (p.hasLimit() || p.Is != ""):
+		b.fault("silent", hint, "cannot be combined with above, below or is")
+	case p.Silent != 0 && p.For != 0:
+		b.fault("for", "", "cannot be combined with silent, which is the time without a value")
+	case !isFinite(p.Above):
+		b.fault("above", "", "must be a finite number")
+	case !isFinite(p.Below):
+		b.fault("below", "", "must be a finite number")
+	case p.Above != nil && p.Below != nil && *p.Below > *p.Above:
+		b.fault("below", "together they find a value outside a range, such as `below: 2` and `above: 8`",
+			"every value is above %s or below %s", number(*p.Above), number(*p.Below))
+	case len(p.Is) > reading.MaxName || p.Is != strings.TrimSpace(p.Is):
+		b.fault("is", "", "no value has over %d bytes, or spaces at its ends", reading.MaxName)
+	case p.For < 0:
+		b.fault("for", "for example 10m", "%v is not a valid duration", p.For)
+	case p.Silent == 0 && p.ForgetAfter != 0:
+		b.fault("forget_after", "", "requires silent")
+	}
+}
+
+// verdict is what one value means for a rule.
+type verdict int
+
+const (
+	noValue verdict = iota // it neither matches nor recovers, and is no update
+	good
+	barelyGood // it does not match, but is too close to the limit to end a match
+	bad
+)
+
+// covers reports whether the rule is about a value.
+func (c *Check) covers(v *reading.Value) bool {
+	switch {
+	case len(c.Field) == 0:
+		return v.Path == ""
+	case c.Field[0] != AnyField:
+		return slices.Contains(c.Field, v.Field) || slices.Contains(c.Field, v.Path)
+	case c.Is == IsAlarm:
+		return v.IsDetector()
+	}
+	return v.IsBattery()
+}
+
+// judge classifies a value that the rule covers.
+func (c *Check) judge(v *reading.Value) verdict {
+	switch {
+	case !c.hasAnyField():
+		return c.judgeText(v.Text)
+	case isPlaceholder(v.Text):
+		return noValue
+	case v.IsAlarm() || v.IsLowBattery(true):
+		return bad
+	case c.Is == IsLowBattery && v.Numeric && v.Number <= chargedBattery && !v.OnMains():
+		return barelyGood
+	}
+	return good
+}
+
+// judgeText classifies the value of a field that the rule names.
+func (c *Check) judgeText(text string) verdict {
+	switch {
+	case c.Is != "" && isSame(c.Is, text):
+		return bad
+	case isPlaceholder(text):
+		return noValue
+	case !c.hasLimit():
+		return good
+	}
+	x, skipped := reading.Number(text)
+	switch {
+	case skipped != "":
+		return noValue
+	case c.crossed(x) != "":
+		return bad
+	}
+	return good
+}
+
+// isSame reports whether two texts are the same value, such as 1.0 and 1, or true and ON.
+func isSame(a, b string) bool {
+	x, xSkipped := reading.Number(a)
+	y, ySkipped := reading.Number(b)
+	if xSkipped == "" && ySkipped == "" {
+		return x == y
+	}
+	return strings.EqualFold(a, b)
+}
+
+// placeholderValues are what devices and gateways send if they have no value.
+var placeholderValues = []string{"unavailable", "unknown", "nan", "null"}
+
+func isPlaceholder(text string) bool {
+	return slices.ContainsFunc(placeholderValues, func(word string) bool { return strings.EqualFold(word, text) })
+}
+
+// crossed returns the words for the limit that x has crossed, or "".
+func (c *Check) crossed(x float64) string {
+	switch {
+	case c.Above != nil && x > *c.Above:
+		return "above " + number(*c.Above)
+	case c.Below != nil && x < *c.Below:
+		return "below " + number(*c.Below)
+	}
+	return ""
+}
+
+// Condition returns the words that follow "alert me when", or "" if the probe is no rule.
+func (c *Check) Condition() string {
+	var words string
+	switch {
+	case !c.IsRule():
+		return ""
+	case c.Silent > 0:
+		return fmt.Sprintf("no %s comes for %s", c.subject(), exactly(c.Silent))
+	case c.hasAnyField() && c.Is == IsAlarm:
+		words = "a detector reports smoke, gas, carbon monoxide or a leak"
+	case c.hasAnyField():
+		words = "a battery is low"
+	default:
+		words = c.subject() + " is " + c.badValues()
+	}
+	if c.For > 0 {
+		words += " for " + exactly(c.For)
+	}
+	return words
+}
+
+// subject names the values that the rule covers.
+func (c *Check) subject() string {
+	if len(c.Field) == 0 && strings.ContainsAny(c.Subscribe, "+#") {
+		return "value"
+	}
+	if len(c.Field) == 0 {
+		return label(reading.Quantity{Filter: c.Subscribe})
+	}
+	var labels []string
+	for _, field := range c.Field {
+		labels = append(labels, label(reading.Quantity{Field: field}))
+	}
+	return strings.Join(slices.Compact(labels), " or ")
+}
+
+// badValues describes the values that match, as in "above 8 or below 2".
+func (c *Check) badValues() string {
+	var limits []string
+	if c.Above != nil {
+		limits = append(limits, "above "+number(*c.Above))
+	}
+	if c.Below != nil {
+		limits = append(limits, "below "+number(*c.Below))
+	}
+	return cmp.Or(strings.Join(limits, " or "), c.Is)
+}
+
+// label returns the name of a quantity. It includes the sensor if that is one of several, such as DS18B20-2.
+func label(q reading.Quantity) string {
+	sensor, _, nested := strings.Cut(q.Field, ".")
+	isNumbered := strings.ContainsAny(sensor, "-:") && !strings.HasSuffix(sensor, ":0")
+	if nested && isNumbered {
+		return sensor + " " + q.Name()
+	}
+	return q.Name()
+}
+
+func number(x float64) string { return strconv.FormatFloat(x, 'f', -1, 64) }
+
+// exactly returns a duration in the largest unit that divides it, such as "90 min".
+func exactly(d time.Duration) string {
+	switch {
+	case d%time.Second != 0:
+		return d.String()
+	case d%time.Minute != 0 || d == 0:
+		return fmt.Sprintf("%d s", d/time.Second)
+	case d%time.Hour != 0:
+		return fmt.Sprintf("%d min", d/time.Minute)
+	case d%(24*time.Hour) != 0:
+		return fmt.Sprintf("%d h", d/time.Hour)
+	}
+	return phrase.Count(int(d.Hours()/24), "day")
+}
+
+// roughly is like exactly for a measured duration.
+func roughly(d time.Duration) string {
+	switch {
+	case d < time.Second:
+		return "less than a second"
+	case d < 2*time.Minute:
+		return exactly(d.Round(time.Second))
+	case d < 2*time.Hour:
+		return exactly(d.Round(time.Minute))
+	}
+	return exactly(d.Round(time.Hour))
+}

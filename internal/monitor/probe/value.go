@@ -1,0 +1,384 @@
+package probe
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
+	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/topic"
+)
+
+// A rule keeps one entry in its deviceTable for each quantity whose value is bad. With Silent, it keeps one for each
+// quantity. In an entry, Away is when the trouble began, and Listened is the listening time from which For or Silent
+// counts.
+
+const (
+	// leastHold is the shortest time for which a value must be good to end a match.
+	leastHold = time.Minute
+	// A number must also be good for holdIntervals of its device's intervals, up to longestIntervalHold. Otherwise a
+	// sensor that reports every five minutes would begin and end a match with each message near the limit.
+	holdIntervals       = 3
+	longestIntervalHold = time.Hour
+
+	// ruleFilter is the filter of a rule's table, whose keys do not depend on the rule's own filter.
+	ruleFilter = "-"
+	// awaitedKey is the key of the entry that stands for the first value of a rule with Silent, until that value comes.
+	awaitedKey = "-"
+)
+
+// observation is what a rule knows about a quantity. It is stored.
+type observation struct {
+	Device string `json:"device"`
+	ID     string `json:"id,omitempty"` // of the device, from Options.Identify
+	Topic  string `json:"topic"`
+	Field  string `json:"field,omitempty"`
+	Path   string `json:"path,omitempty"`
+	Unit   string `json:"unit,omitempty"`
+	// Bad and Good are the latest values of each sort. They are empty if the probe must not show payloads.
+	Bad  string `json:"bad,omitempty"`
+	Good string `json:"good,omitempty"`
+	// BadAt and GoodAt are when the value last turned so, as Unix time in ms. GoodAt is 0 while the value is bad.
+	BadAt   int64         `json:"bad_at,omitempty"`
+	GoodAt  int64         `json:"good_at,omitempty"`
+	Hold    time.Duration `json:"hold,omitempty"` // how long after GoodAt the match ends
+	Matched bool          `json:"matched,omitempty"`
+	Over    bool          `json:"over,omitempty"` // the entry stays only until the file knows of its end
+
+	identified bool // Options.Identify was asked
+}
+
+// ruleTable is the part of a deviceTable that only rules use.
+type ruleTable struct {
+	ruleFacts
+	stored  ruleFacts       // as last written to the file
+	cleared map[string]bool // topics that were cleared since the last run
+	ended   []Match         // recent ends of matches, newest first
+	unread  int             // messages since the last run that were too large to decode
+}
+
+// ruleFacts is what is stored about a rule as a whole.
+type ruleFacts struct {
+	Seen    string `json:"seen,omitempty"`    // the Probe.scope in which a value was seen
+	Cleared string `json:"cleared,omitempty"` // the rule's only topic, if no value has come since it was cleared
+}
+
+// value runs a rule. Its connection stays open between runs, and each message is judged when it arrives. A run that
+// finds matches succeeds, and reports them in Result.Finding. It fails only if the rule cannot do its work.
+func value(ctx context.Context, r *Run) error {
+	t := &r.Probe.listener.table
+	broken := r.takeEnd() // connect again at once, because a missed message may be the only one
+	fresh, err := r.keepListening(ctx, r.Probe.hearValues)
+	if err != nil {
+		return err
+	}
+	if fresh {
+		r.adopt(t, time.Now())
+		if err := clock.Sleep(ctx, min(retainedQuiet, r.Timeout/2)); err != nil {
+			return err
+		}
+	}
+	err = r.checkValues(t, time.Now())
+	r.identifyDevices(ctx, t)
+	return cmp.Or(broken, r.takeDecryptError(), err)
+}
+
+// hearValues judges the values in a message. The table is locked.
+func (p *Probe) hearValues(t *deviceTable, _ string, at time.Time, m *packet.Publish) {
+	name := string(m.Topic())
+	switch size := len(m.Payload()); {
+	case isReplay(m):
+		return
+	case size == 0:
+		p.noteCleared(t, name)
+		return
+	case size > longJSON:
+		t.rule.unread++
+		return
+	}
+	values, err := reading.Report(name, m.Payload())
+	if err != nil {
+		t.rule.unread++
+		return
+	}
+	for v := range values {
+		if p.covers(&v) {
+			p.noteValue(t, name, &v, at, m.Retain())
+		}
+	}
+}
+
+func isReplay(m *packet.Publish) bool {
+	for key := range m.User() {
+		if string(key) == reading.ReplayProperty {
+			return true
+		}
+	}
+	return false
+}
+
+// noteCleared records an empty message, with which zigbee2mqtt gives up the topic of a renamed or removed device.
+func (p *Probe) noteCleared(t *deviceTable, name string) {
+	if !topic.HasWildcard(p.Subscribe) {
+		t.rule.Cleared = name
+	}
+	if t.rule.cleared == nil {
+		t.rule.cleared = map[string]bool{}
+	}
+	if len(t.rule.cleared) < maxDevices {
+		t.rule.cleared[name] = true
+	}
+}
+
+// noteValue records a value that the rule covers.
+func (p *Probe) noteValue(t *deviceTable, name string, v *reading.Value, at time.Time, retained bool) {
+	verdict := p.judge(v)
+	if verdict == noValue {
+		return
+	}
+	t.rule.ruleFacts = ruleFacts{Seen: p.scope}
+	delete(t.rule.cleared, name)
+	key := keyOf(v.Quantity)
+	d := t.all[key]
+	if d == nil || d.Value.Over {
+		if verdict != bad && p.Silent == 0 {
+			return
+		}
+		d = t.observe(key, &observation{Device: p.deviceOf(name), Field: v.Field, Path: v.Path, Unit: v.Unit()}, at)
+		if d == nil {
+			return
+		}
+	}
+	d.Value.Topic = name
+	text := v.Text
+	if p.hidesValues() {
+		text = ""
+	}
+	switch {
+	case p.Silent > 0:
+		p.noteUpdate(t, key, text, at, retained)
+	case verdict == bad:
+		p.noteBad(t, d, text, at)
+	case verdict == good || (!d.Value.Matched && !d.Gone):
+		p.noteGood(t, d, text, at)
+	}
+}
+
+// hidesValues reports whether payloads must stay out of results and files.
+func (p *Probe) hidesValues() bool { return p.discreet || p.device != nil }
+
+// observe begins the entry of a quantity. It returns nil if the table is full. mu is held.
+func (t *deviceTable) observe(key string, o *observation, at time.Time) *device {
+	before := t.all[key]
+	if before == nil && !t.makeRoom() {
+		t.tooMany = true
+		return nil
+	}
+	d := t.add(key, at)
+	d.Unheard = false
+	d.Away = at.UnixMilli()
+	d.Value = o
+	o.BadAt = d.Away
+	if before != nil && before.stored.known && !before.stored.over {
+		d.stored = durableState{known: true, replaced: true}
+	}
+	return d
+}
+
+// deviceOf returns the name of the device that publishes on a topic. All topics of a Tasmota or Shelly give one name.
+func (p *Probe) deviceOf(name string) string {
+	if p.oneDevice != "" {
+		return p.oneDevice
+	}
+	fixedLevels := func(filter string) string {
+		var levels []string
+		for level := range topic.Levels(filter) {
+			if level != "+" {
+				levels = append(levels, level)
+			}
+		}
+		return strings.Join(levels, "/")
+	}
+	filter := reading.FilterOf(name)
+	return cmp.Or(fixedLevels(deviceName(p.Subscribe, filter)), fixedLevels(filter), name)
+}
+
+// noteUpdate records a value for a rule with Silent. A retained value may be old, so it is no update.
+func (p *Probe) noteUpdate(t *deviceTable, key, text string, at time.Time, retained bool) {
+	d, _ := t.hear(key, at, retained)
+	if awaited := t.all[awaitedKey]; awaited != nil && !awaited.Value.Over {
+		p.endMatch(t, awaited, "a value has come", at)
+		awaited.Value.Over = true
+	}
+	if retained {
+		return
+	}
+	d.Value.Good = text
+	if d.Value.Matched {
+		p.endMatch(t, d, p.goodWords(d.Value), at)
+	}
+	d.Gone = false
+	d.Away = at.UnixMilli()
+}
+
+func (p *Probe) noteBad(t *deviceTable, d *device, text string, at time.Time) {
+	o := d.Value
+	if o.GoodAt != 0 {
+		o.BadAt = at.UnixMilli()
+		o.GoodAt = 0
+	}
+	o.Bad = text
+	d.Heard = at.UnixMilli()
+	p.matchIfDue(t, d, at)
+}
+
+func (p *Probe) noteGood(t *deviceTable, d *device, text string, at time.Time) {
+	o := d.Value
+	p.matchIfDue(t, d, at)
+	if !o.Matched {
+		o.Over = true
+		return
+	}
+	o.Good = text
+	if o.GoodAt != 0 {
+		return
+	}
+	o.GoodAt = at.UnixMilli()
+	o.Hold = max(p.For, leastHold)
+	if p.hasLimit() {
+		interval := time.Duration(o.GoodAt-d.Heard) * time.Millisecond
+		o.Hold = max(o.Hold, min(holdIntervals*interval, longestIntervalHold))
+	}
+}
+
+// matchIfDue begins the match of a value that has been bad for long enough.
+func (p *Probe) matchIfDue(t *deviceTable, d *device, now time.Time) {
+	if !d.Value.Matched && !d.Gone && (p.For == 0 || t.time(now)-d.Listened >= p.For) {
+		d.Value.Matched = true
+	}
+}
+
+// endMatch ends the match of an entry, if it has one. words says why.
+func (p *Probe) endMatch(t *deviceTable, d *device, words string, until time.Time) {
+	if d.Reported {
+		m := p.matchOf(d)
+		m.Words = words
+		m.Until = until.UTC().Round(0)
+		m.noted = time.Now()
+		t.rule.ended = append([]Match{m}, t.rule.ended[:min(len(t.rule.ended), MaxListed-1)]...)
+	}
+	d.Reported = false
+	d.Value.Matched = false
+}
+
+// adopt ends the entries that an earlier form of the rule has left, unless the present form would have made them too.
+func (r *Run) adopt(t *deviceTable, now time.Time) {
+	filter := r.filter()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for key, d := range t.all {
+		o := d.Value
+		isCovered := o.Topic == filter
+		if key != awaitedKey {
+			isCovered = r.coversEntry(filter, o)
+			o.Device = r.deviceOf(o.Topic)
+		}
+		isGood := o.Bad != "" && !r.hasAnyField() && r.judgeText(o.Bad) != bad
+		if !isCovered || isGood {
+			r.endMatch(t, d, "the rule has changed, and no longer matches", now)
+			o.Over = true
+		}
+	}
+}
+
+func (p *Probe) coversEntry(filter string, o *observation) bool {
+	return isDevice(filter, o.Topic) && p.covers(&reading.Value{Quantity: o.quantity(), Path: o.Path})
+}
+
+func (o *observation) quantity() reading.Quantity {
+	return reading.Quantity{Filter: reading.FilterOf(o.Topic), Field: o.Field}
+}
+
+// checkValues begins and ends the matches that are due, and reports all matches.
+func (r *Run) checkValues(t *deviceTable, now time.Time) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if awaited := t.all[awaitedKey]; r.Silent > 0 && t.rule.Seen != r.scope && (awaited == nil || awaited.Value.Over) {
+		t.observe(awaitedKey, &observation{Device: cmp.Or(r.oneDevice, r.filter()), Topic: r.filter()}, now)
+	}
+	for key, d := range t.all {
+		switch o := d.Value; {
+		case o.Over:
+			if !d.stored.known || d.stored.over {
+				delete(t.all, key)
+			}
+		case t.rule.cleared[o.Topic] && d.Reported == o.Matched: // otherwise this run must first report the match
+			r.endMatch(t, d, "its topic was cleared, as after a rename", now)
+			o.Over = true
+		case r.Silent > 0:
+			r.checkUpdates(t, key, d, now)
+		default:
+			r.checkValue(t, d, now)
+		}
+	}
+	r.report(t, now)
+	return r.ruleFailure(t)
+}
+
+func (r *Run) checkUpdates(t *deviceTable, key string, d *device, now time.Time) {
+	quiet := t.time(now) - d.Listened
+	d.Value.Matched = t.stillMonitored(key, d, now, quiet, r.ForgetAfter) && quiet > r.Silent+d.grace(r.Silent)
+	d.Reported = d.Value.Matched
+	t.noteSilence(d, quiet, r.Silent, now)
+}
+
+// checkValue ends a match only after a run has reported it, so that no short match is missed.
+func (r *Run) checkValue(t *deviceTable, d *device, now time.Time) {
+	o := d.Value
+	r.matchIfDue(t, d, now)
+	goodAt := time.UnixMilli(o.GoodAt)
+	if d.Reported && o.GoodAt != 0 && now.Sub(goodAt) >= o.Hold {
+		r.endMatch(t, d, r.goodWords(o), goodAt)
+		o.Over = true
+		return
+	}
+	d.Reported = o.Matched
+	t.noteAbsence(d, t.time(now)-d.Listened, r.For, now)
+}
+
+// ruleFailure returns why the rule cannot do its work, or nil.
+func (r *Run) ruleFailure(t *deviceTable) error {
+	t.tooMany = t.tooMany && len(t.all) >= maxDevices
+	switch {
+	case t.tooMany:
+		text := fmt.Sprintf("more than %d values: further ones are not watched", maxDevices)
+		return &failure{FailLimit, text, "divide the devices among several rules"}
+	case t.rule.Cleared == r.filter():
+		text := "the topic " + t.rule.Cleared + " was cleared, and no value has come since"
+		return &failure{FailResponse, text, "was the device renamed or removed? Then remove this rule, and add one for the new name"}
+	}
+	return nil
+}
+
+// forgetValues hides the entries of a device until their values are good again. The table is locked.
+func (p *Probe) forgetValues(t *deviceTable, name string) error {
+	err := fmt.Errorf("forget %.100q: %w", name, ErrNoDevice)
+	for key, d := range t.all {
+		o := d.Value
+		if o.Device != name || o.Over {
+			continue
+		}
+		err = nil
+		p.endMatch(t, d, "it was forgotten", time.Now())
+		if o.GoodAt != 0 { // the good value has come already
+			o.Over = true
+		} else if !d.Gone {
+			t.remove(key, d)
+		}
+	}
+	return err
+}

@@ -1,0 +1,269 @@
+package probe
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// ruleBench drives a rule without a connection, and keeps its file as the monitor does.
+type ruleBench struct {
+	testing.TB
+	*Probe
+	now  time.Time
+	file bytes.Buffer
+}
+
+func newRuleBench(t testing.TB, c Check) *ruleBench {
+	b := &ruleBench{TB: t, now: time.Now()}
+	b.load(c)
+	return b
+}
+
+// load starts the rule anew from its file.
+func (b *ruleBench) load(c Check) {
+	c.Kind = KindValue
+	c.Target = "mqtt://localhost"
+	b.Probe = compile(b.TB, c)
+	if b.file.Len() > 0 {
+		if err := b.ReadDevices(bytes.NewReader(b.file.Bytes())); err != nil {
+			b.Fatal(err)
+		}
+	}
+	b.listener.table.begin(b.now, ruleFilter, nil)
+	b.start(Occasion{}).adopt(&b.listener.table, b.now)
+}
+
+func (b *ruleBench) hear(m packet.Message) {
+	p, err := packet.NewPublish(&m, 0)
+	if err != nil {
+		b.Fatal(err)
+	}
+	b.hearValues(&b.listener.table, "", b.now, p)
+}
+
+// check runs the rule, and returns its message or its failure.
+func (b *ruleBench) check() string {
+	r := b.start(Occasion{})
+	err := r.checkValues(&b.listener.table, b.now)
+	if b.DevicesChanged() {
+		if err := b.AppendDevices(&b.file); err != nil {
+			b.Fatal(err)
+		}
+	}
+	if err != nil {
+		return err.Error()
+	}
+	return r.Result.Message
+}
+
+// play performs the lines of a script. A line is a duration, "= RESULT", "forget DEVICE", "restart", or
+// "[retained |replayed ]TOPIC PAYLOAD".
+func (b *ruleBench) play(c Check, script string) {
+	for line := range strings.Lines(strings.TrimSpace(script)) {
+		line = strings.TrimSpace(line)
+		word, rest, _ := strings.Cut(line, " ")
+		d, notDuration := time.ParseDuration(line)
+		switch {
+		case notDuration == nil:
+			b.now = b.now.Add(d)
+		case word == "=":
+			if got := b.check(); got != rest {
+				b.Fatalf("got %q, want %q", got, rest)
+			}
+		case word == "restart":
+			b.load(c)
+		case word == "forget":
+			if err := b.Forget(rest); err != nil {
+				b.Fatal(err)
+			}
+		default:
+			m := packet.Message{Retain: word == "retained"}
+			if word == "replayed" {
+				m.User = []packet.UserProperty{{Key: reading.ReplayProperty, Value: "then"}}
+			}
+			if m.Retain || m.User != nil {
+				word, rest, _ = strings.Cut(rest, " ")
+			}
+			m.Topic = word
+			m.Payload = []byte(rest)
+			b.hear(m)
+		}
+	}
+}
+
+func TestRules(t *testing.T) {
+	leak := Check{Subscribe: "z/#", Field: []string{"water_leak"}, Is: "true"}
+	for name, c := range map[string]struct {
+		Check
+		script string
+	}{
+		"a short match is reported, however late the run": {leak, `
+			z/cellar {"water_leak":true}
+			5s
+			z/cellar {"water_leak":false}
+			1h
+			= cellar: water_leak was true for 5 s
+			=
+			restart
+			=`},
+		"what is no value": {leak, `
+			z/valve/set {"water_leak":true}
+			replayed z/cellar {"water_leak":true}
+			z/cellar {"water_leak":null}
+			= no value seen yet
+			retained z/cellar {"water_leak":"ON"}
+			= cellar: water_leak is ON
+			z/cellar {"water_leak":"unavailable"}
+			z/cellar {"battery":90}
+			replayed z/cellar {"water_leak":false}
+			1h
+			= cellar: water_leak is ON`},
+		"forget": {leak, `
+			z/cellar {"water_leak":true}
+			= cellar: water_leak is true
+			forget cellar
+			z/cellar {"water_leak":true}
+			=
+			restart
+			retained z/cellar {"water_leak":true}
+			=
+			z/cellar {"water_leak":false}
+			z/cellar {"water_leak":true}
+			= cellar: water_leak is true`},
+		"a rename under a wildcard": {leak, `
+			z/cellar {"water_leak":true}
+			= cellar: water_leak is true
+			z/cellar
+			z/basement {"water_leak":true}
+			= basement: water_leak is true`},
+		"a rename under one topic": {Check{Subscribe: "z/cellar", Field: leak.Field, Is: "true"}, `
+			z/cellar
+			= the topic z/cellar was cleared, and no value has come since
+			restart
+			= the topic z/cellar was cleared, and no value has come since
+			z/cellar {"water_leak":false}
+			=`},
+		"for, with a Tasmota": {Check{Subscribe: "+/plug/+", Field: []string{"ENERGY.Power"}, Above: new(0.0), For: time.Hour}, `
+			tele/plug/SENSOR {"ENERGY":{"Power":1840}}
+			59m
+			=
+			stat/plug/STATUS8 {"StatusSNS":{"ENERGY":{"Power":0}}}
+			=
+			restart
+			2h
+			=
+			tele/plug/SENSOR {"ENERGY":{"Power":1840}}
+			1h
+			= plug: Power is 1840 W, above 0
+			tele/plug/SENSOR {"ENERGY":{"Power":0}}
+			59m
+			= plug: Power was 1840 W for 1 h, above 0
+			1m
+			=`},
+		"two sensors stay two": {Check{Subscribe: "hub/+", Is: "open"}, `
+			hub/front OPEN
+			hub/back closed
+			1h
+			= front: front is OPEN`},
+		"a range": {Check{Subscribe: "fridge/t", Below: new(2.0), Above: new(8.0)}, `
+			fridge/t 8
+			fridge/t 2
+			=
+			fridge/t 1.5
+			= fridge/t: t is 1.5, below 2`},
+		"not updated": {Check{Subscribe: "tele/+/SENSOR", Field: []string{"t"}, Silent: 15 * time.Minute}, `
+			= no value seen yet
+			16m
+			= tele/+/SENSOR: no t has come for 15 min
+			tele/freezer/SENSOR {"t":-18}
+			=
+			10m
+			tele/freezer/SENSOR {"t":null}
+			retained tele/freezer/SENSOR {"t":-18}
+			6m
+			= freezer: no t has come for 15 min
+			tele/freezer/SENSOR {"t":-18}
+			=`},
+		"alarms": {Check{Subscribe: "z/#", Field: []string{AnyField}, Is: IsAlarm}, `
+			z/siren {"alarm":true}
+			= no value seen yet
+			z/meter {"gas":1}
+			z/hall {"smoke":true,"carbon_monoxide":false}
+			= hall: smoke is true`},
+		"batteries": {Check{Subscribe: "#", Field: []string{AnyField}, Is: IsLowBattery}, `
+			shelly/status/devicepower:0 {"battery":{"percent":0},"external":{"present":true}}
+			door {"battery":21,"battery_low":false}
+			=
+			door {"battery":20}
+			= door: battery is 20 %, which is low
+			door {"battery":24}
+			1h
+			= door: battery is 20 %, which is low
+			door {"battery":100}
+			1m
+			=`},
+	} {
+		t.Run(name, func(t *testing.T) { newRuleBench(t, c.Check).play(c.Check, c.script) })
+	}
+}
+
+func TestChangedRuleKeepsWhatStillMatches(t *testing.T) {
+	c := Check{Subscribe: "t/+", Above: new(0.0)}
+	b := newRuleBench(t, c)
+	b.play(c, "t/a 5\nt/b 20\n= 2 devices: a: a is 5, above 0; b: b is 20, above 0")
+	c.Above = new(10.0)
+	b.play(c, "restart\n= b: b is 20, above 10")
+	c.Subscribe = "u/+"
+	b.play(c, "restart\n= no value seen yet")
+}
+
+func TestRuleOnAnotherServerShowsNoPayload(t *testing.T) {
+	c := Check{Subscribe: "t/+", Field: []string{"t"}, Above: new(0.0)}
+	b := newRuleBench(t, c)
+	b.discreet = true
+	b.play(c, `t/a {"t":4.711}`+"\n= a: t is above 0")
+	if strings.Contains(b.file.String(), "4.711") {
+		t.Errorf("the file has the value: %s", &b.file)
+	}
+}
+
+func TestHealthyDevicesAreNotWritten(t *testing.T) {
+	for _, c := range []Check{{Subscribe: "t/+", Above: new(9.0)}, {Subscribe: "t/+", Silent: 15 * time.Minute}} {
+		b := newRuleBench(t, c)
+		b.play(c, "t/a 1\n=")
+		size := b.file.Len()
+		b.play(c, strings.Repeat("4m\n=\n1m\nt/a 2\n=\n", 20))
+		if b.file.Len() != size || b.NeedsRewrite() {
+			t.Errorf("%s: the file has grown from %d to %d bytes", b.Condition(), size, b.file.Len())
+		}
+	}
+}
+
+func TestStatesAreValues(t *testing.T) {
+	payload := `{"leak":true,"state":"OFF","text":"dry",`
+	for i := range maxValues {
+		payload += fmt.Sprintf(`"on%d":true,`, i)
+	}
+	r := compile(t, Check{Target: "mqtt://localhost"}).start(Occasion{})
+	r.noteBody([]byte(payload + `"z":7}`))
+	if v := r.Result.Values; v["payload.leak"] != 1 || v["payload.z"] != 7 || len(v) != maxValues {
+		t.Errorf("got %v, want the number and the first states", v)
+	}
+}
+
+func TestStatesOfFrigateAndZWave(t *testing.T) {
+	for text, want := range map[string]bool{
+		"stopped": true, `{"value":false,"status":"Dead"}`: true, `{"time":1,"value":false}`: true,
+		`{"value":true,"status":"Asleep"}`: false, `{"value":true,"status":"Awake"}`: false,
+	} {
+		if got, err := new(Probe).saysOffline(text); got != want || err != nil {
+			t.Errorf("%s: got offline %v, %v; want %v", text, got, err, want)
+		}
+	}
+}

@@ -1,0 +1,81 @@
+package monitor
+
+import (
+	"strconv"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/monitor"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
+)
+
+// MatchInfo is a value of a device that a rule objects to.
+type MatchInfo struct {
+	Device   string    `json:"device" doc:"Its name under this rule, as forget-device takes it."`
+	DeviceID string    `json:"device_id,omitempty" doc:"Its ID in the list of devices, if known."`
+	Topic    string    `json:"topic"`
+	Field    string    `json:"field,omitempty" doc:"Absent: the value is the whole payload."`
+	Value    string    `json:"value,omitempty"`
+	Words    string    `json:"words" doc:"The value and the limit, as a sentence."`
+	Since    time.Time `json:"since"`
+}
+
+// Concerned names the devices that a probe or an alert is about.
+type Concerned struct {
+	DeviceID string      `json:"device_id,omitempty" wide:"1" doc:"ID of the device, if it is about only one."`
+	Matching int         `json:"matching,omitempty" wide:"1" doc:"For the kind value: the number of devices that match."`
+	Matches  []MatchInfo `json:"matches,omitempty" wide:"1" show:"json" doc:"The newest 20 matches."`
+}
+
+// concerned describes the devices of a probe. id is that of the probe's own device, or "".
+func concerned(id string, devices int, matches []probe.Match) Concerned {
+	c := Concerned{DeviceID: id, Matching: devices}
+	for _, m := range matches {
+		c.Matches = append(c.Matches, MatchInfo{m.Device, m.DeviceID, m.Topic, m.Field, m.Value, m.Words, m.Since})
+	}
+	if id == "" && devices == 1 && len(matches) > 0 {
+		c.DeviceID = matches[0].DeviceID
+	}
+	return c
+}
+
+// concernedBy describes the devices of a probe with the finding of its alert, which may be nil.
+func (m Monitoring) concernedBy(name string, f *probe.Finding) Concerned {
+	if f == nil {
+		f = new(probe.Finding)
+	}
+	return concerned(m.Alerts.Device(name), f.Devices, f.Matches)
+}
+
+// RuleStatus is the state of a probe of the kind value. For a watch it has only the device.
+type RuleStatus struct {
+	Condition string `json:"condition,omitempty" wide:"1" doc:"For the kind value: when it alerts, in words."`
+	Status    string `json:"status,omitempty" wide:"1" doc:"For the kind value: no value seen yet, ok, matches or failing."`
+	Problem   string `json:"problem,omitempty" wide:"1" doc:"For the kind value: why its last run failed."`
+	Concerned
+}
+
+// ruleStatuses returns a function that looks up the RuleStatus of a probe.
+func (m Monitoring) ruleStatuses() func(name string) RuleStatus {
+	rules := map[string]monitor.RuleState{}
+	for _, r := range m.Monitor.RulesUpTo(probe.MaxListed) {
+		rules[r.Probe] = r
+	}
+	return func(name string) RuleStatus {
+		r := rules[name]
+		return RuleStatus{r.Condition, r.Status, r.Problem, concerned(m.Alerts.Device(name), r.Devices, r.Matches)}
+	}
+}
+
+// limit parses the limit of a rule. An empty text means none.
+func limit(name, text string) (x *float64, err error) {
+	if text == "" {
+		return x, nil
+	}
+	number, err := strconv.ParseFloat(text, 64)
+	if err != nil {
+		return nil, api.BadRequest(name+": "+fault.Quote(text)+" is not a number", "for example -15 or 0.5, without a unit")
+	}
+	return &number, nil
+}
