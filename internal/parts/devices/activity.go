@@ -35,6 +35,7 @@ type DeviceEvent struct {
 	QoS     int     `json:"qos,omitempty" wide:"1"`
 	Retain  bool    `json:"retain,omitempty" wide:"1"`
 
+	Own    bool          `json:"own,omitempty" show:"json" doc:"The sender of a command is one of Myelin's own clients, such as a probe or ctl."`
 	Values []DeviceValue `json:"values,omitempty" show:"json" doc:"Up to three main values of a message whose payload has fields."`
 
 	Address    string `json:"address,omitempty" wide:"1"`
@@ -127,7 +128,7 @@ func (a *API) activity(request context.Context, s *api.Server, in *activityIn) (
 		page.History = true
 		recorded, err = a.readActivity(request, h, x, in, from.Number)
 		if err == nil && in.Show != "connections" {
-			recorded, err = addCommands(request, h, x, a.commandFilters(s.Broker(), x), recorded, in.Limit+1, from.Number)
+			recorded, err = a.addCommands(request, s.Broker(), x, recorded, in.Limit+1, from.Number)
 		}
 		page.Incomplete, err = tooSlow(request, err)
 	} else if in.Show != "connections" {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
@@ -36,12 +37,14 @@ func (a *API) commandFilters(b *broker.Broker, x *subject) (filters []string) {
 	return filters
 }
 
-// addCommands adds the commands that other clients have published on the given filters to the events of a device. The
-// events are the newest n below the number before, and so is the result.
-func addCommands(
-	ctx context.Context, h *recorder.Store, x *subject, filters []string, events []DeviceEvent, n int, before uint64,
+// addCommands adds the commands that other clients have sent to a device to its events from the history. The events are
+// the newest n below the number before, and so is the result.
+func (a *API) addCommands(
+	ctx context.Context, b *broker.Broker, x *subject, events []DeviceEvent, n int, before uint64,
 ) ([]DeviceEvent, error) {
-	if len(filters) == 0 {
+	h := a.recorded()
+	filters := a.commandFilters(b, x)
+	if h == nil || len(filters) == 0 {
 		return events, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, shortRead)
@@ -57,7 +60,7 @@ func addCommands(
 	var commands []DeviceEvent
 	err := h.ReadBack(ctx, period, &recorder.Senders{Match: isToDevice}, func(m *recorder.Record) bool {
 		if !x.clients[m.Client] {
-			commands = append(commands, commandEvent(m))
+			commands = append(commands, commandEvent(m, hidden.Get(b).IsOwnClient(m.Client)))
 		}
 		return len(commands) < n
 	})
@@ -66,9 +69,10 @@ func addCommands(
 	return events[:min(n, len(events))], err
 }
 
-func commandEvent(m *recorder.Record) DeviceEvent {
+func commandEvent(m *recorder.Record, isOwn bool) DeviceEvent {
 	e := messageEvent(m.Time(), m.Client, &m.Message)
 	e.Kind = "command"
+	e.Own = isOwn
 	e.number = m.Number
 	if m.Client != "" {
 		e.Text = "from " + api.Shorten(m.Client) + ": " + e.Text

@@ -106,13 +106,14 @@ func (e *entry) visibleTo(admin bool) bool {
 type roster struct {
 	at         time.Time
 	all        []entry
-	texts      []byte           // see addText
-	users      map[string]int32 // indices, by name
-	others     map[string]int32 // indices of Zigbee devices and of devices that only probes know, by id
-	renamed    map[string]int32 // see followRenames
-	clients    map[string]int32 // by client identifier; nil until client needs it
-	incomplete string           // why it may lack something
-	strangers  []judge.Finding  // refusals of clients that are no devices, the latest first
+	texts      []byte              // see addText
+	users      map[string]int32    // indices, by name
+	others     map[string]int32    // indices of Zigbee devices and of devices that only probes know, by id
+	renamed    map[string]int32    // see followRenames
+	sentBy     map[heardName]int32 // see joinSenders
+	clients    map[string]int32    // by client identifier; nil until client needs it
+	incomplete string              // why it may lack something
+	strangers  []judge.Finding     // refusals of clients that are no devices, the latest first
 
 	summaries [2]func() summary // for ordinary callers, and for administrators
 	pages     pages
@@ -186,6 +187,8 @@ type joined struct {
 	timer  *time.Timer             // frees the memory
 	zigbee map[string]*zigbeeCache // by base topic
 	nodes  map[string]*otherNode
+
+	senders senderCache
 }
 
 // These constants control how long a large roster, one with at least smallRoster devices, is cached. The cache time is
@@ -255,7 +258,7 @@ func (a *API) join(ctx context.Context, s *api.Server, reports []nodeReport) *ro
 		addReports(r, s.Broker(), reports)
 		a.addZigbee(ctx, r, s.Broker(), gateways)
 	}
-	a.addProbes(r, s.Broker())
+	a.addProbes(ctx, r, s.Broker())
 	r.addRefusalsAtHosts()
 	for i := range r.all {
 		r.all[i].applyVerdict(r.at)

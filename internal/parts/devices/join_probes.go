@@ -1,6 +1,7 @@
 package devices
 
 import (
+	"context"
 	"strings"
 	"time"
 
@@ -40,7 +41,7 @@ func (a *API) storedProbes() map[string]monitor.StoredProbe {
 
 // addProbes adds to r the device states that the monitor's probes have observed. b is nil in a monitor without a
 // broker.
-func (a *API) addProbes(r *roster, b *broker.Broker) {
+func (a *API) addProbes(ctx context.Context, r *roster, b *broker.Broker) {
 	m := a.runningMonitor()
 	if m == nil {
 		return
@@ -72,9 +73,18 @@ func (a *API) addProbes(r *roster, b *broker.Broker) {
 		all = append(all, hearing{w, d.Device, d.State, unixOf(d.Heard), unixOf(d.Since)})
 		return false
 	})
+	unnamed := map[heardName]bool{}
+	for _, x := range all {
+		if x.by.local && x.by.device == "" && len(unnamed) <= maxSenders && r.named(x.by, x.device) < 0 {
+			unnamed[heardName{x.by.Probe, x.device}] = true
+		}
+	}
+	topics := heardTopics(m, unnamed)
+	r.joinSenders(topics, a.joined.senders.find(ctx, b, a.recorded(), topics))
 	for _, x := range all {
 		r.watched(x.by, x.device).hear(x.by, x.state, x.heard, x.since, r.at)
 	}
+	r.keepHeardNames()
 }
 
 func unixOf(t time.Time) int64 {
@@ -86,6 +96,9 @@ func unixOf(t time.Time) int64 {
 
 // watched returns the entry for a device that a probe reports under the given name. It adds an entry if there is none.
 func (r *roster) watched(by *watcher, name string) *entry {
+	if i, ok := r.sentBy[heardName{by.Probe, name}]; ok {
+		return &r.all[i]
+	}
 	if by.local || by.device != "" {
 		if i := r.named(by, name); i >= 0 {
 			return &r.all[i]

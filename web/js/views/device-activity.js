@@ -154,7 +154,7 @@ function message(it, page) {
 function line(it, device, page) {
   if (it.kind === 'message') return [sent, message(it, page)]
   if (it.kind === 'command') {
-    const sender = it.client_id && [' from ', namedClientLink(page, it.client_id)]
+    const sender = it.client_id && [' from ', it.own ? 'Myelin' : namedClientLink(page, it.client_id)]
     return [
       received,
       h('p.sent', h('span', h('b', 'Command'), sender), ' ', topicLink(it, page), ' ', payloadLine(it)),

@@ -132,13 +132,13 @@ function charts(it, timeline, page) {
 }
 
 /**
- * The start of the time axis. It skips the time before the history begins, so that even the first hour gives a useful
- * chart.
+ * The start of the time axis. It skips the time before the history or the values begin, so that even the first hour
+ * gives a useful chart.
  *
  * @param {Timeline} timeline
  */
 function beginning({ from, to, line, values }) {
-  const [first] = line ? gapsOf(line) : []
+  const [first] = line ? gapsOf(line) : [{ unknown: true, from: Date.parse(from), to: Date.parse(to) }]
   if (!first?.unknown || first.from > Date.parse(from)) return Date.parse(from)
   const earliest = values.flatMap((it) => it.points?.[0]?.[0] ?? it.changes?.[0] ?? [])
   return Math.max(Date.parse(from), Math.min(first.to, Date.parse(to) - shortest, ...earliest))
