@@ -136,6 +136,17 @@ func aLampComesAndGoes(t *testing.T, s *site) {
 	answers(s, "device-list", values{"match": "LAMP", "values": true}, "2 true", func(l devices.DeviceList) string {
 		return fmt.Sprint(len(l.Items[0].Latest), l.Items[0].Day != nil)
 	})
+
+	s.send(home, "hub/door", "open", false) // a rare value stays in the row of a talkative device
+	for i := range 40 {
+		s.send(home, "hub/power", fmt.Sprint(i), false)
+	}
+	answers(s, "device-list", values{"match": "home", "values": true}, "door=open power=39 ", func(l devices.DeviceList) (text string) {
+		for _, v := range l.Items[0].Latest {
+			text += v.Name + "=" + v.Value + " "
+		}
+		return text
+	})
 }
 
 func clientsShareAUser(_ *testing.T, s *site) {

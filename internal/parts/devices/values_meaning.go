@@ -28,6 +28,8 @@ func newSeries(v reading.Value, m *recorder.Record) *DeviceSeries {
 		latest.Meaning = "external power"
 	case latest.Name == "output":
 		latest.Meaning = outputWords[v.Text]
+	case latest.Name == "state" && strings.HasPrefix(v.Field, "input:"): // a Shelly's wall switch, not its relay
+		latest.Name = "input"
 	}
 	return &DeviceSeries{DeviceValue: latest, Numeric: v.Numeric, mayBeLow: v.IsLowBattery(true), older: v.Text}
 }

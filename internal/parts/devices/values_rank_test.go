@@ -39,6 +39,7 @@ func TestListShowsWhatADeviceIsFor(t *testing.T) {
 		`tele/plug/SENSOR {"ENERGY":{"ApparentPower":48,"Current":0.2,"Factor":0.9,"Power":40,"Today":0.3,"Total":1.5}}`)
 	showsInList(t, nil, "output on, apower 60W, total 12.5Wh", `s/events/rpc {"params":{"switch:0":{"apower":60,"output":true}}}`,
 		`s/status/switch:0 {"aenergy":{"by_minute":[1,2,3],"total":12.5},"apower":60,"output":true}`)
+	showsInList(t, nil, "output on, input false", `s/status/input:0 {"id":0,"state":false}`, `s/status/switch:0 {"output":true}`)
 	showsInList(t, nil, "relay/0 on, power 7", "shellies/a/relay/0 on", "shellies/a/relay/0/power 7", "shellies/a/online true")
 	showsInList(t, nil, "pool_temperature 21, ph 7", "pool/sensor/ph/state 7", "pool/sensor/pool_temperature/state 21")
 	showsInList(t, nil, "voltage 12, current 2", `meter {"voltage":12,"current":2}`)

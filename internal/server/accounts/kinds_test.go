@@ -138,6 +138,14 @@ func TestShellyWarnsOfALongPrefix(t *testing.T) {
 	}
 }
 
+func TestShellyIsAskedForStatusUpdates(t *testing.T) {
+	kind, _ := FindKind("shelly")
+	s := kind.Settings(Login{Reach: Reach{TLSPort: 8883}, User: "blind"})
+	if !strings.Contains(s.Text, "Generic status update over MQTT") {
+		t.Errorf("got the settings %q, want them to turn on status updates", s.Text)
+	}
+}
+
 func TestZigbee2MQTTSaysWhatASecondOneNeeds(t *testing.T) {
 	k := open(t, "")
 	k.must(k.user("garage", "zigbee2mqtt", Fields{}))

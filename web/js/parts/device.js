@@ -75,15 +75,21 @@ export const alarmText = (it) => name(it.name.replaceAll('_', ' '), 40)
 /** The values of a row that report an alarm. @param {Row | undefined} it */
 export const alarmsOf = (it) => it?.latest?.filter((value) => value.alarm) ?? []
 
-const oldAfter = 3600 // seconds
+/** Whether a list must show the age of a value. @param {Value} it @param {Date} now */
+export const isOld = (it, now) => secondsSince(it.at, now) >= 3600
 
-/** Values for a row of a list. Each old one has its age. @param {Value[]} all @param {Date} now */
-export const valueList = (all, now) =>
-  all.map((it, i) => [
-    i > 0 && ' · ',
-    labelled(it),
-    secondsSince(it.at, now) >= oldAfter && [' ', h('small.soft.reading', '(', ago(it.at, now), ')')],
-  ])
+/** Values for a row of a list. If all are equally old, their age is given once. @param {Value[]} all @param {Date} now */
+export function valueList(all, now) {
+  const alike = all.every((it) => isOld(it, now) && age(it.at, now) === age(all[0].at, now))
+  return [
+    all.map((it, i) => [
+      i > 0 && ' · ',
+      labelled(it),
+      !alike && isOld(it, now) && [' ', h('small.soft.reading', '(', ago(it.at, now), ')')],
+    ]),
+    alike && [' · ', h('small.soft.reading', ago(all[0].at, now))],
+  ]
+}
 
 /** @param {Value} it */
 function labelled(it) {

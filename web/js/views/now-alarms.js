@@ -1,10 +1,10 @@
 // The alarms among the values of a few devices. Now shows them even if no rule watches them.
 import { address } from '../api.js'
-import { count, name } from '../format.js'
-import { alarmsOf, alarmText } from '../parts/device.js'
+import { age, count, name } from '../format.js'
+import { alarmsOf, alarmText, isOld } from '../parts/device.js'
 import { ask, every } from '../parts/question.js'
 
-/** @import { Row } from '../parts/device.js' */
+/** @import { Row, Value } from '../parts/device.js' */
 /** @import { Page } from '../view.js' */
 /** @typedef {Map<string, string>} Alarms what each device reports, by its ID */
 
@@ -15,7 +15,9 @@ export function alarmsAmong(devices, page) {
   /** @type {Row[]} */
   const rows = ask(page, path, every(30, page), 'values').answer?.items ?? []
   const alarmed = rows.filter((it) => alarmsOf(it).length)
-  return new Map(alarmed.map((it) => [it.id, alarmsOf(it).map(alarmText).join(', ')]))
+  /** @param {Value} it */
+  const words = (it) => alarmText(it) + (isOld(it, page.now) ? ` (${age(it.at, page.now)} ago)` : '')
+  return new Map(alarmed.map((it) => [it.id, alarmsOf(it).map(words).join(', ')]))
 }
 
 /**

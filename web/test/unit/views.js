@@ -18,6 +18,8 @@ export default {
     const place = document.createElement('div')
     draw(place, valueList(all, new Date('2026-12-20T08:00:00Z')))
     equal(place.textContent, 'Power 0 W · Power 0 W (3 h ago)')
+    draw(place, valueList([all[1], all[1]], new Date('2026-12-20T08:00:00Z')))
+    equal(place.textContent, 'Power 0 W · Power 0 W · 3 h ago')
   },
 
   'a broker without an open listener says so'() {
