@@ -34,11 +34,12 @@ const (
 	Unstable
 	Lost
 	CannotConnect
+	Matched // one of its values matches a rule
 	Alerted
 )
 
 func (a Attention) String() string {
-	return [...]string{"", "denied", "unstable", "lost", "refused", "alert"}[a]
+	return [...]string{"", "denied", "unstable", "lost", "refused", "value", "alert"}[a]
 }
 
 // Facts are what is known of a device. Times are in Unix seconds, and 0 if they are unknown.

@@ -15,12 +15,12 @@ import (
 // gateway, by a common outage, or by their probe.
 type DeviceCause struct {
 	Attention string        `json:"attention"`
-	Reason    string        `json:"reason,omitempty" doc:"That of their problem, unless attention is alert."`
+	Reason    string        `json:"reason,omitempty" doc:"That of their problem, or the condition of their rule. Absent if attention is alert."`
 	Count     int           `json:"count"`
 	Since     time.Time     `json:"since,omitzero" doc:"When it began for the first of them."`
 	First     DeviceRow     `json:"first" doc:"That device, or their gateway."`
 	Names     []string      `json:"names" doc:"Of the first three."`
-	Probes    []string      `json:"probes,omitempty" doc:"The probes that miss them."`
+	Probes    []string      `json:"probes,omitempty" doc:"The probes that miss them, or the rules that they match."`
 	Common    *DevicesAlike `json:"common,omitempty" doc:"What they have in common, if they are at least 3."`
 }
 
@@ -30,6 +30,7 @@ type sharedCause struct {
 	reason    string // of the problem, or the name of the probe
 	gateway   int32  // as entry.parent
 	outage    bool
+	rule      string // the probe that they match
 	kind      cause.Kind
 }
 
@@ -38,6 +39,8 @@ func (r *roster) causeOf(i int32, outage []int32) sharedCause {
 	e := &r.all[i]
 	_, inOutage := slices.BinarySearch(outage, i)
 	switch {
+	case e.attention == judge.Matched:
+		return sharedCause{attention: judge.Matched, reason: e.gravestMatch().condition, rule: e.gravestMatch().Probe}
 	case e.attention != judge.Alerted:
 		p := e.rare.problem
 		return sharedCause{attention: e.attention, reason: p.Reason, kind: e.rare.kind}
@@ -92,6 +95,7 @@ func (r *roster) describeCause(c sharedCause, some []int32, admin bool) DeviceCa
 	}
 	if c.attention != judge.Alerted {
 		x.Reason = c.reason
+		x.Probes = r.matchingRules(some)
 		return x
 	}
 	probes := map[string]bool{}

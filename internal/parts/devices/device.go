@@ -30,6 +30,8 @@ type DeviceDetail struct {
 
 	Alert    *DeviceAlert `json:"alert,omitempty" doc:"The stored probe that watches only this device."`
 	WatchFor string       `json:"watch_for,omitempty" doc:"What its watch finds, or would find: offline or silent."`
+	Rules    []DeviceRule `json:"rules,omitempty" doc:"The stored rules on values that cover it, its own first."`
+	Gateway  bool         `json:"gateway,omitempty" doc:"It is a zigbee2mqtt gateway, so watch-device takes all."`
 
 	// The rest is for administrators.
 	Stored     bool               `json:"stored,omitempty" doc:"Its user is stored. This and the fields below are only for administrators."`
@@ -39,6 +41,7 @@ type DeviceDetail struct {
 	Denied     *DeviceDenials     `json:"denied,omitempty"`
 	Watch      *DeviceWatch       `json:"watch,omitempty" doc:"The parameters of add-probe for its watch. watch-device needs only its id."`
 	CanWatch   bool               `json:"can_watch,omitempty" doc:"Its watch can be stored."`
+	CanRule    bool               `json:"can_rule,omitempty" doc:"Rules on its values can be stored."`
 }
 
 // DeviceClient is a session of a device.
@@ -134,7 +137,7 @@ func (a *API) update(b *broker.Broker, r *roster, e *entry) *entry {
 		return &now
 	}
 	if e.rare != nil { // the other facts are outdated
-		now.rare = &rare{children: e.rare.children, gateway: e.rare.gateway}
+		now.rare = &rare{children: e.rare.children, gateway: e.rare.gateway, matches: e.rare.matches}
 	}
 	now.applyVerdict(time.Now())
 	return &now
@@ -184,6 +187,8 @@ func (a *API) device(ctx context.Context, s *api.Server, in *deviceIn) (DeviceDe
 		d.Usual = api.Seconds(a.usualPeriod(ctx, r.subject(e)).Round(time.Second))
 	}
 	a.addAlert(&d, r, e, role == api.Admin)
+	d.Rules = a.rulesOf(ctx, s, r, e)
+	d.Gateway = e.gatewayBase() != ""
 	if role != api.Admin {
 		return d, nil
 	}
@@ -262,9 +267,7 @@ func (d DeviceDetail) Text() string {
 	field("address", d.Address)
 	field("topic", d.Topic)
 	field("probe", d.Probe)
-	if d.Alert != nil {
-		field("alert when", d.Alert.sentence(d.WatchFor))
-	}
+	field("alert when", append([]string{d.Alert.sentence(d.WatchFor)}, each(d.Rules, DeviceRule.sentence)...)...)
 	if d.Usual > 0 {
 		field("usual period", (time.Duration(d.Usual) * time.Second).String())
 	}

@@ -14,9 +14,12 @@ type DeviceAlert struct {
 	Silent int64  `json:"silent,omitempty" doc:"How long the device may be offline or silent, in seconds."`
 }
 
-// sentence returns what the watch waits for. state is "offline" or "silent".
+// sentence returns what the watch waits for. state is "offline" or "silent". x may be nil.
 func (x *DeviceAlert) sentence(state string) string {
-	if x.Silent == 0 {
+	switch {
+	case x == nil:
+		return ""
+	case x.Silent == 0:
 		return "it is " + state
 	}
 	return fmt.Sprintf("it is %s for %v", state, time.Duration(x.Silent)*time.Second)
@@ -46,6 +49,7 @@ func (a *API) addAlert(d *DeviceDetail, r *roster, e *entry, admin bool) {
 		d.WatchFor = "offline"
 	}
 	d.CanWatch = admin
+	d.CanRule = admin
 	if admin && (e.source == fromClient || e.source == fromZigbee) {
 		d.Watch = &DeviceWatch{Name: w.Name, Kind: w.Kind, Device: w.Device, Subscribe: w.Subscribe}
 	}

@@ -64,6 +64,7 @@ type rare struct {
 
 	kind       cause.Kind // of the problem
 	definition *zigbeeDefinition
+	matches    []DeviceMatch
 
 	ieeeAddress     string // of a Zigbee device
 	hasAvailability bool   // its gateway says whether it is online
@@ -112,6 +113,7 @@ type roster struct {
 	renamed    map[string]int32    // see followRenames
 	sentBy     map[heardName]int32 // see joinSenders
 	clients    map[string]int32    // by client identifier; nil until client needs it
+	gateways   []int32             // of zigbee2mqtt
 	incomplete string              // why it may lack something
 	strangers  []judge.Finding     // refusals of clients that are no devices, the latest first
 
@@ -188,7 +190,8 @@ type joined struct {
 	zigbee map[string]*zigbeeCache // by base topic
 	nodes  map[string]*otherNode
 
-	senders senderCache
+	senders      senderCache
+	matchSenders senderCache // of the topics that match rules
 }
 
 // These constants control how long a large roster, one with at least smallRoster devices, is cached. The cache time is
@@ -259,6 +262,7 @@ func (a *API) join(ctx context.Context, s *api.Server, reports []nodeReport) *ro
 		a.addZigbee(ctx, r, s.Broker(), gateways)
 	}
 	a.addProbes(ctx, r, s.Broker())
+	a.addMatches(ctx, r, s.Broker())
 	r.addRefusalsAtHosts()
 	for i := range r.all {
 		r.all[i].applyVerdict(r.at)

@@ -102,6 +102,7 @@ func (r *roster) addNetwork(b *broker.Broker, base string, z *zigbeeCache, gatew
 	var lostAt int64
 	if gateway >= 0 {
 		r.all[gateway].more().gateway = base
+		r.gateways = append(r.gateways, gateway)
 		reachable = r.all[gateway].Connected
 		lostAt = r.all[gateway].lastSeen
 	} else if m := retained(b, base+gatewayState); m != nil {

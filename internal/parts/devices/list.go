@@ -21,7 +21,7 @@ type listIn struct {
 	Sort   string `query:"sort" def:"problems" enum:"problems,name,last_seen,waiting,messages" doc:"Order. Times and numbers are sorted from the highest. With last_seen, devices that are online come first, by their last message."`
 	Parent string `query:"parent" doc:"Only the clients of this user, or the devices behind this gateway."`
 	Role   string `query:"role" doc:"Only those with this role. It needs the role admin."`
-	Probe  string `query:"probe" doc:"Only those that this probe watches; * matches any part of a name."`
+	Probe  string `query:"probe" doc:"Only those that this probe watches, or that match this rule; * matches any part of a name."`
 	From   string `query:"from" doc:"Only those that have gone offline or silent at this time or later, such as 2026-12-20T08:00:00Z."`
 	To     string `query:"to" doc:"Only those that have done so at this time or earlier. Within an outage of broken connections, those that disconnected are left out."`
 	Flat   bool   `query:"flat" doc:"List each device by itself. Otherwise, unless devices are selected, up to three children follow their parent. With problems first, a device that needs attention stands alone."`
@@ -46,7 +46,8 @@ type DeviceList struct {
 	Total  int          `json:"total" doc:"Number of rows of all pages, without children that follow their parents."`
 	Counts DeviceCounts `json:"counts" doc:"Of the selected devices, whatever show is."`
 	summary
-	Incomplete string `json:"incomplete,omitempty" doc:"Why something may be missing."`
+	Unguarded  []UnguardedGateway `json:"unguarded,omitempty" doc:"The gateways whose detectors have no rule. Only for administrators."`
+	Incomplete string             `json:"incomplete,omitempty" doc:"Why something may be missing."`
 }
 
 // DeviceCounts counts devices by state.
@@ -128,10 +129,18 @@ func (s *selection) has(e *entry) bool {
 	if s.Role != "" && (e.user == nil || !slices.Contains(e.user.Roles, s.Role)) {
 		return false
 	}
-	if s.Probe != "" && (e.probe == nil || !alert.Like(s.Probe, e.probe.Probe)) {
+	if s.Probe != "" && !e.hasProbeLike(s.Probe) {
 		return false
 	}
 	return s.Match == "" || s.search.finds(e)
+}
+
+// hasProbeLike reports whether a pattern matches the name of the device's probe, or of a rule that it matches.
+func (e *entry) hasProbeLike(pattern string) bool {
+	if e.probe != nil && alert.Like(pattern, e.probe.Probe) {
+		return true
+	}
+	return slices.ContainsFunc(e.matches(), func(x DeviceMatch) bool { return alert.Like(pattern, x.Probe) })
 }
 
 // hasLeft reports whether the device is offline or silent, with the start of that state recorded in e.Since.
@@ -190,6 +199,9 @@ func (a *API) list(ctx context.Context, s *api.Server, in *listIn) (DeviceList, 
 		}
 	}
 	a.describeWatched(watched)
+	if admin {
+		list.Unguarded = a.unguarded(r)
+	}
 	if in.Values {
 		var why string
 		why, err = a.addValues(ctx, s, r, entries, list.Items)

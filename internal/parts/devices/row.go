@@ -18,10 +18,11 @@ type DeviceRow struct {
 
 	Since     time.Time      `json:"since,omitzero" doc:"When that state began. For heard and silent: its last message."`
 	LastSeen  time.Time      `json:"last_seen,omitzero" wide:"1" doc:"When it was last connected or heard. Absent while it is online, and if a crash of the broker has ended its connection."`
-	Attention string         `json:"attention,omitempty" doc:"Why it needs attention: alert (a probe misses it), refused, lost, unstable or denied."`
+	Attention string         `json:"attention,omitempty" doc:"Why it needs attention: alert (a probe misses it), value (a rule matches), refused, lost, unstable or denied."`
 	Problem   *DeviceProblem `json:"problem,omitempty" show:"json"`
 	Cause     string         `json:"cause,omitempty" doc:"Why it went offline, as in a presence message. If its state is refused: why it is refused."`
 	Asleep    bool           `json:"probably_asleep,omitempty" show:"json" doc:"Its last connection broke within a day, as those of a device that sleeps do. It is a guess."`
+	Matches   []DeviceMatch  `json:"matches,omitempty" show:"json" doc:"Its values that match a rule."`
 
 	Kind      string `json:"kind,omitempty" wide:"1"`
 	KindTitle string `json:"kind_title,omitempty" show:"json"`
@@ -94,6 +95,7 @@ func (r *roster) row(e *entry, admin bool) DeviceRow {
 	if e.rare != nil {
 		x.Problem = e.rare.problem.shownTo(admin)
 		x.Topic = e.rare.topic
+		x.Matches = e.rare.matches
 	}
 	if e.state == judge.Refused {
 		facts := e.facts()

@@ -82,6 +82,7 @@ func (e *entry) applyVerdict(now time.Time) {
 	if v.Attention == judge.Alerted {
 		e.rare.problem.Detail = capitalize(v.Detail(&f))
 	}
+	e.applyMatches()
 }
 
 func problemOf(f *judge.Finding) *DeviceProblem {

@@ -24,6 +24,7 @@ func (a *API) answerMonitor(server func() *api.Server) {
 	a.monitor.Sight = func(ctx context.Context, id string, limit time.Duration) (probe.Sighting, error) {
 		return a.sight(ctx, server(), id, limit)
 	}
+	a.monitor.DeviceAt = func(ctx context.Context, name, topic string) string { return a.idAt(ctx, server(), name, topic) }
 	a.monitor.IEEEAddress = func(ctx context.Context, id string) (string, error) { return a.ieeeAddress(ctx, server(), id) }
 }
 

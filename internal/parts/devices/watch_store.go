@@ -7,7 +7,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
-	monitorapi "github.com/myelin-mqtt/myelin/internal/parts/monitor"
+	monitorpart "github.com/myelin-mqtt/myelin/internal/parts/monitor"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
@@ -15,6 +15,14 @@ type watchIn struct {
 	Device   string `json:"device,omitempty" use:"arg" doc:"Name or id of a listed device."`
 	User     string `json:"user,omitempty" doc:"Instead of device: the name of a stored user."`
 	Silent   string `json:"silent,omitempty" doc:"How long the device may be gone, or with value how long that may not be updated. Empty: 25h for Zigbee without availability, not at all for a user of a known kind, and otherwise 1h."`
+	Value    string `json:"value,omitempty" doc:"Name of one of its values, as device-timeline shows it. It needs above, below, is or silent."`
+	Above    string `json:"above,omitempty" doc:"Alert if the value is above this number."`
+	Below    string `json:"below,omitempty" doc:"Alert if the value is below this number."`
+	Is       string `json:"is,omitempty" doc:"Alert if the value is this, such as true."`
+	For      string `json:"for,omitempty" doc:"With above, below or is: how long that must last, such as 10m. Empty: alert at once."`
+	All      string `json:"all,omitempty" doc:"For a zigbee2mqtt gateway: detectors alerts for smoke, gas, carbon monoxide and leaks, and batteries for low batteries."`
+	Filter   string `json:"filter,omitempty" doc:"With value or all: the rule covers all devices on this topic filter."`
+	Severity string `json:"severity,omitempty" doc:"With value or all: critical or warning. Empty: critical, but warning for batteries."`
 	Interval string `json:"interval,omitempty" doc:"Time between two runs. Empty: 30s, and 10s for a rule on values."`
 	Replace  bool   `json:"replace,omitempty" doc:"Replace the device's watch, or its rule with the same value and kind of condition."`
 }
@@ -26,13 +34,21 @@ func (in *watchIn) Check() error {
 		return api.BadRequest("device is missing", "`myelin ctl device list` lists them")
 	case in.Device != "" && in.User != "":
 		return api.BadRequest("user: it stands instead of device", "give only one of them")
+	case in.All != "" && gatewayRules[in.All] == "":
+		return api.BadRequest("all: "+fault.Quote(in.All)+" is not possible", "use detectors or batteries")
+	case in.All != "" && in.Value+in.Above+in.Below+in.Is+in.Silent != "":
+		return api.BadRequest("all: it has its own values and limits", "leave out value, above, below, is and silent")
+	case in.All+in.Value == "" && in.Above+in.Below+in.Is+in.For+in.Filter+in.Severity != "":
+		return api.BadRequest("value is missing", "`myelin ctl device timeline` shows the names of a device's values")
+	case in.Value != "" && in.Above+in.Below+in.Is+in.Silent == "":
+		return api.BadRequest("value: a condition is missing", "give above, below, is or silent")
 	}
 	return nil
 }
 
-func (a *API) watchDevice(ctx context.Context, s *api.Server, in *watchIn) (monitorapi.AddedProbe, error) {
-	m := cmp.Or(a.monitor, new(monitorapi.API))
-	return m.StoreProbe(ctx, in.Replace, func() (none monitorapi.ProbeParams, _ error) {
+func (a *API) watchDevice(ctx context.Context, s *api.Server, in *watchIn) (monitorpart.AddedProbe, error) {
+	m := cmp.Or(a.monitor, new(monitorpart.API))
+	return m.StoreProbe(ctx, in.Replace, func() (none monitorpart.ProbeParams, _ error) {
 		if in.User != "" {
 			if storedUser(a.table, in.User) == nil {
 				return none, api.NotFound("there is no stored user "+fault.Quote(in.User), "`myelin ctl user list` lists them")
@@ -46,6 +62,9 @@ func (a *API) watchDevice(ctx context.Context, s *api.Server, in *watchIn) (moni
 		if e.isAtOtherBroker() {
 			return none, api.BadRequest("device: "+fault.Quote(e.name)+" is at another broker",
 				"the probe "+fault.Quote(e.probe.Probe)+" watches it there")
+		}
+		if in.Value != "" || in.All != "" {
+			return a.ruleFor(ctx, s, e, in)
 		}
 		p := a.watchOf(r, e)
 		p.Interval = cmp.Or(in.Interval, "30s")
@@ -71,8 +90,8 @@ func (e *entry) tellsOffline() bool {
 
 // watchOf returns the watch for a device, with the default limit. A device of an unknown kind may connect only now and
 // then, so it may be absent for an hour. A sensor on a battery may report only once a day.
-func (a *API) watchOf(r *roster, e *entry) monitorapi.ProbeParams {
-	p := monitorapi.ProbeParams{Name: monitor.WatchPrefix + e.id(), Kind: "silence", Device: e.name, Silent: "1h"}
+func (a *API) watchOf(r *roster, e *entry) monitorpart.ProbeParams {
+	p := monitorpart.ProbeParams{Name: monitor.WatchPrefix + e.id(), Kind: "silence", Device: e.name, Silent: "1h"}
 	switch e.source {
 	case fromUser:
 		p.Name = monitor.WatchPrefix + e.name

@@ -1,0 +1,192 @@
+package devices
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
+	"github.com/myelin-mqtt/myelin/internal/monitor"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
+	"github.com/myelin-mqtt/myelin/topic"
+)
+
+// DeviceRule is a stored rule on values that covers a device.
+type DeviceRule struct {
+	Probe    string   `json:"probe"`
+	Text     string   `json:"text" doc:"Its condition, such as: Temperature is above -15 for 10 min."`
+	Value    string   `json:"value,omitempty" doc:"The name of the device's value. Absent with all."`
+	Above    *float64 `json:"above,omitempty"`
+	Below    *float64 `json:"below,omitempty"`
+	Is       string   `json:"is,omitempty"`
+	For      int64    `json:"for,omitempty" doc:"In seconds."`
+	Silent   int64    `json:"silent,omitempty" doc:"How long the value may go without an update, in seconds."`
+	Severity string   `json:"severity" doc:"critical or warning."`
+	All      string   `json:"all,omitempty" doc:"detectors or batteries, if it covers all of them."`
+	Filter   string   `json:"filter,omitempty" doc:"Its topic filter, unless the rule is only for this device."`
+	State    string   `json:"state" doc:"ok, matches, unseen (it has seen no value yet) or failing."`
+	Note     string   `json:"note,omitempty" doc:"For unseen and failing: the reason in words."`
+}
+
+// sentence returns the rule as a line for a terminal.
+func (x DeviceRule) sentence() string {
+	state := x.State
+	if x.Note != "" {
+		state = x.Note
+	}
+	return x.Text + " (" + state + "; probe " + x.Probe + ")"
+}
+
+// UnguardedGateway is a zigbee2mqtt gateway whose detectors raise no alert.
+type UnguardedGateway struct {
+	ID        string `json:"id"`
+	Name      string `json:"name"`
+	Detectors int    `json:"detectors" doc:"Its devices that can report smoke, gas, carbon monoxide or a leak."`
+}
+
+// storedRules returns the stored rules on this broker's values, sorted by name.
+func (a *API) storedRules() []monitor.StoredProbe {
+	if a.monitor == nil || a.monitor.Watchlist == nil {
+		return nil
+	}
+	return slices.DeleteFunc(a.monitor.Watchlist.Probes.All(), func(p monitor.StoredProbe) bool {
+		return p.Kind != probe.KindValue || p.Target != ""
+	})
+}
+
+// rulesOf returns the stored rules that cover a device, its own rules first.
+func (a *API) rulesOf(ctx context.Context, s *api.Server, r *roster, e *entry) []DeviceRule {
+	m := a.runningMonitor()
+	stored := slices.DeleteFunc(a.storedRules(), func(p monitor.StoredProbe) bool { return p.Device != "" && p.Device != e.id() })
+	if m == nil || len(stored) == 0 || e.isAtOtherBroker() {
+		return nil
+	}
+	states := map[string]monitor.RuleState{}
+	for _, x := range m.RulesUpTo(0) {
+		states[x.Probe] = x
+	}
+	values := a.latestValues(ctx, s, r, e)
+	var own, shared []DeviceRule
+	for _, p := range stored {
+		x := describeRule(p, states[p.Name], e)
+		i := slices.IndexFunc(values, func(v DeviceSeries) bool { return covers(p, v) })
+		if x.All == "" {
+			x.Value = reading.Quantity{Filter: p.Subscribe, Field: slices.Concat(p.Field, []string{""})[0]}.Name()
+		}
+		if x.All == "" && i >= 0 {
+			x.Value = values[i].Name
+		}
+		switch {
+		case p.Device != "":
+			own = append(own, x)
+		case i >= 0 || x.State == "matches" || e.isInNetworkOf(p):
+			x.Filter = p.Subscribe
+			shared = append(shared, x)
+		}
+	}
+	return append(own, shared...)
+}
+
+// describeRule returns a rule with its state for the device e. state is zero if the rule does not run.
+func describeRule(p monitor.StoredProbe, state monitor.RuleState, e *entry) DeviceRule {
+	x := DeviceRule{
+		Probe: p.Name, Text: p.Condition(), Above: p.Above, Below: p.Below, Is: p.Is, For: api.Seconds(p.For),
+		Silent: api.Seconds(p.Silent), Severity: state.Severity, State: "ok",
+	}
+	for all, is := range gatewayRules {
+		if isForAll(p, is) {
+			x.All = all
+			x.Is = ""
+		}
+	}
+	switch {
+	case slices.ContainsFunc(e.matches(), func(m DeviceMatch) bool { return m.Probe == p.Name }):
+		x.State = "matches"
+	case state.Status == monitor.RuleMatches && x.All != "" && e.gatewayBase() != "":
+		x.State = "matches"
+	case state.Probe == "":
+		x.State = "failing"
+		x.Note = "it does not run; `myelin ctl probe stored` says why"
+	case state.Problem != "":
+		x.State = "failing"
+		x.Note = state.Problem
+	case state.Status == monitor.RuleUnseen:
+		x.State = "unseen"
+		x.Note = monitor.RuleUnseen
+	}
+	return x
+}
+
+// isForAll reports whether p judges every value by a condition such as probe.IsAlarm.
+func isForAll(p monitor.StoredProbe, is string) bool {
+	return p.Is == is && slices.Contains(p.Field, probe.AnyField)
+}
+
+// covers reports whether a rule judges a value.
+func covers(p monitor.StoredProbe, v DeviceSeries) bool {
+	switch {
+	case !topic.Match(p.Subscribe, v.Topic) && p.Subscribe != v.Filter:
+		return false
+	case isForAll(p, probe.IsAlarm):
+		return reading.Quantity{Filter: v.Filter, Field: v.Field}.IsDetector()
+	case isForAll(p, probe.IsLowBattery):
+		return v.Name == "battery" || v.Name == "battery_low"
+	case len(p.Field) == 0:
+		return v.Path == ""
+	}
+	return slices.Contains(p.Field, v.Field) || slices.Contains(p.Field, v.Path)
+}
+
+// isInNetworkOf reports whether p is a rule for all detectors or batteries that covers a gateway's network, or a Zigbee
+// detector that may not have sent a value yet.
+func (e *entry) isInNetworkOf(p monitor.StoredProbe) bool {
+	if base := e.gatewayBase(); base != "" {
+		return slices.Contains(p.Field, probe.AnyField) && topic.Match(p.Subscribe, base+"any/device")
+	}
+	return e.isDetector() && isForAll(p, probe.IsAlarm) && topic.Match(p.Subscribe, e.rare.topic)
+}
+
+// isDetector reports whether zigbee2mqtt says that the device detects smoke, gas, carbon monoxide or a leak.
+func (e *entry) isDetector() bool { return e.definition() != nil && e.definition().hasDetector() }
+
+// latestValues returns the values in the last messages of a device, without their past.
+func (a *API) latestValues(ctx context.Context, s *api.Server, r *roster, e *entry) []DeviceSeries {
+	ctx, cancel := context.WithTimeout(ctx, shortRead/4)
+	defer cancel()
+	x := r.valueSubject(e, a.topicOf(r, e))
+	c := new(chart)
+	if a.recorded() != nil {
+		_ = a.readLatest(ctx, map[*subject]*chart{x: c}, time.Now()) // it uses what it gets
+	} else {
+		for _, m := range a.live.follow(s.Broker(), x) {
+			c.add(&m)
+		}
+	}
+	if len(c.series) == 0 {
+		a.addRetained(s.Broker(), x, c, a.recentTopics(s.Broker()))
+	}
+	return c.ranked(e.definition())
+}
+
+// unguarded returns the gateways that have detectors, but no stored rule for them.
+func (a *API) unguarded(r *roster) (all []UnguardedGateway) {
+	if len(r.gateways) == 0 || a.runningMonitor() == nil || a.monitor.Watchlist == nil {
+		return nil
+	}
+	rules := a.storedRules()
+	for _, i := range r.gateways {
+		e := &r.all[i]
+		x := UnguardedGateway{ID: e.id(), Name: e.name}
+		for _, child := range e.children() {
+			if r.all[child].isDetector() {
+				x.Detectors++
+			}
+		}
+		guards := func(p monitor.StoredProbe) bool { return isForAll(p, probe.IsAlarm) && e.isInNetworkOf(p) }
+		if x.Detectors > 0 && !slices.ContainsFunc(rules, guards) {
+			all = append(all, x)
+		}
+	}
+	return all
+}
