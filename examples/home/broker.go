@@ -76,8 +76,9 @@ func (b *brokerProcess) start(ctx context.Context) error {
 	}
 	defer log.Close()
 	b.cmd = exec.Command(b.program, "serve", "--data", b.path("broker"), "--monitor-config", b.path("monitor.yaml"),
-		"--listen", "tcp://"+b.mqtt, "--http-listen", b.http,
-		"--history-topics", "#", "--history-except", "myelin-probe/#", "--history-max-size", "256MiB")
+		"--listen", "tcp://"+b.mqtt, "--http-listen", b.http, "--sys-clients",
+		"--history-topics", "#", "--history-topics", "$SYS/clients/#",
+		"--history-except", "myelin-probe/#", "--history-max-size", "256MiB")
 	b.cmd.Stdout = log
 	b.cmd.Stderr = log
 	if err := b.cmd.Start(); err != nil {
@@ -142,6 +143,13 @@ func (b *brokerProcess) page() (string, error) {
 		return "", fmt.Errorf("myelin ctl open: %w", err)
 	}
 	return link.URL, nil
+}
+
+// alertCommand returns a command that stores a rule on a value. The garden is always colder than its limit.
+func (b *brokerProcess) alertCommand() []string {
+	return []string{
+		b.program, "ctl", "device", "watch", "garden-thermometer", "--value", "temperature", "--below", "6", "--data", b.path("broker"),
+	}
 }
 
 // freeAddress returns the loopback address with this port, or with the next port that no other program uses.

@@ -13,8 +13,8 @@ import (
 )
 
 // device is a simulated appliance with its own MQTT connection. It publishes its state as a retained message on
-// home/ROOM/KIND, and its online status on online/ROOM/KIND. It receives commands on home/ROOM/KIND/set, and requests
-// on home/ROOM/KIND/get.
+// home/ROOM/KIND, and its online status on devices/ROOM/KIND/status. It receives commands on home/ROOM/KIND/set, and
+// requests on home/ROOM/KIND/get.
 type device struct {
 	room, kind string
 	state      func() any         // what it publishes, as JSON
@@ -40,7 +40,7 @@ var errPulled = errors.New("the plug was pulled")
 
 func (d *device) name() string   { return d.room + "-" + d.kind }
 func (d *device) topic() string  { return "home/" + d.room + "/" + d.kind }
-func (d *device) online() string { return "online/" + d.room + "/" + d.kind }
+func (d *device) online() string { return "devices/" + d.room + "/" + d.kind + "/status" }
 
 // plugIn starts the device. It runs until ctx ends or the plug is pulled.
 func (d *device) plugIn(ctx context.Context) {

@@ -43,7 +43,7 @@ func openDisplay(ctx context.Context, h *home) (*display, error) {
 			delete(x.states, topic)
 		}
 		wake(x.changed)
-	}, client.Filter("home/+/+", 1), client.Filter("online/+/+", 1), client.Filter("home/alarm", 1), client.Filter("alerts/+/+", 1))
+	}, client.Filter("home/+/+", 1), client.Filter("devices/+/+/status", 1), client.Filter("home/alarm", 1), client.Filter("alerts/+/+", 1))
 	return x, err
 }
 
@@ -74,7 +74,7 @@ func (x *display) String() string {
 			continue
 		}
 		room, kind, _ := strings.Cut(device, "/")
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", room, kind, describe(kind, x.states[topic]), x.states["online/"+device])
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", room, kind, describe(kind, x.states[topic]), x.states["devices/"+device+"/status"])
 	}
 	_ = w.Flush() // a Builder takes everything
 	if alarm := x.states["home/alarm"]; alarm != "" {

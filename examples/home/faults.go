@@ -8,6 +8,7 @@ import (
 	"io"
 	"maps"
 	"os"
+	"os/exec"
 	"slices"
 	"strings"
 	"time"
@@ -46,6 +47,7 @@ func faults(ctx context.Context, program string, out io.Writer) error {
 	s.burglar(ctx)
 	s.storm(ctx)
 	s.repairs(ctx)
+	s.frost(ctx)
 	if s.failed > 0 {
 		return fmt.Errorf("%d checks failed", s.failed)
 	}
@@ -175,6 +177,20 @@ func (s *story) repairs(ctx context.Context) {
 		return errors.Join(
 			s.notified("family", "resolved", "garden battery", "heaters", "meter", "thermometers"),
 			s.notified("heating service", "resolved", "heaters"))
+	})
+}
+
+func (s *story) frost(ctx context.Context) {
+	s.chapter("The family wants to know when the garden is cold.")
+	s.check(ctx, "one command stores the rule", func() error {
+		command := s.broker.alertCommand()
+		if out, err := exec.Command(command[0], command[1:]...).CombinedOutput(); err != nil {
+			return fmt.Errorf("%w: %s", err, out)
+		}
+		return nil
+	})
+	s.check(ctx, "the family is notified of the temperature", func() error {
+		return s.notified("family", "firing", "garden-thermometer: temperature below")
 	})
 }
 

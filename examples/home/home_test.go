@@ -3,13 +3,17 @@ package main
 import (
 	"bytes"
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -74,9 +78,33 @@ func TestLive(t *testing.T) {
 			return run(ctx, append([]string{"-data", s.folder}, strings.Fields(command)...), x.out, x.out)
 		})
 	}
+	if need.All() { // the probes take seconds to hear all devices
+		x.check(ctx, "each device is listed once", func() error { return listsEachOnce(s) })
+	}
 	if x.failed > 0 {
 		t.Errorf("%d checks failed", x.failed)
 	}
+}
+
+// listsEachOnce checks the list of devices, once the probes have heard all seven.
+func listsEachOnce(s settings) error {
+	data := filepath.Join(s.folder, "broker")
+	out, err := exec.Command(s.program, "ctl", "device", "list", "--sort", "name", "--json", "--data", data).Output()
+	var got []string
+	for line := range bytes.Lines(out) {
+		var d struct {
+			Name string
+			Bell bool
+		}
+		err = errors.Join(err, json.Unmarshal(line, &d))
+		got = append(got, fmt.Sprint(d.Name, "=", d.Bell))
+	}
+	want := strings.Fields(`bath-heater=true bedroom-heater=true bedroom-thermometer=true cellar-meter=true controller=false
+		family=false garden-thermometer=true hall-door=true kitchen-heater=true`)
+	if err == nil && !slices.Equal(got, want) {
+		return fmt.Errorf("got the devices %q, want %q", got, want)
+	}
+	return err
 }
 
 // TestRemove: a home leaves nothing on someone else's broker.

@@ -13,6 +13,7 @@ type house struct {
 	mu       sync.Mutex
 	rooms    map[string]*room
 	door     bool    // open
+	minutes  int     // since the start
 	battery  float64 // of the thermometer in the garden, in percent
 	readings int     // of the meter
 	energy   float64 // kWh
@@ -40,6 +41,7 @@ func newHouse() *house {
 func (h *house) pass() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	h.minutes++
 	for _, r := range h.rooms {
 		r.temperature -= (r.temperature - outdoors) / 400
 		if r.heats() {
@@ -48,6 +50,9 @@ func (h *house) pass() {
 	}
 	h.battery = max(1, h.battery-0.05)
 }
+
+// garden returns the temperature in the garden, which rises and falls with the clouds. The caller holds mu.
+func (h *house) garden() float64 { return outdoors + math.Sin(float64(h.minutes)/10) }
 
 func (r *room) heats() bool { return !r.off && r.temperature < r.target }
 
@@ -65,7 +70,7 @@ func (h *house) devices() []*device {
 		h.heater("bath"),
 		h.heater("bedroom"),
 		h.thermometer("bedroom", func() float64 { return h.rooms["bedroom"].temperature }, func() float64 { return 100 }),
-		h.thermometer("garden", func() float64 { return outdoors }, func() float64 { return h.battery }),
+		h.thermometer("garden", h.garden, func() float64 { return h.battery }),
 		h.frontDoor(),
 		h.meter(),
 	}

@@ -85,7 +85,9 @@ func welcome(out io.Writer, b *brokerProcess) error {
                          what the broker sees: it cannot read the bedroom
   bin/myelin pub -p %[1]s -t home/mode -m away -r
                          nobody is at home. Wait until the front door opens
-`, port)
+  %[2]s
+                         an alert on a value: the garden is too cold. It appears on the page, and here
+`, port, strings.Join(b.alertCommand(), " "))
 		if port != "1883" {
 			fmt.Fprintf(out, "\nThe broker listens on port %s, because another program uses port 1883.\n", port)
 		}

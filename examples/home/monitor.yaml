@@ -1,16 +1,16 @@
 # What the monitor of the home tests, and who is notified. A program fills in the addresses and times.
 location: home
-defaults: {target: "{{.Server}}", interval: {{.Interval}}, client_id: "monitor/{name}"}
+defaults: {target: "{{.Server}}", interval: {{.Interval}}}
 probes:
   - name: heaters
     description: The heaters say that they are online.
     kind: online
-    subscribe: online/+/heater
+    subscribe: devices/+/heater/status
     silent: {{.Patience}}
   - name: meter
     description: The energy meter says that it is online.
     kind: online
-    subscribe: online/+/meter
+    subscribe: devices/+/meter/status
     silent: {{.Patience}}
   - name: thermometers
     description: Each thermometer measures again and again.
@@ -26,7 +26,7 @@ probes:
   - name: front door
     description: The door contact says that it is online.
     kind: online
-    subscribe: online/+/door
+    subscribe: devices/+/door/status
     silent: {{.Patience}}
   - name: kitchen temperature
     description: The heater answers when the phone asks it.
