@@ -64,17 +64,15 @@ export function concerns(answers, now) {
         explain((it) => it.probe === fault.probe),
       ),
     ),
-    ...causes
-      .filter((it) => it.attention === 'alert')
-      .map((cause) =>
-        ofAlert(
-          cause,
-          explain((it) => cause.probes?.includes(it.probe) && missesDevices(it)),
-        ),
+    ...causes.filter(hasAlert).map((cause) =>
+      ofAlert(
+        cause,
+        explain((it) => cause.probes?.includes(it.probe) && missesDevices(it)),
       ),
+    ),
     ...[...unexplained].map((it) => ({ key: `probe ${it.probe}`, urgency: urgencyOf(it), problems: [it] })),
     ...ofRefusals(causes, devices?.strangers ?? []),
-    ...causes.filter((it) => it.attention !== 'alert' && it.attention !== 'refused').map(ofTrouble),
+    ...causes.filter((it) => !hasAlert(it) && it.attention !== 'refused').map(ofTrouble),
   ]
   const outage = devices?.outage
   const alerted = outage && all.find((it) => covers(it.cause?.common, outage))
@@ -87,7 +85,8 @@ export function concerns(answers, now) {
 }
 
 /** The number of devices and refused clients that a concern is about. @param {Concern} it */
-export const devicesIn = (it) => (it.cause?.count ?? 0) + (it.strangers?.length ?? 0)
+export const devicesIn = (it) =>
+  (it.cause?.count ?? it.problems[0]?.matching ?? 0) + (it.strangers?.length ?? 0)
 
 /**
  * Counts what needs attention as the headline of Now does: each device or client, and each other concern.
@@ -131,13 +130,21 @@ const ofFault = (fault, problems) => ({
   fault,
 })
 
+/** Whether a probe misses the devices, or a rule matches them. @param {Cause} it */
+const hasAlert = (it) => it.attention === 'alert' || it.attention === 'value'
+
 /** @param {Cause} cause @param {Problem[]} problems @returns {Concern} */
-const ofAlert = (cause, problems) => ({
-  key: `alert ${cause.first.id}`,
-  urgency: problems.length && problems.every((it) => it.quiet) ? 'quiet' : 'critical',
-  problems,
-  cause,
-})
+function ofAlert(cause, problems) {
+  const rule = cause.attention === 'value' ? cause.probes?.[0] : undefined
+  const severity = cause.first.matches?.find((it) => it.probe === rule)?.severity
+  const urgency = severity === 'warning' ? 'warning' : 'critical'
+  return {
+    key: rule ? `probe ${rule}` : `alert ${cause.first.id}`,
+    urgency: problems.length && problems.every((it) => it.quiet) ? 'quiet' : urgency,
+    problems,
+    cause,
+  }
+}
 
 /** @param {Cause} cause @returns {Concern} */
 function ofTrouble(cause) {
@@ -210,7 +217,10 @@ function dismissals(now) {
   return new Map(all.filter(([, at]) => secondsSince(at, now) < dismissalLasts))
 }
 
-/** Hides a row in this browser. @param {Concern} it @param {Date} now */
+/** @param {string} dismissal @param {Date} now */
+export const isDismissed = (dismissal, now) => dismissals(now).has(dismissal)
+
+/** Hides a row in this browser. @param {{ dismissal?: string }} it @param {Date} now */
 export function dismiss(it, now) {
   const all = dismissals(now).set(it.dismissal ?? '', now.getTime())
   localStorage.setItem(storageKey, JSON.stringify(Object.fromEntries(all)))

@@ -183,9 +183,10 @@ test('a home', async (t) => {
       true,
     )
     for (const it of names) {
-      const { watch } = await until('it is a device', () => ask(`/devices/zigbee:${it}`))
-      await ask('/monitor/stored-probes', 'POST', { ...watch, silent: '1s', interval: '1s' })
-      await heardBy(watch.name, () => gateway.publish(`zigbee2mqtt/${it}`, '{"battery": 90}'))
+      const { id } = await until('it is a device', () => ask(`/devices/zigbee:${it}`))
+      const watch = { device: id, silent: '1s', interval: '1s' }
+      const { probe } = await ask('/monitor/stored-probes/device', 'POST', watch)
+      await heardBy(probe, () => gateway.publish(`zigbee2mqtt/${it}`, '{"battery": 90}'))
     }
     await gateway.end()
     await until('both probes fail', async () => (await ask('/monitor/problems')).items.length === 2)

@@ -84,7 +84,7 @@ async function owner(t, width) {
   await she.pauses('2-added')
 
   await she.clicks('Open the page of greenhouse')
-  await she.sees('Latest values', 'temperature 18.')
+  await she.sees('Latest values', 'temperature 18')
   await until('the chart has a line', () =>
     she.page.$eval('m-trace[aria-label^=temperature] canvas', (it) =>
       it
@@ -95,14 +95,14 @@ async function owner(t, width) {
   )
   await she.pauses('3-device')
 
-  await she.clicks('Alert me when it is silent', 'Add a receiver')
+  await she.clicks('it is offline', 'Add a receiver')
   await she.types({ Name: 'phone', URL: `${ntfy.url}/greenhouse` })
   await she.clicks('Test', 'Save')
   await she.sees('1 receiver')
   await she.goes('Devices')
   await she.clicks('greenhouse')
-  await she.sees('Notify phone after')
-  await she.chooses('Time until the alert', 'no delay')
+  await she.sees('Notify phone')
+  await she.chooses('Time until the alert', 'at once')
 
   await she.goes('Messages', 'Forwards')
   await she.clicks('Add a bridge or sink', 'InfluxDB')

@@ -16,6 +16,7 @@ test('the probes of a broker', async (t) => {
     await openView(page, 'probes')
     await showsAll(page, `Port ${program.mqtt} on 127.0.0.1`)
     assert.doesNotMatch(await textOf(page), /round trip by|device pump/)
+    await showsAll(page, 'Watches and rules on devices')
     await click(page, 'tbody a')
     await showsAll(page, `Alerts and commands call it round trip by tcp://127.0.0.1:${program.mqtt}`)
   })

@@ -75,9 +75,9 @@ test('stored probes and receivers', async (t) => {
     await removeFirst('There is no receiver yet')
   })
 
-  await t.test('the watch of a device can be edited without a topic', async () => {
+  await t.test('the form for probes does not edit the watch of a device', async () => {
     await openView(page, 'add-probe', 'edit=device%20meter')
-    await page.waitForSelector('input[name=subscribe]:valid')
+    await showsAll(page, 'device meter cannot be edited here.')
   })
 
   await t.test('a probe is tested, saved, replaced and removed', async () => {

@@ -26,6 +26,10 @@ const words = {
 /** @param {Condition} it */
 export const isOnline = (it) => it.state === 'online' || it.state === 'heard'
 
+/** Whether a watch misses the device, or a critical rule matches it. @param {Condition} it */
+export const isCritical = (it) =>
+  it.attention === 'alert' || Boolean(it.matches?.some((match) => match.severity === 'critical'))
+
 /**
  * Chooses a device's state icon. Offline is grey unless an alert is set, because many devices sleep.
  *
@@ -33,7 +37,7 @@ export const isOnline = (it) => it.state === 'online' || it.state === 'heard'
  * @returns {State}
  */
 function shapeOf(it) {
-  if (it.attention) return it.attention === 'alert' ? 'failing' : 'warning'
+  if (it.attention) return isCritical(it) ? 'failing' : 'warning'
   if (it.state === 'disabled') return 'maintenance'
   return isOnline(it) ? 'ok' : 'offline'
 }

@@ -1,6 +1,6 @@
 import { h } from '../dom.js'
 import { name } from '../format.js'
-import { probeTitle } from './probe-name.js'
+import { probeTitle, watchedBy } from './probe-name.js'
 
 /** @import { Page } from '../view.js' */
 
@@ -24,6 +24,17 @@ export const deviceName = (it) => name(it.name, 256)
 
 /** @param {Page} page @param {{ id: string, name: string }} it */
 export const deviceLink = (page, it) => h('a.name', { href: deviceAddress(page, it.id) }, deviceName(it))
+
+/**
+ * Leads to the device that a watch is about. Without `device_id` it leads to the watch, whose view finds the device.
+ *
+ * @param {Page} page
+ * @param {{ probe: string, device_id?: string }} it
+ */
+export function watchLink(page, { probe, device_id: id }) {
+  if (id) return deviceLink(page, { id, name: id.slice(id.indexOf(':') + 1) })
+  return h('a.name', { href: page.link('probe', { probe }) }, name(watchedBy(probe) ?? probe, 256))
+}
 
 /** Leads to the device that has this client ID. @param {Page} page @param {string} id */
 export const clientLink = (page, id, text = id) => deviceLink(page, { id: `client:${id}`, name: text })

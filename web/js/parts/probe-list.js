@@ -7,7 +7,7 @@ import { clock, ms, name, percent, plural } from '../format.js'
 import { button } from './controls.js'
 import { tabHead } from './head.js'
 import { probeLink } from './links.js'
-import { isBell, isBuiltIn, probeTitle } from './probe-name.js'
+import { isBell, isBuiltIn, isRule, onlyListens, probeTitle } from './probe-name.js'
 import { mark, stateOf } from './state.js'
 import { column, tableHead, tableRow } from './table.js'
 
@@ -44,17 +44,18 @@ export function join(items, day, figures) {
     places,
     state: order.find((state) => places.some((place) => place.state === state)) ?? 'ok',
     slots: slotsOf(days.get(probe), day?.steps ?? 0),
-    p95: times.get(probe) ?? 0,
+    p95: onlyListens(places[0].kind) ? 0 : (times.get(probe) ?? 0),
   }))
 }
 
 /**
- * The probes to list. On a broker, the probes created by a device's "Alert me" button are left out.
+ * The probes to list. On a broker, watches and rules on devices are left out.
  *
  * @param {Probe[]} all
  * @param {Page} page
  */
-export const listed = (all, page) => all.filter((it) => !page.has('broker') || !isBell(it.places[0]))
+export const listed = (all, page) =>
+  page.has('broker') ? all.filter(({ places: [it] }) => !isBell(it) && !isRule(it)) : all
 
 /** @param {Probe[]} all @param {Page} page */
 export const probeList = (all, page) => (all.length ? probeTable(all, page) : empty(page))

@@ -22,14 +22,17 @@ export function probeTitle(probe, most) {
 /** Whether the broker has made a probe for a listener or a forward. @param {string} probe */
 export const isBuiltIn = (probe) => /^(round trip by|forward) /.test(probe)
 
-/** Extracts the watched device from the name of an "Alert me" probe. @param {string} probe */
-export function watchedBy(probe) {
-  const [, type = 'user', device] = /^device (?:(client|zigbee):)?(.+)$/s.exec(probe) ?? []
-  return device ? { id: `${type}:${device}`, name: device } : undefined
-}
+/** Extracts the name of the watched device from the name of an "Alert me" probe. @param {string} probe */
+export const watchedBy = (probe) => /^device (?:(?:client|zigbee):)?(.+)$/s.exec(probe)?.[1]
 
 /** Whether a probe was created by a device's "Alert me" button. @param {{ probe: string, kind: string }} it */
 export const isBell = ({ probe, kind }) => watchedBy(probe) !== undefined && watchesDevices(kind)
 
+/** Whether a probe is a rule on a value. @param {{ kind: string }} it */
+export const isRule = ({ kind }) => kind === 'value'
+
 /** @param {string} kind of a probe */
 export const watchesDevices = (kind) => kind === 'online' || kind === 'silence'
+
+/** Whether a probe only listens to devices, so that the duration of its runs means nothing. @param {string} kind */
+export const onlyListens = (kind) => watchesDevices(kind) || isRule({ kind })

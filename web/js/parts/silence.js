@@ -16,8 +16,9 @@ const times = { '1h': '1 hour', '8h': '8 hours', '24h': '1 day', '7d': '7 days' 
  * @param {Page} page
  * @param {{ probe?: string, alert?: string }} [about]
  * @param {string[]} [others] further probes with the same problem
+ * @param {string} [caution] what else the silence does
  */
-export const silence = (page, about, others = []) =>
+export const silence = (page, about, others = [], caution) =>
   dialog({
     title: others.length
       ? `Silence ${plural(others.length + 1, 'probe')}`
@@ -35,6 +36,7 @@ export const silence = (page, about, others = []) =>
         'p',
         'No notifications are sent. The problem stays on this page. If it still exists afterwards, a notification is sent then.',
       ),
+      caution && h('p.warn', caution),
       !about && [
         field('Probes', h('input', { name: 'probe', value: '*', required: true, maxLength: 200 })),
         field('Alerts', h('input', { name: 'alert', value: '*', required: true, maxLength: 200 })),
@@ -56,3 +58,12 @@ export const silence = (page, about, others = []) =>
       return true
     },
   })
+
+/** Opens the dialog that silences a rule on a value. @param {Page} page @param {string} probe */
+export const silenceRule = (page, probe) =>
+  silence(
+    page,
+    { probe },
+    [],
+    'This mutes the rule for every device that it covers. To ignore one detector that sticks, press Forget on its page instead.',
+  )

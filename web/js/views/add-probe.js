@@ -4,6 +4,7 @@ import { name, span } from '../format.js'
 import { checkbox, field, select } from '../parts/controls.js'
 import { head, section } from '../parts/head.js'
 import { probeLink, toProbes } from '../parts/links.js'
+import { isBell, isRule } from '../parts/probe-name.js'
 import {
   durationParam,
   editButton,
@@ -37,7 +38,7 @@ export default view({
   needs: () => ({ probes: ifStored(get('/monitor/stored-probes')) }),
   draw({ probes }, page) {
     const wanted = page.at.get('edit')
-    const edited = probes?.items.find((it) => it.probe === wanted)
+    const edited = probes?.items.find((it) => it.probe === wanted && isEditable(it))
     const top = head(edited ? `Edit ${name(edited.probe)}` : 'Add a probe', {
       path: [toProbes(page)],
       lead: 'A probe uses an MQTT server as a client does, again and again, and alerts when that fails.',
@@ -47,7 +48,10 @@ export default view({
       top,
       wanted &&
         !edited &&
-        h('p.reason.name', `${name(wanted)} is not a stored probe, so it cannot be edited here.`),
+        h(
+          'p.reason.name',
+          `${name(wanted)} cannot be edited here. It is not a stored probe, or it is set on the page of its device.`,
+        ),
       testedForm(page, {
         what: 'probe',
         path: '/monitor/stored-probes',
@@ -76,6 +80,9 @@ export default view({
     ]
   },
 })
+
+/** Watches and rules are changed on the page of their device. @param {Probe} it */
+const isEditable = (it) => !isBell(it) && !isRule(it)
 
 /** @param {Probe} it */
 const editOf = ({ probe, interval_ms, silent_ms, secrets, unused: _, ...same }) => ({
@@ -136,10 +143,12 @@ const row = (it, page) =>
     it.unused ? h('b.name', name(it.probe)) : probeLink(page, it.probe),
     h(
       'td',
-      `${it.kind} every ${span(it.interval_ms / 1000)} at `,
+      it.condition
+        ? h('span.name', `Alerts when ${name(it.condition)}, at `)
+        : `${it.kind} every ${span(it.interval_ms / 1000)} at `,
       it.target ? h('code.name', name(it.target)) : 'this broker',
       it.subscribe && [', ', h('code.name', name(it.subscribe))],
       it.unused && h('p.name', h('b', 'It does not run: '), name(it.unused, 300)),
     ),
-    h('td.number', editButton(page, it.probe), removeProbe(page, it.probe)),
+    h('td.number', isEditable(it) && editButton(page, it.probe), removeProbe(page, it.probe)),
   )

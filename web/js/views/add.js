@@ -2,6 +2,7 @@ import { address, get, ifAvailable, later } from '../api.js'
 import { h } from '../dom.js'
 import { name } from '../format.js'
 import { nameInput, unavailable } from '../parts/access.js'
+import { gatewayRules, storeAlert } from '../parts/alert-me.js'
 import { deniedTopics } from '../parts/allow.js'
 import { arrival, arrivalNeeds } from '../parts/arrival.js'
 import { button, checkbox, field, onSubmit } from '../parts/controls.js'
@@ -112,6 +113,15 @@ const form = (kinds, page) =>
           title: 'A topic without + and #, which begins with neither $ nor /',
         }),
       ),
+    page.memory.kind === 'zigbee2mqtt' &&
+      page.has('monitor') &&
+      Object.entries(gatewayRules).map(([all, text]) =>
+        h(
+          'div',
+          { key: all },
+          checkbox(`Alert me when ${text}`, { name: 'all', value: all, checked: all === 'detectors' }),
+        ),
+      ),
     checkbox('The device lacks TLS, like most Tasmota plugs and Shelly Gen1 (--plain)', { name: 'plain' }),
     h('button.main', { disabled: Boolean(page.memory.adding) }, 'Add'),
   )
@@ -130,6 +140,8 @@ async function add(values, page) {
     .trim()
     .replace(/\/+$/, '')
   if (added && base && base !== 'zigbee2mqtt') await allowBase(added, base, page)
+  for (const all of added ? values.getAll('all') : [])
+    await storeAlert(`user:${added.user}`, { all, filter: base ? `${base}/#` : undefined }, page)
   page.remember({ added, adding: false })
 }
 

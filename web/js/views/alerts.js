@@ -1,11 +1,12 @@
-import { get } from '../api.js'
+import { get, maybe } from '../api.js'
 import { h } from '../dom.js'
 import { age, count, day, moment, name, percent, plural, span } from '../format.js'
 import { button, linkButton } from '../parts/controls.js'
 import { section, tabHead } from '../parts/head.js'
-import { probeLink } from '../parts/links.js'
-import { probeTitle } from '../parts/probe-name.js'
-import { silence } from '../parts/silence.js'
+import { probeLink, watchLink } from '../parts/links.js'
+import { matchLink, someMatches } from '../parts/match.js'
+import { isBell, isRule, probeTitle } from '../parts/probe-name.js'
+import { silence, silenceRule } from '../parts/silence.js'
 import { mark, state } from '../parts/state.js'
 import { tableHead, tableRow } from '../parts/table.js'
 import { time } from '../parts/time.js'
@@ -20,6 +21,7 @@ import { view } from '../view.js'
 /** @typedef {Answer<'/monitor/deliveries'>['items'][number]} Delivery */
 /** @typedef {Answer<'/monitor/silences'>['items'][number]} Silence */
 /** @typedef {Answer<'/monitor/maintenance'>['items'][number]} Maintenance */
+/** @typedef {Map<string, string>} Kinds the kind of each probe, by its name */
 
 const days = 7
 
@@ -28,20 +30,22 @@ export default view({
   style: true,
   needs: () => ({
     alerts: get('/monitor/alerts'),
+    probes: maybe(get('/monitor/probes')),
     objectives: get('/monitor/objectives'),
     past: get('/monitor/events', { kind: 'alert', from: firstDay().toISOString(), limit: 1000 }),
     deliveries: get('/monitor/deliveries'),
     silences: get('/monitor/silences'),
     maintenance: get('/monitor/maintenance', { ahead: '14d' }),
   }),
-  draw({ alerts, objectives, past, deliveries, silences, maintenance }, page) {
+  draw({ alerts, probes, objectives, past, deliveries, silences, maintenance }, page) {
+    const kinds = new Map(probes?.items.map((it) => [it.probe, it.kind]))
     const firing = alerts.items.filter((it) => it.state === 'firing' && !it.quiet)
     return [
       tabHead(firing.length ? plural(firing.length, 'alert fires', 'alerts fire') : 'No alert fires', {
         lead: others(alerts.items),
         actions: page.may('operate') && button('Silence…', () => silence(page)),
       }),
-      alerts.items.length > 0 && alertTable(alerts.items, page),
+      alerts.items.length > 0 && alertTable(alerts.items, kinds, page),
       objectives.items.length > 0 &&
         h(
           'section.objectives',
@@ -49,7 +53,7 @@ export default view({
           h('ul', some('objectives', objectives.items.toSorted(worst), 9, page, objective)),
         ),
       alerts.items.length + objectives.items.length + past.items.length === 0 && first(page),
-      week(past.items, alerts.items, page),
+      week(past.items, alerts.items, kinds, page),
       h(
         'div.beside',
         log('Notifications', deliveries.items, delivery, page),
@@ -64,6 +68,7 @@ export default view({
 const first = (page) =>
   h(
     'p.empty',
+    page.has('broker') && 'The page of a device has “Alert me when”. ',
     'An alert fires when a probe keeps failing, or by a rule in the monitor’s file. ',
     page.may('admin') &&
       page.has('broker') && [h('a', { href: page.link('receivers') }, 'Receivers'), ' are told of it.'],
@@ -85,35 +90,77 @@ const kind = (severity) => (severity === 'warning' ? 'warning' : 'failing')
 const rank = (it) =>
   (it.quiet ? 4 : it.state === 'firing' ? 0 : 2) + (kind(it.severity) === 'failing' ? 0 : 1)
 
-/** @param {Alert[]} all @param {Page} page */
-function alertTable(all, page) {
+/**
+ * Leads to the device of a watch, or to a rule. The result is undefined for any other probe.
+ *
+ * @param {{ probe: string, device_id?: string }} it
+ * @param {Kinds} kinds
+ * @param {Page} page
+ */
+function onDevice(it, kinds, page) {
+  const probe = { probe: it.probe, kind: kinds.get(it.probe) ?? '' }
+  if (page.has('broker') && isBell(probe)) return watchLink(page, it)
+  return isRule(probe) ? probeLink(page, it.probe) : undefined
+}
+
+/** @param {Alert[]} all @param {Kinds} kinds @param {Page} page */
+function alertTable(all, kinds, page) {
   const actions = page.may('operate') && h('th', h('span.unseen', 'Actions'))
   const sorted = all.toSorted((a, b) => rank(a) - rank(b))
   return h(
     'table.rows.firing',
     tableHead(['Alert', 'About', 'For', 'Notified', actions]),
-    h('tbody', some('alerts', sorted, 50, page, row)),
+    h(
+      'tbody',
+      some('alerts', sorted, 50, page, (it) => row(it, kinds, page)),
+    ),
   )
 }
 
-/** @param {Alert} it @param {Page} page */
-const row = (it, page) =>
-  tableRow(
+/**
+ * The first two cells of an alert's row. An alert on devices names them instead of its alert rule and its probe.
+ *
+ * @param {Alert} it
+ * @param {Kinds} kinds
+ * @param {Page} page
+ * @returns {[title: Content, about: Content]}
+ */
+function subjectOf(it, kinds, page) {
+  const { rule, probe, cause = '', matches = [], matching = 0 } = it
+  if (matches.length > 1)
+    return [
+      h('a', { href: page.link('probe', { probe }) }, plural(matching, 'device')),
+      someMatches(matches, matching, page),
+    ]
+  if (matches.length) return [matchLink(matches[0], page), h('span.name', name(matches[0].words, 300))]
+  const link = onDevice(it, kinds, page)
+  if (link) return [link, h('span.name', name(cause, 300))]
+  return [name(rule), [probeLink(page, probe), cause && h('small.name', name(cause, 300))]]
+}
+
+/** @param {Alert} it @param {Kinds} kinds @param {Page} page */
+function row(it, kinds, page) {
+  const [title, about] = subjectOf(it, kinds, page)
+  const alert = onDevice(it, kinds, page) ? undefined : it.rule
+  return tableRow(
     {
       key: JSON.stringify([it.rule, it.probe]),
       class: it.quiet || it.state !== 'firing' ? 'quiet' : 'failing',
     },
-    h('span.rule', mark(it.quiet ? 'maintenance' : kind(it.severity)), h('b.name', name(it.rule))),
-    h('td.why', probeLink(page, it.probe), it.cause && h('small.name', name(it.cause, 300))),
+    h('span.rule', mark(it.quiet ? 'maintenance' : kind(it.severity)), h('b.name', title)),
+    h('td.why', about),
     h('td.age', { title: new Date(it.since).toUTCString() }, age(it.since, page.now)),
     h('td.who', who(it, page)),
     page.may('operate') &&
       h(
         'td.number',
         it.quiet_reason !== 'silence' &&
-          button('Silence…', () => silence(page, { alert: it.rule, probe: it.probe })),
+          button('Silence…', () =>
+            it.matches ? silenceRule(page, it.probe) : silence(page, { alert, probe: it.probe }),
+          ),
       ),
   )
+}
 
 /** Who was notified, and why notifications stopped or have not begun. @param {Alert} it @param {Page} page */
 function who(it, page) {
@@ -240,8 +287,8 @@ function lanes(events, alerts, begin) {
   )
 }
 
-/** @param {Event[]} events @param {Alert[]} alerts @param {Page} page */
-function week(events, alerts, page) {
+/** @param {Event[]} events @param {Alert[]} alerts @param {Kinds} kinds @param {Page} page */
+function week(events, alerts, kinds, page) {
   const first = firstDay()
   const begin = first.getTime()
   const length = days * 86400_000
@@ -260,9 +307,7 @@ function week(events, alerts, page) {
             h(
               'span',
               mark(periods.some((it) => it.severity !== 'warning') ? 'failing' : 'warning'),
-              h('span.name', name(rule)),
-              ': ',
-              probeLink(page, probe),
+              onDevice({ probe }, kinds, page) ?? [h('span.name', name(rule)), ': ', probeLink(page, probe)],
             ),
             h(
               'span.track',

@@ -1,114 +1,218 @@
-// "Alert me when it is silent", and the other probes that hear a device.
+// "Alert me when": the watch of a device and the rules that cover it. Also the other probes that hear the device.
 import { address } from '../api.js'
 import { h } from '../dom.js'
-import { name, span } from '../format.js'
+import { asSentence, name, span } from '../format.js'
 import { change } from '../parts/access.js'
+import { gatewayRules, storeAlert } from '../parts/alert-me.js'
 import { select } from '../parts/controls.js'
 import { dialog } from '../parts/dialog.js'
 import { forgetButton, lastHeard } from '../parts/heard.js'
 import { probeLink } from '../parts/links.js'
+import { forgetMatch, removeRule } from '../parts/match.js'
+import { mark, stateOf } from '../parts/state.js'
 import { block } from './device-block.js'
 
 /** @import { Answer } from '../api.js' */
+/** @import { Content } from '../dom.js' */
 /** @import { Page } from '../view.js' */
 /** @import { Device } from './device.js' */
 /** @import { Heard } from '../parts/heard.js' */
+/** @typedef {NonNullable<Device['rules']>[number]} Rule */
+
+/**
+ * What the lines of the section share. `store` stores a watch or a rule, and returns whether that has succeeded.
+ *
+ * @typedef {{ it: Device, page: Page, store: (what: Record<string, unknown>, isNew: boolean) => Promise<boolean> }} Context
+ */
 
 const limits = [60, 15 * 60, 3600, 25 * 3600] // seconds
 
 /** @param {Device} it @param {Answer<'/monitor/receivers'> | undefined} receivers @param {Page} page */
 export function alert(it, receivers, page) {
-  if (!page.may('admin') || !receivers || it.group || !it.can_watch) return null
-  const title = 'Alert me when it is silent'
-  /** @type {{ id: string, silent: number, on: boolean } | undefined} it is shown until the broker says the same */
-  const wish = page.memory.wish?.id === it.id ? page.memory.wish : undefined
-  const stored = it.alert && (it.alert.silent ?? 0)
-  if (wish && (wish.on ? wish.silent === stored : !it.alert)) delete page.memory.wish
-  const on = wish ? wish.on : Boolean(it.alert)
-  const quiet = it.usual_period ?? (it.type === 'zigbee' ? Infinity : 0) // a battery may report once a day
-  const usual = limits.find((limit) => limit >= Math.max(15 * 60, 3 * quiet))
-  const silent = wish?.silent ?? stored ?? page.memory.limit ?? usual ?? limits[limits.length - 1]
-  const atOnce = it.alert?.kind === 'online' ? [0] : [] // such a device says when it is gone
-  const all = [...new Set([...atOnce, ...limits, silent])].sort((a, b) => a - b)
-  const told = receivers.items.filter((one) => !one.unused)
-
-  /** @param {boolean} wanted @param {number} seconds */
-  async function set(wanted, seconds) {
-    if (!wanted && !on) return page.remember({ limit: seconds })
-    page.remember({ wish: { id: it.id, silent: seconds, on: wanted } })
+  if ((it.can_watch || it.can_rule) && !receivers) return null // a new alert must know whether to ask for one
+  const told = receivers?.items.filter((one) => !one.unused).map((one) => one.receiver)
+  /** @type {Context['store']} */
+  async function store(what, isNew) {
     const here = location.hash // the visitor may have left when the answer comes
-    const done = await (wanted ? watch(it, seconds, page) : unwatch(it, page))
-    if (!done) page.remember({ wish: undefined })
-    else if (wanted && !on && !told.length && location.hash === here) askForReceiver(it, page)
+    const done = await storeAlert(it.id, what, page)
+    if (done && isNew && told?.length === 0 && location.hash === here) askForReceiver(page)
+    return done
   }
+  const context = { it, page, store }
+  const hasSwitches = it.gateway && it.can_rule
+  const lines = [
+    watchLine(context),
+    ...(hasSwitches
+      ? Object.entries(gatewayRules).map(([all, text]) => gatewayLine(all, text, context))
+      : []),
+    ...(it.rules ?? []).filter((rule) => !(hasSwitches && rule.all)).map((rule) => ruleLine(rule, it, page)),
+  ].filter(Boolean)
+  if (!lines.length) return null
+  const toReceivers = (/** @type {string} */ text) => h('a.name', { href: page.link('receivers') }, text)
   return block(
     'alert',
-    h('label', { htmlFor: 'alert' }, title),
-    h('input.switch', {
-      id: 'alert',
-      type: 'checkbox',
-      role: 'switch',
-      checked: on,
-      change: () => set(!on, silent),
-    }),
-    h(
-      'p.note',
-      told.length
-        ? [
-            'Notify ',
-            h(
-              'a.name',
-              { href: page.link('receivers') },
-              name(told.map((one) => one.receiver).join(', '), 60),
-            ),
-          ]
-        : 'Alert',
-      ' after ',
-      select(
-        Object.fromEntries(all.map((limit) => [limit, limit ? period(limit) : 'no delay'])),
-        { value: String(silent), ariaLabel: 'Time until the alert' },
-        (limit) => set(on, Number(limit)),
-      ),
-    ),
-    it.usual_period ? h('p.note', `It usually sends every ${span(it.usual_period)}.`) : null,
-    on &&
-      !told.length &&
-      h('p.note', h('a', { href: page.link('receivers') }, 'Add a receiver'), ' to be told.'),
+    'Alert me when',
+    told?.length ? h('p.soft', 'Notify ', toReceivers(name(told.join(', '), 60))) : null,
+    h('ul', lines),
+    told?.length === 0 &&
+      Boolean(it.alert ?? it.rules?.length) &&
+      h('p.note', toReceivers('Add a receiver'), ' to be told.'),
   )
 }
+
+/** The options of a select for a time. @param {number[]} all in seconds */
+export const timeChoices = (all) =>
+  Object.fromEntries(all.map((seconds) => [seconds, seconds ? `for ${period(seconds)}` : 'at once']))
 
 /** @param {number} seconds */
 const period = (seconds) => (seconds % 3600 ? span(seconds) : `${seconds / 3600} h`)
 
-/** @param {Device} it @param {number} seconds @param {Page} page */
-function watch(it, seconds, page) {
-  // The alert needs two failed runs. At the usual interval they would take longer than a short limit.
-  const interval = seconds <= 60 ? '10s' : undefined
-  const body = { silent: seconds ? `${seconds}s` : undefined, interval, replace: true }
-  return it.watch
-    ? change(page, 'The alert is on.', 'POST', '/monitor/stored-probes', { ...it.watch, ...body })
-    : change(page, 'The alert is on.', 'POST', '/monitor/stored-probes/device', { user: it.user, ...body })
+/**
+ * Returns the setting to show, and a function that changes it. A change is shown from the click until the broker
+ * reports the same setting, or refuses it.
+ *
+ * @template T
+ * @param {string} key in the page's memory
+ * @param {T} stored
+ * @param {(wanted: T) => Promise<unknown> | undefined} send the result is falsy if the request has failed
+ * @param {Page} page
+ * @returns {[T, (wanted: T) => Promise<void>]}
+ */
+function setting(key, stored, send, page) {
+  if (page.memory[key] === stored) delete page.memory[key]
+  /** @param {T} wanted */
+  async function set(wanted) {
+    page.remember({ [key]: wanted })
+    const done = await send(wanted)
+    if (!done) page.remember({ [key]: undefined })
+  }
+  return [page.memory[key] ?? stored, set]
 }
 
-/** @param {Device} it @param {Page} page */
-const unwatch = ({ alert }, page) =>
-  alert &&
-  change(
-    page,
-    'The alert is off.',
-    'DELETE',
-    address('/monitor/stored-probes/{probe}', { probe: alert.probe }),
+/** @param {string} id @param {string} text @param {boolean} on @param {() => unknown} toggle @param {Content[]} rest */
+const switchLine = (id, text, on, toggle, ...rest) =>
+  h(
+    'li',
+    { key: id },
+    h('input.switch', {
+      id,
+      type: 'checkbox',
+      role: 'switch',
+      ariaLabel: `Alert me when ${text}`,
+      checked: on,
+      change: toggle,
+    }),
+    h('p', h('label', { htmlFor: id }, text), ' ', rest),
   )
 
-/** @param {Device} it @param {Page} page */
-const askForReceiver = (it, page) =>
+/** @param {string | undefined} probe @param {Page} page */
+const switchOff = (probe, page) =>
+  probe === undefined
+    ? undefined
+    : change(page, 'The alert is off.', 'DELETE', address('/monitor/stored-probes/{probe}', { probe }))
+
+/** @param {Context} context */
+function watchLine({ it, page, store }) {
+  const text = `it is ${it.watch_for}`
+  const stored = it.alert ? (it.alert.silent ?? 0) : false
+  if (it.group || !it.can_watch) {
+    if (stored === false) return null
+    const shape = mark(it.attention === 'alert' ? 'failing' : 'ok')
+    return h('li', { key: 'alert' }, shape, h('p', text, stored > 0 && ` for ${period(stored)}`))
+  }
+  /** @param {number | false} seconds @returns {Promise<boolean> | undefined} */
+  function send(seconds) {
+    if (seconds === false) return switchOff(it.alert?.probe, page)
+    // The alert needs two failed runs. At the usual interval they would take longer than a short limit.
+    const interval = seconds <= 60 ? '10s' : undefined
+    return store({ silent: seconds ? `${seconds}s` : undefined, interval }, !on)
+  }
+  const [shown, set] = setting(`watch ${it.id}`, stored, send, page)
+  const on = shown !== false
+  const silent = on ? shown : (page.memory.limit ?? usualLimit(it))
+  const atOnce = it.alert?.kind === 'online' ? [0] : [] // such a device says when it is gone
+  return switchLine(
+    'alert',
+    text,
+    on,
+    () => set(on ? false : silent),
+    select(
+      timeChoices([...atOnce, ...limits, silent]),
+      { value: String(silent), ariaLabel: 'Time until the alert' },
+      (limit) => (on ? set(Number(limit)) : page.remember({ limit: Number(limit) })),
+    ),
+    it.usual_period ? h('small.soft', `It usually sends every ${span(it.usual_period)}.`) : null,
+  )
+}
+
+/** The limit that a new watch suggests, in seconds. @param {Device} it */
+function usualLimit(it) {
+  const quiet = it.usual_period ?? (it.type === 'zigbee' ? Infinity : 0) // a battery may report once a day
+  return limits.find((limit) => limit >= Math.max(15 * 60, 3 * quiet)) ?? limits[limits.length - 1]
+}
+
+/** @param {string} all the parameter of the operation watch-device @param {string} text @param {Context} context */
+function gatewayLine(all, text, { it, page, store }) {
+  const rule = it.rules?.find((one) => one.all === all)
+  const send = (/** @type {boolean} */ wanted) =>
+    wanted ? store({ all }, true) : switchOff(rule?.probe, page)
+  const [on, set] = setting(`${all} ${it.id}`, Boolean(rule), send, page)
+  return switchLine(
+    all,
+    text,
+    on,
+    () => set(!on),
+    rule && ruleNote(rule),
+    rule?.state === 'matches' &&
+      h('small', h('a', { href: page.link('probe', { probe: rule.probe }) }, 'Show its alerts')),
+  )
+}
+
+/** @param {Rule} rule */
+const ruleNote = ({ note, state }) =>
+  note && h('small.name', { class: state === 'failing' ? 'fail' : 'soft' }, asSentence(name(note, 300)))
+
+/** @param {Rule} rule @param {Device} it @param {Page} page */
+function ruleLine(rule, it, page) {
+  const match = it.matches?.find((one) => one.probe === rule.probe)
+  const isShared = Boolean(rule.filter ?? rule.all)
+  const text = name(rule.text)
+  const effect = `${isShared ? 'No device raises' : 'This device no longer raises'} an alert when ${text}.`
+  const look = match
+    ? stateOf('alert', match.severity)
+    : stateOf(rule.state === 'matches' ? 'ok' : rule.state)
+  return h(
+    'li',
+    { key: `rule ${rule.probe}` },
+    mark(look),
+    h(
+      'p',
+      h('span.name', { class: match && (look === 'failing' ? 'fail' : 'warn') }, text),
+      isShared &&
+        h(
+          'small.soft',
+          'For all devices ',
+          rule.all ? 'of its gateway' : ['on ', h('code.name', name(rule.filter ?? '', 120))],
+        ),
+      ruleNote(rule),
+    ),
+    h(
+      'div.buttons',
+      match && isShared && forgetMatch(rule.probe, match.device, page),
+      it.can_rule && removeRule(rule.probe, effect, page),
+    ),
+  )
+}
+
+/** @param {Page} page */
+const askForReceiver = (page) =>
   dialog({
     title: 'Where should the alert go?',
     action: 'Add a receiver',
     content: () =>
       h(
         'p',
-        `There is no receiver yet, such as your phone or an e-mail address. Without one, only this page says that ${name(it.name, 60)} is silent.`,
+        'There is no receiver yet, such as your phone or an e-mail address. Without one, only this page shows the alert.',
       ),
     run: () => (location.hash = page.link('receivers')),
   })

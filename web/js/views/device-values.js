@@ -12,6 +12,7 @@ import { ask, every } from '../parts/question.js'
 import { state } from '../parts/state.js'
 import { ago } from '../parts/time.js'
 import { block } from './device-block.js'
+import { ruleButton } from './device-rule.js'
 
 /** @import { Answer } from '../api.js' */
 /** @import { Page } from '../view.js' */
@@ -27,7 +28,7 @@ export function values(it, page) {
   const period = Object.keys(periods).find((one) => one.toLowerCase() === page.at.get('period')) ?? 'Day'
   const all = page.at.get('values') === 'all' || undefined
   const path = address('/devices/{device}/timeline', { device: it.id, period: periods[period], all })
-  const basis = `${every(period === 'Day' ? 10 : 60, page)} ${it.state} ${Boolean(it.messages)}`
+  const basis = `${every(period === 'Day' ? 10 : 60, page)} ${it.state} ${Boolean(it.messages)} ${it.matches?.length}`
   const { answer } = ask(page, path, basis, 'timeline')
   /** @type {Timeline | undefined} */
   const timeline = answer?.values && answer
@@ -85,6 +86,7 @@ function charts(it, timeline, page) {
           ariaLabel: `${name(label, 40)} over time${numeric ? '. The arrow keys read the values.' : ''}`,
           data: { ...axis, points, low: min, high: max, changes: numeric ? undefined : changes },
         }),
+      ruleButton(it, series, page),
     )
   }
   return [

@@ -9,7 +9,7 @@ import { host, longState, sentence, shortState } from '../parts/device.js'
 import { head } from '../parts/head.js'
 import { deviceAddress, deviceLink, deviceName } from '../parts/links.js'
 import { deviceSettings } from '../parts/secret.js'
-import { shape, state } from '../parts/state.js'
+import { shape, state, stateOf } from '../parts/state.js'
 import { ago, time } from '../parts/time.js'
 import { whyThisClient } from '../parts/why.js'
 import { view } from '../view.js'
@@ -164,7 +164,8 @@ function listed(it, user, found, answers, page) {
 
 /** @param {Device} it @param {Page} page */
 const lead = (it, page) => [
-  longState(it, page.now),
+  longState(it.attention === 'value' ? { ...it, attention: undefined } : it, page.now),
+  it.matches?.map((match) => state(stateOf('alert', match.severity), name(match.text))),
   it.attention === 'denied' && h('span.warn', 'Some of its topics are denied'),
   it.last_seen && it.state !== 'heard' && h('span', 'Last seen ', time(it.last_seen, page.now)),
   it.state === 'unknown' && h('span', 'Its gateway is offline'),
@@ -179,14 +180,15 @@ const lead = (it, page) => [
 ]
 
 /**
- * Shows the device's current problem. Denied topics are left out if the section on permissions already lists them.
+ * Shows the device's current problem. It leaves out what stands elsewhere: the rules that match, and denied topics
+ * that the section on permissions lists.
  *
  * @param {Device} it
  * @param {Page} page
  */
 function problem(it, page) {
   const { attention, problem } = it
-  if (!problem || (attention === 'denied' && it.denied?.topics?.length)) return null
+  if (!problem || attention === 'value' || (attention === 'denied' && it.denied?.topics?.length)) return null
   const { count: times = 0, since, last, text, usually } = problem
   /** @type {Record<string, string>} */
   const titles = {
@@ -224,7 +226,16 @@ const children = (it, list, page) =>
     h(
       'ul',
       list.items.map((child) =>
-        h('li', { key: child.id }, h('p', deviceLink(page, child)), h('span', shortState(child, page.now))),
+        h(
+          'li',
+          { key: child.id },
+          h(
+            'p',
+            deviceLink(page, child),
+            child.attention === 'value' && h('span.name', ' ', name(child.problem?.text ?? '')),
+          ),
+          h('span', shortState(child, page.now)),
+        ),
       ),
     ),
   )

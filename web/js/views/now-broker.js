@@ -3,7 +3,7 @@ import '../charts/spark.js'
 import { h } from '../dom.js'
 import { count, name, plural, rate } from '../format.js'
 import { linkButton } from '../parts/controls.js'
-import { isOnline } from '../parts/device.js'
+import { isCritical, isOnline } from '../parts/device.js'
 import { save } from '../parts/download.js'
 import { deviceAddress, deviceLink, deviceName } from '../parts/links.js'
 import { isBuiltIn } from '../parts/probe-name.js'
@@ -121,7 +121,7 @@ const names = (all, alarms, page) =>
       .toSorted((a, b) => Number(alarms.has(b.id)) - Number(alarms.has(a.id)))
       .map((it) => {
         const alarm = alarms.get(it.id)
-        const worry = it.attention && (it.attention === 'alert' ? 'failing' : 'warning')
+        const worry = it.attention && (isCritical(it) ? 'failing' : 'warning')
         const look = alarm ? 'failing' : worry || (isOnline(it) ? 'ok' : 'offline')
         return h(
           'li',

@@ -4,18 +4,19 @@ import { h } from '../dom.js'
 import { age, count, name, plural, secondsSince, span } from '../format.js'
 import { faultText } from '../parts/broker-faults.js'
 import { linkButton } from '../parts/controls.js'
-import { deviceLink, probeLink } from '../parts/links.js'
+import { deviceLink, probeLink, watchLink } from '../parts/links.js'
+import { matchText, someMatches } from '../parts/match.js'
 import { watchedBy } from '../parts/probe-name.js'
 import { problem, problemRow, told } from '../parts/problem.js'
-import { silence } from '../parts/silence.js'
+import { silence, silenceRule } from '../parts/silence.js'
 import { time } from '../parts/time.js'
 
 /** @import { Params } from '../api.js' */
-/** @import { Cause, Concern, Outage, Stranger } from '../concerns.js' */
+/** @import { Cause, Concern, Outage, Problem, Stranger } from '../concerns.js' */
 /** @import { Page } from '../view.js' */
 /** @import { Words } from '../parts/problem.js' */
 
-/** @param {Concern} it @param {Set<string>} bells the probes that "Alert me" has stored @param {Page} page */
+/** @param {Concern} it @param {Set<string>} bells the names of the watches and rules @param {Page} page */
 export function concernRow(it, bells, page) {
   const words = wordsOf(it, page) ?? ofBell(it, bells, page)
   if (!words) return problem(it.problems[0], page)
@@ -32,29 +33,43 @@ export function concernRow(it, bells, page) {
       words.actions,
       first &&
         page.may('operate') &&
-        linkButton('Silence alert…', () => silence(page, { probe: first }, others)),
+        linkButton('Silence alert…', () =>
+          it.problems[0].matches ? silenceRule(page, first) : silence(page, { probe: first }, others),
+        ),
       it.dismissal && linkButton('Dismiss', hide),
     ],
   })
 }
 
 /**
- * Describes the problem of an "Alert me" probe, whose alert can last for a while after its device has returned.
+ * Describes the problem of a watch or a rule that no device explains. The alert of a watch can last for a while after
+ * its device has returned.
  *
  * @param {Concern} it @param {Set<string>} bells @param {Page} page @returns {Words | undefined}
  */
-function ofBell({ problems: [{ probe, state, cause }] }, bells, page) {
-  const device = bells.has(probe) && watchedBy(probe)
-  if (!device) return undefined
+function ofBell({ problems: [it] }, bells, page) {
+  if (!bells.has(it.probe)) return undefined
+  const isWatch = watchedBy(it.probe) !== undefined
+  const link = isWatch ? watchLink(page, it) : ['The rule ', probeLink(page, it.probe)]
+  const why = sentence({ text: it.cause })
+  if (it.state === 'alert')
+    return { title: [link, ' still has an alert'], text: h('p', 'The alert said: ', why) }
+  return { title: [link, isWatch ? ' needs attention' : ' does not work'], text: h('p', why) }
+}
+
+/** The devices that match a rule, the newest first. @param {Problem} it @param {Page} page @returns {Words} */
+function matched({ probe, matches: [first, ...others] = [], matching = 1 }, page) {
   return {
-    title: [deviceLink(page, device), state === 'alert' ? ' still has an alert' : ' needs attention'],
-    text: h('p', state === 'alert' && 'The alert said: ', sentence({ text: cause })),
+    title: matchText(first, page),
+    text: h('p', 'Since ', time(first.since, page.now), '. ', someMatches(others, matching - 1, page)),
+    actions: matching > 1 && h('a', { href: page.link('probe', { probe }) }, 'Show all'),
   }
 }
 
 /** @param {Concern} it @param {Page} page @returns {Words | undefined} */
-function wordsOf({ fault, cause, strangers, outage }, page) {
+function wordsOf({ fault, cause, strangers, outage, problems }, page) {
   if (fault) return { title: fault.title, text: faultText(fault) }
+  if (problems[0]?.matches?.length) return matched(problems[0], page)
   if (cause?.attention === 'alert')
     return cause.count === 1 || cause.first.children ? missingOne(cause, page) : missing(cause, outage, page)
   if (strangers) return refused(strangers, cause, page)
@@ -63,7 +78,7 @@ function wordsOf({ fault, cause, strangers, outage }, page) {
 }
 
 /**
- * Says who was notified. It also names the probe, unless "Alert me" created it.
+ * Says who was notified. It also names the probe, unless that is a watch or a rule.
  *
  * @param {Concern} it
  * @param {Set<string>} bells

@@ -11,8 +11,8 @@ import { isBuiltIn, watchedBy } from '../parts/probe-name.js'
  * problems of user-defined probes.
  *
  * @param {Concern[]} shown
- * @param {Pick<Probe, 'state'>[]} probes all probes except the "Alert me" probes
- * @param {Set<string>} bells the names of the "Alert me" probes
+ * @param {Pick<Probe, 'state'>[]} probes all probes except watches and rules
+ * @param {Set<string>} bells the names of the watches and rules
  * @returns {[string, string]}
  */
 export function brokerVerdict(shown, probes, bells) {
@@ -34,7 +34,7 @@ export function brokerVerdict(shown, probes, bells) {
 }
 
 /** The probe that a concern is about, unless a broker fault or a device explains the concern. @param {Concern} it */
-const probeOf = (it) => ((it.fault ?? it.cause) ? undefined : it.problems.at(0)?.probe)
+const probeOf = (it) => (it.fault || devicesIn(it) ? undefined : it.problems.at(0)?.probe)
 
 /** "freezer and 3 more need attention." @param {string} first @param {number} all */
 const needAttention = (first, all) =>
@@ -47,9 +47,11 @@ function ofDevices(shown, bells) {
   const alerted = shown
     .flatMap((it) => probeOf(it) ?? [])
     .filter((probe) => bells.has(probe))
-    .flatMap((probe) => watchedBy(probe)?.name ?? [])
+    .map((probe) => watchedBy(probe) ?? `The rule ${probe}`)
+  const matched = shown.flatMap((it) => (it.cause ? [] : (it.problems[0]?.matches?.[0]?.device ?? [])))
   const [first] = [
     ...causes.map((it) => (it.first.attention ? it.first.name : it.names[0])),
+    ...matched,
     ...alerted,
     ...strangers.map((it) => it.client_id ?? `A client at ${it.host}`),
   ]

@@ -2,6 +2,7 @@ import { get, later, maybe } from '../api.js'
 import { concernQueries, concerns, showDismissed } from '../concerns.js'
 import { h } from '../dom.js'
 import { plural } from '../format.js'
+import { detectorOffer } from '../parts/alert-me.js'
 import { button, linkButton } from '../parts/controls.js'
 import { join, listed, probeList, probeQueries } from '../parts/probe-list.js'
 import { view } from '../view.js'
@@ -67,6 +68,7 @@ export default view({
     return [
       heading(title, lead, add && addDevice(page)),
       rows,
+      devices?.unguarded?.map((it) => detectorOffer(it, page)),
       h(
         'div.columns',
         { key: 'columns' },

@@ -2,18 +2,19 @@ import '../charts/heat.js'
 import '../charts/marks.js'
 import '../charts/series.js'
 import '../charts/sheet.js'
-import { address, between, get, maybe, send } from '../api.js'
+import { address, between, get, later, maybe, send } from '../api.js'
 import { stepFor, times } from '../charts/scale.js'
 import { slotsOf } from '../charts/timeline.js'
 import { byOrder, colorOf } from '../charts/waterfall.js'
+import { concernQueries } from '../concerns.js'
 import { h } from '../dom.js'
 import { age, count, ms, name, percent, plural, span } from '../format.js'
 import { button, checkbox, linkButton } from '../parts/controls.js'
 import { dialog } from '../parts/dialog.js'
 import { download } from '../parts/download.js'
 import { head, options, section } from '../parts/head.js'
-import { toProbes } from '../parts/links.js'
-import { probeTitle, watchesDevices } from '../parts/probe-name.js'
+import { deviceAddress, toProbes } from '../parts/links.js'
+import { isBell, isRule, probeTitle, watchesDevices } from '../parts/probe-name.js'
 import { runNow, works } from '../parts/run-now.js'
 import { silence } from '../parts/silence.js'
 import { mark, state, stateOf } from '../parts/state.js'
@@ -21,6 +22,7 @@ import { plainTable, tableRow } from '../parts/table.js'
 import { exact, time } from '../parts/time.js'
 import { view } from '../view.js'
 import { lateDevices, lateQuery } from './probe-late.js'
+import { rule } from './probe-rule.js'
 import { failureOf, outcome, reason, runDetails } from './run.js'
 
 /** @import { Answer } from '../api.js' */
@@ -68,15 +70,27 @@ export default view({
       places: get('/monitor/timeline', { probe, ...limits, step, by: 'location', durations: true }),
       runs: maybe(get('/monitor/runs', { probe, limit: 8 })),
       events: maybe(get('/monitor/events', { probe, limit: 6 })),
+      ...(memory.isRule === true && {
+        problems: concernQueries.problems,
+        stored: later(get('/monitor/stored-probes')),
+      }),
+      ...(memory.isBell === true && { watched: maybe(get('/devices', { probe, flat: true, limit: 1 })) }),
       ...(memory.hasDevices === true && { late: lateQuery(probe, at) }),
       ...(at.has('compare') && {
         past: maybe(get('/monitor/timeline', { probe, ...before, step, durations: true })),
       }),
     }
   },
-  draw({ it, summary, all, places, runs, events, past, late }, page) {
+  draw({ it, summary, all, places, runs, events, past, late, problems, stored, watched }, page) {
     const hasDevices = watchesDevices(it.kind)
-    if (hasDevices !== Boolean(page.memory.hasDevices)) page.remember({ hasDevices })
+    const kinds = { hasDevices, isRule: isRule(it), isBell: page.has('broker') && isBell(it) }
+    if (Object.entries(kinds).some(([key, value]) => value !== Boolean(page.memory[key])))
+      return void page.remember(kinds)
+    if (watched?.items.length) return void location.replace(deviceAddress(page, watched.items[0].id))
+    if (isRule(it)) {
+      const isOwn = (/** @type {{ probe: string }} */ one) => one.probe === it.probe
+      return problems && rule(it, problems.items.find(isOwn), stored?.items.find(isOwn), page)
+    }
     const { chosen } = periodOf(page.at)
     const bad = it.places.find((place) => place.state === 'failing')
     const compare = () => page.choose({ compare: page.at.has('compare') ? undefined : 1 })
@@ -91,7 +105,7 @@ export default view({
       it.description && h('p.name', name(it.description, 500)),
       bad && reason({ class: 'failed', message: causeOf(bad.message), hint: bad.hint }),
       page.memory.ran?.probe === it.probe && justRan(page),
-      figures(summary?.items ?? []),
+      figures(summary?.items ?? [], !hasDevices),
       lateDevices(late, page),
       h(
         'div.bar',
@@ -111,8 +125,8 @@ export default view({
       recorder(it, all, places, past, page),
       h(
         'div.beside',
-        lastRuns(runs?.items ?? [], it.places.length > 1, page),
-        failures(summary?.items ?? []),
+        !hasDevices && lastRuns(runs?.items ?? [], it.places.length > 1, page),
+        !hasDevices && failures(summary?.items ?? []),
         eventList(events?.items ?? [], it.places.length > 1, page),
       ),
     ]
@@ -260,8 +274,8 @@ const exclude = (it, page, long) =>
     },
   })
 
-/** @param {PeriodFigure[]} items */
-function figures(items) {
+/** @param {PeriodFigure[]} items @param {boolean} timed whether to show the durations of runs */
+function figures(items, timed) {
   const of = (/** @type {string} */ period, /** @type {boolean} */ before) => {
     const it = items.find((x) => x.period === period && x.before === before)
     return it?.runs ? it : undefined
@@ -291,9 +305,11 @@ function figures(items) {
       const worse = Boolean(now && now.availability < (then?.availability ?? 100) - 0.05)
       return figure(label, now && percent(now.availability), then && percent(then.availability), worse)
     }),
-    duration('Median, 24 hours', 'p50'),
-    duration('95 of 100 within', 'p95'),
-    duration('99 of 100 within', 'p99'),
+    timed && [
+      duration('Median, 24 hours', 'p50'),
+      duration('95 of 100 within', 'p95'),
+      duration('99 of 100 within', 'p99'),
+    ],
   )
 }
 
@@ -319,7 +335,7 @@ function recorder(it, all, places, past, page) {
   const from = Date.parse(all.from)
   const long = all.steps * all.step_ms
   const rows = places.groups.map((group) => runsRow(it, group, places))
-  if (all.groups[0]?.p50) {
+  if (all.groups[0]?.p50 && !watchesDevices(it.kind)) {
     rows.push(durationRow(all, past), phasesRow(all), spreadRow(all))
     if (places.groups.length > 1) rows.push(placesRow(places))
   }

@@ -1,10 +1,84 @@
+import { get, later } from '../api.js'
+import { concernQueries } from '../concerns.js'
+import { h } from '../dom.js'
+import { name, plural } from '../format.js'
+import { probeLink, watchLink } from '../parts/links.js'
+import { someMatches } from '../parts/match.js'
 import { join, listed, probeList, probeQueries } from '../parts/probe-list.js'
+import { isBell, isRule } from '../parts/probe-name.js'
+import { state } from '../parts/state.js'
 import { view } from '../view.js'
+import { ruleState } from './probe-rule.js'
+
+/** @import { Problem } from '../concerns.js' */
+/** @import { Probe } from '../parts/probe-list.js' */
+/** @import { Page } from '../view.js' */
+/** @import { Stored } from './probe-rule.js' */
 
 export default view({
   title: 'Probes',
   style: true,
-  needs: probeQueries,
-  draw: ({ probes, day, figures }, page) =>
-    probeList(listed(join(probes?.items ?? [], day, figures), page), page),
+  needs: () => ({
+    ...probeQueries(),
+    problems: concernQueries.problems,
+    stored: later(get('/monitor/stored-probes')),
+  }),
+  draw({ probes, day, figures, problems, stored }, page) {
+    const all = join(probes?.items ?? [], day, figures)
+    const list = probeList(listed(all, page), page)
+    if (!page.has('broker')) return list
+    const problemOf = new Map(problems?.items.map((it) => [it.probe, it]))
+    const watches = all.filter((it) => isBell(it.places[0]))
+    const rules = all.filter((it) => isRule(it.places[0]))
+    const troubled = [...watches, ...rules].some((it) => problemOf.has(it.name))
+    const alerts = onDevices(watches, rules, problemOf, stored?.items ?? [], page)
+    return troubled ? [alerts, list] : [list, alerts]
+  },
 })
+
+/**
+ * Lists the watches that have an alert, and all rules. The other watches are only counted.
+ *
+ * @param {Probe[]} watches
+ * @param {Probe[]} rules
+ * @param {Map<string, Problem>} problemOf
+ * @param {Stored[]} stored
+ * @param {Page} page
+ */
+function onDevices(watches, rules, problemOf, stored, page) {
+  if (!watches.length && !rules.length) return null
+  const missing = watches.flatMap((it) => problemOf.get(it.name) ?? [])
+  const calm = watches.length - missing.length
+  const storedAs = new Map(stored.map((it) => [it.probe, it]))
+  /** @param {Problem} it */
+  const watchRow = (it) =>
+    h(
+      'li',
+      { key: it.probe },
+      watchLink(page, it),
+      state('failing', 'Missing'),
+      h('p.soft.name', name(it.cause, 300)),
+    )
+  /** @param {Probe} it */
+  function ruleRow(it) {
+    const problem = problemOf.get(it.name)
+    const why = problem?.matches
+      ? someMatches(problem.matches, problem.matching ?? 0, page)
+      : name(problem?.cause ?? '', 300)
+    return h(
+      'li',
+      { key: it.name },
+      probeLink(page, it.name),
+      ruleState(problem, storedAs.get(it.name)),
+      why && h('p.soft', why),
+    )
+  }
+  const sorted = rules.toSorted((a, b) => +problemOf.has(b.name) - +problemOf.has(a.name))
+  return h(
+    'section.on-devices',
+    { key: 'devices' },
+    h('h2', 'Watches and rules on devices'),
+    h('ul', missing.map(watchRow), sorted.map(ruleRow)),
+    calm > 0 && h('p.soft', `${plural(calm, 'watch has', 'watches have')} no alert.`),
+  )
+}

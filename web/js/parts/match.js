@@ -1,0 +1,83 @@
+// Shows the devices that match a rule on a value.
+import { address } from '../api.js'
+import { h } from '../dom.js'
+import { count, name } from '../format.js'
+import { change, remove } from './access.js'
+import { linkButton } from './controls.js'
+import { dialog } from './dialog.js'
+import { deviceLink } from './links.js'
+
+/** @import { Problem } from '../concerns.js' */
+/** @import { Page } from '../view.js' */
+/** @typedef {NonNullable<Problem['matches']>[number]} Match */
+
+/** Leads to the device of a match, or to its topic if no listed device sends there. @param {Match} it @param {Page} page */
+export const matchLink = ({ device, device_id: id, topic }, page) =>
+  id
+    ? deviceLink(page, { id, name: device })
+    : h('a.name', { href: page.link('topics', { topic }) }, name(device, 256))
+
+/** "freezer: Temperature is -9.5 °C, above -15". @param {Match} it @param {Page} page */
+export const matchText = (it, page) => [matchLink(it, page), ': ', h('span.name', name(it.words, 300))]
+
+/**
+ * Lists the first matches as sentences, and counts the rest.
+ *
+ * @param {Match[]} matches
+ * @param {number} all the number of matches, including those that the API leaves out
+ * @param {Page} page
+ */
+export function someMatches(matches, all, page) {
+  const shown = matches.slice(0, 3)
+  return [
+    shown.map((it) => [matchText(it, page), '. ']),
+    all > shown.length && `And ${count(all - shown.length)} more. `,
+  ]
+}
+
+/**
+ * A button that makes a rule ignore one device, such as a detector that sticks. A silence would mute all its devices.
+ *
+ * @param {string} probe the name of the rule
+ * @param {string} device the name that the rule has for the device
+ * @param {Page} page
+ */
+export const forgetMatch = (probe, device, page) =>
+  page.may('operate') &&
+  linkButton('Forget…', () =>
+    dialog({
+      title: `Forget the alert of ${name(device, 60)}?`,
+      action: 'Forget',
+      content: () =>
+        h(
+          'p',
+          'Use this for a device that keeps reporting a bad value after the cause is gone. The rule ignores this device until it reports a good value, and still alerts for all others.',
+        ),
+      run: () =>
+        change(
+          page,
+          'The alert is forgotten.',
+          'DELETE',
+          address('/monitor/probes/{probe}/devices', { probe, device }),
+        ),
+    }),
+  )
+
+/**
+ * A button that removes a rule.
+ *
+ * @param {string} probe the name of the rule
+ * @param {string} effect what no longer raises an alert
+ * @param {Page} page
+ * @param {() => void} [then]
+ */
+export const removeRule = (probe, effect, page, then) =>
+  page.may('admin') &&
+  linkButton('Remove…', () =>
+    remove(page, {
+      what: 'the rule',
+      effect,
+      path: address('/monitor/stored-probes/{probe}', { probe }),
+      then,
+    }),
+  )

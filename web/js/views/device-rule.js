@@ -1,0 +1,141 @@
+// "Alert…" beside a value: the dialog that stores a rule on it.
+import { h } from '../dom.js'
+import { name, span } from '../format.js'
+import { storeAlert } from '../parts/alert-me.js'
+import { checkbox, field, linkButton, select } from '../parts/controls.js'
+import { valueText } from '../parts/device.js'
+import { dialog } from '../parts/dialog.js'
+import { input } from '../parts/stored.js'
+import { timeChoices } from './device-alert.js'
+
+/** @import { Answer } from '../api.js' */
+/** @import { Page } from '../view.js' */
+/** @import { Device } from './device.js' */
+/** @typedef {Answer<'/devices/{device}/timeline'>['values'][number]} Value */
+/** @typedef {'above' | 'below' | 'is' | 'silent'} Condition the parameter of the operation watch-device */
+
+const delays = [0, 60, 5 * 60, 10 * 60, 30 * 60, 3600] // seconds
+const silences = [5 * 60, 15 * 60, 3600, 6 * 3600, 25 * 3600]
+
+/** @type {Record<string, string>} */
+const opposites = { true: 'false', false: 'true', ON: 'OFF', OFF: 'ON', on: 'off', off: 'on' }
+
+/** @param {Device} it @param {Value} value @param {Page} page */
+export const ruleButton = (it, value, page) =>
+  it.can_rule &&
+  linkButton('Alert…', () => ruleDialog(it, value, page), { ariaLabel: `Alert on ${name(value.name, 40)}` })
+
+/** Three usual periods, rounded up to a minute, or 0 if the value does not come regularly. @param {Value} value */
+const threePeriods = (value) => Math.ceil((3 * (value.usual_period ?? 0)) / 60) * 60
+
+/** @param {Device} it @param {Value} value @param {Page} page */
+function ruleDialog(it, value, page) {
+  const label = name(value.name, 40)
+  const conditions = {
+    ...(value.numeric && { above: 'is above', below: 'is below' }),
+    is: 'is',
+    // zigbee2mqtt repeats all values in each message, so only the watch can tell that a device is silent.
+    ...(it.type !== 'zigbee' && { silent: 'is not updated' }),
+  }
+  /** @type {Condition} */
+  let condition = value.numeric ? 'above' : 'is'
+  let filter = value.filter
+  /** The stored rule that saving would replace. @param {Condition} which */
+  const earlier = (which) =>
+    it.rules?.find(
+      (rule) =>
+        rule.value === value.name && rule[which] !== undefined && (rule.filter ?? value.filter) === filter,
+    )
+  dialog({
+    title: `Alert me about ${label}`,
+    action: 'Save',
+    content(redraw) {
+      const replaced = earlier(condition)
+      const choose = (/** @type {string} */ chosen) => {
+        condition = /** @type {Condition} */ (chosen)
+        redraw()
+      }
+      const widen = (/** @type {Event} */ event) => {
+        filter = /** @type {HTMLInputElement} */ (event.target).value.trim()
+        redraw()
+      }
+      return [
+        h(
+          'p',
+          'The latest value is ',
+          h('b.name', valueText(value)),
+          value.meaning && ` (${name(value.value, 40)})`,
+          ', from ',
+          h('code.name', name(value.topic, 120)),
+          '.',
+        ),
+        h(
+          'div.condition',
+          field('When it', select(conditions, { name: 'condition', value: condition }, choose)),
+          condition === 'silent' ? silenceField(value) : limitFields(condition, value),
+        ),
+        condition === 'silent'
+          ? !value.usual_period &&
+            h('p.soft', { key: 'rare' }, 'It has not come regularly. Choose a time that it never exceeds.')
+          : !earlier('silent') && silenceTick(value),
+        h(
+          'div',
+          { key: 'filter' },
+          input('filter', 'Topics', { value: value.filter, required: true, input: widen }),
+          h(
+            'small.soft',
+            filter === value.filter
+              ? 'To cover many devices, enter a filter with + in place of their names, such as tele/+/SENSOR.'
+              : 'The rule covers every device that sends this value on these topics.',
+          ),
+        ),
+        replaced && h('p.warn.name', { key: 'replaced' }, `This replaces: ${name(replaced.text)}.`),
+      ]
+    },
+    run: (form) => save(it, value, condition, form, page),
+  })
+}
+
+/** @param {Condition} condition @param {Value} value */
+function limitFields(condition, value) {
+  const isText = condition === 'is'
+  const props = isText
+    ? { value: opposites[value.value] ?? '', maxLength: 100 }
+    : { type: 'number', step: 'any' }
+  const label = isText ? 'Value' : `Limit${value.unit ? ` in ${name(value.unit, 12)}` : ''}`
+  const delay = select(timeChoices(delays), { name: 'for', value: isText ? '0' : '300' })
+  return [
+    h('div', { key: isText ? 'text' : 'number' }, input(condition, label, { required: true, ...props })),
+    h('div', { key: 'for' }, field('Time', delay)),
+  ]
+}
+
+/** @param {Value} value */
+function silenceField(value) {
+  const suggested = threePeriods(value) || silences[silences.length - 1]
+  const choices = timeChoices([...silences, suggested])
+  return h(
+    'div',
+    { key: 'silent' },
+    field('Time', select(choices, { name: 'silent', value: `${suggested}` })),
+  )
+}
+
+/** A dead sensor never crosses a limit, so a regular value also gets a rule on its absence. @param {Value} value */
+function silenceTick(value) {
+  const seconds = threePeriods(value)
+  const props = { name: 'silent', value: seconds, checked: true }
+  return seconds > 0 && checkbox(`Also when no value comes for ${span(seconds)}`, props)
+}
+
+/** @param {Device} it @param {Value} value @param {Condition} condition @param {FormData} form @param {Page} page */
+async function save(it, value, condition, form, page) {
+  const text = (/** @type {string} */ key) => String(form.get(key)).trim()
+  const about = { value: value.name, filter: text('filter') === value.filter ? undefined : text('filter') }
+  if (condition !== 'silent') {
+    const limit = { [condition]: text(condition), for: `${text('for')}s` }
+    const stored = await storeAlert(it.id, { ...about, ...limit }, page)
+    if (!stored) return false
+  }
+  return !form.has('silent') || storeAlert(it.id, { ...about, silent: `${text('silent')}s` }, page)
+}

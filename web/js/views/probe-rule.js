@@ -1,0 +1,70 @@
+// The page of a rule on a value: its state, and the devices that match it.
+import { h } from '../dom.js'
+import { age, asSentence, count, name, plural } from '../format.js'
+import { linkButton } from '../parts/controls.js'
+import { head } from '../parts/head.js'
+import { toProbes } from '../parts/links.js'
+import { forgetMatch, matchText, removeRule } from '../parts/match.js'
+import { told } from '../parts/problem.js'
+import { silenceRule } from '../parts/silence.js'
+import { mark, state, stateOf } from '../parts/state.js'
+import { plainTable, tableRow } from '../parts/table.js'
+
+/** @import { Answer } from '../api.js' */
+/** @import { Problem } from '../concerns.js' */
+/** @import { Page } from '../view.js' */
+/** @typedef {Answer<'/monitor/stored-probes'>['items'][number]} Stored */
+
+/**
+ * @param {Problem | undefined} problem
+ * @param {Stored | undefined} stored only administrators get it
+ */
+export function ruleState(problem, stored) {
+  if (problem?.matching)
+    return state(stateOf('alert', problem.severity), `Alert for ${plural(problem.matching, 'device')}`)
+  if (problem) return state('failing', 'Does not work')
+  return stored?.status === 'no value seen yet'
+    ? state('silent', 'No value seen yet')
+    : state('ok', 'No alert')
+}
+
+/**
+ * @param {Answer<'/monitor/probes/{probe}'>} it
+ * @param {Problem | undefined} problem
+ * @param {Stored | undefined} stored
+ * @param {Page} page
+ */
+export function rule(it, problem, stored, page) {
+  const leave = () => (location.hash = page.link('probes'))
+  const top = head(name(it.probe), {
+    path: [toProbes(page)],
+    lead: [
+      ruleState(problem, stored),
+      stored?.condition && h('span.name', `Alert me when ${name(stored.condition)}`),
+      h('code.name', name(it.subscribe ?? '')),
+    ],
+    actions: [
+      page.may('operate') && linkButton('Silence…', () => silenceRule(page, it.probe)),
+      stored && removeRule(it.probe, 'It raises no more alerts, for any device.', page, leave),
+    ],
+  })
+  if (!problem) return top
+  if (!problem.matches) return [top, h('p.reason.name', asSentence(name(problem.cause, 400)))]
+  const more = (problem.matching ?? 0) - problem.matches.length
+  return [
+    top,
+    h(
+      'section.matches',
+      h('h2', 'Alerts'),
+      plainTable(problem.matches, (match) =>
+        tableRow(
+          { key: JSON.stringify([match.topic, match.field]) },
+          [mark(stateOf('alert', problem.severity)), matchText(match, page)],
+          h('td.number', age(match.since, page.now)),
+          h('td.number', forgetMatch(it.probe, match.device, page)),
+        ),
+      ),
+      h('p.soft', more > 0 && `And ${count(more)} more. `, told(problem, page)),
+    ),
+  ]
+}

@@ -1,0 +1,42 @@
+import { draw } from '../../js/dom.js'
+import { ruleButton } from '../../js/views/device-rule.js'
+import { equal } from './equal.js'
+
+/**
+ * Sets a limit of 8 in the dialog of a value, and returns the requests that the page sends.
+ *
+ * @param {string} type of the device
+ * @param {number} [usual_period]
+ */
+async function requests(type, usual_period) {
+  /** @type {unknown[]} */
+  const sent = []
+  /** @type {any} */
+  const page = { say() {}, act: (/** @type {unknown[]} */ ...request) => sent.push(request[2]) }
+  /** @type {any} */
+  const device = { id: 'd', type, can_rule: true }
+  const value = { name: 'T', value: '4', topic: 't', filter: 't', at: '', numeric: true, usual_period }
+  const parent = document.createElement('div')
+  draw(parent, ruleButton(device, value, page))
+  parent.querySelector('button')?.click()
+  const dialog = /** @type {HTMLDialogElement} */ (document.querySelector('dialog[open]'))
+  const offersSilence = Boolean(dialog.querySelector('option[value=silent]'))
+  const limit = /** @type {HTMLInputElement} */ (dialog.querySelector('[name=above]'))
+  limit.value = '8'
+  dialog.querySelector('form')?.requestSubmit()
+  await new Promise((resolve) => dialog.addEventListener('close', resolve))
+  return { sent: JSON.parse(JSON.stringify(sent)), offersSilence }
+}
+
+const limit = { device: 'd', value: 'T', above: '8', for: '300s', replace: true }
+
+export default {
+  async 'a regular value also gets a rule on its absence, for three periods'() {
+    const absence = { device: 'd', value: 'T', silent: '900s', replace: true }
+    equal(await requests('user', 300), { sent: [limit, absence], offersSilence: true })
+  },
+  async 'an irregular value gets only the limit, and a Zigbee value is never "not updated"'() {
+    equal(await requests('user'), { sent: [limit], offersSilence: true })
+    equal(await requests('zigbee'), { sent: [limit], offersSilence: false })
+  },
+}
