@@ -22,3 +22,16 @@ func TestAbsenceOfOneDeviceIsASentence(t *testing.T) {
 	d.Unheard = true
 	check(time.Hour, "hass has never been heard")
 }
+
+func TestEstimateAfterACrashEndsNoAbsence(t *testing.T) {
+	start := time.Now()
+	var table deviceTable
+	d := table.watched("plug", start)
+	d.Away = start.Add(-time.Minute).UnixMilli()
+	d.Listened = -time.Minute
+	x := Sighting{Alive: true, Since: start.Truncate(time.Second).Add(time.Second), BrokerStart: start}
+	table.noteSighting("plug", d, &x, start.Add(5*time.Second))
+	if d.Listened != -time.Minute {
+		t.Errorf("the absence counts from %v, want it to go on", d.Listened)
+	}
+}

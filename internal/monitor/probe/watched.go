@@ -66,12 +66,12 @@ func (t *deviceTable) watched(name string, now time.Time) *device {
 // noteSighting updates a watched device from the broker's report x. An absence ends if the device is present now, or
 // was present at some time after the absence began.
 //
-// There is one exception. Once an absence has been reported, a last-seen time from before the broker's start does not
-// end it. The broker may have estimated that time after a crash. mu is held.
+// After a crash the broker estimates last-seen times, usually as its own start. So that time ends no absence, and an
+// earlier time ends only an absence that has not been reported. mu is held.
 func (t *deviceTable) noteSighting(name string, d *device, x *Sighting, now time.Time) {
 	const rounding = time.Second
 	since := x.Since.Add(-rounding)
-	trusted := since.After(x.BrokerStart) || !d.Reported
+	trusted := since.After(x.BrokerStart) || (!d.Reported && !x.Since.After(x.BrokerStart))
 	wasBack := x.Alive && x.Since.UnixMilli() > d.Away && trusted
 	if x.Present || wasBack {
 		t.noteRecovery(name, d, now.Sub(time.UnixMilli(cmp.Or(d.Away, now.UnixMilli()))))
