@@ -152,6 +152,9 @@ func (s *Server) relay(node string, w http.ResponseWriter, r *http.Request, body
 // AskNode sends a GET request for path to another node, and decodes the JSON response into answer. The parameter wait
 // is the timeout.
 func (s *Server) AskNode(ctx context.Context, node, path string, wait time.Duration, answer any) error {
+	if ctx.Value(callerKey{}) == nil { // the program itself asks, as for a watch
+		ctx = context.WithValue(ctx, callerKey{}, Sender{Role: Read})
+	}
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	got := captured{header: http.Header{}}
