@@ -130,7 +130,6 @@ func (r *Run) report(t *deviceTable, now time.Time) {
 		r.Result.Values["messages_too_large"] = float64(t.rule.unread)
 	}
 	t.rule.unread = 0
-	t.rule.cleared = nil
 	t.removed = nil
 }
 
@@ -151,7 +150,7 @@ func (r *Run) identifyDevices(ctx context.Context, t *deviceTable) {
 		m.DeviceID = r.identify(ctx, m.Device, m.Topic) // it may list the devices of this probe
 		t.mu.Lock()
 		d.Value.ID = m.DeviceID
-		d.Value.identified = true
+		d.Value.identified = ctx.Err() == nil // otherwise the next run asks again
 		t.mu.Unlock()
 	}
 }

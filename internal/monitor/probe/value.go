@@ -25,6 +25,11 @@ const (
 	holdIntervals       = 3
 	longestIntervalHold = time.Hour
 
+	// Each covered value may cost a search of the payload and an entry with a copy of the topic. So a rule reads only
+	// topics up to longestTopic bytes, and only maxCovered values of a message.
+	longestTopic = 1024
+	maxCovered   = maxFields
+
 	// ruleFilter is the filter of a rule's table, whose keys do not depend on the rule's own filter.
 	ruleFilter = "-"
 	// awaitedKey is the key of the entry that stands for the first value of a rule with Silent, until that value comes.
@@ -58,7 +63,7 @@ type ruleTable struct {
 	stored  ruleFacts       // as last written to the file
 	cleared map[string]bool // topics that were cleared since the last run
 	ended   []Match         // recent ends of matches, newest first
-	unread  int             // messages since the last run that were too large to decode
+	unread  int             // messages since the last run that were too large to read whole
 }
 
 // ruleFacts is what is stored about a rule as a whole.
@@ -93,11 +98,11 @@ func (p *Probe) hearValues(t *deviceTable, _ string, at time.Time, m *packet.Pub
 	switch size := len(m.Payload()); {
 	case isReplay(m):
 		return
+	case size > longJSON || len(name) > longestTopic:
+		t.rule.unread++
+		return
 	case size == 0:
 		p.noteCleared(t, name)
-		return
-	case size > longJSON:
-		t.rule.unread++
 		return
 	}
 	values, err := reading.Report(name, m.Payload())
@@ -105,10 +110,17 @@ func (p *Probe) hearValues(t *deviceTable, _ string, at time.Time, m *packet.Pub
 		t.rule.unread++
 		return
 	}
+	covered := 0
 	for v := range values {
-		if p.covers(&v) {
-			p.noteValue(t, name, &v, at, m.Retain())
+		if !p.covers(&v) {
+			continue
 		}
+		if covered == maxCovered {
+			t.rule.unread++
+			return
+		}
+		covered++
+		p.noteValue(t, name, &v, at, m.Retain())
 	}
 }
 
@@ -126,11 +138,16 @@ func (p *Probe) noteCleared(t *deviceTable, name string) {
 	if !topic.HasWildcard(p.Subscribe) {
 		t.rule.Cleared = name
 	}
-	if t.rule.cleared == nil {
-		t.rule.cleared = map[string]bool{}
+	t.rule.clear(name)
+}
+
+// clear lets the next run end the entries of a topic.
+func (t *ruleTable) clear(name string) {
+	if t.cleared == nil {
+		t.cleared = map[string]bool{}
 	}
-	if len(t.rule.cleared) < maxDevices {
-		t.rule.cleared[name] = true
+	if len(t.cleared) < maxDevices {
+		t.cleared[name] = true
 	}
 }
 
@@ -310,13 +327,18 @@ func (r *Run) checkValues(t *deviceTable, now time.Time) error {
 	if awaited := t.all[awaitedKey]; r.Silent > 0 && t.rule.Seen != r.scope && (awaited == nil || awaited.Value.Over) {
 		t.observe(awaitedKey, &observation{Device: cmp.Or(r.oneDevice, r.filter()), Topic: r.filter()}, now)
 	}
+	cleared := t.rule.cleared
+	t.rule.cleared = nil
 	for key, d := range t.all {
 		switch o := d.Value; {
 		case o.Over:
 			if !d.stored.known || d.stored.over {
 				delete(t.all, key)
 			}
-		case t.rule.cleared[o.Topic] && d.Reported == o.Matched: // otherwise this run must first report the match
+		case cleared[o.Topic] && o.Matched && !d.Reported: // this run reports the match, and the next one ends it
+			d.Reported = true
+			t.rule.clear(o.Topic)
+		case cleared[o.Topic]:
 			r.endMatch(t, d, "its topic was cleared, as after a rename", now)
 			o.Over = true
 		case r.Silent > 0:

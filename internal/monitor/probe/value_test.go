@@ -142,6 +142,11 @@ func TestRules(t *testing.T) {
 			z/cellar
 			z/basement {"water_leak":true}
 			= basement: water_leak is true`},
+		"a rename before the first report": {leak, `
+			z/0x12 {"water_leak":true}
+			z/0x12
+			= 0x12: water_leak is true
+			=`},
 		"a rename under one topic": {Check{Subscribe: "z/cellar", Field: leak.Field, Is: "true"}, `
 			z/cellar
 			= the topic z/cellar was cleared, and no value has come since
@@ -265,5 +270,15 @@ func TestStatesOfFrigateAndZWave(t *testing.T) {
 		if got, err := new(Probe).saysOffline(text); got != want || err != nil {
 			t.Errorf("%s: got offline %v, %v; want %v", text, got, err, want)
 		}
+	}
+}
+
+func TestOneMessageCannotFillARule(t *testing.T) {
+	b := newRuleBench(t, Check{Subscribe: "z/#", Field: []string{AnyField}, Is: IsLowBattery})
+	const low = `{"battery":{"percent":1}}`
+	b.hear(packet.Message{Topic: "z/many", Payload: []byte("[" + strings.Repeat(low+",", 2*maxCovered) + low + "]")})
+	b.hear(packet.Message{Topic: "z/" + strings.Repeat("x", longestTopic), Payload: []byte(low)})
+	if table := &b.listener.table; len(table.all) != maxCovered || table.rule.unread != 2 {
+		t.Errorf("got %d entries and %d unread messages, want %d and 2", len(table.all), table.rule.unread, maxCovered)
 	}
 }
