@@ -62,6 +62,24 @@ func (m *Monitor) recallDevices(c *Config) {
 	}
 }
 
+// dropRemovedRules deletes the files of the rules that were among the earlier jobs, and have been removed. A rule that
+// is added again would otherwise alert for values that have long been good.
+func (m *Monitor) dropRemovedRules(earlier map[string]*job) {
+	for name, j := range earlier {
+		if j.IsRule() && m.allJobs()[name] == nil {
+			m.removeDevices(name)
+		}
+	}
+}
+
+func (m *Monitor) removeDevices(probeName string) {
+	m.savingDevices.Lock()
+	defer m.savingDevices.Unlock()
+	if err := os.Remove(m.deviceFile(probeName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		m.log.Error("cannot delete the matches of a removed rule", "probe", probeName, "err", err)
+	}
+}
+
 // saveDevices stores the devices of the probes that the callback selects. Errors are only logged.
 func (m *Monitor) saveDevices(wanted func(*probe.Probe) bool) {
 	for _, j := range m.allJobs() {
@@ -77,6 +95,9 @@ func (m *Monitor) saveDevices(wanted func(*probe.Probe) bool) {
 func (m *Monitor) saveDevicesOf(j *job) error {
 	m.savingDevices.Lock()
 	defer m.savingDevices.Unlock()
+	if m.allJobs()[j.Name] != j { // it has been replaced or removed
+		return nil
+	}
 	return m.replaceDevices(j)
 }
 

@@ -88,6 +88,7 @@ func New(c *Config, store *series.Store, log *slog.Logger, listeners ...func([]p
 // SetConfig replaces the configuration. Unchanged probes continue, and runs in progress finish.
 func (m *Monitor) SetConfig(c *Config) {
 	m.recallDevices(c)
+	defer m.dropRemovedRules(m.allJobs()) // after mu is unlocked
 	now := time.Now()
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -46,7 +46,8 @@ func inHome(t *testing.T, probes string, test func(*home)) {
 	})
 }
 
-func (h *home) start() {
+// config reads the file, and connects its probes and its receiver to the test.
+func (h *home) config() *Config {
 	host := &Host{Broker: Broker{Page: "https://home.example/"}}
 	c, err := Read(filepath.Join(h.dir, "monitor.yaml"), []byte(h.file), Options{Host: host})
 	if err != nil {
@@ -61,7 +62,11 @@ func (h *home) start() {
 		e.run = e.ready.Run
 	}
 	c.plan.Notifiers["phone"] = alert.Route{Way: (*phone)(h), Grouping: c.plan.Notifiers["phone"].Grouping}
-	s, err := Open(c, "test", quiet())
+	return c
+}
+
+func (h *home) start() {
+	s, err := Open(h.config(), "test", quiet())
 	if err != nil {
 		h.Fatal(err)
 	}
@@ -190,6 +195,22 @@ func TestRestartNeitherResolvesNorRepeats(t *testing.T) {
 		h.publish("z/cellar", `{"water_leak":false}`)
 		h.expect(3*time.Minute, "RESOLVED: cellar")
 		h.crash()
+		h.expect(2 * time.Minute)
+	})
+}
+
+func TestRuleThatIsAddedAgainHasNoOldMatches(t *testing.T) {
+	const other = "  - {name: other, kind: value, subscribe: other, is: 1}\n"
+	inHome(t, other+detectors, func(h *home) {
+		h.publish("z/cellar", `{"water_leak":true}`)
+		h.expect(30*time.Second, "CRITICAL: cellar")
+		whole := h.file
+		h.file = strings.TrimSuffix(whole, detectors)
+		h.SetConfig(h.config())
+		h.expect(6*time.Minute, "REMOVED")
+		h.publish("z/cellar", `{"water_leak":false}`)
+		h.file = whole
+		h.SetConfig(h.config())
 		h.expect(2 * time.Minute)
 	})
 }
