@@ -358,7 +358,7 @@ func (e *Engine) message(now time.Time, r *Rule, s *subject, state string, a Ale
 	}
 	m.Cause = oneLine(m.Cause)
 	s.now = now
-	m.leadToDevice(&e.plan)
+	m.leadToDevice(e.deviceOf(s.name), e.plan.Page)
 	if a.Finding != nil {
 		if state == Resolved {
 			m.addEnds(s.newest())

@@ -68,22 +68,33 @@ func (m *Message) addEnds(last *probe.Result) {
 	m.Until = slices.MaxFunc(m.Ended, func(a, b probe.Match) int { return a.Until.Compare(b.Until) }).Until
 }
 
-// leadToDevice sets the device that the message is about, and the address of its page.
-func (m *Message) leadToDevice(p *Plan) {
-	m.DeviceID = p.Devices[m.Probe]
+// leadToDevice sets the device that the message is about, and the address of its page. id is that of the probe's own
+// device, or "".
+func (m *Message) leadToDevice(id, page string) {
+	m.DeviceID = id
 	if m.Finding != nil {
 		m.DeviceID = m.Finding.Matches[0].DeviceID
 	}
-	if m.DeviceID != "" && p.Page != "" {
-		m.Link = strings.TrimSuffix(p.Page, "/") + "/#/device?name=" + url.QueryEscape(m.DeviceID)
+	if m.DeviceID != "" && page != "" {
+		m.Link = strings.TrimSuffix(page, "/") + "/#/device?name=" + url.QueryEscape(m.DeviceID)
 	}
 }
 
 // Device returns the ID of the device that a probe is about, or "".
-func (e *Engine) Device(probe string) string {
+func (e *Engine) Device(name string) string {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.plan.Devices[probe]
+	return e.deviceOf(name)
+}
+
+// deviceOf implements Device. The ID in the plan is outdated once a watched device has been renamed. mu is held.
+func (e *Engine) deviceOf(name string) string {
+	if s := e.subjects[name]; s != nil {
+		if last := s.last(func(r *probe.Result) bool { return r.DeviceID != "" }); last != nil {
+			return last.DeviceID
+		}
+	}
+	return e.plan.Devices[name]
 }
 
 // sayDevice passes the line that leads to the device to the callback.

@@ -149,6 +149,8 @@ type Result struct {
 	// have recovered since the last run. They are not stored in the history.
 	Silent   []string `json:"silent,omitempty"`
 	Returned []Return `json:"returned,omitempty"`
+	// DeviceID is Sighting.ID for a watch. It is neither stored nor sent.
+	DeviceID string `json:"-"`
 	// Finding is the state of a rule. It is nil if the run could not listen. A successful run is stored without it.
 	Finding *Finding `json:"finding,omitempty"`
 	// Packets contains the decoded packets with their times. They are kept after failures or on request.

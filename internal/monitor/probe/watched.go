@@ -18,6 +18,7 @@ type Sighting struct {
 	Present bool      // the device is connected, or its gateway reports it as online
 	At      time.Time // when the state was observed; zero means now
 	Name    string    // the device's current name; empty means Options.OneDevice
+	ID      string    // its current ID in the list of devices; empty if a rename cannot change the ID
 
 	// The remaining fields describe a device that is not present.
 	Since       time.Time // start of the absence; zero if unknown
@@ -36,6 +37,7 @@ func watch(ctx context.Context, r *Run) error {
 	if err != nil {
 		return err
 	}
+	r.Result.DeviceID = x.ID
 	now := time.Now()
 	t := &r.Probe.listener.table
 	t.mu.Lock()

@@ -40,8 +40,9 @@ type ruledHome struct {
 	cache       map[string]string // the states of the Zigbee devices
 	dead        map[string]bool
 
-	mu   sync.Mutex
-	told []string // the notifications, without reminders
+	mu    sync.Mutex
+	told  []string          // the notifications, without reminders
+	links map[string]string // of the last notification, by probe
 }
 
 // homeStore is the monitor.Store of a ruledHome.
@@ -62,6 +63,7 @@ func (h *ruledHome) Send(_ context.Context, ms []alert.Message) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, m := range ms {
+		h.links[m.Probe] = m.Link
 		if m.State != alert.Reminder {
 			h.told = append(h.told, m.State+" "+m.Probe)
 		}
@@ -79,6 +81,7 @@ func (h *ruledHome) check(err error) {
 func startRuledHome(t *testing.T) *ruledHome {
 	time.Sleep(30 * 365 * 24 * time.Hour) // a broker does not trust a wall clock in the year 2000
 	h := &ruledHome{virtualHome: virtualHome{t: t}, dir: t.TempDir(), clients: map[string]net.Conn{}, dead: map[string]bool{}}
+	h.links = map[string]string{}
 	h.temperature = map[string]func(int) string{
 		"freezer": func(minute int) string {
 			if minute%60 == 30 { // its door is open
@@ -129,7 +132,9 @@ func (h *ruledHome) start() {
 	h.server = server
 	h.api.answerMonitor(func() *api.Server { return server })
 	own := monitor.Broker{Target: b.Addresses()[0], Sight: m.Sight, DeviceAt: m.DeviceAt, Net: &dial.Options{Dial: h.listener.Dial}}
-	c, err := monitor.Read(filepath.Join(h.dir, "monitor.yaml"), []byte("data: monitor"), monitor.Options{Store: homeStore{list, own}})
+	own.Page = "https://home.example"
+	o := monitor.Options{Store: homeStore{list, own}, Host: &monitor.Host{Broker: own}}
+	c, err := monitor.Read(filepath.Join(h.dir, "monitor.yaml"), []byte("data: monitor"), o)
 	h.check(err)
 	c.Plan().Notifiers["phone"] = alert.Route{Way: h}
 	s, err := monitor.Open(c, "test", quiet)
@@ -396,5 +401,36 @@ func TestAWatchFollowsARename(t *testing.T) {
 			h.pass(1)
 		}
 		h.expect("when only the renamed device reports", "firing device zigbee:0x3")
+	})
+}
+
+func TestAnAlertLeadsToItsDevice(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		h := startRuledHome(t)
+		h.mustStore(
+			watchIn{Device: "chest", Silent: "1m"},
+			watchIn{Device: "door", Silent: "1m"},
+			watchIn{Device: "boiler", Value: "Temperature", Above: "70", Filter: "tele/+/SENSOR"},
+		)
+		time.Sleep(15 * time.Second)
+		const swapped = `[{"friendly_name": "porch", "ieee_address": "0x1"}, {"friendly_name": "door", "ieee_address": "0x3"}]`
+		h.publish(h.clients["zigbee"], "zigbee2mqtt/bridge/devices", swapped, true)
+		h.publish(h.clients["boiler"], "tele/tasmota_4F2A/SENSOR", `{"DS18B20":{"Temperature":81}}`, false)
+		h.clients["chest"].Close()
+		delete(h.clients, "chest")
+		delete(h.temperature, "chest")
+		h.pass(4)
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		for name, id := range map[string]string{
+			"device client:chest":              "client%3Achest",
+			"device zigbee:door":               "zigbee%3Aporch",
+			"tele/+/SENSOR: Temperature above": "client%3Aboiler",
+		} {
+			if got, want := h.links[name], "https://home.example/#/device?name="+id; got != want {
+				t.Errorf("%s: got the link %q, want %q", name, got, want)
+			}
+		}
 	})
 }

@@ -64,6 +64,7 @@ func (a *API) sight(ctx context.Context, s *api.Server, id string, limit time.Du
 	if e.source == fromZigbee {
 		x.At = r.at
 		x.Name = e.name
+		x.ID = e.id()
 	}
 	x.Covered = f.CutOff && e.parent != 0 && r.all[e.parent-1].isWatchedWithin(limit)
 	return x, nil
