@@ -124,6 +124,9 @@ join_two_nodes() {
 page_devices() {
 	first_broker
 	device lamp
+	"$PROGRAM" ctl user add zigbee --kind zigbee2mqtt >/dev/null
+	reports freezer tele/freezer/SENSOR '{"DS18B20": {"Temperature": -18}}'
+	reports door home/door '{"contact": true}'
 }
 
 page_encryption() { myelin serve; }

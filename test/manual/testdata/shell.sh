@@ -151,6 +151,14 @@ device() {
 	"$PROGRAM" ctl subscription add "$1" 'home/#' --create --user "$1" >/dev/null
 }
 
+# reports NAME TOPIC PAYLOAD adds a user that publishes a message, and waits until the device has a value from it.
+reports() {
+	local password
+	password=$("$PROGRAM" ctl user add "$1" --kind app --plain --json | jq -r .password)
+	"$PROGRAM" pub -u "$1" -P "$password" -i "$1" -t "$2" -m "$3" -q 1
+	eventually sh -c "$PROGRAM ctl device timeline $1 | grep -F $2"
+}
+
 # eventually repeats a command until it succeeds.
 eventually() {
 	until "$@" >/dev/null 2>&1; do sleep 0.05; done
