@@ -23,9 +23,9 @@ type MatchInfo struct {
 
 // Concerned names the devices that a probe or an alert is about.
 type Concerned struct {
-	DeviceID string      `json:"device_id,omitempty" wide:"1" doc:"ID of the device, if it is about only one."`
-	Matching int         `json:"matching,omitempty" wide:"1" doc:"For the kind value: the number of devices that match."`
-	Matches  []MatchInfo `json:"matches,omitempty" wide:"1" show:"json" doc:"The newest 20 matches."`
+	DeviceID string      `json:"device_id,omitempty" show:"json" doc:"ID of the device, if it is about only one."`
+	Matching int         `json:"matching,omitempty" show:"json" doc:"For the kind value: the number of devices that match."`
+	Matches  []MatchInfo `json:"matches,omitempty" show:"json" doc:"The newest 20 matches."`
 }
 
 // concerned describes the devices of a probe. id is that of the probe's own device, or "".
