@@ -106,10 +106,11 @@ func (s *Store) Spec(c Settings) forward.Spec {
 	}
 }
 
-// excludes reports whether m is left out of the history, because it is a replay or matches one of the given filters.
-// The parameter since maps each filter to the time at which it takes effect, in Unix milliseconds.
+// excludes reports whether m is left out of the history, because it matches one of the given filters, has a password or
+// is a replay. The parameter since maps each filter to the time at which it takes effect, in Unix milliseconds.
 func excludes(m *forward.Message, except []string, since map[string]int64) bool {
 	return slices.ContainsFunc(except, func(f string) bool { return topic.Match(f, m.Topic) && m.Mark.Millis >= since[f] }) ||
+		hasTasmotaPassword(m.Topic, m.Payload) ||
 		(m.Client == "" && slices.ContainsFunc(m.User, func(u packet.UserProperty) bool { return u.Key == ReplayProperty }))
 }
 

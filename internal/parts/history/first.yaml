@@ -3,11 +3,17 @@ history:
   topics: ["#", "$SYS/clients/#"]
   except:
     - myelin-probe/#
-    # Pictures, lists and logs would push the readings out, and wear an SD card.
+    # Pictures and lists would push the readings out, and wear an SD card.
     - frigate/+/+/snapshot
     - zigbee2mqtt/bridge/definitions
     - zigbee2mqtt/bridge/devices
-    - zigbee2mqtt/bridge/logging
+    # The requests, answers and log of zigbee2mqtt contain keys and passwords. Its base topic may have one or two levels.
+    - +/bridge/request/#
+    - +/bridge/response/#
+    - +/bridge/logging
+    - +/+/bridge/request/#
+    - +/+/bridge/response/#
+    - +/+/bridge/logging
   keep: 31d
   max_size: 256MiB
   max_queued: 64MiB

@@ -142,8 +142,9 @@ func (s *service) countGap(clientID, topic string, why broker.DropReason) {
 	}
 }
 
-func (s *service) keeps(name string) bool {
-	c := s.settings()
+func (s *service) keeps(name string) bool { return s.settings().keeps(name) }
+
+func (c Settings) keeps(name string) bool {
 	matches := func(filter string) bool { return topic.Match(filter, name) }
 	return slices.ContainsFunc(c.Topics, matches) && !slices.ContainsFunc(c.Except, matches)
 }

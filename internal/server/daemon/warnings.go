@@ -14,8 +14,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/part"
 )
 
-// Warnings returns the settings in c that are valid but probably unintended. c must have passed Check. The same
-// warnings are logged at startup and at each reload.
+// Warnings returns the settings in c that are valid but probably unintended. c must have passed Check. Most of
+// the warnings are also logged at startup and at each reload.
 func Warnings(c config.Config, parts []part.Part) fault.Faults {
 	rules, _ := loadRules(c) // Check has reported the errors
 	all := slices.Concat(emptyFile(c), openListeners(c), doubtfulRules(c, rules))
