@@ -180,7 +180,7 @@ func (l *Link) connectPacket(id string, s step, password []byte) *packet.Connect
 		k.User = []packet.UserProperty{{Key: "myelin", Value: "leaf"}}
 	}
 	if l.StateTopic != "" && l.Will {
-		k.Will = &packet.Will{Message: packet.Message{Topic: l.StateTopic, Payload: []byte(l.states[0]), QoS: 1, Retain: l.Retain}}
+		k.Will = &packet.Will{Message: packet.Message{Topic: l.stateTopic, Payload: []byte(l.states[0]), QoS: 1, Retain: l.Retain}}
 	}
 	return k
 }

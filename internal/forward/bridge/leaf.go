@@ -28,7 +28,14 @@ type Leaf struct {
 	Prefix     string   // precedes the topics in the cluster
 	StateTopic string   // in the cluster; empty: none
 	KeepAlive  time.Duration
+	// DefaultName says that the owner has not chosen Name, so the leaf may take a substitute if Name is in use.
+	DefaultName bool
+	// DefaultStateTopic says that StateTopic follows the name.
+	DefaultStateTopic bool
 }
+
+// StateTopicOf returns the default state topic for a name.
+func (o *Leaf) StateTopicOf(name string) string { return o.Prefix + "leaf/" + name + "/state" }
 
 // Check returns all errors in the options, with the names of their settings.
 func (o *Leaf) Check() error {

@@ -45,6 +45,7 @@ type Environment struct {
 	Credentials func() (password []byte, t *tls.Config, err error)
 	MaxPacket   int    // size of the largest packet that the local broker accepts
 	Host        string // the name of the machine
+	Volatile    bool   // the local broker forgets its sessions when it stops
 }
 
 // Link is the worker of a bridge.
@@ -67,6 +68,8 @@ type Link struct {
 	conflicts *retainedBurst // see trackConflicts
 	recopy    recopy
 	echoes    echoes
+	// stateTopic is Settings.StateTopic, unless a leaf has taken a substitute name.
+	stateTopic string
 
 	mu           sync.Mutex
 	status       Status
@@ -78,7 +81,7 @@ func New(s Settings, env Environment) *Link {
 	l := &Link{
 		Settings: s, Environment: env, rules: [2][]Rule{slices.Concat(s.Out, s.Both), slices.Concat(s.In, s.Both)},
 		steps: s.steps(), farEnd: "the far end", states: [2]string{"0", "1"}, pause: forward.FirstPause, echoes: echoes{},
-		status: Status{Name: s.ClientID, Since: time.Now()},
+		status: Status{Name: s.ClientID, Since: time.Now()}, stateTopic: s.StateTopic,
 	}
 	for _, url := range s.URLs {
 		server, _ := dial.Parse(url) // Check has parsed it
@@ -150,14 +153,15 @@ func (l *Link) work(ctx context.Context, q *forward.Queue) error {
 // as they do for any offline client.
 func (l *Link) serve(ctx context.Context, server dial.Target) (useful bool, err error) {
 	notes := l.q.Notes()
-	id := cmp.Or(l.ClientID, noted(notes, clientNote), l.Host+"."+l.Name)
+	id := l.clientID(notes)
 	l.setState(ctx, id, false)
-	remote, err := l.connectRemote(ctx, server, id, notes)
+	remote, err := l.connectUnderOwnName(ctx, server, id, notes)
 	l.noteLogin(err)
 	if err != nil {
 		return false, err
 	}
 	defer remote.close()
+	id = remote.clientID
 	if l.isItself(remote) {
 		return false, errItself
 	}
@@ -178,7 +182,7 @@ func (l *Link) serve(ctx context.Context, server dial.Target) (useful bool, err 
 	defer l.setState(ctx, id, false)
 	defer local.close()
 	if l.StateTopic != "" && l.Will { // with QoS 0, because all packet identifiers belong to the local session
-		m := &packet.Message{Topic: l.StateTopic, Payload: []byte(l.states[1])}
+		m := &packet.Message{Topic: l.stateTopic, Payload: []byte(l.states[1])}
 		remote.unsent = packet.AppendMessage(remote.unsent, m, remote.version, packet.PublishOpts{Retain: remote.retains})
 	}
 	l.setState(ctx, id, true)

@@ -24,7 +24,7 @@ func (l *Link) route(d Direction, name string) (r *Rule, other string, excepted 
 	if d == In {
 		local = other
 	}
-	return r, other, name == l.StateTopic || (local != "" && matchesAny(l.Except, local))
+	return r, other, name == l.stateTopic || (local != "" && matchesAny(l.Except, local))
 }
 
 func (l *Link) preview(m *forward.Message) (string, error) {

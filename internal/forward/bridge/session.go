@@ -16,7 +16,7 @@ const (
 	joinedNote = "joined/" // and a client identifier: both sessions agree on their packet identifiers
 	filterNote = "in/"     // and a filter: the far end may have this subscription
 	hasNote    = "has/"    // and a QoS, a slash and a filter: a far end with MQTT 3.1.1 certainly has it
-	clientNote = "client/" // and the default client identifier
+	clientNote = "client/" // and the default client identifier, or the substitute name of a leaf
 	stepNote   = "step/"   // and a hash of the URLs, a slash and the step that has worked
 )
 
@@ -80,7 +80,7 @@ func (l *Link) pair(ctx context.Context, remote *line, old []string) (p pairing,
 	}
 	var edited []string
 	notes := []string{joinedNote + remote.clientID, l.mapping(Out).note()}
-	if l.ClientID == "" {
+	if remote.clientID != l.ClientID {
 		notes = append(notes, clientNote+remote.clientID)
 	}
 	if len(l.steps) > 1 {

@@ -68,6 +68,7 @@ func hashOf(settings any) string {
 
 func bridgeEnvironment(s *Service, c config.Config, credentials func() ([]byte, *tls.Config, error)) bridge.Environment {
 	env := bridge.Environment{Credentials: credentials, MaxPacket: c.Broker.MaxPacketSize, Host: hostName()}
+	env.Volatile = c.Durability == "memory"
 	if s != nil {
 		env.Broker = s.Broker
 	}

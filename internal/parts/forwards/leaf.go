@@ -23,7 +23,8 @@ type LeafSettings struct {
 	// URLs at which the cluster accepts clients, such as `mqtts://node1.example.org`, see docs/tasks/leaf.md. Commas
 	// separate them. Empty: the broker is not a leaf.
 	Join []string `key:"join"`
-	// Client identifier of this leaf in the cluster. It must be unique there. Empty: the name of the machine.
+	// Client identifier of this leaf in the cluster. It must be unique there. Empty: the name of the machine, with
+	// a suffix if the cluster already has a session of that name.
 	Name string `key:"name"`
 	// Topic filters of the messages that go to the cluster. If `out` and `in` are both empty, all messages do.
 	Out []string `key:"out"`
@@ -76,7 +77,7 @@ func checkLeaf(c config.Config) error {
 func leafOptions(l LeafSettings) (o bridge.Leaf, err error) {
 	o = bridge.Leaf{
 		Join: l.Addresses(), Name: l.Name, Username: l.User, Out: l.Out, In: l.In, Prefix: l.Prefix, StateTopic: l.StateTopic,
-		KeepAlive: l.KeepAlive,
+		KeepAlive: l.KeepAlive, DefaultName: l.Name == "", DefaultStateTopic: l.StateTopic == "",
 	}
 	if o.Name == "" {
 		if o.Name, err = os.Hostname(); err != nil {
@@ -88,7 +89,7 @@ func leafOptions(l LeafSettings) (o bridge.Leaf, err error) {
 	}
 	switch strings.ToLower(o.StateTopic) {
 	case "":
-		o.StateTopic = o.Prefix + "leaf/" + o.Name + "/state"
+		o.StateTopic = o.StateTopicOf(o.Name)
 	case "off":
 		o.StateTopic = ""
 	}

@@ -31,3 +31,12 @@ func TestBadLeafPasswordFiles(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyTheDefaultsOfALeafMayChange(t *testing.T) {
+	if o, err := leafOptions(LeafSettings{}); err != nil || !o.DefaultName || !o.DefaultStateTopic {
+		t.Errorf("without settings: got %+v, %v, want both defaults", o, err)
+	}
+	if o, err := leafOptions(LeafSettings{Name: "oslo", StateTopic: "state"}); err != nil || o.DefaultName || o.DefaultStateTopic {
+		t.Errorf("with settings: got %+v, %v, want no default", o, err)
+	}
+}

@@ -1,0 +1,81 @@
+package bridge
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"testing"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/forward"
+)
+
+// twin returns the options of a leaf that has its name from the machine.
+func twin(prefix string) Leaf {
+	o := Leaf{Prefix: prefix, DefaultName: true, DefaultStateTopic: true}
+	o.StateTopic = o.StateTopicOf("oslo")
+	return o
+}
+
+func TestTwinLeavesKeepTheirOwnMessages(t *testing.T) {
+	t.Parallel()
+	hub := newSite(t, broker.Options{})
+	first := newSite(t, broker.Options{})
+	second := newSite(t, broker.Options{})
+	atFirst := first.watch("down")
+	atSecond := second.watch("down")
+	states := hub.watch("b/leaf/+/state")
+	run(t, first.open(twin("a/"), hub.url))()
+	hub.publishNumbers("a/down", 1, 0, 5)
+
+	l := second.open(twin("b/"), hub.url)
+	stop := run(t, l)
+	substitute := l.Status().Name
+	if got := states.expect("online").Topic; !strings.HasPrefix(substitute, "oslo-") || got != "b/leaf/"+substitute+"/state" {
+		t.Fatalf("the second leaf is %s, with its state on %s; want a substitute name in both", substitute, got)
+	}
+	stop()
+	hub.publishNumbers("b/down", 1, 0, 5)
+
+	// A new Link knows only what is stored, as after a restart.
+	for name, s := range map[string]struct {
+		site
+		prefix string
+	}{"oslo": {first, "a/"}, substitute: {second, "b/"}} {
+		l := s.open(twin(s.prefix), hub.url)
+		run(t, l)
+		if got := l.Status().Name; got != name {
+			t.Fatalf("after a restart the leaf is %s, want %s", got, name)
+		}
+	}
+	atFirst.expectNumbers(5)
+	atSecond.expectNumbers(5)
+}
+
+// A leaf that has lost its data gets the messages that wait for it, if its name is set or it never stores anything.
+func TestALeafTakesAnUnknownSession(t *testing.T) {
+	t.Parallel()
+	for _, volatile := range []bool{false, true} {
+		hub := newSite(t, broker.Options{})
+		run(t, newSite(t, broker.Options{}).open(Leaf{}, hub.url))()
+		hub.publish("down", 1, "kept")
+
+		edge := newSite(t, broker.Options{})
+		here := edge.watch("down")
+		l := edge.open(Leaf{DefaultName: volatile}, hub.url)
+		l.Volatile = volatile
+		var log strings.Builder
+		spec := l.Spec()
+		spec.Work = func(ctx context.Context, q *forward.Queue) error {
+			q.Log = slog.New(slog.NewTextHandler(&log, nil))
+			return l.work(ctx, q)
+		}
+		set, err := edge.apply(spec)
+		check(t, err)
+		here.expect("kept")
+		set.Close()
+		if warned := strings.Contains(log.String(), "already has a session"); warned == volatile {
+			t.Errorf("volatile: %v; got the log %q, want a warning only with a data directory", volatile, log.String())
+		}
+	}
+}
