@@ -15,7 +15,7 @@ services:
     tmpfs: [/tmp]
     cap_drop: [ALL]
     stop_grace_period: 20s # a stop may take 13 s
-    restart: unless-stopped
+    restart: unless-stopped # the broker exits if its store fails
 
 volumes:
   data:

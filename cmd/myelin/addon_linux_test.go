@@ -47,10 +47,14 @@ func TestAddOn(t *testing.T) {
 		"ADDON_ROOT=" + root, "HOME=" + root, "XDG_CACHE_HOME=" + root, "SUPERVISOR_URL=" + server.URL, "no_proxy=127.0.0.1",
 		"MYELIN_LISTEN=tcp://" + address, "MYELIN_HTTP_LISTEN=127.0.0.1:0", "MYELIN_TLS_AUTHORITY_KEY=ecdsa",
 	}
+	var await func(want string) // of the running add-on
 	// start runs the add-on once, and checks that the logins that the Supervisor has then work.
 	start := func(token, want string, more ...func()) (core, addOns mqttLogin) {
 		t.Helper()
-		defer startAddOn(t, append(env, "SUPERVISOR_TOKEN="+token), want)()
+		var stop func()
+		await, stop = startAddOn(t, append(env, "SUPERVISOR_TOKEN="+token))
+		defer stop()
+		await(want)
 		for _, f := range more {
 			f()
 		}
@@ -95,12 +99,20 @@ func TestAddOn(t *testing.T) {
 	if c, a := start("token", "have their logins", device("mqtt", "old: pass", false)); c != core || a == addOns {
 		t.Errorf("got %+v and %+v, want %+v again, and a new password for the one that was lost", c, a, core)
 	}
+
+	// Without its lock file the store fails. The broker exits, and the script starts it again.
+	start("token", "have their logins", func() {
+		if err := os.Remove(filepath.Join(root, "data/myelin/LOCK")); err != nil {
+			t.Fatal(err)
+		}
+		await("has ended with exit code 1")
+	})
 }
 
-// startAddOn runs the script until it reports on the logins, and returns a function that stops it.
-func startAddOn(t *testing.T, env []string, want string) (stop func()) {
+// startAddOn runs the script. await reads its output up to the next report on the logins, and expects a text in it.
+func startAddOn(t *testing.T, env []string) (await func(want string), stop func()) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	t.Cleanup(cancel)
 	c := exec.CommandContext(ctx, "../../packaging/home-assistant/run.sh")
 	c.Env = append(os.Environ(), env...)
@@ -115,13 +127,17 @@ func startAddOn(t *testing.T, env []string, want string) (stop func()) {
 		t.Fatal(err)
 	}
 	var log string
-	for lines := bufio.NewScanner(out); !strings.Contains(log, "their logins") && lines.Scan(); {
-		log += lines.Text() + "\n"
+	lines := bufio.NewScanner(out)
+	await = func(want string) {
+		log = ""
+		for !strings.Contains(log, "their logins") && lines.Scan() {
+			log += lines.Text() + "\n"
+		}
+		if !strings.Contains(log, want) {
+			t.Errorf("the add-on does not say %q:\n%s", want, log)
+		}
 	}
-	if !strings.Contains(log, want) {
-		t.Errorf("the add-on does not say %q:\n%s", want, log)
-	}
-	return func() {
+	return await, func() {
 		_ = c.Process.Signal(syscall.SIGTERM) // Wait reports an earlier end
 		if err := c.Wait(); err != nil {
 			t.Errorf("the add-on ends with %v:\n%s", err, log)

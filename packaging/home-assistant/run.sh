@@ -67,18 +67,45 @@ END
 (umask 077 && printf %s "$SUPERVISOR_TOKEN" >"$data/supervisor.token") # each start has another one
 [ -e "$MYELIN_CONFIG" ] || configure
 
-myelin serve --init &
-broker=$!
-trap 'kill "$broker" 2>/dev/null || true; status=0; wait "$broker" || status=$?; exit "$status"' TERM INT
+# await_broker waits until the broker answers. It fails if the broker ends first.
+await_broker() {
+	until myelin ctl broker stats >/dev/null 2>&1; do
+		kill -0 "$broker" 2>/dev/null || return
+		sleep 0.2
+	done
+}
 
-until myelin ctl broker stats >/dev/null 2>&1; do
-	kill -0 "$broker" 2>/dev/null || { wait "$broker"; exit; }
-	sleep 0.2
+# stop ends the broker, if it runs, and then the add-on.
+stop() {
+	[ -n "$broker" ] || exit 0
+	kill "$broker" 2>/dev/null || true
+	status=0
+	wait "$broker" || status=$?
+	exit "$status"
+}
+
+broker=
+served=
+trap stop TERM INT
+
+# The Supervisor restarts an add-on only if the user has switched its watchdog on, so this script restarts the broker.
+# A failure of the first start ends the add-on, so that Home Assistant shows a wrong configuration as an error.
+while true; do
+	myelin serve --init &
+	broker=$!
+	if await_broker; then
+		served=yes
+		# Devices need the broker even if the Supervisor fails.
+		if announce; then
+			echo "Home Assistant and the other add-ons have their logins."
+		else
+			echo "Home Assistant and the other add-ons did not get their logins. Restart this add-on to try again." >&2
+		fi
+	fi
+	status=0
+	wait "$broker" || status=$?
+	broker=
+	[ "$status" -ne 0 ] && [ -n "$served" ] || exit "$status"
+	echo "The broker has ended with exit code $status, and starts again." >&2
+	sleep 3
 done
-# Devices need the broker even if the Supervisor fails.
-if announce; then
-	echo "Home Assistant and the other add-ons have their logins."
-else
-	echo "Home Assistant and the other add-ons did not get their logins. Restart this add-on to try again." >&2
-fi
-wait "$broker"

@@ -155,6 +155,9 @@ func (d *daemon) services(ctx context.Context, ready func()) []service {
 	}, d.ofParts(ctx, func(s part.Service) starter { return s.Run }), []service{
 		{"a reload", func() (func(), error) { return func() { d.stopReloads() }, nil }}, // it starts when the listeners are open
 		{"the watcher of authentication files", d.watchAuthentication},
+		{"the watcher of the store", func() (func(), error) {
+			return background.Start(ctx, func(ctx context.Context) { exitOnFailure(ctx, d.Log, d.Broker.Healthy, d.Fail) }), nil
+		}},
 		{"systemd", func() (func(), error) { return d.notifySystemd(ctx), nil }},
 	})
 }
