@@ -64,9 +64,9 @@ func (b *Broker) maxClients() (int64, error) {
 }
 
 // reserveSlot counts the client, or refuses it if there are too many. A client that replaces its own connection is
-// always accepted, and a forward does not count.
+// always accepted. Forwards and ctl commands do not count.
 func (c *conn) reserveSlot(w *worker, u *pendingConnect) error {
-	if c.isForward() {
+	if isPrivate(c.io.Listener().URL()) {
 		return nil
 	}
 	p := &c.b.slots

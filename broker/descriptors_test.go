@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/test/wait"
 )
@@ -80,4 +81,25 @@ func TestFull(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestCtlTakesNoSlot checks that ctl gets into a full broker, and keeps no other client out.
+func TestCtlTakesNoSlot(t *testing.T) {
+	r := start(t, Options{MaxConnections: 1, SysInterval: -1})
+	connectCtl := func(id string) {
+		t.Helper()
+		c, err := hidden.Get(r.Broker).DialCtl()
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { c.Close() })
+		p := &peer{t: t, c: c, v: packet.V5}
+		p.send(&packet.Connect{Version: p.v, ClientID: id, CleanStart: true})
+		if a := expect[*packet.Connack](p); a.Code != packet.Success {
+			t.Fatalf("%s: got CONNACK %v, want success", id, a.Code)
+		}
+	}
+	connectCtl("before")
+	r.client("device")
+	connectCtl("after")
 }

@@ -21,7 +21,7 @@ const (
 	// DropExpired: its expiry interval had passed.
 	DropExpired DropReason = event.DropExpired
 	// DropTooLarge: it exceeds the subscriber's Maximum Packet Size [MQTT-3.1.2-25], Options.MaxPayloadSize, or, from
-	// an MQTT 3.x client, Options.MaxPacketSize.
+	// an MQTT 3.x client, Options.MaxPacketSize. Or it cannot be stored within Options.MaxMemory.
 	DropTooLarge DropReason = event.DropTooLarge
 	// DropDenied: the access rules forbid publishing or receiving it.
 	DropDenied DropReason = event.DropDenied
@@ -71,6 +71,15 @@ func (b *Broker) recordOversized(s *session, m *packet.Publish) {
 	b.countDrop(event.Lost, s, m, DropTooLarge, "limits.memory", "bytes", len(m.Bytes()))
 }
 
+// recordNotRetained records that a message is too large to be retained. from is its publisher, and may be nil.
+func (b *Broker) recordNotRetained(from *session, m *packet.Publish) {
+	about := []any{"bytes", len(m.Bytes()), "retain", true}
+	if from != nil {
+		about = append(about, "publisher", from.ClientID())
+	}
+	b.countDrop(event.Lost, nil, m, DropTooLarge, "limits.memory", about...)
+}
+
 // recordRefusal records that a message from the publisher s was not accepted. The parameter blame names the responsible
 // access rule, quota or setting, and may be empty. Any remaining arguments are added to the log line as attributes.
 func (b *Broker) recordRefusal(s *session, m *packet.Publish, why DropReason, blame string, more ...any) {
@@ -105,7 +114,7 @@ func (b *Broker) countDrop(kind event.Kind, s *session, m *packet.Publish, why D
 	}
 	b.emit(e)
 	if s == nil {
-		b.logDropHourly(m, why)
+		b.logDropHourly(m, why, blame, more)
 	} else if s.firstOnConnection(1 << why) {
 		b.logDrop(s, m, why, blame, more)
 	}
@@ -121,30 +130,36 @@ func (s *session) firstOnConnection(bit uint32) bool {
 	return before&bit == 0
 }
 
-func (b *Broker) logDropHourly(m *packet.Publish, why DropReason) {
+func (b *Broker) logDropHourly(m *packet.Publish, why DropReason, blame string, about []any) {
 	last := b.stats.lastLogged[why].Load()
 	now := b.now()
 	if last != 0 && now-last <= int64(time.Hour) {
 		return
 	}
 	if b.stats.lastLogged[why].CompareAndSwap(last, now) {
-		b.log.Warn("message dropped, further drops are only counted for an hour", describeDrop(nil, m, why)...)
+		about = appendBlame(about, why, blame)
+		b.log.Warn("message dropped, further drops are only counted for an hour", describeDrop(about, m, why)...)
 	}
 }
 
 func (b *Broker) logDrop(s *session, m *packet.Publish, why DropReason, blame string, about []any) {
-	switch {
-	case blame == "":
-	case why == DropQuota:
-		about = append(about, "quota", blame)
-	case why == DropTooLarge:
-		about = append(about, "setting", blame)
-	default:
-		about = append(about, "rule", blame)
-	}
+	about = appendBlame(about, why, blame)
 	address, user := b.registry.peer(s)
 	about = append(about, "client", s.ClientID(), "user", user, "address", address)
 	b.log.Warn("message dropped, further drops are only counted", describeDrop(about, m, why)...)
+}
+
+// appendBlame appends the attribute that names the responsible quota, setting or access rule, unless blame is empty.
+func appendBlame(about []any, why DropReason, blame string) []any {
+	switch {
+	case blame == "":
+		return about
+	case why == DropQuota:
+		return append(about, "quota", blame)
+	case why == DropTooLarge:
+		return append(about, "setting", blame)
+	}
+	return append(about, "rule", blame)
 }
 
 // describeDrop appends the attributes of a lost message for the log. m may be nil.

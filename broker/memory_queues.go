@@ -2,14 +2,12 @@ package broker
 
 import (
 	"cmp"
-	"maps"
 	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/core/pace"
+	"github.com/myelin-mqtt/myelin/internal/core/qos"
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/transport"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -19,7 +17,8 @@ import (
 // sessions, which the store limits itself.
 //
 // Each slow client has a share of the limit. If no publisher waits for a client, the client loses the messages beyond
-// its share. It is disconnected if there is no other way to free memory. Bursts may use the memory that is left.
+// its share. Bursts may use the memory that is left. A client may always hold an equal share, even if that overdraws
+// the limit. The clients above an equal share then give memory back; see slow_clients.go.
 //
 // Invariants: messages and bytes are the sums of countedMessages and countedBytes over all sessions, and used is the
 // sum of slowClient.bytes over clients.
@@ -49,17 +48,15 @@ type slowClient struct {
 	window   int32           // the original byte limit of the window, before recount lowered it
 	outbound int             // see outboundLimit
 
-	progress uint32       // what its client had taken at the last review
+	progress uint32       // the result of session.progress at the last review
 	moved    atomic.Int64 // when that changed, in Unix nanoseconds; 0: not reviewed yet
 }
 
 const (
 	// smallBacklog is the memory that a connection may hold without being counted.
 	smallBacklog = 16 << 10
-	// A client is disconnected if it has made no progress for evictAfter, uses more than its share of the memory, and
-	// at least evictFrom percent of MaxMemory is in use.
-	evictAfter = time.Second / 2
-	evictFrom  = 60
+	// minShare is the smallest share of a client, however many clients are slow.
+	minShare = 4 * smallBacklog
 )
 
 func (h *memoryQueues) init(o *Options) {
@@ -82,19 +79,35 @@ func (h *memoryQueues) share(s *session) int {
 	if s.slow != nil {
 		own = s.slow.bytes
 	}
-	return max(sess.Share(room, h.used.Load(), own, int(h.clientCount.Load())), 4*smallBacklog)
+	return max(sess.Share(room, h.used.Load(), own, int(h.clientCount.Load())), minShare)
 }
 
+// equalShare returns the memory that each slow client may hold whatever the others hold, or 0 if there is no limit. It
+// leaves one share for the next client that falls behind.
+func (h *memoryQueues) equalShare() int64 { return h.room.Load() / int64(h.clientCount.Load()+1) }
+
 // fit returns the limits of a session's queue in memory, lowered so that other sessions have room too. Topics and
-// payloads may take half of the session's share. The caller holds s.mu.
+// payloads may take half of the session's share, or more while the session holds less than an equal share. The caller
+// holds s.mu.
 func (h *memoryQueues) fit(o *Options, s *session) sess.Limits {
 	l := s.queueLimits(o)
-	share := h.share(s)
 	if o.Queue.TotalBytes == 0 {
 		l.TotalBytes = DefaultTotalBytes
 	}
+	if room := h.room.Load(); room > 0 && room <= l.TotalBytes { // the limit of the memory is stricter
+		l.TotalBytes = 0
+	}
 	all := sess.Totals{Messages: h.messages.Load(), Bytes: h.bytes.Load(), Crowd: int(h.clientCount.Load())}
-	return l.Within(all, s.out.Send.Queued(), s.out.Send.QueueBytes).Lower(share/4/s.queuedCost(), share/2)
+	send := &s.out.Send
+	l = l.Within(all, send.Queued(), send.QueueBytes)
+	share := h.share(s)
+	if share == 0 {
+		return l
+	}
+	unused := int(min(h.equalShare()-s.memory(), math.MaxInt/2))
+	messages := max(share/4/s.queuedCost(), send.Queued()+unused/s.queuedCost())
+	bytes := max(share/2, send.QueueBytes+unused)
+	return l.Lower(messages, bytes)
 }
 
 // freeBurstRoom returns how much memory a session's queue may use beyond its limits during a burst. The last quarter of
@@ -132,11 +145,22 @@ func (h *memoryQueues) fitSocket(o *Options, s *session) int {
 }
 
 // limits returns the limits at which a session's queue drops messages. The caller holds s.mu.
-func (h *memoryQueues) limits(o *Options, s *session) sess.Limits {
+func (h *memoryQueues) limits(o *Options, s *session) (l sess.Limits) {
 	if s.limitedToShare(o) {
-		return h.fit(o, s)
+		l = h.fit(o, s)
+	} else {
+		l = s.queueLimits(o)
 	}
-	return s.queueLimits(o)
+	if s.oldestIsStored() {
+		l.Policy = sess.DropNew
+	}
+	return l
+}
+
+// oldestIsStored reports whether the first message of the queue in memory comes from the store. Only the limits of the
+// store may drop such a message. The caller holds s.mu.
+func (s *session) oldestIsStored() bool {
+	return s.out.Send.Queued() > 0 && s.out.Send.OldestQueued().Flags&qos.Durable != 0
 }
 
 // queueLimits returns the limits of a session's queue as they are configured. The caller holds s.mu.
@@ -273,103 +297,6 @@ func (h *memoryQueues) idleFor(clientID string, now int64) int64 {
 }
 
 func (x *slowClient) idleFor(now int64) int64 { return now - cmp.Or(x.moved.Load(), now) }
-
-// stuckClient is a slow client that makes no progress, and may be disconnected to free its memory.
-type stuckClient struct {
-	s     *session
-	bytes int64
-}
-
-// trimSlowClients drops the messages beyond each slow client's share of the memory. If memory is still short, it
-// disconnects clients that make no progress, largest backlog first. inUse is the memory of the whole program.
-func (b *Broker) trimSlowClients(inUse int64) {
-	h := &b.memoryQueues
-	h.setRoom(b.options())
-	room := h.room.Load()
-	defer func() { h.alarmAt.Store(max(room, h.used.Load()+room/8)) }()
-	if h.clientCount.Load() == 0 {
-		return
-	}
-	h.mu.Lock()
-	all := slices.Collect(maps.Keys(h.clients))
-	h.mu.Unlock()
-	w := b.borrow()
-	defer b.giveBack(w)
-	var stuck []stuckClient
-	for _, x := range all {
-		if bytes := w.trimToShare(x); bytes > room/int64(len(all)) {
-			stuck = append(stuck, stuckClient{x.s, bytes})
-		}
-	}
-	if room == 0 || inUse < w.opts.MaxMemory/100*evictFrom {
-		return
-	}
-	slices.SortFunc(stuck, func(x, y stuckClient) int { return cmp.Compare(y.bytes, x.bytes) })
-	for excess := h.used.Load() - room; excess > 0 && len(stuck) > 0; stuck = stuck[1:] {
-		if c := b.registry.connected(stuck[0].s.ClientID()); c != nil {
-			c.signal(sigBacklogTooLarge)
-			excess -= stuck[0].bytes
-		}
-	}
-}
-
-// trimToShare shortens the queue of a slow client to its share of the memory, unless publishers wait for the client. It
-// returns the client's memory if the client is connected but makes no progress, and otherwise 0.
-func (w *worker) trimToShare(x *slowClient) (stuck int64) {
-	h := &w.b.memoryQueues
-	s := x.s
-	s.mu.Lock()
-	defer w.unlock(s)
-	if s.liveState == nil || s.slow != x || (s.out.Send.Queued() == 0 && s.memory() < smallBacklog) {
-		h.remove(x)
-		return 0
-	}
-	progress := s.taken
-	if s.io != nil && s.out.Send.Live() == 0 {
-		progress = s.sent - uint32(s.io.Queued())
-	}
-	if progress != x.progress || x.moved.Load() == 0 {
-		x.progress = progress
-		x.moved.Store(w.nowNano)
-	}
-	idle := time.Duration(x.idleFor(w.nowNano))
-	x.lags = idle >= 2*pace.Period || w.b.pacing.Lags(s.ClientID()) || (s.member && w.groupLags(s))
-	h.update(s)
-	for s.limitedToShare(w.opts) && w.mustShrink(x) {
-		lost, _ := s.out.Send.DropOldest()
-		w.drop(s, 0, &lost, s.fullReason())
-		h.update(s)
-	}
-	if s.io == nil || idle < evictAfter {
-		return 0
-	}
-	return x.bytes
-}
-
-// groupLags reports whether the session belongs to a shared subscription that is too slow for publishers to wait for.
-// The caller holds s.mu.
-func (w *worker) groupLags(s *session) bool {
-	return slices.ContainsFunc(s.subs.All(), func(x sess.Subscription) bool { return isShared(x.Filter()) && w.b.pacing.Lags(x.Filter()) })
-}
-
-// mustShrink reports whether a slow client's queue has to drop a message because it exceeds its share of the limits
-// that all clients have in common. Exceeding only its own configured limits is not a reason to shrink. A queue that has
-// never overflowed is spared until the common limits are exhausted. The caller holds the lock of the session.
-func (w *worker) mustShrink(x *slowClient) bool {
-	h := &w.b.memoryQueues
-	own := x.s.queueLimits(w.opts)
-	fit := h.fit(w.opts, x.s)
-	room := h.room.Load()
-	exhausted := (room > 0 && h.used.Load() > room) || fit.Over(h.messages.Load()-1, h.bytes.Load(), 0)
-	if !x.overflowed && !exhausted {
-		return false
-	}
-	n := x.s.out.Send.Queued()
-	bytes := x.s.out.Send.QueueBytes
-	tooManyMessages := fit.Messages != own.Messages && n > fit.Messages
-	tooManyBytes := fit.Bytes != own.Bytes && bytes > fit.Bytes
-	return n > 1 && (tooManyMessages || tooManyBytes)
-}
 
 // fullReason returns the DropReason for an overflow of the session's queue. The caller holds s.mu.
 func (s *session) fullReason() DropReason {

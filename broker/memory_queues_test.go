@@ -173,7 +173,7 @@ func TestLargestBacklogLosesFirst(t *testing.T) {
 }
 
 // A window always takes one message, so only the end of a connection can free that memory.
-func TestLargestBacklogIsDisconnected(t *testing.T) {
+func TestStalledClientIsDisconnectedOnlyIfMemoryIsShort(t *testing.T) {
 	t.Parallel()
 	r := startWithRoom(t, Options{})
 	script := r.client("script")

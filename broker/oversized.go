@@ -24,13 +24,14 @@ func (w *worker) isOversized(m *publication) bool {
 
 // storeOversized handles a message that is too large for the store.
 //
-// It returns store.ErrTooLarge if a subscriber would lose the message and the publisher can be told so. Otherwise it
-// stores an empty message with the same topic and no recipients. That removes an outdated retained message, and records
-// the packet identifier of a QoS 2 message.
+// It returns store.ErrTooLarge if the message would have to be retained or queued, and the publisher can be told so.
+// Otherwise it stores an empty message with the same topic and no recipients. That removes an outdated retained
+// message, and records the packet identifier of a QoS 2 message.
 func (w *worker) storeOversized(m *publication) (done bool, err error) {
 	p := m.msg
 	canBeTold := p.QoS() > 0 && (m.from == nil || m.from.ver >= packet.V5)
-	refused := canBeTold && w.needsStore(m)
+	retained := m.inbound.Retains(p, w.opts.Retain.Disabled)
+	refused := canBeTold && (retained || w.needsStore(m))
 	clear(w.targets)
 	if refused {
 		return true, store.ErrTooLarge
@@ -43,8 +44,8 @@ func (w *worker) storeOversized(m *publication) (done bool, err error) {
 	if err != nil && p.QoS() > 0 {
 		return true, err
 	}
-	if m.inbound.Retains(p, w.opts.Retain.Disabled) {
-		w.b.recordDrop(nil, p, DropRetainFull)
+	if retained {
+		w.b.recordNotRetained(m.from, p)
 	}
 	return done, nil
 }

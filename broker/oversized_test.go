@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/myelin-mqtt/myelin/packet"
@@ -16,19 +17,13 @@ func TestOversizedMessageOnlyGoesToConnectedClients(t *testing.T) {
 		x.start()
 		r := x.nodes[0]
 		camera := x.connect(0, packet.Connect{ClientID: "camera"})
-		camera.publish(packet.Message{Topic: "picture", Payload: []byte("old"), Retain: true})
 		clean := x.reader("clean", "picture", 0)
-		clean.expectPayloads("old")
 		durable := x.reader("durable", "picture", 3600)
-		durable.expectPayloads("old")
 		payload := string(picture(1, true).Payload())
 
-		camera.publishAcked(picture(1, true))
+		camera.publishAcked(picture(1, false))
 		clean.expectPayloads(payload)
 		durable.expectPayloads(payload)
-		if retained := r.store.Stats().Retained; retained != 0 || r.stats.drops[DropRetainFull].Load() != 1 {
-			t.Errorf("%d messages are retained, want none and a count", retained)
-		}
 
 		x.drop(durable)
 		camera.send(picture(1, false))
@@ -39,6 +34,48 @@ func TestOversizedMessageOnlyGoesToConnectedClients(t *testing.T) {
 		r.logs.await(t, "setting=limits.memory")
 		if queued := r.store.Stats().Queued; queued != 0 {
 			t.Errorf("%d messages are queued", queued)
+		}
+	})
+}
+
+func TestOversizedRetainedMessageIsRefused(t *testing.T) {
+	eachSite(t, []int{1, 3}, func(t *testing.T, x *site) {
+		x.limitMemory(64 << 20)
+		x.start()
+		camera := x.connect(0, packet.Connect{ClientID: "camera"})
+		camera.publish(packet.Message{Topic: "picture", Payload: []byte("old"), Retain: true})
+		for _, q := range []packet.QoS{1, 2} {
+			camera.send(picture(q, true))
+			if a := expect[*packet.Ack](camera); a.Code != packet.QuotaExceeded {
+				t.Errorf("QoS %d: got %v, want a refusal", q, a.Code)
+			}
+		}
+		x.nodes[0].logs.await(t, "bytes=2097")
+		x.nodes[0].logs.await(t, "setting=limits.memory")
+		x.reader("later", "picture", 0).expectPayloads("old")
+	})
+}
+
+// The publisher of a QoS 0 message cannot be told.
+func TestOversizedRetainedMessageIsLogged(t *testing.T) {
+	eachSite(t, []int{1}, func(t *testing.T, x *site) {
+		x.limitMemory(64 << 20)
+		x.start()
+		r := x.nodes[0]
+		camera := x.connect(0, packet.Connect{ClientID: "camera"})
+		camera.publish(packet.Message{Topic: "picture", Payload: []byte("old"), Retain: true})
+		viewer := x.reader("viewer", "picture", 0)
+		viewer.expectPayloads("old")
+		camera.send(picture(0, true))
+		viewer.expectPayloads(string(picture(0, true).Payload()))
+		x.settle()
+		if retained := r.store.Stats().Retained; retained != 0 || r.stats.drops[DropTooLarge].Load() != 1 {
+			t.Errorf("%d messages are retained, want none and a count", retained)
+		}
+		for _, want := range []string{"bytes=2097", "publisher=camera", "setting=limits.memory", `why="too large"`} {
+			if log := r.logs.String(); !strings.Contains(log, want) {
+				t.Errorf("the log lacks %s:\n%s", want, log)
+			}
 		}
 	})
 }

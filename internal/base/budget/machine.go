@@ -69,16 +69,18 @@ func OfGroup(root fs.FS) (least int64, failure error) {
 			continue
 		}
 		base := "sys/fs/cgroup"
-		file := "memory.max"
+		files := []string{"memory.max", "memory.high"} // above memory.high, the kernel throttles the program
 		if f[1] != "" {
 			if !slices.Contains(strings.Split(f[1], ","), "memory") {
 				continue
 			}
 			base = "sys/fs/cgroup/memory"
-			file = "memory.limit_in_bytes"
+			files = []string{"memory.limit_in_bytes"}
 		}
 		for group := path.Clean("/" + f[2]); ; group = path.Dir(group) { // the limits of parent groups also apply
-			note(path.Join(base, group, file))
+			for _, file := range files {
+				note(path.Join(base, group, file))
+			}
 			if group == "/" {
 				break
 			}

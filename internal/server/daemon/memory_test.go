@@ -24,6 +24,10 @@ func TestGroupMemory(t *testing.T) {
 			"proc/self/cgroup": file("0::/s.slice/m.service\n"), "sys/fs/cgroup/s.slice/m.service/memory.max": file("3000\n"),
 			"sys/fs/cgroup/s.slice/memory.max": file("2000\n"),
 		}, 2000},
+		"memory.high": {fstest.MapFS{
+			"proc/self/cgroup": file("0::/a\n"), "sys/fs/cgroup/a/memory.max": file("3000\n"),
+			"sys/fs/cgroup/a/memory.high": file("2500\n"),
+		}, 2500},
 		"version 1": {fstest.MapFS{
 			"proc/self/cgroup": file("5:cpu,cpuacct:/x\n4:memory:/x\n"), "sys/fs/cgroup/memory/x/memory.limit_in_bytes": file("4000\n"),
 			"sys/fs/cgroup/memory/memory.limit_in_bytes": file("9223372036854771712\n"),
