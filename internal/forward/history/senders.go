@@ -3,6 +3,7 @@ package history
 import (
 	"cmp"
 	"context"
+	"math"
 	"os"
 	"slices"
 	"strings"
@@ -64,6 +65,8 @@ func (x *Senders) mayBeIn(b block, summarized bool) bool {
 
 // Period is the range of times and message numbers that ReadBack reads.
 type Period struct {
+	// A zero To means no end. A period of the latest messages needs that, because a wrong clock dates messages in the
+	// future.
 	From, To      time.Time
 	After, Before uint64 // only messages with a Number in between; 0: no limit
 }
@@ -73,6 +76,9 @@ type Period struct {
 // sender's messages.
 func (s *Store) ReadBack(ctx context.Context, p Period, of *Senders, yield func(*Record) bool) error {
 	q := Query{From: p.From.UnixMilli(), To: p.To.UnixMilli(), After: p.After, senders: of}
+	if p.To.IsZero() {
+		q.To = math.MaxInt64
+	}
 	offer := func(r *Record) bool {
 		tooNew := p.Before != 0 && r.Number >= p.Before
 		if tooNew || !q.covers(r) || !of.has(r) {
@@ -143,4 +149,25 @@ func (s *Store) Begin() time.Time {
 		return s.recent[0].Time()
 	}
 	return time.Time{}
+}
+
+// End returns the end of a period that includes all messages so far. That is now, unless a wrong clock has dated a
+// message later.
+func (s *Store) End(now time.Time) time.Time {
+	_ = s.load() // a query reports the error
+	s.mu.Lock()
+	files := s.files
+	recent := s.recent
+	s.mu.Unlock()
+	end := now.UnixMilli()
+	for i := range files {
+		end = max(end, files[i].lastMillis())
+	}
+	for _, r := range recent {
+		end = max(end, r.Millis)
+	}
+	if end == now.UnixMilli() {
+		return now
+	}
+	return time.UnixMilli(end).UTC()
 }

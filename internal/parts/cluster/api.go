@@ -70,7 +70,7 @@ type Node struct {
 	CertificateEnd   time.Time `json:"certificate_end,omitzero" wide:"1" doc:"When its certificate for the other nodes expires. Absent: it has none from a file."`
 	CertificateFault bool      `json:"certificate_fault,omitempty" wide:"1" doc:"The certificate files have an error, so it uses their previous content."`
 	Differs          []string  `json:"differs,omitempty" doc:"Settings that differ from those of the node that was asked."`
-	Problem          string    `json:"problem,omitempty" doc:"Why it is not ready, or why its history of messages is incomplete."`
+	Problem          string    `json:"problem,omitempty" doc:"Why it is not ready, and any shortage of room, wrong clock or incomplete history of messages."`
 }
 
 // NodeDigest is a hash of a node's sessions, queues and retained messages.

@@ -23,6 +23,8 @@ func addMetrics(s *metrics.Scrape, f cluster.Figures) {
 	s.Value("cluster_available", metrics.Truth(f.Available), "1 if this node has written to the cluster's log in the last 10 seconds.")
 	s.Value("cluster_damaged", metrics.Truth(f.Damaged), "1 while this node recovers from damaged files, or from a state that differed.")
 	s.Value("cluster_recoveries_total", float64(f.Recoveries), "Times that this node has replaced such files or such a state.")
+	s.Value("cluster_short_of_room", metrics.Truth(f.Shortage != ""), "1 while this node lacks the disk space or memory to store messages.")
+	s.Value("cluster_clock_offset_seconds", f.ClockOffset.Seconds(), "How far this node's clock is ahead of the median of the other nodes.")
 	s.Value("cluster_leader", metrics.Truth(f.Leads), "1 if this node leads the cluster.")
 	s.Value("cluster_log_position", float64(f.Position), "The last block of the cluster's log that this node has applied.")
 	s.Value("cluster_messages_forwarded_total", float64(f.Relayed), "QoS 0 messages sent directly to other nodes.")

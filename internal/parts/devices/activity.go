@@ -167,7 +167,7 @@ func (a *API) readActivity(ctx context.Context, h *recorder.Store, x *subject, i
 	if len(of.Clients)+len(of.Topics)+len(of.Users) == 0 {
 		return nil, nil
 	}
-	err := h.ReadBack(ctx, recorder.Period{From: time.Unix(0, 0), To: now.Add(day), Before: before}, of, func(m *recorder.Record) bool {
+	err := h.ReadBack(ctx, recorder.Period{From: time.Unix(0, 0), Before: before}, of, func(m *recorder.Record) bool {
 		all = append(all, x.eventOf(m))
 		return len(all) <= in.Limit
 	})

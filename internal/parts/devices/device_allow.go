@@ -124,7 +124,7 @@ func (a *API) othersSend(ctx context.Context, b *broker.Broker, r *roster, e *en
 	}
 	ctx, cancel := context.WithTimeout(ctx, shortRead)
 	defer cancel()
-	q := recorder.Query{Filter: filter, From: now.Add(-othersPast).UnixMilli(), To: now.UnixMilli()}
+	q := recorder.Query{Filter: filter, From: now.Add(-othersPast).UnixMilli(), To: h.End(now).UnixMilli()}
 	err := h.Read(ctx, q, func(m *recorder.Record) bool {
 		found = m.Client != "" && !own[m.Client]
 		return !found

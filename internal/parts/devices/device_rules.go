@@ -157,7 +157,7 @@ func (a *API) latestValues(ctx context.Context, s *api.Server, r *roster, e *ent
 	x := r.valueSubject(e, a.topicOf(r, e))
 	c := new(chart)
 	if a.recorded() != nil {
-		_ = a.readLatest(ctx, map[*subject]*chart{x: c}, time.Now()) // it uses what it gets
+		_ = a.readLatest(ctx, map[*subject]*chart{x: c}, time.Time{}) // it uses what it gets
 	} else {
 		for _, m := range a.live.follow(s.Broker(), x) {
 			c.add(&m)

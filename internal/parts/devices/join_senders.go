@@ -176,7 +176,7 @@ func (c *senderCache) readHistory(ctx context.Context, b *broker.Broker, h *reco
 	defer cancel()
 	now := time.Now()
 	// After an error, a device is listed under both names until it sends again.
-	_ = h.ReadBack(ctx, recorder.Period{From: now.Add(-latestWithin), To: now}, of, func(m *recorder.Record) bool {
+	_ = h.ReadBack(ctx, recorder.Period{From: now.Add(-latestWithin)}, of, func(m *recorder.Record) bool {
 		c.note(b, m.Topic, m.Client)
 		if c.byTopic[m.Topic].client != "" {
 			delete(of.Topics, m.Topic)

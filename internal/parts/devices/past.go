@@ -36,6 +36,14 @@ func (a *API) recorded() *recorder.Store {
 	return a.history.Messages()
 }
 
+// notAfter returns the earlier of two times.
+func notAfter(at, limit time.Time) time.Time {
+	if at.After(limit) {
+		return limit
+	}
+	return at
+}
+
 // recordsPresence reports whether the history records presence messages, which show when clients were connected.
 func (a *API) recordsPresence() bool {
 	return a.presence && a.recorded() != nil && a.history.Keeps(store.PresenceTopic("device"))
@@ -131,7 +139,7 @@ func (a *API) trace(ctx context.Context, some []*subject, from time.Time) error 
 		}
 	}
 	if len(byKey) > 0 {
-		err := h.ReadBack(ctx, recorder.Period{From: from, To: time.Now()}, of, func(m *recorder.Record) bool {
+		err := h.ReadBack(ctx, recorder.Period{From: from}, of, func(m *recorder.Record) bool {
 			if p, ok := store.ReadPresence(m.Payload); ok {
 				byKey[m.Topic].addConnection(&p)
 				byKey[keyOfUser(p.User)].addConnection(&p)
@@ -218,7 +226,7 @@ func traceZigbee(ctx context.Context, h *recorder.Store, some []*subject, from t
 	if len(byTopic) == 0 {
 		return nil
 	}
-	return h.ReadBack(ctx, recorder.Period{From: from.Add(-latestWithin), To: now}, of, func(m *recorder.Record) bool {
+	return h.ReadBack(ctx, recorder.Period{From: from.Add(-latestWithin)}, of, func(m *recorder.Record) bool {
 		change(byTopic[m.Topic], m.Millis, saysOnline(m.Payload))
 		if m.Millis < from.UnixMilli() {
 			delete(of.Topics, m.Topic)

@@ -59,7 +59,10 @@ func (a *API) timeline(request context.Context, s *api.Server, in *timelineIn) (
 		c.step = max(in.Period.Milliseconds()/maxPoints, 1)
 		t.Incomplete, err = tooSlow(request, a.readChart(ctx, h, x, c, t.From, now))
 		t.Line = x.line(t.From, now)
-		t.Incomplete = cmp.Or(t.Incomplete, a.history.Incomplete(h, t.From, now))
+		if c.newest.After(now) {
+			t.To = c.newest
+		}
+		t.Incomplete = cmp.Or(t.Incomplete, a.history.Incomplete(h, t.From, t.To))
 	} else {
 		for _, m := range a.live.follow(s.Broker(), x) {
 			c.add(&m)
@@ -82,9 +85,9 @@ func (a *API) timeline(request context.Context, s *api.Server, in *timelineIn) (
 	return t, err
 }
 
-// readChart reads a device's connections and messages in a period. If the period contains no values, the chart gets the
-// latest values from before the period.
-func (a *API) readChart(ctx context.Context, h *recorder.Store, x *subject, c *chart, from, to time.Time) error {
+// readChart reads a device's connections and messages since the given time. If these contain no values, the chart gets
+// the latest values from before that time.
+func (a *API) readChart(ctx context.Context, h *recorder.Store, x *subject, c *chart, from, now time.Time) error {
 	if err := a.trace(ctx, []*subject{x}, from); err != nil {
 		return err
 	}
@@ -94,12 +97,12 @@ func (a *API) readChart(ctx context.Context, h *recorder.Store, x *subject, c *c
 	if len(of.Clients)+len(of.Topics) == 0 {
 		return nil
 	}
-	distance := to.Sub(from).Milliseconds() / sampledMessages
-	err := h.ReadBack(ctx, recorder.Period{From: from, To: to}, of, func(m *recorder.Record) bool {
+	distance := now.Sub(from).Milliseconds() / sampledMessages
+	err := h.ReadBack(ctx, recorder.Period{From: from}, of, func(m *recorder.Record) bool {
 		last, known := taken[m.Topic]
 		wanted := len(taken) < maxSeries*10 // a new topic needs room
 		if known {
-			wanted = c.messages < exactMessages || last-m.Millis >= distance
+			wanted = c.messages < exactMessages || max(last-m.Millis, m.Millis-last) >= distance
 		}
 		if wanted {
 			taken[m.Topic] = m.Millis

@@ -119,7 +119,9 @@ func (c *chart) add(m *recorder.Record) {
 		if s == nil && len(c.series) == maxSeries {
 			continue
 		}
-		if s == nil || (c.step == 0 && at.After(s.At)) { // retained messages come in the order of their topics
+		// Retained messages come in the order of their topics. Those of the history have a number, and come newest
+		// first, whatever a wrong clock has made of their times.
+		if s == nil || (c.step == 0 && m.Number == 0 && at.After(s.At)) {
 			s = newSeries(v, m)
 			c.series[v.Quantity] = s
 		}
@@ -150,7 +152,9 @@ func (s *DeviceSeries) add(at, step int64, text string, number float64) {
 	default:
 		*s.Min = min(*s.Min, number)
 		*s.Max = max(*s.Max, number)
-		if n < maxPoints/10 || int64(s.Points[n-1][0])-at >= step { // a new device has a chart at once
+		distance := int64(s.Points[n-1][0]) - at
+		clockJumped := -distance >= step && n < maxPoints
+		if n < maxPoints/10 || distance >= step || clockJumped { // a new device has a chart at once
 			s.Points = append(s.Points, []float64{float64(at), number})
 		}
 	}
@@ -170,7 +174,7 @@ func (r *roster) valueSubject(e *entry, topic string) *subject {
 }
 
 // readLatest adds to each chart the last messages that its device sent before the given time: those of an hour, but no
-// more than 200.
+// more than 200. A zero time selects the latest messages of all.
 func (a *API) readLatest(ctx context.Context, charts map[*subject]*chart, before time.Time) error {
 	const enough = 200
 	h := a.recorded()
@@ -190,12 +194,14 @@ func (a *API) readLatest(ctx context.Context, charts map[*subject]*chart, before
 	if h == nil || len(of.Clients)+len(of.Topics) == 0 {
 		return nil
 	}
-	return h.ReadBack(ctx, recorder.Period{From: before.Add(-latestWithin), To: before}, of, func(m *recorder.Record) bool {
+	now := time.Now()
+	period := recorder.Period{From: cmp.Or(before, now).Add(-latestWithin), To: before}
+	return h.ReadBack(ctx, period, of, func(m *recorder.Record) bool {
 		for _, x := range []*subject{byClient[m.Client], byTopic[m.Topic]} {
 			if c := charts[x]; c != nil && c.messages < enough {
 				c.add(m)
 				// Messages that are much older than its latest are not worth further files.
-				if c.messages == enough || c.newest.Sub(m.Time()) > time.Hour {
+				if c.messages == enough || notAfter(c.newest, now).Sub(m.Time()) > time.Hour {
 					x.removeMessages(of)
 				}
 			}
@@ -226,7 +232,7 @@ func (a *API) addValues(request context.Context, s *api.Server, r *roster, entri
 	traced := a.trace(ctx, all, now.Add(-day))
 	ctx, cancel = context.WithTimeout(request, shortRead)
 	defer cancel()
-	incomplete, err := tooSlow(request, cmp.Or(a.readLatest(ctx, charts, now), traced))
+	incomplete, err := tooSlow(request, cmp.Or(a.readLatest(ctx, charts, time.Time{}), traced))
 	recent := a.recentTopics(s.Broker())
 	for i, x := range subjects {
 		if x == nil {

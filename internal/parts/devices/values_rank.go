@@ -78,7 +78,9 @@ func (c *chart) ranked(zigbee *zigbeeDefinition) []DeviceSeries {
 	all := []DeviceSeries{}
 	for _, s := range c.series {
 		slices.Reverse(s.Points)
-		slices.Reverse(s.Changes)
+		// A wrong clock dates messages out of order.
+		slices.SortStableFunc(s.Points, func(a, b []float64) int { return cmp.Compare(a[0], b[0]) })
+		slices.Sort(s.Changes)
 		var exposed zigbeeField
 		if zigbee != nil {
 			exposed = zigbee.Fields.find(s.Field)

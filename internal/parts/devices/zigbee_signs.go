@@ -136,7 +136,7 @@ func (s *signsOfLife) readHistory(ctx context.Context, h *recorder.Store, base s
 	ctx, cancel := context.WithTimeout(ctx, shortRead)
 	defer cancel()
 	now := time.Now()
-	period := recorder.Period{From: now.Add(-zigbeePast), To: now, After: s.after}
+	period := recorder.Period{From: now.Add(-zigbeePast), After: s.after}
 	var signals []signal
 	inThisRow := map[string]bool{}                                   // the topics with a message since the last state that was read
 	_ = h.ReadBack(ctx, period, &of, func(m *recorder.Record) bool { // what it could not read stays unknown
@@ -151,7 +151,8 @@ func (s *signsOfLife) readHistory(ctx context.Context, h *recorder.Store, base s
 		default:
 			inThisRow[m.Topic] = true
 		}
-		signals = append(signals, signal{s.devices[m.Topic], m.Time()})
+		// A sign of life that lay in the future would hide the silence of a device until then.
+		signals = append(signals, signal{s.devices[m.Topic], notAfter(m.Time(), now)})
 		return len(of.Topics) > 1 && len(signals) < maxSignals
 	})
 	for _, x := range slices.Backward(signals) {

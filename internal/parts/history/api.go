@@ -17,7 +17,6 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/forward"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
-	"github.com/myelin-mqtt/myelin/internal/observe/traffic"
 	"github.com/myelin-mqtt/myelin/internal/parts/diagnosis"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/topic"
@@ -86,7 +85,7 @@ type selection struct {
 	Filter string        `query:"filter" use:"argreq" doc:"Topic name or topic filter."`
 	Since  time.Duration `query:"since" def:"24h" doc:"Start of the period, counted back from its end."`
 	From   string        `query:"from" doc:"Start of the period, instead of since: a time such as 2026-12-20T08:00:00Z, or a date (midnight UTC)."`
-	To     string        `query:"to" doc:"End of the period, written like from. Empty: now."`
+	To     string        `query:"to" doc:"End of the period, written like from. Empty: now, and any messages that are dated later."`
 }
 
 var errNoHistory = api.Problem{
@@ -102,12 +101,18 @@ func (in *selection) open(a *API) (h *recorder.Store, q recorder.Query, _ error)
 	if slices.Contains(strings.Split(in.Filter, "/"), " ") {
 		return nil, q, api.BadRequest("filter: a level is only a space", "in a URL, + stands for a space: write %2B for the wildcard")
 	}
-	from, to, err := api.Period{Back: in.Since, From: in.From, To: in.To}.Times(time.Now())
-	if err := cmp.Or(api.CheckFilter(in.Filter), err); err != nil {
-		return nil, q, err
-	}
 	if a.Messages != nil {
 		h = a.Messages()
+	}
+	now := time.Now()
+	period := api.Period{Back: in.Since, From: in.From, To: in.To}
+	if h != nil && in.To == "" {
+		period.From = cmp.Or(in.From, now.Add(-in.Since).UTC().Format(time.RFC3339Nano))
+		now = h.End(now)
+	}
+	from, to, err := period.Times(now)
+	if err := cmp.Or(api.CheckFilter(in.Filter), err); err != nil {
+		return nil, q, err
 	}
 	if h == nil {
 		return nil, q, errNoHistory
@@ -308,59 +313,4 @@ func (a *API) recordedTopics(ctx context.Context, _ *api.Server, in *recordedTop
 		page.Items = append(page.Items, RecordedTopic{name})
 	}
 	return page, err
-}
-
-// RecordedNumbers has the numbers in the payloads of a topic.
-type RecordedNumbers struct {
-	Count      int                    `json:"count" doc:"The number of messages in the period."`
-	Fields     []diagnosis.TopicField `json:"fields"`
-	Last       *Recorded              `json:"last,omitempty" show:"json" doc:"The last message of the period, with at most 64 KiB of its payload."`
-	Incomplete string                 `json:"incomplete,omitempty" doc:"Why messages of the period may be missing."`
-	Gaps       []RecordedGap          `json:"gaps,omitempty" doc:"The gaps that touch the period."`
-}
-
-// These constants limit the messages that a chart uses. Every message is used until the count reaches exactNumbers.
-// After that, up to sampledNumbers further messages are picked at even time intervals.
-const exactNumbers, sampledNumbers = 20_000, 30_000
-
-const maxLastPayload = 64 << 10
-
-func (a *API) recordedNumbers(ctx context.Context, _ *api.Server, in *selection) (RecordedNumbers, error) {
-	all := RecordedNumbers{Fields: []diagnosis.TopicField{}}
-	h, q, err := in.open(a)
-	if err != nil {
-		return all, err
-	}
-	if topic.HasWildcard(in.Filter) {
-		return all, api.BadRequest("filter: a chart shows one topic", "write a topic name, such as home/kitchen")
-	}
-	var chart traffic.Chart
-	var last recorder.Record
-	charted := true // the chart has the last message
-	next := int64(0)
-	step := int64(0)
-	err = h.Read(ctx, q, func(r *recorder.Record) bool {
-		all.Count++
-		if all.Count == exactNumbers {
-			step = (q.To - r.Millis) / sampledNumbers
-		}
-		last = *r
-		charted = step == 0 || r.Millis >= next
-		if charted {
-			chart.Add(r.Time(), r.Topic, r.Payload)
-			next = r.Millis + step
-		}
-		return true
-	})
-	if !charted {
-		chart.Add(last.Time(), last.Topic, last.Payload)
-	}
-	if all.Count > 0 {
-		all.Last = new(recordedUpTo(&last, maxLastPayload))
-	}
-	for _, l := range chart {
-		all.Fields = append(all.Fields, diagnosis.FieldOf(l, time.Time{}))
-	}
-	all.Gaps, all.Incomplete = a.gaps(h, q)
-	return all, err
 }

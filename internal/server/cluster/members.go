@@ -1,11 +1,12 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -80,8 +81,34 @@ func (n *Node) serveReport([]byte) ([]byte, error) {
 		r.Problem = "its copy of the log is catching up, or the log has no leader"
 	}
 	r.History = n.describeHistory(true)
-	r.Problem = cmp.Or(r.Problem, r.History.Lacks)
+	r.Problem = r.allProblems()
 	return json.Marshal(r)
+}
+
+// allProblems returns r.Problem, followed by the problems that a ready node can have too.
+func (r *Report) allProblems() string {
+	var all []string
+	for _, problem := range []string{r.Problem, r.Shortage, describeClock(r.ClockOffset), r.History.Lacks} {
+		if problem != "" && !slices.Contains(all, problem) {
+			all = append(all, problem)
+		}
+	}
+	return strings.Join(all, "; ")
+}
+
+// clockTolerance is the offset from which a node's clock counts as wrong.
+const clockTolerance = 5 * time.Second
+
+// describeClock says what is wrong with a clock that has the given offset, or returns "".
+func describeClock(offset time.Duration) string {
+	if offset.Abs() < clockTolerance {
+		return ""
+	}
+	direction := "ahead of"
+	if offset < 0 {
+		direction = "behind"
+	}
+	return fmt.Sprintf("its clock is %v %s the other nodes", offset.Abs().Round(time.Second), direction)
 }
 
 func (n *Node) report(ctx context.Context, name string) Report {

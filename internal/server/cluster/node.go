@@ -118,7 +118,7 @@ func (n *Node) Ready() error {
 	if err != nil && n.o.Stranded != nil {
 		return cmp.Or(n.o.Stranded(), err)
 	}
-	return cmp.Or(err, n.awaitHistory())
+	return cmp.Or(err, n.engine.LeftBehind(), n.awaitHistory())
 }
 
 // Figures holds a node's local view of the cluster, which needs no requests to other nodes.

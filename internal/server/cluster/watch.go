@@ -48,12 +48,15 @@ func (c *Comparison) set(began time.Time, members []Member) {
 	c.wanted = false
 }
 
-// Watch periodically compares the settings of all nodes, stores the result in c, and logs any differences. It returns
-// nil when ctx ends. If the node has to stop before then, Watch returns the cause as an error.
+// Watch periodically compares the settings of all nodes, stores the result in c, and logs any differences. It also logs
+// a wrong clock. It returns nil when ctx ends. If the node has to stop before then, Watch returns the cause as an
+// error.
 func (n *Node) Watch(ctx context.Context, c *Comparison) error {
 	defer n.setDrain(nil)
+	wrongClock := false
 	for logged := map[string]string{}; ; {
 		n.checkRecovery()
+		wrongClock = n.checkClock(wrongClock)
 		if now := time.Now(); c.due(now) {
 			n.markAsOwn(ctx)
 			members := n.Members(ctx)
@@ -74,4 +77,18 @@ func (n *Node) Watch(ctx context.Context, c *Comparison) error {
 		case <-time.After(watchPeriod):
 		}
 	}
+}
+
+// checkClock reports whether this node's clock is wrong, and logs a change from the previous result.
+func (n *Node) checkClock(wasWrong bool) bool {
+	offset := n.engine.Status().ClockOffset
+	wrong := offset.Abs() >= clockTolerance
+	switch {
+	case wrong && !wasWrong:
+		n.o.Logger.Warn("the clock of this node differs from those of the other nodes", "ahead", offset.Round(time.Second),
+			"hint", "synchronize the clocks, because each node dates the messages of its clients")
+	case wasWrong && !wrong:
+		n.o.Logger.Info("the clock of this node no longer differs from those of the other running nodes")
+	}
+	return wrong
 }

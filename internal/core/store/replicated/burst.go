@@ -13,7 +13,15 @@ import (
 )
 
 // Every node stores every queue. So each node writes to the log how large a burst room it can afford, and the state
-// uses the smallest one.
+// uses the smallest one. A node that is short of disk space writes anyDiskRoom instead, if a majority can afford more.
+
+const (
+	// anyDiskRoom is the disk space of a node that leaves the size of the burst room to the other nodes.
+	anyDiskRoom = math.MaxInt64
+	// A node that can afford less than leastDiskRoom bytes is short of disk space, although it still stores messages.
+	// A disk that the history has filled stays in that range.
+	leastDiskRoom = 16 << 20
+)
 
 // capacity describes the resources of a node: how large a burst room it can hold, and its memory limit.
 type capacity struct {
@@ -61,9 +69,14 @@ func (e *Engine) announceCapacity(ctx context.Context) error {
 		return nil
 	}
 	free := e.measureDisk()
+	majority := e.net.Majority()
 	e.mu.Lock()
 	st := e.state.Load()
 	room := sess.Amount{Messages: e.affordableMessages(st), Bytes: sess.DiskRoom(free, e.o.MinFree, st.excess)}
+	short := room.Bytes < leastDiskRoom || e.ownShortage() == store.ErrFull
+	if short && st.othersAffording(room.Bytes+1) >= majority {
+		room.Bytes = anyDiskRoom
+	}
 	n := st.node(e.net.Name())
 	own := &capacity{room, max(e.o.Memory, 0)}
 	known := n != nil && n.capacity != nil && n.capacity.isNear(own)
@@ -74,6 +87,20 @@ func (e *Engine) announceCapacity(ctx context.Context) error {
 	return e.call(ctx, record{kind: kindCapacity, capacity: own})
 }
 
+// othersAffording returns how many other nodes have announced at least the given disk space for the burst room. A node
+// that is down counts too, so that its restart does not take the room away.
+func (st *state) othersAffording(bytes int64) (count int) {
+	for _, n := range st.nodes {
+		if n.name == st.self || n.capacity == nil {
+			continue
+		}
+		if room := n.capacity.burstRoom.Bytes; room >= bytes && room != anyDiskRoom {
+			count++
+		}
+	}
+	return count
+}
+
 // isNear reports whether two sizes differ by an eighth at most.
 func isNear(a, b int64) bool { return max(a, b)-min(a, b) <= max(a, b)/8 }
 
@@ -81,13 +108,17 @@ func isNear(a, b int64) bool { return max(a, b)-min(a, b) <= max(a, b)/8 }
 // queues share. The caller holds mu.
 //
 // The budget is a fifth of the memory that remains after a busy node's basic needs, but at least a sixteenth of all
-// memory. It is reduced if the queues would otherwise use more than tightMemory.
+// memory. It is reduced if the queues would otherwise use more than tightMemory. A node that already refuses messages
+// for lack of memory does not reduce it, because only the clients of the other nodes would lose by that.
 func (e *Engine) affordableMessages(st *state) int64 {
 	const cost = messageCost + entryCost
 	const busyNode = 80 << 20
 	memory := int64(e.room.memory)
 	free := max(tightMemory(memory)-st.queueMemory(), 0)
 	share := max((memory-busyNode)/5, memory/16)
+	if e.ownShortage() == errNoMemory {
+		return share / cost
+	}
 	return min(share/cost, free/cost+st.excess.Messages)
 }
 
@@ -97,7 +128,7 @@ func (e *Engine) affordableMessages(st *state) int64 {
 // A node that is down still limits the room by its memory, because it must load the queues when it returns. Its free
 // disk space is unknown, and is ignored.
 func (st *state) freeBurstRoom() sess.Room {
-	room := sess.Room{Messages: math.MaxInt64, Bytes: math.MaxInt64, Overhead: sess.DiskOverhead}
+	room := sess.Room{Messages: math.MaxInt64, Bytes: anyDiskRoom, Overhead: sess.DiskOverhead}
 	for _, n := range st.nodes {
 		if n.capacity == nil {
 			continue
@@ -107,7 +138,7 @@ func (st *state) freeBurstRoom() sess.Room {
 			room.Bytes = min(room.Bytes, n.capacity.burstRoom.Bytes)
 		}
 	}
-	if room.Bytes == math.MaxInt64 {
+	if room.Bytes == anyDiskRoom {
 		return sess.Room{}
 	}
 	messages, bytes := (*allQueues)(st).Fill()

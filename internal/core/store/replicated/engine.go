@@ -74,9 +74,10 @@ type Engine struct {
 	digest     Digest
 	hashes     hashes
 	freed      freed
-	recovered  bool        // the broker has called Recover, so its access rules are complete
-	unchecked  []unchecked // messages whose access check waits for Recover
-	afterWills []*claim    // claims that wait for the due will of their client
+	wallLeads  map[string]int64 // by node, in milliseconds; see noteClock
+	recovered  bool             // the broker has called Recover, so its access rules are complete
+	unchecked  []unchecked      // messages whose access check waits for Recover
+	afterWills []*claim         // claims that wait for the due will of their client
 
 	joined       atomic.Bool   // the node has applied its first block, and so everything that happened before its start
 	format       atomic.Uint32 // the format that the node may write; it changes under mu

@@ -177,6 +177,7 @@ func (e *Engine) applyLocking(position uint64, sum uint32, h header, records []b
 	st.offset += max(leap, 0)
 	if leap > maxUptimeStep && e.joined.Load() { // another node has counted more downtime
 		st.correctTimes()
+		clear(e.wallLeads)
 	}
 	var waiters []waiter
 	if own != nil {
@@ -208,6 +209,9 @@ func (e *Engine) applyLocking(position uint64, sum uint32, h header, records []b
 		waiters = waiters[1:]
 	})
 	e.hashes.add(st, sum)
+	if accepted {
+		e.noteClock(st, h)
+	}
 	for _, id := range st.effects.released {
 		if c := e.handovers[id]; c != nil {
 			delete(e.handovers, id)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
@@ -17,13 +18,19 @@ type Status struct {
 	Digest   Digest // from the last Audit
 	Relayed  uint64 `json:"Forwarded"` // QoS 0 messages that it has sent to other nodes; older nodes read that key
 	Lost     uint64 // QoS 0 messages that were lost between nodes
+
+	Shortage    string        `json:",omitempty"` // why it cannot store messages
+	ClockOffset time.Duration `json:",omitempty"` // how far its wall clock is ahead of those of the other nodes
 }
 
 // Status returns the status of this node.
 func (e *Engine) Status() Status {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return Status{e.state.Load().position, e.digest, e.relaying.sent.Load(), e.relaying.lost.Load()}
+	return Status{
+		Position: e.state.Load().position, Digest: e.digest, Relayed: e.relaying.sent.Load(), Lost: e.relaying.lost.Load(),
+		Shortage: e.describeShortage(), ClockOffset: e.clockOffset(),
+	}
 }
 
 // Audit makes all nodes compute a digest of their state at the same position. It appears in their Status later.

@@ -2,6 +2,7 @@ package replicated
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -40,6 +41,7 @@ type room struct {
 	memory budget.Memory // of which the burst room is a share; it never changes
 
 	refusal    atomic.Pointer[error] // why messages are refused; nil if there is room
+	own        atomic.Pointer[error] // the last result of shortage
 	free       atomic.Int64          // on the disk of this node; -1: unknown
 	growth     atomic.Int64          // see retainedGrowth
 	noMajority atomic.Bool           // too many other nodes are short of room
@@ -93,9 +95,10 @@ func (e *Engine) skipsHistory(s *session) bool {
 // watchRoom periodically measures this node's disk and memory, tells the other nodes about a shortage, and decides
 // whether messages are refused. It runs until the engine stops.
 func (e *Engine) watchRoom() {
-	var own error
 	for range clock.Ticks(e.life.Done(), roomPeriod) {
-		if own = e.shortage(own); own != nil {
+		own := e.shortage(e.ownShortage())
+		e.room.own.Store(&own)
+		if own != nil {
 			for _, node := range e.net.Peers() {
 				_ = e.net.Send(node, "full", append([]byte{byte(slices.Index(shortages, own))}, e.net.Name()...)) // it is repeated
 			}
@@ -121,6 +124,51 @@ func (e *Engine) watchRoom() {
 			e.o.Logger.Error("the cluster has no room; durable messages are rejected", "nodes", full, "why", why)
 		}
 	}
+}
+
+// ownShortage returns one of shortages while this node cannot store messages, and otherwise nil.
+func (e *Engine) ownShortage() error {
+	if own := e.room.own.Load(); own != nil {
+		return *own
+	}
+	return nil
+}
+
+// describeShortage says why this node cannot store messages, or returns "".
+func (e *Engine) describeShortage() string {
+	switch e.ownShortage() {
+	case store.ErrFull:
+		return fmt.Sprintf("it cannot store messages, because its disk is short of room (disk.min_free is %d MiB)", e.o.MinFree>>20)
+	case errNoMemory:
+		return "it cannot store messages, because the queues fill half of its limits.memory"
+	}
+	return ""
+}
+
+// LeftBehind returns an error while this node cannot store messages, and a majority of the nodes can. Clients are then
+// better served by another node. Without such a majority it returns nil, because subscribers must be able to connect
+// and empty their queues.
+func (e *Engine) LeftBehind() error {
+	shortage := e.describeShortage()
+	if shortage == "" || e.othersWithRoom() < e.net.Majority() {
+		return nil
+	}
+	return errors.New(shortage)
+}
+
+// othersWithRoom returns how many other nodes are running, and have not reported a shortage.
+func (e *Engine) othersWithRoom() (count int) {
+	peers := e.net.Peers()
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.room.mu.Lock()
+	defer e.room.mu.Unlock()
+	for _, n := range e.state.Load().nodes {
+		if _, full := e.room.heard[n.name]; !full && n.up && slices.Contains(peers, n.name) {
+			count++
+		}
+	}
+	return count
 }
 
 // shortage returns an error if this node is short of disk space or memory. The argument is the result of the previous

@@ -1,0 +1,95 @@
+package history
+
+import (
+	"context"
+	"time"
+
+	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
+	"github.com/myelin-mqtt/myelin/internal/observe/traffic"
+	"github.com/myelin-mqtt/myelin/internal/parts/diagnosis"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
+	"github.com/myelin-mqtt/myelin/topic"
+)
+
+// RecordedNumbers has the numbers in the payloads of a topic.
+type RecordedNumbers struct {
+	Count      int                    `json:"count" doc:"The number of messages in the period."`
+	Fields     []diagnosis.TopicField `json:"fields"`
+	Last       *Recorded              `json:"last,omitempty" show:"json" doc:"The last message of the period, with at most 64 KiB of its payload."`
+	Incomplete string                 `json:"incomplete,omitempty" doc:"Why messages of the period may be missing."`
+	Gaps       []RecordedGap          `json:"gaps,omitempty" doc:"The gaps that touch the period."`
+}
+
+// These constants limit the messages that a chart uses. Every message is used until the count reaches exactNumbers.
+// After that, up to sampledNumbers further messages are picked at even time intervals.
+const exactNumbers, sampledNumbers = 20_000, 30_000
+
+const maxLastPayload = 64 << 10
+
+func (a *API) recordedNumbers(ctx context.Context, _ *api.Server, in *selection) (RecordedNumbers, error) {
+	all := RecordedNumbers{Fields: []diagnosis.TopicField{}}
+	h, q, err := in.open(a)
+	if err != nil {
+		return all, err
+	}
+	if topic.HasWildcard(in.Filter) {
+		return all, api.BadRequest("filter: a chart shows one topic", "write a topic name, such as home/kitchen")
+	}
+	// A chart needs its messages in the order of their times, so those that are dated in the future come last.
+	now := time.Now().UnixMilli()
+	past := q
+	past.To = min(q.To, now)
+	future := q
+	future.From = max(q.From, now+1)
+	var c numberChart
+	err = c.read(ctx, h, past)
+	if err == nil && future.From <= future.To {
+		err = c.read(ctx, h, future)
+	}
+	all.Count = c.count
+	if all.Count > 0 {
+		all.Last = new(recordedUpTo(&c.last, maxLastPayload))
+	}
+	for _, l := range c.lines {
+		all.Fields = append(all.Fields, diagnosis.FieldOf(l, time.Time{}))
+	}
+	all.Gaps, all.Incomplete = a.gaps(h, q)
+	return all, err
+}
+
+// numberChart collects the numbers in the messages of one topic.
+type numberChart struct {
+	lines traffic.Chart
+	count int
+	last  recorder.Record // the message that arrived last
+}
+
+// read adds the selected messages, or a sample of them if they are many.
+func (c *numberChart) read(ctx context.Context, h *recorder.Store, q recorder.Query) error {
+	var last recorder.Record
+	charted := true // the chart has the last message
+	count := 0
+	next := int64(0)
+	step := int64(0)
+	err := h.Read(ctx, q, func(r *recorder.Record) bool {
+		count++
+		if count == exactNumbers {
+			step = (q.To - r.Millis) / sampledNumbers
+		}
+		last = *r
+		charted = step == 0 || r.Millis >= next
+		if charted {
+			c.lines.Add(r.Time(), r.Topic, r.Payload)
+			next = r.Millis + step
+		}
+		return true
+	})
+	if !charted {
+		c.lines.Add(last.Time(), last.Topic, last.Payload)
+	}
+	c.count += count
+	if last.Number > c.last.Number {
+		c.last = last
+	}
+	return err
+}
