@@ -102,12 +102,23 @@ func TestQueueOfAbsentClientGrowsDuringGrace(t *testing.T) {
 		if x.lost() != 10 {
 			t.Fatalf("%d messages are dropped, want the 10 that were displaced after the grace", x.lost())
 		}
-		if len(x.disks) > 0 {
-			x.restart()
-			x.burst("a", end, end+10)
-			end += 10
-		}
 		x.reader("worker", "", 3600).takeNumbered(10, end)
+	})
+}
+
+func TestGraceAfterAStart(t *testing.T) {
+	eachSite(t, []int{1}, func(t *testing.T, x *site) {
+		const day = 24 * 3600
+		x.start()
+		x.drop(x.reader("forgotten", "a", day))
+		x.reader("worker", "a", day)
+		time.Sleep(sess.Grace + time.Minute)
+		x.stop()
+		time.Sleep(time.Hour)
+		x.start()
+		x.burst("a", 0, longBurst)
+		x.reader("worker", "", day).takeNumbered(0, longBurst)
+		x.reader("forgotten", "", day).takeNumbered(longBurst-DefaultQueueMessages, longBurst)
 	})
 }
 

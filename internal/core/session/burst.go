@@ -12,8 +12,8 @@ import (
 // A queue may grow while its excess is smaller than the free part of the room. So a subscriber that never catches up
 // takes at most half of the room, and no queue has to shrink for another queue's burst.
 
-// Grace is how long the queue of an absent client may keep growing beyond its limits, counted from when the client left
-// or the broker started.
+// Grace is how long the queue of an absent client may keep growing beyond its limits, counted from when the client
+// left. The time during which the broker is stopped does not count.
 const Grace = 5 * time.Minute
 
 // Amount is a number of messages, and the bytes of their topics and payloads.

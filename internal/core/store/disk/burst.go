@@ -24,7 +24,8 @@ func (e *Engine) freeBurstRoom() session.Room {
 	return room.Without(e.excess)
 }
 
-// Attended implements session.Queue.
+// Attended implements session.Queue. The grace pauses while the store is closed, because no client can return then. So
+// a client that was connected at the stop has all its grace after the start, and no other client gains any.
 func (q *queue) Attended() bool {
 	if !session.UsesBurstRoom(q.ClientID()) {
 		return false
@@ -32,7 +33,10 @@ func (q *queue) Attended() bool {
 	if q.sink() != nil {
 		return true
 	}
-	since := max(q.detached, q.e.started)
+	since := q.detached
+	if since <= q.e.stopped {
+		since += q.e.started - q.e.stopped
+	}
 	return q.e.o.Now() < since+uint32(session.Grace/time.Second)
 }
 

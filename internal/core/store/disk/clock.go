@@ -31,11 +31,23 @@ func (e *Engine) continueClock(last uint32) error {
 		e.log.Warn("a file of the store is damaged, so sessions and messages may expire later than they should",
 			"file", e.o.FS.PathJoin(e.o.Dir, clockName), "err", err, "hint", hintWrittenAgain)
 	}
-	e.o.Clock.Continue(a, int64(max(last, newest))*1e9)
-	if !e.o.Clock.Follows(a) {
+	e.o.Clock.Continue(a.Anchor, int64(max(last, newest))*1e9)
+	e.started = uint32(e.o.Clock.Now() / 1e9)
+	e.stopped = min(max(last, newest, a.Stopped), e.started)
+	if !e.o.Clock.Follows(a.Anchor) {
 		e.KeepTime()
 	}
 	return nil
+}
+
+// noteStop saves when a broker has stopped using the store. A command that opens the store in between serves no client,
+// and does not count.
+func (e *Engine) noteStop() {
+	if !e.recovered.Load() || e.failed.Load() { // after a failure the directory may have been replaced
+		return
+	}
+	a := e.o.Clock.Anchor()
+	_ = writeAnchor(e.o.FS, e.o.Dir, a, uint32(a.Time/1e9)) // without it, the latest record counts as the stop
 }
 
 // KeepTime saves how the store's clock relates to the machine's clocks. Call it after the wall clock was set, so that
@@ -68,7 +80,7 @@ func (e *Engine) newestMessage() (at uint32, err error) {
 // ReadAnchor returns the stored anchor, or the zero Anchor if it cannot be read.
 func ReadAnchor(in FS, dir string) clock.Anchor {
 	a, _ := readAnchor(in, dir)
-	return a
+	return a.Anchor
 }
 
 // storedAnchor is the content of the clock file. It has a checksum, because one wrong digit could make all sessions
@@ -76,6 +88,7 @@ func ReadAnchor(in FS, dir string) clock.Anchor {
 type storedAnchor struct {
 	clock.Anchor
 	Checksum uint32 `json:"checksum"`
+	Stopped  uint32 `json:"stopped,omitempty"` // see noteStop; the checksum omits it, as older releases expect
 }
 
 func checksumOf(a clock.Anchor) uint32 {
@@ -83,26 +96,31 @@ func checksumOf(a clock.Anchor) uint32 {
 	return crc32.Checksum(b, castagnoli)
 }
 
-func readAnchor(in FS, dir string) (clock.Anchor, error) {
+func readAnchor(in FS, dir string) (storedAnchor, error) {
 	f, err := in.Open(in.PathJoin(dir, clockName))
 	if err != nil {
-		return clock.Anchor{}, err
+		return storedAnchor{}, err
 	}
 	defer f.Close() //nolint:errcheck // it was only read
 	b, err := io.ReadAll(io.LimitReader(f, 4096))
 	if err != nil {
-		return clock.Anchor{}, err
+		return storedAnchor{}, err
 	}
 	var a storedAnchor
 	if json.Unmarshal(b, &a) != nil || (a.Checksum != 0 && a.Checksum != checksumOf(a.Anchor)) {
-		return clock.Anchor{}, errBadChecksum
+		return storedAnchor{}, errBadChecksum
 	}
-	return a.Anchor, nil
+	return a, nil
 }
 
 // WriteAnchor atomically replaces the stored anchor.
 func WriteAnchor(in FS, dir string, a clock.Anchor) error {
-	b, err := json.Marshal(storedAnchor{a, checksumOf(a)})
+	old, _ := readAnchor(in, dir) // a missing or damaged file has no stop to keep
+	return writeAnchor(in, dir, a, old.Stopped)
+}
+
+func writeAnchor(in FS, dir string, a clock.Anchor, stopped uint32) error {
+	b, err := json.Marshal(storedAnchor{a, checksumOf(a), stopped})
 	if err != nil {
 		return err
 	}

@@ -145,6 +145,7 @@ type Engine struct {
 	recentN     int64    // the memory that their messages take
 	entries     int      // number of entries in recent
 	segments    []*segment
+	sharers     sharers
 	committing  *group     // sealed, but not committed yet
 	sealed      time.Time  // when committing was sealed
 	stalled     bool       // committing is waiting for free disk space
@@ -186,10 +187,11 @@ type Engine struct {
 
 	queued, queuedBytes int64
 	excess              session.Amount // of all queues
-	started             uint32         // when the engine was opened, by Options.Now
+	stopped, started    uint32         // when the store last ran before it was opened, and when it was opened; in Unix seconds
 	dropped, expired    atomic.Uint64
 	failed              atomic.Bool // the failure was logged
 	opened              atomic.Bool
+	recovered           atomic.Bool // Recover was called
 	halt                halt
 	fatal               chan error // the reason why the database could not be opened; has a buffer of one
 	corrupted           sync.Map   // the files that Pebble reported as damaged
@@ -265,7 +267,6 @@ func Open(o Options) (*Engine, error) {
 	}
 	e.LimitRetained(o.MaxRetained, o.MaxRetainedBytes) // only now, so that all stored ones were loaded
 	e.written = e.lsn
-	e.started = o.Now()
 	e.catalog = catalog{Table: catalogdb.New(e.db), e: e, turn: make(chan struct{}, 1)}
 	rand.Read(e.marks.process[:])
 	e.open = e.newGroup()
@@ -356,6 +357,7 @@ func (e *Engine) Close(ctx context.Context) error {
 	go func() {
 		e.goroutines.Wait()
 		e.users.Wait()
+		e.noteStop()
 		err := errors.Join(e.catalog.Close(), e.closeDB(), e.lock.Close())
 		e.cache.Unref()
 		done <- err

@@ -38,7 +38,7 @@ func (q *queue) end(l *ending) {
 					e.users.Add(1)
 				}
 			}
-			e.targetDone(r.lsn)
+			e.targetDone(&r)
 		}
 		q.recount(q.footprint(), footprint{})
 		e.queued -= int64(b.n)
@@ -48,7 +48,7 @@ func (q *queue) end(l *ending) {
 		q.keep(nil)
 		for _, x := range q.w.handedOut[q.w.begin:] {
 			if !x.done {
-				e.targetDone(x.lsn)
+				e.targetDone(&x.ref)
 			}
 		}
 	}

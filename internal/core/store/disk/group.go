@@ -67,27 +67,6 @@ type claimed struct {
 	st   *store.State
 }
 
-// segment is a range of message numbers. Its messages are deleted together, once no session needs any of them.
-type segment struct {
-	first, end uint64 // its numbers are first <= n < end; end is 0 while it grows
-	live       int64  // number of unfinished targets
-	kept       int64  // messages left on the disk after the segment was thinned out, or 0
-	bytes      int64  // size of all messages written to it
-}
-
-// A segment ends after segSize messages (see Options.SegmentMessages) or segBytes of them. Its disk space is freed only
-// as a whole.
-const (
-	segSize  = 4096
-	segBytes = 16 << 20
-)
-
-// full reports whether the segment has reached its limit, which is either the given count of messages or segBytes. The
-// parameter next is the number that the next message will get.
-func (s *segment) full(next uint64, messages int) bool {
-	return next-s.first >= uint64(messages) || s.bytes >= segBytes
-}
-
 // newGroup returns an empty group. The caller holds mu.
 func (e *Engine) newGroup() *group {
 	g := &group{first: e.lsn + 1, segment: e.openSegment(e.lsn + 1), delay: never}
@@ -98,57 +77,11 @@ func (e *Engine) newGroup() *group {
 	return g
 }
 
-// openSegment returns the segment for a new group, given the number of the group's first message. The caller holds mu.
-func (e *Engine) openSegment(first uint64) *segment {
-	if n := len(e.segments); n > 0 {
-		s := e.segments[n-1]
-		if s.end == 0 && !s.full(first, e.o.SegmentMessages) {
-			return s
-		}
-		if s.end == 0 {
-			e.closeSegment(s, first)
-		}
-	}
-	s := &segment{first: first}
-	e.segments = append(e.segments, s)
-	return s
-}
-
-func (e *Engine) closeSegment(s *segment, end uint64) {
-	s.end = end
-	if s.live == 0 {
-		e.discardSegment(s)
-	}
-}
-
-// discardSegment schedules an unused segment for deletion. The caller holds mu.
-func (e *Engine) discardSegment(s *segment) {
-	e.dead = append(e.dead, s)
-	if i := e.segmentIndex(s.first); i < len(e.segments) && e.segments[i] == s {
-		e.segments = slices.Delete(e.segments, i, i+1)
-	}
-}
-
-// segmentIndex returns the index of the segment that contains a message, or -1.
-func (e *Engine) segmentIndex(lsn uint64) int {
-	n := len(e.segments)
-	if n > 0 && e.segments[n-1].first <= lsn {
-		return n - 1
-	}
-	return sort.Search(n, func(i int) bool { return e.segments[i].first > lsn }) - 1
-}
-
-// targetDone records that one session no longer needs the message lsn, and frees the message or its segment if that was
-// the last use. The caller holds mu.
-func (e *Engine) targetDone(lsn uint64) {
-	if i := e.segmentIndex(lsn); i >= 0 {
-		s := e.segments[i]
-		s.live--
-		if s.live == 0 && s.end != 0 {
-			e.discardSegment(s)
-		}
-	}
-	g, x := e.find(lsn)
+// targetDone records that one session no longer needs a message, and frees the message or its segment if that was the
+// last use. The caller holds mu.
+func (e *Engine) targetDone(r *ref) {
+	e.leaveSegment(r)
+	g, x := e.find(r.lsn)
 	if x == nil {
 		return
 	}
@@ -257,7 +190,8 @@ func (e *Engine) commitNext() bool {
 	}
 	last := e.closing
 	g := e.open
-	dead := slices.Concat(e.dead, e.thinned)
+	dead := slices.Clone(e.dead)
+	thinned := e.thinned
 	e.thinned = nil
 	live := e.seal(g)
 	e.committing = g
@@ -277,7 +211,8 @@ func (e *Engine) commitNext() bool {
 	e.unsynced = !synced
 	e.committing = nil
 	e.stalled = false
-	e.freed.add(dead)
+	e.freed.add(dead...)
+	e.freed.addThinned(thinned)
 	e.written = max(e.written, g.first+uint64(len(g.entries))-1)
 	g.committed = true
 	e.trimCache(g)
@@ -313,7 +248,7 @@ func (e *Engine) seal(g *group) (live []uint32) {
 		if x := &g.entries[i]; x.live > 0 {
 			live = append(live, uint32(i))
 			n := store.MessageSize(x.m)
-			g.segment.bytes += n
+			e.countMessage(g.segment, g.first+uint64(i), uint32(n), int(x.t1-x.t0), int(x.live))
 			e.stored += n
 		}
 	}

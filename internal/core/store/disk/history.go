@@ -1,7 +1,6 @@
 package disk
 
 import (
-	"math"
 	"slices"
 
 	"github.com/myelin-mqtt/myelin/internal/core/session"
@@ -54,14 +53,14 @@ func (e *Engine) historyInTheWay() bool {
 		return false
 	}
 	own := make([]int64, len(e.segments))
-	h.eachUnfinished(math.MaxUint64, func(lsn uint64) {
-		if i := e.segmentIndex(lsn); i >= 0 {
-			own[i]++
+	h.eachUnfinished(e.open.first, func(r ref) {
+		if i := e.segmentIndex(r.lsn); i >= 0 {
+			own[i] += bytesOfTarget(r.size, e.sharers.has(r.lsn))
 		}
 	})
 	for i, s := range e.segments {
-		if few := s.sparseBelow(e.open.first); own[i] > 0 && s.live >= few && s.live-own[i] < max(few, 1) {
-			short -= s.bytes
+		if rest := s.needed - own[i]; !s.sparseWith(s.needed) && s.sparseWith(rest) {
+			short -= s.bytes - rest
 		}
 	}
 	return short <= 0

@@ -252,7 +252,7 @@ func (q *queue) finish(i int) {
 	x := &w.handedOut[i]
 	x.done = true
 	x.subIDs = nil
-	q.e.targetDone(x.lsn)
+	q.e.targetDone(&x.ref)
 	q.markDirty()
 	first := q.waiting()
 	if i > w.begin && i == len(w.handedOut)-1 && w.handedOut[i-1].done && first > x.lsn {

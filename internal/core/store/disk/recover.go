@@ -274,11 +274,12 @@ func (l *loading) targets() error {
 	if err := groups.readUpTo(math.MaxUint64); err != nil {
 		return err
 	}
+	if last != nil {
+		last.end = e.lsn + 1
+	}
+	e.findLeftovers()
 	kept := e.segments[:0]
-	for i, s := range e.segments {
-		if i == len(e.segments)-1 {
-			s.end = e.lsn + 1
-		}
+	for _, s := range e.segments {
 		if s.live == 0 {
 			e.dead = append(e.dead, s)
 		} else {
@@ -291,13 +292,27 @@ func (l *loading) targets() error {
 
 // group reads the targets of one group. n is the number of entries of the group.
 func (l *loading) group(s *segment, first uint64, v []byte) (n uint64, err error) {
-	counted := uint64(0) // the last message that is included in s.bytes
+	var m struct { // the message whose targets are being read
+		lsn           uint64
+		size          uint32
+		targets, live int
+	}
+	count := func() {
+		if m.targets > 0 {
+			l.e.countMessage(s, m.lsn, m.size, m.targets, m.live)
+		}
+		m.targets = 0
+		m.live = 0
+	}
+	defer count()
 	return eachTarget(v, func(place uint64, size uint32, sid uint64, h deliveryOpts) {
 		lsn := first + place
-		if lsn != counted {
-			counted = lsn
-			s.bytes += int64(size)
+		if lsn != m.lsn {
+			count()
+			m.lsn = lsn
+			m.size = size
 		}
+		m.targets++
 		at, exists := l.index(sid)
 		if !exists {
 			return
@@ -307,6 +322,7 @@ func (l *loading) group(s *segment, first uint64, v []byte) (n uint64, err error
 			return
 		}
 		s.live++
+		m.live++
 		r := ref{lsn: lsn, deliveryOpts: h, size: size}
 		r.id = h.idAt(lsn)
 		l.ids[at].follow(lsn, r.id)
@@ -333,6 +349,7 @@ func (q *queue) finished(lsn uint64) bool {
 
 // Recover implements store.Engine.
 func (e *Engine) Recover(yield func(*store.StoredSession) bool) error {
+	e.recovered.Store(true)
 	e.mu.Lock()
 	all := e.loaded
 	e.loaded = nil

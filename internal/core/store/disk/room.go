@@ -114,7 +114,7 @@ func (q *queue) remove(gone []uint64) {
 			continue
 		}
 		gone = gone[1:]
-		e.targetDone(r.lsn)
+		e.targetDone(&r)
 		ranges = append(ranges, handedOut{ref: ref{lsn: r.lsn}, end: r.lsn, done: true})
 	}
 	q.wait.Store(kept) // it has the first message at least

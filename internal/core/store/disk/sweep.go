@@ -2,9 +2,9 @@ package disk
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -18,15 +18,12 @@ import (
 // sweepEvery is the interval between two runs.
 const sweepEvery = 5 * time.Second
 
-// A segment is thinned out when less than one in thinBelow messages is still needed.
+// A segment is thinned out when less than one in thinBelow of its bytes is still needed.
 const thinBelow = 5
 
-// sparseBelow returns the threshold for thinning out the segment, which means deleting its finished messages. The
-// segment qualifies when it has fewer unfinished targets than the threshold. The parameter next is the LSN of the open
-// group's first message.
-func (s *segment) sparseBelow(next uint64) int64 {
-	return cmp.Or(s.kept, int64(cmp.Or(s.end, next)-s.first)) / thinBelow
-}
+// sparseWith reports whether the segment is worth thinning out if the given bytes are still needed. To thin out a
+// segment means to delete its finished messages and targets.
+func (s *segment) sparseWith(needed int64) bool { return needed*thinBelow < s.bytes }
 
 func (e *Engine) sweepLoop() {
 	for range clock.AlignedTicks(e.life.Done(), sweepEvery) {
@@ -46,12 +43,14 @@ func (e *Engine) sweep() error {
 			return fmt.Errorf("delete subscriptions: %w", err)
 		}
 	}
-	segments := e.sparse()
-	if len(segments) == 0 {
-		return nil
-	}
-	if err := e.thin(segments); err != nil {
-		return fmt.Errorf("thin out messages: %w", err)
+	for segments := range slices.Chunk(e.sparse(), maxThinned) {
+		if err := e.thin(segments); err != nil {
+			return fmt.Errorf("thin out messages: %w", err)
+		}
+		e.commitDue.Signal()
+		if e.life.Err() != nil {
+			break
+		}
 	}
 	return nil
 }
@@ -85,24 +84,21 @@ func (e *Engine) sweepFilters(sid uint64) error {
 	return it.Close()
 }
 
-// maxThinned is the maximum number of segments thinned out in one run.
+// maxThinned is the maximum number of segments whose records the sweeper holds in memory.
 const maxThinned = 64
 
 // sparse returns the segments that should be thinned out.
 func (e *Engine) sparse() (segments []*segment) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.err != nil || e.closing {
+	if e.writeError() != nil {
 		return nil
 	}
 	for _, s := range e.segments {
-		if s.end == 0 || s.end > e.written+1 || len(segments) == maxThinned {
+		if s.end == 0 || s.end > e.written+1 {
 			break // later segments are newer
 		}
-		if s.kept == 0 {
-			s.kept = int64(s.end - s.first)
-		}
-		if s.live < s.sparseBelow(e.open.first) {
+		if s.sparseWith(s.needed) {
 			segments = append(segments, s)
 		}
 	}
@@ -158,9 +154,9 @@ func (e *Engine) thin(segments []*segment) error {
 		if e.err == nil && s.live > 0 {
 			e.writeEmptyGroups(emptied)
 		}
-		left := s.bytes * min(kept, s.kept) / s.kept // an estimate
+		left := min(max(kept, s.needed), s.bytes) // kept lacks the groups that are damaged
 		e.thinned = append(e.thinned, &segment{first: s.first, end: s.end, bytes: s.bytes - left})
-		s.kept = max(kept, 1)
+		e.open.due = true
 		s.bytes = left
 		e.mu.Unlock()
 	}
@@ -205,27 +201,30 @@ func (q *queue) needs(lsn uint64, s *segment, live map[*queue]map[uint64]bool) b
 	if !ok {
 		l = map[uint64]bool{}
 		live[q] = l
-		q.eachUnfinished(s.end, func(lsn uint64) { l[lsn] = true })
+		q.eachUnfinished(s.end, func(r ref) {
+			if r.lsn >= s.first {
+				l[r.lsn] = true
+			}
+		})
 	}
 	return l[lsn]
 }
 
-// eachUnfinished calls f for each in-flight message, and for each queued message with a number below end. The caller
-// holds mu.
-func (q *queue) eachUnfinished(end uint64, f func(lsn uint64)) {
+// eachUnfinished calls f for each queued or in-flight message with a number below end. The caller holds mu.
+func (q *queue) eachUnfinished(end uint64, f func(r ref)) {
 	if b := q.wait.Load(); b != nil {
 		for p := b.walk(); p.left > 0; {
 			r := p.next()
 			if r.lsn >= end {
 				break
 			}
-			f(r.lsn)
+			f(r)
 		}
 	}
 	if q.w != nil {
 		for _, x := range q.w.handedOut[q.w.begin:] {
-			if !x.done {
-				f(x.lsn)
+			if !x.done && x.lsn < end {
+				f(x.ref)
 			}
 		}
 	}
@@ -248,11 +247,12 @@ type listed struct {
 // left. These writes go into the open group, so that later changes to the segment come after them. The caller holds mu.
 //
 // The parameter by maps session numbers to sessions. thinGroup returns the scratch buffer buf for reuse, and how many
-// messages remain.
+// bytes remain.
 func (e *Engine) thinGroup(
 	g groupRecord, s *segment, by map[uint64]*queue, live map[*queue]map[uint64]bool, buf []byte,
 ) (_ []byte, kept int64) {
 	var out []listed
+	finished := false
 	n, err := eachTarget(g.v, func(place uint64, size uint32, sid uint64, h deliveryOpts) {
 		if k := len(out); k == 0 || out[k-1].place != place {
 			out = append(out, listed{place: place, size: size})
@@ -260,20 +260,24 @@ func (e *Engine) thinGroup(
 		if q := by[sid]; q.needs(g.first+place, s, live) {
 			m := &out[len(out)-1]
 			m.targets = append(m.targets, target{q, h})
+		} else {
+			finished = true
 		}
 	})
 	if err != nil {
-		return buf, int64(len(out))
+		return buf, int64(len(g.v))
 	}
 	b := e.open.batch
+	messages := uint64(0)
 	for _, m := range out {
 		if len(m.targets) > 0 {
-			kept++
+			messages++
+			kept += storedSize(m.size, len(m.targets))
 			continue
 		}
 		b.Delete(messageKey(g.first+m.place, kindMessage), nil)
 	}
-	if kept > 0 && kept == int64(len(out)) {
+	if kept > 0 && !finished {
 		return buf, kept
 	}
 	e.open.due = true
@@ -282,7 +286,7 @@ func (e *Engine) thinGroup(
 		return buf, 0
 	}
 	buf = binary.AppendUvarint(buf, n)
-	buf = binary.AppendUvarint(buf, uint64(kept))
+	buf = binary.AppendUvarint(buf, messages)
 	for _, m := range out {
 		if len(m.targets) > 0 {
 			buf = appendTargets(buf, m.place, m.size, m.targets)
