@@ -71,7 +71,9 @@ func (w *worker) hold(s *session, p *packet.Publish, f *sendOptions, tail uint64
 	kept := w.keep(p, &f.copies)
 	options := *f
 	options.burst = true
-	s.ensureHeld().AddDirect(held.Direct[sendOptions]{Msg: kept, Tail: tail, Options: options, QoS: f.qos, Bypass: f.bypass})
+	s.ensureHeld().AddDirect(held.Direct[sendOptions]{
+		Msg: kept, Tail: tail, Options: options, SubIDs: f.subIDs, SubID: f.subID, QoS: f.qos, Bypass: f.bypass,
+	})
 	return true
 }
 

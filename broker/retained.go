@@ -233,7 +233,9 @@ func (w *worker) hasRetainedRoom(s *session, j *retainedJob, q packet.QoS, size 
 	case w.opts.metered && w.overQuota(s), !w.olderSent(s, j.since):
 		return false
 	case q == 0:
-		return j.qos == 0 || !s.hasOlderValues()
+		// While new messages wait for the retained ones, olderSent is enough for a subscription that queues nothing.
+		inOrder := j.qos == 0 && s.held != nil && s.held.WaitsForRetained()
+		return inOrder || !s.hasOlderValues()
 	case !s.durable():
 		return send.Queued() == 0 && (send.Room() > 0 || send.Live() == 0)
 	}
@@ -289,7 +291,7 @@ func (c *conn) sendRetained(w *worker, j *retainedJob, name string) bool {
 		return true
 	}
 	q := min(j.qos, m.QoS())
-	first := s.held.SendsFirst(m, q, noLSN, w.now)
+	first := s.held.SendsFirst(m, q, j.id, noLSN, w.now)
 	m = cmp.Or(first, m)
 	w.beginMessage(m, w.remainingExpiry(m))
 	f := sendOptions{qos: min(q, m.QoS()), flags: qos.Retain, subID: j.id, copies: copies{kept: m}, burst: true}

@@ -41,7 +41,10 @@ type Direct[O any] struct {
 	Tail uint64
 	// Options say how to send the message. The Queue does not read them.
 	Options O
-	QoS     packet.QoS
+	// SubIDs and SubID are the subscription identifiers of the message, as in store.Delivery.
+	SubIDs *[]uint32
+	SubID  uint32
+	QoS    packet.QoS
 	// Bypass means that the message belongs in the store, which could not take it.
 	Bypass bool
 
@@ -101,7 +104,7 @@ func (q *Queue[O]) AddDirect(d Direct[O]) {
 		q.reliableBytes += int(store.MessageSize(d.Msg))
 	}
 	if q.forRetained {
-		q.updates.add(update{message: d.Msg, place: uint64(q.popped + len(q.direct)), tail: d.Tail})
+		q.updates.add(update{message: d.Msg, place: uint64(q.popped + len(q.direct)), tail: d.Tail, subIDs: d.SubIDs, subID: d.SubID})
 	}
 	q.direct = append(q.direct, d)
 	q.countMemory(d.Msg)
@@ -119,7 +122,7 @@ func (q *Queue[O]) OfferStored(s Session, d *store.Delivery, now uint32) (isHeld
 	forRetained := q.storedWaits(d.LSN)
 	if forRetained && d.Flags&qos.Replay != 0 {
 		q.replays--
-		if first := q.SendsFirst(d.Msg, d.QoS, d.LSN, now); first != nil {
+		if first := q.SendsFirst(d.Msg, d.QoS, d.SubID, d.LSN, now); first != nil {
 			d.Msg = first
 			d.QoS = min(d.QoS, first.QoS())
 			return false
@@ -134,7 +137,7 @@ func (q *Queue[O]) OfferStored(s Session, d *store.Delivery, now uint32) (isHeld
 	q.stored = append(q.stored, *d)
 	q.countMemory(d.Msg)
 	if forRetained {
-		q.updates.add(update{message: d.Msg, stored: true, place: d.LSN, tail: d.LSN})
+		q.updates.add(update{message: d.Msg, stored: true, place: d.LSN, tail: d.LSN, subIDs: d.SubIDs, subID: d.SubID})
 	}
 	return true
 }

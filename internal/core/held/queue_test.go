@@ -216,7 +216,7 @@ func TestRetainedStateNeverGoesBackwards(t *testing.T) {
 		for _, p := range test.updates {
 			m.queue.AddDirect(Direct[uint64]{Msg: p})
 		}
-		if got := m.queue.SendsFirst(current, 0, math.MaxUint64, 0); got != test.want {
+		if got := m.queue.SendsFirst(current, 0, 0, math.MaxUint64, 0); got != test.want {
 			t.Errorf("%s: got %v, want %v", name, got, test.want)
 		}
 	}

@@ -114,13 +114,13 @@ func (q *Queue[O]) retainedSent(s Session) bool {
 	return !hasUnsent(s)
 }
 
-// SendsFirst returns the message to send now for the retained message m, which the client gets with the given QoS and
-// LSN. now is in Unix seconds, and q may be nil.
+// SendsFirst returns the message to send now for the retained message m, which the client gets with the given QoS,
+// subscription identifier and LSN. now is in Unix seconds, and q may be nil.
 //
 // The result is usually m. But if the topic has changed since the SUBSCRIBE, m is newer than messages in the Queue, and
 // the client would see the state go backwards. Then the result is the oldest held message of the topic. If that message
 // cannot serve as a retained message, the result is nil, and m has to follow the held messages.
-func (q *Queue[O]) SendsFirst(m *packet.Publish, granted packet.QoS, lsn uint64, now uint32) *packet.Publish {
+func (q *Queue[O]) SendsFirst(m *packet.Publish, granted packet.QoS, subID uint32, lsn uint64, now uint32) *packet.Publish {
 	if q == nil {
 		return m
 	}
@@ -133,6 +133,9 @@ func (q *Queue[O]) SendsFirst(m *packet.Publish, granted packet.QoS, lsn uint64,
 	hasChanged := updates.retained > 0 || arrivedBefore(first, m)
 	if oldest.tail > lsn || !hasChanged {
 		return m
+	}
+	if !oldest.isFor(subID) { // the held messages may be older than the subscription, which would then never get m
+		return nil
 	}
 	_, expired := first.Left(now)
 	needsHigherQoS := granted == m.QoS() && first.QoS() > granted

@@ -1,6 +1,10 @@
 package held
 
-import "github.com/myelin-mqtt/myelin/packet"
+import (
+	"slices"
+
+	"github.com/myelin-mqtt/myelin/packet"
+)
 
 // updatesByTopic indexes the messages that were held for a SUBSCRIBE. A message stays in the index until it is sent, so
 // the index remains valid when one SUBSCRIBE is finished and the next begins.
@@ -19,6 +23,14 @@ type update struct {
 	stored  bool
 	place   uint64 // the LSN of a stored message, or else its index among all direct messages that were ever held
 	tail    uint64 // stored messages with lower LSNs are older
+	subIDs  *[]uint32
+	subID   uint32
+}
+
+// isFor reports whether the client passes the message to the subscription with this identifier. A subscription without
+// an identifier gets all messages that match its filter.
+func (u update) isFor(subID uint32) bool {
+	return subID == 0 || subID == u.subID || (u.subIDs != nil && slices.Contains(*u.subIDs, subID))
 }
 
 func (all *updatesByTopic) add(u update) {
