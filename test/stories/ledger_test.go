@@ -153,7 +153,9 @@ func (m *model) account(events []event) {
 	}
 	for _, c := range m.claims {
 		unread := slices.ContainsFunc(m.receivers(c), func(s *session) bool { return s.link != nil && s.link.stalls })
-		if c.state == waiting && c.surelyLost && !unread {
+		// A node may hold a message behind retained ones while the cluster drops it from the queue, see delivery.md.
+		held := m.shape == inCluster && c.session != nil && !c.retained && m.fetches(c.session)
+		if c.state == waiting && c.surelyLost && !unread && !held {
 			m.miss(c, "")
 		}
 	}
