@@ -65,10 +65,24 @@ func (node) requireSingle(action string) error {
 	return errors.New("a node of a cluster cannot " + action)
 }
 
-func (node) decline(_ *worker, s *session, taken []store.Delivery) {
+// decline bars the client from a message only while it is a member of the message's group. The bar holds in all groups,
+// and a client whose subscription was suspended may still read the message through another one.
+func (x node) decline(w *worker, s *session, taken []store.Delivery) {
+	s.mu.Lock()
+	var left []store.Move
+	var forbidden []store.Delivery
 	for _, d := range taken {
+		if d.Group > maxOldTag && !w.isMember(s, d.Group) {
+			left = append(left, store.Move{Delivery: d, Taken: true})
+		} else {
+			forbidden = append(forbidden, d)
+		}
+	}
+	w.unlock(s)
+	for _, d := range forbidden {
 		s.inCluster().Decline(d)
 	}
+	x.b.store.HandOn(s.store, left)
 }
 
 func (x node) abandon(s *session, opened store.Session) {
