@@ -248,6 +248,7 @@ func TestSubscriberAtMinRateLosesNothing(t *testing.T) {
 		wait.Until(t, "the broker has the acknowledgements", func() bool { return r.sentTo("sub") == (second+1)*rate+5 })
 		r.pacing.reviewing.Unlock()
 		r.reviewQueues()
+		r.trimSlowClients(0) // records the subscriber's progress, as the broker does several times a second
 	}
 	sub.takeNumbered(seconds*rate, 1000)
 	r.logs.await(t, `publishers wait for a subscriber" client=sub`)

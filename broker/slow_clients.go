@@ -86,11 +86,12 @@ func (w *worker) reviewSlowClient(x *slowClient) (_ reviewedClient, ok bool) {
 		h.remove(x)
 		return reviewedClient{}, false
 	}
+	now := w.b.now() // the worker's time is older if the review has waited for a lock
 	if progress := s.progress(); progress != x.progress || x.moved.Load() == 0 {
 		x.progress = progress
-		x.moved.Store(w.nowNano)
+		x.moved.Store(now)
 	}
-	idle := time.Duration(x.idleFor(w.nowNano))
+	idle := time.Duration(x.idleFor(now))
 	x.lags = idle >= 2*pace.Period || w.b.pacing.Lags(s.ClientID()) || (s.member && w.groupLags(s))
 	h.update(s)
 	return reviewedClient{slowClient: x, memory: s.memory(), idle: idle, connected: s.io != nil}, true

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // scarceSite is a site whose slow clients may hold testRoom.
@@ -160,4 +161,22 @@ func TestStalledClientKeepsItsDurableQueue(t *testing.T) {
 		s.inUse.Store(0)
 		x.connect(0, durable).takeNumbered(0, n)
 	})
+}
+
+func TestDelayedReviewDatesProgressCorrectly(t *testing.T) {
+	r := startStill(t, Options{})
+	sub := r.subscriber("sub", "a", 1, 0)
+	p := r.client("script")
+	for i := range 20 {
+		p.publishAcked(message("a", strconv.Itoa(i), 1, 1))
+	}
+	w := r.borrow()
+	defer r.giveBack(w)
+	r.testNow.Add(int64(time.Minute)) // the review is delayed
+	sub.takeNumbered(0, 5)
+	wait.Until(t, "the broker has the acknowledgements", func() bool { return r.sentTo("sub") == 10 })
+	w.reviewSlowClients()
+	if idle := time.Duration(r.memoryQueues.idleFor("sub", r.now())); idle != 0 {
+		t.Errorf("a client that has just taken messages is idle for %v, want 0", idle)
+	}
 }
