@@ -131,7 +131,7 @@ func covers(p monitor.StoredProbe, v DeviceSeries) bool {
 	case isForAll(p, probe.IsAlarm):
 		return reading.Quantity{Filter: v.Filter, Field: v.Field}.IsDetector()
 	case isForAll(p, probe.IsLowBattery):
-		return v.Name == "battery" || v.Name == "battery_low"
+		return reading.Quantity{Filter: v.Filter, Field: v.Field}.IsBattery()
 	case len(p.Field) == 0:
 		return v.Path == ""
 	}
