@@ -45,12 +45,17 @@ func (s *session) asReader() *store.Reader {
 	return s.reader
 }
 
+// toCheck returns the sessions whose right to read m the writer has to check. A subscription with QoS 0 counts, because
+// its client may raise the QoS before m has its place in the log.
+func (st *state) toCheck(m *packet.Publish) []*session { return st.candidates(m, m.QoS() > 0) }
+
 // candidates returns the sessions that m could be queued for, including all members of matching shared subscriptions.
-func (st *state) candidates(m *packet.Publish) (all []*session) {
+// With anyQoS it includes the sessions that only the QoS of their subscription exempts.
+func (st *state) candidates(m *packet.Publish, anyQoS bool) (all []*session) {
 	for _, sub := range st.matches.Find(m.Topic()).Subs {
 		if g := sub.To.group; g != nil {
 			all = append(all, g.members...)
-		} else if sub.Queues(uint8(m.QoS()), m.Retain(), st.rules.QueueQoS0) && !sub.To.ended() {
+		} else if (anyQoS || sub.Queues(uint8(m.QoS()), m.Retain(), st.rules.QueueQoS0)) && !sub.To.ended() {
 			all = append(all, sub.To.session)
 		}
 	}

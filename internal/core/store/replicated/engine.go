@@ -237,7 +237,7 @@ func (e *Engine) Publish(m *packet.Publish, _ []store.Target, from store.Inbound
 		return e.replace(from.Replaces, m, c, tok)
 	}
 	r := record{kind: kindPublish, msg: m, id: from.ID}
-	r.forbidden = e.forbidden(m, func(st *state) []*session { return st.candidates(m) })
+	r.forbidden = e.forbidden(m, func(st *state) []*session { return st.toCheck(m) })
 	if h, ok := from.From.(*handle); ok {
 		r.epoch = h.epoch
 	} else if h, ok := from.WillOf.(*handle); ok {

@@ -136,7 +136,7 @@ func (e *Engine) forbiddenOffer(o store.Offer) []uint64 {
 	if err != nil {
 		return nil
 	}
-	return e.forbidden(m, func(st *state) []*session { return st.candidates(m) })
+	return e.forbidden(m, func(st *state) []*session { return st.candidates(m, false) })
 }
 
 // acknowledged adds an acknowledged message to the client's progress counter. m is nil if a full queue dropped the

@@ -125,7 +125,7 @@ func (f *relay) Send(m *packet.Publish, publisher string) (members []store.Membe
 // dropForForwards reports m as dropped for each forward that subscribes to it, because m is too large to be queued.
 func (e *Engine) dropForForwards(m *packet.Publish) {
 	e.mu.Lock()
-	forwards := slices.DeleteFunc(e.state.Load().candidates(m), func(s *session) bool { return !s.isForward() })
+	forwards := slices.DeleteFunc(e.state.Load().candidates(m, false), func(s *session) bool { return !s.isForward() })
 	e.mu.Unlock()
 	for _, s := range forwards {
 		e.o.Dropped(s.clientID, m, store.TooLarge)

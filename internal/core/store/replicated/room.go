@@ -268,7 +268,7 @@ func (e *Engine) checkRoom(r *record) error {
 	}
 	size := int(store.MessageSize(m))
 	e.mu.Lock()
-	lasting := slices.DeleteFunc(st.candidates(m), func(s *session) bool {
+	lasting := slices.DeleteFunc(st.candidates(m, false), func(s *session) bool {
 		switch {
 		case s.isHistory(): // without a majority that has room, a further message would endanger the cluster
 			return !e.room.noMajority.Load() && !e.skipsHistory(s)

@@ -203,7 +203,7 @@ func (e *Engine) settleWills(wills []*dueWill, claimed int) {
 		proposed++
 		r := record{kind: kindSettleWill, name: w.clientID, serial: w.number, msg: m}
 		if m != nil {
-			r.forbidden = e.forbidden(m, func(st *state) []*session { return st.candidates(m) })
+			r.forbidden = e.forbidden(m, func(st *state) []*session { return st.toCheck(m) })
 		}
 		err := e.writer.add(r, done, 0)
 		if err != nil { // the hook has made it too large
