@@ -18,6 +18,9 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
+// DropSecret is the key in Status.Drops for the messages that Spec.Secrets describes.
+const DropSecret = "secret"
+
 // Spec describes a forward.
 type Spec struct {
 	Name string // see CheckName
@@ -28,6 +31,9 @@ type Spec struct {
 	Filters []store.ForwardFilter
 	// Except lists filters for the messages that the worker leaves out. The queue does not apply them; the worker does.
 	Except []string
+	// Secrets reports whether the worker leaves out some or all messages of a topic because they name a secret. The
+	// worker counts them as DropSecret. Secrets may be nil.
+	Secrets func(topic string) (some, all bool)
 	// MaxQueued limits the bytes in the queue and, separately, the bytes of the rejected messages. If it is 0,
 	// Options.MaxQueued applies.
 	MaxQueued int64

@@ -79,6 +79,14 @@ func (q *Queue) InTheWay() bool {
 // Except returns Spec.Except.
 func (q *Queue) Except() []string { return q.spec.Except }
 
+// Secrets calls Spec.Secrets, if the forward has that function.
+func (q *Queue) Secrets(topic string) (some, all bool) {
+	if q.spec.Secrets == nil {
+		return false, false
+	}
+	return q.spec.Secrets(topic)
+}
+
 // Connect opens an MQTT connection to the forward's session. The parameter window limits how many unacknowledged
 // messages the broker sends. A worker may have only one connection at a time. The connection ends when ctx ends, but
 // the worker must still call Close. Without a connection, messages wait and expire as they do for an offline client.

@@ -95,7 +95,7 @@ func (s *Store) Spec(c Settings) forward.Spec {
 	configured := time.Now()
 	return forward.Spec{
 		Name: Name, Kind: Name, Destination: "the data directory", Filters: forward.Patient(c.Topics), MaxQueued: c.MaxQueued,
-		EachNode: true, Holds: true, Settings: c, Except: c.Except,
+		EachNode: true, Holds: true, Settings: c, Except: c.Except, Secrets: secretsOn,
 		Work: func(ctx context.Context, q *forward.Queue) error { return s.work(ctx, q, c, configured) },
 		Preview: func(m *forward.Message) (string, error) {
 			if excludes(m, c.Except, nil) {
@@ -106,11 +106,11 @@ func (s *Store) Spec(c Settings) forward.Spec {
 	}
 }
 
-// excludes reports whether m is left out of the history, because it matches one of the given filters, has a password or
+// excludes reports whether m is left out of the history, because it matches one of the given filters, has a secret or
 // is a replay. The parameter since maps each filter to the time at which it takes effect, in Unix milliseconds.
 func excludes(m *forward.Message, except []string, since map[string]int64) bool {
 	return slices.ContainsFunc(except, func(f string) bool { return topic.Match(f, m.Topic) && m.Mark.Millis >= since[f] }) ||
-		hasTasmotaPassword(m.Topic, m.Payload) ||
+		hasSecret(m.Topic, m.Payload) ||
 		(m.Client == "" && slices.ContainsFunc(m.User, func(u packet.UserProperty) bool { return u.Key == ReplayProperty }))
 }
 
@@ -160,7 +160,7 @@ func (s *Store) work(ctx context.Context, q *forward.Queue, c Settings, configur
 	})()
 	copier, stopCopying := s.startCopying(ctx, q, c)
 	defer stopCopying()
-	in := &intake{Store: s, Settings: c, since: since, incarnation: sync.OnceValue(q.Incarnation)}
+	in := &intake{Store: s, Settings: c, since: since, incarnation: sync.OnceValue(q.Incarnation), discarded: q.Discarded}
 	return q.Batches(ctx, forward.BatchOptions{
 		Messages: int(s.o.Memory.Share(fileMessages)), Bytes: int(min(s.o.Memory.Share(fileBytes), c.MaxSize/4, q.Status().MaxQueued/8)),
 		Wait: fileTime, Committed: true, Wants: in.wants, Hurry: func() bool { return s.inTheWay(q) || copier.waits() },
@@ -187,6 +187,7 @@ type intake struct {
 	Settings
 	since       map[string]int64 // see dateFilters
 	incarnation func() string
+	discarded   func(reason string)
 	skips       int
 	skipping    bool
 }
@@ -204,6 +205,9 @@ func (in *intake) wants(m *forward.Message) bool {
 	// Once a filter applies, it keeps applying even if the clock is set back.
 	maps.DeleteFunc(in.since, func(_ string, at int64) bool { return at <= m.Mark.Millis })
 	if excludes(m, in.Except, in.since) {
+		if hasSecret(m.Topic, m.Payload) {
+			in.discarded(forward.DropSecret)
+		}
 		m.Payload = nil
 		if !in.skipping && in.skips < maxSkips {
 			in.skips++

@@ -14,6 +14,8 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
+const secretRule = "it leaves out the commands and answers that name a password or a key"
+
 // whyForward explains whether a bridge or sink gets the messages of a topic. in.Client is the name of the forward or of
 // its session. ok is false if there is no such forward.
 func (a *API) whyForward(ctx context.Context, s *api.Server, in diagnose.Question, facts *diagnose.Facts) (d diagnose.Delivery, ok bool) {
@@ -36,6 +38,7 @@ func (a *API) whyForward(ctx context.Context, s *api.Server, in diagnose.Questio
 		return d, false
 	}
 	except := slices.IndexFunc(q.Except(), func(filter string) bool { return topic.Match(filter, in.Topic) })
+	someSecret, allSecret := q.Secrets(in.Topic)
 	switch waiting := phrase.Plural(f.Backlog, "message waits", "messages wait"); {
 	case f.State == string(forward.Removed):
 		d.Add(diagnose.No, reason{Reason: "forward removed", Text: "the configuration no longer has it; " + waiting, Hint: f.Hint})
@@ -47,20 +50,19 @@ func (a *API) whyForward(ctx context.Context, s *api.Server, in diagnose.Questio
 		d.Add(diagnose.No, reason{Reason: "no subscription", Text: text, Hint: "add the topic to it, on the page or in the file"})
 	case except >= 0:
 		d.Add(diagnose.No, reason{Reason: "excepted", Text: "its `except` has the filter " + q.Except()[except]})
+	case allSecret:
+		d.Add(diagnose.No, reason{Reason: forward.DropSecret, Text: secretRule})
 	case f.State != string(forward.Up) && f.State != string(forward.Idle):
 		text := strings.TrimSuffix(waiting+" while it is "+f.State+": "+f.Problem, ": ")
 		d.Add(diagnose.No, reason{Reason: "forward " + f.State, Text: text, Hint: f.Hint, Count: f.Backlog, Last: f.LastErrorAt})
+	case someSecret:
+		d.Add(diagnose.Some, reason{Reason: forward.DropSecret, Text: secretRule + ", and keeps the others", Hint: test})
 	}
 	if f.Rejected > 0 {
 		aside, _ := q.Rejected(ctx) // after an error the list is incomplete, which the answer says
 		addRejected(&d, &f, aside, in.Topic)
 	}
-	for _, why := range slices.Sorted(maps.Keys(f.Drops)) {
-		d.Add(diagnose.Some, reason{
-			Reason: strings.ReplaceAll(why, "_", " "), Count: int(f.Drops[why]),
-			Text: "it has dropped " + phrase.Count(f.Drops[why], "message") + " of this or other topics since its start",
-		})
-	}
+	addDrops(&d, f.Drops)
 	for _, r := range facts.Refusals(in.Publisher) {
 		d.Add(diagnose.Some, r)
 	}
@@ -78,6 +80,19 @@ func (a *API) whyForward(ctx context.Context, s *api.Server, in diagnose.Questio
 		d.Add(v, reason{Reason: "subscribed", Text: text, Hint: test})
 	}
 	return d, true
+}
+
+// addDrops adds a reason to the diagnosis d for each kind of drop that can affect any topic.
+func addDrops(d *diagnose.Delivery, drops map[string]uint64) {
+	for _, why := range slices.Sorted(maps.Keys(drops)) {
+		if why == forward.DropSecret {
+			continue
+		}
+		d.Add(diagnose.Some, diagnose.DeliveryReason{
+			Reason: strings.ReplaceAll(why, "_", " "), Count: int(drops[why]),
+			Text: "it has dropped " + phrase.Count(drops[why], "message") + " of this or other topics since its start",
+		})
+	}
 }
 
 // addRejected adds a reason to the diagnosis d if the forward f has set aside messages that match filter. The parameter

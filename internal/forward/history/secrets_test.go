@@ -7,7 +7,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-func TestPasswordsOfTasmotaAreLeftOut(t *testing.T) {
+func TestSecretsOfDevicesAreLeftOut(t *testing.T) {
 	for _, x := range []struct {
 		topic, payload string
 		want           bool
@@ -18,6 +18,12 @@ func TestPasswordsOfTasmotaAreLeftOut(t *testing.T) {
 		{"stat/plug/RESULT", `{"WebPassword":"secret"}`, true},
 		{"stat/plug/MQTTPASSWORD", `{"MqttPassword":"secret"}`, true},
 		{"stat/plug/LOGGING", "CMD: MqttPassword secret", true},
+		{"shellyplus1-a8/rpc", `{"method":"WiFi.SetConfig","params":{"config":{"sta":{"pass" : "secret"}}}}`, true},
+		{"home/hall/light/rpc", `{"method":"Shelly.SetAuth","params":{"ha1":"5e88"}}`, true},
+		{"shellyplus1-a8/rpc", `{"method":"Shelly.PutTLSClientKey","params":{"data":"MIIE"}}`, true},
+		{"shellyplus1-a8/rpc", `{"src":"bypass","method":"Switch.Set","params":{"id":0,"on":true}}`, false},
+		{"shellyplus1-a8/events/rpc", `{"method":"NotifyEvent","params":{"events":[{"event":"pass"}]}}`, false},
+		{"line/test", `{"result":"pass"}`, false},
 		{"cmnd/plug/Backlog", "Power ON; Dimmer 50", false},
 		{"stat/plug/RESULT", `{"POWER":"ON"}`, false},
 		{"cmnd/password-safe/Power", "ON", false},

@@ -1,0 +1,42 @@
+package history
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+
+	"github.com/myelin-mqtt/myelin/topic"
+)
+
+// The history leaves out a command to a device, or its answer, that names a secret. No topic filter can select these
+// messages, because they share their topics with ordinary commands and answers.
+
+// secretWords name a secret, in lower case. Tasmota's commands contain the first word. The others belong to a Shelly:
+// the password of a network or a broker, the hash of its own password, and the call that uploads its private key.
+var secretWords = []string{"password", `"pass"`, `"ha1"`, `"shelly.puttlsclientkey"`}
+
+// hasSecret reports whether a message is a command or an answer that names a secret.
+func hasSecret(name string, payload []byte) bool {
+	some, all := secretsOn(name)
+	return all || (some && namesSecret(payload))
+}
+
+// secretsOn implements forward.Spec.Secrets.
+func secretsOn(name string) (some, all bool) {
+	last := name[strings.LastIndexByte(name, '/')+1:]
+	if last == "rpc" {
+		return !strings.HasSuffix(name, "/events/rpc"), false // a Shelly's notifications have its readings
+	}
+	for level := range topic.Levels(name) {
+		isAnswer := level == "stat" && (last == "RESULT" || last == "LOGGING" || strings.Contains(last, "PASSWORD"))
+		if level == "cmnd" || isAnswer {
+			return true, namesSecret([]byte(last))
+		}
+	}
+	return false, false
+}
+
+func namesSecret(text []byte) bool {
+	text = bytes.ToLower(text)
+	return slices.ContainsFunc(secretWords, func(word string) bool { return bytes.Contains(text, []byte(word)) })
+}
