@@ -64,6 +64,8 @@ type report struct {
 	moved     time.Time // when the destination last took a message
 	lost      uint64    // messages that the broker had dropped at the last Status
 	unwritten unwritten
+	suspicion fault.Fault // see Suspect
+	suspected time.Time
 	logged    map[string]time.Time // by what a line of the log is about
 }
 
@@ -179,6 +181,22 @@ func (r *report) ReplacedTime(topic string) {
 // SetWarning sets Status.Warning.
 func (r *report) SetWarning(f fault.Fault) { r.update(func(s *Status) { s.Warning = f }) }
 
+// suspectFor is how long the status shows a suspicion after its last sign.
+const suspectFor = 10 * time.Minute
+
+// Suspect reports a sign of a fault whose end the worker cannot see. The sign is logged, becomes Status.Warning for a
+// while, and remains as the last trouble.
+func (r *report) Suspect(sign error) {
+	f := r.Trouble(sign)
+	r.update(func(*Status) {
+		r.suspicion = f
+		r.suspected = time.Now()
+	})
+	if r.due("suspicion", time.Minute) {
+		r.log.Warn(f.What, "hint", f.Hint)
+	}
+}
+
 // Status returns the present state of the forward.
 func (q *Queue) Status() (s Status) {
 	main, _ := q.Broker.Session(q.id)
@@ -190,6 +208,9 @@ func (q *Queue) Status() (s Status) {
 		moved = q.moved
 		s.Drops = maps.Clone(now.Drops)
 		q.unwritten.describe(&s)
+		if s.Warning.What == "" && time.Since(q.suspected) < suspectFor {
+			s.Warning = q.suspicion
+		}
 	})
 	if s.Backlog = main.Queued + main.Inflight; s.Backlog > 0 {
 		s.Oldest = q.session.Oldest()

@@ -161,6 +161,7 @@ func (l *Link) serve(ctx context.Context, server dial.Target) (useful bool, err 
 		return false, err
 	}
 	defer remote.close()
+	defer func() { err = l.explainTakeover(remote, err) }()
 	id = remote.clientID
 	if l.isItself(remote) {
 		return false, errItself

@@ -184,6 +184,8 @@ func (f *flow) drop(t *transfer, why Reason) {
 	f.count(func(s *FlowStatus) { s.Dropped[why]++ })
 	if f.direction == Out {
 		f.link.q.TraceDrop(string(t.Topic()), t.Payload(), why.String())
+	} else if why == NoFilter {
+		f.link.checkPrefix(string(t.Topic()))
 	}
 	if why == Loop { // it is how a ring works
 		f.link.q.Discarded(why.String())

@@ -4,15 +4,24 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/dial"
+	"github.com/myelin-mqtt/myelin/packet"
 )
 
 // Machines that start from one image have the same host name, and so their bridges have the same default client
 // identifier. Two bridges with one identifier would share a session at the far end, and each would acknowledge the
 // messages of the other. A bridge notices this when the far end has a session that the bridge has never joined.
+//
+// A twin without a data directory looks like a restart, and a twin with a copied directory looks like a restore or an
+// edit. Such a bridge must keep its identifier, so it reports each sign that another broker uses its session.
+
+const ownNameHint = "give each leaf its own leaf.name, and each bridge its own client_id"
 
 // clientID returns the client identifier for the next connection.
 func (l *Link) clientID(notes []string) string {
@@ -44,7 +53,7 @@ func (l *Link) connectUnderOwnName(ctx context.Context, server dial.Target, id s
 	}
 	if l.leaf == nil || !l.leaf.DefaultName || id != l.ClientID {
 		l.q.Log.Warn(l.farEnd+" already has a session with this client identifier; if another broker uses it, both lose messages",
-			"client", id, "hint", "give each leaf its own leaf.name, and each bridge its own client_id")
+			"client", id, "hint", ownNameHint)
 		return remote, nil
 	}
 	remote.disconnect(ctx)
@@ -64,4 +73,30 @@ func (l *Link) connectUnderOwnName(ctx context.Context, server dial.Target, id s
 func (l *Link) isUnknownSession(remote *line, notes []string) bool {
 	joined := slices.Contains(notes, joinedNote+remote.clientID) || l.Status().Connects > 0
 	return remote.connack.SessionPresent && !joined && !l.Volatile
+}
+
+// suspectTwin reports a sign that another broker uses the session id, and returns the sign with its explanation.
+func (l *Link) suspectTwin(id string, sign error) error {
+	err := fault.WithHint(fmt.Errorf("%w; if another broker also connects as %q, both lose messages", sign, id),
+		ownNameHint+"; then end the old session in "+l.farEnd)
+	l.q.Suspect(err)
+	return err
+}
+
+// explainTakeover returns the error that has ended a connection, and reports a twin if the far end has given the
+// session to another connection [MQTT-3.1.4-3]. In a cluster, that also happens when another node takes the bridge.
+func (l *Link) explainTakeover(remote *line, err error) error {
+	ended, _ := errors.AsType[lost](err)
+	said, _ := errors.AsType[goodbye](err)
+	if ended.by != remote.peer || said.code != packet.SessionTakenOver || l.q.Node != "" {
+		return err
+	}
+	return l.suspectTwin(remote.clientID, err)
+}
+
+// checkPrefix reports a twin if a leaf finds a topic or a filter of another prefix in its session at the far end.
+func (l *Link) checkPrefix(found string) {
+	if l.leaf != nil && !strings.HasPrefix(found, l.leaf.Prefix) {
+		_ = l.suspectTwin(l.Status().Name, fmt.Errorf("the leaf's session in the cluster has %.200q, which is outside leaf.prefix", found))
+	}
 }

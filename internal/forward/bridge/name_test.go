@@ -8,6 +8,8 @@ import (
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/forward"
+	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // twin returns the options of a leaf that has its name from the machine.
@@ -78,4 +80,56 @@ func TestALeafTakesAnUnknownSession(t *testing.T) {
 			t.Errorf("volatile: %v; got the log %q, want a warning only with a data directory", volatile, log.String())
 		}
 	}
+}
+
+func (l *opened) awaitTwinWarning(sign string) {
+	l.site.t.Helper()
+	wait.Until(l.site.t, "the forward warns of a twin", func() bool {
+		w := l.set.Statuses()[0].Warning
+		return strings.Contains(w.What, sign) && strings.Contains(w.What, `connects as "oslo"`) && strings.Contains(w.Hint, "leaf.name")
+	})
+}
+
+func volatileTwin(t *testing.T, prefix string, hub site) *opened {
+	l := newSite(t, broker.Options{}).open(twin(prefix), hub.url)
+	l.Volatile = true
+	return l
+}
+
+func TestTwinsThatDisplaceEachOtherWarn(t *testing.T) {
+	t.Parallel()
+	hub := newSite(t, broker.Options{})
+	first := volatileTwin(t, "a/", hub)
+	second := volatileTwin(t, "a/", hub)
+	run(t, first)
+	second.start()
+	first.awaitTwinWarning(packet.SessionTakenOver.String())
+	second.awaitTwinWarning(packet.SessionTakenOver.String())
+}
+
+func TestALeafWarnsOfAMessageForItsTwin(t *testing.T) {
+	t.Parallel()
+	hub := newSite(t, broker.Options{})
+	run(t, volatileTwin(t, "a/", hub))()
+	hub.publish("a/down", 1, "open")
+	second := volatileTwin(t, "b/", hub)
+	run(t, second)
+	second.awaitTwinWarning(`"a/down"`)
+}
+
+// A copy of a leaf that gets another prefix ends the subscriptions of the original. An edit of leaf.in is no such sign.
+func TestALeafWarnsOfASubscriptionOfItsTwin(t *testing.T) {
+	t.Parallel()
+	hub := newSite(t, broker.Options{})
+	edge := newSite(t, broker.Options{})
+	run(t, edge.open(Leaf{Prefix: "a/", In: []string{"old/#"}}, hub.url))()
+	edited := edge.open(twin("a/"), hub.url)
+	stop := run(t, edited)
+	if got := edited.set.Statuses()[0].Warning.What; got != "" {
+		t.Errorf("after an edit of leaf.in: got the warning %q, want none", got)
+	}
+	stop()
+	copied := edge.open(twin("b/"), hub.url)
+	run(t, copied)
+	copied.awaitTwinWarning(`"a/down/#"`)
 }

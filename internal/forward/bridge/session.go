@@ -122,6 +122,7 @@ func (l *Link) pair(ctx context.Context, remote *line, old []string) (p pairing,
 	}
 	for _, note := range old {
 		if f, ok := strings.CutPrefix(note, filterNote); ok && present && !slices.Contains(notes, note) {
+			l.checkPrefix(f)
 			remote.send(&packet.Unsubscribe{ID: 1, Filters: []string{f}})
 			if _, err := remote.await(ctx, packet.UNSUBACK); err != nil {
 				return p, err

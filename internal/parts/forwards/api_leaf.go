@@ -42,6 +42,11 @@ func (a *API) leafStatus(_ context.Context, _ *api.Server, _ *api.None) (Leaf, e
 		Problem: cmp.Or(now.Problem, out.Problem, in.Problem), DeniedFilters: now.DeniedFilters,
 		Queued: now.Queued, Directions: []LeafFlow{leafFlow(bridge.Out, out), leafFlow(bridge.In, in)},
 	}
+	if a.Set != nil {
+		if q, err := a.Set.Queue(a.Leaf.Name); err == nil {
+			l.Problem = cmp.Or(l.Problem, q.Status().Warning.What)
+		}
+	}
 	if now.Up {
 		l.State = "up"
 	}

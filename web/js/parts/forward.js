@@ -25,6 +25,7 @@ const servers = {
 
 /** What is wrong with a forward that has a problem: "graphs cannot reach InfluxDB". @param {Forward} it */
 export function forwardTrouble(it) {
+  if (it.state === 'up') return `${name(it.name)} has a problem`
   const server = it.state === 'waiting' && it.destination && servers[it.kind ?? '']
   return `${name(it.name)} ${server ? `cannot reach ${server}` : 'cannot pass messages on'}`
 }
