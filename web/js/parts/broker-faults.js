@@ -78,6 +78,7 @@ export function brokerFaults({ state, stats, listeners, nodes }, now) {
       critical: true,
       advice: 'No client can connect. The log says why.',
     })
+  all.push(...sickNodeFaults(nodes?.items ?? []))
   if (listeners?.reach?.problem)
     all.push({
       title: 'Devices may not find the broker',
@@ -106,6 +107,9 @@ export function brokerFaults({ state, stats, listeners, nodes }, now) {
 /** Whether a cluster node is down. A draining or drained node does not count. @param {Member} it */
 export const isDown = (it) => it.state !== 'ready' && !it.state.startsWith('drain')
 
+/** Whether a node that is not down has a problem, such as a wrong clock. @param {Member} it */
+export const isSick = (it) => !isDown(it) && Boolean(it.problem)
+
 /** @param {Member[]} all */
 export const hasLeader = (all) => all.some((it) => it.role === 'leader' && it.state !== 'unreachable')
 
@@ -119,7 +123,7 @@ function nodeFaults(all) {
   const critical = !hasLeader(all) || down.some((it) => it.here) || 2 * down.length >= all.length
   const effect = !hasLeader(all)
     ? withoutLeader
-    : `Devices that use only ${down.length === 1 ? 'that node' : 'those nodes'} may be unable to connect.`
+    : `Devices that use only ${down.length === 1 ? 'that node' : 'those nodes'} may be unable to connect or publish.`
   return [
     {
       title:
@@ -127,12 +131,23 @@ function nodeFaults(all) {
           ? `The node ${name(down[0].name, 60)} is ${down[0].state}`
           : `${count(down.length)} of ${count(all.length)} nodes are not ready`,
       critical,
-      causes: down.filter((it) => it.problem).map((it) => `${it.name}: ${it.problem}`),
+      causes: down.flatMap((it) =>
+        it.problem ? (down.length > 1 ? `${it.name}: ` : '') + asSentence(it.problem) : [],
+      ),
       advice: [effect, ' ', h('a', { href: '#/cluster' }, 'Show the cluster')],
       effect,
     },
   ]
 }
+
+/** @param {Member[]} all @returns {Fault[]} */
+const sickNodeFaults = (all) =>
+  all.filter(isSick).map((it) => ({
+    title: `The node ${name(it.name, 60)} has a problem`,
+    critical: false,
+    causes: [asSentence(it.problem ?? '')],
+    advice: h('a', { href: '#/cluster' }, 'Show the cluster'),
+  }))
 
 /**
  * Shows a note for each broker fault that could be mistaken for a fault of a device.

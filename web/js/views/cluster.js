@@ -1,7 +1,7 @@
 import { get } from '../api.js'
 import { h } from '../dom.js'
 import { count, name } from '../format.js'
-import { hasLeader, isDown, withoutLeader } from '../parts/broker-faults.js'
+import { hasLeader, isDown, isSick, withoutLeader } from '../parts/broker-faults.js'
 import { tabHead } from '../parts/head.js'
 import { state } from '../parts/state.js'
 import { table, tableRow } from '../parts/table.js'
@@ -29,13 +29,15 @@ export default view({
 /** @param {Member[]} all */
 function title(all) {
   const ready = all.filter((it) => it.state === 'ready').length
-  if (ready === all.length) return `All ${count(ready)} nodes are ready`
+  const sick = all.filter(isSick).length
+  const problems = sick ? `, but ${count(sick)} ${sick === 1 ? 'has' : 'have'} a problem` : ''
+  if (ready === all.length) return `All ${count(ready)} nodes are ready${problems}`
   return `${count(ready)} of ${count(all.length)} nodes ${ready === 1 ? 'is' : 'are'} ready`
 }
 
 /** @param {Member} it */
 function row(it) {
-  const shape = it.state === 'ready' ? 'ok' : isDown(it) ? 'failing' : 'maintenance'
+  const shape = shapeOf(it)
   /** @param {number | undefined} n @param {string} label for a phone, where the columns have no headings */
   const figure = (n, label) =>
     h('td', h('span.label.soft', `${label} `), n === undefined ? h('span.soft', 'unknown') : count(n))
@@ -54,6 +56,13 @@ function row(it) {
       it.differs && state('warning', `other settings: ${it.differs.join(', ')}`),
     ),
   )
+}
+
+/** @param {Member} it */
+function shapeOf(it) {
+  if (isDown(it)) return 'failing'
+  if (isSick(it)) return 'warning'
+  return it.state === 'ready' ? 'ok' : 'maintenance'
 }
 
 /** What a node does for the monitor. @param {string} role */

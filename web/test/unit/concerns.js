@@ -38,6 +38,15 @@ export default {
     equal(urgencies('unreachable', 'ready', 'ready'), ['critical'])
     equal(urgencies('ready', 'not ready', 'unreachable'), ['critical'])
   },
+  'a ready node with a problem has a row'() {
+    const items = [
+      { name: 'n0', state: 'ready', role: 'leader' },
+      { name: 'n1', state: 'ready', role: 'follower', problem: 'its clock is 2h0m0s behind the other nodes' },
+    ]
+    const { shown } = concerns(/** @type {any} */ ({ nodes: { items } }), now)
+    equal(shown.length, 1)
+    equal(shown[0].urgency, 'warning')
+  },
   'devices that said goodbye together may just sleep'() {
     equal(rows({ devices: { outage: { count: 20, cause: 'disconnected' } } }), [])
     equal(rows({ devices: { outage: { count: 20, cause: 'keep alive timeout' } } }), ['outage'])
