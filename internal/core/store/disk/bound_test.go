@@ -11,6 +11,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/store/disk/limitfs"
 	"github.com/myelin-mqtt/myelin/internal/core/store/storetest"
+	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/test/need"
 	"github.com/myelin-mqtt/myelin/test/wait"
 )
@@ -23,7 +24,7 @@ type mixture struct {
 	noise    *rand.ChaCha8
 	options  Options
 	sessions []store.Session
-	queues   [][]*string // the payloads that each session still needs
+	queues   [][]*string // the properties and payloads that each session still needs
 }
 
 // The first sleepers sessions of a mixture seldom take their messages.
@@ -47,12 +48,22 @@ func (x *mixture) start() {
 	}
 }
 
-// publish queues a payload that cannot be compressed for the sessions from first to before end.
+// publish queues bytes that cannot be compressed for the sessions from first to before end. Half of the messages carry
+// most of them in a property.
 func (x *mixture) publish(size, first, end int) {
 	b := make([]byte, size)
 	x.noise.Read(b)
-	payload := string(b)
-	if err := x.push(x.t, message(x.t, "t", payload, 1, false), x.sessions[first:end]...); err != nil {
+	content := packet.Message{Topic: "t", QoS: 1, Payload: b}
+	if x.random.IntN(2) == 0 {
+		content.Payload = b[:1]
+		content.Correlation = b
+	}
+	m, err := packet.NewPublish(&content, 1000)
+	if err != nil {
+		x.t.Fatal(err)
+	}
+	payload := string(m.Props()) + string(m.Payload())
+	if err := x.push(x.t, m, x.sessions[first:end]...); err != nil {
 		x.t.Fatal(err)
 	}
 	for i := first; i < end; i++ {
@@ -64,7 +75,7 @@ func (x *mixture) publish(size, first, end int) {
 func (x *mixture) take(i, n int) {
 	var d [1]store.Delivery
 	for _, want := range x.queues[i][:n] {
-		if got, _ := next(x.sessions[i], d[:], 0); got != 1 || body(d[0]) != *want {
+		if got, _ := next(x.sessions[i], d[:], 0); got != 1 || string(d[0].Msg.Props())+body(d[0]) != *want {
 			x.t.Fatalf("session %d does not get its message of %d bytes", i, len(*want))
 		}
 		x.sessions[i].Ack(d[0].LSN)

@@ -81,7 +81,19 @@ func (g *group) appendTargets(b []byte, live []uint32) []byte {
 		x := &g.entries[i]
 		b = appendTargets(b, uint64(i), uint32(store.MessageSize(x.m)), g.targets[x.t0:x.t1])
 	}
+	for _, i := range live {
+		b = appendPropertySize(b, uint64(i), len(g.entries[i].m.Props()))
+	}
 	return b
+}
+
+// appendPropertySize appends the index of a message and the size of its MQTT 5 properties, if it has any. These pairs
+// end the targets record. Older versions neither write nor read them.
+func appendPropertySize(b []byte, place uint64, size int) []byte {
+	if size == 0 {
+		return b
+	}
+	return binary.AppendUvarint(binary.AppendUvarint(b, place), uint64(size))
 }
 
 // appendTargets appends the index, size and targets of one message.
@@ -98,6 +110,13 @@ func appendTargets(b []byte, place uint64, size uint32, to []target) []byte {
 // eachTarget decodes v, the targets record of a group, and calls f for every target. The argument place is the index of
 // the target's message within the group. eachTarget returns how many entries the group has, which is at least 1.
 func eachTarget(v []byte, f func(place uint64, size uint32, sid uint64, h deliveryOpts)) (n uint64, err error) {
+	return parseTargets(v, f, func(uint64, int) {})
+}
+
+// parseTargets is like eachTarget. After the last target it calls properties for each message that has properties.
+func parseTargets(
+	v []byte, f func(place uint64, size uint32, sid uint64, h deliveryOpts), properties func(place uint64, size int),
+) (n uint64, err error) {
 	r := reader{b: v}
 	n = r.uint()
 	for range r.count() {
@@ -109,6 +128,14 @@ func eachTarget(v []byte, f func(place uint64, size uint32, sid uint64, h delive
 				f(place, size, sid, h)
 			}
 		}
+	}
+	for len(r.b) > 0 && !r.bad {
+		place := r.uint()
+		size := r.uint()
+		if r.bad || place >= n || size > packet.MaxSize {
+			return 0, errShort
+		}
+		properties(place, int(size))
 	}
 	if r.bad || n == 0 {
 		return 0, errShort

@@ -145,7 +145,8 @@ type Engine struct {
 	recentN     int64    // the memory that their messages take
 	entries     int      // number of entries in recent
 	segments    []*segment
-	sharers     sharers
+	sharers     counts     // the unfinished targets of each stored message, besides the first
+	properties  counts     // the size of the properties of each stored message that is still needed
 	committing  *group     // sealed, but not committed yet
 	sealed      time.Time  // when committing was sealed
 	stalled     bool       // committing is waiting for free disk space

@@ -250,6 +250,10 @@ func (e *Engine) seal(g *group) (live []uint32) {
 			n := store.MessageSize(x.m)
 			e.countMessage(g.segment, g.first+uint64(i), uint32(n), int(x.t1-x.t0), int(x.live))
 			e.stored += n
+			if size := len(x.m.Props()); size > 0 {
+				e.countProperties(g.segment, g.first+uint64(i), size, true)
+				e.stored += int64(size)
+			}
 		}
 	}
 	e.recent = append(e.recent, g)

@@ -55,7 +55,7 @@ func (e *Engine) historyInTheWay() bool {
 	own := make([]int64, len(e.segments))
 	h.eachUnfinished(e.open.first, func(r ref) {
 		if i := e.segmentIndex(r.lsn); i >= 0 {
-			own[i] += bytesOfTarget(r.size, e.sharers.has(r.lsn))
+			own[i] += e.bytesOfTarget(r)
 		}
 	})
 	for i, s := range e.segments {

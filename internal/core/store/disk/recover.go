@@ -41,6 +41,7 @@ type loading struct {
 	sent map[uint64]map[uint64]recorded // messages in flight, by session and message number
 
 	hasRetained bool
+	needed      []uint64 // the places of the unfinished messages in the group that is being read
 }
 
 // recorded is a stored message in flight.
@@ -305,7 +306,8 @@ func (l *loading) group(s *segment, first uint64, v []byte) (n uint64, err error
 		m.live = 0
 	}
 	defer count()
-	return eachTarget(v, func(place uint64, size uint32, sid uint64, h deliveryOpts) {
+	l.needed = l.needed[:0]
+	return parseTargets(v, func(place uint64, size uint32, sid uint64, h deliveryOpts) {
 		lsn := first + place
 		if lsn != m.lsn {
 			count()
@@ -323,6 +325,9 @@ func (l *loading) group(s *segment, first uint64, v []byte) (n uint64, err error
 		}
 		s.live++
 		m.live++
+		if m.live == 1 {
+			l.needed = append(l.needed, place)
+		}
 		r := ref{lsn: lsn, deliveryOpts: h, size: size}
 		r.id = h.idAt(lsn)
 		l.ids[at].follow(lsn, r.id)
@@ -335,6 +340,9 @@ func (l *loading) group(s *segment, first uint64, v []byte) (n uint64, err error
 		i := w.search(lsn)
 		w.handedOut = slices.Insert(w.handedOut, i, handedOut{ref: r, end: lsn})
 		w.send(i, x.id, x.outbound)
+	}, func(place uint64, size int) {
+		_, needed := slices.BinarySearch(l.needed, place)
+		l.e.countProperties(s, first+place, size, needed)
 	})
 }
 

@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"math"
 	"slices"
 	"sort"
 
@@ -45,12 +46,23 @@ func (e *Engine) countMessage(s *segment, lsn uint64, size uint32, targets, live
 	}
 }
 
+// countProperties adds the MQTT 5 properties of a message to its segment, in addition to countMessage. The caller holds
+// mu.
+func (e *Engine) countProperties(s *segment, lsn uint64, size int, needed bool) {
+	s.bytes += int64(size)
+	if needed {
+		s.needed += int64(size)
+		e.properties.add(lsn, size)
+	}
+}
+
 // bytesOfTarget returns by how much the needed bytes shrink when one target of a stored message finishes.
-func bytesOfTarget(size uint32, othersRemain bool) int64 {
-	if othersRemain {
+// The caller holds mu.
+func (e *Engine) bytesOfTarget(r ref) int64 {
+	if e.sharers.of(r.lsn) > 0 {
 		return targetSize
 	}
-	return storedSize(size, 1)
+	return storedSize(r.size, 1) + int64(e.properties.of(r.lsn))
 }
 
 // leaveSegment removes a finished target from the counters of its segment. The caller holds mu.
@@ -60,8 +72,12 @@ func (e *Engine) leaveSegment(r *ref) {
 		return
 	}
 	s := e.segments[i]
-	if sealed := r.lsn < e.open.first; sealed {
-		s.needed -= bytesOfTarget(r.size, e.sharers.remove(r.lsn))
+	switch {
+	case r.lsn >= e.open.first: // only sealed groups are counted
+	case e.sharers.take(r.lsn, 1) > 0:
+		s.needed -= targetSize
+	default:
+		s.needed -= storedSize(r.size, 1) + int64(e.properties.take(r.lsn, math.MaxInt))
 	}
 	s.live--
 	if s.live == 0 && s.end != 0 {

@@ -2,6 +2,7 @@ package disk
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"slices"
@@ -253,7 +254,8 @@ func (e *Engine) thinGroup(
 ) (_ []byte, kept int64) {
 	var out []listed
 	finished := false
-	n, err := eachTarget(g.v, func(place uint64, size uint32, sid uint64, h deliveryOpts) {
+	var properties []byte // of the messages that stay
+	n, err := parseTargets(g.v, func(place uint64, size uint32, sid uint64, h deliveryOpts) {
 		if k := len(out); k == 0 || out[k-1].place != place {
 			out = append(out, listed{place: place, size: size})
 		}
@@ -262,6 +264,12 @@ func (e *Engine) thinGroup(
 			m.targets = append(m.targets, target{q, h})
 		} else {
 			finished = true
+		}
+	}, func(place uint64, size int) {
+		i, found := slices.BinarySearchFunc(out, place, func(m listed, place uint64) int { return cmp.Compare(m.place, place) })
+		if found && len(out[i].targets) > 0 {
+			properties = appendPropertySize(properties, place, size)
+			kept += int64(size)
 		}
 	})
 	if err != nil {
@@ -292,6 +300,7 @@ func (e *Engine) thinGroup(
 			buf = appendTargets(buf, m.place, m.size, m.targets)
 		}
 	}
+	buf = append(buf, properties...)
 	b.Set(messageKey(g.first, kindTargets), buf, nil)
 	return buf, kept
 }

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-func TestSharersKnowTheLastTarget(t *testing.T) {
-	var s sharers
+func TestCountsKnowTheLastTarget(t *testing.T) {
+	var s counts
 	var targets []uint64
 	left := map[uint64]int{}
 	for lsn := uint64(1); lsn < 3*pageNumbers; lsn += 5 {
@@ -23,9 +23,13 @@ func TestSharersKnowTheLastTarget(t *testing.T) {
 	for _, i := range rand.New(rand.NewPCG(1, 0)).Perm(len(targets)) {
 		lsn := targets[i]
 		left[lsn]--
-		if want := left[lsn] > 0; s.has(lsn) != want || s.remove(lsn) != want {
+		if s.of(lsn) != left[lsn] || s.take(lsn, 1) != min(left[lsn], 1) {
 			t.Fatalf("message %d is miscounted with %d targets left", lsn, left[lsn])
 		}
+	}
+	s.add(3*pageNumbers, 200_000)
+	if got := s.take(3*pageNumbers, 300_000); got != 200_000 {
+		t.Errorf("took %d of 200,000", got)
 	}
 	if len(s) > 0 {
 		t.Errorf("%d pages are left", len(s))
