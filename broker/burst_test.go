@@ -107,7 +107,7 @@ func TestQueueOfAbsentClientGrowsDuringGrace(t *testing.T) {
 }
 
 func TestGraceAfterAStart(t *testing.T) {
-	eachSite(t, []int{1}, func(t *testing.T, x *site) {
+	eachSite(t, []int{1, 3}, func(t *testing.T, x *site) {
 		const day = 24 * 3600
 		x.start()
 		x.drop(x.reader("forgotten", "a", day))

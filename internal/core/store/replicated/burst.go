@@ -162,12 +162,35 @@ func (st *state) recountExcess() {
 	}
 }
 
-// restartGrace restarts the grace period during which the queues of absent clients may grow into the burst room. It is
-// called after an outage, when clients may have been unable to connect.
-func (st *state) restartGrace() {
-	if st.format >= burstFormat {
+// pauseGrace extends the grace of absent clients by the length of an outage that has just ended, because no client could
+// return meanwhile. Outages add up until the log has run for a whole grace. A grace that was over stays over.
+func (st *state) pauseGrace(outage int64) {
+	if st.format < pauseFormat {
+		st.restartGraceInFormat8()
+		return
+	}
+	if ran := st.now - outage - st.resumed; ran >= sess.Grace.Milliseconds() {
+		st.paused = 0
+	}
+	st.paused += outage
+	st.resumed = st.now
+}
+
+// restartGraceInFormat8 gives all absent clients a new grace. Formats 8 and 9 do that after an outage, and when a node
+// starts.
+func (st *state) restartGraceInFormat8() {
+	if st.format >= burstFormat && st.format < pauseFormat {
 		st.resumed = st.now
 	}
+}
+
+// inGrace reports whether the queue of a client that left at the given time may still grow into the burst room.
+func (st *state) inGrace(left int64) bool {
+	grace := sess.Grace.Milliseconds()
+	if st.now-st.resumed >= grace {
+		return st.now-left < grace
+	}
+	return st.format < pauseFormat || st.now-left < grace+st.paused
 }
 
 // grows reports whether the queue of s, when full, would use the burst room to accept a QoS 1 or 2 message of the given
@@ -183,7 +206,7 @@ func (q *oneQueue) Attended() bool {
 	if !sess.UsesBurstRoom(q.s.clientID) {
 		return false
 	}
-	return q.s.node != nil || q.now-max(q.s.since, q.resumed) < sess.Grace.Milliseconds()
+	return q.s.node != nil || q.inGrace(q.s.since)
 }
 
 // OldestQoS implements session.Queue.
@@ -201,6 +224,9 @@ func (e *Engine) wantedRules() *store.Rules {
 // bursts encodes or decodes the burst room fields of the state's head row. They were added in format 8.
 func (c *codec) bursts(st *state) {
 	number(c, &st.resumed)
+	if st.format >= pauseFormat {
+		number(c, &st.paused)
+	}
 	c.growth(&st.rules.Queue.Growth)
 	for _, n := range st.nodes {
 		if n.wants != nil {

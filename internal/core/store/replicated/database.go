@@ -135,7 +135,9 @@ func (e *Engine) load() error {
 	e.offset.Store(st.offset)
 	e.saved.Store(st.position)
 	e.savedSerial = st.serial
+	leftovers := e.findLeftovers(&l)
 	e.mu.Lock()
+	e.freed = leftovers
 	e.hashes.begin(st.position, saved)
 	e.mu.Unlock()
 	e.state.Store(st)
@@ -152,7 +154,7 @@ func (e *Engine) save(audit bool) {
 	e.saving.Wait()
 	st := e.state.Load()
 	w := checkpointWriter{
-		indexWriter: indexWriter{batch: e.db.NewBatch(), newRows: &bulk{file: "new-index", last: e.savedSerial}},
+		indexWriter: indexWriter{batch: e.db.NewBatch(), format: st.format, newRows: &bulk{file: "new-index", last: e.savedSerial}},
 		newMessages: bulk{file: "new-messages", last: e.savedSerial, rows: codec{b: make([]byte, 0, st.unsaved.bytes*5/4)}},
 	}
 	st.checkpoint(w.write, w.stored)
@@ -209,8 +211,8 @@ func (w *checkpointWriter) write(key, value []byte) {
 func (w *checkpointWriter) stored(m *message) {
 	switch {
 	case m.references == 0:
-		w.deletions = append(w.deletions, deletion{m.serial, m.bytes, m.indexed})
-		w.freed.add(freed{m.serial, m.serial, int64(m.bytes)})
+		w.deletions = append(w.deletions, deletion{m.serial, uint32(m.wholeSize()), m.indexed})
+		w.freed.add(freed{m.serial, m.serial, m.diskSize()})
 		m.indexed = false
 	case m.retained:
 	case !m.indexed:

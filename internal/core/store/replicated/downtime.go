@@ -173,11 +173,11 @@ func (st *state) advance(to int64) {
 			n.missed += skipped
 		}
 	}
-	outage := to-st.now > lease
+	gap := to - st.now
 	st.now = to
 	st.uptime += step
-	if outage {
-		st.restartGrace()
+	if gap > lease {
+		st.pauseGrace(gap)
 	}
 }
 

@@ -24,8 +24,8 @@ func indexKey(serial uint64) []byte {
 
 func isIndex(key []byte) bool { return bytes.HasPrefix(key, []byte(indexPrefix)) }
 
-// indexRow writes or reads the index row of m. names is used only for reading.
-func (c *codec) indexRow(m *message, names *topics) {
+// indexRow writes or reads the index row of m. names is used only for reading, and format only for writing.
+func (c *codec) indexRow(m *message, names *topics, format uint8) {
 	number(c, &m.at)
 	number(c, &m.bytes)
 	number(c, &m.qos)
@@ -40,13 +40,24 @@ func (c *codec) indexRow(m *message, names *topics) {
 	default:
 		c.text(m.name)
 	}
-	c.forbiddenOf(m)
+	sized := m.propertyBits > 0 && format >= sizeFormat
+	if c.more(sized || m.forbidden != nil) {
+		forbidden := m.forbiddenTo()
+		list(c, &forbidden, number)
+		if c.reading {
+			m.forbid(forbidden)
+		}
+	}
+	if c.more(sized) {
+		number(c, &m.propertyBits)
+	}
 }
 
 // indexWriter adds rows of the index to a batch.
 type indexWriter struct {
 	batch   *pebble.Batch
 	newRows *bulk // if not nil, gets the rows of new messages instead of batch
+	format  uint8 // of the state
 	row     codec
 	err     error
 }
@@ -54,7 +65,7 @@ type indexWriter struct {
 func (w *indexWriter) add(m *message) {
 	w.row.b = w.row.b[:0]
 	m.indexed = true
-	w.row.indexRow(m, nil)
+	w.row.indexRow(m, nil, w.format)
 	k := indexKey(m.serial)
 	taken := w.newRows != nil && w.newRows.tryAdd(k, w.row.b)
 	if !taken {
@@ -96,7 +107,7 @@ func (e *Engine) loadMessages(l *loader) error {
 		}
 		c := codec{b: value, reading: true}
 		m := &message{serial: binary.BigEndian.Uint64(key[len(indexPrefix):]), saved: true, indexed: true}
-		c.indexRow(m, l.topics)
+		c.indexRow(m, l.topics, l.format)
 		l.add(m)
 		return c.finish()
 	})
@@ -111,7 +122,7 @@ func (e *Engine) loadMessages(l *loader) error {
 // makeIndex rebuilds a missing or outdated index by reading all messages, and adds the messages to l. retained lists
 // the sorted serials of the messages that stay in memory.
 func (e *Engine) makeIndex(l *loader, retained []uint64) error {
-	w := indexWriter{batch: e.db.NewBatch()}
+	w := indexWriter{batch: e.db.NewBatch(), format: l.format}
 	defer w.batch.Close() //nolint:errcheck // it only frees memory
 	w.err = w.batch.DeleteRange([]byte(indexPrefix), after(indexPrefix), nil)
 	err := eachRowWith(e.db, string(keyMessage), func(key, value []byte) error {

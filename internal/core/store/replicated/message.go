@@ -3,6 +3,7 @@ package replicated
 import (
 	"hash/maphash"
 	"math"
+	"math/bits"
 	"slices"
 
 	"github.com/myelin-mqtt/myelin/internal/core/store"
@@ -32,6 +33,10 @@ type message struct {
 	saved      bool
 	changed    bool // since it was saved
 	indexed    bool // the index has it
+
+	// propertyBits is the bit length of the size of its MQTT 5 properties, so that a message fits into 64 bytes. It can
+	// differ from node to node, because an index before format 10 lacks it.
+	propertyBits uint8
 }
 
 func (st *state) newMessage(p *packet.Publish, at int64) *message {
@@ -44,6 +49,7 @@ func (st *state) newMessage(p *packet.Publish, at int64) *message {
 func (m *message) set(p *packet.Publish) {
 	m.publish = p
 	m.bytes = uint32(store.MessageSize(p))
+	m.propertyBits = uint8(bits.Len(uint(len(p.Props()))))
 	m.qos = p.QoS()
 	m.retain = p.Retain()
 	m.expiry, m.expires = p.Expiry()
@@ -63,6 +69,10 @@ func (m *message) deadline() uint32 {
 }
 
 func (m *message) size() int { return int(m.bytes) }
+
+// wholeSize estimates the size with the properties, which count at least once and less than twice. The replicated state
+// must not depend on the result.
+func (m *message) wholeSize() int64 { return int64(m.bytes) + 1<<m.propertyBits - 1 }
 
 func (m *message) topic() string {
 	if m.publish != nil {
@@ -112,7 +122,7 @@ func (t *topics) of(name []byte) *string {
 // cache adds newly saved messages to the cache, and evicts the oldest messages until the cache holds at most limit
 // bytes.
 func (st *state) cache(saved []*message, limit int64) {
-	cost := func(m *message) int64 { return int64(m.bytes) + 320 }
+	cost := func(m *message) int64 { return m.wholeSize() + 320 }
 	for _, m := range saved {
 		st.cached = append(st.cached, m)
 		st.cachedBytes += cost(m)
@@ -138,7 +148,7 @@ func (st *state) reference(m *message) {
 	if m.references == 1 {
 		st.stored++
 		m.unsavedAt = int32(len(st.unsaved.messages))
-		st.unsaved.bytes += int64(m.bytes)
+		st.unsaved.bytes += m.wholeSize()
 		st.unsaved.messages = append(st.unsaved.messages, m)
 	}
 }
@@ -159,7 +169,7 @@ func (st *state) unreference(m *message) {
 		st.unsaved.others++
 	} else {
 		st.unsaved.messages[m.unsavedAt] = nil // its memory is free before the next checkpoint
-		st.unsaved.bytes -= int64(m.bytes)
+		st.unsaved.bytes -= m.wholeSize()
 	}
 }
 

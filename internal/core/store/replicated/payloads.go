@@ -134,7 +134,7 @@ func (h *handle) payload(m *message) *packet.Publish {
 		x := h.fetched[0]
 		h.fetched[0] = fetched{}
 		h.fetched = h.fetched[1:]
-		h.state.fetchedBytes -= int64(x.of.bytes)
+		h.state.fetchedBytes -= x.of.wholeSize()
 		if x.of == m {
 			return x.publish
 		}
@@ -145,10 +145,10 @@ func (h *handle) payload(m *message) *packet.Publish {
 // keep replaces the handle's prefetched messages with the given list. The caller holds the engine's lock.
 func (h *handle) keep(all []fetched) {
 	for _, x := range h.fetched {
-		h.state.fetchedBytes -= int64(x.of.bytes)
+		h.state.fetchedBytes -= x.of.wholeSize()
 	}
 	for _, x := range all {
-		h.state.fetchedBytes += int64(x.of.bytes)
+		h.state.fetchedBytes += x.of.wholeSize()
 	}
 	h.fetched = all
 }
@@ -185,7 +185,7 @@ func (h *handle) wanted(room int) (want []fetched) {
 	}
 	for serial := max(h.next, q.first); h.session.handle == h && serial < q.end() && len(want) < min(room, maxAhead); serial++ {
 		if m := q.entries[serial-q.first].message; m != nil {
-			size += m.size()
+			size += int(m.wholeSize())
 			if size > readBytes && len(want) > 0 {
 				break
 			}

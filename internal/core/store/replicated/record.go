@@ -14,22 +14,24 @@ import (
 // the effect of a record changes, because all nodes must get the same result from a block. See upgrade.go.
 const (
 	oldestFormat   = 1
-	plainFormat    = 2 // see the functions named InFormat1
-	catalogFormat  = 3 // adds the catalog
-	forwardFormat  = 4 // adds forwards, and the wall clock of each block
-	rulesFormat    = 5 // the rules belong to the cluster
-	historyFormat  = 6 // the queue of a history refuses no message, and does not count towards the total limits
-	idFormat       = 6 // a session knows which messages a failed node may have sent
-	reviewFormat   = 6 // see review.go
-	presenceFormat = 7 // see presence.go
-	amendFormat    = 7 // see amend.go
-	sysFormat      = 7 // see sys.go
-	notesFormat    = 7 // the connection of a forward has its notes
-	stepFormat     = 7 // see state_steps.go
-	dueWillFormat  = 7 // see wills.go
-	burstFormat    = 8 // see burst.go
-	replaceFormat  = 9 // see replace.go
-	format         = replaceFormat
+	plainFormat    = 2  // see the functions named InFormat1
+	catalogFormat  = 3  // adds the catalog
+	forwardFormat  = 4  // adds forwards, and the wall clock of each block
+	rulesFormat    = 5  // the rules belong to the cluster
+	historyFormat  = 6  // the queue of a history refuses no message, and does not count towards the total limits
+	idFormat       = 6  // a session knows which messages a failed node may have sent
+	reviewFormat   = 6  // see review.go
+	presenceFormat = 7  // see presence.go
+	amendFormat    = 7  // see amend.go
+	sysFormat      = 7  // see sys.go
+	notesFormat    = 7  // the connection of a forward has its notes
+	stepFormat     = 7  // see state_steps.go
+	dueWillFormat  = 7  // see wills.go
+	burstFormat    = 8  // see burst.go
+	replaceFormat  = 9  // see replace.go
+	pauseFormat    = 10 // see pauseGrace
+	sizeFormat     = 10 // the index has message.propertyBits
+	format         = pauseFormat
 	frameFormat    = 1 // of relayed messages
 )
 

@@ -38,7 +38,8 @@ type state struct {
 	position uint64 // of the last block
 	now      int64
 	uptime   int64  // like now, without the time in which the log stood still
-	resumed  int64  // from format 8 on; see restartGrace
+	resumed  int64  // when the last outage ended, from format 8 on
+	paused   int64  // from format 10 on; see pauseGrace
 	serial   uint64 // the last number given to a session, a connection or a message
 	rules    store.Rules
 	stage    stage   // from format 5 on
@@ -201,7 +202,7 @@ func (st *state) applyBlock(position uint64, h header, records []byte, result fu
 		st.advance(h.time)
 	}
 	if h.number == 1 {
-		st.restartGrace()
+		st.restartGraceInFormat8()
 	}
 	if h.number > 1 && n.releaseUpTo == 0 { // until then its former clients need it
 		n.missed = 0

@@ -111,6 +111,9 @@ func (st *state) upgrade(to uint8) {
 	if to >= rulesFormat && st.isOpen() {
 		st.stage = open
 	}
+	if to >= pauseFormat && st.format < pauseFormat {
+		st.paused = st.resumed // a grace that the older format has restarted runs to its end
+	}
 	st.format = to
 	for _, g := range st.groups {
 		st.unsettle(g)

@@ -1,0 +1,56 @@
+package replicated
+
+import (
+	"math"
+	"testing"
+	"time"
+
+	sess "github.com/myelin-mqtt/myelin/internal/core/session"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+)
+
+func TestTheGracePausesDuringAnOutage(t *testing.T) {
+	type step struct {
+		runs, stands time.Duration // the log runs, then stands still, and then a node starts
+		format       uint8
+	}
+	const released = replaceFormat
+	const minute, hour = time.Minute, time.Hour
+	for name, x := range map[string]struct {
+		steps []step
+		left  time.Duration // of the grace
+	}{
+		"start":                      {[]step{{minute, 0, format}}, 4 * minute},
+		"start after the grace":      {[]step{{6 * minute, 0, format}}, 0},
+		"outage":                     {[]step{{minute, hour, format}}, 4 * minute},
+		"two outages":                {[]step{{minute, hour, format}, {minute, hour, format}}, 3 * minute},
+		"outage after the grace":     {[]step{{6 * minute, hour, format}}, 0},
+		"start beside an older node": {[]step{{6 * minute, 0, released}}, 5 * minute},
+		"upgrade after an outage":    {[]step{{0, hour, released}, {minute, 0, format}}, 4 * minute},
+	} {
+		r := newReplica("a")
+		written := x.steps[0].format
+		apply := func(later time.Duration, records ...record) {
+			h := r.next("a", later.Milliseconds())
+			h.format = written
+			r.apply(h, encodeRecords(records...))
+		}
+		apply(0, record{kind: kindClaim, serial: math.MaxInt64, claim: &store.ClaimRequest{ClientID: "s", Expiry: neverExpires}})
+		apply(0, record{kind: kindGoodbye})
+		for i, s := range x.steps {
+			written = s.format
+			for range s.runs / time.Second {
+				apply(time.Second)
+			}
+			r.apply(header{format: written, node: "b", incarnation: uint64(i + 1), number: 1, time: r.now + s.stands.Milliseconds()}, nil)
+			r.restart(t)
+		}
+		left := time.Duration(0)
+		for ; left < hour && r.queueOf(r.sessions["s"], sess.Offer{}).Attended(); left += time.Second {
+			apply(time.Second)
+		}
+		if left != x.left {
+			t.Errorf("%s: %v of the grace are left, want %v", name, left, x.left)
+		}
+	}
+}
