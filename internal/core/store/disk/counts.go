@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// counts holds a number for each stored message. The number 0 takes no memory, and any other number takes four bytes for
-// each 65,535.
+// counts holds a number for each stored message. The number 0 takes no memory, and any other number takes four bytes
+// for each 65,535.
 //
 // The key is the message's number divided by pageNumbers. The zero value is empty.
 type counts map[uint64]*countPage

@@ -162,7 +162,7 @@ func (st *state) recountExcess() {
 	}
 }
 
-// pauseGrace extends the grace of absent clients by the length of an outage that has just ended, because no client could
+// pauseGrace extends the grace of absent clients by the length of the latest outage, because no client could
 // return meanwhile. Outages add up until the log has run for a whole grace. A grace that was over stays over.
 func (st *state) pauseGrace(outage int64) {
 	if st.format < pauseFormat {
