@@ -31,8 +31,9 @@ func (f *sendOptions) dup() bool    { return f.flags&qos.Resend != 0 } // [MQTT-
 // returns false if the session has no connection, or if its client may not read the messages.
 func (w *worker) deliver(sub *route.Sub[*session], ids []uint32, m *publication, group uint32) (ok bool) {
 	f := sendOptions{copies: m.copies, kind: m.kind, subID: sub.ID, subIDs: several(ids), group: group}
-	f.bypass = m.bypass && group == 0 && w.viaStore(sub, m.msg)
 	f.qos, f.flags = sendsWith(sub, m.msg, group)
+	notStored := m.bypass || (m.oversized && f.qos > 0)
+	f.bypass = notStored && group == 0 && w.viaStore(sub, m.msg)
 	s := sub.To
 	s.mu.Lock()
 	if m.run == nil {
@@ -75,7 +76,7 @@ func (w *worker) deliverLocked(s *session, p *packet.Publish, f *sendOptions, ta
 		return false
 	}
 	before := w.counts.Out[packet.PUBLISH]
-	mayWait := s.io != nil && (s.held != nil || (f.qos == 0 && s.store != nil))
+	mayWait := s.io != nil && (s.held != nil || f.bypass || (f.qos == 0 && s.store != nil))
 	held := mayWait && w.hold(s, p, f, tail)
 	switch {
 	case held:

@@ -56,7 +56,7 @@ func (w *worker) hold(s *session, p *packet.Publish, f *sendOptions, tail uint64
 		w.beginMessage(p, expiry) // stopWaiting has used the encoder
 	}
 	state := heldSession{s}
-	if f.qos > 0 {
+	if f.qos > 0 && !f.bypass {
 		tail = 0
 	} else {
 		tail = min(tail, state.StoreTail())

@@ -2,7 +2,7 @@
 // publisher or later from the store, and a Queue holds a message back that would overtake an older message:
 //
 //   - A direct message with QoS 0 waits for older stored messages, as long as the client's window has room for them.
-//   - A message with QoS 0 that a full disk keeps out of the store waits for all stored messages.
+//   - A message that a full disk or its size keeps out of the store waits for all stored messages.
 //   - A stored message with QoS 0 waits for older messages with QoS 1 or 2 that are queued in memory.
 //   - After a SUBSCRIBE, new messages wait for the retained messages; see retained.go.
 //
@@ -48,7 +48,7 @@ type Direct[O any] struct {
 	// Bypass means that the message belongs in the store, which could not take it.
 	Bypass bool
 
-	// waitsForWindow keeps a message with QoS 0 behind older messages even while the window is full.
+	// waitsForWindow keeps a message behind older messages even while the window is full.
 	waitsForWindow bool
 }
 
@@ -100,6 +100,7 @@ func (q *Queue[O]) AddDirect(d Direct[O]) {
 		updatesRetained := q.forRetained && d.Msg.Retain()
 		d.waitsForWindow = d.Bypass || updatesRetained
 	} else {
+		d.waitsForWindow = d.Bypass
 		q.reliable++
 		q.reliableBytes += int(store.MessageSize(d.Msg))
 	}
@@ -131,7 +132,8 @@ func (q *Queue[O]) OfferStored(s Session, d *store.Delivery, now uint32) (isHeld
 	if d.QoS > 0 && d.Flags&qos.Shared != 0 { // another member of the group may have to take the message
 		return false
 	}
-	if !forRetained && len(q.stored) == 0 && !wouldOvertake(s, d) {
+	followsDirect := q.reliable > 0 && q.direct[0].Tail <= d.LSN
+	if !forRetained && !followsDirect && len(q.stored) == 0 && !wouldOvertake(s, d) {
 		return false
 	}
 	q.stored = append(q.stored, *d)
