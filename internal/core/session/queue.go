@@ -96,6 +96,9 @@ type Offer struct {
 	// one queue. A forward always counts as Absent.
 	MaxQueued int64
 	AllFull   bool // the result of Limits.AllFull
+	// EqualShare is not 0 if all queues together have used up their part of the memory. A queue may still hold this many
+	// bytes then.
+	EqualShare int64
 	// History is set for the forward that feeds the history. When full, its queue drops new messages and never refuses
 	// a publisher. It is exempt from the limits for all queues together.
 	History bool
@@ -196,7 +199,21 @@ func (l *Limits) Refuses(q Queue, o Offer) (refused, total bool) {
 	case l.noRoom(q, &o):
 		return true, false
 	}
-	return o.AllFull, o.AllFull
+	total = o.stopsAtTotal(q)
+	return total, total
+}
+
+// stopsAtTotal reports whether the limits for all queues keep a message out of q, under a policy other than DropOldest.
+// They normally spare connected clients. A lack of memory instead spares small queues, and clients that keep up.
+func (o *Offer) stopsAtTotal(q Queue) bool {
+	if !o.AllFull || o.EqualShare == 0 {
+		return o.AllFull && o.Absent
+	}
+	messages, bytes := q.Fill()
+	if !o.Absent && KeepsUp(messages, bytes, 0) {
+		return false
+	}
+	return int64(bytes)+int64(o.Size) > o.EqualShare
 }
 
 // Admit makes room for a message as the policy allows, and reports whether the queue takes it. It evicts only enough to
@@ -206,7 +223,7 @@ func (l *Limits) Admit(q Queue, o Offer) bool {
 	case o.Absent && l.MayRefuse(o.Kind): // it was not refused, but other messages may have been faster
 		return true
 	case l.Policy != DropOldest:
-		return !l.noRoom(q, &o) && !(o.Absent && o.AllFull)
+		return !l.noRoom(q, &o) && !o.stopsAtTotal(q)
 	case l.noRoom(q, &o):
 		if l.wouldDisplaceBurst(q, &o) {
 			return false

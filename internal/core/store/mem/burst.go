@@ -17,6 +17,18 @@ func (e *Engine) freeBurstRoom() session.Room {
 	return room.Without(e.excess())
 }
 
+// equalShare returns 0 while the queues and a message of the given size fit into a quarter of the memory. Otherwise it
+// divides a further eighth among the sessions. The caller holds no lock of a queue.
+func (e *Engine) equalShare(size int) int64 {
+	memory := int64(e.o.Memory)
+	if memory <= 0 || e.queuedBytes.Load()+int64(size) <= memory/4 {
+		return 0
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return max(memory/8/int64(len(e.sessions)+1), 1)
+}
+
 func (e *Engine) excess() session.Amount {
 	return session.Amount{Messages: e.excessMessages.Load(), Bytes: e.excessBytes.Load()}
 }

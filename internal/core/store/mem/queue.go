@@ -115,7 +115,11 @@ func (a *allQueues) DropOldest() bool {
 // hold any queue's lock.
 func (q *queue) offer(m *packet.Publish, kind session.Kind) session.Offer {
 	size := int(store.MessageSize(m))
-	return session.Offer{Size: size, Kind: kind, AllFull: q.e.o.Limits.AllFull((*allQueues)(q), size, kind)}
+	o := session.Offer{Size: size, Kind: kind, AllFull: q.e.o.Limits.AllFull((*allQueues)(q), size, kind)}
+	if o.AllFull {
+		o.EqualShare = q.e.equalShare(size)
+	}
+	return o
 }
 
 // describe returns o with the fields set that depend on this queue. The caller holds the lock.
