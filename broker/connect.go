@@ -60,6 +60,7 @@ type pendingConnect struct {
 	waitsForOwner bool                    // the registry has the connection in its waiting line
 	claimSent     bool                    // the store was asked for the session
 	claimAnswer   atomic.Pointer[openedSession]
+	reload        *pendingReload // see reloadMessages
 	oldSession    endProgress
 	willStored    bool
 	replaced      bool // a clean start has discarded a stored session with subscriptions

@@ -183,6 +183,9 @@ func (c *conn) goOnline(w *worker) error {
 			}
 		}
 	}
+	if err := c.reloadMessages(w, s); err != nil {
+		return err
+	}
 	answered := c.sharedClient().authorizerDone
 	if !c.reauthorizeSubscriptions(w, s, answered) || !c.authorizeResends(w, s, answered) || !c.keepWill(s) {
 		return transport.ErrPaused

@@ -93,6 +93,7 @@ func (c *conn) detach(w *worker, err error, waiter store.Completer) bool {
 // frees the memory that only a connection needs.
 func (b *Broker) startAway(s *session, now int64) {
 	s.awaySince.Store(uint32((now + 1e9 - 1) / 1e9))
+	b.unloadMessages(s)
 	s.dropIdleState()
 	b.schedule(s)
 }

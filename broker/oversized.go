@@ -90,22 +90,7 @@ func (w *worker) dropOversized(s *session) {
 	if !s.durable() || s.memory() <= budget.AlwaysStored {
 		return
 	}
-	isOversized := func(x *qos.Slot) bool {
-		return x.Flags&qos.Durable == 0 && x.Msg != nil && len(x.Msg.Bytes()) > budget.AlwaysStored
-	}
-	var released []uint16
-	for id, x := range s.out.Send.Unacked {
-		if !isOversized(x) {
-			continue
-		}
-		w.lose(x.Msg, DropTooLarge)
-		if id != 0 && x.QoS == 2 { // the client may have it, and needs a PUBREL before the identifier is used again
-			released = append(released, id)
-		}
-	}
-	for _, id := range released {
-		s.out.Send.Record(id, false)
-	}
-	s.out.Send.DropFunc(isOversized)
-	w.b.memoryQueues.update(s)
+	w.giveUp(s, DropTooLarge, func(x *qos.Slot) bool {
+		return x.Flags&qos.Durable == 0 && len(x.Msg.Bytes()) > budget.AlwaysStored
+	})
 }

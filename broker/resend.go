@@ -89,3 +89,23 @@ func (w *worker) sendPubrel(s *session, id uint16) {
 	s.io.Append(w.turn, release)
 	w.counts.Out[packet.PUBREL]++
 }
+
+// giveUp drops the selected messages from the memory of a session without a connection. The caller holds s.mu.
+func (w *worker) giveUp(s *session, why DropReason, selects func(*qos.Slot) bool) {
+	isLost := func(x *qos.Slot) bool { return x.Msg != nil && selects(x) }
+	var released []uint16
+	for id, x := range s.out.Send.Unacked {
+		if !isLost(x) {
+			continue
+		}
+		w.lose(x.Msg, why)
+		if id != 0 && x.QoS == 2 { // the client may have it, and needs a PUBREL before the identifier is used again
+			released = append(released, id)
+		}
+	}
+	for _, id := range released {
+		s.out.Send.Record(id, false)
+	}
+	s.out.Send.DropFunc(isLost)
+	w.b.memoryQueues.update(s)
+}

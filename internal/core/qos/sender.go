@@ -336,6 +336,17 @@ func (s *Sender) Restore(id uint16, x Slot) (ok bool) {
 	return true
 }
 
+// SetMessage replaces the message of a slot that Unacked has yielded with id.
+func (s *Sender) SetMessage(id uint16, x *Slot, m *packet.Publish) {
+	total := &s.Bytes
+	if id == 0 {
+		total = &s.QueueBytes
+	}
+	*total -= x.size()
+	x.Msg = m
+	*total += x.size()
+}
+
 // Unacked yields the messages in the window in the order of sending, and then the queued messages. For a queued
 // message, id is 0.
 func (s *Sender) Unacked(yield func(id uint16, x *Slot) bool) {

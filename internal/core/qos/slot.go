@@ -56,6 +56,8 @@ type Slot struct {
 	QoS    packet.QoS      // as granted: 1 or 2
 	Flags  uint8
 	State  State
+	// Unloaded means that Msg lacks the payload and the properties, which are in the store. The Sender ignores it.
+	Unloaded bool
 
 	topicLen uint16
 	topic    *byte // set by Summarize

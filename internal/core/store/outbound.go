@@ -1,6 +1,10 @@
 package store
 
-import "cmp"
+import (
+	"cmp"
+
+	"github.com/myelin-mqtt/myelin/packet"
+)
 
 // Outbound is a message in flight to a client. The store has recorded the message's packet identifier, so Session.Next
 // does not return the message again.
@@ -13,6 +17,13 @@ type Outbound struct {
 	PubrecSeen bool // the client has answered with PUBREC
 	// Delivery is the message. It is empty if PubrecSeen is set.
 	Delivery Delivery
+}
+
+// Reloader is a Session that keeps its messages on a disk until they are acknowledged.
+type Reloader interface {
+	// Reload reads messages again that Next has returned. It calls done with the messages by LSN, from any goroutine.
+	// A damaged message is left out. After an error, a later call may succeed.
+	Reload(lsns []uint64, done func(map[uint64]*packet.Publish, error))
 }
 
 // BySending compares messages by the order in which they were sent. They must be resent in the same order

@@ -177,6 +177,68 @@ func readMessage(from pebble.Reader, lsn uint64) (*packet.Publish, error) {
 	return m, cmp.Or(err, closer.Close())
 }
 
+// sharedReads lets sessions share one copy of a message. It forgets its messages when they exceed limit bytes.
+type sharedReads struct {
+	db           pebble.Reader
+	messages     map[uint64]*packet.Publish
+	bytes, limit int64
+}
+
+func (r *sharedReads) read(lsn uint64) (*packet.Publish, error) {
+	if m := r.messages[lsn]; m != nil {
+		return m, nil
+	}
+	m, err := readMessage(r.db, lsn)
+	if err != nil {
+		return nil, err
+	}
+	if r.messages == nil || r.bytes > r.limit {
+		r.messages = map[uint64]*packet.Publish{}
+		r.bytes = 0
+	}
+	r.messages[lsn] = m
+	r.bytes += int64(len(m.Bytes()))
+	return m, nil
+}
+
+// Reload implements store.Reloader.
+func (q *queue) Reload(lsns []uint64, done func(map[uint64]*packet.Publish, error)) {
+	e := q.e
+	e.mu.Lock()
+	if e.closing {
+		e.mu.Unlock()
+		done(nil, ErrClosed)
+		return
+	}
+	defer e.mu.Unlock()
+	messages := make(map[uint64]*packet.Publish, len(lsns))
+	var missing []uint64
+	for _, lsn := range lsns {
+		if m := e.inMemory(lsn); m != nil {
+			messages[lsn] = m
+		} else {
+			missing = append(missing, lsn)
+		}
+	}
+	e.users.Go(func() { done(messages, q.readInto(messages, missing)) })
+}
+
+// readInto reads messages from the disk, and logs the damaged ones.
+func (q *queue) readInto(messages map[uint64]*packet.Publish, lsns []uint64) error {
+	for _, lsn := range lsns {
+		m, err := readMessage(q.e.db, lsn)
+		switch {
+		case err == nil:
+			messages[lsn] = m
+		case isTemporary(err):
+			return err
+		default:
+			q.logUnreadable(lsn, err)
+		}
+	}
+	return nil
+}
+
 // Oldest implements store.Peeker.
 func (e *Engine) Oldest(clientID string) *packet.Publish {
 	e.mu.Lock()
@@ -219,8 +281,12 @@ func (q *queue) readAndUnlock(lsn uint64) *packet.Publish {
 
 // unreadable reports that a queued message cannot be read from the disk.
 func (q *queue) unreadable(lsn uint64, err error) {
-	q.e.log.Error("a queued message cannot be read", "client", q.ClientID(),
-		"key", fmt.Sprintf("%x", messageKey(lsn, kindMessage)), "err", damaged(err, q.e.o.Dir))
+	q.logUnreadable(lsn, err)
 	q.e.dropped.Add(1)
 	q.e.o.OnDrop(q.ClientID(), nil, store.Unreadable)
+}
+
+func (q *queue) logUnreadable(lsn uint64, err error) {
+	q.e.log.Error("a queued message cannot be read", "client", q.ClientID(),
+		"key", fmt.Sprintf("%x", messageKey(lsn, kindMessage)), "err", damaged(err, q.e.o.Dir))
 }

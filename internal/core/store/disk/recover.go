@@ -370,7 +370,7 @@ func (e *Engine) Recover(yield func(*store.StoredSession) bool) error {
 	it.First()
 	subs := subscriptions{e: e, it: it}
 	now := e.o.Clock.Now() / 1e9
-	inFlight := map[uint64]*packet.Publish{}
+	inFlight := &sharedReads{db: e.db, limit: e.o.Memory.Share(readAhead)}
 	st := new(store.StoredSession)
 	for _, q := range all {
 		unreadable, err := q.fillStored(st, now, inFlight)
@@ -484,9 +484,8 @@ func parseSub(key, v []byte) (s store.Sub, err error) {
 }
 
 // fillStored sets st to the session that Recover yields. A session that was connected during a crash
-// is marked as disconnected. The map inFlight caches in-flight messages by LSN, so that sessions share one copy. The
-// caller must report the messages that could not be read.
-func (q *queue) fillStored(st *store.StoredSession, now int64, inFlight map[uint64]*packet.Publish) (unreadable []fetched, _ error) {
+// is marked as disconnected. The caller must report the messages that could not be read.
+func (q *queue) fillStored(st *store.StoredSession, now int64, inFlight *sharedReads) (unreadable []fetched, _ error) {
 	e := q.e
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -512,13 +511,10 @@ func (q *queue) fillStored(st *store.StoredSession, now int64, inFlight map[uint
 			st.Out = append(st.Out, o)
 			continue
 		}
-		var err error
-		if inFlight[o.LSN] == nil {
-			inFlight[o.LSN], err = readMessage(e.db, o.LSN)
-		}
+		m, err := inFlight.read(o.LSN)
 		switch {
 		case err == nil:
-			o.Delivery = q.w.handedOut[k].delivery(inFlight[o.LSN])
+			o.Delivery = q.w.handedOut[k].delivery(m)
 			st.HasShared = st.HasShared || o.Delivery.Flags&store.Shared != 0
 			st.Out = append(st.Out, o)
 		case !pebble.IsCorruptionError(err):
