@@ -62,6 +62,16 @@ func (c *Cluster) Truncated() uint64 {
 	return c.truncated
 }
 
+// Memory returns the bytes that the blocks of the log take. Truncated blocks stay in memory.
+func (c *Cluster) Memory() (bytes int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, block := range c.blocks {
+		bytes += int64(cap(block))
+	}
+	return bytes
+}
+
 // Join adds a node, or replaces the one with this name.
 func (c *Cluster) Join(name string) *Node {
 	n := &Node{c: c, name: name, severed: map[string]bool{}}

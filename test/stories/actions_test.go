@@ -5,6 +5,7 @@ package stories
 import (
 	"cmp"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
@@ -75,6 +76,17 @@ func (p *player) catchUp(c *client) {
 }
 
 func (p *player) connect(c *client, w words) {
+	l, k, r := p.dial(c, w)
+	p.step(func() {
+		p.model.connect(l, k, r)
+		if !l.closed && !r.code.Failed() {
+			c.link = l
+		}
+	})
+}
+
+// dial opens a connection, and sends the CONNECT.
+func (p *player) dial(c *client, w words) (*link, *packet.Connect, *request) {
 	l := &link{client: c, node: max(w.number("node")-1, 0) % len(p.nodes), version: packet.V5}
 	k := packet.Connect{ClientID: c.id, CleanStart: w.has("clean"), SessionExpiry: uint32(w.number("keep"))}
 	k.ReceiveMax = uint16(w.number("window"))
@@ -92,16 +104,12 @@ func (p *player) connect(c *client, w words) {
 			k.Will.Delay = uint32(w.number("delay"))
 		}
 	}
-	k.Version, l.socket = l.version, p.nodes[l.node].listener.dial()
+	k.Version = l.version
+	l.socket = p.nodes[l.node].listener.dial(len(p.buffer) / 2)
 	l.send(&k)
 	p.links = append(p.links, l)
 	c.last = w
-	p.step(func() {
-		p.model.connect(l, &k, r)
-		if !l.closed && !r.code.Failed() {
-			c.link = l
-		}
-	})
+	return l, &k, r
 }
 
 func (p *player) leave(l *link, w words) {
@@ -231,7 +239,17 @@ func (p *player) newMessage(l *link, topic string, w words) *message {
 func (m *message) encode() packet.Message {
 	x := packet.Message{Topic: m.topic, QoS: m.qos, Retain: m.retain, Expiry: uint32(m.expiry), HasExpiry: m.expiry > 0}
 	if m.name != "empty" {
-		x.Payload = fmt.Appendf(nil, "%-*s", m.size, m.name)
+		x.Payload = padded(m.name, m.size)
 	}
 	return x
+}
+
+// padded returns a name, followed by a space and by bytes that no store can compress.
+func padded(name string, size int) []byte {
+	payload := make([]byte, max(size, len(name)))
+	n := copy(payload, name+" ")
+	var seed [32]byte
+	copy(seed[:], name)
+	must(rand.NewChaCha8(seed).Read(payload[n:]))
+	return payload
 }

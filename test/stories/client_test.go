@@ -13,15 +13,16 @@ import (
 
 // event is something that the model learns after the requests of a line, in the order in which it happened.
 type event struct {
-	kind        eventKind
-	at          time.Time
-	client      string
-	topic, name string // of the message; name is "" if the broker does not tell it
-	why         broker.DropReason
-	link        *link
-	publish     *packet.Publish
-	ack         packet.Ack
-	behind      int // the acknowledgements before it in its write
+	kind          eventKind
+	at            time.Time
+	client        string
+	topic, name   string // of the message; name is "" if the broker does not tell it
+	why           broker.DropReason
+	link          *link
+	publish       *packet.Publish // nil with scarce room, where it would count as memory of the broker
+	dup, retained bool
+	ack           packet.Ack
+	behind        int // the acknowledgements before it in its write
 }
 
 type eventKind int
@@ -126,7 +127,7 @@ func (l *link) exchange(buffer []byte, record func(event)) (moved bool) {
 		n, err := l.socket.offer(l.out)
 		l.out = l.out[n:]
 		moved = n > 0
-		if err != nil {
+		if err != nil || len(l.out) == 0 {
 			l.out = nil
 		}
 	}
@@ -142,6 +143,9 @@ func (l *link) exchange(buffer []byte, record func(event)) (moved bool) {
 		}
 		l.in = l.in[size:]
 		l.handle(p, record)
+	}
+	if len(l.in) == 0 || ended { // a large buffer would count as memory of the broker
+		l.in = nil
 	}
 	if ended {
 		l.close()
@@ -183,7 +187,7 @@ func (l *link) handle(p packet.Packet, record func(event)) {
 	case *packet.Unsuback:
 		l.answer(p.ID, packet.Success)
 	case *packet.Publish:
-		record(event{kind: received, link: l, publish: p, topic: string(p.Topic()), name: nameOf(p)})
+		record(event{kind: received, link: l, publish: p, topic: string(p.Topic()), name: nameOf(p), dup: p.Dup(), retained: p.Retain()})
 		if p.QoS() > 0 {
 			l.owed = append(l.owed, packet.Ack{Kind: []packet.Type{1: packet.PUBACK, 2: packet.PUBREC}[p.QoS()], ID: p.ID})
 		}

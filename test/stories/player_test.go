@@ -11,8 +11,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // player tells a story to a site, and tells the model what happens.
@@ -33,32 +31,50 @@ type player struct {
 
 // play returns the first failure of a story, or nil.
 func play(t *testing.T, on shape, s story) *failure {
+	if s.isScarce() {
+		return playScarce(t, on, s)
+	}
 	return playAndWatch(t, on, s, func(event, time.Duration) {})
 }
 
 // playAndWatch is play, and calls watch for each event.
 func playAndWatch(t *testing.T, on shape, s story, watch func(e event, sinceLine time.Duration)) (f *failure) {
 	synctest.Test(t, func(*testing.T) {
-		time.Sleep(time.Until(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC))) // the broker distrusts a clock before 2026
-		p := &player{clients: map[string]*client{}, old: map[string]bool{}, buffer: make([]byte, 8<<10), watch: watch}
-		p.shape, p.settings, p.dropped = on, s.settings(), p.record
-		p.rules = &rules{filter: p.settings.has("filter"), denied: map[rule]bool{}}
-		p.model = newModel(on, p.settings, p.rules)
-		for _, line := range s {
-			if id, parts := parse(line); parts[0].has("v3") {
-				p.old[id] = true
-			}
-		}
-		p.open()
+		p := newPlayer(on, s)
+		p.watch = watch
+		p.open(newMemoryVolume)
 		p.tell(s...)
 		p.finish()
-		for _, l := range p.links {
-			l.close()
-		}
-		p.close()
-		f = p.model.failure
+		f = p.end()
 	})
 	return f
+}
+
+// newPlayer must be called in a bubble.
+func newPlayer(on shape, s story) *player {
+	time.Sleep(time.Until(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC))) // the broker distrusts a clock before 2026
+	p := &player{clients: map[string]*client{}, old: map[string]bool{}, buffer: make([]byte, 8<<10)}
+	p.shape = on
+	p.settings = s.settings()
+	p.dropped = p.record
+	p.watch = func(event, time.Duration) {}
+	p.rules = &rules{filter: p.settings.has("filter"), denied: map[rule]bool{}}
+	p.model = newModel(on, p.settings, p.rules)
+	for _, line := range s {
+		if id, parts := parse(line); parts[0].has("v3") {
+			p.old[id] = true
+		}
+	}
+	return p
+}
+
+// end stops the clients and the nodes, and returns the first failure.
+func (p *player) end() *failure {
+	for _, l := range p.links {
+		l.close()
+	}
+	p.close()
+	return p.model.failure
 }
 
 func (p *player) tell(lines ...string) {
@@ -66,22 +82,28 @@ func (p *player) tell(lines ...string) {
 		if p.model.failure != nil {
 			return
 		}
-		p.model.line = line
-		p.mu.Lock()
-		p.lineAt = time.Now()
-		p.mu.Unlock()
-		if *transcript {
-			tell("%s", line)
-		}
-		if id, parts := parse(line); id == "" {
+		if c, parts := p.begin(line); c == nil {
 			p.operate(parts[0])
 		} else {
-			if p.clients[id] == nil {
-				p.clients[id] = &client{id: id, last: words{"connect"}}
-			}
-			p.act(p.clients[id], parts)
+			p.act(c, parts)
 		}
 	}
+}
+
+// begin makes a line the current one. It returns the client of the line, or nil, and the parts of the line.
+func (p *player) begin(line string) (*client, []words) {
+	p.model.line = line
+	p.mu.Lock()
+	p.lineAt = time.Now()
+	p.mu.Unlock()
+	if *transcript {
+		tell("%s", line)
+	}
+	id, parts := parse(line)
+	if id != "" && p.clients[id] == nil {
+		p.clients[id] = &client{id: id, last: words{"connect"}}
+	}
+	return p.clients[id], parts
 }
 
 // finish lets all clients collect what waits for them, and a new one the retained messages.
@@ -105,6 +127,10 @@ func (p *player) finish() {
 		p.tell("wait 6") // the stores look for expired messages every five seconds
 	}
 	p.model.finish()
+	p.checkCounters()
+}
+
+func (p *player) checkCounters() {
 	for _, n := range p.nodes {
 		if missing := n.uncounted(); missing > 0 {
 			p.model.fail("not counted", "the counters lack %d drops", missing)
@@ -114,6 +140,9 @@ func (p *player) finish() {
 
 func (p *player) record(e event) {
 	e.at = time.Now()
+	if p.scarce != nil {
+		e.publish = nil
+	}
 	if *transcript && e.kind == dropped {
 		tell("\tdropped for %q: %s %s, %v", e.client, e.name, e.topic, e.why)
 	}
@@ -137,11 +166,15 @@ func (p *player) step(explain func()) {
 	for d := p.model.uncertainFor(); d > 0; d = p.model.uncertainFor() {
 		p.pass(d)
 	}
+	p.model.account(p.takeEvents())
+}
+
+func (p *player) takeEvents() []event {
 	p.mu.Lock()
+	defer p.mu.Unlock()
 	events := p.events
 	p.events = nil
-	p.mu.Unlock()
-	p.model.account(events)
+	return events
 }
 
 // pass lets time pass, in which the clients continue to read.
@@ -212,20 +245,21 @@ func (p *player) operate(w words) {
 			p.step(func() { p.model.diskFull = p.full.Load() })
 		}
 	case "restart", "kill":
-		p.restart(w)
+		cut := p.restart(w)
+		p.step(func() { p.model.restart(cut, w[0] == "kill") })
 	}
 }
 
-func (p *player) restart(w words) {
+// restart stops or kills nodes, and starts them again. It returns the connections that have ended.
+func (p *player) restart(w words) (cut []*link) {
 	one := p.shape == inCluster && w.number("node") > 0
 	hit := func(i int) bool { return !one || i == w.number("node")-1 }
-	var cut []*link
 	for _, l := range p.links {
 		if l.deaf = hit(l.node); l.deaf {
 			cut = append(cut, l)
 		}
 	}
-	files := map[int]*vfs.MemFS{}
+	files := map[int]volume{}
 	for i, n := range p.nodes {
 		switch {
 		case !hit(i):
@@ -248,7 +282,7 @@ func (p *player) restart(w words) {
 			p.start(i, files[i])
 		}
 	}
-	p.step(func() { p.model.restart(cut, w[0] == "kill") })
+	return cut
 }
 
 // stop shuts a node down while its clients read the rest.

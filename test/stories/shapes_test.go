@@ -6,15 +6,12 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"os"
 	"reflect"
 	"sync"
 	"sync/atomic"
 	"testing/synctest"
 	"time"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/hidden"
@@ -43,6 +40,7 @@ type site struct {
 	log      *simulated.Cluster
 	nodes    []*node
 	full     atomic.Bool
+	scarce   *scarcity // nil: disk and memory have no limits
 	serving  sync.WaitGroup
 }
 
@@ -50,7 +48,7 @@ type site struct {
 type node struct {
 	*broker.Broker
 	listener *listener
-	files    *vfs.MemFS
+	files    volume
 	network  *simulated.Node
 	engine   *replicated.Engine
 	stop     context.CancelFunc
@@ -60,13 +58,13 @@ type node struct {
 	drops    atomic.Uint64 // those that it has reported
 }
 
-func (s *site) open() {
+func (s *site) open(newVolume func() volume) {
 	s.nodes = make([]*node, 1)
 	if s.shape == inCluster {
 		s.nodes, s.log = make([]*node, 3), simulated.New("log")
 	}
 	for i := range s.nodes {
-		s.start(i, vfs.NewCrashableMem())
+		s.start(i, newVolume())
 	}
 }
 
@@ -91,13 +89,23 @@ func (s *site) options() broker.Options {
 			"random": broker.Random, "sticky": broker.Sticky, "least_inflight": broker.LeastInflight,
 		}[set.text("shared")],
 	}
+	if s.scarce != nil {
+		o.MaxMemory = scarceMemory
+		setForTest(&o, "memoryInUse", s.scarce.memoryInUse)
+	}
 	if *transcript {
 		o.Logger = slog.New(slog.NewTextHandler(os.Stdout, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	}
 	return o
 }
 
-func (s *site) start(i int, files *vfs.MemFS) {
+// setForTest sets an option that is for tests, and so not exported.
+func setForTest[T any](o *broker.Options, name string, value T) {
+	field := reflect.ValueOf(o).Elem().FieldByName(name)
+	reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).Elem().Set(reflect.ValueOf(value))
+}
+
+func (s *site) start(i int, files volume) {
 	n := &node{files: files, listener: &listener{arrivals: make(chan *socket), closed: make(chan struct{})}}
 	o := s.options()
 	o.Listeners = []broker.Listener{{URL: "tcp://story:1883", Open: n.listener}}
@@ -123,7 +131,7 @@ func (s *site) start(i int, files *vfs.MemFS) {
 				if x.Message != nil {
 					e.topic, e.name = string(x.Message.Topic()), nameOf(x.Message)
 				}
-				if s.shape == inCluster && e.name == "empty" { // its payload may be only on the disk
+				if s.shape != inMemory && e.name == "empty" { // its payload may be only on the disk
 					e.name = ""
 				}
 				report(e)
@@ -141,8 +149,10 @@ func (s *site) newBroker(n *node, name string, o broker.Options) *broker.Broker 
 	case inCluster:
 		n.network = s.log.Join(name)
 		hidden.Get(&o).OpenCluster = func(b store.Node) (store.Cluster, error) {
-			state := replicated.Options{Node: b, Dir: "data", FS: n.files, Logger: o.Logger}
-			if name != "node1" { // they read each saved message from the disk
+			state := replicated.Options{Node: b, Dir: n.files.dir(), FS: n.files, Logger: o.Logger}
+			if s.scarce != nil {
+				state.MinFree = s.scarce.minFree()
+			} else if name != "node1" { // they read each saved message from the disk
 				state.CacheBytes = 1
 			}
 			n.engine = must(replicated.Open(context.Background(), follower{n.network, &n.applying}, state))
@@ -151,14 +161,16 @@ func (s *site) newBroker(n *node, name string, o broker.Options) *broker.Broker 
 		return must(broker.New(o))
 	case onDisk:
 		// Without the file clock, the wall clock of the bubble tells how long the broker was off, and not the real one.
-		_ = n.files.Remove("data/clock")
-		o.DataDir = "data"
-		hook := reflect.ValueOf(&o).Elem().FieldByName("tuneDisk") // it is for tests, and so not exported
-		*(*func(*disk.Options))(hook.Addr().UnsafePointer()) = func(d *disk.Options) {
-			d.FS = gauge{n.files, &s.full}
-			d.ReserveBytes = -1
-			d.MemTableBytes = 256 << 10
-		}
+		_ = n.files.Remove(n.files.dir() + "/clock")
+		o.DataDir = n.files.dir()
+		setForTest(&o, "tuneDisk", func(d *disk.Options) {
+			d.FS = n.files
+			if s.scarce == nil {
+				d.FS = gauge{n.files, &s.full}
+				d.ReserveBytes = -1
+				d.MemTableBytes = 256 << 10
+			}
+		})
 	}
 	return must(broker.New(o))
 }
@@ -187,12 +199,12 @@ func (s *site) level() bool {
 }
 
 // kill ends a node, and returns what it had synced to its disk. Nothing that it does from now on has an effect.
-func (n *node) kill() *vfs.MemFS {
+func (n *node) kill() volume {
 	n.killed.Store(true)
 	if n.network != nil {
 		n.network.Cut(true)
 	}
-	left := n.files.CrashClone(vfs.CrashCloneCfg{RNG: rand.New(rand.NewPCG(0, 0))})
+	left := n.files.afterCrash()
 	n.stop()
 	return left
 }
@@ -219,21 +231,6 @@ func (f follower) Follow(ctx context.Context, after uint64, apply func(uint64, [
 		defer f.applying.Store(false)
 		return apply(position, block)
 	})
-}
-
-// gauge is a file system that reports less than disk.min_free while full is set.
-type gauge struct {
-	vfs.FS
-	full *atomic.Bool
-}
-
-// GetDiskUsage implements vfs.FS.
-func (g gauge) GetDiskUsage(string) (vfs.DiskUsage, error) {
-	const size = 1 << 30
-	if g.full.Load() {
-		return vfs.DiskUsage{TotalBytes: size, AvailBytes: 40 << 20, UsedBytes: size - 40<<20}, nil
-	}
-	return vfs.DiskUsage{TotalBytes: size, AvailBytes: size}, nil
 }
 
 // rules are access rules that allow everything except what a story has denied. They implement broker.ReadFilter.

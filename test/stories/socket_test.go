@@ -25,7 +25,7 @@ type socket struct {
 	users    int // the calls that use fd; the last one closes it
 }
 
-func socketPair() (a, b *socket) {
+func socketPair(buffer int) (a, b *socket) {
 	fds := must(syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM, 0))
 	changed := sync.NewCond(new(sync.Mutex))
 	a = &socket{fd: fds[0], changed: changed}
@@ -33,7 +33,7 @@ func socketPair() (a, b *socket) {
 	a.peer, b.peer = b, a
 	check(syscall.SetNonblock(a.fd, true))
 	check(syscall.SetNonblock(b.fd, true))
-	check(syscall.SetsockoptInt(b.fd, syscall.SOL_SOCKET, syscall.SO_SNDBUF, 4096)) // a large message has to wait
+	check(syscall.SetsockoptInt(b.fd, syscall.SOL_SOCKET, syscall.SO_SNDBUF, buffer)) // a large message has to wait
 	return a, b
 }
 
@@ -172,8 +172,9 @@ type listener struct {
 	once     sync.Once
 }
 
-func (l *listener) dial() *socket {
-	client, server := socketPair()
+// dial returns a new connection. buffer is the size of the send buffer of the broker.
+func (l *listener) dial(buffer int) *socket {
+	client, server := socketPair(buffer)
 	l.arrivals <- server
 	return client
 }

@@ -60,6 +60,9 @@ func TestFiles(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
+				if s.isScarce() {
+					need.NoRace(t)
+				}
 				if f := play(t, on, s); f != nil {
 					t.Errorf("%s\n%s", f.kind, f.text)
 				}
@@ -97,17 +100,25 @@ type finding struct {
 	shortest story
 }
 
-func TestRandom(t *testing.T) {
+func TestRandom(t *testing.T) { tellRandom(t, generate, fixedSet) }
+
+func TestScarce(t *testing.T) {
+	need.NoRace(t)
+	tellRandom(t, generateScarce, map[shape]int{inMemory: 4, onDisk: 4, inCluster: 2})
+}
+
+// tellRandom plays invented stories. fixed is their number on each shape, unless a flag sets it.
+func tellRandom(t *testing.T, invent func(seed uint64) story, fixed map[shape]int) {
 	eachShape(t, func(t *testing.T, on shape) {
 		found := map[string]*finding{}
 		told := 0
 		failed := 0
 		began := time.Now()
-		for seed := *firstSeed; more(on, told, began) && (*summary || failed == 0); seed++ {
+		for seed := *firstSeed; more(fixed[on], told, began) && (*summary || failed == 0); seed++ {
 			// If the broker panics, the label in the stack trace tells the seed.
 			pprof.Do(t.Context(), pprof.Labels("seed", fmt.Sprint(seed)), func(context.Context) {
 				told++
-				if !examine(t, on, seed, found) {
+				if !examine(t, on, seed, invent(seed), found) {
 					failed++
 				}
 			})
@@ -121,21 +132,20 @@ func TestRandom(t *testing.T) {
 	})
 }
 
-func more(on shape, told int, began time.Time) bool {
+func more(fixed, told int, began time.Time) bool {
 	switch {
 	case *duration > 0:
 		return time.Since(began) < *duration
 	case *count > 0:
 		return told < *count
 	case need.Race:
-		return told < fixedSet[on]
+		return told < fixed
 	}
-	return told < need.Sample(fixedSet[on]) // not in TestMain, where the cache of results does not see the variable CI
+	return told < need.Sample(fixed) // not in TestMain, where the cache of results does not see the variable CI
 }
 
 // examine plays a random story, and reports whether it holds. It shrinks the first few failures of each kind.
-func examine(t *testing.T, on shape, seed uint64, found map[string]*finding) bool {
-	s := generate(seed)
+func examine(t *testing.T, on shape, seed uint64, s story, found map[string]*finding) bool {
 	got := play(t, on, s)
 	if got == nil {
 		return true

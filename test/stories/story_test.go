@@ -14,6 +14,7 @@ import (
 //	set queue=2 policy=refuse qos0 shared=sticky outbound=8000 filter    settings; filter is `subscribe: filter`
 //	set bytes=12000 rate=10                                              queue.max_bytes; queue.min_rate, which is otherwise off
 //	set unobserved                                                       without an observer, for which the broker keeps more
+//	set disk=128                                                         128 MiB of disk and 64 MiB of memory; see scarce_test.go
 //	a connect v3 keep=3 clean window=1 node=2                            keep is the session expiry, window the Receive Maximum
 //	a connect will=t qos=1 retain delay=3
 //	a sub t qos=1 nolocal rap rh=1                                       rap is Retain As Published, rh Retain Handling
@@ -44,7 +45,7 @@ func (s story) String() string { return strings.Join(s, "\n") }
 type words []string
 
 var vocabulary = strings.Fields(`queue bytes rate policy qos0 shared outbound filter unobserved v3 keep clean window node will qos retain
-	delay nolocal rap rh amid expiry size times empty one late down`)
+	delay nolocal rap rh amid expiry size times empty one late down disk`)
 
 // operands is the number of words between each verb and its options.
 var operands = map[string]int{
@@ -128,6 +129,8 @@ func (s story) settings() words {
 	}
 	return all
 }
+
+func (s story) isScarce() bool { return s.settings().number("disk") > 0 }
 
 // shrink returns a story from which no line, packet or option can be removed without making fails false.
 func shrink(s story, fails func(story) bool) story {
