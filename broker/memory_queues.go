@@ -33,13 +33,15 @@ type memoryQueues struct {
 	clients     map[*slowClient]bool
 	byName      map[string]*slowClient
 	clientCount atomic.Int32 // len(clients)
+	stalled     atomic.Int32 // the clients that were stalled at the last review
 }
 
 // slowClient tracks a session that has a backlog in memory. The lock of the session guards its fields.
 type slowClient struct {
-	s     *session
-	bytes int64 // this session's part of memoryQueues.used
-	lags  bool  // publishers no longer wait for this client
+	s       *session
+	bytes   int64 // this session's part of memoryQueues.used
+	stalled bool  // it had made no progress for evictAfter at the last review
+	lags    bool  // publishers no longer wait for this client
 
 	overflowed bool    // its queue has dropped a message for lack of room
 	properties float32 // the average bytes of the properties of its queued messages
@@ -86,9 +88,20 @@ func (h *memoryQueues) share(s *session) int {
 // leaves one share for the next client that falls behind.
 func (h *memoryQueues) equalShare() int64 { return h.room.Load() / int64(h.clientCount.Load()+1) }
 
+// assuredShare returns the memory that a session may hold whatever the others hold. That is an equal share. The clients
+// that are not stalled divide at least a quarter of the limit, so a crowd of stalled clients leaves them room for a
+// short burst. The caller holds s.mu.
+func (h *memoryQueues) assuredShare(s *session) int64 {
+	if s.slow != nil && s.slow.stalled {
+		return h.equalShare()
+	}
+	moving := max(h.clientCount.Load()-h.stalled.Load(), 1)
+	return max(h.equalShare(), h.room.Load()/4/int64(moving))
+}
+
 // fit returns the limits of a session's queue in memory, lowered so that other sessions have room too. Topics and
-// payloads may take half of the session's share, or more while the session holds less than an equal share. The caller
-// holds s.mu.
+// payloads may take half of the session's share, or more while the session holds less than its assured share. The
+// caller holds s.mu.
 func (h *memoryQueues) fit(o *Options, s *session) sess.Limits {
 	l := s.queueLimits(o)
 	if o.Queue.TotalBytes == 0 {
@@ -104,7 +117,7 @@ func (h *memoryQueues) fit(o *Options, s *session) sess.Limits {
 	if share == 0 {
 		return l
 	}
-	unused := int(min(h.equalShare()-s.memory(), math.MaxInt/2))
+	unused := int(min(h.assuredShare(s)-s.memory(), math.MaxInt/2))
 	messages := max(share/4/s.queuedCost(), send.Queued()+unused/s.queuedCost())
 	bytes := max(share/2, send.QueueBytes+unused)
 	return l.Lower(messages, bytes)

@@ -64,11 +64,17 @@ func (w *worker) reviewSlowClients() []reviewedClient {
 	tracked := slices.Collect(maps.Keys(h.clients))
 	h.mu.Unlock()
 	all := make([]reviewedClient, 0, len(tracked))
+	stalled := int32(0)
 	for _, x := range tracked {
-		if reviewed, ok := w.reviewSlowClient(x); ok {
+		reviewed, ok := w.reviewSlowClient(x)
+		if ok {
 			all = append(all, reviewed)
 		}
+		if reviewed.idle >= evictAfter {
+			stalled++
+		}
 	}
+	h.stalled.Store(stalled)
 	slices.SortFunc(all, func(x, y reviewedClient) int {
 		return cmp.Or(cmp.Compare(y.idle, x.idle), cmp.Compare(y.memory, x.memory))
 	})
@@ -92,6 +98,7 @@ func (w *worker) reviewSlowClient(x *slowClient) (_ reviewedClient, ok bool) {
 		x.moved.Store(now)
 	}
 	idle := time.Duration(x.idleFor(now))
+	x.stalled = idle >= evictAfter
 	x.lags = idle >= 2*pace.Period || w.b.pacing.Lags(s.ClientID()) || (s.member && w.groupLags(s))
 	h.update(s)
 	return reviewedClient{slowClient: x, memory: s.memory(), idle: idle, connected: s.io != nil}, true
@@ -141,7 +148,7 @@ func (w *worker) mustShrink(x *slowClient, overdrawn bool) bool {
 	if n <= 1 || s.oldestIsStored() {
 		return false
 	}
-	if overdrawn && s.memory() > max(h.equalShare(), minShare) {
+	if overdrawn && s.memory() > max(h.assuredShare(s), minShare) {
 		return true
 	}
 	fit := h.fit(w.opts, s)

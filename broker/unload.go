@@ -9,8 +9,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// The unacknowledged messages of an absent client are on the disk, so their payloads leave the memory. The session keeps
-// their topics and packet identifiers. The store reads the messages again before the client's next CONNACK.
+// The unacknowledged messages of an absent client are on the disk, so their payloads leave the memory. The session
+// keeps their topics and packet identifiers. The store reads the messages again before the client's next CONNACK.
 
 // smallestUnloaded is the size of the smallest packet that is worth unloading.
 const smallestUnloaded = 256
@@ -39,8 +39,8 @@ func (b *Broker) unloadMessages(s *session) {
 	b.memoryQueues.update(s)
 }
 
-// canUnload reports whether the payload of a slot is large, is in the store, and is not needed until the client returns.
-// Another member of a group may need a shared message. A retained message may differ from the stored one; see
+// canUnload reports whether the payload of a slot is large, is in the store, and is not needed until the client
+// returns. Another member of a group may need a shared message. A retained message may differ from the stored one; see
 // held.Queue.SendsFirst.
 func canUnload(x *qos.Slot) bool {
 	if x.Msg == nil || x.Unloaded || len(x.Msg.Bytes()) < smallestUnloaded {

@@ -6,6 +6,7 @@
 //	go test ./test/stories -run Random -stories 10000 -shape disk -seed 500
 //	go test ./test/stories -run Random -stories 1000 -summary  failures by kind, with the shortest story of each
 //	go test ./test/stories -run Files/disk/NAME -transcript    all that happens in testdata/NAME.story
+//	go test ./test/stories -run Scarce -for 1m                 stories with a small disk and 64 MiB; see scarce_test.go
 //	make stories                                               new stories for hours
 //
 // A story that fails is shrunk and printed. Save it in testdata when you mend the fault. story_test.go explains the

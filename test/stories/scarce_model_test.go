@@ -14,7 +14,8 @@ import (
 
 // backlogs is the model for scarce room. It has these rules:
 //
-//   - A client that reads gets every accepted message, in order, and keeps its connection.
+//   - A client that reads gets every accepted message, in order, and keeps its connection. Only a burst that
+//     waits in memory must fit into a share, which does not depend on clients that have long been stalled.
 //   - A client that hangs keeps its messages and its connection while it holds less than an equal share of the memory.
 //   - A queue on the disk loses nothing below its own limits, even if the broker disconnects the client.
 //   - Every other loss of a message with QoS 1 or 2 is counted.
@@ -36,9 +37,10 @@ type reader struct {
 	*client
 	subscription words
 	durable      bool
-	exists       bool // its session
-	connected    bool // as far as the client knows
-	behind       bool // it was absent or did not read when the broker was last at rest
+	exists       bool      // its session
+	connected    bool      // as far as the client knows
+	behind       bool      // it was absent or did not read when the broker was last at rest
+	active       time.Time // when it last connected, or a message for it was published
 
 	// These fields cover the time since the client last had everything.
 	backlog []*message     // the messages that it is entitled to
@@ -82,6 +84,7 @@ func (b *backlogs) connect(c *client, present bool) words {
 		b.fail("wrong Session Present", "%s gets %v", c.id, present)
 	}
 	r.connected = true
+	r.active = time.Now()
 	if present {
 		return nil
 	}
@@ -118,6 +121,7 @@ func (b *backlogs) publish(q *request, room int64) {
 		if !r.exists || !topic.Match(r.subscription[1], m.topic) {
 			continue
 		}
+		r.active = time.Now()
 		r.bytes += m.bytes() + memoryOverhead
 		if r.reads() || (m.qos > 0 && r.subscription.number("qos") > 0) {
 			r.backlog = append(r.backlog, m)
@@ -194,12 +198,22 @@ func (b *backlogs) checkComplete(r *reader) {
 
 func (b *backlogs) mayLose(r *reader) bool {
 	switch {
-	case !r.behind:
+	case !r.behind && (len(r.backlog) == 1 || r.bytes <= scarceMemory/16/b.activeReaders()):
 		return false
 	case r.durable && b.shape != inMemory:
 		return r.bytes > broker.DefaultQueueBytes || len(r.backlog) > broker.DefaultQueueMessages
 	}
 	return b.exceedsShare(r)
+}
+
+// activeReaders counts the clients that the broker may not regard as stalled.
+func (b *backlogs) activeReaders() (n int) {
+	for _, r := range b.readers {
+		if time.Since(r.active) < 2*time.Second {
+			n++
+		}
+	}
+	return max(n, 1)
 }
 
 func (b *backlogs) exceedsShare(r *reader) bool { return r.bytes > scarceMemory/4/(len(b.readers)+1) }

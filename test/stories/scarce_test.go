@@ -26,8 +26,8 @@ import (
 
 const (
 	scarceMemory = 64 << 20
-	// programMemory is about the memory of `myelin serve` apart from the heap of its broker.
-	programMemory = 16 << 20
+	// programMemory is myelin_memory_bytes of an idle `myelin serve` with a monitor, less the heap of its broker.
+	programMemory = 10 << 20
 	// disk.min_free is by default this part of a small disk.
 	minFreePart = 8
 	// A publisher sends up to burstBytes or burstMessages at once, and then waits for the answers.

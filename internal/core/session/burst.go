@@ -16,6 +16,10 @@ import (
 // left. The time during which the broker is stopped does not count.
 const Grace = 5 * time.Minute
 
+// ShortBurst is how many bytes may wait for a connected client, besides one message of any size, even if the other
+// queues have used up the memory.
+const ShortBurst = 1 << 20
+
 // Amount is a number of messages, and the bytes of their topics and payloads.
 type Amount struct{ Messages, Bytes int64 }
 

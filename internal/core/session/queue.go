@@ -96,8 +96,8 @@ type Offer struct {
 	// one queue. A forward always counts as Absent.
 	MaxQueued int64
 	AllFull   bool // the result of Limits.AllFull
-	// EqualShare is not 0 if all queues together have used up their part of the memory. A queue may still hold this many
-	// bytes then.
+	// EqualShare is not 0 if all queues together have used up their part of the memory. A queue may still hold this
+	// many bytes then.
 	EqualShare int64
 	// History is set for the forward that feeds the history. When full, its queue drops new messages and never refuses
 	// a publisher. It is exempt from the limits for all queues together.
@@ -204,13 +204,14 @@ func (l *Limits) Refuses(q Queue, o Offer) (refused, total bool) {
 }
 
 // stopsAtTotal reports whether the limits for all queues keep a message out of q, under a policy other than DropOldest.
-// They normally spare connected clients. A lack of memory instead spares small queues, and clients that keep up.
+// They normally spare connected clients. A lack of memory instead spares small queues, and the short bursts of
+// connected clients.
 func (o *Offer) stopsAtTotal(q Queue) bool {
 	if !o.AllFull || o.EqualShare == 0 {
 		return o.AllFull && o.Absent
 	}
-	messages, bytes := q.Fill()
-	if !o.Absent && KeepsUp(messages, bytes, 0) {
+	_, bytes := q.Fill()
+	if !o.Absent && bytes <= ShortBurst {
 		return false
 	}
 	return int64(bytes)+int64(o.Size) > o.EqualShare

@@ -17,16 +17,20 @@ func (e *Engine) freeBurstRoom() session.Room {
 	return room.Without(e.excess())
 }
 
-// equalShare returns 0 while the queues and a message of the given size fit into a quarter of the memory. Otherwise it
-// divides a further eighth among the sessions. The caller holds no lock of a queue.
+// lacksMemory reports whether the queues and a message of the given size exceed a quarter of the memory.
+func (e *Engine) lacksMemory(size int) bool {
+	return e.o.Memory > 0 && e.queuedBytes.Load()+int64(size) > int64(e.o.Memory)/4
+}
+
+// equalShare divides a further eighth of the memory among the sessions. It returns 0 unless the store lacks memory for
+// a message of the given size. The caller holds no lock of a queue.
 func (e *Engine) equalShare(size int) int64 {
-	memory := int64(e.o.Memory)
-	if memory <= 0 || e.queuedBytes.Load()+int64(size) <= memory/4 {
+	if !e.lacksMemory(size) {
 		return 0
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return max(memory/8/int64(len(e.sessions)+1), 1)
+	return max(int64(e.o.Memory)/8/int64(len(e.sessions)+1), 1)
 }
 
 func (e *Engine) excess() session.Amount {

@@ -30,7 +30,8 @@ type queue struct {
 	detached uint32 // when its last connection ended, in Unix seconds
 	lastID   uint16
 	ended    bool
-	ready    bool // Ready was called, and Next has not emptied the queue since
+	ready    bool   // Ready was called, and Next has not emptied the queue since
+	readyAt  uint32 // when the message that set ready was published
 }
 
 func (q *queue) attach(s store.Sink) {
@@ -107,8 +108,22 @@ func (a *allQueues) DropOldest() bool {
 	if q.n() == 0 {
 		return large // another goroutine has emptied it
 	}
+	if a.e.lacksMemory(0) && q.isAboutToDeliver() { // a later message trims the other queues
+		return false
+	}
 	q.DropOldest()
 	return true
+}
+
+// isAboutToDeliver reports whether a connected client has only one message or a short burst, which has just arrived.
+// All such bursts may take a further eighth of the memory. The queue is not empty. The caller holds the lock.
+func (q *queue) isAboutToDeliver() bool {
+	oldest := q.items[q.head].Msg
+	if q.sink == nil || q.readyAt+1 < q.e.o.Now() {
+		return false
+	}
+	overdrawn := q.e.queuedBytes.Load() > int64(q.e.o.Memory)/8*3
+	return q.n() == 1 || (!overdrawn && q.bytes-int(store.MessageSize(oldest)) <= session.ShortBurst)
 }
 
 // offer describes m for the limit checks. It sets only the fields that are the same for all queues. The caller must not
@@ -188,6 +203,7 @@ func (q *queue) putAndUnlock(m *packet.Publish, t *store.Target, o session.Offer
 		if !q.ready && q.sink != nil {
 			wake = q.sink
 			q.ready = true
+			q.readyAt = m.At
 		}
 	}
 	q.unlock()
