@@ -133,7 +133,7 @@ func (b *Broker) decideAmendment(a amendment, client *absentClient) (store.Amend
 		return change, a.refusal(w, code)
 	}
 	change.Sub.Options = f.Options
-	change.Sub.RetainedPending = f.Options.QoS() > 0 && bringsRetained(&f, client.old == nil || client.pending)
+	change.Sub.RetainedPending = f.Options.QoS() > 0 && (client.pending || bringsRetained(&f, client.old == nil))
 	return change, nil
 }
 

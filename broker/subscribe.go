@@ -94,6 +94,9 @@ func (c *conn) onSubscribe(w *worker, b []byte, hdr int) error {
 // subToStore converts a granted subscription to a store.Sub.
 func (c *conn) subToStore(f *packet.Subscription, id uint32) store.Sub {
 	pending := f.Options.QoS() > 0 && bringsRetained(f, c.s.subs.Find(f.Filter) == nil)
+	if j := c.retainedJobs.find(f.Filter); j != nil && j.qos > 0 && c.s.subs.Find(f.Filter) != nil {
+		pending = true // the replaced subscription has not got all its retained messages yet
+	}
 	return store.Sub{Filter: f.Filter, ID: id, Options: f.Options, RetainedPending: pending}
 }
 
