@@ -24,11 +24,12 @@ func (w *worker) measureQueues(o *store.Offer, e *route.Entry[*session]) {
 		for i := range members {
 			if f, ok := w.fillOf(&members[i], o); ok {
 				group.Add(f)
+			} else if s := members[i].To; s.load.Load() >= 0 && !w.mayRead(s, o.Topic) {
+				group.Partial = true
 			}
 		}
 		if group.Members > 0 {
-			group.Of = "$share/" + g.Name() + "/" + g.Filter().Filter
-			w.fills = append(w.fills, group.Fill)
+			w.fills = append(w.fills, group.Fill("$share/"+g.Name()+"/"+g.Filter().Filter))
 		}
 	}
 	w.fills = w.b.shape.appendClusterFills(w.fills, *o)

@@ -26,16 +26,30 @@ const (
 // GroupFill combines the Fills of the members of a shared subscription. The group counts as being as full as its
 // emptiest member. The field Taken is summed over all members.
 type GroupFill struct {
-	Fill
 	Members int
+	// Partial means that a connected member may not read the message.
+	Partial bool
+
+	emptiest Fill
+	taken    uint32 // by all members
 }
 
 // Add includes the Fill of one more member.
 func (g *GroupFill) Add(f Fill) {
-	taken := g.Taken + f.Taken
-	if g.Members == 0 || f.Expected < g.Expected {
-		g.Fill = f
+	if g.Members == 0 || f.Expected < g.emptiest.Expected {
+		g.emptiest = f
 	}
-	g.Taken = taken
+	g.taken += f.Taken
 	g.Members++
+}
+
+// Fill returns the Fill of the group with the given name. For a partial group it returns the Fill of the emptiest
+// member, because the progress of the whole group says nothing about this message.
+func (g *GroupFill) Fill(name string) Fill {
+	f := g.emptiest
+	if !g.Partial {
+		f.Of = name
+		f.Taken = g.taken
+	}
+	return f
 }

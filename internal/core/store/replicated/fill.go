@@ -108,11 +108,12 @@ func (e *Engine) Fills(o store.Offer, all []store.Fill) []store.Fill {
 		for _, s := range g.members {
 			if waitsFor(s, s.subs.get(g.name).Options.QoS()) {
 				group.Add(fillOf(s))
+			} else if s.node != nil && s.isIn(forbidden) {
+				group.Partial = true
 			}
 		}
 		if group.Members > 0 {
-			group.Of = g.name
-			all = append(all, group.Fill)
+			all = append(all, group.Fill(g.name))
 		}
 	}
 	return all
