@@ -83,6 +83,8 @@ func (q *Queue) Batches(ctx context.Context, o BatchOptions, write func(context.
 	b.fetched.Store(0) // the reader begins with the old window
 	defer q.detach()
 	defer b.reader.Close()
+	q.batching = b
+	defer func() { q.batching = nil }()
 	// Fetching never waits for the writer, so that a lost session stops a write.
 	ctx, stop := context.WithCancelCause(ctx)
 	var reading sync.WaitGroup

@@ -73,6 +73,15 @@ func notesIn(record string, filters []string, prefix string) (some []string) {
 // the paused flag and the incarnation. Because the incarnation is saved last, its presence shows that the session was
 // set up completely. The caller holds mu.
 func (q *Queue) store(ctx context.Context, ofWorker []string, paused bool) error {
+	return q.storeAs(ctx, cmp.Or(q.Incarnation(), rand.Text()), ofWorker, paused)
+}
+
+// RenewIncarnation gives the session a new incarnation, and keeps its messages. It fails while the worker is connected.
+func (q *Queue) RenewIncarnation(ctx context.Context) error {
+	return q.edit(func() error { return q.storeAs(ctx, rand.Text(), q.Notes(), q.paused()) })
+}
+
+func (q *Queue) storeAs(ctx context.Context, incarnation string, ofWorker []string, paused bool) error {
 	var notes []string
 	for _, text := range slices.Compact(slices.Sorted(slices.Values(ofWorker))) {
 		notes = append(notes, cmp.Or(q.spec.NotePrefix, notePrefix)+text)
@@ -80,7 +89,7 @@ func (q *Queue) store(ctx context.Context, ofWorker []string, paused bool) error
 	if paused {
 		notes = append(notes, pausedNote)
 	}
-	notes = append(notes, incarnationNote+cmp.Or(q.Incarnation(), rand.Text()))
+	notes = append(notes, incarnationNote+incarnation)
 	subscribe := func(notes []string) error {
 		return q.session.Subscribe(ctx, slices.Concat(q.spec.Filters, Patient([]string{q.retryTopic()}), asFilters(notes)))
 	}

@@ -1,9 +1,11 @@
 package interop
 
 import (
+	"encoding/json"
 	"flag"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
@@ -11,9 +13,10 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 )
 
-var sinkSeed = flag.Uint64("sink-seed", 1, "seed for the payloads and the faults of TestRetriesGiveTheRowsOfOneCleanPass")
+var sinkSeed = flag.Uint64("sink-seed", 1, "seed for the generated payloads and faults in the tests of sinks")
 
 // randomReadings returns a list whose readings have no time, a whole second or a fine time. Times and values repeat.
 func randomReadings(random *rand.Rand) (payload string, count int) {
@@ -116,6 +119,62 @@ func TestRetriesGiveTheRowsOfOneCleanPass(t *testing.T) {
 	}
 }
 
+// TestTheLastRevisionWins sends generated forecasts whose times repeat, and kills the broker now and then.
+func TestTheLastRevisionWins(t *testing.T) {
+	t.Parallel()
+	db := startPostgres(t)
+	influx := startInfluxDB(t)
+	db.sql(`CREATE TABLE forecast (at timestamptz, topic text, v int, PRIMARY KEY (at, topic));
+		GRANT SELECT, INSERT, UPDATE ON forecast TO myelin;` + marksOfTheGuide(t))
+	b := newSinkBroker(t, noWeb+fmt.Sprintf(`sinks:
+  - {name: points, %s, influxdb: {url: 'http://%s', database: home, username: myelin, password: hunter2}}
+  - {name: db, %[1]s, postgres: {url: 'postgres://myelin@%[3]s/postgres', password: hunter2, table: forecast,
+      columns: {at: time, topic: topic, v: item.v}, update_by: [at, topic]}}`,
+		"topics: [site/+], each: payload, time: item.at, data: item.v", influx.tcp, db.tcp))
+	b.start()
+	m := connectMeter(t, b)
+	random := rand.New(rand.NewPCG(*sinkSeed, 0))
+	last := map[string]string{} // by topic and time
+	for range 120 {
+		topic := fmt.Sprint("site/", random.IntN(4))
+		var items []string
+		for _, step := range random.Perm(8)[:1+random.IntN(4)] {
+			nanos := 1700000000_000000000 + int64(step)*500_500_000 // every second one is finer than a millisecond
+			value := random.IntN(10)
+			items = append(items, fmt.Sprintf(`{"at":%d,"v":%d}`, nanos, value))
+			key := fmt.Sprint(topic, "|", nanos)
+			last[key] = fmt.Sprint(key, "|", value)
+		}
+		m.send(topic, "["+strings.Join(items, ",")+"]")
+		if random.IntN(30) == 0 {
+			b.kill()
+			b.start()
+		}
+	}
+	awaitText(t, "2 are done", func() string {
+		return fmt.Sprint(strings.Count(b.ctl("forwards", "--json"), `"backlog":0,"rejected":0,"dropped":0`), " are done")
+	})
+
+	var answer struct {
+		Results [1]struct{ Series [1]struct{ Values [][3]any } }
+	}
+	succeed(t, json.Unmarshal([]byte(influxQL(influx, "SELECT topic, value FROM mqtt")), &answer))
+	var points []string
+	for _, p := range answer.Results[0].Series[0].Values {
+		at, err := time.Parse(time.RFC3339, fmt.Sprint(p[0]))
+		succeed(t, err)
+		points = append(points, fmt.Sprint(p[1], "|", at.UnixNano(), "|", p[2]))
+	}
+	rows := strings.Fields(db.sql("SELECT topic, (extract(epoch FROM at) * 1e6)::bigint * 1000, v FROM forecast"))
+	want := slices.Sorted(maps.Values(last))
+	for server, got := range map[string][]string{"InfluxDB": points, "PostgreSQL": rows} {
+		slices.Sort(got)
+		if !slices.Equal(got, want) {
+			t.Errorf("%s has\n%v\nwant\n%v", server, got, want)
+		}
+	}
+}
+
 // TestKillsMakeNoCopyOfARejectedMessage kills the broker just after each rejection, before anything else is stored.
 func TestKillsMakeNoCopyOfARejectedMessage(t *testing.T) {
 	t.Parallel()
@@ -127,15 +186,12 @@ func TestKillsMakeNoCopyOfARejectedMessage(t *testing.T) {
 			db.tcp, value)
 	}
 	b := newSinkBroker(t, settings("float(payload.state)"))
-	awaitCounts := func(rejected int) {
-		awaitText(t, fmt.Sprintf(`"backlog":0,"rejected":%d,`, rejected), func() string { return b.ctl("forwards", "--json") })
-	}
 	b.start()
 	m := connectMeter(t, b)
 	const messages = 3
 	for i := range messages {
 		m.send("tank", fmt.Sprintf(`{"state":"low","level":%d}`, i))
-		awaitCounts(i + 1)
+		b.awaitEmpty(i + 1)
 		b.kill()
 		b.start()
 	}
@@ -143,7 +199,7 @@ func TestKillsMakeNoCopyOfARejectedMessage(t *testing.T) {
 	b.configure(settings("payload.level"))
 	b.start()
 	awaitText(t, "{", func() string { return b.ctl("forward", "retry", "rows", "--json") })
-	awaitCounts(0)
+	b.awaitEmpty(0)
 	if got := db.sql("SELECT string_agg(v::text, ' ' ORDER BY v) FROM levels"); got != "0 1 2" {
 		t.Errorf("the table has the values %q, want 0 1 2", got)
 	}

@@ -8,7 +8,6 @@ import (
 	"math/rand/v2"
 	"net/url"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -117,6 +116,14 @@ func (p postgres) expectOnce(m *meter) {
 	}
 }
 
+// expectOneMark checks that the sink has never taken its own mark for that of a clone.
+func (p postgres) expectOneMark() {
+	p.t.Helper()
+	if got := p.sql("SELECT count(*) FROM myelin_marks WHERE sink = 'db'"); got != "1" {
+		p.t.Errorf("got %s marks, want 1", got)
+	}
+}
+
 // TestSinksThroughKills ends the broker and the three servers while messages flow.
 func TestSinksThroughKills(t *testing.T) {
 	t.Parallel()
@@ -150,6 +157,7 @@ func TestSinksThroughKills(t *testing.T) {
 	n := m.sent.Load()
 	t.Logf("%d messages", n)
 	db.expectOnce(m)
+	db.expectOneMark()
 
 	awaitText(t, "1e+21", func() string { return influxQL(influx, "SELECT last FROM mqtt") })
 	got := influxQL(influx, `SELECT count(value), sum(value) FROM mqtt`)
@@ -173,32 +181,6 @@ func TestSinksThroughKills(t *testing.T) {
 		slices.Sort(all)
 		return fmt.Sprintf("<%d>", len(slices.Compact(all)))
 	})
-}
-
-// TestSinkAfterARestore starts from a backup whose queue has messages that the table has by now, and whose positions
-// are behind the mark.
-func TestSinkAfterARestore(t *testing.T) {
-	t.Parallel()
-	db := startPostgres(t)
-	b := newSinkBroker(t, noWeb+"sinks:\n"+db.readings())
-	b.start()
-	m := connectMeter(t, b)
-	awaitText(t, "paused", func() string { return b.ctl("forward", "pause", "db") + b.ctl("forwards") })
-	m.count(20)
-	b.output(b.command[0], "store", "backup", "--data", "data", "backup")
-	b.ctl("forward", "resume", "db")
-	m.count(100)
-	db.expectOnce(m)
-	b.kill()
-	succeed(t, os.RemoveAll(filepath.Join(b.data, "data")))
-	succeed(t, os.Rename(filepath.Join(b.data, "backup"), filepath.Join(b.data, "data")))
-	b.start()
-	m.count(10)
-	b.ctl("forward", "resume", "db")
-	db.expectOnce(m)
-	if got := db.sql("SELECT count(*) FROM myelin_marks"); got != "1" {
-		t.Errorf("the backup has another identity: %s marks", got)
-	}
 }
 
 // TestSinkInACluster kills the node that runs the sink.
@@ -239,6 +221,7 @@ func TestSinkInACluster(t *testing.T) {
 		}
 	})
 	db.expectOnce(m)
+	db.expectOneMark()
 }
 
 // TestSinkFaults goes through the mistakes of a first day. None costs a message, and each has a hint.

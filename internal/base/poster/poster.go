@@ -31,6 +31,7 @@ type Answer struct {
 	Scheme, Host string // of the request, for messages; also set if it fails
 	Code         int
 	Status       string // the server's own text, such as "200 OK"
+	Header       http.Header
 	Body         []byte
 	Incomplete   error         // why Body lacks the end: ErrTooLong, or an error of the connection
 	RetryAfter   time.Duration // 0 if the server does not ask for a pause
@@ -63,6 +64,7 @@ func Send(ctx context.Context, c *http.Client, x Request) (Answer, error) {
 	}
 	defer got.Body.Close() //nolint:errcheck // it was only read
 	a.Code = got.StatusCode
+	a.Header = got.Header
 	a.Status = got.Status
 	a.RetryAfter = parseRetryAfter(got.Header.Get("Retry-After"))
 	a.Body, a.Incomplete = io.ReadAll(io.LimitReader(got.Body, int64(x.MaxAnswer)+1))

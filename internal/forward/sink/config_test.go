@@ -37,6 +37,7 @@ func TestFaults(t *testing.T) {
 		{head + "  influxdb: {url: 'http://h?p=hunter2', database: d}", "it has a query"},
 		{head + "  influxdb: {url: 'http://h', org: o}", "a setting is missing"},
 		{head + "  influxdb: {url: 'http://h', database: d, org: o}", "mixes"},
+		{head + "  influxdb: {url: 'http://h', database: d, username: u, token: t}", "mixes"},
 		{head + "  postgres: {url: 'postgres://u:hunter2@h/d'}", "it has a password"},
 		{head + "  postgres: {url: 'postgres://u:1/hunter2@h/d'}", "expected a URL"},
 		{head + "  postgres: {url: 'postgres://h?password=hunter2'}", "it has a password"},
@@ -139,7 +140,7 @@ func TestGuide(t *testing.T) {
 		{"radio", "rtl_433/pi/events", `{"model":"Nexus-TH","id":17,"temperature_C":4.5}`,
 			"mqtt,id=17,model=Nexus-TH,topic=rtl_433/pi/events id_=17,temperature_C=4.5 1767225600000000007"},
 		{"plant", "spBv1.0/hall/NDATA/press", metrics(epoch+5000, metric("Temp", 0, 0, 21.5)),
-			"mqtt,group=hall,node=press,topic=spBv1.0/hall/NDATA/press Temp=21.5 1700000005000879336"},
+			"mqtt,group=hall,node=press,topic=spBv1.0/hall/NDATA/press Temp=21.5 1700000005000000000"},
 	} {
 		if got, err := specs[x[0]].Preview(message(x[1], x[2])); got != x[3] || err != nil {
 			t.Errorf("%s with %s:\ngot  %s, %v\nwant %s", x[0], x[2], got, err, x[3])

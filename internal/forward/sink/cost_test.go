@@ -32,7 +32,7 @@ func encoder(t testing.TB, keys string) func(m forward.Message) error {
 		for i := 0; i < len(all) && err == nil; i++ {
 			switch s.Kind {
 			case "influxdb":
-				_, err = lines.append(nil, all[i], all[i].point.nanos)
+				_, err = lines.append(nil, all[i])
 			case "postgres":
 				var row [][]byte
 				row, err = table.row(all[i], types, false)

@@ -16,6 +16,12 @@ const maxFields = 10_000
 // fields returns the numeric fields of a payload, sorted by name, and separately the fields that were skipped. If two
 // numeric fields have the same name, the less deeply nested field wins. Any error is marked with forward.Rejection.
 func fields(payload []byte) (numbers, skipped []reading.Field, _ error) {
+	numbers, skipped, err := allFields(payload)
+	return unique(numbers), skipped, err
+}
+
+// allFields is like fields, but sorts the numeric fields by depth, and keeps those of the same name.
+func allFields(payload []byte) (numbers, skipped []reading.Field, _ error) {
 	all, err := reading.Fields(payload)
 	if err != nil {
 		return nil, nil, forward.Rejection(err)
@@ -33,18 +39,25 @@ func fields(payload []byte) (numbers, skipped []reading.Field, _ error) {
 		}
 	}
 	slices.SortStableFunc(numbers, func(a, b reading.Field) int { return a.Depth - b.Depth })
-	return unique(numbers), skipped, nil
+	return numbers, skipped, nil
 }
 
-// skips returns a comment line for each non-numeric field of a payload, in a syntax that suits both InfluxDB and
+// skips returns a comment line for each skipped field of a payload, in a syntax that suits both InfluxDB and
 // Prometheus. It omits fields that are configured under `tags` or `texts`.
 func (s *sink) skips(payload []byte) string {
-	_, skipped, _ := fields(payload) // the caller has seen the error
+	numbers, skipped, _ := allFields(payload) // the caller has seen the error
 	var b strings.Builder
 	for _, f := range skipped {
 		if s.Tags[f.Name] == "" && s.Texts[f.Name] == "" {
 			b.WriteString("\n# skips " + fault.Quote(f.Name) + ": " + string(f.Skipped))
 		}
+	}
+	seen := map[string]bool{}
+	for _, f := range numbers {
+		if seen[f.Name] {
+			b.WriteString("\n# skips a further " + fault.Quote(f.Name) + ": two fields have this name")
+		}
+		seen[f.Name] = true
 	}
 	return b.String()
 }

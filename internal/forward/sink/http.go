@@ -259,7 +259,8 @@ func (w *webhook) request(ctx context.Context, q *forward.Queue, all []*record) 
 	} else if all[0].index > 0 {
 		key += fmt.Sprint("-", all[0].index)
 	}
-	return w.post(ctx, to, contentType, key, body)
+	_, err = w.post(ctx, to, contentType, key, body)
+	return err
 }
 
 func (w *webhook) body(all []*record) (contentType string, _ []byte, _ error) {

@@ -27,7 +27,7 @@ type influxSettings struct {
 	Database string       `key:"database"`
 	Username string       `key:"username"`
 	Password secret.Value `key:"password"`
-	// Org, Bucket and Token are for InfluxDB 2. The token is a secret.
+	// Org, Bucket and Token are for InfluxDB 2. InfluxDB 3 takes `database` and `token`. The token is a secret.
 	Org    string       `key:"org"`
 	Bucket string       `key:"bucket"`
 	Token  secret.Value `key:"token"`
@@ -39,7 +39,8 @@ var measurementName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]*$`)
 func newInflux(s *sink) destination {
 	c := s.InfluxDB
 	none := secret.Value{}
-	const versions = "version 1 and VictoriaMetrics need database, and perhaps username and password; version 2 needs org, bucket and token"
+	const versions = "version 1 and VictoriaMetrics need database, and perhaps username and password; " +
+		"version 2 needs org, bucket and token; version 3 needs database and token"
 	lines := lineWriter{measurement: cmp.Or(c.Measurement, "mqtt"), own: s.tags.names, texts: s.texts.names}
 	lines.tags = slices.Compact(slices.Sorted(slices.Values(slices.Concat([]string{"topic"}, s.names, s.tags.names))))
 	for _, name := range s.texts.names {
@@ -50,11 +51,12 @@ func newInflux(s *sink) destination {
 	if !measurementName.MatchString(lines.measurement) {
 		s.wrong("influxdb.measurement", "it has other characters than letters, digits and ._-", "the topic and its named levels are tags")
 	}
-	hasV1 := c.Database != "" || c.Username != "" || c.Password != none
-	hasV2 := c.Org != "" || c.Bucket != "" || c.Token != none
-	completeV2 := c.Org != "" && c.Bucket != "" && c.Token != none
+	hasLogin := c.Username != "" || c.Password != none
+	hasToken := c.Token != none
+	hasV2 := c.Org != "" || c.Bucket != ""
+	completeV2 := c.Org != "" && c.Bucket != "" && hasToken
 	switch {
-	case hasV1 && hasV2:
+	case hasV2 && c.Database != "", hasLogin && (hasV2 || hasToken):
 		s.wrong("influxdb", "it mixes the settings of two versions", versions)
 	case hasV2 && !completeV2, !hasV2 && c.Database == "":
 		s.wrong("influxdb", "a setting is missing", versions)
@@ -72,29 +74,31 @@ func newInflux(s *sink) destination {
 	to := u.JoinPath("write")
 	query := url.Values{"db": {c.Database}}
 	hints := map[int]string{
-		http.StatusUnauthorized: "check username and password",
+		http.StatusUnauthorized: "check username and password; version 3 needs token instead",
 		http.StatusForbidden:    "this user must be allowed to write to the database",
 		http.StatusNotFound:     "create the database (CREATE DATABASE), and check that url has no /write at its end",
 	}
-	if c.Database == "" {
+	if hasToken { // version 3 has this route, too, and takes the bucket for its database
 		to = u.JoinPath("api/v2/write")
-		query = url.Values{"org": {c.Org}, "bucket": {c.Bucket}}
+		query = url.Values{"bucket": {cmp.Or(c.Bucket, c.Database)}}
+		if hasV2 {
+			query.Set("org", c.Org)
+		}
 		hints = map[int]string{
 			http.StatusUnauthorized: "check the token",
-			http.StatusForbidden:    "the token must be allowed to write to the bucket",
-			http.StatusNotFound:     "check org and bucket, and that url has no /api/v2 at its end; version 1 needs database instead",
+			http.StatusForbidden:    "the token must be allowed to write to the bucket or database",
+			http.StatusNotFound:     "check the names, and that url has no /api/v2 at its end; " + versions,
 		}
 	}
 	to.RawQuery = query.Encode()
-	recent := new(recentPoints) // it outlasts the writers, of which only one writes at a time
 	return destination{
-		arrange: func(all []*record) { placePoints(all, s.each != nil) },
+		arrange: s.placePoints,
 		name:    u.JoinPath(cmp.Or(c.Database, c.Bucket)).String(),
 		numeric: true,
 		// A message that is lost in a crash is published again with another time, and would become a second point.
 		batch: forward.BatchOptions{Committed: true},
-		rehearse: func(ctx context.Context, w writer, _ *forward.Queue, all []*record) error {
-			return w.(*influx).rehearse(ctx, all)
+		rehearse: func(ctx context.Context, w writer, q *forward.Queue, all []*record) error {
+			return w.(*influx).rehearse(ctx, q, all)
 		},
 		open: func(p secret.Place) (writer, error) {
 			password, err := p.Find(cmp.Or(c.Password, c.Token))
@@ -102,16 +106,16 @@ func newInflux(s *sink) destination {
 				return nil, err
 			}
 			header := map[string]string{}
-			if c.Database == "" {
+			if hasToken {
 				header["Authorization"] = "Token " + password
 			} else if c.Username != "" {
 				header["Authorization"] = "Basic " + base64.StdEncoding.EncodeToString([]byte(c.Username+":"+password))
 			}
 			web, err := newWebClient(p, c.webTLS, header, hints, password)
-			return &influx{web, to.String(), lines, recent}, err
+			return &influx{webClient: web, url: to.String(), lines: lines}, err
 		},
 		preview: func(r *record) (string, error) {
-			line, err := lines.append(nil, r, r.point.nanos)
+			line, err := lines.append(nil, r)
 			return strings.TrimSuffix(string(line), "\n"), err
 		},
 	}
@@ -119,19 +123,21 @@ func newInflux(s *sink) destination {
 
 type influx struct {
 	*webClient
-	url    string
-	lines  lineWriter
-	recent *recentPoints
+	url   string
+	lines lineWriter
+
+	reportedMillis bool // see reportChanges
 }
 
 // maxBody is the body size at which a write to InfluxDB is split into a further request. Limiting the size of a batch
 // is not enough, because the lines of the line protocol can be far longer than the payloads they come from.
 const maxBody = 4 << 20
 
-func (x *influx) write(ctx context.Context, _ *forward.Queue, all []*record) (err error) {
+func (x *influx) write(ctx context.Context, q *forward.Queue, all []*record) (err error) {
 	var body []byte
+	var answer http.Header
 	for i, r := range all {
-		body, err = x.lines.append(body, r, x.recent.claim(r.point))
+		body, err = x.lines.append(body, r)
 		if err != nil {
 			return err
 		}
@@ -139,21 +145,24 @@ func (x *influx) write(ctx context.Context, _ *forward.Queue, all []*record) (er
 		if moreFit || len(body) == 0 {
 			continue
 		}
-		err = x.post(ctx, x.url, "text/plain; charset=utf-8", "", body)
+		answer, err = x.post(ctx, x.url, "text/plain; charset=utf-8", "", body)
 		if err != nil {
 			return err
 		}
 		body = nil
 	}
+	if isVictoriaMetrics(answer) {
+		x.reportChanges(q, all)
+	}
 	return nil
 }
 
-// rehearse tests the server by writing the points of a message. That is harmless, because the real write later
-// overwrites them with the same values.
-func (x *influx) rehearse(ctx context.Context, all []*record) error {
+// rehearse tests the server by writing the points of a message. That is harmless, because the message is
+// written again in its turn, after all earlier messages.
+func (x *influx) rehearse(ctx context.Context, q *forward.Queue, all []*record) error {
 	for _, r := range all {
-		if line, _ := x.lines.append(nil, r, r.point.nanos); len(line) > 0 {
-			return x.write(ctx, nil, all)
+		if line, _ := x.lines.append(nil, r); len(line) > 0 {
+			return x.write(ctx, q, all)
 		}
 	}
 	return reject("the message has no point")
@@ -167,7 +176,7 @@ type lineWriter struct {
 }
 
 // append appends the line for a record, unless it has no field.
-func (w lineWriter) append(b []byte, r *record, nanos int64) ([]byte, error) {
+func (w lineWriter) append(b []byte, r *record) ([]byte, error) {
 	all, _, err := fields(r.Payload)
 	if err != nil || (len(all) == 0 && strings.Join(r.texts, "") == "") {
 		return b, err
@@ -203,7 +212,7 @@ func (w lineWriter) append(b []byte, r *record, nanos int64) ([]byte, error) {
 		b = strconv.AppendFloat(append(appendName(append(b, separator), f.Name), '='), f.Number, 'g', -1, 64)
 		separator = ','
 	}
-	return append(strconv.AppendInt(append(b, ' '), nanos, 10), '\n'), nil
+	return append(strconv.AppendInt(append(b, ' '), r.nanos, 10), '\n'), nil
 }
 
 // unwritable lists the characters, besides line breaks, that are percent-encoded because InfluxDB and VictoriaMetrics

@@ -2,6 +2,8 @@ package sink
 
 import (
 	"encoding/json"
+	"net/http"
+	"net/http/httptest"
 	"regexp"
 	"strconv"
 	"strings"
@@ -31,6 +33,28 @@ func TestLines(t *testing.T) {
 			x[2] += " 1767225600000000007"
 		}
 		expect(t, influxKeys, x[0], x[1], x[2])
+	}
+}
+
+func TestInfluxDB3TakesADatabaseAndAToken(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		const want = "/api/v2/write?bucket=home Token abc"
+		if got := r.RequestURI + " " + r.Header.Get("Authorization"); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}))
+	defer server.Close()
+	s := start(t, "- {name: s, topics: [a], influxdb: {url: '"+server.URL+"', database: home, token: abc}}")
+	s.publish("a", "1")
+	if got := s.drained().Forwarded; got != 1 {
+		t.Errorf("got %d forwarded messages, want 1", got)
+	}
+}
+
+func TestThePreviewNamesAFieldThatAnotherHides(t *testing.T) {
+	got, err := one(t, "topics: [a], "+influxKeys).describe(message("a", `{"a":{"b":1},"a_b":2}`))
+	if want := `# skips a further "a_b"`; err != nil || !strings.Contains(got, want) {
+		t.Errorf("got %q, %v, want %s", got, err, want)
 	}
 }
 

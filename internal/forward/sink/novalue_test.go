@@ -140,3 +140,11 @@ func TestASparkplugMetricIsOneSeries(t *testing.T) {
 		}
 	}
 }
+
+func TestACopyOfNullIsNotForwarded(t *testing.T) {
+	s := start(t, "- {name: s, topics: [a], publish: {topic: b, payload: payload.x}}")
+	s.publish("a", `{"y":1}`, `{"x":1}`)
+	if got := s.drained(); got.Forwarded != 1 || got.Drops[noValue] != 1 {
+		t.Errorf("got %d forwarded messages and the drops %v, want one of each", got.Forwarded, got.Drops)
+	}
+}

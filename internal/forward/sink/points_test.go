@@ -1,7 +1,6 @@
 package sink
 
 import (
-	"fmt"
 	"maps"
 	"strconv"
 	"strings"
@@ -26,15 +25,19 @@ func timestamps(t *testing.T, s *sink, position uint64, payload string) map[stri
 
 const loggerKeys = "topics: [a], each: payload, time: 'item[0]', data: 'item[1]', " + influxKeys
 
-func TestARepeatedReadingIsOnePoint(t *testing.T) {
+func TestAStatedTimeIsExactUnlessAFieldOfTheMessageCollides(t *testing.T) {
+	const at = 1700000000_000000000
 	s := one(t, loggerKeys)
-	first := timestamps(t, s, 1, `[[1700000000,1],[1700000001,2]]`)
-	second := timestamps(t, s, 9, `[[1700000001,2],[1700000000,3],[1700000000,4]]`)
-	if first["value=2"] != second["value=2"] || first["value=2"]/1e6 != 1700000001000 {
-		t.Errorf("got %v and %v, want one timestamp for the value 2, in its millisecond", first, second)
-	}
-	if first["value=1"] == second["value=3"] || second["value=4"] != second["value=3"]+1 {
-		t.Errorf("got %v and %v, want timestamps of their own for 1, 3 and 4, and 4 after 3", first, second)
+	for payload, want := range map[string]map[string]int64{
+		`[[1700000000,1],[1700000001,2]]`:             {"value=1": at, "value=2": at + 1e9},
+		`[[1700000000,3],[1700000000,4]]`:             {"value=3": at, "value=4": at + 1},
+		`[[1700000000,{"a":1}],[1700000000,{"b":2}]]`: {"a=1": at, "b=2": at},
+
+		`[[1700000000,{"a":1}],[1700000000,{"a":2,"b":2}],[1700000000,{"b":3}]]`: {"a=1": at, "a=2,b=2": at + 1, "b=3": at + 2},
+	} {
+		if got := timestamps(t, s, 9, payload); !maps.Equal(got, want) {
+			t.Errorf("%s: got %v, want %v", payload, got, want)
+		}
 	}
 }
 
@@ -44,21 +47,6 @@ func TestAFineTimeStaysExactUnlessElementsCollide(t *testing.T) {
 	got := timestamps(t, one(t, loggerKeys), 1, payload)
 	if want := map[string]int64{"value=1": at, "value=2": at + 2, "value=3": at + 1}; !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
-	}
-}
-
-func TestManyMessagesOfOneSecondAllStay(t *testing.T) {
-	const count = 5000 // a dozen pairs of their hashes give the same digits
-	s := one(t, loggerKeys)
-	var recent recentPoints
-	taken := map[int64]bool{}
-	for i := range 2 * count {
-		r, err := first(s.records(message("a", fmt.Sprintf("[[1700000000,%d]]", i%count))))
-		must(t, err)
-		taken[recent.claim(r.point)] = true
-	}
-	if len(taken) != count {
-		t.Errorf("got %d points, want %d", len(taken), count)
 	}
 }
 

@@ -61,22 +61,24 @@ func newPostgres(s *sink) destination {
 			query.Set("sslmode", "prefer")
 		}
 	}
+	mark := &bookmark{unsentAfter: time.Now().UnixMilli()}
 	return destination{
 		name: "postgres://" + u.Host + u.Path + " " + t.name, batch: forward.BatchOptions{Committed: true}, preview: t.preview,
 		latestOnly: len(c.Unique) > 0 && !t.mapping.usesTime(c.Unique),
+		begin:      func(*forward.Queue) func() { return mark.rewind },
 		rehearse: func(ctx context.Context, w writer, q *forward.Queue, all []*record) error {
 			if len(all) == 0 {
 				return reject("the message has no row")
 			}
-			return w.(*postgres).store(ctx, q, all, true)
+			return w.(*postgres).rehearse(ctx, q, all)
 		},
 		open: func(p secret.Place) (writer, error) {
 			if s.stored {
 				config, err := c.storedConfig(u, query.Get("sslmode"))
-				return &postgres{table: t, config: config, zone: s.TimeZone}, err
+				return &postgres{table: t, config: config, zone: s.TimeZone, mark: mark}, err
 			}
 			config, err := c.config(p, *u, query.Encode())
-			return &postgres{table: t, config: config, zone: s.TimeZone}, err
+			return &postgres{table: t, config: config, zone: s.TimeZone, mark: mark}, err
 		},
 	}
 }
@@ -108,7 +110,7 @@ func (c postgresSettings) config(p secret.Place, u url.URL, query string) (*pgco
 
 // postgres is the writer for PostgreSQL. To write each message exactly once, it stores its queue position, the mark, in
 // the same transaction as the rows. The transaction fails if another writer has moved the mark. If the outcome of a
-// commit is unknown, the next connection reads the mark to find out.
+// commit is unknown, the next connection reads the mark to find out; see mark.go.
 type postgres struct {
 	table
 	config *pgconn.Config
@@ -118,7 +120,7 @@ type postgres struct {
 	types  []columnType
 	copies bool     // COPY can write to the table
 	key    []string // of the mark: the queue's incarnation and its name
-	mark   forward.Mark
+	mark   *bookmark
 }
 
 func (p *postgres) close() {
@@ -130,24 +132,30 @@ func (p *postgres) close() {
 }
 
 func (p *postgres) write(ctx context.Context, q *forward.Queue, all []*record) error {
-	return p.store(ctx, q, all, false)
+	err := p.connect(ctx, q)
+	if err == nil {
+		err = p.mark.writeOnce(ctx, q, all, func(missing []*record, mark forward.Mark) error { return p.store(ctx, missing, mark, false) })
+	}
+	return p.explain(err)
 }
 
-// store writes records in one transaction, and connects first if necessary. If rehearsal is set, it rolls the
-// transaction back.
-func (p *postgres) store(ctx context.Context, q *forward.Queue, all []*record, rehearsal bool) (err error) {
-	if p.conn == nil || p.conn.IsClosed() {
-		err = p.connect(ctx, q)
-	}
+func (p *postgres) rehearse(ctx context.Context, q *forward.Queue, all []*record) error {
+	err := p.connect(ctx, q)
 	if err == nil {
-		err = p.insert(ctx, all, false, rehearsal)
+		err = p.store(ctx, all, p.mark.stored, true)
 	}
+	return p.explain(err)
+}
+
+// store writes records and the mark in one transaction. If rehearsal is set, it rolls the transaction back.
+func (p *postgres) store(ctx context.Context, all []*record, mark forward.Mark, rehearsal bool) error {
+	err := p.insert(ctx, all, mark, false, rehearsal)
 	e, _ := errors.AsType[*pgconn.PgError](err)
 	badValue := e != nil && forward.IsRefusal(err) && slices.Contains([]string{"22", "54"}, phrase.Cut(e.Code, 2))
 	if badValue && p.own() && !p.conn.IsClosed() && ofOneMessage(all) {
-		err = p.insert(ctx, all, true, rehearsal) // jsonb refuses more than JSON does, such as 1e999999
+		err = p.insert(ctx, all, mark, true, rehearsal) // jsonb refuses more than JSON does, such as 1e999999
 	}
-	return p.explain(err)
+	return err
 }
 
 func (p *postgres) exec(ctx context.Context, sql string, arguments ...string) *pgconn.Result {
@@ -160,36 +168,44 @@ func (p *postgres) exec(ctx context.Context, sql string, arguments ...string) *p
 
 const markColumns = "broker text, sink text, position bigint NOT NULL, millis bigint NOT NULL, PRIMARY KEY (broker, sink)"
 
+// connect connects if necessary, and then reads the mark.
 func (p *postgres) connect(ctx context.Context, q *forward.Queue) (err error) {
+	if p.conn != nil && !p.conn.IsClosed() {
+		return nil
+	}
 	if p.key = []string{q.Incarnation(), q.Name()}; p.key[0] == "" {
 		return errors.New("the queue has been deleted")
 	}
 	if p.conn, err = pgconn.ConnectConfig(ctx, p.config); err != nil {
 		return err
 	}
-	return p.prepare(ctx)
+	stored, err := p.prepare(ctx)
+	if err == nil {
+		p.mark.read(stored)
+	}
+	return err
 }
 
 // prepare creates the tables that are missing, and reads the mark.
-func (p *postgres) prepare(ctx context.Context) error {
+func (p *postgres) prepare(ctx context.Context) (mark forward.Mark, _ error) {
 	err := p.create(ctx, "myelin_marks", markColumns)
 	if err == nil && p.own() {
 		err = p.create(ctx, p.quoted, ownColumns)
 	}
-	if err != nil {
-		return err
+	if err == nil {
+		err = p.survey(ctx)
 	}
-	if err := p.survey(ctx); err != nil {
-		return err
+	if err != nil {
+		return mark, err
 	}
 	// The update waits for the transaction of an earlier writer, whose COMMIT may still be on its way.
 	r := p.exec(ctx, `INSERT INTO myelin_marks AS m (broker, sink, position, millis) VALUES ($1, $2, 0, 0)
 		ON CONFLICT (broker, sink) DO UPDATE SET millis = m.millis RETURNING m.position, m.millis`, p.key...)
 	if r.Err != nil || len(r.Rows) != 1 {
-		return cmp.Or(r.Err, errors.New("myelin_marks has not stored the mark"))
+		return mark, cmp.Or(r.Err, errors.New("myelin_marks has not stored the mark"))
 	}
-	_, err = fmt.Sscan(string(bytes.Join(r.Rows[0], []byte(" "))), &p.mark.Position, &p.mark.Millis)
-	return err
+	_, err = fmt.Sscan(string(bytes.Join(r.Rows[0], []byte(" "))), &mark.Position, &mark.Millis)
+	return mark, err
 }
 
 // survey looks up the table's column types, and chooses between COPY and INSERT for writing rows. COPY is faster, but
@@ -237,24 +253,11 @@ func (p *postgres) create(ctx context.Context, name, columns string) error {
 const begin = `BEGIN; SET LOCAL statement_timeout = '50s'; SET LOCAL idle_in_transaction_session_timeout = '20s';
 	SELECT set_config('synchronous_commit', 'local', true) WHERE current_setting('synchronous_commit') = 'off'`
 
-// insert writes the records that are newer than the stored mark, and advances the mark. raw puts even JSON payloads
-// into the column `raw`. A rehearsal ignores the mark and rolls back.
-func (p *postgres) insert(ctx context.Context, all []*record, raw, rehearsal bool) error {
+// insert makes one attempt for store. raw puts even JSON payloads into the column `raw`.
+func (p *postgres) insert(ctx context.Context, all []*record, mark forward.Mark, raw, rehearsal bool) error {
 	var rows [][][]byte
-	mark := p.mark
-	covered := false
 	size := 0
 	for _, r := range all {
-		if r.index == 0 && !rehearsal {
-			covered = false
-			if r.Mark.Millis != 0 { // without a stamp, any mark would cover it
-				covered = mark.Covers(r.Mark)
-				mark = mark.Advance(r.Mark)
-			}
-		}
-		if covered {
-			continue
-		}
 		row, err := p.row(r, p.types, raw)
 		if err != nil {
 			return err
@@ -288,7 +291,6 @@ func (p *postgres) insert(ctx context.Context, all []*record, raw, rehearsal boo
 		err = p.conn.Exec(ctx, end).Close()
 	}
 	if err == nil {
-		p.mark = mark
 		return nil
 	}
 	e, answered := errors.AsType[*pgconn.PgError](err)
@@ -320,7 +322,7 @@ func (p *postgres) moveMark(ctx context.Context, to forward.Mark) error {
 		return []string{strconv.FormatUint(m.Position, 10), strconv.FormatInt(m.Millis, 10)}
 	}
 	moved := p.exec(ctx, `UPDATE myelin_marks SET position = $3, millis = $4
-		WHERE broker = $1 AND sink = $2 AND position = $5 AND millis = $6`, slices.Concat(p.key, numbers(to), numbers(p.mark))...)
+		WHERE broker = $1 AND sink = $2 AND position = $5 AND millis = $6`, slices.Concat(p.key, numbers(to), numbers(p.mark.stored))...)
 	if moved.Err != nil || moved.CommandTag.RowsAffected() != 1 {
 		return cmp.Or(moved.Err, fault.New("another writer has moved the mark of this sink",
 			"this can happen once when another node takes over; otherwise a copy of this broker's data directory is running"))
@@ -346,7 +348,7 @@ func (p *postgres) send(ctx context.Context, rows [][][]byte) error {
 
 // explain adds a hint to an error, and removes the password.
 func (p *postgres) explain(err error) error {
-	if err == nil || forward.IsRejection(err) {
+	if err == nil || forward.IsRejection(err) || errors.Is(err, errForeignMark) {
 		return err
 	}
 	hint := cmp.Or(fault.Of(err)[0].Hint, networkHint(err))

@@ -33,9 +33,17 @@ func newPublish(s *sink) destination {
 	} else if c.Topic[0] == '$' {
 		s.wrong("publish.topic", "topics with $ belong to the broker", "choose another topic")
 	}
+	var gives func(*record) bool
+	if p.payload != nil {
+		gives = func(r *record) bool {
+			v, err := p.payload.of(r)
+			return v != nil || err != nil // the write reports the error
+		}
+	}
 	return destination{
 		name: c.Topic, local: true, batch: forward.BatchOptions{Messages: 1}, // a failure then repeats no other message
-		open: func(secret.Place) (writer, error) { return p, nil },
+		gives: gives,
+		open:  func(secret.Place) (writer, error) { return p, nil },
 		preview: func(r *record) (string, error) {
 			m, err := p.copyOf(r)
 			if m == nil {
@@ -74,11 +82,6 @@ func (p *publisher) write(ctx context.Context, q *forward.Queue, all []*record) 
 		if err := q.Broker.Publish(ctx, *m); err != nil {
 			return err
 		}
-	}
-	if len(copies) > 0 {
-		q.WroteValue()
-	} else if len(all) > 0 {
-		q.LackedValue(all[0].Topic)
 	}
 	return nil
 }

@@ -22,7 +22,7 @@ type record struct {
 	ownTime     bool      // the device has stated the time
 	zoneless    bool      // that time has no zone
 	historical  bool      // see sparkplug.Metric
-	point       point     // only for InfluxDB
+	nanos       int64     // the timestamp for InfluxDB
 	unsetClock  bool      // the time in the payload is from a clock that is not set, so at is Message.Time
 	item        any       // the element of each
 	index       int       // among the records of its message

@@ -44,6 +44,8 @@ type destination struct {
 	local      bool // it is in this process, so all nodes reach it alike
 	withdraws  bool // a message without numbers still changes it
 	latestOnly bool // it keeps only present values, so it gets no historical samples
+	// gives reports whether the writer would send anything for a record. It may be nil.
+	gives func(*record) bool
 	// arrange makes final adjustments to the records of one message before they are written. It may be nil.
 	arrange func([]*record)
 	// begin runs before the worker takes its first message, and end after the worker. It may be nil.
@@ -237,7 +239,7 @@ func (s *sink) wants(q counter, m *forward.Message) bool {
 	if s.excepts(m) {
 		return false
 	}
-	unprocessed := s.where == nil && !s.reshapes() && !s.isSparkplug(m)
+	unprocessed := s.where == nil && s.gives == nil && !s.reshapes() && !s.isSparkplug(m)
 	if unprocessed && !(s.numeric && reading.LacksNumbers(m.Payload)) {
 		return true
 	}
@@ -259,6 +261,9 @@ func (s *sink) excepts(m *forward.Message) bool {
 }
 
 func (s *sink) hasValue(r *record) bool {
+	if s.gives != nil {
+		return s.gives(r)
+	}
 	return !s.numeric || slices.ContainsFunc(r.texts, func(text string) bool { return text != "" }) || !reading.LacksNumbers(r.Payload)
 }
 

@@ -46,7 +46,7 @@ var noPoints = regexp.MustCompile(`answered 400 .*(requires points|write was emp
 
 // try sends an empty write, which still makes the server check the login and the database.
 func (x *influx) try(ctx context.Context) ([]string, error) {
-	err := x.post(ctx, x.url, "text/plain; charset=utf-8", "", nil)
+	_, err := x.post(ctx, x.url, "text/plain; charset=utf-8", "", nil)
 	u, _ := webURL(x.url) // newInflux has made it
 	reached := forward.Reached(u.Host, u.Scheme == "https")
 	switch {
@@ -81,7 +81,7 @@ func (p *postgres) try(ctx context.Context) (passed []string, err error) {
 	p.key = []string{"test", "test"}
 	err = p.conn.Exec(ctx, begin).Close()
 	if err == nil {
-		err = p.prepare(ctx)
+		_, err = p.prepare(ctx)
 	}
 	if err == nil {
 		nulls := make([][]byte, len(p.names()))

@@ -92,8 +92,9 @@ func newWebClient(p secret.Place, c webTLS, header map[string]string, hints map[
 
 func (p *webClient) close() { p.client.CloseIdleConnections() }
 
-// post sends a POST request. key is its Idempotency-Key, or "". Errors reveal only the host of the URL.
-func (p *webClient) post(ctx context.Context, to, contentType, key string, body []byte) error {
+// post sends a POST request, and returns the header of the answer. key is its Idempotency-Key, or "".
+// Errors reveal only the host of the URL.
+func (p *webClient) post(ctx context.Context, to, contentType, key string, body []byte) (http.Header, error) {
 	var connected atomic.Bool
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
 	a, err := poster.Send(ctx, p.client, poster.Request{
@@ -102,15 +103,15 @@ func (p *webClient) post(ctx context.Context, to, contentType, key string, body 
 	})
 	switch {
 	case errors.Is(err, poster.ErrURL):
-		return reject("the URL for this message is invalid")
+		return nil, reject("the URL for this message is invalid")
 	case err != nil:
 		err = fault.New("post to "+a.Host+": "+p.secrets.hide(err.Error()), networkHint(err))
 		if connected.Load() {
 			err = forward.Refusal(err)
 		}
-		return err
+		return nil, err
 	case a.OK():
-		return nil
+		return a.Header, nil
 	}
 	text := phrase.Shorten(strings.Join(strings.Fields(p.secrets.hide(string(a.Body))), " "), 300)
 	text = fmt.Sprintf("%s answered %d %s: %s", a.Host, a.Code, http.StatusText(a.Code), phrase.Printable(text))
@@ -118,7 +119,7 @@ func (p *webClient) post(ctx context.Context, to, contentType, key string, body 
 	if needsTLS(a) {
 		hint = useTLS
 	}
-	return forward.Refusal(retry.After(fault.New(strings.TrimSuffix(text, ": "), hint), a.RetryAfter))
+	return nil, forward.Refusal(retry.After(fault.New(strings.TrimSuffix(text, ": "), hint), a.RetryAfter))
 }
 
 // plainToTLS matches the answers of Go and nginx to a request without TLS.

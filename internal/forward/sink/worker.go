@@ -2,6 +2,7 @@ package sink
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -52,9 +53,20 @@ func (s *sink) work(ctx context.Context, q *forward.Queue, place secret.Place) e
 			})
 		}
 	}
-	return q.Batches(ctx, o, func(ctx context.Context, messages []forward.Message) error {
-		return w.use(ctx, messages, func(ctx context.Context, all []*record) error { return w.write(ctx, q, all) })
+	reading, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	err := q.Batches(reading, o, func(ctx context.Context, messages []forward.Message) error {
+		err := w.use(ctx, messages, func(ctx context.Context, all []*record) error { return w.write(ctx, q, all) })
+		if errors.Is(err, errForeignMark) {
+			stop(err)
+		}
+		return err
 	})
+	if !errors.Is(err, errForeignMark) {
+		return err
+	}
+	q.Log.Warn("forward takes a mark of its own", "why", err)
+	return q.RenewIncarnation(ctx) // the queue then starts the worker again
 }
 
 // write passes records to the writer, and counts the records whose device has no clock set.
@@ -63,8 +75,7 @@ func (w *worker) write(ctx context.Context, q *forward.Queue, all []*record) err
 	if err != nil {
 		return err
 	}
-	// Only the destination publish learns in its write whether a record gives anything, so it reports by itself.
-	if w.Kind != "publish" && slices.ContainsFunc(all, w.hasValue) {
+	if slices.ContainsFunc(all, w.hasValue) {
 		q.WroteValue()
 	}
 	for _, r := range all {

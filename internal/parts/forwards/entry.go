@@ -38,7 +38,7 @@ type Settings struct {
 
 	Org         string   `json:"org,omitempty" wide:"1" doc:"Organization, for InfluxDB 2."`
 	Bucket      string   `json:"bucket,omitempty" wide:"1" doc:"Bucket, for InfluxDB 2."`
-	Database    string   `json:"database,omitempty" wide:"1" doc:"Database, for InfluxDB 1 and VictoriaMetrics."`
+	Database    string   `json:"database,omitempty" wide:"1" doc:"Database, for InfluxDB 1 and 3, and for VictoriaMetrics."`
 	Measurement string   `json:"measurement,omitempty" wide:"1" doc:"For influxdb. Empty: mqtt."`
 	Table       string   `json:"table,omitempty" wide:"1" doc:"For postgres. Empty: mqtt_messages."`
 	Columns     []string `json:"columns,omitempty" wide:"1" log:"hidden" doc:"For postgres: NAME=EXPRESSION for a column."`
@@ -65,7 +65,7 @@ type Settings struct {
 
 // Secrets are the settings of an Entry that are never shown.
 type Secrets struct {
-	Password      api.SecretParam `json:"password,omitempty" doc:"The password, or the token for InfluxDB 2."`
+	Password      api.SecretParam `json:"password,omitempty" doc:"The password, or the token for InfluxDB 2 and 3."`
 	Webhook       api.SecretParam `json:"webhook,omitempty" doc:"For http: the URL, with placeholders such as {room}."`
 	Authorization api.SecretParam `json:"authorization,omitempty" doc:"For http: the value of the header Authorization."`
 	Headers       api.SecretParam `json:"headers,omitempty" doc:"For http: further headers, as lines of NAME: VALUE."`

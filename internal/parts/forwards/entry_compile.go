@@ -50,7 +50,7 @@ func keysOf(e *Entry) map[string]string {
 		field, key, _ := strings.Cut(pair, "=")
 		keys[field] = key
 	}
-	if e.Kind == "influxdb" && e.Org+e.Bucket != "" {
+	if e.Kind == "influxdb" && (e.Org+e.Bucket != "" || e.Username == "") {
 		keys["password"] = "influxdb.token"
 	}
 	return keys

@@ -175,6 +175,7 @@ page_monitoring() {
 }
 
 page_sinks() {
+	first_broker
 	secrets influx-token
 	export DB_PASSWORD=secret HOOK_URL=https://hooks.example/1
 }

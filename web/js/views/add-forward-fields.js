@@ -106,7 +106,7 @@ const influxLogin = (withDatabase) =>
     ? [
         text('database', 'Database', { required: true, full: true }),
         text('username', 'User'),
-        secret('password', 'Password'),
+        secret('password', 'Password', { hint: 'For InfluxDB 3: the token, and no user.' }),
       ]
     : [
         text('org', 'Organization', { required: true }),
