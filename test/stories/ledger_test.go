@@ -36,9 +36,10 @@ type claim struct {
 	sentWith  packet.QoS //
 	id        uint16
 	settled   time.Time
-	overtaken string // what has come too early
-	unordered bool   // it is retained, and live messages need not wait for it any longer
-	counted   string // a drop that was counted for it without a justification
+	overtaken string   // what has come too early
+	takenFor  []uint32 // the subscription identifiers of the PUBLISH that has settled it
+	unordered bool     // it is retained, and live messages need not wait for it any longer
+	counted   string   // a drop that was counted for it without a justification
 
 	surelyLost bool // the counted losses leave no doubt about it
 }
@@ -274,10 +275,11 @@ func (m *model) receive(e event) {
 		l.flying[p.ID] = true
 		m.checkIdentifier(e)
 	}
+	ids := m.identifiersOf(e)
 	var best *claim
 	problem := "message without a claim"
 	for _, c := range m.claims {
-		if c.name != e.name || c.topic != e.topic || !c.concerns(s) || !m.isFor(c, p) {
+		if c.name != e.name || c.topic != e.topic || !c.concerns(s) || !m.isFor(c, ids) {
 			continue
 		}
 		if c.state == sent && c.to == s && c.id == p.ID && p.Dup() && p.QoS() == c.sentWith && m.mayRead(s, c.topic) {
@@ -299,6 +301,7 @@ func (m *model) receive(e event) {
 		return
 	}
 	m.checkOrder(best, e)
+	best.takenFor = ids
 	best.to, best.id, best.sentWith, best.optional = s, p.ID, p.QoS(), best.optional && s.link != l
 	if p.QoS() == 0 {
 		m.settle(best, done)
@@ -331,9 +334,24 @@ func (m *model) checkIdentifier(e event) {
 	}
 }
 
-// isFor reports whether a PUBLISH may be for the subscription of a claim.
-func (m *model) isFor(c *claim, p *packet.Publish) bool {
-	ids := p.SubIDs(nil)
+// identifiersOf returns the subscription identifiers of a PUBLISH. With Retain As Published, a retained copy may have
+// settled the claim of the live copy. The live copy, which has several identifiers, then takes the retained one's
+// place.
+func (m *model) identifiersOf(e event) []uint32 {
+	ids := e.publish.SubIDs(nil)
+	if len(ids) < 2 || !e.retained || e.name == "empty" {
+		return ids
+	}
+	for _, c := range m.claims {
+		if c.name == e.name && c.session == e.link.session && c.group == nil && !c.retained && len(c.takenFor) == 1 {
+			return c.takenFor
+		}
+	}
+	return ids
+}
+
+// isFor reports whether a PUBLISH with these subscription identifiers may be for the subscription of a claim.
+func (m *model) isFor(c *claim, ids []uint32) bool {
 	if len(ids) == 0 {
 		return true
 	}
@@ -341,7 +359,6 @@ func (m *model) isFor(c *claim, p *packet.Publish) bool {
 	if c.group != nil {
 		return filter == c.group.filter
 	}
-	// With Retain As Published, a live copy with all identifiers can come after the retained one has settled its claim.
 	names := func(id uint32) bool { return m.filters[id-1] == c.filters[0] }
 	return !strings.HasPrefix(filter, "$share/") && (!c.retained || len(c.filters) == 0 || slices.ContainsFunc(ids, names))
 }
