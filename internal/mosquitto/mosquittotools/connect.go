@@ -3,6 +3,7 @@ package mosquittotools
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"log/slog"
 	"math"
@@ -31,8 +32,10 @@ func (t *tool) clientOptions() (client.Options, error) {
 		User:              d.connect.user,
 		SubscribeUser:     d.subscribe,
 		UnsubscribeUser:   d.unsubscribe,
-		ReceiveMaximum:    d.connect.receiveMaximum,
-		MaxPacket:         d.connect.maxPacket,
+		ReceiveMaximum:    cmp.Or(d.connect.receiveMaximum, s.receiveMaximum()),
+		MaxPacket:         cmp.Or(d.connect.maxPacket, packet.MaxSize),
+		ConnectTimeout:    s.keepAlive,
+		AckTimeout:        s.keepAlive,
 		TopicAliasMaximum: cmp.Or(int(d.connect.aliasMaximum), -1),
 		MaxInflight:       uint16(min(s.inflight, math.MaxUint16)),
 		MinBackoff:        time.Second,
@@ -75,10 +78,23 @@ func (t *tool) clientOptions() (client.Options, error) {
 		// -d prints a message right after its packet, unless the handler may have to wait for room to publish.
 		o.Inline = !s.remove
 	}
+	if o.ClientID == "" && s.version < packet.V5 {
+		o.ClientID = "mosq-" + rand.Text()[:18]
+	}
 	if err := t.setTLS(&o); err != nil {
 		return o, err
 	}
 	return o, t.setServer(&o)
+}
+
+// receiveMaximum returns the default of Mosquitto's tools: 20, or fewer if the tool ends after fewer messages. The
+// server can then give the other messages of a shared subscription to other clients.
+func (s *settings) receiveMaximum() uint16 {
+	const usual = 20
+	if s.name == "mosquitto_rr" {
+		return 1
+	}
+	return uint16(min(cmp.Or(s.count, usual), usual))
 }
 
 func (t *tool) setServer(o *client.Options) error {
@@ -112,8 +128,16 @@ func (t *tool) connect(ctx context.Context, o client.Options) (err error) {
 	if t.c, err = client.New(o); err != nil {
 		return err
 	}
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	if t.limit > 0 {
+		defer time.AfterFunc(t.limit, func() { stop(errTimeout) }).Stop()
+	}
 	if err := t.c.Connect(ctx); err != nil {
 		_ = t.c.Close()
+		if errors.Is(context.Cause(ctx), errTimeout) {
+			return errTimeout
+		}
 		return t.failed(err)
 	}
 	return nil

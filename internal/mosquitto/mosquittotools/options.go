@@ -175,7 +175,7 @@ func tlsOptions(s *settings) []option {
 		{"--ciphers", "psr", "ciphers", text(&s.tls.ciphers), "cipher suites of TLS 1.2 and older, as OpenSSL names them"},
 		{"--tls-version", "psr", "version", text(&s.tls.version), "tlsv1.3, tlsv1.2 or tlsv1.1"},
 		{"--tls-alpn", "psr", "protocol", text(&s.tls.alpn), "application protocol to ask for"},
-		{"--tls-use-os-certs", "psr", "", flag(&s.tls.on), "trust the authorities of the operating system"},
+		{"--tls-use-os-certs", "psr", "", flag(&s.tls.system), "trust the authorities of the operating system"},
 		{"--insecure", "psr", "", flag(&s.tls.anyName), "accept a certificate that has another host name"},
 		{"--psk", "psr", "key", text(&s.tls.psk), "not supported: use certificates"},
 		{"--psk-identity", "psr", "identity", text(&s.tls.pskID), "not supported: use certificates"},

@@ -48,7 +48,10 @@ func (t *tool) request(ctx context.Context) error {
 		return nil // exit code 0, like Mosquitto's tool
 	}
 	if err == nil {
-		err = t.c.PublishAsync(work, &m, nil)
+		if err := t.send(work, &m); err != nil {
+			t.disconnect()
+			return err
+		}
 	}
 	if err != nil && work.Err() == nil && t.c.Err() == nil {
 		t.disconnect()
@@ -59,7 +62,7 @@ func (t *tool) request(ctx context.Context) error {
 		defer t.disconnect()
 		return t.printMessage(m)
 	case <-work.Done():
-		t.end(ctx)
+		t.end(true)
 		if ctx.Err() != nil {
 			return nil
 		}

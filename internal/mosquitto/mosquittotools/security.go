@@ -13,10 +13,15 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/dial"
 )
 
-// setTLS sets the TLS configuration. As with Mosquitto's tools, a certificate or a version alone does not enable TLS.
+// usesTLS reports whether the options enable TLS. As with Mosquitto's tools, a certificate or a version alone does not.
+func (s *settings) usesTLS() bool {
+	return s.tls.on || s.tls.system || s.tls.cafile != "" || s.tls.capath != "" || s.port == 8883
+}
+
+// setTLS sets the TLS configuration.
 func (t *tool) setTLS(o *client.Options) error {
 	s := &t.settings.tls
-	if !s.on && s.cafile == "" && s.capath == "" && t.port != 8883 {
+	if !t.usesTLS() {
 		return nil
 	}
 	switch s.form {

@@ -59,7 +59,8 @@ type settings struct {
 }
 
 type tlsSettings struct {
-	on              bool // by the scheme of a URL or --tls-use-os-certs
+	on              bool // by the scheme of a URL
+	system          bool // --tls-use-os-certs
 	cafile, capath  string
 	cert, key, form string
 	version, alpn   string

@@ -24,7 +24,7 @@ type subscriber struct {
 	*tool
 	ctx   context.Context
 	stop  context.CancelCauseFunc
-	count int // of the messages that were printed
+	count int // of the messages that were printed, or left out by --random-filter
 }
 
 // subscribe runs mosquitto_sub.
@@ -56,16 +56,16 @@ func (t *tool) subscribe(ctx context.Context) error {
 	case <-x.c.Done():
 		return t.failed(errors.Join(x.c.Err(), client.ErrClosed))
 	}
-	t.end(ctx)
+	t.end(ctx.Err() != nil || errors.Is(context.Cause(x.ctx), errTimeout))
 	if why := context.Cause(x.ctx); ctx.Err() == nil && !errors.Is(why, errDone) {
 		return why
 	}
 	return nil
 }
 
-// end disconnects. If a signal interrupted the tool, it asks an MQTT 5 server to publish the will.
-func (t *tool) end(ctx context.Context) {
-	if ctx.Err() != nil && t.will.topic != "" && t.version >= packet.V5 {
+// end disconnects. If a signal or -W interrupted the tool, it asks an MQTT 5 server to publish the will.
+func (t *tool) end(interrupted bool) {
+	if interrupted && t.will.topic != "" && t.version >= packet.V5 {
 		t.properties.disconnect.Code = packet.DisconnectWithWillMessage
 	}
 	t.disconnect()
@@ -86,7 +86,9 @@ func (x *subscriber) sendSubscriptions() {
 		x.complain("Warning: %s", show.Clean(refused.Error()))
 	}
 	if len(x.unsubscribe) > 0 {
-		_ = x.c.Unsubscribe(x.ctx, x.unsubscribe...)
+		if err := x.c.Unsubscribe(x.ctx, x.unsubscribe...); err != nil && x.ctx.Err() == nil {
+			x.complain("Warning: %s", show.Clean(err.Error()))
+		}
 	}
 	if x.onlySubscribe {
 		x.stop(errDone)
@@ -111,15 +113,19 @@ func (x *subscriber) take(m *client.Received) {
 	}
 	wanted := !(x.noRetained && m.Retain) && !slices.ContainsFunc(x.without, func(f string) bool { return topic.Match(f, m.Topic) })
 	if wanted && x.remove && m.Retain {
-		_ = x.c.PublishAsync(x.ctx, &client.Message{Topic: m.Topic, Retain: true, QoS: packet.AtLeastOnce}, nil)
+		if err := x.send(x.ctx, &client.Message{Topic: m.Topic, Retain: true, QoS: packet.AtLeastOnce}); err != nil {
+			x.complain("%v", err)
+		}
 	}
-	if !wanted || x.share < 100*rand.Float64() {
+	if !wanted {
 		m.Ack()
 		return
 	}
-	if err := x.printMessage(m); err != nil {
-		x.stop(err)
-		return
+	if x.share >= 100*rand.Float64() {
+		if err := x.printMessage(m); err != nil {
+			x.stop(err)
+			return
+		}
 	}
 	m.Ack()
 	x.count++

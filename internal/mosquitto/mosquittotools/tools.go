@@ -52,6 +52,7 @@ func Run(ctx context.Context, name string, p Process) int {
 		t.terminal = term.IsTerminal(int(f.Fd()))
 	}
 	if err == nil {
+		t.warnOfIgnored()
 		err = map[string]func(context.Context) error{
 			"mosquitto_pub": t.publish,
 			"mosquitto_sub": t.subscribe,
