@@ -287,5 +287,5 @@ func (c *conversion) noteBridge(b *connection) {
 	}
 	c.noteEach(b.own, "a bridge has no such setting", "bridge_bind_address", "bridge_tls_version", "bridge_ciphers",
 		"bridge_ciphers_tls1.3", "bridge_max_topic_alias", "bridge_receive_maximum", "bridge_session_expiry_interval",
-		"bridge_tcp_keepalive", "bridge_tcp_user_timeout")
+		"bridge_tcp_keepalive", "bridge_tcp_user_timeout", "bridge_attempt_unsubscribe", "bridge_reload_type", "local_clientid")
 }

@@ -267,6 +267,12 @@ func (c *conversion) versions(l *listener) *obstacle {
 // noteSocket adds a note for each listener option that Myelin does not support and that can be dropped without
 // weakening security.
 func (c *conversion) noteSocket(l *listener) {
+	if l.own["max_qos"].number64() == 2 {
+		c.noteEach(l.own, noSetting, "max_qos")
+	}
+	if l.own.isOff("disable_client_cert_date_checks") {
+		c.noteEach(l.own, noSetting, "disable_client_cert_date_checks")
+	}
 	c.noteEach(l.own, "Myelin serves no files: use a web server", "http_dir")
 	c.noteEach(l.own, "the QoS is not limited: a policy can limit the QoS of topics (docs/tasks/authorization.md)", "max_qos")
 	c.noteEach(l.own, "Go chooses the ciphers; it has no weak ones", "ciphers", "ciphers_tls1.3", "dhparamfile")

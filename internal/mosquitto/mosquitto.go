@@ -109,6 +109,9 @@ func translate(file string, lines []line, o Options) (Result, error) {
 	}
 	c.first = &listener{own: options{}, security: options{}}
 	c.read(lines, true)
+	if len(lines) == 0 {
+		c.note(line{}, "it has no options, so the result has Mosquitto's defaults. Is it the right file?")
+	}
 	passwords := c.finishBridges(o)
 	all := c.opened()
 	c.checkPorts(all)

@@ -66,6 +66,7 @@ func TestImportFails(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "a.conf")
 	for text, want := range map[string]string{
+		"# home\rlistener 1883\r":                               "a.conf: the lines end with CR alone",
 		"listener 1883\nallow_anonymous yes":                    "a.conf:2: allow_anonymous: the value is true or false",
 		"listener 1883\nalow_anonymous true":                    "a.conf:2: alow_anonymous: there is no such option",
 		"listener 1883\nallow_anonymous true\npassword=hunter2": "a.conf:3: password...: there is no such option",

@@ -68,8 +68,10 @@ func (c *conversion) pluginOption(l line, p *plugin) {
 	switch {
 	case p == nil:
 		c.fault(l, "it must follow a `plugin` line")
-	case !isOption, p.name == sqlitePlugin:
-		c.note(l, noSetting)
+	case !isOption:
+		c.note(l, "%s", difference(l))
+	case p.name == sqlitePlugin:
+		c.note(l, "it is not translated: `data` decides where Myelin stores, and `durability` when")
 	case p.replaces() != "" && name != p.replaces():
 		c.fault(l, "the only option of this plugin is "+p.replaces())
 	default:

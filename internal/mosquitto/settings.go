@@ -19,6 +19,9 @@ func (c *conversion) setting(l line) {
 		value := none
 		if n := l.number64(); n > 0 {
 			value = fmt.Sprint(min(max(n, lowest), highest)) + unit
+			if n < lowest || n > highest {
+				c.note(l, "`%s` is %s, the nearest value that Myelin accepts", key, value)
+			}
 		}
 		c.set(key, value, l)
 	}
@@ -56,28 +59,11 @@ func (c *conversion) setting(l line) {
 	case "log_dest":
 		c.logDestination(l)
 	case "port", "bind_address", "clientid_prefixes", "per_listener_settings", "persistence", "persistence_location", "persistence_file":
-	// They are processed at the end.
-	case "pid_file", "autosave_interval", "autosave_on_changes", "set_tcp_nodelay", "websockets_headers_size",
-		"websockets_log_level", "allow_duplicate_messages", "retry_interval", "packet_buffer_size", "log_timestamp",
-		"log_timestamp_format", "log_facility":
-		c.note(l, noSetting)
-	case "user":
-		c.note(l, "Myelin does not change its user: start it as the right one, as the package's service does")
-	case "memory_limit":
-		c.note(l, "set `limits.memory`, and `queue.total_bytes` for queued messages")
-	case "upgrade_outgoing_qos":
-		c.note(l, "the standard forbids it: subscribe and publish with the QoS that you want")
-	case "check_retain_source":
-		c.note(l, "retained messages stay when their publisher loses its permission: "+
-			"remove them with `myelin sub --retained-only --remove-retained`")
-	case "retain_expiry_interval":
-		c.note(l, "give messages an expiry of their own (MQTT 5)")
+		// They are processed at the end.
 	default:
-		c.note(l, "Myelin has no such setting: docs/reference/configuration.md lists all of them")
+		c.note(l, "%s", difference(l))
 	}
 }
-
-const noSetting = "Myelin needs no setting for this"
 
 // connections sets the limit of connections, unless another line has set a lower one.
 func (c *conversion) connections(l line) {

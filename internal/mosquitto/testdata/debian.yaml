@@ -33,7 +33,7 @@ bridges:
 #     packets have up to 2000000 bytes, as with Mosquitto 2.1. Version 2.0 has no limit: raise `limits.max_packet_size` for larger messages
 #
 # debian.conf:2: pid_file /run/mosquitto/mosquitto.pid
-#     Myelin needs no setting for this
+#     Myelin writes no such file: adapt scripts that read it, for example to `systemctl reload myelin`
 #
 # debian.conf:3: persistence true
 #     `myelin store import /var/lib/mosquitto/mosquitto.db` imports the retained messages, sessions and queues

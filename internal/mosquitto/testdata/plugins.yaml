@@ -33,7 +33,7 @@ log:
 #     Myelin stores sessions and messages itself, in `data`. `myelin store import` does not read SQLite, so it starts without the old ones
 #
 # plugins.conf:5: plugin_opt_sync ...
-#     Myelin needs no setting for this
+#     it is not translated: `data` decides where Myelin stores, and `durability` when
 #
 # plugins.conf:7: plugin_opt_acl_file ...
 #     DIR/rules does not exist, and Myelin does not start without it
