@@ -50,8 +50,12 @@ func Edit(file string, changes []Change) (created bool, err error) {
 	})
 }
 
-// Create writes a password file that contains only the given users, replacing any existing content.
+// Create writes a password file that contains only the given users, replacing any existing content. The file may
+// be a pipe or a device, such as /dev/stdout.
 func Create(file string, changes []Change) error {
+	if isStream(file) {
+		return writeStream(file, changes)
+	}
 	_, err := edit(file, changes, func([]byte) ([]byte, error) { return nil, nil })
 	return err
 }
@@ -90,8 +94,32 @@ func HashPlain(file, hash string) error {
 	return err
 }
 
+// isStream reports whether a file is a pipe or a device, which can be neither read back nor replaced.
+func isStream(file string) bool {
+	fi, err := os.Stat(file)
+	return err == nil && !fi.Mode().IsRegular() && !fi.IsDir()
+}
+
+// writeStream writes a new password file to a pipe or a device.
+func writeStream(file string, changes []Change) error {
+	var text []string
+	for _, c := range changes {
+		line, err := c.line(nil)
+		if err == nil {
+			text, err = replace(text, c, line)
+		}
+		if err != nil {
+			return fmt.Errorf("user %s: %w", quote(c.User), err)
+		}
+	}
+	return os.WriteFile(file, []byte(strings.Join(text, "")), 0o600)
+}
+
 // edit locks the file, passes its text through prepare, applies the changes to the result and writes it back.
 func edit(file string, changes []Change, prepare func(old []byte) ([]byte, error)) (created bool, err error) {
+	if isStream(file) {
+		return false, fmt.Errorf("%s is not a regular file, so it cannot be edited; -c writes new content to it", file)
+	}
 	lines := make([]string, len(changes))   // hash before the file is locked: it takes time
 	seen, _ := readable.File(file, maxFile) // an error is reported below
 	before, _ := parseUsers(file, seen, nil)
