@@ -110,6 +110,16 @@ func separator(text []byte) (comma rune, named bool) {
 	return ',', false
 }
 
+// hasSpacedTitles reports whether a space follows a separator in the titles. Only then is a space before a password
+// known to be layout. named is true if a "sep=" directive precedes the titles.
+func hasSpacedTitles(text []byte, comma rune, named bool) bool {
+	titles, rest, _ := bytes.Cut(bytes.TrimSpace(text), []byte("\n"))
+	if named {
+		titles, _, _ = bytes.Cut(rest, []byte("\n"))
+	}
+	return comma != '\t' && bytes.Contains(titles, []byte(string(comma)+" ")) // package csv would also trim tabs
+}
+
 // parseTable reads CSV whose first row names the columns.
 func parseTable(text []byte, take func(*item)) (faults fault.Faults) {
 	if !bytes.Contains(text, []byte("\n")) {
@@ -121,6 +131,7 @@ func parseTable(text []byte, take func(*item)) (faults fault.Faults) {
 	r := csv.NewReader(bytes.NewReader(text))
 	var skip bool
 	r.Comma, skip = separator(text)
+	r.TrimLeadingSpace = hasSpacedTitles(text, r.Comma, skip)
 	r.FieldsPerRecord = -1
 	r.ReuseRecord = true
 	var columns []column

@@ -184,7 +184,7 @@ func (o Operation) read(r *http.Request, in reflect.Value) error {
 			}
 		}
 		if p.Required && field.IsZero() {
-			return BadRequest(p.Name+" is missing", p.Doc)
+			return BadRequest(p.Name+" is missing or empty", p.Doc)
 		}
 		if s := field.String(); p.Values != nil && !slices.Contains(p.Values, s) {
 			return BadRequest(fmt.Sprintf("%s: %q is not possible", p.Name, s), "use one of "+strings.Join(p.Values, ", "))
