@@ -52,6 +52,7 @@ func explainCommand() *cobra.Command {
 			q.QoS = packet.QoS(qos)
 			q.Publish = args[0] == "publish"
 			q.Topic = args[1]
+			WarnIgnored(c, !q.Publish, "on a subscription", "retain")
 			q.TLS = acl.Encrypted(q.Listener)
 			if err := q.CheckTopic(); err != nil {
 				return Usage(err.Error(), "")

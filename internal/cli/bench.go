@@ -137,6 +137,7 @@ func (x *benchmark) run(ctx context.Context, f *clientFlags) error {
 	if err != nil {
 		return err
 	}
+	x.warnOfIgnored(plans)
 	if x.targets, err = x.brokers(); err != nil {
 		return err
 	}
@@ -181,6 +182,19 @@ func (x *benchmark) plans() ([]load.Plan, error) {
 		return plans, nil
 	}
 	return nil, &hinted{err: faults, code: exitUsage}
+}
+
+// warnOfIgnored warns of the flags that none of the loads uses.
+func (x *benchmark) warnOfIgnored(plans []load.Plan) {
+	var sends, receives bool
+	for _, p := range plans {
+		sends = sends || p.Messages()
+		receives = receives || p.Subscribers > 0
+	}
+	c := x.f.command
+	WarnIgnored(c, !sends, "on a load without messages", "size", "random", "publishers", "credit")
+	WarnIgnored(c, !receives, "on a load that receives no messages", "subscribers")
+	WarnIgnored(c, len(x.f.args) > 0, "if an argument names the load", "load")
 }
 
 // brokers returns the broker under test, followed by the second broker if --compare is set.

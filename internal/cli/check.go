@@ -108,6 +108,7 @@ type checker struct {
 
 func (x *checker) run(ctx context.Context, f *clientFlags) error {
 	if x.list {
+		WarnIgnored(f.command, true, "with --list", "only", "skip", "json")
 		return x.printList()
 	}
 	o, err := x.options()

@@ -59,6 +59,12 @@ func (f *clientFlags) tester() Tester {
 func (t Tester) Options(verb string) (client.Options, error) {
 	t.flags.urls = t.URLs
 	o, err := t.flags.options()
+	if o.Auth != nil {
+		t.flags.warn("this command does not support --scram, and logs in without a password")
+	}
+	if name := t.flags.urlTopic(); name != "" {
+		t.flags.warn("the topic %q in the URL has no effect on this command", name)
+	}
 	if err == nil && len(o.Servers) != 1 {
 		err = misuse(oneServer(t.flags.command), "one server can be %s at a time, got %d", verb, len(o.Servers))
 	}
@@ -138,6 +144,8 @@ func (f *clientFlags) connect(ctx context.Context, o client.Options) (*client.Cl
 		_ = c.Close()
 		return nil, f.whyNotConnected(err)
 	}
+	session, _ := c.Session()
+	f.warnOfVersion(session.Version)
 	if f.device != nil {
 		if err := f.device.Follow(ctx, c); err != nil {
 			f.warn("new keys will not arrive: %v", err)

@@ -44,6 +44,7 @@ func (f *clientFlags) options() (client.Options, error) {
 			return o, err
 		}
 	}
+	f.warnOfConnectionFlags(&o)
 	// The flags use 0 for "none", but client.Options uses -1.
 	o.KeepAlive = cmp.Or(o.KeepAlive, -1)
 	o.TopicAliasMaximum = cmp.Or(o.TopicAliasMaximum, -1)
@@ -178,6 +179,13 @@ func (f *clientFlags) urlTopic() string {
 		}
 	}
 	return ""
+}
+
+// topicToPublish returns the topic of -t, or else that of -L.
+func (f *clientFlags) topicToPublish(given string) string {
+	inURL := f.urlTopic()
+	WarnIgnored(f.command, given != "" && inURL != "" && given != inURL, "on the topic, because -t names another one", "url")
+	return cmp.Or(given, inURL)
 }
 
 // withPassword reports whether the URL u contains a password. It also detects a password with an unescaped slash.

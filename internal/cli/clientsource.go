@@ -109,6 +109,7 @@ func (l layer) apply(c *cobra.Command) (faults fault.Faults) {
 			}
 		}
 		here[g.flag.Name] = g.at
+		FlagGroup{}.annotate(g.flag, annotFilled, "true")
 		faults = append(faults, g.put(c.Flags())...)
 	}
 	return faults

@@ -72,6 +72,7 @@ func (x *comparison) run(c *cobra.Command, _ []string) error {
 	if err != nil {
 		return unknownName(err)
 	}
+	WarnIgnored(c, x.tls == "off", "with --tls off", "key-exchange")
 	var all []*compare.Result
 	now := x.progress(c.ErrOrStderr(), jobs, transports)
 	defer now.clear()

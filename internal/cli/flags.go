@@ -34,6 +34,7 @@ const (
 	annotExcludes = "excludes" // flags that cannot be given with it
 	annotYields   = "yields"   // if one of these is set with higher precedence, this flag is ignored
 	annotShared   = "shared"   // all client commands have it
+	annotFilled   = "filled"   // its value comes from the environment or the file
 	annotTyped    = "typed"    // it cannot be set in the environment or the file
 )
 

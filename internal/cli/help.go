@@ -131,9 +131,11 @@ standard output, exit codes, and option files, such as ~/.config/mosquitto_pub. 
 Differences:
 
 - Messages on standard error, and the output of --help and --version, are worded differently.
-- TLS has no pre-shared keys, no engines, and no keys in hardware.
+- An option that has no effect, such as --cert without TLS, causes a warning.
+- TLS has no pre-shared keys, no engines, and no keys in hardware. --cafile and --capath override --tls-use-os-certs.
 - A subscriber acknowledges a message after printing it. A message that could not be printed is delivered again.
 - A subscriber also connects again after a DISCONNECT from an MQTT 5 server.
 - mosquitto_passwd -U does not change passwords that are already hashed. Only the owner can read new files.
+- mosquitto_passwd refuses an empty password.
 
 The commands myelin pub, sub and rr have the same flags and more, but their own exit codes.`

@@ -100,6 +100,8 @@ func (i *inspection) run(c *cobra.Command, args []string) (err error) {
 	if err := i.check(args, c.InOrStdin()); err != nil {
 		return err
 	}
+	WarnIgnored(c, i.summary || i.stats, "with --summary or --stats", "verbose")
+	WarnIgnored(c, i.summary && i.write == "", "with --summary; --follow selects a client", "filter")
 	i.out = bufio.NewWriter(phrase.Escaping(c.OutOrStdout()))
 	i.messages = c.ErrOrStderr()
 	options, err := i.options()

@@ -114,6 +114,7 @@ func changeCommand(p Process, c *cobra.Command, change func(a *encryption.Author
 		if err != nil {
 			return err
 		}
+		WarnIgnored(c, offline, "with --offline", flagsInGroups(c, "Server")...)
 		if err := change(a, f.args); err != nil || offline {
 			return err
 		}
@@ -152,6 +153,8 @@ func grantKeyCommand(p Process) *cobra.Command {
 	c.Flags().BoolVar(&again, "again", false, "trust the old file of a device that was revoked")
 	c.Flags().BoolVar(&small, "x25519", false, "with --create: a short key, for browsers, which does not resist quantum computers")
 	return changeCommand(p, c, func(a *encryption.Authority, args []string) error {
+		WarnIgnored(c, create == "", "without --create", "x25519")
+		WarnIgnored(c, create != "", "with --create", "public-key", "again")
 		if create == "" {
 			if err := refuseRevoked(a, args[1]); err != nil && public == "" && !again {
 				return err
@@ -201,7 +204,12 @@ func revokeKeyCommand(p Process) *cobra.Command {
 
 func publishKeysCommand(p Process) *cobra.Command {
 	c := &cobra.Command{Use: "publish", Short: "Publish the keys of all devices again", Args: WantArgs(0, 0)}
-	return changeCommand(p, c, func(*encryption.Authority, []string) error { return nil })
+	return changeCommand(p, c, func(a *encryption.Authority, _ []string) error {
+		if offline, _ := c.Flags().GetBool("offline"); offline || len(a.Devices()) == 0 {
+			fmt.Fprintln(c.ErrOrStderr(), "myelin: warning: nothing is published with --offline, or before `myelin key grant`")
+		}
+		return nil
+	})
 }
 
 // publishKeys sends each device its encryption keys in a retained message.

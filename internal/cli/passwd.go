@@ -46,6 +46,7 @@ func passwdCommand(p Process) *cobra.Command {
 				return err
 			}
 			warnOfSecrets(p)
+			WarnIgnored(c, f.scram || f.remove, "with --scram or --delete", "hash")
 			if f.upgrade {
 				return auth.HashPlain(args[0], f.hash)
 			}

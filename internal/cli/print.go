@@ -34,6 +34,9 @@ func (p *printFlags) register(c *cobra.Command) {
 
 // printer returns a message printer configured from the flags, and the compiled --jq filter, which may be nil.
 func (p *printFlags) printer(f *clientFlags) (show.Printer, *jq.Filter, error) {
+	WarnIgnored(f.command, !p.json && p.jq == "" && p.format == "", "without --json, --jq or -F", "pretty")
+	WarnIgnored(f.command, p.format != "", "with -F", "verbose")
+	WarnIgnored(f.command, p.hex, "with --hex", "no-newline")
 	terminal := isTerminal(f.out.to)
 	s := show.Printer{NoNewline: p.noNewline, Clean: terminal && !p.raw, Pretty: p.pretty}
 	var err error

@@ -78,7 +78,7 @@ type result struct {
 
 func (x *publisher) run(ctx context.Context, f *clientFlags) error {
 	m := &x.message
-	if m.Topic = cmp.Or(m.Topic, f.urlTopic()); m.Topic == "" {
+	if m.Topic = f.topicToPublish(m.Topic); m.Topic == "" {
 		return misuse("name it with -t home/kitchen, or at the end of the URL: -L mqtt://localhost/home/kitchen", "no topic to publish to")
 	}
 	if err := cmp.Or(x.source.check(f), checkTopic(m.Topic, "--topic")); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
 )
@@ -42,6 +43,7 @@ func rrCommand(p Process) *cobra.Command {
 		Long: "Send a request and print the answer, measure how long answers take, or answer requests.\n\n" +
 			"With MQTT 5 the request contains a response topic and correlation data. With MQTT 3.1.1 the answer is expected on the\n" +
 			"topic of the request followed by /response, or on that of -e.\n" +
+			"On the topic of -e, a message without correlation data also counts as an answer, unless it is retained.\n" +
 			"Exit code 27: an answer did not arrive within the time of -W.",
 		Example: "  myelin rr -t calc/add -m '1 2'\n" +
 			"  myelin rr -t calc/add -l < sums.txt\n" +
@@ -99,10 +101,13 @@ func (x *rr) register(c *cobra.Command) {
 
 func (x *rr) run(ctx context.Context, f *clientFlags) error {
 	m := &x.message
-	if m.Topic = cmp.Or(m.Topic, f.urlTopic()); m.Topic == "" {
+	if m.Topic = f.topicToPublish(m.Topic); m.Topic == "" {
 		return misuse("name it with -t", "no topic for the requests")
 	}
 	if x.command != "" || x.echo {
+		ofRequests := []string{"repeat", "repeat-delay", "no-retained", "content-type", "user-property"}
+		WarnIgnored(f.command, true, "with --serve or --echo", append(ofRequests, flagsInGroups(f.command, "Output")...)...)
+		WarnIgnored(f.command, x.echo, "with --echo", "wait")
 		return x.answer(ctx, f)
 	}
 	if err := x.check(f); err != nil {
@@ -146,6 +151,7 @@ func (x *rr) encryptAnswers(f *clientFlags, c *client.Client) error {
 
 // check returns an error for flags that contradict each other.
 func (x *rr) check(f *clientFlags) error {
+	WarnIgnored(f.command, x.latency, "with --latency, which takes --count and --interval", "repeat", "repeat-delay")
 	if x.latency {
 		for _, n := range []string{"format", "jq", "hex", "verbose"} {
 			if f.has(n) {
@@ -222,8 +228,9 @@ type asker struct {
 	answers  int  // for each request
 	fresh    bool // ignore retained messages
 
-	in intake // nil: Client.Request is used
-	v5 bool
+	in      intake // nil: Client.Request is used
+	v5      bool
+	ignored int // messages on the response topic that did not answer the last request
 }
 
 // prepare subscribes to the response topic. It does nothing if Client.Request will be used, which subscribes by itself.
@@ -267,7 +274,7 @@ func (a *asker) ask(ctx context.Context, m *client.Message, answer func(*client.
 		if n > 0 {
 			what = fmt.Sprintf("%d of %d answers to a request to %s within %s", n, a.answers, m.Topic, a.wait)
 		}
-		return withCode(exitTimeout, fmt.Errorf("%s: %w", what, errTimeUp), noAnswerHint(m))
+		return withCode(exitTimeout, fmt.Errorf("%s: %w", what, errTimeUp), a.timeoutHint(m))
 	case errors.As(err, &refused) && refused.Code == packet.NoMatchingSubscribers:
 		return withCode(exitPublish, fmt.Errorf("no client subscribes to %s: %w", m.Topic, err), noAnswerHint(m))
 	}
@@ -276,6 +283,17 @@ func (a *asker) ask(ctx context.Context, m *client.Message, answer func(*client.
 
 func errInterrupted() error {
 	return withCode(exitInterrupted, errors.New("interrupted before all answers arrived"), "")
+}
+
+func (a *asker) timeoutHint(m *client.Message) string {
+	switch {
+	case a.ignored > 0:
+		return fmt.Sprintf("ignored %s on %s: retained, or with the correlation data of another request",
+			phrase.Count(a.ignored, "message"), a.response)
+	case a.in == nil:
+		return noAnswerHint(m) + ". For answers on a fixed topic, or without correlation data, name a topic with -e"
+	}
+	return noAnswerHint(m)
 }
 
 func noAnswerHint(m *client.Message) string {
@@ -293,6 +311,7 @@ func (a *asker) exchange(ctx context.Context, m *client.Message, answer func(*cl
 	for len(a.in) > 0 { // answers that arrived too late
 		<-a.in
 	}
+	a.ignored = 0
 	request := *m
 	if a.v5 {
 		request.ResponseTopic = a.response
@@ -308,10 +327,9 @@ func (a *asker) exchange(ctx context.Context, m *client.Message, answer func(*cl
 	for n < a.answers {
 		select {
 		case r := <-a.in:
-			unrelated := a.v5 && string(r.Correlation) != string(request.Correlation)
-			stale := (!a.v5 || a.fresh) && r.Retain
-			if unrelated || stale {
-				continue // an answer to another client, or to an earlier request
+			if !a.isAnswer(r, &request) {
+				a.ignored++
+				continue
 			}
 			if err := answer(r); err != nil {
 				return n, err
@@ -324,4 +342,13 @@ func (a *asker) exchange(ctx context.Context, m *client.Message, answer func(*cl
 		}
 	}
 	return n, nil
+}
+
+// isAnswer reports whether a message on the response topic answers the request. Most devices return no correlation
+// data. Their retained message answers an earlier request.
+func (a *asker) isAnswer(r *client.Received, request *client.Message) bool {
+	if len(r.Correlation) == 0 {
+		return !r.Retain
+	}
+	return string(r.Correlation) == string(request.Correlation) && !(a.fresh && r.Retain)
 }

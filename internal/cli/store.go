@@ -64,6 +64,7 @@ func onData(c *cobra.Command, p Process, run func(dir string, args []string) err
 		if strings.HasSuffix(c.Use, "[DIR]") {
 			named = args
 		}
+		WarnIgnored(c, len(named) > 0, "if an argument names the directory", "config")
 		dir, err := d.find(named)
 		if err != nil {
 			return err

@@ -135,6 +135,7 @@ func storeDumpCommand(p Process) *cobra.Command {
 			parts.Retained = parts.ClientID == ""
 			parts.Catalog = parts.ClientID == ""
 		}
+		WarnIgnored(c, parts.Retained, "on retained messages", "client")
 		parts.Catalog = parts.Catalog || secrets
 		return withUnusedDir(c.Context(), dir, c.ErrOrStderr(), func(at string) error {
 			return dump(c.Context(), at, parts, secrets, c.OutOrStdout(), c.ErrOrStderr())
@@ -161,6 +162,7 @@ func dump(ctx context.Context, dir string, parts disk.Parts, secrets bool, out, 
 	w := bufio.NewWriter(phrase.Escaping(out))
 	faults := 0
 	leftOut := 0
+	empty := true
 	frame := func(kind string) {
 		if parts.Sessions && parts.Queues && parts.Retained && parts.ClientID == "" {
 			_ = WriteJSON(w, disk.FrameLine{Type: kind}) // Flush returns the error
@@ -168,6 +170,7 @@ func dump(ctx context.Context, dir string, parts disk.Parts, secrets bool, out, 
 	}
 	frame("begin")
 	err = v.Dump(ctx, parts, func(line any) error {
+		empty = false
 		if _, ok := line.(*disk.CatalogLine); ok && !secrets {
 			leftOut++
 			return nil
@@ -182,6 +185,9 @@ func dump(ctx context.Context, dir string, parts disk.Parts, secrets bool, out, 
 		frame("end")
 	}
 	err = errors.Join(err, w.Flush(), v.Close())
+	if err == nil && empty && parts.ClientID != "" {
+		fmt.Fprintf(notes, "myelin: note: nothing was found for the client %q; --sessions alone lists all\n", parts.ClientID)
+	}
 	if leftOut > 0 {
 		fmt.Fprintf(notes, "myelin: note: the dump leaves out %s with stored users, roles, tokens and keys; --secrets includes them\n",
 			phrase.Count(leftOut, "line"))

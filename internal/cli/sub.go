@@ -162,6 +162,8 @@ func (s *sub) check(f *clientFlags) error {
 			return misuse("leave one of them out", "--no-local: not allowed with the shared subscription %s", t)
 		}
 	}
+	WarnIgnored(f.command, !s.watch, "without --watch", "sort", "interval", "topics")
+	WarnIgnored(f.command, s.watch, "with --watch", "remove-retained")
 	if s.interval < 10*time.Millisecond {
 		return misuse("use a longer one, such as 1", "--interval: it must be at least 0.01 seconds")
 	}

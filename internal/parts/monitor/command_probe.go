@@ -170,6 +170,7 @@ func readTimeout(s string) (threshold, error) {
 func (x *probeRun) run(ctx context.Context, t cli.Tester) error {
 	x.Tester = t
 	if x.kinds {
+		cli.WarnIgnored(x.command, true, "with --kinds", "kind", "json")
 		for _, k := range commandKinds() {
 			if _, err := fmt.Fprintf(x.Out, "%-11s %s\n", k, probe.About(k)); err != nil {
 				return err
@@ -184,6 +185,7 @@ func (x *probeRun) run(ctx context.Context, t cli.Tester) error {
 	if x.watch && !x.command.Flags().Changed("count") {
 		x.count = 0
 	}
+	x.warnOfIgnored()
 	p, err := x.compile()
 	if err != nil {
 		return x.setupFailed(err)
@@ -202,6 +204,18 @@ func (x *probeRun) run(ctx context.Context, t cli.Tester) error {
 	x.screen = false // the last figures stay in the scrollback
 	_, printErr := fmt.Fprintf(x.Out, "%s%s\n", watch.Leave, strings.Join(x.sum.table(), "\n"))
 	return cmp.Or(err, printErr)
+}
+
+// warnOfIgnored warns of the flags that this probe does not use.
+func (x *probeRun) warnOfIgnored() {
+	onlyFor := func(flag string, kinds ...string) {
+		cli.WarnIgnored(x.command, !slices.Contains(kinds, x.check.Kind), "with the kind "+x.check.Kind, flag)
+	}
+	onlyFor("messages", "qos", "session", "shared")
+	onlyFor("silent", "silence", "online")
+	onlyFor("device", "silence", "online")
+	onlyFor("offline", "online")
+	cli.WarnIgnored(x.command, x.count == 1, "on a single run; add --count or --watch", "interval")
 }
 
 // compile returns the probe from the file or the flags.
