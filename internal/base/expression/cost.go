@@ -35,6 +35,8 @@ func costOf(operation string) func(operands []any) int64 {
 		return func(x []any) int64 { return elements(x) * elementCost }
 	case "toPairs", "fromPairs", "groupBy":
 		return func(x []any) int64 { return elements(x) * 4 * elementCost }
+	case "matches":
+		return patternCost
 	case "fromJSON":
 		return decodedCost
 	case "string", "toJSON", "flatten", "median", resultOperation:

@@ -82,6 +82,9 @@ func (m *metering) Visit(node *ast.Node) {
 		if n.Operator == "+" && mayBeText(n.Left) && mayBeText(n.Right) {
 			m.insertCharge(node, "+", &n.Left, &n.Right)
 		}
+		if _, compiledOnce := n.Right.(*ast.StringNode); n.Operator == "matches" && !compiledOnce {
+			m.insertCharge(node, "matches", &n.Right)
+		}
 	case *ast.CallNode:
 		if isInsertedSum(n) && mayBeText(n.Arguments[1]) && mayBeText(n.Arguments[2]) {
 			m.insertCharge(node, "+", &n.Arguments[1], &n.Arguments[2])

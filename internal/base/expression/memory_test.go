@@ -21,11 +21,14 @@ type message struct {
 func messageOf(n int) message {
 	text := strings.Repeat("{name}", n)
 	return message{Text: text, Payload: map[string]any{
-		"text": text,
-		"name": strings.Repeat("x", n),
-		"n":    float64(n),
-		"list": slices.Repeat([]any{"a"}, n),
-		"json": "[" + strings.Repeat("{},", n) + "1]",
+		"text":    text,
+		"name":    strings.Repeat("x", n),
+		"n":       float64(n),
+		"list":    slices.Repeat([]any{"a"}, n),
+		"repeats": strings.Repeat("[a-z]{1000}", n/2),
+		"classes": strings.Repeat(`\pL`, n),
+		"short":   strings.Repeat("a{0,999}", n/20),
+		"json":    "[" + strings.Repeat("{},", n) + "1]",
 	}}
 }
 
@@ -39,6 +42,9 @@ func TestMemoryIsBounded(t *testing.T) {
 	for _, source := range []string{
 		`replace(payload.text, "{name}", payload.name)`,
 		`len(replace(text, "", payload.name, -1)) > 0`,
+		`text matches payload.repeats`,
+		`text not matches payload.classes`,
+		`text matches "^" + payload.short`,
 		`repeat(text, int(payload.n))`,
 		`join(payload.list, text)`,
 		`reduce(payload.list, #acc + payload.name, "")`,
