@@ -89,6 +89,10 @@ type Client struct {
 	handling   bool // a goroutine is calling handlers
 	backlog    backlog
 	unclaimed  unclaimed
+	progress   progress
+
+	handlerGoroutine string // the goroutine that calls handlers; set only with a Store
+	closedByHandler  bool   // a handler has called Close or DisconnectWith
 
 	collections []*collection // one for each running call of SubscribeRetained
 
@@ -103,9 +107,10 @@ type Client struct {
 	groups   map[uint32]*group
 	routes   routes
 	lastSub  uint32
-	calls    []*call          // in the order of the calls, sent or not
-	sent     map[uint16]*call // by packet identifier
-	renewal  *time.Timer      // schedules the next retry of refused subscriptions, or is nil
+	homes    map[string]string // by server; see locateSession
+	calls    []*call           // in the order of the calls, sent or not
+	sent     map[uint16]*call  // by packet identifier
+	renewal  *time.Timer       // schedules the next retry of refused subscriptions, or is nil
 	requests requests
 	reauth   chan packet.Auth // receives AUTH packets for Reauthenticate; nil when none is running, closed with the connection
 }
@@ -186,9 +191,12 @@ func (c *Client) Connect(ctx context.Context) error {
 // ErrClosed; a Store keeps messages that were not acknowledged.
 //
 // Close waits for the client's reader and writer. With a Store it also waits up to Options.AckTimeout for the
-// running handler, so that its message is not delivered again. Do not call Close from a handler if Options.Inline
-// is set.
+// running handler, so that its message is not delivered again.
+//
+// A handler may call Close or Disconnect, unless Options.Inline is set. The call does not wait for that handler, whose
+// message stays unacknowledged unless the handler calls Received.Ack first.
 func (c *Client) Close() error {
+	c.noteCloser()
 	c.end(nil)
 	c.mu.Lock()
 	running := c.running
@@ -281,8 +289,8 @@ type Stats struct {
 	Unwanted              uint64 // messages without a handler that were discarded; see Options.OnMessage
 	Undecryptable         uint64 // messages that Options.Encryption refused
 	// Dropped counts messages that ended with ErrDropped, ErrExpired or ErrTooLong, QoS 0 messages lost with their
-	// connection or beyond the limit of Options.Inbox, and received messages whose handlers had not run when the client
-	// or their session ended.
+	// connection or beyond the limit of Options.Inbox, received messages above Options.MaxPacket, and received messages
+	// whose handlers had not run when the client or their session ended.
 	Dropped uint64
 	// Queued, Inflight and Unhandled are current values: messages waiting to be sent, for an acknowledgement, and
 	// for a handler.

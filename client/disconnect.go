@@ -40,6 +40,7 @@ func (c *Client) Flush(ctx context.Context) error {
 // more second. It returns an error if d could not be sent in that time. If the connection breaks before d is sent, that
 // is an error only when a will is set. Without a connection, DisconnectWith only closes the client.
 func (c *Client) DisconnectWith(ctx context.Context, d *packet.Disconnect) error {
+	c.noteCloser()
 	c.mu.Lock()
 	conn := c.conn
 	ended := c.ended

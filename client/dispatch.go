@@ -1,6 +1,10 @@
 package client
 
-import "context"
+import (
+	"context"
+	"runtime"
+	"strings"
+)
 
 // arrival is a received message and its handlers.
 type arrival struct {
@@ -86,6 +90,12 @@ func (a *arrival) call() {
 
 // handle calls handlers until no messages are left.
 func (c *Client) handle() {
+	if c.o.Store != nil {
+		name := goroutineName()
+		c.mu.Lock()
+		c.handlerGoroutine = name
+		c.mu.Unlock()
+	}
 	var batch []arrival
 	for {
 		c.mu.Lock()
@@ -140,24 +150,47 @@ func (c *Client) stillWants(a arrival) bool {
 // delivered, it waits for all of them. Otherwise it waits only if there is a Store, so that the running handler's
 // message gets recorded.
 //
-// It gives up after AckTimeout without progress, because the handler may itself be blocked in Close.
+// It gives up after AckTimeout without progress, because the handler may wait for a goroutine that is in Close.
 func (c *Client) awaitHandlers() {
 	inTime := true
 	c.mu.Lock()
-	for inTime && c.handling && (c.lingers || c.o.Store != nil) {
+	for inTime && c.handling && !c.closedByHandler && (c.lingers || c.o.Store != nil) {
 		ctx, cancel := context.WithTimeout(context.Background(), c.o.AckTimeout)
 		inTime = c.awaitChange(ctx.Done())
 		cancel()
 	}
 	c.mu.Unlock()
 	if !inTime {
-		c.log.Warn("a handler is still running, no longer waiting for it", "after", c.o.AckTimeout)
+		c.warn(false, "a handler is still running, no longer waiting for it", "after", c.o.AckTimeout)
 		c.end(nil)
 	}
 }
 
+// noteCloser records whether a handler is closing the client, so that awaitHandlers does not wait for its own caller.
+func (c *Client) noteCloser() {
+	if c.o.Store == nil {
+		return
+	}
+	name := goroutineName()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if name == c.handlerGoroutine {
+		c.closedByHandler = true
+		c.broadcast()
+	}
+}
+
+// goroutineName identifies the calling goroutine by the start of its stack trace. Close has no parameter that could
+// tell a handler from another caller.
+func goroutineName() string {
+	var b [32]byte
+	name, _, _ := strings.Cut(string(b[:runtime.Stack(b[:], false)]), "[")
+	return name
+}
+
 // handled updates the state after a message's handlers have returned; mu is held.
 func (c *Client) handled(a arrival) {
+	c.progress.handled++
 	c.unhandled--
 	c.backlog.add(a, -1)
 	switch {

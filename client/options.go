@@ -61,7 +61,9 @@ type Options struct {
 	// MaxInflight limits the unacknowledged QoS 1 and 2 messages that this client sends, in addition to the
 	// server's limit. 0 means 1024.
 	MaxInflight uint16
-	// MaxPacket is the maximum size of a received packet in bytes. 0 means 16 MiB.
+	// MaxPacket is the maximum size of a received packet in bytes. 0 means 16 MiB. With MQTT 5.0 the server drops
+	// larger messages. With earlier versions the client acknowledges and skips them, logs that, and counts them in
+	// Stats.Dropped.
 	MaxPacket uint32
 	// TopicAliasMaximum is the number of topic aliases that the server may use. 0 means 16, a negative value none.
 	// MQTT 5.0 only.

@@ -76,8 +76,19 @@ func (c *Client) feed(conn *connection, b []byte) (used int, err error) {
 	if c.unclaimed.review {
 		c.claim(conn)
 	}
-	for err == nil {
+	for err == nil && used < len(b) {
+		if conn.oversized.size > 0 {
+			var n int
+			n, err = c.skip(conn, b[used:], at)
+			used += n
+			continue
+		}
 		n, hdr, bad := packet.Frame(b[used:], int(c.o.MaxPacket))
+		if bad != nil && conn.maySkip(b[used:], bad) {
+			size := packet.FrameSize(b[used:])
+			conn.oversized = oversized{size: size, left: size}
+			continue
+		}
 		if bad != nil {
 			err = fmt.Errorf("read a packet: %w", bad)
 			break
@@ -97,6 +108,7 @@ func (c *Client) feed(conn *connection, b []byte) (used int, err error) {
 		used += n
 	}
 	c.stats.BytesIn += uint64(used)
+	c.watchProgress()
 	if err == nil {
 		c.pump()
 	}
@@ -226,6 +238,10 @@ func (c *Client) onPublish(conn *connection, b []byte, hdr int, at time.Time) er
 	}
 	m := c.received(conn)
 	*m = Received{Dup: p.Dup(), PacketID: p.ID, At: at, c: c, conn: conn.gen, place: place, serial: serial}
+	if conn.oversized.size > 0 {
+		c.dropOversized(m, &p, conn.oversized.size)
+		return nil
+	}
 	if p.HasSubID() {
 		m.SubscriptionIDs = p.SubIDs(m.oneID[:0])
 	}
@@ -282,7 +298,9 @@ func (conn *connection) resolve(p *packet.Publish, limit int) error {
 	}
 }
 
-// Ack acknowledges the message if Options.ManualAck is set. Acknowledgements are sent in the order in which the
+// Ack acknowledges the message. Without Options.ManualAck, the client does so when the handlers have returned.
+//
+// Acknowledgements are sent in the order in which the
 // messages arrived [MQTT-4.6.0-2], so an unacknowledged message delays all later acknowledgements. Ack does nothing at
 // QoS 0, when called again, and for a QoS 1 message whose connection has ended.
 func (m *Received) Ack() {

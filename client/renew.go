@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -11,6 +12,28 @@ import (
 // The client renews its subscriptions if the server has lost the session. No call of the program waits for a renewal.
 // So a subscription whose renewal fails keeps its handler, and the client asks again until the server agrees or the
 // program unsubscribes.
+
+// locateSession decides which session a new connection has, because each server may keep its own. A session is named
+// after its home, the server on which the client has first used it. mu is held.
+//
+// Before MQTT 5.0, each renewal repeats the retained messages [MQTT3-3.8.4-3]. So a server that has the session at the
+// first visit is taken for a node of the same cluster as the previous server.
+func (c *Client) locateSession(conn *connection) {
+	if c.homes == nil {
+		c.homes = map[string]string{}
+	}
+	home := c.homes[conn.server]
+	switch {
+	case !conn.ack.SessionPresent:
+		home = cmp.Or(home, conn.server)
+		for _, f := range c.filters {
+			f.homes = slices.DeleteFunc(f.homes, func(h string) bool { return h == home })
+		}
+	case home == "" && conn.version < packet.V5:
+		home = c.homes[c.session.Server]
+	}
+	c.homes[conn.server] = cmp.Or(home, conn.server)
+}
 
 // resubscribe renews the subscriptions that a new connection lacks, and sends unanswered calls again; mu is held.
 func (c *Client) resubscribe(conn *connection, sessionLost bool) {
@@ -28,16 +51,20 @@ func (c *Client) resubscribe(conn *connection, sessionLost bool) {
 			c.sendRenewal(conn, x)
 		}
 	} else {
-		c.renewRefused(conn)
+		c.renewMissing(conn)
 	}
 	for _, x := range unanswered {
 		c.sendCall(conn, x)
 	}
 }
 
-// renewRefused asks again for the subscriptions whose renewal has failed; mu is held.
-func (c *Client) renewRefused(conn *connection) {
-	for _, x := range c.renewals(func(f *subscribed) bool { return f.refusals > 0 }) {
+// renewMissing asks for the subscriptions that the connection's session may lack; mu is held.
+func (c *Client) renewMissing(conn *connection) {
+	home := c.homes[conn.server]
+	for _, x := range c.renewals(func(f *subscribed) bool { return f.refusals > 0 || !slices.Contains(f.homes, home) }) {
+		for i := range x.subs { // an existing subscription gets no retained messages [MQTT-3.3.1-10]
+			x.subs[i].RetainHandling = max(x.subs[i].RetainHandling, 1)
+		}
 		c.sendRenewal(conn, x)
 	}
 }
@@ -108,7 +135,7 @@ func (c *Client) scheduleRenewal(earlierRefusals int) {
 		defer c.mu.Unlock()
 		c.renewal = nil
 		if c.conn != nil && !c.leaving && !c.ended { // otherwise the next connection asks
-			c.renewRefused(c.conn)
+			c.renewMissing(c.conn)
 		}
 	})
 }

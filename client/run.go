@@ -34,6 +34,7 @@ type connection struct {
 	inline        []arrival   // messages of one read, with Options.Inline; used by the reader
 	responses     []arrival   // responses of one read, without Options.Inline; used by the reader
 	lent          []*Received // reused messages, with Options.Lend; used by the reader
+	oversized     oversized   // used by the reader
 
 	will              *packet.Will       // the will as sent in the CONNECT
 	disconnect        *packet.Disconnect // the DISCONNECT that the writer must send as the last packet; guarded by mu
@@ -107,13 +108,12 @@ func (c *Client) endsWith(err error) bool {
 	c.mu.Lock()
 	leaving := c.leaving || c.ended
 	c.mu.Unlock()
-	var r *ReasonError
 	switch {
 	case leaving:
 		c.end(nil)
 	case c.o.NoReconnect, !c.connectedBefore && !c.o.RetryConnect:
 		c.endWith(err, true)
-	case errors.As(err, &r) && r.Packet == packet.DISCONNECT && r.Code == packet.SessionTakenOver:
+	case isTakeover(err):
 		// Another client uses the same client identifier. If both reconnected, they would disconnect each other
 		// forever.
 		c.endWith(err, true)
@@ -121,6 +121,12 @@ func (c *Client) endsWith(err error) bool {
 		return false
 	}
 	return true
+}
+
+// isTakeover reports whether the server has given the session to another connection.
+func isTakeover(err error) bool {
+	r, ok := errors.AsType[*ReasonError](err)
+	return ok && r.Packet == packet.DISCONNECT && r.Code == packet.SessionTakenOver
 }
 
 // setState records and reports a new state. It is called only by run, and then by finish.
@@ -157,6 +163,9 @@ func (c *Client) open(s dial.Target) (*connection, error) {
 	var r *ReasonError
 	if c.o.Version == 0 && c.version == packet.V5 && errors.As(err, &r) && r.Code == packet.UnsupportedProtocolVersion {
 		c.version = packet.V311
+		if c.o.Auth != nil {
+			c.warn(false, "the server lacks MQTT 5.0, so the client connects without Options.Auth", "server", s.String())
+		}
 		return c.open(s)
 	}
 	return conn, err
@@ -346,6 +355,7 @@ func (c *Client) establish(conn *connection, attempt int) {
 	c.gen++
 	conn.gen = c.gen
 	c.stats.Connects++
+	c.locateSession(conn)
 	id := cmp.Or(conn.ack.AssignedClientID, c.o.ClientID, c.session.ClientID)
 	c.session = Session{
 		Server: conn.server, Version: conn.version, ClientID: id, Connack: conn.ack, Local: conn.LocalAddr(), Remote: conn.RemoteAddr(),
@@ -423,7 +433,10 @@ func (c *Client) disconnected(conn *connection, err error) {
 	leaving := c.leaving || c.ended
 	c.unlock()
 	if !leaving {
-		c.log.Warn("connection lost", "server", conn.server, "err", err)
+		// A network failure passes by itself. An invalid packet may come again, and a takeover ends the client.
+		_, invalid := errors.AsType[*packet.Error](err)
+		isSilent := (invalid || isTakeover(err)) && c.o.OnState == nil && !c.o.NoReconnect
+		c.warn(!isSilent, "connection lost", "server", conn.server, "err", err)
 	}
 }
 
@@ -447,6 +460,9 @@ func (c *Client) finish() {
 	}
 	c.calls = nil
 	c.unclaimed.stopTimer()
+	if c.progress.timer != nil {
+		c.progress.timer.Stop()
+	}
 	if c.renewal != nil {
 		c.renewal.Stop()
 	}

@@ -17,6 +17,8 @@ type subscribed struct {
 	group *group
 	// refusals counts the renewals that have failed in a row. While it is above 0, the server lacks the subscription.
 	refusals int
+	// homes names the sessions that have granted the subscription; see locateSession.
+	homes []string
 }
 
 // group contains the subscriptions of one call, which share a Subscription Identifier.
@@ -56,7 +58,8 @@ func (x *call) end(err error) {
 // The result contains the server's reason code for each subscription: the granted QoS or an error. If any subscription
 // was refused, the error is a *SubscribeError, and the accepted subscriptions remain active. An existing subscription
 // with the same filter is replaced. Without a connection, Subscribe waits for the next one. The client subscribes again
-// if the server has lost the session. If the server then refuses, the client logs the refusal and retries with backoff.
+// if the server has lost the session, or if another of Options.Servers may lack the subscription. If the server then
+// refuses, the client logs the refusal and retries with backoff.
 //
 // In a resumed session h also gets the matching messages that arrived before the call; see Options.OnMessage.
 func (c *Client) Subscribe(ctx context.Context, h Handler, subs ...Subscription) ([]packet.Reason, error) {
@@ -176,12 +179,26 @@ func (c *Client) sendCall(conn *connection, x *call) {
 	}
 	c.sent[x.id] = x
 	if x.kind == packet.SUBSCRIBE {
+		c.warnOfIgnoredOptions(conn, x)
 		c.subscribe(x) // messages may arrive before the SUBACK [MQTT-3.8.4-2]
 	} else {
 		c.decline(x.filters)
 	}
 	c.reviewUnclaimed()
 	c.sendPacket(p)
+}
+
+// warnOfIgnoredOptions logs the options of MQTT 5.0 that a SUBSCRIBE loses because the client has fallen back to 3.1.1.
+func (c *Client) warnOfIgnoredOptions(conn *connection, x *call) {
+	if conn.version >= packet.V5 || c.o.Version != 0 || x.renews || x.group.responses {
+		return
+	}
+	for _, s := range x.subs {
+		if s.NoLocal || s.RetainAsPublished || s.RetainHandling != 0 {
+			c.warn(false, "the server lacks MQTT 5.0, so NoLocal, RetainAsPublished and RetainHandling have no effect",
+				"server", conn.server, "filter", s.Filter)
+		}
+	}
 }
 
 func (x *call) packet(conn *connection, o *Options) packet.Packet {
@@ -297,11 +314,15 @@ func (c *Client) onSuback(conn *connection, b []byte, hdr int) error {
 	x.codes = p.Codes
 	var err error
 	for i, code := range p.Codes {
+		f := c.filters[x.filters[i]]
+		current := f != nil && f.group == x.group
 		if code.Failed() {
 			err = &SubscribeError{packet.SUBACK, x.filters, p.Codes, p.ReasonString}
-			if f := c.filters[x.filters[i]]; f != nil && f.group == x.group && !x.renews {
+			if current && !x.renews {
 				c.unsubscribe(x.filters[i])
 			}
+		} else if home := c.homes[conn.server]; current && !slices.Contains(f.homes, home) {
+			f.homes = append(f.homes, home)
 		}
 	}
 	c.endCall(x, err)
