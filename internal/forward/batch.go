@@ -359,6 +359,7 @@ func (b *batcher) attempt(ctx context.Context, some []held) error {
 		b.blame.accepted(some, time.Now())
 		b.writeSize = min(2*b.writeSize, b.Messages)
 		b.backoff = backoff{}
+		b.Up()
 		b.finish(some)
 		return nil
 	case errors.Is(err, ErrNoRoom):
@@ -395,12 +396,12 @@ func (b *batcher) attempt(ctx context.Context, some []held) error {
 	return ctx.Err()
 }
 
-// finish marks messages as ready to be acknowledged, and reports that the destination works.
+// finish marks messages as ready to be acknowledged.
 func (b *batcher) finish(some []held) {
 	for i := range some {
 		some[i].done = true
 	}
-	b.Up()
+	b.unblock()
 }
 
 func (b *batcher) dropOutdated() {

@@ -72,7 +72,7 @@ func (b *batcher) refused(ctx context.Context, h *held, why error) {
 	}
 	b.blame.wasSetAside(h.Topic)
 	h.done = true
-	b.Up()
+	b.unblock()
 }
 
 // endRound reports the last refusal in the forward's status, pauses, and starts the next round.

@@ -112,6 +112,13 @@ func (r *report) Up() {
 	}
 }
 
+// unblock reports that the queue moves on, although its first messages may have been dropped or set aside.
+func (r *report) unblock() {
+	if r.enter(Up) == Waiting {
+		r.log.Info("forward no longer waits, because it has set aside or dropped its first message")
+	}
+}
+
 // down records err, switches to the state Waiting, and logs a warning at a limited rate.
 func (r *report) down(err error) {
 	f := r.Trouble(err)

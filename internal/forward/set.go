@@ -126,8 +126,8 @@ func (o *Options) open(spec Spec) (*Queue, error) {
 // forward keeps its queue as long as it keeps its name. A forward that is missing from specs stops collecting, but
 // keeps its messages until Delete.
 //
-// On a single broker, the forwards collect messages when Apply returns. In a cluster, they start to collect as soon as
-// the cluster is available.
+// All forwards collect messages before any new worker starts, because a worker may publish. In a cluster, Apply waits
+// up to setUpTime for that.
 func (s *Set) Apply(specs []Spec) error {
 	s.changing.Lock()
 	defer s.changing.Unlock()
@@ -136,6 +136,7 @@ func (s *Set) Apply(specs []Spec) error {
 		specs = append(specs, Spec{Name: old.Name, Kind: old.Kind, SessionID: old.SessionID, EachNode: old.EachNode})
 	}
 	var faults []error
+	var prepared []*runner
 	for _, spec := range specs {
 		s.mu.Lock()
 		old := s.all[spec.Name]
@@ -149,11 +150,34 @@ func (s *Set) Apply(specs []Spec) error {
 			ran = old.spec.Work != nil && old.Status().State != Elsewhere
 			old.halt()
 		}
-		if err := s.start(spec, old, ran); err != nil {
+		r, err := s.prepare(spec, old, ran)
+		if r != nil {
+			prepared = append(prepared, r)
+		}
+		if err != nil {
 			faults = append(faults, fmt.Errorf("forward %s: %w", spec.Name, err))
 		}
 	}
+	s.startPrepared(prepared)
 	return errors.Join(faults...)
+}
+
+// startPrepared starts the goroutines of the given forwards once all of them collect. The caller holds s.changing.
+func (s *Set) startPrepared(prepared []*runner) {
+	ctx, cancel := context.WithTimeout(s.life, setUpTime)
+	defer cancel()
+	for _, r := range prepared {
+		if r.spec.Work != nil && s.o.Node != "" {
+			r.awaitCollecting(ctx)
+		}
+	}
+	for _, r := range prepared {
+		task := r.Run
+		if r.spec.Work == nil {
+			task = r.retireWhenLeft
+		}
+		r.stop = background.Start(s.life, task)
+	}
 }
 
 // removed returns the forwards that exist in the Set or as sessions of the broker, but are missing from specs.
@@ -187,12 +211,13 @@ func (s *Set) removed(specs []Spec) (gone []Spec) {
 	})
 }
 
-// start starts the forward that spec describes. The parameter old is the runner being replaced, or nil. The parameter
-// ran says whether that runner was active on this node. The caller holds s.changing.
-func (s *Set) start(spec Spec, old *runner, ran bool) error {
+// prepare sets up the session of a forward, and returns its runner, which is not started. It returns the runner despite
+// an error if the runner can try again. The parameter old is the runner being replaced, or nil. The parameter ran says
+// whether that runner was active on this node. The caller holds s.changing.
+func (s *Set) prepare(spec Spec, old *runner, ran bool) (*runner, error) {
 	q, err := s.o.open(spec)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if old != nil { // counters never go back
 		old.update(func(was *Status) {
@@ -207,7 +232,6 @@ func (s *Set) start(spec Spec, old *runner, ran bool) error {
 	ctx, cancel := context.WithTimeout(s.life, editTime)
 	defer cancel()
 	r := &runner{Queue: q}
-	task := q.Run
 	if spec.Work == nil {
 		q.enter(Removed)
 		if old != nil && old.spec.Stored {
@@ -216,7 +240,6 @@ func (s *Set) start(spec Spec, old *runner, ran bool) error {
 			q.Log.Warn("forward is not in the configuration; its messages stay", "queued", q.Status().Backlog,
 				"hint", "configure it again, or run `myelin ctl forward prune "+spec.Name+"`")
 		}
-		task = q.retireWhenLeft
 		if (ran || s.o.Node == "") && q.collects() {
 			err = q.retire(ctx)
 		}
@@ -227,11 +250,10 @@ func (s *Set) start(spec Spec, old *runner, ran bool) error {
 			err = nil // run tries again
 		}
 	}
-	r.stop = background.Start(s.life, task)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.all[spec.Name] = r
-	return err
+	return r, err
 }
 
 // The errors of commands.

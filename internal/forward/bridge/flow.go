@@ -59,6 +59,7 @@ type flow struct {
 	flowed   bool      // it has accepted one
 
 	refusing bool // and has refused one since
+	moved    bool // a message has been counted as forwarded, perhaps with QoS 0
 
 	inquiry inquiry // of the outgoing flow
 
@@ -240,6 +241,7 @@ func (f *flow) report() {
 		f.link.q.Received(f.accepted)
 	}
 	f.accepted = 0
+	f.moved = true
 }
 
 // onAnswer handles the receiver's PUBACK or PUBREC.

@@ -68,6 +68,7 @@ type Link struct {
 	conflicts *retainedBurst // see trackConflicts
 	recopy    recopy
 	echoes    echoes
+	recovery  recovery
 	// stateTopic is Settings.StateTopic, unless a leaf has taken a substitute name.
 	stateTopic string
 
@@ -130,7 +131,7 @@ func (l *Link) work(ctx context.Context, q *forward.Queue) error {
 		l.attempt++
 		useful, err := l.serve(ctx, server)
 		l.setDown(server.String(), err)
-		if hint := dial.Hint(err); hint != "" {
+		if hint := dial.Hint(err); hint != "" && fault.Of(err)[0].Hint == "" {
 			err = fault.WithHint(err, hint)
 		}
 		failures++
@@ -191,6 +192,9 @@ func (l *Link) serve(ctx context.Context, server dial.Target) (useful bool, err 
 	if warning.What != "" {
 		l.q.Log.Warn(warning.What, "hint", warning.Hint)
 	}
+	if l.Retain && len(l.rules[Out]) > 0 && !valueOr(remote.connack.RetainAvailable, true) {
+		l.q.Log.Warn("the far end keeps no retained messages, so they cross as ordinary messages")
+	}
 	l.update(func(s *Status) {
 		s.Up = true
 		s.Since = time.Now()
@@ -198,7 +202,7 @@ func (l *Link) serve(ctx context.Context, server dial.Target) (useful bool, err 
 		s.Problem = ""
 		s.Connects++
 	})
-	l.q.Up()
+	l.beginRecovery(remote.peer)
 	l.q.Log.Info("the line is up", "server", server.String(), "client", id, "protocol", remote.step.String(), "queued", l.Status().Queued)
 
 	out := l.newFlow(ctx, Out, local, remote.peer)
@@ -209,7 +213,7 @@ func (l *Link) serve(ctx context.Context, server dial.Target) (useful bool, err 
 	in.refused.all = paired.refused
 	l.doubt.begin(out)
 	err = exchange(ctx, out, in)
-	return l.doubt.end(out, err) || out.flowed || in.flowed, err
+	return l.doubt.end(out, err) || out.flowed || in.flowed, l.explainHangUp(out, err)
 }
 
 var errItself = fault.New("the far end is this broker itself",
@@ -285,6 +289,7 @@ func exchange(ctx context.Context, out, in *flow) error {
 	for overdue := false; err == nil; {
 		out.advance()
 		in.advance()
+		out.link.checkRecovery(out, in)
 		toLocal := local.writer()
 		onlyFewPubacks := len(local.unsent) == out.pubacks && out.pubacks < collectBytes
 		if toLocal != nil && !overdue && len(out.queue) > 0 && onlyFewPubacks {
