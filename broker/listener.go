@@ -13,8 +13,9 @@ type Listener struct {
 	// URL is tcp://HOST:PORT, tls://HOST:PORT, unix:///PATH, ws://HOST:PORT/PATH or wss://HOST:PORT/PATH. The default
 	// path is /mqtt. Port 0 picks a free port.
 	URL string
-	// Open is a socket that is open already, for example one passed by systemd. URL still says which protocol it
-	// speaks. The broker closes it.
+	// Open is a listener that is open already: a socket passed by systemd, a wrapper, or a source of in-memory pipes.
+	// Its connections must support deadlines. URL still says which protocol the broker speaks on them, so the result of
+	// tls.NewListener needs tcp or ws, and hides the certificates of clients from the broker. The broker closes Open.
 	Open net.Listener
 	// Access restricts who may connect. Broker.Reload changes it for every listener with this URL, and
 	// Broker.RevalidateClients disconnects clients whose addresses it no longer allows.

@@ -244,7 +244,7 @@ func (c *Conn) KeepAlive(t *Turn, d time.Duration) {
 	c.connecting = false
 	c.setLimit(t, d)
 	if d == 0 && !c.ended {
-		c.l.s.drv.probe(c)
+		c.lis.drv.probe(c)
 	}
 }
 
@@ -261,14 +261,14 @@ var probes = net.KeepAliveConfig{Enable: true, Idle: 2 * time.Minute, Interval: 
 // WakeAfter makes the owner call Handler.Woken after about d, or earlier. It replaces an earlier call. Only the owner
 // may call it.
 func (c *Conn) WakeAfter(t *Turn, d time.Duration) {
-	c.l.s.drv.wakeAfter(t, c, uint32(min(d, time.Hour)/tickLen)+1)
+	c.lis.drv.wakeAfter(t, c, uint32(min(d, time.Hour)/tickLen)+1)
 }
 
 // setLimit makes Timeout due in d.
 func (c *Conn) setLimit(t *Turn, d time.Duration) {
 	c.seen = t.tick
 	c.limit = ticksIn(max(d, 0))
-	c.l.s.drv.arm(t, c)
+	c.lis.drv.arm(t, c)
 }
 
 // Close makes the owner end c with err. Any goroutine may call it. A handler that wants to send a last message should

@@ -59,9 +59,9 @@ func (c *Conn) end(t *Turn, err error) {
 	} else {
 		s.refuse(c.lis, c.RemoteAddr(), c.explain(err))
 	}
-	s.drv.ended(t, c)
+	c.lis.drv.ended(t, c)
 	if !rest {
-		s.drv.drained(t, c)
+		c.lis.drv.drained(t, c)
 	}
 }
 
@@ -91,7 +91,7 @@ func (c *Conn) abandon() (unsent *chunk, last bool) {
 // checkDeadline ends c if a timeout has expired.
 func (c *Conn) checkDeadline(t *Turn) {
 	s := c.l.s
-	if s.drv.wakeRequested(c) {
+	if c.lis.drv.wakeRequested(c) {
 		c.post(doWake)
 	}
 	if c.pause != running {
@@ -102,9 +102,9 @@ func (c *Conn) checkDeadline(t *Turn) {
 	case c.mustMakeRoom(t):
 		c.endCrowded(t)
 	case int32(t.tick-c.due()) < 0:
-		s.drv.arm(t, c)
+		c.lis.drv.arm(t, c)
 	case c.ended:
-		s.drv.lingerExpired(t, c)
+		c.lis.drv.lingerExpired(t, c)
 	case !c.opened:
 		c.end(t, ErrTimeout)
 	default:

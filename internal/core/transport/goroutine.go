@@ -2,6 +2,8 @@ package transport
 
 import (
 	"errors"
+	"fmt"
+	"io"
 	"net"
 	"net/netip"
 	"os"
@@ -102,7 +104,7 @@ func (d *goroutines) accept(ln *Listener, so *socket) {
 		ln.awaitRoom()
 		nc, err := so.ln.Accept()
 		if err != nil {
-			if errors.Is(err, net.ErrClosed) {
+			if ln.isClosed() || errors.Is(err, net.ErrClosed) {
 				return
 			}
 			ln.backOff(so, failures, err)
@@ -113,13 +115,10 @@ func (d *goroutines) accept(ln *Listener, so *socket) {
 		if d.s.o.ScarceFrom > 0 {
 			d.s.gotFile(fileOf(nc))
 		}
-		var from netip.AddrPort
-		if a, ok := nc.RemoteAddr().(*net.TCPAddr); ok {
-			from = a.AddrPort()
-		}
+		from := peerOf(nc)
 		p, err := d.s.admit(ln, from, d.s.clock.Now())
 		if err != nil {
-			addr := nc.RemoteAddr().String()
+			addr := fmt.Sprint(nc.RemoteAddr())
 			_ = nc.Close()
 			d.s.refuse(ln, addr, err)
 			continue
@@ -128,10 +127,24 @@ func (d *goroutines) accept(ln *Listener, so *socket) {
 	}
 }
 
-// socketOf returns the socket of a connection, or nil. The listener in ListenOptions.Open may return any net.Conn.
+// peerOf returns the IP address and port of a connection's peer. The result is not valid if the peer has none.
+func peerOf(nc net.Conn) (from netip.AddrPort) {
+	switch a := nc.RemoteAddr().(type) {
+	case nil, *net.UnixAddr:
+	case *net.TCPAddr:
+		from = a.AddrPort()
+	default:
+		from, _ = netip.ParseAddrPort(a.String())
+	}
+	return from
+}
+
+// socketOf returns the socket of a connection, or nil. It returns nil for a wrapper of a socket, too, because all data
+// must pass the wrapper's Read and Write.
 func socketOf(nc net.Conn) syscall.RawConn {
-	if s, ok := nc.(syscall.Conn); ok {
-		if rc, err := s.SyscallConn(); err == nil {
+	switch nc.(type) {
+	case *net.TCPConn, *net.UnixConn:
+		if rc, err := nc.(syscall.Conn).SyscallConn(); err == nil {
 			return rc
 		}
 	}
@@ -321,10 +334,15 @@ func (d *goroutines) drained(t *Turn, c *Conn) {
 		return
 	}
 	g.clearClosed = true
-	if cw, ok := g.nc.(interface{ CloseWrite() error }); ok && !c.eof {
-		_ = cw.CloseWrite()
+	cw, ok := g.nc.(interface{ CloseWrite() error })
+	if !ok || c.eof {
+		close(g.clear)
+		return
 	}
-	close(g.clear)
+	go func() { // a tls.Conn writes an alert, which can block
+		_ = cw.CloseWrite()
+		close(g.clear)
+	}()
 }
 
 // rouse interrupts the goroutine while it is waiting.
@@ -345,7 +363,11 @@ func (d *goroutines) write(t *Turn, c *Conn, bufs [][]byte) (int, error) {
 		return g.nc.Write(bufs[0])
 	}
 	nb := net.Buffers(append([][]byte(nil), bufs...))
-	n, err := nb.WriteTo(g.nc)
+	var w io.Writer = g.nc
+	if g.rc == nil { // WriteTo would bypass the Write of a type that embeds a socket
+		w = struct{ io.Writer }{w}
+	}
+	n, err := nb.WriteTo(w)
 	return int(n), err
 }
 

@@ -41,7 +41,7 @@ func (g *gconn) init(c *Conn) {
 		g.plain = new(plainReader)
 		return
 	}
-	d := c.l.s.drv.(*goroutines)
+	d := c.l.s.goroutines
 	g.sock.ready = func(fd uintptr) bool {
 		g.sock.fd = int(fd)
 		return d.turn(c)

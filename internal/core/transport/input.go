@@ -39,7 +39,7 @@ func (c *Conn) readable(t *Turn, size int) readResult {
 	}
 	buf, k := c.readBuffer(t, size)
 	room := buf[k:min(k+size+size/16, len(buf))] // a little more, for the headers of payloads with round sizes
-	n, err := c.l.s.drv.read(c, room)
+	n, err := c.lis.drv.read(c, room)
 	if n == 0 || err != nil {
 		return c.noInput(t, err)
 	}
@@ -175,7 +175,7 @@ func (c *Conn) handleFeedError(t *Turn, err, last error) {
 		c.pause = paused
 		if err == ErrYield {
 			c.pause = yielding
-			c.l.s.drv.readOn(t, c)
+			c.lis.drv.readOn(t, c)
 		} else {
 			c.extendKeepAlive(t)
 		}
@@ -290,7 +290,7 @@ func (c *Conn) resume(t *Turn) {
 			return
 		}
 	}
-	c.l.s.drv.readOn(t, c)
+	c.lis.drv.readOn(t, c)
 }
 
 // maxDiscard is the maximum number of bytes that are read and discarded after a connection has ended. Anything more
@@ -300,11 +300,11 @@ const maxDiscard = 1 << 20
 // discard reads and drops the input of an ended connection, because closing a socket with unread input could destroy
 // the last output.
 func (c *Conn) discard(t *Turn) readResult {
-	if c.l.s.drv.discarded(c, 0) >= maxDiscard {
+	if c.lis.drv.discarded(c, 0) >= maxDiscard {
 		return stopped
 	}
 	buf := t.buffer()
-	n, err := c.l.s.drv.read(c, buf)
+	n, err := c.lis.drv.read(c, buf)
 	if err == syscall.EAGAIN {
 		return drained
 	}
@@ -313,11 +313,11 @@ func (c *Conn) discard(t *Turn) readResult {
 		if n < len(buf) && !c.hup {
 			return drained
 		}
-		c.l.s.drv.discarded(c, n)
+		c.lis.drv.discarded(c, n)
 		return more
 	}
 	c.eof = true
-	c.l.s.drv.drained(t, c)
+	c.lis.drv.drained(t, c)
 	return stopped
 }
 

@@ -35,7 +35,7 @@ type ListenOptions struct {
 	TLS *tls.Config
 	// OnlyIPv4 makes localhost stand for 127.0.0.1 only.
 	OnlyIPv4 bool
-	// Open is a socket that is already open. Default: a new socket with the URL's address.
+	// Open is a listener of any type that is already open. Default: a new socket with the URL's address.
 	Open net.Listener
 }
 
@@ -111,6 +111,9 @@ type Access struct {
 // Listener accepts connections.
 type Listener struct {
 	s         *Server
+	drv       driver // serves its connections
+	maxWrite  int    // maximum size of one write
+	maxFlush  int    // maximum size of one flush
 	number    int
 	url       string
 	o         ListenOptions
@@ -160,14 +163,23 @@ func (s *Server) Listen(rawURL string, o ListenOptions) (*Listener, error) {
 	ln.number = s.opened
 	s.listeners[ln] = struct{}{}
 	for _, so := range ln.bound {
-		s.connWG.Go(func() { s.drv.accept(ln, so) })
+		s.connWG.Go(func() { ln.drv.accept(ln, so) })
 	}
 	s.mu.Unlock()
 	return ln, nil
 }
 
 func (s *Server) newListener(rawURL string, o ListenOptions) *Listener {
-	ln := &Listener{s: s, url: rawURL, o: o}
+	ln := &Listener{s: s, url: rawURL, o: o, drv: s.drv, maxWrite: writeSize, maxFlush: flushSize}
+	switch o.Open.(type) {
+	case nil, *net.TCPListener, *net.UnixListener:
+	default: // the reactor would bypass Accept
+		ln.drv = s.goroutines
+	}
+	if ln.drv == s.goroutines {
+		ln.maxWrite = waitSize
+		ln.maxFlush = waitSize
+	}
 	ln.life, ln.stop = context.WithCancel(context.Background())
 	ln.SetAccess(o.Access)
 	return ln
@@ -329,7 +341,7 @@ func (ln *Listener) ready(sockets ...net.Listener) error {
 		ln.bound = append(ln.bound, &socket{ln: l, addr: l.Addr()})
 	}
 	for _, so := range ln.bound {
-		if err := ln.s.drv.listen(ln, so); err != nil {
+		if err := ln.drv.listen(ln, so); err != nil {
 			_ = ln.closeSocket()
 			return err
 		}

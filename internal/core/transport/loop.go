@@ -154,6 +154,9 @@ func (l *loop) runPosted() {
 				l.exit = true
 			default:
 				l.s.drv.stop(l, p.err)
+				if l.s.drv != l.s.goroutines {
+					l.s.goroutines.stop(l, p.err)
+				}
 			}
 		}
 		l.mail.done(list)
@@ -169,7 +172,7 @@ func (c *Conn) post(do uint32) {
 
 // run handles the requests for c as its owner.
 func (c *Conn) run(t *Turn, err error) {
-	d := c.l.s.drv
+	d := c.lis.drv
 	d.own(c)
 	defer d.disown(c)
 	do := c.posted.Swap(0)

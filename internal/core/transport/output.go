@@ -71,7 +71,7 @@ func (c *Conn) push(t *Turn) {
 				c.writer = writing
 				continue
 			}
-			if c.l.s.drv.writeBlocked(c) { // a goroutine of the driver is the writer from now on
+			if c.lis.drv.writeBlocked(c) { // a goroutine of the driver is the writer from now on
 				c.mu.Unlock()
 				return
 			}
@@ -118,7 +118,7 @@ func (c *Conn) wrote(t *Turn, err error) {
 	c.mu.Unlock()
 	drop(t, q)
 	if free { // the owner has left closing the descriptor to the writer
-		c.l.s.drv.free(c)
+		c.lis.drv.free(c)
 		return
 	}
 	if err != nil {
@@ -148,17 +148,17 @@ func (c *Conn) write(t *Turn, q *chunk, n int) (rest *chunk, done int, err error
 		return c.tlsWrite(t, q, n)
 	}
 	w := c.ws()
-	for done < c.l.s.maxFlush {
+	for done < c.lis.maxFlush {
 		var bufs [][]byte
 		if w == nil {
-			bufs = gather(t.bufs[:0], q, c.l.s.maxWrite)
+			bufs = gather(t.bufs[:0], q, c.lis.maxWrite)
 		} else {
 			bufs = gather(w.begin(t.bufs[:0], n-done), q, w.left)
 		}
 		if len(bufs) == 0 {
 			break
 		}
-		m, err := c.l.s.drv.write(t, c, bufs)
+		m, err := c.lis.drv.write(t, c, bufs)
 		clear(bufs)
 		if err != nil {
 			return q, done, err

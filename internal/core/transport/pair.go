@@ -32,7 +32,7 @@ func (ln *Listener) Connect() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := ln.s.drv.adopt(ln, server); err != nil {
+	if err := ln.drv.adopt(ln, server); err != nil {
 		_ = client.Close()
 		_ = server.Close()
 		return nil, err

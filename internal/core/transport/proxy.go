@@ -121,7 +121,7 @@ func (c *Conn) px() *proxyConn {
 // the remaining data to the next layer.
 func (c *Conn) proxyReadable(t *Turn) readResult {
 	raw := t.rawBuffer()
-	n, err := c.l.s.drv.read(c, raw[:readSize-maxProxy2])
+	n, err := c.lis.drv.read(c, raw[:readSize-maxProxy2])
 	if n == 0 || err != nil {
 		return c.noInput(t, err)
 	}

@@ -441,10 +441,7 @@ func (d *reactor) write(t *Turn, c *Conn, bufs [][]byte) (int, error) {
 // wait on its own descriptor.
 func (d *reactor) listen(ln *Listener, so *socket) (err error) {
 	defer func() { _ = so.ln.Close() }()
-	f, ok := so.ln.(interface{ File() (*os.File, error) })
-	if !ok {
-		return errors.New("not a socket")
-	}
+	f := so.ln.(interface{ File() (*os.File, error) }) // newListener gives the reactor only sockets
 	if so.dup, err = f.File(); err != nil {
 		return err
 	}

@@ -97,14 +97,13 @@ type Stats struct {
 // Server manages the connections of its listeners for a Handler.
 type Server struct {
 	maxRead       int // maximum size of one read
-	maxWrite      int // maximum size of one write
-	maxFlush      int // maximum size of one flush
 	h             Handler
 	o             Options
 	log           *slog.Logger
 	clock         *clock.Clock
-	start         int64 // by clock
-	drv           driver
+	start         int64       // by clock
+	drv           driver      // runs the loops
+	goroutines    *goroutines // also serves the listeners that the reactor cannot, on the same loops
 	pools         pools
 	trims         []uintptr // offsets of the input buffers in a tls.Conn
 	handshakes    handshakes
@@ -166,7 +165,7 @@ var (
 func New(h Handler, o Options) (*Server, error) {
 	o.setDefaults()
 	s := &Server{
-		h: h, o: o, log: o.Logger, clock: o.Clock, start: o.Clock.Now(), maxRead: bulkSize, maxWrite: writeSize, maxFlush: flushSize,
+		h: h, o: o, log: o.Logger, clock: o.Clock, start: o.Clock.Now(), maxRead: bulkSize,
 		listeners: map[*Listener]struct{}{}, trims: inputBuffers(),
 	}
 	s.handshakes.max = o.MaxHandshakes
@@ -177,13 +176,12 @@ func New(h Handler, o Options) (*Server, error) {
 		l.t = newTurn(s, l)
 		s.loops = append(s.loops, l)
 	}
+	s.goroutines = newGoroutines(s)
 	var err error
 	switch o.Driver {
 	case "goroutine":
-		s.drv = newGoroutines(s)
+		s.drv = s.goroutines
 		s.maxRead = readSize
-		s.maxWrite = waitSize
-		s.maxFlush = waitSize
 	case "reactor":
 		s.drv, err = newReactor(s)
 	default:
@@ -231,9 +229,7 @@ func (s *Server) Return(t *Turn) {
 // Resumed must be called after the machine was suspended. Go's timers do not count that time, so connections that have
 // timed out meanwhile are ended now.
 func (s *Server) Resumed() {
-	if d, ok := s.drv.(*goroutines); ok { // the loops of the reactor read the clock in each turn
-		d.checkDeadlines()
-	}
+	s.goroutines.checkDeadlines() // the reactor reads the clock in each turn
 }
 
 // Driver returns the name of the driver in use.

@@ -187,7 +187,7 @@ func (c *Conn) tlsReadable(t *Turn) readResult {
 		}
 		raw = raw[:maxInbox/2]
 	}
-	n, err := c.l.s.drv.read(c, raw)
+	n, err := c.lis.drv.read(c, raw)
 	if n == 0 || err != nil {
 		return c.noInput(t, err)
 	}
@@ -305,7 +305,7 @@ func (c *Conn) handshakeDone(t *Turn) {
 			if h.inLine {
 				l.begin(t)
 			}
-			c.l.s.drv.readOn(t, c)
+			c.lis.drv.readOn(t, c)
 		}
 		return
 	}
@@ -327,7 +327,7 @@ func (c *Conn) handshakeDone(t *Turn) {
 		c.fail(t, errReset)
 	}
 	if !c.ended && c.pause == running && !l.eof {
-		c.l.s.drv.readOn(t, c)
+		c.lis.drv.readOn(t, c)
 	}
 }
 
@@ -429,7 +429,7 @@ func (c *Conn) tlsWrite(t *Turn, q *chunk, n int) (rest *chunk, done int, err er
 		if err := l.send(t); err != nil {
 			return q, done, err
 		}
-		if done >= c.l.s.maxFlush || l.handshaking() {
+		if done >= c.lis.maxFlush || l.handshaking() {
 			return q, done, nil
 		}
 		var bufs [][]byte
@@ -505,7 +505,7 @@ func (l *tlsConn) send(t *Turn) error {
 			}
 			return nil
 		}
-		n, err := l.c.l.s.drv.write(t, l.c, append(t.bufs[:0], p))
+		n, err := l.c.lis.drv.write(t, l.c, append(t.bufs[:0], p))
 		clear(t.bufs[:1])
 		if err != nil {
 			return err
