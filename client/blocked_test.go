@@ -24,7 +24,8 @@ func TestDisconnectInHandler(t *testing.T) {
 			m.Ack()
 			result <- (<-clients).Disconnect(t.Context())
 		}
-		_, c, p := connectToFake(t, client.Options{ClientID: "c", SessionExpiry: time.Hour, Store: store, OnMessage: quit}, packet.Connack{})
+		o := client.Options{ClientID: "c", SessionExpiry: time.Hour, Store: store, OnMessage: quit}
+		_, c, p := connectToFake(t, o, packet.Connack{})
 		clients <- c
 		begin := time.Now()
 		p.sendMessage(client.Message{Topic: "quit", QoS: 1}, packet.PublishOpts{ID: 1})

@@ -31,7 +31,7 @@ func TestWaitsUntilSomethingCrosses(t *testing.T) {
 			if s := l.report(); s.State != forward.Waiting || !s.Since.Equal(first.Since) {
 				t.Errorf("the bridge is %s since %v, want waiting since %v", s.State, s.Since, first.Since)
 			}
-			wait.Until(t, "the right hint", func() bool { return strings.Contains(l.report().Hint, "state_topic") == (forbidden == "state") })
+			wait.Until(t, "the hint", func() bool { return strings.Contains(l.report().Hint, "state_topic") == (forbidden == "state") })
 			allowed.Store(true)
 			there.expect("1")
 			wait.Until(t, "the bridge works", func() bool { return l.report().State == forward.Up })
