@@ -202,6 +202,8 @@ func (a *amendment) refusal(w *worker, code packet.Reason) error {
 		text = "the session has no subscription to " + strconv.Quote(a.filter)
 	case packet.NotAuthorized:
 		text = "the client may not subscribe to " + strconv.Quote(a.filter) + ", by " + w.decidingRule()
+	case packet.ServerBusy:
+		text = unavailableError(w.access.Rule).Error()
 	case packet.TopicFilterInvalid:
 		text = "the filter has more levels than max_topic_levels allows"
 	case packet.QuotaExceeded:

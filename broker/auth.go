@@ -65,8 +65,8 @@ const (
 	Publish Action = iota
 	Subscribe
 	// Receive means that a message is about to be delivered to the client. Only a ReadFilter gets it. The answer
-	// applies to all messages with this topic until Epoch changes, unless Once is set. Later counts as Deny. Access
-	// must not call the broker, and Client.TLS returns nil.
+	// applies to all messages with this topic until Epoch changes, unless Once is set. Later and Unavailable count as
+	// Deny. Access must not call the broker, and Client.TLS returns nil.
 	Receive
 )
 
@@ -78,6 +78,10 @@ const (
 	Deny Decision = iota
 	Allow
 	Later
+	// Unavailable means that the Authorizer cannot decide now, and is no denial. A PUBLISH or SUBSCRIBE gets no answer,
+	// and its connection ends with 0x89. A CONNECT gets 0x88. Sessions keep their subscriptions, queues and wills.
+	// AccessRequest.Rule is logged as the cause.
+	Unavailable
 )
 
 // Authorizer decides who may publish and subscribe to which topics.
@@ -116,6 +120,9 @@ type AccessRequest struct {
 	// [MQTT-3.8.4-7].
 	QoS    packet.QoS
 	Retain bool
+	// Recheck means that the Authorizer has allowed this before: a will at its CONNECT, or an active subscription on
+	// the current connection.
+	Recheck bool
 
 	// Rule names the rule that has decided, for the log.
 	Rule string

@@ -271,7 +271,7 @@ func TestUnknownDecisionDenies(t *testing.T) {
 	t.Parallel()
 	unknown := func(r *AccessRequest, _ func()) Decision {
 		if r.Action == Publish {
-			return Later + 1
+			return Unavailable + 1
 		}
 		return Allow
 	}

@@ -358,6 +358,8 @@ func (c *conn) authorizeWill(w *worker) error {
 		switch w.authorize(q, q.Client.authorizerDone) {
 		case Later:
 			return transport.ErrPaused
+		case Unavailable:
+			return c.endUnavailable(w, unavailableError(q.Rule))
 		case Deny:
 			c.b.stats.DeniedPublishes.Add(1)
 			w.emit(c.deniedEvent(u.Will.Topic, u.Will.QoS, u.Will.Retain))

@@ -58,6 +58,9 @@ func (c *conn) openSession(w *worker) error {
 		return transport.ErrPaused
 	}
 	u.waitsForOwner = false
+	if err := c.askBeforeClaim(w, s); err != nil {
+		return err
+	}
 	s, userStored, err := c.settleOldSession(w, s)
 	if err != nil {
 		return err
@@ -186,10 +189,13 @@ func (c *conn) goOnline(w *worker) error {
 	if err := c.reloadMessages(w, s); err != nil {
 		return err
 	}
-	answered := c.sharedClient().authorizerDone
-	if !c.reauthorizeSubscriptions(w, s, answered) || !c.authorizeResends(w, s, answered) || !c.keepWill(s) {
+	if err := c.authorizeSession(w, s); err != nil {
+		return err
+	}
+	if !c.keepWill(s) {
 		return transport.ErrPaused
 	}
+	c.forgetAnswers()
 	c.reportAdmitted(w, resumed)
 	c.sendConnack(w, resumed)
 	c.attach(w, s)

@@ -58,6 +58,11 @@ func (c *conn) onPublish(w *worker, b []byte, hdr int) error {
 		c.flags |= flagInputPaused | flagAwaitsAuthorizer
 		return errRetryPacket
 	}
+	if access == Unavailable {
+		cause := unavailableError(w.access.Rule)
+		w.b.recordRefusal(c.s, p, DropRefused, "", "cause", cause.Error())
+		return c.endUnavailable(w, cause)
+	}
 	if access == Allow && w.mustSample(p, e) && !c.evicted() {
 		if waits, err := c.pace(w, p, e, b); waits || err != nil {
 			return err

@@ -11,10 +11,11 @@ import (
 
 // authState is what a connection remembers of its authentication.
 type authState struct {
-	method string // of enhanced authentication; empty: there was none
-	state  any    // AuthAnswer.State
-	timer  *time.Timer
-	ends   time.Time // when the credentials expire, by the wall clock; zero: never
+	renewed bool   // the client has authenticated again, and its subscriptions are not checked yet
+	method  string // of enhanced authentication; empty: there was none
+	state   any    // AuthAnswer.State
+	timer   *time.Timer
+	ends    time.Time // when the credentials expire, by the wall clock; zero: never
 }
 
 // accessEnd returns when the connection has to end: when the client's credentials expire, or its certificate if that
@@ -151,6 +152,8 @@ func (c *conn) reauthenticated(w *worker) error {
 	if c.s.durable() {
 		c.b.shape.identify(c.s, c.storedConnection(w))
 	}
+	c.auth.renewed = true
+	c.forgetAnswers()
 	c.reauthorize(w)
 	c.io.Wake() // messages may have waited for a subscription that is revoked now
 	return nil

@@ -2,11 +2,13 @@ package broker
 
 import (
 	"cmp"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/core/event"
 	"github.com/myelin-mqtt/myelin/internal/core/route"
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/core/transport"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
 )
@@ -51,6 +53,9 @@ func (w *worker) authorize(q *AccessRequest, done func()) Decision {
 	}
 	d := w.opts.Authorizer.Access(q, done)
 	w.work += q.Work
+	if d > Unavailable {
+		return Deny
+	}
 	return d
 }
 
@@ -83,11 +88,11 @@ type revocation struct {
 }
 
 // reauthorizeSubscriptions checks the subscriptions of s with the Authorizer again. It suspends denied subscriptions,
-// and resumes subscriptions that are allowed again. c must own s. If the Authorizer has no answer yet, the result is
-// false, and done is called later.
-func (c *conn) reauthorizeSubscriptions(w *worker, s *session, done func()) bool {
+// and resumes subscriptions that are allowed again. c must own s. recheck is AccessRequest.Recheck for the active
+// subscriptions. The result is that of filterAnswer.undecided. After transport.ErrPaused, done is called.
+func (c *conn) reauthorizeSubscriptions(w *worker, s *session, recheck bool, done func()) (failure error) {
 	if w.opts.Authorizer == nil {
-		return true
+		return nil
 	}
 	var taken []revocation
 	subs := s.subs.All()
@@ -97,22 +102,27 @@ func (c *conn) reauthorizeSubscriptions(w *worker, s *session, done func()) bool
 		if err != nil {
 			continue
 		}
-		q := w.accessRequest(c.sharedClient(), Subscribe, f.Filter, x.Options.QoS())
-		switch w.authorize(q, done) {
+		answer := c.askFilter(w, filterQuestion{f.Filter, x.Options.QoS(), recheck}, done)
+		switch answer.decision {
 		case Later:
-			return false
+			return transport.ErrPaused
+		case Unavailable:
+			failure = answer.undecided()
+			if c.state != stOnline { // a connected client stays, so the denials of its other subscriptions must apply
+				return failure
+			}
 		case Deny:
-			taken = append(taken, revocation{rule: q.Rule, sub: *x})
+			taken = append(taken, revocation{rule: answer.rule, sub: *x})
 		case Allow:
-			if low := withGrantedQoS(x.Options, q.QoS); low != x.Options {
-				taken = append(taken, revocation{rule: q.Rule, low: true, sub: sess.NewSubscription(x.Filter(), x.ID, low)})
+			if low := withGrantedQoS(x.Options, answer.qos); low != x.Options {
+				taken = append(taken, revocation{rule: answer.rule, low: true, sub: sess.NewSubscription(x.Filter(), x.ID, low)})
 			}
 		}
 	}
 	if len(taken) > 0 {
 		c.revoke(w, s, taken)
 	}
-	return c.resumeSubscriptions(w, s, done)
+	return cmp.Or(c.resumeSubscriptions(w, s, done), failure)
 }
 
 // revoke suspends the given subscriptions or lowers their QoS. If the store fails to record the change, the
@@ -179,9 +189,31 @@ func (c *conn) reauthorize(w *worker) {
 			c.b.requestReview()
 		}
 	}
-	if c.reauthorizeSubscriptions(w, c.s, again) && c.s.member {
+	sameUser := c.auth == nil || !c.auth.renewed
+	err := c.reauthorizeSubscriptions(w, c.s, sameUser, again)
+	if err == transport.ErrPaused {
+		return
+	}
+	c.forgetAnswers()
+	if err != nil {
+		c.retryReauthorization(again)
+	} else if !sameUser {
+		c.auth.renewed = false
+	}
+	if c.s.member {
 		c.b.joinedGroups(c.s)
 	}
+}
+
+// reauthorizePause is how long a connected client's subscriptions stay as they are after the decision Unavailable.
+const reauthorizePause = 5 * time.Second
+
+func (c *conn) retryReauthorization(again func()) {
+	calls := c.ensureCalls()
+	if calls.reauthorization != nil {
+		calls.reauthorization.Stop()
+	}
+	calls.reauthorization = time.AfterFunc(reauthorizePause, again)
 }
 
 // matchesSubscription reports whether a queued message still matches a subscription of the session. The caller holds

@@ -1,6 +1,9 @@
 package broker
 
 import (
+	"maps"
+	"slices"
+
 	"github.com/myelin-mqtt/myelin/internal/core/event"
 	"github.com/myelin-mqtt/myelin/internal/core/qos"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -32,10 +35,10 @@ func (w *worker) mayResend(s *session, m *packet.Publish, group uint32) bool {
 // This step is for an Authorizer that is not a ReadFilter, because mayResend cannot ask such an Authorizer under a
 // lock.
 //
-// If the Authorizer has no answer yet, the result is false, and done is called later.
-func (c *conn) authorizeResends(w *worker, s *session, done func()) bool {
+// The result is as for reauthorizeSubscriptions.
+func (c *conn) authorizeResends(w *worker, s *session, done func()) error {
 	if w.opts.Authorizer == nil || w.opts.readFilter != nil || s.liveState == nil {
-		return true
+		return nil
 	}
 	resends := map[string]bool{}
 	s.mu.Lock()
@@ -45,18 +48,18 @@ func (c *conn) authorizeResends(w *worker, s *session, done func()) bool {
 		}
 	}
 	w.unlock(s)
-	for name := range resends {
+	for _, name := range slices.Sorted(maps.Keys(resends)) {
 		if s.matchesSuspended(name) {
 			continue
 		}
-		decision := w.authorize(w.accessRequest(c.sharedClient(), Subscribe, name, 0), done)
-		if decision == Later {
-			return false
+		answer := c.askFilter(w, filterQuestion{filter: name}, done)
+		if err := answer.undecided(); err != nil {
+			return err
 		}
-		resends[name] = decision == Allow
+		resends[name] = answer.decision == Allow
 	}
 	c.connect.resends = resends
-	return true
+	return nil
 }
 
 // withhold gives up an unacknowledged message that the client may no longer read. The caller holds s.mu.

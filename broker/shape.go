@@ -32,6 +32,9 @@ type shape interface {
 	takeoverTime() time.Duration
 	// admit may refuse a client before it asks for its session.
 	admit(w *worker, c *conn) error
+	// subscriptionsIfWillWaits returns the active and suspended subscriptions of a session that has a delayed will. The
+	// caller owns s, and has not claimed it from the store.
+	subscriptionsIfWillWaits(s *session) []store.Sub
 	// completeClaim adds what the store has to know about the connection.
 	completeClaim(w *worker, c *conn, r *store.ClaimRequest)
 	// identify records the client of a durable session, when it has authenticated again.

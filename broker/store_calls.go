@@ -4,6 +4,7 @@ import (
 	"iter"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
@@ -17,6 +18,8 @@ type storeCalls struct {
 	// Only the connection's owner uses the rest.
 	pending         []pendingCall
 	lastToken       uint64
+	kept            *keptAnswers // see askFilter
+	reauthorization *time.Timer  // see retryReauthorization
 	partial         begunSubscribe
 	subscribes      int       // how many of the pending calls are for a SUBSCRIBE
 	unsubscribes    int       // and for an UNSUBSCRIBE

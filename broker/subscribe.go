@@ -58,8 +58,12 @@ func (c *conn) onSubscribe(w *worker, b []byte, hdr int) error {
 			}
 			var wait bool
 			if codes[i], wait = c.maySubscribe(w, f, newFilters); wait {
+				c.ensureCalls().partial = begunSubscribe{rules, filterResults(p.Filters[:i], codes)}
 				c.flags |= flagInputPaused | flagAwaitsAuthorizer
 				return errRetryPacket
+			}
+			if codes[i] == packet.ServerBusy {
+				return c.endUnavailable(w, unavailableError(w.access.Rule))
 			}
 		}
 		if code := codes[i]; code.Failed() {
@@ -131,8 +135,8 @@ func (c *conn) awaitsSubscription() bool {
 // awaitsAcks reports whether a message of the client with QoS 1 or 2 waits for the store.
 func (c *conn) awaitsAcks() bool { return c.s != nil && c.s.in != nil && c.s.in.Waiting() > 0 }
 
-// begunSubscribe saves the progress of a SUBSCRIBE that was interrupted so that other clients could be served. It holds
-// the results for the filters that were already checked.
+// begunSubscribe saves the progress of a SUBSCRIBE that was interrupted for other clients or for the Authorizer. It
+// holds the results for the filters that were already checked.
 type begunSubscribe struct {
 	rules   uint32 // the epoch of the access rules
 	results []filterResult
@@ -203,7 +207,7 @@ func (c *conn) maySubscribe(w *worker, f *packet.Subscription, newFilters map[st
 
 // decideFilter checks a filter against the limits and the access rules, and returns the granted QoS or the reason for
 // the refusal. full means that the session has no room for the subscription. wait is true if the Authorizer has no
-// answer yet.
+// answer yet. The code is ServerBusy if the Authorizer cannot decide.
 func (w *worker) decideFilter(f *packet.Subscription, limits *Bounds, full bool, who func() *Client) (code packet.Reason, wait bool) {
 	filter, err := topic.ParseFilter(f.Filter)
 	switch {
@@ -222,6 +226,8 @@ func (w *worker) decideFilter(f *packet.Subscription, limits *Bounds, full bool,
 		switch w.authorize(q, q.Client.authorizerDone) {
 		case Later:
 			return 0, true
+		case Unavailable:
+			return packet.ServerBusy, false
 		case Deny:
 			return packet.NotAuthorized, false
 		}

@@ -1,6 +1,9 @@
 package broker
 
 import (
+	"maps"
+	"slices"
+
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/topic"
@@ -26,6 +29,14 @@ func (a *liveState) keepSuspended(x sess.Subscription) {
 func (a *liveState) isSuspended(filter string) bool {
 	_, is := a.suspended[filter]
 	return is
+}
+
+// suspendedInOrder returns the suspended subscriptions by filter, so that a repeated check asks the same question next.
+func (a *liveState) suspendedInOrder() (all []sess.Subscription) {
+	for _, filter := range slices.Sorted(maps.Keys(a.suspended)) {
+		all = append(all, a.suspended[filter])
+	}
+	return all
 }
 
 // matchesSuspended reports whether a suspended subscription matches a topic. Only the owner may call it.
@@ -95,30 +106,30 @@ func (c *conn) continueSuspensions() {
 	}
 }
 
-// resumeSubscriptions reactivates each suspended subscription that the Authorizer now allows. If the Authorizer has no
-// answer yet, the result is false, and done is called later.
-func (c *conn) resumeSubscriptions(w *worker, s *session, done func()) bool {
+// resumeSubscriptions reactivates each suspended subscription that the Authorizer now allows. The result is as for
+// reauthorizeSubscriptions.
+func (c *conn) resumeSubscriptions(w *worker, s *session, done func()) error {
 	if s.liveState == nil || len(s.suspended) == 0 {
-		return true
+		return nil
 	}
 	if c.changesSubscriptions() {
 		c.calls.suspensionsWait = true
-		return true
+		return nil
 	}
 	var allowed []store.Sub
-	for filter, x := range s.suspended {
-		f, _ := topic.ParseFilter(filter) // it has been parsed before
-		q := w.accessRequest(c.sharedClient(), Subscribe, f.Filter, x.Options.QoS())
-		switch w.authorize(q, done) {
-		case Later:
-			return false
-		case Allow:
-			x.Options = withGrantedQoS(x.Options, q.QoS)
+	for _, x := range s.suspendedInOrder() {
+		f, _ := topic.ParseFilter(x.Filter()) // it has been parsed before
+		answer := c.askFilter(w, filterQuestion{filter: f.Filter, qos: x.Options.QoS()}, done)
+		if err := answer.undecided(); err != nil {
+			return err
+		}
+		if answer.decision == Allow {
+			x.Options = withGrantedQoS(x.Options, answer.qos)
 			allowed = append(allowed, storedSub(&x, false))
 		}
 	}
 	if len(allowed) == 0 {
-		return true
+		return nil
 	}
 	for _, x := range allowed {
 		f, _ := topic.ParseFilter(x.Filter)
@@ -130,5 +141,5 @@ func (c *conn) resumeSubscriptions(w *worker, s *session, done func()) bool {
 		s.store.Subscribe(allowed, ignoreResult{}, 0)
 	}
 	c.logResumed(s, allowed)
-	return true
+	return nil
 }

@@ -144,7 +144,11 @@ func (w *worker) reauthorizeWill(will *sessionWill, who *Client, done func()) De
 	}
 	q := w.accessRequest(who, Publish, string(will.Msg.Topic()), will.Msg.QoS())
 	q.Retain = will.Msg.Retain()
+	q.Recheck = true
 	d := w.authorize(q, done)
+	if d == Unavailable { // the answer at the CONNECT stands
+		return Allow
+	}
 	if d == Allow { // even with Once, as it is only published once
 		will.allowedEpoch = epoch
 	}
