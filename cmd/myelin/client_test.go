@@ -210,10 +210,12 @@ func TestExamplesRun(t *testing.T) {
 		switch {
 		case !strings.Contains(text, "\nExamples:\n"):
 			continue
+		case strings.HasPrefix(name, "ctl ") && name != "ctl pub":
+			continue // they need devices, times or folders; TestCtlExamplesAreValid parses those of the operations
 		case slices.Contains([]string{
 			"serve", "version", "bench", "check", "compare", "sub", "rr", "store backup", "store check",
 			"store dump", "store import", "store queues", "store restore", "passwd", "acl explain",
-			"monitor", "monitor export", "monitor export-events", "monitor test-notify", "ctl", "ctl sub", "ctl token add", "probe",
+			"monitor", "monitor export", "monitor export-events", "monitor test-notify", "ctl", "probe",
 		}, name):
 			continue // scripts of their own: their examples need other brokers, times, folders or input
 		}

@@ -15,7 +15,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -223,20 +222,7 @@ func group(c *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return c.Help()
 	}
-	var names []string
-	for _, sub := range c.Commands() {
-		if sub.IsAvailableCommand() {
-			names = append(names, sub.Name())
-		}
-	}
-	hint := fmt.Sprintf("`%s --help` lists the commands", c.CommandPath())
-	if c.HasParent() && len(c.Groups()) == 0 {
-		hint += ": " + strings.Join(names, ", ")
-	}
-	if n := fault.Nearest(args[0], names); n != "" {
-		hint = fmt.Sprintf("did you mean `%s %s`?", c.CommandPath(), n)
-	}
-	return Usage(fmt.Sprintf("unknown command %q for %s", args[0], c.CommandPath()), hint)
+	return Usage(fmt.Sprintf("unknown command %q for %s", args[0], c.CommandPath()), commandHint(c, args[0]))
 }
 
 // NoArgs refuses arguments that are not flags.
@@ -264,7 +250,8 @@ func WantArgs(least, most int) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
 		hint := fmt.Sprintf("write `%s %s`", c.Parent().CommandPath(), c.Use)
 		if c.Annotations[annotPresentName] != "" {
-			hint = fmt.Sprintf("this is a former name of `%s`; `myelin ctl --help` lists the commands", presentPath(c))
+			hint = "this is a former name of `" + presentPath(c) + "`" +
+				cmp.Or(lookalikeHint(c), "; `myelin ctl --help` lists the commands")
 		}
 		switch {
 		case len(args) >= least && len(args) <= most:
@@ -285,7 +272,7 @@ func flagError(c *cobra.Command, err error) error {
 	if c.HasSubCommands() && c.Flags().NArg() > 0 && !takesArgs {
 		return group(c, c.Flags().Args()) // the flags belong to a command whose name is misspelt
 	}
-	hint := fmt.Sprintf("`%s --help` lists the flags", presentPath(c))
+	hint := fmt.Sprintf("`%s --help` lists the flags", presentPath(c)) + lookalikeHint(c)
 	if without, ok := errors.AsType[*pflag.ValueRequiredError](err); ok && without.GetFlag().Name == "host" {
 		hint = "-h is the host; " + hint
 	}

@@ -8,9 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"maps"
-	"math"
 	"net/http"
 	"reflect"
 	"slices"
@@ -24,7 +22,6 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/base/control"
-	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
 	secretfile "github.com/myelin-mqtt/myelin/internal/base/secret"
 	"github.com/myelin-mqtt/myelin/internal/base/setting"
@@ -32,7 +29,6 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 	"github.com/myelin-mqtt/myelin/internal/server/part"
-	"github.com/myelin-mqtt/myelin/internal/tools/show"
 )
 
 // brokerLocator holds the flags that tell a ctl command where the broker is.
@@ -118,18 +114,22 @@ func (x *brokerLocator) caller(ctx context.Context, o api.Operation) (*api.Calle
 // remaining parameters become flags.
 func operationCommand(p Process, o api.Operation, name string) *cobra.Command {
 	var x brokerLocator
-	var asJSON, again bool
-	every := 2 * time.Second
+	var output outputFlags
 	var args []api.Param
 	least := 0
 	c := &cobra.Command{Short: strings.TrimSuffix(strings.SplitN(o.Doc, ". ", 2)[0], "."), Long: o.Doc}
 	c.Use = name
+	c.Example = ctlExamples[o.Name]
 	c.Annotations = map[string]string{}
 	if strings.HasPrefix(o.Path, "/monitor/") {
 		c.Annotations[annotStandalone] = "true"
 	}
 	params := map[string]any{}
 	for _, a := range o.Params {
+		if a.Name == "limit" && isPaged(o) { // call fetches several pages
+			a.Doc = "maximum number; 0: all"
+			a.Default = strconv.Itoa(defaultLimit)
+		}
 		if !a.Arg {
 			ParamFlag(c, a, params)
 			continue
@@ -156,45 +156,75 @@ func operationCommand(p Process, o api.Operation, name string) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		for i, v := range given {
-			params[args[i].Name] = v
-			if args[i].File {
-				if params[args[i].Name], err = readText(v); err != nil {
-					return err
-				}
-			}
+		if err := readArgs(c, args, given, params); err != nil {
+			return err
+		}
+		warnOfIdleParams(c, o, params)
+		names := resolver{caller: caller, operations: part.Operations(p.Parts), notes: c.ErrOrStderr()}
+		if err := names.resolve(c.Context(), o, params); err != nil {
+			return err
 		}
 		if user := x.variable("USER"); user != "" && c.Flags().Lookup("who") != nil && params["who"] == nil {
 			params["who"] = user // the control socket does not identify users
 		}
 		return CtlFailed(around(caller, func(ctx context.Context, o api.Operation) error {
-			if !again {
-				return call(ctx, caller, o, params, asJSON, c.OutOrStdout(), c.ErrOrStderr())
+			print := printer{out: c.OutOrStdout(), json: output.json, zone: zoneOf(c.OutOrStdout(), p.Env)}
+			if !output.watch {
+				print.ifEmpty = emptyListError(c, given)
+				return withVerbHint(c, given, call(ctx, caller, o, params, print, c.ErrOrStderr()))
 			}
-			if asJSON || every < 100*time.Millisecond {
-				return Usage("--watch updates a table, at most every 0.1 s, and prints no JSON",
-					"leave out --json, or give a longer --interval")
-			}
-			w := answerWatcher{
-				out:   c.OutOrStdout(),
-				size:  screenOf(c.OutOrStdout(), p.Env),
-				every: every,
-				ask: func(ctx context.Context, out io.Writer) error {
-					return call(ctx, caller, o, maps.Clone(params), false, out, io.Discard)
-				},
-			}
-			return w.run(ctx)
+			return output.repeat(ctx, print.out, p.Env, func(ctx context.Context, out io.Writer) error {
+				return call(ctx, caller, o, maps.Clone(params), printer{out: out, zone: print.zone}, io.Discard)
+			})
 		}))
 	}
-	if o.Method == http.MethodGet && !o.Streams() {
-		c.Flags().BoolVar(&again, "watch", false, "update the output until interrupted")
-		DurationVar(c, &every, "interval", "time between two updates with --watch")
-	}
-	if !o.Streams() {
-		c.Flags().BoolVar(&asJSON, "json", false, "print JSON; lists have one item per line")
-	}
+	output.with(c, o)
 	x.with(c, p)
+	x.completeParams(c, p, o)
 	return c
+}
+
+// readArgs stores the given arguments of c in params.
+func readArgs(c *cobra.Command, args []api.Param, given []string, params map[string]any) (err error) {
+	for i, v := range given {
+		if v == "" && c.Name() == "show" { // an empty name would select everything
+			return emptyListError(c, given)
+		}
+		params[args[i].Name] = v
+		if args[i].File {
+			if params[args[i].Name], err = readText(v); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// outputFlags holds the flags that choose how a ctl command prints its answer.
+type outputFlags struct {
+	json, watch bool
+	every       time.Duration
+}
+
+func (f *outputFlags) with(c *cobra.Command, o api.Operation) {
+	if o.Streams() {
+		return
+	}
+	if o.Method == http.MethodGet {
+		f.every = 2 * time.Second
+		c.Flags().BoolVar(&f.watch, "watch", false, "update the output until interrupted")
+		DurationVar(c, &f.every, "interval", "time between two updates with --watch")
+	}
+	c.Flags().BoolVar(&f.json, "json", false, "print JSON; lists have one item per line")
+}
+
+// repeat prints the answer of ask at each interval, until ctx ends.
+func (f *outputFlags) repeat(ctx context.Context, out io.Writer, env []string, ask func(context.Context, io.Writer) error) error {
+	if f.json || f.every < 100*time.Millisecond {
+		return Usage("--watch updates a table, at most every 0.1 s, and prints no JSON", "leave out --json, or give a longer --interval")
+	}
+	w := answerWatcher{out: out, size: screenOf(out, env), every: f.every, ask: ask}
+	return w.run(ctx)
 }
 
 func flagName(name string) string { return strings.ReplaceAll(name, "_", "-") }
@@ -218,6 +248,9 @@ func ParamFlag(c *cobra.Command, a api.Param, params map[string]any) {
 	}
 	add := func(kind, preset, example string, parse func(string) (any, error)) *pflag.Flag {
 		return c.Flags().VarPF(&value{kind: kind, show: func() string { return preset }, set: func(s string) (err error) {
+			if c.Flags().Changed(name) && a.Kind != reflect.TypeFor[[]string]() {
+				fmt.Fprintf(c.ErrOrStderr(), "myelin: warning: only the last --%s has an effect\n", c.Flags().Lookup(name).Name)
+			}
 			if params[a.Name], err = parse(s); err != nil && example != "" {
 				return fmt.Errorf("%q is not valid; for example: %s", s, example)
 			}
@@ -261,10 +294,10 @@ func ParamFlag(c *cobra.Command, a api.Param, params map[string]any) {
 			return nil, strconv.ErrSyntax
 		})
 	case a.Kind == reflect.TypeFor[int](), a.Kind == reflect.TypeFor[*int](), a.Kind == reflect.TypeFor[int64]():
-		if a.Name == "limit" {
-			doc = "maximum number; 0: all"
-		}
 		add("int", cmp.Or(a.Default, "0"), "1", func(s string) (any, error) { return strconv.ParseInt(s, 0, 64) })
+	case a.In == "query" && slices.Contains([]string{"from", "to", "until"}, a.Name):
+		doc += ". 08:20 is today, in local time"
+		add("string", a.Default, "", func(s string) (any, error) { return absoluteTime(s, time.Now()), nil })
 	default:
 		add("string", a.Default, "", func(s string) (any, error) { return s, nil })
 	}
@@ -280,122 +313,4 @@ func readText(name string) (string, error) {
 		return "", withHint(fmt.Errorf("%s: %w", e.At(name), err), e.Hint())
 	}
 	return string(text), err
-}
-
-// maxPageSize is the maximum page size of the API.
-const maxPageSize = 1000
-
-// call calls the operation and prints the answer. For a list it fetches as many pages as requested.
-func call(ctx context.Context, caller *api.Caller, o api.Operation, params map[string]any, asJSON bool, out, notes io.Writer) error {
-	also, _ := params["sort"].(string)
-	if by, _ := params["by"].(string); by != "" {
-		also = "of"
-	}
-	print := printer{out: out, json: asJSON, also: also}
-	if o.Streams() {
-		if params["pcapng"] != true {
-			out = phrase.Escaping(out)
-		}
-		err := ClosedPipe(caller.Copy(ctx, o, params, out))
-		if o.Is(api.Tapping) && ctx.Err() != nil {
-			return nil // the user has seen enough
-		}
-		return err
-	}
-	if o.Items() == nil {
-		answer := reflect.New(o.Out)
-		if err := caller.Call(ctx, o, params, answer.Interface()); err != nil {
-			return err
-		}
-		err := print.one(answer.Elem())
-		printNote(notes, answer.Interface(), "")
-		if o.Method == http.MethodGet {
-			return err
-		}
-		if err != nil {
-			return answerLost(o.Name, err)
-		}
-		if v, ok := answer.Interface().(api.Verdict); ok && v.Fails() {
-			return Exit(exitFailure) // the answer says why
-		}
-		return nil
-	}
-	paged := slices.ContainsFunc(o.Params, func(a api.Param) bool { return a.Name == "cursor" })
-	left := int64(100)
-	if n, ok := params["limit"].(int64); ok {
-		left = cmp.Or(n, math.MaxInt64)
-	}
-	for noted := ""; ; {
-		if paged {
-			params["limit"] = min(left, maxPageSize)
-		}
-		answer := reflect.New(o.Out)
-		if err := caller.Call(ctx, o, params, answer.Interface()); err != nil {
-			return errors.Join(err, print.flush())
-		}
-		items := answer.Elem().FieldByName("Items")
-		next := answer.Elem().FieldByName("Next").String()
-		if err := print.rows(items); err != nil {
-			return err
-		}
-		left -= int64(items.Len())
-		noted = printNote(notes, answer.Interface(), noted)
-		if next == "" || left <= 0 {
-			if next != "" {
-				fmt.Fprintln(notes, "myelin: note: there are more; --limit 0 lists all")
-			}
-			return print.flush()
-		}
-		params["cursor"] = next
-	}
-}
-
-// answerLost explains that the answer of an operation could not be printed, although the broker has run the operation.
-func answerLost(operation string, err error) error {
-	if errors.Is(err, errPipe) { // the reader wants no more
-		return err
-	}
-	hint := ""
-	switch operation {
-	case "user-add", "user-password", "access-import":
-		hint = "generated passwords cannot be shown again; `myelin ctl user password NAME` gives a user a new one"
-	case "token-add":
-		hint = "the token cannot be shown again; remove it, and add it again"
-	}
-	return withHint(fmt.Errorf("the command has run, but its output is lost: %w", err), hint)
-}
-
-// printNote prints the note attached to an API answer, unless that would repeat the previous note. The parameter last
-// holds the previous note, and the result is the value to pass in the next call.
-func printNote(to io.Writer, answer any, last string) string {
-	n, ok := answer.(interface{ Note() string })
-	if !ok || n.Note() == "" || n.Note() == last {
-		return last
-	}
-	fmt.Fprintln(to, "myelin: note: "+show.Clean(n.Note()))
-	return n.Note()
-}
-
-// CtlFailed adds the exit code and a hint to an error of the API.
-func CtlFailed(err error) error {
-	var p api.Problem
-	switch {
-	case errors.Is(err, control.ErrNotRunning):
-		return withCode(exitNoConnection, err,
-			"start one with `myelin serve` or `myelin monitor`, name its data directory with --data, or give --url")
-	case errors.Is(err, fs.ErrPermission):
-		return withCode(exitNoConnection, err, "run this as the user that the broker runs as, or with sudo")
-	case !errors.As(err, &p):
-		return failed(err)
-	}
-	code := exitFailure
-	switch p.Status {
-	case http.StatusBadRequest:
-		code = exitUsage
-	case http.StatusUnauthorized, http.StatusForbidden:
-		code = exitNotAuthorized
-	case http.StatusRequestEntityTooLarge, http.StatusInsufficientStorage, http.StatusTooManyRequests:
-		code = exitLimit
-	}
-	return withCode(code, err, p.Hint)
 }

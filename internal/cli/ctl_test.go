@@ -24,7 +24,7 @@ func TestInterruptedTap(t *testing.T) {
 	}))
 	defer s.Close()
 	o, _ := api.Find(part.Operations(AllParts()), "tap")
-	if err := call(ctx, api.Remote(s.URL, "", new(http.Transport)), o, nil, false, io.Discard, io.Discard); err != nil {
+	if err := call(ctx, api.Remote(s.URL, "", new(http.Transport)), o, nil, printer{out: io.Discard}, io.Discard); err != nil {
 		t.Error(err)
 	}
 }
@@ -41,7 +41,7 @@ func TestLostPasswordsAreExplained(t *testing.T) {
 	o, _ := api.Find(part.Operations(AllParts()), "access-import")
 	caller := api.Remote(s.URL, "", new(http.Transport))
 	for _, asJSON := range []bool{false, true} {
-		err := call(t.Context(), caller, o, map[string]any{"file": "user"}, asJSON, fullDisk{}, io.Discard)
+		err := call(t.Context(), caller, o, map[string]any{"file": "user"}, printer{out: fullDisk{}, json: asJSON}, io.Discard)
 		got, ok := errors.AsType[*hinted](CtlFailed(err))
 		if !ok || !strings.Contains(got.Error(), "has run") || !strings.Contains(got.hint, "ctl user password") {
 			t.Errorf("got %#v, want an error that says how to get new passwords", err)

@@ -7,6 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
 // useCommonFlagNames renames flags so that the same concept has the same name in every command, even where the API
@@ -24,6 +26,22 @@ func useCommonFlagNames(c *cobra.Command) {
 // withCommonFlagNames rewrites a parameter's description so that it refers to other parameters by their flag names.
 func withCommonFlagNames(doc string) string {
 	return strings.NewReplacer("instead of back", "instead of since", "back counts", "since counts").Replace(doc)
+}
+
+// warnOfIdleParams warns of parameters that do less than they seem to. An empty filter usually comes from a shell
+// variable that is not set.
+func warnOfIdleParams(c *cobra.Command, o api.Operation, params map[string]any) {
+	if o.Name == "user-set" && len(params) == 1 {
+		fmt.Fprintln(c.ErrOrStderr(), "myelin: warning: this changes nothing without a flag such as --role")
+	}
+	if name, _ := params["topic"].(string); o.Name == "subscriptions" && strings.ContainsAny(name, "+#") {
+		fmt.Fprintln(c.ErrOrStderr(), "myelin: warning: --topic takes a topic name, so + and # are not wildcards")
+	}
+	for _, a := range o.Params {
+		if f := c.Flags().Lookup(flagName(a.Name)); f != nil && a.In == "query" && params[a.Name] == "" {
+			fmt.Fprintf(c.ErrOrStderr(), "myelin: warning: --%s has no effect with an empty value\n", f.Name)
+		}
+	}
 }
 
 // warnOfIgnoredFlags warns of each flag on the command line that has no effect.
@@ -53,6 +71,9 @@ func warnOfIgnoredFlags(c *cobra.Command) {
 	}
 	if flags.Changed("from") {
 		warn("since", "with --from")
+	}
+	if flags.Changed("until") {
+		warn("for", "with --until")
 	}
 	if flags.Changed("to") {
 		warn("until", "with --to")

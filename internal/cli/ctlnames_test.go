@@ -53,7 +53,7 @@ func TestCtlFindsTheOperation(t *testing.T) {
 	var asked atomic.Value
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		asked.Store(r.Method + " " + strings.TrimPrefix(strings.TrimSuffix(r.URL.String(), "?"), api.Prefix))
-		fmt.Fprintln(w, "{}")
+		fmt.Fprintln(w, `{"items": [{}]}`)
 	}))
 	defer server.Close()
 	for _, x := range []struct{ line, request, warning string }{

@@ -23,6 +23,18 @@ type printer struct {
 	also  string // a wide column that is shown anyway, because the rows are sorted or selected by it
 	table table
 	below table // the lists inside the rows, from fields with the tag below
+
+	zone    *time.Location // of the times in tables and texts; nil: UTC
+	ifEmpty error          // returned in place of an empty list
+}
+
+// convertTimes converts the times in v to the zone in which they are printed.
+func (p *printer) convertTimes(v reflect.Value) {
+	if p.json || p.zone == nil {
+		setZone(v, time.UTC)
+	} else {
+		setZone(v, p.zone)
+	}
 }
 
 // table prints aligned rows below a header. The zero value is ready to use.
@@ -54,6 +66,7 @@ func (t *table) add(row reflect.Value, columns []column, cells ...string) {
 
 // rows prints the items of a list. JSON is written at once; a table is buffered until flush.
 func (p *printer) rows(items reflect.Value) error {
+	p.convertTimes(items)
 	if p.json {
 		for i := range items.Len() {
 			if err := WriteJSON(p.out, items.Index(i).Interface()); err != nil {
@@ -99,6 +112,7 @@ const longList = 100
 
 // one prints an API answer that is a single object. It prints one line per field, and then any nested lists as tables.
 func (p *printer) one(v reflect.Value) error {
+	p.convertTimes(v)
 	if p.json {
 		return ClosedPipe(WriteJSON(p.out, v.Interface()))
 	}
@@ -137,7 +151,7 @@ func (p *printer) one(v reflect.Value) error {
 			continue
 		}
 		fmt.Fprintln(p.out)
-		t := printer{out: p.out}
+		t := printer{out: p.out, zone: p.zone}
 		if err := t.rows(x); err != nil {
 			return err
 		}
@@ -225,7 +239,7 @@ func cell(v reflect.Value) string {
 		if x.IsZero() {
 			return "-"
 		}
-		return x.UTC().Format(time.RFC3339)
+		return x.Format(time.RFC3339)
 	case bool:
 		if x {
 			return "yes"
@@ -233,6 +247,8 @@ func cell(v reflect.Value) string {
 		return "no"
 	case []string:
 		v = reflect.ValueOf(strings.Join(x, ", "))
+	case []int, []float64:
+		v = reflect.ValueOf(strings.ReplaceAll(strings.Trim(fmt.Sprint(x), "[]"), " ", ", "))
 	case map[string]uint64:
 		v = reflect.ValueOf(pairs(x))
 	case map[string]float64:

@@ -141,3 +141,27 @@ func answerOf(t *testing.T, operation, text string) reflect.Value {
 	}
 	return answer.Elem()
 }
+
+// TestNoAnswerHasGoSyntax checks that cell has a format for each column of each operation.
+func TestNoAnswerHasGoSyntax(t *testing.T) {
+	formatted := regexp.MustCompile(
+		`^\*?(time.Time|\[\](string|int|float64)|map\[string\](uint64|float64|string)|string|bool|u?int\d*|float64)$`)
+	var check func(operation string, of reflect.Type, isRow bool)
+	check = func(operation string, of reflect.Type, isRow bool) {
+		for _, c := range columnsOf(of, isRow, "") {
+			x := of.FieldByIndex(c.index).Type
+			if !isRow && x.Kind() == reflect.Slice && x.Elem().Kind() == reflect.Struct {
+				check(operation, x.Elem(), true)
+			} else if !formatted.MatchString(x.String()) && !formatted.MatchString(x.Kind().String()) {
+				t.Errorf("%s: the column %s has the type %v, want one that cell formats", operation, c.name, x)
+			}
+		}
+	}
+	for _, o := range part.Operations(AllParts()) {
+		if o.Items() != nil {
+			check(o.Name, o.Items(), true)
+		} else if _, hasText := o.Out.MethodByName("Text"); !hasText && !o.Streams() && o.Need != api.Open {
+			check(o.Name, o.Out, false)
+		}
+	}
+}

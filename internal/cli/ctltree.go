@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
@@ -10,7 +9,6 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/server/part"
-	"github.com/myelin-mqtt/myelin/internal/tools/show"
 )
 
 // annotStandalone marks a command that also works with a standalone monitor.
@@ -24,7 +22,7 @@ const annotPresentName = "present name"
 func notePresentName(c *cobra.Command, args []string) {
 	if name := c.Annotations[annotPresentName]; name != "" {
 		line := strings.Join(append([]string{"myelin ctl", name}, args...), " ")
-		fmt.Fprintf(c.ErrOrStderr(), "myelin: note: this runs `%s`\n", show.Clean(line))
+		note(c.ErrOrStderr(), "this runs `%s`%s", line, lookalikeHint(c))
 	}
 }
 
@@ -43,7 +41,8 @@ func ctlCommand(p Process) *cobra.Command {
 		Long: "Inspect and control a running broker: myelin ctl NOUN list, show, add, set or remove.\n" +
 			"It finds the broker of this machine. --data or --config choose one, and --url with a token reaches another machine.",
 		PersistentPreRunE: func(c *cobra.Command, args []string) error {
-			if screenOf(c.ErrOrStderr(), p.Env) != nil { // scripts stay quiet
+			mayBeVerb := c.Name() == "retained" && len(args) > 0 && !strings.ContainsAny(args[0], "/+#")
+			if screenOf(c.ErrOrStderr(), p.Env) != nil || mayBeVerb || lookalikeHint(c) != "" { // other scripts stay quiet
 				notePresentName(c, args)
 			}
 			warnOfIgnoredFlags(c)
@@ -147,6 +146,7 @@ func (t ctlTree) nounCommand(n noun) *cobra.Command {
 	}
 	c.Use = n.name
 	c.Long = ""
+	c.Example = ""
 	c.Flags().VisitAll(func(f *pflag.Flag) { f.Hidden = true })
 	return c
 }

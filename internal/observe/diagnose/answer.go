@@ -81,7 +81,7 @@ func (d Delivery) Text() string {
 	for _, r := range d.Reasons {
 		s.WriteString("\n" + r.Reason)
 		if !r.Last.IsZero() {
-			s.WriteString(", at " + clock(r.Last))
+			s.WriteString(", at " + r.Last.Format(time.RFC3339))
 		}
 		fmt.Fprintf(&s, "\n  %s\n", phrase.Printable(r.Text))
 		if r.Hint != "" {

@@ -248,7 +248,7 @@ func (d DeviceDetail) Text() string {
 		if t.IsZero() {
 			return ""
 		}
-		return word + t.UTC().Format(time.RFC3339)
+		return word + t.Format(time.RFC3339)
 	}
 	field("device", d.ID)
 	field("state", d.State+at(" since ", d.Since))

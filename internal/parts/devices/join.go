@@ -152,15 +152,20 @@ func (r *roster) client(id string) int32 {
 
 // find looks up a device by its id or name, and returns nil if there is none. If text is the client identifier of a
 // stored user, find returns that user's device. If text names a user that is not stored, find returns one of that
-// user's clients.
-func (r *roster) find(text string, admin bool) *entry {
+// user's clients. A device that is listed under text comes before these two.
+func (r *roster) find(text string, admin bool) (found *entry) {
 	kind, name, _ := strings.Cut(text, ":")
 	for _, x := range [][2]string{{kind, name}, {"user", text}, {"client", text}, {"zigbee", text}, {"heard", text}} {
 		if i := r.lookUp(x[0], x[1]); i >= 0 && r.all[i].visibleTo(admin) {
-			return &r.all[i]
+			if x[1] != text || r.all[i].name == text {
+				return &r.all[i]
+			}
+			if found == nil {
+				found = &r.all[i]
+			}
 		}
 	}
-	return nil
+	return found
 }
 
 func (r *roster) lookUp(kind, name string) int32 {

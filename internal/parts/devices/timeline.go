@@ -130,7 +130,7 @@ func (t DeviceTimeline) Text() string {
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n",
 			phrase.Printable(v.Name), phrase.Printable(v.spelledOut().Value), span,
-			v.At.UTC().Format(time.RFC3339), phrase.Printable(v.Topic))
+			v.At.Format(time.RFC3339), phrase.Printable(v.Topic))
 	}
 	_ = w.Flush() // a Builder takes everything
 	if t.Total > len(t.Values) {

@@ -158,7 +158,7 @@ type silenceIn struct {
 func silence(ctx context.Context, m Monitoring, in *silenceIn) (_ SilenceInfo, err error) {
 	x := alert.Silence{Until: time.Now().Add(in.For).UTC().Truncate(time.Second), Why: in.Why, Who: cmp.Or(in.Who, api.SenderOf(ctx).Name)}
 	if in.Until != "" {
-		if x.Until, err = time.Parse(time.RFC3339, in.Until); err != nil {
+		if x.Until, err = api.ReadTime("until", in.Until, x.Until); err != nil {
 			return SilenceInfo{}, api.BadRequest(fmt.Sprintf("until: %.100q is not a time", in.Until),
 				"for example: 2026-12-20T08:00:00Z, or how long with for")
 		}

@@ -333,7 +333,7 @@ func state(_ context.Context, s *Server, _ *None) (State, error) {
 }
 
 type queuesIn struct {
-	Limit int    `query:"limit" def:"20" doc:"Maximum number of sessions, up to 10000."`
+	Limit int    `query:"limit" def:"20" doc:"Maximum number of sessions, up to 10000. 0: only the totals."`
 	Sort  string `query:"sort" def:"bytes" enum:"bytes,messages" doc:"Order."`
 }
 

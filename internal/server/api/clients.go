@@ -222,11 +222,11 @@ func client(ctx context.Context, s *Server, in *clientIn) (ClientDetail, error) 
 
 type endsIn struct {
 	Client string `query:"client" doc:"Only those of this client."`
-	Limit  int    `query:"limit" def:"100" doc:"Maximum number."`
+	Limit  int    `query:"limit" def:"100" doc:"Maximum number. 0: all."`
 }
 
 func ends(ctx context.Context, s *Server, in *endsIn) (Page[End], error) {
-	return Page[End]{Items: endsOf(ctx, s.o.Broker, in.Client, in.Limit)}, nil
+	return Page[End]{Items: endsOf(ctx, s.o.Broker, in.Client, cmp.Or(in.Limit, math.MaxInt))}, nil
 }
 
 type disconnectIn struct {

@@ -69,7 +69,7 @@ func (d Diagnosis) inWords(reason, detail string) (words, more string) {
 
 type troubleIn struct {
 	Period time.Duration `query:"period" def:"1h" doc:"Only trouble within this time."`
-	Limit  int           `query:"limit" def:"100" doc:"Maximum number."`
+	Limit  int           `query:"limit" def:"100" doc:"Maximum number. 0: all."`
 }
 
 // TroublePeriod is how long a problem of a client or device is reported after it happened.
@@ -84,7 +84,7 @@ func Shorten(text string) string { return phrase.Cut(text, MaxListed) }
 
 func trouble(ctx context.Context, s *Server, in *troubleIn) (Page[Trouble], error) {
 	all := troubleOf(s.o.Broker, "", in.Period, seesDenials(ctx))
-	return Page[Trouble]{Items: all[:min(len(all), max(0, in.Limit))]}, nil
+	return Page[Trouble]{Items: all[:min(len(all), max(0, cmp.Or(in.Limit, len(all))))]}, nil
 }
 
 // seesDenials reports whether the caller may see which topics were denied. Only admins may, because denials reveal the

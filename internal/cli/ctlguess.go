@@ -1,0 +1,111 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
+)
+
+// usualVerbs returns the verbs that a user may mean by word, the most likely first. It returns nil if word is not a
+// common verb.
+func usualVerbs(word string) []string {
+	switch word {
+	case "list", "ls":
+		return []string{"list", "show"}
+	case "show", "get", "info", "describe", "inspect", "view":
+		return []string{"show", "list"}
+	case "add", "create", "new":
+		return []string{"add", "set"}
+	case "set", "edit", "update", "change", "modify":
+		return []string{"set"}
+	case "remove", "delete", "del", "rm", "drop":
+		return []string{"remove"}
+	case "prune", "clear", "clean", "purge", "flush", "wipe", "reset":
+		return []string{"prune", "remove"}
+	case "kick", "kill":
+		return []string{"disconnect"}
+	}
+	return nil
+}
+
+// meantCommand returns the one of names that a user probably means by word, or "". A common verb is not a misspelling:
+// get must not lead to set.
+func meantCommand(word string, names []string) string {
+	verbs := usualVerbs(word)
+	if verbs == nil {
+		return fault.Nearest(word, names)
+	}
+	if i := slices.IndexFunc(verbs, func(v string) bool { return slices.Contains(names, v) }); i >= 0 {
+		return verbs[i]
+	}
+	return ""
+}
+
+// lookalikeHint names the command that a new user expects behind the former name c. It returns "" for most commands.
+func lookalikeHint(c *cobra.Command) string {
+	switch c.Annotations[annotPresentName] {
+	case "probe devices": // formerly devices
+		return "; `myelin ctl device list` lists all devices"
+	case "broker chart": // formerly history
+		return "; `myelin ctl message list` lists the history of messages"
+	}
+	return ""
+}
+
+// isGuessedVerb reports whether the noun c has taken a verb as its argument, as in "retained clear".
+func isGuessedVerb(c *cobra.Command, args []string) bool {
+	return c.HasSubCommands() && len(args) > 0 && usualVerbs(args[0]) != nil
+}
+
+// emptyListError returns the error of the command c for an empty list, or nil if that is a valid answer.
+func emptyListError(c *cobra.Command, args []string) error {
+	switch {
+	case isGuessedVerb(c, args):
+		return group(c, args)
+	case c.Name() != "show" || len(args) == 0:
+		return nil
+	case c.Parent().Name() == "topic":
+		return api.NotFound("no message of the topic "+fault.Quote(args[0])+" is known",
+			"--watch waits for one, and `myelin ctl message list` reads the history")
+	}
+	return api.NotFound(fmt.Sprintf("there is no %s %s", c.Parent().Name(), fault.Quote(args[0])),
+		fmt.Sprintf("`%s list` lists them", c.Parent().CommandPath()))
+}
+
+// withVerbHint replaces the hint of err if the name that was not found is a guessed verb.
+func withVerbHint(c *cobra.Command, args []string, err error) error {
+	p, _ := errors.AsType[api.Problem](err)
+	if p.Status != http.StatusNotFound || !isGuessedVerb(c, args) {
+		return err
+	}
+	p.Hint = commandHint(c, args[0])
+	return p
+}
+
+// commandHint returns the hint for a word that is not a subcommand of c.
+func commandHint(c *cobra.Command, word string) string {
+	var names []string
+	for _, sub := range c.Commands() {
+		if sub.IsAvailableCommand() {
+			names = append(names, sub.Name())
+		}
+	}
+	if n := meantCommand(word, names); n != "" {
+		return fmt.Sprintf("did you mean `%s %s`?", c.CommandPath(), n)
+	}
+	if c.Name() == "device" && usualVerbs(word) != nil {
+		return "a device logs in as a user: see `myelin ctl user add`, `set` and `remove`"
+	}
+	hint := fmt.Sprintf("`%s --help` lists the commands", c.CommandPath())
+	if c.HasParent() && len(c.Groups()) == 0 {
+		hint += ": " + strings.Join(names, ", ")
+	}
+	return hint
+}

@@ -1,0 +1,146 @@
+package cli
+
+import (
+	"encoding/json"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/myelin-mqtt/myelin/internal/server/api"
+	"github.com/myelin-mqtt/myelin/internal/server/part"
+)
+
+// serveLists returns the URL of a server with the lists of a small home.
+func serveLists(t *testing.T) string {
+	clients := []listed{
+		{ClientID: "DVES", User: "lamp"}, {ClientID: "a", User: "fleet"}, {ClientID: "b", User: "fleet"},
+		{ClientID: "door", User: "fan"}, {ClientID: "D$(id)"}, {ClientID: "D\nx"}, {ClientID: "--url"},
+	}
+	lists := map[string][]listed{
+		"/clients":      clients,
+		"/access/users": {{Name: "lamp"}, {Name: "fleet"}, {Name: "door"}, {Name: "fan"}, {Name: "old"}},
+		"/access/roles": {{Name: "tasmota"}},
+		"/devices": {
+			{ID: "user:lamp", Name: "lamp", Type: "user", User: "lamp", ClientID: "DVES"},
+			{ID: "user:old", Name: "old", Type: "user", User: "old", ClientID: "DVES"},
+			{ID: "client:a", Name: "a", Type: "client", User: "fleet", ClientID: "a"},
+			{ID: "user:door", Name: "door", Type: "user", User: "door", ClientID: "ESP"},
+			{ID: "zigbee:door", Name: "door", Type: "zigbee"},
+		},
+	}
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		path := strings.TrimPrefix(r.URL.Path, api.Prefix)
+		q := r.URL.Query()
+		if i := slices.IndexFunc(clients, func(x listed) bool { return path == "/clients/"+x.ClientID }); i >= 0 {
+			_ = json.NewEncoder(w).Encode(clients[i])
+		} else if strings.HasPrefix(path, "/clients/") {
+			api.Refuse(w, api.Problem{Status: http.StatusNotFound, Detail: "there is no client"})
+		} else {
+			_ = json.NewEncoder(w).Encode(api.Page[listed]{Items: slices.DeleteFunc(slices.Clone(lists[path]), func(x listed) bool {
+				return (q.Has("user") && x.User != q.Get("user")) || (q.Has("name") && x.Name != q.Get("name"))
+			})})
+		}
+	}))
+	t.Cleanup(s.Close)
+	return s.URL
+}
+
+func TestEveryOperationTakesListedNames(t *testing.T) {
+	all := part.Operations(AllParts())
+	caller := api.Remote(serveLists(t), "", new(http.Transport))
+	looksLikeName := regexp.MustCompile("client|user|device|publisher")
+	for _, o := range all {
+		for _, a := range o.Params {
+			var want map[string]string
+			switch nounOf(o, a) {
+			case "client":
+				want = map[string]string{
+					"DVES": "DVES", "lamp": "DVES", "user:lamp": "DVES", "client:a": "a", "user:door": "ESP",
+					"fleet": "fleet", "user:fleet": "user:fleet", "door": "door", "old": "old", "new": "new",
+				}
+				if o.Method == http.MethodDelete {
+					want["lamp"] = "lamp"
+				}
+			case "user":
+				want = map[string]string{"door": "door", "user:lamp": "lamp", "client:ESP": "door", "ESP": "door", "DVES": "DVES"}
+				if o.Method != http.MethodGet {
+					want["client:a"] = "client:a"
+				}
+				if o.Method != http.MethodGet || o.Name == "audit" {
+					want["ESP"] = "ESP"
+				}
+			case "":
+				if a.In != "body" && looksLikeName.MatchString(a.Name) {
+					t.Errorf("nounOf does not know the parameter %s of %s", a.Name, o.Name)
+				}
+			}
+			for given, name := range want {
+				params := map[string]any{a.Name: given}
+				r := resolver{caller: caller, operations: all, notes: io.Discard}
+				if err := r.resolve(t.Context(), o, params); err != nil || params[a.Name] != name {
+					t.Errorf("%s with %s=%s: got %v and %v, want %s", o.Name, a.Name, given, params[a.Name], err, name)
+				}
+			}
+		}
+	}
+}
+
+func TestCtlSaysWhatItIgnores(t *testing.T) {
+	env := []string{"MYELIN_CTL_URL=" + serveLists(t)}
+	for _, x := range []struct {
+		line string
+		code int
+		says string
+	}{
+		{"retained clear", 2, "`myelin ctl retained remove`?"},
+		{"retained kitchen", 0, "this runs `myelin ctl retained list kitchen`"},
+		{"retained list clear", 0, ""},
+		{"retained remove clear", 0, "no retained message"},
+		{"client ls", 1, "`myelin ctl client list`?"},
+		{"user get lamp", 2, "`myelin ctl user show`?"},
+		{"role get", 2, "`myelin ctl role list`?"},
+		{"devices", 0, "`myelin ctl device list`"},
+		{"devices list", 2, "`myelin ctl device list`"},
+		{"history", 0, "`myelin ctl message list`"},
+		{"history --from 08:20", 2, "`myelin ctl message list`"},
+		{"user show nobody", 1, `there is no user "nobody"`},
+		{"user list --name nobody", 0, ""},
+		{"topic show a", 1, "--watch"},
+		{"user denied nobody", 0, `no user "nobody"`},
+		{"device list --role nothing", 0, `no role "nothing"`},
+		{"run list --probe nothing", 0, `no probe "nothing"`},
+		{"user set lamp", 0, "changes nothing"},
+		{"client show fleet", 1, "a or b"},
+		{"device show door", 0, "user:door or zigbee:door"},
+		{"device watch door", 2, "user:door or zigbee:door"},
+		{"device watch zigbee:door", 0, ""},
+		{"client list --user=", 0, "--user has no effect"},
+		{"client list --search a --search b", 0, "only the last --search"},
+	} {
+		var notes strings.Builder
+		p := Process{Args: strings.Fields("ctl " + x.line), Env: env, Parts: AllParts(), Stdout: io.Discard, Stderr: &notes}
+		code := Run(t.Context(), p)
+		if code != x.code || !strings.Contains(notes.String(), x.says) || (x.says == "" && notes.Len() > 0) {
+			t.Errorf("%s: got %d and %q, want %d and %q", x.line, code, &notes, x.code, x.says)
+		}
+	}
+}
+
+func TestCtlCompletesNames(t *testing.T) {
+	env := []string{"MYELIN_CTL_URL=" + serveLists(t)}
+	for line, want := range map[string]string{
+		"user show f": "fan\nfleet\n", "client show ": "DVES\na\nb\ndoor\n", "why --client D": "DVES\n",
+		"user set lamp --role ": "tasmota\n", "device show d": "door\n", "user add ": "", "user remove lamp ": "",
+	} {
+		var out strings.Builder
+		args := strings.Split("__complete ctl "+line, " ")
+		Run(t.Context(), Process{Args: args, Env: env, Parts: AllParts(), Stdout: &out, Stderr: io.Discard})
+		if out.String() != want+":4\n" {
+			t.Errorf("%s: got %q, want %q and no files", line, &out, want)
+		}
+	}
+}
