@@ -210,8 +210,8 @@ siege: ## attack the program in a dozen ways beside a hundred clients that must 
 chaos: ## a thousand faults in each test that breaks a client's connections (CHAOS=100 for less)
 	MYELIN_CHAOS=$(or $(CHAOS),1000) $(GO) test -count=1 -timeout 20m -run 'Chaos|Killed' ./client
 
-stories: ## tell new random stories, with ample and with scarce room, for half an hour each on memory, disk and three nodes (STORIES="-for 1m", "-shape disk" or "-run Scarce")
-	$(GO) test -tags poison ./test/stories -v -timeout 0 -run 'Random|Scarce' -summary -seed $$(date +%s)000000 -for 30m $(STORIES)
+stories: ## tell new random stories, also with scarce room and with a failing login service, for twenty minutes each on memory, disk and three nodes (STORIES="-for 1m", "-shape disk" or "-run Scarce")
+	$(GO) test -tags poison ./test/stories -v -timeout 0 -run 'Random|Scarce|Service' -summary -seed $$(date +%s)000000 -for 20m $(STORIES)
 
 bench: build ## compare with other brokers, and write the figures of the documents (BENCH="-run q0" for a part, on the screen only)
 	$(GO) run ./test/bench/cmd $(or $(BENCH),-write)

@@ -27,6 +27,8 @@ func (p *player) act(c *client, parts []words) {
 		p.connect(c, w)
 	case "hold":
 		c.holds = true
+	case "unlucky":
+		p.meetFailure(c, w[1])
 	case "slow":
 		c.slow = true
 	case "ack":

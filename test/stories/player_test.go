@@ -59,6 +59,7 @@ func newPlayer(on shape, s story) *player {
 	p.dropped = p.record
 	p.watch = func(event, time.Duration) {}
 	p.rules = &rules{filter: p.settings.has("filter"), denied: map[rule]bool{}}
+	p.service.rules = p.rules
 	p.model = newModel(on, p.settings, p.rules)
 	for _, line := range s {
 		if id, parts := parse(line); parts[0].has("v3") {

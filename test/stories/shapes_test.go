@@ -36,6 +36,7 @@ type site struct {
 	shape    shape
 	settings words
 	rules    *rules
+	service  service
 	dropped  func(event)
 	log      *simulated.Cluster
 	nodes    []*node
@@ -88,6 +89,9 @@ func (s *site) options() broker.Options {
 		Shared: map[string]broker.Strategy{
 			"random": broker.Random, "sticky": broker.Sticky, "least_inflight": broker.LeastInflight,
 		}[set.text("shared")],
+	}
+	if set.has("service") {
+		o.Authorizer = &s.service
 	}
 	if s.scarce != nil {
 		o.MaxMemory = scarceMemory

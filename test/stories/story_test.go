@@ -15,6 +15,7 @@ import (
 //	set bytes=12000 rate=10                                              queue.max_bytes; queue.min_rate, which is otherwise off
 //	set unobserved                                                       without an observer, for which the broker keeps more
 //	set disk=128                                                         128 MiB of disk and 64 MiB of memory; see scarce_test.go
+//	set service                                                          the access rules answer late; see service_test.go
 //	a connect v3 keep=3 clean window=1 node=2                            keep is the session expiry, window the Receive Maximum
 //	a connect will=t qos=1 retain delay=3
 //	a sub t qos=1 nolocal rap rh=1                                       rap is Retain As Published, rh Retain Handling
@@ -30,6 +31,7 @@ import (
 //	a read                                                               reads everything again
 //	a disconnect will
 //	a drop                                                               closes the connection without a DISCONNECT
+//	a unlucky pub                                                        sends a pub, sub or connect while the service is down
 //	deny a read t, allow a write t                                       changes the access rules
 //	disk full, disk free
 //	wait 5
@@ -45,11 +47,11 @@ func (s story) String() string { return strings.Join(s, "\n") }
 type words []string
 
 var vocabulary = strings.Fields(`queue bytes rate policy qos0 shared outbound filter unobserved v3 keep clean window node will qos retain
-	delay nolocal rap rh amid expiry size times empty one late down disk`)
+	delay nolocal rap rh amid expiry size times empty one late down disk service`)
 
 // operands is the number of words between each verb and its options.
 var operands = map[string]int{
-	"set": 0, "deny": 3, "allow": 3, "disk": 1, "wait": 1, "restart": 0, "kill": 0,
+	"set": 0, "deny": 3, "allow": 3, "disk": 1, "wait": 1, "restart": 0, "kill": 0, "unlucky": 1,
 	"connect": 0, "sub": 1, "unsub": 1, "pub": 1, "hold": 0, "slow": 0, "stall": 0, "read": 0, "ack": 0, "disconnect": 0, "drop": 0,
 }
 
