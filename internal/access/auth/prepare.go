@@ -185,7 +185,7 @@ func (p *Prepared) service(old *methodSet) (method, error) {
 	if before, _ := old.methods[Service].(*service); before != nil && old.o.Service == o {
 		return before, p.read(before)
 	}
-	m := &service{o: o, web: auth.web, log: auth.log, cache: newCache[answer](), running: make(chan struct{}, o.Requests)}
+	m := &service{o: o, log: auth.log, cache: newCache[answer](), logins: auth.newEndpoint(o.URL, o)}
 	p.commits = append(p.commits, func() {
 		warnUnencrypted(o.URL, "passwords are sent to the authentication service without encryption", auth.log)
 	})

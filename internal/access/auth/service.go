@@ -6,18 +6,14 @@ import (
 	"errors"
 	"log/slog"
 	"net"
-	"sync"
 	"sync/atomic"
 	"time"
 	"unicode/utf8"
 
 	"github.com/myelin-mqtt/myelin/internal/access/acl"
-	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/follow"
-	"github.com/myelin-mqtt/myelin/internal/base/poster"
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
-	"github.com/myelin-mqtt/myelin/internal/base/retry"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -32,7 +28,7 @@ type ServiceOptions struct {
 	TokenFile string `key:"token_file,file"`
 	// Longest time for a request. After it the client is told to try again (MQTT 5: reason code 0x88).
 	Timeout time.Duration `key:"timeout" default:"3s" range:"10ms..1m"`
-	// Number of simultaneous requests. Four times as many clients may wait; further clients are told that the server is
+	// Number of simultaneous requests. Further clients wait for up to `timeout`, and are then told that the server is
 	// busy.
 	Requests int `key:"requests" default:"32" range:"1..10000"`
 	// Longest time for which an answer is cached, if the service allows caching. 0: never.
@@ -41,16 +37,12 @@ type ServiceOptions struct {
 
 // service is the method that asks an HTTP service.
 type service struct {
-	o       ServiceOptions
-	log     *slog.Logger
-	web     *httpRequests
-	files   follow.Files // the token file, if any
-	bearer  atomic.Value // string: the token
-	cache   *cache[answer]
-	breaker breaker
-
-	jobs    atomic.Int64  // running and waiting
-	running chan struct{} // holds an element for each running job
+	o      ServiceOptions
+	log    *slog.Logger
+	logins *endpoint
+	files  follow.Files // the token file, if any
+	bearer atomic.Value // string: the token
+	cache  *cache[answer]
 }
 
 // serviceRequest is the body of a request. docs/tasks/authentication.md describes it.
@@ -105,8 +97,6 @@ func (s *service) changed() bool { return s.files.Changed() }
 func (s *service) name() string                  { return Service }
 func (s *service) supports(enhanced string) bool { return enhanced == "" }
 
-const maxWaitingRequests = 4 // times ServiceOptions.Requests
-
 func (s *service) check(r *request, done func(answer)) {
 	if r.noCredentials() {
 		done(answer{})
@@ -126,24 +116,23 @@ func (s *service) check(r *request, done func(answer)) {
 		done(a)
 		return
 	}
-	unable := func(code packet.Reason, why string) { done(answer{verdict: failed, code: code, why: why}) }
-	job := func() {
-		if !s.breaker.closed() {
-			unable(packet.ServerUnavailable, "the service keeps failing, so requests are paused")
-			return
-		}
-		a, keep, err := s.ask(body)
-		s.breaker.record(err == nil, s.log)
+	s.logins.post(s.header(), body, func(text []byte, err error) {
+		a, keep, err := s.readLogin(text, err)
 		if err != nil {
-			unable(packet.ServerUnavailable, err.Error())
+			done(failure(err))
 			return
 		}
 		s.cache.put(key, a, min(keep, s.o.Cache))
 		done(a)
+	})
+}
+
+// failure returns the answer for a login that the service has not decided.
+func failure(err error) answer {
+	if errors.Is(err, errBusy) {
+		return answer{verdict: failed, code: packet.ServerBusy, why: err.Error()}
 	}
-	if !s.queue(job) {
-		unable(packet.ServerBusy, "too many clients are waiting for the service")
-	}
+	return answer{verdict: failed, code: packet.ServerUnavailable, why: err.Error()}
 }
 
 // question returns the body of the request about a client.
@@ -161,34 +150,22 @@ func (s *service) question(r *request) any {
 	return q
 }
 
-// queue runs job in the background, with at most ServiceOptions.Requests jobs running at a time. It returns false, and
-// drops the job, if too many jobs are waiting or the Authenticator is closed.
-func (s *service) queue(job func()) bool {
-	queued := s.jobs.Add(1) <= int64((1+maxWaitingRequests)*s.o.Requests) && s.web.run(func() {
-		s.running <- struct{}{}
-		job()
-		s.jobs.Add(-1)
-		<-s.running
-	})
-	if !queued {
-		s.jobs.Add(-1)
+// header returns the header of a request.
+func (s *service) header() map[string]string {
+	switch token := s.bearer.Load().(string); {
+	case s.o.Protocol == supervisorProtocol: // it takes Authorization for the user's login
+		return map[string]string{"X-Supervisor-Token": token}
+	case token != "":
+		return map[string]string{"Authorization": "Bearer " + token}
 	}
-	return queued
+	return nil
 }
 
-const maxDecision = 256 << 10 // bytes
-
-// ask sends body to the authentication service and returns the service's decision. The result keep is how long the
-// decision may be cached.
-func (s *service) ask(body []byte) (a answer, keep time.Duration, err error) {
+// readLogin returns the decision in the result of a request. keep is how long the decision may be cached.
+func (s *service) readLogin(text []byte, err error) (a answer, keep time.Duration, _ error) {
 	if s.o.Protocol == supervisorProtocol {
-		return s.askSupervisor(body)
+		return s.readSupervisor(text, err)
 	}
-	r := poster.Request{URL: s.o.URL, ContentType: "application/json", Body: body, MaxAnswer: maxDecision}
-	if b := s.bearer.Load().(string); b != "" {
-		r.Header = map[string]string{"Authorization": "Bearer " + b}
-	}
-	text, err := s.web.do(r, s.o.Timeout)
 	if err != nil {
 		return a, 0, err
 	}
@@ -209,6 +186,12 @@ func parseDecision(text []byte, now time.Time) (a answer, keep time.Duration, er
 		}
 		return answer{verdict: no, why: why}, toDuration(d.Cache), nil
 	}
+	if err := checkYes(text); err != nil {
+		return a, 0, err
+	}
+	if _, err := parseObjects(d.Rules); err != nil {
+		return a, 0, err
+	}
 	if d.Username != "" {
 		if err := checkName(d.Username); err != nil {
 			return a, 0, err
@@ -219,7 +202,7 @@ func parseDecision(text []byte, now time.Time) (a answer, keep time.Duration, er
 		d.Rules = nil
 	}
 	if a.grant, err = acl.ParseGrantWithRoles("service", d.Rules, d.Roles); err != nil {
-		return a, 0, err
+		return answer{}, 0, err
 	}
 	keep = toDuration(d.Cache)
 	if d.Expires != 0 {
@@ -235,53 +218,4 @@ func toDuration(seconds float64) time.Duration {
 		return 0
 	}
 	return time.Duration(min(seconds, 1e9) * float64(time.Second))
-}
-
-// breaker is a circuit breaker. After several consecutive failures it pauses requests, doubling the pause with each
-// further failure. After a pause, a single request tests whether the service works again.
-type breaker struct {
-	mu     sync.Mutex
-	failed int
-	until  clock.Mark // no request before it
-	trying bool       // the test request is running
-}
-
-const (
-	breakerFailures = 5 // failures
-	breakerPause    = time.Second
-	maxBreakerPause = 30 * time.Second
-)
-
-// closed reports whether the circuit is closed, that is, whether a request may be sent.
-func (f *breaker) closed() bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.failed < breakerFailures {
-		return true
-	}
-	if f.trying || f.until.Since() < 0 {
-		return false
-	}
-	f.trying = true
-	return true
-}
-
-// record records the result of a request.
-func (f *breaker) record(succeeded bool, log *slog.Logger) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.trying = false
-	if succeeded {
-		if f.failed >= breakerFailures {
-			log.Info("authentication service works again")
-		}
-		f.failed = 0
-		return
-	}
-	f.failed++
-	if f.failed >= breakerFailures {
-		open := retry.Pause(breakerPause, maxBreakerPause, f.failed-breakerFailures)
-		f.until = clock.NewMark().Add(open)
-		log.Error("authentication service keeps failing, requests are paused", "for", open)
-	}
 }

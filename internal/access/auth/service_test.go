@@ -119,17 +119,9 @@ func TestServiceFails(t *testing.T) {
 		s := &fakeService{hold: make(chan struct{})}
 		g, log := openService(t, s)
 		start := time.Now()
-		codes := make(chan packet.Reason, 100)
-		for range 11 { // two requests are sent, eight wait, and one is refused as busy
-			r := &broker.AuthRequest{Client: &broker.Client{Username: "ada"}, Password: []byte("p")}
-			g.Auth(r, func(a broker.AuthAnswer) { codes <- a.Code })
-		}
-		if c := <-codes; c != packet.ServerBusy {
-			t.Errorf("got %v, want %v", c, packet.ServerBusy)
-		}
-		for range 10 {
-			if c := <-codes; c != packet.ServerUnavailable {
-				t.Errorf("got %v, want %v", c, packet.ServerUnavailable)
+		for range 3 {
+			if got := storm(g, 2); got[packet.ServerUnavailable] != 2 {
+				t.Errorf("got %v, want %v twice", got, packet.ServerUnavailable)
 			}
 		}
 		if d := time.Since(start); d > 6*time.Second { // the breaker has opened at the fifth

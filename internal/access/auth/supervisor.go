@@ -10,7 +10,6 @@ import (
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/access/acl"
-	"github.com/myelin-mqtt/myelin/internal/base/poster"
 )
 
 // Constants for checking logins with Home Assistant's Supervisor. An add-on needs the permission auth_api to use this
@@ -27,13 +26,8 @@ const (
 	supervisorRules = `[{"name": "user of Home Assistant", "allow": "both", "topics": ["#"]}, {"allow": "subscribe", "topics": ["$SYS/#"]}]`
 )
 
-// askSupervisor sends a login to Home Assistant's Supervisor, which signals a refusal by its HTTP status. keep is how
-// long the answer may be cached.
-func (s *service) askSupervisor(body []byte) (a answer, keep time.Duration, err error) {
-	text, err := s.web.do(poster.Request{
-		URL: s.o.URL, ContentType: "application/json", Body: body, MaxAnswer: maxDecision,
-		Header: map[string]string{"X-Supervisor-Token": s.bearer.Load().(string)}, // it takes Authorization for the user's login
-	}, s.o.Timeout)
+// readSupervisor is readLogin for Home Assistant's Supervisor, which signals a refusal by its HTTP status.
+func (s *service) readSupervisor(text []byte, err error) (a answer, keep time.Duration, _ error) {
 	status, _ := errors.AsType[statusError](err)
 	if status.code == http.StatusBadRequest && strings.Contains(status.body, supervisorNotReady) {
 		return a, 0, errors.New("the Supervisor is starting or stopping")
@@ -47,6 +41,9 @@ func (s *service) askSupervisor(body []byte) (a answer, keep time.Duration, err 
 	var d struct{ Result string }
 	if err := json.Unmarshal(text, &d); err != nil || d.Result != "ok" {
 		return a, 0, errors.New("the answer is not a JSON object with the result ok")
+	}
+	if err := checkYes(text); err != nil {
+		return a, 0, err
 	}
 	grant, err := acl.ParseGrantWithRoles("service", []byte(supervisorRules), nil)
 	return answer{verdict: yes, proof: byService{}, grant: grant}, s.o.Cache, err

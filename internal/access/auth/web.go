@@ -27,7 +27,8 @@ type httpRequests struct {
 func newHTTPRequests() *httpRequests {
 	t := http.DefaultTransport.(*http.Transport).Clone()
 	t.IdleConnTimeout = 30 * time.Second
-	t.MaxIdleConnsPerHost = 16
+	t.MaxIdleConns = 1024
+	t.MaxIdleConnsPerHost = 1024 // a storm of logins reuses its connections
 	w := &httpRequests{client: &http.Client{
 		Transport: t,
 		// Requests may contain a password, so they go only to the configured URL.
@@ -81,7 +82,7 @@ func (w *httpRequests) do(r poster.Request, timeout time.Duration) ([]byte, erro
 	case errors.Is(err, context.DeadlineExceeded):
 		return nil, fmt.Errorf("no answer within %s", timeout)
 	case errors.Is(err, poster.ErrTooLong):
-		return nil, fmt.Errorf("the answer is longer than %d bytes", r.MaxAnswer)
+		return nil, fmt.Errorf("%w: it is longer than %d bytes", err, r.MaxAnswer)
 	case err != nil:
 		return nil, err
 	}
