@@ -248,7 +248,8 @@ func (w *worker) hasRetainedRoom(s *session, j *retainedJob, q packet.QoS, size 
 		if n > 0 {
 			return false
 		}
-		if h.WaitsForRetained() { // only the held messages are in the way
+		// Only the held messages are in the way. They may take their half of the queue, if the retained message fits.
+		if h.WaitsForRetained() && (!l.Spare(h.Stored(), h.Bytes(), 0) || l.Full(h.Stored(), h.Bytes(), size)) {
 			w.stopWaiting(s)
 			return w.hasRetainedRoom(s, j, q, size)
 		}

@@ -44,9 +44,16 @@ func (m *model) checkOrder(c *claim, e event) {
 }
 
 // stopsWaiting reports whether the live messages of a session may go ahead of its retained ones: when they reach
-// half of the queue's limit or the outbound limit, or when the connection ends.
+// half of the queue's limit or the outbound limit, when they leave no room for a retained one, or when the connection
+// ends.
 func (m *model) stopsWaiting(s *session) bool {
 	n, size := m.liveMessages(s)
+	tooLarge := func(c *claim) bool {
+		return c.retained && c.session == s && c.state == waiting && size+c.bytes() > m.byteLimit()
+	}
+	if n > 0 && (s.expiry > 0 || m.shape == inCluster) && m.count(tooLarge) > 0 {
+		return true
+	}
 	return s.left == m.step || n >= m.queueLimit()/2 || size >= min(m.byteLimit()/2, m.outboundLimit())
 }
 
