@@ -153,7 +153,10 @@ func (m *model) entitleGroup(g *group, x *message, doubtful bool) {
 			c.allow(o.QoS())
 		}
 	}
-	c.optional = doubtful || len(m.readers(g, x)) == 0
+	// Until the cluster notices that a node is dead, messages with QoS 0 go there and are lost in transit.
+	inTransit := func(s *session) bool { return s.crashed == m.step && min(x.qos, s.subs[g.filter].QoS()) == 0 }
+	readers := m.readers(g, x)
+	c.optional = doubtful || len(readers) == 0 || slices.ContainsFunc(readers, inTransit)
 	if len(g.members)+len(c.former) > 0 {
 		m.add(c)
 	}

@@ -64,6 +64,7 @@ type session struct {
 	ends, willAt period
 	removed      map[string]packet.SubOptions // the subscriptions that it has unsubscribed from in this step
 	left         int                          // the step in which its last connection ended
+	crashed      int                          // the step in which the node of its connection was killed
 	ended        bool
 	// meanings has the message of each packet identifier. It is nil unless the session has begun as a durable one.
 	meanings map[uint16]string
@@ -237,6 +238,9 @@ func (m *model) restart(cut []*link, killed bool) {
 	}
 	for _, l := range cut {
 		m.disconnect(l, true)
+		if killed && m.shape == inCluster {
+			l.session.crashed = m.step
+		}
 	}
 	for _, s := range m.sessions {
 		if m.shape == inMemory && !s.ended {

@@ -242,7 +242,7 @@ func (p *player) operate(w words) {
 	case "disk":
 		if p.shape == onDisk {
 			p.full.Store(w[1] == "full")
-			p.pass(time.Second) // the store looks once a second
+			p.pass(time.Second + time.Second/8) // the store looks after a second, which clock.Aligned rounds
 			p.step(func() { p.model.diskFull = p.full.Load() })
 		}
 	case "restart", "kill":
