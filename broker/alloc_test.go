@@ -73,10 +73,14 @@ type pattern struct {
 	size    int    // of the payload; 0 means 256
 	filter  bool   // the access rules filter what subscribers get
 	broke   bool   // the previous connections of the subscribers broke
+	rules   bool   // other topics have a stamp or an expiry
 }
 
 func newFlow(tb testing.TB, x pattern) *flow {
 	o := Options{IO: "goroutine", SysInterval: -1}
+	if x.rules {
+		o = withMessageRules(o)
+	}
 	if x.filter {
 		o.Authorizer = &ownTopics{}
 	}
@@ -167,6 +171,7 @@ func TestAllocations(t *testing.T) {
 		{name: "q1 large", q: 1, pub: 5, sub: 5, targets: 2, size: refPayloadSize},
 		{name: "q1 access rules", q: 1, pub: 5, sub: 5, targets: 2, filter: true},
 		{name: "q0 recorded", pub: 4, sub: 4, targets: 1, broke: true},
+		{name: "q1 rules for other topics", q: 1, pub: 4, sub: 5, targets: 1, rules: true},
 		{name: "q1 durable", q: 1, pub: 5, sub: 5, targets: 1, expiry: 100},
 	} {
 		t.Run(x.name, func(t *testing.T) {

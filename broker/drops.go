@@ -45,6 +45,7 @@ const (
 	// DropOverload: it has QoS 0, and the broker is overloaded.
 	DropOverload DropReason = event.DropOverload
 	// DropHook: Options.OnPublish has refused it, or has changed it into a message that cannot be published.
+	// Or its stamp cannot be encoded.
 	DropHook DropReason = event.DropHook
 )
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/hidden"
+	"github.com/myelin-mqtt/myelin/internal/core/messagerule"
 	"github.com/myelin-mqtt/myelin/internal/core/recent"
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
@@ -31,6 +32,8 @@ type programOptions struct {
 	// UseCatalog receives the catalog of the store, or nil if the store has none. New calls it once, before recovering
 	// sessions and before using the Authenticator or the Authorizer. An error makes New fail.
 	UseCatalog func(store.Catalog) error
+	// Messages gives the messages of some topics a stamp or an expiry. Reload replaces the list.
+	Messages messagerule.List
 }
 
 // forProgram has the broker's methods that only the myelin program can call, through hidden.Get.

@@ -8,9 +8,10 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Options.OnPublish and Options.Sparkplug see a message or will when it has passed all checks.
+// The hook sees a message or will when it has passed all checks. It consists of Options.OnPublish, the setting
+// `messages` (message_rules.go) and Options.Sparkplug, in this order.
 
-// collectHooked applies Options.OnPublish and Options.Sparkplug to a message, and then publishes or refuses it.
+// collectHooked applies the hook to a message, and then publishes or refuses it.
 func (c *conn) collectHooked(w *worker, p *packet.Publish, v sess.Verdict) error {
 	m, code, why := w.hook(c.sharedClient(), p)
 	if code.Failed() || (w.opts.Sparkplug && sparkplug.IsBirth(m.Topic())) {
@@ -22,13 +23,12 @@ func (c *conn) collectHooked(w *worker, p *packet.Publish, v sess.Verdict) error
 			c.ackDropped(w, p, v, code)
 			return nil
 		}
-		w.retainBirth(m)
+		w.retainBirth(c.sharedClient(), m)
 	}
 	return c.collect(w, m, w.find(m.Topic()), v)
 }
 
-// hookWill applies Options.OnPublish and Options.Sparkplug to a will. It returns the message to publish, or nil if the
-// will is refused.
+// hookWill applies the hook to a will. It returns the message to publish, or nil if the will is refused.
 func (w *worker) hookWill(s *session, will *sessionWill) *packet.Publish {
 	m, code, why := w.hook(will.client, will.Msg)
 	switch {
@@ -41,8 +41,8 @@ func (w *worker) hookWill(s *session, will *sessionWill) *packet.Publish {
 	return m
 }
 
-// hook passes p to Options.OnPublish and returns the message to publish. If the message is refused, hook returns a
-// reason code and an explanation instead.
+// hook passes p to Options.OnPublish, applies its rule, and returns the message to publish. If the message is refused,
+// hook returns a reason code and an explanation instead.
 func (w *worker) hook(from *Client, p *packet.Publish) (_ *packet.Publish, _ packet.Reason, why string) {
 	if w.opts.OnPublish != nil {
 		m := p.Message()
@@ -59,6 +59,10 @@ func (w *worker) hook(from *Client, p *packet.Publish) (_ *packet.Publish, _ pac
 	}
 	if w.opts.isClosedTopic(p.Topic()) {
 		return nil, packet.NotAuthorized, fmt.Sprintf("%q is one of the %s", p.Topic(), closedTopics)
+	}
+	p, err := w.b.applyMessageRule(w.opts, from, p, w.nowNano)
+	if err != nil {
+		return nil, packet.ImplementationSpecificError, "the setting messages made it invalid: " + err.Error()
 	}
 	return p, packet.Success, ""
 }

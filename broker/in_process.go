@@ -36,7 +36,7 @@ func (b *Broker) Publish(ctx context.Context, m Message) error {
 	if strings.HasPrefix(m.Topic, ForwardPrefix) || (strings.HasPrefix(m.Topic, store.PresencePrefix) && b.options().SysClients) {
 		return fmt.Errorf("publish to %q: the topic belongs to the broker", m.Topic)
 	}
-	p, err := packet.NewPublish(&m, uint32(b.now()/1e9))
+	p, err := b.encodeWithRule(nil, &m)
 	if err != nil {
 		return fmt.Errorf("publish to %q: %w", m.Topic, err)
 	}

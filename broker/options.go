@@ -244,8 +244,9 @@ type Options struct {
 	burstMemory    budget.Memory // MaxMemory, or a part of the machine's
 	perByte        int64         // the part of wholeQueue that a byte takes in the smallest queue or buffer
 	hooked         bool          // see hook.go
-	roles          RoleProvider  // nil if no quota has roles
-	readFilter     ReadFilter    // the Authorizer, if it is a ReadFilter
+	messages       messageRules
+	roles          RoleProvider // nil if no quota has roles
+	readFilter     ReadFilter   // the Authorizer, if it is a ReadFilter
 	// memoryStoreBytes is the default of Queue.TotalBytes for a store in memory. It is derived from MaxMemory at the
 	// start, and Reload does not change it.
 	memoryStoreBytes int
@@ -408,6 +409,7 @@ func (o *Options) setDefaults() {
 	o.burstMemory = o.budget().OrMachine()
 	o.compileQuotas()
 	o.hooked = o.OnPublish != nil || o.Sparkplug
+	o.messages.update(o)
 	o.Logger = cmp.Or(o.Logger, slog.Default())
 	o.Version = cmp.Or(o.Version, "myelin")
 }

@@ -79,7 +79,7 @@ func (c *conn) onPublish(w *worker, b []byte, hdr int) error {
 	switch {
 	case handling != handleNormally:
 		return c.answerUndistributed(w, p, v, handling)
-	case w.opts.hooked:
+	case w.opts.hooked || w.opts.messages.covers(p, e):
 		return c.collectHooked(w, p, v)
 	}
 	return c.collect(w, p, e, v)

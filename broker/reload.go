@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+
+	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 )
 
 // Reload applies new options to the running broker. It returns the names of the changed settings in two lists: the
@@ -37,6 +39,10 @@ func (b *Broker) Reload(o Options) (applied, needRestart []string, err error) {
 	}
 	o.queueGrowth = old.queueGrowth
 	o.hooked = old.hooked
+	o.messages = old.messages
+	if o.messages.update(&o) {
+		applied = append(applied, "messages")
+	}
 	if b.applyAccess(&o, next) {
 		applied = append(applied, "access")
 	}
@@ -73,7 +79,9 @@ func keepProgramOptions(from, to *Options) {
 	to.ruleChanges = from.ruleChanges
 	to.OnPublish = from.OnPublish
 	to.wrapStore = from.wrapStore
+	messages := hidden.Get(to).Messages // from the file
 	to.hiddenOptions = from.hiddenOptions
+	hidden.Get(to).Messages = messages
 	to.dataFS = from.dataFS
 	to.tuneDisk = from.tuneDisk
 	to.memoryStoreBytes = from.memoryStoreBytes

@@ -12,11 +12,11 @@ const sparkplugPrefix = "$sparkplug/"
 
 // retainBirth publishes a retained copy of an NBIRTH or DBIRTH message. It is called before the original is published,
 // so the copy is stored by the time the original is acknowledged.
-func (w *worker) retainBirth(birth *packet.Publish) {
+func (w *worker) retainBirth(from *Client, birth *packet.Publish) {
 	m := birth.Message()
 	m.Topic = sparkplug.Certificates + m.Topic
 	m.Retain = true
-	p, err := packet.NewPublish(m, w.now)
+	p, err := w.b.encodeWithRule(from, m)
 	if err != nil {
 		w.b.recordDrop(nil, birth, DropTooLarge) // the topic has become too long
 	} else if _, err := w.publishKept(p, store.Inbound{}, ignoreResult{}); err != nil {

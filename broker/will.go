@@ -77,7 +77,8 @@ func (w *worker) approveWill(s *session, will *sessionWill, last bool) (*packet.
 		return nil, Deny
 	}
 	approved := will.Msg
-	if w.opts.hooked && !isBridgeState(will.client.ID, approved.Topic(), approved.Payload()) {
+	hooked := w.opts.hooked || w.opts.messages.find(approved) != nil
+	if hooked && !isBridgeState(will.client.ID, approved.Topic(), approved.Payload()) {
 		approved = w.hookWill(s, will)
 	}
 	if approved == nil {

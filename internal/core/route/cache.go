@@ -14,8 +14,8 @@ type Entry[T comparable] struct {
 	from   []*list[T] // the lists that it was merged from
 	weight int
 	cached bool
-	// Mark and CalmAt are free for the owner of the cache to use. They are 0 in a new entry.
-	Mark, CalmAt uint32
+	// Mark, CalmAt and ExemptAt are free for the owner of the cache to use. They are 0 in a new entry.
+	Mark, CalmAt, ExemptAt uint32
 }
 
 // Cached reports whether the entry belongs to one topic name permanently, so that its address identifies the name.

@@ -1,0 +1,82 @@
+package broker
+
+import (
+	"reflect"
+	"unsafe"
+
+	"github.com/myelin-mqtt/myelin/internal/base/hidden"
+	"github.com/myelin-mqtt/myelin/internal/core/messagerule"
+	"github.com/myelin-mqtt/myelin/internal/core/route"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// messageRules is the setting `messages`, as the hook uses it.
+type messageRules struct {
+	list messagerule.List
+	// epoch changes with the list. It is 0 if there has never been a rule, so that every new route.Entry is exempt.
+	epoch uint32
+}
+
+// update takes the list from o, and reports whether the list has changed.
+func (r *messageRules) update(o *Options) (changed bool) {
+	list := hidden.Get(o).Messages
+	if reflect.DeepEqual(list, r.list) {
+		return false
+	}
+	r.list = list
+	r.epoch++
+	return true
+}
+
+// find returns the rule for a message, or nil.
+func (r *messageRules) find(p *packet.Publish) *messagerule.Rule {
+	name := p.Topic()
+	return r.list.Find(unsafe.String(unsafe.SliceData(name), len(name))) // Find does not keep the string
+}
+
+// covers reports whether a message has a rule. e is the entry of its topic, and remembers if there is none.
+func (r *messageRules) covers(p *packet.Publish, e *route.Entry[*session]) bool {
+	return e.ExemptAt != r.epoch && r.lookUp(p, e)
+}
+
+// lookUp is the part of covers that is not inlined.
+func (r *messageRules) lookUp(p *packet.Publish, e *route.Entry[*session]) bool {
+	if r.find(p) != nil {
+		return true
+	}
+	e.ExemptAt = r.epoch
+	return false
+}
+
+// applyMessageRule returns a copy of p with the stamp and the expiry of its rule, or p itself if it has no rule. from
+// is nil if the broker is the publisher. now is the broker's time in nanoseconds.
+func (b *Broker) applyMessageRule(o *Options, from *Client, p *packet.Publish, now int64) (*packet.Publish, error) {
+	rule := o.messages.find(p)
+	if rule == nil {
+		return p, nil
+	}
+	origin := messagerule.Origin{Millis: b.wall(now).UnixMilli()}
+	if from != nil {
+		origin.User = from.Username
+		origin.Client = from.ID
+	}
+	var m Message
+	p.View(&m)
+	rule.Apply(&m, origin)
+	changed, err := packet.NewPublish(&m, uint32(now/1e9))
+	if err != nil {
+		return nil, err
+	}
+	changed.ID = p.ID
+	return changed, nil
+}
+
+// encodeWithRule encodes a message that does not pass the hook, and applies its rule. from may be nil.
+func (b *Broker) encodeWithRule(from *Client, m *Message) (*packet.Publish, error) {
+	now := b.now()
+	p, err := packet.NewPublish(m, uint32(now/1e9))
+	if err != nil {
+		return nil, err
+	}
+	return b.applyMessageRule(b.options(), from, p, now)
+}
