@@ -31,9 +31,8 @@ type conn struct {
 	// Only the owner uses these fields. They are ordered to avoid padding.
 	state        state
 	code         packet.Reason // why the connection ends
-	paced        bool          // it has a pacedConn
-	hasSlot      bool          // see reserveSlot
-	allowedQoS   packet.QoS    // the highest QoS that was allowed with allowedTopic
+	pause        inputPause
+	allowedQoS   packet.QoS // the highest QoS that was allowed with allowedTopic
 	flags        uint16
 	allowedTopic *route.Entry[*session] // the last topic that the Authorizer allowed a PUBLISH to
 	s            *session               // nil until the CONNACK
@@ -69,19 +68,14 @@ const (
 const (
 	flagNoProblemInfo       uint16 = 1 << iota // Request Problem Information is 0 [MQTT-3.1.2-29]
 	flagEvicted                                // another connection wants the session, see takeover.go
-	flagReauthenticating                       // a re-authentication is in progress
-	flagInputPaused                            // nothing is read; see mustStayPaused
-	flagCongested                              // paused until the client or the store has caught up
-	flagAwaitsAuthorizer                       // paused until the Authorizer has answered
 	flagUserFromCertificate                    // the user name comes from the client's certificate
-	flagOverQuota                              // paused because the client is over its quota
 	flagLargePacket                            // memory is reserved for a large packet
-	flagAwaitsMemory                           // paused until there is memory for a large packet, or in the store
 	flagDiscarding                             // a PUBLISH that is too large is being skipped
 	flagRetry                                  // the next packet is being retried, and its event was already emitted
-	flagAwaitsAcks                             // paused until the store has the client's messages
 	flagPublishStored                          // a message has gone to the store since the last PINGREQ
 	flagHoldsAcks                              // its acknowledgements wait for a subscriber
+	flagHasSlot                                // see reserveSlot
+	flagPaced                                  // it has a pacedConn
 	flagParked                                 // its messages wait for a subscriber, see pace_parked.go
 )
 
@@ -271,15 +265,13 @@ func (c *conn) pauseIfCongested(w *worker) error {
 	case c.calls != nil && len(c.calls.pending) >= maxStoreCalls:
 	case c.s.in != nil && c.s.in.Waiting() >= maxPendingAcks: // 3.x has no Receive Maximum
 	case c.outrunsStore(w):
-		c.flags |= flagAwaitsMemory
-		return c.pause()
+		return c.pauseAfterPacket(forMemory)
 	default:
 		return nil
 	}
-	c.flags |= flagCongested
 	w.flush(c)
 	c.wakeWhenDrained()
-	return c.pause()
+	return c.pauseAfterPacket(forCongestion)
 }
 
 // congestionOver reports whether a congested client may be read from again.
@@ -428,12 +420,6 @@ func (c *conn) close(code packet.Reason, text string) error {
 	return &closeError{code: code, text: text}
 }
 
-// pause makes Feed stop after this packet.
-func (c *conn) pause() error {
-	c.flags |= flagInputPaused
-	return transport.ErrPaused
-}
-
 // Timeout implements transport.Handler.
 func (h *handler) Timeout(tt *transport.Turn, tc *transport.Conn) error {
 	c := tc.Data.(*conn)
@@ -471,14 +457,14 @@ func (c *conn) onGone(w *worker, err error) {
 		defer w.emit(e) // at the end, because messages are sent to the session until detach
 	}
 	c.releaseSlot()
-	if c.flags&(flagLargePacket|flagAwaitsMemory) != 0 {
+	if c.flags&flagLargePacket != 0 || c.pause.has(forMemory) {
 		c.releaseLargePacket(w)
 	}
 	w.b.largeMessages.ReleaseAll(c)
 	if c.flags&flagDiscarding != 0 {
 		w.b.discarded.Delete(c)
 	}
-	if c.paced {
+	if c.flags&flagPaced != 0 {
 		c.endPacing(w)
 	}
 	c.setAccessEnd(w, time.Time{})

@@ -286,7 +286,7 @@ func (c *conn) advanceConnect(w *worker) error {
 func (c *conn) advanceOrPause(w *worker) error {
 	err := c.advanceConnect(w)
 	if err == transport.ErrPaused {
-		return c.pause()
+		return c.pauseAfterPacket(forConnect)
 	}
 	return err
 }

@@ -81,7 +81,7 @@ func (c *conn) reserveSlot(w *worker, u *pendingConnect) error {
 			break
 		}
 		if p.taken.CompareAndSwap(n, n+1) {
-			c.hasSlot = true
+			c.flags |= flagHasSlot
 			return nil
 		}
 	}
@@ -95,8 +95,8 @@ func (c *conn) reserveSlot(w *worker, u *pendingConnect) error {
 
 // releaseSlot stops counting the client when its connection ends.
 func (c *conn) releaseSlot() {
-	if c.hasSlot {
-		c.hasSlot = false
+	if c.flags&flagHasSlot != 0 {
+		c.flags &^= flagHasSlot
 		c.b.slots.taken.Add(-1)
 	}
 }

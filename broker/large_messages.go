@@ -15,8 +15,7 @@ const maxStoreWaits = 8
 func (c *conn) finishLargePacket(w *worker) error {
 	if w.b.largeMessages.MustWait(c, w.opts.partialBytes()/storeShare) || c.waitsForCommit(w) {
 		w.b.largePackets.Arrived(c)
-		c.flags |= flagAwaitsMemory
-		return c.pause()
+		return c.pauseAfterPacket(forMemory)
 	}
 	c.releaseLargePacket(w)
 	return nil

@@ -16,8 +16,7 @@ func (c *conn) reserveLargePacket(w *worker, b []byte) error {
 		return nil
 	}
 	if !w.b.largePackets.Reserve(c, size, len(b), w.opts.partialBytes(), w.nowNano) {
-		c.flags |= flagAwaitsMemory
-		return c.pause()
+		return c.pauseAfterPacket(forMemory)
 	}
 	c.flags |= flagLargePacket
 	w.turn.Expect(size)
@@ -26,7 +25,8 @@ func (c *conn) reserveLargePacket(w *worker, b []byte) error {
 
 // releaseLargePacket gives back the memory of a packet, or ends the wait for it.
 func (c *conn) releaseLargePacket(w *worker) {
-	c.flags &^= flagLargePacket | flagAwaitsMemory
+	c.flags &^= flagLargePacket
+	c.pause.end(forMemory)
 	w.b.largePackets.Release(c, w.opts.partialBytes(), w.nowNano)
 }
 

@@ -113,7 +113,7 @@ func (c *conn) pacedConn() *pacedConn {
 	pc, ok := c.b.pacing.publishers.Load(c)
 	if !ok {
 		pc = new(pacedConn)
-		c.paced = true
+		c.flags |= flagPaced
 		c.b.pacing.publishers.Store(c, pc)
 	}
 	return pc.(*pacedConn)
@@ -181,7 +181,7 @@ func (c *conn) poll(w *worker, pc *pacedConn) {
 // brake HoldInput the acknowledgements are sent, so that the client sees progress.
 func (c *conn) releaseAcks(w *worker, sig uint32) error {
 	draining := c.b.draining.Load()
-	if !c.paced || (sig&sigPoll == 0 && !draining) {
+	if c.flags&flagPaced == 0 || (sig&sigPoll == 0 && !draining) {
 		return nil
 	}
 	pc := c.pacedConn()

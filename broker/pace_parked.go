@@ -34,8 +34,7 @@ func (c *conn) postpone(w *worker, b []byte) error {
 		return errRetryPacket
 	}
 	if !c.mayPark(w, x, b) {
-		c.flags |= flagInputPaused
-		return errRetryPacket
+		return c.pauseAndRetry(untilWoken)
 	}
 	last := len(x.blocks) - 1
 	if last < 0 || cap(x.blocks[last])-len(x.blocks[last]) < len(b) {
@@ -93,7 +92,7 @@ func (c *conn) unpark(w *worker) error {
 	x.replaying = true
 	w.publishFollows = false
 	defer func() { x.replaying = false }()
-	for handled := 0; x.bytes > 0 && c.flags&flagAwaitsAuthorizer == 0; {
+	for handled := 0; x.bytes > 0 && !c.pause.has(forAuthorizer); {
 		if handled >= parkedBlock || w.work > maxWorkPerFeed { // yield to other clients
 			c.io.Wake()
 			break

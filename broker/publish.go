@@ -35,8 +35,7 @@ const closedTopics = "topics that belong to the broker"
 // onPublish handles a PUBLISH from a client.
 func (c *conn) onPublish(w *worker, b []byte, hdr int) error {
 	if c.awaitsSubscription() {
-		c.flags |= flagInputPaused
-		return errRetryPacket
+		return c.pauseAndRetry(forSubscription)
 	}
 	p := &w.pub
 	if err := c.parsePublish(w, p, b, hdr); err != nil {
@@ -55,8 +54,7 @@ func (c *conn) onPublish(w *worker, b []byte, hdr int) error {
 		access = c.mayPublish(w, p, e)
 	}
 	if access == Later {
-		c.flags |= flagInputPaused | flagAwaitsAuthorizer
-		return errRetryPacket
+		return c.pauseAndRetry(forAuthorizer)
 	}
 	if access == Unavailable {
 		cause := unavailableError(w.access.Rule)

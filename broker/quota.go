@@ -218,9 +218,8 @@ func (c *conn) handleMetered(w *worker, b []byte, hdr int) error {
 	}
 	w.b.stats.Slowed.Add(1)
 	c.logOverQuota(w, m, quota.In)
-	c.flags |= flagOverQuota
 	c.io.WakeAfter(w.turn, debt)
-	return c.pause()
+	return c.pauseAfterPacket(forQuota)
 }
 
 // logOverQuota logs once that a client is over its quota.
@@ -248,11 +247,11 @@ func (c *conn) resumeWithinQuota(w *worker) {
 		in, _ = m.Debt(quota.In, w.nowNano)
 		out, _ = m.Debt(quota.Out, w.nowNano)
 	}
-	if c.flags&flagOverQuota != 0 {
+	if c.pause.has(forQuota) {
 		if in > 0 {
 			c.io.WakeAfter(w.turn, in)
 		} else {
-			c.flags &^= flagOverQuota
+			c.pause.end(forQuota)
 		}
 	}
 	c.s.mu.Lock()

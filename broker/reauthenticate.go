@@ -107,15 +107,11 @@ func (c *conn) onAuth(w *worker, b []byte, hdr int) error {
 	}
 	r.Reauthenticate = true
 	c.connect = &pendingConnect{id: c.s.ClientID(), revalidations: c.b.revalidations.Load()}
-	c.flags |= flagReauthenticating
 	c.authenticate(auth, r)
-	if err := c.reauthenticated(w); err != nil {
-		return err
+	if c.connect.answer.Load() == nil {
+		return c.pauseAfterPacket(forAuthenticator)
 	}
-	if c.flags&flagReauthenticating != 0 {
-		return c.pause()
-	}
-	return nil
+	return c.reauthenticated(w)
 }
 
 // reauthenticated handles the Authenticator's answer to a client that is online.
@@ -124,7 +120,7 @@ func (c *conn) reauthenticated(w *worker) error {
 	if a == nil {
 		return nil
 	}
-	c.flags &^= flagReauthenticating
+	c.pause.end(forAuthenticator)
 	c.auth.state = a.State
 	switch {
 	case a.Code == packet.ContinueAuthentication:

@@ -69,8 +69,7 @@ func (c *conn) awaitRules(w *worker) error {
 		return nil
 	}
 	c.io.WakeAfter(w.turn, 0)
-	c.flags |= flagInputPaused
-	return errRetryPacket
+	return c.pauseAndRetry(untilWoken)
 }
 
 // refuseMixedRules refuses a client if the rules have changed while it was being checked: it may have passed some old

@@ -19,8 +19,7 @@ import (
 func (c *conn) onSubscribe(w *worker, b []byte, hdr int) error {
 	// Wait until the client's earlier messages are stored, so that they count as older than the SUBSCRIBE; see mark.
 	if c.awaitsAcks() && c.b.shape.routesInStore() {
-		c.flags |= flagInputPaused | flagAwaitsAcks
-		return errRetryPacket
+		return c.pauseAndRetry(forAcks)
 	}
 	var p packet.Subscribe
 	if err := p.Parse(b, hdr, c.ver); err != nil {
@@ -59,8 +58,7 @@ func (c *conn) onSubscribe(w *worker, b []byte, hdr int) error {
 			var wait bool
 			if codes[i], wait = c.maySubscribe(w, f, newFilters); wait {
 				c.ensureCalls().partial = begunSubscribe{rules, filterResults(p.Filters[:i], codes)}
-				c.flags |= flagInputPaused | flagAwaitsAuthorizer
-				return errRetryPacket
+				return c.pauseAndRetry(forAuthorizer)
 			}
 			if codes[i] == packet.ServerBusy {
 				return c.endUnavailable(w, unavailableError(w.access.Rule))

@@ -61,7 +61,7 @@ func (c *conn) continueTakeover(w *worker) error {
 	if waited >= limit/4*3 {
 		t.dropRest(DropOverload, "")
 	}
-	c.flags &^= flagOverQuota
+	c.pause.end(forQuota)
 	if t.drops {
 		c.stopWaiting(w)
 	}
@@ -103,14 +103,15 @@ func (t *takeover) dropRest(why DropReason, quota string) {
 	t.quota = quota
 }
 
-// stopWaiting gives up the parked messages and the memory for a large packet.
+// stopWaiting gives up the parked messages, the memory for a large packet, and all reasons to pause.
 func (c *conn) stopWaiting(w *worker) {
 	if c.flags&flagParked != 0 {
 		c.dropParked(w, c.pacedConn())
 	}
-	if c.flags&flagAwaitsMemory != 0 {
+	if c.pause.has(forMemory) {
 		c.releaseLargePacket(w)
 	}
+	c.pause.end(c.pause.reasons)
 }
 
 // dropPacket handles a packet while a takeover discards the remaining input. Only DISCONNECT, PUBACK and PUBCOMP still

@@ -86,7 +86,7 @@ func (c *conn) onWake(w *worker) error {
 		c.beginTakeover()
 	}
 	if sig&sigAuthorized != 0 {
-		c.flags &^= flagAwaitsAuthorizer
+		c.pause.end(forAuthorizer)
 	}
 	if err := c.takeStoreResults(w, sig); err != nil {
 		return err
@@ -183,7 +183,7 @@ func (c *conn) continueHandshake(w *worker, sig uint32) error {
 		}
 		return nil
 	}
-	if c.state == stOnline && c.flags&flagReauthenticating != 0 && sig&sigAuthenticated != 0 {
+	if c.state == stOnline && c.pause.has(forAuthenticator) && sig&sigAuthenticated != 0 {
 		return c.reauthenticated(w)
 	}
 	return nil
@@ -198,35 +198,4 @@ func (c *conn) continueDeliveries(w *worker) {
 		c.b.handovers.roomFreed() // it may have waited for the socket
 	}
 	c.continueRetained(w)
-}
-
-// resumeInput reads from the client again when no reason to pause is left.
-func (c *conn) resumeInput(w *worker, sig uint32) {
-	if c.flags&flagCongested != 0 {
-		if c.congestionOver(w) {
-			c.flags &^= flagCongested
-		} else {
-			c.wakeWhenDrained() // this turn has used up the last request for it
-		}
-	}
-	if c.flags&flagAwaitsAcks != 0 && !c.awaitsAcks() {
-		c.flags &^= flagAwaitsAcks
-	}
-	if sig&sigMemoryFree != 0 && c.flags&flagAwaitsMemory != 0 {
-		c.flags = c.flags&^flagAwaitsMemory | flagLargePacket
-	}
-	if c.flags&flagInputPaused != 0 && !c.mustStayPaused() {
-		c.flags &^= flagInputPaused
-		w.flush(c)
-		c.io.Resume(w.turn)
-	}
-}
-
-// mustStayPaused reports whether there is still a reason not to read from the client.
-func (c *conn) mustStayPaused() bool {
-	if c.dropsRest() {
-		return false
-	}
-	const reasons = flagReauthenticating | flagCongested | flagAwaitsAuthorizer | flagOverQuota | flagAwaitsMemory | flagAwaitsAcks
-	return c.connecting() || c.flags&reasons != 0 || c.awaitsSubscription()
 }
