@@ -154,7 +154,7 @@ func (c *conn) beginAmendment(w *worker, a amendment) (codes []packet.Reason, re
 	old := s.subs.Find(a.filter)
 	if a.remove {
 		if old == nil && !s.isSuspended(a.filter) {
-			return nil, a.refusal(w, packet.NoSubscriptionExisted), nil
+			return nil, a.refusal(packet.NoSubscriptionExisted, ""), nil
 		}
 		return nil, nil, c.unsubscribe(w, &packet.Unsubscribe{Filters: []string{a.filter}})
 	}
@@ -165,12 +165,12 @@ func (c *conn) beginAmendment(w *worker, a amendment) (codes []packet.Reason, re
 	}
 	f := &p.Filters[0]
 	rules := w.rulesEpoch()
-	code, wait := c.maySubscribe(w, f, nil)
+	code, access := c.maySubscribe(w, f, nil)
 	switch {
-	case wait:
+	case access.decision == Later:
 		return nil, errAmendAgain, nil
 	case code.Failed():
-		return nil, a.refusal(w, code), nil
+		return nil, a.refusal(code, access.rule), nil
 	}
 	codes = []packet.Reason{code}
 	return codes, nil, c.storeSubscriptions(w, p, codes, []store.Sub{c.subToStore(f, p.SubID)}, rules)
@@ -195,15 +195,15 @@ func (a *amendment) checkUser(who *Client) error {
 }
 
 // refusal returns an error that explains why the amendment was refused with the given reason code.
-func (a *amendment) refusal(w *worker, code packet.Reason) error {
+func (a *amendment) refusal(code packet.Reason, rule string) error {
 	text := "the broker has no shared subscriptions"
 	switch code {
 	case packet.NoSubscriptionExisted:
 		text = "the session has no subscription to " + strconv.Quote(a.filter)
 	case packet.NotAuthorized:
-		text = "the client may not subscribe to " + strconv.Quote(a.filter) + ", by " + w.decidingRule()
+		text = "the client may not subscribe to " + strconv.Quote(a.filter) + ", by " + ruleName(rule)
 	case packet.ServerBusy:
-		text = unavailableError(w.access.Rule).Error()
+		text = unavailableError(rule).Error()
 	case packet.TopicFilterInvalid:
 		text = "the filter has more levels than max_topic_levels allows"
 	case packet.QuotaExceeded:

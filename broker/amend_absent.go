@@ -80,7 +80,7 @@ func (x single) amendSession(s *session, a amendment) error {
 		return err
 	}
 	if a.remove && client.old == nil {
-		return a.refusal(nil, packet.NoSubscriptionExisted)
+		return a.refusal(packet.NoSubscriptionExisted, "")
 	}
 	return x.applyAmendment(s, &change)
 }
@@ -126,11 +126,11 @@ func (b *Broker) decideAmendment(a amendment, client *absentClient) (store.Amend
 	limits := &w.opts.quotaFor(who).Bounds
 	f := packet.Subscription{Filter: a.filter, Options: change.Sub.Options}
 	full := limits.MaxSubscriptions > 0 && client.subs >= limits.MaxSubscriptions && client.old == nil
-	switch code, wait := w.decideFilter(&f, limits, full, func() *Client { return who }); {
-	case wait:
+	switch code, access := w.decideFilter(&f, limits, full, func() *Client { return who }); {
+	case access.decision == Later:
 		return change, errAmendAgain
 	case code.Failed():
-		return change, a.refusal(w, code)
+		return change, a.refusal(code, access.rule)
 	}
 	change.Sub.Options = f.Options
 	change.Sub.RetainedPending = f.Options.QoS() > 0 && (client.pending || bringsRetained(&f, client.old == nil))
@@ -231,7 +231,7 @@ func (x node) amendAbsent(a amendment) (err error) {
 	case store.ErrSessionLost:
 		return errAmendAgain
 	case store.ErrUnmatched:
-		return a.refusal(nil, packet.NoSubscriptionExisted)
+		return a.refusal(packet.NoSubscriptionExisted, "")
 	}
 	return err
 }

@@ -113,9 +113,7 @@ func (w *worker) continuesRun(p *packet.Publish, e *route.Entry[*session]) bool 
 // endRunBefore publishes the current run, because the next message p cannot join the run. If that ends the connection,
 // p is abandoned.
 func (c *conn) endRunBefore(w *worker, p *packet.Publish, v sess.Verdict) error {
-	access := w.access
 	err := c.publishRun(w)
-	w.access = access
 	if err != nil {
 		c.abandon(p, v)
 	}

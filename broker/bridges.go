@@ -34,8 +34,7 @@ func isBridgeState(clientID string, name, payload []byte) bool {
 // onBridgeState handles a PUBLISH in which a bridge reports its connection state.
 func (c *conn) onBridgeState(w *worker, p *packet.Publish, v sess.Verdict) error {
 	if !w.setBridgeState(p) {
-		w.access.Rule = "too many bridges"
-		return c.denyPublish(w, p, v)
+		return c.denyPublish(w, p, v, "too many bridges")
 	}
 	if v.Ack != 0 {
 		c.ack(w, v.Ack, p.ID, packet.Success)

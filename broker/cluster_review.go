@@ -77,7 +77,7 @@ func (d clusterSessions) limitedExpiry(s *store.SessionInfo) uint32 {
 func (b *Broker) reviewWill(s *store.SessionInfo) (done bool) {
 	w := b.borrow()
 	will := b.willIn(s)
-	decision := w.reauthorizeWill(will, will.client, func() {})
+	decision := w.reauthorizeWill(will, will.client, func() {}).decision
 	b.giveBack(w)
 	if decision != Deny {
 		return decision != Later
@@ -89,8 +89,11 @@ func (b *Broker) reviewWill(s *store.SessionInfo) (done bool) {
 // revokeIfDenied removes the delayed will of a disconnecting client if the access rules deny the will. This cannot be
 // left to the next review of all sessions, because the will may be due before then.
 func (b *Broker) revokeIfDenied(w *worker, s *session) {
-	if !b.cluster.JudgesWills() && w.reauthorizeWill(s.will, s.will.client, func() {}) == Deny {
-		b.reportWillRevoked(w, s.will)
+	if b.cluster.JudgesWills() {
+		return
+	}
+	if answer := w.reauthorizeWill(s.will, s.will.client, func() {}); answer.decision == Deny {
+		b.reportWillRevoked(s.will, answer.rule)
 		s.setWill(nil)
 	}
 }

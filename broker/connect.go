@@ -353,19 +353,17 @@ func (c *conn) authorizeWill(w *worker) error {
 	if a := w.opts.Authorizer; a != nil && u.Will != nil {
 		u.shared = true
 		u.willEpoch = int64(a.Epoch())
-		q := w.accessRequest(c.sharedClient(), Publish, u.Will.Topic, u.Will.QoS)
-		q.Retain = u.Will.Retain
-		switch w.authorize(q, q.Client.authorizerDone) {
-		case Later:
-			return transport.ErrPaused
-		case Unavailable:
-			return c.endUnavailable(w, unavailableError(q.Rule))
+		q := AccessRequest{Client: c.sharedClient(), Action: Publish, Topic: u.Will.Topic, QoS: u.Will.QoS, Retain: u.Will.Retain}
+		answer := w.authorize(q, q.Client.authorizerDone)
+		switch answer.decision {
+		case Later, Unavailable:
+			return c.pauseOrRefuse(w, answer.undecided())
 		case Deny:
 			c.b.stats.DeniedPublishes.Add(1)
 			w.emit(c.deniedEvent(u.Will.Topic, u.Will.QoS, u.Will.Retain))
-			u.cause = &cause.Cause{Kind: cause.WillDenied, Topic: strings.Clone(u.Will.Topic), Rule: w.decidingRule()}
+			u.cause = &cause.Cause{Kind: cause.WillDenied, Topic: strings.Clone(u.Will.Topic), Rule: ruleName(answer.rule)}
 			text := "will to " + strconv.Quote(u.Will.Topic)
-			return c.refuseConnectFor(w, packet.NotAuthorized, text, text+", by "+w.decidingRule())
+			return c.refuseConnectFor(w, packet.NotAuthorized, text, text+", by "+ruleName(answer.rule))
 		}
 	}
 	return nil

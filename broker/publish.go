@@ -46,22 +46,21 @@ func (c *conn) onPublish(w *worker, b []byte, hdr int) error {
 	bridgeState := len(p.Payload()) == 1 && isBridgeState(c.s.ClientID(), p.Topic(), p.Payload()) // the first test saves a call
 	// Nothing before the check for Later may have a lasting effect: after Later, the whole packet is
 	// handled again. A denial is applied further below, because the packet is acknowledged all the same.
-	access := Allow
+	access := accessAnswer{decision: Allow}
 	if !bridgeState && w.opts.isClosedTopic(p.Topic()) {
-		access = Deny
-		w.access.Rule = closedTopics
+		access = accessAnswer{decision: Deny, rule: closedTopics}
 	} else if w.opts.Authorizer != nil {
 		access = c.mayPublish(w, p, e)
 	}
-	if access == Later {
+	if access.decision == Later {
 		return c.pauseAndRetry(forAuthorizer)
 	}
-	if access == Unavailable {
-		cause := unavailableError(w.access.Rule)
+	if access.decision == Unavailable {
+		cause := access.undecided()
 		w.b.recordRefusal(c.s, p, DropRefused, "", "cause", cause.Error())
 		return c.endUnavailable(w, cause)
 	}
-	if access == Allow && w.mustSample(p, e) && !c.evicted() {
+	if access.decision == Allow && w.mustSample(p, e) && !c.evicted() {
 		if waits, err := c.pace(w, p, e, b); waits || err != nil {
 			return err
 		}
@@ -73,10 +72,10 @@ func (c *conn) onPublish(w *worker, b []byte, hdr int) error {
 		}
 	}
 	w.countPublish(w.countsFor(c.io), p)
-	handling := w.handlingOf(p, v, access, bridgeState)
+	handling := w.handlingOf(p, v, access.decision, bridgeState)
 	switch {
 	case handling != handleNormally:
-		return c.answerUndistributed(w, p, v, handling)
+		return c.answerUndistributed(w, p, v, handling, access.rule)
 	case w.opts.hooked || w.opts.messages.covers(p, e):
 		return c.collectHooked(w, p, v)
 	}
@@ -118,8 +117,8 @@ func (w *worker) handlingOf(p *packet.Publish, v sess.Verdict, access Decision, 
 	return handleNormally
 }
 
-// answerUndistributed answers a PUBLISH whose handling is not handleNormally.
-func (c *conn) answerUndistributed(w *worker, p *packet.Publish, v sess.Verdict, handling publishHandling) error {
+// answerUndistributed answers a PUBLISH whose handling is not handleNormally. rule is the access rule that has decided.
+func (c *conn) answerUndistributed(w *worker, p *packet.Publish, v sess.Verdict, handling publishHandling, rule string) error {
 	if err := c.endRunBefore(w, p, v); err != nil {
 		return err
 	}
@@ -133,7 +132,7 @@ func (c *conn) answerUndistributed(w *worker, p *packet.Publish, v sess.Verdict,
 	case handleBridgeState:
 		return c.onBridgeState(w, p, v)
 	case refuseDenied:
-		return c.denyPublish(w, p, v)
+		return c.denyPublish(w, p, v, rule)
 	case refuseLargePacket:
 		return c.ackTooLarge(w, p, v)
 	case refuseLargePayload:
@@ -172,25 +171,24 @@ func (c *conn) parsePublish(w *worker, p *packet.Publish, b []byte, hdr int) err
 
 // mayPublish asks the Authorizer whether the client may publish p. It caches the last allowed topic until the access
 // rules change. The address of the route entry identifies the topic.
-func (c *conn) mayPublish(w *worker, p *packet.Publish, e *route.Entry[*session]) Decision {
+func (c *conn) mayPublish(w *worker, p *packet.Publish, e *route.Entry[*session]) accessAnswer {
 	epoch := w.opts.Authorizer.Epoch()
 	sameTopic := c.allowedTopic == e && e != nil && e.Cached()
 	if sameTopic && c.allowedEpoch == epoch && p.QoS() <= c.allowedQoS && !p.Retain() {
-		return Allow
+		return accessAnswer{decision: Allow}
 	}
 	name := e.Name()
 	if name == "" {
 		name = string(p.Topic())
 	}
-	q := w.accessRequest(c.sharedClient(), Publish, name, p.QoS())
-	q.Retain = p.Retain()
-	d := w.authorize(q, q.Client.authorizerDone)
-	if d == Allow && !q.Once && e.Cached() && !p.Retain() {
+	q := AccessRequest{Client: c.sharedClient(), Action: Publish, Topic: name, QoS: p.QoS(), Retain: p.Retain()}
+	answer := w.authorize(q, q.Client.authorizerDone)
+	if answer.decision == Allow && !answer.once && e.Cached() && !p.Retain() {
 		c.allowedTopic = e
 		c.allowedEpoch = epoch
 		c.allowedQoS = p.QoS()
 	}
-	return d
+	return answer
 }
 
 // publishAndAck distributes a client's messages in m, and acknowledges each as soon as the store allows.
@@ -380,8 +378,8 @@ func (c *conn) refuseMessage(w *worker, p *packet.Publish, v sess.Verdict, err e
 }
 
 // denyPublish drops a PUBLISH that the access rules forbid. [MQTT3-3.3.5-2]
-func (c *conn) denyPublish(w *worker, p *packet.Publish, v sess.Verdict) error {
-	w.b.recordDenial(c.s, p, w.decidingRule())
+func (c *conn) denyPublish(w *worker, p *packet.Publish, v sess.Verdict, rule string) error {
+	w.b.recordDenial(c.s, p, ruleName(rule))
 	w.emit(c.deniedEvent(string(p.Topic()), p.QoS(), p.Retain()))
 	logPrefix(c, p.Topic())
 	c.ackDropped(w, p, v, packet.NotAuthorized)

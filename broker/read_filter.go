@@ -92,9 +92,9 @@ func (w *worker) mayReadLocked(s *session, topic []byte) bool {
 			return *x&1 != 0
 		}
 	}
-	q := w.accessRequest(r.who, Receive, string(topic), 0)
-	allowed := w.authorize(q, func() {}) == Allow
-	if !q.Once {
+	answer := w.authorize(AccessRequest{Client: r.who, Action: Receive, Topic: string(topic)}, func() {})
+	allowed := answer.decision == Allow
+	if !answer.once {
 		r.remember(w.readCheck.topic, allowed)
 	}
 	return allowed

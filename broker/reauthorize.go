@@ -27,12 +27,6 @@ func (b *Broker) Reauthorize() {
 	b.requestReview()
 }
 
-// accessRequest returns a question for the Authorizer. The next call overwrites it.
-func (w *worker) accessRequest(who *Client, a Action, name string, q packet.QoS) *AccessRequest {
-	w.access = AccessRequest{Client: who, Action: a, Topic: name, QoS: q}
-	return &w.access
-}
-
 // maxWorkPerFeed is how much work one client may cause before the event loop turns to other clients. The unit is the
 // check of one access rule. The whole amount takes about 200 µs.
 const maxWorkPerFeed = 10_000
@@ -46,23 +40,32 @@ const deliveriesPerWork = 8
 // clients together.
 const maxReauthorizeWork = 50 * maxWorkPerFeed
 
-// authorize asks the Authorizer and counts its work.
-func (w *worker) authorize(q *AccessRequest, done func()) Decision {
-	if isPrivate(q.Client.Listener) {
-		return Allow
-	}
-	d := w.opts.Authorizer.Access(q, done)
-	w.work += q.Work
-	if d > Unavailable {
-		return Deny
-	}
-	return d
+// accessAnswer is the answer to an AccessRequest.
+type accessAnswer struct {
+	rule     string
+	decision Decision
+	qos      packet.QoS // the highest that a subscription gets
+	once     bool
 }
 
-// decidingRule returns the name of the access rule behind the Authorizer's most recent answer to this worker.
-func (w *worker) decidingRule() string {
-	return cmp.Or(w.access.Rule, "the access rules")
+// authorize asks the Authorizer and counts its work.
+func (w *worker) authorize(question AccessRequest, done func()) accessAnswer {
+	if isPrivate(question.Client.Listener) {
+		return accessAnswer{decision: Allow, qos: question.QoS}
+	}
+	q := &w.question
+	*q = question
+	decision := w.opts.Authorizer.Access(q, done)
+	q.Client = nil // the worker must not keep a connection in memory
+	w.work += q.Work
+	if decision > Unavailable {
+		decision = Deny
+	}
+	return accessAnswer{rule: q.Rule, decision: decision, qos: q.QoS, once: q.Once}
 }
+
+// ruleName returns the rule of an accessAnswer as the log shows it.
+func ruleName(rule string) string { return cmp.Or(rule, "the access rules") }
 
 // rulesEpoch returns the epoch of the access rules.
 func (w *worker) rulesEpoch() uint32 {
@@ -89,7 +92,7 @@ type revocation struct {
 
 // reauthorizeSubscriptions checks the subscriptions of s with the Authorizer again. It suspends denied subscriptions,
 // and resumes subscriptions that are allowed again. c must own s. recheck is AccessRequest.Recheck for the active
-// subscriptions. The result is that of filterAnswer.undecided. After transport.ErrPaused, done is called.
+// subscriptions. The result is that of accessAnswer.undecided. After transport.ErrPaused, done is called.
 func (c *conn) reauthorizeSubscriptions(w *worker, s *session, recheck bool, done func()) (failure error) {
 	if w.opts.Authorizer == nil {
 		return nil
@@ -182,7 +185,7 @@ func (c *conn) reauthorize(w *worker) {
 		will.allowedEpoch = neverAllowed // the client may have authenticated as another user
 		// A denial has no effect until the will is due. Ask now anyway, so that the Authorizer has its answer ready
 		// then.
-		switch decision := w.reauthorizeWill(will, c.sharedClient(), again); {
+		switch decision := w.reauthorizeWill(will, c.sharedClient(), again).decision; {
 		case decision == Later:
 			return
 		case decision == Deny && c.b.shape.routesInStore(): // the last review may have come before its session

@@ -188,14 +188,14 @@ func (c *conn) reportRefusedFilters(w *worker, p *packet.Subscribe, codes []pack
 }
 
 // reportDeniedFilter counts a subscription that the access rules forbid, and logs the first one of each connection.
-func (c *conn) reportDeniedFilter(w *worker, filter string) {
+func (c *conn) reportDeniedFilter(w *worker, filter, rule string) {
 	c.b.stats.DeniedSubscriptions.Add(1)
 	logPrefix(c, filter)
-	c.reportFilter(w, event.FilterRefused, filter, packet.NotAuthorized, w.decidingRule())
+	c.reportFilter(w, event.FilterRefused, filter, packet.NotAuthorized, ruleName(rule))
 	if c.s.firstOnConnection(markDeniedFilter) {
 		c.b.log.Warn("subscription denied, further denials are only counted",
 			"client", c.s.ClientID(), "user", c.sharedClient().Username,
-			"address", c.io.RemoteAddr(), "filter", filter, "rule", w.decidingRule())
+			"address", c.io.RemoteAddr(), "filter", filter, "rule", ruleName(rule))
 	}
 }
 
@@ -218,9 +218,9 @@ func (c *conn) logResumed(s *session, subs []store.Sub) {
 }
 
 // reportWillRevoked reports a will that the access rules have removed.
-func (b *Broker) reportWillRevoked(w *worker, will *sessionWill) {
+func (b *Broker) reportWillRevoked(will *sessionWill, rule string) {
 	who := will.client
 	b.stats.DeniedPublishes.Add(1)
 	b.log.Warn("will revoked", "client", who.ID, "user", who.Username, "address", who.Address,
-		"topic", string(will.Msg.Topic()), "rule", w.decidingRule())
+		"topic", string(will.Msg.Topic()), "rule", ruleName(rule))
 }

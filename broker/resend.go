@@ -26,8 +26,8 @@ func (w *worker) mayResend(s *session, m *packet.Publish, group uint32) bool {
 	if s.permission.who == nil {
 		return s.permission.resends[string(m.Topic())]
 	}
-	q := w.accessRequest(s.permission.who, Receive, string(m.Topic()), 0)
-	return w.authorize(q, func() {}) == Allow
+	q := AccessRequest{Client: s.permission.who, Action: Receive, Topic: string(m.Topic())}
+	return w.authorize(q, func() {}).decision == Allow
 }
 
 // authorizeResends decides in advance which unacknowledged messages may be resent although no subscription matches

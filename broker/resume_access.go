@@ -15,7 +15,7 @@ import (
 // keptAnswers are the answers since the first Later of a check.
 type keptAnswers struct {
 	rules   uint32 // the epoch of the access rules
-	answers map[filterQuestion]filterAnswer
+	answers map[filterQuestion]accessAnswer
 }
 
 type filterQuestion struct {
@@ -24,31 +24,23 @@ type filterQuestion struct {
 	recheck bool
 }
 
-type filterAnswer struct {
-	decision Decision
-	qos      packet.QoS
-	rule     string
-}
-
 // askFilter asks the Authorizer whether the client may subscribe to a filter, unless the current check has the answer.
 // The caller ends the check with forgetAnswers.
-func (c *conn) askFilter(w *worker, question filterQuestion, done func()) filterAnswer {
+func (c *conn) askFilter(w *worker, question filterQuestion, done func()) accessAnswer {
 	rules := w.rulesEpoch()
-	var kept map[filterQuestion]filterAnswer
+	var kept map[filterQuestion]accessAnswer
 	if c.calls != nil && c.calls.kept != nil && c.calls.kept.rules == rules {
 		kept = c.calls.kept.answers
 	}
 	if answer, known := kept[question]; known {
 		return answer
 	}
-	q := w.accessRequest(c.sharedClient(), Subscribe, question.filter, question.qos)
-	q.Recheck = question.recheck
-	decision := w.authorize(q, done)
-	answer := filterAnswer{decision, q.QoS, q.Rule}
+	q := AccessRequest{Client: c.sharedClient(), Action: Subscribe, Topic: question.filter, QoS: question.qos, Recheck: question.recheck}
+	answer := w.authorize(q, done)
 	switch {
-	case decision == Later && kept == nil:
-		c.ensureCalls().kept = &keptAnswers{rules, map[filterQuestion]filterAnswer{}}
-	case decision != Later && kept != nil:
+	case answer.decision == Later && kept == nil:
+		c.ensureCalls().kept = &keptAnswers{rules, map[filterQuestion]accessAnswer{}}
+	case answer.decision != Later && kept != nil:
 		kept[question] = answer
 	}
 	return answer
@@ -74,7 +66,7 @@ func (e unavailableError) Error() string {
 }
 
 // undecided returns transport.ErrPaused for Later, an unavailableError for Unavailable, and otherwise nil.
-func (a filterAnswer) undecided() error {
+func (a accessAnswer) undecided() error {
 	switch a.decision {
 	case Later:
 		return transport.ErrPaused

@@ -55,14 +55,15 @@ func (c *conn) onSubscribe(w *worker, b []byte, hdr int) error {
 				c.ensureCalls().partial = begunSubscribe{rules, filterResults(p.Filters[:i], codes)}
 				return errYield
 			}
-			var wait bool
-			if codes[i], wait = c.maySubscribe(w, f, newFilters); wait {
+			code, access := c.maySubscribe(w, f, newFilters)
+			switch access.decision {
+			case Later:
 				c.ensureCalls().partial = begunSubscribe{rules, filterResults(p.Filters[:i], codes)}
 				return c.pauseAndRetry(forAuthorizer)
+			case Unavailable:
+				return c.endUnavailable(w, access.undecided())
 			}
-			if codes[i] == packet.ServerBusy {
-				return c.endUnavailable(w, unavailableError(w.access.Rule))
-			}
+			codes[i] = code
 		}
 		if code := codes[i]; code.Failed() {
 			if c.ver == packet.V31 { // its SUBACK cannot report failures
@@ -189,49 +190,48 @@ func (c *conn) fits(w *worker, answer interface{ Length(packet.Version) int }) e
 	return nil
 }
 
-// maySubscribe checks one filter of a SUBSCRIBE. It returns the granted QoS or the reason for the refusal. wait is true
-// if the Authorizer has no answer yet. newFilters holds the filters that the same packet has already added.
-func (c *conn) maySubscribe(w *worker, f *packet.Subscription, newFilters map[string]bool) (code packet.Reason, wait bool) {
+// maySubscribe checks one filter of a SUBSCRIBE. Its results are those of decideFilter. newFilters holds the filters
+// that the same packet has already added.
+func (c *conn) maySubscribe(w *worker, f *packet.Subscription, newFilters map[string]bool) (packet.Reason, accessAnswer) {
 	limits := c.bounds(w)
 	atLimit := limits.MaxSubscriptions > 0 && len(c.s.subs.All())+len(c.s.suspended)+len(newFilters) >= limits.MaxSubscriptions
 	// A filter that replaces an existing subscription needs no room.
 	full := atLimit && c.s.subs.Find(f.Filter) == nil && !c.s.isSuspended(f.Filter) && !newFilters[f.Filter]
-	code, wait = w.decideFilter(f, limits, full, c.sharedClient)
+	code, access := w.decideFilter(f, limits, full, c.sharedClient)
 	if code == packet.NotAuthorized {
-		c.reportDeniedFilter(w, f.Filter)
+		c.reportDeniedFilter(w, f.Filter, access.rule)
 	}
-	return code, wait
+	return code, access
 }
 
-// decideFilter checks a filter against the limits and the access rules, and returns the granted QoS or the reason for
-// the refusal. full means that the session has no room for the subscription. wait is true if the Authorizer has no
-// answer yet. The code is ServerBusy if the Authorizer cannot decide.
-func (w *worker) decideFilter(f *packet.Subscription, limits *Bounds, full bool, who func() *Client) (code packet.Reason, wait bool) {
+// decideFilter checks a filter against the limits and the access rules. It returns the granted QoS or the reason for
+// the refusal, and the answer of the Authorizer if that was asked. The code is ServerBusy if the Authorizer has not
+// decided. full means that the session has no room for the subscription.
+func (w *worker) decideFilter(f *packet.Subscription, limits *Bounds, full bool, who func() *Client) (packet.Reason, accessAnswer) {
+	var access accessAnswer
 	filter, err := topic.ParseFilter(f.Filter)
 	switch {
 	case err != nil, limits.MaxTopicLevels > 0 && topic.Depth(filter.Filter) > limits.MaxTopicLevels:
-		return packet.TopicFilterInvalid, false
+		return packet.TopicFilterInvalid, access
 	case filter.Shared() && w.opts.NoShared:
-		return packet.SharedSubscriptionsNotSupported, false
+		return packet.SharedSubscriptionsNotSupported, access
 	case strings.HasPrefix(filter.Filter, ForwardPrefix):
-		w.access = AccessRequest{Rule: closedTopics}
-		return packet.NotAuthorized, false
+		return packet.NotAuthorized, accessAnswer{decision: Deny, rule: closedTopics}
 	case full:
-		return packet.QuotaExceeded, false
+		return packet.QuotaExceeded, access
 	}
 	if w.opts.Authorizer != nil {
-		q := w.accessRequest(who(), Subscribe, filter.Filter, f.Options.QoS())
-		switch w.authorize(q, q.Client.authorizerDone) {
-		case Later:
-			return 0, true
-		case Unavailable:
-			return packet.ServerBusy, false
+		q := AccessRequest{Client: who(), Action: Subscribe, Topic: filter.Filter, QoS: f.Options.QoS()}
+		access = w.authorize(q, q.Client.authorizerDone)
+		switch access.decision {
+		case Later, Unavailable:
+			return packet.ServerBusy, access
 		case Deny:
-			return packet.NotAuthorized, false
+			return packet.NotAuthorized, access
 		}
-		f.Options = withGrantedQoS(f.Options, q.QoS)
+		f.Options = withGrantedQoS(f.Options, access.qos)
 	}
-	return packet.Reason(f.Options.QoS()), false // [MQTT-3.8.4-7]
+	return packet.Reason(f.Options.QoS()), access // [MQTT-3.8.4-7]
 }
 
 // subscribed adds the granted subscriptions, sends the SUBACK, and begins to send retained messages. In a cluster, the

@@ -78,9 +78,6 @@ func (c *conn) userIsGone(w *worker) bool {
 	return b.stateOfUser(b.userOf(c.sharedClient())) != UserExists
 }
 
-// denyForUser records why a will is denied, for the log.
-func (w *worker) denyForUser() { w.access = AccessRequest{Rule: "its user no longer exists"} }
-
 // requestReview schedules another check of all sessions by runSessionReview.
 func (b *Broker) requestReview() { wake(b.reviewRequested) }
 

@@ -68,12 +68,12 @@ func (c *Client) withoutConnection() *Client {
 // If the Authorizer has no answer yet, the decision is Later. The parameter last marks the final attempt, in which a
 // missing answer counts as Deny. s may be nil.
 func (w *worker) approveWill(s *session, will *sessionWill, last bool) (*packet.Publish, Decision) {
-	d := w.reauthorizeWill(will, will.client, func() {})
-	if d == Later && !last {
+	answer := w.reauthorizeWill(will, will.client, func() {})
+	if answer.decision == Later && !last {
 		return nil, Later
 	}
-	if d != Allow {
-		w.b.reportWillRevoked(w, will)
+	if answer.decision != Allow {
+		w.b.reportWillRevoked(will, answer.rule)
 		return nil, Deny
 	}
 	approved := will.Msg
@@ -130,28 +130,22 @@ func (b *Broker) publishWill(w *worker, s *session, last bool) Decision {
 
 // reauthorizeWill asks the Authorizer whether the will may be published, unless the current rules have already allowed
 // it. The will is always denied if its user is missing, disabled or deleted.
-func (w *worker) reauthorizeWill(will *sessionWill, who *Client, done func()) Decision {
+func (w *worker) reauthorizeWill(will *sessionWill, who *Client, done func()) accessAnswer {
 	if _, ok := w.opts.Authenticator.(UserKeeper); ok && w.b.stateOfUser(w.b.userOf(who)) != UserExists {
-		w.denyForUser()
-		return Deny
+		return accessAnswer{decision: Deny, rule: "its user no longer exists"}
 	}
-	a := w.opts.Authorizer
-	if a == nil {
-		return Allow
+	epoch := int64(w.rulesEpoch())
+	if w.opts.Authorizer == nil || will.allowedEpoch == epoch {
+		return accessAnswer{decision: Allow}
 	}
-	epoch := int64(a.Epoch())
-	if will.allowedEpoch == epoch {
-		return Allow
-	}
-	q := w.accessRequest(who, Publish, string(will.Msg.Topic()), will.Msg.QoS())
-	q.Retain = will.Msg.Retain()
-	q.Recheck = true
-	d := w.authorize(q, done)
-	if d == Unavailable { // the answer at the CONNECT stands
-		return Allow
-	}
-	if d == Allow { // even with Once, as it is only published once
+	m := will.Msg
+	q := AccessRequest{Client: who, Action: Publish, Topic: string(m.Topic()), QoS: m.QoS(), Retain: m.Retain(), Recheck: true}
+	answer := w.authorize(q, done)
+	switch answer.decision {
+	case Unavailable: // the answer at the CONNECT stands
+		answer.decision = Allow
+	case Allow: // even with Once, as it is only published once
 		will.allowedEpoch = epoch
 	}
-	return d
+	return answer
 }

@@ -47,7 +47,6 @@ type worker struct {
 	publishFollows bool   // the next packet is a PUBLISH
 	oversize       int    // the size of a PUBLISH that was skipped; 0: it is complete
 	overQuotaName  string // set while a PUBLISH is refused because of this quota
-	access         AccessRequest
 
 	// These fields are valid while one message is distributed.
 	enc       *packet.Encoder // ownEnc, or the encoder of a message in the run
@@ -69,6 +68,7 @@ type worker struct {
 	waitingGroups  map[uint32]bool       // see isMember
 
 	// These buffers each save a function an allocation.
+	question  AccessRequest           // see authorize
 	head      []byte                  // see send
 	id        [1]uint32               // see encodeHead
 	next      [32]store.Delivery      // see pumpStore
@@ -134,7 +134,6 @@ func (w *worker) finish(c *conn) {
 		w.pub = packet.Publish{}
 	}
 	w.ownEnc.Reset(nil, 0)
-	w.access = AccessRequest{}
 }
 
 // flush appends the answers for c to its out-queue. Call it before anything else is appended there.
@@ -167,7 +166,6 @@ func (b *Broker) borrow() *worker {
 
 func (b *Broker) giveBack(w *worker) {
 	w.ownEnc.Reset(nil, 0)
-	w.access = AccessRequest{}
 	b.net.Return(w.turn)
 }
 
