@@ -53,7 +53,7 @@ func (c *conn) endBatch(w *worker) error {
 }
 
 // collect publishes a message that has passed all checks, or adds it to a run.
-func (c *conn) collect(w *worker, p *packet.Publish, e *route.Entry[*session], v sess.Verdict) error {
+func (c *conn) collect(w *worker, in *incoming, p *packet.Publish, e *route.Entry[*session], v sess.Verdict) error {
 	if w.wantsChecked(e) {
 		w.emit(w.checkedEvent(c.s, p, e))
 		logPrefix(c, p.Topic())
@@ -64,7 +64,7 @@ func (c *conn) collect(w *worker, p *packet.Publish, e *route.Entry[*session], v
 			return err
 		}
 	}
-	if !runs || (len(w.run) == 0 && !w.publishFollows) {
+	if !runs || (len(w.run) == 0 && !in.publishFollows) {
 		return c.publishAndAck(w, &publication{msg: p, entry: e}, v)
 	}
 	if w.run == nil {

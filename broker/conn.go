@@ -132,6 +132,16 @@ func (h *handler) Feed(tt *transport.Turn, tc *transport.Conn, in []byte) (used 
 	return used, err
 }
 
+// incoming is one complete packet from a client, with the circumstances of its arrival.
+type incoming struct {
+	bytes          []byte // a view into the input
+	header         int    // the size of the fixed header
+	publishFollows bool   // the next packet of the input is a PUBLISH
+	wasParked      bool   // unpark handles it
+	skipped        int    // the original size of a PUBLISH whose payload discard has skipped; 0: it is complete
+	overQuota      string // the quota for which handleMetered refuses a PUBLISH
+}
+
 // handleInput handles the complete packets at the start of the input, and returns the number of bytes consumed. The
 // caller must call endBatch afterwards.
 func (c *conn) handleInput(w *worker, in []byte) (used int, err error) {
@@ -198,15 +208,16 @@ func (c *conn) handleInput(w *worker, in []byte) (used int, err error) {
 			}
 		}
 		b := in[used : used+n : used+n]
-		w.publishFollows = used+n < len(in) && packet.FrameType(in[used+n:]) == packet.PUBLISH
+		x := incoming{bytes: b, header: hdr}
+		x.publishFollows = used+n < len(in) && packet.FrameType(in[used+n:]) == packet.PUBLISH
 		if w.wants(event.PacketIn) && c.flags&flagRetry == 0 {
 			w.emit(c.receivedEvent(b, hdr))
 		}
 		c.flags &^= flagRetry
 		if !w.opts.metered || c.state != stOnline {
-			err = c.handlePacket(w, b, hdr)
+			err = c.handlePacket(w, &x)
 		} else {
-			err = c.handleMetered(w, b, hdr)
+			err = c.handleMetered(w, &x)
 		}
 		switch err {
 		case errRetryPacket:
@@ -294,18 +305,20 @@ func (c *conn) wakeWhenDrained() {
 }
 
 // handlePacket handles one complete packet.
-func (c *conn) handlePacket(w *worker, b []byte, hdr int) error {
+func (c *conn) handlePacket(w *worker, in *incoming) error {
+	b := in.bytes
+	hdr := in.header
 	typ := packet.FrameType(b)
 	if c.state == stOnline {
 		if c.dropsRest() {
 			return c.dropPacket(w, b, hdr)
 		}
 		if c.flags&flagParked != 0 && !passesParked(typ) {
-			return c.postpone(w, b)
+			return c.postpone(w, in)
 		}
 		switch typ {
 		case packet.PUBLISH:
-			return c.onPublish(w, b, hdr)
+			return c.onPublish(w, in)
 		case packet.PUBACK, packet.PUBREC, packet.PUBREL, packet.PUBCOMP:
 			return c.onAck(w, typ, b, hdr)
 		case packet.SUBSCRIBE:

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"github.com/myelin-mqtt/myelin/internal/core/event"
-	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/transport"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -56,16 +55,15 @@ func (c *conn) discard(w *worker, in []byte) (used int, err error) {
 	}
 	used = x.left - 1
 	x.left = 1
-	w.oversize = x.size
-	defer func() { w.oversize = 0 }()
 	_, hdr, err := packet.Frame(x.head, 0)
 	if err != nil {
 		return used, c.failMalformed(w, x.head, err)
 	}
+	head := incoming{bytes: x.head, header: hdr, skipped: x.size}
 	if w.opts.metered {
-		err = c.handleMetered(w, x.head, hdr)
+		err = c.handleMetered(w, &head)
 	} else {
-		err = c.handlePacket(w, x.head, hdr)
+		err = c.handlePacket(w, &head)
 	}
 	switch err {
 	case errRetryPacket:
@@ -77,11 +75,4 @@ func (c *conn) discard(w *worker, in []byte) (used int, err error) {
 	c.flags &^= flagDiscarding
 	w.b.discarded.Delete(c)
 	return used + 1, err
-}
-
-// ackTooLarge acknowledges a PUBLISH that was skipped.
-func (c *conn) ackTooLarge(w *worker, p *packet.Publish, v sess.Verdict) error {
-	w.b.recordRefusal(c.s, p, DropTooLarge, "limits.max_packet_size", "bytes", w.oversize)
-	c.ackDropped(w, p, v, packet.PacketTooLarge)
-	return nil
 }

@@ -12,7 +12,7 @@ import (
 // `messages` (message_rules.go) and Options.Sparkplug, in this order.
 
 // collectHooked applies the hook to a message, and then publishes or refuses it.
-func (c *conn) collectHooked(w *worker, p *packet.Publish, v sess.Verdict) error {
+func (c *conn) collectHooked(w *worker, in *incoming, p *packet.Publish, v sess.Verdict) error {
 	m, code, why := w.hook(c.sharedClient(), p)
 	if code.Failed() || (w.opts.Sparkplug && sparkplug.IsBirth(m.Topic())) {
 		if err := c.endRunBefore(w, p, v); err != nil {
@@ -25,7 +25,7 @@ func (c *conn) collectHooked(w *worker, p *packet.Publish, v sess.Verdict) error
 		}
 		w.retainBirth(c.sharedClient(), m)
 	}
-	return c.collect(w, m, w.find(m.Topic()), v)
+	return c.collect(w, in, m, w.find(m.Topic()), v)
 }
 
 // hookWill applies the hook to a will. It returns the message to publish, or nil if the will is refused.

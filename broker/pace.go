@@ -123,9 +123,9 @@ func offerOf(p *packet.Publish, from string) store.Offer {
 	return store.Offer{Topic: p.Topic(), QoS: p.QoS(), Size: int(store.MessageSize(p)), Publisher: from}
 }
 
-// pace slows a publisher down if the subscribers of p cannot keep up. If waits is true, the packet b has been postponed
+// pace slows a publisher down if the subscribers of p cannot keep up. If waits is true, the packet has been postponed
 // and will be handled again later.
-func (c *conn) pace(w *worker, p *packet.Publish, e *route.Entry[*session], b []byte) (waits bool, err error) {
+func (c *conn) pace(w *worker, in *incoming, p *packet.Publish, e *route.Entry[*session]) (waits bool, err error) {
 	if w.b.pacing.Alert() != 0 || int64(len(w.run))*w.weight(p) >= longRun {
 		if err := c.endBatch(w); err != nil {
 			return false, err
@@ -142,7 +142,7 @@ func (c *conn) pace(w *worker, p *packet.Publish, e *route.Entry[*session], b []
 		// The client does not notice a wait. It may send its next message on a new connection, which would overtake.
 	case how == pace.HoldInput:
 		c.poll(w, pc)
-		return true, c.postpone(w, b)
+		return true, c.postpone(w, in)
 	case how == pace.HoldAcks && p.QoS() > 0:
 		topicCopy := append(pc.offer.Topic[:0], o.Topic...)
 		pc.offer = o

@@ -15,9 +15,8 @@ const maxParked = 64 << 20
 
 // parkedInput holds the PUBLISH packets of a client that have been read but postponed, in order of arrival.
 type parkedInput struct {
-	blocks    [][]byte // each has whole packets
-	bytes     int64
-	replaying bool // unpark is handling the first one
+	blocks [][]byte // each has whole packets
+	bytes  int64
 }
 
 const parkedBlock = 64 << 10
@@ -28,14 +27,15 @@ func passesParked(typ packet.Type) bool {
 }
 
 // postpone parks a packet that has to wait, or else stops reading until the connection is woken.
-func (c *conn) postpone(w *worker, b []byte) error {
+func (c *conn) postpone(w *worker, in *incoming) error {
 	x := &c.pacedConn().parked
-	if x.replaying {
+	if in.wasParked {
 		return errRetryPacket
 	}
-	if !c.mayPark(w, x, b) {
+	if !c.mayPark(w, x, in) {
 		return c.pauseAndRetry(untilWoken)
 	}
+	b := in.bytes
 	last := len(x.blocks) - 1
 	if last < 0 || cap(x.blocks[last])-len(x.blocks[last]) < len(b) {
 		x.blocks = append(x.blocks, make([]byte, 0, max(len(b), int(min(x.bytes, parkedBlock)))))
@@ -48,11 +48,11 @@ func (c *conn) postpone(w *worker, b []byte) error {
 
 // mayPark reports whether to buffer a postponed packet and keep reading. The packet must be a PUBLISH that fits into
 // the buffer, and the broker must be expecting acknowledgements from the client.
-func (c *conn) mayPark(w *worker, x *parkedInput, b []byte) bool {
+func (c *conn) mayPark(w *worker, x *parkedInput, in *incoming) bool {
 	room := w.opts.budget().Share(maxParked)
-	size := int64(len(b))
+	size := int64(len(in.bytes))
 	switch {
-	case packet.FrameType(b) != packet.PUBLISH, w.oversize > 0, w.overQuotaName != "":
+	case packet.FrameType(in.bytes) != packet.PUBLISH, in.skipped > 0, in.overQuota != "":
 		return false
 	case x.bytes+size > room/2, c.b.pacing.parked.Load()+size > room:
 		return false
@@ -89,9 +89,6 @@ func (c *conn) removeParked(x *parkedInput, size int) {
 // unpark handles parked messages until a message has to wait again. The connection is woken when that wait ends.
 func (c *conn) unpark(w *worker) error {
 	x := &c.pacedConn().parked
-	x.replaying = true
-	w.publishFollows = false
-	defer func() { x.replaying = false }()
 	for handled := 0; x.bytes > 0 && !c.pause.has(forAuthorizer); {
 		if handled >= parkedBlock || w.work > maxWorkPerFeed { // yield to other clients
 			c.io.Wake()
@@ -101,7 +98,7 @@ func (c *conn) unpark(w *worker) error {
 			break
 		}
 		b, hdr := x.first()
-		err := c.onPublish(w, b, hdr)
+		err := c.onPublish(w, &incoming{bytes: b, header: hdr, wasParked: true})
 		if err == errRetryPacket {
 			break
 		}

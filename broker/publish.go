@@ -33,13 +33,13 @@ var sysPrefix = []byte("$SYS/")
 const closedTopics = "topics that belong to the broker"
 
 // onPublish handles a PUBLISH from a client.
-func (c *conn) onPublish(w *worker, b []byte, hdr int) error {
+func (c *conn) onPublish(w *worker, in *incoming) error {
 	if c.awaitsSubscription() {
 		return c.pauseAndRetry(forSubscription)
 	}
 	p := &w.pub
-	if err := c.parsePublish(w, p, b, hdr); err != nil {
-		c.reportInvalidMessage(w, b[hdr:])
+	if err := c.parsePublish(w, p, in.bytes, in.header); err != nil {
+		c.reportInvalidMessage(w, in.bytes[in.header:])
 		return err
 	}
 	e := w.find(p.Topic())
@@ -61,7 +61,7 @@ func (c *conn) onPublish(w *worker, b []byte, hdr int) error {
 		return c.endUnavailable(w, cause)
 	}
 	if access.decision == Allow && w.mustSample(p, e) && !c.evicted() {
-		if waits, err := c.pace(w, p, e, b); waits || err != nil {
+		if waits, err := c.pace(w, in, p, e); waits || err != nil {
 			return err
 		}
 	}
@@ -72,14 +72,14 @@ func (c *conn) onPublish(w *worker, b []byte, hdr int) error {
 		}
 	}
 	w.countPublish(w.countsFor(c.io), p)
-	handling := w.handlingOf(p, v, access.decision, bridgeState)
+	handling := w.handlingOf(in, p, v, access.decision, bridgeState)
 	switch {
 	case handling != handleNormally:
-		return c.answerUndistributed(w, p, v, handling, access.rule)
+		return c.answerUndistributed(w, in, p, v, handling, access.rule)
 	case w.opts.hooked || w.opts.messages.covers(p, e):
-		return c.collectHooked(w, p, v)
+		return c.collectHooked(w, in, p, v)
 	}
-	return c.collect(w, p, e, v)
+	return c.collect(w, in, p, e, v)
 }
 
 // publishHandling says what the broker does with a valid PUBLISH.
@@ -97,28 +97,28 @@ const (
 )
 
 // handlingOf returns the first reason not to distribute a message, or handleNormally.
-func (w *worker) handlingOf(p *packet.Publish, v sess.Verdict, access Decision, bridgeState bool) publishHandling {
+func (w *worker) handlingOf(in *incoming, p *packet.Publish, v sess.Verdict, access Decision, bridgeState bool) publishHandling {
 	switch {
 	case v.Duplicate:
 		return handleDuplicate
 	case access != Allow:
 		return refuseDenied
-	case w.oversize > 0: // set by conn.discard
+	case in.skipped > 0:
 		return refuseLargePacket
 	case bridgeState:
 		return handleBridgeState
 	case w.opts.MaxPayloadSize > 0 && len(p.Payload()) > w.opts.MaxPayloadSize:
 		return refuseLargePayload
-	case w.dropQoS0 && p.QoS() == 0: // set by worker.begin
+	case w.dropQoS0 && p.QoS() == 0:
 		return refuseOverloaded
-	case w.overQuotaName != "": // set by handleMetered
+	case in.overQuota != "":
 		return refuseOverQuota
 	}
 	return handleNormally
 }
 
 // answerUndistributed answers a PUBLISH whose handling is not handleNormally. rule is the access rule that has decided.
-func (c *conn) answerUndistributed(w *worker, p *packet.Publish, v sess.Verdict, handling publishHandling, rule string) error {
+func (c *conn) answerUndistributed(w *worker, in *incoming, p *packet.Publish, v sess.Verdict, handling publishHandling, rule string) error {
 	if err := c.endRunBefore(w, p, v); err != nil {
 		return err
 	}
@@ -134,14 +134,15 @@ func (c *conn) answerUndistributed(w *worker, p *packet.Publish, v sess.Verdict,
 	case refuseDenied:
 		return c.denyPublish(w, p, v, rule)
 	case refuseLargePacket:
-		return c.ackTooLarge(w, p, v)
+		w.b.recordRefusal(c.s, p, DropTooLarge, "limits.max_packet_size", "bytes", in.skipped)
+		c.ackDropped(w, p, v, packet.PacketTooLarge)
 	case refuseLargePayload:
 		w.b.recordRefusal(c.s, p, DropTooLarge, "limits.max_payload_size", "bytes", len(p.Payload()))
 		c.ackDropped(w, p, v, packet.QuotaExceeded)
 	case refuseOverloaded:
 		w.b.recordRefusal(c.s, p, DropOverload, "")
 	case refuseOverQuota:
-		w.b.recordRefusal(c.s, p, DropQuota, w.overQuotaName)
+		w.b.recordRefusal(c.s, p, DropQuota, in.overQuota)
 		return c.refuseMessage(w, p, v, store.ErrQuota)
 	}
 	return nil

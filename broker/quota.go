@@ -177,13 +177,13 @@ func (c *conn) meter(w *worker) *meter {
 
 // handleMetered handles one packet and charges it to the client's quota. A client that is over its quota is paused,
 // refused or disconnected, according to Quota.Over.
-func (c *conn) handleMetered(w *worker, b []byte, hdr int) error {
+func (c *conn) handleMetered(w *worker, in *incoming) error {
 	m := c.meter(w)
 	if !m.hasRates || c.dropsRest() {
-		return c.handlePacket(w, b, hdr)
+		return c.handlePacket(w, in)
 	}
 	messages := 0
-	typ := packet.FrameType(b)
+	typ := packet.FrameType(in.bytes)
 	if typ == packet.PUBLISH {
 		messages = 1
 		if m.over != Slow {
@@ -193,18 +193,17 @@ func (c *conn) handleMetered(w *worker, b []byte, hdr int) error {
 					return c.endConnection(w, packet.MessageRateTooHigh, "over its quota "+name)
 				}
 				if c.ver >= packet.V5 {
-					w.overQuotaName = name
+					in.overQuota = name
 				}
 			}
 		}
 	}
-	err := c.handlePacket(w, b, hdr)
-	refused := w.overQuotaName != ""
-	w.overQuotaName = ""
+	err := c.handlePacket(w, in)
+	refused := in.overQuota != ""
 	if err != nil || refused || c.state != stOnline { // it will be handled again, or was not accepted
 		return err
 	}
-	debt := m.Charge(quota.In, messages, max(len(b), w.oversize), w.nowNano)
+	debt := m.Charge(quota.In, messages, max(len(in.bytes), in.skipped), w.nowNano)
 	refusesNext := m.over == Disconnect || (m.over == RefuseMessages && c.ver >= packet.V5)
 	if debt == 0 || (refusesNext && typ >= packet.PUBLISH && typ <= packet.PUBCOMP) {
 		return nil

@@ -42,12 +42,6 @@ type worker struct {
 	answers  []byte // flush appends them to the client's out-queue
 	batch
 
-	// These fields are valid while one packet is handled.
-	pub            packet.Publish
-	publishFollows bool   // the next packet is a PUBLISH
-	oversize       int    // the size of a PUBLISH that was skipped; 0: it is complete
-	overQuotaName  string // set while a PUBLISH is refused because of this quota
-
 	// These fields are valid while one message is distributed.
 	enc       *packet.Encoder // ownEnc, or the encoder of a message in the run
 	ownEnc    packet.Encoder
@@ -68,6 +62,7 @@ type worker struct {
 	waitingGroups  map[uint32]bool       // see isMember
 
 	// These buffers each save a function an allocation.
+	pub       packet.Publish          // see onPublish
 	question  AccessRequest           // see authorize
 	head      []byte                  // see send
 	id        [1]uint32               // see encodeHead
