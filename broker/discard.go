@@ -2,7 +2,6 @@ package broker
 
 import (
 	"github.com/myelin-mqtt/myelin/internal/core/event"
-	"github.com/myelin-mqtt/myelin/internal/core/transport"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -65,11 +64,8 @@ func (c *conn) discard(w *worker, in []byte) (used int, err error) {
 	} else {
 		err = c.handlePacket(w, &head)
 	}
-	switch err {
-	case errRetryPacket:
-		return used, transport.ErrPaused
-	case errYield:
-		return used, transport.ErrYield
+	if wait := retryError(err); wait != nil {
+		return used, wait
 	}
 	w.counts.In[packet.PUBLISH]++
 	c.flags &^= flagDiscarding

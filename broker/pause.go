@@ -95,3 +95,55 @@ func (c *conn) endPassedReasons(w *worker, sig uint32) {
 		c.pause.end(forSubscription)
 	}
 }
+
+const (
+	// maxStoreCalls is how many subscription changes and PUBRELs of one client may wait for the store.
+	maxStoreCalls = 1024
+	// maxPendingAcks is how many acknowledgements to one client may wait for the store.
+	maxPendingAcks = 4096
+)
+
+// pauseIfCongested stops reading from a client that does not read the broker's answers, or that sends faster than the
+// store can write. This bounds the memory that one client can occupy.
+func (c *conn) pauseIfCongested(w *worker) error {
+	if c.state != stOnline || c.dropsRest() {
+		return nil
+	}
+	queued := c.io.Queued()
+	if queued >= smallBacklog && w.opts.MaxMemory > 0 { // answers that it does not read take memory, too
+		c.s.mu.Lock()
+		w.b.memoryQueues.update(c.s)
+		c.s.mu.Unlock()
+	}
+	switch {
+	case queued/4 >= w.opts.MaxOutboundBytes && !c.evicted():
+	case c.calls != nil && len(c.calls.pending) >= maxStoreCalls:
+	case c.s.in != nil && c.s.in.Waiting() >= maxPendingAcks: // 3.x has no Receive Maximum
+	case c.outrunsStore(w):
+		return c.pauseAfterPacket(forMemory)
+	default:
+		return nil
+	}
+	w.flush(c)
+	c.wakeWhenDrained()
+	return c.pauseAfterPacket(forCongestion)
+}
+
+// congestionOver reports whether a congested client may be read from again.
+func (c *conn) congestionOver(w *worker) bool {
+	if c.io.Queued() >= w.opts.MaxOutboundBytes && !c.evicted() {
+		return false
+	}
+	if c.calls != nil && len(c.calls.pending) >= maxStoreCalls/2 {
+		return false
+	}
+	return c.s.in == nil || c.s.in.Waiting() < maxPendingAcks/2
+}
+
+// wakeWhenDrained arranges for a congested connection to be woken once its queued output has been written. It does
+// nothing if no output is queued. In that case the store is the cause of the congestion, and will wake the connection.
+func (c *conn) wakeWhenDrained() {
+	if c.io.Queued() > 0 {
+		c.io.NotifyDrained()
+	}
+}
