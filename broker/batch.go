@@ -24,8 +24,9 @@ type batch struct {
 type received struct {
 	packet.Publish // a view into the input
 	copies
-	verdict sess.Verdict
-	enc     packet.Encoder
+	verdict  sess.Verdict
+	encoder  packet.Encoder
+	outgoing outgoing // see prepareRun
 }
 
 const (
@@ -65,7 +66,7 @@ func (c *conn) collect(w *worker, in *incoming, p *packet.Publish, e *route.Entr
 		}
 	}
 	if !runs || (len(w.run) == 0 && !in.publishFollows) {
-		return c.publishAndAck(w, &publication{msg: p, entry: e}, v)
+		return c.publishAndAck(w, &publication{outgoing: outgoing{msg: p}, entry: e}, v)
 	}
 	if w.run == nil {
 		w.run = make([]received, 0, maxRun)
@@ -130,7 +131,7 @@ func (c *conn) publishRun(w *worker) (err error) {
 			c.abandon(&x.Publish, x.verdict)
 			rest = rest[1:]
 		} else {
-			m := publication{msg: &x.Publish, copies: x.copies, entry: w.entry, run: rest}
+			m := publication{outgoing: outgoing{msg: &x.Publish}, copies: x.copies, entry: w.entry, run: rest}
 			err = c.publishAndAck(w, &m, x.verdict)
 			rest = rest[len(m.run):]
 		}
@@ -138,11 +139,23 @@ func (c *conn) publishRun(w *worker) (err error) {
 	for i := range all { // they refer to the input
 		all[i].Publish = packet.Publish{}
 		all[i].copies = copies{}
-		all[i].enc.Reset(nil, 0)
+		all[i].encoder.Reset(nil, 0)
 	}
-	w.enc = &w.ownEnc
 	w.entry = nil
 	return err
+}
+
+// prepareRun makes the messages of m.run ready to be sent. m itself must be prepared.
+func (m *publication) prepareRun() {
+	for i := range m.run {
+		x := &m.run[i]
+		expiry, _ := x.Expiry()
+		x.encoder.Reset(&x.Publish, expiry)
+		x.outgoing.msg = &x.Publish
+		x.outgoing.enc = &x.encoder
+		x.outgoing.readers = m.readers
+		x.outgoing.expiry = expiry
+	}
 }
 
 // abandon frees the packet identifier of a message that is not published because an earlier message has ended the

@@ -191,7 +191,7 @@ func (w *worker) distributeInCluster(m *publication) (outcome, error) {
 		w.relay = w.b.cluster.NewRelay()
 	}
 	if w.wants(event.Routed) {
-		w.beginReadCheck(m.msg.Topic())
+		m.readers = w.readCheckFor(m.msg.Topic())
 		w.emit(w.routedEvent(m))
 	}
 	if w.wants(event.Published) {
@@ -229,7 +229,7 @@ func (b *Broker) deliverArrivals(all []store.Arrival) {
 	for i := range all {
 		a := &all[i]
 		e := w.find(a.Msg.Topic())
-		w.deliverArrival(a, &publication{msg: a.Msg, copies: copies{kept: a.Msg}, entry: e})
+		w.deliverArrival(a, &publication{outgoing: outgoing{msg: a.Msg}, copies: copies{kept: a.Msg}, entry: e})
 	}
 }
 
@@ -238,7 +238,7 @@ func (w *worker) deliverArrival(a *store.Arrival, m *publication) {
 		return
 	}
 	expiry, _ := m.msg.Expiry()
-	w.beginMessage(m.msg, expiry)
+	w.prepare(&m.outgoing, expiry)
 	for i := range m.entry.Subs {
 		sub := &m.entry.Subs[i]
 		// In a cluster, all subscriptions are durable except in-process subscriptions.
@@ -254,7 +254,7 @@ func (w *worker) deliverArrival(a *store.Arrival, m *publication) {
 	}
 	for _, x := range a.Direct {
 		if k, ok := x.To.(*storeSink); ok {
-			w.deliverWith(k.s, m.msg, &sendOptions{subIDs: x.SubIDs, subID: x.SubID, flags: x.Flags, copies: m.copies}, x.Tail)
+			w.deliverWith(k.s, &m.outgoing, &sendOptions{subIDs: x.SubIDs, subID: x.SubID, flags: x.Flags, copies: m.copies}, x.Tail)
 		}
 	}
 	for _, x := range a.Members {

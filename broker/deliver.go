@@ -10,6 +10,30 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
+// outgoing is a message that is ready to be sent to any number of sessions.
+type outgoing struct {
+	msg     *packet.Publish // may be a view into the loop's read buffer
+	enc     *packet.Encoder // has been reset with msg
+	readers readCheck
+	expiry  uint32 // the rest of the message's expiry interval, in seconds
+}
+
+// prepare completes out for its message, whose recipients are still to be checked. out is valid until the next call.
+func (w *worker) prepare(out *outgoing, expiry uint32) {
+	w.newEnc.Reset(out.msg, expiry)
+	out.enc = &w.newEnc
+	out.expiry = expiry
+	out.readers = w.readCheckFor(out.msg.Topic())
+}
+
+// prepareWaiting is prepare for a message that has waited for one session, which may read it. It uses another encoder,
+// because such a message may be sent in the middle of the delivery of a new one.
+func (w *worker) prepareWaiting(p *packet.Publish) outgoing {
+	expiry := w.remainingExpiry(p)
+	w.waitingEnc.Reset(p, expiry)
+	return outgoing{msg: p, enc: &w.waitingEnc, expiry: expiry}
+}
+
 // sendOptions describe how a message is sent to one session.
 type sendOptions struct {
 	copies
@@ -27,7 +51,7 @@ type sendOptions struct {
 func (f *sendOptions) retain() bool { return f.flags&qos.Retain != 0 }
 func (f *sendOptions) dup() bool    { return f.flags&qos.Resend != 0 } // [MQTT-3.3.1-1]
 
-// deliver sends the messages of m directly to one session, bypassing the store. beginMessage must have been called. It
+// deliver sends the messages of m directly to one session, bypassing the store. m must be prepared. It
 // returns false if the session has no connection, or if its client may not read the messages.
 func (w *worker) deliver(sub *route.Sub[*session], ids []uint32, m *publication, group uint32) (ok bool) {
 	f := sendOptions{copies: m.copies, kind: m.kind, subID: sub.ID, subIDs: several(ids), group: group}
@@ -37,39 +61,34 @@ func (w *worker) deliver(sub *route.Sub[*session], ids []uint32, m *publication,
 	s := sub.To
 	s.mu.Lock()
 	if m.run == nil {
-		ok = w.deliverLocked(s, m.msg, &f, math.MaxUint64)
+		ok = w.deliverLocked(s, &m.outgoing, &f, math.MaxUint64)
 		m.copies = f.copies
 	}
 	for i := range m.run {
 		x := &m.run[i]
-		w.enc = &x.enc
 		f.copies = x.copies
-		w.expiry, _ = x.Expiry()
-		ok = w.deliverLocked(s, &x.Publish, &f, math.MaxUint64) || ok
+		ok = w.deliverLocked(s, &x.outgoing, &f, math.MaxUint64) || ok
 		x.kept = f.kept
 	}
 	w.unlock(s)
 	return ok
 }
 
-// deliverWith locks a session and sends p to it directly, with the given options. It returns false if the session is
-// unreachable or may not read the message.
-//
-// To preserve the order, p may have to wait for older messages in the store. These are the messages whose log sequence
-// number (LSN) is below tail.
-func (w *worker) deliverWith(s *session, p *packet.Publish, f *sendOptions, tail uint64) bool {
+// deliverWith locks a session and calls deliverLocked.
+func (w *worker) deliverWith(s *session, out *outgoing, f *sendOptions, tail uint64) bool {
 	s.mu.Lock()
 	defer w.unlock(s)
-	return w.deliverLocked(s, p, f, tail)
+	return w.deliverLocked(s, out, f, tail)
 }
 
-// deliverLocked sends, queues or holds p for one session. It returns false if the session is unreachable or may not
-// read the message. The caller holds s.mu.
+// deliverLocked sends, queues or holds a message for one session. It returns false if the session is unreachable or may
+// not read the message. The caller holds s.mu.
 //
-// To preserve the order, p may have to wait for older messages in the store. These are the messages whose log sequence
-// number (LSN) is below tail.
-func (w *worker) deliverLocked(s *session, p *packet.Publish, f *sendOptions, tail uint64) bool {
-	if !s.reachable() || (w.readCheck.on && !w.mayReadLocked(s, p.Topic())) {
+// To preserve the order, the message may have to wait for older messages in the store. These are the messages whose log
+// sequence number (LSN) is below tail.
+func (w *worker) deliverLocked(s *session, out *outgoing, f *sendOptions, tail uint64) bool {
+	p := out.msg
+	if !s.reachable() || (out.readers.on && !w.mayReadLocked(s, p.Topic(), out.readers)) {
 		return false
 	}
 	if s.revoking > 0 && !w.matchesSubscription(s, p) { // a cluster may still route by a revoked subscription
@@ -84,18 +103,19 @@ func (w *worker) deliverLocked(s *session, p *packet.Publish, f *sendOptions, ta
 		w.deliverInProcess(s, p, f)
 	case f.qos == 0 && !f.burst && !w.opts.metered && s.io.Queued()+len(p.Payload()) <= w.outboundLimit(s):
 		s.out.Burst = 0
-		if !w.send(s, p, f) { // a fast path with the same effect as sendOrQueue
+		if !w.send(s, out, f) { // a fast path with the same effect as sendOrQueue
 			w.lose(p, DropTooLarge)
 		}
 	default:
-		w.sendOrQueue(s, p, f)
+		w.sendOrQueue(s, out, f)
 	}
 	w.counts.Direct += w.counts.Out[packet.PUBLISH] - before
 	return true
 }
 
 // sendOrQueue sends a message to a connected session, or queues it in memory. The caller holds s.mu.
-func (w *worker) sendOrQueue(s *session, p *packet.Publish, f *sendOptions) {
+func (w *worker) sendOrQueue(s *session, out *outgoing, f *sendOptions) {
+	p := out.msg
 	if f.qos == 0 {
 		queued := s.io.Queued()
 		switch {
@@ -104,7 +124,7 @@ func (w *worker) sendOrQueue(s *session, p *packet.Publish, f *sendOptions) {
 		case w.opts.metered && f.flags&qos.Durable == 0 && w.overQuota(s):
 			w.lose(p, DropQuota)
 		default:
-			if w.send(s, p, f) {
+			if w.send(s, out, f) {
 				w.noteBurst(s, queued, len(p.Payload()), f.burst)
 			} else {
 				w.lose(p, DropTooLarge)
@@ -117,7 +137,7 @@ func (w *worker) sendOrQueue(s *session, p *packet.Publish, f *sendOptions) {
 	} else {
 		f.id = w.queue(s, p, f)
 	}
-	if f.id != 0 && !w.send(s, p, f) {
+	if f.id != 0 && !w.send(s, out, f) {
 		w.drop(s, f.id, &qos.Slot{Msg: p}, DropTooLarge) // [MQTT-3.1.2-25]
 	}
 	if s.member {
@@ -220,12 +240,13 @@ func (w *worker) afterUnlock(s *session) {
 // send queues a PUBLISH for a connected session. It returns false if the packet exceeds the client's Maximum Packet
 // Size [MQTT-3.1.2-24].
 //
-// w.enc must have been reset with p. The caller must lock s.mu before choosing the packet identifier and hold it until
+// The caller must lock s.mu before choosing the packet identifier and hold it until
 // send returns, so that messages cannot overtake each other.
-func (w *worker) send(s *session, p *packet.Publish, f *sendOptions) bool {
+func (w *worker) send(s *session, out *outgoing, f *sendOptions) bool {
+	p := out.msg
 	payload := p.Payload()
 	if s.ver < packet.V5 || (f.subID == 0 && f.subIDs == nil && s.aliases == nil) {
-		head, at := w.enc.Head(packet.FormOf(s.ver, f.qos))
+		head, at := out.enc.Head(packet.FormOf(s.ver, f.qos))
 		if s.maxPacket != 0 && len(head)+len(payload) > int(s.maxPacket) {
 			return false
 		}
@@ -234,7 +255,7 @@ func (w *worker) send(s *session, p *packet.Publish, f *sendOptions) bool {
 		if at != 0 {
 			packet.PatchID(w.head, at, f.id)
 		}
-	} else if !w.encodeHead(s, p, f) {
+	} else if !w.encodeHead(s, out, f) {
 		return false
 	}
 	if w.wants(event.Sent) { // before the client can answer
@@ -277,8 +298,9 @@ func (w *worker) countSent(s *session, f *sendOptions, size int) {
 // encodeHead encodes a PUBLISH without its payload into w.head. It is for packets that sessions cannot share, because
 // they have subscription identifiers [MQTT-3.3.4-4] or a topic alias [MQTT-3.3.2-11]. It returns false if the packet is
 // too large for the client.
-func (w *worker) encodeHead(s *session, p *packet.Publish, f *sendOptions) bool {
-	o := packet.PublishOpts{QoS: f.qos, Retain: f.retain(), Dup: f.dup(), ID: f.id, Expiry: w.expiry, NoPayload: true}
+func (w *worker) encodeHead(s *session, out *outgoing, f *sendOptions) bool {
+	p := out.msg
+	o := packet.PublishOpts{QoS: f.qos, Retain: f.retain(), Dup: f.dup(), ID: f.id, Expiry: out.expiry, NoPayload: true}
 	switch {
 	case f.subIDs != nil:
 		o.SubIDs = *f.subIDs

@@ -13,7 +13,7 @@ import (
 
 // publication is a message on its way to its subscribers.
 type publication struct {
-	msg *packet.Publish // may be a view into the loop's read buffer
+	outgoing // the caller sets only msg
 	copies
 	entry *route.Entry[*session] // the subscriptions that match
 	from  *session               // of the publisher; nil: the broker itself or a program
@@ -66,7 +66,7 @@ func (w *worker) distribute(m *publication) (outcome, error) {
 		expiry = w.remainingExpiry(m.kept)
 	}
 	m.topic = cmp.Or(m.topic, m.entry.Name())
-	w.beginMessage(p, expiry)
+	w.prepare(&m.outgoing, expiry)
 
 	w.findTargets(m)
 	if w.wants(event.Routed) {
@@ -96,11 +96,7 @@ func (w *worker) distribute(m *publication) (outcome, error) {
 		w.stored += m.count() * int(store.MessageSize(p))
 		outdated = p.Retain() && !m.oversized && w.b.table.Epoch() != w.epoch
 	}
-	for i := range m.run {
-		x := &m.run[i]
-		expiry, _ = x.Expiry()
-		x.enc.Reset(&x.Publish, expiry)
-	}
+	m.prepareRun()
 	w.work += m.count() * len(m.entry.Subs) / deliveriesPerWork
 	if w.wants(event.Published) {
 		for i := range m.count() {
@@ -131,13 +127,6 @@ func (w *worker) distribute(m *publication) (outcome, error) {
 		return unmatched, nil
 	}
 	return delivered, nil
-}
-
-// beginMessage prepares the worker to send p. expiry is the rest of the message's expiry interval, in seconds.
-func (w *worker) beginMessage(p *packet.Publish, expiry uint32) {
-	w.enc.Reset(p, expiry)
-	w.expiry = expiry
-	w.beginReadCheck(p.Topic())
 }
 
 // findTargets chooses the members of shared subscriptions, and puts the sessions that get the message from the store
@@ -229,7 +218,7 @@ func (w *worker) addTarget(sub *route.Sub[*session], m *publication) {
 	if sub == nil || !w.viaStore(sub, m.msg) || sub.To.ended() {
 		return
 	}
-	if w.mayRead(sub.To, m.msg.Topic()) && !w.historyOmits(sub, m) {
+	if w.mayRead(sub.To, m.msg.Topic(), m.readers) && !w.historyOmits(sub, m) {
 		w.targets = append(w.targets, targetOf(sub, ids, m.msg, 0))
 	}
 }
@@ -279,7 +268,7 @@ func (w *worker) deliverToSubscriber(sub *route.Sub[*session], m *publication) b
 		return true
 	}
 	ok := w.deliver(sub, ids, m, 0)
-	if stored && !ok && !sub.To.ended() && w.mayRead(sub.To, m.msg.Topic()) {
+	if stored && !ok && !sub.To.ended() && w.mayRead(sub.To, m.msg.Topic(), m.readers) {
 		w.b.recordDrop(sub.To, m.msg, DropDiskFull)
 	}
 	return ok

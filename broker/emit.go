@@ -122,7 +122,7 @@ func (w *worker) checkedEvent(from *session, p *packet.Publish, to *route.Entry[
 	return e
 }
 
-// routedEvent returns the event that lists the recipients of a message. The caller must have called beginReadCheck, and
+// routedEvent returns the event that lists the recipients of a message. The caller must have set m.readers, and
 // put the chosen members of shared subscriptions in w.picked.
 func (w *worker) routedEvent(m *publication) event.Event {
 	e := messageEvent(event.Routed, cmp.Or(m.from, m.willOf), m.msg)
@@ -136,12 +136,12 @@ func (w *worker) routedEvent(m *publication) event.Event {
 		switch sub, _ := m.entry.For(&m.entry.Subs[i], m.isFrom(m.entry.Subs[i].To)); {
 		case sub == nil || sub.To.ended() || w.historyOmits(sub, m):
 		case w.viaStore(sub, m.msg):
-			if w.mayRead(sub.To, name) {
+			if w.mayRead(sub.To, name, m.readers) {
 				r.To = append(r.To, Recipient{ClientID: sub.To.ClientID(), Stored: true})
 			}
-		case w.reaches(sub.To, name):
+		case w.reaches(sub.To, name, m.readers):
 			r.To = append(r.To, Recipient{ClientID: sub.To.ClientID()})
-		case sub.Opts&route.Durable != 0 && len(r.Absent) < maxRecipients && w.mayRead(sub.To, name):
+		case sub.Opts&route.Durable != 0 && len(r.Absent) < maxRecipients && w.mayRead(sub.To, name, m.readers):
 			r.Absent = append(r.Absent, sub.To.ClientID())
 		}
 	}
@@ -165,11 +165,11 @@ func (w *worker) routedEvent(m *publication) event.Event {
 	return e
 }
 
-// reaches reports whether a client is connected and may read messages of a topic, see beginReadCheck.
-func (w *worker) reaches(s *session, topic []byte) bool {
+// reaches reports whether a client is connected and may read messages of a topic.
+func (w *worker) reaches(s *session, topic []byte, check readCheck) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.connection() != nil && w.mayReadLocked(s, topic)
+	return s.connection() != nil && w.mayReadLocked(s, topic, check)
 }
 
 // publishedEvent returns the Published event for message i of the publication.

@@ -227,8 +227,7 @@ func (x *handover) add(w *worker, p *plan, d store.Delivery, taken bool, fate se
 	k := picked{}
 	if _, expired := d.Msg.Left(w.now); !expired && !w.b.shape.routesInStore() {
 		if k.group = x.groupOf(w, &d); k.group != nil {
-			w.beginReadCheck(d.Msg.Topic())
-			c := choice{group: k.group, msg: d.Msg, key: w.random(), planned: p.planned}
+			c := choice{group: k.group, msg: d.Msg, readers: w.readCheckFor(d.Msg.Topic()), key: w.random(), planned: p.planned}
 			c.Offered = fate == sess.Offered
 			k.member = w.pick(&c)
 			k.sawFull = c.SawFull
@@ -301,7 +300,8 @@ func (x *handover) carryOut(w *worker, p *plan) {
 // deliverHandedOn delivers a reassigned message of a shared subscription directly to the newly chosen member k. It is
 // used for members that do not receive their messages through the store.
 func (w *worker) deliverHandedOn(k *picked, m *packet.Publish, expiry uint32) bool {
-	w.beginMessage(m, expiry)
+	out := outgoing{msg: m}
+	w.prepare(&out, expiry)
 	f := sendOptions{copies: copies{kept: m}, kind: sess.Irreplaceable, subID: k.member.ID, group: k.group.Tag()}
 	f.qos, f.flags = sendsWith(k.member, m, f.group)
 	if s := k.member.To; f.qos == 0 {
@@ -309,7 +309,7 @@ func (w *worker) deliverHandedOn(k *picked, m *packet.Publish, expiry uint32) bo
 		f.burst = s.connection() != nil && s.io.Queued() < DefaultQueueBytes
 		s.mu.Unlock()
 	}
-	return w.deliverWith(k.member.To, m, &f, math.MaxUint64)
+	return w.deliverWith(k.member.To, &out, &f, math.MaxUint64)
 }
 
 // handOnTaken passes messages of shared subscriptions on to other members, because s will not send them. s is nil if

@@ -51,9 +51,7 @@ func (w *worker) hold(s *session, p *packet.Publish, f *sendOptions, tail uint64
 			w.lose(p, DropDiskFull)
 			return true
 		}
-		expiry := w.expiry
 		w.stopWaiting(s)
-		w.beginMessage(p, expiry) // stopWaiting has used the encoder
 	}
 	state := heldSession{s}
 	if f.qos > 0 && !f.bypass {
@@ -161,14 +159,14 @@ func (w *worker) sendHeld(s *session, from held.Source) {
 		return
 	}
 	d := s.held.PopDirect()
-	switch left, expired := d.Msg.Left(w.now); {
+	switch _, expired := d.Msg.Left(w.now); {
 	case !w.stillEntitled(s, d.Msg, d.Options.group):
 		w.lose(d.Msg, DropDenied)
 	case expired && d.Msg.At != w.now: // a message with an interval of 0 still goes to connected clients
 		w.lose(d.Msg, DropExpired)
 	default:
-		w.beginMessage(d.Msg, left)
-		w.sendOrQueue(s, d.Msg, &d.Options)
+		out := w.prepareWaiting(d.Msg)
+		w.sendOrQueue(s, &out, &d.Options)
 	}
 }
 

@@ -98,7 +98,7 @@ func (w *worker) publishKept(p *packet.Publish, in store.Inbound, c store.Comple
 	if w.wantsChecked(e) {
 		w.emit(w.checkedEvent(nil, p, e))
 	}
-	return w.distribute(&publication{msg: p, copies: copies{kept: p}, entry: e, inbound: in, completer: c})
+	return w.distribute(&publication{outgoing: outgoing{msg: p}, copies: copies{kept: p}, entry: e, inbound: in, completer: c})
 }
 
 // publishResult receives the store's result.

@@ -71,7 +71,7 @@ func (s *session) isConnectedClient() bool { return !s.forward && s.load.Load() 
 // loss. The message is not marked as shared, because a handover to another member would store it.
 func (w *worker) deliverOversized(sub *route.Sub[*session], ids []uint32, m *publication) {
 	s := sub.To
-	if s.ended() || !w.mayRead(s, m.msg.Topic()) || w.historyOmits(sub, m) {
+	if s.ended() || !w.mayRead(s, m.msg.Topic(), m.readers) || w.historyOmits(sub, m) {
 		return
 	}
 	if s.forward || !w.deliver(sub, ids, m, 0) {

@@ -75,16 +75,14 @@ func (w *worker) mustSample(p *packet.Publish, e *route.Entry[*session]) bool {
 	return w.b.cluster != nil && w.b.cluster.Underway() >= pace.HoldInputFrom
 }
 
-// sample measures the queues that a message goes to, and reports whether any is full enough to slow the publisher down.
-// It leaves these queues in w.fills.
-func (w *worker) sample(o *store.Offer, e *route.Entry[*session]) (filling bool) {
+// sample measures the queues that a message goes to, and returns those that are full enough to slow the publisher down.
+// The result is valid until the next call.
+func (w *worker) sample(o *store.Offer, e *route.Entry[*session]) (filling []store.Fill) {
 	x := &w.b.pacing
 	w.unsampled = w.sampleOffset()
 	e.CalmAt = x.Alert()
-	w.measureQueues(o, e)
-	w.fills = x.Note(w.fills, o, w.nowNano)
-	filling = len(w.fills) > 0
-	if filling {
+	filling = x.Note(w.measureQueues(o, e), o, w.nowNano)
+	if len(filling) > 0 {
 		e.CalmAt = 0
 	}
 	return filling
@@ -133,11 +131,11 @@ func (c *conn) pace(w *worker, in *incoming, p *packet.Publish, e *route.Entry[*
 	}
 	o := offerOf(p, c.s.ClientID())
 	filling := w.sample(&o, e)
-	if !filling {
+	if len(filling) == 0 {
 		return false, nil
 	}
 	pc := c.pacedConn()
-	switch how := c.brake(w, pc); {
+	switch how := c.brake(w, pc, filling); {
 	case p.QoS() == 0 && !pc.meter.InBurst(w.nowNano):
 		// The client does not notice a wait. It may send its next message on a new connection, which would overtake.
 	case how == pace.HoldInput:
@@ -154,10 +152,10 @@ func (c *conn) pace(w *worker, in *incoming, p *packet.Publish, e *route.Entry[*
 	return false, nil
 }
 
-// brake returns how much to slow the client down, given the queues that sample has left in w.fills.
-func (c *conn) brake(w *worker, pc *pacedConn) pace.Brake {
+// brake returns how much to slow the client down, given the queues that sample has returned.
+func (c *conn) brake(w *worker, pc *pacedConn, filling []store.Fill) pace.Brake {
 	publisher := pace.Publisher{InBurst: pc.meter.InBurst(w.nowNano), OwnFill: w.ownFill(c.s)}
-	return w.b.pacing.Brake(w.fills, c.s.ClientID(), publisher, w.nowNano)
+	return w.b.pacing.Brake(filling, c.s.ClientID(), publisher, w.nowNano)
 }
 
 // poll wakes the connection when it is time for the next sample.
@@ -189,9 +187,12 @@ func (c *conn) releaseAcks(w *worker, sig uint32) error {
 	if c.flags&flagHoldsAcks == 0 {
 		return nil
 	}
-	if !draining && w.sample(&pc.offer, w.find(pc.offer.Topic)) && c.brake(w, pc) == pace.HoldAcks {
-		c.poll(w, pc)
-		return nil
+	if !draining {
+		filling := w.sample(&pc.offer, w.find(pc.offer.Topic))
+		if len(filling) > 0 && c.brake(w, pc, filling) == pace.HoldAcks {
+			c.poll(w, pc)
+			return nil
+		}
 	}
 	c.flags &^= flagHoldsAcks
 	return c.sendReadyAcks(w)
@@ -218,12 +219,13 @@ func (c *conn) endPacing(w *worker) {
 // fullest queue among these subscriptions.
 func (w *worker) programBrake(p *packet.Publish) pace.Brake {
 	o := offerOf(p, "")
-	if !w.sample(&o, w.find(p.Topic())) {
+	filling := w.sample(&o, w.find(p.Topic()))
+	if len(filling) == 0 {
 		return pace.NoBrake
 	}
 	x := &w.b.pacing
 	publisher := pace.Publisher{InBurst: x.program.InBurst(w.nowNano), OwnFill: x.FullestInProcess()}
-	how := x.Brake(w.fills, "", publisher, w.nowNano)
+	how := x.Brake(filling, "", publisher, w.nowNano)
 	if how != pace.NoBrake {
 		x.program.Waited(w.nowNano)
 	}

@@ -6,15 +6,21 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// measureQueues measures the queues of the connected subscribers of a message, and stores the results in w.fills.
-func (w *worker) measureQueues(o *store.Offer, e *route.Entry[*session]) {
+// queueSample is one measurement of the queues that a message goes to.
+type queueSample struct {
+	readers   readCheck
+	totals    sess.Totals // see storedTotals
+	hasTotals bool
+}
+
+// measureQueues measures the queues of the connected subscribers of a message. The result is valid until the next call.
+func (w *worker) measureQueues(o *store.Offer, e *route.Entry[*session]) []store.Fill {
 	w.fills = w.fills[:0]
-	w.hasTotals = false
-	w.beginReadCheck(o.Topic)
+	sample := queueSample{readers: w.readCheckFor(o.Topic)}
 	o.Groups = len(e.Groups)
 	for i := range e.Subs {
 		sub, _ := e.For(&e.Subs[i], e.Subs[i].To.ClientID() == o.Publisher)
-		if f, ok := w.fillOf(sub, o); ok {
+		if f, ok := w.fillOf(sub, o, &sample); ok {
 			w.fills = append(w.fills, f)
 		}
 	}
@@ -22,9 +28,9 @@ func (w *worker) measureQueues(o *store.Offer, e *route.Entry[*session]) {
 		var group store.GroupFill
 		members := g.Members()
 		for i := range members {
-			if f, ok := w.fillOf(&members[i], o); ok {
+			if f, ok := w.fillOf(&members[i], o, &sample); ok {
 				group.Add(f)
-			} else if s := members[i].To; s.load.Load() >= 0 && !w.mayRead(s, o.Topic) {
+			} else if s := members[i].To; s.load.Load() >= 0 && !w.mayRead(s, o.Topic, sample.readers) {
 				group.Partial = true
 			}
 		}
@@ -33,11 +39,12 @@ func (w *worker) measureQueues(o *store.Offer, e *route.Entry[*session]) {
 		}
 	}
 	w.fills = w.b.shape.appendClusterFills(w.fills, *o)
+	return w.fills
 }
 
 // fillOf returns how full a subscriber's queue would be after adding a message. ok is false if the subscriber does not
 // get the message, if publishers never wait for this subscriber, or if the cluster holds the queue. sub may be nil.
-func (w *worker) fillOf(sub *route.Sub[*session], o *store.Offer) (f store.Fill, ok bool) {
+func (w *worker) fillOf(sub *route.Sub[*session], o *store.Offer, sample *queueSample) (f store.Fill, ok bool) {
 	if sub == nil || sub.To.forward || sub.To.load.Load() < 0 {
 		return f, false
 	}
@@ -45,18 +52,18 @@ func (w *worker) fillOf(sub *route.Sub[*session], o *store.Offer) (f store.Fill,
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case !s.reachable() || (w.readCheck.on && !w.mayReadLocked(s, o.Topic)):
+	case !s.reachable() || !w.mayReadLocked(s, o.Topic, sample.readers):
 		return f, false
 	case s.io == nil:
-		return w.queueFill(s, o.Size), true
+		return w.queueFill(s, o.Size, sample), true
 	case o.QoS == 0 || sub.QoS == 0 || w.b.shape.routesInStore():
 		return f, false
 	}
-	return w.queueFill(s, o.AllCopies(o.Size, len(s.subs.All()))), true
+	return w.queueFill(s, o.AllCopies(o.Size, len(s.subs.All())), sample), true
 }
 
 // queueFill returns how full a session's queue would be after adding a message of this size. The caller holds s.mu.
-func (w *worker) queueFill(s *session, size int) store.Fill {
+func (w *worker) queueFill(s *session, size int, sample *queueSample) store.Fill {
 	n := s.out.Send.Queued()
 	bytes := s.out.Send.QueueBytes
 	if h := s.held; h != nil {
@@ -68,7 +75,7 @@ func (w *worker) queueFill(s *session, size int) store.Fill {
 	if s.store != nil {
 		storedMessages, storedBytes := s.store.Queued()
 		if storedMessages > 0 {
-			limits = w.opts.limits().Within(w.storedTotals(), storedMessages, storedBytes)
+			limits = w.opts.limits().Within(sample.storedTotals(w.b), storedMessages, storedBytes)
 		}
 		n += storedMessages
 		bytes += storedBytes
@@ -81,15 +88,14 @@ func (w *worker) queueFill(s *session, size int) store.Fill {
 	return store.Fill{Of: s.ClientID(), Percent: percent, Expected: percent, Taken: s.taken, InProcess: s.io == nil}
 }
 
-// storedTotals returns the total size of all queues in the store. The result is cached until the next call of
-// measureQueues.
-func (w *worker) storedTotals() sess.Totals {
-	if !w.hasTotals {
-		all := w.b.store.Stats()
-		w.totals = sess.Totals{Messages: int64(all.Queued), Bytes: all.QueuedBytes, Crowd: w.b.pacing.Len()}
-		w.hasTotals = true
+// storedTotals returns the total size of all queues in the store. It asks the store once for each sample.
+func (x *queueSample) storedTotals(b *Broker) sess.Totals {
+	if !x.hasTotals {
+		all := b.store.Stats()
+		x.totals = sess.Totals{Messages: int64(all.Queued), Bytes: all.QueuedBytes, Crowd: b.pacing.Len()}
+		x.hasTotals = true
 	}
-	return w.totals
+	return x.totals
 }
 
 // ownFill returns how full the queue of a publisher is, in percent.
@@ -99,7 +105,7 @@ func (w *worker) ownFill(s *session) int {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return w.queueFill(s, 0).Percent
+	return w.queueFill(s, 0, new(queueSample)).Percent
 }
 
 // reviewQueues measures the queues with a backlog again, and logs the subscribers that are slow.
@@ -113,8 +119,7 @@ func (b *Broker) reviewQueues() {
 	w := b.borrow()
 	defer b.giveBack(w)
 	measure := func(o store.Offer) []store.Fill {
-		w.measureQueues(&o, w.find(o.Topic))
-		return w.fills
+		return w.measureQueues(&o, w.find(o.Topic))
 	}
 	for _, warning := range x.Review(measure, w.nowNano) {
 		b.log.Warn(warning.Text, "client", warning.Client, "min_rate", x.MinRate)

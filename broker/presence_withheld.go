@@ -159,7 +159,7 @@ func (c *conn) presenceCommitted(j *retainedJob) bool {
 func (w *worker) deliverWithheld(x *withheldMessage) {
 	m := &x.publication
 	m.entry = w.find(m.msg.Topic())
-	w.beginMessage(m.msg, 0)
+	w.prepare(&m.outgoing, 0)
 	for i := range m.entry.Subs {
 		w.deliverToSubscriber(&m.entry.Subs[i], m)
 	}

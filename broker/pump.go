@@ -61,9 +61,8 @@ func (w *worker) pumpWindow(s *session) {
 // stillEntitled reports whether the client may get a message that has waited. group is the tag of its shared
 // subscription, or 0. The caller holds s.mu.
 func (w *worker) stillEntitled(s *session, m *packet.Publish, group uint32) bool {
-	w.beginReadCheck(m.Topic())
 	switch {
-	case !w.mayReadLocked(s, m.Topic()):
+	case !w.mayReadLocked(s, m.Topic(), w.readCheckFor(m.Topic())):
 		return false
 	case !s.recheckFilters:
 		return true
@@ -98,8 +97,7 @@ const noLSN = math.MaxUint64
 
 // sendSlot sends a message that has waited. id is 0 at QoS 0. The caller holds s.mu.
 func (w *worker) sendSlot(s *session, x *qos.Slot, id uint16) {
-	w.expiry = w.remainingExpiry(x.Msg)
-	w.enc.Reset(x.Msg, w.expiry)
+	out := w.prepareWaiting(x.Msg)
 	if x.Flags&(qos.Resend|qos.Retain) == 0 {
 		w.counts.Delayed(x.Msg, s.since, w.nowNano)
 	}
@@ -108,8 +106,8 @@ func (w *worker) sendSlot(s *session, x *qos.Slot, id uint16) {
 		w.sendStamp(s, x)
 	}
 	if x.QoS == 0 {
-		w.sendOrQueue(s, x.Msg, &f)
-	} else if !w.send(s, x.Msg, &f) {
+		w.sendOrQueue(s, &out, &f)
+	} else if !w.send(s, &out, &f) {
 		w.drop(s, id, x, DropTooLarge) // [MQTT-3.1.2-25]
 	}
 }

@@ -62,32 +62,32 @@ type readCheck struct {
 	topic uint64 // hash of the topic; the lowest bit is 0
 }
 
-// beginReadCheck prepares mayRead for the messages of a topic.
-func (w *worker) beginReadCheck(topic []byte) {
+// readCheckFor prepares mayRead for the messages of a topic.
+func (w *worker) readCheckFor(topic []byte) readCheck {
 	f := w.opts.readFilter
-	w.readCheck = (readCheck{})
-	if f != nil && f.Filters() {
-		w.readCheck = readCheck{true, f.Epoch(), maphash.Bytes(w.b.registry.seed, topic)&^1 | 2}
+	if f == nil || !f.Filters() {
+		return readCheck{}
 	}
+	return readCheck{true, f.Epoch(), maphash.Bytes(w.b.registry.seed, topic)&^1 | 2}
 }
 
-// mayReadLocked reports whether the client of a session may read messages with the topic that was passed to
-// beginReadCheck. The caller holds s.mu.
-func (w *worker) mayReadLocked(s *session, topic []byte) bool {
-	if !w.readCheck.on || s.liveState == nil || s.permission == nil || s.permission.who == nil {
+// mayReadLocked reports whether the client of a session may read a topic. check is the result of readCheckFor for that
+// topic. The caller holds s.mu.
+func (w *worker) mayReadLocked(s *session, topic []byte, check readCheck) bool {
+	if !check.on || s.liveState == nil || s.permission == nil || s.permission.who == nil {
 		return true // if it is not known who the client is, pump asks when it connects
 	}
 	r := s.permission
-	if r.rules != w.readCheck.rules {
+	if r.rules != check.rules {
 		clear(r.decisions)
-		r.rules = w.readCheck.rules
+		r.rules = check.rules
 		r.last = 0
 	}
-	if r.last&^1 == w.readCheck.topic {
+	if r.last&^1 == check.topic {
 		return r.last&1 != 0
 	}
 	if len(r.decisions) > 0 {
-		if x := r.place(w.readCheck.topic); x != nil && *x != 0 {
+		if x := r.place(check.topic); x != nil && *x != 0 {
 			r.last = *x
 			return *x&1 != 0
 		}
@@ -95,20 +95,19 @@ func (w *worker) mayReadLocked(s *session, topic []byte) bool {
 	answer := w.authorize(AccessRequest{Client: r.who, Action: Receive, Topic: string(topic)}, func() {})
 	allowed := answer.decision == Allow
 	if !answer.once {
-		r.remember(w.readCheck.topic, allowed)
+		r.remember(check.topic, allowed)
 	}
 	return allowed
 }
 
-// mayRead reports whether the client of a session may read the topic that was passed to beginReadCheck. The caller must
-// not hold s.mu.
-func (w *worker) mayRead(s *session, topic []byte) bool {
-	if !w.readCheck.on {
+// mayRead is mayReadLocked for a caller that does not hold s.mu.
+func (w *worker) mayRead(s *session, topic []byte, check readCheck) bool {
+	if !check.on {
 		return true
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return w.mayReadLocked(s, topic)
+	return w.mayReadLocked(s, topic, check)
 }
 
 // place returns the cache slot for the hash of a topic. If the topic is not cached, it returns a free slot or nil.
@@ -243,7 +242,7 @@ func (b *Broker) forbidden(topic []byte, readers []*store.Reader) []*store.Reade
 	}
 	defer b.readCheckers.Put(w)
 	w.opts = b.options()
-	w.beginReadCheck(topic)
+	check := w.readCheckFor(topic)
 	return slices.DeleteFunc(readers, func(r *store.Reader) bool {
 		s, ok := r.Cache.Load().(*session)
 		if !ok {
@@ -251,6 +250,6 @@ func (b *Broker) forbidden(topic []byte, readers []*store.Reader) []*store.Reade
 			b.restorePermission(s, &r.Connection)
 			r.Cache.Store(s)
 		}
-		return w.mayRead(s, topic)
+		return w.mayRead(s, topic, check)
 	})
 }

@@ -266,10 +266,7 @@ func (c *conn) sendRetained(w *worker, j *retainedJob, name string) bool {
 	s := c.s
 	s.mu.Lock()
 	m, queued := w.retainedFor(s, j, name)
-	if m != nil {
-		w.beginReadCheck(m.Topic())
-	}
-	if m == nil || !w.mayReadLocked(s, m.Topic()) {
+	if m == nil || !w.mayReadLocked(s, m.Topic(), w.readCheckFor(m.Topic())) {
 		s.mu.Unlock()
 		return true
 	}
@@ -294,11 +291,11 @@ func (c *conn) sendRetained(w *worker, j *retainedJob, name string) bool {
 	q := min(j.qos, m.QoS())
 	first := s.held.SendsFirst(m, q, j.id, noLSN, w.now)
 	m = cmp.Or(first, m)
-	w.beginMessage(m, w.remainingExpiry(m))
 	f := sendOptions{qos: min(q, m.QoS()), flags: qos.Retain, subID: j.id, copies: copies{kept: m}, burst: true}
 	held := first == nil && w.hold(s, m, &f, noLSN)
 	if !held {
-		w.sendOrQueue(s, m, &f)
+		out := w.prepareWaiting(m)
+		w.sendOrQueue(s, &out, &f)
 	}
 	w.unlock(s)
 	return true

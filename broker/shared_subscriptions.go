@@ -10,12 +10,12 @@ import (
 // A message of a shared subscription belongs to its group until a member has acknowledged it. This file chooses the
 // member whose queue gets it, and handover.go moves it to another one.
 
-// choice holds the inputs for choosing which member of a shared subscription gets a message. beginReadCheck must have
-// been called for the message's topic.
+// choice holds the inputs for choosing which member of a shared subscription gets a message.
 type choice struct {
 	route.Choice
 	group   *route.Group[*session]
 	msg     *packet.Publish
+	readers readCheck
 	key     uint64               // for Random and Sticky
 	planned map[*session]backlog // what the members are about to get; may be nil
 }
@@ -42,7 +42,8 @@ func (w *worker) rank(c *choice, sub *route.Sub[*session], checkRoom bool) int {
 		return route.Never
 	}
 	m := route.Member{
-		Load: load, Connected: load >= 0, Keeps: sub.Queues(uint8(c.msg.QoS()), false, false), MayRead: w.mayRead(sub.To, c.msg.Topic()),
+		Load: load, Connected: load >= 0, Keeps: sub.Queues(uint8(c.msg.QoS()), false, false),
+		MayRead: w.mayRead(sub.To, c.msg.Topic(), c.readers),
 	}
 	if c.planned != nil {
 		m.Load += c.planned[sub.To].messages
@@ -166,7 +167,7 @@ type picked struct {
 // pickMember chooses the member of g that gets a new message, and appends it to w.picked. A member that gets the
 // message from the store is also added to w.targets.
 func (w *worker) pickMember(g *route.Group[*session], m *publication) {
-	c := choice{group: g, msg: m.msg, key: w.random()}
+	c := choice{group: g, msg: m.msg, readers: m.readers, key: w.random()}
 	if w.opts.Shared == Sticky && m.from != nil {
 		c.key = w.b.hash(m.from.ClientID())
 	}

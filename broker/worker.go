@@ -5,7 +5,6 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/core/event"
 	"github.com/myelin-mqtt/myelin/internal/core/route"
-	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/transport"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -43,16 +42,9 @@ type worker struct {
 	batch
 
 	// These fields are valid while one message is distributed.
-	enc       *packet.Encoder // ownEnc, or the encoder of a message in the run
-	ownEnc    packet.Encoder
-	expiry    uint32         // the rest of its expiry interval
-	epoch     uint64         // of the subscriptions, see find
-	readCheck readCheck      // see beginReadCheck
-	targets   []store.Target // the sessions that get it from the store
-	picked    []picked       // the members of shared subscriptions that get it
-	fills     []store.Fill   // see measureQueues
-	totals    sess.Totals    // see storedTotals
-	hasTotals bool
+	epoch   uint64         // of the subscriptions, see find
+	targets []store.Target // the sessions that get it from the store
+	picked  []picked       // the members of shared subscriptions that get it
 
 	// These fields are valid while the lock of one session is held; see unlock.
 	unsettled      bool // afterUnlock has work
@@ -62,23 +54,25 @@ type worker struct {
 	waitingGroups  map[uint32]bool       // see isMember
 
 	// These buffers each save a function an allocation.
-	pub       packet.Publish          // see onPublish
-	question  AccessRequest           // see authorize
-	head      []byte                  // see send
-	id        [1]uint32               // see encodeHead
-	next      [32]store.Delivery      // see pumpStore
-	keptRun   [maxRun]*packet.Publish // see storeRun
-	finished  []uint64                // see takeAcks
-	completed []store.Completion      // likewise
-	results   []storeResult           // see takeResults
-	connack   packet.Connack          // see successConnack
-	suback    packet.Suback           // see subscribed
-	route     event.Route             // see routedEvent
+	pub        packet.Publish          // see onPublish
+	newEnc     packet.Encoder          // see prepare
+	waitingEnc packet.Encoder          // see prepareWaiting
+	fills      []store.Fill            // see measureQueues
+	question   AccessRequest           // see authorize
+	head       []byte                  // see send
+	id         [1]uint32               // see encodeHead
+	next       [32]store.Delivery      // see pumpStore
+	keptRun    [maxRun]*packet.Publish // see storeRun
+	finished   []uint64                // see takeAcks
+	completed  []store.Completion      // likewise
+	results    []storeResult           // see takeResults
+	connack    packet.Connack          // see successConnack
+	suback     packet.Suback           // see subscribed
+	route      event.Route             // see routedEvent
 }
 
 func (b *Broker) newWorker() *worker {
 	w := &worker{b: b, routes: route.NewCache(b.table, int(b.options().budget().Share(route.CacheSlots))), seed: rand.Uint64() | 1}
-	w.enc = &w.ownEnc
 	w.counts.Turn = b.stats.NewTurn()
 	return w
 }
@@ -128,7 +122,8 @@ func (w *worker) finish(c *conn) {
 	if len(w.pub.Bytes()) > keptInput { // it refers to the input
 		w.pub = packet.Publish{}
 	}
-	w.ownEnc.Reset(nil, 0)
+	w.newEnc.Reset(nil, 0)
+	w.waitingEnc.Reset(nil, 0)
 }
 
 // flush appends the answers for c to its out-queue. Call it before anything else is appended there.
@@ -160,7 +155,8 @@ func (b *Broker) borrow() *worker {
 }
 
 func (b *Broker) giveBack(w *worker) {
-	w.ownEnc.Reset(nil, 0)
+	w.newEnc.Reset(nil, 0)
+	w.waitingEnc.Reset(nil, 0)
 	b.net.Return(w.turn)
 }
 
