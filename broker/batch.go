@@ -54,7 +54,8 @@ func (c *conn) endBatch(w *worker) error {
 }
 
 // collect publishes a message that has passed all checks, or adds it to a run.
-func (c *conn) collect(w *worker, in *incoming, p *packet.Publish, e *route.Entry[*session], v sess.Verdict) error {
+func (c *conn) collect(w *worker, in *incoming, p *packet.Publish, to matches, v sess.Verdict) error {
+	e := to.entry
 	if w.wantsChecked(e) {
 		w.emit(w.checkedEvent(c.s, p, e))
 		logPrefix(c, p.Topic())
@@ -66,7 +67,7 @@ func (c *conn) collect(w *worker, in *incoming, p *packet.Publish, e *route.Entr
 		}
 	}
 	if !runs || (len(w.run) == 0 && !in.publishFollows) {
-		return c.publishAndAck(w, &publication{outgoing: outgoing{msg: p}, entry: e}, v)
+		return c.publishAndAck(w, &publication{outgoing: outgoing{msg: p}, matches: to}, v)
 	}
 	if w.run == nil {
 		w.run = make([]received, 0, maxRun)
@@ -131,7 +132,7 @@ func (c *conn) publishRun(w *worker) (err error) {
 			c.abandon(&x.Publish, x.verdict)
 			rest = rest[1:]
 		} else {
-			m := publication{outgoing: outgoing{msg: &x.Publish}, copies: x.copies, entry: w.entry, run: rest}
+			m := publication{outgoing: outgoing{msg: &x.Publish}, copies: x.copies, matches: matches{entry: w.entry}, run: rest}
 			err = c.publishAndAck(w, &m, x.verdict)
 			rest = rest[len(m.run):]
 		}
@@ -177,19 +178,15 @@ func (w *worker) storeRun(m *publication) (done, bypass bool, err error) {
 		m.run[0].kept = m.kept
 		return done, bypass, err
 	}
+	stamp := w.stampFor(m)
 	all := w.keptRun[:len(m.run)]
 	for i := range all {
 		x := &m.run[i]
-		// The later messages reuse the stamp of the first message.
-		if i > 0 && m.entry.Forward && len(w.targets) > 0 {
-			all[i] = w.keepWithStamp(&x.Publish, &x.copies)
-		} else {
-			all[i] = w.keepForStore(m, &x.Publish, &x.copies)
-		}
+		all[i] = w.keepForStore(&x.Publish, &x.copies, stamp)
 	}
-	n, done, err := e.PublishRun(all, w.targets, m.completer, m.token)
+	n, done, err := e.PublishRun(all, m.to.targets, m.completer, m.token)
 	clear(all)
-	clear(w.targets)
+	clear(m.to.targets)
 	m.run = m.run[:n]
 	m.storedRun = true
 	return done, false, err

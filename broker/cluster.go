@@ -192,7 +192,7 @@ func (w *worker) distributeInCluster(m *publication) (outcome, error) {
 	}
 	if w.wants(event.Routed) {
 		m.readers = w.readCheckFor(m.msg.Topic())
-		w.emit(w.routedEvent(m))
+		w.emit(w.routedEvent(m, nil))
 	}
 	if w.wants(event.Published) {
 		w.emit(m.publishedEvent(0))
@@ -228,8 +228,8 @@ func (b *Broker) deliverArrivals(all []store.Arrival) {
 	defer b.giveBack(w)
 	for i := range all {
 		a := &all[i]
-		e := w.find(a.Msg.Topic())
-		w.deliverArrival(a, &publication{outgoing: outgoing{msg: a.Msg}, copies: copies{kept: a.Msg}, entry: e})
+		to := w.match(a.Msg.Topic())
+		w.deliverArrival(a, &publication{outgoing: outgoing{msg: a.Msg}, copies: copies{kept: a.Msg}, matches: to})
 	}
 }
 

@@ -15,14 +15,15 @@ import (
 type publication struct {
 	outgoing // the caller sets only msg
 	copies
-	entry *route.Entry[*session] // the subscriptions that match
-	from  *session               // of the publisher; nil: the broker itself or a program
-	kind  sess.Kind
+	matches
+	from *session // of the publisher; nil: the broker itself or a program
+	kind sess.Kind
 
-	run       []received // nil, or msg and the messages that go with it; distribute may shorten it
-	storedRun bool       // see storeRun
-	bypass    bool       // see storeMessage
-	oversized bool       // see oversized.go
+	to        *recipients // set by findTargets
+	run       []received  // nil, or msg and the messages that go with it; distribute may shorten it
+	storedRun bool        // see storeRun
+	bypass    bool        // see storeMessage
+	oversized bool        // see oversized.go
 
 	willOf *session // the session whose will it is
 
@@ -32,8 +33,17 @@ type publication struct {
 	token     uint64
 }
 
+// recipients are the subscribers of a message that are chosen before it is stored.
+type recipients struct {
+	targets []store.Target // the sessions that get it from the store
+	picked  []picked       // the members of shared subscriptions
+}
+
 // isFrom reports whether a session has published the message, or has left it as its will [MQTT-3.8.3-3].
 func (m *publication) isFrom(s *session) bool { return s == m.from || s == m.willOf }
+
+// isWithheld reports whether the direct deliveries of the message are left to deliverWithheld.
+func (m *publication) isWithheld() bool { return m.inbound.Presence }
 
 // count returns the number of messages.
 func (m *publication) count() int { return max(1, len(m.run)) }
@@ -70,12 +80,12 @@ func (w *worker) distribute(m *publication) (outcome, error) {
 
 	w.findTargets(m)
 	if w.wants(event.Routed) {
-		w.emit(w.routedEvent(m))
+		w.emit(w.routedEvent(m, m.to.picked))
 	}
 	done := true
 	outdated := false
 	m.bypass = false
-	if p.Retain() || len(w.targets) > 0 || m.inbound.From != nil || m.inbound.WillOf != nil {
+	if p.Retain() || len(m.to.targets) > 0 || m.inbound.From != nil || m.inbound.WillOf != nil {
 		var err error
 		switch {
 		case m.run != nil:
@@ -94,7 +104,7 @@ func (w *worker) distribute(m *publication) (outcome, error) {
 			done = false
 		}
 		w.stored += m.count() * int(store.MessageSize(p))
-		outdated = p.Retain() && !m.oversized && w.b.table.Epoch() != w.epoch
+		outdated = p.Retain() && !m.oversized && w.b.table.Epoch() != m.epoch
 	}
 	m.prepareRun()
 	w.work += m.count() * len(m.entry.Subs) / deliveriesPerWork
@@ -104,17 +114,17 @@ func (w *worker) distribute(m *publication) (outcome, error) {
 		}
 	}
 
-	matched := p.Retain() || len(w.targets) > 0
-	direct := !m.inbound.Presence // deliverWithheld delivers presence messages later
+	matched := p.Retain() || len(m.to.targets) > 0
+	direct := !m.isWithheld()
 	for i := 0; direct && i < len(m.entry.Subs); i++ {
 		if w.deliverToSubscriber(&m.entry.Subs[i], m) {
 			matched = true
 		}
 	}
 	if outdated {
-		w.deliverToNewSubscribers(m, direct)
+		w.deliverToNewSubscribers(m)
 	}
-	if direct && len(w.picked) > 0 {
+	if direct && len(m.to.picked) > 0 {
 		taken := w.deliverToMembers(m)
 		matched = matched || taken
 	}
@@ -123,17 +133,18 @@ func (w *worker) distribute(m *publication) (outcome, error) {
 		return pending, nil
 	case !matched:
 		return unmatched, nil
-	case m.inbound.Redelivery && len(w.targets) == 0: // only a stored session can take over a stored message
+	case m.inbound.Redelivery && len(m.to.targets) == 0: // only a stored session can take over a stored message
 		return unmatched, nil
 	}
 	return delivered, nil
 }
 
-// findTargets chooses the members of shared subscriptions, and puts the sessions that get the message from the store
-// into w.targets.
+// findTargets chooses the members of shared subscriptions, and the sessions that get the message from the store. It
+// sets m.to, which is valid until the next call.
 func (w *worker) findTargets(m *publication) {
-	w.targets = w.targets[:0]
-	w.picked = w.picked[:0]
+	m.to = &w.chosen
+	m.to.targets = m.to.targets[:0]
+	m.to.picked = m.to.picked[:0]
 	for _, g := range m.entry.Groups {
 		w.pickMember(g, m)
 	}
@@ -145,15 +156,15 @@ func (w *worker) findTargets(m *publication) {
 	}
 }
 
-// storeMessage passes a message to the store, for the sessions in w.targets. done is false if the store will call the
-// completer later.
+// storeMessage passes a message to the store, for the sessions in m.to.targets. done is false if the store will call
+// the completer later.
 //
 // bypass is true if the store cannot take the message and the publisher will not send it again. The caller then
 // delivers the message directly to the connected subscribers.
 func (w *worker) storeMessage(m *publication) (done, bypass bool, err error) {
 	for {
-		done, err = w.b.store.Publish(w.keepForStore(m, m.msg, &m.copies), w.targets, m.inbound, m.completer, m.token)
-		clear(w.targets) // but not its length, from which distribute sees that there were targets
+		done, err = w.b.store.Publish(w.keepForStore(m.msg, &m.copies, w.stampFor(m)), m.to.targets, m.inbound, m.completer, m.token)
+		clear(m.to.targets) // but not its length, from which distribute sees that there were targets
 		if err != store.ErrMemberEnded {
 			break
 		}
@@ -167,31 +178,28 @@ func (w *worker) storeMessage(m *publication) (done, bypass bool, err error) {
 }
 
 // deliverToNewSubscribers delivers a retained message to clients that subscribed while it was being stored. They would
-// otherwise miss it: they subscribed after it was routed, but before it was retained. If direct is false, only
-// subscribers that get the message from the store are served.
-func (w *worker) deliverToNewSubscribers(m *publication, direct bool) {
+// otherwise miss it: they subscribed after it was routed, but before it was retained.
+func (w *worker) deliverToNewSubscribers(m *publication) {
 	served := make(map[*session]bool, len(m.entry.Subs))
 	for _, sub := range m.entry.Subs {
 		served[sub.To] = true
 	}
-	bypass := m.bypass
-	m.entry = w.find(m.msg.Topic())
-	m.bypass = false
-	w.targets = w.targets[:0]
-	for i := range m.entry.Subs {
-		sub := &m.entry.Subs[i]
+	late := *m
+	late.matches = w.match(m.msg.Topic())
+	late.to = new(recipients)
+	late.bypass = false
+	for i := range late.entry.Subs {
+		sub := &late.entry.Subs[i]
 		if served[sub.To] {
 			continue
 		}
-		w.addTarget(sub, m)
-		if direct {
-			w.deliverToSubscriber(sub, m)
+		w.addTarget(sub, &late)
+		if !m.isWithheld() {
+			w.deliverToSubscriber(sub, &late)
 		}
 	}
-	m.bypass = bypass
-	if len(w.targets) > 0 {
-		_, _ = w.b.store.Publish(m.kept, w.targets, store.Inbound{Redelivery: true}, ignoreResult{}, 0) // only a failed store refuses
-		clear(w.targets)
+	if targets := late.to.targets; len(targets) > 0 {
+		_, _ = w.b.store.Publish(m.kept, targets, store.Inbound{Redelivery: true}, ignoreResult{}, 0) // only a failed store refuses
 	}
 }
 
@@ -200,16 +208,23 @@ func (w *worker) viaStore(sub *route.Sub[*session], p *packet.Publish) bool {
 	return sub.Queues(uint8(p.QoS()), p.Retain(), w.opts.Queue.QoS0)
 }
 
-// keepForStore returns a copy of p for the store. If a forward subscribes to the topic, the copy is stamped with its
-// time of arrival and its publisher.
-func (w *worker) keepForStore(m *publication, p *packet.Publish, c *copies) *packet.Publish {
-	if m.entry.Forward && len(w.targets) > 0 {
-		return w.keepStamped(p, c, m.from)
+// stampFor returns the stamp with which a message is stored, or nil. Only forwards need one.
+func (w *worker) stampFor(m *publication) []byte {
+	if m.entry.Forward && len(m.to.targets) > 0 {
+		return w.stampOf(m.from)
+	}
+	return nil
+}
+
+// keepForStore returns a copy of p for the store. stamp may be nil.
+func (w *worker) keepForStore(p *packet.Publish, c *copies, stamp []byte) *packet.Publish {
+	if stamp != nil {
+		return w.keepWithStamp(p, c, stamp)
 	}
 	return w.keep(p, c)
 }
 
-// addTarget adds a subscriber to w.targets if it gets the message from the store.
+// addTarget adds a subscriber to m.to.targets if it gets the message from the store.
 func (w *worker) addTarget(sub *route.Sub[*session], m *publication) {
 	if sub.Opts&route.Durable == 0 {
 		return
@@ -219,7 +234,7 @@ func (w *worker) addTarget(sub *route.Sub[*session], m *publication) {
 		return
 	}
 	if w.mayRead(sub.To, m.msg.Topic(), m.readers) && !w.historyOmits(sub, m) {
-		w.targets = append(w.targets, targetOf(sub, ids, m.msg, 0))
+		m.to.targets = append(m.to.targets, targetOf(sub, ids, m.msg, 0))
 	}
 }
 

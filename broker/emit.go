@@ -122,9 +122,9 @@ func (w *worker) checkedEvent(from *session, p *packet.Publish, to *route.Entry[
 	return e
 }
 
-// routedEvent returns the event that lists the recipients of a message. The caller must have set m.readers, and
-// put the chosen members of shared subscriptions in w.picked.
-func (w *worker) routedEvent(m *publication) event.Event {
+// routedEvent returns the event that lists the recipients of a message. members are the chosen members of shared
+// subscriptions. The caller must have set m.readers.
+func (w *worker) routedEvent(m *publication, members []picked) event.Event {
 	e := messageEvent(event.Routed, cmp.Or(m.from, m.willOf), m.msg)
 	if m.from != nil {
 		e.Conn = m.from.view().io
@@ -155,7 +155,7 @@ func (w *worker) routedEvent(m *publication) event.Event {
 			return len(r.Absent)+len(r.Elsewhere) < 2*maxRecipients
 		})
 	}
-	for _, k := range w.picked {
+	for _, k := range members {
 		if k.member != nil {
 			r.To = append(r.To, Recipient{ClientID: k.member.To.ClientID(), Shared: true, Stored: k.stored})
 		}

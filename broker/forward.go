@@ -122,30 +122,25 @@ func (w *worker) sendStamp(s *session, x *qos.Slot) {
 	s.io.AppendInput(w.turn, w.head, nil)
 }
 
-// keepStamped returns a copy of p for a forward, stamped with the current time and the publisher. from may be nil.
-func (w *worker) keepStamped(p *packet.Publish, c *copies, from *session) *packet.Publish {
-	w.prepareStamp(from)
-	return w.keepWithStamp(p, c)
-}
-
-// prepareStamp puts the stamp for messages that arrive now into w.head. from may be nil.
-func (w *worker) prepareStamp(from *session) {
+// stampOf returns the stamp for messages that arrive now. from may be nil. The result is valid until the next call.
+func (w *worker) stampOf(from *session) []byte {
 	stamp := store.Stamp{Millis: w.b.wall(w.b.now()).UnixMilli()}
 	if from != nil {
 		stamp.Publisher = from.ClientID()
 	}
-	w.head = stamp.Append(w.head[:0])
+	w.stamp = stamp.Append(w.stamp[:0])
+	return w.stamp
 }
 
-// keepWithStamp copies p together with the stamp in w.head. It stores the copy in c.kept and returns it.
-func (w *worker) keepWithStamp(p *packet.Publish, c *copies) *packet.Publish {
+// keepWithStamp copies p together with a stamp. It stores the copy in c.kept and returns it.
+func (w *worker) keepWithStamp(p *packet.Publish, c *copies, stamp []byte) *packet.Publish {
 	at := w.now
 	nano := w.nowFraction()
 	if c.kept != nil {
 		at = c.kept.At
 		nano = c.kept.Nano
 	}
-	c.kept = p.KeepWithNote(at, w.head)
+	c.kept = p.KeepWithNote(at, stamp)
 	c.kept.Nano = nano
 	return c.kept
 }

@@ -25,7 +25,7 @@ func (c *conn) collectHooked(w *worker, in *incoming, p *packet.Publish, v sess.
 		}
 		w.retainBirth(c.sharedClient(), m)
 	}
-	return c.collect(w, in, m, w.find(m.Topic()), v)
+	return c.collect(w, in, m, w.match(m.Topic()), v)
 }
 
 // hookWill applies the hook to a will. It returns the message to publish, or nil if the will is refused.

@@ -94,11 +94,11 @@ func (w *worker) publishOwn(p *packet.Publish, in store.Inbound) publishResult {
 // publishKept publishes a message that does not come from a client. p is not copied, and must not be changed
 // afterwards.
 func (w *worker) publishKept(p *packet.Publish, in store.Inbound, c store.Completer) (outcome, error) {
-	e := w.find(p.Topic())
-	if w.wantsChecked(e) {
-		w.emit(w.checkedEvent(nil, p, e))
+	to := w.match(p.Topic())
+	if w.wantsChecked(to.entry) {
+		w.emit(w.checkedEvent(nil, p, to.entry))
 	}
-	return w.distribute(&publication{outgoing: outgoing{msg: p}, copies: copies{kept: p}, entry: e, inbound: in, completer: c})
+	return w.distribute(&publication{outgoing: outgoing{msg: p}, copies: copies{kept: p}, matches: to, inbound: in, completer: c})
 }
 
 // publishResult receives the store's result.

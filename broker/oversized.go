@@ -32,7 +32,7 @@ func (w *worker) storeOversized(m *publication) (done bool, err error) {
 	canBeTold := p.QoS() > 0 && (m.from == nil || m.from.ver >= packet.V5)
 	retained := m.inbound.Retains(p, w.opts.Retain.Disabled)
 	refused := canBeTold && (retained || w.needsStore(m))
-	clear(w.targets)
+	clear(m.to.targets)
 	if refused {
 		return true, store.ErrTooLarge
 	}
@@ -53,8 +53,8 @@ func (w *worker) storeOversized(m *publication) (done bool, err error) {
 // needsStore reports whether any recipient can get the message only from the store, because it is absent or is a
 // forward. The message history does not count.
 func (w *worker) needsStore(m *publication) bool {
-	targets := make(map[store.Session]bool, len(w.targets))
-	for _, t := range w.targets {
+	targets := make(map[store.Session]bool, len(m.to.targets))
+	for _, t := range m.to.targets {
 		targets[t.To] = true
 	}
 	for _, sub := range m.entry.Subs {
@@ -62,7 +62,7 @@ func (w *worker) needsStore(m *publication) bool {
 			return true
 		}
 	}
-	return slices.ContainsFunc(w.picked, func(k picked) bool { return k.stored && !k.member.To.isConnectedClient() })
+	return slices.ContainsFunc(m.to.picked, func(k picked) bool { return k.stored && !k.member.To.isConnectedClient() })
 }
 
 func (s *session) isConnectedClient() bool { return !s.forward && s.load.Load() >= 0 }

@@ -58,7 +58,7 @@ func (w *worker) sayOffline(last *packet.Publish, reason string) {
 func (w *worker) publishPresence(p *packet.Publish) {
 	p.At = w.now
 	p.Nano = w.nowFraction()
-	m := publication{outgoing: outgoing{msg: p}, copies: copies{kept: p}, entry: w.find(p.Topic()), kind: sess.Irreplaceable}
+	m := publication{outgoing: outgoing{msg: p}, copies: copies{kept: p}, matches: w.match(p.Topic()), kind: sess.Irreplaceable}
 	m.inbound = store.Inbound{Presence: true, Unawaited: !w.b.awaitsPresence(m.entry)}
 	w.withholdPresence(m)
 }

@@ -329,7 +329,7 @@ func TestSubscriptionOvertakesPostponedPresence(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		w := b.borrow()
 		p := store.Online(store.PresenceTopic("lamp"), nil, "lamp", "", "", time.Now())
-		m := publication{outgoing: outgoing{msg: p}, copies: copies{kept: p}, entry: w.find(p.Topic())}
+		m := publication{outgoing: outgoing{msg: p}, copies: copies{kept: p}, matches: w.match(p.Topic())}
 		m.inbound = store.Inbound{Presence: true, Unawaited: true}
 		heard := x.listen(0)
 		x.settle()

@@ -34,19 +34,17 @@ type withheldTopic struct {
 
 type withheldMessage struct {
 	publication
-	b       *Broker
-	topic   *withheldTopic
-	members []picked
-	steps   int // counts down from 2: once when distribute returns, and once when the store is done
+	b     *Broker
+	topic *withheldTopic
+	steps int // counts down from 2: once when distribute returns, and once when the store is done
 
-	postponed bool   // an "online" that had no subscriber, and may not be committed
-	epoch     uint64 // of the routing table in which it had none
+	postponed bool // an "online" that had no subscriber in its epoch, and may not be committed
 }
 
 // withholdPresence passes a presence message to the store, and delays its delivery until all "online" messages up to it
 // are committed. No other goroutine may publish to the topic meanwhile.
 func (w *worker) withholdPresence(m publication) {
-	x := &withheldMessage{publication: m, b: w.b, steps: 2, epoch: w.epoch}
+	x := &withheldMessage{publication: m, b: w.b, steps: 2}
 	x.completer = ignoreResult{}
 	online := store.SaysOnline(m.msg)
 	if online {
@@ -54,7 +52,7 @@ func (w *worker) withholdPresence(m publication) {
 	}
 	w.b.withheld.add(x)
 	result, _ := w.distribute(&x.publication) // it delivers what the store cannot take
-	x.members = slices.Clone(w.picked)
+	x.to = &recipients{picked: slices.Clone(x.to.picked)}
 	x.postponed = online && m.inbound.Unawaited && result != pending
 	if online && result == pending {
 		w.advanceWithheld(x, 1)
@@ -163,7 +161,6 @@ func (w *worker) deliverWithheld(x *withheldMessage) {
 	for i := range m.entry.Subs {
 		w.deliverToSubscriber(&m.entry.Subs[i], m)
 	}
-	w.picked = append(w.picked[:0], x.members...)
 	w.deliverToMembers(m)
 }
 

@@ -42,7 +42,8 @@ func (c *conn) onPublish(w *worker, in *incoming) error {
 		c.reportInvalidMessage(w, in.bytes[in.header:])
 		return err
 	}
-	e := w.find(p.Topic())
+	to := w.match(p.Topic())
+	e := to.entry
 	bridgeState := len(p.Payload()) == 1 && isBridgeState(c.s.ClientID(), p.Topic(), p.Payload()) // the first test saves a call
 	// Nothing before the check for Later may have a lasting effect: after Later, the whole packet is
 	// handled again. A denial is applied further below, because the packet is acknowledged all the same.
@@ -79,7 +80,7 @@ func (c *conn) onPublish(w *worker, in *incoming) error {
 	case w.opts.hooked || w.opts.messages.covers(p, e):
 		return c.collectHooked(w, in, p, v)
 	}
-	return c.collect(w, in, p, e, v)
+	return c.collect(w, in, p, to, v)
 }
 
 // publishHandling says what the broker does with a valid PUBLISH.

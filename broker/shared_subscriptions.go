@@ -164,8 +164,8 @@ type picked struct {
 	sawFull bool
 }
 
-// pickMember chooses the member of g that gets a new message, and appends it to w.picked. A member that gets the
-// message from the store is also added to w.targets.
+// pickMember chooses the member of g that gets a new message, and appends it to m.to.picked. A member that gets the
+// message from the store is also added to m.to.targets.
 func (w *worker) pickMember(g *route.Group[*session], m *publication) {
 	c := choice{group: g, msg: m.msg, readers: m.readers, key: w.random()}
 	if w.opts.Shared == Sticky && m.from != nil {
@@ -176,19 +176,19 @@ func (w *worker) pickMember(g *route.Group[*session], m *publication) {
 	k.sawFull = c.SawFull
 	if sub := k.member; sub != nil && m.msg.QoS() > 0 && sub.QoS > 0 && storesFor(g, sub) {
 		k.stored = true
-		w.targets = append(w.targets, targetOf(sub, nil, m.msg, g.Tag()))
+		m.to.targets = append(m.to.targets, targetOf(sub, nil, m.msg, g.Tag()))
 		if l := sub.To.load.Load(); l >= 0 { // an estimate until its own loop updates the load
 			sub.To.load.CompareAndSwap(l, l+1)
 		}
 	}
-	w.picked = append(w.picked, k)
+	m.to.picked = append(m.to.picked, k)
 }
 
 // deliverToMembers delivers a message to the chosen members that do not get it from the store, and reports whether any
 // group has taken it.
 func (w *worker) deliverToMembers(m *publication) (matched bool) {
 	var missed []store.Delivery
-	for _, k := range w.picked {
+	for _, k := range m.to.picked {
 		if k.member == nil {
 			w.b.recordDrop(nil, m.msg, DropNoMember)
 			continue

@@ -116,7 +116,7 @@ func (b *Broker) publishWill(w *worker, s *session, last bool) Decision {
 		return Allow
 	}
 	x := publication{
-		outgoing: outgoing{msg: m}, copies: copies{kept: m}, entry: w.find(m.Topic()), kind: sess.Irreplaceable, willOf: s,
+		outgoing: outgoing{msg: m}, copies: copies{kept: m}, matches: w.match(m.Topic()), kind: sess.Irreplaceable, willOf: s,
 		inbound: store.Inbound{Will: true, WillOf: s.store}, completer: ignoreResult{},
 	}
 	if w.wantsChecked(x.entry) {

@@ -41,11 +41,6 @@ type worker struct {
 	answers  []byte // flush appends them to the client's out-queue
 	batch
 
-	// These fields are valid while one message is distributed.
-	epoch   uint64         // of the subscriptions, see find
-	targets []store.Target // the sessions that get it from the store
-	picked  []picked       // the members of shared subscriptions that get it
-
 	// These fields are valid while the lock of one session is held; see unlock.
 	unsettled      bool // afterUnlock has work
 	lost           []lostMessage
@@ -58,6 +53,8 @@ type worker struct {
 	newEnc     packet.Encoder          // see prepare
 	waitingEnc packet.Encoder          // see prepareWaiting
 	fills      []store.Fill            // see measureQueues
+	chosen     recipients              // see findTargets
+	stamp      []byte                  // see stampOf
 	question   AccessRequest           // see authorize
 	head       []byte                  // see send
 	id         [1]uint32               // see encodeHead
@@ -77,11 +74,19 @@ func (b *Broker) newWorker() *worker {
 	return w
 }
 
-// find returns the subscriptions that match a topic. It sets w.epoch, so that later changes of the subscriptions can be
-// noticed.
-func (w *worker) find(name []byte) *route.Entry[*session] {
-	w.epoch = w.b.table.Epoch()
-	return w.routes.Find(name)
+// find returns the subscriptions that match a topic.
+func (w *worker) find(name []byte) *route.Entry[*session] { return w.routes.Find(name) }
+
+// matches are the subscriptions that match a topic at one time.
+type matches struct {
+	entry *route.Entry[*session]
+	epoch uint64 // of the routing table, so that later subscriptions can be noticed
+}
+
+// match is find for a message that may be retained.
+func (w *worker) match(name []byte) matches {
+	epoch := w.b.table.Epoch()
+	return matches{w.find(name), epoch}
 }
 
 // begin prepares the worker for a call from the transport. It loads the current options, time and load level.
