@@ -70,73 +70,97 @@ func (w *worker) distribute(m *publication) (outcome, error) {
 	if w.b.cluster != nil {
 		return w.distributeInCluster(m)
 	}
-	p := m.msg
-	expiry, _ := p.Expiry()
-	if m.kept != nil {
-		expiry = w.remainingExpiry(m.kept)
-	}
-	m.topic = cmp.Or(m.topic, m.entry.Name())
-	w.prepare(&m.outgoing, expiry)
-
-	w.findTargets(m)
-	if w.wants(event.Routed) {
-		w.emit(w.routedEvent(m, m.to.picked))
-	}
+	w.route(m)
 	done := true
-	outdated := false
-	m.bypass = false
-	if p.Retain() || len(m.to.targets) > 0 || m.inbound.From != nil || m.inbound.WillOf != nil {
+	if m.concernsStore() {
 		var err error
-		switch {
-		case m.run != nil:
-			done, m.bypass, err = w.storeRun(m)
-		case w.isOversized(m):
-			m.oversized = true
-			done, err = w.storeOversized(m)
-		default:
-			done, m.bypass, err = w.storeMessage(m)
-		}
-		if err != nil && len(m.run) <= 1 {
+		if done, err = w.commit(m); err != nil {
 			return 0, err
 		}
-		if err != nil { // the refused message is handled on its own next
-			m.run = m.run[:len(m.run)-1]
-			done = false
-		}
-		w.stored += m.count() * int(store.MessageSize(p))
-		outdated = p.Retain() && !m.oversized && w.b.table.Epoch() != m.epoch
 	}
-	m.prepareRun()
-	w.work += m.count() * len(m.entry.Subs) / deliveriesPerWork
 	if w.wants(event.Published) {
 		for i := range m.count() {
 			w.emit(m.publishedEvent(i))
 		}
 	}
+	queued := len(m.to.targets) > 0
+	sent := w.deliverToAll(m)
+	switch {
+	case !done:
+		return pending, nil
+	case queued:
+		return delivered, nil
+	case m.inbound.Redelivery: // only a stored session can take over a stored message
+		return unmatched, nil
+	case sent || m.msg.Retain():
+		return delivered, nil
+	}
+	return unmatched, nil
+}
 
-	matched := p.Retain() || len(m.to.targets) > 0
+// route prepares a message, and chooses its recipients.
+func (w *worker) route(m *publication) {
+	expiry, _ := m.msg.Expiry()
+	if m.kept != nil {
+		expiry = w.remainingExpiry(m.kept)
+	}
+	m.topic = cmp.Or(m.topic, m.entry.Name())
+	w.prepare(&m.outgoing, expiry)
+	w.findTargets(m)
+	if w.wants(event.Routed) {
+		w.emit(w.routedEvent(m, m.to.picked))
+	}
+}
+
+// concernsStore reports whether the store has to retain or queue the message, record its packet identifier, or delete a
+// will.
+func (m *publication) concernsStore() bool {
+	return m.msg.Retain() || len(m.to.targets) > 0 || m.inbound.From != nil || m.inbound.WillOf != nil
+}
+
+// commit passes a message or a run to the store, and shortens the run to what the store has taken. done is false if the
+// store will call the completer later.
+func (w *worker) commit(m *publication) (done bool, err error) {
+	switch {
+	case m.run != nil:
+		done, m.bypass, err = w.storeRun(m)
+	case w.isOversized(m):
+		m.oversized = true
+		done, err = w.storeOversized(m)
+	default:
+		done, m.bypass, err = w.storeMessage(m)
+	}
+	if err != nil && len(m.run) <= 1 {
+		return false, err
+	}
+	if err != nil { // the refused message is handled on its own next
+		m.run = m.run[:len(m.run)-1]
+		done = false
+	}
+	w.stored += m.count() * int(store.MessageSize(m.msg))
+	return done, nil
+}
+
+// deliverToAll delivers a message to the recipients that do not get it from the store. It reports whether any
+// subscriber counts as a recipient.
+func (w *worker) deliverToAll(m *publication) (matched bool) {
+	subscriptionsChanged := m.msg.Retain() && !m.oversized && w.b.table.Epoch() != m.epoch
+	m.prepareRun()
+	w.work += m.count() * len(m.entry.Subs) / deliveriesPerWork
 	direct := !m.isWithheld()
 	for i := 0; direct && i < len(m.entry.Subs); i++ {
 		if w.deliverToSubscriber(&m.entry.Subs[i], m) {
 			matched = true
 		}
 	}
-	if outdated {
+	if subscriptionsChanged {
 		w.deliverToNewSubscribers(m)
 	}
 	if direct && len(m.to.picked) > 0 {
 		taken := w.deliverToMembers(m)
 		matched = matched || taken
 	}
-	switch {
-	case !done:
-		return pending, nil
-	case !matched:
-		return unmatched, nil
-	case m.inbound.Redelivery && len(m.to.targets) == 0: // only a stored session can take over a stored message
-		return unmatched, nil
-	}
-	return delivered, nil
+	return matched
 }
 
 // findTargets chooses the members of shared subscriptions, and the sessions that get the message from the store. It

@@ -129,7 +129,7 @@ func (w *worker) routedEvent(m *publication, members []picked) event.Event {
 	if m.from != nil {
 		e.Conn = m.from.view().io
 	}
-	r := &w.route
+	r := &w.routed
 	name := m.msg.Topic()
 	*r = event.Route{To: r.To[:0], Will: m.willOf != nil}
 	for i := range m.entry.Subs {

@@ -65,7 +65,7 @@ type worker struct {
 	results    []storeResult           // see takeResults
 	connack    packet.Connack          // see successConnack
 	suback     packet.Suback           // see subscribed
-	route      event.Route             // see routedEvent
+	routed     event.Route             // see routedEvent
 }
 
 func (b *Broker) newWorker() *worker {
