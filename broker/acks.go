@@ -248,9 +248,9 @@ func (o *qos2Recorder) Done(tok uint64, err error) {
 func (o *qos2Recorder) Delayed(uint64) {
 	w := o.b.borrow()
 	defer o.b.giveBack(w)
-	o.s.mu.Lock()
-	if o.s.connection() != nil && o.s.held != nil {
-		w.flushHeld(o.s)
+	s := w.lock(o.s)
+	if s.connection() != nil && s.held != nil {
+		w.flushHeld(s)
 	}
-	w.unlock(o.s)
+	w.unlock(s)
 }

@@ -68,17 +68,17 @@ func (node) requireSingle(action string) error {
 // decline bars the client from a message only while it is a member of the message's group. The bar holds in all groups,
 // and a client whose subscription was suspended may still read the message through another one.
 func (x node) decline(w *worker, s *session, taken []store.Delivery) {
-	s.mu.Lock()
+	locked := w.lock(s)
 	var left []store.Move
 	var forbidden []store.Delivery
 	for _, d := range taken {
-		if d.Group > maxOldTag && !w.isMember(s, d.Group) {
+		if d.Group > maxOldTag && !locked.isMember(d.Group) {
 			left = append(left, store.Move{Delivery: d, Taken: true})
 		} else {
 			forbidden = append(forbidden, d)
 		}
 	}
-	w.unlock(s)
+	w.unlock(locked)
 	for _, d := range forbidden {
 		s.inCluster().Decline(d)
 	}

@@ -58,8 +58,7 @@ func (w *worker) deliver(sub *route.Sub[*session], ids []uint32, m *publication,
 	f.qos, f.flags = sendsWith(sub, m.msg, group)
 	notStored := m.bypass || (m.oversized && f.qos > 0)
 	f.bypass = notStored && group == 0 && w.viaStore(sub, m.msg)
-	s := sub.To
-	s.mu.Lock()
+	s := w.lock(sub.To)
 	if m.run == nil {
 		ok = w.deliverLocked(s, &m.outgoing, &f, math.MaxUint64)
 		m.copies = f.copies
@@ -75,23 +74,23 @@ func (w *worker) deliver(sub *route.Sub[*session], ids []uint32, m *publication,
 }
 
 // deliverWith locks a session and calls deliverLocked.
-func (w *worker) deliverWith(s *session, out *outgoing, f *sendOptions, tail uint64) bool {
-	s.mu.Lock()
+func (w *worker) deliverWith(to *session, out *outgoing, f *sendOptions, tail uint64) bool {
+	s := w.lock(to)
 	defer w.unlock(s)
 	return w.deliverLocked(s, out, f, tail)
 }
 
 // deliverLocked sends, queues or holds a message for one session. It returns false if the session is unreachable or may
-// not read the message. The caller holds s.mu.
+// not read the message.
 //
 // To preserve the order, the message may have to wait for older messages in the store. These are the messages whose log
 // sequence number (LSN) is below tail.
-func (w *worker) deliverLocked(s *session, out *outgoing, f *sendOptions, tail uint64) bool {
+func (w *worker) deliverLocked(s lockedSession, out *outgoing, f *sendOptions, tail uint64) bool {
 	p := out.msg
-	if !s.reachable() || (out.readers.on && !w.mayReadLocked(s, p.Topic(), out.readers)) {
+	if !s.reachable() || (out.readers.on && !w.mayReadLocked(s.session, p.Topic(), out.readers)) {
 		return false
 	}
-	if s.revoking > 0 && !w.matchesSubscription(s, p) { // a cluster may still route by a revoked subscription
+	if s.revoking > 0 && !s.matchesSubscription(p) { // a cluster may still route by a revoked subscription
 		return false
 	}
 	before := w.counts.Out[packet.PUBLISH]
@@ -101,10 +100,10 @@ func (w *worker) deliverLocked(s *session, out *outgoing, f *sendOptions, tail u
 	case held:
 	case s.io == nil:
 		w.deliverInProcess(s, p, f)
-	case f.qos == 0 && !f.burst && !w.opts.metered && s.io.Queued()+len(p.Payload()) <= w.outboundLimit(s):
+	case f.qos == 0 && !f.burst && !w.opts.metered && s.io.Queued()+len(p.Payload()) <= w.outboundLimit(s.session):
 		s.out.Burst = 0
-		if !w.send(s, out, f) { // a fast path with the same effect as sendOrQueue
-			w.lose(p, DropTooLarge)
+		if !w.send(s.session, out, f) { // a fast path with the same effect as sendOrQueue
+			s.lose(p, DropTooLarge)
 		}
 	default:
 		w.sendOrQueue(s, out, f)
@@ -113,32 +112,32 @@ func (w *worker) deliverLocked(s *session, out *outgoing, f *sendOptions, tail u
 	return true
 }
 
-// sendOrQueue sends a message to a connected session, or queues it in memory. The caller holds s.mu.
-func (w *worker) sendOrQueue(s *session, out *outgoing, f *sendOptions) {
+// sendOrQueue sends a message to a connected session, or queues it in memory.
+func (w *worker) sendOrQueue(s lockedSession, out *outgoing, f *sendOptions) {
 	p := out.msg
 	if f.qos == 0 {
 		queued := s.io.Queued()
 		switch {
-		case !f.burst && w.isSlow(s, queued):
-			w.lose(p, DropSlow)
-		case w.opts.metered && f.flags&qos.Durable == 0 && w.overQuota(s):
-			w.lose(p, DropQuota)
+		case !f.burst && w.isSlow(s.session, queued):
+			s.lose(p, DropSlow)
+		case w.opts.metered && f.flags&qos.Durable == 0 && w.overQuota(s.session):
+			s.lose(p, DropQuota)
 		default:
-			if w.send(s, out, f) {
-				w.noteBurst(s, queued, len(p.Payload()), f.burst)
+			if w.send(s.session, out, f) {
+				w.noteBurst(s.session, queued, len(p.Payload()), f.burst)
 			} else {
-				w.lose(p, DropTooLarge)
+				s.lose(p, DropTooLarge)
 			}
 		}
 		return
 	}
 	if send := &s.out.Send; send.Queued() == 0 && send.Room() > 0 {
-		f.id = send.Send(w.windowSlot(s, p, f))
+		f.id = send.Send(w.windowSlot(s.session, p, f))
 	} else {
 		f.id = w.queue(s, p, f)
 	}
-	if f.id != 0 && !w.send(s, out, f) {
-		w.drop(s, f.id, &qos.Slot{Msg: p}, DropTooLarge) // [MQTT-3.1.2-25]
+	if f.id != 0 && !w.send(s.session, out, f) {
+		s.drop(f.id, &qos.Slot{Msg: p}, DropTooLarge) // [MQTT-3.1.2-25]
 	}
 	if s.member {
 		s.updateLoad()
@@ -146,12 +145,12 @@ func (w *worker) sendOrQueue(s *session, out *outgoing, f *sendOptions) {
 }
 
 // queue adds a message to the session's queue in memory, and drops messages if the queue overflows. It returns a packet
-// identifier if the message can be sent at once, and otherwise 0. The caller holds s.mu.
-func (w *worker) queue(s *session, p *packet.Publish, f *sendOptions) uint16 {
-	l := w.b.memoryQueues.limits(w.opts, s)
-	free := w.b.memoryQueues.freeBurstRoom(w.opts, &l, s)
+// identifier if the message can be sent at once, and otherwise 0.
+func (w *worker) queue(s lockedSession, p *packet.Publish, f *sendOptions) uint16 {
+	l := w.b.memoryQueues.limits(w.opts, s.session)
+	free := w.b.memoryQueues.freeBurstRoom(w.opts, &l, s.session)
 	id, lost := s.out.Deliver(w.slot(p, f), &l, free, f.kind, w.now)
-	w.b.memoryQueues.update(s)
+	w.b.memoryQueues.update(s.session)
 	if s.slow != nil {
 		s.slow.noteQueued(p, lost)
 	}
@@ -160,7 +159,7 @@ func (w *worker) queue(s *session, p *packet.Publish, f *sendOptions) uint16 {
 		if lost[i].Expired {
 			why = DropExpired
 		}
-		w.drop(s, 0, &lost[i].Slot, why)
+		s.drop(0, &lost[i].Slot, why)
 	}
 	return id
 }
@@ -186,55 +185,13 @@ func (w *worker) noteBurst(s *session, queued, size int, burst bool) {
 	s.out.Burst = int32(min(max(min(int(s.out.Burst), queued), size), math.MaxInt32))
 }
 
-// lostMessage is a message that was dropped while the lock of its session was held.
-type lostMessage struct {
-	m   *packet.Publish
-	why DropReason
-}
-
-// lose records a dropped message. The loss is reported when the worker unlocks the session.
-func (w *worker) lose(m *packet.Publish, why DropReason) {
-	w.lost = append(w.lost, lostMessage{m, why})
-	w.unsettled = true
-}
-
-// drop removes a message from the window and the store, and records its loss. id is the packet identifier, or 0. The
-// caller holds s.mu.
-func (w *worker) drop(s *session, id uint16, x *qos.Slot, why DropReason) {
+// drop removes a message from the window and the store, and records its loss. id is the packet identifier, or 0.
+func (s lockedSession) drop(id uint16, x *qos.Slot, why DropReason) {
 	s.out.Send.Drop(id)
 	if s.store != nil && x.Flags&qos.Durable != 0 {
 		s.store.Ack(x.LSN)
 	}
-	w.lose(x.Msg, why)
-}
-
-// unlock releases s.mu. Then it reports the messages that were dropped under the lock, and passes declined messages of
-// shared subscriptions on to other members.
-func (w *worker) unlock(s *session) {
-	s.mu.Unlock()
-	if w.unsettled {
-		w.afterUnlock(s)
-	}
-}
-
-func (w *worker) afterUnlock(s *session) {
-	w.unsettled = false
-	w.waitingFilters = nil
-	w.waitingGroups = nil
-	if w.declined != nil {
-		other := w.b.borrow() // w may be in the middle of a message
-		w.b.shape.decline(other, s, w.declined)
-		w.b.giveBack(other)
-		w.declined = nil
-	}
-	for _, l := range w.lost {
-		w.b.recordDrop(s, l.m, l.why)
-	}
-	clear(w.lost)
-	if cap(w.lost) > 64 {
-		w.lost = nil
-	}
-	w.lost = w.lost[:0]
+	s.lose(x.Msg, why)
 }
 
 // send queues a PUBLISH for a connected session. It returns false if the packet exceeds the client's Maximum Packet
@@ -333,11 +290,11 @@ func (w *worker) encodeHead(s *session, out *outgoing, f *sendOptions) bool {
 
 // deliverInProcess passes a message to the in-process reader of a session. It uses a type switch, because a call
 // through the interface would make the options of every delivery escape to the heap.
-func (w *worker) deliverInProcess(s *session, p *packet.Publish, f *sendOptions) {
+func (w *worker) deliverInProcess(s lockedSession, p *packet.Publish, f *sendOptions) {
 	switch r := s.inProcess().(type) {
 	case *Subscription:
-		r.deliver(w, p, f)
+		r.deliver(w, s, p, f)
 	case *forwardReader:
-		r.deliver(w, p, f)
+		r.deliver(w, s, p, f)
 	}
 }

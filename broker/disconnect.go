@@ -56,7 +56,7 @@ func (x *detachWaiter) Done(_ uint64, err error) {
 // waiter is nil.
 func (c *conn) detach(w *worker, err error, waiter store.Completer) bool {
 	s := c.s
-	s.mu.Lock()
+	locked := w.lock(s)
 	s.io = nil
 	s.aliases = nil
 	sent := s.messages
@@ -64,9 +64,9 @@ func (c *conn) detach(w *worker, err error, waiter store.Completer) bool {
 		s.retainedJobs = c.retainedJobs
 	}
 	s.updateLoad()
-	w.endHolding(s)
-	w.dropOversized(s)
-	w.unlock(s)
+	w.endHolding(locked)
+	w.dropOversized(locked)
+	w.unlock(locked)
 	if c.code == packet.Success && !errors.Is(err, errDisconnected) {
 		c.code = packet.UnspecifiedError
 	}

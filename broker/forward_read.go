@@ -75,7 +75,7 @@ func (r *forwardReader) use(f func(*worker)) error {
 		r.s.ensureLive()
 		r.s.mu.Lock()
 		f(w)
-		w.unlock(r.s)
+		r.s.mu.Unlock()
 		w.completePublishes()
 	})
 }
@@ -152,16 +152,16 @@ func (r *forwardReader) hasRoom() bool {
 
 // deliver accepts a message that the store did not queue, because the disk is full or the cluster's format is too old.
 // It drops the message rather than let it overtake stored messages. The caller holds s.mu.
-func (r *forwardReader) deliver(w *worker, p *packet.Publish, f *sendOptions) {
+func (r *forwardReader) deliver(w *worker, s lockedSession, p *packet.Publish, f *sendOptions) {
 	r.fill(w)
 	switch {
 	case r.hasRoom() && r.s.store.Tail() == 0:
 		x := qos.Slot{Msg: w.keep(p, &f.copies), QoS: 1, Flags: f.flags}
 		r.addToInbox(w, r.s.out.Send.Send(x), &x)
 	case f.bypass:
-		w.lose(p, DropDiskFull)
+		s.lose(p, DropDiskFull)
 	default:
-		w.lose(p, DropSlow)
+		s.lose(p, DropSlow)
 	}
 	wake(r.claim.ready)
 }

@@ -10,7 +10,7 @@ import (
 // sends the held messages, and limits their memory: they may take as much as the out-queue, and messages with QoS 1 or
 // 2 must fit into the session's queue. Beyond that the broker sends them out of order rather than lose them.
 //
-// The caller of each function in this file holds s.mu.
+// Each function in this file needs the lock of the session.
 
 // heldSession implements held.Session.
 type heldSession struct{ s *session }
@@ -42,18 +42,18 @@ func (s *session) ensureHeld() *held.Queue[sendOptions] {
 // hold delays a directly delivered message that would otherwise overtake older messages. If hold returns false, the
 // message was not delayed, and the caller must send it. A message in the store is older than p if its log sequence
 // number (LSN) is below tail.
-func (w *worker) hold(s *session, p *packet.Publish, f *sendOptions, tail uint64) bool {
+func (w *worker) hold(s lockedSession, p *packet.Publish, f *sendOptions, tail uint64) bool {
 	if f.qos > 0 && f.group != 0 { // another member of the group may have to take the message
 		return false
 	}
-	if s.held != nil && !w.canHold(s, p, f.qos) {
+	if s.held != nil && !w.canHold(s.session, p, f.qos) {
 		if f.bypass && f.qos == 0 && s.store.Tail() != 0 { // the message must not overtake the queue that it belongs in
-			w.lose(p, DropDiskFull)
+			s.lose(p, DropDiskFull)
 			return true
 		}
 		w.stopWaiting(s)
 	}
-	state := heldSession{s}
+	state := heldSession{s.session}
 	if f.qos > 0 && !f.bypass {
 		tail = 0
 	} else {
@@ -63,7 +63,7 @@ func (w *worker) hold(s *session, p *packet.Publish, f *sendOptions, tail uint64
 	if s.held == nil && !followsStore && !state.AwaitsStore() {
 		return false
 	}
-	if f.qos == 0 && !f.burst && w.isSlow(s, s.io.Queued()) { // the caller drops the message
+	if f.qos == 0 && !f.burst && w.isSlow(s.session, s.io.Queued()) { // the caller drops the message
 		return false
 	}
 	kept := w.keep(p, &f.copies)
@@ -92,7 +92,7 @@ func (w *worker) holdsTooMuch(s *session) bool {
 
 // stopWaiting sends the held messages early, because they exceed their limit. To keep the order as far as possible, it
 // first sends any older messages that the store has ready.
-func (w *worker) stopWaiting(s *session) {
+func (w *worker) stopWaiting(s lockedSession) {
 	s.held.StopWaitingForRetained()
 	if s.store != nil {
 		s.storeHasMore = true
@@ -104,29 +104,29 @@ func (w *worker) stopWaiting(s *session) {
 	if s.held == nil {
 		return
 	}
-	if reliable, _ := s.held.Reliable(); reliable > 0 || w.holdsTooMuch(s) {
+	if reliable, _ := s.held.Reliable(); reliable > 0 || w.holdsTooMuch(s.session) {
 		w.flushHeld(s)
 	}
 }
 
 // holdStored keeps the stored message d in order with the messages that are held back. It first sends the held messages
 // that are older than d. If d has to wait, it holds d back too and returns true. Otherwise the caller must send d.
-func (w *worker) holdStored(s *session, d *store.Delivery) bool {
+func (w *worker) holdStored(s lockedSession, d *store.Delivery) bool {
 	if h := s.held; h != nil {
 		h.Reach(d.LSN)
-		if w.holdsTooMuch(s) { // any other reason to wait stops pumpStore, and so limits the memory by itself
+		if w.holdsTooMuch(s.session) { // any other reason to wait stops pumpStore, and so limits the memory by itself
 			h.StopWaitingForRetained()
 		}
 		w.releaseHeld(s, false)
 	}
-	return s.ensureHeld().OfferStored(heldSession{s}, d, w.now)
+	return s.ensureHeld().OfferStored(heldSession{s.session}, d, w.now)
 }
 
 // releaseHeld sends the held messages that need not wait any longer. idle means that pumpStore has sent or held all
 // messages that it has fetched.
-func (w *worker) releaseHeld(s *session, idle bool) {
+func (w *worker) releaseHeld(s lockedSession, idle bool) {
 	h := s.held
-	state := heldSession{s}
+	state := heldSession{s.session}
 	if idle {
 		h.FinishSubscribe(state)
 	}
@@ -139,7 +139,7 @@ func (w *worker) releaseHeld(s *session, idle bool) {
 }
 
 // flushHeld sends all held messages now.
-func (w *worker) flushHeld(s *session) {
+func (w *worker) flushHeld(s lockedSession) {
 	for from := s.held.Oldest(); from != held.None; from = s.held.Oldest() {
 		w.sendHeld(s, from)
 	}
@@ -147,12 +147,12 @@ func (w *worker) flushHeld(s *session) {
 }
 
 // sendHeld sends the first held message of a source, unless it has expired or the client may no longer read it.
-func (w *worker) sendHeld(s *session, from held.Source) {
+func (w *worker) sendHeld(s lockedSession, from held.Source) {
 	if from == held.FromStored {
 		d := s.held.PopStored()
 		if _, expired := d.Msg.Left(w.now); expired { // [MQTT-3.3.2-5]
 			s.store.Ack(d.LSN)
-			w.lose(d.Msg, DropExpired)
+			s.lose(d.Msg, DropExpired)
 			return
 		}
 		w.sendStored(s, &d)
@@ -161,9 +161,9 @@ func (w *worker) sendHeld(s *session, from held.Source) {
 	d := s.held.PopDirect()
 	switch _, expired := d.Msg.Left(w.now); {
 	case !w.stillEntitled(s, d.Msg, d.Options.group):
-		w.lose(d.Msg, DropDenied)
+		s.lose(d.Msg, DropDenied)
 	case expired && d.Msg.At != w.now: // a message with an interval of 0 still goes to connected clients
-		w.lose(d.Msg, DropExpired)
+		s.lose(d.Msg, DropExpired)
 	default:
 		out := w.prepareWaiting(d.Msg)
 		w.sendOrQueue(s, &out, &d.Options)
@@ -172,16 +172,16 @@ func (w *worker) sendHeld(s *session, from held.Source) {
 
 // endHolding is called when the connection has ended. It drops the direct messages that have QoS 0 or are oversized.
 // The next connection gets the remaining messages first.
-func (w *worker) endHolding(s *session) {
+func (w *worker) endHolding(s lockedSession) {
 	if s.held == nil {
 		return
 	}
 	s.held.Disconnect(func(d held.Direct[sendOptions]) bool {
 		switch {
 		case d.QoS == 0:
-			w.lose(d.Msg, DropSlow)
+			s.lose(d.Msg, DropSlow)
 		case s.durable() && !w.opts.budget().CanStore(len(d.Msg.Bytes())): // see dropOversized
-			w.lose(d.Msg, DropTooLarge)
+			s.lose(d.Msg, DropTooLarge)
 		default:
 			return false
 		}

@@ -15,19 +15,19 @@ func (s *session) holdForRetained() mark {
 }
 
 // olderSent reports whether all messages that arrived before the given SUBSCRIBE have been sent. Some of them may still
-// be held back only because of an earlier SUBSCRIBE, so olderSent sends those messages first. The caller holds s.mu.
-func (w *worker) olderSent(s *session, subscribe mark) bool {
+// be held back only because of an earlier SUBSCRIBE, so olderSent sends those messages first.
+func (w *worker) olderSent(s lockedSession, subscribe mark) bool {
 	h := s.held
 	if h == nil || !h.WaitsForRetained() {
 		return true
 	}
 	if h.IsLater(subscribe) {
-		if !h.AdvanceTo(heldSession{s}, subscribe) {
+		if !h.AdvanceTo(heldSession{s.session}, subscribe) {
 			return false
 		}
 		w.releaseHeld(s, true)
 	}
-	return h.OlderSent(heldSession{s})
+	return h.OlderSent(heldSession{s.session})
 }
 
 // retainedSent releases the messages that were held during a SUBSCRIBE, unless more retained messages are due.

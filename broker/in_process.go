@@ -347,11 +347,11 @@ func (l *Subscription) handOn() {
 }
 
 // deliver queues a message for the subscription's callback. The caller holds the lock of the session.
-func (l *Subscription) deliver(w *worker, p *packet.Publish, f *sendOptions) {
-	if l.s.ended() {
+func (l *Subscription) deliver(w *worker, s lockedSession, p *packet.Publish, f *sendOptions) {
+	if s.ended() {
 		return
 	}
-	w.queue(l.s, p, f)
-	l.s.updateLoad()
+	w.queue(s, p, f)
+	s.updateLoad()
 	wake(l.queued)
 }

@@ -85,8 +85,8 @@ func (w *worker) largestSafePayload() int {
 }
 
 // dropOversized gives up the oversized messages of a durable session whose connection has ended. They would otherwise
-// hold the memory for as long as the client is away. The caller holds s.mu.
-func (w *worker) dropOversized(s *session) {
+// hold the memory for as long as the client is away.
+func (w *worker) dropOversized(s lockedSession) {
 	if !s.durable() || s.memory() <= budget.AlwaysStored {
 		return
 	}

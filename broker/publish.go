@@ -119,11 +119,11 @@ func (w *worker) handlingOf(in *incoming, p *packet.Publish, v sess.Verdict, acc
 }
 
 // answerUndistributed answers a PUBLISH whose handling is not handleNormally. rule is the access rule that has decided.
-func (c *conn) answerUndistributed(w *worker, in *incoming, p *packet.Publish, v sess.Verdict, handling publishHandling, rule string) error {
+func (c *conn) answerUndistributed(w *worker, in *incoming, p *packet.Publish, v sess.Verdict, how publishHandling, rule string) error {
 	if err := c.endRunBefore(w, p, v); err != nil {
 		return err
 	}
-	switch handling {
+	switch how {
 	case handleDuplicate: // [MQTT-4.3.3-10]
 		if tok, pending := c.s.in.PendingCommit(p.ID); pending {
 			c.s.in.WaitForCommit(v.Ack, p.ID, tok)

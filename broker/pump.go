@@ -10,8 +10,8 @@ import (
 
 // pump sends the session's waiting messages until its window is full. Unacknowledged messages of an earlier connection
 // go first, then the queue in memory, and then the queue in the store.
-func (w *worker) pump(s *session) {
-	s.mu.Lock()
+func (w *worker) pump(to *session) {
+	s := w.lock(to)
 	if s.connection() != nil {
 		w.pumpWindow(s)
 		if s.store != nil {
@@ -26,32 +26,31 @@ func (w *worker) pump(s *session) {
 				w.b.handovers.roomFreed()
 			}
 		}
-		w.afterPump(s)
+		w.afterPump(s.session)
 	}
 	w.unlock(s)
 }
 
-// pumpWindow resends unacknowledged messages, and then sends the messages that are queued in memory. The caller holds
-// s.mu.
-func (w *worker) pumpWindow(s *session) {
+// pumpWindow resends unacknowledged messages, and then sends the messages that are queued in memory.
+func (w *worker) pumpWindow(s lockedSession) {
 	for {
 		id, x, ok := s.out.Send.Next()
 		if !ok {
 			if s.countedMessages != 0 {
-				w.b.memoryQueues.update(s)
+				w.b.memoryQueues.update(s.session)
 			}
 			return
 		}
 		_, expired := x.Msg.Left(w.now)
 		switch again := x.Flags&qos.Resend != 0; {
 		case !again && !w.stillEntitled(s, x.Msg, x.Group):
-			w.deny(s, id, &x)
+			s.deny(id, &x)
 		case again && !w.mayResend(s, x.Msg, x.Group):
 			w.withhold(s, id, &x)
 		case expired && !again: // [MQTT-3.3.2-5]; a message that was sent before must be sent again, [MQTT-4.3.3-7]
-			w.drop(s, id, &x, DropExpired)
+			s.drop(id, &x, DropExpired)
 		case x.State == qos.Held: // the store has to record the packet identifier first
-			w.recordPublish(s, id, x.LSN)
+			w.recordPublish(s.session, id, x.LSN)
 		default:
 			w.sendSlot(s, &x, id)
 		}
@@ -59,29 +58,29 @@ func (w *worker) pumpWindow(s *session) {
 }
 
 // stillEntitled reports whether the client may get a message that has waited. group is the tag of its shared
-// subscription, or 0. The caller holds s.mu.
-func (w *worker) stillEntitled(s *session, m *packet.Publish, group uint32) bool {
+// subscription, or 0.
+func (w *worker) stillEntitled(s lockedSession, m *packet.Publish, group uint32) bool {
 	switch {
-	case !w.mayReadLocked(s, m.Topic(), w.readCheckFor(m.Topic())):
+	case !w.mayReadLocked(s.session, m.Topic(), w.readCheckFor(m.Topic())):
 		return false
 	case !s.recheckFilters:
 		return true
 	case group > maxOldTag:
-		return w.isMember(s, group)
+		return s.isMember(group)
 	}
-	return w.matchesSubscription(s, m)
+	return s.matchesSubscription(m)
 }
 
 // deny removes a message that the client may not read. A message of a shared subscription goes to another member when
-// the session is unlocked, and any other message is dropped. The caller holds s.mu.
-func (w *worker) deny(s *session, id uint16, x *qos.Slot) {
+// the session is unlocked, and any other message is dropped.
+func (s lockedSession) deny(id uint16, x *qos.Slot) {
 	if x.Flags&qos.Shared == 0 {
-		w.drop(s, id, x, DropDenied)
+		s.drop(id, x, DropDenied)
 		return
 	}
 	s.out.Send.Drop(id)
-	w.declined = append(w.declined, deliveryOf(x))
-	w.unsettled = true
+	s.notes.declined = append(s.notes.declined, deliveryOf(x))
+	s.notes.unsettled = true
 }
 
 // deliveryOf converts a slot to a store.Delivery. The LSN is noLSN if the message did not come from the store.
@@ -95,26 +94,25 @@ func deliveryOf(x *qos.Slot) store.Delivery {
 
 const noLSN = math.MaxUint64
 
-// sendSlot sends a message that has waited. id is 0 at QoS 0. The caller holds s.mu.
-func (w *worker) sendSlot(s *session, x *qos.Slot, id uint16) {
+// sendSlot sends a message that has waited. id is 0 at QoS 0.
+func (w *worker) sendSlot(s lockedSession, x *qos.Slot, id uint16) {
 	out := w.prepareWaiting(x.Msg)
 	if x.Flags&(qos.Resend|qos.Retain) == 0 {
 		w.counts.Delayed(x.Msg, s.since, w.nowNano)
 	}
 	f := sendOptions{qos: x.QoS, flags: x.Flags, id: id, subID: x.SubID, subIDs: x.SubIDs, copies: copies{kept: x.Msg}, burst: true}
 	if s.stamps && x.QoS > 0 && x.Flags&qos.Durable != 0 {
-		w.sendStamp(s, x)
+		w.sendStamp(s.session, x)
 	}
 	if x.QoS == 0 {
 		w.sendOrQueue(s, &out, &f)
-	} else if !w.send(s, &out, &f) {
-		w.drop(s, id, x, DropTooLarge) // [MQTT-3.1.2-25]
+	} else if !w.send(s.session, &out, &f) {
+		s.drop(id, x, DropTooLarge) // [MQTT-3.1.2-25]
 	}
 }
 
-// pumpStore takes messages from the store and sends them, as many as the window and the socket have room for. The
-// caller holds s.mu.
-func (w *worker) pumpStore(s *session) {
+// pumpStore takes messages from the store and sends them, as many as the window and the socket have room for.
+func (w *worker) pumpStore(s lockedSession) {
 	if s.storeReady.Swap(false) {
 		s.storeHasMore = true
 	}
@@ -166,8 +164,8 @@ func (s *session) awaitSocket() {
 // need stable identifiers, and also send messages to which the store has assigned none.
 func (s *session) keepsIDs() bool { return s.durable() && !s.forward }
 
-// sendStored sends a message from the store. The caller holds s.mu.
-func (w *worker) sendStored(s *session, d *store.Delivery) {
+// sendStored sends a message from the store.
+func (w *worker) sendStored(s lockedSession, d *store.Delivery) {
 	if d.QoS == 0 && s.forward { // it keeps the message until its worker has passed it on
 		d.QoS = 1
 	}
@@ -179,7 +177,7 @@ func (w *worker) sendStored(s *session, d *store.Delivery) {
 	}
 	switch {
 	case !w.stillEntitled(s, d.Msg, d.Group):
-		w.deny(s, 0, &x)
+		s.deny(0, &x)
 		return
 	case d.QoS == 0:
 		s.store.Ack(d.LSN)
@@ -193,7 +191,7 @@ func (w *worker) sendStored(s *session, d *store.Delivery) {
 	switch id := s.out.Send.Send(x); {
 	case id == 0: // the window has no room for it, or still has its identifier; it will be the next to be sent
 	case d.QoS == 2:
-		w.recordPublish(s, id, d.LSN)
+		w.recordPublish(s.session, id, d.LSN)
 		w.pumpWindow(s)
 	case behind: // pumpWindow sends it after the older message with QoS 2
 		s.out.Send.Hold(id, qos.Held)

@@ -32,8 +32,7 @@ type GrantKeeper interface {
 
 // localReader takes the messages of a session within the process: a Subscription or a forwardReader.
 type localReader interface {
-	// deliver is called with the lock of the session.
-	deliver(w *worker, p *packet.Publish, f *sendOptions)
+	deliver(w *worker, s lockedSession, p *packet.Publish, f *sendOptions)
 }
 
 // readPermission remembers which topics the client of a session may read.

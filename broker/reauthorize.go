@@ -219,9 +219,8 @@ func (c *conn) retryReauthorization(again func()) {
 	calls.reauthorization = time.AfterFunc(reauthorizePause, again)
 }
 
-// matchesSubscription reports whether a queued message still matches a subscription of the session. The caller holds
-// s.mu.
-func (w *worker) matchesSubscription(s *session, m *packet.Publish) bool {
+// matchesSubscription reports whether a queued message still matches a subscription of the session.
+func (s lockedSession) matchesSubscription(m *packet.Publish) bool {
 	name := string(m.Topic())
 	subs := s.subs.All()
 	if len(subs) <= sess.IndexedFrom {
@@ -232,33 +231,33 @@ func (w *worker) matchesSubscription(s *session, m *packet.Publish) bool {
 		}
 		return false
 	}
-	if w.waitingFilters == nil {
-		w.waitingFilters = new(topic.Tree[struct{}])
-		w.unsettled = true
+	if s.notes.filters == nil {
+		s.notes.filters = new(topic.Tree[struct{}])
+		s.notes.unsettled = true
 		for i := range subs {
 			if f, err := topic.ParseFilter(subs[i].Filter()); err == nil {
-				w.waitingFilters.Set(f.Filter, struct{}{})
+				s.notes.filters.Set(f.Filter, struct{}{})
 			}
 		}
 	}
-	for range w.waitingFilters.Matching(name) {
+	for range s.notes.filters.Matching(name) {
 		return true
 	}
 	return false
 }
 
-// isMember reports whether the session still belongs to the shared subscription with this tag. The caller holds s.mu.
-func (w *worker) isMember(s *session, group uint32) bool {
-	if w.waitingGroups == nil {
-		w.waitingGroups = map[uint32]bool{}
-		w.unsettled = true
+// isMember reports whether the session still belongs to the shared subscription with this tag.
+func (s lockedSession) isMember(group uint32) bool {
+	if s.notes.groups == nil {
+		s.notes.groups = map[uint32]bool{}
+		s.notes.unsettled = true
 		for _, x := range s.subs.All() {
 			if f, err := topic.ParseFilter(x.Filter()); err == nil && f.Shared() {
-				w.waitingGroups[route.Tag(f)] = true
+				s.notes.groups[route.Tag(f)] = true
 			}
 		}
 	}
-	return w.waitingGroups[group]
+	return s.notes.groups[group]
 }
 
 // rechecksFilters returns s.recheckFilters. The caller must not hold s.mu.

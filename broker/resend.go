@@ -10,13 +10,12 @@ import (
 )
 
 // mayResend reports whether the client may still read a message that it did not acknowledge on an earlier connection.
-// The caller holds s.mu.
 //
 // A message may no longer match any subscription for two reasons. Either the access rules have suspended the
 // subscription, or the client has unsubscribed. In the second case the delivery must be completed [MQTT-3.10.4-3], so
 // the Authorizer has to decide. mayResend asks a ReadFilter directly; authorizeResends asks any other Authorizer in
 // advance.
-func (w *worker) mayResend(s *session, m *packet.Publish, group uint32) bool {
+func (w *worker) mayResend(s lockedSession, m *packet.Publish, group uint32) bool {
 	if w.stillEntitled(s, m, group) {
 		return true
 	}
@@ -41,13 +40,13 @@ func (c *conn) authorizeResends(w *worker, s *session, done func()) error {
 		return nil
 	}
 	resends := map[string]bool{}
-	s.mu.Lock()
+	locked := w.lock(s)
 	for _, x := range s.out.Send.Unacked {
-		if x.Msg != nil && (x.Group != 0 || !w.matchesSubscription(s, x.Msg)) {
+		if x.Msg != nil && (x.Group != 0 || !locked.matchesSubscription(x.Msg)) {
 			resends[string(x.Msg.Topic())] = false
 		}
 	}
-	w.unlock(s)
+	w.unlock(locked)
 	for _, name := range slices.Sorted(maps.Keys(resends)) {
 		if s.matchesSuspended(name) {
 			continue
@@ -62,25 +61,25 @@ func (c *conn) authorizeResends(w *worker, s *session, done func()) error {
 	return nil
 }
 
-// withhold gives up an unacknowledged message that the client may no longer read. The caller holds s.mu.
+// withhold gives up an unacknowledged message that the client may no longer read.
 //
 // At QoS 2 the client may already have the message, and would mistake the next message with that identifier for a
 // duplicate. So the client still gets the PUBREL, and the message does not go to another member of its group
 // [MQTT-4.8.2-4].
-func (w *worker) withhold(s *session, id uint16, x *qos.Slot) {
+func (w *worker) withhold(s lockedSession, id uint16, x *qos.Slot) {
 	if x.QoS < 2 {
-		w.deny(s, id, x)
+		s.deny(id, x)
 		return
 	}
-	w.lose(x.Msg, DropDenied)
+	s.lose(x.Msg, DropDenied)
 	s.out.Send.Record(id, false)
 	stored := s.store != nil && x.Flags&qos.Durable != 0
-	recorded := !stored || w.recordPubrec(s, id)
+	recorded := !stored || w.recordPubrec(s.session, id)
 	if !recorded {
 		s.out.Send.Hold(id, qos.Recorded)
 		return
 	}
-	w.sendPubrel(s, id)
+	w.sendPubrel(s.session, id)
 }
 
 // sendPubrel sends a PUBREL to a connected client, from any goroutine. The caller holds s.mu.
@@ -93,15 +92,15 @@ func (w *worker) sendPubrel(s *session, id uint16) {
 	w.counts.Out[packet.PUBREL]++
 }
 
-// giveUp drops the selected messages from the memory of a session without a connection. The caller holds s.mu.
-func (w *worker) giveUp(s *session, why DropReason, selects func(*qos.Slot) bool) {
+// giveUp drops the selected messages from the memory of a session without a connection.
+func (w *worker) giveUp(s lockedSession, why DropReason, selects func(*qos.Slot) bool) {
 	isLost := func(x *qos.Slot) bool { return x.Msg != nil && selects(x) }
 	var released []uint16
 	for id, x := range s.out.Send.Unacked {
 		if !isLost(x) {
 			continue
 		}
-		w.lose(x.Msg, why)
+		s.lose(x.Msg, why)
 		if id != 0 && x.QoS == 2 { // the client may have it, and needs a PUBREL before the identifier is used again
 			released = append(released, id)
 		}
@@ -110,5 +109,5 @@ func (w *worker) giveUp(s *session, why DropReason, selects func(*qos.Slot) bool
 		s.out.Send.Record(id, false)
 	}
 	s.out.Send.DropFunc(isLost)
-	w.b.memoryQueues.update(s)
+	w.b.memoryQueues.update(s.session)
 }

@@ -80,7 +80,8 @@ func TestEachFilterIsAskedAboutOnce(t *testing.T) {
 func TestUnavailableIsNoAnswer(t *testing.T) {
 	eachSiteWithService(t, func(t *testing.T, x *site, service *forgetfulService) {
 		service.down.Store(true)
-		for _, p := range []packet.Packet{message("t", "x", 1, 1), &packet.Subscribe{ID: 1, Filters: []packet.Subscription{{Filter: "t"}}}} {
+		subscribe := &packet.Subscribe{ID: 1, Filters: []packet.Subscription{{Filter: "t"}}}
+		for _, p := range []packet.Packet{message("t", "x", 1, 1), subscribe} {
 			device := x.connect(0, durable("device"))
 			device.send(p)
 			if d := expect[*packet.Disconnect](device); d.Code != packet.ServerBusy || d.ReasonString != textUnavailable {

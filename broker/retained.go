@@ -223,14 +223,14 @@ func (b *Broker) fetchRetained(j *retainedJob) {
 }
 
 // hasRetainedRoom reports whether the client can take a retained message with this QoS now. If not, the connection will
-// be woken when it can. The caller holds s.mu.
-func (w *worker) hasRetainedRoom(s *session, j *retainedJob, q packet.QoS, size int) bool {
+// be woken when it can.
+func (w *worker) hasRetainedRoom(s lockedSession, j *retainedJob, q packet.QoS, size int) bool {
 	send := &s.out.Send
 	switch {
 	case s.io.Queued() > burstRoom:
 		s.io.NotifyDrained()
 		return false
-	case w.opts.metered && w.overQuota(s), !w.olderSent(s, j.since):
+	case w.opts.metered && w.overQuota(s.session), !w.olderSent(s, j.since):
 		return false
 	case q == 0:
 		// While new messages wait for the retained ones, olderSent is enough for a subscription that queues nothing.
@@ -263,15 +263,14 @@ func (w *worker) hasRetainedRoom(s *session, j *retainedJob, q packet.QoS, size 
 // An outdated retained message cannot arrive after a newer message on the topic. That is because new messages are
 // retained before they are delivered, and sendRetained reads the message under the lock of the session or its queue.
 func (c *conn) sendRetained(w *worker, j *retainedJob, name string) bool {
-	s := c.s
-	s.mu.Lock()
-	m, queued := w.retainedFor(s, j, name)
-	if m == nil || !w.mayReadLocked(s, m.Topic(), w.readCheckFor(m.Topic())) {
-		s.mu.Unlock()
+	s := w.lock(c.s)
+	m, queued := w.retainedFor(s.session, j, name)
+	if m == nil || !w.mayReadLocked(s.session, m.Topic(), w.readCheckFor(m.Topic())) {
+		w.unlock(s)
 		return true
 	}
 	if _, expired := m.Left(w.now); expired { // [MQTT-3.3.2-5]
-		s.mu.Unlock()
+		w.unlock(s)
 		c.b.store.ExpireRetained(m)
 		return true
 	}

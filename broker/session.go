@@ -291,22 +291,22 @@ func (b *Broker) discardSession(w *worker, s *session, c store.Completer) (done 
 			x.step(w)
 		}
 	}
-	s.mu.Lock()
+	locked := w.lock(s)
 	if s.liveState != nil {
 		for _, x := range s.out.Send.Unacked {
 			if m := messageOf(x); m != nil {
-				w.lose(m, DropSessionEnded)
+				locked.lose(m, DropSessionEnded)
 			}
 		}
 		for _, m := range s.held.Messages() {
-			w.lose(m, DropSessionEnded)
+			locked.lose(m, DropSessionEnded)
 		}
 		s.out = sess.Out{}
 		s.held = nil
 		s.suspended = nil
 		b.memoryQueues.update(s)
 	}
-	w.unlock(s)
+	w.unlock(locked)
 	switch {
 	case s.store == nil:
 		done = true

@@ -121,8 +121,7 @@ func (w *worker) groupLags(s *session) bool {
 // trimToShare shortens the queue of a slow client to its share of the memory, unless publishers wait for the client.
 // excess is the memory by which all slow clients together exceed their limit.
 func (w *worker) trimToShare(x *slowClient, excess int64) (freed int64) {
-	s := x.s
-	s.mu.Lock()
+	s := w.lock(x.s)
 	defer w.unlock(s)
 	if s.liveState == nil || s.slow != x {
 		return 0
@@ -130,8 +129,8 @@ func (w *worker) trimToShare(x *slowClient, excess int64) (freed int64) {
 	before := s.memory()
 	for s.limitedToShare(w.opts) && w.mustShrink(x, freed < excess) {
 		lost, _ := s.out.Send.DropOldest()
-		w.drop(s, 0, &lost, s.fullReason())
-		w.b.memoryQueues.update(s)
+		s.drop(0, &lost, s.fullReason())
+		w.b.memoryQueues.update(s.session)
 		freed = before - s.memory()
 	}
 	return freed

@@ -79,15 +79,15 @@ func (c *conn) reloadMessages(w *worker, s *session) error {
 	if r.err != nil {
 		return c.refuseConnectFor(w, packet.ServerUnavailable, "the session cannot be resumed", "resume session: "+r.err.Error())
 	}
-	s.mu.Lock()
-	defer w.unlock(s)
+	locked := w.lock(s)
+	defer w.unlock(locked)
 	for id, x := range s.out.Send.Unacked {
 		if m := r.messages[x.LSN]; x.Unloaded && m != nil {
 			s.out.Send.SetMessage(id, x, m)
 			x.Unloaded = false
 		}
 	}
-	w.giveUp(s, DropUnreadable, func(x *qos.Slot) bool { return x.Unloaded })
+	w.giveUp(locked, DropUnreadable, func(x *qos.Slot) bool { return x.Unloaded })
 	return nil
 }
 

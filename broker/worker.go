@@ -8,7 +8,6 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/transport"
 	"github.com/myelin-mqtt/myelin/packet"
-	"github.com/myelin-mqtt/myelin/topic"
 )
 
 // worker holds the scratch memory and the route cache of an event loop. Other goroutines of the broker borrow a worker
@@ -41,20 +40,15 @@ type worker struct {
 	answers  []byte // flush appends them to the client's out-queue
 	batch
 
-	// These fields are valid while the lock of one session is held; see unlock.
-	unsettled      bool // afterUnlock has work
-	lost           []lostMessage
-	declined       []store.Delivery      // see deny
-	waitingFilters *topic.Tree[struct{}] // see matchesSubscription
-	waitingGroups  map[uint32]bool       // see isMember
-
-	// These buffers each save a function an allocation.
+	// These buffers save allocations. Only the named function fills a buffer, and passes it to the functions that need
+	// it.
 	pub        packet.Publish          // see onPublish
 	newEnc     packet.Encoder          // see prepare
 	waitingEnc packet.Encoder          // see prepareWaiting
 	fills      []store.Fill            // see measureQueues
 	chosen     recipients              // see findTargets
 	stamp      []byte                  // see stampOf
+	lockNotes  lockNotes               // see lock
 	question   AccessRequest           // see authorize
 	head       []byte                  // see send
 	id         [1]uint32               // see encodeHead
