@@ -156,3 +156,59 @@ func BenchmarkMessageRules(b *testing.B) {
 	slices.Sort(ratios)
 	b.ReportMetric(ratios[len(ratios)/2], "ratio")
 }
+
+func TestMessageRulesHoldForStoredMessagesAndWills(t *testing.T) {
+	t.Parallel()
+	for name, end := range map[string]func(*site, *peer){
+		"drop":    (*site).drop,
+		"restart": func(x *site, _ *peer) { x.restart() },
+		"failure": func(x *site, p *peer) {
+			if len(x.nodes) > 1 {
+				x.networks[0].Cut(true)
+				time.Sleep(time.Minute)
+				x.networks[0].Cut(false)
+			}
+			x.drop(p)
+		},
+	} {
+		for _, delay := range []uint32{0, 20} {
+			t.Run(fmt.Sprint(name, delay), func(t *testing.T) {
+				eachSite(t, []int{1, 3}, func(t *testing.T, x *site) { checkStoredMessageRules(t, x, delay, end) })
+			})
+		}
+	}
+}
+
+// checkStoredMessageRules lets two clients publish a message and lose their connections. Without a will delay, their
+// sessions are not durable.
+func checkStoredMessageRules(t *testing.T, x *site, delay uint32, end func(*site, *peer)) {
+	x.o = withMessageRules(x.o)
+	x.start()
+	absent := packet.Connect{ClientID: "s", SessionExpiry: 3600}
+	s := x.connect(1, absent)
+	s.subscribe("#", 1)
+	x.drop(s)
+	for _, id := range []string{"commands", "sensors"} {
+		m := withForgedStamp(id + "/will")
+		m.Retain = true
+		will := &packet.Will{Message: m, Delay: delay}
+		p := x.connect(0, packet.Connect{ClientID: id, Username: "ann", HasUsername: true, SessionExpiry: 10 * delay, Will: will})
+		m.Topic = id + "/sent"
+		p.publish(m)
+		end(x, p)
+		time.Sleep(time.Minute)
+	}
+	x.restart()
+	late := x.connect(2, packet.Connect{ClientID: "late"})
+	late.subscribe("#", 1)
+	for _, p := range []*peer{late, x.connect(2, absent)} {
+		for range 2 { // the commands have expired
+			m := expect[*packet.Publish](p)
+			const want = "[{myelin-time 1} {myelin-user ann} {myelin-client sensors} {myelin-received "
+			if !strings.HasPrefix(fmt.Sprint(m.Message().User), want) {
+				t.Errorf("got %v, want the stamp of the client sensors", m)
+			}
+		}
+		p.quiet()
+	}
+}

@@ -13,6 +13,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strconv"
@@ -348,7 +349,7 @@ type StoredSession struct {
 // origin is taken from the will, because a session that ends with its connection stores no Connection.
 func (s *StoredSession) WillConnection() Connection {
 	c := s.Connection
-	c.Username = s.User
+	c.Username = cmp.Or(c.Username, s.User) // without authentication, a session has no owner
 	c.Address = s.Will.Address
 	c.Listener = s.Will.Listener
 	c.Granted = s.Will.Granted
