@@ -175,6 +175,7 @@ func (c *conn) reauthorize(w *worker) {
 		return
 	}
 	c.updateReadPermission(w)
+	c.recheckQueue(w)
 	again := func() { c.signal(sigReauthorize) } // from the beginning, when the Authorizer has an answer
 	if w.revalidationWork > maxReauthorizeWork {
 		again()
@@ -206,6 +207,18 @@ func (c *conn) reauthorize(w *worker) {
 	if c.s.member {
 		c.b.joinedGroups(c.s)
 	}
+}
+
+// recheckQueue makes the waiting messages need a subscription, as after a reconnect. If the client has unsubscribed, no
+// subscription is left whose suspension would stop a message that is now forbidden.
+func (c *conn) recheckQueue(w *worker) {
+	if c.isForward() {
+		return
+	}
+	c.s.mu.Lock()
+	defer c.s.mu.Unlock()
+	c.s.recheckFilters = true
+	w.afterPump(c.s)
 }
 
 // reauthorizePause is how long a connected client's subscriptions stay as they are after the decision Unavailable.
