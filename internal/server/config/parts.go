@@ -53,8 +53,9 @@ func Of[T any](c Config) (section T) {
 	return section
 }
 
-// Lists returns the List sections of all parts.
-func (c Config) Lists() (all []List) {
+// Lists returns the List sections of the broker and of all parts.
+func (c Config) Lists() []List {
+	all := []List{messagesList()}
 	for _, p := range c.Source.Parts {
 		all = append(all, p.Lists...)
 	}

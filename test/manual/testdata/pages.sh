@@ -199,3 +199,10 @@ page_wire() {
 	observe ctl tap --pcapng >home.pcapng
 	ssh() { cat home.pcapng; }
 }
+
+page_messages() {
+	first_broker
+	after() {
+		[ "$1 $2" != "ctl sub" ] || "$PROGRAM" "$@" -W 30 | grep -E '^21.5 myelin-user:hall myelin-client:hall-1 myelin-received:[0-9]{13}$'
+	}
+}
