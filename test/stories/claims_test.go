@@ -227,6 +227,7 @@ func (m *model) subscribe(s *session, filter string, o packet.SubOptions) {
 	}
 	if fetches {
 		sub.fetching = time.Now()
+		sub.fetchQoS = o.QoS()
 		m.fetch(s, filter, false)
 	}
 }
@@ -244,10 +245,14 @@ func (m *model) fetch(s *session, filter string, optional bool) {
 
 func (m *model) offer(s *session, filter string, x *message, optional bool) {
 	if x.name != "empty" { // [MQTT-3.3.1-7]
-		m.add(&claim{
+		c := &claim{
 			message: x, session: s, retained: true, filters: []string{filter}, levels: []packet.QoS{min(x.qos, s.subs[filter].QoS())},
 			flagged: true, optional: optional || !m.mayRead(s, x.topic),
-		})
+		}
+		if sub := s.subs[filter]; !sub.fetching.IsZero() {
+			c.allow(sub.fetchQoS)
+		}
+		m.add(c)
 	}
 }
 

@@ -292,6 +292,8 @@ func (m *model) receive(e event) {
 			break
 		} else if best == nil || (best.optional && (!c.optional || best.levelsFor(s)[0] != p.QoS())) || (best.reflagged && c.retained) {
 			best = c
+		} else if c.retained && !best.retained && m.mayBeLost(best) {
+			best = m.liveOrRetained(best, c)
 		} else if len(p.Payload()) == 0 && m.isLikelier(c, best, p.QoS()) {
 			best = c
 		}
@@ -311,6 +313,16 @@ func (m *model) receive(e event) {
 	if s.link != l {
 		m.interruptClaim(best)
 	}
+}
+
+// liveOrRetained chooses between two copies of a message that look the same because of Retain As Published. A drop was
+// counted that may be the live copy. If that remains in doubt, the second copy need not come.
+func (m *model) liveOrRetained(live, retained *claim) *claim {
+	if live.overtaken != "" || (live.surelyLost && m.shape != inCluster) { // a cluster may count what it has sent
+		return retained
+	}
+	retained.optional = true
+	return live
 }
 
 // isLikelier reports whether an empty message with this QoS is rather that of c than that of an older claim.

@@ -72,7 +72,8 @@ type session struct {
 
 type subscription struct {
 	packet.SubOptions
-	fetching time.Time // the last step at which retained messages were on their way to it
+	fetching time.Time  // the last step at which retained messages were on their way to it
+	fetchQoS packet.QoS // of the last SUBSCRIBE that has asked for them
 }
 
 // group is a shared subscription.
