@@ -48,6 +48,9 @@ const myelin, mosquitto = "Myelin", "Mosquitto"
 
 // runs reports whether the broker takes part in a load.
 func (b Broker) runs(l Load) bool {
+	if l.Loops > 0 {
+		return b.Role == Product || b.Role == Earlier || b.Name == flashMQ || b.Name == mosquitto
+	}
 	plain := l.Users == 0 && l.FarEnd == ""
 	if !plain && b.Name != myelin && b.Name != mosquitto && !(l.Rules && b.Name == flashMQ) {
 		return false
@@ -62,6 +65,8 @@ type Setup struct {
 	// Keep: sessions and their messages have to outlive the process, as far as the broker can do that. Queues have no
 	// limits.
 	Keep bool
+	// Loops is the number of event loops or threads, if the broker can have several. 0 means 1.
+	Loops int
 	// Users is the number of users. With any, clients need a password.
 	Users int
 	// Rules, History and Init are those of the Load.
@@ -135,7 +140,7 @@ func EarlierMyelin(path, commit string) Broker {
 	return b
 }
 
-// FlashMQ returns the broker at path, with one thread, without Nagle's algorithm, and with queues that drop nothing. It
+// FlashMQ returns the broker at path, without Nagle's algorithm and with queues that drop nothing. It
 // saves its state as by default: every hour, and when it stops.
 func FlashMQ(path string) Broker {
 	return Broker{
@@ -144,7 +149,7 @@ func FlashMQ(path string) Broker {
 		Path:    path,
 		Command: func(s Setup) ([]string, error) {
 			lines := []string{
-				"thread_count 1",
+				fmt.Sprint("thread_count ", max(s.Loops, 1)),
 				"log_level warning",
 				"max_qos_msg_pending_per_client 65535",
 				"max_qos_bytes_pending_per_client 1073741824",

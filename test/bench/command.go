@@ -52,7 +52,7 @@ func parse(args []string, errs io.Writer) (o options, err error) {
 	f.StringVar(&o.myelin, "myelin", filepath.Join("bin", "myelin"), "`path` of Myelin")
 	f.StringVar(&o.earlier, "earlier", "d4ae2cf1", "the `commit` of the earlier Myelin")
 	f.StringVar(&o.flashMQ, "flashmq", os.Getenv("FLASHMQ"), "`path` of FlashMQ (default: the variable FLASHMQ)")
-	f.StringVar(&o.mosquitto, "mosquitto", "", "`path` of Mosquitto (default: where it is installed)")
+	f.StringVar(&o.mosquitto, "mosquitto", os.Getenv("MOSQUITTO"), "`path` of Mosquitto (default: the variable MOSQUITTO, or PATH)")
 	f.StringVar(&o.clusters, "clusters", "", "compare clusters instead: a `list` of numbers of nodes, and nats")
 	if err := f.Parse(args); err != nil {
 		return o, err
@@ -101,7 +101,7 @@ func Command(ctx context.Context, args []string, out, errs io.Writer) error {
 	loads := o.loads()
 	if o.list {
 		for _, l := range loads {
-			fmt.Fprintf(out, "%-15s %s\n", l.Name, l.Title)
+			fmt.Fprintf(out, "%-18s %s\n", l.Name, l.Title)
 		}
 		return nil
 	}
@@ -120,7 +120,11 @@ func Command(ctx context.Context, args []string, out, errs io.Writer) error {
 	if r.Brokers, err = find(ctx, o, dir, &r.Env); err != nil {
 		return err
 	}
-	core, err := prepare(loads, &r.Env)
+	cores, err := Cores()
+	if err != nil {
+		return err
+	}
+	core, err := prepare(loads, cores, &r.Env)
 	if err != nil {
 		return err
 	}
@@ -129,7 +133,7 @@ func Command(ctx context.Context, args []string, out, errs io.Writer) error {
 	}
 	measure := time.Duration(o.seconds * float64(time.Second))
 	r.Results = Run(ctx, Plan{
-		Loads: loads, Brokers: r.Brokers, Rounds: o.rounds, Core: core, Dir: o.dir,
+		Loads: loads, Brokers: r.Brokers, Rounds: o.rounds, Core: core, Cores: cores, Dir: o.dir,
 		Timing: Timing{
 			Warm: measure / 3, Measure: measure, Stall: 10 * time.Second, Settle: 6 * time.Second, Limit: 15*time.Minute + measure,
 		},
@@ -167,7 +171,7 @@ func describe(o options, args []string) Env {
 }
 
 // prepare gives the generator and the brokers a core each if there are two, and raises the limit of open files.
-func prepare(loads []Load, env *Env) (core int, err error) {
+func prepare(loads []Load, cores []int, env *Env) (core int, err error) {
 	files, err := RaiseFiles()
 	if err != nil {
 		return 0, err
@@ -176,10 +180,6 @@ func prepare(loads []Load, env *Env) (core int, err error) {
 		if need := uint64(l.Connections() + 100); need > files {
 			return 0, fmt.Errorf("load %s needs %d open files and %d are allowed", l.Name, need, files)
 		}
-	}
-	cores, err := Cores()
-	if err != nil {
-		return 0, err
 	}
 	// The generator makes next to no garbage, and what it makes should not cost time while it measures; but the
 	// clients of a million subscriptions are large.

@@ -25,6 +25,11 @@ type Load struct {
 	Init    bool // Myelin has the generated configuration
 	Keep    bool // sessions have to outlive the broker's process, as far as it can do that
 
+	// Loops is the number of Myelin's event loops and of FlashMQ's threads. The brokers then share all cores with the
+	// generator. 0 means one loop on a core of its own.
+	Loops int
+	cores []int // the cores that they share
+
 	FarEnd   string // the name of the broker that this one has a bridge to
 	bridgeTo string // its address
 	receives bool   // this is that broker
@@ -36,6 +41,8 @@ type Load struct {
 	Long  bool // it is not part of the main run
 	Alone bool // only Myelin runs it
 	Once  bool // it has one round
+
+	EveryRound bool // no broker skips a round, because their results are close
 }
 
 // Figure is one of the quantities that a load gives.
@@ -78,7 +85,7 @@ func Loads() []Load {
 		withInit(),
 		recorded(),
 		quiet(),
-	}, historyLoads(), long, userLoads())
+	}, historyLoads(), loopLoads(), long, userLoads())
 }
 
 // pairs returns the plan of 100 publishers with a subscriber each.

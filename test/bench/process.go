@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -58,7 +59,7 @@ func launch(ctx context.Context, b Broker, l Load, core int, root string) (_ *pr
 	}()
 	p.setup = Setup{
 		Dir: dir, Keep: l.Keep, Users: l.Users, Rules: l.Rules, History: l.History, Init: l.Init,
-		BridgeTo: l.bridgeTo, FarEnd: l.receives,
+		BridgeTo: l.bridgeTo, FarEnd: l.receives, Loops: l.Loops,
 	}
 	addr, err := port.Free()
 	if err != nil {
@@ -72,7 +73,11 @@ func launch(ctx context.Context, b Broker, l Load, core int, root string) (_ *pr
 	if p.argv, err = b.Command(p.setup); err != nil {
 		return nil, err
 	}
-	p.argv = onCore(core, p.argv)
+	if len(l.cores) > 0 {
+		p.argv = onCores(l.cores, p.argv)
+	} else {
+		p.argv = onCore(core, p.argv)
+	}
 	return p, p.start(ctx, startWithin)
 }
 
@@ -81,7 +86,16 @@ func onCore(core int, argv []string) []string {
 	if core < 0 {
 		return argv
 	}
-	return append([]string{"taskset", "-c", strconv.Itoa(core)}, argv...)
+	return onCores([]int{core}, argv)
+}
+
+// onCores returns a command that runs argv on the given cores. Without it, a program inherits the generator's core.
+func onCores(cores []int, argv []string) []string {
+	var list []string
+	for _, core := range cores {
+		list = append(list, strconv.Itoa(core))
+	}
+	return append([]string{"taskset", "-c", strings.Join(list, ",")}, argv...)
 }
 
 // start starts the program and waits until it listens.
@@ -95,7 +109,7 @@ func (p *process) start(ctx context.Context, within time.Duration) error {
 	cmd.Stdout = log
 	cmd.Stderr = log
 	cmd.Dir = p.setup.Dir
-	cmd.Env = append(os.Environ(), "GOMAXPROCS=1")
+	cmd.Env = append(os.Environ(), fmt.Sprint("GOMAXPROCS=", max(p.setup.Loops, 1)))
 	// Linux shares a busy core fairly between sessions, so the broker gets its own.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setsid: true}
 	if err := cmd.Start(); err != nil {

@@ -28,6 +28,7 @@ func (r *Report) Publish(root string) error {
 	return errors.Join(
 		replace(document, "summary", r.summary()),
 		replace(document, "details", r.others()+r.rates()+r.method()),
+		replace(document, "loops", r.loops()),
 		replace(filepath.Join(root, "README.md"), "front", r.front()),
 		os.WriteFile(filepath.Join(root, "docs/images/benchmarks.svg"), []byte(r.chart()), 0o644))
 }

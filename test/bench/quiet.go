@@ -4,31 +4,30 @@ package bench
 
 import (
 	"errors"
-	"fmt"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/tools/load"
-	"github.com/myelin-mqtt/myelin/packet"
 )
 
 const (
-	visitors   = 50 // client identifiers
+	visitors   = 20 // client identifiers
 	visitPause = 50 * time.Millisecond
 )
 
 // quiet returns the load of a broker that idles, and is then visited by battery devices.
 func quiet() Load {
 	return Load{
-		Name: "quiet", Title: "the generated configuration with little to do", Plan: load.Plan{Clients: 400},
+		Name: "quiet", Title: "the generated configuration with little to do", Plan: load.Plan{Clients: 100},
 		Users: 1, Rules: true, Init: true, Keep: true, Once: true, Trial: tryQuiet,
 		Figures: []Figure{
 			{"wakeups", "wake-ups a second without clients"},
-			{"visit", "CPU time of a visit without a will, µs"},
-			{"written", "bytes that such a visit writes to the disk"},
+			{"sensor-cpu", "CPU time of a visit with a will, µs"},
+			{"sensor-bytes", "bytes that such a visit writes to the disk"},
+			{"esphome-cpu", "CPU time of a visit like ESPHome's, µs"},
+			{"esphome-bytes", "bytes that such a visit writes to the disk"},
 		},
-		Aims: aims{"wakeups": "30", "visit": "twice Mosquitto's", "written": "2,000"},
+		Aims: aims{"wakeups": "30"},
 	}
 }
 
@@ -36,6 +35,11 @@ func tryQuiet(x *trial) error {
 	if err := errors.Join(x.storeRole(), x.allowPlain(), x.countWakeups()); err != nil {
 		return err
 	}
+	return errors.Join(x.measureVisits("sensor", sensorVisit), x.measureVisits("esphome", espHomeVisit))
+}
+
+// measureVisits records the CPU time and the written bytes of one kind of visit.
+func (x *trial) measureVisits(kind string, visitOf func(device int) visit) error {
 	visits := x.load.Plan.Clients
 	before, err := x.p.wroteToDisk()
 	if err != nil {
@@ -43,19 +47,21 @@ func tryQuiet(x *trial) error {
 	}
 	cpu, err := x.spent(func() (err error) {
 		for i := 0; i < visits && err == nil; i++ {
-			err = errors.Join(x.visit(i%visitors, 0), clock.Sleep(x.ctx, visitPause))
+			err = errors.Join(x.play(visitOf(i%visitors)), clock.Sleep(x.ctx, visitPause))
 		}
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	if err := x.visit(0, 1); err != nil { // Myelin now writes all that it has postponed
+	last := visit{device: "last"}
+	last.retain("state", 1, kind) // QoS 1 makes Myelin write all that it has postponed
+	if err := x.play(last); err != nil {
 		return err
 	}
 	after, err := x.p.wroteToDisk()
-	x.got["visit"] = float64(cpu.Microseconds()) / float64(visits)
-	x.got["written"] = float64(after-before) / float64(visits)
+	x.got[kind+"-cpu"] = float64(cpu.Microseconds()) / float64(visits)
+	x.got[kind+"-bytes"] = float64(after-before) / float64(visits)
 	return err
 }
 
@@ -78,17 +84,4 @@ func (x *trial) countWakeups() error {
 	after, err := x.p.wakeups()
 	x.got["wakeups"] = float64(after-before) / x.t.Settle.Seconds()
 	return err
-}
-
-// visit connects a device, publishes one retained reading, and disconnects.
-func (x *trial) visit(device int, qos packet.QoS) error {
-	c, err := x.connect(func(o *client.Options) {
-		o.ClientID = fmt.Sprint("sensor", device)
-		o.CleanStart = true
-	})
-	if err != nil {
-		return err
-	}
-	_, err = c.Publish(x.ctx, &client.Message{Topic: fmt.Sprint("bench/", device), Payload: []byte(`{"t":21.5}`), QoS: qos, Retain: true})
-	return errors.Join(err, c.Disconnect(x.ctx))
 }

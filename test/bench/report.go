@@ -48,7 +48,7 @@ func (r *Report) WriteJSON(file string) error {
 
 // Line formats a result as one line of progress.
 func Line(r Result) string {
-	line := fmt.Sprintf("%-15s %-15s", r.Load, r.Broker)
+	line := fmt.Sprintf("%-18s %-15s", r.Load, r.Broker)
 	if r.Error != "" {
 		return line + " failed: " + r.Error
 	}

@@ -138,7 +138,7 @@ func TestPublish(t *testing.T) {
 		t.Error("documents that do not exist are written")
 	}
 	root := copyDocuments(t)
-	_, long, _ := strings.Cut(readDocument(t, root, document), "<!-- end of details -->")
+	_, long, _ := strings.Cut(readDocument(t, root, document), "<!-- end of loops -->")
 	if err := r.Publish(root); err != nil {
 		t.Fatal(err)
 	}
@@ -146,7 +146,7 @@ func TestPublish(t *testing.T) {
 		"| CPU time of a delivery | Myelin | FlashMQ | slow |\n",
 		"| <large> | µs | 2.50 | 2 | failed |\n",
 		"| <large> | 1,500 | 99 % |\n")
-	contains(t, readDocument(t, root, "README.md"), "| one processor core | Myelin | FlashMQ 1.2 | slow |\n")
+	contains(t, readDocument(t, root, "README.md"), "| one event loop, unless noted | Myelin | FlashMQ 1.2 | slow |\n")
 	contains(t, readDocument(t, root, "README.md"), ": small | 2.50 µs | 2.0× | 30× |\n", ": <large> | 2.50 µs | 0.80× |")
 	var svg struct {
 		Texts []string `xml:"text"`
@@ -162,6 +162,32 @@ func TestPublish(t *testing.T) {
 	contains(t, readDocument(t, root, document), first, r.forDocuments().others()+r.method()+"<!-- end of long")
 	if replace(filepath.Join(root, document), "other", "") == nil {
 		t.Error("a section without markers is written")
+	}
+}
+
+// TestPublishLoops checks that a load with several loops is in its own table and in the README, and not in the ranking.
+func TestPublishLoops(t *testing.T) {
+	r := sample()
+	r.Loads = append(r.Loads, loopLoads()...)
+	r.Results = append(r.Results,
+		Result{Load: "loops-4-slow", Broker: myelin, Figures: figures{"cpu": 80}},
+		Result{Load: "loops-4-slow", Broker: flashMQ, Figures: figures{"cpu": 40}})
+	root := copyDocuments(t)
+	if err := r.Publish(root); err != nil {
+		t.Fatal(err)
+	}
+	const row = " 4 loops, 500 messages/s | 80 µs | 0.50× |"
+	contains(t, readDocument(t, root, document), row+"\n", "least well in *<large>*")
+	contains(t, readDocument(t, root, "README.md"), row)
+}
+
+func TestLaunchPassesTheLoops(t *testing.T) {
+	b := Broker{Name: "echo", Command: func(Setup) ([]string, error) { return []string{"printenv", "GOMAXPROCS"}, nil }}
+	for loops, want := range map[int]string{0: "1", 4: "4"} {
+		_, err := launch(t.Context(), b, Load{Loops: loops}, -1, t.TempDir())
+		if err == nil || !strings.HasSuffix(err.Error(), itWrote+want) {
+			t.Errorf("with Loops %d: got %v, want the output %s", loops, err, want)
+		}
 	}
 }
 
@@ -236,7 +262,7 @@ func TestLoadsAreSound(t *testing.T) {
 			t.Errorf("%s appears twice", l.Name)
 		}
 		seen[l.Name] = true
-		if (l.Goal == 0 && len(l.Figures) == 0 && !l.Init) || (l.Goal != 0 && l.Long) {
+		if (l.Goal == 0 && len(l.Figures) == 0 && !l.Init && l.Loops == 0) || (l.Goal != 0 && l.Long) {
 			t.Errorf("%s is in no table", l.Name)
 		}
 		for key := range l.Aims {

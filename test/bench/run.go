@@ -41,20 +41,22 @@ type Plan struct {
 	Rounds  int
 	Timing  Timing
 	Core    int          // of the brokers; negative: any
+	Cores   []int        // of the brokers in a load with Loops
 	Dir     string       // where the brokers' directories are made
 	Report  func(Result) // called after each run
 }
 
 // Run runs the loads in order, each round of a load on one broker after the other. The first two brokers run in every
-// round, and the others in every third one. A broker that fails a load does not repeat it. Run returns what it has
-// when ctx ends.
+// round, and the others usually in every third one. A broker that fails a load does not repeat it. Run returns what it
+// has when ctx ends.
 func Run(ctx context.Context, p Plan) []Result {
 	var all []Result
 	for _, l := range p.Loads {
 		failed := make([]bool, len(p.Brokers))
 		for round := range p.Rounds {
 			for i, b := range p.Brokers {
-				if !b.runs(l) || failed[i] || (round > 0 && l.Once) || (round%3 != 0 && i > 1) {
+				skips := round%3 != 0 && i > 1 && !l.EveryRound
+				if !b.runs(l) || failed[i] || (round > 0 && l.Once) || skips {
 					continue
 				}
 				got, err := once(ctx, l, b, p)
@@ -90,6 +92,9 @@ func once(ctx context.Context, l Load, b Broker, plan Plan) (_ figures, err erro
 		}
 		defer farEnd.stop()
 		l.bridgeTo = farEnd.setup.Addr.String()
+	}
+	if l.Loops > 0 {
+		l.cores = plan.Cores
 	}
 	p, err := launch(ctx, b, l, plan.Core, plan.Dir)
 	if err != nil {
@@ -143,7 +148,7 @@ func delivering(ctx context.Context, l Load, p *process, plan Plan) (figures, er
 	l.Plan.WarmUp = plan.Timing.Warm
 	l.Plan.Duration = plan.Timing.Measure
 	r := p.runner(l)
-	r.Spin = plan.Core >= 0
+	r.Spin = plan.Core >= 0 && l.Loops == 0 // only on a core of its own
 	x := deliver(ctx, r, l.Plan, plan.Timing)
 	if err := x.Failed(); err != nil {
 		return nil, err

@@ -11,7 +11,7 @@ import (
 
 // Markdown returns all tables for the screen.
 func (r *Report) Markdown() string {
-	return r.summary() + r.others() + r.logins() + r.rates() + r.method()
+	return r.summary() + r.loops() + r.others() + r.logins() + r.rates() + r.method()
 }
 
 // table formats a Markdown table, unless it has no rows. Figures follow the first labels columns.
@@ -177,7 +177,7 @@ func (r *Report) method() string {
 func (r *Report) front() string {
 	brokers := r.with(Product, Rival)
 	brokers = brokers[:min(len(brokers), 3)]
-	shown := []string{"p2p-q0", "p2p-q1", "p2p-64k", "secured", "init", "recorded"}
+	shown := []string{"p2p-q0", "p2p-q1", "p2p-64k", "secured", "init", "recorded", "loops-4-slow", "loops-4-q1"}
 	if leads := r.leads(); len(leads) > 0 {
 		shown = append(shown, leads[0].load.Name)
 	}
@@ -195,5 +195,5 @@ func (r *Report) front() string {
 			figure("lost", "acknowledged messages lost by `kill -9`")
 		}
 	}
-	return table(1, across(brokers, nameAndVersion, "one processor core"), append(rows, others...))
+	return table(1, across(brokers, nameAndVersion, "one event loop, unless noted"), append(rows, others...))
 }
