@@ -139,8 +139,29 @@ func TestEnds(t *testing.T) {
 	}
 }
 
-// TestMemory: data behind holes, and connections, have limits.
-func TestMemory(t *testing.T) {
+// TestConnectionLimit checks that one connection too many ends the least recently used connection.
+func TestConnectionLimit(t *testing.T) {
+	var l log
+	a := NewAssembler(&l)
+	address := func(i int) netip.AddrPort {
+		return netip.AddrPortFrom(netip.AddrFrom4([4]byte{192, 0, 2, byte(10 + i>>16)}), uint16(i))
+	}
+	send := func(i int) { a.Add(with(up(100, "x"), func(s *Segment) { s.From = address(i) }), start) }
+	for i := range maxConns {
+		send(i)
+	}
+	send(0)
+	send(maxConns)
+	if len(a.conns) != maxConns || !slices.Equal(l.ends, []End{CaptureEnded}) {
+		t.Fatalf("%d connections are in memory and %d have ended, want %d and 1", len(a.conns), len(l.ends), maxConns)
+	}
+	if got := l.conns[0].Ends[0]; got != address(1) {
+		t.Errorf("the connection from %v has ended, want %v", got, address(1))
+	}
+}
+
+// TestHeldLimit checks the limit on the data behind holes.
+func TestHeldLimit(t *testing.T) {
 	var l log
 	a := NewAssembler(&l)
 	big := strings.Repeat("x", 60_000)
