@@ -152,42 +152,59 @@ func TestDamagedDevices(t *testing.T) {
 	}
 }
 
-// TestManyDevices checks that a device that is gone makes room, and that each needs little memory.
-func TestManyDevices(t *testing.T) {
+func sensorName(i int) string { return fmt.Sprintf("sensor-%012d", i) }
+
+// probeWithSensors returns a probe for silence that has heard n devices at one time.
+func probeWithSensors(t *testing.T, n int, at time.Time) *Probe {
+	t.Helper()
 	p := compile(t, Check{Name: "home", Kind: "silence", Target: "mqtt://localhost", Subscribe: "home/+/state", Silent: time.Minute})
-	begin := time.Now()
-	table := &p.listener.table
-	table.begin(begin, p.Subscribe, nil)
+	p.listener.table.begin(at, p.Subscribe, nil)
+	for i := range n {
+		heard(p, at, deviceName(p.Subscribe, "home/"+sensorName(i)+"/state"))
+	}
+	p.listener.table.joined = nil
+	return p
+}
+
+func TestMemoryOfADevice(t *testing.T) {
+	const mostBytes = 250
 	var before, after runtime.MemStats
 	runtime.GC()
 	runtime.ReadMemStats(&before)
-	for i := range maxDevices {
-		heard(p, begin, deviceName(p.Subscribe, fmt.Sprintf("home/sensor-%012d/state", i)))
-	}
-	table.joined = nil
+	p := probeWithSensors(t, maxDevices, time.Now())
 	runtime.GC()
 	runtime.ReadMemStats(&after)
-	each := float64(after.HeapAlloc-before.HeapAlloc) / maxDevices
-	t.Logf("%.0f bytes for each of %d devices", each, maxDevices)
-	if each > 250 {
-		t.Errorf("a device takes %.0f bytes", each)
+	runtime.KeepAlive(p)
+	if each := (after.HeapAlloc - before.HeapAlloc) / maxDevices; each > mostBytes {
+		t.Errorf("a device takes %d bytes, want at most %d", each, mostBytes)
 	}
-	n := 0
+}
+
+func TestPagesOfDevices(t *testing.T) {
+	const devices, pageSize = 1000, 150
+	p := probeWithSensors(t, devices, time.Now())
 	all := func(*DeviceState) bool { return true }
-	const size = 15_000 // each page looks at all devices
-	for behind := ""; ; n++ {
-		page := p.ListDevices(behind, size, all)
-		if len(page) == 0 {
-			break
+	last := ""
+	for want := range slices.Chunk(known(p), pageSize) {
+		var got []string
+		for _, d := range p.ListDevices(last, pageSize, all) {
+			got = append(got, d.Device)
 		}
-		if first, want := page[0].Device, fmt.Sprintf("sensor-%012d", n*size); first != want {
-			t.Fatalf("page %d begins with %s, want %s", n, first, want)
+		if !slices.Equal(got, want) {
+			t.Fatalf("after %q: got %v, want %v", last, got, want)
 		}
-		behind = page[len(page)-1].Device
+		last = got[len(got)-1]
 	}
-	if n != 7 {
-		t.Errorf("%d pages, want 7", n)
+	if rest := p.ListDevices(last, pageSize, all); len(rest) > 0 {
+		t.Errorf("%d devices follow the last one", len(rest))
 	}
+}
+
+// TestTooManyDevices checks that a full table fails the probe, until devices that are gone make room.
+func TestTooManyDevices(t *testing.T) {
+	begin := time.Now()
+	p := probeWithSensors(t, maxDevices, begin)
+	table := &p.listener.table
 	heard(p, begin, "one more")
 	for range 2 { // the failure stands, although the device has not tried again
 		err := p.start(Occasion{}).checkSilence(table, begin)
@@ -196,14 +213,16 @@ func TestManyDevices(t *testing.T) {
 		}
 	}
 	p.ForgetAfter = 10 * time.Minute
-	heard(p, begin.Add(11*time.Minute), "sensor-000000000000")
-	if r := p.start(Occasion{}); r.checkSilence(table, begin.Add(11*time.Minute)) != nil || r.Result.Values["devices"] != 1 {
-		t.Errorf("got %+v, want no failure and 1 device", r.Result)
+	later := begin.Add(p.ForgetAfter + time.Minute)
+	for i, name := range []string{sensorName(0), "one more"} {
+		heard(p, later, name)
+		r := p.start(Occasion{})
+		if err := r.checkSilence(table, later); err != nil || int(r.Result.Values["devices"]) != i+1 {
+			t.Errorf("after %s: got %v and %+v, want no failure and %d devices", name, err, r.Result, i+1)
+		}
 	}
-	heard(p, begin.Add(11*time.Minute), "one more")
-	if r := p.start(Occasion{}); r.checkSilence(table, begin.Add(11*time.Minute)) != nil ||
-		r.Result.Values["devices"] != 2 || len(table.all) != maxDevices {
-		t.Errorf("got %+v, and %d devices", r.Result, len(table.all))
+	if len(table.all) != maxDevices {
+		t.Errorf("the table has %d devices, want %d", len(table.all), maxDevices)
 	}
 }
 

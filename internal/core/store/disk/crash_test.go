@@ -519,74 +519,97 @@ func TestCrashUnderLoad(t *testing.T) {
 // TestWriteFails makes each writing operation fail. After an error of the log, the manifest or a sync, nothing is
 // acknowledged; other errors while writing a table are retried.
 func TestWriteFails(t *testing.T) {
-	fault := errors.New("injected")
 	step := int64(1)
 	if !need.AllCases() {
 		step = 7
 	}
-	for n, hit := int64(1), true; hit; n += step {
-		inner := vfs.NewCrashableMem()
-		var armed atomic.Bool
-		var ops atomic.Int64
-		var op atomic.Pointer[errorfs.Op]
-		o := Options{Dir: "data", MemTableBytes: 64 << 10, SegmentMessages: 5, CacheBytes: 1}
-		o.FS = errorfs.Wrap(inner, errorfs.InjectorFunc(func(x errorfs.Op) error {
-			if !armed.Load() || x.Kind.ReadOrWrite() == errorfs.OpIsRead || x.Kind == errorfs.OpFileClose || ops.Add(1) != n {
-				return nil
-			}
-			op.Store(&x)
-			return fault
-		}))
-		e, err := Open(o)
-		if err != nil {
-			t.Fatal(err)
+	for n := int64(1); ; n += step {
+		fault := &writeFault{at: n}
+		t.Run(fmt.Sprint("operation ", n), func(t *testing.T) { tryWriteFault(t, fault) })
+		if fault.hit.Load() == nil { // the run had fewer operations
+			return
 		}
-		s := claim(t, e, store.ClaimRequest{ClientID: "a", Expiry: 100}).s
-		armed.Store(true)
-		var failed error
-		acked := 0
-		large := strings.Repeat("x", 2000)
-		for i := range 60 {
-			err := do(t, func(c store.Completer) (bool, error) {
-				return e.Publish(message(t, fmt.Sprint(i), large, 1, false), []store.Target{{To: s, QoS: 1}}, store.Inbound{}, c, 0)
-			})
-			switch {
-			case failed != nil && err == nil:
-				t.Fatalf("fault %d: acknowledged after %v", n, failed)
-			case failed == nil && err == nil:
-				acked++
-			}
-			if err != nil && !errors.Is(err, ErrFailed) {
-				t.Fatalf("fault %d: %v", n, err)
-			}
-			failed = errors.Join(failed, err)
+	}
+}
+
+// writeFault fails one writing operation of a file system.
+type writeFault struct {
+	at    int64 // the number of that operation, counted from when armed is set
+	armed atomic.Bool
+	count atomic.Int64
+	hit   atomic.Pointer[errorfs.Op]
+}
+
+func (f *writeFault) inject(op errorfs.Op) error {
+	writes := op.Kind.ReadOrWrite() != errorfs.OpIsRead && op.Kind != errorfs.OpFileClose
+	if !f.armed.Load() || !writes || f.count.Add(1) != f.at {
+		return nil
+	}
+	f.hit.Store(&op)
+	return errors.New("injected")
+}
+
+func (f *writeFault) hitSyncOfLog() bool {
+	op := f.hit.Load()
+	return op != nil && op.Kind == errorfs.OpFileSyncData && strings.HasSuffix(op.Path, ".log")
+}
+
+// tryWriteFault publishes during a fault, and checks that the acknowledged messages survive a crash.
+func tryWriteFault(t *testing.T, fault *writeFault) {
+	fs := vfs.NewCrashableMem()
+	faulty := errorfs.Wrap(fs, errorfs.InjectorFunc(fault.inject))
+	e, err := Open(Options{Dir: "data", FS: faulty, MemTableBytes: 64 << 10, SegmentMessages: 5, CacheBytes: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := claim(t, e, durableClaim("a")).s
+	fault.armed.Store(true)
+	acked, failed := publishDuringFault(t, e, s)
+	crashed := fs.CrashClone(vfs.CrashCloneCfg{})
+	fault.armed.Store(false)
+	if failed {
+		expectNoAcknowledgement(t, e, s)
+	} else if fault.hitSyncOfLog() {
+		t.Error("all messages were acknowledged, although a sync of the log failed")
+	}
+	shut(e)
+
+	if e, err = Open(Options{Dir: "data", FS: crashed}); err != nil {
+		t.Fatal(err)
+	}
+	defer shut(e)
+	if got := e.Stats().Queued; got < acked {
+		t.Errorf("%d messages are queued after the crash, but %d were acknowledged", got, acked)
+	}
+}
+
+// publishDuringFault publishes enough to make the engine write a table. No message may succeed after a failure.
+func publishDuringFault(t *testing.T, e *Engine, to store.Session) (acked int, failed bool) {
+	t.Helper()
+	const messages, size = 60, 2000
+	for i := range messages {
+		switch err := e.push(t, plainMessage(t, strings.Repeat("x", size), packet.AtLeastOnce), to); {
+		case errors.Is(err, ErrFailed):
+			failed = true
+		case err != nil:
+			t.Fatalf("message %d: got %v, want ErrFailed", i, err)
+		case failed:
+			t.Fatalf("message %d was acknowledged after a failure", i)
+		default:
+			acked++
 		}
-		clone := inner.CrashClone(vfs.CrashCloneCfg{})
-		hit = op.Load() != nil
-		if x := op.Load(); hit && x.Kind == errorfs.OpFileSyncData && strings.HasSuffix(x.Path, ".log") && failed == nil {
-			t.Errorf("fault %d: nothing failed", n)
-		}
-		if failed != nil {
-			if err := do(t, func(c store.Completer) (bool, error) {
-				return s.Subscribe([]store.Sub{{Filter: "a"}}, c, 0), nil
-			}); err == nil {
-				t.Errorf("fault %d: SUBACK after the failure", n)
-			}
-			if c := claim(t, e, store.ClaimRequest{ClientID: "b", Expiry: 1}); c.e == nil {
-				t.Errorf("fault %d: CONNACK after the failure", n)
-			}
-		}
-		shut(e)
-		if e, err = Open(Options{Dir: "data", FS: clone}); err != nil {
-			t.Fatal(err)
-		}
-		if got := e.Stats().Queued; got < acked {
-			t.Errorf("fault %d: %d messages, %d were acknowledged", n, got, acked)
-		}
-		shut(e)
-		if !hit {
-			t.Log("fewer than", n, "operations")
-		}
+	}
+	return acked, failed
+}
+
+// expectNoAcknowledgement checks that a failed engine refuses subscriptions and durable sessions.
+func expectNoAcknowledgement(t *testing.T, e *Engine, s store.Session) {
+	t.Helper()
+	if subscribeAndWait(t, s) == nil {
+		t.Error("SUBACK after the failure")
+	}
+	if claim(t, e, durableClaim("b")).e == nil {
+		t.Error("CONNACK after the failure")
 	}
 }
 

@@ -20,6 +20,11 @@ import (
 	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
+const (
+	diskBytes    = 100 << 20 // the size of a file system with enough space
+	minFreeBytes = 1 << 20
+)
+
 // openWithLimitedSpace opens an engine on a file system with limited space.
 func openWithLimitedSpace(t testing.TB, fs vfs.FS, o Options) *Engine {
 	t.Helper()
@@ -27,7 +32,7 @@ func openWithLimitedSpace(t testing.TB, fs vfs.FS, o Options) *Engine {
 	o.FS = fs
 	o.pause = time.Millisecond
 	if o.MinFreeBytes == 0 {
-		o.MinFreeBytes = 1 << 20
+		o.MinFreeBytes = minFreeBytes
 	}
 	if o.ReserveBytes == 0 {
 		o.ReserveBytes = 100_000
@@ -89,90 +94,164 @@ func bodies(s store.Session) (all []string) {
 	return all
 }
 
-// TestDiskFull checks that messages which need space are rejected when the disk is full, that everything else works,
-// and that messages are accepted again when there is space.
-func TestDiskFull(t *testing.T) {
-	fs := limitfs.New(vfs.NewMem(), 100<<20)
-	log := new(logged)
-	var mu sync.Mutex
-	var dropped []string
-	e := openWithLimitedSpace(t, fs,
-		Options{Logger: slog.New(slog.NewTextHandler(log, nil)), OnDrop: func(_ string, m *packet.Publish, why store.Reason) {
-			mu.Lock()
-			defer mu.Unlock()
-			dropped = append(dropped, fmt.Sprint(string(m.Topic()), " ", why))
-		}})
+// fullDisk is an engine whose disk has filled up. The topics r/1 and r/2 have retained messages.
+type fullDisk struct {
+	*Engine
+	files     *limitfs.FS
+	connected store.Session // has a will, and the messages "first", "second" and "third"
+	absent    store.Session
+}
+
+func durableClaim(id string) store.ClaimRequest { return store.ClaimRequest{ClientID: id, Expiry: 100} }
+
+func plainMessage(t *testing.T, payload string, qos packet.QoS) *packet.Publish {
+	return message(t, "t", payload, qos, false)
+}
+
+func retainedOn(t *testing.T, topic, payload string, qos packet.QoS) *packet.Publish {
+	return message(t, topic, payload, qos, true)
+}
+
+func openFullDisk(t *testing.T, o Options) fullDisk {
+	t.Helper()
+	fs := limitfs.New(vfs.NewMem(), diskBytes)
+	e := openWithLimitedSpace(t, fs, o)
+	withWill := durableClaim("connected")
+	withWill.Will = &store.Will{Msg: plainMessage(t, "will", packet.AtLeastOnce)}
+	connected := claim(t, e, withWill).s
+	if err := errors.Join(
+		e.push(t, plainMessage(t, "first", packet.AtLeastOnce), connected),
+		e.push(t, retainedOn(t, "r/1", "second", packet.AtLeastOnce), connected),
+		e.push(t, retainedOn(t, "r/2", "third", packet.AtLeastOnce), connected),
+	); err != nil {
+		t.Fatal(err)
+	}
+	request := durableClaim("absent")
+	absent := claim(t, e, request).s
+	absent.Detach(request.Expiry, false, nil, 0)
+	fs.SetFree(minFreeBytes - 1)
+	e.awaitState(t, store.Full)
+	return fullDisk{Engine: e, files: fs, connected: connected, absent: absent}
+}
+
+func (d fullDisk) freeSpace(t *testing.T) {
+	t.Helper()
+	d.files.SetLimit(diskBytes)
+	d.awaitState(t, store.Healthy)
+}
+
+// expectAfterRestart checks the stored queue of a client.
+func (d fullDisk) expectAfterRestart(t *testing.T, id string, want ...string) {
+	t.Helper()
+	shut(d.Engine)
+	e := openWithLimitedSpace(t, d.files, Options{})
+	if got := bodies(claim(t, e, durableClaim(id)).s); !slices.Equal(got, want) {
+		t.Errorf("after a restart: got %q, want %q", got, want)
+	}
+}
+
+func TestOpenCreatesTheReserve(t *testing.T) {
+	fs := limitfs.New(vfs.NewMem(), diskBytes)
+	openWithLimitedSpace(t, fs, Options{})
 	if _, err := fs.Stat("data/" + reserveName); err != nil {
 		t.Errorf("there is no reserve: %v", err)
 	}
-	a := claim(t, e, store.ClaimRequest{ClientID: "a", Expiry: 100, Will: &store.Will{Msg: message(t, "w", "will", 1, false)}})
-	for _, m := range []*packet.Publish{message(t, "t", "1", 1, false), message(t, "r/1", "x", 1, true), message(t, "r/2", "x", 1, true)} {
-		if err := e.push(t, m, a.s); err != nil {
-			t.Fatal(err)
-		}
-	}
-	away := claim(t, e, store.ClaimRequest{ClientID: "away", Expiry: 100})
-	away.s.Detach(100, false, nil, 0)
-	fs.SetFree(1<<20 - 1)
-	e.awaitState(t, store.Full)
+}
+
+func TestDiskFullRejectsWhatNeedsSpace(t *testing.T) {
+	d := openFullDisk(t, Options{})
 	for what, err := range map[string]error{
-		"an absent target":    e.push(t, message(t, "t", "2", 1, false), a.s, away.s),
-		"a large message":     e.push(t, message(t, "t", strings.Repeat("x", 1<<20), 1, false), a.s),
-		"retained":            e.push(t, message(t, "r/1", strings.Repeat("x", 2*maxRetainedGrowth), 1, true)),
-		"QoS 0 with a target": e.push(t, message(t, "t", "2", 0, false), a.s),
+		"an absent target":    d.push(t, plainMessage(t, "new", packet.AtLeastOnce), d.connected, d.absent),
+		"a large message":     d.push(t, plainMessage(t, strings.Repeat("x", minFreeBytes), packet.AtLeastOnce), d.connected),
+		"retained":            d.push(t, retainedOn(t, "r/1", strings.Repeat("x", 2*maxRetainedGrowth), packet.AtLeastOnce)),
+		"QoS 0 with a target": d.push(t, plainMessage(t, "new", packet.AtMostOnce), d.connected),
 	} {
 		if err != store.ErrFull || !errors.Is(err, store.ErrQuota) {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: got %v, want ErrFull", what, err)
 		}
 	}
+	if got := bodies(d.connected); !slices.Equal(got, []string{"first", "second", "third"}) {
+		t.Errorf("delivered %q, want the three earlier messages", got)
+	}
+}
+
+func TestDiskFullAcceptsWhatNeedsNoSpace(t *testing.T) {
+	d := openFullDisk(t, Options{})
 	for what, err := range map[string]error{
-		"nobody":           e.push(t, message(t, "t", "3", 1, false)),
-		"clear":            e.push(t, message(t, "r/1", "", 1, true)),
-		"QoS 0, retained":  e.push(t, message(t, "r/2", "3", 0, true)),
-		"QoS 0, too large": e.push(t, message(t, "r/3", strings.Repeat("x", maxRetainedGrowth), 0, true)),
+		"no target":       d.push(t, plainMessage(t, "new", packet.AtLeastOnce)),
+		"clear":           d.push(t, retainedOn(t, "r/1", "", packet.AtLeastOnce)),
+		"QoS 0, retained": d.push(t, retainedOn(t, "r/2", "new", packet.AtMostOnce)),
 	} {
 		if err != nil {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	if n, m := e.Stats().Retained, e.RetainedMessage("r/2"); n != 1 || m == nil || string(m.Payload()) != "3" {
+	if n, m := d.Stats().Retained, d.RetainedMessage("r/2"); n != 1 || m == nil || string(m.Payload()) != "new" {
 		t.Errorf("%d messages are retained, r/2 is %v; want only its update", n, m)
 	}
-	mu.Lock()
-	if want := []string{fmt.Sprint("r/3 ", store.DiskFull)}; !slices.Equal(dropped, want) {
-		t.Errorf("dropped %q, want %q", dropped, want)
+}
+
+func TestDiskFullDropsLargeRetainedQoS0(t *testing.T) {
+	drops := new(logged)
+	d := openFullDisk(t, Options{OnDrop: func(_ string, m *packet.Publish, why store.Reason) {
+		fmt.Fprintln(drops, string(m.Topic()), why)
+	}})
+	if err := d.push(t, retainedOn(t, "r/3", strings.Repeat("x", maxRetainedGrowth), packet.AtMostOnce)); err != nil {
+		t.Fatal(err)
 	}
-	mu.Unlock()
-	b := claim(t, e, store.ClaimRequest{ClientID: "b", Expiry: 100})
-	if b.e != nil {
-		t.Errorf("claim: got %v, want no error", b.e)
+	if d.RetainedMessage("r/3") != nil {
+		t.Error("the message is retained")
 	}
-	if err := do(t, func(c store.Completer) (bool, error) { return b.s.Subscribe([]store.Sub{{Filter: "t"}}, c, 0), nil }); err != nil {
+	if want := fmt.Sprintln("r/3", store.DiskFull); drops.count(want) != 1 || drops.count("\n") != 1 {
+		t.Errorf("got %d drops, want only %q", drops.count("\n"), want)
+	}
+}
+
+func TestDiskFullStoresAWillForANewSession(t *testing.T) {
+	d := openFullDisk(t, Options{})
+	late := claim(t, d.Engine, durableClaim("late"))
+	if late.e != nil {
+		t.Fatalf("claim: %v", late.e)
+	}
+	if err := subscribeAndWait(t, late.s); err != nil {
 		t.Errorf("subscribe: %v", err)
 	}
+	will := plainMessage(t, "will", packet.AtLeastOnce)
 	if err := do(t, func(c store.Completer) (bool, error) {
-		return e.Publish(message(t, "w", "will", 1, false), []store.Target{{To: b.s, QoS: 1}}, store.Inbound{WillOf: a.s}, c, 0)
+		return d.Publish(will, []store.Target{{To: late.s, QoS: 1}}, store.Inbound{WillOf: d.connected}, c, 0)
 	}); err != nil {
 		t.Errorf("will: %v", err)
 	}
-	if got := bodies(a.s); !slices.Equal(got, []string{"1", "x", "x"}) {
-		t.Errorf("delivered %q, want [1 x x]", got)
+	d.freeSpace(t)
+	d.expectAfterRestart(t, "late", "will")
+}
+
+func subscribeAndWait(t *testing.T, s store.Session) error {
+	t.Helper()
+	return do(t, func(c store.Completer) (bool, error) { return s.Subscribe([]store.Sub{{Filter: "t"}}, c, 0), nil })
+}
+
+func TestDiskFullEndsWithFreeSpace(t *testing.T) {
+	d := openFullDisk(t, Options{})
+	d.freeSpace(t)
+	if err := d.push(t, plainMessage(t, "new", packet.AtLeastOnce), d.connected, d.absent); err != nil {
+		t.Fatal(err)
 	}
-	fs.SetLimit(100 << 20)
-	e.awaitState(t, store.Healthy)
-	if err := e.push(t, message(t, "t", "4", 1, false), a.s, b.s); err != nil {
-		t.Errorf("room again: %v", err)
+	d.expectAfterRestart(t, "absent", "new")
+}
+
+func TestDiskFullIsLoggedOnce(t *testing.T) {
+	log := new(logged)
+	d := openFullDisk(t, Options{Logger: slog.New(slog.NewTextHandler(log, nil))})
+	if err := d.push(t, plainMessage(t, "new", packet.AtLeastOnce), d.absent); err != store.ErrFull {
+		t.Fatalf("got %v, want ErrFull", err)
 	}
-	for s, n := range map[string]int{"level=ERROR": 1, "disk is full; durable messages are rejected": 1, "disk has free space again": 1} {
-		wait.Until(t, s, func() bool { return log.count(s) >= n })
-		if log.count(s) != n {
-			t.Errorf("logged %d times, want %d: %s", log.count(s), n, s)
+	d.freeSpace(t)
+	for _, text := range []string{"disk has free space again", "disk is full; durable messages are rejected", "level=ERROR"} {
+		wait.Until(t, text, func() bool { return log.count(text) > 0 })
+		if n := log.count(text); n != 1 {
+			t.Errorf("logged %d times, want once: %s", n, text)
 		}
-	}
-	shut(e)
-	e = openWithLimitedSpace(t, fs, Options{})
-	if got := bodies(claim(t, e, store.ClaimRequest{ClientID: "b", Expiry: 100}).s); !slices.Equal(got, []string{"will", "4"}) {
-		t.Errorf("after a restart %q", got)
 	}
 }
 
