@@ -1,7 +1,7 @@
 // The chosen topic: its last message, its numbers over time, and who gets it.
 import { number, valueAt } from '../charts/lines.js'
 import { h } from '../dom.js'
-import { age, bytes, clock, count, name, plural, rate, span } from '../format.js'
+import { age, bytes, clock, count, name, parseJSON, plural, rate, span } from '../format.js'
 import { button, linkButton } from '../parts/controls.js'
 import { dialog } from '../parts/dialog.js'
 import { options, section } from '../parts/head.js'
@@ -11,7 +11,6 @@ import { bytesOf, formats, payload } from '../parts/payload.js'
 import { isCut, lastMessages, properties } from './topics-history.js'
 import { lastOf } from './topics-last.js'
 import { lastRecorded, recorded } from './topics-recorded.js'
-import { charts } from './topics.js'
 
 /** @import { Answer } from '../api.js' */
 /** @import { Page } from '../view.js' */
@@ -138,6 +137,18 @@ function fieldOf(topic, answers, page) {
   const text = answers[`chosen ${topic}`]?.items[0]?.payload ?? ''
   const place = (/** @type {string} */ field) => text.indexOf(JSON.stringify(field.split('.')[0])) >>> 0
   return all.toSorted((a, b) => place(a) - place(b))[0]
+}
+
+/**
+ * The fields of other topics that the URL adds to the chart for comparison.
+ *
+ * @param {URLSearchParams} at
+ * @returns {{ of: string, field: string }[]}
+ */
+export function charts(at) {
+  const all = parseJSON(at.get('with'))
+  if (!Array.isArray(all)) return []
+  return all.filter((it) => typeof it?.of === 'string' && typeof it?.field === 'string').slice(0, 3)
 }
 
 /** @param {string} topic @param {Record<string, any>} answers @param {Page} page */

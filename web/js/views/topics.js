@@ -1,25 +1,14 @@
 import { get, later } from '../api.js'
 import { h } from '../dom.js'
 import { devices, fromBase64, possible, update } from '../encryption.js'
-import {
-  bytes,
-  count,
-  name,
-  oneLine,
-  parseJSON,
-  plural,
-  rate,
-  ratePeriod,
-  secondsSince,
-  span,
-} from '../format.js'
+import { bytes, count, name, oneLine, plural, rate, ratePeriod, secondsSince, span } from '../format.js'
 import { button, linkButton } from '../parts/controls.js'
 import { tabHead } from '../parts/head.js'
 import { encrypted, keys } from '../parts/keys.js'
 import { publish } from '../parts/publish.js'
 import { searchField } from '../parts/search.js'
 import { view } from '../view.js'
-import { message } from './topics-message.js'
+import { charts, message } from './topics-message.js'
 
 /** @import { Answer, Query } from '../api.js' */
 /** @import { Page } from '../view.js' */
@@ -110,18 +99,6 @@ export default view({
     ]
   },
 })
-
-/**
- * The fields of other topics that the URL adds to the chart for comparison.
- *
- * @param {URLSearchParams} at
- * @returns {{ of: string, field: string }[]}
- */
-export function charts(at) {
-  const all = parseJSON(at.get('with'))
-  if (!Array.isArray(all)) return []
-  return all.filter((it) => typeof it?.of === 'string' && typeof it?.field === 'string').slice(0, 3)
-}
 
 /** Whether an entry counts as a topic in the totals, which $SYS does not. @param {Topic} it */
 const ofDevices = (it) => it.topic !== '$SYS'
