@@ -25,7 +25,7 @@ TOOL = $(GO) tool -modfile=tools/go.mod
 all: fmt-check lint test ## check the format, lint and test; run it before a commit
 
 check: ## vet and test the changed packages, in under a minute
-	@tools/check.sh
+	@CGO_ENABLED=0 $(SHARED_ENV) tools/check.sh
 
 build: ## bin/myelin, static
 	$(STATIC_GO) build -ldflags '$(LDFLAGS)' -o bin/myelin ./cmd/myelin
@@ -214,14 +214,14 @@ stories: ## tell new random stories, also with scarce room and with a failing lo
 	$(GO) test -tags poison ./test/stories -v -timeout 0 -run 'Random|Scarce|Service' -summary -seed $$(date +%s)000000 -for 20m $(STORIES)
 
 bench: build ## compare with other brokers, and write the figures of the documents (BENCH="-run q0" for a part, on the screen only)
-	$(GO) run ./test/bench/cmd $(or $(BENCH),-write)
-	$(if $(BENCH),,$(GO) run ./test/bench/cmd -users -write)
+	$(STATIC_GO) run ./test/bench/cmd $(or $(BENCH),-write)
+	$(if $(BENCH),,$(STATIC_GO) run ./test/bench/cmd -users -write)
 
 bench-long: build ## the same for the long measurements: millions of sessions, subscriptions and messages, TLS, the monitor
-	$(GO) run ./test/bench/cmd -long -seconds 1.5 -rounds 3 -brokers mosquitto,mochi -write
+	$(STATIC_GO) run ./test/bench/cmd -long -seconds 1.5 -rounds 3 -brokers mosquitto,mochi -write
 
 bench-cluster: build ## compare one broker with three and five nodes, and write the figures
-	$(GO) run ./test/bench/cmd -clusters 1,3,5 -seconds 2 -rounds 3 -write
+	$(STATIC_GO) run ./test/bench/cmd -clusters 1,3,5 -seconds 2 -rounds 3 -write
 
 bench-client: build ## compare the client library with Eclipse Paho's (COUNT=5 for more runs, of which the best counts)
 	cd test/interop && $(GO) test -run '^$$' -bench 'BenchmarkClient|BenchmarkIdle' -benchtime 500ms -count $(or $(COUNT),3) -cpu 1 . | awk -f speed.awk
@@ -229,11 +229,11 @@ bench-client: build ## compare the client library with Eclipse Paho's (COUNT=5 f
 docs: build reference ## regenerate the references, including the result of the conformance suite, which takes minutes
 	$(CONFORMANCE) -table docs/reference/conformance.md
 
-reference: ## the quick part of docs: the references of settings, commands, API and metrics, and the table of folders
-	$(GO) test ./test/architecture -run TestListOfParts -rewrite
-	$(GO) test ./internal/base/setting -run TestDocsOf -rewrite
-	$(GO) test ./cmd/myelin ./test/parts -run 'TestDocs' -rewrite
-	$(GO) test ./test/architecture -run TestFolderTable -rewrite
+reference: ## the quick part of docs: the references of settings, commands, API and metrics, the table of folders, and the fields of aliases
+	CGO_ENABLED=0 $(TEST) ./test/architecture -run 'TestListOfParts|TestAliases' -rewrite
+	CGO_ENABLED=0 $(TEST) ./internal/base/setting -run TestDocsOf -rewrite
+	CGO_ENABLED=0 $(TEST) ./cmd/myelin ./test/parts -run 'TestDocs' -rewrite
+	CGO_ENABLED=0 $(TEST) ./test/architecture -run TestFolderTable -rewrite
 
 clean: ## remove the build output
 	rm -rf bin

@@ -91,15 +91,17 @@ type Stats = snapshot.Stats
 //	CertificateFault bool
 type ListenerStats = snapshot.ListenerStats
 
-type (
-	// Traffic counts messages (In, Out) and the bytes of their payloads (BytesIn, BytesOut). The index is the QoS.
-	Traffic = snapshot.Traffic
-	// Histogram holds the Count and the Sum of some values, and their non-empty Buckets. Each bound is the previous
-	// bound times the eighth root of two, as in Prometheus' native histograms with schema 3.
-	Histogram = histogram.Snapshot
-	// Bucket has N values up to 2^(Key/8) that do not fit into a lower bucket.
-	Bucket = histogram.Bucket
-)
+// Traffic counts messages (In, Out) and the bytes of their payloads (BytesIn, BytesOut). The index is the QoS.
+//
+//	In, Out, BytesIn, BytesOut [3]uint64
+type Traffic = snapshot.Traffic
+
+// Histogram holds the Count and the Sum of some values, and their non-empty Buckets. Each bound is the previous
+// bound times the eighth root of two, as in Prometheus' native histograms with schema 3.
+type Histogram = histogram.Snapshot
+
+// Bucket has N values up to 2^(Key/8) that do not fit into a lower bucket.
+type Bucket = histogram.Bucket
 
 // Stats returns the broker's figures.
 func (b *Broker) Stats() Stats {

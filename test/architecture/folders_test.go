@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write the table of folders in ARCHITECTURE.md, and the tests' list of parts")
+var rewrite = flag.Bool("rewrite", false, "write the table of folders, the tests' list of parts, and the fields of aliases")
 
 // folder is a group of packages with one role. They may import each other, the standard library, and the common
 // folders that come before theirs.
