@@ -24,15 +24,27 @@ import (
 //	Mark   Mark      // its place in the queue
 type Message = forward.Message
 
-// Mark is a place in the queue, with the fields Position and Millis. To write each message once, a destination stores
-// its mark in the same transaction as the messages:
+// Mark is a place in the queue, with the fields Position and Millis. A message that arrives again has the same mark. To
+// write each message once, make both fields a unique key, together with a name that you give each broker:
+//
+//	INSERT INTO readings (broker, position, millis, payload) VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING
+//
+// A message that the broker has not stored has a zero mark, and does not survive a crash. Write it without a key.
+//
+// A destination without unique keys can store one mark in the same transaction as the messages:
 //
 //	for _, m := range batch {
-//		if !mark.Covers(m.Mark) {
+//		if m.Mark.Millis == 0 {
+//			insert(m)
+//		} else if !mark.Covers(m.Mark) {
 //			insert(m)
 //			mark = mark.Advance(m.Mark)
 //		}
 //	}
+//
+// That mark is valid for only one copy of the data directory. A clone or a restored backup reuses positions, so Covers
+// may report true for a message that was never written. Start each such copy with a zero mark of its own. The messages
+// in its queue may then be written twice.
 type Mark = forward.Mark
 
 // Reject marks an error as the fault of a message in the batch. Run then halves the batch until it finds that message,

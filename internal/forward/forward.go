@@ -148,8 +148,8 @@ type Mark struct {
 	Millis   int64 // when this broker has accepted the message, by its wall clock
 }
 
-// Covers reports whether a destination that has reached m already has the message with the given mark. It compares the
-// times as well as the positions, because positions are reused after a restore from a backup.
+// Covers reports whether a destination that has reached m already has the message with the given mark. The answer is
+// reliable only if both marks are from the same copy of the data directory: a clone or a restore reuses positions.
 func (m Mark) Covers(of Mark) bool { return of.Position <= m.Position && of.Millis <= m.Millis }
 
 // Advance returns a destination's new mark after it has written a message. Timestamps can be slightly out of order, so
