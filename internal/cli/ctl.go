@@ -161,13 +161,11 @@ func operationCommand(p Process, o api.Operation, name string) *cobra.Command {
 		}
 		warnOfIdleParams(c, o, params)
 		names := resolver{caller: caller, operations: part.Operations(p.Parts), notes: c.ErrOrStderr()}
-		if err := names.resolve(c.Context(), o, params); err != nil {
-			return err
-		}
+		names.resolve(c.Context(), o, params)
 		if user := x.variable("USER"); user != "" && c.Flags().Lookup("who") != nil && params["who"] == nil {
 			params["who"] = user // the control socket does not identify users
 		}
-		return CtlFailed(around(caller, func(ctx context.Context, o api.Operation) error {
+		err = around(caller, func(ctx context.Context, o api.Operation) error {
 			print := printer{out: c.OutOrStdout(), json: output.json, zone: zoneOf(c.OutOrStdout(), p.Env)}
 			if !output.watch {
 				print.ifEmpty = emptyListError(c, given)
@@ -176,7 +174,8 @@ func operationCommand(p Process, o api.Operation, name string) *cobra.Command {
 			return output.repeat(ctx, print.out, p.Env, func(ctx context.Context, out io.Writer) error {
 				return call(ctx, caller, o, maps.Clone(params), printer{out: out, zone: print.zone}, io.Discard)
 			})
-		}))
+		})
+		return CtlFailed(withFlagName(c, err))
 	}
 	output.with(c, o)
 	x.with(c, p)
@@ -247,9 +246,9 @@ func ParamFlag(c *cobra.Command, a api.Param, params map[string]any) {
 		defer complete(c, name, a.Values...)
 	}
 	add := func(kind, preset, example string, parse func(string) (any, error)) *pflag.Flag {
-		return c.Flags().VarPF(&value{kind: kind, show: func() string { return preset }, set: func(s string) (err error) {
-			if c.Flags().Changed(name) && a.Kind != reflect.TypeFor[[]string]() {
-				fmt.Fprintf(c.ErrOrStderr(), "myelin: warning: only the last --%s has an effect\n", c.Flags().Lookup(name).Name)
+		return c.Flags().VarPF(&value{kind: kind, param: a.Name, show: func() string { return preset }, set: func(s string) (err error) {
+			if a.Kind != reflect.TypeFor[[]string]() {
+				warnIfRepeated(c, name)
 			}
 			if params[a.Name], err = parse(s); err != nil && example != "" {
 				return fmt.Errorf("%q is not valid; for example: %s", s, example)

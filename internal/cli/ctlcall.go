@@ -111,6 +111,8 @@ func callList(ctx context.Context, caller *api.Caller, o api.Operation, params m
 				note(notes, "there may be more; raise --limit")
 			} else if o.Name == "topic-history" && items.Len() == 0 {
 				note(notes, "numbers are collected from the first request on: use --watch, or `myelin ctl message chart`")
+			} else if o.Name == "messages" && items.Len() == 0 && params["cursor"] == nil {
+				note(notes, "nothing matches in this period; `myelin ctl why --client history --topic TOPIC` says whether a topic is kept")
 			}
 			return print.flush()
 		}

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -28,6 +29,23 @@ func withCommonFlagNames(doc string) string {
 	return strings.NewReplacer("instead of back", "instead of since", "back counts", "since counts").Replace(doc)
 }
 
+// withFlagName replaces the name of a parameter at the start of an API error with the name of its flag.
+func withFlagName(c *cobra.Command, err error) error {
+	p, ok := errors.AsType[api.Problem](err)
+	word, _, _ := strings.Cut(p.Detail, " ")
+	if !ok || strings.TrimSuffix(word, ":") != p.Field || err.Error() != p.Detail {
+		return err
+	}
+	c.Flags().VisitAll(func(f *pflag.Flag) {
+		if v, ok := f.Value.(*value); ok && v.param != "" && v.param == p.Field {
+			p.Detail = Dashed(f) + strings.TrimPrefix(p.Detail, p.Field)
+			p.Hint = strings.ReplaceAll(p.Hint, "example: "+p.Field+"=", "example: "+Dashed(f)+" ")
+			err = p
+		}
+	})
+	return err
+}
+
 // warnOfIdleParams warns of parameters that do less than they seem to. An empty filter usually comes from a shell
 // variable that is not set.
 func warnOfIdleParams(c *cobra.Command, o api.Operation, params map[string]any) {
@@ -52,7 +70,13 @@ func warnOfIgnoredFlags(c *cobra.Command) {
 			fmt.Fprintf(c.ErrOrStderr(), "myelin: warning: --%s has no effect %s\n", name, why)
 		}
 	}
-	if url := flags.Lookup("url"); url != nil && url.Value.String() == "" {
+	url := flags.Lookup("url")
+	remote := url != nil && url.Value.String() != ""
+	if remote && !url.Changed && c.Parent().Name() == "token" && c.Name() != "end-logins" { // see brokerLocator.tokens
+		fmt.Fprintln(c.ErrOrStderr(), "myelin: warning: MYELIN_CTL_URL has no effect on this command; for another machine give --url")
+		remote = false
+	}
+	if url != nil && !remote {
 		why := "without --url"
 		warn("token-file", why)
 		if flags.Lookup("cafile") != nil {
@@ -60,10 +84,14 @@ func warnOfIgnoredFlags(c *cobra.Command) {
 		}
 		warn("url-cafile", why)
 	}
-	if flags.Changed("url") && flags.Lookup("url").Value.String() != "" {
-		warn("data", "with --url")
-		warn("config", "with --url")
-	} else if flags.Changed("data") && c.Parent().Name() != "token" { // the file names the file of tokens
+	if remote {
+		why := "with MYELIN_CTL_URL"
+		if url.Changed {
+			why = "with --url"
+		}
+		warn("data", why)
+		warn("config", why)
+	} else if flags.Changed("data") && c.Parent().Name() != "token" { // the configuration names the token file
 		warn("config", "with --data")
 	}
 	if flags.Lookup("watch") != nil && !flags.Changed("watch") {

@@ -48,7 +48,7 @@ func meantCommand(word string, names []string) string {
 	return ""
 }
 
-// lookalikeHint names the command that a new user expects behind the former name c. It returns "" for most commands.
+// lookalikeHint returns a hint if c has a former name that new users mistake for another command, and otherwise "".
 func lookalikeHint(c *cobra.Command) string {
 	switch c.Annotations[annotPresentName] {
 	case "probe devices": // formerly devices

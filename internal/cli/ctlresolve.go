@@ -61,9 +61,9 @@ type resolver struct {
 }
 
 // resolve replaces the names in params with those that the operation o takes.
-func (r *resolver) resolve(ctx context.Context, o api.Operation, params map[string]any) (err error) {
+func (r *resolver) resolve(ctx context.Context, o api.Operation, params map[string]any) {
 	if params["create"] == true || (o.Name == "explain" && params["client"] != nil && params["user"] != nil) {
-		return nil // the names describe a client that need not exist
+		return // the names describe a client that need not exist
 	}
 	for _, a := range o.Params {
 		name, _ := params[a.Name].(string)
@@ -80,19 +80,16 @@ func (r *resolver) resolve(ctx context.Context, o api.Operation, params map[stri
 				r.checkFilter(ctx, a.Name, name)
 			}
 		case "device":
-			if params[a.Name], err = r.device(ctx, o, name); err != nil {
-				return err
-			}
+			params[a.Name] = r.device(ctx, o, name)
 		}
 	}
-	return nil
 }
 
 // checkFilter prints a note if no role or probe has the name by which a command selects.
 func (r *resolver) checkFilter(ctx context.Context, noun, name string) {
 	known := strings.Contains(name, "*") || slices.Contains(r.names(ctx, noun, ""), name)
 	if !known && !r.incomplete {
-		note(r.notes, "the lists have no %s %s", noun, fault.Quote(name))
+		note(r.notes, "no %s %s is known", noun, fault.Quote(name))
 	}
 }
 
@@ -110,14 +107,14 @@ func (r *resolver) choose(o api.Operation, a api.Param, name string, candidates 
 	noun := nounOf(o, a)
 	candidates = distinct(candidates)
 	kind, _ := splitID(name)
-	// A repeated removal must not hit the next match, a client must not gain rights by its choice of an identifier, and
-	// the audit is also about removed users.
+	// Some operations translate only a name with a type, such as user:lamp. Otherwise a repeated removal would hit the
+	// next match, a client could gain rights by its choice of an identifier, and the audit would miss a removed user.
 	needsType := o.Method == http.MethodDelete || (noun == "user" && o.Method != http.MethodGet) || o.Name == "audit"
 	switch {
 	case r.incomplete || slices.Contains(candidates, name):
 	case len(candidates) == 0:
 		if a.In == "query" && o.Name != "users" && o.Name != "why" { // the others say so themselves
-			note(r.notes, "the lists have no %s %s", noun, fault.Quote(name))
+			note(r.notes, "no %s %s is known", noun, fault.Quote(name))
 		}
 	case len(candidates) > 1 || (needsType && kind == ""):
 		note(r.notes, "%s is not the name of a %s; did you mean %s?", fault.Quote(name), noun, alternatives(candidates))
@@ -185,8 +182,8 @@ func (r *resolver) users(ctx context.Context, o api.Operation, name string) (use
 	return users
 }
 
-// device returns the name under which o takes a device. It refuses a change if several devices have the name.
-func (r *resolver) device(ctx context.Context, o api.Operation, name string) (string, error) {
+// device returns the name under which o takes a device. It prints a note if several devices have the name.
+func (r *resolver) device(ctx context.Context, o api.Operation, name string) string {
 	_, bare := splitID(name)
 	var ids []string
 	isID := false
@@ -204,15 +201,13 @@ func (r *resolver) device(ctx context.Context, o api.Operation, name string) (st
 	switch {
 	case o.Name == "forget-device": // a probe knows no ids, and its names are unique
 		if isID && len(ids) == 0 {
-			return bare, nil
+			return bare
 		}
-	case isID || len(ids) < 2:
-	case o.Method == http.MethodGet:
-		note(r.notes, "several devices are named %s; choose one with %s", fault.Quote(name), alternatives(ids))
-	default:
-		return name, Usage("several devices are named "+fault.Quote(name), "choose one with "+alternatives(ids))
+	case !isID && len(ids) > 1:
+		note(r.notes, "several devices are named %s, and this command takes only one; choose it with %s",
+			fault.Quote(name), alternatives(ids))
 	}
-	return name, nil
+	return name
 }
 
 // session returns the client with this identifier, or nil.

@@ -81,8 +81,9 @@ func TestEveryOperationTakesListedNames(t *testing.T) {
 			for given, name := range want {
 				params := map[string]any{a.Name: given}
 				r := resolver{caller: caller, operations: all, notes: io.Discard}
-				if err := r.resolve(t.Context(), o, params); err != nil || params[a.Name] != name {
-					t.Errorf("%s with %s=%s: got %v and %v, want %s", o.Name, a.Name, given, params[a.Name], err, name)
+				r.resolve(t.Context(), o, params)
+				if params[a.Name] != name {
+					t.Errorf("%s with %s=%s: got %v, want %s", o.Name, a.Name, given, params[a.Name], name)
 				}
 			}
 		}
@@ -116,8 +117,18 @@ func TestCtlSaysWhatItIgnores(t *testing.T) {
 		{"user set lamp", 0, "changes nothing"},
 		{"client show fleet", 1, "a or b"},
 		{"device show door", 0, "user:door or zigbee:door"},
-		{"device watch door", 2, "user:door or zigbee:door"},
+		{"device watch door", 0, "user:door or zigbee:door"},
 		{"device watch zigbee:door", 0, ""},
+		{"client list --data x", 0, "--data has no effect with MYELIN_CTL_URL"},
+		{"token list --data " + t.TempDir(), 0, "MYELIN_CTL_URL has no effect"},
+		{"message list a", 0, "--client history"},
+		{"run exclude", 0, "all probes in the last 24 hours"},
+		{"run exclude --since 1h --probe *", 0, ""},
+		{"receiver add a --kind ntfy --chat 5", 0, "--chat has no effect with the kind ntfy"},
+		{"receiver test a --kind telegram --chat 5", 0, ""},
+		{"probe add a --silent 5m", 0, "--silent has no effect with the kind roundtrip"},
+		{"probe add a --kind connect --payload x", 0, "--payload has no effect"},
+		{"probe add a --kind value --silent 5m --subscribe a", 0, ""},
 		{"client list --user=", 0, "--user has no effect"},
 		{"client list --search a --search b", 0, "only the last --search"},
 	} {

@@ -52,6 +52,7 @@ type value struct {
 	kind  string               // placeholder in the help; "bool" prints nothing
 	set   func(v string) error // parses and stores v; see Expected for its errors
 	show  func() string        // formats the current value as set accepts it; may be nil
+	param string               // the API parameter that it sets, or ""
 	list  bool                 // it can be repeated
 	words []string             // for completion in a shell
 }
@@ -127,7 +128,13 @@ func (g FlagGroup) excludeEach(name string, others ...string) {
 
 // Text adds a string flag.
 func (g FlagGroup) Text(p *string, name, short, doc string) {
-	g.add(textValue(p, "text"), name, short, doc)
+	v := textValue(p, "text")
+	v.set = func(s string) error {
+		warnIfRepeated(g.command, name)
+		*p = s
+		return nil
+	}
+	g.add(v, name, short, doc)
 }
 
 // File adds a flag whose value is a file name.

@@ -22,6 +22,13 @@ func WarnIgnored(c *cobra.Command, ignored bool, when string, names ...string) {
 	}
 }
 
+// warnIfRepeated warns if the named flag, which is being set, already has a value from the command line.
+func warnIfRepeated(c *cobra.Command, name string) {
+	if f := c.Flags().Lookup(name); f != nil && f.Changed && f.Annotations[annotFilled] == nil {
+		fmt.Fprintf(c.ErrOrStderr(), "myelin: warning: only the last %s has an effect\n", Dashed(f))
+	}
+}
+
 // flagsInGroups returns the names of the flags in the groups whose titles begin with prefix.
 func flagsInGroups(c *cobra.Command, prefix string) (names []string) {
 	c.Flags().VisitAll(func(f *pflag.Flag) {

@@ -34,7 +34,7 @@ func difference(l line) string {
 		return unless(!l.yes(), "retained messages stay when their publisher loses its permission: "+
 			"remove them with `myelin sub --retained-only --remove-retained`")
 	case "auth_plugin_deny_special_chars":
-		return unless(!l.yes(), "a client with + or # in its name keeps its rights, except those of rules that put this name into a topic")
+		return unless(!l.yes(), "Myelin accepts + and # in a name, but rules that put such a name into a topic allow nothing")
 	case "memory_limit":
 		return "set `limits.memory`, and `queue.total_bytes` for queued messages"
 	case "log_timestamp":

@@ -9,6 +9,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/forward/sink"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
+	"github.com/myelin-mqtt/myelin/topic"
 )
 
 // warnings returns a warning for each filter of a forward that seems to be mistyped.
@@ -22,9 +23,25 @@ func warnings(c config.Config) (all fault.Faults) {
 	}
 	for _, x := range config.Of[[]sink.Config](c) {
 		all = append(all, DoubtFilters(x.At(), "sink "+x.Name, true, x.Topics, x.Except)...)
+		all = append(all, DoubtExcept(x.At(), "sink "+x.Name, x.Topics, x.Except)...)
 	}
 	leaf := config.Of[LeafSettings](c)
-	return append(all, DoubtFilters(fault.Fault{Where: c.Source.File}, "the leaf", false, leaf.Out, leaf.In)...)
+	file := fault.Fault{Where: c.Source.File}
+	if len(leaf.Addresses()) == 0 && leaf.Name+leaf.Prefix+leaf.StateTopic+leaf.User+leaf.PasswordFile+leaf.CA+leaf.Cert+leaf.Key != "" {
+		all = append(all, file.With("the leaf's settings have no effect without leaf.join", "name the cluster, or remove the settings"))
+	}
+	return append(all, DoubtFilters(file, "the leaf", false, leaf.Out, leaf.In)...)
+}
+
+// DoubtExcept returns a warning for each filter in topics that a filter in except leaves out entirely.
+func DoubtExcept(at fault.Fault, who string, topics, except []string) (all fault.Faults) {
+	for _, f := range topics {
+		if i := slices.IndexFunc(except, func(x string) bool { return topic.Covers(x, f) }); i >= 0 {
+			all = append(all, at.With(who+" takes nothing from "+fault.Quote(f)+", because `except` has "+fault.Quote(except[i]),
+				"narrow the filter in `except`"))
+		}
+	}
+	return all
 }
 
 // DoubtFilters returns a warning for each filter that seems to be mistyped. If the parameter named is true, the filters

@@ -86,6 +86,7 @@ func warnings(c config.Config) fault.Faults {
 	file := fault.Fault{Where: c.Source.File}
 	h := config.Of[Settings](c)
 	all := forwards.DoubtFilters(file, "the history", false, h.Topics, h.Except)
+	all = append(all, forwards.DoubtExcept(file, "the history", h.Topics, h.Except)...)
 	switch usual := config.Of[Settings](config.Default(c.Source.Parts...)); {
 	case len(h.Topics) == 0 && (h.Keep != usual.Keep || h.MaxSize != usual.MaxSize || len(h.Except) > 0):
 		all = append(all, file.With("the history has settings but no topics, so it keeps nothing", `write history.topics, such as ["#"]`))

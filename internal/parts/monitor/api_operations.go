@@ -45,7 +45,8 @@ func (a *API) operations() []api.Operation {
 		api.Op("test", post, "/monitor/test", api.Operate,
 			"Test any MQTT server once, from here. The answer has the phases and the packets.", a.testAddress),
 		monitorOp(a, "purge-runs", del, "/monitor/runs", api.Operate,
-			"Exclude the runs of a period from the availability. They stay in the history.", purgeRuns),
+			"Exclude the runs of a period from the availability. They stay in the history. "+
+				"The default is all probes and the last 24 hours.", purgeRuns),
 		monitorOp(a, "alerts", get, "/monitor/alerts", api.Read, "List alerts that are pending or firing.", alerts),
 		monitorOp(a, "objectives", get, "/monitor/objectives", api.Read,
 			"List objectives, and what is left of their error budgets.", objectives),

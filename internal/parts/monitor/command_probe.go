@@ -208,13 +208,7 @@ func (x *probeRun) run(ctx context.Context, t cli.Tester) error {
 
 // warnOfIgnored warns of the flags that this probe does not use.
 func (x *probeRun) warnOfIgnored() {
-	onlyFor := func(flag string, kinds ...string) {
-		cli.WarnIgnored(x.command, !slices.Contains(kinds, x.check.Kind), "with the kind "+x.check.Kind, flag)
-	}
-	onlyFor("messages", "qos", "session", "shared")
-	onlyFor("silent", "silence", "online")
-	onlyFor("device", "silence", "online")
-	onlyFor("offline", "online")
+	kindFlags{x.command, x.check.Kind}.warnOfProbe()
 	cli.WarnIgnored(x.command, x.count == 1, "on a single run; add --count or --watch", "interval")
 }
 

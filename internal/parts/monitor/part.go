@@ -21,6 +21,11 @@ func Part() part.Part {
 		Name:     partName,
 		Settings: config.Part{Section: "monitor", Settings: Settings{}, Restart: true, Documentation: documentation, First: first},
 		Check:    checkFile, CheckChange: checkChange, New: newService, Operations: new(API).Extend, Commands: commands,
+		Ctl: map[string]part.Ctl{
+			"add-probe": afterSuccess(warnOfProbeFlags), "test-probe": afterSuccess(warnOfProbeFlags),
+			"add-receiver": afterSuccess(warnOfReceiverFlags), "test-receiver": afterSuccess(warnOfReceiverFlags),
+			"purge-runs": afterSuccess(noteExcluded),
+		},
 		Standalone: monitor.DataIn, Metrics: func(s *metrics.Scrape) { AddMetrics(s, Readings{}) },
 	}
 }
