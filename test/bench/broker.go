@@ -225,8 +225,7 @@ func Mosquitto(path string) Broker {
 				"max_queued_messages 0",
 				"set_tcp_nodelay true",
 				"log_dest stderr",
-				"log_type error",
-				"log_type warning",
+				"log_type error", // without a limit on messages in flight, 2.1 warns of each message with QoS 1 or 2
 			}
 			if s.TLS != nil {
 				lines = append(lines, "cafile "+s.CA.File, "certfile "+s.TLS.Cert, "keyfile "+s.TLS.Key)
@@ -266,11 +265,11 @@ func Mochi(path string) Broker {
 	}
 }
 
-// versionOf returns the first word of a program's output that has a digit, whatever its exit code is.
+// versionOf returns the first word of a program's standard output that has a digit, whatever its exit code is.
 func versionOf(path, arg string) string {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
-	out, _ := exec.CommandContext(ctx, path, arg).CombinedOutput()
+	out, _ := exec.CommandContext(ctx, path, arg).Output()
 	for word := range strings.FieldsSeq(string(out)) {
 		if strings.ContainsAny(word, "0123456789") {
 			return word

@@ -200,6 +200,17 @@ func TestFailureIsNotRepeated(t *testing.T) {
 	}
 }
 
+// TestVersionIgnoresTheLog imitates Mosquitto 2.1, which logs a line with the time before its help.
+func TestVersionIgnoresTheLog(t *testing.T) {
+	script := filepath.Join(t.TempDir(), "help")
+	if err := os.WriteFile(script, []byte("echo 1700000000: terminating >&2; echo version 2.1.2"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if got := versionOf("sh", script); got != "2.1.2" {
+		t.Errorf("got %q, want 2.1.2", got)
+	}
+}
+
 func TestParseProc(t *testing.T) {
 	if n, err := parseBytes([]byte("Name:\tx\nVmRSS:\t    1234 kB\nThreads: 1\n"), "VmRSS"); err != nil || n != 1234<<10 {
 		t.Errorf("got %d, %v", n, err)
