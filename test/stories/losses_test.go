@@ -47,9 +47,15 @@ func (m *model) drop(e event) {
 // assign finds a loss for a claim. It takes one from another claim if there is a second one for that.
 func (m *model) assign(c *claim, tried map[*loss]bool) bool {
 	for _, l := range m.losses {
-		if slices.Contains(l.among, c) && !tried[l] {
+		if l.settles == nil && slices.Contains(l.among, c) {
+			l.settles = c
+			return true
+		}
+	}
+	for _, l := range m.losses {
+		if !tried[l] && slices.Contains(l.among, c) {
 			tried[l] = true
-			if l.settles == nil || m.assign(l.settles, tried) {
+			if m.assign(l.settles, tried) {
 				l.settles = c
 				return true
 			}
