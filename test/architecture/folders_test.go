@@ -31,7 +31,7 @@ var folders = []folder{
 	{"broker", "connections and sessions", "core", ""},
 	{
 		"internal/access", "who may connect, and do what", "core broker",
-		"github.com/expr-lang/expr github.com/go-jose/go-jose/v4 go.yaml.in/yaml/v3 golang.org/x/crypto",
+		"github.com/expr-lang/expr github.com/go-jose/go-jose/v4 go.yaml.in/yaml/v3 golang.org/x/crypto golang.org/x/net",
 	},
 	{
 		"internal/dial", "a client's network connection", "core",

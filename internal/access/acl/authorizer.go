@@ -9,11 +9,13 @@ import (
 )
 
 // Authorizer implements broker.Authorizer. It combines a policy, which can be replaced at any time, with each client's
-// own rules. A client has its own rules if its Grant field holds a *Policy from ParseGrant. Create an Authorizer with
-// NewAuthorizer.
+// own rules. A client has its own rules if its Grant field holds a *Policy from ParseGrant; see also Delegation. Create
+// an Authorizer with NewAuthorizer.
 type Authorizer struct {
 	now    atomic.Pointer[state]
 	counts [3][classes]counter // by action
+
+	unavailable [2]counter // questions that a service has not decided, by action
 }
 
 type state struct {
@@ -107,14 +109,15 @@ func (a *Authorizer) Roles(username string) []string {
 }
 
 // Access implements broker.Authorizer. It never blocks.
-func (a *Authorizer) Access(q *broker.AccessRequest, _ func()) broker.Decision {
+func (a *Authorizer) Access(q *broker.AccessRequest, done func()) broker.Decision {
 	c := q.Client
+	if g, ok := c.Grant.(*Delegation); ok {
+		return a.delegate(g, q, done)
+	}
 	grant, _ := c.Grant.(*Policy)
 	now := a.now.Load()
-	d := now.decide(grant, &Query{
-		User: c.Username, Client: c.ID, Publish: q.Action == broker.Publish, Topic: q.Topic, QoS: q.QoS, Retain: q.Retain,
-		Address: c.Address, Listener: c.Listener, TLS: Encrypted(c.Listener),
-	})
+	query := queryOf(q)
+	d := now.decide(grant, &query)
 	if _, lost := c.Grant.(broker.UnknownGrant); lost && !d.Matched && !d.Allow {
 		d.Allow = true
 		d.Rule = "the client's own rules"
@@ -124,6 +127,19 @@ func (a *Authorizer) Access(q *broker.AccessRequest, _ func()) broker.Decision {
 		d.Allow = true
 		d.QoS = q.QoS
 	}
+	return a.answer(q, &d)
+}
+
+func queryOf(q *broker.AccessRequest) Query {
+	c := q.Client
+	return Query{
+		User: c.Username, Client: c.ID, Publish: q.Action == broker.Publish, Topic: q.Topic, QoS: q.QoS, Retain: q.Retain,
+		Address: c.Address, Listener: c.Listener, TLS: Encrypted(c.Listener),
+	}
+}
+
+// answer counts a decision, and passes it to the broker.
+func (a *Authorizer) answer(q *broker.AccessRequest, d *Decision) broker.Decision {
 	q.Rule = d.Rule
 	q.Once = d.Once
 	q.Work = d.Work
@@ -151,7 +167,7 @@ func (d *Decision) class() class {
 // caches, as for repeated messages to a topic or repeated deliveries to a client.
 type Count struct {
 	Action string // publish, subscribe or receive
-	Result string // allowed, denied (by a rule) or no_rule
+	Result string // allowed, denied (by a rule or a service), no_rule or, once a service has failed, failed
 	N      uint64
 }
 
@@ -161,6 +177,9 @@ func (a *Authorizer) Counts() []Count {
 	for i, action := range []string{"publish", "subscribe", "receive"} {
 		for c, result := range []string{"allowed", "denied", "no_rule"} {
 			all = append(all, Count{action, result, a.counts[i][c].n.Load()})
+		}
+		if i < len(a.unavailable) && a.unavailable[i].n.Load() > 0 {
+			all = append(all, Count{action, "failed", a.unavailable[i].n.Load()})
 		}
 	}
 	return all

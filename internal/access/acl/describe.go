@@ -21,11 +21,18 @@ func (p *Policy) Users() []string { return slices.Sorted(maps.Keys(p.users)) }
 func (a *Authorizer) Policy() *Policy { return a.now.Load().policy }
 
 // Explain returns the decision for q, and the reason why each earlier rule did not decide. grant holds the client's own
-// rules, if any. The decision is not included in Counts.
+// rules, if any. The decision is not included in Counts, and no service is asked.
 func (a *Authorizer) Explain(q *Query, grant any) (Decision, []Step) {
 	now := a.now.Load()
 	own, _ := grant.(*Policy)
 	d := now.decide(own, q)
+	if g, ok := grant.(*Delegation); ok {
+		own = g.Own
+		d = now.decideBeforeService(g, q)
+		if d.Delegated {
+			d.Rule = g.Service.Name() + " decides"
+		}
+	}
 	var steps []Step
 	for _, p := range slices.Concat([]*Policy{now.policy}, slices.Collect(now.rolesOf(q)), []*Policy{own}) {
 		if p == nil {

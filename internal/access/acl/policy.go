@@ -118,6 +118,8 @@ type Decision struct {
 	Allow bool
 	// Matched reports whether a rule matched.
 	Matched bool
+	// Delegated means that no rule decides, but a service. Allow is false then.
+	Delegated bool
 	// QoS is the highest QoS granted to a subscription.
 	QoS packet.QoS
 	// Once means that the decision depends on the time or the QoS, so it does not apply to the next message to the

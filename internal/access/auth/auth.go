@@ -7,7 +7,7 @@
 // - passwords.go: the password file, with hash.go and users.go; challenge.go: the same users with SCRAM
 // - stored.go: the users of package identity
 // - jwt.go: tokens, with the keys of jwtkeys.go and keyset.go
-// - service.go: an HTTP service that decides
+// - service.go: an HTTP service that decides, at an endpoint.go; emqx.go: one that was written for EMQX
 //
 // Slow work runs in pool.go and web.go, never on an event loop. slow.go delays refusals. revalidate.go decides who
 // stays connected when methods or files change, and deleted.go whose sessions end. edit.go changes a password file

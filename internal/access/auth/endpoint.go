@@ -4,6 +4,7 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
+	"net/url"
 	"sync"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 // endpoint sends requests to one URL of a service: a limited number at a time, in the order of their arrival.
 type endpoint struct {
 	url     string
+	name    string        // for messages: without the credentials and the query of the URL
 	timeout time.Duration // for the wait, and again for the request
 	web     *httpRequests
 	log     *slog.Logger
@@ -31,7 +33,13 @@ var (
 )
 
 func (auth *Authenticator) newEndpoint(to string, o ServiceOptions) *endpoint {
-	return &endpoint{url: to, timeout: o.Timeout, web: auth.web, log: auth.log, places: make(chan struct{}, o.Requests)}
+	e := &endpoint{url: to, name: "the service", timeout: o.Timeout, web: auth.web, log: auth.log, places: make(chan struct{}, o.Requests)}
+	if u, err := url.Parse(to); err == nil {
+		shown := u.Scheme + "://" + u.Host + u.EscapedPath()
+		e.name += " at " + shown
+		e.log = e.log.With("url", shown)
+	}
+	return e
 }
 
 // post sends a request in the background, and calls done once with the result of httpRequests.do.

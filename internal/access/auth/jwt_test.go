@@ -28,7 +28,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-const secret = "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
+const macKey = "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
 
 // sign makes a token.
 func sign(t testing.TB, alg jose.SignatureAlgorithm, key any, kid string, claims map[string]any) string {
@@ -100,7 +100,7 @@ func TestTokensOfAllKinds(t *testing.T) {
 		key  any
 		algs string
 	}{
-		{"secret", secret + "\n", []byte(secret), "HS256 HS384 HS512"},
+		{"secret", macKey + "\n", []byte(macKey), "HS256 HS384 HS512"},
 		{"rsa", public(t, r.Public()), r, "RS256 RS384 RS512 PS256 PS384 PS512"},
 		{"p256", public(t, p256.Public()), p256, "ES256"},
 		{"p384", public(t, p384.Public()), p384, "ES384"},
@@ -141,7 +141,7 @@ func TestTokensOfAllKinds(t *testing.T) {
 
 func TestClaims(t *testing.T) {
 	o := Options{Methods: []string{JWT}, JWT: JWTOptions{
-		Keys: []string{write(t, "s", secret)}, Algorithms: []string{"HS256"}, Issuer: "me",
+		Keys: []string{write(t, "s", macKey)}, Algorithms: []string{"HS256"}, Issuer: "me",
 		Audience: []string{"mqtt", "iot"}, Leeway: time.Minute,
 		Username: "name", ClientID: "device", Rules: "acl",
 	}}
@@ -184,7 +184,7 @@ func TestClaims(t *testing.T) {
 		{good("acl", "all"), "claim acl: expected a list of rules"},
 		{good("acl", []any{map[string]any{"allow": "publish", "topics": []string{"a"}}}), ""},
 	} {
-		a := loginWithToken(g, sign(t, jose.HS256, []byte(secret), "", x.claims))
+		a := loginWithToken(g, sign(t, jose.HS256, []byte(macKey), "", x.claims))
 		if (a.Code == packet.Success) != (x.why == "") || !strings.Contains(log.String(), x.why) {
 			t.Errorf("%d: %v, want %q:\n%s", i, a, x.why, log)
 		}
@@ -196,8 +196,8 @@ func TestClaims(t *testing.T) {
 		}
 	}
 	for _, token := range []string{
-		"", "secret", "ey..", "eyJ.a.b", sign(t, jose.HS512, []byte(secret), "", good()),
-		sign(t, jose.HS256, []byte(secret), "", good()) + "x",
+		"", "secret", "ey..", "eyJ.a.b", sign(t, jose.HS512, []byte(macKey), "", good()),
+		sign(t, jose.HS256, []byte(macKey), "", good()) + "x",
 	} {
 		if a := loginWithToken(g, token); a.Code == packet.Success {
 			t.Errorf("%q is let in", token)
@@ -206,7 +206,7 @@ func TestClaims(t *testing.T) {
 	// A token also works in enhanced authentication. Re-authentication accepts only the same user.
 	r := &broker.AuthRequest{
 		Client: &broker.Client{ID: "c", Username: "ada"}, Method: TokenMethod,
-		Data: []byte(sign(t, jose.HS256, []byte(secret), "", good())),
+		Data: []byte(sign(t, jose.HS256, []byte(macKey), "", good())),
 	}
 	if a := ask(g, r); a.Code != packet.Success {
 		t.Errorf("got %+v, want success", a)
@@ -328,9 +328,9 @@ func TestKeysFromURL(t *testing.T) {
 // TestKeyFilesAreFollowed checks that changed key files are reloaded without a signal.
 func TestKeyFilesAreFollowed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		file := write(t, "s", secret)
+		file := write(t, "s", macKey)
 		g, _ := open(t, Options{Methods: []string{JWT}, JWT: JWTOptions{Keys: []string{file}, Username: "sub"}})
-		next := strings.ToUpper(secret) + "x"
+		next := strings.ToUpper(macKey) + "x"
 		write(t, file, next)
 		for range 2 {
 			if err := g.eachFile(reloadIfChanged); err != nil {
@@ -340,7 +340,7 @@ func TestKeyFilesAreFollowed(t *testing.T) {
 		if a := loginWithToken(g, sign(t, jose.HS256, []byte(next), "", ada())); a.Code != packet.Success {
 			t.Errorf("token with the new key: got %+v, want success", a)
 		}
-		if a := loginWithToken(g, sign(t, jose.HS256, []byte(secret), "", ada())); a.Code == packet.Success {
+		if a := loginWithToken(g, sign(t, jose.HS256, []byte(macKey), "", ada())); a.Code == packet.Success {
 			t.Error("the old secret is good")
 		}
 		g.Close()
@@ -349,12 +349,12 @@ func TestKeyFilesAreFollowed(t *testing.T) {
 
 // FuzzToken checks that only tokens signed with the keys are accepted.
 func FuzzToken(f *testing.F) {
-	good := sign(f, jose.HS256, []byte(secret), "", map[string]any{"sub": "ada", "exp": int64(1 << 39)})
+	good := sign(f, jose.HS256, []byte(macKey), "", map[string]any{"sub": "ada", "exp": int64(1 << 39)})
 	f.Add(good)
 	f.Add(strings.Replace(good, ".", "..", 1))
 	f.Add("eyJhbGciOiJub25lIn0.e30.")
 	f.Add(`eyJhbGciOiJIUzI1NiIsImNyaXQiOlsiYjY0Il0sImI2NCI6ZmFsc2V9.e30.AAAA`)
-	keys, err := parseTokenKeys([]byte(secret))
+	keys, err := parseTokenKeys([]byte(macKey))
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -386,7 +386,7 @@ func FuzzClaims(f *testing.F) {
 
 // FuzzTokenKeys: every key that is read has algorithms of one kind.
 func FuzzTokenKeys(f *testing.F) {
-	f.Add(secret)
+	f.Add(macKey)
 	f.Add(`{"keys":[{"kty":"oct","k":"AAAA"},{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}`)
 	f.Add("-----BEGIN PUBLIC KEY-----\nMCowBQYDK2VwAyEAGb9ECWmEzf6FQbrBZ9w7lshQhqowtrbLDFw4rXAxZuE=\n-----END PUBLIC KEY-----\n")
 	f.Fuzz(func(t *testing.T, text string) {

@@ -44,9 +44,9 @@ func TestPublicKeysInOtherFormatsAreRefused(t *testing.T) {
 
 func TestSecretsKeepTheirBytes(t *testing.T) {
 	for _, want := range []string{
-		secret, " " + secret + " ", `"` + secret + `"`, "[" + secret, "a\r" + secret, "ssh-rsa " + secret, "\x30\x40" + secret,
-		"\uFEFF" + secret, "\uFEFF{" + secret, "\xFF\xFE" + widen("{"+secret, "\x00"), "\xFE\xFF" + secret, strings.Repeat("\x80", 32),
-		base64.StdEncoding.EncodeToString([]byte("-----BEGIN PRIVATE KEY-----\n" + secret)),
+		macKey, " " + macKey + " ", `"` + macKey + `"`, "[" + macKey, "a\r" + macKey, "ssh-rsa " + macKey, "\x30\x40" + macKey,
+		"\uFEFF" + macKey, "\uFEFF{" + macKey, "\xFF\xFE" + widen("{"+macKey, "\x00"), "\xFE\xFF" + macKey, strings.Repeat("\x80", 32),
+		base64.StdEncoding.EncodeToString([]byte("-----BEGIN PRIVATE KEY-----\n" + macKey)),
 	} {
 		for _, end := range []string{"", "\n", "\r\n"} {
 			if keys, err := parseTokenKeys([]byte(want + end)); err != nil || string(keys[0].key.([]byte)) != want {

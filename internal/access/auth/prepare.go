@@ -182,12 +182,19 @@ func (p *Prepared) tokens(old *methodSet) (method, error) {
 func (p *Prepared) service(old *methodSet) (method, error) {
 	o := p.next.o.Service
 	auth := p.auth
-	if before, _ := old.methods[Service].(*service); before != nil && old.o.Service == o {
+	if before, _ := old.methods[Service].(*service); before != nil && reflect.DeepEqual(old.o.Service, o) {
 		return before, p.read(before)
 	}
-	m := &service{o: o, log: auth.log, cache: newCache[answer](), logins: auth.newEndpoint(o.URL, o)}
+	if err := o.check(); err != nil {
+		return nil, err
+	}
+	m := &service{o: o, auth: auth, cache: newCache[answer](), logins: auth.newEndpoint(o.URL, o)}
+	if o.TopicURL != "" {
+		m.topics = auth.newEndpoint(o.TopicURL, o)
+	}
 	p.commits = append(p.commits, func() {
 		warnUnencrypted(o.URL, "passwords are sent to the authentication service without encryption", auth.log)
+		warnUnencrypted(o.TopicURL, "answers about topics are fetched without encryption and could be forged", auth.log)
 	})
 	return m, p.read(m)
 }

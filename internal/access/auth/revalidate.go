@@ -58,7 +58,8 @@ func (auth *Authenticator) StillValid(c *broker.Client) bool {
 	case byOldStored:
 		return has(Identity) && auth.stored.isCurrent(by.User, by.OldPassword)
 	case byService:
-		return has(Service)
+		_, delegated := c.Grant.(*acl.Delegation)
+		return has(Service) && delegated == (d.topicService() != nil)
 	case byOwn:
 		return true
 	}
@@ -68,6 +69,9 @@ func (auth *Authenticator) StillValid(c *broker.Client) bool {
 // givesSameRoles reports whether a client identified by a certificate would still get the same roles from its listener.
 func (d *methodSet) givesSameRoles(c *broker.Client) bool {
 	var gave []string
+	if g, ok := c.Grant.(*acl.Delegation); ok {
+		gave = g.Roles()
+	}
 	if p, ok := c.Grant.(*acl.Policy); ok {
 		gave = p.Roles()
 		if p.Name != fromListener {

@@ -118,16 +118,16 @@ func TestRevalidationOfAnonymousClients(t *testing.T) {
 }
 
 func TestMethodsNameRoles(t *testing.T) {
-	const url, secret = "tls://:8883", "a secret of at least thirty-two bytes"
+	const url, macKey = "tls://:8883", "a secret of at least thirty-two bytes"
 	o := Options{
 		Methods: []string{Certificate, JWT}, CertificateRoles: map[string][]string{url: {"sensor"}},
-		JWT: JWTOptions{Keys: []string{write(t, "key", secret)}, Username: "sub", Roles: "roles"},
+		JWT: JWTOptions{Keys: []string{write(t, "key", macKey)}, Username: "sub", Roles: "roles"},
 	}
 	g, _ := open(t, o)
 	c := &broker.Client{Username: "lamp", FromCertificate: true, Listener: url}
 	c.Grant = ask(g, &broker.AuthRequest{Client: c}).Grant
 	service, _, _ := parseDecision([]byte(`{"allow": true, "roles": ["sensor"]}`), time.Now())
-	token := loginWithToken(g, sign(t, jose.HS256, []byte(secret), "", ada("roles", []string{"sensor"})))
+	token := loginWithToken(g, sign(t, jose.HS256, []byte(macKey), "", ada("roles", []string{"sensor"})))
 	for method, grant := range map[string]any{Certificate: c.Grant, Service: service.grant, JWT: token.Grant} {
 		if p, _ := grant.(*acl.Policy); p == nil || !slices.Equal(p.Roles(), []string{"sensor"}) {
 			t.Errorf("%s grants %v, want the role sensor", method, grant)

@@ -1,11 +1,12 @@
 package auth
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
-	"log/slog"
+	"maps"
 	"net"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 	"unicode/utf8"
@@ -14,6 +15,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/follow"
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
+	"github.com/myelin-mqtt/myelin/internal/base/secret"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -21,27 +23,38 @@ import (
 type ServiceOptions struct {
 	// URL of the service. It gets a POST request for each client, see docs/tasks/authentication.md.
 	URL string `key:"url" check:"web"`
-	// Form of the requests and answers: `myelin`, or `home-assistant` for the Supervisor's check of Home Assistant's
+	// Form of the requests and answers: `myelin`; `emqx` for a service that was written for EMQX 5, which also takes
+	// `body`, `topic_body` and `header` in the file; or `home-assistant` for the Supervisor's check of Home Assistant's
 	// users, who may then use all topics.
-	Protocol string `key:"protocol" default:"myelin" words:"myelin home-assistant"`
+	Protocol string `key:"protocol" default:"myelin" words:"myelin home-assistant emqx"`
+	// URL that decides where the clients of the service may publish and subscribe. It needs the protocol `emqx` and
+	// `topic_body`. Empty: the access rules decide.
+	TopicURL string `key:"topic_url" check:"web"`
 	// File with a token that is sent as `Authorization: Bearer`, or as the Supervisor expects it. Empty: none.
 	TokenFile string `key:"token_file,file"`
 	// Longest time for a request. After it the client is told to try again (MQTT 5: reason code 0x88).
 	Timeout time.Duration `key:"timeout" default:"3s" range:"10ms..1m"`
-	// Number of simultaneous requests. Further clients wait for up to `timeout`, and are then told that the server is
-	// busy.
+	// Number of simultaneous requests to each URL. Further clients wait for up to `timeout`, and are then told that the
+	// server is busy.
 	Requests int `key:"requests" default:"32" range:"1..10000"`
-	// Longest time for which an answer is cached, if the service allows caching. 0: never.
+	// Longest time for which an answer is cached, if the service allows caching. With `emqx`: time for which a
+	// connection keeps an answer about a topic. 0: never.
 	Cache time.Duration `key:"cache" default:"5m" range:"0..24h"`
+
+	// Body and TopicBody are the requests to URL and TopicURL in the protocol emqx.
+	Body, TopicBody Template
+	// Header has further fields for these requests. If a value names a variable, its Text is that variable's content.
+	Header map[string]secret.Value
 }
 
 // service is the method that asks an HTTP service.
 type service struct {
 	o      ServiceOptions
-	log    *slog.Logger
+	auth   *Authenticator
 	logins *endpoint
-	files  follow.Files // the token file, if any
-	bearer atomic.Value // string: the token
+	topics *endpoint    // nil without ServiceOptions.TopicURL
+	files  follow.Files // with the secrets in header
+	header atomic.Pointer[map[string]string]
 	cache  *cache[answer]
 }
 
@@ -69,26 +82,53 @@ type serviceAnswer struct {
 
 // read implements fileMethod.
 func (s *service) read() (take func(), err error) {
-	if s.o.TokenFile == "" {
-		return func() { s.bearer.Store("") }, nil
-	}
 	var files follow.Files
-	file := files.Add(s.o.TokenFile)
-	text, err := readable.File(file.Name, maxFile)
-	if err != nil {
-		return nil, readFault(file.Name, "the token of the service", err)
+	var exposed []string
+	watch := func(name string) {
+		if name == "" {
+			return
+		}
+		if file := files.Add(name); file.Open() {
+			exposed = append(exposed, name)
+		}
 	}
-	text = bytes.TrimSpace(text)
-	if len(text) == 0 {
-		return nil, fault.Faults{{Where: file.Name, What: "the file is empty", Hint: "write the token for the service into it"}}
+	watch(s.o.TokenFile)
+	header, err := s.tokenHeader()
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.o.Header)) {
+		watch(s.o.Header[name].File)
+		if err := addHeader(header, name, s.o.Header[name]); err != nil {
+			return nil, err
+		}
 	}
 	return func() {
 		s.files = files
-		s.bearer.Store(string(text))
-		if file.Open() {
-			s.log.Warn("every user of this machine can read the token for the authentication service", "file", file.Name)
+		s.header.Store(&header)
+		for _, name := range exposed {
+			s.auth.log.Warn("every user of this machine can read the token for the authentication service", "file", name)
 		}
 	}, nil
+}
+
+// tokenHeader returns a header with the content of ServiceOptions.TokenFile.
+func (s *service) tokenHeader() (map[string]string, error) {
+	if s.o.TokenFile == "" {
+		return map[string]string{}, nil
+	}
+	text, err := readable.File(s.o.TokenFile, maxFile)
+	if err != nil {
+		return nil, readFault(s.o.TokenFile, "the token of the service", err)
+	}
+	token := strings.TrimSpace(readable.Secret(text))
+	if token == "" {
+		return nil, fault.Faults{{Where: s.o.TokenFile, What: "the file is empty", Hint: "write the token for the service into it"}}
+	}
+	if s.o.Protocol == supervisorProtocol { // it takes Authorization for the user's login
+		return map[string]string{"X-Supervisor-Token": token}, nil
+	}
+	return map[string]string{"Authorization": "Bearer " + token}, nil
 }
 
 // changed implements fileMethod.
@@ -98,7 +138,7 @@ func (s *service) name() string                  { return Service }
 func (s *service) supports(enhanced string) bool { return enhanced == "" }
 
 func (s *service) check(r *request, done func(answer)) {
-	if r.noCredentials() {
+	if r.noCredentials() && s.o.Protocol != emqxProtocol { // a service for EMQX may go by the client identifier
 		done(answer{})
 		return
 	}
@@ -110,13 +150,17 @@ func (s *service) check(r *request, done func(answer)) {
 		done(answer{verdict: no, why: "the password is not UTF-8"})
 		return
 	}
+	if s.o.Protocol == emqxProtocol {
+		s.checkEMQX(r, done)
+		return
+	}
 	body, _ := json.Marshal(s.question(r)) // strings and booleans always encode
 	key := s.cache.key(body)
 	if a := s.cache.get(key); a.verdict != undecided {
 		done(a)
 		return
 	}
-	s.logins.post(s.header(), body, func(text []byte, err error) {
+	s.logins.post(*s.header.Load(), body, func(text []byte, err error) {
 		a, keep, err := s.readLogin(text, err)
 		if err != nil {
 			done(failure(err))
@@ -140,25 +184,18 @@ func (s *service) question(r *request) any {
 	if s.o.Protocol == supervisorProtocol { // devices that share a user then share a cached answer
 		return map[string]string{"username": r.user, "password": string(r.Password)}
 	}
-	q := serviceRequest{
-		Username: r.user, Password: string(r.Password), ClientID: r.Client.ID, Address: r.Client.Address, Listener: r.Client.Listener,
-		Protocol: r.Client.Version.String(), Certificate: r.Client.FromCertificate,
+	return serviceRequest{
+		Username: r.user, Password: string(r.Password), ClientID: r.Client.ID, Address: hostOf(r.Client.Address),
+		Listener: r.Client.Listener, Protocol: r.Client.Version.String(), Certificate: r.Client.FromCertificate,
 	}
-	if host, _, err := net.SplitHostPort(q.Address); err == nil {
-		q.Address = host
-	}
-	return q
 }
 
-// header returns the header of a request.
-func (s *service) header() map[string]string {
-	switch token := s.bearer.Load().(string); {
-	case s.o.Protocol == supervisorProtocol: // it takes Authorization for the user's login
-		return map[string]string{"X-Supervisor-Token": token}
-	case token != "":
-		return map[string]string{"Authorization": "Bearer " + token}
+// hostOf returns an address without its port.
+func hostOf(address string) string {
+	if host, _, err := net.SplitHostPort(address); err == nil {
+		return host
 	}
-	return nil
+	return address
 }
 
 // readLogin returns the decision in the result of a request. keep is how long the decision may be cached.

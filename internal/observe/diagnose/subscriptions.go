@@ -246,6 +246,9 @@ func decidedBy(rule string) string {
 	if rule == "no rule" {
 		return "no access rule allowed it"
 	}
+	if strings.HasPrefix(rule, "the service at ") {
+		return "the decision came from " + rule
+	}
 	return "the access rule was " + rule
 }
 

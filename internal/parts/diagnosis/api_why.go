@@ -46,7 +46,7 @@ func gather(s *api.Server, q diagnose.Question) diagnose.Facts {
 		if topic.HasWildcard(name) {
 			return ""
 		}
-		if x := s.Explain(api.AccessQuestion{Receive: true, Topic: name, ClientID: q.Client}); !x.Allowed {
+		if x := s.Explain(api.AccessQuestion{Receive: true, Topic: name, ClientID: q.Client}); !x.Allowed && !x.ServiceDecides {
 			return x.Rule
 		}
 		return ""

@@ -55,5 +55,5 @@ func keeps(b *broker.Broker, after accounts.Outlook, session *broker.SessionInfo
 		return true
 	}
 	decision, _ := after.Explain(&q, who.Grant)
-	return decision.Allow
+	return decision.Allow || decision.Delegated
 }

@@ -52,7 +52,11 @@ func (s *Service) options(o *broker.Options) {
 		s.Log.Warn("the data directory is empty, so the broker starts without stored users", "data", s.Started.Data,
 			"hint", "unless this is its first start, stop it, and mount its disk or restore a backup")
 	}
-	o.Events.Connected = func(c *broker.Client, _ bool) { s.Accounts.Connected(c, time.Now()) }
+	connected := o.Events.Connected
+	o.Events.Connected = func(c *broker.Client, resumed bool) {
+		connected(c, resumed)
+		s.Accounts.Connected(c, time.Now())
+	}
 }
 
 // useCatalog reads the stored users.

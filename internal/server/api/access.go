@@ -75,7 +75,8 @@ type AccessQuestion struct {
 	Listener       string // URL
 	QoS            packet.QoS
 	Retain         bool
-	Grant          any // broker.Client.Grant
+	Grant          any  // broker.Client.Grant
+	Connected      bool // the client is connected to this node, so its Grant is known
 }
 
 // Explanation is the answer to an AccessQuestion, with the rules that were checked.
@@ -86,6 +87,8 @@ type Explanation struct {
 	Before  []RuleMismatch `json:"before" doc:"The rules before it, and why each does not match."`
 	User    string         `json:"user,omitempty" doc:"The user name that was used."`
 	Address string         `json:"address,omitempty"`
+
+	ServiceDecides bool `json:"service_decides,omitempty" doc:"A service decides, and was not asked. Then allowed is false."`
 }
 
 // RuleMismatch is why a rule does not match.
@@ -203,6 +206,7 @@ func (q *AccessQuestion) complete(b *broker.Broker) {
 	}
 	q.User = c.Username
 	q.Grant = c.Grant
+	q.Connected = true
 	q.Address = cmp.Or(q.Address, c.Address)
 	q.Listener = cmp.Or(q.Listener, c.Listener)
 }

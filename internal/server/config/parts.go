@@ -59,7 +59,7 @@ func (c Config) Lists() []List {
 	for _, p := range c.Source.Parts {
 		all = append(all, p.Lists...)
 	}
-	return all
+	return append(all, serviceLists()...)
 }
 
 // SplitAddresses returns the addresses in a setting. Commas or spaces separate them.

@@ -85,6 +85,10 @@ func (d *daemon) explainAccess(q api.AccessQuestion) api.Explanation {
 		Listener: q.Listener,
 		TLS:      acl.Encrypted(q.Listener),
 	}, q.Grant)
+	denied := got.Matched && !got.Allow
+	if service := d.Authenticator.TopicService(); service != "" && !q.Connected && !denied && d.Authenticator.MayAskService(q.User) {
+		got = acl.Decision{Delegated: true, Rule: service + " decides, if it admits the client"}
+	}
 	e := api.Explanation{
 		Allowed: got.Allow,
 		QoS:     int(got.QoS),
@@ -92,6 +96,8 @@ func (d *daemon) explainAccess(q api.AccessQuestion) api.Explanation {
 		Before:  []api.RuleMismatch{},
 		User:    q.User,
 		Address: q.Address,
+
+		ServiceDecides: got.Delegated,
 	}
 	for _, s := range before {
 		e.Before = append(e.Before, api.RuleMismatch(s))

@@ -36,6 +36,7 @@ func (d *daemon) openAuthentication() (stop func(), err error) {
 // authOptions builds the authenticator's options from the authentication section and each listener's own methods.
 func authOptions(c config.Config) (auth.Options, error) {
 	o := c.Authentication
+	o.Service = c.AuthService()
 	o.Listeners = map[string][]string{}
 	o.Patience = c.Broker.ConnectTimeout / 2
 	o.CertificateRoles = map[string][]string{}
@@ -94,6 +95,14 @@ func checkMethods(c config.Config) (faults []error) {
 		case !used && x.set:
 			faults = append(faults, fault.New(x.key+": no method uses it", "write `methods: ["+x.methods[0]+"]` in section authentication"))
 		}
+	}
+	if s := c.AuthService(); s.URL == "" && len(s.TopicURL)+len(s.Body)+len(s.TopicBody)+len(s.Header) > 0 {
+		faults = append(faults, fault.New("section auth_http needs url", "the service decides only about clients that it has admitted"))
+	}
+	if a.Service.TopicURL != "" && c.Authorization.Subscribe == "filter" {
+		faults = append(faults,
+			fault.New("auth_http.topic_url is not possible with `subscribe: filter`, because the service is not asked about deliveries",
+				"remove subscribe from section authorization"))
 	}
 	if a.JWT.URL != "" && len(a.JWT.Audience) == 0 {
 		faults = append(faults,

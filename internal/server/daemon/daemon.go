@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/access/acl"
 	"github.com/myelin-mqtt/myelin/internal/access/certs"
 	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
@@ -178,6 +179,7 @@ func (d *daemon) openBroker(ctx context.Context) (stop func(), err error) {
 		return nil, err
 	}
 	d.stopReloads = func() {}
+	o.Events.Connected = func(c *broker.Client, _ bool) { acl.Connected(c) }
 	o.Events.Started = func() {
 		d.notify("READY=1", d.status())
 		d.printLoginLink()

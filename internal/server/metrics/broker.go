@@ -132,7 +132,8 @@ func (s *Scrape) access(f *broker.Stats, o Options) {
 		}
 	}
 	decisions := s.Metric("authorization_decisions_total",
-		"Decisions of the access rules: allowed, denied by a rule, or denied because no_rule matched. "+
+		"Decisions of the access rules: allowed, denied by a rule or a service, denied because no_rule matched, "+
+			"or failed because a service did not decide. "+
 			"Repeated messages of a client to one topic need one decision.", "action", "result")
 	if o.Rules != nil {
 		for _, c := range o.Rules() {

@@ -54,7 +54,7 @@ page_home-assistant() {
 
 page_from-emqx() {
 	first_broker
-	secrets emqx-password
+	secrets emqx-password service-secret
 }
 
 page_from-mosquitto() {

@@ -126,6 +126,8 @@ function question(page) {
 function verdict(answer, rules, page) {
   if ('detail' in answer) return unanswered(answer)
   const { allowed, qos, rule, before, user } = answer
+  if (answer.service_decides)
+    return answered('unknown', 'The service decides.', h('p', name(`No request was sent: ${rule}.`, 300)))
   const others = before.filter(({ rule }) => !rules.items.some((it) => same(it, rule)))
   return answered(
     allowed ? 'yes' : 'no',
