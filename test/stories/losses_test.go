@@ -111,6 +111,9 @@ func (m *model) justifies(c *claim, e event) bool {
 	case broker.DropDiskFull:
 		return m.diskFull && atMostOnce && !c.retained
 	case broker.DropDenied:
+		if atMostOnce && slices.ContainsFunc(c.former, func(s *session) bool { return s.id == e.client }) {
+			return true // it is not handed on, and need not follow an UNSUBSCRIBE; see section 3.10.4
+		}
 		return len(m.receivers(c)) == 0 || (c.group == nil && !c.session.wants(c.topic))
 	case broker.DropSessionEnded, broker.DropNoMember:
 		if c.group == nil {
