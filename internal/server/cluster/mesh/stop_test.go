@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -55,4 +56,27 @@ func TestStopWhileTheLogOpens(t *testing.T) {
 	if c.nodes[2], err = open(ctx, o); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v, want %v", err, context.Canceled)
 	}
+	if !exists(filepath.Dir(index)) {
+		t.Error("the stop has deleted the Raft log")
+	}
+}
+
+// NATS sleeps for two seconds if it has to hand over the meta group itself.
+func TestLeaderResignsBeforeItStops(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 3)
+	c.start(0, 1, 2)
+	leader := -1
+	c.await("a leader of the meta group", func() bool {
+		leader = slices.IndexFunc(c.nodes, func(m *Mesh) bool { return m.server.JetStreamIsLeader() })
+		return leader >= 0
+	})
+	s := c.nodes[leader].server
+	resign(s)
+	for _, group := range []string{c.nodes[leader].view.Load().logGroup, metaGroup} {
+		if !lookupRaftNode(s, group).IsObserver() {
+			t.Errorf("the node can still become the leader of %s", group)
+		}
+	}
+	c.await("the end of the leadership", func() bool { return !s.JetStreamIsLeader() })
 }

@@ -221,10 +221,15 @@ func (m *Mesh) reachable() (peers map[string]beat, connecting bool) {
 
 // raftGroup returns the only Raft group of an account. The name is "" if this node is not in it.
 func (m *Mesh) raftGroup(account string) (string, server.RaftzGroup) {
-	for name, group := range (*m.server.Raftz(&server.RaftzOptions{AccountFilter: account}))[account] {
+	for name, group := range raftGroups(m.server, account) {
 		return name, group
 	}
 	return "", server.RaftzGroup{}
+}
+
+// raftGroups returns the running Raft groups of an account, by name.
+func raftGroups(s *server.Server, account string) map[string]server.RaftzGroup {
+	return (*s.Raftz(&server.RaftzOptions{AccountFilter: account}))[account]
 }
 
 func (m *Mesh) observeLog(v *view) {
