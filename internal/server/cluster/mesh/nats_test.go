@@ -9,17 +9,14 @@ import (
 	"testing"
 )
 
-// checkedNATS is the version of nats-server that this package was checked with. "The holds on NATS" in ARCHITECTURE.md
-// lists what to check for another version.
-const checkedNATS = "v2.15.3"
-
+// TestNATSWasChecked also refuses a fork or a later commit of NATS, which may have the same server.VERSION.
 func TestNATSWasChecked(t *testing.T) {
 	const fields = "{{.Version}}{{with .Replace}} replaced by {{.Path}}{{end}}\n{{.Dir}}"
 	out, err := exec.CommandContext(t.Context(), "go", "list", "-m", "-f", fields, "github.com/nats-io/nats-server/v2").Output()
 	check(t, err)
 	version, dir, _ := strings.Cut(strings.TrimSpace(string(out)), "\n")
-	if version != checkedNATS {
-		t.Errorf("go.mod has nats-server %s, but only %s was checked: see checkedNATS", version, checkedNATS)
+	if version != "v"+checkedNATS {
+		t.Errorf("go.mod has nats-server %s, but only v%s was checked: see checkedNATS", version, checkedNATS)
 	}
 
 	missing := slices.Concat(fatalPhrases(), damagePhrases(), []string{removedPhrase, duplicatePhrase, orphanPhrase})

@@ -10,8 +10,8 @@ import (
 )
 
 // NATS takes 4 to 9 seconds to replace a leader, and has no setting for it. The names below are not part of its API.
-// A renamed function fails to link. A renamed variable reads as zero, which shortenTimers detects. TestNATSWasChecked
-// fails for a new version.
+// A renamed function fails to link. A renamed variable reads as zero, which shortenTimers detects. Another version
+// of NATS fails to compile: see checkedNATS.
 
 //go:linkname minElectionTimeout github.com/nats-io/nats-server/v2/server.minElectionTimeout
 var minElectionTimeout time.Duration
