@@ -210,7 +210,7 @@ func TestACopyIsRecognized(t *testing.T) {
 	if fileBirth(dir) == "" {
 		need.Lack(t, "this file system does not tell when a file was created")
 	}
-	w := marker{dir: dir}
+	w := newMarker(dir, mark{})
 	check(t, w.update(&view{own: beat{LogID: "log"}}, time.Now()))
 	check(t, os.Chmod(filepath.Join(dir, markFile), 0o660))
 	for same := true; same; same = fileBirth(filepath.Join(other, markFile)) == w.File { // until the clock has advanced

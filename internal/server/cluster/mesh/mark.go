@@ -105,12 +105,17 @@ type marker struct {
 	dir     string
 	written []byte
 	created time.Time
+	folders folderSyncer
+}
+
+func newMarker(dir string, from mark) *marker {
+	return &marker{mark: from, dir: dir, folders: folderSyncer{dir: dir, syncDir: atomicfile.SyncDir}}
 }
 
 // keepMark writes the mark after each new view. It runs in its own goroutine, so that watch does not wait for these
 // writes.
 func (m *Mesh) keepMark(from mark) {
-	w := marker{mark: from, dir: m.options.Dir}
+	w := newMarker(m.options.Dir, from)
 	leftovers, _ := filepath.Glob(filepath.Join(w.dir, "."+markFile+".*")) // of a crash
 	for _, name := range leftovers {
 		_ = os.Remove(name)
@@ -139,6 +144,9 @@ func (w *marker) update(v *view, now time.Time) error {
 	w.Seen = v.own.Seen
 	content, err := w.encode()
 	if err != nil || bytes.Equal(content, w.written) {
+		return err
+	}
+	if err := w.folders.syncChanged(); err != nil { // the mark must not count entries that a power cut can remove
 		return err
 	}
 	path := filepath.Join(w.dir, markFile)

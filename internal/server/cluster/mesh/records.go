@@ -79,8 +79,11 @@ type record struct {
 	data     []byte
 }
 
+// blockFolder is the folder of a store that has the files with its records.
+const blockFolder = "msgs"
+
 func blockPath(dir string, number int) string {
-	return filepath.Join(dir, "msgs", strconv.Itoa(number)+".blk")
+	return filepath.Join(dir, blockFolder, strconv.Itoa(number)+".blk")
 }
 
 // blockName returns the name that goes into the checksums of a file's records.
@@ -90,7 +93,7 @@ func blockName(dir string, number int) string {
 
 // blockNumbers lists the numbered files in which the store in dir keeps its records. It returns their numbers in order.
 func blockNumbers(dir string) (numbers []int, err error) {
-	files, err := os.ReadDir(filepath.Join(dir, "msgs"))
+	files, err := os.ReadDir(filepath.Join(dir, blockFolder))
 	if errors.Is(err, fs.ErrNotExist) { // NATS replaces the folder when it deletes all records
 		return nil, nil
 	}

@@ -111,5 +111,8 @@ func (m *Mesh) openRoutes(s *server.Server, n node, accounts []string) error {
 // createRoute makes a route of a connection, which then belongs to the server. Like the names in timers.go, it is not
 // part of NATS' API.
 //
+// Server.ReloadOptions is no safe replacement. Each reload restarts JetStream if NATS has stopped it, as after a failed
+// write. A reload also cannot open a single route, and closes working routes when their address leaves the options.
+//
 //go:linkname createRoute github.com/nats-io/nats-server/v2/server.(*Server).createRoute
 func createRoute(s *server.Server, conn net.Conn, remote *url.URL, kind server.RouteType, gossipMode byte, account string) unsafe.Pointer
