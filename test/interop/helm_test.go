@@ -48,6 +48,8 @@ func TestChartValues(t *testing.T) {
 		"config.http.open={metrics}":          "the probes need health",
 		"config.listeners={tcp://localhost}":  "without a host and with a port",
 		"config.listeners[0].url=tls://:8883": "",
+		"shutdownGrace=60":                    "shutdownGrace",
+		"shutdownGrace=2h":                    "from 1s to 1h",
 		"configFile=words":                    "configFile: ",
 		"configFile=data: here":               "it needs listeners",
 		"service.externalTrafficPolicy=Local": "LoadBalancer or NodePort",
@@ -59,6 +61,30 @@ func TestChartValues(t *testing.T) {
 		out, err := helmCommand("template", chart, "--set", "image=myelin,"+values).CombinedOutput()
 		if err == nil || !strings.Contains(string(out), want) {
 			t.Errorf("%s: got %v and %.300q, want an error with %q", values, err, out, want)
+		}
+	}
+}
+
+// TestChartGrace checks that Kubernetes waits longer than the broker may take to stop.
+func TestChartGrace(t *testing.T) {
+	t.Parallel()
+	for values, want := range map[string]struct{ seconds, variable string }{
+		"replicas=1":                                   {seconds: "30"},
+		"shutdownGrace=null":                           {seconds: "30"}, // as after --reuse-values
+		"config.shutdown_grace=2m":                     {seconds: "140"},
+		"config.shutdown_grace=2m,shutdownGrace=1m30s": {seconds: "110", variable: "1m30s"},
+		"replicas=3,secret=s,init=a,shutdownGrace=1m":  {seconds: "200", variable: "1m"},
+	} {
+		text := outputOf(t, helmCommand("template", chart, "--set", "image=myelin,"+values))
+		between := func(before, after string) string {
+			_, rest, _ := strings.Cut(text, before)
+			found, _, _ := strings.Cut(rest, after)
+			return found
+		}
+		seconds := between("terminationGracePeriodSeconds: ", "\n")
+		variable := between(`MYELIN_SHUTDOWN_GRACE, value: "`, `"`)
+		if seconds != want.seconds || variable != want.variable {
+			t.Errorf("%s: got %s seconds and the variable %q, want %+v", values, seconds, variable, want)
 		}
 	}
 }

@@ -45,6 +45,10 @@ drain:
   rate: 1000
   seconds: 120
 
+# The time that a stop may take, such as 1m. If it is set, it replaces shutdown_grace of the configuration (10s by default).
+# Raise it for several hundred thousand clients. Kubernetes waits 20 seconds longer before it kills the pod.
+shutdownGrace: ""
+
 # The broker keeps below the memory limit.
 resources:
   requests: {cpu: 250m, memory: 1Gi}

@@ -36,6 +36,17 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 {{- end }}
 
+{{/* The broker's shutdown_grace in seconds, but at least its default. Helm parses a duration only to add it to a date. */}}
+{{- define "myelin.graceSeconds" -}}
+{{- $configured := include "myelin.config" . | fromYaml | dig "shutdown_grace" "" | toString }}
+{{- $epoch := toDate "2006-01-02Z07:00" "1970-01-01Z" }}
+{{- $seconds := dateModify (.Values.shutdownGrace | default $configured) $epoch | unixEpoch | int }}
+{{- if and .Values.shutdownGrace (or (lt $seconds 1) (gt $seconds 3600)) }}
+{{- fail "shutdownGrace: write a duration from 1s to 1h" }}
+{{- end }}
+{{- max $seconds 10 }}
+{{- end }}
+
 {{/* The ports of config.listeners, by name, as YAML. */}}
 {{- define "myelin.ports" -}}
 {{- $config := include "myelin.config" . | fromYaml }}

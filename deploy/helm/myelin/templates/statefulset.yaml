@@ -33,8 +33,8 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # The drain, and 30 seconds for the stop.
-      terminationGracePeriodSeconds: {{ $cluster | ternary .Values.drain.seconds 0 | add 30 }}
+      # The drain, the grace, and 20 seconds for the rest of the stop.
+      terminationGracePeriodSeconds: {{ $cluster | ternary .Values.drain.seconds 0 | add (include "myelin.graceSeconds" .) 20 }}
       imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
       nodeSelector: {{ toJson .Values.nodeSelector }}
       tolerations: {{ toJson .Values.tolerations }}
@@ -66,6 +66,9 @@ spec:
             # The image's value would override config.listeners.
             - {name: MYELIN_LISTEN, value: ""}
             - {name: MYELIN_HTTP_LISTEN, value: ":8090"}
+            {{- with .Values.shutdownGrace }}
+            - {name: MYELIN_SHUTDOWN_GRACE, value: {{ quote . }}}
+            {{- end }}
             {{- if or .Values.configFile .Values.init }}
             # The probes need health.
             - {name: MYELIN_HTTP_OPEN, value: {{ $http.open | default list | toStrings | concat (list "health") | uniq | join "," | quote }}}
