@@ -257,6 +257,9 @@ func (b *Broker) drain() {
 	end := time.Now().Add(grace)
 	ctx, cancel := context.WithDeadline(context.Background(), end)
 	defer cancel()
+	if k := b.optional.committer; k != nil {
+		go k.SavePostponed() // at once, because the program may be killed before the connections have ended
+	}
 	b.net.StopAccepting()
 	b.draining.Store(true)
 	n := 0

@@ -161,7 +161,7 @@ func (e *Engine) SavePostponed() {
 	var p pending
 	p.moved.L = &p.mu
 	e.mu.Lock()
-	if !e.stuck() {
+	if e.err == nil && !e.stuck() { // a closed engine would never answer
 		p.begin(1)
 		e.requestCommit(&p, 1)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/store/disk/limitfs"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // card is an engine whose power can be cut, with a SaveInterval of a minute.
@@ -300,4 +301,19 @@ func TestBackupHasPostponedChanges(t *testing.T) {
 	if got := retainedIn(copied); got != "a=1" {
 		t.Errorf("the backup has %q, want a=1", got)
 	}
+}
+
+// A stop calls SavePostponed in a goroutine, which Close may overtake.
+func TestSavePostponedAfterClose(t *testing.T) {
+	e, err := Open(Options{Dir: t.TempDir(), ReserveBytes: -1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	shut(e)
+	returned := make(chan struct{})
+	go func() {
+		e.SavePostponed()
+		close(returned)
+	}()
+	wait.Receive(t, "the return of SavePostponed", returned)
 }
