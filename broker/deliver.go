@@ -100,11 +100,6 @@ func (w *worker) deliverLocked(s lockedSession, out *outgoing, f *sendOptions, t
 	case held:
 	case s.io == nil:
 		w.deliverInProcess(s, p, f)
-	case f.qos == 0 && !f.burst && !w.opts.metered && s.io.Queued()+len(p.Payload()) <= w.outboundLimit(s.session):
-		s.out.Burst = 0
-		if !w.send(s.session, out, f) { // a fast path with the same effect as sendOrQueue
-			s.lose(p, DropTooLarge)
-		}
 	default:
 		w.sendOrQueue(s, out, f)
 	}
