@@ -259,7 +259,7 @@ func (h *memoryQueues) recount(s *session) {
 	}
 	if share := h.share(s); s.io != nil && share > 0 {
 		s.out.Send.MaxBytes = int32(min(share/4, int(cmp.Or(x.window, math.MaxInt32))))
-		x.outbound = share / 2
+		x.outbound = max(share/2, int(min(h.assuredShare(s), math.MaxInt32)))
 	}
 }
 
