@@ -11,7 +11,11 @@ func (m *model) checkOrder(c *claim, e event) {
 	if c.overtaken != "" {
 		m.fail(c.overtaken, "%v comes too late", c)
 	}
-	if c.group != nil || c.repeat || c.name == "empty" {
+	isRetainedTwin := func(x *claim) bool {
+		return x.retained && x.message == c.message && x.session == c.session && x.state == waiting
+	}
+	mayBeTwin := !c.retained && e.retained && len(e.publish.SubIDs(nil)) < 2 && m.count(isRetainedTwin) > 0 // see identifiersOf
+	if c.group != nil || c.repeat || c.name == "empty" || mayBeTwin {
 		return
 	}
 	ahead := e.link.slack
