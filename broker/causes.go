@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"time"
@@ -62,7 +63,7 @@ func (c *conn) endText(w *worker, err error) string {
 	closed, byBroker := errors.AsType[*closeError](err)
 	switch {
 	case byBroker:
-		return closed.text
+		return cmp.Or(closed.details, closed.text)
 	case err == nil:
 		return ""
 	case cutPacket(w) != 0 && !errors.Is(err, errDisconnected):

@@ -83,6 +83,7 @@ const (
 type closeError struct {
 	code    packet.Reason
 	text    string
+	details string         // replaces text for operators, but not in presence messages; may be empty
 	counter *atomic.Uint64 // counts the refused connection; nil: use the counter for code
 }
 

@@ -363,6 +363,7 @@ func TestPresenceOfShutdownWithinProcess(t *testing.T) {
 		x.start()
 		x.leaveWatcher(unseen(1, ""))
 		heard := x.listen(0)
+		x.settle() // or the subscription may get "online" as a retained message, too
 		x.connect(0, packet.Connect{ClientID: "lamp"})
 		x.settle()
 		slow.Store(true)

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/myelin-mqtt/myelin/internal/core/store"
@@ -82,7 +83,11 @@ func (c *conn) endUnavailable(w *worker, cause error) error {
 		return c.refuseConnectFor(w, packet.ServerUnavailable, textUnavailable, cause.Error())
 	}
 	c.logEnd("connection ended", packet.ServerBusy, cause.Error())
-	return c.disconnect(w, packet.ServerBusy, textUnavailable)
+	err := c.disconnect(w, packet.ServerBusy, textUnavailable)
+	if closed, ok := errors.AsType[*closeError](err); ok && closed.code == packet.ServerBusy {
+		closed.details = cause.Error()
+	}
+	return err
 }
 
 // pauseOrRefuse applies a result of undecided to a CONNECT.

@@ -42,7 +42,7 @@ func parseEMQX(text []byte, err error) (emqxAnswer, error) {
 	switch {
 	case status == http.StatusNoContent && len(text) == 0:
 		return emqxAnswer{status: status, result: "allow"}, nil
-	case status/100 == 4 && result == "deny":
+	case status/100 == 4 && status != http.StatusTooManyRequests && result == "deny":
 	case isRefusal && result != "allow" && err != errRepeatedKey:
 		return emqxAnswer{status: status}, nil
 	case status != http.StatusOK:

@@ -80,6 +80,7 @@ func TestEMQXAnswers(t *testing.T) {
 	f(failed, 204, "deny")
 	f(failed, 403, allow)
 	f(failed, 404, "", allow)
+	f(failed, 429, deny)
 	f(failed, 500, deny)
 	for _, field := range []string{
 		`"ok":false`, `"Allow":false`, `"RESULT":"allow"`, `"is_superuser":"true"`, `"is_superuser":1`, `"expire_at":1600000000`,
