@@ -53,7 +53,7 @@ func (c *conn) takeAcks(w *worker) {
 		}
 	}
 	if len(w.finished) > 0 {
-		w.finishStored(s.store)
+		w.finishStored(s.store, w.finished)
 	}
 	w.acks = w.acks[:0]
 	w.finished = w.finished[:0]
@@ -79,13 +79,13 @@ func (s *session) hasWaiting() bool {
 	return s.store != nil && (s.storeHasMore || s.storeReady.Load())
 }
 
-// finishStored tells the store that the messages in w.finished have been acknowledged. The caller must call
+// finishStored tells the store that the messages with these LSNs have been acknowledged. The caller must call
 // completePublishes afterwards, once it has unlocked the session.
-func (w *worker) finishStored(q store.Session) {
+func (w *worker) finishStored(q store.Session, lsns []uint64) {
 	if f, ok := q.(store.Finisher); ok {
-		w.completed = f.Finish(w.finished, w.completed)
+		w.completed = f.Finish(lsns, w.completed)
 	} else {
-		q.Ack(w.finished...)
+		q.Ack(lsns...)
 	}
 }
 

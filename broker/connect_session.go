@@ -61,6 +61,9 @@ func (c *conn) openSession(w *worker) error {
 	if err := c.askBeforeClaim(w, s); err != nil {
 		return err
 	}
+	if err := c.reloadMessages(w, s); err != nil {
+		return err
+	}
 	s, userStored, err := c.settleOldSession(w, s)
 	if err != nil {
 		return err
@@ -185,9 +188,6 @@ func (c *conn) goOnline(w *worker) error {
 				return c.refuseConnectFor(w, packet.ServerUnavailable, "the session cannot be resumed", "resume session: "+err.Error())
 			}
 		}
-	}
-	if err := c.reloadMessages(w, s); err != nil {
-		return err
 	}
 	if err := c.authorizeSession(w, s); err != nil {
 		return err

@@ -26,8 +26,8 @@ func (w *worker) prepare(out *outgoing, expiry uint32) {
 	out.readers = w.readCheckFor(out.msg.Topic())
 }
 
-// prepareWaiting is prepare for a message that has waited for one session, which may read it. It uses another encoder,
-// because such a message may be sent in the middle of the delivery of a new one.
+// prepareWaiting is prepare for a message that has waited for one session, and whose read check is done. It uses
+// another encoder, because such a message may be sent in the middle of the delivery of a new one.
 func (w *worker) prepareWaiting(p *packet.Publish) outgoing {
 	expiry := w.remainingExpiry(p)
 	w.waitingEnc.Reset(p, expiry)

@@ -211,7 +211,7 @@ func (r *forwardReader) finish(w *worker, ids []uint16) {
 			w.finished = append(w.finished, x.LSN)
 		}
 	}
-	w.finishStored(r.s.store)
+	w.finishStored(r.s.store, w.finished)
 	w.finished = w.finished[:0]
 }
 

@@ -48,7 +48,7 @@ func (p *inputPause) resume() bool {
 	return true
 }
 
-// pauseAfterPacket returns the error that stops the input behind the current packet.
+// pauseAfterPacket returns the error that stops the input behind the bytes that the caller has used.
 func (c *conn) pauseAfterPacket(r pauseReason) error {
 	c.pause.begin(r)
 	return transport.ErrPaused

@@ -21,7 +21,8 @@ import (
 //  3. If the store is done when its call returns, or has nothing to do, conn.ack sends the PUBACK or PUBREC.
 //  4. Otherwise the outcome is pending. The session remembers that the acknowledgement is due (In.Wait), and the client
 //     is served further. The store writes a group of messages to the disk, and calls session.Done from its own
-//     goroutine. Done leaves the result in the session and wakes the connection.
+//     goroutine. Done leaves the result in the session and wakes the connection. If all durable subscribers
+//     acknowledge the message first, completePublishes leaves the result instead.
 //  5. onWake calls onCommitted. It marks the message as stored (In.Commit), and sendReadyAcks sends every
 //     acknowledgement that no earlier one holds back: they leave in the order of the PUBLISHes.
 //

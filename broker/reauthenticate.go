@@ -149,6 +149,9 @@ func (c *conn) reauthenticated(w *worker) error {
 		c.b.shape.identify(c.s, c.storedConnection(w))
 	}
 	c.auth.renewed = true
+	if will := c.s.lastWill(); will != nil {
+		will.newUser = true
+	}
 	c.forgetAnswers()
 	c.reauthorize(w)
 	c.io.Wake() // messages may have waited for a subscription that is revoked now

@@ -17,7 +17,8 @@ import (
 // have changed. It returns before the checks are done.
 //
 // A subscription that is now denied is suspended until it is allowed again, and its queued messages are not delivered.
-// Absent clients are checked when they reconnect. A will is checked against the rules in force when it is due.
+// Neither are queued messages of a subscription that the client has ended. Absent clients are checked when they
+// reconnect. A will is checked against the rules in force when it is due.
 func (b *Broker) Reauthorize() {
 	if b.options().Authorizer == nil {
 		return

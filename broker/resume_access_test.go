@@ -143,3 +143,27 @@ func TestSuspendedSubscriptionWaitsForTheService(t *testing.T) {
 		device.expectPayloads("late")
 	})
 }
+
+func TestLastDecisionOnAWillOutlastsAFailure(t *testing.T) {
+	eachSite(t, []int{1}, func(t *testing.T, x *site) {
+		var decision atomic.Int32
+		x.o.Authorizer = accessFunc(func(q *AccessRequest, _ func()) Decision {
+			if q.Recheck && q.Action == Publish {
+				return Decision(decision.Load())
+			}
+			return Allow
+		})
+		x.start()
+		watcher := x.reader("watcher", "will", 0)
+		for _, atReload := range []Decision{Deny, Unavailable} {
+			will := &packet.Will{Message: packet.Message{Topic: "will", Payload: fmt.Append(nil, atReload), QoS: 1}}
+			device := x.connect(0, packet.Connect{ClientID: "device", Will: will})
+			decision.Store(int32(atReload))
+			x.nodes[0].Reauthorize()
+			x.settle()
+			decision.Store(int32(Unavailable))
+			x.drop(device)
+		}
+		watcher.expectPayloads(fmt.Sprint(Unavailable))
+	})
+}

@@ -57,9 +57,10 @@ type pendingReload struct {
 }
 
 // reloadMessages puts the unloaded payloads back into a session. It returns transport.ErrPaused while the store reads.
+// It comes before the claim, so that a refusal does not cancel a delayed will.
 func (c *conn) reloadMessages(w *worker, s *session) error {
 	unloaded := s.unloadedMessages()
-	if len(unloaded) == 0 {
+	if len(unloaded) == 0 || c.connect.CleanStart {
 		return nil
 	}
 	r := c.connect.reload

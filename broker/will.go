@@ -13,6 +13,8 @@ type sessionWill struct {
 	client       *Client        // set when the connection has ended
 	allowedEpoch int64          // the epoch of the access rules that allowed it, or neverAllowed
 	stored       store.KeptWill // the store's copy, if the session itself is not stored
+	denied       bool           // the last decision was Deny
+	newUser      bool           // the client has authenticated again since the will was last allowed
 }
 
 const neverAllowed = -1
@@ -139,13 +141,20 @@ func (w *worker) reauthorizeWill(will *sessionWill, who *Client, done func()) ac
 		return accessAnswer{decision: Allow}
 	}
 	m := will.Msg
-	q := AccessRequest{Client: who, Action: Publish, Topic: string(m.Topic()), QoS: m.QoS(), Retain: m.Retain(), Recheck: true}
+	q := AccessRequest{Client: who, Action: Publish, Topic: string(m.Topic()), QoS: m.QoS(), Retain: m.Retain(), Recheck: !will.newUser}
 	answer := w.authorize(q, done)
 	switch answer.decision {
-	case Unavailable: // the answer at the CONNECT stands
+	case Unavailable: // the last decision stands
 		answer.decision = Allow
+		if will.denied {
+			answer.decision = Deny
+		}
+	case Deny:
+		will.denied = true
 	case Allow: // even with Once, as it is only published once
 		will.allowedEpoch = epoch
+		will.denied = false
+		will.newUser = false
 	}
 	return answer
 }

@@ -40,8 +40,7 @@ type worker struct {
 	answers  []byte // flush appends them to the client's out-queue
 	batch
 
-	// These buffers save allocations. Only the named function fills a buffer, and passes it to the functions that need
-	// it.
+	// These buffers save allocations.
 	pub        packet.Publish          // see onPublish
 	newEnc     packet.Encoder          // see prepare
 	waitingEnc packet.Encoder          // see prepareWaiting
