@@ -123,6 +123,7 @@ func TestKeysCoverConfig(t *testing.T) {
 		"Authentication.Node", "Authentication.SameFiles", "Authentication.CertificateRoles",
 		"Source.File", "Source.EmptyFile", "Source.Listeners", "Source.QueueLimitsSet.Messages", "Source.QueueLimitsSet.Bytes",
 		"Authentication.Stored.Table", "Authentication.Stored.OnlyMarkedPlain", "Authentication.Stored.Replaced",
+		"Authentication.Service.Body", "Authentication.Service.TopicBody", "Authentication.Service.Header", // only the file sets them
 	} {
 		delete(fields, derived)
 	}

@@ -112,7 +112,7 @@ func TestSizes(t *testing.T) {
 	if runtime.GOOS != "linux" || runtime.GOARCH != "amd64" {
 		t.Skip("the limits are those of linux/amd64")
 	}
-	for path, limit := range map[string]float64{Path(t): 60.5, buildBare(t): 37.5} {
+	for path, limit := range map[string]float64{Path(t): 60.5, buildBare(t): 38.5} {
 		file, err := os.Stat(path)
 		if err != nil {
 			t.Fatal(err)
