@@ -16,6 +16,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // emqxService lets each user use the topics below its name.
@@ -108,10 +109,10 @@ func (s *emqxSite) login(first bool, clientID string, will *packet.Will, want pa
 func (s *emqxSite) says(operation string, v values, want string) {
 	s.t.Helper()
 	var answer json.RawMessage
-	must(s.ask(operation, v, &answer))
-	if !strings.Contains(string(answer), want) {
-		s.t.Errorf("%s %v: got %s, want %s", operation, v, answer, want)
-	}
+	wait.Until(s.t, fmt.Sprint(operation, " ", v, " says ", want), func() bool { // the node that answers may lag
+		must(s.ask(operation, v, &answer))
+		return strings.Contains(string(answer), want)
+	})
 	if shown := string(answer) + s.nodes[len(s.nodes)-1].log.String(); strings.Contains(shown, "s3cret") {
 		s.t.Errorf("a secret is shown: %s", shown)
 	}

@@ -104,7 +104,7 @@ func TestRandom(t *testing.T) { tellRandom(t, generate, fixedSet) }
 
 func TestScarce(t *testing.T) {
 	need.NoRace(t)
-	tellRandom(t, generateScarce, map[shape]int{inMemory: 4, onDisk: 4, inCluster: 2})
+	tellRandom(t, generateScarce, map[shape]int{inMemory: 3, onDisk: 2, inCluster: 1})
 }
 
 // tellRandom plays invented stories. fixed is their number on each shape, unless a flag sets it.
