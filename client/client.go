@@ -107,10 +107,10 @@ type Client struct {
 	groups   map[uint32]*group
 	routes   routes
 	lastSub  uint32
-	homes    map[string]string // by server; see locateSession
-	calls    []*call           // in the order of the calls, sent or not
-	sent     map[uint16]*call  // by packet identifier
-	renewal  *time.Timer       // schedules the next retry of refused subscriptions, or is nil
+	homes    []serverHome     // see locateSession
+	calls    []*call          // in the order of the calls, sent or not
+	sent     map[uint16]*call // by packet identifier
+	renewal  *time.Timer      // schedules the next retry of refused subscriptions, or is nil
 	requests requests
 	reauth   chan packet.Auth // receives AUTH packets for Reauthenticate; nil when none is running, closed with the connection
 }

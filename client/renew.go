@@ -19,10 +19,7 @@ import (
 // Before MQTT 5.0, each renewal repeats the retained messages [MQTT3-3.8.4-3]. So a server that has the session at the
 // first visit is taken for a node of the same cluster as the previous server.
 func (c *Client) locateSession(conn *connection) {
-	if c.homes == nil {
-		c.homes = map[string]string{}
-	}
-	home := c.homes[conn.server]
+	home := c.homeOf(conn.server)
 	switch {
 	case !conn.ack.SessionPresent:
 		home = cmp.Or(home, conn.server)
@@ -30,9 +27,24 @@ func (c *Client) locateSession(conn *connection) {
 			f.homes = slices.DeleteFunc(f.homes, func(h string) bool { return h == home })
 		}
 	case home == "" && conn.version < packet.V5:
-		home = c.homes[c.session.Server]
+		home = c.homeOf(c.session.Server)
 	}
-	c.homes[conn.server] = cmp.Or(home, conn.server)
+	if c.homeOf(conn.server) == "" {
+		c.homes = append(c.homes, serverHome{conn.server, cmp.Or(home, conn.server)})
+	}
+}
+
+// serverHome names the session that a server has. A list of them takes less memory than a map.
+type serverHome struct{ server, home string }
+
+// homeOf returns the home of a server's session, or "" before the first visit; mu is held.
+func (c *Client) homeOf(server string) string {
+	for _, x := range c.homes {
+		if x.server == server {
+			return x.home
+		}
+	}
+	return ""
 }
 
 // resubscribe renews the subscriptions that a new connection lacks, and sends unanswered calls again; mu is held.
@@ -60,7 +72,7 @@ func (c *Client) resubscribe(conn *connection, sessionLost bool) {
 
 // renewMissing asks for the subscriptions that the connection's session may lack; mu is held.
 func (c *Client) renewMissing(conn *connection) {
-	home := c.homes[conn.server]
+	home := c.homeOf(conn.server)
 	for _, x := range c.renewals(func(f *subscribed) bool { return f.refusals > 0 || !slices.Contains(f.homes, home) }) {
 		for i := range x.subs { // an existing subscription gets no retained messages [MQTT-3.3.1-10]
 			x.subs[i].RetainHandling = max(x.subs[i].RetainHandling, 1)

@@ -321,7 +321,7 @@ func (c *Client) onSuback(conn *connection, b []byte, hdr int) error {
 			if current && !x.renews {
 				c.unsubscribe(x.filters[i])
 			}
-		} else if home := c.homes[conn.server]; current && !slices.Contains(f.homes, home) {
+		} else if home := c.homeOf(conn.server); current && !slices.Contains(f.homes, home) {
 			f.homes = append(f.homes, home)
 		}
 	}

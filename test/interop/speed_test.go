@@ -190,6 +190,7 @@ const idleClients = 1000
 // TestIdleMemory: one of our clients that is connected and idle has at most 15 KB of heap and two goroutines, and not
 // more heap than one of the other libraries.
 func TestIdleMemory(t *testing.T) {
+	idle(t, subjects[0]) // the runtime keeps the memory of ended goroutines, for which only the first subject would pay
 	costs := map[string]cost{}
 	for _, s := range subjects {
 		c := idle(t, s)
