@@ -8,6 +8,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/core/pace"
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
+	"github.com/myelin-mqtt/myelin/packet"
 )
 
 // This file takes memory back from slow clients. memory_queues.go counts that memory.
@@ -177,4 +178,13 @@ func (b *Broker) disconnectStalled(all []reviewedClient, excess int64) {
 			excess -= x.memory
 		}
 	}
+}
+
+// endStalled ends the connection of a stalled client. If the client does not read its socket, it gets no DISCONNECT:
+// the output before that packet would hold the memory for seconds.
+func (c *conn) endStalled(w *worker) error {
+	if c.io.Queued() >= smallBacklog {
+		c.io.DiscardOutput()
+	}
+	return c.endConnection(w, packet.QuotaExceeded, "memory is short (limits.memory), and the client does not take what waits for it")
 }

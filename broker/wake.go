@@ -163,7 +163,7 @@ func (c *conn) endIfAsked(w *worker, sig uint32) error {
 		return c.largePacketTooSlow(w)
 	}
 	if sig&sigBacklogTooLarge != 0 {
-		return c.endConnection(w, packet.QuotaExceeded, "memory is short (limits.memory), and the client does not take what waits for it")
+		return c.endStalled(w)
 	}
 	if sig&sigCredentialsExpired != 0 && c.expired(w) {
 		c.logCredentialsExpired()

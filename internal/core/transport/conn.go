@@ -47,7 +47,7 @@ type Conn struct {
 	writer writer
 	watch  watch
 	closed bool // accepts no more output
-	failed bool // a write has failed
+	failed bool // a write has failed, or the output is discarded
 	gone   bool // the owner has released the descriptor; the last user closes it
 
 	posted atomic.Uint32
@@ -275,6 +275,14 @@ func (c *Conn) setLimit(t *Turn, d time.Duration) {
 // use Wake and return an error from Woken.
 func (c *Conn) Close(err error) {
 	c.l.mail.put(post{c: c, err: cmp.Or(err, ErrServerClosed)})
+}
+
+// DiscardOutput gives up the output that has not been written, so that c frees its memory as soon as it ends. Only the
+// Handler may call it, within a call for c that returns an error.
+func (c *Conn) DiscardOutput() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.failed = true
 }
 
 // Listener returns the listener that has accepted c.

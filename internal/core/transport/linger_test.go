@@ -57,6 +57,32 @@ func TestLingerWhileThePeerReads(t *testing.T) {
 	})
 }
 
+func TestDiscardedOutputDoesNotLinger(t *testing.T) {
+	t.Parallel()
+	eachDriver(t, func(t *testing.T, driver string) {
+		h := &echo{feed: func(turn *Turn, c *Conn, b []byte) (int, error) {
+			if b[0] == 'a' {
+				c.Append(turn, make([]byte, 8<<20))
+				return len(b), nil
+			}
+			c.DiscardOutput()
+			return len(b), errors.New("bye")
+		}}
+		s, ln := serve(t, h, "tcp", Options{Driver: driver, SndBuf: 32 << 10, Linger: time.Hour})
+		stalled := dial(t, ln)
+		if _, err := stalled.Write([]byte("a")); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := stalled.Read(make([]byte, 1)); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := stalled.Write([]byte("b")); err != nil {
+			t.Fatal(err)
+		}
+		wait.Until(t, "the connection is closed", func() bool { return s.Stats().Sockets == 0 })
+	})
+}
+
 // TestLingerBoundsWhatItReads checks that the input of a peer which keeps sending after the end is not read for ever,
 // and that the peer still receives the last message.
 func TestLingerBoundsWhatItReads(t *testing.T) {
