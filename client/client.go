@@ -91,7 +91,8 @@ type Client struct {
 	unclaimed  unclaimed
 	progress   progress
 
-	handlerGoroutine string // the goroutine that calls handlers; set only with a Store
+	handlerGoroutine string // the goroutine that calls handlers; set only if waitsForHandler
+	finishing        bool   // Disconnect leaves further QoS 1 and 2 messages to the session
 	closedByHandler  bool   // a handler has called Close or DisconnectWith
 
 	collections []*collection // one for each running call of SubscribeRetained
@@ -191,7 +192,7 @@ func (c *Client) Connect(ctx context.Context) error {
 // ErrClosed; a Store keeps messages that were not acknowledged.
 //
 // Close waits for the client's reader and writer. With a Store it also waits up to Options.AckTimeout for the
-// running handler, so that its message is not delivered again.
+// running handler, so that a QoS 2 message is not delivered again.
 //
 // A handler may call Close or Disconnect, unless Options.Inline is set. The call does not wait for that handler, whose
 // message stays unacknowledged unless the handler calls Received.Ack first.

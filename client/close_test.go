@@ -145,3 +145,56 @@ func TestNothingFollowsDisconnect(t *testing.T) {
 		<-c.Done()
 	})
 }
+
+// TestDisconnectFinishesHandler checks that a durable session has to repeat no message that a handler has seen.
+func TestDisconnectFinishesHandler(t *testing.T) {
+	for _, x := range []struct {
+		name         string
+		takes, waits time.Duration
+		canceled     bool
+		byHandler    bool
+	}{
+		{name: "slow handler", takes: 5 * time.Second, waits: 5 * time.Second},
+		{name: "stuck handler", takes: time.Hour, waits: 10 * time.Second},
+		{name: "ended context", takes: time.Millisecond, waits: time.Millisecond, canceled: true},
+		{name: "ended context and stuck handler", takes: time.Hour, waits: time.Second, canceled: true},
+		{name: "called by the handler", takes: time.Hour, byHandler: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			leave, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			if x.canceled {
+				cancel()
+			}
+			caller := make(chan *client.Client)
+			h, got := inbox()
+			_, c, p := connectToFake(t, client.Options{ClientID: "c", SessionExpiry: time.Hour, OnMessage: func(m *client.Received) {
+				h(m)
+				select {
+				case c := <-caller:
+					c.Disconnect(leave)
+				case <-time.After(x.takes):
+				case <-t.Context().Done():
+				}
+			}}, packet.Connack{})
+			defer c.Close()
+			p.burst(3, 2, 0)
+			next(t, got)
+			begin := time.Now()
+			if x.byHandler {
+				caller <- c
+			} else {
+				go c.Disconnect(leave)
+			}
+			if x.takes == x.waits {
+				expect[*packet.Ack](p)
+			}
+			expect[*packet.Disconnect](p)
+			if d := time.Since(begin); d != x.waits {
+				t.Errorf("%s: DISCONNECT came after %s, want %s", x.name, d, x.waits)
+			}
+			synctest.Wait()
+			none(t, got)
+		})
+	}
+}

@@ -17,8 +17,33 @@ var errDisconnectNotSent = errors.New("DISCONNECT was not sent, so the server ta
 
 // Disconnect waits until all messages are acknowledged or ctx ends, then sends DISCONNECT and closes the client. It
 // sends DISCONNECT even if ctx has ended; see DisconnectWith.
+//
+// With Options.SessionExpiry and without Options.Inline, Disconnect first lets the running handler finish, so that the
+// server does not repeat its message. Later QoS 1 and 2 messages stay in the session. The handler has up to
+// Options.AckTimeout, but only one more second once ctx has ended.
 func (c *Client) Disconnect(ctx context.Context) error {
+	if c.o.SessionExpiry != 0 {
+		c.finishHandler(ctx)
+	}
 	return errors.Join(c.Flush(ctx), c.DisconnectWith(ctx, &packet.Disconnect{}))
+}
+
+// finishHandler keeps further QoS 1 and 2 messages from the handlers, and waits for the running handler.
+func (c *Client) finishHandler(ctx context.Context) {
+	c.noteCloser()
+	limit, cancel := context.WithTimeout(context.Background(), c.o.AckTimeout)
+	defer cancel()
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(disconnectGrace, cancel) })
+	defer stop()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.finishing = true
+	before := c.progress.handled
+	for c.handling && c.progress.handled == before && c.backlog.reliable > 0 && c.conn != nil && !c.closedByHandler {
+		if !c.awaitChange(limit.Done()) {
+			return
+		}
+	}
 }
 
 // Flush waits until all messages are acknowledged. It returns early when ctx or the client ends.

@@ -90,7 +90,7 @@ func (a *arrival) call() {
 
 // handle calls handlers until no messages are left.
 func (c *Client) handle() {
-	if c.o.Store != nil {
+	if c.waitsForHandler() {
 		name := goroutineName()
 		c.mu.Lock()
 		c.handlerGoroutine = name
@@ -109,18 +109,18 @@ func (c *Client) handle() {
 			c.mu.Unlock()
 			return
 		}
-		ended := c.ended
+		ending := c.ended || c.finishing
 		c.mu.Unlock()
 		for i := range batch {
-			if ended && !c.stillWants(batch[i]) {
+			if ending && !c.stillWants(batch[i]) {
 				continue
 			}
 			batch[i].call()
 			c.mu.Lock()
 			c.handled(batch[i])
 			batch[i] = arrival{} // the backlog no longer counts its memory
-			ended = c.ended
-			if c.unhandled == c.o.Inbox/2 || ended {
+			ending = c.ended || c.finishing
+			if c.unhandled == c.o.Inbox/2 || ending {
 				c.broadcast()
 			}
 			c.unlock()
@@ -131,18 +131,19 @@ func (c *Client) handle() {
 	}
 }
 
-// stillWants reports whether a queued message should still go to its handlers after the client has ended. It should if
-// the client ended because it lost its connection, and the server will never resend the message. Any other message is
+// stillWants reports whether a queued message should still go to its handlers while the client ends. It should if
+// the server will never resend the message, unless the program has already closed the client. Any other message is
 // counted as dropped.
 func (c *Client) stillWants(a arrival) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.lingers && (!a.reliable || c.o.SessionExpiry == 0) {
+	if (c.lingers || !c.ended) && (!a.reliable || c.o.SessionExpiry == 0) {
 		return true
 	}
 	c.stats.Dropped++
 	c.unhandled--
 	c.backlog.add(a, -1)
+	c.broadcast() // the reader may be waiting for room
 	return false
 }
 
@@ -166,9 +167,12 @@ func (c *Client) awaitHandlers() {
 	}
 }
 
-// noteCloser records whether a handler is closing the client, so that awaitHandlers does not wait for its own caller.
+// waitsForHandler reports whether Close or Disconnect may wait for the running handler.
+func (c *Client) waitsForHandler() bool { return c.o.Store != nil || c.o.SessionExpiry != 0 }
+
+// noteCloser records whether a handler is closing the client, so that the handler does not wait for itself.
 func (c *Client) noteCloser() {
-	if c.o.Store == nil {
+	if !c.waitsForHandler() {
 		return
 	}
 	name := goroutineName()

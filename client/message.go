@@ -20,8 +20,8 @@ type Message = packet.Message
 // Received is a message received for a subscription. Handlers may keep it unless Options.Lend is set.
 type Received struct {
 	Message
-	// Dup reports that the server sent the message again, so a handler may have seen it before. QoS 2 messages are
-	// never delivered twice.
+	// Dup reports that the server sent the message again, so a handler may have seen it before. A Client never
+	// delivers a QoS 2 message twice. After a restart of the program, an unacknowledged message can arrive again.
 	Dup bool
 	// PacketID is the packet identifier, or 0 at QoS 0.
 	PacketID uint16
