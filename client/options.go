@@ -59,7 +59,8 @@ type Options struct {
 	// 65,535 messages and the limits of Inbox.
 	ReceiveMaximum uint16
 	// MaxInflight limits the unacknowledged QoS 1 and 2 messages that this client sends, in addition to the
-	// server's limit. 0 means 1024.
+	// server's limit. 0 means 1024. Before MQTT 5.0, where the server cannot announce its limit, 0 means 20 once the
+	// connection has carried an outgoing QoS 2 message.
 	MaxInflight uint16
 	// MaxPacket is the maximum size of a received packet in bytes. 0 means 16 MiB. With MQTT 5.0 the server drops
 	// larger messages. With earlier versions the client acknowledges and skips them, logs that, and counts them in
@@ -252,7 +253,6 @@ func (o *Options) complete() (servers []dial.Target, err error) {
 	}
 	o.Inbox = cmp.Or(o.Inbox, 256)
 	o.ReceiveMaximum = cmp.Or(o.ReceiveMaximum, uint16(min(o.Inbox, 256)))
-	o.MaxInflight = cmp.Or(o.MaxInflight, 1024)
 	o.MaxPacket = cmp.Or(o.MaxPacket, 16<<20)
 	o.TopicAliasMaximum = cmp.Or(o.TopicAliasMaximum, 16)
 	o.SendAliases = cmp.Or(o.SendAliases, 16)

@@ -260,6 +260,13 @@ func (c *Client) pump() {
 	}
 }
 
+// The defaults of Options.MaxInflight.
+const (
+	defaultInflight = 1024
+	// defaultInflightV3 applies to QoS 2 before MQTT 5.0. Mosquitto 2.0.11 acknowledges and drops further messages.
+	defaultInflightV3 = 20
+)
+
 // send encodes a QoS 1 or 2 message.
 func (c *Client) send(id uint16, x *qos.Slot) {
 	again := x.Flags&qos.Resend != 0
@@ -269,6 +276,9 @@ func (c *Client) send(id uint16, x *qos.Slot) {
 		c.stats.Dropped++
 		c.complete(x.LSN, Receipt{}, err)
 		return
+	}
+	if x.QoS == 2 && c.conn.version < packet.V5 && c.o.MaxInflight == 0 {
+		c.snd.Max = defaultInflightV3
 	}
 	if again {
 		c.stats.Resent++

@@ -377,7 +377,7 @@ func (c *Client) establish(conn *connection, attempt int) {
 	if c.ended { // Close was called before the connection was assigned
 		conn.Close()
 	}
-	limit := c.o.MaxInflight
+	limit := cmp.Or(c.o.MaxInflight, defaultInflight)
 	if conn.ack.ReceiveMax != nil {
 		limit = min(limit, *conn.ack.ReceiveMax)
 	}

@@ -89,7 +89,8 @@ func (f *clientFlags) register(c *cobra.Command) {
 	g := sharedGroup(c, "MQTT 5 properties and limits of the connection")
 	o := &f.direct
 	Number(g, &o.ReceiveMaximum, 0, math.MaxUint16, "receive-maximum", "", "unacknowledged QoS 1 and 2 messages from the server; 0: 256")
-	Number(g, &o.MaxInflight, 0, math.MaxUint16, "max-inflight", "M", "unacknowledged QoS 1 and 2 messages from this client; 0: 1024")
+	Number(g, &o.MaxInflight, 0, math.MaxUint16, "max-inflight", "M",
+		"unacknowledged QoS 1 and 2 messages from this client; 0: 1024, or 20 with QoS 2 before MQTT 5")
 	Number(g, &o.MaxPacket, 0, packet.MaxSize, "maximum-packet-size", "", "largest accepted packet in bytes; 0: 16 MiB")
 	o.TopicAliasMaximum = 16
 	o.SendAliases = 16
