@@ -59,6 +59,7 @@ func (conn *connection) fail(err error) {
 // successful connection by sending nil on the given channel.
 func (c *Client) run(first chan<- error) error {
 	pauses := 0 // backoff pauses since the last stable connection
+	brief := 0  // connections since then
 	for attempt := 1; ; {
 		var err error
 		for _, s := range c.servers {
@@ -85,8 +86,13 @@ func (c *Client) run(first chan<- error) error {
 			attempt = 1
 			err = c.read(conn)
 			c.disconnected(conn, err)
+			brief++
 			if time.Since(begin) > 5*time.Second {
 				pauses = 0
+				brief = 0
+			}
+			if brief == briefConnections {
+				c.warnOfBriefConnections(conn, err)
 			}
 			break
 		}
@@ -100,6 +106,26 @@ func (c *Client) run(first chan<- error) error {
 			return err
 		}
 	}
+}
+
+// briefConnections is the number of brief connections in a row that causes a warning.
+const briefConnections = 3
+
+// warnOfBriefConnections logs that connections keep ending. Many servers give no other sign of a takeover.
+func (c *Client) warnOfBriefConnections(conn *connection, err error) {
+	c.mu.Lock()
+	leaving := c.leaving || c.ended
+	c.mu.Unlock()
+	if leaving || conn.cause.Load() != nil {
+		return
+	}
+	attributes := []any{"server", conn.server, "client", c.clientID(), "err", err}
+	_, explained := errors.AsType[*ReasonError](err)
+	_, invalid := errors.AsType[*packet.Error](err)
+	if c.o.ClientID != "" && !explained && !invalid {
+		attributes = append(attributes, "hint", "does another client use the same client identifier?")
+	}
+	c.warn(c.o.OnState != nil, "several connections in a row have ended within seconds", attributes...)
 }
 
 // endsWith decides whether the client gives up, rather than reconnects, after the connection error err. If so, it ends
