@@ -39,7 +39,8 @@ type conversation struct {
 
 // Request publishes m and waits for the response. It sets the Response Topic and Correlation Data. Before MQTT 5.0,
 // which introduced them, the response is expected on ResponseTopicV3(m.Topic), and requests to the same topic are sent
-// one at a time.
+// one at a time. Such a response does not name its request: a late response, or a response to another client, is taken
+// for the answer. Put an identifier into the payloads to detect that.
 //
 // The response to an encrypted request is encrypted, too. If the client's usual response topic has no key, Request uses
 // a subtopic of ResponseTopicV3(m.Topic). If that topic has no key either, Request fails and sends nothing.
