@@ -3,6 +3,7 @@ package users
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
@@ -65,9 +66,13 @@ func (s *Service) useCatalog() (err error) {
 		return fault.New("identity.enabled: this store cannot keep users", "use a password file")
 	}
 	defer daemon.SetGCPercent(s.Env, loadPercent)()
+	plain := slices.ContainsFunc(s.Started.Listeners, func(l config.Listener) bool {
+		return l.TLS == nil && !strings.HasPrefix(l.URL, "unix:")
+	})
 	s.Accounts, err = accounts.Open(s.Catalog, accounts.Options{
 		Table: s.table, Rules: s.Rules, Logger: s.Log,
 		InPasswordFile: s.Authenticator.PlaceOf,
+		NeedsPlainMark: plain && config.Of[Settings](s.Started).Plain == "marked",
 		OtherMethods: func() bool {
 			c := *s.Current.Load()
 			return c.UsesMethod(auth.PasswordFile, auth.SCRAM, auth.JWT, auth.Service) ||

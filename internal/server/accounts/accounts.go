@@ -32,7 +32,9 @@ type Options struct {
 	InPasswordFile func(user string) string
 	// OtherMethods reports whether clients can get a user name in another way than with a stored password.
 	OtherMethods func() bool
-	Logger       *slog.Logger
+	// NeedsPlainMark is true if the broker has a listener without TLS, and admits only users marked as plain there.
+	NeedsPlainMark bool
+	Logger         *slog.Logger
 }
 
 // Service changes stored users, roles and tokens. Its methods are safe for concurrent use.

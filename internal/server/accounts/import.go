@@ -105,7 +105,7 @@ type Imported struct {
 	Batch                              string      // of these passwords, for PasswordsShown; "" if there are none
 	Reopened                           []string    // users that gain or regain a way to connect
 	LeftOut                            []string    // users of the file that were removed, and stay so
-	Warnings                           []string    // about the roles, and about LeftOut
+	Warnings                           []string    // about the roles, LeftOut, and users that need TLS
 	After                              Outlook     // only of a dry run
 }
 
@@ -113,7 +113,8 @@ type Imported struct {
 type importer struct {
 	*draft
 	Imported
-	seen map[string]int // the line of each key
+	seen    map[string]int // the line of each key
+	needTLS bool           // a new user keeps its password, and the file does not say whether it uses TLS
 }
 
 // Import adds and updates the users and roles in text, which is an export, a password file or a CSV table. If prune is
@@ -142,6 +143,9 @@ func (s *Service) Import(ctx context.Context, by Actor, text []byte, prune, dry 
 		}
 		if m.LeftOut != nil {
 			m.Warnings = append(m.Warnings, leftOutHint)
+		}
+		if m.needTLS && s.o.NeedsPlainMark {
+			m.Warnings = append(m.Warnings, needTLSHint)
 		}
 		if prune {
 			m.prune(file.export)
@@ -230,6 +234,9 @@ func (m *importer) revives(x *item) bool {
 const leftOutHint = "removed users were left out; to get one back, run `myelin ctl user add NAME` and repeat the import; " +
 	"for many, first import a CSV file with only the column user"
 
+const needTLSHint = "new users can connect only with TLS; for a device without it, run `myelin ctl user set NAME --plain`; " +
+	"for many, import a CSV file with the columns user and plain"
+
 func (m *importer) takeUser(x *item) error {
 	old := m.User(x.name)
 	u := &identity.User{Name: x.name, Profile: new(identity.Profile)}
@@ -262,6 +269,7 @@ func (m *importer) takeUser(x *item) error {
 	}
 	if old == nil {
 		u.FileID = auth.FileID(x.hash)
+		m.needTLS = m.needTLS || (x.Plain == nil && x.hash+x.chosen != "")
 	}
 	if m.reopens(old, u, x) {
 		m.Reopened = append(m.Reopened, u.Name)

@@ -82,3 +82,22 @@ func TestTooManyPasswordsAreRefusedAtOnce(t *testing.T) {
 		t.Errorf("got %v, want a refusal for too many passwords", err)
 	}
 }
+
+func TestImportWarnsThatOldPasswordsNeedTLS(t *testing.T) {
+	k := open(t, "")
+	k.must(k.user("known", "other", Fields{}))
+	hash := k.Table().User("known").Password
+	for file, warns := range map[string]bool{
+		"user,password\nlamp,old": true, "lamp:" + hash: true, "known:" + hash: false, "user\nlamp": false,
+		"user,password,plain\nlamp,old,true": false, "user,password,plain\nlamp,old,false": false,
+	} {
+		for _, marked := range []bool{true, false} {
+			k.o.NeedsPlainMark = marked
+			r, err := k.Import(t.Context(), Actor{}, []byte(file), false, true)
+			k.must(err)
+			if want := warns && marked; strings.Contains(fmt.Sprint(r.Warnings), "--plain") != want {
+				t.Errorf("%q: got %q, want a warning: %t", file, r.Warnings, want)
+			}
+		}
+	}
+}
