@@ -158,6 +158,26 @@ func TestImportRoot(t *testing.T) {
 			t.Errorf("%q: %v, %v, %s", root, err, r.Notes, r.YAML)
 		}
 	}
+
+	write("mosquitto/config/conf.d/data.conf", "persistence true\npersistence_location /mosquitto/data/\n")
+	database := write("mosquitto/data/mosquitto.db", "")
+	for _, root := range []string{"", dir} {
+		r, err := Import(conf, Options{Root: root})
+		if err != nil || !strings.Contains(string(r.YAML), "store import "+database) {
+			t.Errorf("%q: got %v and %s, want a note with %s", root, err, r.YAML, database)
+		}
+	}
+}
+
+func TestImportNotesAReplacedPluginFile(t *testing.T) {
+	conf := filepath.Join(t.TempDir(), "m.conf")
+	text := "listener 1883\nallow_anonymous true\nplugin mosquitto_acl_file.so\nplugin_opt_acl_file a\nplugin_opt_acl_file b\n"
+	if err := os.WriteFile(conf, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if r, err := Import(conf, Options{}); err != nil || !strings.Contains(string(r.YAML), "m.conf:5 replaces it") {
+		t.Errorf("got %v and %s, want a note about the first file", err, r.YAML)
+	}
 }
 
 // FuzzImport checks that any file results in a valid configuration. That allows anonymous access only if the file does,

@@ -75,6 +75,9 @@ func (c *conversion) pluginOption(l line, p *plugin) {
 	case p.replaces() != "" && name != p.replaces():
 		c.fault(l, "the only option of this plugin is "+p.replaces())
 	default:
+		if before, twice := p.options[name]; twice && p.replaces() != "" {
+			c.note(before, "it has no effect, because %s replaces it for all listeners of this plugin", l.where())
+		}
 		p.options[name] = l
 	}
 }

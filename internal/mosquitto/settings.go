@@ -165,10 +165,24 @@ func (c *conversion) finishSettings() {
 	}
 	if kept.yes() {
 		name := cmp.Or(c.general["persistence_file"].text(), "mosquitto.db")
-		c.note(kept, "`myelin store import %s` imports the retained messages, sessions and queues", filepath.Join(where.text(), name))
+		c.note(kept, "`myelin store import %s` imports the retained messages, sessions and queues", c.database(where.text(), name))
 	} else {
 		c.noteEach(c.general, "it has no effect without `persistence true`", "persistence_file")
 	}
+}
+
+// database returns where Mosquitto's database is on this machine, or else the path that the configuration gives. The
+// data folder of a container usually lies beside its configuration folder.
+func (c *conversion) database(folder, name string) string {
+	name = filepath.Join(folder, name)
+	found := c.path(name)
+	if rest, ok := strings.CutPrefix(name, "/mosquitto/"); ok && !exists(found) {
+		found = c.path(filepath.Join("..", rest))
+	}
+	if exists(found) {
+		return found
+	}
+	return name
 }
 
 // finishDefaults applies Mosquitto's defaults for options that the file does not set. Devices may rely on them: a small
