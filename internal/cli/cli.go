@@ -15,6 +15,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -249,6 +250,10 @@ func OneArgument(what, hint string) cobra.PositionalArgs {
 func WantArgs(least, most int) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
 		hint := fmt.Sprintf("write `%s %s`", c.Parent().CommandPath(), c.Use)
+		if most == 0 && c.Example != "" { // the argument probably belongs to a flag
+			example, _, _ := strings.Cut(strings.TrimSpace(c.Example), "\n")
+			hint = fmt.Sprintf("for example `%s`; --help lists the flags", example)
+		}
 		if c.Annotations[annotPresentName] != "" {
 			hint = "this is a former name of `" + presentPath(c) + "`" +
 				cmp.Or(lookalikeHint(c), "; `myelin ctl --help` lists the commands")

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -54,6 +55,12 @@ func warnOfIdleParams(c *cobra.Command, o api.Operation, params map[string]any) 
 	}
 	if name, _ := params["topic"].(string); o.Name == "subscriptions" && strings.ContainsAny(name, "+#") {
 		fmt.Fprintln(c.ErrOrStderr(), "myelin: warning: --topic takes a topic name, so + and # are not wildcards")
+	}
+	if strings.HasPrefix(fmt.Sprint(params["limit"]), "-") && slices.Contains([]string{"trace", "ends", "trouble"}, o.Name) {
+		fmt.Fprintln(c.ErrOrStderr(), "myelin: warning: a negative --limit means no limit, like 0") // the others refuse it
+	}
+	if kind, ok := params["kind"]; ok && kind != "postgres" { // PostgreSQL also applies the zone to columns
+		WarnIgnored(c, params["time"] == nil, "without --time", "time-zone")
 	}
 	for _, a := range o.Params {
 		if f := c.Flags().Lookup(flagName(a.Name)); f != nil && a.In == "query" && params[a.Name] == "" {

@@ -131,6 +131,14 @@ func TestCtlSaysWhatItIgnores(t *testing.T) {
 		{"probe add a --kind value --silent 5m --subscribe a", 0, ""},
 		{"client list --user=", 0, "--user has no effect"},
 		{"client list --search a --search b", 0, "only the last --search"},
+		{"token add a --role admin --role read --data " + t.TempDir(), 0, "only the last --role"},
+		{"probe add a --target mqtt://a --insecure", 0, "--insecure has no effect"},
+		{"probe add a --target mqtts://a --insecure", 0, ""},
+		{"forward add a --kind http --time-zone UTC", 0, "--time-zone has no effect without --time"},
+		{"forward add a --kind http --time-zone UTC --time t", 0, ""},
+		{"forward add a --kind postgres --time-zone UTC", 0, ""},
+		{"trace --topic a --limit -1", 0, "a negative --limit"},
+		{"why lamp", 2, "`myelin ctl why --client lamp`"},
 	} {
 		var notes strings.Builder
 		p := Process{Args: strings.Fields("ctl " + x.line), Env: env, Parts: AllParts(), Stdout: io.Discard, Stderr: &notes}

@@ -60,7 +60,7 @@ func tokenCommand(p Process) *cobra.Command {
 		return nil
 	})
 	add.Example = "  myelin ctl token add grafana --role read >grafana.token"
-	add.Flags().StringVar(&role, "role", role, "`role`: read, operate, admin or provision")
+	add.Flags().Var(singleText(add, &role, "role"), "role", "`role`: read, operate, admin or provision")
 	add.Flags().StringSliceVar(&names, "users", nil, "`names` of the users that the role provision manages; * stands for any text")
 	add.Flags().StringSliceVar(&grants, "grants", nil, "`roles` that the role provision may grant")
 	complete(add, "role", "read", "operate", "admin", "provision")

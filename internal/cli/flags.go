@@ -128,13 +128,18 @@ func (g FlagGroup) excludeEach(name string, others ...string) {
 
 // Text adds a string flag.
 func (g FlagGroup) Text(p *string, name, short, doc string) {
+	g.add(singleText(g.command, p, name), name, short, doc)
+}
+
+// singleText returns the value of the named string flag, which warns if the flag is repeated.
+func singleText(c *cobra.Command, p *string, name string) *value {
 	v := textValue(p, "text")
 	v.set = func(s string) error {
-		warnIfRepeated(g.command, name)
+		warnIfRepeated(c, name)
 		*p = s
 		return nil
 	}
-	g.add(v, name, short, doc)
+	return v
 }
 
 // File adds a flag whose value is a file name.

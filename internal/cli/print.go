@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"strings"
+
 	"github.com/spf13/cobra"
 
 	"github.com/myelin-mqtt/myelin/internal/base/sparkplug"
@@ -47,6 +49,9 @@ func (p *printFlags) printer(f *clientFlags) (show.Printer, *jq.Filter, error) {
 			return s, nil, misuse("`myelin help format` lists what can follow %, @ and \\", "-F: %v", err)
 		}
 		s.Format.Pretty = p.pretty
+		if !strings.ContainsAny(p.format, "%@") { // in other tools, --format takes a word such as json
+			f.warn("-F prints the text %q in place of each message; try --json, --hex, or a field such as %%p", p.format)
+		}
 	case p.json:
 		s.Style = show.JSON
 	case p.hex:

@@ -362,3 +362,14 @@ func TestWatchEnds(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestFormatWithoutFields(t *testing.T) {
+	socket := t.TempDir() + "/none"
+	for format, want := range map[string]bool{"json": true, "hex": true, "%p": false, "@H": false} {
+		var notes strings.Builder
+		Run(t.Context(), Process{Args: []string{"sub", "--unix", socket, "-t", "a", "--format", format}, Stdout: &notes, Stderr: &notes})
+		if strings.Contains(notes.String(), "in place of each message") != want {
+			t.Errorf("%s: got %q, want a warning: %t", format, &notes, want)
+		}
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/myelin-mqtt/myelin/internal/cli"
+	"github.com/myelin-mqtt/myelin/internal/dial"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/server/part"
@@ -52,6 +53,10 @@ func noteExcluded(c *cobra.Command, params map[string]any) {
 func warnOfProbeFlags(c *cobra.Command, params map[string]any) {
 	kind, _ := params["kind"].(string)
 	kindFlags{c, cmp.Or(kind, "roundtrip")}.warnOfProbe()
+	url, _ := params["target"].(string)
+	target, _ := dial.Parse(url) // the broker has checked it
+	plain := slices.Contains([]string{"tcp", "ws", "unix"}, target.Scheme)
+	cli.WarnIgnored(c, plain, "on a connection without TLS", "insecure")
 }
 
 func warnOfReceiverFlags(c *cobra.Command, params map[string]any) {

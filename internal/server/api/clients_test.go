@@ -60,6 +60,9 @@ func TestTrouble(t *testing.T) {
 		apitest.Must[api.Done](w, "publish", map[string]any{"topic": "q", "payload": "x", "qos": 1})
 	}
 	all := apitest.Must[api.Page[api.Trouble]](w, "trouble", nil).Items
+	if got := apitest.Must[api.Page[api.Trouble]](w, "trouble", map[string]any{"limit": -1}).Items; len(got) != len(all) {
+		t.Errorf("a negative limit: got %d items, want %d", len(got), len(all))
+	}
 	if len(all) != 2 || all[0].ClientID != "slow" || all[0].Kind != "lost" || all[0].Count != 2 ||
 		all[0].Text != "q" || all[0].Reason != "queue full" ||
 		all[1].ClientID != "breaks" || all[1].Kind != "unstable" || all[1].Count != api.FewBreaks+1 {

@@ -84,7 +84,7 @@ func Shorten(text string) string { return phrase.Cut(text, MaxListed) }
 
 func trouble(ctx context.Context, s *Server, in *troubleIn) (Page[Trouble], error) {
 	all := troubleOf(s.o.Broker, "", in.Period, seesDenials(ctx))
-	return Page[Trouble]{Items: all[:min(len(all), max(0, cmp.Or(in.Limit, len(all))))]}, nil
+	return Page[Trouble]{Items: all[:min(len(all), cmp.Or(max(0, in.Limit), len(all)))]}, nil
 }
 
 // seesDenials reports whether the caller may see which topics were denied. Only admins may, because denials reveal the
