@@ -54,6 +54,7 @@ func Send(ctx context.Context, c *http.Client, x Request) (Answer, error) {
 		return Answer{}, ErrURL
 	}
 	x.setHeader(r.Header)
+	r.Host = cmp.Or(r.Header.Get("Host"), r.Host) // net/http ignores this entry of r.Header
 	a := Answer{Scheme: r.URL.Scheme, Host: r.URL.Host}
 	got, err := c.Do(r)
 	if e, ok := errors.AsType[*url.Error](err); ok { // it quotes the URL

@@ -62,3 +62,12 @@ func TestRedirectRules(t *testing.T) {
 		}
 	}
 }
+
+func TestHostHeader(t *testing.T) {
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { w.Header().Set("Seen", r.Host) }))
+	defer s.Close()
+	a, err := Send(t.Context(), s.Client(), Request{URL: s.URL, Header: map[string]string{"host": "hooks.example"}})
+	if got := a.Header.Get("Seen"); err != nil || got != "hooks.example" {
+		t.Errorf("got %q, %v; want hooks.example", got, err)
+	}
+}
