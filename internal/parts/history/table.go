@@ -87,14 +87,19 @@ func (t *table) samples(r *recorder.Record) (all []sample) {
 }
 
 // values yields the numbers in a payload with the titles of their columns.
-func values(payload []byte) iter.Seq2[string, float64] {
-	return func(yield func(string, float64) bool) {
-		fields, err := reading.Fields(payload)
+func values(payload []byte) iter.Seq2[string, any] {
+	return func(yield func(string, any) bool) {
+		fields, err := reading.Values(payload)
 		if err != nil {
 			return // the row still has the payload
 		}
-		for f := range fields {
-			if f.Skipped == "" && !yield(titleOf(f), f.Number) {
+		for f, number := range fields {
+			switch number.(type) {
+			case int, int64, json.Number: // a float would change the last digits
+			default:
+				number = f.Number
+			}
+			if f.Skipped == "" && !yield(titleOf(f), number) {
 				return
 			}
 		}

@@ -93,3 +93,11 @@ func TestNoFormulaAfterASemicolon(t *testing.T) {
 		}
 	}
 }
+
+func TestLongIntegersKeepTheirDigits(t *testing.T) {
+	for _, number := range []string{"9007199254740993", "-1767225600000000007", "89014103211118510720"} {
+		if got := valuesOf("a", `{"n":`+number+`}`)[1]; got != number {
+			t.Errorf("got %s, want %s", got, number)
+		}
+	}
+}
