@@ -59,7 +59,7 @@ func (s *sink) compileExpression(path, source string) (*formula, error) {
 	var needs uses
 	program, err := expression.Compile(source, s.environment(), expr.Patch(&needs), expr.Patch(new(tolerance)),
 		expr.Function(memberFunction, member), expr.Function(operatorFunction, operate), expr.Function(openFunction, open),
-		expr.Function(decodableFunction, decodable), expr.Function(encodableFunction, encodable),
+		expr.Function(decodableFunction, decodable), expr.Function(encodableFunction, encodable), expr.Function(decimalFunction, decimal),
 		expr.Function(numberFunction, toNumber), expr.Function(completeFunction, complete), expr.Function(sortedFunction, sortedByKey))
 	if err != nil {
 		return nil, errors.New(plainly(err))

@@ -151,3 +151,14 @@ func TestBinaryIsNotPutIntoJSON(t *testing.T) {
 		}
 	}
 }
+
+func TestStringWritesNumbersAsJSONDoes(t *testing.T) {
+	for source, want := range map[string]string{
+		`string(payload.wh)`: `"1234567.8"`, `"at " + string(round(payload.wh))`: `"at 1234568"`, `string(0.00001)`: `"0.00001"`,
+		`string(21)`: `"21"`, `string(true)`: `"true"`,
+	} {
+		if got := evaluate(t, source, `{"wh":1234567.8}`); got != want {
+			t.Errorf("%s: got %s, want %s", source, got, want)
+		}
+	}
+}

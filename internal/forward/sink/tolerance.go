@@ -23,6 +23,7 @@ const (
 	encodableFunction = "(encodable)"
 	numberFunction    = "(number)"
 	completeFunction  = "(complete)"
+	decimalFunction   = "(decimal)"
 	sortedFunction    = "(sorted)"
 )
 
@@ -81,6 +82,8 @@ func (t *tolerance) builtin(node *ast.Node, n *ast.BuiltinNode) {
 		t.passNull(node, subject)
 		call(node, sortedFunction, wanted, *node)
 		return
+	case "string":
+		call(subject, decimalFunction, *subject)
 	case "fromJSON":
 		call(subject, decodableFunction, *subject)
 	case "split", "splitAfter":
@@ -171,6 +174,17 @@ func encodable(a ...any) (any, error) {
 		return nil, errBinary
 	}
 	return v, nil
+}
+
+// decimal formats a finite float as JSON does, and returns any other value unchanged. The library's function `string`
+// would use an exponent from one million on.
+func decimal(a ...any) (any, error) {
+	if _, isFloat := a[0].(float64); isFloat {
+		if text, err := asText(a[0]); err == nil {
+			return text, nil
+		}
+	}
+	return a[0], nil
 }
 
 // sortedByKey implements the expression functions `keys`, `values` and `toPairs`, with results sorted by key. a[0] is
