@@ -29,6 +29,9 @@ type worker struct {
 // work delivers the queue's messages to the destination until ctx ends or the session is lost. It implements
 // forward.Spec.Work.
 func (s *sink) work(ctx context.Context, q *forward.Queue, place secret.Place) error {
+	if err := s.unusedTLS(place); err != nil {
+		q.Suspect(err)
+	}
 	s.births.begin(ctx, q)
 	if s.begin != nil {
 		end := s.begin(q)

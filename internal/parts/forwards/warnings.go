@@ -12,7 +12,7 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// warnings returns a warning for each filter of a forward that seems to be mistyped.
+// warnings returns a warning for each setting of a forward that seems to be mistyped.
 func warnings(c config.Config) (all fault.Faults) {
 	for _, b := range config.Of[[]Bridge](c) {
 		var rules []string
@@ -24,6 +24,7 @@ func warnings(c config.Config) (all fault.Faults) {
 	for _, x := range config.Of[[]sink.Config](c) {
 		all = append(all, DoubtFilters(x.At(), "sink "+x.Name, true, x.Topics, x.Except)...)
 		all = append(all, DoubtExcept(x.At(), "sink "+x.Name, x.Topics, x.Except)...)
+		all = append(all, x.Warnings()...)
 	}
 	leaf := config.Of[LeafSettings](c)
 	file := fault.Fault{Where: c.Source.File}
