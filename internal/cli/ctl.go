@@ -260,7 +260,8 @@ func ParamFlag(c *cobra.Command, a api.Param, params map[string]any) {
 	case a.Name == "cursor": // call sets it
 	case a.Secret: // other users of the machine see arguments
 		name += "-file"
-		doc = "`file` that holds the " + a.Name
+		first, _, _ := strings.Cut(doc, ". ")
+		doc = first + " (read from this `file`)" + doc[len(first):]
 		add("file", "", "", func(s string) (any, error) {
 			text, err := readSecret(s)
 			if c.Parent().Name() != "user" { // the password of a user is read as the client commands read it

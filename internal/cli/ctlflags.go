@@ -84,12 +84,14 @@ func warnOfIgnoredFlags(c *cobra.Command) {
 		remote = false
 	}
 	if url != nil && !remote {
-		why := "without --url"
-		warn("token-file", why)
-		if flags.Lookup("cafile") != nil {
-			why += "; the CA of the destination is --cafile"
+		hintIf := func(flag, hint string) string {
+			if flags.Lookup(flag) == nil {
+				return ""
+			}
+			return "; " + hint
 		}
-		warn("url-cafile", why)
+		warn("token-file", "without --url"+hintIf("bucket", "the token of InfluxDB belongs in --password-file"))
+		warn("url-cafile", "without --url"+hintIf("cafile", "the CA of the destination is --cafile"))
 	}
 	if remote {
 		why := "with MYELIN_CTL_URL"

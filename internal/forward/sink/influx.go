@@ -58,6 +58,8 @@ func newInflux(s *sink) destination {
 	switch {
 	case hasV2 && c.Database != "", hasLogin && (hasV2 || hasToken):
 		s.wrong("influxdb", "it mixes the settings of two versions", versions)
+	case s.stored && hasV2 && !hasToken:
+		s.wrong("influxdb.token", "InfluxDB 2 needs a token", "`myelin ctl` reads it from --password-file")
 	case hasV2 && !completeV2, !hasV2 && c.Database == "":
 		s.wrong("influxdb", "a setting is missing", versions)
 	case c.Password != none && c.Username == "":

@@ -196,3 +196,11 @@ func TestRecordThatDoesNotCompileKeepsItsLimit(t *testing.T) {
 		t.Errorf("its queue may have %d bytes", got)
 	}
 }
+
+func TestMissingTokenNamesItsField(t *testing.T) {
+	e := Entry{Name: "a", Settings: Settings{Kind: "influxdb", Topics: []string{"a"}, Address: "http://a.example", Org: "o", Bucket: "b"}}
+	_, err := withRecords(t, nil).compile(&e)
+	if want := "password: InfluxDB 2 needs a token"; err == nil || err.Error() != want {
+		t.Errorf("got %v, want %s", err, want)
+	}
+}
