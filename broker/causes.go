@@ -51,6 +51,8 @@ func (c *conn) endKind(w *worker, err error) cause.Kind {
 		return cause.TakenOver
 	case closed.code != packet.KeepAliveTimeout:
 		return cause.ThrownOut
+	case cutPacket(w) != 0:
+		return cause.Stalled
 	}
 	if sinceAck, known := c.io.SinceLastAck(); known && sinceAck < c.io.Silence(w.turn)/3 {
 		return cause.NoPing

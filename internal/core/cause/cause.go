@@ -28,13 +28,14 @@ const (
 	TakenOver  Kind = "taken over"
 	Goodbye    Kind = "goodbye"    // the client sent a DISCONNECT with a code other than Success
 	NoPing     Kind = "no ping"    // the keep alive expired although the client's host still acknowledged data
+	Stalled    Kind = "stalled"    // the keep alive expired in the middle of a packet
 	ThrownOut  Kind = "thrown out" // the broker closed the connection for another reason
 	SentAway   Kind = "sent away"  // the broker is shutting down
 )
 
 // Vanished reports whether a connection can end in this way because the client switched itself off.
 func (k Kind) Vanished() bool {
-	return k == Closed || k == KeepAlive || k == NoPing || k == TakenOver
+	return k == Closed || k == KeepAlive || k == NoPing || k == Stalled || k == TakenOver
 }
 
 // WrongLogin is the text of a BadLogin that has no further details.

@@ -28,7 +28,15 @@ func (c Cause) Words() Words {
 	case Closed:
 		return Words{c.Text, "its program has ended or restarted, or a router or proxy has ended the connection"}
 	case KeepAlive:
-		return Words{"nothing came from it within its keep alive", "it has lost its power or its network, or its program blocks"}
+		return Words{
+			Seen:    "nothing came from it within its keep alive",
+			Usually: "it has lost its power or its network, its program blocks, or it sleeps without a DISCONNECT",
+		}
+	case Stalled:
+		return Words{
+			Seen:    "it began a packet, and did not complete it within its keep alive",
+			Usually: "its program sends more or fewer bytes than a packet announces, or its network has failed",
+		}
 	case NoPing:
 		return Words{
 			Seen:    "nothing came from it within its keep alive, although its machine still received data",

@@ -59,12 +59,16 @@ func Connections(endings recent.Endings, from time.Time, holderOf func(clientID 
 		}
 		groups[key] = append(groups[key], x)
 	}
+	usedOnce := seriesByOrigin{}
 	for _, key := range order {
+		holder := holderOf(key.clientID)
 		decide := judgeBreaks
 		if key.refused {
 			decide = judgeRefusals
+		} else {
+			usedOnce.add(groups[key], holder)
 		}
-		f := decide(groups[key], holderOf(key.clientID))
+		f := decide(groups[key], holder)
 		if f == nil {
 			continue
 		}
@@ -74,6 +78,11 @@ func Connections(endings recent.Endings, from time.Time, holderOf func(clientID 
 		}
 		all = append(all, *f)
 	}
+	for _, f := range usedOnce.findings() {
+		f.AtLeast = endings.Forgotten.After(from)
+		all = append(all, f)
+	}
+	slices.SortStableFunc(all, func(a, b Finding) int { return b.Last.Compare(a.Last) })
 	return all
 }
 

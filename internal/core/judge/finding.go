@@ -28,6 +28,7 @@ type Finding struct {
 	Trouble                 Trouble
 	ClientID, User, Address string
 	Connected               bool
+	Series                  bool `json:",omitempty"` // each connection had another identifier, and ClientID is the last
 
 	Count       uint64 // messages or connections
 	AtLeast     bool   // Count is a lower bound, because the broker may have forgotten earlier events
@@ -100,6 +101,10 @@ func (f *Finding) Words() cause.Words {
 		return cause.Words{Seen: "it has lost " + f.Counted("message") + ": " + f.Reason()}
 	}
 	words := f.Cause.Words()
+	broke := "its connection broke " + f.Counted("time")
+	if f.Series {
+		broke = f.Counted("connection") + " from " + cause.Host(f.Address) + " broke one after another, each with a new client identifier"
+	}
 	switch {
 	case f.Trouble == IsRefused:
 	case f.Cause.Rival.Address != "":
@@ -108,10 +113,10 @@ func (f *Finding) Words() cause.Words {
 			" have the same client identifier, and have replaced each other " + f.Counted("time")
 		words.Usually = "" // the fact is the cause
 	case f.Pattern.Seen != "":
-		words.Seen = "its connection broke " + f.Counted("time") + ", " + f.Pattern.Seen + "; the last time: " + words.Seen
+		words.Seen = broke + ", " + f.Pattern.Seen + "; the last time: " + words.Seen
 		words.Usually = f.Pattern.Usually
 	default:
-		words.Seen = "its connection broke " + f.Counted("time") + "; the last time: " + words.Seen
+		words.Seen = broke + "; the last time: " + words.Seen
 	}
 	return words
 }

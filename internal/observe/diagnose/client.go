@@ -15,6 +15,7 @@ func (x *inquiry) explainClient() {
 		r.leads = !x.has("connection refused")
 		x.Add(Some, r)
 	}
+	x.brokenSeries()
 	x.troubleWithTopics()
 	x.presence()
 }

@@ -47,3 +47,30 @@ func TestNearestTopicHasTheLongestCommonBeginning(t *testing.T) {
 		t.Errorf("the nearest topic is %q, want plug/onl", m.Topic)
 	}
 }
+
+func TestHintsNameTheCommonCauses(t *testing.T) {
+	t.Parallel()
+	x := &inquiry{Facts: &Facts{}, subscriber: &clientPast{}}
+	for want, hint := range map[string]string{
+		"firewall":  x.noSession().Hint,
+		"127.0.0.1": x.noSession().Hint,
+		"sleeps":    hintFor(cause.Cause{Kind: cause.KeepAlive}),
+	} {
+		if !strings.Contains(hint, want) {
+			t.Errorf("got %q, want %q in it", hint, want)
+		}
+	}
+}
+
+func TestOlderRetainedMessageIsNamed(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	x := &inquiry{retained: &broker.RetainedInfo{Topic: "a", Since: now.Add(-time.Hour)}}
+	x.subs.Matching = []broker.SubscriptionInfo{{Filter: "a"}}
+	for name, want := range map[string]bool{"a": true, "b": false} {
+		r := x.tooEarly(broker.Activity{Topic: name, At: now.Add(-time.Second)}, 1, now)
+		if strings.Contains(r.Text, "an older message") != want {
+			t.Errorf("%s: got %q", name, r.Text)
+		}
+	}
+}

@@ -140,7 +140,8 @@ func (x *inquiry) noSession() DeliveryReason {
 		r.Last = end.At
 	} else if !x.has("connection refused") {
 		r.Text += "; " + x.neverSeen(x.Client)
-		r.Hint = "check the address of the broker in the client; `myelin ctl client list` lists the identifiers"
+		r.Hint = "check the address of the broker in the client, the firewall, and that the broker does not listen on 127.0.0.1 alone; " +
+			"`myelin ctl client list` lists the identifiers"
 	}
 	return r
 }

@@ -121,10 +121,16 @@ func Gather(b *broker.Broker, q Question, forbidden func(name string) string) Fa
 	f.Unacknowledged = slices.DeleteFunc(f.Unacknowledged, func(m broker.Activity) bool {
 		return !same(m.ClientID, q.Client) || !q.about(m.Topic)
 	})
+	own := pastOf(q.Client, &f).holder()
+	ownHost := cause.Host(own.Address)
+	endings := hidden.Get(b).Endings("")
+	for _, x := range endings.All {
+		if q.Topic == "" && brokeAt(&x, own.Peer) { // see brokenSeries
+			involved[beginning(x.ClientID)] = true
+		}
+	}
 	f.Activities = q.choose(f.Activities, involved)
 	others := 0
-	ownHost := cause.Host(pastOf(q.Client, &f).holder().Address)
-	endings := hidden.Get(b).Endings("")
 	f.FailuresForgotten = endings.Forgotten
 	f.Failures = slices.DeleteFunc(endings.All, func(x recent.Ending) bool {
 		isInvolved := x.ClientID != "" && involved[beginning(x.ClientID)]

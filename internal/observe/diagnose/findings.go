@@ -122,6 +122,27 @@ func (x *inquiry) instability(h *clientPast) *judge.Finding {
 	return &all[0]
 }
 
+// brokeAt reports whether e is a broken connection with the user and the host of p.
+func brokeAt(e *recent.Ending, p cause.Peer) bool {
+	return !e.Refused && e.Username == p.User && host(e.Address) == host(p.Address)
+}
+
+// brokenSeries adds a reason if the subscriber's identifier is new, and connections of its user and host keep breaking
+// under other identifiers. It is only a remark, because those may belong to another program.
+func (x *inquiry) brokenSeries() {
+	own := x.subscriber.holder()
+	if len(x.subscriber.connections) != 1 {
+		return
+	}
+	for _, f := range x.findings(x.now.Add(-recently), func(e *recent.Ending) bool { return brokeAt(e, own.Peer) }) {
+		if f.Series && own.Admitted.After(f.Since) {
+			r := describeInstability(&f)
+			r.leads = !x.has("connection refused")
+			x.Add(remark, r)
+		}
+	}
+}
+
 func describeInstability(f *judge.Finding) DeliveryReason {
 	words := f.Words()
 	return DeliveryReason{

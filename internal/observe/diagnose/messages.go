@@ -183,6 +183,12 @@ func (x *inquiry) tooEarly(m broker.Activity, n int, subscribed time.Time) Deliv
 	switch {
 	case !m.Retain:
 		r.Text += "and was not retained"
+		old := x.retained
+		isOlder := old != nil && same(m.Topic, old.Topic) && old.Since.Before(m.At)
+		if isOlder && x.subs.bringRetained() && !x.lastMessage().Retain {
+			r.Text += "; the topic still retains an older message, from " + clock(old.Since) + ", which new subscribers get instead"
+			r.Hint = "publish all messages of the topic with RETAIN, or clear the retained message"
+		}
 	case m.Empty:
 		r.Text += "with RETAIN and an empty payload, which only deletes a retained message"
 		r.Hint = "publish a retained message with a payload"

@@ -74,6 +74,9 @@ func (r *roster) addFinding(f judge.Finding, client int32) {
 	if f.Trouble == judge.IsRefused {
 		device = r.refusedDevice(&f, client)
 	}
+	if i, stored := r.users[f.User]; f.Series && stored && !r.all[i].group { // it may have its next identifier by now
+		device = i
+	}
 	switch {
 	case device >= 0:
 		x := r.all[device].more()

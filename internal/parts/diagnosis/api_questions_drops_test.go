@@ -36,6 +36,14 @@ func TestWhyItKeepsDropping(t *testing.T) {
 			s.publishOnce(cleanHello("phone"), keptMessage)
 			repeat(func(s *stage, _ int) { s.connect(cleanHello("plug")).subscribe("a", 0).drop() })(s)
 		}, `last 3 times after the broker had sent it "a" \(2 bytes, retained\).*restart`},
+		"wrong length": {repeat(func(s *stage, _ int) {
+			s.connect(helloWithKeepAlive(15)).sendBytes("\x30\x20\x00\x01a")
+			s.wait(time.Minute)
+		}), `did not complete it.*fewer bytes`},
+		"new identifiers": {repeat(func(s *stage, round int) {
+			s.connect(cleanHello([]string{"a", "b", "c", "plug"}[round])).drop()
+			s.wait(time.Second)
+		}), `4 connections from .* each with a new client identifier`},
 		"live message": {repeat(func(s *stage, round int) {
 			plug := s.connect(cleanHello("plug")).subscribe("a", 0)
 			s.wait(time.Duration(round) * time.Minute)
