@@ -92,6 +92,12 @@ var (
 		"apower": "W", "act_power": "W", "total_act_power": "W", "voltage": "V", "current": "A", "freq": "Hz", "aenergy.total": "Wh",
 		"tC": "°C", "tF": "°F", "rh": "%", "lux": "lx", "brightness": "%", "current_pos": "%", "battery.V": "V",
 	}
+	// The first generation has a topic for each value. The owner chooses the unit of sensor/temperature.
+	shellyGen1Units = map[string]string{
+		"relay/power": "W", "relay/energy": "Wmin", "emeter/power": "W", "emeter/voltage": "V", "emeter/current": "A",
+		"emeter/energy": "Wmin", "emeter/returned_energy": "Wmin", "emeter/total": "Wh", "emeter/total_returned": "Wh",
+		"temperature": "°C", "temperature_f": "°F", "sensor/battery": "%", "sensor/humidity": "%", "sensor/lux": "lx",
+	}
 )
 
 // Unit returns the unit that the payload states, or that is fixed in Tasmota or Shelly. Otherwise it returns "". It may
@@ -119,6 +125,9 @@ func (v Value) Unit() string {
 		return fixedUnit(tasmotaUnits, strings.TrimRight(v.Field, ".0123456789")) // each channel has the same unit
 	case v.format == shellyNotification || v.format == shellyStatus:
 		return fixedUnit(shellyUnits, v.Field)
+	case v.Field == "" && strings.HasPrefix(v.Filter, "shellies/"):
+		belowDevice := strings.Split(v.Filter, "/")[2:]
+		return shellyGen1Units[strings.Join(slices.DeleteFunc(belowDevice, isDigits), "/")]
 	}
 	return ""
 }

@@ -82,7 +82,9 @@ func (a *API) addProbes(ctx context.Context, r *roster, b *broker.Broker) {
 	topics := heardTopics(m, unnamed)
 	r.joinSenders(topics, a.joined.senders.find(ctx, b, a.recorded(), topics))
 	for _, x := range all {
-		r.watched(x.by, x.device).hear(x.by, x.state, x.heard, x.since, r.at)
+		if e := r.watched(x.by, x.device); e != nil {
+			e.hear(x.by, x.state, x.heard, x.since, r.at)
+		}
 	}
 	r.keepHeardNames()
 }
@@ -95,6 +97,7 @@ func unixOf(t time.Time) int64 {
 }
 
 // watched returns the entry for a device that a probe reports under the given name. It adds an entry if there is none.
+// For a watch whose device was removed, it returns nil.
 func (r *roster) watched(by *watcher, name string) *entry {
 	if i, ok := r.sentBy[heardName{by.Probe, name}]; ok {
 		return &r.all[i]
@@ -103,6 +106,9 @@ func (r *roster) watched(by *watcher, name string) *entry {
 		if i := r.named(by, name); i >= 0 {
 			return &r.all[i]
 		}
+	}
+	if by.device != "" {
+		return nil
 	}
 	e := entry{name: name, source: fromProbe, told: judge.Unknown}
 	i, has := r.others[e.id()]

@@ -40,3 +40,12 @@ func TestAHeardDeviceIsItsSender(t *testing.T) {
 		t.Errorf("heard:garden leads to %+v, want the thermometer", e)
 	}
 }
+
+func TestAWatchAddsNoDevice(t *testing.T) {
+	r := &roster{others: map[string]int32{}}
+	for _, id := range []string{"zigbee:removed", "user:removed"} {
+		if e := r.watched(&watcher{local: true, device: id}, "removed"); e != nil {
+			t.Errorf("the watch of %s has added %s", id, e.id())
+		}
+	}
+}

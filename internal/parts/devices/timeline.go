@@ -51,7 +51,7 @@ func (a *API) timeline(request context.Context, s *api.Server, in *timelineIn) (
 	row := r.row(e, false)
 	a.describeWatched([]*DeviceRow{&row})
 	x := r.valueSubject(e, row.Topic)
-	c := new(chart)
+	c := &chart{hasLeft: e.hasLeft()}
 	if h := a.recorded(); h != nil {
 		ctx, cancel := context.WithTimeout(request, longRead)
 		defer cancel()

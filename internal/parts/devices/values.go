@@ -91,7 +91,9 @@ type chart struct {
 	step     int64 // between two points, in milliseconds; 0: only the latest values are kept
 	series   map[reading.Quantity]*DeviceSeries
 	messages int
-	newest   time.Time // of all values
+	newest   time.Time                      // of all values
+	nullAt   map[reading.Quantity]time.Time // when each was last null
+	hasLeft  bool                           // the device is offline
 }
 
 // isAnnouncement reports whether a topic carries discovery data or debug output, rather than values.
@@ -113,6 +115,7 @@ func (c *chart) add(m *recorder.Record) {
 	if c.series == nil {
 		c.series = map[reading.Quantity]*DeviceSeries{}
 	}
+	c.noteNulls(m)
 	at := m.Time()
 	for v := range values {
 		s := c.series[v.Quantity]
@@ -223,7 +226,7 @@ func (a *API) addValues(request context.Context, s *api.Server, r *roster, entri
 	for i, e := range entries {
 		if !e.group {
 			subjects[i] = r.valueSubject(e, rows[i].Topic)
-			charts[subjects[i]] = new(chart)
+			charts[subjects[i]] = &chart{hasLeft: e.hasLeft()}
 			all = append(all, subjects[i])
 		}
 	}

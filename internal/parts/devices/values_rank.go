@@ -76,7 +76,7 @@ func rankOf(s *DeviceSeries, exposed zigbeeField) int {
 // ranked returns all series, the most informative first. zigbee is nil unless the device is behind zigbee2mqtt.
 func (c *chart) ranked(zigbee *zigbeeDefinition) []DeviceSeries {
 	all := []DeviceSeries{}
-	for _, s := range c.series {
+	for q, s := range c.series {
 		slices.Reverse(s.Points)
 		// A wrong clock dates messages out of order.
 		slices.SortStableFunc(s.Points, func(a, b []float64) int { return cmp.Compare(a[0], b[0]) })
@@ -88,6 +88,9 @@ func (c *chart) ranked(zigbee *zigbeeDefinition) []DeviceSeries {
 		}
 		s.rank = rankOf(s, exposed)
 		all = append(all, *s)
+		if zigbee == nil { // zigbee2mqtt also sends null after each action
+			c.markOutdated(q, &all[len(all)-1].DeviceValue)
+		}
 	}
 	distinguish(all)
 	slices.SortFunc(all, func(a, b DeviceSeries) int {

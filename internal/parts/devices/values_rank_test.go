@@ -40,7 +40,7 @@ func TestListShowsWhatADeviceIsFor(t *testing.T) {
 	showsInList(t, nil, "output on, apower 60W, total 12.5Wh", `s/events/rpc {"params":{"switch:0":{"apower":60,"output":true}}}`,
 		`s/status/switch:0 {"aenergy":{"by_minute":[1,2,3],"total":12.5},"apower":60,"output":true}`)
 	showsInList(t, nil, "output on, input false", `s/status/input:0 {"id":0,"state":false}`, `s/status/switch:0 {"output":true}`)
-	showsInList(t, nil, "relay/0 on, power 7", "shellies/a/relay/0 on", "shellies/a/relay/0/power 7", "shellies/a/online true")
+	showsInList(t, nil, "relay/0 on, power 7W", "shellies/a/relay/0 on", "shellies/a/relay/0/power 7", "shellies/a/online true")
 	showsInList(t, nil, "pool_temperature 21, ph 7", "pool/sensor/ph/state 7", "pool/sensor/pool_temperature/state 21")
 	showsInList(t, nil, "voltage 12, current 2", `meter {"voltage":12,"current":2}`)
 }
@@ -131,4 +131,17 @@ func TestExposesTellValuesFromSettings(t *testing.T) {
 	if list[0].Definition.hasDetector() || !list[1].Definition.hasDetector() {
 		t.Error("want a detector only where gas is binary")
 	}
+}
+
+func TestUnitsOfTheFirstShellies(t *testing.T) {
+	showsInList(t, nil, "temperature 30°C, energy 60Wmin", "shellies/a/relay/1/energy 60", "shellies/a/temperature 30")
+	showsInList(t, nil, "temperature 70, battery 90%", "shellies/a/sensor/temperature 70", "shellies/a/sensor/battery 90")
+	showsInList(t, nil, "energy 60", "other/a/relay/0/energy 60")
+}
+
+func TestNullOutdatesAValue(t *testing.T) {
+	const good = `tele/a/SENSOR {"AM2301":{"Humidity":40}}`
+	const failed = `tele/a/SENSOR {"AM2301":{"Humidity":null}}`
+	showsInList(t, nil, "Humidity 40 % (outdated)", failed, good, failed)
+	showsInList(t, nil, "Humidity 40%", good, failed)
 }

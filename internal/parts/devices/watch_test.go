@@ -202,3 +202,19 @@ func TestWatchesThroughADay(t *testing.T) {
 		}
 	})
 }
+
+func TestAnOfflineDeviceDoesNotShowOnline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := startHome(t)
+		c := h.connect("plug", "")
+		h.publish(c, "tele/plug/LWT", "Online", true)
+		for _, want := range []string{"Online", "Online (outdated)"} {
+			time.Sleep(70 * time.Second)
+			got, err := h.api.timeline(t.Context(), h.server, &timelineIn{deviceIn: deviceIn{"plug"}, Period: day})
+			if err != nil || len(got.Values) != 1 || got.Values[0].spelledOut().Value != want {
+				t.Errorf("got %+v and %v, want %s", got.Values, err, want)
+			}
+			_ = c.Close()
+		}
+	})
+}
