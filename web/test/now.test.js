@@ -51,7 +51,7 @@ test('an empty broker', async (t) => {
       'Import a list',
       `Port ${program.mqtt} with TLS`,
     )
-    await showsAll(page, 'No device has tried to connect yet.')
+    await showsAll(page, 'No device is connected.')
     await looksRight(page, 'now-empty')
     await program.ctl('pub', '-t', 'hello', '-m', 'there', '-q', '1')
     await until('its probe has run', async () => (await ask('/monitor/runs?class=ok')).items.length > 1)

@@ -56,7 +56,7 @@ async function owner(t, width) {
   const configuration = () => readFile(join(program.folder, 'myelin.yaml'), 'utf8')
   const original = await configuration()
   const she = await Person.arrive(t, browser, program, 'owner', width)
-  await she.sees('Your broker is ready.', 'No device has tried to connect yet.')
+  await she.sees('Your broker is ready.', 'No device is connected.')
   await she.pauses('1-empty')
 
   await she.clicks('Add a device', 'ESPHome')

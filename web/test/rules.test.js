@@ -61,6 +61,14 @@ test('rules on values', async (t) => {
     await page.waitForSelector('main.device .lead .failing')
   })
 
+  await t.test('Now names each rule that a device matches', async () => {
+    await program.ctl('device', 'watch', 'freezer', '--value', 'Temperature', '--below', '0')
+    await openView(page, 'now')
+    await sendUntil(() => report(-9.5), '°C, above -15', '°C, below 0')
+    await program.ctl('probe', 'remove', 'freezer: Temperature below')
+    await openView(page, 'device', 'name=freezer')
+  })
+
   await t.test('a rule is widened to a filter, and says that it has seen no value', async () => {
     await click(page, '[aria-label="Alert on Temperature"]')
     await page.select('[name=condition]', 'is')
@@ -86,6 +94,17 @@ test('rules on values', async (t) => {
     await click(page, '.alert li:has(.fail) button', 'Remove…')
     await click(page, 'dialog button', 'Remove')
     await page.waitForSelector('.lead .failing', { hidden: true })
+  })
+
+  await t.test('Now leads to the watch of a removed device', async () => {
+    await program.ctl('user', 'add', 'sold', '--kind', 'tasmota')
+    await program.ctl('device', 'watch', 'sold', '--interval', '1s')
+    await ask('/access/users/sold', 'DELETE')
+    await openView(page, 'now')
+    await showsAll(page, 'does not know it any more')
+    await click(page, '.problems a', 'sold')
+    await showsAll(page, 'remove its watch', 'Remove')
+    await program.ctl('probe', 'remove', 'device sold')
   })
 
   await t.test('a new gateway alerts for all detectors, and one that sticks is forgotten', async () => {

@@ -74,7 +74,7 @@ export function connectTo(listeners, page) {
 }
 
 /**
- * Shows the latest refused connection, or that nothing has tried to connect. It is used until the first device
+ * Shows the latest refused connection, or that no device is connected. It is used until the first device
  * exists.
  *
  * @param {Stranger | undefined} last
@@ -94,7 +94,7 @@ export function lastAttempt(last, page) {
           '. ',
           sentence(last.problem),
         )
-      : 'No device has tried to connect yet.',
+      : 'No device is connected.',
   )
 }
 

@@ -50,18 +50,24 @@ export function concernRow(it, bells, page) {
 function ofBell({ problems: [it] }, bells, page) {
   if (!bells.has(it.probe)) return undefined
   const isWatch = watchedBy(it.probe) !== undefined
-  const link = isWatch ? watchLink(page, it) : ['The rule ', probeLink(page, it.probe)]
+  // The device may have been removed. The page of its watch leads on to the device if that still exists.
+  const link = isWatch ? watchLink(page, { probe: it.probe }) : ['The rule ', probeLink(page, it.probe)]
   const why = sentence({ text: it.cause })
   if (it.state === 'alert')
     return { title: [link, ' still has an alert'], text: h('p', 'The alert said: ', why) }
   return { title: [link, isWatch ? ' needs attention' : ' does not work'], text: h('p', why) }
 }
 
-/** The devices that match a rule, the newest first. @param {Problem} it @param {Page} page @returns {Words} */
-function matched({ probe, matches: [first, ...others] = [], matching = 1 }, page) {
+/** The devices that match some rules, the newest first. @param {Problem[]} all @param {Page} page @returns {Words} */
+function matched([rule, ...further], page) {
+  const { probe, matches = [], matching = 1 } = rule
+  const [first, ...others] = matches
   return {
     title: matchText(first, page),
-    text: h('p', 'Since ', time(first.since, page.now), '. ', someMatches(others, matching - 1, page)),
+    text: [
+      h('p', 'Since ', time(first.since, page.now), '. ', someMatches(others, matching - 1, page)),
+      further.map((it) => h('p', someMatches(it.matches ?? [], it.matching ?? 0, page))),
+    ],
     actions: matching > 1 && h('a', { href: page.link('probe', { probe }) }, 'Show all'),
   }
 }
@@ -69,7 +75,7 @@ function matched({ probe, matches: [first, ...others] = [], matching = 1 }, page
 /** @param {Concern} it @param {Page} page @returns {Words | undefined} */
 function wordsOf({ fault, cause, strangers, outage, problems }, page) {
   if (fault) return { title: fault.title, text: faultText(fault) }
-  if (problems[0]?.matches?.length) return matched(problems[0], page)
+  if (problems[0]?.matches?.length) return matched(problems, page)
   if (cause?.attention === 'alert')
     return cause.count === 1 || cause.first.children ? missingOne(cause, page) : missing(cause, outage, page)
   if (strangers) return refused(strangers, cause, page)
