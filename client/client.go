@@ -29,6 +29,7 @@ type Client struct {
 	log      *slog.Logger
 	alarm    *slog.Logger  // for trouble that no call reports; see Options.Log
 	warned   sync.Map      // the texts that warn has logged
+	noExpiry sync.Once     // warns of a Message.Expiry without HasExpiry
 	start    time.Time     // lastRead and the writer's times are measured from here
 	wake     chan struct{} // wakes the writer
 	done     chan struct{} // closed when the client is Closed
@@ -119,10 +120,12 @@ type Client struct {
 // New validates the options, loads the session from Options.Store if there is one, and returns an Idle client.
 func New(o Options) (*Client, error) {
 	alarm := cmp.Or(o.Log, slog.Default())
+	given := o
 	servers, err := o.complete()
 	if err != nil {
 		return nil, err
 	}
+	given.warnOfMistakes(alarm, servers)
 	c := &Client{
 		o: o, servers: servers, log: o.Log, alarm: alarm, start: time.Now(), clock: clock.New(), version: cmp.Or(o.Version, packet.V5),
 		wake: make(chan struct{}, 1), done: make(chan struct{}), seq: 1, firstPending: 1,

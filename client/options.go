@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"net"
 	"net/http"
 	"time"
@@ -74,7 +75,7 @@ type Options struct {
 	SendAliases int
 
 	// TLS configures tls:// and wss:// connections. If it is nil, the client trusts the system's authorities.
-	// LoadTLS creates a configuration from files.
+	// LoadTLS creates a configuration from files. Only the URL turns TLS on: New warns of a tcp:// or ws:// server.
 	TLS *tls.Config
 	// Dial, if set, replaces net.Dialer for creating network connections.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
@@ -267,6 +268,29 @@ func (o *Options) complete() (servers []dial.Target, err error) {
 	o.QueueBytes = cmp.Or(o.QueueBytes, 64<<20)
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	return servers, nil
+}
+
+// warnOfMistakes logs options that are valid, but probably not what the program means.
+func (o *Options) warnOfMistakes(log *slog.Logger, servers []dial.Target) {
+	for _, s := range servers {
+		if o.TLS != nil && (s.Scheme == "tcp" || s.Scheme == "ws") {
+			log.Warn("the MQTT client ignores its TLS settings, because the server's URL does not use TLS",
+				"server", s.String(), "hint", "write mqtts:// or wss:// to encrypt the connection")
+		}
+	}
+	check := func(name string, d, shortest time.Duration) {
+		// Other libraries take the number 0xFFFFFFFF for a session that never expires.
+		if (d > 0 && d < shortest) || d == math.MaxUint32 {
+			log.Warn("a duration of the MQTT client is very short", "option", name, "value", d,
+				"hint", "a number without a unit counts nanoseconds: multiply it by time.Second")
+		}
+	}
+	check("KeepAlive", o.KeepAlive, time.Second)
+	check("SessionExpiry", o.SessionExpiry, time.Second)
+	check("ConnectTimeout", o.ConnectTimeout, time.Millisecond)
+	check("AckTimeout", o.AckTimeout, time.Millisecond)
+	check("MinBackoff", o.MinBackoff, time.Millisecond)
+	check("MaxBackoff", o.MaxBackoff, time.Millisecond)
 }
 
 // expiry returns the Session Expiry Interval.

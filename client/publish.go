@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/myelin-mqtt/myelin/internal/core/qos"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -49,6 +50,11 @@ func (c *Client) Publish(ctx context.Context, m *Message) (Receipt, error) {
 func (c *Client) PublishAsync(ctx context.Context, m *Message, done func(Receipt, error)) error {
 	if err := m.Check(); err != nil {
 		return fmt.Errorf("check the message: %w", err)
+	}
+	if m.Expiry != 0 && !m.HasExpiry {
+		c.noExpiry.Do(func() {
+			c.alarm.Warn("the MQTT client ignores Message.Expiry, because HasExpiry is not set", "topic", strings.Clone(m.Topic))
+		})
 	}
 	if c.o.Encryption != nil {
 		payload, err := c.o.Encryption.Seal(m.Topic, m.Payload)
