@@ -73,12 +73,19 @@ func (c *Client) resolveHandlers(r *route) {
 			add(g)
 		}
 	}
-	if len(found) == 0 {
-		for _, all := range c.tree.Matching(r.topic) {
+	addMatching := func(name string) {
+		for _, all := range c.tree.Matching(name) {
 			for _, f := range all {
 				add(f.group)
 			}
 		}
+	}
+	if len(found) == 0 {
+		addMatching(r.topic)
+	}
+	if len(found) == 0 && c.o.OnMessage == nil {
+		// EMQX treats $queue/FILTER as a shared subscription, and sends its messages without the prefix.
+		addMatching("$queue/" + r.topic)
 	}
 	// An encrypted message can be decrypted only once, so it cannot go both directly to Request and through the inbox.
 	direct := !c.o.Inline && (len(found) == 1 || c.o.Encryption == nil)
