@@ -48,7 +48,16 @@ func (e *StatusError) Unwrap() error { return (*dial.StatusError)(e) }
 
 // Hint returns a short suggestion for an error from LoadTLS or from connecting, for example if the port is wrong or a
 // certificate has expired. It returns an empty string if there is none.
-func Hint(err error) string { return dial.Hint(err) }
+func Hint(err error) string {
+	hint := dial.Hint(err)
+	if hint == "" && errors.Is(err, errUnanswered) {
+		return "does this port expect TLS or WebSocket? some servers also refuse an MQTT version or a login in this way"
+	}
+	return hint
+}
+
+// errUnanswered means that the connection ended before the CONNACK.
+var errUnanswered = errors.New("the server closed the connection")
 
 // publicError converts an error of the dial package to the types of this package.
 func publicError(err error) error {

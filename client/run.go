@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"slices"
 	"sync/atomic"
@@ -312,6 +313,9 @@ func (c *Client) readPacket(conn *connection) (b []byte, hdr int, err error) {
 		k, err := conn.Read(b[len(b):cap(b)])
 		b = b[:len(b)+k]
 		if err != nil && k == 0 {
+			if errors.Is(err, io.EOF) {
+				err = fmt.Errorf("%w: %w", errUnanswered, err)
+			}
 			return nil, 0, fmt.Errorf("wait for CONNACK: %w", err)
 		}
 	}

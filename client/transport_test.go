@@ -124,6 +124,7 @@ func TestNotMQTT(t *testing.T) {
 	}
 	f(says("HTTP/1.1 400 Bad Request\r\n\r\n"), "wait for CONNACK: the server speaks HTTP on this port", "use ws://")
 	f(says("\x15\x03\x01\x00\x02\x02\x46"), "wait for CONNACK: the server expects TLS on this port", "use mqtts://")
+	f(says(""), "wait for CONNACK: the server closed the connection", "MQTT version")
 	f("mqtt"+strings.TrimPrefix(safe.URL, "https"), "CONNACK", "")
 	f("mqtt://"+tlsProxy(t, own, ws), "CONNACK", "")
 	f("ws"+strings.TrimPrefix(web.URL, "http")+"/x", "HTTP 404 Not Found", "path")

@@ -18,6 +18,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/dial"
 	"github.com/myelin-mqtt/myelin/internal/server/part"
 )
 
@@ -166,7 +167,7 @@ func withConnectHint(err error) error {
 	default:
 		return err
 	}
-	return withCode(code, err, cmp.Or(client.Hint(err), hint))
+	return withCode(code, err, cmp.Or(dial.Hint(err), hint))
 }
 
 // disconnect ends the connection with a DISCONNECT, and waits for the server for a limited time.
