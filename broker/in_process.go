@@ -179,11 +179,20 @@ func (b *Broker) Subscribe(filter string, o SubscribeOptions, f func(*Message)) 
 	if parsed.Shared() {
 		b.handovers.joined(b.table.Group(parsed))
 	}
+	wantsRetained := !parsed.Shared() && !o.NoRetained
+	sys := strings.HasPrefix(parsed.Filter, string(sysPrefix))
+	var retained []*packet.Publish
+	if wantsRetained && !sys {
+		// List them now. A message that the caller publishes next would otherwise arrive twice, and out of order.
+		retained = l.listRetained(b.store.Retained(parsed.Filter))
+	}
 	l.wg.Go(func() {
 		defer l.end()
-		if parsed.Share == "" && !o.NoRetained {
-			l.deliverRetained(f)
+		if wantsRetained && sys {
+			l.deliverSys(f)
 		}
+		l.deliverRetained(retained, f)
+		retained = nil
 		for !l.isClosed() {
 			// Check this before reading the queue, so that the wills published during a shutdown are still delivered.
 			last := !l.isActive()
@@ -255,15 +264,12 @@ func (l *Subscription) next() *Message {
 	}
 }
 
-// deliverRetained calls f for the retained messages, until the subscription or the broker is closed.
-func (l *Subscription) deliverRetained(f func(*Message)) {
+// deliverSys calls f for the retained messages below $SYS.
+func (l *Subscription) deliverSys(f func(*Message)) {
 	filter := l.filter.Filter
-	sys := strings.HasPrefix(filter, string(sysPrefix))
-	if sys {
-		l.deliverFrom(l.b.sys.Cursor(filter), f)
-	}
-	if !sys || (store.MatchesPresence(filter) && l.awaitPresenceCommit()) {
-		l.deliverFrom(l.b.store.Retained(filter), f)
+	l.deliverRetained(l.listRetained(l.b.sys.Cursor(filter)), f)
+	if store.MatchesPresence(filter) && l.awaitPresenceCommit() {
+		l.deliverRetained(l.listRetained(l.b.store.Retained(filter)), f)
 	}
 }
 
@@ -282,22 +288,31 @@ func (l *Subscription) awaitPresenceCommit() bool {
 	return false
 }
 
-func (l *Subscription) deliverFrom(c *route.Cursor[*packet.Publish], f func(*Message)) {
-	b := l.b
-	for more, alive := true, true; more && alive; {
+// listRetained returns the messages of a cursor that a new subscriber may see. It does not copy them.
+func (l *Subscription) listRetained(c *route.Cursor[*packet.Publish]) (all []*packet.Publish) {
+	for more := true; more; {
 		more = c.Next(1024, func(_ string, p *packet.Publish) bool {
-			alive = l.isActive()
-			p, _ = b.withheld.visible(p)
-			if p == nil {
-				return alive
+			if p, _ = l.b.withheld.visible(p); p != nil {
+				all = append(all, p)
 			}
-			if left, expired := p.Left(uint32(b.now() / 1e9)); alive && !expired {
-				m := p.Message()
-				m.Expiry = left
-				f(m)
-			}
-			return alive
+			return true
 		})
+	}
+	return all
+}
+
+// deliverRetained calls f for retained messages, until the subscription or the broker is closed.
+func (l *Subscription) deliverRetained(all []*packet.Publish, f func(*Message)) {
+	for i, p := range all {
+		if !l.isActive() {
+			return
+		}
+		all[i] = nil
+		if left, expired := p.Left(uint32(l.b.now() / 1e9)); !expired {
+			m := p.Message()
+			m.Expiry = left
+			f(m)
+		}
 	}
 }
 

@@ -157,3 +157,34 @@ func TestInProcessSubscriptionFinishesItsQueue(t *testing.T) {
 		t.Errorf("got the messages %v, want 0 to 2", got)
 	}
 }
+
+// TestInProcessRetainedOrder checks that a message published after Subscribe does not also arrive as a retained one.
+func TestInProcessRetainedOrder(t *testing.T) {
+	t.Parallel()
+	r := start(t, Options{SysInterval: -1})
+	retain := func(name, payload string) {
+		if err := r.Publish(t.Context(), Message{Topic: name, Payload: []byte(payload), Retain: true}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for i := range 1100 { // more than one step of the cursor
+		retain(fmt.Sprint("a", i), "old")
+	}
+	published := make(chan struct{})
+	got := make(chan string, 3)
+	_, err := r.Subscribe("#", SubscribeOptions{}, func(m *Message) {
+		<-published
+		if m.Topic == "b" {
+			got <- string(m.Payload)
+		}
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	retain("b", "1")
+	retain("b", "2")
+	close(published)
+	if order := <-got + <-got; order != "12" {
+		t.Errorf("got the order %s, want 12", order)
+	}
+}
