@@ -95,15 +95,22 @@ func LoadTLS(f TLSFiles) (*tls.Config, error) {
 // system's authorities are trusted.
 func verifyChain(roots *x509.CertPool) func(tls.ConnectionState) error {
 	return func(s tls.ConnectionState) error {
-		o := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
-		for _, c := range s.PeerCertificates[1:] {
-			o.Intermediates.AddCert(c)
-		}
-		if _, err := s.PeerCertificates[0].Verify(o); err != nil {
-			return &tls.CertificateVerificationError{UnverifiedCertificates: s.PeerCertificates, Err: err}
-		}
-		return nil
+		_, err := trustedChains(s, roots)
+		return err
 	}
+}
+
+// trustedChains returns the valid chains from a server's certificate to roots. It does not check the name.
+func trustedChains(s tls.ConnectionState, roots *x509.CertPool) ([][]*x509.Certificate, error) {
+	o := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
+	for _, c := range s.PeerCertificates[1:] {
+		o.Intermediates.AddCert(c)
+	}
+	chains, err := s.PeerCertificates[0].Verify(o)
+	if err != nil {
+		return nil, &tls.CertificateVerificationError{UnverifiedCertificates: s.PeerCertificates, Err: err}
+	}
+	return chains, nil
 }
 
 func version(s string, none uint16) (uint16, error) {

@@ -118,7 +118,7 @@ func (l *Link) try(ctx context.Context, server dial.Target, id string, s step) (
 	}
 	limited, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	conn, err := server.Dial(limited, dial.Options{TLS: config})
+	conn, err := server.Dial(limited, dial.Options{TLS: server.AcceptCommonName(config)})
 	if err != nil {
 		return nil, server.AddHint(err)
 	}

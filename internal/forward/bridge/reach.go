@@ -66,7 +66,7 @@ func (l *Link) knock(ctx context.Context, server dial.Target) (steps int, _ erro
 	if err != nil {
 		return unreached, err
 	}
-	conn, err := server.Dial(ctx, dial.Options{TLS: config})
+	conn, err := server.Dial(ctx, dial.Options{TLS: server.AcceptCommonName(config)})
 	if err != nil {
 		return unreached, err
 	}

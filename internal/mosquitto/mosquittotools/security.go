@@ -50,7 +50,7 @@ func (t *tool) setTLS(o *client.Options) error {
 	case err != nil:
 		return failuref(exitFailure, "Unable to connect: %v.", err)
 	}
-	o.TLS = config
+	o.TLS = dial.Target{Host: t.host}.AcceptCommonName(config)
 	return nil
 }
 
