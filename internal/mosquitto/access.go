@@ -140,7 +140,8 @@ func (c *conversion) finishShared() {
 		c.noteEach(s, "Go's TLS has no pre-shared keys. Give clients certificates (docs/tasks/tls.md)", "psk_file")
 		c.noteEach(s, ownIdentifiers, "auto_id_prefix")
 		if file, ok := c.settings["authorization.policy"]; ok && s["acl_file"].key == "" {
-			c.note(l.at, "access rules apply to all listeners: those of %s apply to this one, too", file.value)
+			c.note(l.at, "access rules apply to all listeners: those of %s apply to this one, too, and deny what they do not allow. "+
+				"To keep it open, write a policy with `when: listener == ...` (docs/tasks/authorization.md)", file.value)
 		}
 		z, ok := s["allow_zero_length_clientid"]
 		if !ok {

@@ -16,6 +16,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -23,6 +24,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
 	"github.com/myelin-mqtt/myelin/internal/mosquitto/dynsec"
 )
+
+// emqxLine matches a rule of EMQX's acl.conf, or the section node of emqx.conf. No file of Mosquitto has such a line.
+var emqxLine = regexp.MustCompile(`(?m)^(\{ *(allow|deny) *,|node *[.{])`)
 
 // Options configures an import.
 type Options struct {
@@ -83,7 +87,11 @@ func Import(file string, o Options) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	if plain, _ := readable.Text(text); dynsec.Is(plain) || strings.EqualFold(filepath.Ext(file), ".json") {
+	plain, _ := readable.Text(text)
+	if emqxLine.Match(plain[:min(len(plain), maxFile)]) {
+		return Result{}, fmt.Errorf("%s looks like a file of EMQX, which cannot be imported: see docs/start/from-emqx.md", file)
+	}
+	if dynsec.Is(plain) || strings.EqualFold(filepath.Ext(file), ".json") {
 		return importDynamic(file, text, o)
 	}
 	if len(text) > maxFile {

@@ -40,7 +40,7 @@ log:
 #     other listeners check passwords, so a client that sends a user name needs the right password here, too
 #
 # listeners.conf:5: listener 1883 127.0.0.1
-#     access rules apply to all listeners: those of DIR/rules apply to this one, too
+#     access rules apply to all listeners: those of DIR/rules apply to this one, too, and deny what they do not allow. To keep it open, write a policy with `when: listener == ...` (docs/tasks/authorization.md)
 #
 # listeners.conf:10: password_file users
 #     DIR/users does not exist, and Myelin does not start without it. Is it a path in a container? Then import again with --root and the folder that has the container's files, or change the path
@@ -79,10 +79,10 @@ log:
 #     other listeners check passwords, so a client that sends a user name needs the right password here, too
 #
 # listeners.conf:35: listener 0 /run/mosquitto.sock
-#     access rules apply to all listeners: those of DIR/rules apply to this one, too
+#     access rules apply to all listeners: those of DIR/rules apply to this one, too, and deny what they do not allow. To keep it open, write a policy with `when: listener == ...` (docs/tasks/authorization.md)
 #
 # listeners.conf:38: listener 1892
-#     access rules apply to all listeners: those of DIR/rules apply to this one, too
+#     access rules apply to all listeners: those of DIR/rules apply to this one, too, and deny what they do not allow. To keep it open, write a policy with `when: listener == ...` (docs/tasks/authorization.md)
 #
 # listeners.conf:40: allow_zero_length_clientid true
 #     `allow_empty_client_id` applies to all listeners, and is false because one of them had it so
