@@ -69,7 +69,23 @@ func (f *flow) measure(ctx context.Context) error {
 	if last.at > first.at {
 		f.account(first, last)
 	}
+	if err == nil && f.plan.Duration == 0 && f.plan.WarmUp > 0 && f.Outage == nil {
+		f.recount()
+	}
 	return err
+}
+
+// recount sets the totals of a run that Plan.Count has ended to those of the counted messages. The reading at the end
+// of the warm-up cannot tell these from the earlier messages that are still in flight.
+func (f *flow) recount() {
+	f.ack.collect()
+	f.main.collect()
+	f.res.Sent = f.plan.Count
+	f.res.Acked = uint64(f.ack.total.Count())
+	f.res.Received = uint64(f.main.total.Count())
+	if f.plan.Open() { // the last message has an interval of the schedule, too
+		f.res.Measured = max(f.res.Measured, time.Duration(float64(f.plan.Count)/float64(f.plan.Rate)*float64(time.Second)))
+	}
 }
 
 // watch reports progress each second until the time is up or the workers are done. It takes two snapshots of the
