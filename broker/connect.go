@@ -361,6 +361,11 @@ func (c *conn) authorizeWill(w *worker) error {
 		case Deny:
 			c.b.stats.DeniedPublishes.Add(1)
 			w.emit(c.deniedEvent(u.Will.Topic, u.Will.QoS, u.Will.Retain))
+			if f := w.opts.readFilter; f != nil && f.Filters() { // as with Mosquitto, rules then deny only messages
+				c.logDeniedWill(answer.rule)
+				u.Will = nil
+				return nil
+			}
 			u.cause = &cause.Cause{Kind: cause.WillDenied, Topic: strings.Clone(u.Will.Topic), Rule: ruleName(answer.rule)}
 			text := "will to " + strconv.Quote(u.Will.Topic)
 			return c.refuseConnectFor(w, packet.NotAuthorized, text, text+", by "+ruleName(answer.rule))

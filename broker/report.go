@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"math"
+	"strings"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/core/cause"
@@ -215,6 +216,12 @@ func (c *conn) logRevocations(s *session, first revocation, removed, lowered int
 func (c *conn) logResumed(s *session, subs []store.Sub) {
 	c.b.log.Info("subscriptions resumed", "client", s.ClientID(), "user", c.sharedClient().Username, "address", c.io.RemoteAddr(),
 		"filters", len(subs), "first", subs[0].Filter)
+}
+
+func (c *conn) logDeniedWill(rule string) {
+	u := c.connect
+	c.b.log.Warn("will denied, the client connects without it", "client", u.id, "user", c.sharedClient().Username,
+		"address", c.io.RemoteAddr(), "topic", strings.Clone(u.Will.Topic), "rule", ruleName(rule))
 }
 
 // reportWillRevoked reports a will that the access rules have removed.

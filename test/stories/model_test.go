@@ -119,7 +119,8 @@ func (m *model) mayRead(s *session, name string) bool { return !m.rules.denies(s
 func plain(filter string) string { return must(topic.ParseFilter(filter)).Filter }
 
 func (m *model) connect(l *link, k *packet.Connect, r *request) {
-	if denied := k.Will != nil && m.rules.denies(l.id, "write", k.Will.Topic); denied != r.code.Failed() || !r.answered {
+	willDenied := k.Will != nil && m.rules.denies(l.id, "write", k.Will.Topic)
+	if refused := willDenied && !m.rules.filter; refused != r.code.Failed() || !r.answered {
 		m.fail("wrong CONNACK", "answered: %v, code: %v", r.answered, r.code)
 	}
 	if m.failure != nil || r.code.Failed() {
@@ -149,7 +150,9 @@ func (m *model) connect(l *link, k *packet.Connect, r *request) {
 		return
 	}
 	s.link, s.expiry, s.will, s.ends, s.willAt = l, int(k.SessionExpiry), r.message, period{}, period{} // [MQTT-3.1.3-9]
-	if k.Will != nil {
+	if willDenied {
+		s.will = nil
+	} else if k.Will != nil {
 		s.delay = int(k.Will.Delay)
 	}
 	l.session = s

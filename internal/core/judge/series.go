@@ -13,7 +13,8 @@ import (
 // inputPrecision is how much too late an ending may place the client's last input.
 const inputPrecision = 2 * time.Second
 
-// seriesByOrigin holds the broken connections whose identifiers were used only once, by user and host, the latest first.
+// seriesByOrigin holds the broken connections whose identifiers were used only once, by user and host, the latest
+// first.
 type seriesByOrigin map[cause.Peer][]recent.Ending
 
 // add takes the broken connections of one identifier, and ignores them if the identifier was used more than once.
