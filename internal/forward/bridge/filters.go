@@ -45,15 +45,15 @@ func filtersOf(all []refusal) (filters []string) {
 	return filters
 }
 
-// subscribe sends a SUBSCRIBE. It requests retained messages for new filters and for the filters listed in edited.
-func (p *peer) subscribe(id uint16, some []packet.Subscription, edited []string) {
+// subscribe sends a SUBSCRIBE. It requests retained messages for new filters and for the filters listed in again.
+func (p *peer) subscribe(id uint16, some []packet.Subscription, again []string) {
 	const retainedIfNew = 1 << packet.RetainHandlingShift
 	request := &packet.Subscribe{ID: id}
 	for _, s := range some {
 		s.Options = min(s.Options, packet.SubOptions(p.maxQoS))
 		if p.version == packet.V5 {
 			s.Options |= packet.NoLocal | packet.RetainAsPublished
-			if !slices.Contains(edited, s.Filter) {
+			if !slices.Contains(again, s.Filter) {
 				s.Options |= retainedIfNew
 			}
 		}

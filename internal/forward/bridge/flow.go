@@ -73,7 +73,8 @@ type transfer struct {
 	arrived    time.Time
 	answer     awaited
 	sent, done bool
-	alone      bool // no other message has been in flight with it
+	alone      bool      // no other message has been in flight with it
+	follower   *transfer // see sendQoS0
 }
 
 func (l *Link) newFlow(ctx context.Context, d Direction, from, to *peer) *flow {
@@ -135,7 +136,7 @@ func (f *flow) onPublish(p *packet.Publish, stamp stampframe.Stamp) error {
 	case len(f.to.unsent) > f.maxUnsent || f.turn.Sub(f.now) > time.Second:
 		f.drop(t, Slow)
 	default:
-		f.send(t)
+		f.sendQoS0(t)
 	}
 	return nil
 }
@@ -183,6 +184,7 @@ func (f *flow) fill() {
 		f.next++
 		if due {
 			f.send(t)
+			f.sendFollower(t)
 		}
 	}
 }

@@ -67,6 +67,7 @@ type Link struct {
 	doubt     doubt
 	conflicts *retainedBurst // see trackConflicts
 	recopy    recopy
+	catchUp   catchUp
 	echoes    echoes
 	recovery  recovery
 	// stateTopic is Settings.StateTopic, unless a leaf has taken a substitute name.
@@ -173,6 +174,7 @@ func (l *Link) serve(ctx context.Context, server dial.Target) (useful bool, err 
 		return false, err
 	}
 	l.conflicts = l.trackConflicts(paired.fresh, time.Since(began))
+	l.catchUp = catchUp{newRetainedBurst(paired.stale, time.Since(began)), paired.backlog}
 	l.recopy = recopy{}
 	if paired.before != nil {
 		l.recopy = recopy{newRetainedBurst(paired.fresh, time.Since(began)), paired.before}
@@ -320,6 +322,9 @@ func exchange(ctx context.Context, out, in *flow) error {
 		case <-tick.C:
 			if out.link.recopy.hasEnded() {
 				out.link.recopy = recopy{}
+			}
+			if out.link.catchUp.hasEnded() {
+				out.link.catchUp = catchUp{}
 			}
 			if out.link.conflicts.hasEnded() {
 				out.link.conflicts = nil

@@ -58,6 +58,8 @@ func (l *Link) save(ctx context.Context, notes []string) error {
 type pairing struct {
 	refused []refusal
 	fresh   []string // filters whose retained messages it now sends
+	stale   []string // filters whose retained messages it sends again; see needsCatchUp
+	backlog bool     // it has sent queued messages before its first SUBACK
 	before  *mapping // of incoming topics; nil unless an edit has changed the mapping of a session that both sides have
 }
 
@@ -78,7 +80,7 @@ func (l *Link) pair(ctx context.Context, remote *line, old []string) (p pairing,
 	if joined && present {
 		p.before = l.mappingBeforeEdit(In, old)
 	}
-	var edited []string
+	var again []string // filters whose retained messages are wanted even if the subscription exists
 	notes := []string{joinedNote + remote.clientID, l.mapping(Out).note()}
 	if remote.clientID != l.ClientID {
 		notes = append(notes, clientNote+remote.clientID)
@@ -92,11 +94,15 @@ func (l *Link) pair(ctx context.Context, remote *line, old []string) (p pairing,
 		notes = append(notes, filterNote+s.Filter)
 		changed := p.before != nil && incoming.mayAddOrRename(p.before, s.Filter)
 		if changed {
-			edited = append(edited, s.Filter)
+			again = append(again, s.Filter)
 		}
 		kept := joined && present && !changed
 		if !kept || !slices.Contains(old, filterNote+s.Filter) {
 			p.fresh = append(p.fresh, s.Filter)
+		} else if l.needsCatchUp(s.Filter) {
+			p.stale = append(p.stale, s.Filter)
+			again = append(again, s.Filter)
+			kept = false
 		}
 		if kept && remote.version < packet.V5 && slices.Contains(old, has(s)) {
 			notes = append(notes, has(s)) // to subscribe again would repeat its retained messages
@@ -107,12 +113,15 @@ func (l *Link) pair(ctx context.Context, remote *line, old []string) (p pairing,
 	if err := l.save(ctx, slices.Concat(without(without(old, hasNote), stepNote), notes)); err != nil {
 		return p, err
 	}
-	for some := range slices.Chunk(wanted, maxFilters) {
-		refused, err := l.subscribe(ctx, remote.peer, some, edited)
+	for i, some := range slices.Collect(slices.Chunk(wanted, maxFilters)) {
+		refused, err := l.subscribe(ctx, remote.peer, some, again)
 		if err != nil {
 			return p, err
 		}
 		p.refused = append(p.refused, refused...)
+		if i == 0 {
+			p.backlog = remote.hasBacklog()
+		}
 	}
 	denied := filtersOf(p.refused)
 	for _, s := range wanted {
@@ -181,8 +190,8 @@ func releaseAll(ctx context.Context, p *peer) error {
 	return nil
 }
 
-func (l *Link) subscribe(ctx context.Context, remote *peer, some []packet.Subscription, edited []string) ([]refusal, error) {
-	remote.subscribe(1, some, edited)
+func (l *Link) subscribe(ctx context.Context, remote *peer, some []packet.Subscription, again []string) ([]refusal, error) {
+	remote.subscribe(1, some, again)
 	answer, err := remote.await(ctx, packet.SUBACK)
 	if err != nil {
 		return nil, err
