@@ -17,6 +17,7 @@ func (x *inquiry) explainClient() {
 	}
 	x.brokenSeries()
 	x.troubleWithTopics()
+	x.backlog()
 	x.presence()
 }
 
@@ -48,9 +49,18 @@ func (x *inquiry) troubleWithTopics() {
 		}
 		if f.Trouble == judge.IsRejected {
 			r.Reason = "publisher refused"
+			r.Hint = refusalHint(x.subscriber, f.Drop, f.Topic)
 			x.Add(Unknown, r)
 		} else {
 			x.Add(Some, r)
+		}
+	}
+	if !x.has("publisher refused") { // Losses lacks a client that has left no session, such as a sleeping sensor
+		for _, r := range x.Refusals(x.Client) {
+			if x.now.Sub(r.Last) < recently {
+				r.leads = len(x.Reasons) == 0
+				x.Add(Unknown, r)
+			}
 		}
 	}
 	if len(x.Refused) > 0 && x.Refused[0].At.After(x.subscriber.holder().Admitted) {

@@ -142,6 +142,9 @@ func (x *inquiry) noSession() DeliveryReason {
 		r.Text += "; " + x.neverSeen(x.Client)
 		r.Hint = "check the address of the broker in the client, the firewall, and that the broker does not listen on 127.0.0.1 alone; " +
 			"`myelin ctl client list` lists the identifiers"
+		if x.mixUp(x.Client) != "" {
+			r.Hint = "if you mean that client, ask again with its identifier; otherwise " + r.Hint
+		}
 	}
 	return r
 }
@@ -149,19 +152,53 @@ func (x *inquiry) noSession() DeliveryReason {
 // neverSeen returns the text for a client of which the broker remembers no connection. The text points out possible
 // mix-ups, such as a client with a similar identifier.
 func (x *inquiry) neverSeen(id string) string {
-	text := "it has not connected since " + clock(x.ClientsSince)
-	for _, a := range slices.Backward(x.Activities) {
-		if a.Kind == broker.ClientConnected && strings.EqualFold(strings.TrimSpace(a.ClientID), strings.TrimSpace(id)) {
-			return text + ", but " + quote(a.ClientID) + " has"
-		}
-	}
-	if login := x.lastLogin(id); !login.At.IsZero() {
-		return text + ", but a user of that name has, with the client identifier " + quote(login.ClientID)
+	text := "it has not connected since " + clock(x.ClientsSince) + ", when the broker's records begin"
+	if other := x.mixUp(id); other != "" {
+		return text + ", but " + other
 	}
 	if failures := x.namelessFailures(); failures != "" {
 		text += "; these connections ended before they named their clients, and may be other devices: " + failures
 	}
 	return text
+}
+
+// mixUp returns a clause that names the client which an unknown identifier may stand for, or "".
+func (x *inquiry) mixUp(id string) string {
+	for _, a := range slices.Backward(x.Activities) {
+		if a.Kind == broker.ClientConnected && strings.EqualFold(strings.TrimSpace(a.ClientID), strings.TrimSpace(id)) {
+			return quote(a.ClientID) + " has"
+		}
+	}
+	if login := x.lastLogin(id); !login.At.IsZero() {
+		return "a user of that name has, with the client identifier " + quote(login.ClientID)
+	}
+	var clause string
+	var connected time.Time
+	for _, a := range x.Activities {
+		if how := otherName(&a, id); how != "" {
+			clause = quote(a.ClientID) + " has, " + how
+			connected = a.At
+		}
+	}
+	for _, e := range x.Failures {
+		if e.Refused && e.ClientID != "" && cause.Host(e.Address) == id && e.At.After(connected) {
+			return "the broker has refused " + quote(e.ClientID) + " from that address"
+		}
+	}
+	return clause
+}
+
+// otherName says how a CONNECT relates to a name that is not its client identifier, or returns "". Owners often know
+// only a device's address, or the name in its topics.
+func otherName(a *broker.Activity, name string) string {
+	switch {
+	case a.Kind != broker.ClientConnected:
+	case cause.Host(a.Address) == name:
+		return "from that address"
+	case strings.Contains("/"+a.Topic+"/", "/"+name+"/"):
+		return "with that name in the topic of its will"
+	}
+	return ""
 }
 
 // sessionEnded returns a reason that describes how the subscriber's session ended. The parameter existed identifies the
@@ -303,9 +340,14 @@ func (x *inquiry) connectionState() {
 			Text: "the access rules do not let the client read " + quote(names[0]) + ": " + c.Forbidden[names[0]],
 		})
 	}
-	if len(x.subs.Matching) == 0 {
-		return
+	if len(x.subs.Matching) > 0 {
+		x.backlog()
 	}
+}
+
+// backlog adds reasons for a connected client that does not read or acknowledge its messages.
+func (x *inquiry) backlog() {
+	c := cmp.Or(x.Connection, &Connection{})
 	overdue := len(c.Unacknowledged) > 0 && x.now.Sub(c.Unacknowledged[0]) > acknowledgedWithin
 	held := c.Queued > 0 && !c.Oldest.IsZero() && x.now.Sub(c.Oldest) > acknowledgedWithin
 	x.doubtful = x.doubtful || held || overdue

@@ -103,6 +103,9 @@ func Gather(b *broker.Broker, q Question, forbidden func(name string) string) Fa
 		if !q.about(m.Topic) && m.Refused && m.ClientID == q.Publisher {
 			f.RefusedOther = cmp.Or(f.RefusedOther, m.Topic)
 		}
+		if q.Topic == "" {
+			return m.Refused && m.ClientID == q.Client
+		}
 		return q.about(m.Topic) && (m.Refused || m.ClientID == q.Client)
 	})
 	for _, m := range f.Lost[:min(len(f.Lost), maxOthers)] {
@@ -134,7 +137,8 @@ func Gather(b *broker.Broker, q Question, forbidden func(name string) string) Fa
 	f.FailuresForgotten = endings.Forgotten
 	f.Failures = slices.DeleteFunc(endings.All, func(x recent.Ending) bool {
 		isInvolved := x.ClientID != "" && involved[beginning(x.ClientID)]
-		if isInvolved || q.names(x.Username) || (x.Refused && cause.Host(x.Address) == ownHost) {
+		from := cause.Host(x.Address)
+		if isInvolved || q.names(x.Username) || (x.Refused && (from == ownHost || from == q.Client)) {
 			return false
 		}
 		others++
@@ -202,7 +206,7 @@ func (q *Question) concerns(a *broker.Activity) bool {
 		return q.about(a.Topic) || topic.Match(a.Topic, q.Topic) || near >= related
 	case broker.ClientConnected:
 		alike := strings.EqualFold(strings.TrimSpace(a.ClientID), strings.TrimSpace(q.Client))
-		return (a.Topic != "" && q.about(a.Topic)) || alike || q.names(a.Username)
+		return (a.Topic != "" && q.about(a.Topic)) || alike || q.names(a.Username) || otherName(a, q.Client) != ""
 	}
 	return false
 }
@@ -249,7 +253,7 @@ func connectionOf(b *broker.Broker, q *Question) *Connection {
 		if c.Oldest.IsZero() {
 			c.Oldest = m.Published
 		}
-		if q.about(m.Topic) {
+		if q.Topic == "" || q.about(m.Topic) {
 			c.Unacknowledged = append(c.Unacknowledged, m.Published)
 		}
 		return true

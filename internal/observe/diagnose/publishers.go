@@ -39,23 +39,35 @@ func (f *Facts) Refusals(publisher string) (all []DeliveryReason) {
 		}
 		last := lost[0]
 		r := DeliveryReason{
-			Reason: "publisher refused", Count: len(lost), Last: last.At, Hint: "the broker's log names the limit",
+			Reason: "publisher refused", Count: len(lost), Last: last.At,
 			Text: fmt.Sprintf("the broker has refused %s from %s: %s",
 				atLeast(f.lacksLosses(), phrase.Count(len(lost), "message")), firstAndOthers(from, "client", f.lacksLosses()), last.Why),
 		}
-		if last.Why == broker.DropRefused {
-			r.Hint = lossHint(last.Why)
-		} else if last.Why == broker.DropDenied {
-			r.Hint = "an MQTT 3 client is not told; `myelin ctl user explain publish " + phrase.ShellWord(last.Topic) +
-				pastOf(last.ClientID, f).flags() + "` shows the access rules"
-		}
+		r.Hint = refusalHint(pastOf(last.ClientID, f), last.Why, last.Topic)
 		all = append(all, r)
 	}
 	return all
 }
 
+// refusalHint returns advice for a publisher whose message the broker has refused. The topic is empty if it is unknown.
+func refusalHint(publisher *clientPast, why broker.DropReason, name string) string {
+	switch why {
+	case broker.DropRefused:
+		return lossHint(why)
+	case broker.DropDenied:
+		return "an MQTT 3 client is not told; `myelin ctl user explain publish " + phrase.ShellWord(cmp.Or(name, "TOPIC")) +
+			publisher.flags() + "` shows the access rules"
+	}
+	return "the broker's log names the limit"
+}
+
 func (x *inquiry) refusals() {
+	// The question is probably about publishing if the client has not subscribed, and only its own messages were
+	// refused.
+	ofOther := func(m broker.LostMessage) bool { return m.ClientID != x.Client }
+	publishes := len(x.subs.Matching) == 0 && len(x.messages) == 0 && x.has("no subscription") && !slices.ContainsFunc(x.Lost, ofOther)
 	for _, r := range x.Refusals(x.Publisher) {
+		r.leads = publishes
 		x.Add(x.verdictOnTrouble(r.Last), r)
 	}
 }

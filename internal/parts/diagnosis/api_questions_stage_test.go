@@ -33,7 +33,7 @@ type question struct {
 // TestQuestions plays the story of each question, and checks that the answer begins with the true cause.
 func TestQuestions(t *testing.T) {
 	t.Parallel()
-	for _, q := range slices.Concat(publicQuestions, ownQuestions) {
+	for _, q := range slices.Concat(publicQuestions, ownQuestions, firstQuestions) {
 		t.Run(q.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := newStage(t, &q)
