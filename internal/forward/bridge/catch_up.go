@@ -5,19 +5,12 @@ import (
 	"slices"
 
 	"github.com/myelin-mqtt/myelin/broker"
-	"github.com/myelin-mqtt/myelin/internal/forward"
-	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
 // Few brokers queue QoS 0 messages for an absent client, and many devices publish their retained state with QoS 0. A
-// bridge that resumes its session therefore asks for the retained messages again, and skips those that are unchanged.
-
-// catchUp tracks the retained messages that the far end sends again after an outage.
-type catchUp struct {
-	*retainedBurst
-	backlog bool // the far end also sends queued messages, which look like copies unless the copies have QoS 0
-}
+// bridge that resumes its session therefore asks for the retained messages again. It skips an unchanged message only
+// with QoS 0, because a copy with QoS 1 looks like a queued message.
 
 // needsCatchUp reports whether to ask again for the retained messages of a remote filter, because some have QoS 0.
 // It returns false if a copy could repeat a QoS 2 message, or replace a local message that has yet to leave.
@@ -39,19 +32,6 @@ func (l *Link) needsCatchUp(filter string) bool {
 		})
 	}
 	return hasQoS[0] && !hasQoS[2]
-}
-
-// isCopy notes a retained message of the far end, and reports whether it answers the bridge's SUBSCRIBE.
-func (c catchUp) isCopy(m *forward.Message) bool {
-	return c.isFirst(m.Topic) && (m.QoS == 0 || !c.backlog)
-}
-
-// hasBacklog reports whether the broker has sent a message with QoS 1 or 2 before the packet that was last awaited.
-func (p *peer) hasBacklog() bool {
-	return slices.ContainsFunc(p.early.packets[:p.searched], func(x forward.Packet) bool {
-		m, ok := x.Packet.(*packet.Publish)
-		return ok && m.QoS() > 0
-	})
 }
 
 // sendQoS0 forwards a message with QoS 0. An incoming retained message follows the unsent retained messages of its

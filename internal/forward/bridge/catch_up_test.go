@@ -36,16 +36,14 @@ func TestACatchUpSkipsOnlyUnchangedCopies(t *testing.T) {
 	edge.retained("a")
 	edge.retained("b")
 	stop()
-	for _, backlog := range []bool{false, true} {
-		l.catchUp = catchUp{newRetainedBurst([]string{"#"}, 0), backlog}
-		m := &forward.Message{Message: packet.Message{Topic: "a", Payload: []byte("online")}}
-		if !l.isNeedlessCopy(m, "a") || l.isNeedlessCopy(m, "a") {
-			t.Error("want only the first message with QoS 0 to be skipped")
-		}
-		m.Message = packet.Message{Topic: "b", QoS: 1, Payload: []byte("reading")}
-		if skipped := l.isNeedlessCopy(m, "b"); skipped == backlog {
-			t.Errorf("backlog: %v; the message with QoS 1 is skipped: %v", backlog, skipped)
-		}
+	l.catchUp = newRetainedBurst([]string{"#"}, 0)
+	m := &forward.Message{Message: packet.Message{Topic: "a", Payload: []byte("online")}}
+	if !l.isNeedlessCopy(m, "a") || l.isNeedlessCopy(m, "a") {
+		t.Error("want only the first message with QoS 0 to be skipped")
+	}
+	m.Message = packet.Message{Topic: "b", QoS: 1, Payload: []byte("reading")}
+	if l.isNeedlessCopy(m, "b") {
+		t.Error("the message with QoS 1 is skipped, although it may have been queued")
 	}
 }
 

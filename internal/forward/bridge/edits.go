@@ -127,7 +127,7 @@ type recopy struct {
 func (l *Link) isNeedlessCopy(m *forward.Message, local string) bool {
 	contested := l.conflicts.isFirst(m.Topic)
 	recopied := l.recopy.isFirst(m.Topic)
-	caughtUp := l.catchUp.isCopy(m)
+	caughtUp := l.catchUp.isFirst(m.Topic) && m.QoS == 0
 	if caughtUp || (recopied && l.recopy.before.target(m.Topic) == local) {
 		// A retained copy looks like a message that was queued at the far end, so skip it only if the payload is the
 		// same.

@@ -184,8 +184,8 @@ func (f *flow) fill() {
 		f.next++
 		if due {
 			f.send(t)
-			f.sendFollower(t)
 		}
+		f.sendFollower(t)
 	}
 }
 

@@ -67,7 +67,7 @@ type Link struct {
 	doubt     doubt
 	conflicts *retainedBurst // see trackConflicts
 	recopy    recopy
-	catchUp   catchUp
+	catchUp   *retainedBurst // see needsCatchUp
 	echoes    echoes
 	recovery  recovery
 	// stateTopic is Settings.StateTopic, unless a leaf has taken a substitute name.
@@ -174,7 +174,7 @@ func (l *Link) serve(ctx context.Context, server dial.Target) (useful bool, err 
 		return false, err
 	}
 	l.conflicts = l.trackConflicts(paired.fresh, time.Since(began))
-	l.catchUp = catchUp{newRetainedBurst(paired.stale, time.Since(began)), paired.backlog}
+	l.catchUp = newRetainedBurst(paired.stale, time.Since(began))
 	l.recopy = recopy{}
 	if paired.before != nil {
 		l.recopy = recopy{newRetainedBurst(paired.fresh, time.Since(began)), paired.before}
@@ -324,7 +324,7 @@ func exchange(ctx context.Context, out, in *flow) error {
 				out.link.recopy = recopy{}
 			}
 			if out.link.catchUp.hasEnded() {
-				out.link.catchUp = catchUp{}
+				out.link.catchUp = nil
 			}
 			if out.link.conflicts.hasEnded() {
 				out.link.conflicts = nil

@@ -59,7 +59,6 @@ type pairing struct {
 	refused []refusal
 	fresh   []string // filters whose retained messages it now sends
 	stale   []string // filters whose retained messages it sends again; see needsCatchUp
-	backlog bool     // it has sent queued messages before its first SUBACK
 	before  *mapping // of incoming topics; nil unless an edit has changed the mapping of a session that both sides have
 }
 
@@ -113,15 +112,12 @@ func (l *Link) pair(ctx context.Context, remote *line, old []string) (p pairing,
 	if err := l.save(ctx, slices.Concat(without(without(old, hasNote), stepNote), notes)); err != nil {
 		return p, err
 	}
-	for i, some := range slices.Collect(slices.Chunk(wanted, maxFilters)) {
+	for some := range slices.Chunk(wanted, maxFilters) {
 		refused, err := l.subscribe(ctx, remote.peer, some, again)
 		if err != nil {
 			return p, err
 		}
 		p.refused = append(p.refused, refused...)
-		if i == 0 {
-			p.backlog = remote.hasBacklog()
-		}
 	}
 	denied := filtersOf(p.refused)
 	for _, s := range wanted {
