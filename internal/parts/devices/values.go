@@ -81,6 +81,7 @@ type DeviceSeries struct {
 const (
 	maxSeries     = 200 // of a device
 	maxPoints     = 300
+	unthinned     = 30 // the latest points or changes are all kept, so that a new device has a chart at once
 	maxUpdates    = 50
 	maxValueBytes = 100
 )
@@ -88,12 +89,13 @@ const (
 // chart collects a series for each quantity in a device's messages. If it has a step, the messages must be added newest
 // first.
 type chart struct {
-	step     int64 // between two points, in milliseconds; 0: only the latest values are kept
-	series   map[reading.Quantity]*DeviceSeries
-	messages int
-	newest   time.Time                      // of all values
-	nullAt   map[reading.Quantity]time.Time // when each was last null
-	hasLeft  bool                           // the device is offline
+	step      int64 // between two points, in milliseconds; 0: only the latest values are kept
+	series    map[reading.Quantity]*DeviceSeries
+	messages  int
+	newest    time.Time                      // of all values
+	nullAt    map[reading.Quantity]time.Time // when each was last null
+	busReadAt map[string]time.Time           // by filter: when a Tasmota last listed its DS18x20 thermometers
+	hasLeft   bool                           // the device is offline
 }
 
 // isAnnouncement reports whether a topic carries discovery data or debug output, rather than values.
@@ -116,6 +118,7 @@ func (c *chart) add(m *recorder.Record) {
 		c.series = map[reading.Quantity]*DeviceSeries{}
 	}
 	c.noteNulls(m)
+	c.noteThermometers(m, values)
 	at := m.Time()
 	for v := range values {
 		s := c.series[v.Quantity]
@@ -143,7 +146,7 @@ func (c *chart) add(m *recorder.Record) {
 func (s *DeviceSeries) add(at, step int64, text string, number float64) {
 	switch n := len(s.Points); {
 	case !s.Numeric:
-		if text != s.older && (len(s.Changes) == 0 || s.Changes[len(s.Changes)-1]-s.last >= step) {
+		if text != s.older && (len(s.Changes) < unthinned || s.Changes[len(s.Changes)-1]-s.last >= step) {
 			s.Changes = append(s.Changes, s.last)
 		}
 		s.older = text
@@ -157,7 +160,7 @@ func (s *DeviceSeries) add(at, step int64, text string, number float64) {
 		*s.Max = max(*s.Max, number)
 		distance := int64(s.Points[n-1][0]) - at
 		clockJumped := -distance >= step && n < maxPoints
-		if n < maxPoints/10 || distance >= step || clockJumped { // a new device has a chart at once
+		if n < unthinned || distance >= step || clockJumped {
 			s.Points = append(s.Points, []float64{float64(at), number})
 		}
 	}

@@ -145,3 +145,22 @@ func TestNullOutdatesAValue(t *testing.T) {
 	showsInList(t, nil, "Humidity 40 % (outdated)", failed, good, failed)
 	showsInList(t, nil, "Humidity 40%", good, failed)
 }
+
+func TestAMissingThermometerIsOutdated(t *testing.T) {
+	const both = `tele/a/SENSOR {"DS18B20-1":{"Temperature":55},"DS18B20-2":{"Temperature":45}}`
+	const one = `tele/a/SENSOR {"DS18B20":{"Temperature":60}}`
+	showsInList(t, nil, "DS18B20-1 Temperature 55 (outdated), DS18B20-2 Temperature 45 (outdated), DS18B20 Temperature 60", one, both)
+	showsInList(t, nil, "Temperature 60 (outdated)", `tele/a/SENSOR {"Time":"2026-01-01T00:00:00"}`, one)
+	showsInList(t, nil, "Temperature 60, UID x", `tele/a/SENSOR {"Time":"2026-01-01T00:00:00","PN532":{"UID":"x"}}`, one)
+	showsInList(t, nil, "Temperature 60", `tele/b/SENSOR {"Time":"2026-01-01T00:00:00"}`, one)
+}
+
+func TestANewDeviceShowsEachChange(t *testing.T) {
+	s := DeviceSeries{older: "on"}
+	for i := range int64(10) {
+		s.add(-i*20_000, day.Milliseconds()/maxPoints, []string{"on", "off"}[i%2], 0)
+	}
+	if len(s.Changes) != 9 {
+		t.Errorf("got the changes %v, want 9", s.Changes)
+	}
+}
