@@ -87,9 +87,13 @@ func (e *Engine) Device(name string) string {
 	return e.deviceOf(name)
 }
 
-// deviceOf implements Device. The ID in the plan is outdated once a watched device has been renamed. mu is held.
+// deviceOf implements Device. The ID in the plan is outdated once a watched device has been renamed or removed.
+// mu is held.
 func (e *Engine) deviceOf(name string) string {
 	if s := e.subjects[name]; s != nil {
+		if last := s.last(func(*probe.Result) bool { return true }); last != nil && last.DeviceUnlisted {
+			return ""
+		}
 		if last := s.last(func(r *probe.Result) bool { return r.DeviceID != "" }); last != nil {
 			return last.DeviceID
 		}

@@ -26,6 +26,7 @@ type Sighting struct {
 	BrokerStart time.Time // when the broker started; absence before this time does not count
 	Covered     bool      // the watch of its gateway reports the same fault
 	OnlySilent  bool      // neither a connection nor a gateway says that it is offline
+	Unlisted    bool      // the list of devices does not have it
 	Seen, Hint  string
 }
 
@@ -38,6 +39,7 @@ func watch(ctx context.Context, r *Run) error {
 		return err
 	}
 	r.Result.DeviceID = x.ID
+	r.Result.DeviceUnlisted = x.Unlisted
 	now := time.Now()
 	t := &r.Probe.listener.table
 	t.mu.Lock()

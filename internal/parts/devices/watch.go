@@ -45,7 +45,7 @@ func (a *API) sight(ctx context.Context, s *api.Server, id string, limit time.Du
 	i := r.watchedAs(id)
 	if i < 0 {
 		const hint = "if the device was removed, remove its watch on the page, or with `myelin ctl probe remove`"
-		return probe.Sighting{BrokerStart: a.started, Seen: "the broker does not know it any more", Hint: hint}, nil
+		return probe.Sighting{BrokerStart: a.started, Unlisted: true, Seen: "the broker does not know it any more", Hint: hint}, nil
 	}
 	e := a.update(s.Broker(), r, &r.all[i])
 	if e.Connected {
