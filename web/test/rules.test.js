@@ -69,6 +69,18 @@ test('rules on values', async (t) => {
     await openView(page, 'device', 'name=freezer')
   })
 
+  await t.test('a decimal comma is read, and one that may group thousands is refused', async () => {
+    await click(page, '[aria-label="Alert on Temperature"]')
+    await page.select('[name=condition]', 'below')
+    await page.locator('[name=below]').fill('-1,000')
+    await click(page, 'dialog button', 'Save')
+    await showsAll(page, '"-1,000"')
+    await page.locator('[name=below]').fill('-25,5')
+    await click(page, 'dialog button', 'Save')
+    await showsAll(page, 'Temperature is below -25.5')
+    await program.ctl('probe', 'remove', 'freezer: Temperature below')
+  })
+
   await t.test('a rule is widened to a filter, and says that it has seen no value', async () => {
     await click(page, '[aria-label="Alert on Temperature"]')
     await page.select('[name=condition]', 'is')
@@ -96,7 +108,7 @@ test('rules on values', async (t) => {
     await page.waitForSelector('.lead .failing', { hidden: true })
   })
 
-  await t.test('Now leads to the watch of a removed device', async () => {
+  await t.test('links lead to the watch of a removed device', async () => {
     await program.ctl('user', 'add', 'sold', '--kind', 'tasmota')
     await program.ctl('device', 'watch', 'sold', '--interval', '1s')
     await ask('/access/users/sold', 'DELETE')
@@ -104,6 +116,11 @@ test('rules on values', async (t) => {
     await showsAll(page, 'does not know it any more')
     await click(page, '.problems a', 'sold')
     await showsAll(page, 'remove its watch', 'Remove')
+    for (const view of ['probes', 'alerts']) {
+      await openView(page, view)
+      await showsAll(page, 'does not know it any more')
+      assert.equal(await page.$('a[href*="device?"][href*=sold]'), null, `${view} leads to the device`)
+    }
     await program.ctl('probe', 'remove', 'device sold')
   })
 

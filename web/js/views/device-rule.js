@@ -99,9 +99,8 @@ function ruleDialog(it, value, page) {
 /** @param {Condition} condition @param {Value} value */
 function limitFields(condition, value) {
   const isText = condition === 'is'
-  const props = isText
-    ? { value: opposites[value.value] ?? '', maxLength: 100 }
-    : { type: 'number', step: 'any' }
+  // A field of the type number would silently drop a comma, and a phone's decimal keypad may have no minus.
+  const props = { value: isText ? (opposites[value.value] ?? '') : '', maxLength: 100 }
   const label = isText ? 'Value' : `Limit${value.unit ? ` in ${name(value.unit, 12)}` : ''}`
   const delay = select(timeChoices(delays), { name: 'for', value: isText ? '0' : '300' })
   return [
@@ -128,12 +127,16 @@ function silenceTick(value) {
   return seconds > 0 && checkbox(`Also when no value comes for ${span(seconds)}`, props)
 }
 
+/** Turns 5,5 into 5.5. The comma in 1,000 is ambiguous, so it stays. @param {string} text */
+const withDecimalPoint = (text) => text.replace(/^(?![-+]?[1-9]\d{0,2},\d{3}$)([-+]?\d*),(\d+)$/, '$1.$2')
+
 /** @param {Device} it @param {Value} value @param {Condition} condition @param {FormData} form @param {Page} page */
 async function save(it, value, condition, form, page) {
   const text = (/** @type {string} */ key) => String(form.get(key)).trim()
   const about = { value: value.name, filter: text('filter') === value.filter ? undefined : text('filter') }
   if (condition !== 'silent') {
-    const limit = { [condition]: text(condition), for: `${text('for')}s` }
+    const typed = value.numeric ? withDecimalPoint(text(condition)) : text(condition)
+    const limit = { [condition]: typed, for: `${text('for')}s` }
     const stored = await storeAlert(it.id, { ...about, ...limit }, page)
     if (!stored) return false
   }
