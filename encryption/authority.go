@@ -79,8 +79,14 @@ func (a *Authority) Keys() []Key { return withoutSecrets(a.state.Keys) }
 func (a *Authority) Devices() []Grantee { return slices.Clone(a.state.Devices) }
 
 // NewKey creates the first key for the topics that match a filter. It fails if another key would apply to some of the
-// same topics, and neither filter is more specific than the other.
+// same topics, and neither filter is more specific than the other. The algorithm 0 means AES128GCM.
 func (a *Authority) NewKey(filter string, algorithm Algorithm) error {
+	if algorithm == 0 {
+		algorithm = AES128GCM
+	}
+	if algorithmNames[algorithm] == "" {
+		return fmt.Errorf("%d is not an algorithm: use AES128GCM, AES256GCM or ChaCha20Poly1305", algorithm)
+	}
 	if f, err := topic.ParseFilter(filter); err != nil || f.Shared() {
 		return errors.Join(fmt.Errorf("%q is not a topic filter", filter), err)
 	}

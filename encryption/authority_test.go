@@ -202,3 +202,24 @@ func TestDamagedAuthorityKey(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// No value of Algorithm may make the authority's file unreadable.
+func TestNewKeyChecksAlgorithm(t *testing.T) {
+	file := t.TempDir() + "/authority"
+	a, err := NewAuthority(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := a.NewKey("unknown/#", 2); err == nil {
+		t.Error("an unknown algorithm was accepted")
+	}
+	if err := a.NewKey("default/#", 0); err != nil {
+		t.Fatal(err)
+	}
+	if a, err = OpenAuthority(file); err != nil {
+		t.Fatal(err)
+	}
+	if keys := a.Keys(); len(keys) != 1 || keys[0].Algorithm != AES128GCM {
+		t.Errorf("got %v, want one key for AES-128-GCM", keys)
+	}
+}
