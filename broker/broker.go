@@ -94,6 +94,7 @@ type Broker struct {
 	serial          atomic.Uint64          // numbers the in-process subscriptions
 	revalidations   atomic.Uint32          // the number of calls of RevalidateClients
 	bridges         atomic.Int32           // the number of bridge states in sys
+	expiryWarning   sync.Once              // see Publish
 	testNow         atomic.Int64           // set by tests that stop the clock; 0: it runs
 
 	// The steps of the start and the shutdown, in the order in which they happen. Each step happens once.
@@ -186,7 +187,12 @@ func driver(io string) string {
 func (b *Broker) options() *Options { return b.opts.Load() }
 
 // Listen opens another listener. It returns its URL with the port that is in use.
-func (b *Broker) Listen(l Listener) (string, error) { return b.listeners.listen(l, false) }
+func (b *Broker) Listen(l Listener) (string, error) {
+	if b.isClosed() {
+		return "", ErrClosed
+	}
+	return b.listeners.listen(l, false)
+}
 
 // Addresses returns the URLs of the open listeners.
 func (b *Broker) Addresses() []string {
@@ -302,8 +308,12 @@ func (b *Broker) Close() {
 	})
 }
 
-// Disconnect ends a client's connection. MQTT 5 clients get the reason code. It returns false if the client is not
+// Disconnect ends a client's connection. MQTT 5 clients get the reason code, or AdministrativeAction if a server's
+// DISCONNECT cannot have that code. It does not wait for the connection to end, and returns false if the client is not
 // connected.
 func (b *Broker) Disconnect(clientID string, code packet.Reason) bool {
+	if !code.Allowed(packet.DISCONNECT) || code == packet.DisconnectWithWillMessage { // [MQTT-3.14.2-1]
+		code = packet.AdministrativeAction
+	}
 	return b.directory.disconnect(clientID, code)
 }

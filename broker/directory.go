@@ -87,12 +87,19 @@ func (d localSessions) members(_ string, parsed topic.Filter) (ids []string) {
 func (d localSessions) disconnect(clientID string, code packet.Reason) bool {
 	c := d.b.registry.connected(clientID)
 	if c != nil {
+		d.b.registry.nextRelease(clientID) // so that end waits for it
 		c.signal(sigDisconnect | uint32(code)<<disconnectCodeShift)
 	}
 	return c != nil
 }
 
 func (d localSessions) end(clientID string) error {
+	if released := d.b.registry.expectedRelease(clientID); released != nil {
+		select {
+		case <-released:
+		case <-time.After(closeTime):
+		}
+	}
 	return d.endIf(clientID, func(*session) bool { return true })
 }
 

@@ -30,7 +30,8 @@ type Client struct {
 	authorizerDone func() // called when an Authorizer that answered Later knows more
 }
 
-// TLS returns the state of the client's TLS connection, including its certificate, or nil.
+// TLS returns the state of the client's TLS connection, including its certificate. It returns nil without TLS, and in
+// Options.OnPublish for a will, whose connection has ended.
 func (c *Client) TLS() *tls.ConnectionState {
 	if c.io == nil {
 		return nil

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/core/pace"
 	"github.com/myelin-mqtt/myelin/internal/core/route"
@@ -35,6 +36,11 @@ type Message = packet.Message
 func (b *Broker) Publish(ctx context.Context, m Message) error {
 	if strings.HasPrefix(m.Topic, ForwardPrefix) || (strings.HasPrefix(m.Topic, store.PresencePrefix) && b.options().SysClients) {
 		return fmt.Errorf("publish to %q: the topic belongs to the broker", m.Topic)
+	}
+	if m.Expiry != 0 && !m.HasExpiry {
+		b.expiryWarning.Do(func() {
+			b.log.Warn("the broker ignores Message.Expiry, because HasExpiry is not set", "topic", m.Topic)
+		})
 	}
 	p, err := b.encodeWithRule(nil, &m)
 	if err != nil {
@@ -136,9 +142,9 @@ type Subscription struct {
 	filter topic.Filter
 	limit  int           // SubscribeOptions.Queue
 	queued chan struct{} // buffered, for one wake-up
-	done   chan struct{}
+	done   chan struct{} // closed by Close
+	ended  chan struct{} // closed when the goroutine has ended
 	once   sync.Once
-	wg     sync.WaitGroup
 }
 
 // SubscribeOptions configure an in-process subscription.
@@ -152,10 +158,10 @@ type SubscribeOptions struct {
 
 // Subscribe calls f for every message that matches the filter. The calls are made one at a time, from a goroutine that
 // belongs to the subscription. f may keep and change the message. As for a client with a clean session, messages wait
-// in a queue if they arrive faster than f handles them.
+// in a queue if they arrive faster than f handles them. Message.Retain is the flag that the publisher has set.
 //
 // Call Subscription.Close to end the subscription. Closing the broker also ends it, but only after f has received the
-// queued messages. Broker.Close does not wait for these calls, so f may still be called after it has returned.
+// queued messages. Broker.Close does not wait for these calls; to wait for them, call Subscription.Close afterwards.
 func (b *Broker) Subscribe(filter string, o SubscribeOptions, f func(*Message)) (*Subscription, error) {
 	if b.isClosed() {
 		return nil, ErrClosed
@@ -172,6 +178,7 @@ func (b *Broker) Subscribe(filter string, o SubscribeOptions, f func(*Message)) 
 	}
 	b.pacing.noteQueueLimit(o.Queue)
 	l := &Subscription{b: b, filter: parsed, limit: o.Queue, queued: make(chan struct{}, 1), done: make(chan struct{})}
+	l.ended = make(chan struct{})
 	l.s = newSession("local-" + strconv.FormatUint(b.serial.Add(1), 36))
 	l.s.liveState = &liveState{permission: &readPermission{local: l}}
 	l.s.updateLoad()
@@ -186,7 +193,8 @@ func (b *Broker) Subscribe(filter string, o SubscribeOptions, f func(*Message)) 
 		// List them now. A message that the caller publishes next would otherwise arrive twice, and out of order.
 		retained = l.listRetained(b.store.Retained(parsed.Filter))
 	}
-	l.wg.Go(func() {
+	go func() {
+		defer close(l.ended)
 		defer l.end()
 		if wantsRetained && sys {
 			l.deliverSys(f)
@@ -210,7 +218,7 @@ func (b *Broker) Subscribe(filter string, o SubscribeOptions, f func(*Message)) 
 			case <-b.drained:
 			}
 		}
-	})
+	}()
 	return l, nil
 }
 
@@ -318,12 +326,20 @@ func (l *Subscription) deliverRetained(all []*packet.Publish, f func(*Message)) 
 
 // Close ends the subscription and waits for its callback to return, so the callback must not call Close. Messages that
 // are still queued go to the other members of a shared subscription, or count as DropSessionEnded.
+//
+// If the broker is shutting down or has ended, the callback first gets up to Options.ShutdownGrace to finish the queue.
 func (l *Subscription) Close() {
 	l.once.Do(func() {
+		if l.b.isClosed() {
+			select {
+			case <-l.ended:
+			case <-time.After(l.b.options().ShutdownGrace):
+			}
+		}
 		l.leave()
 		close(l.done)
 	})
-	l.wg.Wait()
+	<-l.ended
 }
 
 // leave unsubscribes, so that no more messages are queued.

@@ -4,8 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -152,7 +156,7 @@ func TestInProcessSubscriptionFinishesItsQueue(t *testing.T) {
 	}
 	r.stop()
 	close(block)
-	s.wg.Wait()
+	s.Close()
 	if fmt.Sprint(got) != "[0 1 2]" {
 		t.Errorf("got the messages %v, want 0 to 2", got)
 	}
@@ -186,5 +190,59 @@ func TestInProcessRetainedOrder(t *testing.T) {
 	close(published)
 	if order := <-got + <-got; order != "12" {
 		t.Errorf("got the order %s, want 12", order)
+	}
+}
+
+// After the broker has closed, Subscription.Close lets the function work on its queue for the grace time.
+func TestInProcessCloseAfterShutdown(t *testing.T) {
+	t.Parallel()
+	for grace, want := range map[time.Duration]int{time.Minute: 5, 1500 * time.Millisecond: 2} {
+		synctest.Test(t, func(t *testing.T) {
+			b, err := New(Options{NoListeners: true, IO: "goroutine", ShutdownGrace: grace, Logger: slog.New(slog.DiscardHandler)})
+			if err != nil {
+				t.Fatal(err)
+			}
+			got := 0
+			s, err := b.Subscribe("t", SubscribeOptions{}, func(*Message) {
+				time.Sleep(time.Second)
+				got++
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			for range 5 {
+				if err := b.Publish(t.Context(), Message{Topic: "t", QoS: 1}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			b.Close()
+			s.Close()
+			if got != want {
+				t.Errorf("with a grace time of %v: got %d messages, want %d", grace, got, want)
+			}
+		})
+	}
+}
+
+func TestInProcessIgnoredExpiry(t *testing.T) {
+	t.Parallel()
+	r := start(t, Options{SysInterval: -1})
+	for range 2 {
+		if err := r.Publish(t.Context(), Message{Topic: "t", Expiry: 60}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	r.stop()
+	if n := strings.Count(r.logs.String(), "HasExpiry"); n != 1 {
+		t.Errorf("got %d warnings, want 1", n)
+	}
+}
+
+func TestListenAfterClose(t *testing.T) {
+	t.Parallel()
+	r := start(t, Options{SysInterval: -1})
+	r.stop()
+	if _, err := r.Listen(Listener{URL: "tcp://127.0.0.1:0"}); !errors.Is(err, ErrClosed) {
+		t.Errorf("got %v, want ErrClosed", err)
 	}
 }

@@ -163,6 +163,7 @@ var (
 )
 
 // EndSession ends the session of a client that is not connected, including its subscriptions and queued messages.
+// After Disconnect, a single broker first waits up to a second for the connection to end.
 func (b *Broker) EndSession(clientID string) error { return b.directory.end(clientID) }
 
 // ConnectedClient describes a client that is connected, as its Authorizer knows it.

@@ -215,3 +215,32 @@ func TestRetainedPages(t *testing.T) {
 		t.Errorf("%d are left", n)
 	}
 }
+
+func TestEndSessionAfterDisconnect(t *testing.T) {
+	t.Parallel()
+	r := start(t, Options{SysInterval: -1})
+	for range 10 {
+		r.connect(durable("c"))
+		r.Disconnect("c", packet.AdministrativeAction)
+		if err := r.EndSession("c"); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// A client gets only the codes that a server's DISCONNECT can have. [MQTT-3.14.2-1]
+func TestDisconnectSendsValidCode(t *testing.T) {
+	t.Parallel()
+	r := start(t, Options{SysInterval: -1})
+	for code, want := range map[packet.Reason]packet.Reason{
+		packet.NotAuthorized:             packet.NotAuthorized,
+		packet.Banned:                    packet.AdministrativeAction,
+		packet.DisconnectWithWillMessage: packet.AdministrativeAction,
+	} {
+		p := r.client("c")
+		r.Disconnect("c", code)
+		if got := expect[*packet.Disconnect](p).Code; got != want {
+			t.Errorf("%v: got %v, want %v", code, got, want)
+		}
+	}
+}

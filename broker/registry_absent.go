@@ -79,3 +79,11 @@ func (r *registry) nextRelease(clientID string) <-chan struct{} {
 	}
 	return sh.released[clientID]
 }
+
+// expectedRelease returns the channel of an earlier call of nextRelease, or nil if no release is expected.
+func (r *registry) expectedRelease(clientID string) <-chan struct{} {
+	sh := r.shard(clientID)
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	return sh.released[clientID]
+}
