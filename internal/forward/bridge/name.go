@@ -85,9 +85,14 @@ func (l *Link) suspectTwin(id string, sign error) error {
 
 // explainTakeover returns the error that has ended a connection, and reports a twin if the far end has given the
 // session to another connection [MQTT-3.1.4-3]. In a cluster, that also happens when another node takes the bridge.
+// Many brokers close such a connection without a reason, so an unexplained end gets a hint.
 func (l *Link) explainTakeover(remote *line, err error) error {
 	ended, _ := errors.AsType[lost](err)
-	said, _ := errors.AsType[goodbye](err)
+	said, hasReason := errors.AsType[goodbye](err)
+	if ended.by == remote.peer && !hasReason && fault.Of(err)[0].Hint == "" {
+		return fault.WithHint(err, fmt.Sprintf("the log of %s may say why; if another broker also connects as %q, %s",
+			l.farEnd, remote.clientID, ownNameHint))
+	}
 	if ended.by != remote.peer || said.code != packet.SessionTakenOver || l.q.Node != "" {
 		return err
 	}

@@ -133,3 +133,20 @@ func TestALeafWarnsOfASubscriptionOfItsTwin(t *testing.T) {
 	run(t, copied)
 	copied.awaitTwinWarning(`"a/down/#"`)
 }
+
+// Mosquitto 2.0, and any broker with MQTT 3.1.1, displaces a twin without a DISCONNECT.
+func TestAHangUpWithoutAReasonHintsAtATwin(t *testing.T) {
+	edge, hub := twoSites(t)
+	f := hub.front(func(x packet.Packet) verdict {
+		if _, ok := x.(*packet.Subscribe); ok {
+			return hangUp
+		}
+		return pass
+	})
+	l := edge.bridge(Settings{In: rules("#")}, f.url)
+	l.start()
+	wait.Until(t, "the error", func() bool { return l.report().Error != "" })
+	if s := l.report(); !strings.Contains(s.Hint, `connects as "here.b"`) || s.Warning.What != "" {
+		t.Errorf("got %+v, want a hint with the client identifier, and no warning", s)
+	}
+}
