@@ -180,8 +180,9 @@ func (r *report) Discarded(reason string) { r.update(func(s *Status) { s.Drops[r
 func (r *report) ReplacedTime(topic string) {
 	r.update(func(s *Status) { s.UnsetClocks++ })
 	if r.due("unset clock", time.Hour) {
-		r.log.Warn("forward writes a reading with the time of its arrival, because the clock of the device is not set",
-			"topic", phrase.Shorten(topic, 200), "hint", "give the device a time server")
+		r.log.Warn("forward writes a reading with the time of its arrival, because the clock of the device seems not to be set",
+			"topic", phrase.Shorten(topic, 200),
+			"hint", "give the device a time server; if its clock is right, check that `time` gives a Unix time or RFC 3339")
 	}
 }
 

@@ -13,11 +13,11 @@ import (
 // maxFields limits how many numeric fields are read from one payload.
 const maxFields = 10_000
 
-// fields returns the numeric fields of a payload, sorted by name, and separately the fields that were skipped. If two
+// fields returns the numeric fields of the payload, sorted by name, and separately the fields that were skipped. If two
 // numeric fields have the same name, the less deeply nested field wins. Any error is marked with forward.Rejection.
-func fields(payload []byte) (numbers, skipped []reading.Field, _ error) {
-	numbers, skipped, err := allFields(payload)
-	return unique(numbers), skipped, err
+func (r *record) fields() (numbers, skipped []reading.Field, _ error) {
+	numbers, skipped, err := allFields(r.Payload)
+	return r.unique(numbers), skipped, err
 }
 
 // allFields is like fields, but sorts the numeric fields by depth, and keeps those of the same name.
@@ -62,8 +62,21 @@ func (s *sink) skips(payload []byte) string {
 	return b.String()
 }
 
-// unique sorts fields by name, and keeps the first of each.
-func unique(all []reading.Field) []reading.Field {
+// unique sorts fields by name, and keeps the first of each. If that loses a number, it sets hiddenField.
+func (r *record) unique(all []reading.Field) []reading.Field {
 	slices.SortStableFunc(all, func(a, b reading.Field) int { return strings.Compare(a.Name, b.Name) })
-	return slices.CompactFunc(all, func(a, b reading.Field) bool { return a.Name == b.Name })
+	return slices.CompactFunc(all, func(a, b reading.Field) bool {
+		if a.Name == b.Name && a.Number != b.Number {
+			r.hiddenField = a.Name
+		}
+		return a.Name == b.Name
+	})
+}
+
+// reportHiddenField warns if the destination has got only one of two numbers with the same name.
+func (r *record) reportHiddenField(q *forward.Queue) {
+	if r.hiddenField != "" {
+		q.Suspect(fault.New("two fields on "+fault.Quote(r.Topic)+" get the name "+fault.Quote(r.hiddenField)+", so only one is written",
+			"give them different names with `data`"))
+	}
 }

@@ -179,7 +179,7 @@ type lineWriter struct {
 
 // append appends the line for a record, unless it has no field.
 func (w lineWriter) append(b []byte, r *record) ([]byte, error) {
-	all, _, err := fields(r.Payload)
+	all, _, err := r.fields()
 	if err != nil || (len(all) == 0 && strings.Join(r.texts, "") == "") {
 		return b, err
 	}
@@ -210,7 +210,7 @@ func (w lineWriter) append(b []byte, r *record) ([]byte, error) {
 			separator = ','
 		}
 	}
-	for _, f := range unique(all) {
+	for _, f := range r.unique(all) {
 		b = strconv.AppendFloat(append(appendName(append(b, separator), f.Name), '='), f.Number, 'g', -1, 64)
 		separator = ','
 	}

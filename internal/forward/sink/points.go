@@ -67,7 +67,7 @@ func (s *sink) colliding(all []*record) (some []*record) {
 			collides = collides || cmp.Or(seen[name], r) != r
 			seen[name] = r
 		}
-		numbers, _, _ := fields(r.Payload) // the write reports the error
+		numbers, _, _ := r.fields() // the write reports the error
 		for _, f := range numbers {
 			see(f.Name)
 		}

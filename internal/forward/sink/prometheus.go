@@ -117,7 +117,7 @@ func newPrometheus(s *sink) destination {
 		},
 		open: func(secret.Place) (writer, error) { return &gauges{Values: s.values, tags: s.tags.names}, nil },
 		preview: func(r *record) (text string, _ error) {
-			all, _, err := fields(r.Payload)
+			all, _, err := r.fields()
 			for _, f := range all {
 				text += series{labels(r, s.tags.names), f.Name}.line(f.Number)
 			}
@@ -177,7 +177,7 @@ func (g *gauges) write(_ context.Context, q *forward.Queue, all []*record) error
 
 // take updates the series from a record. Any error is marked with forward.Rejection.
 func (g *gauges) take(q *forward.Queue, r *record) error {
-	numbers, skipped, err := fields(r.Payload)
+	numbers, skipped, err := r.fields()
 	if err != nil {
 		return err
 	}

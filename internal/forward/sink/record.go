@@ -24,6 +24,7 @@ type record struct {
 	historical  bool      // see sparkplug.Metric
 	nanos       int64     // the timestamp for InfluxDB
 	unsetClock  bool      // the time in the payload is from a clock that is not set, so at is Message.Time
+	hiddenField string    // a name that two different numbers have; see unique
 	item        any       // the element of each
 	index       int       // among the records of its message
 	tags, texts []string  // in the order of their names; "" for null

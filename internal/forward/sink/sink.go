@@ -298,7 +298,7 @@ func (s *sink) describe(m *forward.Message) (string, error) {
 		lines = append(lines, fmt.Sprintf("# and %d more", len(all)-maxPreviews))
 	}
 	if len(lines) > 0 && slices.ContainsFunc(all, func(r *record) bool { return r.unsetClock }) {
-		lines = append(lines, "# takes the time of arrival, because the clock of the device is not set")
+		lines = append(lines, "# takes the time of arrival, because the clock of the device seems not to be set")
 	}
 	if len(lines) > 0 && all[0].zoneless && all[0].ownTime {
 		lines = append(lines, s.describeZone(all[0]))

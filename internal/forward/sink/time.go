@@ -31,8 +31,8 @@ func (s *sink) compileZone() {
 	s.zone = zone
 }
 
-// leastTimestamp is the smallest number that is accepted as a Unix time, in September 2001. A smaller number is assumed
-// to be a device's uptime, or to count from the year 2000.
+// leastTimestamp is the earliest Unix time that is accepted, in September 2001. A number that gives an earlier time, in
+// any unit, is assumed to be a device's uptime, or to count from the year 2000.
 const leastTimestamp = 1e9
 
 // readTime parses v as a time, and makes it the time of r. zone applies if v is a date without a time zone.
@@ -58,7 +58,7 @@ func (r *record) readTime(v any, zone *time.Location) error {
 	if r.zoneless {
 		at = nearestOccurrence(at, r.Time)
 	}
-	countsFromStart := notNumber == nil && count < leastTimestamp
+	countsFromStart := notNumber == nil && at.Unix() < leastTimestamp
 	r.setOwnTime(at, countsFromStart || reading.IsClockUnset(at))
 	return nil
 }

@@ -29,3 +29,14 @@ func TestATimeWithoutAZone(t *testing.T) {
 		t.Errorf("got %v, want a fault for an unknown zone", faults)
 	}
 }
+
+func TestAnEarlyNumberIsNoTimeInAnyUnit(t *testing.T) {
+	s := one(t, "topics: [a], time: payload, "+influxKeys)
+	for _, number := range []string{"946684809", "946684809000", "946684809000000", "202612311655", "20261231165500"} {
+		r, err := first(s.records(message("a", number)))
+		must(t, err)
+		if !r.unsetClock || !r.at.Equal(r.Time) {
+			t.Errorf("%s: got %v, want the time of arrival", number, r.at)
+		}
+	}
+}

@@ -72,7 +72,7 @@ func (s *sink) work(ctx context.Context, q *forward.Queue, place secret.Place) e
 	return q.RenewIncarnation(ctx) // the queue then starts the worker again
 }
 
-// write passes records to the writer, and counts the records whose device has no clock set.
+// write passes records to the writer, and reports hidden fields and devices whose clock is not set.
 func (w *worker) write(ctx context.Context, q *forward.Queue, all []*record) error {
 	err := w.writer.write(ctx, q, all)
 	if err != nil {
@@ -82,6 +82,7 @@ func (w *worker) write(ctx context.Context, q *forward.Queue, all []*record) err
 		q.WroteValue()
 	}
 	for _, r := range all {
+		r.reportHiddenField(q)
 		if r.unsetClock {
 			q.ReplacedTime(r.Topic)
 		}
