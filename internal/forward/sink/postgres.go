@@ -364,7 +364,7 @@ func (p *postgres) explain(err error) error {
 			"42P01": "create the table, or correct its name, in which case matters; without columns the sink creates one",
 			"42703": "columns must name columns of the table; case matters",
 			"42501": "the user needs INSERT on the table (for update_by also SELECT and UPDATE), " +
-				"USAGE on the sequence of a serial column, and the right to create or use myelin_marks; see docs/reference/sinks.md",
+				"USAGE on the sequence of a serial column, and the right to create myelin_marks or to use it; see docs/reference/sinks.md",
 			"22008": "PostgreSQL reads no Unix time: give that expression to the sink's setting `time`, and fill the column with time",
 			"42P10": "update_by must name the columns of a primary key or a unique index",
 			"25006": "the server is a read-only replica: connect to the primary",
