@@ -30,23 +30,34 @@ func (t Target) AcceptCommonName(c *tls.Config) *tls.Config {
 		if err != nil {
 			return err
 		}
-		err = s.PeerCertificates[0].VerifyHostname(c.ServerName)
-		if err == nil || slices.ContainsFunc(chains, func(chain []*x509.Certificate) bool { return hasCommonName(chain, c.ServerName) }) {
-			return nil
+		own := s.PeerCertificates[0]
+		if slices.ContainsFunc(chains, commonNameCounts) {
+			err = verifyCommonName(own.Subject.CommonName, c.ServerName)
+		} else {
+			err = own.VerifyHostname(c.ServerName)
 		}
-		return &tls.CertificateVerificationError{UnverifiedCertificates: s.PeerCertificates, Err: err}
+		if err != nil {
+			return &tls.CertificateVerificationError{UnverifiedCertificates: s.PeerCertificates, Err: err}
+		}
+		return nil
 	}
 	return c
 }
 
-// hasCommonName reports whether the common name identifies the owner of a chain as host. It never does under an
-// authority with name constraints, because crypto/x509 applies those only to alternative names.
-func hasCommonName(chain []*x509.Certificate, host string) bool {
+// commonNameCounts reports whether the common name identifies the owner of a chain. It never does under an authority
+// with name constraints, because crypto/x509 applies those only to alternative names.
+func commonNameCounts(chain []*x509.Certificate) bool {
 	constrained := slices.ContainsFunc(chain, func(c *x509.Certificate) bool { return hasExtension(c, nameConstraints) })
-	name := chain[0].Subject.CommonName
+	return chain[0].Subject.CommonName != "" && !constrained && !hasExtension(chain[0], alternativeNames)
+}
+
+// verifyCommonName compares a common name with host. A mismatch gives the same error as a wrong alternative name.
+func verifyCommonName(name, host string) error {
 	// Equal lengths keep letters beyond ASCII from matching the letters of a host name.
-	same := name != "" && len(name) == len(host) && strings.EqualFold(name, host)
-	return same && !constrained && !hasExtension(chain[0], alternativeNames)
+	if len(name) == len(host) && strings.EqualFold(name, host) {
+		return nil
+	}
+	return x509.HostnameError{Certificate: &x509.Certificate{DNSNames: []string{name}}, Host: host}
 }
 
 func hasExtension(c *x509.Certificate, id asn1.ObjectIdentifier) bool {

@@ -32,7 +32,7 @@ func TestAcceptCommonName(t *testing.T) {
 	f("of a client", a.issue(t, &x509.Certificate{Subject: host, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}), false)
 
 	constrained := a.issue(t, &x509.Certificate{IsCA: true, BasicConstraintsValid: true, PermittedDNSDomains: []string{"example"}})
-	if hasCommonName([]*x509.Certificate{{Subject: host}, constrained.Leaf}, host.CommonName) {
+	if commonNameCounts([]*x509.Certificate{{Subject: host}, constrained.Leaf}) {
 		t.Error("the common name counts under an authority with name constraints")
 	}
 	if system := new(tls.Config); (Target{}).AcceptCommonName(system) != system {
