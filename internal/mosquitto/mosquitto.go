@@ -132,7 +132,7 @@ func translate(file string, lines []line, o Options) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	c.finishSettings()
+	c.finishSettings(o)
 	slices.SortStableFunc(c.notes, func(a, b Note) int { return a.order - b.order })
 	r := Result{Files: append(files, passwords...), Lines: c.lines, Notes: c.notes}
 	if len(c.open) == 0 {

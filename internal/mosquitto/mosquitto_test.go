@@ -162,9 +162,9 @@ func TestImportRoot(t *testing.T) {
 	write("mosquitto/config/conf.d/data.conf", "persistence true\npersistence_location /mosquitto/data/\n")
 	database := write("mosquitto/data/mosquitto.db", "")
 	for _, root := range []string{"", dir} {
-		r, err := Import(conf, Options{Root: root})
-		if err != nil || !strings.Contains(string(r.YAML), "store import "+database) {
-			t.Errorf("%q: got %v and %s, want a note with %s", root, err, r.YAML, database)
+		r, err := Import(conf, Options{Root: root, Output: "new.yaml"})
+		if err != nil || !strings.Contains(string(r.YAML), "store import "+database+" --config new.yaml`") {
+			t.Errorf("%q: got %v and %s, want a note with %s and the new file", root, err, r.YAML, database)
 		}
 	}
 }

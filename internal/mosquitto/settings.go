@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 )
 
 // largestPacket is the largest Remaining Length of MQTT.
@@ -138,7 +140,7 @@ func (c *conversion) logDestination(l line) {
 }
 
 // finishSettings translates settings that depend on several lines.
-func (c *conversion) finishSettings() {
+func (c *conversion) finishSettings(o Options) {
 	c.finishDefaults()
 	stored := c.finishPlugins()
 	kept, said := c.general["persistence"]
@@ -165,7 +167,8 @@ func (c *conversion) finishSettings() {
 	}
 	if kept.yes() {
 		name := cmp.Or(c.general["persistence_file"].text(), "mosquitto.db")
-		c.note(kept, "`myelin store import %s` imports the retained messages, sessions and queues", c.database(where.text(), name))
+		c.note(kept, "`myelin store import %s --config %s` imports the retained messages, sessions and queues",
+			c.database(where.text(), name), phrase.Printable(cmp.Or(o.Output, "NEW-FILE")))
 	} else {
 		c.noteEach(c.general, "it has no effect without `persistence true`", "persistence_file")
 	}

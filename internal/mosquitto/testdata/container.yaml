@@ -30,7 +30,7 @@ log:
 #     packets have up to 2000000 bytes, as with Mosquitto 2.1. Version 2.0 has no limit: raise `limits.max_packet_size` for larger messages
 #
 # container.conf:1: persistence true
-#     `myelin store import /mosquitto/data/mosquitto.db` imports the retained messages, sessions and queues
+#     `myelin store import /mosquitto/data/mosquitto.db --config NEW-FILE` imports the retained messages, sessions and queues
 #
 # container.conf:2: persistence_location /mosquitto/data/
 #     the folder does not exist: the data goes to myelin-data, beside the new file. Set `data` for another place

@@ -36,7 +36,7 @@ bridges:
 #     Myelin writes no such file: adapt scripts that read it, for example to `systemctl reload myelin`
 #
 # debian.conf:3: persistence true
-#     `myelin store import /var/lib/mosquitto/mosquitto.db` imports the retained messages, sessions and queues
+#     `myelin store import /var/lib/mosquitto/mosquitto.db --config NEW-FILE` imports the retained messages, sessions and queues
 #
 # bridge.conf:1: connection cloud
 #     `client_id` is pi.cloud, as in Mosquitto on this machine. Change it if Mosquitto runs on another one or in a container
