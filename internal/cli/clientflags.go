@@ -144,7 +144,7 @@ func (f *clientFlags) registerServer(g FlagGroup) {
 	g.Toggle(&f.ipv6, "ipv6", "6", "use IPv6 only")
 	f.direct.ConnectTimeout = 10 * time.Second
 	g.Seconds(&f.direct.ConnectTimeout, "connect-timeout", "", "longest time for a connection, from the DNS lookup to the CONNACK")
-	g.Toggle(&f.reconnect, "reconnect", "", "connect again when the connection breaks, which `sub` does anyway")
+	g.Toggle(&f.reconnect, "reconnect", "", "connect again when the connection breaks, which myelin sub does anyway")
 	g.Text(&f.proxy, "proxy", "",
 		"connect through this SOCKS5 `proxy`, which also looks up the server's name: socks5h://user:password@host:port")
 	g.excludeEach("url", "host", "unix", "port", "ws")

@@ -108,7 +108,7 @@ func changeCommand(p Process, c *cobra.Command, change func(a *encryption.Author
 	var file authorityFlag
 	var offline bool
 	file.register(c)
-	c.Flags().BoolVar(&offline, "offline", false, "do not publish the keys; `myelin key publish` does it later")
+	c.Flags().BoolVar(&offline, "offline", false, "do not publish the keys; myelin key publish does it later")
 	newClient(c, p, func(ctx context.Context, f *clientFlags) error {
 		a, err := file.open()
 		if err != nil {

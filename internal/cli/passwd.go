@@ -55,7 +55,7 @@ func passwdCommand(p Process) *cobra.Command {
 				return err
 			}
 			if f.create {
-				return auth.Create(args[0], changes)
+				return createPasswords(args[0], changes, c.ErrOrStderr())
 			}
 			created, err := auth.Edit(args[0], changes)
 			if errors.Is(err, auth.ErrNoUser) {
@@ -75,9 +75,20 @@ func passwdCommand(p Process) *cobra.Command {
 	c.Flags().BoolVarP(&f.create, "create", "c", false, "create a new file; existing users are deleted")
 	c.Flags().BoolVarP(&f.upgrade, "upgrade", "U", false, "hash the plain-text passwords of a file")
 	c.Flags().StringVarP(&f.hash, "hash", "H", auth.Argon2id,
-		"hash for passwords: `argon2id`, or sha512-pbkdf2 or sha512, which Mosquitto also reads")
+		"`hash` for passwords: argon2id, or sha512-pbkdf2 or sha512, which Mosquitto also reads")
 	c.Flags().StringVar(&f.file, "password-file", "", "read the password from this `file`; - is standard input")
 	return c
+}
+
+// createPasswords writes a new password file, and warns if the old one was not empty.
+func createPasswords(file string, changes []auth.Change, warnings io.Writer) error {
+	old, err := os.Stat(file)
+	replaces := err == nil && old.Size() > 0
+	err = auth.Create(file, changes)
+	if err == nil && replaces {
+		fmt.Fprintf(warnings, "myelin: warning: -c has replaced all users of %s; leave out -c to add a user\n", file)
+	}
+	return err
 }
 
 func (f passwdFlags) check(args []string) error {

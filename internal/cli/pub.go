@@ -103,12 +103,21 @@ func (x *publisher) run(ctx context.Context, f *clientFlags) error {
 	}
 	if err != nil {
 		f.leave(c)
+	} else {
+		err = cmp.Or(f.disconnect(c), x.failure())
+	}
+	return x.suggestReconnect(err)
+}
+
+// suggestReconnect extends the hint for a connection that was lost during -l, where mosquitto_pub connects again.
+func (x *publisher) suggestReconnect(err error) error {
+	flag := x.command.Flags().Lookup("reconnect")
+	offered := flag != nil && !flag.Hidden
+	h, ok := errors.AsType[*hinted](failed(err))
+	if !ok || h.code != exitLost || !x.source.lines || x.reconnect || !offered {
 		return err
 	}
-	if err := f.disconnect(c); err != nil {
-		return err
-	}
-	return x.failure()
+	return withCode(exitLost, err, h.hint+"; with --reconnect, pub connects again and continues")
 }
 
 // publish sends the payloads from next as fast as the server accepts them, and waits for the acknowledgements.

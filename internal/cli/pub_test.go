@@ -311,3 +311,13 @@ func TestTextOfAServer(t *testing.T) {
 		t.Errorf("got %q, %v", got.String(), err)
 	}
 }
+
+func TestPubOfLinesSuggestsReconnect(t *testing.T) {
+	at := fakeBroker(t, func(_ packet.Packet, c net.Conn) { _ = c.Close() })
+	for flag, want := range map[string]bool{"-l": true, "-s": false} {
+		code, _, stderr := ran(t.Context(), strings.NewReader("x\n"), "pub", "-L", "mqtt://"+at+"/t", "-q", "1", flag)
+		if code != exitLost || strings.Contains(stderr, "--reconnect") != want {
+			t.Errorf("%s: got exit code %d and %q, want --reconnect in the hint: %v", flag, code, stderr, want)
+		}
+	}
+}
