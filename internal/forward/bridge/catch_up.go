@@ -2,15 +2,17 @@ package bridge
 
 import (
 	"bytes"
+	"math/rand/v2"
 	"slices"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
 // Few brokers queue QoS 0 messages for an absent client, and many devices publish their retained state with QoS 0. A
-// bridge that resumes its session therefore asks for the retained messages again. It skips an unchanged message only
-// with QoS 0, because a copy with QoS 1 looks like a queued message.
+// bridge that resumes its session therefore asks for the retained messages again. It skips an unchanged message,
+// unless that may be a queued message with QoS 1.
 
 // needsCatchUp reports whether to ask again for the retained messages of a remote filter, because some have QoS 0.
 // It returns false if a copy could repeat a QoS 2 message, or replace a local message that has yet to leave.
@@ -32,6 +34,19 @@ func (l *Link) needsCatchUp(filter string) bool {
 		})
 	}
 	return hasQoS[0] && !hasQoS[2]
+}
+
+// chooseSubID gives the subscriptions of this connection a new identifier, if the broker supports that. Messages that
+// were queued before lack the identifier, and so differ from the copies of retained messages.
+func (p *peer) chooseSubID() {
+	if p.version == packet.V5 && valueOr(p.connack.SubIDAvailable, true) {
+		p.subID = 1 + rand.Uint32N(1<<21-1) // three bytes in each message
+	}
+}
+
+// mayHaveQueued reports whether m may be a message with QoS 1 or 2 that has waited for this connection.
+func (p *peer) mayHaveQueued(m *packet.Publish) bool {
+	return m.QoS() > 0 && !slices.Contains(m.SubIDs(nil), p.subID)
 }
 
 // sendQoS0 forwards a message with QoS 0. An incoming retained message follows the unsent retained messages of its

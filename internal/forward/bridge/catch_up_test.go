@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"github.com/myelin-mqtt/myelin/broker"
-	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/test/wait"
 )
@@ -29,22 +28,27 @@ func TestRetainedMessagesWithQoS0ArriveAfterAnOutage(t *testing.T) {
 
 func TestACatchUpSkipsOnlyUnchangedCopies(t *testing.T) {
 	edge, hub := twoSites(t)
-	hub.retain("a", 0, "online")
-	hub.retain("b", 1, "reading")
-	l := edge.bridge(Settings{In: rules("#")}, hub.url)
+	hub.retain("t/state", 0, "online")
+	hub.retain("t/reading", 1, "21")
+	hub.retain("t/button", 1, "pressed")
+	l := edge.bridge(Settings{In: rules("t/#")}, hub.url)
 	stop := run(t, l)
-	edge.retained("a")
-	edge.retained("b")
+	for _, name := range []string{"t/state", "t/reading", "t/button"} {
+		edge.retained(name)
+	}
+	wait.Until(t, "the acknowledgements", func() bool {
+		s, _ := hub.Session("here.b")
+		return s.Inflight == 0
+	})
 	stop()
-	l.catchUp = newRetainedBurst([]string{"#"}, 0)
-	m := &forward.Message{Message: packet.Message{Topic: "a", Payload: []byte("online")}}
-	if !l.isNeedlessCopy(m, "a") || l.isNeedlessCopy(m, "a") {
-		t.Error("want only the first message with QoS 0 to be skipped")
-	}
-	m.Message = packet.Message{Topic: "b", QoS: 1, Payload: []byte("reading")}
-	if l.isNeedlessCopy(m, "b") {
-		t.Error("the message with QoS 1 is skipped, although it may have been queued")
-	}
+	hub.awaitAbsence("here.b")
+	hub.retain("t/button", 1, "pressed")
+	hub.retain("t/button", 1, "released")
+	in := edge.watch("t/#")
+	run(t, l)
+	in.expect("pressed", "released", "released")
+	hub.publish("t/reading", 1, "end")
+	in.expect("end")
 }
 
 func TestWhichFiltersCatchUp(t *testing.T) {

@@ -124,10 +124,10 @@ type recopy struct {
 }
 
 // isNeedlessCopy reports whether to skip a retained message from the far end. local is its topic in the local broker.
-func (l *Link) isNeedlessCopy(m *forward.Message, local string) bool {
+func (l *Link) isNeedlessCopy(m *forward.Message, local string, mayBeQueued bool) bool {
 	contested := l.conflicts.isFirst(m.Topic)
 	recopied := l.recopy.isFirst(m.Topic)
-	caughtUp := l.catchUp.isFirst(m.Topic) && m.QoS == 0
+	caughtUp := l.catchUp.isFirst(m.Topic) && !mayBeQueued
 	if caughtUp || (recopied && l.recopy.before.target(m.Topic) == local) {
 		// A retained copy looks like a message that was queued at the far end, so skip it only if the payload is the
 		// same.

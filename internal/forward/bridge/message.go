@@ -50,7 +50,7 @@ func (f *flow) send(t *transfer) {
 	m := t.message()
 	r, name, excepted := l.route(f.direction, m.Topic)
 	switch {
-	case excepted, m.Retain && f.direction == In && r != nil && l.isNeedlessCopy(&m, name):
+	case excepted, m.Retain && f.direction == In && r != nil && l.isNeedlessCopy(&m, name, f.from.mayHaveQueued(t.Publish)):
 		t.done = true
 	case r == nil && !slices.ContainsFunc(l.rules[Out], func(r Rule) bool { return topic.Match(r.Local, m.Topic) }):
 		f.refuse(t, NoFilter, forward.ErrUnmatched)

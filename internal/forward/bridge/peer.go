@@ -38,6 +38,7 @@ type peer struct {
 	limits
 	usualQoS packet.QoS // of a rule without one
 	brokerID string     // see mark
+	subID    uint32     // see chooseSubID
 
 	received chan batch
 	early    batch // received, but not handled yet

@@ -112,6 +112,9 @@ func (l *Link) pair(ctx context.Context, remote *line, old []string) (p pairing,
 	if err := l.save(ctx, slices.Concat(without(without(old, hasNote), stepNote), notes)); err != nil {
 		return p, err
 	}
+	if len(p.stale) > 0 {
+		remote.chooseSubID()
+	}
 	for some := range slices.Chunk(wanted, maxFilters) {
 		refused, err := l.subscribe(ctx, remote.peer, some, again)
 		if err != nil {
