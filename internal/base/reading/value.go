@@ -97,6 +97,7 @@ var (
 		"relay/power": "W", "relay/energy": "Wmin", "emeter/power": "W", "emeter/voltage": "V", "emeter/current": "A",
 		"emeter/energy": "Wmin", "emeter/returned_energy": "Wmin", "emeter/total": "Wh", "emeter/total_returned": "Wh",
 		"temperature": "°C", "temperature_f": "°F", "sensor/battery": "%", "sensor/humidity": "%", "sensor/lux": "lx",
+		"light/power": "W", "light/energy": "Wmin",
 	}
 )
 
@@ -115,6 +116,12 @@ func (v Value) Unit() string {
 		}
 	case "Pressure", "SeaPressure":
 		return v.unitAt(envelope + "PressureUnit")
+	case "Illuminance":
+		// Tasmota's Zigbee bridge passes on the sensor's number, which is usually a logarithm (Zigbee Cluster Library
+		// 4.2.2.2.1).
+		if v.decodedAt(object+"LinkQuality") != nil {
+			return ""
+		}
 	case "value":
 		return cmp.Or(v.unitAt(object+"unit"), v.unitAt(object+"units"))
 	}

@@ -8,12 +8,13 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/reading"
 )
 
-// These are well-known names of values in the messages of Tasmota, Shelly, ESPHome and zigbee2mqtt, in lower case.
+// These are well-known names of values in the messages of Tasmota, Shelly, ESPHome, zigbee2mqtt, rtl_433 and
+// OpenMQTTGateway, in lower case.
 var (
 	// mainNames lists the fields that show a device's main purpose, most important first. Detectors precede them.
 	mainNames = strings.Fields(`contact occupancy presence motion state output power apower position brightness soil_moisture
-		temperature local_temperature current_heating_setpoint occupied_heating_setpoint humidity energy today total tc rh co2
-		pressure illuminance action battery`)
+		temperature temperature_c temperature_f tempc local_temperature current_heating_setpoint occupied_heating_setpoint
+		humidity hum energy today total tc rh co2 pressure illuminance action battery batt battery_ok`)
 	// minorNames lists secondary measurements.
 	minorNames = strings.Fields(`voltage current apparentpower reactivepower factor yesterday period tf device_temperature
 		power_outage_count battery_low`)

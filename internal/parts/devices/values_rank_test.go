@@ -164,3 +164,16 @@ func TestANewDeviceShowsEachChange(t *testing.T) {
 		t.Errorf("got the changes %v, want 9", s.Changes)
 	}
 }
+
+func TestRadioThermometersShowTheTemperatureFirst(t *testing.T) {
+	showsInList(t, nil, "temperature_C 21.3, humidity 40, battery_ok 1",
+		`rtl_433/events {"battery_ok":1,"channel":1,"humidity":40,"temperature_C":21.3}`)
+	showsInList(t, nil, "tempc 20, hum 50, batt 80", `home/hall/BTtoMQTT/A4 {"batt":80,"hum":50,"tempc":20,"tempf":68}`)
+}
+
+func TestUnitsOfLight(t *testing.T) {
+	showsInList(t, nil, "Illuminance 300lx", `tele/a/SENSOR {"BH1750":{"Illuminance":300}}`)
+	showsInList(t, nil, "Illuminance 30807", `tele/a/SENSOR {"ZbReceived":{"0x7021":{"Illuminance":30807,"LinkQuality":71}}}`)
+	showsInList(t, nil, "Illuminance 30807", `tele/a/SENSOR {"hall":{"Illuminance":30807,"LinkQuality":71}}`)
+	showsInList(t, nil, "power 12W, energy 6000Wmin", "shellies/a/light/0/power 12", "shellies/a/light/0/energy 6000")
+}
