@@ -174,3 +174,29 @@ test('rules on values', async (t) => {
     assert.equal((await stored()).filter((it) => it.subscribe === 'zigbee2mqtt/#').length, 2)
   })
 })
+
+test('the dialog proposes the state that needs attention, and keeps an earlier choice', async (t) => {
+  const program = await Program.init('tcp')
+  const page = await visit(t, program)
+  const user = 'zigbee'
+  const { password } = await asker(page)('/access/users', 'POST', { user, kind: 'zigbee2mqtt', plain: true })
+  const gateway = await connect(program.mqtt, user, { user, password })
+  t.after(() => gateway.socket.destroy())
+  gateway.publish('zigbee2mqtt/bridge/devices', '[{"friendly_name":"shed"}]', true)
+  const report = { contact: false, water_leak: true, smoke: false, battery_low: true, state: 'ON' }
+  gateway.publish('zigbee2mqtt/shed', JSON.stringify(report), true)
+  await openView(page, 'device', 'name=shed')
+  await showsAll(page, 'water_leak')
+  await program.ctl('device', 'watch', 'shed', '--value', 'state', '--is', 'ON', '--for', '2m')
+  await showsAll(page, 'state is ON for 2 min')
+  const proposed = []
+  for (const field of Object.keys(report)) {
+    await click(page, `[aria-label="Alert on ${field}"]`)
+    await page.type('[name=filter]', 'x') // draws the dialog again
+    proposed.push(
+      await page.$$eval('input[name=is], select[name=for]', (all) => all.map((it) => it.value).join()),
+    )
+    await click(page, 'dialog button', 'Cancel')
+  }
+  assert.deepEqual(proposed, ['false,0', 'true,0', 'true,0', 'true,0', 'ON,120'])
+})

@@ -72,7 +72,7 @@ function ruleDialog(it, value, page) {
         h(
           'div.condition',
           field('When it', select(conditions, { name: 'condition', value: condition }, choose)),
-          condition === 'silent' ? silenceField(value) : limitFields(condition, value),
+          condition === 'silent' ? silenceField(value) : limitFields(it, condition, value),
         ),
         condition === 'silent'
           ? !value.usual_period &&
@@ -96,13 +96,24 @@ function ruleDialog(it, value, page) {
   })
 }
 
-/** @param {Condition} condition @param {Value} value */
-function limitFields(condition, value) {
+/** The present state if that needs attention, and otherwise its opposite. @param {Value} value */
+const unwantedState = (value) =>
+  value.alarm || value.low || value.meaning === 'open' ? value.value : (opposites[value.value] ?? '')
+
+/** @param {Device} it @param {Condition} condition @param {Value} value */
+function limitFields(it, condition, value) {
+  // The proposals do not depend on the field Topics, so that typing there changes no other field.
+  const similar = (it.rules ?? []).filter(
+    (rule) => rule.value === value.name && rule[condition] !== undefined,
+  )
+  const earlier = similar.find((rule) => !rule.filter) ?? similar.at(0)
   const isText = condition === 'is'
   // A field of the type number would silently drop a comma, and a phone's decimal keypad may have no minus.
-  const props = { value: isText ? (opposites[value.value] ?? '') : '', maxLength: 100 }
+  const props = { value: isText ? (earlier?.is ?? unwantedState(value)) : '', maxLength: 100 }
   const label = isText ? 'Value' : `Limit${value.unit ? ` in ${name(value.unit, 12)}` : ''}`
-  const delay = select(timeChoices(delays), { name: 'for', value: isText ? '0' : '300' })
+  const usual = isText ? 0 : 300
+  const seconds = earlier ? (earlier.for ?? 0) : usual
+  const delay = select(timeChoices([...delays, seconds]), { name: 'for', value: `${seconds}` })
   return [
     h('div', { key: isText ? 'text' : 'number' }, input(condition, label, { required: true, ...props })),
     h('div', { key: 'for' }, field('Time', delay)),
