@@ -210,3 +210,8 @@ func (v Value) IsLowBattery(inPercent bool) bool {
 	}
 	return false
 }
+
+// ContactMeaning returns "open" or "closed" for a value of zigbee2mqtt's field `contact`, or "" for other text.
+func ContactMeaning(text string) string {
+	return map[string]string{"true": "closed", "false": "open"}[text]
+}

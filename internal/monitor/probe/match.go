@@ -197,7 +197,7 @@ func (p *Probe) badWords(o *observation) string {
 	}
 	var limit string
 	x, _ := reading.Number(o.Bad)
-	state := o.withUnit(o.Bad)
+	state := o.describe(o.Bad)
 	switch {
 	case o.Bad == "" && p.hasAnyField():
 		state = map[string]string{IsAlarm: "true", IsLowBattery: "low"}[p.Is]
@@ -223,10 +223,15 @@ func (p *Probe) badWords(o *observation) string {
 
 // goodWords describes the value that has ended a match.
 func (p *Probe) goodWords(o *observation) string {
-	return label(o.quantity()) + " is " + cmp.Or(o.withUnit(o.Good), "back to normal")
+	return label(o.quantity()) + " is " + cmp.Or(o.describe(o.Good), "back to normal")
 }
 
-func (o *observation) withUnit(text string) string {
+// describe adds the meaning or the unit to a value.
+func (o *observation) describe(text string) string {
+	isContact := o.Field == "contact" && strings.HasPrefix(o.Topic, "zigbee2mqtt")
+	if meaning := reading.ContactMeaning(text); isContact && meaning != "" {
+		return text + " (" + meaning + ")"
+	}
 	if text == "" || o.Unit == "" {
 		return text
 	}

@@ -124,6 +124,9 @@ func TestRules(t *testing.T) {
 			replayed z/cellar {"water_leak":false}
 			1h
 			= cellar: water_leak is ON`},
+		"a door": {Check{Subscribe: "zigbee2mqtt/#", Field: []string{"contact"}, Is: "false"}, `
+			zigbee2mqtt/door {"contact":false}
+			= door: contact is false (open)`},
 		"forget": {leak, `
 			z/cellar {"water_leak":true}
 			= cellar: water_leak is true

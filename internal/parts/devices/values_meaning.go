@@ -10,12 +10,8 @@ import (
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 )
 
-// These are the display words for the true and false values of two fields: zigbee2mqtt's `contact` and Shelly's
-// `output`.
-var (
-	contactWords = map[string]string{"true": "closed", "false": "open"}
-	outputWords  = map[string]string{"true": "on", "false": "off"}
-)
+// outputWords are the display words for the values of a Shelly's field `output`.
+var outputWords = map[string]string{"true": "on", "false": "off"}
 
 // newSeries returns a series whose newest value is v, from the message m.
 func newSeries(v reading.Value, m *recorder.Record) *DeviceSeries {
@@ -39,7 +35,7 @@ func (s *DeviceSeries) interpret(exposed zigbeeField) {
 	s.Unit = cmp.Or(s.Unit, exposed.unit)
 	s.Low = s.mayBeLow
 	if cmp.Or(exposed.name, s.Field) == "contact" {
-		s.Meaning = contactWords[s.Value]
+		s.Meaning = reading.ContactMeaning(s.Value)
 	}
 }
 
