@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/core/cause"
 )
@@ -24,6 +25,12 @@ func (p *snapshot) noteFlaws(hello *tls.ClientHelloInfo) {
 		return
 	}
 	var flaws []string
+	switch now := time.Now(); {
+	case now.After(leaf.NotAfter):
+		flaws = append(flaws, "the broker's certificate expired at "+leaf.NotAfter.Format(time.RFC3339))
+	case now.Before(leaf.NotBefore) && !now.Before(earliest()): // the broker's clock may not be set
+		flaws = append(flaws, "the broker's certificate is not valid before "+leaf.NotBefore.Format(time.RFC3339))
+	}
 	if asked := hello.ServerName; asked != "" && leaf.VerifyHostname(asked) != nil {
 		flaws = append(flaws, fmt.Sprintf("it asked for the host %.64q, but the certificate has %s", asked, hostsOf(leaf)))
 	}

@@ -6,6 +6,7 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"time"
 )
 
 // flawedConn is a connection that implements cause.FlawNoter.
@@ -42,6 +43,22 @@ func TestFlaws(t *testing.T) {
 		})
 		if err != nil || conn.flaw != want {
 			t.Errorf("%q: got %q and %v, want %q", host, conn.flaw, err, want)
+		}
+	}
+}
+
+func TestFlawOfValidity(t *testing.T) {
+	for year, want := range map[int]string{
+		2001: "the broker's certificate expired at 2002-01-01T00:00:00Z",
+		2201: "the broker's certificate is not valid before 2201-01-01T00:00:00Z",
+	} {
+		begin := time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC)
+		leaf := &x509.Certificate{NotBefore: begin, NotAfter: begin.AddDate(1, 0, 0)}
+		p := snapshot{config: &tls.Config{Certificates: []tls.Certificate{{Leaf: leaf}}}}
+		conn := new(flawedConn)
+		p.noteFlaws(&tls.ClientHelloInfo{Conn: conn})
+		if conn.flaw != want {
+			t.Errorf("got %q, want %q", conn.flaw, want)
 		}
 	}
 }

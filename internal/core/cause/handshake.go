@@ -17,6 +17,7 @@ const (
 	NoCommonCipher       Kind = "no common cipher"
 	UnknownAuthority     Kind = "unknown authority"    // the client has sent the alert unknown_ca
 	CertificateRejected  Kind = "certificate rejected" // the client has sent another alert about the certificate
+	ClientError          Kind = "client error"         // the client has sent the alert internal_error
 	NoClientCertificate  Kind = "no client certificate"
 	BadClientCertificate Kind = "bad client certificate"
 	TLSFailed            Kind = "tls failed" // in any other way
@@ -52,7 +53,7 @@ func FlawOf(err error) string {
 
 // MayRefuseCertificate reports whether clients that refuse the broker's certificate end their connections in this way.
 func (k Kind) MayRefuseCertificate() bool {
-	return k == LeftAfterHandshake || k == LeftInHandshake || k == UnknownAuthority || k == CertificateRejected
+	return k == LeftAfterHandshake || k == LeftInHandshake || k == UnknownAuthority || k == CertificateRejected || k == ClientError
 }
 
 // handshakeWords describes a failure before the CONNECT. ok is false if c is another kind of failure.
@@ -89,6 +90,9 @@ func handshakeWords(c Cause) (_ Words, ok bool) {
 	case CertificateRejected:
 		w.Seen = "it rejected the broker's certificate with a TLS alert"
 		w.Usually = "the client lacks the broker's CA certificate, uses another host name, or finds the certificate expired"
+	case ClientError:
+		w.Seen = `it left with the TLS alert "internal error"`
+		w.Usually = "the client uses a host name or address that the broker's certificate lacks, or is out of memory"
 	case NoClientCertificate:
 		w.Seen = "it sent no client certificate, and the listener requires one"
 		w.Usually = "the client has no certificate from an authority in tls.client_ca"
@@ -116,7 +120,7 @@ func handshakeWords(c Cause) (_ Words, ok bool) {
 		return w, true
 	}
 	w.Seen += "; " + c.Flaw
-	if c.Kind == LeftInHandshake || c.Kind == CertificateRejected { // the other kinds have a likelier cause
+	if c.Kind == LeftInHandshake || c.Kind == CertificateRejected || c.Kind == ClientError { // the other kinds have a likelier cause
 		w.Usually = "the client refuses the certificate for that reason"
 	}
 	return w, true

@@ -55,7 +55,10 @@ func (c Cause) Words() Words {
 func (c Cause) takeoverWords() Words {
 	const replaced = "another connection with its client identifier has replaced it"
 	if c.Rival.Address == "" {
-		return Words{replaced, "two programs have the same client identifier, or one reconnects while its old connection is open"}
+		return Words{
+			Seen:    replaced,
+			Usually: "it came back after a restart or a network failure, or two programs have the same client identifier",
+		}
 	}
 	return Words{replaced + ", from " + Host(c.Rival.Address), "two devices have the same client identifier"}
 }

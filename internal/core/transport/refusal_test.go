@@ -227,3 +227,11 @@ func TestARefusalHasTheFlawOfTheCertificate(t *testing.T) {
 		}
 	})
 }
+
+// Mosquitto's clients send the alert internal_error if the certificate lacks the host name.
+func TestInternalErrorMayRefuseTheCertificate(t *testing.T) {
+	c := cause.Cause{Kind: kindOfAlert(80)}
+	if !c.Kind.MayRefuseCertificate() || c.Words().Usually == "" {
+		t.Errorf("got %q (%s), want a possible refusal of the certificate", c.Kind, c.Words())
+	}
+}

@@ -27,6 +27,7 @@ const (
 	alertCertificateUnknown     tls.AlertError = 46
 	alertUnknownCA              tls.AlertError = 48
 	alertProtocolVersion        tls.AlertError = 70
+	alertInternalError          tls.AlertError = 80
 	alertUserCanceled           tls.AlertError = 90
 	alertBadCertificateStatus   tls.AlertError = 113
 )
@@ -139,6 +140,8 @@ func kindOfAlert(alert tls.AlertError) cause.Kind {
 	case alertBadCertificate, alertUnsupportedCertificate, alertCertificateRevoked, alertCertificateExpired, alertCertificateUnknown,
 		alertBadCertificateStatus:
 		return cause.CertificateRejected
+	case alertInternalError:
+		return cause.ClientError
 	case alertProtocolVersion:
 		return cause.NoCommonVersion
 	}
@@ -162,7 +165,7 @@ func (e *tlsError) hint() string {
 		return "; switch TLS on in the client, or use a port without TLS"
 	case cause.UnknownAuthority, cause.CertificateRejected:
 		return "; the client rejects the broker's certificate: check its authority, the host name and its clock"
-	case cause.LeftInHandshake:
+	case cause.LeftInHandshake, cause.ClientError:
 		return "; it may reject the broker's certificate: check its authority, the host name and its clock"
 	}
 	if _, offered, ok := strings.Cut(e.err.Error(), "no cipher suite supported by both"); ok {
