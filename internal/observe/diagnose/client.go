@@ -12,6 +12,9 @@ func (x *inquiry) explainClient() {
 	}
 	if f := x.instability(x.subscriber); f != nil && !x.displacement(x.subscriber, "the client") {
 		r := describeInstability(f)
+		if name := x.subscriber.fatalTopic(); name != "" && !x.has("disconnected") {
+			r.Text += "; its last invalid message had the topic " + quote(name)
+		}
 		r.leads = !x.has("connection refused")
 		x.Add(Some, r)
 	}

@@ -54,6 +54,7 @@ func TestHintsNameTheCommonCauses(t *testing.T) {
 	for want, hint := range map[string]string{
 		"firewall":  x.noSession().Hint,
 		"127.0.0.1": x.noSession().Hint,
+		"restart":   hintFor(cause.Cause{Kind: cause.TakenOver}),
 		"sleeps":    hintFor(cause.Cause{Kind: cause.KeepAlive}),
 	} {
 		if !strings.Contains(hint, want) {
@@ -71,6 +72,34 @@ func TestOlderRetainedMessageIsNamed(t *testing.T) {
 		r := x.tooEarly(broker.Activity{Topic: name, At: now.Add(-time.Second)}, 1, now)
 		if strings.Contains(r.Text, "an older message") != want {
 			t.Errorf("%s: got %q", name, r.Text)
+		}
+	}
+}
+
+func TestAddressFindsItsFailedHandshake(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	failure := broker.Failure{At: now, Address: "192.0.2.1:5", Refused: true}
+	login := func(after time.Duration) []broker.Activity {
+		return []broker.Activity{{Kind: broker.ClientConnected, ClientID: "lamp", Address: "192.0.2.1:6", At: now.Add(after)}}
+	}
+	for i, c := range []struct {
+		kind   cause.Kind
+		logins []broker.Activity
+		want   bool
+	}{
+		{cause.NotTLS, nil, true},
+		{cause.NotTLS, login(-time.Second), true},
+		{cause.NotTLS, login(time.Second), false},
+		{cause.LeftBeforeConnect, login(-time.Second), false},
+		{cause.LeftAfterHandshake, nil, true},
+	} {
+		facts := &Facts{Failures: []recent.Ending{{Failure: failure, Cause: cause.Cause{Kind: c.kind}}}}
+		facts.Activities = c.logins
+		x := &inquiry{Question: Question{Client: "192.0.2.1"}, Facts: facts, now: now, subscriber: pastOf("192.0.2.1", facts)}
+		x.explainClient()
+		if x.has("connection refused") != c.want {
+			t.Errorf("%d: want a refusal: %t, got\n%s", i, c.want, x.Text())
 		}
 	}
 }

@@ -96,6 +96,7 @@ func (x *inquiry) cannotConnect() {
 	}
 	end := x.subscriber.last().end
 	if end == nil {
+		x.refusedAtAddress()
 		return
 	}
 	x.refusedAtItsHost(end)
@@ -109,11 +110,24 @@ func (x *inquiry) cannotConnect() {
 func endedByBroker(h *clientPast, reason, who string) DeliveryReason {
 	all := h.ends(time.Time{}, isEndedByBroker)
 	end := all[len(all)-1]
-	return DeliveryReason{
+	r := DeliveryReason{
 		Reason: reason, Hint: cmp.Or(h.guessAt(end), endHint(end.Code)), Count: len(all), Last: end.At,
 		Text: fmt.Sprintf("the broker has disconnected %s %s; the last reason was %s",
 			who, atLeast(h.lacksEnds(time.Time{}), times(len(all))), codeAndText(end.Code, end.Text)),
 	}
+	if name := h.fatalTopic(); name != "" {
+		r.Text += "; it had published to " + quote(name)
+	}
+	return r
+}
+
+// fatalTopic returns the topic of the invalid PUBLISH for which the broker last disconnected the client. It returns ""
+// if that disconnection had another cause.
+func (h *clientPast) fatalTopic() string {
+	if len(h.ends(h.invalid.At, isEndedByBroker)) != 1 {
+		return ""
+	}
+	return h.invalid.Topic
 }
 
 // endHint returns advice for a client whose connection was refused or ended with the given reason code.

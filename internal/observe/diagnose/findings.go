@@ -191,6 +191,30 @@ func (x *inquiry) refusedAtItsHost(end *broker.Activity) {
 	}
 }
 
+// refusedAtAddress handles a question that gives an IP address instead of a client identifier. It adds a reason if a
+// connection from there has failed before it named its client, and no client has connected from there since.
+func (x *inquiry) refusedAtAddress() {
+	var login broker.Activity
+	for _, a := range x.Activities {
+		if a.Kind == broker.ClientConnected && cause.Host(a.Address) == x.Client {
+			login = a
+		}
+	}
+	all := x.findings(x.now.Add(-recently), func(e *recent.Ending) bool {
+		matters := login.At.IsZero() || (e.At.After(login.At) && !e.Cause.Kind.Harmless())
+		return e.Refused && e.ClientID == "" && cause.Host(e.Address) == x.Client && matters
+	})
+	if len(all) == 0 {
+		return
+	}
+	r := describeRefusal(&all[0], "a client")
+	r.Reason = "connection refused"
+	if login.ClientID != "" {
+		r.Text += "; the last client that connected from there was " + quote(login.ClientID)
+	}
+	x.Add(No, r)
+}
+
 // namelessFailures describes the latest connections that failed before they sent a client identifier.
 func (x *inquiry) namelessFailures() string {
 	const shown = 3

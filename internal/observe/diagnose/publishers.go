@@ -81,7 +81,9 @@ func (x *inquiry) invalidMessages() {
 		h := pastOf(a.ClientID, x.Facts)
 		if len(h.ends(a.At, isEndedByBroker)) > 0 {
 			r := endedByBroker(h, "publisher disconnected", a.ClientID)
-			r.Text += "; it had published to " + quote(a.Topic)
+			if h.fatalTopic() != a.Topic {
+				r.Text += "; earlier, it had published to " + quote(a.Topic)
+			}
 			x.Add(x.verdictOnTrouble(a.At), r)
 		}
 		return

@@ -53,6 +53,10 @@ var ownQuestions = []question{
 		gets: "no", reason: "publisher disconnected", fact: `disconnected pub .*"a/\+"`,
 	},
 	{
+		name: "invalid topic that the owner does not know", play: publishToWildcard, ask: whyIn{Client: "pub"},
+		gets: "no", reason: "disconnected", fact: `it had published to "a/`,
+	},
+	{
 		name: "unknown publisher", play: publishToWildcard, ask: whyIn{Client: "sub", Topic: "a/b", Publisher: "other"},
 		gets: "no", reason: "publisher absent", fact: `other is offline`,
 	},
