@@ -76,6 +76,17 @@ func TestCtlFindsTheOperation(t *testing.T) {
 	}
 }
 
+func TestNoTroubleSaysWhatIsUnchecked(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, `{"items": []}`) }))
+	defer server.Close()
+	var notes strings.Builder
+	args := strings.Fields("ctl client trouble --url " + server.URL)
+	code := Run(t.Context(), Process{Args: args, Parts: AllParts(), Stdout: io.Discard, Stderr: &notes})
+	if code != 0 || !strings.Contains(notes.String(), "ctl user denied") || !strings.Contains(notes.String(), "ctl why") {
+		t.Errorf("got %d and %q, want 0 and a note that names both commands", code, &notes)
+	}
+}
+
 // TestTextsUseThePresentNames reads the hints, the page and the manual.
 func TestTextsUseThePresentNames(t *testing.T) {
 	ctl := ctlCommand(Process{Parts: AllParts()})

@@ -74,6 +74,29 @@ func TestTrouble(t *testing.T) {
 	}
 }
 
+// TestTroubleOfDepartedPublisher has a sensor that connects for each message, with a new identifier.
+func TestTroubleOfDepartedPublisher(t *testing.T) {
+	t.Parallel()
+	w := apitest.New(t)
+	for _, id := range []string{"first", "second"} {
+		c, err := net.Dial("tcp", strings.TrimPrefix(w.Broker.Addresses()[0], "tcp://"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		hello := packet.Connect{Version: packet.V311, ClientID: id, CleanStart: true}
+		if _, err := c.Write(append(hello.Append(nil, packet.V311), "\x30\x08\x00\x06$SYS/x\xe0\x00"...)); err != nil {
+			t.Fatal(err)
+		}
+		apitest.Eventually(t, func() bool { return len(w.Broker.RecentLosses(id)) > 0 })
+		apitest.Eventually(t, func() bool { _, ok := w.Broker.Session(id); return !ok })
+	}
+	all := apitest.Must[api.Page[api.Trouble]](w, "trouble", nil).Items
+	if len(all) != 1 || all[0].Kind != "rejected" || all[0].Count != 2 || all[0].Address == "" {
+		t.Errorf("got %+v, want one publisher with its address and 2 rejected messages", all)
+	}
+}
+
 // TestTroubleWithoutIdentifier checks that different faults at one address are counted apart.
 func TestTroubleWithoutIdentifier(t *testing.T) {
 	t.Parallel()

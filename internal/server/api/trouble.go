@@ -83,7 +83,8 @@ const MaxListed = 1000
 func Shorten(text string) string { return phrase.Cut(text, MaxListed) }
 
 func trouble(ctx context.Context, s *Server, in *troubleIn) (Page[Trouble], error) {
-	all := troubleOf(s.o.Broker, "", in.Period, seesDenials(ctx))
+	departed := departedPublishers(s.o.Broker, time.Now().Add(-in.Period))
+	all := troubleOf(s.o.Broker, "", in.Period, seesDenials(ctx), departed...)
 	return Page[Trouble]{Items: all[:min(len(all), cmp.Or(max(0, in.Limit), len(all)))]}, nil
 }
 
@@ -94,10 +95,10 @@ func seesDenials(ctx context.Context) bool { return SenderOf(ctx).Role == Admin 
 // Trouble returns what needs attention about the clients of this node, the worst first.
 func (s *Server) Trouble() []Trouble { return troubleOf(s.o.Broker, "", TroublePeriod, true) }
 
-// troubleOf returns the trouble of a client, or of all if id is empty, the worst first.
-func troubleOf(b *broker.Broker, id string, period time.Duration, withDenials bool) []Trouble {
+// troubleOf returns the trouble of a client, or of all if id is empty, together with more findings, the worst first.
+func troubleOf(b *broker.Broker, id string, period time.Duration, withDenials bool, more ...judge.Finding) []Trouble {
 	from := time.Now().Add(-period)
-	findings := append(LossesOf(b, id, from), hidden.Get(b).JudgeConnections(hidden.Get(b).Endings(id), from)...)
+	findings := slices.Concat(LossesOf(b, id, from), more, hidden.Get(b).JudgeConnections(hidden.Get(b).Endings(id), from))
 	if id == "" {
 		findings = WithoutOwnClients(findings)
 	}
@@ -142,7 +143,8 @@ func describeFinding(f *judge.Finding) Trouble {
 }
 
 // LossesOf returns findings about the messages lost since the given time. They cover the client id, or all clients if
-// id is empty. Expired messages are left out, because their publishers asked for the expiry.
+// id is empty. Expired messages are left out, because their publishers asked for the expiry. So are clients without a
+// session; see departedPublishers.
 func LossesOf(b *broker.Broker, id string, from time.Time) (all []judge.Finding) {
 	for _, l := range b.RecentLosses(id) {
 		if l.Last.Before(from) || l.Why == broker.DropExpired || l.Why == broker.DropSessionEnded {
@@ -159,6 +161,40 @@ func LossesOf(b *broker.Broker, id string, from time.Time) (all []judge.Finding)
 		if l.Refused {
 			f.Trouble = judge.IsRejected
 		}
+		all = append(all, f)
+	}
+	return all
+}
+
+// departedPublishers returns findings about the refused messages of clients that have left no session, such as sleeping
+// sensors. Many choose a new identifier for each message, so those with the same user, host and topic count as one.
+func departedPublishers(b *broker.Broker, from time.Time) (all []judge.Finding) {
+	losses := slices.DeleteFunc(b.RecentLosses(""), func(l broker.Loss) bool {
+		_, hasSession := b.Session(l.ClientID)
+		return hasSession || !l.Refused || l.Last.Before(from)
+	})
+	if len(losses) == 0 {
+		return nil // the activities are costly
+	}
+	logins := map[string]cause.Peer{}
+	for _, a := range b.RecentActivity().Activities {
+		if a.Kind == broker.ClientConnected {
+			logins[a.ClientID] = cause.Peer{User: a.Username, Address: a.Address}
+		}
+	}
+	index := map[[4]string]int{}
+	for _, l := range losses {
+		login := logins[l.ClientID]
+		f := judge.Finding{
+			Trouble: judge.IsRejected, ClientID: l.ClientID, User: login.User, Address: login.Address,
+			Count: l.Messages, Since: l.First, Last: l.Last, Drop: l.Why, Topic: l.Topic,
+		}
+		key := [4]string{f.User, cause.Host(f.Address), f.Topic, f.Reason()}
+		if i, ok := index[key]; ok && f.Address != "" {
+			all[i].Add(&f)
+			continue
+		}
+		index[key] = len(all)
 		all = append(all, f)
 	}
 	return all
