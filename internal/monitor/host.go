@@ -63,6 +63,7 @@ func (r *reader) listenerProbes(hasAgents bool) {
 		r.lines[name] = 0
 		r.c.together = true
 		e := &entry{Check: probe.Check{Name: name}, timing: timing{Interval: h.Interval}, together: true, ofListener: true}
+		e.Assert = []string{"certificate_days >= 0"} // the probe accepts any certificate, but devices reject an expired one
 		// Agents know only the probes in the file.
 		if hasAgents {
 			e.Locations = []string{r.c.Location}

@@ -1,13 +1,21 @@
 package monitor
 
 import (
+	"crypto/tls"
+	"crypto/x509"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
+	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/monitor/alert"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
+	"github.com/myelin-mqtt/myelin/test/inprocess"
+	"github.com/myelin-mqtt/myelin/test/pki"
 )
 
 var testHost = &Host{
@@ -30,6 +38,24 @@ func TestFileKeepsTheAlertOfAListener(t *testing.T) {
 	c, _ = c.withStored(Stored{Receivers: []Receiver{{Name: "phone", Kind: "ntfy", URL: "http://127.0.0.1:1/a"}}}, Broker{})
 	if !slices.ContainsFunc(c.plan.Rules, func(r *alert.Rule) bool { return r.Name == "down" && r.Matches("round trip by a", nil) }) {
 		t.Errorf("got the rules %v, want down for the listeners", c.plan.RuleNames())
+	}
+}
+
+func TestAListenerWithAnExpiredCertificateFails(t *testing.T) {
+	authority := pki.New(t.TempDir(), "ca")
+	for _, left := range []time.Duration{time.Hour, -time.Minute} {
+		leaf := authority.Leaf("broker", func(c *x509.Certificate) { c.NotAfter = time.Now().Add(left) })
+		config := &tls.Config{Certificates: []tls.Certificate{leaf.TLS}}
+		target := "tls://" + inprocess.Serve(t, broker.Listener{URL: "tls://127.0.0.1:0", TLS: config})
+		host := &Host{Listeners: []Listener{{"a", target}}}
+		c, err := Read(filepath.Join(t.TempDir(), "monitor.yaml"), []byte("probes: []"), Options{Host: host})
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := c.probes[0].run(t.Context(), probe.Occasion{})
+		if (got.Message == "") != (left > 0) || (left < 0 && !strings.Contains(got.Message, "certificate_days")) {
+			t.Errorf("with %v left: got %+v", left, got)
+		}
 	}
 }
 
