@@ -16,6 +16,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/access/certs"
 	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/core/messagerule"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/server/cluster"
 	"github.com/myelin-mqtt/myelin/internal/server/cluster/mesh"
@@ -193,20 +194,29 @@ func (n network) Roles() map[string]string {
 
 const passwordFileKey = "authentication.password_file"
 
-// sharedSettings returns the settings that should be the same on all nodes. The password file and the access rules are
-// represented by hashes of their contents.
+// sharedSettings returns the settings that should be the same on all nodes. The password file, the access rules and the
+// list `messages` are represented by hashes of their contents.
 func (s *Service) sharedSettings() map[string]string {
 	all := s.Values("authentication", "authorization", "queue", "retain", "shared", "quotas", "sparkplug")
 	c := s.Current.Load()
 	all["sys.clients"] = s.Values("sys")["sys.clients"]
 	all[passwordFileKey] = HashFile(c.Authentication.PasswordFile)
 	all["authorization.policy"] = HashFile(c.Authorization.Policy)
+	all["messages"] = hashMessageRules(config.Of[messagerule.List](*c))
 	for _, other := range s.Services {
 		if other.Shared != nil {
 			maps.Copy(all, other.Shared())
 		}
 	}
 	return all
+}
+
+func hashMessageRules(rules messagerule.List) string {
+	var text []byte
+	for _, r := range rules {
+		text = fmt.Appendf(text, "%q %t %d\n", r.Topics, r.Stamp, r.Expire)
+	}
+	return fmt.Sprintf("%x", sha256.Sum256(text))
 }
 
 // HashFile returns a hash of a file that should be the same on all nodes, or "" if it cannot be read.
