@@ -351,7 +351,7 @@ func (f *flow) check() error {
 // the flow less and less often while the refusals continue.
 //
 // If the refusals last a long time, retry returns an error to force a reconnect. The receiver may have lowered one of
-// its limits, and only a new CONNACK would show that.
+// its limits, and only a new CONNACK would show that. Or the node at the next address may have room for the message.
 func (f *flow) retry() error {
 	const slowly = 16
 	if !f.paused {
@@ -359,7 +359,8 @@ func (f *flow) retry() error {
 	}
 	f.pauses++
 	f.paused = f.pauses > slowly && f.pauses%slowly != 0
-	if f.pauses > staleAfter && f.flowed {
+	hasAlternative := f.direction == Out && len(f.link.servers) > 1
+	if f.pauses > staleAfter && (f.flowed || hasAlternative) {
 		return fmt.Errorf("%s keeps refusing a message", f.to.name)
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/dial"
 	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -96,5 +97,24 @@ func TestTheLastAnswerBeforeTheEndCounts(t *testing.T) {
 	in := l.newFlow(t.Context(), In, remote, local)
 	if err := exchange(t.Context(), out, in); err != io.EOF || l.Status().Queued != 0 {
 		t.Errorf("got %v, and %d messages wait", err, l.Status().Queued)
+	}
+}
+
+// One node of a cluster may have a full disk while the others have room.
+func TestLastingRefusalsLeadToTheNextAddress(t *testing.T) {
+	for _, addresses := range []int{1, 2} {
+		out, in := newFlows(t, packet.Connack{})
+		out.link.servers = make([]dial.Target, addresses)
+		check(t, feed("\x32\x06\x00\x01t\x00\x07\x00", out, in))
+		var err error
+		for range staleAfter + 1 {
+			check(t, err)
+			check(t, feed("\x40\x03\x00\x07\x97", in, out)) // PUBACK with Quota exceeded
+			err = out.retry()
+			out.advance()
+		}
+		if reconnects := err != nil; reconnects != (addresses > 1) {
+			t.Errorf("with %d addresses, the last retry returns %v", addresses, err)
+		}
 	}
 }
