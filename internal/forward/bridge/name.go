@@ -78,7 +78,7 @@ func (l *Link) isUnknownSession(remote *line, notes []string) bool {
 // suspectTwin reports a sign that another broker uses the session id, and returns the sign with its explanation.
 func (l *Link) suspectTwin(id string, sign error) error {
 	err := fault.WithHint(fmt.Errorf("%w; if another broker also connects as %q, both lose messages", sign, id),
-		ownNameHint+"; then end the old session in "+l.farEnd)
+		ownNameHint+"; end a session in "+l.farEnd+" only if no broker keeps its name")
 	l.q.Suspect(err)
 	return err
 }
