@@ -142,7 +142,7 @@ func (s *service) check(r *request, done func(answer)) {
 		done(answer{})
 		return
 	}
-	if len(r.Password) > maxPassword {
+	if len(r.Password) > maxToken { // the password may be a token that the service verifies
 		done(answer{verdict: no, why: "the password is too long"})
 		return
 	}

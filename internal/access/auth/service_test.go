@@ -89,6 +89,8 @@ func TestService(t *testing.T) {
 		}) {
 			t.Errorf("the service got %+v, want ada's credentials from client c at 192.0.2.1 with MQTT 5", q)
 		}
+		f(`{"allow":true}`, strings.Repeat("x", maxToken), packet.Success)
+		f(`{"allow":true}`, strings.Repeat("x", maxToken+1), packet.BadUserNameOrPassword)
 		f(`{"allow":false,"reason":"barred"}`, "p", packet.BadUserNameOrPassword)
 		if !strings.Contains(log.String(), "the service refused: barred") {
 			t.Errorf("want the service's reason in the log, got:\n%s", log)
