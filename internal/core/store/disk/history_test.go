@@ -126,3 +126,24 @@ func TestTheQueueOfTheHistoryCostsOthersNothing(t *testing.T) {
 		}
 	}
 }
+
+// TestTheHistoryKeepsExpiredMessages checks the messages that wait for the history again after a restart.
+func TestTheHistoryKeepsExpiredMessages(t *testing.T) {
+	h := newHome(t, session.Limits{})
+	m, err := packet.NewPublish(&packet.Message{Topic: "t", Payload: []byte("on"), QoS: 1, Expiry: 1, HasExpiry: true}, 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := h.push(t, m, h.history, h.session(t, "lamp")); err != nil {
+		t.Fatal(err)
+	}
+	shut(h.Engine)
+	h.Engine = openWithLimitedSpace(t, h.fs, Options{Forwards: h.o.Forwards})
+	h.DropExpired()
+	if got := bodies(h.session(t, store.HistoryID)); !slices.Equal(got, []string{"on"}) {
+		t.Errorf("the history gets %q, want the message", got)
+	}
+	if got := bodies(h.session(t, "lamp")); len(got) > 0 {
+		t.Errorf("the lamp gets %q, want nothing", got)
+	}
+}

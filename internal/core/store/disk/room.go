@@ -76,7 +76,7 @@ func (q *queue) lose(lsn uint64, why store.Reason) {
 // DropExpired implements session.Queue.
 func (q *queue) DropExpired() {
 	b := q.wait.Load()
-	if b == nil || b.earliest == 0 {
+	if b == nil || b.earliest == 0 || q == q.e.history() { // the history also records messages that have expired since
 		return
 	}
 	now := q.e.o.Now()

@@ -167,7 +167,7 @@ func (q *queue) Next(buf []store.Delivery, now uint32) (n int, more bool) {
 			break
 		}
 		i := q.handOut()
-		if _, over := m.Left(now); over { // [MQTT-3.3.2-5]
+		if _, over := m.Left(now); over && q != e.history() { // [MQTT-3.3.2-5]
 			e.later.lost = append(e.later.lost, loss{q.ClientID(), m, store.Expired})
 			q.finish(i)
 			continue
