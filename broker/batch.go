@@ -67,7 +67,12 @@ func (c *conn) collect(w *worker, in *incoming, p *packet.Publish, to matches, v
 		}
 	}
 	if !runs || (len(w.run) == 0 && !in.publishFollows) {
-		return c.publishAndAck(w, &publication{outgoing: outgoing{msg: p}, matches: to}, v)
+		m := publication{outgoing: outgoing{msg: p}, matches: to}
+		if p != &w.pub { // the hook has already copied the message out of the input
+			p.Nano = w.nowFraction()
+			m.kept = p
+		}
+		return c.publishAndAck(w, &m, v)
 	}
 	if w.run == nil {
 		w.run = make([]received, 0, maxRun)

@@ -2,6 +2,8 @@ package broker
 
 import (
 	"fmt"
+	"math"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -210,5 +212,28 @@ func checkStoredMessageRules(t *testing.T, x *site, delay uint32, end func(*site
 			}
 		}
 		p.quiet()
+	}
+}
+
+func TestStampCostsNoFurtherCopyOfAKeptMessage(t *testing.T) {
+	need.NoRace(t)
+	const size = 5 << 20 // too large for the pools of buffers
+	r := start(t, withMessageRules(Options{SysInterval: -1}))
+	camera := r.client("camera")
+	allocated := func(name string) uint64 {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		camera.publishAcked(pub(packet.Message{Topic: name, Payload: make([]byte, size), QoS: 1, Retain: true}, 1))
+		runtime.ReadMemStats(&after)
+		return after.TotalAlloc - before.TotalAlloc
+	}
+	raw := uint64(math.MaxUint64)
+	stamped := uint64(math.MaxUint64)
+	for range 4 {
+		raw = min(raw, allocated("sensors/raw"))
+		stamped = min(stamped, allocated("sensors/a"))
+	}
+	if stamped > raw+size*3/4 {
+		t.Errorf("a message allocates %d bytes with a stamp, and %d without", stamped, raw)
 	}
 }
