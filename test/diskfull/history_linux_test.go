@@ -23,7 +23,7 @@ func TestHistoryOnFullDisk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	io.CopyN(rest, zeros{}, 58<<20) // the broker still has room, and the history has none
+	io.CopyN(rest, zeros{}, 44<<20) // the broker still has room, and the history has none
 	p := serve(t, bin, data, flags...)
 	x := p.connect(packet.V5, "sensor", true)
 	padding := strings.Repeat("x", 1000)

@@ -67,16 +67,6 @@ const (
 	smallPart      = 8
 )
 
-// defaultMemTable returns the default of o.MemTableBytes. Each log takes a little more than that on the disk, and keeps
-// the space for reuse. A 64th of a small disk therefore limits all logs to about an eighth. o.Dir must exist.
-func defaultMemTable(o *Options) int {
-	size := o.Memory.Share(8 << 20)
-	if u, err := o.FS.GetDiskUsage(o.Dir); err == nil && int64(u.TotalBytes) > 0 {
-		size = min(size, max(int64(u.TotalBytes)/64, 256<<10))
-	}
-	return int(size)
-}
-
 // newSpace checks the disk that contains o.Dir, which must exist.
 func newSpace(life context.Context, o *Options, failed func(error)) *space {
 	s := &space{
