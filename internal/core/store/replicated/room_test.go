@@ -153,6 +153,24 @@ func TestAFullDiskGetsItsRoomBack(t *testing.T) {
 	})
 }
 
+func TestACompactionLeavesRoomForTheLogs(t *testing.T) {
+	withNodes(t, func(t *testing.T, a, b, _ *testNode) {
+		a.subscriber("s").Detach(3600, false, nil, 0)
+		for range 2 { // the tables overlap, so a compaction has to write
+			b.publish(text("queued"))
+			time.Sleep(3 * time.Second)
+			a.must(a.db.Flush())
+		}
+		a.leave(LeastFree(a.o.MinFree)>>20 + 1)
+		if err := a.db.Compact(t.Context(), []byte{0}, []byte{0xff}, false); !errors.Is(err, errCompactionLacksRoom) {
+			t.Errorf("just above the space at which the node stops: got %v, want a failed compaction", err)
+		}
+		a.leave(a.o.MinFree >> 21)
+		a.must(a.db.Compact(t.Context(), []byte{0}, []byte{0xff}, false))
+		a.subscriber("s").expect("queued", "queued")
+	})
+}
+
 func TestQueuesDoNotFillTheMemory(t *testing.T) {
 	withNodes(t, func(t *testing.T, a, _, _ *testNode) {
 		a.crash()
