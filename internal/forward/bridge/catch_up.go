@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"math/rand/v2"
 	"slices"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
 )
@@ -13,20 +15,44 @@ import (
 // Few brokers queue QoS 0 messages for an absent client, and many devices publish their retained state with QoS 0. A
 // bridge that resumes its session therefore asks for the retained messages again. It skips an unchanged message,
 // unless that may be a queued message with QoS 1.
+//
+// On a topic that also leaves, a copy must not replace a newer local message. So the bridge asks only after it has
+// taken the local backlog, and takes only copies with QoS 0, which the far end has not queued and the bridge has not
+// sent.
+
+// catchUp is the state of these requests on one connection. The zero value asks for nothing.
+type catchUp struct {
+	due       []packet.Subscription // still to be asked for
+	twoWay    bool                  // some of their topics also leave
+	handshake time.Duration         // see newRetainedBurst
+	pings     int                   // see hasTakenBacklog
+
+	burst   *retainedBurst  // nil before the first request, and after the last copy
+	leaving map[string]bool // local topics with a retained message that the far end may lack when it sends its copy
+}
+
+// planCatchUp selects the subscriptions to ask for again, among those that the far end has kept.
+func (l *Link) planCatchUp(remote *peer, kept []packet.Subscription, handshake time.Duration) catchUp {
+	c := catchUp{handshake: handshake}
+	// Without subscription identifiers, the bridge's own messages would come back as if they had been queued.
+	allowsTwoWay := l.Retain && remote.hasSubIDs()
+	for _, s := range kept {
+		twoWay := slices.ContainsFunc(l.rules[Out], func(out Rule) bool { return topic.Overlap(out.Remote, s.Filter) })
+		if (!twoWay || allowsTwoWay) && l.needsCatchUp(s.Filter) {
+			c.due = append(c.due, s)
+			c.twoWay = c.twoWay || twoWay
+		}
+	}
+	return c
+}
 
 // needsCatchUp reports whether to ask again for the retained messages of a remote filter, because some have QoS 0.
-// It returns false if a copy could repeat a QoS 2 message, or replace a local message that has yet to leave.
+// It returns false if a copy could repeat a QoS 2 message.
 func (l *Link) needsCatchUp(filter string) bool {
-	if l.leaf != nil {
-		return false
-	}
 	var hasQoS [3]bool
 	for _, r := range l.rules[In] {
 		if !topic.Overlap(r.Remote, filter) {
 			continue
-		}
-		if slices.ContainsFunc(l.rules[Out], func(out Rule) bool { return topic.Overlap(out.Remote, r.Remote) }) {
-			return false
 		}
 		_ = l.Broker.Retained(r.Local, "", func(info broker.RetainedInfo) bool { // the filter is valid
 			hasQoS[info.QoS] = true
@@ -36,10 +62,102 @@ func (l *Link) needsCatchUp(filter string) bool {
 	return hasQoS[0] && !hasQoS[2]
 }
 
-// chooseSubID gives the subscriptions of this connection a new identifier, if the broker supports that. Messages that
-// were queued before lack the identifier, and so differ from the copies of retained messages.
+// continueCatchUp runs on each tick of the incoming flow. It sends the next request, or notices the end of the copies.
+func (f *flow) continueCatchUp(out *flow) {
+	c := &f.link.catchUp
+	if len(c.due) > 0 || f.refused.asked != nil || f.next < len(f.queue) {
+		c.burst.prolong()
+	}
+	if len(c.due) == 0 {
+		if c.burst.hasEnded() {
+			*c = catchUp{}
+		}
+		return
+	}
+	if f.refused.asked != nil {
+		return
+	}
+	if c.burst == nil {
+		if c.twoWay && !f.link.hasTakenBacklog(out.from) {
+			return
+		}
+		c.begin(f, out)
+	}
+	n := min(len(c.due), maxFilters)
+	f.refused.catchesUp = true
+	f.ask(out, c.due[:n], filtersOfSubscriptions(c.due[:n]))
+	c.due = c.due[n:]
+}
+
+// hasTakenBacklog reports whether the bridge has read the outgoing messages of the outage. When the local broker has
+// sent them all, the bridge sends a PINGREQ, whose answer comes after them.
+func (l *Link) hasTakenBacklog(local *peer) bool {
+	c := &l.catchUp
+	if c.pings > 0 {
+		return local.pongs >= c.pings
+	}
+	if s, _ := l.Broker.Session(l.sessionID()); s.Queued == 0 {
+		local.ping()
+		c.pings = local.pings
+	}
+	return false
+}
+
+// begin prepares for the copies.
+func (c *catchUp) begin(in, out *flow) {
+	in.from.chooseSubID()
+	c.burst = newRetainedBurst(filtersOfSubscriptions(c.due), c.handshake)
+	for _, t := range in.queue {
+		if t.sent && !t.done && t.Retain() { // the local broker may still have the older payload
+			c.burst.isFirst(string(t.Topic()))
+		}
+	}
+	if c.twoWay {
+		c.leaving = map[string]bool{}
+	}
+	for _, t := range out.queue {
+		c.noteLeaving(t.Publish)
+	}
+}
+
+func filtersOfSubscriptions(all []packet.Subscription) (filters []string) {
+	for _, s := range all {
+		filters = append(filters, s.Filter)
+	}
+	return filters
+}
+
+// noteLeaving notes an outgoing message.
+func (c *catchUp) noteLeaving(m *packet.Publish) {
+	if c.leaving != nil && m.Retain() {
+		c.leaving[string(m.Topic())] = true
+	}
+}
+
+// noteArrival notes an incoming message. The copies come after the messages that the far end has queued.
+func (c *catchUp) noteArrival(from *peer, m *packet.Publish) {
+	if c.burst != nil && from.subID != 0 && from.mayHaveQueued(m) && matchesAny(c.burst.filters, string(m.Topic())) {
+		c.burst.prolong()
+	}
+}
+
+// isNeedlessCatchUp reports whether to skip a copy that a catch-up has fetched. local is its topic in the local broker.
+func (l *Link) isNeedlessCatchUp(m *forward.Message, local string) bool {
+	if l.catchUp.leaving[local] || l.retainsPayload(local, m.Payload) {
+		return true
+	}
+	leaves, _ := route(l.rules[Out], Out, local)
+	return leaves != nil && m.QoS > 0 && l.retains(local)
+}
+
+func (p *peer) hasSubIDs() bool {
+	return p.version == packet.V5 && valueOr(p.connack.SubIDAvailable, true)
+}
+
+// chooseSubID gives the next subscriptions of this connection a new identifier, if the broker supports that. Messages
+// that were queued before lack the identifier, and so differ from the copies of retained messages.
 func (p *peer) chooseSubID() {
-	if p.version == packet.V5 && valueOr(p.connack.SubIDAvailable, true) {
+	if p.hasSubIDs() {
 		p.subID = 1 + rand.Uint32N(1<<21-1) // three bytes in each message
 	}
 }

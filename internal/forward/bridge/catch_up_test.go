@@ -1,9 +1,11 @@
 package bridge
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/test/wait"
 )
@@ -26,6 +28,57 @@ func TestRetainedMessagesWithQoS0ArriveAfterAnOutage(t *testing.T) {
 	})
 }
 
+// twoWayLinks runs f with a bridge and with a leaf, whose topics cross in both directions.
+func twoWayLinks(t *testing.T, f func(t *testing.T, edge, hub site, l *opened)) {
+	t.Run("bridge", func(t *testing.T) {
+		edge, hub := twoSites(t)
+		f(t, edge, hub, edge.bridge(Settings{Both: rules("#")}, hub.url))
+	})
+	t.Run("leaf", func(t *testing.T) {
+		edge, hub := twoSites(t)
+		f(t, edge, hub, edge.open(Leaf{In: []string{"#"}, Out: []string{"#"}}, hub.url))
+	})
+}
+
+func TestATwoWayCatchUpKeepsLocalChanges(t *testing.T) {
+	twoWayLinks(t, func(t *testing.T, edge, hub site, l *opened) {
+		names := []string{"changed/here", "removed/here", "state"} // the far end sends its copies in this order
+		for _, name := range names {
+			hub.retain(name, 0, "old")
+		}
+		stop := run(t, l)
+		for _, name := range names {
+			edge.retained(name)
+		}
+		stop()
+		hub.awaitAbsence(l.Status().Name)
+		edge.publishNumbers("backlog", 1, 0, 2*maxInflight)
+		edge.retain("changed/here", 1, "new")
+		edge.retain("removed/here", 1, "")
+		hub.retain("state", 0, "new")
+		here := edge.watch("+/here")
+		run(t, l)
+		wait.Until(t, "the new state", func() bool { return l.retainsPayload("state", []byte("new")) })
+		hub.publish("end/here", 1, "end")
+		here.expect("end")
+	})
+}
+
+// The far end can have an older message of this broker, if it has crashed or a newer one was dropped on the way.
+func TestACatchUpDoesNotBringBackAnOlderLocalMessage(t *testing.T) {
+	twoWayLinks(t, func(t *testing.T, edge, hub site, l *opened) {
+		l.catchUp.burst = newRetainedBurst([]string{"#"}, patience)
+		edge.retain("t", 1, "new")
+		older := &forward.Message{Message: packet.Message{Topic: "t", QoS: 1, Retain: true, Payload: []byte("old")}}
+		if !l.isNeedlessCopy(older, "t", false) {
+			t.Error("the copy replaces the local message")
+		}
+		if l.isNeedlessCopy(older, "t", false) {
+			t.Error("a message after the copy is skipped")
+		}
+	})
+}
+
 func TestACatchUpSkipsOnlyUnchangedCopies(t *testing.T) {
 	edge, hub := twoSites(t)
 	hub.retain("t/state", 0, "online")
@@ -44,11 +97,21 @@ func TestACatchUpSkipsOnlyUnchangedCopies(t *testing.T) {
 	hub.awaitAbsence("here.b")
 	hub.retain("t/button", 1, "pressed")
 	hub.retain("t/button", 1, "released")
+	hub.retain("t/the/last", 0, "new")
 	in := edge.watch("t/#")
 	run(t, l)
-	in.expect("pressed", "released", "released")
-	hub.publish("t/reading", 1, "end")
-	in.expect("end")
+	edge.retained("t/the/last")
+	hub.publish("t/end", 1, "end")
+	var got []string
+	for m := in.next(); m.Topic != "t/end"; m = in.next() {
+		if m.Topic != "t/the/last" {
+			got = append(got, string(m.Payload))
+		}
+	}
+	// The copy of "released" passes if the bridge asks before the local broker has the queued message.
+	if want := []string{"pressed", "released"}; !slices.Equal(slices.Compact(got), want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
 }
 
 func TestWhichFiltersCatchUp(t *testing.T) {
@@ -58,9 +121,10 @@ func TestWhichFiltersCatchUp(t *testing.T) {
 		edge.retain(name, qos, "x")
 	}
 	l := edge.bridge(Settings{In: rules("mixed/#", "queued/#", "once/#"), Both: rules("both/#")}, edge.url)
-	for _, r := range l.rules[In] {
-		if got := l.needsCatchUp(r.Remote); got != (r.Remote == "mixed/#") {
-			t.Errorf("%s: got %v", r.Remote, got)
+	for version, want := range map[packet.Version][]string{packet.V5: {"both/#", "mixed/#"}, packet.V311: {"mixed/#"}} {
+		c := l.planCatchUp(&peer{version: version, connack: new(packet.Connack)}, subscriptions(l.rules[In], 2), 0)
+		if got := slices.Sorted(slices.Values(filtersOfSubscriptions(c.due))); !slices.Equal(got, want) {
+			t.Errorf("%v: got %q, want %q", version, got, want)
 		}
 	}
 }

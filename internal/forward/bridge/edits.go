@@ -127,8 +127,11 @@ type recopy struct {
 func (l *Link) isNeedlessCopy(m *forward.Message, local string, mayBeQueued bool) bool {
 	contested := l.conflicts.isFirst(m.Topic)
 	recopied := l.recopy.isFirst(m.Topic)
-	caughtUp := l.catchUp.isFirst(m.Topic) && !mayBeQueued
-	if caughtUp || (recopied && l.recopy.before.target(m.Topic) == local) {
+	fetched := l.catchUp.burst.isFirst(m.Topic) && !mayBeQueued
+	if fetched {
+		return l.isNeedlessCatchUp(m, local)
+	}
+	if recopied && l.recopy.before.target(m.Topic) == local {
 		// A retained copy looks like a message that was queued at the far end, so skip it only if the payload is the
 		// same.
 		return l.retainsPayload(local, m.Payload)

@@ -34,8 +34,9 @@ type refusals struct {
 	pauses int // since the last round
 	gap    int // the pauses before the last round
 
-	asked  []packet.Subscription // nil unless a SUBACK is due
-	answer awaited
+	asked     []packet.Subscription // nil unless a SUBACK is due
+	answer    awaited
+	catchesUp bool // asked belongs to a catch-up, and not to a round
 }
 
 func filtersOf(all []refusal) (filters []string) {
@@ -95,6 +96,14 @@ func (l *Link) reportRefusals(all []refusal) (warning fault.Fault) {
 	return warning
 }
 
+// warnOfRefusals is like reportRefusals, and also logs the warning.
+func (l *Link) warnOfRefusals(all []refusal) {
+	warning := l.reportRefusals(all)
+	if warning.What != "" {
+		l.q.Log.Warn(warning.What, "hint", warning.Hint)
+	}
+}
+
 // askAgain runs on each tick of the incoming flow. When a retry is due, it subscribes again to some refused filters.
 func (f *flow) askAgain(out *flow) error {
 	r := &f.refused
@@ -112,13 +121,20 @@ func (f *flow) askAgain(out *flow) error {
 	if r.next == 0 {
 		r.gap = gap
 	}
+	var some []packet.Subscription
 	for _, x := range r.all[r.next:min(r.next+maxFilters, len(r.all))] {
-		r.asked = append(r.asked, x.Subscription)
+		some = append(some, x.Subscription)
 	}
-	r.answer = awaited{pings: f.from.pings}
-	out.lent = out.unusedID()
-	f.from.subscribe(out.lent, r.asked, nil)
+	f.ask(out, some, nil)
 	return nil
+}
+
+// ask sends a SUBSCRIBE while messages flow. again is as for peer.subscribe.
+func (f *flow) ask(out *flow, some []packet.Subscription, again []string) {
+	f.refused.asked = some
+	f.refused.answer = awaited{pings: f.from.pings}
+	out.lent = out.unusedID()
+	f.from.subscribe(out.lent, some, again)
 }
 
 // unusedID returns a packet identifier that is not in use on the connection to the receiver.
@@ -130,7 +146,7 @@ func (f *flow) unusedID() uint16 {
 	return id
 }
 
-// onSuback handles the answer to askAgain.
+// onSuback handles the answer to ask.
 func (f *flow) onSuback(a *packet.Suback, out *flow) error {
 	l := f.link
 	r := &f.refused
@@ -141,11 +157,20 @@ func (f *flow) onSuback(a *packet.Suback, out *flow) error {
 	if err != nil {
 		return err
 	}
-	r.all = slices.Replace(r.all, r.next, r.next+len(r.asked), refused...)
-	r.next += len(refused)
-	r.pauses = 0
+	asked := len(r.asked)
 	r.asked = nil
 	out.lent = 0
+	if r.catchesUp {
+		r.catchesUp = false
+		if len(refused) > 0 {
+			r.all = append(r.all, refused...)
+			l.warnOfRefusals(r.all)
+		}
+		return nil
+	}
+	r.all = slices.Replace(r.all, r.next, r.next+asked, refused...)
+	r.next += len(refused)
+	r.pauses = 0
 	if r.next == len(r.all) {
 		r.next = 0
 	}

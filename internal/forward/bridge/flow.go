@@ -118,6 +118,11 @@ func dispatch(b batch, sends, receives *flow) error {
 
 func (f *flow) onPublish(p *packet.Publish, stamp stampframe.Stamp) error {
 	t := &transfer{Publish: p, stamp: stamp, arrived: f.now}
+	if f.direction == Out {
+		f.link.catchUp.noteLeaving(p)
+	} else {
+		f.link.catchUp.noteArrival(f.from, p)
+	}
 	switch {
 	case p.QoS() > 0:
 		isRepeat := f.absorbRepeat(t)

@@ -67,7 +67,7 @@ type Link struct {
 	doubt     doubt
 	conflicts *retainedBurst // see trackConflicts
 	recopy    recopy
-	catchUp   *retainedBurst // see needsCatchUp
+	catchUp   catchUp
 	echoes    echoes
 	recovery  recovery
 	// stateTopic is Settings.StateTopic, unless a leaf has taken a substitute name.
@@ -174,7 +174,7 @@ func (l *Link) serve(ctx context.Context, server dial.Target) (useful bool, err 
 		return false, err
 	}
 	l.conflicts = l.trackConflicts(paired.fresh, time.Since(began))
-	l.catchUp = newRetainedBurst(paired.stale, time.Since(began))
+	l.catchUp = l.planCatchUp(remote.peer, paired.kept, time.Since(began))
 	l.recopy = recopy{}
 	if paired.before != nil {
 		l.recopy = recopy{newRetainedBurst(paired.fresh, time.Since(began)), paired.before}
@@ -190,10 +190,7 @@ func (l *Link) serve(ctx context.Context, server dial.Target) (useful bool, err 
 		remote.unsent = packet.AppendMessage(remote.unsent, m, remote.version, packet.PublishOpts{Retain: remote.retains})
 	}
 	l.setState(ctx, id, true)
-	warning := l.reportRefusals(paired.refused)
-	if warning.What != "" {
-		l.q.Log.Warn(warning.What, "hint", warning.Hint)
-	}
+	l.warnOfRefusals(paired.refused)
 	if l.Retain && len(l.rules[Out]) > 0 && !valueOr(remote.connack.RetainAvailable, true) {
 		l.q.Log.Warn("the far end keeps no retained messages, so they cross as ordinary messages")
 	}
@@ -323,9 +320,7 @@ func exchange(ctx context.Context, out, in *flow) error {
 			if out.link.recopy.hasEnded() {
 				out.link.recopy = recopy{}
 			}
-			if out.link.catchUp.hasEnded() {
-				out.link.catchUp = nil
-			}
+			in.continueCatchUp(out)
 			if out.link.conflicts.hasEnded() {
 				out.link.conflicts = nil
 			}

@@ -34,8 +34,15 @@ func (b *retainedBurst) isFirst(name string) bool {
 		return false
 	}
 	b.seen[name] = true
-	b.end = time.Now().Add(b.pause)
+	b.prolong()
 	return true
+}
+
+// prolong lets the pause that ends the burst begin now.
+func (b *retainedBurst) prolong() {
+	if b != nil {
+		b.end = time.Now().Add(b.pause)
+	}
 }
 
 func (b *retainedBurst) hasEnded() bool { return b == nil || time.Now().After(b.end) }

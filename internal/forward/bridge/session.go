@@ -57,9 +57,9 @@ func (l *Link) save(ctx context.Context, notes []string) error {
 // pairing is the result of pair.
 type pairing struct {
 	refused []refusal
-	fresh   []string // filters whose retained messages it now sends
-	stale   []string // filters whose retained messages it sends again; see needsCatchUp
-	before  *mapping // of incoming topics; nil unless an edit has changed the mapping of a session that both sides have
+	fresh   []string              // filters whose retained messages it now sends
+	kept    []packet.Subscription // the other subscriptions, unless it refuses them
+	before  *mapping              // of incoming topics; nil unless an edit has changed the mapping of a session that both sides have
 }
 
 // pair synchronizes the local and the remote session after connecting: their packet identifiers, subscriptions and
@@ -98,10 +98,8 @@ func (l *Link) pair(ctx context.Context, remote *line, old []string) (p pairing,
 		kept := joined && present && !changed
 		if !kept || !slices.Contains(old, filterNote+s.Filter) {
 			p.fresh = append(p.fresh, s.Filter)
-		} else if l.needsCatchUp(s.Filter) {
-			p.stale = append(p.stale, s.Filter)
-			again = append(again, s.Filter)
-			kept = false
+		} else {
+			p.kept = append(p.kept, s)
 		}
 		if kept && remote.version < packet.V5 && slices.Contains(old, has(s)) {
 			notes = append(notes, has(s)) // to subscribe again would repeat its retained messages
@@ -112,9 +110,6 @@ func (l *Link) pair(ctx context.Context, remote *line, old []string) (p pairing,
 	if err := l.save(ctx, slices.Concat(without(without(old, hasNote), stepNote), notes)); err != nil {
 		return p, err
 	}
-	if len(p.stale) > 0 {
-		remote.chooseSubID()
-	}
 	for some := range slices.Chunk(wanted, maxFilters) {
 		refused, err := l.subscribe(ctx, remote.peer, some, again)
 		if err != nil {
@@ -123,6 +118,7 @@ func (l *Link) pair(ctx context.Context, remote *line, old []string) (p pairing,
 		p.refused = append(p.refused, refused...)
 	}
 	denied := filtersOf(p.refused)
+	p.kept = slices.DeleteFunc(p.kept, func(s packet.Subscription) bool { return slices.Contains(denied, s.Filter) })
 	for _, s := range wanted {
 		if remote.version < packet.V5 && !slices.Contains(denied, s.Filter) {
 			notes = append(notes, has(s))
