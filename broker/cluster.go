@@ -22,7 +22,7 @@ func (b *Broker) storeNode(o *Options) store.Node {
 	return store.Node{
 		Rules: o.rules(), Memory: o.budget(), Now: b.now, Wall: b.wall, Deliver: b.deliverArrivals, Dropped: b.clusterDropped,
 		Disconnect: localSessions{b}.disconnect, JudgeWill: b.judgeWill, Runs: b.running.Load,
-		Expired: func() { b.stats.SessionsExpired.Add(1) }, Filters: b.filters, Forbidden: b.forbidden,
+		Expired: func() { b.stats.SessionsExpired.Add(1) }, Filters: b.filters, Forbidden: b.forbidden, Reads: &b.memoryQueues.reads,
 	}
 }
 

@@ -35,6 +35,8 @@ func (b *Broker) watchLoad(ctx context.Context) {
 	}
 	timer := time.NewTimer(clock.Aligned(loadPeriod))
 	defer timer.Stop()
+	b.memoryQueues.renewReads()
+	defer b.memoryQueues.reads.Renew(0)
 	for {
 		select {
 		case <-ctx.Done():
@@ -45,6 +47,7 @@ func (b *Broker) watchLoad(ctx context.Context) {
 			timer.Reset(clock.Aligned(loadPeriod))
 			b.reviewQueues()
 			b.trimSlowClients(inUse())
+			b.memoryQueues.renewReads()
 			b.updateLoad(inUse)
 			b.logFull(time.Now())
 		}

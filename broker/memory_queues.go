@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/myelin-mqtt/myelin/internal/core/qos"
+	"github.com/myelin-mqtt/myelin/internal/core/reserve"
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/transport"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -28,6 +29,7 @@ type memoryQueues struct {
 	room            atomic.Int64 // the limit for used; 0: there is none
 	alarmAt         atomic.Int64 // the value of used that wakes watchLoad
 	alarm           chan struct{}
+	reads           reserve.Reads // see renewReads
 
 	mu          sync.Mutex // guards the maps; no other lock is taken while it is held
 	clients     map[*slowClient]bool

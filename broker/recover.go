@@ -43,7 +43,7 @@ func (b *Broker) openStore(o *Options) (e store.Engine, err error) {
 		}
 		do := disk.Options{
 			Dir: o.DataDir, FS: o.dataFS, Durability: d, MinFreeBytes: o.MinFreeDisk, MaxOpenFiles: b.files.store,
-			SaveInterval: o.SaveInterval, Memory: o.budget(), AckWait: ackWait,
+			SaveInterval: o.SaveInterval, Memory: o.budget(), Reads: &b.memoryQueues.reads, AckWait: ackWait,
 			Limits: o.limits(), Forwards: &b.forwards, OnDrop: b.storeDropped, Now: now, Logger: o.Logger, Clock: b.clock,
 			MaxRetained: retain.MaxMessages, MaxRetainedBytes: retain.MaxBytes, NoRetain: retain.Disabled,
 		}

@@ -57,6 +57,14 @@ func (b *Broker) trimSlowClients(inUse int64) {
 	}
 }
 
+// renewReads lets the store read as many bytes of queued messages as the slow clients leave free, until the next
+// review. The store may always read an eighth of their limit, so that clients that read get their messages beside
+// clients that hang.
+func (h *memoryQueues) renewReads() {
+	room := h.room.Load()
+	h.reads.Renew(max(room-h.used.Load(), room/8))
+}
+
 // reviewSlowClients returns the clients that still have a backlog, the longest stalled first. Among equals, the largest
 // backlog comes first.
 func (w *worker) reviewSlowClients() []reviewedClient {

@@ -56,8 +56,8 @@ type pendingReload struct {
 	err      error
 }
 
-// reloadMessages puts the unloaded payloads back into a session. It returns transport.ErrPaused while the store reads.
-// It comes before the claim, so that a refusal does not cancel a delayed will.
+// reloadMessages puts the unloaded payloads back into a session. It returns transport.ErrPaused while the store reads,
+// or waits for memory. It comes before the claim, so that a refusal does not cancel a delayed will.
 func (c *conn) reloadMessages(w *worker, s *session) error {
 	unloaded := s.unloadedMessages()
 	if len(unloaded) == 0 || c.connect.CleanStart {
@@ -66,13 +66,17 @@ func (c *conn) reloadMessages(w *worker, s *session) error {
 	r := c.connect.reload
 	if r == nil {
 		r = new(pendingReload)
-		c.connect.reload = r
-		s.store.(store.Reloader).Reload(unloaded, func(messages map[uint64]*packet.Publish, err error) {
+		resume := func() { c.signal(sigSessionOpened) }
+		done := func(messages map[uint64]*packet.Publish, err error) {
 			r.messages = messages
 			r.err = err
 			r.done.Store(true)
-			c.signal(sigSessionOpened)
-		})
+			resume()
+		}
+		started := s.store.(store.Reloader).Reload(unloaded, done, resume)
+		if started {
+			c.connect.reload = r
+		}
 	}
 	if !r.done.Load() {
 		return transport.ErrPaused

@@ -60,5 +60,5 @@ func (g *generator) scarceEvent() string {
 	case n < 95:
 		return pick(g, "restart", "kill") + g.maybe("", 70, "node=1", "node=2", "node=3")
 	}
-	return pick(g, "wait 1", "wait 5", "wait 70")
+	return pick(g, "wait 1", "wait 5", "wait 70", "return")
 }

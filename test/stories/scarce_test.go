@@ -23,6 +23,7 @@ import (
 //	a read                             connects if necessary, and reads and acknowledges everything
 //	disk full, disk free               only for node 3 of a cluster
 //	wait, restart, kill                the clients of a node return after its start
+//	return                             all absent subscribers connect at the same moment
 
 const (
 	scarceMemory = 64 << 20
@@ -118,7 +119,12 @@ func (p *scarcePlayer) finish() {
 // step waits until the broker is at rest, tells the model what has happened, and measures the memory.
 func (p *scarcePlayer) step() {
 	p.settle()
+	p.awaitBacklogs()
 	p.backlogs.account(p.takeEvents())
+	p.checkMemory()
+}
+
+func (p *scarcePlayer) checkMemory() {
 	if p.shape == inCluster {
 		p.scarce.logHeap.Store(p.log.Memory())
 	}
@@ -126,6 +132,32 @@ func (p *scarcePlayer) step() {
 	if used := p.scarce.memoryInUse(); used > scarceMemory {
 		p.model.fail("out of memory", "%d MiB are in use", used>>20)
 	}
+}
+
+// awaitBacklogs lets the clients that read get their stored messages, which the broker delays while memory is short.
+func (p *scarcePlayer) awaitBacklogs() {
+	for _, id := range slices.Sorted(maps.Keys(p.backlogs.readers)) {
+		r := p.backlogs.readers[id]
+		limit := time.Second
+		if r.behind {
+			limit = 10 * time.Second
+		}
+		for end := time.Now().Add(limit); r.reads() && p.hasBacklog(r.link); p.pass(time.Second / 4) {
+			if time.Now().After(end) {
+				p.model.fail("reader delayed", "messages have waited for %s for %v", id, limit)
+				return
+			}
+			p.checkMemory()
+		}
+	}
+}
+
+func (p *scarcePlayer) hasBacklog(l *link) bool {
+	if l == nil {
+		return false
+	}
+	s, _ := p.nodes[l.node].Session(l.id)
+	return s.Queued > 0
 }
 
 func (p *scarcePlayer) operate(w words) {
@@ -147,7 +179,27 @@ func (p *scarcePlayer) operate(w words) {
 		for _, l := range cut {
 			p.connect(l.client, l.last)
 		}
+	case "return":
+		p.returnTogether()
 	}
+}
+
+func (p *scarcePlayer) returnTogether() {
+	var returning []*client
+	var answers []*request
+	for _, id := range slices.Sorted(maps.Keys(p.backlogs.readers)) {
+		if c := p.clients[id]; c.link == nil {
+			l, _, r := p.dial(c, c.last)
+			c.link = l
+			returning = append(returning, c)
+			answers = append(answers, r)
+		}
+	}
+	p.settle()
+	for i, c := range returning {
+		p.resume(c, answers[i])
+	}
+	p.step()
 }
 
 // diskUsed returns the bytes on the fullest disk, without the reserve of a single broker.
@@ -208,6 +260,12 @@ func (p *scarcePlayer) connect(c *client, w words) {
 	l, _, r := p.dial(c, w)
 	c.link = l
 	p.settle()
+	p.resume(c, r)
+	p.step()
+}
+
+// resume checks the answer to a client's CONNECT, and repeats the subscription in a new session.
+func (p *scarcePlayer) resume(c *client, r *request) {
 	if !r.answered || r.code.Failed() {
 		p.model.fail("client refused", "%s gets %v with %d MiB in use", c.id, r.code, p.scarce.memoryInUse()>>20)
 		return
@@ -215,7 +273,6 @@ func (p *scarcePlayer) connect(c *client, w words) {
 	if subscription := p.backlogs.connect(c, r.present); subscription != nil {
 		p.subscribe(c, subscription)
 	}
-	p.step()
 }
 
 func (p *scarcePlayer) subscribe(c *client, w words) {

@@ -1,5 +1,6 @@
 // Package reserve limits the memory for large packets of all clients together. Packets covers a packet while it
-// arrives, and Messages covers it until the store has written it. Callers pass the time in nanoseconds.
+// arrives, Messages covers it until the store has written it, and Reads covers its way back from the disk. Callers pass
+// the time in nanoseconds.
 package reserve
 
 import (

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/budget"
+	"github.com/myelin-mqtt/myelin/internal/core/reserve"
 	"github.com/myelin-mqtt/myelin/internal/core/route"
 	"github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -207,6 +208,8 @@ type Reader struct {
 type Node struct {
 	Rules  Rules
 	Memory budget.Memory
+	// Reads limits how fast queued messages are read into memory. It may be nil.
+	Reads *reserve.Reads
 	// Now returns the broker's time in Unix nanoseconds.
 	Now func() int64
 	// Wall converts a result of Now to wall-clock time. It may be nil.

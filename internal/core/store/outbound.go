@@ -23,7 +23,10 @@ type Outbound struct {
 type Reloader interface {
 	// Reload reads messages again that Next has returned. It calls done with the messages by LSN, from any goroutine.
 	// A damaged message is left out. After an error, a later call may succeed.
-	Reload(lsns []uint64, done func(map[uint64]*packet.Publish, error))
+	//
+	// If the read has to wait for memory, Reload returns false. It then calls retry, and not done, when the caller
+	// should try again.
+	Reload(lsns []uint64, done func(map[uint64]*packet.Publish, error), retry func()) (started bool)
 }
 
 // BySending compares messages by the order in which they were sent. They must be resent in the same order

@@ -23,6 +23,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/base/histogram"
 	"github.com/myelin-mqtt/myelin/internal/core/ids"
+	"github.com/myelin-mqtt/myelin/internal/core/reserve"
 	"github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/store/catalogdb"
@@ -68,6 +69,8 @@ type Options struct {
 	NoRetain bool
 	// Memory reduces the caches and the burst room of the engine, and the defaults of CacheBytes and MemTableBytes.
 	Memory budget.Memory
+	// Reads limits how fast queued messages are read into memory. It may be nil.
+	Reads *reserve.Reads
 	// CacheBytes limits the stored messages that are also kept in memory. 0 means 16 MiB.
 	CacheBytes int64
 	// MinFreeBytes is the free space below which the disk counts as full. Messages that must be stored are then
@@ -162,6 +165,7 @@ type Engine struct {
 	readsReady  sync.Cond // wakes the readers: there are entries in toRead
 	toRead      []*queue
 	ahead       int64 // bytes of messages that were read for sessions and not delivered yet
+	copies      store.Copies
 	largest     store.LargestQueues[*queue]
 	orphans     []uint64        // numbers of ended sessions whose subscriptions must be deleted
 	endedOnDisk map[string]bool // clients whose session has ended, but will exist again after a restart

@@ -13,7 +13,8 @@ import (
 
 // Next never waits for the disk. Readers fetch the messages that it does not find in memory, in the order of the queue.
 // They also read ahead, because a client that acknowledges one message after the other would otherwise need a database
-// lookup for each. All sessions together read ahead at most readAhead bytes.
+// lookup for each. All sessions together read ahead at most readAhead bytes. Sessions share the copy of a large
+// message, and Options.Reads may delay a read.
 
 // readers is the number of goroutines that read messages.
 const readers = 4
@@ -76,29 +77,43 @@ func (q *queue) ask(n int) {
 	}
 }
 
-// wanted returns the next queued messages that are not in memory. The caller holds mu.
-func (q *queue) wanted() (want []fetched) {
+// wanted returns the next queued messages that are not in the cache, and the size of those that have to be read. The
+// other messages have the copy of another session. The caller holds mu.
+func (q *queue) wanted() (want []fetched, unread int64) {
 	b := q.wait.Load()
-	if b == nil || q.w == nil {
-		return nil
+	if b == nil || q.sink() == nil {
+		return nil, 0
 	}
 	limit := q.w.reading
 	if q.e.ahead < q.e.o.Memory.Share(readAhead) {
 		limit = maxAhead
 	}
-	bytes := 0
+	left := q.e.o.Reads.Portion(readBytes)
 	p := b.walk()
 	for range min(limit, p.left) {
 		r := p.next()
-		bytes += int(r.size)
-		if bytes > readBytes && len(want) > 0 {
+		left -= int64(r.size)
+		if left < 0 && len(want) > 0 {
 			break
 		}
-		if q.e.inMemory(r.lsn) == nil {
-			want = append(want, fetched{lsn: r.lsn})
+		if q.e.inMemory(r.lsn) != nil {
+			continue
 		}
+		x := fetched{lsn: r.lsn, m: q.e.copies.Get(r.lsn, int64(r.size))}
+		if x.m == nil {
+			unread += int64(r.size)
+		}
+		want = append(want, x)
 	}
-	return want
+	return want, unread
+}
+
+// askAgain repeats a request that Options.Reads has delayed.
+func (q *queue) askAgain() {
+	q.e.mu.Lock()
+	defer q.e.mu.Unlock()
+	q.e.toRead = append(q.e.toRead, q)
+	q.e.readsReady.Signal()
 }
 
 func (e *Engine) readLoop() {
@@ -114,10 +129,16 @@ func (e *Engine) readLoop() {
 		q := e.toRead[0]
 		e.toRead[0] = nil
 		e.toRead = e.toRead[1:]
-		want := q.wanted()
+		want, unread := q.wanted()
 		e.mu.Unlock()
 
+		if !e.o.Reads.Admit(unread, q.askAgain) {
+			continue
+		}
 		want = readMessages(e.db, want)
+		for i := range want {
+			want[i].m = e.copies.Share(want[i].lsn, want[i].m)
+		}
 
 		e.mu.Lock()
 		sink := q.sink()
@@ -136,8 +157,8 @@ func (e *Engine) readLoop() {
 	}
 }
 
-// readMessages reads messages, which must be ordered by number. It stops early if a file cannot be opened at the
-// moment; the rest is requested again later.
+// readMessages reads the messages that want lacks. They must be ordered by number. It stops early if a file cannot be
+// opened at the moment; the rest is requested again later.
 func readMessages(from pebble.Reader, want []fetched) []fetched {
 	if len(want) == 0 {
 		return nil
@@ -149,6 +170,9 @@ func readMessages(from pebble.Reader, want []fetched) []fetched {
 	var key [10]byte
 	for i := range want {
 		x := &want[i]
+		if x.m != nil {
+			continue
+		}
 		k := appendMessageKey(key[:0], x.lsn, kindMessage)
 		if it != nil && it.SeekGE(k) && bytes.Equal(it.Key(), k) {
 			if v, err := it.ValueAndErr(); err == nil {
@@ -202,25 +226,35 @@ func (r *sharedReads) read(lsn uint64) (*packet.Publish, error) {
 }
 
 // Reload implements store.Reloader.
-func (q *queue) Reload(lsns []uint64, done func(map[uint64]*packet.Publish, error)) {
+func (q *queue) Reload(lsns []uint64, done func(map[uint64]*packet.Publish, error), retry func()) (started bool) {
 	e := q.e
 	e.mu.Lock()
 	if e.closing {
 		e.mu.Unlock()
 		done(nil, ErrClosed)
-		return
+		return true
 	}
 	defer e.mu.Unlock()
 	messages := make(map[uint64]*packet.Publish, len(lsns))
 	var missing []uint64
+	unread := int64(0)
 	for _, lsn := range lsns {
-		if m := e.inMemory(lsn); m != nil {
+		size := int64(0)
+		if i := q.place(lsn); i >= 0 {
+			size = int64(q.w.handedOut[i].size)
+		}
+		if m := cmp.Or(e.inMemory(lsn), e.copies.Get(lsn, size)); m != nil {
 			messages[lsn] = m
 		} else {
 			missing = append(missing, lsn)
+			unread += size
 		}
 	}
+	if !e.o.Reads.Admit(unread, retry) {
+		return false
+	}
 	e.users.Go(func() { done(messages, q.readInto(messages, missing)) })
+	return true
 }
 
 // readInto reads messages from the disk, and logs the damaged ones.
@@ -229,7 +263,7 @@ func (q *queue) readInto(messages map[uint64]*packet.Publish, lsns []uint64) err
 		m, err := readMessage(q.e.db, lsn)
 		switch {
 		case err == nil:
-			messages[lsn] = m
+			messages[lsn] = q.e.copies.Share(lsn, m)
 		case isTemporary(err):
 			return err
 		default:

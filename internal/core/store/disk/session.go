@@ -180,9 +180,10 @@ func (q *queue) Next(buf []store.Delivery, now uint32) (n int, more bool) {
 	if q.w != nil {
 		q.w.ready = q.n() > 0
 	}
-	more = q.n() > 0 && !missing && !uncommitted
-	if missing { // Ready is called when they have been read
-		q.ask(len(buf) - n)
+	mustRead := missing && n == 0 // after n messages, the caller may have no room for the next one
+	more = q.n() > 0 && !mustRead && !uncommitted
+	if mustRead { // Ready is called when they have been read
+		q.ask(len(buf))
 	}
 	e.unlock()
 	for _, r := range bad {

@@ -189,7 +189,7 @@ func (n *testNode) subscriber(id string) *testClient {
 func (c *testClient) read() (payloads []string) {
 	synctest.Wait()
 	buf := make([]store.Delivery, 1000)
-	for left, idle := 1, 0; left > 0 && idle < 2; left, _ = c.Queued() {
+	for left, idle := 1, 0; left > 0 && idle < 3; left, _ = c.Queued() {
 		n, _ := c.Next(buf, uint32(c.e.now()/1000))
 		for _, d := range buf[:n] {
 			payloads = append(payloads, string(d.Msg.Payload()))

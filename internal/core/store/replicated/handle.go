@@ -89,7 +89,6 @@ func (h *handle) Next(buf []store.Delivery, now uint32) (n int, more bool) {
 			}
 			p := h.payload(e.message)
 			if missing = p == nil && !h.leaving[h.next]; missing {
-				h.ask(len(buf) - n)
 				break
 			}
 			h.taken++
@@ -106,6 +105,10 @@ func (h *handle) Next(buf []store.Delivery, now uint32) (n int, more bool) {
 		}
 		more = h.taken < q.messages
 	}
+	mustRead := missing && n == 0 // after n messages, the caller may have no room for the next one
+	if mustRead {
+		h.ask(len(buf))
+	}
 	h.notified = more
 	if !more {
 		h.tail.Store(0)
@@ -116,7 +119,7 @@ func (h *handle) Next(buf []store.Delivery, now uint32) (n int, more bool) {
 		h.Ack(d.LSN)
 		h.e.o.Dropped(h.session.clientID, d.Msg, store.Expired)
 	}
-	return n, more && !missing
+	return n, more && !mustRead
 }
 
 func (h *handle) Queued() (messages, bytes int) {

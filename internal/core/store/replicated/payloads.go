@@ -95,30 +95,37 @@ func readMessages(db pebble.Reader, n int, serial func(i int) uint64, f func(i i
 	return errors.Join(err, rows.Close())
 }
 
-// fetch reads the wanted messages from the database, and returns them in queue order. It leaves out messages that have
-// been deleted in the meantime. If the read fails, this node stops; the other nodes still have the messages.
+// fetch reads the messages that want lacks from the database, and returns all in queue order. It leaves out messages
+// that have been deleted in the meantime. If the read fails, this node stops; the other nodes still have the messages.
 func (e *Engine) fetch(st *state, want []fetched) []fetched {
 	slices.SortFunc(want, func(a, b fetched) int { return cmp.Compare(a.of.serial, b.of.serial) })
-	err := readMessages(e.db, len(want), func(i int) uint64 { return want[i].of.serial }, func(i int, row []byte) error {
+	var unread []*fetched
+	for i := range want {
+		if want[i].publish == nil {
+			unread = append(unread, &want[i])
+		}
+	}
+	err := readMessages(e.db, len(unread), func(i int) uint64 { return unread[i].of.serial }, func(i int, row []byte) error {
 		if row == nil {
 			return nil
 		}
 		c := reader(row)
 		m := new(message)
 		c.message(m)
-		want[i].publish = m.publish
+		unread[i].publish = m.publish
 		return c.finish()
 	})
 	e.mu.Lock()
-	want = slices.DeleteFunc(want, func(x fetched) bool {
+	for _, x := range unread {
 		if x.publish != nil {
 			x.publish.At = st.localSecond(x.of.at)
+			x.publish = st.copies.Share(x.of.serial, x.publish)
 		} else if err == nil && x.of.references > 0 && st == e.state.Load() {
 			err = fmt.Errorf("message %d: %w", x.of.serial, store.ErrDamaged)
 		}
-		return x.publish == nil
-	})
+	}
 	e.mu.Unlock()
+	want = slices.DeleteFunc(want, func(x fetched) bool { return x.publish == nil })
 	if err != nil {
 		e.stop(fmt.Errorf("read the state in %s: %w", e.o.Dir, err))
 		return nil
@@ -160,41 +167,58 @@ func (h *handle) ask(room int) {
 		return
 	}
 	h.reading = true
-	h.e.reads.add(func() {
-		got := h.e.fetch(h.state, h.wanted(room))
-		h.e.mu.Lock()
-		h.reading = false
-		if h.session.handle == h {
-			h.keep(got)
-		}
-		h.e.mu.Unlock()
-		if h.e.life.Err() == nil && h.state == h.e.state.Load() {
-			h.sink.Ready()
-		}
-	})
+	h.readLater(room)
 }
 
-// wanted returns the next queued messages that are not in memory.
-func (h *handle) wanted(room int) (want []fetched) {
+func (h *handle) readLater(room int) { h.e.reads.add(func() { h.read(room) }) }
+
+// read does the work of ask, unless it has to wait for memory.
+func (h *handle) read(room int) {
+	want, unread := h.wanted(room)
+	if !h.e.o.Reads.Admit(unread, func() { h.readLater(room) }) {
+		return
+	}
+	got := h.e.fetch(h.state, want)
+	h.e.mu.Lock()
+	h.reading = false
+	if h.session.handle == h {
+		h.keep(got)
+	}
+	h.e.mu.Unlock()
+	if h.e.life.Err() == nil && h.state == h.e.state.Load() {
+		h.sink.Ready()
+	}
+}
+
+// wanted returns the next queued messages that are not in the cache, and the size of those that have to be read. The
+// other messages have the copy of another session.
+func (h *handle) wanted(room int) (want []fetched, unread int64) {
 	h.e.mu.Lock()
 	defer h.e.mu.Unlock()
 	q := &h.session.queue
-	size := 0
+	left := h.e.o.Reads.Portion(readBytes)
 	if h.state.fetchedBytes < h.e.o.Memory.Share(readAhead) {
 		room = maxAhead
 	}
 	for serial := max(h.next, q.first); h.session.handle == h && serial < q.end() && len(want) < min(room, maxAhead); serial++ {
-		if m := q.entries[serial-q.first].message; m != nil {
-			size += int(m.wholeSize())
-			if size > readBytes && len(want) > 0 {
-				break
-			}
-			if m.publish == nil {
-				want = append(want, fetched{entry: serial, of: m})
-			}
+		m := q.entries[serial-q.first].message
+		if m == nil {
+			continue
 		}
+		left -= m.wholeSize()
+		if left < 0 && len(want) > 0 {
+			break
+		}
+		if m.publish != nil {
+			continue
+		}
+		x := fetched{entry: serial, of: m, publish: h.state.copies.Get(m.serial, m.wholeSize())}
+		if x.publish == nil {
+			unread += m.wholeSize()
+		}
+		want = append(want, x)
 	}
-	return want
+	return want, unread
 }
 
 // Preview implements store.Previewer.

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/myelin-mqtt/myelin/internal/core/reserve"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -102,6 +103,43 @@ func TestTheLatestMessagesStayInMemory(t *testing.T) {
 		defer a.mu.Unlock()
 		if n := a.state.Load().cachedBytes; n != 0 {
 			t.Errorf("delivered messages still take %d bytes", n)
+		}
+	})
+}
+
+func TestReadsWaitForMemoryUnlessAnotherSessionHasTheMessage(t *testing.T) {
+	withNodes(t, func(t *testing.T, a, b, _ *testNode) {
+		reads := new(reserve.Reads)
+		a.crash()
+		a.tune = func(o *Options) {
+			o.CacheBytes = 1
+			o.Reads = reads
+		}
+		a.must(a.start())
+		first := a.subscriber("first")
+		second := a.subscriber("second")
+		b.publish(text(strings.Repeat("1", readBytes)))
+		b.publish(text(strings.Repeat("2", readBytes)))
+		a.inMemory("first")
+		next := func(c *testClient) *packet.Publish {
+			buf := make([]store.Delivery, 1)
+			if n, _ := c.Next(buf, 0); n == 0 {
+				synctest.Wait()
+				c.Next(buf, 0)
+			}
+			return buf[0].Msg
+		}
+		reads.Renew(readBytes)
+		if m := next(first); m == nil || next(second) != m {
+			t.Fatal("the sessions do not share their first message")
+		}
+		if next(first) != nil {
+			t.Fatal("a message is read beyond the limit")
+		}
+		reads.Renew(readBytes)
+		synctest.Wait()
+		if m := next(first); m == nil || m.Payload()[0] != '2' {
+			t.Error("the second message does not come in the next period")
 		}
 	})
 }

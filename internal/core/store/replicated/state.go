@@ -98,6 +98,7 @@ type state struct {
 	cached       []*message // saved and still in memory, oldest first
 	cachedBytes  int64
 	fetchedBytes int64 // of all handles
+	copies       store.Copies
 }
 
 // node is a member of the cluster.
