@@ -81,7 +81,8 @@ type Options struct {
 	// finish. 0 means 32 MiB, but at most an eighth of the disk; a negative value turns it off. MinFreeBytes and
 	// ReserveBytes have no effect on a file system that does not report its free space.
 	ReserveBytes int64
-	// MemTableBytes is the amount of data that the database collects in memory before it writes a table. 0 means 8 MiB.
+	// MemTableBytes is the amount of data that the database collects in memory before it writes a table. 0 means 8 MiB,
+	// or less on a small disk.
 	MemTableBytes int
 	// MaxOpenFiles limits the files that the database keeps open. 0 means 1000; the minimum is 74.
 	MaxOpenFiles int
@@ -240,7 +241,6 @@ func Open(o Options) (*Engine, error) {
 		o.Now = func() uint32 { return uint32(c.Now() / 1e9) }
 	}
 	o.CacheBytes = cmp.Or(o.CacheBytes, o.Memory.Share(16<<20))
-	o.MemTableBytes = cmp.Or(o.MemTableBytes, int(o.Memory.Share(8<<20)))
 	o.SegmentMessages = cmp.Or(o.SegmentMessages, segSize)
 	e := &Engine{
 		o: o, log: o.Logger, sessions: ids.New[*queue](maphash.MakeSeed()), endedOnDisk: map[string]bool{},
@@ -260,7 +260,8 @@ func Open(o Options) (*Engine, error) {
 	if err := errors.Join(e.dirCheck.begin(o.FS, o.Dir), e.inspect()); err != nil {
 		return nil, errors.Join(fmt.Errorf("open data directory %s: %w", o.Dir, err), e.lock.Close())
 	}
-	e.cache = pebble.NewCache(o.Memory.Share(cachedBlocks) + 2*int64(o.MemTableBytes))
+	e.o.MemTableBytes = cmp.Or(o.MemTableBytes, defaultMemTable(&o))
+	e.cache = pebble.NewCache(o.Memory.Share(cachedBlocks) + 2*int64(e.o.MemTableBytes))
 	e.space = newSpace(e.life, &e.o, e.syncFailed)
 	if err := e.begin(); err != nil {
 		return nil, err

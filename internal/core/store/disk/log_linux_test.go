@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/core/store/disk/limitfs"
 	"github.com/myelin-mqtt/myelin/internal/core/store/storetest"
 	"github.com/myelin-mqtt/myelin/test/need"
 )
@@ -76,5 +77,25 @@ func TestLogTail(t *testing.T) {
 				shut(e)
 			}
 		})
+	}
+}
+
+// TestLogsOnSmallDisk checks that the preallocated logs, which are kept for reuse, leave a small disk to the messages.
+func TestLogsOnSmallDisk(t *testing.T) {
+	const total = 32 << 20
+	dir := t.TempDir()
+	e := open(t, Options{Dir: dir, FS: limitfs.New(engineFS(), total), ReserveBytes: -1}, storetest.Limits{})
+	defer shut(e)
+	claim(t, e, store.ClaimRequest{ClientID: "a", Expiry: 100})
+	logs, err := filepath.Glob(filepath.Join(dir, "*.log"))
+	if err != nil || len(logs) != 1 {
+		t.Fatalf("%v, %v", logs, err)
+	}
+	log, err := os.Stat(logs[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	if all := (keptLogs + 1) * log.Size(); all > total/4 {
+		t.Errorf("the logs take %d of %d bytes, want at most a quarter", all, total)
 	}
 }

@@ -67,6 +67,20 @@ const (
 	smallPart      = 8
 )
 
+// defaultMemTable returns the default of o.MemTableBytes. Each log takes a little more than that on the disk, and keeps
+// the space for reuse, so the logs have to shrink with a small disk. o.Dir must exist.
+func defaultMemTable(o *Options) int {
+	const (
+		forOthers = 24 << 20     // the reserve, MinFreeBytes and deleted messages need that much on the smallest disks
+		shares    = keptLogs + 4 // of the rest, one for each log and three for tables
+	)
+	size := o.Memory.Share(8 << 20)
+	if u, err := o.FS.GetDiskUsage(o.Dir); err == nil && int64(u.TotalBytes) > 0 {
+		size = min(size, max((int64(u.TotalBytes)-forOthers)/shares, 256<<10))
+	}
+	return int(size)
+}
+
 // newSpace checks the disk that contains o.Dir, which must exist.
 func newSpace(life context.Context, o *Options, failed func(error)) *space {
 	s := &space{
