@@ -133,6 +133,11 @@ func (m *Memory) RefusedSubscriptions(clientID string) []RefusedSubscription {
 	return m.refused.latest(func(x RefusedSubscription) bool { return x.ClientID == clientID })
 }
 
+// RefusedSubscriptionsSince returns the subscriptions of all clients that were refused since a time, the latest first.
+func (m *Memory) RefusedSubscriptionsSince(from time.Time) []RefusedSubscription {
+	return m.refused.latest(func(x RefusedSubscription) bool { return !x.At.Before(from) })
+}
+
 // Denials returns the denials of a user's clients, the latest first.
 func (m *Memory) Denials(username string) []Denial {
 	return m.denials.latest(func(x Denial) bool { return x.Username == username })

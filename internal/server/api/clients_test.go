@@ -97,6 +97,29 @@ func TestTroubleOfDepartedPublisher(t *testing.T) {
 	}
 }
 
+func TestTroubleOfRefusedSubscriber(t *testing.T) {
+	t.Parallel()
+	w := apitest.New(t)
+	c, err := net.Dial("tcp", strings.TrimPrefix(w.Broker.Addresses()[0], "tcp://"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	filter := strings.Repeat("deep/", 1000) + "cmd"
+	hello := packet.Connect{Version: packet.V5, ClientID: "lamp", CleanStart: true}
+	subscribe := packet.Subscribe{ID: 1, Filters: []packet.Subscription{{Filter: "fine"}, {Filter: filter}}}
+	if _, err := c.Write(subscribe.Append(hello.Append(nil, packet.V5), packet.V5)); err != nil {
+		t.Fatal(err)
+	}
+	apitest.Eventually(t, func() bool { return len(w.Broker.RefusedSubscriptions("lamp")) > 0 })
+	all := apitest.Must[api.Page[api.Trouble]](w, "trouble", nil).Items
+	if len(all) != 1 || all[0].Kind != "rejected" || all[0].Count != 1 || !strings.HasPrefix(all[0].Text, "deep/") {
+		t.Errorf("got %+v, want the lamp with its refused filter", all)
+	}
+	c.Close()
+	apitest.Eventually(t, func() bool { return len(apitest.Must[api.Page[api.Trouble]](w, "trouble", nil).Items) == 0 })
+}
+
 // TestTroubleWithoutIdentifier checks that different faults at one address are counted apart.
 func TestTroubleWithoutIdentifier(t *testing.T) {
 	t.Parallel()

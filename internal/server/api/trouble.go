@@ -14,15 +14,17 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/cause"
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/core/ownclient"
+	"github.com/myelin-mqtt/myelin/internal/core/recent"
+	"github.com/myelin-mqtt/myelin/packet"
 )
 
 // Trouble is why a client needs attention.
 type Trouble struct {
 	ClientID  string    `json:"client_id" doc:"Empty: the client has sent no identifier. Only the first 1000 bytes of a longer one."`
-	Kind      string    `json:"kind" doc:"lost: messages to it were dropped; rejected: messages from it were not accepted; refused: it cannot connect; unstable: its connections break again and again."`
-	Reason    string    `json:"reason" doc:"Why messages were dropped, or the name of the MQTT 5 reason code of its last connection."`
-	Text      string    `json:"text,omitempty" doc:"Details of its last connection, or the topic of the last message."`
-	Count     uint64    `json:"count" doc:"Messages, or connections."`
+	Kind      string    `json:"kind" doc:"lost: messages to it were dropped; rejected: its messages or subscriptions were not accepted; refused: it cannot connect; unstable: its connections break again and again."`
+	Reason    string    `json:"reason" doc:"Why messages were dropped, or the name of the MQTT 5 reason code of its last connection or subscription."`
+	Text      string    `json:"text,omitempty" doc:"Details of its last connection, the topic of the last message, or the last refused filter."`
+	Count     uint64    `json:"count" doc:"Messages, subscriptions or connections."`
 	Since     time.Time `json:"since" doc:"The first one that is remembered."`
 	Last      time.Time `json:"last"`
 	User      string    `json:"user,omitempty" wide:"1" doc:"The user name of its last connection."`
@@ -85,6 +87,7 @@ func Shorten(text string) string { return phrase.Cut(text, MaxListed) }
 func trouble(ctx context.Context, s *Server, in *troubleIn) (Page[Trouble], error) {
 	departed := departedPublishers(s.o.Broker, time.Now().Add(-in.Period))
 	all := troubleOf(s.o.Broker, "", in.Period, seesDenials(ctx), departed...)
+	all = append(all, refusedSubscribers(s.o.Broker, time.Now().Add(-in.Period), seesDenials(ctx))...)
 	return Page[Trouble]{Items: all[:min(len(all), cmp.Or(max(0, in.Limit), len(all)))]}, nil
 }
 
@@ -198,4 +201,42 @@ func departedPublishers(b *broker.Broker, from time.Time) (all []judge.Finding) 
 		all = append(all, f)
 	}
 	return all
+}
+
+// refusedSubscribers returns the clients that lack a subscription because the broker has refused it, the latest first.
+// Many devices ignore the reason codes of a SUBACK, so they stay connected and get no commands.
+func refusedSubscribers(b *broker.Broker, from time.Time, withDenials bool) (all []Trouble) {
+	index := map[string]int{}
+	for _, r := range hidden.Get(b).RefusedSubscriptions(from) {
+		if ownclient.Is(r.ClientID) || !lacksSubscription(b, r.ClientID, r.Filter) {
+			continue
+		}
+		if i, ok := index[r.ClientID]; ok {
+			all[i].Count++
+			all[i].Since = r.At
+			continue
+		}
+		s, _ := b.Session(r.ClientID)
+		t := Trouble{
+			ClientID: Shorten(r.ClientID), Kind: string(judge.IsRejected), Reason: r.Code.String(), Count: 1, Since: r.At, Last: r.At,
+			User: Shorten(s.Username), Address: s.Address, Connected: s.Connected,
+		}
+		t.Seen = "the broker has refused a subscription: " + t.Reason
+		if withDenials || r.Code != packet.NotAuthorized {
+			t.Text = r.Filter
+		}
+		index[r.ClientID] = len(all)
+		all = append(all, t)
+	}
+	return all
+}
+
+// lacksSubscription reports whether a client has a session without the filter, which may be cut as in package recent.
+func lacksSubscription(b *broker.Broker, clientID, filter string) bool {
+	found := false
+	err := b.SubscriptionsOf(clientID, func(s broker.SubscriptionInfo) bool {
+		found = phrase.Cut(s.Filter, recent.TextBytes) == filter
+		return !found
+	})
+	return err == nil && !found
 }
