@@ -17,8 +17,8 @@ import (
 // unless that may be a queued message with QoS 1.
 //
 // On a topic that also leaves, a copy must not replace a newer local message. So the bridge asks only after it has
-// taken the local backlog, and takes only copies with QoS 0, which the far end has not queued and the bridge has not
-// sent.
+// taken the local backlog, and skips the copies of topics that have changed since. If the far end has lost a local
+// change, the loop mark keeps the older message from coming back. A leaf has no marks, and trusts its cluster.
 
 // catchUp is the state of these requests on one connection. The zero value asks for nothing.
 type catchUp struct {
@@ -35,7 +35,7 @@ type catchUp struct {
 func (l *Link) planCatchUp(remote *peer, kept []packet.Subscription, handshake time.Duration) catchUp {
 	c := catchUp{handshake: handshake}
 	// Without subscription identifiers, the bridge's own messages would come back as if they had been queued.
-	allowsTwoWay := l.Retain && remote.hasSubIDs()
+	allowsTwoWay := l.Retain && remote.hasSubIDs() && (l.LoopMarks || l.leaf != nil)
 	for _, s := range kept {
 		twoWay := slices.ContainsFunc(l.rules[Out], func(out Rule) bool { return topic.Overlap(out.Remote, s.Filter) })
 		if (!twoWay || allowsTwoWay) && l.needsCatchUp(s.Filter) {
@@ -143,11 +143,8 @@ func (c *catchUp) noteArrival(from *peer, m *packet.Publish) {
 
 // isNeedlessCatchUp reports whether to skip a copy that a catch-up has fetched. local is its topic in the local broker.
 func (l *Link) isNeedlessCatchUp(m *forward.Message, local string) bool {
-	if l.catchUp.leaving[local] || l.retainsPayload(local, m.Payload) {
-		return true
-	}
-	leaves, _ := route(l.rules[Out], Out, local)
-	return leaves != nil && m.QoS > 0 && l.retains(local)
+	isRemoval := len(m.Payload) == 0 // no copy is empty
+	return !isRemoval && (l.catchUp.leaving[local] || l.retainsPayload(local, m.Payload))
 }
 
 func (p *peer) hasSubIDs() bool {

@@ -64,19 +64,42 @@ func TestATwoWayCatchUpKeepsLocalChanges(t *testing.T) {
 	})
 }
 
-// The far end can have an older message of this broker, if it has crashed or a newer one was dropped on the way.
+// The far end has an older message of this broker, as after a crash.
 func TestACatchUpDoesNotBringBackAnOlderLocalMessage(t *testing.T) {
-	twoWayLinks(t, func(t *testing.T, edge, hub site, l *opened) {
-		l.catchUp.burst = newRetainedBurst([]string{"#"}, patience)
-		edge.retain("t", 1, "new")
-		older := &forward.Message{Message: packet.Message{Topic: "t", QoS: 1, Retain: true, Payload: []byte("old")}}
-		if !l.isNeedlessCopy(older, "t", false) {
-			t.Error("the copy replaces the local message")
+	edge, hub := twoSites(t)
+	l := edge.bridge(Settings{Both: rules("#")}, hub.url)
+	there := hub.watch("own")
+	stop := run(t, l)
+	edge.retain("own", 0, "old")
+	older := *there.expect("old")
+	edge.retain("own", 0, "new")
+	there.expect("new")
+	wait.Until(t, "the acknowledgements", func() bool { return l.report().Backlog == 0 })
+	stop()
+	hub.awaitAbsence("here.b")
+	older.QoS = 0
+	older.Retain = true
+	check(t, hub.Publish(t.Context(), older))
+	hub.retain("state", 0, "on")
+	run(t, l)
+	edge.retained("state")
+	if !l.retainsPayload("own", []byte("new")) {
+		t.Error("the older message has replaced the newer one")
+	}
+}
+
+// A far end may omit a copy, so the first message of a topic can be a new one.
+func TestACatchUpSkipsNoNewMessage(t *testing.T) {
+	edge, hub := twoSites(t)
+	l := edge.bridge(Settings{Both: rules("#")}, hub.url)
+	l.catchUp = catchUp{burst: newRetainedBurst([]string{"#"}, patience), leaving: map[string]bool{"removed": true}}
+	for name, payload := range map[string]string{"changed": "new", "removed": ""} {
+		edge.retain(name, 1, "old")
+		m := &forward.Message{Message: packet.Message{Topic: name, QoS: 1, Retain: true, Payload: []byte(payload)}}
+		if l.isNeedlessCopy(m, name, false) {
+			t.Errorf("%s: the message is skipped", name)
 		}
-		if l.isNeedlessCopy(older, "t", false) {
-			t.Error("a message after the copy is skipped")
-		}
-	})
+	}
 }
 
 func TestACatchUpSkipsOnlyUnchangedCopies(t *testing.T) {
