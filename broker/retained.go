@@ -144,6 +144,18 @@ func (c *conn) finishRetainedJob() {
 	c.recordRetainedQueued()
 }
 
+// reviewPendingRetained finds the subscriptions that were stored as waiting for retained messages, but ask for none.
+// That happens if an earlier SUBSCRIBE with the same filter was still being stored. It must be called before subs take
+// effect.
+func (c *conn) reviewPendingRetained(subs []store.Sub) {
+	for _, x := range subs {
+		f := packet.Subscription{Filter: x.Filter, Options: x.Options}
+		if x.RetainedPending && !bringsRetained(&f, c.s.subs.Find(x.Filter) == nil) {
+			c.calls.retainedQueued = append(c.calls.retainedQueued, x.Filter)
+		}
+	}
+}
+
 // recordRetainedQueued tells the store which subscriptions have received their retained messages, so that the messages
 // are not sent again after a restart. It does nothing while a SUBSCRIBE or UNSUBSCRIBE is pending, because that packet
 // might change the same subscriptions.
@@ -153,7 +165,9 @@ func (c *conn) recordRetainedQueued() {
 		return
 	}
 	for _, filter := range a.retainedQueued {
-		if x := c.s.subs.Find(filter); x != nil && c.retainedJobs.find(filter) == nil {
+		j := c.retainedJobs.find(filter)
+		pending := j != nil && j.qos > 0
+		if x := c.s.subs.Find(filter); x != nil && !pending {
 			c.s.store.RetainedQueued(storedSub(x, false))
 		}
 	}

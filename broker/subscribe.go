@@ -121,6 +121,9 @@ func (c *conn) storeSubscriptions(w *worker, p *packet.Subscribe, codes []packet
 		if w.rulesEpoch() != rules { // the rules have changed meanwhile
 			c.signal(sigReauthorize)
 		}
+		if err == nil {
+			c.reviewPendingRetained(subs)
+		}
 		return c.storedSubs(w, p, codes, since, err)
 	})
 }
