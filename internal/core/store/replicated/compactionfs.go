@@ -1,14 +1,11 @@
 package replicated
 
 import (
-	"context"
 	"errors"
 	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-
-	"github.com/myelin-mqtt/myelin/internal/base/clock"
 )
 
 // A compaction writes its new tables before it frees the old ones. If it filled the disk, the next write to a log would
@@ -23,7 +20,6 @@ var errCompactionLacksRoom = errors.New("the disk has too little room for a comp
 // compactionFS is a file system on which compactions leave some of the disk free.
 type compactionFS struct {
 	vfs.FS
-	life   context.Context
 	dir    string
 	leave  int64 // bytes
 	failed atomic.Bool
@@ -38,8 +34,8 @@ func (fs *compactionFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, 
 		return fs.FS.Create(name, c)
 	}
 	hasFailed := fs.failed.Swap(false)
-	if hasFailed { // Pebble repeats a failed compaction at once
-		_ = clock.Sleep(fs.life, time.Second)
+	if hasFailed { // Pebble repeats a failed compaction at once, also after the engine has stopped
+		time.Sleep(time.Second)
 	}
 	f, err := fs.FS.Create(name, c)
 	if err != nil {

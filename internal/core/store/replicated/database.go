@@ -41,7 +41,7 @@ func (l pebbleLog) Fatalf(format string, args ...any) {
 
 func (e *Engine) openDatabase() (err error) {
 	e.dbOptions = databaseOptions(e.o, pebbleLog{e.o.Logger, e.stop})
-	e.dbOptions.FS = &compactionFS{FS: e.dbOptions.FS, life: e.life, dir: e.o.Dir, leave: 2 * LeastFree(e.o.MinFree)}
+	e.dbOptions.FS = &compactionFS{FS: e.dbOptions.FS, dir: e.o.Dir, leave: 2 * LeastFree(e.o.MinFree)}
 	e.dbOptions.EnsureDefaults()
 	e.db, err = pebble.Open(e.o.Dir, e.dbOptions)
 	return err

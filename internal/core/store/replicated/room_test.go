@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -172,6 +173,26 @@ func TestACompactionLeavesRoomForTheLogs(t *testing.T) {
 		a.leave(a.o.MinFree >> 21)
 		a.must(a.db.Compact(t.Context(), []byte{0}, []byte{0xff}, false))
 		a.subscriber("s").expect("queued", "queued")
+	})
+}
+
+func TestAPauseFollowsAFailedCompaction(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs := &compactionFS{FS: gauge{vfs.NewMem(), new(atomic.Int64)}, leave: 1 << 30}
+		began := time.Now()
+		for range 2 {
+			f, err := fs.Create("table", "pebble-compaction")
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer f.Close()
+			if _, err := f.Write([]byte("row")); !errors.Is(err, errCompactionLacksRoom) {
+				t.Errorf("got %v, want %v", err, errCompactionLacksRoom)
+			}
+		}
+		if time.Since(began) == 0 {
+			t.Error("the second compaction begins at once")
+		}
 	})
 }
 
