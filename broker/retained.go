@@ -144,9 +144,9 @@ func (c *conn) finishRetainedJob() {
 	c.recordRetainedQueued()
 }
 
-// reviewPendingRetained finds the subscriptions that were stored as waiting for retained messages, but ask for none.
-// That happens if an earlier SUBSCRIBE with the same filter was still being stored. It must be called before subs take
-// effect.
+// reviewPendingRetained lets recordRetainedQueued clear RetainedPending of the subscriptions that ask for no retained
+// messages. Such a subscription was stored as new while an earlier SUBSCRIBE with its filter still waited for the
+// store. reviewPendingRetained must be called before subs take effect.
 func (c *conn) reviewPendingRetained(subs []store.Sub) {
 	for _, x := range subs {
 		f := packet.Subscription{Filter: x.Filter, Options: x.Options}
