@@ -52,11 +52,7 @@ func (n *Node) checkRoomForBackup(dir string, keepFree int64) error {
 	if err != nil {
 		return err
 	}
-	u, err := n.o.Data.fs.GetDiskUsage(dir)
-	for errors.Is(err, fs.ErrNotExist) && dir != filepath.Dir(dir) {
-		dir = filepath.Dir(dir)
-		u, err = n.o.Data.fs.GetDiskUsage(dir)
-	}
+	u, err := disk.Usage(n.o.Data.fs, dir)
 	free := int64(u.AvailBytes)
 	needed := size + backupWorkspace
 	if err == nil && free < needed+keepFree { // some file systems do not tell

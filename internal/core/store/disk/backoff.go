@@ -71,9 +71,9 @@ func delay(n int, reads bool) time.Duration {
 	return retry.Pause(10*time.Millisecond, maxDelay, n)
 }
 
-// logLimiter limits the error messages of the database, which logs every failed attempt. It logs the first few errors
+// LogLimiter limits the error messages of the database, which logs every failed attempt. It logs the first few errors
 // of a period, and then how many were left out.
-type logLimiter struct {
+type LogLimiter struct {
 	mu      sync.Mutex
 	begin   time.Time
 	n, left int
@@ -84,8 +84,8 @@ const (
 	quietLimit = 3 // messages in each period
 )
 
-// log logs an error of the database unless there were too many.
-func (q *logLimiter) log(to *slog.Logger, now time.Time, text string) {
+// Log logs an error of the database unless there were too many.
+func (q *LogLimiter) Log(to *slog.Logger, now time.Time, text string) {
 	q.mu.Lock()
 	if now.Sub(q.begin) > quietEvery {
 		q.begin = now

@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"testing"
@@ -245,6 +246,45 @@ func TestSmallMessagesDoNotKeepTheDiskFull(t *testing.T) {
 	if got := takeAll(sleeper); got != commands {
 		t.Errorf("the sleeper gets %d commands, want %d", got, commands)
 	}
+}
+
+// TestCompactionsFitIntoASmallMinFree deletes messages between others that take several times disk.min_free.
+func TestCompactionsFitIntoASmallMinFree(t *testing.T) {
+	const minFree, kept = 6 << 20, 160
+	fs := limitfs.New(vfs.NewMem(), 1<<30)
+	e := openWithLimitedSpace(t, fs, Options{MinFreeBytes: minFree, MemTableBytes: smallLogs, SegmentMessages: 16})
+	viewer := claim(t, e, store.ClaimRequest{ClientID: "viewer", Expiry: 100}).s
+	sleeper := claim(t, e, store.ClaimRequest{ClientID: "sleeper", Expiry: 100}).s
+	noise := rand.NewChaCha8([32]byte{})
+	picture := make([]byte, 100_000)
+	for i := range 2 * kept {
+		noise.Read(picture)
+		to := viewer
+		if i%32 >= 16 {
+			to = sleeper
+		}
+		err := errors.Join(
+			e.push(t, message(t, "t", "on", 1, false), sleeper),
+			e.push(t, message(t, "t", string(picture), 1, false), to))
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := e.db.Compact(t.Context(), []byte{0}, []byte{0xff}, true); err != nil { // as the database does over time
+		t.Fatal(err)
+	}
+	wait.Until(t, "the old tables are removed", func() bool { return fs.Used() < int64(2*kept*len(picture)+minFree) })
+	fs.SetFree(minFree - 1)
+	e.awaitState(t, store.Full)
+
+	takeAll(viewer)
+	now := time.Now()
+	wait.Until(t, "the viewer's pictures have left the disk", func() bool {
+		now = now.Add(idleAfter)
+		e.tidy(now)
+		e.space.wake()
+		return e.sweep() == nil && e.Stats().State == store.Healthy && e.db.Metrics().Total().TablesSize < int64(kept*len(picture)/4*5)
+	})
 }
 
 // TestSegmentEndsBeforePostponedMessages lets an idle store end its last segment while the open group has a message.

@@ -201,7 +201,7 @@ type Engine struct {
 	halt                halt
 	fatal               chan error // the reason why the database could not be opened; has a buffer of one
 	corrupted           sync.Map   // the files that Pebble reported as damaged
-	logLimiter          logLimiter
+	logLimiter          LogLimiter
 	dirCheck            dirCheck
 	syncTracker         syncTracker
 	marks               marks
@@ -467,7 +467,7 @@ func (l logger) Errorf(f string, args ...any) {
 			return // Engine.corrupt has logged the file
 		}
 	}
-	l.e.logLimiter.log(l.e.log, time.Now(), fmt.Sprintf(f, args...))
+	l.e.logLimiter.Log(l.e.log, time.Now(), fmt.Sprintf(f, args...))
 }
 
 // Fatalf must not return, because the database cannot continue. The process continues without acknowledging messages.
@@ -489,6 +489,7 @@ func (e *Engine) openDB() (err error) {
 	// The default scheduler wakes ten times a second to see whether more compactions may run at once. The limit is
 	// always one here, and the end of a compaction starts the next.
 	options.Experimental.CompactionScheduler = pebble.NewConcurrencyLimitSchedulerWithNoPeriodicGrantingForTest()
+	FitCompactions(options, e.o.Dir, e.space.minFree)
 	e.db, err = pebble.Open(e.o.Dir, options)
 	if err == nil {
 		if err = e.load(); err == nil {

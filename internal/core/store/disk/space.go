@@ -81,6 +81,15 @@ func defaultMemTable(o *Options) int {
 	return int(size)
 }
 
+// Usage measures the disk that contains dir, or that will contain dir once it is created.
+func Usage(in vfs.FS, dir string) (vfs.DiskUsage, error) {
+	usage, err := in.GetDiskUsage(dir)
+	if parent := in.PathDir(dir); errors.Is(err, fs.ErrNotExist) && parent != dir {
+		return Usage(in, parent)
+	}
+	return usage, err
+}
+
 // newSpace checks the disk that contains o.Dir, which must exist.
 func newSpace(life context.Context, o *Options, failed func(error)) *space {
 	s := &space{

@@ -6,7 +6,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/core/store/disk/limitfs"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -54,4 +57,41 @@ func TestDiskHoldsAtMostFiveTimesWhatIsNeeded(t *testing.T) {
 			expectBound(0)
 		})
 	}
+}
+
+// TestCompactionsFitIntoASmallMinFree deletes messages between others that take several times disk.min_free.
+func TestCompactionsFitIntoASmallMinFree(t *testing.T) {
+	const diskSize, minFree, pairs, size = 32 << 20, 8 << 20, 96, 128 << 10
+	withNodes(t, func(t *testing.T, a, b, _ *testNode) {
+		a.crash()
+		a.disk = vfs.NewCrashableMem()
+		a.memory = 64 << 20
+		a.tune = func(o *Options) {
+			o.FS = limitfs.New(a.disk, diskSize)
+			o.MinFree = minFree
+		}
+		a.must(a.start())
+		b.subscriber("sleeper").Detach(3600, false, nil, 0)
+		viewer, err := b.claim(store.ClaimRequest{ClientID: "viewer", Expiry: 3600})
+		b.must(err)
+		b.must(b.call(t.Context(), record{kind: kindSubscribe, epoch: viewer.epoch, subs: []store.Sub{{Filter: "picture", Options: 1}}}))
+		payload := make([]byte, size)
+		for range pairs {
+			for _, topic := range []string{"picture", "t"} {
+				rand.Read(payload)
+				b.must(b.call(t.Context(), record{kind: kindPublish, msg: publishOf(packet.Message{Topic: topic, QoS: 1, Payload: payload})}))
+			}
+			time.Sleep(200 * time.Millisecond)
+		}
+		time.Sleep(3 * time.Second)
+		if a.ownShortage() == nil {
+			t.Fatal("the messages do not fill the disk")
+		}
+
+		viewer.read()
+		time.Sleep(time.Minute)
+		if held := a.db.Metrics().Total().TablesSize; held > pairs*size/4*5 || a.ownShortage() != nil {
+			t.Errorf("the tables have %d bytes, of which %d are needed; shortage: %v", held, pairs*size, a.ownShortage())
+		}
+	})
 }

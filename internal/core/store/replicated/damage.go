@@ -63,7 +63,7 @@ func Check(o Options) error {
 		}
 	}
 	go func() { // a database that has failed never answers
-		options := databaseOptions(o, pebbleLog{slog.New(slog.DiscardHandler), fail})
+		options := databaseOptions(o, &pebbleLog{log: slog.New(slog.DiscardHandler), fail: fail})
 		options.ReadOnly = true
 		db, err := pebble.Open(o.Dir, options)
 		if err == nil {

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -23,31 +24,33 @@ type Digest struct {
 
 // pebbleLog passes Pebble's errors to the log.
 type pebbleLog struct {
-	log  *slog.Logger
-	fail func(error)
+	log     *slog.Logger
+	fail    func(error)
+	limiter disk.LogLimiter
 }
 
-func (pebbleLog) Infof(string, ...any) {}
+func (*pebbleLog) Infof(string, ...any) {}
 
-func (l pebbleLog) Errorf(format string, args ...any) {
-	l.log.Error("error in the database", "err", fmt.Sprintf(format, args...))
+func (l *pebbleLog) Errorf(format string, args ...any) {
+	l.limiter.Log(l.log, time.Now(), fmt.Sprintf(format, args...))
 }
 
 // Fatalf must not return, because Pebble cannot go on.
-func (l pebbleLog) Fatalf(format string, args ...any) {
+func (l *pebbleLog) Fatalf(format string, args ...any) {
 	l.fail(fmt.Errorf("the database has failed: "+format, args...))
 	select {}
 }
 
 func (e *Engine) openDatabase() (err error) {
-	e.dbOptions = databaseOptions(e.o, pebbleLog{e.o.Logger, e.stop})
-	e.dbOptions.FS = &compactionFS{FS: e.dbOptions.FS, dir: e.o.Dir, leave: 2 * LeastFree(e.o.MinFree)}
-	e.dbOptions.EnsureDefaults()
+	e.dbOptions = databaseOptions(e.o, &pebbleLog{log: e.o.Logger, fail: e.stop})
+	leave := 2 * LeastFree(e.o.MinFree)
+	e.dbOptions.FS = &compactionFS{FS: e.dbOptions.FS, dir: e.o.Dir, leave: leave}
+	disk.FitCompactions(e.dbOptions, e.o.Dir, e.o.MinFree-leave)
 	e.db, err = pebble.Open(e.o.Dir, e.dbOptions)
 	return err
 }
 
-func databaseOptions(from Options, log pebbleLog) *pebble.Options {
+func databaseOptions(from Options, log *pebbleLog) *pebble.Options {
 	o := &pebble.Options{
 		FS:           disk.SkipDamagedOptions(cmp.Or(from.FS, disk.SystemFS()), from.Dir, log.log),
 		MemTableSize: uint64(from.Memory.Share(8 << 20)), CacheSize: from.Memory.Share(8 << 20),

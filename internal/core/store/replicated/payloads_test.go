@@ -41,7 +41,7 @@ func TestABacklogIsOnlyOnDisk(t *testing.T) {
 		"restarted": func(*testNode) {},
 		"copied":    func(n *testNode) { n.disk = vfs.NewCrashableMem() },
 		"after an older release": func(n *testNode) { // it has left an outdated index
-			db, err := pebble.Open("/state", &pebble.Options{FS: n.disk, Logger: pebbleLog{}})
+			db, err := pebble.Open("/state", &pebble.Options{FS: n.disk, Logger: new(pebbleLog)})
 			n.must(err)
 			n.must(db.DeleteRange([]byte(indexPrefix), indexKey(300), nil))
 			n.must(db.Set([]byte(indexPrefix), []byte("01234567"), nil))

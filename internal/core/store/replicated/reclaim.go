@@ -19,8 +19,6 @@ const (
 	busyBytes, idleSeconds = 256 << 10, 5
 	// A node that is short of disk space compacts a range of which one in partIfShort bytes is deleted.
 	partIfShort = 16
-	// compactPortion is how many bytes of the tables are compacted at a time.
-	compactPortion = 32 << 20
 )
 
 // freed describes a range of messages that were deleted but still take up space in the database's tables.
@@ -102,9 +100,10 @@ func (e *Engine) worthCompacting(f freed, idle bool) bool {
 
 // compact compacts a range of messages in portions, so that each portion frees its tables before the next needs room.
 func (e *Engine) compact(first, last uint64) error {
+	portion := e.dbOptions.LBaseMaxBytes / 2 // see disk.FitCompactions
 	for first <= last {
 		end := last
-		for end > first && e.inTables(first, end) > compactPortion {
+		for end > first && e.inTables(first, end) > portion {
 			end = first + (end-first)/2
 		}
 		if err := e.db.Compact(e.life, key(keyMessage, "", first), key(keyMessage, "", end+1), false); err != nil {
