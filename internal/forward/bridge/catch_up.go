@@ -2,7 +2,6 @@ package bridge
 
 import (
 	"bytes"
-	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -105,7 +104,9 @@ func (l *Link) hasTakenBacklog(local *peer) bool {
 
 // begin prepares for the copies.
 func (c *catchUp) begin(in, out *flow) {
-	in.from.chooseSubID()
+	if in.from.hasSubIDs() { // messages that were queued before lack the new identifier, and so differ from the copies
+		in.from.subID = in.link.signer.nextCatchUpID()
+	}
 	c.burst = newRetainedBurst(filtersOfSubscriptions(c.due), c.handshake)
 	for _, t := range in.queue {
 		if t.sent && !t.done && t.Retain() { // the local broker may still have the older payload
@@ -149,14 +150,6 @@ func (l *Link) isNeedlessCatchUp(m *forward.Message, local string) bool {
 
 func (p *peer) hasSubIDs() bool {
 	return p.version == packet.V5 && valueOr(p.connack.SubIDAvailable, true)
-}
-
-// chooseSubID gives the next subscriptions of this connection a new identifier, if the broker supports that. Messages
-// that were queued before lack the identifier, and so differ from the copies of retained messages.
-func (p *peer) chooseSubID() {
-	if p.hasSubIDs() {
-		p.subID = 1 + rand.Uint32N(1<<21-1) // three bytes in each message
-	}
 }
 
 // mayHaveQueued reports whether m may be a message with QoS 1 or 2 that has waited for this connection.

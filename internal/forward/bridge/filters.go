@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -49,7 +50,7 @@ func filtersOf(all []refusal) (filters []string) {
 // subscribe sends a SUBSCRIBE. It requests retained messages for new filters and for the filters listed in again.
 func (p *peer) subscribe(id uint16, some []packet.Subscription, again []string) {
 	const retainedIfNew = 1 << packet.RetainHandlingShift
-	request := &packet.Subscribe{ID: id, SubID: p.subID}
+	request := &packet.Subscribe{ID: id, SubID: cmp.Or(p.subID, p.signedID)}
 	for _, s := range some {
 		s.Options = min(s.Options, packet.SubOptions(p.maxQoS))
 		if p.version == packet.V5 {

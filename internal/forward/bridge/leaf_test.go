@@ -333,7 +333,9 @@ func TestALeafMovesBetweenTheNodesOfACluster(t *testing.T) {
 func TestNotesOfVersion1(t *testing.T) {
 	t.Parallel()
 	edge := newSite(t, broker.Options{})
-	run(t, edge.open(Leaf{Prefix: "p/"}, newSite(t, broker.Options{}).url))
+	l := edge.open(Leaf{Prefix: "p/"}, newSite(t, broker.Options{}).url)
+	l.signer.own = 42
+	run(t, l)
 	got := strings.Split(hidden.Get(edge.Broker).ForwardNotes(store.LeafID), "\x00")
 	got = got[:len(got)-1] // without the incarnation
 	encoded := func(text string) string { return base64.RawURLEncoding.EncodeToString([]byte(text)) }
@@ -341,6 +343,7 @@ func TestNotesOfVersion1(t *testing.T) {
 		"$SYS/leaf/v1/in/p/down/#", "$SYS/leaf/v1/joined/oslo",
 		"$SYS/leaf/v1/mapping/in/" + encoded(`{"filters":[["down/#","p/down/#"]],"retain":true}`),
 		"$SYS/leaf/v1/mapping/out/" + encoded(`{"filters":[["up/#","p/up/#"]],"retain":true}`),
+		"$SYS/leaf/v1/signatures/42",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)

@@ -70,6 +70,7 @@ type Link struct {
 	catchUp   catchUp
 	echoes    echoes
 	recovery  recovery
+	signer    signer
 	// stateTopic is Settings.StateTopic, unless a leaf has taken a substitute name.
 	stateTopic string
 
@@ -83,7 +84,7 @@ func New(s Settings, env Environment) *Link {
 	l := &Link{
 		Settings: s, Environment: env, rules: [2][]Rule{slices.Concat(s.Out, s.Both), slices.Concat(s.In, s.Both)},
 		steps: s.steps(), farEnd: "the far end", states: [2]string{"0", "1"}, pause: forward.FirstPause, echoes: echoes{},
-		status: Status{Name: s.ClientID, Since: time.Now()}, stateTopic: s.StateTopic,
+		status: Status{Name: s.ClientID, Since: time.Now()}, stateTopic: s.StateTopic, signer: newSigner(),
 	}
 	for _, url := range s.URLs {
 		server, _ := dial.Parse(url) // Check has parsed it
@@ -168,6 +169,7 @@ func (l *Link) serve(ctx context.Context, server dial.Target) (useful bool, err 
 	if l.isItself(remote) {
 		return false, errItself
 	}
+	l.sign(ctx, remote.peer)
 	began := time.Now()
 	paired, err := l.pair(ctx, remote, notes)
 	if err != nil {

@@ -38,7 +38,8 @@ type peer struct {
 	limits
 	usualQoS packet.QoS // of a rule without one
 	brokerID string     // see mark
-	subID    uint32     // see chooseSubID
+	signedID uint32     // the Subscription Identifier before a catch-up, see Link.sign; 0: none
+	subID    uint32     // the Subscription Identifier from a catch-up on; 0: none
 
 	received chan batch
 	early    batch // received, but not handled yet

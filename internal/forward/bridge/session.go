@@ -18,6 +18,8 @@ const (
 	hasNote    = "has/"    // and a QoS, a slash and a filter: a far end with MQTT 3.1.1 certainly has it
 	clientNote = "client/" // and the default client identifier, or the substitute name of a leaf
 	stepNote   = "step/"   // and a hash of the URLs, a slash and the step that has worked
+
+	signatureNote = "signatures/" // and those of a leaf's last starts, oldest first, with spaces between them
 )
 
 // noted returns the first note that begins with prefix, with the prefix removed, or "" if there is none.
@@ -30,8 +32,13 @@ func noted(notes []string, prefix string) string {
 	return ""
 }
 
-func without(notes []string, prefix string) []string {
-	return slices.DeleteFunc(slices.Clone(notes), func(note string) bool { return strings.HasPrefix(note, prefix) })
+// without returns the notes that begin with none of the prefixes.
+func without(notes []string, prefixes ...string) []string {
+	kept := slices.Clone(notes)
+	for _, prefix := range prefixes {
+		kept = slices.DeleteFunc(kept, func(note string) bool { return strings.HasPrefix(note, prefix) })
+	}
+	return kept
 }
 
 // notes returns the bridge's stored notes. It returns nil during Try, which runs without a queue.
@@ -84,6 +91,9 @@ func (l *Link) pair(ctx context.Context, remote *line, old []string) (p pairing,
 	if remote.clientID != l.ClientID {
 		notes = append(notes, clientNote+remote.clientID)
 	}
+	if signatures := noted(l.notes(), signatureNote); signatures != "" { // Link.sign may have changed the old note
+		notes = append(notes, signatureNote+signatures)
+	}
 	if len(l.steps) > 1 {
 		notes = append(notes, l.stepNote()+string(remote.step))
 	}
@@ -107,7 +117,7 @@ func (l *Link) pair(ctx context.Context, remote *line, old []string) (p pairing,
 			wanted = append(wanted, s)
 		}
 	}
-	if err := l.save(ctx, slices.Concat(without(without(old, hasNote), stepNote), notes)); err != nil {
+	if err := l.save(ctx, slices.Concat(without(old, hasNote, stepNote, signatureNote), notes)); err != nil {
 		return p, err
 	}
 	for some := range slices.Chunk(wanted, maxFilters) {
