@@ -92,21 +92,25 @@ func (q *queue) wanted() (want []fetched, unread int64) {
 	p := b.walk()
 	for range min(limit, p.left) {
 		r := p.next()
-		left -= int64(r.size)
+		size := q.e.wholeSize(r)
+		left -= size
 		if left < 0 && len(want) > 0 {
 			break
 		}
 		if q.e.inMemory(r.lsn) != nil {
 			continue
 		}
-		x := fetched{lsn: r.lsn, m: q.e.copies.Get(r.lsn, int64(r.size))}
+		x := fetched{lsn: r.lsn, m: q.e.copies.Get(r.lsn, size)}
 		if x.m == nil {
-			unread += int64(r.size)
+			unread += size
 		}
 		want = append(want, x)
 	}
 	return want, unread
 }
+
+// wholeSize returns the size of a stored message with its properties. The caller holds mu.
+func (e *Engine) wholeSize(r ref) int64 { return int64(r.size) + int64(e.properties.of(r.lsn)) }
 
 // askAgain repeats a request that Options.Reads has delayed.
 func (q *queue) askAgain() {
@@ -241,7 +245,7 @@ func (q *queue) Reload(lsns []uint64, done func(map[uint64]*packet.Publish, erro
 	for _, lsn := range lsns {
 		size := int64(0)
 		if i := q.place(lsn); i >= 0 {
-			size = int64(q.w.handedOut[i].size)
+			size = e.wholeSize(q.w.handedOut[i].ref)
 		}
 		if m := cmp.Or(e.inMemory(lsn), e.copies.Get(lsn, size)); m != nil {
 			messages[lsn] = m

@@ -9,7 +9,10 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/myelin-mqtt/myelin/internal/core/reserve"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/core/store/storetest"
+	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
@@ -111,5 +114,32 @@ func BenchmarkResume(b *testing.B) {
 			}
 			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*n), "ns/message")
 		})
+	}
+}
+
+func TestReadsCountProperties(t *testing.T) {
+	const messages, size = 20, 60_000
+	var reads reserve.Reads
+	options := Options{Dir: "data", FS: vfs.NewMem(), MemTableBytes: smallLogs, Reads: &reads}
+	e := open(t, options, storetest.Limits{})
+	s := claim(t, e, store.ClaimRequest{ClientID: "a", Expiry: 1000}).s
+	m, err := packet.NewPublish(&packet.Message{Topic: "t", QoS: 1, Correlation: make([]byte, size)}, 0)
+	for i := 0; i < messages && err == nil; i++ {
+		err = e.push(t, m, s)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	shut(e)
+
+	e = open(t, options, storetest.Limits{})
+	defer shut(e)
+	s = claim(t, e, store.ClaimRequest{ClientID: "a", Expiry: 1000}).s
+	reads.Renew(size)
+	if n, _ := next(s, make([]store.Delivery, messages), 0); n == 0 || n*size > readBytes {
+		t.Errorf("one read fetches %d messages of %d bytes, want at most %d bytes", n, size, readBytes)
+	}
+	if reads.Admit(size, func() {}) {
+		t.Error("the read has not used up the limit")
 	}
 }
