@@ -224,6 +224,7 @@ func refusedSubscribers(b *broker.Broker, from time.Time, withDenials bool) (all
 		t.Seen = "the broker has refused a subscription: " + t.Reason
 		if withDenials || r.Code != packet.NotAuthorized {
 			t.Text = r.Filter
+			t.Seen = "the broker has refused the subscription to " + r.Filter + ": " + t.Reason
 		}
 		index[r.ClientID] = len(all)
 		all = append(all, t)
