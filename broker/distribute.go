@@ -137,7 +137,7 @@ func (w *worker) commit(m *publication) (done bool, err error) {
 		m.run = m.run[:len(m.run)-1]
 		done = false
 	}
-	w.stored += m.count() * int(store.MessageSize(m.msg))
+	w.stored += m.count() * int(store.WholeSize(m.msg))
 	return done, nil
 }
 

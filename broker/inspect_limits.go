@@ -25,7 +25,7 @@ func (b *Broker) Limits() []LimitInfo {
 		{"queue.total_messages", r.Queue.TotalMessages, int64(st.Queued)},
 		{"queue.total_bytes", r.Queue.TotalBytes, st.QueuedBytes},
 		{"retain.max_messages", int64(r.MaxRetained), int64(st.Retained)},
-		{"retain.max_bytes", r.MaxRetainedBytes, st.RetainedBytes},
+		{"retain.max_bytes", r.MaxRetainedBytes, st.WholeRetained()},
 	}
 	if used := transport.UsedFiles(); used > 0 {
 		all = append(all, LimitInfo{"descriptors", int64(b.files.limit), int64(used)},

@@ -48,7 +48,7 @@ func (w *worker) windowSlot(s *session, p *packet.Publish, f *sendOptions) (x qo
 	}
 	x.QoS = f.qos
 	x.Flags = f.flags
-	x.Summarize(f.topic, len(p.Payload()), w.now)
+	x.Summarize(f.topic, len(p.Payload()), len(p.Props()), w.now)
 	return x
 }
 

@@ -118,8 +118,8 @@ type Options struct {
 	// MaxInflight limits the unacknowledged QoS 1 and 2 messages from the broker to a client. The client's own receive
 	// maximum can be lower.
 	MaxInflight uint16 `key:"limits.max_inflight" default:"1024" range:"1..65535"`
-	// MaxInflightBytes limits the bytes of the unacknowledged messages to a client, topics and payloads together. One
-	// message may always be in flight, whatever its size.
+	// MaxInflightBytes limits the bytes of the unacknowledged messages to a client: topics, properties and payloads.
+	// One message may always be in flight, whatever its size.
 	MaxInflightBytes int `key:"limits.max_inflight_bytes,bytes" default:"4MiB" range:"1KiB..1024GiB"`
 	// TopicAliasMaximum limits the topic aliases that an MQTT 5 client may set. -1: none.
 	TopicAliasMaximum int `key:"limits.topic_alias_maximum" default:"64" range:"0..65535" go:"-1..65535"`
@@ -273,7 +273,7 @@ type QueueOptions struct {
 	TotalMessages int `key:"total_messages" default:"10000000" range:"0..1099511627776" go:"-1.."`
 	// TotalBytes limits the bytes of the messages that wait for all durable sessions, topics and payloads together. On
 	// disk the free space also limits them. 0: no limit on disk; in memory 1GiB, but at most a quarter of
-	// `limits.memory`.
+	// `limits.memory`. In memory, properties count too.
 	//
 	// -1 means no limit in memory either.
 	TotalBytes int `key:"total_bytes,bytes" range:"0..1048576GiB" go:"-1.."`
@@ -297,8 +297,8 @@ type RetainOptions struct {
 	// MaxMessages is the number of retained messages. Further ones are delivered and not retained. 0: as many as the
 	// memory limit allows.
 	MaxMessages int `key:"max_messages" range:"0..1073741824"`
-	// MaxBytes limits the bytes of the retained messages, topics and payloads together. 0: about a third of the memory
-	// limit. Without one, `myelin serve` takes the memory of the machine, unless it is a node of a cluster.
+	// MaxBytes limits the bytes of the retained messages: topics, properties and payloads. 0: about a third of the
+	// memory limit. Without one, `myelin serve` takes the memory of the machine, unless it is a node of a cluster.
 	MaxBytes int64 `key:"max_bytes,bytes" range:"0..1024GiB"`
 }
 

@@ -57,7 +57,7 @@ func (s *session) viewWithBacklog() sessionView {
 		v.bytes += store.MessageSize(m)
 	}
 	v.queued += s.out.Send.Queued()
-	v.bytes += int64(s.out.Send.Bytes + s.out.Send.QueueBytes)
+	v.bytes += int64(s.out.Send.Bytes - s.out.Send.PropertyBytes() + s.out.Send.QueueBytes)
 	return v
 }
 

@@ -4,7 +4,9 @@ package stories
 
 import (
 	"cmp"
+	"encoding/base64"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -234,6 +236,7 @@ func (p *player) newMessage(l *link, topic string, w words) *message {
 	}
 	if l.version == packet.V5 {
 		m.expiry = w.number("expiry")
+		m.inProperties = w.has("properties")
 	}
 	return m
 }
@@ -242,6 +245,13 @@ func (m *message) encode() packet.Message {
 	x := packet.Message{Topic: m.topic, QoS: m.qos, Retain: m.retain, Expiry: uint32(m.expiry), HasExpiry: m.expiry > 0}
 	if m.name != "empty" {
 		x.Payload = padded(m.name, m.size)
+	}
+	if m.inProperties {
+		text := base64.RawStdEncoding.EncodeToString(x.Payload[:m.size/4*3])
+		for part := range slices.Chunk([]byte(text), math.MaxUint16) {
+			x.User = append(x.User, packet.UserProperty{Key: "part", Value: string(part)})
+		}
+		x.Payload = []byte(m.name)
 	}
 	return x
 }

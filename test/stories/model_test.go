@@ -40,6 +40,7 @@ type message struct {
 	name, from, topic string
 	qos               packet.QoS
 	retain, will      bool
+	inProperties      bool // its bytes are there, and not in the payload
 	expiry, size      int
 	step              int // in which it was published
 	at                time.Time

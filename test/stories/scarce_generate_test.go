@@ -5,7 +5,10 @@ package stories
 import (
 	"fmt"
 	"math/rand/v2"
+	"regexp"
 )
+
+var smallerPicture = regexp.MustCompile(`size=(5000|60000|300000)\b`)
 
 // generateScarce invents a story in which cameras send more pictures than disk and memory can hold, and viewers hang.
 // The bystanders are a recorder of everything, a display that pauses, and a sleeper for which commands wait. The
@@ -33,6 +36,11 @@ func generateScarce(seed uint64) story {
 	}
 	for range 30 + g.IntN(60) {
 		s = append(s, g.scarceEvent())
+	}
+	if g.IntN(4) == 0 { // limits that count only topics and payloads do not see these bytes
+		for i := range s {
+			s[i] = smallerPicture.ReplaceAllString(s[i], "$0 properties")
+		}
 	}
 	return s
 }

@@ -22,6 +22,7 @@ import (
 //	a sub t qos=1 amid=t                                                 replaces it while client q publishes to t
 //	a unsub t
 //	a pub t qos=1 retain expiry=3 size=20000 times=3 empty
+//	a pub t size=60000 properties                                        has its bytes in user properties; only with scarce room
 //	a pub t; sub t; pub t                                                several packets in one write
 //	a hold                                                               withholds its acknowledgements from now on
 //	a ack one                                                            sends the oldest one; without one, all from now on
@@ -47,7 +48,7 @@ func (s story) String() string { return strings.Join(s, "\n") }
 type words []string
 
 var vocabulary = strings.Fields(`queue bytes rate policy qos0 shared outbound filter unobserved v3 keep clean window node will qos retain
-	delay nolocal rap rh amid expiry size times empty one late down disk service`)
+	delay nolocal rap rh amid expiry size properties times empty one late down disk service`)
 
 // operands is the number of words between each verb and its options.
 var operands = map[string]int{

@@ -41,7 +41,7 @@ func (m Memory) CanStore(size int) bool {
 	return m <= 0 || size <= m.LargestStored()+topicAndProperties
 }
 
-// ForRetained returns how many bytes the topics and payloads of retained messages may use: about a third of the budget,
+// ForRetained returns how many bytes the retained messages may have: about a third of the budget,
 // minus an allowance for the program itself. It returns 0 if there is no limit.
 func (m Memory) ForRetained() int64 {
 	if m <= 0 {
@@ -50,9 +50,9 @@ func (m Memory) ForRetained() int64 {
 	return int64(max(m/3-8<<20, m/8, 1))
 }
 
-// RetainedCost is the memory of a retained message apart from its topic and payload.
+// RetainedCost is the memory of a retained message apart from its topic, properties and payload.
 const RetainedCost = 256
 
 // RetainedMessages derives a limit on the number of retained messages from their size limit. The parameter room is the
-// total number of bytes allowed for their topics and payloads.
+// total number of bytes allowed for them.
 func RetainedMessages(room int64) int { return int(min(max(room/RetainedCost, 1), 1<<30)) }

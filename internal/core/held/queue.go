@@ -86,7 +86,7 @@ type Queue[O any] struct {
 }
 
 // memoryOf estimates the memory that a held message takes.
-func memoryOf(m *packet.Publish) int { return int(store.MessageSize(m)) + 64 }
+func memoryOf(m *packet.Publish) int { return int(store.WholeSize(m)) + 64 }
 
 func (q *Queue[O]) countMemory(m *packet.Publish) {
 	q.bytes += memoryOf(m)

@@ -16,7 +16,8 @@ type Sender struct {
 	displaced map[uint16]uint16
 	// Pool may be nil.
 	Pool *Pool
-	// Bytes is the total size of the topics and payloads in the window. QueueBytes is the same total for the queue.
+	// Bytes is the total size of the topics, properties and payloads in the window. QueueBytes is that of the topics
+	// and payloads in the queue.
 	Bytes, QueueBytes int
 	first             uint16 // the place of the first slot in the window; 0: no identifier was assigned yet
 	live              uint16 // slots in the window that are not Free
@@ -167,7 +168,7 @@ func (s *Sender) enter(x Slot) (id uint16) {
 			s.next++
 		}
 	}
-	s.Bytes += x.size()
+	s.Bytes += x.wholeSize()
 	s.push(x)
 	s.live++
 	s.inFlight++
@@ -233,7 +234,7 @@ func (s *Sender) Record(id uint16, failed bool) (x Slot, r RecordResult) {
 		return s.free(p), Ended
 	case p.State == Sent:
 		x = *p
-		s.Bytes -= p.size()
+		s.Bytes -= p.wholeSize()
 		p.Msg = nil
 		p.SubIDs = nil
 		p.topic = nil
@@ -280,7 +281,7 @@ func (s *Sender) Settle(id uint16, from State) (ok bool) {
 // free ends the handshake of slot p, and returns the slot's former content.
 func (s *Sender) free(p *Slot) (x Slot) {
 	x = *p
-	s.Bytes -= p.size()
+	s.Bytes -= p.wholeSize()
 	s.live--
 	if x.Flags&counted != 0 {
 		s.inFlight--
@@ -330,7 +331,7 @@ func (s *Sender) Restore(id uint16, x Slot) (ok bool) {
 	}
 	x.ID = id
 	x.Flags |= handedOut // on an earlier connection, so that it is sent again with DUP
-	s.Bytes += x.size()
+	s.Bytes += x.wholeSize()
 	s.push(x)
 	s.live++
 	return true
@@ -338,13 +339,21 @@ func (s *Sender) Restore(id uint16, x Slot) (ok bool) {
 
 // SetMessage replaces the message of a slot that Unacked has yielded with id.
 func (s *Sender) SetMessage(id uint16, x *Slot, m *packet.Publish) {
-	total := &s.Bytes
-	if id == 0 {
-		total = &s.QueueBytes
-	}
-	*total -= x.size()
+	before := *x
 	x.Msg = m
-	*total += x.size()
+	if id == 0 {
+		s.QueueBytes += x.size() - before.size()
+	} else {
+		s.Bytes += x.wholeSize() - before.wholeSize()
+	}
+}
+
+// PropertyBytes returns the part of Bytes that the properties take. It visits the whole window.
+func (s *Sender) PropertyBytes() (n int) {
+	for i := range int(s.win.n) {
+		n += s.win.at(i).propertySize()
+	}
+	return n
 }
 
 // Unacked yields the messages in the window in the order of sending, and then the queued messages. For a queued

@@ -256,3 +256,23 @@ func BenchmarkSender(b *testing.B) {
 		})
 	}
 }
+
+func TestTheWindowCountsProperties(t *testing.T) {
+	m, err := packet.NewPublish(&packet.Message{Topic: "t", QoS: 1, Correlation: make([]byte, 1000)}, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	summarized := Slot{QoS: 1}
+	summarized.Summarize("t", 0, len(m.Props()), 0)
+	for _, x := range []Slot{{Msg: m, QoS: 1}, summarized} {
+		s := Sender{Max: 10, MaxBytes: 1000}
+		id := s.Send(x)
+		if s.Room() != 0 || s.Bytes-s.PropertyBytes() != len("t") {
+			t.Errorf("there is room for %d; of %d bytes, %d are properties", s.Room(), s.Bytes, s.PropertyBytes())
+		}
+		s.Ack(packet.PUBACK, id)
+		if s.Bytes != 0 {
+			t.Errorf("an empty window has %d bytes", s.Bytes)
+		}
+	}
+}

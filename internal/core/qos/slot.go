@@ -50,7 +50,7 @@ type Slot struct {
 	Msg    *packet.Publish // nil in the state Released, and after Summarize
 	SubIDs *[]uint32       // subscription identifiers if there are several
 	LSN    uint64          // the store's number of a Durable message; after Summarize, its size and time
-	SubID  uint32          // the only subscription identifier; 0: none
+	SubID  uint32          // the only subscription identifier, or 0; after Summarize, the size of the properties
 	Group  uint32          // the route.Tag of a Shared message; 0: unknown
 	ID     uint16          // the packet identifier; 0: the Sender chooses one
 	QoS    packet.QoS      // as granted: 1 or 2
@@ -66,12 +66,13 @@ type Slot struct {
 // WasSent reports whether the receiver may have the message.
 func (x *Slot) WasSent() bool { return x.Flags&(handedOut|Resend) != 0 }
 
-// Summarize records a message's topic, payload size and Publish.At in a slot that does not keep the message itself.
-// Such a slot must enter the window at once, and cannot be retransmitted.
-func (x *Slot) Summarize(topic string, payload int, at uint32) {
+// Summarize records a message's topic, sizes and Publish.At in a slot that does not keep the message itself. Such a
+// slot must enter the window at once, and cannot be retransmitted.
+func (x *Slot) Summarize(topic string, payload, properties int, at uint32) {
 	x.topic = unsafe.StringData(topic)
 	x.topicLen = uint16(len(topic))
 	x.LSN = uint64(len(topic)+payload)<<32 | uint64(at)
+	x.SubID = uint32(properties)
 }
 
 // Summary returns the topic and the Publish.At of the message. The topic is empty once a PUBREC has arrived.
@@ -85,7 +86,7 @@ func (x *Slot) Summary() (topic string, at uint32) {
 	return "", 0
 }
 
-// size returns the length of the message's topic plus its payload, which is what the byte limits count.
+// size returns the length of the message's topic plus its payload, which is what the limits of a queue count.
 func (x *Slot) size() int {
 	switch {
 	case x.Msg != nil:
@@ -95,3 +96,17 @@ func (x *Slot) size() int {
 	}
 	return 0
 }
+
+// propertySize returns the length of the message's properties.
+func (x *Slot) propertySize() int {
+	switch {
+	case x.Msg != nil:
+		return len(x.Msg.Props())
+	case x.topic != nil:
+		return int(x.SubID)
+	}
+	return 0
+}
+
+// wholeSize returns the size with the properties, which is what the window counts.
+func (x *Slot) wholeSize() int { return x.size() + x.propertySize() }

@@ -99,6 +99,9 @@ type Offer struct {
 	// EqualShare is not 0 if all queues together have used up their part of the memory. A queue may still hold this
 	// many bytes then.
 	EqualShare int64
+	// Properties and QueuedProperties are the bytes of the properties of the message and of the queue. They count only
+	// towards EqualShare.
+	Properties, QueuedProperties int
 	// History is set for the forward that feeds the history. When full, its queue drops new messages and never refuses
 	// a publisher. It is exempt from the limits for all queues together.
 	History bool
@@ -211,10 +214,11 @@ func (o *Offer) stopsAtTotal(q Queue) bool {
 		return o.AllFull && o.Absent
 	}
 	_, bytes := q.Fill()
+	bytes += o.QueuedProperties
 	if !o.Absent && bytes <= ShortBurst {
 		return false
 	}
-	return int64(bytes)+int64(o.Size) > o.EqualShare
+	return int64(bytes)+int64(o.Size)+int64(o.Properties) > o.EqualShare
 }
 
 // Admit makes room for a message as the policy allows, and reports whether the queue takes it. It evicts only enough to

@@ -8,23 +8,34 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// MessageSize returns the size of a message as it counts towards limits: the bytes of its topic and payload.
+// MessageSize returns the size of a message as it counts towards the limits of a queue: the bytes of its topic and
+// payload.
 func MessageSize(m *packet.Publish) int64 { return int64(len(m.Topic()) + len(m.Payload())) }
+
+// WholeSize returns the size of a message with its properties. Limits that protect the memory or the disk count it.
+func WholeSize(m *packet.Publish) int64 { return MessageSize(m) + int64(len(m.Props())) }
+
+// WholeRetained returns the bytes that count towards Rules.MaxRetainedBytes.
+func (s Stats) WholeRetained() int64 { return s.RetainedBytes + s.RetainedProps }
 
 // TooManyRetained reports whether a store has more retained messages, or more bytes of them, than the rules allow.
 func (r Rules) TooManyRetained(s Stats) bool {
-	return (r.MaxRetained > 0 && s.Retained > r.MaxRetained) || (r.MaxRetainedBytes > 0 && s.RetainedBytes > r.MaxRetainedBytes)
+	return (r.MaxRetained > 0 && s.Retained > r.MaxRetained) || (r.MaxRetainedBytes > 0 && s.WholeRetained() > r.MaxRetainedBytes)
 }
 
 // RetainedMessages is the part of an Engine that holds the retained messages in memory. The caller
 // must serialize changes. Retained, RetainedMessage and RetainedSize may be called at any time. The zero value is empty
 // and has no limits.
 type RetainedMessages struct {
+	// IgnoresProperties leaves the properties out of the limit on bytes, as the older formats of a cluster do.
+	IgnoresProperties bool
+
 	maxMessages int
 	maxBytes    int64
 	messages    route.Retained[*packet.Publish]
-	bytes       atomic.Int64
-	roster      roster // presence messages, which do not count towards the limits and the size above
+	bytes       atomic.Int64 // of the topics and payloads
+	properties  atomic.Int64 // in bytes
+	roster      roster       // presence messages, which do not count towards the limits and the size above
 }
 
 // LimitRetained sets the limits for SetRetained; 0 means no limit. Messages that are already retained stay.
@@ -71,9 +82,10 @@ func (r *RetainedMessages) below(prefix string) *route.Retained[*packet.Publish]
 	return &r.messages
 }
 
-// RetainedSize returns the number of retained messages and their bytes.
-func (r *RetainedMessages) RetainedSize() (messages int, bytes int64) {
-	return r.messages.Len(), r.bytes.Load()
+// RetainedSize returns the number of retained messages, the bytes of their topics and payloads, and the bytes of their
+// properties.
+func (r *RetainedMessages) RetainedSize() (messages int, bytes, properties int64) {
+	return r.messages.Len(), r.bytes.Load(), r.properties.Load()
 }
 
 // SetRetained makes m the retained message of its topic, unless that would exceed a limit. The result stored reports
@@ -91,19 +103,44 @@ func (r *RetainedMessages) SetRetained(m *packet.Publish) (stored, removed bool)
 		}
 		removed = r.roster.remove(topic)
 	}
-	growth := MessageSize(m)
+	growth := r.limitedSize(m)
 	old, replaces := r.messages.Get(topic)
 	if replaces {
-		growth -= MessageSize(old)
+		growth -= r.limitedSize(old)
 	}
 	tooMany := r.maxMessages > 0 && !replaces && r.messages.Len() >= r.maxMessages
-	tooLarge := r.maxBytes > 0 && growth > 0 && r.bytes.Load()+growth > r.maxBytes
+	tooLarge := r.maxBytes > 0 && growth > 0 && r.limitedBytes()+growth > r.maxBytes
 	if tooMany || tooLarge {
 		return false, r.removeOrdinary(topic) || removed
 	}
 	r.messages.Set(topic, m)
-	r.bytes.Add(growth)
+	if replaces {
+		r.count(old, -1)
+	}
+	r.count(m, +1)
 	return true, false
+}
+
+// limitedSize returns the size of a message as it counts towards the limit.
+func (r *RetainedMessages) limitedSize(m *packet.Publish) int64 {
+	if r.IgnoresProperties {
+		return MessageSize(m)
+	}
+	return WholeSize(m)
+}
+
+// limitedBytes returns the sum of limitedSize over all messages.
+func (r *RetainedMessages) limitedBytes() int64 {
+	if r.IgnoresProperties {
+		return r.bytes.Load()
+	}
+	return r.bytes.Load() + r.properties.Load()
+}
+
+// count adds a message to the totals if sign is 1, and subtracts it if sign is -1.
+func (r *RetainedMessages) count(m *packet.Publish, sign int64) {
+	r.bytes.Add(sign * MessageSize(m))
+	r.properties.Add(sign * int64(len(m.Props())))
 }
 
 // RemoveRetained removes the retained message of a topic and reports whether there was one.
@@ -114,7 +151,7 @@ func (r *RetainedMessages) RemoveRetained(topic string) bool {
 func (r *RetainedMessages) removeOrdinary(topic string) bool {
 	old, had := r.messages.Delete(topic)
 	if had {
-		r.bytes.Add(-MessageSize(old))
+		r.count(old, -1)
 	}
 	return had
 }

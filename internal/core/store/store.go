@@ -450,7 +450,8 @@ type Stats struct {
 	Queued           int // messages in all queues
 	QueuedBytes      int64
 	Retained         int
-	RetainedBytes    int64
+	RetainedBytes    int64  // of their topics and payloads
+	RetainedProps    int64  // the bytes of their properties
 	Dropped, Expired uint64 // messages dropped from queues because of a limit, and because they expired
 	State            Health
 	// Err is the reason if State is not Healthy; nil if State says everything.

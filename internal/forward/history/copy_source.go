@@ -394,10 +394,7 @@ func (v *view) nextPiece(ctx context.Context, q Question, now time.Time) (*Piece
 // fitting returns how many messages fit the limits of a file: at least one.
 func fitting(some []*Record, messages int, bytes int64) int {
 	for i, r := range some {
-		bytes -= int64(len(r.Topic) + len(r.Payload) + len(r.Correlation) + len(r.ResponseTopic) + len(r.ContentType))
-		for _, u := range r.User {
-			bytes -= int64(len(u.Key) + len(u.Value))
-		}
+		bytes -= int64(r.Size())
 		if i > 0 && (i >= messages || bytes < 0) {
 			return i
 		}

@@ -21,6 +21,15 @@ const TimeLayout = "2006-01-02T15:04:05.000Z07:00"
 // Time returns when the broker accepted the message.
 func (r *Record) Time() time.Time { return time.UnixMilli(r.Millis).UTC() }
 
+// Size returns the bytes of the topic, the properties and the payload.
+func (r *Record) Size() int {
+	size := len(r.Topic) + len(r.Payload) + len(r.Correlation) + len(r.ResponseTopic) + len(r.ContentType)
+	for _, u := range r.User {
+		size += len(u.Key) + len(u.Value)
+	}
+	return size
+}
+
 // replayStep is the average time between two replayed messages, so that subscribers can keep up.
 const replayStep = time.Millisecond
 

@@ -174,7 +174,7 @@ func (a *API) listMessages(ctx context.Context, _ *api.Server, in *messagesIn) (
 			return false
 		}
 		page.Items = append(page.Items, recordedOf(r))
-		size = size + len(r.Topic) + len(r.Payload)
+		size += r.Size()
 		last = r.Number
 		return true
 	})

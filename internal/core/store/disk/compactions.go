@@ -3,7 +3,7 @@ package disk
 import "github.com/cockroachdb/pebble/v2"
 
 // A compaction writes its new tables before it frees the old ones. It rewrites up to the whole first level, or about
-// ten tables of a later level. If that does not fit into the free space, a full disk never gets rid of deleted messages.
+// ten tables of a later level. If that does not fit into the free space, a full disk keeps its deleted messages.
 
 const (
 	// tablesPerCompaction leaves a margin above the ten tables.

@@ -22,7 +22,7 @@ func TestFitCompactions(t *testing.T) {
 		o := &pebble.Options{FS: limitfs.New(vfs.NewMem(), c.disk)}
 		FitCompactions(o, "data", c.room)
 		if table := o.TargetFileSizes[2]; table != c.wantTable || o.LBaseMaxBytes != c.wantLevel {
-			t.Errorf("%s: a table has %d bytes and the first level %d, want %d and %d", name, table, o.LBaseMaxBytes, c.wantTable, c.wantLevel)
+			t.Errorf("%s: a table has %d bytes and a level %d, want %d and %d", name, table, o.LBaseMaxBytes, c.wantTable, c.wantLevel)
 		}
 	}
 }

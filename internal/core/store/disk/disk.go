@@ -331,10 +331,10 @@ func (e *Engine) begin() error {
 func (e *Engine) Stats() store.Stats {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	retained, retainedBytes := e.RetainedSize()
+	retained, retainedBytes, retainedProps := e.RetainedSize()
 	return store.Stats{
 		Sessions: e.sessions.Len(), Queued: int(e.queued), QueuedBytes: e.queuedBytes,
-		Retained: retained, RetainedBytes: retainedBytes,
+		Retained: retained, RetainedBytes: retainedBytes, RetainedProps: retainedProps,
 		Dropped: e.dropped.Load(), Expired: e.expired.Load(), State: e.health(), Err: e.healthError(), Free: e.space.free.Load(),
 	}
 }

@@ -158,7 +158,7 @@ func (e *Engine) noRoom(m *packet.Publish, to []store.Target, in store.Inbound) 
 	case m.QoS() == 0 || e.space.exhausted.Load() || e.stuck():
 		return true
 	}
-	size := int(store.MessageSize(m))
+	size := int(store.WholeSize(m))
 	return (m.Retain() && !e.mayRetain(m)) || slices.ContainsFunc(to, func(t store.Target) bool { return !t.To.(*queue).keepsUp(size) })
 }
 
@@ -172,7 +172,7 @@ func (q *queue) keepsUp(size int) bool {
 	for _, x := range q.w.handedOut[q.w.begin:] {
 		if !x.done {
 			messages++
-			bytes += int(x.size)
+			bytes += int(q.e.wholeSize(x.ref))
 		}
 		if messages >= session.KeepsUpMessages {
 			break

@@ -148,11 +148,11 @@ func (g *group) saveRetained(topic []byte, m *packet.Publish) {
 	if old, changed := g.retained[string(topic)]; !changed {
 		g.retainedBytes += int64(len(topic)) + entryCost
 	} else if old != nil {
-		g.retainedBytes -= store.MessageSize(old)
+		g.retainedBytes -= store.WholeSize(old)
 	}
 	g.retained[string(topic)] = m
 	if m != nil {
-		g.retainedBytes += store.MessageSize(m)
+		g.retainedBytes += store.WholeSize(m)
 	}
 }
 

@@ -191,6 +191,18 @@ func TestDiskFullAcceptsWhatNeedsNoSpace(t *testing.T) {
 	}
 }
 
+func TestDiskFullCountsProperties(t *testing.T) {
+	d := openFullDisk(t, Options{})
+	large := packet.UserProperty{Key: "k", Value: strings.Repeat("x", 60_000)}
+	m, err := packet.NewPublish(&packet.Message{Topic: "t", QoS: 1, User: slices.Repeat([]packet.UserProperty{large}, 5)}, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := d.push(t, m, d.connected); !errors.Is(err, store.ErrFull) {
+		t.Errorf("got %v, want %v", err, store.ErrFull)
+	}
+}
+
 func TestDiskFullDropsLargeRetainedQoS0(t *testing.T) {
 	drops := new(logged)
 	d := openFullDisk(t, Options{OnDrop: func(_ string, m *packet.Publish, why store.Reason) {

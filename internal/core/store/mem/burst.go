@@ -17,9 +17,12 @@ func (e *Engine) freeBurstRoom() session.Room {
 	return room.Without(e.excess())
 }
 
+// wholeBytes returns the size of all queued messages with their properties, which the limit for all queues counts.
+func (e *Engine) wholeBytes() int64 { return e.queuedBytes.Load() + e.propertyBytes.Load() }
+
 // lacksMemory reports whether the queues and a message of the given size exceed a quarter of the memory.
 func (e *Engine) lacksMemory(size int) bool {
-	return e.o.Memory > 0 && e.queuedBytes.Load()+int64(size) > int64(e.o.Memory)/4
+	return e.o.Memory > 0 && e.wholeBytes()+int64(size) > int64(e.o.Memory)/4
 }
 
 // equalShare divides a further eighth of the memory among the sessions. It returns 0 unless the store lacks memory for

@@ -251,10 +251,10 @@ func (e *Engine) Stats() store.Stats {
 	e.mu.Lock()
 	n := len(e.sessions)
 	e.mu.Unlock()
-	retained, retainedBytes := e.RetainedSize()
+	retained, retainedBytes, retainedProps := e.RetainedSize()
 	return store.Stats{
 		Sessions: n, Queued: int(e.queued.Load()), QueuedBytes: e.queuedBytes.Load(),
-		Retained: retained, RetainedBytes: retainedBytes,
+		Retained: retained, RetainedBytes: retainedBytes, RetainedProps: retainedProps,
 		Dropped: e.dropped.Load(), Expired: e.expired.Load(), Free: -1,
 	}
 }

@@ -68,6 +68,23 @@ func TestRetainedLimits(t *testing.T) {
 	f(Options{NoRetain: true}, step{"a", 4, false, 0, 0})
 }
 
+func TestPropertiesCountAsRetainedBytes(t *testing.T) {
+	e := Open(Options{MaxRetainedBytes: 1500})
+	for _, name := range []string{"a", "a", "b"} {
+		m, err := packet.NewPublish(&packet.Message{Topic: name, Payload: []byte("x"), Correlation: make([]byte, 1000)}, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if stored, _ := e.SetRetained(m); stored != (name == "a") {
+			t.Errorf("%s is retained: %v", name, stored)
+		}
+	}
+	e.RemoveRetained("a")
+	if left := e.Stats().WholeRetained(); left != 0 {
+		t.Errorf("%d bytes are counted without a message", left)
+	}
+}
+
 // TestOnDrop checks that every dropped message is reported with its reason.
 func TestOnDrop(t *testing.T) {
 	var got []string

@@ -19,19 +19,20 @@ type queue struct {
 	tail atomic.Uint64 // see Tail
 	left bool          // see Leave; guarded by Engine.ending
 
-	mu       sync.Mutex // guards the fields below
-	sink     store.Sink // the connection of the session, or nil
-	items    []store.Delivery
-	head     int // index of the first message in items
-	bytes    int
-	client   unique.Handle[store.Connection]
-	lost     []loss // unlock reports them
-	earliest session.Earliest
-	detached uint32 // when its last connection ended, in Unix seconds
-	lastID   uint16
-	ended    bool
-	ready    bool   // Ready was called, and Next has not emptied the queue since
-	readyAt  uint32 // when the message that set ready was published
+	mu         sync.Mutex // guards the fields below
+	sink       store.Sink // the connection of the session, or nil
+	items      []store.Delivery
+	head       int // index of the first message in items
+	bytes      int
+	properties int // the bytes of the properties, which are not in bytes
+	client     unique.Handle[store.Connection]
+	lost       []loss // unlock reports them
+	earliest   session.Earliest
+	detached   uint32 // when its last connection ended, in Unix seconds
+	lastID     uint16
+	ended      bool
+	ready      bool   // Ready was called, and Next has not emptied the queue since
+	readyAt    uint32 // when the message that set ready was published
 }
 
 func (q *queue) attach(s store.Sink) {
@@ -92,7 +93,7 @@ func (q *queue) DropExpired() {
 // is large enough to be ranked.
 type allQueues queue
 
-func (a *allQueues) Fill() (messages, bytes int64) { return a.e.queued.Load(), a.e.queuedBytes.Load() }
+func (a *allQueues) Fill() (messages, bytes int64) { return a.e.queued.Load(), a.e.wholeBytes() }
 
 func (a *allQueues) Excess() session.Amount { return a.e.excess() }
 
@@ -122,17 +123,18 @@ func (q *queue) isAboutToDeliver() bool {
 	if q.sink == nil || q.readyAt+1 < q.e.o.Now() {
 		return false
 	}
-	overdrawn := q.e.queuedBytes.Load() > int64(q.e.o.Memory)/8*3
-	return q.n() == 1 || (!overdrawn && q.bytes-int(store.MessageSize(oldest)) <= session.ShortBurst)
+	overdrawn := q.e.wholeBytes() > int64(q.e.o.Memory)/8*3
+	return q.n() == 1 || (!overdrawn && q.bytes+q.properties-int(store.WholeSize(oldest)) <= session.ShortBurst)
 }
 
 // offer describes m for the limit checks. It sets only the fields that are the same for all queues. The caller must not
 // hold any queue's lock.
 func (q *queue) offer(m *packet.Publish, kind session.Kind) session.Offer {
-	size := int(store.MessageSize(m))
-	o := session.Offer{Size: size, Kind: kind, AllFull: q.e.o.Limits.AllFull((*allQueues)(q), size, kind)}
+	whole := int(store.WholeSize(m))
+	o := session.Offer{Size: int(store.MessageSize(m)), Kind: kind, AllFull: q.e.o.Limits.AllFull((*allQueues)(q), whole, kind)}
 	if o.AllFull {
-		o.EqualShare = q.e.equalShare(size)
+		o.EqualShare = q.e.equalShare(whole)
+		o.Properties = len(m.Props())
 	}
 	return o
 }
@@ -140,9 +142,10 @@ func (q *queue) offer(m *packet.Publish, kind session.Kind) session.Offer {
 // describe returns o with the fields set that depend on this queue. The caller holds the lock.
 func (q *queue) describe(o session.Offer) session.Offer {
 	o.Absent = q.sink == nil
+	o.QueuedProperties = q.properties
 	o.MaxQueued = q.e.o.Forwards.Room(q.id)
 	if limits := &q.e.o.Limits; limits.Full(q.n(), q.bytes, o.Size) {
-		o.Free = limits.WithinTotals(q.e.freeBurstRoom(), q.e.queued.Load(), q.e.queuedBytes.Load())
+		o.Free = limits.WithinTotals(q.e.freeBurstRoom(), q.e.queued.Load(), q.e.wholeBytes())
 	}
 	return o
 }
@@ -210,7 +213,7 @@ func (q *queue) putAndUnlock(m *packet.Publish, t *store.Target, o session.Offer
 	if wake != nil {
 		wake.Ready()
 	}
-	if l := &q.e.o.Limits; l.Over(q.e.queued.Load(), q.e.queuedBytes.Load(), 0) {
+	if l := &q.e.o.Limits; l.Over(q.e.queued.Load(), q.e.wholeBytes(), 0) {
 		l.Trim((*allQueues)(q))
 	}
 }
@@ -228,12 +231,13 @@ func (q *queue) nextID(level packet.QoS) uint16 {
 func (q *queue) count(messages int, m *packet.Publish) {
 	e := q.e
 	before := store.ExcessOf(&e.o.Limits, q.id, q.n()-messages, q.bytes)
-	was := store.QueueWeight(q.n()-messages, q.bytes, before)
+	was := store.QueueWeight(q.n()-messages, q.bytes+q.properties, before)
 	bytes := messages * int(store.MessageSize(m))
 	q.bytes += bytes
 	e.queued.Add(int64(messages))
 	e.queuedBytes.Add(int64(bytes))
 	if properties := len(m.Props()); properties > 0 {
+		q.properties += messages * properties
 		e.propertyBytes.Add(int64(messages * properties))
 	}
 	after := store.ExcessOf(&e.o.Limits, q.id, q.n(), q.bytes)
@@ -241,7 +245,7 @@ func (q *queue) count(messages int, m *packet.Publish) {
 		e.excessMessages.Add(after.Messages - before.Messages)
 		e.excessBytes.Add(after.Bytes - before.Bytes)
 	}
-	e.largest.Update(q, was, store.QueueWeight(q.n(), q.bytes, after))
+	e.largest.Update(q, was, store.QueueWeight(q.n(), q.bytes+q.properties, after))
 }
 
 // remove calls classify for each queued message in order. The first result of classify says whether to remove the

@@ -79,7 +79,8 @@ func TestCompactionsFitIntoASmallMinFree(t *testing.T) {
 		for range pairs {
 			for _, topic := range []string{"picture", "t"} {
 				rand.Read(payload)
-				b.must(b.call(t.Context(), record{kind: kindPublish, msg: publishOf(packet.Message{Topic: topic, QoS: 1, Payload: payload})}))
+				m := publishOf(packet.Message{Topic: topic, QoS: 1, Payload: payload})
+				b.must(b.call(t.Context(), record{kind: kindPublish, msg: m}))
 			}
 			time.Sleep(200 * time.Millisecond)
 		}

@@ -102,7 +102,7 @@ func (e *Engine) CheckImportSize(s store.Stats) error {
 	}
 	if rules.TooManyRetained(s) {
 		return fmt.Errorf("it has %d retained messages of %d bytes: raise limits.memory or the limits in section retain on all nodes",
-			s.Retained, s.RetainedBytes)
+			s.Retained, s.WholeRetained())
 	}
 	return nil
 }

@@ -79,7 +79,7 @@ func (e *Engine) Stats() store.Stats {
 	st := e.state.Load()
 	s := store.Stats{Sessions: len(st.sessions), Queued: int(st.queued), QueuedBytes: st.queuedBytes, Err: e.Err()}
 	s.Free = e.room.free.Load()
-	s.Retained, s.RetainedBytes = st.retainedIndex.RetainedSize()
+	s.Retained, s.RetainedBytes, s.RetainedProps = st.retainedIndex.RetainedSize()
 	if s.Err != nil {
 		s.State = store.Failed
 	} else if why := e.room.refusal.Load(); why != nil && *why == store.ErrFull {

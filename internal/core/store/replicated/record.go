@@ -31,7 +31,8 @@ const (
 	replaceFormat  = 9  // see replace.go
 	pauseFormat    = 10 // see pauseGrace
 	sizeFormat     = 10 // the index has message.propertyBits
-	format         = pauseFormat
+	retainFormat   = 11 // properties count towards the limit on retained bytes
+	format         = retainFormat
 	frameFormat    = 1 // of relayed messages
 )
 

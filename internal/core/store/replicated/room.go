@@ -255,9 +255,9 @@ func (e *Engine) checkRoom(r *record) error {
 	m := r.msg
 	st := e.state.Load()
 	if why != nil && m.Retain() && len(m.Payload()) > 0 {
-		growth := store.MessageSize(m)
+		growth := store.WholeSize(m)
 		if old := e.RetainedMessage(string(m.Topic())); old != nil {
-			growth -= store.MessageSize(old)
+			growth -= store.WholeSize(old)
 		}
 		if growth > 0 {
 			total := e.room.growth.Add(growth)
@@ -266,7 +266,7 @@ func (e *Engine) checkRoom(r *record) error {
 			}
 		}
 	}
-	size := int(store.MessageSize(m))
+	size := int(store.WholeSize(m))
 	e.mu.Lock()
 	lasting := slices.DeleteFunc(st.candidates(m, false), func(s *session) bool {
 		switch {

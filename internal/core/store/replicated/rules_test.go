@@ -145,3 +145,23 @@ func TestImportRefusesTooManyRetainedMessages(t *testing.T) {
 		}
 	})
 }
+
+func TestPropertiesCountAsRetainedBytesFromFormat11(t *testing.T) {
+	for written, want := range map[uint8]int{sizeFormat: 3, retainFormat: 1} {
+		r := newReplica("a")
+		apply := func(x record) {
+			h := r.next("a", 1)
+			h.format = written
+			r.apply(h, encodeRecords(x))
+		}
+		apply(record{kind: kindImposeRules, rules: &store.Rules{MaxRetainedBytes: 1500}})
+		for _, name := range []string{"a", "a", "b", "c"} {
+			m := packet.Message{Topic: name, Payload: []byte("x"), Correlation: make([]byte, 1000), Retain: true}
+			apply(record{kind: kindPublish, msg: publishOf(m)})
+			r.restart(t)
+		}
+		if len(r.retained) != want {
+			t.Errorf("format %d retains %d messages, want %d", written, len(r.retained), want)
+		}
+	}
+}

@@ -138,6 +138,7 @@ func (st *state) retain(m *message) {
 		st.removeRetained(name)
 		return
 	}
+	st.retainedIndex.IgnoresProperties = st.format < retainFormat
 	if stored, _ := st.retainedIndex.SetRetained(m.publish); !stored {
 		st.reportDrop(nil, m.publish, store.RetainedFull)
 		st.removeRetained(name)

@@ -179,7 +179,7 @@ func (e *Engine) nextWills() (wills []*dueWill, claimed int, free []*claim) {
 		s := st.sessions[w.clientID]
 		if returned := s != nil && st.isActive(s.node); !w.ended && !returned { // or else its claim decides
 			wills = append(wills, w)
-			bytes += len(w.will.Msg.Payload())
+			bytes += int(store.WholeSize(w.will.Msg))
 		}
 	}
 	return wills, claimed, free

@@ -324,7 +324,8 @@ func topics(ds []store.Delivery) (names []string) {
 func (k *kit) stats(what string, want store.Stats) {
 	k.Helper()
 	got := k.e.Stats()
-	got.Free = want.Free // the disk's, if there is one
+	got.Free = want.Free                   // the disk's, if there is one
+	got.RetainedProps = want.RetainedProps // the model does not know how properties are encoded
 	if got != want {
 		k.Errorf("%s: the engine counts %+v, want %+v", what, got, want)
 	}
