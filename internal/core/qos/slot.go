@@ -71,7 +71,7 @@ func (x *Slot) WasSent() bool { return x.Flags&(handedOut|Resend) != 0 }
 func (x *Slot) Summarize(topic string, payload, properties int, at uint32) {
 	x.topic = unsafe.StringData(topic)
 	x.topicLen = uint16(len(topic))
-	x.LSN = uint64(len(topic)+payload)<<32 | uint64(at)
+	x.LSN = uint64(len(topic)+properties+payload)<<32 | uint64(at)
 	x.SubID = uint32(properties)
 }
 
@@ -86,11 +86,20 @@ func (x *Slot) Summary() (topic string, at uint32) {
 	return "", 0
 }
 
-// size returns the length of the message's topic plus its payload, which is what the limits of a queue count.
+// size returns the length of the topic plus the payload, which the limits of a queue count. A slot in the queue is
+// never summarized.
 func (x *Slot) size() int {
+	if x.Msg == nil {
+		return 0
+	}
+	return len(x.Msg.Payload()) + len(x.Msg.Topic())
+}
+
+// wholeSize returns the length of the topic, the properties and the payload, which the window counts.
+func (x *Slot) wholeSize() int {
 	switch {
 	case x.Msg != nil:
-		return len(x.Msg.Payload()) + len(x.Msg.Topic())
+		return len(x.Msg.Payload()) + len(x.Msg.Props()) + len(x.Msg.Topic())
 	case x.topic != nil:
 		return int(x.LSN >> 32)
 	}
@@ -107,6 +116,3 @@ func (x *Slot) propertySize() int {
 	}
 	return 0
 }
-
-// wholeSize returns the size with the properties, which is what the window counts.
-func (x *Slot) wholeSize() int { return x.size() + x.propertySize() }
