@@ -9,6 +9,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"runtime"
 	"runtime/debug"
 	"runtime/pprof"
 	"slices"
@@ -30,6 +31,8 @@ var (
 )
 
 var fixedSet = map[shape]int{inMemory: 700, onDisk: 300, inCluster: 100}
+
+const storiesPerCollection = 20
 
 func TestMain(m *testing.M) {
 	if need.Race {
@@ -122,6 +125,11 @@ func tellRandom(t *testing.T, invent func(seed uint64) story, fixed map[shape]in
 					failed++
 				}
 			})
+			// A closed broker counts as live until two collections have emptied its pools. With the rare collections
+			// of TestMain, the heap would therefore grow from each collection to the next.
+			if told%storiesPerCollection == 0 {
+				runtime.GC()
+			}
 		}
 		t.Logf("%d of %d stories from seed %d fail, in %v", failed, told, *firstSeed, time.Since(began).Round(time.Millisecond))
 		for _, kind := range slices.Sorted(maps.Keys(found)) {
