@@ -65,6 +65,7 @@ func TestFiles(t *testing.T) {
 				}
 				if s.isScarce() {
 					need.NoRace(t)
+					need.Long(t) // TestScarce is the sample
 				}
 				if f := play(t, on, s); f != nil {
 					t.Errorf("%s\n%s", f.kind, f.text)
