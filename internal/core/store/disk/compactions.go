@@ -8,7 +8,8 @@ import "github.com/cockroachdb/pebble/v2"
 const (
 	// tablesPerCompaction leaves a margin above the ten tables.
 	tablesPerCompaction = 16
-	// maxTables is how many tables may fill the disk, because each table takes memory.
+	// maxTables is how many tables may fill the disk, because each table takes memory. It never makes a compaction
+	// exceed defaultMinFree.
 	maxTables = 32 << 10
 	// minTableBytes is the lowest target for the size of a table.
 	minTableBytes = 256 << 10
@@ -22,7 +23,8 @@ func FitCompactions(o *pebble.Options, dir string, room int64) {
 	if err != nil {
 		return // such a disk never counts as full
 	}
-	tableBytes := max(room/tablesPerCompaction, int64(usage.TotalBytes/maxTables), minTableBytes)
+	forFewTables := min(int64(usage.TotalBytes/maxTables), defaultMinFree/tablesPerCompaction)
+	tableBytes := max(room/tablesPerCompaction, forFewTables, minTableBytes)
 	for i, size := range o.TargetFileSizes {
 		o.TargetFileSizes[i] = min(size, tableBytes)
 	}

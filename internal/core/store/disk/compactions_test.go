@@ -16,7 +16,7 @@ func TestFitCompactions(t *testing.T) {
 		"much room":                   {32 * gib, gib, 8 * mib, 64 * mib},
 		"the default of min_free":     {32 * gib, defaultMinFree, 4 * mib, 64 * mib},
 		"little room":                 {gib, 8 * mib, mib / 2, 8 * mib},
-		"little room on a large disk": {128 * gib, 8 * mib, 4 * mib, 64 * mib},
+		"little room on a large disk": {1024 * gib, 8 * mib, 4 * mib, 64 * mib},
 		"no room":                     {gib, 0, minTableBytes, 4 * mib},
 	} {
 		o := &pebble.Options{FS: limitfs.New(vfs.NewMem(), c.disk)}
