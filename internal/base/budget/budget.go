@@ -41,8 +41,8 @@ func (m Memory) CanStore(size int) bool {
 	return m <= 0 || size <= m.LargestStored()+topicAndProperties
 }
 
-// ForRetained returns how many bytes the retained messages may have: about a third of the budget,
-// minus an allowance for the program itself. It returns 0 if there is no limit.
+// ForRetained returns how many bytes the retained messages may have: about a third of the budget, minus an allowance
+// for the program itself. It returns 0 if there is no limit.
 func (m Memory) ForRetained() int64 {
 	if m <= 0 {
 		return 0

@@ -220,6 +220,18 @@ func TestFinishedTargetsDoNotStayOnTheDisk(t *testing.T) {
 	}
 }
 
+// awaitRoom waits until a full disk takes messages again, and the tables have fewer than the given bytes.
+func (e *Engine) awaitRoom(t *testing.T, tableBytes int64) {
+	t.Helper()
+	now := time.Now()
+	wait.Until(t, "the delivered messages have left the disk", func() bool {
+		now = now.Add(idleAfter)
+		e.tidy(now)
+		e.space.wake()
+		return e.sweep() == nil && e.Stats().State == store.Healthy && e.db.Metrics().Total().TablesSize < tableBytes
+	})
+}
+
 func TestSmallMessagesDoNotKeepTheDiskFull(t *testing.T) {
 	e := openWithLimitedSpace(t, limitfs.New(vfs.NewMem(), 16<<20), Options{MinFreeBytes: 6 << 20, MemTableBytes: smallLogs})
 	viewer := claim(t, e, store.ClaimRequest{ClientID: "viewer", Expiry: 100}).s
@@ -236,13 +248,7 @@ func TestSmallMessagesDoNotKeepTheDiskFull(t *testing.T) {
 		e.space.update()
 	}
 	takeAll(viewer)
-	now := time.Now()
-	wait.Until(t, "the pictures have left the disk", func() bool {
-		now = now.Add(idleAfter)
-		e.tidy(now)
-		e.space.wake()
-		return e.sweep() == nil && e.Stats().State == store.Healthy && e.db.Metrics().Total().TablesSize < 1<<20
-	})
+	e.awaitRoom(t, 1<<20)
 	if got := takeAll(sleeper); got != commands {
 		t.Errorf("the sleeper gets %d commands, want %d", got, commands)
 	}
@@ -278,13 +284,7 @@ func TestCompactionsFitIntoASmallMinFree(t *testing.T) {
 	e.awaitState(t, store.Full)
 
 	takeAll(viewer)
-	now := time.Now()
-	wait.Until(t, "the viewer's pictures have left the disk", func() bool {
-		now = now.Add(idleAfter)
-		e.tidy(now)
-		e.space.wake()
-		return e.sweep() == nil && e.Stats().State == store.Healthy && e.db.Metrics().Total().TablesSize < int64(kept*len(picture)/4*5)
-	})
+	e.awaitRoom(t, int64(kept*len(picture)/4*5))
 }
 
 // TestSegmentEndsBeforePostponedMessages lets an idle store end its last segment while the open group has a message.
