@@ -121,6 +121,12 @@ func offerOf(p *packet.Publish, from string) store.Offer {
 	return store.Offer{Topic: p.Topic(), QoS: p.QoS(), Size: int(store.MessageSize(p)), Publisher: from}
 }
 
+// isRepeat reports whether p repeats a QoS 2 message that the broker has. Such a packet fills no queue, so it need not
+// wait [MQTT-4.3.3-10].
+func (c *conn) isRepeat(p *packet.Publish) bool {
+	return p.QoS() == 2 && c.s.in != nil && c.s.in.Recv.Held(p.ID)
+}
+
 // pace slows a publisher down if the subscribers of p cannot keep up. If waits is true, the packet has been postponed
 // and will be handled again later.
 func (c *conn) pace(w *worker, in *incoming, p *packet.Publish, e *route.Entry[*session]) (waits bool, err error) {

@@ -62,7 +62,7 @@ func (c *conn) onPublish(w *worker, in *incoming) error {
 		w.b.recordRefusal(c.s, p, DropRefused, "", "cause", cause.Error())
 		return c.endUnavailable(w, cause)
 	}
-	if access.decision == Allow && w.mustSample(p, e) && !c.evicted() {
+	if access.decision == Allow && w.mustSample(p, e) && !c.evicted() && !c.isRepeat(p) {
 		if waits, err := c.pace(w, in, p, e); waits || err != nil {
 			return err
 		}
