@@ -158,7 +158,7 @@ func (m *model) overflows(s *session, c *claim, at time.Time) bool {
 	size := c.bytes()
 	retainedSize := 0
 	byteLimit := m.byteLimit()
-	if c.will && c.made == m.step {
+	if c.will && !c.retained && c.made == m.step {
 		limit = 2 * limit
 		byteLimit = 2 * byteLimit
 	}
