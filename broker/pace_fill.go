@@ -55,15 +55,17 @@ func (w *worker) fillOf(sub *route.Sub[*session], o *store.Offer, sample *queueS
 	case !s.reachable() || !w.mayReadLocked(s, o.Topic, sample.readers):
 		return f, false
 	case s.io == nil:
-		return w.queueFill(s, o.Size, sample), true
+		return w.queueFill(s, 1, o.Size, sample), true
 	case o.QoS == 0 || sub.QoS == 0 || w.b.shape.routesInStore():
 		return f, false
 	}
-	return w.queueFill(s, o.AllCopies(o.Size, len(s.subs.All())), sample), true
+	subscriptions := len(s.subs.All())
+	return w.queueFill(s, o.AllCopies(1, subscriptions), o.AllCopies(o.Size, subscriptions), sample), true
 }
 
-// queueFill returns how full a session's queue would be after adding a message of this size. The caller holds s.mu.
-func (w *worker) queueFill(s *session, size int, sample *queueSample) store.Fill {
+// queueFill returns how full a session's queue would be after adding the copies of a message, which together have this
+// size. The caller holds s.mu.
+func (w *worker) queueFill(s *session, copies, size int, sample *queueSample) store.Fill {
 	n := s.out.Send.Queued()
 	bytes := s.out.Send.QueueBytes
 	if h := s.held; h != nil {
@@ -84,7 +86,7 @@ func (w *worker) queueFill(s *session, size int, sample *queueSample) store.Fill
 		n += s.out.Send.Live()
 		bytes += s.out.Send.Bytes
 	}
-	percent := limits.Percent(n, bytes, size)
+	percent := limits.Percent(sess.WithCopies(n, copies), bytes, size)
 	return store.Fill{Of: s.ClientID(), Percent: percent, Expected: percent, Taken: s.taken, InProcess: s.io == nil}
 }
 
@@ -105,7 +107,7 @@ func (w *worker) ownFill(s *session) int {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return w.queueFill(s, 0, new(queueSample)).Percent
+	return w.queueFill(s, 1, 0, new(queueSample)).Percent
 }
 
 // reviewQueues measures the queues with a backlog again, and logs the subscribers that are slow.

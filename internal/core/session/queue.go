@@ -54,6 +54,15 @@ func (l *Limits) Percent(n, have, size int) int {
 	return int(min(percent, 100))
 }
 
+// WithCopies returns the number of messages that Percent needs for a queue with n messages, if a message arrives in
+// several copies. An empty queue still counts as empty, because waiting would not give it more room.
+func WithCopies(n, copies int) int {
+	if n == 0 {
+		return 0
+	}
+	return n + copies - 1
+}
+
 // Over reports whether a message of the given size would exceed the limits for all sessions together. The first two
 // arguments are the number of messages in all queues and their size in bytes.
 func (l *Limits) Over(n, have int64, size int) bool {

@@ -83,13 +83,14 @@ func (e *Engine) Fills(o store.Offer, all []store.Fill) []store.Fill {
 		limits := st.rules.Queue.Within(totals, q.messages, q.bytes)
 		subs := s.subs.len()
 		size := o.AllCopies(o.Size, subs)
+		messages := sess.WithCopies(q.messages, o.AllCopies(1, subs))
 		next := queueEstimate{
-			limits: limits, nodes: max(1, len(st.nodes)), queued: amount{q.messages, q.bytes}, lowest: q.lowest,
+			limits: limits, nodes: max(1, len(st.nodes)), queued: amount{messages, q.bytes}, lowest: q.lowest,
 			underway: amount{o.AllCopies(ahead.messages, subs), o.AllCopies(ahead.bytes, subs)},
 		}
 		return store.Fill{
 			Of: s.clientID, Taken: s.taken,
-			Percent: limits.Percent(q.messages, q.bytes, size), Expected: next.expected(size), WithReserve: next.withReserve(),
+			Percent: limits.Percent(messages, q.bytes, size), Expected: next.expected(size), WithReserve: next.withReserve(),
 		}
 	}
 	found := st.matches.Find(o.Topic)
