@@ -17,7 +17,8 @@ import (
 
 // act does what a line with a client says.
 func (p *player) act(c *client, parts []words) {
-	if slices.ContainsFunc(parts, func(w words) bool { return !slices.Contains(words{"stall", "hold", "ack", "sub"}, w[0]) }) {
+	mustRead := slices.ContainsFunc(parts, func(w words) bool { return !slices.Contains(words{"stall", "hold", "ack", "sub"}, w[0]) })
+	if mustRead {
 		p.catchUp(c)
 	}
 	switch w, l := parts[0], c.link; w[0] {
@@ -42,6 +43,9 @@ func (p *player) act(c *client, parts []words) {
 	default:
 		if l == nil {
 			p.connect(c, c.last)
+		}
+		if mustRead && p.model.failure == nil {
+			p.catchUp(c) // also on a new connection
 		}
 		switch {
 		case c.link == nil || p.model.failure != nil:

@@ -35,6 +35,7 @@ func (m *model) request(l *link, all []*request) {
 			m.fail("wrong SUBACK", "%s gets %v for %v", l.id, r.code, w)
 		default:
 			m.subscribe(s, w[1], subOptions(l, w))
+			s.subs[w[1]].unnamed = l.version < packet.V5
 			m.overtake(s, w[1], all[:i])
 		}
 	}
@@ -66,6 +67,7 @@ func (m *model) accept(l *link, r *request) {
 		if x.qos > 0 && l.version == packet.V5 && r.code != packet.NotAuthorized {
 			m.fail("wrong PUBACK", "%s gets %v for %s, which it may not publish", l.id, r.code, x.name)
 		}
+		r.released = true // a repeat would be a new attempt, which later rules may allow
 		return
 	}
 	first := len(m.claims)

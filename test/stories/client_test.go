@@ -70,12 +70,14 @@ type link struct {
 	restsUntil time.Time // if it is slow
 
 	// The rest belongs to the model.
-	session  *session
-	window   int             // its Receive Maximum
-	flying   map[uint16]bool // the messages on this connection that are not acknowledged completely
-	slack    int             // acknowledgements of its last write that the broker may not have read when it sends
-	unread   int             // the first step of which it may not have read everything
-	unreadAt time.Time       // when that step began
+	session *session
+	window  int             // its Receive Maximum
+	flying  map[uint16]bool // the messages on this connection that are not acknowledged completely
+	slack   int             // acknowledgements of its last write that the broker may not have read when it sends
+
+	ackedUnread int       // the last step in which it has acknowledged a message while it stalled
+	unread      int       // the first step of which it may not have read everything
+	unreadAt    time.Time // when that step began
 }
 
 // request is a packet of a client, with the broker's answer.

@@ -285,11 +285,16 @@ func (m *model) receive(e event) {
 		if c.state == sent && c.to == s && c.id == p.ID && p.Dup() && p.QoS() == c.sentWith && m.mayRead(s, c.topic) {
 			return // [MQTT-4.4.0-1]
 		}
+		lacksIdentifier := len(ids) == 0 && l.version == packet.V5
 		if why := m.objection(c, e); why != "" {
 			problem = c.sort() + " " + why
 		} else if c.repeat && c.to == s && c.id == p.ID && p.Dup() && len(p.Payload()) == 0 {
 			best = c // the identifier tells empty messages apart
 			break
+		} else if best != nil && lacksIdentifier && best.retained && c.retained && best.isUnnamed() != c.isUnnamed() {
+			if c.isUnnamed() {
+				best = c
+			}
 		} else if best == nil || (best.optional && (!c.optional || best.levelsFor(s)[0] != p.QoS())) || (best.reflagged && c.retained) {
 			best = c
 		} else if c.retained && !best.retained && m.mayBeLost(best) {
@@ -315,6 +320,14 @@ func (m *model) receive(e event) {
 	}
 }
 
+// isUnnamed reports whether a claim is for a subscription without an identifier.
+func (c *claim) isUnnamed() bool {
+	return slices.ContainsFunc(c.filters, func(filter string) bool {
+		sub := c.session.subs[filter]
+		return sub != nil && sub.unnamed
+	})
+}
+
 // liveOrRetained chooses between two copies of a message that look the same because of Retain As Published. A drop was
 // counted that may be the live copy. If that remains in doubt, the second copy need not come.
 func (m *model) liveOrRetained(live, retained *claim) *claim {
@@ -327,7 +340,8 @@ func (m *model) liveOrRetained(live, retained *claim) *claim {
 
 // isLikelier reports whether an empty message with this QoS is rather that of c than that of an older claim.
 func (m *model) isLikelier(c, older *claim, q packet.QoS) bool {
-	return !c.optional && ((m.mayBeLost(older) && !m.mayBeLost(c)) || (c.group != nil && c.qos == q && older.qos > q))
+	hasFewerLevels := c.group == nil && older.group == nil && len(c.levels) < len(older.levels)
+	return !c.optional && ((m.mayBeLost(older) && !m.mayBeLost(c)) || (c.qos == q && older.qos > q) || hasFewerLevels)
 }
 
 // checkIdentifier fails unless a packet identifier of a durable session is new, or repeats its message with DUP. No
@@ -410,6 +424,9 @@ func (m *model) acknowledge(e event) {
 		return
 	}
 	e.link.slack = e.behind
+	if e.link.stalls {
+		e.link.ackedUnread = m.step
+	}
 	if e.ack.Kind != packet.PUBREC {
 		delete(e.link.flying, e.ack.ID)
 	}

@@ -75,6 +75,7 @@ type subscription struct {
 	packet.SubOptions
 	fetching time.Time  // the last step at which retained messages were on their way to it
 	fetchQoS packet.QoS // of the last SUBSCRIBE that has asked for them
+	unnamed  bool       // it was made with MQTT 3.1.1, and so has no identifier
 }
 
 // group is a shared subscription.

@@ -35,7 +35,8 @@ func (m *model) checkOrder(c *claim, e event) {
 		case same && old.qos == c.qos && len(old.levels) == 1 && slices.Equal(old.levels, c.levels): // [MQTT-4.6.0-5]
 			old.overtaken = "message overtaken by a later one"
 		case same && m.shape != inCluster && e.publish.QoS() == 0 && !slices.Contains(old.levels, 0) && m.hasRoom(c.session, ahead):
-			if _, size := m.liveMessages(c.session); !awaitsDisk || size < m.outboundLimit() {
+			roomCameLater := c.step < e.link.ackedUnread // the broker may have sent c while the window was full
+			if _, size := m.liveMessages(c.session); !roomCameLater && (!awaitsDisk || size < m.outboundLimit()) {
 				old.overtaken = "message overtaken by one with QoS 0"
 			}
 		case old.retained && !old.unordered:
