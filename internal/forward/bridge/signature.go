@@ -56,8 +56,10 @@ func (l *Link) sign(ctx context.Context, remote *peer) {
 		stored = append(stored[max(len(stored)-keptSignatures, 0):], own)
 		s.known = slices.Clone(stored)
 	}
-	// A leaf with a full disk must still connect, in order to empty its queue.
-	_ = l.save(ctx, append(without(notes, signatureNote), signatureNote+strings.Join(stored, " ")))
+	err := l.save(ctx, append(without(notes, signatureNote), signatureNote+strings.Join(stored, " ")))
+	if err != nil && ctx.Err() == nil { // a leaf with a full disk must still connect, in order to empty its queue
+		l.q.Log.Warn("the leaf cannot record its subscriptions, so it may wrongly warn of a twin after a restart", "err", err)
+	}
 }
 
 // checkSignature reports a twin if an incoming message has a signature that the leaf has not used.
