@@ -206,7 +206,7 @@ type StateEvent struct {
 
 // Fixed limits.
 const (
-	windowBytes = 8 << 20   // messages are queued once the messages in flight reach this size
+	windowBytes = 8 << 20   // further messages are queued once those in flight reach this size
 	outFull     = 256 << 10 // messages are queued once the write buffer reaches this size
 	maxAliases  = 65535
 )

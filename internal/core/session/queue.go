@@ -54,8 +54,8 @@ func (l *Limits) Percent(n, have, size int) int {
 	return int(min(percent, 100))
 }
 
-// WithCopies returns the number of messages that Percent needs for a queue with n messages, if a message arrives in
-// several copies. An empty queue still counts as empty, because waiting would not give it more room.
+// WithCopies adds the further copies of an arriving message to the n messages of a queue. Percent takes the result. An
+// empty queue still counts as empty, because waiting would not give it more room.
 func WithCopies(n, copies int) int {
 	if n == 0 {
 		return 0

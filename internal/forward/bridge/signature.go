@@ -18,7 +18,8 @@ import (
 const (
 	// A Subscription Identifier has 28 bits: the signature, and then the number of a catch-up or 0.
 	signatureBits, catchUpBits = 20, 8
-	// keptSignatures is across how many starts a message can wait without looking like the sign of a twin.
+	// keptSignatures is how many earlier signatures a leaf remembers. A message that waits across more starts causes a
+	// wrong warning.
 	keptSignatures = 16
 )
 
