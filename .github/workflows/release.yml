@@ -8,12 +8,20 @@ permissions:
   contents: read
 
 jobs:
+  documents:
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@v6
+        with: {persist-credentials: false}
+      - run: packaging/announced.sh "$GITHUB_REF_NAME"
+
   check:
+    needs: documents
     uses: ./.github/workflows/all.yml
 
   publish:
     needs: check
-    runs-on: ubuntu-24.04 # has Buildah, Skopeo, Helm and gh
+    runs-on: ubuntu-24.04 # has Helm and gh
     timeout-minutes: 60
     permissions:
       contents: write
@@ -24,6 +32,8 @@ jobs:
       # go.mod names the oldest Go that works. A release gets the latest fixes.
       - uses: actions/setup-go@v6
         with: {go-version: "1.26", check-latest: true, cache: false}
+
+      - run: tools/apt-install.sh buildah ca-certificates skopeo zip
 
       - name: Choose the names
         run: |

@@ -3,6 +3,7 @@ package install
 import (
 	"io/fs"
 	"os"
+	"os/exec"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -10,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/myelin-mqtt/myelin/test/need"
 	"github.com/myelin-mqtt/myelin/test/program"
@@ -115,4 +117,28 @@ func read(t *testing.T, name ...string) string {
 		t.Fatal(err)
 	}
 	return string(text)
+}
+
+func TestATagNeedsItsDocuments(t *testing.T) {
+	for _, c := range []struct{ tag, heading, install, want string }{
+		{"v1.2.0", "1.2.0", "Download it.", ""},
+		{"v1.2.0-rc1", "1.2.0", "Download it.", ""},
+		{"v1.2.0", "Unreleased", "Download it.", "CHANGELOG.md"},
+		{"v1.2.0", "1.2.0", "There are no downloads yet.", "docs/start/install.md"},
+	} {
+		dir := t.TempDir()
+		err := os.CopyFS(dir, fstest.MapFS{
+			"packaging/announced.sh": {Data: []byte(read(t, "../../packaging/announced.sh"))},
+			"CHANGELOG.md":           {Data: []byte("# Changelog\n## " + c.heading + "\n## 1.1.0\n")},
+			"README.md":              {},
+			"docs/start/install.md":  {Data: []byte(c.install)},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		out, err := exec.Command("sh", filepath.Join(dir, "packaging/announced.sh"), c.tag).CombinedOutput()
+		if named, _, _ := strings.Cut(string(out), ":"); named != c.want || (err == nil) != (c.want == "") {
+			t.Errorf("%+v: got %v and %q", c, err, out)
+		}
+	}
 }
