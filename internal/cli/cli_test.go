@@ -2,7 +2,6 @@ package cli
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -14,9 +13,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
-	"github.com/myelin-mqtt/myelin/internal/server/config"
 	"github.com/myelin-mqtt/myelin/internal/server/daemon"
-	"github.com/myelin-mqtt/myelin/internal/server/part"
 	"github.com/myelin-mqtt/myelin/test/need"
 )
 
@@ -53,30 +50,6 @@ func TestListenHints(t *testing.T) {
 		if code != 1 || (want == "") != (hint == "") || !strings.Contains(hint, want) {
 			t.Errorf("%v: exit code %d, %s", err, code, b.String())
 		}
-	}
-}
-
-// The help of serve points to the man page, which lists each flag that is not hidden.
-func TestEveryKeyHasAFlag(t *testing.T) {
-	serve := serveCommand(Process{Parts: AllParts()})
-	for _, k := range config.Keys(part.Settings(AllParts())...) {
-		if flag := serve.Flag(k.Flag); flag == nil || flag.Hidden {
-			t.Errorf("serve has no visible flag --%s", k.Flag)
-		}
-	}
-}
-
-// TestServeEndsWithItsContext also shows, through goleak, that nothing is left running.
-func TestServeEndsWithItsContext(t *testing.T) {
-	ctx, cancel := context.WithCancel(context.Background())
-	cancel()
-	var out bytes.Buffer
-	args := []string{"serve", "--listen", "tcp://127.0.0.1:0", "--pprof", "127.0.0.1:0", "--data", t.TempDir(), "--log-format", "json"}
-	if code := Run(ctx, Process{Parts: AllParts(), Args: args, Stdout: &out, Stderr: &out}); code != 0 {
-		t.Fatalf("exit code %d: %s", code, out.String())
-	}
-	if !strings.Contains(out.String(), `"msg":"stopped"`) {
-		t.Errorf("got log:\n%s\nwant the message \"stopped\"", out.String())
 	}
 }
 

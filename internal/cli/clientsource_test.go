@@ -11,15 +11,11 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
-
-	"github.com/myelin-mqtt/myelin/internal/server/config"
-	"github.com/myelin-mqtt/myelin/internal/server/part"
 )
 
 // filled reads a command line of `myelin pub` as Run does, and fills in the rest.
 func filled(env []string, args ...string) (*publisher, error) {
-	p := Process{Env: env, Parts: AllParts()}
+	p := Process{Env: env, Parts: someParts()}
 	x := newPublisher(p)
 	c := x.command
 	c.SilenceErrors = true
@@ -180,7 +176,7 @@ func TestSettingsText(t *testing.T) {
 // TestOtherCommandsSections checks that errors in another command's section are reported, and that its values have no
 // effect.
 func TestOtherCommandsSections(t *testing.T) {
-	for _, other := range clientCommands(Process{Parts: AllParts()}) {
+	for _, other := range clientCommands(Process{Parts: someParts()}) {
 		if other.Name() == "pub" {
 			continue
 		}
@@ -224,26 +220,7 @@ func TestPasswordOnTheCommandLine(t *testing.T) {
 	}
 }
 
-// TestNamesOfSettings checks that client flags share no variable with the broker's settings, use Mosquitto's letters,
-// and belong to a group.
-func TestNamesOfSettings(t *testing.T) {
-	var keys []string
-	for _, k := range config.Keys(part.Settings(AllParts())...) {
-		keys = append(keys, k.Env)
-	}
-	for _, c := range clientCommands(Process{Parts: AllParts()}) {
-		c.Flags().VisitAll(func(f *pflag.Flag) {
-			if n := envName(envPrefix, f.Name); slices.Contains(settable(c), f) && slices.Contains(keys, n) {
-				t.Errorf("%s: --%s would be %s, which is the broker's", c.Name(), f.Name, n)
-			}
-			if len(f.Annotations[annotGroup]) != 1 {
-				t.Errorf("%s: --%s has titles %q", c.Name(), f.Name, f.Annotations[annotGroup])
-			}
-		})
-		if c.Example == "" || c.Long == "" {
-			t.Errorf("%s has no example, or no long text", c.Name())
-		}
-	}
+func TestShortFlagsAreThoseOfMosquitto(t *testing.T) {
 	c := pubCommand(Process{})
 	for letter, name := range map[string]string{
 		"h": "host", "p": "port", "t": "topic", "m": "message", "f": "file", "l": "stdin-line",

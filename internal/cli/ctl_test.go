@@ -23,7 +23,7 @@ func TestInterruptedTap(t *testing.T) {
 		<-r.Context().Done()
 	}))
 	defer s.Close()
-	o, _ := api.Find(part.Operations(AllParts()), "tap")
+	o, _ := api.Find(part.Operations(someParts()), "tap")
 	if err := call(ctx, api.Remote(s.URL, "", new(http.Transport)), o, nil, printer{out: io.Discard}, io.Discard); err != nil {
 		t.Error(err)
 	}
@@ -38,7 +38,7 @@ func TestLostPasswordsAreExplained(t *testing.T) {
 		_, _ = io.WriteString(w, `{"stored": true, "passwords": [{"user": "lamp", "password": "secret"}]}`)
 	}))
 	defer s.Close()
-	o, _ := api.Find(part.Operations(AllParts()), "access-import")
+	o, _ := api.Find(part.Operations(someParts()), "access-import")
 	caller := api.Remote(s.URL, "", new(http.Transport))
 	for _, asJSON := range []bool{false, true} {
 		err := call(t.Context(), caller, o, map[string]any{"file": "user"}, printer{out: fullDisk{}, json: asJSON}, io.Discard)

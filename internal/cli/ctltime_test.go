@@ -18,21 +18,8 @@ func TestAbsoluteTime(t *testing.T) {
 	}
 }
 
-func TestOnlyTerminalsGetLocalTime(t *testing.T) {
-	const utc, local = "2026-12-20T06:20:00Z", "2026-12-20T08:20:00+02:00"
-	zone := time.FixedZone("", 2*3600)
-	for operation, answer := range map[string]string{
-		"client": `{"ends": [{"at": "@"}]}`, "device": `{"since": "@"}`, "device-timeline": `{"values": [{"at": "@"}]}`,
-		"why": `{"reasons": [{"last": "@"}]}`, "history": `{"from": "@", "steps": 1, "clients": {"past": [3]}}`,
-	} {
-		var b strings.Builder
-		for p, want := range map[*printer]string{{zone: zone}: local, {zone: zone, json: true}: utc, {zone: zoneOf(&b, nil)}: utc} {
-			b.Reset()
-			p.out = &b
-			err := p.one(answerOf(t, operation, strings.Replace(answer, "@", utc, 1)))
-			if err != nil || !strings.Contains(b.String(), want) {
-				t.Errorf("%s: got %s and %v, want %s", operation, &b, err, want)
-			}
-		}
+func TestPipesGetUTC(t *testing.T) {
+	if zone := zoneOf(new(strings.Builder), nil); zone != time.UTC {
+		t.Errorf("got %v, want UTC", zone)
 	}
 }

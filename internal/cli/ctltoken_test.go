@@ -18,7 +18,7 @@ func TestTokensOfAStoppedBroker(t *testing.T) {
 		t.Helper()
 		var out bytes.Buffer
 		Run(t.Context(), Process{
-			Parts: AllParts(), Args: append(strings.Fields("ctl token "+args), "--data", dir), Stdout: &out, Stderr: &out,
+			Parts: someParts(), Args: append(strings.Fields("ctl token "+args), "--data", dir), Stdout: &out, Stderr: &out,
 		})
 		if !regexp.MustCompile(want).Match(out.Bytes()) {
 			t.Errorf("ctl token %s: got %q, want %s", args, &out, want)

@@ -1,6 +1,11 @@
 package cli
 
-import "github.com/myelin-mqtt/myelin/internal/server/part"
+import (
+	"github.com/myelin-mqtt/myelin/internal/parts/diagnosis"
+	"github.com/myelin-mqtt/myelin/internal/parts/users"
+	"github.com/myelin-mqtt/myelin/internal/server/part"
+)
 
-// AllParts returns the parts of the program. They import this package, so parts_test.go sets it from outside.
-var AllParts func() []part.Part
+// someParts returns parts that do not import this package. The go command would compile the others once more for these
+// tests, so the tests that need all parts are in test/parts.
+func someParts() []part.Part { return []part.Part{users.Part(), diagnosis.Part()} }

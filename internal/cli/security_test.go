@@ -26,7 +26,7 @@ func TestRulesToPaste(t *testing.T) {
 	for _, request := range []string{"subscribe #", "subscribe $SYS/#", "publish sensors/thermometer/config"} {
 		var out bytes.Buffer
 		args := append([]string{"acl", "explain", "--policy", file, "-u", "ada", "-i", "c1"}, strings.Fields(request)...)
-		code := Run(t.Context(), Process{Parts: AllParts(), Args: args, Stdout: &out, Stderr: &out})
+		code := Run(t.Context(), Process{Parts: someParts(), Args: args, Stdout: &out, Stderr: &out})
 		if code != 0 || !strings.Contains(out.String(), ": allowed") {
 			t.Errorf("%s: got exit code %d and %q, want it allowed", request, code, &out)
 		}

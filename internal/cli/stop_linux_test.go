@@ -28,7 +28,7 @@ func TestSignalWhileWaitingForNamedPipe(t *testing.T) {
 		ctx, interrupt := context.WithCancel(t.Context())
 		interrupt()
 		release := time.AfterFunc(30*time.Second, func() { _ = os.WriteFile(pipe, nil, 0o600) })
-		code := Run(ctx, Process{Parts: AllParts(), Name: args[0], Args: args[1:], Stdout: io.Discard, Stderr: io.Discard})
+		code := Run(ctx, Process{Parts: someParts(), Name: args[0], Args: args[1:], Stdout: io.Discard, Stderr: io.Discard})
 		if !release.Stop() {
 			t.Errorf("%s waits for the pipe after a signal", line)
 		} else if code != exitInterrupted {

@@ -36,7 +36,7 @@ func TestSignalWhileWaitingForInput(t *testing.T) {
 		var errs strings.Builder
 		in := silentInput{interrupt, t.Context().Done()}
 		if code := Run(ctx, Process{
-			Parts: AllParts(), Name: args[0], Args: args[1:], Stdin: in, Stdout: io.Discard, Stderr: &errs,
+			Parts: someParts(), Name: args[0], Args: args[1:], Stdin: in, Stdout: io.Discard, Stderr: &errs,
 		}); code != exitInterrupted {
 			t.Errorf("%s: exit code %d, want %d: %s", line, code, exitInterrupted, &errs)
 		}

@@ -84,7 +84,7 @@ func TestFormatRefused(t *testing.T) {
 			{"store", "queues", dir}, {"store", "backup", t.TempDir(), "--data", dir},
 		} {
 			var out, errs bytes.Buffer
-			code := Run(context.Background(), Process{Parts: AllParts(), Args: args, Stdout: &out, Stderr: &errs})
+			code := Run(context.Background(), Process{Parts: someParts(), Args: args, Stdout: &out, Stderr: &errs})
 			if code != 1 || !strings.Contains(errs.String(), want) || !strings.Contains(errs.String(), hint) {
 				t.Errorf("%v: exit code %d, %s", args, code, errs.String())
 			}
@@ -109,7 +109,7 @@ func TestDumpOfDamage(t *testing.T) {
 		t.Fatal(err)
 	}
 	var out, errs bytes.Buffer
-	code := Run(t.Context(), Process{Parts: AllParts(), Args: []string{"store", "dump", dir}, Stdout: &out, Stderr: &errs})
+	code := Run(t.Context(), Process{Parts: someParts(), Args: []string{"store", "dump", dir}, Stdout: &out, Stderr: &errs})
 	if code != 1 || !strings.Contains(out.String(), `"payload":"x"`) ||
 		!strings.Contains(out.String(), `{"type":"fault","key":"72746f706963"`) ||
 		!strings.Contains(errs.String(), `fault: retained message of "topic": damaged record`) {
@@ -133,7 +133,7 @@ func TestDumpShowsTheCatalogOnlyWithSecrets(t *testing.T) {
 	} {
 		var out, notes bytes.Buffer
 		args := append(strings.Fields("store "+c.args), "--data", dir)
-		code := Run(t.Context(), Process{Parts: AllParts(), Args: args, Stdin: strings.NewReader(lines), Stdout: &out, Stderr: &notes})
+		code := Run(t.Context(), Process{Parts: someParts(), Args: args, Stdin: strings.NewReader(lines), Stdout: &out, Stderr: &notes})
 		has := func(got, want string) bool { return strings.Contains(got, want) && (got == "") == (want == "") }
 		if code != 0 || !has(out.String(), c.out) || !has(notes.String(), c.notes) {
 			t.Errorf("%s: exit code %d\n%s\n%s", c.args, code, out.String(), notes.String())

@@ -25,7 +25,7 @@ func TestOneSurvivorRecoversTheCluster(t *testing.T) {
 	data := func(name string) string { return filepath.Join(dir, name) }
 	run := func(ctx context.Context, args ...string) (string, bool) {
 		var out, errs bytes.Buffer
-		code := Run(ctx, Process{Parts: AllParts(), Args: args, Stdout: &out, Stderr: &errs})
+		code := Run(ctx, Process{Parts: someParts(), Args: args, Stdout: &out, Stderr: &errs})
 		return out.String() + errs.String(), code == 0
 	}
 	await := func(want string, args ...string) string {

@@ -59,7 +59,7 @@ func TestAsNobody(t *testing.T) {
 		t.Skip("it is for another test")
 	}
 	if code := Run(context.Background(), Process{
-		Parts: AllParts(), Args: strings.Split(args, "\n"), Stdout: os.Stdout, Stderr: os.Stderr,
+		Parts: someParts(), Args: strings.Split(args, "\n"), Stdout: os.Stdout, Stderr: os.Stderr,
 	}); code != 0 {
 		t.Fatalf("exit code %d", code)
 	}
@@ -117,7 +117,7 @@ func TestStoreAsRoot(t *testing.T) {
 	} {
 		var errs bytes.Buffer
 		if code := Run(t.Context(), Process{
-			Parts: AllParts(), Args: append([]string{"store"}, args...), Stdout: &errs, Stderr: &errs,
+			Parts: someParts(), Args: append([]string{"store"}, args...), Stdout: &errs, Stderr: &errs,
 		}); code != 0 {
 			t.Fatalf("%v: %s", args, errs.String())
 		}

@@ -1,5 +1,6 @@
 // Package parts joins the parts of the program, for tests that run it in their own process or call its API. Its
-// own tests are those of the API and the metrics that need parts, and those that write their references.
+// own tests are those of the API, the commands and the metrics that need parts, and those that write their
+// references.
 package parts
 
 import (

@@ -139,7 +139,7 @@ func (n *Node) serveAdmit(request []byte) ([]byte, error) {
 }
 
 // check returns an error if the cluster must refuse to import the data that r describes.
-func (r *joinRequest) check(cluster *replicated.Engine) error {
+func (r *joinRequest) check(cluster engine) error {
 	keys, err := cluster.Catalog().Get(certs.KeysKey)
 	if err != nil {
 		return err

@@ -59,6 +59,24 @@ type Options struct {
 	Logger       *slog.Logger
 }
 
+// engine is what a Node needs of a replicated.Engine. With the concrete type, each package that names a Node would
+// compile the generic code of the engine and of Pebble again.
+type engine interface {
+	store.Cluster
+	Catalog() store.Catalog
+	Status() replicated.Status
+	IsOpen() bool
+	WasMember(name string) bool
+	LeftBehind() error
+	Stopped() <-chan struct{}
+	Err() error
+	Audit(ctx context.Context) error
+	Dump(ctx context.Context, yield func(line any) error) error
+	CheckImportSize(s store.Stats) error
+	AwaitRelease(ctx context.Context, name string) error
+	RemoveNode(ctx context.Context, name string) error
+}
+
 // Node is a broker in a cluster.
 type Node struct {
 	Broker  *broker.Broker
@@ -66,7 +84,7 @@ type Node struct {
 
 	o            Options
 	net          Network
-	engine       *replicated.Engine
+	engine       engine
 	draining     atomic.Bool
 	aboutToDrain atomic.Bool // the node is checking whether a drain is safe
 	recovering   atomic.Bool // it has set damaged files aside

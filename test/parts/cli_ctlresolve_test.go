@@ -1,4 +1,4 @@
-package cli
+package parts_test
 
 import (
 	"encoding/json"
@@ -10,8 +10,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/myelin-mqtt/myelin/internal/cli"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
-	"github.com/myelin-mqtt/myelin/internal/server/part"
+	"github.com/myelin-mqtt/myelin/test/parts"
 )
 
 // serveLists returns the URL of a server with the lists of a small home.
@@ -50,13 +51,13 @@ func serveLists(t *testing.T) string {
 }
 
 func TestEveryOperationTakesListedNames(t *testing.T) {
-	all := part.Operations(AllParts())
-	caller := api.Remote(serveLists(t), "", new(http.Transport))
+	all := parts.Operations()
+	resolve := whole().Resolver(api.Remote(serveLists(t), "", new(http.Transport)))
 	looksLikeName := regexp.MustCompile("client|user|device|publisher")
 	for _, o := range all {
 		for _, a := range o.Params {
 			var want map[string]string
-			switch nounOf(o, a) {
+			switch whole().NounOf(o, a) {
 			case "client":
 				want = map[string]string{
 					"DVES": "DVES", "lamp": "DVES", "user:lamp": "DVES", "client:a": "a", "user:door": "ESP",
@@ -80,8 +81,7 @@ func TestEveryOperationTakesListedNames(t *testing.T) {
 			}
 			for given, name := range want {
 				params := map[string]any{a.Name: given}
-				r := resolver{caller: caller, operations: all, notes: io.Discard}
-				r.resolve(t.Context(), o, params)
+				resolve(t.Context(), o, params)
 				if params[a.Name] != name {
 					t.Errorf("%s with %s=%s: got %v, want %s", o.Name, a.Name, given, params[a.Name], name)
 				}
@@ -141,8 +141,8 @@ func TestCtlSaysWhatItIgnores(t *testing.T) {
 		{"why lamp", 2, "`myelin ctl why --client lamp`"},
 	} {
 		var notes strings.Builder
-		p := Process{Args: strings.Fields("ctl " + x.line), Env: env, Parts: AllParts(), Stdout: io.Discard, Stderr: &notes}
-		code := Run(t.Context(), p)
+		p := cli.Process{Args: strings.Fields("ctl " + x.line), Env: env, Parts: parts.All(), Stdout: io.Discard, Stderr: &notes}
+		code := cli.Run(t.Context(), p)
 		if code != x.code || !strings.Contains(notes.String(), x.says) || (x.says == "" && notes.Len() > 0) {
 			t.Errorf("%s: got %d and %q, want %d and %q", x.line, code, &notes, x.code, x.says)
 		}
@@ -157,9 +157,21 @@ func TestCtlCompletesNames(t *testing.T) {
 	} {
 		var out strings.Builder
 		args := strings.Split("__complete ctl "+line, " ")
-		Run(t.Context(), Process{Args: args, Env: env, Parts: AllParts(), Stdout: &out, Stderr: io.Discard})
+		cli.Run(t.Context(), cli.Process{Args: args, Env: env, Parts: parts.All(), Stdout: &out, Stderr: io.Discard})
 		if out.String() != want+":4\n" {
 			t.Errorf("%s: got %q, want %q and no files", line, &out, want)
 		}
 	}
+}
+
+// listed has the fields that identify an item in the lists of devices, clients, users, roles, probes and forwards.
+type listed struct {
+	ID         string `json:"id"`
+	Name       string `json:"name"`
+	Type       string `json:"type"`
+	User       string `json:"user"`
+	ClientID   string `json:"client_id"`
+	Probe      string `json:"probe"`
+	Parent     string `json:"parent"`
+	ParentName string `json:"parent_name"`
 }

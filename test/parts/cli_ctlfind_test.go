@@ -1,4 +1,4 @@
-package cli
+package parts_test
 
 import (
 	"bytes"
@@ -12,12 +12,14 @@ import (
 	"testing"
 
 	"github.com/myelin-mqtt/myelin/internal/base/control"
+	"github.com/myelin-mqtt/myelin/internal/cli"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
+	"github.com/myelin-mqtt/myelin/test/parts"
 )
 
 // TestCtlFindsWhatRuns checks which of the user's programs answers a command that names none.
 func TestCtlFindsWhatRuns(t *testing.T) {
-	if exists(serviceFile) {
+	if exists("/etc/myelin/myelin.yaml") {
 		t.Skip("this machine has a service")
 	}
 	t.Chdir(t.TempDir())
@@ -50,7 +52,7 @@ func TestCtlFindsWhatRuns(t *testing.T) {
 	expect := func(args, want string) {
 		t.Helper()
 		var out bytes.Buffer
-		Run(t.Context(), Process{Parts: AllParts(), Args: strings.Fields("ctl " + args), Env: env, Stdout: &out, Stderr: &out})
+		cli.Run(t.Context(), cli.Process{Parts: parts.All(), Args: strings.Fields("ctl " + args), Env: env, Stdout: &out, Stderr: &out})
 		if !regexp.MustCompile(want).Match(out.Bytes()) {
 			t.Errorf("ctl %s: %q, want %s", args, &out, want)
 		}
@@ -86,10 +88,10 @@ func TestCtlFindsWhatRuns(t *testing.T) {
 // TestCtlGroups checks that the help of ctl has each command under a task.
 func TestCtlGroups(t *testing.T) {
 	var out bytes.Buffer
-	Run(t.Context(), Process{Parts: AllParts(), Args: []string{"ctl", "--help"}, Stdout: &out, Stderr: &out})
+	cli.Run(t.Context(), cli.Process{Parts: parts.All(), Args: []string{"ctl", "--help"}, Stdout: &out, Stderr: &out})
 	for command, title := range map[string]string{
-		"open": everydayGroup, "pub": everydayGroup, "token": accessGroup, "user": accessGroup, "client": devicesGroup,
-		"silence": monitorGroup, "forward": brokerGroup,
+		"open": "Send, watch and ask:", "pub": "Send, watch and ask:", "token": "Access:", "user": "Access:",
+		"client": "Devices and messages:", "silence": "Monitoring:", "forward": "The broker:",
 	} {
 		if !regexp.MustCompile(`\n` + title + `(\n  .*)*\n  ` + command + ` `).Match(out.Bytes()) {
 			t.Errorf("%s is not under %q", command, title)
@@ -98,4 +100,9 @@ func TestCtlGroups(t *testing.T) {
 	if strings.Contains(out.String(), "Additional Commands") {
 		t.Errorf("a command has no group:\n%s", &out)
 	}
+}
+
+func exists(file string) bool {
+	_, err := os.Stat(file)
+	return err == nil
 }

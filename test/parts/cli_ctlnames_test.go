@@ -1,6 +1,7 @@
-package cli
+package parts_test
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"io/fs"
@@ -15,35 +16,38 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/myelin-mqtt/myelin/internal/cli"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
-	"github.com/myelin-mqtt/myelin/internal/server/part"
+	"github.com/myelin-mqtt/myelin/test/parts"
 )
 
 func TestCtlIsRegular(t *testing.T) {
 	named := map[string]bool{"token-list": true, "token-add": true, "token-remove": true} // see tokenCommand
 	synonyms := strings.Fields("ls get create new edit update delete rm clear purge end drop")
-	for _, n := range nouns() {
-		if strings.HasSuffix(n.name, "s") || strings.Contains(n.name, "-") {
-			t.Errorf("got the noun %s, want one word in the singular", n.name)
+	operations := parts.Operations()
+	previous := ""
+	whole().Verbs(func(noun, verb, operation string) {
+		if strings.HasSuffix(noun, "s") || strings.Contains(noun, "-") {
+			t.Errorf("got the noun %s, want one word in the singular", noun)
 		}
-		if first := n.verbs[0].name; first != "list" && first != "show" && n.name != "token" {
-			t.Errorf("the first verb of %s is %s, want list or show", n.name, first)
+		isFirst := noun != previous && noun != ""
+		if isFirst && verb != "list" && verb != "show" && noun != "token" {
+			t.Errorf("the first verb of %s is %s, want list or show", noun, verb)
 		}
-		for _, v := range n.verbs {
-			named[v.operation] = true
-			o, exists := api.Find(part.Operations(AllParts()), v.operation)
-			want := map[string]string{"list": "GET", "show": "GET", "add": "POST", "set": "POST", "remove": "DELETE"}[v.name]
-			if !exists || (want != "" && o.Method != want) || slices.Contains(synonyms, v.name) {
-				t.Errorf("%s %s has the operation %q with %s, want a usual verb that fits it", n.name, v.name, o.Name, o.Method)
-			}
+		previous = noun
+		named[operation] = true
+		o, exists := api.Find(operations, operation)
+		want := map[string]string{"list": "GET", "show": "GET", "add": "POST", "set": "POST", "remove": "DELETE"}[verb]
+		if !exists || (want != "" && o.Method != want) || slices.Contains(synonyms, verb) {
+			t.Errorf("%s %s has the operation %q with %s, want a usual verb that fits it", noun, verb, o.Name, o.Method)
 		}
-	}
-	for _, o := range part.Operations(AllParts()) {
-		if !named[o.Name] && plainVerbs()[o.Name] == "" && o.Need != api.Open {
+	})
+	for _, o := range operations {
+		if !named[o.Name] && o.Need != api.Open {
 			t.Errorf("the operation %s has no command", o.Name)
 		}
 	}
-	shown := slices.DeleteFunc(ctlCommand(Process{Parts: AllParts()}).Commands(), func(c *cobra.Command) bool { return c.Hidden })
+	shown := slices.DeleteFunc(command("ctl").Commands(), func(c *cobra.Command) bool { return c.Hidden })
 	if len(shown) > 23 {
 		t.Errorf("the help has %d entries, want at most 23", len(shown))
 	}
@@ -69,7 +73,7 @@ func TestCtlFindsTheOperation(t *testing.T) {
 	} {
 		var notes strings.Builder
 		args := strings.Fields("ctl " + x.line + " --json --url " + server.URL)
-		code := Run(t.Context(), Process{Args: args, Parts: AllParts(), Stdout: io.Discard, Stderr: &notes})
+		code := cli.Run(t.Context(), cli.Process{Args: args, Parts: parts.All(), Stdout: io.Discard, Stderr: &notes})
 		if code != 0 || asked.Load() != x.request || notes.String() != x.warning {
 			t.Errorf("%s: got %d, %v and %q; want 0, %s and %q", x.line, code, asked.Load(), &notes, x.request, x.warning)
 		}
@@ -81,7 +85,7 @@ func TestNoTroubleSaysWhatIsUnchecked(t *testing.T) {
 	defer server.Close()
 	var notes strings.Builder
 	args := strings.Fields("ctl client trouble --url " + server.URL)
-	code := Run(t.Context(), Process{Args: args, Parts: AllParts(), Stdout: io.Discard, Stderr: &notes})
+	code := cli.Run(t.Context(), cli.Process{Args: args, Parts: parts.All(), Stdout: io.Discard, Stderr: &notes})
 	if code != 0 || !strings.Contains(notes.String(), "ctl user denied") || !strings.Contains(notes.String(), "ctl why") {
 		t.Errorf("got %d and %q, want 0 and a note that names both commands", code, &notes)
 	}
@@ -89,7 +93,7 @@ func TestNoTroubleSaysWhatIsUnchecked(t *testing.T) {
 
 // TestTextsUseThePresentNames reads the hints, the page and the manual.
 func TestTextsUseThePresentNames(t *testing.T) {
-	ctl := ctlCommand(Process{Parts: AllParts()})
+	ctl := command("ctl")
 	mention := regexp.MustCompile("(?:myelin |`)ctl ((?:[a-z][a-z-]* ?){1,2})([^`|\"\n;#]*)")
 	flag := regexp.MustCompile(`--([a-z-]+)`)
 	checked := 0
@@ -132,4 +136,22 @@ func productTexts(t *testing.T) map[string]string {
 		}
 	}
 	return all
+}
+
+func TestCtlExamplesAreValid(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if err := os.WriteFile("ntfy-url", []byte("https://ntfy.example/a"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, example := range whole().Examples() {
+		for line := range strings.Lines(example) {
+			line, _, _ = strings.Cut(strings.ReplaceAll(line, "'", ""), ">")
+			args := strings.Fields(line)[1:]
+			c, rest, err := whole(args...).Root().Find(args)
+			err = cmp.Or(err, c.ParseFlags(rest), c.ValidateArgs(c.Flags().Args()))
+			if err != nil || c.Example != example {
+				t.Errorf("%s: got %s and %v, want the command with this example", line, c.CommandPath(), err)
+			}
+		}
+	}
 }
