@@ -2,7 +2,7 @@
 
 GO       ?= go
 # The packages with the longest tests start first, so that no processor is idle at the end.
-PACKAGES ?= ./test/... ./internal/server/... ./...
+PACKAGES ?= ./test/... ./broker ./cmd/... ./internal/server/... ./...
 
 # `myelin version` prints these. They are empty without git.
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null)
@@ -15,6 +15,8 @@ SHARED_FLAGS = -trimpath -gcflags=all=-dwarf=false
 SHARED_ENV   = GOFLAGS='$(shell $(GO) env GOFLAGS) $(SHARED_FLAGS)'
 SHARED_GO    = $(SHARED_ENV) $(GO)
 STATIC_GO    = CGO_ENABLED=0 $(SHARED_GO)
+COMPILER_GC  = GOGC=$(shell tools/gogc.sh)
+BUILD        = $(COMPILER_GC) $(STATIC_GO) build
 
 # Tools have a module of their own, so that they cannot change the product's dependencies.
 TOOL = $(GO) tool -modfile=tools/go.mod
@@ -28,13 +30,14 @@ check: ## vet and test the changed packages, in under a minute
 	@CGO_ENABLED=0 $(SHARED_ENV) tools/check.sh
 
 build: ## bin/myelin, static
-	$(STATIC_GO) build -ldflags '$(LDFLAGS)' -o bin/myelin ./cmd/myelin
+	@echo 'Compiling Myelin. The first time, that takes some minutes.'
+	$(BUILD) -ldflags '$(LDFLAGS)' -o bin/myelin ./cmd/myelin
 
 # bin/myelin-arm for Linux, bin/myelin-darwin-arm64, and so on. Raspberry Pi OS calls ARMv6 armhf, and Debian's armhf runs
 # that code, too.
 build-for-%:
 	GOOS=$(if $(findstring -,$*),$(subst -, GOARCH=,$*),linux GOARCH=$*) GOARM=6 \
-		$(STATIC_GO) build -ldflags '$(LDFLAGS)' -o bin/myelin-$* ./cmd/myelin
+		$(BUILD) -ldflags '$(LDFLAGS)' -o bin/myelin-$* ./cmd/myelin
 
 build-32: build-for-386 build-for-arm ## bin/myelin-386 and bin/myelin-arm, for 32-bit x86 and ARM
 
@@ -59,25 +62,33 @@ run: build ## build, then serve MQTT on localhost:1883 and WebSocket on localhos
 	./bin/myelin serve --data bin/myelin-data --monitor-self --login-link
 
 home: build ## a home full of devices, with the broker, its monitor and the web page, see docs/tasks/home.md
-	$(STATIC_GO) build -o bin/home ./examples/home
+	$(BUILD) -o bin/home ./examples/home
 	./bin/home
 
 home-faults: build ## pull plugs, cut lines and kill the broker of such a home, and check that it recovers
-	$(STATIC_GO) build -o bin/home ./examples/home
+	$(BUILD) -o bin/home ./examples/home
 	./bin/home faults
 
-# `make lint` vets the tests. Many of them mostly wait, so more packages run at once than there are processors. The
-# compiler and the linker are faster with fewer garbage collections.
-TEST = $(SHARED_GO) test -ldflags '-s -w' -toolexec 'env GOGC=400' -vet=off -p $$(($$(getconf _NPROCESSORS_ONLN) + 3))
+# `make lint` vets the tests. Many of them mostly wait, so more packages run at once than there are processors.
+TEST = $(SHARED_GO) test -ldflags '-s -w' -toolexec 'env $(COMPILER_GC)' -vet=off -p $$(($$(getconf _NPROCESSORS_ONLN) + 3))
 
-test: ## the tests of the module, without their long forms; of many similar cases they try a sample
-	@began=$$(date +%s); result=passed; \
-	CGO_ENABLED=0 $(TEST) -timeout 30m $(if $(EXCEPT),$$($(GO) list $(PACKAGES) | grep -v '/$(EXCEPT)$$'),$(PACKAGES)) || result=FAILED; \
-	echo "The tests have $$result, in $$(($$(date +%s) - began)) seconds."; \
-	[ $$result = passed ]
+# These suites test the whole program at length, or the tools of other targets. `make test` does not even compile them.
+LONG_SUITES = test/(bench|cluster|diskfull|incidents|install|manual|program|released|siege|stories|torture)
 
-test-long: ## the same tests with all cases; a missing program is an error (EXCEPT=test/install to leave a package out)
-	@CI=1 $(MAKE) --no-print-directory test
+# $(call run-tests,VARIABLES,PATTERN) tests the packages, except those in the folders that match the pattern.
+define run-tests
+@began=$$(date +%s); result=passed; \
+packages=$$($(GO) list -find -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' $(PACKAGES)) && \
+CGO_ENABLED=0 $1 $(TEST) -timeout 30m $$(echo "$$packages" $(if $2,| grep -vE '/$2(/|$$)')) || result=FAILED; \
+echo "The tests have $$result, in $$(($$(date +%s) - began)) seconds."; \
+[ $$result = passed ]
+endef
+
+test: ## the logic of each package, and the real program once through each part; of many similar cases a sample
+	$(call run-tests,$(COMPILER_GC),$(if $(filter file,$(origin PACKAGES)),$(LONG_SUITES)))
+
+test-long: ## all tests with all cases; a missing program is an error (EXCEPT=test/install to leave a package out)
+	$(call run-tests,MYELINTEST_LONG=1,$(EXCEPT))
 
 test-all: ## all checks, as before a release; needs root and Debian on x86 (GROUP=machine for one group of .ci/all)
 	.ci/all $(GROUP)
@@ -185,11 +196,11 @@ load-web: build ## measure how long the page keeps a browser busy with 100,000 s
 	cd web && SESSIONS=$(or $(SESSIONS),100000) PERIOD=$(or $(PERIOD),30) node test/load.js
 
 screenshots: build ## write the pictures in docs/images
-	$(STATIC_GO) build -o bin/home ./examples/home
+	$(BUILD) -o bin/home ./examples/home
 	cd web && node test/screenshots.js && node test/screenshot-now.js && node test/screenshot-home.js && node test/screenshot-device.js
 
 torture: build ## kill the program a hundred times under load and other trouble, and account for every message (TORTURE="-kills 5", -users or -mosquitto)
-	$(STATIC_GO) build -tags clockjump -o bin/myelin-clockjump ./cmd/myelin
+	$(BUILD) -tags clockjump -o bin/myelin-clockjump ./cmd/myelin
 	$(STATIC_GO) run ./test/torture $(TORTURE)
 
 bridge-torture: build ## kill brokers and cut lines in six networks of bridges, a hundred times each (KILLS=20 for less); needs interop-deps
@@ -200,11 +211,11 @@ cells: build ## run deploy/cells through twenty kills and a minute without a cel
 		-cell-kills 20 -cell-outage 1m -cell-load 10s -cell-sessions 300000
 
 cluster-torture: build ## run a cluster through faults, and account for every message (CLUSTER=-short, "-nodes 5 -duration 2h", or "-previous TAG")
-	$(STATIC_GO) build -tags clockjump -o bin/myelin-clockjump ./cmd/myelin
+	$(BUILD) -tags clockjump -o bin/myelin-clockjump ./cmd/myelin
 	$(STATIC_GO) run ./test/cluster $(CLUSTER)
 
 siege: ## attack the program in a dozen ways beside a hundred clients that must notice nothing (SIEGE="-short", or "-run TLS")
-	$(STATIC_GO) build -tags poison -o bin/myelin-poison ./cmd/myelin
+	$(BUILD) -tags poison -o bin/myelin-poison ./cmd/myelin
 	$(STATIC_GO) run ./test/siege -program bin/myelin-poison $(SIEGE)
 
 chaos: ## a thousand faults in each test that breaks a client's connections (CHAOS=100 for less)

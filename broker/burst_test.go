@@ -90,6 +90,7 @@ func TestSetLimitBindsBurst(t *testing.T) {
 }
 
 func TestQueueOfAbsentClientGrowsDuringGrace(t *testing.T) {
+	need.Long(t)
 	eachSite(t, []int{0, 1, 3}, func(t *testing.T, x *site) {
 		x.start()
 		x.drop(x.reader("worker", "a", 3600))
@@ -107,6 +108,7 @@ func TestQueueOfAbsentClientGrowsDuringGrace(t *testing.T) {
 }
 
 func TestGraceAfterAStart(t *testing.T) {
+	need.Long(t)
 	eachSite(t, []int{1, 3}, func(t *testing.T, x *site) {
 		const day = 24 * 3600
 		x.start()
@@ -124,6 +126,7 @@ func TestGraceAfterAStart(t *testing.T) {
 
 // The limit for all queues takes the excess of a burst before it touches another queue or refuses a publisher.
 func TestExcessGivesWayToOtherQueues(t *testing.T) {
+	need.Long(t)
 	for _, policy := range []QueuePolicy{DropOldest, Refuse} {
 		eachSite(t, []int{0, 1, 3}, func(t *testing.T, x *site) {
 			const other = 3000
@@ -159,6 +162,7 @@ func TestSmallestNodeBoundsBurst(t *testing.T) {
 }
 
 func TestHopelessReaderLeavesRoomForOthers(t *testing.T) {
+	need.Long(t)
 	eachSite(t, []int{0}, func(t *testing.T, x *site) {
 		x.limitMemory(64 << 20)
 		x.start()
@@ -176,6 +180,7 @@ func TestHopelessReaderLeavesRoomForOthers(t *testing.T) {
 }
 
 func TestBurstOfMemberGoesToTheOthers(t *testing.T) {
+	need.Long(t)
 	for _, expiry := range []uint32{0, 3600} {
 		eachSite(t, []int{1, 3}, func(t *testing.T, x *site) {
 			const n = 2 * longBurst
@@ -240,6 +245,7 @@ func TestHopelessReaderDoesNotFillSmallNodes(t *testing.T) {
 
 // The broker stops right after a member has ended with a long queue. Its client has a new session by then.
 func TestBurstOfEndedMemberSurvivesRestart(t *testing.T) {
+	need.Long(t)
 	eachSite(t, []int{1}, func(t *testing.T, x *site) {
 		x.start()
 		x.drop(x.reader("ends", "$share/g/a", 3600))

@@ -9,6 +9,7 @@ import (
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/test/inprocess"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 func dialNode(t *testing.T, n inprocess.Node, o client.Options) *client.Client {
@@ -41,7 +42,7 @@ func receive(t *testing.T, c *client.Client, filter string) (next func() (topic,
 		select {
 		case m := <-got:
 			return m[0], m[1]
-		case <-time.After(30 * time.Second):
+		case <-time.After(wait.Patience):
 			t.Fatal("no message for ", filter)
 			return "", ""
 		}

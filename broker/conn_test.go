@@ -64,7 +64,7 @@ func TestCongestionEndsWhereMoreIsQueuedMeanwhile(t *testing.T) {
 	c.signals.Or(sigAuthorized)
 	read := func(n int) {
 		t.Helper()
-		p.c.SetReadDeadline(time.Now().Add(patience))
+		p.c.SetReadDeadline(time.Now().Add(wait.Patience))
 		if _, err := io.CopyN(io.Discard, p.c, int64(n)); err != nil {
 			c.s.storeReady.Store(false)
 			t.Fatal(err)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/wait"
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
@@ -128,7 +129,7 @@ func (l *ledger) crash(what string, f func()) {
 // wait waits until f returns true. It returns false if the life has ended. Waiting too long is a fault.
 func (l *ledger) wait(what string, f func() bool) bool {
 	late := false
-	stop := time.AfterFunc(patience, func() {
+	stop := time.AfterFunc(wait.Patience, func() {
 		l.mu.Lock()
 		late = true
 		l.news.Broadcast()

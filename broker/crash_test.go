@@ -28,8 +28,8 @@ func crashSeeds(few int) (seeds []uint64) {
 	return seeds
 }
 
-// crashStep is the distance between the tested operations of the file system. It is 1 in CI, without the race detector,
-// and with MYELIN_CRASH, so that none is left out.
+// crashStep is the distance between the tested operations of the file system. It is 1 in the long tests without
+// the race detector, and with MYELIN_CRASH, so that none is left out.
 func crashStep() int64 {
 	if need.AllCases() || os.Getenv("MYELIN_CRASH") != "" {
 		return 1
@@ -94,6 +94,7 @@ func TestCrashEverywhere(t *testing.T) {
 
 // TestCrashAgain cuts the power a second time, during the restart or after it.
 func TestCrashAgain(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	everyShape(t, 1, func(t *testing.T, seed uint64, fresh func(testing.TB) *world) {
 		for at, cut := int64(1), true; cut; at += crashStep() {

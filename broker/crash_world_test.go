@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/wait"
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
@@ -270,7 +271,7 @@ func (w *world) fireWills() {
 // drained waits until no message is in flight.
 func (w *world) drained() bool {
 	quiet := 0
-	end := time.Now().Add(patience)
+	end := time.Now().Add(wait.Patience)
 	for quiet < 3 {
 		if time.Now().After(end) {
 			w.fault("the broker does not get done")

@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // TestSlowConsumer checks that a subscriber that does not read loses only its own QoS 0 messages, which are counted and
@@ -82,6 +83,7 @@ func TestSlowConsumer(t *testing.T) {
 // TestLargePayloadsToASlowReader checks that payloads that are queued by reference do not change until a slow
 // subscriber reads them.
 func TestLargePayloadsToASlowReader(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {
 		for _, q := range []packet.QoS{0, 1, 2} {

@@ -15,6 +15,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/route"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/test/need"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // churnGroups are the shared subscriptions of TestMembersComeAndGo. The subscription identifier is the index plus 1.
@@ -138,7 +139,7 @@ func (x *churn) drain(members []*churnMember, group int) {
 		if len(missing) == 0 {
 			return
 		}
-		if time.Since(begin) > patience {
+		if time.Since(begin) > wait.Patience {
 			x.t.Fatalf("%s lacks %d messages, from number %d on; want all", churnGroups[group].Filter, len(missing), missing[0])
 		}
 		for _, m := range members {

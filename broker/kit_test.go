@@ -64,9 +64,6 @@ func inOwnProcess(t *testing.T) bool {
 	return false
 }
 
-// patience is how long a test waits for something that must happen.
-const patience = 30 * time.Second
-
 // each runs a test with every connection layer, side by side. It returns before they have ended.
 func each(t *testing.T, f func(t *testing.T, io string)) {
 	for _, io := range []string{"reactor", "goroutine"} {
@@ -154,7 +151,7 @@ func tryStartOn(t testing.TB, o Options, l Listener) (*running, error) {
 			if err != nil && err != ErrClosed { // a test may call Close before Serve has begun
 				t.Errorf("serve: %v", err)
 			}
-		case <-time.After(2 * patience):
+		case <-time.After(2 * wait.Patience):
 			t.Error("serve did not return")
 		}
 	})
@@ -236,7 +233,7 @@ func (p *peer) read() (packet.Packet, error) {
 			return x, nil
 		}
 		chunk := chunks.Get().(*[64 << 10]byte)
-		p.c.SetReadDeadline(time.Now().Add(patience))
+		p.c.SetReadDeadline(time.Now().Add(wait.Patience))
 		k, err := p.c.Read(chunk[:])
 		if len(p.buf)+k > cap(p.buf) {
 			p.buf = slices.Grow(p.buf, len(p.buf)+k) // append would copy a large packet many times

@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/need"
 	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
@@ -73,6 +74,7 @@ func (r *running) memoryOf(id string) int64 {
 }
 
 func TestStalledClientsShareTheMemory(t *testing.T) {
+	need.Long(t)
 	for name, x := range map[string]struct {
 		expiry uint32
 		qos    packet.QoS

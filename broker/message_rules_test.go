@@ -160,6 +160,7 @@ func BenchmarkMessageRules(b *testing.B) {
 }
 
 func TestMessageRulesHoldForStoredMessagesAndWills(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	for name, end := range map[string]func(*site, *peer){
 		"drop":    (*site).drop,

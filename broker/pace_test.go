@@ -137,6 +137,7 @@ func TestBurstWaitsForSubscriber(t *testing.T) {
 
 // With the default limits the loops look at few messages. The subscriber's topic is one of several in a cycle.
 func TestBurstWithDefaultLimits(t *testing.T) {
+	need.Long(t)
 	each(t, func(t *testing.T, io string) {
 		const n = 2 * DefaultQueueMessages
 		r := startPacing(t, Options{IO: io})

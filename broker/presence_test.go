@@ -443,6 +443,7 @@ func TestPresenceOfClientsThatNeverReturnIsRemoved(t *testing.T) {
 // Clients take their sessions from node to node while nodes are killed. In the end each client's messages alternate,
 // and the last one agrees with the sessions. No node has delivered a message that the cluster has not kept.
 func TestPresenceUnderTakeoversAndKills(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	for seed := range uint64(need.Sample(20)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {

@@ -94,6 +94,7 @@ func TestPacedRetained(t *testing.T) {
 
 // TestManyRetained subscribes to very many retained messages. All must arrive, while other clients exchange messages.
 func TestManyRetained(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {
 		r := start(t, Options{IO: io, SysInterval: -1})

@@ -45,7 +45,7 @@ func drain(t *testing.T, io string, disconnect bool) {
 	}
 	select {
 	case <-done:
-	case <-time.After(patience):
+	case <-time.After(wait.Patience):
 		t.Fatal("Serve did not return")
 	}
 }
@@ -104,7 +104,7 @@ func TestWillsOfTheEndReachTheProgram(t *testing.T) {
 			if string(m.Payload) != "w" {
 				t.Errorf("got %v, want the payload 'w'", m)
 			}
-		case <-time.After(patience):
+		case <-time.After(wait.Patience):
 			t.Error("no will")
 		}
 	})

@@ -15,6 +15,7 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // burst sends n messages. It reads nothing meanwhile, so the answers of the server come behind them.
@@ -122,7 +123,7 @@ func TestHandlerWaitsBehindBurst(t *testing.T) {
 						p.burst(x.n, x.qos, x.size)
 						p.answer()
 					}()
-					time.Sleep(2 * patience)
+					time.Sleep(2 * wait.Patience)
 					s := c.Stats()
 					c.Close()
 					if !errors.Is(got, x.want) {

@@ -40,6 +40,7 @@ func TestChaosCutsStored(t *testing.T) {
 
 // Clients die suddenly, and new clients open their Stores.
 func TestChaosDeaths(t *testing.T) {
+	need.Long(t)
 	for _, l := range []chaos.Load{
 		{Name: "5.0", Version: packet.V5, QoS: 2},
 		{Name: "3.1.1", Version: packet.V311, QoS: 2},
@@ -54,6 +55,7 @@ func TestChaosDeaths(t *testing.T) {
 
 // Packets arrive twice.
 func TestChaosDuplicates(t *testing.T) {
+	need.Long(t)
 	for _, l := range []chaos.Load{
 		{Name: "5.0", Version: packet.V5, QoS: 2},
 		{Name: "3.1.1", Version: packet.V311, QoS: 2},
@@ -85,6 +87,7 @@ func TestChaosStalls(t *testing.T) {
 // Bytes are corrupted. Messages may then be lost or damaged, because a payload has no checksum. But the clients must
 // survive, stay within their memory limits, reconnect, and work correctly when the corruption ends.
 func TestChaosDamage(t *testing.T) {
+	need.Long(t)
 	for _, l := range []chaos.Load{
 		{Name: "5.0", Version: packet.V5, QoS: 2},
 		{Name: "3.1.1", Version: packet.V311, QoS: 1},

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 func openFile(t testing.TB, dir string, o FileOptions) *File {
@@ -302,6 +304,7 @@ func TestFileRefusesRecords(t *testing.T) {
 
 // TestFileLargeCommit commits more data than fits in one group.
 func TestFileLargeCommit(t *testing.T) {
+	need.Long(t)
 	d := newMemFolder()
 	f := mustOpenLog(t, d)
 	m := newModel()

@@ -12,6 +12,7 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // grantSubscribe answers the next SUBSCRIBE, and returns its identifiers.
@@ -214,7 +215,7 @@ func TestBackPressure(t *testing.T) {
 	}
 	select {
 	case <-all:
-	case <-time.After(patience):
+	case <-time.After(wait.Patience):
 		t.Fatalf("only %d messages were handled in time, want all", n.Load())
 	}
 }
@@ -231,7 +232,7 @@ func TestCloseInHandler(t *testing.T) {
 		_ = c.PublishAsync(ctx(t), &client.Message{Topic: fmt.Sprint(i), QoS: 1}, nil)
 		select {
 		case <-c.Done():
-		case <-time.After(patience):
+		case <-time.After(wait.Patience):
 			t.Fatal("it goes on")
 		}
 	}

@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"context"
 	"crypto/tls"
 	"os"
 	"os/exec"
@@ -16,10 +17,12 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/test/need"
 	"github.com/myelin-mqtt/myelin/test/pki"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // TestIdleMemory checks that an idle client has at most 15 KB of heap and two goroutines, with any transport.
 func TestIdleMemory(t *testing.T) {
+	need.Long(t)
 	need.NoRace(t)
 	if url := os.Getenv("MYELIN_TEST_IDLE"); url != "" {
 		idle(t, url)
@@ -44,9 +47,6 @@ func TestIdleMemory(t *testing.T) {
 	}
 	for _, url := range urls {
 		name, _, _ := strings.Cut(url, ":")
-		if name == "tls" && !need.AllCases() {
-			continue // handshakes are costly, and wss needs the same memory and more
-		}
 		t.Run(name, func(t *testing.T) {
 			// In a process of their own, so that the broker's heap is not counted.
 			c := exec.Command(os.Args[0], "-test.run=^TestIdleMemory$", "-test.v")
@@ -68,12 +68,13 @@ func TestIdleMemory(t *testing.T) {
 func idle(t *testing.T, url string) {
 	const clients = 200
 	o := client.Options{TLS: &tls.Config{InsecureSkipVerify: true}}
-	limit := ctx(t)
 	all := make([]*client.Client, 1+clients)
 	var heap int64
 	var routines int
 	for i := range all {
+		limit, cancel := context.WithTimeout(t.Context(), wait.Patience)
 		c, err := client.Dial(limit, url, o)
+		cancel()
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // childEnv configures a process that TestKilled has started: the server's URL, the session folder, and the total number
@@ -47,7 +48,7 @@ func TestKilled(t *testing.T) {
 				t.Fatalf("message %d came, want %d", n, next)
 			}
 			next++
-		case <-time.After(patience):
+		case <-time.After(wait.Patience):
 			t.Fatalf("message %d did not come", next)
 		}
 	}

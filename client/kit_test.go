@@ -12,15 +12,13 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// patience is how long a test waits for something that must happen.
-const patience = 20 * time.Second
-
 func ctx(t testing.TB) context.Context {
-	c, cancel := context.WithTimeout(t.Context(), patience)
+	c, cancel := context.WithTimeout(t.Context(), wait.Patience)
 	t.Cleanup(cancel)
 	return c
 }
@@ -100,7 +98,7 @@ func next(t testing.TB, ch <-chan *client.Received) *client.Received {
 	select {
 	case m := <-ch:
 		return m
-	case <-time.After(patience):
+	case <-time.After(wait.Patience):
 		t.Fatal("no message received")
 		return nil
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // memory is a Store that another client can read again.
@@ -175,7 +176,7 @@ func TestTakenOver(t *testing.T) {
 	connect(t, url, client.Options{ClientID: "one"})
 	select {
 	case <-a.Done():
-	case <-time.After(patience):
+	case <-time.After(wait.Patience):
 		t.Fatal("the first client goes on")
 	}
 	var r *client.ReasonError

@@ -5,7 +5,8 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // TestHint checks that file errors and connection errors are distinguished, and have hints.
@@ -14,7 +15,7 @@ func TestHint(t *testing.T) {
 	if h := Hint(err); !strings.Contains(h, "path") {
 		t.Errorf("%v: hint %q", err, h)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Patience)
 	defer cancel()
 	_, err = Dial(ctx, "unix:///no/such/socket", Options{})
 	if e, ok := errors.AsType[*DialError](err); !ok || e.Phase != PhaseTCP || Hint(err) == "" {

@@ -12,6 +12,7 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // TestQueueWaitsForSubscribe starts a program again that calls Dial and then Subscribe. A run in between subscribes to
@@ -54,7 +55,7 @@ func TestQueueWaitsForSubscribe(t *testing.T) {
 						if payload != fmt.Sprint(i) {
 							t.Fatalf("got message %s, want %d", payload, i)
 						}
-					case <-time.After(patience):
+					case <-time.After(wait.Patience):
 						t.Fatalf("got %d messages, want %d", i, n)
 					}
 				}

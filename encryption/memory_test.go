@@ -8,10 +8,12 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // TestMemory recognizes the messages of a file, which stays short and may be damaged.
 func TestMemory(t *testing.T) {
+	need.Long(t)
 	name := filepath.Join(t.TempDir(), "received")
 	m, err := openReplayLog(name, newReplayGuard())
 	if err != nil {

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // TestHistory compares the history with a set of all numbers. New messages are accepted in any order, and none twice.
@@ -24,6 +26,7 @@ func TestHistory(t *testing.T) {
 
 // TestHistoryIsBounded forgets the oldest numbers of each sender, which then count as received.
 func TestHistoryIsBounded(t *testing.T) {
+	need.Long(t)
 	x := newReplayGuard()
 	for n := range uint64(maxBlocks) {
 		for sender := range uint32(2) {

@@ -96,7 +96,7 @@ func (h *home) revoke(name string) {
 
 func (h *home) dial(o client.Options) *client.Client {
 	h.t.Helper()
-	ctx, cancel := context.WithTimeout(h.t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(h.t.Context(), wait.Patience)
 	defer cancel()
 	o.MinBackoff = time.Millisecond
 	o.MaxBackoff = 20 * time.Millisecond

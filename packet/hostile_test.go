@@ -122,6 +122,7 @@ func TestMemory(t *testing.T) {
 // TestLinearTime checks that parsing takes linear time. These packets parse in milliseconds; with quadratic time they
 // would take more than a minute.
 func TestLinearTime(t *testing.T) {
+	need.Long(t)
 	need.NoRace(t)
 	for name, b := range densePackets(2_000_000) {
 		begin := time.Now()

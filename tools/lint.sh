@@ -23,7 +23,7 @@ page() {
 		npm --prefix web run --silent lint
 	else
 		echo "lint: left out web: its checks are not installed, run make web-deps"
-		[ -z "${CI:-}" ]
+		[ -z "${MYELINTEST_LONG:-}" ]
 	fi
 }
 

@@ -25,6 +25,8 @@ import (
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // clientCmds are the commands of scripts about the client commands:
@@ -103,7 +105,7 @@ func unread(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Check(err)
 	ts.Check(r.Close())
 	var said strings.Builder
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), wait.Patience)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, name, args[2:]...)
 	cmd.Stdout = w

@@ -29,6 +29,7 @@ import (
 // TestFewDescriptors connects more clients than the broker has file descriptors for. The store, the HTTP server and the
 // control socket must keep working.
 func TestFewDescriptors(t *testing.T) {
+	need.Long(t)
 	cases := []struct {
 		io             string
 		limit, clients int
@@ -55,7 +56,7 @@ func TestFewDescriptors(t *testing.T) {
 				_ = c.Close()
 			}
 			back := 0
-			for end := time.Now().Add(patience); back < leave && time.Now().Before(end); {
+			for end := time.Now().Add(wait.Patience); back < leave && time.Now().Before(end); {
 				more, _ := b.crowd(1)
 				back += len(more)
 			}
@@ -158,7 +159,7 @@ func (b *broker) publish(n int) (acked []int, stop func()) {
 // ask asks the HTTP server and the control socket again and again until stop is called. Each must answer.
 func (b *broker) ask(dir string) (stop func()) {
 	ctx, cancel := context.WithCancel(b.t.Context())
-	web := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: patience}
+	web := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: wait.Patience}
 	var wg sync.WaitGroup
 	repeat := func(name string, f func() error) {
 		wg.Go(func() {
@@ -225,12 +226,12 @@ func (b *broker) crowd(n int) (in []net.Conn, refused int) {
 
 // sendConnect sends a CONNECT, and returns the code of the CONNACK.
 func (b *broker) sendConnect() (net.Conn, packet.Reason, error) {
-	c, err := net.DialTimeout("tcp", b.mqtt, patience)
+	c, err := net.DialTimeout("tcp", b.mqtt, wait.Patience)
 	if err != nil {
 		return nil, 0, err
 	}
 	b.t.Cleanup(func() { _ = c.Close() })
-	_ = c.SetDeadline(time.Now().Add(patience))
+	_ = c.SetDeadline(time.Now().Add(wait.Patience))
 	if _, err = c.Write((&packet.Connect{Version: packet.V5, CleanStart: true}).Append(nil, packet.V5)); err != nil {
 		return nil, 0, err
 	}
@@ -286,7 +287,7 @@ func (b *broker) expect(session mqtt.Options, acked []int) {
 	if err := c.Connect(b.t.Context()); err != nil {
 		b.t.Fatal(err)
 	}
-	timeout := time.After(patience)
+	timeout := time.After(wait.Patience)
 	for i := 0; i < len(acked); {
 		mu.Lock()
 		for i < len(acked) && next[i] >= acked[i] {

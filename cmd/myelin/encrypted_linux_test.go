@@ -24,6 +24,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/test/need"
 	"github.com/myelin-mqtt/myelin/test/parts"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // TestBrokerHasNoClearText publishes encrypted messages, which the broker retains, queues, delivers and logs, and
@@ -65,7 +66,7 @@ func TestBrokerHasNoClearText(t *testing.T) {
 			if text == secret {
 				wills++
 			}
-		case <-time.After(patience):
+		case <-time.After(wait.Patience):
 			t.Fatalf("%d of 21 messages were decrypted", wills)
 		}
 	}
@@ -137,9 +138,10 @@ func contentOf(t *testing.T, dir string) (all []byte) {
 // answers returns the responses of all API operations that need no parameters.
 func answers(t *testing.T, data string) (all []byte) {
 	t.Helper()
-	c := http.Client{Timeout: patience, Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return control.Dial(ctx, data)
-	}}}
+	}
+	c := http.Client{Timeout: wait.Patience, Transport: &http.Transport{DialContext: dial}}
 	defer c.CloseIdleConnections()
 	paths := []string{"/topics?below=home/&payload=1024", "/topics?below=garden/&payload=1024", "/retained?payload=65536"}
 	for _, o := range parts.Operations() {

@@ -21,7 +21,7 @@ import (
 	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
-var historyKills = flag.Int("history-kills", 5, "how often TestHistoryKilled, which needs CI=1, kills the broker")
+var historyKills = flag.Int("history-kills", 5, "how often the long test TestHistoryKilled kills the broker")
 
 // TestHistoryKilled kills the broker while it writes small files. The messages have QoS 2, so that their publisher
 // makes no duplicates. The history must have each once, in order.
@@ -89,6 +89,7 @@ func TestHistoryKilled(t *testing.T) {
 
 // TestHistoryGuide runs the commands of the guide against a broker with its configuration.
 func TestHistoryGuide(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	guide, err := os.ReadFile("../../docs/tasks/history.md")
 	if err != nil {

@@ -9,11 +9,13 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // TestLogReaderEnds checks that a log without a reader does not kill the broker: it stops in order, and logs that.
 func TestLogReaderEnds(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Patience)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "myelin",
 		"serve", "--listen", "tcp://127.0.0.1:0", "--http-listen", "off", "--data", t.TempDir())

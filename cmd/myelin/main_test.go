@@ -22,6 +22,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/myelin-mqtt/myelin/test/need"
+	"github.com/myelin-mqtt/myelin/test/port"
 	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
@@ -40,9 +41,10 @@ func TestMain(m *testing.M) {
 //	exits CODE PROGRAM ARG...  run it to its end and check the exit code
 //	start ARG...    run myelin in the background, its standard error in the file log
 //	await REGEXP    wait until the log has a line like it
-//	signal NAME     send TERM, INT or HUP to it
+//	signal NAME     send TERM, INT, HUP or KILL to it
 //	finish CODE     wait for its end and check the exit code; KILLED: by a signal
 //	occupy VAR      listen on a free port of 127.0.0.1 and put host:port into $VAR
+//	vacant VAR...   put a free host:port of 127.0.0.1 into each variable
 //	connected NET ADDRESS  connect as an MQTT client, over tcp or unix, and stay
 //	stall PROTOCOL ADDRESS  connect over TCP, send a CONNECT with a password (mqtt) or many requests (http), and read nothing
 //	queue ADDRESS CLIENT N  publish N messages, acknowledged, to the topic t, to which CLIENT has a durable subscription and is away;
@@ -63,17 +65,18 @@ func TestScripts(t *testing.T) {
 		"signal":    signalTo,
 		"finish":    finish,
 		"occupy":    occupy,
+		"vacant":    vacant,
 		"connected": connected,
 		"queue":     queue,
 		"stall":     stall,
-		"port":      port,
+		"port":      firstPort,
 		"fetch":     fetch,
 		"until":     until,
 		"flip":      flip,
 		"same":      same,
 	})
 	testscript.Run(t, testscript.Params{
-		Dir:                 "testdata/script",
+		Files:               scripts(t),
 		RequireExplicitExec: true,
 		RequireUniqueNames:  true,
 		Setup: func(e *testscript.Env) error {
@@ -101,6 +104,25 @@ func TestScripts(t *testing.T) {
 	})
 }
 
+// quickScripts take the program once through each part. The long tests run all scripts.
+var quickScripts = strings.Fields(`acl check cluster config-check config-import ctl inspect monitor mosquitto probe pub serve
+	serve-crash serve-nodes serve-page serve-reload store-import usage version`)
+
+func scripts(t *testing.T) (files []string) {
+	patterns := quickScripts
+	if need.All() {
+		patterns = []string{"*"}
+	}
+	for _, pattern := range patterns {
+		found, err := filepath.Glob("testdata/script/" + pattern + ".txtar")
+		if len(found) == 0 {
+			t.Fatalf("there is no script %s: %v", pattern, err)
+		}
+		files = append(files, found...)
+	}
+	return files
+}
+
 // permitted is a condition without which a script is skipped. It is an error if the tests must leave out nothing.
 func permitted(holds bool) (bool, error) {
 	if !holds && need.All() {
@@ -119,9 +141,6 @@ func mayCapture() bool {
 	capabilities, err := strconv.ParseUint(string(m[1]), 16, 64)
 	return err == nil && capabilities>>13&1 != 0 // CAP_NET_RAW
 }
-
-// patience is how long a script waits for something that must happen.
-const patience = wait.Patience
 
 type daemonKey struct{}
 
@@ -206,7 +225,7 @@ func await(ts *testscript.TestScript, neg bool, args []string) {
 		ts.Fatalf("usage: await REGEXP, after start")
 	}
 	want := regexp.MustCompile("(?m)" + args[0])
-	ts.Check(wait.Poll(patience, func() error {
+	ts.Check(wait.Poll(wait.Patience, func() error {
 		ended := false
 		select {
 		case <-d.done:
@@ -227,9 +246,9 @@ func await(ts *testscript.TestScript, neg bool, args []string) {
 }
 
 func signalTo(ts *testscript.TestScript, neg bool, args []string) {
-	signals := map[string]os.Signal{"TERM": syscall.SIGTERM, "INT": os.Interrupt, "HUP": syscall.SIGHUP}
+	signals := map[string]os.Signal{"TERM": syscall.SIGTERM, "INT": os.Interrupt, "HUP": syscall.SIGHUP, "KILL": os.Kill}
 	if neg || len(args) != 1 || signals[args[0]] == nil {
-		ts.Fatalf("usage: signal TERM|INT|HUP")
+		ts.Fatalf("usage: signal TERM|INT|HUP|KILL")
 	}
 	ts.Check(of(ts).cmd.Process.Signal(signals[args[0]]))
 }
@@ -241,7 +260,7 @@ func finish(ts *testscript.TestScript, neg bool, args []string) {
 	}
 	select {
 	case <-d.done:
-	case <-time.After(patience):
+	case <-time.After(wait.Patience):
 		ts.Fatalf("it still runs:\n%s", ts.ReadFile("log"))
 	}
 	got := fmt.Sprint(d.cmd.ProcessState.ExitCode())
@@ -264,6 +283,14 @@ func occupy(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Setenv(args[0], ln.Addr().String())
 }
 
+func vacant(ts *testscript.TestScript, _ bool, names []string) {
+	for _, name := range names {
+		address, err := port.Free()
+		ts.Check(err)
+		ts.Setenv(name, address)
+	}
+}
+
 // connected connects with MQTT 3.1.1 and no keep alive, and expects success. The connection stays open until the script
 // ends.
 func connected(ts *testscript.TestScript, neg bool, args []string) {
@@ -275,10 +302,10 @@ func connected(ts *testscript.TestScript, neg bool, args []string) {
 	if network == "unix" {
 		address = ts.MkAbs(address)
 	}
-	c, err := net.DialTimeout(network, address, patience)
+	c, err := net.DialTimeout(network, address, wait.Patience)
 	ts.Check(err)
 	ts.Defer(func() { _ = c.Close() })
-	ts.Check(c.SetDeadline(time.Now().Add(patience)))
+	ts.Check(c.SetDeadline(time.Now().Add(wait.Patience)))
 	_, err = c.Write([]byte("\x10\x0d\x00\x04MQTT\x04\x02\x00\x00\x00\x01x"))
 	ts.Check(err)
 	var answer [4]byte
@@ -298,7 +325,7 @@ func stall(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 2 || said[args[0]] == "" {
 		ts.Fatalf("usage: stall mqtt|http ADDRESS")
 	}
-	c, err := net.DialTimeout("tcp", args[1], patience)
+	c, err := net.DialTimeout("tcp", args[1], wait.Patience)
 	ts.Check(err)
 	ts.Defer(func() { _ = c.Close() })
 	_, err = io.WriteString(c, said[args[0]])
@@ -313,9 +340,9 @@ func queue(ts *testscript.TestScript, neg bool, args []string) {
 	n, err := strconv.Atoi(args[2])
 	ts.Check(err)
 	dial := func(id string, clean byte) net.Conn {
-		c, err := net.DialTimeout("unix", ts.MkAbs(args[0]), patience)
+		c, err := net.DialTimeout("unix", ts.MkAbs(args[0]), wait.Patience)
 		ts.Check(err)
-		ts.Check(c.SetDeadline(time.Now().Add(patience)))
+		ts.Check(c.SetDeadline(time.Now().Add(wait.Patience)))
 		exchange(ts, c, fmt.Sprintf("\x10%c\x00\x04MQTT\x04%c\x00\x00\x00%c%s", 12+len(id), clean, len(id), id), 4)
 		return c
 	}
@@ -340,7 +367,7 @@ func exchange(ts *testscript.TestScript, c net.Conn, packet string, n int) {
 	ts.Check(err)
 }
 
-func port(ts *testscript.TestScript, neg bool, args []string) {
+func firstPort(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
 		ts.Fatalf("usage: port VAR")
 	}
@@ -356,7 +383,7 @@ func fetch(ts *testscript.TestScript, neg bool, args []string) {
 		ts.Fatalf("usage: fetch CODE URL REGEXP")
 	}
 	want := regexp.MustCompile("(?m)" + args[2])
-	ts.Check(wait.Poll(patience, func() error {
+	ts.Check(wait.Poll(wait.Patience, func() error {
 		a, err := http.Get(args[1])
 		ts.Check(err)
 		body, err := io.ReadAll(a.Body)
@@ -374,7 +401,7 @@ func until(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) == 0 {
 		ts.Fatalf("usage: until PROGRAM ARG...")
 	}
-	ts.Check(wait.Poll(patience, func() error { return ts.Exec(args[0], args[1:]...) }))
+	ts.Check(wait.Poll(wait.Patience, func() error { return ts.Exec(args[0], args[1:]...) }))
 }
 
 func flip(ts *testscript.TestScript, neg bool, args []string) {

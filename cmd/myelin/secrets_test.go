@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/test/need"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // TestProcessList checks that a client has removed its password from the process list by the time it connects.
@@ -30,7 +31,7 @@ func TestProcessList(t *testing.T) {
 		if err := c.Start(); err != nil {
 			t.Fatal(err)
 		}
-		_ = ln.(*net.TCPListener).SetDeadline(time.Now().Add(patience))
+		_ = ln.(*net.TCPListener).SetDeadline(time.Now().Add(wait.Patience))
 		conn, err := ln.Accept()
 		if err != nil {
 			t.Error(err)

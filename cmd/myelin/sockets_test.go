@@ -16,6 +16,7 @@ import (
 	mqtt "github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/test/need"
 	ports "github.com/myelin-mqtt/myelin/test/port"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // TestSockets checks that the program serves on inherited sockets, finds them by address or name, and does not remove
@@ -44,7 +45,7 @@ func TestSockets(t *testing.T) {
 			if err := c.Start(); err != nil {
 				t.Fatal(err)
 			}
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			ctx, cancel := context.WithTimeout(t.Context(), wait.Patience)
 			defer cancel()
 			for _, url := range []string{"tcp://" + at[0], "tcp://" + at[1], "unix://" + at[2]} {
 				x, err := mqtt.Dial(ctx, url, mqtt.Options{RetryConnect: true})

@@ -39,6 +39,7 @@ func TestFaults(t *testing.T) {
 
 // TestLive is `make home`: it prints the address of the page, and the phone reaches the heaters.
 func TestLive(t *testing.T) {
+	need.Long(t)
 	if testing.Short() {
 		t.Skip("builds the program")
 	}

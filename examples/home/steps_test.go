@@ -26,9 +26,6 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write the programs into docs/tasks/home.md anew")
 
-// patience is how long a test waits for something that must happen.
-const patience = 30 * time.Second
-
 // tutorial runs the programs of docs/tasks/home.md with a broker.
 type tutorial struct {
 	t       *testing.T
@@ -293,7 +290,7 @@ func (p *process) kill() {
 // awaitLine waits for a line and returns it.
 func (p *process) awaitLine(pattern string) string {
 	p.t.Helper()
-	limit, seen := time.After(patience), []string{}
+	limit, seen := time.After(wait.Patience), []string{}
 	for {
 		select {
 		case line, ok := <-p.lines:
@@ -305,7 +302,7 @@ func (p *process) awaitLine(pattern string) string {
 			}
 			seen = append(seen, line)
 		case <-limit:
-			p.t.Fatalf("no line like %q within %v, but %q", pattern, patience, seen)
+			p.t.Fatalf("no line like %q within %v, but %q", pattern, wait.Patience, seen)
 		}
 	}
 }

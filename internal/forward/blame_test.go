@@ -158,6 +158,7 @@ func TestALoneMessageWaitsForEvidence(t *testing.T) {
 }
 
 func TestManyRefusedMessagesStopNothing(t *testing.T) {
+	need.Long(t)
 	eachMood(t, func(t *testing.T, d *moody) {
 		s := start(t, broker.Options{}, d.spec())
 		s.send("a/unknown", slices.Repeat([]string{"bad"}, maxStreak+50)...)
@@ -184,6 +185,7 @@ func TestManyRefusedMessagesStopNothing(t *testing.T) {
 }
 
 func TestLargeRefusedMessagesStopNothing(t *testing.T) {
+	need.Long(t)
 	eachMood(t, func(t *testing.T, d *moody) {
 		s := start(t, broker.Options{}, d.spec())
 		large := "bad" + strings.Repeat(".", 4<<20)

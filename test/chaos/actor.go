@@ -6,6 +6,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/test/fault"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // actor is one client, across its restarts.
@@ -61,7 +62,7 @@ func (c *chaos) begin(a *actor) {
 	}
 	x := a.Client
 	c.t.Cleanup(func() { x.Close() })
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), wait.Patience)
 	defer cancel()
 	if err := a.Connect(ctx); err != nil {
 		c.t.Fatalf("connect the %s: %v", a.id, err)

@@ -15,10 +15,8 @@ import (
 
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/test/fault"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
-
-// patience is how long a run may go without any progress.
-const patience = 30 * time.Second
 
 // run injects a number of faults while messages flow, lets the remaining messages pass, and checks the result.
 func (l Load) run(t *testing.T, url string, seed uint64, faults int) {
@@ -106,7 +104,7 @@ func (c *chaos) happened() (n int) {
 // subscribe subscribes to all messages.
 func (c *chaos) subscribe() {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), wait.Patience)
 	defer cancel()
 	if _, err := c.sub.Subscribe(ctx, c.sub.handler, client.Filter("chaos/#", c.QoS)); err != nil {
 		c.t.Fatalf("subscribe: %v", err)
@@ -135,11 +133,11 @@ func checksum(b []byte) uint32 { return crc32.ChecksumIEEE(b[:4]) ^ crc32.Checks
 
 // publishNext publishes the next message. It restarts the publisher if that has crashed.
 func (c *chaos) publishNext() {
-	wait := patience
+	limit := wait.Patience
 	if c.Damaged {
-		wait = 5 * time.Second
+		limit = 5 * time.Second
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), wait)
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	m := c.message(c.given)
 	err := c.pub.PublishAsync(ctx, m, func(_ client.Receipt, err error) {
@@ -228,7 +226,7 @@ func (c *chaos) end() {
 		}
 		c.subscribe()
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), wait.Patience)
 	defer cancel()
 	m := c.message(c.given)
 	for c.pub.store != nil && c.pub.store.cancelCrash() { // it was about to die
@@ -240,10 +238,10 @@ func (c *chaos) end() {
 	for !c.has(c.given) {
 		select {
 		case <-c.came:
-		case <-time.After(patience):
+		case <-time.After(wait.Patience):
 			c.check()
 			c.t.Fatalf("nothing came for %v, and not the last message\npublisher: %+v%v\nsubscriber: %+v%v",
-				patience, c.pub.Stats(), &c.pub.tape, c.sub.Stats(), &c.sub.tape)
+				wait.Patience, c.pub.Stats(), &c.pub.tape, c.sub.Stats(), &c.sub.tape)
 		}
 	}
 	c.given++

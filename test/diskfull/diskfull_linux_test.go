@@ -20,9 +20,6 @@ import (
 	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
-// patience is how long the test waits for something that must happen.
-const patience = 60 * time.Second
-
 // server is a running broker.
 type server struct {
 	t     *testing.T
@@ -68,7 +65,7 @@ func launch(t *testing.T, cmd *exec.Cmd, data string) *server {
 // awaitLog waits for a line of the log.
 func (p *server) awaitLog(what string) string {
 	p.t.Helper()
-	end := time.After(patience)
+	end := time.After(wait.Patience)
 	for {
 		select {
 		case l, ok := <-p.lines:
@@ -146,7 +143,7 @@ func (x *client) read() (packet.Packet, error) {
 			x.buf = x.buf[n:]
 			return k, nil
 		}
-		x.c.SetReadDeadline(time.Now().Add(patience))
+		x.c.SetReadDeadline(time.Now().Add(wait.Patience))
 		got, err := x.c.Read(x.chunk[:])
 		x.buf = append(x.buf, x.chunk[:got]...)
 		if got == 0 && err != nil {

@@ -14,12 +14,10 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
-
-// patience is how long a test waits for something that must happen.
-const patience = 20 * time.Second
 
 // fixture is a proxy between a client's socket and a broker's.
 type fixture struct {
@@ -67,7 +65,7 @@ func (b *fixture) pair() (client, broker *net.TCPConn) {
 // accept returns the broker's end.
 func (b *fixture) accept() *net.TCPConn {
 	b.t.Helper()
-	if err := b.ln.(*net.TCPListener).SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := b.ln.(*net.TCPListener).SetDeadline(time.Now().Add(wait.Patience)); err != nil {
 		b.t.Fatal(err)
 	}
 	c, err := b.ln.Accept()
@@ -79,7 +77,7 @@ func (b *fixture) accept() *net.TCPConn {
 
 func (b *fixture) patient(c net.Conn) *net.TCPConn {
 	b.t.Cleanup(func() { c.Close() })
-	if err := c.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(wait.Patience)); err != nil {
 		b.t.Fatal(err)
 	}
 	return c.(*net.TCPConn)
@@ -126,7 +124,7 @@ func all(t *testing.T, c net.Conn) []byte {
 func silent(t *testing.T, c net.Conn) {
 	t.Helper()
 	c.SetReadDeadline(time.Now().Add(50 * time.Millisecond))
-	defer c.SetReadDeadline(time.Now().Add(patience))
+	defer c.SetReadDeadline(time.Now().Add(wait.Patience))
 	n, err := c.Read(make([]byte, 1))
 	var timeout net.Error
 	if n != 0 || !errors.As(err, &timeout) || !timeout.Timeout() {
@@ -251,7 +249,7 @@ func TestRefuse(t *testing.T) {
 	}
 	var client net.Conn
 	refused := 0
-	for late := time.Now().Add(patience); ; {
+	for late := time.Now().Add(wait.Patience); ; {
 		var err error
 		if client, err = net.Dial("tcp", strings.TrimPrefix(b.p.URL(), "tcp://")); err == nil {
 			break

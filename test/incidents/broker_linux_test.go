@@ -197,7 +197,7 @@ alerts:
 // password sets the password of the monitor's user.
 func (s *stage) password(users, password string) {
 	s.t.Helper()
-	cmd := exec.Command(program.Path(s.t), "passwd", users, "monitor")
+	cmd := exec.Command(program.Path(s.t), "passwd", "-H", "sha512", users, "monitor")
 	cmd.Dir, cmd.Env, cmd.Stdin = s.dir, environment(), strings.NewReader(password+"\n")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		s.t.Fatalf("%v\n%s", err, out)

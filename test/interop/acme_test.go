@@ -22,6 +22,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/test/pki"
 	"github.com/myelin-mqtt/myelin/test/port"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // authority is Pebble, Let's Encrypt's server for tests, with a DNS in which every name is this machine.
@@ -103,7 +104,7 @@ func startPebble(t *testing.T, tlsAddr, httpAddr string) *authority {
 func (a *authority) root(t *testing.T) *x509.CertPool {
 	t.Helper()
 	c := http.Client{
-		Timeout: patience, Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: pki.Pool(a.ca)}, DisableKeepAlives: true},
+		Timeout: wait.Patience, Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: pki.Pool(a.ca)}, DisableKeepAlives: true},
 	}
 	r, err := c.Get(a.roots)
 	if err != nil {
@@ -148,7 +149,7 @@ func TestACME(t *testing.T) {
 			if known == nil {
 				known = a.root(t)
 			}
-			c, err := tls.DialWithDialer(&net.Dialer{Timeout: patience}, "tcp", addrs[i], &tls.Config{ServerName: x.domain, RootCAs: known})
+			c, err := tls.DialWithDialer(&net.Dialer{Timeout: wait.Patience}, "tcp", addrs[i], &tls.Config{ServerName: x.domain, RootCAs: known})
 			if err != nil {
 				t.Fatalf("%s, %s: %v\n%s", x.domain, run, err, s.log)
 			}
@@ -159,10 +160,10 @@ func TestACME(t *testing.T) {
 			} else if serial != first {
 				t.Errorf("%s: another certificate after a restart", x.domain)
 			}
-			c, err = tls.DialWithDialer(&net.Dialer{Timeout: patience}, "tcp", addrs[i],
+			c, err = tls.DialWithDialer(&net.Dialer{Timeout: wait.Patience}, "tcp", addrs[i],
 				&tls.Config{ServerName: x.domain, InsecureSkipVerify: true, NextProtos: []string{"acme-tls/1"}})
 			if err == nil {
-				_ = c.SetDeadline(time.Now().Add(patience))
+				_ = c.SetDeadline(time.Now().Add(wait.Patience))
 				_, _ = io.WriteString(c, hello)
 				if answer, _ := io.ReadAll(c); strings.Contains(string(answer), welcome) {
 					t.Errorf("%s: who says it is the authority is let in", x.domain)

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/myelin-mqtt/myelin/test/port"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // TestOwnAuthority checks that strict and small TLS libraries accept the broker of `serve --init` under its address,
@@ -104,7 +105,7 @@ func compile(t *testing.T, name string, libraries ...string) string {
 // overSocket runs a program whose file descriptor 3 is connected to an address, and returns its output.
 func overSocket(t *testing.T, addr, input string, args ...string) (string, error) {
 	t.Helper()
-	nc, err := net.DialTimeout("tcp", addr, patience)
+	nc, err := net.DialTimeout("tcp", addr, wait.Patience)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -114,7 +115,7 @@ func overSocket(t *testing.T, addr, input string, args ...string) (string, error
 		t.Fatal(err)
 	}
 	defer socket.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Patience)
 	defer cancel()
 	var problem strings.Builder
 	c := exec.CommandContext(ctx, args[0], args[1:]...)

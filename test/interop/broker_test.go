@@ -18,10 +18,8 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/test/port"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
-
-// patience bounds every wait of these tests: long enough for a loaded machine, short enough to end.
-const patience = 15 * time.Second
 
 // recovery is how long a test waits for bridges, clusters and other programs to start, or to get over a fault.
 const recovery = 2 * time.Minute
@@ -187,7 +185,7 @@ func (b *broker) run(cmd *exec.Cmd, addrs []string) error {
 
 // dial makes a connection for a client that brings none of its own.
 func (b *broker) dial() (net.Conn, error) {
-	d := &net.Dialer{Timeout: patience}
+	d := &net.Dialer{Timeout: wait.Patience}
 	if b.tls != nil {
 		return tls.DialWithDialer(d, "tcp", b.tcp, b.tls)
 	}
@@ -198,7 +196,7 @@ func (b *broker) dial() (net.Conn, error) {
 func (b *broker) accepts(addr string) error {
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
-	late := time.After(patience)
+	late := time.After(wait.Patience)
 	for {
 		c, err := net.DialTimeout("tcp", addr, time.Second)
 		if err == nil {
@@ -209,7 +207,7 @@ func (b *broker) accepts(addr string) error {
 			b.done <- err
 			return fmt.Errorf("the program ended before it listened on %s (%v)", addr, err)
 		case <-late:
-			return fmt.Errorf("nothing listens on %s after %v", addr, patience)
+			return fmt.Errorf("nothing listens on %s after %v", addr, wait.Patience)
 		case <-tick.C:
 		}
 	}
@@ -243,10 +241,10 @@ func (b *broker) stop() error {
 	case err := <-b.done:
 		b.done <- err // for the next call
 		return err
-	case <-time.After(patience):
+	case <-time.After(wait.Patience):
 		_ = b.cmd.Process.Kill()
 		b.done <- <-b.done
-		return fmt.Errorf("it did not end within %v of SIGTERM", patience)
+		return fmt.Errorf("it did not end within %v of SIGTERM", wait.Patience)
 	}
 }
 

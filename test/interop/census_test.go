@@ -16,6 +16,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/dial"
 	"github.com/myelin-mqtt/myelin/internal/dial/raw"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // facts are what a broker allows, each a sentence such as "ada@1883 publishes open, and bob@1883 gets it".
@@ -83,7 +84,7 @@ func encrypted(door dial.Target) bool { return door.Scheme == "tls" || door.Sche
 
 // take returns all facts. It makes its connections in the calling goroutine.
 func (c *census) take() (facts, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*wait.Patience)
 	defer cancel()
 	c.facts = facts{}
 	defer func() {
@@ -116,12 +117,12 @@ func (c *census) enter(ctx context.Context, g *guest, id string) *raw.Conn {
 	if g.who.certificate && !encrypted(g.door) {
 		return nil
 	}
-	nc, err := net.DialTimeout("tcp", g.door.Address(), patience)
+	nc, err := net.DialTimeout("tcp", g.door.Address(), wait.Patience)
 	if err != nil {
 		return nil
 	}
 	v := &raw.Client{
-		Server: g.door, ConnectTimeout: patience, Version: packet.V311, Timeout: patience,
+		Server: g.door, ConnectTimeout: wait.Patience, Version: packet.V311, Timeout: wait.Patience,
 		Quiet: time.Millisecond, MaxPacket: 1 << 20, NoRetain: true,
 	}
 	v.Net.Dial = func(context.Context, string, string) (net.Conn, error) { return nc, nil }
@@ -269,7 +270,7 @@ func answers(addr string) bool {
 		return false
 	}
 	defer c.Close() //nolint:errcheck // it was only tried
-	_ = c.SetDeadline(time.Now().Add(patience))
+	_ = c.SetDeadline(time.Now().Add(wait.Patience))
 	if _, err := c.Write([]byte(hello)); err != nil {
 		return true
 	}

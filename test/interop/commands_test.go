@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/myelin-mqtt/myelin/test/need"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // step is a run of a command line tool: with the same arguments Mosquitto's and ours do the same.
@@ -121,7 +122,7 @@ func runTool(t *testing.T, bin, whose, tool string, b *broker, version, stdin st
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Patience)
 	defer cancel()
 	args = append([]string{"-h", host, "-p", port, "-V", version}, args...)
 	cmd := exec.CommandContext(ctx, "mosquitto_"+tool, args...)

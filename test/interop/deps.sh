@@ -33,10 +33,11 @@ if [ "$(uname)" = Linux ]; then
 	command -v ip >/dev/null || missing="$missing iproute2"
 	command -v strace >/dev/null || missing="$missing strace"
 fi
-# For the tests that make namespaces.
+# For the tests that make namespaces, or pass sockets to the program.
 if [ "$(uname)" = Linux ]; then
 	command -v unshare >/dev/null || missing="$missing util-linux"
 	command -v mount >/dev/null || missing="$missing mount"
+	command -v systemd-socket-activate >/dev/null || missing="$missing systemd"
 fi
 if [ -n "$missing" ]; then
 	command -v apt-get >/dev/null || {

@@ -25,6 +25,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/dial/raw"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/test/port"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 var (
@@ -302,7 +303,7 @@ func (s *security) build() {
 func (s *security) connect(user, password, id string) *raw.Conn {
 	host, number, _ := net.SplitHostPort(s.addr)
 	v := &raw.Client{
-		Server: dial.Target{Scheme: "tcp", Host: host, Port: number}, ConnectTimeout: patience, Version: packet.V5, Timeout: patience,
+		Server: dial.Target{Scheme: "tcp", Host: host, Port: number}, ConnectTimeout: wait.Patience, Version: packet.V5, Timeout: wait.Patience,
 		Quiet: time.Millisecond, MaxPacket: 1 << 20, NoRetain: true,
 	}
 	k := packet.Connect{ClientID: id, CleanStart: true}
@@ -362,7 +363,7 @@ func (s *security) subscribe(conn *raw.Conn, filters ...string) {
 
 // pass publishes to each topic, and returns those that arrive.
 func (s *security) pass(from, to *raw.Conn) (arrived []string) {
-	ctx, cancel := context.WithTimeout(s.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(s.t.Context(), wait.Patience)
 	defer cancel()
 	mark := unique("mark")
 	for _, name := range securedTopics() {

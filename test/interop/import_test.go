@@ -18,6 +18,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/dial"
 	"github.com/myelin-mqtt/myelin/test/pki"
 	"github.com/myelin-mqtt/myelin/test/port"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // importCase is a configuration of Mosquitto that is imported.
@@ -268,7 +269,7 @@ func (x importCase) targets() []dial.Target {
 func (b *broker) opens(doors []dial.Target) bool {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	late := time.After(patience)
+	late := time.After(wait.Patience)
 	for {
 		for _, d := range doors {
 			if answers(d.Address()) {

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // message is what a client received, in the terms that all of them share.
@@ -33,14 +35,14 @@ func newInbox[M any]() inbox[M] { return make(inbox[M], inboxSize) }
 // take returns the next n messages, or ends the test.
 func (in inbox[M]) take(t *testing.T, n int) []M {
 	t.Helper()
-	late := time.After(patience)
+	late := time.After(wait.Patience)
 	got := make([]M, 0, n)
 	for len(got) < n {
 		select {
 		case m := <-in:
 			got = append(got, m)
 		case <-late:
-			t.Fatalf("got %d of %d messages within %v: %v", len(got), n, patience, got)
+			t.Fatalf("got %d of %d messages within %v: %v", len(got), n, wait.Patience, got)
 		}
 	}
 	return got

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/eclipse/paho.golang/paho"
+
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // versions are the protocol versions that Mosquitto's tools speak, by the names that they have there.
@@ -61,7 +63,7 @@ func (o *tool) end(sig syscall.Signal) {
 	}
 	o.ended = true
 	_ = o.cmd.Process.Signal(sig)
-	kill := time.AfterFunc(patience, func() { _ = o.cmd.Process.Kill() })
+	kill := time.AfterFunc(wait.Patience, func() { _ = o.cmd.Process.Kill() })
 	defer kill.Stop()
 	for range o.lines { // nothing is read from the pipe after Wait
 	}
@@ -71,7 +73,7 @@ func (o *tool) end(sig syscall.Signal) {
 // finish waits until the tool has ended by itself and returns its whole output; it must exit with 0.
 func (o *tool) finish(t *testing.T) []string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), wait.Patience)
 	defer cancel()
 	var all []string
 	for {
@@ -82,7 +84,7 @@ func (o *tool) finish(t *testing.T) []string {
 				continue
 			}
 		case <-ctx.Done():
-			t.Fatalf("%v still runs after %v; output %q, errors %s", o.cmd.Args, patience, all, o.errs)
+			t.Fatalf("%v still runs after %v; output %q, errors %s", o.cmd.Args, wait.Patience, all, o.errs)
 		}
 		o.ended = true
 		if err := o.cmd.Wait(); err != nil {
@@ -95,7 +97,7 @@ func (o *tool) finish(t *testing.T) []string {
 // until reads lines up to one that starts with prefix and returns it.
 func (o *tool) until(t *testing.T, prefix string) string {
 	t.Helper()
-	late := time.After(patience)
+	late := time.After(wait.Patience)
 	var seen []string
 	for {
 		select {
@@ -108,7 +110,7 @@ func (o *tool) until(t *testing.T, prefix string) string {
 			}
 			seen = append(seen, l)
 		case <-late:
-			t.Fatalf("%v wrote no line %q within %v: %q", o.cmd.Args, prefix, patience, seen)
+			t.Fatalf("%v wrote no line %q within %v: %q", o.cmd.Args, prefix, wait.Patience, seen)
 		}
 	}
 }
@@ -255,7 +257,7 @@ func TestMosquittoShared(t *testing.T) {
 		}
 		seen := map[string]bool{}
 		counts := [2]int{}
-		late := time.After(patience)
+		late := time.After(wait.Patience)
 		for len(seen) < n {
 			var line string
 			select {

@@ -129,8 +129,8 @@ func startNginx(t *testing.T, inner, outer, host, below string) *pageVisitor {
 	}
 	startDaemon(t, "nginx", exec.Command(nginx, "-p", dir, "-c", "nginx.conf"))
 	transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: pki.Pool(ca)}, DisableKeepAlives: true}
-	client := &http.Client{Transport: transport, Timeout: patience}
-	wait.Within(t, patience, "nginx", func() bool {
+	client := &http.Client{Transport: transport, Timeout: wait.Patience}
+	wait.Within(t, wait.Patience, "nginx", func() bool {
 		a, err := client.Get("https://" + outer)
 		return err == nil && a.Body.Close() == nil
 	})

@@ -5,6 +5,8 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // TestNode runs the cases of js/cases.js, which has npm's mqtt as its client, over both transports.
@@ -25,7 +27,7 @@ func TestNode(t *testing.T) {
 var cases = map[string]int{"4": 6, "5": 8}
 
 func runNode(t *testing.T, addr, version string) {
-	ctx, cancel := context.WithTimeout(t.Context(), 4*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 4*wait.Patience)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "node", "cases.js", addr, version)
 	cmd.Dir = "js"

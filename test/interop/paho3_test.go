@@ -9,6 +9,8 @@ import (
 	"time"
 
 	mqtt "github.com/eclipse/paho.mqtt.golang"
+
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // client3 is a client of paho.mqtt.golang, MQTT 3.1.1 and 3.1, over TCP or WebSocket.
@@ -24,7 +26,7 @@ func open3(t *testing.T, addr string, set func(*mqtt.ClientOptions)) *client3 {
 	t.Helper()
 	c := &client3{in: newInbox[message]()}
 	o := mqtt.NewClientOptions().AddBroker(addr).SetClientID(unique("p3x")).SetProtocolVersion(4).
-		SetAutoReconnect(false).SetConnectTimeout(patience).SetKeepAlive(60 * time.Second).
+		SetAutoReconnect(false).SetConnectTimeout(wait.Patience).SetKeepAlive(60 * time.Second).
 		SetDefaultPublishHandler(func(_ mqtt.Client, m mqtt.Message) {
 			c.in <- message{topic: m.Topic(), payload: string(m.Payload()), qos: m.Qos(), retain: m.Retained()}
 		}).
@@ -32,11 +34,11 @@ func open3(t *testing.T, addr string, set func(*mqtt.ClientOptions)) *client3 {
 			var err error
 			switch u.Scheme {
 			case "ws", "wss":
-				c.conn, err = mqtt.NewWebsocket(u.String(), o.TLSConfig, patience, nil, nil)
+				c.conn, err = mqtt.NewWebsocket(u.String(), o.TLSConfig, wait.Patience, nil, nil)
 			case "tls":
-				c.conn, err = tls.DialWithDialer(&net.Dialer{Timeout: patience}, "tcp", u.Host, o.TLSConfig)
+				c.conn, err = tls.DialWithDialer(&net.Dialer{Timeout: wait.Patience}, "tcp", u.Host, o.TLSConfig)
 			default:
-				c.conn, err = net.DialTimeout("tcp", u.Host, patience)
+				c.conn, err = net.DialTimeout("tcp", u.Host, wait.Patience)
 			}
 			if err != nil {
 				return nil, err
@@ -56,8 +58,8 @@ func open3(t *testing.T, addr string, set func(*mqtt.ClientOptions)) *client3 {
 
 func done3(t *testing.T, what string, k mqtt.Token) {
 	t.Helper()
-	if !k.WaitTimeout(patience) {
-		t.Fatalf("%s: nothing for %v", what, patience)
+	if !k.WaitTimeout(wait.Patience) {
+		t.Fatalf("%s: nothing for %v", what, wait.Patience)
 	}
 	if err := k.Error(); err != nil {
 		t.Fatalf("%s: %v", what, err)
@@ -246,7 +248,7 @@ func TestPaho3Shared(t *testing.T) {
 		equal(t, "without a share", payloads(all.in.take(t, len(want))), want)
 		seen := map[string]int{}
 		counts := [2]int{}
-		late := time.After(patience)
+		late := time.After(wait.Patience)
 		for range want {
 			var m message
 			select {

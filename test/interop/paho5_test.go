@@ -36,7 +36,7 @@ func open5(t *testing.T, b *broker, sess session.SessionManager, set func(*paho.
 	c.Client = paho.NewClient(paho.ClientConfig{
 		Conn:               packets.NewThreadSafeConn(newCalm(conn)),
 		Session:            sess,
-		PacketTimeout:      patience,
+		PacketTimeout:      wait.Patience,
 		OnServerDisconnect: func(d *paho.Disconnect) { c.bye <- d },
 		OnPublishReceived: []func(paho.PublishReceived) (bool, error){func(r paho.PublishReceived) (bool, error) {
 			c.in <- r.Packet
@@ -55,7 +55,7 @@ func open5(t *testing.T, b *broker, sess session.SessionManager, set func(*paho.
 }
 
 func limit(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), wait.Patience)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -332,7 +332,7 @@ func TestPaho5Shared(t *testing.T) {
 		}
 		seen := map[string]int{}
 		counts := [3]int{}
-		late := time.After(patience)
+		late := time.After(wait.Patience)
 		for range want {
 			var p *paho.Publish
 			select {

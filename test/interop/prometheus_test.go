@@ -17,6 +17,7 @@ import (
 	"github.com/eclipse/paho.golang/paho"
 
 	"github.com/myelin-mqtt/myelin/test/port"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 const deploy = "../../deploy"
@@ -151,7 +152,7 @@ func startPrometheus(t *testing.T, addr, target string) {
 // query asks Prometheus until it has an answer, and returns its value.
 func query(t *testing.T, addr, expr string) string {
 	t.Helper()
-	for end := time.Now().Add(2 * patience); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
+	for end := time.Now().Add(2 * wait.Patience); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		r, err := http.Get("http://" + addr + "/api/v1/query?query=" + url.QueryEscape(expr))
 		if err != nil {
 			continue // it starts

@@ -17,6 +17,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/test/pki"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 var sinkKills = flag.Int("sink-kills", 0, "kill the broker this often in TestSinksThroughKills, and a tenth as often in a cluster")
@@ -57,7 +58,7 @@ func connectMeter(t *testing.T, to ...sinkBroker) *meter {
 }
 
 func (m *meter) send(topic string, payloads ...string) {
-	ctx, cancel := context.WithTimeout(m.t.Context(), 8*patience)
+	ctx, cancel := context.WithTimeout(m.t.Context(), 8*wait.Patience)
 	defer cancel()
 	for _, p := range payloads {
 		if _, err := m.Publish(ctx, &client.Message{Topic: topic, Payload: []byte(p), QoS: 2}); err != nil && m.t.Context().Err() == nil {

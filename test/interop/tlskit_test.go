@@ -15,6 +15,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/test/pki"
 	"github.com/myelin-mqtt/myelin/test/port"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // secure is a broker with a listener for each way to use certificates, and their authorities. A connected client may
@@ -131,7 +132,7 @@ func (s *secure) logs(text string, n int) {
 	s.t.Helper()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	for late := time.After(patience); strings.Count(s.log.String(), text) < n; {
+	for late := time.After(wait.Patience); strings.Count(s.log.String(), text) < n; {
 		select {
 		case <-tick.C:
 		case <-late:
@@ -144,14 +145,14 @@ func (s *secure) logs(text string, n int) {
 // s_client fails in many ways.
 func (s *secure) run(stdin string, name string, args ...string) string {
 	s.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), wait.Patience)
 	defer cancel()
 	c := exec.CommandContext(ctx, name, args...)
 	c.Dir = s.dir
 	c.Stdin = strings.NewReader(stdin)
 	out, _ := c.CombinedOutput()
 	if ctx.Err() != nil {
-		s.t.Errorf("%s %q still runs after %v:\n%s", name, args, patience, out)
+		s.t.Errorf("%s %q still runs after %v:\n%s", name, args, wait.Patience, out)
 	}
 	return string(out)
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/myelin-mqtt/myelin/test/need"
 	"github.com/myelin-mqtt/myelin/test/pki"
 	"github.com/myelin-mqtt/myelin/test/port"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // toolLines are command lines that do the same with Mosquitto's tools and with links of their names to the program: the
@@ -262,7 +263,7 @@ func runLine(t *testing.T, line string, env []string, path string) (result, stde
 	}
 	defer os.RemoveAll(home)
 	topic := unique("topic")
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Patience)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "sh", "-c", line)
 	cmd.Dir = home

@@ -1,5 +1,6 @@
 // Package need decides what a test leaves out. By default, tests skip what the machine lacks, and try a sample of many
-// similar cases. With the variable CI they leave out nothing. `make test-long` sets it.
+// similar cases. With the variable MYELINTEST_LONG they leave out nothing. `make test-long` sets it.
+// Its name does not begin with MYELIN_, because the program would take it for a misspelled setting.
 package need
 
 import (
@@ -9,7 +10,7 @@ import (
 )
 
 // All reports whether the tests must leave out nothing.
-func All() bool { return os.Getenv("CI") != "" }
+func All() bool { return os.Getenv("MYELINTEST_LONG") != "" }
 
 // AllCases reports whether a test tries all of its cases. The race detector is too slow for that.
 func AllCases() bool { return All() && !Race }

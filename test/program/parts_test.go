@@ -3,12 +3,15 @@ package program
 import (
 	"bufio"
 	"context"
+	"debug/buildinfo"
 	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"runtime/debug"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -111,6 +114,15 @@ func listening(t *testing.T, log io.Reader) string {
 func TestSizes(t *testing.T) {
 	if runtime.GOOS != "linux" || runtime.GOARCH != "amd64" {
 		t.Skip("the limits are those of linux/amd64")
+	}
+	info, err := buildinfo.ReadFile(Path(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, setting := range []debug.BuildSetting{{Key: "CGO_ENABLED", Value: "0"}, {Key: "-trimpath", Value: "true"}} {
+		if !slices.Contains(info.Settings, setting) {
+			t.Skip("the limits are those of a release; make test-long builds the program in that way")
+		}
 	}
 	for path, limit := range map[string]float64{Path(t): 60.5, buildBare(t): 38.5} {
 		file, err := os.Stat(path)

@@ -59,9 +59,8 @@ var build = sync.OnceValues(func() (string, error) {
 // compiled.
 func Go(args ...string) (string, error) {
 	cmd := exec.Command("go", args...)
-	cmd.Env = append(os.Environ(), "GOGC=400") // it is faster with fewer garbage collections
-	if need.Race {                             // only the race detector needs C code
-		cmd.Env = append(cmd.Env, "CGO_ENABLED=0")
+	if need.Race { // only the race detector needs C code
+		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	}
 	var problems strings.Builder
 	cmd.Stderr = &problems

@@ -20,7 +20,7 @@ import (
 )
 
 // releases lists the folders of testdata that have archives. -record writes to the last one.
-var releases = []string{"2f447d3", "d4ae2cf1", "807f36e5", "a62f70ce"}
+var releases = []string{"2f447d3", "d4ae2cf1", "807f36e5", "a62f70ce", "47cac47c"}
 
 const (
 	notesFile   = "notes.json"
@@ -58,8 +58,8 @@ func forReleasesFrom(t *testing.T, first, archive string, write, check func(*sit
 	}
 }
 
-// isLong reports whether `make test` leaves an archive out. It opens the oldest archive of each kind, which takes all
-// migrations, and the newest unless that is slow: a cluster or a home.
+// isLong reports whether only the long tests open an archive. The others open the oldest archive of each kind, which
+// takes all migrations, and the newest unless that is slow: a cluster or a home.
 func isLong(archive, release, oldest string) bool {
 	if release == oldest {
 		return false

@@ -52,6 +52,7 @@ func TestBrokerAPI(*testing.T) {
 		var _ bool = x.Retain
 		var _ string = x.Rule
 		var _ bool = x.Once
+		var _ bool = x.Recheck
 		var _ int = x.Work
 	}
 	var _ = broker.Action(*new(uint8))
@@ -776,6 +777,7 @@ func TestConstantsOfBroker(t *testing.T) {
 		{"broker.DefaultTopicAliasOutbound", broker.DefaultTopicAliasOutbound, 32},
 		{"broker.DefaultTotalBytes", broker.DefaultTotalBytes, 1073741824},
 		{"broker.DefaultTotalMessages", broker.DefaultTotalMessages, 10000000},
+		{"broker.Unavailable", broker.Unavailable, broker.Decision(3)},
 		{"broker.Deny", broker.Deny, broker.Decision(0)},
 		{"broker.Disconnect", broker.Disconnect, broker.OverQuota(2)},
 		{"broker.DropDenied", broker.DropDenied, broker.DropReason(4)},

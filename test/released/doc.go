@@ -1,12 +1,12 @@
-// Package released holds what the releases, commits 1b3d19d, 2f447d3, d4ae2cf1, 807f36e5 and a62f70ce, promise to
-// users and their programs.
+// Package released holds what the releases, commits 1b3d19d, 2f447d3, d4ae2cf1, 807f36e5, a62f70ce and 47cac47c,
+// promise to users and their programs.
 //
 // # Names
 //
 // Its tests compile a use of each exported name of the Go API. The lists in testdata are compared with the program by
-// TestReleased in internal/cli, internal/server/api and broker, by TestReleasedSettings in cmd/myelin, and by
-// TestReleasedMetrics in test/parts. No name is ever removed from these lists. A renamed thing keeps its old name as an
-// alias.
+// TestReleased in internal/server/api and broker, by TestReleasedSettings in cmd/myelin, and by TestReleasedCommands
+// and TestReleasedMetrics in test/parts. No name is ever removed from these lists. A renamed thing keeps its old name
+// as an alias.
 //
 // # Data
 //
@@ -15,6 +15,7 @@
 // further cluster have stored users, forwards and a history. From 807f36e5 on, the homes of a broker and of a cluster
 // have stored forwards, probes and receivers, an authority, presence messages and last-seen.jsonl. From a62f70ce on,
 // a further cluster has queues that a burst took beyond their limit, and messages that a sink set aside and retried.
+// From 47cac47c on, the homes have rules on values.
 //
 // Each server was ended with SIGKILL. The tests start today's program on the files, and check that each message arrives
 // once and in order. sessions_test.go says what the clients left, keys_test.go what was sealed, and data_test.go,
@@ -24,9 +25,10 @@
 // The functions named write in these files made the archives, and they are never made again. For a new release, add
 // it to releases in archive_test.go, build its program, and run
 //
-//	unshare -Urun sh -c 'hostname recorder && ip link set lo up && CI=1 go test ./test/released -record /path/to/myelin'
+//	unshare -Urun sh -c 'hostname recorder && ip link set lo up &&
+//		MYELINTEST_LONG=1 go test ./test/released -record /path/to/myelin'
 //
-// The namespaces keep the machine's name and addresses out of the certificates. CI=1 includes the long forms.
+// The namespaces keep the machine's name and addresses out of the certificates. The variable includes the long forms.
 //
 // The data of 1b3d19d are beside the packages that read them: internal/core/store/storetest, internal/monitor and
 // client.

@@ -34,6 +34,9 @@ func checkBrokerHome(s *site) {
 	servers := s.serveBrokerHome()
 	// The thermometer has sent one message, which was not retained. Only the probe's file has its name.
 	servers[0].awaitAnswer("cellar", "devices", "--probe", early+"-rooms")
+	if strings.Contains(servers[0].ctl("stored-probes"), early+"-cold") {
+		servers[0].awaitAnswer("12.5, below 15", "devices", "--probe", early+"-cold")
+	}
 	checkHome(servers)
 }
 
@@ -112,8 +115,8 @@ func writeHome(s *site, serve func() []*server) {
 	}
 }
 
-// writeHomeRound leaves three stored forwards with backlogs, two stored probes, a receiver, and a session whose client
-// has never connected.
+// writeHomeRound leaves three stored forwards with backlogs, three stored probes, a receiver, and a session whose
+// client has never connected.
 func writeHomeRound(round string, servers []*server) {
 	b := servers[0]
 	p := round + "-"
@@ -128,6 +131,7 @@ func writeHomeRound(round string, servers []*server) {
 		"user allow ROUND-lamp publish ROUND/extra",
 		"watch-device ROUND-lamp --silent 24h",
 		"add-probe ROUND-rooms --kind silence --subscribe ROUND/rooms/+ --silent 24h --interval 10s",
+		"add-probe ROUND-cold --kind value --subscribe ROUND/rooms/+ --below 15",
 		"add-receiver ROUND-phone --kind ntfy --url-file url --secret-file password",
 		"subscribe ROUND-display ROUND/meter/+ --create",
 		"subscribe ROUND-display ROUND/unwanted",
@@ -144,6 +148,7 @@ func writeHomeRound(round string, servers []*server) {
 	from.publish(metered(round)...)
 	from.publish(message(round+"/rooms/cellar", 1, "12.5"))
 	b.awaitAnswer("cellar", "devices", "--probe", p+"rooms")
+	b.awaitAnswer("cellar", "devices", "--probe", p+"cold")
 	from.leave(0)
 }
 

@@ -43,7 +43,7 @@ func (b *server) tryConnect(k packet.Connect) (conn, error) {
 	b.Helper()
 	target, err := dial.Parse("mqtt://" + b.address)
 	b.must(err)
-	client := raw.Client{Server: target, Version: packet.V5, ConnectTimeout: patience, Timeout: patience, MaxPacket: 1 << 20}
+	client := raw.Client{Server: target, Version: packet.V5, ConnectTimeout: wait.Patience, Timeout: wait.Patience, MaxPacket: 1 << 20}
 	k.KeepAlive = 600
 	var c *raw.Conn
 	wait.Until(b.T, "an available server", func() bool { // a cluster on a busy machine asks clients to try again

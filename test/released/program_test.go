@@ -26,9 +26,6 @@ import (
 
 var record = flag.String("record", "", "`program` of a release, which writes the archives that are missing in testdata")
 
-// patience limits each wait. A test that passes never uses it up.
-const patience = 30 * time.Second
-
 // asProgram is the variable of the environment that turns the test binary into today's program.
 const asProgram = "RELEASED_AS_PROGRAM"
 

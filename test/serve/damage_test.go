@@ -186,6 +186,7 @@ func fields(text string, names ...string) (all []string) {
 // TestDamagedFiles harms each file of a data directory in each way. The broker must have everything, or name the file
 // and say what to do. It must never admit a stranger.
 func TestDamagedFiles(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	dir := image{}.write(t)
 	addFigures(t, dir)

@@ -13,6 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 type values = map[string]any
@@ -20,6 +21,7 @@ type values = map[string]any
 // TestStoredUsers plays its stories with a broker on disk and with three nodes. Changes go to the last node, and
 // devices connect to the first.
 func TestStoredUsers(t *testing.T) {
+	need.Long(t)
 	onBothSites(t, func(t *testing.T, size int) {
 		s := newSite(t, size)
 		defer s.stop()

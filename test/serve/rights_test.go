@@ -104,6 +104,7 @@ func rightsDevices() (all []*device) {
 // TestEndedRights gives each kind of credential all that it can hold, ends it in each possible way, and checks what is
 // left, before and after a restart. All cases share one site, because starting a cluster takes long.
 func TestEndedRights(t *testing.T) {
+	need.Long(t)
 	onBothSites(t, func(t *testing.T, size int) {
 		s := newRightsSite(t, size)
 		defer s.stop()

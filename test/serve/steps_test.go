@@ -280,6 +280,7 @@ func TestStepsForAMonitorHistoryThatWasSetAside(t *testing.T) {
 }
 
 func TestStepsAfterAForwardWithABacklogIsRemoved(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	far := newSiteWithUsers(t, 1)
 	defer far.stop()

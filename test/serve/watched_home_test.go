@@ -21,6 +21,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // home is a site with 32 devices, all of which are watched. TestWatchesThroughADay of package devices has their timing.
@@ -32,6 +33,7 @@ type home struct {
 
 // TestHome checks that each fault raises one alert, and that all views give the same cause.
 func TestHome(t *testing.T) {
+	need.Long(t)
 	onBothSites(t, func(t *testing.T, size int) {
 		s := &watchedSite{site: newSite(t, size), file: filepath.Join(t.TempDir(), "monitor.yaml")}
 		s.hook = httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {

@@ -11,6 +11,7 @@ import (
 
 // TestHungViewersReturn lets many viewers return to stored pictures, and hang. Together the pictures exceed the memory.
 func TestHungViewersReturn(t *testing.T) {
+	need.Long(t)
 	need.NoRace(t)
 	cases := []struct {
 		name   string

@@ -107,6 +107,7 @@ type finding struct {
 func TestRandom(t *testing.T) { tellRandom(t, generate, fixedSet) }
 
 func TestScarce(t *testing.T) {
+	need.Long(t)
 	need.NoRace(t)
 	tellRandom(t, generateScarce, map[shape]int{inMemory: 3, onDisk: 2, inCluster: 1})
 }
@@ -150,7 +151,7 @@ func more(fixed, told int, began time.Time) bool {
 	case need.Race:
 		return told < fixed
 	}
-	return told < need.Sample(fixed) // not in TestMain, where the cache of results does not see the variable CI
+	return told < need.Sample(fixed) // not in TestMain, where the cache of results does not see the environment
 }
 
 // examine plays a random story, and reports whether it holds. It shrinks the first few failures of each kind.

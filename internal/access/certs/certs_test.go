@@ -25,6 +25,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/test/pki"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // log collects the log of a set.
@@ -112,8 +113,8 @@ func runHandshake(t *testing.T, s *Set, client *tls.Config) (server, peer tls.Co
 	}
 	defer a.Close()
 	defer b.Close()
-	_ = a.SetDeadline(time.Now().Add(20 * time.Second))
-	_ = b.SetDeadline(time.Now().Add(20 * time.Second))
+	_ = a.SetDeadline(time.Now().Add(wait.Patience))
+	_ = b.SetDeadline(time.Now().Add(wait.Patience))
 	done := make(chan struct{})
 	go func() {
 		defer close(done)

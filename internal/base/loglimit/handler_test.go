@@ -175,6 +175,7 @@ func account(lines []string) (written, events int) {
 // TestManyClients checks that of many clients with the same error the first ones are named and the others counted
 // together, that the numbers add up, and that the memory is limited.
 func TestManyClients(t *testing.T) {
+	need.Long(t)
 	need.NoRace(t)
 	for _, x := range []struct {
 		name  string

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 type thing struct {
@@ -88,6 +90,7 @@ func TestAllStops(t *testing.T) {
 
 // TestSetMemory checks that a set needs about 12 bytes for each thing, and frees memory.
 func TestSetMemory(t *testing.T) {
+	need.Long(t)
 	const n = 200000
 	things := make([]thing, n)
 	for i := range things {

@@ -47,3 +47,20 @@ func TestReadsWaitForTheNextPeriod(t *testing.T) {
 		}
 	}
 }
+
+func TestQuietPeriodsSaveNoBytes(t *testing.T) {
+	const size = 1 << 20
+	var r Reads
+	for range 10 {
+		r.Renew(size)
+	}
+	admitted := 0
+	for range 10 {
+		if r.Admit(size, func() {}) {
+			admitted++
+		}
+	}
+	if admitted != 1 {
+		t.Errorf("got %d reads of a period's size, want 1", admitted)
+	}
+}

@@ -87,3 +87,17 @@ func TestFate(t *testing.T) {
 		}
 	}
 }
+
+func TestPropertiesCountTowardsTheEqualShare(t *testing.T) {
+	for _, c := range []struct {
+		offered, queued int // bytes of properties
+		want            bool
+	}{{48, 48, true}, {49, 48, false}, {48, 49, false}} {
+		q := letters("abc")
+		limits := Limits{Policy: DropNew}
+		offer := Offer{Size: 1, Absent: true, AllFull: true, EqualShare: 100, Properties: c.offered, QueuedProperties: c.queued}
+		if got := limits.Admit(&q, offer); got != c.want {
+			t.Errorf("%d bytes offered and %d queued: admitted is %t, want %t", c.offered, c.queued, got, c.want)
+		}
+	}
+}

@@ -345,7 +345,7 @@ func TestProxy(t *testing.T) {
 							t.Fatal(err)
 						}
 						t.Cleanup(func() { _ = nc.Close() })
-						_ = nc.SetDeadline(time.Now().Add(patience))
+						_ = nc.SetDeadline(time.Now().Add(wait.Patience))
 						send(t, nc, []byte(head[:cut]))
 						if cut < len(head) {
 							<-time.After(2 * time.Millisecond) // so that it arrives in two reads

@@ -647,7 +647,7 @@ func TestKeepAlive(t *testing.T) {
 			if err := wait.Receive(t, "Gone", gone); err != own {
 				t.Errorf("gone with %v", err)
 			}
-			if d := time.Since(last); d < limit*85/100 || d > patience/2 {
+			if d := time.Since(last); d < limit*85/100 || d > wait.Patience/2 {
 				t.Errorf("timed out after %v, want %v", d, limit)
 			}
 		})

@@ -30,6 +30,7 @@ func descriptors() int {
 // them. Afterwards, Gone must have been called for each Open, and no descriptor or goroutine may be left. With the race
 // detector, each use of a descriptor is checked.
 func TestChurn(t *testing.T) {
+	need.Long(t)
 	eachDriver(t, func(t *testing.T, driver string) {
 		before := descriptors()
 		t.Run("churn", func(t *testing.T) { churn(t, driver) })

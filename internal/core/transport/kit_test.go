@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 func TestMain(m *testing.M) {
@@ -208,7 +210,7 @@ func serve(t testing.TB, h *echo, scheme string, o Options) (*Server, *Listener)
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), wait.Patience)
 		defer cancel()
 		if err := s.Close(ctx); err != nil {
 			t.Errorf("close: %v", err)
@@ -241,7 +243,7 @@ func dial(t testing.TB, ln *Listener) net.Conn {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_ = nc.SetDeadline(time.Now().Add(patience))
+	_ = nc.SetDeadline(time.Now().Add(wait.Patience))
 	t.Cleanup(func() { _ = nc.Close() })
 	u, _ := url.Parse(ln.URL())
 	return layers(t, nc, u.Scheme)
@@ -290,8 +292,5 @@ func send(t testing.TB, w io.Writer, b []byte) {
 		t.Fatalf("write: %v", err)
 	}
 }
-
-// patience is the maximum time to wait for an expected event.
-const patience = 30 * time.Second
 
 var noDeadline time.Time

@@ -62,7 +62,7 @@ func TestNoDescriptors(t *testing.T) {
 		expect(t, warm, frame(1, 4))
 		restore()
 		send(t, nc, frame(2, 4))
-		_ = nc.SetDeadline(time.Now().Add(patience))
+		_ = nc.SetDeadline(time.Now().Add(wait.Patience))
 		expect(t, nc, frame(2, 4))
 	})
 }
@@ -89,7 +89,7 @@ func TestBackOffStartsAgain(t *testing.T) {
 			nc, restore := dialWithLastDescriptor(t, ln)
 			wait.Until(t, "errors of accept", func() bool { return s.Stats().AcceptErrors > failed })
 			restore()
-			_ = nc.SetDeadline(time.Now().Add(patience))
+			_ = nc.SetDeadline(time.Now().Add(wait.Patience))
 			send(t, nc, frame(1, 4))
 			expect(t, nc, frame(1, 4))
 			if shortest.Load() <= round {

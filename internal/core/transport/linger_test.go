@@ -49,7 +49,7 @@ func TestLingerWhileThePeerReads(t *testing.T) {
 		}
 		slow.Close()
 		for s.Stats().Sockets > 0 { // the blocked one is closed, although it never reads
-			if time.Since(begin) > patience {
+			if time.Since(begin) > wait.Patience {
 				t.Fatal("a peer that does not read is waited for")
 			}
 			<-tick.C

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 func TestListenErrors(t *testing.T) {
@@ -84,7 +86,7 @@ func TestListenLocalhost(t *testing.T) {
 			if _, err := c.Write(b); err != nil {
 				t.Fatal(err)
 			}
-			_ = c.SetReadDeadline(time.Now().Add(30 * time.Second))
+			_ = c.SetReadDeadline(time.Now().Add(wait.Patience))
 			if _, err := io.ReadFull(c, b); err != nil || b[4] != 'x' {
 				t.Errorf("%s: %q, %v", addr, b, err)
 			}

@@ -19,7 +19,7 @@ func dialSocket(t *testing.T, ln *Listener) net.Conn {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = nc.Close() })
-	_ = nc.SetDeadline(time.Now().Add(patience))
+	_ = nc.SetDeadline(time.Now().Add(wait.Patience))
 	return nc
 }
 

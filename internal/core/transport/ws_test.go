@@ -75,7 +75,7 @@ func newRawWS(t testing.TB, ln *Listener) *rawWS {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = nc.Close() })
-	_ = nc.SetDeadline(time.Now().Add(patience))
+	_ = nc.SetDeadline(time.Now().Add(wait.Patience))
 	return &rawWS{t, nc, bufio.NewReader(nc)}
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/dial"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -144,7 +145,7 @@ func TestKeepAliveOfABusyConnection(t *testing.T) {
 		_ = c.Each(ctx, func(*packet.Publish) bool { return true })
 	})
 	got := make([]byte, 2)
-	_ = server.SetReadDeadline(time.Now().Add(30 * time.Second))
+	_ = server.SetReadDeadline(time.Now().Add(wait.Patience))
 	if _, err := io.ReadFull(server, got); err != nil || got[0] != 0xC0 {
 		t.Errorf("got % x, %v; want a PINGREQ", got, err)
 	}

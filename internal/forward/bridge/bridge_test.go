@@ -461,7 +461,8 @@ func TestAnotherNodeTakesOver(t *testing.T) {
 	for _, n := range nodes {
 		s := site{n.Broker, t, n.URL, n.Network.Name()}
 		o := Settings{
-			Name: "b", URLs: []string{hub.url}, KeepAlive: patience, Retain: true, LoopMarks: true, Out: rules("up"), In: rules("down"),
+			Name: "b", URLs: []string{hub.url}, KeepAlive: wait.Patience, Retain: true, LoopMarks: true,
+			Out: rules("up"), In: rules("down"),
 		}
 		l := &opened{Link: New(o, s.environment()), site: s}
 		l.Host, links = s.node, append(links, l)

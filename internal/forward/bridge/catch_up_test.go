@@ -92,7 +92,7 @@ func TestACatchUpDoesNotBringBackAnOlderLocalMessage(t *testing.T) {
 func TestACatchUpSkipsNoNewMessage(t *testing.T) {
 	edge, hub := twoSites(t)
 	l := edge.bridge(Settings{Both: rules("#")}, hub.url)
-	l.catchUp = catchUp{burst: newRetainedBurst([]string{"#"}, patience), leaving: map[string]bool{"removed": true}}
+	l.catchUp = catchUp{burst: newRetainedBurst([]string{"#"}, wait.Patience), leaving: map[string]bool{"removed": true}}
 	for name, payload := range map[string]string{"changed": "new", "removed": ""} {
 		edge.retain(name, 1, "old")
 		m := &forward.Message{Message: packet.Message{Topic: name, QoS: 1, Retain: true, Payload: []byte(payload)}}

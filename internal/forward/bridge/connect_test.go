@@ -10,6 +10,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/dial"
 	"github.com/myelin-mqtt/myelin/test/inprocess"
 	"github.com/myelin-mqtt/myelin/test/pki"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 func TestCertificateWithOnlyACommonName(t *testing.T) {
@@ -17,7 +18,7 @@ func TestCertificateWithOnlyACommonName(t *testing.T) {
 	ca := pki.New(t.TempDir(), "ca")
 	own := &tls.Config{Certificates: []tls.Certificate{ca.Leaf("hub", func(*x509.Certificate) {}).TLS}}
 	_, url := inprocess.Start(t, broker.Options{}, broker.Listener{URL: "tls://127.0.0.1:0", TLS: own})
-	s := Settings{URLs: []string{url}, KeepAlive: patience}
+	s := Settings{URLs: []string{url}, KeepAlive: wait.Patience}
 	trust := &tls.Config{RootCAs: pki.Pool(ca)}
 	env := newSite(t, broker.Options{}).environment()
 	env.Credentials = func() ([]byte, *tls.Config, error) { return nil, trust, nil }

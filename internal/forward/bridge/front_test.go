@@ -138,7 +138,7 @@ func rules(filters ...string) (all []Rule) {
 func (s site) bridge(o Settings, url string, change ...func(*Settings)) *opened {
 	o.Name = cmp.Or(o.Name, "b")
 	o.URLs = []string{url}
-	o.KeepAlive = cmp.Or(o.KeepAlive, patience)
+	o.KeepAlive = cmp.Or(o.KeepAlive, wait.Patience)
 	o.Retain = true
 	o.LoopMarks = true
 	o.Will = true

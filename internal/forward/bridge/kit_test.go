@@ -18,8 +18,6 @@ import (
 	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
-const patience = time.Minute
-
 var quiet = slog.New(slog.DiscardHandler)
 
 func check(t *testing.T, err error) {
@@ -100,7 +98,7 @@ func (s site) open(o Leaf, join ...string) *opened {
 	}
 	o.Join = join
 	o.Name = "oslo"
-	o.KeepAlive = cmp.Or(o.KeepAlive, patience)
+	o.KeepAlive = cmp.Or(o.KeepAlive, wait.Patience)
 	return s.prepare(o.Link(s.environment()))
 }
 
@@ -180,7 +178,7 @@ func (in inbox) next() *packet.Message {
 	select {
 	case m := <-in.messages:
 		return m
-	case <-time.After(patience):
+	case <-time.After(wait.Patience):
 		in.t.Fatal("no message")
 		return nil
 	}

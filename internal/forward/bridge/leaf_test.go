@@ -14,6 +14,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/cluster"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/test/fault"
+	"github.com/myelin-mqtt/myelin/test/need"
 	"github.com/myelin-mqtt/myelin/test/simulated"
 	"github.com/myelin-mqtt/myelin/test/wait"
 )
@@ -51,6 +52,7 @@ func TestMessagesCrossUnchangedAndWithoutEcho(t *testing.T) {
 }
 
 func TestALineThatIsCutAgainAndAgain(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	const n = 1500
 	for _, q := range []packet.QoS{1, 2} {
@@ -83,6 +85,7 @@ func TestASilentLineIsGivenUp(t *testing.T) {
 }
 
 func TestLargeMessagesInBothDirections(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	edge := newSite(t, broker.Options{MaxOutboundBytes: 1024})
 	hub := newSite(t, broker.Options{MaxOutboundBytes: 1024})

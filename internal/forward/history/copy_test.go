@@ -20,6 +20,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/test/inprocess"
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // trio is a cluster whose histories copy from each other. Their files have up to 16 KiB of messages.
@@ -168,6 +169,7 @@ func (m *member) files() []string {
 }
 
 func TestEachNodeIsReplacedUnderLoad(t *testing.T) {
+	need.Long(t)
 	inprocess.Bubble(t, func(t *testing.T) {
 		c := newTrio(t)
 		c.start()
@@ -374,6 +376,7 @@ func TestACopyKeepsTheLimits(t *testing.T) {
 // TestHistoriesWithHolesBecomeAlike gives each node a random part of some messages, in files of random sizes. Their
 // times are not quite in order.
 func TestHistoriesWithHolesBecomeAlike(t *testing.T) {
+	need.Long(t)
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { inprocess.Bubble(t, func(t *testing.T) { mendHoles(t, seed) }) })
 	}
@@ -452,6 +455,7 @@ func TestACopyKeepsTheOrderDespiteWrongClocks(t *testing.T) {
 
 // TestHistoriesOfDifferentBrokersAreMerged has two nodes that bring histories of their own, with equal counts.
 func TestHistoriesOfDifferentBrokersAreMerged(t *testing.T) {
+	need.Long(t)
 	inprocess.Bubble(t, func(t *testing.T) {
 		c := newTrio(t)
 		all := numbered(1, 60)

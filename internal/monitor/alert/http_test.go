@@ -18,6 +18,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/retry"
 	"github.com/myelin-mqtt/myelin/internal/base/secret"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // opener is the configuration of a receiver.
@@ -268,6 +269,7 @@ func pagerDutyServer(t *testing.T) (url string, got *[]string) {
 }
 
 func TestPagerDutyLimits(t *testing.T) {
+	need.Long(t)
 	url, got := pagerDutyServer(t)
 	w := open(t, PagerDuty{Key: secret.Value{Text: strings.Repeat("k", 32)}, URL: url})
 	ms := outage(2)

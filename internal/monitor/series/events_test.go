@@ -13,6 +13,8 @@ import (
 
 	"go.etcd.io/bbolt"
 	"pgregory.net/rapid"
+
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // pages returns all events of a query, which it reads page by page.
@@ -71,6 +73,7 @@ func TestEvents(t *testing.T) {
 }
 
 func TestEventsEnd(t *testing.T) {
+	need.Long(t)
 	s := open(t, Options{Failed: 24 * time.Hour})
 	for i := range 72 {
 		s.Note(Event{Time: day.Add(time.Duration(i) * time.Hour), Kind: ProbeEvent, Text: "x"})

@@ -11,6 +11,7 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/test/inprocess"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 func TestDefaultsOfMosquitto(t *testing.T) {
@@ -42,7 +43,7 @@ func TestDefaultsOfMosquitto(t *testing.T) {
 // runLine runs a command line with the topic a on a server, and checks its exit code and a part of its output.
 func runLine(t *testing.T, address, line string, wantCode int, want string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Patience)
 	defer cancel()
 	words := strings.Fields(line + " -L mqtt://" + strings.TrimPrefix(address, "tcp://") + "/a")
 	var said strings.Builder

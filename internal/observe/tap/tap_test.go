@@ -12,6 +12,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/wire"
 	"github.com/myelin-mqtt/myelin/internal/wire/dissect"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // TestPayloadsStayHidden cuts and damages a PUBLISH, and checks that its payload cannot be read.
@@ -61,7 +62,7 @@ func TestMalformedConnect(t *testing.T) {
 	}).Append(nil, 0)
 	x.Observe(&broker.TapEvent{Head: connect})
 	x.Observe(&broker.TapEvent{Kind: broker.ConnectionEnded})
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Patience)
 	defer cancel()
 	var got *dissect.Fault
 	x.Run(ctx, &wire.Options{Packet: func(p *wire.Packet) {
@@ -87,7 +88,7 @@ func TestUnansweredConnect(t *testing.T) {
 	who.ID = "c"
 	who.Version = packet.V311
 	x.Observe(&broker.TapEvent{Client: who, Head: []byte{0x30, 0x80, 0x40, 0, 1, 'a', 'x', 'y'}})
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Patience)
 	defer cancel()
 	var got []packet.Type
 	x.Run(ctx, &wire.Options{Packet: func(p *wire.Packet) {

@@ -87,6 +87,7 @@ func TestHome(t *testing.T) {
 
 // TestFleet: a hundred thousand clients have one row, and one that loses messages has its own.
 func TestFleet(t *testing.T) {
+	need.Long(t)
 	c := New(start, MaxBytes)
 	now := start.Add(30 * time.Second)
 	n := max(2*maxNodes, need.Sample(50_000))

@@ -16,6 +16,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/need"
 	"github.com/myelin-mqtt/myelin/test/simulated"
 )
 
@@ -148,6 +149,7 @@ func (h *virtualHome) live(minutes int) {
 }
 
 func TestWatchesThroughADay(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := startHome(t)

@@ -8,10 +8,12 @@ import (
 	"testing/synctest"
 
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // TestWhyOfRandomHistories compares the verdict with what the subscriber has really got.
 func TestWhyOfRandomHistories(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	verdicts := map[string]int{}
 	for seed := range uint64(50) {

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // TestStreamRests checks that an expensive answer is computed rarely, and that one delay does not freeze a cheap one.
@@ -21,7 +23,7 @@ func TestStreamRests(t *testing.T) {
 					time.Sleep(2 * time.Second)
 				}
 			})
-			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+			ctx, cancel := context.WithTimeout(t.Context(), wait.Patience)
 			defer cancel()
 			events, err := stream(ctx, s, &streamIn{Watch: "/stats"})
 			if err != nil {

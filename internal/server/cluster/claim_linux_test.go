@@ -9,6 +9,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/test/simulated"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 func TestAConnectThatWasGivenUpTakesNoSession(t *testing.T) {
@@ -26,7 +27,7 @@ func TestAConnectThatWasGivenUpTakesNoSession(t *testing.T) {
 		check(t, givenUp.(*net.TCPConn).CloseWrite())
 		s := connect(t, other.Broker, "s").subscribe(1, "t")
 		link.Cut(false)
-		check(t, givenUp.SetReadDeadline(time.Now().Add(patience)))
+		check(t, givenUp.SetReadDeadline(time.Now().Add(wait.Patience)))
 		if connack, err := io.ReadAll(givenUp); len(connack) < 4 || packet.Reason(connack[3]) != packet.ServerUnavailable {
 			t.Fatalf("%s: the answer is % x, %v; want a refusal", driver, connack, err)
 		}

@@ -23,8 +23,6 @@ import (
 	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
-const patience = time.Minute
-
 func check(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
@@ -82,7 +80,9 @@ func connectWith(t *testing.T, to *broker.Broker, k packet.Connect) client {
 	t.Helper()
 	server, err := dial.Parse(to.Addresses()[0])
 	check(t, err)
-	v := raw.Client{Server: server, Version: packet.V5, ConnectTimeout: patience, Timeout: patience, MaxPacket: 1 << 20, MaxQoS: 2}
+	v := raw.Client{
+		Server: server, Version: packet.V5, ConnectTimeout: wait.Patience, Timeout: wait.Patience, MaxPacket: 1 << 20, MaxQoS: 2,
+	}
 	c, err := v.TryConnect(t.Context(), k)
 	check(t, err)
 	t.Cleanup(c.Abort)

@@ -9,6 +9,7 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // TestIsHealthy checks that the watchdog is not fed while an event loop is blocked.
@@ -27,7 +28,7 @@ func TestIsHealthy(t *testing.T) {
 	go func() { over <- b.Serve(ctx) }()
 	until := func(what string, want bool) {
 		t.Helper()
-		for end := time.Now().Add(30 * time.Second); isHealthy(b, time.Second) != want; <-time.After(10 * time.Millisecond) {
+		for end := time.Now().Add(wait.Patience); isHealthy(b, time.Second) != want; <-time.After(10 * time.Millisecond) {
 			if time.Now().After(end) {
 				t.Fatalf("it never %s", what)
 			}

@@ -23,6 +23,7 @@ import (
 	"github.com/myelin-mqtt/myelin/test/inprocess"
 	"github.com/myelin-mqtt/myelin/test/need"
 	"github.com/myelin-mqtt/myelin/test/recorder"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // TestLoopback captures a conversation on the loopback interface.
@@ -39,7 +40,7 @@ func TestLoopback(t *testing.T) {
 		t.Fatal(err)
 	}
 	onlyPort(t, fd, netip.MustParseAddrPort(server).Port())
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Patience)
 	defer cancel()
 	var got []recorder.Seen
 	d := wire.NewDecoder(wire.Options{

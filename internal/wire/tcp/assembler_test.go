@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 var (
@@ -141,6 +143,7 @@ func TestEnds(t *testing.T) {
 
 // TestConnectionLimit checks that one connection too many ends the least recently used connection.
 func TestConnectionLimit(t *testing.T) {
+	need.Long(t)
 	var l log
 	a := NewAssembler(&l)
 	address := func(i int) netip.AddrPort {

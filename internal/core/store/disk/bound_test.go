@@ -256,6 +256,7 @@ func TestSmallMessagesDoNotKeepTheDiskFull(t *testing.T) {
 
 // TestCompactionsFitIntoASmallMinFree deletes messages between others that take several times disk.min_free.
 func TestCompactionsFitIntoASmallMinFree(t *testing.T) {
+	need.Long(t)
 	const minFree, kept = 6 << 20, 160
 	fs := limitfs.New(vfs.NewMem(), 1<<30)
 	e := openWithLimitedSpace(t, fs, Options{MinFreeBytes: minFree, MemTableBytes: smallLogs, SegmentMessages: 16})

@@ -9,7 +9,6 @@ import (
 	"os/exec"
 	"sync"
 	"testing"
-	"time"
 	"unsafe"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -59,7 +58,7 @@ func TestContractLate(t *testing.T) {
 
 // timeoutContext returns a context for Close, which may block after an error of the database.
 func timeoutContext() context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), wait.Patience)
 	context.AfterFunc(ctx, cancel)
 	return ctx
 }

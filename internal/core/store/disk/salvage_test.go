@@ -20,6 +20,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/store/storetest"
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // retaining creates a store with retained messages in one table and other records in another.
@@ -79,6 +80,7 @@ func damagedDump(t testing.TB, dir string) (lines int, faults []string, dump []b
 // TestDumpDamagedTable checks that a damaged block costs only its own records, and a damaged file only those of the
 // file. The rest can be restored.
 func TestDumpDamagedTable(t *testing.T) {
+	need.Long(t)
 	const n = 5000
 	whole := retaining(t, n)
 	for name, x := range map[string]struct {

@@ -7,11 +7,13 @@ import (
 	"testing"
 
 	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/test/need"
 	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // TestIdleSpace checks that the space of acknowledged large messages is freed even if no new messages arrive.
 func TestIdleSpace(t *testing.T) {
+	need.Long(t)
 	t.Parallel() // it waits for seconds
 	dir := t.TempDir()
 	e, err := Open(Options{Dir: dir, ReserveBytes: -1})
@@ -60,6 +62,7 @@ func length(t *testing.T, dir string) (n int64) {
 
 // TestSegmentSize checks that a few large messages end a segment, also after a restart.
 func TestSegmentSize(t *testing.T) {
+	need.Long(t)
 	dir := t.TempDir()
 	e, err := Open(Options{Dir: dir})
 	if err != nil {

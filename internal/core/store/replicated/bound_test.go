@@ -11,11 +11,13 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/store/disk/limitfs"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // TestDiskHoldsAtMostFiveTimesWhatIsNeeded puts commands for a sleeper between pictures for a viewer. Node a keeps
 // running, node b restarts before the pictures are delivered, and node c restarts before it has compacted them.
 func TestDiskHoldsAtMostFiveTimesWhatIsNeeded(t *testing.T) {
+	need.Long(t)
 	const pictures, constant = 80, 64 << 10
 	picture := make([]byte, 60_000)
 	for name, m := range map[string]packet.Message{"payload": {Payload: picture}, "property": {Correlation: picture}} {
@@ -61,6 +63,7 @@ func TestDiskHoldsAtMostFiveTimesWhatIsNeeded(t *testing.T) {
 
 // TestCompactionsFitIntoASmallMinFree deletes messages between others that take several times disk.min_free.
 func TestCompactionsFitIntoASmallMinFree(t *testing.T) {
+	need.Long(t)
 	const diskSize, minFree, pairs, size = 32 << 20, 8 << 20, 96, 128 << 10
 	withNodes(t, func(t *testing.T, a, b, _ *testNode) {
 		a.crash()

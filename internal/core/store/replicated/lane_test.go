@@ -9,9 +9,11 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 func TestOtherClientsPassABroadcast(t *testing.T) {
+	need.Long(t)
 	const devices, messages = 1000, 8 * blockWork / 1000
 	withNodes(t, func(t *testing.T, a, _, _ *testNode) {
 		for i := range devices {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // copyWatcher notes whether its node copies the state.
@@ -24,6 +25,7 @@ func (w copyWatcher) Request(ctx context.Context, node, kind string, data []byte
 }
 
 func TestANodeReturnsTheCheaperWay(t *testing.T) {
+	need.Long(t)
 	const floor = 2 << 20
 	for name, x := range map[string]struct {
 		log, state int64 // bytes

@@ -68,7 +68,7 @@ func Run(t *testing.T, open func(t testing.TB, l Limits) store.Engine) {
 		t.Run(c.name, func(t *testing.T) { c.test(newKit(t, open(t, c.limits))) })
 	}
 	seeds := uint64(8)
-	if os.Getenv("CI") == "" { // each seed opens five engines
+	if os.Getenv("MYELINTEST_LONG") == "" { // each seed opens five engines
 		seeds = 2
 	}
 	for _, l := range []Limits{{}, {Messages: 4}, {Bytes: 60}, {Messages: 4, Policy: DropNew}, {Messages: 4, Policy: Refuse}} {

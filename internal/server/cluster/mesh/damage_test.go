@@ -135,6 +135,7 @@ func checkEachBit(t *testing.T, dir, subject string) {
 
 // TestANodeDoesNotVoteWithWhatItLacks lets one node fall behind, and starts it with a node that has lost blocks.
 func TestANodeDoesNotVoteWithWhatItLacks(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	c := newCluster(t, 3)
 	c.start(0, 1, 2)

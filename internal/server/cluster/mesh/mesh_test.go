@@ -19,6 +19,7 @@ import (
 )
 
 func TestLogOutlastsFaults(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	c := newCluster(t, 3)
 	c.useTLS()
