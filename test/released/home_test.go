@@ -149,6 +149,7 @@ func writeHomeRound(round string, servers []*server) {
 	from.publish(message(round+"/rooms/cellar", 1, "12.5"))
 	b.awaitAnswer("cellar", "devices", "--probe", p+"rooms")
 	b.awaitAnswer("cellar", "devices", "--probe", p+"cold")
+	time.Sleep(12 * time.Second) // for the rule to run, and to store its match
 	from.leave(0)
 }
 
