@@ -7,8 +7,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // TestStreamRests checks that an expensive answer is computed rarely, and that one delay does not freeze a cheap one.
@@ -23,7 +21,7 @@ func TestStreamRests(t *testing.T) {
 					time.Sleep(2 * time.Second)
 				}
 			})
-			ctx, cancel := context.WithTimeout(t.Context(), wait.Patience)
+			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 			defer cancel()
 			events, err := stream(ctx, s, &streamIn{Watch: "/stats"})
 			if err != nil {
