@@ -57,6 +57,9 @@ func (c *conn) takeAcks(w *worker) {
 	}
 	w.acks = w.acks[:0]
 	w.finished = w.finished[:0]
+	if done && s.marks.Load()&markFullWindow != 0 {
+		s.marks.And(^uint32(markFullWindow))
+	}
 	waits := done && s.hasWaiting()
 	if done && s.member {
 		s.updateLoad()

@@ -78,11 +78,12 @@ type Broker struct {
 	load          overload.Meter
 
 	// The diagnostics. Each is safe for concurrent use.
-	events    event.Stream
-	recent    *recent.Memory
-	stats     stats
-	takeovers reconnect.Takeovers
-	recorders recent.Recorders[*session]
+	events      event.Stream
+	recent      *recent.Memory
+	stats       stats
+	takeovers   reconnect.Takeovers
+	recorders   recent.Recorders[*session]
+	fullWindows sync.Map // from *session to the *atomic.Uint32 second at which it got markFullWindow
 
 	// Single values that any goroutine may read and change.
 	opts            atomic.Pointer[Options]

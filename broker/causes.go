@@ -103,8 +103,5 @@ func (b *Broker) lastClientWith(clientID string) (h judge.Holder) {
 // Endings returns the recent failed connections of a client, including the causes that RecentFailures omits.
 func (p forProgram) Endings(clientID string) recent.Endings { return p.b.recent.Endings(clientID) }
 
-// JudgeConnections diagnoses failed connections of this broker or its cluster. See judge.Connections for the
-// parameters.
-func (p forProgram) JudgeConnections(endings recent.Endings, from time.Time) []judge.Finding {
-	return judge.Connections(endings, from, p.b.lastClientWith)
-}
+// LastClientWith returns the client that uses a client identifier in this broker or its cluster, or that used it last.
+func (p forProgram) LastClientWith(clientID string) judge.Holder { return p.b.lastClientWith(clientID) }

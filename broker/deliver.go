@@ -130,6 +130,7 @@ func (w *worker) sendOrQueue(s lockedSession, out *outgoing, f *sendOptions) {
 		f.id = send.Send(w.windowSlot(s.session, p, f))
 	} else {
 		f.id = w.queue(s, p, f)
+		w.noteFullWindow(s.session)
 	}
 	if f.id != 0 && !w.send(s.session, out, f) {
 		s.drop(f.id, &qos.Slot{Msg: p}, DropTooLarge) // [MQTT-3.1.2-25]

@@ -58,6 +58,7 @@ func (c *conn) detach(w *worker, err error, waiter store.Completer) bool {
 	s := c.s
 	locked := w.lock(s)
 	s.io = nil
+	c.b.fullWindows.Delete(s)
 	s.aliases = nil
 	sent := s.messages
 	if s.store != nil {

@@ -69,11 +69,6 @@ func (p forProgram) SetIdentity(identity string) { p.b.identity.Store(&identity)
 // RETAIN flag of each message.
 func (p forProgram) Denials(username string) []recent.Denial { return p.b.recent.Denials(username) }
 
-// RefusedSubscriptions returns the subscriptions of all clients that were refused since a time, the latest first.
-func (p forProgram) RefusedSubscriptions(from time.Time) []recent.RefusedSubscription {
-	return p.b.recent.RefusedSubscriptionsSince(from)
-}
-
 // Descriptors returns how many file descriptors the process may have, and how many clients they are enough for.
 func (p forProgram) Descriptors() (limit, clients int) { return p.b.files.limit, p.b.files.clients }
 

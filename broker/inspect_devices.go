@@ -175,3 +175,37 @@ func (d localSessions) waiting(clientID string, limit int) (all []*packet.Publis
 func (d clusterSessions) waiting(clientID string, limit int) []*packet.Publish {
 	return d.b.cluster.Waiting(clientID, limit)
 }
+
+// WatchHistoryLosses calls f for each new message that the history of this broker or of another node has no room for,
+// until stop is called. f must return immediately, must not keep m, and must not call the broker.
+func (p forProgram) WatchHistoryLosses(f func(m *packet.Publish)) (stop func()) {
+	return p.b.events.Read(func(e event.Event) {
+		isHistory := e.ClientID == store.HistoryID || store.IsHistoryOfNode(e.ClientID)
+		if isHistory && e.Message != nil && (e.Why == DropDiskFull || e.Why == DropQueueFull) {
+			f(e.Message)
+		}
+	}, event.Lost)
+}
+
+// UserOf returns the user with which a client is or was last connected, or "". It does not read from the disk.
+func (p forProgram) UserOf(clientID string) string {
+	b := p.b
+	if s := b.registry.lookup(clientID); s != nil {
+		if address, user := b.registry.peer(s); address != "" {
+			return user
+		}
+	}
+	if b.cluster != nil {
+		if s, exists := b.cluster.Session(clientID); exists {
+			return s.LastConnection.Username
+		}
+	}
+	if at, who := b.recent.LastAdmission(clientID); !at.IsZero() {
+		return who.User
+	}
+	var last store.Presence
+	if m := b.RetainedLevel(store.PresenceTopic(clientID)).Message; m != nil {
+		last, _ = store.ReadPresence(m.Message().Payload)
+	}
+	return last.User
+}

@@ -27,6 +27,7 @@ func (w *worker) pump(to *session) {
 			}
 		}
 		w.afterPump(s.session)
+		w.noteFullWindow(s.session)
 	}
 	w.unlock(s)
 }

@@ -112,9 +112,8 @@ func callList(ctx context.Context, caller *api.Caller, o api.Operation, params m
 			} else if o.Name == "topic-history" && items.Len() == 0 {
 				note(notes, "numbers are collected from the first request on: use --watch, or `myelin ctl message chart`")
 			} else if o.Name == "trouble" && items.Len() == 0 {
-				note(notes, "this list covers only dropped messages, refused subscriptions, and connections that are refused or break "+
-					"often; `myelin ctl user denied USER` lists forbidden topics, and `myelin ctl why --client ID` also checks "+
-					"acknowledgements")
+				note(notes, "the broker cannot know which messages a client expects: `myelin ctl why --client ID --topic TOPIC` checks "+
+					"one topic, and `myelin ctl user denied USER` lists older denials")
 			} else if o.Name == "messages" && items.Len() == 0 && params["cursor"] == nil {
 				note(notes, "nothing matches in this period; `myelin ctl why --client history --topic TOPIC` says whether a topic is kept")
 			}

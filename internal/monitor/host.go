@@ -82,7 +82,11 @@ func (r *reader) compileForHost(n *yaml.Node, e *entry, target, source string) *
 	o := r.c.probeOptions
 	login := r.c.host.Broker
 	o.Identify = login.DeviceAt
-	if login.Username != "" && cmp.Or(e.Username, e.UsernameFile, e.UsernameEnv, e.PasswordFile, e.PasswordEnv) == "" {
+	hasLogin := cmp.Or(e.Username, e.UsernameFile, e.UsernameEnv, e.PasswordFile, e.PasswordEnv) != ""
+	if !hasLogin { // another user may have fewer rights
+		o.Values = login.Values
+	}
+	if login.Username != "" && !hasLogin {
 		e.Username = login.Username
 		o.Password = []byte(login.Password)
 	}

@@ -86,6 +86,8 @@ type Broker struct {
 	Sight func(ctx context.Context, id string, limit time.Duration) (probe.Sighting, error)
 	// DeviceAt returns the ID of the device that matches a rule under a name and on a topic, or "". It may be nil.
 	DeviceAt func(ctx context.Context, name, topic string) string
+	// Values gives a rule the values that came before it listened. It may be nil.
+	Values probe.Values
 	// Net replaces the network between the probes and the broker, for tests in virtual time. It may be nil.
 	Net *dial.Options
 	// Page is the address at which people reach the broker's web page, or "".
@@ -137,6 +139,7 @@ func (c *Config) storedProbe(p StoredProbe, own Broker) (*entry, error) {
 		if p.Username+p.Password == "" {
 			p.Username = own.Username
 			p.Password = own.Password
+			o.Values = own.Values
 		}
 	}
 	if p.Password != "" {

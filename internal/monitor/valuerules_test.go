@@ -274,3 +274,44 @@ func TestWrongRulesAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func (h *home) retain(topic, payload string) {
+	if err := h.node.Publish(h.Context(), broker.Message{Topic: topic, Payload: []byte(payload), Retain: true}); err != nil {
+		h.Fatal(err)
+	}
+	inprocess.Settle()
+}
+
+func TestOnlyAChangedCopyIsNews(t *testing.T) {
+	inHome(t, "  - {name: warm, kind: value, subscribe: fridges/+, above: 8, for: 15s}\n", func(h *home) {
+		h.retain("fridges/a", "30")
+		h.publish("fridges/a", "3")
+		h.retain("fridges/b", "30")
+		h.retain("fridges/b", "3")
+		for range 2 {
+			h.expect(2 * time.Minute)
+			h.crash()
+		}
+		h.expect(2 * time.Minute)
+		h.stop()
+		h.retain("fridges/b", "30")
+		h.start()
+		h.expect(2*time.Minute, "CRITICAL: b: b is 30")
+		h.retain("fridges/a", "30")
+		h.expect(2*time.Minute, "CRITICAL, CHANGED: 2 devices")
+	})
+}
+
+func TestAnUnreadableValueIsNamed(t *testing.T) {
+	inHome(t, "  - {name: warm, kind: value, subscribe: fridges/+, field: 't[1]', above: 8}\n", func(h *home) {
+		for _, c := range [][2]string{{"12,5", RuleFailing}, {"3", RuleOK}, {"12.5 °C", RuleFailing}} {
+			h.publish("fridges/a", `{"t": [0, "`+c[0]+`"]}`)
+			time.Sleep(2 * RuleInterval)
+			if r := h.Monitor.Rules()[0]; r.Status != c[1] || strings.Contains(r.Problem, c[0]) != (c[1] == RuleFailing) {
+				h.Errorf("%s: got %+v, want the status %s", c[0], r, c[1])
+			}
+		}
+		h.publish("fridges/b", `{"t": [0, 9]}`)
+		h.expect(30*time.Second, "CRITICAL: warm (down)", "CRITICAL: b: t.1 is 9")
+	})
+}

@@ -35,6 +35,8 @@ func TestHistoryOnFullDisk(t *testing.T) {
 		}
 	}
 	p.awaitLog("write the history: the disk is full")
+	x.publish(`{"smoke":true}`)
+	p.awaitAnswer("it reports smoke", "client", "trouble")
 	io.Copy(rest, zeros{})
 	rest.Close()
 	p.awaitLog("disk is full; durable messages are rejected")
@@ -44,6 +46,8 @@ func TestHistoryOnFullDisk(t *testing.T) {
 		}
 	}
 	p.awaitAnswer("has 1 gap .* lacks 50 messages .disk full", "messages", "#", "--limit", "1")
+	x.publish(`{"water_leak":true}`)
+	p.awaitAnswer("it reports a leak", "client", "trouble")
 	if out, err := p.ctl("messages", "#", "--limit", "1"); err != nil || !strings.Contains(out, `"0x`) {
 		t.Errorf("on the full disk: %v: %s", err, out)
 	}

@@ -18,18 +18,8 @@ import (
 // TestDevices plays its stories with a broker on disk and with three nodes. Each node has to give each answer.
 func TestDevices(t *testing.T) {
 	onBothSites(t, func(t *testing.T, size int) {
-		s := newSite(t, size)
+		s := startWithDevices(t, size)
 		defer s.stop()
-		for _, n := range s.nodes {
-			n.flags = slices.DeleteFunc(n.flags, func(f config.Flag) bool { return f.Name == "http-listen" })
-			for _, f := range strings.Fields("identity-enabled=true authentication-slow-down=0 sys-clients=true monitor-self=true " +
-				"history-topics=# history-topics=$SYS/clients/# http-listen=127.0.0.1:0") {
-				name, value, _ := strings.Cut(f, "=")
-				n.flags = append(n.flags, config.Flag{Name: name, Value: value})
-			}
-		}
-		s.passwd(password("filed"))
-		s.start()
 		aLampComesAndGoes(t, s)
 		clientsShareAUser(t, s)
 		aDeviceIsDenied(t, s)
@@ -39,6 +29,22 @@ func TestDevices(t *testing.T) {
 		aReaderSeesLess(t, s)
 		aRestartForgetsNothing(t, s)
 	})
+}
+
+// startWithDevices starts a site with stored users, a history and a monitor.
+func startWithDevices(t *testing.T, size int) *site {
+	s := newSite(t, size)
+	for _, n := range s.nodes {
+		n.flags = slices.DeleteFunc(n.flags, func(f config.Flag) bool { return f.Name == "http-listen" })
+		for _, f := range strings.Fields("identity-enabled=true authentication-slow-down=0 sys-clients=true monitor-self=true " +
+			"history-topics=# history-topics=$SYS/clients/# http-listen=127.0.0.1:0") {
+			name, value, _ := strings.Cut(f, "=")
+			n.flags = append(n.flags, config.Flag{Name: name, Value: value})
+		}
+	}
+	s.passwd(password("filed"))
+	s.start()
+	return s
 }
 
 // answers waits until describe returns a text for the answer of each node.

@@ -55,6 +55,15 @@ export function concerns(answers, now) {
     return found
   }
   const causes = devices?.causes ?? []
+  const refusals = ofRefusals(causes, devices?.strangers ?? [])
+  /** @param {Cause} cause */
+  function ofCause(cause) {
+    if (!hasAlert(cause)) return refusals.find((it) => it.cause === cause) ?? ofTrouble(cause)
+    return ofAlert(
+      cause,
+      explain((it) => cause.probes?.includes(it.probe) && missesDevices(it)),
+    )
+  }
   const faults = [...brokerFaults(answers, now), ...forwardFaults(forwards?.items ?? [])]
   /** @type {Concern[]} */
   const all = [
@@ -64,15 +73,8 @@ export function concerns(answers, now) {
         explain((it) => it.probe === fault.probe),
       ),
     ),
-    ...causes.filter(hasAlert).map((cause) =>
-      ofAlert(
-        cause,
-        explain((it) => cause.probes?.includes(it.probe) && missesDevices(it)),
-      ),
-    ),
+    ...new Set([...causes.map(ofCause), ...refusals]), // in the order of the server
     ...[...unexplained].map((it) => ({ key: `probe ${it.probe}`, urgency: urgencyOf(it), problems: [it] })),
-    ...ofRefusals(causes, devices?.strangers ?? []),
-    ...causes.filter((it) => !hasAlert(it) && it.attention !== 'refused').map(ofTrouble),
   ]
   const outage = devices?.outage
   const alerted = outage && all.find((it) => covers(it.cause?.common, outage))
@@ -136,8 +138,7 @@ const hasAlert = (it) => it.attention === 'alert' || it.attention === 'value'
 /** @param {Cause} cause @param {Problem[]} problems @returns {Concern} */
 function ofAlert(cause, problems) {
   const rule = cause.attention === 'value' ? cause.probes?.[0] : undefined
-  const severity = cause.first.matches?.find((it) => it.probe === rule)?.severity
-  const urgency = severity === 'warning' ? 'warning' : 'critical'
+  const urgency = !rule || cause.first.problem?.critical ? 'critical' : 'warning'
   return {
     key: rule ? `probe ${rule}` : `alert ${cause.first.id}`,
     urgency: problems.length && problems.every((it) => it.quiet) ? 'quiet' : urgency,
@@ -149,12 +150,13 @@ function ofAlert(cause, problems) {
 /** @param {Cause} cause @returns {Concern} */
 function ofTrouble(cause) {
   const key = `${cause.attention} ${cause.first.problem?.reason}`
+  const episode = cause.attention === 'alarm' ? `${key} ${cause.newest}` : key // the next alarm ends a dismissal
   return {
     key,
-    urgency: 'warning',
+    urgency: cause.first.problem?.critical ? 'critical' : 'warning',
     problems: [],
     cause,
-    dismissal: dismissalOf(key, cause.names, cause.count),
+    dismissal: dismissalOf(episode, cause.names, cause.count),
   }
 }
 

@@ -30,9 +30,10 @@ func IsCommand(topic string) bool {
 	return isCall || slices.Contains(levels, "cmnd") || slices.ContainsFunc(levels[max(1, len(levels)-2):], isVerb)
 }
 
-// Name returns a short label: the last key of the field or, without a field, the last meaningful level of the topic.
+// Name returns a short label: the last key of the field or, if the field says nothing, the last meaningful level of
+// the topic.
 func (q Quantity) Name() string {
-	if q.Field == "" {
+	if q.Field == "" || q.Field == "value" {
 		levels := strings.Split(q.Filter, "/")
 		if last := len(levels) - 1; last > 1 && (levels[last] == "state" || levels[last] == "value") {
 			levels = levels[:last]
@@ -48,6 +49,16 @@ func (q Quantity) Name() string {
 		return kind
 	}
 	return lastName(strings.Split(q.Field, "."), ".")
+}
+
+// Label is like Name, but includes the sensor if that is one of several, such as DS18B20-2.
+func (q Quantity) Label() string {
+	sensor, _, nested := strings.Cut(q.Field, ".")
+	isNumbered := strings.ContainsAny(sensor, "-:") && !strings.HasSuffix(sensor, ":0")
+	if nested && isNumbered {
+		return sensor + " " + q.Name()
+	}
+	return q.Name()
 }
 
 // lastName returns the last part. An index stays with the name before it, as in relay/0.

@@ -26,20 +26,27 @@ type Value struct {
 	Numeric bool    // false for states such as true and ON
 
 	format  format
-	payload iter.Seq2[Field, any]
+	payload *payload
+}
+
+// payload finds the values of a message by their paths.
+type payload struct {
+	fields iter.Seq2[Field, any]
+	byPath map[string]any // nil until the first search
 }
 
 // Report returns the values in a message. It omits what has no text, such as null. It fails if the payload exceeds the
 // limits.
-func Report(topic string, payload []byte) (iter.Seq[Value], error) {
+func Report(topic string, message []byte) (iter.Seq[Value], error) {
 	s := sourceOf(topic)
 	if s.format == command {
 		return func(func(Value) bool) {}, nil
 	}
-	fields, err := Values(payload)
+	fields, err := Values(message)
 	if err != nil {
 		return nil, err
 	}
+	whole := &payload{fields: fields}
 	return func(yield func(Value) bool) {
 		for f, decoded := range fields {
 			q, isValue := s.quantity(f.Path)
@@ -47,7 +54,7 @@ func Report(topic string, payload []byte) (iter.Seq[Value], error) {
 			if !isValue || text == "" {
 				continue
 			}
-			if !yield(Value{Quantity: q, Path: f.Path, Text: text, Number: f.Number, Numeric: numeric, format: s.format, payload: fields}) {
+			if !yield(Value{Quantity: q, Path: f.Path, Text: text, Number: f.Number, Numeric: numeric, format: s.format, payload: whole}) {
 				return
 			}
 		}
@@ -101,8 +108,7 @@ var (
 	}
 )
 
-// Unit returns the unit that the payload states, or that is fixed in Tasmota or Shelly. Otherwise it returns "". It may
-// search the whole payload.
+// Unit returns the unit that the payload states, or that is fixed in Tasmota or Shelly. Otherwise it returns "".
 func (v Value) Unit() string {
 	object := v.Path[:strings.LastIndexByte(v.Path, '.')+1]
 	envelope := ""
@@ -155,34 +161,27 @@ func (v Value) unitAt(path string) string {
 
 // decodedAt returns another value of the same payload, or nil.
 func (v Value) decodedAt(path string) any {
-	for f, decoded := range v.payload {
-		if f.Path == path {
-			return decoded
+	p := v.payload
+	if p.byPath == nil {
+		p.byPath = map[string]any{}
+		for f, decoded := range p.fields {
+			p.byPath[f.Path] = decoded
 		}
 	}
-	return nil
+	return p.byPath[path]
 }
 
-// alarmFields are exact names, because similar ones mean other things: alarm is often a setting, and water_warning
-// belongs to soil sensors.
-var alarmFields = strings.Fields(`water_leak water_leak_alarm_1 water_leak_alarm_2 smoke smoke_alarm_1 smoke_alarm_2
-	gas gas_alarm_1 gas_alarm_2 carbon_monoxide carbon_monoxide_alarm_1 carbon_monoxide_alarm_2`)
-
-// AlarmFields returns the fields in which zigbee2mqtt reports a leak, smoke, gas or carbon monoxide.
-func AlarmFields() []string { return slices.Clone(alarmFields) }
-
-// IsDetector reports whether the quantity has the name of an alarm.
-func (q Quantity) IsDetector() bool {
-	name := q.Name()
-	return slices.Contains(alarmFields, name) || name == "flood" // Shelly's word for a leak
+// Reading is a value with all that its message says about it. It does not refer to the message.
+type Reading struct {
+	Quantity
+	Topic, Path, Text, Unit string
+	Numeric                 bool
+	OnMains                 bool // see Value.OnMains
 }
 
-// IsAlarm reports whether the value says that there is a leak, smoke, gas or carbon monoxide. A number never does,
-// because meters also report gas.
-func (v Value) IsAlarm() bool { return v.isOn() && v.IsDetector() }
-
-func (v Value) isOn() bool {
-	return strings.EqualFold(v.Text, "true") || strings.EqualFold(v.Text, "on")
+// Reading returns the value as it was reported on a topic.
+func (v Value) Reading(topic string) Reading {
+	return Reading{v.Quantity, topic, v.Path, v.Text, v.Unit(), v.Numeric, v.OnMains()}
 }
 
 // OnMains reports whether the value is the battery level of a Shelly that has external power. Such a device reports
@@ -200,15 +199,21 @@ func (q Quantity) IsBattery() bool {
 
 // IsLowBattery reports whether the value says that a battery is low. A plain `battery` may be in volts, so inPercent
 // tells whether the caller knows its unit.
-func (v Value) IsLowBattery(inPercent bool) bool {
-	switch v.Name() {
+func (r *Reading) IsLowBattery(inPercent bool) bool {
+	switch r.Name() {
 	case "battery_low":
-		return v.isOn()
+		return strings.EqualFold(r.Text, "true") || strings.EqualFold(r.Text, "on")
 	case "battery", "battery_level":
-		inPercent = inPercent || v.Name() == "battery_level" || strings.HasPrefix(v.Filter, "shellies/") || v.Unit() == "%"
-		return inPercent && v.Numeric && v.Number <= LowBattery && !v.OnMains()
+		inPercent = inPercent || r.Name() == "battery_level" || strings.HasPrefix(r.Filter, "shellies/") || r.Unit == "%"
+		return inPercent && r.IsAtMost(LowBattery) && !r.OnMains
 	}
 	return false
+}
+
+// IsAtMost reports whether the value is a number that does not exceed limit.
+func (r *Reading) IsAtMost(limit float64) bool {
+	x, err := strconv.ParseFloat(r.Text, 64)
+	return r.Numeric && err == nil && x <= limit
 }
 
 // ContactMeaning returns "open" or "closed" for a value of zigbee2mqtt's field `contact`, or "" for other text.

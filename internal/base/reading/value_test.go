@@ -63,11 +63,16 @@ func TestAlarms(t *testing.T) {
 		`shellies/s/sensor/flood true`:    true,
 		`s/status/smoke:0 {"mute":true}`:  false,
 		`z/a {"water_leak":false}`:        false,
+		`shellies/s/sensor/gas heavy`:     true,
+		`shellies/s/sensor/gas mild`:      true,
+		`shellies/s/sensor/gas none`:      false,
+		`yard/switch/flood/state ON`:      false,
+		`z/a {"water_leak":1}`:            true,
 		`z/a {"gas":1}`:                   false,
 		`z/a {"alarm":true}`:              false,
 		`z/a {"water_warning":true}`:      false,
 	} {
-		if got := report(t, message)[0].IsAlarm(); got != want {
+		if got := new(report(t, message)[0].Reading("")).Detection() == Alarm; got != want {
 			t.Errorf("%s: got %v, want %v", message, got, want)
 		}
 	}
@@ -88,8 +93,16 @@ func TestLowBatteries(t *testing.T) {
 		{`s/status/devicepower:0 {"battery":{"percent":0},"external":{"present":true}}`, false, false},
 		{`s/events/rpc {"params":{"devicepower:0":{"battery":{"percent":0},"external":{"present":true}}}}`, false, false},
 	} {
-		if got := report(t, c.message)[0].IsLowBattery(c.inPercent); got != c.want {
+		if got := new(report(t, c.message)[0].Reading("")).IsLowBattery(c.inPercent); got != c.want {
 			t.Errorf("%s: got %v, want %v", c.message, got, c.want)
+		}
+	}
+}
+
+func TestTheQuickSearchFindsEachDetector(t *testing.T) {
+	for _, name := range append(AlarmFields(), "flood") {
+		if !MayNameDetector([]byte(name)) {
+			t.Errorf("%s is not found", name)
 		}
 	}
 }

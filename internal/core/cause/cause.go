@@ -43,13 +43,14 @@ const WrongLogin = "user name or password is wrong"
 
 // Cause describes why a connection was refused or ended.
 type Cause struct {
-	Kind  Kind          `json:",omitempty"`
-	Code  packet.Reason `json:",omitempty"`
-	Text  string        `json:",omitempty"` // as in the log
-	Topic string        `json:",omitempty"` // the will's topic, for WillDenied
-	Rule  string        `json:",omitempty"` // the access rule that denied the will
-	Rival Peer          `json:",omitzero"`  // the other client, for IdentifierInUse and TakenOver
-	Flaw  string        `json:",omitempty"` // why the client may refuse the broker's certificate, see FlawNoter
+	Kind    Kind          `json:",omitempty"`
+	Code    packet.Reason `json:",omitempty"`
+	Text    string        `json:",omitempty"` // as in the log
+	Topic   string        `json:",omitempty"` // the will's topic, for WillDenied
+	Rule    string        `json:",omitempty"` // the access rule that denied the will
+	Rival   Peer          `json:",omitzero"`  // the other client, for IdentifierInUse and TakenOver
+	Flaw    string        `json:",omitempty"` // why the client may refuse the broker's certificate, see FlawNoter
+	Invalid string        `json:",omitempty"` // the topic of the invalid message, for ThrownOut
 }
 
 // Peer identifies a client by user name and address. Unknown fields are empty.

@@ -1,6 +1,7 @@
 package judge
 
 import (
+	"slices"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/core/cause"
@@ -24,7 +25,7 @@ func (s State) String() string {
 	return [...]string{"offline", "online", "heard", "silent", "refused", "never", "unknown"}[s]
 }
 
-// Attention is the reason why a device needs attention. If several reasons apply, the highest value wins.
+// Attention is the reason why a device needs attention. Higher values are graver.
 type Attention uint8
 
 // The reasons for attention.
@@ -33,13 +34,15 @@ const (
 	Denied
 	Unstable
 	Lost
-	CannotConnect
-	Matched // one of its values matches a rule
+	Stalled
+	Matched       // one of its values matches a rule
+	CannotConnect // this is graver, because its values are then old
 	Alerted
+	Alarmed
 )
 
 func (a Attention) String() string {
-	return [...]string{"", "denied", "unstable", "lost", "refused", "value", "alert"}[a]
+	return [...]string{"", "denied", "unstable", "lost", "stalled", "value", "refused", "alert", "alarm"}[a]
 }
 
 // Facts are what is known of a device. Times are in Unix seconds, and 0 if they are unknown.
@@ -54,7 +57,7 @@ type Facts struct {
 	CutOff        bool        // its gateway is offline, from Since on
 	End           cause.Cause // why its last connection ended
 
-	Findings  []Finding // of its clients, the latest first
+	Findings  []Finding // of its clients and its values
 	AtItsHost *Finding  // see RefusedAt
 
 	Overdue    bool  // its watch has found it gone for longer than its limit
@@ -66,8 +69,9 @@ type Facts struct {
 type Verdict struct {
 	State     State
 	Since     int64
-	Attention Attention
-	Finding   *Finding // the gravest one that needs attention, or the refusal; nil if there is none
+	Attention Attention // that of the first finding
+	Findings  []Finding // in the order of Sort
+	Refusal   *Finding  // set if the state is Refused
 }
 
 // Device derives the state of a device from the facts. A lack of messages makes a device Silent only if its state is
@@ -78,29 +82,28 @@ func Device(f *Facts, now time.Time) Verdict {
 		v.State = Heard
 		v.Since = f.LastSeen
 	}
-	for i := range f.Findings {
-		x := &f.Findings[i]
-		if x.Trouble != IsRefused && x.Attention(now) > v.Attention {
-			v.Attention = x.Attention(now)
-			v.Finding = x
-		}
+	v.Findings = slices.DeleteFunc(slices.Clone(f.Findings), func(x Finding) bool { return x.Trouble == IsRefused })
+	if v.Refusal = f.Refusal(); v.Refusal != nil {
+		v.Findings = append(v.Findings, *v.Refusal)
 	}
-	if refusal := f.Refusal(now); refusal != nil {
+	if v.Refusal != nil && now.Sub(v.Refusal.Last) <= RefusalLasts {
 		v.State = Refused
-		v.Since = refusal.Since.Unix()
-		if attention := refusal.Attention(now); attention >= v.Attention {
-			v.Attention = attention
-			v.Finding = refusal
-		}
+		v.Since = v.Refusal.Since.Unix()
+	} else { // it has stopped trying
+		v.Refusal = nil
 	}
-	overdue := f.Overdue && f.Told != Online
-	if !overdue && !f.Missed {
-		return v
+	if f.Missed || (f.Overdue && f.Told != Online) {
+		v.addAbsence(f)
 	}
-	v.Attention = Alerted
-	if v.State != Refused { // report the absence rather than an earlier problem
-		v.Finding = nil
+	if len(v.Findings) > 0 {
+		Sort(v.Findings, now)
+		v.Attention = v.Findings[0].Attention(now)
 	}
+	return v
+}
+
+// addAbsence adds the finding for a device that a watch or a probe misses.
+func (v *Verdict) addAbsence(f *Facts) {
 	if (f.Told == Online || f.Told == Unknown) && !f.CutOff {
 		v.State = Silent
 		v.Since = f.LastSeen
@@ -108,17 +111,27 @@ func Device(f *Facts, now time.Time) Verdict {
 			v.Since = f.MissedFrom
 		}
 	}
-	return v
+	var x Finding
+	if v.Refusal != nil {
+		x = *v.Refusal
+	} else if v.Since != 0 {
+		x.Since = time.Unix(v.Since, 0).UTC()
+	}
+	x.Trouble = IsMissing
+	x.Found = v.Words(f)
+	v.Findings = append(v.Findings, x)
 }
 
-// Refusal merges the device's current refusals into one Finding. There can be several, because a device may use a new
-// client identifier for each attempt. It returns nil if the device has stopped trying, or has connected since.
-func (f *Facts) Refusal(now time.Time) (all *Finding) {
+// Refusal merges the device's refusals into one Finding with the latest cause. There can be several, because a device
+// may use a new client identifier for each attempt. It returns nil if the device has connected since.
+func (f *Facts) Refusal() (all *Finding) {
 	for _, x := range f.Findings {
 		switch {
-		case x.Trouble != IsRefused || f.Told == Online:
-		case now.Sub(x.Last) > RefusalLasts || x.Last.Unix() < f.LastSeen:
+		case x.Trouble != IsRefused || f.Told == Online || x.Last.Unix() < f.LastSeen:
 		case all == nil:
+			all = &x
+		case x.Last.After(all.Last):
+			x.Add(all)
 			all = &x
 		default:
 			all.Add(&x)
@@ -127,7 +140,7 @@ func (f *Facts) Refusal(now time.Time) (all *Finding) {
 	return all
 }
 
-// Words explains why the device described by f needs attention or is absent.
+// Words explains why the device described by f is absent.
 func (v Verdict) Words(f *Facts) cause.Words {
 	state, words := v.describe(f)
 	words.Seen = state + words.Seen
@@ -144,8 +157,8 @@ func (v Verdict) Detail(f *Facts) string {
 // be empty. rest holds the details.
 func (v Verdict) describe(f *Facts) (state string, rest cause.Words) {
 	switch {
-	case v.Finding != nil:
-		return "", v.Finding.Words()
+	case v.Refusal != nil:
+		return "", v.Refusal.Words()
 	case f.CutOff:
 		return "", cause.Words{Seen: "its gateway is offline"}
 	case v.State == Never:

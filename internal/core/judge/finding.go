@@ -1,34 +1,44 @@
 // Package judge decides whether a device works and, if not, why. Its functions are pure: they take facts as arguments,
 // and read neither a broker nor a clock. The device list, `trouble`, `why` and the alerts all show the results.
 //
-// Start with Connections, which finds clients with connection problems, and then read Device.
+// Start with Findings, which turns the evidence of brokers into findings. Then read Device and words.go.
 package judge
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/core/cause"
 	"github.com/myelin-mqtt/myelin/internal/core/event"
+	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Trouble is the kind of a Finding. The API shows these names.
+// Trouble is the kind of a Finding.
 type Trouble string
 
 // The kinds of findings.
 const (
-	LosesMessages Trouble = "lost"     // messages to it were dropped
-	IsRefused     Trouble = "refused"  // it cannot connect
-	IsUnstable    Trouble = "unstable" // its connections break again and again
-	IsRejected    Trouble = "rejected" // messages from it were not accepted
+	LosesMessages   Trouble = "lost"         // messages to it were dropped
+	IsRefused       Trouble = "refused"      // it cannot connect
+	IsUnstable      Trouble = "unstable"     // its connections break again and again
+	IsRejected      Trouble = "rejected"     // messages from it were not accepted
+	CannotSubscribe Trouble = "unsubscribed" // it lacks a subscription that was refused
+	IsStalled       Trouble = "stalled"      // it has stopped acknowledging
+	HasAlarm        Trouble = "alarm"        // a detector reports a hazard
+	MatchesRule     Trouble = "value"        // a value matches a rule
+	IsMissing       Trouble = "alert"        // a watch or a probe misses it
 )
 
-// Finding describes one problem of one client. Cluster nodes exchange it as JSON.
+// Finding describes one problem of one client or device. Cluster nodes exchange it as JSON.
 type Finding struct {
 	Trouble                 Trouble
 	ClientID, User, Address string
 	Connected               bool
-	Series                  bool `json:",omitempty"` // each connection had another identifier, and ClientID is the last
+	Series                  bool     `json:",omitempty"` // each connection had another identifier, and ClientID is the last
+	Departed                bool     `json:",omitempty"` // the client has left no session
+	Others                  []string `json:",omitempty"` // further identifiers of the client, see Add
+	Device                  string   `json:",omitempty"` // its id in the list of devices, if it is listed
 
 	Count       uint64 // messages or connections
 	AtLeast     bool   // Count is a lower bound, because the broker may have forgotten earlier events
@@ -38,11 +48,44 @@ type Finding struct {
 	Pattern cause.Words      `json:",omitzero"` // what the ends of an unstable client have in common, see patternOf
 	Detail  string           // of a refusal, see recent.Failure
 	Drop    event.DropReason // of the messages
-	Topic   string           // of the last message
+	Topic   string           // of the last message, or the refused filter
+	QoS     packet.QoS       `json:"-"` // of the last message
+	Retain  bool             `json:"-"`
+
+	// These fields describe what a device reports, or what a probe has found.
+	Hazard    string      `json:",omitempty"` // such as "a leak"
+	Value     string      `json:",omitempty"` // the value of a detector with its name
+	Probe     string      `json:",omitempty"`
+	Condition string      `json:",omitempty"` // of a rule
+	Warning   bool        `json:",omitempty"` // the rule is not critical
+	Found     cause.Words `json:",omitzero"`  // by the probe
 }
 
-// IsDenial reports whether the access rules have denied messages of the client.
-func (f *Finding) IsDenial() bool { return f.Trouble == IsRejected && f.Drop == event.DropDenied }
+// IsDenial reports whether the access rules have denied messages or a subscription of the client.
+func (f *Finding) IsDenial() bool {
+	return (f.Trouble == IsRejected && f.Drop == event.DropDenied) || (f.Trouble == CannotSubscribe && f.Cause.Code == packet.NotAuthorized)
+}
+
+// ShownTo returns the finding as a caller may see it. Only an administrator learns which topics the access rules deny,
+// and whether a user exists.
+func (f Finding) ShownTo(admin bool) Finding {
+	if admin {
+		return f
+	}
+	f.Detail = ""
+	if f.IsDenial() {
+		f.Topic = ""
+	}
+	if f.Cause.Kind == cause.WillDenied {
+		f.Cause = cause.Cause{Kind: f.Cause.Kind, Code: f.Cause.Code}
+	}
+	return f
+}
+
+// Concerns reports whether the finding is about a client identifier.
+func (f *Finding) Concerns(clientID string) bool {
+	return f.ClientID == clientID || slices.Contains(f.Others, clientID)
+}
 
 // IsAboutMessages reports whether the finding concerns messages rather than connections. If so, the fields Drop and
 // Topic describe it; otherwise Cause does.
@@ -50,17 +93,27 @@ func (f *Finding) IsAboutMessages() bool {
 	return f.Trouble == LosesMessages || f.Trouble == IsRejected
 }
 
-// Reason returns the name of the drop reason for a finding about messages, and otherwise the name of the MQTT reason
-// code.
+// Reason returns what tells findings of one kind apart, such as the name of a drop reason or of an MQTT reason code.
 func (f *Finding) Reason() string {
-	if f.IsAboutMessages() {
+	switch f.Trouble {
+	case LosesMessages, IsRejected:
 		return f.Drop.String()
+	case IsStalled:
+		return "unacknowledged"
+	case HasAlarm, MatchesRule:
+		return cmp.Or(f.Condition, f.Hazard)
+	}
+	if f.Trouble == IsMissing && f.Count == 0 { // it is not refused
+		return ""
 	}
 	return f.Cause.Code.String()
 }
 
 // Add merges an earlier finding into f. It adds up the counts and keeps the earlier start time.
 func (f *Finding) Add(earlier *Finding) {
+	if !f.Concerns(earlier.ClientID) {
+		f.Others = append(slices.Clip(f.Others), earlier.ClientID)
+	}
 	f.Count += earlier.Count
 	f.AtLeast = f.AtLeast || earlier.AtLeast
 	if earlier.Since.Before(f.Since) {
@@ -78,7 +131,15 @@ const (
 // Attention returns how much attention the finding needs now.
 func (f *Finding) Attention(now time.Time) Attention {
 	switch {
-	case f.IsDenial():
+	case f.Trouble == HasAlarm:
+		return Alarmed
+	case f.Trouble == MatchesRule:
+		return Matched
+	case f.Trouble == IsMissing:
+		return Alerted
+	case f.Trouble == IsStalled:
+		return Stalled
+	case f.IsDenial() || f.Trouble == CannotSubscribe:
 		return Denied
 	case f.IsAboutMessages():
 		return Lost
@@ -90,41 +151,27 @@ func (f *Finding) Attention(now time.Time) Attention {
 	return Fine
 }
 
-// Words returns what the broker saw, and what usually causes that.
-func (f *Finding) Words() cause.Words {
-	switch {
-	case f.IsDenial():
-		return cause.Words{Seen: "denied: " + f.Counted("message")}
-	case f.Trouble == IsRejected:
-		return cause.Words{Seen: "the broker did not accept " + f.Counted("message") + " from it: " + f.Reason()}
-	case f.Trouble == LosesMessages:
-		return cause.Words{Seen: "it has lost " + f.Counted("message") + ": " + f.Reason()}
-	}
-	words := f.Cause.Words()
-	broke := "its connection broke " + f.Counted("time")
-	if f.Series {
-		broke = f.Counted("connection") + " from " + cause.Host(f.Address) + " broke one after another, each with a new client identifier"
-	}
-	switch {
-	case f.Trouble == IsRefused:
-	case f.Cause.Rival.Address != "":
-		hosts := []string{cause.Host(f.Address), cause.Host(f.Cause.Rival.Address)}
-		words.Seen = "connections from " + min(hosts[0], hosts[1]) + " and " + max(hosts[0], hosts[1]) +
-			" have the same client identifier, and have replaced each other " + f.Counted("time")
-		words.Usually = "" // the fact is the cause
-	case f.Pattern.Seen != "":
-		words.Seen = broke + ", " + f.Pattern.Seen + "; the last time: " + words.Seen
-		words.Usually = f.Pattern.Usually
-	default:
-		words.Seen = broke + "; the last time: " + words.Seen
-	}
-	return words
+// IsCritical reports whether the finding is shown in red.
+func (f *Finding) IsCritical() bool {
+	return f.Hazard != "" || f.Trouble == IsMissing || (f.Trouble == MatchesRule && !f.Warning)
 }
 
-// Counted returns the count with a noun, such as "at least 3 times".
-func (f *Finding) Counted(noun string) string {
-	if f.AtLeast {
-		return "at least " + phrase.Count(f.Count, noun)
+// Gravity ranks findings. A hazard is the gravest, and a warning is the least that needs attention.
+func (f *Finding) Gravity(now time.Time) int {
+	switch {
+	case f.Hazard != "":
+		return 2 * int(Alarmed)
+	case f.Warning:
+		return 1
+	case f.Trouble == IsRefused && f.Cause.Kind.Harmless():
+		return -1
 	}
-	return phrase.Count(f.Count, noun)
+	return 2 * int(f.Attention(now))
+}
+
+// Sort puts findings into the order of all views: the gravest first, and then the latest.
+func Sort(all []Finding, now time.Time) {
+	slices.SortStableFunc(all, func(a, b Finding) int {
+		return cmp.Or(b.Gravity(now)-a.Gravity(now), b.Last.Compare(a.Last), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Value, b.Value))
+	})
 }

@@ -45,6 +45,13 @@ func patternOf(breaks []recent.Ending) cause.Words {
 		timeout = "a router or proxy ends idle connections; set its keep alive below that time"
 	)
 	switch {
+	case sameAge && followsKeepAlive(median(age.values), breaks[0].KeepAlive):
+		return cause.Words{
+			Seen: fmt.Sprintf("%s at the age of %s, with a keep alive of %.0f s",
+				age.often, about(age.values), breaks[0].KeepAlive.Seconds()),
+			Usually: "it gives up on the answer to its ping, because it reads its messages too slowly or its program blocks; " +
+				"or a proxy misses its ping",
+		}
 	case sameAge && sameIdle && median(age.values) < 2*median(idle.values): // it has never survived so long a silence
 		return cause.Words{Seen: idle.often + " " + idleWords + about(idle.values) + ", and at the age of " + about(age.values),
 			Usually: timeout + "; or a timer restarts it"}
@@ -166,7 +173,7 @@ func messageOf(x *recent.Ending) (*event.LastSent, evidence) {
 	return x.LastSent, present
 }
 
-// ageOf returns how long a connection lasted, unless the keep alive or a rival explains that time.
+// ageOf returns how long a connection lasted, unless a rival explains that time.
 func ageOf(x *recent.Ending) (time.Duration, evidence) {
 	if x.Began.IsZero() {
 		return 0, unknown
@@ -178,12 +185,16 @@ func ageOf(x *recent.Ending) (time.Duration, evidence) {
 		byRival := x.Cause.Kind == cause.TakenOver && age < longestReconnect
 		usable = age >= 3*x.Silence() && !byRival // it died at some time within its silence
 	}
-	// Libraries give up after one to two keep alives without an answer, and so do proxies that know MQTT.
-	byKeepAlive := isAboutEqual(age, x.KeepAlive) || isAboutEqual(age, x.KeepAlive*3/2) || isAboutEqual(age, 2*x.KeepAlive)
-	if !usable || byKeepAlive || age < shortestAge {
+	if !usable || age < shortestAge {
 		return 0, against
 	}
 	return age, present
+}
+
+// followsKeepAlive reports whether a connection has lasted one to two keep alives. Libraries give up after that time
+// without an answer, and so do proxies that know MQTT.
+func followsKeepAlive(age, keepAlive time.Duration) bool {
+	return isAboutEqual(age, keepAlive) || isAboutEqual(age, keepAlive*3/2) || isAboutEqual(age, 2*keepAlive)
 }
 
 // silenceOf returns how long the client had sent nothing when its connection was closed. Before a timeout of the

@@ -48,7 +48,7 @@ func TestPatterns(t *testing.T) {
 		"three among many": {series(cause.Closed, 15, []int{100, 100, 100, 300, 50, 200}, none), ``},
 		"never pings":      {series(cause.KeepAlive, 60, []int{90, 90, 90}, []int{90}), ``},
 		"pings once":       {series(cause.KeepAlive, 40, []int{107, 107, 107}, []int{60}), ``},
-		"misses its pong":  {series(cause.Closed, 15, []int{30, 30, 30}, []int{0, 5}), ``},
+		"misses its pong":  {series(cause.Closed, 15, []int{30, 30, 30}, []int{0, 5}), `about 30 s, with a keep alive of 15 s.*ping`},
 		"two programs":     {series(cause.TakenOver, 15, []int{50, 50, 50}, none), ``},
 		"thrown out":       {series(cause.ThrownOut, 15, []int{50, 50, 50}, none, live, live, live), ``},
 

@@ -34,6 +34,9 @@ func (s seriesByOrigin) findings() (all []Finding) {
 			f := findingOf(IsUnstable, breaks)
 			f.Pattern = patternOf(breaks)
 			f.Series = true
+			for _, x := range breaks[1:] {
+				f.Others = append(f.Others, x.ClientID)
+			}
 			all = append(all, *f)
 		}
 	}

@@ -81,6 +81,9 @@ func (m *Memory) addFailure(e *event.Event) {
 	x.Cause.Code = x.Code
 	x.Cause.Text = x.Text
 	x.Cause.Topic = cut(x.Cause.Topic)
+	if x.Cause.Kind == cause.ThrownOut {
+		x.Cause.Invalid = m.invalidTopic(e.ClientID)
+	}
 	x.Cause.Rival.User = cut(x.Cause.Rival.User)
 	if connect, previous := m.lastConnection(e.ClientID); connect.at != 0 && !x.Refused {
 		began := connect.at
@@ -124,4 +127,16 @@ func (m *Memory) lastConnection(clientID string) (begin, previousEnd activity) {
 		}
 	}
 	return begin, previousEnd
+}
+
+// invalidTopic returns the topic of an invalid message, if that was the last activity of a client.
+func (m *Memory) invalidTopic(clientID string) string {
+	a := &m.activities
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	list := a.clients.find(cut(clientID))
+	if list == nil || (*list)[len(*list)-1].kind != MessageInvalid {
+		return ""
+	}
+	return (*list)[len(*list)-1].text
 }

@@ -6,7 +6,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/core/cause"
 	"github.com/myelin-mqtt/myelin/internal/core/event"
+	"github.com/myelin-mqtt/myelin/packet"
 )
 
 // Loss describes messages that one client has lost for one reason.
@@ -58,11 +60,17 @@ type lossKey struct {
 type lossEntry struct {
 	topic       string
 	messages    uint64
-	first, last int64 // readings of the broker's clock
+	qos         packet.QoS
+	retain      bool
+	peer        cause.Peer // at the last loss; zero if the CONNECT was forgotten
+	first, last int64      // readings of the broker's clock
 }
 
-func (l *losses) add(k lossKey, topic string, now int64) {
-	topic = cut(topic)
+func (m *Memory) addLoss(e *event.Event) {
+	k := lossKey{e.ClientID, e.Kind == event.Refused, e.Why}
+	topic := cut(e.Topic)
+	now := m.o.Now()
+	l := &m.losses
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if topic != "" {
@@ -72,6 +80,13 @@ func (l *losses) add(k lossKey, topic string, now int64) {
 	if x == nil {
 		x = l.totals.insert(k, MaxLosses)
 		*x = lossEntry{first: now}
+	}
+	if x.messages == 0 || now/1e9 != x.last/1e9 { // a flood asks once a second
+		_, x.peer = m.LastAdmission(k.client)
+	}
+	if e.Message != nil {
+		x.qos = e.Message.QoS()
+		x.retain = e.Message.Retain()
 	}
 	x.topic = topic
 	x.last = now
@@ -91,6 +106,23 @@ func (m *Memory) LostMessages(f func(LostMessage) bool) []LostMessage {
 
 // Losses returns the losses of a client, the latest first. An empty clientID selects all clients.
 func (m *Memory) Losses(clientID string) []Loss {
+	all := []Loss{}
+	for _, x := range m.LossesWithPeers(clientID) {
+		all = append(all, x.Loss)
+	}
+	return all
+}
+
+// PeerLoss is a Loss with the user and the address that its client had then, as far as they are known.
+type PeerLoss struct {
+	Loss
+	cause.Peer
+	QoS    packet.QoS // of the last message
+	Retain bool
+}
+
+// LossesWithPeers is like Losses, and also knows about clients that have left no session.
+func (m *Memory) LossesWithPeers(clientID string) []PeerLoss {
 	l := &m.losses
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -101,13 +133,13 @@ func (m *Memory) Losses(clientID string) []Loss {
 		}
 	}
 	slices.SortFunc(some, func(a, b keyed[lossKey, lossEntry]) int { return cmp.Compare(b.value.last, a.value.last) })
-	all := make([]Loss, len(some))
+	all := make([]PeerLoss, len(some))
 	for i := range some {
 		k := &some[i].key
 		x := &some[i].value
 		first := m.o.WallSecond(uint32(x.first / 1e9))
 		last := m.o.WallSecond(uint32(x.last / 1e9))
-		all[i] = Loss{k.client, k.refused, k.why, x.topic, x.messages, first, last}
+		all[i] = PeerLoss{Loss{k.client, k.refused, k.why, x.topic, x.messages, first, last}, x.peer, x.qos, x.retain}
 	}
 	return all
 }

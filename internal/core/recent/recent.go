@@ -29,6 +29,7 @@ type Memory struct {
 	failures   ring[Ending]
 	harmless   ring[Ending]
 	refused    ring[RefusedSubscription]
+	lacking    lacking
 	denials    ring[Denial]
 
 	unacknowledged ring[unacknowledged]
@@ -112,6 +113,7 @@ func (m *Memory) Read(e event.Event) {
 		if e.Code == packet.NotAuthorized {
 			m.addDenial(&e)
 		}
+		m.lacking.add(&e, m.wallNow())
 		m.refused.put(RefusedSubscription{e.ClientID, cut(e.Topic), e.Code, e.Text, m.wallNow()})
 	case event.PublishDenied:
 		m.addDenial(&e)
@@ -123,7 +125,7 @@ func (m *Memory) Read(e event.Event) {
 		m.unacknowledged.put(unacknowledged{m.o.Now(), cut(e.ClientID), cut(string(e.Message.Topic())), checksum(e.Message.Payload())})
 	case event.Lost, event.Refused:
 		if e.ClientID != "" {
-			m.losses.add(lossKey{e.ClientID, e.Kind == event.Refused, e.Why}, e.Topic, m.o.Now())
+			m.addLoss(&e)
 		}
 	}
 }
@@ -131,11 +133,6 @@ func (m *Memory) Read(e event.Event) {
 // RefusedSubscriptions returns the refused subscriptions of a client, the latest first.
 func (m *Memory) RefusedSubscriptions(clientID string) []RefusedSubscription {
 	return m.refused.latest(func(x RefusedSubscription) bool { return x.ClientID == clientID })
-}
-
-// RefusedSubscriptionsSince returns the subscriptions of all clients that were refused since a time, the latest first.
-func (m *Memory) RefusedSubscriptionsSince(from time.Time) []RefusedSubscription {
-	return m.refused.latest(func(x RefusedSubscription) bool { return !x.At.Before(from) })
 }
 
 // Denials returns the denials of a user's clients, the latest first.

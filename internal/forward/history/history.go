@@ -66,6 +66,9 @@ type Store struct {
 
 	changing sync.Mutex // held while the folder changes
 
+	listener atomic.Pointer[Listener]
+	taking   atomic.Bool // see IsTaking
+
 	warnUnreadable sync.Once // logs the first file that cannot be opened
 
 	mu       sync.Mutex
@@ -104,6 +107,34 @@ func (s *Store) Spec(c Settings) forward.Spec {
 			return "the message as it is", nil
 		},
 	}
+}
+
+// Listener follows the messages of the history, long before their files are written.
+type Listener struct {
+	// Hear gets each message as the history takes it, and must not change it. After a restart of the worker, it gets
+	// the messages that are in no file again.
+	Hear func(*Record)
+	// TakingChanged is called when the result of IsTaking has changed.
+	TakingChanged func()
+}
+
+// Listen sets the only listener.
+func (s *Store) Listen(l Listener) { s.listener.Store(&l) }
+
+func (s *Store) setTaking(taking bool) {
+	before := s.taking.Swap(taking)
+	if l := s.listener.Load(); l != nil && taking != before {
+		l.TakingChanged()
+	}
+}
+
+// IsTaking reports whether the history takes the messages of its queue. It does not while it is paused, or while it
+// cannot write a file.
+func (s *Store) IsTaking() bool { return s.taking.Load() }
+
+// Hides reports whether the history leaves a message out on purpose.
+func Hides(m *packet.Message, client string, except []string) bool {
+	return excludes(&forward.Message{Message: *m, Client: client}, except, nil)
 }
 
 // excludes reports whether m is left out of the history, because it matches one of the given filters, has a secret or
@@ -161,6 +192,8 @@ func (s *Store) work(ctx context.Context, q *forward.Queue, c Settings, configur
 	copier, stopCopying := s.startCopying(ctx, q, c)
 	defer stopCopying()
 	in := &intake{Store: s, Settings: c, since: since, incarnation: sync.OnceValue(q.Incarnation), discarded: q.Discarded}
+	s.setTaking(true)
+	defer s.setTaking(false)
 	return q.Batches(ctx, forward.BatchOptions{
 		Messages: int(s.o.Memory.Share(fileMessages)), Bytes: int(min(s.o.Memory.Share(fileBytes), c.MaxSize/4, q.Status().MaxQueued/8)),
 		Wait: fileTime, Committed: true, Wants: in.wants, Hurry: func() bool { return s.inTheWay(q) || copier.waits() },
@@ -171,8 +204,10 @@ func (s *Store) work(ctx context.Context, q *forward.Queue, c Settings, configur
 		err := s.write(in.incarnation(), batch, q.Now())
 		if err != nil && s.inTheWay(q) { // it would wait for the room that its own queue takes
 			s.giveUp(ctx, forward.SessionOf(Name, q.Node))
+			s.setTaking(true)
 			return forward.ErrNoRoom
 		}
+		s.setTaking(err == nil)
 		return err
 	})
 }
@@ -215,17 +250,27 @@ func (in *intake) wants(m *forward.Message) bool {
 		}
 		return !in.skipping
 	}
+	r := in.record(m)
+	if l := in.listener.Load(); r != nil && l != nil {
+		l.Hear(r)
+	}
+	return r != nil
+}
+
+// record buffers m for the next file. It returns nil if a file has the message already.
+func (in *intake) record(m *forward.Message) *Record {
 	incarnation := in.incarnation()
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if in.progress.incarnation == incarnation && in.progress.mark.Covers(m.Mark) {
-		return false
+		return nil
 	}
 	if in.losing {
 		in.endGaps(m.Mark.Millis)
 	}
 	in.skipping = false
 	number := in.end + uint64(len(in.recent)) + 1
-	in.recent = append(in.recent, &Record{Message: m.Message, Client: m.Client, Millis: m.Mark.Millis, Number: number})
-	return true
+	r := &Record{Message: m.Message, Client: m.Client, Millis: m.Mark.Millis, Number: number}
+	in.recent = append(in.recent, r)
+	return r
 }

@@ -55,6 +55,8 @@ type Options struct {
 	OneDevice, DeviceID string
 	// Identify, if set, returns the ID of the device that matches a rule under a name and on a topic, or "".
 	Identify func(ctx context.Context, name, topic string) string
+	// Values, if set, gives a rule the values that came before it listened.
+	Values Values
 	// Sight, if set, makes the probe ask this function for the state of OneDevice instead of connecting to a server.
 	Sight Sight
 	// Claim, if set, is called before each CONNECT of a probe that has a ClientID.
@@ -100,6 +102,7 @@ type Probe struct {
 	scope    string // identifies the values that the rule covers
 	deviceID string // see Options
 	identify func(ctx context.Context, name, topic string) string
+	known    Values
 }
 
 // Compile validates a Check and returns a Probe. The error is a fault.Faults that lists all problems. Each fault's
@@ -108,6 +111,7 @@ func Compile(c Check, o Options) (*Probe, error) {
 	b := &builder{p: &Probe{Check: c, discreet: o.Discreet, oneDevice: o.OneDevice, sight: o.Sight, claim: o.Claim}, o: o}
 	b.p.deviceID = o.DeviceID
 	b.p.identify = o.Identify
+	b.p.known = o.Values
 	b.p.created = time.Now()
 	b.stamp() // before the files are read
 	b.p.Target = cmp.Or(o.Target, c.Target)

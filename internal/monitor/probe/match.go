@@ -188,7 +188,7 @@ func (p *Probe) matchOf(d *device) Match {
 
 // badWords says what is wrong with a value.
 func (p *Probe) badWords(o *observation) string {
-	name := label(o.quantity())
+	name := o.quantity().Label()
 	if p.Silent > 0 {
 		if o.Field == "" {
 			name = p.subject()
@@ -209,9 +209,8 @@ func (p *Probe) badWords(o *observation) string {
 		state = o.Bad + " %"
 		limit = "which is low"
 	}
-	if o.GoodAt != 0 {
-		name += " was "
-		state += " for " + roughly(time.Duration(o.GoodAt-o.BadAt)*time.Millisecond)
+	if o.GoodAt != 0 { // an alert may stay the last word, while the value turns bad again
+		name += " has been "
 	} else {
 		name += " is "
 	}
@@ -223,7 +222,7 @@ func (p *Probe) badWords(o *observation) string {
 
 // goodWords describes the value that has ended a match.
 func (p *Probe) goodWords(o *observation) string {
-	return label(o.quantity()) + " is " + cmp.Or(o.describe(o.Good), "back to normal")
+	return o.quantity().Label() + " is " + cmp.Or(o.describe(o.Good), "back to normal")
 }
 
 // describe adds the meaning or the unit to a value.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -131,39 +132,57 @@ func (b *builder) ruleCondition() {
 type verdict int
 
 const (
-	noValue verdict = iota // it neither matches nor recovers, and is no update
+	noValue    verdict = iota // it neither matches nor recovers, and is no update
+	unreadable                // as noValue, but the rule says so
 	good
 	barelyGood // it does not match, but is too close to the limit to end a match
 	bad
 )
 
 // covers reports whether the rule is about a value.
-func (c *Check) covers(v *reading.Value) bool {
+func (c *Check) covers(v reading.Quantity, path string) bool {
 	switch {
 	case len(c.Field) == 0:
-		return v.Path == ""
+		return path == ""
 	case c.Field[0] != AnyField:
-		return slices.Contains(c.Field, v.Field) || slices.Contains(c.Field, v.Path)
+		return NamesField(c.Field, v.Field, path)
 	case c.Is == IsAlarm:
 		return v.IsDetector()
 	}
 	return v.IsBattery()
 }
 
+// NamesField reports whether the fields of a rule name a value. Power[1] is another way to write Power.1.
+func NamesField(fields []string, field, path string) bool {
+	return slices.ContainsFunc(fields, func(name string) bool {
+		if name != field && name != path && strings.Contains(name, "[") {
+			name = strings.TrimPrefix(strings.ReplaceAll(strings.ReplaceAll(name, "[", "."), "]", ""), ".")
+		}
+		return name == field || name == path
+	})
+}
+
 // judge classifies a value that the rule covers.
-func (c *Check) judge(v *reading.Value) verdict {
+func (c *Check) judge(v *reading.Reading) verdict {
 	switch {
 	case !c.hasAnyField():
 		return c.judgeText(v.Text)
-	case isPlaceholder(v.Text):
+	case isPlaceholder(v.Text) || v.Text == "test": // a Shelly Gas tests itself
 		return noValue
-	case v.IsAlarm() || v.IsLowBattery(true):
+	case c.Is == IsAlarm:
+		return [...]verdict{reading.NoDetector: noValue, reading.Unclear: unreadable, reading.Calm: good, reading.Alarm: bad}[v.Detection()]
+	case v.IsLowBattery(true):
 		return bad
-	case c.Is == IsLowBattery && v.Numeric && v.Number <= chargedBattery && !v.OnMains():
+	case !v.Numeric && almostNumber.MatchString(v.Text):
+		return unreadable
+	case v.IsAtMost(chargedBattery) && !v.OnMains:
 		return barelyGood
 	}
 	return good
 }
+
+// almostNumber matches a number with a decimal comma or a unit.
+var almostNumber = regexp.MustCompile(`^[-+−]?\d+([.,]\d+)?\D*$`)
 
 // judgeText classifies the value of a field that the rule names.
 func (c *Check) judgeText(text string) verdict {
@@ -177,6 +196,8 @@ func (c *Check) judgeText(text string) verdict {
 	}
 	x, skipped := reading.Number(text)
 	switch {
+	case skipped != "" && almostNumber.MatchString(text):
+		return unreadable
 	case skipped != "":
 		return noValue
 	case c.crossed(x) != "":
@@ -240,11 +261,15 @@ func (c *Check) subject() string {
 		return "value"
 	}
 	if len(c.Field) == 0 {
-		return label(reading.Quantity{Filter: c.Subscribe})
+		return reading.Quantity{Filter: c.Subscribe}.Label()
+	}
+	filter := c.Subscribe
+	if strings.ContainsAny(filter, "+#") {
+		filter = "value"
 	}
 	var labels []string
 	for _, field := range c.Field {
-		labels = append(labels, label(reading.Quantity{Field: field}))
+		labels = append(labels, reading.Quantity{Filter: filter, Field: field}.Label())
 	}
 	return strings.Join(slices.Compact(labels), " or ")
 }
@@ -259,16 +284,6 @@ func (c *Check) badValues() string {
 		limits = append(limits, "below "+number(*c.Below))
 	}
 	return cmp.Or(strings.Join(limits, " or "), c.Is)
-}
-
-// label returns the name of a quantity. It includes the sensor if that is one of several, such as DS18B20-2.
-func label(q reading.Quantity) string {
-	sensor, _, nested := strings.Cut(q.Field, ".")
-	isNumbered := strings.ContainsAny(sensor, "-:") && !strings.HasSuffix(sensor, ":0")
-	if nested && isNumbered {
-		return sensor + " " + q.Name()
-	}
-	return q.Name()
 }
 
 func number(x float64) string { return strconv.FormatFloat(x, 'f', -1, 64) }
@@ -286,17 +301,4 @@ func exactly(d time.Duration) string {
 		return fmt.Sprintf("%d h", d/time.Hour)
 	}
 	return phrase.Count(int(d.Hours()/24), "day")
-}
-
-// roughly is like exactly for a measured duration.
-func roughly(d time.Duration) string {
-	switch {
-	case d < time.Second:
-		return "less than a second"
-	case d < 2*time.Minute:
-		return exactly(d.Round(time.Second))
-	case d < 2*time.Hour:
-		return exactly(d.Round(time.Minute))
-	}
-	return exactly(d.Round(time.Hour))
 }

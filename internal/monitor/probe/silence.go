@@ -119,6 +119,7 @@ func (r *Run) listen(ctx context.Context, e *deviceListener, hear messageHandler
 	}
 	if r.IsRule() {
 		e.table.begin(time.Now(), ruleFilter, nil)
+		r.beginPast(&e.table, c)
 	} else {
 		e.table.begin(time.Now(), filter, r.Devices)
 	}

@@ -65,7 +65,11 @@ func (r *Run) subscriber(ctx context.Context, k packet.Connect, filter string) (
 // subscribe subscribes and checks the granted QoS.
 func (r *Run) subscribe(ctx context.Context, c *raw.Conn, filter string) error {
 	r.begin(c, Subscribe)
-	codes, err := c.Subscribe(ctx, r.qos, filter)
+	options := packet.SubOptions(r.qos)
+	if r.seesRetainFlags(c) {
+		options |= packet.RetainAsPublished
+	}
+	codes, err := c.SubscribeAs(ctx, packet.Subscribe{Filters: []packet.Subscription{{Filter: filter, Options: options}}})
 	if err != nil {
 		return err
 	}

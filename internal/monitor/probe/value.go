@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -60,16 +62,22 @@ type observation struct {
 // ruleTable is the part of a deviceTable that only rules use.
 type ruleTable struct {
 	ruleFacts
-	stored  ruleFacts       // as last written to the file
-	cleared map[string]bool // topics that were cleared since the last run
-	ended   []Match         // recent ends of matches, newest first
-	unread  int             // messages since the last run that were too large to read whole
+	stored     ruleFacts                  // as last written to the file
+	cleared    map[string]bool            // topics that were cleared since the last run
+	ended      []Match                    // recent ends of matches, newest first
+	unreadable map[string]unreadableValue // by key; at most MaxListed
+	past       rulePast
+	unread     int // messages since the last run that were too large to read whole
 }
+
+// unreadableValue is the latest value of a quantity, which the rule cannot judge.
+type unreadableValue struct{ topic, words string }
 
 // ruleFacts is what is stored about a rule as a whole.
 type ruleFacts struct {
 	Seen    string `json:"seen,omitempty"`    // the Probe.scope in which a value was seen
 	Cleared string `json:"cleared,omitempty"` // the rule's only topic, if no value has come since it was cleared
+	Stale   string `json:"stale,omitempty"`   // see rulePast.stale
 }
 
 // value runs a rule. Its connection stays open between runs, and each message is judged when it arrives. A run that
@@ -87,6 +95,7 @@ func value(ctx context.Context, r *Run) error {
 			return err
 		}
 	}
+	r.catchUp(t, time.Now())
 	err = r.checkValues(t, time.Now())
 	r.identifyDevices(ctx, t)
 	return cmp.Or(broken, r.takeDecryptError(), err)
@@ -103,6 +112,7 @@ func (p *Probe) hearValues(t *deviceTable, _ string, at time.Time, m *packet.Pub
 		return
 	case size == 0:
 		p.noteCleared(t, name)
+		t.rule.past.noteCleared(name)
 		return
 	}
 	values, err := reading.Report(name, m.Payload())
@@ -110,17 +120,19 @@ func (p *Probe) hearValues(t *deviceTable, _ string, at time.Time, m *packet.Pub
 		t.rule.unread++
 		return
 	}
-	covered := 0
+	var covered []reading.Reading
 	for v := range values {
-		if !p.covers(&v) {
+		if !p.covers(v.Quantity, v.Path) {
 			continue
 		}
-		if covered == maxCovered {
+		if len(covered) == maxCovered {
 			t.rule.unread++
-			return
+			break
 		}
-		covered++
-		p.noteValue(t, name, &v, at, m.Retain())
+		covered = append(covered, v.Reading(name))
+	}
+	for _, v := range t.rule.past.admit(covered, m, at, &p.Check) {
+		p.noteValue(t, &v, at, m.Retain())
 	}
 }
 
@@ -139,6 +151,7 @@ func (p *Probe) noteCleared(t *deviceTable, name string) {
 		t.rule.Cleared = name
 	}
 	t.rule.clear(name)
+	maps.DeleteFunc(t.rule.unreadable, func(_ string, v unreadableValue) bool { return v.topic == name })
 }
 
 // clear lets the next run end the entries of a topic.
@@ -152,20 +165,26 @@ func (t *ruleTable) clear(name string) {
 }
 
 // noteValue records a value that the rule covers.
-func (p *Probe) noteValue(t *deviceTable, name string, v *reading.Value, at time.Time, retained bool) {
+func (p *Probe) noteValue(t *deviceTable, v *reading.Reading, at time.Time, retained bool) {
+	name := v.Topic
+	key := keyOf(v.Quantity)
 	verdict := p.judge(v)
-	if verdict == noValue {
+	if verdict == unreadable {
+		p.noteUnreadable(t, key, v)
+	}
+	if verdict < good {
 		return
 	}
-	t.rule.ruleFacts = ruleFacts{Seen: p.scope}
+	t.rule.Seen = p.scope
+	t.rule.Cleared = ""
 	delete(t.rule.cleared, name)
-	key := keyOf(v.Quantity)
+	delete(t.rule.unreadable, key)
 	d := t.all[key]
 	if d == nil || d.Value.Over {
 		if verdict != bad && p.Silent == 0 {
 			return
 		}
-		d = t.observe(key, &observation{Device: p.deviceOf(name), Field: v.Field, Path: v.Path, Unit: v.Unit()}, at)
+		d = t.observe(key, &observation{Device: p.deviceOf(name), Field: v.Field, Path: v.Path, Unit: v.Unit}, at)
 		if d == nil {
 			return
 		}
@@ -182,6 +201,20 @@ func (p *Probe) noteValue(t *deviceTable, name string, v *reading.Value, at time
 		p.noteBad(t, d, text, at)
 	case verdict == good || (!d.Value.Matched && !d.Gone):
 		p.noteGood(t, d, text, at)
+	}
+}
+
+func (p *Probe) noteUnreadable(t *deviceTable, key string, v *reading.Reading) {
+	if t.rule.unreadable == nil {
+		t.rule.unreadable = map[string]unreadableValue{}
+	}
+	words := p.deviceOf(v.Topic) + ": the rule cannot read " + v.Label()
+	if !p.hidesValues() {
+		words += fmt.Sprintf(", which is %.40q", v.Text)
+	}
+	delete(t.rule.unreadable, key)
+	if len(t.rule.unreadable) < MaxListed {
+		t.rule.unreadable[key] = unreadableValue{v.Topic, words}
 	}
 }
 
@@ -313,7 +346,7 @@ func (r *Run) adopt(t *deviceTable, now time.Time) {
 }
 
 func (p *Probe) coversEntry(filter string, o *observation) bool {
-	return isDevice(filter, o.Topic) && p.covers(&reading.Value{Quantity: o.quantity(), Path: o.Path})
+	return isDevice(filter, o.Topic) && p.covers(o.quantity(), o.Path)
 }
 
 func (o *observation) quantity() reading.Quantity {
@@ -382,6 +415,9 @@ func (r *Run) ruleFailure(t *deviceTable) error {
 	case t.rule.Cleared == r.filter():
 		text := "the topic " + t.rule.Cleared + " was cleared, and no value has come since"
 		return &failure{FailResponse, text, "was the device renamed or removed? Then remove this rule, and add one for the new name"}
+	case len(t.rule.unreadable) > 0:
+		first := t.rule.unreadable[slices.Min(slices.Collect(maps.Keys(t.rule.unreadable)))]
+		return &failure{FailResponse, first.words, "let the device send a number such as 12.5 without a unit, or true and false"}
 	}
 	return nil
 }

@@ -108,7 +108,7 @@ func TestRules(t *testing.T) {
 			5s
 			z/cellar {"water_leak":false}
 			1h
-			= cellar: water_leak was true for 5 s
+			= cellar: water_leak has been true
 			=
 			restart
 			=`},
@@ -171,7 +171,7 @@ func TestRules(t *testing.T) {
 			= plug: Power is 1840 W, above 0
 			tele/plug/SENSOR {"ENERGY":{"Power":0}}
 			59m
-			= plug: Power was 1840 W for 1 h, above 0
+			= plug: Power has been 1840 W, above 0
 			1m
 			=`},
 		"two sensors stay two": {Check{Subscribe: "hub/+", Is: "open"}, `

@@ -1,7 +1,5 @@
 package diagnose
 
-import "github.com/myelin-mqtt/myelin/internal/core/judge"
-
 // explainClient answers a question without a topic.
 func (x *inquiry) explainClient() {
 	x.resolveUser()
@@ -10,17 +8,8 @@ func (x *inquiry) explainClient() {
 	} else {
 		x.cannotConnect()
 	}
-	if f := x.instability(x.subscriber); f != nil && !x.displacement(x.subscriber, "the client") {
-		r := describeInstability(f)
-		if name := x.subscriber.fatalTopic(); name != "" && !x.has("disconnected") {
-			r.Text += "; its last invalid message had the topic " + quote(name)
-		}
-		r.leads = !x.has("connection refused")
-		x.Add(Some, r)
-	}
-	x.brokenSeries()
-	x.troubleWithTopics()
 	x.backlog()
+	x.leadWithFindings()
 	x.presence()
 }
 
@@ -41,39 +30,6 @@ func (x *inquiry) resolveUser() {
 	})
 }
 
-// troubleWithTopics adds reasons for the client's dropped messages and for its last refused subscription.
-func (x *inquiry) troubleWithTopics() {
-	const askAgain = "ask again with that topic"
-	for _, f := range x.Losses {
-		r := DeliveryReason{Reason: f.Reason(), Text: f.Words().Seen, Count: int(f.Count), Last: f.Last}
-		if f.Topic != "" {
-			r.Text += "; the last topic was " + quote(f.Topic)
-			r.Hint = askAgain
-		}
-		if f.Trouble == judge.IsRejected {
-			r.Reason = "publisher refused"
-			r.Hint = refusalHint(x.subscriber, f.Drop, f.Topic)
-			x.Add(Unknown, r)
-		} else {
-			x.Add(Some, r)
-		}
-	}
-	if !x.has("publisher refused") { // Losses lacks a client that has left no session, such as a sleeping sensor
-		for _, r := range x.Refusals(x.Client) {
-			if x.now.Sub(r.Last) < recently {
-				r.leads = len(x.Reasons) == 0
-				x.Add(Unknown, r)
-			}
-		}
-	}
-	if len(x.Refused) > 0 && x.Refused[0].At.After(x.subscriber.holder().Admitted) {
-		x.Add(Unknown, DeliveryReason{
-			Reason: "subscription refused", Text: "the broker has refused its subscription to " + quote(x.Refused[0].Filter),
-			Hint: askAgain, Last: x.Refused[0].At,
-		})
-	}
-}
-
 // presence adds a reason that says whether the client is online. For an offline client, it adds nothing if the verdict
 // is already No.
 func (x *inquiry) presence() {
@@ -89,6 +45,7 @@ func (x *inquiry) presence() {
 			x.reconnected()
 		}
 	case x.verdict() == No:
+	case end == nil && !x.hasSession && len(x.Findings) > 0 && x.Findings[0].ClientID == "": // a device behind a gateway
 	case end != nil:
 		x.Add(No, DeliveryReason{
 			Reason: "absent", Text: "the client is offline; its last connection " + howEnded(end), Last: end.At,

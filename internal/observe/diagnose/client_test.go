@@ -28,8 +28,8 @@ func TestQuestionWithoutTopic(t *testing.T) {
 		{Facts{Failures: refused("x", "Lamp", cause.BadLogin)}, false, `as the user "Lamp": wrong user name or password`},
 		{Facts{Failures: refused("", "", cause.NotTLS)}, false, "may be other devices: from 192.0.2.1"},
 		{Facts{Failures: refused("lamp", "other", cause.IdentifierInUse)}, true, "a second device cannot connect from 192.0.2.1"},
-		{Facts{Losses: []judge.Finding{denied}}, true, `denied: 2 messages; the last topic was "a"`},
-		{Facts{Refused: []broker.RefusedSubscription{{At: now, Filter: "a/#/#"}}}, true, `refused its subscription to "a/#/#"`},
+		{Facts{Findings: []judge.Finding{denied}}, true, `denied: 2 messages; the last topic was "a"`},
+		{Facts{Findings: []judge.Finding{{Trouble: judge.CannotSubscribe, Topic: "a/#/#"}}}, true, `refused the subscription to a/#/#`},
 	} {
 		x := &inquiry{Question: Question{Client: "lamp"}, Facts: &c.facts, now: now, subscriber: pastOf("lamp", &c.facts)}
 		x.session.Connected = c.connected

@@ -115,19 +115,10 @@ func endedByBroker(h *clientPast, reason, who string) DeliveryReason {
 		Text: fmt.Sprintf("the broker has disconnected %s %s; the last reason was %s",
 			who, atLeast(h.lacksEnds(time.Time{}), times(len(all))), codeAndText(end.Code, end.Text)),
 	}
-	if name := h.fatalTopic(); name != "" {
+	if name := h.causeOf(end).Invalid; name != "" {
 		r.Text += "; it had published to " + quote(name)
 	}
 	return r
-}
-
-// fatalTopic returns the topic of the invalid PUBLISH for which the broker last disconnected the client. It returns ""
-// if that disconnection had another cause.
-func (h *clientPast) fatalTopic() string {
-	if len(h.ends(h.invalid.At, isEndedByBroker)) != 1 {
-		return ""
-	}
-	return h.invalid.Topic
 }
 
 // endHint returns advice for a client whose connection was refused or ended with the given reason code.

@@ -74,7 +74,7 @@ func Explain(b *broker.Broker, q Question, f *Facts, now time.Time) Delivery {
 	x.refusals()
 	x.invalidMessages()
 	x.publisher()
-	x.commonEnds()
+	x.unstablePublisher()
 	x.retainedWill()
 	x.wills()
 	x.copies()
@@ -86,6 +86,7 @@ func Explain(b *broker.Broker, q Question, f *Facts, now time.Time) Delivery {
 	}
 	x.earlierDelivery()
 	x.reconnected()
+	x.leadWithFindings()
 	x.silentNodes()
 	return x.Delivery
 }

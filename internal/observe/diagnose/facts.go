@@ -67,7 +67,9 @@ type Facts struct {
 	Connection   *Connection     // nil unless the client is connected to one of the brokers
 	Silent       []string        // nodes that did not answer
 
-	Losses            []judge.Finding // of the client, with any topic
+	// Findings are those of the client and its device, from the list of all views. Nodes do not exchange them.
+	Findings          []judge.Finding `json:"-"`
+	Losses            []judge.Finding // of the client; only for nodes of earlier releases
 	FailuresForgotten time.Time       // see recent.Endings
 
 	ForgotClients bool // a broker has had more clients than it remembers
@@ -127,11 +129,6 @@ func Gather(b *broker.Broker, q Question, forbidden func(name string) string) Fa
 	own := pastOf(q.Client, &f).holder()
 	ownHost := cause.Host(own.Address)
 	endings := hidden.Get(b).Endings("")
-	for _, x := range endings.All {
-		if q.Topic == "" && brokeAt(&x, own.Peer) { // see brokenSeries
-			involved[beginning(x.ClientID)] = true
-		}
-	}
 	f.Activities = q.choose(f.Activities, involved)
 	others := 0
 	f.FailuresForgotten = endings.Forgotten
@@ -274,7 +271,6 @@ func (f *Facts) Merge(other *Facts) {
 	}
 	f.FailuresForgotten = later(f.FailuresForgotten, other.FailuresForgotten)
 	f.Refused = append(f.Refused, other.Refused...)
-	f.Losses = append(f.Losses, other.Losses...)
 	f.Lost = append(f.Lost, other.Lost...)
 	slices.SortStableFunc(f.Activities, byTime)
 	slices.SortStableFunc(f.Failures, func(a, b recent.Ending) int { return b.At.Compare(a.At) })

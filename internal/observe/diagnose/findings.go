@@ -13,8 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/recent"
 )
 
-// This file turns the findings of package judge into reasons. The device list and the `trouble` command use those
-// findings too, so they show the same wording and counts.
+// This file asks package judge about the other parties of a question: the publisher, and clients at the same address.
 
 const ownIdentifiers = "give each device a client identifier of its own"
 
@@ -122,45 +121,11 @@ func (x *inquiry) instability(h *clientPast) *judge.Finding {
 	return &all[0]
 }
 
-// brokeAt reports whether e is a broken connection with the user and the host of p.
-func brokeAt(e *recent.Ending, p cause.Peer) bool {
-	return !e.Refused && e.Username == p.User && host(e.Address) == host(p.Address)
-}
-
-// brokenSeries adds a reason if the subscriber's identifier is new, and connections of its user and host keep breaking
-// under other identifiers. It is only a remark, because those may belong to another program.
-func (x *inquiry) brokenSeries() {
-	own := x.subscriber.holder()
-	if len(x.subscriber.connections) != 1 {
-		return
-	}
-	for _, f := range x.findings(x.now.Add(-recently), func(e *recent.Ending) bool { return brokeAt(e, own.Peer) }) {
-		if f.Series && own.Admitted.After(f.Since) {
-			r := describeInstability(&f)
-			r.leads = !x.has("connection refused")
-			x.Add(remark, r)
-		}
-	}
-}
-
-func describeInstability(f *judge.Finding) DeliveryReason {
-	words := f.Words()
-	return DeliveryReason{
-		Reason: "unstable", Text: words.Seen, Hint: cmp.Or(words.Guess(), endHint(f.Cause.Code)), Count: int(f.Count), Last: f.Last,
-	}
-}
-
-// commonEnds adds a reason if the broken connections of the subscriber or the publisher have something in common. The
-// other reasons for a topic say only that they broke.
-func (x *inquiry) commonEnds() {
-	if f := x.instability(x.subscriber); f != nil && f.Pattern.Seen != "" {
-		r := describeInstability(f)
-		r.leads = x.now.Sub(f.Last) <= justNow && !x.has("connection refused")
-		x.Add(remark, r)
-	}
+// unstablePublisher adds a remark if the broken connections of the publisher have something in common.
+func (x *inquiry) unstablePublisher() {
 	id := cmp.Or(x.Publisher, x.lastMessage().ClientID)
 	if f := x.instability(pastOf(id, x.Facts)); f != nil && f.Pattern.Seen != "" && id != x.Client {
-		r := describeInstability(f)
+		_, r := x.describeFinding(f)
 		r.Text = "the publisher " + id + ": " + r.Text
 		x.Add(remark, r)
 	}

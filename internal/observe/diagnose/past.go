@@ -20,7 +20,6 @@ type clientPast struct {
 	connections []connection      // the oldest first, like filters
 	filters     []broker.Activity // subscriptions that began or ended
 	requests    []broker.Activity // its SUBSCRIBEs, also repeated ones
-	invalid     broker.Activity   // its last PUBLISH that broke the protocol, or a zero one
 	failures    []recent.Ending   // see Facts.Failures
 
 	forgotClients bool // see Facts.ForgotClients
@@ -49,8 +48,6 @@ func pastOf(id string, f *Facts) *clientPast {
 			h.requests = append(h.requests, *a)
 		case broker.ClientResubscribed:
 			h.requests = append(h.requests, *a)
-		case broker.MessageInvalid:
-			h.invalid = *a
 		case broker.ClientUnsubscribed:
 			h.filters = append(h.filters, *a)
 		}

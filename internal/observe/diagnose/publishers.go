@@ -81,7 +81,7 @@ func (x *inquiry) invalidMessages() {
 		h := pastOf(a.ClientID, x.Facts)
 		if len(h.ends(a.At, isEndedByBroker)) > 0 {
 			r := endedByBroker(h, "publisher disconnected", a.ClientID)
-			if h.fatalTopic() != a.Topic {
+			if len(h.ends(a.At, isEndedByBroker)) > 1 {
 				r.Text += "; earlier, it had published to " + quote(a.Topic)
 			}
 			x.Add(x.verdictOnTrouble(a.At), r)

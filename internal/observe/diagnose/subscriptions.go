@@ -272,7 +272,10 @@ func (x *inquiry) subscriptionOptions() {
 		return
 	}
 	filter := x.subs.Matching[0].Filter
-	others := slices.DeleteFunc(x.b.SharedMembers(filter), func(id string) bool { return id == x.Client })
+	others := slices.DeleteFunc(x.b.SharedMembers(filter), func(id string) bool {
+		member, _ := x.b.Session(id)
+		return id == x.Client || (x.session.Connected && !member.Connected) // a connected member comes first
+	})
 	if len(others) > 0 {
 		x.doubtful = true
 		x.Add(Some, DeliveryReason{

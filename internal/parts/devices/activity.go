@@ -11,6 +11,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
+	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -103,9 +104,7 @@ func (x *subject) eventOf(m *recorder.Record) (e DeviceEvent) {
 // sentEvent converts a message of the device into an event, with its main values.
 func (x *subject) sentEvent(m *recorder.Record) DeviceEvent {
 	e := messageEvent(m.Time(), m.Client, &m.Message)
-	var c chart
-	c.add(m)
-	e.Values = slices.DeleteFunc(c.brief(x.definition()), func(v DeviceValue) bool {
+	e.Values = slices.DeleteFunc(brief(x.ranked(seriesOf(current.ValuesIn(messageOf(m))))), func(v DeviceValue) bool {
 		return e.Payload != nil && v.Value == strings.TrimSpace(*e.Payload) // the payload is only this value
 	})
 	return e
@@ -132,7 +131,7 @@ func (a *API) activity(request context.Context, s *api.Server, in *activityIn) (
 		}
 		page.Incomplete, err = tooSlow(request, err)
 	} else if in.Show != "connections" {
-		for _, m := range a.live.follow(s.Broker(), x) {
+		for _, m := range a.live.follow(a.values, x) {
 			others = append(others, x.sentEvent(&m))
 		}
 	}

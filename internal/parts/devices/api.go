@@ -30,6 +30,7 @@ type API struct {
 	started     time.Time
 	connectedAs sync.Map // the id of a watched device to its login
 
+	values *feed // nil without a broker
 	joined joined
 	live   live
 }
@@ -61,6 +62,7 @@ func (a *API) Extend(o *api.Options) {
 		}
 		o.Operations = append(o.Operations, x.With(api.Standalone))
 	}
+	o.Findings = a.findings
 	o.Routes = append(o.Routes, a.routeForNodes)
 	o.OnClose = append(o.OnClose, a.joined.forget, a.live.end)
 }

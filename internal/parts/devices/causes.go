@@ -16,8 +16,10 @@ import (
 type DeviceCause struct {
 	Attention string        `json:"attention"`
 	Reason    string        `json:"reason,omitempty" doc:"That of their problem, or the condition of their rule. Absent if attention is alert."`
+	Title     string        `json:"title,omitempty" doc:"The words that follow their names, such as: cannot connect."`
 	Count     int           `json:"count"`
 	Since     time.Time     `json:"since,omitzero" doc:"When it began for the first of them."`
+	Newest    time.Time     `json:"newest,omitzero" doc:"When it began for the last of them."`
 	First     DeviceRow     `json:"first" doc:"That device, or their gateway."`
 	Names     []string      `json:"names" doc:"Of the first three."`
 	Probes    []string      `json:"probes,omitempty" doc:"The probes that miss them, or the rules that they match."`
@@ -32,6 +34,7 @@ type sharedCause struct {
 	outage    bool
 	rule      string // the probe that they match
 	kind      cause.Kind
+	title     string
 }
 
 // causeOf returns why device i needs attention. outage lists the devices of a common outage, in ascending order.
@@ -39,11 +42,13 @@ func (r *roster) causeOf(i int32, outage []int32) sharedCause {
 	e := &r.all[i]
 	_, inOutage := slices.BinarySearch(outage, i)
 	switch {
-	case e.attention == judge.Matched:
-		return sharedCause{attention: judge.Matched, reason: e.gravestMatch().condition, rule: e.gravestMatch().Probe}
 	case e.attention != judge.Alerted:
-		p := e.rare.problem
-		return sharedCause{attention: e.attention, reason: p.Reason, kind: e.rare.kind}
+		f := &e.verdictFindings()[0]
+		c := sharedCause{attention: e.attention, reason: f.Reason(), rule: f.Probe, kind: f.Cause.Kind}
+		if f.Probe == "" { // a rule has one row
+			c.title = f.Title(1)
+		}
+		return c
 	case e.rare != nil && e.rare.gateway != "":
 		return sharedCause{attention: judge.Alerted, gateway: i + 1}
 	case e.rare != nil && e.rare.cutOff && e.parent != 0:
@@ -63,8 +68,9 @@ func (r *roster) causes(troubled, outage, all []int32, admin bool) (found []Devi
 		c := r.causeOf(i, outage)
 		groups[c] = append(groups[c], i)
 	}
+	gravity := func(c sharedCause) int { return r.all[groups[c][0]].gravity(r.at) }
 	worst := slices.SortedFunc(maps.Keys(groups), func(a, b sharedCause) int {
-		return cmp.Or(cmp.Compare(b.attention, a.attention), len(groups[b])-len(groups[a]), cmp.Compare(a.reason, b.reason),
+		return cmp.Or(gravity(b)-gravity(a), len(groups[b])-len(groups[a]), cmp.Compare(a.reason, b.reason),
 			cmp.Compare(b.gateway, a.gateway), cmp.Compare(groups[a][0], groups[b][0]))
 	})
 	for _, c := range worst[:min(len(worst), maxCounted)] {
@@ -80,7 +86,7 @@ func (r *roster) causes(troubled, outage, all []int32, admin bool) (found []Devi
 func (r *roster) describeCause(c sharedCause, some []int32, admin bool) DeviceCause {
 	began := func(e *entry) int64 {
 		if e.attention != judge.Alerted {
-			return e.rare.problem.Since.Unix()
+			return e.verdictFindings()[0].Since.Unix()
 		}
 		return e.Since
 	}
@@ -89,6 +95,8 @@ func (r *roster) describeCause(c sharedCause, some []int32, admin bool) DeviceCa
 		Attention: c.attention.String(), Count: len(some), Since: timeOf(began(first[0])), First: r.row(first[0], admin),
 		Names: each(first, func(e *entry) string { return api.Shorten(e.name) }),
 	}
+	x.Title = first[0].verdictFindings()[0].Title(len(some))
+	x.Newest = timeOf(began(r.first(some, 1, began)[0]))
 	if c.gateway != 0 && r.all[c.gateway-1].visibleTo(admin) {
 		x.First = r.row(&r.all[c.gateway-1], admin)
 		x.Since = cmp.Or(x.First.Since, x.Since)

@@ -1,6 +1,7 @@
 package devices
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -23,6 +24,8 @@ type deviceIn struct {
 // DeviceDetail is everything that is known about a device now.
 type DeviceDetail struct {
 	DeviceRow
+	Problems      []DeviceProblem      `json:"problems,omitempty" doc:"Its findings, the gravest first; at most 20."`
+	Incomplete    string               `json:"incomplete,omitempty" doc:"Why a finding may be missing."`
 	Clients       []DeviceClient       `json:"clients" doc:"Its sessions, at most 20."`
 	Subscriptions []DeviceSubscription `json:"subscriptions" doc:"At most 100."`
 	Queue         []DeviceEvent        `json:"queue,omitempty" doc:"The first ten messages that wait for it. It needs the role operate."`
@@ -68,6 +71,7 @@ type DeviceSubscription struct {
 const (
 	maxClients       = 20
 	maxSubscriptions = 100
+	maxProblems      = 20
 	maxWaiting       = 10
 )
 
@@ -137,7 +141,7 @@ func (a *API) update(b *broker.Broker, r *roster, e *entry) *entry {
 		return &now
 	}
 	if e.rare != nil { // the other facts are outdated
-		now.rare = &rare{children: e.rare.children, gateway: e.rare.gateway, matches: e.rare.matches}
+		now.rare = &rare{children: e.rare.children, gateway: e.rare.gateway, matches: e.rare.matches, findings: e.rare.findings}
 	}
 	now.applyVerdict(time.Now())
 	return &now
@@ -176,6 +180,8 @@ func (a *API) device(ctx context.Context, s *api.Server, in *deviceIn) (DeviceDe
 	role := api.SenderOf(ctx).Role
 	d := DeviceDetail{DeviceRow: r.row(e, role == api.Admin), Clients: []DeviceClient{}, Subscriptions: []DeviceSubscription{}}
 	a.describeWatched([]*DeviceRow{&d.DeviceRow})
+	d.Problems = e.problems(maxProblems, role == api.Admin)
+	d.Incomplete = r.incomplete
 	d.Discards = e.ID != "" && !e.session
 	report := a.deviceReport(ctx, s, r, e)
 	for _, m := range r.members(e) {
@@ -187,7 +193,7 @@ func (a *API) device(ctx context.Context, s *api.Server, in *deviceIn) (DeviceDe
 		d.Usual = api.Seconds(a.usualPeriod(ctx, r.subject(e)).Round(time.Second))
 	}
 	a.addAlert(&d, r, e, role == api.Admin)
-	d.Rules = a.rulesOf(ctx, s, r, e)
+	d.Rules = a.rulesOf(r, e)
 	d.Gateway = e.gatewayBase() != ""
 	if role != api.Admin {
 		return d, nil
@@ -254,10 +260,11 @@ func (d DeviceDetail) Text() string {
 	field("state", d.State+at(" since ", d.Since))
 	field("cause", d.causeWithGuess())
 	field("last seen", at("", d.LastSeen))
-	if d.Problem != nil {
-		field("problem", d.Problem.Text, d.Problem.Topic)
-		field("usual cause", d.Problem.Usually)
+	for _, p := range d.Problems {
+		field("problem", p.Text, cmp.Or(p.Particulars, p.Topic))
+		field("usual cause", p.Usually)
 	}
+	field("note", d.Incomplete)
 	field("parent", d.Parent)
 	if d.Children > 0 {
 		field("children", fmt.Sprintf("%d of %d online", d.ChildrenOnline, d.Children))

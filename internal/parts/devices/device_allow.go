@@ -55,8 +55,10 @@ func (a *API) denials(ctx context.Context, s *api.Server, r *roster, e *entry, r
 	}
 	for _, m := range r.members(e) {
 		own[m.ID] = true
-		if m.rare != nil && m.rare.problem != nil && m.rare.problem.Reason == broker.DropDenied.String() {
-			d.Messages += m.rare.problem.Count
+		for _, f := range m.verdictFindings() {
+			if f.IsDenial() && f.IsAboutMessages() {
+				d.Messages += f.Count
+			}
 		}
 	}
 	for _, action := range []string{"publish", "subscribe"} {

@@ -1,9 +1,7 @@
 package devices
 
 import (
-	"context"
 	"slices"
-	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
@@ -56,7 +54,7 @@ func (a *API) storedRules() []monitor.StoredProbe {
 }
 
 // rulesOf returns the stored rules that cover a device, its own rules first.
-func (a *API) rulesOf(ctx context.Context, s *api.Server, r *roster, e *entry) []DeviceRule {
+func (a *API) rulesOf(r *roster, e *entry) []DeviceRule {
 	m := a.runningMonitor()
 	stored := slices.DeleteFunc(a.storedRules(), func(p monitor.StoredProbe) bool { return p.Device != "" && p.Device != e.id() })
 	if m == nil || len(stored) == 0 || e.isAtOtherBroker() {
@@ -66,7 +64,7 @@ func (a *API) rulesOf(ctx context.Context, s *api.Server, r *roster, e *entry) [
 	for _, x := range m.RulesUpTo(0) {
 		states[x.Probe] = x
 	}
-	values := a.latestValues(ctx, s, r, e)
+	values := a.currentValues(r, e)
 	var own, shared []DeviceRule
 	for _, p := range stored {
 		x := describeRule(p, states[p.Name], e)
@@ -135,7 +133,7 @@ func covers(p monitor.StoredProbe, v DeviceSeries) bool {
 	case len(p.Field) == 0:
 		return v.Path == ""
 	}
-	return slices.Contains(p.Field, v.Field) || slices.Contains(p.Field, v.Path)
+	return probe.NamesField(p.Field, v.Field, v.Path)
 }
 
 // isInNetworkOf reports whether p is a rule for all detectors or batteries that covers a gateway's network, or a Zigbee
@@ -149,25 +147,6 @@ func (e *entry) isInNetworkOf(p monitor.StoredProbe) bool {
 
 // isDetector reports whether zigbee2mqtt says that the device detects smoke, gas, carbon monoxide or a leak.
 func (e *entry) isDetector() bool { return e.definition() != nil && e.definition().hasDetector() }
-
-// latestValues returns the values in the last messages of a device, without their past.
-func (a *API) latestValues(ctx context.Context, s *api.Server, r *roster, e *entry) []DeviceSeries {
-	ctx, cancel := context.WithTimeout(ctx, shortRead/4)
-	defer cancel()
-	x := r.valueSubject(e, a.topicOf(r, e))
-	c := new(chart)
-	if a.recorded() != nil {
-		_ = a.readLatest(ctx, map[*subject]*chart{x: c}, time.Time{}) // it uses what it gets
-	} else {
-		for _, m := range a.live.follow(s.Broker(), x) {
-			c.add(&m)
-		}
-	}
-	if len(c.series) == 0 {
-		a.addRetained(s.Broker(), x, c, a.recentTopics(s.Broker()))
-	}
-	return c.ranked(e.definition())
-}
 
 // unguarded returns the gateways that have detectors, but no stored rule for them.
 func (a *API) unguarded(r *roster) (all []UnguardedGateway) {

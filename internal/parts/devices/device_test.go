@@ -44,12 +44,7 @@ func TestValues(t *testing.T) {
 		"contact=true battery=91": {`zigbee2mqtt/c {"contact":true,"battery":91,"linkquality":80,"none":null}`},
 		"status=online":           {"d/status online"},
 	} {
-		var c chart
-		for i, m := range messages {
-			topic, payload, _ := strings.Cut(m, " ")
-			c.add(&recorder.Record{Message: packet.Message{Topic: topic, Payload: []byte(payload)}, Millis: int64(100 - i)})
-		}
-		texts := each(best(c.ranked(nil), 6), func(s DeviceSeries) string { return s.Name + "=" + s.Value })
+		texts := each(best(valuesOf(nil, messages...), 6), func(s DeviceSeries) string { return s.Name + "=" + s.Value })
 		if got := strings.Join(texts, " "); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
@@ -57,11 +52,11 @@ func TestValues(t *testing.T) {
 }
 
 func TestAChartKeepsItsExtremes(t *testing.T) {
-	c := chart{step: 10}
+	c := openChart(10)
 	for at := int64(3000); at > 0; at-- {
 		c.add(&recorder.Record{Message: packet.Message{Topic: "t", Payload: fmt.Append(nil, at%1001)}, Millis: at})
 	}
-	s := c.ranked(nil)[0]
+	s := c.finish()[0]
 	if len(s.Points) > 330 || s.Points[0][0] > 10 || *s.Min != 0 || *s.Max != 1000 || s.Value != "998" {
 		t.Errorf("%d points from %v, between %v and %v, the last is %s", len(s.Points), s.Points[0], *s.Min, *s.Max, s.Value)
 	}

@@ -3,17 +3,14 @@ package devices
 import (
 	"cmp"
 	"context"
-	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/access/identity"
-	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/internal/core/cause"
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
-	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
@@ -56,13 +53,12 @@ type entry struct {
 }
 
 type rare struct {
-	problem  *DeviceProblem
+	verdict  judge.Verdict
 	topic    string
 	children []int32
 	gateway  string // the base topic, if this device is a zigbee2mqtt gateway
 	cutOff   bool   // its gateway is offline
 
-	kind       cause.Kind // of the problem
 	definition *zigbeeDefinition
 	matches    []DeviceMatch
 
@@ -98,7 +94,7 @@ func (e *entry) isOnline() bool { return e.state == judge.Online || e.state == j
 
 // visibleTo reports whether a caller may know of the device. Only administrators can list the stored users.
 func (e *entry) visibleTo(admin bool) bool {
-	onlyStored := e.source == fromUser && !e.group && e.ID == "" && e.probe == nil
+	onlyStored := e.source == fromUser && !e.group && e.ID == "" && e.probe == nil && e.attention != judge.Alarmed
 	return e.source != dropped && (admin || !onlyStored)
 }
 
@@ -115,6 +111,8 @@ type roster struct {
 	clients    map[string]int32    // by client identifier; nil until client needs it
 	gateways   []int32             // of zigbee2mqtt
 	incomplete string              // why it may lack something
+	findings   []judge.Finding     // see findings.go
+	alarms     uint64              // the revision of the current values
 	strangers  []judge.Finding     // refusals of clients that are no devices, the latest first
 
 	summaries [2]func() summary // for ordinary callers, and for administrators
@@ -190,7 +188,7 @@ func (r *roster) lookUp(kind, name string) int32 {
 type joined struct {
 	mu     sync.Mutex // held while a roster is made; guards the fields below
 	roster *roster
-	until  time.Time
+	took   time.Duration           // to make the roster
 	timer  *time.Timer             // frees the memory
 	zigbee map[string]*zigbeeCache // by base topic
 	nodes  map[string]*otherNode
@@ -201,10 +199,11 @@ type joined struct {
 
 // These constants control how long a large roster, one with at least smallRoster devices, is cached. The cache time is
 // the roster's build time multiplied by rosterReuseFactor, and at most lifeOfRoster. That limits the broker's load,
-// however many web pages are open.
+// however many web pages are open. After a change of the alarms, the factor is alarmReuseFactor.
 const (
 	smallRoster       = 2000
 	rosterReuseFactor = 50
+	alarmReuseFactor  = 4
 	lifeOfRoster      = 30 * time.Second
 )
 
@@ -234,255 +233,60 @@ func (a *API) roster(ctx context.Context, s *api.Server, age time.Duration) (*ro
 		j.timer = time.AfterFunc(lifeOfRoster, j.forget)
 	}
 	defer j.timer.Reset(lifeOfRoster)
-	if j.isOutdated(age) {
-		ctx := context.WithoutCancel(ctx) // other requests wait for this roster too
-		reports, incomplete := a.reports(ctx, s)
-		begun := time.Now()
+	if j.isOutdated(age, a.values) {
 		j.roster = nil // its memory can be used again
-		j.roster = a.join(ctx, s, reports)
-		j.roster.incomplete = incomplete
-		j.until = time.Now().Add(min(rosterReuseFactor*time.Since(begun), lifeOfRoster))
+		j.roster, j.took = a.build(ctx, s, api.TroublePeriod)
 	}
 	return j.roster, nil
 }
 
+// build asks all nodes, and makes a roster. took leaves out the wait for the nodes. The caller holds joined.mu.
+func (a *API) build(ctx context.Context, s *api.Server, period time.Duration) (_ *roster, took time.Duration) {
+	ctx = context.WithoutCancel(ctx) // other requests wait for this roster too
+	reports, incomplete := a.reports(ctx, s)
+	if a.values != nil {
+		incomplete = cmp.Or(incomplete, a.values.doubt())
+	}
+	r := a.join(ctx, s, reports, period)
+	r.incomplete = incomplete
+	return r, time.Since(r.at)
+}
+
 // isOutdated reports whether API.roster has to make a new roster. The caller holds mu.
-func (j *joined) isOutdated(age time.Duration) bool {
+func (j *joined) isOutdated(age time.Duration, values *feed) bool {
 	switch {
 	case j.roster == nil || age < 0:
 		return true
 	case len(j.roster.all) < smallRoster:
 		return time.Since(j.roster.at) >= age
+	case values != nil && values.Revision() != j.roster.alarms:
+		return time.Since(j.roster.at) > min(alarmReuseFactor*j.took, lifeOfRoster)
 	}
-	return time.Now().After(j.until)
+	return time.Since(j.roster.at) > j.took+min(rosterReuseFactor*j.took, lifeOfRoster)
 }
 
 // join builds a roster from all sources. The order of the steps matters, because each builds on the earlier steps.
-func (a *API) join(ctx context.Context, s *api.Server, reports []nodeReport) *roster {
+func (a *API) join(ctx context.Context, s *api.Server, reports []nodeReport, period time.Duration) *roster {
 	r := &roster{at: time.Now(), others: map[string]int32{}}
 	if s.Broker() != nil {
 		r.recent = sync.OnceValue(func() lastMessages { return lastMessagesOf(s.Broker()) })
 		gateways := a.addClients(r, s)
-		addReports(r, s.Broker(), reports)
+		addReports(r, s, reports, period)
 		a.addZigbee(ctx, r, s.Broker(), gateways)
 	}
 	a.addProbes(ctx, r, s.Broker())
+	if a.values != nil {
+		a.addAlarms(r)
+	}
 	a.addMatches(ctx, r, s.Broker())
 	r.addRefusalsAtHosts()
 	for i := range r.all {
 		r.all[i].applyVerdict(r.at)
 	}
+	r.listFindings()
 	r.clients = nil
 	for i := range r.summaries {
 		r.summaries[i] = sync.OnceValue(func() summary { return r.summarize(i == 1) })
 	}
 	return r
-}
-
-// addClients adds to r the broker's sessions, the clients that have left, and the stored users. It returns the last
-// connection of each zigbee2mqtt gateway, keyed by the gateway's base topic.
-func (a *API) addClients(r *roster, s *api.Server) (gateways map[string]*visit) {
-	var left map[string]*visit
-	if a.visits != nil {
-		left = a.visits.copy()
-	}
-	gateways = map[string]*visit{}
-	size := hidden.Get(s.Broker()).CountSessions()
-	for _, v := range left {
-		if v.Gateway != "" && v.follows(gateways[v.Gateway]) {
-			gateways[v.Gateway] = v
-		}
-		if v.Ended != 0 {
-			size++
-		}
-	}
-	users := 0
-	if a.table != nil {
-		users = a.table.CountUsers()
-	}
-	r.all = make([]entry, 0, max(size, users)+size/64+64)
-	r.users = make(map[string]int32, users)
-	r.texts = make([]byte, 0, cap(r.all)*usualText)
-	j := clientJoin{roster: r, table: a.table, several: map[string][]int32{}, visits: map[int32]*visit{}}
-	isOwn := hidden.Get(s.Broker()).IsOwnClient
-	hidden.Get(s.Broker()).EachClient(func(c *snapshot.Client) {
-		if !isOwn(c.ID) {
-			j.addSession(c, left[c.ID])
-		}
-		delete(left, c.ID)
-	})
-	for _, v := range left {
-		if !isOwn(v.Client) {
-			j.addVisit(v)
-		}
-	}
-	for _, i := range j.unvisited {
-		if e := &r.all[i]; hidden.Get(s.Broker()).NeverConnected(e.ID) {
-			e.told = judge.Never
-			e.Since = 0
-			e.lastSeen = 0
-		}
-	}
-	for name, some := range j.several {
-		j.settle(name, some)
-	}
-	if len(r.users) < users {
-		for u := range a.table.Users {
-			if _, has := r.users[u.Name]; !has {
-				r.users[u.Name] = r.add(entry{name: u.Name, user: u, told: judge.Never})
-			}
-		}
-	}
-	return gateways
-}
-
-// clientJoin holds the temporary state for assigning clients to their users while a roster is built.
-type clientJoin struct {
-	*roster
-	table   *identity.Table
-	several map[string][]int32 // the clients of the users that have more than one
-	visits  map[int32]*visit   // of the entries that have no session
-
-	unvisited []int32 // some absent sessions of stored users of which no connection is known
-}
-
-// maxUnvisited limits the length of clientJoin.unvisited, because each of these sessions is looked up on the disk.
-const maxUnvisited = 500
-
-// addSession adds the client of a session to the roster. last is its last known connection, or nil.
-func (j *clientJoin) addSession(c *snapshot.Client, last *visit) {
-	e := entry{Client: *c, session: true}
-	switch {
-	case c.Connected:
-		e.told = judge.Online
-		e.began = c.Since
-	case last != nil && last.Ended != 0:
-		e.User = cmp.Or(c.User, last.User)
-		e.Address = last.Address
-		e.Since = last.Ended / 1000
-		e.cause = last.Cause
-		e.sleeps = last.isWakeUp()
-	}
-	if !c.Connected {
-		e.lastSeen = e.Since
-	}
-	i := j.addClient(e, storedUser(j.table, e.User))
-	if !c.Connected && last == nil && j.all[i].user != nil && len(j.unvisited) < maxUnvisited {
-		j.unvisited = append(j.unvisited, i)
-	}
-}
-
-// addVisit adds a client that has no session.
-func (j *clientJoin) addVisit(v *visit) {
-	u := storedUser(j.table, v.User)
-	switch {
-	case v.Ended == 0, v.UserID != 0 && (u == nil || u.ID != v.UserID):
-		return
-	case u == nil && v.Gateway == "" && !j.staysListed(v):
-		return
-	}
-	c := snapshot.Client{ID: v.Client, User: v.User, Address: v.Address, Since: v.Ended / 1000}
-	j.visits[j.addClient(entry{Client: c, cause: v.Cause, lastSeen: c.Since, sleeps: v.isWakeUp()}, u)] = v
-}
-
-// staysListed reports whether a client that has no session any more is still listed as a device of its own.
-func (j *clientJoin) staysListed(v *visit) bool {
-	return v.Steady && j.at.Sub(time.UnixMilli(v.Ended)) < store.KeepOffline
-}
-
-func (j *clientJoin) addClient(e entry, u *identity.User) int32 {
-	if u == nil {
-		e.name = e.ID
-		e.source = fromClient
-		return j.add(e)
-	}
-	e.name = u.Name
-	e.user = u
-	i := j.add(e)
-	first, has := j.users[u.Name]
-	switch {
-	case !has:
-		j.users[u.Name] = i
-	case j.several[u.Name] == nil:
-		j.several[u.Name] = []int32{first, i}
-	default:
-		j.several[u.Name] = append(j.several[u.Name], i)
-	}
-	return i
-}
-
-// These constants decide whether two clients of the same user are separate devices. A short overlap of their
-// connections proves nothing: when a device reconnects with a new client identifier, the broker takes a while to notice
-// that the old connection is dead. So the clients count as separate only if they overlapped for longOverlap, or if the
-// user has at least manySessions sessions.
-const (
-	longOverlap  = 10 * time.Minute
-	manySessions = 3
-)
-
-// settle decides whether a user's clients are one device that has changed its identifier, or several devices. It merges
-// them in the first case, and makes a group in the second.
-func (j *clientJoin) settle(user string, some []int32) {
-	span := func(i int32) (from, to int64) {
-		if v := j.visits[i]; v != nil {
-			return v.Began, v.Ended
-		} else if j.all[i].Connected {
-			return j.all[i].Since * 1000, j.at.UnixMilli() + 1
-		}
-		return j.all[i].Since * 1000, j.all[i].Since * 1000
-	}
-	sessions := 0
-	latest := some[0]
-	for _, i := range some {
-		if j.all[i].session {
-			sessions++
-		}
-		from, to := span(i)
-		if bestFrom, bestTo := span(latest); cmp.Or(cmp.Compare(to, bestTo), cmp.Compare(bestFrom, from)) > 0 {
-			latest = i
-		}
-	}
-	latestFrom, _ := span(latest)
-	some = slices.DeleteFunc(some, func(i int32) bool {
-		v := j.visits[i]
-		if v == nil || (i == latest && sessions == 0) {
-			return false
-		}
-		beside := i != latest && v.Ended-max(v.Began, latestFrom) >= longOverlap.Milliseconds()
-		if j.staysListed(v) && (beside || sessions >= manySessions) {
-			return false
-		}
-		j.all[i].source = dropped
-		return true
-	})
-	if len(some) == 1 {
-		e := &j.all[some[0]]
-		last := &j.all[latest]
-		if !e.Connected && (e.told == judge.Never || last.lastSeen > e.lastSeen) {
-			e.told = last.told
-			e.Since = last.Since
-			e.lastSeen = last.lastSeen
-			e.cause = last.cause
-			e.sleeps = last.sleeps
-			e.Address = last.Address
-		}
-		j.users[user] = some[0]
-		return
-	}
-	group := j.add(entry{name: user, user: j.all[latest].user, group: true, lastSeen: j.all[latest].lastSeen})
-	j.users[user] = group
-	for _, i := range some {
-		j.adopt(group, i)
-		g := &j.all[group]
-		e := &j.all[i]
-		e.name = e.ID
-		e.source = fromClient
-		g.User = user
-		g.Waiting += e.Waiting
-		g.Messages += e.Messages
-		g.lastSeen = max(g.lastSeen, e.lastSeen)
-		if e.Connected {
-			g.told = judge.Online
-		}
-	}
 }

@@ -14,7 +14,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
-	"github.com/myelin-mqtt/myelin/internal/core/recent"
+	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
@@ -23,9 +23,12 @@ import (
 
 // nodeReport is what only one node knows. It travels as JSON, so the names of its fields must stay.
 type nodeReport struct {
-	Trouble  []api.Trouble // only for nodes of earlier releases
-	Losses   []judge.Finding
-	Endings  recent.Endings
+	judge.Evidence
+	Alarms []current.Memo `json:",omitempty"` // a new node lacks old messages, and a full disk keeps them from other nodes
+	// Nodes of earlier releases know these two fields in place of Notes.
+	Trouble []api.Trouble
+	Losses  []judge.Finding
+
 	Messages map[string]uint64 // of its busiest clients; only in a cluster
 	Visits   []*visit
 	Noted    int64 // the cursor for further visits
@@ -62,9 +65,16 @@ func (a *API) routeForNodes(s *api.Server) {
 	if s.Broker() == nil {
 		return
 	}
+	if a.values == nil {
+		a.values = a.newFeed(s.Broker())
+	}
+	s.HandleForNodes("GET "+findingsPath, api.Read, a.serveFindings(s))
 	s.HandleForNodes("GET "+nodePath, api.Read, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		x := ownReport(s)
-		x.Trouble = s.Trouble()
+		x.Alarms = a.values.Memos()
+		if r.FormValue("notes") == "" {
+			x.addFormerFields(s)
+		}
 		x.Noted, _ = strconv.ParseInt(r.FormValue("after"), 10, 64) // 0 asks for all
 		if a.visits != nil {
 			x.Visits = a.visits.endedAfter(x.Noted, visitsAtOnce)
@@ -79,17 +89,21 @@ func (a *API) routeForNodes(s *api.Server) {
 	}))
 }
 
-func ownReport(s *api.Server) (x nodeReport) {
-	x.Endings = hidden.Get(s.Broker()).Endings("")
-	for i := range x.Endings.All {
-		end := &x.Endings.All[i]
-		end.ClientID = api.Shorten(end.ClientID)
-		end.Detail = "" // it may reveal whether a user exists
+// addFormerFields adds what a node of an earlier release expects.
+func (x *nodeReport) addFormerFields(s *api.Server) {
+	for _, f := range s.Judge(x.Evidence, time.Now(), api.TroublePeriod) {
+		if f.IsOfOwnClient() || f.Trouble == judge.CannotSubscribe || f.Trouble == judge.IsStalled {
+			continue
+		}
+		x.Trouble = append(x.Trouble, api.DescribeFinding(&f))
+		if f.IsAboutMessages() {
+			x.Losses = append(x.Losses, f)
+		}
 	}
-	x.Losses = slices.DeleteFunc(api.LossesOf(s.Broker(), "", time.Now().Add(-api.TroublePeriod)), func(f judge.Finding) bool {
-		question := api.AccessQuestion{Publish: true, Topic: f.Topic, User: f.User, ClientID: f.ClientID}
-		return f.IsDenial() && s.Explain(question).Allowed // the rules have changed since
-	})
+}
+
+func ownReport(s *api.Server) (x nodeReport) {
+	x.Evidence = s.Evidence()
 	if len(s.OtherNodes()) == 0 {
 		return x
 	}
@@ -136,15 +150,19 @@ func (a *API) reports(ctx context.Context, s *api.Server) (all []nodeReport, inc
 	}
 	if missing != nil {
 		slices.Sort(missing)
-		incomplete = "there is no answer from " + strings.Join(missing, ", ") + ", so problems of the devices there may be missing"
+		incomplete = noAnswerFrom(missing...)
 	}
 	return append(all, ownReport(s)), incomplete
+}
+
+func noAnswerFrom(nodes ...string) string {
+	return "there is no answer from " + strings.Join(nodes, ", ") + ", so problems of the devices there may be missing"
 }
 
 func (a *API) askNode(ctx context.Context, s *api.Server, name string, n *otherNode) (_ nodeReport, failed bool) {
 	for {
 		var x nodeReport
-		if s.AskNode(ctx, name, fmt.Sprint(nodePath, "?after=", n.noted), nodeWait, &x) != nil {
+		if s.AskNode(ctx, name, fmt.Sprint(nodePath, "?notes=1&after=", n.noted), nodeWait, &x) != nil {
 			n.retry = time.Now().Add(nodeRest)
 			return nodeReport{}, true
 		}
@@ -153,6 +171,8 @@ func (a *API) askNode(ctx context.Context, s *api.Server, name string, n *otherN
 		}
 		n.noted = x.Noted
 		if len(x.Visits) < visitsAtOnce {
+			x.Notes = append(x.Notes, x.Losses...)
+			a.values.recall(x.Alarms)
 			return x, false
 		}
 	}

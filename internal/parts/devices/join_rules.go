@@ -1,6 +1,7 @@
 package devices
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -8,14 +9,17 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
+	"github.com/myelin-mqtt/myelin/internal/core/cause"
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	monitorpart "github.com/myelin-mqtt/myelin/internal/parts/monitor"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
 // A rule on values knows topics, and the roster knows devices. A match goes to the listed device that shows the value.
-// It never adds a device.
 
 // DeviceMatch is a value of a device that matches a rule.
 type DeviceMatch struct {
@@ -24,11 +28,7 @@ type DeviceMatch struct {
 	Severity string    `json:"severity" doc:"critical or warning."`
 	Since    time.Time `json:"since,omitzero"`
 	Device   string    `json:"device" doc:"The rule's name for the device, which forget-device takes."`
-
-	condition string // of the rule
 }
-
-func (x DeviceMatch) isWarning() bool { return x.Severity == "warning" }
 
 // addMatches gives each match of a rule on this broker to its device.
 func (a *API) addMatches(ctx context.Context, r *roster, b *broker.Broker) {
@@ -53,20 +53,39 @@ func (a *API) addMatches(ctx context.Context, r *roster, b *broker.Broker) {
 			if kind, name, _ := strings.Cut(rule.DeviceID, ":"); rule.DeviceID != "" {
 				i = r.lookUp(kind, name)
 			} else {
-				i = r.deviceAt(x.Device, x.Topic, senders[x.Topic], r.client)
+				i = a.deviceAt(r, x.Device, x.Topic, senders[x.Topic], r.client)
 			}
-			if i >= 0 {
-				its := r.all[i].more()
-				its.matches = append(its.matches, DeviceMatch{rule.Probe, x.Words, rule.Severity, x.Since.UTC(), x.Device, rule.Condition})
+			if i < 0 {
+				i = r.deviceOfValue(x.Topic, current.Sender{})
 			}
+			r.all[i].more().addMatch(&rule, &x)
 		}
 	}
+}
+
+// addMatch adds a match and its finding. A critical match takes the place of the alarm that the same value gives.
+func (x *rare) addMatch(rule *monitor.RuleState, m *probe.Match) {
+	x.matches = append(x.matches, DeviceMatch{rule.Probe, m.Words, rule.Severity, m.Since.UTC(), m.Device})
+	f := judge.Finding{
+		Trouble: judge.MatchesRule, Topic: m.Topic, Count: 1, Since: m.Since.UTC(), Last: m.Since.UTC(), Probe: rule.Probe,
+		Condition: rule.Condition, Warning: rule.Severity == "warning", Found: cause.Words{Seen: m.Words},
+	}
+	hazard := reading.Quantity{Filter: reading.FilterOf(m.Topic), Field: m.Field}.Hazard()
+	i := slices.IndexFunc(x.findings, func(a judge.Finding) bool {
+		return a.Trouble == judge.HasAlarm && a.Topic == m.Topic && a.Hazard == hazard
+	})
+	if i < 0 || f.Warning {
+		x.findings = append(x.findings, f)
+		return
+	}
+	f.Hazard = hazard
+	x.findings[i] = f
 }
 
 // deviceWithTopic returns the index of the device that is known by a topic and not by a connection, or -1. name is a
 // probe's name for the topic.
 func (r *roster) deviceWithTopic(name, topic string) int32 {
-	if i, ok := r.others["zigbee:"+strings.TrimPrefix(topic, zigbeeBase)]; ok && r.all[i].rare.topic == topic {
+	if i := r.zigbeeAt(topic); i >= 0 {
 		return i
 	}
 	if i, ok := r.others["heard:"+name]; ok && !r.all[i].isAtOtherBroker() {
@@ -78,11 +97,11 @@ func (r *roster) deviceWithTopic(name, topic string) int32 {
 // deviceAt returns the index of the device to which the values on a topic belong, or -1. The name that a rule has for
 // the topic decides only if the sender is unknown. client looks up a client identifier. from may be nil if
 // deviceWithTopic finds the device.
-func (r *roster) deviceAt(name, topic string, from *sender, client func(id string) int32) int32 {
+func (a *API) deviceAt(r *roster, name, topic string, from *sender, client func(id string) int32) int32 {
 	if i := r.deviceWithTopic(name, topic); i >= 0 {
 		return i
 	}
-	if i := client(from.client); i >= 0 {
+	if i := r.listedSender(topic, cmp.Or(a.values.SenderAt(topic), current.Sender{Client: from.client}), client); i >= 0 {
 		return i
 	}
 	if i, ok := r.users[name]; ok {
@@ -101,7 +120,7 @@ func (a *API) idAt(ctx context.Context, s *api.Server, name, topic string) strin
 	if r.deviceWithTopic(name, topic) < 0 {
 		from = new(senderCache).find(ctx, s.Broker(), a.recorded(), map[heardName]string{{}: topic})[topic]
 	}
-	i := r.deviceAt(name, topic, from, func(id string) int32 { return r.lookUp("client", id) })
+	i := a.deviceAt(r, name, topic, from, func(id string) int32 { return r.lookUp("client", id) })
 	if i < 0 {
 		return ""
 	}
@@ -113,29 +132,6 @@ func (e *entry) matches() []DeviceMatch {
 		return nil
 	}
 	return e.rare.matches
-}
-
-// gravestMatch returns the first critical match of a device, or else its first warning. The device must have a match.
-func (e *entry) gravestMatch() DeviceMatch {
-	i := slices.IndexFunc(e.matches(), func(x DeviceMatch) bool { return !x.isWarning() })
-	return e.matches()[max(i, 0)]
-}
-
-// applyMatches gives attention to a device whose values match a rule, and leaves its state alone. The reason stays if
-// the device is missing or cannot connect, because its values are then old. A warning replaces no other reason.
-func (e *entry) applyMatches() {
-	if len(e.matches()) == 0 || e.attention >= judge.CannotConnect {
-		return
-	}
-	gravest := e.gravestMatch()
-	if gravest.isWarning() && e.attention != judge.Fine {
-		return
-	}
-	const named = 3
-	texts := each(e.matches(), func(x DeviceMatch) string { return x.Text })
-	texts = slices.Insert(slices.DeleteFunc(texts, func(text string) bool { return text == gravest.Text }), 0, gravest.Text)
-	e.attention = judge.Matched
-	e.rare.problem = &DeviceProblem{Text: strings.Join(texts[:min(len(texts), named)], "; "), Since: gravest.Since}
 }
 
 // matchingRules returns the sorted names of the rules that some devices match.

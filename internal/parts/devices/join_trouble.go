@@ -4,29 +4,26 @@ import (
 	"slices"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/internal/core/cause"
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/core/recent"
+	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
 // addReports adds what the nodes know of their clients.
-func addReports(r *roster, b *broker.Broker, reports []nodeReport) {
-	var findings []judge.Finding
-	var endings recent.Endings
+func addReports(r *roster, s *api.Server, reports []nodeReport, period time.Duration) {
+	var evidence judge.Evidence
 	wanted := map[string]int32{} // a map of all clients would cost more than the rest
 	for _, x := range reports {
-		findings = append(findings, x.Losses...)
-		endings.Merge(x.Endings)
+		evidence.Merge(x.Evidence)
 		for id := range x.Messages {
 			wanted[id] = -1
 		}
 	}
-	findings = append(findings, hidden.Get(b).JudgeConnections(endings, r.at.Add(-api.TroublePeriod))...)
-	findings = api.WithoutOwnClients(findings)
-	slices.SortStableFunc(findings, func(a, b judge.Finding) int { return b.Last.Compare(a.Last) })
+	findings := s.Judge(evidence, r.at, period)
+	endings := evidence.Endings
 	for _, f := range findings {
 		wanted[f.ClientID] = -1
 	}
@@ -55,8 +52,16 @@ func addReports(r *roster, b *broker.Broker, reports []nodeReport) {
 		r.all[i].addBreaks(some)
 	}
 	for _, f := range findings {
-		r.addFinding(f, wanted[f.ClientID])
+		switch {
+		case f.IsOfOwnClient() || (f.Trouble != judge.IsRefused && hidden.Get(s.Broker()).IsOwnClient(f.ClientID)):
+			r.findings = append(r.findings, f)
+		case f.Trouble == judge.IsRefused:
+			r.addRefusal(f, wanted[f.ClientID])
+		default:
+			wanted[f.ClientID] = r.addFinding(f, wanted[f.ClientID])
+		}
 	}
+	slices.SortStableFunc(r.strangers, func(a, b judge.Finding) int { return b.Last.Compare(a.Last) })
 }
 
 // addBreaks notes how the device's last connection ended, if it broke. breaks has the latest first.
@@ -67,21 +72,28 @@ func (e *entry) addBreaks(breaks []recent.Ending) {
 	}
 }
 
-// addFinding attaches a finding to the device that it concerns. client is the index of the device with the finding's
-// client identifier, or -1.
-func (r *roster) addFinding(f judge.Finding, client int32) {
+// addFinding attaches a finding to its device, and returns the device's index. client is the index of the device with
+// the finding's client identifier, or -1. A client that has left no session is listed for as long as it has a finding.
+func (r *roster) addFinding(f judge.Finding, client int32) int32 {
 	device := client
-	if f.Trouble == judge.IsRefused {
-		device = r.refusedDevice(&f, client)
-	}
-	if i, stored := r.users[f.User]; f.Series && stored && !r.all[i].group { // it may have its next identifier by now
+	if i, stored := r.users[f.User]; stored && !r.all[i].group { // it may have its next identifier by now
 		device = i
 	}
-	switch {
-	case device >= 0:
-		x := r.all[device].more()
+	if device < 0 {
+		c := snapshot.Client{ID: f.ClientID, User: f.User, Address: f.Address, Since: f.Last.Unix()}
+		device = r.add(entry{Client: c, name: c.ID, source: fromClient, lastSeen: c.Since})
+	}
+	x := r.all[device].more()
+	x.findings = append(x.findings, f)
+	return device
+}
+
+// addRefusal is like addFinding. A refused client that is no device stays a stranger.
+func (r *roster) addRefusal(f judge.Finding, client int32) {
+	if i := r.refusedDevice(&f, client); i >= 0 {
+		x := r.all[i].more()
 		x.findings = append(x.findings, f)
-	case f.Trouble == judge.IsRefused:
+	} else {
 		r.strangers = append(r.strangers, f)
 	}
 }

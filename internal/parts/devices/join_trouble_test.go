@@ -61,7 +61,7 @@ func TestTheCauseInAListIsTheCurrentOne(t *testing.T) {
 	unstable := judge.Finding{
 		Trouble: judge.IsUnstable, Count: 3, Cause: cause.Cause{Text: "closed"}, Pattern: cause.Words{Seen: "each time at noon"},
 	}
-	refused := judge.Finding{Trouble: judge.IsRefused, Count: 1, Last: r.at, Cause: cause.Cause{Kind: cause.BadLogin}}
+	refused := judge.Finding{Trouble: judge.IsRefused, Count: 3, Last: r.at, Cause: cause.Cause{Kind: cause.BadLogin}}
 	for want, findings := range map[string][]judge.Finding{
 		"wrong user name or password":                                            {refused, unstable},
 		"Its connection broke 3 times, each time at noon; the last time: closed": {unstable},

@@ -202,9 +202,9 @@ func (a *API) list(ctx context.Context, s *api.Server, in *listIn) (DeviceList, 
 	if admin {
 		list.Unguarded = a.unguarded(r)
 	}
-	if in.Values {
+	if in.Values && s.Broker() != nil {
 		var why string
-		why, err = a.addValues(ctx, s, r, entries, list.Items)
+		why, err = a.addValues(ctx, r, entries, list.Items)
 		list.Incomplete = cmp.Or(list.Incomplete, why)
 	}
 	return list, err

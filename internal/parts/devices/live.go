@@ -2,9 +2,9 @@ package devices
 
 import (
 	"bytes"
+	"cmp"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,6 +12,7 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
+	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -23,16 +24,16 @@ const (
 	liveDevices  = 32              // client identifiers and topics
 	liveMessages = 50              // of each
 	liveBytes    = 4 << 10         // of each message
-	maxRetained  = 50              // messages of a device
 )
 
 // live keeps the latest messages of a few devices. The zero value is ready, and does not observe the broker.
 type live struct {
 	wanted atomic.Pointer[liveKeys] // the observer reads it without the lock
 
-	mu    sync.Mutex // guards the fields below, and each liveFeed
-	stop  func()     // nil: it does not observe
-	timer *time.Timer
+	mu     sync.Mutex // guards the fields below, and each liveFeed
+	stop   func()     // nil: it does not observe
+	timer  *time.Timer
+	values *feed
 }
 
 type liveKeys struct{ clients, topics map[string]*liveFeed }
@@ -43,7 +44,26 @@ type liveFeed struct {
 }
 
 // follow starts or continues to collect a device's messages, and returns the messages collected so far, newest first.
-func (l *live) follow(b *broker.Broker, x *subject) (all []recorder.Record) {
+func (l *live) follow(values *feed, x *subject) []recorder.Record {
+	all, hasShrunk := l.renew(values, x)
+	if hasShrunk {
+		l.dropUnheardAlarms(values)
+	}
+	return all
+}
+
+// dropUnheardAlarms removes the alarms whose ends the broker would no longer hear.
+func (l *live) dropUnheardAlarms(values *feed) {
+	keys := cmp.Or(l.wanted.Load(), new(liveKeys))
+	values.Remove(func(v *current.Value) bool {
+		isHeard := keys.clients[v.Sender.Client] != nil || keys.topics[v.Topic] != nil
+		return v.Source == current.Glimpsed && !isHeard && v.Detection() == reading.Alarm
+	})
+	values.retained.restart()
+}
+
+// renew implements follow. hasShrunk says that it has stopped following another device.
+func (l *live) renew(values *feed, x *subject) (all []recorder.Record, hasShrunk bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
@@ -57,7 +77,9 @@ func (l *live) follow(b *broker.Broker, x *subject) (all []recorder.Record) {
 		feeds = keys.topics
 		names = []string{x.topic}
 	}
+	before := len(feeds)
 	maps.DeleteFunc(feeds, func(_ string, f *liveFeed) bool { return now.Sub(f.asked) > liveFor })
+	hasShrunk = len(feeds) < before
 	for _, name := range names {
 		if feeds[name] == nil && len(feeds) < liveDevices {
 			feeds[name] = new(liveFeed)
@@ -69,13 +91,14 @@ func (l *live) follow(b *broker.Broker, x *subject) (all []recorder.Record) {
 	}
 	l.wanted.Store(&keys)
 	if l.stop == nil {
-		l.stop = b.Observe(l.observe)
+		l.values = values
+		l.stop = values.broker.Observe(l.observe)
 		l.timer = time.AfterFunc(liveFor, l.end)
 	}
 	l.timer.Reset(liveFor)
 	slices.Reverse(all)
 	slices.SortStableFunc(all, func(a, b recorder.Record) int { return int(b.Millis - a.Millis) })
-	return all
+	return all, hasShrunk
 }
 
 func (l *live) observe(o broker.Observation) {
@@ -93,6 +116,11 @@ func (l *live) observe(o broker.Observation) {
 		l.mu.Lock()
 		kept := f.messages[max(0, len(f.messages)+1-liveMessages):]
 		f.messages = append(kept, recorder.Record{Message: m, Client: o.ClientID, Millis: time.Now().UnixMilli()})
+		if !recorder.Hides(&m, o.ClientID, nil) {
+			heard := messageOf(&f.messages[len(kept)])
+			heard.Source = current.Glimpsed
+			l.values.Offer(heard)
+		}
 		l.mu.Unlock()
 	}
 }
@@ -100,53 +128,15 @@ func (l *live) observe(o broker.Observation) {
 // end stops observing, and frees the messages.
 func (l *live) end() {
 	l.mu.Lock()
-	defer l.mu.Unlock()
 	if l.stop != nil {
 		l.stop()
 		l.timer.Stop()
 	}
 	l.stop = nil
 	l.wanted.Store(nil)
-}
-
-// recentTopics returns a function that lists, by client identifier, the topics of recently published retained messages.
-// The function computes its result only once.
-func (a *API) recentTopics(b *broker.Broker) func() map[string][]string {
-	return sync.OnceValue(func() map[string][]string {
-		all := map[string][]string{}
-		for _, x := range b.RecentActivity().Activities {
-			if x.Kind == broker.MessagePublished && x.Retain && len(all[x.ClientID]) < maxRetained {
-				all[x.ClientID] = append(all[x.ClientID], x.Topic)
-			}
-		}
-		return all
-	})
-}
-
-// addRetained adds a device's retained messages to a chart. It looks at the topics to which the device has recently
-// published, and at the topics in its access rules that contain its user name.
-func (a *API) addRetained(b *broker.Broker, x *subject, c *chart, recent func() map[string][]string) {
-	var filters []string
-	if x.topic != "" {
-		filters = []string{x.topic}
-	} else if x.source == fromUser && a.users != nil && len(x.clients) > 0 {
-		filters = slices.DeleteFunc(a.users.Accounts.TopicsOf(x.user).Publish, func(f string) bool {
-			return !slices.Contains(strings.Split(f, "/"), x.name) || reading.IsCommand(f)
-		})
-	}
-	for id := range x.clients {
-		if x.topic == "" {
-			filters = append(filters, recent()[id]...)
-		}
-	}
-	seen := map[string]bool{}
-	for _, filter := range filters {
-		_ = b.Retained(filter, "", func(m broker.RetainedInfo) bool { // a topic that was cut is no filter
-			if !seen[m.Topic] {
-				c.add(&recorder.Record{Message: *m.Message(), Millis: m.Since.UnixMilli()})
-			}
-			seen[m.Topic] = true
-			return len(seen) < maxRetained
-		})
+	values := l.values
+	l.mu.Unlock()
+	if values != nil {
+		l.dropUnheardAlarms(values)
 	}
 }

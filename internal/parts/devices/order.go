@@ -58,9 +58,9 @@ func (r *roster) sortKey(order string) func(*entry) int64 {
 	}
 	return func(e *entry) int64 {
 		if e.isOnline() {
-			return 2 * int64(e.attention)
+			return 2 * int64(e.gravity(r.at))
 		}
-		return 2*int64(e.attention) + 1
+		return 2*int64(e.gravity(r.at)) + 1
 	}
 }
 

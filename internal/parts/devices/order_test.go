@@ -1,6 +1,7 @@
 package devices
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -61,6 +62,12 @@ func TestNoHealthyDeviceStandsBeforeAProblem(t *testing.T) {
 		}
 		r.adopt(gateway, r.add(entry{name: "e", source: fromZigbee, state: judge.Offline, attention: judge.Alerted}))
 		r.add(entry{name: "plug", source: fromClient, state: judge.Online, attention: judge.Alerted})
+		troubles := map[judge.Attention]judge.Trouble{judge.Alerted: judge.IsMissing}
+		for i := range r.all {
+			if e := &r.all[i]; e.attention != judge.Fine {
+				e.more().verdict.Findings = []judge.Finding{{Trouble: cmp.Or(troubles[e.attention], judge.IsUnstable)}}
+			}
+		}
 		r.summaries[0] = func() summary { return summary{} }
 		if got := namesOf(r.mustList(t, listIn{Limit: 50, Sort: c.sort}, false)); got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)

@@ -12,9 +12,12 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/budget"
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/base/hidden"
+	"github.com/myelin-mqtt/myelin/internal/forward"
+	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 	"github.com/myelin-mqtt/myelin/internal/parts/history"
 	"github.com/myelin-mqtt/myelin/internal/parts/users"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
+	"github.com/myelin-mqtt/myelin/internal/server/config"
 	"github.com/myelin-mqtt/myelin/internal/server/part"
 )
 
@@ -58,7 +61,9 @@ type service struct {
 
 func newService(h *part.Host) part.Service {
 	s := &service{Host: h}
-	return part.Service{Name: "the list of devices", Start: s.start, Extend: s.extend}
+	return part.Service{
+		Name: "the list of devices", Start: s.start, Extend: s.extend, Reloaded: func(config.Config) { s.values.reloaded() },
+	}
 }
 
 // extend adds the API operations, and lets the monitor ask about watched devices.
@@ -100,8 +105,22 @@ func (s *service) start(context.Context) (stop func(), err error) {
 		}
 		save()
 	})
+	stopFeed := s.startFeed()
 	return func() {
+		stopFeed()
 		stopWatching()
 		stopSaving()
 	}, nil
+}
+
+// startFeed makes the table of current values.
+func (s *service) startFeed() (stop func()) {
+	s.values = s.newFeed(s.Broker)
+	if s.history.Store == nil {
+		return func() {}
+	}
+	s.values.history = s.history.Store
+	s.values.queue = forward.SessionOf(recorder.Name, s.Started.Node)
+	s.values.settings = func() history.Settings { return config.Of[history.Settings](*s.Current.Load()) }
+	return s.values.start(&alarmFile{name: filepath.Join(s.Started.Data, "alarms.jsonl"), log: s.Log})
 }

@@ -62,6 +62,7 @@ type subject struct {
 	clients map[string]bool // the client identifiers that the device has used
 	topic   string          // if set, the device's messages are selected by this topic instead of by client
 	stays   []stay
+	first   int64 // when its first connection ever began, if that is in the period
 	traced  bool  // stays has been read from the history
 	known   int64 // the time from which stays is complete, in Unix milliseconds
 }
@@ -109,13 +110,6 @@ func (x *subject) addMessages(to *recorder.Senders) {
 	}
 }
 
-func (x *subject) removeMessages(from *recorder.Senders) {
-	delete(from.Topics, x.topic)
-	if x.topic == "" {
-		maps.DeleteFunc(from.Clients, func(id string, _ bool) bool { return x.clients[id] })
-	}
-}
-
 func newSenders() *recorder.Senders {
 	return &recorder.Senders{Clients: map[string]bool{}, Topics: map[string]bool{}, Users: map[string]bool{}}
 }
@@ -151,7 +145,7 @@ func (a *API) trace(ctx context.Context, some []*subject, from time.Time) error 
 		}
 		begin := cmp.Or(h.Begin(), time.Now()).UnixMilli()
 		for _, x := range byKey {
-			x.known = begin
+			x.known = max(begin, x.first)
 			x.traced = err == nil
 		}
 		if err != nil {
@@ -169,6 +163,9 @@ func (x *subject) addConnection(p *store.Presence) {
 	}
 	if len(x.clients) < maxIdentifiers {
 		x.clients[p.Client] = true
+	}
+	if p.Connections == 1 && p.IsOnline() {
+		x.first = p.Time.UnixMilli() // they come newest first
 	}
 	if !p.IsOnline() {
 		x.stays = append(x.stays, stay{from: p.OnlineSince.UnixMilli(), to: p.Time.UnixMilli(), cause: p.Reason})

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
+	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	"github.com/myelin-mqtt/myelin/internal/parts/history"
-	"github.com/myelin-mqtt/myelin/packet"
 )
 
 func TestMessagesFromTheFutureAreNotHidden(t *testing.T) {
@@ -22,12 +22,14 @@ func TestMessagesFromTheFutureAreNotHidden(t *testing.T) {
 		x := &subject{entry: &entry{source: fromClient}, clients: map[string]bool{"c": true}}
 		now := time.Now()
 
-		latest := new(chart)
-		if err := a.readLatest(t.Context(), map[*subject]*chart{x: latest}, time.Time{}); err != nil || len(latest.series) != 1 {
-			t.Errorf("got %d latest values and %v, want 1", len(latest.series), err)
+		f := feed{Table: current.New(current.Options{Bytes: 1 << 20}), history: h}
+		f.settings = func() history.Settings { return history.Settings{Topics: []string{"#"}} }
+		f.refill(t.Context())
+		if latest := f.Find(x.selection())[0].Values; len(latest) != 1 {
+			t.Errorf("got %d latest values, want 1", len(latest))
 		}
-		timeline := &chart{step: 1}
-		if err := a.readChart(t.Context(), h, x, timeline, now.Add(-day), now); err != nil || len(timeline.series) != 1 {
+		timeline := openChart(1)
+		if err := readChart(t.Context(), h, x, timeline, now.Add(-day), now); err != nil || len(timeline.series) != 1 {
 			t.Errorf("got %d charts and %v, want 1", len(timeline.series), err)
 		}
 		if events, err := a.readActivity(t.Context(), h, x, &activityIn{Show: "messages"}, 0); err != nil || len(events) != 1 {
@@ -39,14 +41,4 @@ func TestMessagesFromTheFutureAreNotHidden(t *testing.T) {
 			t.Errorf("the last sign of life is from %v, want %v", got, now)
 		}
 	})
-}
-
-func TestAValueFromTheFutureYieldsToALaterMessage(t *testing.T) {
-	now := time.Now()
-	c := new(chart)
-	c.add(&recorder.Record{Message: packet.Message{Topic: "t", Payload: []byte("2")}, Number: 2, Millis: now.UnixMilli()})
-	c.add(&recorder.Record{Message: packet.Message{Topic: "t", Payload: []byte("1")}, Number: 1, Millis: now.Add(day).UnixMilli()})
-	if got := c.ranked(nil); len(got) != 1 || got[0].Value != "2" {
-		t.Errorf("got %+v, want the value 2", got)
-	}
 }

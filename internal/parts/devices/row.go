@@ -18,7 +18,7 @@ type DeviceRow struct {
 
 	Since     time.Time      `json:"since,omitzero" doc:"When that state began. For heard and silent: its last message."`
 	LastSeen  time.Time      `json:"last_seen,omitzero" wide:"1" doc:"When it was last connected or heard. Absent while it is online, and if a crash of the broker has ended its connection."`
-	Attention string         `json:"attention,omitempty" doc:"Why it needs attention: alert (a probe misses it), value (a rule matches), refused, lost, unstable or denied."`
+	Attention string         `json:"attention,omitempty" doc:"Why it needs attention: alarm (it reports smoke, gas, carbon monoxide or a leak), alert (a probe misses it), value (a rule matches), refused, stalled (it has stopped acknowledging), lost, unstable or denied."`
 	Problem   *DeviceProblem `json:"problem,omitempty" show:"json"`
 	Cause     string         `json:"cause,omitempty" doc:"Why it went offline, as in a presence message. If its state is refused: why it is refused."`
 	Asleep    bool           `json:"probably_asleep,omitempty" show:"json" doc:"Its last connection broke within a day, as those of a device that sleeps do. It is a guess."`
@@ -55,7 +55,7 @@ type DeviceRow struct {
 // InWords returns the row that a terminal shows.
 func (x DeviceRow) InWords() any {
 	x.Cause = x.causeWithGuess()
-	if x.Attention == judge.Unstable.String() && x.State != judge.Refused.String() {
+	if x.Problem != nil && x.Attention != "" && x.Attention != judge.CannotConnect.String() {
 		x.Cause = x.Problem.Text
 	}
 	return x
@@ -92,16 +92,15 @@ func (r *roster) row(e *entry, admin bool) DeviceRow {
 	if e.state != judge.Online && e.cause != store.BrokerFailed { // after a crash, lastSeen is the next start
 		x.LastSeen = timeOf(e.lastSeen)
 	}
+	if first := e.problems(1, admin); first != nil {
+		x.Problem = &first[0]
+	}
 	if e.rare != nil {
-		x.Problem = e.rare.problem.shownTo(admin)
 		x.Topic = e.rare.topic
 		x.Matches = e.rare.matches
 	}
 	if e.state == judge.Refused {
-		facts := e.facts()
-		if refusal := facts.Refusal(r.at); refusal != nil {
-			x.Cause = refusal.Words().Seen
-		}
+		x.Cause = e.rare.verdict.Refusal.Words().Seen
 	}
 	justLeft := e.state == judge.Offline && r.at.Sub(x.Since) < outageWithin
 	x.Asleep = justLeft && e.sleeps && isBroken(e.cause) && e.attention == judge.Fine

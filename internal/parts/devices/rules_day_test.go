@@ -132,6 +132,7 @@ func (h *ruledHome) start() {
 	h.server = server
 	h.api.answerMonitor(func() *api.Server { return server })
 	own := monitor.Broker{Target: b.Addresses()[0], Sight: m.Sight, DeviceAt: m.DeviceAt, Net: &dial.Options{Dial: h.listener.Dial}}
+	own.Values = m.Values
 	own.Page = "https://home.example"
 	o := monitor.Options{Store: homeStore{list, own}, Host: &monitor.Host{Broker: own}}
 	c, err := monitor.Read(filepath.Join(h.dir, "monitor.yaml"), []byte("data: monitor"), o)
@@ -240,6 +241,13 @@ func (h *ruledHome) expect(when string, want ...string) {
 	h.told = nil
 }
 
+func (h *ruledHome) expectNoFinding() {
+	h.t.Helper()
+	if found := h.server.Findings(h.t.Context(), "", api.TroublePeriod); len(found.All) > 0 || found.Incomplete != "" {
+		h.t.Errorf("minute %d: got %+v, want no finding", h.minute, found)
+	}
+}
+
 func TestRulesThroughADay(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
@@ -260,9 +268,12 @@ func liveWithRules(t *testing.T) {
 	for range 4 {
 		h.pass(2 * 60)
 		h.startGateway()
+		h.expectNoFinding()
 		h.pass(2 * 60)
+		h.expectNoFinding()
 		h.restartBroker()
 		h.pass(2 * 60)
+		h.expectNoFinding()
 	}
 	h.expect("on a healthy day")
 
@@ -325,7 +336,7 @@ func TestAMatchGivesAttention(t *testing.T) {
 			}
 		}
 		time.Sleep(15 * time.Second)
-		shows("freezer", "online  [Temperature is above -15: unseen Temperature is above 70: unseen]")
+		shows("freezer", "online  [Temperature is above -15: ok Temperature is above 70: ok]") // by the value on its page
 
 		h.publish(h.clients["freezer"], "tele/freezer/SENSOR", `{"DS18B20":{"Temperature":-9.5},"TempUnit":"C"}`, false)
 		h.publish(h.clients["boiler"], "tele/tasmota_4F2A/SENSOR", `{"DS18B20":{"Temperature":81}}`, false)

@@ -21,7 +21,7 @@ const maxStrangers = 100
 
 // strangersOf groups refusals, given newest first, into strangers. Many clients choose a new identifier for each
 // attempt, so refusals are grouped by user name, host and reason.
-func strangersOf(refusals []judge.Finding, now time.Time) []Stranger {
+func strangersOf(refusals []judge.Finding, now time.Time, admin bool) []Stranger {
 	type key struct{ user, host, seen string }
 	var joined []judge.Finding
 	at := map[key]int{}
@@ -42,7 +42,7 @@ func strangersOf(refusals []judge.Finding, now time.Time) []Stranger {
 	for _, f := range joined {
 		all = append(all, Stranger{
 			ClientID: api.Shorten(f.ClientID), User: api.Shorten(f.User), Host: cause.Host(f.Address),
-			Attention: f.Attention(now) != judge.Fine, Problem: *problemOf(&f),
+			Attention: f.Attention(now) != judge.Fine, Problem: problemOf(f.ShownTo(admin)),
 		})
 	}
 	return firstStrangers(all)

@@ -26,7 +26,7 @@ func TestStrangersNeedAttention(t *testing.T) {
 		"other hosts":    {[]judge.Finding{refusal("a", "192.0.2.1:1", 1, 0), refusal("b", "192.0.2.2:1", 2, 0)}, 2, false},
 		"worst first":    {[]judge.Finding{refusal("a", "192.0.2.1:1", 1, 0), refusal("b", "192.0.2.2:1", 3, 0)}, 2, true},
 	} {
-		got := strangersOf(x.refusals, now)
+		got := strangersOf(x.refusals, now, true)
 		if len(got) != x.strangers || got[0].Attention != x.attention {
 			t.Errorf("%s: got %+v, want %d strangers, and attention %v for the first", name, got, x.strangers, x.attention)
 		}

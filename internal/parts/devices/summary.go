@@ -20,6 +20,7 @@ type summary struct {
 	Common *DevicesAlike `json:"common,omitempty" doc:"What the devices that need attention have in common, if there are at least 3."`
 	Outage *DevicesAlike `json:"outage,omitempty" doc:"The most devices that went offline together in the last 24 hours, and still are. Those whose connections broke count first."`
 
+	Findings  int        `json:"findings,omitempty" doc:"Number of all findings that trouble lists, also those that need no attention, without health checks."`
 	Strangers []Stranger `json:"strangers,omitempty" doc:"Clients that were refused in the last hour, and are no devices; at most 100."`
 }
 
@@ -119,9 +120,11 @@ func (r *roster) summarize(admin bool) (s summary) {
 		s.Outage.cutOff = !slices.ContainsFunc(outage, func(i int32) bool { return r.all[i].leftCleanly() })
 	}
 	s.Causes = r.causes(troubled, outage, devices, admin)
-	s.Strangers = strangersOf(r.strangers, r.at)
-	for i := range s.Strangers {
-		s.Strangers[i].Problem = *s.Strangers[i].Problem.shownTo(admin)
+	s.Strangers = strangersOf(r.strangers, r.at, admin)
+	for i := range r.findings {
+		if f := &r.findings[i]; !f.IsOfOwnClient() && f.Gravity(r.at) >= 0 {
+			s.Findings++
+		}
 	}
 	return s
 }

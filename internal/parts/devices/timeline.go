@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
@@ -16,7 +18,7 @@ import (
 type timelineIn struct {
 	deviceIn
 	Period time.Duration `query:"period" def:"24h" doc:"How far back it reaches, up to 366d."`
-	All    bool          `query:"all" doc:"Show all values, also settings and such as the uptime; at most 200."`
+	All    bool          `query:"all" doc:"Show all values, also settings and such as the uptime. The first 200 have their past."`
 }
 
 // DeviceTimeline has the connections and the values of a device on one time axis.
@@ -31,8 +33,9 @@ type DeviceTimeline struct {
 }
 
 const (
-	maxValues     = 6
-	longestPeriod = 366 * day
+	maxValues        = 6
+	maxChartedTopics = 10_000
+	longestPeriod    = 366 * day
 	// A chart uses every message until it has exactMessages. After that it takes at most sampledMessages more from each
 	// topic, evenly spaced in time.
 	exactMessages, sampledMessages = 20_000, 3000
@@ -51,28 +54,24 @@ func (a *API) timeline(request context.Context, s *api.Server, in *timelineIn) (
 	row := r.row(e, false)
 	a.describeWatched([]*DeviceRow{&row})
 	x := r.valueSubject(e, row.Topic)
-	c := &chart{hasLeft: e.hasLeft()}
+	ctx, cancel := context.WithTimeout(request, longRead)
+	defer cancel()
+	traced := a.trace(ctx, []*subject{x}, t.From)
+	found := a.findValues(x)
+	t.Values = seriesOf(found.Values)
 	if h := a.recorded(); h != nil {
-		ctx, cancel := context.WithTimeout(request, longRead)
-		defer cancel()
+		c, rest := a.newChart(x, t.Values, in.Period)
 		t.History = true
-		c.step = max(in.Period.Milliseconds()/maxPoints, 1)
-		t.Incomplete, err = tooSlow(request, a.readChart(ctx, h, x, c, t.From, now))
+		t.Incomplete, err = tooSlow(request, cmp.Or(traced, readChart(ctx, h, x, c, t.From, now)))
 		t.Line = x.line(t.From, now)
 		if c.newest.After(now) {
 			t.To = c.newest
 		}
 		t.Incomplete = cmp.Or(t.Incomplete, a.history.Incomplete(h, t.From, t.To))
-	} else {
-		for _, m := range a.live.follow(s.Broker(), x) {
-			c.add(&m)
-		}
+		t.Values = append(rest, c.finish()...)
 	}
-	if !t.History || len(c.series) == 0 {
-		c.step = 0
-		a.addRetained(s.Broker(), x, c, a.recentTopics(s.Broker()))
-	}
-	t.Values = c.ranked(e.definition())
+	t.Incomplete = cmp.Or(a.values.doubt(), found.Incomplete, t.Incomplete)
+	t.Values = e.ranked(t.Values)
 	t.Total = len(t.Values)
 	if !in.All {
 		t.Values = best(t.Values, maxValues)
@@ -85,12 +84,34 @@ func (a *API) timeline(request context.Context, s *api.Server, in *timelineIn) (
 	return t, err
 }
 
-// readChart reads a device's connections and messages since the given time. If these contain no values, the chart gets
-// the latest values from before that time.
-func (a *API) readChart(ctx context.Context, h *recorder.Store, x *subject, c *chart, from, now time.Time) error {
-	if err := a.trace(ctx, []*subject{x}, from); err != nil {
-		return err
+// newChart returns a chart for the most informative values of a device, and the other values. The table has a topic
+// only with its last sender, so the chart takes the topics that the device shares with others from the history.
+func (a *API) newChart(x *subject, values []DeviceSeries, period time.Duration) (_ *chart, rest []DeviceSeries) {
+	c := &chart{step: max(period.Milliseconds()/maxPoints, 1), series: map[reading.Quantity]*DeviceSeries{}}
+	inTable := map[string]bool{}
+	for i, s := range x.ranked(slices.Clone(values)) {
+		inTable[s.Filter] = true
+		if i < maxCharts {
+			c.series[reading.Quantity{Filter: s.Filter, Field: s.Field}] = nil
+		}
 	}
+	rest = []DeviceSeries{}
+	for _, s := range values {
+		q := reading.Quantity{Filter: s.Filter, Field: s.Field}
+		if _, isCharted := c.series[q]; isCharted {
+			c.series[q] = &s
+		} else {
+			rest = append(rest, s)
+		}
+	}
+	c.isOpen = func(topic string) bool {
+		return x.topic == "" && !inTable[reading.FilterOf(topic)] && !x.clients[a.values.SenderAt(topic).Client]
+	}
+	return c, rest
+}
+
+// readChart reads a device's messages since the given time.
+func readChart(ctx context.Context, h *recorder.Store, x *subject, c *chart, from, now time.Time) error {
 	of := newSenders()
 	taken := map[string]int64{}
 	x.addMessages(of)
@@ -98,9 +119,9 @@ func (a *API) readChart(ctx context.Context, h *recorder.Store, x *subject, c *c
 		return nil
 	}
 	distance := now.Sub(from).Milliseconds() / sampledMessages
-	err := h.ReadBack(ctx, recorder.Period{From: from}, of, func(m *recorder.Record) bool {
+	return h.ReadBack(ctx, recorder.Period{From: from}, of, func(m *recorder.Record) bool {
 		last, known := taken[m.Topic]
-		wanted := len(taken) < maxSeries*10 // a new topic needs room
+		wanted := len(taken) < maxChartedTopics // a new topic needs room
 		if known {
 			wanted = c.messages < exactMessages || max(last-m.Millis, m.Millis-last) >= distance
 		}
@@ -110,12 +131,6 @@ func (a *API) readChart(ctx context.Context, h *recorder.Store, x *subject, c *c
 		}
 		return true
 	})
-	if err != nil || len(c.series) > 0 {
-		return err
-	}
-	c.step = 0
-	c.messages = 0
-	return a.readLatest(ctx, map[*subject]*chart{x: c}, from)
 }
 
 // Text returns the answer for a terminal.

@@ -3,14 +3,14 @@ package devices
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
-	"github.com/myelin-mqtt/myelin/internal/observe/traffic"
-	"github.com/myelin-mqtt/myelin/internal/server/api"
+	"github.com/myelin-mqtt/myelin/internal/observe/current"
 )
 
 // DeviceValue is the newest value of a quantity that a device reports.
@@ -71,76 +71,73 @@ type DeviceSeries struct {
 	Changes []int64     `json:"changes,omitempty" show:"json" doc:"Of a text: up to about 300 times at which it changed, in Unix milliseconds."`
 	Usual   int64       `json:"usual_period,omitempty" show:"json" doc:"The time between its updates in seconds, if they are regular. Absent behind zigbee2mqtt, which repeats old values."`
 
-	updates  []time.Time // the latest, newest first
-	mayBeLow bool        // a low battery, if its level is in percent
-	rank     int         // the lowest matters most
-	older    string      // the text of the oldest message so far
-	last     int64       // the time of the oldest message so far
+	updates    []time.Time // the latest, newest first
+	mayBeLow   bool        // a low battery, if its level is in percent
+	isDetector bool
+	failed     bool   // see current.Value
+	rank       int    // the lowest matters most
+	older      string // the text of the oldest message so far
+	last       int64  // the time of the oldest message so far
 }
 
 const (
-	maxSeries     = 200 // of a device
+	maxCharts     = 200 // of a device; further values have no past
 	maxPoints     = 300
 	unthinned     = 30 // the latest points or changes are all kept, so that a new device has a chart at once
 	maxUpdates    = 50
 	maxValueBytes = 100
 )
 
-// chart collects a series for each quantity in a device's messages. If it has a step, the messages must be added newest
-// first.
+// chart adds the past to the current values of a device. The messages must be added newest first.
 type chart struct {
-	step      int64 // between two points, in milliseconds; 0: only the latest values are kept
-	series    map[reading.Quantity]*DeviceSeries
-	messages  int
-	newest    time.Time                      // of all values
-	nullAt    map[reading.Quantity]time.Time // when each was last null
-	busReadAt map[string]time.Time           // by filter: when a Tasmota last listed its DS18x20 thermometers
-	hasLeft   bool                           // the device is offline
-}
-
-// isAnnouncement reports whether a topic carries discovery data or debug output, rather than values.
-func isAnnouncement(topic string) bool {
-	isHomeAssistantConfig := strings.HasPrefix(topic, "homeassistant/") && strings.HasSuffix(topic, "/config")
-	return isHomeAssistantConfig || strings.HasSuffix(topic, "/debug") ||
-		strings.Contains(topic, "/discover") || strings.HasSuffix(topic, "/announce")
+	step     int64 // between two points, in milliseconds
+	series   map[reading.Quantity]*DeviceSeries
+	isOpen   func(topic string) bool // reports whether a message may add a series
+	messages int
+	newest   time.Time // of all values
 }
 
 func (c *chart) add(m *recorder.Record) {
 	c.messages++
-	if len(m.Payload) > traffic.MaxJSON || isAnnouncement(m.Topic) {
+	if !current.HasValues(m.Topic, len(m.Payload)) {
 		return
 	}
 	values, err := reading.Report(m.Topic, m.Payload)
 	if err != nil {
 		return
 	}
-	if c.series == nil {
-		c.series = map[reading.Quantity]*DeviceSeries{}
-	}
-	c.noteNulls(m)
-	c.noteThermometers(m, values)
 	at := m.Time()
 	for v := range values {
 		s := c.series[v.Quantity]
-		if s == nil && len(c.series) == maxSeries {
-			continue
-		}
-		// Retained messages come in the order of their topics. Those of the history have a number, and come newest
-		// first, whatever a wrong clock has made of their times.
-		if s == nil || (c.step == 0 && m.Number == 0 && at.After(s.At)) {
-			s = newSeries(v, m)
+		if s == nil && c.isOpen(m.Topic) && len(c.series) < maxCharts {
+			s = new(newSeries(&current.Value{Reading: v.Reading(m.Topic), At: at}))
 			c.series[v.Quantity] = s
+		}
+		if s == nil {
+			continue
 		}
 		if at.After(c.newest) {
 			c.newest = at
 		}
-		if c.step > 0 && len(s.updates) < maxUpdates {
+		if len(s.updates) < maxUpdates {
 			s.updates = append(s.updates, at)
 		}
-		if c.step > 0 && v.Numeric == s.Numeric {
+		if v.Numeric == s.Numeric {
 			s.add(m.Millis, c.step, v.Text, v.Number)
 		}
 	}
+}
+
+// finish returns all series, with their past in the order of time.
+func (c *chart) finish() (all []DeviceSeries) {
+	for _, s := range c.series {
+		slices.Reverse(s.Points)
+		// A wrong clock dates messages out of order.
+		slices.SortStableFunc(s.Points, func(a, b []float64) int { return cmp.Compare(a[0], b[0]) })
+		slices.Sort(s.Changes)
+		all = append(all, *s)
+	}
+	return all
 }
 
 func (s *DeviceSeries) add(at, step int64, text string, number float64) {
@@ -173,82 +170,58 @@ func (r *roster) valueSubject(e *entry, topic string) *subject {
 	x := r.subject(e)
 	if e.rare != nil && e.rare.gateway != "" {
 		x.topic = e.rare.gateway + gatewayState
-	} else if e.source == fromProbe && e.probe.local {
+	} else if e.source == fromProbe && !e.isAtOtherBroker() {
 		x.topic = topic
 	}
 	return x
 }
 
-// readLatest adds to each chart the last messages that its device sent before the given time: those of an hour, but no
-// more than 200. A zero time selects the latest messages of all.
-func (a *API) readLatest(ctx context.Context, charts map[*subject]*chart, before time.Time) error {
-	const enough = 200
-	h := a.recorded()
-	of := newSenders()
-	byClient := map[string]*subject{}
-	byTopic := map[string]*subject{}
-	for x := range charts {
-		x.addMessages(of)
-		if x.topic != "" {
-			byTopic[x.topic] = x
-			continue
-		}
-		for id := range x.clients {
-			byClient[id] = x
-		}
+// selection returns what to ask the table of current values for.
+func (x *subject) selection() current.Selection {
+	wanted := current.Selection{Topic: x.topic, Clients: x.clients}
+	if x.source == fromUser && !x.group {
+		wanted.User = x.name
 	}
-	if h == nil || len(of.Clients)+len(of.Topics) == 0 {
-		return nil
+	return wanted
+}
+
+// currentValues returns the values of a device, the most informative first.
+func (a *API) currentValues(r *roster, e *entry) []DeviceSeries {
+	found := a.findValues(r.valueSubject(e, a.topicOf(r, e)))
+	return e.ranked(seriesOf(found.Values))
+}
+
+// findValues returns the values of one device. Without a history, the broker then listens to the device for a while.
+func (a *API) findValues(x *subject) current.Found {
+	if a.recorded() == nil {
+		a.live.follow(a.values, x)
 	}
-	now := time.Now()
-	period := recorder.Period{From: cmp.Or(before, now).Add(-latestWithin), To: before}
-	return h.ReadBack(ctx, period, of, func(m *recorder.Record) bool {
-		for _, x := range []*subject{byClient[m.Client], byTopic[m.Topic]} {
-			if c := charts[x]; c != nil && c.messages < enough {
-				c.add(m)
-				// Messages that are much older than its latest are not worth further files.
-				if c.messages == enough || notAfter(c.newest, now).Sub(m.Time()) > time.Hour {
-					x.removeMessages(of)
-				}
-			}
-		}
-		return len(of.Clients)+len(of.Topics) > 0
-	})
+	a.values.readRetained()
+	return a.values.Find(x.selection())[0]
 }
 
 // addValues fills in each row with the device's latest values and its availability over the last 24 hours. The returned
 // string is a remark if the data is incomplete, and otherwise "".
-func (a *API) addValues(request context.Context, s *api.Server, r *roster, entries []*entry, rows []DeviceRow) (string, error) {
-	if s.Broker() == nil {
-		return "", nil
-	}
-	now := time.Now().UTC()
-	subjects := make([]*subject, len(entries))
-	charts := map[*subject]*chart{}
-	var all []*subject
+func (a *API) addValues(request context.Context, r *roster, entries []*entry, rows []DeviceRow) (string, error) {
+	var subjects []*subject
+	var filled []*DeviceRow
 	for i, e := range entries {
 		if !e.group {
-			subjects[i] = r.valueSubject(e, rows[i].Topic)
-			charts[subjects[i]] = &chart{hasLeft: e.hasLeft()}
-			all = append(all, subjects[i])
+			subjects = append(subjects, r.valueSubject(e, rows[i].Topic))
+			filled = append(filled, &rows[i])
 		}
 	}
+	now := time.Now().UTC()
 	ctx, cancel := context.WithTimeout(request, shortRead)
 	defer cancel()
-	traced := a.trace(ctx, all, now.Add(-day))
-	ctx, cancel = context.WithTimeout(request, shortRead)
-	defer cancel()
-	incomplete, err := tooSlow(request, cmp.Or(a.readLatest(ctx, charts, time.Time{}), traced))
-	recent := a.recentTopics(s.Broker())
-	for i, x := range subjects {
-		if x == nil {
-			continue
-		}
-		if len(charts[x].series) == 0 {
-			a.addRetained(s.Broker(), x, charts[x], recent)
-		}
-		rows[i].Latest = charts[x].brief(x.definition())
-		rows[i].Day = x.line(now.Add(-day), now)
+	incomplete, err := tooSlow(request, a.trace(ctx, subjects, now.Add(-day)))
+	var wanted []current.Selection
+	for _, x := range subjects {
+		wanted = append(wanted, x.selection())
+	}
+	for i, found := range a.values.Find(wanted...) {
+		filled[i].Latest = brief(subjects[i].ranked(seriesOf(found.Values)))
+		filled[i].Day = subjects[i].line(now.Add(-day), now)
 	}
 	return incomplete, err
 }

@@ -7,27 +7,46 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/base/reading"
-	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
+	"github.com/myelin-mqtt/myelin/internal/observe/current"
 )
 
 // outputWords are the display words for the values of a Shelly's field `output`.
 var outputWords = map[string]string{"true": "on", "false": "off"}
 
-// newSeries returns a series whose newest value is v, from the message m.
-func newSeries(v reading.Value, m *recorder.Record) *DeviceSeries {
+func seriesOf(values []current.Value) []DeviceSeries {
+	all := make([]DeviceSeries, len(values))
+	for i := range values {
+		all[i] = newSeries(&values[i])
+	}
+	return all
+}
+
+// newSeries returns a series whose newest value is v.
+func newSeries(v *current.Value) DeviceSeries {
 	latest := DeviceValue{
-		Name: phrase.Shorten(v.Name(), maxValueBytes), Value: phrase.Shorten(v.Text, maxValueBytes), Topic: m.Topic, At: m.Time(),
-		Path: v.Path, Filter: v.Filter, Field: v.Field, Unit: v.Unit(), Low: v.IsLowBattery(false), Alarm: v.IsAlarm(),
+		Name: phrase.Shorten(v.Name(), maxValueBytes), Value: phrase.Shorten(v.Text, maxValueBytes), Topic: v.Topic, At: v.At,
+		Path: v.Path, Filter: v.Filter, Field: v.Field, Unit: v.Unit, Low: v.IsLowBattery(false), Alarm: !v.AlarmSince.IsZero(),
 	}
 	switch {
-	case v.OnMains():
+	case v.OnMains:
 		latest.Meaning = "external power"
 	case latest.Name == "output":
 		latest.Meaning = outputWords[v.Text]
 	case latest.Name == "state" && strings.HasPrefix(v.Field, "input:"): // a Shelly's wall switch, not its relay
 		latest.Name = "input"
 	}
-	return &DeviceSeries{DeviceValue: latest, Numeric: v.Numeric, mayBeLow: v.IsLowBattery(true), older: v.Text}
+	return DeviceSeries{
+		DeviceValue: latest, Numeric: v.Numeric, mayBeLow: v.IsLowBattery(true), failed: v.Failed, older: v.Text, last: v.At.UnixMilli(),
+		isDetector: v.Detection() != reading.NoDetector,
+	}
+}
+
+// markOutdated marks a value if its sensor has failed since, or if it says that a device is online which has left.
+func (s *DeviceSeries) markOutdated(hasLeft bool) {
+	claimsOnline := strings.EqualFold(s.Value, "online") || (s.Name == "online" && s.Value == "true")
+	if s.failed || (hasLeft && claimsOnline) {
+		s.Meaning = strings.TrimSpace(cmp.Or(s.Meaning, s.Value+" "+s.Unit)) + " (outdated)"
+	}
 }
 
 // interpret adds what is known about the values of a device behind zigbee2mqtt.
@@ -73,7 +92,8 @@ func differences(some []*DeviceSeries) (texts []string) {
 	var all [][]string
 	for _, s := range some {
 		words := slices.Concat(strings.Split(s.Filter, "/"), strings.Split(s.Field, "."))
-		all = append(all, slices.DeleteFunc(words, func(word string) bool { return word == "" || word == "+" || word == s.Name }))
+		saysNothing := func(word string) bool { return word == "" || word == "+" || word == "value" || word == s.Name }
+		all = append(all, slices.DeleteFunc(words, saysNothing))
 	}
 	for range 2 { // once from each end
 		for beginAlike(all) {

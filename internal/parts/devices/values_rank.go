@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"slices"
 	"strings"
-
-	"github.com/myelin-mqtt/myelin/internal/base/reading"
 )
 
 // These are well-known names of values in the messages of Tasmota, Shelly, ESPHome, zigbee2mqtt, rtl_433 and
@@ -55,7 +53,7 @@ func rankOf(s *DeviceSeries, exposed zigbeeField) int {
 		return rankHousekeeping
 	case slices.Contains(minorNames, name):
 		return rankMinor + slices.Index(minorNames, name)
-	case reading.Quantity{Field: name}.IsDetector():
+	case s.isDetector:
 		return rankDetector
 	case s.Field == "" && slices.Contains(switchStates, strings.ToLower(s.Value)):
 		name = "state"
@@ -74,23 +72,19 @@ func rankOf(s *DeviceSeries, exposed zigbeeField) int {
 	return rankText
 }
 
-// ranked returns all series, the most informative first. zigbee is nil unless the device is behind zigbee2mqtt.
-func (c *chart) ranked(zigbee *zigbeeDefinition) []DeviceSeries {
-	all := []DeviceSeries{}
-	for q, s := range c.series {
-		slices.Reverse(s.Points)
-		// A wrong clock dates messages out of order.
-		slices.SortStableFunc(s.Points, func(a, b []float64) int { return cmp.Compare(a[0], b[0]) })
-		slices.Sort(s.Changes)
+// ranked names the series of the device, and sorts them with the most informative first.
+func (e *entry) ranked(all []DeviceSeries) []DeviceSeries {
+	zigbee := e.definition()
+	for i := range all {
+		s := &all[i]
 		var exposed zigbeeField
 		if zigbee != nil {
 			exposed = zigbee.Fields.find(s.Field)
 			s.interpret(exposed)
 		}
 		s.rank = rankOf(s, exposed)
-		all = append(all, *s)
 		if zigbee == nil { // zigbee2mqtt also sends null after each action
-			c.markOutdated(q, &all[len(all)-1].DeviceValue)
+			s.markOutdated(e.hasLeft())
 		}
 	}
 	distinguish(all)
@@ -112,8 +106,8 @@ func best(ranked []DeviceSeries, n int) []DeviceSeries {
 }
 
 // brief returns up to three values for a row of the list. It omits minor values if the device has a main value.
-func (c *chart) brief(zigbee *zigbeeDefinition) (values []DeviceValue) {
-	some := best(c.ranked(zigbee), 3)
+func brief(ranked []DeviceSeries) (values []DeviceValue) {
+	some := best(ranked, 3)
 	for _, s := range some {
 		if s.rank < rankMinor || s.Low || some[0].rank >= rankNumber {
 			values = append(values, s.DeviceValue)

@@ -6,20 +6,31 @@ import (
 	"testing"
 	"time"
 
-	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
-	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
+	"github.com/myelin-mqtt/myelin/internal/observe/current"
 )
+
+// valuesOf returns the ranked values of a device with these messages.
+func valuesOf(zigbee *zigbeeDefinition, messages ...string) []DeviceSeries {
+	table := current.New(current.Options{Bytes: 1 << 20})
+	for _, m := range messages {
+		topic, payload, _ := strings.Cut(m, " ")
+		table.AddEarlier(current.Message{Topic: topic, Payload: []byte(payload)})
+	}
+	e := entry{rare: &rare{definition: zigbee}}
+	return e.ranked(seriesOf(table.Matching(func(*current.Value) bool { return true })))
+}
+
+// openChart returns a chart that takes every value.
+func openChart(step int64) *chart {
+	return &chart{step: step, series: map[reading.Quantity]*DeviceSeries{}, isOpen: func(string) bool { return true }}
+}
 
 // showsInList checks the values in the row of a device. Each message is a topic, a blank and a payload. The newest
 // comes first.
 func showsInList(t *testing.T, zigbee *zigbeeDefinition, want string, messages ...string) {
 	t.Helper()
-	var c chart
-	for i, m := range messages {
-		topic, payload, _ := strings.Cut(m, " ")
-		c.add(&recorder.Record{Message: packet.Message{Topic: topic, Payload: []byte(payload)}, Millis: int64(-i)})
-	}
-	texts := each(c.brief(zigbee), func(v DeviceValue) string {
+	texts := each(brief(valuesOf(zigbee, messages...)), func(v DeviceValue) string {
 		text := v.Name + " " + cmp.Or(v.Meaning, v.Value+v.Unit)
 		if v.Low {
 			text += " low"
@@ -53,7 +64,7 @@ func TestCommandsAreNoValues(t *testing.T) {
 func TestUnitsAreOnlyThoseThatAreStated(t *testing.T) {
 	showsInList(t, nil, "Temperature 70°F, Humidity 40", `t {"AM2301":{"Humidity":40,"Temperature":70},"TempUnit":"F"}`)
 	showsInList(t, nil, "Temperature 70", `t {"Temperature":70}`)
-	showsInList(t, nil, "value 3bar", `t {"value":3,"unit":"bar"}`)
+	showsInList(t, nil, "t 3bar", `t {"value":3,"unit":"bar"}`)
 	list := parseList([]byte(`[{"friendly_name":"new","definition":null},
 		{"friendly_name":"valve","definition":{"vendor":"Danfoss","model":"014G2461","exposes":[7,
 		{"type":"climate","features":[{"property":"local_temperature","unit":"°C"}]},{"property":"battery","unit":"%"}]}}]`), nil)

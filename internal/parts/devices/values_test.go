@@ -3,21 +3,7 @@ package devices
 import (
 	"testing"
 	"time"
-
-	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
-	"github.com/myelin-mqtt/myelin/packet"
 )
-
-func TestRetainedValuesInAnyOrder(t *testing.T) {
-	var c chart
-	c.add(&recorder.Record{Message: packet.Message{Topic: "stat/plug/POWER", Payload: []byte("OFF")}, Millis: 1000})
-	c.add(&recorder.Record{Message: packet.Message{Topic: "tele/plug/STATE", Payload: []byte(`{"POWER":"ON"}`)}, Millis: 3000})
-	c.add(&recorder.Record{Message: packet.Message{Topic: "stat/plug/RESULT", Payload: []byte(`{"POWER":"OFF"}`)}, Millis: 2000})
-	got := c.brief(nil)
-	if len(got) != 1 || got[0].Value != "ON" || got[0].At.Unix() != 3 || got[0].Filter != "+/plug/+" || got[0].Field != "POWER" {
-		t.Errorf("got %+v, want only the newest POWER", got)
-	}
-}
 
 func TestOnlyRegularValuesHaveAPeriod(t *testing.T) {
 	now := time.Now()

@@ -1,6 +1,8 @@
 package devices
 
 import (
+	"cmp"
+	"slices"
 	"time"
 	"unicode"
 	"unicode/utf8"
@@ -11,27 +13,19 @@ import (
 
 // DeviceProblem says why a device needs attention.
 type DeviceProblem struct {
-	Text    string    `json:"text" doc:"What the broker saw."`
-	Detail  string    `json:"detail,omitempty" doc:"For an alert: the text, without saying that the device is offline or silent."`
-	Usually string    `json:"usually,omitempty" doc:"What usually causes that. It is a guess."`
-	Count   uint64    `json:"count,omitempty" doc:"Connections, or messages."`
-	AtLeast bool      `json:"at_least,omitempty" doc:"The broker may have forgotten earlier ones."`
-	Since   time.Time `json:"since,omitzero"`
-	Last    time.Time `json:"last,omitzero"`
-	Reason  string    `json:"reason,omitempty" doc:"The name of the MQTT 5 reason code, or why messages were dropped."`
-	Topic   string    `json:"topic,omitempty" doc:"Of the denied will, or of the last message."`
-
-	isDenied bool // the access rules have denied Topic
-}
-
-// shownTo returns p as the caller may see it: a denied topic is shown only to administrators. p may be nil.
-func (p *DeviceProblem) shownTo(admin bool) *DeviceProblem {
-	if p == nil || admin || !p.isDenied {
-		return p
-	}
-	shown := *p
-	shown.Topic = ""
-	return &shown
+	Text        string    `json:"text" doc:"What the broker saw."`
+	Detail      string    `json:"detail,omitempty" doc:"For an alert: the text, without saying that the device is offline or silent."`
+	Usually     string    `json:"usually,omitempty" doc:"What usually causes that. It is a guess."`
+	Count       uint64    `json:"count,omitempty" doc:"Connections, or messages."`
+	AtLeast     bool      `json:"at_least,omitempty" doc:"The broker may have forgotten earlier ones."`
+	Since       time.Time `json:"since,omitzero"`
+	Last        time.Time `json:"last,omitzero"`
+	Reason      string    `json:"reason,omitempty" doc:"The name of the MQTT 5 reason code, or why messages were dropped."`
+	Topic       string    `json:"topic,omitempty" doc:"Of the denied will, or of the last message."`
+	Title       string    `json:"title,omitempty" doc:"The words that follow the device's name, such as: cannot connect."`
+	Particulars string    `json:"particulars,omitempty" doc:"A sentence that follows the text."`
+	Critical    bool      `json:"critical,omitempty"`
+	Denied      bool      `json:"denied,omitempty" doc:"The access rules have denied the topic."`
 }
 
 // facts returns what is known about the device, as input for judge.Device.
@@ -62,39 +56,68 @@ func (e *entry) applyVerdict(now time.Time) {
 	e.toldSince = e.Since
 	f := e.facts()
 	if e.user != nil && e.user.Disabled && !e.Connected { // the owner wants it to be refused
-		f.Findings = nil
+		f.Findings = slices.DeleteFunc(slices.Clone(f.Findings), func(x judge.Finding) bool { return x.Hazard+x.Probe == "" })
 	}
 	v := judge.Device(&f, now)
 	e.state = v.State
 	e.Since = v.Since
 	e.attention = v.Attention
-	switch {
-	case v.Finding != nil:
-		e.rare.problem = problemOf(v.Finding)
-		e.rare.kind = v.Finding.Cause.Kind
-		if v.State == judge.Refused {
-			e.Address = v.Finding.Address
+	if v.Refusal != nil {
+		e.Address = v.Refusal.Address
+	}
+	for i := range v.Findings {
+		x := &v.Findings[i]
+		x.Device = e.id()
+		if x.ClientID+x.Address == "" { // it is about the device as a whole
+			x.ClientID = e.ID
+			x.User = e.User
+			x.Address = e.Address
+			x.Connected = e.Connected
 		}
-	case v.Attention != judge.Fine:
-		words := v.Words(&f)
-		e.rare.problem = &DeviceProblem{Text: capitalize(words.Seen), Usually: words.Usually, Since: timeOf(v.Since)}
 	}
-	if v.Attention == judge.Alerted {
-		e.rare.problem.Detail = capitalize(v.Detail(&f))
+	if e.rare != nil {
+		e.rare.verdict = v
 	}
-	e.applyMatches()
 }
 
-func problemOf(f *judge.Finding) *DeviceProblem {
+// verdictFindings returns the findings of the device, the gravest first.
+func (e *entry) verdictFindings() []judge.Finding {
+	if e.rare == nil {
+		return nil
+	}
+	return e.rare.verdict.Findings
+}
+
+// gravity returns that of the device's first finding, or 0 if the device needs no attention.
+func (e *entry) gravity(now time.Time) int {
+	if all := e.verdictFindings(); len(all) > 0 {
+		return max(all[0].Gravity(now), 0)
+	}
+	return 0
+}
+
+// problems describes the first n findings of the device.
+func (e *entry) problems(n int, admin bool) (all []DeviceProblem) {
+	for _, f := range e.verdictFindings()[:min(n, len(e.verdictFindings()))] {
+		p := problemOf(f.ShownTo(admin))
+		if f.Trouble == judge.IsMissing {
+			p.Detail = capitalize(e.rare.verdict.Detail(new(e.facts())))
+		}
+		all = append(all, p)
+	}
+	return all
+}
+
+func problemOf(f judge.Finding) DeviceProblem {
 	words := f.Words()
-	p := &DeviceProblem{
-		Text: capitalize(words.Seen), Usually: words.Usually, Count: f.Count, AtLeast: f.AtLeast, Since: f.Since, Last: f.Last,
-		Reason: f.Reason(), Topic: f.Cause.Topic, isDenied: f.IsDenial() || f.Cause.Topic != "",
+	if f.Trouble != judge.MatchesRule { // a match begins with the name of a field
+		words.Seen = capitalize(words.Seen)
 	}
-	if f.IsAboutMessages() {
-		p.Topic = f.Topic
+	return DeviceProblem{
+		Text: words.Seen, Usually: words.Usually, Count: f.Count, AtLeast: f.AtLeast, Since: f.Since, Last: f.Last,
+		Reason: f.Reason(), Topic: cmp.Or(f.Topic, f.Cause.Topic), Title: f.Title(1), Particulars: capitalize(f.Particulars()),
+		Critical: f.IsCritical(), Denied: f.IsDenial() || f.Cause.Kind == cause.WillDenied,
 	}
-	return p
 }
 
 // isBroken reports whether the reason of a presence message means a fault.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
@@ -25,6 +26,8 @@ func (a *API) answerMonitor(server func() *api.Server) {
 		return a.sight(ctx, server(), id, limit)
 	}
 	a.monitor.DeviceAt = func(ctx context.Context, name, topic string) string { return a.idAt(ctx, server(), name, topic) }
+	a.monitor.Values = func(covers func(*reading.Reading) bool) ([]probe.Known, bool) { return a.values.forRule(covers) }
+	a.monitor.ForgetAlarm = a.forgetAlarm
 	a.monitor.IEEEAddress = func(ctx context.Context, id string) (string, error) { return a.ieeeAddress(ctx, server(), id) }
 }
 

@@ -74,7 +74,9 @@ func (a *API) watchDevice(ctx context.Context, s *api.Server, in *watchIn) (moni
 }
 
 // isAtOtherBroker reports whether the device is known only to a probe of another broker.
-func (e *entry) isAtOtherBroker() bool { return e.source == fromProbe && !e.probe.local }
+func (e *entry) isAtOtherBroker() bool {
+	return e.source == fromProbe && e.probe != nil && !e.probe.local
+}
 
 // tellsOffline reports whether a connection, a gateway or a state message shows when the device is offline. Otherwise
 // only its silence shows that it is gone.

@@ -85,10 +85,11 @@ func TestWhyItKeepsDropping(t *testing.T) {
 				s := newStage(t, new(question))
 				x.play(s)
 				want := regexp.MustCompile(x.want)
-				if all := s.server.Trouble(); len(all) != 1 || !want.MatchString(all[0].Seen+all[0].Usually) {
+				all := s.server.Findings(t.Context(), "", time.Hour).All
+				if len(all) != 1 || !want.MatchString(all[0].Words().Seen+all[0].Words().Usually) {
 					t.Errorf("the trouble is %+v, want %#q", all, x.want)
 				}
-				d, err := new(API).why(t.Context(), s.server, &whyIn{Client: "plug"})
+				d, err := new(API).why(asAdmin(t.Context()), s.server, &whyIn{Client: "plug"})
 				if err != nil || !want.MatchString(d.Reasons[0].Text+d.Reasons[0].Hint) {
 					t.Errorf("want %#q first; got %v and\n%s", x.want, err, d.Text())
 				}

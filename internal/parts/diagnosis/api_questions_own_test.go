@@ -235,7 +235,7 @@ var ownQuestions = []question{
 			}
 			s.connect(durableHello("sub")).wants(2)
 		},
-		ask: whyIn{Client: "sub", Topic: "a"}, gets: "no", reason: "publisher disconnected", fact: `queue of "sub" is full`,
+		ask: whyIn{Client: "sub", Topic: "a"}, gets: "no", reason: "refused", fact: `a queue or the disk is full`,
 	},
 	{
 		name: "long topics with the same beginning",

@@ -22,7 +22,7 @@ func TestWhyOfRandomHistories(t *testing.T) {
 			h := randomHistory{stage: s, random: rand.New(rand.NewPCG(seed, 0)), publisher: s.connect(cleanHello("pub"))}
 			for range 20 {
 				h.step()
-				d, err := new(API).why(t.Context(), s.server, &whyIn{Client: "sub", Topic: "a"})
+				d, err := new(API).why(asAdmin(t.Context()), s.server, &whyIn{Client: "sub", Topic: "a"})
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -57,9 +57,10 @@ func TestWhySaysWhatWasSeen(t *testing.T) {
 			s.connect(cleanHello("sub")).subscribe("a", 0).drop()
 			s.connect(cleanHello("sub"))
 		}},
-		{name: "refused SUBSCRIBE", rules: "topic read a", reasons: "no subscription", fact: `has begun a new`, play: func(s *stage) {
-			s.connect(cleanHello("sub")).subscribe("b", 0)
-		}},
+		{name: "refused SUBSCRIBE", rules: "topic read a",
+			reasons: "subscription refused, no subscription", fact: `has begun a new`, play: func(s *stage) {
+				s.connect(cleanHello("sub")).subscribe("b", 0)
+			}},
 		{name: "DUP", reasons: "delivered, publisher repeated, subscribed", fact: `with DUP\n  hint: usual cause: `, play: func(s *stage) {
 			s.connect(cleanHello("sub")).subscribe("a", 0)
 			s.connect(cleanHello("pub")).sendBytes(firstAttempt).sendBytes(secondAttempt)

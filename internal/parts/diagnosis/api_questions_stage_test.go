@@ -39,7 +39,7 @@ func TestQuestions(t *testing.T) {
 				s := newStage(t, &q)
 				q.play(s)
 				s.wait(5 * time.Second) // the person types the question
-				d, err := new(API).why(t.Context(), s.server, &q.ask)
+				d, err := new(API).why(asAdmin(t.Context()), s.server, &q.ask)
 				if err != nil || len(d.Reasons) == 0 {
 					t.Fatalf("got %+v, %v", d, err)
 				}

@@ -32,7 +32,7 @@ func checkAnswers(t *testing.T, all []wholeAnswer) {
 				if c.topic != "" {
 					in.Topic = c.topic
 				}
-				d, err := new(API).why(t.Context(), s.server, &in)
+				d, err := new(API).why(asAdmin(t.Context()), s.server, &in)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -207,7 +207,8 @@ func TestWhyOfPrefixes(t *testing.T) {
 		{name: "stream", play: using("$stream/log/a", "a"), reasons: "prefix of EMQX, no subscription", fact: `history`},
 		{name: "old stream", play: using("$s/0/a", "a"), reasons: "prefix of EMQX, no subscription", fact: `history`},
 		{name: "exclusive", play: using("$exclusive/+", "a"), reasons: "prefix of EMQX, no subscription", fact: `only one`},
-		{name: "denied filter", rules: onlyA, play: using("$queue/a", "a"), reasons: "prefix of EMQX, no subscription"},
+		{name: "denied filter", rules: onlyA, play: using("$queue/a", "a"),
+			reasons: "subscription refused, prefix of EMQX, no subscription"},
 		{name: "another filter", play: using("$queue/b/c", "a"), reasons: "no subscription"},
 		{name: "delayed", play: using("a", "$delayed/5/a"), reasons: "prefix of EMQX", fact: `^gets  no.*pub publishes.*timer`},
 		{name: "denied message", rules: onlyA, play: using("a", "$delayed/5/a"), reasons: "prefix of EMQX"},

@@ -5,10 +5,12 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/observe/diagnose"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/topic"
@@ -33,6 +35,7 @@ func (a *API) why(ctx context.Context, s *api.Server, in *whyIn) (diagnose.Deliv
 	d, isForward := a.whyForward(ctx, s, q, &facts)
 	switch {
 	case !isForward:
+		facts.Findings = s.Findings(ctx, q.Client, api.TroublePeriod).All
 		return diagnose.Explain(s.Broker(), q, &facts, time.Now()), nil
 	case q.Topic == "":
 		return diagnose.Delivery{}, api.BadRequest("name a topic for a bridge or sink", "`myelin ctl forward list` shows its state")
@@ -51,7 +54,6 @@ func gather(s *api.Server, q diagnose.Question) diagnose.Facts {
 		}
 		return ""
 	})
-	facts.Losses = api.LossesOf(s.Broker(), q.Client, time.Now().Add(-api.TroublePeriod))
 	return facts
 }
 
@@ -83,6 +85,9 @@ func serveFacts(s *api.Server) http.HandlerFunc {
 		v := r.URL.Query()
 		w.Header().Set("Content-Type", "application/json")
 		facts := gather(s, diagnose.Question{Client: v.Get("client"), Topic: v.Get("topic"), Publisher: v.Get("publisher")})
+		facts.Losses = slices.DeleteFunc(s.Judge(s.Evidence(), time.Now(), api.TroublePeriod), func(f judge.Finding) bool {
+			return !f.IsAboutMessages() || f.ClientID != v.Get("client")
+		})
 		_ = json.NewEncoder(w).Encode(facts) // fails only if the caller is gone
 	}
 }

@@ -23,7 +23,7 @@ func TestWhyOfAClosedWindow(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		d, err := new(API).why(t.Context(), w.Server, &whyIn{Client: "deaf", Topic: "a"})
+		d, err := new(API).why(asAdmin(t.Context()), w.Server, &whyIn{Client: "deaf", Topic: "a"})
 		reasons := reasonsOf(d)
 		return err == nil && slices.Contains(reasons, "slow") && !slices.Contains(reasons, "delivered")
 	})

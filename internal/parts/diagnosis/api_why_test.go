@@ -25,7 +25,7 @@ func reasonsOf(d diagnose.Delivery) (all []string) {
 
 func wantsReasons(t *testing.T, s *api.Server, in whyIn, gets string, want ...string) diagnose.Delivery {
 	t.Helper()
-	d, err := new(API).why(context.Background(), s, &in)
+	d, err := new(API).why(asAdmin(context.Background()), s, &in)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -91,7 +91,7 @@ func TestWhy(t *testing.T) {
 	await := func(client, name, reason string) {
 		t.Helper()
 		apitest.Eventually(t, func() bool {
-			d, err := new(API).why(t.Context(), w.Server, &whyIn{Client: client, Topic: name})
+			d, err := new(API).why(asAdmin(t.Context()), w.Server, &whyIn{Client: client, Topic: name})
 			return err == nil && slices.Contains(reasonsOf(d), reason)
 		})
 	}
@@ -120,7 +120,7 @@ func TestWhy(t *testing.T) {
 		publish(pub, packet.Message{Topic: "full", QoS: 1})
 	}
 	await("away", "full", "queue full")
-	if d := ask("away", "full", "no", "absent", "queue full"); d.Reasons[1].Count == 0 || d.Reasons[1].Last.IsZero() {
+	if d := ask("away", "full", "no", "queue full", "absent"); d.Reasons[0].Count == 0 || d.Reasons[0].Last.IsZero() {
 		t.Errorf("got %+v, want a count and a time for the full queue", d)
 	}
 	away("late", 1, "old")
@@ -142,14 +142,14 @@ func TestWhy(t *testing.T) {
 	publish(pub, packet.Message{Topic: "hold/a", QoS: 1})
 	publish(pub, packet.Message{Topic: "hold/b", QoS: 1})
 	apitest.Eventually(t, func() bool {
-		d, err := new(API).why(t.Context(), w.Server, &whyIn{Client: "holds", Topic: "hold/large"})
+		d, err := new(API).why(asAdmin(t.Context()), w.Server, &whyIn{Client: "holds", Topic: "hold/large"})
 		return err == nil && slices.Equal(slices.Sorted(slices.Values(reasonsOf(d))), []string{"too large", "waiting"}) // "hold/b" waits
 	})
 	apitest.Eventually(t, func() bool { // when the acknowledgement is overdue
-		d, err := new(API).why(t.Context(), w.Server, &whyIn{Client: "holds", Topic: "hold/a"})
-		return err == nil && slices.Equal(reasonsOf(d), []string{"unacknowledged", "waiting"})
+		d, err := new(API).why(asAdmin(t.Context()), w.Server, &whyIn{Client: "holds", Topic: "hold/a"})
+		return err == nil && slices.Equal(reasonsOf(d), []string{"too large", "unacknowledged", "waiting"})
 	})
-	sent := ask("holds", "hold/a", "some", "unacknowledged", "waiting").Reasons[0]
+	sent := ask("holds", "hold/a", "some", "too large", "unacknowledged", "waiting").Reasons[1]
 	if since := sent.Last.UTC().Format(time.RFC3339); !strings.Contains(sent.Text, since) {
 		t.Errorf("got %q, want the time %s in it", sent.Text, since)
 	}
@@ -162,7 +162,7 @@ func TestWhy(t *testing.T) {
 	defer stuck.Close()
 	apitest.Eventually(t, func() bool {
 		publish(pub, packet.Message{Topic: "stuck", Payload: make([]byte, 1<<20)})
-		d, err := new(API).why(t.Context(), w.Server, &whyIn{Client: "deaf", Topic: "stuck"})
+		d, err := new(API).why(asAdmin(t.Context()), w.Server, &whyIn{Client: "deaf", Topic: "stuck"})
 		return err == nil && slices.Contains(reasonsOf(d), "slow") && slices.Contains(reasonsOf(d), "slow consumer")
 	})
 
@@ -206,4 +206,9 @@ func TestWhy(t *testing.T) {
 	if !strings.Contains(d.Reasons[1].Text, "2 messages from pub2 and 1 other client: ") {
 		t.Errorf("got %+v, want 2 refused messages from pub2 and 1 other client", d)
 	}
+}
+
+// asAdmin gives a request the role that the operation why needs.
+func asAdmin(ctx context.Context) context.Context {
+	return api.OwnRequest(ctx, api.Sender{Role: api.Admin})
 }

@@ -28,6 +28,8 @@ type API struct {
 	Messages func() *recorder.Store
 	// Keeps reports whether the history records a topic. It is nil if Messages is.
 	Keeps func(topic string) bool
+	// Store is nil without a data directory. Unlike Messages, it exists before a reload adds a history.
+	Store *recorder.Store
 	// Forwards has the queue of the history. It may be nil.
 	Forwards *forward.Set
 }

@@ -26,7 +26,7 @@ func allWarnings(c config.Config) fault.Faults {
 
 // keptSecrets returns a warning if the history would keep secrets of zigbee2mqtt. The hint lists the missing filters.
 func keptSecrets(h Settings, file fault.Fault) fault.Faults {
-	kept := slices.IndexFunc(secretTopics, h.keeps)
+	kept := slices.IndexFunc(secretTopics, h.Keeps)
 	if kept < 0 {
 		return nil
 	}

@@ -25,7 +25,7 @@ func TestTheGeneratedHistoryKeepsNoSecretsOfAGateway(t *testing.T) {
 			"bridge/response/backup": false, "bridge/request/options": false, "bridge/request/install_code/add": false,
 			"bridge/logging": false, "bridge/state": true, "bridge/event": true, "lamp": true, "lamp/set": true,
 		} {
-			if got := h.keeps(base + name); got != want {
+			if got := h.Keeps(base + name); got != want {
 				t.Errorf("keeps %s: got %v, want %v", base+name, got, want)
 			}
 		}

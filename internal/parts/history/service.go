@@ -29,7 +29,6 @@ import (
 type service struct {
 	*part.Host
 	API
-	store  *recorder.Store // nil: there is no data directory
 	others otherNodes
 	// closeLedger makes the history save its ledger for the last time.
 	closeLedger func()
@@ -87,10 +86,10 @@ func (s *service) specs(c config.Config) ([]forward.Spec, error) {
 	switch {
 	case len(h.Topics) == 0:
 		return nil, nil
-	case s.store == nil:
+	case s.Store == nil:
 		return nil, fault.New("the history needs a data directory", "restart the broker to apply the new durability")
 	}
-	return []forward.Spec{s.store.Spec(recorder.Settings(h))}, nil
+	return []forward.Spec{s.Store.Spec(recorder.Settings(h))}, nil
 }
 
 // prepare creates the history's store even if no history is configured, because a reload may add one. It runs before
@@ -102,7 +101,7 @@ func (s *service) prepare(o *broker.Options) {
 		if c.Node != "" {
 			others = &s.others
 		}
-		s.store = recorder.New(recorder.Options{
+		s.Store = recorder.New(recorder.Options{
 			Dir: filepath.Join(c.Data, disk.HistoryDir), Logger: s.Log, Memory: budget.OfProgram(), Cluster: others,
 			Disk: func() (free, total int64) {
 				u, _ := vfs.Default.GetDiskUsage(c.Data) // zeros stand for unknown
@@ -124,27 +123,28 @@ func (s *service) start(context.Context) (stop func(), err error) {
 	if err := part.Find[forwards.Service](s.Host).Add(s.specs); err != nil {
 		return nil, err
 	}
-	if s.store == nil || s.Catalog == nil {
+	if s.Store == nil || s.Catalog == nil {
 		return s.closeLedger, nil
 	}
 	records := &ledgerRecords{catalog: s.Catalog, all: map[string]store.Record{}}
 	if err := s.Catalog.Follow(ledgerPrefix, records.follow); err != nil {
 		return nil, fmt.Errorf("read the list of the history's files and gaps: %w", err)
 	}
-	s.closeLedger = sync.OnceFunc(s.store.KeepLedger(records, s.Broker, s.Started.Node))
+	s.closeLedger = sync.OnceFunc(s.Store.KeepLedger(records, s.Broker, s.Started.Node))
 	return s.closeLedger, nil
 }
 
 // countGap handles broker.Events.Dropped. It records a gap if the dropped message was meant for a history.
 func (s *service) countGap(clientID, topic string, why broker.DropReason) {
-	if s.store != nil && (store.IsHistoryOfNode(clientID) || (clientID == store.HistoryID && s.active() != nil)) {
-		s.store.Dropped(clientID, topic, why, s.settings().Except)
+	if s.Store != nil && (store.IsHistoryOfNode(clientID) || (clientID == store.HistoryID && s.active() != nil)) {
+		s.Store.Dropped(clientID, topic, why, s.settings().Except)
 	}
 }
 
-func (s *service) keeps(name string) bool { return s.settings().keeps(name) }
+func (s *service) keeps(name string) bool { return s.settings().Keeps(name) }
 
-func (c Settings) keeps(name string) bool {
+// Keeps reports whether the history records a topic.
+func (c Settings) Keeps(name string) bool {
 	matches := func(filter string) bool { return topic.Match(filter, name) }
 	return slices.ContainsFunc(c.Topics, matches) && !slices.ContainsFunc(c.Except, matches)
 }
@@ -154,5 +154,5 @@ func (s *service) active() *recorder.Store {
 	if len(s.settings().Topics) == 0 {
 		return nil
 	}
-	return s.store
+	return s.Store
 }

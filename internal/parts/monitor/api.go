@@ -30,6 +30,10 @@ type API struct {
 	IEEEAddress func(ctx context.Context, id string) (string, error)
 	// DeviceAt finds the device that matches a rule; see monitor.Broker. The devices part sets it too.
 	DeviceAt func(ctx context.Context, name, topic string) (id string)
+	// Values looks into the table of current values, which the devices part has.
+	Values probe.Values
+	// ForgetAlarm ends the alarm behind a match of a rule with the given target, if there is one. It may be nil.
+	ForgetAlarm func(target, topic, field string)
 
 	standalone bool // the program has no broker
 	published  bool // other machines may see the status page

@@ -94,10 +94,17 @@ type ForgottenDevice struct {
 	Probe  string `json:"probe"`
 }
 
-func forgetDevice(_ context.Context, m Monitoring, in *forgetDeviceIn) (ForgottenDevice, error) {
+func (a *API) forgetDevice(_ context.Context, m Monitoring, in *forgetDeviceIn) (ForgottenDevice, error) {
 	if in.Device == "" {
 		return ForgottenDevice{}, api.BadRequest("device: its name is required",
 			"`myelin ctl probe devices --silent` lists the missing ones")
+	}
+	for _, rule := range m.Monitor.Rules() {
+		for _, x := range rule.Matches {
+			if rule.Probe == in.Probe && x.Device == in.Device && a.ForgetAlarm != nil {
+				a.ForgetAlarm(rule.Target, x.Topic, x.Field)
+			}
+		}
 	}
 	return ForgottenDevice{in.Device, in.Probe}, m.Monitor.ForgetDevice(in.Probe, in.Device)
 }

@@ -34,7 +34,7 @@ func (a *API) operations() []api.Operation {
 			"List the devices that probes listen to: when each was last heard, and which are silent or offline.",
 			devices),
 		monitorOp(a, "forget-device", del, "/monitor/probes/{probe}/devices", api.Operate,
-			"Stop reporting a device that no longer exists. It counts again if it returns.", forgetDevice),
+			"Stop reporting a device that no longer exists. It counts again if it returns.", a.forgetDevice),
 		api.Op("late-devices", get, "/monitor/devices/late", api.Read,
 			"Count devices by how long they have been silent, and list those that are the most overdue.", a.lateDevices),
 		monitorOp(a, "events", get, "/monitor/events", api.Read,

@@ -128,6 +128,9 @@ func (p *ProblemInfo) addAlerts(firing []alert.Alert, quiet func(alert.Key) bool
 			p.Since = a.Since
 		}
 		p.Cause = cmp.Or(p.Cause, a.Cause)
+		if a.Silenced && a.Finding != nil && a.Finding.Matches[0].Since.After(a.Told) {
+			a.To = nil // the receivers know only of earlier matches
+		}
 		for _, way := range a.To {
 			if !slices.Contains(p.Notified, way) {
 				p.Notified = append(p.Notified, way)

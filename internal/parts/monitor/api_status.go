@@ -69,9 +69,16 @@ func services(ctx context.Context, m Monitoring, states []monitor.State, now tim
 	if err != nil || ctx.Err() != nil {
 		return all, errors.Join(err, ctx.Err())
 	}
+	matching := map[string]bool{}
+	for _, rule := range m.Monitor.RulesUpTo(0) {
+		matching[rule.Probe] = rule.Status == monitor.RuleMatches
+	}
 	for _, x := range states {
 		v := ServiceInfo{Group: x.Labels["group"], Probe: x.Probe, Description: x.Description, Days: make([]float64, statusDays)}
 		v.State = stateOf(placesOf(&x, now))
+		if matching[x.Probe] {
+			v.State = stateFailing
+		}
 		if x.Maintained {
 			v.State = stateMaintained
 		}

@@ -107,10 +107,10 @@ type StoredProbe struct {
 	Insecure  bool     `json:"insecure,omitempty" wide:"1"`
 	Secrets   []string `json:"secrets,omitempty" wide:"1" doc:"The parameters whose stored values are not shown, or only in part."`
 	Unused    string   `json:"unused,omitempty" doc:"Why it does not run. Absent: it runs."`
-	Field     []string `json:"field,omitempty" show:"json"`
+	Field     []string `json:"field,omitempty" wide:"1"`
 	Above     *float64 `json:"above,omitempty" show:"json"`
 	Below     *float64 `json:"below,omitempty" show:"json"`
-	Is        string   `json:"is,omitempty" show:"json"`
+	Is        string   `json:"is,omitempty" wide:"1"`
 	For       float64  `json:"for_ms,omitempty" show:"json" doc:"How long a value must be above, below or equal before it matches."`
 	Severity  string   `json:"severity,omitempty" wide:"1" doc:"Absent: critical."`
 	RuleStatus

@@ -132,7 +132,7 @@ type clientIn struct {
 type ClientDetail struct {
 	Client
 	Limits  []ClientLimit `json:"limits" doc:"Limits of its queue, and further limits and rates while it is connected."`
-	Trouble []Trouble     `json:"trouble" doc:"What needs attention: messages that it lost, and broken connections, in the last hour."`
+	Trouble []Trouble     `json:"trouble" doc:"What is wrong with it or its device, the gravest first."`
 	Ends    []End         `json:"ends" doc:"Its last refused and broken connections, newest first."`
 
 	Unacknowledged []Unacknowledged `json:"unacknowledged,omitempty" doc:"The oldest ten messages that it has not acknowledged."`
@@ -199,7 +199,7 @@ func client(ctx context.Context, s *Server, in *clientIn) (ClientDetail, error) 
 	d := ClientDetail{
 		Client:  clientOf(i, s.rates.look(s.o.Broker, time.Now())),
 		Limits:  []ClientLimit{},
-		Trouble: troubleOf(s.o.Broker, in.ID, TroublePeriod, seesDenials(ctx)),
+		Trouble: describeFindings(s.Findings(ctx, in.ID, TroublePeriod).All),
 		Ends:    endsOf(ctx, s.o.Broker, in.ID, 20),
 	}
 	for _, l := range append(s.o.Broker.QueueLimits(), s.o.Broker.LimitsOf(in.ID)...) {
@@ -216,6 +216,9 @@ func client(ctx context.Context, s *Server, in *clientIn) (ClientDetail, error) 
 	if len(d.Ends) > 0 {
 		e := d.Ends[0]
 		p.Hint = fmt.Sprintf("its last connection ended at %s: %s: %s", e.At.Format(time.RFC3339), e.Reason, e.Text)
+	}
+	if len(d.Trouble) > 0 {
+		p.Hint = strings.TrimSuffix(d.Trouble[0].Seen+"; "+p.Hint, "; ")
 	}
 	return d, p
 }

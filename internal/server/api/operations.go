@@ -38,7 +38,7 @@ func Operations() []Operation {
 				"They are measured from the first request on, as long as requests follow.",
 			clientTraffic),
 		Op("trouble", get, "/trouble", Read,
-			"List clients that need attention: they lose messages, cannot connect or subscribe, or are disconnected often.", trouble),
+			"List what is wrong with clients and devices, the gravest first: alarms, refusals, losses, broken connections.", trouble),
 		Op("disconnect", post, "/clients/{client_id}/disconnect", Operate, "End a client's connection. Its session stays.", disconnect),
 		Op("end-session", del, "/sessions/{client_id}", Operate, "End the session of an offline client, and delete its queue.", endSession),
 		Op("purge", del, "/sessions", Operate, "End sessions of offline clients, selected by time or queue size.", purge),

@@ -75,6 +75,8 @@ type Hooks struct {
 	Backup func(ctx context.Context, dir string) error
 	// Downloaded adds the download of a backup to the audit trail.
 	Downloaded func(ctx context.Context, who Sender, file string) error
+	// Findings replaces the findings about the clients of this node with those about all devices. See Server.Findings.
+	Findings func(ctx context.Context, s *Server, client string, period time.Duration) Findings
 	// Nodes reaches the servers of the other nodes.
 	Nodes *Nodes
 	// StoredToken finds a token that is not in the file, by its hash.

@@ -3,7 +3,6 @@ package api
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
 	mqtt "github.com/myelin-mqtt/myelin/client"
@@ -27,8 +26,10 @@ func TestOnlyAnAdminSeesADeniedFilter(t *testing.T) {
 	if _, err := c.Subscribe(t.Context(), func(*mqtt.Received) {}, mqtt.Filter(filter, 1)); err == nil {
 		t.Fatal("the subscription is not refused")
 	}
-	for _, isAdmin := range []bool{false, true} {
-		all := refusedSubscribers(b, time.Time{}, isAdmin)
+	s := &Server{o: Options{Broker: b}}
+	for role, isAdmin := range map[Role]bool{Read: false, Admin: true} {
+		// The finding outlasts any period, because the connection does.
+		all := describeFindings(s.Findings(OwnRequest(t.Context(), Sender{Role: role}), "", 0).All)
 		if len(all) != 1 {
 			t.Fatalf("got %+v, want the lamp", all)
 		}

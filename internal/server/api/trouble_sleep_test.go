@@ -61,7 +61,7 @@ func TestADeviceThatWakesAtAnyTimeIsNotUnstable(t *testing.T) {
 			clients.Go(func() { h.follow(t, l, id) })
 		}
 		clients.Wait()
-		all := troubleOf(b, "", time.Hour, true)
+		all := describeFindings((&Server{o: Options{Broker: b}}).Findings(t.Context(), "", time.Hour).All)
 		for id, h := range habits {
 			got := slices.ContainsFunc(all, func(x Trouble) bool { return x.ClientID == id && x.Kind == "unstable" })
 			if breaks := len(b.RecentFailures(id)); got != h.unstable || breaks <= judge.FewBreaks {

@@ -4,6 +4,7 @@ import { h } from '../dom.js'
 import { plural } from '../format.js'
 import { change } from './access.js'
 import { button, linkButton } from './controls.js'
+import { dialog } from './dialog.js'
 import { deviceLink } from './links.js'
 
 /** @import { Answer } from '../api.js' */
@@ -30,6 +31,28 @@ export const storeAlert = (device, what, page) =>
   })
 
 /**
+ * Asks for the first receiver, if there is none.
+ *
+ * @param {string} here the address at which the alert was stored; the visitor may have left since
+ * @param {Page} page
+ */
+export async function askForReceiver(here, page) {
+  /** @type {Answer<'/monitor/receivers'> | undefined} */
+  const receivers = await page.act('GET', '/monitor/receivers')
+  if (!receivers?.items.every((it) => it.unused) || location.hash !== here) return
+  dialog({
+    title: 'Where should the alert go?',
+    action: 'Add a receiver',
+    content: () =>
+      h(
+        'p',
+        'There is no receiver yet, such as your phone or an e-mail address. Without one, only this page shows the alert.',
+      ),
+    run: () => (location.hash = page.link('receivers')),
+  })
+}
+
+/**
  * Offers the rule on detectors for a gateway that has detectors and no such rule.
  *
  * @param {NonNullable<Answer<'/devices'>['unguarded']>[number]} gateway
@@ -38,6 +61,10 @@ export const storeAlert = (device, what, page) =>
 export function detectorOffer(gateway, page) {
   const dismissal = `detectors ${gateway.id}`
   if (isDismissed(dismissal, page.now)) return null
+  async function accept() {
+    const here = location.hash
+    if (await storeAlert(gateway.id, { all: 'detectors' }, page)) await askForReceiver(here, page)
+  }
   const hide = () => {
     dismiss({ dismissal }, page.now)
     page.draw()
@@ -50,7 +77,7 @@ export function detectorOffer(gateway, page) {
       deviceLink(page, gateway),
       ` has ${plural(gateway.detectors, 'detector')} for smoke, gas, carbon monoxide or leaks, but no alert for all of them.`,
     ),
-    button('Alert me for all detectors', () => storeAlert(gateway.id, { all: 'detectors' }, page)),
+    button('Alert me for all detectors', accept),
     linkButton('Not now', hide),
   )
 }

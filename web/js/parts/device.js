@@ -26,9 +26,8 @@ const words = {
 /** @param {Condition} it */
 export const isOnline = (it) => it.state === 'online' || it.state === 'heard'
 
-/** Whether a watch misses the device, or a critical rule matches it. @param {Condition} it */
-export const isCritical = (it) =>
-  it.attention === 'alert' || Boolean(it.matches?.some((match) => match.severity === 'critical'))
+/** @param {Condition} it */
+export const isCritical = (it) => Boolean(it.problem?.critical)
 
 /**
  * Chooses a device's state icon. Offline is grey unless an alert is set, because many devices sleep.
@@ -74,13 +73,10 @@ export const valueText = ({ value = '', meaning, unit }) =>
   name(meaning ?? (unit ? `${value} ${unit}` : value), 40)
 
 /** What an alarm reports: "water leak". @param {Value} it */
-export const alarmText = (it) => name(it.name.replaceAll('_', ' '), 40)
-
-/** The values of a row that report an alarm. @param {Row | undefined} it */
-export const alarmsOf = (it) => it?.latest?.filter((value) => value.alarm) ?? []
+const alarmText = (it) => name(it.name.replaceAll('_', ' '), 40)
 
 /** Whether a list must show the age of a value. @param {Value} it @param {Date} now */
-export const isOld = (it, now) => secondsSince(it.at, now) >= 3600
+const isOld = (it, now) => secondsSince(it.at, now) >= 3600
 
 /** Values for a row of a list. If all are equally old, their age is given once. @param {Value[]} all @param {Date} now */
 export function valueList(all, now) {

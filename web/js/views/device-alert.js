@@ -3,9 +3,8 @@ import { address } from '../api.js'
 import { h } from '../dom.js'
 import { asSentence, name, span } from '../format.js'
 import { change } from '../parts/access.js'
-import { gatewayRules, storeAlert } from '../parts/alert-me.js'
+import { askForReceiver, gatewayRules, storeAlert } from '../parts/alert-me.js'
 import { select } from '../parts/controls.js'
-import { dialog } from '../parts/dialog.js'
 import { forgetButton, lastHeard } from '../parts/heard.js'
 import { probeLink } from '../parts/links.js'
 import { forgetMatch, removeRule } from '../parts/match.js'
@@ -29,13 +28,13 @@ const limits = [60, 15 * 60, 3600, 25 * 3600] // seconds
 
 /** @param {Device} it @param {Answer<'/monitor/receivers'> | undefined} receivers @param {Page} page */
 export function alert(it, receivers, page) {
-  if ((it.can_watch || it.can_rule) && !receivers) return null // a new alert must know whether to ask for one
+  if ((it.can_watch || it.can_rule) && !receivers) return null
   const told = receivers?.items.filter((one) => !one.unused).map((one) => one.receiver)
   /** @type {Context['store']} */
   async function store(what, isNew) {
-    const here = location.hash // the visitor may have left when the answer comes
+    const here = location.hash
     const done = await storeAlert(it.id, what, page)
-    if (done && isNew && told?.length === 0 && location.hash === here) askForReceiver(page)
+    if (done && isNew) await askForReceiver(here, page)
     return done
   }
   const context = { it, page, store }
@@ -203,19 +202,6 @@ function ruleLine(rule, it, page) {
     ),
   )
 }
-
-/** @param {Page} page */
-const askForReceiver = (page) =>
-  dialog({
-    title: 'Where should the alert go?',
-    action: 'Add a receiver',
-    content: () =>
-      h(
-        'p',
-        'There is no receiver yet, such as your phone or an e-mail address. Without one, only this page shows the alert.',
-      ),
-    run: () => (location.hash = page.link('receivers')),
-  })
 
 /**
  * Lists the probes that hear the device, except the probe behind its own alert.

@@ -2,7 +2,7 @@
 import '../charts/rates.js'
 import { address, get, later } from '../api.js'
 import { h } from '../dom.js'
-import { brief, bytes, clock, count, name, plural, rate } from '../format.js'
+import { asSentence, brief, bytes, clock, count, name, plural, rate } from '../format.js'
 import { remove } from '../parts/access.js'
 import { linkButton } from '../parts/controls.js'
 import { host } from '../parts/device.js'
@@ -10,7 +10,7 @@ import { section } from '../parts/head.js'
 import { mark } from '../parts/state.js'
 import { plainTable, tableRow } from '../parts/table.js'
 import { ago, time } from '../parts/time.js'
-import { cause, extent, troubleState, verb, why } from '../parts/trouble.js'
+import { cause } from '../parts/trouble.js'
 import { block } from './device-block.js'
 import { howLong } from './device-waiting.js'
 
@@ -45,7 +45,7 @@ export const details = ({ client, traffic, subscriptions, ownEnds }, page, closa
     'details',
     'Connection details',
     closable && linkButton('Close', () => page.choose({ details: 0 })),
-    client && [h('p.note.links', about(client)), client.trouble.map((it) => trouble(it, page))],
+    client && [h('p.note.links', about(client)), client.trouble.map(trouble)],
     client && traffic && charts(client, traffic, page),
     h(
       'div.beside',
@@ -73,20 +73,14 @@ const about = (it) => [
   ),
 ]
 
-/** @param {Client['trouble'][number]} it @param {Page} page */
-const trouble = (it, page) =>
+/** @param {Client['trouble'][number]} it */
+const trouble = (it) =>
   h(
     'p.note',
-    { key: `${it.kind} ${it.reason}` },
-    mark(troubleState(it, page.now)),
-    h('b', `It ${verb(it, page.now)}.`),
-    ' ',
-    h('span.name', name(why(it), 300)),
-    ' ',
-    extent(it, page.now),
-    it.text &&
-      it.kind !== 'refused' &&
-      it.kind !== 'unstable' && [', the last one to ', h('code.name', name(it.text, 100))],
+    { key: `${it.kind} ${it.reason} ${it.text}` },
+    mark(it.critical ? 'failing' : 'warning'),
+    h('b.name', asSentence(name(cause(it), 300))),
+    it.particulars && h('span.name', ' ', asSentence(name(it.particulars, 300))),
   )
 
 /**

@@ -1,7 +1,7 @@
 // "Alert…" beside a value: the dialog that stores a rule on it.
 import { h } from '../dom.js'
 import { name, span } from '../format.js'
-import { storeAlert } from '../parts/alert-me.js'
+import { askForReceiver, storeAlert } from '../parts/alert-me.js'
 import { checkbox, field, linkButton, select } from '../parts/controls.js'
 import { valueText } from '../parts/device.js'
 import { dialog } from '../parts/dialog.js'
@@ -79,8 +79,9 @@ function ruleDialog(it, value, page) {
             h('p.soft', { key: 'rare' }, 'It has not come regularly. Choose a time that it never exceeds.')
           : !earlier('silent') && silenceTick(value),
         h(
-          'div',
+          'details',
           { key: 'filter' },
+          h('summary', 'Cover other devices too'),
           input('filter', 'Topics', { value: value.filter, required: true, input: widen }),
           h(
             'small.soft',
@@ -92,7 +93,12 @@ function ruleDialog(it, value, page) {
         replaced && h('p.warn.name', { key: 'replaced' }, `This replaces: ${name(replaced.text)}.`),
       ]
     },
-    run: (form) => save(it, value, condition, form, page),
+    async run(form) {
+      const here = location.hash
+      const stored = await save(it, value, condition, form, page)
+      if (stored && !it.rules?.length && !it.alert) void askForReceiver(here, page) // after this dialog has closed
+      return stored
+    },
   })
 }
 

@@ -28,7 +28,7 @@ export function values(it, page) {
   const period = Object.keys(periods).find((one) => one.toLowerCase() === page.at.get('period')) ?? 'Day'
   const all = page.at.get('values') === 'all' || undefined
   const path = address('/devices/{device}/timeline', { device: it.id, period: periods[period], all })
-  const basis = `${every(period === 'Day' ? 10 : 60, page)} ${it.state} ${Boolean(it.messages)} ${it.matches?.length}`
+  const basis = `${every(period === 'Day' ? 10 : 60, page)} ${it.state} ${Boolean(it.messages)} ${it.problems?.length}`
   const { answer } = ask(page, path, basis, 'timeline')
   /** @type {Timeline | undefined} */
   const timeline = answer?.values && answer
@@ -66,7 +66,11 @@ function charts(it, timeline, page) {
       { key: JSON.stringify([series.filter, series.field]), class: series.alarm ? 'alarm' : '' },
       h(
         'p',
-        h('a.small.soft.name', { href: page.link('topics', { topic, field: path }) }, name(label, 40)),
+        h(
+          'a.small.soft.name',
+          { href: page.link('topics', { topic, field: path }), title: name(label) },
+          shortLabel(label),
+        ),
         h(
           'b.name',
           { class: `${isOnline(it) ? '' : 'soft'} ${value.length > 7 ? 'long' : ''}` },
@@ -90,6 +94,7 @@ function charts(it, timeline, page) {
     )
   }
   return [
+    values.filter((one) => one.alarm).map(row),
     line &&
       h(
         'div.value',
@@ -103,7 +108,7 @@ function charts(it, timeline, page) {
         h('p.range'),
         fibre({ ...line, from: new Date(from).toISOString() }, it.attention === 'alert'),
       ),
-    values.map(row),
+    values.filter((one) => !one.alarm).map(row),
     history &&
       (line || values.length > 0) &&
       h(
@@ -155,4 +160,10 @@ function beginning({ from, to, line, values }) {
 function short(value, range) {
   const digits = Math.ceil(Math.log10(Math.abs(value) / range)) + 2
   return String(+value.toPrecision(Math.min(8, Math.max(3, digits))))
+}
+
+/** Leaves out the middle of a long label, because its beginning names the sensor and its end the quantity. @param {string} label */
+function shortLabel(label) {
+  const letters = [...name(label)]
+  return (letters.length > 34 ? [...letters.slice(0, 14), '…', ...letters.slice(-19)] : letters).join('')
 }

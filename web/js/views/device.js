@@ -1,7 +1,7 @@
 // The page of one device. It has no tabs, so that causes stand beside their effects.
 import { get, ifExists, later } from '../api.js'
 import { h } from '../dom.js'
-import { count, name, plural } from '../format.js'
+import { asSentence, count, name, plural } from '../format.js'
 import { allowButton, deniedTopics } from '../parts/allow.js'
 import { arrival, arrivalNeeds } from '../parts/arrival.js'
 import { faultNotes, faultQueries } from '../parts/broker-faults.js'
@@ -9,7 +9,7 @@ import { host, longState, sentence, shortState } from '../parts/device.js'
 import { head } from '../parts/head.js'
 import { deviceAddress, deviceLink, deviceName } from '../parts/links.js'
 import { deviceSettings } from '../parts/secret.js'
-import { shape, state, stateOf } from '../parts/state.js'
+import { shape, state } from '../parts/state.js'
 import { ago, time } from '../parts/time.js'
 import { whyThisClient } from '../parts/why.js'
 import { view } from '../view.js'
@@ -127,7 +127,8 @@ function listed(it, user, found, answers, page) {
   return [
     top,
     faultNotes(answers, page.now),
-    problem(it, page),
+    it.problems?.map((one, i) => problem(one, i, it, page)),
+    it.incomplete && h('p.note', { key: 'incomplete' }, asSentence(name(it.incomplete, 300))),
     renewed &&
       renewed.user === found.user &&
       block('renewed', 'New password', '', deviceSettings(renewed, page)),
@@ -164,9 +165,10 @@ function listed(it, user, found, answers, page) {
 
 /** @param {Device} it @param {Page} page */
 const lead = (it, page) => [
-  longState(it.attention === 'value' ? { ...it, attention: undefined } : it, page.now),
-  it.matches?.map((match) => state(stateOf('alert', match.severity), name(match.text))),
-  it.attention === 'denied' && h('span.warn', 'Some of its topics are denied'),
+  longState(
+    it.attention === 'value' || it.attention === 'alarm' ? { ...it, attention: undefined } : it,
+    page.now,
+  ),
   it.last_seen && it.state !== 'heard' && h('span', 'Last seen ', time(it.last_seen, page.now)),
   it.state === 'unknown' && h('span', 'Its gateway is offline'),
   h('span', it.type === 'zigbee' ? 'Zigbee' : it.kind_title),
@@ -179,38 +181,25 @@ const lead = (it, page) => [
   it.address && h('span.name', name(host(it.address))),
 ]
 
-/**
- * Shows the device's current problem. It leaves out what stands elsewhere: the rules that match, and denied topics
- * that the section on permissions lists.
- *
- * @param {Device} it
- * @param {Page} page
- */
-function problem(it, page) {
-  const { attention, problem } = it
-  if (!problem || attention === 'value' || (attention === 'denied' && it.denied?.topics?.length)) return null
-  const { count: times = 0, since, last, text, usually } = problem
-  /** @type {Record<string, string>} */
-  const titles = {
-    refused: `Refused ${problem.at_least ? 'at least ' : ''}${plural(times, 'time')}`,
-    unstable: 'Unstable connection',
-    lost: 'Lost messages',
-    denied: 'Missing permission',
-    alert: 'Missing',
-  }
+/** @param {NonNullable<Device['problem']>} one a finding @param {number} place @param {Device} it @param {Page} page */
+function problem(one, place, it, page) {
+  const { title, since, last, text, particulars, usually, critical, count: times = 0 } = one
+  const isRefusal = it.state === 'refused' && text.toLowerCase() === it.cause?.toLowerCase()
   return h(
     'section.caution.top',
-    { key: 'problem' },
-    h(
-      'h2',
-      shape('warning'),
-      ' ',
-      titles[attention && it.state !== 'refused' ? attention : 'refused'],
-      since && [' since ', time(since, page.now)],
-    ),
-    h('p', h('span.name', sentence(text)), last && h('span.soft', ' Last time: ', ago(last, page.now), '.')),
+    { key: `problem ${place}`, class: critical ? 'critical' : '' },
+    h('h2', shape(critical ? 'failing' : 'warning'), ` It ${title}`),
+    h('p.name', sentence(text), particulars && [' ', sentence(particulars)]),
     usually && h('p.soft', `Usual cause: ${usually}.`),
-    it.state === 'refused' && it.denied?.topics?.some(({ will }) => will) && allowButton(it, page),
+    since &&
+      h(
+        'p.soft',
+        isRefusal ? `Refused ${one.at_least ? 'at least ' : ''}${plural(times, 'time')} since ` : 'Since ',
+        time(since, page.now),
+        last && last !== since && ['. Last time: ', ago(last, page.now)],
+        '.',
+      ),
+    isRefusal && it.denied?.topics?.some(({ will }) => will) && allowButton(it, page),
   )
 }
 

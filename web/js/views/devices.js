@@ -4,7 +4,7 @@ import { h, svg } from '../dom.js'
 import { asSentence, count, name, plural, span } from '../format.js'
 import { faultNotes, faultQueries, openListeners } from '../parts/broker-faults.js'
 import { button, linkButton, onSubmit, select } from '../parts/controls.js'
-import { alarmsOf, fibre, host, isCritical, isOnline, shortState, valueList } from '../parts/device.js'
+import { fibre, host, isCritical, isOnline, shortState, valueList } from '../parts/device.js'
 import { forgetButton } from '../parts/heard.js'
 import { head } from '../parts/head.js'
 import { deviceAddress, deviceLink, probeLink } from '../parts/links.js'
@@ -352,8 +352,7 @@ function about(it, nested, page) {
 
 /** @param {Row} it @param {Row | undefined} more the same with its values @param {Page} page */
 function latest(it, more, page) {
-  const alarmed = alarmsOf(more).length > 0
-  if (it.attention && it.problem && isOnline(it) && !alarmed)
+  if (it.attention && it.problem && it.attention !== 'alert')
     return h('span.name', { class: isCritical(it) ? 'fail' : 'warn' }, name(it.problem.text, 200))
   if (it.type === 'heard' && !more?.latest) return topicLink(it, page)
   if (!more || it.group) return ''

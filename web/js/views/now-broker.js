@@ -18,7 +18,6 @@ import { sentence, whoIs } from './now-concerns.js'
 /** @import { Content } from '../dom.js' */
 /** @import { Probe } from '../parts/probe-list.js' */
 /** @import { Page } from '../view.js' */
-/** @import { Alarms } from './now-alarms.js' */
 /** @typedef {Answer<'/devices'>} Devices */
 /** @typedef {Answer<'/listeners'>} Listeners */
 
@@ -98,8 +97,8 @@ export function lastAttempt(last, page) {
   )
 }
 
-/** @param {Devices} all @param {Devices['items']} named all of them, if they are few @param {Alarms} alarms @param {Page} page */
-export function whoIsOnline({ counts, roles }, named, alarms, page) {
+/** @param {Devices} all @param {Devices['items']} named all of them, if they are few @param {Page} page */
+export function whoIsOnline({ counts, roles }, named, page) {
   const title =
     counts.all === 1
       ? `The device is ${counts.online ? 'online' : 'offline'}`
@@ -109,32 +108,29 @@ export function whoIsOnline({ counts, roles }, named, alarms, page) {
   return h(
     'section.online',
     titled(title, h('a', { href: page.link('devices') }, 'Show list')),
-    counts.all <= mostNames ? names(named, alarms, page) : byRole(roles ?? [{ ...counts, role: '' }], page),
+    counts.all <= mostNames ? names(named, page) : byRole(roles ?? [{ ...counts, role: '' }], page),
   )
 }
 
-/** @param {Devices['items']} all @param {Alarms} alarms @param {Page} page */
-const names = (all, alarms, page) =>
+/** @param {Devices['items']} all @param {Page} page */
+const names = (all, page) =>
   h(
     'ul.names',
-    all
-      .toSorted((a, b) => Number(alarms.has(b.id)) - Number(alarms.has(a.id)))
-      .map((it) => {
-        const alarm = alarms.get(it.id)
-        const worry = it.attention && (isCritical(it) ? 'failing' : 'warning')
-        const look = alarm ? 'failing' : worry || (isOnline(it) ? 'ok' : 'offline')
-        return h(
-          'li',
-          { key: it.id },
-          h(
-            'a',
-            { href: deviceAddress(page, it.id), class: `is-${look}` },
-            shape(look),
-            h('span.name', { class: alarm ? 'alarm' : '' }, deviceName(it), alarm && `: ${alarm}`),
-            h('span.unseen', `, ${it.state}${worry ? ', needs attention' : ''}`),
-          ),
-        )
-      }),
+    all.map((it) => {
+      const worry = it.attention && (isCritical(it) ? 'failing' : 'warning')
+      const look = worry || (isOnline(it) ? 'ok' : 'offline')
+      return h(
+        'li',
+        { key: it.id },
+        h(
+          'a',
+          { href: deviceAddress(page, it.id), class: `is-${look}` },
+          shape(look),
+          h('span.name', deviceName(it)),
+          h('span.unseen', `, ${it.state}${worry ? ', needs attention' : ''}`),
+        ),
+      )
+    }),
   )
 
 /**

@@ -200,39 +200,32 @@ function inCommon(common, page) {
   ]
 }
 
-/** The singular and plural phrase for each kind of trouble. @type {Record<string, [string, string]>} */
-const troubles = {
-  refused: ['cannot connect', 'cannot connect'],
-  unstable: ['is disconnected often', 'are disconnected often'],
-  lost: ['has lost messages', 'have lost messages'],
-  denied: ['sends messages that are denied', 'send messages that are denied'],
-}
-
 /** @param {Cause} cause @param {Page} page @returns {Words} */
-function troubled({ attention, count: n, names, first }, page) {
-  const [one, many] = troubles[attention] ?? ['needs attention', 'need attention']
+function troubled({ attention, title, count: n, names, first, since }, page) {
   const why = sentence(first.problem)
   if (n > 1)
     return {
-      title: `${plural(n, 'device')} ${many}`,
+      title: `${plural(n, 'device')} ${title}`,
       text: h(
         'p',
         some(names, n),
         '. ',
-        attention === 'refused' ? why : ['For example, ', named(first.name), ': ', why],
+        attention === 'refused'
+          ? sharedSentence(first.problem)
+          : ['For example, ', named(first.name), ': ', why],
       ),
       actions: showDevices(page, { show: 'attention' }),
     }
   return {
-    title: [deviceLink(page, first), ` ${one}`],
-    text: h('p', why),
-    actions: attention !== 'lost' && allowButton(first, page),
+    title: [deviceLink(page, first), ` ${title}`],
+    text: h('p', why, attention === 'alarm' && since && [' Since ', time(since, page.now), '.']),
+    actions: allowButton(first, page),
   }
 }
 
 /** The "Allow…" button for a device with a denied topic. @param {Cause['first']} device @param {Page} page */
 const allowButton = ({ id, problem }, page) =>
-  problem?.topic &&
+  problem?.denied &&
   page.may('admin') &&
   page.has('stored_users') &&
   linkButton('Allow…', () => allow(page, id))
@@ -263,7 +256,7 @@ function refused(all, devices, page) {
   if (n > 1)
     return {
       title: `${count(n)} clients cannot connect`,
-      text: h('p', some(names, n), '. ', sentence(first.problem)),
+      text: h('p', some(names, n), '. ', sharedSentence(first.problem)),
       actions: devices && showDevices(page, { show: 'attention' }),
     }
   return {
@@ -295,10 +288,14 @@ export const whoIs = (it) => (it.client_id ? named(it.client_id) : ['A client at
 /**
  * Formats a problem as the broker observed it, followed by its usual cause.
  *
- * @param {{ text: string, usually?: string } | undefined} problem
+ * @param {{ text: string, particulars?: string, usually?: string } | undefined} problem
  */
 export const sentence = (problem) =>
   problem && [
     h('span.name', name(problem.text.replace(/\.?$/, '.'), 300)),
+    problem.particulars && h('span.name', ` ${name(problem.particulars, 300)}.`),
     problem.usually && h('span.soft', ` Usual cause: ${problem.usually}.`),
   ]
+
+/** Like `sentence`, without what holds for only one of several clients. @type {typeof sentence} */
+const sharedSentence = (problem) => sentence(problem && { ...problem, particulars: undefined })

@@ -1,6 +1,6 @@
 // The headline of the Now view, and the line below it.
 import { devicesIn } from '../concerns.js'
-import { count, name, plural } from '../format.js'
+import { asSentence, count, name, plural } from '../format.js'
 import { isBuiltIn, watchedBy } from '../parts/probe-name.js'
 
 /** @import { Concern, Problem } from '../concerns.js' */
@@ -13,9 +13,10 @@ import { isBuiltIn, watchedBy } from '../parts/probe-name.js'
  * @param {Concern[]} shown
  * @param {Pick<Probe, 'state'>[]} probes all probes except watches and rules
  * @param {Set<string>} bells the names of the watches and rules
+ * @param {{ findings?: number, incomplete?: string } | undefined} devices the summary of the list of devices
  * @returns {[string, string]}
  */
-export function brokerVerdict(shown, probes, bells) {
+export function brokerVerdict(shown, probes, bells, devices) {
   const troubled = shown.flatMap((it) => probeOf(it) ?? []).filter((probe) => !bells.has(probe))
   const custom = troubled.filter((probe) => !isBuiltIn(probe))
   const faulty = shown.some((it) => it.fault) || custom.length < troubled.length
@@ -26,8 +27,12 @@ export function brokerVerdict(shown, probes, bells) {
     outage ? `${count(outage.count)} devices went offline together.` : '',
     custom.length ? `The probe ${needAttention(custom[0], custom.length)}` : '',
   ].filter(Boolean)
-  if (!faulty && !custom.length) others.push('The broker itself is working.')
-  if (title) return [title, others.join(' ')]
+  const doubt = devices ? devices.incomplete : 'the list of devices is not available'
+  if (doubt) others.push(asSentence(name(doubt, 300)))
+  else if (!faulty && !custom.length) others.push('The broker itself is working.')
+  if (title || doubt) return [title ?? 'The state of some devices is unknown.', others.join(' ')]
+  if (devices?.findings)
+    return ['The broker works.', `It has noted ${plural(devices.findings, 'minor or dismissed problem')}.`]
   const ran = probes.filter((it) => it.state !== 'new') // a new sink brings a probe, which runs within a minute
   const tested = ran.length > 0 && ran.every((it) => it.state === 'ok')
   return [tested ? 'Everything works.' : 'The broker works.', 'No device needs attention.']
@@ -56,6 +61,7 @@ function ofDevices(shown, bells) {
     ...strangers.map((it) => it.client_id ?? `A client at ${it.host}`),
   ]
   const all = shown.reduce((sum, it) => sum + devicesIn(it), alerted.length)
+  if (all === 1 && causes[0]?.attention === 'alarm') return `${name(first, 60)} ${causes[0].title}.`
   return all ? needAttention(first, all) : ''
 }
 

@@ -6,7 +6,6 @@ import { detectorOffer } from '../parts/alert-me.js'
 import { button, linkButton } from '../parts/controls.js'
 import { join, listed, probeList, probeQueries } from '../parts/probe-list.js'
 import { view } from '../view.js'
-import { alarmsAmong, withAlarms } from './now-alarms.js'
 import { brokerColumn, connectTo, lastAttempt, mostNames, whoIsOnline } from './now-broker.js'
 import { concernRow } from './now-concerns.js'
 import { brokerVerdict, otherProbes, verdict } from './now-verdict.js'
@@ -48,13 +47,14 @@ export default view({
       return [heading(verdict(all, problems), otherProbes(all, problems)), rows, probeList(all, page)]
     }
     const few = (!wanted.many && named?.items) || []
-    const alarms = alarmsAmong(few, page)
-    const [title, lead] = withAlarms(brokerVerdict(shown, probes, bells), shown.length > 0, few, alarms)
+    const [title, lead] = brokerVerdict(shown, probes, bells, devices)
     const add = page.may('admin') && page.has('stored_users')
     if (devices?.counts.all === 0)
       return h(
         'div.first',
-        shown.length ? heading(title, lead) : heading('Your broker is ready.', firstStep(add, page)),
+        shown.length || devices.incomplete
+          ? heading(title, lead)
+          : heading('Your broker is ready.', firstStep(add, page)),
         rows,
         add &&
           h(
@@ -72,9 +72,7 @@ export default view({
       h(
         'div.columns',
         { key: 'columns' },
-        devices
-          ? whoIsOnline(devices, few, alarms, page)
-          : h('p.soft', 'The list of devices is not available.'),
+        devices ? whoIsOnline(devices, few, page) : h('p.soft', 'The list of devices is not available.'),
         brokerColumn(answers, probes, page),
       ),
     ]

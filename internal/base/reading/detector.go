@@ -1,0 +1,73 @@
+package reading
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+)
+
+// alarmFields are exact names, because similar ones mean other things: alarm is often a setting, and water_warning
+// belongs to soil sensors.
+var alarmFields = strings.Fields(`water_leak water_leak_alarm_1 water_leak_alarm_2 smoke smoke_alarm_1 smoke_alarm_2
+	gas gas_alarm_1 gas_alarm_2 carbon_monoxide carbon_monoxide_alarm_1 carbon_monoxide_alarm_2`)
+
+// hazardParts has a part of each name of a detector. Each part begins with a rare letter, which makes a search fast.
+var hazardParts = [][]byte{[]byte("water_l"), []byte("flood"), []byte("moke"), []byte("gas"), []byte("xide")}
+
+// actuators are the levels of a topic after which a name such as flood or gas belongs to a lamp or a valve.
+var actuators = strings.Fields("switch light relay valve fan")
+
+// AlarmFields returns the fields in which zigbee2mqtt reports a leak, smoke, gas or carbon monoxide.
+func AlarmFields() []string { return slices.Clone(alarmFields) }
+
+// MayNameDetector reports quickly whether a topic or a payload may have the name of a detector.
+func MayNameDetector(text []byte) bool {
+	return slices.ContainsFunc(hazardParts, func(part []byte) bool { return bytes.Contains(text, part) })
+}
+
+// IsDetector reports whether the quantity has the name of an alarm.
+func (q Quantity) IsDetector() bool { return q.Hazard() != "" }
+
+// Hazard returns what a detector finds, such as "a leak". It returns "" for another quantity.
+func (q Quantity) Hazard() string {
+	name := q.Name()
+	if !slices.Contains(alarmFields, name) && name != "flood" { // Shelly's word for a leak
+		return ""
+	}
+	if q.Field == "" && slices.ContainsFunc(actuators, func(kind string) bool { return strings.Contains(q.Filter, "/"+kind+"/"+name) }) {
+		return ""
+	}
+	name, _, _ = strings.Cut(name, "_alarm")
+	if name == "flood" || name == "water_leak" {
+		return leak
+	}
+	return strings.ReplaceAll(name, "_", " ")
+}
+
+const leak = "a leak"
+
+// Detection is what a value says about a hazard.
+type Detection uint8
+
+// The detections.
+const (
+	NoDetector Detection = iota
+	Unclear              // a detector's value with no known meaning, which neither begins nor ends an alarm
+	Calm
+	Alarm
+)
+
+// Detection classifies the value. A number for gas, smoke or carbon monoxide comes from a meter.
+func (r *Reading) Detection() Detection {
+	hazard := r.Hazard()
+	if hazard == "" || (hazard != leak && strings.ContainsAny(r.Text, "0123456789")) {
+		return NoDetector
+	}
+	switch strings.ToLower(r.Text) {
+	case "true", "on", "1", "mild", "heavy":
+		return Alarm
+	case "false", "off", "0", "none":
+		return Calm
+	}
+	return Unclear
+}

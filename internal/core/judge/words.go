@@ -1,0 +1,133 @@
+package judge
+
+import (
+	"strconv"
+
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/core/cause"
+	"github.com/myelin-mqtt/myelin/internal/core/event"
+)
+
+// This file has the only wording of findings.
+
+// Words returns what the broker saw, and what usually causes that. Each view begins with Seen.
+func (f *Finding) Words() cause.Words {
+	switch f.Trouble {
+	case HasAlarm:
+		return cause.Words{Seen: "it reports " + f.Hazard + ": " + f.Value}
+	case MatchesRule, IsMissing:
+		return f.Found
+	case IsStalled:
+		return cause.Words{
+			Seen:    "it has stopped acknowledging messages, so further ones wait",
+			Usually: "its program is blocked, or its buffer is smaller than a message",
+		}
+	case CannotSubscribe:
+		if f.Topic == "" {
+			return cause.Words{Seen: "the broker has refused a subscription: " + f.Reason()}
+		}
+		return cause.Words{Seen: "the broker has refused the subscription to " + f.Topic + ": " + f.Reason()}
+	case IsRejected:
+		if f.IsDenial() {
+			return cause.Words{Seen: "denied: " + f.Counted("message")}
+		}
+		return cause.Words{Seen: "the broker did not accept " + f.Counted("message") + " from it: " + f.Reason(), Usually: f.usualDrop()}
+	case LosesMessages:
+		return cause.Words{Seen: "it has lost " + f.Counted("message") + ": " + f.Reason(), Usually: f.usualDrop()}
+	}
+	return f.connectionWords()
+}
+
+// usualDrop explains the drop reasons whose names do not.
+func (f *Finding) usualDrop() string {
+	switch {
+	case f.Drop == event.DropQueueFull && !f.Connected:
+		return "it is offline for longer than its queue lasts"
+	case f.Drop == event.DropQueueFull || f.Drop == event.DropSlow:
+		return "it reads too slowly"
+	case f.Drop == event.DropRefused:
+		return "a queue is full, or the store has failed"
+	case f.Drop == event.DropNoMember:
+		return "no member of its shared subscription could take them"
+	}
+	return ""
+}
+
+func (f *Finding) connectionWords() cause.Words {
+	words := f.Cause.Words()
+	broke := "its connection broke " + f.Counted("time")
+	if f.Series {
+		broke = f.Counted("connection") + " from " + cause.Host(f.Address) + " broke one after another, each with a new client identifier"
+	}
+	switch {
+	case f.Trouble == IsRefused:
+	case f.Cause.Rival.Address != "":
+		hosts := []string{cause.Host(f.Address), cause.Host(f.Cause.Rival.Address)}
+		words.Seen = "connections from " + min(hosts[0], hosts[1]) + " and " + max(hosts[0], hosts[1]) +
+			" have the same client identifier, and have replaced each other " + f.Counted("time")
+		words.Usually = "" // the fact is the cause
+	case f.Pattern.Seen != "":
+		words.Seen = broke + ", " + f.Pattern.Seen + "; the last time: " + words.Seen
+		words.Usually = f.Pattern.Usually
+	default:
+		words.Seen = broke + "; the last time: " + words.Seen
+	}
+	return words
+}
+
+// Particulars returns the sentence that follows Seen, or "".
+func (f *Finding) Particulars() string {
+	quote := func(text string) string { return strconv.Quote(phrase.Shorten(text, 200)) }
+	switch {
+	case f.Cause.Invalid != "":
+		return "its last invalid message had the topic " + quote(f.Cause.Invalid)
+	case f.IsAboutMessages() && f.Topic != "":
+		return "the last topic was " + quote(f.Topic)
+	case f.Trouble == HasAlarm:
+		return "the topic is " + quote(f.Topic)
+	case f.Trouble == IsStalled:
+		return phrase.Plural(int(f.Count), "message is", "messages are") + " not acknowledged"
+	case f.Cause.Kind == cause.BadLogin && f.Detail != "" && f.User != "":
+		return "it gave the user name " + quote(f.User) + ": " + f.Detail
+	}
+	return ""
+}
+
+// Title returns the words that follow the name of one device, or a number of devices.
+func (f *Finding) Title(devices int) string {
+	choose := func(one, several string) string {
+		if devices == 1 {
+			return one
+		}
+		return several
+	}
+	switch {
+	case f.Hazard != "":
+		return choose("reports ", "report ") + f.Hazard
+	case f.Trouble == MatchesRule:
+		return choose("matches", "match") + " a rule"
+	case f.Trouble == IsMissing:
+		return choose("is", "are") + " missing"
+	case f.Trouble == IsStalled:
+		return choose("does", "do") + " not acknowledge messages"
+	case f.Trouble == CannotSubscribe:
+		return "cannot subscribe"
+	case f.Trouble == IsUnstable:
+		return choose("is", "are") + " disconnected often"
+	case f.Trouble == LosesMessages:
+		return choose("has", "have") + " lost messages"
+	case f.IsDenial():
+		return choose("sends", "send") + " messages that are denied"
+	case f.Trouble == IsRejected:
+		return choose("sends", "send") + " messages that are not accepted"
+	}
+	return "cannot connect"
+}
+
+// Counted returns the count with a noun, such as "at least 3 times".
+func (f *Finding) Counted(noun string) string {
+	if f.AtLeast {
+		return "at least " + phrase.Count(f.Count, noun)
+	}
+	return phrase.Count(f.Count, noun)
+}

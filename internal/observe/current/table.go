@@ -1,0 +1,252 @@
+// Package current keeps the newest value of each quantity that devices report, in bounded memory and time. The list of
+// devices, their pages, the alarms and the rules on values all start from this table.
+//
+// Messages wait in an inbox, and are parsed in the background. They may be parsed in any order, because each value
+// keeps the place of its message. Start with Table.Add, then read inbox.go and merge.go.
+package current
+
+import (
+	"cmp"
+	"sync"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
+)
+
+// Source says how a message has reached the table.
+type Source uint8
+
+// The sources.
+const (
+	Recorded   Source = iota // in the order of the history
+	Unrecorded               // the history has lost the message, or the value is a stored alarm
+	Retained                 // the broker has retained the message; newer ones may be unknown
+	Glimpsed                 // the broker listens to the sender only for a while
+)
+
+// Message is a message that the broker has accepted. The table does not change its payload.
+type Message struct {
+	Topic, Client string
+	Payload       []byte
+	Millis        int64 // when the broker accepted it
+	Source        Source
+}
+
+// Sender is the publisher of a value. It is zero for the broker, and if it is unknown.
+type Sender struct {
+	Client string `json:"client,omitempty"`
+	User   string `json:"user,omitempty"`
+	UserID uint64 `json:"user_id,omitempty"` // 0 unless the user is stored
+}
+
+// Value is the newest value of a quantity.
+type Value struct {
+	reading.Reading
+	Sender     Sender
+	At         time.Time
+	Source     Source
+	Failed     bool      // the device has since reported that the sensor has no value
+	AlarmSince time.Time // zero unless the value is an alarm
+}
+
+// Options configure a Table.
+type Options struct {
+	Bytes int // the limit for all its memory
+	// SenderOf identifies the publisher of a message. It may be nil.
+	SenderOf func(*Message) Sender
+}
+
+// Table holds the current values. Its methods are safe for concurrent use.
+type Table struct {
+	o       Options
+	inbox   inbox
+	changed chan struct{} // has a value if the result of Memos has changed
+
+	mu         sync.Mutex        // guards the fields below
+	groups     map[string]*group // by reading.Quantity.Filter
+	senders    map[Sender]*sender
+	alarms     map[reading.Quantity]int64 // when each standing alarm began
+	remembered map[*group]bool            // the groups that have had an alarm
+	bytes      int
+	earliest   int64     // the number of the last message that AddEarlier has got
+	revision   uint64    // counts the beginnings and ends of alarms
+	full       time.Time // when values last gave way
+	lostAlarm  time.Time // when an alarm last gave way
+}
+
+// sender has the groups to which one publisher was the last to write.
+type sender struct {
+	Sender
+	groups  []*group
+	thinned int64 // when messages were last skipped, in Unix seconds
+	evicted bool
+}
+
+// New returns an empty table. Call Run to parse messages without a query.
+func New(o Options) *Table {
+	if o.SenderOf == nil {
+		o.SenderOf = func(m *Message) Sender { return Sender{Client: m.Client} }
+	}
+	t := &Table{
+		o: o, changed: make(chan struct{}, 1), groups: map[string]*group{}, senders: map[Sender]*sender{},
+		alarms: map[reading.Quantity]int64{}, remembered: map[*group]bool{},
+	}
+	t.inbox.init(o.Bytes / 16)
+	return t
+}
+
+// Selection names the values of one device: those on Topic if that is set, and otherwise those that User or one of
+// the Clients has sent.
+type Selection struct {
+	Topic   string
+	User    string
+	Clients map[string]bool
+}
+
+// Found is the answer to a Selection.
+type Found struct {
+	Values     []Value
+	Incomplete string // why values may be missing or old
+}
+
+// reportedFor is how long the table says that it has skipped or lost something.
+const reportedFor = time.Hour
+
+// Find returns the values of some devices. It looks at each sender once, so ask for many devices together.
+func (t *Table) Find(wanted ...Selection) []Found {
+	t.Flush()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	all := make([]Found, len(wanted))
+	byUser := map[string]*Found{}
+	byClient := map[string]*Found{}
+	for i, x := range wanted {
+		if x.Topic != "" {
+			t.findTopic(x.Topic, &all[i])
+			continue
+		}
+		byUser[x.User] = &all[i]
+		for id := range x.Clients {
+			byClient[id] = &all[i]
+		}
+	}
+	delete(byUser, "")
+	for _, s := range t.senders {
+		if found := cmp.Or(byUser[s.User], byClient[s.Client]); found != nil {
+			for _, g := range s.groups {
+				found.Values = t.appendValues(found.Values, g)
+			}
+			found.Incomplete = cmp.Or(found.Incomplete, s.incomplete())
+		}
+	}
+	for i := range all {
+		if all[i].Values == nil && time.Since(t.full) < reportedFor {
+			all[i].Incomplete = "the memory for current values is full, so its values may be missing"
+		}
+	}
+	return all
+}
+
+func (t *Table) findTopic(name string, found *Found) {
+	if g := t.groups[reading.FilterOf(name)]; g != nil {
+		found.Values = t.appendValues(nil, g)
+		found.Incomplete = g.sender.incomplete()
+	}
+}
+
+func (s *sender) incomplete() string {
+	switch {
+	case s.evicted:
+		return "the memory for current values is full, so its oldest values may be missing"
+	case time.Since(time.Unix(s.thinned, 0)) < reportedFor:
+		return "it has sent more messages than the broker reads for values, so a value may be old"
+	}
+	return ""
+}
+
+// SenderAt returns the last publisher of a value on a topic. It is zero if that is unknown.
+func (t *Table) SenderAt(topic string) Sender {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if g := t.groups[reading.FilterOf(topic)]; g != nil {
+		return g.sender.Sender
+	}
+	return Sender{}
+}
+
+// Matching returns the values that pass a test. The test must not call the table.
+func (t *Table) Matching(test func(*Value) bool) (all []Value) {
+	t.Flush()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	var some []Value
+	for _, g := range t.groups {
+		some = t.appendValues(some[:0], g)
+		for i := range some {
+			if test(&some[i]) {
+				all = append(all, some[i])
+			}
+		}
+	}
+	return all
+}
+
+// Alarms returns the standing alarms, in no order.
+func (t *Table) Alarms() (all []Value) {
+	t.Flush()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for q := range t.alarms {
+		g := t.groups[q.Filter]
+		all = append(all, t.valueOf(g, g.find(isValue, q.Field)))
+	}
+	return all
+}
+
+// Revision returns a number that changes when an alarm begins or ends.
+func (t *Table) Revision() uint64 {
+	t.Flush()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.revision
+}
+
+// Doubt returns why Alarms may lack an alarm, or "".
+func (t *Table) Doubt() string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	switch {
+	case time.Since(t.lostAlarm) < reportedFor:
+		return "there are more alarms than the memory for current values holds"
+	case t.inbox.missesDetectors():
+		return "detectors send more messages than the broker reads for values, so an alarm may be missing"
+	}
+	return ""
+}
+
+// appendValues appends the values of a group. An unclear value of a detector hides a calm one, but no alarm.
+func (t *Table) appendValues(all []Value, g *group) []Value {
+	for i := range g.entries {
+		e := &g.entries[i]
+		switch e.kind {
+		case isValue:
+			if e.alarm || !g.find(isUnclear, e.field).follows(e) {
+				all = append(all, t.valueOf(g, e))
+			}
+		case isUnclear:
+			if known := g.find(isValue, e.field); known == nil || (!known.alarm && e.follows(known)) {
+				all = append(all, t.valueOf(g, e))
+			}
+		}
+	}
+	return all
+}
+
+func (t *Table) valueOf(g *group, e *entry) Value {
+	v := Value{Reading: g.reading(e), Sender: g.sender.Sender, At: time.UnixMilli(e.millis).UTC(), Source: e.source}
+	v.Failed = g.find(isNull, e.field).follows(e) || (isOnBus(e.field) && g.find(isBusRead, "").follows(e))
+	if e.alarm {
+		v.AlarmSince = time.UnixMilli(t.alarms[v.Quantity]).UTC()
+	}
+	return v
+}

@@ -1,0 +1,273 @@
+package devices
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"hash/maphash"
+	"math"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/background"
+	"github.com/myelin-mqtt/myelin/internal/base/budget"
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/base/hidden"
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/observe/current"
+	"github.com/myelin-mqtt/myelin/internal/parts/history"
+	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/topic"
+)
+
+// feed fills the table of current values. It takes the messages that the history gets or has no room for, and after a
+// start the messages that the history has. Retained messages stand in for the topics that no history keeps.
+type feed struct {
+	*current.Table
+	broker   *broker.Broker
+	history  *recorder.Store // nil without a data directory
+	queue    string          // the session of the history
+	settings func() history.Settings
+
+	started int64 // in Unix milliseconds
+	// The queue of the history repeats the messages that are in no file yet. refill reads them afterwards.
+	repeating atomic.Bool
+	repeated  atomic.Int64
+	filled    atomic.Bool
+	retained  retainedScan
+
+	bypassMu   sync.Mutex
+	stopBypass func() // nil unless the feed observes the broker, see adjustBypass
+}
+
+// tableBytes returns the memory for current values.
+func tableBytes(m budget.Memory) int {
+	const withoutLimit = 64 << 20
+	if m <= 0 || m == math.MaxInt64 {
+		return withoutLimit
+	}
+	return int(min(m/16, 1<<30))
+}
+
+// newFeed returns a feed that takes only retained messages, until start is called.
+func (a *API) newFeed(b *broker.Broker) *feed {
+	f := &feed{broker: b, settings: func() history.Settings { return history.Settings{} }}
+	f.Table = current.New(current.Options{
+		Bytes: tableBytes(budget.OfProgram()), SenderOf: func(m *current.Message) current.Sender { return a.senderOf(b, m) },
+	})
+	f.filled.Store(true)
+	return f
+}
+
+// senderOf identifies the publisher of a message. Myelin's own clients send for no device.
+func (a *API) senderOf(b *broker.Broker, m *current.Message) (from current.Sender) {
+	if m.Client == "" || hidden.Get(b).IsOwnClient(m.Client) {
+		from.User = a.userNamedIn(m.Topic)
+	} else {
+		from = current.Sender{Client: m.Client, User: hidden.Get(b).UserOf(m.Client)}
+	}
+	if u := storedUser(a.table, from.User); u != nil {
+		from.UserID = u.ID
+	}
+	return from
+}
+
+// userNamedIn returns the stored user who may publish to a topic because the topic has the user's name, or "".
+func (a *API) userNamedIn(name string) string {
+	for level := range topic.Levels(name) {
+		isOwn := func(filter string) bool {
+			return topic.Match(filter, name) && slices.Contains(strings.Split(filter, "/"), level)
+		}
+		if u := storedUser(a.table, level); u != nil && slices.ContainsFunc(a.users.Accounts.TopicsOf(u).Publish, isOwn) {
+			return u.Name
+		}
+	}
+	return ""
+}
+
+func (f *feed) hasHistory() bool { return f.history != nil && len(f.settings().Topics) > 0 }
+
+// start begins to follow the history, and to store the changes of alarms.
+func (f *feed) start(file *alarmFile) (stop func()) {
+	f.started = time.Now().UnixMilli()
+	f.filled.Store(!f.hasHistory())
+	f.repeating.Store(!f.filled.Load())
+	f.recall(file.load())
+	f.history.Listen(recorder.Listener{Hear: f.hear, TakingChanged: f.adjustBypass})
+	f.adjustBypass()
+	stopWatching := hidden.Get(f.broker).WatchHistoryLosses(f.hearLost)
+	stopWorking := background.Start(context.Background(), func(ctx context.Context) {
+		var all sync.WaitGroup
+		all.Go(func() { f.Run(ctx) })
+		all.Go(func() { file.keep(ctx, f.Table) })
+		f.maintain(ctx)
+		all.Wait()
+	})
+	return func() {
+		stopWatching()
+		stopWorking()
+	}
+}
+
+// recall adds stored alarms, or those of another node. Only the history can end them, so it must keep their topics.
+func (f *feed) recall(all []current.Memo) {
+	keeps := f.settings().Keeps
+	f.Recall(slices.DeleteFunc(all, func(m current.Memo) bool { return !keeps(m.Topic) }))
+}
+
+func messageOf(r *recorder.Record) current.Message {
+	return current.Message{Topic: r.Topic, Client: r.Client, Payload: r.Payload, Millis: r.Millis}
+}
+
+func (f *feed) hear(r *recorder.Record) {
+	if r.Millis < f.started && f.repeating.Load() {
+		f.repeated.Add(1)
+		return
+	}
+	f.Add(messageOf(r))
+}
+
+// hearLost takes a message for which the queue of the history has no room.
+func (f *feed) hearLost(p *packet.Publish) {
+	f.offer(p, store.StampIn(p.Note(), 0, time.Now().UnixMilli()))
+}
+
+// adjustBypass lets the feed observe the broker itself for as long as messages are stuck in the queue of the history.
+func (f *feed) adjustBypass() {
+	f.bypassMu.Lock()
+	defer f.bypassMu.Unlock()
+	switch isStuck := f.hasHistory() && !f.history.IsTaking(); {
+	case isStuck && f.stopBypass == nil:
+		f.stopBypass = f.broker.Observe(func(o broker.Observation) {
+			if o.Kind == broker.Published {
+				f.offer(o.Message, store.Stamp{Millis: time.Now().UnixMilli(), Publisher: o.ClientID})
+			}
+		})
+	case !isStuck && f.stopBypass != nil:
+		f.stopBypass()
+		f.stopBypass = nil
+	}
+}
+
+// offer copies a message that the history would keep. It runs on the way of that message.
+func (f *feed) offer(p *packet.Publish, stamp store.Stamp) {
+	if name := string(p.Topic()); !current.HasValues(name, len(p.Payload())) || !f.settings().Keeps(name) {
+		return
+	}
+	if m := p.Message(); !recorder.Hides(m, stamp.Publisher, nil) {
+		f.Offer(current.Message{
+			Topic: m.Topic, Client: stamp.Publisher, Payload: bytes.Clone(m.Payload), Millis: stamp.Millis, Source: current.Unrecorded,
+		})
+	}
+}
+
+// maintain refills the table, and then removes what the history has deleted, until ctx ends. It refills the table again
+// when a node has copied older messages from another one.
+func (f *feed) maintain(ctx context.Context) {
+	if f.repeating.Load() {
+		f.awaitRepeats(ctx)
+		f.repeating.Store(false)
+		f.refill(ctx)
+	}
+	f.filled.Store(true)
+	begin := cmp.Or(f.history.Begin(), time.Now())
+	for range clock.Ticks(ctx.Done(), time.Minute) {
+		if !f.hasHistory() {
+			continue
+		}
+		if first := f.history.Begin(); !first.IsZero() && first.Before(begin.Add(-time.Second)) {
+			begin = first
+			f.refill(ctx)
+		}
+		f.Expire(time.Now().Add(-f.settings().Keep))
+	}
+}
+
+const (
+	refillTime = 5 * time.Second
+	// refillDepth is how many messages of each topic are parsed, because some devices send only what has changed.
+	refillDepth = 500
+)
+
+// awaitRepeats waits until the history has taken the messages that waited in its queue at the start, or has made no
+// progress for refillTime.
+func (f *feed) awaitRepeats(ctx context.Context) {
+	const step = 100 * time.Millisecond
+	quiet := time.Duration(0)
+	wasEmpty := false
+	for before := int64(0); quiet < refillTime && clock.Sleep(ctx, step) == nil; quiet += step {
+		session, _ := f.broker.Session(f.queue)
+		if now := f.repeated.Load(); now != before {
+			before = now
+			quiet = 0
+		} else if wasEmpty {
+			return
+		}
+		wasEmpty = f.history.IsTaking() && session.Queued == 0
+	}
+}
+
+// refill reads the history, the newest message first, for a limited time.
+func (f *feed) refill(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, refillTime)
+	defer cancel()
+	keeps := f.settings().Keeps
+	seed := maphash.MakeSeed()
+	parsed := map[uint64]int{} // by a hash of the topic
+	maxTopics := tableBytes(budget.OfProgram()) / 256
+	reached := time.Now()
+	hasRoom := true
+	err := f.history.ReadBack(ctx, recorder.Period{}, recorder.AllSenders(), func(r *recorder.Record) bool {
+		m := messageOf(r)
+		key := maphash.String(seed, r.Topic)
+		if (parsed[key] < refillDepth || m.MayConcernAlarm()) && current.HasValues(r.Topic, 0) && keeps(r.Topic) {
+			parsed[key]++
+			hasRoom = f.AddEarlier(m) && len(parsed) < maxTopics
+		}
+		reached = r.Time()
+		return hasRoom && ctx.Err() == nil
+	})
+	if err != nil || ctx.Err() != nil || !hasRoom {
+		f.retained.trustFrom(reached)
+	}
+}
+
+// doubt returns why the table may lack an alarm, or "".
+func (f *feed) doubt() string {
+	switch {
+	case !f.filled.Load():
+		return "the broker has just started, and is still reading the values of its devices"
+	case f.hasHistory() && !f.history.IsTaking():
+		return "the history takes no messages, so a value that waits in its queue may be missing"
+	}
+	return f.Doubt()
+}
+
+// reloaded removes the values that the history has stopped following, because no newer message could replace them.
+func (f *feed) reloaded() {
+	f.adjustBypass()
+	c := f.settings()
+	f.Remove(func(v *current.Value) bool {
+		return v.Source == current.Retained || (v.Source != current.Glimpsed && !c.Keeps(v.Topic))
+	})
+	f.retained.restart()
+}
+
+// forRule returns the current values on the topics that a rule covers. ready is false while the table is refilled.
+func (f *feed) forRule(covers func(*reading.Reading) bool) (all []probe.Known, ready bool) {
+	if !f.filled.Load() {
+		return nil, false
+	}
+	f.readRetained()
+	for _, v := range f.Matching(func(v *current.Value) bool { return v.Source != current.Retained && covers(&v.Reading) }) {
+		all = append(all, probe.Known{Reading: v.Reading, At: v.At, MayBeOld: v.Source == current.Glimpsed})
+	}
+	return all, true
+}

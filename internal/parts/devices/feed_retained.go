@@ -1,0 +1,77 @@
+package devices
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
+	"github.com/myelin-mqtt/myelin/internal/observe/current"
+)
+
+// retainedScan is the state of feed.readRetained.
+type retainedScan struct {
+	mu   sync.Mutex // held during a scan
+	last time.Time  // when the last scan began
+	next time.Time  // the earliest time for the next one
+
+	// A retained message before this time may have a successor in the part of the history that was not read.
+	trusted time.Time
+}
+
+func (s *retainedScan) trustFrom(at time.Time) { s.mu.Lock(); defer s.mu.Unlock(); s.trusted = at }
+
+// restart lets the next scan read all retained messages.
+func (s *retainedScan) restart() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.last = time.Time{}
+	s.next = time.Time{}
+}
+
+// readRetained brings the table up to date with the retained messages. Requests call it, so a broker without a history
+// pays nothing for a message. Many retained messages are scanned as seldom as a large roster is built.
+func (f *feed) readRetained() {
+	s := &f.retained
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	c := f.settings()
+	began := time.Now()
+	historyHasAll := slices.Contains(c.Topics, "#") && !s.last.IsZero()
+	if !f.filled.Load() || historyHasAll || began.Before(s.next) {
+		return
+	}
+	senders := sync.OnceValue(f.retainedSenders)
+	from := notAfter(s.last, began.Round(0)).Add(-2 * time.Second) // their times are rounded down
+	count := 0
+	_ = f.broker.Retained("#", "", func(x broker.RetainedInfo) bool { // the filter is valid
+		count++
+		if x.Since.Before(from) || !current.HasValues(x.Topic, x.Size) {
+			return true
+		}
+		m := x.Message()
+		found := current.Message{Topic: x.Topic, Client: senders()[x.Topic], Payload: m.Payload, Millis: x.Since.UnixMilli()}
+		mayBeReplaced := x.Since.Before(s.trusted) && c.Keeps(x.Topic) && !found.MayConcernAlarm() // the ends of alarms are stored
+		if !mayBeReplaced && !recorder.Hides(m, found.Client, c.Except) {
+			f.AddRetained(found)
+		}
+		return true
+	})
+	f.Remove(func(v *current.Value) bool { return v.Source == current.Retained && retained(f.broker, v.Topic) == nil })
+	s.last = began
+	if count >= smallRoster {
+		s.next = time.Now().Add(min(rosterReuseFactor*time.Since(began), lifeOfRoster))
+	}
+}
+
+// retainedSenders returns the clients that have recently published retained messages, by topic.
+func (f *feed) retainedSenders() map[string]string {
+	all := map[string]string{}
+	for _, x := range f.broker.RecentActivity().Activities { // the oldest first
+		if x.Kind == broker.MessagePublished && x.Retain && x.ClientID != "" {
+			all[x.Topic] = x.ClientID
+		}
+	}
+	return all
+}

@@ -1,0 +1,88 @@
+package devices
+
+import (
+	"path"
+	"strings"
+
+	"github.com/myelin-mqtt/myelin/internal/core/judge"
+	"github.com/myelin-mqtt/myelin/internal/observe/current"
+	monitorpart "github.com/myelin-mqtt/myelin/internal/parts/monitor"
+)
+
+// addAlarms gives each standing alarm to its device, and ends the alarms of devices that were removed.
+func (a *API) addAlarms(r *roster) {
+	a.values.readRetained()
+	r.alarms = a.values.Revision()
+	for _, v := range a.values.Alarms() {
+		if a.isForgotten(r, &v) {
+			a.values.Clear(v.Topic, v.At)
+			continue
+		}
+		x := r.all[r.deviceOfValue(v.Topic, v.Sender)].more()
+		x.findings = append(x.findings, judge.Finding{
+			Trouble: judge.HasAlarm, Hazard: v.Hazard(), Value: v.Label() + " is " + v.Text, Topic: v.Topic, Count: 1,
+			Since: v.AlarmSince, Last: v.At,
+		})
+	}
+}
+
+// forgetAlarm ends an alarm because a rule on this broker has forgotten its device.
+func (a *API) forgetAlarm(target, topic, field string) {
+	isLocal := monitorpart.PointsTo(a.values.broker, a.reach)
+	for _, v := range a.values.Alarms() {
+		if v.Topic == topic && v.Field == field && isLocal(target) {
+			a.values.Clear(topic, v.At)
+		}
+	}
+}
+
+// isForgotten reports whether the stored user of a value was removed, or whether zigbee2mqtt has since published a
+// list without its device.
+func (a *API) isForgotten(r *roster, v *current.Value) bool {
+	if r.zigbeeAt(v.Topic) >= 0 {
+		return false
+	}
+	for base, z := range a.joined.zigbee {
+		if strings.HasPrefix(v.Topic, base) && z.list.since > v.At.Unix()+1 && len(z.devices) > 0 && len(z.devices) < maxZigbee {
+			return true
+		}
+	}
+	return v.Sender.UserID != 0 && a.table != nil && a.table.User(v.Sender.User) == nil
+}
+
+// zigbeeAt returns the index of the Zigbee device that has a topic, or -1. zigbee2mqtt can also send each value on a
+// topic of its own, one level below.
+func (r *roster) zigbeeAt(topic string) int32 {
+	for _, name := range []string{topic, path.Dir(topic)} {
+		if i, ok := r.others["zigbee:"+strings.TrimPrefix(name, zigbeeBase)]; ok && r.all[i].rare.topic == name {
+			return i
+		}
+	}
+	return -1
+}
+
+// listedSender returns the index of the device to which the values on a topic belong, or -1. client looks up a client
+// identifier.
+func (r *roster) listedSender(topic string, from current.Sender, client func(id string) int32) int32 {
+	if i := r.zigbeeAt(topic); i >= 0 {
+		return i
+	}
+	if i, ok := r.users[from.User]; ok && !r.all[i].group {
+		return i
+	}
+	return client(from.Client)
+}
+
+// deviceOfValue is like listedSender. If the sender is not listed, it adds a device with the name of the topic.
+func (r *roster) deviceOfValue(topic string, from current.Sender) int32 {
+	if i := r.listedSender(topic, from, r.client); i >= 0 {
+		return i
+	}
+	e := entry{name: topic, source: fromProbe, told: judge.Heard, rare: &rare{topic: topic}}
+	i, known := r.others[e.id()]
+	if !known {
+		i = r.add(e)
+		r.others[e.id()] = i
+	}
+	return i
+}
