@@ -187,7 +187,7 @@ func TestLoadTLSErrors(t *testing.T) {
 	}
 	if os.Getuid() > 0 {
 		_ = os.Chmod(s.ca, 0)
-		f("forbidden", TLSFiles{CAs: []string{s.ca}}, "permission denied", "may not read")
+		f("forbidden", TLSFiles{CAs: []string{s.ca}}, "permission denied", "not allowed to read")
 	}
 }
 
