@@ -20,7 +20,11 @@ type retainedScan struct {
 	trusted time.Time
 }
 
-func (s *retainedScan) trustFrom(at time.Time) { s.mu.Lock(); defer s.mu.Unlock(); s.trusted = at }
+func (s *retainedScan) trustFrom(at time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.trusted = at
+}
 
 // restart lets the next scan read all retained messages.
 func (s *retainedScan) restart() {
