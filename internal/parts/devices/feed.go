@@ -68,9 +68,10 @@ func (a *API) newFeed(b *broker.Broker) *feed {
 
 // senderOf identifies the publisher of a message. Myelin's own clients send for no device.
 func (a *API) senderOf(b *broker.Broker, m *current.Message) (from current.Sender) {
-	if m.Client == "" || hidden.Get(b).IsOwnClient(m.Client) {
+	switch {
+	case m.Client == "" && m.Source != current.Recorded: // only the history always knows the client
 		from.User = a.userNamedIn(m.Topic)
-	} else {
+	case m.Client != "" && !hidden.Get(b).IsOwnClient(m.Client):
 		from = current.Sender{Client: m.Client, User: hidden.Get(b).UserOf(m.Client)}
 	}
 	if u := storedUser(a.table, from.User); u != nil {

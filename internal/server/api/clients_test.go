@@ -117,6 +117,7 @@ func TestTroubleOfRefusedSubscriber(t *testing.T) {
 		t.Errorf("got %+v, want the lamp with its refused filter", all)
 	}
 	c.Close()
+	w.Connect("lamp") // and does not ask for that filter again
 	apitest.Eventually(t, func() bool { return len(apitest.Must[api.Page[api.Trouble]](w, "trouble", nil).Items) == 0 })
 }
 
