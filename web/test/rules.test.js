@@ -58,7 +58,7 @@ test('rules on values', async (t) => {
     }
     assert.doesNotMatch(await viewText(), jargon)
     await click(page, '.firing a', 'freezer')
-    await page.waitForSelector('main.device .lead .failing')
+    await page.waitForSelector('main.device .caution.critical')
   })
 
   await t.test('Now names each rule that a device matches', async () => {
@@ -81,13 +81,14 @@ test('rules on values', async (t) => {
     await program.ctl('probe', 'remove', 'freezer: Temperature below')
   })
 
-  await t.test('a rule is widened to a filter, and says that it has seen no value', async () => {
+  await t.test('a rule is widened to a filter', async () => {
     await click(page, '[aria-label="Alert on Temperature"]')
     await page.select('[name=condition]', 'is')
     await page.type('[name=is]', '<b>85')
+    await click(page, 'dialog summary')
     await page.locator('[name=filter]').fill('tele/+/SENSOR')
     await click(page, 'dialog button', 'Save')
-    await showsAll(page, 'Temperature is <b>85', 'For all devices on tele/+/SENSOR', 'No value seen yet.')
+    await showsAll(page, 'Temperature is <b>85', 'For all devices on tele/+/SENSOR')
   })
 
   await t.test('a reader sees the rules, and an administrator removes one', async () => {
@@ -105,7 +106,7 @@ test('rules on values', async (t) => {
     await become(admin)
     await click(page, '.alert li:has(.fail) button', 'Remove…')
     await click(page, 'dialog button', 'Remove')
-    await page.waitForSelector('.lead .failing', { hidden: true })
+    await page.waitForSelector('.caution.critical', { hidden: true })
   })
 
   await t.test('links lead to the watch of a removed device', async () => {

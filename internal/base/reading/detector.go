@@ -14,7 +14,7 @@ var alarmFields = strings.Fields(`water_leak water_leak_alarm_1 water_leak_alarm
 // hazardParts has a part of each name of a detector. Each part begins with a rare letter, which makes a search fast.
 var hazardParts = [][]byte{[]byte("water_l"), []byte("flood"), []byte("moke"), []byte("gas"), []byte("xide")}
 
-// actuators are the levels of a topic after which a name such as flood or gas belongs to a lamp or a valve.
+// actuators are the levels of a topic after which a name such as gas belongs to a switch.
 var actuators = strings.Fields("switch light relay valve fan")
 
 // AlarmFields returns the fields in which zigbee2mqtt reports a leak, smoke, gas or carbon monoxide.
@@ -31,7 +31,9 @@ func (q Quantity) IsDetector() bool { return q.Hazard() != "" }
 // Hazard returns what a detector finds, such as "a leak". It returns "" for another quantity.
 func (q Quantity) Hazard() string {
 	name := q.Name()
-	if !slices.Contains(alarmFields, name) && name != "flood" { // Shelly's word for a leak
+	// Flood is Shelly's word for a leak. In a topic it may also name a lamp.
+	isFlood := name == "flood" && (q.Field != "" || strings.Contains(q.Filter, "sensor/flood"))
+	if !slices.Contains(alarmFields, name) && !isFlood {
 		return ""
 	}
 	if q.Field == "" && slices.ContainsFunc(actuators, func(kind string) bool { return strings.Contains(q.Filter, "/"+kind+"/"+name) }) {

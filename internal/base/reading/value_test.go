@@ -68,6 +68,8 @@ func TestAlarms(t *testing.T) {
 		`shellies/s/sensor/gas none`:      false,
 		`yard/switch/flood/state ON`:      false,
 		`z/a {"water_leak":1}`:            true,
+		`home/lights/flood ON`:            false,
+		`boiler/switch/gas/state ON`:      false,
 		`z/a {"gas":1}`:                   false,
 		`z/a {"alarm":true}`:              false,
 		`z/a {"water_warning":true}`:      false,

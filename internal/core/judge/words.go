@@ -83,7 +83,7 @@ func (f *Finding) Particulars() string {
 		return "its last invalid message had the topic " + quote(f.Cause.Invalid)
 	case f.IsAboutMessages() && f.Topic != "":
 		return "the last topic was " + quote(f.Topic)
-	case f.Trouble == HasAlarm:
+	case f.Trouble == HasAlarm || f.Trouble == MatchesRule:
 		return "the topic is " + quote(f.Topic)
 	case f.Trouble == IsStalled:
 		return phrase.Plural(int(f.Count), "message is", "messages are") + " not acknowledged"

@@ -94,12 +94,6 @@ func (t *Table) Expire(before time.Time) {
 	}
 }
 
-// Clear removes the values of a topic, as an empty message does, unless they came after the given time.
-func (t *Table) Clear(topic string, at time.Time) {
-	m := Message{Topic: topic, Millis: at.UnixMilli(), Source: Unrecorded}
-	t.merge(&numbered{m, t.inbox.number.Add(1)}, Sender{}, false)
-}
-
 // Remove deletes the values that pass a test. The test must not call the table.
 func (t *Table) Remove(test func(*Value) bool) {
 	t.Flush()

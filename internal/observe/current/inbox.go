@@ -98,23 +98,6 @@ func (t *Table) Offer(m Message) {
 	}
 }
 
-// AddEarlier parses a message of the history at once. The message came before all that were added. AddEarlier reports
-// whether the table has room for more.
-func (t *Table) AddEarlier(m Message) bool {
-	t.mu.Lock()
-	t.earliest--
-	number := t.earliest
-	hasRoom := t.bytes < t.room()-t.room()/8
-	if !hasRoom {
-		t.full = time.Now()
-	}
-	t.mu.Unlock()
-	if hasRoom && HasValues(m.Topic, len(m.Payload)) {
-		t.merge(&numbered{m, number}, t.o.SenderOf(&m), false)
-	}
-	return hasRoom
-}
-
 // AddRetained parses a retained message at once. Its time may be rounded down to a second. It never replaces a message
 // of that time from another source.
 func (t *Table) AddRetained(m Message) {
@@ -196,7 +179,7 @@ func (in *inbox) add(m *Message) (crowded bool) {
 		return false
 	}
 	l := &in.ordinary
-	if m.MayConcernAlarm() {
+	if m.mayConcernAlarm() {
 		l = &in.urgent
 	}
 	in.mu.Lock()
@@ -208,8 +191,8 @@ func (in *inbox) add(m *Message) (crowded bool) {
 	return l.bytes > l.limit/4 && !l.exhausted
 }
 
-// MayConcernAlarm reports quickly whether the message may begin or end an alarm.
-func (m *Message) MayConcernAlarm() bool {
+// mayConcernAlarm reports quickly whether the message may begin or end an alarm.
+func (m *Message) mayConcernAlarm() bool {
 	return len(m.Payload) == 0 || reading.MayNameDetector(m.Payload) || reading.MayNameDetector([]byte(m.Topic))
 }
 

@@ -13,7 +13,8 @@ type Memo struct {
 	Topic  string `json:"topic"`
 	Field  string `json:"field,omitempty"`
 	Path   string `json:"path,omitempty"`
-	Value  string `json:"value,omitempty"` // empty if the topic was cleared
+	Value  string `json:"value,omitempty"` // empty if the topic was cleared, or the device was removed
+	Muted  bool   `json:"muted,omitempty"`
 	Millis int64  `json:"ms"`
 	Since  int64  `json:"since,omitempty"` // when a standing alarm began
 }
@@ -28,14 +29,9 @@ func (t *Table) Memos() (all []Memo) {
 	defer t.mu.Unlock()
 	for g := range t.remembered {
 		for i := range g.entries {
-			e := &g.entries[i]
-			switch {
-			case !e.remembered || e.source > Unrecorded:
-			case e.kind == isCleared:
-				all = append(all, Memo{Topic: e.field, Millis: e.millis})
-			default:
+			if e := &g.entries[i]; e.remembered && e.source <= Unrecorded {
 				r := g.reading(e)
-				all = append(all, Memo{g.sender.Sender, r.Topic, r.Field, r.Path, r.Text, e.millis, t.alarms[r.Quantity]})
+				all = append(all, Memo{g.sender.Sender, r.Topic, r.Field, r.Path, r.Text, e.muted, e.millis, t.alarms[r.Quantity]})
 			}
 		}
 	}
@@ -50,17 +46,39 @@ func (t *Table) Recall(all []Memo) {
 		g := t.groupOf(m.Topic, m.Sender, m.Millis)
 		e := entry{millis: m.Millis, number: beforeAll, source: Unrecorded, remembered: true}
 		r := reading.Reading{Quantity: reading.Quantity{Filter: g.filter, Field: m.Field}, Topic: m.Topic, Path: m.Path, Text: m.Value}
-		if m.Value == "" {
-			e.number = 0 // it follows the messages of its millisecond that the history has
-			t.put(g, m.Topic, e.as(isCleared, m.Topic))
-		} else {
-			_, err := strconv.ParseFloat(m.Value, 64)
-			r.Numeric = err == nil
-			t.put(g, m.Topic, e.with(&r))
-		}
+		_, err := strconv.ParseFloat(m.Value, 64)
+		r.Numeric = err == nil
+		e = e.with(&r)
+		e.kind = isValue
+		e.muted = m.Muted
+		e.alarm = e.alarm && !m.Muted
+		t.put(g, m.Topic, e)
 		if since, stands := t.alarms[r.Quantity]; stands && m.Since != 0 && since <= m.Millis {
 			t.alarms[r.Quantity] = min(since, m.Since)
 		}
 		t.makeRoom()
 	}
+}
+
+// Forget removes the value of an alarm, unless a newer one has come.
+func (t *Table) Forget(v *Value) { t.end(v, func(e *entry) { e.text = "" }) }
+
+// Mute ends an alarm, and takes no value for an alarm until the detector has been calm.
+func (t *Table) Mute(v *Value) { t.end(v, func(e *entry) { e.muted = true }) }
+
+// end replaces an alarm with a changed copy that follows it.
+func (t *Table) end(v *Value, change func(*entry)) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if _, stands := t.alarms[v.Quantity]; !stands {
+		return
+	}
+	g := t.groups[v.Filter]
+	e := *g.find(isValue, v.Field)
+	e.millis = v.At.UnixMilli() + 1
+	e.number++
+	e.source = max(e.source, Unrecorded)
+	e.alarm = false
+	change(&e)
+	t.put(g, v.Topic, e)
 }

@@ -24,11 +24,11 @@ type group struct {
 type kind uint8
 
 const (
-	isValue   kind = iota
-	isUnclear      // a detector has sent a value with no known meaning
-	isNull         // the field was null, which is how Tasmota reports a failed sensor
-	isBusRead      // a Tasmota has listed all its working DS18x20 thermometers
-	isCleared      // field is a topic that has got an empty message
+	isValue   kind = iota // with no text, it only keeps an ended alarm from coming back
+	isUnclear             // a detector has sent a value with no known meaning
+	isNull                // the field was null, which is how Tasmota reports a failed sensor
+	isBusRead             // a Tasmota has listed all its working DS18x20 thermometers
+	isCleared             // field is a topic that has got an empty message
 )
 
 // entry is the newest fact of one kind about a field. There may be a million entries, so it is kept small.
@@ -40,6 +40,7 @@ type entry struct {
 	source                  Source
 	kind                    kind
 	numeric, onMains, alarm bool
+	muted                   bool // it would be an alarm, see Mute
 	remembered              bool // it is an alarm or has ended one, see Memos
 }
 
@@ -300,6 +301,10 @@ func (t *Table) put(g *group, topic string, e entry) {
 	case found:
 		old = g.entries[i]
 		e.remembered = e.remembered || old.remembered
+		if old.muted && e.alarm {
+			e.alarm = false
+			e.muted = true
+		}
 		g.entries[i] = e
 		t.bytes -= old.bytes()
 	default:
@@ -309,7 +314,7 @@ func (t *Table) put(g *group, topic string, e entry) {
 	if e.remembered {
 		t.remembered[g] = true
 	}
-	if e.alarm != old.alarm {
+	if e.alarm != old.alarm || e.muted != old.muted {
 		t.setAlarm(g, &e, e.alarm)
 	}
 	if e.kind == isCleared {
@@ -319,15 +324,19 @@ func (t *Table) put(g *group, topic string, e entry) {
 
 // clear removes the values that came on a topic before it was cleared. The caller holds mu.
 func (t *Table) clear(g *group, cleared entry) {
-	hadAlarm := false
+	var ends []entry
 	t.remove(g, func(e *entry) bool {
 		isOld := e.kind <= isUnclear && g.reading(e).Topic == cleared.field && cleared.follows(e)
-		hadAlarm = hadAlarm || (isOld && e.remembered)
+		if isOld && e.remembered {
+			end := cleared.as(isValue, e.field)
+			end.detail = e.detail
+			end.remembered = true
+			ends = append(ends, end)
+		}
 		return isOld
 	})
-	if hadAlarm && !cleared.remembered {
-		g.find(isCleared, cleared.field).remembered = true
-		t.bytes += alarmBytes
+	for _, end := range ends {
+		t.put(g, cleared.field, end)
 	}
 }
 

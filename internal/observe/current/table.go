@@ -68,7 +68,7 @@ type Table struct {
 	alarms     map[reading.Quantity]int64 // when each standing alarm began
 	remembered map[*group]bool            // the groups that have had an alarm
 	bytes      int
-	earliest   int64     // the number of the last message that AddEarlier has got
+	earliest   int64     // the number of the last message that a Refill has parsed
 	revision   uint64    // counts the beginnings and ends of alarms
 	full       time.Time // when values last gave way
 	lostAlarm  time.Time // when an alarm last gave way
@@ -230,7 +230,7 @@ func (t *Table) appendValues(all []Value, g *group) []Value {
 		e := &g.entries[i]
 		switch e.kind {
 		case isValue:
-			if e.alarm || !g.find(isUnclear, e.field).follows(e) {
+			if e.text != "" && (e.alarm || !g.find(isUnclear, e.field).follows(e)) {
 				all = append(all, t.valueOf(g, e))
 			}
 		case isUnclear:

@@ -18,6 +18,8 @@ func message(client, text string, millis int64) Message {
 	return Message{Topic: topic, Client: client, Payload: []byte(payload), Millis: millis}
 }
 
+func anyTopic(string) bool { return true }
+
 // describe lists all values. An alarm ends with !, and the value of a failed sensor with ?.
 func describe(t *Table) string {
 	var all []string
@@ -82,14 +84,14 @@ func TestAValueFromTheFutureYieldsToALaterMessage(t *testing.T) {
 	for _, source := range []Source{Recorded, Unrecorded} {
 		table := New(Options{Bytes: 1 << 20})
 		table.Add(Message{Topic: "t", Payload: []byte("2"), Millis: now, Source: source})
-		table.AddEarlier(message("", "t 1", now+86_400_000))
+		table.Refill(anyTopic).Add(message("", "t 1", now+86_400_000))
 		expect(t, table, "t=2")
 	}
 }
 
 func TestOnlyTheChangesOfAlarmsOutlastARestart(t *testing.T) {
 	before := New(Options{Bytes: 1 << 20})
-	for i, text := range []string{"a/smoke ON", "a/gas ON", "a/flood ON", "a/gas OFF", "a/flood ", "a/power 5"} {
+	for i, text := range []string{"a/smoke ON", "a/gas ON", "a/water_leak ON", "a/gas OFF", "a/water_leak ", "a/power 5"} {
 		before.Add(message("c", text, int64(1000+i)))
 	}
 	revision := before.Revision()
@@ -100,9 +102,9 @@ func TestOnlyTheChangesOfAlarmsOutlastARestart(t *testing.T) {
 	before.Expire(time.Now())
 	after := New(Options{Bytes: 1 << 20})
 	after.Recall(before.Memos())
-	for _, text := range []string{"a/smoke OFF", "a/gas ON", "a/flood ON"} {
+	for _, text := range []string{"a/smoke OFF", "a/gas ON", "a/water_leak ON"} {
 		after.AddRetained(message("", text, 1000))
-		after.AddEarlier(message("old", text, 900))
+		after.Refill(anyTopic).Add(message("old", text, 900))
 	}
 	expect(t, after, "gas=OFF smoke=ON!")
 	if got := after.Alarms()[0]; got.AlarmSince.UnixMilli() != 1000 || got.Sender.Client != "c" {
@@ -219,5 +221,49 @@ func BenchmarkFlood(b *testing.B) {
 	}
 	for i := 0; b.Loop(); i++ {
 		table.Add(all[i%len(all)])
+	}
+}
+
+func TestARefillFindsARareField(t *testing.T) {
+	table := New(Options{Bytes: 1 << 20})
+	r := table.Refill(anyTopic)
+	for i := range 5000 {
+		r.Add(message("c", fmt.Sprintf(`s/events/rpc {"params":{"ts":"08:%d:00","switch:0":{"apower":%d}}}`, i, i), 3))
+	}
+	r.Add(message("c", `s/events/rpc {"params":{"ts":"08:0:00","switch:1":{"apower":7}}}`, 2))
+	r.Add(message("c", `s/events/rpc {"params":{"switch:0":{"output":true}}}`, 2))
+	r.Add(message("c", `s/status/switch:0 {"output":false}`, 1))
+	expect(t, table, "apower=0 apower=7 output=true")
+	if table.earliest != -4 {
+		t.Errorf("%d messages were parsed, want 4", -table.earliest)
+	}
+}
+
+func TestAnEndedAlarmStaysEnded(t *testing.T) {
+	const status, event = `s/status/smoke:0 {"alarm":true}`, `s/events/rpc {"params":{"smoke:0":{"alarm":true}}}`
+	for name, c := range map[string]struct {
+		end         func(*Table, *Value)
+		afterRepeat string
+	}{
+		"cleared": {func(t *Table, v *Value) { t.Add(message("", v.Topic, 30)) }, "smoke=true!"},
+		"removed": {(*Table).Forget, "smoke=true!"},
+		"muted":   {(*Table).Mute, "smoke=true"},
+	} {
+		before := New(Options{Bytes: 1 << 20})
+		before.Add(message("c", status, 10))
+		before.Add(message("c", event, 20))
+		c.end(before, &before.Alarms()[0])
+		after := New(Options{Bytes: 1 << 20})
+		after.Recall(before.Memos())
+		after.Refill(anyTopic).Add(message("c", event, 20))
+		after.Refill(anyTopic).Add(message("c", status, 10))
+		if got := slices.Concat(before.Alarms(), after.Alarms()); len(got) > 0 {
+			t.Errorf("%s: got %v, want no alarm", name, got)
+		}
+		after.Add(message("c", status, 40))
+		expect(t, after, c.afterRepeat)
+		after.Add(message("c", `s/status/smoke:0 {"alarm":false}`, 50))
+		after.Add(message("c", status, 60))
+		expect(t, after, "smoke=true!")
 	}
 }

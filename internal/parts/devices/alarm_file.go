@@ -26,8 +26,12 @@ type alarmFile struct {
 	failed bool // the last save has failed
 }
 
-// alarmRest is the shortest time between two writes, so that a detector that flutters wears no SD card.
-const alarmRest = 10 * time.Second
+// After a burst of writes, the file is written at most once in alarmRest, so that a detector that flutters wears no SD
+// card.
+const (
+	alarmBurst = 10
+	alarmRest  = 10 * time.Second
+)
 
 // load returns what the file has. It skips damaged lines.
 func (f *alarmFile) load() (all []current.Memo) {
@@ -64,6 +68,7 @@ func readMemos(from io.Reader) (all []current.Memo, damage error) {
 
 // keep writes the file whenever an alarm has begun or ended, until ctx ends.
 func (f *alarmFile) keep(ctx context.Context, table *current.Table) {
+	var paidUntil time.Time // each write moves it by alarmRest
 	for saved := uint64(0); ; {
 		if !f.failed {
 			select {
@@ -79,7 +84,8 @@ func (f *alarmFile) keep(ctx context.Context, table *current.Table) {
 		if isLast {
 			return
 		}
-		_ = clock.Sleep(ctx, alarmRest) // the next turn sees the end of ctx
+		paidUntil = time.Now().Add(max(time.Until(paidUntil), 0) + alarmRest)
+		_ = clock.Sleep(ctx, time.Until(paidUntil)-alarmBurst*alarmRest) // the next turn sees the end of ctx
 	}
 }
 

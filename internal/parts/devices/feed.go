@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"hash/maphash"
 	"math"
 	"slices"
 	"strings"
@@ -41,6 +40,7 @@ type feed struct {
 	repeating atomic.Bool
 	repeated  atomic.Int64
 	filled    atomic.Bool
+	partial   atomic.Bool // the refill has not read the whole history
 	retained  retainedScan
 
 	bypassMu   sync.Mutex
@@ -191,19 +191,16 @@ func (f *feed) maintain(ctx context.Context) {
 	}
 }
 
-const (
-	refillTime = 5 * time.Second
-	// refillDepth is how many messages of each topic are parsed, because some devices send only what has changed.
-	refillDepth = 500
-)
+// refillTime limits the reading of a large history after a start.
+const refillTime = 20 * time.Second
 
 // awaitRepeats waits until the history has taken the messages that waited in its queue at the start, or has made no
-// progress for refillTime.
+// progress for some seconds.
 func (f *feed) awaitRepeats(ctx context.Context) {
-	const step = 100 * time.Millisecond
+	const step, longestPause = 100 * time.Millisecond, 5 * time.Second
 	quiet := time.Duration(0)
 	wasEmpty := false
-	for before := int64(0); quiet < refillTime && clock.Sleep(ctx, step) == nil; quiet += step {
+	for before := int64(0); quiet < longestPause && clock.Sleep(ctx, step) == nil; quiet += step {
 		session, _ := f.broker.Session(f.queue)
 		if now := f.repeated.Load(); now != before {
 			before = now
@@ -219,25 +216,26 @@ func (f *feed) awaitRepeats(ctx context.Context) {
 func (f *feed) refill(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, refillTime)
 	defer cancel()
-	keeps := f.settings().Keeps
-	seed := maphash.MakeSeed()
-	parsed := map[uint64]int{} // by a hash of the topic
-	maxTopics := tableBytes(budget.OfProgram()) / 256
-	reached := time.Now()
+	table := f.Refill(f.settings().Keeps)
 	hasRoom := true
 	err := f.history.ReadBack(ctx, recorder.Period{}, recorder.AllSenders(), func(r *recorder.Record) bool {
-		m := messageOf(r)
-		key := maphash.String(seed, r.Topic)
-		if (parsed[key] < refillDepth || m.MayConcernAlarm()) && current.HasValues(r.Topic, 0) && keeps(r.Topic) {
-			parsed[key]++
-			hasRoom = f.AddEarlier(m) && len(parsed) < maxTopics
-		}
-		reached = r.Time()
+		hasRoom = table.Add(messageOf(r))
 		return hasRoom && ctx.Err() == nil
 	})
-	if err != nil || ctx.Err() != nil || !hasRoom {
-		f.retained.trustFrom(reached)
+	f.partial.Store(err != nil || ctx.Err() != nil || !hasRoom)
+}
+
+// find returns the values of some devices. After a partial refill, a device may have sent more than the table knows.
+func (f *feed) find(wanted ...current.Selection) []current.Found {
+	all := f.Find(wanted...)
+	isRetained := func(v current.Value) bool { return v.Source == current.Retained }
+	for i, x := range all {
+		isDoubtful := len(x.Values) == 0 || slices.ContainsFunc(x.Values, isRetained)
+		if isDoubtful && f.partial.Load() {
+			all[i].Incomplete = "the broker has read only the newest part of its history, so a rare value may be missing or old"
+		}
 	}
+	return all
 }
 
 // doubt returns why the table may lack an alarm, or "".

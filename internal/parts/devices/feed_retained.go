@@ -15,15 +15,6 @@ type retainedScan struct {
 	mu   sync.Mutex // held during a scan
 	last time.Time  // when the last scan began
 	next time.Time  // the earliest time for the next one
-
-	// A retained message before this time may have a successor in the part of the history that was not read.
-	trusted time.Time
-}
-
-func (s *retainedScan) trustFrom(at time.Time) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.trusted = at
 }
 
 // restart lets the next scan read all retained messages.
@@ -56,8 +47,7 @@ func (f *feed) readRetained() {
 		}
 		m := x.Message()
 		found := current.Message{Topic: x.Topic, Client: senders()[x.Topic], Payload: m.Payload, Millis: x.Since.UnixMilli()}
-		mayBeReplaced := x.Since.Before(s.trusted) && c.Keeps(x.Topic) && !found.MayConcernAlarm() // the ends of alarms are stored
-		if !mayBeReplaced && !recorder.Hides(m, found.Client, c.Except) {
+		if !recorder.Hides(m, found.Client, c.Except) {
 			f.AddRetained(found)
 		}
 		return true

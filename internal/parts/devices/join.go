@@ -271,7 +271,7 @@ func (a *API) join(ctx context.Context, s *api.Server, reports []nodeReport, per
 	if s.Broker() != nil {
 		r.recent = sync.OnceValue(func() lastMessages { return lastMessagesOf(s.Broker()) })
 		gateways := a.addClients(r, s)
-		addReports(r, s, reports, period)
+		a.addReports(r, s, reports, period)
 		a.addZigbee(ctx, r, s.Broker(), gateways)
 	}
 	a.addProbes(ctx, r, s.Broker())

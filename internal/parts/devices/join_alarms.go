@@ -15,7 +15,7 @@ func (a *API) addAlarms(r *roster) {
 	r.alarms = a.values.Revision()
 	for _, v := range a.values.Alarms() {
 		if a.isForgotten(r, &v) {
-			a.values.Clear(v.Topic, v.At)
+			a.values.Forget(&v)
 			continue
 		}
 		x := r.all[r.deviceOfValue(v.Topic, v.Sender)].more()
@@ -31,7 +31,7 @@ func (a *API) forgetAlarm(target, topic, field string) {
 	isLocal := monitorpart.PointsTo(a.values.broker, a.reach)
 	for _, v := range a.values.Alarms() {
 		if v.Topic == topic && v.Field == field && isLocal(target) {
-			a.values.Clear(topic, v.At)
+			a.values.Mute(&v)
 		}
 	}
 }

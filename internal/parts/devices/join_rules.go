@@ -79,6 +79,7 @@ func (x *rare) addMatch(rule *monitor.RuleState, m *probe.Match) {
 		return
 	}
 	f.Hazard = hazard
+	f.Since = x.findings[i].Since
 	x.findings[i] = f
 }
 

@@ -13,7 +13,7 @@ import (
 )
 
 // addReports adds what the nodes know of their clients.
-func addReports(r *roster, s *api.Server, reports []nodeReport, period time.Duration) {
+func (a *API) addReports(r *roster, s *api.Server, reports []nodeReport, period time.Duration) {
 	var evidence judge.Evidence
 	wanted := map[string]int32{} // a map of all clients would cost more than the rest
 	for _, x := range reports {
@@ -57,11 +57,20 @@ func addReports(r *roster, s *api.Server, reports []nodeReport, period time.Dura
 			r.findings = append(r.findings, f)
 		case f.Trouble == judge.IsRefused:
 			r.addRefusal(f, wanted[f.ClientID])
-		default:
+		case f.Connected || !a.isOfRemovedUser(&f):
 			wanted[f.ClientID] = r.addFinding(f, wanted[f.ClientID])
 		}
 	}
 	slices.SortStableFunc(r.strangers, func(a, b judge.Finding) int { return b.Last.Compare(a.Last) })
+}
+
+// isOfRemovedUser reports whether a finding is about a stored user that no longer exists.
+func (a *API) isOfRemovedUser(f *judge.Finding) bool {
+	if a.visits == nil || storedUser(a.table, f.User) != nil {
+		return false
+	}
+	last := a.visits.last(f.ClientID, f.User)
+	return last != nil && last.UserID != 0
 }
 
 // addBreaks notes how the device's last connection ended, if it broke. breaks has the latest first.

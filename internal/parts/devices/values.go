@@ -9,8 +9,10 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/base/reading"
+	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
 // DeviceValue is the newest value of a quantity that a device reports.
@@ -197,7 +199,7 @@ func (a *API) findValues(x *subject) current.Found {
 		a.live.follow(a.values, x)
 	}
 	a.values.readRetained()
-	return a.values.Find(x.selection())[0]
+	return a.values.find(x.selection())[0]
 }
 
 // addValues fills in each row with the device's latest values and its availability over the last 24 hours. The returned
@@ -219,8 +221,11 @@ func (a *API) addValues(request context.Context, r *roster, entries []*entry, ro
 	for _, x := range subjects {
 		wanted = append(wanted, x.selection())
 	}
-	for i, found := range a.values.Find(wanted...) {
+	for i, found := range a.values.find(wanted...) {
 		filled[i].Latest = brief(subjects[i].ranked(seriesOf(found.Values)))
+		if found.Incomplete != "" && incomplete == "" && subjects[i].state != judge.Never {
+			incomplete = api.Shorten(filled[i].Name) + ": " + found.Incomplete
+		}
 		filled[i].Day = subjects[i].line(now.Add(-day), now)
 	}
 	return incomplete, err

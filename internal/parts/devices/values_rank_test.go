@@ -15,7 +15,7 @@ func valuesOf(zigbee *zigbeeDefinition, messages ...string) []DeviceSeries {
 	table := current.New(current.Options{Bytes: 1 << 20})
 	for _, m := range messages {
 		topic, payload, _ := strings.Cut(m, " ")
-		table.AddEarlier(current.Message{Topic: topic, Payload: []byte(payload)})
+		table.Refill(func(string) bool { return true }).Add(current.Message{Topic: topic, Payload: []byte(payload)})
 	}
 	e := entry{rare: &rare{definition: zigbee}}
 	return e.ranked(seriesOf(table.Matching(func(*current.Value) bool { return true })))

@@ -96,7 +96,7 @@ function labelled(it) {
   if (it.alarm) return state('failing', `Alarm: ${alarmText(it)}`)
   if (it.low)
     return state('warning', it.name.endsWith('_low') ? 'battery low' : `battery low: ${valueText(it)}`)
-  return h('span.reading', h('span.soft.name', name(it.name, 40)), ' ', h('span.name', valueText(it)))
+  return h('span.reading', h('span.soft.name', shortLabel(it.name)), ' ', h('span.name', valueText(it)))
 }
 
 /** A text of the API as a sentence. @param {string} text */
@@ -151,4 +151,10 @@ export function fibre(line, alert) {
       return kind && svg('line', { class: kind, x1: x(it.from), x2: x(it.from), y1: 0, y2: '100%' })
     }),
   )
+}
+
+/** Leaves out the middle of a long label, because its beginning names the sensor and its end the quantity. @param {string} label */
+export function shortLabel(label) {
+  const letters = [...name(label)]
+  return (letters.length > 34 ? [...letters.slice(0, 14), '…', ...letters.slice(-19)] : letters).join('')
 }

@@ -6,7 +6,7 @@ import { times } from '../charts/scale.js'
 import { h } from '../dom.js'
 import { asSentence, count, moment, name } from '../format.js'
 import { linkButton } from '../parts/controls.js'
-import { fibre, gapsOf, isOnline, onlineBasis, valueText } from '../parts/device.js'
+import { fibre, gapsOf, isOnline, onlineBasis, shortLabel, valueText } from '../parts/device.js'
 import { options } from '../parts/head.js'
 import { ask, every } from '../parts/question.js'
 import { state } from '../parts/state.js'
@@ -160,10 +160,4 @@ function beginning({ from, to, line, values }) {
 function short(value, range) {
   const digits = Math.ceil(Math.log10(Math.abs(value) / range)) + 2
   return String(+value.toPrecision(Math.min(8, Math.max(3, digits))))
-}
-
-/** Leaves out the middle of a long label, because its beginning names the sensor and its end the quantity. @param {string} label */
-function shortLabel(label) {
-  const letters = [...name(label)]
-  return (letters.length > 34 ? [...letters.slice(0, 14), '…', ...letters.slice(-19)] : letters).join('')
 }

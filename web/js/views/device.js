@@ -188,7 +188,11 @@ function problem(one, place, it, page) {
   return h(
     'section.caution.top',
     { key: `problem ${place}`, class: critical ? 'critical' : '' },
-    h('h2', shape(critical ? 'failing' : 'warning'), ` It ${title}`),
+    h(
+      'h2',
+      shape(critical ? 'failing' : 'warning'),
+      text.startsWith(`It ${title}`) ? ' Alarm' : ` It ${title}`,
+    ),
     h('p.name', sentence(text), particulars && [' ', sentence(particulars)]),
     usually && h('p.soft', `Usual cause: ${usually}.`),
     since &&

@@ -14,7 +14,7 @@ async function requests(type, usual_period) {
   /** @type {any} */
   const page = { say() {}, act: (/** @type {unknown[]} */ ...request) => sent.push(request[2]) }
   /** @type {any} */
-  const device = { id: 'd', type, can_rule: true }
+  const device = { id: 'd', type, can_rule: true, alert: {} }
   const value = { name: 'T', value: '4', topic: 't', filter: 't', at: '', numeric: true, usual_period }
   const parent = document.createElement('div')
   draw(parent, ruleButton(device, value, page))
