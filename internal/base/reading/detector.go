@@ -12,7 +12,7 @@ var alarmFields = strings.Fields(`water_leak water_leak_alarm_1 water_leak_alarm
 	gas gas_alarm_1 gas_alarm_2 carbon_monoxide carbon_monoxide_alarm_1 carbon_monoxide_alarm_2`)
 
 // hazardParts has a part of each name of a detector. Each part begins with a rare letter, which makes a search fast.
-var hazardParts = [][]byte{[]byte("water_l"), []byte("flood"), []byte("moke"), []byte("gas"), []byte("xide")}
+var hazardParts = strings.Fields("water_l flood moke gas xide")
 
 // actuators are the levels of a topic after which a name such as gas belongs to a switch.
 var actuators = strings.Fields("switch light relay valve fan")
@@ -20,9 +20,31 @@ var actuators = strings.Fields("switch light relay valve fan")
 // AlarmFields returns the fields in which zigbee2mqtt reports a leak, smoke, gas or carbon monoxide.
 func AlarmFields() []string { return slices.Clone(alarmFields) }
 
-// MayNameDetector reports quickly whether a topic or a payload may have the name of a detector.
-func MayNameDetector(text []byte) bool {
-	return slices.ContainsFunc(hazardParts, func(part []byte) bool { return bytes.Contains(text, part) })
+// Skim looks for detectors in a message without decoding it. mayName is false if the message names none, and
+// mayAlarm is false if none reports an alarm.
+func Skim(topic string, payload []byte) (mayName, mayAlarm bool) {
+	for _, part := range hazardParts {
+		if strings.Contains(topic, part) {
+			mayName = true
+			mayAlarm = mayAlarm || !beginsCalm(payload)
+		}
+		for _, rest, found := bytes.Cut(payload, []byte(part)); found && !mayAlarm; _, rest, found = bytes.Cut(rest, []byte(part)) {
+			_, value, _ := bytes.Cut(rest[:min(len(rest), 32)], []byte(`":`))
+			mayName = true
+			mayAlarm = !beginsCalm(value)
+		}
+	}
+	return mayName, mayAlarm
+}
+
+// beginsCalm reports whether a text begins with false, off, none, null, or a number other than 1.
+func beginsCalm(text []byte) bool {
+	text = bytes.TrimLeft(text, `" `)
+	if digits := len(text) - len(bytes.TrimLeft(text, "0123456789")); digits > 0 {
+		return digits > 1 || text[0] != '1'
+	}
+	start := string(text[:min(len(text), 3)])
+	return start == "fal" || strings.EqualFold(start, "off") || start == "non" || start == "nul"
 }
 
 // IsDetector reports whether the quantity has the name of an alarm.

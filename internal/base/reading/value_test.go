@@ -77,6 +77,10 @@ func TestAlarms(t *testing.T) {
 		if got := new(report(t, message)[0].Reading("")).Detection() == Alarm; got != want {
 			t.Errorf("%s: got %v, want %v", message, got, want)
 		}
+		topic, payload, _ := strings.Cut(message, " ")
+		if _, mayAlarm := Skim(topic, []byte(payload)); want && !mayAlarm {
+			t.Errorf("%s: Skim misses the alarm", message)
+		}
 	}
 }
 
@@ -103,8 +107,8 @@ func TestLowBatteries(t *testing.T) {
 
 func TestTheQuickSearchFindsEachDetector(t *testing.T) {
 	for _, name := range append(AlarmFields(), "flood") {
-		if !MayNameDetector([]byte(name)) {
-			t.Errorf("%s is not found", name)
+		if mayName, mayAlarm := Skim("t", []byte(`{"`+name+`": false}`)); !mayName || mayAlarm {
+			t.Errorf("%s is not found, or not calm", name)
 		}
 	}
 }

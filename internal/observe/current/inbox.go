@@ -49,7 +49,8 @@ type inbox struct {
 	mu sync.Mutex // guards the fields below; no other lock is taken while it is held
 	// Messages that may begin or end an alarm have a lane of their own. It goes first, and may overdraw the credit.
 	urgent, ordinary lane
-	short            bool // the credit is below spareCredit
+	alarmed          map[string]bool // the filters of Table.remembered
+	short            bool            // the credit is below spareCredit
 }
 
 // lane is a queue in which senders take turns.
@@ -60,6 +61,7 @@ type lane struct {
 	bytes, limit int
 	exhausted    bool      // messages wait for credit
 	missed       time.Time // when the last message of a topic was dropped
+	overrun      time.Time // when the only message of a sender was dropped
 }
 
 // backlog has the waiting messages of one sender.
@@ -79,6 +81,7 @@ type run struct {
 func (in *inbox) init(laneBytes int) {
 	in.arrived = make(chan struct{}, 1)
 	in.crowded = make(chan struct{}, 1)
+	in.alarmed = map[string]bool{}
 	in.since = time.Since
 	in.urgent.limit = laneBytes
 	in.ordinary.limit = laneBytes
@@ -178,12 +181,13 @@ func (in *inbox) add(m *Message) (crowded bool) {
 	if !HasValues(m.Topic, len(m.Payload)) {
 		return false
 	}
-	l := &in.ordinary
-	if m.mayConcernAlarm() {
-		l = &in.urgent
-	}
+	mayName, mayAlarm := reading.Skim(m.Topic, m.Payload)
 	in.mu.Lock()
 	defer in.mu.Unlock()
+	l := &in.ordinary
+	if mayAlarm || len(m.Payload) == 0 || (mayName && in.hasHadAlarm(m)) {
+		l = &in.urgent
+	}
 	if len(l.turns) == 0 {
 		signal(in.arrived)
 	}
@@ -191,9 +195,26 @@ func (in *inbox) add(m *Message) (crowded bool) {
 	return l.bytes > l.limit/4 && !l.exhausted
 }
 
-// mayConcernAlarm reports quickly whether the message may begin or end an alarm.
-func (m *Message) mayConcernAlarm() bool {
-	return len(m.Payload) == 0 || reading.MayNameDetector(m.Payload) || reading.MayNameDetector([]byte(m.Topic))
+// hasHadAlarm reports whether a topic has had an alarm, or may have one that waits. The caller holds mu.
+func (in *inbox) hasHadAlarm(m *Message) bool {
+	return in.alarmed[m.Topic] || in.urgent.topics[[2]string{m.Client, m.Topic}] != nil
+}
+
+// setAlarmed records whether the group with a filter has had an alarm.
+func (in *inbox) setAlarmed(filter string, has bool) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	delete(in.alarmed, filter)
+	if has {
+		in.alarmed[filter] = true
+	}
+}
+
+// isOverrun reports whether so many senders have waited recently that even quiet ones have lost messages.
+func (in *inbox) isOverrun() bool {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return time.Since(in.ordinary.overrun) < reportedFor
 }
 
 func (in *inbox) missesDetectors() bool {
@@ -206,6 +227,7 @@ func (in *inbox) missesDetectors() bool {
 func (l *lane) add(m numbered, short bool) {
 	if l.bytes > l.limit && l.senders[m.Client] == nil {
 		l.missed = time.Now()
+		l.overrun = l.missed
 		return
 	}
 	r := l.runOf(&m.Message)

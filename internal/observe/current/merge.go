@@ -311,8 +311,9 @@ func (t *Table) put(g *group, topic string, e entry) {
 		g.entries = slices.Insert(g.entries, i, e)
 	}
 	t.bytes += e.bytes()
-	if e.remembered {
+	if e.remembered && !t.remembered[g] {
 		t.remembered[g] = true
+		t.inbox.setAlarmed(g.filter, true)
 	}
 	if e.alarm != old.alarm || e.muted != old.muted {
 		t.setAlarm(g, &e, e.alarm)
@@ -361,6 +362,7 @@ func (t *Table) remove(g *group, which func(*entry) bool) {
 		t.detach(g)
 		delete(t.groups, g.filter)
 		delete(t.remembered, g)
+		t.inbox.setAlarmed(g.filter, false)
 		t.bytes -= groupBytes + len(g.filter)
 	}
 }

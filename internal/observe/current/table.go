@@ -139,7 +139,11 @@ func (t *Table) Find(wanted ...Selection) []Found {
 			found.Incomplete = cmp.Or(found.Incomplete, s.incomplete())
 		}
 	}
+	isOverrun := t.inbox.isOverrun()
 	for i := range all {
+		if isOverrun {
+			all[i].Incomplete = "all devices together send more messages than the broker reads for values, so a value may be old"
+		}
 		if all[i].Values == nil && time.Since(t.full) < reportedFor {
 			all[i].Incomplete = "the memory for current values is full, so its values may be missing"
 		}

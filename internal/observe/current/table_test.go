@@ -267,3 +267,18 @@ func TestAnEndedAlarmStaysEnded(t *testing.T) {
 		expect(t, after, "smoke=true!")
 	}
 }
+
+func TestALeakPassesAFleetOfCalmDetectors(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		table := New(Options{Bytes: 4 << 20})
+		table.inbox.since = func(time.Time) time.Duration { return time.Millisecond }
+		for round, leaks := range []int{1, 0} {
+			for i := range 8000 {
+				table.Add(message(fmt.Sprint(i), fmt.Sprintf(`s/%d {"water_leak":%t}`, i, i == 7900 && leaks == 1), int64(round)))
+			}
+			if got := table.Alarms(); len(got) != leaks || table.Doubt() != "" || ofClient(table, "7999").Incomplete == "" {
+				t.Errorf("got %v and %q, want %d leaks, and a doubt only about other values", got, table.Doubt(), leaks)
+			}
+		}
+	})
+}
