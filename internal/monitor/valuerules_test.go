@@ -311,7 +311,8 @@ func TestAnUnreadableValueIsNamed(t *testing.T) {
 				h.Errorf("%s: got %+v, want the status %s", c[0], r, c[1])
 			}
 		}
+		h.expect(30*time.Second, "CRITICAL: warm (down)")
 		h.publish("fridges/b", `{"t": [0, 9]}`)
-		h.expect(30*time.Second, "CRITICAL: warm (down)", "CRITICAL: b: t.1 is 9")
+		h.expect(30*time.Second, "CRITICAL: b: t.1 is 9")
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/daemon"
 	"github.com/myelin-mqtt/myelin/internal/server/part"
 	"github.com/myelin-mqtt/myelin/test/parts"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // process describes a daemon. GOGC keeps it from tuning the garbage collector, which all daemons of the tests share.
@@ -48,8 +49,12 @@ func runAs(ctx context.Context, p daemon.Process, args ...string) error {
 	return daemon.Serve(ctx, p, c, load)
 }
 
+// loadConfig loads the settings. A CONNECT gets more time than by default, because a busy machine is slow to check a
+// password.
 func loadConfig(file string, env []string, flags []config.Flag) (config.Config, config.Faults) {
-	return config.Load(file, env, flags, part.Settings(parts.All())...)
+	c, faults := config.Load(file, env, flags, part.Settings(parts.All())...)
+	c.Broker.ConnectTimeout = 2 * wait.Patience
+	return c, faults
 }
 
 var operations = sync.OnceValue(parts.Operations)
