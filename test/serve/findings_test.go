@@ -3,6 +3,8 @@ package serve
 import (
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -159,4 +161,24 @@ func (s *site) checkViews(node int, f deviceFault) error {
 		}
 	}
 	return err
+}
+
+func TestAlarmsFollowAReloadOfTheHistory(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 1)
+	defer s.stop()
+	s.nodes[0].file = filepath.Join(t.TempDir(), "myelin.yaml")
+	keep := func(filter string) {
+		must(os.WriteFile(s.nodes[0].file, []byte("history: {topics: ['"+filter+"']}"), 0o600))
+	}
+	keep("#")
+	s.passwd(password("cellar"))
+	s.start()
+	s.send(s.dial(0, "cellar", client.Options{ClientID: "cellar"}), "cellar", `{"water_leak":true}`, false)
+	s.lists(nil, "client:cellar online alarm")
+	for _, step := range [][2]string{{"attic", "client:cellar online"}, {"#", "client:cellar online alarm"}} {
+		keep(step[0])
+		s.ctl("reload", nil)
+		s.lists(nil, step[1])
+	}
 }

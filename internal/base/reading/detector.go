@@ -41,7 +41,7 @@ func Skim(topic string, payload []byte) (mayName, mayAlarm bool) {
 func beginsCalm(text []byte) bool {
 	text = bytes.TrimLeft(text, `" `)
 	if digits := len(text) - len(bytes.TrimLeft(text, "0123456789")); digits > 0 {
-		return digits > 1 || text[0] != '1'
+		return digits > 1 || text[0] != '1' || (len(text) > 2 && text[1] == '.' && text[2] != '0')
 	}
 	start := string(text[:min(len(text), 3)])
 	return start == "fal" || strings.EqualFold(start, "off") || start == "non" || start == "nul"

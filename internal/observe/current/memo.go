@@ -30,8 +30,8 @@ func (t *Table) Memos() (all []Memo) {
 	for g := range t.remembered {
 		for i := range g.entries {
 			if e := &g.entries[i]; e.remembered && e.source <= Unrecorded {
-				r := g.reading(e)
-				all = append(all, Memo{g.sender.Sender, r.Topic, r.Field, r.Path, r.Text, e.muted, e.millis, t.alarms[r.Quantity]})
+				r := t.valueOf(g, e)
+				all = append(all, Memo{r.Sender, r.Topic, r.Field, r.Path, r.Text, e.muted, e.millis, t.alarms[r.Quantity].since})
 			}
 		}
 	}
@@ -52,9 +52,9 @@ func (t *Table) Recall(all []Memo) {
 		e.kind = isValue
 		e.muted = m.Muted
 		e.alarm = e.alarm && !m.Muted
-		t.put(g, m.Topic, e)
-		if since, stands := t.alarms[r.Quantity]; stands && m.Since != 0 && since <= m.Millis {
-			t.alarms[r.Quantity] = min(since, m.Since)
+		t.put(g, m.Topic, m.Sender, e)
+		if a, stands := t.alarms[r.Quantity]; stands && m.Since != 0 && a.since <= m.Millis {
+			t.alarms[r.Quantity] = alarm{min(a.since, m.Since), a.from}
 		}
 		t.makeRoom()
 	}
@@ -80,5 +80,5 @@ func (t *Table) end(v *Value, change func(*entry)) {
 	e.source = max(e.source, Unrecorded)
 	e.alarm = false
 	change(&e)
-	t.put(g, v.Topic, e)
+	t.put(g, v.Topic, v.Sender, e)
 }

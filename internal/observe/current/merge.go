@@ -52,7 +52,7 @@ const (
 	detailBytes = 64
 	groupBytes  = 136
 	senderBytes = 184
-	alarmBytes  = 96
+	alarmBytes  = 192
 )
 
 func (e *entry) bytes() int {
@@ -237,7 +237,7 @@ func (t *Table) merge(m *numbered, from Sender, thinned bool) time.Duration {
 		g.entries = make([]entry, 0, len(entries))
 	}
 	for _, e := range entries {
-		t.put(g, m.Topic, e)
+		t.put(g, m.Topic, from, e)
 	}
 	return t.makeRoom()
 }
@@ -292,7 +292,7 @@ func (t *Table) detach(g *group) {
 }
 
 // put adds an entry from a message on a topic, unless the group has a newer one. The caller holds mu.
-func (t *Table) put(g *group, topic string, e entry) {
+func (t *Table) put(g *group, topic string, from Sender, e entry) {
 	var old entry
 	i, found := g.search(e.kind, e.field)
 	switch {
@@ -318,6 +318,13 @@ func (t *Table) put(g *group, topic string, e entry) {
 	if e.alarm != old.alarm || e.muted != old.muted {
 		t.setAlarm(g, &e, e.alarm)
 	}
+	if e.alarm {
+		q := reading.Quantity{Filter: g.filter, Field: e.field}
+		if g.sender.includes(from) {
+			from = g.sender.Sender
+		}
+		t.alarms[q] = alarm{t.alarms[q].since, from}
+	}
 	if e.kind == isCleared {
 		t.clear(g, e)
 	}
@@ -337,7 +344,7 @@ func (t *Table) clear(g *group, cleared entry) {
 		return isOld
 	})
 	for _, end := range ends {
-		t.put(g, cleared.field, end)
+		t.put(g, cleared.field, Sender{}, end)
 	}
 }
 
@@ -372,7 +379,7 @@ func (t *Table) setAlarm(g *group, e *entry, stands bool) {
 	q := reading.Quantity{Filter: g.filter, Field: e.field}
 	delete(t.alarms, q)
 	if stands {
-		t.alarms[q] = e.millis
+		t.alarms[q] = alarm{since: e.millis}
 	}
 	t.revision++
 	signal(t.changed)

@@ -65,13 +65,19 @@ type Table struct {
 	mu         sync.Mutex        // guards the fields below
 	groups     map[string]*group // by reading.Quantity.Filter
 	senders    map[Sender]*sender
-	alarms     map[reading.Quantity]int64 // when each standing alarm began
-	remembered map[*group]bool            // the groups that have had an alarm
+	alarms     map[reading.Quantity]alarm
+	remembered map[*group]bool // the groups that have had an alarm
 	bytes      int
 	earliest   int64     // the number of the last message that a Refill has parsed
 	revision   uint64    // counts the beginnings and ends of alarms
 	full       time.Time // when values last gave way
 	lostAlarm  time.Time // when an alarm last gave way
+}
+
+// alarm is a standing alarm. It stays with its sender if another client writes other fields to the topic.
+type alarm struct {
+	since int64
+	from  Sender
 }
 
 // sender has the groups to which one publisher was the last to write.
@@ -89,7 +95,7 @@ func New(o Options) *Table {
 	}
 	t := &Table{
 		o: o, changed: make(chan struct{}, 1), groups: map[string]*group{}, senders: map[Sender]*sender{},
-		alarms: map[reading.Quantity]int64{}, remembered: map[*group]bool{},
+		alarms: map[reading.Quantity]alarm{}, remembered: map[*group]bool{},
 	}
 	t.inbox.init(o.Bytes / 16)
 	return t
@@ -250,7 +256,10 @@ func (t *Table) valueOf(g *group, e *entry) Value {
 	v := Value{Reading: g.reading(e), Sender: g.sender.Sender, At: time.UnixMilli(e.millis).UTC(), Source: e.source}
 	v.Failed = g.find(isNull, e.field).follows(e) || (isOnBus(e.field) && g.find(isBusRead, "").follows(e))
 	if e.alarm {
-		v.AlarmSince = time.UnixMilli(t.alarms[v.Quantity]).UTC()
+		v.AlarmSince = time.UnixMilli(t.alarms[v.Quantity].since).UTC()
+		if from := t.alarms[v.Quantity].from; from.Client != "" {
+			v.Sender = from
+		}
 	}
 	return v
 }

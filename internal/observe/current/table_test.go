@@ -282,3 +282,12 @@ func TestALeakPassesAFleetOfCalmDetectors(t *testing.T) {
 		}
 	})
 }
+
+func TestAnAlarmStaysWithItsSender(t *testing.T) {
+	table := New(Options{Bytes: 1 << 20})
+	table.Add(message("a", `t {"smoke":true}`, 1))
+	table.Add(message("b", `t {"temperature":20}`, 2))
+	if got := table.Alarms(); len(got) != 1 || got[0].Sender.Client != "a" {
+		t.Errorf("got %+v, want an alarm of a", got)
+	}
+}

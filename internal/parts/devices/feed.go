@@ -30,10 +30,11 @@ import (
 // start the messages that the history has. Retained messages stand in for the topics that no history keeps.
 type feed struct {
 	*current.Table
-	broker   *broker.Broker
-	history  *recorder.Store // nil without a data directory
-	queue    string          // the session of the history
-	settings func() history.Settings
+	broker       *broker.Broker
+	history      *recorder.Store                  // nil without a data directory
+	queue        string                           // the session of the history
+	kept         atomic.Pointer[history.Settings] // see settings
+	reconfigured chan struct{}                    // has a value if the table must be refilled
 
 	started int64 // in Unix milliseconds
 	// The queue of the history repeats the messages that are in no file yet. refill reads them afterwards.
@@ -58,7 +59,8 @@ func tableBytes(m budget.Memory) int {
 
 // newFeed returns a feed that takes only retained messages, until start is called.
 func (a *API) newFeed(b *broker.Broker) *feed {
-	f := &feed{broker: b, settings: func() history.Settings { return history.Settings{} }}
+	f := &feed{broker: b, reconfigured: make(chan struct{}, 1)}
+	f.kept.Store(new(history.Settings))
 	f.Table = current.New(current.Options{
 		Bytes: tableBytes(budget.OfProgram()), SenderOf: func(m *current.Message) current.Sender { return a.senderOf(b, m) },
 	})
@@ -92,6 +94,9 @@ func (a *API) userNamedIn(name string) string {
 	}
 	return ""
 }
+
+// settings returns those of the history.
+func (f *feed) settings() *history.Settings { return f.kept.Load() }
 
 func (f *feed) hasHistory() bool { return f.history != nil && len(f.settings().Topics) > 0 }
 
@@ -132,7 +137,10 @@ func (f *feed) hear(r *recorder.Record) {
 		f.repeated.Add(1)
 		return
 	}
-	f.Add(messageOf(r))
+	// After a reload the queue may have messages on other topics.
+	if f.settings().Keeps(r.Topic) {
+		f.Add(messageOf(r))
+	}
 }
 
 // hearLost takes a message for which the queue of the history has no room.
@@ -170,7 +178,7 @@ func (f *feed) offer(p *packet.Publish, stamp store.Stamp) {
 }
 
 // maintain refills the table, and then removes what the history has deleted, until ctx ends. It refills the table again
-// when a node has copied older messages from another one.
+// after a reload, and when a node has copied older messages from another one.
 func (f *feed) maintain(ctx context.Context) {
 	if f.repeating.Load() {
 		f.awaitRepeats(ctx)
@@ -179,7 +187,15 @@ func (f *feed) maintain(ctx context.Context) {
 	}
 	f.filled.Store(true)
 	begin := cmp.Or(f.history.Begin(), time.Now())
-	for range clock.Ticks(ctx.Done(), time.Minute) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-f.reconfigured:
+			f.removeUnkept()
+			begin = time.Now().Add(time.Minute) // nothing counts as read
+		case <-time.After(time.Minute):
+		}
 		if !f.hasHistory() {
 			continue
 		}
@@ -249,14 +265,24 @@ func (f *feed) doubt() string {
 	return f.Doubt()
 }
 
-// reloaded removes the values that the history has stopped following, because no newer message could replace them.
-func (f *feed) reloaded() {
-	f.adjustBypass()
-	c := f.settings()
-	f.Remove(func(v *current.Value) bool {
-		return v.Source == current.Retained || (v.Source != current.Glimpsed && !c.Keeps(v.Topic))
-	})
+// removeUnkept removes the values that the history has stopped following, because no newer message could replace them.
+func (f *feed) removeUnkept() {
+	keeps := f.settings().Keeps
+	f.Remove(func(v *current.Value) bool { return v.Source == current.Retained || !keeps(v.Topic) })
 	f.retained.restart()
+}
+
+// reloaded takes new settings.
+func (f *feed) reloaded(c history.Settings) {
+	before := f.kept.Swap(&c)
+	if slices.Equal(before.Topics, c.Topics) && slices.Equal(before.Except, c.Except) {
+		return
+	}
+	f.adjustBypass()
+	select {
+	case f.reconfigured <- struct{}{}:
+	default:
+	}
 }
 
 // forRule returns the current values on the topics that a rule covers. ready is false while the table is refilled.

@@ -43,7 +43,7 @@ func (a *API) isForgotten(r *roster, v *current.Value) bool {
 		return false
 	}
 	for base, z := range a.joined.zigbee {
-		if strings.HasPrefix(v.Topic, base) && z.list.since > v.At.Unix()+1 && len(z.devices) > 0 && len(z.devices) < maxZigbee {
+		if strings.HasPrefix(v.Topic, base) && z.list.since >= v.At.Unix() && z.isList && len(z.devices) < maxZigbee {
 			return true
 		}
 	}

@@ -30,6 +30,7 @@ const (
 type zigbeeCache struct {
 	list, info edition
 	devices    []zigbeeDevice
+	isList     bool // the message with the devices is a valid JSON array
 	signs      signsOfLife
 }
 
@@ -88,6 +89,7 @@ func (a *API) addZigbee(ctx context.Context, r *roster, b *broker.Broker, gatewa
 			z.list = ofList
 			z.info = ofInfo
 			z.devices = readList(list, info)
+			z.isList = len(z.devices) > 0 || (list.Size < 1<<16 && json.Unmarshal(list.Message().Payload, new([]struct{})) == nil)
 			z.signs.follow(base, z.devices, list.Since)
 		}
 		a.joined.zigbee[base] = z

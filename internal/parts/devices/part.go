@@ -62,7 +62,8 @@ type service struct {
 func newService(h *part.Host) part.Service {
 	s := &service{Host: h}
 	return part.Service{
-		Name: "the list of devices", Start: s.start, Extend: s.extend, Reloaded: func(config.Config) { s.values.reloaded() },
+		Name: "the list of devices", Start: s.start, Extend: s.extend,
+		Reloaded: func(c config.Config) { s.values.reloaded(config.Of[history.Settings](c)) },
 	}
 }
 
@@ -121,6 +122,6 @@ func (s *service) startFeed() (stop func()) {
 	}
 	s.values.history = s.history.Store
 	s.values.queue = forward.SessionOf(recorder.Name, s.Started.Node)
-	s.values.settings = func() history.Settings { return config.Of[history.Settings](*s.Current.Load()) }
+	s.values.kept.Store(new(config.Of[history.Settings](s.Started)))
 	return s.values.start(&alarmFile{name: filepath.Join(s.Started.Data, "alarms.jsonl"), log: s.Log})
 }

@@ -23,7 +23,7 @@ func TestMessagesFromTheFutureAreNotHidden(t *testing.T) {
 		now := time.Now()
 
 		f := feed{Table: current.New(current.Options{Bytes: 1 << 20}), history: h}
-		f.settings = func() history.Settings { return history.Settings{Topics: []string{"#"}} }
+		f.kept.Store(&history.Settings{Topics: []string{"#"}})
 		f.refill(t.Context())
 		if latest := f.Find(x.selection())[0].Values; len(latest) != 1 {
 			t.Errorf("got %d latest values, want 1", len(latest))

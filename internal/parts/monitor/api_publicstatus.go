@@ -125,6 +125,11 @@ func (a *API) publicStatus(ctx context.Context, s *api.Server, now time.Time) (w
 		titles[states[i].Probe] = states[i].Public
 		since[states[i].Probe] = failingSince(&states[i], now)
 	}
+	for _, rule := range m.Monitor.Rules() {
+		if n := len(rule.Matches); n > 0 {
+			since[rule.Probe] = rule.Matches[n-1].Since
+		}
+	}
 	all, err := services(ctx, m, states, now)
 	if err != nil {
 		return out, err
