@@ -56,7 +56,7 @@ func TestServeService(t *testing.T) {
 	url, end := serveWith(t, ctx, "--authentication-methods", "http", "--auth-http-url", web.URL)
 	defer end()
 	dial := func(password string) (*client.Client, error) {
-		return client.Dial(ctx, url, client.Options{Username: "ada", Password: []byte(password), NoReconnect: true})
+		return dialPatiently(ctx, url, client.Options{Username: "ada", Password: []byte(password), NoReconnect: true})
 	}
 	if c, err := dial("wrong"); err == nil {
 		c.Close()
@@ -96,7 +96,7 @@ func TestServeTokens(t *testing.T) {
 	url, end := serveWith(t, ctx, "--authentication-methods", "jwt", "--jwt-keys", file, "--jwt-rules", "acl")
 	defer end()
 	rights := "first"
-	c, err := client.Dial(ctx, url, client.Options{NoReconnect: true, Auth: client.Token(func(context.Context) (string, error) {
+	c, err := dialPatiently(ctx, url, client.Options{NoReconnect: true, Auth: client.Token(func(context.Context) (string, error) {
 		return token(secret, `{"sub":"ada","exp":4102444800,"acl":[{"allow":"publish","topics":["`+rights+`"]}]}`), nil
 	})})
 	if err != nil {
@@ -137,7 +137,7 @@ func TestServeRevokes(t *testing.T) {
 	defer end()
 	dial := func(user string) *client.Client {
 		t.Helper()
-		c, err := client.Dial(ctx, url, client.Options{Username: user, Password: []byte("secret"), NoReconnect: true})
+		c, err := dialPatiently(ctx, url, client.Options{Username: user, Password: []byte("secret"), NoReconnect: true})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -43,7 +43,7 @@ func TestDevicesSurviveTheMoveToACluster(t *testing.T) {
 	for i, n := range s.nodes {
 		url := n.log.await(t, `msg=listening url=(tls://[0-9.:]+)`)
 		for begun := time.Now(); ; time.Sleep(20 * time.Millisecond) {
-			if c, err := client.Dial(s.ctx, url, o); err == nil {
+			if c, err := dialPatiently(s.ctx, url, o); err == nil {
 				c.Close()
 				break
 			} else if time.Since(begun) > time.Minute {

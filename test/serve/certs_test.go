@@ -120,7 +120,7 @@ func serveTLS(t *testing.T, io string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return client.Dial(ctx, url, client.Options{TLS: conf, NoReconnect: true})
+		return dialPatiently(ctx, url, client.Options{TLS: conf, NoReconnect: true})
 	}
 	anna := ca.Client("anna")
 	eve := other.Client("eve")

@@ -120,8 +120,7 @@ func (h *house) dial(user string, o client.Options) (*client.Client, error) {
 	o.Username = user
 	o.Password = []byte("a long secret")
 	o.NoReconnect = true
-	o.ConnectTimeout = time.Minute
-	return client.Dial(h.t.Context(), h.url, o)
+	return dialPatiently(h.t.Context(), h.url, o)
 }
 
 // grow adds a user, a token, a session, and messages that are queued, retained and in the history.

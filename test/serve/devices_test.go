@@ -177,7 +177,7 @@ func aDeviceIsDenied(t *testing.T, s *site) {
 			if user == "stranger" {
 				o.ClientID = "stranger"
 			}
-			if _, err := client.Dial(s.ctx, s.nodes[i%len(s.nodes)].url, o); err == nil {
+			if _, err := dialPatiently(s.ctx, s.nodes[i%len(s.nodes)].url, o); err == nil {
 				t.Fatal(user, "is not refused")
 			}
 		}

@@ -75,7 +75,7 @@ func TestReadersSeeNoDeniedTopics(t *testing.T) {
 	s.ctl("user-add", values{"user": "door", "password": "secret"})
 	m := client.Message{Topic: "forbidden/topic", QoS: 1}
 	_, denied := s.dial(0, "lamp", client.Options{ClientID: "lamp"}).Publish(s.ctx, &m)
-	_, refused := client.Dial(s.ctx, s.nodes[0].url, client.Options{
+	_, refused := dialPatiently(s.ctx, s.nodes[0].url, client.Options{
 		ClientID: "door", Username: "door", Password: []byte("secret"), Will: &packet.Will{Message: m}, NoReconnect: true,
 	})
 	if denied == nil || refused == nil {

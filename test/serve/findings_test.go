@@ -64,7 +64,7 @@ func deviceFaults() []deviceFault {
 		{"door", "refused", "wrong user name or password", func(s *site, name string) {
 			for node := range 3 {
 				o := client.Options{ClientID: name, Username: name, Password: []byte("wrong"), NoReconnect: true}
-				if _, err := client.Dial(s.ctx, s.nodes[node%len(s.nodes)].url, o); err == nil {
+				if _, err := dialPatiently(s.ctx, s.nodes[node%len(s.nodes)].url, o); err == nil {
 					s.t.Fatal("a wrong password is accepted")
 				}
 			}

@@ -113,14 +113,14 @@ func TestFirstFileServesWebSocket(t *testing.T) {
 	var phone struct{ Password string }
 	must(api.Local(b.data).Call(ctx, operation("user-add"), values{"user": "phone"}, &phone))
 	o := client.Options{Version: packet.V311, NoReconnect: true, TLS: b.trust}
-	if c, err := client.Dial(ctx, url+"/mqtt", o); err == nil {
+	if c, err := dialPatiently(ctx, url+"/mqtt", o); err == nil {
 		c.Close()
 		t.Error("a client without a password gets in")
 	}
 	o.Username = "phone"
 	o.Password = []byte(phone.Password)
 	for _, path := range []string{"/mqtt", "/"} {
-		c, err := client.Dial(ctx, url+path, o)
+		c, err := dialPatiently(ctx, url+path, o)
 		if err != nil {
 			t.Fatalf("%s: %v", path, err)
 		}

@@ -78,7 +78,7 @@ func (s *site) addUser(name string) {
 // login connects to the first node. It returns nil if the client is refused.
 func (s *site) login(user, password string) *client.Client {
 	s.t.Helper()
-	c, err := client.Dial(s.ctx, s.nodes[0].url, client.Options{Username: user, Password: []byte(password), NoReconnect: true})
+	c, err := dialPatiently(s.ctx, s.nodes[0].url, client.Options{Username: user, Password: []byte(password), NoReconnect: true})
 	if err != nil {
 		if !strings.Contains(err.Error(), "0x86") && !strings.Contains(err.Error(), "0x87") {
 			s.t.Fatal(err)

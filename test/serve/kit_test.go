@@ -1,12 +1,14 @@
 package serve
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"os"
 	"strings"
 	"sync"
 
+	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 	"github.com/myelin-mqtt/myelin/internal/server/daemon"
@@ -63,4 +65,10 @@ var operations = sync.OnceValue(parts.Operations)
 func operation(name string) api.Operation {
 	o, _ := api.Find(operations(), name)
 	return o
+}
+
+// dialPatiently connects a client, and gives a busy machine time for the CONNACK.
+func dialPatiently(ctx context.Context, url string, o client.Options) (*client.Client, error) {
+	o.ConnectTimeout = cmp.Or(o.ConnectTimeout, 2*wait.Patience)
+	return client.Dial(ctx, url, o)
 }

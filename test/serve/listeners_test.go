@@ -186,7 +186,7 @@ func TestListenersObeyTheFile(t *testing.T) {
 				if i == tlsDoor {
 					o.TLS = conf
 				}
-				c, err := client.Dial(r.ctx, addresses[i], o)
+				c, err := dialPatiently(r.ctx, addresses[i], o)
 				if err == nil && connected[visit{i, user}] == nil {
 					connected[visit{i, user}] = c
 				} else if err == nil {

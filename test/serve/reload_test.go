@@ -93,7 +93,7 @@ func (r *reloading) dial(user string) (*client.Client, error) {
 		o.Username = user
 		o.Password = []byte("secret")
 	}
-	return client.Dial(r.ctx, r.url, o)
+	return dialPatiently(r.ctx, r.url, o)
 }
 
 // lets checks who may connect, and whether topics may have four levels.
@@ -231,7 +231,7 @@ func TestReloadAsksForCertificates(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err := client.Dial(r.ctx, r.log.await(t, `msg=listening url=(tls://[0-9.:]+)`), client.Options{TLS: conf, NoReconnect: true})
+	c, err := dialPatiently(r.ctx, r.log.await(t, `msg=listening url=(tls://[0-9.:]+)`), client.Options{TLS: conf, NoReconnect: true})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -34,7 +34,7 @@ func TestTracing(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	url, end := serveWith(t, ctx, "--tracing-url", collector.URL)
-	c, err := client.Dial(ctx, url, client.Options{NoReconnect: true})
+	c, err := dialPatiently(ctx, url, client.Options{NoReconnect: true})
 	if err != nil {
 		t.Fatal(err)
 	}

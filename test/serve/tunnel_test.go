@@ -22,7 +22,7 @@ func TestTunnel(t *testing.T) {
 	dial := func(caller *api.Caller, o client.Options) (*client.Client, error) {
 		o.NoReconnect = true
 		o.Dial = func(ctx context.Context, _, _ string) (net.Conn, error) { return caller.DialMQTT(ctx) }
-		return client.Dial(b.ctx, "unix:///ctl", o)
+		return dialPatiently(b.ctx, "unix:///ctl", o)
 	}
 	with := func(token string) *api.Caller {
 		return api.Remote(page, token, &http.Transport{TLSClientConfig: b.trust})

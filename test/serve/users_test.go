@@ -203,9 +203,8 @@ func (s *site) dial(node int, user string, o client.Options) *client.Client {
 	o.Username = user
 	o.Password = []byte("secret")
 	o.NoReconnect = true
-	o.ConnectTimeout = time.Minute
 	for {
-		c, err := client.Dial(s.ctx, s.nodes[node%len(s.nodes)].url, o)
+		c, err := dialPatiently(s.ctx, s.nodes[node%len(s.nodes)].url, o)
 		if err == nil {
 			s.t.Cleanup(func() { c.Close() })
 			return c

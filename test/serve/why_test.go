@@ -72,7 +72,7 @@ func aMissedMessageIsExplained(t *testing.T, s *site) {
 
 	wrong := client.Options{ClientID: "sleeper", Username: "unknown", Password: []byte("x"), NoReconnect: true}
 	await("the true reason of a refusal", func() bool {
-		if _, err := client.Dial(s.ctx, s.nodes[0].url, wrong); err == nil {
+		if _, err := dialPatiently(s.ctx, s.nodes[0].url, wrong); err == nil {
 			t.Fatal("an unknown user is connected")
 		}
 		return says("no", "connection refused", "qos 0", "absent")() && strings.Contains(d.Reasons[0].Text, "wrong user name or password (")

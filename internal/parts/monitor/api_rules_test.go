@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"maps"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -16,7 +17,10 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/dial"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/test/inprocess"
+	"github.com/myelin-mqtt/myelin/test/wait"
+	"github.com/myelin-mqtt/myelin/web"
 )
 
 // fixedStore is a monitor.Store whose probes never change.
@@ -30,8 +34,8 @@ func (s fixedStore) Broker() monitor.Broker                      { return s.brok
 func (fixedStore) Changed() <-chan struct{}                      { return nil }
 func (fixedStore) Check(context.Context, monitor.OwnProbe) error { return nil }
 
-// monitorOf runs a monitor with stored probes at a broker. Each watched device is offline.
-func monitorOf(t *testing.T, node inprocess.Node, probes ...monitor.StoredProbe) Monitoring {
+// monitorOf runs a monitor with the lines of a file and with stored probes at a broker. Each watched device is offline.
+func monitorOf(t *testing.T, node inprocess.Node, file string, probes ...monitor.StoredProbe) Monitoring {
 	t.Helper()
 	own := monitor.Broker{
 		Target:   "tcp://127.0.0.1:1",
@@ -40,7 +44,7 @@ func monitorOf(t *testing.T, node inprocess.Node, probes ...monitor.StoredProbe)
 		DeviceAt: func(_ context.Context, name, _ string) string { return "zigbee:" + name },
 	}
 	o := monitor.Options{Store: fixedStore{probes, own}}
-	c, err := monitor.Read(filepath.Join(t.TempDir(), "monitor.yaml"), []byte("data: monitor"), o)
+	c, err := monitor.Read(filepath.Join(t.TempDir(), "monitor.yaml"), []byte("data: monitor\n"+file), o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -84,7 +88,7 @@ func devicesInJSON(t *testing.T, items any) map[string]string {
 func TestAlertsAndProblemsNameTheirDevices(t *testing.T) {
 	inprocess.Bubble(t, func(t *testing.T) {
 		node, _ := inprocess.Piped(t, broker.Options{SysInterval: -1})
-		m := monitorOf(t, node,
+		m := monitorOf(t, node, "",
 			monitor.StoredProbe{Name: "device plug", Kind: "online", Device: "plug", Interval: 10 * time.Second},
 			monitor.StoredProbe{Name: "leaks", Kind: probe.KindValue, Subscribe: "z/+", Field: []string{"water_leak"}, Is: "true"},
 			monitor.StoredProbe{Name: "warm", Kind: probe.KindValue, Subscribe: "z/+", Field: []string{"t"}, Above: new(8.0)},
@@ -110,4 +114,27 @@ func TestAlertsAndProblemsNameTheirDevices(t *testing.T) {
 			t.Errorf("problems: got %q, want %q: %v", got, want, err)
 		}
 	})
+}
+
+func TestThePublicStatusDatesTheAlarmOfARule(t *testing.T) {
+	began := time.Now().Truncate(time.Second)
+	b, url := inprocess.Start(t, broker.Options{}, broker.Listener{URL: "tcp://127.0.0.1:0"})
+	file := "probes: [{name: warm, kind: value, target: '" + url + "', subscribe: fridge, field: t, above: 8, public: Fridge}]"
+	m := monitorOf(t, inprocess.Node{}, file)
+	wait.Until(t, "the alarm", func() bool {
+		if err := b.Publish(t.Context(), broker.Message{Topic: "fridge", Payload: []byte(`{"t":9}`)}); err != nil {
+			t.Fatal(err)
+		}
+		return slices.ContainsFunc(m.Monitor.Rules(), func(r monitor.RuleState) bool { return len(r.Matches) > 0 })
+	})
+	a := &API{Running: func() *Monitoring { return &m }}
+	s := api.New(api.Options{Logger: slog.New(slog.DiscardHandler)}, a.Extend)
+	defer s.Close()
+	page, err := a.publicStatus(t.Context(), s, time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := page.Groups[0].Services[0]; got.State != web.StatusFails || got.Since.Before(began) {
+		t.Errorf("got %s since %v, want a failure since %v or later", got.State, got.Since, began)
+	}
 }
