@@ -103,7 +103,7 @@ func listsEachOnce(s settings) error {
 	want := strings.Fields(`bath-heater=true bedroom-heater=true bedroom-thermometer=true cellar-meter=true controller=false
 		family=false garden-thermometer=true hall-door=true kitchen-heater=true`)
 	if err == nil && !slices.Equal(got, want) {
-		return fmt.Errorf("got the devices %q, want %q", got, want)
+		return fmt.Errorf("got the devices %q, want %q:\n%s", got, want, out)
 	}
 	return err
 }

@@ -95,7 +95,7 @@ func run(ctx context.Context, args []string, out, errs io.Writer) error {
 	if err != nil {
 		return err
 	}
-	defer p.c.Close()
+	defer p.hangUp(ctx)
 	if command == "set" {
 		return p.set(ctx, f.Arg(1), f.Arg(2))
 	}

@@ -27,6 +27,14 @@ func openPhone(ctx context.Context, h *home) (phone, error) {
 	return phone{c}, err
 }
 
+// hangUp sends a DISCONNECT, without which the broker would report a broken connection.
+func (p phone) hangUp(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	_ = p.c.Disconnect(ctx) // the command has its result already
+	p.c.Close()
+}
+
 // ask returns the temperature of a room, as its heater measures it now.
 func (p phone) ask(ctx context.Context, room string, patience time.Duration) (string, error) {
 	if err := checkRoom(room); err != nil {

@@ -3,6 +3,7 @@ package serve
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -11,19 +12,21 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/observe/diagnose"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // aMissedMessageIsExplained has the subscriber at the first node and the publisher at the second, and asks the third.
 func aMissedMessageIsExplained(t *testing.T, s *site) {
+	var d diagnose.Delivery
 	await := func(what string, f func() bool) {
 		t.Helper()
-		for ; !f(); time.Sleep(20 * time.Millisecond) {
-			if s.ctx.Err() != nil {
-				t.Fatal("waiting for", what)
+		wait.NoError(t, what, func() error {
+			if !f() {
+				return fmt.Errorf("the last answer is %+v", d)
 			}
-		}
+			return nil
+		})
 	}
-	var d diagnose.Delivery
 	question := values{"client": "sleeper", "topic": "door"}
 	says := func(want ...string) func() bool {
 		return func() bool {
@@ -71,11 +74,12 @@ func aMissedMessageIsExplained(t *testing.T, s *site) {
 	await("the missed message", says("no", "qos 0", "absent"))
 
 	wrong := client.Options{ClientID: "sleeper", Username: "unknown", Password: []byte("x"), NoReconnect: true}
+	withReason := regexp.MustCompile(`^wrong user name or password; .* \(.+\)`)
 	await("the true reason of a refusal", func() bool {
 		if _, err := dialPatiently(s.ctx, s.nodes[0].url, wrong); err == nil {
 			t.Fatal("an unknown user is connected")
 		}
-		return says("no", "connection refused", "qos 0", "absent")() && strings.Contains(d.Reasons[0].Text, "wrong user name or password (")
+		return says("no", "connection refused", "qos 0", "absent")() && withReason.MatchString(d.Reasons[0].Text)
 	})
 
 	question = values{"client": "bell", "topic": "ring"}

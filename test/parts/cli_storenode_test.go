@@ -1,4 +1,4 @@
-package cli
+package parts_test
 
 import (
 	"bytes"
@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/background"
+	"github.com/myelin-mqtt/myelin/internal/cli"
 	"github.com/myelin-mqtt/myelin/test/need"
+	"github.com/myelin-mqtt/myelin/test/parts"
 	"github.com/myelin-mqtt/myelin/test/port"
 )
 
@@ -25,7 +27,7 @@ func TestOneSurvivorRecoversTheCluster(t *testing.T) {
 	data := func(name string) string { return filepath.Join(dir, name) }
 	run := func(ctx context.Context, args ...string) (string, bool) {
 		var out, errs bytes.Buffer
-		code := Run(ctx, Process{Parts: someParts(), Args: args, Stdout: &out, Stderr: &errs})
+		code := cli.Run(ctx, cli.Process{Parts: parts.All(), Args: args, Stdout: &out, Stderr: &errs})
 		return out.String() + errs.String(), code == 0
 	}
 	await := func(want string, args ...string) string {
