@@ -139,6 +139,9 @@ const (
 	closeTimeout = time.Second
 )
 
+// NetConn returns the connection below, as tls.Conn does.
+func (c *wsConn) NetConn() net.Conn { return c.Conn }
+
 // Read returns the payload of received messages.
 func (c *wsConn) Read(p []byte) (int, error) {
 	c.in.Lock()

@@ -11,9 +11,12 @@ import (
 	"io"
 	"math"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"strconv"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/uplink"
 )
 
 // Request describes an HTTP request. Empty fields are omitted.
@@ -46,9 +49,19 @@ var (
 	ErrTooLong = errors.New("the answer is too long")
 )
 
-// Send sends the request once, without retrying. It returns an error only if there is no response; an error status is
-// reported in the Answer.
+// NewTransport returns a transport whose uploads extend the time limit of uplink.WithTimeout.
+func NewTransport() *http.Transport {
+	usual := http.DefaultTransport.(*http.Transport)
+	t := usual.Clone()
+	t.DialContext = uplink.Dialer(usual.DialContext)
+	return t
+}
+
+// Send sends a request, and repeats it only if the server closes a kept connection instead of answering. It returns an
+// error only if there is no response; an error status is reported in the Answer.
 func Send(ctx context.Context, c *http.Client, x Request) (Answer, error) {
+	line := uplink.LineOf(ctx)
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) { line.Use(got.Conn) }})
 	r, err := http.NewRequestWithContext(ctx, cmp.Or(x.Method, http.MethodPost), x.URL, bytes.NewReader(x.Body))
 	if err != nil {
 		return Answer{}, ErrURL
@@ -88,6 +101,9 @@ func (x Request) setHeader(h http.Header) {
 		h.Set(name, value)
 	}
 	set("Idempotency-Key", x.IdempotencyKey)
+	if h["Idempotency-Key"] == nil {
+		h["Idempotency-Key"] = []string{} // net/http does not send this entry, but may now repeat the request
+	}
 }
 
 // parseRetryAfter returns the delay in a header that has seconds or a date, or 0 if it is invalid.
