@@ -227,7 +227,7 @@ func (b *Broker) Serve(ctx context.Context) error {
 	b.running.Store(true)
 	b.emit(event.Event{Kind: event.Started})
 	stop := background.Start(context.Background(),
-		b.runExpirer, b.runSessionReview, b.runHandovers, b.publishSys, b.sweepMessages, b.watchLoad, b.watchClock)
+		b.runExpirer, b.runSessionReview, b.runHandovers, b.publishSys, b.sweepMessages, b.sweepFullRetained, b.watchLoad, b.watchClock)
 	select {
 	case <-ctx.Done():
 	case <-b.closed:

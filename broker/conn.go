@@ -223,6 +223,9 @@ func (h *handler) Timeout(tt *transport.Turn, tc *transport.Conn) error {
 	case stAuthenticating, stAwaitingAuth, stAuthorizingWill:
 		return c.refuseConnect(w, packet.ServerUnavailable, "not authenticated in time")
 	}
+	if kept := c.currentAnswers(w.rulesEpoch()); kept != nil && len(kept.open) > 0 {
+		return c.endUnavailable(w, unavailableError("no answer about a subscription in time"))
+	}
 	return c.refuseConnect(w, packet.ServerUnavailable, "session not free in time")
 }
 

@@ -31,7 +31,8 @@ const (
 	DropNoMember DropReason = event.DropNoMember
 	// DropSessionEnded: it was queued in a session that has ended.
 	DropSessionEnded DropReason = event.DropSessionEnded
-	// DropRefused: it was refused, because a queue is full or the store has failed. Its publisher was told.
+	// DropRefused: it was refused, because a queue is full, or the store or the Authorizer has failed. Its publisher
+	// was told.
 	DropRefused DropReason = event.DropRefused
 	// DropUnreadable: it cannot be read from the disk.
 	DropUnreadable DropReason = event.DropUnreadable

@@ -201,3 +201,19 @@ func (b *Broker) sweepMessages(ctx context.Context) {
 		}
 	}
 }
+
+// sweepFullRetained removes expired retained messages sooner while they may take the room of new ones.
+func (b *Broker) sweepFullRetained(ctx context.Context) {
+	const restPerWork = 100 // so the sweeps take at most a hundredth of a processor
+	var dropsBefore uint64
+	for range clock.AlignedTicks(ctx.Done(), time.Second) {
+		drops := b.stats.drops[DropRetainFull].Load()
+		if drops == dropsBefore && !b.shape.rules().NearlyFullOfRetained(b.store.Stats()) {
+			continue
+		}
+		dropsBefore = drops
+		began := time.Now()
+		b.expireRetained(ctx)
+		_ = clock.Sleep(ctx, restPerWork*time.Since(began)) // the loop sees the end of ctx
+	}
+}

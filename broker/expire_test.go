@@ -129,3 +129,17 @@ func TestDueBeforeReconnect(t *testing.T) {
 		t.Errorf("got %v, want the topic 'will/b'", m)
 	}
 }
+
+func TestExpiredRetainedMessagesSoonMakeRoom(t *testing.T) {
+	eachSite(t, []int{1, 3}, func(t *testing.T, x *site) {
+		x.o.Retain.MaxMessages = 3
+		x.start()
+		sender := x.connect(0, packet.Connect{ClientID: "sender"})
+		for i := range 3 {
+			sender.publish(packet.Message{Topic: fmt.Sprint(i), Payload: []byte("old"), Retain: true, Expiry: 2, HasExpiry: true})
+		}
+		time.Sleep(5 * time.Second)
+		sender.publish(packet.Message{Topic: "new", Payload: []byte("new"), Retain: true})
+		x.reader("reader", "#", 0).expectPayloads("new")
+	})
+}

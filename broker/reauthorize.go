@@ -98,7 +98,11 @@ func (c *conn) reauthorizeSubscriptions(w *worker, s *session, recheck bool, don
 	if w.opts.Authorizer == nil {
 		return nil
 	}
+	if err := c.askOpenQuestions(w, done); err != nil {
+		return err
+	}
 	var taken []revocation
+	waits := false
 	subs := s.subs.All()
 	for i := range subs {
 		x := &subs[i]
@@ -109,7 +113,7 @@ func (c *conn) reauthorizeSubscriptions(w *worker, s *session, recheck bool, don
 		answer := c.askFilter(w, filterQuestion{f.Filter, x.Options.QoS(), recheck}, done)
 		switch answer.decision {
 		case Later:
-			return transport.ErrPaused
+			waits = true
 		case Unavailable:
 			failure = answer.undecided()
 			if c.state != stOnline { // a connected client stays, so the denials of its other subscriptions must apply
@@ -122,6 +126,9 @@ func (c *conn) reauthorizeSubscriptions(w *worker, s *session, recheck bool, don
 				taken = append(taken, revocation{rule: answer.rule, low: true, sub: sess.NewSubscription(x.Filter(), x.ID, low)})
 			}
 		}
+	}
+	if waits {
+		return transport.ErrPaused
 	}
 	if len(taken) > 0 {
 		c.revoke(w, s, taken)

@@ -47,15 +47,18 @@ func (c *conn) authorizeResends(w *worker, s *session, done func()) error {
 		}
 	}
 	w.unlock(locked)
+	var questions []filterQuestion
 	for _, name := range slices.Sorted(maps.Keys(resends)) {
-		if s.matchesSuspended(name) {
-			continue
+		if !s.matchesSuspended(name) {
+			questions = append(questions, filterQuestion{filter: name})
 		}
-		answer := c.askFilter(w, filterQuestion{filter: name}, done)
-		if err := answer.undecided(); err != nil {
-			return err
-		}
-		resends[name] = answer.decision == Allow
+	}
+	answers, err := c.askFilters(w, questions, done)
+	if err != nil {
+		return err
+	}
+	for i, question := range questions {
+		resends[question.filter] = answers[i].decision == Allow
 	}
 	c.connect.resends = resends
 	return nil

@@ -15,6 +15,7 @@ type forgetfulService struct {
 	down, denies atomic.Bool
 	requests     atomic.Int32
 	epoch        atomic.Uint32
+	delay        atomic.Int64 // beyond a millisecond
 
 	mu    sync.Mutex
 	topic string
@@ -37,7 +38,7 @@ func (f *forgetfulService) Access(q *AccessRequest, done func()) Decision {
 	if f.topic != q.Topic {
 		f.requests.Add(1)
 		f.topic = q.Topic
-		f.ready = time.Now().Add(time.Millisecond)
+		f.ready = time.Now().Add(time.Millisecond + time.Duration(f.delay.Load()))
 	}
 	if wait := time.Until(f.ready); wait > 0 {
 		time.AfterFunc(wait, done)
@@ -165,5 +166,22 @@ func TestLastDecisionOnAWillOutlastsAFailure(t *testing.T) {
 			x.drop(device)
 		}
 		watcher.expectPayloads(fmt.Sprint(Unavailable))
+	})
+}
+
+func TestEachAnswerRestartsTheConnectTimeout(t *testing.T) {
+	eachSiteWithService(t, func(t *testing.T, x *site, service *forgetfulService) {
+		device := x.connect(0, durable("device"))
+		for i := range 15 {
+			device.subscribe(fmt.Sprint(i), 1)
+		}
+		x.drop(device)
+		x.connect(0, packet.Connect{ClientID: "sender"}).publish(packet.Message{Topic: "7", Payload: []byte("waiting")})
+		service.delay.Store(int64(time.Second))
+		impatient := &peer{t: t, c: x.listeners[0].dial(), v: packet.V5}
+		impatient.send(&packet.Connect{Version: packet.V5, ClientID: "device", SessionExpiry: 3600})
+		defer x.drop(impatient)
+		time.Sleep(1500 * time.Millisecond)
+		x.connect(0, durable("device")).expectPayloads("waiting")
 	})
 }

@@ -20,7 +20,7 @@ type storeCalls struct {
 	lastToken       uint64
 	kept            *keptAnswers // see askFilter
 	reauthorization *time.Timer  // see retryReauthorization
-	partial         begunSubscribe
+	partial         *begunSubscribe
 	subscribes      int       // how many of the pending calls are for a SUBSCRIBE
 	unsubscribes    int       // and for an UNSUBSCRIBE
 	retainedQueued  []string  // see recordRetainedQueued

@@ -21,7 +21,59 @@ func (c *conn) onSubscribe(w *worker, b []byte, hdr int) error {
 	if c.awaitsAcks() && c.b.shape.routesInStore() {
 		return c.pauseAndRetry(forAcks)
 	}
-	var p packet.Subscribe
+	x := c.takeBegunSubscribe(w)
+	if x.codes == nil {
+		if err := c.beginSubscribe(w, &x, b, hdr); err != nil {
+			return err
+		}
+	}
+	err := c.checkFilters(w, &x)
+	if retryError(err) != nil {
+		c.ensureCalls().partial = new(x)
+	}
+	if err != nil {
+		return err
+	}
+	p := x.packet
+	c.reportRefusedFilters(w, &p, x.codes)
+	var subs []store.Sub
+	for i := range p.Filters {
+		if c.s.durable() && !x.codes[i].Failed() {
+			subs = append(subs, c.subToStore(&p.Filters[i], p.SubID))
+		}
+	}
+	if len(subs) == 0 {
+		c.subscribed(w, &p, x.codes, mark{})
+		return nil
+	}
+	return c.storeSubscriptions(w, &p, x.codes, subs, x.rules)
+}
+
+// begunSubscribe is a SUBSCRIBE whose filters are being checked. Other clients or the Authorizer can interrupt that.
+type begunSubscribe struct {
+	packet     packet.Subscribe
+	rules      uint32          // the epoch of the access rules
+	codes      []packet.Reason // for each filter
+	checked    int             // filters
+	newFilters map[string]bool // among these, if the number of subscriptions is limited
+}
+
+// takeBegunSubscribe returns the interrupted SUBSCRIBE. The result is zero if there is none, or if the access rules
+// have changed since it began.
+func (c *conn) takeBegunSubscribe(w *worker) (x begunSubscribe) {
+	if c.calls == nil || c.calls.partial == nil {
+		return x
+	}
+	if c.calls.partial.rules == w.rulesEpoch() {
+		x = *c.calls.partial
+	}
+	c.calls.partial = nil
+	return x
+}
+
+// beginSubscribe parses a SUBSCRIBE into x.
+func (c *conn) beginSubscribe(w *worker, x *begunSubscribe, b []byte, hdr int) error {
+	p := &x.packet
 	if err := p.Parse(b, hdr, c.ver); err != nil {
 		return c.failMalformed(w, b, err)
 	}
@@ -36,62 +88,38 @@ func (c *conn) onSubscribe(w *worker, b []byte, hdr int) error {
 	if c.s.bridge {
 		asBridge(p.Filters)
 	}
-	codes := make([]packet.Reason, len(p.Filters))
-	if err := c.fits(w, &packet.Suback{Codes: codes}); err != nil {
-		return err
-	}
-	subs := make([]store.Sub, 0, len(p.Filters))
-	var newFilters map[string]bool // of this packet, if the number of subscriptions is limited
-	rules := w.rulesEpoch()
-	begun := c.begun(rules)
-	for i := range p.Filters {
-		f := &p.Filters[i]
-		if i < len(begun) {
-			codes[i] = begun[i].code
-			f.Options = begun[i].options
-		} else {
-			// Each continuation parses the packet again. So a long one may do more before it yields.
-			if w.work > maxWorkPerFeed+10*len(p.Filters) {
-				c.ensureCalls().partial = begunSubscribe{rules, filterResults(p.Filters[:i], codes)}
-				return errYield
-			}
-			code, access := c.maySubscribe(w, f, newFilters)
-			switch access.decision {
-			case Later:
-				c.ensureCalls().partial = begunSubscribe{rules, filterResults(p.Filters[:i], codes)}
-				return c.pauseAndRetry(forAuthorizer)
-			case Unavailable:
-				return c.endUnavailable(w, access.undecided())
-			}
-			codes[i] = code
+	x.rules = w.rulesEpoch()
+	x.codes = make([]packet.Reason, len(p.Filters))
+	return c.fits(w, &packet.Suback{Codes: x.codes})
+}
+
+// checkFilters finds the reason codes that x still lacks.
+func (c *conn) checkFilters(w *worker, x *begunSubscribe) error {
+	for ; x.checked < len(x.codes); x.checked++ {
+		if w.work > maxWorkPerFeed {
+			return errYield
 		}
-		if code := codes[i]; code.Failed() {
-			if c.ver == packet.V31 { // its SUBACK cannot report failures
-				end := c.endConnection
-				if code == packet.TopicFilterInvalid {
-					end = c.fail
-				}
-				return end(w, code, "subscription to "+strconv.Quote(f.Filter))
+		f := &x.packet.Filters[x.checked]
+		code, access := c.maySubscribe(w, f, x.newFilters)
+		x.codes[x.checked] = code
+		switch {
+		case access.decision == Later:
+			return c.pauseAndRetry(forAuthorizer)
+		case access.decision == Unavailable:
+			return c.endUnavailable(w, access.undecided())
+		case code == packet.TopicFilterInvalid && c.ver == packet.V31:
+			return c.fail(w, code, "subscription to "+strconv.Quote(f.Filter))
+		case code.Failed() && c.ver == packet.V31: // its SUBACK cannot report failures
+			return c.endConnection(w, code, "subscription to "+strconv.Quote(f.Filter))
+		case code.Failed():
+		case c.bounds(w).MaxSubscriptions > 0 && c.s.subs.Find(f.Filter) == nil && !c.s.isSuspended(f.Filter):
+			if x.newFilters == nil {
+				x.newFilters = map[string]bool{}
 			}
-			continue
+			x.newFilters[f.Filter] = true
 		}
-		if c.bounds(w).MaxSubscriptions > 0 && c.s.subs.Find(f.Filter) == nil && !c.s.isSuspended(f.Filter) {
-			if newFilters == nil {
-				newFilters = map[string]bool{}
-			}
-			newFilters[f.Filter] = true
-		}
-		subs = append(subs, c.subToStore(f, p.SubID))
 	}
-	if begun != nil {
-		c.calls.partial = begunSubscribe{}
-	}
-	c.reportRefusedFilters(w, &p, codes)
-	if !c.s.durable() || len(subs) == 0 {
-		c.subscribed(w, &p, codes, mark{})
-		return nil
-	}
-	return c.storeSubscriptions(w, &p, codes, subs, rules)
+	return nil
 }
 
 // subToStore converts a granted subscription to a store.Sub.
@@ -136,36 +164,6 @@ func (c *conn) awaitsSubscription() bool {
 
 // awaitsAcks reports whether a message of the client with QoS 1 or 2 waits for the store.
 func (c *conn) awaitsAcks() bool { return c.s != nil && c.s.in != nil && c.s.in.Waiting() > 0 }
-
-// begunSubscribe saves the progress of a SUBSCRIBE that was interrupted for other clients or for the Authorizer. It
-// holds the results for the filters that were already checked.
-type begunSubscribe struct {
-	rules   uint32 // the epoch of the access rules
-	results []filterResult
-}
-
-type filterResult struct {
-	code    packet.Reason
-	options packet.SubOptions
-}
-
-func filterResults(filters []packet.Subscription, codes []packet.Reason) []filterResult {
-	all := make([]filterResult, len(filters))
-	for i := range filters {
-		all[i] = filterResult{codes[i], filters[i].Options}
-	}
-	return all
-}
-
-// begun returns the results for the filters that were checked before the current SUBSCRIBE was interrupted. The
-// parameter rules is the current epoch of the access rules. If the epoch has changed, the results are outdated, and
-// begun returns nil.
-func (c *conn) begun(rules uint32) []filterResult {
-	if c.calls == nil || c.calls.partial.rules != rules {
-		return nil
-	}
-	return c.calls.partial.results
-}
 
 // storedSubs answers a SUBSCRIBE when the store is done.
 func (c *conn) storedSubs(w *worker, p *packet.Subscribe, codes []packet.Reason, since mark, err error) error {

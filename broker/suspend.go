@@ -116,14 +116,18 @@ func (c *conn) resumeSubscriptions(w *worker, s *session, done func()) error {
 		c.calls.suspensionsWait = true
 		return nil
 	}
+	suspended := s.suspendedInOrder()
+	var questions []filterQuestion
+	for _, x := range suspended {
+		questions = append(questions, questionAbout(x.Filter(), x.Options))
+	}
+	answers, err := c.askFilters(w, questions, done)
+	if err != nil {
+		return err
+	}
 	var allowed []store.Sub
-	for _, x := range s.suspendedInOrder() {
-		f, _ := topic.ParseFilter(x.Filter()) // it has been parsed before
-		answer := c.askFilter(w, filterQuestion{filter: f.Filter, qos: x.Options.QoS()}, done)
-		if err := answer.undecided(); err != nil {
-			return err
-		}
-		if answer.decision == Allow {
+	for i, x := range suspended {
+		if answer := answers[i]; answer.decision == Allow {
 			x.Options = withGrantedQoS(x.Options, answer.qos)
 			allowed = append(allowed, storedSub(&x, false))
 		}

@@ -176,6 +176,7 @@ func (s *emqxSite) aFailureKeepsTheWill() {
 	}
 	s.await("/topic failed: status 500", s.nodes...)
 	s.says("why", values{"client": "lamp"}, "/topic failed: status 500")
+	s.says("why", values{"client": "lamp", "topic": "ada/out"}, `"hint":"access cannot be checked now`)
 }
 
 func (s *emqxSite) aFailureKeepsTheQueue() {

@@ -28,8 +28,9 @@ type Delegation struct {
 
 // Service decides the topics of one client.
 type Service interface {
-	// Ask returns at once, and calls done exactly once, from any goroutine.
-	Ask(c *broker.Client, q Question, done func(Answer))
+	// Ask returns at once, and calls done exactly once, from any goroutine. If the connection has a last answer to
+	// q, the question does not wait for a service that is known to be away.
+	Ask(c *broker.Client, q Question, hasLastAnswer bool, done func(Answer))
 	// Name returns a text such as "the service at http://api/topic".
 	Name() string
 }
@@ -46,14 +47,21 @@ type Answer struct {
 	Decision broker.Decision // Allow, Deny or Unavailable
 	// Bare marks a denial by an HTTP status alone. The service may have refused the broker, and not the client.
 	Bare bool
-	Rule string        // for the log
-	Keep time.Duration // how long the answer may be used again
+	// Away marks a failure that says nothing about the question. AwayFor is how long such failures have lasted.
+	Away    bool
+	AwayFor time.Duration
+	Rule    string        // for the log
+	Keep    time.Duration // how long the answer may be used again; 0: not even while the service is away
 }
 
+// heldAnswer is the last answer to a question. Its times are results of uptime.
 type heldAnswer struct {
 	Answer
-	at     time.Duration // see uptime
-	unread bool          // the broker has not fetched it yet
+	at, until time.Duration
+	unread    bool // the broker has not fetched it yet
+	// lastUse is when the answer stops replacing that of a service that is away. It is valid if isProlonged is set.
+	lastUse     time.Duration
+	isProlonged bool
 }
 
 // lastPublish is the last message that the service allowed. A repetition needs neither the rules nor a digest.
@@ -68,6 +76,10 @@ const (
 	maxAnswers = 256 // of a connection
 	// keepUnread is how long an answer that may not be cached waits for the broker to fetch it.
 	keepUnread = 10 * time.Second
+	// MaxOutage is how long a connection keeps its last answers while the service is away.
+	MaxOutage = time.Hour
+	// prolongBy is how long a connection then uses a last answer before it checks on the service.
+	prolongBy = 500 * time.Millisecond
 )
 
 // digest stands for a Question, whose topic can have 64 KiB.
@@ -168,20 +180,44 @@ func (g *Delegation) fetch(q Question, epoch uint32, steady bool) (_ Answer, kno
 		g.answers[key] = held
 	}
 	if steady && q.Publish && held.Decision == broker.Allow {
-		g.last = lastPublish{q, epoch, held.at + held.Keep, held.Rule}
+		g.last = lastPublish{q, epoch, held.until, held.Rule}
 	}
 	return held.Answer, true
 }
 
 func (h *heldAnswer) expired(now time.Duration) bool {
-	return now-h.at >= h.Keep && (!h.unread || now-h.at >= keepUnread)
+	return now >= h.until && (!h.unread || now-h.at >= keepUnread)
+}
+
+// mayProlong reports whether the answer may replace that of a service that is away.
+func (h *heldAnswer) mayProlong(now time.Duration) bool {
+	return h.Keep > 0 && (!h.isProlonged || now < h.lastUse)
+}
+
+// update takes the result of a new question. h is zero if the question has no earlier answer.
+func (h *heldAnswer) update(a Answer, now time.Duration) {
+	if a.Away && !h.isProlonged {
+		h.isProlonged = true
+		h.lastUse = now - a.AwayFor + MaxOutage
+	}
+	switch {
+	case a.Away && h.mayProlong(now):
+		h.until = min(now+prolongBy, h.lastUse)
+	case a.Bare && h.Decision == broker.Allow: // a denial would acknowledge and drop the messages of MQTT 3.1.1
+		*h = heldAnswer{Answer: Answer{Decision: broker.Unavailable, Rule: a.Rule + "; is the broker's secret still valid?"}, until: now}
+	default:
+		*h = heldAnswer{Answer: a, until: now + a.Keep}
+	}
+	h.at = now
+	h.unread = true
 }
 
 // ask sends q to the service, unless a question is open. It calls done when the open question has its answer.
 func (g *Delegation) ask(c *broker.Client, q Question, done func()) {
 	key := q.digest()
 	g.mu.Lock()
-	answered := g.answers[key].unread && uptime()-g.answers[key].at < keepUnread // since the call of fetch
+	held := g.answers[key]
+	answered := held.unread && uptime()-held.at < keepUnread // since the call of fetch
 	open := len(g.waiting) > 0
 	if !answered {
 		g.waiting = append(g.waiting, done)
@@ -190,16 +226,19 @@ func (g *Delegation) ask(c *broker.Client, q Question, done func()) {
 	if answered {
 		done()
 	} else if !open {
-		g.Service.Ask(c, q, func(a Answer) { g.settle(key, a) })
+		g.Service.Ask(c, q, held.mayProlong(uptime()), func(a Answer) { g.settle(key, a) })
 	}
 }
 
 // settle ends the open question.
 func (g *Delegation) settle(key digest, a Answer) {
 	g.mu.Lock()
-	now := uptime()
-	g.makeRoom(now)
-	g.answers[key] = heldAnswer{a, now, true}
+	held, known := g.answers[key]
+	if !known {
+		g.makeRoom()
+	}
+	held.update(a, uptime())
+	g.answers[key] = held
 	waiting := g.waiting
 	g.waiting = nil
 	g.mu.Unlock()
@@ -208,23 +247,17 @@ func (g *Delegation) settle(key digest, a Answer) {
 	}
 }
 
-// makeRoom removes the expired answers, and the oldest one if the cache is still full. The caller holds mu.
-func (g *Delegation) makeRoom(now time.Duration) {
+// makeRoom removes a random answer if the cache is full. Removing the oldest would leave no useful answer to a client
+// that takes its topics in turn. The caller holds mu.
+func (g *Delegation) makeRoom() {
 	if g.answers == nil {
 		g.answers = map[digest]heldAnswer{}
 	}
-	var oldest digest
-	oldestAt := now
-	for key, held := range g.answers {
-		if held.expired(now) {
-			delete(g.answers, key)
-		} else if held.at <= oldestAt {
-			oldest = key
-			oldestAt = held.at
+	for key := range g.answers {
+		if len(g.answers) < maxAnswers {
+			return
 		}
-	}
-	if len(g.answers) >= maxAnswers {
-		delete(g.answers, oldest)
+		delete(g.answers, key)
 	}
 }
 

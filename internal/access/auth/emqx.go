@@ -1,7 +1,9 @@
 package auth
 
 import (
+	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"strconv"
 	"time"
@@ -9,6 +11,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/access/acl"
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
 )
 
 // TopicService names the service that decides about topics. It returns "" if there is none.
@@ -113,7 +116,7 @@ func (x *emqxClient) values(c *broker.Client) map[string]string {
 func (x *emqxClient) Name() string { return x.auth.TopicService() }
 
 // Ask implements acl.Service.
-func (x *emqxClient) Ask(c *broker.Client, q acl.Question, done func(acl.Answer)) {
+func (x *emqxClient) Ask(c *broker.Client, q acl.Question, hasLastAnswer bool, done func(acl.Answer)) {
 	s := x.auth.now.Load().topicService()
 	if s == nil {
 		done(acl.Answer{Decision: broker.Unavailable, Rule: "auth_http.topic_url was removed"})
@@ -130,19 +133,58 @@ func (x *emqxClient) Ask(c *broker.Client, q acl.Question, done func(acl.Answer)
 		values["${access}"] = "2"
 	}
 	header := *s.header.Load()
-	s.topics.post(header, s.o.TopicBody.encode(header, values), func(text []byte, err error) { done(s.readTopic(text, err)) })
+	body := s.o.TopicBody.encode(header, values)
+	answer := func(text []byte, err error) {
+		a := s.readTopic(text, err)
+		if a.Away {
+			s.repeatWhileAway(body)
+		}
+		done(a)
+	}
+	lasted, isAway := s.topics.breaker.outage()
+	if hasLastAnswer && isAway && lasted < acl.MaxOutage {
+		answer(nil, errAway)
+		return
+	}
+	s.topics.post(header, body, answer)
+}
+
+var errAway = errors.New("it is away")
+
+// repeatWhileAway sends the latest question once a second, until the service answers. Connections that use their last
+// answers send no request, and would never learn that the service is back.
+func (s *service) repeatWhileAway(question []byte) {
+	earlier := s.unanswered.Swap(&question)
+	if earlier != nil {
+		return
+	}
+	s.auth.web.run(func() {
+		defer s.unanswered.Store(nil)
+		for range clock.Ticks(s.auth.web.ctx.Done(), breakerPause) {
+			_, isAway := s.topics.breaker.outage()
+			if !isAway || s.auth.now.Load().topicService() != s {
+				return
+			}
+			_, _ = s.topics.send(*s.header.Load(), *s.unanswered.Load()) // the breaker records the result
+		}
+	})
 }
 
 // readTopic returns the decision in the result of a request.
 func (s *service) readTopic(text []byte, err error) acl.Answer {
+	isAway := isOutage(err)
 	got, err := parseEMQX(text, err)
 	if err != nil {
-		return acl.Answer{Decision: broker.Unavailable, Rule: s.topics.name + " failed: " + err.Error()}
+		lasted, _ := s.topics.breaker.outage()
+		return acl.Answer{Decision: broker.Unavailable, Rule: s.topics.name + " failed: " + err.Error(), Away: isAway, AwayFor: lasted}
 	}
 	rule := unique.Make(s.topics.name + " (" + got.String() + ")").Value() // cached answers share the text
 	a := acl.Answer{Decision: broker.Deny, Bare: got.result == "", Rule: rule, Keep: s.o.Cache}
 	if got.result == "allow" {
 		a.Decision = broker.Allow
+	}
+	if a.Bare && got.status == http.StatusUnauthorized { // a reload may correct the broker's secret
+		a.Keep = 0
 	}
 	return a
 }

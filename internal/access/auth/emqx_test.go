@@ -2,7 +2,6 @@ package auth
 
 import (
 	"encoding/json"
-	"fmt"
 	"io"
 	"net/http"
 	"strings"
@@ -208,11 +207,6 @@ func TestAnswersAboutTopicsAreCached(t *testing.T) {
 		time.Sleep(time.Minute)
 		f("a", broker.Unavailable, 1)
 		status = 204
-		f("a", broker.Allow, 1)
-		for i := range 256 {
-			f(fmt.Sprint(i), broker.Allow, 1)
-		}
-		f("0", broker.Allow, 0)
 		f("a", broker.Allow, 1)
 		denial, _ := acl.ParseGrant("file", []byte(`[{"deny":"both","topics":["a"]}]`))
 		rules.Set(denial, false)

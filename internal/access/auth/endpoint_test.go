@@ -44,7 +44,7 @@ func storm(g *Authenticator, n int) map[packet.Reason]int {
 }
 
 func TestOnlyAnOutagePausesRequests(t *testing.T) {
-	for status, pauses := range map[int]bool{200: false, 401: false, 403: false, 404: false, 500: false, 502: true, 503: true, 504: true} {
+	for status, pauses := range map[int]bool{200: false, 401: false, 403: false, 429: true, 500: false, 502: true, 503: true, 504: true} {
 		synctest.Test(t, func(t *testing.T) {
 			works := false
 			g, _ := openWith(t, ServiceOptions{}, func(*http.Request) (int, string) {
@@ -56,12 +56,10 @@ func TestOnlyAnOutagePausesRequests(t *testing.T) {
 			})
 			storm(g, 32)
 			works = true
-			if code := login(g, "ada", "p"); code.Failed() != pauses {
-				t.Errorf("after status %d: got %v, want a pause: %t", status, code, pauses)
-			}
-			time.Sleep(2 * breakerPause)
-			if code := login(g, "ada", "p"); code.Failed() {
-				t.Errorf("after status %d and the shortest pause: got %v, want success", status, code)
+			began := time.Now()
+			code := login(g, "ada", "p")
+			if took := time.Since(began); code.Failed() || (took > breakerPause/2) != pauses {
+				t.Errorf("after status %d: got %v after %v, want success, and a pause: %t", status, code, took, pauses)
 			}
 		})
 	}

@@ -38,7 +38,7 @@ type ServiceOptions struct {
 	// server is busy.
 	Requests int `key:"requests" default:"32" range:"1..10000"`
 	// Longest time for which an answer is cached, if the service allows caching. With `emqx`: time for which a
-	// connection keeps an answer about a topic. 0: never.
+	// connection keeps an answer about a topic, unless the service is away. 0: never.
 	Cache time.Duration `key:"cache" default:"5m" range:"0..24h"`
 
 	// Body and TopicBody are the requests to URL and TopicURL in the protocol emqx.
@@ -56,6 +56,8 @@ type service struct {
 	files  follow.Files // with the secrets in header
 	header atomic.Pointer[map[string]string]
 	cache  *cache[answer]
+
+	unanswered atomic.Pointer[[]byte] // see repeatWhileAway
 }
 
 // serviceRequest is the body of a request. docs/tasks/authentication.md describes it.

@@ -134,12 +134,8 @@ func TestServiceFails(t *testing.T) {
 		}
 		close(s.hold)
 		s.say(`{"allow":true}`)
-		if c := login(g, "ada", "p"); c != packet.ServerUnavailable || s.asked() > 0 {
-			t.Errorf("%v, and the service was asked", c)
-		}
-		time.Sleep(maxBreakerPause)
 		if c := login(g, "ada", "p"); c != packet.Success {
-			t.Errorf("after the pause: got %v, want success", c)
+			t.Errorf("after six timeouts: got %v, want success", c)
 		}
 		g.Close()
 		if c := login(g, "ada", "p"); c == packet.Success {

@@ -50,3 +50,6 @@ func (d DropReason) String() string {
 	}
 	return "unknown"
 }
+
+// AccessUnavailable is the text for a connection that ends because the Authorizer cannot decide.
+const AccessUnavailable = "access cannot be checked now"

@@ -46,7 +46,7 @@ func (f *Finding) usualDrop() string {
 	case f.Drop == event.DropQueueFull || f.Drop == event.DropSlow:
 		return "it reads too slowly"
 	case f.Drop == event.DropRefused:
-		return "a queue is full, or the store has failed"
+		return "a queue is full, or the store or the login service has failed"
 	case f.Drop == event.DropNoMember:
 		return "no member of its shared subscription could take them"
 	}

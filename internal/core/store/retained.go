@@ -23,6 +23,13 @@ func (r Rules) TooManyRetained(s Stats) bool {
 	return (r.MaxRetained > 0 && s.Retained > r.MaxRetained) || (r.MaxRetainedBytes > 0 && s.WholeRetained() > r.MaxRetainedBytes)
 }
 
+// NearlyFullOfRetained reports whether the retained messages have reached nine tenths of a limit.
+func (r Rules) NearlyFullOfRetained(s Stats) bool {
+	s.Retained += r.MaxRetained/10 + 1
+	s.RetainedBytes += r.MaxRetainedBytes / 10
+	return r.TooManyRetained(s)
+}
+
 // RetainedMessages is the part of an Engine that holds the retained messages in memory. The caller
 // must serialize changes. Retained, RetainedMessage and RetainedSize may be called at any time. The zero value is empty
 // and has no limits.

@@ -248,6 +248,13 @@ func (c *Conn) KeepAlive(t *Turn, d time.Duration) {
 	}
 }
 
+// RestartConnectTimeout gives a pending connection the whole connect timeout again. Only the owner may call it.
+func (c *Conn) RestartConnectTimeout(t *Turn) {
+	if c.connecting {
+		c.seen = t.tick
+	}
+}
+
 // Silence returns the time since the last input. Only the owner may call it.
 func (c *Conn) Silence(t *Turn) time.Duration {
 	return time.Duration(max(int32(t.tick-c.seen), 0)) * tickLen

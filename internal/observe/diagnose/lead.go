@@ -92,7 +92,7 @@ func (x *inquiry) describeFinding(f *judge.Finding) (Verdict, DeliveryReason) {
 		}
 	case judge.IsRejected:
 		r.Reason = "publisher refused"
-		r.Hint = refusalHint(x.subscriber, f.Drop, f.Topic)
+		r.Hint = refusalHint(x.subscriber, f.Drop, f.Topic, f.Last)
 		return Unknown, r
 	case judge.CannotSubscribe:
 		r.Reason = "subscription refused"

@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/core/cause"
+	"github.com/myelin-mqtt/myelin/internal/core/event"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -43,22 +45,35 @@ func (f *Facts) Refusals(publisher string) (all []DeliveryReason) {
 			Text: fmt.Sprintf("the broker has refused %s from %s: %s",
 				atLeast(f.lacksLosses(), phrase.Count(len(lost), "message")), firstAndOthers(from, "client", f.lacksLosses()), last.Why),
 		}
-		r.Hint = refusalHint(pastOf(last.ClientID, f), last.Why, last.Topic)
+		r.Hint = refusalHint(pastOf(last.ClientID, f), last.Why, last.Topic, last.At)
 		all = append(all, r)
 	}
 	return all
 }
 
 // refusalHint returns advice for a publisher whose message the broker has refused. The topic is empty if it is unknown.
-func refusalHint(publisher *clientPast, why broker.DropReason, name string) string {
+func refusalHint(publisher *clientPast, why broker.DropReason, name string, at time.Time) string {
 	switch why {
 	case broker.DropRefused:
-		return lossHint(why)
+		if failure := publisher.accessFailure(at); failure != "" {
+			return failure
+		}
+		return "usual cause: a queue or the disk is full, or the login service has failed; the broker's log says which"
 	case broker.DropDenied:
 		return "an MQTT 3 client is not told; `myelin ctl user explain publish " + phrase.ShellWord(cmp.Or(name, "TOPIC")) +
 			publisher.flags() + "` shows the access rules"
 	}
 	return "the broker's log names the limit"
+}
+
+// accessFailure returns why the broker could not check the client's access at the given time, or "".
+func (h *clientPast) accessFailure(at time.Time) string {
+	for _, c := range h.connections {
+		if c.end != nil && c.end.At.Sub(at).Abs() <= time.Second && strings.Contains(c.end.Text, event.AccessUnavailable) {
+			return c.end.Text
+		}
+	}
+	return ""
 }
 
 func (x *inquiry) refusals() {

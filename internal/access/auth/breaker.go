@@ -1,0 +1,102 @@
+package auth
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
+)
+
+const (
+	breakerFailures = 5           // in a row
+	breakerPause    = time.Second // between two requests to a service that keeps failing
+)
+
+// breaker spares a service that is away. After several failures in a row, it lets one request pass each second. The
+// other requests wait until the service answers.
+type breaker struct {
+	mu       sync.Mutex
+	failed   int
+	cause    error         // of the last failure
+	began    clock.Mark    // of the first failure
+	nextTurn clock.Mark    // of a request, during a pause
+	resumed  chan struct{} // closed at the end of a pause; nil without a pause
+}
+
+// awaitTurn waits until a request may be sent. It returns false if ctx ends first.
+func (b *breaker) awaitTurn(ctx context.Context) bool {
+	for {
+		wait, resumed := b.takeTurn()
+		if wait <= 0 {
+			return true
+		}
+		select {
+		case <-ctx.Done():
+			return false
+		case <-resumed:
+		case <-time.After(wait):
+		}
+	}
+}
+
+// takeTurn returns 0 if a request may be sent now, and otherwise the time until the next turn.
+func (b *breaker) takeTurn() (wait time.Duration, resumed <-chan struct{}) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.resumed == nil {
+		return 0, nil
+	}
+	if wait := -b.nextTurn.Since(); wait > 0 {
+		return wait, b.resumed
+	}
+	b.nextTurn = clock.NewMark().Add(breakerPause)
+	return 0, nil
+}
+
+// record records the result of a request.
+func (b *breaker) record(err error, log *slog.Logger) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !isOutage(err) {
+		if b.resumed != nil {
+			log.Info("authentication service works again")
+			close(b.resumed)
+		}
+		b.resumed = nil
+		b.failed = 0
+		return
+	}
+	b.cause = err
+	b.failed++
+	switch b.failed {
+	case 1:
+		b.began = clock.NewMark()
+	case breakerFailures:
+		b.resumed = make(chan struct{})
+		b.nextTurn = clock.NewMark().Add(breakerPause)
+		log.Error("authentication service keeps failing, and gets one request a second", "err", err)
+	}
+}
+
+// outage reports whether the last request has found the service away, and for how long the service has been away.
+func (b *breaker) outage() (lasted time.Duration, isAway bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.failed == 0 {
+		return 0, false
+	}
+	return b.began.Since(), true
+}
+
+// whyPaused returns nil unless requests are paused.
+func (b *breaker) whyPaused() error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.resumed == nil {
+		return nil
+	}
+	return fmt.Errorf("the service keeps failing: %v", b.cause)
+}

@@ -1,0 +1,125 @@
+package auth
+
+import (
+	"fmt"
+	"net/http"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/access/acl"
+)
+
+// outage is a service whose answers a test sets, with one connected client.
+type outage struct {
+	*Authenticator
+	t                *testing.T
+	client           *broker.Client
+	rules            *acl.Authorizer
+	status, requests atomic.Int32 // the status 504 takes two seconds
+}
+
+func withOutage(t *testing.T, cache time.Duration, test func(*testing.T, *outage)) {
+	synctest.Test(t, func(t *testing.T) {
+		x := &outage{t: t, rules: acl.NewAuthorizer(nil)}
+		x.status.Store(204)
+		o := emqxOptions()
+		o.Cache = cache
+		x.Authenticator, _ = openWith(t, o, func(*http.Request) (int, string) {
+			x.requests.Add(1)
+			status := int(x.status.Load())
+			if status == 504 {
+				time.Sleep(2 * time.Second)
+			}
+			return status, ""
+		})
+		x.client = admit(t, x.Authenticator, "ada")
+		test(t, x)
+	})
+}
+
+func (x *outage) expect(topic string, want broker.Decision) {
+	x.t.Helper()
+	if got := access(x.rules, broker.AccessRequest{Client: x.client, Topic: topic}); got != want {
+		x.t.Fatalf("%s with status %d: got decision %d, want %d", topic, x.status.Load(), got, want)
+	}
+}
+
+func TestLastAnswersOutlastAnHourOfOutage(t *testing.T) {
+	for _, status := range []int32{429, 502, 503, 504} {
+		withOutage(t, time.Minute, func(t *testing.T, x *outage) {
+			x.expect("often", broker.Allow)
+			x.expect("rare", broker.Allow)
+			time.Sleep(5 * time.Hour)
+			x.status.Store(status)
+			x.expect("often", broker.Allow)
+			x.expect("new", broker.Unavailable)
+			began := time.Now()
+			for range 59 {
+				time.Sleep(time.Minute)
+				x.expect("often", broker.Allow)
+			}
+			if waited := time.Since(began) - 59*time.Minute; waited > 0 || x.requests.Load() > 3600 {
+				t.Errorf("the client has waited %v, with %d requests; want no wait, and a request a second", waited, x.requests.Load())
+			}
+			time.Sleep(time.Minute)
+			x.expect("often", broker.Unavailable)
+			x.expect("rare", broker.Unavailable)
+		})
+	}
+}
+
+func TestTheServiceDecidesAgainSoonAfterItsReturn(t *testing.T) {
+	withOutage(t, time.Minute, func(t *testing.T, x *outage) {
+		x.status.Store(403)
+		x.expect("a", broker.Deny)
+		x.status.Store(502)
+		for range 100 {
+			time.Sleep(time.Second)
+			x.expect("a", broker.Deny)
+			storm(x.Authenticator, 3)
+		}
+		x.status.Store(204)
+		deadline := time.Now().Add(2 * time.Second)
+		admit(t, x.Authenticator, "bob")
+		if late := time.Since(deadline); late > 0 {
+			t.Errorf("the first login is %v late", late)
+		}
+		time.Sleep(time.Until(deadline))
+		x.expect("a", broker.Allow)
+	})
+}
+
+func TestWithoutACacheNoAnswerOutlastsAnOutage(t *testing.T) {
+	withOutage(t, 0, func(_ *testing.T, x *outage) {
+		x.expect("a", broker.Allow)
+		x.status.Store(502)
+		x.expect("a", broker.Unavailable)
+	})
+}
+
+func TestAWrongSecretIsNotRemembered(t *testing.T) {
+	withOutage(t, time.Minute, func(_ *testing.T, x *outage) {
+		x.expect("old", broker.Allow)
+		time.Sleep(time.Minute)
+		x.status.Store(401)
+		x.expect("new", broker.Deny)
+		x.expect("old", broker.Unavailable)
+		x.status.Store(204)
+		x.expect("new", broker.Allow)
+	})
+}
+
+func TestAFullCacheStillHelps(t *testing.T) {
+	withOutage(t, time.Minute, func(t *testing.T, x *outage) {
+		for i := range 3000 {
+			time.Sleep(time.Millisecond)
+			x.expect(fmt.Sprint(i%300), broker.Allow)
+		}
+		if n := x.requests.Load(); n < 600 || n > 1800 {
+			t.Errorf("%d requests for ten rounds of 300 topics, want 600 to 1800", n)
+		}
+	})
+}
