@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/base/hidden"
+	"github.com/myelin-mqtt/myelin/internal/base/uplink"
 	"github.com/myelin-mqtt/myelin/internal/core/qos"
 	"github.com/myelin-mqtt/myelin/internal/dial"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -24,6 +26,8 @@ import (
 // Client is an MQTT client with one session on one server. All methods may be called from any goroutine, including
 // handlers, unless documented otherwise.
 type Client struct {
+	hiddenLine
+
 	o        Options
 	servers  []dial.Target
 	log      *slog.Logger
@@ -79,6 +83,9 @@ type Client struct {
 	queuedQoS0      deque[queuedQoS0]
 	queuedQoS0Bytes int
 	storeHasSession bool // the Store has recorded the session's client identifier
+	suspicion       suspicion
+	trial           trial
+	familiar        familiar
 
 	// Receiving.
 	rcv        qos.Receiver
@@ -116,6 +123,11 @@ type Client struct {
 	requests requests
 	reauth   chan packet.Auth // receives AUTH packets for Reauthenticate; nil when none is running, closed with the connection
 }
+
+// hiddenLine lets the program's time limits follow an upload.
+//
+//lint:ignore U1000 Client embeds it, and hidden.Get calls its method.
+type hiddenLine = hidden.Field[uplink.Line]
 
 // New validates the options, loads the session from Options.Store if there is one, and returns an Idle client.
 func New(o Options) (*Client, error) {
@@ -292,9 +304,9 @@ type Stats struct {
 	Duplicates            uint64 // repeated QoS 2 messages that were suppressed
 	Unwanted              uint64 // messages without a handler that were discarded; see Options.OnMessage
 	Undecryptable         uint64 // messages that Options.Encryption refused
-	// Dropped counts messages that ended with ErrDropped, ErrExpired or ErrTooLong, QoS 0 messages lost with their
-	// connection or beyond the limit of Options.Inbox, received messages above Options.MaxPacket, and received messages
-	// whose handlers had not run when the client or their session ended.
+	// Dropped counts messages that ended with ErrDropped, ErrExpired, ErrTooLong or ErrUndeliverable, QoS 0 messages
+	// lost with their connection or beyond the limit of Options.Inbox, received messages above Options.MaxPacket, and
+	// received messages whose handlers had not run when the client or their session ended.
 	Dropped uint64
 	// Queued, Inflight and Unhandled are current values: messages waiting to be sent, for an acknowledgement, and
 	// for a handler.

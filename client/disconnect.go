@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -100,18 +101,19 @@ func (conn *connection) queueDisconnect(d *packet.Disconnect) {
 func (c *Client) awaitEnd(ctx context.Context) bool {
 	c.beginWait() // the reader may have to read more messages before it sees the end of the connection
 	defer c.endWait()
-	timeout := time.After(c.o.AckTimeout)
+	limit, cancel := hidden.Get(c).WithTimeout(context.Background(), c.o.AckTimeout)
+	defer cancel()
 	select {
 	case <-c.done:
 		return true
-	case <-timeout:
+	case <-limit.Done():
 		return false
 	case <-ctx.Done():
 	}
 	select {
 	case <-c.done:
 		return true
-	case <-timeout:
+	case <-limit.Done():
 	case <-time.After(disconnectGrace):
 	}
 	return false

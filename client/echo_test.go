@@ -17,13 +17,14 @@ import (
 type echo struct {
 	version packet.Version
 
-	mu     sync.Mutex
-	cond   sync.Cond
-	buf    []byte // for the client to read
-	spare  []byte
-	got    int // PUBLISH packets
-	acks   int // PUBACK and PUBCOMP
-	closed bool
+	mu      sync.Mutex
+	cond    sync.Cond
+	buf     []byte // for the client to read
+	spare   []byte
+	partial []byte // the beginning of a packet
+	got     int    // PUBLISH packets
+	acks    int    // PUBACK and PUBCOMP
+	closed  bool
 }
 
 // echoFull is how many bytes may wait for the client.
@@ -46,13 +47,16 @@ func (f *echo) Write(b []byte) (int, error) {
 	if f.closed {
 		return 0, net.ErrClosed
 	}
-	for rest := b; len(rest) > 0; {
+	rest := append(f.partial, b...)
+	f.partial = rest[:0]
+	for len(rest) > 0 {
 		n, hdr, err := packet.Frame(rest, 0)
 		if err != nil {
 			return 0, err
 		}
 		if n == 0 {
-			return 0, io.ErrShortWrite // a client writes whole packets
+			f.partial = append(f.partial, rest...)
+			break
 		}
 		f.take(rest[:n], hdr)
 		rest = rest[n:]

@@ -130,6 +130,7 @@ func TestIdleMemoryAfterBurst(t *testing.T) {
 			e.mu.Lock()
 			e.buf = nil
 			e.spare = nil
+			e.partial = nil
 			e.mu.Unlock()
 		}
 		after, _ := heapNow()

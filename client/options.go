@@ -85,7 +85,8 @@ type Options struct {
 	Network string
 	// ConnectTimeout limits each connection attempt, from name resolution to CONNACK. 0 means 10 s.
 	ConnectTimeout time.Duration
-	// AckTimeout limits waiting for PINGRESP and for the shutdown to complete. 0 means 10 s.
+	// AckTimeout limits waiting for PINGRESP and for the shutdown to complete. 0 means 10 s. The client waits longer
+	// while its own upload is still on its way.
 	AckTimeout time.Duration
 
 	// NoReconnect closes the client when its connection ends.

@@ -12,9 +12,10 @@ import (
 
 // pending is a QoS 1 or 2 message whose handshake is not complete.
 type pending struct {
-	done func(Receipt, error)
-	over bool
-	code packet.Reason // reason code of the PUBREC, reported in place of a successful PUBCOMP's code
+	done        func(Receipt, error)
+	over        bool
+	failedTests uint8         // connections that it has ended as a test message; see suspect.go
+	code        packet.Reason // reason code of the PUBREC, reported in place of a successful PUBCOMP's code
 }
 
 // queuedQoS0 is a QoS 0 message that waits for a connection.
@@ -25,7 +26,7 @@ type queuedQoS0 struct {
 
 // Publish sends a message and waits until it is written to the connection (QoS 0) or acknowledged (QoS 1 and 2).
 // Without a connection, QoS 1 and 2 messages are queued until the client reconnects. If ctx ends first, the message
-// is still sent. If the server refuses the message, the error is a *ReasonError.
+// is still sent. If the server refuses the message, the error is a *ReasonError; see also ErrUndeliverable.
 func (c *Client) Publish(ctx context.Context, m *Message) (Receipt, error) {
 	got := make(chan completion, 1)
 	done := func(r Receipt, err error) { got <- completion{r: r, err: err} }
@@ -245,7 +246,10 @@ func (c *Client) skipUsedIDs() {
 
 // pump sends queued messages while there is room; mu is held and there is a connection.
 func (c *Client) pump() {
-	for len(c.out) < outFull {
+	if c.trial.isRunning {
+		c.continueTrial()
+	}
+	for len(c.out) < outFull && !c.trial.isRunning {
 		c.skipUsedIDs()
 		id, x, ok := c.snd.Next()
 		if !ok {
@@ -387,6 +391,7 @@ func (c *Client) onAck(conn *connection, t packet.Type, b []byte, hdr int) error
 		return nil
 	}
 	if x.Msg != nil { // otherwise it was recycled after the PUBREC
+		c.noteAnswer(&x)
 		c.recycle(x.Msg)
 	}
 	c.acknowledged(x.LSN, r, t)
@@ -414,6 +419,7 @@ func (c *Client) onPubrec(conn *connection, r Receipt) {
 		if p := c.pendingOf(x.LSN); p != nil {
 			p.code = r.Code
 		}
+		c.noteAnswer(&x)
 		c.recycle(x.Msg)
 		c.record(Record{Kind: RecordReleased, Seq: x.LSN})
 	case qos.Unknown:

@@ -62,6 +62,7 @@ func (c *Client) read(conn *connection) error {
 // server of a protocol error in a DISCONNECT.
 func (c *Client) rejectPacket(conn *connection, err error) error {
 	if e, ok := errors.AsType[*packet.Error](err); ok && conn.version >= packet.V5 {
+		conn.uplink.Stop()
 		_ = conn.SetWriteDeadline(time.Now().Add(time.Second))
 		_ = c.writePacket(conn, &packet.Disconnect{Code: e.Code}) // best effort
 	}
@@ -139,6 +140,7 @@ func (c *Client) handlePacket(conn *connection, b []byte, hdr int, at time.Time)
 	case packet.UNSUBACK:
 		return c.onUnsuback(conn, b, hdr)
 	case packet.PINGRESP:
+		c.trial.awaitsPing = false
 		return (&packet.Pingresp{}).Parse(b, hdr, conn.version)
 	case packet.DISCONNECT:
 		return disconnectError(b, hdr, conn.version)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/base/retry"
+	"github.com/myelin-mqtt/myelin/internal/base/uplink"
 	"github.com/myelin-mqtt/myelin/internal/dial"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -22,6 +23,7 @@ import (
 // connection is a network connection after its CONNACK.
 type connection struct {
 	net.Conn
+	uplink        *uplink.Conn // Conn, for the writer
 	gen           uint64
 	server        string
 	version       packet.Version
@@ -43,11 +45,9 @@ type connection struct {
 	disconnectWritten atomic.Bool        // the writer has written the DISCONNECT
 	exceeded          bool               // the server has exceeded the Receive Maximum; used by the reader
 
-	cause   atomic.Pointer[error] // why the client closed the connection, nil if it did not
-	sentAt  int64                 // time of the last write, in nanoseconds since Client.start; used by the writer
-	writeBy int64                 // current write deadline
-	pingAt  int64                 // time of the unanswered PINGREQ, 0 if there is none
-	slowAt  int64                 // end of the last write that took slowWrite or longer
+	cause  atomic.Pointer[error] // why the client closed the connection, nil if it did not
+	sentAt int64                 // time of the last write, in nanoseconds since Client.start; used by the writer
+	pingAt int64                 // time of the unanswered PINGREQ, 0 if there is none
 }
 
 // fail closes the connection because of err. Only the first error is kept.
@@ -86,9 +86,9 @@ func (c *Client) run(first chan<- error) error {
 			}
 			attempt = 1
 			err = c.read(conn)
-			c.disconnected(conn, err)
+			foundCause := c.disconnected(conn, err)
 			brief++
-			if time.Since(begin) > 5*time.Second {
+			if foundCause || time.Since(begin) > 5*time.Second {
 				pauses = 0
 				brief = 0
 			}
@@ -116,6 +116,7 @@ const briefConnections = 3
 func (c *Client) warnOfBriefConnections(conn *connection, err error) {
 	c.mu.Lock()
 	leaving := c.leaving || c.ended
+	suspect := c.suspectTopic()
 	c.mu.Unlock()
 	if leaving || conn.cause.Load() != nil {
 		return
@@ -123,6 +124,9 @@ func (c *Client) warnOfBriefConnections(conn *connection, err error) {
 	attributes := []any{"server", conn.server, "client", c.clientID(), "err", err}
 	_, explained := errors.AsType[*ReasonError](err)
 	_, invalid := errors.AsType[*packet.Error](err)
+	if suspect != "" {
+		attributes = append(attributes, "unacknowledged", suspect)
+	}
 	if c.o.ClientID != "" && !explained && !invalid {
 		attributes = append(attributes, "hint", "does another client use the same client identifier?")
 	}
@@ -381,6 +385,7 @@ func randomName() string {
 // establish makes a new connection the current one and resumes the session.
 func (c *Client) establish(conn *connection, attempt int) {
 	conn.applyConnack(&c.o)
+	c.watchUplink(conn)
 	c.mu.Lock()
 	c.gen++
 	conn.gen = c.gen
@@ -414,6 +419,7 @@ func (c *Client) establish(conn *connection, attempt int) {
 	c.snd.Resume(limit, func(id uint16) {
 		c.out = packet.AppendAck(c.outgoing(), packet.PUBREL, conn.version, id, packet.Success)
 	})
+	c.beginTrial(limit)
 	c.resubscribe(conn, !conn.ack.SessionPresent)
 	c.pump()
 	c.wakeWriter()
@@ -441,10 +447,12 @@ func (conn *connection) applyConnack(o *Options) {
 	}
 }
 
-// disconnected releases a connection that has ended.
-func (c *Client) disconnected(conn *connection, err error) {
+// disconnected releases a connection that has ended. It reports whether a message has turned out to be the cause.
+func (c *Client) disconnected(conn *connection, err error) (foundCause bool) {
+	conn.uplink.Stop()
 	conn.Close()
 	c.mu.Lock()
+	foundCause = c.weighEnd(err)
 	c.conn = nil
 	c.snd.Max = 0 // queue all messages
 	c.out = c.out[:0]
@@ -468,6 +476,7 @@ func (c *Client) disconnected(conn *connection, err error) {
 		isSilent := (invalid || isTakeover(err)) && c.o.OnState == nil && !c.o.NoReconnect
 		c.warn(!isSilent, "connection lost", "server", conn.server, "err", err)
 	}
+	return foundCause
 }
 
 // finish completes the shutdown after the last connection. It is called once.

@@ -1,13 +1,13 @@
 package client
 
 import (
-	"errors"
 	"fmt"
 	"math"
-	"os"
 	"runtime"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/hidden"
+	"github.com/myelin-mqtt/myelin/internal/base/uplink"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -173,42 +173,31 @@ func (c *Client) flush(b *batch) bool {
 	return more
 }
 
-// writeStep is the maximum number of bytes passed to one Write call. Except on plain TCP, the whole Write must complete
-// within the write timeout.
-const writeStep = 1 << 20
+// watchUplink prepares a connection for the writer. The write timeout detects a server that has stopped reading. The
+// keep-alive check cannot detect that, because its PINGREQ would be stuck behind the blocked write.
+func (c *Client) watchUplink(conn *connection) {
+	conn.uplink = uplink.Watch(conn.Conn)
+	if conn.keepAlive > 0 {
+		conn.uplink.WriteTimeout = conn.keepAlive + c.o.AckTimeout
+	}
+	hidden.Get(c).Use(conn.uplink)
+}
 
-// slowWrite is how long a write must take to count as slow. A slow write shows that the server is alive but behind with
-// reading, so it may not have seen the last PINGREQ yet. The client therefore restarts the PINGRESP timeout after a
-// slow write.
-const slowWrite = time.Second
-
-// writeOut writes b to the connection, and closes the connection on error. A write deadline detects a server that has
-// stopped reading. The keep-alive check cannot detect that, because its PINGREQ would be stuck behind the blocked
-// write.
+// writeOut writes b to the connection, and closes the connection on error.
 func (c *Client) writeOut(conn *connection, b []byte) error {
 	c.traceOut(b, conn.version)
-	patience := int64(conn.keepAlive + c.o.AckTimeout)
-	begin := c.since()
-	for len(b) > 0 {
-		if now := c.since(); conn.keepAlive > 0 && conn.writeBy < now+patience {
-			conn.writeBy = now + patience + patience/4 // extra time, so that not every write sets a deadline
-			if err := conn.SetWriteDeadline(c.start.Add(time.Duration(conn.writeBy))); err != nil {
-				conn.fail(fmt.Errorf("write: %w", err))
-				return err
-			}
-		}
-		n, err := conn.Write(b[:min(len(b), writeStep)])
-		if err != nil && (n == 0 || !errors.Is(err, os.ErrDeadlineExceeded)) {
-			conn.fail(fmt.Errorf("write: %w", err))
-			return err
-		}
-		b = b[n:]
+	if _, err := conn.uplink.Write(b); err != nil {
+		conn.fail(fmt.Errorf("write: %w", err))
+		return err
 	}
 	conn.sentAt = c.since()
-	if conn.sentAt-begin >= int64(slowWrite) {
-		conn.slowAt = conn.sentAt
-	}
 	return nil
+}
+
+// pingDeadline returns when the open PINGREQ counts as unanswered, in nanoseconds since Client.start.
+func (c *Client) pingDeadline(conn *connection) int64 {
+	usual := c.start.Add(time.Duration(conn.pingAt) + c.o.AckTimeout)
+	return int64(conn.uplink.Extend(usual, conn.keepAlive+c.o.AckTimeout).Sub(c.start))
 }
 
 // wrote runs the callbacks of a completed write and wakes callers that wait for room.
@@ -296,7 +285,7 @@ func (c *Client) checkKeepAlive() time.Duration {
 	if (conn.pingAt != 0 && heard >= conn.pingAt) || c.paused.Load() {
 		conn.pingAt = 0
 	}
-	if conn.pingAt != 0 && now-max(conn.pingAt, conn.slowAt) >= int64(c.o.AckTimeout) {
+	if conn.pingAt != 0 && now >= c.pingDeadline(conn) {
 		conn.fail(ErrKeepAlive)
 		return math.MaxInt64
 	}
@@ -317,7 +306,7 @@ func (c *Client) checkKeepAlive() time.Duration {
 	}
 	next := conn.sentAt + every
 	if conn.pingAt != 0 {
-		next = min(next, max(conn.pingAt, conn.slowAt)+int64(c.o.AckTimeout))
+		next = min(next, c.pingDeadline(conn))
 	} else if !c.paused.Load() {
 		next = min(next, heard+every)
 	}

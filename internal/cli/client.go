@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/dial"
 	"github.com/myelin-mqtt/myelin/internal/server/part"
@@ -172,7 +173,7 @@ func withConnectHint(err error) error {
 
 // disconnect ends the connection with a DISCONNECT, and waits for the server for a limited time.
 func (f *clientFlags) disconnect(c *client.Client) error {
-	ctx, cancel := context.WithTimeout(context.Background(), f.direct.ConnectTimeout)
+	ctx, cancel := hidden.Get(c).WithTimeout(context.Background(), f.direct.ConnectTimeout)
 	defer cancel()
 	err := errors.Join(c.Flush(ctx), c.DisconnectWith(ctx, &f.bye))
 	_ = c.Close()
@@ -188,6 +189,14 @@ func (f *clientFlags) leave(c *client.Client) {
 
 // whyClosed returns the reason why a client has ended.
 func whyClosed(c *client.Client) error { return cmp.Or(c.Err(), client.ErrClosed) }
+
+// afterUpload limits ctx to the time wait, which an upload of c extends. 0 means no limit.
+func afterUpload(ctx context.Context, c *client.Client, wait time.Duration) (context.Context, context.CancelFunc) {
+	if wait == 0 {
+		return ctx, func() {}
+	}
+	return hidden.Get(c).WithTimeout(ctx, wait)
+}
 
 // within applies the time limit of the -W flag to ctx. When the duration wait has passed, the returned context is
 // cancelled with the cause errTimeUp. A duration of 0 means no limit.

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -43,7 +44,7 @@ func newPublisher(p Process) *publisher {
 	g = NewGroup(c, "Output and time")
 	g.Toggle(&x.json, "json", "", "print one line of JSON for each acknowledgement")
 	x.wait = 30 * time.Second
-	g.Seconds(&x.wait, "wait", "W", "longest wait for an acknowledgement; 0: no limit")
+	g.Seconds(&x.wait, "wait", "W", "longest wait for an acknowledgement after the upload; 0: no limit")
 	x.clientFlags = newClient(c, p, x.run)
 	x.registerKeys(c)
 	x.registerMosquitto(c)
@@ -127,6 +128,7 @@ func (x *publisher) publish(ctx context.Context, c *client.Client, m *client.Mes
 	defer stop()
 	silence := time.NewTimer(x.wait) // it counts only while acknowledgements are outstanding
 	defer silence.Stop()
+	var silentSince time.Time
 	for payloads != nil || x.waiting > 0 {
 		from := payloads
 		if x.waiting == inFlight {
@@ -147,6 +149,7 @@ func (x *publisher) publish(ctx context.Context, c *client.Client, m *client.Mes
 			}
 			if x.waiting == 0 {
 				silence.Reset(x.wait)
+				silentSince = time.Now()
 			}
 			m.Payload = p.bytes
 			if err := x.send(ctx, c, m); err != nil {
@@ -157,7 +160,12 @@ func (x *publisher) publish(ctx context.Context, c *client.Client, m *client.Mes
 				return err
 			}
 			silence.Reset(x.wait)
+			silentSince = time.Now()
 		case <-timeout:
+			if left := hidden.Get(c).TimeLeft(silentSince, x.wait); left > 0 {
+				silence.Reset(left)
+				continue
+			}
 			return fmt.Errorf("%d of %d messages are not acknowledged within %s: %w", x.waiting, x.sent, x.wait, context.DeadlineExceeded)
 		case <-c.Done():
 			return x.lost(m, whyClosed(c))
@@ -169,11 +177,8 @@ func (x *publisher) publish(ctx context.Context, c *client.Client, m *client.Mes
 }
 
 func (x *publisher) send(ctx context.Context, c *client.Client, m *client.Message) error {
-	if x.wait > 0 {
-		var cancel func()
-		ctx, cancel = context.WithTimeout(ctx, x.wait)
-		defer cancel()
-	}
+	ctx, cancel := afterUpload(ctx, c, x.wait)
+	defer cancel()
 	begin := time.Now()
 	err := c.PublishAsync(ctx, m, func(r client.Receipt, err error) {
 		x.results <- result{receipt: r, err: err, took: time.Since(begin)}

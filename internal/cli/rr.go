@@ -260,7 +260,7 @@ func random(n int) []byte {
 
 // ask sends a request, and calls answer for each answer.
 func (a *asker) ask(ctx context.Context, m *client.Message, answer func(*client.Received) error) error {
-	patient, cancel := within(ctx, a.wait)
+	patient, cancel := afterUpload(ctx, a.c, a.wait)
 	defer cancel()
 	n, err := a.exchange(patient, m, answer)
 	var refused *client.ReasonError
@@ -269,7 +269,7 @@ func (a *asker) ask(ctx context.Context, m *client.Message, answer func(*client.
 		return nil
 	case ctx.Err() != nil:
 		return errInterrupted()
-	case errors.Is(err, errTimeUp):
+	case patient.Err() != nil && errors.Is(err, context.DeadlineExceeded):
 		what := fmt.Sprintf("no answer to a request to %s within %s", m.Topic, a.wait)
 		if n > 0 {
 			what = fmt.Sprintf("%d of %d answers to a request to %s within %s", n, a.answers, m.Topic, a.wait)

@@ -16,6 +16,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -180,7 +181,7 @@ func sentence(text string) string {
 
 // disconnect waits for outstanding acknowledgements, and disconnects.
 func (t *tool) disconnect() {
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	ctx, cancel := hidden.Get(t.c).WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	_ = t.c.Flush(ctx)
 	_ = t.c.DisconnectWith(ctx, &t.properties.disconnect) // the tool ends in any case

@@ -1,0 +1,180 @@
+package client
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"math"
+	"net"
+	"time"
+	"unicode"
+
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/core/qos"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// Some servers hang up instead of refusing a message, and the client must send that message first on each connection.
+// An overloaded server with MQTT 3.1.1 hangs up in the same way. This file tells the two apart.
+//
+// The oldest unanswered message is the suspect. After several hang-ups, it goes alone behind an answered ping; see
+// trial.go. Each further hang-up is a strike. Strikes end the suspect only together with one of these signs:
+//
+//   - The DISCONNECT blames a message, or the topic has a character for which a server may hang up.
+//   - The server has taken a later message, the test message, and still hangs up on the suspect.
+//   - A call waits, there is no other message, and the server has never taken a message like the suspect.
+
+const (
+	hangUpsBeforeTrial = 2
+	enoughStrikes      = 2
+	// strikesAfterTest and minSuspicion keep a line that breaks at random from ending a message.
+	strikesAfterTest = 3
+	minSuspicion     = 10 * time.Second
+	// longSuspicion is how long an overload is the likelier cause, if the suspect is familiar or the only message.
+	longSuspicion = time.Minute
+)
+
+// suspicion is the evidence against the suspect, across connections. Client.mu guards it.
+type suspicion struct {
+	seq        uint64 // of the suspect; 0: there is none
+	since      time.Time
+	hangUps    int // since the server last answered a message in its turn
+	strikes    int
+	testPassed bool // strikes began again then
+	testFailed bool // on the last connection
+}
+
+// familiar describes the messages that the server has answered. It may take an unknown topic for a known one.
+type familiar struct {
+	topics  [8]uint64 // a bit for each hash of a topic
+	largest int
+}
+
+var topicSeed = maphash.MakeSeed()
+
+func (f *familiar) bitOf(p *packet.Publish) (word *uint64, bit uint64) {
+	hash := maphash.Bytes(topicSeed, p.Topic())
+	return &f.topics[hash/64%uint64(len(f.topics))], 1 << (hash % 64)
+}
+
+func (f *familiar) add(p *packet.Publish) {
+	word, bit := f.bitOf(p)
+	*word |= bit
+	f.largest = max(f.largest, size(p))
+}
+
+func (f *familiar) has(p *packet.Publish) bool {
+	word, bit := f.bitOf(p)
+	return *word&bit != 0 && !f.isTooLarge(p)
+}
+
+// isTooLarge reports whether the size of a message may be the cause of a hang-up.
+func (f *familiar) isTooLarge(p *packet.Publish) bool {
+	const smallestLimit = 128 // of any server
+	return size(p) > max(f.largest, smallestLimit)
+}
+
+// noteAnswer records that the server has answered a message; mu is held.
+func (c *Client) noteAnswer(x *qos.Slot) {
+	c.familiar.add(x.Msg)
+	switch {
+	case c.trial.isTest && c.trial.seq == x.LSN:
+		c.suspicion.testPassed = true
+		c.suspicion.strikes = 0
+		c.trial.hasPassedTest = true
+	case c.suspicion.hangUps > 0:
+		c.suspicion = suspicion{}
+	}
+}
+
+// suspect returns the oldest message that the server has not answered, or nil. id is 0 if the message is still queued.
+// mu is held.
+func (c *Client) suspect() (id uint16, x *qos.Slot) {
+	for id, x := range c.snd.Unacked {
+		if x.Msg != nil {
+			return id, x
+		}
+	}
+	return 0, nil
+}
+
+// suspectTopic returns the topic of a suspect that has met several hang-ups, or ""; mu is held.
+func (c *Client) suspectTopic() string {
+	_, x := c.suspect()
+	if x == nil || c.suspicion.hangUps < hangUpsBeforeTrial {
+		return ""
+	}
+	return phrase.Shorten(string(x.Msg.Topic()), 200)
+}
+
+// weighEnd updates the evidence when a connection has ended with err, and ends the suspect if the evidence suffices. It
+// reports whether the connection has shown that a message is at fault, and not the server. mu is held.
+func (c *Client) weighEnd(err error) (foundCause bool) {
+	t := c.trial
+	c.trial = trial{}
+	s := &c.suspicion
+	id, x := c.suspect()
+	code, isHangUp := hangUpCode(err)
+	if x == nil || !isHangUp || c.leaving || c.ended {
+		*s = suspicion{}
+		return false
+	}
+	if s.seq != x.LSN {
+		*s = suspicion{seq: x.LSN, since: time.Now(), hangUps: s.hangUps}
+	}
+	s.hangUps++
+	test := c.pendingOf(t.seq)
+	s.testFailed = t.isTest && test != nil
+	if s.testFailed {
+		test.failedTests = min(test.failedTests, math.MaxUint8-1) + 1
+	}
+	if t.seq != x.LSN {
+		return false
+	}
+	s.strikes++
+	isBlamed := qos.BlamesMessage(code) && c.stats.Sent == t.sent // a message with QoS 0 could be meant, too
+	if !c.isAtFault(x.Msg, isBlamed) {
+		return t.hasPassedTest
+	}
+	err = fmt.Errorf("publish %d bytes to %.200q: %w: %w", len(x.Msg.Payload()), x.Msg.Topic(), ErrUndeliverable, err)
+	c.snd.Drop(id)
+	c.stats.Dropped++
+	c.complete(s.seq, Receipt{}, err)
+	*s = suspicion{hangUps: s.hangUps} // the next message may be of the same kind
+	return true
+}
+
+// hangUpCode reports whether a message can be the cause of err, and returns the code of the server's DISCONNECT, if
+// any.
+func hangUpCode(err error) (code packet.Reason, isHangUp bool) {
+	if r, ok := errors.AsType[*ReasonError](err); ok {
+		return r.Code, !qos.ExcusesMessage(r.Code)
+	}
+	if e, ok := errors.AsType[net.Error](err); ok && e.Timeout() {
+		return 0, false
+	}
+	return 0, err != ErrKeepAlive && err != errNewWill
+}
+
+// isAtFault reports whether the evidence suffices to end the suspect p; mu is held.
+func (c *Client) isAtFault(p *packet.Publish, isBlamed bool) bool {
+	s := &c.suspicion
+	isFamiliar := c.familiar.has(p)
+	switch {
+	case s.strikes < enoughStrikes:
+		return false
+	case isBlamed, !isFamiliar && bytes.ContainsFunc(p.Topic(), isDisallowed):
+		return true
+	case s.testPassed:
+		return s.strikes >= strikesAfterTest && time.Since(s.since) >= minSuspicion
+	}
+	blocksCaller := c.backlog.callers > 0 && c.snd.Live()+c.snd.Queued() == 1
+	return blocksCaller && !isFamiliar && time.Since(s.since) >= longSuspicion
+}
+
+// isDisallowed reports whether a receiver may treat a string with this character as malformed; see section 1.5.4 of
+// MQTT 5.0.
+func isDisallowed(r rune) bool {
+	return unicode.IsControl(r) || unicode.Is(unicode.Noncharacter_Code_Point, r)
+}
