@@ -73,7 +73,7 @@ home-faults: build ## pull plugs, cut lines and kill the broker of such a home, 
 TEST = $(SHARED_GO) test -ldflags '-s -w' -toolexec 'env $(COMPILER_GC)' -vet=off -p $$(($$(getconf _NPROCESSORS_ONLN) + 3))
 
 # These suites test the whole program at length, or the tools of other targets. `make test` does not even compile them.
-LONG_SUITES = test/(bench|cluster|diskfull|incidents|install|manual|program|released|siege|stories|torture)
+LONG_SUITES = test/(bench|cluster|diskfull|incidents|install|manual|neighbours|program|released|siege|stories|torture)
 
 # $(call run-tests,VARIABLES,PATTERN) tests the packages, except those in the folders that match the pattern.
 define run-tests

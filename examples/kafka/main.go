@@ -45,23 +45,50 @@ func main() {
 // toKafka forwards messages until ctx ends. The key of a record is the MQTT topic, so each topic keeps its order.
 func toKafka(ctx context.Context, b *broker.Broker, seeds []string) error {
 	// With the timeout, an outage appears in the broker's log.
-	kafka, err := kgo.NewClient(kgo.SeedBrokers(seeds...), kgo.DefaultProduceTopic("mqtt"), kgo.RecordDeliveryTimeout(30*time.Second))
+	kafka, err := kgo.NewClient(kgo.SeedBrokers(seeds...), kgo.DefaultProduceTopic("mqtt"),
+		kgo.RecordDeliveryTimeout(30*time.Second), kgo.AllowIdempotentProduceCancellation())
 	if err != nil {
 		return err
 	}
 	defer kafka.Close()
 	defer context.AfterFunc(ctx, kafka.Close)() // it ends a write that waits for an answer
-	return forward.Run(ctx, b, "kafka", []string{"sensors/#"}, func(all []forward.Message) error {
-		records := make([]*kgo.Record, len(all))
-		for i, m := range all {
-			// The time is a header, because the timeout would count from an old Timestamp.
-			when := kgo.RecordHeader{Key: "time", Value: m.Time.UTC().AppendFormat(nil, time.RFC3339Nano)}
-			records[i] = &kgo.Record{Key: []byte(m.Topic), Value: m.Payload, Headers: []kgo.RecordHeader{when}}
+	w := writer{kafka, map[forward.Mark]bool{}}
+	return forward.Run(ctx, b, "kafka", []string{"sensors/#"}, func(all []forward.Message) error { return w.write(ctx, all) })
+}
+
+type writer struct {
+	kafka *kgo.Client
+	taken map[forward.Mark]bool // messages that Kafka has acknowledged, but that come again because their batch has failed
+}
+
+func (w writer) write(ctx context.Context, all []forward.Message) error {
+	var records []*kgo.Record
+	marks := map[*kgo.Record]forward.Mark{}
+	for _, m := range all {
+		if w.taken[m.Mark] {
+			continue
 		}
-		err := kafka.ProduceSync(ctx, records...).FirstErr()
-		if errors.Is(err, kerr.MessageTooLarge) || errors.Is(err, kerr.InvalidRecord) {
-			return forward.Reject(err)
+		// The time is a header, because the timeout would count from an old Timestamp.
+		when := kgo.RecordHeader{Key: "time", Value: m.Time.UTC().AppendFormat(nil, time.RFC3339Nano)}
+		r := &kgo.Record{Key: []byte(m.Topic), Value: m.Payload, Headers: []kgo.RecordHeader{when}}
+		records = append(records, r)
+		marks[r] = m.Mark
+	}
+	results := w.kafka.ProduceSync(ctx, records...)
+	err := results.FirstErr()
+	if err == nil {
+		for _, m := range all {
+			delete(w.taken, m.Mark)
 		}
-		return err
-	})
+		return nil
+	}
+	for _, result := range results {
+		if mark := marks[result.Record]; result.Err == nil && mark.Millis != 0 { // messages that are not stored have no mark
+			w.taken[mark] = true
+		}
+	}
+	if errors.Is(err, kerr.MessageTooLarge) || errors.Is(err, kerr.InvalidRecord) {
+		return forward.Reject(err)
+	}
+	return err
 }

@@ -389,11 +389,16 @@ func (b *batcher) attempt(ctx context.Context, some []held) error {
 		b.refused(ctx, &some[0], err)
 		return nil
 	}
-	b.Down(err)
-	b.Retried()
-	b.rest(ctx, b.backoff.next(err))
-	b.blame.nextRound(time.Now())
+	b.awaitDestination(ctx, err)
 	return ctx.Err()
+}
+
+// awaitDestination pauses after a failure that is no evidence against a single message.
+func (b *batcher) awaitDestination(ctx context.Context, failure error) {
+	b.Down(failure)
+	b.Retried()
+	b.rest(ctx, b.backoff.next(failure))
+	b.blame.nextRound(time.Now())
 }
 
 // finish marks messages as ready to be acknowledged.

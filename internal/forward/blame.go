@@ -184,6 +184,12 @@ func (b *blame) next(batch []held, now time.Time) (action, int) {
 	case i < 0:
 		return takePause, -1
 	case rehearses:
+		// A rehearsal overtakes nothing. The newest message goes first, because a server may refuse all that are too
+		// old.
+		newest := len(batch) - 1
+		if failed == 0 && !b.triedInRound(&batch[newest]) && !b.postponed(&batch[newest], now) {
+			i = newest
+		}
 		b.attempts++
 		batch[i].tried = b.attempts
 		return rehearseOne, i
@@ -401,11 +407,13 @@ func (b *blame) refused(batch []held, h *held, err error, now time.Time) bool {
 
 	badTopic := b.asideInARow[h.Topic] >= badTopicAfter && !b.flaky(now)
 	strikesAtOnce := badTopic || retryAfter > longestPause
+	mayBeOutage := !b.succeededSince(h)
+	mayBeRateLimit := retryAfter > 0 && b.flaky(now)
+	if h != &batch[0] && (mayBeOutage || mayBeRateLimit) {
+		b.round.failedTests++
+	}
 	switch {
-	case !b.succeededSince(h): // this may be an outage
-		if h != &batch[0] {
-			b.round.failedTests++
-		}
+	case mayBeOutage:
 		b.round.flowing = b.round.flowing && h.strikes > 0
 	case !strikesAtOnce && h.repeats+1 < refusalsPerStrike:
 		h.repeats++

@@ -489,3 +489,13 @@ func loseTheNodeOfASink(t *testing.T, seed uint64) {
 		t.Errorf("%q are set aside", got)
 	}
 }
+
+func TestOldRefusedMessagesDoNotHoldUpNewOnes(t *testing.T) {
+	inprocess.Bubble(t, func(t *testing.T) {
+		d := &moody{batch: 50, rehearses: true}
+		s := start(t, broker.Options{}, d.spec())
+		s.send("a/1", slices.Repeat([]string{"bad"}, 500)...)
+		s.send("a/1", "present")
+		d.await(t, 15*time.Second, "present")
+	})
+}

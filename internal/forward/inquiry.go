@@ -56,6 +56,9 @@ func (b *batcher) rehearse(ctx context.Context, m *Message) {
 	err := b.Rehearse(ctx, m)
 	if err == nil {
 		b.EndStreak()
+	} else if !IsRefusal(err) && !IsRejection(err) && ctx.Err() == nil {
+		b.awaitDestination(ctx, err)
+		return
 	}
 	b.blame.rehearsed(m, err, time.Now())
 }

@@ -91,7 +91,10 @@ func (q *Queue) Reject(ctx context.Context, m *Message, why error) error {
 	if err != nil {
 		return fmt.Errorf("set a rejected message aside: %w", err)
 	}
-	q.update(func(*Status) { q.streak++ })
+	q.update(func(s *Status) {
+		q.streak++
+		s.RejectedAt = time.Now()
+	})
 	if q.due("rejection", time.Minute) {
 		q.Log.Warn("forward sets a message aside that its destination rejects", "topic", phrase.Shorten(m.Topic, 200),
 			"client", m.Client, "err", phrase.Shorten(why.Error(), maxReason),

@@ -47,6 +47,7 @@ type Status struct {
 	UnsetClocks             uint64            // readings that were written with the time of their arrival
 	Drops                   map[string]uint64 // by reason
 	DroppedAt               time.Time         // of the last drop that was not on purpose
+	RejectedAt              time.Time         // when it last set a message aside by itself
 	Warning                 fault.Fault       // what does not work although it is up
 	Remark                  string            // what may be intended, but may also be a mistake
 }
@@ -62,6 +63,7 @@ type report struct {
 	status    Status
 	streak    int       // rejections since the destination has last taken a message
 	moved     time.Time // when the destination last took a message
+	skipped   int       // see AlreadyWritten
 	lost      uint64    // messages that the broker had dropped at the last Status
 	unwritten unwritten
 	suspicion fault.Fault // see Suspect
@@ -146,10 +148,24 @@ const maxReason = 1000
 // Forwarded counts n messages that the destination has accepted. It also resets the count of consecutive rejections.
 func (r *report) Forwarded(n int) {
 	r.update(func(s *Status) {
-		s.Forwarded += uint64(n)
+		s.Forwarded += uint64(max(n-r.skipped, 0))
+		r.skipped = 0
 		r.streak = 0
 		r.moved = time.Now()
 	})
+}
+
+// AlreadyWritten counts n messages of a successful write that were skipped, because the destination's mark covers them.
+// The next call of Forwarded leaves them out.
+func (r *report) AlreadyWritten(n int) {
+	r.update(func(s *Status) {
+		s.Drops["already_written"] += uint64(n)
+		r.skipped += n
+	})
+	if r.due("already written", time.Minute) {
+		r.log.Warn("forward skips messages that the mark of its destination covers, and counts further ones", "messages", n,
+			"hint", "after a crash the destination has them; after a restore it lacks those that were set aside since the backup")
+	}
 }
 
 // EndStreak resets the count of consecutive rejections, so that more messages may be set aside. It is called when the

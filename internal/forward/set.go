@@ -226,6 +226,7 @@ func (s *Set) prepare(spec Spec, old *runner, ran bool) (*runner, error) {
 			q.status.Retries = was.Retries
 			maps.Copy(q.status.Drops, was.Drops)
 			q.status.DroppedAt = was.DroppedAt
+			q.status.RejectedAt = was.RejectedAt
 			q.status.UnsetClocks = was.UnsetClocks
 		})
 	}

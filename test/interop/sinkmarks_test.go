@@ -137,3 +137,45 @@ func TestALostAnswerSetsNothingAside(t *testing.T) {
 		t.Errorf("the proxy has seen %d commits, want at least 3", got)
 	}
 }
+
+func TestASinkWarnsOfADatabaseThatHasGoneBack(t *testing.T) {
+	t.Parallel()
+	db := startPostgres(t)
+	b := newSinkBroker(t, noWeb+"sinks:\n"+db.readings())
+	b.start()
+	m := connectMeter(t, b)
+	m.count(5)
+	db.expectOnce(m)
+	db.sql("CREATE TABLE saved AS SELECT * FROM myelin_marks")
+	m.count(5)
+	b.awaitEmpty(0)
+	db.sql("DELETE FROM myelin_marks; INSERT INTO myelin_marks SELECT * FROM saved")
+	m.count(1)
+	awaitText(t, "the table may lack the messages from 20", func() string { return b.ctl("forwards", "--json") })
+	db.expectOnce(m)
+}
+
+func TestMessagesThatTheMarkSkipsAreCountedApart(t *testing.T) {
+	t.Parallel()
+	db := startPostgres(t)
+	b := newSinkBroker(t, noWeb+"sinks:\n"+db.readings())
+	b.start()
+	m := connectMeter(t, b)
+	b.pause("db")
+	for range 5 { // more than one COPY takes
+		m.send("meter/1", `"`+strings.Repeat("0", 40_000)+fmt.Sprint(m.sent.Add(1))+`"`)
+	}
+	b.output(b.command[0], "store", "backup", "--data", "data", "backup")
+	b.ctl("forward", "resume", "db")
+	db.expectOnce(m)
+	b.kill()
+	succeed(t, os.RemoveAll(filepath.Join(b.data, "data")))
+	succeed(t, os.Rename(filepath.Join(b.data, "backup"), filepath.Join(b.data, "data")))
+	b.start()
+	m.count(2)
+	b.ctl("forward", "resume", "db")
+	b.awaitEmpty(0)
+	for _, want := range []string{`"forwarded":2,`, `"already_written":5`} {
+		awaitText(t, want, func() string { return b.ctl("forwards", "--json") })
+	}
+}

@@ -161,6 +161,9 @@ func TestTroubleOfAForward(t *testing.T) {
 		{forwards.Forward{State: "waiting", Oldest: old, Backlog: 7, Problem: "no route", Hint: "plug it in"},
 			"backlog of 7: no route; plug it in"},
 		{forwards.Forward{State: "up", LastDropAt: recent, Drops: map[string]uint64{"queue_full": 2}}, "it drops messages (queue_full: 2)"},
+		{forwards.Forward{State: "up", LastRejectedAt: recent, Rejected: 2}, "it has set 2 messages aside"},
+		{forwards.Forward{State: "up", LastRejectedAt: old, Rejected: 2}, ""},
+		{forwards.Forward{State: "up", LastRejectedAt: recent}, ""},
 		{forwards.Forward{State: "elsewhere"}, "does not answer"},
 	} {
 		got := ""

@@ -2,25 +2,16 @@ package bridge
 
 import (
 	"errors"
-	"slices"
 	"strings"
 
-	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/internal/core/qos"
 )
 
 // blamesMessage reports whether a message can be the cause of the end of a connection.
 func blamesMessage(err error, remote *peer) bool {
 	g, _ := errors.AsType[goodbye](err)
 	end, _ := errors.AsType[lost](err)
-	return end.by == remote && !slices.Contains([]packet.Reason{
-		packet.ServerBusy, packet.ServerShuttingDown, packet.KeepAliveTimeout, packet.SessionTakenOver, packet.MessageRateTooHigh,
-		packet.QuotaExceeded, packet.AdministrativeAction, packet.UseAnotherServer, packet.ServerMoved, packet.MaximumConnectTime,
-	}, g.code)
-}
-
-// namesFault reports whether the code of a DISCONNECT says that a message is the cause.
-func namesFault(code packet.Reason) bool {
-	return code == packet.TopicNameInvalid || code == packet.PacketTooLarge || code == packet.PayloadFormatInvalid
+	return end.by == remote && !qos.ExcusesMessage(g.code)
 }
 
 // namesTopic reports whether text mentions the topic name as a whole word. It returns false for a topic with a single
@@ -57,7 +48,7 @@ func (f *flow) culprit(g goodbye) (_ *transfer, named bool) {
 	}
 	for _, t := range f.unanswered {
 		if t.alone && (f.pongs > 0 || f.flowed) { // the connection has worked before it
-			return t, namesFault(g.code) && !f.inquiry.mixed
+			return t, qos.BlamesMessage(g.code) && !f.inquiry.mixed
 		}
 	}
 	return nil, false

@@ -12,23 +12,28 @@ import (
 )
 
 // Few brokers queue QoS 0 messages for an absent client, and many devices publish their retained state with QoS 0. A
-// bridge that resumes its session therefore asks for the retained messages again. It skips an unchanged message,
-// unless that may be a queued message with QoS 1.
+// bridge that resumes its session therefore asks for the retained messages again. A copy looks like a live message,
+// so the bridge skips an unchanged one only if it has QoS 0.
 //
-// On a topic that also leaves, a copy must not replace a newer local message. So the bridge asks only after it has
-// taken the local backlog, and skips the copies of topics that have changed since. If the far end has lost a local
-// change, the loop mark keeps the older message from coming back. A leaf has no marks, and trusts its cluster.
+// On topics that also leave, the bridge asks when the far end has the local backlog. The copies then show the values
+// that both ends must agree on; see agreement.go.
 
 // catchUp is the state of these requests on one connection. The zero value asks for nothing.
 type catchUp struct {
 	due       []packet.Subscription // still to be asked for
-	twoWay    bool                  // some of their topics also leave
+	twoWay    []packet.Subscription // those of all subscriptions whose topics also leave
 	handshake time.Duration         // see newRetainedBurst
-	pings     int                   // see hasTakenBacklog
+	repeats   int                   // of the two-way requests
+	topics    crossings             // nil without two-way subscriptions
 
-	burst   *retainedBurst  // nil before the first request, and after the last copy
-	leaving map[string]bool // local topics with a retained message that the far end may lack when it sends its copy
+	localPings  int            // see hasSentBacklog
+	backlog     []*transfer    // likewise; nil until the ping is answered
+	burst       *retainedBurst // nil before the first request
+	remotePings int            // see hasAllCopies
 }
+
+// maxRepeatedFetches limits how often a connection fetches again because both ends have written during a fetch.
+const maxRepeatedFetches = 3
 
 // planCatchUp selects the subscriptions to ask for again, among those that the far end has kept.
 func (l *Link) planCatchUp(remote *peer, kept []packet.Subscription, handshake time.Duration) catchUp {
@@ -39,8 +44,13 @@ func (l *Link) planCatchUp(remote *peer, kept []packet.Subscription, handshake t
 		twoWay := slices.ContainsFunc(l.rules[Out], func(out Rule) bool { return topic.Overlap(out.Remote, s.Filter) })
 		if (!twoWay || allowsTwoWay) && l.needsCatchUp(s.Filter) {
 			c.due = append(c.due, s)
-			c.twoWay = c.twoWay || twoWay
+			if twoWay {
+				c.twoWay = append(c.twoWay, s)
+			}
 		}
+	}
+	if len(c.twoWay) > 0 {
+		c.topics = l.catchUp.topics.forNextFetch()
 	}
 	return c
 }
@@ -68,8 +78,8 @@ func (f *flow) continueCatchUp(out *flow) {
 		c.burst.prolong()
 	}
 	if len(c.due) == 0 {
-		if c.burst.hasEnded() {
-			*c = catchUp{}
+		if c.burst != nil && c.hasAllCopies(f.from) && !f.isSendingRetained(nil) {
+			f.endCatchUp()
 		}
 		return
 	}
@@ -77,7 +87,7 @@ func (f *flow) continueCatchUp(out *flow) {
 		return
 	}
 	if c.burst == nil {
-		if c.twoWay && !f.link.hasTakenBacklog(out.from) {
+		if len(c.twoWay) > 0 && !c.hasSentBacklog(out) {
 			return
 		}
 		c.begin(f, out)
@@ -88,18 +98,49 @@ func (f *flow) continueCatchUp(out *flow) {
 	c.due = c.due[n:]
 }
 
-// hasTakenBacklog reports whether the bridge has read the outgoing messages of the outage. When the local broker has
-// sent them all, the bridge sends a PINGREQ, whose answer comes after them.
-func (l *Link) hasTakenBacklog(local *peer) bool {
-	c := &l.catchUp
-	if c.pings > 0 {
-		return local.pongs >= c.pings
+// hasSentBacklog reports whether the far end has the retained messages of the outage. When the local broker has sent
+// its whole queue, the bridge sends it a PINGREQ, whose answer comes after the last message.
+func (c *catchUp) hasSentBacklog(out *flow) bool {
+	local := out.from
+	if c.localPings == 0 {
+		if s, _ := out.link.Broker.Session(out.link.sessionID()); s.Queued == 0 {
+			local.ping()
+			c.localPings = local.pings
+		}
+		return false
 	}
-	if s, _ := l.Broker.Session(l.sessionID()); s.Queued == 0 {
-		local.ping()
-		c.pings = local.pings
+	if local.pongs < c.localPings {
+		return false
 	}
-	return false
+	if c.backlog == nil {
+		c.backlog = append([]*transfer{}, out.queue...)
+	}
+	c.backlog = slices.DeleteFunc(c.backlog, func(t *transfer) bool { return t.done || !t.Retain() })
+	return len(c.backlog) == 0
+}
+
+// hasAllCopies reports whether the copies have paused, and a ping has shown that the line is not the cause.
+func (c *catchUp) hasAllCopies(remote *peer) bool {
+	if !c.burst.hasEnded() {
+		c.remotePings = 0
+		return false
+	}
+	if c.remotePings == 0 {
+		remote.ping()
+		c.remotePings = remote.pings
+	}
+	return remote.pongs >= c.remotePings
+}
+
+// endCatchUp ends a fetch, and plans another one if the two ends may still disagree.
+func (f *flow) endCatchUp() {
+	c := &f.link.catchUp
+	f.repeatRemovals()
+	if c.repeats == maxRepeatedFetches || !f.link.mayDisagree() {
+		*c = catchUp{}
+		return
+	}
+	*c = catchUp{due: c.twoWay, twoWay: c.twoWay, handshake: c.handshake, repeats: c.repeats + 1, topics: c.topics.forNextFetch()}
 }
 
 // begin prepares for the copies.
@@ -113,11 +154,10 @@ func (c *catchUp) begin(in, out *flow) {
 			c.burst.isFirst(string(t.Topic()))
 		}
 	}
-	if c.twoWay {
-		c.leaving = map[string]bool{}
-	}
 	for _, t := range out.queue {
-		c.noteLeaving(t.Publish)
+		if !t.done {
+			c.noteLeaving(t.Publish)
+		}
 	}
 }
 
@@ -126,13 +166,6 @@ func filtersOfSubscriptions(all []packet.Subscription) (filters []string) {
 		filters = append(filters, s.Filter)
 	}
 	return filters
-}
-
-// noteLeaving notes an outgoing message.
-func (c *catchUp) noteLeaving(m *packet.Publish) {
-	if c.leaving != nil && m.Retain() {
-		c.leaving[string(m.Topic())] = true
-	}
 }
 
 // noteArrival notes an incoming message. The copies come after the messages that the far end has queued.
@@ -145,7 +178,7 @@ func (c *catchUp) noteArrival(from *peer, m *packet.Publish) {
 // isNeedlessCatchUp reports whether to skip a copy that a catch-up has fetched. local is its topic in the local broker.
 func (l *Link) isNeedlessCatchUp(m *forward.Message, local string) bool {
 	isRemoval := len(m.Payload) == 0 // no copy is empty
-	return !isRemoval && (l.catchUp.leaving[local] || l.retainsPayload(local, m.Payload))
+	return m.QoS == 0 && !isRemoval && (l.catchUp.topics[local].isLeaving || l.retainsPayload(local, m.Payload))
 }
 
 func (p *peer) hasSubIDs() bool {

@@ -60,6 +60,9 @@ func TestATwoWayCatchUpKeepsLocalChanges(t *testing.T) {
 		run(t, l)
 		wait.Until(t, "the new state", func() bool { return l.retainsPayload("state", []byte("new")) })
 		hub.publish("end/here", 1, "end")
+		if l.leaf != nil { // without marks, its own message with QoS 1 looks like a live one
+			here.expect("new")
+		}
 		here.expect("end")
 	})
 }
@@ -92,8 +95,8 @@ func TestACatchUpDoesNotBringBackAnOlderLocalMessage(t *testing.T) {
 func TestACatchUpSkipsNoNewMessage(t *testing.T) {
 	edge, hub := twoSites(t)
 	l := edge.bridge(Settings{Both: rules("#")}, hub.url)
-	l.catchUp = catchUp{burst: newRetainedBurst([]string{"#"}, wait.Patience), leaving: map[string]bool{"removed": true}}
-	for name, payload := range map[string]string{"changed": "new", "removed": ""} {
+	l.catchUp = catchUp{burst: newRetainedBurst([]string{"#"}, wait.Patience), topics: crossings{"answer": {isLeaving: true}}}
+	for name, payload := range map[string]string{"changed": "new", "removed": "", "same": "old", "answer": "new"} {
 		edge.retain(name, 1, "old")
 		m := &forward.Message{Message: packet.Message{Topic: name, QoS: 1, Retain: true, Payload: []byte(payload)}}
 		if l.isNeedlessCopy(m, name, false) {
@@ -105,7 +108,7 @@ func TestACatchUpSkipsNoNewMessage(t *testing.T) {
 func TestACatchUpSkipsOnlyUnchangedCopies(t *testing.T) {
 	edge, hub := twoSites(t)
 	hub.retain("t/state", 0, "online")
-	hub.retain("t/reading", 1, "21")
+	hub.retain("t/reading", 0, "21")
 	hub.retain("t/button", 1, "pressed")
 	l := edge.bridge(Settings{In: rules("t/#")}, hub.url)
 	stop := run(t, l)
@@ -131,7 +134,7 @@ func TestACatchUpSkipsOnlyUnchangedCopies(t *testing.T) {
 			got = append(got, string(m.Payload))
 		}
 	}
-	// The copy of "released" passes if the bridge asks before the local broker has the queued message.
+	// The copy of "released" passes, because it has QoS 1.
 	if want := []string{"pressed", "released"}; !slices.Equal(slices.Compact(got), want) {
 		t.Errorf("got %q, want %q", got, want)
 	}

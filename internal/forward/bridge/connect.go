@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/uplink"
 	"github.com/myelin-mqtt/myelin/internal/dial"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -118,7 +119,7 @@ func (l *Link) try(ctx context.Context, server dial.Target, id string, s step) (
 	}
 	limited, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	conn, err := server.Dial(limited, dial.Options{TLS: server.AcceptCommonName(config)})
+	conn, err := server.Dial(limited, dial.Options{TLS: server.AcceptCommonName(config), Dial: l.Dial})
 	if err != nil {
 		return nil, server.AddHint(err)
 	}
@@ -127,7 +128,9 @@ func (l *Link) try(ctx context.Context, server dial.Target, id string, s step) (
 	if s.version() == packet.V5 {
 		maxPacket = int(k.MaxPacket)
 	}
-	p := newPeer(l.farEnd, s.version(), reader(conn, s.version(), maxPacket), conn, func() { _ = conn.Close() })
+	watched := uplink.Watch(conn)
+	p := newPeer(l.farEnd, s.version(), reader(conn, s.version(), maxPacket), watched, func() { _ = conn.Close() })
+	p.uplink = watched
 	// Only the CONNACK tells of a lost session. If it does not arrive, the subscriptions are no longer certain.
 	notes := l.notes()
 	err = l.save(ctx, without(notes, hasNote))

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/core/qos"
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
@@ -211,7 +212,7 @@ func (d *doubt) end(out *flow, err error) bool {
 		return false
 	}
 	g, _ := errors.AsType[goodbye](err)
-	d.again = d.messages > 0 || namesFault(g.code)
+	d.again = d.messages > 0 || qos.BlamesMessage(g.code)
 	d.messages = cmp.Or(d.messages, out.next)
 	t, named := out.culprit(g)
 	if t != nil && !named && d.badTopics.find(t) == nil {

@@ -74,6 +74,7 @@ type transfer struct {
 	answer     awaited
 	sent, done bool
 	alone      bool      // no other message has been in flight with it
+	returns    bool      // it is a local message that replaces one of the far end; see agreement.go
 	follower   *transfer // see sendQoS0
 }
 

@@ -25,6 +25,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/hidden"
+	"github.com/myelin-mqtt/myelin/internal/base/uplink"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/dial"
 	"github.com/myelin-mqtt/myelin/internal/forward"
@@ -43,9 +44,10 @@ type Environment struct {
 	Broker *broker.Broker
 	// Credentials is called for each connection. The password and the TLS configuration may be nil.
 	Credentials func() (password []byte, t *tls.Config, err error)
-	MaxPacket   int    // size of the largest packet that the local broker accepts
-	Host        string // the name of the machine
-	Volatile    bool   // the local broker forgets its sessions when it stops
+	MaxPacket   int             // size of the largest packet that the local broker accepts
+	Host        string          // the name of the machine
+	Volatile    bool            // the local broker forgets its sessions when it stops
+	Dial        uplink.DialFunc // nil: the network
 }
 
 // Link is the worker of a bridge.

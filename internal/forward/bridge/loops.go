@@ -39,6 +39,12 @@ func mark(digest uint64, name, brokerID string) uint64 {
 
 func isMark(u packet.UserProperty) bool { return u.Key == viaProperty }
 
+// hasMark reports whether a message has passed through a broker, under the given topic name.
+func hasMark(m *packet.Message, name string, broker *peer) bool {
+	value := strconv.FormatUint(mark(digest(m.Payload), name, broker.brokerID), 16)
+	return slices.Contains(m.User, packet.UserProperty{Key: viaProperty, Value: value})
+}
+
 // isLooping reports whether a message is in a loop: it already carries the mark of the sender (here) or the receiver
 // (there), or it has maxMarks marks.
 func isLooping(properties []packet.UserProperty, here, there uint64) bool {

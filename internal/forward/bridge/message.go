@@ -49,9 +49,16 @@ func (f *flow) send(t *transfer) {
 	l := f.link
 	m := t.message()
 	r, name, excepted := l.route(f.direction, m.Topic)
+	isAdmitted := true
+	if m.Retain && f.direction == In && r != nil && !excepted {
+		isAdmitted = f.admitRetained(t, &m, name)
+	}
 	switch {
-	case excepted, m.Retain && f.direction == In && r != nil && l.isNeedlessCopy(&m, name, f.from.mayHaveQueued(t.Publish)):
+	case excepted:
 		t.done = true
+	case !isAdmitted:
+		t.done = true
+		l.q.Discarded("needless_copy")
 	case r == nil && !slices.ContainsFunc(l.rules[Out], func(r Rule) bool { return topic.Match(r.Local, m.Topic) }):
 		f.refuse(t, NoFilter, forward.ErrUnmatched)
 	case r == nil:
@@ -95,7 +102,13 @@ func (f *flow) cross(t *transfer, m *forward.Message, name string, qos packet.Qo
 			return
 		}
 	}
-	added, looping := f.properties(m, name, sum)
+	added := 0
+	looping := false
+	if t.returns { // it becomes a local message again
+		m.User = slices.DeleteFunc(m.User, isMark)
+	} else {
+		added, looping = f.properties(m, name, sum)
+	}
 	o := packet.PublishOpts{
 		QoS: qos, Retain: m.Retain && to.retains, Dup: t.Dup() && qos > 0, ID: t.ID,
 		Expiry: m.Expiry - min(m.Expiry, uint32(f.now.Sub(t.arrived)/time.Second)),

@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/uplink"
 	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -25,7 +26,7 @@ const (
 	// maxHeld limits the bytes that a broker can cause a Link to keep in any one buffer or queue. The largest packet
 	// fits.
 	maxHeld = 2 * packet.MaxSize
-	// chunk is the size of a write. Reads are at least as large.
+	// chunk is the unit in which buffers grow.
 	chunk = 16 << 10
 )
 
@@ -50,7 +51,8 @@ type peer struct {
 	running  sync.WaitGroup
 
 	interval      time.Duration // keep alive
-	active        atomic.Bool   // there was a sign of life since the last call of keepAlive
+	active        atomic.Bool   // bytes have arrived since the last call of keepAlive
+	uplink        *uplink.Conn  // nil for the local broker
 	heard, pinged time.Time
 	pings, pongs  int // PINGREQs sent, and PINGRESPs received
 }
@@ -231,13 +233,8 @@ func (p *peer) write(w io.Writer) {
 		case <-p.closed:
 			return
 		case b := <-p.writes:
-			for part := range slices.Chunk(b, chunk) {
-				if _, err := w.Write(part); err != nil {
-					return
-				}
-				if len(part) == chunk { // a PINGREQ may have to wait behind a large message
-					p.active.Store(true)
-				}
+			if _, err := w.Write(b); err != nil {
+				return
 			}
 		}
 	}
@@ -262,9 +259,10 @@ func (p *peer) keepAlive() error {
 	if p.active.Swap(false) {
 		p.heard = time.Now()
 	}
+	patience := p.interval * 3 / 2
 	switch {
-	case p.interval > 0 && time.Since(p.heard) > p.interval*3/2:
-		return fmt.Errorf("%s has not answered for %v", p.name, p.interval*3/2)
+	case patience > 0 && time.Now().After(p.uplink.Extend(p.heard.Add(patience), patience)):
+		return fmt.Errorf("%s has not answered for %v", p.name, patience)
 	case len(p.unsent) > maxHeld:
 		return fmt.Errorf("%s does not read", p.name)
 	case p.interval > 0 && p.connack != nil && time.Since(p.pinged) > p.interval/2:

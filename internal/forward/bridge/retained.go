@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
@@ -78,10 +79,15 @@ func (l *Link) retains(filter string) (yes bool) {
 }
 
 // retainsPayload reports whether the local broker retains exactly this payload for the topic name.
-func (l *Link) retainsPayload(name string, payload []byte) (yes bool) {
+func (l *Link) retainsPayload(name string, payload []byte) bool {
+	return len(payload) > 0 && bytes.Equal(l.retainedMessage(name).Payload, payload)
+}
+
+// retainedMessage returns the local broker's retained message for the topic name, or a zero message.
+func (l *Link) retainedMessage(name string) (m packet.Message) {
 	_ = l.Broker.Retained(name, "", func(r broker.RetainedInfo) bool { // an invalid topic has no message
-		yes = bytes.Equal(r.Message().Payload, payload)
+		m = *r.Message()
 		return false
 	})
-	return yes
+	return m
 }

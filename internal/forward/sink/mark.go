@@ -32,8 +32,12 @@ type bookmark struct {
 	stored   forward.Mark
 	standing standing
 	sent     forward.Mark // of the last transaction, whose answer may be lost
+	isOwn    bool         // stored is from such a transaction, so the messages that it covers count as forwarded
 	// unsentAfter is a time in milliseconds. This process has sent no message that the broker accepted later.
 	unsentAfter int64
+	// confirmed is the last mark that the server has shown or committed for the given incarnation of the queue.
+	confirmed   forward.Mark
+	incarnation string
 }
 
 var (
@@ -46,7 +50,27 @@ var (
 )
 
 // rewind prepares for the next worker, which may get messages again that are already written.
-func (b *bookmark) rewind() { *b = bookmark{unsentAfter: b.unsentAfter} }
+func (b *bookmark) rewind() {
+	*b = bookmark{unsentAfter: b.unsentAfter, confirmed: b.confirmed, incarnation: b.incarnation}
+}
+
+// confirm takes the mark that a new connection has found. It returns an error if the database has lost commits.
+func (b *bookmark) confirm(stored forward.Mark, incarnation string) error {
+	before := b.confirmed
+	wentBack := incarnation == b.incarnation && stored.Position < before.Position
+	b.confirmed = stored
+	b.incarnation = incarnation
+	if !wentBack {
+		return nil
+	}
+	timeOf := func(m forward.Mark) string { return time.UnixMilli(m.Millis).UTC().Format(time.RFC3339) }
+	period := "until " + timeOf(before)
+	if stored.Millis != 0 {
+		period = "from " + timeOf(stored) + " " + period
+	}
+	return fault.New("the mark in PostgreSQL has gone back, as after a restore or a failover, so the table may lack the messages "+period,
+		"if the history has these messages, replay them; see docs/tasks/sinks.md")
+}
 
 // read takes the mark that a new connection has found.
 func (b *bookmark) read(stored forward.Mark) {
@@ -54,8 +78,10 @@ func (b *bookmark) read(stored forward.Mark) {
 	case b.stored:
 	case b.sent:
 		b.standing = ahead
+		b.isOwn = true
 	default:
 		b.standing = unchecked
+		b.isOwn = false
 	}
 	b.stored = stored
 }
@@ -72,6 +98,7 @@ func (b *bookmark) writeOnce(ctx context.Context, q *forward.Queue, all []*recor
 	var missing []*record
 	next := b.stored
 	reached := b.standing == passed
+	skipped := map[forward.Mark]bool{} // a message can have several records
 	for _, r := range all {
 		if r.Mark.Millis == 0 {
 			missing = append(missing, r)
@@ -83,13 +110,19 @@ func (b *bookmark) writeOnce(ctx context.Context, q *forward.Queue, all []*recor
 			missing = append(missing, r)
 			next = r.Mark
 			b.unsentAfter = max(b.unsentAfter, next.Millis)
+		} else if !b.isOwn {
+			skipped[r.Mark] = true
 		}
 	}
 	b.sent = next
 	err := write(missing, next)
 	if err == nil && reached {
 		b.stored = next
+		b.confirmed = next
 		b.standing = passed
+	}
+	if err == nil && len(skipped) > 0 {
+		q.AlreadyWritten(len(skipped))
 	}
 	return err
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/base/secret"
+	"github.com/myelin-mqtt/myelin/internal/base/uplink"
 	"github.com/myelin-mqtt/myelin/internal/forward"
 )
 
@@ -171,19 +172,27 @@ const markColumns = "broker text, sink text, position bigint NOT NULL, millis bi
 // connect connects if necessary, and then reads the mark.
 func (p *postgres) connect(ctx context.Context, q *forward.Queue) (err error) {
 	if p.conn != nil && !p.conn.IsClosed() {
+		uplink.LineOf(ctx).Use(p.conn.Conn())
 		return nil
 	}
 	if p.key = []string{q.Incarnation(), q.Name()}; p.key[0] == "" {
 		return errors.New("the queue has been deleted")
 	}
-	if p.conn, err = pgconn.ConnectConfig(ctx, p.config); err != nil {
+	config := p.config.Copy()
+	config.DialFunc = uplink.Dialer(config.DialFunc)
+	if p.conn, err = pgconn.ConnectConfig(ctx, config); err != nil {
 		return err
 	}
+	uplink.LineOf(ctx).Use(p.conn.Conn())
 	stored, err := p.prepare(ctx)
-	if err == nil {
-		p.mark.read(stored)
+	if err != nil {
+		return err
 	}
-	return err
+	if loss := p.mark.confirm(stored, p.key[0]); loss != nil {
+		q.Suspect(loss)
+	}
+	p.mark.read(stored)
+	return nil
 }
 
 // prepare creates the tables that are missing, and reads the mark.
@@ -248,24 +257,34 @@ func (p *postgres) create(ctx context.Context, name, columns string) error {
 	return err
 }
 
-// begin is the SQL that starts a durable transaction. Its timeouts keep a hung writer from holding the lock on the
-// mark.
-const begin = `BEGIN; SET LOCAL statement_timeout = '50s'; SET LOCAL idle_in_transaction_session_timeout = '20s';
-	SELECT set_config('synchronous_commit', 'local', true) WHERE current_setting('synchronous_commit') = 'off'`
+// begin returns the SQL that starts a durable transaction. Its timeouts keep a hung writer from holding the lock on the
+// mark. They include the time that the largest row needs on a narrow line.
+func begin(largestRow int) string {
+	upload := largestRow / uplink.SlowestRate
+	return fmt.Sprintf(`BEGIN; SET LOCAL statement_timeout = '%ds'; SET LOCAL idle_in_transaction_session_timeout = '%ds';
+		SELECT set_config('synchronous_commit', 'local', true) WHERE current_setting('synchronous_commit') = 'off'`, 50+upload, 20+upload)
+}
+
+// copyBytes is the size after which a COPY ends with its current row, so that a narrow line meets the statement's
+// timeout.
+const copyBytes = 48 * uplink.SlowestRate
 
 // insert makes one attempt for store. raw puts even JSON payloads into the column `raw`.
 func (p *postgres) insert(ctx context.Context, all []*record, mark forward.Mark, raw, rehearsal bool) error {
 	var rows [][][]byte
 	size := 0
+	largestRow := 0
 	for _, r := range all {
 		row, err := p.row(r, p.types, raw)
 		if err != nil {
 			return err
 		}
 		rows = append(rows, row)
+		before := size
 		for _, value := range row {
 			size += len(value)
 		}
+		largestRow = max(largestRow, size-before)
 		if size > maxOutput && r.index > 0 {
 			return errTooMuch
 		}
@@ -273,7 +292,7 @@ func (p *postgres) insert(ctx context.Context, all []*record, mark forward.Mark,
 	if len(rows) == 0 {
 		return nil
 	}
-	if err := p.conn.Exec(ctx, begin).Close(); err != nil {
+	if err := p.conn.Exec(ctx, begin(largestRow)).Close(); err != nil {
 		return err
 	}
 	if err := p.setZone(ctx); err != nil {
@@ -333,8 +352,7 @@ func (p *postgres) moveMark(ctx context.Context, to forward.Mark) error {
 // send writes rows within a transaction.
 func (p *postgres) send(ctx context.Context, rows [][][]byte) error {
 	if p.copies {
-		_, err := p.conn.CopyFrom(ctx, bytes.NewReader(copyText(rows)), "COPY "+p.quoted+" ("+p.columns+") FROM STDIN")
-		return err
+		return p.copyRows(ctx, copyText(rows))
 	}
 	if _, err := p.conn.Prepare(ctx, "", p.insertSQL(), nil); err != nil {
 		return err
@@ -344,6 +362,19 @@ func (p *postgres) send(ctx context.Context, rows [][][]byte) error {
 		batch.ExecPrepared("", row, nil, nil)
 	}
 	return p.conn.ExecBatch(ctx, &batch).Close()
+}
+
+// copyRows writes a result of copyText.
+func (p *postgres) copyRows(ctx context.Context, text []byte) error {
+	for len(text) > 0 {
+		end := min(copyBytes, len(text)-1)
+		end += bytes.IndexByte(text[end:], '\n') + 1
+		if _, err := p.conn.CopyFrom(ctx, bytes.NewReader(text[:end]), "COPY "+p.quoted+" ("+p.columns+") FROM STDIN"); err != nil {
+			return err
+		}
+		text = text[end:]
+	}
+	return nil
 }
 
 // explain adds a hint to an error, and removes the password.

@@ -62,7 +62,7 @@ type writer interface {
 	close()
 }
 
-// writeTime is the timeout for a write, including the time to connect.
+// writeTime is the timeout for a write, including the time to connect. An upload that still moves extends it.
 const writeTime = time.Minute
 
 // sink is a compiled Config.

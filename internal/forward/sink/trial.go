@@ -79,7 +79,7 @@ func (p *postgres) try(ctx context.Context) (passed []string, err error) {
 	_, secure := p.conn.Conn().(*tls.Conn)
 	passed = []string{forward.Reached(serverOf(p.config), secure), "Logged in as " + p.config.User}
 	p.key = []string{"test", "test"}
-	err = p.conn.Exec(ctx, begin).Close()
+	err = p.conn.Exec(ctx, begin(0)).Close()
 	if err == nil {
 		_, err = p.prepare(ctx)
 	}

@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/net/http/httpguts"
 
@@ -65,7 +66,7 @@ func webURL(text string) (*url.URL, error) {
 	}
 }
 
-// webClient sends HTTP requests. A failure is a forward.Refusal if the server has seen the request.
+// webClient sends HTTP requests. A failure is a forward.Refusal if the message can be its cause.
 type webClient struct {
 	client  *http.Client
 	header  map[string]string
@@ -84,7 +85,7 @@ func newWebClient(p secret.Place, c webTLS, header map[string]string, hints map[
 	if err != nil {
 		return nil, err
 	}
-	transport := http.DefaultTransport.(*http.Transport).Clone()
+	transport := poster.NewTransport()
 	transport.TLSClientConfig = config
 	client := &http.Client{Transport: transport, CheckRedirect: poster.SameServer}
 	return &webClient{client, header, hints, newSecrets(append(slices.Collect(maps.Values(header)), others...)...)}, nil
@@ -119,7 +120,14 @@ func (p *webClient) post(ctx context.Context, to, contentType, key string, body 
 	if needsTLS(a) {
 		hint = useTLS
 	}
-	return nil, forward.Refusal(retry.After(fault.New(strings.TrimSuffix(text, ": "), hint), a.RetryAfter))
+	text = strings.TrimSuffix(text, ": ")
+	if a.Code == http.StatusTooManyRequests && a.RetryAfter == 0 {
+		return nil, fault.New(text, "the server limits the rate of requests; the sink waits, and tries again")
+	}
+	if a.Code == http.StatusServiceUnavailable { // nginx limits the rate so, but some proxies also report a crash so
+		a.RetryAfter = cmp.Or(a.RetryAfter, time.Second)
+	}
+	return nil, forward.Refusal(retry.After(fault.New(text, hint), a.RetryAfter))
 }
 
 // plainToTLS matches the answers of Go and nginx to a request without TLS.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/secret"
+	"github.com/myelin-mqtt/myelin/internal/base/uplink"
 	"github.com/myelin-mqtt/myelin/internal/forward"
 )
 
@@ -109,7 +110,7 @@ func (w *worker) use(ctx context.Context, messages []forward.Message, f func(con
 		w.writer = opened
 		w.opened = time.Now()
 	}
-	ctx, cancel := context.WithTimeout(ctx, writeTime)
+	ctx, cancel := uplink.WithTimeout(ctx, writeTime)
 	defer cancel()
 	err = f(ctx, all)
 	switch {

@@ -23,6 +23,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
 	"github.com/myelin-mqtt/myelin/internal/base/secret"
+	"github.com/myelin-mqtt/myelin/internal/base/uplink"
 )
 
 // Email sends an e-mail over SMTP.
@@ -122,14 +123,13 @@ func (m *Email) reachedNobody(x Message) bool {
 
 // connect returns a connection that is ready to send mail.
 func (m *Email) connect(ctx context.Context) (*smtp.Client, error) {
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", m.Server)
+	watched, err := uplink.Dialer(new(net.Dialer).DialContext)(ctx, "tcp", m.Server)
 	if err != nil {
 		return nil, fmt.Errorf("connect to the mail server: %w", err)
 	}
-	if d, ok := ctx.Deadline(); ok {
-		_ = conn.SetDeadline(d) // cannot fail for a new connection
-	}
-	conn = readable.Conn(conn, readable.MaxSmall) // package smtp reads replies of any length
+	uplink.LineOf(ctx).Use(watched)
+	context.AfterFunc(ctx, func() { _ = watched.SetDeadline(time.Now()) }) // the connection may be closed by then
+	conn := readable.Conn(watched, readable.MaxSmall)                      // package smtp reads replies of any length
 	name := helloName(conn.LocalAddr())
 	secure := &tls.Config{ServerName: m.host, MinVersion: tls.VersionTLS12, RootCAs: m.roots}
 	secure.InsecureSkipVerify = m.trusts(conn.RemoteAddr())

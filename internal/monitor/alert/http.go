@@ -9,10 +9,13 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/base/poster"
 	"github.com/myelin-mqtt/myelin/internal/base/retry"
 	"github.com/myelin-mqtt/myelin/internal/base/secret"
+	"github.com/myelin-mqtt/myelin/internal/base/uplink"
 )
 
 // rejection is the error for an HTTP response with an unsuccessful status code. The body may contain secrets.
@@ -20,6 +23,31 @@ type rejection struct {
 	error
 	code int
 	body []byte
+}
+
+// isRateLimit reports whether a receiver has refused a request because it gets too many.
+func isRateLimit(err error) bool {
+	r, _ := errors.AsType[rejection](err)
+	return r.code == http.StatusTooManyRequests || r.code == http.StatusServiceUnavailable
+}
+
+// transportKey is the key of a context's value: the transport for the requests of one attempt.
+type transportKey struct{}
+
+// beginAttempt returns the context for an attempt to deliver. A moving upload extends the timeout, but only until the
+// timeout has passed once more after the end of life.
+func beginAttempt(life context.Context, timeout time.Duration) (_ context.Context, end func()) {
+	transport := poster.NewTransport()
+	ctx, cancel := uplink.WithTimeout(context.WithValue(context.WithoutCancel(life), transportKey{}, transport), timeout)
+	stop := context.AfterFunc(life, func() {
+		_ = clock.Sleep(ctx, timeout) // the attempt is over either way
+		cancel()
+	})
+	return ctx, func() {
+		stop()
+		cancel()
+		transport.CloseIdleConnections()
+	}
 }
 
 // withToken adds a token, if there is one, to a header.
@@ -34,7 +62,8 @@ func withToken(header map[string]string, token secret.Value) map[string]string {
 // Retry-After header, the error is wrapped with retry.After. Errors never contain the path of the URL, which may be a
 // secret.
 func post(ctx context.Context, to, kind string, body []byte, header map[string]string) error {
-	a, err := poster.Send(ctx, &http.Client{CheckRedirect: poster.SameServer}, poster.Request{
+	transport, _ := ctx.Value(transportKey{}).(http.RoundTripper)
+	a, err := poster.Send(ctx, &http.Client{Transport: transport, CheckRedirect: poster.SameServer}, poster.Request{
 		URL: to, ContentType: kind, Agent: "myelin-monitor", Header: header, Body: body, MaxAnswer: 300,
 	})
 	whole := a.Body

@@ -119,6 +119,7 @@ type sender struct {
 	groups   map[string]*group
 	receipts map[episode]*receipt
 	resume   time.Time     // the receiver accepts nothing before this time
+	limited  int           // attempts in a row that have met its rate limit
 	repeat   time.Time     // time of the next call of Repeater.Repeat
 	failed   bool          // the last Repeat failed
 	gone     bool          // removed from the configuration
@@ -340,22 +341,35 @@ func (s *senders) next(x *sender) (do func(context.Context), due time.Time, gone
 
 // repeat sends the firing alerts to a Repeater.
 func (s *senders) repeat(ctx context.Context, x *sender, way Repeater) {
-	one, cancel := context.WithTimeout(context.WithoutCancel(ctx), sendTime)
+	one, cancel := beginAttempt(ctx, sendTime)
 	err := way.Repeat(one, s.engine.firing(x.name))
 	cancel()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
 	x.repeat = now.Add(repeatEvery)
-	if wait := retry.Requested(err); wait > 0 {
-		x.resume = now.Add(wait)
-	}
+	x.pauseAfter(err)
 	if err != nil && !x.failed {
 		s.log.Error("cannot repeat firing alerts; the receiver may treat them as resolved", "way", x.name, "err", err)
 	} else if err == nil && x.failed {
 		s.log.Info("firing alerts are repeated again", "way", x.name)
 	}
 	x.failed = err != nil
+}
+
+// pauseAfter makes all groups wait if the result of an attempt asks for that; mu is held.
+func (x *sender) pauseAfter(err error) {
+	if !isRateLimit(err) || deliveredOf(err) > 0 {
+		x.limited = 0
+	}
+	wait := retry.Requested(err)
+	if wait == 0 && isRateLimit(err) {
+		wait = retry.Pause(time.Second, time.Minute, x.limited)
+		x.limited++
+	}
+	if wait > 0 {
+		x.resume = time.Now().Add(wait)
+	}
 }
 
 // deliver makes one attempt to send the new messages of a group, and schedules the next.
@@ -381,7 +395,7 @@ func (s *senders) deliver(ctx context.Context, x *sender, key string, limit time
 		}
 	}
 	s.engine.trySave() // so that the end of a reported alert is reported even if the program is killed
-	one, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
+	one, cancel := beginAttempt(ctx, limit)
 	err := route.Way.Send(route.sending(one), all)
 	cancel()
 	defer s.engine.trySave() // so that neither the next start nor another node sends it again
@@ -392,6 +406,7 @@ func (s *senders) deliver(ctx context.Context, x *sender, key string, limit time
 	now := time.Now()
 	old := func(m Message) bool { return now.Sub(m.At) >= giveUpAfter }
 	s.noteAttempt(x, stamp, news, err, func(m Message) bool { return never || x.gone || old(m) })
+	x.pauseAfter(err)
 	g.failed++
 	d := Delivery{Way: x.name, Group: key, At: now, Messages: len(all), Attempts: g.failed}
 	if err != nil && !never {
@@ -404,9 +419,6 @@ func (s *senders) deliver(ctx context.Context, x *sender, key string, limit time
 		d.Again = len(left) > 0 && !x.gone
 		g.news = append(left, g.news[len(news):]...)
 		g.due = now.Add(pauses[min(g.failed, len(pauses))-1])
-		if wait := retry.Requested(err); wait > 0 {
-			x.resume = now.Add(wait)
-		}
 	} else {
 		g.news = slices.Clone(g.news[len(news):])
 		g.failed = 0

@@ -64,31 +64,32 @@ func (a *API) operations() []api.Operation {
 
 // Forward describes a bridge, a sink or the history. Its counters restart with the process that runs it.
 type Forward struct {
-	Name         string            `json:"name"`
-	Kind         string            `json:"kind,omitempty" doc:"bridge, leaf, history, or the kind of a sink."`
-	State        string            `json:"state" doc:"up, idle (no message has tried its destination yet), waiting (its destination is away or refuses it), paused, starting, removed (the configuration no longer has it) or elsewhere (its node does not answer)."`
-	Node         string            `json:"node,omitempty" doc:"The node of the cluster that runs it."`
-	Backlog      int               `json:"backlog" doc:"Messages that the destination does not have yet."`
-	Oldest       time.Time         `json:"oldest,omitzero" doc:"When the oldest of them arrived."`
-	Rejected     int               `json:"rejected" doc:"Messages that are set aside."`
-	Dropped      uint64            `json:"dropped" doc:"Messages that are lost."`
-	Problem      string            `json:"problem,omitempty" doc:"Why it waits, or what does not work although it is up."`
-	Hint         string            `json:"hint,omitempty" doc:"What to do."`
-	Destination  string            `json:"destination,omitempty" wide:"1"`
-	Since        time.Time         `json:"since" wide:"1" doc:"When the state last changed."`
-	LastError    string            `json:"last_error,omitempty" wide:"1" doc:"It stays when the forward works again."`
-	LastErrorAt  time.Time         `json:"last_error_at,omitzero" wide:"1"`
-	BacklogBytes int64             `json:"backlog_bytes" wide:"1" unit:"bytes"`
-	MaxQueued    int64             `json:"max_queued,omitempty" wide:"1" unit:"bytes" doc:"The limit for backlog_bytes. Absent: none."`
-	Holds        bool              `json:"holds,omitempty" wide:"1" doc:"It collects messages for up to an hour on purpose."`
-	Forwarded    uint64            `json:"forwarded" wide:"1" doc:"Messages that the destination has taken."`
-	Received     uint64            `json:"received" wide:"1" doc:"Messages that a bridge has brought in."`
-	Retries      uint64            `json:"retries" wide:"1"`
-	Drops        map[string]uint64 `json:"drops,omitempty" wide:"1" doc:"Lost messages by reason."`
-	LastDropAt   time.Time         `json:"last_drop_at,omitzero" wide:"1" doc:"When it last lost a message. The end of a loop is no loss."`
-	Session      string            `json:"session" wide:"1" doc:"The client identifier of its queue, for why and trace."`
-	Stored       bool              `json:"stored,omitempty" wide:"1" doc:"It is in the store, and the API can change it."`
-	File         string            `json:"file,omitempty" wide:"1" doc:"Otherwise the name of the configuration file, if there is one."`
+	Name           string            `json:"name"`
+	Kind           string            `json:"kind,omitempty" doc:"bridge, leaf, history, or the kind of a sink."`
+	State          string            `json:"state" doc:"up, idle (no message has tried its destination yet), waiting (its destination is away or refuses it), paused, starting, removed (the configuration no longer has it) or elsewhere (its node does not answer)."`
+	Node           string            `json:"node,omitempty" doc:"The node of the cluster that runs it."`
+	Backlog        int               `json:"backlog" doc:"Messages that the destination does not have yet."`
+	Oldest         time.Time         `json:"oldest,omitzero" doc:"When the oldest of them arrived."`
+	Rejected       int               `json:"rejected" doc:"Messages that are set aside."`
+	Dropped        uint64            `json:"dropped" doc:"Messages that are lost."`
+	Problem        string            `json:"problem,omitempty" doc:"Why it waits, or what does not work although it is up."`
+	Hint           string            `json:"hint,omitempty" doc:"What to do."`
+	Destination    string            `json:"destination,omitempty" wide:"1"`
+	Since          time.Time         `json:"since" wide:"1" doc:"When the state last changed."`
+	LastError      string            `json:"last_error,omitempty" wide:"1" doc:"It stays when the forward works again."`
+	LastErrorAt    time.Time         `json:"last_error_at,omitzero" wide:"1"`
+	BacklogBytes   int64             `json:"backlog_bytes" wide:"1" unit:"bytes"`
+	MaxQueued      int64             `json:"max_queued,omitempty" wide:"1" unit:"bytes" doc:"The limit for backlog_bytes. Absent: none."`
+	Holds          bool              `json:"holds,omitempty" wide:"1" doc:"It collects messages for up to an hour on purpose."`
+	Forwarded      uint64            `json:"forwarded" wide:"1" doc:"Messages that the destination has taken."`
+	Received       uint64            `json:"received" wide:"1" doc:"Messages that a bridge has brought in."`
+	Retries        uint64            `json:"retries" wide:"1"`
+	Drops          map[string]uint64 `json:"drops,omitempty" wide:"1" doc:"Lost messages by reason."`
+	LastDropAt     time.Time         `json:"last_drop_at,omitzero" wide:"1" doc:"When it last lost a message. The end of a loop is no loss."`
+	LastRejectedAt time.Time         `json:"last_rejected_at,omitzero" wide:"1" doc:"When it last set a message aside by itself."`
+	Session        string            `json:"session" wide:"1" doc:"The client identifier of its queue, for why and trace."`
+	Stored         bool              `json:"stored,omitempty" wide:"1" doc:"It is in the store, and the API can change it."`
+	File           string            `json:"file,omitempty" wide:"1" doc:"Otherwise the name of the configuration file, if there is one."`
 }
 
 func describeForward(s *forward.Status) Forward {
@@ -97,7 +98,7 @@ func describeForward(s *forward.Status) Forward {
 		Name: s.Name, Kind: s.Kind, State: string(s.State), Node: s.Node, Backlog: s.Backlog, Oldest: second(s.Oldest),
 		Rejected: s.Rejected, Destination: s.Destination, Since: second(s.Since), LastError: s.Error, LastErrorAt: second(s.ErrorAt),
 		BacklogBytes: s.BacklogBytes, Holds: s.Holds, Forwarded: s.Forwarded, Received: s.Received, Retries: s.Retries,
-		Drops: s.Drops, LastDropAt: second(s.DroppedAt), Session: s.SessionID,
+		Drops: s.Drops, LastDropAt: second(s.DroppedAt), LastRejectedAt: second(s.RejectedAt), Session: s.SessionID,
 	}
 	if s.Limited() {
 		f.MaxQueued = s.MaxQueued
@@ -117,6 +118,7 @@ func describeForward(s *forward.Status) Forward {
 		f.Problem = s.Warning.What
 		f.Hint = s.Warning.Hint
 	case s.Rejected > 0:
+		f.Problem = f.recentRejections(time.Now())
 		f.Hint = "`myelin ctl forward rejected " + s.Name + "` says why messages were rejected"
 	default:
 		f.Hint = s.Remark

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
@@ -18,7 +19,7 @@ import (
 const (
 	// longWait is how long a forward or its oldest message may wait.
 	longWait = 15 * time.Minute
-	// recentDrop is how long a forward is reported as troubled after it has lost a message.
+	// recentDrop is how long a forward is reported as troubled after it has lost a message, or has set one aside.
 	recentDrop = 10 * time.Minute
 )
 
@@ -50,6 +51,10 @@ func (f *Forward) Trouble(now time.Time) error {
 		found = append(found, "it drops messages ("+strings.Join(counts, ", ")+")")
 		hint = "the broker's log names the topics; for queue_full raise max_queued, for too_old max_age"
 	}
+	rejections := f.recentRejections(now)
+	if rejections != "" {
+		found = append(found, rejections)
+	}
 	switch {
 	case !f.Holds && !f.Oldest.IsZero() && age(f.Oldest) > longWait:
 		found = append(found, fmt.Sprintf("its oldest message has waited for %v", age(f.Oldest)))
@@ -60,11 +65,19 @@ func (f *Forward) Trouble(now time.Time) error {
 		return nil
 	}
 	text := fmt.Sprintf("%s; it is %s, with a backlog of %d", strings.Join(found, ", and "), f.State, f.Backlog)
-	if f.Problem != "" {
+	if f.Problem != "" && f.Problem != rejections {
 		text += ": " + f.Problem
 	}
 	if f.Hint != "" {
 		hint = f.Hint
 	}
 	return fault.New(text, hint)
+}
+
+// recentRejections describes the messages that are set aside, or returns "" if none of them is recent.
+func (f *Forward) recentRejections(now time.Time) string {
+	if f.Rejected == 0 || now.Sub(f.LastRejectedAt) >= recentDrop {
+		return ""
+	}
+	return "it has set " + phrase.Count(f.Rejected, "message") + " aside"
 }

@@ -20,7 +20,7 @@ import { view } from '../view.js'
 
 const mostShown = 100
 /** Reasons for dropping a message that are intentional, and do not count as loss. */
-const onPurpose = ['no_value', 'loop', 'secret']
+const onPurpose = ['no_value', 'loop', 'secret', 'needless_copy', 'already_written']
 /** A forward counts as behind once a message has waited longer than this, in milliseconds. */
 const lateAfter = 10_000
 
