@@ -247,18 +247,24 @@ func (g *Delegation) settle(key digest, a Answer) {
 	}
 }
 
-// makeRoom removes a random answer if the cache is full. Removing the oldest would leave no useful answer to a client
-// that takes its topics in turn. The caller holds mu.
+// makeRoom removes an answer if the cache is full: the one that expired first, or else a random one. Removing the
+// oldest valid answer would leave no useful one to a client that takes its topics in turn. The caller holds mu.
 func (g *Delegation) makeRoom() {
 	if g.answers == nil {
 		g.answers = map[digest]heldAnswer{}
 	}
-	for key := range g.answers {
-		if len(g.answers) < maxAnswers {
-			return
-		}
-		delete(g.answers, key)
+	if len(g.answers) < maxAnswers {
+		return
 	}
+	var victim digest
+	earliest := uptime()
+	for key, held := range g.answers { // in random order
+		if victim == (digest{}) || held.until < earliest {
+			victim = key
+			earliest = min(earliest, held.until)
+		}
+	}
+	delete(g.answers, victim)
 }
 
 func (q Question) digest() digest {

@@ -1,7 +1,6 @@
 package auth
 
 import (
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -11,7 +10,6 @@ import (
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/access/acl"
-	"github.com/myelin-mqtt/myelin/internal/base/clock"
 )
 
 // TopicService names the service that decides about topics. It returns "" if there is none.
@@ -44,6 +42,7 @@ func (d *methodSet) topicService() *service {
 type emqxClient struct {
 	auth       *Authenticator
 	commonName string // of its verified certificate
+	standing   standing
 }
 
 // checkEMQX asks about a login. The answer is never cached: some services note at the login what their answers about
@@ -133,40 +132,18 @@ func (x *emqxClient) Ask(c *broker.Client, q acl.Question, hasLastAnswer bool, d
 		values["${access}"] = "2"
 	}
 	header := *s.header.Load()
-	body := s.o.TopicBody.encode(header, values)
-	answer := func(text []byte, err error) {
-		a := s.readTopic(text, err)
-		if a.Away {
-			s.repeatWhileAway(body)
-		}
-		done(a)
-	}
-	lasted, isAway := s.topics.breaker.outage()
-	if hasLastAnswer && isAway && lasted < acl.MaxOutage {
-		answer(nil, errAway)
+	request := topicRequest{x, s.o.TopicBody.encode(header, values)}
+	if hasLastAnswer && s.isAwayFor(x) {
+		s.retryLater(request)
+		done(s.readTopic(nil, errAway))
 		return
 	}
-	s.topics.post(header, body, answer)
-}
-
-var errAway = errors.New("it is away")
-
-// repeatWhileAway sends the latest question once a second, until the service answers. Connections that use their last
-// answers send no request, and would never learn that the service is back.
-func (s *service) repeatWhileAway(question []byte) {
-	earlier := s.unanswered.Swap(&question)
-	if earlier != nil {
-		return
-	}
-	s.auth.web.run(func() {
-		defer s.unanswered.Store(nil)
-		for range clock.Ticks(s.auth.web.ctx.Done(), breakerPause) {
-			_, isAway := s.topics.breaker.outage()
-			if !isAway || s.auth.now.Load().topicService() != s {
-				return
-			}
-			_, _ = s.topics.send(*s.header.Load(), *s.unanswered.Load()) // the breaker records the result
+	s.topics.post(header, request.body, func(text []byte, err error) {
+		if isOutage(err) {
+			x.standing.fail()
+			s.retryLater(request)
 		}
+		done(s.readTopic(text, err))
 	})
 }
 

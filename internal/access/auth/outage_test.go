@@ -2,7 +2,9 @@ package auth
 
 import (
 	"fmt"
+	"io"
 	"net/http"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -27,8 +29,11 @@ func withOutage(t *testing.T, cache time.Duration, test func(*testing.T, *outage
 		x.status.Store(204)
 		o := emqxOptions()
 		o.Cache = cache
-		x.Authenticator, _ = openWith(t, o, func(*http.Request) (int, string) {
+		x.Authenticator, _ = openWith(t, o, func(r *http.Request) (int, string) {
 			x.requests.Add(1)
+			if body, _ := io.ReadAll(r.Body); strings.Contains(string(body), "limited") {
+				return 429, ""
+			}
 			status := int(x.status.Load())
 			if status == 504 {
 				time.Sleep(2 * time.Second)
@@ -120,6 +125,38 @@ func TestAFullCacheStillHelps(t *testing.T) {
 		}
 		if n := x.requests.Load(); n < 600 || n > 1800 {
 			t.Errorf("%d requests for ten rounds of 300 topics, want 600 to 1800", n)
+		}
+	})
+}
+
+func TestALimitForOneClientProlongsNoOtherRights(t *testing.T) {
+	withOutage(t, time.Minute, func(t *testing.T, x *outage) {
+		chatty := admit(t, x.Authenticator, "bob")
+		x.status.Store(403)
+		x.expect("a", broker.Deny)
+		x.status.Store(204)
+		time.Sleep(time.Minute)
+		for end := time.Now().Add(5 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+			access(x.rules, broker.AccessRequest{Client: chatty, Topic: "limited"})
+			access(x.rules, broker.AccessRequest{Client: x.client, Topic: "a"})
+			access(x.rules, broker.AccessRequest{Client: chatty, Topic: "limited"})
+		}
+		time.Sleep(5 * time.Second)
+		x.expect("a", broker.Allow)
+	})
+}
+
+func TestExpiredAnswersMakeRoomFirst(t *testing.T) {
+	withOutage(t, time.Minute, func(_ *testing.T, x *outage) {
+		for i := range 300 {
+			x.expect(fmt.Sprint("once/", i), broker.Allow)
+		}
+		for _, status := range []int32{204, 502} {
+			time.Sleep(time.Hour)
+			x.status.Store(status)
+			for i := range 200 {
+				x.expect(fmt.Sprint(i), broker.Allow)
+			}
 		}
 	})
 }

@@ -57,7 +57,7 @@ type service struct {
 	header atomic.Pointer[map[string]string]
 	cache  *cache[answer]
 
-	unanswered atomic.Pointer[[]byte] // see repeatWhileAway
+	retries retries
 }
 
 // serviceRequest is the body of a request. docs/tasks/authentication.md describes it.

@@ -51,12 +51,6 @@ func (s *fakeService) say(text string) {
 	s.text = text
 }
 
-func (s *fakeService) asked() int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return len(s.got)
-}
-
 func openService(t *testing.T, s *fakeService) (*Authenticator, *logged) {
 	g, log := open(t, Options{Methods: []string{Service}, Service: ServiceOptions{
 		URL: "http://127.0.0.1/", TokenFile: write(t, "token", "t0ken\n"), Timeout: 2 * time.Second, Requests: 2, Cache: time.Minute,
