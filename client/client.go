@@ -26,6 +26,7 @@ import (
 // Client is an MQTT client with one session on one server. All methods may be called from any goroutine, including
 // handlers, unless documented otherwise.
 type Client struct {
+	//lint:ignore U1000 hidden.Get calls its method.
 	hiddenLine
 
 	o        Options

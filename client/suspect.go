@@ -22,16 +22,18 @@ import (
 // trial.go. Each further hang-up is a strike. Strikes end the suspect only together with one of these signs:
 //
 //   - The DISCONNECT blames a message, or the topic has a character for which a server may hang up.
-//   - The server has taken a later message, the test message, and still hangs up on the suspect.
-//   - A call waits, there is no other message, and the server has never taken a message like the suspect.
+//   - The server has taken a later message, a test message, but never one with the suspect's topic and size.
+//   - A call waits for each message, and all of them are larger than any that the server has taken.
+//
+// Any other suspect waits, while the messages of other topics pass it as test messages.
 
 const (
 	hangUpsBeforeTrial = 2
 	enoughStrikes      = 2
-	// strikesAfterTest and minSuspicion keep a line that breaks at random from ending a message.
+	// strikesAfterTest and minSuspicion keep a line that breaks at random from ending or overtaking a message.
 	strikesAfterTest = 3
 	minSuspicion     = 10 * time.Second
-	// longSuspicion is how long an overload is the likelier cause, if the suspect is familiar or the only message.
+	// longSuspicion is how long an overload is the likelier cause, unless the server takes smaller messages.
 	longSuspicion = time.Minute
 )
 
@@ -41,9 +43,12 @@ type suspicion struct {
 	since      time.Time
 	hangUps    int // since the server last answered a message in its turn
 	strikes    int
-	testPassed bool // strikes began again then
-	testFailed bool // on the last connection
+	passedTest uint64 // the highest sequence number of a test message that the server has taken
+	testFailed bool   // on the last connection
 }
+
+// isOvertaken reports whether the server has taken a message behind the suspect.
+func (s *suspicion) isOvertaken() bool { return s.passedTest > s.seq }
 
 // familiar describes the messages that the server has answered. It may take an unknown topic for a known one.
 type familiar struct {
@@ -71,8 +76,8 @@ func (f *familiar) has(p *packet.Publish) bool {
 
 // isTooLarge reports whether the size of a message may be the cause of a hang-up.
 func (f *familiar) isTooLarge(p *packet.Publish) bool {
-	const smallestLimit = 128 // of any server
-	return size(p) > max(f.largest, smallestLimit)
+	const smallestLimit = 512 // of a usual server
+	return size(p) > max(f.largest+f.largest/4, smallestLimit)
 }
 
 // noteAnswer records that the server has answered a message; mu is held.
@@ -80,9 +85,11 @@ func (c *Client) noteAnswer(x *qos.Slot) {
 	c.familiar.add(x.Msg)
 	switch {
 	case c.trial.isTest && c.trial.seq == x.LSN:
-		c.suspicion.testPassed = true
-		c.suspicion.strikes = 0
-		c.trial.hasPassedTest = true
+		if !c.suspicion.isOvertaken() {
+			c.suspicion.strikes = 0
+			c.trial.hasFirstPass = true
+		}
+		c.suspicion.passedTest = max(c.suspicion.passedTest, x.LSN)
 	case c.suspicion.hangUps > 0:
 		c.suspicion = suspicion{}
 	}
@@ -121,7 +128,7 @@ func (c *Client) weighEnd(err error) (foundCause bool) {
 		return false
 	}
 	if s.seq != x.LSN {
-		*s = suspicion{seq: x.LSN, since: time.Now(), hangUps: s.hangUps}
+		*s = suspicion{seq: x.LSN, since: time.Now(), hangUps: s.hangUps, passedTest: s.passedTest}
 	}
 	s.hangUps++
 	test := c.pendingOf(t.seq)
@@ -135,13 +142,13 @@ func (c *Client) weighEnd(err error) (foundCause bool) {
 	s.strikes++
 	isBlamed := qos.BlamesMessage(code) && c.stats.Sent == t.sent // a message with QoS 0 could be meant, too
 	if !c.isAtFault(x.Msg, isBlamed) {
-		return t.hasPassedTest
+		return t.hasFirstPass
 	}
 	err = fmt.Errorf("publish %d bytes to %.200q: %w: %w", len(x.Msg.Payload()), x.Msg.Topic(), ErrUndeliverable, err)
 	c.snd.Drop(id)
 	c.stats.Dropped++
 	c.complete(s.seq, Receipt{}, err)
-	*s = suspicion{hangUps: s.hangUps} // the next message may be of the same kind
+	*s = suspicion{hangUps: s.hangUps, passedTest: s.passedTest} // the next message may be of the same kind
 	return true
 }
 
@@ -160,17 +167,32 @@ func hangUpCode(err error) (code packet.Reason, isHangUp bool) {
 // isAtFault reports whether the evidence suffices to end the suspect p; mu is held.
 func (c *Client) isAtFault(p *packet.Publish, isBlamed bool) bool {
 	s := &c.suspicion
-	isFamiliar := c.familiar.has(p)
 	switch {
 	case s.strikes < enoughStrikes:
 		return false
-	case isBlamed, !isFamiliar && bytes.ContainsFunc(p.Topic(), isDisallowed):
+	case isBlamed:
 		return true
-	case s.testPassed:
-		return s.strikes >= strikesAfterTest && time.Since(s.since) >= minSuspicion
+	case c.familiar.has(p):
+		return false
+	case bytes.ContainsFunc(p.Topic(), isDisallowed):
+		return true
+	case s.strikes < strikesAfterTest:
+		return false
+	case s.isOvertaken() && c.familiar.isTooLarge(p):
+		return time.Since(s.since) >= minSuspicion
 	}
-	blocksCaller := c.backlog.callers > 0 && c.snd.Live()+c.snd.Queued() == 1
-	return blocksCaller && !isFamiliar && time.Since(s.since) >= longSuspicion
+	return time.Since(s.since) >= longSuspicion && (s.isOvertaken() || c.onlyLargeMessagesBlockCalls())
+}
+
+// onlyLargeMessagesBlockCalls reports whether no test message can be expected, because a call waits for each message
+// and all of them may be too large; mu is held.
+func (c *Client) onlyLargeMessagesBlockCalls() bool {
+	for _, x := range c.snd.Unacked {
+		if x.Msg != nil && !c.familiar.isTooLarge(x.Msg) {
+			return false
+		}
+	}
+	return c.backlog.callers >= c.snd.Live()+c.snd.Queued()
 }
 
 // isDisallowed reports whether a receiver may treat a string with this character as malformed; see section 1.5.4 of

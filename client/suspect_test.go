@@ -115,11 +115,12 @@ func TestABadMessageBlocksNoOther(t *testing.T) {
 	}{
 		"line break": {0, 5 * time.Second, []string{"a=1", "bad\n=2", "a=3"}, "a=1 a=3", "bad\n=2"},
 		"named":      {packet.PacketTooLarge, 5 * time.Second, []string{"a=1" + large}, "", "a=1"},
-		"large":      {0, 30 * time.Second, []string{"a=1", "a=2" + large, "a=3", "a=4"}, "a=1 a=3 a=4", "a=2"},
-		"topic":      {0, 30 * time.Second, []string{"bad=1", "a=2", "a=3"}, "a=2 a=3", "bad=1"},
-		"several": {0, 3 * time.Minute,
+		"large":      {0, 45 * time.Second, []string{"a=1", "a=2" + large, "a=3", "a=4"}, "a=1 a=3 a=4", "a=2"},
+		"topic":      {0, 2 * time.Minute, []string{"bad=1", "a=2", "a=3"}, "a=2 a=3", "bad=1"},
+		"several": {0, 8 * time.Minute,
 			[]string{"bad=1", "bad=2", "bad/b=3", "a=4", "a=5", "a=6"}, "a=4 a=5 a=6", "bad=1 bad=2 bad/b=3"},
-		"alone": {0, 2 * time.Minute, []string{"a=1", "a=2" + large}, "a=1", "a=2"},
+		"several large": {0, 2 * time.Minute, []string{"a=1" + large, "a=2" + large, "a=3" + large, "a=4"}, "a=4", "a=1 a=2 a=3"},
+		"alone":         {0, 2 * time.Minute, []string{"a=1", "a=2" + large}, "a=1", "a=2"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			eachKindOfSession(t, func(t *testing.T, o client.Options, qos packet.QoS) {
@@ -135,7 +136,7 @@ func TestABadMessageBlocksNoOther(t *testing.T) {
 
 func TestAnOverloadedServerCostsNoMessage(t *testing.T) {
 	for _, code := range []packet.Reason{0, packet.ServerBusy} {
-		for _, messages := range [][]string{{"a=0", "a=1"}, {"a=0", "a=1", "a=2", "b=1", "b=2", "c=1"}} {
+		for _, messages := range [][]string{{"a=0", "a=1"}, {"a=0", "b=1"}, {"a=0", "a=1", "a=2", "b=1", "b=2", "c=1"}} {
 			eachKindOfSession(t, func(t *testing.T, o client.Options, qos packet.QoS) {
 				recovers := time.Now().Add(20 * time.Minute)
 				s := &pickyServer{code: code}
@@ -148,4 +149,16 @@ func TestAnOverloadedServerCostsNoMessage(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestOtherTopicsPassAFamiliarMessageThatMustWait(t *testing.T) {
+	eachKindOfSession(t, func(t *testing.T, o client.Options, qos packet.QoS) {
+		recovers := time.Now().Add(20 * time.Minute)
+		s := &pickyServer{refuses: func(p *packet.Publish) bool { return len(p.Payload()) > 1000 && time.Now().Before(recovers) }}
+		padding := strings.Repeat(" ", 999)
+		s.publishAll(t, o, qos, time.Hour, "a=9"+padding, "a=10"+padding, "b=1", "a=11"+padding, "b=2")
+		if got := strings.Join(s.taken, " "); got != "a=9 b=1 b=2 a=10 a=11" {
+			t.Errorf("%q have arrived and %q have failed", got, s.failed)
+		}
+	})
 }

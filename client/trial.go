@@ -9,19 +9,21 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// maxOvertaken limits how far behind the suspect a test message may be.
+// maxOvertaken limits how many waiting messages a test message overtakes, and how many test messages a connection sends
+// before the suspect.
 const maxOvertaken = 1024
 
 // trial is the state of a connection that sends one message at a time, because of a suspect; see suspect.go. Meanwhile
 // the window of Client.snd is closed, so that new messages wait in the queue. Client.mu guards the trial.
 type trial struct {
-	isRunning     bool
-	awaitsPing    bool
-	hasPassedTest bool
-	isTest        bool   // seq is a test message
-	window        uint16 // after the trial
-	seq           uint64 // of the message that went last; 0: none
-	sent          uint64 // what Stats.Sent would be without messages with QoS 0
+	isRunning    bool
+	awaitsPing   bool
+	hasFirstPass bool   // the server has taken the first test message behind this suspect
+	tests        int    // messages that have gone alone so far
+	isTest       bool   // seq is a test message
+	window       uint16 // after the trial
+	seq          uint64 // of the message that went last; 0: none
+	sent         uint64 // what Stats.Sent would be without messages with QoS 0
 }
 
 // beginTrial starts a trial on a new connection, if that is necessary; mu is held.
@@ -45,6 +47,7 @@ func (c *Client) continueTrial() {
 		}
 		test := c.chooseTest(suspect)
 		t.isTest = test != 0
+		t.tests++
 		t.seq = cmp.Or(test, suspect.LSN)
 		c.sendAlone(t.seq)
 	}
@@ -62,14 +65,20 @@ func (c *Client) endTrial() {
 // messages that may be too large.
 func (c *Client) chooseTest(suspect *qos.Slot) (seq uint64) {
 	s := &c.suspicion
-	mayBeOverload := c.familiar.has(suspect.Msg) && time.Since(s.since) < longSuspicion
-	if s.strikes < enoughStrikes || s.testPassed || s.testFailed || mayBeOverload {
+	patience := minSuspicion
+	if c.familiar.has(suspect.Msg) {
+		patience = longSuspicion
+	}
+	isEarly := !s.isOvertaken() && (s.strikes < enoughStrikes || time.Since(s.since) < patience)
+	if isEarly || s.testFailed || c.trial.tests >= maxOvertaken {
 		return 0
 	}
+	waiting := 0
 	smallest := map[string]*packet.Publish{} // by topic, among the earlier messages
 	bestRank := math.MaxInt
 	for _, x := range c.snd.Unacked {
-		if x.LSN > suspect.LSN+maxOvertaken {
+		waiting++
+		if waiting > maxOvertaken {
 			break
 		}
 		if x.Msg == nil {

@@ -92,3 +92,6 @@ func remote(c net.Conn, t Target) string {
 	}
 	return t.Address()
 }
+
+// NetConn returns the connection below, as tls.Conn does.
+func (f *stickyErrorConn) NetConn() net.Conn { return f.Conn }
