@@ -155,11 +155,17 @@ func (r *report) Forwarded(n int) {
 	})
 }
 
+// Reasons in Status.Drops for messages that the destination does not need.
+const (
+	AlreadyWritten = "already_written"
+	NeedlessCopy   = "needless_copy"
+)
+
 // AlreadyWritten counts n messages of a successful write that were skipped, because the destination's mark covers them.
 // The next call of Forwarded leaves them out.
 func (r *report) AlreadyWritten(n int) {
 	r.update(func(s *Status) {
-		s.Drops["already_written"] += uint64(n)
+		s.Drops[AlreadyWritten] += uint64(n)
 		r.skipped += n
 	})
 	if r.due("already written", time.Minute) {

@@ -381,6 +381,7 @@ func TestExamplesOfBridges(t *testing.T) {
 	crossings := [][4]string{ // here and there for a message that leaves, and there and here for one that comes
 		{"door", "door", "light", "light"},
 		{"solar/W/limit", "W/limit", "N/power", "solar/N/power"},
+		{"home/lamp/state", "home/lamp/state", "home/lamp/set", "home/lamp/set"},
 		{"sensors/1", "plants/7/1", "commands/7/stop", "commands/7/stop"},
 	}
 	if len(examples) != len(crossings) {

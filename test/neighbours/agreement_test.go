@@ -30,7 +30,7 @@ func TestABridgeAgreesWithMyelin(t *testing.T) {
 			line := Neighbour{Delay: time.Duration(seed%4) * 70 * time.Millisecond, Rate: seed % 3 * 2500}
 			inWorld(t, line, func(w *world) {
 				w.Server = w.newBroker(broker.Options{}).Pipes.Dial
-				checkAgreement(w.t, seed, w.Front, 3, time.Minute)
+				checkAgreement(w.t, seed, w.Front, true, time.Minute)
 			})
 		})
 	}
@@ -45,7 +45,7 @@ func TestABridgeAgreesWithMosquitto(t *testing.T) {
 		seeds.Go(func() {
 			t.Run(fmt.Sprint(seed), func(t *testing.T) {
 				line := Neighbour{Delay: time.Duration(seed%4) * 30 * time.Millisecond}
-				checkAgreement(t, seed, &Front{Neighbour: line, Server: startMosquitto(t, program)}, 1, 4*time.Second)
+				checkAgreement(t, seed, &Front{Neighbour: line, Server: startMosquitto(t, program)}, false, 4*time.Second)
 			})
 		})
 	}
@@ -121,7 +121,7 @@ func (e *end) compare(other *end) error {
 
 // checkAgreement cuts the line of a two-way bridge again and again, while both ends write and remove retained messages.
 // After each round, the ends must agree, and still agree when the time settle has passed.
-func checkAgreement(t *testing.T, seed int, line *Front, rounds int, settle time.Duration) {
+func checkAgreement(t *testing.T, seed int, line *Front, isVirtual bool, settle time.Duration) {
 	random := rand.New(rand.NewPCG(uint64(seed), 0))
 	local, _ := inprocess.Piped(t, broker.Options{SysInterval: -1})
 	here := newEnd(t, local.Pipes.Dial)
@@ -137,9 +137,9 @@ func checkAgreement(t *testing.T, seed int, line *Front, rounds int, settle time
 		}
 	}
 	written := 0
-	write := func(mayRemove bool) {
+	write := func(mayRemove bool, writers ...*end) {
 		written++
-		writer := []*end{here, there}[random.IntN(2)]
+		writer := writers[random.IntN(len(writers))]
 		name := fmt.Sprint("t/", random.IntN(8))
 		payload := fmt.Sprint(written)
 		qos := packet.QoS(random.IntN(2))
@@ -150,21 +150,26 @@ func checkAgreement(t *testing.T, seed int, line *Front, rounds int, settle time
 		t.Logf("%s local=%t %s=%q with QoS %d", time.Now().Format("04:05.000"), writer == here, name, payload, qos)
 		writer.write(name, payload, qos)
 	}
+	rounds := 3
+	duringFetch := []*end{here, there}
+	if !isVirtual { // a busy machine could move writes beyond the fetch, where nothing is promised for two writers
+		rounds = 1
+		duringFetch = []*end{here}
+	}
 	agree()
 	for range rounds {
 		for outages := 1 + random.IntN(3); outages > 0; outages-- {
 			line.Cut(time.Hour)
 			wait.Until(t, "the line is down", func() bool { return !link.Status().Up })
 			for range random.IntN(40) {
-				write(true)
+				write(true, here, there)
 			}
 			line.Cut(0)
 			wait.Until(t, "the line is up", func() bool { return link.Status().Up })
 			t.Log("the line is up")
-			// In real time, a busy machine could move the last writes beyond the fetch, where nothing is promised.
-			for n := random.IntN(10); n > 0 && (outages > 1 || rounds > 1); n-- {
-				time.Sleep(time.Duration(random.IntN(150)) * time.Millisecond)
-				write(false)
+			for n := random.IntN(10); n > 0; n-- {
+				time.Sleep(time.Duration(random.IntN(120)) * time.Millisecond)
+				write(false, duringFetch...)
 			}
 		}
 		agree()

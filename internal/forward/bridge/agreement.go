@@ -83,12 +83,15 @@ func (f *flow) admitRetained(t *transfer, m *forward.Message, local string) bool
 
 // hasLostOwn reports whether a message of the far end has replaced m, a message of the local broker.
 func (f *flow) hasLostOwn(m *forward.Message, local string) bool {
-	hasArrived := f.link.catchUp.topics[local].hasArrived
-	if hasArrived && f.isSendingRetained([]byte(m.Topic)) {
+	x := f.link.catchUp.topics[local]
+	if !x.hasArrived && !x.hasLeft { // nothing has crossed, so the far end has gone back
+		return false
+	}
+	if x.hasArrived && f.isSendingRetained([]byte(m.Topic)) {
 		return true
 	}
 	kept := f.link.retainedMessage(local)
-	isFromFarEnd := hasMark(&kept, m.Topic, f.from) || (hasArrived && len(kept.Payload) == 0)
+	isFromFarEnd := hasMark(&kept, m.Topic, f.from) || (x.hasArrived && len(kept.Payload) == 0)
 	return isFromFarEnd && !bytes.Equal(kept.Payload, m.Payload)
 }
 

@@ -69,15 +69,25 @@ func TestATwoWayCatchUpKeepsLocalChanges(t *testing.T) {
 
 // The far end has an older message of this broker, as after a crash.
 func TestACatchUpDoesNotBringBackAnOlderLocalMessage(t *testing.T) {
-	edge, hub := twoSites(t)
+	t.Run("the newer one is local", func(t *testing.T) {
+		edge, hub := twoSites(t)
+		fallBack(t, edge, hub, edge)
+	})
+	t.Run("the newer one is remote", func(t *testing.T) {
+		edge, hub := twoSites(t)
+		fallBack(t, edge, hub, hub)
+	})
+}
+
+func fallBack(t *testing.T, edge, hub, writer site) {
 	l := edge.bridge(Settings{Both: rules("#")}, hub.url)
 	there := hub.watch("own")
 	stop := run(t, l)
 	edge.retain("own", 0, "old")
 	older := *there.expect("old")
-	edge.retain("own", 0, "new")
+	writer.retain("own", 0, "new")
 	there.expect("new")
-	wait.Until(t, "the acknowledgements", func() bool { return l.report().Backlog == 0 })
+	wait.Until(t, "the acknowledgements", func() bool { return l.report().Backlog == 0 && l.retainsPayload("own", []byte("new")) })
 	stop()
 	hub.awaitAbsence("here.b")
 	older.QoS = 0

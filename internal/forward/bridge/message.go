@@ -58,7 +58,7 @@ func (f *flow) send(t *transfer) {
 		t.done = true
 	case !isAdmitted:
 		t.done = true
-		l.q.Discarded("needless_copy")
+		l.q.Discarded(forward.NeedlessCopy)
 	case r == nil && !slices.ContainsFunc(l.rules[Out], func(r Rule) bool { return topic.Match(r.Local, m.Topic) }):
 		f.refuse(t, NoFilter, forward.ErrUnmatched)
 	case r == nil:

@@ -103,8 +103,10 @@ func describeForward(s *forward.Status) Forward {
 	if s.Limited() {
 		f.MaxQueued = s.MaxQueued
 	}
-	for _, n := range s.Drops {
-		f.Dropped += n
+	for why, n := range s.Drops {
+		if why != forward.AlreadyWritten && why != forward.NeedlessCopy {
+			f.Dropped += n
+		}
 	}
 	switch {
 	case s.State == forward.Waiting:

@@ -166,6 +166,9 @@ export const faultNotes = (answers, now) =>
       ),
     )
 
+/** @param {Answer<'/forwards'>['items'][number]} it */
+const onlyRejects = (it) => it.rejected > 0 && it.state !== 'waiting'
+
 /**
  * The bridges and sinks whose destinations do not take their messages.
  *
@@ -176,14 +179,14 @@ export const forwardFaults = (all) =>
   all
     .filter((it) => it.problem || it.rejected > 0)
     .map((it) => ({
-      title: it.problem ? forwardTrouble(it) : `${name(it.name)} has set messages aside`,
+      title: onlyRejects(it) ? `${name(it.name)} has set messages aside` : forwardTrouble(it),
       probe: `forward ${it.name}`,
       critical: Boolean(it.problem && it.drops?.queue_full),
       causes: [it.problem ?? it.last_error ?? ''].filter(Boolean),
       advice: [
-        it.problem
-          ? it.backlog > 0 && `Messages that wait: ${count(it.backlog)}. `
-          : `Messages that are set aside: ${count(it.rejected)}. `,
+        onlyRejects(it)
+          ? `Messages that are set aside: ${count(it.rejected)}. `
+          : it.backlog > 0 && `Messages that wait: ${count(it.backlog)}. `,
         h('a', { href: '#/forwards' }, 'Show the forwards'),
       ],
     }))
