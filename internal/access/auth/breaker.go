@@ -57,10 +57,10 @@ func (b *breaker) takeTurn() (wait time.Duration, resumed <-chan struct{}) {
 }
 
 // record records the result of a request.
-func (b *breaker) record(err error, log *slog.Logger) {
+func (b *breaker) record(isAway bool, err error, log *slog.Logger) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if !isOutage(err) {
+	if !isAway {
 		if b.resumed != nil {
 			log.Info("authentication service works again")
 			close(b.resumed)

@@ -19,7 +19,8 @@ type endpoint struct {
 	timeout time.Duration // for the wait, and again for the request
 	web     *httpRequests
 	log     *slog.Logger
-	places  chan struct{} // holds an element for each running request
+	places  chan struct{}    // holds an element for each running request
+	isAway  func(error) bool // whether an error counts for the breaker
 	breaker breaker
 }
 
@@ -30,8 +31,11 @@ var (
 	errStopping = errors.New("the broker is stopping")
 )
 
-func (auth *Authenticator) newEndpoint(to string, o ServiceOptions) *endpoint {
-	e := &endpoint{url: to, name: "the service", timeout: o.Timeout, web: auth.web, log: auth.log, places: make(chan struct{}, o.Requests)}
+func (auth *Authenticator) newEndpoint(to string, o ServiceOptions, isAway func(error) bool) *endpoint {
+	e := &endpoint{
+		url: to, name: "the service", timeout: o.Timeout, web: auth.web, log: auth.log,
+		places: make(chan struct{}, o.Requests), isAway: isAway,
+	}
 	if u, err := url.Parse(to); err == nil {
 		shown := u.Scheme + "://" + u.Host + u.EscapedPath()
 		e.name += " at " + shown
@@ -64,7 +68,7 @@ func (e *endpoint) send(header map[string]string, body []byte) ([]byte, error) {
 	if e.web.ctx.Err() != nil {
 		return nil, errStopping
 	}
-	e.breaker.record(err, e.log)
+	e.breaker.record(e.isAway(err), err, e.log)
 	return text, err
 }
 
@@ -76,12 +80,17 @@ func (e *endpoint) whyNotSent() error {
 	return cmp.Or(e.breaker.whyPaused(), errBusy)
 }
 
-// isOutage reports whether an error means that the service is away. One client can cause the other errors, with a wrong
-// password or an odd name, so they must not pause the requests of all clients.
-func isOutage(err error) bool {
+// isDown reports whether an error means that the service answers no client. One client can cause the other errors, so
+// they must not pause the logins of all clients. That includes 429, with which services answer wrong passwords.
+func isDown(err error) bool {
 	if status, ok := errors.AsType[statusError](err); ok {
-		fromGateway := status.code >= http.StatusBadGateway && status.code <= http.StatusGatewayTimeout
-		return fromGateway || status.code == http.StatusTooManyRequests
+		return status.code >= http.StatusBadGateway && status.code <= http.StatusGatewayTimeout
 	}
 	return err != nil && !errors.Is(err, poster.ErrTooLong)
+}
+
+// isOutage reports whether an error means that the service is away for questions about topics.
+func isOutage(err error) bool {
+	status, _ := errors.AsType[statusError](err)
+	return isDown(err) || status.code == http.StatusTooManyRequests
 }

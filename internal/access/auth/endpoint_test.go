@@ -44,7 +44,7 @@ func storm(g *Authenticator, n int) map[packet.Reason]int {
 }
 
 func TestOnlyAnOutagePausesRequests(t *testing.T) {
-	for status, pauses := range map[int]bool{200: false, 401: false, 403: false, 429: true, 500: false, 502: true, 503: true, 504: true} {
+	for status, pauses := range map[int]bool{200: false, 401: false, 403: false, 429: false, 500: false, 502: true, 503: true, 504: true} {
 		synctest.Test(t, func(t *testing.T) {
 			works := false
 			g, _ := openWith(t, ServiceOptions{}, func(*http.Request) (int, string) {

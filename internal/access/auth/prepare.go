@@ -188,9 +188,9 @@ func (p *Prepared) service(old *methodSet) (method, error) {
 	if err := o.check(); err != nil {
 		return nil, err
 	}
-	m := &service{o: o, auth: auth, cache: newCache[answer](), logins: auth.newEndpoint(o.URL, o)}
+	m := &service{o: o, auth: auth, cache: newCache[answer](), logins: auth.newEndpoint(o.URL, o, isDown)}
 	if o.TopicURL != "" {
-		m.topics = auth.newEndpoint(o.TopicURL, o)
+		m.topics = auth.newEndpoint(o.TopicURL, o, isOutage)
 	}
 	p.commits = append(p.commits, func() {
 		warnUnencrypted(o.URL, "passwords are sent to the authentication service without encryption", auth.log)
