@@ -14,6 +14,7 @@ import (
 type pending struct {
 	done        func(Receipt, error)
 	over        bool
+	isUndercut  bool          // the server has taken a later, smaller message of its topic; see suspect.go
 	failedTests uint8         // connections that it has ended as a test message; see suspect.go
 	code        packet.Reason // reason code of the PUBREC, reported in place of a successful PUBCOMP's code
 }

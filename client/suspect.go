@@ -23,6 +23,7 @@ import (
 //
 //   - The DISCONNECT blames a message, or the topic has a character for which a server may hang up.
 //   - The server has taken a later message, a test message, but never one with the suspect's topic and size.
+//   - The server has taken a later, smaller message of the same topic, but never one as large as the suspect.
 //   - A call waits for each message, and all of them are larger than any that the server has taken.
 //
 // Any other suspect waits, while the messages of other topics pass it as test messages.
@@ -74,9 +75,14 @@ func (f *familiar) has(p *packet.Publish) bool {
 	return *word&bit != 0 && !f.isTooLarge(p)
 }
 
-// isTooLarge reports whether the size of a message may be the cause of a hang-up.
+// smallestLimit is the size in bytes that each usual server takes.
+const smallestLimit = 512
+
+// isLargest reports whether the size of a message can be the cause of a hang-up.
+func (f *familiar) isLargest(p *packet.Publish) bool { return size(p) > max(f.largest, smallestLimit) }
+
+// isTooLarge reports whether the size of a message is a likely cause of a hang-up.
 func (f *familiar) isTooLarge(p *packet.Publish) bool {
-	const smallestLimit = 512 // of a usual server
 	return size(p) > max(f.largest+f.largest/4, smallestLimit)
 }
 
@@ -85,7 +91,7 @@ func (c *Client) noteAnswer(x *qos.Slot) {
 	c.familiar.add(x.Msg)
 	switch {
 	case c.trial.isTest && c.trial.seq == x.LSN:
-		if !c.suspicion.isOvertaken() {
+		if c.markUndercut(x) || !c.suspicion.isOvertaken() {
 			c.suspicion.strikes = 0
 			c.trial.hasFirstPass = true
 		}
@@ -93,6 +99,24 @@ func (c *Client) noteAnswer(x *qos.Slot) {
 	case c.suspicion.hangUps > 0:
 		c.suspicion = suspicion{}
 	}
+}
+
+// markUndercut marks the messages that a test message of the same topic has passed. It reports whether that is news
+// about the suspect. mu is held.
+func (c *Client) markUndercut(test *qos.Slot) (isNews bool) {
+	for _, x := range c.snd.Unacked {
+		if x.Msg == nil {
+			continue
+		}
+		if x.LSN >= test.LSN {
+			break
+		}
+		if p := c.pendingOf(x.LSN); !p.isUndercut && bytes.Equal(x.Msg.Topic(), test.Msg.Topic()) {
+			p.isUndercut = true
+			isNews = isNews || x.LSN == c.suspicion.seq
+		}
+	}
+	return isNews
 }
 
 // suspect returns the oldest message that the server has not answered, or nil. id is 0 if the message is still queued.
@@ -173,7 +197,7 @@ func (c *Client) isAtFault(p *packet.Publish, isBlamed bool) bool {
 	case isBlamed:
 		return true
 	case c.familiar.has(p):
-		return false
+		return c.pendingOf(s.seq).isUndercut && s.strikes >= strikesAfterTest
 	case bytes.ContainsFunc(p.Topic(), isDisallowed):
 		return true
 	case s.strikes < strikesAfterTest:

@@ -120,7 +120,9 @@ func TestABadMessageBlocksNoOther(t *testing.T) {
 		"several": {0, 8 * time.Minute,
 			[]string{"bad=1", "bad=2", "bad/b=3", "a=4", "a=5", "a=6"}, "a=4 a=5 a=6", "bad=1 bad=2 bad/b=3"},
 		"several large": {0, 2 * time.Minute, []string{"a=1" + large, "a=2" + large, "a=3" + large, "a=4"}, "a=4", "a=1 a=2 a=3"},
-		"alone":         {0, 2 * time.Minute, []string{"a=1", "a=2" + large}, "a=1", "a=2"},
+		"just too large": {0, 3 * time.Minute,
+			[]string{"a=1" + large[:950], "a=2" + large[:1010], "a=3" + large[:1020], "a=4" + large[:950]}, "a=1 a=4", "a=2 a=3"},
+		"alone": {0, 2 * time.Minute, []string{"a=1", "a=2" + large}, "a=1", "a=2"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			eachKindOfSession(t, func(t *testing.T, o client.Options, qos packet.QoS) {

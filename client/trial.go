@@ -99,7 +99,10 @@ func (c *Client) chooseTest(suspect *qos.Slot) (seq uint64) {
 
 // mayOvertake reports whether a limit on the size could stop an earlier message of the same topic, and let p pass.
 func (c *Client) mayOvertake(p, earlier *packet.Publish) bool {
-	return c.familiar.isTooLarge(earlier) && (!c.familiar.isTooLarge(p) || size(p) < size(earlier)*9/10)
+	if c.familiar.isTooLarge(earlier) {
+		return !c.familiar.isTooLarge(p) || size(p) < size(earlier)*9/10
+	}
+	return c.familiar.isLargest(earlier) && !c.familiar.isLargest(p)
 }
 
 // rankAsTest returns a lower number for a message that the server is likelier to take.
