@@ -79,5 +79,5 @@ func (f *Forward) recentRejections(now time.Time) string {
 	if f.Rejected == 0 || now.Sub(f.LastRejectedAt) >= recentDrop {
 		return ""
 	}
-	return "it has set " + phrase.Count(f.Rejected, "message") + " aside (last error: " + f.LastError + ")"
+	return "it has set " + phrase.Count(f.Rejected, "message") + " aside"
 }
