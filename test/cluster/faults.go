@@ -55,6 +55,12 @@ func allFaults() []fault {
 		{"delay", func(s *suite) { s.impair(s.nodes, 50*time.Millisecond, 0) }},
 		{"loss", func(s *suite) { s.impair(s.nodes, time.Millisecond, 0.03) }},
 		{"bad-line", func(s *suite) { s.impair(s.anyMinority(), 100*time.Millisecond, 0.15) }},
+		{"large-100mbit", func(s *suite) { s.narrow("100mbit", func() { s.publishLarge(16_000_000) }) }},
+		{"large-20mbit", func(s *suite) { s.narrow("20mbit", func() { s.publishLarge(3_000_000) }) }},
+		{"large-loss", func(s *suite) {
+			s.impairDuring(s.nodes, 20*time.Millisecond, 0.01, func() { s.publishLarge(1_000_000) })
+		}},
+		{"narrow-catch-up", (*suite).catchUpOverNarrowLine},
 		{"add-remove", (*suite).replaceNode},
 		{"join-defaults", (*suite).joinWithDefaults},
 		{"two-dead", (*suite).removeTwoDead},

@@ -13,6 +13,10 @@ import (
 // impair sends the IP packets between some nodes and all others through a proxy, which delays them and drops a share.
 // The proxy is a TUN device, because not every kernel has netem.
 func (s *suite) impair(nodes []*node, delay time.Duration, loss float64) {
+	s.impairDuring(nodes, delay, loss, func() { s.endure(beyondLease) })
+}
+
+func (s *suite) impairDuring(nodes []*node, delay time.Duration, loss float64, meanwhile func()) {
 	const device = "proxy"
 	tun, err := openTUN(device)
 	if !s.check(err) {
@@ -27,7 +31,7 @@ func (s *suite) impair(nodes []*node, delay time.Duration, loss float64) {
 	s.ip("route add default dev %s table 1", device)
 	undoOut := s.divert(nodes, s.nodes, "table 1")
 	undoIn := s.divert(s.others(nodes...), nodes, "table 1")
-	s.endure(beyondLease)
+	meanwhile()
 	undoOut()
 	undoIn()
 	s.check(tun.Close())

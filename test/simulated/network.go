@@ -105,6 +105,7 @@ func (n *Node) Lag(d time.Duration) { n.c.change(func() { n.lag = d }) }
 func (n *Node) Name() string                   { return n.name }
 func (n *Node) LogID() string                  { return n.c.id }
 func (n *Node) Current() bool                  { return true }
+func (n *Node) LeaderChanges() uint64          { return 0 }
 func (n *Node) Majority() int                  { return 2 }
 func (n *Node) Resend() <-chan struct{}        { return nil }
 func (n *Node) StepDown(context.Context) error { return nil }

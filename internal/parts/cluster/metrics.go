@@ -26,6 +26,7 @@ func addMetrics(s *metrics.Scrape, f cluster.Figures) {
 	s.Value("cluster_short_of_room", metrics.Truth(f.Shortage != ""), "1 while this node lacks the disk space or memory to store messages.")
 	s.Value("cluster_clock_offset_seconds", f.ClockOffset.Seconds(), "How far this node's clock is ahead of the median of the other nodes.")
 	s.Value("cluster_leader", metrics.Truth(f.Leads), "1 if this node leads the cluster.")
+	s.Value("cluster_leader_changes_total", float64(f.LeaderChanges), "Elections of a leader that this node has seen.")
 	s.Value("cluster_log_position", float64(f.Position), "The last block of the cluster's log that this node has applied.")
 	s.Value("cluster_messages_forwarded_total", float64(f.Relayed), "QoS 0 messages sent directly to other nodes.")
 	s.Value("cluster_messages_lost_total", float64(f.Lost), "QoS 0 messages lost between this node and another one. The log says why.")

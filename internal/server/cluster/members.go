@@ -88,12 +88,20 @@ func (n *Node) serveReport([]byte) ([]byte, error) {
 // allProblems returns r.Problem, followed by the problems that a ready node can have too.
 func (r *Report) allProblems() string {
 	var all []string
-	for _, problem := range []string{r.Problem, r.Shortage, describeClock(r.ClockOffset), r.History.Lacks} {
+	for _, problem := range []string{r.Problem, r.Shortage, describeDisk(r.SlowSync), describeClock(r.ClockOffset), r.History.Lacks} {
 		if problem != "" && !slices.Contains(all, problem) {
 			all = append(all, problem)
 		}
 	}
 	return strings.Join(all, "; ")
+}
+
+// describeDisk puts Status.SlowSync into words, or returns "".
+func describeDisk(slowSync time.Duration) string {
+	if slowSync == 0 {
+		return ""
+	}
+	return fmt.Sprintf("its disk is slow, and needs %v for a sync", slowSync)
 }
 
 // clockTolerance is the offset from which a node's clock counts as wrong.

@@ -32,6 +32,8 @@ type Network interface {
 	Roles() map[string]string
 	// Current reports whether the log has a leader, and this node's copy of it is not catching up.
 	Current() bool
+	// LeaderChanges counts the elections that this node has seen since it first knew a leader.
+	LeaderChanges() uint64
 	// StepDown gives up the leadership, if this node has it.
 	StepDown(ctx context.Context) error
 	// Remove takes a stopped node out of the cluster, unless that is unsafe.
@@ -149,6 +151,7 @@ type Figures struct {
 	Damaged            bool // it has yet to recover
 	Recoveries         uint64
 	Certificate        Certificate
+	LeaderChanges      uint64
 }
 
 // Figures returns the figures for metrics.
@@ -156,6 +159,7 @@ func (n *Node) Figures() Figures {
 	return Figures{
 		n.engine.Status(), len(n.net.Roles()), len(n.net.Peers()) + 1, n.net.Leads(), n.engine.Available() == nil,
 		n.Monitor.Role() == standby.Runs, n.Monitor.Failures(), n.recovering.Load(), n.recoveries.Load(), certificateFrom(n.o.Certificate),
+		n.net.LeaderChanges(),
 	}
 }
 

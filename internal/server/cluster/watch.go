@@ -49,14 +49,16 @@ func (c *Comparison) set(began time.Time, members []Member) {
 }
 
 // Watch periodically compares the settings of all nodes, stores the result in c, and logs any differences. It also logs
-// a wrong clock. It returns nil when ctx ends. If the node has to stop before then, Watch returns the cause as an
-// error.
+// a wrong clock and a slow disk. It returns nil when ctx ends. If the node has to stop before then, Watch returns the
+// cause as an error.
 func (n *Node) Watch(ctx context.Context, c *Comparison) error {
 	defer n.setDrain(nil)
 	wrongClock := false
+	slowDisk := false
 	for logged := map[string]string{}; ; {
 		n.checkRecovery()
 		wrongClock = n.checkClock(wrongClock)
+		slowDisk = n.checkDisk(slowDisk)
 		if now := time.Now(); c.due(now) {
 			n.markAsOwn(ctx)
 			members := n.Members(ctx)
@@ -91,4 +93,17 @@ func (n *Node) checkClock(wasWrong bool) bool {
 		n.o.Logger.Info("the clock of this node no longer differs from those of the other running nodes")
 	}
 	return wrong
+}
+
+// checkDisk reports whether this node's disk is slow, and logs a change from the previous result.
+func (n *Node) checkDisk(wasSlow bool) bool {
+	took := n.engine.Status().SlowSync
+	switch {
+	case took > 0 && !wasSlow:
+		n.o.Logger.Warn("the disk of this node is slow", "node", n.Name(), "sync", took, "leads", n.net.Leads(),
+			"hint", "a slow leader delays the acknowledgements of all nodes; restart it, so that another node leads")
+	case took == 0 && wasSlow:
+		n.o.Logger.Info("the disk of this node is no longer slow")
+	}
+	return took > 0
 }

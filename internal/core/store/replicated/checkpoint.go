@@ -23,6 +23,7 @@ const (
 	keySubscription = 'u' // + number of the session + filter
 	keyPage         = 'v' // + number of the session + number of the page
 	keyDueWill      = 'w' // + number
+	keyPart         = 'x' // + number of the record + number of the part + node
 )
 
 // pageSize is how many entries of a queue share a row.
@@ -49,6 +50,7 @@ type unsaved struct {
 	others           int      // counts subscriptions, and saved messages that are not needed any more
 	wills            []*dueWill
 	groups, retained map[string]struct{}
+	parts            map[string][]byte // the values of rows by their keys; nil deletes a row
 }
 
 // sessionChanges lists the subscriptions and queue pages of a session that have changed since the last checkpoint. The
@@ -153,6 +155,9 @@ func (st *state) checkpoint(write func(key, value []byte), stored func(*message)
 			c.session(&w.session, nil)
 		}
 		row(key(keyDueWill, "", w.number))
+	}
+	for key, part := range st.unsaved.parts {
+		write([]byte(key), part)
 	}
 	st.markSaved()
 }
@@ -416,6 +421,8 @@ func (l *loader) row(key, value []byte) error {
 		w := &dueWill{session: session{number: id}}
 		c.session(&w.session, l)
 		l.wills.add(w)
+	case keyPart:
+		return l.readPart(key, value)
 	case keySubscription, keyPage:
 		i, found := slices.BinarySearchFunc(l.byNumber, id, byNumber)
 		if !found {

@@ -179,6 +179,7 @@ func (e *Engine) save(audit bool) {
 		}
 		e.mu.Lock()
 		e.freed.add(w.freed)
+		e.syncs.add(w.bytes, w.took)
 		st.cache(w.evict, cmp.Or(e.o.CacheBytes, e.o.Memory.Share(4<<20)))
 		e.mu.Unlock()
 		e.saved.Store(position)
@@ -198,8 +199,10 @@ type checkpointWriter struct {
 	newMessages bulk
 	deletions   []deletion
 	freed       freed
-	evict       []*message // they may leave the memory after the commit
-	rewrite     []message  // their rows get another message.forbidden
+	evict       []*message    // they may leave the memory after the commit
+	rewrite     []message     // their rows get another message.forbidden
+	bytes       int           // of the batch
+	took        time.Duration // to commit the batch
 }
 
 func (w *checkpointWriter) write(key, value []byte) {
@@ -256,7 +259,11 @@ func (e *Engine) commit(w *checkpointWriter, position uint64) error {
 	if err := e.storeBulks(&w.newMessages, w.newRows, w.batch); err != nil {
 		return err
 	}
-	return w.batch.Commit(pebble.Sync)
+	w.bytes = w.batch.Len()
+	began := time.Now()
+	err := w.batch.Commit(pebble.Sync)
+	w.took = time.Since(began)
+	return err
 }
 
 func (e *Engine) computeDigest(snapshot *pebble.Snapshot, position uint64) {

@@ -74,6 +74,7 @@ type Engine struct {
 	digest     Digest
 	hashes     hashes
 	freed      freed
+	syncs      syncTimes
 	wallLeads  map[string]int64 // by node, in milliseconds; see noteClock
 	recovered  bool             // the broker has called Recover, so its access rules are complete
 	unchecked  []unchecked      // messages whose access check waits for Recover
@@ -103,7 +104,7 @@ var (
 	errClosed       = errors.New("the node has stopped")
 	errCatchingUp   = errors.New("this node is catching up with the cluster")
 	errNoMajority   = errors.New("this node cannot reach a majority of the cluster")
-	errSlowMajority = fmt.Errorf("%w in time: enough nodes are connected, but the log confirms no write, as with slow or stalled disks",
+	errSlowMajority = fmt.Errorf("%w in time: enough nodes are connected, but the log confirms no write, as with slow disks or lines",
 		errNoMajority)
 )
 

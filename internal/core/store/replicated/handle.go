@@ -96,7 +96,7 @@ func (h *handle) Next(buf []store.Delivery, now uint32) (n int, more bool) {
 			if h.leaving[h.next] {
 				continue
 			}
-			if _, over := p.Left(now); over { // [MQTT-3.3.2-5]
+			if _, over := p.Left(now); over && !h.session.isHistory() { // [MQTT-3.3.2-5]
 				expired = append(expired, e.delivery(h.next, p))
 				continue
 			}

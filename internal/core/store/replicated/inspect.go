@@ -21,6 +21,7 @@ type Status struct {
 
 	Shortage    string        `json:",omitempty"` // why it cannot store messages
 	ClockOffset time.Duration `json:",omitempty"` // how far its wall clock is ahead of those of the other nodes
+	SlowSync    time.Duration `json:",omitempty"` // how long its disk needs for a sync, if that is too long
 }
 
 // Status returns the status of this node.
@@ -29,7 +30,7 @@ func (e *Engine) Status() Status {
 	defer e.mu.Unlock()
 	return Status{
 		Position: e.state.Load().position, Digest: e.digest, Relayed: e.relaying.sent.Load(), Lost: e.relaying.lost.Load(),
-		Shortage: e.describeShortage(), ClockOffset: e.clockOffset(),
+		Shortage: e.describeShortage(), ClockOffset: e.clockOffset(), SlowSync: e.syncs.slow(),
 	}
 }
 

@@ -13,14 +13,14 @@ const heavyWork = 64
 
 // pendingRecord is an encoded record that has not been added to a block yet.
 type pendingRecord struct {
-	encoded   []byte
-	completer store.Completer // may be nil
-	token     uint64
-	source    uint64 // see record.source
-	work      int
-	urgent    bool
-	message   bool // the record publishes a message
-	last      bool // it waits for all records before it
+	encoded      []byte
+	completer    store.Completer // may be nil
+	token        uint64
+	source       uint64 // see record.source
+	work         int
+	urgent       bool
+	messageBytes int64 // of the message that the record publishes, with all its parts; otherwise 0
+	last         bool  // it waits for all records before it
 }
 
 // lane is a queue that delays messages with very many subscribers, so that the records of other clients can overtake

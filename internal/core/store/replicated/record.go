@@ -13,27 +13,29 @@ import (
 // The format versions of blocks and of the database. A new version is needed when the encoding changes, and also when
 // the effect of a record changes, because all nodes must get the same result from a block. See upgrade.go.
 const (
-	oldestFormat   = 1
-	plainFormat    = 2  // see the functions named InFormat1
-	catalogFormat  = 3  // adds the catalog
-	forwardFormat  = 4  // adds forwards, and the wall clock of each block
-	rulesFormat    = 5  // the rules belong to the cluster
-	historyFormat  = 6  // the queue of a history refuses no message, and does not count towards the total limits
-	idFormat       = 6  // a session knows which messages a failed node may have sent
-	reviewFormat   = 6  // see review.go
-	presenceFormat = 7  // see presence.go
-	amendFormat    = 7  // see amend.go
-	sysFormat      = 7  // see sys.go
-	notesFormat    = 7  // the connection of a forward has its notes
-	stepFormat     = 7  // see state_steps.go
-	dueWillFormat  = 7  // see wills.go
-	burstFormat    = 8  // see burst.go
-	replaceFormat  = 9  // see replace.go
-	pauseFormat    = 10 // see pauseGrace
-	sizeFormat     = 10 // the index has message.propertyBits
-	retainFormat   = 11 // properties count towards the limit on retained bytes
-	format         = retainFormat
-	frameFormat    = 1 // of relayed messages
+	oldestFormat      = 1
+	plainFormat       = 2  // see the functions named InFormat1
+	catalogFormat     = 3  // adds the catalog
+	forwardFormat     = 4  // adds forwards, and the wall clock of each block
+	rulesFormat       = 5  // the rules belong to the cluster
+	historyFormat     = 6  // the queue of a history refuses no message, and does not count towards the total limits
+	idFormat          = 6  // a session knows which messages a failed node may have sent
+	reviewFormat      = 6  // see review.go
+	presenceFormat    = 7  // see presence.go
+	amendFormat       = 7  // see amend.go
+	sysFormat         = 7  // see sys.go
+	notesFormat       = 7  // the connection of a forward has its notes
+	stepFormat        = 7  // see state_steps.go
+	dueWillFormat     = 7  // see wills.go
+	burstFormat       = 8  // see burst.go
+	replaceFormat     = 9  // see replace.go
+	pauseFormat       = 10 // see pauseGrace
+	sizeFormat        = 10 // the index has message.propertyBits
+	retainFormat      = 11 // properties count towards the limit on retained bytes
+	partFormat        = 12 // see parts.go
+	keepExpiredFormat = 12 // the queue of a history keeps expired messages
+	format            = partFormat
+	frameFormat       = 1 // of relayed messages
 )
 
 // header begins a block. The records follow, each with its length, and then a CRC-32C of it all.
@@ -147,6 +149,10 @@ const (
 
 	// Added in format 9.
 	kindReplace // acts on the session that has the record's epoch
+
+	// Added in format 12.
+	kindPart
+	kindLastPart
 )
 
 // claimMode says what a claim does if the session exists.
@@ -184,6 +190,7 @@ type record struct {
 	forbidden  []uint64 // the numbers of sessions whose clients may not read the message, in order
 
 	relayed progress
+	part    []byte // of the large record that its writer has numbered serial
 
 	willOf   *session // whose will the state publishes; it is not stored
 	presence string   // the topic of the presence message that the record causes; it is not stored
@@ -215,6 +222,9 @@ func (c *codec) record(r *record) {
 		number(c, &r.id)
 		c.publish(&r.msg)
 		c.forbidden(&r.forbidden)
+	case kindPart, kindLastPart:
+		number(c, &r.serial)
+		c.value(&r.part)
 	case kindChange:
 		c.change(pointee(c, &r.change))
 	case kindAmend:

@@ -111,9 +111,10 @@ type node struct {
 	missed      int64 // the time since then in which the log stood still, from format 5 on
 	saved       uint64
 	up          bool
-	wants       *store.Rules // nil until it has asked
-	capacity    *capacity    // nil until it has announced one
-	releaseUpTo uint64       // its connections up to this epoch have ended, and later blocks release them; 0: none is left
+	wants       *store.Rules        // nil until it has asked
+	capacity    *capacity           // nil until it has announced one
+	releaseUpTo uint64              // its connections up to this epoch have ended, and later blocks release them; 0: none is left
+	parts       map[uint64][][]byte // of its unfinished large records, by their numbers
 
 	released uint64 // releaseSome continues at this session number; it is not stored
 	listener listener
@@ -179,6 +180,7 @@ func (st *state) applyBlock(position uint64, h header, records []byte, result fu
 		}
 		n.former = n.incarnation
 		n.incarnation = h.incarnation
+		st.dropAllParts(n)
 	case n == nil || n.incarnation != h.incarnation:
 		return false
 	case h.number != n.lastBlock+1:
@@ -233,6 +235,9 @@ func (st *state) applyBlock(position uint64, h header, records []byte, result fu
 		*r = record{}
 		one.record(r)
 		err := one.finish()
+		if err == nil && r.kind == kindLastPart {
+			err = st.assemble(r)
+		}
 		if err == nil {
 			err = st.apply(r)
 		}
@@ -284,6 +289,10 @@ func (st *state) apply(r *record) error {
 		if n := st.node(r.name); n != nil && n != st.writer {
 			return st.removeNode(n)
 		}
+	case kindPart:
+		st.keepPart(r)
+	case kindLastPart: // within a large record
+		return store.ErrDamaged
 	case kindAudit:
 		st.effects.audit = true
 	case kindChange: // the engine applies it, see catalog
@@ -438,6 +447,7 @@ func (st *state) removeNode(n *node) error {
 		st.work = 0
 		st.releaseSome(n)
 	}
+	st.dropAllParts(n)
 	st.nodes = slices.DeleteFunc(st.nodes, func(x *node) bool { return x == n })
 	st.agreeOnRules()
 	return nil

@@ -42,6 +42,9 @@ func (st *state) dropExpired(s *session, enough func() bool) (done bool) {
 	if st.format == 1 || !q.earliest.Reset(now) {
 		return true
 	}
+	if st.format >= keepExpiredFormat && s.isHistory() { // it also records messages that have expired since
+		return true
+	}
 	kept := 0
 	dropped := 0
 	done = true

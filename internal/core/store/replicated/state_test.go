@@ -427,3 +427,21 @@ func TestManySessionsAreReleasedInSteps(t *testing.T) {
 		t.Error("the databases differ")
 	}
 }
+
+func TestTheHistoryKeepsExpiredMessages(t *testing.T) {
+	for written, want := range map[uint8]int{retainFormat: 0, keepExpiredFormat: 1} {
+		r := newReplica("n")
+		apply := func(after int64, records ...record) {
+			h := r.next("n", after)
+			h.format = written
+			r.apply(h, encodeRecords(records...))
+		}
+		apply(0, connecting(store.HistoryID+"@n", 1, nil, "t")...)
+		apply(0, record{kind: kindPublish, msg: publishOf(packet.Message{Topic: "t", QoS: 1, Expiry: 1, HasExpiry: true})})
+		apply(0, record{kind: kindDetach, epoch: 1, expiry: neverExpires})
+		apply(2 * sweepPeriod)
+		if got := r.sessions[store.HistoryID+"@n"].queue.messages; got != want {
+			t.Errorf("format %d: %d messages are queued, want %d", written, got, want)
+		}
+	}
+}

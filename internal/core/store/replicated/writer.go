@@ -30,6 +30,8 @@ const (
 	heartbeatPeriod = 1000
 	firstResend     = 700
 	lastResend      = 3000
+	// slowLine is the speed, in bytes a millisecond, at which the blocks of a node may pass a narrow and busy line.
+	slowLine = 100
 
 	// tick is how long an acknowledgement waits for other records to share its block.
 	tick = 20 * time.Millisecond
@@ -49,20 +51,21 @@ type writer struct {
 	messages, messageBytes, nodes atomic.Int64
 	crowded                       atomic.Bool // the state has manyBroadcasts
 
-	mu          sync.Mutex
-	incarnation uint64
-	numbered    uint64   // blocks so far
-	blocks      []*block // the first inFlight of them were proposed
-	inFlight    int
-	bytes       int
-	progress    int64 // when a block was last applied, or sent without one before it
-	resendAfter int64 // how long after that the blocks are sent again
-	lane        lane
-	outerLane   lane // comes before lane, and holds back broadcasts while the state has many
-	record      record
-	scratch     codec
-	spare       []byte // room for the records of the next block
-	lastWaiters int    // how many the last block had
+	mu           sync.Mutex
+	incarnation  uint64
+	numbered     uint64   // blocks so far
+	largeRecords uint64   // records that were split so far
+	blocks       []*block // the first inFlight of them were proposed
+	inFlight     int
+	bytes        int
+	progress     int64 // when a block was last applied, or sent without one before it
+	resendAfter  int64 // how long after that the blocks are sent again
+	lane         lane
+	outerLane    lane // comes before lane, and holds back broadcasts while the state has many
+	record       record
+	scratch      codec
+	spare        []byte // room for the records of the next block
+	lastWaiters  int    // how many the last block had
 }
 
 type block struct {
@@ -130,18 +133,26 @@ func (w *writer) addLocked(r record, c store.Completer, token uint64) error {
 	}
 	x := pendingRecord{encoded: encoded, completer: c, token: token, source: r.source(), work: w.lane.work(&r), urgent: r.kind != kindAck}
 	if r.kind == kindPublish {
-		x.message = true
+		x.messageBytes = int64(len(encoded))
 		w.messages.Add(1)
-		w.messageBytes.Add(int64(len(encoded)))
+		w.messageBytes.Add(x.messageBytes)
 	}
 	x.last = r.kind == kindGoodbye
+	if len(encoded) > largeRecord && w.format() >= partFormat {
+		x.encoded = w.addLeadingParts(&r, encoded)
+	}
+	w.passLanes(x)
+	return nil
+}
+
+// passLanes adds a record to the last block, unless the record has to wait in one of the lanes.
+func (w *writer) passLanes(x pendingRecord) {
 	waits := w.outerLane.tryAdd(x, broadcastFrom)
 	if waits {
 		signal(w.wake)
 	} else {
 		w.passLane(x)
 	}
-	return nil
 }
 
 // passLane adds a record to the last block, unless the record has to wait in the lane.
@@ -165,9 +176,9 @@ func (w *writer) enter(x pendingRecord) {
 	w.bytes = w.bytes + len(b.records.b) - b.size
 	b.size = len(b.records.b)
 	b.work += x.work
-	if x.message {
+	if x.messageBytes > 0 {
 		b.messages++
-		b.messageBytes += int64(len(x.encoded))
+		b.messageBytes += x.messageBytes
 	}
 	if x.work >= heavyWork {
 		b.heavy += x.work
@@ -234,7 +245,7 @@ type sendTrigger struct {
 func (w *writer) due(h header, o sendTrigger) (send [][]byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if late := o.now-w.progress >= w.resendAfter; w.inFlight > 0 && (o.resend || late) {
+	if late := o.now-w.progress >= w.resendAfter+w.travelTime(); w.inFlight > 0 && (o.resend || late) {
 		for _, b := range w.blocks[:w.inFlight] {
 			send = append(send, b.encoded)
 		}
@@ -276,6 +287,16 @@ func (w *writer) due(h header, o sendTrigger) (send [][]byte) {
 		send = append(send, b.encoded)
 	}
 	return send
+}
+
+// travelTime returns how many milliseconds the blocks in flight may need on the line. A repetition within that time
+// would only slow them down.
+func (w *writer) travelTime() int64 {
+	bytes := 0
+	for _, b := range w.blocks[:w.inFlight] {
+		bytes += b.size
+	}
+	return min(int64(bytes/slowLine), lastResend)
 }
 
 // unsentHeavyWork returns the estimated cost of the records that have left the lane but whose blocks have not been sent

@@ -14,7 +14,7 @@ import (
 const (
 	fetchBlocks     = 128 // the replica that answers applies no blocks meanwhile
 	maxQueuedBlocks = 8192
-	fetchBytes      = 4 << 20
+	fetchBytes      = 512 << 10 // announced blocks wait behind them on the line
 	minFetchTimeout = 500 * time.Millisecond
 	maxFetchTimeout = 4 * time.Second
 	idlePoll        = 200 * time.Millisecond // blocks that commit during an election are not announced
@@ -114,6 +114,7 @@ func (t *tail) announced(msg *nats.Msg) error {
 
 func (t *tail) fetched(msg *nats.Msg) error {
 	if msg.Header.Get("Status") == "" {
+		t.schedule() // even a duplicate shows that answers are on their way
 		return t.offer(msg)
 	}
 	if msg.Subject != t.reply {

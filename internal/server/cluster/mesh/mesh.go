@@ -32,6 +32,7 @@ const (
 	maxReplicas  = 5
 	maxData      = 24 << 20 // of a block or a message
 	maxQueued    = 64 << 20 // bytes that wait for one receiver
+	maxCatchUp   = 1 << 20  // bytes on their way to replicas that catch up; heartbeats wait behind them
 	maxStore     = 1 << 50  // the default depends on the space that is free at the start
 	handoverTime = time.Second
 )
@@ -88,6 +89,7 @@ type Mesh struct {
 	observed  chan struct{} // there is a new view
 	view      atomic.Pointer[view]
 	obstacle  atomic.Pointer[string]
+	elections atomic.Uint64 // see LeaderChanges
 
 	mu     sync.Mutex        // guards the fields below
 	beats  map[string]beat   // the last heartbeat of each other node, by ID

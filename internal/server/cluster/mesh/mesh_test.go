@@ -33,9 +33,14 @@ func TestLogOutlastsFaults(t *testing.T) {
 	for name, stop := range map[string]func(...int){"killed": c.kill, "closed": c.close} {
 		leader := c.leader()
 		began := time.Now()
+		survivor := c.nodes[(leader+1)%3]
+		changes := survivor.LeaderChanges()
 		stop(leader)
 		c.commit((leader+1)%3, []byte(name))
 		t.Logf("the next commit came %v after the leader was %s", time.Since(began), name)
+		c.await("the election in the counter and the log", func() bool {
+			return survivor.LeaderChanges() > changes && strings.Contains(c.output.String(), "has elected a leader")
+		})
 		c.start(leader)
 	}
 	check(t, c.nodes[c.leader()].StepDown(c.ctx))

@@ -108,10 +108,21 @@ func (m *Mesh) start(ctx context.Context) error {
 	if err := m.connect(m.password); err != nil {
 		return fmt.Errorf("start the cluster node: %w", err)
 	}
+	m.warnOfLoopback(m.server.ClusterAddr())
 	m.workers.Go(m.watch)
 	m.workers.Go(m.sendBeats)
 	m.workers.Go(m.keepRoutes)
 	return nil
+}
+
+// warnOfLoopback logs if the name in Options.Listen has led to an address that other machines cannot reach. Debian
+// gives a machine's own name the address 127.0.1.1.
+func (m *Mesh) warnOfLoopback(bound *net.TCPAddr) {
+	host, port := splitAddress(m.options.Listen)
+	if bound != nil && bound.IP.IsLoopback() && host != "localhost" && net.ParseIP(host) == nil {
+		m.logger.Warn("this node listens only on loopback, so other machines cannot reach it", "name", host, "address", bound.String(),
+			"hint", fmt.Sprintf("listen on :%d, or correct the name in /etc/hosts", port))
+	}
 }
 
 func (m *Mesh) runServer(ctx context.Context) error {
@@ -159,6 +170,7 @@ func (m *Mesh) serverOptions(password string) (*server.Options, error) {
 		StoreDir:               m.options.Dir,
 		SyncAlways:             true,
 		JetStreamMaxStore:      maxStore,
+		JetStreamMaxCatchup:    maxCatchUp,
 
 		Routes: m.routeURLs(),
 		Cluster: server.ClusterOpts{
@@ -238,6 +250,8 @@ const (
 	removedPhrase   = "was removed from the cluster"
 	duplicatePhrase = "has a duplicate name"
 	orphanPhrase    = "detected orphaned stream"
+	fullPhrase      = "no space left"
+	indexPhrase     = "stream state" // an index, which NATS rebuilds from the files that examine has checked
 )
 
 // fatalPhrases returns the phrases that NATS logs when JetStream fails. Searching the log is necessary for two reasons.
@@ -247,7 +261,7 @@ func fatalPhrases() []string {
 	return []string{"critical write error", "will be disabled", "disabling jetstream"}
 }
 
-func damagePhrases() []string { return []string{"corrupt", "checksum", "no space left"} }
+func damagePhrases() []string { return []string{"corrupt", "checksum", fullPhrase} }
 
 // serverLog passes the output of NATS to slog. It also picks out the faults that NATS reports in no other way.
 type serverLog struct{ m *Mesh }
@@ -275,7 +289,7 @@ func (l serverLog) Errorf(format string, v ...any) {
 		if !l.m.duplicate.Swap(true) {
 			level = slog.LevelWarn
 		}
-	case mentions(damagePhrases()...):
+	case mentions(damagePhrases()...) && (!mentions(indexPhrase) || mentions(fullPhrase)):
 		level = slog.LevelWarn
 	case mentions(orphanPhrase):
 		l.m.logger.Warn("this node deletes its copy of the log, because the cluster does not list it",

@@ -115,6 +115,7 @@ func (m *Mesh) watch() {
 	var metaDetector, logDetector detector
 	var throttle throttle
 	var elected time.Time
+	var term uint64 // of the last leader
 	for interval := time.Duration(0); clock.Sleep(m.ctx, interval) == nil; {
 		m.restarting.Lock()
 		if !m.empty.Load() && !m.server.JetStreamEnabled() {
@@ -129,6 +130,8 @@ func (m *Mesh) watch() {
 		m.view.Store(v)
 		signal(m.observed)
 		m.reportThrottle(old, v)
+		m.reportLeader(v, term)
+		term = max(term, v.term)
 		m.heartbeatIfStalled(old, v)
 		if err := v.stranded(); err != nil && old.stranded() == nil && *m.obstacle.Load() == "" { // until then Join logs it
 			m.logger.Warn("waiting for the cluster", "reason", err.Error())
@@ -159,6 +162,22 @@ func (m *Mesh) watch() {
 		}
 	}
 }
+
+// reportLeader logs and counts a leader that was elected after the given term. 0 stands for the start of this node.
+func (m *Mesh) reportLeader(v *view, term uint64) {
+	name := cmp.Or(v.peers[v.leader].Name, m.Name())
+	switch {
+	case v.term <= term:
+	case term == 0:
+		m.logger.Info("the cluster has a leader", "leader", name, "term", v.term)
+	default:
+		m.elections.Add(1)
+		m.logger.Info("the cluster has elected a leader", "leader", name, "term", v.term)
+	}
+}
+
+// LeaderChanges counts the elections that this node has seen since it first knew a leader.
+func (m *Mesh) LeaderChanges() uint64 { return m.elections.Load() }
 
 func signal(c chan<- struct{}) {
 	select {

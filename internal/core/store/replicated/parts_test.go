@@ -1,0 +1,103 @@
+package replicated
+
+import (
+	"math/rand/v2"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// narrowLine sends a megabyte a second, and counts the bytes.
+type narrowLine struct {
+	Network
+	largest, total *atomic.Int64
+}
+
+func (l narrowLine) Append(block []byte) {
+	l.largest.Store(max(l.largest.Load(), int64(len(block))))
+	l.total.Add(int64(len(block)))
+	time.Sleep(time.Duration(len(block)) * time.Microsecond)
+	l.Network.Append(block)
+}
+
+func (n *testNode) narrow() (largest, total *atomic.Int64) {
+	largest = new(atomic.Int64)
+	total = new(atomic.Int64)
+	n.crash()
+	n.wrap = func(link Network) Network { return narrowLine{link, largest, total} }
+	n.must(n.start())
+	return largest, total
+}
+
+func largeText(size int) string {
+	b := make([]byte, size)
+	rand.NewChaCha8([32]byte{}).Read(b)
+	return string(b)
+}
+
+func TestALargeMessageHoldsUpOnlyItsPublisher(t *testing.T) {
+	withNodes(t, func(t *testing.T, a, _, c *testNode) {
+		largest, total := a.narrow()
+		reader := c.subscriber("reader")
+		camera, err := a.claim(store.ClaimRequest{ClientID: "camera"})
+		a.must(err)
+		large := largeText(3 << 20)
+		a.begin(text(large), store.Inbound{From: camera.handle})
+		last := a.begin(text("after"), store.Inbound{From: camera.handle})
+		a.publish(text("other"))
+		a.must(a.wait(last))
+		reader.expect("other", large, "after")
+		if largest.Load() > fullBlock || total.Load() > 4<<20 || a.underway() != (amount{}) {
+			t.Errorf("the largest block has %d of %d bytes, and %v is underway", largest.Load(), total.Load(), a.underway())
+		}
+	})
+}
+
+func TestPartsOutlastARestartInADisturbedLog(t *testing.T) {
+	withNodes(t, func(t *testing.T, a, _, c *testNode) {
+		a.narrow()
+		c.subscriber("reader")
+		a.cluster.Disturb(1)
+		large := largeText(4 << 20)
+		done := a.begin(text(large), store.Inbound{})
+		time.Sleep(3 * time.Second)
+		c.crash()
+		a.cluster.Disturb(0)
+		c.must(c.start())
+		a.must(a.wait(done))
+		c.subscriber("reader").expect(large)
+	})
+}
+
+func TestThePartsOfAFailedWriterAreForgotten(t *testing.T) {
+	withNodes(t, func(t *testing.T, a, _, c *testNode) {
+		savedParts := func() (n int) {
+			time.Sleep(3 * time.Second)
+			c.must(eachRowWith(c.db, string(keyPart), func(_, _ []byte) error { n++; return nil }))
+			return n
+		}
+		a.narrow()
+		reader := c.subscriber("reader")
+		a.begin(text(largeText(4<<20)), store.Inbound{})
+		before := savedParts()
+		a.crash()
+		a.must(a.start())
+		next := largeText(largeRecord)
+		a.publish(text(next))
+		reader.expect(next)
+		if after := savedParts(); before == 0 || after > 0 {
+			t.Errorf("%d parts were saved before the restart and %d after it, want some and none", before, after)
+		}
+	})
+}
+
+func TestAnOlderFormatGetsNoParts(t *testing.T) {
+	w := writer{format: func() uint8 { return retainFormat }}
+	err := w.add(record{kind: kindImportRetained, msg: publishOf(packet.Message{Topic: "t", Payload: make([]byte, 1<<20)})}, nil, 0)
+	if err != nil || len(w.blocks) != 1 || w.blocks[0].count != 1 {
+		t.Errorf("got %v and %d blocks, want one block with one record", err, len(w.blocks))
+	}
+}
