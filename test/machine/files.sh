@@ -23,6 +23,8 @@ cp test/machine/testdata/*.sh bin/release/compose.yaml "$files"
 cp bin/release/myelin_*_amd64.deb "$files/bin"
 cp bin/release/myelin_*_image.tar "$files/image.tar"
 cp "$old" "$files/released"
+cp bin/myelin "$files"
+bin/myelin cluster secret "$files/cluster.secret"
 GOARCH=amd64 go build -tags machine -o "$files" ./test/machine/devices ./test/machine/crowd
 rm -f bin/machine/files
 mke2fs -q -t ext4 -d "$files" bin/machine/files 400M >/dev/null
