@@ -95,10 +95,13 @@ func overlap(t *trial) {
 	t.clean().publish(message(limit, t.topic("t"), "m"))
 	copies := 1
 	highest := sub.expect("m").QoS()
-	for _, m := range sub.drain() {
-		copies++
-		highest = max(highest, m.QoS())
-	}
+	t.repeatUntil(func() bool {
+		for _, m := range sub.drain() {
+			copies++
+			highest = max(highest, m.QoS())
+		}
+		return highest >= limit
+	})
 	t.value("copies", copies)
 	switch {
 	case highest != limit: // [MQTT-3.3.4-2]
@@ -168,13 +171,17 @@ func identifiers(t *trial) {
 	}
 	t.clean().publish(message(t.qos(1), t.topic("t"), "m"))
 	got := sub.expect("m").SubIDs(nil)
-	more := sub.drain()
-	for _, m := range more {
-		got = m.SubIDs(got)
-	}
+	more := 0
+	t.repeatUntil(func() bool {
+		for _, m := range sub.drain() {
+			more++
+			got = m.SubIDs(got)
+		}
+		return len(got) >= len(want)
+	})
 	slices.Sort(got)
-	t.require(slices.Equal(got, want), "identifiers %v in %d copies, not %v", got, 1+len(more), want) // [MQTT-3.3.4-4] [MQTT-3.3.4-5]
-	t.setDetail("%d identifiers in %s", len(want), []string{"one copy", "several copies"}[min(len(more), 1)])
+	t.require(slices.Equal(got, want), "identifiers %v in %d copies, not %v", got, 1+more, want) // [MQTT-3.3.4-4] [MQTT-3.3.4-5]
+	t.setDetail("%d identifiers in %s", len(want), []string{"one copy", "several copies"}[min(more, 1)])
 }
 
 // shared checks that each message reaches exactly one member of a shared subscription, and also a normal subscriber.
@@ -200,13 +207,17 @@ func shared(t *trial) {
 	}
 	seen := map[string]bool{}
 	got := [2]int{}
-	for i, c := range members {
-		for _, m := range c.drain() {
-			seen[string(m.Payload())] = true
-			got[i]++
+	isAbsent := func() bool { return len(seen) == 0 && t.version < packet.V5 }
+	t.repeatUntil(func() bool {
+		for i, c := range members {
+			for _, m := range c.drain() {
+				seen[string(m.Payload())] = true
+				got[i]++
+			}
 		}
-	}
-	if len(seen) == 0 && t.version < packet.V5 {
+		return len(seen) >= n || isAbsent()
+	})
+	if isAbsent() {
 		t.conclude(Absent, "optional before MQTT 5.0")
 	}
 	t.require(len(seen) >= n, "%d of %d messages reached no member of the group", n-len(seen), n)

@@ -175,3 +175,13 @@ func valueOr[T any](property *T, absent T) T {
 	}
 	return *property
 }
+
+// repeatUntil calls receive until it reports that all expected messages have come, or Options.Patience is over. A short
+// silence does not show that a message is lost.
+func (t *trial) repeatUntil(receive func() (isComplete bool)) {
+	for began := time.Now(); t.ok(); {
+		if receive() || time.Since(began) >= t.o.Patience {
+			return
+		}
+	}
+}
