@@ -38,6 +38,17 @@ func (w *writer) addLeadingParts(r *record, encoded []byte) []byte {
 	return c.b
 }
 
+// otherSendersOfParts counts the other nodes that are sending a large record. All parts pass the leader's line, so
+// these nodes share what one node alone may send.
+func (st *state) otherSendersOfParts() (count int64) {
+	for _, n := range st.nodes {
+		if n.up && n.name != st.self && len(n.parts) > 0 {
+			count++
+		}
+	}
+	return count
+}
+
 func partKey(n *node, serial uint64, index int) string {
 	return string(key(keyPart, n.name, serial, uint64(index)))
 }

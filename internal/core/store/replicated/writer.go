@@ -49,7 +49,8 @@ type writer struct {
 	memory budget.Memory
 	// The messages that are not applied yet, and the size of the cluster; see fill.go.
 	messages, messageBytes, nodes atomic.Int64
-	crowded                       atomic.Bool // the state has manyBroadcasts
+	crowded                       atomic.Bool  // the state has manyBroadcasts
+	rivals                        atomic.Int64 // see state.otherSendersOfParts
 
 	mu           sync.Mutex
 	incarnation  uint64
@@ -261,7 +262,8 @@ func (w *writer) due(h header, o sendTrigger) (send [][]byte) {
 		if !w.crowded.Load() && w.lane.broadcasts == 0 {
 			w.outerLane.release(blockWork, w.passLane)
 		}
-		w.lane.release(blockWork-w.unsentHeavyWork(), w.enter)
+		share := blockWork / int(1+w.rivals.Load())
+		w.lane.release(share-w.unsentHeavyWork(), w.enter)
 		if w.inFlight == len(w.blocks) {
 			break
 		}
