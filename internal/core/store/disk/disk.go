@@ -177,10 +177,10 @@ type Engine struct {
 	closing      bool
 	drained      bool // the committer has stopped
 
-	later          deferredCalls    // see unlock
-	earliest       session.Earliest // of all queues
-	historyQueue   *queue           // see history
-	retainedGrowth int64            // bytes that retained messages have taken since the disk is full
+	later        deferredCalls    // see unlock
+	earliest     session.Earliest // of all queues
+	historyQueue *queue           // see history
+	allowance    store.Allowance
 
 	ackTimer    *time.Timer // see checkAcks; nil unless it runs
 	batching    batching

@@ -151,7 +151,7 @@ func (e *Engine) rejectIfStuck(c store.Completer, tok uint64) bool {
 func (e *Engine) noRoom(m *packet.Publish, to []store.Target, in store.Inbound) bool {
 	switch {
 	case !e.space.full.Load():
-		e.retainedGrowth = 0
+		e.allowance.Reset()
 		return false
 	case len(to) == 0 && in.From == nil && len(m.Payload()) == 0:
 		return e.stuck() && m.QoS() > 0
@@ -181,29 +181,9 @@ func (q *queue) keepsUp(size int) bool {
 	return session.KeepsUp(messages, bytes, size)
 }
 
-// While the disk is full, the retained messages may grow by maxRetainedGrowth bytes. After that, a retained message can
-// still be replaced if the new message is no larger than the old one, or no larger than smallRetained.
-const (
-	maxRetainedGrowth = 8 << 20
-	smallRetained     = 4 << 10
-)
-
-// growth returns by how many bytes the retained messages would grow if m were retained. The caller holds mu.
-func (e *Engine) growth(m *packet.Publish) int64 {
-	if old := e.RetainedMessage(string(m.Topic())); old != nil {
-		return cost(m) - cost(old)
-	}
-	return cost(m)
-}
-
 // mayRetain reports whether a full disk has room for a retained message. The caller holds mu.
 func (e *Engine) mayRetain(m *packet.Publish) bool {
-	growth := e.growth(m)
-	replaces := growth < cost(m)
-	if e.retainedGrowth+growth <= maxRetainedGrowth || len(m.Payload()) == 0 {
-		return true
-	}
-	return replaces && (growth <= 0 || cost(m) <= smallRetained)
+	return e.allowance.Covers(m, e.RetainedMessage(string(m.Topic())))
 }
 
 // refuse rejects a message because the disk is full. A QoS 0 publisher cannot be told and will not resend, so its
@@ -214,7 +194,7 @@ func (e *Engine) refuse(m *packet.Publish, targets int, retain bool) error {
 		return e.space.refusal()
 	}
 	if e.mayRetain(m) {
-		e.retainedGrowth += e.growth(m)
+		e.allowance.Charge(m, e.RetainedMessage(string(m.Topic())))
 		e.retain(m)
 	} else {
 		e.unretain(m.Topic())

@@ -115,7 +115,7 @@ func (e *Engine) store(m *packet.Publish, to []store.Target, in store.Inbound, c
 	}
 	if retain {
 		if e.space.full.Load() {
-			e.retainedGrowth += e.growth(m)
+			e.allowance.Charge(m, e.RetainedMessage(string(m.Topic())))
 		}
 		e.retain(m)
 	}

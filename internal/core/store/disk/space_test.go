@@ -163,7 +163,7 @@ func TestDiskFullRejectsWhatNeedsSpace(t *testing.T) {
 	for what, err := range map[string]error{
 		"an absent target":    d.push(t, plainMessage(t, "new", packet.AtLeastOnce), d.connected, d.absent),
 		"a large message":     d.push(t, plainMessage(t, strings.Repeat("x", minFreeBytes), packet.AtLeastOnce), d.connected),
-		"retained":            d.push(t, retainedOn(t, "r/1", strings.Repeat("x", 2*maxRetainedGrowth), packet.AtLeastOnce)),
+		"retained":            d.push(t, retainedOn(t, "r/1", strings.Repeat("x", 2*store.RetainedGrowth), packet.AtLeastOnce)),
 		"QoS 0 with a target": d.push(t, plainMessage(t, "new", packet.AtMostOnce), d.connected),
 	} {
 		if err != store.ErrFull || !errors.Is(err, store.ErrQuota) {
@@ -208,7 +208,7 @@ func TestDiskFullDropsLargeRetainedQoS0(t *testing.T) {
 	d := openFullDisk(t, Options{OnDrop: func(_ string, m *packet.Publish, why store.Reason) {
 		fmt.Fprintln(drops, string(m.Topic()), why)
 	}})
-	if err := d.push(t, retainedOn(t, "r/3", strings.Repeat("x", maxRetainedGrowth), packet.AtMostOnce)); err != nil {
+	if err := d.push(t, retainedOn(t, "r/3", strings.Repeat("x", store.RetainedGrowth), packet.AtMostOnce)); err != nil {
 		t.Fatal(err)
 	}
 	if d.RetainedMessage("r/3") != nil {

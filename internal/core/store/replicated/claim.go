@@ -33,6 +33,7 @@ type claim struct {
 	replaces uint64 // see record
 	deadline int64  // of the handover
 	owner    string // the node that has the session
+	parts    int    // see state.heldParts, at the last look
 
 	handle *handle
 	state  *store.State
@@ -87,6 +88,7 @@ func (c *claim) applied(st *state, err error) {
 	case store.ErrConnected:
 		c.deadline = cmp.Or(c.deadline, c.e.now()+handoverTime)
 		c.owner = s.node.name
+		c.parts = st.heldParts(c.owner)
 		put(&c.e.handovers, s.clientID, c)
 	case nil:
 		c.handle = &handle{e: c.e, state: st, session: s, epoch: s.epoch, sink: c.sink, expiry: s.expiry}
@@ -203,6 +205,10 @@ func (e *Engine) overdueHandovers() (overdue []*claim) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for id, c := range e.handovers {
+		if parts := e.state.Load().heldParts(c.owner); parts != c.parts { // the release may be behind a large message
+			c.parts = parts
+			c.deadline = now + handoverTime
+		}
 		if now >= c.deadline || !slices.Contains(peers, c.owner) {
 			delete(e.handovers, id)
 			overdue = append(overdue, c)

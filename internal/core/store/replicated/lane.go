@@ -19,18 +19,20 @@ type pendingRecord struct {
 	source       uint64 // see record.source
 	work         int
 	urgent       bool
+	part         bool  // of a large message
 	messageBytes int64 // of the message that the record publishes, with all its parts; otherwise 0
 	last         bool  // it waits for all records before it
 }
 
-// lane is a queue that delays messages with very many subscribers, so that the records of other clients can overtake
-// them. Later records of the same connection wait in the lane too, which keeps their order. For each block, the writer
+// lane is a queue that delays expensive messages, so that the records of other clients can overtake them.
+// Later records of the same connection wait in the lane too, which keeps their order. For each block, the writer
 // releases records worth about blockWork. The writer's lock guards the lane.
 type lane struct {
 	waiting    []pendingRecord
 	sources    map[uint64]int // the number of waiting records from each source
 	bytes      int
 	broadcasts int                       // the number of waiting records whose work is at least broadcastFrom
+	parts      int                       // the number of waiting parts
 	matches    *route.Cache[*subscriber] // nil: all messages count as light
 }
 
@@ -60,14 +62,17 @@ func (l *lane) work(r *record) int {
 	return 1
 }
 
-// tryAdd adds x to the lane if x has to wait, and reports whether it did. A record has to wait if its estimated cost
-// reaches the threshold in the parameter work, or if it must not overtake a record in the lane.
-func (l *lane) tryAdd(x pendingRecord, work int) bool {
-	if x.work < work && (len(l.waiting) == 0 || (!x.last && l.sources[x.source] == 0)) {
+// tryAdd adds x to the lane if x has to wait, and reports whether it did. A record has to wait if it is expensive, or
+// if it must not overtake a record in the lane.
+func (l *lane) tryAdd(x pendingRecord, expensive bool) bool {
+	if !expensive && (len(l.waiting) == 0 || (!x.last && l.sources[x.source] == 0)) {
 		return false
 	}
 	if x.work >= broadcastFrom {
 		l.broadcasts++
+	}
+	if x.part {
+		l.parts++
 	}
 	x.encoded = append([]byte(nil), x.encoded...)
 	l.waiting = append(l.waiting, x)
@@ -89,6 +94,9 @@ func (l *lane) release(work int, to func(pendingRecord)) {
 		work -= x.work
 		if x.work >= broadcastFrom {
 			l.broadcasts--
+		}
+		if x.part {
+			l.parts--
 		}
 		if l.sources[x.source] > 1 {
 			l.sources[x.source]--

@@ -87,9 +87,7 @@ func TestOnlyBroadcastsWaitWhileTheStateHasMany(t *testing.T) {
 	w := writer{format: func() uint8 { return format }, numbered: 2}
 	add := func(source uint64, work int) {
 		x := pendingRecord{source: source, work: work, urgent: true, completer: completion(nil), token: source}
-		if !w.outerLane.tryAdd(x, broadcastFrom) {
-			w.passLane(x)
-		}
+		w.passLanes(x)
 	}
 	sent := func() (sources []uint64) {
 		for range w.due(header{}, sendTrigger{}) {

@@ -15,7 +15,7 @@ const (
 	// largeRecord is the size in bytes above which a record is split.
 	largeRecord = 128 << 10
 	partSize    = 32 << 10
-	// partWork makes a part wait in the writer's lane, which releases a few parts for each block.
+	// partWork limits a block to a few parts.
 	partWork = broadcastFrom - 1
 )
 
@@ -23,7 +23,8 @@ const (
 // mu.
 func (w *writer) addLeadingParts(r *record, encoded []byte) []byte {
 	x := pendingRecord{source: r.source(), urgent: true}
-	if r.kind == kindPublish && r.msg.QoS() > 0 { // other clients may overtake it, because it is not acknowledged yet
+	if r.kind == kindPublish { // other clients may overtake it, because it is not acknowledged yet
+		x.part = true
 		x.work = partWork
 	}
 	w.largeRecords++
@@ -44,6 +45,16 @@ func (st *state) otherSendersOfParts() (count int64) {
 	for _, n := range st.nodes {
 		if n.up && n.name != st.self && len(n.parts) > 0 {
 			count++
+		}
+	}
+	return count
+}
+
+// heldParts counts the parts of the unfinished records of a node.
+func (st *state) heldParts(name string) (count int) {
+	if n := st.node(name); n != nil {
+		for _, parts := range n.parts {
+			count += len(parts)
 		}
 	}
 	return count

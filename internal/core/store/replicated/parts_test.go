@@ -1,6 +1,7 @@
 package replicated
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"sync/atomic"
 	"testing"
@@ -118,4 +119,51 @@ func TestNodesThatSendPartsShareTheLine(t *testing.T) {
 	if alone != inFlight() || shared == 0 || shared > alone/2 {
 		t.Errorf("a node has %d bytes in flight alone, and %d beside two others", alone, shared)
 	}
+}
+
+func TestAMessageForManyOvertakesALargeOne(t *testing.T) {
+	for qos := range packet.QoS(2) {
+		withNodes(t, func(t *testing.T, a, _, _ *testNode) {
+			a.narrow()
+			for i := range heavyWork {
+				a.subscriber(fmt.Sprint(i))
+			}
+			camera, err := a.claim(store.ClaimRequest{ClientID: "camera"})
+			a.must(err)
+			began := time.Now()
+			large := a.begin(packet.Message{QoS: qos, Payload: make([]byte, 4<<20)}, store.Inbound{From: camera.handle})
+			a.publish(text("other"))
+			if took := time.Since(began); took > time.Second {
+				t.Errorf("the small message has waited %v for a large one with QoS %d", took, qos)
+			}
+			a.must(a.wait(large))
+		})
+	}
+}
+
+func TestALargeMessageForAnotherNodeIsNotRelayed(t *testing.T) {
+	withNodes(t, func(t *testing.T, a, b, _ *testNode) {
+		a.subscriber("reader")
+		m := publishOf(packet.Message{Topic: "t", Payload: make([]byte, largeFrame)})
+		_, local := a.NewRelay().Send(m, "")
+		_, remote := b.NewRelay().Send(m, "")
+		if !local || remote {
+			t.Errorf("the message bypasses the log: %v on the reader's node, %v on another", local, remote)
+		}
+	})
+}
+
+func TestAHandoverWaitsForALargeMessage(t *testing.T) {
+	withNodes(t, func(t *testing.T, a, b, c *testNode) {
+		a.narrow()
+		reader := c.subscriber("reader")
+		camera, err := a.claim(store.ClaimRequest{ClientID: "camera"})
+		a.must(err)
+		large := largeText(4 << 20)
+		a.begin(text(large), store.Inbound{From: camera.handle})
+		camera.Detach(0, false, nil, 0)
+		_, err = b.claim(store.ClaimRequest{ClientID: "camera"})
+		b.must(err)
+		reader.expect(large)
+	})
 }

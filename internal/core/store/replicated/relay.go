@@ -14,6 +14,9 @@ import (
 
 const (
 	fullFrame = 256 << 10
+	// largeFrame is the size above which a message for other nodes goes through the log, in parts. As one frame, it
+	// would hold up Raft's heartbeats, and could arrive too late for its order.
+	largeFrame = 512 << 10
 	// maxOutbox is how many bytes may wait to be sent to one node. Further messages are dropped.
 	maxOutbox = 32 << 20
 )
@@ -101,6 +104,11 @@ func (f *relay) Send(m *packet.Publish, publisher string) (members []store.Membe
 			return nil, false
 		}
 		e.dropForForwards(m)
+	}
+	if len(m.Bytes()) > largeFrame && e.writes(partFormat) && e.canStore(m) {
+		if slices.ContainsFunc(subs, func(s route.Sub[*listener]) bool { return s.To.node != st.self }) {
+			return nil, false
+		}
 	}
 	for _, sub := range subs {
 		if sub.To == &st.theLog.listener {

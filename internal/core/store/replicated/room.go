@@ -27,8 +27,6 @@ const (
 	noticeTime = 3000
 	// A queued message takes messageCost bytes of memory once, and entryCost bytes for each queue that holds it.
 	messageCost, entryCost = 64, 20
-	// retainedGrowth is by how many bytes the retained messages may still grow during a shortage.
-	retainedGrowth = 8 << 20
 )
 
 // LeastFree returns the free space below which a node stops, because the log could fail in the middle of a write.
@@ -43,9 +41,9 @@ type room struct {
 	refusal    atomic.Pointer[error] // why messages are refused; nil if there is room
 	own        atomic.Pointer[error] // the last result of shortage
 	free       atomic.Int64          // on the disk of this node; -1: unknown
-	growth     atomic.Int64          // see retainedGrowth
-	noMajority atomic.Bool           // too many other nodes are short of room
-	tight      atomic.Bool           // this node is nearly short of room, see skipsHistory
+	allowance  store.Allowance
+	noMajority atomic.Bool // too many other nodes are short of room
+	tight      atomic.Bool // this node is nearly short of room, see skipsHistory
 
 	mu      sync.Mutex
 	heard   map[string]notice // by node
@@ -117,7 +115,7 @@ func (e *Engine) watchRoom() {
 		switch was := e.room.refusal.Load(); {
 		case why == nil && was != nil:
 			e.room.refusal.Store(nil)
-			e.room.growth.Store(0)
+			e.room.allowance.Reset()
 			e.o.Logger.Info("the cluster has room again; durable messages are accepted")
 		case why != nil && (was == nil || *was != why):
 			e.room.refusal.Store(&why)
@@ -254,17 +252,10 @@ func (e *Engine) checkRoom(r *record) error {
 	}
 	m := r.msg
 	st := e.state.Load()
-	if why != nil && m.Retain() && len(m.Payload()) > 0 {
-		growth := store.WholeSize(m)
-		if old := e.RetainedMessage(string(m.Topic())); old != nil {
-			growth -= store.WholeSize(old)
-		}
-		if growth > 0 {
-			total := e.room.growth.Add(growth)
-			if total > retainedGrowth {
-				return *why
-			}
-		}
+	usesAllowance := why != nil && m.Retain()
+	old := e.RetainedMessage(string(m.Topic()))
+	if usesAllowance && !e.room.allowance.Covers(m, old) {
+		return *why
 	}
 	size := int(store.WholeSize(m))
 	e.mu.Lock()
@@ -283,6 +274,9 @@ func (e *Engine) checkRoom(r *record) error {
 	refuses := slices.ContainsFunc(lasting, func(s *session) bool { return !s.isHistory() })
 	if refuses && (m.QoS() > 0 || !e.writes(plainFormat)) {
 		return *why
+	}
+	if usesAllowance {
+		e.room.allowance.Charge(m, old)
 	}
 	for _, s := range lasting {
 		r.forbidden = append(r.forbidden, s.number)

@@ -89,6 +89,21 @@ func (n *testNode) history() *testClient {
 	return h
 }
 
+func TestAShrinkingRetainedMessageGivesRoomBack(t *testing.T) {
+	withNodes(t, func(t *testing.T, a, _, _ *testNode) {
+		retain := func(size int) error { return a.try(packet.Message{Retain: true, Payload: make([]byte, size)}) }
+		a.subscriber("s")
+		a.leave(200)
+		if err := retain(store.RetainedGrowth); !errors.Is(err, store.ErrFull) {
+			t.Errorf("got %v for a message beyond the allowance", err)
+		}
+		for range 2 {
+			a.must(retain(store.RetainedGrowth / 2))
+			a.must(retain(1))
+		}
+	})
+}
+
 func TestFullDisksServeSubscribersThatKeepUp(t *testing.T) {
 	withNodes(t, func(t *testing.T, a, b, c *testNode) {
 		own := a.history()

@@ -61,8 +61,9 @@ type writer struct {
 	bytes        int
 	progress     int64 // when a block was last applied, or sent without one before it
 	resendAfter  int64 // how long after that the blocks are sent again
-	lane         lane
-	outerLane    lane // comes before lane, and holds back broadcasts while the state has many
+	partLane     lane  // comes first, and holds back large messages
+	outerLane    lane  // holds back broadcasts while the state has many
+	lane         lane  // comes last, and holds back messages with many subscribers
 	record       record
 	scratch      codec
 	spare        []byte // room for the records of the next block
@@ -95,6 +96,7 @@ type waiter struct {
 func (w *writer) restart() (abandoned []*block) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.partLane.release(math.MaxInt, w.passOuterLane)
 	w.outerLane.release(math.MaxInt, w.passLane)
 	w.lane.release(math.MaxInt, w.enter)
 	abandoned = w.blocks
@@ -118,7 +120,8 @@ func (w *writer) add(r record, c store.Completer, token uint64) error {
 }
 
 func (w *writer) addLocked(r record, c store.Completer, token uint64) error {
-	if (r.kind == kindPublish || r.kind == kindQueueSys) && int64(w.bytes+w.lane.bytes+w.outerLane.bytes) > w.memory.Share(maxWaiting) {
+	waiting := int64(w.bytes + w.partLane.bytes + w.outerLane.bytes + w.lane.bytes)
+	if (r.kind == kindPublish || r.kind == kindQueueSys) && waiting > w.memory.Share(maxWaiting) {
 		return errLogTooSlow
 	}
 	w.record = r // r itself would move to the heap
@@ -148,7 +151,16 @@ func (w *writer) addLocked(r record, c store.Completer, token uint64) error {
 
 // passLanes adds a record to the last block, unless the record has to wait in one of the lanes.
 func (w *writer) passLanes(x pendingRecord) {
-	waits := w.outerLane.tryAdd(x, broadcastFrom)
+	waits := w.partLane.tryAdd(x, x.part)
+	if waits {
+		signal(w.wake)
+	} else {
+		w.passOuterLane(x)
+	}
+}
+
+func (w *writer) passOuterLane(x pendingRecord) {
+	waits := w.outerLane.tryAdd(x, x.work >= broadcastFrom)
 	if waits {
 		signal(w.wake)
 	} else {
@@ -158,7 +170,7 @@ func (w *writer) passLanes(x pendingRecord) {
 
 // passLane adds a record to the last block, unless the record has to wait in the lane.
 func (w *writer) passLane(x pendingRecord) {
-	waits := w.lane.tryAdd(x, heavyWork)
+	waits := w.lane.tryAdd(x, x.work >= heavyWork)
 	if waits {
 		signal(w.wake)
 	} else {
@@ -259,10 +271,13 @@ func (w *writer) due(h header, o sendTrigger) (send [][]byte) {
 		w.blocks = append(w.blocks, &block{urgent: true})
 	}
 	for w.inFlight < maxInFlight && (w.numbered != 1 || w.inFlight != 1) { // the hello stays alone
+		share := blockWork / int(1+w.rivals.Load())
+		if w.outerLane.parts+w.lane.parts == 0 {
+			w.partLane.release(share, w.passOuterLane)
+		}
 		if !w.crowded.Load() && w.lane.broadcasts == 0 {
 			w.outerLane.release(blockWork, w.passLane)
 		}
-		share := blockWork / int(1+w.rivals.Load())
 		w.lane.release(share-w.unsentHeavyWork(), w.enter)
 		if w.inFlight == len(w.blocks) {
 			break
