@@ -31,6 +31,9 @@ const (
 // messages. One reader stays connected. Another comes only after each recovery, so its messages must outlast the cut.
 // The test does not run beside the others.
 func TestCluster(t *testing.T) {
+	if inside := isolate(t); !inside {
+		return
+	}
 	l := &ledger{t: t, nodes: newNodes(t), got: map[string]int{}, logFiles: map[string]bool{}}
 	for _, n := range l.nodes {
 		n.powerOn(l.watch)
@@ -110,14 +113,14 @@ func (l *ledger) await(what string, holds func() bool) {
 
 func (l *ledger) awaitReady() {
 	for _, n := range l.nodes {
-		wait.Within(l.t, recoveryLimit, n.setting+" is ready", n.isReady)
+		wait.Within(l.t, recoveryLimit, n.address+" is ready", n.isReady)
 	}
 }
 
 // connect returns a client with a durable session, which prefers the given node.
 func (l *ledger) connect(o client.Options, first int) *client.Client {
 	for i := range l.nodes {
-		o.Servers = append(o.Servers, "mqtts://"+l.nodes[(first+i)%len(l.nodes)].mqtt)
+		o.Servers = append(o.Servers, "mqtts://"+l.nodes[(first+i)%len(l.nodes)].address+":8883")
 	}
 	o.Username = "ledger"
 	o.Password = []byte(l.password)

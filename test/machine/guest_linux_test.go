@@ -32,17 +32,11 @@ type guest struct {
 	memory   int           // in MiB
 	limit    time.Duration // of a boot
 	setting  string        // NAME=VALUE for the scenario, or ""
-	cards    []string      // the values of QEMU's option -nic; a guest with a network has a real clock
 }
 
 func newGuest(t *testing.T, scenario string) *guest {
 	t.Helper()
 	t.Parallel()
-	return newNamedGuest(t, scenario, scenario)
-}
-
-func newNamedGuest(t *testing.T, name, scenario string) *guest {
-	t.Helper()
 	base, err := filepath.EvalSymlinks("../../bin/machine/guest")
 	if err != nil {
 		t.Fatalf("%v; `make test-machine` builds the guest", err)
@@ -52,7 +46,7 @@ func newNamedGuest(t *testing.T, name, scenario string) *guest {
 	if err != nil {
 		t.Fatalf("copy the disk: %v: %s", err, out)
 	}
-	log, err := os.Create("../../bin/machine/" + name + ".log")
+	log, err := os.Create("../../bin/machine/" + scenario + ".log")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -125,7 +119,9 @@ func (g *guest) emulator(ctx context.Context, function string) *exec.Cmd {
 		options += " systemd.setenv=" + g.setting
 	}
 	qemu := exec.CommandContext(ctx, "qemu-system-x86_64",
-		"-accel", "tcg", "-cpu", "qemu64,+rdrand", "-m", fmt.Sprint(g.memory), "-nodefaults", "-display", "none",
+		// The guest's clock counts instructions, so a busy host does not make the guest miss its time limits.
+		"-accel", "tcg", "-icount", "shift=0",
+		"-cpu", "qemu64,+rdrand", "-m", fmt.Sprint(g.memory), "-nodefaults", "-nic", "none", "-display", "none",
 		"-serial", "stdio", "-no-reboot", "-rtc", "clock=vm,base="+clock.UTC().Format("2006-01-02T15:04:05"),
 		"-kernel", filepath.Join(g.base, "kernel"), "-append", options,
 		// The host's cache outlives the emulator, so the host need not sync.
@@ -133,12 +129,6 @@ func (g *guest) emulator(ctx context.Context, function string) *exec.Cmd {
 		"-drive", "if=virtio,format=raw,readonly=on,file="+files,
 		// The kernel has NVMe built in, so it needs no initrd.
 		"-device", "nvme,serial=1,drive=root")
-	for _, card := range g.cards {
-		qemu.Args = append(qemu.Args, "-nic", card+",model=virtio-net-pci")
-	}
-	if g.cards == nil { // its clock counts instructions, so a busy host does not make the guest miss its time limits
-		qemu.Args = append(qemu.Args, "-nic", "none", "-icount", "shift=0")
-	}
 	qemu.Stderr = os.Stderr
 	qemu.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	return qemu
