@@ -110,7 +110,7 @@ test-386: ## the tests of numbers that overflow on 32 bits, as 32-bit programs; 
 
 # The version sorts after the one that test/machine/files.sh gives to the last release.
 test-machine: ## the package and the image in a Debian guest, with power cuts; needs root on x86 (MACHINE=Upgrade for one test)
-	tools/apt-install.sh qemu-system-x86 qemu-utils mmdebstrap debian-archive-keyring e2fsprogs buildah ca-certificates
+	tools/apt-install.sh qemu-system-x86 qemu-utils user-mode-linux iproute2 mmdebstrap debian-archive-keyring e2fsprogs buildah ca-certificates
 	DEB_COMPRESSION=none $(MAKE) --no-print-directory release PLATFORMS=linux/amd64 VERSION=v0.0.2
 	CGO_ENABLED=0 $(SHARED_ENV) test/machine/files.sh
 	$(STATIC_GO) test -tags machine -count=1 -timeout 4h -v -run '$(MACHINE)' ./test/machine $(MACHINE_FLAGS)
@@ -229,10 +229,10 @@ bench: build ## compare with other brokers, and write the figures of the documen
 	$(if $(BENCH),,$(STATIC_GO) run ./test/bench/cmd -users -write)
 
 bench-long: build ## the same for the long measurements: millions of sessions, subscriptions and messages, TLS, the monitor
-	$(STATIC_GO) run ./test/bench/cmd -long -seconds 1.5 -rounds 3 -brokers mosquitto,mochi -write
+	$(STATIC_GO) run ./test/bench/cmd -long -brokers mosquitto,mochi -write
 
 bench-cluster: build ## compare one broker with three and five nodes, and write the figures
-	$(STATIC_GO) run ./test/bench/cmd -clusters 1,3,5 -seconds 2 -rounds 3 -write
+	$(STATIC_GO) run ./test/bench/cmd -clusters 1,3,5 -write
 
 bench-client: build ## compare the client library with Eclipse Paho's (COUNT=5 for more runs, of which the best counts)
 	cd test/interop && $(GO) test -run '^$$' -bench 'BenchmarkClient|BenchmarkIdle' -benchtime 500ms -count $(or $(COUNT),3) -cpu 1 . | awk -f speed.awk

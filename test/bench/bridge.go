@@ -17,7 +17,7 @@ import (
 )
 
 // bridgeAims has the aim for the CPU time of the sending broker, by the name of the far end.
-var bridgeAims = map[string]string{myelin: "0.4 of Mosquitto's", mosquitto: "1.25 times Mosquitto's"}
+var bridgeAims = map[string]string{myelin: "0.4 of Mosquitto's", mosquitto: "no more than Mosquitto's"}
 
 // bridged returns the load of a broker that bridges all its messages to another one.
 func bridged(farEnd string) Load {

@@ -27,6 +27,8 @@ type Broker struct {
 	Command func(Setup) (argv []string, err error)
 	// Lacks reports whether the broker cannot run a load. nil: it can run all.
 	Lacks func(Load) bool
+	// Tunable says that the broker follows Setup.NoDelay. It then runs each load both ways, and the better result counts.
+	Tunable bool
 }
 
 // Role says why a broker is measured.
@@ -58,6 +60,14 @@ func (b Broker) runs(l Load) bool {
 	return (b.Role == Product || !l.Alone) && (b.Lacks == nil || !b.Lacks(l))
 }
 
+// noDelays returns the values of Setup.NoDelay with which the broker runs a load.
+func (b Broker) noDelays(l Load) []bool {
+	if b.Tunable && !l.holds() {
+		return []bool{false, true}
+	}
+	return []bool{false}
+}
+
 // Setup configures a broker for one run.
 type Setup struct {
 	Addr netip.AddrPort // where it listens
@@ -75,6 +85,8 @@ type Setup struct {
 	BridgeTo string
 	// FarEnd says that it is that broker. It keeps its default window then, as one in other hands would.
 	FarEnd bool
+	// NoDelay turns TCP_NODELAY on, in a broker that has it off by default.
+	NoDelay bool
 	// TLS is the broker's certificate, or nil for plain TCP. CA has signed it.
 	TLS *pki.Leaf
 	CA  *pki.Authority
@@ -140,11 +152,12 @@ func EarlierMyelin(path, commit string) Broker {
 	return b
 }
 
-// FlashMQ returns the broker at path, without Nagle's algorithm and with queues that drop nothing. It
-// saves its state as by default: every hour, and when it stops.
+// FlashMQ returns the broker at path, with queues that drop nothing. It saves its state as by default: every hour,
+// and when it stops.
 func FlashMQ(path string) Broker {
 	return Broker{
 		Name:    flashMQ,
+		Tunable: true,
 		Version: versionOf(path, "--version"),
 		Path:    path,
 		Command: func(s Setup) ([]string, error) {
@@ -163,7 +176,7 @@ func FlashMQ(path string) Broker {
 			if s.Keep {
 				lines = append(lines, "storage_dir "+s.Dir)
 			}
-			lines = append(lines, "listen {", "protocol mqtt", "inet_protocol ip4", "tcp_nodelay true",
+			lines = append(lines, "listen {", "protocol mqtt", "inet_protocol ip4", fmt.Sprint("tcp_nodelay ", s.NoDelay),
 				fmt.Sprint("inet4_bind_address ", s.Addr.Addr()), fmt.Sprint("port ", s.Addr.Port()))
 			if s.TLS != nil {
 				lines = append(lines, "fullchain "+s.TLS.Cert, "privkey "+s.TLS.Key)
@@ -210,11 +223,12 @@ func Forwarder(path string) Broker {
 	}
 }
 
-// Mosquitto returns the broker at path. Its limits on queues and messages in flight are off, and so is Nagle's
-// algorithm, as in the other brokers. It saves its state as by default: every half hour, and when it stops.
+// Mosquitto returns the broker at path. Its limits on queues and messages in flight are off. It saves
+// its state as by default: every half hour, and when it stops.
 func Mosquitto(path string) Broker {
 	return Broker{
 		Name:    mosquitto,
+		Tunable: true,
 		Version: versionOf(path, "-h"),
 		Path:    path,
 		Command: func(s Setup) ([]string, error) {
@@ -223,7 +237,7 @@ func Mosquitto(path string) Broker {
 				fmt.Sprintf("persistence %t", s.Keep),
 				"persistence_location " + s.Dir + "/",
 				"max_queued_messages 0",
-				"set_tcp_nodelay true",
+				fmt.Sprint("set_tcp_nodelay ", s.NoDelay),
 				"log_dest stderr",
 				"log_type error", // without a limit on messages in flight, 2.1 warns of each message with QoS 1 or 2
 			}

@@ -18,6 +18,9 @@ import (
 	"time"
 )
 
+// publishedSeconds is the shortest round whose result goes into the documents.
+const publishedSeconds = 2
+
 // options are the flags.
 type options struct {
 	run      *regexp.Regexp // nil: a whole part
@@ -44,13 +47,13 @@ func parse(args []string, errs io.Writer) (o options, err error) {
 	f.BoolVar(&o.users, "users", false, "run the measurements with stored users instead, beside Mosquitto")
 	f.BoolVar(&o.write, "write", false, "put the results into the documents")
 	brokers := f.String("brokers", "flashmq,earlier,mosquitto,nats,mochi,forwarder", "the peers of Myelin; the first runs in every round")
-	f.Float64Var(&o.seconds, "seconds", 0.5, "how long each run is measured")
-	f.IntVar(&o.rounds, "rounds", 7, "how often each load with messages runs")
+	f.Float64Var(&o.seconds, "seconds", publishedSeconds, "how long each run is measured")
+	f.IntVar(&o.rounds, "rounds", 3, "how often each load with messages runs")
 	f.StringVar(&o.json, "json", "", "write all results to this `file`")
 	f.StringVar(&o.dir, "dir", os.TempDir(), "`folder` for the brokers' directories, on a real disk; they are removed at the end")
 	f.BoolVar(&o.list, "list", false, "list the loads and exit")
 	f.StringVar(&o.myelin, "myelin", filepath.Join("bin", "myelin"), "`path` of Myelin")
-	f.StringVar(&o.earlier, "earlier", "d4ae2cf1", "the `commit` of the earlier Myelin")
+	f.StringVar(&o.earlier, "earlier", "47cac47c", "the `commit` of the earlier Myelin")
 	f.StringVar(&o.flashMQ, "flashmq", os.Getenv("FLASHMQ"), "`path` of FlashMQ (default: the variable FLASHMQ)")
 	f.StringVar(&o.mosquitto, "mosquitto", os.Getenv("MOSQUITTO"), "`path` of Mosquitto (default: the variable MOSQUITTO, or PATH)")
 	f.StringVar(&o.clusters, "clusters", "", "compare clusters instead: a `list` of numbers of nodes, and nats")
@@ -66,6 +69,8 @@ func parse(args []string, errs io.Writer) (o options, err error) {
 		return o, fmt.Errorf("unexpected argument %q", f.Arg(0))
 	case o.seconds <= 0 || o.seconds > 600 || o.rounds < 1 || o.rounds > 100:
 		return o, errors.New("-seconds has to be between 0 and 600, -rounds between 1 and 100")
+	case o.write && o.seconds < publishedSeconds:
+		return o, fmt.Errorf("-write needs rounds of at least %d seconds", publishedSeconds)
 	case o.users && o.long:
 		return o, errors.New("choose either -users or -long")
 	case *run == "":
@@ -135,7 +140,7 @@ func Command(ctx context.Context, args []string, out, errs io.Writer) error {
 	r.Results = Run(ctx, Plan{
 		Loads: loads, Brokers: r.Brokers, Rounds: o.rounds, Core: core, Cores: cores, Dir: o.dir,
 		Timing: Timing{
-			Warm: measure / 3, Measure: measure, Stall: 10 * time.Second, Settle: 6 * time.Second, Limit: 15*time.Minute + measure,
+			Warm: measure / 6, Measure: measure, Stall: 10 * time.Second, Settle: 6 * time.Second, Limit: 15*time.Minute + measure,
 		},
 		Report: func(r Result) { fmt.Fprintln(errs, Line(r)) },
 	})

@@ -30,6 +30,8 @@ type Load struct {
 	Loops int
 	cores []int // the cores that they share
 
+	noDelay bool // see Setup
+
 	FarEnd   string // the name of the broker that this one has a bridge to
 	bridgeTo string // its address
 	receives bool   // this is that broker

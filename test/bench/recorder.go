@@ -19,7 +19,7 @@ func recorded() Load {
 	l := withInit()
 	l.Name = "recorded"
 	l.Title = "the same, and the others with a subscriber that writes a file"
-	l.Plan.Count = 30_000
+	l.Plan.Count = 200_000
 	l.Trial = tryRecorded
 	return l
 }

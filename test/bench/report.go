@@ -46,9 +46,17 @@ func (r *Report) WriteJSON(file string) error {
 	return os.WriteFile(file, append(b, '\n'), 0o644)
 }
 
+// who names the broker of a result with its setting.
+func (r Result) who() string {
+	if r.NoDelay {
+		return r.Broker + " with TCP_NODELAY"
+	}
+	return r.Broker
+}
+
 // Line formats a result as one line of progress.
 func Line(r Result) string {
-	line := fmt.Sprintf("%-18s %-15s", r.Load, r.Broker)
+	line := fmt.Sprintf("%-18s %-26s", r.Load, r.who())
 	if r.Error != "" {
 		return line + " failed: " + r.Error
 	}
@@ -81,15 +89,31 @@ func median(values []float64, failed bool) cell {
 	return cell{value: load.Median(values), ok: true}
 }
 
-// rounds returns a figure by round, and whether a round has failed.
+// rounds returns a figure by round, and whether a round has failed. It takes the setting with the better median.
 func (r *Report) rounds(l Load, b Broker, key string) (values map[int]float64, failed bool) {
-	values = map[int]float64{}
+	values, usual := r.roundsWith(l, b, key, false)
+	others, tuned := r.roundsWith(l, b, key, true)
+	isBetter := tuned.value < usual.value
+	if key == "rate" {
+		isBetter = !isBetter
+	}
+	if tuned.ok && (isBetter || !usual.ok) {
+		return others, false
+	}
+	return values, usual.failed
+}
+
+// roundsWith returns a figure by round for one setting, and its median.
+func (r *Report) roundsWith(l Load, b Broker, key string, noDelay bool) (map[int]float64, cell) {
+	values := map[int]float64{}
+	failed := false
 	for _, x := range r.Results {
-		if x.Load == l.Name && x.Broker == b.Name {
-			values[x.Round], failed = x.Figures[key], failed || x.Error != ""
+		if x.Load == l.Name && x.Broker == b.Name && x.NoDelay == noDelay {
+			values[x.Round] = x.Figures[key]
+			failed = failed || x.Error != ""
 		}
 	}
-	return values, failed
+	return values, median(slices.Collect(maps.Values(values)), failed)
 }
 
 // figure returns the median of the rounds.

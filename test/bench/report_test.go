@@ -146,8 +146,8 @@ func TestPublish(t *testing.T) {
 		"| CPU time of a delivery | Myelin | FlashMQ | slow |\n",
 		"| <large> | µs | 2.50 | 2 | failed |\n",
 		"| <large> | 1,500 | 99 % |\n")
-	contains(t, readDocument(t, root, "README.md"), "| one event loop, unless noted | Myelin | FlashMQ 1.2 | slow |\n")
-	contains(t, readDocument(t, root, "README.md"), ": small | 2.50 µs | 2.0× | 30× |\n", ": <large> | 2.50 µs | 0.80× |")
+	contains(t, readDocument(t, root, "README.md"), "| on one core | Myelin | FlashMQ 1.2 | slow |\n")
+	contains(t, readDocument(t, root, "README.md"), " | 2.50 µs | 2.0× | 30× |\n")
 	var svg struct {
 		Texts []string `xml:"text"`
 	}
@@ -165,7 +165,7 @@ func TestPublish(t *testing.T) {
 	}
 }
 
-// TestPublishLoops checks that a load with several loops is in its own table and in the README, and not in the ranking.
+// TestPublishLoops checks that a load with several loops is in its own table, and not in the ranking.
 func TestPublishLoops(t *testing.T) {
 	r := sample()
 	r.Loads = append(r.Loads, loopLoads()...)
@@ -178,7 +178,6 @@ func TestPublishLoops(t *testing.T) {
 	}
 	const row = " 4 loops, 500 messages/s | 80 µs | 0.50× |"
 	contains(t, readDocument(t, root, document), row+"\n", "least well in *<large>*")
-	contains(t, readDocument(t, root, "README.md"), row)
 }
 
 func TestLaunchPassesTheLoops(t *testing.T) {
@@ -280,6 +279,23 @@ func TestLoadsAreSound(t *testing.T) {
 			if !slices.ContainsFunc(l.Figures, func(f Figure) bool { return f.Key == key }) {
 				t.Errorf("%s has an aim for %q, but no such figure", l.Name, key)
 			}
+		}
+	}
+}
+
+func TestTheBetterSettingOfAPeerCounts(t *testing.T) {
+	r := Report{Results: []Result{
+		{Load: "a", Figures: figures{"cpu": 1, "p99": 9, "rate": 5}},
+		{Load: "a", Figures: figures{"cpu": 2, "p99": 3, "rate": 6}, NoDelay: true},
+		{Load: "b", Error: "too slow"},
+		{Load: "b", Figures: figures{"cpu": 7}, NoDelay: true},
+		{Load: "c", Figures: figures{"cpu": 8}},
+		{Load: "c", Error: "too slow", NoDelay: true},
+	}}
+	for name, want := range map[string]string{"a cpu": "1", "a p99": "3", "a rate": "6", "b cpu": "7", "c cpu": "8"} {
+		load, key, _ := strings.Cut(name, " ")
+		if got := r.figure(Load{Name: load}, Broker{}, key).format(number); got != want {
+			t.Errorf("%s is %s, want %s", name, got, want)
 		}
 	}
 }

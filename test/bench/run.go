@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math"
 	"runtime/debug"
+	"slices"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/client"
@@ -21,7 +22,8 @@ type Result struct {
 	Load    string  `json:"load"`
 	Broker  string  `json:"broker"`
 	Round   int     `json:"round"`
-	Error   string  `json:"error,omitempty"` // why the run does not count
+	NoDelay bool    `json:"no_delay,omitempty"` // see Setup
+	Error   string  `json:"error,omitempty"`    // why the run does not count
 	Figures figures `json:"figures"`
 }
 
@@ -59,23 +61,36 @@ func Run(ctx context.Context, p Plan) []Result {
 				if !b.runs(l) || failed[i] || (round > 0 && l.Once) || skips {
 					continue
 				}
-				got, err := once(ctx, l, b, p)
+				results := p.turn(ctx, l, b, round)
 				if ctx.Err() != nil {
 					return all
 				}
-				if err == nil && b.Role == Product && got["lost"] > 0 {
-					err = fmt.Errorf("%.0f acknowledged messages lost", got["lost"])
-				}
-				r := Result{Load: l.Name, Broker: b.Name, Round: round, Figures: got}
-				if err != nil {
-					r.Error = err.Error()
-					failed[i] = true
-				}
-				all = append(all, r)
-				if p.Report != nil {
-					p.Report(r)
-				}
+				failed[i] = !slices.ContainsFunc(results, func(r Result) bool { return r.Error == "" })
+				all = append(all, results...)
 			}
+		}
+	}
+	return all
+}
+
+// turn runs one round of a load on a broker, once with each of its settings.
+func (p Plan) turn(ctx context.Context, l Load, b Broker, round int) (all []Result) {
+	for _, noDelay := range b.noDelays(l) {
+		l.noDelay = noDelay
+		got, err := once(ctx, l, b, p)
+		if ctx.Err() != nil {
+			return nil
+		}
+		if err == nil && b.Role == Product && got["lost"] > 0 {
+			err = fmt.Errorf("%.0f acknowledged messages lost", got["lost"])
+		}
+		r := Result{Load: l.Name, Broker: b.Name, Round: round, NoDelay: noDelay, Figures: got}
+		if err != nil {
+			r.Error = err.Error()
+		}
+		all = append(all, r)
+		if p.Report != nil {
+			p.Report(r)
 		}
 	}
 	return all

@@ -27,6 +27,7 @@ func secured(name, title string, goal float64, plan load.Plan) Load {
 func withInit() Load {
 	l := secured("init", "the generated configuration, with TLS, users, rules and a history", 0, pairs(1, 256, 500))
 	l.Init = true
+	l.Plan.JSON = true
 	return l
 }
 
@@ -73,6 +74,7 @@ func historyLoads() []Load {
 		return p
 	}
 	one := func(name, title, aim string, plan load.Plan) Load {
+		plan.JSON = true
 		return Load{
 			Name: name, Title: "history of all topics, " + title, Plan: plan, History: true, Alone: true, Once: true, Trial: tryHistory,
 			Figures: []Figure{

@@ -167,33 +167,36 @@ func (r *Report) method() string {
 	for _, x := range r.Results {
 		if x.Error != "" {
 			reason, _, _ := strings.Cut(x.Error, itWrote)
-			text += fmt.Sprintf("%s failed `%s`: %s.\n\n", x.Broker, x.Load, strings.ReplaceAll(reason, "\n", " "))
+			text += fmt.Sprintf("%s failed `%s`: %s.\n\n", x.who(), x.Load, strings.ReplaceAll(reason, "\n", " "))
 		}
 	}
 	return text
 }
 
-// front is the table of the README: a few loads, the one with the smallest lead, and two rivals.
+// frontRows are the rows of the README. Those without a key show the CPU time of a delivery.
+var frontRows = []struct{ load, key, title string }{
+	{"p2p-q0", "", "CPU time for a message, at full speed (QoS 0)"},
+	{"p2p-q1", "", "the same, with acknowledgements (QoS 1)"},
+	{"secured", "", "and with TLS, passwords and access rules"},
+	{"init", "", "and with Myelin's history on disk, as `init` sets it up"},
+	{"slow", "", "CPU time for a message, at only 500 a second"},
+	{"idle", "bytes", "bytes of memory for an idle connection"},
+	{"store-q1", "lost", "acknowledged messages lost in a crash"},
+}
+
+// front is the table of the README, with two rivals.
 func (r *Report) front() string {
 	brokers := r.with(Product, Rival)
 	brokers = brokers[:min(len(brokers), 3)]
-	shown := []string{"p2p-q0", "p2p-q1", "p2p-64k", "secured", "init", "recorded", "loops-4-slow", "loops-4-q1"}
-	if leads := r.leads(); len(leads) > 0 {
-		shown = append(shown, leads[0].load.Name)
+	var rows [][]string
+	for _, row := range frontRows {
+		l := Load{Name: row.load}
+		rows = append(rows, across(brokers, func(b Broker) string {
+			if row.key == "" {
+				return r.cost(l, b)
+			}
+			return r.figure(l, b, row.key).format(number)
+		}, row.title))
 	}
-	var rows, others [][]string
-	for _, l := range r.Loads {
-		figure := func(key, title string) {
-			others = append(others, across(brokers, func(b Broker) string { return r.figure(l, b, key).format(number) }, title))
-		}
-		switch {
-		case slices.Contains(shown, l.Name):
-			rows = append(rows, across(brokers, func(b Broker) string { return r.cost(l, b) }, "CPU time of a delivery: "+l.Title))
-		case l.Name == "idle":
-			figure("bytes", "bytes of memory per idle connection")
-		case l.Name == "store-q1":
-			figure("lost", "acknowledged messages lost by `kill -9`")
-		}
-	}
-	return table(1, across(brokers, nameAndVersion, "one event loop, unless noted"), append(rows, others...))
+	return table(1, across(brokers, nameAndVersion, "on one core"), rows)
 }

@@ -47,7 +47,7 @@ func (k *link) encode() []byte {
 		t := *q.at(q.written)
 		b = k.appendMessage(b, first, t)
 		model := b[from:]
-		alike := len(k.pub.topics) == 1 && (first > 0 || k.aliases <= 0)
+		alike := len(k.pub.topics) == 1 && (first > 0 || k.aliases <= 0) && !f.plan.JSON
 		for q.written++; alike && q.written < end && len(b) < batchBytes && *q.at(q.written) == t; q.written++ {
 			b = k.appendLike(b, model, q.written)
 		}
@@ -78,7 +78,7 @@ func (k *link) appendLike(b, model []byte, n uint64) []byte {
 	return b
 }
 
-// appendMessage appends message n to b as a PUBLISH packet. Unless the plan asks for random payloads, it writes only
+// appendMessage appends message n to b as a PUBLISH packet. Unless the plan asks for certain payloads, it writes only
 // the stamp at the start of the payload. To save time, the remaining payload bytes keep whatever was in the buffer.
 func (k *link) appendMessage(b []byte, n uint64, t timing) []byte {
 	p := k.pub

@@ -62,6 +62,8 @@ type Plan struct {
 	Size int `key:"size" default:"256" range:"0..134217727" flag:"BYTES,s"`
 	// whether payloads are random, so that a broker cannot compress them (default false)
 	Random bool `key:"random" flag:"true|false"`
+	// JSON makes each payload look like a sensor's report. It is no setting, and needs a Size of 256 or more.
+	JSON bool
 	// quality of service of publishers and subscribers (default 0; offline 1)
 	QoS packet.QoS `key:"qos" range:"0..2" flag:"0|1|2,q"`
 	// open loop: messages (connects, subscribes) a second of all clients together (default 0: a closed loop)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"math/rand/v2"
 	"sync/atomic"
 
 	"github.com/myelin-mqtt/myelin/client"
@@ -112,15 +111,6 @@ func (p *publisher) stamp(n uint64, t timing) (s stamp, turn int) {
 		n /= each
 	}
 	return stamp{run: p.f.nonce, stream: uint32(p.index*len(p.topics) + turn), seq: n, due: t.due, waited: t.sent - t.due}, turn
-}
-
-// fill writes random bytes into payload after its header, if p.Random is set.
-func (p *Plan) fill(payload []byte) {
-	for rest := payload[HeaderSize:]; p.Random && len(rest) > 0; {
-		var word [8]byte
-		binary.LittleEndian.PutUint64(word[:], rand.Uint64())
-		rest = rest[copy(rest, word[:]):]
-	}
 }
 
 // publish passes one message to the client.

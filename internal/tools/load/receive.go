@@ -30,7 +30,7 @@ func (r *receiver) handle(m *client.Received) {
 // check parses the stamp of a received message. If the message does not belong to this run, or has the wrong size or
 // QoS, check counts it as a stray and returns false.
 func (r *receiver) check(payload []byte, qos packet.QoS) (stamp, bool) {
-	s, ok := readStamp(payload)
+	s, ok := r.f.plan.stampIn(payload)
 	if f := r.f; !ok || s.run != f.nonce || len(payload) != f.plan.Size || qos != f.plan.QoS {
 		r.strays.Add(1)
 		return s, false
