@@ -22,6 +22,7 @@ type forwardReader struct {
 	traced   *transport.Conn // a dummy connection that identifies this reader in tap events
 	inbox    []store.Fetched // for the next Fetch; guarded by s.mu
 	lastSize int             // the length of the last inbox that had messages; guarded by s.mu
+	total    uint64          // the messages that have entered the inbox; guarded by s.mu
 }
 
 // readerTime limits the wait for the store when a reader begins or ends.
@@ -175,6 +176,7 @@ func (r *forwardReader) addToInbox(w *worker, id uint16, x *qos.Slot) {
 		r.inbox = make([]store.Fetched, 0, r.lastSize)
 	}
 	r.inbox = append(r.inbox, m)
+	r.total++
 	n := w.ownCounts()
 	n.Out[1]++
 	n.BytesOut[1] += uint64(len(x.Msg.Payload()))
@@ -213,6 +215,19 @@ func (r *forwardReader) finish(w *worker, ids []uint16) {
 	}
 	w.finishStored(r.s.store, w.finished)
 	w.finished = w.finished[:0]
+}
+
+// Hurry implements store.ForwardReader.
+func (r *forwardReader) Hurry() (total uint64) {
+	_ = r.use(func(w *worker) { // a closed broker has no messages
+		r.fill(w)
+		queued, _ := r.s.store.Queued()
+		total = r.total + uint64(queued)
+		if len(r.inbox) > 0 {
+			wake(r.claim.ready)
+		}
+	})
+	return total
 }
 
 // Ack implements store.ForwardReader.

@@ -42,7 +42,7 @@ func (c *conn) onSubscribe(w *worker, b []byte, hdr int) error {
 			subs = append(subs, c.subToStore(&p.Filters[i], p.SubID))
 		}
 	}
-	if len(subs) == 0 {
+	if !slices.ContainsFunc(subs, c.mustStore) {
 		c.subscribed(w, &p, x.codes, mark{})
 		return nil
 	}
@@ -129,6 +129,18 @@ func (c *conn) subToStore(f *packet.Subscription, id uint32) store.Sub {
 		pending = true // the replaced subscription has not got all its retained messages yet
 	}
 	return store.Sub{Filter: f.Filter, ID: id, Options: f.Options, RetainedPending: pending}
+}
+
+// mustStore reports whether a subscription changes what the store has. Many devices repeat all their subscriptions at
+// each connection, and that needs no sync unless it brings retained messages.
+func (c *conn) mustStore(x store.Sub) bool {
+	if c.b.shape.routesInStore() || (c.calls != nil && len(c.calls.pending) > 0) {
+		return true
+	}
+	if old := c.s.subs.Find(x.Filter); old == nil || old.ID != x.ID || old.Options != x.Options {
+		return true
+	}
+	return x.RetainedPending && (strings.ContainsAny(x.Filter, "+#") || c.b.store.RetainedMessage(x.Filter) != nil)
 }
 
 // storeSubscriptions writes subs to the store, and answers the SUBSCRIBE once they are stored. rules is the epoch of

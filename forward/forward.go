@@ -96,7 +96,9 @@ func Open(ctx context.Context, b *broker.Broker, name string, filters []string) 
 		Name: name, Kind: "go", Filters: forward.Patient(filters), Embedded: true,
 		Work: func(ctx context.Context, inner *forward.Queue) error {
 			write := *q.write.Load()
-			return inner.Batches(ctx, forward.BatchOptions{}, func(_ context.Context, all []Message) error { return write(all) })
+			return inner.Batches(ctx, forward.BatchOptions{}, func(_ context.Context, b forward.Batch) error {
+				return write(b.Messages())
+			})
 		},
 	})
 	switch {

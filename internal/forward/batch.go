@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -29,8 +30,10 @@ type BatchOptions struct {
 	// repeat a message that was already forwarded. Messages with QoS 0 then take up to a second.
 	Committed bool
 	// Wants is called once for each message when it arrives. If it returns false, the message is acknowledged without
-	// being written. Wants may be nil.
+	// being written. Wants may replace the payload, but must not keep its argument. It may be nil.
 	Wants func(*Message) bool
+	// KeepsExpired lets a message be written although it expires while it waits in the batch.
+	KeepsExpired bool
 	// Hurry is called once a second. If it returns true, a batch stops waiting for more messages or for its next
 	// attempt. It may be nil.
 	Hurry func() bool
@@ -53,7 +56,7 @@ const windowBytes = 8 << 20
 var ErrNoRoom = errors.New("the disk has no room for the messages")
 
 // Batches calls write for the messages of the queue, in order and one batch at a time, until ctx ends or the session is
-// lost. After a crash or a lost session, messages can come again; see Mark. write must not change them.
+// lost. After a crash or a lost session, messages can come again; see Mark.
 //
 // The result of write decides what happens to the batch:
 //   - nil: the batch is acknowledged.
@@ -61,7 +64,7 @@ var ErrNoRoom = errors.New("the disk has no room for the messages")
 //   - A Refusal, with LookAhead: later messages show whether a message is at fault; see blame.go.
 //   - ErrNoRoom: the batch is dropped.
 //   - Any other error: the batch is retried indefinitely.
-func (q *Queue) Batches(ctx context.Context, o BatchOptions, write func(context.Context, []Message) error) error {
+func (q *Queue) Batches(ctx context.Context, o BatchOptions, write func(context.Context, Batch) error) error {
 	// The policy for a full queue cannot drop messages from the window, so the window is a small part of the queue.
 	bytes := int(max(min(budget.OfProgram().Share(windowBytes), q.spec.MaxQueued/4), 2))
 	o.Messages = cmp.Or(o.Messages, 1000)
@@ -83,6 +86,8 @@ func (q *Queue) Batches(ctx context.Context, o BatchOptions, write func(context.
 	b.fetched.Store(0) // the reader begins with the old window
 	defer q.detach()
 	defer b.reader.Close()
+	q.intake.follow(b.reader)
+	defer q.intake.follow(nil)
 	q.batching = b
 	defer func() { q.batching = nil }()
 	// Fetching never waits for the writer, so that a lost session stops a write.
@@ -117,33 +122,21 @@ type batcher struct {
 	BatchOptions
 	reader  store.ForwardReader
 	fetched *atomic.Int64 // the bytes of the inbox and the batch
-	write   func(context.Context, []Message) error
+	write   func(context.Context, Batch) error
 
 	arrived chan struct{} // buffered, for one wake-up
 	hurried chan struct{} // nil without Hurry
 	inboxMu sync.Mutex
 	inbox   []store.Fetched
 
-	batch    []held // in the order of the queue; during an inquiry it has more than one write takes
-	messages []Message
+	batch   []held  // in the order of the queue; during an inquiry it has more than one write takes
+	decoded Message // the last message that has left the inbox
 
 	writeSize int // the most messages in the next write; halved to find a bad message, doubled after a success
 	backoff   backoff
 	blame     blame
 	ahead     map[Mark]bool // the messages beyond the window that are done; see peek.go
 	peeked    uint64        // counts the looks beyond the window, except for looks at the newest message
-}
-
-// held is a message that is not acknowledged yet.
-type held struct {
-	Message
-	id      uint16
-	arrived time.Time
-	size    int   // with its properties
-	queued  int64 // what it counts for the limit of the queue
-	peeked  bool  // it is beyond the window; see peek.go
-	done    bool
-	doubt
 }
 
 // fetch fills the inbox until ctx ends or the session is lost.
@@ -239,19 +232,19 @@ func (b *batcher) take(size *int) (full bool, err error) {
 		if full {
 			break
 		}
-		last := len(b.batch)
-		b.batch = append(b.batch, hold(x, now)) // a variable would move to the heap
-		h := &b.batch[last]
-		wanted := b.Wants == nil || b.Wants(&h.Message)
-		if wanted && !b.ahead[h.Mark] {
-			*size += h.size
+		h := hold(x, now, &b.decoded)
+		wanted := b.offer(&h)
+		if wanted && !b.ahead[h.mark()] {
+			*size += h.size()
+			b.batch = append(b.batch, h)
 		} else {
-			delete(b.ahead, h.Mark)
-			unwanted = append(unwanted, b.release(h))
-			b.batch = slices.Delete(b.batch, last, last+1)
+			delete(b.ahead, h.mark())
+			unwanted = append(unwanted, b.release(&h))
 		}
 		full = len(b.batch) >= b.Messages || *size >= b.Bytes
 	}
+	b.decoded = Message{}
+	b.intake.advance(taken)
 	b.inboxMu.Lock()
 	clear(b.inbox[:taken])
 	b.inbox = b.inbox[taken:]
@@ -259,30 +252,24 @@ func (b *batcher) take(size *int) (full bool, err error) {
 	return full, b.acknowledge(unwanted)
 }
 
-// hold converts a fetched message into an entry of the batch. If Retry has queued the message, hold unwraps the
-// original message from its record.
-func hold(x *store.Fetched, now time.Time) held {
-	m := newMessage(x.Msg, x.Stamp)
-	m.Retain = x.Retain
-	m.Expiry = x.Expiry
-	m.lsn = x.LSN
-	m.stored = x.Stamp.Millis != 0
-	if strings.HasPrefix(m.Topic, store.ForwardPrefix) {
-		if r, ok := restore(m.Payload); ok {
-			m.Message = r.Message
-			m.Time = r.Time
-			m.Client = r.Client
-			m.firstPosition = r.position
-		}
+// offer passes b.decoded, the message of h, to Wants.
+func (b *batcher) offer(h *held) (wanted bool) {
+	if b.Wants == nil {
+		return true
 	}
-	return held{Message: m, id: x.ID, arrived: now, size: len(x.Msg.Bytes()), queued: store.MessageSize(x.Msg)}
+	payload := b.decoded.Payload
+	wanted = b.Wants(&b.decoded)
+	if !bytes.Equal(payload, b.decoded.Payload) {
+		h.rewritten = new(b.decoded)
+	}
+	return wanted
 }
 
 // release subtracts the size of h from the count of fetched bytes. It returns the packet identifier with which to
 // acknowledge h.
 func (b *batcher) release(h *held) uint16 {
-	b.fetched.Add(-h.queued)
-	return h.id
+	b.fetched.Add(-store.MessageSize(h.Msg))
+	return h.ID
 }
 
 func (b *batcher) acknowledge(ids []uint16) error {
@@ -299,7 +286,7 @@ func (b *batcher) awaitCommit(ctx context.Context, some []held) error {
 	if !slices.ContainsFunc(some, func(h held) bool { return b.Committed || strings.HasPrefix(h.Topic, store.PresencePrefix) }) {
 		return nil
 	}
-	return b.session.AwaitCommit(ctx, some[len(some)-1].lsn)
+	return b.session.AwaitCommit(ctx, some[len(some)-1].LSN)
 }
 
 // deliver passes the batch on, and acknowledges it.
@@ -335,9 +322,9 @@ func (b *batcher) step(ctx context.Context) error {
 // message that has been refused.
 func (b *batcher) run(from, limit int) []held {
 	end := from + 1
-	bytes := b.batch[from].size
+	bytes := b.batch[from].size()
 	for ; end < len(b.batch) && end-from < min(limit, b.Messages) && b.batch[end].refusals == 0; end++ {
-		bytes += b.batch[end].size
+		bytes += b.batch[end].size()
 		if bytes > b.Bytes {
 			break
 		}
@@ -347,12 +334,7 @@ func (b *batcher) run(from, limit int) []held {
 
 // attempt writes some messages once and handles the result, as described at Queue.Batches.
 func (b *batcher) attempt(ctx context.Context, some []held) error {
-	for i := range some {
-		b.messages = append(b.messages, some[i].Message)
-	}
-	err := b.write(ctx, b.messages)
-	clear(b.messages)
-	b.messages = b.messages[:0]
+	err := b.write(ctx, Batch{some})
 	switch refused := b.LookAhead && IsRefusal(err); {
 	case err == nil:
 		b.Forwarded(len(some))
@@ -376,7 +358,7 @@ func (b *batcher) attempt(ctx context.Context, some []held) error {
 	case IsRejection(err) && some[0].peeked:
 		return nil
 	case IsRejection(err):
-		err = b.Reject(ctx, &some[0].Message, err)
+		err = b.Reject(ctx, new(some[0].message()), err)
 		if err == nil {
 			b.finish(some)
 			return nil
@@ -412,7 +394,11 @@ func (b *batcher) finish(some []held) {
 func (b *batcher) dropOutdated() {
 	for i := range b.batch {
 		h := &b.batch[i]
-		if why := b.Outdated(&h.Message, h.arrived); why != "" && !h.done {
+		mayExpire := h.expires && !b.KeepsExpired
+		if h.done || (!mayExpire && b.spec.MaxAge == 0) {
+			continue
+		}
+		if why := b.Outdated(new(h.message()), h.arrived); why != "" {
 			b.drop(h, why)
 			h.done = true
 		}
@@ -427,6 +413,9 @@ func (b *batcher) acknowledgeDone() error {
 			ids = append(ids, b.release(&b.batch[i]))
 		}
 	}
+	if len(ids) == 0 {
+		return nil
+	}
 	// Cut off the finished messages at the front first, so that the remaining messages need not move.
 	if first := slices.IndexFunc(b.batch, func(h held) bool { return !h.done }); first > 0 {
 		clear(b.batch[:first])
@@ -439,7 +428,7 @@ func (b *batcher) acknowledgeDone() error {
 // drop counts a message that is acknowledged without being written.
 func (b *batcher) drop(h *held, why string) {
 	b.Dropped(why, h.Topic)
-	b.TraceDrop(h.Topic, h.Payload, why)
+	b.TraceDrop(h.Topic, h.message().Payload, why)
 }
 
 // Outdated returns "expired" or "too_old" if m should be dropped, and otherwise "". arrived is when the worker got m.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/retry"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
 // blameModel drives a blame as a batcher would, against a simulated destination and clock, and checks its invariants.
@@ -41,7 +42,7 @@ func (m *blameModel) fatalf(format string, args ...any) {
 
 func (m *blameModel) newMessage(bad bool) held {
 	m.lastID++
-	h := held{id: m.lastID}
+	h := held{Fetched: store.Fetched{ID: m.lastID}}
 	h.Topic = fmt.Sprint("topic/", m.random.IntN(3))
 	if bad {
 		h.Payload = []byte("bad")
@@ -75,11 +76,11 @@ func (m *blameModel) write(h *held) {
 		return
 	}
 	if h.refusals == 0 {
-		m.atFirstRefusal[h.id] = m.successes
+		m.atFirstRefusal[h.ID] = m.successes
 	}
-	m.notBefore[h.id] = m.now.Add(m.retryAfter)
+	m.notBefore[h.ID] = m.now.Add(m.retryAfter)
 	atFault := m.blame.refused(m.batch, h, err, m.now)
-	if since := m.successes - m.atFirstRefusal[h.id]; h.strikes > since {
+	if since := m.successes - m.atFirstRefusal[h.ID]; h.strikes > since {
 		m.fatalf("got %d strikes after %d successes, want at most one for each", h.strikes, since)
 	}
 	if !atFault {
@@ -99,7 +100,7 @@ func (m *blameModel) write(h *held) {
 func (m *blameModel) inquire() {
 	next, i := m.blame.next(m.batch, m.now)
 	if i >= 0 && !m.blame.round.windowFull {
-		if early := m.notBefore[m.batch[i].id].Sub(m.now); early > 0 {
+		if early := m.notBefore[m.batch[i].ID].Sub(m.now); early > 0 {
 			m.fatalf("a message was chosen %v before the end of its Retry-After, want it to wait", early)
 		}
 	}
@@ -169,9 +170,9 @@ func TestBlameKeepsItsInvariants(t *testing.T) {
 		m.failureRate = 0
 		m.retryAfter = 0
 		last := m.lastID
-		for steps := 0; len(m.batch) > 0 && m.batch[0].id <= last; steps++ {
+		for steps := 0; len(m.batch) > 0 && m.batch[0].ID <= last; steps++ {
 			if steps == 5000 {
-				m.fatalf("message %d still waits after %d steps, want it written or set aside", m.batch[0].id, steps)
+				m.fatalf("message %d still waits after %d steps, want it written or set aside", m.batch[0].ID, steps)
 			}
 			m.step(0)
 		}

@@ -69,7 +69,7 @@ func (d *moody) spec() Spec {
 		o.Rehearse = func(_ context.Context, m *Message) error { return d.request([]Message{*m}, false) }
 	}
 	return Spec{Name: "sink", Filters: Patient([]string{"a/#"}), Work: func(ctx context.Context, q *Queue) error {
-		return q.Batches(ctx, o, func(_ context.Context, all []Message) error { return d.request(all, true) })
+		return q.Batches(ctx, o, func(_ context.Context, b Batch) error { return d.request(b.Messages(), true) })
 	}}
 }
 
@@ -281,7 +281,7 @@ func TestAForwardWithoutProgressSaysSo(t *testing.T) {
 		answer := make(chan struct{})
 		spec := d.spec()
 		spec.Work = func(ctx context.Context, q *Queue) error {
-			return q.Batches(ctx, BatchOptions{}, func(ctx context.Context, _ []Message) error {
+			return q.Batches(ctx, BatchOptions{}, func(ctx context.Context, _ Batch) error {
 				select {
 				case <-answer:
 				case <-ctx.Done():

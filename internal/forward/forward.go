@@ -121,10 +121,16 @@ func FirstPosition(m *Message) uint64 { return cmp.Or(m.firstPosition, m.Mark.Po
 
 // newMessage returns a message whose payload shares the memory of p. The stamp may be zero.
 func newMessage(p *packet.Publish, s store.Stamp) (m Message) {
+	m.view(p, s, time.Now())
+	return m
+}
+
+// view sets the exported fields of m, as newMessage does. now replaces the time of a zero stamp.
+func (m *Message) view(p *packet.Publish, s store.Stamp, now time.Time) {
 	p.View(&m.Message)
 	m.Time = time.UnixMilli(s.Millis)
 	if s.Millis == 0 {
-		m.Time = time.Now()
+		m.Time = now
 	}
 	m.Client = s.Publisher
 	m.Mark = Mark{s.Position, s.Millis}
@@ -136,7 +142,6 @@ func newMessage(p *packet.Publish, s store.Stamp) (m Message) {
 			m.Time = time.UnixMilli(ms)
 		}
 	}
-	return m
 }
 
 // TimeProperty is the user property with which a bridge passes on the Time of a message, in Unix milliseconds.

@@ -37,7 +37,7 @@ type destination struct {
 
 func (d *destination) spec(filters ...string) Spec {
 	return Spec{Name: "sink", Filters: Patient(filters), Settings: filters, Work: func(ctx context.Context, q *Queue) error {
-		return q.Batches(ctx, BatchOptions{Committed: true}, func(_ context.Context, all []Message) error { return d.write(all) })
+		return q.Batches(ctx, BatchOptions{Committed: true}, func(_ context.Context, b Batch) error { return d.write(b.Messages()) })
 	}}
 }
 

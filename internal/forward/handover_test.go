@@ -34,7 +34,8 @@ func startWays(t *testing.T, d *destination, adjust func(*way, *Spec)) (ways []*
 		spec := d.spec("a/#")
 		spec.Work = func(ctx context.Context, q *Queue) error {
 			w.starts.Add(1)
-			return q.Batches(ctx, BatchOptions{}, func(_ context.Context, all []Message) error {
+			return q.Batches(ctx, BatchOptions{}, func(_ context.Context, b Batch) error {
+				all := b.Messages()
 				if err := w.pass(); err != nil {
 					return err
 				}

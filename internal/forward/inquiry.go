@@ -25,7 +25,7 @@ func (b *batcher) inquire(ctx context.Context) error {
 	case peekAhead:
 		return b.peek(ctx)
 	case rehearseOne:
-		b.rehearse(ctx, &b.batch[i].Message)
+		b.rehearse(ctx, new(b.batch[i].message()))
 	case rehearseKnownGood:
 		b.rehearse(ctx, b.blame.knownGood)
 	}
@@ -69,7 +69,7 @@ func (b *batcher) refused(ctx context.Context, h *held, why error) {
 	if !atFault {
 		return
 	}
-	if err := b.Reject(ctx, &h.Message, why); err != nil {
+	if err := b.Reject(ctx, new(h.message()), why); err != nil {
 		b.blame.setAsideFailed(err)
 		return
 	}

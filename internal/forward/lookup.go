@@ -49,7 +49,7 @@ func (q *Queue) IsQueued(ctx context.Context, mark Mark) (bool, error) {
 // windowMarks returns the marks of the messages that are fetched but not acknowledged, in order.
 func (b *batcher) windowMarks() (all []Mark) {
 	for i := range b.batch {
-		all = append(all, b.batch[i].Mark)
+		all = append(all, b.batch[i].mark())
 	}
 	b.inboxMu.Lock()
 	defer b.inboxMu.Unlock()

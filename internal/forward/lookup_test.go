@@ -16,7 +16,7 @@ func TestAMarkIsFoundInTheWindowAndBeyond(t *testing.T) {
 		spec := d.spec("a/#")
 		spec.Name = "second"
 		spec.Work = func(ctx context.Context, q *Queue) error {
-			return q.Batches(ctx, BatchOptions{Messages: 1}, func(ctx context.Context, _ []Message) error {
+			return q.Batches(ctx, BatchOptions{Messages: 1}, func(ctx context.Context, _ Batch) error {
 				queues <- q // the test acts as the writer
 				<-ctx.Done()
 				return ctx.Err()

@@ -32,17 +32,18 @@ func (b *batcher) peek(ctx context.Context) error {
 	if !ok {
 		return nil
 	}
-	some := []held{hold(&found, time.Now())}
+	var m Message
+	some := []held{hold(&found, time.Now(), &m)}
 	h := &some[0]
 	h.peeked = true
-	if b.ahead[h.Mark] || b.Outdated(&h.Message, h.arrived) != "" || (b.Yields != nil && !b.Yields(&h.Message)) {
+	if b.ahead[m.Mark] || b.Outdated(&m, h.arrived) != "" || (b.Yields != nil && !b.Yields(&m)) {
 		return nil
 	}
 	if err := b.awaitCommit(ctx, some); err != nil {
 		return err
 	}
 	if b.Rehearse != nil {
-		b.rehearse(ctx, &h.Message)
+		b.rehearse(ctx, &m)
 		return ctx.Err()
 	}
 	err := b.attempt(ctx, some)
@@ -50,7 +51,7 @@ func (b *batcher) peek(ctx context.Context) error {
 		if b.ahead == nil || len(b.ahead) >= peekRange { // the queue may have dropped them meanwhile
 			b.ahead = map[Mark]bool{}
 		}
-		b.ahead[h.Mark] = true
+		b.ahead[m.Mark] = true
 	}
 	return err
 }

@@ -29,6 +29,7 @@ type Queue struct {
 	nudged  chan struct{} // ends a pause; buffered, for one wake-up
 	report
 	handover handover
+	intake   intake
 	batching *batcher // while Batches runs; only its goroutine uses the field
 
 	mu        sync.Mutex // held while the session is changed

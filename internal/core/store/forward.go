@@ -204,6 +204,9 @@ type ForwardReader interface {
 	// Fetch waits for the next messages and returns them in order. It starts with the messages that the previous reader
 	// did not acknowledge. After an error, the reader cannot be used again.
 	Fetch(ctx context.Context) ([]Fetched, error)
+	// Hurry makes Fetch return the messages that the store lets wait. It returns how many messages Fetch will have
+	// returned in all when it has caught up, unless the queue drops some.
+	Hurry() (total uint64)
 	// Ack removes messages from the queue by their Fetched.ID. A crash soon afterwards can bring them back.
 	Ack(ids ...uint16) error
 	// Peek returns the message at index among the messages not yet fetched, or the last message for Newest. The result

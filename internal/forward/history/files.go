@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"iter"
 	"os"
 	"path/filepath"
 	"slices"
@@ -199,9 +200,9 @@ func (s *Store) report(f *file, err error) {
 	}
 }
 
-// write moves the messages that are buffered in memory to a new file. The parameter batch holds these messages in the
-// form in which the queue delivered them. It may also contain messages that the history excludes.
-func (s *Store) write(incarnation string, batch []forward.Message, now time.Time) error {
+// write moves the messages that are buffered in memory to a new file. marks has their places in the queue, and may
+// include messages that the history excludes.
+func (s *Store) write(incarnation string, marks iter.Seq[forward.Mark], now time.Time) error {
 	s.changing.Lock()
 	defer s.changing.Unlock()
 	s.mu.Lock()
@@ -214,8 +215,7 @@ func (s *Store) write(incarnation string, batch []forward.Message, now time.Time
 	from := all[0].Millis
 	to := all[0].Millis
 	end := all[len(all)-1].Number
-	for i := range batch {
-		m := batch[i].Mark
+	for m := range marks {
 		p.mark = p.mark.Advance(m)
 		from = min(from, m.Millis)
 		to = max(to, m.Millis)

@@ -67,7 +67,8 @@ type Store struct {
 	changing sync.Mutex // held while the folder changes
 
 	listener atomic.Pointer[Listener]
-	taking   atomic.Bool // see IsTaking
+	queue    atomic.Pointer[forward.Queue] // of the last run of the worker
+	taking   atomic.Bool                   // see IsTaking
 
 	warnUnreadable sync.Once // logs the first file that cannot be opened
 
@@ -132,6 +133,14 @@ func (s *Store) setTaking(taking bool) {
 // cannot write a file.
 func (s *Store) IsTaking() bool { return s.taking.Load() }
 
+// CatchUp waits until the history and its listener have the messages that the broker has accepted so far. The listener
+// must not call it.
+func (s *Store) CatchUp(ctx context.Context) {
+	if s.IsTaking() {
+		s.queue.Load().AwaitIntake(ctx)
+	}
+}
+
 // Hides reports whether the history leaves a message out on purpose.
 func Hides(m *packet.Message, client string, except []string) bool {
 	return excludes(&forward.Message{Message: *m, Client: client}, except, nil)
@@ -192,16 +201,18 @@ func (s *Store) work(ctx context.Context, q *forward.Queue, c Settings, configur
 	copier, stopCopying := s.startCopying(ctx, q, c)
 	defer stopCopying()
 	in := &intake{Store: s, Settings: c, since: since, incarnation: sync.OnceValue(q.Incarnation), discarded: q.Discarded}
+	s.queue.Store(q)
 	s.setTaking(true)
 	defer s.setTaking(false)
 	return q.Batches(ctx, forward.BatchOptions{
 		Messages: int(s.o.Memory.Share(fileMessages)), Bytes: int(min(s.o.Memory.Share(fileBytes), c.MaxSize/4, q.Status().MaxQueued/8)),
-		Wait: fileTime, Committed: true, Wants: in.wants, Hurry: func() bool { return s.inTheWay(q) || copier.waits() },
-	}, func(ctx context.Context, batch []forward.Message) error {
+		Wait: fileTime, Committed: true, KeepsExpired: true, Wants: in.wants,
+		Hurry: func() bool { return s.inTheWay(q) || copier.waits() },
+	}, func(ctx context.Context, batch forward.Batch) error {
 		defer s.prune(c, q.Now())
 		defer copier.runPending()
 		in.skips = 0
-		err := s.write(in.incarnation(), batch, q.Now())
+		err := s.write(in.incarnation(), batch.Marks(), q.Now())
 		if err != nil && s.inTheWay(q) { // it would wait for the room that its own queue takes
 			s.giveUp(ctx, forward.SessionOf(Name, q.Node))
 			s.setTaking(true)
@@ -234,16 +245,13 @@ func (in *intake) wants(m *forward.Message) bool {
 		in.signaled(m.Payload)
 		return false
 	}
-	// The message has arrived in time, so it must not expire while it waits for its file.
-	m.HasExpiry = false
-	m.Expiry = 0
-	// Once a filter applies, it keeps applying even if the clock is set back.
-	maps.DeleteFunc(in.since, func(_ string, at int64) bool { return at <= m.Mark.Millis })
+	if len(in.since) > 0 { // once a filter applies, it keeps applying even if the clock is set back
+		maps.DeleteFunc(in.since, func(_ string, at int64) bool { return at <= m.Mark.Millis })
+	}
 	if excludes(m, in.Except, in.since) {
 		if hasSecret(m.Topic, m.Payload) {
 			in.discarded(forward.DropSecret)
 		}
-		m.Payload = nil
 		if !in.skipping && in.skips < maxSkips {
 			in.skips++
 			in.skipping = true
@@ -271,6 +279,8 @@ func (in *intake) record(m *forward.Message) *Record {
 	in.skipping = false
 	number := in.end + uint64(len(in.recent)) + 1
 	r := &Record{Message: m.Message, Client: m.Client, Millis: m.Mark.Millis, Number: number}
+	r.HasExpiry = false
+	r.Expiry = 0
 	in.recent = append(in.recent, r)
 	return r
 }

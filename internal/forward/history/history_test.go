@@ -55,13 +55,13 @@ func save(t testing.TB, s *Store, now time.Time, all ...Record) {
 	t.Helper()
 	must(t, s.load())
 	in := intake{Store: s, incarnation: func() string { return "queue" }}
-	var batch []forward.Message
+	var marks []forward.Mark
 	for _, r := range all {
 		mark := forward.Mark{Position: r.Number, Millis: r.Millis}
-		batch = append(batch, forward.Message{Message: r.Message, Client: r.Client, Mark: mark})
-		in.wants(&batch[len(batch)-1])
+		marks = append(marks, mark)
+		in.wants(&forward.Message{Message: r.Message, Client: r.Client, Mark: mark})
 	}
-	must(t, s.write("queue", batch, now))
+	must(t, s.write("queue", slices.Values(marks), now))
 }
 
 // samples has each field that the format stores.

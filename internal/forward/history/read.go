@@ -45,6 +45,7 @@ func (s *Store) visit(ctx context.Context, q *Query, inFile func(*file, *decoder
 
 // query calls read with a snapshot of the files and the messages in memory. It waits if too many queries are running.
 func (s *Store) query(ctx context.Context, read func([]file, []*Record) error) error {
+	s.CatchUp(ctx)
 	select {
 	case s.readers <- struct{}{}: // each holds up to a file in memory
 		defer func() { <-s.readers }()

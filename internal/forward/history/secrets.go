@@ -27,6 +27,9 @@ func secretsOn(name string) (some, all bool) {
 	if last == "rpc" {
 		return !strings.HasSuffix(name, "/events/rpc"), false // a Shelly's notifications have its readings
 	}
+	if !strings.Contains(name, "cmnd") && !strings.Contains(name, "stat/") { // most topics end here
+		return false, false
+	}
 	for level := range topic.Levels(name) {
 		isAnswer := level == "stat" && (last == "RESULT" || last == "LOGGING" || strings.Contains(last, "PASSWORD"))
 		if level == "cmnd" || isAnswer {

@@ -59,8 +59,8 @@ func (s *sink) work(ctx context.Context, q *forward.Queue, place secret.Place) e
 	}
 	reading, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	err := q.Batches(reading, o, func(ctx context.Context, messages []forward.Message) error {
-		err := w.use(ctx, messages, func(ctx context.Context, all []*record) error { return w.write(ctx, q, all) })
+	err := q.Batches(reading, o, func(ctx context.Context, batch forward.Batch) error {
+		err := w.use(ctx, batch.Messages(), func(ctx context.Context, all []*record) error { return w.write(ctx, q, all) })
 		if errors.Is(err, errForeignMark) {
 			stop(err)
 		}

@@ -24,7 +24,7 @@ func (t *Table) Changed() <-chan struct{} { return t.changed }
 
 // Memos returns what must outlast a restart, in no order. It leaves out the topics that the history does not get.
 func (t *Table) Memos() (all []Memo) {
-	t.Flush()
+	t.update()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for g := range t.remembered {

@@ -54,6 +54,8 @@ type Options struct {
 	Bytes int // the limit for all its memory
 	// SenderOf identifies the publisher of a message. It may be nil.
 	SenderOf func(*Message) Sender
+	// CatchUp is called before a query, and adds the messages that are still on their way. It may be nil.
+	CatchUp func()
 }
 
 // Table holds the current values. Its methods are safe for concurrent use.
@@ -101,6 +103,14 @@ func New(o Options) *Table {
 	return t
 }
 
+// update prepares the table for a query.
+func (t *Table) update() {
+	if t.o.CatchUp != nil {
+		t.o.CatchUp()
+	}
+	t.Flush()
+}
+
 // Selection names the values of one device: those on Topic if that is set, and otherwise those that User or one of
 // the Clients has sent.
 type Selection struct {
@@ -120,7 +130,7 @@ const reportedFor = time.Hour
 
 // Find returns the values of some devices. It looks at each sender once, so ask for many devices together.
 func (t *Table) Find(wanted ...Selection) []Found {
-	t.Flush()
+	t.update()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	all := make([]Found, len(wanted))
@@ -186,7 +196,7 @@ func (t *Table) SenderAt(topic string) Sender {
 
 // Matching returns the values that pass a test. The test must not call the table.
 func (t *Table) Matching(test func(*Value) bool) (all []Value) {
-	t.Flush()
+	t.update()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var some []Value
@@ -203,7 +213,7 @@ func (t *Table) Matching(test func(*Value) bool) (all []Value) {
 
 // Alarms returns the standing alarms, in no order.
 func (t *Table) Alarms() (all []Value) {
-	t.Flush()
+	t.update()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for q := range t.alarms {
@@ -215,7 +225,7 @@ func (t *Table) Alarms() (all []Value) {
 
 // Revision returns a number that changes when an alarm begins or ends.
 func (t *Table) Revision() uint64 {
-	t.Flush()
+	t.update()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.revision

@@ -63,6 +63,7 @@ func (a *API) newFeed(b *broker.Broker) *feed {
 	f.kept.Store(new(history.Settings))
 	f.Table = current.New(current.Options{
 		Bytes: tableBytes(budget.OfProgram()), SenderOf: func(m *current.Message) current.Sender { return a.senderOf(b, m) },
+		CatchUp: f.catchUp,
 	})
 	f.filled.Store(true)
 	return f
@@ -130,6 +131,12 @@ func (f *feed) recall(all []current.Memo) {
 
 func messageOf(r *recorder.Record) current.Message {
 	return current.Message{Topic: r.Topic, Client: r.Client, Payload: r.Payload, Millis: r.Millis}
+}
+
+func (f *feed) catchUp() {
+	if f.history != nil {
+		f.history.CatchUp(context.Background())
+	}
 }
 
 func (f *feed) hear(r *recorder.Record) {

@@ -84,3 +84,19 @@ func (e *Engine) stopWaitingForHistory() {
 	}
 	e.notesReady.Signal()
 }
+
+// Waking the worker of the history costs more than a delivery. So it is woken once a second, or when this much waits.
+const napMessages, napBytes = 256, 64 << 10
+
+// mayNap reports whether the queue of the history can wait for wakeHistory. room is the limit for its bytes. The caller
+// holds mu.
+func (q *queue) mayNap(room int64) bool {
+	return q.n() < napMessages && int64(q.bytes()) < min(napBytes, room/8)
+}
+
+// wakeHistory is called once a second. The caller holds mu.
+func (e *Engine) wakeHistory() {
+	if h := e.history(); h != nil && h.n() > 0 {
+		h.wake()
+	}
+}

@@ -54,7 +54,8 @@ func (e *Engine) tick() {
 		g.flush = g.flush || e.unsynced || g.delay < time.Second || awaited
 		g.lazy = g.lazy || (!g.due && awaited)
 		g.due = g.due || g.flush || len(e.dead) > 0
-		e.mu.Unlock()
+		e.wakeHistory()
+		e.unlock()
 		e.commitDue.Signal()
 	}
 }

@@ -53,11 +53,18 @@ func (q *queue) enqueue(m *packet.Publish, r *ref, o session.Offer) bool {
 	}
 	q.assignID(r)
 	q.push(r)
-	if q.sink() != nil && !q.w.ready {
-		q.w.ready = true
-		e.later.wake = append(e.later.wake, q.sink())
+	if !o.History || !q.mayNap(o.MaxQueued) {
+		q.wake()
 	}
 	return true
+}
+
+// wake tells a connected client that messages wait, once the lock is released.
+func (q *queue) wake() {
+	if q.sink() != nil && !q.w.ready {
+		q.w.ready = true
+		q.e.later.wake = append(q.e.later.wake, q.sink())
+	}
 }
 
 // Fill implements session.Queue.

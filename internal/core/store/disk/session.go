@@ -315,7 +315,7 @@ func (q *queue) RetainedQueued(sub store.Sub) {
 	}
 	sub.RetainedPending = false
 	e.open.batch.Set(filterKey(q.sid, sub.Filter), appendSub(nil, &sub), nil)
-	e.commitSoon()
+	e.open.saveWithin(time.Second) // like an acknowledgement, it only prevents a repetition
 }
 
 // Unsubscribe implements store.Session.

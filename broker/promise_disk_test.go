@@ -1,0 +1,77 @@
+package broker
+
+import (
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// onLogSync calls f before each sync of the store's log.
+func onLogSync(fs vfs.FS, f func()) vfs.FS {
+	return errorfs.Wrap(fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpFileSyncData && strings.HasSuffix(op.Path, ".log") {
+			f()
+		}
+		return nil
+	}))
+}
+
+func TestAWillIsOnTheDiskAtTheConnack(t *testing.T) {
+	t.Parallel()
+	for _, lamp := range []packet.Connect{forget("lamp"), durable("lamp"), {Version: packet.V311, ClientID: "lamp", CleanStart: true}} {
+		eachSite(t, []int{1}, func(t *testing.T, x *site) {
+			var slow atomic.Bool
+			fs := vfs.NewCrashableMem()
+			x.o.SaveInterval = time.Minute
+			x.disks[0] = onLogSync(fs, func() {
+				if slow.Swap(false) { // an early CONNACK would overtake the sync
+					time.Sleep(10 * time.Millisecond)
+				}
+			})
+			x.start()
+			x.settle()
+			slow.Store(true)
+			lamp.Will = &packet.Will{Message: packet.Message{Topic: "state", Payload: []byte("gone"), Retain: true}}
+			x.connect(0, lamp)
+			crashed := fs.CrashClone(vfs.CrashCloneCfg{})
+			x.stop()
+			x.disks[0] = crashed
+			x.start()
+			time.Sleep(time.Hour / 6) // the lamp does not return
+			if x.nodes[0].RetainedLevel("state").Message == nil {
+				t.Errorf("the power cut has lost the will of %+v", lamp)
+			}
+		})
+	}
+}
+
+func TestOnlyASubscriptionThatChangesSomethingIsSynced(t *testing.T) {
+	t.Parallel()
+	eachSite(t, []int{1}, func(t *testing.T, x *site) {
+		var syncs atomic.Int32
+		x.disks[0] = onLogSync(x.disks[0], func() { syncs.Add(1) })
+		x.start()
+		lamp := x.connect(0, durable("lamp"))
+		subscribe := func(what string, qos packet.SubOptions, wantsSync bool) {
+			time.Sleep(3*time.Second + time.Millisecond)
+			before := syncs.Load()
+			lamp.send(&packet.Subscribe{ID: 1, Filters: []packet.Subscription{{Filter: "a", Options: qos}}})
+			expect[*packet.Suback](lamp)
+			if synced := syncs.Load() > before; synced != wantsSync {
+				t.Errorf("%s: synced is %v", what, synced)
+			}
+		}
+		subscribe("a new subscription", 1, true)
+		subscribe("the same again", 1, false)
+		subscribe("another QoS", 2, true)
+		x.connect(0, forget("app")).publishAcked(pub(packet.Message{Topic: "a", Payload: []byte("1"), QoS: 1, Retain: true}, 1))
+		expect[*packet.Publish](lamp)
+		subscribe("the same, with a retained message", 2, true)
+	})
+}
