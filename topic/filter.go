@@ -67,23 +67,31 @@ func Match(filter, name string) bool {
 	if name[0] == '$' && (filter[0] == '+' || filter[0] == '#') { // [MQTT-4.7.2-1]
 		return false
 	}
-	for {
-		want, frest, fmore := Cut(filter)
-		if want == "#" {
+	for { // it compares bytes, because most filters fail at the first byte of a level
+		f := 0
+		n := 0
+		switch isOneByte := len(filter) == 1 || (len(filter) > 1 && filter[1] == '/'); {
+		case isOneByte && filter[0] == '#':
 			return true
+		case isOneByte && filter[0] == '+':
+			f = 1
+			for n < len(name) && name[n] != '/' {
+				n++
+			}
+		default:
+			for f < len(filter) && f < len(name) && filter[f] == name[f] && filter[f] != '/' {
+				f++
+			}
+			n = f
 		}
-		have, nrest, nmore := Cut(name)
-		if want != "+" && want != have {
+		if n == len(name) {
+			return f == len(filter) || filter[f:] == "/#" // # also matches the parent level
+		}
+		if f == len(filter) || filter[f] != '/' || name[n] != '/' {
 			return false
 		}
-		if !nmore {
-			return !fmore || frest == "#" // # also matches the parent level
-		}
-		if !fmore {
-			return false
-		}
-		filter = frest
-		name = nrest
+		filter = filter[f+1:]
+		name = name[n+1:]
 	}
 }
 
