@@ -87,6 +87,8 @@ type Setup struct {
 	FarEnd bool
 	// NoDelay turns TCP_NODELAY on, in a broker that has it off by default.
 	NoDelay bool
+	// Streams says that clients send many messages, so that large buffers pay.
+	Streams bool
 	// TLS is the broker's certificate, or nil for plain TCP. CA has signed it.
 	TLS *pki.Leaf
 	CA  *pki.Authority
@@ -226,10 +228,11 @@ func Forwarder(path string) Broker {
 // Mosquitto returns the broker at path. Its limits on queues and messages in flight are off. It saves
 // its state as by default: every half hour, and when it stops.
 func Mosquitto(path string) Broker {
+	version := versionOf(path, "-h")
 	return Broker{
 		Name:    mosquitto,
 		Tunable: true,
-		Version: versionOf(path, "-h"),
+		Version: version,
 		Path:    path,
 		Command: func(s Setup) ([]string, error) {
 			lines := []string{
@@ -249,6 +252,9 @@ func Mosquitto(path string) Broker {
 				return nil, err
 			}
 			lines = append(lines, access...)
+			if s.Streams && !strings.HasPrefix(version, "2.0.") {
+				lines = append(lines, "packet_buffer_size 65535")
+			}
 			if os.Getuid() == 0 {
 				lines = append(lines, "user root")
 			}

@@ -19,8 +19,8 @@ const (
 	// While the credit is below spareCredit, only the last few messages of each topic are parsed.
 	spareCredit = fullCredit - 50*time.Millisecond
 	fewMessages = 4
-	// parsePeriod is how long a message waits if no query asks for it.
-	parsePeriod = time.Second
+	// If no query asks for it, a message waits for parsePeriod, or for alarmPeriod if it may be about an alarm.
+	parsePeriod, alarmPeriod = 10 * time.Second, time.Second
 )
 
 // beforeAll is the number of a message whose place among the others is unknown.
@@ -37,9 +37,10 @@ func (m *numbered) bytes() int { return 320 + len(m.Topic) + len(m.Payload) }
 
 // inbox has the messages that wait to be parsed.
 type inbox struct {
-	number  atomic.Int64
-	arrived chan struct{} // has a value if messages may wait
-	crowded chan struct{} // has a value if they must not wait any longer
+	number   atomic.Int64
+	arrived  chan struct{} // has a value if messages may wait
+	alarming chan struct{} // has a value if urgent ones may wait
+	crowded  chan struct{} // has a value if they must not wait any longer
 
 	parsing  sync.Mutex // held while messages are parsed; guards the next three fields
 	credit   time.Duration
@@ -76,10 +77,12 @@ type backlog struct {
 type run struct {
 	from     *backlog
 	messages []numbered
+	shape    uint64 // of the last message, or 0 if no other may replace that
 }
 
 func (in *inbox) init(laneBytes int) {
 	in.arrived = make(chan struct{}, 1)
+	in.alarming = make(chan struct{}, 1)
 	in.crowded = make(chan struct{}, 1)
 	in.alarmed = map[string]bool{}
 	in.since = time.Since
@@ -118,12 +121,25 @@ func (t *Table) Run(ctx context.Context) {
 			return
 		case <-t.inbox.arrived:
 		}
-		select {
-		case <-ctx.Done():
-		case <-t.inbox.crowded:
-		case <-time.After(parsePeriod):
-		}
+		t.inbox.rest(ctx)
 		t.Flush()
+	}
+}
+
+// rest returns when the waiting messages are due.
+func (in *inbox) rest(ctx context.Context) {
+	due := time.NewTimer(parsePeriod)
+	defer due.Stop()
+	for alarming := in.alarming; ; alarming = nil {
+		select {
+		case <-alarming:
+			due.Reset(alarmPeriod)
+			continue
+		case <-ctx.Done():
+		case <-in.crowded:
+		case <-due.C:
+		}
+		return
 	}
 }
 
@@ -181,18 +197,46 @@ func (in *inbox) add(m *Message) (crowded bool) {
 	if !HasValues(m.Topic, len(m.Payload)) {
 		return false
 	}
+	shape := shapeOf(1, m.Payload)
+	if in.replaceLast(m, shape) {
+		return false
+	}
 	mayName, mayAlarm := reading.Skim(m.Topic, m.Payload)
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	l := &in.ordinary
 	if mayAlarm || len(m.Payload) == 0 || (mayName && in.hasHadAlarm(m)) {
 		l = &in.urgent
+		signal(in.alarming)
+	}
+	if mayName { // even a digit may begin an alarm
+		shape = 0
 	}
 	if len(l.turns) == 0 {
 		signal(in.arrived)
 	}
-	l.add(numbered{*m, in.number.Add(1)}, in.short)
+	l.add(numbered{*m, in.number.Add(1)}, shape, in.short)
 	return l.bytes > l.limit/4 && !l.exhausted
+}
+
+// replaceLast lets m take the place of the last waiting message of its sender and topic, if both have one shape.
+func (in *inbox) replaceLast(m *Message, shape uint64) (replaced bool) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	l := &in.ordinary
+	r := l.topics[[2]string{m.Client, m.Topic}]
+	if r == nil || r.shape != shape {
+		return false
+	}
+	last := &r.messages[len(r.messages)-1]
+	growth := len(m.Payload) - len(last.Payload)
+	if last.Source != m.Source || (growth > 0 && l.isGreedy(r.from)) {
+		return false
+	}
+	l.bytes += growth
+	r.from.bytes += growth
+	*last = numbered{*m, in.number.Add(1)}
+	return true
 }
 
 // hasHadAlarm reports whether a topic has had an alarm, or may have one that waits. The caller holds mu.
@@ -224,13 +268,14 @@ func (in *inbox) missesDetectors() bool {
 }
 
 // add queues a message. A greedy sender loses its oldest messages.
-func (l *lane) add(m numbered, short bool) {
+func (l *lane) add(m numbered, shape uint64, short bool) {
 	if l.bytes > l.limit && l.senders[m.Client] == nil {
 		l.missed = time.Now()
 		l.overrun = l.missed
 		return
 	}
 	r := l.runOf(&m.Message)
+	r.shape = shape
 	from := r.from
 	r.messages = append(r.messages, m)
 	from.bytes += m.bytes()

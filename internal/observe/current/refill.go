@@ -1,9 +1,7 @@
 package current
 
 import (
-	"bytes"
 	"hash/maphash"
-	"unicode/utf8"
 )
 
 // Refill adds the messages of the history to a table, the newest first. They all came before those that it has.
@@ -12,7 +10,6 @@ type Refill struct {
 	wants func(topic string) bool
 	seed  maphash.Seed
 	seen  map[uint64]bool // the hashes of the shapes so far
-	shape []byte
 }
 
 // Refill begins a refill with the topics that pass a test.
@@ -25,8 +22,7 @@ func (r *Refill) Add(m Message) bool {
 	if !HasValues(m.Topic, len(m.Payload)) {
 		return true
 	}
-	r.shape = appendShape(append(append(r.shape[:0], m.Topic...), 0), m.Payload)
-	hash := maphash.Bytes(r.seed, r.shape)
+	hash := shapeOf(maphash.String(r.seed, m.Topic), m.Payload)
 	if r.seen[hash] {
 		return true
 	}
@@ -44,29 +40,4 @@ func (r *Refill) Add(m Message) bool {
 		t.merge(&numbered{m, number}, t.o.SenderOf(&m), false)
 	}
 	return hasRoom
-}
-
-// appendShape appends a text or JSON payload with 0 in place of each run of digits, except in keys. Payloads of one
-// shape have the same fields.
-func appendShape(shape, payload []byte) []byte {
-	if len(payload) > 0 && payload[0] >= utf8.RuneSelf { // CBOR
-		return append(shape, payload...)
-	}
-	var quote, previousQuote int
-	for i, c := range payload {
-		switch {
-		case '0' <= c && c <= '9':
-			if shape[len(shape)-1] != '0' {
-				shape = append(shape, '0')
-			}
-			continue
-		case c == '"':
-			previousQuote = quote
-			quote = i
-		case c == ':' && len(bytes.TrimSpace(payload[quote:i])) == 1:
-			shape = append(shape, payload[previousQuote:quote]...)
-		}
-		shape = append(shape, c)
-	}
-	return shape
 }

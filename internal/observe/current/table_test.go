@@ -153,7 +153,7 @@ func TestAFloodStaysWithinItsBudget(t *testing.T) {
 				return cost
 			}
 			for i := range 2000 * seconds {
-				table.Add(message("busy", fmt.Sprint("busy/t", i%topics, " ", i), int64(i)))
+				table.Add(message("busy", fmt.Sprint("busy/t", i%topics, " ", i%2 == 0), int64(i)))
 				if i == 1900*seconds {
 					table.Add(message("busy", `busy/t0 {"water_leak":true}`, int64(i)))
 					table.Add(message("quiet", "quiet 1", int64(i)))
@@ -289,5 +289,24 @@ func TestAnAlarmStaysWithItsSender(t *testing.T) {
 	table.Add(message("b", `t {"temperature":20}`, 2))
 	if got := table.Alarms(); len(got) != 1 || got[0].Sender.Client != "a" {
 		t.Errorf("got %+v, want an alarm of a", got)
+	}
+}
+
+func TestOnlyTheLastMessageOfAShapeIsParsed(t *testing.T) {
+	table := New(Options{Bytes: 4 << 20})
+	parsed := 0
+	table.inbox.since = func(time.Time) time.Duration {
+		parsed++
+		return 0
+	}
+	for i, payload := range []string{`{"a1":5}`, `{"a1":60}`, `{"a2":7}`, `{"a2":8}`, `{"water_leak":0}`, `{"water_leak":1}`} {
+		table.Add(message("plug", "plug "+payload, int64(i)))
+	}
+	got := ""
+	for _, v := range ofClient(table, "plug").Values {
+		got += v.Field + "=" + v.Text + " "
+	}
+	if got != "a1=60 a2=8 water_leak=1 " || parsed != 4 || table.inbox.ordinary.bytes != 0 {
+		t.Errorf("got %q from %d messages, and %d bytes wait", got, parsed, table.inbox.ordinary.bytes)
 	}
 }

@@ -2,16 +2,15 @@ package load
 
 import (
 	"encoding/binary"
-	"encoding/hex"
 	"math/rand/v2"
 )
 
-// A sensor's report is jsonStart, the stamp in hexadecimal digits, and jsonRest with a random digit for each #.
+// A sensor's report is jsonStart, the stamp in octal digits, and jsonRest with a random digit for each #.
 const (
 	jsonStart = `{"id":"`
 	jsonRest  = `","battery":9#,"humidity":4#.##,"linkquality":1##,"pressure":101#.#,"temperature":2#.##,"voltage":29##,` +
-		`"illuminance":3##,"occupancy":false,"power_outage_count":12,"update":{"state":"idle"}}`
-	jsonRestAt = len(jsonStart) + 2*HeaderSize
+		`"lux":3##,"occupancy":false,"update":{"state":"idle"}}`
+	jsonRestAt = len(jsonStart) + 3*HeaderSize
 )
 
 // fill completes a payload that begins with its stamp.
@@ -30,7 +29,9 @@ func (p *Plan) fill(payload []byte) {
 func fillJSON(payload []byte) {
 	stamp := [HeaderSize]byte(payload)
 	copy(payload, jsonStart)
-	hex.Encode(payload[len(jsonStart):], stamp[:])
+	for i, b := range stamp {
+		copy(payload[len(jsonStart)+3*i:], []byte{'0' + b>>6, '0' + b>>3&7, '0' + b&7})
+	}
 	rest := payload[jsonRestAt:]
 	for i := copy(rest, jsonRest); i < len(rest); i++ {
 		rest[i] = ' '
@@ -50,6 +51,9 @@ func (p *Plan) stampIn(payload []byte) (_ stamp, ok bool) {
 		return readStamp(payload)
 	}
 	var encoded [HeaderSize]byte
-	n, _ := hex.Decode(encoded[:], payload[len(jsonStart):jsonRestAt]) // an error leaves it too short
-	return readStamp(encoded[:n])
+	for i := range encoded {
+		digits := payload[len(jsonStart)+3*i:]
+		encoded[i] = digits[0]&7<<6 | digits[1]&7<<3 | digits[2]&7
+	}
+	return readStamp(encoded[:])
 }

@@ -91,7 +91,7 @@ const (
 )
 
 // pager adds padding to Pebble's log to reduce the writes to the disk. Syncing a group that crosses a page boundary
-// writes two pages. So a group committed by the timer may be padded, to make the next group start on a new page. Only
+// writes two pages. So a group of steady traffic may be padded, to make the next group start on a new page. Only
 // the committing goroutine uses the pager.
 type pager struct {
 	begin, size int64 // where the last record began in the log, and its size without the header
@@ -99,15 +99,16 @@ type pager struct {
 }
 
 // fill pads g to the end of its log page if another group of the same size would not fit in the rest of that page. The
-// padding is thus smaller than g, and at most doubles the log. Only groups with g.lazy set are padded.
+// padding is thus smaller than g, and at most doubles the log. Only groups that have waited are padded.
 //
 // logEnd is the log offset at which g is expected to begin. A wrong value only costs an extra page.
 func (p *pager) fill(g *group, logEnd int64) {
 	if header := logEnd - p.begin - p.size; header == shortHeader || header == longHeader {
 		p.header = header
 	}
+	hasWaited := g.lazy || g.gathers
 	size := p.header + int64(g.batch.Len())
-	if room := -(logEnd + size) & (pageSize - 1); g.lazy && p.header > 0 && room < size {
+	if room := -(logEnd + size) & (pageSize - 1); hasWaited && p.header > 0 && room < size {
 		const limit = 127 // bytes whose length takes one byte
 		var zeros [limit]byte
 		for ; room >= 2; room = -(logEnd + p.header + int64(g.batch.Len())) & (pageSize - 1) {
