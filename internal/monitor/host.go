@@ -85,6 +85,7 @@ func (r *reader) compileForHost(n *yaml.Node, e *entry, target, source string) *
 	hasLogin := cmp.Or(e.Username, e.UsernameFile, e.UsernameEnv, e.PasswordFile, e.PasswordEnv) != ""
 	if !hasLogin { // another user may have fewer rights
 		o.Values = login.Values
+		o.Declarations = login.Declarations
 	}
 	if login.Username != "" && !hasLogin {
 		e.Username = login.Username

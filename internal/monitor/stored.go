@@ -37,7 +37,7 @@ type StoredProbe struct {
 	Retained  bool          `json:"retained,omitempty"`
 	Silent    time.Duration `json:"silent,omitempty"`
 	Device    string        `json:"device,omitempty"`  // see probe.Options.OneDevice
-	Address   string        `json:"address,omitempty"` // the IEEE address of a watched Zigbee device
+	Address   string        `json:"address,omitempty"` // identifies a watched device behind a gateway, whatever its name
 	Username  string        `json:"username,omitempty"`
 	Password  string        `json:"password,omitempty"`
 	Insecure  bool          `json:"insecure,omitempty"`
@@ -45,6 +45,7 @@ type StoredProbe struct {
 	// Only the kind value has these settings, so a release that would ignore them does not run the probe. For that
 	// kind, Device is an ID in the list of devices.
 	Field    []string      `json:"field,omitempty"`
+	Title    string        `json:"title,omitempty"` // of a declared field
 	Above    *float64      `json:"above,omitempty"`
 	Below    *float64      `json:"below,omitempty"`
 	Is       string        `json:"is,omitempty"`
@@ -58,7 +59,7 @@ func (p StoredProbe) check() probe.Check {
 		Name: p.Name, Kind: p.Kind, Target: p.Target, Publish: p.Publish, Subscribe: p.Subscribe, Message: p.Message,
 		Retained: p.Retained, Silent: p.Silent, Username: p.Username, Insecure: p.Insecure,
 		Field: p.Field, Above: p.Above, Below: p.Below, Is: p.Is, For: p.For, Severity: p.Severity,
-	}
+	}.WithTitle(p.Title)
 }
 
 // Condition returns the words of a rule, such as "Temperature is above -15 for 10 min", or "" for another probe.
@@ -66,7 +67,7 @@ func (p StoredProbe) Condition() string { return new(p.check()).Condition() }
 
 // nameInID returns the name in the ID of a device, such as plug in user:plug.
 func nameInID(id string) string {
-	if kind, name, _ := strings.Cut(id, ":"); slices.Contains([]string{"user", "client", "zigbee", "heard"}, kind) {
+	if kind, name, _ := strings.Cut(id, ":"); slices.Contains([]string{"user", "client", "zigbee", "declared", "heard"}, kind) {
 		return name
 	}
 	return id
@@ -84,10 +85,12 @@ type Broker struct {
 	// Sight looks up the state of the device with the given ID for a probe that watches the device. limit is how long
 	// the device may be absent. Sight may be nil.
 	Sight func(ctx context.Context, id string, limit time.Duration) (probe.Sighting, error)
-	// DeviceAt returns the ID of the device that matches a rule under a name and on a topic, or "". It may be nil.
-	DeviceAt func(ctx context.Context, name, topic string) string
+	// DeviceAt returns the ID of the device of a match, or "". It may be nil.
+	DeviceAt func(context.Context, *probe.Match) string
 	// Values gives a rule the values that came before it listened. It may be nil.
 	Values probe.Values
+	// Declarations lets a rule judge declared values. It may be nil.
+	Declarations probe.Declarations
 	// Net replaces the network between the probes and the broker, for tests in virtual time. It may be nil.
 	Net *dial.Options
 	// Page is the address at which people reach the broker's web page, or "".
@@ -107,7 +110,7 @@ func (p StoredProbe) Watches() string {
 	switch p.Name {
 	case WatchPrefix + p.Device:
 		return "user:" + p.Device
-	case WatchPrefix + "client:" + p.Device, WatchPrefix + "zigbee:" + p.Device:
+	case WatchPrefix + "client:" + p.Device, WatchPrefix + "zigbee:" + p.Device, WatchPrefix + "declared:" + p.Device:
 		return strings.TrimPrefix(p.Name, WatchPrefix)
 	}
 	return ""
@@ -140,6 +143,7 @@ func (c *Config) storedProbe(p StoredProbe, own Broker) (*entry, error) {
 			p.Username = own.Username
 			p.Password = own.Password
 			o.Values = own.Values
+			o.Declarations = own.Declarations
 		}
 	}
 	if p.Password != "" {

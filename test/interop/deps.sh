@@ -25,6 +25,7 @@ command -v cc >/dev/null || missing="$missing gcc"
 echo '#include <bearssl.h>' | cc -E - >/dev/null 2>&1 || missing="$missing libc6-dev libbearssl-dev"
 echo '#include <mbedtls/ssl.h>' | cc -E - >/dev/null 2>&1 || missing="$missing libmbedtls-dev"
 command -v python3 >/dev/null || missing="$missing python3"
+/usr/bin/python3 -c "import jinja2" 2>/dev/null || missing="$missing python3-jinja2"
 # For the test of the Home Assistant add-on.
 command -v curl >/dev/null || missing="$missing curl"
 command -v jq >/dev/null || missing="$missing jq"

@@ -84,6 +84,9 @@ const (
 // Detection classifies the value. A number for gas, smoke or carbon monoxide comes from a meter.
 func (r *Reading) Detection() Detection {
 	hazard := r.Hazard()
+	if hazard != "" && r.Raw {
+		return Unclear
+	}
 	if hazard == "" || (hazard != leak && strings.ContainsAny(r.Text, "0123456789")) {
 		return NoDetector
 	}

@@ -33,6 +33,9 @@ func IsCommand(topic string) bool {
 // Name returns a short label: the last key of the field or, if the field says nothing, the last meaningful level of
 // the topic.
 func (q Quantity) Name() string {
+	if IsDeclared(q.Field) {
+		return declaredKind(q.Field)
+	}
 	if q.Field == "" || q.Field == "value" {
 		levels := strings.Split(q.Filter, "/")
 		if last := len(levels) - 1; last > 1 && (levels[last] == "state" || levels[last] == "value") {
@@ -158,5 +161,5 @@ func (s source) quantity(path string) (q Quantity, isValue bool) {
 	case shellyStatus:
 		q.Field = strings.TrimSuffix(s.last+"."+path, ".")
 	}
-	return q, isValue
+	return q, isValue && !IsDeclared(q.Field) && !IsDeclared(path) // no payload can imitate a declared value
 }

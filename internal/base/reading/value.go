@@ -177,11 +177,14 @@ type Reading struct {
 	Topic, Path, Text, Unit string
 	Numeric                 bool
 	OnMains                 bool // see Value.OnMains
+
+	Title, Device string // the declared names of the value and its device
+	Raw           bool   // Text is the payload, because the declared template is not understood
 }
 
 // Reading returns the value as it was reported on a topic.
 func (v Value) Reading(topic string) Reading {
-	return Reading{v.Quantity, topic, v.Path, v.Text, v.Unit(), v.Numeric, v.OnMains()}
+	return Reading{Quantity: v.Quantity, Topic: topic, Path: v.Path, Text: v.Text, Unit: v.Unit(), Numeric: v.Numeric, OnMains: v.OnMains()}
 }
 
 // OnMains reports whether the value is the battery level of a Shelly that has external power. Such a device reports
@@ -197,14 +200,14 @@ func (q Quantity) IsBattery() bool {
 	return name == "battery" || name == "battery_level" || name == "battery_low"
 }
 
-// IsLowBattery reports whether the value says that a battery is low. A plain `battery` may be in volts, so inPercent
+// IsLowBattery reports whether the value says that a battery is low. A level may be in volts, so inPercent
 // tells whether the caller knows its unit.
 func (r *Reading) IsLowBattery(inPercent bool) bool {
 	switch r.Name() {
 	case "battery_low":
-		return strings.EqualFold(r.Text, "true") || strings.EqualFold(r.Text, "on")
+		return !r.Raw && (strings.EqualFold(r.Text, "true") || strings.EqualFold(r.Text, "on"))
 	case "battery", "battery_level":
-		inPercent = inPercent || r.Name() == "battery_level" || strings.HasPrefix(r.Filter, "shellies/") || r.Unit == "%"
+		inPercent = inPercent || strings.HasPrefix(r.Filter, "shellies/") || r.Unit == "%"
 		return inPercent && r.IsAtMost(LowBattery) && !r.OnMains
 	}
 	return false

@@ -117,4 +117,6 @@ type Check struct {
 	Timeouts map[Phase]time.Duration `key:"timeouts"`
 	// Assert lists conditions that must be true after an otherwise successful run.
 	Assert []string `key:"assert"`
+
+	title string // see WithTitle
 }

@@ -53,10 +53,12 @@ type Options struct {
 	// OneDevice, if set, makes a silence, online or value probe attribute every matching topic to the device of this
 	// name. DeviceID is its ID in the list of devices, for the matches of a rule.
 	OneDevice, DeviceID string
-	// Identify, if set, returns the ID of the device that matches a rule under a name and on a topic, or "".
-	Identify func(ctx context.Context, name, topic string) string
+	// Identify, if set, returns the ID of the device of a match, or "".
+	Identify func(context.Context, *Match) string
 	// Values, if set, gives a rule the values that came before it listened.
 	Values Values
+	// Declarations, if set, lets a rule judge declared values.
+	Declarations Declarations
 	// Sight, if set, makes the probe ask this function for the state of OneDevice instead of connecting to a server.
 	Sight Sight
 	// Claim, if set, is called before each CONNECT of a probe that has a ClientID.
@@ -99,10 +101,11 @@ type Probe struct {
 	listener deviceListener // for the kinds silence, online and value
 
 	// For rules:
-	scope    string // identifies the values that the rule covers
-	deviceID string // see Options
-	identify func(ctx context.Context, name, topic string) string
-	known    Values
+	scope        string // identifies the values that the rule covers
+	deviceID     string // see Options
+	identify     func(context.Context, *Match) string
+	known        Values
+	declarations Declarations // nil unless the rule may cover declared values
 }
 
 // Compile validates a Check and returns a Probe. The error is a fault.Faults that lists all problems. Each fault's
@@ -112,6 +115,9 @@ func Compile(c Check, o Options) (*Probe, error) {
 	b.p.deviceID = o.DeviceID
 	b.p.identify = o.Identify
 	b.p.known = o.Values
+	if b.p.hasAnyField() || b.p.isDeclared() {
+		b.p.declarations = o.Declarations
+	}
 	b.p.created = time.Now()
 	b.stamp() // before the files are read
 	b.p.Target = cmp.Or(o.Target, c.Target)

@@ -147,7 +147,7 @@ func (r *Run) identifyDevices(ctx context.Context, t *deviceTable) {
 		if !isNew || m.DeviceID != "" {
 			continue
 		}
-		m.DeviceID = r.identify(ctx, m.Device, m.Topic) // it may list the devices of this probe
+		m.DeviceID = r.identify(ctx, m) // it may list the devices of this probe
 		t.mu.Lock()
 		d.Value.ID = m.DeviceID
 		d.Value.identified = ctx.Err() == nil // otherwise the next run asks again
@@ -156,7 +156,12 @@ func (r *Run) identifyDevices(ctx context.Context, t *deviceTable) {
 }
 
 // keyOf returns the key of a quantity in the table. No topic contains U+0000 [MQTT-4.7.3-2].
-func keyOf(q reading.Quantity) string { return q.Filter + "\x00" + q.Field }
+func keyOf(q reading.Quantity) string {
+	if reading.IsDeclared(q.Field) { // its topic may change
+		q.Filter = ""
+	}
+	return q.Filter + "\x00" + q.Field
+}
 
 // listMatches returns a state for each device that matches the rule, in the manner of ListDevices.
 func (p *Probe) listMatches(behind string, limit int, wanted func(*DeviceState) bool) (all []DeviceState) {
@@ -188,7 +193,7 @@ func (p *Probe) matchOf(d *device) Match {
 
 // badWords says what is wrong with a value.
 func (p *Probe) badWords(o *observation) string {
-	name := o.quantity().Label()
+	name := o.label()
 	if p.Silent > 0 {
 		if o.Field == "" {
 			name = p.subject()
@@ -205,7 +210,7 @@ func (p *Probe) badWords(o *observation) string {
 		state = p.badValues()
 	case p.hasLimit():
 		limit = p.crossed(x)
-	case p.Is == IsLowBattery && p.hasAnyField() && name != "battery_low":
+	case p.Is == IsLowBattery && p.hasAnyField() && o.quantity().Name() != "battery_low":
 		state = o.Bad + " %"
 		limit = "which is low"
 	}
@@ -222,7 +227,7 @@ func (p *Probe) badWords(o *observation) string {
 
 // goodWords describes the value that has ended a match.
 func (p *Probe) goodWords(o *observation) string {
-	return o.quantity().Label() + " is " + cmp.Or(o.describe(o.Good), "back to normal")
+	return o.label() + " is " + cmp.Or(o.describe(o.Good), "back to normal")
 }
 
 // describe adds the meaning or the unit to a value.

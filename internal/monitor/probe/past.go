@@ -169,10 +169,9 @@ func (r *Run) catchUp(t *deviceTable, now time.Time) {
 	}
 	for _, v := range known {
 		key := keyOf(v.Quantity)
-		d := t.all[key]
 		switch {
-		case v.MayBeOld && !x.isNew:
-		case d != nil && v.At.UnixMilli() <= max(d.Heard, d.Value.GoodAt): // the rule has heard that value, or a newer one
+		case v.MayBeOld && !x.isNew, r.distrusts(&v.Reading):
+		case t.hasHeard(&v):
 			delete(x.copies, key)
 		default:
 			x.copies[key] = v.Reading
@@ -185,4 +184,10 @@ func (r *Run) catchUp(t *deviceTable, now time.Time) {
 	}
 	x.copies = nil
 	x.heard = nil
+}
+
+// hasHeard reports whether the rule has heard a known value, or a newer one. mu is held.
+func (t *deviceTable) hasHeard(v *Known) bool {
+	d := t.all[keyOf(v.Quantity)]
+	return d != nil && v.At.UnixMilli() <= max(d.Heard, d.Value.GoodAt)
 }

@@ -94,7 +94,7 @@ func (b *builder) ruleFields() {
 	case p.hasAnyField() && (len(p.Field) > 1 || !hasMeaning):
 		b.fault("field", "or name the field, such as ENERGY.Power",
 			"%s stands alone, and requires `is: %s` or `is: %s`", AnyField, IsAlarm, IsLowBattery)
-	case !p.hasAnyField() && strings.Contains(strings.Join(p.Field, ""), AnyField):
+	case !p.hasAnyField() && !p.isDeclared() && strings.Contains(strings.Join(p.Field, ""), AnyField):
 		b.fault("field", "list each field, such as DS18B20-1.Temperature", "has no wildcards")
 	}
 }
@@ -142,6 +142,8 @@ const (
 // covers reports whether the rule is about a value.
 func (c *Check) covers(v reading.Quantity, path string) bool {
 	switch {
+	case reading.IsDeclared(v.Field) && !c.hasAnyField():
+		return slices.Contains(c.Field, v.Field)
 	case len(c.Field) == 0:
 		return path == ""
 	case c.Field[0] != AnyField:
@@ -165,6 +167,8 @@ func NamesField(fields []string, field, path string) bool {
 // judge classifies a value that the rule covers.
 func (c *Check) judge(v *reading.Reading) verdict {
 	switch {
+	case v.Raw && c.Silent == 0:
+		return unreadable
 	case !c.hasAnyField():
 		return c.judgeText(v.Text)
 	case isPlaceholder(v.Text) || v.Text == "test": // a Shelly Gas tests itself
@@ -255,8 +259,17 @@ func (c *Check) Condition() string {
 	return words
 }
 
+// WithTitle returns a rule that calls its declared value by the given name.
+func (c Check) WithTitle(title string) Check {
+	c.title = title
+	return c
+}
+
 // subject names the values that the rule covers.
 func (c *Check) subject() string {
+	if c.title != "" {
+		return c.title
+	}
 	if len(c.Field) == 0 && strings.ContainsAny(c.Subscribe, "+#") {
 		return "value"
 	}

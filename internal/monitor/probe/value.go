@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -46,6 +47,7 @@ type observation struct {
 	Field  string `json:"field,omitempty"`
 	Path   string `json:"path,omitempty"`
 	Unit   string `json:"unit,omitempty"`
+	Title  string `json:"title,omitempty"` // of a declared value
 	// Bad and Good are the latest values of each sort. They are empty if the probe must not show payloads.
 	Bad  string `json:"bad,omitempty"`
 	Good string `json:"good,omitempty"`
@@ -62,12 +64,13 @@ type observation struct {
 // ruleTable is the part of a deviceTable that only rules use.
 type ruleTable struct {
 	ruleFacts
-	stored     ruleFacts                  // as last written to the file
-	cleared    map[string]bool            // topics that were cleared since the last run
-	ended      []Match                    // recent ends of matches, newest first
-	unreadable map[string]unreadableValue // by key; at most MaxListed
-	past       rulePast
-	unread     int // messages since the last run that were too large to read whole
+	stored       ruleFacts                  // as last written to the file
+	cleared      map[string]bool            // topics that were cleared since the last run
+	ended        []Match                    // recent ends of matches, newest first
+	unreadable   map[string]unreadableValue // by key; at most MaxListed
+	past         rulePast
+	declarations uint64 // their revision at the last run
+	unread       int    // messages since the last run that were too large to read whole
 }
 
 // unreadableValue is the latest value of a quantity, which the rule cannot judge.
@@ -96,9 +99,10 @@ func value(ctx context.Context, r *Run) error {
 		}
 	}
 	r.catchUp(t, time.Now())
+	undeclared := r.followDeclarations(t, time.Now())
 	err = r.checkValues(t, time.Now())
 	r.identifyDevices(ctx, t)
-	return cmp.Or(broken, r.takeDecryptError(), err)
+	return cmp.Or(broken, r.takeDecryptError(), undeclared, err)
 }
 
 // hearValues judges the values in a message. The table is locked.
@@ -115,12 +119,34 @@ func (p *Probe) hearValues(t *deviceTable, _ string, at time.Time, m *packet.Pub
 		t.rule.past.noteCleared(name)
 		return
 	}
-	values, err := reading.Report(name, m.Payload())
+	covered := p.readDeclared(name, m.Payload())
+	if p.mayCoverUndeclared(name, m.Payload()) {
+		covered = append(covered, p.readUndeclared(t, name, m.Payload())...)
+	}
+	for _, v := range t.rule.past.admit(covered, m, at, &p.Check) {
+		p.noteValue(t, &v, at, m.Retain())
+	}
+}
+
+// mayCoverUndeclared spares a rule with a wide filter the decoding of most messages.
+func (p *Probe) mayCoverUndeclared(name string, payload []byte) bool {
+	if !p.hasAnyField() || p.Subscribe != WholeHome {
+		return !p.isDeclared()
+	}
+	if p.Is == IsLowBattery {
+		return strings.Contains(name, "battery") || bytes.Contains(payload, []byte("battery"))
+	}
+	mayName, _ := reading.Skim(name, payload)
+	return mayName
+}
+
+// readUndeclared returns the fields of a message that the rule covers.
+func (p *Probe) readUndeclared(t *deviceTable, name string, payload []byte) (covered []reading.Reading) {
+	values, err := reading.Report(name, payload)
 	if err != nil {
 		t.rule.unread++
-		return
+		return nil
 	}
-	var covered []reading.Reading
 	for v := range values {
 		if !p.covers(v.Quantity, v.Path) {
 			continue
@@ -131,9 +157,7 @@ func (p *Probe) hearValues(t *deviceTable, _ string, at time.Time, m *packet.Pub
 		}
 		covered = append(covered, v.Reading(name))
 	}
-	for _, v := range t.rule.past.admit(covered, m, at, &p.Check) {
-		p.noteValue(t, &v, at, m.Retain())
-	}
+	return slices.DeleteFunc(covered, func(v reading.Reading) bool { return p.distrusts(&v) })
 }
 
 func isReplay(m *packet.Publish) bool {
@@ -190,6 +214,8 @@ func (p *Probe) noteValue(t *deviceTable, v *reading.Reading, at time.Time, reta
 		}
 	}
 	d.Value.Topic = name
+	d.Value.Title = v.Title
+	d.Value.Device = cmp.Or(v.Device, d.Value.Device)
 	text := v.Text
 	if p.hidesValues() {
 		text = ""
@@ -335,6 +361,8 @@ func (r *Run) adopt(t *deviceTable, now time.Time) {
 		isCovered := o.Topic == filter
 		if key != awaitedKey {
 			isCovered = r.coversEntry(filter, o)
+		}
+		if key != awaitedKey && !reading.IsDeclared(o.Field) {
 			o.Device = r.deviceOf(o.Topic)
 		}
 		isGood := o.Bad != "" && !r.hasAnyField() && r.judgeText(o.Bad) != bad
@@ -348,6 +376,8 @@ func (r *Run) adopt(t *deviceTable, now time.Time) {
 func (p *Probe) coversEntry(filter string, o *observation) bool {
 	return isDevice(filter, o.Topic) && p.covers(o.quantity(), o.Path)
 }
+
+func (o *observation) label() string { return cmp.Or(o.Title, o.quantity().Label()) }
 
 func (o *observation) quantity() reading.Quantity {
 	return reading.Quantity{Filter: reading.FilterOf(o.Topic), Field: o.Field}

@@ -37,6 +37,8 @@ func (m *numbered) bytes() int { return 320 + len(m.Topic) + len(m.Payload) }
 
 // inbox has the messages that wait to be parsed.
 type inbox struct {
+	declarations atomic.Pointer[Declarations]
+
 	number   atomic.Int64
 	arrived  chan struct{} // has a value if messages may wait
 	alarming chan struct{} // has a value if urgent ones may wait
@@ -184,10 +186,10 @@ func (t *Table) parseRun(messages []numbered, thinned bool) {
 			thinned = true
 			continue
 		}
-		eviction := t.merge(&messages[i], from, thinned)
+		extra := t.merge(&messages[i], from, thinned)
 		// No machine takes longer than this, unless it does other work meanwhile.
 		longest := time.Duration(messages[i].bytes()) * time.Microsecond
-		in.credit -= min(in.since(began), longest) + eviction
+		in.credit -= min(in.since(began), longest) + extra
 		began = time.Now()
 	}
 }
@@ -202,6 +204,8 @@ func (in *inbox) add(m *Message) (crowded bool) {
 		return false
 	}
 	mayName, mayAlarm := reading.Skim(m.Topic, m.Payload)
+	interest := in.interestIn(m.Topic)
+	mayAlarm = mayAlarm || interest.Detector
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	l := &in.ordinary
@@ -209,7 +213,7 @@ func (in *inbox) add(m *Message) (crowded bool) {
 		l = &in.urgent
 		signal(in.alarming)
 	}
-	if mayName { // even a digit may begin an alarm
+	if mayName || interest.Any { // even a digit may begin an alarm, or decide what a template does
 		shape = 0
 	}
 	if len(l.turns) == 0 {

@@ -40,11 +40,15 @@ type entry struct {
 	source                  Source
 	kind                    kind
 	numeric, onMains, alarm bool
+	raw                     bool // see reading.Reading
 	muted                   bool // it would be an alarm, see Mute
 	remembered              bool // it is an alarm or has ended one, see Memos
 }
 
-type detail struct{ topic, path, unit string }
+type detail struct {
+	topic, path, unit string
+	changed           int64 // see Value.Changed
+}
 
 // These are the approximate sizes with their places in maps and slices, apart from strings.
 const (
@@ -101,7 +105,7 @@ func (g *group) reading(e *entry) reading.Reading {
 	d := cmp.Or(e.detail, &detail{topic: g.filter, path: e.field})
 	return reading.Reading{
 		Quantity: reading.Quantity{Filter: g.filter, Field: e.field}, Topic: d.topic, Path: d.path, Text: e.text, Unit: d.unit,
-		Numeric: e.numeric, OnMains: e.onMains,
+		Numeric: e.numeric, OnMains: e.onMains, Raw: e.raw,
 	}
 }
 
@@ -111,8 +115,9 @@ func (e entry) with(r *reading.Reading) entry {
 	e.text = strings.Clone(r.Text)
 	e.numeric = r.Numeric
 	e.onMains = r.OnMains
-	if r.Topic != r.Filter || r.Path != r.Field || r.Unit != "" {
-		e.detail = &detail{r.Topic, r.Path, r.Unit}
+	e.raw = r.Raw
+	if r.Topic != r.Filter || r.Path != r.Field || r.Unit != "" || reading.IsDeclared(r.Field) {
+		e.detail = &detail{r.Topic, r.Path, r.Unit, e.millis}
 	}
 	switch r.Detection() {
 	case reading.Alarm:
@@ -206,24 +211,33 @@ func ValuesIn(m Message) (all []Value) {
 	}
 	g := group{filter: reading.FilterOf(m.Topic)}
 	for _, e := range parse(&numbered{Message: m}) {
-		v := Value{Reading: g.reading(&e), At: time.UnixMilli(m.Millis).UTC()}
-		if e.alarm {
-			v.AlarmSince = v.At
-		}
 		if e.kind <= isUnclear {
-			all = append(all, v)
+			all = append(all, ValueAt(g.reading(&e), m.Millis))
 		}
 	}
 	return all
+}
+
+// ValueAt returns the value of a single message, with its time in Unix milliseconds.
+func ValueAt(r reading.Reading, millis int64) Value {
+	v := Value{Reading: r, At: time.UnixMilli(millis).UTC()}
+	if r.Detection() == reading.Alarm {
+		v.AlarmSince = v.At
+	}
+	return v
 }
 
 // isOnBus reports whether a field belongs to one of Tasmota's DS18x20 thermometers.
 func isOnBus(field string) bool { return strings.HasPrefix(field, "DS18") }
 
 // merge parses a message, and keeps what is newer than the table. thinned says that other messages were skipped. merge
-// returns how long it took to make room.
+// returns how long it took to run templates and to make room, which the size of the message does not limit.
 func (t *Table) merge(m *numbered, from Sender, thinned bool) time.Duration {
-	entries := parse(m)
+	declared, took := t.interpret(m, from)
+	return took + t.insert(m, append(parse(m), declared...), from, thinned)
+}
+
+func (t *Table) insert(m *numbered, entries []entry, from Sender, thinned bool) time.Duration {
 	if len(entries) == 0 {
 		return 0
 	}
@@ -293,10 +307,16 @@ func (t *Table) detach(g *group) {
 
 // put adds an entry from a message on a topic, unless the group has a newer one. The caller holds mu.
 func (t *Table) put(g *group, topic string, from Sender, e entry) {
+	if g.find(isCleared, topic).follows(&e) {
+		return
+	}
+	if e.kind <= isUnclear && reading.IsDeclared(e.field) && !t.moveDeclared(g, &e) {
+		return
+	}
 	var old entry
 	i, found := g.search(e.kind, e.field)
 	switch {
-	case g.find(isCleared, topic).follows(&e), found && !e.follows(&g.entries[i]):
+	case found && !e.follows(&g.entries[i]):
 		return
 	case found:
 		old = g.entries[i]
@@ -350,6 +370,7 @@ func (t *Table) clear(g *group, cleared entry) {
 
 // remove deletes some entries of a group, and the group if it is empty then. The caller holds mu.
 func (t *Table) remove(g *group, which func(*entry) bool) {
+	var declared []string
 	kept := g.entries[:0]
 	for i := range g.entries {
 		e := &g.entries[i]
@@ -358,12 +379,20 @@ func (t *Table) remove(g *group, which func(*entry) bool) {
 			continue
 		}
 		t.bytes -= e.bytes()
+		if t.declared[e.field] == g {
+			declared = append(declared, e.field)
+		}
 		if e.alarm {
 			t.setAlarm(g, e, false)
 		}
 	}
 	if len(kept) < len(g.entries) {
 		g.entries = append([]entry(nil), kept...)
+	}
+	for _, field := range declared {
+		if g.find(isValue, field) == nil && g.find(isUnclear, field) == nil {
+			delete(t.declared, field)
+		}
 	}
 	if len(kept) == 0 {
 		t.detach(g)

@@ -30,7 +30,7 @@ func (r *Refill) Add(m Message) bool {
 	if len(r.seen) > t.o.Bytes/256 {
 		clear(r.seen)
 	}
-	r.seen[hash] = true
+	r.seen[hash] = !t.inbox.interestIn(m.Topic).Selective
 	t.mu.Lock()
 	t.earliest--
 	number := t.earliest

@@ -44,6 +44,7 @@ type Value struct {
 	reading.Reading
 	Sender     Sender
 	At         time.Time
+	Changed    time.Time // since when a declared value has had its text
 	Source     Source
 	Failed     bool      // the device has since reported that the sensor has no value
 	AlarmSince time.Time // zero unless the value is an alarm
@@ -68,7 +69,8 @@ type Table struct {
 	groups     map[string]*group // by reading.Quantity.Filter
 	senders    map[Sender]*sender
 	alarms     map[reading.Quantity]alarm
-	remembered map[*group]bool // the groups that have had an alarm
+	remembered map[*group]bool   // the groups that have had an alarm
+	declared   map[string]*group // by the fields of declared values
 	bytes      int
 	earliest   int64     // the number of the last message that a Refill has parsed
 	revision   uint64    // counts the beginnings and ends of alarms
@@ -97,7 +99,7 @@ func New(o Options) *Table {
 	}
 	t := &Table{
 		o: o, changed: make(chan struct{}, 1), groups: map[string]*group{}, senders: map[Sender]*sender{},
-		alarms: map[reading.Quantity]alarm{}, remembered: map[*group]bool{},
+		alarms: map[reading.Quantity]alarm{}, remembered: map[*group]bool{}, declared: map[string]*group{},
 	}
 	t.inbox.init(o.Bytes / 16)
 	return t
@@ -244,26 +246,33 @@ func (t *Table) Doubt() string {
 	return ""
 }
 
-// appendValues appends the values of a group. An unclear value of a detector hides a calm one, but no alarm.
 func (t *Table) appendValues(all []Value, g *group) []Value {
 	for i := range g.entries {
-		e := &g.entries[i]
-		switch e.kind {
-		case isValue:
-			if e.text != "" && (e.alarm || !g.find(isUnclear, e.field).follows(e)) {
-				all = append(all, t.valueOf(g, e))
-			}
-		case isUnclear:
-			if known := g.find(isValue, e.field); known == nil || (!known.alarm && e.follows(known)) {
-				all = append(all, t.valueOf(g, e))
-			}
+		if e := &g.entries[i]; g.shows(e) {
+			all = append(all, t.valueOf(g, e))
 		}
 	}
 	return all
 }
 
+// shows reports whether an entry is a current value. An unclear value of a detector hides a calm one, but no alarm.
+func (g *group) shows(e *entry) bool {
+	switch e.kind {
+	case isValue:
+		return e.text != "" && (e.alarm || !g.find(isUnclear, e.field).follows(e))
+	case isUnclear:
+		known := g.find(isValue, e.field)
+		return known == nil || (!known.alarm && e.follows(known))
+	}
+	return false
+}
+
 func (t *Table) valueOf(g *group, e *entry) Value {
 	v := Value{Reading: g.reading(e), Sender: g.sender.Sender, At: time.UnixMilli(e.millis).UTC(), Source: e.source}
+	if d := t.inbox.declarations.Load(); d != nil && reading.IsDeclared(e.field) {
+		(*d).Describe(&v.Reading)
+		v.Changed = time.UnixMilli(e.detail.changed).UTC()
+	}
 	v.Failed = g.find(isNull, e.field).follows(e) || (isOnBus(e.field) && g.find(isBusRead, "").follows(e))
 	if e.alarm {
 		v.AlarmSince = time.UnixMilli(t.alarms[v.Quantity].since).UTC()

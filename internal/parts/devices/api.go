@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/access/identity"
+	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	"github.com/myelin-mqtt/myelin/internal/parts/history"
 	"github.com/myelin-mqtt/myelin/internal/parts/monitor"
 	"github.com/myelin-mqtt/myelin/internal/parts/users"
@@ -24,6 +25,8 @@ type API struct {
 	table   *identity.Table
 	visits  *visits
 	reach   func() accounts.Reach
+	// mayPublish asks only the local access rules.
+	mayPublish func(who current.Sender, topic string) bool
 
 	presence bool // the broker publishes presence messages
 
@@ -46,7 +49,7 @@ func (a *API) Extend(o *api.Options) {
 	for _, x := range []api.Operation{
 		api.Op("device-list", get, "/devices", api.Read,
 			"List the devices, those with problems first. "+
-				"They are stored users, other clients, and what is behind zigbee2mqtt or heard by a probe.", a.list),
+				"They are stored users, other clients, and what is behind a gateway or heard by a probe.", a.list),
 		api.Op("device", get, "/devices/{device}", api.Read,
 			"Show one device: its state, its clients, what waits for it, and what it may do.", a.device),
 		api.Op("device-timeline", get, "/devices/{device}/timeline", api.Read,

@@ -18,7 +18,7 @@ import (
 )
 
 type deviceIn struct {
-	Device string `path:"device" json:"-" doc:"Its name, or its id if others have the same name: user:NAME, client:ID, zigbee:NAME or heard:NAME."`
+	Device string `path:"device" json:"-" doc:"Its name, or its id if others have the same name: user:NAME, client:ID, zigbee:NAME, declared:GATEWAY/NAME or heard:NAME."`
 }
 
 // DeviceDetail is everything that is known about a device now.
@@ -31,10 +31,11 @@ type DeviceDetail struct {
 	Queue         []DeviceEvent        `json:"queue,omitempty" doc:"The first ten messages that wait for it. It needs the role operate."`
 	Discards      bool                 `json:"discards,omitempty" doc:"Messages do not wait for it, or it discards them when it connects."`
 
-	Alert    *DeviceAlert `json:"alert,omitempty" doc:"The stored probe that watches only this device."`
-	WatchFor string       `json:"watch_for,omitempty" doc:"What its watch finds, or would find: offline or silent."`
-	Rules    []DeviceRule `json:"rules,omitempty" doc:"The stored rules on values that cover it, its own first."`
-	Gateway  bool         `json:"gateway,omitempty" doc:"It is a zigbee2mqtt gateway, so watch-device takes all."`
+	Alert     *DeviceAlert `json:"alert,omitempty" doc:"The stored probe that watches only this device."`
+	WatchFor  string       `json:"watch_for,omitempty" doc:"What its watch finds, or would find: offline or silent."`
+	Rules     []DeviceRule `json:"rules,omitempty" doc:"The stored rules on values that cover it, its own first."`
+	Gateway   bool         `json:"gateway,omitempty" doc:"It is a zigbee2mqtt gateway, so watch-device takes all."`
+	OffersAll bool         `json:"offers_all,omitempty" doc:"It is a gateway or a declared detector, so rules for all detectors and batteries concern it."`
 
 	// The rest is for administrators.
 	Stored     bool               `json:"stored,omitempty" doc:"Its user is stored. This and the fields below are only for administrators."`
@@ -142,6 +143,7 @@ func (a *API) update(b *broker.Broker, r *roster, e *entry) *entry {
 	}
 	if e.rare != nil { // the other facts are outdated
 		now.rare = &rare{children: e.rare.children, gateway: e.rare.gateway, matches: e.rare.matches, findings: e.rare.findings}
+		now.rare.declared = e.rare.declared
 	}
 	now.applyVerdict(time.Now())
 	return &now
@@ -194,6 +196,7 @@ func (a *API) device(ctx context.Context, s *api.Server, in *deviceIn) (DeviceDe
 	}
 	a.addAlert(&d, r, e, role == api.Admin)
 	d.Rules = a.rulesOf(r, e)
+	d.OffersAll = e.offersRulesForAll()
 	d.Gateway = e.gatewayBase() != ""
 	if role != api.Admin {
 		return d, nil

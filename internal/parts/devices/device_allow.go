@@ -2,12 +2,14 @@ package devices
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
+	"github.com/myelin-mqtt/myelin/internal/observe/declared"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/topic"
 )
@@ -61,13 +63,54 @@ func (a *API) denials(ctx context.Context, s *api.Server, r *roster, e *entry, r
 			}
 		}
 	}
+	isName := func(level string) bool { return level == e.name || own[level] }
+	isFree := func(filter string) bool { return !a.othersSend(ctx, s.Broker(), r, e, own, filter) }
 	for _, action := range []string{"publish", "subscribe"} {
-		filter := branchOf(open[action], func(level string) bool { return level == e.name || own[level] })
-		if filter != "" && !a.othersSend(ctx, s.Broker(), r, e, own, filter) {
+		for _, filter := range suggest(open[action], isName, isFree) {
 			d.Suggestions = append(d.Suggestions, DeviceSuggestion{action, filter})
 		}
 	}
 	return d
+}
+
+// maxSuggestions limits the filters for one action.
+const maxSuggestions = 20
+
+// suggest returns filters that cover the topics, or nil. A device that declares itself gets one filter for each first
+// level of its other topics, and one for each name in the topics of its declarations.
+func suggest(topics []string, isName, isFree func(string) bool) (filters []string) {
+	if !slices.ContainsFunc(topics, declared.IsTopic) {
+		if filter := branchOf(topics, isName); filter != "" && filter != declared.Prefix+"#" && isFree(filter) {
+			return []string{filter}
+		}
+		return nil
+	}
+	groups := map[string][]string{}
+	for _, name := range topics {
+		levels := strings.Split(name, "/")
+		key := levels[0]
+		if strings.HasPrefix(name, declared.Prefix) && len(levels) > 3 && !strings.Contains(levels[2], "%") {
+			key = declared.Prefix + "+/" + levels[2] + "/#"
+		}
+		groups[key] = append(groups[key], name)
+	}
+	if len(groups) > maxSuggestions {
+		return nil
+	}
+	for _, key := range slices.Sorted(maps.Keys(groups)) {
+		filter := key
+		if !topic.HasWildcard(key) {
+			filter = branchOf(groups[key], isName)
+		}
+		if filter != "" && filter != declared.Prefix+"#" && isFree(filter) {
+			filters = append(filters, filter)
+		} else if len(groups[key]) == 1 && isFree(groups[key][0]) {
+			filters = append(filters, groups[key][0])
+		} else {
+			return nil
+		}
+	}
+	return filters
 }
 
 // branchOf returns a filter of the form PREFIX/# that covers the topics. The prefix consists of their common leading
@@ -135,7 +178,7 @@ func (a *API) othersSend(ctx context.Context, b *broker.Broker, r *roster, e *en
 }
 
 // othersOwn reports whether the access rules let another user publish to topics under filter. The right to publish
-// everywhere does not count.
+// everywhere, or to declare anything, does not count.
 func (a *API) othersOwn(r *roster, e *entry, filter string) bool {
 	if a.users == nil || a.users.Accounts == nil {
 		return false
@@ -152,7 +195,7 @@ func (a *API) othersOwn(r *roster, e *entry, filter string) bool {
 		}
 		asked[o.role()]++
 		for _, f := range a.users.Accounts.TopicsOf(o.user).Publish {
-			if f != "#" && topic.Overlap(f, filter) {
+			if f != "#" && f != declared.Prefix+"#" && topic.Overlap(f, filter) {
 				return true
 			}
 		}

@@ -1,6 +1,7 @@
 package devices
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/myelin-mqtt/myelin/internal/base/reading"
@@ -36,7 +37,7 @@ func (x DeviceRule) sentence() string {
 	return x.Text + " (" + state + "; probe " + x.Probe + ")"
 }
 
-// UnguardedGateway is a zigbee2mqtt gateway whose detectors raise no alert.
+// UnguardedGateway is a gateway or a device whose detectors raise no alert.
 type UnguardedGateway struct {
 	ID        string `json:"id"`
 	Name      string `json:"name"`
@@ -56,7 +57,12 @@ func (a *API) storedRules() []monitor.StoredProbe {
 // rulesOf returns the stored rules that cover a device, its own rules first.
 func (a *API) rulesOf(r *roster, e *entry) []DeviceRule {
 	m := a.runningMonitor()
-	stored := slices.DeleteFunc(a.storedRules(), func(p monitor.StoredProbe) bool { return p.Device != "" && p.Device != e.id() })
+	stored := slices.DeleteFunc(a.storedRules(), func(p monitor.StoredProbe) bool {
+		if i := r.declaredAt(cmp.Or(p.Field...)); i >= 0 { // it may have been renamed
+			p.Device = r.all[i].id()
+		}
+		return p.Device != "" && p.Device != e.id()
+	})
 	if m == nil || len(stored) == 0 || e.isAtOtherBroker() {
 		return nil
 	}
@@ -70,7 +76,7 @@ func (a *API) rulesOf(r *roster, e *entry) []DeviceRule {
 		x := describeRule(p, states[p.Name], e)
 		i := slices.IndexFunc(values, func(v DeviceSeries) bool { return covers(p, v) })
 		if x.All == "" {
-			x.Value = reading.Quantity{Filter: p.Subscribe, Field: slices.Concat(p.Field, []string{""})[0]}.Name()
+			x.Value = cmp.Or(p.Title, reading.Quantity{Filter: p.Subscribe, Field: cmp.Or(p.Field...)}.Name())
 		}
 		if x.All == "" && i >= 0 {
 			x.Value = values[i].Name
@@ -139,10 +145,19 @@ func covers(p monitor.StoredProbe, v DeviceSeries) bool {
 // isInNetworkOf reports whether p is a rule for all detectors or batteries that covers a gateway's network, or a Zigbee
 // detector that may not have sent a value yet.
 func (e *entry) isInNetworkOf(p monitor.StoredProbe) bool {
+	if e.declared() != nil {
+		return p.Subscribe == probe.WholeHome && slices.Contains(p.Field, probe.AnyField) && e.offersRulesForAll()
+	}
 	if base := e.gatewayBase(); base != "" {
 		return slices.Contains(p.Field, probe.AnyField) && topic.Match(p.Subscribe, base+"any/device")
 	}
 	return e.isDetector() && isForAll(p, probe.IsAlarm) && topic.Match(p.Subscribe, e.rare.topic)
+}
+
+// offersRulesForAll reports whether the page of the device has the switches for all detectors and batteries.
+func (e *entry) offersRulesForAll() bool {
+	x := e.declared()
+	return e.gatewayBase() != "" || (x != nil && (x.hasDetector || e.children() != nil))
 }
 
 // isDetector reports whether zigbee2mqtt says that the device detects smoke, gas, carbon monoxide or a leak.
@@ -150,7 +165,7 @@ func (e *entry) isDetector() bool { return e.definition() != nil && e.definition
 
 // unguarded returns the gateways that have detectors, but no stored rule for them.
 func (a *API) unguarded(r *roster) (all []UnguardedGateway) {
-	if len(r.gateways) == 0 || a.runningMonitor() == nil || a.monitor.Watchlist == nil {
+	if len(r.gateways)+len(r.detectors) == 0 || a.runningMonitor() == nil || a.monitor.Watchlist == nil {
 		return nil
 	}
 	rules := a.storedRules()
@@ -165,6 +180,25 @@ func (a *API) unguarded(r *roster) (all []UnguardedGateway) {
 		guards := func(p monitor.StoredProbe) bool { return isForAll(p, probe.IsAlarm) && e.isInNetworkOf(p) }
 		if x.Detectors > 0 && !slices.ContainsFunc(rules, guards) {
 			all = append(all, x)
+		}
+	}
+	if slices.ContainsFunc(rules, func(p monitor.StoredProbe) bool { return isForAll(p, probe.IsAlarm) && p.Subscribe == probe.WholeHome }) {
+		return all
+	}
+	return append(all, r.sendersOfDetectors()...)
+}
+
+// sendersOfDetectors returns the first few clients that send for declared detectors.
+func (r *roster) sendersOfDetectors() (all []UnguardedGateway) {
+	for _, i := range r.detectors {
+		e := &r.all[i]
+		if e.isBehindGateway() && e.parent != 0 {
+			e = &r.all[e.parent-1]
+		}
+		if n := len(all); n > 0 && all[n-1].ID == e.id() {
+			all[n-1].Detectors++
+		} else if n < maxGateways {
+			all = append(all, UnguardedGateway{ID: e.id(), Name: e.name, Detectors: 1})
 		}
 	}
 	return all

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"log/slog"
 	"math"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -21,6 +23,7 @@ import (
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
+	"github.com/myelin-mqtt/myelin/internal/observe/declared"
 	"github.com/myelin-mqtt/myelin/internal/parts/history"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
@@ -30,6 +33,7 @@ import (
 // start the messages that the history has. Retained messages stand in for the topics that no history keeps.
 type feed struct {
 	*current.Table
+	declarations *declarations
 	broker       *broker.Broker
 	history      *recorder.Store                  // nil without a data directory
 	queue        string                           // the session of the history
@@ -65,6 +69,7 @@ func (a *API) newFeed(b *broker.Broker) *feed {
 		Bytes: tableBytes(budget.OfProgram()), SenderOf: func(m *current.Message) current.Sender { return a.senderOf(b, m) },
 		CatchUp: f.catchUp,
 	})
+	f.declarations = newDeclarations(a, f)
 	f.filled.Store(true)
 	return f
 }
@@ -101,12 +106,20 @@ func (f *feed) settings() *history.Settings { return f.kept.Load() }
 
 func (f *feed) hasHistory() bool { return f.history != nil && len(f.settings().Topics) > 0 }
 
-// start begins to follow the history, and to store the changes of alarms.
-func (f *feed) start(file *alarmFile) (stop func()) {
+// keeps reports whether the history gets the messages of a topic.
+func (f *feed) keeps(name string) bool { return f.settings().Keeps(name) }
+
+func (f *feed) index() *declared.Index { return f.declarations.index.Load() }
+
+// start begins to follow the history, and to store alarms and declarations in the data directory.
+func (f *feed) start(dir string, log *slog.Logger) (stop func()) {
+	file := &alarmFile{lineFile[current.Memo]{name: filepath.Join(dir, "alarms.jsonl"), holds: "alarms", log: log}}
+	declarations := &lineFile[declarationLine]{name: filepath.Join(dir, "declarations.jsonl"), holds: "declarations", log: log}
+	readUntil := f.declarations.load(declarations)
 	f.started = time.Now().UnixMilli()
 	f.filled.Store(!f.hasHistory())
 	f.repeating.Store(!f.filled.Load())
-	f.recall(file.load())
+	f.recall(file.memos())
 	f.history.Listen(recorder.Listener{Hear: f.hear, TakingChanged: f.adjustBypass})
 	f.adjustBypass()
 	stopWatching := hidden.Get(f.broker).WatchHistoryLosses(f.hearLost)
@@ -114,7 +127,8 @@ func (f *feed) start(file *alarmFile) (stop func()) {
 		var all sync.WaitGroup
 		all.Go(func() { f.Run(ctx) })
 		all.Go(func() { file.keep(ctx, f.Table) })
-		f.maintain(ctx)
+		all.Go(func() { f.declarations.keep(ctx, declarations) })
+		f.maintain(ctx, readUntil)
 		all.Wait()
 	})
 	return func() {
@@ -137,6 +151,7 @@ func (f *feed) catchUp() {
 	if f.history != nil {
 		f.history.CatchUp(context.Background())
 	}
+	f.declarations.apply()
 }
 
 func (f *feed) hear(r *recorder.Record) {
@@ -144,8 +159,11 @@ func (f *feed) hear(r *recorder.Record) {
 		f.repeated.Add(1)
 		return
 	}
-	// After a reload the queue may have messages on other topics.
-	if f.settings().Keeps(r.Topic) {
+	switch {
+	case !f.keeps(r.Topic): // after a reload the queue may have messages on other topics
+	case declared.IsTopic(r.Topic):
+		f.declarations.hear(messageOf(r))
+	default:
 		f.Add(messageOf(r))
 	}
 }
@@ -174,22 +192,31 @@ func (f *feed) adjustBypass() {
 
 // offer copies a message that the history would keep. It runs on the way of that message.
 func (f *feed) offer(p *packet.Publish, stamp store.Stamp) {
-	if name := string(p.Topic()); !current.HasValues(name, len(p.Payload())) || !f.settings().Keeps(name) {
+	name := string(p.Topic())
+	take := f.Offer
+	switch {
+	case !f.keeps(name):
+		return
+	case declared.IsTopic(name):
+		take = f.declarations.offer
+	case !current.HasValues(name, len(p.Payload())):
 		return
 	}
 	if m := p.Message(); !recorder.Hides(m, stamp.Publisher, nil) {
-		f.Offer(current.Message{
+		take(current.Message{
 			Topic: m.Topic, Client: stamp.Publisher, Payload: bytes.Clone(m.Payload), Millis: stamp.Millis, Source: current.Unrecorded,
 		})
 	}
 }
 
 // maintain refills the table, and then removes what the history has deleted, until ctx ends. It refills the table again
-// after a reload, and when a node has copied older messages from another one.
-func (f *feed) maintain(ctx context.Context) {
+// after a reload, and when a node has copied older messages from another one. The declarations up to declaredUntil are
+// known.
+func (f *feed) maintain(ctx context.Context, declaredUntil int64) {
 	if f.repeating.Load() {
 		f.awaitRepeats(ctx)
 		f.repeating.Store(false)
+		f.declarations.replay(ctx, declaredUntil)
 		f.refill(ctx)
 	}
 	f.filled.Store(true)
@@ -208,6 +235,7 @@ func (f *feed) maintain(ctx context.Context) {
 		}
 		if first := f.history.Begin(); !first.IsZero() && first.Before(begin.Add(-time.Second)) {
 			begin = first
+			f.declarations.replay(ctx, 0)
 			f.refill(ctx)
 		}
 		f.Expire(time.Now().Add(-f.settings().Keep))

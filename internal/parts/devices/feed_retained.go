@@ -8,6 +8,7 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
+	"github.com/myelin-mqtt/myelin/internal/observe/declared"
 )
 
 // retainedScan is the state of feed.readRetained.
@@ -42,17 +43,23 @@ func (f *feed) readRetained() {
 	count := 0
 	_ = f.broker.Retained("#", "", func(x broker.RetainedInfo) bool { // the filter is valid
 		count++
-		if x.Since.Before(from) || !current.HasValues(x.Topic, x.Size) {
+		isDeclaration := declared.IsTopic(x.Topic)
+		if x.Since.Before(from) || !(isDeclaration || current.HasValues(x.Topic, x.Size)) {
 			return true
 		}
 		m := x.Message()
 		found := current.Message{Topic: x.Topic, Client: senders()[x.Topic], Payload: m.Payload, Millis: x.Since.UnixMilli()}
-		if !recorder.Hides(m, found.Client, c.Except) {
+		switch {
+		case recorder.Hides(m, found.Client, c.Except):
+		case isDeclaration:
+			f.declarations.hearRetained(found)
+		default:
 			f.AddRetained(found)
 		}
 		return true
 	})
 	f.Remove(func(v *current.Value) bool { return v.Source == current.Retained && retained(f.broker, v.Topic) == nil })
+	f.declarations.remove(func(d *declared.Declaration) bool { return !f.keeps(d.Topic) && retained(f.broker, d.Topic) == nil })
 	s.last = began
 	if count >= smallRoster {
 		s.next = time.Now().Add(min(rosterReuseFactor*time.Since(began), lifeOfRoster))

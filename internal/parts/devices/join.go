@@ -11,10 +11,12 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/cause"
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
+	"github.com/myelin-mqtt/myelin/internal/observe/declared"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
-// source says how a device is known: as a stored user, as a client, through zigbee2mqtt or through a probe.
+// source says how a device is known: as a stored user, as a client, through zigbee2mqtt, through a probe or by its
+// declaration.
 type source uint8
 
 const (
@@ -22,10 +24,11 @@ const (
 	fromClient
 	fromZigbee
 	fromProbe
+	fromDeclaration
 	dropped // an earlier client identifier of a user
 )
 
-var sourceNames = [...]string{"user", "client", "zigbee", "heard", ""}
+var sourceNames = [...]string{"user", "client", "zigbee", "heard", "declared", ""}
 
 // entry is a device, or a group of clients. There may be a million entries, so the fields that few devices need are
 // kept in a separate struct, rare.
@@ -60,9 +63,11 @@ type rare struct {
 	cutOff   bool   // its gateway is offline
 
 	definition *zigbeeDefinition
+	declared   *declaredPart
+	idPrefix   string // keeps the devices of two gateways apart
 	matches    []DeviceMatch
 
-	ieeeAddress     string // of a Zigbee device
+	address         string // identifies a device behind a gateway, whatever its name
 	hasAvailability bool   // its gateway says whether it is online
 
 	// See judge.Facts.
@@ -88,7 +93,17 @@ func (e *entry) children() []int32 {
 	return e.rare.children
 }
 
-func (e *entry) id() string { return sourceNames[e.source] + ":" + e.name }
+func (e *entry) id() string { return sourceNames[e.source] + ":" + e.fullName() }
+
+// fullName is unique among the devices of one source.
+func (e *entry) fullName() string {
+	if e.source == fromDeclaration {
+		return e.rare.idPrefix + e.name
+	}
+	return e.name
+}
+
+func (e *entry) isBehindGateway() bool { return e.source == fromZigbee || e.source == fromDeclaration }
 
 func (e *entry) isOnline() bool { return e.state == judge.Online || e.state == judge.Heard }
 
@@ -105,7 +120,7 @@ type roster struct {
 	all        []entry
 	texts      []byte              // see addText
 	users      map[string]int32    // indices, by name
-	others     map[string]int32    // indices of Zigbee devices and of devices that only probes know, by id
+	others     map[string]int32    // indices of the devices without a connection, by id
 	renamed    map[string]int32    // see followRenames
 	sentBy     map[heardName]int32 // see joinSenders
 	clients    map[string]int32    // by client identifier; nil until client needs it
@@ -114,6 +129,10 @@ type roster struct {
 	findings   []judge.Finding     // see findings.go
 	alarms     uint64              // the revision of the current values
 	strangers  []judge.Finding     // refusals of clients that are no devices, the latest first
+
+	declarations *declared.Index // nil without a broker
+	rowOf        map[*declared.Device]int32
+	detectors    []int32 // the devices that have declared one
 
 	summaries [2]func() summary // for ordinary callers, and for administrators
 	pages     pages
@@ -161,6 +180,11 @@ func (r *roster) find(text string, admin bool) (found *entry) {
 			if found == nil {
 				found = &r.all[i]
 			}
+		}
+	}
+	for i := 0; i < len(r.all) && found == nil; i++ {
+		if e := &r.all[i]; e.source == fromDeclaration && (e.name == text || e.fullName() == text) {
+			found = e
 		}
 	}
 	return found
@@ -274,9 +298,13 @@ func (a *API) join(ctx context.Context, s *api.Server, reports []nodeReport, per
 		a.addReports(r, s, reports, period)
 		a.addZigbee(ctx, r, s.Broker(), gateways)
 	}
+	var values declared.Values
+	if a.values != nil {
+		values = a.addDeclared(r)
+	}
 	a.addProbes(ctx, r, s.Broker())
 	if a.values != nil {
-		a.addAlarms(r)
+		a.addAlarms(r, values)
 	}
 	a.addMatches(ctx, r, s.Broker())
 	r.addRefusalsAtHosts()

@@ -4,26 +4,38 @@ import (
 	"path"
 	"strings"
 
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
+	"github.com/myelin-mqtt/myelin/internal/observe/declared"
 	monitorpart "github.com/myelin-mqtt/myelin/internal/parts/monitor"
 )
 
 // addAlarms gives each standing alarm to its device, and ends the alarms of devices that were removed.
-func (a *API) addAlarms(r *roster) {
-	a.values.readRetained()
+func (a *API) addAlarms(r *roster, values declared.Values) {
 	r.alarms = a.values.Revision()
 	for _, v := range a.values.Alarms() {
 		if a.isForgotten(r, &v) {
 			a.values.Forget(&v)
 			continue
 		}
-		x := r.all[r.deviceOfValue(v.Topic, v.Sender)].more()
+		i := r.declaredAt(v.Field)
+		if !reading.IsDeclared(v.Field) && !r.replacesAlarm(&v, values) {
+			i = r.deviceOfValue(v.Topic, v.Sender)
+		}
+		if i < 0 {
+			continue
+		}
+		x := r.all[i].more()
 		x.findings = append(x.findings, judge.Finding{
 			Trouble: judge.HasAlarm, Hazard: v.Hazard(), Value: v.Label() + " is " + v.Text, Topic: v.Topic, Count: 1,
 			Since: v.AlarmSince, Last: v.At,
 		})
 	}
+}
+
+func (r *roster) replacesAlarm(v *current.Value, values declared.Values) bool {
+	return r.zigbeeAt(v.Topic) < 0 && isReplaced(r.declarations, v, values)
 }
 
 // forgetAlarm ends an alarm because a rule on this broker has forgotten its device.
@@ -47,7 +59,7 @@ func (a *API) isForgotten(r *roster, v *current.Value) bool {
 			return true
 		}
 	}
-	return v.Sender.UserID != 0 && a.table != nil && a.table.User(v.Sender.User) == nil
+	return a.isRemoved(v.Sender)
 }
 
 // zigbeeAt returns the index of the Zigbee device that has a topic, or -1. zigbee2mqtt can also send each value on a

@@ -124,6 +124,9 @@ func (r *roster) named(by *watcher, name string) int32 {
 	if i, ok := r.renamed[by.device]; ok {
 		return i
 	}
+	if strings.HasPrefix(by.device, "declared:") {
+		return r.watchedAs(by.device)
+	}
 	kind, _, _ := strings.Cut(by.device, ":")
 	if i, ok := r.users[name]; ok && (kind == "" || kind == "user") {
 		return i

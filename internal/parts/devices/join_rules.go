@@ -49,10 +49,12 @@ func (a *API) addMatches(ctx context.Context, r *roster, b *broker.Broker) {
 	senders := a.joined.matchSenders.find(ctx, b, a.recorded(), topics)
 	for _, rule := range rules {
 		for _, x := range rule.Matches {
-			var i int32
-			if kind, name, _ := strings.Cut(rule.DeviceID, ":"); rule.DeviceID != "" {
+			i := r.declaredAt(x.Field)
+			switch kind, name, _ := strings.Cut(rule.DeviceID, ":"); {
+			case i >= 0:
+			case rule.DeviceID != "":
 				i = r.lookUp(kind, name)
-			} else {
+			default:
 				i = a.deviceAt(r, x.Device, x.Topic, senders[x.Topic], r.client)
 			}
 			if i < 0 {
@@ -111,12 +113,17 @@ func (a *API) deviceAt(r *roster, name, topic string, from *sender, client func(
 	return client(name)
 }
 
-// idAt returns the id of the device to which the values on a topic belong, or "". The monitor puts it into an alert.
-func (a *API) idAt(ctx context.Context, s *api.Server, name, topic string) string {
+// idAt returns the id of the device of a match, or "". The monitor puts it into an alert.
+func (a *API) idAt(ctx context.Context, s *api.Server, m *probe.Match) string {
 	r, err := a.roster(ctx, s, time.Second/2)
 	if err != nil { // the monitor is stopping
 		return ""
 	}
+	if i := r.declaredAt(m.Field); i >= 0 {
+		return r.all[i].id()
+	}
+	name := m.Device
+	topic := m.Topic
 	var from *sender
 	if r.deviceWithTopic(name, topic) < 0 {
 		from = new(senderCache).find(ctx, s.Broker(), a.recorded(), map[heardName]string{{}: topic})[topic]

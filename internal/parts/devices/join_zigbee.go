@@ -16,6 +16,7 @@ import (
 const (
 	zigbeeBase   = "zigbee2mqtt/" // the default
 	gatewayState = "bridge/state"
+	gatewayList  = "bridge/devices"
 	availability = "/availability"
 )
 
@@ -74,7 +75,7 @@ func (a *API) addZigbee(ctx context.Context, r *roster, b *broker.Broker, gatewa
 	before := a.joined.zigbee
 	a.joined.zigbee = map[string]*zigbeeCache{}
 	for _, base := range append(others, zigbeeBase) { // the last one takes a user that no other has taken
-		list := retained(b, base+"bridge/devices")
+		list := retained(b, base+gatewayList)
 		info := retained(b, base+"bridge/info")
 		if list == nil || (len(a.joined.zigbee) >= maxGateways && base != zigbeeBase) {
 			continue
@@ -120,7 +121,7 @@ func (r *roster) addNetwork(b *broker.Broker, base string, z *zigbeeCache, gatew
 			continue
 		}
 		e.rare.definition = &z.devices[n].Definition
-		e.rare.ieeeAddress = d.Address
+		e.rare.address = d.Address
 		e.lastSeen = z.signs.heard(e.rare.topic)
 		m := retained(b, e.rare.topic+availability)
 		e.rare.hasAvailability = m != nil && !d.untracked

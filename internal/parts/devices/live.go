@@ -73,9 +73,9 @@ func (l *live) renew(values *feed, x *subject) (all []recorder.Record, hasShrunk
 	}
 	feeds := keys.clients
 	names := slices.Collect(maps.Keys(x.clients))
-	if x.topic != "" {
+	if x.topics() != nil {
 		feeds = keys.topics
-		names = []string{x.topic}
+		names = x.topics()
 	}
 	before := len(feeds)
 	maps.DeleteFunc(feeds, func(_ string, f *liveFeed) bool { return now.Sub(f.asked) > liveFor })

@@ -3,21 +3,23 @@ package devices
 import (
 	"context"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/myelin-mqtt/myelin/internal/access/acl"
 	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/base/budget"
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/internal/forward"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
+	"github.com/myelin-mqtt/myelin/internal/observe/current"
 	"github.com/myelin-mqtt/myelin/internal/parts/history"
 	"github.com/myelin-mqtt/myelin/internal/parts/users"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
+	"github.com/myelin-mqtt/myelin/internal/server/metrics"
 	"github.com/myelin-mqtt/myelin/internal/server/part"
 )
 
@@ -26,7 +28,8 @@ import (
 func Part() part.Part {
 	return part.Part{
 		Name: "devices", New: newService, Operations: func(o *api.Options) { new(API).Extend(o) },
-		Ctl: map[string]part.Ctl{"device-list": listCommand, "watch-device": watchCommand},
+		Metrics: new(service).metrics,
+		Ctl:     map[string]part.Ctl{"device-list": listCommand, "watch-device": watchCommand},
 	}
 }
 
@@ -40,7 +43,6 @@ func listCommand(c *cobra.Command, o api.Operation, params map[string]any) part.
 
 // watchCommand hides the flag --user of `ctl device watch`, whose argument names a user just as well.
 func watchCommand(c *cobra.Command, o api.Operation, _ map[string]any) part.Around {
-	c.Use = strings.Replace(c.Use, "[DEVICE]", "DEVICE", 1)
 	c.Flags().Lookup("user").Hidden = true
 	return func(_ *api.Caller, call part.Call) error { return call(c.Context(), o) }
 }
@@ -62,7 +64,7 @@ type service struct {
 func newService(h *part.Host) part.Service {
 	s := &service{Host: h}
 	return part.Service{
-		Name: "the list of devices", Start: s.start, Extend: s.extend,
+		Name: "the list of devices", Start: s.start, Extend: s.extend, Metrics: s.metrics,
 		Reloaded: func(c config.Config) { s.values.reloaded(config.Of[history.Settings](c)) },
 	}
 }
@@ -116,12 +118,37 @@ func (s *service) start(context.Context) (stop func(), err error) {
 
 // startFeed makes the table of current values.
 func (s *service) startFeed() (stop func()) {
+	s.mayPublish = s.rulesAllow
 	s.values = s.newFeed(s.Broker)
+	s.values.declarations.log = s.Log
 	if s.history.Store == nil {
 		return func() {}
 	}
 	s.values.history = s.history.Store
 	s.values.queue = forward.SessionOf(recorder.Name, s.Started.Node)
 	s.values.kept.Store(new(config.Of[history.Settings](s.Started)))
-	return s.values.start(&alarmFile{name: filepath.Join(s.Started.Data, "alarms.jsonl"), log: s.Log})
+	return s.values.start(s.Started.Data, s.Log)
+}
+
+// rulesAllow implements API.mayPublish.
+func (s *service) rulesAllow(who current.Sender, topic string) bool {
+	q := acl.Query{User: who.User, Client: who.Client, Publish: true, Topic: topic}
+	var grant any
+	if c, ok := s.Broker.ConnectedClient(who.Client); ok && c.Username == who.User {
+		grant = c.Grant
+		q.Address = c.Address
+		q.Listener = c.Listener
+		q.TLS = acl.Encrypted(c.Listener)
+	} else if who.User != "" && s.Authenticator.MayAskService(who.User) { // its rights come with its login
+		return false
+	}
+	decision, _ := s.Rules.Explain(&q, grant)
+	return decision.Allow
+}
+
+func (s *service) metrics(to *metrics.Scrape) {
+	ignored := to.Metric("declarations_ignored_total", "Declarations of devices that were invalid, or had no room.")
+	if s.values != nil {
+		ignored.Add(float64(s.values.declarations.ignored.Load()))
+	}
 }

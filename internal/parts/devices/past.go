@@ -11,6 +11,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
+	"github.com/myelin-mqtt/myelin/internal/observe/current"
+	"github.com/myelin-mqtt/myelin/internal/observe/declared"
 )
 
 // The timeouts for reading the history. After a timeout, the answer uses what was read, and may be marked as
@@ -61,14 +63,22 @@ type subject struct {
 	*entry
 	clients map[string]bool // the client identifiers that the device has used
 	topic   string          // if set, the device's messages are selected by this topic instead of by client
-	stays   []stay
-	first   int64 // when its first connection ever began, if that is in the period
-	traced  bool  // stays has been read from the history
-	known   int64 // the time from which stays is complete, in Unix milliseconds
+
+	declarations *declared.Index
+	sender       current.Sender // of its messages
+	stays        []stay
+	first        int64 // when its first connection ever began, if that is in the period
+	traced       bool  // stays has been read from the history
+	known        int64 // the time from which stays is complete, in Unix milliseconds
 }
 
 func (r *roster) subject(e *entry) *subject {
-	x := &subject{entry: e, clients: map[string]bool{}}
+	x := &subject{entry: e, clients: map[string]bool{}, declarations: cmp.Or(r.declarations, new(declared.Index))}
+	connected := e
+	if e.isBehindGateway() && e.parent != 0 {
+		connected = &r.all[e.parent-1]
+	}
+	x.sender = current.Sender{Client: connected.ID, User: connected.User}
 	for _, m := range r.members(e) {
 		if m.ID != "" {
 			x.clients[m.ID] = true
@@ -103,11 +113,23 @@ func (x *subject) addPresence(to *recorder.Senders) (key string) {
 
 // addMessages extends a history query so that it selects the messages that the device has published.
 func (x *subject) addMessages(to *recorder.Senders) {
-	if x.topic != "" {
-		to.Topics[x.topic] = true
-	} else {
+	if x.topics() == nil {
 		maps.Copy(to.Clients, x.clients)
 	}
+	for _, name := range x.topics() {
+		to.Topics[name] = true
+	}
+}
+
+// topics returns nil if the device's messages are selected by their client.
+func (x *subject) topics() []string {
+	switch {
+	case x.topic != "":
+		return []string{x.topic}
+	case x.source == fromDeclaration:
+		return x.declared().topics
+	}
+	return nil
 }
 
 func newSenders() *recorder.Senders {
@@ -127,7 +149,7 @@ func (a *API) trace(ctx context.Context, some []*subject, from time.Time) error 
 	for _, x := range some {
 		if x.source == fromZigbee {
 			zigbee = append(zigbee, x)
-		} else if x.source != fromProbe && a.recordsPresence() {
+		} else if (x.source == fromUser || x.source == fromClient) && a.recordsPresence() {
 			byKey[x.addPresence(of)] = x
 			x.traced = true
 		}

@@ -13,7 +13,7 @@ import (
 type DeviceRow struct {
 	ID    string `json:"id" wide:"1" doc:"Its type, a colon and its name. Names alone need not be unique."`
 	Name  string `json:"name"`
-	Type  string `json:"type" doc:"user: a stored user; client: a client identifier; zigbee: behind zigbee2mqtt; heard: only a probe knows it."`
+	Type  string `json:"type" doc:"user: a stored user; client: a client identifier; zigbee: behind zigbee2mqtt; declared: another gateway has declared it; heard: only a probe knows it."`
 	State string `json:"state" doc:"online, offline, heard (only its messages are known), silent (a probe finds it overdue), refused, never (it has not connected yet), unknown, or disabled."`
 
 	Since     time.Time      `json:"since,omitzero" doc:"When that state began. For heard and silent: its last message."`
@@ -26,7 +26,7 @@ type DeviceRow struct {
 
 	Kind      string `json:"kind,omitempty" wide:"1"`
 	KindTitle string `json:"kind_title,omitempty" show:"json"`
-	Model     string `json:"model,omitempty" show:"json" doc:"Its vendor and model, if the list of zigbee2mqtt has them."`
+	Model     string `json:"model,omitempty" show:"json" doc:"Its vendor and model, if its declaration or the list of zigbee2mqtt has them."`
 	Role      string `json:"role,omitempty" doc:"The first role of its user."`
 	User      string `json:"user,omitempty" wide:"1"`
 	ClientID  string `json:"client_id,omitempty" wide:"1" doc:"Of its last connection."`
@@ -106,6 +106,8 @@ func (r *roster) row(e *entry, admin bool) DeviceRow {
 	x.Asleep = justLeft && e.sleeps && isBroken(e.cause) && e.attention == judge.Fine
 	if d := e.definition(); d != nil {
 		x.Model = d.title()
+	} else if e.declared() != nil {
+		x.Model = e.declared().model
 	}
 	if e.parent != 0 {
 		x.Parent = r.all[e.parent-1].id()

@@ -10,8 +10,11 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/observe/current"
+	"github.com/myelin-mqtt/myelin/internal/observe/declared"
 	monitorpart "github.com/myelin-mqtt/myelin/internal/parts/monitor"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/topic"
@@ -20,8 +23,8 @@ import (
 // gatewayRules maps the values of the parameter all to the condition of their rule.
 var gatewayRules = map[string]string{"detectors": probe.IsAlarm, "batteries": probe.IsLowBattery}
 
-// ruleFor returns the rule that a request to watch-device describes.
-func (a *API) ruleFor(ctx context.Context, s *api.Server, e *entry, in *watchIn) (p monitorpart.ProbeParams, err error) {
+// ruleFor returns the rule that a request to watch-device describes. r and e are nil for the whole home.
+func (a *API) ruleFor(ctx context.Context, s *api.Server, r *roster, e *entry, in *watchIn) (p monitorpart.ProbeParams, err error) {
 	p = monitorpart.ProbeParams{
 		Kind: probe.KindValue, Above: in.Above, Below: in.Below, Is: in.Is, For: in.For, Silent: in.Silent, Severity: in.Severity,
 		Interval: in.Interval,
@@ -29,7 +32,7 @@ func (a *API) ruleFor(ctx context.Context, s *api.Server, e *entry, in *watchIn)
 	if in.All != "" {
 		err = coverNetwork(&p, e, in)
 	} else {
-		err = a.coverValue(ctx, s, &p, e, in)
+		err = a.coverValue(ctx, s, &p, r.subject(e), in)
 	}
 	if err != nil {
 		return p, err
@@ -38,14 +41,18 @@ func (a *API) ruleFor(ctx context.Context, s *api.Server, e *entry, in *watchIn)
 	return p, nil
 }
 
-// coverNetwork makes p a rule for all detectors or batteries behind a gateway.
+// coverNetwork makes p a rule for all detectors or batteries behind a gateway, or of the whole home if e is nil.
 func coverNetwork(p *monitorpart.ProbeParams, e *entry, in *watchIn) error {
-	base := e.gatewayBase()
-	if base == "" {
-		return api.BadRequest("all: "+fault.Quote(e.name)+" is no zigbee2mqtt gateway", "name the gateway, or give value")
+	switch {
+	case e == nil:
+		p.Name = cmp.Or(in.Filter, "home") + ": " + in.All
+		p.Subscribe = cmp.Or(in.Filter, probe.WholeHome)
+	case e.gatewayBase() == "":
+		return api.BadRequest("all: "+fault.Quote(e.name)+" is no zigbee2mqtt gateway", "leave the device out, to cover the whole home")
+	default:
+		p.Name = e.name + ": " + in.All
+		p.Subscribe = cmp.Or(in.Filter, e.gatewayBase()+"#")
 	}
-	p.Name = e.name + ": " + in.All
-	p.Subscribe = cmp.Or(in.Filter, base+"#")
 	p.Field = []string{probe.AnyField}
 	p.Is = gatewayRules[in.All]
 	if p.Is == probe.IsLowBattery {
@@ -67,7 +74,7 @@ func (e *entry) gatewayBase() string {
 }
 
 // coverValue makes p a rule for one value of a device, or for that value of all devices on a filter.
-func (a *API) coverValue(ctx context.Context, s *api.Server, p *monitorpart.ProbeParams, e *entry, in *watchIn) error {
+func (a *API) coverValue(ctx context.Context, s *api.Server, p *monitorpart.ProbeParams, e *subject, in *watchIn) error {
 	if in.Silent != "" && e.source == fromZigbee {
 		return api.BadRequest("silent: zigbee2mqtt repeats old values in each message, so a value never looks old",
 			"leave out value, to watch the whole device")
@@ -76,7 +83,7 @@ func (a *API) coverValue(ctx context.Context, s *api.Server, p *monitorpart.Prob
 	if err != nil {
 		return err
 	}
-	v, err := findValue(t.Values, e.name, in.Value)
+	v, err := a.valueForRule(t.Values, e, in)
 	if err != nil {
 		return err
 	}
@@ -90,13 +97,62 @@ func (a *API) coverValue(ctx context.Context, s *api.Server, p *monitorpart.Prob
 	}
 	if in.Filter == "" {
 		p.Device = e.id()
-		return nil
+		return coverDeclared(p, e.entry, &v)
 	}
 	if !topic.Match(in.Filter, v.Topic) {
 		return api.BadRequest("filter: it does not match "+fault.Quote(v.Topic)+", where the device sends the value",
 			"put + in place of the device's name in "+fault.Quote(v.Filter))
 	}
 	return nil
+}
+
+// valueForRule returns the value that a request names. A declared value belongs to one device, so a rule for many
+// devices takes the undeclared value behind it. That value can also be asked for by its own name.
+func (a *API) valueForRule(shown []DeviceSeries, x *subject, in *watchIn) (DeviceSeries, error) {
+	undeclared := func(of current.Selection) []DeviceSeries {
+		return seriesOf(slices.DeleteFunc(a.values.Find(of)[0].Values, func(v current.Value) bool { return reading.IsDeclared(v.Field) }))
+	}
+	v, err := findValue(shown, x.name, in.Value)
+	if err != nil {
+		if other, missing := findValue(x.ranked(undeclared(x.selection())), x.name, in.Value); missing == nil {
+			return other, nil
+		}
+	}
+	if v.entity == nil || in.Filter == "" {
+		return v, err
+	}
+	for _, other := range undeclared(current.Selection{Topic: v.Topic}) {
+		if other.Path == v.Path && strings.EqualFold(other.Value, v.Value) {
+			return other, nil
+		}
+	}
+	return v, api.BadRequest("filter: the device's declaration converts "+fault.Quote(v.Name)+", so a rule covers only this device",
+		"leave out filter")
+}
+
+// coverDeclared adapts a rule for one value, if that is declared.
+func coverDeclared(p *monitorpart.ProbeParams, e *entry, v *DeviceSeries) error {
+	if v.entity == nil {
+		return nil
+	}
+	if v.Raw && p.Silent == "" {
+		return api.BadRequest("value: Myelin does not understand the template of "+fault.Quote(v.Name),
+			"`myelin ctl device timeline --all` shows the undeclared values of its sender")
+	}
+	p.Subscribe = v.entity.Topic
+	if base, _, hasMore := topic.Cut(p.Subscribe); hasMore && e.isBehindGateway() { // a rename may change the other levels
+		p.Subscribe = base + "/#"
+	}
+	if p.Is == "" || !v.entity.IsBinary() {
+		return nil
+	}
+	for state, words := range map[string][]string{declared.On: {"true", "1"}, declared.Off: {"false", "0"}} {
+		if slices.Contains(append(words, state, v.entity.Meaning(state)), strings.ToLower(p.Is)) {
+			p.Is = state
+			return nil
+		}
+	}
+	return api.BadRequest("is: "+fault.Quote(v.Name)+" is either on or off", "it is "+v.Value+" now")
 }
 
 // findValue returns the value of a device that has the given name, field or path.
@@ -169,6 +225,9 @@ func ruleName(p monitorpart.ProbeParams, stored map[string]monitor.StoredProbe) 
 	for name, x := range stored {
 		sameDevice := x.Kind == p.Kind && x.Target == "" && x.Device == p.Device
 		sameValue := sameDevice && x.Subscribe == p.Subscribe && slices.Equal(x.Field, p.Field)
+		if slices.ContainsFunc(p.Field, reading.IsDeclared) { // the device may have been renamed
+			sameValue = slices.Equal(x.Field, p.Field)
+		}
 		sameCondition := conditionOf(x.Above != nil, x.Below != nil, x.Is != "") == conditionOf(p.Above != "", p.Below != "", p.Is != "")
 		if sameValue && sameCondition && (x.Is == p.Is || !slices.Contains(p.Field, probe.AnyField)) {
 			same = append(same, name)

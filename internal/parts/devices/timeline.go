@@ -58,7 +58,7 @@ func (a *API) timeline(request context.Context, s *api.Server, in *timelineIn) (
 	defer cancel()
 	traced := a.trace(ctx, []*subject{x}, t.From)
 	found := a.findValues(x)
-	t.Values = seriesOf(found.Values)
+	t.Values = found.series
 	if h := a.recorded(); h != nil {
 		c, rest := a.newChart(x, t.Values, in.Period)
 		t.History = true
@@ -70,7 +70,7 @@ func (a *API) timeline(request context.Context, s *api.Server, in *timelineIn) (
 		t.Incomplete = cmp.Or(t.Incomplete, a.history.Incomplete(h, t.From, t.To))
 		t.Values = append(rest, c.finish()...)
 	}
-	t.Incomplete = cmp.Or(a.values.doubt(), found.Incomplete, t.Incomplete)
+	t.Incomplete = cmp.Or(a.values.doubt(), found.incomplete, t.Incomplete)
 	t.Values = e.ranked(t.Values)
 	t.Total = len(t.Values)
 	if !in.All {
@@ -87,7 +87,7 @@ func (a *API) timeline(request context.Context, s *api.Server, in *timelineIn) (
 // newChart returns a chart for the most informative values of a device, and the other values. The table has a topic
 // only with its last sender, so the chart takes the topics that the device shares with others from the history.
 func (a *API) newChart(x *subject, values []DeviceSeries, period time.Duration) (_ *chart, rest []DeviceSeries) {
-	c := &chart{step: max(period.Milliseconds()/maxPoints, 1), series: map[reading.Quantity]*DeviceSeries{}}
+	c := &chart{of: x, step: max(period.Milliseconds()/maxPoints, 1), series: map[reading.Quantity]*DeviceSeries{}}
 	inTable := map[string]bool{}
 	for i, s := range x.ranked(slices.Clone(values)) {
 		inTable[s.Filter] = true
@@ -105,7 +105,7 @@ func (a *API) newChart(x *subject, values []DeviceSeries, period time.Duration) 
 		}
 	}
 	c.isOpen = func(topic string) bool {
-		return x.topic == "" && !inTable[reading.FilterOf(topic)] && !x.clients[a.values.SenderAt(topic).Client]
+		return x.topics() == nil && !inTable[reading.FilterOf(topic)] && !x.clients[a.values.SenderAt(topic).Client]
 	}
 	return c, rest
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -12,24 +13,26 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/judge"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 	"github.com/myelin-mqtt/myelin/internal/observe/current"
+	"github.com/myelin-mqtt/myelin/internal/observe/declared"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
 // DeviceValue is the newest value of a quantity that a device reports.
 type DeviceValue struct {
-	Name  string    `json:"name" doc:"The field, or for a payload that is only a value a level of its topic. Equal names begin with the part in which their topics or fields differ."`
+	Name  string    `json:"name" doc:"Its declared name. Otherwise the field, or for a payload that is only a value a level of its topic. Equal names begin with the part in which their topics or fields differ."`
 	Value string    `json:"value"`
 	Topic string    `json:"topic"`
 	At    time.Time `json:"at"`
 
 	Path   string `json:"path,omitempty" show:"json" doc:"Where the payload on this topic has the value."`
 	Filter string `json:"filter" show:"json" doc:"For a rule: matches all topics on which the device reports the value."`
-	Field  string `json:"field,omitempty" show:"json" doc:"For a rule: the path without a vendor's envelope. Absent if the value is the whole payload."`
+	Field  string `json:"field,omitempty" show:"json" doc:"For a rule: the path without a vendor's envelope, or the key of a declared value. Absent if the value is the whole payload."`
 
-	Unit    string `json:"unit,omitempty" show:"json" doc:"Only if the payload or the list of zigbee2mqtt states it, or if it is fixed in Tasmota or Shelly."`
+	Unit    string `json:"unit,omitempty" show:"json" doc:"Only if a declaration, the payload or the list of zigbee2mqtt states it, or if it is fixed in Tasmota or Shelly."`
 	Meaning string `json:"meaning,omitempty" show:"json" doc:"What the value stands for, such as closed for true."`
 	Low     bool   `json:"low,omitempty" show:"json" doc:"The value says that the battery is low."`
 	Alarm   bool   `json:"alarm,omitempty" show:"json" doc:"The value says that there is smoke, gas, carbon monoxide or a leak."`
+	Raw     bool   `json:"raw,omitempty" show:"json" doc:"The value is the whole payload, because Myelin does not understand its declared template."`
 }
 
 // InWords returns the row that a terminal shows.
@@ -46,6 +49,9 @@ func (v DeviceValue) spelledOut() DeviceValue {
 	var remarks []string
 	if v.Alarm {
 		remarks = append(remarks, "ALARM")
+	}
+	if v.Raw {
+		remarks = append(remarks, "raw, because its template is not understood")
 	}
 	if v.Low {
 		remarks = append(remarks, "low")
@@ -73,8 +79,9 @@ type DeviceSeries struct {
 	Changes []int64     `json:"changes,omitempty" show:"json" doc:"Of a text: up to about 300 times at which it changed, in Unix milliseconds."`
 	Usual   int64       `json:"usual_period,omitempty" show:"json" doc:"The time between its updates in seconds, if they are regular. Absent behind zigbee2mqtt, which repeats old values."`
 
-	updates    []time.Time // the latest, newest first
-	mayBeLow   bool        // a low battery, if its level is in percent
+	entity     *declared.Entity // nil unless it is declared
+	updates    []time.Time      // the latest, newest first
+	mayBeLow   bool             // a low battery, if its level is in percent
 	isDetector bool
 	failed     bool   // see current.Value
 	rank       int    // the lowest matters most
@@ -92,6 +99,7 @@ const (
 
 // chart adds the past to the current values of a device. The messages must be added newest first.
 type chart struct {
+	of       *subject
 	step     int64 // between two points, in milliseconds
 	series   map[reading.Quantity]*DeviceSeries
 	isOpen   func(topic string) bool // reports whether a message may add a series
@@ -104,29 +112,38 @@ func (c *chart) add(m *recorder.Record) {
 	if !current.HasValues(m.Topic, len(m.Payload)) {
 		return
 	}
+	filter := reading.FilterOf(m.Topic)
+	isCharted := func(field string) bool { return c.series[reading.Quantity{Filter: filter, Field: field}] != nil }
+	for _, r := range c.of.readDeclared(messageOf(m), isCharted) {
+		number, _ := strconv.ParseFloat(r.Text, 64) // only a numeric series uses it
+		c.addValue(&reading.Value{Quantity: r.Quantity, Text: r.Text, Number: number, Numeric: r.Numeric}, m)
+	}
 	values, err := reading.Report(m.Topic, m.Payload)
 	if err != nil {
 		return
 	}
-	at := m.Time()
 	for v := range values {
-		s := c.series[v.Quantity]
-		if s == nil && c.isOpen(m.Topic) && len(c.series) < maxCharts {
-			s = new(newSeries(&current.Value{Reading: v.Reading(m.Topic), At: at}))
-			c.series[v.Quantity] = s
+		if c.series[v.Quantity] == nil && c.isOpen(m.Topic) && len(c.series) < maxCharts {
+			c.series[v.Quantity] = new(newSeries(&current.Value{Reading: v.Reading(m.Topic), At: m.Time()}))
 		}
-		if s == nil {
-			continue
-		}
-		if at.After(c.newest) {
-			c.newest = at
-		}
-		if len(s.updates) < maxUpdates {
-			s.updates = append(s.updates, at)
-		}
-		if v.Numeric == s.Numeric {
-			s.add(m.Millis, c.step, v.Text, v.Number)
-		}
+		c.addValue(&v, m)
+	}
+}
+
+func (c *chart) addValue(v *reading.Value, m *recorder.Record) {
+	s := c.series[v.Quantity]
+	if s == nil {
+		return
+	}
+	at := m.Time()
+	if at.After(c.newest) {
+		c.newest = at
+	}
+	if len(s.updates) < maxUpdates {
+		s.updates = append(s.updates, at)
+	}
+	if v.Numeric == s.Numeric {
+		s.add(m.Millis, c.step, v.Text, v.Number)
 	}
 }
 
@@ -190,16 +207,16 @@ func (x *subject) selection() current.Selection {
 // currentValues returns the values of a device, the most informative first.
 func (a *API) currentValues(r *roster, e *entry) []DeviceSeries {
 	found := a.findValues(r.valueSubject(e, a.topicOf(r, e)))
-	return e.ranked(seriesOf(found.Values))
+	return e.ranked(found.series)
 }
 
 // findValues returns the values of one device. Without a history, the broker then listens to the device for a while.
-func (a *API) findValues(x *subject) current.Found {
+func (a *API) findValues(x *subject) shown {
 	if a.recorded() == nil {
 		a.live.follow(a.values, x)
 	}
 	a.values.readRetained()
-	return a.values.find(x.selection())[0]
+	return a.shownValues(x)[0]
 }
 
 // addValues fills in each row with the device's latest values and its availability over the last 24 hours. The returned
@@ -217,14 +234,10 @@ func (a *API) addValues(request context.Context, r *roster, entries []*entry, ro
 	ctx, cancel := context.WithTimeout(request, shortRead)
 	defer cancel()
 	incomplete, err := tooSlow(request, a.trace(ctx, subjects, now.Add(-day)))
-	var wanted []current.Selection
-	for _, x := range subjects {
-		wanted = append(wanted, x.selection())
-	}
-	for i, found := range a.values.find(wanted...) {
-		filled[i].Latest = brief(subjects[i].ranked(seriesOf(found.Values)))
-		if found.Incomplete != "" && incomplete == "" && subjects[i].state != judge.Never {
-			incomplete = api.Shorten(filled[i].Name) + ": " + found.Incomplete
+	for i, found := range a.shownValues(subjects...) {
+		filled[i].Latest = brief(subjects[i].ranked(found.series))
+		if found.incomplete != "" && incomplete == "" && subjects[i].state != judge.Never {
+			incomplete = api.Shorten(filled[i].Name) + ": " + found.incomplete
 		}
 		filled[i].Day = subjects[i].line(now.Add(-day), now)
 	}

@@ -67,9 +67,17 @@ func distinguish(all []DeviceSeries) {
 	}
 	for _, same := range namesakes(all) { // as for the topic a/b, and the field b on the topic a
 		for _, s := range same {
-			s.Name = strings.TrimSpace(s.Filter + " " + s.Field)
+			s.Name = strings.TrimSpace(s.Filter + " " + s.place())
 		}
 	}
+}
+
+// place tells the series from others on its topic.
+func (s *DeviceSeries) place() string {
+	if s.entity != nil {
+		return cmp.Or(s.Path, s.entity.ID)
+	}
+	return s.Field
 }
 
 // namesakes returns the groups of series that share a name.
@@ -91,7 +99,7 @@ func namesakes(all []DeviceSeries) (groups [][]*DeviceSeries) {
 func differences(some []*DeviceSeries) (texts []string) {
 	var all [][]string
 	for _, s := range some {
-		words := slices.Concat(strings.Split(s.Filter, "/"), strings.Split(s.Field, "."))
+		words := slices.Concat(strings.Split(s.Filter, "/"), strings.Split(s.place(), "."))
 		saysNothing := func(word string) bool { return word == "" || word == "+" || word == "value" || word == s.Name }
 		all = append(all, slices.DeleteFunc(words, saysNothing))
 	}

@@ -6,13 +6,12 @@ import (
 	"strings"
 )
 
-// These are well-known names of values in the messages of Tasmota, Shelly, ESPHome, zigbee2mqtt, rtl_433 and
-// OpenMQTTGateway, in lower case.
+// These are well-known names of values in the messages of Tasmota, Shelly and zigbee2mqtt, in lower case.
 var (
 	// mainNames lists the fields that show a device's main purpose, most important first. Detectors precede them.
 	mainNames = strings.Fields(`contact occupancy presence motion state output power apower position brightness soil_moisture
-		temperature temperature_c temperature_f tempc local_temperature current_heating_setpoint occupied_heating_setpoint
-		humidity hum energy today total tc rh co2 pressure illuminance action battery batt battery_ok`)
+		temperature local_temperature current_heating_setpoint occupied_heating_setpoint
+		humidity energy today total tc rh co2 pressure illuminance action battery`)
 	// minorNames lists secondary measurements.
 	minorNames = strings.Fields(`voltage current apparentpower reactivepower factor yesterday period tf device_temperature
 		power_outage_count battery_low`)
@@ -37,6 +36,7 @@ const (
 	rankMinor        = 102 // plus the index in minorNames
 	rankHousekeeping = 200
 	rankSetting      = 201
+	rankUndeclared   = 202 // beside declared values
 )
 
 // rankOf ranks a series that still has the name of its quantity. exposed is what zigbee2mqtt says about the field.
@@ -45,6 +45,8 @@ func rankOf(s *DeviceSeries, exposed zigbeeField) int {
 	path := strings.Split(strings.ToLower(s.Field), ".")
 	isInPath := func(object string) bool { return slices.Contains(path, object) }
 	switch {
+	case s.entity != nil:
+		return rankOfDeclared(s)
 	case s.Alarm:
 		return rankAlarm
 	case exposed.role == roleSetting:
@@ -57,8 +59,6 @@ func rankOf(s *DeviceSeries, exposed zigbeeField) int {
 		return rankDetector
 	case s.Field == "" && slices.Contains(switchStates, strings.ToLower(s.Value)):
 		name = "state"
-	case s.Field == "": // ESPHome has names such as porch_temperature
-		name = name[strings.LastIndexByte(name, '_')+1:]
 	}
 	withoutChannel := strings.TrimRight(name, ".0123456789")
 	switch i := slices.IndexFunc(mainNames, func(main string) bool { return main == name || main == withoutChannel }); {
@@ -83,12 +83,18 @@ func (e *entry) ranked(all []DeviceSeries) []DeviceSeries {
 			s.interpret(exposed)
 		}
 		s.rank = rankOf(s, exposed)
+		if isGuess := s.entity == nil && s.Unit == "" && !s.isDetector && !s.Low; isGuess && e.declared() != nil {
+			s.rank = rankUndeclared
+		}
 		if zigbee == nil { // zigbee2mqtt also sends null after each action
 			s.markOutdated(e.hasLeft())
 		}
 	}
 	distinguish(all)
 	slices.SortFunc(all, func(a, b DeviceSeries) int {
+		if a.entity != nil && b.entity != nil && a.rank == b.rank && a.Filter == b.Filter {
+			return cmp.Compare(a.Name, b.Name)
+		}
 		return cmp.Or(a.rank-b.rank, cmp.Compare(a.Filter, b.Filter), cmp.Compare(a.Field, b.Field))
 	})
 	return all
@@ -109,6 +115,9 @@ func best(ranked []DeviceSeries, n int) []DeviceSeries {
 func brief(ranked []DeviceSeries) (values []DeviceValue) {
 	some := best(ranked, 3)
 	for _, s := range some {
+		if s.rank == rankUndeclared {
+			break
+		}
 		if s.rank < rankMinor || s.Low || some[0].rank >= rankNumber {
 			values = append(values, s.DeviceValue)
 		}

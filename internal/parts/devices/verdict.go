@@ -31,7 +31,7 @@ type DeviceProblem struct {
 // facts returns what is known about the device, as input for judge.Device.
 func (e *entry) facts() judge.Facts {
 	f := judge.Facts{
-		Told: e.told, Since: e.toldSince, LastSeen: e.lastSeen, BehindGateway: e.source == fromZigbee, End: cause.OfPresence(e.cause),
+		Told: e.told, Since: e.toldSince, LastSeen: e.lastSeen, BehindGateway: e.isBehindGateway(), End: cause.OfPresence(e.cause),
 	}
 	x := e.rare
 	if x == nil {

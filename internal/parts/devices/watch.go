@@ -25,10 +25,11 @@ func (a *API) answerMonitor(server func() *api.Server) {
 	a.monitor.Sight = func(ctx context.Context, id string, limit time.Duration) (probe.Sighting, error) {
 		return a.sight(ctx, server(), id, limit)
 	}
-	a.monitor.DeviceAt = func(ctx context.Context, name, topic string) string { return a.idAt(ctx, server(), name, topic) }
+	a.monitor.DeviceAt = func(ctx context.Context, m *probe.Match) string { return a.idAt(ctx, server(), m) }
 	a.monitor.Values = func(covers func(*reading.Reading) bool) ([]probe.Known, bool) { return a.values.forRule(covers) }
 	a.monitor.ForgetAlarm = a.forgetAlarm
-	a.monitor.IEEEAddress = func(ctx context.Context, id string) (string, error) { return a.ieeeAddress(ctx, server(), id) }
+	a.monitor.Declarations = ruleDeclarations{a}
+	a.monitor.Complete = func(ctx context.Context, p *monitor.StoredProbe) error { return a.complete(ctx, server(), p) }
 }
 
 // sight reports to a probe whether the device with the given id is present, and if not, why. limit is how long the
@@ -65,7 +66,7 @@ func (a *API) sight(ctx context.Context, s *api.Server, id string, limit time.Du
 		x.Since = timeOf(since + 1) // it was rounded down
 		x.Alive = alive
 	}
-	if e.source == fromZigbee {
+	if e.isBehindGateway() {
 		x.At = r.at
 		x.Name = e.name
 		x.ID = e.id()
@@ -74,21 +75,21 @@ func (a *API) sight(ctx context.Context, s *api.Server, id string, limit time.Du
 	return x, nil
 }
 
-// followRenames fills r.renamed: it maps the id under which a watch was stored to the Zigbee device that has the
-// watch's IEEE address under another name. If no device has the address, the watch stays with its name, so that it
+// followRenames fills r.renamed: it maps the id under which a watch was stored to the device that has the
+// watch's address under another name. If no device has the address, the watch stays with its name, so that it
 // passes to a device that replaces a broken one.
 func (r *roster) followRenames(stored map[string]monitor.StoredProbe) {
 	r.renamed = map[string]int32{}
 	lost := map[string][]string{} // the ids, by address
 	for _, p := range stored {
 		i, isListed := r.others[p.Watches()]
-		if p.Address != "" && (!isListed || r.all[i].rare.ieeeAddress != p.Address) {
+		if p.Address != "" && (!isListed || r.all[i].rare.address != p.Address) {
 			lost[p.Address] = append(lost[p.Address], p.Watches())
 		}
 	}
 	for i := 0; i < len(r.all) && len(lost) > 0; i++ {
-		if e := &r.all[i]; e.source == fromZigbee {
-			for _, id := range lost[e.rare.ieeeAddress] {
+		if e := &r.all[i]; e.isBehindGateway() {
+			for _, id := range lost[e.rare.address] {
 				r.renamed[id] = int32(i)
 			}
 		}
@@ -104,9 +105,9 @@ func (r *roster) watchedAs(id string) int32 {
 	return r.lookUp(kind, name)
 }
 
-// ieeeAddress returns the address of the Zigbee device that a watch with the given id watches, or "".
-func (a *API) ieeeAddress(ctx context.Context, s *api.Server, id string) (string, error) {
-	if !strings.HasPrefix(id, "zigbee:") {
+// lastingAddress returns rare.address of the device that a watch with the given id watches, or "".
+func (a *API) lastingAddress(ctx context.Context, s *api.Server, id string) (string, error) {
+	if !strings.HasPrefix(id, "zigbee:") && !strings.HasPrefix(id, "declared:") {
 		return "", nil
 	}
 	r, err := a.roster(ctx, s, 0)
@@ -114,7 +115,7 @@ func (a *API) ieeeAddress(ctx context.Context, s *api.Server, id string) (string
 		return "", err
 	}
 	if i := r.watchedAs(id); i >= 0 {
-		return r.all[i].rare.ieeeAddress, nil
+		return r.all[i].rare.address, nil
 	}
 	return "", nil
 }

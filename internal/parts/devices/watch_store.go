@@ -14,13 +14,13 @@ import (
 type watchIn struct {
 	Device   string `json:"device,omitempty" use:"arg" doc:"Name or id of a listed device."`
 	User     string `json:"user,omitempty" doc:"Instead of device: the name of a stored user."`
-	Silent   string `json:"silent,omitempty" doc:"How long the device may be gone, or with value how long that may not be updated. Empty: 25h for Zigbee without availability, not at all for a user of a known kind, and otherwise 1h."`
+	Silent   string `json:"silent,omitempty" doc:"How long the device may be gone, or with value how long that may not be updated. Empty: 25h behind a gateway without availability, not at all for a user of a known kind, and otherwise 1h."`
 	Value    string `json:"value,omitempty" doc:"Name of one of its values, as device-timeline shows it. It needs above, below, is or silent."`
 	Above    string `json:"above,omitempty" doc:"Alert if the value is above this number."`
 	Below    string `json:"below,omitempty" doc:"Alert if the value is below this number."`
 	Is       string `json:"is,omitempty" doc:"Alert if the value is this, such as true."`
 	For      string `json:"for,omitempty" doc:"With above, below or is: how long that must last, such as 10m. Empty: alert at once."`
-	All      string `json:"all,omitempty" doc:"For a zigbee2mqtt gateway: detectors alerts for smoke, gas, carbon monoxide and leaks, and batteries for low batteries."`
+	All      string `json:"all,omitempty" doc:"detectors alerts for smoke, gas, carbon monoxide and leaks, and batteries for low batteries. It covers the whole home, or the network of a named zigbee2mqtt gateway."`
 	Filter   string `json:"filter,omitempty" doc:"With value or all: the rule covers all devices on this topic filter."`
 	Severity string `json:"severity,omitempty" doc:"With value or all: critical or warning. Empty: critical, but warning for batteries."`
 	Interval string `json:"interval,omitempty" doc:"Time between two runs. Empty: 30s, and 10s for a rule on values."`
@@ -30,7 +30,7 @@ type watchIn struct {
 // Check validates the combination of the parameters. api.Op calls it before the operation runs.
 func (in *watchIn) Check() error {
 	switch {
-	case in.Device == "" && in.User == "":
+	case in.Device+in.User+in.All == "":
 		return api.BadRequest("device is missing", "`myelin ctl device list` lists them")
 	case in.Device != "" && in.User != "":
 		return api.BadRequest("user: it stands instead of device", "give only one of them")
@@ -55,6 +55,9 @@ func (a *API) watchDevice(ctx context.Context, s *api.Server, in *watchIn) (moni
 			}
 			in.Device = "user:" + in.User
 		}
+		if in.Device == "" {
+			return a.ruleFor(ctx, s, nil, nil, in)
+		}
 		r, e, err := a.find(ctx, s, in.Device)
 		if err != nil {
 			return none, err
@@ -64,7 +67,7 @@ func (a *API) watchDevice(ctx context.Context, s *api.Server, in *watchIn) (moni
 				"the probe "+fault.Quote(e.probe.Probe)+" watches it there")
 		}
 		if in.Value != "" || in.All != "" {
-			return a.ruleFor(ctx, s, e, in)
+			return a.ruleFor(ctx, s, r, e, in)
 		}
 		p := a.watchOf(r, e)
 		p.Interval = cmp.Or(in.Interval, "30s")
@@ -82,7 +85,7 @@ func (e *entry) isAtOtherBroker() bool {
 // only its silence shows that it is gone.
 func (e *entry) tellsOffline() bool {
 	switch e.source {
-	case fromZigbee:
+	case fromZigbee, fromDeclaration:
 		return e.rare.hasAvailability
 	case fromProbe:
 		return e.told == judge.Online || e.told == judge.Offline
@@ -101,10 +104,10 @@ func (a *API) watchOf(r *roster, e *entry) monitorpart.ProbeParams {
 			p.Kind = "online"
 			p.Silent = ""
 		}
-	case fromZigbee:
+	case fromZigbee, fromDeclaration:
 		p.Subscribe = e.rare.topic
-		p.Device = a.zigbeeWatchName(r, e)
-		p.Name = monitor.WatchPrefix + "zigbee:" + p.Device
+		p.Device = a.watchName(r, e)
+		p.Name = monitor.WatchPrefix + sourceNames[e.source] + ":" + p.Device
 		if !e.tellsOffline() {
 			p.Silent = "25h"
 		}
@@ -117,18 +120,18 @@ func (a *API) watchOf(r *roster, e *entry) monitorpart.ProbeParams {
 	return p
 }
 
-// zigbeeWatchName returns the name under which the watch of a Zigbee device is or will be stored. A renamed device has
-// its watch under its former name, and a device that has taken that name gets one under its IEEE address.
-func (a *API) zigbeeWatchName(r *roster, e *entry) string {
+// watchName returns the name under which the watch of a device behind a gateway is stored. A renamed device has
+// its watch under its former name, and a device that has taken that name gets one under its address.
+func (a *API) watchName(r *roster, e *entry) string {
 	stored := a.storedProbes()
-	name := e.name
+	name := e.fullName()
 	for id, i := range r.renamed {
 		p, exists := stored[monitor.WatchPrefix+id] // the roster may be some seconds old
 		switch {
 		case exists && r.all[i].id() == e.id():
 			return p.Device
 		case exists && id == e.id():
-			name = cmp.Or(e.rare.ieeeAddress, name)
+			name = cmp.Or(e.rare.address, name)
 		}
 	}
 	return name

@@ -26,12 +26,14 @@ type API struct {
 	// Sight looks up the state of a watched device; see monitor.Broker. The devices part sets it before the monitor
 	// runs.
 	Sight func(ctx context.Context, id string, limit time.Duration) (probe.Sighting, error)
-	// IEEEAddress returns the address of a watched Zigbee device, or "" for another device. The devices part sets it.
-	IEEEAddress func(ctx context.Context, id string) (string, error)
+	// Complete adds what only the devices part knows to a probe that is about to be stored. It may be nil.
+	Complete func(context.Context, *monitor.StoredProbe) error
 	// DeviceAt finds the device that matches a rule; see monitor.Broker. The devices part sets it too.
-	DeviceAt func(ctx context.Context, name, topic string) (id string)
+	DeviceAt func(context.Context, *probe.Match) (id string)
 	// Values looks into the table of current values, which the devices part has.
 	Values probe.Values
+	// Declarations also come from the devices part.
+	Declarations probe.Declarations
 	// ForgetAlarm ends the alarm behind a match of a rule with the given target, if there is one. It may be nil.
 	ForgetAlarm func(target, topic, field string)
 

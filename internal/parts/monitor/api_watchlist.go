@@ -229,9 +229,8 @@ func (w watcher) putProbe(ctx context.Context, p monitor.StoredProbe, replace bo
 	if _, err := w.monitor.CheckProbe(p); err != nil {
 		return AddedProbe{}, validationProblem(err)
 	}
-	if w.part.IEEEAddress != nil {
-		var err error
-		if p.Address, err = w.part.IEEEAddress(ctx, p.Watches()); err != nil {
+	if w.part.Complete != nil {
+		if err := w.part.Complete(ctx, &p); err != nil {
 			return AddedProbe{}, err
 		}
 	}

@@ -64,6 +64,7 @@ func (s monitorStore) Check(ctx context.Context, p monitor.OwnProbe) error {
 // Broker returns the credentials for the broker's own probes, and the address of the first listener that they can use.
 func (s monitorStore) Broker() monitor.Broker {
 	b := monitor.Broker{Username: s.login.User, Password: s.login.Password, Sight: s.Sight, DeviceAt: s.DeviceAt, Values: s.API.Values}
+	b.Declarations = s.Declarations
 	b.Page = s.Started.HTTP.PublicURL
 	if open, _ := splitByAuthentication(*s.Current.Load(), s.Host.Broker.Addresses()); len(open) > 0 {
 		b.Target = fromHere(open[0])

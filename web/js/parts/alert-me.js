@@ -1,4 +1,4 @@
-// Stores watches and rules, and offers the rules that cover all devices behind a Zigbee gateway.
+// Stores watches and rules, and offers the rules that cover all devices of the home.
 import { dismiss, isDismissed } from '../concerns.js'
 import { h } from '../dom.js'
 import { plural } from '../format.js'
@@ -19,13 +19,13 @@ export const gatewayRules = {
 /**
  * Stores a watch or a rule, and replaces an earlier one of the same kind.
  *
- * @param {string} device its ID
+ * @param {string} device its ID; a rule for all detectors or batteries covers the whole home
  * @param {Record<string, unknown>} what further parameters of the operation watch-device
  * @param {Page} page
  */
 export const storeAlert = (device, what, page) =>
   change(page, 'The alert is on.', 'POST', '/monitor/stored-probes/device', {
-    device,
+    ...(!what.all && { device }),
     ...what,
     replace: true,
   })

@@ -23,7 +23,7 @@ export function probeTitle(probe, most) {
 export const isBuiltIn = (probe) => /^(round trip by|forward) /.test(probe)
 
 /** Extracts the name of the watched device from the name of an "Alert me" probe. @param {string} probe */
-export const watchedBy = (probe) => /^device (?:(?:client|zigbee):)?(.+)$/s.exec(probe)?.[1]
+export const watchedBy = (probe) => /^device (?:(?:client|zigbee|declared):)?(.+)$/s.exec(probe)?.[1]
 
 /** Whether a probe was created by a device's "Alert me" button. @param {{ probe: string, kind: string }} it */
 export const isBell = ({ probe, kind }) => watchedBy(probe) !== undefined && watchesDevices(kind)

@@ -38,7 +38,7 @@ export function alert(it, receivers, page) {
     return done
   }
   const context = { it, page, store }
-  const hasSwitches = it.gateway && it.can_rule
+  const hasSwitches = it.offers_all && it.can_rule
   const lines = [
     watchLine(context),
     ...(hasSwitches
@@ -146,7 +146,7 @@ function watchLine({ it, page, store }) {
 
 /** The limit that a new watch suggests, in seconds. @param {Device} it */
 function usualLimit(it) {
-  const quiet = it.usual_period ?? (it.type === 'zigbee' ? Infinity : 0) // a battery may report once a day
+  const quiet = it.usual_period ?? (['zigbee', 'declared'].includes(it.type) ? Infinity : 0) // a battery may report once a day
   return limits.find((limit) => limit >= Math.max(15 * 60, 3 * quiet)) ?? limits[limits.length - 1]
 }
 
@@ -191,7 +191,7 @@ function ruleLine(rule, it, page) {
         h(
           'small.soft',
           'For all devices ',
-          rule.all ? 'of its gateway' : ['on ', h('code.name', name(rule.filter ?? '', 120))],
+          rule.all ? (rule.filter === '#' ? 'of the home' : 'of its gateway') : ['on ', h('code.name', name(rule.filter ?? '', 120))],
         ),
       ruleNote(rule),
     ),

@@ -77,6 +77,7 @@ function charts(it, timeline, page) {
           cursor && numeric ? number(points.findLast(([at]) => at <= cursor)?.[1]) || '–' : value,
         ),
         series.alarm && state('failing', 'Alarm'),
+        series.raw && h('small.soft', 'Raw: its template is not understood'),
         series.low && state('warning', 'low'),
         h('small.soft', { class: cursor && numeric ? 'covered' : '' }, ago(series.at, page.now)),
       ),

@@ -62,7 +62,7 @@ function needs(at, memory) {
 function find(it, page) {
   const wanted = wantedIn(page.at)
   if (!it) {
-    const [, type, bare = wanted] = /^(user|client|zigbee|heard):(.*)$/s.exec(wanted) ?? []
+    const [, type, bare = wanted] = /^(user|client|zigbee|declared|heard):(.*)$/s.exec(wanted) ?? []
     const user = type && type !== 'user' ? undefined : bare
     return {
       wanted,
@@ -150,7 +150,7 @@ function listed(it, user, found, answers, page) {
         probes,
         own && !it.group && waiting(it, page),
         own && [rights(it, user, page), settings(it, user, page)],
-        it.type === 'zigbee' &&
+        (it.type === 'zigbee' || it.type === 'declared') &&
           it.parent &&
           h(
             'p.soft',

@@ -68,7 +68,7 @@ export default view({
     return [
       heading(title, lead, add && addDevice(page)),
       rows,
-      devices?.unguarded?.map((it) => detectorOffer(it, page)),
+      devices?.unguarded?.slice(0, 1).map((it) => detectorOffer(it, page)),
       h(
         'div.columns',
         { key: 'columns' },

@@ -1,0 +1,86 @@
+package probe
+
+import (
+	"slices"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
+)
+
+// Declarations tell a rule what the devices of its own broker have declared.
+type Declarations interface {
+	// Read returns the declared values of a message whose fields pass a test.
+	Read(topic string, payload []byte, wants func(field string) bool) []reading.Reading
+	// Replaces reports whether a declaration beats the guess about an undeclared value.
+	Replaces(*reading.Reading) bool
+	// InPercent reports whether an undeclared level of a battery is known to be in percent.
+	InPercent(*reading.Reading) bool
+	// Known returns the current declared values whose fields pass a test. revision changes with the declarations, and
+	// there are no values if it equals after. It is 0 while the broker is still reading them.
+	Known(after uint64, wants func(field string) bool) (all []Known, revision uint64)
+	// Has reports whether a field is declared.
+	Has(field string) bool
+}
+
+// WholeHome is the filter of a rule for all detectors or batteries.
+const WholeHome = "#"
+
+// isDeclared reports whether the rule is about one declared value.
+func (c *Check) isDeclared() bool { return len(c.Field) == 1 && reading.IsDeclared(c.Field[0]) }
+
+func (p *Probe) coversDeclared(field string) bool {
+	return p.covers(reading.Quantity{Field: field}, "")
+}
+
+// readDeclared returns the declared values in a message that the rule covers.
+func (p *Probe) readDeclared(topic string, payload []byte) []reading.Reading {
+	if p.declarations == nil {
+		return nil
+	}
+	return slices.DeleteFunc(p.declarations.Read(topic, payload, p.coversDeclared), func(v reading.Reading) bool { return v.Text == "" })
+}
+
+// distrusts reports whether a rule that selects values by their meaning must not go by the name of this one.
+func (p *Probe) distrusts(v *reading.Reading) bool {
+	if p.declarations == nil || !p.hasAnyField() || reading.IsDeclared(v.Field) {
+		return false
+	}
+	mayBeVolts := p.Subscribe == WholeHome && v.IsLowBattery(true) && !v.IsLowBattery(p.declarations.InPercent(v))
+	return mayBeVolts || p.declarations.Replaces(v)
+}
+
+// followDeclarations judges the values that came before their declarations were read, and ends the entries that the
+// declarations no longer support. It returns an error if the rule's only value is not declared any more.
+func (r *Run) followDeclarations(t *deviceTable, now time.Time) error {
+	if r.declarations == nil {
+		return nil
+	}
+	filter := r.filter()
+	t.mu.Lock()
+	after := t.rule.declarations
+	t.mu.Unlock()
+	known, revision := r.declarations.Known(after, r.coversDeclared)
+	if revision == 0 {
+		return nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.rule.declarations = revision
+	for _, v := range known {
+		if isDevice(filter, v.Topic) && !t.hasHeard(&v) {
+			r.noteValue(t, &v.Reading, now, true)
+		}
+	}
+	for _, d := range t.all {
+		o := d.Value
+		isRemoved := reading.IsDeclared(o.Field) && !r.declarations.Has(o.Field)
+		if isRemoved || r.distrusts(&reading.Reading{Quantity: o.quantity(), Topic: o.Topic, Path: o.Path}) {
+			r.endMatch(t, d, "the declaration of its device has changed", now)
+			o.Over = true
+		}
+	}
+	if r.isDeclared() && !r.declarations.Has(r.Field[0]) {
+		return &failure{FailResponse, "no device declares this value any more", "if the device was removed, remove this rule"}
+	}
+	return nil
+}

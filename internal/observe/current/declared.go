@@ -1,0 +1,106 @@
+package current
+
+import (
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
+)
+
+// Declared values stand beside the undeclared ones of their message, which stored rules may name.
+
+// Declarations interpret messages. declared.Index documents the methods, which must not call the table.
+type Declarations interface {
+	Read(topic string, payload []byte, from Sender, wants func(field string) bool) []reading.Reading
+	Describe(*reading.Reading)
+	InterestIn(topic string) Interest
+}
+
+// Interest says which declarations a topic has.
+type Interest struct {
+	Any, Detector bool
+	Selective     bool // a template reads several fields, so a number in one may decide about another
+}
+
+func (in *inbox) interestIn(topic string) Interest {
+	if d := in.declarations.Load(); d != nil {
+		return (*d).InterestIn(topic)
+	}
+	return Interest{}
+}
+
+// Declare sets the declarations for the messages that are parsed from now on.
+func (t *Table) Declare(d Declarations) { t.inbox.declarations.Store(&d) }
+
+// interpret returns the entries of the declared values in a message. A will counts as a message of the topic's sender.
+func (t *Table) interpret(m *numbered, from Sender) (all []entry, took time.Duration) {
+	d := t.inbox.declarations.Load()
+	if d == nil {
+		return nil, 0
+	}
+	began := time.Now()
+	if last := t.SenderAt(m.Topic); last.includes(from) {
+		from = last
+	}
+	place := entry{millis: m.Millis, number: m.number, source: m.Source}
+	for _, r := range (*d).Read(m.Topic, m.Payload, from, nil) {
+		e := place.with(&r)
+		if r.Text == "" {
+			e = place.as(isNull, r.Field)
+		}
+		all = append(all, e)
+	}
+	return all, time.Since(began)
+}
+
+// Reread adds the declared values of an earlier message.
+func (t *Table) Reread(m Message) {
+	if !HasValues(m.Topic, len(m.Payload)) {
+		return
+	}
+	from := t.o.SenderOf(&m)
+	m.Source = max(m.Source, Unrecorded) // only its time is known
+	x := &numbered{m, beforeAll}
+	entries, _ := t.interpret(x, from)
+	t.insert(x, entries, from, false)
+}
+
+// moveDeclared keeps each declared value in one group, although its topic may change or have a wildcard. It reports
+// whether e belongs into g. The caller holds mu.
+func (t *Table) moveDeclared(g *group, e *entry) bool {
+	before := t.declared[e.field]
+	if before == nil {
+		t.declared[e.field] = g
+		return true
+	}
+	old := before.find(e.kind, e.field)
+	if old != nil && !e.follows(old) {
+		return false
+	}
+	if old != nil && old.text == e.text {
+		e.detail.changed = old.detail.changed
+	}
+	if before != g {
+		t.remove(before, func(x *entry) bool { return x.field == e.field })
+	}
+	t.declared[e.field] = g
+	return true
+}
+
+// Declared returns the declared values whose fields pass a test.
+func (t *Table) Declared(wants func(field string) bool) map[string]*Value {
+	t.update()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	all := map[string]*Value{}
+	for field, g := range t.declared {
+		if !wants(field) {
+			continue
+		}
+		for _, e := range []*entry{g.find(isValue, field), g.find(isUnclear, field)} {
+			if e != nil && g.shows(e) {
+				all[field] = new(t.valueOf(g, e))
+			}
+		}
+	}
+	return all
+}

@@ -1,0 +1,183 @@
+// Package declared reads what devices say about themselves through Home Assistant's MQTT discovery: their names, and
+// the topics, units and meanings of their values.
+//
+// A declaration is input from a stranger, and its topic proves nothing. So each one belongs to its sender, and applies
+// only where that sender publishes or may publish.
+//
+// Start with Registry.Put. parse.go reads a declaration, and Index.Read applies all of them to a message.
+package declared
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/myelin-mqtt/myelin/internal/base/jinja"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
+	"github.com/myelin-mqtt/myelin/topic"
+)
+
+// The texts of a value with two states.
+const (
+	On  = "on"
+	Off = "off"
+)
+
+// availability is the component of an entity that only says whether others are available.
+const availability = "availability"
+
+// Source says how a message gives a value.
+type Source struct {
+	Component string `json:"component"`
+	Topic     string `json:"topic"` // may contain +
+	Template  string `json:"template,omitempty"`
+	On        string `json:"on,omitempty"`
+	Off       string `json:"off,omitempty"`
+}
+
+// Entity is a declared value. It does not change once an Index has it. It is stored, so the names in JSON must stay.
+type Entity struct {
+	Source
+	ID           string    `json:"id,omitempty"`
+	Name         string    `json:"name,omitempty"`
+	Unit         string    `json:"unit,omitempty"`
+	Class        string    `json:"class,omitempty"`
+	Precision    *int      `json:"precision,omitempty"`
+	Expiry       int       `json:"expiry,omitempty"` // in seconds
+	Minor        bool      `json:"minor,omitempty"`  // a setting or a diagnostic value
+	Availability []*Entity `json:"availability,omitempty"`
+	Mode         string    `json:"mode,omitempty"` // of Availability: all, any, or else latest
+
+	Field string `json:"-"` // see reading.DeclaredField
+
+	owner                *owner
+	declaration          *Declaration // nil for an availability, which an owner's declarations share
+	path                 string
+	hasPath, isSupported bool
+	isDetector           bool
+}
+
+// prepare fills in the fields that are not stored.
+func (e *Entity) prepare(o *owner, identity ...string) {
+	e.owner = o
+	e.hasPath = e.Template == ""
+	t, err := jinja.Parse(e.Template)
+	e.isSupported = err == nil
+	if e.isSupported && !e.hasPath {
+		e.path, e.hasPath = t.Path()
+	}
+	e.Field = reading.DeclaredField(e.kind(), identity...)
+	e.isDetector = reading.Quantity{Field: e.Field}.IsDetector()
+}
+
+var binaryKinds = map[string]string{
+	"moisture": "water_leak", "smoke": "smoke", "gas": "gas", "carbon_monoxide": "carbon_monoxide", "battery": "battery_low",
+}
+
+func (e *Entity) kind() string {
+	switch {
+	case !e.isSupported:
+	case e.Component == "binary_sensor" && binaryKinds[e.Class] != "":
+		return binaryKinds[e.Class]
+	case e.Component == "sensor" && e.Class == "battery" && e.Unit == "%":
+		return "battery"
+	}
+	return "value"
+}
+
+// IsAvailability reports whether the entity is no value of its own.
+func (e *Entity) IsAvailability() bool { return e.Component == availability }
+
+// stateWords has the words for On and Off, by class.
+var stateWords = map[string][2]string{
+	"door": {"open", "closed"}, "garage_door": {"open", "closed"}, "opening": {"open", "closed"}, "window": {"open", "closed"},
+	"smoke": {"detected", "clear"}, "gas": {"detected", "clear"}, "carbon_monoxide": {"detected", "clear"},
+	"motion": {"detected", "clear"}, "occupancy": {"detected", "clear"}, "moisture": {"wet", "dry"}, "battery": {"low", "normal"},
+	"connectivity": {"connected", "disconnected"}, "lock": {"unlocked", "locked"}, "problem": {"problem", "ok"},
+}
+
+// namedStates replace On and Off in the components that have further states.
+var namedStates = map[string][2]string{"lock": {"locked", "unlocked"}, "cover": {"open", "closed"}}
+
+// IsBinary reports whether the value is always On or Off.
+func (e *Entity) IsBinary() bool { return e.On != "" && namedStates[e.Component][0] == "" }
+
+// Meaning returns what a text stands for, such as open for On, or "".
+func (e *Entity) Meaning(text string) string {
+	if i := slices.Index([]string{On, Off}, text); i >= 0 && e.Component == "binary_sensor" {
+		return stateWords[e.Class][i]
+	}
+	return ""
+}
+
+// render parses the template each time, because parsed templates would take most of the memory.
+func (e *Entity) render(in *jinja.Input) (string, error) {
+	if e.Template == "" {
+		return rawText(in.Payload), nil
+	}
+	t, err := jinja.Parse(e.Template)
+	if err != nil {
+		return "", err
+	}
+	return t.Render(in)
+}
+
+func rawText(payload []byte) string {
+	text := string(payload[:min(len(payload), reading.MaxName+1)])
+	return strings.TrimSpace(strings.ToValidUTF8(phrase.Shorten(text, reading.MaxName), "?"))
+}
+
+// read returns the value in a message, without its place. Its text is empty if the device says that it has no value.
+func (e *Entity) read(in *jinja.Input) (r reading.Reading, isUpdate bool) {
+	text, err := e.render(in)
+	words := cmp.Or(namedStates[e.Component], [2]string{On, Off})
+	switch {
+	case errors.Is(err, jinja.ErrUnsupported):
+		return reading.Reading{Text: rawText(in.Payload), Raw: true}, !e.IsAvailability()
+	case err != nil || text == "":
+		return r, false
+	case text == e.On:
+		r.Text = words[0]
+	case text == e.Off:
+		r.Text = words[1]
+	case text == "None":
+	case e.IsBinary():
+		return r, false
+	default:
+		r.Text, r.Numeric = e.format(text)
+	}
+	return r, true
+}
+
+// format rounds a number. A value with a unit has to be a number, so any other text means that there is no value.
+func (e *Entity) format(text string) (_ string, isNumber bool) {
+	const significant = 15 // further digits of a fraction come from binary arithmetic
+	x, err := strconv.ParseFloat(text, 64)
+	_, skipped := reading.Number(text)
+	isNumber = err == nil && (skipped == "" || (skipped == reading.Identifier && e.Unit != ""))
+	_, fraction, _ := strings.Cut(text, ".")
+	switch {
+	case !isNumber && e.Unit != "":
+		return "", false
+	case !isNumber:
+		return phrase.Shorten(text, reading.MaxName), false
+	case e.Precision != nil && len(fraction) > *e.Precision:
+		text = strconv.FormatFloat(x, 'f', *e.Precision, 64)
+	case skipped != "" || (fraction != "" && len(text) > significant):
+		text = strconv.FormatFloat(x, 'g', significant, 64)
+	}
+	return text, true
+}
+
+// bytes estimates the memory of the entity, with its places in an Index.
+func (e *Entity) bytes() int {
+	const fixed = 480
+	texts := len(e.Topic) + len(e.Template) + len(e.On) + len(e.Off) + len(e.ID) + len(e.Name) + len(e.Unit) + len(e.Class)
+	if topic.HasWildcard(e.Topic) { // each level may be a branch
+		texts += fixed / 2 * topic.Depth(e.Topic)
+	}
+	return fixed + texts + len(e.path) + 8*len(e.Availability)
+}

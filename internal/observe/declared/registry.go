@@ -1,0 +1,305 @@
+package declared
+
+import (
+	"cmp"
+	"errors"
+	"hash/crc64"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/observe/current"
+)
+
+// About is what a declaration says about its device.
+type About struct {
+	IDs   []string `json:"ids,omitempty"` // its identifiers and connections
+	Name  string   `json:"name,omitempty"`
+	Model string   `json:"model,omitempty"`
+	Via   string   `json:"via,omitempty"`
+}
+
+// Declaration is what one owner has last sent on one topic. It is stored, so the names in JSON must stay.
+type Declaration struct {
+	Topic string         `json:"topic"`
+	From  current.Sender `json:"from"` // zero if the origin is unknown
+	// Realm keeps the fields of different owners apart. It stays when the declaration passes to another owner.
+	Realm    string    `json:"realm"`
+	Hash     uint64    `json:"hash"` // of the payload
+	Millis   int64     `json:"ms"`
+	Seen     int64     `json:"seen"` // a recent sign of life of the device, in Unix milliseconds
+	About    About     `json:"device"`
+	Entities []*Entity `json:"entities"`
+
+	owner *owner
+}
+
+// HasDetector reports whether a value is about smoke, gas, carbon monoxide or a leak.
+func (d *Declaration) HasDetector() bool {
+	return slices.ContainsFunc(d.Entities, func(e *Entity) bool { return e.isDetector })
+}
+
+func (d *Declaration) bytes() int {
+	const fixed = 340
+	n := fixed + len(d.Topic) + len(d.From.Client) + len(d.About.Name) + len(d.About.Model) + len(d.About.Via)
+	for _, id := range d.About.IDs {
+		n += 16 + len(id)
+	}
+	for _, e := range d.Entities {
+		n += e.bytes()
+	}
+	return n
+}
+
+// owner is a user, or a client without one. An Index uses only its name and its sender, which do not change.
+type owner struct {
+	name   string
+	sender current.Sender
+
+	bytes  int
+	shared map[Source]sharedEntity
+}
+
+type sharedEntity struct {
+	*Entity
+	uses int
+}
+
+// ownerOf returns the name of an owner, or "" for an unknown origin.
+func ownerOf(s current.Sender) string {
+	switch {
+	case s.User != "":
+		return "user:" + s.User
+	case s.Client != "":
+		return "client:" + s.Client
+	}
+	return ""
+}
+
+// Options configure a Registry.
+type Options struct {
+	Bytes int // the limit for its memory
+	// MayPublish asks the local access rules about a topic, or about all topics of a filter.
+	MayPublish func(who current.Sender, topic string) bool
+	// Ignores reports whether the values on a topic must not be declared.
+	Ignores func(topic string) bool
+	// Evicted is called when declarations of an owner give way.
+	Evicted func(owner current.Sender, count int)
+}
+
+// Registry holds the declarations. It is not safe for concurrent use.
+type Registry struct {
+	o        Options
+	topics   map[string][]*Declaration // at most one of each owner
+	owners   map[string]*owner
+	evicted  map[string]bool // the owners that have lost declarations
+	bytes    int
+	revision uint64
+}
+
+// New returns an empty Registry.
+func New(o Options) *Registry {
+	return &Registry{o: o, topics: map[string][]*Declaration{}, owners: map[string]*owner{}, evicted: map[string]bool{}}
+}
+
+// Revision grows with each change that should be stored.
+func (r *Registry) Revision() uint64 { return r.revision }
+
+// Put takes a message on a topic for which IsTopic holds. An empty payload removes a declaration.
+func (r *Registry) Put(m *current.Message, from current.Sender) error {
+	hash := crc64.Checksum(m.Payload, crc64.MakeTable(crc64.ECMA))
+	sender := ownerOf(from)
+	var replaced []*Declaration
+	for _, old := range r.topics[m.Topic] {
+		isOwn := old.owner.name == sender
+		saysLess := sender == "" || (from.User == "" && old.From.User != "")
+		if old.Hash == hash && (isOwn || saysLess) {
+			r.touch(old, m.Millis)
+			return nil
+		}
+		// An owner without a user may have another client identifier at each start.
+		mayYield := len(m.Payload) == 0 || old.From.User == ""
+		if !isOwn && !(mayYield && r.mayRemove(from, old)) {
+			continue
+		}
+		if m.Millis < old.Millis && old.Millis <= time.Now().UnixMilli() {
+			return nil
+		}
+		replaced = append(replaced, old)
+	}
+	d := new(Declaration)
+	if len(m.Payload) > 0 {
+		var err error
+		if d, err = parse(m.Topic, m.Payload); errors.Is(err, errMigration) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+	}
+	d.From = from
+	d.Realm = cmp.Or(sender, d.Topic)
+	d.Hash = hash
+	d.Millis = m.Millis
+	d.Seen = m.Millis
+	for _, old := range replaced {
+		d.Realm = old.Realm
+		r.remove(old)
+	}
+	r.Restore(d)
+	return nil
+}
+
+func (r *Registry) mayRemove(who current.Sender, d *Declaration) bool {
+	isForbidden := func(e *Entity) bool { return !r.o.MayPublish(who, e.Topic) }
+	return ownerOf(who) != "" && len(d.Entities) > 0 && !slices.ContainsFunc(d.Entities, isForbidden)
+}
+
+// touch notes a sign of life. It does so at most once a week, because the change is written.
+func (r *Registry) touch(d *Declaration, millis int64) {
+	if millis-d.Seen > seenStep.Milliseconds() {
+		d.Seen = millis
+		r.revision++
+	}
+}
+
+// Restore adds a declaration that All has returned in an earlier run.
+func (r *Registry) Restore(d *Declaration) {
+	hadValues := len(d.Entities) > 0
+	d.Entities = slices.DeleteFunc(d.Entities, func(e *Entity) bool {
+		return e == nil || slices.Contains(e.Availability, nil) || r.o.Ignores(e.Topic)
+	})
+	if len(d.Entities) == 0 && (hadValues || d.About.Name == "") { // even a button may have the name of the device
+		return
+	}
+	name := ownerOf(d.From)
+	if r.owners[name] == nil {
+		r.owners[name] = &owner{name: name, sender: d.From, shared: map[Source]sharedEntity{}}
+	}
+	d.owner = r.owners[name]
+	for _, e := range d.Entities {
+		e.declaration = d
+		e.prepare(d.owner, d.Realm, cmp.Or(d.About.IDs...), e.Component, e.ID)
+		for i, source := range e.Availability {
+			e.Availability[i] = r.share(d.owner, source, +1)
+		}
+	}
+	r.topics[d.Topic] = append(r.topics[d.Topic], d)
+	r.charge(d.owner, d.bytes())
+	if r.bytes > r.o.Bytes {
+		r.makeRoom()
+	}
+}
+
+// share counts the uses of a source of availability, and returns the owner's only copy.
+func (r *Registry) share(o *owner, e *Entity, change int) *Entity {
+	x, isKnown := o.shared[e.Source]
+	if !isKnown {
+		x.Entity = e
+		e.prepare(o, o.name, e.Topic, e.Template, e.On, e.Off)
+		r.charge(o, e.bytes())
+	}
+	x.uses += change
+	o.shared[x.Source] = x
+	if x.uses == 0 {
+		delete(o.shared, e.Source)
+		r.charge(o, -e.bytes())
+	}
+	return x.Entity
+}
+
+func (r *Registry) charge(o *owner, bytes int) {
+	r.revision++
+	r.bytes += bytes
+	o.bytes += bytes
+	if o.bytes == 0 {
+		delete(r.owners, o.name)
+	}
+}
+
+func (r *Registry) remove(d *Declaration) {
+	r.topics[d.Topic] = slices.DeleteFunc(r.topics[d.Topic], func(other *Declaration) bool { return other == d })
+	if len(r.topics[d.Topic]) == 0 {
+		delete(r.topics, d.Topic)
+	}
+	for _, e := range d.Entities {
+		for _, source := range e.Availability {
+			r.share(d.owner, source, -1)
+		}
+	}
+	r.charge(d.owner, -d.bytes())
+}
+
+// All returns the declarations, the newest first.
+func (r *Registry) All() []*Declaration {
+	all := slices.Concat(slices.Collect(maps.Values(r.topics))...)
+	slices.SortFunc(all, func(a, b *Declaration) int {
+		return cmp.Or(cmp.Compare(b.Millis, a.Millis), cmp.Compare(a.Topic, b.Topic))
+	})
+	return all
+}
+
+// Remove deletes the declarations that pass a test.
+func (r *Registry) Remove(test func(*Declaration) bool) {
+	for _, d := range slices.Concat(slices.Collect(maps.Values(r.topics))...) {
+		if test(d) {
+			r.remove(d)
+		}
+	}
+}
+
+// detectorsFirst returns the declarations in the order in which they deserve room.
+func (r *Registry) detectorsFirst() []*Declaration {
+	all := r.All()
+	others := slices.DeleteFunc(slices.Clone(all), (*Declaration).HasDetector)
+	return append(slices.DeleteFunc(all, func(d *Declaration) bool { return !d.HasDetector() }), others...)
+}
+
+// makeRoom frees a sixteenth of the memory. The largest owners give way, and lose their detectors last.
+func (r *Registry) makeRoom() {
+	all := r.detectorsFirst()
+	level := map[*Declaration]float64{} // the owner's bytes up to this declaration, with a share of its availabilities
+	sum := map[*owner]float64{}
+	for _, d := range all {
+		sum[d.owner] += float64(d.bytes())
+		level[d] = sum[d.owner]
+	}
+	for _, d := range all {
+		level[d] *= float64(d.owner.bytes) / sum[d.owner]
+	}
+	slices.SortFunc(all, func(a, b *Declaration) int { return cmp.Compare(level[b], level[a]) })
+	lost := map[*owner]int{}
+	for i := 0; r.bytes > r.o.Bytes-r.o.Bytes/16; i++ {
+		r.remove(all[i])
+		lost[all[i].owner]++
+	}
+	maps.DeleteFunc(r.evicted, func(name string, _ bool) bool { return r.owners[name] == nil })
+	for o, count := range lost {
+		r.evicted[o.name] = true
+		r.o.Evicted(o.sender, count)
+	}
+}
+
+// A device is forgotten after forgetAfter without a sign of life, because a radio gateway also hears the neighbours.
+const (
+	forgetAfter = 30 * 24 * time.Hour
+	seenStep    = 7 * 24 * time.Hour
+)
+
+// ForgetSilent removes the devices that have long been silent, except detectors. heard returns the time of
+// a device's last value.
+func (r *Registry) ForgetSilent(heard func(*Device) time.Time) {
+	for _, device := range r.Index().Devices {
+		last := heard(device).UnixMilli()
+		for _, d := range device.declarations {
+			last = max(last, d.Seen)
+		}
+		isSilent := time.Since(time.UnixMilli(last)) > forgetAfter+seenStep
+		for _, d := range device.declarations {
+			if isSilent && !device.HasDetector {
+				r.remove(d)
+			} else {
+				r.touch(d, last)
+			}
+		}
+	}
+}

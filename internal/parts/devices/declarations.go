@@ -1,0 +1,296 @@
+package devices
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/budget"
+	"github.com/myelin-mqtt/myelin/internal/base/hidden"
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
+	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
+	"github.com/myelin-mqtt/myelin/internal/observe/current"
+	"github.com/myelin-mqtt/myelin/internal/observe/declared"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
+)
+
+// declarations takes the declarations that the feed hears, and keeps the table of values in step with them.
+type declarations struct {
+	api     *API
+	feed    *feed
+	log     *slog.Logger
+	index   atomic.Pointer[declared.Index]
+	edition atomic.Uint64 // counts the indexes that the table has followed
+	ignored atomic.Uint64
+	arrived chan struct{} // has a value if there may be something to apply or to save
+
+	inboxMu    sync.Mutex
+	inbox      []current.Message
+	inboxBytes int
+
+	mu       sync.Mutex // guards the fields of this group
+	registry *declared.Registry
+	indexed  uint64 // the revision of the registry that index shows
+	saved    uint64 // and that the file has
+	period   readPeriod
+
+	applying chan struct{} // has a value during apply, and guards next
+	next     time.Time     // the earliest time for another index
+}
+
+// inboxLimit is how many bytes of declarations may wait while the history takes no messages.
+const inboxLimit = 4 << 20
+
+var (
+	errNoSender    = errors.New("it is a will or comes from the API, so it has no sender to whom it could belong")
+	errInboxIsFull = errors.New("too many declarations wait to be read")
+)
+
+func newDeclarations(a *API, f *feed) *declarations {
+	d := &declarations{api: a, feed: f, log: slog.New(slog.DiscardHandler), arrived: make(chan struct{}, 1), applying: make(chan struct{}, 1)}
+	d.index.Store(new(declared.Index))
+	d.registry = declared.New(declared.Options{
+		Bytes: tableBytes(budget.OfProgram()), Ignores: d.isZigbee, Evicted: d.reportEvicted,
+		MayPublish: func(who current.Sender, topic string) bool { return a.mayPublish != nil && a.mayPublish(who, topic) },
+	})
+	return d
+}
+
+// isZigbee reports whether a topic belongs to a gateway whose own list describes its devices.
+func (d *declarations) isZigbee(name string) bool {
+	const deepestBase = 4
+	end := 0
+	for range deepestBase {
+		slash := strings.IndexByte(name[end:], '/')
+		if slash < 0 {
+			break
+		}
+		end += slash + 1
+		if retained(d.feed.broker, name[:end]+gatewayList) != nil {
+			return true
+		}
+	}
+	return false
+}
+
+func (d *declarations) reportEvicted(owner current.Sender, count int) {
+	d.ignored.Add(uint64(count))
+	d.log.Warn("the memory for declarations is full, so their largest sender loses some", "client", api.Shorten(owner.Client),
+		"user", api.Shorten(owner.User), "declarations", count, "hint", "raise limits.memory, or let the device declare less")
+}
+
+func (d *declarations) reportIgnored(m *current.Message, why error) {
+	d.ignored.Add(1)
+	d.log.Warn("a declaration is ignored", "client", api.Shorten(m.Client), "topic", api.Shorten(m.Topic), "why", why)
+}
+
+func (d *declarations) signal() {
+	select {
+	case d.arrived <- struct{}{}:
+	default:
+	}
+}
+
+// senderOf identifies the owner of a declaration. What a bridge or a sink passes on is of unknown origin.
+func (d *declarations) senderOf(client string) (from current.Sender) {
+	if client == "" || strings.HasPrefix(client, "$") {
+		return from
+	}
+	from = current.Sender{Client: client, User: hidden.Get(d.feed.broker).UserOf(client)}
+	if u := storedUser(d.api.table, from.User); u != nil {
+		from.UserID = u.ID
+	}
+	return from
+}
+
+// put reads a declaration. It must not be called on the way of a message.
+func (d *declarations) put(m *current.Message) error {
+	if m.Client == "" && m.Source != current.Retained {
+		return errNoSender
+	}
+	from := d.senderOf(m.Client)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	before := d.registry.Revision()
+	err := d.registry.Put(m, from)
+	if m.Source == current.Recorded {
+		d.period.Until = m.Millis
+	}
+	if d.registry.Revision() != before {
+		d.signal()
+	}
+	return err
+}
+
+// hear is like put, but reports an error itself.
+func (d *declarations) hear(m current.Message) {
+	if err := d.put(&m); err != nil {
+		d.reportIgnored(&m, err)
+	}
+}
+
+// offer queues a declaration for apply. It runs on the way of that message.
+func (d *declarations) offer(m current.Message) {
+	d.inboxMu.Lock()
+	defer d.inboxMu.Unlock()
+	size := maxText + len(m.Topic) + len(m.Payload)
+	if d.inboxBytes+size > inboxLimit {
+		d.reportIgnored(&m, errInboxIsFull)
+		return
+	}
+	d.inboxBytes += size
+	d.inbox = append(d.inbox, m)
+	d.signal()
+}
+
+func (d *declarations) readInbox() {
+	d.inboxMu.Lock()
+	all := d.inbox
+	d.inbox = nil
+	d.inboxBytes = 0
+	d.inboxMu.Unlock()
+	for _, m := range all {
+		d.hear(m)
+	}
+}
+
+// hearRetained takes a retained declaration, unless the history has shown who sent it.
+func (d *declarations) hearRetained(m current.Message) {
+	d.mu.Lock()
+	wasHeard := d.feed.keeps(m.Topic) && m.Millis >= d.period.Began-time.Second.Milliseconds()
+	d.mu.Unlock()
+	if !wasHeard {
+		m.Source = current.Retained
+		d.hear(m)
+	}
+}
+
+// remove deletes the declarations that pass a test.
+func (d *declarations) remove(test func(*declared.Declaration) bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.registry.Remove(test)
+	if d.registry.Revision() != d.indexed {
+		d.signal()
+	}
+}
+
+// apply makes the changes of the declarations take effect. If that takes long, it skips the next calls.
+func (d *declarations) apply() {
+	const quick, restFactor = time.Second / 4, 5
+	d.applying <- struct{}{}
+	defer func() { <-d.applying }()
+	d.readInbox()
+	began := time.Now()
+	if began.Before(d.next) {
+		d.signal()
+		return
+	}
+	x := d.newIndex()
+	if x == nil {
+		return
+	}
+	d.follow(x)
+	d.edition.Add(1)
+	if took := time.Since(began); took > quick {
+		d.next = time.Now().Add(restFactor * took)
+	}
+}
+
+// newIndex returns nil if nothing has changed.
+func (d *declarations) newIndex() *declared.Index {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.indexed == d.registry.Revision() {
+		return nil
+	}
+	d.indexed = d.registry.Revision()
+	return d.registry.Index()
+}
+
+// follow removes the values that a new index does not support, and finds those whose messages came before it.
+func (d *declarations) follow(x *declared.Index) {
+	before := d.index.Swap(x)
+	d.feed.Declare(x)
+	changed := x.ChangedSince(before)
+	isChanged := func(e *declared.Entity) bool { return changed[e.Field] != nil }
+	topics := map[string]bool{}
+	d.feed.Remove(func(v *current.Value) bool {
+		if slices.ContainsFunc(x.On(v.Topic), isChanged) {
+			topics[v.Topic] = true
+		}
+		if !reading.IsDeclared(v.Field) {
+			return false
+		}
+		isMisread := changed[v.Field] != nil && before.Entity(v.Field) != nil && v.Detection() != reading.Alarm
+		return x.Entity(v.Field) == nil || isMisread || x.IsOutranked(v)
+	})
+	if !d.feed.filled.Load() { // the refill follows
+		return
+	}
+	for _, e := range changed {
+		if reading.IsCommand(e.Topic) { // the table has no undeclared values there
+			topics[e.Topic] = true
+		}
+	}
+	d.reread(topics)
+}
+
+// reread gives the table the last message of each topic again.
+func (d *declarations) reread(topics map[string]bool) {
+	f := d.feed
+	if f.hasHistory() && len(topics) > 0 {
+		ctx, cancel := context.WithTimeout(context.Background(), shortRead)
+		defer cancel()
+		of := newSenders()
+		of.Topics = topics
+		// After an error, the values come with the next messages.
+		_ = f.history.ReadBack(ctx, recorder.Period{}, of, func(r *recorder.Record) bool {
+			if f.keeps(r.Topic) {
+				f.Reread(messageOf(r))
+			}
+			delete(topics, r.Topic)
+			return len(topics) > 0
+		})
+	}
+	for name := range topics {
+		if x := retained(f.broker, name); x != nil && !recorder.Hides(x.Message(), "", f.settings().Except) {
+			f.Reread(current.Message{Topic: name, Payload: x.Message().Payload, Millis: x.Since.UnixMilli(), Source: current.Retained})
+		}
+	}
+}
+
+// isRemoved reports whether a sender was a stored user that does not exist any more.
+func (a *API) isRemoved(s current.Sender) bool {
+	return s.UserID != 0 && a.table != nil && a.table.User(s.User) == nil
+}
+
+func everyField(string) bool { return true }
+
+// forgetSilent removes the devices that have long been silent, unless a watch or a rule is about them.
+func (d *declarations) forgetSilent() {
+	values := d.feed.Declared(everyField)
+	watched := map[string]bool{}
+	for _, p := range d.api.storedProbes() {
+		watched[cmp.Or(p.Address, cmp.Or(p.Field...))] = true
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.registry.ForgetSilent(func(device *declared.Device) (last time.Time) {
+		for _, e := range device.Entities {
+			if watched[addressOf(device)] || watched[e.Field] {
+				return time.Now()
+			}
+			if v := values[e.Field]; v != nil && v.At.After(last) {
+				last = v.At
+			}
+		}
+		return last
+	})
+}

@@ -1,0 +1,105 @@
+package devices
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
+	"github.com/myelin-mqtt/myelin/internal/observe/declared"
+)
+
+// Many gateways do not retain their declarations, so a file keeps them. The history has what a crash has kept from it.
+
+// readPeriod is the time whose declarations were read with their senders, in Unix milliseconds.
+type readPeriod struct {
+	Began int64 `json:"began"`
+	Until int64 `json:"until"`
+}
+
+// declarationLine is a line of the file. The first line has only the period.
+type declarationLine struct {
+	Period *readPeriod `json:"period,omitempty"`
+	*declared.Declaration
+}
+
+// declarationRest is the least time between two writes of the file.
+const declarationRest = time.Minute
+
+// load reads the file. It returns the time from which the history may have further declarations.
+func (d *declarations) load(file *lineFile[declarationLine]) (until int64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.period.Began = time.Now().UnixMilli()
+	file.load(func(line declarationLine) bool {
+		if line.Period != nil {
+			d.period = *line.Period
+		} else if line.Declaration != nil {
+			d.registry.Restore(line.Declaration)
+		}
+		return line != declarationLine{}
+	})
+	d.saved = d.registry.Revision()
+	return d.period.Until
+}
+
+// replay reads the declarations that the history has from a time on.
+func (d *declarations) replay(ctx context.Context, from int64) {
+	ctx, cancel := context.WithTimeout(ctx, refillTime)
+	defer cancel()
+	q := recorder.Query{Filter: declared.Prefix + "#", From: from, To: math.MaxInt64}
+	err := d.feed.history.Read(ctx, q, func(r *recorder.Record) bool {
+		if declared.IsTopic(r.Topic) && d.feed.keeps(r.Topic) {
+			_ = d.put(new(messageOf(r))) // an error was reported when the message came
+		}
+		return true
+	})
+	if err != nil && ctx.Err() != context.Canceled {
+		d.log.Warn("cannot read all declarations in the history; devices appear when they declare themselves again", "err", err)
+	}
+	d.apply()
+}
+
+// keep applies and stores the changes, until ctx ends.
+func (d *declarations) keep(ctx context.Context, file *lineFile[declarationLine]) {
+	daily := time.NewTicker(day)
+	defer daily.Stop()
+	var due <-chan time.Time
+	for ctx.Err() == nil {
+		select {
+		case <-ctx.Done():
+		case <-daily.C:
+			d.forgetSilent()
+		case <-due:
+			due = nil
+			d.save(file)
+			if !file.failed {
+				continue
+			}
+		case <-d.arrived:
+			_ = clock.Sleep(ctx, time.Second) // a device sends many at once
+		}
+		d.apply()
+		if due == nil {
+			due = time.After(declarationRest)
+		}
+	}
+	d.save(file)
+}
+
+func (d *declarations) save(file *lineFile[declarationLine]) {
+	d.mu.Lock()
+	isDue := file.failed || d.registry.Revision() != d.saved
+	if !isDue || !d.feed.filled.Load() {
+		d.mu.Unlock()
+		return
+	}
+	d.saved = d.registry.Revision()
+	lines := []declarationLine{{Period: new(d.period)}}
+	for _, x := range d.registry.All() {
+		lines = append(lines, declarationLine{Declaration: new(*x)})
+	}
+	d.mu.Unlock()
+	file.save(lines)
+}

@@ -1,0 +1,65 @@
+package devices
+
+import (
+	"context"
+
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
+	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
+	"github.com/myelin-mqtt/myelin/internal/monitor"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// ruleDeclarations implements probe.Declarations. A rule does not know who has sent a message, so the last sender on
+// the topic stands in.
+type ruleDeclarations struct{ *API }
+
+func (a ruleDeclarations) Read(topic string, payload []byte, wants func(field string) bool) []reading.Reading {
+	f := a.values
+	if len(f.index().On(topic)) == 0 || recorder.Hides(&packet.Message{Topic: topic, Payload: payload}, "", f.settings().Except) {
+		return nil
+	}
+	return f.index().Read(topic, payload, f.SenderAt(topic), wants)
+}
+
+func (a ruleDeclarations) Replaces(r *reading.Reading) bool {
+	return a.values.index().Replacing(r, a.values.SenderAt(r.Topic)) != nil
+}
+
+func (a ruleDeclarations) InPercent(r *reading.Reading) bool {
+	return a.values.declarations.isZigbee(r.Topic)
+}
+
+func (a ruleDeclarations) Has(field string) bool { return a.values.index().Entity(field) != nil }
+
+func (a ruleDeclarations) Known(after uint64, wants func(field string) bool) (all []probe.Known, revision uint64) {
+	f := a.values
+	if !f.filled.Load() {
+		return nil, 0
+	}
+	f.readRetained()
+	f.catchUp()
+	revision = 1 + f.declarations.edition.Load()
+	if revision == after {
+		return nil, revision
+	}
+	for _, v := range f.Declared(wants) {
+		// Without a history, the rule itself may have heard a newer value.
+		if f.keeps(v.Topic) || after == 0 {
+			all = append(all, probe.Known{Reading: v.Reading, At: v.At})
+		}
+	}
+	return all, revision
+}
+
+// complete adds to a probe what lets it follow a rename of its device, and the name of its declared value.
+func (a *API) complete(ctx context.Context, s *api.Server, p *monitor.StoredProbe) (err error) {
+	for _, field := range p.Field {
+		if e := a.values.index().Entity(field); e != nil {
+			p.Title = e.Name
+		}
+	}
+	p.Address, err = a.lastingAddress(ctx, s, p.Watches())
+	return err
+}

@@ -1,0 +1,234 @@
+package devices
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/myelin-mqtt/myelin/internal/core/judge"
+	"github.com/myelin-mqtt/myelin/internal/observe/current"
+	"github.com/myelin-mqtt/myelin/internal/observe/declared"
+)
+
+// declaredPart is what the declarations say about a row.
+type declaredPart struct {
+	model       string
+	entities    []*declared.Entity
+	topics      []string // of its values
+	hasDetector bool
+}
+
+func (e *entry) declared() *declaredPart {
+	if e.rare == nil {
+		return nil
+	}
+	return e.rare.declared
+}
+
+// addressOf returns what identifies a declared device, whatever its name.
+func addressOf(d *declared.Device) string { return d.From.User + " " + cmp.Or(d.IDs...) }
+
+// addDeclared gives each declared device to the row of its sender, or adds a row below that.
+func (a *API) addDeclared(r *roster) declared.Values {
+	a.values.readRetained()
+	if slices.ContainsFunc(a.values.index().Devices, func(d *declared.Device) bool { return a.isRemoved(d.From) }) {
+		a.values.declarations.remove(func(d *declared.Declaration) bool { return a.isRemoved(d.From) })
+	}
+	j := declaredJoin{roster: r, values: a.values.Declared(everyField), watched: map[string]bool{}}
+	r.declarations = a.values.index()
+	r.rowOf = map[*declared.Device]int32{}
+	for _, p := range a.storedProbes() {
+		j.watched[p.Address] = true
+	}
+	bySender := map[int32][]*declared.Device{}
+	for _, d := range r.declarations.Devices {
+		// The list of a Zigbee gateway may have come after its declarations.
+		if len(d.Entities) > 0 && !a.values.declarations.isZigbee(d.Entities[0].Topic) {
+			sender := j.senderOf(d)
+			bySender[sender] = append(bySender[sender], d)
+		}
+	}
+	for _, sender := range slices.Sorted(maps.Keys(bySender)) {
+		j.addDevices(sender, bySender[sender])
+	}
+	return j.values
+}
+
+// declaredJoin is the temporary state of addDeclared.
+type declaredJoin struct {
+	*roster
+	values  declared.Values
+	watched map[string]bool // by addressOf
+}
+
+func (j *declaredJoin) rowOfSender(s current.Sender) int32 { return j.listedSender("", s, j.client) }
+
+// senderOf returns the row of the client that sends the values of a device, or -1. In doubt that is its declarer.
+func (j *declaredJoin) senderOf(d *declared.Device) int32 {
+	declarer := j.rowOfSender(d.From)
+	found := declarer
+	for _, e := range d.Entities {
+		v := j.values[e.Field]
+		if v == nil {
+			continue
+		}
+		switch sender := j.rowOfSender(v.Sender); {
+		case sender < 0:
+		case sender == declarer:
+			return sender
+		default:
+			found = sender
+		}
+	}
+	return found
+}
+
+// addDevices adds the devices of one sender. Its own declarations come first, so no other can rename a device.
+func (j *declaredJoin) addDevices(sender int32, all []*declared.Device) {
+	slices.SortFunc(all, func(a, b *declared.Device) int { return cmp.Compare(addressOf(a), addressOf(b)) })
+	var own, foreign []*declared.Device
+	for _, d := range all {
+		if j.rowOfSender(d.From) == sender {
+			own = append(own, d)
+		} else {
+			foreign = append(foreign, d)
+		}
+	}
+	deciding := own
+	if own == nil {
+		deciding = foreign
+	}
+	itself := senderItself(deciding)
+	first := len(j.all)
+	byID := map[string]int32{}
+	for _, d := range slices.Concat(own, foreign) {
+		row := sender
+		known := slices.IndexFunc(d.IDs, func(id string) bool { _, ok := byID[id]; return ok })
+		switch {
+		case known >= 0:
+			row = byID[d.IDs[known]]
+		case sender >= 0 && (d.IDs == nil || d == itself):
+		case j.deservesRow(d):
+			row = j.addChild(sender, d)
+		default:
+			continue
+		}
+		for _, id := range d.IDs {
+			byID[id] = row
+		}
+		j.attach(row, d)
+	}
+	for i := first; i < len(j.all); i++ {
+		j.setState(&j.all[i])
+	}
+}
+
+// senderItself returns the device that has the connection, or nil: the sender's only device, or the only one through
+// which others connect.
+func senderItself(all []*declared.Device) *declared.Device {
+	all = slices.DeleteFunc(slices.Clone(all), func(d *declared.Device) bool { return d.IDs == nil })
+	isVia := map[string]bool{}
+	for _, d := range all {
+		isVia[d.Via] = true
+	}
+	var found []*declared.Device
+	for _, d := range all {
+		isHub := slices.ContainsFunc(d.IDs, func(id string) bool { return isVia[id] })
+		isRoot := d.Via == "" || slices.Contains(d.IDs, d.Via)
+		if isRoot && (isHub || len(all) == 1) {
+			found = append(found, d)
+		}
+	}
+	if len(found) != 1 {
+		return nil
+	}
+	return found[0]
+}
+
+// deservesRow reports whether a device is listed. A detector may never have sent a value.
+func (j *declaredJoin) deservesRow(d *declared.Device) bool {
+	hasValue := slices.ContainsFunc(d.Entities, func(e *declared.Entity) bool { return j.values[e.Field] != nil })
+	return hasValue || d.HasDetector || j.watched[addressOf(d)]
+}
+
+func (j *declaredJoin) addChild(sender int32, d *declared.Device) int32 {
+	e := entry{name: cmp.Or(d.Name, cmp.Or(d.IDs...), d.Entities[0].Name), source: fromDeclaration, rare: &rare{address: addressOf(d)}}
+	if sender >= 0 {
+		e.rare.idPrefix = j.all[sender].name + "/"
+	}
+	if _, isTaken := j.others[e.id()]; isTaken {
+		e.name += " (" + cmp.Or(cmp.Or(d.IDs...), d.Entities[0].ID) + ")"
+	}
+	i := j.add(e)
+	j.others[e.id()] = i
+	if sender >= 0 {
+		j.adopt(sender, i)
+		j.all[sender].ensureDeclared()
+	}
+	return i
+}
+
+func (e *entry) ensureDeclared() *declaredPart {
+	if e.declared() == nil {
+		e.more().declared = new(declaredPart)
+	}
+	return e.rare.declared
+}
+
+func (j *declaredJoin) attach(row int32, d *declared.Device) {
+	j.rowOf[d] = row
+	x := j.all[row].ensureDeclared()
+	x.model = cmp.Or(x.model, d.Model)
+	x.entities = append(x.entities, d.Entities...)
+	if d.HasDetector && !x.hasDetector {
+		x.hasDetector = true
+		j.detectors = append(j.detectors, row)
+	}
+}
+
+// setState sets what is known about a device behind a gateway.
+func (j *declaredJoin) setState(e *entry) {
+	x := e.declared()
+	for _, entity := range x.entities {
+		if v := j.values[entity.Field]; v != nil {
+			e.lastSeen = max(e.lastSeen, v.At.Unix())
+			x.topics = append(x.topics, v.Topic)
+		}
+	}
+	state := j.values.Online(x.entities)
+	e.rare.hasAvailability = state.Text != ""
+	e.told = judge.Unknown
+	e.Since = unixOf(state.Since)
+	switch {
+	case e.parent != 0 && !j.all[e.parent-1].Connected:
+		e.rare.cutOff = true
+		e.Since = j.all[e.parent-1].lastSeen
+	case state.Text == declared.On:
+		e.told = judge.Online
+	case state.Text == declared.Off:
+		e.told = judge.Offline
+		e.lastSeen = min(e.lastSeen, e.Since) // its gateway may repeat old values
+	}
+}
+
+// declaredAt returns the index of the device that has a declared field, or -1.
+func (r *roster) declaredAt(field string) int32 {
+	if len(r.rowOf) == 0 {
+		return -1
+	}
+	if i, ok := r.rowOf[r.declarations.DeviceOf(field)]; ok {
+		return i
+	}
+	return -1
+}
+
+// isReplaced reports whether a declared value takes the place of an undeclared one.
+func isReplaced(x *declared.Index, v *current.Value, values declared.Values) bool {
+	if e := x.Replacing(&v.Reading, v.Sender); e != nil && values[e.Field] != nil {
+		return true
+	}
+	return v.IsDetector() && slices.ContainsFunc(x.On(v.Topic), func(e *declared.Entity) bool {
+		same := values[e.Field]
+		return same != nil && same.Path == v.Path && same.Hazard() == v.Hazard() && same.Detection() == v.Detection()
+	})
+}

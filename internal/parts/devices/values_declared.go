@@ -1,0 +1,119 @@
+package devices
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
+	"github.com/myelin-mqtt/myelin/internal/observe/current"
+	"github.com/myelin-mqtt/myelin/internal/observe/declared"
+)
+
+// shown has the values of a device, in no order.
+type shown struct {
+	series     []DeviceSeries
+	incomplete string // why values may be missing or old
+}
+
+// shownValues returns the values of some devices: the declared ones, and those that no declared one replaces.
+func (a *API) shownValues(some ...*subject) []shown {
+	var wanted []current.Selection
+	for _, x := range some {
+		wanted = append(wanted, x.selection())
+	}
+	values := declared.Values(a.values.Declared(everyField))
+	all := make([]shown, len(some))
+	for i, found := range a.values.find(wanted...) {
+		x := some[i]
+		all[i] = shown{x.combine(found.Values, values), found.Incomplete}
+		if x.source == fromDeclaration && len(all[i].series) > 0 { // nothing was selected for it
+			all[i].incomplete = ""
+		}
+		if x.declarations.IsIncomplete(current.Sender{Client: x.ID, User: x.User}) {
+			all[i].incomplete = "it has declared more values than the broker keeps, so some devices and values are missing"
+		}
+	}
+	return all
+}
+
+// combine returns the device's declared values, and the others that it has sent.
+func (x *subject) combine(sent []current.Value, values declared.Values) []DeviceSeries {
+	all := seriesOf(slices.DeleteFunc(sent, func(v current.Value) bool {
+		return reading.IsDeclared(v.Field) || (x.declared() != nil && isReplaced(x.declarations, &v, values))
+	}))
+	if x.declared() == nil {
+		return all
+	}
+	for _, e := range x.declared().entities {
+		if v := values[e.Field]; v != nil {
+			all = append(all, declaredSeries(v, e, values))
+		}
+	}
+	return all
+}
+
+// valuesIn returns the values in one message of the device.
+func (x *subject) valuesIn(m current.Message) []DeviceSeries {
+	values := declared.Values{}
+	for _, r := range x.readDeclared(m, nil) {
+		values[r.Field] = new(current.ValueAt(r, m.Millis))
+	}
+	all := x.combine(current.ValuesIn(m), values)
+	for i := range all {
+		all[i].failed = false // it was current at its time
+	}
+	return all
+}
+
+// readDeclared returns the declared values in a message of the device.
+func (x *subject) readDeclared(m current.Message, wants func(field string) bool) []reading.Reading {
+	if x.declared() == nil || !current.HasValues(m.Topic, len(m.Payload)) {
+		return nil
+	}
+	return slices.DeleteFunc(x.declarations.Read(m.Topic, m.Payload, x.sender, wants), func(r reading.Reading) bool { return r.Text == "" })
+}
+
+func declaredSeries(v *current.Value, e *declared.Entity, values declared.Values) DeviceSeries {
+	s := newSeries(v)
+	s.entity = e
+	s.Name = e.Name
+	s.Meaning = e.Meaning(v.Text)
+	if v.Raw {
+		s.Meaning = ""
+		s.Raw = true
+	}
+	hasExpired := e.Expiry > 0 && time.Since(v.At) > time.Duration(e.Expiry)*time.Second
+	s.failed = s.failed || hasExpired || values.Available(e).Text == declared.Off
+	return s
+}
+
+// mainClasses has the entry of mainNames for the declared classes that are not in that list themselves.
+var mainClasses = map[string]string{
+	"door": "contact", "window": "contact", "opening": "contact", "garage_door": "contact", "moisture": "soil_moisture",
+	"carbon_dioxide": "co2", "atmospheric_pressure": "pressure",
+}
+
+func rankOfDeclared(s *DeviceSeries) int {
+	e := s.entity
+	name := cmp.Or(mainClasses[e.Class], e.Class)
+	if slices.Contains(strings.Fields("switch light lock cover"), e.Component) {
+		name = "state"
+	}
+	switch i := slices.Index(mainNames, name); {
+	case s.Alarm:
+		return rankAlarm
+	case e.Minor && !s.Low:
+		return rankHousekeeping
+	case s.isDetector:
+		return rankDetector
+	case s.Raw:
+		return rankMinor
+	case i >= 0:
+		return rankMain + i
+	case s.Numeric:
+		return rankNumber
+	}
+	return rankText
+}
