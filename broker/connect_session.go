@@ -288,7 +288,7 @@ func (c *conn) attach(w *worker, s *session) {
 	s.maxPacket = u.MaxPacket
 	s.bridge = u.Bridge
 	s.stamps = s.forward && slices.ContainsFunc(u.User, func(p packet.UserProperty) bool { return p.Key == stampframe.Property })
-	s.marks.Store(marks)
+	s.marks.Store(marks | s.marks.Load()&markUnsettled)
 	if n := min(int(u.AliasMax), w.opts.TopicAliasOutbound); n > 0 {
 		s.aliases = &sess.Aliases{Max: uint16(n)}
 	}

@@ -56,6 +56,9 @@ func (x *detachWaiter) Done(_ uint64, err error) {
 // waiter is nil.
 func (c *conn) detach(w *worker, err error, waiter store.Completer) bool {
 	s := c.s
+	if c.changesSubscriptions() { // the results will not reach the memory
+		s.marks.Or(markUnsettled)
+	}
 	locked := w.lock(s)
 	s.io = nil
 	c.b.fullWindows.Delete(s)

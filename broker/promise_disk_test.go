@@ -75,3 +75,27 @@ func TestOnlyASubscriptionThatChangesSomethingIsSynced(t *testing.T) {
 		subscribe("the same, with a retained message", 2, true)
 	})
 }
+
+func TestASubscriptionAfterAnUnansweredUnsubscribeIsStored(t *testing.T) {
+	t.Parallel()
+	eachSite(t, []int{1}, func(t *testing.T, x *site) {
+		var slow atomic.Bool
+		x.disks[0] = onLogSync(x.disks[0], func() {
+			if slow.Swap(false) {
+				time.Sleep(10 * time.Millisecond)
+			}
+		})
+		x.start()
+		lamp := x.connect(0, durable("lamp"))
+		lamp.subscribe("a", 0)
+		slow.Store(true)
+		lamp.send(&packet.Unsubscribe{ID: 2, Filters: []string{"a"}})
+		lamp.send(&packet.Disconnect{})
+		time.Sleep(time.Second)
+		x.connect(0, durable("lamp")).subscribe("a", 0)
+		x.restart()
+		if got := x.nodes[0].Stats().Subscriptions; got != 1 {
+			t.Errorf("%d subscriptions are left, want 1", got)
+		}
+	})
+}

@@ -172,6 +172,7 @@ func (c *conn) revoke(w *worker, s *session, taken []revocation) {
 		c.suspendInStore(s, gone)
 	}
 	if s.durable() && len(low) > 0 {
+		s.marks.Or(markUnsettled)
 		s.store.Subscribe(low, ignoreResult{}, 0)
 	}
 	c.logRevocations(s, taken[0], len(gone), len(low))

@@ -87,6 +87,7 @@ type liveState struct {
 
 // Bits of session.marks. The lowest bits say which DropReasons were logged.
 const (
+	markUnsettled    = 1 << 21 // the store may have other subscriptions than the memory; this bit outlasts the connection
 	markFullWindow   = 1 << 22 // a message waits for an acknowledgement, see evidence.go
 	markRecorded     = 1 << 23 // the messages to the client are recorded, see last_sent.go
 	markFirstPrefix  = 1 << 24 // this and the next six: a dialect.Prefix was logged

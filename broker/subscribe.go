@@ -134,7 +134,7 @@ func (c *conn) subToStore(f *packet.Subscription, id uint32) store.Sub {
 // mustStore reports whether a subscription changes what the store has. Many devices repeat all their subscriptions at
 // each connection, and that needs no sync unless it brings retained messages.
 func (c *conn) mustStore(x store.Sub) bool {
-	if c.b.shape.routesInStore() || (c.calls != nil && len(c.calls.pending) > 0) {
+	if c.b.shape.routesInStore() || c.s.marks.Load()&markUnsettled != 0 || (c.calls != nil && len(c.calls.pending) > 0) {
 		return true
 	}
 	if old := c.s.subs.Find(x.Filter); old == nil || old.ID != x.ID || old.Options != x.Options {

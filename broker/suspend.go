@@ -142,6 +142,7 @@ func (c *conn) resumeSubscriptions(w *worker, s *session, done func()) error {
 		c.reportSubscribed(w, x.Filter, x.Options.QoS(), true)
 	}
 	if s.durable() {
+		s.marks.Or(markUnsettled)
 		s.store.Subscribe(allowed, ignoreResult{}, 0)
 	}
 	c.logResumed(s, allowed)

@@ -44,8 +44,10 @@ func (m *blameModel) newMessage(bad bool) held {
 	m.lastID++
 	h := held{Fetched: store.Fetched{ID: m.lastID}}
 	h.Topic = fmt.Sprint("topic/", m.random.IntN(3))
+	h.rewritten = new(Message)
+	h.rewritten.Topic = h.Topic
 	if bad {
-		h.Payload = []byte("bad")
+		h.rewritten.Payload = []byte("bad")
 	}
 	return h
 }
@@ -66,7 +68,7 @@ func (m *blameModel) rehearse(message *Message) {
 }
 
 func (m *blameModel) write(h *held) {
-	err := m.answer(&h.Message)
+	err := m.answer(h.rewritten)
 	if err == nil {
 		if h.strikes > 0 {
 			m.flakyUntil = m.now.Add(flakyFor)
@@ -113,13 +115,13 @@ func (m *blameModel) inquire() {
 	case writeOne, writeRun:
 		m.write(&m.batch[i])
 	case rehearseOne:
-		m.rehearse(&m.batch[i].Message)
+		m.rehearse(m.batch[i].rewritten)
 	case rehearseKnownGood:
 		m.rehearse(m.blame.knownGood)
 	case peekAhead:
 		beyond := m.newMessage(false)
 		if m.blame.rehearses {
-			m.rehearse(&beyond.Message)
+			m.rehearse(beyond.rewritten)
 		} else {
 			m.write(&beyond)
 		}

@@ -77,3 +77,10 @@ func (q *Queue) AwaitIntake(ctx context.Context) {
 		in.mu.Lock()
 	}
 }
+
+// IsBehind reports whether AwaitIntake has given up on messages that the worker still has not seen.
+func (q *Queue) IsBehind() bool {
+	q.intake.mu.Lock()
+	defer q.intake.mu.Unlock()
+	return q.intake.taken < q.intake.missed
+}

@@ -61,9 +61,10 @@ func (s *site) rejectFirst(times int) {
 	defer r.Close()
 	all, err := r.Fetch(s.t.Context())
 	must(s.t, err)
-	h := hold(&all[0], time.Now())
+	var m Message
+	m.decode(&all[0], time.Now())
 	for range times {
-		must(s.t, q.Reject(s.t.Context(), &h.Message, errors.New("not this one")))
+		must(s.t, q.Reject(s.t.Context(), &m, errors.New("not this one")))
 	}
 }
 
@@ -232,11 +233,12 @@ func TestADroppedMessageIsNotReportedAsSetAside(t *testing.T) {
 		for range 30 {
 			s.send("a/1", strings.Repeat("x", 50_000))
 		}
-		h := hold(&all[0], time.Now())
-		if err := q.setAside(t.Context(), &h.Message, "not this one"); !errors.Is(err, errGone) {
+		var m Message
+		m.decode(&all[0], time.Now())
+		if err := q.setAside(t.Context(), &m, "not this one"); !errors.Is(err, errGone) {
 			t.Errorf("setting the message aside gives %v, want %v", err, errGone)
 		}
-		must(t, q.Reject(t.Context(), &h.Message, errors.New("not this one"))) // the worker goes on
+		must(t, q.Reject(t.Context(), &m, errors.New("not this one"))) // the worker goes on
 		if q.streak != 0 || q.countAside() != 0 {
 			t.Errorf("%d rejections are counted and %d messages are set aside, want none", q.streak, q.countAside())
 		}

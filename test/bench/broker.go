@@ -27,7 +27,7 @@ type Broker struct {
 	Command func(Setup) (argv []string, err error)
 	// Lacks reports whether the broker cannot run a load. nil: it can run all.
 	Lacks func(Load) bool
-	// Tunable says that the broker follows Setup.NoDelay. It then runs each load both ways, and the better result counts.
+	// Tunable says that the broker follows Setup.NoDelay. It runs each load both ways; the better result counts.
 	Tunable bool
 }
 

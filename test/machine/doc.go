@@ -5,6 +5,6 @@
 // scenario is a Bash script with one function for each boot, which follows the commands of the manual.
 // testdata/boot.sh has the steps that the scenarios share. The consoles are in bin/machine/*.log.
 //
-// Emulation is slow, so no test judges a time. Only the three guests of the cluster have real clocks, and need a quiet
-// host.
+// Emulation is slow, so no test judges a time. The three guests of the cluster run User-mode Linux instead, in a
+// network namespace. They have real clocks, and need a quiet host.
 package machine

@@ -154,6 +154,7 @@ func (s *Store) Begin() time.Time {
 // End returns the end of a period that includes all messages so far. That is now, unless a wrong clock has dated a
 // message later.
 func (s *Store) End(now time.Time) time.Time {
+	s.CatchUp(context.Background())
 	_ = s.load() // a query reports the error
 	s.mu.Lock()
 	files := s.files

@@ -20,7 +20,7 @@ const (
 	spareCredit = fullCredit - 50*time.Millisecond
 	fewMessages = 4
 	// If no query asks for it, a message waits for parsePeriod, or for alarmPeriod if it may be about an alarm.
-	parsePeriod, alarmPeriod = 10 * time.Second, time.Second
+	parsePeriod, alarmPeriod = 10 * time.Second, time.Second / 4
 )
 
 // beforeAll is the number of a message whose place among the others is unknown.
@@ -94,14 +94,25 @@ func (in *inbox) init(laneBytes int) {
 
 // Add queues a new message. If many wait, it parses them, so it must not be called on the way of a message.
 func (t *Table) Add(m Message) {
-	if crowded := t.inbox.add(&m); crowded {
+	if !HasValues(m.Topic, len(m.Payload)) {
+		return
+	}
+	shape := shapeOf(1, m.Payload)
+	if t.inbox.replaceLast(&m, shape) {
+		return
+	}
+	m.sender = new(t.o.SenderOf(new(m))) // its client identifier may soon pass to another user
+	if crowded := t.inbox.add(&m, shape); crowded {
 		t.Flush()
 	}
 }
 
 // Offer is like Add, but returns at once. The caller may hold any lock.
 func (t *Table) Offer(m Message) {
-	if crowded := t.inbox.add(&m); crowded {
+	if !HasValues(m.Topic, len(m.Payload)) {
+		return
+	}
+	if crowded := t.inbox.add(&m, 0); crowded {
 		signal(t.inbox.crowded)
 	}
 }
@@ -180,13 +191,16 @@ func (t *Table) parseLane(l *lane, floor time.Duration) {
 func (t *Table) parseRun(messages []numbered, thinned bool) {
 	in := &t.inbox
 	began := time.Now()
-	from := t.o.SenderOf(&messages[0].Message)
 	for i := range messages {
 		if in.credit < spareCredit && i < len(messages)-fewMessages {
 			thinned = true
 			continue
 		}
-		extra := t.merge(&messages[i], from, thinned)
+		m := &messages[i]
+		if m.sender == nil {
+			m.sender = new(t.o.SenderOf(&m.Message))
+		}
+		extra := t.merge(m, *m.sender, thinned)
 		// No machine takes longer than this, unless it does other work meanwhile.
 		longest := time.Duration(messages[i].bytes()) * time.Microsecond
 		in.credit -= min(in.since(began), longest) + extra
@@ -195,14 +209,7 @@ func (t *Table) parseRun(messages []numbered, thinned bool) {
 }
 
 // add queues a message, and reports whether the waiting ones should be parsed now.
-func (in *inbox) add(m *Message) (crowded bool) {
-	if !HasValues(m.Topic, len(m.Payload)) {
-		return false
-	}
-	shape := shapeOf(1, m.Payload)
-	if in.replaceLast(m, shape) {
-		return false
-	}
+func (in *inbox) add(m *Message, shape uint64) (crowded bool) {
 	mayName, mayAlarm := reading.Skim(m.Topic, m.Payload)
 	interest := in.interestIn(m.Topic)
 	mayAlarm = mayAlarm || interest.Detector
@@ -239,6 +246,7 @@ func (in *inbox) replaceLast(m *Message, shape uint64) (replaced bool) {
 	}
 	l.bytes += growth
 	r.from.bytes += growth
+	m.sender = last.sender
 	*last = numbered{*m, in.number.Add(1)}
 	return true
 }

@@ -30,6 +30,8 @@ type Message struct {
 	Payload       []byte
 	Millis        int64 // when the broker accepted it
 	Source        Source
+
+	sender *Sender // nil until it is looked up
 }
 
 // Sender is the publisher of a value. It is zero for the broker, and if it is unknown.
@@ -138,19 +140,23 @@ func (t *Table) Find(wanted ...Selection) []Found {
 	all := make([]Found, len(wanted))
 	byUser := map[string]*Found{}
 	byClient := map[string]*Found{}
+	userOf := map[*Found]string{}
 	for i, x := range wanted {
 		if x.Topic != "" {
 			t.findTopic(x.Topic, &all[i])
 			continue
 		}
 		byUser[x.User] = &all[i]
+		userOf[&all[i]] = x.User
 		for id := range x.Clients {
 			byClient[id] = &all[i]
 		}
 	}
 	delete(byUser, "")
 	for _, s := range t.senders {
-		if found := cmp.Or(byUser[s.User], byClient[s.Client]); found != nil {
+		found := cmp.Or(byUser[s.User], byClient[s.Client])
+		isOfAnother := s.User != "" && userOf[found] != "" && s.User != userOf[found]
+		if found != nil && !isOfAnother {
 			for _, g := range s.groups {
 				found.Values = t.appendValues(found.Values, g)
 			}

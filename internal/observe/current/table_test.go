@@ -310,3 +310,15 @@ func TestOnlyTheLastMessageOfAShapeIsParsed(t *testing.T) {
 		t.Errorf("got %q from %d messages, and %d bytes wait", got, parsed, table.inbox.ordinary.bytes)
 	}
 }
+
+func TestUsersWithOneClientIdentifierKeepTheirValues(t *testing.T) {
+	var user string
+	table := New(Options{Bytes: 4 << 20, SenderOf: func(m *Message) Sender { return Sender{Client: m.Client, User: user} }})
+	for _, user = range []string{"attic", "cellar"} {
+		table.Add(message("same", user+" 1", 1))
+	}
+	got := table.Find(Selection{User: "attic", Clients: map[string]bool{"same": true}})[0].Values
+	if len(got) != 1 || got[0].Topic != "attic" {
+		t.Errorf("the attic has %v", got)
+	}
+}

@@ -46,6 +46,8 @@ func (a *API) gaps(h *recorder.Store, q recorder.Query) (all []RecordedGap, inco
 			if now := f.Status(); now.State != forward.Up && now.Backlog > 0 {
 				why = append(why, fmt.Sprintf("the history is %s, so up to %s in its queue may be missing; see `myelin ctl forward list`",
 					now.State, phrase.Count(now.Backlog, "message")))
+			} else if f.IsBehind() {
+				why = append(why, "the history is behind, so the newest messages may be missing")
 			}
 		}
 	}
